@@ -55,7 +55,7 @@ func need(r *http.Request, pattern string) auth.Need {
 	case "GET /v1/services/{service}", "GET /v1/services/{service}/" + specName,
 		"GET /v1/activity/{service}", "GET /v1/pending/{service}", "GET /v1/parked/{service}":
 		return auth.Service(auth.Read, serviceOf(r))
-	case "POST /v1/parked/{service}/retry", "POST /v1/parked/{service}/drop",
+	case "POST /v1/parked/{service}/retry", "POST /v1/parked/{service}/drop", "POST /v1/migrate/{service}",
 		"POST /v1/pending/{service}/pause", "POST /v1/pending/{service}/resume", "POST /v1/pending/{service}/park", "POST /v1/pending/{service}/drop":
 		return auth.Service(auth.Admin, serviceOf(r))
 	case "GET /v1/explain":

@@ -92,6 +92,7 @@ func (a *api) activityRoutes() []route {
 		{"GET", "/v1/parked/{service}", "the calls that have failed for good, with their errors", a.getDeferred(true)},
 		{"POST", "/v1/parked/{service}/retry", `{"ids":["12-3f"]} or {"all":true}: has parked calls tried again`, a.postUnpark(false)},
 		{"POST", "/v1/parked/{service}/drop", `{"ids":["12-3f"]} or {"all":true}: deletes parked calls`, a.postUnpark(true)},
+		{"POST", "/v1/migrate/{service}", "{}: has this node rewrite the old versions of stored values, and shows the progress", accept(a.postMigrate)},
 	}
 }
 

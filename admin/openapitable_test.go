@@ -253,6 +253,7 @@ func serviceOperations() []operation {
 		{route: "GET /v1/parked/{service}", replies: gives(DeferredView{})},
 		{route: "POST /v1/parked/{service}/retry", body: sends(UnparkRequest{}), replies: gives(Unparked{})},
 		{route: "POST /v1/parked/{service}/drop", body: sends(UnparkRequest{}), replies: gives(Unparked{})},
+		{route: "POST /v1/migrate/{service}", body: sends(MigrateRequest{}), replies: gives(MigrationView{})},
 		{route: "POST /v1/pending/{service}/pause", replies: gives(PauseView{})},
 		{route: "POST /v1/pending/{service}/resume", replies: gives(PauseView{})},
 		{route: "POST /v1/pending/{service}/park", body: sends(WithdrawRequest{}), replies: gives(Withdrawn{})},

@@ -33,6 +33,7 @@ func (m Methods) Endpoints() []vnodes.Endpoint {
 	for i := range m {
 		if m[i].endpoint != nil {
 			all = append(all, m[i].endpoint())
+			all = append(all, m[i].formerEndpoints()...)
 		}
 	}
 	return all

@@ -1,6 +1,7 @@
 package typed
 
 import (
+	"errors"
 	"fmt"
 	"iter"
 	"time"
@@ -24,7 +25,7 @@ import (
 // Every error is also the failure of the Tx, so the call fails and writes nothing even if the error is ignored.
 type Map[V any] struct {
 	Name  string // unique among the service's maps, for ever
-	Codec Codec  // JSON if nil
+	Codec Codec  // if nil, that of a Stored V, or else JSON
 
 	bucket, owner string // set by Of
 }
@@ -61,11 +62,12 @@ func (m Map[V]) Put(tx *ringcore.Tx, key string, v V) error {
 
 // PutUntil stores v under key until a time, such as tx.Now().Add(time.Hour). The zero time stands for never.
 func (m Map[V]) PutUntil(tx *ringcore.Tx, key string, v V, expires time.Time) error {
-	b, err := or(m.Codec).Marshal(v)
+	values := storingOf[V](m.Codec)
+	b, err := values.marshal(v)
 	if err != nil {
 		tx.Fail(ringcore.Errorf(wire.ServiceError, "encode the value under %q in the map %q: %v", key, m.Name, err))
 	}
-	if values := storingOf[V](m.Codec); values.shape.Suspected() {
+	if values.shape.Suspected() {
 		b = values.keep(tx, m.at(key), b)
 	}
 	m.in(tx).PutUntil([]byte(key), b, expires)
@@ -111,7 +113,9 @@ func (m Map[V]) decode(tx *ringcore.Tx, key string, b []byte) (v V, ok bool) {
 	if suspect {
 		values.noteRead(tx, m.at(key), b)
 	}
-	if err != nil {
+	if errors.Is(err, jsoncodec.ErrNewer) {
+		tx.Fail(err)
+	} else if err != nil {
 		m.at(key).warn(tx, jsoncodec.UndecodableKind, "", fmt.Sprintf("a stored %T: %v%s", v, err, jsoncodec.UndecodableAdvice))
 		tx.Fail(ringcore.Errorf(wire.ServiceError, "the value under %q in the map %q is no %T: %v", key, m.Name, v, err))
 	}

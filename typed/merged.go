@@ -47,8 +47,9 @@ func (s Mergeable[T]) mergeValues(a, b []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	merged, err := or(s.Codec).Marshal(s.Merge(x, y))
-	if values := storingOf[T](s.Codec); err == nil && values.shape.Suspected() {
+	values := storingOf[T](s.Codec)
+	merged, err := values.marshal(s.Merge(x, y))
+	if err == nil && values.shape.Suspected() {
 		merged = values.shape.KeepOfBoth(values.codec, merged, a, b)
 	}
 	return merged, err

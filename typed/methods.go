@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
+	"reflect"
 	"time"
 
 	"github.com/ringcore/ringcore"
@@ -31,6 +32,10 @@ type Method struct {
 	task   func(ctx context.Context, run Run, args []byte) (then []byte, err error)
 	failed func(Failure) (otherwise []byte, err error) // nil if the task has no Else
 
+	formerly []string                 // its other names
+	entries  *storing                 // set by Map.Declare
+	checkKey func(*ringcore.Tx) error // set by Map.Check
+
 	// How the answers of replicas are combined; nil if they must agree.
 	resolve    func(replies [][]byte) ([]byte, error)
 	mergeItems func(args []byte, older, newer ringcore.Item) (ringcore.Item, error)
@@ -47,6 +52,9 @@ const (
 	task      = "task"
 
 	capability = "capability"
+	recordType = "declaration of the records"
+	mapType    = "declaration of the map"
+	mapCheck   = "check of the map"
 )
 
 // Methods are the vnode of an exact service. Embed them in a type that does more. A node does not start if two of
@@ -125,7 +133,7 @@ func (m Methods) CheckMethods() error {
 		}
 		seen[id] = true
 	}
-	return nil
+	return m.checkFormerNames(seen)
 }
 
 // find is the method that a body names, and its encoded arguments.
@@ -179,7 +187,7 @@ func by[A, R any](c Codec, fn func(*ringcore.Tx, A) (R, error)) func(*ringcore.T
 // arguments decodes the arguments of a method.
 func arguments[A any](c Codec, body []byte) (args A, _ error) {
 	if err := or(c).Unmarshal(body, &args); err != nil {
-		return args, ringcore.Errorf(ringcore.CodeBadRequest, "decode a %T: %v", args, err)
+		return args, badArguments(reflect.TypeOf(args), err)
 	}
 	return args, nil
 }

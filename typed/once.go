@@ -115,7 +115,7 @@ func (f *Method) hash(args []byte) idempotency.Hash {
 func (r *request) repeat(tx *ringcore.Tx, id, stored []byte) ([]byte, error) {
 	place := placeOf(tx, id)
 	marks, _ := tx.Map(place.requests).Get(place.entry)
-	if len(stored) >= hashSize && r.repeats(idempotency.Hash(stored), marks) {
+	if len(stored) >= hashSize && r.repeatsUnderAnyName(idempotency.Hash(stored), marks) {
 		return stored[hashSize:], nil
 	}
 	return nil, &wire.KeyReusedError{Key: string(id)}

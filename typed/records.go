@@ -8,7 +8,7 @@ import (
 	"github.com/ringcore/ringcore/internal/services/jsoncodec"
 )
 
-// Records are a vnode's records as values of one type. The zero value writes JSON.
+// Records are a vnode's records as values of one type. The zero value writes JSON, unless T is [Stored].
 //
 // Use them with tx.Key(). A record lies in the partition of the command that writes it, whatever its key, so what
 // ann's command puts under "bob" is not what bob's commands get; status warns of that. To change another key, use
@@ -32,6 +32,9 @@ func (s Records[T]) Get(tx *ringcore.Tx, key []byte) (v T, ok bool, err error) {
 func (s Records[T]) decode(tx *ringcore.Tx, key, b []byte) (v T, err error) {
 	values := storingOf[T](s.Codec)
 	suspect, err := values.shape.Unmarshal(values.codec, b, &v)
+	if errors.Is(err, jsoncodec.ErrNewer) {
+		return v, err
+	}
 	if err != nil {
 		failure := newUndecodable(v, err)
 		location{key: string(key)}.warn(tx, jsoncodec.UndecodableKind, "", failure.coded.Message+jsoncodec.UndecodableAdvice)
@@ -67,10 +70,11 @@ func (s Records[T]) encode(tx *ringcore.Tx, key []byte, v T) ([]byte, error) {
 // read is corrupt.
 func (s Records[T]) Parse(value []byte) (v T, err error) {
 	values := storingOf[T](s.Codec)
-	if _, err := values.shape.Unmarshal(values.codec, value, &v); err != nil {
+	_, err = values.shape.Unmarshal(values.codec, value, &v)
+	if err != nil && !errors.Is(err, jsoncodec.ErrNewer) {
 		return v, newUndecodable(v, err)
 	}
-	return v, nil
+	return v, err
 }
 
 // undecodable is the error of a record that is intact, and not of the expected type.

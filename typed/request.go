@@ -3,6 +3,7 @@ package typed
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"reflect"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"github.com/ringcore/ringcore/internal/platform/document"
 	"github.com/ringcore/ringcore/internal/platform/memory"
 	"github.com/ringcore/ringcore/internal/services/jsoncall"
+	"github.com/ringcore/ringcore/internal/services/jsoncodec"
 )
 
 // memoryPatience is how long a request waits for the memory to decode its arguments. Its partition may be waiting too.
@@ -34,9 +36,17 @@ func parameterOf[A any](c Codec) parameter {
 func (p *parameter) decode(c Codec, args []byte) (reflect.Value, error) {
 	value := reflect.New(p.of)
 	if err := c.Unmarshal(args, value.Interface()); err != nil {
-		return value.Elem(), ringcore.Errorf(ringcore.CodeBadRequest, "decode a %v: %v", p.of, err)
+		return value.Elem(), badArguments(p.of, err)
 	}
 	return value.Elem(), nil
+}
+
+// badArguments is the error of arguments that do not decode.
+func badArguments(of reflect.Type, why error) error {
+	if errors.Is(why, jsoncodec.ErrNewer) {
+		return why // a deferred call waits for the upgrade
+	}
+	return ringcore.Errorf(ringcore.CodeBadRequest, "decode a %v: %v", of, why)
 }
 
 // request is a call of a method, as it has arrived.
@@ -58,12 +68,24 @@ func (m Methods) lookUp(kind string, body []byte) (request, error) {
 	if !ok {
 		return request{}, ringcore.Errorf(ringcore.CodeBadRequest, "a %s without a name", kind)
 	}
+	f := m.named(kind, name)
+	if f == nil {
+		return request{}, ringcore.Errorf(wire.NotSupported, "there is no %s %q here: the caller may be of another version", kind, name)
+	}
+	return request{Method: f, args: args, byHTTP: byHTTP}, nil
+}
+
+// named returns the method that takes the calls of a name; nil if there is none.
+func (m Methods) named(kind string, name []byte) *Method {
 	for i := range m {
 		if m[i].kind == kind && m[i].name == string(name) {
-			return request{Method: &m[i], args: args, byHTTP: byHTTP}, nil
+			return &m[i]
 		}
 	}
-	return request{}, ringcore.Errorf(wire.NotSupported, "there is no %s %q here: the caller may be of another version", kind, name)
+	if string(name) == migrateName {
+		return m.migrateMethod(kind)
+	}
+	return m.renamed(kind, string(name))
 }
 
 // admit reserves the memory that the decoded arguments will take, and warns of those that will be ignored. release must

@@ -20,10 +20,13 @@ func Service(name string, methods ...Method) ringcore.Service {
 	return ringcore.Service{Name: name, New: func(ringcore.Partition) ringcore.Vnode { return all }}
 }
 
+// callable reports whether f takes calls. The others only declare something.
+func (f *Method) callable() bool { return f.takes.of != nil }
+
 // checkListing fails if f does not belong in the Service that lists it.
 func (f *Method) checkListing() error {
 	switch {
-	case f.listedIn == "" || f.takes.of == nil: // only what can be called names a service
+	case f.listedIn == "" || !f.callable():
 		return nil
 	case f.service != f.listedIn:
 		return fmt.Errorf("the %s %q is declared with Service %q, so no call of it would arrive here: declare it with Service %q, or move it",

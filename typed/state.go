@@ -1,8 +1,6 @@
 package typed
 
 import (
-	"bytes"
-
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/dataplane/wire"
 )
@@ -85,7 +83,7 @@ func update[S any](tx *ringcore.Tx, change func(*S) error) error {
 	if err != nil {
 		return err
 	}
-	if !bytes.Equal(next, stored) {
+	if !storingOf[S](nil).unchanged(next, stored) {
 		tx.Put(tx.Key(), next)
 	}
 	return tx.Err()

@@ -19,6 +19,9 @@ type storing struct {
 
 func storingOf[T any](c Codec) storing {
 	s := storing{shape: jsoncodec.ShapeOf[T]()}
+	if c == nil {
+		c = s.shape.OwnCodec(storedAs)
+	}
 	if _, plain := or(c).(JSON); !plain {
 		s.codec = c
 	}

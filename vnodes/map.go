@@ -37,6 +37,20 @@ func (m Map) Of(bucket string, key []byte) Map {
 	return m
 }
 
+// MapOwners returns the buckets and keys of this partition that have or lately had an entry in any map, from a bucket
+// and a key on. It is for the same calls as [Map.Of]. The keys of a bucket come together and in ascending order, and
+// the empty bucket comes first.
+func (t *Tx) MapOwners(bucket string, from []byte) iter.Seq2[string, []byte] {
+	if len(from) == 0 {
+		from = []byte{0} // the lowest key that can have a map
+	}
+	return func(yield func(bucket string, key []byte) bool) {
+		t.Map("").Of(bucket, from).do(func(r bridge.Map) error {
+			return r.Owners(func(bucket string, key []byte) bool { return yield(bucket, key) && t.Err() == nil })
+		})
+	}
+}
+
 // do runs fn unless the Tx has failed.
 func (m Map) do(fn func(bridge.Map) error) {
 	if c := m.tx.call(); c.Err == nil {
@@ -70,6 +84,11 @@ func (m Map) Put(key, value []byte) { m.PutUntil(key, value, time.Time{}) }
 // PutUntil is Put for an entry that is gone once [Tx.Passed] is true of expires. The zero time stands for never.
 func (m Map) PutUntil(key, value []byte, expires time.Time) {
 	m.change(func(r bridge.Map) error { return r.Put(key, value, expires) })
+}
+
+// Replace gives the entry under key another value, and leaves its expiry. Without such an entry it does nothing.
+func (m Map) Replace(key, value []byte) {
+	m.change(func(r bridge.Map) error { return r.Replace(key, value) })
 }
 
 // Delete deletes the entry under key, if there is one.

@@ -15,6 +15,7 @@ import (
 	"github.com/ringcore/ringcore/internal/services/enduser"
 	"github.com/ringcore/ringcore/internal/services/jsoncall"
 	"github.com/ringcore/ringcore/internal/services/question"
+	"github.com/ringcore/ringcore/internal/services/schema"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
@@ -101,12 +102,15 @@ func (c *Config) capabilities() ([]metadata.Capability, error) {
 	return all, nil
 }
 
-// serviceCapabilities returns those of typed.Capability. Several services may declare the same.
+// serviceCapabilities returns those of typed.Versioned and typed.Capability. Several services may declare the same.
 func (c *Config) serviceCapabilities() []metadata.Capability {
 	var all []metadata.Capability
 	for _, s := range c.Services {
 		if s.New == nil {
 			continue // the host refuses it
+		}
+		if stored, _ := schema.Of(s); len(stored.Versions) > 0 {
+			all = append(all, metadata.Capability{Name: schema.Capability(s.Name, stored.Versions), Newest: 1})
 		}
 		vnode, ok := s.New(0).(interface{ DeclaredCapabilities() []string })
 		if !ok {

@@ -19,6 +19,7 @@ type operator struct {
 	*backup.Source
 	*restore.Target
 	*standby.Site
+	*migrations
 }
 
 // The API finds the optional interfaces by assertion, so a method that two parts had would vanish silently.
@@ -40,6 +41,8 @@ func newOperator(n *Node, tail *admin.LogTail) *operator {
 		Source:  backup.NewSource(node),
 		Target:  restore.NewTarget(node),
 		Site:    standby.NewSite(node, ctl),
+
+		migrations: newMigrations(n),
 	}
 }
 

@@ -2,7 +2,7 @@
 //
 // encoding/json does the work, and this package mends what it would lose. [Marshal] calls the marshalers that have
 // pointer receivers. A [Shape] notices the fields of a stored value that its Go type lacks, and puts them back into
-// what is stored next.
+// what is stored next. [Versioned] stores a version with a value, and upgrades older ones.
 //
 // The package starts no goroutine. Its only state is what it has learnt of Go types.
 package jsoncodec

@@ -26,6 +26,10 @@ func addName(names []string, name string) []string {
 
 // Keep returns the encoded value next, with the fields that the type lacks of the value stored, which it replaces.
 func (s *Shape) Keep(c Codec, next, stored []byte) ([]byte, Report) {
+	if v, ok := c.(*Versioned); ok {
+		whole, report := s.Keep(nil, v.ifCurrent(next), v.ifCurrent(stored))
+		return v.mark(whole), report
+	}
 	if c != nil && gobtypes.Is(stored) {
 		dropped := gobtypes.Dropped(stored, next)
 		return next, Report{Lost: dropped[:min(len(dropped), maxNamed)]}
@@ -48,6 +52,9 @@ func (s *Shape) Unknown(c Codec, stored []byte) (known []byte, names []string) {
 // KeepOfBoth is Keep for a value that the program has merged from two. It cannot know the rule of a field that it
 // lacks. Where both have one, it goes with the version that has won the merge, or else with preferred.
 func (s *Shape) KeepOfBoth(c Codec, merged, preferred, other []byte) []byte {
+	if v, ok := c.(*Versioned); ok {
+		return v.mark(s.KeepOfBoth(nil, v.ifCurrent(merged), v.ifCurrent(preferred), v.ifCurrent(other)))
+	}
 	if sameOutline(merged, preferred) && sameOutline(merged, other) {
 		return merged
 	}

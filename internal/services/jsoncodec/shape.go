@@ -26,6 +26,7 @@ type Shape struct {
 	opaque  bool // it has such an unmarshaler that may skip members, which the decoder would not report
 
 	suspected atomic.Bool
+	own       atomic.Pointer[Codec] // see OwnCodec
 }
 
 // shapes maps a reflect.Type to its *Shape.
@@ -72,6 +73,13 @@ func mayReadObjects(t reflect.Type) bool {
 // Unmarshal decodes a stored value into v, a pointer to a zero value of the type. suspect is false if the value is
 // known to have no field that the type lacks.
 func (s *Shape) Unmarshal(c Codec, data []byte, v any) (suspect bool, err error) {
+	if versioned, ok := c.(*Versioned); ok {
+		text, err := versioned.current(data)
+		if err != nil {
+			return false, err
+		}
+		return s.Unmarshal(nil, text, v)
+	}
 	switch {
 	case c != nil || s.opaque:
 		err = unmarshal(c, data, v)
@@ -86,6 +94,9 @@ func (s *Shape) Unmarshal(c Codec, data []byte, v any) (suspect bool, err error)
 		}
 	}
 	if err != nil {
+		if version, _ := SplitVersion(data); c == nil && version > 1 {
+			return false, newer(version, 1)
+		}
 		return false, err
 	}
 	if suspect && !s.suspected.Load() {

@@ -81,6 +81,9 @@ type Map interface {
 	Put(key, value []byte, expires time.Time) error
 	Delete(key []byte) error
 	DeleteRange(from, to []byte) error
+	Replace(key, value []byte) error
+	// Owners implements vnodes.Tx.MapOwners, from the owner of this map on.
+	Owners(fn func(bucket string, key []byte) bool) error
 }
 
 // ErrReadOnly is the failure of a query or coverage call that tries to write.

@@ -137,6 +137,19 @@ func (m *Map) Put(key, value []byte, expires time.Time) error {
 	return m.Tx.Err()
 }
 
+// Replace changes the value under key, if there is one, and leaves its expiry.
+func (m *Map) Replace(key, value []byte) error {
+	e := m.entry(atFirst + string(key))
+	if !m.shows(m.header(), &e) {
+		return m.Tx.Err()
+	}
+	var expires time.Time
+	if e.expires != 0 {
+		expires = time.UnixMicro(int64(e.expires))
+	}
+	return m.Put(key, value, expires)
+}
+
 // Delete deletes the entry under key.
 func (m *Map) Delete(key []byte) error {
 	if e := m.entry(atFirst + string(key)); !e.tombstone {

@@ -17,8 +17,8 @@ type watchedHost struct {
 }
 
 // visiting returns the callback of a scan, which is the handler's code again.
-func visiting[V any](r *contain.Runner, fn func(key []byte, value V) bool) func([]byte, V) bool {
-	return func(key []byte, value V) bool {
+func visiting[K, V any](r *contain.Runner, fn func(key K, value V) bool) func(K, V) bool {
+	return func(key K, value V) bool {
 		r.Visit()
 		more := fn(key, value)
 		r.Enter()
@@ -149,4 +149,14 @@ func (w watchedMap) Delete(key []byte) error {
 func (w watchedMap) DeleteRange(from, to []byte) error {
 	defer w.runner.Leave(w.runner.Enter())
 	return w.inner.DeleteRange(from, to)
+}
+
+func (w watchedMap) Replace(key, value []byte) error {
+	defer w.runner.Leave(w.runner.Enter())
+	return w.inner.Replace(key, value)
+}
+
+func (w watchedMap) Owners(fn func(bucket string, key []byte) bool) error {
+	defer w.runner.Leave(w.runner.Enter())
+	return w.inner.Owners(visiting(w.runner, fn))
 }

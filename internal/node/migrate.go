@@ -1,0 +1,101 @@
+package node
+
+import (
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/services/migrate"
+	"github.com/ringcore/ringcore/internal/services/schema"
+	"github.com/ringcore/ringcore/internal/services/walk"
+	"github.com/ringcore/ringcore/metadata"
+	"github.com/ringcore/ringcore/vnodes"
+)
+
+// migrations is the last run of "service migrate" on this node for each service. The node's Close waits for them.
+type migrations struct {
+	node *Node
+	mu   sync.Mutex
+	last map[string]*migrate.Run
+}
+
+func newMigrations(n *Node) *migrations {
+	return &migrations{node: n, last: make(map[string]*migrate.Run)}
+}
+
+// Migrate begins a migration, or shows the one that req asks for.
+func (m *migrations) Migrate(service string, req admin.MigrateRequest) (admin.MigrationView, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if run := m.last[service]; run != nil {
+		view := run.View()
+		if view.State == migrate.Running || !req.Since.IsZero() && !view.Ended.Before(req.Since) {
+			return view, nil
+		}
+	}
+	s, err := m.schemaOf(service)
+	if err != nil {
+		return admin.MigrationView{}, err
+	}
+	cluster := func() (walk.Cluster, error) { return m.cluster(service, s.Versions) }
+	if _, err := cluster(); err != nil {
+		return admin.MigrationView{}, err
+	}
+	run := migrate.New(service, s)
+	m.last[service] = run
+	m.node.tasks.Go(func() {
+		run.Do(m.node.ctx, cluster)
+		view := run.View()
+		m.node.log.Info("migration ended", "service", service, "state", view.State, "records", view.Rewritten, "err", view.Error)
+	})
+	return run.View(), nil
+}
+
+func (m *migrations) schemaOf(name string) (schema.Schema, error) {
+	services := m.node.cfg.Services
+	i := slices.IndexFunc(services, func(s vnodes.Service) bool { return s.Name == name })
+	if i < 0 {
+		return schema.Schema{}, wire.Errorf(wire.NotFound, "this node has no typed service %.100q: ringcore service list shows who runs which", name)
+	}
+	s, ok := schema.Of(services[i])
+	switch services[i].New(0).(type) {
+	case vnodes.Merger, vnodes.BlindCommander, vnodes.Exacter:
+		ok = false
+	}
+	if !ok {
+		return s, wire.Errorf(wire.Refused, "only exact services of package typed are migrated, and %s is none: rewrite its keys with a command of your own", name)
+	}
+	return s, nil
+}
+
+// cluster fails unless all members store the service in these versions. Another could not read what is rewritten,
+// and would write old values behind the walk.
+func (m *migrations) cluster(service string, versions []string) (walk.Cluster, error) {
+	c, err := viewOf(m.node.serving())
+	if err != nil {
+		return walk.Cluster{}, err
+	}
+	var own string
+	if len(versions) > 0 {
+		own = schema.Capability(service, versions)
+	}
+	members := c.Meta.State().Members
+	for i := range members {
+		if other := &members[i]; !other.Gone() && versionsOf(other, service) != own {
+			return walk.Cluster{}, wire.Errorf(wire.Refused, "%s does not store service %s in the versions of this node's release: finish the upgrade first", other.Name, service)
+		}
+	}
+	return walk.Cluster{Router: c.Router, Ring: c.Meta.Ring}, nil
+}
+
+// versionsOf returns the schema.Capability that a member has for a service; empty if none.
+func versionsOf(m *metadata.Member, service string) string {
+	for _, name := range m.Names() {
+		if strings.HasPrefix(name, schema.CapabilityPrefix(service)) && m.Can(name) > 0 {
+			return name
+		}
+	}
+	return ""
+}

@@ -1,0 +1,139 @@
+// Package check finds what a release of a service could not read of what a cluster has stored.
+//
+// It runs in that release's command line, on the records of a backup, which it does not keep. So the cluster needs
+// nothing of the release, and is not written to. host.Inspect takes the records apart, and gives them to a [Checker].
+package check
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/ringcore/ringcore/internal/services/schema"
+	"github.com/ringcore/ringcore/vnodes"
+)
+
+// Limits of a report.
+const (
+	maxNamed     = 100
+	maxUnchecked = 100
+)
+
+// Report is the result of a check.
+type Report struct {
+	Records    int64            `json:"records"`
+	Entries    int64            `json:"entries"` // of maps
+	Calls      int64            `json:"calls"`   // pending and parked
+	Keys       int64            `json:"keys"`    // that the service's own checks have looked at
+	Unreadable int64            `json:"unreadable"`
+	Problems   []Problem        `json:"problems,omitempty"`  // the first of those
+	Unchecked  map[string]int64 `json:"unchecked,omitempty"` // values of no declared type, by "records" or "map NAME"
+}
+
+// Problem is something that the release could not read.
+type Problem struct {
+	Key   string `json:"key"`
+	What  string `json:"what"`
+	Error string `json:"error"`
+}
+
+// Checker checks the parts of one service, one at a time.
+type Checker struct {
+	Service string
+	Schema  schema.Schema
+	Report  Report
+	Hung    bool // the author's code has not returned, and no more of it is called
+}
+
+// Record checks a key's state.
+func (c *Checker) Record(key, value []byte) {
+	if c.Schema.State == nil {
+		c.skip("records")
+		return
+	}
+	c.Report.Records++
+	c.try(key, "state", func() error { return c.Schema.State(value) })
+}
+
+// Entry checks an entry of a key's map.
+func (c *Checker) Entry(key []byte, mapName string, entry, value []byte) {
+	if read := c.Schema.Maps[mapName]; read != nil {
+		c.Report.Entries++
+		c.try(key, fmt.Sprintf("map %s, entry %.100q", mapName, entry), func() error { return read(value) })
+	} else if !c.answeredFor(mapName) {
+		c.skip("map " + mapName)
+	}
+}
+
+// answeredFor reports whether a map is the toolkit's own, or left to a check of the service.
+func (c *Checker) answeredFor(mapName string) bool {
+	for name := range c.Schema.Checks {
+		if strings.HasPrefix(mapName+".", name+".") {
+			return true
+		}
+	}
+	return strings.HasPrefix(mapName, "\x00")
+}
+
+// Key runs the service's own check of a map on the key of tx.
+func (c *Checker) Key(mapName string, tx *vnodes.Tx) {
+	c.Report.Keys++
+	c.try(tx.Key(), mapName, func() error {
+		err := c.Schema.Checks[mapName](tx)
+		return cmp.Or(tx.Err(), err)
+	})
+}
+
+// Call checks a deferred call, which what names for people.
+func (c *Checker) Call(key []byte, what string, isTask bool, body []byte) {
+	c.Report.Calls++
+	c.try(key, what, func() error { return c.Schema.Call(isTask, body) })
+}
+
+func (c *Checker) skip(what string) {
+	if c.Report.Unchecked == nil {
+		c.Report.Unchecked = make(map[string]int64)
+	}
+	if len(c.Report.Unchecked) >= maxUnchecked && c.Report.Unchecked[what] == 0 {
+		what = "further maps"
+	}
+	c.Report.Unchecked[what]++
+}
+
+func (c *Checker) try(key []byte, what string, read func() error) {
+	if c.Hung {
+		return
+	}
+	err := c.contain(read)
+	if err == nil {
+		return
+	}
+	c.Report.Unreadable++
+	if len(c.Report.Problems) < maxNamed || c.Hung {
+		c.Report.Problems = append(c.Report.Problems, Problem{Key: string(key), What: what, Error: fmt.Sprintf("%.1000s", err)})
+	}
+}
+
+// patience is how long the author's code may take for one value or key.
+const patience = 10 * time.Second
+
+// contain calls the author's code. If that hangs, its goroutine is left to the end of the process.
+func (c *Checker) contain(read func() error) error {
+	outcome := make(chan error, 1)
+	go func() {
+		defer func() {
+			if why := recover(); why != nil {
+				outcome <- fmt.Errorf("panic: %v", why)
+			}
+		}()
+		outcome <- read()
+	}()
+	select {
+	case err := <-outcome:
+		return err
+	case <-time.After(patience):
+		c.Hung = true
+		return fmt.Errorf("reading it has not ended in %v, so the check stops here", patience)
+	}
+}

@@ -1,0 +1,50 @@
+// Package schema is what a release of a typed service can read: its state, its maps and its deferred calls. Package
+// typed fills it in, and packages check and migrate use it.
+package schema
+
+import (
+	"fmt"
+	"hash/crc32"
+	"strings"
+
+	"github.com/ringcore/ringcore/vnodes"
+)
+
+// Schema describes one release of a service. Its functions run an author's code.
+type Schema struct {
+	Invalid error // why a node would refuse the service
+
+	State  func(value []byte) error            // decodes a record; nil if their type is not known
+	Maps   map[string]func(value []byte) error // by name, each decodes an entry
+	Checks map[string]func(*vnodes.Tx) error   // by the name of a map; see typed.Map.Check
+	Call   func(isTask bool, body []byte) error
+
+	Versions []string // what has a version after the first, such as "state v2", in a fixed order
+	Old      []byte   // the coverage query that lists a walk.Visit for each value of another version
+}
+
+// Of returns the schema of a service; false if it is not written with package typed.
+func Of(s vnodes.Service) (Schema, bool) {
+	if s.New == nil {
+		return Schema{}, false
+	}
+	typed, ok := s.New(0).(interface{ DeclaredSchema() Schema })
+	if !ok {
+		return Schema{}, false
+	}
+	return typed.DeclaredSchema(), true
+}
+
+// CapabilityPrefix begins the Capability of every release of a service.
+func CapabilityPrefix(service string) string {
+	if len(service) > 40 { // a capability's name has at most 63 bytes
+		service = fmt.Sprintf("%.32s.%08x", service, crc32.ChecksumIEEE([]byte(service)))
+	}
+	return service + ".versions-"
+}
+
+// Capability names the capability that is in use while all members store a service's values in the same versions.
+func Capability(service string, versions []string) string {
+	sum := crc32.ChecksumIEEE([]byte(strings.Join(versions, "\n")))
+	return fmt.Sprintf("%s%08x", CapabilityPrefix(service), sum)
+}

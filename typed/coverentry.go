@@ -1,0 +1,52 @@
+package typed
+
+import (
+	"github.com/ringcore/ringcore"
+)
+
+// errBehind has a coverage query ask another replica.
+var errBehind = ringcore.Errorf(ringcore.CodeUnavailable, "this replica has no leader to catch up with, and may lack acknowledged writes")
+
+// CoverEntry implements a coverage query that looks at one entry of a map instead of the records: fn gets each key
+// whose map has that entry, with its value, and false leaves the key out. fn must depend on nothing but its arguments.
+//
+// It reads the keys of the empty bucket; for another, pass m.Of(bucket, ""). A partition without a leader is missing.
+func CoverEntry[A, T, V any](c Cover[A, T], m Map[V], entry string, fn func(args A, key string, v V) (T, bool, error)) Method {
+	item := func(tx *ringcore.Tx, args A, key []byte) (ringcore.Item, error) {
+		leftOut := ringcore.Item{Key: key, Deleted: true} // it shows that the scan makes progress
+		v, found, err := m.Of(m.bucket, string(key)).Get(tx, entry)
+		if !found || err != nil {
+			return leftOut, err
+		}
+		value, wanted, err := fn(args, string(key), v)
+		if !wanted || err != nil {
+			return leftOut, err
+		}
+		b, err := or(c.Codec).Marshal(value)
+		return ringcore.Item{Key: key, Value: b}, err
+	}
+	method := c.each(nil)
+	method.cover = func(tx *ringcore.Tx, body []byte, emit func(ringcore.Item) error) error {
+		args, err := arguments[A](c.Codec, body)
+		if err != nil {
+			return err
+		}
+		if !tx.Exact() { // entries show no stamps, so each replica's answer must be right on its own
+			return errBehind
+		}
+		for bucket, key := range tx.MapOwners(m.bucket, tx.After()) {
+			if bucket != m.bucket {
+				break
+			}
+			it, err := item(tx, args, key)
+			if err != nil {
+				return err
+			}
+			if err := emit(it); err != nil {
+				return err
+			}
+		}
+		return tx.Err()
+	}
+	return method
+}

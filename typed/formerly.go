@@ -1,0 +1,80 @@
+package typed
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/services/idempotency"
+	"github.com/ringcore/ringcore/internal/services/jsoncall"
+	"github.com/ringcore/ringcore/vnodes"
+)
+
+// Formerly returns the method with further names, under which it takes calls too: pending and parked ones, and those
+// of older callers, also over HTTP. An idempotency key holds across the names.
+//
+//	closing.By(typed.Update(onClose)).Formerly("end")
+func (f Method) Formerly(names ...string) Method {
+	f.formerly = slices.Concat(f.formerly, names)
+	return f
+}
+
+// renamed returns the method that once had a name, as it was then; nil if there is none.
+func (m Methods) renamed(kind, name string) *Method {
+	for i := range m {
+		if m[i].kind == kind && slices.Contains(m[i].formerly, name) {
+			return m[i].under(name)
+		}
+	}
+	return nil
+}
+
+// under returns f with its name and a former one exchanged. A reply is thus stored under the name that the caller
+// has used, which a leader of the older release knows too.
+func (f *Method) under(name string) *Method {
+	other := *f
+	other.name = name
+	other.formerly = slices.Clone(f.formerly)
+	other.formerly[slices.Index(f.formerly, name)] = f.name
+	return &other
+}
+
+// checkFormerNames fails if a former name is in use. taken has the kinds and present names of all methods.
+func (m Methods) checkFormerNames(taken map[[2]string]bool) error {
+	for i := range m {
+		f := &m[i]
+		for _, name := range f.formerly {
+			id := [2]string{f.kind, name}
+			switch {
+			case !f.callable():
+				return fmt.Errorf("the %s %q has a former name, and only what is called can be renamed: remove Formerly", f.kind, f.name)
+			case taken[id]:
+				return fmt.Errorf("the %s %q was formerly %q, and that name is in use: a pending call must have one meaning, so choose another", f.kind, f.name, name)
+			}
+			taken[id] = true
+		}
+	}
+	return nil
+}
+
+// formerEndpoints returns an endpoint for each former name.
+func (f *Method) formerEndpoints() []vnodes.Endpoint {
+	var all []vnodes.Endpoint
+	for _, name := range f.formerly {
+		e := f.endpoint()
+		e.Name = name
+		e.Call.Body = wire.AppendString(nil, name)
+		e.JSONBody = append([]byte(jsoncall.Marker), e.Call.Body...)
+		all = append(all, e)
+	}
+	return all
+}
+
+// repeatsUnderAnyName is repeats, also of a request that has used another name of the command.
+func (r *request) repeatsUnderAnyName(sum idempotency.Hash, marks []byte) bool {
+	return r.repeats(sum, marks) || slices.ContainsFunc(r.formerly, func(name string) bool {
+		renamed := *r
+		renamed.Method = r.under(name)
+		return renamed.repeats(sum, marks)
+	})
+}
