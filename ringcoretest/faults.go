@@ -5,6 +5,7 @@ import (
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/internal/node"
+	"github.com/ringcore/ringcore/internal/testkit/sim"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 )
 
@@ -22,6 +23,12 @@ func (c *Cluster) machines(method string) *testcluster.Cluster {
 func (c *Cluster) Kill(n *ringcore.Node) {
 	c.t.Helper()
 	c.machines("Kill").Kill(inner(n))
+}
+
+// Crash is kill -9: unlike with Kill, the node loses no write, and its peers notice at once. Restart brings it back.
+func (c *Cluster) Crash(n *ringcore.Node) {
+	c.t.Helper()
+	c.machines("Crash").Crash(inner(n))
 }
 
 // Pause holds back all that a node sends, receives and writes to its log, until Resume or Heal. Calls on n itself
@@ -48,6 +55,17 @@ func (c *Cluster) Cut(a, b *ringcore.Node) {
 func (c *Cluster) CutOneWay(from, to *ringcore.Node) {
 	c.t.Helper()
 	c.machines("CutOneWay").CutOneWay(inner(from), inner(to))
+}
+
+// SlowLink has each packet between two nodes take about delay, in both directions, until Heal. It replaces a Cut.
+func (c *Cluster) SlowLink(a, b *ringcore.Node, delay time.Duration) {
+	c.t.Helper()
+	if delay <= 0 {
+		c.t.Fatalf("SlowLink needs a delay above 0, not %v; Heal ends it", delay)
+	}
+	nodes := c.machines("SlowLink")
+	nodes.SetLink(inner(a), inner(b), sim.Link{Delay: delay})
+	nodes.SetLink(inner(b), inner(a), sim.Link{Delay: delay})
 }
 
 // Isolate disconnects the given nodes from all others that run, until Heal. They reach each other, and clients reach all.
@@ -77,7 +95,17 @@ func (c *Cluster) FillDisk(n *ringcore.Node) {
 	c.machines("FillDisk").FillDisk(inner(n))
 }
 
-// Heal mends all broken links, and ends all pauses, clock skews and full disks. It restarts no node, and does not
+// SlowDisk has each commit to a node's disk take about delay, until Heal.
+func (c *Cluster) SlowDisk(n *ringcore.Node, delay time.Duration) {
+	c.t.Helper()
+	if delay <= 0 {
+		c.t.Fatalf("SlowDisk needs a delay above 0, not %v; Heal ends it", delay)
+	}
+	c.machines("SlowDisk").Machine(inner(n)).SetDisk(func(d *sim.Disk) { d.CommitTime = delay })
+	c.nodes.Logf("a commit of %s takes %v", n.Info().Name, delay)
+}
+
+// Heal mends all links and disks, and ends all pauses and clock skews. It restarts no node, and does not
 // wait; see Settle.
 func (c *Cluster) Heal() {
 	c.t.Helper()
@@ -93,4 +121,25 @@ func (c *Cluster) Heal() {
 func (c *Cluster) RandomFaults(d time.Duration) {
 	c.t.Helper()
 	c.machines("RandomFaults").RandomFaults(d)
+}
+
+// Faults are kinds of random faults. Combine them with |.
+type Faults uint
+
+// The kinds of faults.
+const (
+	Crashes   = Faults(testcluster.Crashes)   // power failures, kill -9, stops and restarts
+	Pauses    = Faults(testcluster.Pauses)    // processes that stand still or stall
+	BadLinks  = Faults(testcluster.BadLinks)  // broken, one-way, slow and lossy links
+	BadDisks  = Faults(testcluster.BadDisks)  // slow, hung, full and failing disks
+	BadClocks = Faults(testcluster.BadClocks) // clocks that are off by up to a day
+)
+
+// RandomFaultsOf is RandomFaults with only some kinds of faults.
+func (c *Cluster) RandomFaultsOf(kinds Faults, d time.Duration) {
+	c.t.Helper()
+	if kinds == 0 || kinds > Faults(testcluster.AllKinds) {
+		c.t.Fatalf("RandomFaultsOf(%d): give kinds of faults, such as ringcoretest.Crashes|ringcoretest.BadLinks", kinds)
+	}
+	c.machines("RandomFaultsOf").RandomFaultsOf(testcluster.Kinds(kinds), d)
 }

@@ -5,9 +5,11 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/internal/node/view"
+	"github.com/ringcore/ringcore/internal/platform/clustertime"
 	"github.com/ringcore/ringcore/internal/platform/fastpath"
 	"github.com/ringcore/ringcore/internal/platform/memory"
 	"github.com/ringcore/ringcore/internal/platform/network"
+	"github.com/ringcore/ringcore/internal/services/contain"
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 )
 
@@ -20,6 +22,10 @@ type Env struct {
 	BeforeRaftWrite func(path string) error
 	// AwaitRunning blocks while a simulated process is paused, since its timers still fire.
 	AwaitRunning func(context.Context)
+	// Skips is the idle time that the simulation has left out.
+	Skips *clustertime.Skips
+	// Witness is told of each command and task.
+	Witness contain.Witness
 
 	Off fastpath.Off // the fast paths that are not used
 

@@ -50,7 +50,7 @@ func OpenIn(ctx context.Context, cfg Config, env Env) (*Node, error) {
 	n.handle.node = n
 	n.startPauses.Store(new(cfg.pausedServices()))
 	n.log = n.logger(tail.Handler(cfg.Logger.Handler()))
-	n.handlers = contain.New(contain.Config{Logger: n.log, HandlerLimit: cfg.HandlerLimit, TaskLimit: cfg.TaskLimit})
+	n.handlers = contain.New(contain.Config{Logger: n.log, HandlerLimit: cfg.HandlerLimit, TaskLimit: cfg.TaskLimit, Witness: n.env.Witness})
 	n.guard = n.newGuard()
 	n.operator = newOperator(n, tail)
 	n.ctx, n.cancel = context.WithCancel(context.Background())

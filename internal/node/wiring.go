@@ -118,6 +118,7 @@ func newestState(dir string, first *metadata.State) (*metadata.State, error) {
 func (c *core) openTransport(who dataplane.Identity) {
 	c.live = dataplane.NewLiveness(c.self.ID)
 	c.clocks = dataplane.NewClocks(c.n.cfg.Now)
+	c.clocks.Timeline().SkipWith(c.n.env.Skips)
 	c.clocks.Timeline().EnableIf(func() bool { return c.capability(clustertime.Capability) > 0 })
 	c.cork = &socket.Cork{Off: c.n.env.Off.Has(fastpath.Cork)}
 	c.peers = dataplane.NewPeers(dataplane.PeersConfig{

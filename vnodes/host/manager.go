@@ -88,7 +88,8 @@ func (m *Manager) start() error {
 	m.repair.Start()
 	m.groups.Start()
 	m.slots.Start()
-	e.Tasks.Go(func() { expiry.Sweep(m.slots) })
+	skipped := m.allowSkips()
+	e.Tasks.Go(func() { expiry.Sweep(m.slots, skipped) })
 	m.hints.Start()
 	e.Tasks.Go(m.followRing)
 	return nil

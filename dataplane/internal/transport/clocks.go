@@ -96,7 +96,9 @@ func (c *Clocks) Now() time.Time { return c.line.Read().Time }
 func (c *Clocks) Timeline() *clustertime.Timeline { return c.line }
 
 // base returns the cluster time minus the time since born.
-func (c *Clocks) base() int64 { return c.Now().UnixMicro() - time.Since(c.born).Microseconds() }
+func (c *Clocks) base() int64 {
+	return c.line.Unskipped().UnixMicro() - time.Since(c.born).Microseconds()
+}
 
 // Offset is how far this node's wall clock is ahead of the members' median.
 func (c *Clocks) Offset() time.Duration { return time.Duration(c.off.Load()) * time.Microsecond }
@@ -116,7 +118,7 @@ func (c *Clocks) report() []byte {
 	r := c.line.Read()
 	var agreed int64
 	if sure {
-		agreed = max(r.Time.UnixMicro(), 1)
+		agreed = max(c.line.Unskipped().UnixMicro(), 1)
 	}
 	b := make([]byte, 0, clockReportFull)
 	for _, t := range []int64{c.wall().UnixMicro(), agreed, r.Meet, heldMicros(c.line.Held())} {

@@ -33,6 +33,9 @@ type Timeline struct {
 	enabled atomic.Pointer[func() bool]
 	scale   atomic.Pointer[scale] // replaced under mu
 
+	skips   *Skips // nil outside simulations
+	sleeper atomic.Pointer[Sleeper]
+
 	mu       sync.Mutex // held for arithmetic only
 	accepted time.Time  // the newest stamp that the cluster has accepted
 	held     time.Time  // the newest stamp that this node had when it started
@@ -72,14 +75,15 @@ func (l *Timeline) Enabled() bool {
 func (l *Timeline) Read() Reading { return l.readIn(l.scale.Load()) }
 
 func (l *Timeline) readIn(s *scale) Reading {
-	return Reading{Time: time.UnixMicro(s.base + time.Since(l.born).Microseconds()), Meet: s.meet}
+	passed := time.Since(l.born) + l.skips.Total()
+	return Reading{Time: time.UnixMicro(s.base + passed.Microseconds()), Meet: s.meet}
 }
 
 // StampsAgo returns a time of stamps that all nodes had reached d ago. After the stamps have leapt, that is far more
 // than d before their present time.
 func (l *Timeline) StampsAgo(d time.Duration) time.Time {
 	s := l.scale.Load()
-	then := l.readIn(s).Stamps().Add(-d)
+	then := l.readIn(s).Stamps().Add(-d - l.skips.within(d+Tolerance))
 	if s.leap.By > 0 && time.Since(s.leap.At) < d+Tolerance { // other nodes leap a little later
 		return then.Add(-s.leap.By)
 	}

@@ -64,15 +64,11 @@ func (c *Cluster) TryRestore(n *node.Node, dir string) error {
 	if err != nil {
 		return err
 	}
-	var services []string
-	for _, s := range chain.Newest().Services {
-		services = append(services, s.Name)
-	}
 	client := c.backupClient(n)
 	if err := restore.Into(client).Buckets(ctx, chain.Newest().Buckets, &view, c.Logf); err != nil {
 		return err
 	}
-	return restore.Into(client).Partitions(ctx, chain, services)
+	return restore.Into(client).Partitions(ctx, chain, servicesOf(chain))
 }
 
 func (c *Cluster) backupClient(n *node.Node) *backupclient.Client {

@@ -38,6 +38,8 @@ type Cluster struct {
 
 	t        testing.TB
 	world    *sim.World // nil in real time
+	calendar *calendar  // nil in real time
+	founders int        // how many nodes it was started with
 	outside  *sim.Machine
 	spec     Spec
 	timeline *timeline
@@ -78,7 +80,7 @@ func (s Simulation) Run(t *testing.T, n int, cfg node.Config, story func(t *test
 	sim.BubbleWithin(t, s.Limit, func(t *testing.T) {
 		t.Helper()
 		w := sim.NewWorld(t, s.Seed)
-		c := &Cluster{Seed: s.Seed, world: w, outside: w.NewMachine("client"), timeline: newTimeline()}
+		c := &Cluster{Seed: s.Seed, world: w, calendar: new(calendar), outside: w.NewMachine("client"), timeline: newTimeline()}
 		bubble.SetTimeline(t, func() string { return c.timeline.report(c.Seed) })
 		c.start(t, n, cfg, opts)
 		story(t, c)
@@ -108,11 +110,15 @@ func (c *Cluster) start(t testing.TB, n int, cfg node.Config, opts []Option) {
 	cfg.Name = ""
 	cfg.Dir = ""
 	c.t = t
+	c.founders = n
 	c.hosts = make(map[string]*host)
 	c.timeline = cmp.Or(c.timeline, newTimeline())
 	c.spec = Spec{Config: cfg}.with(opts)
 	if c.world == nil {
 		testenv.TempDir(t) // creates the parent of the nodes' directories, so that it is removed only after they have stopped
+	} else {
+		c.spec.Skips = &c.calendar.skips
+		c.calendar.add(c)
 	}
 	t.Cleanup(c.close)
 	for range n {

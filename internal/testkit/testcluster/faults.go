@@ -129,6 +129,7 @@ func (c *Cluster) Heal() {
 // A Fault is something that goes wrong without destroying stored data. [Cluster.Recover] ends it.
 type Fault struct {
 	Name  string
+	Kind  Kinds
 	Reach Reach
 	// Partitions is set if running nodes may take each other for dead. Leaderless data with one replica
 	// keeps its guarantees only without that.
@@ -136,6 +137,20 @@ type Fault struct {
 	// Begin injects the fault. victim is the node that it strikes, unless it strikes many.
 	Begin func(c *Cluster, r *rand.Rand, victim *node.Node)
 }
+
+// Kinds is a set of the things that can go wrong. Package ringcoretest exports the values.
+type Kinds uint
+
+// The kinds of faults.
+const (
+	Crashes Kinds = 1 << iota
+	Pauses
+	BadLinks
+	BadDisks
+	BadClocks
+
+	AllKinds = Crashes | Pauses | BadLinks | BadDisks | BadClocks
+)
 
 // Reach says what a fault does to the cluster.
 type Reach int
@@ -150,39 +165,39 @@ const (
 
 // Faults are those that random runs choose from.
 var Faults = []Fault{
-	{"power failure", Fails, false, func(c *Cluster, _ *rand.Rand, v *node.Node) { c.Kill(v) }},
-	{"kill -9", Fails, false, func(c *Cluster, _ *rand.Rand, v *node.Node) { c.Crash(v) }},
-	{"stop", Fails, false, func(c *Cluster, _ *rand.Rand, v *node.Node) { _ = c.TryStop(v) }}, // its disk may be failing
-	{"pause", Fails, true, func(c *Cluster, _ *rand.Rand, v *node.Node) { c.Pause(v) }},
-	{"isolation", Fails, true, func(c *Cluster, _ *rand.Rand, v *node.Node) { c.Isolate(v) }},
-	{"no connections in", Fails, true, linksOf(sim.Link{Firewall: true}, sim.Link{})},
-	{"no connections out", Hinders, true, linksOf(sim.Link{}, sim.Link{Firewall: true})},
-	{"no packets in", Fails, true, linksOf(sim.Link{Broken: true}, sim.Link{})},
-	{"no packets out", Fails, true, linksOf(sim.Link{}, sim.Link{Broken: true})},
-	{"broken link", Hinders, true, oneLink((*Cluster).Cut)},
-	{"one-way link", Hinders, true, oneLink((*Cluster).CutOneWay)},
-	{"stalling process", Slows, true, func(c *Cluster, r *rand.Rand, v *node.Node) {
+	{"power failure", Crashes, Fails, false, func(c *Cluster, _ *rand.Rand, v *node.Node) { c.Kill(v) }},
+	{"kill -9", Crashes, Fails, false, func(c *Cluster, _ *rand.Rand, v *node.Node) { c.Crash(v) }},
+	{"stop", Crashes, Fails, false, func(c *Cluster, _ *rand.Rand, v *node.Node) { _ = c.TryStop(v) }}, // its disk may be failing
+	{"pause", Pauses, Fails, true, func(c *Cluster, _ *rand.Rand, v *node.Node) { c.Pause(v) }},
+	{"isolation", BadLinks, Fails, true, func(c *Cluster, _ *rand.Rand, v *node.Node) { c.Isolate(v) }},
+	{"no connections in", BadLinks, Fails, true, linksOf(sim.Link{Firewall: true}, sim.Link{})},
+	{"no connections out", BadLinks, Hinders, true, linksOf(sim.Link{}, sim.Link{Firewall: true})},
+	{"no packets in", BadLinks, Fails, true, linksOf(sim.Link{Broken: true}, sim.Link{})},
+	{"no packets out", BadLinks, Fails, true, linksOf(sim.Link{}, sim.Link{Broken: true})},
+	{"broken link", BadLinks, Hinders, true, oneLink((*Cluster).Cut)},
+	{"one-way link", BadLinks, Hinders, true, oneLink((*Cluster).CutOneWay)},
+	{"stalling process", Pauses, Slows, true, func(c *Cluster, r *rand.Rand, v *node.Node) {
 		c.Stutter(v, Between(r, 50*time.Millisecond, 700*time.Millisecond), Between(r, 25*time.Millisecond, 300*time.Millisecond))
 	}},
-	{"slow network", Slows, true, func(c *Cluster, r *rand.Rand, v *node.Node) {
+	{"slow network", BadLinks, Slows, true, func(c *Cluster, r *rand.Rand, v *node.Node) {
 		l := sim.Link{Delay: Between(r, 5*time.Millisecond, 200*time.Millisecond)}
 		linksOf(l, l)(c, r, v)
 	}},
-	{"packet loss", Slows, true, func(c *Cluster, r *rand.Rand, v *node.Node) {
+	{"packet loss", BadLinks, Slows, true, func(c *Cluster, r *rand.Rand, v *node.Node) {
 		l := sim.Link{Loss: 0.02 + 0.3*r.Float64()}
 		linksOf(l, l)(c, r, v)
 	}},
-	{"slow disk", Slows, false, onDisk(func(d *sim.Disk, r *rand.Rand) { d.CommitTime = Between(r, 10*time.Millisecond, 500*time.Millisecond) })},
-	{"hung disk", Slows, false, onDisk(func(d *sim.Disk, _ *rand.Rand) { d.Hung = true })},
-	{"full disk", Hinders, false, func(c *Cluster, _ *rand.Rand, v *node.Node) { c.FillDisk(v) }},
-	{"disk without a free byte", Hinders, false, onDisk(func(d *sim.Disk, _ *rand.Rand) { d.Free = 0 })},
-	{"failing disk", Hinders, false, onDisk(func(d *sim.Disk, _ *rand.Rand) { d.Fault = failSyncs })},
-	{"wrong clock", Hinders, false, func(c *Cluster, r *rand.Rand, v *node.Node) {
+	{"slow disk", BadDisks, Slows, false, onDisk(func(d *sim.Disk, r *rand.Rand) { d.CommitTime = Between(r, 10*time.Millisecond, 500*time.Millisecond) })},
+	{"hung disk", BadDisks, Slows, false, onDisk(func(d *sim.Disk, _ *rand.Rand) { d.Hung = true })},
+	{"full disk", BadDisks, Hinders, false, func(c *Cluster, _ *rand.Rand, v *node.Node) { c.FillDisk(v) }},
+	{"disk without a free byte", BadDisks, Hinders, false, onDisk(func(d *sim.Disk, _ *rand.Rand) { d.Free = 0 })},
+	{"failing disk", BadDisks, Hinders, false, onDisk(func(d *sim.Disk, _ *rand.Rand) { d.Fault = failSyncs })},
+	{"wrong clock", BadClocks, Hinders, false, func(c *Cluster, r *rand.Rand, v *node.Node) {
 		skew := Between(r, 100*time.Millisecond, 24*time.Hour) * time.Duration(2*r.IntN(2)-1)
 		c.Logf("the clock of %s is off by %v", v.Name(), skew)
 		c.Machine(v).SetClock(skew)
 	}},
-	{"restarts", Hinders, false, func(c *Cluster, r *rand.Rand, v *node.Node) {
+	{"restarts", Crashes, Hinders, false, func(c *Cluster, r *rand.Rand, v *node.Node) {
 		for range 1 + r.IntN(3) {
 			c.Kill(v)
 			time.Sleep(Between(r, time.Millisecond, time.Second))
@@ -190,11 +205,11 @@ var Faults = []Fault{
 			time.Sleep(Between(r, time.Millisecond, 2*time.Second))
 		}
 	}},
-	{"split", Disrupts, true, func(c *Cluster, r *rand.Rand, _ *node.Node) {
+	{"split", BadLinks, Disrupts, true, func(c *Cluster, r *rand.Rand, _ *node.Node) {
 		nodes := shuffled(r, c.Nodes())
 		c.Isolate(nodes[:len(nodes)/2]...)
 	}},
-	{"random broken links", Disrupts, true, func(c *Cluster, r *rand.Rand, _ *node.Node) {
+	{"random broken links", BadLinks, Disrupts, true, func(c *Cluster, r *rand.Rand, _ *node.Node) {
 		for _, from := range c.Nodes() {
 			for _, to := range c.Others(from) {
 				if r.IntN(3) == 0 {
@@ -203,8 +218,8 @@ var Faults = []Fault{
 			}
 		}
 	}},
-	{"power failure of all", Disrupts, false, onAll((*Cluster).Kill)},
-	{"all disks full", Disrupts, false, onAll((*Cluster).FillDisk)},
+	{"power failure of all", Crashes, Disrupts, false, onAll((*Cluster).Kill)},
+	{"all disks full", BadDisks, Disrupts, false, onAll((*Cluster).FillDisk)},
 }
 
 // linksOf is a fault of all links to the victim, and of all from it.
@@ -294,16 +309,22 @@ func (c *Cluster) Recover(nodes ...*node.Node) {
 // At the end all nodes that ran at the start run again, and the cluster has settled.
 func (c *Cluster) RandomFaults(d time.Duration) {
 	c.t.Helper()
+	c.RandomFaultsOf(AllKinds, d)
+}
+
+// RandomFaultsOf is RandomFaults with only some kinds of faults.
+func (c *Cluster) RandomFaultsOf(kinds Kinds, d time.Duration) {
+	c.t.Helper()
 	c.World()
 	c.mu.Lock()
 	c.draws++
 	r := rand.New(rand.NewPCG(c.Seed, c.draws))
 	c.mu.Unlock()
 	nodes := c.Nodes()
-	faults := Faults
+	faults := slices.DeleteFunc(slices.Clone(Faults), func(f Fault) bool { return f.Kind&kinds == 0 })
 	overlap := 2
 	if c.inMemory() {
-		faults = slices.DeleteFunc(slices.Clone(faults), func(f Fault) bool { return f.Reach == Disrupts })
+		faults = slices.DeleteFunc(faults, func(f Fault) bool { return f.Reach == Disrupts })
 		overlap = 1
 	}
 	for end := time.Now().Add(d); time.Now().Before(end); {

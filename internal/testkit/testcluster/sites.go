@@ -23,7 +23,7 @@ func (c *Cluster) Site(n int, cfg node.Config, opts ...Option) *Cluster {
 	c.t.Helper()
 	c.mu.Lock()
 	c.sites++
-	site := &Cluster{Seed: c.Seed, world: c.World(), outside: c.outside, made: 100 * c.sites, timeline: c.timeline, other: true}
+	site := &Cluster{Seed: c.Seed, world: c.World(), calendar: c.calendar, outside: c.outside, made: 100 * c.sites, timeline: c.timeline, other: true}
 	c.mu.Unlock()
 	site.start(c.t, n, cfg, append(opts, func(s *Spec) { s.Off |= c.spec.Off }))
 	return site

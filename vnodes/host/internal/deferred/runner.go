@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/clustertime"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/messages"
@@ -35,7 +36,8 @@ type runner struct {
 
 	// Part.mu guards these.
 	news                     news
-	firstTimer, firstMessage uint64 // for Status; 0 if there is none
+	firstTimer, firstMessage uint64            // for Status; 0 if there is none
+	due                      []clustertime.Due // for Part.Due
 
 	standing  standing
 	paused    bool           // an operator has paused the service's calls
@@ -77,6 +79,7 @@ func (r *runner) run() {
 		}
 		r.holdEnds = r.part.slots.HoldEnds()
 		r.paused = r.v.Paused()
+		r.publishDue()
 		wait := max(r.untilDue(), time.Until(r.notBefore), r.untilRested())
 		if wait <= 0 {
 			r.advance()

@@ -24,14 +24,21 @@ const (
 	surveyRest = 100 // if it has found nothing
 )
 
-// Sweep periodically sweeps the vnodes that have expired records, until the host stops.
-func Sweep(t *slot.Table) {
+// Sweep periodically sweeps the vnodes that have expired records, until the host stops. It also sweeps when
+// a simulation has skipped time.
+func Sweep(t *slot.Table, skipped <-chan struct{}) {
 	every := t.Config.SweepEvery
 	untilNext := func() time.Duration {
 		now := t.Now()
 		return now.Truncate(every).Add(every).Sub(now)
 	}
-	for system.Sleep(t.Ctx, untilNext()) {
+	for {
+		select {
+		case <-time.After(untilNext()):
+		case <-skipped:
+		case <-t.Ctx.Done():
+			return
+		}
 		if !t.Transfers.Alone() && !slices.ContainsFunc(t.Transfers.Others(), t.Config.Up) {
 			continue
 		}

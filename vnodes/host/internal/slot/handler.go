@@ -72,6 +72,9 @@ func (t *txn) contain(call contain.Call, user vnodes.Vnode, fn handlerFunc) ([]b
 	if result.Failure == nil {
 		t.handler.host.runner = nil // it goes on to other calls
 	}
+	if t.v.env.Handlers.Witnessed() {
+		t.tellWitness(call.Kind)
+	}
 	return result.Reply, result.Err
 }
 
@@ -80,7 +83,11 @@ func (t *txn) trust(body []byte, user vnodes.Vnode, fn handlerFunc) ([]byte, err
 	t.handler.fn = fn
 	t.handler.user = user
 	t.handler.body = body
-	return (*handling)(t).Handle(nil)
+	reply, err := (*handling)(t).Handle(nil)
+	if t.v.env.Handlers.Witnessed() {
+		t.tellWitness(contain.Command)
+	}
+	return reply, err
 }
 
 // abandoned reports whether the user's code may still be using t's handle.

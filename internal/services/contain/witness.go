@@ -1,0 +1,29 @@
+package contain
+
+// Witness is told of the commands and tasks that a simulated node has run, so that a test can strike at one of them.
+// Its methods must not block, and neither must the function that they return.
+type Witness interface {
+	// CommandRan is called before anything of the command is stored. Unless decided is nil, that is called when the
+	// command is committed or refused, before its caller learns of it.
+	CommandRan(Name) (decided func())
+	// TaskRan is called when a task has succeeded. It reports whether the result is to be dropped, and the task run again.
+	TaskRan(Name) (again bool)
+}
+
+// Witnessed reports whether the pool has a Witness.
+func (p *Pool) Witnessed() bool { return p.cfg.Witness != nil }
+
+// CommandRan tells the pool's Witness of c.
+func (p *Pool) CommandRan(c *Call) (decided func()) { return p.cfg.Witness.CommandRan(c.name()) }
+
+// witnessTask tells the pool's Witness of a task that has succeeded, and returns the result that counts.
+func (p *Pool) witnessTask(c *Call, h Handler, first Result) Result {
+	if first.Err != nil || c.Ctx.Err() != nil {
+		return first
+	}
+	again := p.cfg.Witness.TaskRan(c.name())
+	if !again {
+		return first
+	}
+	return p.runOnce(c, h)
+}

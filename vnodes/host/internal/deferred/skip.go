@@ -1,0 +1,40 @@
+package deferred
+
+import (
+	"time"
+
+	"github.com/ringcore/ringcore/internal/platform/clustertime"
+	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
+)
+
+// Due returns when the next calls of this node's slots are to run, for a simulation that skips idle time. A follower's
+// calls may have run already.
+func (d *Part) Due() (all []clustertime.Due) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, r := range d.runners {
+		all = append(all, r.due...)
+	}
+	return all
+}
+
+// publishDue notes the runner's lanes for Part.Due. It does nothing outside simulations.
+func (r *runner) publishDue() {
+	if r.Config.Timeline.Skips() == nil {
+		return
+	}
+	r.part.mu.Lock()
+	defer r.part.mu.Unlock()
+	r.due = r.due[:0]
+	add := func(l hidden.Lane, at time.Time) {
+		r.due = append(r.due, clustertime.Due{Service: r.v.Service.Name, Partition: int(r.v.ID.Partition), Lane: string(l), At: at})
+	}
+	if r.needsSearch { // any call may be due
+		add("", time.Time{})
+	}
+	for l, first := range r.lanes {
+		if !r.paused || l.IsOutbox() {
+			add(l, time.UnixMicro(int64(first)))
+		}
+	}
+}

@@ -1,0 +1,28 @@
+package host
+
+import (
+	"github.com/ringcore/ringcore/internal/platform/clustertime"
+	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/vnodes/host/internal/follow"
+)
+
+// allowSkips lets a simulation skip the host's idle time. The channel gets a value after a skip; it is nil outside
+// simulations.
+func (m *Manager) allowSkips() <-chan struct{} {
+	line := m.env.Config.Timeline
+	if line.Skips() == nil {
+		return nil
+	}
+	skipped := make(chan struct{}, 1)
+	wake := func() {
+		m.deferred.Wake()
+		for _, v := range m.slots.All() {
+			if follow.Any(v) {
+				follow.Of(v).WakeAll()
+			}
+		}
+		system.Wake(skipped)
+	}
+	line.SetSleeper(&clustertime.Sleeper{Due: m.deferred.Due, Wake: wake})
+	return skipped
+}
