@@ -24,6 +24,7 @@ type Cluster struct {
 	t         testing.TB
 	nodes     *testcluster.Cluster
 	simulated bool
+	opts      []testcluster.Option // of every node
 }
 
 // Simulate calls test in virtual time, with a settled cluster of n nodes on simulated machines. The package's
@@ -32,6 +33,12 @@ type Cluster struct {
 // All nodes use cfg, except that Simulate sets Name (n1, n2 and so on), Dir, Join and the addresses, which are in
 // 127.1.0.0/16. Partitions defaults to 16. Timeouts are those of production.
 func Simulate(t *testing.T, n int, cfg ringcore.Config, test func(t *testing.T, c *Cluster)) {
+	t.Helper()
+	simulate(t, n, cfg, test)
+}
+
+// simulate is Simulate with options, which also apply to nodes that get another Config.
+func simulate(t *testing.T, n int, cfg ringcore.Config, test func(t *testing.T, c *Cluster), opts ...testcluster.Option) {
 	t.Helper()
 	base := nodeConfig(cfg, true)
 	base.Name = "n1"
@@ -42,8 +49,8 @@ func Simulate(t *testing.T, n int, cfg ringcore.Config, test func(t *testing.T, 
 	s := testcluster.Simulation{Seed: testenv.SeedOr(t, uint64(rand.Uint32())), Limit: limit(t)}
 	s.Run(t, n, base, func(t *testing.T, nodes *testcluster.Cluster) {
 		t.Helper()
-		test(t, &Cluster{t: t, nodes: nodes, simulated: true})
-	})
+		test(t, &Cluster{t: t, nodes: nodes, simulated: true, opts: opts})
+	}, opts...)
 }
 
 // limit is the virtual time that a test may take unless it calls Cluster.Limit.
@@ -104,6 +111,9 @@ func (c *Cluster) with(cfg ringcore.Config) testcluster.Option {
 		s.Dir = old.Dir
 		s.Addr = old.Addr
 		s.Partitions = old.Partitions
+		for _, apply := range c.opts {
+			apply(s)
+		}
 	}
 }
 

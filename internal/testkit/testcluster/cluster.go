@@ -13,6 +13,7 @@ import (
 	"github.com/ringcore/ringcore/internal/node"
 	"github.com/ringcore/ringcore/internal/platform/fastpath"
 	"github.com/ringcore/ringcore/internal/platform/network"
+	"github.com/ringcore/ringcore/internal/services/contain"
 	"github.com/ringcore/ringcore/internal/testkit/sim"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/internal/testkit/testenv/bubble"
@@ -26,6 +27,8 @@ type Spec struct {
 
 	// Tap, if not nil, wraps the network of the node's simulated machine.
 	Tap func(network.Network) network.Network
+	// WitnessOf, if not nil, makes the Witness of the named node.
+	WitnessOf func(node string) contain.Witness
 }
 
 // An Option changes the Spec of a node, also for its later restarts.

@@ -137,6 +137,9 @@ func (c *Cluster) open(h *host) (*node.Node, error) {
 			s.Now = m.Now
 		}
 	}
+	if s.WitnessOf != nil {
+		s.Witness = s.WitnessOf(s.Name)
+	}
 	if err := c.certify(&s); err != nil {
 		return nil, fmt.Errorf("make a certificate for %s: %w", s.Name, err)
 	}

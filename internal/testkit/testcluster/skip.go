@@ -3,6 +3,7 @@ package testcluster
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ringcore/ringcore/internal/node/view"
@@ -20,7 +21,8 @@ const (
 
 // calendar is the time of a simulation, which all its sites share.
 type calendar struct {
-	skips clustertime.Skips
+	skips   clustertime.Skips
+	outages atomic.Int32 // nodes that a Saboteur is about to restart: nobody knows their timers meanwhile
 
 	mu    sync.Mutex
 	sites []*Cluster
@@ -48,13 +50,18 @@ func (c *Cluster) Skip(d time.Duration) {
 	c.World()
 	c.Logf("skip %v", d)
 	end := c.Now().Add(d)
+	latest := end.Add(skipOvertime)
 	look := lookout{calendar: c.calendar}
 	lastLeap := time.Now()
 	for c.t.Context().Err() == nil {
 		time.Sleep(min(max(time.Since(lastLeap)/20, skipPoll), skipOvertime/10))
+		if c.calendar.outages.Load() > 0 {
+			latest = end.Add(skipPatience) // what the outage delays is still to run
+			continue
+		}
 		left := end.Sub(c.Now()).Truncate(time.Microsecond)
 		idle := look.idleFor(max(left, time.Microsecond))
-		if left <= 0 && idle > 0 || left <= -skipOvertime {
+		if left <= 0 && idle > 0 || c.Now().After(latest) {
 			return
 		}
 		if idle > 0 {
@@ -111,16 +118,25 @@ func (c *Cluster) dueCalls() map[clustertime.Due]time.Duration {
 	}
 	nodes := c.sleepers()
 	leaders := make(map[partition][]*view.Cluster)
+	unapplied := make(map[partition]bool)
 	for _, parts := range nodes {
 		groups, _ := parts.Vnodes.Groups()
 		for _, g := range groups {
+			p := partition{g.Service, int(g.Partition)}
+			if g.Applied < g.Last {
+				unapplied[p] = true
+			}
 			if g.Leads {
-				p := partition{g.Service, int(g.Partition)}
 				leaders[p] = append(leaders[p], parts)
 			}
 		}
 	}
 	waits := make(map[clustertime.Due]time.Duration)
+	for p := range unapplied {
+		if len(leaders[p]) == 0 { // its last entries may have set timers
+			waits[clustertime.Due{Service: p.service, Partition: p.index}] = 0
+		}
+	}
 	for _, parts := range nodes {
 		for _, call := range parts.Clocks.Timeline().Sleeper().Due() {
 			led := leaders[partition{call.Service, call.Partition}]

@@ -1,6 +1,7 @@
 package testcluster
 
 import (
+	"context"
 	"fmt"
 	"log/slog"
 	"os"
@@ -29,11 +30,12 @@ type timeline struct {
 	lines   []string // what the test and the nodes have logged
 	stopped bool
 
-	warnings []string // of services, each once
+	warnings []string                           // of services, each once
+	awaited  map[string]context.CancelCauseFunc // by the kind of warning; see FirstWarning
 }
 
 func newTimeline() *timeline {
-	l := &timeline{began: time.Now()}
+	l := &timeline{began: time.Now(), awaited: make(map[string]context.CancelCauseFunc)}
 	l.live = l.level.UnmarshalText([]byte(os.Getenv("RINGCORE_TEST_LOG"))) == nil
 	return l
 }

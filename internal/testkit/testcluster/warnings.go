@@ -2,6 +2,7 @@ package testcluster
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"slices"
 
@@ -21,20 +22,33 @@ func (c warningCatcher) Handle(_ context.Context, r slog.Record) error {
 	if r.Message != vnodehost.WarningMessage {
 		return nil
 	}
+	attrs := make(map[string]string)
 	for a := range r.Attrs {
-		if a.Key == "text" {
-			c.timeline.addWarning(a.Value.String())
-		}
+		attrs[a.Key] = a.Value.String()
 	}
+	c.timeline.addWarning(attrs["kind"], attrs["text"])
 	return nil
 }
 
-func (l *timeline) addWarning(text string) {
+func (l *timeline) addWarning(kind, text string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if tell := l.awaited[kind]; tell != nil {
+		tell(errors.New(text))
+	}
 	if !slices.Contains(l.warnings, text) {
 		l.warnings = append(l.warnings, text)
 	}
+}
+
+// FirstWarning returns a context that ends at the next warning of a kind, with its text as the cause. Call it once for
+// a kind.
+func (c *Cluster) FirstWarning(kind string) context.Context {
+	c.timeline.mu.Lock()
+	defer c.timeline.mu.Unlock()
+	ctx, tell := context.WithCancelCause(context.Background())
+	c.timeline.awaited[kind] = tell
+	return ctx
 }
 
 // Warnings returns what the services have warned of so far, on any node.

@@ -1,0 +1,184 @@
+package ringcoretest
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"runtime/debug"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/internal/testkit/testcluster"
+)
+
+// Package workflow knows these two names.
+const (
+	replayCapability = "ringcoretest.replay" // has each turn replayed and compared
+	heldWarning      = "run_held"
+)
+
+const (
+	// mostSteps bounds a test whose cost is the square of its steps.
+	mostSteps = 500
+	// stuckAfter is how much longer than twice its first run a scenario may take in virtual time.
+	stuckAfter = 5 * time.Minute
+)
+
+// CrashAtEachStep checks that a scenario holds wherever a node dies. It runs it as [Simulate] does, and notes its steps:
+// the commands, timers, messages and tasks of cfg.Services. Then it repeats it in subtests, each with a new cluster:
+//
+//   - for each task, with that task run twice under one run.ID;
+//   - for each other step, with its node killed just before the commit, and again just after. The node is back a second
+//     later, and every task runs twice.
+//
+// Workflows are also replayed at each turn, and a run that is held fails the test at once. The first failure ends the
+// test and names its step; go test -run repeats that subtest.
+//
+// The scenario must reset its fakes first, call through [Cluster.Client] with t.Context(), wait for the outcome, and check
+// it. It should stop no node itself. A command of a service with one replica may fail with ringcore.ErrMaybe. A scenario
+// may have 500 steps.
+//
+// Variables of your package survive a kill. State that is kept there shows only if a repeated command changes it again.
+func CrashAtEachStep(t *testing.T, n int, cfg ringcore.Config, scenario func(t *testing.T, c *Cluster)) {
+	t.Helper()
+	test := crashTest{nodes: n, cfg: cfg, scenario: scenario}
+	first := test.run(t, trial{})
+	if len(first.steps) == 0 || len(first.steps) > mostSteps {
+		t.Fatalf("the scenario has run %d commands and tasks of Config.Services, and CrashAtEachStep takes 1 to %d: "+
+			"wait for its outcome, or split it", len(first.steps), mostSteps)
+	}
+	test.patience = 2*first.took + stuckAfter
+	for _, tr := range trialsOf(first.steps) {
+		passed := t.Run(tr.name(), func(t *testing.T) { test.run(t, tr) })
+		if !passed {
+			t.Fatalf("the scenario fails at step %d of %d, %v, %s", tr.number, len(first.steps), tr.step, blows[tr.blow].failure)
+		}
+	}
+}
+
+var blows = map[testcluster.Blow]struct{ name, failure string }{
+	testcluster.RunTwice: {"twice", "when that runs twice. A task runs at least once: give run.ID to the other system as an idempotency key"},
+	testcluster.KillBefore: {"before commit", "when its node dies just before the commit. The handler then runs again: " +
+		"keep all state in tx, and leave other effects to tasks"},
+	testcluster.KillAfter: {"after commit", "when its node dies just after the commit. The next leader has only what is in tx, " +
+		"and a caller that repeats a command needs an idempotency key"},
+}
+
+// trial is one run of a scenario. The zero value has no fault.
+type trial struct {
+	number int // of the step, from 1
+	step   testcluster.Step
+	blow   testcluster.Blow
+}
+
+func (tr trial) name() string {
+	return fmt.Sprintf("step %d %s %s", tr.number, cmp.Or(tr.step.Method, tr.step.Kind), blows[tr.blow].name)
+}
+
+// trialsOf puts the tasks first. They run twice in all later trials, which would get the blame for them.
+func trialsOf(steps []testcluster.Step) []trial {
+	var tasks, commands []trial
+	for i, step := range steps {
+		if step.IsTask() {
+			tasks = append(tasks, trial{i + 1, step, testcluster.RunTwice})
+		} else {
+			commands = append(commands, trial{i + 1, step, testcluster.KillBefore}, trial{i + 1, step, testcluster.KillAfter})
+		}
+	}
+	return slices.Concat(tasks, commands)
+}
+
+// crashTest is one call of CrashAtEachStep.
+type crashTest struct {
+	nodes    int
+	cfg      ringcore.Config
+	scenario func(t *testing.T, c *Cluster)
+	patience time.Duration // for one run; no limit if 0
+}
+
+// course is how a run of a scenario went.
+type course struct {
+	steps []testcluster.Step
+	took  time.Duration
+}
+
+func (test *crashTest) run(t *testing.T, tr trial) (went course) {
+	t.Helper()
+	saboteur := &testcluster.Saboteur{Blow: tr.blow, At: tr.step}
+	for _, s := range test.cfg.Services {
+		saboteur.Services = append(saboteur.Services, s.Name)
+	}
+	simulate(t, test.nodes, test.cfg, func(t *testing.T, c *Cluster) {
+		t.Helper()
+		c.awaitReplays()
+		began := time.Now()
+		saboteur.Begin(c.nodes)
+		failure := test.play(t, c)
+		steps, struck := saboteur.End()
+		if failure != nil {
+			t.Fatal(failure)
+		}
+		if tr.blow != testcluster.NoBlow && struck.Nth == 0 {
+			t.Logf("this run has ended without %v, so nothing was struck", tr.step)
+		}
+		went = course{steps, time.Since(began)}
+	}, saboteur.Option, withReplays)
+	return went
+}
+
+// play runs the scenario on a goroutine of its own, so that it need not wait for one that cannot end. Such a one is
+// ended by t.Context().
+func (test *crashTest) play(t *testing.T, c *Cluster) error {
+	held := c.nodes.FirstWarning(heldWarning)
+	var stuck <-chan time.Time
+	if test.patience > 0 {
+		stuck = time.After(test.patience)
+	}
+	ended := make(chan struct{})
+	t.Cleanup(func() { awaitScenario(t, ended) })
+	go func() {
+		defer close(ended)
+		defer func() {
+			if why := recover(); why != nil {
+				t.Errorf("the scenario has panicked: %v\n%s", why, debug.Stack())
+			}
+		}()
+		test.scenario(t, c)
+	}()
+	select {
+	case <-ended:
+	case <-held.Done():
+	case <-stuck:
+		return fmt.Errorf("the scenario has not ended after %v of virtual time", test.patience.Round(time.Second))
+	}
+	return context.Cause(held)
+}
+
+// awaitScenario waits for a scenario whose context has ended. One that ignores that may still end with its nodes.
+func awaitScenario(t *testing.T, ended <-chan struct{}) {
+	select {
+	case <-ended:
+	case <-time.After(time.Minute):
+		t.Error("the scenario still runs: have its calls and waits end with t.Context()")
+	}
+}
+
+func withReplays(s *testcluster.Spec) {
+	s.Capabilities = append(slices.Clip(s.Capabilities), ringcore.Capability{Name: replayCapability, Newest: 1})
+}
+
+// awaitReplays waits until all nodes know that all have the replayCapability.
+func (c *Cluster) awaitReplays() {
+	c.t.Helper()
+	for _, n := range c.nodes.Nodes() {
+		Eventually(c.t, n.Name()+" replays workflows", func() error {
+			if n.Parts().Capability(replayCapability) == 0 {
+				return errors.New("a member lacks the capability " + replayCapability)
+			}
+			return nil
+		})
+	}
+}
