@@ -37,8 +37,8 @@ type Program struct {
 	Config ringcore.Config
 
 	// Handler returns the program's own HTTP handler, for a node that is ready. It is served at --listen, by
-	// default 127.0.0.1 with the port of --addr + 4, without TLS or authentication. When the node stops,
-	// running requests get five seconds.
+	// default 127.0.0.1 with the port of --addr + 4, without authentication, and with TLS if --listen-cert
+	// is set. When the node stops, running requests get five seconds.
 	Handler func(n *ringcore.Node) http.Handler
 
 	// Run does background work beside a node that is ready, until ctx ends. The node is closed after it has
@@ -48,6 +48,10 @@ type Program struct {
 	// Flags defines more settings of start and dev. As the others, each is also an environment variable and a
 	// key of the file. Flags may be called several times, and must only define flags.
 	Flags func(fs *flag.FlagSet)
+
+	// Authenticate names the end user of a request; see [ringcore.Node.PublicHandler]. If it is set, the Public methods
+	// are served at --listen under /v1/services/, and Handler gets all other paths.
+	Authenticate func(r *http.Request) (caller string, err error)
 }
 
 // Main runs the command that os.Args names, and exits. The dev command runs several nodes in this process,

@@ -278,6 +278,8 @@ type Program struct {
 	Handler func(*ringcore.Node) http.Handler
 	Run     func(context.Context, *ringcore.Node) error
 	Flags   func(*flag.FlagSet)
+
+	Authenticate func(*http.Request) (string, error)
 }
 
 // Name returns the name of the binary.

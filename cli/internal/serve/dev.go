@@ -31,6 +31,7 @@ type devOptions struct {
 	dir      string
 	basePort int
 	secure   bool
+	listen   Listen
 	node     ringcore.Config // what all nodes have in common
 }
 
@@ -67,6 +68,9 @@ func (a *app) devCommand() *cobra.Command {
 			if err := o.prepareCerts(); err != nil {
 				return err
 			}
+			if err := o.prepareListen(&a.Program); err != nil {
+				return err
+			}
 			configs, left, err := o.configs()
 			if err != nil {
 				return err
@@ -84,7 +88,7 @@ func (a *app) devCommand() *cobra.Command {
 				}
 				defer traced()
 			}
-			d := &devCluster{app: a, dir: o.dir, configs: configs}
+			d := &devCluster{app: a, dir: o.dir, configs: configs, listen: o.listen}
 			ctx, done := a.standing(cmd.Context(), o.node.Logger)
 			defer done()
 			return d.run(ctx)
@@ -102,6 +106,7 @@ func (a *app) devCommand() *cobra.Command {
 	addLogFlags(cmd, &level, &format, "warn")
 	f.StringVar(&file, "config", "", "TOML file with settings")
 	a.addProgramFlags(cmd)
+	a.addListenTLSFlags(cmd, &o.listen)
 	return cmd
 }
 
@@ -177,6 +182,7 @@ func offOrDefault(addr string) string {
 // each node has one more, which starts it and waits until it ends.
 type devCluster struct {
 	app     *app
+	listen  Listen
 	dir     string
 	configs []ringcore.Config
 	events  chan devEvent  // from the nodes' goroutines, each of which sends at most twice
@@ -274,7 +280,7 @@ func (d *devCluster) ended(e devEvent) error {
 // runNode starts one node and waits until it ends.
 func (d *devCluster) runNode(ctx context.Context, cfg ringcore.Config) {
 	e := devEvent{name: cfg.Name, kind: nodeNotStarted}
-	e.left, e.err = d.app.serve(ctx, Node{Config: cfg}, func(i ready) {
+	e.left, e.err = d.app.serve(ctx, Node{Config: cfg, Listen: d.listen}, func(i ready) {
 		e.kind = nodeStopped
 		d.events <- devEvent{name: cfg.Name, kind: nodeServes, info: i}
 	})
@@ -318,6 +324,9 @@ func (d *devCluster) tips(first ready) {
 		d.app.Note("The token of the user %s, also for the console at https://%s, is in %s.", devAdmin, first.HTTPAddr, filepath.Join(dir, devTokenFile))
 	} else {
 		d.app.Note("The console is at http://%s/.", first.HTTPAddr)
+	}
+	if d.app.Program.Authenticate != nil {
+		d.app.Note("End users are served at %s://%s/.", d.listen.scheme(), first.listen)
 	}
 	d.app.Note("Ctrl-C stops the cluster. Its folder is %s.", d.dir)
 }

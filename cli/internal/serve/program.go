@@ -12,7 +12,6 @@ import (
 	"slices"
 	"strconv"
 	"sync"
-	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -55,18 +54,12 @@ func (a *app) addProgramFlags(cmd *cobra.Command) {
 	})
 }
 
-// Limits of the program's HTTP server.
-const (
-	headerTimeout = 10 * time.Second
-	idleTimeout   = 2 * time.Minute
-	stopTimeout   = 5 * time.Second // for the requests that run when the node stops
-)
-
-// ownParts runs a program's Handler and Run beside one node.
+// ownParts runs a program's HTTP server and Run beside one node.
 type ownParts struct {
 	program  *base.Program
 	log      *slog.Logger
-	listener net.Listener // nil without a Handler
+	listen   Listen
+	listener net.Listener // nil unless the program listens
 	failed   chan error   // has room for both
 
 	ctx     context.Context
@@ -76,9 +69,9 @@ type ownParts struct {
 
 // newOwnParts listens, so that a port in use is reported before the node joins a cluster.
 func (a *app) newOwnParts(node Node) (p *ownParts, err error) {
-	p = &ownParts{program: &a.Program, log: node.Logger, failed: make(chan error, 2)}
-	if a.Program.Handler != nil {
-		if p.listener, err = net.Listen("tcp", cmp.Or(node.Listen, defaultListen(node.Addr))); err != nil {
+	p = &ownParts{program: &a.Program, log: node.Logger, listen: node.Listen, failed: make(chan error, 2)}
+	if listens(&a.Program) {
+		if p.listener, err = net.Listen("tcp", cmp.Or(node.Listen.Addr, defaultListen(node.Addr))); err != nil {
 			return nil, &base.Failure{Code: base.ExitFailed, Err: err, Hint: "choose another address with start --listen, or dev --base-port"}
 		}
 	}
@@ -106,7 +99,7 @@ func (p *ownParts) addr() string {
 func (p *ownParts) start(running base.RunningNode) {
 	n, _ := running.(*ringcore.Node) // only tests open others, and their programs have no parts
 	if p.listener != nil {
-		p.serveHTTP(p.program.Handler(n))
+		p.serveHTTP(newServer(p.program, n, p.listen, p.log))
 	}
 	if p.program.Run != nil {
 		p.running.Go(func() {
@@ -117,12 +110,13 @@ func (p *ownParts) start(running base.RunningNode) {
 	}
 }
 
-func (p *ownParts) serveHTTP(h http.Handler) {
-	srv := &http.Server{
-		Handler: h, ReadHeaderTimeout: headerTimeout, IdleTimeout: idleTimeout, ErrorLog: slog.NewLogLogger(p.log.Handler(), slog.LevelWarn),
+func (p *ownParts) serveHTTP(srv *http.Server) {
+	serve := srv.Serve
+	if srv.TLSConfig != nil {
+		serve = func(ln net.Listener) error { return srv.ServeTLS(ln, "", "") }
 	}
 	p.running.Go(func() {
-		if err := srv.Serve(p.listener); !errors.Is(err, http.ErrServerClosed) {
+		if err := serve(p.listener); !errors.Is(err, http.ErrServerClosed) {
 			p.failed <- err
 		}
 	})

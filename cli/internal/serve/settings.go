@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"net"
 	"os"
 	"strconv"
 	"strings"
@@ -25,7 +24,7 @@ import (
 // startSettings are all that start can be told, by flags, environment and file.
 type startSettings struct {
 	cfg           ringcore.Config
-	listen        string // of the program's handler
+	listen        Listen
 	hintRate      string
 	drainTimeout  time.Duration
 	hold          []string
@@ -75,11 +74,12 @@ func (a *app) newSettings(cmd *cobra.Command) *startSettings {
 	s.trace.Flags(cmd)
 	addLogFlags(cmd, &s.level, &s.format, "info")
 	f.StringVar(&s.file, "config", "", "TOML file with settings (RINGCORE_CONFIG)")
-	if a.Program.Handler != nil {
-		f.StringVar(&s.listen, "listen", "", "address for the program's own HTTP handler (127.0.0.1, port of --addr + 4)")
+	if listens(&a.Program) {
+		f.StringVar(&s.listen.Addr, "listen", "", "address for the program's own HTTP handler (127.0.0.1, port of --addr + 4)")
 		markOwn(f.Lookup("listen"))
 	}
 	a.addProgramFlags(cmd)
+	a.addListenTLSFlags(cmd, &s.listen)
 	if f.Lookup("pause") == nil { // a program's own flag of that name keeps working
 		f.StringSliceVar(&cfg.Pause, "pause", cfg.Pause, "services, or all, whose timers, tasks and incoming messages do not run here until service resume")
 	}
@@ -111,8 +111,8 @@ func (s *startSettings) check() error {
 		return base.Usagef("", "--hint-rate: %w", err)
 	}
 	s.cfg.HintBytes = cmp.Or(rate, s.cfg.HintBytes)
-	if _, _, err := net.SplitHostPort(s.listen); err != nil && s.listen != "" {
-		return base.Usagef("write HOST:PORT, as 127.0.0.1:8080", "--listen: %w", err)
+	if err := s.listen.check(); err != nil {
+		return err
 	}
 	if s.drainTimeout < 0 {
 		return base.Usagef("pass for example 15s, or 0", "--drain-timeout is %s", s.drainTimeout)

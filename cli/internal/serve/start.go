@@ -76,7 +76,7 @@ file.`,
 // Node says how to run one node.
 type Node struct {
 	ringcore.Config
-	Listen       string // for the program's handler; see defaultListen
+	Listen       Listen
 	DrainTimeout time.Duration
 }
 
