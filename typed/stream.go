@@ -25,6 +25,7 @@ type Stream[V any] struct {
 	Service string
 	Name    string // unique among the service's queries, for ever
 	Bucket  string // as in Options
+	Public  bool   // as in Query
 }
 
 // Entry is a value with its key.
@@ -35,7 +36,7 @@ type Entry[V any] struct {
 
 // streamQuery is the query behind s, with values of type T.
 func streamQuery[T, V any](s Stream[V]) Query[stream.Position, []stream.Entry[T]] {
-	return Query[stream.Position, []stream.Entry[T]]{Service: s.Service, Name: s.Name, Options: Options{Bucket: s.Bucket}}
+	return Query[stream.Position, []stream.Entry[T]]{Service: s.Service, Name: s.Name, Options: Options{Bucket: s.Bucket}, Public: s.Public}
 }
 
 // By says which function returns the entries whose keys are at least from, which is empty at the start:
