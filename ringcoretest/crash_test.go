@@ -145,8 +145,17 @@ func TestCrashAtEachStepFindsATaskThatIgnoresItsID(t *testing.T) {
 
 func TestCrashAtEachStepFindsStateInAVariable(t *testing.T) {
 	s := shop{mistake: "variable"}
-	wantFailure(t, func() { ringcoretest.CrashAtEachStep(t, 3, s.config(), s.sellOne) },
-		"sales of 1000", `step 5 of 5, the message "book" of service shop for key "sales"`, "before the commit")
+	scenario := func(t *testing.T, c *ringcoretest.Cluster) {
+		salesInMemory.Store(0)
+		caller := typed.Client(c.Client(client.Config{}))
+		wantOutcome(t, nil, place, caller, "o1", 500)
+		wantOutcome(t, nil, book, caller, "sales", 500)
+		if sum, err := sales.Do(t.Context(), caller, "sales", none{}); sum != 500 {
+			t.Errorf("sales of %d, %v", sum, err)
+		}
+	}
+	wantFailure(t, func() { ringcoretest.CrashAtEachStep(t, 3, s.config(), scenario) },
+		"sales of 1000", `step 2 of 2, the command "book" of service shop for key "sales"`, "before the commit")
 }
 
 func TestCrashAtEachStepEndsAScenarioThatIsStuck(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 func As(n *ringcore.Node, name string) typed.Caller { return endUser{n, name} }
 
 type endUser struct {
-	node *ringcore.Node
+	node typed.Caller
 	name string
 }
 

@@ -27,7 +27,7 @@ import (
 // serviceRows are the rows of make bench NAME=services. Each has its goal in its call of bar.
 var serviceRows = map[string]func(*lotsCluster){
 	"counter": benchCounter, "http": benchHTTP, "messages": benchMessages, "timers": benchTimers,
-	"rest": benchRest, "wake": benchWake, "watched": benchWatched,
+	"rest": benchRest, "skip": benchSkip, "wake": benchWake, "watched": benchWatched,
 }
 
 const (

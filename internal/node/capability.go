@@ -102,6 +102,16 @@ func (c *Config) capabilities() ([]metadata.Capability, error) {
 	return all, nil
 }
 
+// NewestVersions returns the version of each capability that a cluster uses if all its nodes have c.
+func NewestVersions(c Config) (map[string]int, error) {
+	all, err := c.capabilities()
+	versions := make(map[string]int)
+	for _, k := range all {
+		versions[k.Name] = k.Newest
+	}
+	return versions, err
+}
+
 // serviceCapabilities returns those of typed.Versioned and typed.Capability. Several services may declare the same.
 func (c *Config) serviceCapabilities() []metadata.Capability {
 	var all []metadata.Capability

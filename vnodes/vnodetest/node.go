@@ -3,7 +3,6 @@ package vnodetest
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -11,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testkit/lonely"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host"
@@ -44,7 +44,7 @@ type node struct {
 func (s *suite) open(number nodeNumber, dir string) (*node, error) {
 	n := &node{s: s, actors: map[uint64]uint64{}}
 	n.now.Store(time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC).UnixMilli())
-	world := &lonely{ring: ring.New(partitions, s.replicas(), number.id())}
+	world := lonely.New(ring.New(partitions, s.replicas(), number.id()))
 	service := s.service
 	if s.exact() {
 		service.N = 1 // its vnode sees the same as on a leader, and no election is needed
@@ -252,22 +252,3 @@ func (n *node) acceptable(what string, o *outcome) error {
 func partitionOf(c *wire.Call) ring.Partition {
 	return ring.Locate(ring.HashKey(c.Bucket, c.Key), partitions)
 }
-
-// lonely is the world of a node without others.
-type lonely struct{ ring *ring.Ring }
-
-var errAlone = errors.New("there is no other node")
-
-func (l *lonely) Ring() *ring.Ring                                       { return l.ring }
-func (l *lonely) Changed() <-chan struct{}                               { return nil }
-func (l *lonely) Fetch(context.Context, ring.Epoch, ring.NodeID) error   { return nil }
-func (l *lonely) Sessions() []host.Session                               { return nil }
-func (l *lonely) Outcome(string) (committed, known bool)                 { return false, false }
-func (l *lonely) Commit(context.Context, host.Session) error             { return errAlone }
-func (l *lonely) Abort(context.Context, host.Session, string) error      { return errAlone }
-func (l *lonely) LeaderContact() time.Duration                           { return 0 }
-func (l *lonely) Others() []ring.NodeID                                  { return nil }
-func (l *lonely) Keepers() []ring.NodeID                                 { return nil }
-func (l *lonely) Alone() bool                                            { return false }
-func (l *lonely) Leaving() bool                                          { return false }
-func (l *lonely) Dial(context.Context, ring.NodeID) (host.Stream, error) { return nil, errAlone }
