@@ -11,6 +11,7 @@ import (
 	"github.com/ringcore/ringcore/internal/services/schema"
 	"github.com/ringcore/ringcore/internal/services/walk"
 	"github.com/ringcore/ringcore/metadata"
+	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 )
 
@@ -76,6 +77,9 @@ func (m *migrations) cluster(service string, versions []string) (walk.Cluster, e
 	c, err := viewOf(m.node.serving())
 	if err != nil {
 		return walk.Cluster{}, err
+	}
+	if role := c.Meta.Ring().Policy.RoleOf(service); role != ring.Primary {
+		return walk.Cluster{}, wire.Errorf(wire.Refused, "this cluster's role is %s, so it takes no writes: migrate the primary, or see ringcore standby status", role)
 	}
 	var own string
 	if len(versions) > 0 {
