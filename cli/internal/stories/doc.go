@@ -1,3 +1,3 @@
-// Package stories holds stories about an operator who restores, promotes and rehearses with the command line, as
-// docs/operate shows it.
+// Package stories holds stories about an operator who restores, promotes, rehearses and releases with the command line,
+// as the manual shows it.
 package stories

@@ -52,6 +52,7 @@ func (s *site) another() *site {
 func (s *site) run(ctx context.Context, args ...string) (string, int) {
 	var said strings.Builder
 	a := &base.App{Streams: base.Streams{In: strings.NewReader(""), Out: &said, Err: &said}, Env: node.Env{Network: s.Network()}}
+	a.Program.Config.Services = s.cfg.Services
 	a.Getenv = func(name string) string { return map[string]string{"RINGCORE_ENDPOINT": s.endpoint}[name] }
 	code := commands.Run(ctx, a, args)
 	return said.String(), code
