@@ -3,9 +3,9 @@
 //
 //	var enter = typed.Command[Enter, Room]{Service: "chat", Name: "enter"}
 //
-// A vnode implements them with functions, and a list of Methods is a complete vnode:
+// A [Service] implements them with functions of a key's state:
 //
-//	New: func(ringcore.Partition) ringcore.Vnode { return typed.Methods{enter.By(onEnter), who.By(onWho)} }
+//	typed.Service("chat", enter.By(typed.Update(onEnter)), who.By(typed.Read(onWho)))
 //
 // A caller invokes them, on a node or through a client, and gets a typed reply:
 //
@@ -47,6 +47,7 @@
 // nodes are upgraded both sides may be of another version. JSON ignores unknown
 // fields; a method that a node does not have answers "not_supported". Stored fields that a program does not know stay
 // when it reads a value and stores it again, so a release may add a field and be rolled back; see docs/services/guide.md#release-a-change.
+// [Versioned] changes what a stored value means, and [Method.Formerly] renames a method.
 //
 // The package starts no goroutine.
 package typed
