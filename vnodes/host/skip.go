@@ -3,6 +3,7 @@ package host
 import (
 	"github.com/ringcore/ringcore/internal/platform/clustertime"
 	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/vnodes/host/internal/exact"
 	"github.com/ringcore/ringcore/vnodes/host/internal/follow"
 )
 
@@ -23,6 +24,17 @@ func (m *Manager) allowSkips() <-chan struct{} {
 		}
 		system.Wake(skipped)
 	}
-	line.SetSleeper(&clustertime.Sleeper{Due: m.deferred.Due, Wake: wake})
+	line.SetSleeper(&clustertime.Sleeper{Due: m.dueCalls, Wake: wake})
 	return skipped
+}
+
+// dueCalls returns the moments that must not be skipped.
+func (m *Manager) dueCalls() []clustertime.Due {
+	var unknown []clustertime.Due
+	for _, v := range m.slots.All() {
+		if v.Service.Plain && exact.HasUnobserved(v) { // any call may be due there
+			unknown = append(unknown, clustertime.Due{Service: v.Service.Name, Partition: int(v.ID.Partition)})
+		}
+	}
+	return append(unknown, m.deferred.Due()...)
 }

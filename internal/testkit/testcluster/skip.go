@@ -118,25 +118,16 @@ func (c *Cluster) dueCalls() map[clustertime.Due]time.Duration {
 	}
 	nodes := c.sleepers()
 	leaders := make(map[partition][]*view.Cluster)
-	unapplied := make(map[partition]bool)
 	for _, parts := range nodes {
 		groups, _ := parts.Vnodes.Groups()
 		for _, g := range groups {
 			p := partition{g.Service, int(g.Partition)}
-			if g.Applied < g.Last {
-				unapplied[p] = true
-			}
 			if g.Leads {
 				leaders[p] = append(leaders[p], parts)
 			}
 		}
 	}
 	waits := make(map[clustertime.Due]time.Duration)
-	for p := range unapplied {
-		if len(leaders[p]) == 0 { // its last entries may have set timers
-			waits[clustertime.Due{Service: p.service, Partition: p.index}] = 0
-		}
-	}
 	for _, parts := range nodes {
 		for _, call := range parts.Clocks.Timeline().Sleeper().Due() {
 			led := leaders[partition{call.Service, call.Partition}]

@@ -14,6 +14,9 @@ func (d *Part) Due() (all []clustertime.Due) {
 	defer d.mu.Unlock()
 	for _, r := range d.runners {
 		all = append(all, r.due...)
+		for l, first := range r.news.lanes { // it has yet to learn of these
+			all = append(all, r.dueAt(l, first))
+		}
 	}
 	return all
 }
@@ -26,15 +29,16 @@ func (r *runner) publishDue() {
 	r.part.mu.Lock()
 	defer r.part.mu.Unlock()
 	r.due = r.due[:0]
-	add := func(l hidden.Lane, at time.Time) {
-		r.due = append(r.due, clustertime.Due{Service: r.v.Service.Name, Partition: int(r.v.ID.Partition), Lane: string(l), At: at})
-	}
 	if r.needsSearch { // any call may be due
-		add("", time.Time{})
+		r.due = append(r.due, r.dueAt("", 0))
 	}
 	for l, first := range r.lanes {
 		if !r.paused || l.IsOutbox() {
-			add(l, time.UnixMicro(int64(first)))
+			r.due = append(r.due, r.dueAt(l, first))
 		}
 	}
+}
+
+func (r *runner) dueAt(l hidden.Lane, t uint64) clustertime.Due {
+	return clustertime.Due{Service: r.v.Service.Name, Partition: int(r.v.ID.Partition), Lane: string(l), At: time.UnixMicro(int64(t))}
 }
