@@ -9,8 +9,8 @@
 //			reply, err := c.Node(0).Command(t.Context(), "mine", ringcore.Call{Key: []byte("k")})
 //			…
 //			leader := c.Leader("mine", "k")
-//			c.Kill(leader)        // a power failure
-//			time.Sleep(time.Hour) // virtual
+//			c.Kill(leader)    // a power failure
+//			c.Skip(time.Hour) // at once; timers run when they are due
 //			c.Restart(leader)
 //		})
 //	}
@@ -20,6 +20,9 @@
 // draws delays and faults from the same source again; goroutines still run in another order, so add -count.
 // RINGCORE_TEST_LOG=info or debug prints the logs as they are written. The services' warnings are logged at the end,
 // which go test shows with -v or a failure; [Cluster.Warnings] lets a test insist on none.
+//
+// [CrashAtEachStep] repeats a scenario with a power failure at each of its commits. A [Sandbox] runs single handlers
+// without a cluster.
 //
 // [Start] runs the nodes in real time on loopback, for tests that need real sockets or other processes.
 // Package vnodetest checks a vnode without a cluster.
@@ -44,7 +47,8 @@
 //   - Create channels, timers and contexts inside, and use the inner t: the outer one's context ends in a fatal error
 //     about a "synctest channel". Call t.Run and t.Parallel outside.
 //
-// Idle time is cheap but not free: three nodes use a few milliseconds of CPU per virtual second.
+// Idle time is cheap but not free: three nodes use a few milliseconds of CPU per virtual second. [Cluster.Skip]
+// leaves it out.
 //
 // # Tests that hang
 //

@@ -26,7 +26,7 @@ const (
 
 var sandboxEpoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// Sandbox runs one handler at a time, without a cluster. It is a typed.Caller. State and maps work as on a node, but
+// Sandbox runs single handlers without a cluster. It is a typed.Caller. State and maps work as on a node, but
 // messages, timers and tasks never run: [Sent], [Timers] and [Started] show them. So indexes stay empty.
 //
 //	box := ringcoretest.NewSandbox(t, cfg)
