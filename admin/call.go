@@ -128,8 +128,12 @@ func (a *api) serveCall(w http.ResponseWriter, r *http.Request) {
 func (a *api) readCall(w http.ResponseWriter, r *http.Request) (c *MethodCall, timeout time.Duration, err error) {
 	p := parseCallPath(r)
 	c = &MethodCall{Service: p.service, Key: p.key}
-	if r.URL.RawQuery != "" {
-		if c.Args, timeout, err = request.CallParams(r.URL.RawQuery); err != nil {
+	query, err := takePaging(c, r.URL.RawQuery)
+	if err != nil {
+		return nil, 0, err
+	}
+	if query != "" {
+		if c.Args, timeout, err = request.CallParams(query); err != nil {
 			return nil, 0, err
 		}
 	}

@@ -59,6 +59,8 @@ type MethodCall struct {
 	Key     string
 	Args    []byte // JSON, unchecked; empty for the zero value
 	Once    string // the idempotency key of a command; may be empty
+	After   string // with this cursor or a Limit, a coverage query returns one page
+	Limit   int
 }
 
 // MethodItem is an item in the reply of a coverage query.
@@ -66,6 +68,7 @@ type MethodItem struct {
 	Key      string          `json:"key"`
 	Value    json.RawMessage `json:"value"`
 	Encoding string          `json:"encoding,omitempty"` // base64 if the key is not UTF-8
+	Next     string          `json:"next,omitempty"`     // in the last item of a page, if there may be more: the cursor of the next
 }
 
 // Find returns the method of that name and of the first kind that has one. An internal method is returned only if
@@ -106,7 +109,7 @@ func (a *api) serviceRoutes() []route {
 		{"GET", "/v1/services/{service}/" + specName, "the service's own OpenAPI document, made from its Go types", a.getServiceSpec},
 		{"POST", "/v1/services/{service}/{method}/{key}", "runs a command or query; the body has its arguments", nil},
 		{"GET", "/v1/services/{service}/{method}/{key}", "?args=JSON: runs a query, or follows it", nil},
-		{"POST", "/v1/services/{service}/{method}", "runs a coverage query or aggregate", nil},
+		{"POST", "/v1/services/{service}/{method}", "?limit=100&after=CURSOR: runs a coverage query, whole or for one page, or an aggregate", nil},
 	}
 }
 

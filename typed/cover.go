@@ -46,7 +46,7 @@ func (c Cover[A, T]) each(fill func(A, ringcore.Item, ringcore.Record) (ringcore
 		if err != nil {
 			return err
 		}
-		tx.Ascend(tx.After(), func(key []byte, r ringcore.Record) bool {
+		tx.Ascend(coverStart(tx), func(key []byte, r ringcore.Record) bool {
 			it := ringcore.Item{Key: key, Stamp: r.Stamp, Deleted: true}
 			if !r.Deleted() {
 				it, err = fill(args, it, r)

@@ -6,6 +6,7 @@ import "github.com/ringcore/ringcore"
 type callMemo struct {
 	trail *trail // nil until the call has read a value that may have unknown fields
 	state any    // a pointer to the key's state, while an Update runs
+	from  []byte // the first key of the page that a coverage query is asked for
 }
 
 // memoOf returns the memo of the call, which its first use allocates.

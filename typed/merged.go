@@ -6,6 +6,7 @@ import (
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/services/paging"
 )
 
 // Mergeable are Records that several replicas change concurrently, with the one rule that
@@ -141,6 +142,10 @@ func (m Methods) MergeItemsBy(merger ringcore.Merger, req []byte, a, b ringcore.
 		a, b = b, a
 	}
 	if a.Deleted == b.Deleted && bytes.Equal(a.Value, b.Value) {
+		return b, nil
+	}
+	_, req, paged := paging.Unwrap(req)
+	if paged && paging.IsStop(b.Value) {
 		return b, nil
 	}
 	if bytes.HasPrefix(req, []byte(byRange)) {

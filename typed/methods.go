@@ -11,6 +11,7 @@ import (
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/services/idempotency"
+	"github.com/ringcore/ringcore/internal/services/paging"
 	"github.com/ringcore/ringcore/vnodes"
 )
 
@@ -102,11 +103,15 @@ func (m Methods) Query(tx *ringcore.Tx, q []byte) ([]byte, error) {
 
 // Cover does the coverage query or aggregate that req names.
 func (m Methods) Cover(tx *ringcore.Tx, req []byte, emit func(ringcore.Item) error) error {
+	window, req, paged := paging.Unwrap(req)
 	admitted, err := m.admitCover(tx, req)
 	if err != nil {
 		return err
 	}
 	defer admitted.release()
+	if paged {
+		return m.coverWindow(tx, window, req, emit)
+	}
 	if body, ok := bytes.CutPrefix(req, []byte(byRange)); ok {
 		return m.aggregateRanges(tx, body, emit)
 	}

@@ -27,6 +27,7 @@ type methodCall struct {
 	follow bool
 	once   string
 	limit  uint
+	after  string
 
 	hasOnce func() bool // reports whether --idempotency-key was given
 }
@@ -48,7 +49,8 @@ lists the methods.`,
 	}
 	c.hasOnce = func() bool { return cmd.Flags().Changed("idempotency-key") }
 	cmd.Flags().BoolVarP(&c.follow, "follow", "f", false, "print a query's reply and then each new one, a line each, until interrupted")
-	cmd.Flags().UintVar(&c.limit, "limit", 0, "with --follow: exit after this many replies")
+	cmd.Flags().UintVar(&c.limit, "limit", 0, "with --follow: exit after this many replies; of a coverage query: print a page of this many items")
+	cmd.Flags().StringVar(&c.after, "after", "", "of a coverage query: print the page after the item that has this as its next")
 	cmd.Flags().StringVar(&c.once, "idempotency-key", "", "a repeat of the command with this value gets the first reply, and does not run again")
 	return cmd
 }
@@ -113,7 +115,9 @@ func (c *methodCall) find(s *admin.ServiceAPI, name string) (*admin.MethodView, 
 		return nil, base.Usagef(see, "%w", s.NoMethod(name))
 	case c.follow && m.Kind != "query":
 		return nil, base.Usagef(see, "only queries can be followed, and %s is none", name)
-	case c.limit > 0 && !c.follow:
+	case c.after != "" && m.Kind != "coverage":
+		return nil, base.Usagef(`an index or a stream takes its position as an argument: '{"after":"…"}'`, "--after is for coverage queries, and %s is none", name)
+	case c.limit > 0 && !c.follow && m.Kind != "coverage":
 		return nil, base.Usagef("add --follow", "--limit counts the replies of a followed query")
 	}
 	return m, nil
@@ -121,6 +125,12 @@ func (c *methodCall) find(s *admin.ServiceAPI, name string) (*admin.MethodView, 
 
 func (c *methodCall) send(ctx context.Context, api *base.APIClient, m *admin.MethodView, r base.Request) error {
 	r.Query = url.Values{"timeout": {api.Share()}}
+	if c.limit > 0 {
+		r.Query.Set("limit", fmt.Sprint(c.limit))
+	}
+	if c.after != "" {
+		r.Query.Set("after", c.after)
+	}
 	if c.once != "" {
 		r.Header.Set("Idempotency-Key", c.once)
 	}

@@ -26,6 +26,10 @@ const maxItems = 32 << 20
 // Call implements admin.Gateway.
 func (g *Gateway) Call(ctx context.Context, c *admin.MethodCall) ([]byte, error) {
 	e := g.services[c.Service].endpoint(c.Method.Kind, c.Method.Name)
+	paged := c.After != "" || c.Limit != 0
+	if paged && e.Kind != vnodes.CoverEndpoint {
+		return nil, wire.Errorf(wire.BadRequest, "only coverage queries have pages, and %s is none: leave out limit and after", e.Name)
+	}
 	if e.Kind == vnodes.AggregateEndpoint {
 		return g.aggregate(ctx, c, e)
 	}
@@ -42,6 +46,9 @@ func (g *Gateway) Call(ctx context.Context, c *admin.MethodCall) ([]byte, error)
 	case vnodes.QueryEndpoint:
 		reply, err = g.node.Query(ctx, c.Service, call)
 	default:
+		if paged {
+			return g.page(ctx, c, e, &call)
+		}
 		return g.list(ctx, c.Service, e, &call)
 	}
 	if err != nil {
@@ -174,7 +181,7 @@ func (g *Gateway) list(ctx context.Context, service string, e *vnodes.Endpoint, 
 		n := len(it.Key) + len(value) + overhead
 		size += n
 		if size > maxItems {
-			return wire.Errorf(wire.TooLarge, "the reply of %s exceeds %d MiB: narrow it by its arguments, or stream it with the Go client", e.Name, maxItems>>20)
+			return wire.Errorf(wire.TooLarge, "the reply of %s exceeds %d MiB: narrow it by its arguments, or read it in pages with ?limit=100", e.Name, maxItems>>20)
 		}
 		items = append(items, admin.MethodItem{Key: string(it.Key), Value: bytes.Clone(value)})
 		return account.Grow(2 * n)
@@ -183,6 +190,11 @@ func (g *Gateway) list(ctx context.Context, service string, e *vnodes.Endpoint, 
 		return nil, err
 	}
 	slices.SortFunc(items, func(a, b admin.MethodItem) int { return strings.Compare(a.Key, b.Key) })
+	return encodeItems(items)
+}
+
+// encodeItems returns items as JSON. It changes those whose keys are not UTF-8.
+func encodeItems(items []admin.MethodItem) ([]byte, error) {
 	for i := range items {
 		if it := &items[i]; !utf8.ValidString(it.Key) {
 			it.Key = base64.StdEncoding.EncodeToString([]byte(it.Key))

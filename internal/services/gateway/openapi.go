@@ -78,6 +78,8 @@ func (s *spec) add(e *vnodes.Endpoint) {
 	switch {
 	case e.Kind == vnodes.CommandEndpoint:
 		s.post(path+"/{key}", e, key, parameter("Idempotency-Key", "header", "A repeat with the same value gets the first reply, and does not run again."))
+	case e.Kind == vnodes.CoverEndpoint:
+		s.post(path, e, parameter("limit", "query", "Asks for a page of 1 to 1000 items."), parameter("after", "query", "The next of the last item of the page before."))
 	case e.Kind != vnodes.QueryEndpoint:
 		s.post(path, e)
 	case takesNothing(e):

@@ -67,6 +67,7 @@ func (s *schemas) reply(e *vnodes.Endpoint) *schema {
 		{"key", true, &schema{kind: "string"}},
 		{"value", true, value},
 		{"encoding", false, &schema{kind: "string", about: "base64 if the key is not UTF-8"}},
+		{"next", false, &schema{kind: "string", about: "in the last item of a page, if there may be more: the after of the next page"}},
 	}}}
 }
 
