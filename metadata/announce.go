@@ -113,6 +113,11 @@ func (s *Store) profile() Member {
 	for _, death := range s.cfg.Deaths {
 		profile.Caps = append(profile.Caps, deathPrefix+death)
 	}
+	if s.cfg.Notes != nil {
+		for _, note := range s.cfg.Notes(s.State()) {
+			profile.Caps = append(profile.Caps, notePrefix+note)
+		}
+	}
 	if v := s.inventory.Load(); v != nil {
 		profile.SetInventory(*v)
 	} else if v, declared := known.Inventory(); declared { // kept until the vnodes are open

@@ -21,6 +21,8 @@ type Config struct {
 
 	Capabilities []Capability // of this node, besides Metadata; Self.Caps has their Claims
 	Deaths       []string     // what the other members read with Member.Deaths
+	// Notes, if not nil, returns what the other members read with Member.Notes. Declare commits a change of them.
+	Notes func(*State) []string
 
 	// Listener brings raft's connections from other members; the Store closes it.
 	Listener net.Listener

@@ -33,7 +33,7 @@ func isInventory(claim string) bool { return strings.HasPrefix(claim, inventoryP
 // Capabilities returns m's Caps without its Inventory, Slowness and Deaths, and the pauses that it repeats.
 func (m *Member) Capabilities() []string {
 	return slices.DeleteFunc(slices.Clone(m.Caps), func(claim string) bool {
-		return isInventory(claim) || isSlowness(claim) || isDeath(claim) || isPauseOrder(claim)
+		return isInventory(claim) || isSlowness(claim) || isDeath(claim) || isPauseOrder(claim) || isNote(claim)
 	})
 }
 

@@ -34,7 +34,7 @@ func CoverEntry[A, T, V any](c Cover[A, T], m Map[V], entry string, fn func(args
 		if !tx.Exact() { // entries show no stamps, so each replica's answer must be right on its own
 			return errBehind
 		}
-		for bucket, key := range tx.MapOwners(m.bucket, tx.After()) {
+		for bucket, key := range tx.MapOwners(m.bucket, coverStart(tx)) {
 			if bucket != m.bucket {
 				break
 			}

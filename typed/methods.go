@@ -21,6 +21,7 @@ type Method struct {
 	service    string   // that of its declaration
 	listedIn   string   // set by Service
 	state      *storing // of the key, if it is known
+	index      *indexer // of the query that reads an Index
 	takes      parameter
 	blind      bool
 	internal   bool

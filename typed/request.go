@@ -12,6 +12,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/platform/document"
 	"github.com/ringcore/ringcore/internal/platform/memory"
+	"github.com/ringcore/ringcore/internal/services/index"
 	"github.com/ringcore/ringcore/internal/services/jsoncall"
 	"github.com/ringcore/ringcore/internal/services/jsoncodec"
 )
@@ -84,6 +85,9 @@ func (m Methods) named(kind string, name []byte) *Method {
 	}
 	if string(name) == migrateName {
 		return m.migrateMethod(kind)
+	}
+	if kind == command && string(name) == index.PostMethod {
+		return &postMethod
 	}
 	return m.renamed(kind, string(name))
 }

@@ -17,6 +17,7 @@ func Service(name string, methods ...Method) ringcore.Service {
 	for i := range all {
 		all[i].listedIn = name
 	}
+	all = all.withIndexes()
 	return ringcore.Service{Name: name, New: func(ringcore.Partition) ringcore.Vnode { return all }}
 }
 
@@ -26,6 +27,8 @@ func (f *Method) callable() bool { return f.takes.of != nil }
 // checkListing fails if f does not belong in the Service that lists it.
 func (f *Method) checkListing() error {
 	switch {
+	case f.listedIn == "" && f.index != nil:
+		return fmt.Errorf("the index %q would never be updated: list the methods with typed.Service", f.name)
 	case f.listedIn == "" || !f.callable():
 		return nil
 	case f.service != f.listedIn:
@@ -49,6 +52,9 @@ func (m Methods) DeclaredCapabilities() []string {
 		if m[i].kind == capability {
 			names = append(names, m[i].name)
 		}
+	}
+	for _, x := range m.indexers() {
+		names = append(names, x.Capability())
 	}
 	return names
 }

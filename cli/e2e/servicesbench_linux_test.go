@@ -26,6 +26,7 @@ import (
 
 // serviceRows are the rows of make bench NAME=services. Each has its goal in its call of bar.
 var serviceRows = map[string]func(*lotsCluster){
+	"index":   benchIndex,
 	"counter": benchCounter, "http": benchHTTP, "messages": benchMessages, "timers": benchTimers,
 	"rest": benchRest, "skip": benchSkip, "wake": benchWake, "watched": benchWatched,
 }

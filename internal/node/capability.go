@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/node/backup"
+	"github.com/ringcore/ringcore/internal/node/indexes"
 	"github.com/ringcore/ringcore/internal/node/view"
 	"github.com/ringcore/ringcore/internal/platform/clustertime"
 	"github.com/ringcore/ringcore/internal/services/calltrace"
@@ -50,6 +51,11 @@ func (c *core) capability(name string) int {
 		last = &inUse{st, make(map[string]int)}
 		for _, k := range c.caps.own {
 			last.versions[k.Name] = min(st.InUse(k), k.Newest) // the State may describe an earlier binary
+		}
+		for _, id := range c.indexes.All {
+			if indexes.Complete(st, id) {
+				last.versions[id.Complete()] = 1
+			}
 		}
 		c.caps.last.Store(last)
 	}

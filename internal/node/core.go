@@ -11,6 +11,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/node/indexes"
 	"github.com/ringcore/ringcore/internal/node/resize"
 	"github.com/ringcore/ringcore/internal/node/slowness"
 	"github.com/ringcore/ringcore/internal/node/view"
@@ -46,6 +47,7 @@ type core struct {
 	resizing sync.WaitGroup // of the resizer
 	registry *registry
 	brake    brake
+	indexes  *indexes.Keeper
 	trust    ringTrust
 	book     *addressBook
 	view     *view.Cluster

@@ -12,6 +12,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/node/indexes"
 	"github.com/ringcore/ringcore/internal/node/resize"
 	"github.com/ringcore/ringcore/internal/node/view"
 	"github.com/ringcore/ringcore/internal/platform/clustertime"
@@ -98,6 +99,7 @@ func (c *core) open(first *metadata.State) error {
 	c.tasks.Go(c.watchTransfers)
 	c.tasks.Go(c.watchPace)
 	c.tasks.Go(c.brake.follow)
+	c.tasks.Go(func() { c.indexes.Run(c.ctx, c.view, c.registry.declare) })
 	c.n.operator.Observe(c.view, dir)
 	c.resizing.Go(func() { c.resizer.Run(c.ctx) })
 	return nil
@@ -161,6 +163,7 @@ func (c *core) openMetadata(dir string, who dataplane.Identity, first *metadata.
 	if c.n.cfg.OneMachine {
 		timing = metadata.Fast
 	}
+	c.indexes = indexes.NewKeeper(&c.self, c.n.cfg.Services)
 	meta, err := metadata.Open(metadata.Config{
 		Dir:       dir,
 		ClusterID: who.ClusterID,
@@ -178,6 +181,7 @@ func (c *core) openMetadata(dir string, who dataplane.Identity, first *metadata.
 		Logger:        c.n.log,
 		Capabilities:  c.caps.own,
 		Deaths:        c.n.handlers.Deaths(),
+		Notes:         c.indexes.Notes,
 		Now:           func() (time.Time, bool) { return c.clocks.Now(), !c.clocks.Timeline().Doubted(time.Hour) },
 		Publishing:    c.useGossipKeys,
 		Failpoint:     c.n.cfg.Failpoint,
@@ -345,6 +349,7 @@ func (c *core) openView() {
 		Offered:    c.caps.own,
 		Capability: c.capability,
 
+		IndexWarnings: c.indexes.Warnings,
 		PausedAtStart: c.n.pausedAtStart,
 		EndStartPause: c.brake.endStartPause,
 	})

@@ -54,6 +54,7 @@ func (v *View) ownStatus(c *Cluster) nodeStatus {
 	if c.TLS != nil {
 		s.Warnings = append(c.TLS().Warnings(), c.userWarnings()...)
 	}
+	s.Warnings = append(s.Warnings, c.IndexWarnings(c.Meta.State())...)
 	_, checks := v.Ready()
 	for _, check := range checks {
 		if !check.OK {

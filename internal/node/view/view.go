@@ -79,6 +79,8 @@ type Cluster struct {
 	// Unpaused returns when no resize pauses the router: after a switch, when the new vnodes serve.
 	Unpaused func(context.Context) error
 
+	IndexWarnings func(*metadata.State) []string // why indexes refuse reads
+
 	PausedAtStart func() []string      // the services whose deferred calls this node has paused since its start
 	EndStartPause func(service string) // resumes one of them
 

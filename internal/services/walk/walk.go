@@ -9,6 +9,7 @@ package walk
 import (
 	"bytes"
 	"context"
+	"errors"
 
 	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -35,6 +36,8 @@ func (v Visit) Encode() []byte {
 type Cluster struct {
 	Router *dataplane.Router
 	Ring   func() *ring.Ring
+	// SkipStrays leaves out the records that no call of their key reaches. Otherwise the first ends the walk.
+	SkipStrays bool
 }
 
 // List calls each with the calls that the coverage query listing yields. It fails unless it has read all partitions.
@@ -43,6 +46,9 @@ func List(ctx context.Context, c Cluster, service string, listing []byte, each f
 	r := c.Ring()
 	result, err := c.Router.Cover(ctx, service, listing, dataplane.CoverOptions{R: 1, Parallel: 1}, func(it dataplane.CoverItem) error {
 		call, err := callOf(r, it.Partition, bytes.Clone(it.Item.Value))
+		if c.SkipStrays && errors.Is(err, &wire.Error{Code: wire.Refused}) {
+			return nil
+		}
 		if err != nil {
 			return err
 		}

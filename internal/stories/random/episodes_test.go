@@ -49,6 +49,7 @@ var episodes = []episode{
 	{"stalled handler", 2, nil, (*run).stallHandler},
 	{"brake", 3, nil, (*run).brake},
 	{"added field", 2, nil, (*run).addField},
+	{"index rolled back", 1, nil, (*run).rollIndexBack},
 	{"extra service", 1, nil, (*run).extraService},
 }
 

@@ -56,6 +56,7 @@ type run struct {
 	relay relay
 
 	credits credits
+	library library
 
 	members  []*node.Node   // those that must run when there is no fault
 	leaving  []*node.Node   // those that must run until they have left
@@ -91,6 +92,7 @@ func runSeed(t *testing.T, seed uint64) {
 		r.setUpProbes()
 		r.load = workload.Start(t, c, workload.Options{Seed: seed, Kinds: r.kinds, Pause: busy})
 		defer r.load.Stop()
+		defer r.library.stopReading()
 		r.converge()
 		for n := 0; n < most && c.World().Elapsed() < runLength && !t.Failed() && r.episode(); n++ {
 			r.converge()
@@ -98,6 +100,7 @@ func runSeed(t *testing.T, seed uint64) {
 		r.load.Check()
 		r.wantCreditsKept()
 		r.wantRelayed()
+		r.wantLibraryInOrder()
 		r.wantNothingPending()
 		r.wantRestored()
 		t.Logf("simulated %.0f s", c.World().Elapsed().Seconds())
@@ -120,6 +123,7 @@ func (r *run) episode() bool {
 	r.c.Logf("EPISODE %s", e.name)
 	r.single = r.leastReplicas() == 1
 	r.load.SetPause(busy)
+	r.shelveSoon()
 	r.kickSoon()
 	r.sleep(200*time.Millisecond, time.Second)
 	e.run(r)

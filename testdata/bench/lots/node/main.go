@@ -4,6 +4,7 @@ package main
 
 import (
 	"net/http"
+	"os"
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/cli"
@@ -11,8 +12,12 @@ import (
 )
 
 func main() {
+	services := lots.Services
+	if os.Getenv(lots.CatalogsEnv) != "" {
+		services = append(services, lots.Small.Service(), lots.Large.Service())
+	}
 	cli.Program{
-		Config: ringcore.Config{Services: lots.Services},
+		Config: ringcore.Config{Services: services},
 		Handler: func(*ringcore.Node) http.Handler {
 			return http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})
 		},

@@ -1,0 +1,89 @@
+package indexes
+
+import (
+	"fmt"
+	"sync"
+
+	"github.com/ringcore/ringcore/internal/services/index"
+	"github.com/ringcore/ringcore/metadata"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes"
+)
+
+// Keeper is a node's part in the indexes of its services.
+type Keeper struct {
+	All []index.ID // those that the node declares, and does not hold back
+
+	self ring.NodeID
+
+	mu       sync.Mutex
+	filled   map[index.ID]mark   // by this node
+	progress map[index.ID]string // of the fills under way, for people
+}
+
+// NewKeeper returns the Keeper of the member self.
+func NewKeeper(self *metadata.Member, services []vnodes.Service) *Keeper {
+	k := &Keeper{self: self.ID, filled: make(map[index.ID]mark), progress: make(map[index.ID]string)}
+	for _, s := range services {
+		if s.New == nil {
+			continue // the host refuses it
+		}
+		vnode, ok := s.New(0).(interface{ DeclaredIndexes(func(string, uint)) })
+		if !ok {
+			continue
+		}
+		vnode.DeclaredIndexes(func(name string, version uint) {
+			if id := (index.ID{Service: s.Name, Name: name, Version: version}); self.Can(id.Capability()) > 0 {
+				k.All = append(k.All, id)
+			}
+		})
+	}
+	return k
+}
+
+// Notes implements metadata.Config.Notes. Each member repeats the latest mark, which thus outlasts its author. A release
+// without the index repeats none, so no mark is left after all members were rolled back at once.
+func (k *Keeper) Notes(st *metadata.State) (notes []string) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	known, _ := st.Member(k.self)
+	for _, id := range k.All {
+		m := latestMark(st, id).later(k.filled[id])
+		upgraded := known.Can(id.Capability()) == 0 // the others may have been down while this node ran without the index
+		if upgraded || m.complete && !maintained(st, id) {
+			m = mark{epoch: st.Epoch}
+		}
+		if m != (mark{}) {
+			notes = append(notes, m.note(id.Capability()))
+		}
+	}
+	return notes
+}
+
+// Warnings say why indexes cannot be read. How far a fill has come is known only to raft's leader.
+func (k *Keeper) Warnings(st *metadata.State) (warnings []string) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for _, id := range k.All {
+		why := k.progress[id]
+		if st.Common(id.Capability()) == 0 {
+			why = "not all members declare it: ringcore cluster capabilities shows which lack " + id.Capability()
+		}
+		if why != "" {
+			warnings = append(warnings, fmt.Sprintf("the index %s of service %s refuses reads: %s", id.Name, id.Service, why))
+		}
+	}
+	return warnings
+}
+
+func (k *Keeper) report(id index.ID, progress string) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.progress[id] = progress
+}
+
+func (k *Keeper) noteFilled(id index.ID, begun ring.Epoch) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.filled[id] = mark{complete: true, epoch: begun}
+}

@@ -1,0 +1,71 @@
+package indexes
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/ringcore/ringcore/internal/services/index"
+	"github.com/ringcore/ringcore/metadata"
+	"github.com/ringcore/ringcore/metadata/ring"
+)
+
+// mark says whether an index was complete in an epoch of the metadata. The latest mark of any member counts.
+type mark struct {
+	complete bool
+	epoch    ring.Epoch
+}
+
+// later returns the mark that counts. Of two in the same epoch, that is the incomplete one.
+func (m mark) later(other mark) mark {
+	if m.epoch > other.epoch || m.epoch == other.epoch && !m.complete {
+		return m
+	}
+	return other
+}
+
+// note returns m as a member publishes it, for the index with that capability.
+//
+//	CAPABILITY:complete:EPOCH
+//	CAPABILITY:incomplete:EPOCH
+func (m mark) note(capability string) string {
+	if m.complete {
+		return fmt.Sprintf("%s:complete:%d", capability, m.epoch)
+	}
+	return fmt.Sprintf("%s:incomplete:%d", capability, m.epoch)
+}
+
+// parseMark is the inverse of note. It returns the zero mark for any other text.
+func parseMark(capability, note string) mark {
+	rest, ok := strings.CutPrefix(note, capability+":")
+	word, number, _ := strings.Cut(rest, ":")
+	epoch, err := strconv.ParseUint(number, 10, 64)
+	if !ok || err != nil {
+		return mark{}
+	}
+	return mark{complete: word == "complete", epoch: ring.Epoch(epoch)}
+}
+
+func latestMark(st *metadata.State, id index.ID) (latest mark) {
+	capability := id.Capability()
+	for i := range st.Members {
+		if st.Members[i].Gone() {
+			continue
+		}
+		for _, note := range st.Members[i].Notes() {
+			latest = latest.later(parseMark(capability, note))
+		}
+	}
+	return latest
+}
+
+// maintained reports whether every write of a state updates the index. That of an older release does not, and a restore
+// or an import may bring records from before the index.
+func maintained(st *metadata.State, id index.ID) bool {
+	return st.Common(id.Capability()) > 0 && st.Ring.Policy.RoleOf(id.Service) == ring.Primary
+}
+
+// Complete reports whether an index may be read.
+func Complete(st *metadata.State, id index.ID) bool {
+	return maintained(st, id) && latestMark(st, id).complete
+}

@@ -1,0 +1,158 @@
+package typed
+
+import (
+	"context"
+	"encoding/base64"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"iter"
+	"unicode/utf8"
+
+	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/internal/services/index"
+	"github.com/ringcore/ringcore/internal/services/paging"
+)
+
+// Index declares a way to find the keys of a [Service] by their state, which is an S:
+//
+//	var byOwner = typed.Index[Account]{Service: "bank", Name: "by-owner"}
+//
+//	byOwner.By(func(a Account) []typed.Term { return []typed.Term{{Text: a.Owner}} })
+//
+//	page, err := byOwner.Page(ctx, node, "ann", typed.Paging{})
+//
+// A command that changes or deletes its key's state updates the index by messages. So the index lags by a delivery, and
+// loses nothing. All entries of a term are in one partition. Over HTTP an index is a query whose key is the term.
+type Index[S any] struct {
+	Service    string
+	Name       string // unique among the service's queries, for ever
+	Bucket     string // that of the service's commands
+	Descending bool   // pages begin with the highest Order
+	// Version must change with the meaning of the terms. The index is then built anew.
+	Version uint
+}
+
+// Term lists a key in an [Index].
+type Term struct {
+	Text  string // what the key is found by: up to 1 KiB. An empty one lists nothing
+	Order string // keys are sorted by this, as strings, and then by themselves: up to 4,000 bytes with the key
+}
+
+// Match is a key that an [Index] lists, with the Order of its term.
+type Match struct{ Key, Order string }
+
+// ErrIndexIncomplete refuses a read of an [Index] that may lack keys: until all members declare it, and while it is
+// filled in the background.
+var ErrIndexIncomplete = NewError("index_incomplete", 503)
+
+// match is a Match as JSON.
+type match struct {
+	Key      string `json:"key"`
+	Order    string `json:"order,omitempty"`
+	Encoding string `json:"encoding,omitempty"` // base64, for both, if either is not UTF-8
+}
+
+func (x Index[S]) query() Query[Paging, Page[match]] {
+	return Query[Paging, Page[match]]{Service: x.Service, Name: x.Name, Options: Options{Bucket: index.Bucket}}
+}
+
+// By says which function gives the terms of a state, up to 100. It must depend on nothing but the state, and several
+// may run at a time. If it panics or exceeds a limit, the command that has changed the state fails.
+func (x Index[S]) By(terms func(state S) []Term) Method {
+	id := index.ID{Service: x.Service, Name: x.Name, Version: x.Version}
+	complete := id.Complete()
+	m := x.query().By(func(tx *ringcore.Tx, p Paging) (Page[match], error) {
+		if tx.Capability(complete) == 0 {
+			tx.Now() // has a followed query run again every second: no write marks the end of the filling
+			return Page[match]{}, fmt.Errorf("%w: %s is filled once all members of a primary cluster declare it: try again later; "+
+				"if this lasts, see ringcore cluster status", ErrIndexIncomplete, x.Name)
+		}
+		return x.read(tx, p)
+	})
+	m.index = &indexer{ID: id, bucket: x.Bucket, terms: func(stored []byte) ([]Term, error) {
+		state, err := Records[S]{}.Parse(stored)
+		if err != nil {
+			return nil, err
+		}
+		return terms(state), nil
+	}}
+	return m
+}
+
+// read returns a page of the term that is the key of tx. Its cursor is its last entry, so that a followed page does not
+// change with those behind it.
+func (x Index[S]) read(tx *ringcore.Tx, p Paging) (Page[match], error) {
+	page := Page[match]{Items: []match{}}
+	last, limit, err := paging.Parse(p.After, p.Limit)
+	if err != nil {
+		return page, err
+	}
+	term := tx.Map(index.Entries(x.Name, x.Version))
+	entries := term.Ascend([]byte(keyAfter(last)), nil)
+	if x.Descending {
+		entries = term.Descend(nil, []byte(last))
+	}
+	size := 0
+	for entry, value := range entries {
+		if count, _ := binary.Varint(value); count <= 0 {
+			continue
+		}
+		if len(page.Items) == limit || size >= paging.MaxBytes {
+			page.Next = paging.Cursor(last)
+			break
+		}
+		page.Items = append(page.Items, matchOf(entry))
+		last = string(entry)
+		size += len(entry)
+	}
+	return page, tx.Err()
+}
+
+func matchOf(entry []byte) match {
+	order, key := index.SplitEntryKey(entry)
+	if utf8.Valid(entry) {
+		return match{Key: key, Order: order}
+	}
+	text := base64.StdEncoding.EncodeToString
+	return match{Key: text([]byte(key)), Order: text([]byte(order)), Encoding: "base64"}
+}
+
+func (m match) decode() (Match, error) {
+	if m.Encoding == "" {
+		return Match{Key: m.Key, Order: m.Order}, nil
+	}
+	key, badKey := base64.StdEncoding.DecodeString(m.Key)
+	order, badOrder := base64.StdEncoding.DecodeString(m.Order)
+	return Match{Key: string(key), Order: string(order)}, errors.Join(badKey, badOrder)
+}
+
+func decodeMatches(sent Page[match], err error) (Page[Match], error) {
+	if err != nil {
+		return Page[Match]{}, err
+	}
+	page := Page[Match]{Items: make([]Match, len(sent.Items)), Next: sent.Next}
+	for i, m := range sent.Items {
+		page.Items[i], err = m.decode()
+		if err != nil {
+			return Page[Match]{}, err
+		}
+	}
+	return page, nil
+}
+
+// Page returns some of the keys that have a term, in order. It asks one partition, however many keys there are.
+func (x Index[S]) Page(ctx context.Context, on Caller, term string, p Paging) (Page[Match], error) {
+	return decodeMatches(x.query().Do(ctx, on, term, p))
+}
+
+// Follow yields a page, and again whenever it changes, as [Query.Follow] does. It goes on after [ErrIndexIncomplete].
+func (x Index[S]) Follow(ctx context.Context, on Caller, term string, p Paging) iter.Seq2[Page[Match], error] {
+	return func(yield func(Page[Match], error) bool) {
+		for page, err := range x.query().Follow(ctx, on, term, p) {
+			if !yield(decodeMatches(page, err)) {
+				return
+			}
+		}
+	}
+}
