@@ -91,8 +91,8 @@ func (s *shop) sellOne(t *testing.T, c *ringcoretest.Cluster) {
 }
 
 func TestCrashAtEachStepPassesASoundService(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
-	testenv.SlowUnderRace(t)
 	var s shop
 	var trials []string
 	ringcoretest.CrashAtEachStep(t, 3, s.config(), func(t *testing.T, c *ringcoretest.Cluster) {
@@ -117,6 +117,13 @@ func TestCrashAtEachStepPassesASoundService(t *testing.T) {
 	if !slices.Equal(trials, want) {
 		t.Errorf("the trials were %q", trials)
 	}
+}
+
+// A node that has just started knows some timers only from its log.
+func TestCrashAtEachStepOfALoneNode(t *testing.T) {
+	t.Parallel()
+	var s shop
+	ringcoretest.CrashAtEachStep(t, 1, s.config(), s.sellOne)
 }
 
 // wantFailure runs test in a process of its own, where it must fail with the words, and without a panic.

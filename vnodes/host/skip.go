@@ -3,7 +3,7 @@ package host
 import (
 	"github.com/ringcore/ringcore/internal/platform/clustertime"
 	"github.com/ringcore/ringcore/internal/platform/system"
-	"github.com/ringcore/ringcore/vnodes/host/internal/exact"
+	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/follow"
 )
 
@@ -30,10 +30,13 @@ func (m *Manager) allowSkips() <-chan struct{} {
 
 // dueCalls returns the moments that must not be skipped.
 func (m *Manager) dueCalls() []clustertime.Due {
-	var unknown []clustertime.Due
-	for _, v := range m.slots.All() {
-		if v.Service.Plain && exact.HasUnobserved(v) { // any call may be due there
-			unknown = append(unknown, clustertime.Due{Service: v.Service.Name, Partition: int(v.ID.Partition)})
+	var unknown []clustertime.Due // slots in which any call may be due
+	r := m.slots.Ring()
+	for _, svc := range m.env.Services {
+		for p := range ring.Partition(r.Q()) {
+			if svc.Plain && svc.PlacedOn(r, p, m.env.Node) && m.groups.HasUnobserved(svc, p) {
+				unknown = append(unknown, clustertime.Due{Service: svc.Name, Partition: int(p)})
+			}
 		}
 	}
 	return append(unknown, m.deferred.Due()...)

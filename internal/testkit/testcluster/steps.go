@@ -8,7 +8,7 @@ import (
 	"github.com/ringcore/ringcore/internal/services/contain"
 )
 
-// downTime is how long a node that was killed at a step stays off. A call to an only replica outlasts it.
+// downTime is how long a node that was killed at a step stays off. A caller's timeout outlasts it.
 const downTime = time.Second
 
 // Step is one run of a command or a task.

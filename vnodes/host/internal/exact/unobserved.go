@@ -1,13 +1,16 @@
 package exact
 
-import "github.com/ringcore/ringcore/vnodes/host/internal/slot"
+import (
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/host/internal/service"
+)
 
-// HasUnobserved reports whether v's log may have entries that its observers have not seen: they were not executed
+// HasUnobserved reports whether a slot's log may have entries that its observers have not seen: they were not executed
 // here, and are not applied yet.
-func HasUnobserved(v *slot.Vnode) bool {
-	g := groupOf(v)
+func (gs *Groups) HasUnobserved(svc *service.Service, p ring.Partition) bool {
+	g := groupOf(gs.slots.Get(svc, p))
 	if g == nil {
-		return false
+		return gs.store.unfinished(svc, p)
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
