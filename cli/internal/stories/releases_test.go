@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
@@ -100,10 +101,16 @@ func (s *site) deploy(release ringcore.Service, nodes ...*node.Node) {
 	s.t.Helper()
 	for _, n := range nodes {
 		s.Stop(n)
-		s.Restart(n, testcluster.Services(release))
+		version := time.Now().Format("15.04.05.000")
+		s.Restart(n, testcluster.Services(release), func(spec *testcluster.Spec) { spec.Version = version })
+		for _, other := range s.Nodes() { // the capabilities are announced with the version
+			testcluster.Eventually(s.t, "the release is known", func() error {
+				_, members := s.Request(other, http.MethodGet, "/v1/members", "")
+				return testcluster.Mentions(members, version)
+			})
+		}
 	}
 	s.Settle()
-	time.Sleep(time.Second) // all learn the capabilities
 }
 
 func do[A any](s *site, c typed.Command[A, none], key string, args A) {
