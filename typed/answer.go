@@ -3,6 +3,7 @@ package typed
 import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/services/question"
+	"github.com/ringcore/ringcore/internal/services/taskcall"
 )
 
 // Answer is the one outcome of a question to a command or a task: its value, or why there is none.
@@ -24,7 +25,7 @@ func (a Answer[R]) Result() (R, error) {
 }
 
 // ErrCanceled is the outcome of a task or a workflow that was cancelled.
-var ErrCanceled = NewError("canceled", 409)
+var ErrCanceled = taskcall.ErrCanceled
 
 // Problem is an error that can be stored or sent as JSON. It keeps the code, so errors.Is still matches an error of
 // [NewError] or of package ringcore.

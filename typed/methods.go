@@ -2,6 +2,7 @@ package typed
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/services/idempotency"
 	"github.com/ringcore/ringcore/internal/services/paging"
+	"github.com/ringcore/ringcore/internal/services/taskcall"
 	"github.com/ringcore/ringcore/vnodes"
 )
 
@@ -31,7 +33,8 @@ type Method struct {
 	cover      func(tx *ringcore.Tx, args []byte, emit func(ringcore.Item) error) error
 	accumulate func(args []byte) (accumulator, error)
 
-	task   func(ctx context.Context, run Run, args []byte) (then []byte, err error)
+	task   func(ctx context.Context, run Run, e taskcall.Envelope, args []byte) (then []byte, err error)
+	policy taskcall.Policy
 	failed func(Failure) (otherwise []byte, err error) // nil if the task has no Else
 
 	formerly []string                 // its other names
@@ -130,7 +133,7 @@ func (m Methods) Cover(tx *ringcore.Tx, req []byte, emit func(ringcore.Item) err
 func (m Methods) CheckMethods() error {
 	seen := make(map[[2]string]bool)
 	for i := range m {
-		if err := m[i].checkListing(); err != nil {
+		if err := cmp.Or(m[i].checkListing(), m[i].policy.Check()); err != nil {
 			return err
 		}
 		id := [2]string{m[i].kind, m[i].name}

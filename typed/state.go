@@ -6,7 +6,7 @@ import (
 )
 
 // Update makes the handler of a command from a function of the key's state. It loads the state, calls fn, and stores
-// the state, unless fn has failed, changed nothing, or deleted the key.
+// the state, unless fn has failed, changed nothing, or deleted or purged the key.
 //
 // A key without state starts from the zero S, and [IsNew] is true. It stays without state while fn leaves that zero.
 //
@@ -69,6 +69,7 @@ func update[S any](tx *ringcore.Tx, change func(*S) error) error {
 		return err
 	}
 
+	purges := tx.Memo().Purges
 	memo := memoOf(tx)
 	memo.state = &state
 	defer func() { memo.state = nil }()
@@ -76,7 +77,7 @@ func update[S any](tx *ringcore.Tx, change func(*S) error) error {
 		return err
 	}
 
-	if existed && IsNew(tx) { // change has deleted the key
+	if tx.Memo().Purges != purges || existed && IsNew(tx) { // change has purged or deleted the key
 		return tx.Err()
 	}
 	next, err := Records[S]{}.encode(tx, tx.Key(), state)

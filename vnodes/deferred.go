@@ -20,7 +20,8 @@ func (t *Tx) At(name string, when time.Time, cmd []byte) {
 	}
 }
 
-// Cancel deletes the timer of t's key with that name, if there is one.
+// Cancel deletes the timer of t's key with that name, and cancels its task with that name, if there are such. Package
+// typed gives names to tasks.
 func (t *Tx) Cancel(name string) {
 	if c := t.call(); t.writable() {
 		c.Err = c.Host.Cancel(name)

@@ -17,6 +17,7 @@ import (
 	"github.com/ringcore/ringcore/internal/services/jsoncall"
 	"github.com/ringcore/ringcore/internal/services/question"
 	"github.com/ringcore/ringcore/internal/services/schema"
+	"github.com/ringcore/ringcore/internal/services/taskcall"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
@@ -82,6 +83,7 @@ func (c *Config) capabilities() ([]metadata.Capability, error) {
 		{Name: jsoncall.Capability, Newest: 1},
 		{Name: question.Capability, Newest: 1},
 		{Name: calltrace.Capability, Newest: 1},
+		{Name: taskcall.Capability, Newest: 1},
 		{Name: metadata.PauseCapability, Newest: 1},
 	}, c.Capabilities...)
 	all = append(all, c.serviceCapabilities()...)

@@ -38,7 +38,7 @@ type DeferredCall struct {
 	Kind   string // timer, message, task, or result: the command that takes a task's result
 	Bucket string
 	Key    []byte
-	Name   string    // of a timer
+	Name   string    // of a timer, or a task that has one
 	To     uint32    // of a message that is not delivered yet: the id of the service that it is for; else 0
 	Time   time.Time // when it is due; of a parked call or an undelivered message, since when it is
 	Tries  int       // that have failed
@@ -64,7 +64,8 @@ func ParseDeferred(p ring.Partition, it *wire.Item) (DeferredCall, error) {
 		ID: fmt.Sprintf("%d-%s", p, strconv.FormatUint(c.ID, 36)), Kind: c.Kind.String(), Bucket: c.Bucket, Key: c.Key,
 		To: to, Time: time.UnixMicro(int64(c.Time)), Tries: c.Tries, Error: c.Error, Body: c.Body, call: c, partition: p,
 	}
-	if c.Kind == calls.Timer { // a task's name means nothing to people
+	call.Name = c.Envelope().Name
+	if c.Kind == calls.Timer { // a task's Name means nothing to people
 		call.Name = c.Name
 	}
 	if service, owner, cmd, ok := c.Unsent(); ok {

@@ -52,7 +52,7 @@ func (s *suite) open(number nodeNumber, dir string) (*node, error) {
 	n.cfg = host.Config{
 		ClusterID: "vnodetest", Node: number.id(), Dir: dir, Memory: dir == "", Fresh: true, Services: []vnodes.Service{service},
 		Rings: world, Transfers: world, Dialer: world, Up: func(ring.NodeID) bool { return true },
-		HoldCalls: true, Capability: func(name string) int { return map[string]int{"deferred": 2, "questions": 1}[name] },
+		HoldCalls: true, Capability: func(name string) int { return map[string]int{"deferred": 2, "questions": 1, "task-control": 1}[name] },
 		Actor: func(id uint64) uint64 { return uint64(number)<<32 + n.actor(id) }, Logger: s.log, Now: func() time.Time { return time.UnixMilli(n.now.Load()) },
 	}
 	return n, n.start()

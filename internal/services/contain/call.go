@@ -48,6 +48,8 @@ type Call struct {
 	Bucket    string
 	Key, Body []byte
 	ID, Due   uint64 // of a deferred call: they tell it from an equal one, and change when it is retried
+
+	OwnPlace bool // a task that is not among the TasksAtOnce of its partition
 }
 
 // Only so many bytes of a call are noted, compared and shown. The body's include an idempotency key and a method's name.

@@ -62,6 +62,7 @@ type sighting struct {
 	Trouble
 	runner           *Runner
 	kind             Kind
+	ownPlace         bool
 	identity, method uint64
 	abandoned        time.Duration
 }
@@ -200,7 +201,7 @@ func (r *Runner) sighting() sighting {
 	c := &r.call
 	s := sighting{
 		Trouble: Trouble{Name: c.name(), State: Hanging, Age: r.ticks.age},
-		runner:  r, kind: c.Kind, identity: c.identity(0), method: c.methodIdentity(), abandoned: r.ticks.abandoned,
+		runner:  r, kind: c.Kind, ownPlace: c.OwnPlace, identity: c.identity(0), method: c.methodIdentity(), abandoned: r.ticks.abandoned,
 	}
 	switch {
 	case r.state == left:
@@ -280,12 +281,12 @@ func pressing(seen []sighting) []sighting {
 	}
 	tasks := make(map[partition]int)
 	for i := range seen {
-		if s := &seen[i]; s.State == LongRunning {
+		if s := &seen[i]; s.State == LongRunning && !s.ownPlace {
 			tasks[partition{s.Service, s.Partition}]++
 		}
 	}
 	seen = slices.DeleteFunc(seen, func(s sighting) bool {
-		return s.State == LongRunning && s.Age < longTask && tasks[partition{s.Service, s.Partition}] < TasksAtOnce
+		return s.State == LongRunning && s.Age < longTask && (s.ownPlace || tasks[partition{s.Service, s.Partition}] < TasksAtOnce)
 	})
 	rank := func(s sighting) int { return slices.Index([]string{Hanging, StillRuns, LongRunning}, s.State) }
 	slices.SortFunc(seen, func(a, b sighting) int {

@@ -8,11 +8,13 @@ import (
 	"github.com/ringcore/ringcore/internal/services/idempotency"
 	"github.com/ringcore/ringcore/internal/services/jsoncall"
 	"github.com/ringcore/ringcore/internal/services/question"
+	"github.com/ringcore/ringcore/internal/services/taskcall"
 )
 
 // Open returns the method's name and the arguments; false if body has not the form of a typed call.
 func Open(body []byte) (name, args []byte, ok bool) {
 	body = enduser.Strip(body)
+	_, body = taskcall.Unwrap(body)
 	_, body, _ = question.Unwrap(body)
 	_, body, _ = idempotency.Unwrap(body)
 	body, _ = jsoncall.Unwrap(body)

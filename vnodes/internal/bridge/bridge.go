@@ -37,6 +37,7 @@ type Memo struct {
 	Read     bool
 	Stateful bool
 	Asked    bool
+	Purges   uint32
 	Value    any
 }
 
@@ -72,6 +73,7 @@ type Host[R any] interface {
 	Cancel(name string) error
 	Send(service, bucket string, key, cmd []byte) error
 	Start(task []byte) error
+	Purge() error
 }
 
 // Map implements one call of a method of vnodes.Map.

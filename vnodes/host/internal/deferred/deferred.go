@@ -7,6 +7,7 @@ import (
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
+	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/places"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
@@ -20,13 +21,15 @@ type Part struct {
 
 	searched map[service.VnodeID]*slot.Vnode // used by Schedule only
 
-	mu      sync.Mutex // guards runners and their news
+	mu      sync.Mutex // guards these, and the news of the runners
 	runners map[*slot.Vnode]*runner
+	places  map[uint32]*places.Pool // by service
 }
 
 // New returns the part, which observes the vnodes of slots.
 func New(slots *slot.Table) *Part {
 	d := &Part{env: slots.Env, slots: slots, searched: make(map[service.VnodeID]*slot.Vnode), runners: make(map[*slot.Vnode]*runner)}
+	d.places = make(map[uint32]*places.Pool)
 	slots.Register(d.observe)
 	return d
 }
@@ -76,6 +79,14 @@ func (d *Part) tell(v *slot.Vnode, add func(*news)) {
 	add(&r.news)
 	r.news.any = true
 	system.Wake(r.woken)
+}
+
+// placesOf returns the places for the tasks of a service. mu is held.
+func (d *Part) placesOf(service uint32) *places.Pool {
+	if d.places[service] == nil {
+		d.places[service] = new(places.Pool)
+	}
+	return d.places[service]
 }
 
 // Status is the deferred calls of a service, in the partitions whose first replica that is up and runs it is this

@@ -5,6 +5,7 @@
 //	timers     setting and cancelling, and running what is due
 //	messages   outboxes and deliveries, and why each message runs exactly once
 //	tasks      picking tasks, and taking their outcomes
+//	places     how many tasks with AtOnce run on the node
 //	operator   parking, retrying or dropping a call by hand
 //
 // This package decides when those commands run, sends the batches of messages, and runs the tasks.

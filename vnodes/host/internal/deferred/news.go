@@ -60,8 +60,8 @@ func (r *runner) learn(n *news) {
 		if l == hidden.Queue && t == r.lanes[l] {
 			r.queueID = 0
 		}
-		if l == hidden.Tasks && r.tasks != nil {
-			r.tasks.next = min(cmp.Or(r.tasks.next, t), t)
+		if l == hidden.Tasks {
+			r.noticeTasks(t)
 		}
 	}
 	r.needsSearch = r.needsSearch || n.search
@@ -76,6 +76,7 @@ func (r *runner) learn(n *news) {
 	for _, o := range n.outcomes {
 		if o.of == r.tasks {
 			r.tasks.outcomes = append(r.tasks.outcomes, o.Outcome)
+			delete(r.tasks.shared, o.Task.Identity())
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/messages"
+	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/places"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
@@ -56,12 +57,13 @@ type runner struct {
 	sending   []hidden.Lane     // the outboxes with messages that may have run, as of the last step that has succeeded
 	holdEnds  <-chan struct{}   // nil unless new batches wait; see slot.Table.HoldSpanning
 
-	tasks *startedTasks // nil until one is started, and after the lead is lost
+	tasks  *startedTasks // nil while there are none, and after the lead is lost
+	places *places.Pool  // of the service
 }
 
 func newRunner(d *Part, v *slot.Vnode) *runner {
 	return &runner{
-		Env: d.env, part: d, v: v, woken: make(chan struct{}, 1),
+		Env: d.env, part: d, v: v, woken: make(chan struct{}, 1), places: d.placesOf(v.ID.Service),
 		lanes: make(calls.Cursors), outboxes: make(map[hidden.Lane]*outbox),
 	}
 }
@@ -189,6 +191,9 @@ func (r *runner) search() error {
 	found, err := calls.Lanes(r.v.Store.Ascend)
 	for l, t := range found {
 		r.lanes.Lower(l, t)
+	}
+	if t, ok := found[hidden.Tasks]; ok {
+		r.noticeTasks(t)
 	}
 	if counts, stored := countsOf(r.v); !stored && (len(found) > 0 || counts.Parked > 0) {
 		r.needsRecount = true

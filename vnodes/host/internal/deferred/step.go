@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"maps"
-	"slices"
 
 	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
@@ -22,11 +21,11 @@ type step struct {
 
 	timers   timers.Step
 	messages messages.Step
-	tasks    tasks.Step
+	tasks    taskStep
 }
 
 // do is the command.
-func (s *step) do(store calls.Store, r calls.Runner) error {
+func (s *step) do(store calls.Store, r calls.Leader) error {
 	if s.recount {
 		if err := cmp.Or(store.Recount(), messages.RewindAll(store)); err != nil {
 			return err
@@ -39,6 +38,9 @@ func (s *step) do(store calls.Store, r calls.Runner) error {
 		return err
 	}
 	run := func(c *calls.Call) error {
+		if c.Kind == calls.Task {
+			return tasks.Wake(store, c)
+		}
 		if len(c.From) > 0 {
 			return messages.RunOfPair(store, r, c)
 		}
@@ -46,8 +48,8 @@ func (s *step) do(store calls.Store, r calls.Runner) error {
 	}
 	return errors.Join(
 		s.messages.Pick(store, s.cursors),
-		s.tasks.Pick(store, s.cursors),
 		s.timers.RunDue(store, r, s.cursors, run),
+		s.tasks.do(store, r, s.cursors),
 	)
 }
 
@@ -84,6 +86,9 @@ func (r *runner) step() error {
 		r.standing = unconfirmed // a step that fails may be committed all the same
 	}
 	if err := r.commit(s); err != nil {
+		if s.tasks.claim != nil {
+			s.tasks.claim.Revoke()
+		}
 		return err
 	}
 	r.standing = leading
@@ -95,20 +100,16 @@ func (r *runner) step() error {
 	return nil
 }
 
-// commit has the vnode run s, as far as a pause and the cluster's role allow. It cancels the tasks whose records are gone.
+// commit has the vnode run s, as far as a pause and the cluster's role allow.
 func (r *runner) commit(s *step) error {
 	paused := r.paused
 	var skipped calls.Cursors
 	if paused {
 		skipped = s.skipTimersAndTasks()
 	}
-	var started, gone []string // keys of tasks
-	if r.tasks != nil {
-		started = slices.Collect(maps.Keys(r.tasks.cancels))
-	}
-	err := r.v.RunOwn(r.Ctx, r.standing.mayElect(), func(store calls.Store, run calls.Runner) error {
+	err := r.v.RunOwn(r.Ctx, r.standing.mayElect(), func(store calls.Store, run calls.Leader) error {
 		if paused && r.v.May(admission.Timer) {
-			if err := s.tasks.StoreOutcomes(store, run); err != nil {
+			if err := s.tasks.StoreOutcomes(store); err != nil {
 				return err
 			}
 		}
@@ -116,22 +117,11 @@ func (r *runner) commit(s *step) error {
 			s.skipTimersAndTasks() // Part.Resume finds them again
 			s.tasks.Outcomes = nil
 		}
-		if err := s.do(store, run); err != nil {
-			return err
-		}
-		gone = slices.DeleteFunc(started, store.Has)
-		return nil
+		return s.do(store, run)
 	})
 	if err != nil {
 		return err
 	}
 	maps.Copy(s.cursors, skipped)
-	for _, key := range gone {
-		r.tasks.cancels[key]()
-		delete(r.tasks.cancels, key)
-	}
-	if r.v.Paused() {
-		s.tasks.Start = nil
-	}
 	return nil
 }

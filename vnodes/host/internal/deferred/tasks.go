@@ -1,189 +1,239 @@
 package deferred
 
 import (
-	"context"
 	"maps"
+	"slices"
 	"time"
 
-	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/internal/services/contain"
-	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/internal/services/taskcall"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
+	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/places"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/tasks"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
-	"github.com/ringcore/ringcore/vnodes/internal/bridge"
 )
 
-// tasksAtOnce is how many tasks of a partition run at a time.
+// tasksAtOnce is how many tasks without AtOnce run in a partition at a time.
 const tasksAtOnce = contain.TasksAtOnce
 
-// A task that has run for as long as a command may gives up its place, so that tasks that hang do not keep others from
-// running. mostTasks bounds all that run in a partition.
+// One that has run for as long as a command may gives up its place, so that tasks that hang do not keep others from
+// running. mostTasks bounds all of them.
 const mostTasks = 16 * tasksAtOnce
 
-// maxFailed is the longest command that takes a task's failure; with a longer one the task is parked. It has room for
-// the longest arguments in base64, and the error.
-const maxFailed = calls.MaxBody * 3 / 2
-
-// startedTasks is the tasks that a runner has started since its replica last began to lead.
+// startedTasks is what a runner knows of its tasks since its replica last began to lead.
 type startedTasks struct {
-	ctx      context.Context
-	cancel   context.CancelFunc
-	running  map[uint64]bool      // by Identity, until a step has taken the outcome
-	began    map[uint64]time.Time // when each task in running was started
+	tries    map[uint64]*taskTry  // by Identity, until a step has taken the outcome
+	shared   map[uint64]time.Time // when those of class tasks.Shared began, until they return
 	outcomes []tasks.Outcome
-	next     uint64    // when the next task is due; 0 if none waits
-	checked  time.Time // when the last step has shown that this replica still leads
-
-	cancels map[string]context.CancelFunc // by the key of the task's record: see contextOf
+	backlog  tasks.Backlog
+	checked  time.Time // when a step has last shown that this replica leads, and which tries still count
 }
 
-// taskRoom is how many more tasks may be started.
-func (r *runner) taskRoom() int {
-	if r.tasks == nil {
-		return tasksAtOnce
-	}
-	room := tasksAtOnce
-	limit := r.Handlers.HandlerLimit()
-	for _, began := range r.tasks.began {
-		if limit < 0 || time.Since(began) < limit {
-			room--
-		}
-	}
-	return min(room, mostTasks-len(r.tasks.began))
-}
-
-// outcome is the end of a task. It is ignored if the lead has been lost since the task was started.
+// outcome is the end of a try. It is ignored if the lead has been lost since that began.
 type outcome struct {
 	tasks.Outcome
 	of *startedTasks
 }
 
+// taskStep is what a step does about tasks.
+type taskStep struct {
+	tasks.Step
+	claim *places.Claim // nil if the partition has no tasks
+	check []*taskTry    // the step leaves those whose records are gone
+	term  uint64        // in which it has run
+}
+
+// do is the last part of a step, so that it starts no task which an earlier part has cancelled.
+func (s *taskStep) do(store calls.Store, r calls.Leader, cursors calls.Cursors) error {
+	s.term = r.Term()
+	s.check = slices.DeleteFunc(s.check, func(t *taskTry) bool { return store.Has(t.key) })
+	if _, listed := cursors[hidden.Tasks]; !listed {
+		return nil
+	}
+	return s.Pick(store)
+}
+
+// policyOf returns the policy of a task. It fails if this release is known to lack the task.
+func (r *runner) policyOf(c *calls.Call) (taskcall.Policy, error) {
+	if declarer, ok := r.v.Service.Proto.(taskcall.Declarer); ok {
+		return declarer.TaskPolicy(c.Body)
+	}
+	return taskcall.Policy{}, nil
+}
+
+func (r *runner) classOf(c *calls.Call) tasks.Class {
+	if c.Envelope().Canceled {
+		return tasks.Canceled
+	}
+	if policy, _ := r.policyOf(c); policy.AtOnce > 0 {
+		return tasks.Class{Name: policy.Name, AtOnce: policy.AtOnce}
+	}
+	return tasks.Shared
+}
+
+// taskRoom is how many more tasks of class tasks.Shared may be started.
+func (r *runner) taskRoom() int {
+	room := tasksAtOnce
+	limit := r.Handlers.HandlerLimit()
+	for _, began := range r.tasks.shared {
+		if limit < 0 || time.Since(began) < limit {
+			room--
+		}
+	}
+	return min(room, mostTasks-len(r.tasks.shared))
+}
+
+// mayHavePlace reports whether it is worth a step to ask for a place for a class.
+func (r *runner) mayHavePlace(class tasks.Class) bool {
+	if class == tasks.Shared {
+		return r.taskRoom() > 0
+	}
+	return !r.places.InLine(r.woken, class)
+}
+
 // untilTasks is the time until a task is to be started, or those that run are to be checked.
 func (r *runner) untilTasks(now time.Time) time.Duration {
-	first, ok := r.lanes[hidden.Tasks]
+	next, ok := r.lanes[hidden.Tasks]
 	if !ok {
 		return longestSleep
 	}
 	wait := longestSleep
-	if r.tasks != nil && len(r.tasks.running) > 0 {
-		wait = time.Until(r.tasks.checked.Add(recheck))
-		first = r.tasks.next
-		if first == 0 || r.taskRoom() <= 0 {
-			return wait
+	if ts := r.tasks; ts != nil {
+		if len(ts.tries) > 0 || len(ts.backlog.Waiting) > 0 && !r.paused {
+			wait = time.Until(ts.checked.Add(recheck))
+		}
+		next = ts.backlog.Unseen.Time
+		for class := range ts.backlog.Waiting {
+			if r.mayHavePlace(class) {
+				next = 0
+			}
 		}
 	}
-	if r.paused {
+	if r.paused || next == tasks.End.Time {
 		return wait
 	}
-	due := tasks.Due(first, hidden.Time(now))
+	due := tasks.Due(next, hidden.Time(now))
 	return min(wait, time.UnixMicro(int64(due)).Sub(now))
 }
 
+// noticeTasks has the tasks from time t on looked at.
+func (r *runner) noticeTasks(t uint64) {
+	if r.tasks != nil {
+		r.tasks.backlog.Notice(t)
+	}
+}
+
 // planTasks returns what the next step is to do about tasks.
-func (r *runner) planTasks() tasks.Step {
-	if r.tasks == nil {
-		return tasks.Step{Room: tasksAtOnce}
+func (r *runner) planTasks() taskStep {
+	if first, listed := r.lanes[hidden.Tasks]; listed && r.tasks == nil {
+		r.tasks = &startedTasks{
+			tries:   make(map[uint64]*taskTry),
+			shared:  make(map[uint64]time.Time),
+			backlog: tasks.Backlog{Unseen: tasks.Position{Time: first}},
+		}
 	}
-	return tasks.Step{
-		Outcomes: r.tasks.outcomes,
-		Running:  maps.Clone(r.tasks.running),
-		Room:     r.taskRoom() + len(r.tasks.outcomes),
+	ts := r.tasks
+	if ts == nil {
+		return taskStep{}
 	}
+	s := taskStep{claim: r.places.Claim(r.woken)}
+	s.Step = tasks.Step{
+		Outcomes: ts.outcomes, Running: make(map[uint64]uint64, len(ts.tries)), Backlog: ts.backlog.Clone(),
+		ClassOf: r.classOf, Room: r.taskRoom(), Claim: s.claim.Take,
+	}
+	for id, t := range ts.tries {
+		s.Running[id] = t.call.Time
+	}
+	if time.Since(ts.checked) >= recheck {
+		s.check = slices.Collect(maps.Values(ts.tries))
+		ts.checked = time.Now()
+	}
+	return s
 }
 
 // startTasks takes over what a step has done about tasks.
-func (r *runner) startTasks(s *tasks.Step) {
-	if r.tasks == nil {
-		if len(s.Start) == 0 {
-			return
-		}
-		r.tasks = &startedTasks{running: make(map[uint64]bool), began: make(map[uint64]time.Time)}
-		r.tasks.ctx, r.tasks.cancel = context.WithCancel(r.Ctx)
-	}
+func (r *runner) startTasks(s *taskStep) {
 	ts := r.tasks
-	for _, taken := range ts.outcomes[:len(ts.outcomes)-len(s.Outcomes)] {
-		delete(ts.running, taken.Task.Identity())
-		delete(ts.began, taken.Task.Identity())
+	if ts == nil {
+		return
 	}
-	ts.outcomes = s.Outcomes
-	ts.next = s.Next
-	ts.checked = time.Now()
-	for _, c := range s.Start {
-		ts.running[c.Identity()] = true
-		ts.began[c.Identity()] = time.Now()
-		ctx := ts.contextOf(&c)
-		r.Tasks.Go(func() {
-			o := r.containTask(ctx, c)
-			r.post(func(n *news) { n.outcomes = append(n.outcomes, outcome{o, ts}) })
-		})
+	for _, t := range s.check {
+		t.end()
 	}
-}
-
-// stopTasks ends the context of the running tasks, and forgets them: the next leader runs them again.
-func (r *runner) stopTasks() {
-	if r.tasks != nil {
-		r.tasks.cancel()
-		r.tasks = nil
-	}
-}
-
-// containTask is runTask for a task that may hang, or have ended processes. Such a one is parked even if it has an Else,
-// since nobody knows what it has done, or will do yet.
-func (r *runner) containTask(ctx context.Context, c calls.Call) tasks.Outcome {
-	call := contain.Call{
-		Ctx: ctx, Kind: contain.Task, Service: r.v.Service.Name, Partition: uint16(r.v.ID.Partition),
-		Bucket: c.Bucket, Key: c.Key, Body: c.Body, ID: c.ID, Due: c.Time,
-	}
-	run := contain.HandlerFunc(func(*contain.Runner) ([]byte, error) {
-		o := r.runTask(ctx, c)
-		return o.Then, o.Err
-	})
-	result := r.Handlers.Run(&call, run)
-	for result.Failure != nil && result.Failure.Reason == contain.Postponed && system.Sleep(ctx, recheck) {
-		result = r.Handlers.Run(&call, run)
-	}
-	if result.Failure != nil && result.Failure.Final() {
-		result.Err = vnodes.Permanent(result.Err)
-	}
-	return tasks.Outcome{Task: c, Then: result.Reply, Err: result.Err}
-}
-
-// runTask runs a task once.
-func (r *runner) runTask(ctx context.Context, c calls.Call) (o tasks.Outcome) {
-	o.Task = c
-	user, ok := r.v.User().(vnodes.Tasker)
-	if !ok {
-		o.Err = wire.Errorf(wire.NotSupported, "the vnode of service %s runs no tasks", r.v.Service.Name)
-		return o
-	}
-	run := vnodes.Run{Bucket: c.Bucket, Key: string(c.Key), ID: c.RunID(r.v.Service.Name), Attempt: c.Tries + 1}
-	ctx = bridge.WithWarn(ctx, func(w bridge.Warning) { r.Warnings.Raise(r.v.Service.Name, c.Key, vnodes.Warning(w)) })
-	call := func(fn func() ([]byte, error)) ([]byte, error) { return r.Guard(r.v.Service, r.v.ID.Partition, fn) }
-	o.Then, o.Err = call(func() ([]byte, error) { return user.RunTask(ctx, run, c.Body) })
-	if o.Err == nil && len(o.Then) > calls.MaxBody {
-		o.Err = vnodes.Permanent(wire.Errorf(wire.TooLarge, "the task has run, but its result has %d bytes, and at most %d are passed on", len(o.Then), calls.MaxBody))
-	}
-	if failure := o.Err; failure != nil && c.Final(failure, r.Now()) {
-		if cmd, _ := call(func() ([]byte, error) { return user.TaskFailed(run, c.Body, failure), nil }); cmd != nil && len(cmd) <= maxFailed {
-			o.Then = cmd
-			o.Err = nil
+	_, listed := r.lanes[hidden.Tasks]
+	if listed && !r.v.Paused() {
+		ts.backlog = s.Backlog
+		for i := range s.Start {
+			r.startTry(&s.Start[i], s.term)
 		}
+		ts.noteMoves(s.Moved)
+		r.places.Leave(r.woken, ts.backlog.Waiting)
+	} else {
+		s.claim.Revoke()
 	}
-	return o
+	ts.forgetTaken(s.Outcomes)
+	switch first := ts.first(); {
+	case first == tasks.End.Time:
+		delete(r.lanes, hidden.Tasks)
+		r.tasks = nil
+	case listed:
+		r.lanes[hidden.Tasks] = first
+	}
 }
 
-// contextOf returns the context for a run of the task c. It ends when a step no longer finds c's record.
-func (ts *startedTasks) contextOf(c *calls.Call) context.Context {
-	if ts.cancels == nil {
-		ts.cancels = make(map[string]context.CancelFunc)
+func (ts *startedTasks) noteMoves(moves []tasks.Move) {
+	for _, m := range moves {
+		t := ts.tries[m.Identity]
+		t.movedTo = min(t.movedTo, m.Time)
+		ts.checked = time.Time{} // most likely it was cancelled, and is to end at once
 	}
-	key := string(c.RecordKey())
-	if earlier := ts.cancels[key]; earlier != nil {
-		earlier()
+}
+
+// forgetTaken forgets the tries whose outcomes a step has taken, which are all but the last ones, left.
+func (ts *startedTasks) forgetTaken(left []tasks.Outcome) {
+	for i := range len(ts.outcomes) - len(left) {
+		id := ts.outcomes[i].Task.Identity()
+		ts.backlog.Notice(ts.tries[id].movedTo)
+		delete(ts.tries, id)
 	}
-	ctx, cancel := context.WithCancel(ts.ctx)
-	ts.cancels[key] = cancel
-	return ctx
+	ts.outcomes = left
+}
+
+// first is a time that no task is before; tasks.End.Time if there is none.
+func (ts *startedTasks) first() uint64 {
+	first := ts.backlog.First()
+	for _, t := range ts.tries {
+		first = min(first, t.call.Time, t.movedTo)
+	}
+	return first
+}
+
+// startTry starts a try of c, which has its place.
+func (r *runner) startTry(c *calls.Call, term uint64) {
+	ts := r.tasks
+	t := newTry(r, c, term)
+	ts.tries[c.Identity()] = t
+	class := r.classOf(c)
+	if class == tasks.Shared {
+		ts.shared[c.Identity()] = time.Now()
+	}
+	r.Tasks.Go(func() {
+		o := t.run()
+		if class.AtOnce > 0 { // only now, even if the lead was lost long ago
+			r.places.Release(class)
+		}
+		r.post(func(n *news) { n.outcomes = append(n.outcomes, outcome{o, ts}) })
+	})
+}
+
+// stopTasks ends the running tasks, and forgets them: the next leader runs them again.
+func (r *runner) stopTasks() {
+	if r.tasks == nil {
+		return
+	}
+	for _, t := range r.tasks.tries {
+		t.end()
+	}
+	r.tasks = nil
+	r.places.Leave(r.woken, nil)
 }

@@ -26,8 +26,9 @@ const (
 	TagFence    = 'f' // service u32 | partition u16                                        tries from there before this time run nothing
 	TagHead     = 'h' // service u32 | partition u16                                        the last message delivered to there
 	TagInbox    = 'i' // service u32 | partition u16                                        the last message from there that has run
+	TagCatalog  = 'k' // owner | lane's tag | time u64 | id u64                             the owner has that call
 	TagMap      = 'm' // owner | uvarint len, name | position                               a map's header or entry
-	TagName     = 'n' // owner | name                                                       where the timer of that name is
+	TagName     = 'n' // owner | name                                                       where the timer or task of that name is
 	TagOutbox   = 'o' // service u32 | partition u16 | id u64 | id u64 | owner | from u16   a message for that partition
 	TagParked   = 'p' // since u64 | id u64 | owner                                         a call that has failed for good
 	TagQueue    = 'q' // due u64 | id u64 | owner                                           a call that runs here

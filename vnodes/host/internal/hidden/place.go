@@ -10,7 +10,7 @@ import (
 // Place says where a hidden record of partition from, in a ring of fromQ partitions, belongs in a ring of q: in which
 // partition, and under which key. r gives the positions of keys. Place reads only the key, so it places tombstones too.
 //
-// It returns a nil key for a record that is dropped: the counts of a partition, which are made again, and the heads
+// It returns a nil key for a record that is dropped: counts and the catalog, which are made again, and the heads
 // and inboxes. Those keep a message from running twice, so no message that has run may still be in its outbox.
 func Place(key []byte, from ring.Partition, fromQ int, r *ring.Ring, q int) (ring.Partition, []byte) {
 	n := LaneSize(key)

@@ -28,7 +28,7 @@ func (v *Vnode) FirstCall(l hidden.Lane, from uint64) (uint64, error) {
 }
 
 // ownCommand is the Caller of a request that this node has made for its deferred calls.
-type ownCommand func(calls.Store, calls.Runner) error
+type ownCommand func(calls.Store, calls.Leader) error
 
 func (ownCommand) Forsaken() bool { return false }
 
@@ -37,7 +37,7 @@ const ownTimeout = 5 * time.Second
 
 // RunOwn runs fn as a command, if this replica leads or is the only one, and returns when that is committed. With
 // elect it has a leader elected unless it knows one that works. After an error fn may still be running.
-func (v *Vnode) RunOwn(ctx context.Context, elect bool, fn func(calls.Store, calls.Runner) error) error {
+func (v *Vnode) RunOwn(ctx context.Context, elect bool, fn func(calls.Store, calls.Leader) error) error {
 	g := v.Gate()
 	answer := make(chan *wire.Error, 1)
 	v.table.Dispatch(&wire.Request{
@@ -112,11 +112,22 @@ func serveCalls(store calls.Store, r calls.Runner, body []byte) ([]byte, error) 
 // maxNestedWrites bounds the bytes that one deferred command writes, so that it fits into a log entry with others.
 const maxNestedWrites = 2 << 20
 
-// nested runs deferred commands as parts of one command. It implements calls.Runner.
+// nested runs deferred commands as parts of one command. It implements calls.Leader.
 type nested struct {
 	x       *running
 	written int  // bytes
 	spoiled bool // the user's vnode must be replaced before it runs another
+	reply   []byte
+}
+
+func (n *nested) Reply() []byte { return n.reply }
+
+// Term is that of the log's last entry: a leader begins its term with one.
+func (n *nested) Term() uint64 {
+	if log := n.x.tx.log; log != nil {
+		return log.Mark.Term
+	}
+	return 0
 }
 
 func (n *nested) Full() bool { return n.spoiled || n.written > maxBatchWrites || n.x.v.Paused() }
@@ -139,7 +150,7 @@ func (n *nested) run(c *calls.Call, trace *wire.Trace) (failed, fatal error) {
 	t.handle.Call().Deferred = true
 	v.inOwn.Store(true)
 	defer v.inOwn.Store(false)
-	failed = t.runDeferred(c)
+	n.reply, failed = t.runDeferred(c)
 	parent.room = t.room
 	if f := t.handler.failure; f != nil {
 		return n.contained(f)
@@ -176,19 +187,18 @@ func (n *nested) run(c *calls.Call, trace *wire.Trace) (failed, fatal error) {
 var deferredKinds = [...]contain.Kind{calls.Timer: contain.Timer, calls.Message: contain.Message, calls.Result: contain.TaskResult, calls.Chore: contain.Timer}
 
 // runDeferred runs c as t's command.
-func (t *txn) runDeferred(c *calls.Call) (err error) {
+func (t *txn) runDeferred(c *calls.Call) ([]byte, error) {
 	if hidden.Is(c.Body) {
-		_, err = t.v.call(func() ([]byte, error) { return nil, t.runChore(c.Body) })
-		return err
+		return t.v.call(func() ([]byte, error) { return nil, t.runChore(c.Body) })
 	}
 	asker, cmd, asked := c.Question()
 	t.handle.Call().Memo.Asked = asked
 	call := contain.Call{Kind: deferredKinds[c.Kind], Body: cmd, ID: cmp.Or(c.Number, c.ID), Due: c.Time}
 	reply, err := t.contain(call, t.v.User(), func(user vnodes.Vnode, tx *vnodes.Tx, cmd []byte) ([]byte, error) { return user.Command(tx, cmd) })
 	if err == nil && asked {
-		return t.answer(asker, reply)
+		err = t.answer(asker, reply)
 	}
-	return err
+	return reply, err
 }
 
 // answer sends the reply of t's command to who has asked. The answer is among t's writes, so both count or neither does.

@@ -100,7 +100,13 @@ func (t *txn) At(name string, when time.Time, cmd []byte) error {
 }
 
 func (t *txn) Cancel(name string) error {
-	return t.withCalls(func(store calls.Store) error { return timers.Cancel(store, t.owner(), name) })
+	return t.withCalls(func(store calls.Store) error {
+		if err := timers.Cancel(store, t.owner(), name); err != nil {
+			return err
+		}
+		store.Tx.UseReserve() // a cancel passes on a full disk
+		return tasks.Cancel(store, t.owner(), name)
+	})
 }
 
 func (t *txn) Start(task []byte) error {

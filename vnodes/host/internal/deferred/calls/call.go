@@ -3,6 +3,7 @@ package calls
 import (
 	"bytes"
 	"encoding/binary"
+	"math"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -73,7 +74,7 @@ func (c *Call) RecordKey() []byte {
 //
 //	u8 kind | u8 tries | uvarint len, name | uvarint len, trace and error | rest: body
 func (c *Call) Value() []byte {
-	b := append(make([]byte, 0, 8+len(c.Name)+len(c.Error)+len(c.Body)), byte(c.Kind), byte(c.Tries))
+	b := append(make([]byte, 0, 8+len(c.Name)+len(c.Error)+len(c.Body)), byte(c.Kind), byte(min(c.Tries, math.MaxUint8)))
 	return append(wire.AppendString(wire.AppendString(b, c.Name), c.Trace.Encode()+c.Error), c.Body...)
 }
 

@@ -23,10 +23,11 @@ type state struct {
 	lastID                int64
 	partition, partitions int64 // where it was counted
 	named                 int64 // 1 if every parked timer has the record of its name: see parkedName
+	catalog               int64 // see catalogUnused
 }
 
-func (s *state) numbers() [9]*int64 {
-	return [...]*int64{&s.partition, &s.partitions, &s.lastID, &s.Timers, &s.Messages, &s.Tasks, &s.Parked, &s.Bytes, &s.named}
+func (s *state) numbers() [10]*int64 {
+	return [...]*int64{&s.partition, &s.partitions, &s.lastID, &s.Timers, &s.Messages, &s.Tasks, &s.Parked, &s.Bytes, &s.named, &s.catalog}
 }
 
 func (s *state) parse(b []byte) {
@@ -66,7 +67,7 @@ func (store Store) Recount() error {
 }
 
 func (store Store) recount(s *state) {
-	*s = state{lastID: s.lastID, partition: int64(store.Tx.Partition()), partitions: int64(store.Partitions)}
+	*s = state{lastID: s.lastID, partition: int64(store.Tx.Partition()), partitions: int64(store.Partitions), catalog: min(s.catalog, catalogPartial)}
 	store.Tx.Ascend([]byte(hidden.Outboxes), func(key []byte, r vnodes.Record) bool {
 		if n := hidden.LaneSize(key); n > 0 && !r.Deleted() && !isChore(r.Value) {
 			s.count(hidden.Lane(key[:n]), 1, len(key)+len(r.Value))

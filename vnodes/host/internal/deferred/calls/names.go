@@ -14,6 +14,9 @@ import (
 // drops that field whenever it writes the state.
 const parkedName = hidden.Prefix + string(hidden.TagParked)
 
+// PairName begins the name of a record of package messages, which lies among these.
+const PairName = hidden.Prefix + string(hidden.TagInbox)
+
 // namingBytes bounds the keys that one command writes in order to name the timers that an older version has parked.
 const namingBytes = 256 << 10
 

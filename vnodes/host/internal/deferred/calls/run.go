@@ -19,6 +19,15 @@ type Runner interface {
 	Yields(spent time.Duration) bool
 }
 
+// Leader is the Runner of a command that a partition's leader gives itself.
+type Leader interface {
+	Runner
+	// Term is the same for two commands only if no other replica has led between them.
+	Term() uint64
+	// Reply is that of the command that has run last.
+	Reply() []byte
+}
+
 // PerStep is how many calls run in one step. Callers get their turn in between.
 const PerStep = 128
 

@@ -78,6 +78,10 @@ func (store Store) Put(c *Call) (err error) {
 		if c.Kind != Chore {
 			s.count(c.Lane, 1, len(key)+len(value))
 		}
+		if s.catalog != catalogUnused && c.inCatalog() {
+			store.Tx.Put(c.catalogKey(), nil)
+		}
+		store.nameTask(c)
 		if c.Kind == Timer && c.Lane == hidden.Queue {
 			store.Tx.Put(c.nameKey(), key[len(hidden.Queue):len(hidden.Queue)+16])
 		}
@@ -99,8 +103,14 @@ func (store Store) Take(key []byte) (Call, bool, error) {
 		return c, false, err
 	}
 	if c.Kind != Chore {
-		store.change(func(s *state) { s.count(c.Lane, -1, len(key)+len(value)) })
+		store.change(func(s *state) {
+			s.count(c.Lane, -1, len(key)+len(value))
+			if s.catalog != catalogUnused && c.inCatalog() {
+				store.Tx.Delete(c.catalogKey())
+			}
+		})
 	}
+	store.unnameTask(&c)
 	store.Tx.Delete(key)
 	store.free(len(key) + len(value))
 	if c.Kind == Timer && (c.Lane == hidden.Queue || store.isNamed(&c)) {

@@ -23,7 +23,6 @@ import (
 const (
 	maxPairBytes = calls.MaxPending / 4 // further messages stay with their sender, and hold its outbox up
 	probePause   = time.Second          // at first; it grows to calls.LackingPause
-	pairName     = hidden.Prefix + string(hidden.TagInbox)
 	waitsBehind  = "waits behind an earlier message from the same key, whose method is missing"
 )
 
@@ -40,7 +39,7 @@ type pair struct {
 	bytes uint64 // of the messages, or more
 }
 
-func (p *pair) key() []byte { return hidden.NameKey(p.to, pairName+string(p.from)) }
+func (p *pair) key() []byte { return hidden.NameKey(p.to, calls.PairName+string(p.from)) }
 
 // pairOf returns the pair of a message or a probe; false if none of its messages wait.
 func pairOf(store calls.Store, c *calls.Call) (*pair, bool) {

@@ -6,6 +6,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/messages"
+	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/tasks"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 )
 
@@ -39,11 +40,16 @@ var errUnknownCommand = wire.Errorf(wire.NotSupported, "this node does not know 
 
 var errDropped = wire.Errorf(wire.Refused, "an operator has dropped the question, and it has not run")
 
+var errTaskDropped = wire.Errorf(wire.Maybe, "an operator has dropped the task, which may have run")
+
 // drop deletes the call under key. If that is a question, its asker is told.
 func drop(store calls.Store, key []byte) error {
 	c, err := withdraw(store, key)
 	if err != nil {
 		return err
+	}
+	if c.Kind == calls.Task {
+		return tasks.Decline(store, &c, errTaskDropped)
 	}
 	return store.Decline(&c, errDropped)
 }

@@ -3,16 +3,53 @@ package tasks
 import (
 	"time"
 
+	"github.com/ringcore/ringcore/internal/services/question"
+	"github.com/ringcore/ringcore/internal/services/taskcall"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 )
 
-// Start adds a task.
+// Start adds a task. If it has a name, it cancels the owner's task of that name.
 func Start(store calls.Store, o hidden.Owner, task []byte) error {
+	if e, _ := taskcall.Unwrap(task); e.Name != "" {
+		if err := Cancel(store, o, e.Name); err != nil {
+			return err
+		}
+	}
 	return store.Add(calls.Call{Lane: hidden.Tasks, Time: hidden.Time(store.Tx.Now()), Owner: o, Kind: calls.Task, Name: store.Origin.NextName(), Body: task})
 }
 
-// longestPause is more than a task ever waits for its next try.
+// Cancel marks the owner's task of that name as cancelled, if there is one, and makes it due. Its next try then only
+// makes the command that takes its failure.
+func Cancel(store calls.Store, o hidden.Owner, name string) error {
+	store.Limited = false // it neither adds a call nor frees the room of one
+	store.Freed = nil
+	c, there, err := store.TakeTask(o, name)
+	if !there || err != nil {
+		return err
+	}
+	e, task := taskcall.Unwrap(c.Body)
+	e.Canceled = true
+	c.Body = e.Wrap(task)
+	due := hidden.Time(store.Tx.Now())
+	if due == c.Time { // the record's key must change, since that fences a try
+		due++
+	}
+	c.Lane = hidden.Tasks
+	c.Time = due
+	return store.Put(&c)
+}
+
+// Decline answers c with an error, if it is a task that was asked. Its record must be gone.
+func Decline(store calls.Store, c *calls.Call, why error) error {
+	e := c.Envelope()
+	if !e.Asked() {
+		return nil
+	}
+	return enqueue(store, resultOf(c, question.Failed(e.Head, why)))
+}
+
+// longestPause is the longest that a task waits in hidden.Tasks for its next try.
 const longestPause = 10 * time.Minute
 
 // Due returns when a task of time t is due. Nobody sets a task for a date, so one that is far ahead was stored
@@ -24,35 +61,26 @@ func Due(t, now uint64) uint64 {
 	return t
 }
 
-// Outcome is how a run of a task has ended.
-type Outcome struct {
-	Task calls.Call
-	Err  error  // nil if the task is done with
-	Then []byte // the command that takes its result or failure; nil for none
+// postpone stores a task for its next try. It spends a pause that Due would not believe in the queue, until Wake.
+func postpone(store calls.Store, c *calls.Call, pause time.Duration) error {
+	if store.Tx.Capability(taskcall.Capability) == 0 {
+		pause = min(pause, longestPause/2)
+	}
+	if pause > longestPause/2 {
+		e, task := taskcall.Unwrap(c.Body)
+		c.Body = e.Wrap(task) // an older version would run a bare task as a command
+		c.Lane = hidden.Queue
+	}
+	c.Time = hidden.Time(store.Tx.Now().Add(pause))
+	return store.Put(c)
 }
 
-// finish deletes a task and runs the command that takes its result, or has it tried again.
-func finish(store calls.Store, r calls.Runner, o *Outcome) error {
-	c, there, err := store.Take(o.Task.RecordKey())
-	switch {
-	case !there: // the outcome of another run was taken, or an operator has withdrawn the task
-		return err
-	case o.Err != nil:
-		return store.Retry(&c, o.Err)
-	case o.Then == nil:
-		return nil
+// Wake makes a task due that was taken from the queue.
+func Wake(store calls.Store, c *calls.Call) error {
+	if e, task := taskcall.Unwrap(c.Body); !e.Needed() {
+		c.Body = task
 	}
-	return store.Run(r, &calls.Call{ID: c.ID, Owner: c.Owner, Kind: calls.Result, Name: c.Name, Body: o.Then})
-}
-
-// storeOutcome is finish for a paused service: the command that takes the result waits in the queue.
-func storeOutcome(store calls.Store, r calls.Runner, o *Outcome) error {
-	if o.Err != nil || o.Then == nil { // no command follows
-		return finish(store, r, o)
-	}
-	c, there, err := store.Take(o.Task.RecordKey())
-	if !there {
-		return err
-	}
-	return store.Put(&calls.Call{Lane: hidden.Queue, Time: hidden.Time(store.Tx.Now()), ID: c.ID, Owner: c.Owner, Kind: calls.Result, Name: c.Name, Body: o.Then})
+	c.Lane = hidden.Tasks
+	c.Time = hidden.Time(store.Tx.Now())
+	return store.Put(c)
 }

@@ -1,0 +1,99 @@
+package taskcall
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math"
+	"time"
+)
+
+const (
+	defaultTries    = 10
+	defaultMaxPause = 5 * time.Minute
+
+	maxTries  = math.MaxUint8 // a record counts no further
+	maxAtOnce = 1 << 16
+
+	// minPause keeps a task that always fails from filling its partition's log.
+	minPause = 10 * time.Millisecond
+	// patience is the longest pause that another system can ask for. Without Retry.For it is also for how long such
+	// pauses cost no try.
+	patience = 24 * time.Hour
+)
+
+// Policy is how the tasks of one declaration run. It is not stored, so a new one also holds for those that wait. The
+// zero value is the default.
+type Policy struct {
+	Name    string
+	Timeout time.Duration
+	Retry   Retry
+	AtOnce  int
+}
+
+// Declarer is a vnode whose tasks have policies.
+type Declarer interface {
+	// TaskPolicy fails if the vnode lacks the task. It runs none of an author's code.
+	TaskPolicy(task []byte) (Policy, error)
+}
+
+// Check fails if a field is out of range.
+func (p *Policy) Check() error {
+	switch {
+	case p.Timeout < 0 || p.Retry.For < 0 || p.Retry.MaxPause < 0:
+		return fmt.Errorf("the task %q has a negative Timeout, Retry.For or Retry.MaxPause: leave it zero for the default", p.Name)
+	case p.Retry.Tries < 0 || p.Retry.Tries > maxTries:
+		return fmt.Errorf("the task %q has Retry.Tries %d: choose 1 to %d, or set only Retry.For", p.Name, p.Retry.Tries, maxTries)
+	case p.AtOnce < 0 || p.AtOnce > maxAtOnce:
+		return fmt.Errorf("the task %q has AtOnce %d: choose 1 to %d", p.Name, p.AtOnce, maxAtOnce)
+	}
+	return nil
+}
+
+// Retry is typed.Retry.
+type Retry struct {
+	Tries    int
+	For      time.Duration
+	MaxPause time.Duration
+}
+
+// Again says when a task that has failed is tried again.
+type Again struct {
+	Pause time.Duration
+	Free  bool // the failure does not count as a try
+}
+
+// After returns what follows the failure of an attempt, of a task that was started age ago; nil if it has failed for good.
+func (r Retry) After(failure error, attempt int, age time.Duration) *Again {
+	doubled := time.Second << min(attempt-1, 32)
+	next := Again{Pause: min(doubled, cmp.Or(r.MaxPause, defaultMaxPause))}
+	if busy, ok := errors.AsType[*BusyError](failure); ok {
+		next.Free = age < cmp.Or(r.For, patience)
+		if busy.Pause > 0 {
+			next.Pause = min(busy.Pause, patience)
+		}
+	}
+	next.Pause = max(next.Pause, minPause)
+	tooLate := r.For > 0 && age+next.Pause > r.For
+	if tooLate || !next.Free && attempt >= r.tries() {
+		return nil
+	}
+	return &next
+}
+
+func (r Retry) tries() int {
+	if r.For > 0 {
+		return cmp.Or(r.Tries, math.MaxInt)
+	}
+	return cmp.Or(r.Tries, defaultTries)
+}
+
+// BusyError is the error of typed.RetryAfter.
+type BusyError struct {
+	Err   error
+	Pause time.Duration
+}
+
+func (e *BusyError) Error() string { return e.Err.Error() }
+
+func (e *BusyError) Unwrap() error { return e.Err }

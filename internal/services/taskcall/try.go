@@ -1,0 +1,35 @@
+package taskcall
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+)
+
+// ErrCanceled is typed.ErrCanceled.
+var ErrCanceled error = &wire.DeclaredError{Code: "canceled", Status: 409}
+
+// ErrFenced refuses a command of a try that no longer counts.
+var ErrFenced = fmt.Errorf("%w: this try of the task is over, and its command has not run: return from the task", ErrCanceled)
+
+// Try is the host as one try of a task has it.
+type Try interface {
+	// Command runs cmd for the task's key, unless the try is over. It fails if service is not the task's.
+	Command(ctx context.Context, service string, cmd []byte) (reply []byte, err error)
+	Logger() *slog.Logger
+}
+
+type tryKey struct{}
+
+// WithTry returns the context of a try.
+func WithTry(ctx context.Context, try Try) context.Context {
+	return context.WithValue(ctx, tryKey{}, try)
+}
+
+// TryOf returns the try that ctx belongs to; false if there is none.
+func TryOf(ctx context.Context) (Try, bool) {
+	try, ok := ctx.Value(tryKey{}).(Try)
+	return try, ok
+}

@@ -1,0 +1,219 @@
+package typed
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/services/question"
+	"github.com/ringcore/ringcore/internal/services/taskcall"
+	"github.com/ringcore/ringcore/vnodes"
+)
+
+// Run describes one run of a task.
+type Run = vnodes.Run
+
+// Failure tells the Else of a [Task] why that has failed for good.
+type Failure struct {
+	ID       string `json:"id"` // as in Run
+	Attempts int    `json:"attempts"`
+	Error    string `json:"error"` // of the last one; its first 16 KiB
+	Args     []byte `json:"args"`  // encoded; see Task.Args
+	// Canceled says that tx.Cancel has ended the task. Attempts then counts a last one, whether or not that had begun.
+	Canceled bool `json:"canceled,omitzero"`
+}
+
+// maxFailureText keeps a Failure small enough to be passed on.
+const maxFailureText = 16 << 10
+
+// Task declares work that may block, such as a call to another system: with an A it makes an R.
+type Task[A, R any] struct {
+	Service string
+	Name    string         // unique among the service's tasks, for ever
+	Codec   Codec          // JSON if nil
+	Then    Taker[R]       // gets the result, exactly once, for the key that has started the task; optional
+	Else    Taker[Failure] // gets the failure of a task that would be parked otherwise, also for a result over 1 MiB; optional
+
+	// Timeout ends the context of one try; none if zero. The node's task limit holds too.
+	Timeout time.Duration
+	Retry   Retry
+	// AtOnce is how many of these tasks run on a node at a time, at most 65,536. They then neither wait for other
+	// tasks nor hold them up. If it is zero, they share 16 places in each partition with the others.
+	AtOnce int
+
+	cancelName string
+	named      bool // Named was called
+}
+
+// Retry says how a task that fails is tried again. The pauses double from a second. The zero value is ten tries, in about
+// ten minutes.
+type Retry struct {
+	Tries    int           // in all, at most 255; if zero, ten, or any number if For is set
+	For      time.Duration // the task fails for good if its next try would be due later than this after its start
+	MaxPause time.Duration // five minutes if zero
+}
+
+// RetryAfter marks an error of a task as the other system's wish to be called again after d, as with HTTP's 429. That
+// costs no try, until Retry.For or else a day has passed since the task's start. A d over a day counts as a day, and one
+// that is not positive as the usual pause. RetryAfter(nil, d) is nil.
+func RetryAfter(err error, d time.Duration) error {
+	if err == nil {
+		return nil
+	}
+	return &taskcall.BusyError{Err: err, Pause: d}
+}
+
+// By says which function does the task. It runs on the partition's leader, beside its commands, and at least once:
+// give run.ID to the other system as an idempotency key. An error has it tried again as Retry says, unless it is
+// [Permanent]. It must return when ctx ends: at the Timeout, after a cancel or a purge, or when the node no longer leads.
+func (t Task[A, R]) By(fn func(ctx context.Context, run Run, args A) (R, error)) Method {
+	m := Method{kind: task, name: t.Name, service: t.Service, takes: parameterOf[A](t.Codec)}
+	m.policy = taskcall.Policy{Name: t.Name, Timeout: t.Timeout, Retry: taskcall.Retry(t.Retry), AtOnce: t.AtOnce}
+	m.task = func(ctx context.Context, run Run, e taskcall.Envelope, body []byte) ([]byte, error) {
+		args, err := arguments[A](t.Codec, body)
+		if err != nil {
+			return nil, err
+		}
+		result, err := fn(ctx, run, args)
+		if err == nil && e.Asked() {
+			return answerOfTask(e.Head, result)
+		}
+		if err != nil || t.Then == nil {
+			return nil, err
+		}
+		then, err := t.Then.take(t.Service, result)
+		return then, Permanent(err) // the work is done, and must not be repeated
+	}
+	if t.Else != nil {
+		m.failed = func(f Failure) ([]byte, error) { return t.Else.take(t.Service, f) }
+	}
+	return m
+}
+
+func answerOfTask(head []byte, result any) ([]byte, error) {
+	value, err := JSON{}.Marshal(result)
+	if err != nil {
+		return nil, Permanent(ringcore.Errorf(wire.ServiceError, "the task has run, but its result cannot travel as JSON in an answer: %v", err))
+	}
+	return question.Succeeded(head, value), nil
+}
+
+// Args returns the arguments with which the task that has failed was started.
+func (t Task[A, R]) Args(f Failure) (A, error) { return arguments[A](t.Codec, f.Args) }
+
+const maxTaskName = 1 << 10
+
+// Named returns the task with a name of 1 to 1,024 bytes, by which its key can cancel it:
+//
+//	err := charge.Named("payment").Start(tx, payment)
+//	tx.Cancel("payment") // in a later command
+//
+// That ends its context and its retries. Exactly one of Then and Else still runs: Else with Failure.Canceled, or Then if
+// a try that was running succeeds all the same. To start a task cancels the key's earlier one of that name.
+func (t Task[A, R]) Named(name string) Task[A, R] {
+	t.cancelName = name
+	t.named = true
+	return t
+}
+
+// Start has the task run for the key of tx, if and after the command of tx commits.
+func (t Task[A, R]) Start(tx *ringcore.Tx, args A) error { return t.start(tx, args, nil) }
+
+// Ask is Start, but the task's one outcome goes to the command answered, and not to Then or Else. An error of [NewError]
+// keeps its code, and is not tried again if its status is below 500. After a cancel the error matches [ErrCanceled].
+// answered and tag are as in [Command.Ask].
+func (t Task[A, R]) Ask(tx *ringcore.Tx, args A, answered Taker[Answer[R]], tag string) error {
+	head, err := answerHead(tx, answered, tag)
+	if err != nil {
+		return err
+	}
+	return t.start(tx, args, head)
+}
+
+func (t Task[A, R]) start(tx *ringcore.Tx, args A, head []byte) error {
+	if t.named && (t.cancelName == "" || len(t.cancelName) > maxTaskName) {
+		return Permanent(ringcore.Errorf(ringcore.CodeBadRequest, "the task %s is Named with %d bytes: give it a name of 1 to %d", t.Name, len(t.cancelName), maxTaskName))
+	}
+	body, err := own(tx, t.Service, t.Codec, t.Name, args)
+	if err != nil {
+		return err
+	}
+	if e := (taskcall.Envelope{Name: t.cancelName, Head: head}); e.Needed() {
+		if tx.Capability(taskcall.Capability) == 0 {
+			return ringcore.Errorf(wire.NotSupported,
+				"a task's Named and Ask need the capability %s: upgrade all members, or restart them without --hold, and see ringcore cluster capabilities", taskcall.Capability)
+		}
+		body = e.Wrap(body)
+	}
+	tx.Start(body)
+	return tx.Err()
+}
+
+// FromTask runs the command for the key of the task that ctx belongs to, and returns when that is committed. It is for
+// progress and streamed output. The command belongs to the task's service, and may be Internal.
+//
+// It is fenced: after a cancel, a purge or the start of a later try it does not run, and fails with [ErrCanceled]. A
+// command that fails is not tried again. After ringcore.ErrMaybe it may have run.
+func (c Command[A, R]) FromTask(ctx context.Context, args A) (r R, err error) {
+	try, ok := taskcall.TryOf(ctx)
+	if !ok {
+		return r, Permanent(ringcore.Errorf(ringcore.CodeBadRequest, "%s.FromTask has a context of no running task: pass the one that the task was given, or use Do", c.Name))
+	}
+	cmd, err := c.withOnce(encode(c.Codec, c.Name, args))
+	if err != nil {
+		return r, err
+	}
+	b, err := try.Command(ctx, c.Service, cmd)
+	return reply[R](c.Codec, c.Name, b, err, wire.Maybe)
+}
+
+// Logger is tx.Logger for the task that ctx belongs to. For any other context it returns slog.Default().
+func Logger(ctx context.Context) *slog.Logger {
+	if try, ok := taskcall.TryOf(ctx); ok {
+		return try.Logger()
+	}
+	return slog.Default()
+}
+
+// TaskPolicy tells a node how to run the task that body names.
+func (m Methods) TaskPolicy(body []byte) (taskcall.Policy, error) {
+	_, body = taskcall.Unwrap(body)
+	f, err := m.lookUp(task, body)
+	if err != nil {
+		return taskcall.Policy{}, err
+	}
+	return f.policy, nil
+}
+
+// RunTask does the task that body names.
+func (m Methods) RunTask(ctx context.Context, run Run, body []byte) ([]byte, error) {
+	e, body := taskcall.Unwrap(body)
+	f, args, err := m.find(task, body)
+	if err != nil {
+		return nil, err
+	}
+	if f.takes.isJSON {
+		if unknown := f.takes.shape.Survey(args).Unknown; unknown != "" {
+			vnodes.WarnInTask(ctx, f.ignoring(unknown))
+		}
+	}
+	return f.task(ctx, run, e, args)
+}
+
+// TaskFailed returns the answer or the Else command of the task that body names; nil if it has none.
+func (m Methods) TaskFailed(run Run, body []byte, failure error) []byte {
+	e, body := taskcall.Unwrap(body)
+	if e.Asked() {
+		return question.Failed(e.Head, failure)
+	}
+	f, args, err := m.find(task, body)
+	if err != nil || f.failed == nil {
+		return nil
+	}
+	why := failure.Error()
+	why = why[:min(len(why), maxFailureText)]
+	cmd, _ := f.failed(Failure{ID: run.ID, Attempts: run.Attempt, Error: why, Args: args, Canceled: e.Canceled}) // else the task is parked
+	return cmd
+}

@@ -1,0 +1,151 @@
+package calls
+
+import (
+	"bytes"
+	"cmp"
+	"slices"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
+)
+
+// Lanes are in the order of time, and a purge needs the calls of one key. It finds pending timers by their names. The
+// others are in the catalog, which has an empty record for each under its owner.
+//
+// A partition has no catalog before its first purge, which reads the lanes and makes one. So a service that never purges
+// pays nothing. The same happens after a recount, and after an older version has led, which drops state.catalog.
+const (
+	catalogUnused   = iota
+	catalogPartial  // calls that are stored from now on are in it
+	catalogComplete // all are
+)
+
+// catalogBytes bounds the keys that one purge adds to the catalog.
+const catalogBytes = 512 << 10
+
+// inCatalog reports whether c belongs in the catalog. A message that is still on its way does not, and no purge takes it.
+func (c *Call) inCatalog() bool {
+	_, _, _, unsent := c.Unsent()
+	onItsWay := unsent || c.Lane.IsOutbox() || c.Lane == hidden.Queue && len(c.From) > 0
+	pendingTimer := c.Kind == Timer && c.Lane == hidden.Queue
+	return !onItsWay && !pendingTimer && c.Kind != Chore
+}
+
+func catalogOf(o hidden.Owner) []byte {
+	return o.Append([]byte(hidden.Prefix + string(hidden.TagCatalog)))
+}
+
+func (c *Call) catalogKey() []byte { return append(catalogOf(c.Owner), c.address()...) }
+
+// address is the key of c's record without Prefix and the owner.
+//
+//	u8 the lane's tag | time u64 | id u64 | rest: from
+func (c *Call) address() []byte {
+	return append(hidden.AppendNumbers([]byte(c.Lane[len(hidden.Prefix):]), c.Time, c.ID), c.From...)
+}
+
+// keyAt undoes address.
+func keyAt(o hidden.Owner, address []byte) []byte {
+	n := min(len(address), 1+16)
+	return slices.Concat([]byte(hidden.Prefix), address[:n], o.Append(nil), address[n:])
+}
+
+var errPurged = wire.Errorf(wire.Refused, "the key was purged while the question waited for another try, and it has not run")
+
+// Purge deletes an owner's timers, tasks, results, and calls that have failed. scan shows the command's own writes.
+func (store Store) Purge(scan Scan, o hidden.Owner) error {
+	if err := store.fillCatalog(scan, o); err != nil {
+		return err
+	}
+	var keys, pointers [][]byte // of the calls, and of the records that lead to them
+	catalog := catalogOf(o)
+	catalogErr := eachUnder(scan, catalog, func(key, _ []byte) {
+		keys = append(keys, keyAt(o, key[len(catalog):]))
+		pointers = append(pointers, bytes.Clone(key))
+	})
+	names := hidden.NameKey(o, "")
+	namesErr := eachUnder(scan, names, func(key, place []byte) {
+		name := key[len(names):]
+		if !hidden.Is(name) {
+			keys = append(keys, o.Append(append([]byte(hidden.Queue), place...)))
+		}
+		if !bytes.HasPrefix(name, []byte(PairName)) {
+			pointers = append(pointers, bytes.Clone(key))
+		}
+	})
+	if err := cmp.Or(catalogErr, namesErr); err != nil {
+		return err
+	}
+	for _, key := range keys {
+		c, there, err := store.Take(key)
+		if there && err == nil {
+			err = store.Decline(&c, errPurged)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	for _, key := range pointers { // an older version leaves some that lead nowhere
+		store.Tx.Delete(key)
+	}
+	return store.Tx.Err()
+}
+
+// fillCatalog adds the calls that the catalog lacks: some of them, and always those of o.
+func (store Store) fillCatalog(scan Scan, o hidden.Owner) error {
+	if store.state().catalog == catalogComplete {
+		return nil
+	}
+	var missing [][]byte
+	size := 0
+	reached := int64(catalogComplete)
+	err := eachHere(scan, func(c *Call) {
+		switch {
+		case !c.inCatalog():
+			return
+		case size >= catalogBytes && !c.belongsTo(o):
+			reached = catalogPartial
+		case !store.Has(string(c.catalogKey())):
+			missing = append(missing, c.catalogKey())
+			size += len(c.catalogKey())
+		}
+	})
+	if err != nil {
+		return err
+	}
+	for _, key := range missing {
+		store.Tx.Put(key, nil)
+	}
+	store.change(func(s *state) { s.catalog = reached })
+	return store.Tx.Err()
+}
+
+func (c *Call) belongsTo(o hidden.Owner) bool {
+	return c.Bucket == o.Bucket && bytes.Equal(c.Key, o.Key)
+}
+
+// eachHere calls fn with all calls outside the outboxes.
+func eachHere(scan Scan, fn func(*Call)) error {
+	for _, l := range []hidden.Lane{hidden.Parked, hidden.Queue, hidden.Tasks} {
+		err := Each(scan, l, 0, func(c Call) bool {
+			fn(&c)
+			return true
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// eachUnder calls fn with the records whose keys begin with prefix.
+func eachUnder(scan Scan, prefix []byte, fn func(key, value []byte)) error {
+	return scan(prefix, func(key []byte, r vnodes.Record) bool {
+		under := bytes.HasPrefix(key, prefix)
+		if under && !r.Deleted() {
+			fn(key, r.Value)
+		}
+		return under
+	})
+}

@@ -1,0 +1,86 @@
+package calls
+
+import (
+	"bytes"
+
+	"github.com/ringcore/ringcore/internal/services/taskcall"
+	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
+)
+
+// A task with a name has a record among the names of its owner's timers, with its address. A cancel frees the name for
+// the next task. The record is then under the task's ID, where the outcome of a try that was running looks for it.
+const (
+	taskName     = hidden.Prefix + string(hidden.TagTask)
+	canceledName = hidden.Prefix + "x"
+)
+
+// Envelope returns that of a task; the zero one for any other call.
+func (c *Call) Envelope() (e taskcall.Envelope) {
+	if c.Kind == Task {
+		e, _ = taskcall.Unwrap(c.Body)
+	}
+	return e
+}
+
+// taskNameKey is the key of the record that names c; nil unless c is a task with a name.
+func (c *Call) taskNameKey() []byte {
+	switch e := c.Envelope(); {
+	case e.Canceled:
+		return c.canceledKey()
+	case e.Name != "":
+		return hidden.NameKey(c.Owner, taskName+e.Name)
+	}
+	return nil
+}
+
+func (c *Call) canceledKey() []byte {
+	return hidden.AppendNumbers(hidden.NameKey(c.Owner, canceledName), c.ID)
+}
+
+func (store Store) nameTask(c *Call) {
+	if key := c.taskNameKey(); key != nil {
+		store.Tx.Put(key, c.address())
+	}
+}
+
+func (store Store) unnameTask(c *Call) {
+	key := c.taskNameKey()
+	if key == nil {
+		return
+	}
+	if address, _ := store.Tx.Get(key); bytes.Equal(address, c.address()) { // a restore may have brought another of that name
+		store.Tx.Delete(key)
+	}
+}
+
+// TakeTask is Take for the owner's task of that name, wherever it waits.
+func (store Store) TakeTask(o hidden.Owner, name string) (Call, bool, error) {
+	return store.takeNamedTask(o, hidden.NameKey(o, taskName+name))
+}
+
+// TakeCanceled is Take for what a cancel has made of the task c.
+func (store Store) TakeCanceled(c *Call) (Call, bool, error) {
+	return store.takeNamedTask(c.Owner, c.canceledKey())
+}
+
+func (store Store) takeNamedTask(o hidden.Owner, nameKey []byte) (Call, bool, error) {
+	address, named := store.Tx.Get(nameKey)
+	if !named {
+		return Call{}, false, store.Tx.Err()
+	}
+	key := keyAt(o, address)
+	if store.Has(string(key)) {
+		return store.Take(key)
+	}
+	// An older version has moved or dropped the task, and left its name.
+	store.Tx.Delete(nameKey)
+	err := eachHere(store.Scan, func(c *Call) {
+		if bytes.Equal(c.taskNameKey(), nameKey) {
+			key = c.RecordKey()
+		}
+	})
+	if err != nil {
+		return Call{}, false, err
+	}
+	return store.Take(key)
+}

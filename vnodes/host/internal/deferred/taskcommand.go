@@ -1,0 +1,82 @@
+package deferred
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/admission"
+	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/internal/services/taskcall"
+	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
+)
+
+// Command implements taskcall.Try. It waits while the service is paused, or the partition takes no commands.
+func (t *taskTry) Command(ctx context.Context, service string, cmd []byte) ([]byte, error) {
+	if own := t.r.v.Service.Name; service != own {
+		return nil, vnodes.Permanent(wire.Errorf(wire.BadRequest, "a task of service %q runs a command of %q, and can run only those of its own key: use Do", own, service))
+	}
+	if len(cmd) > calls.MaxBody {
+		return nil, wire.Errorf(wire.TooLarge, "a task's command has %d bytes, and may have %d: split it", len(cmd), calls.MaxBody)
+	}
+	backoff := system.Backoff{First: 10 * time.Millisecond, Limit: recheck}
+	for {
+		if err := cmp.Or(t.over(), ctx.Err()); err != nil {
+			return nil, err
+		}
+		f := &fencedCommand{try: t, cmd: cmd}
+		err := t.r.v.RunOwn(t.r.Ctx, false, f.do)
+		began := f.decided.Swap(true)
+		switch {
+		case began && err != nil:
+			return nil, wire.Errorf(wire.Maybe, "the task's command may have run: %v", err)
+		case began:
+			return f.reply, f.failed
+		case t.over() == nil:
+			system.Sleep(ctx, backoff.Next())
+		}
+	}
+}
+
+// over returns why the try may run no more commands; nil if it may.
+func (t *taskTry) over() error {
+	err := context.Cause(t.ctx)
+	if errors.Is(err, context.Canceled) {
+		return taskcall.ErrFenced
+	}
+	return err
+}
+
+// fencedCommand is one request to run a command of a task.
+type fencedCommand struct {
+	try     *taskTry
+	cmd     []byte
+	decided atomic.Bool // set by the vnode before it runs cmd, or by the task when it gives the request up
+
+	reply  []byte
+	failed error
+}
+
+// do checks that the try still counts, and runs the command in the same log entry.
+func (f *fencedCommand) do(store calls.Store, r calls.Leader) (fatal error) {
+	t := f.try
+	// A cancel, a purge and a failure all take the record away. A later try with the same record is one of another term,
+	// or one that this node has begun after it ended this one.
+	if !store.Has(t.key) || r.Term() != t.term {
+		t.end()
+	}
+	if t.over() != nil || r.Full() || r.Yields(0) || !t.r.v.May(admission.Timer) {
+		return nil
+	}
+	givenUp := f.decided.Swap(true)
+	if givenUp {
+		return nil
+	}
+	f.failed, fatal = r.Run(&calls.Call{ID: t.call.ID, Owner: t.call.Owner, Kind: calls.Result, Tries: t.call.Tries, Body: f.cmd, Trace: t.call.Trace})
+	f.reply = r.Reply()
+	return fatal
+}

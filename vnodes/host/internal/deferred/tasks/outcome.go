@@ -1,0 +1,52 @@
+package tasks
+
+import (
+	"github.com/ringcore/ringcore/internal/services/taskcall"
+	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
+	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
+)
+
+// Outcome is how a try of a task has ended.
+type Outcome struct {
+	Task      calls.Call
+	Succeeded bool
+	Err       error           // nil if the task is done with
+	Again     *taskcall.Again // after Err; if nil, calls.Store.Retry decides
+	Then      []byte          // the command that takes its result or failure; nil for none
+}
+
+// take deletes the task's record, or stores it for another try. It returns the command that is to follow, if any. That
+// needs the record, so one outcome of a task counts at most.
+func (o *Outcome) take(store calls.Store) (*calls.Call, error) {
+	c, there, err := store.Take(o.Task.RecordKey())
+	if !there && err == nil && o.Succeeded { // the work is done, even if it was cancelled meanwhile
+		c, there, err = store.TakeCanceled(&o.Task)
+	}
+	switch {
+	case !there: // another outcome was taken, or the task was cancelled, purged or withdrawn
+		return nil, err
+	case o.Again != nil:
+		if !o.Again.Free {
+			c.Tries++
+		}
+		c.Error = calls.Shorten(o.Err.Error())
+		return nil, postpone(store, &c, o.Again.Pause)
+	case o.Err != nil:
+		return nil, store.Retry(&c, o.Err)
+	case o.Then == nil:
+		return nil, nil
+	}
+	return resultOf(&c, o.Then), nil
+}
+
+// resultOf returns the call of the command that takes a task's result or failure.
+func resultOf(task *calls.Call, cmd []byte) *calls.Call {
+	return &calls.Call{ID: task.ID, Owner: task.Owner, Kind: calls.Result, Name: task.Name, Body: cmd, Trace: task.Trace}
+}
+
+// enqueue leaves a result to a later step.
+func enqueue(store calls.Store, result *calls.Call) error {
+	result.Lane = hidden.Queue
+	result.Time = hidden.Time(store.Tx.Now())
+	return store.Put(result)
+}

@@ -1,0 +1,168 @@
+package deferred
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/internal/services/contain"
+	"github.com/ringcore/ringcore/internal/services/question"
+	"github.com/ringcore/ringcore/internal/services/taskcall"
+	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
+	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/tasks"
+	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
+	"github.com/ringcore/ringcore/vnodes/internal/bridge"
+)
+
+// maxFailed is the longest command that takes a task's failure; with a longer one the task is parked. It has room for
+// the longest arguments in base64, and the error.
+const maxFailed = calls.MaxBody * 3 / 2
+
+// taskTry is one try of a task. It implements taskcall.Try.
+type taskTry struct {
+	slot.Try
+	r       *runner
+	call    calls.Call
+	key     string // of the task's record
+	term    uint64 // in which the try has begun
+	policy  taskcall.Policy
+	lacking error // why the task has no policy
+
+	ctx    context.Context // ends with the try
+	cancel context.CancelCauseFunc
+
+	movedTo uint64 // the earliest tasks.Move of it; the runner's
+}
+
+func newTry(r *runner, c *calls.Call, term uint64) *taskTry {
+	t := &taskTry{r: r, call: *c, key: string(c.RecordKey()), term: term, movedTo: tasks.End.Time}
+	t.policy, t.lacking = r.policyOf(c)
+	t.ctx, t.cancel = context.WithCancelCause(r.Ctx)
+	return t
+}
+
+func (t *taskTry) end() { t.cancel(nil) }
+
+// run runs the task, and decides what follows.
+func (t *taskTry) run() tasks.Outcome {
+	defer t.end()
+	if t.call.Envelope().Canceled {
+		return t.canceled()
+	}
+	t.Try = t.r.v.BeginTry(&t.call)
+	result := t.contain(t.ctx, t.runTask)
+	interrupted := errors.Is(context.Cause(t.ctx), context.Canceled)
+	t.End(result.Err)
+	switch {
+	case result.Err == nil:
+		return tasks.Outcome{Task: t.call, Succeeded: true, Then: result.Reply}
+	case result.Failure != nil && result.Failure.Final():
+		// It hangs, or has ended processes. Nobody knows what it has done or will do yet, so it is parked despite an Else.
+		return tasks.Outcome{Task: t.call, Err: vnodes.Permanent(result.Err)}
+	case interrupted:
+		return tasks.Outcome{Task: t.call, Err: result.Err, Again: &taskcall.Again{Pause: recheck, Free: true}}
+	}
+	t.LogFailure(result.Err)
+	return t.failed(result.Err)
+}
+
+// runTask calls the author's function.
+func (t *taskTry) runTask(user vnodes.Tasker) ([]byte, error) {
+	ctx := taskcall.WithTry(t.ctx, t)
+	ctx = bridge.WithWarn(ctx, func(w bridge.Warning) { t.r.Warnings.Raise(t.r.v.Service.Name, t.call.Key, vnodes.Warning(w)) })
+	if trace := t.Trace(); trace != nil {
+		ctx = context.WithValue(ctx, wire.TraceKey{}, trace)
+	}
+	if t.policy.Timeout > 0 {
+		limited, release := context.WithTimeout(ctx, t.policy.Timeout)
+		defer release()
+		// The end of t.ctx has a task abandoned that does not return.
+		stop := context.AfterFunc(limited, func() { t.cancel(limited.Err()) })
+		defer stop()
+		ctx = limited
+	}
+	then, err := user.RunTask(ctx, t.describe(), t.call.Body)
+	switch {
+	case err == nil && len(then) > calls.MaxBody:
+		return nil, vnodes.Permanent(wire.Errorf(wire.TooLarge, "the task has run, but its result has %d bytes, and at most %d are passed on", len(then), calls.MaxBody))
+	case err != nil && errors.Is(context.Cause(ctx), context.DeadlineExceeded):
+		return nil, fmt.Errorf("the try has reached its Timeout of %s: %w", t.policy.Timeout, err)
+	}
+	return then, err
+}
+
+func (t *taskTry) describe() vnodes.Run {
+	c := &t.call
+	return vnodes.Run{Bucket: c.Bucket, Key: string(c.Key), ID: c.RunID(t.r.v.Service.Name), Attempt: c.Tries + 1}
+}
+
+// failed is the outcome of a try that has returned an error.
+func (t *taskTry) failed(why error) tasks.Outcome {
+	c := &t.call
+	now := t.r.Now()
+	if calls.AwaitsUpgrade(why, c.ID, now) {
+		return tasks.Outcome{Task: *c, Err: why, Again: &taskcall.Again{Pause: calls.LackingPause, Free: true}}
+	}
+	again := t.policy.Retry.After(why, c.Tries+1, now.Sub(time.UnixMicro(int64(c.ID))))
+	if again != nil && !t.isFinal(why) {
+		return tasks.Outcome{Task: *c, Err: why, Again: again}
+	}
+	if cmd, _ := t.otherwise(why); cmd != nil {
+		return tasks.Outcome{Task: *c, Then: cmd}
+	}
+	return tasks.Outcome{Task: *c, Err: vnodes.Permanent(why)}
+}
+
+// isFinal reports whether an error ends the task, whatever its policy.
+func (t *taskTry) isFinal(why error) bool {
+	_, busy := errors.AsType[*taskcall.BusyError](why)
+	refused := !busy && t.call.Envelope().Asked() && question.IsRefusal(why)
+	return refused || errors.Is(why, bridge.ErrPermanent)
+}
+
+// canceled is the outcome of a task that was cancelled. One without an Else just ends.
+func (t *taskTry) canceled() tasks.Outcome {
+	cmd, err := t.otherwise(taskcall.ErrCanceled)
+	if cmd == nil && err == nil {
+		err = t.lacking // another release may have its Else
+	}
+	return tasks.Outcome{Task: t.call, Then: cmd, Err: err}
+}
+
+// otherwise returns the command that takes the task's failure; nil if there is none.
+func (t *taskTry) otherwise(why error) ([]byte, error) {
+	result := t.contain(t.r.Ctx, func(user vnodes.Tasker) ([]byte, error) {
+		return user.TaskFailed(t.describe(), t.call.Body, why), nil
+	})
+	if len(result.Reply) > maxFailed {
+		return nil, wire.Errorf(wire.TooLarge, "the task's failure has %d bytes, and at most %d are passed on", len(result.Reply), maxFailed)
+	}
+	return result.Reply, result.Err
+}
+
+// contain runs code of the service, which may panic, hang, or have ended processes.
+func (t *taskTry) contain(ctx context.Context, fn func(vnodes.Tasker) ([]byte, error)) contain.Result {
+	r := t.r
+	c := &t.call
+	_, task := taskcall.Unwrap(c.Body)
+	call := contain.Call{
+		Ctx: ctx, Kind: contain.Task, Service: r.v.Service.Name, Partition: uint16(r.v.ID.Partition),
+		Bucket: c.Bucket, Key: c.Key, Body: task, ID: c.ID, Due: c.Time, OwnPlace: t.policy.AtOnce > 0,
+	}
+	run := contain.HandlerFunc(func(*contain.Runner) ([]byte, error) {
+		user, ok := r.v.User().(vnodes.Tasker)
+		if !ok {
+			return nil, wire.Errorf(wire.NotSupported, "the vnode of service %s runs no tasks", r.v.Service.Name)
+		}
+		return r.Guard(r.v.Service, r.v.ID.Partition, func() ([]byte, error) { return fn(user) })
+	})
+	result := r.Handlers.Run(&call, run)
+	for result.Failure != nil && result.Failure.Reason == contain.Postponed && system.Sleep(ctx, recheck) {
+		result = r.Handlers.Run(&call, run)
+	}
+	return result
+}

@@ -1,0 +1,49 @@
+package slot
+
+import (
+	"bytes"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
+	"github.com/ringcore/ringcore/vnodes/host/internal/maps"
+)
+
+// termsMap is where package typed notes a key's entries in indexes. It needs that after a purge, to remove them.
+const termsMap = "\x00terms"
+
+// Purge implements bridge.Host.
+func (t *txn) Purge() error {
+	o := t.owner()
+	if len(o.Key) == 0 {
+		return wire.Errorf(wire.BadRequest, "Purge erases a key, and this call has none: use it in a command of that key")
+	}
+	if err := t.checkHidden("purges"); err != nil {
+		return err
+	}
+	if err := (visible{t}).Write(bytes.Clone(o.Key), vnodes.Record{Flags: vnodes.FlagTombstone}); err != nil {
+		return err
+	}
+	names, err := maps.Names(t.Scan, o)
+	if err != nil {
+		return err
+	}
+	for _, name := range names {
+		if name == termsMap {
+			continue
+		}
+		if err := t.newMap(o, name).DeleteRange(nil, nil); err != nil {
+			return err
+		}
+	}
+	scan := func(from []byte, fn func([]byte, vnodes.Record) bool) error { return t.Scan(from, false, fn) }
+	return t.withCalls(func(store calls.Store) error {
+		store.Tx.UseReserve() // a purge makes room
+		return store.Purge(scan, o)
+	})
+}
+
+func (w *watchedHost) Purge() error {
+	defer w.runner.Leave(w.runner.Enter())
+	return w.host.Purge()
+}
