@@ -245,7 +245,10 @@ func serviceOperations() []operation {
 		},
 		{
 			route: "GET /v1/services/{service}/{method}/{key}", replies: anyJSON,
-			params: []param{header("Accept", "with text/event-stream the query is followed: each reply is the data of one event")},
+			params: []param{
+				header("Accept", "with text/event-stream the query is followed: each reply is the data of one event"),
+				header("Last-Event-ID", "resumes a stream, which has an event for each entry of a map"),
+			},
 		},
 		{route: "POST /v1/services/{service}/{method}", body: text("application/json"), replies: anyJSON},
 		{route: "GET /v1/activity/{service}", replies: gives(ActivityView{})},
