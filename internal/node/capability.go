@@ -14,6 +14,7 @@ import (
 	"github.com/ringcore/ringcore/internal/platform/clustertime"
 	"github.com/ringcore/ringcore/internal/services/calltrace"
 	"github.com/ringcore/ringcore/internal/services/enduser"
+	"github.com/ringcore/ringcore/internal/services/index"
 	"github.com/ringcore/ringcore/internal/services/jsoncall"
 	"github.com/ringcore/ringcore/internal/services/question"
 	"github.com/ringcore/ringcore/internal/services/schema"
@@ -147,6 +148,10 @@ func (c *Config) serviceCapabilities() []metadata.Capability {
 // it supports. Peers may use them until that is corrected, so the node is not ready.
 func (c *core) downgradePending() bool {
 	m, ok := c.meta.State().Member(c.self.ID)
+	lostIndex := func(name string) bool { return index.IsCapability(name) && c.self.Can(name) < m.Can(name) }
+	if ok && slices.ContainsFunc(m.Names(), lostIndex) { // peers still take that index for complete
+		return true
+	}
 	return ok && slices.ContainsFunc(c.caps.own, func(k metadata.Capability) bool { return m.Can(k.Name) > k.Newest })
 }
 

@@ -3,6 +3,7 @@ package index
 import (
 	"crypto/sha256"
 	"fmt"
+	"strings"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 )
@@ -31,8 +32,13 @@ func (id ID) Capability() string {
 		}
 	}
 	hash := sha256.Sum256(fmt.Appendf(nil, "%x %x %d", id.Service, id.Name, id.Version))
-	return fmt.Sprintf("index.%.44s.%x", readable, hash[:6])
+	return capabilityPrefix + fmt.Sprintf("%.44s.%x", readable, hash[:6])
 }
+
+const capabilityPrefix = "index."
+
+// IsCapability reports whether a capability is that of an index.
+func IsCapability(name string) bool { return strings.HasPrefix(name, capabilityPrefix) }
 
 // Complete is the name for which Tx.Capability is 1 while the index may be read. No member can declare it.
 func (id ID) Complete() string { return "complete:" + id.Capability() }
