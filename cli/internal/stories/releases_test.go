@@ -64,8 +64,8 @@ func till[S ~struct{ Amount int }](more ...typed.Method) ringcore.Service {
 	})
 	return typed.Service("till", append(more, log.Declare(), tillSet.By(set), branchSet.By(set),
 		tillDelete.By(func(tx *ringcore.Tx, _ none) (none, error) {
-			tx.Delete(tx.Key())
-			return none{}, log.DeleteRange(tx, "", "")
+			tx.Purge()
+			return none{}, nil
 		}),
 		tillGet.By(typed.Read(func(tx *ringcore.Tx, s S, _ none) (string, error) {
 			all := []S{s}
@@ -261,7 +261,7 @@ func TestCheckNamesCallsAndKeys(t *testing.T) {
 	onAnswer := idle[typed.Answer[none]]("till", "answered")
 	first := till[euros](idle[int]("till", "end"), onAnswer, onMail, begin.By(func(tx *ringcore.Tx, _ none) (none, error) {
 		return none{}, errors.Join(notes.Put(tx, "a", "open"), end.Once("1").At(tx, "end", tx.Now().Add(time.Hour), 1),
-			mail.Start(tx, 1), sell.Ask(tx, "shoes", none{}, answered, ""))
+			mail.Named("mail").Ask(tx, 1, answered, ""), sell.Ask(tx, "shoes", none{}, answered, ""))
 	}))
 	shop := typed.Service("shop", sell.By(func(tx *ringcore.Tx, _ none) (none, error) { return none{}, end.Send(tx, "bob", 1) }))
 	simulateRelease(t, 1, []ringcore.Service{first, shop}, func(_ *testing.T, s *site) {
@@ -276,14 +276,14 @@ func TestCheckNamesCallsAndKeys(t *testing.T) {
 			s.t.Helper()
 			s.binary(till[euros](methods...)).exits(code, "service check till", words...)
 		}
-		check(base.ExitFailed, nil, `no command "end"`, `no task "mail"`, `no command "answered"`, "of service shop", "unreadable: 4")
+		check(base.ExitFailed, nil, `no command "end"`, `no task "mail"`, `no command "answered"`, "of service shop", "unreadable: 5")
 		check(base.ExitFailed, typed.Methods{idle[string]("till", "end")}, "the arguments of end")
 		check(base.ExitFailed, typed.Methods{onMail, onMail}, "would not start")
 		s.ok("service park till --all")
-		check(base.ExitFailed, nil, "parked timer", "unreadable: 4")
+		check(base.ExitFailed, nil, "parked timer", "unreadable: 5")
 
 		renamed := typed.Methods{idle[int]("till", "close").Formerly("end"), onAnswer, onMail}
-		check(base.ExitOK, renamed, "calls: 4", "not checked: map notes (1)")
+		check(base.ExitOK, renamed, "calls: 5", "not checked: map notes (1)")
 		check(base.ExitFailed, append(renamed, notes.Check(func(tx *ringcore.Tx) error {
 			state, _ := tx.Get(tx.Key())
 			note, _, _ := notes.Get(tx, "a")

@@ -14,6 +14,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/services/check"
 	"github.com/ringcore/ringcore/internal/services/question"
+	"github.com/ringcore/ringcore/internal/services/taskcall"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
@@ -120,6 +121,9 @@ func (in *inspection) takeCall(key, value []byte) error {
 	checked := wire.ServiceID(in.checker.Service)
 	if target == checked && c.Kind != calls.Chore {
 		in.checker.Call(c.Key, in.describe(&c), c.Kind == calls.Task, c.Body)
+	}
+	if task, _ := taskcall.Unwrap(c.Body); task.Asked() && target == checked {
+		in.checkAnswer(&c, c.Key, task.Head)
 	}
 	if asker, _, asks := question.Unwrap(c.Body); asks && asker.Service == checked {
 		in.checkAnswer(&c, asker.Key, asker.Head)
