@@ -16,6 +16,9 @@ const (
 	CodeCorrupt     = wire.Corrupt     // stored data is invalid
 	CodeUnavailable = wire.Unavailable // something that the request needs is unreachable now
 	CodeBusy        = wire.Busy        // the request must wait; it is retried until its deadline
+
+	// CodeNotSupported says that only another release can serve the request. A deferred call waits for that.
+	CodeNotSupported = wire.NotSupported
 )
 
 // Errorf returns an Error with code c. If a vnode returns it, the caller receives that code and

@@ -51,6 +51,8 @@ never 'ringcore/vnodes/storage/(wal|vfs)' 'ringcore/vnodes(/storage)?' 'the log 
 never 'ringcore/internal/node/view' 'ringcore/internal/node/(backup|control|restore|standby)' 'the view shows, and does not act'
 never 'ringcore/admin' 'ringcore|ringcore/(client|cmd|dataplane|metadata|vnodes)' 'admin sees a node as an interface'
 never 'ringcore' 'ringcore/(client|cmd|cli)[^ ]*' 'a node is no client and no command'
+report 'workflows use only what every author has' < <(grep -E '^ringcore/workflow ringcore/' <<<"$direct" | grep -v ' ringcore/typed$')
+never 'ringcore' 'ringcore/workflow' 'a node knows no workflows'
 report 'the subjects of the command line do not know each other' < <(
 	grep -E '^ringcore/cli/internal/[^ ]* ringcore/cli/internal/' <<<"$direct" | grep -vE '/commands |/base$|/serve .*/otlp$')
 

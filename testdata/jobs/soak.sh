@@ -11,6 +11,10 @@ job-sim() { ## random faults and operations on simulated clusters; ROUNDS=2000 s
 	seeds "${ROUNDS:-2000}" ./internal/stories/random TestRandom
 }
 
+job-workflows() { ## random programs of steps end as a model says, through faults, a resize and a restore; ROUNDS=300 seeds
+	seeds "${ROUNDS:-300}" ./workflow TestRandomProgramsEndAsTheModelSays
+}
+
 job-sites() { ## two simulated sites through switch-overs and a disaster, under faults; ROUNDS=200 seeds
 	seeds "${ROUNDS:-200}" ./internal/stories/sites TestRandomSites
 }

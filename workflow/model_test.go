@@ -1,0 +1,299 @@
+package workflow_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
+	"github.com/ringcore/ringcore/ringcoretest"
+	"github.com/ringcore/ringcore/typed"
+	"github.com/ringcore/ringcore/workflow"
+)
+
+// A program is a list of operations. One workflow interprets it on a cluster, and a model does so in sequence.
+type (
+	program []operation
+
+	operation struct {
+		Kind  opKind
+		N     int
+		Child program `json:",omitempty"`
+	}
+
+	opKind int
+)
+
+const (
+	opNote        opKind = iota // writes N to the ledger, and -N when it is undone
+	opTask                      // the first try of every third fails
+	opFanOut                    // three tasks at once, awaited last first
+	opTaskWins                  // against a timer
+	opTimerWins                 // against a signal that never comes
+	opSignalWins                // against a timer
+	opCancelTask                // one that never ends by itself
+	opUpdate                    // counts in the key's state
+	opRefusal                   // a command's, which the program survives
+	opChild                     // its failure is survived too
+	opFail                      // with a task still open
+	opAwaitCancel               // tells the test, which then cancels the run
+	opKinds
+)
+
+var (
+	interpret = workflow.Workflow[program, int]{Service: "flows", Name: "interpret"}
+	number    = workflow.Signal[int]{Service: "flows", Name: "number"}
+	never     = workflow.Signal[int]{Service: "flows", Name: "never"}
+	double    = typed.Task[int, int]{Service: "flows", Name: "double"}
+	endless   = typed.Task[none, none]{Service: "flows", Name: "endless", AtOnce: 1000}
+	note      = typed.Command[int, int]{Service: "ledger", Name: "note"}
+	notes     = typed.Query[none, []int]{Service: "ledger", Name: "notes"}
+
+	errRefused = typed.NewError("zero_refused", 409)
+	errGivenUp = typed.NewError("given_up", 422)
+)
+
+type none = struct{}
+
+// config has the ledger, and a service with the common tasks and signals beside the parts.
+func config(parts ...workflow.Part) ringcore.Config {
+	onNote := func(_ *ringcore.Tx, all *[]int, n int) (int, error) {
+		if n == 0 {
+			return 0, errRefused
+		}
+		*all = append(*all, n)
+		return len(*all), nil
+	}
+	onNotes := func(_ *ringcore.Tx, all []int, _ none) ([]int, error) { return all, nil }
+	onDouble := func(_ context.Context, run typed.Run, n int) (int, error) {
+		if n%3 == 0 && run.Attempt == 1 {
+			return 0, errors.New("not yet")
+		}
+		return 2 * n, nil
+	}
+	onEndless := func(ctx context.Context, _ typed.Run, _ none) (none, error) {
+		<-ctx.Done()
+		return none{}, ctx.Err()
+	}
+	return ringcore.Config{Partitions: 8, Services: []ringcore.Service{
+		typed.Service("ledger", note.By(typed.Update(onNote)), notes.By(typed.Read(onNotes))),
+		workflow.Service("flows", append(parts, number, never, double.By(onDouble), endless.By(onEndless))...),
+	}}
+}
+
+func randomProgram(r *rand.Rand, depth int) (p program) {
+	for range 2 + r.IntN(7) {
+		op := operation{Kind: opKind(r.IntN(int(opKinds))), N: 1 + r.IntN(9)}
+		switch {
+		case r.IntN(4) == 0, depth > 0 && op.Kind == opAwaitCancel, depth == 2 && op.Kind == opChild:
+			op.Kind = opNote
+		case op.Kind == opChild:
+			op.Child = randomProgram(r, depth+1)
+		}
+		p = append(p, op)
+	}
+	return p
+}
+
+func childKey(key string, i int) string { return fmt.Sprint(key, "/", i) }
+
+func onInterpret(w *workflow.Run, p program) (sum int, _ error) {
+	for i, op := range p {
+		n, err := op.run(w, i)
+		if err != nil {
+			return 0, err
+		}
+		sum = 3*sum + n
+	}
+	return sum, nil
+}
+
+const year = 365 * 24 * time.Hour
+
+func (op operation) run(w *workflow.Run, i int) (int, error) {
+	ledger, _, _ := strings.Cut(w.Key(), "/")
+	switch op.Kind {
+	case opNote:
+		w.Undo(func() error { return workflow.Call(w, note, ledger, -op.N).Err() })
+		return workflow.Call(w, note, ledger, op.N).Wait()
+	case opTask:
+		return workflow.Do(w, double, op.N).Wait()
+	case opFanOut:
+		first, second, third := workflow.Do(w, double, op.N), workflow.Do(w, double, 1), workflow.Do(w, double, 3)
+		if err := errors.Join(third.Err(), second.Err()); err != nil {
+			return 0, err
+		}
+		return first.Wait()
+	case opTaskWins:
+		return wins(w, workflow.Do(w, double, op.N), w.After(year))
+	case opTimerWins:
+		_, err := wins(w, w.After(time.Duration(op.N)*time.Second), never.Next(w))
+		return 1, err
+	case opSignalWins:
+		return wins(w, number.Next(w), w.After(year))
+	case opCancelTask:
+		task := workflow.Do(w, endless, none{})
+		_, err := wins(w, w.After(time.Second), task)
+		task.Cancel()
+		return 1, errors.Join(err, matches(task.Err(), workflow.ErrCanceled))
+	case opUpdate:
+		return workflow.Update(w, "count", func(count *int) (int, error) {
+			*count++
+			return *count, nil
+		})
+	case opRefusal:
+		return 1, matches(workflow.Call(w, note, ledger, 0).Err(), errRefused)
+	case opChild:
+		n, err := workflow.Child(w, interpret, childKey(w.Key(), i), op.Child).Wait()
+		if errors.Is(err, errGivenUp) {
+			return -1, nil
+		}
+		return n, err
+	case opFail:
+		workflow.Do(w, endless, none{})
+		return 0, errGivenUp
+	}
+	workflow.Call(w, note, ledger+" waits", 1)
+	return never.Next(w).Wait()
+}
+
+func wins[R any](w *workflow.Run, winner *workflow.Future[R], loser workflow.Step) (value R, _ error) {
+	if first, err := w.First(loser, winner); first != winner {
+		return value, fmt.Errorf("the wrong step has won: %v", err)
+	}
+	return winner.Wait()
+}
+
+func matches(err, want error) error {
+	if !errors.Is(err, want) {
+		return fmt.Errorf("got %v, want %v", err, want)
+	}
+	return nil
+}
+
+// model is what a program and its children must write to the ledger, and the signals that they need.
+type model struct {
+	ledger  []int
+	signals []keyedSignal
+}
+
+type keyedSignal struct {
+	key string
+	n   int
+}
+
+func (m *model) run(key string, p program) (sum int, _ error) {
+	var undos []int
+	count := 0
+	for i, op := range p {
+		n := 1
+		switch op.Kind {
+		case opNote:
+			undos = slices.Insert(undos, 0, -op.N)
+			m.ledger = append(m.ledger, op.N)
+			n = len(m.ledger)
+		case opTask, opFanOut, opTaskWins:
+			n = 2 * op.N
+		case opSignalWins:
+			m.signals = append(m.signals, keyedSignal{key, op.N})
+			n = op.N
+		case opUpdate:
+			count++
+			n = count
+		case opChild:
+			n, _ = m.run(childKey(key, i), op.Child)
+		case opFail:
+			m.ledger = append(m.ledger, undos...)
+			return -1, errGivenUp
+		case opAwaitCancel:
+			m.ledger = append(m.ledger, undos...)
+			return -1, workflow.ErrCanceled
+		}
+		sum = 3*sum + n
+	}
+	return sum, nil
+}
+
+// trial is one program with its model.
+type trial struct {
+	model
+	key     string
+	program program
+	sum     int
+	err     error
+}
+
+func (x *trial) signal(t *testing.T, c *ringcoretest.Cluster) {
+	for i, s := range x.signals {
+		ringcoretest.Eventually(t, "the signal is stored", func() error {
+			_, err := number.Command().Once(fmt.Sprint(i)).Do(t.Context(), c.Node(0), s.key, s.n)
+			return err
+		})
+	}
+}
+
+func (x *trial) check(t *testing.T, c *ringcoretest.Cluster) {
+	if x.err == workflow.ErrCanceled {
+		for _, err := range notes.Follow(t.Context(), c.Node(0), x.key+" waits", none{}) {
+			if err == nil {
+				break
+			}
+		}
+		must(t, interpret.Cancel(t.Context(), c.Node(0), x.key))
+	}
+	sum, err := interpret.Result(t.Context(), c.Node(0), x.key)
+	ledger, _ := notes.Do(t.Context(), c.Node(0), x.key, none{})
+	if !errors.Is(err, x.err) || err == nil && sum != x.sum || !slices.Equal(ledger, x.ledger) {
+		t.Errorf("%s, %v:\n got %d, %v, ledger %v\nwant %d, %v, ledger %v", x.key, x.program, sum, err, ledger, x.sum, x.err, x.ledger)
+	}
+}
+
+func TestRandomProgramsEndAsTheModelSays(t *testing.T) {
+	ringcoretest.Simulate(t, 3, config(interpret.By(onInterpret)), func(t *testing.T, c *ringcoretest.Cluster) {
+		r := testenv.Rand(t)
+		events := []func(){
+			func() { c.RandomFaults(15 * time.Second) },
+			func() { c.Resize(16) },
+			func() { c.Restore(c.Backup()) },
+			func() {
+				leader := c.Leader("flows", "run0")
+				c.Kill(leader)
+				c.Restart(leader)
+			},
+		}
+		var all []*trial
+		for _, event := range r.Perm(len(events)) {
+			for range 8 {
+				x := &trial{key: fmt.Sprint("run", len(all)), program: randomProgram(r, 0)}
+				x.sum, x.err = x.run(x.key, x.program)
+				all = append(all, x)
+				ringcoretest.Eventually(t, "the run starts", func() error { return interpret.Start(t.Context(), c.Node(0), x.key, x.program) })
+				all[r.IntN(len(all))].signal(t, c)
+			}
+			events[event]()
+		}
+		c.Settle()
+		for _, x := range all {
+			x.signal(t, c)
+		}
+		for _, x := range all {
+			x.check(t, c)
+		}
+		if warnings := c.Warnings(); len(warnings) > 0 {
+			t.Errorf("warnings: %q", warnings)
+		}
+	})
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

@@ -1,0 +1,164 @@
+package workflow
+
+import (
+	"crypto/sha256"
+	"math/rand/v2"
+	"slices"
+	"time"
+)
+
+// Run is a workflow's access to its steps, during one call of its function and on that goroutine.
+type Run struct {
+	*turn
+	origin   origin
+	steps    []*step // the journal
+	dry      bool    // it only replays, and changes nothing
+	checking bool    // a test looks for nondeterminism; see determinism.go
+
+	// How far this call has come.
+	taken        int // steps, old and new
+	begun        int // new steps
+	bytesRead    int
+	bytesWritten int
+	long         bool // it is past half of a limit
+	inLocal      bool
+	sawCancel    bool
+	undoing      bool
+	undos        []func() error
+	random       *rand.Rand
+
+	// How it has ended.
+	stopped stop
+	waiting []int
+	reason  string
+	stack   []byte // of a panic
+}
+
+// Key is the key under which the run was started.
+func (w *Run) Key() string { return string(w.tx.Key()) }
+
+// Caller is the end user who has started the run; empty if trusted code has.
+func (w *Run) Caller() string { return w.origin.Caller }
+
+// Undo registers a compensation. If the function returns an error, its open steps are cancelled and awaited, and then
+// the Undo functions run, last first. They may take steps, and their waits cannot be cancelled. If one returns an
+// error, the run is held.
+//
+// Register it before the step that it compensates, since a cancellation may end the wait for that. It must therefore
+// do no harm if that step has failed.
+func (w *Run) Undo(fn func() error) {
+	w.enter()
+	if w.undoing {
+		w.misfit("an Undo function calls Undo")
+	}
+	w.undos = append(w.undos, fn)
+}
+
+// Now is a step that returns the cluster's time.
+func (w *Run) Now() time.Time {
+	now, _ := Local(w, "now", func() (int64, error) { return w.tx.Now().UnixMicro(), nil })
+	return time.UnixMicro(now).UTC()
+}
+
+// Rand returns random numbers that are the same in each turn of this run. They are not fit for secrets: draw those in a
+// Local step.
+func (w *Run) Rand() *rand.Rand {
+	w.enter()
+	if w.random == nil {
+		w.random = rand.New(rand.NewChaCha8(sha256.Sum256([]byte(w.header.ID))))
+	}
+	return w.random
+}
+
+// Future is a step that has begun, and will have an R or an error.
+type Future[R any] struct {
+	run  *Run
+	step *step
+}
+
+// Step is a Future of any type.
+type Step interface{ journaled() *step }
+
+func (f *Future[R]) journaled() *step { return f.step }
+
+// Wait returns the step's outcome, as often as it is called. errors.Is works on a step's error as on that of a call.
+// If the run is cancelled meanwhile, Wait returns ErrCanceled and the step goes on.
+func (f *Future[R]) Wait() (R, error) {
+	if err := f.run.await(f.step, func() { f.run.receive(f.step) }, f.step); err != nil {
+		var zero R
+		return zero, err
+	}
+	return resultOf[R](f.run, f.step)
+}
+
+// Err is Wait for a step whose value is not needed.
+func (f *Future[R]) Err() error {
+	_, err := f.Wait()
+	return err
+}
+
+// Cancel asks the step to end with ErrCanceled. A task or a child may succeed all the same, and a Call always goes on.
+func (f *Future[R]) Cancel() {
+	f.run.enter()
+	f.run.cancel(f.step)
+}
+
+func (w *Run) cancel(s *step) {
+	if s.progress == open && s.kind != callStep {
+		w.beforeWrite()
+		w.cancelStep(s)
+	}
+}
+
+// First waits until one of the steps has its outcome, and returns the one that had it first. The others go on, and a
+// signal that has not won stays unread. Its only error is ErrCanceled.
+func (w *Run) First(steps ...Step) (Step, error) {
+	w.enter()
+	if len(steps) == 0 {
+		w.misfit("First has no steps to wait for")
+	}
+	rivals := make([]*step, len(steps))
+	for i, s := range steps {
+		rivals[i] = s.journaled()
+	}
+	race := w.take(step{kind: firstStep}, nil, func(*step) error { return nil })
+	if err := w.await(race, func() { w.decide(race, rivals) }, rivals...); err != nil {
+		return nil, err
+	}
+	winner, err := resultOf[int](w, race)
+	if err != nil {
+		return nil, err
+	}
+	i := slices.IndexFunc(rivals, func(s *step) bool { return s.index == winner })
+	if i < 0 {
+		w.misfit("step %d has won %v, and the code no longer waits for it there", winner+1, race)
+	}
+	return steps[i], nil
+}
+
+// decide gives a race its winner, if there is one.
+func (w *Run) decide(race *step, rivals []*step) {
+	var winner *step
+	var earliest int64
+	for _, s := range rivals {
+		at, ready := w.readyAt(s)
+		if ready && (winner == nil || at < earliest) {
+			winner = s
+			earliest = at
+		}
+	}
+	if winner != nil {
+		w.beforeWrite()
+		w.receive(winner)
+		w.settle(race, mustEncode(winner.index), nil)
+	}
+}
+
+// readyAt returns since when a wait for s would return at once.
+func (w *Run) readyAt(s *step) (at int64, ready bool) {
+	if s.kind == signalStep && !s.done() {
+		_, unread, found := oldestSignal(w.tx, s.name)
+		return unread.At, found
+	}
+	return s.ended, s.done()
+}

@@ -1,0 +1,123 @@
+package workflow
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+
+	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/typed"
+)
+
+// Signal declares a value that runs wait for, such as an approval. Pass it to [Service].
+type Signal[T any] struct {
+	Service string
+	Name    string // unique among the service's commands, signals and workflows, for ever
+	// Public lets end users send it to the runs that they have started. For other rules, write a public command that
+	// checks its caller, and sends the signal with Command().Send.
+	Public bool
+}
+
+// maxUnread is how many unread signals of one name a key can have.
+const maxUnread = 1000
+
+// Command is the command that Send calls. A handler sends the signal with its Send, and its Once takes an
+// idempotency key.
+func (g Signal[T]) Command() typed.Command[T, struct{}] {
+	return typed.Command[T, none]{Service: g.Service, Name: g.Name, Public: g.Public}
+}
+
+// Send stores the signal for the run under key, which reads those of one name in their order. The run need not have
+// started. If it has ended, Send fails with ringcore.ErrConflict.
+func (g Signal[T]) Send(ctx context.Context, on typed.Caller, key string, value T) error {
+	_, err := g.Command().Do(ctx, on, key, value)
+	return err
+}
+
+// Next is a step that reads one signal. It takes the oldest unread one when it is waited for, or wins a First.
+func (g Signal[T]) Next(w *Run) *Future[T] {
+	s := w.take(step{kind: signalStep, name: g.Name}, nil, func(*step) error {
+		if g.Service != w.service.name || !w.service.signals[g.Name] {
+			return fmt.Errorf("nobody can send it: pass the signal to workflow.Service(%q, …)", w.service.name)
+		}
+		return nil
+	})
+	return &Future[T]{w, s}
+}
+
+func (g Signal[T]) register(s *service) typed.Methods {
+	s.signals[g.Name] = true
+	return typed.Methods{g.Command().By(func(tx *ringcore.Tx, value T) (none, error) {
+		encoded, err := typed.JSON{}.Marshal(value)
+		if err != nil {
+			return none{}, err
+		}
+		return none{}, s.signal(tx, g.Name, encoded)
+	})}
+}
+
+// unreadSignal lies in signalsMap under its name, a zero byte, and its number in 20 digits.
+type unreadSignal struct {
+	Number int64           `json:"number"`
+	At     int64           `json:"at"`
+	Value  json.RawMessage `json:"value"`
+}
+
+var unreadSignals = typed.Map[unreadSignal]{Name: signalsMap}
+
+func oldestSignal(tx *ringcore.Tx, name string) (key string, oldest unreadSignal, found bool) {
+	for key, oldest := range unreadSignals.Ascend(tx, name+"\x00", name+"\x01") {
+		return key, oldest, true
+	}
+	return "", unreadSignal{}, false
+}
+
+func storeSignal(tx *ringcore.Tx, name string, at int64, value json.RawMessage) error {
+	if len(value) > maxValue {
+		return typed.Permanent(ringcore.Errorf(ringcore.CodeTooLarge, "the signal %q has %d bytes, over %d: store its value elsewhere", name, len(value), maxValue))
+	}
+	var number int64
+	for _, newest := range unreadSignals.Descend(tx, name+"\x00", name+"\x01") {
+		number = newest.Number + 1
+		break
+	}
+	if _, oldest, _ := oldestSignal(tx, name); number-oldest.Number >= maxUnread {
+		return ringcore.Errorf(ringcore.CodeRefused, "the key %q has %d unread signals %q: send this one when its run has read some", tx.Key(), maxUnread, name)
+	}
+	return unreadSignals.Put(tx, fmt.Sprintf("%s\x00%020d", name, number), unreadSignal{Number: number, At: at, Value: value})
+}
+
+// signal is the turn of a signal.
+func (s *service) signal(tx *ringcore.Tx, name string, value json.RawMessage) error {
+	if tx.Caller() != "" {
+		if o, _, err := origins.Get(tx, originKey); !o.visibleTo(tx.Caller()) {
+			return cmp.Or(err, noRun(tx))
+		}
+	}
+	t := s.open(tx)
+	switch {
+	case t == nil:
+		return storeSignal(tx, name, tx.Now().UnixMicro(), value)
+	case t.header.State.ended():
+		return typed.Permanent(ringcore.Errorf(ringcore.CodeConflict, "the run %q has ended, and reads no more signals", tx.Key()))
+	}
+	if err := storeSignal(tx, name, t.header.nextTime(tx), value); err != nil {
+		return err
+	}
+	return t.advance()
+}
+
+// receive gives s the oldest unread signal, if s waits for one.
+func (w *Run) receive(s *step) {
+	if s.kind != signalStep || s.done() {
+		return
+	}
+	key, unread, found := oldestSignal(w.tx, s.name)
+	if found {
+		w.beforeWrite()
+		w.tx.Map(signalsMap).Delete([]byte(key))
+		w.spend(unread.Value, s)
+		s.settle(w.tx, unread.At, unread.Value, nil)
+	}
+}

@@ -1,0 +1,119 @@
+package workflow
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/typed"
+)
+
+// State is how far a run has come.
+//
+//	running ─→ completed          running, undoing ⇄ held
+//	   └→ undoing ─→ failed, canceled          any of these three ─→ killed
+type State string
+
+// The states.
+const (
+	Running   State = "running"
+	Undoing   State = "undoing" // its function has returned an error
+	Held      State = "held"    // this release cannot go on with it
+	Completed State = "completed"
+	Failed    State = "failed"
+	Canceled  State = "canceled"
+	Killed    State = "killed"
+)
+
+func (s State) ended() bool { return s == Completed || s == Failed || s == Canceled || s == Killed }
+
+// Status describes a run.
+type Status struct {
+	Workflow string         `json:"workflow"`
+	State    State          `json:"state"`
+	Started  time.Time      `json:"started"`
+	Ended    time.Time      `json:"ended,omitzero"`
+	Overdue  bool           `json:"overdue,omitzero"`
+	Problem  *typed.Problem `json:"problem,omitempty"` // with which it has ended
+	Reason   string         `json:"reason,omitempty"`  // why it is held
+	Steps    []StepStatus   `json:"steps,omitempty"`
+}
+
+// StepStatus describes a step of a run.
+type StepStatus struct {
+	Kind    string    `json:"kind"` // task, call, child, local, timer, signal or first
+	Name    string    `json:"name,omitempty"`
+	Key     string    `json:"key,omitempty"` // of a call or a child
+	Awaited bool      `json:"awaited,omitzero"`
+	Began   time.Time `json:"began"`
+	Due     time.Time `json:"due,omitzero"` // of a timer
+	Ended   time.Time `json:"ended,omitzero"`
+	Error   string    `json:"error,omitempty"` // its first 300 characters
+}
+
+// Filter selects runs. An empty field selects all.
+type Filter struct {
+	Workflow string `json:"workflow,omitempty"`
+	State    State  `json:"state,omitempty"`
+}
+
+// List is the coverage query for the runs of a service, without their steps and problems.
+func List(service string) typed.Cover[Filter, Status] {
+	return typed.Cover[Filter, Status]{Service: service, Name: "workflow.list"}
+}
+
+func onList(f Filter, _ string, h header) (Status, bool, error) {
+	if !f.State.ended() && !slices.Contains([]State{"", Running, Undoing, Held}, f.State) {
+		return Status{}, false, ringcore.Errorf(ringcore.CodeBadRequest, "there is no state %q: a run is running, undoing, held, completed, failed, canceled or killed", f.State)
+	}
+	selected := (f.Workflow == "" || f.Workflow == h.Workflow) && (f.State == "" || f.State == h.State)
+	return h.status(), selected, nil
+}
+
+func (h *header) status() Status {
+	status := Status{Workflow: h.Workflow, State: h.State, Started: timeOf(h.Started), Ended: timeOf(h.Ended), Overdue: h.Overdue}
+	if h.Held != nil {
+		status.Reason = h.Held.Reason
+	}
+	return status
+}
+
+func onStatus(tx *ringcore.Tx, _ none) (Status, error) {
+	h, found, _ := headers.Get(tx, headerKey)
+	if !found {
+		return Status{}, noRun(tx)
+	}
+	ended, _, _ := outcomes.Get(tx, outcomeKey)
+	status := h.status()
+	status.Problem = ended.Problem
+	if tx.Caller() != "" { // reason and steps have the keys and errors of other systems
+		status.Reason = ""
+		return status, tx.Err()
+	}
+	for _, s := range loadSteps(tx) {
+		status.Steps = append(status.Steps, s.status(tx, &h))
+	}
+	return status, tx.Err()
+}
+
+func (s *step) status(tx *ringcore.Tx, h *header) StepStatus {
+	status := StepStatus{
+		Kind: s.kind.String(), Name: s.name, Key: s.key, Awaited: slices.Contains(h.Waiting, s.index),
+		Began: timeOf(s.began), Due: timeOf(s.due), Ended: timeOf(s.ended),
+	}
+	var problem typed.Problem
+	if s.progress == failed && json.Unmarshal(s.outcome(tx), &problem) == nil {
+		status.Error = fmt.Sprintf("%.300s", problem.Error())
+	}
+	return status
+}
+
+// timeOf is the zero time for 0.
+func timeOf(micros int64) time.Time {
+	if micros == 0 {
+		return time.Time{}
+	}
+	return time.UnixMicro(micros).UTC()
+}

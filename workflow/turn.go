@@ -1,0 +1,192 @@
+package workflow
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/typed"
+)
+
+// turn is one command of a run. A failure of its Tx undoes all of it, so its methods leave their errors there, and
+// save returns them.
+type turn struct {
+	service *service
+	tx      *ringcore.Tx
+	header  header
+}
+
+// open returns the turn of the key's run; nil if it has none, or tx has failed.
+func (s *service) open(tx *ringcore.Tx) *turn {
+	h, found, _ := headers.Get(tx, headerKey)
+	if !found {
+		return nil
+	}
+	return &turn{service: s, tx: tx, header: h}
+}
+
+// openRunning is open for a run that has not ended.
+func (s *service) openRunning(tx *ringcore.Tx) *turn {
+	t := s.open(tx)
+	if t == nil || t.header.State.ended() {
+		return nil
+	}
+	return t
+}
+
+func (t *turn) save() error { return headers.Put(t.tx, headerKey, t.header) }
+
+// advance calls the function, and saves how far it has come.
+func (t *turn) advance() error {
+	o, _, _ := origins.Get(t.tx, originKey)
+	steps := loadSteps(t.tx)
+	if err := t.tx.Err(); err != nil {
+		return err
+	}
+	return t.advanceFrom(o, steps)
+}
+
+func (t *turn) advanceFrom(o origin, steps []*step) error {
+	w := &Run{turn: t, origin: o, steps: steps, checking: t.tx.Capability(replayChecks) > 0}
+	value, failure := w.execute()
+	if err := t.tx.Err(); err != nil {
+		return err
+	}
+	if w.checking && w.stopped != misfits {
+		w.checkDeterminism(value, failure)
+	}
+	if w.long {
+		t.warn("run_long", "has used over half of its journal, and fails when that is full: use Restart or child workflows")
+	}
+	t.header.Waiting = w.waiting
+	if w.stopped == misfits {
+		t.hold(w.reason, w.stack)
+		return t.save()
+	}
+	t.header.Held = nil
+	t.header.State = Running
+	if w.undoing {
+		t.header.State = Undoing
+	}
+	switch w.stopped {
+	case yields:
+		setTimer(t.tx, resumeCommand(t.service.name), 0)
+	case notStopped:
+		t.conclude(w, value, failure)
+	}
+	return t.save()
+}
+
+// A held run is tried again after a tenth of the time that it has been held, within these bounds.
+const (
+	leastHeldPause = 2 * time.Second
+	mostHeldPause  = 5 * time.Minute
+)
+
+// hold keeps a run until other code can go on with it.
+func (t *turn) hold(reason string, stack []byte) {
+	if t.header.Held == nil {
+		t.header.Held = &hold{Since: t.tx.Now().UnixMicro()}
+		if stack != nil {
+			t.tx.Logger().Warn("a workflow has panicked", "err", reason, "stack", string(stack))
+		}
+	}
+	t.header.Held.Reason = reason
+	t.header.State = Held
+	t.warn("run_held", "is held: "+reason+". It goes on under a release that fits it")
+	heldFor := t.tx.Now().Sub(time.UnixMicro(t.header.Held.Since))
+	setTimer(t.tx, resumeCommand(t.service.name), min(max(heldFor/10, leastHeldPause), mostHeldPause))
+}
+
+func (t *turn) warn(kind, text string) {
+	t.tx.Warn(ringcore.Warning{Kind: kind, Subject: t.header.Workflow, Text: fmt.Sprintf("a run of %s %s", t.header.Workflow, text)})
+}
+
+// conclude acts on what the function has returned. Tasks, calls and children that it has not waited for go on.
+func (t *turn) conclude(w *Run, value json.RawMessage, failure error) {
+	for _, s := range w.steps {
+		if s.kind != taskStep && s.kind != childStep {
+			t.cancelStep(s)
+		}
+	}
+	again, restarts := errors.AsType[*restart](failure)
+	switch {
+	case restarts:
+		t.restart(w.origin, again.args)
+	case failure == nil:
+		t.end(Completed, value, nil)
+	case t.header.Canceled && errors.Is(failure, ErrCanceled):
+		t.end(Canceled, nil, failure)
+	default:
+		t.end(Failed, nil, failure)
+	}
+}
+
+func (t *turn) restart(o origin, args json.RawMessage) {
+	o.Latest = args
+	t.tx.Fail(origins.Put(t.tx, originKey, o))
+	clearMaps(t.tx, stepsMap, valuesMap)
+	t.header.ID = newID()
+	t.header.Changes = nil
+	if t.header.CanceledAt != nil { // one that no wait has returned yet is for the next call
+		t.header.Canceled = false
+		t.header.CanceledAt = nil
+	}
+	setTimer(t.tx, resumeCommand(t.service.name), 0)
+}
+
+// end stores the run's outcome, and tells its parents.
+func (t *turn) end(state State, value json.RawMessage, failure error) {
+	problem := typed.ProblemOf(failure)
+	t.tx.Fail(outcomes.Put(t.tx, outcomeKey, outcome[json.RawMessage]{Ended: true, Value: value, Problem: problem}))
+	for _, p := range t.header.Parents {
+		p.answer(t.tx, value, problem)
+	}
+	t.header.State = state
+	t.header.Ended = t.header.nextTime(t.tx)
+	t.header.Parents = nil
+	t.header.Waiting = nil
+	t.header.Held = nil
+	t.header.Overdue = false
+	keep := defaultKeep
+	if d := t.service.workflows[t.header.Workflow]; d != nil {
+		keep = d.keep
+	}
+	t.tx.Cancel(overdueCommand(t.service.name).Name)
+	setTimer(t.tx, forgetCommand(t.service.name), keep)
+}
+
+// settle gives a step its outcome now.
+func (t *turn) settle(s *step, value json.RawMessage, failure error) {
+	s.settle(t.tx, t.header.nextTime(t.tx), value, typed.ProblemOf(failure))
+}
+
+// cancelStep ends an open step, or asks it to end. A call cannot be taken back.
+func (t *turn) cancelStep(s *step) {
+	if s.progress != open {
+		return
+	}
+	switch s.kind {
+	case taskStep:
+		t.tx.Cancel(t.header.tag(s.index))
+		s.progress = canceling
+		s.store(t.tx)
+	case childStep:
+		service, _, _ := strings.Cut(s.name, "/")
+		t.tx.Fail(cancelChildCommand(service).Send(t.tx, s.key, t.asParent(s)))
+		s.progress = canceling
+		s.store(t.tx)
+	case timerStep:
+		t.tx.Cancel(t.header.tag(s.index))
+		t.settle(s, nil, ErrCanceled)
+	case signalStep, firstStep:
+		t.settle(s, nil, ErrCanceled)
+	}
+}
+
+func (t *turn) asParent(s *step) parent {
+	return parent{Service: t.service.name, Key: string(t.tx.Key()), Tag: t.header.tag(s.index)}
+}

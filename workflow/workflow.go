@@ -1,0 +1,190 @@
+package workflow
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"reflect"
+	"time"
+
+	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/typed"
+)
+
+// Workflow declares a workflow: with a key and an A it makes an R. Both are stored as JSON. A key has one run at a
+// time, among all workflows of its service.
+type Workflow[A, R any] struct {
+	Service string
+	Name    string // unique among the service's commands, signals and workflows, for ever
+
+	// Keep is how long a run that has ended keeps its key and its result; 24 hours if zero.
+	Keep time.Duration
+	// Overdue is the age from which the cluster's status warns of a run that has not ended; never if zero.
+	Overdue time.Duration
+	// Public lets end users start runs, and see and cancel those that they have started.
+	Public bool
+}
+
+const defaultKeep = 24 * time.Hour
+
+// Errors with which a run can end.
+var (
+	// ErrCanceled is what the present wait of a cancelled run returns, and the outcome of a cancelled step.
+	ErrCanceled = typed.ErrCanceled
+	// ErrKilled ends a run that was stopped without running any more of its code.
+	ErrKilled = typed.NewError("killed", 409)
+	// ErrTooLong ends a run that has reached MaxSteps or MaxBytes, after its Undo functions. See Workflow.Restart.
+	ErrTooLong = typed.NewError("journal_full", 500)
+)
+
+type none = struct{}
+
+// outcome is how a run has ended, if it has.
+type outcome[R any] struct {
+	Ended   bool           `json:"ended"`
+	Value   R              `json:"value,omitzero"`
+	Problem *typed.Problem `json:"problem,omitempty"`
+}
+
+// Command is the command that Start calls. A handler starts a run with its Send, and its Once takes an idempotency key.
+func (f Workflow[A, R]) Command() typed.Command[A, struct{}] {
+	return typed.Command[A, none]{Service: f.Service, Name: f.Name, Public: f.Public}
+}
+
+func (f Workflow[A, R]) result() typed.Query[none, outcome[R]] {
+	return typed.Query[none, outcome[R]]{Service: f.Service, Name: f.Name + ".result", Public: f.Public}
+}
+
+// Status is the query for the state and the steps of a run. It can be followed. End users are not shown the steps.
+func (f Workflow[A, R]) Status() typed.Query[struct{}, Status] {
+	return typed.Query[none, Status]{Service: f.Service, Name: f.Name + ".status", Public: f.Public}
+}
+
+func (f Workflow[A, R]) cancel() typed.Command[none, none] {
+	return typed.Command[none, none]{Service: f.Service, Name: f.Name + ".cancel", Public: f.Public}
+}
+
+// Start begins a run under key, and returns once that is stored. If the key has a run of f with the same arguments,
+// Start does nothing, so it may be repeated after any error. If it has another, Start fails with ringcore.ErrConflict.
+func (f Workflow[A, R]) Start(ctx context.Context, on typed.Caller, key string, args A) error {
+	_, err := f.Command().Do(ctx, on, key, args)
+	return err
+}
+
+// Result waits for the end of the run under key, also through outages, and returns what its function has returned.
+// The function's error is a *typed.Problem. Without a run, Result fails with ringcore.ErrNotFound.
+func (f Workflow[A, R]) Result(ctx context.Context, on typed.Caller, key string) (R, error) {
+	var zero R
+	var last error
+	for o, err := range f.result().Follow(ctx, on, key, none{}) {
+		if err == nil && o.Ended {
+			return typed.Answer[R]{Value: o.Value, Problem: o.Problem}.Result()
+		}
+		if err != nil && !transient(err) {
+			return zero, err
+		}
+		last = err
+	}
+	return zero, cmp.Or(ctx.Err(), last, error(ringcore.ErrUnavailable))
+}
+
+func transient(err error) bool {
+	coded, ok := errors.AsType[*ringcore.Error](err)
+	return ok && coded.Code.Transient()
+}
+
+// Cancel has the run's present wait return ErrCanceled. It does nothing to a run that is undoing, has ended, or has
+// been cancelled before.
+func (f Workflow[A, R]) Cancel(ctx context.Context, on typed.Caller, key string) error {
+	_, err := f.cancel().Do(ctx, on, key, none{})
+	return err
+}
+
+// Kill ends the run with ErrKilled, also one that is held. Its tasks and children are cancelled, and nothing is undone.
+func (f Workflow[A, R]) Kill(ctx context.Context, on typed.Caller, key string) error {
+	_, err := killCommand(f.Service).Do(ctx, on, key, none{})
+	return err
+}
+
+// Restart is for f's function to return. The run then begins afresh, with other arguments, an empty journal and the
+// signals that it has not read. Nothing is undone. A workflow that never ends does so before its journal is full.
+//
+//	return renew.Restart(next)
+func (f Workflow[A, R]) Restart(args A) (R, error) {
+	var zero R
+	return zero, &restart{workflow: f.Name, args: mustEncode(args)}
+}
+
+// restart is the error by which a function asks to begin afresh.
+type restart struct {
+	workflow string
+	args     json.RawMessage
+}
+
+func (*restart) Error() string { return "the run begins afresh" }
+
+// By says which function is the workflow. It must be deterministic: see the package's comment.
+func (f Workflow[A, R]) By(fn func(w *Run, args A) (R, error)) Part {
+	d := &definition{name: f.Name, keep: cmp.Or(f.Keep, defaultKeep), overdue: f.Overdue, sameArgs: sameJSON[A]}
+	d.call = func(w *Run, args json.RawMessage) (json.RawMessage, error) {
+		result, err := fn(w, mustDecode[A](w, args, "the run's arguments"))
+		if err != nil {
+			return nil, err
+		}
+		return mustEncode(result), nil
+	}
+	d.methods = f.methods
+	return d
+}
+
+// methods are what callers of f use.
+func (f Workflow[A, R]) methods(s *service) typed.Methods {
+	onStart := func(tx *ringcore.Tx, args A) (none, error) {
+		encoded, err := typed.JSON{}.Marshal(args)
+		if err != nil {
+			return none{}, err
+		}
+		return none{}, s.start(tx, origin{Workflow: f.Name, Args: encoded, Caller: tx.Caller()}, nil)
+	}
+	return typed.Methods{
+		f.Command().By(onStart),
+		f.result().By(onlyRunsOf(f.Name, onResult[R])),
+		f.Status().By(onlyRunsOf(f.Name, onStatus)),
+		f.cancel().By(onlyRunsOf(f.Name, s.onCancel)),
+	}
+}
+
+// onResult reads nothing that a turn changes, so those who follow it sleep until the run ends.
+func onResult[R any](tx *ringcore.Tx, _ none) (outcome[R], error) {
+	o, _, err := typed.Map[outcome[R]]{Name: runMap}.Get(tx, outcomeKey)
+	return o, err
+}
+
+// onlyRunsOf returns handler for the keys that have a run of the workflow, which the caller may see.
+func onlyRunsOf[R any](workflow string, handler func(*ringcore.Tx, none) (R, error)) func(*ringcore.Tx, none) (R, error) {
+	return func(tx *ringcore.Tx, _ none) (reply R, _ error) {
+		o, found, err := origins.Get(tx, originKey)
+		if err != nil {
+			return reply, err
+		}
+		if !found || o.Workflow != workflow || !o.visibleTo(tx.Caller()) {
+			return reply, noRun(tx)
+		}
+		return handler(tx, none{})
+	}
+}
+
+func noRun(tx *ringcore.Tx) error {
+	return ringcore.Errorf(ringcore.CodeNotFound, "there is no such run under the key %q: it was never started, or is no longer kept", tx.Key())
+}
+
+// sameJSON reports whether a and b are the same A, though releases with other fields may have written them.
+func sameJSON[A any](a, b json.RawMessage) bool {
+	if bytes.Equal(a, b) {
+		return true
+	}
+	var x, y A
+	return json.Unmarshal(a, &x) == nil && json.Unmarshal(b, &y) == nil && reflect.DeepEqual(x, y)
+}
