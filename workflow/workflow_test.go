@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore"
-	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/ringcoretest"
 	"github.com/ringcore/ringcore/workflow"
 )
@@ -279,7 +278,6 @@ func TestFullJournalIsUndone(t *testing.T) {
 			_, _ = workflow.Local(w, "text", func() (string, error) { return strings.Repeat("x", size), nil })
 		}
 	}
-	testenv.SlowUnderRace(t)
 	tell(t, 1, fn, func(_ *testing.T, s story) {
 		for key, size := range map[string]int{"steps": 1, "bytes": 250 << 10} {
 			s.start(key, size)

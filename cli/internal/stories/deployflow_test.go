@@ -1,0 +1,50 @@
+package stories
+
+import (
+	"testing"
+	"time"
+
+	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/cli/internal/base"
+	"github.com/ringcore/ringcore/workflow"
+)
+
+var (
+	review   = workflow.Workflow[int, string]{Service: "reviews", Name: "review"}
+	reviewed = workflow.Signal[string]{Service: "reviews", Name: "reviewed"}
+	cooling  = workflow.Change{Name: "cooling"}
+)
+
+// reviews is a release whose runs first wait for a second, if pauses says so.
+func reviews(pauses func(*workflow.Run) bool, more ...workflow.Part) ringcore.Service {
+	onReview := func(w *workflow.Run, _ int) (string, error) {
+		if pauses(w) {
+			_ = w.After(time.Second).Err()
+		}
+		return reviewed.Next(w).Wait()
+	}
+	return workflow.Service("reviews", append(more, review.By(onReview), reviewed)...)
+}
+
+func TestRunIsCheckedAndGoesOnAtTheStandby(t *testing.T) {
+	simulateRelease(t, 1, []ringcore.Service{reviews(func(*workflow.Run) bool { return false })}, func(t *testing.T, a *site) {
+		a.Must(review.Start(t.Context(), a.Node(0), "draft7", 1))
+		careless := reviews(func(*workflow.Run) bool { return true })
+		a.binary(careless).exits(base.ExitFailed, "service check reviews", "draft7", "would be held", "step 1 (signal reviewed)")
+		gated := reviews(func(w *workflow.Run) bool { return w.Has(cooling) }, cooling)
+		a.binary(gated).ok("service check reviews", "unreadable: 0")
+
+		stopArchiver := a.start("backup URL --follow")
+		standby := a.another()
+		stopImporter := standby.start("standby follow URL")
+		archived()
+		standby.ok("standby wait")
+		stopArchiver()
+		stopImporter()
+		standby.ok("standby promote --stopped --accept-loss")
+		standby.Must(reviewed.Send(t.Context(), standby.Node(0), "draft7", "ann"))
+		if got, err := review.Result(t.Context(), standby.Node(0), "draft7"); got != "ann" {
+			t.Errorf("the run has ended with %q, %v", got, err)
+		}
+	})
+}
