@@ -8,6 +8,7 @@ import (
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/services/envelope"
+	"github.com/ringcore/ringcore/internal/services/taskcall"
 	"github.com/ringcore/ringcore/typed"
 	"github.com/ringcore/ringcore/vnodes/host"
 )
@@ -17,7 +18,7 @@ import (
 type Pending[A any] struct {
 	Key  string // that it would run for
 	Args A
-	Name string    // of a timer
+	Name string    // of a timer, or of a task that is Named
 	Due  time.Time // of a timer, in UTC
 }
 
@@ -33,7 +34,7 @@ func Timers[A, R any](s *Sandbox, cmd typed.Command[A, R]) []Pending[A] {
 	return pending[A](s, "timer", cmd.Service, cmd.Name, cmd.Codec)
 }
 
-// Started returns all starts of task so far.
+// Started returns all starts of task so far, but for those that were cancelled.
 func Started[A, R any](s *Sandbox, task typed.Task[A, R]) []Pending[A] {
 	s.t.Helper()
 	return pending[A](s, "task", task.Service, task.Name, task.Codec)
@@ -46,12 +47,12 @@ func pending[A any](s *Sandbox, kind, service, method string, codec typed.Codec)
 	}
 	for _, call := range s.callsTo(service) {
 		name, args, _ := envelope.Open(call.Body)
-		if call.Kind != kind || string(name) != method {
+		task, _ := taskcall.Unwrap(call.Body)
+		if call.Kind != kind || string(name) != method || task.Canceled {
 			continue
 		}
-		p := Pending[A]{Key: string(call.Key)}
+		p := Pending[A]{Key: string(call.Key), Name: call.Name}
 		if kind == "timer" {
-			p.Name = call.Name
 			p.Due = call.Time.UTC()
 		}
 		if err := codec.Unmarshal(args, &p.Args); err != nil {

@@ -1,6 +1,7 @@
 package ringcoretest_test
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"testing"
@@ -79,4 +80,28 @@ func TestSandboxHasEndUsersQuestionsAndCoverage(t *testing.T) {
 	if n, err := jars.Do(t.Context(), box, none{}); n != 1 || err != nil {
 		t.Errorf("%d jars, %v", n, err)
 	}
+}
+
+func TestSandboxLeavesOutWhatIsCancelledOrPurged(t *testing.T) {
+	box := ringcoretest.NewSandbox(t, ringcore.Config{Services: []ringcore.Service{typed.Service("shop",
+		charge.By(func(context.Context, typed.Run, int) (int, error) { return 0, nil }),
+		charged.By(func(*ringcore.Tx, int) (none, error) { return none{}, nil }),
+		place.By(func(tx *ringcore.Tx, cents int) (none, error) {
+			return none{}, charge.Named("payment").Start(tx, cents)
+		}),
+		book.By(func(tx *ringcore.Tx, _ int) (none, error) {
+			if string(tx.Key()) == "purged" {
+				tx.Purge()
+			} else {
+				tx.Cancel("payment")
+			}
+			return none{}, nil
+		}),
+	)}})
+	wantOutcome(t, nil, place, box, "kept", 1)
+	for _, key := range []string{"cancelled", "purged"} {
+		wantOutcome(t, nil, place, box, key, 2)
+		wantOutcome(t, nil, book, box, key, 0)
+	}
+	wantPending(t, ringcoretest.Started(box, charge), ringcoretest.Pending[int]{Key: "kept", Args: 1, Name: "payment"})
 }

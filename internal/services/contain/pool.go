@@ -83,14 +83,6 @@ func failed(f *Failure) Result { return Result{Err: f, Failure: f} }
 // The calling goroutine must be one of the node's own: a program may have locked one of its goroutines to a thread,
 // and the runtime lets no such goroutine switch to a coroutine that another has made.
 func (p *Pool) Run(c *Call, h Handler) Result {
-	result := p.runOnce(c, h)
-	if c.Kind == Task && p.Witnessed() {
-		return p.witnessTask(c, h, result)
-	}
-	return result
-}
-
-func (p *Pool) runOnce(c *Call, h Handler) Result {
 	if failure := p.admit(c); failure != nil {
 		return failed(failure)
 	}

@@ -16,14 +16,5 @@ func (p *Pool) Witnessed() bool { return p.cfg.Witness != nil }
 // CommandRan tells the pool's Witness of c.
 func (p *Pool) CommandRan(c *Call) (decided func()) { return p.cfg.Witness.CommandRan(c.name()) }
 
-// witnessTask tells the pool's Witness of a task that has succeeded, and returns the result that counts.
-func (p *Pool) witnessTask(c *Call, h Handler, first Result) Result {
-	if first.Err != nil || c.Ctx.Err() != nil {
-		return first
-	}
-	again := p.cfg.Witness.TaskRan(c.name())
-	if !again {
-		return first
-	}
-	return p.runOnce(c, h)
-}
+// TaskRan tells the pool's Witness of c.
+func (p *Pool) TaskRan(c *Call) (again bool) { return p.cfg.Witness.TaskRan(c.name()) }

@@ -55,6 +55,9 @@ func (t *taskTry) run() tasks.Outcome {
 	}
 	t.Try = t.r.v.BeginTry(&t.call)
 	result := t.contain(t.ctx, t.runTask)
+	if t.r.Handlers.Witnessed() {
+		result = t.tellWitness(result)
+	}
 	interrupted := errors.Is(context.Cause(t.ctx), context.Canceled)
 	t.End(result.Err)
 	switch {

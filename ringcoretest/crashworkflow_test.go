@@ -1,0 +1,69 @@
+package ringcoretest_test
+
+import (
+	"maps"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/client"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
+	"github.com/ringcore/ringcore/ringcoretest"
+	"github.com/ringcore/ringcore/typed"
+	"github.com/ringcore/ringcore/workflow"
+)
+
+var checkout = workflow.Workflow[int, none]{Service: "orders", Name: "checkout"}
+
+// crashCheckout tests a workflow that sleeps, and then books the amounts that it has computed.
+func crashCheckout(t *testing.T, amounts func() []int) {
+	t.Helper()
+	orders := workflow.Service("orders", checkout.By(func(w *workflow.Run, _ int) (none, error) {
+		if _, err := w.After(time.Second).Wait(); err != nil {
+			return none{}, err
+		}
+		for _, cents := range amounts() {
+			if _, err := workflow.Call(w, book, "sales", cents).Wait(); err != nil {
+				return none{}, err
+			}
+		}
+		return none{}, nil
+	}))
+	cfg := ringcore.Config{Partitions: 8, Services: []ringcore.Service{orders, new(shop).service()}}
+	ringcoretest.CrashAtEachStep(t, 3, cfg, func(t *testing.T, c *ringcoretest.Cluster) {
+		c.Limit(time.Minute)
+		caller := typed.Client(c.Client(client.Config{}))
+		if err := checkout.Start(t.Context(), caller, "o1", 0); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := checkout.Result(t.Context(), caller, "o1"); err != nil {
+			t.Fatal(err)
+		}
+		if sum, err := sales.Do(t.Context(), caller, "sales", none{}); sum != 500 {
+			t.Errorf("sales of %d, %v", sum, err)
+		}
+	})
+}
+
+func TestCrashAtEachStepPassesASoundWorkflow(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	crashCheckout(t, func() []int { return []int{500} })
+}
+
+func TestCrashAtEachStepFindsTimeNowInAWorkflow(t *testing.T) {
+	amounts := func() []int { return []int{time.Now().Nanosecond()} }
+	wantFailure(t, func() { crashCheckout(t, amounts) }, "checkout is held", "step 2", "book", "time.Now")
+}
+
+func TestCrashAtEachStepFindsAMapsOrderInAWorkflow(t *testing.T) {
+	prices := map[string]int{"a": 10, "b": 40, "c": 50, "d": 70, "e": 130, "f": 200}
+	amounts := func() []int { return slices.Collect(maps.Values(prices)) }
+	wantFailure(t, func() { crashCheckout(t, amounts) }, "checkout is held", "step 2", "book", "order of a map")
+}
+
+func TestCrashAtEachStepFindsAVariableInAWorkflow(t *testing.T) {
+	amounts := func() []int { return []int{int(salesInMemory.Add(500))} }
+	wantFailure(t, func() { crashCheckout(t, amounts) }, "checkout is held", "step 2", "book", "a variable")
+}

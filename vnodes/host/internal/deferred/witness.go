@@ -1,0 +1,23 @@
+package deferred
+
+import (
+	"github.com/ringcore/ringcore/internal/services/contain"
+	"github.com/ringcore/ringcore/internal/services/taskcall"
+)
+
+// tellWitness tells the contain.Witness of a simulated node of a try that has succeeded. That may have the task run
+// again. It returns the result that counts.
+func (t *taskTry) tellWitness(first contain.Result) contain.Result {
+	if first.Err != nil || t.ctx.Err() != nil {
+		return first
+	}
+	v := t.r.v
+	_, task := taskcall.Unwrap(t.call.Body)
+	again := t.r.Handlers.TaskRan(&contain.Call{
+		Kind: contain.Task, Service: v.Service.Name, Partition: uint16(v.ID.Partition), Bucket: t.call.Bucket, Key: t.call.Key, Body: task,
+	})
+	if !again {
+		return first
+	}
+	return t.contain(t.ctx, t.runTask)
+}
