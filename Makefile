@@ -51,7 +51,7 @@ race: ## run the tests of concurrent code under the race detector; LONG=1 runs a
 	RINGCORE_TEST_JOB=slow RINGCORE_TEST_LONG=$(LONG) GORACE=atexit_sleep_ms=0 CGO_ENABLED=1 \
 		$(GO) test -race -gcflags=all=-dwarf=false -timeout $(if $(LONG),60m,20m) $(testflags) $(if $(LONG),./...,$(filter-out ./vnodes/vnodetest,$(slowest)) $(concurrent))
 
-browser: ## test the web console with headless Chromium and axe-core; SHOTS=1 saves every page in dist/screenshots
+browser: ## test the web console and the chat with headless Chromium and axe-core; SHOTS=1 saves every page in dist/screenshots
 	SHOTS=$(SHOTS) admin/console/testdata/browser.sh
 
 compat: ## check that programs and data of the releases work with this commit; NAME=… (alone, it lists the names)

@@ -1,94 +1,99 @@
 package main
 
 import (
-	"context"
-	"fmt"
+	"errors"
+	"net/http"
+	"net/http/httptest"
 	"slices"
-	"sync"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/ringcore/ringcore"
-	"github.com/ringcore/ringcore/client"
 	"github.com/ringcore/ringcore/ringcoretest"
 	"github.com/ringcore/ringcore/typed"
-	"github.com/ringcore/ringcore/vnodes/vnodetest"
 )
 
-var config = ringcore.Config{Services: services, WithoutKV: true}
+var longPrompt = strings.Repeat("word ", 20)
 
-func must1[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
+// answerTo returns the first answer in ann's chat as the page shows it, and how often the agent has begun it.
+func answerTo(t *testing.T, ann typed.Caller) (text string, begun int) {
+	for e, err := range history.Follow(t.Context(), ann, "ann", "") {
+		if err != nil {
+			t.Log(err)
+		}
+		text += e.Value.Text
+		switch e.Value.Kind {
+		case "begin":
+			text = ""
+			begun++
+		case "end":
+			return text, begun
+		}
 	}
-	return v
+	return text, begun
 }
 
-func TestChatIsAVnode(t *testing.T) {
-	vnodetest.Run(t, services[0], vnodetest.Inputs{
-		Commands: []ringcore.Call{
-			must1(say.Call("kitchen", line{From: "ann", Text: "hello"})), must1(say.Call("kitchen", line{From: "bob"})),
-			must1(say.Call("cellar", line{From: "bob"})), must1(say.Call("cellar", line{})),
-		},
-		Queries: []ringcore.Call{must1(history.Call("kitchen", page{})), must1(who.Call("kitchen", struct{}{}))},
-	})
+func want(t *testing.T, err, target error) {
+	t.Helper()
+	if !errors.Is(err, target) {
+		t.Fatalf("got %v, want %v", err, target)
+	}
 }
 
-// Two people talk while a node joins, one leaves and the room's leader is killed. They repeat a failed line with its
-// idempotency key, so each line gets one number. The room keeps the last ones.
-func TestRoomMovesWhilePeopleTalk(t *testing.T) {
-	t.Parallel()
-	const each = kept/2 + 10
+func TestAnswerOutlivesItsNode(t *testing.T) {
 	ringcoretest.Simulate(t, 3, config, func(t *testing.T, c *ringcoretest.Cluster) {
-		on := typed.Client(c.Client(client.Config{}))
-		var talking sync.WaitGroup
-		for _, name := range []string{"ann", "bob"} {
-			talking.Go(func() {
-				for i := 0; i < each && t.Context().Err() == nil; time.Sleep(200 * time.Millisecond) {
-					if _, err := say.Once(fmt.Sprint(name, i)).Do(t.Context(), on, "kitchen", line{From: name}); err == nil {
-						i++
-					}
-				}
-			})
-		}
-		c.Join()
-		c.Leave(c.Leader("chat", "kitchen"))
-		c.Kill(c.Leader("chat", "kitchen"))
-		talking.Wait()
-
-		var all []line
-		for got := must1(history.Do(t.Context(), on, "kitchen", page{})); len(got) > 0; {
-			all = append(all, got...)
-			got = must1(history.Do(t.Context(), on, "kitchen", page{Before: got[len(got)-1].N}))
-		}
-		if len(all) != kept {
-			t.Errorf("the room has %d lines, want %d", len(all), kept)
-		}
-		for i, l := range all {
-			if l.N != uint64(2*each-i) {
-				t.Fatalf("line %d from the end is %+v, want the number %d", i, l, 2*each-i)
-			}
+		leader := c.Leader("chat", "ann")
+		others := slices.DeleteFunc(c.Nodes(), func(n *ringcore.Node) bool { return n == leader })
+		ann := ringcoretest.As(others[0], "ann")
+		_, err := say.Do(t.Context(), ann, "ann", longPrompt)
+		want(t, err, nil)
+		time.Sleep(time.Second)
+		c.Kill(leader)
+		if text, begun := answerTo(t, ann); text != "You said: "+longPrompt || begun < 2 {
+			t.Errorf("the answer is %q, and was begun %d times", text, begun)
 		}
 	})
 }
 
-func TestFollowerSeesPeopleFallSilent(t *testing.T) {
-	t.Parallel()
+func TestOnlyItsUserStopsAnAnswer(t *testing.T) {
 	ringcoretest.Simulate(t, 1, config, func(t *testing.T, c *ringcoretest.Cluster) {
-		for _, name := range []string{"bob", "ann"} {
-			must1(say.Do(t.Context(), c.Node(0), "kitchen", line{From: name}))
-			time.Sleep(time.Minute)
+		ctx := t.Context()
+		ann := ringcoretest.As(c.Node(0), "ann")
+		bob := ringcoretest.As(c.Node(0), "bob")
+		_, err := say.Do(ctx, ann, "ann", longPrompt)
+		want(t, err, nil)
+		_, err = say.Do(ctx, ann, "ann", "hello?")
+		want(t, err, errBusy)
+
+		_, err = say.Do(ctx, bob, "ann", "hello")
+		want(t, err, errNotYours)
+		_, err = stop.Do(ctx, bob, "ann", struct{}{})
+		want(t, err, errNotYours)
+		for _, err := range history.Follow(ctx, bob, "ann", "") {
+			want(t, err, errNotYours)
+			break
 		}
-		ctx, cancel := context.WithTimeout(t.Context(), presence)
-		defer cancel()
-		var seen []string
-		for names, err := range who.Follow(ctx, c.Node(0), "kitchen", struct{}{}) {
-			if seen = append(seen, fmt.Sprint(names, err)); len(names) == 0 {
-				break
-			}
+
+		time.Sleep(time.Second)
+		_, err = stop.Do(ctx, ann, "ann", struct{}{})
+		want(t, err, nil)
+		if text, _ := answerTo(t, ann); !strings.HasSuffix(text, "word (stopped)") || strings.Contains(text, longPrompt) {
+			t.Errorf("the answer is %q", text)
 		}
-		if want := []string{"[ann bob] <nil>", "[ann] <nil>", "[] <nil>"}; !slices.Equal(seen, want) {
-			t.Errorf("saw %q, want %q", seen, want)
-		}
+		time.Sleep(time.Second) // a late token would make the chat busy again
+		_, err = say.Do(ctx, ann, "ann", "hello")
+		want(t, err, nil)
 	})
+}
+
+func TestCookieNamesItsUser(t *testing.T) {
+	s := newSessions()
+	for cookie, user := range map[string]string{s.signed("ann"): "ann", "ann": "", "jo" + s.signed("ann"): "", newSessions().signed("ann"): ""} {
+		r := httptest.NewRequest(http.MethodGet, "/", nil)
+		r.Header.Set("Cookie", "session="+cookie)
+		if got, err := s.user(r); got != user {
+			t.Errorf("the cookie %s names %q, want %q: %v", cookie, got, user, err)
+		}
+	}
 }

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# make browser: runs the console's tests with Chromium and axe-core, the accessibility checker. It installs them if it
+# make browser: tests the console and the chat example with Chromium and axe-core, the accessibility checker. It installs them if it
 # can. CHROMIUM names another browser. SHOTS=1 takes screenshots instead.
 set -euo pipefail
 cd "$(dirname "$0")/../../.."
@@ -29,7 +29,7 @@ else
 	echo "SKIP the console's accessibility: npm cannot install axe-core"
 fi
 
-tests='^TestConsole(Login|Service)?$'
+tests='^Test(Console(Login|Service)?|ChatPage)$'
 [ -z "${SHOTS:-}" ] || tests='^TestScreenshots$'
 # shellcheck disable=SC2086 # TESTFLAGS is a list
 RINGCORE_TEST_PROGRAMS=$programs RINGCORE_TEST_UPDATE=${SHOTS:-} CGO_ENABLED=0 \
