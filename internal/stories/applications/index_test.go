@@ -20,7 +20,7 @@ import (
 	"github.com/ringcore/ringcore/typed"
 )
 
-// indexedItem is the state of a key of the service items. The zero value deletes the key.
+// indexedItem is the state of a key of the service items. The zero value purges the key.
 type indexedItem struct{ Tags, Rank string }
 
 var (
@@ -46,7 +46,7 @@ func indexRelease(indexes ...typed.Index[indexedItem]) testcluster.Option {
 		indexSet.By(typed.Update(func(tx *ringcore.Tx, it *indexedItem, to indexedItem) (bool, error) {
 			*it = to
 			if to == (indexedItem{}) {
-				tx.Delete(tx.Key())
+				tx.Purge()
 			}
 			return true, nil
 		})),
@@ -82,7 +82,7 @@ func (s indexStory) set(key, tags, rank string) {
 	})
 }
 
-// setAll gives 20 keys other terms in each round, and deletes some.
+// setAll gives 20 keys other terms in each round, and purges some.
 func (s indexStory) setAll(round int) {
 	s.t.Helper()
 	for i := range 20 {
