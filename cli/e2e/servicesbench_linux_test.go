@@ -27,7 +27,7 @@ import (
 // serviceRows are the rows of make bench NAME=services. Each has its goal in its call of bar.
 var serviceRows = map[string]func(*lotsCluster){
 	"index":   benchIndex,
-	"counter": benchCounter, "http": benchHTTP, "messages": benchMessages, "timers": benchTimers,
+	"counter": benchCounter, "http": benchHTTP, "messages": benchMessages, "timers": benchTimers, "questions": benchQuestions,
 	"rest": benchRest, "skip": benchSkip, "wake": benchWake, "watched": benchWatched,
 }
 
@@ -168,27 +168,32 @@ func benchMessages(c *lotsCluster) {
 		return func() int {
 			n := each * send()
 			total += n
-			until(c.t, "all messages have run once", func() error {
-				got, err := lots.Total.Do(c.t.Context(), on, lots.None{})
-				if err == nil && got != total {
-					err = fmt.Errorf("the wallets have %d of %d", got, total)
-				}
-				return err
-			})
+			c.awaitTotal(total)
 			return n
 		}
 	}
 	ratio, rates := c.compare(messages(64, 100), direct)
 	bar(c.t, ratio >= 1, "messages, 100 from each command, to direct commands: %s; goal 1", rates)
-	_, rates = c.compare(messages(serviceCallers, 1), direct)
-	say("messages, one from each command, to direct commands: %s", rates)
+	ratio, rates = c.compare(messages(serviceCallers, 1), direct)
+	bar(c.t, ratio >= 0.5, "messages, one from each command, to direct commands: %s; goal 0.5", rates)
+}
+
+// awaitTotal waits until the wallets have that much money.
+func (c *lotsCluster) awaitTotal(total int) {
+	until(c.t, "all messages have run once", func() error {
+		got, err := lots.Total.Do(c.t.Context(), typed.Client(c.clients[0]), lots.None{})
+		if err == nil && got != total {
+			err = fmt.Errorf("the wallets have %d of %d", got, total)
+		}
+		return err
+	})
 }
 
 func benchTimers(c *lotsCluster) {
 	p99, text := c.lateness("")
 	bar(c.t, p99 < 100*time.Millisecond, "lateness of 20,000 timers due within 3 s: %s; goal p99 under 100 ms", text)
-	_, text = c.lateness("seller")
-	say("lateness if each timer sends a message: %s", text)
+	p99, text = c.lateness("seller")
+	bar(c.t, p99 < 50*time.Millisecond, "lateness if each timer sends a message: %s; goal p99 under 50 ms", text)
 }
 
 // lateness measures how long after their time the commands of 20,000 timers begin.
