@@ -45,7 +45,10 @@ func (r *run) setPaused(paused bool) func(*node.Node) error {
 
 // parkRelay leaves the letters alone, whose order a retry would change.
 func (r *run) parkRelay(at *node.Node) error {
-	for _, method := range []string{postcard.Name, errand.Name, ringing.Name, finished.Name} {
+	if err := r.dropQuestions(at); err != nil {
+		return err
+	}
+	for _, method := range []string{postcard.Name, errand.Name, ringing.Name, finished.Name, lend.Name, borrowed.Name} {
 		done, err := at.Admin().(admin.ServiceBrake).Withdraw(r.ctx(), relayName, admin.WithdrawRequest{All: true, Method: method}, false)
 		if err != nil {
 			return err

@@ -101,6 +101,7 @@ func runSeed(t *testing.T, seed uint64) {
 		r.wantCreditsKept()
 		r.wantRelayed()
 		r.wantLibraryInOrder()
+		r.wantAnswered()
 		r.wantNothingPending()
 		r.wantRestored()
 		t.Logf("simulated %.0f s", c.World().Elapsed().Seconds())

@@ -69,6 +69,7 @@ func services() []ringcore.Service {
 			kick.By(atStation(onKick)), receive.By(atStation(onReceive)), ringing.By(atStation(onRing)), errand.By(onErrand),
 			postcard.By(atStation(onPostcard)), planStall.By(atStation(onPlanStall)), stalling.By(atStation(onStall)),
 			finished.By(atStation(func(_ *ringcore.Tx, s *station, name string) error { s.close(name); return nil })),
+			borrow.By(typed.Update(onBorrow)), lend.By(onLend), borrowed.By(typed.Update(onBorrowed)), openPurse.By(onOpenPurse),
 			look.By(func(tx *ringcore.Tx, _ none) (station, error) { s, _, err := stations.Get(tx, tx.Key()); return s, err }),
 		}
 	}})
@@ -156,6 +157,7 @@ type relay struct {
 
 // kickSoon kicks a few stations in the next seconds, when an episode has begun. Their timers are due throughout it.
 func (r *run) kickSoon() {
+	r.borrowSoon()
 	for range 6 {
 		from, k := fmt.Sprint(r.rand.IntN(relayKeys)), kickOff{fmt.Sprint(r.rand.IntN(relayKeys)), time.Duration(r.rand.Int64N(1 << (28 + r.rand.IntN(8))))}
 		n, wait := r.running(), time.Duration(r.rand.Int64N(int64(3*time.Second)))
