@@ -2,11 +2,13 @@ package calls
 
 import (
 	"encoding/json"
+	"errors"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/services/question"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
+	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 )
 
 // A question is a message, and so ends exactly once: it runs, fails for good, or is deleted. The log entry that ends it
@@ -49,6 +51,9 @@ func (store Store) Decline(c *Call, why error) error {
 	}
 	if !asked {
 		return nil
+	}
+	if errors.Is(why, service.ErrPanicked) { // it gets the code that a caller would see
+		why = wire.Errorf(wire.Internal, "%v", why)
 	}
 	store.Trace = c.Trace
 	return store.sendAnswer(c.Owner, to, question.Failed(to.Head, why))
