@@ -5,6 +5,11 @@
 //
 // A [Service] implements them with functions of a key's state:
 //
+//	func onEnter(tx *ringcore.Tx, room *Room, e Enter) (Room, error) {
+//		room.Names = append(room.Names, e.Name)
+//		return *room, nil
+//	}
+//
 //	typed.Service("chat", enter.By(typed.Update(onEnter)), who.By(typed.Read(onWho)))
 //
 // A caller invokes them, on a node or through a client, and gets a typed reply:
@@ -12,8 +17,8 @@
 //	room, err := enter.Do(ctx, node, "kitchen", Enter{Name: "ann"})
 //
 // A [Command], [Query], [Cover] or [Aggregate] is the declaration of a method; a [Method]
-// is its implementation; [Methods] are those of one vnode; [Records] are typed values in
-// a vnode's records, and a [Map] is an ordered collection for each key; a [Caller] is a node, or a client behind [Client]; a [Codec] turns
+// is its implementation. [Update] and [Read] give it the key's state, a [Map] is an ordered collection for each key,
+// and an [Index] finds keys by their state. A [Caller] is a node, or a client behind [Client]. A [Codec] turns
 // values into bytes, JSON unless a declaration names another.
 //
 // Such a service is exact: its commands and queries are linearizable, with any number of replicas.
@@ -24,12 +29,13 @@
 // Nodes also serve the methods as JSON over HTTP; see docs/services/guide.md#http. [NewError] declares an error
 // with a code of its own.
 //
-// A vnode with hooks or fields embeds Methods in a type of its own.
+// A vnode with hooks or fields embeds [Methods] in a type of its own. [Records] decode what a Cover or Aggregate reads.
 //
 // # Timers, messages and tasks
 //
 // A command can leave work for later, which happens if and only if it commits: [Command.At] sets a timer,
-// [Command.Send] runs a command at another key, and a [Task] calls another system.
+// [Command.Send] runs a command at another key, [Command.Ask] also brings back its reply,
+// and a [Task] calls another system.
 //
 // # Services without a leader
 //

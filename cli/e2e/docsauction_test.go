@@ -49,32 +49,47 @@ func TestTutorial(t *testing.T) {
 	}
 }
 
-// The auction has under 150 lines, the tutorial shows all of it, and the README shows nothing else.
+// The auction's services have under 100 lines, the tutorial shows the whole program, and the README shows nothing else.
 func TestPagesShowTheAuction(t *testing.T) {
-	var example []string
-	for _, name := range []string{"main.go", "service_test.go"} {
-		b, err := os.ReadFile(filepath.Join("..", "..", "examples", "auction", name))
-		if err != nil {
-			t.Fatal(err)
-		}
-		example = append(example, string(b))
+	service := exampleFile(t, "auction/service.go")
+	program := service + "\n" + exampleFile(t, "auction/main.go")
+	if lines := strings.Count(service, "\n"); lines >= 100 {
+		t.Errorf("the auction's services have %d lines", lines)
 	}
-	if lines := strings.Count(example[0], "\n"); lines >= 150 {
-		t.Errorf("the auction has %d lines", lines)
+	if lines := strings.Count(program, "\n"); lines >= 130 {
+		t.Errorf("the whole auction has %d lines", lines)
 	}
-	pages, all := docPages(t), strings.Join(example, "\n")
-	contains := func(name, text, parts string) {
-		for part := range strings.SplitSeq(strings.TrimSpace(parts), "\n\n") {
-			if !strings.Contains(text, part) {
-				t.Errorf("%s lacks:\n%s", name, part)
-			}
-		}
-	}
-	contains("docs/learn/tutorial.md", pages[filepath.Join("docs", "learn", "tutorial.md")], all[strings.Index(all, "package main"):])
+	pages := docPages(t)
+	all := program + "\n" + exampleFile(t, "auction/service_test.go")
+	wantParagraphs(t, "docs/learn/tutorial.md", pages[filepath.Join("docs", "learn", "tutorial.md")], all)
 	_, listing, _ := strings.Cut(pages["README.md"], "```go\n")
 	listing, _, _ = strings.Cut(listing, "```")
 	if !strings.Contains(listing, "func main()") {
 		t.Error("the README's first listing has no main")
 	}
-	contains("examples/auction", all, listing)
+	wantParagraphs(t, "examples/auction", all, listing)
+}
+
+// exampleFile returns a file below examples, without its package comment.
+func exampleFile(t *testing.T, path string) string {
+	t.Helper()
+	b, err := os.ReadFile(filepath.Join("..", "..", "examples", path))
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, rest, found := strings.Cut(string(b), "package main")
+	if !found {
+		t.Fatalf("%s is not of package main", path)
+	}
+	return "package main" + rest
+}
+
+// wantParagraphs checks that text has each paragraph of parts.
+func wantParagraphs(t *testing.T, name, text, parts string) {
+	t.Helper()
+	for part := range strings.SplitSeq(strings.TrimSpace(parts), "\n\n") {
+		if !strings.Contains(text, part) {
+			t.Errorf("%s lacks:\n%s", name, part)
+		}
+	}
 }

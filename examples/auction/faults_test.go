@@ -95,7 +95,7 @@ func TestEachSaleIsChargedAndCreditedOnce(t *testing.T) {
 			}
 			return nil
 		})
-		time.Sleep(20 * time.Second) // for the last credits, and for repeats to show
+		c.Skip(time.Hour) // for the last credits, and for repeats to show
 		if got, err := balance.Do(t.Context(), c.Node(0), "sam", none{}); got != want || b.total() != want {
 			t.Errorf("sam has %b and the bank has charged %b, want %b: %v", got, b.total(), want, err)
 		}
@@ -103,7 +103,7 @@ func TestEachSaleIsChargedAndCreditedOnce(t *testing.T) {
 }
 
 // The leader is killed while it waits for the bank.
-func TestFollowerSeesTheSale(t *testing.T) {
+func TestSubscriberSeesTheSale(t *testing.T) {
 	simulate(t, func(t *testing.T, c *ringcoretest.Cluster, b *bank) {
 		on := typed.Client(c.Client(client.Config{}))
 		offer(t, on, "lot-7", 5, Bid{"ann", 120})
@@ -140,7 +140,7 @@ func TestRefusals(t *testing.T) {
 				}
 			}
 		}
-		refused(ringcore.ErrChanged)(open.Do(ctx, n, "lot-7", Offer{"sue", 60}))
+		refused(ringcore.ErrConflict)(open.Do(ctx, n, "lot-7", Offer{"sue", 60}))
 		refused(ringcore.ErrBadRequest)(open.Do(ctx, n, "lot-8", Offer{"sue", 0}))
 		refused(errTooLow)(bid.Do(ctx, n, "lot-7", Bid{"bob", 120}))
 		refused(ringcore.ErrBadRequest)(bid.Do(ctx, n, "lot-7", Bid{"", 130}))

@@ -15,15 +15,16 @@ func TestLotIsSoldThoughItsLeaderDies(t *testing.T) {
 	pays := func(context.Context, typed.Run, Bid) (none, error) { return none{}, nil }
 	cfg := ringcore.Config{Services: services(pays), WithoutKV: true}
 	ringcoretest.Simulate(t, 3, cfg, func(t *testing.T, c *ringcoretest.Cluster) {
-		ctx, leader := t.Context(), c.Leader("auction", "lot-7")
+		ctx := t.Context()
+		leader := c.Leader("auction", "lot-7")
 		if _, err := open.Do(ctx, leader, "lot-7", Offer{Seller: "sam", Seconds: 60}); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := bid.Do(ctx, leader, "lot-7", Bid{Bidder: "ann", Amount: 120}); err != nil {
 			t.Fatal(err)
 		}
-		c.Kill(leader)               // a power failure
-		time.Sleep(70 * time.Second) // virtual; nobody calls the lot meanwhile
+		c.Kill(leader)          // a power failure
+		c.Skip(2 * time.Minute) // nobody calls the lot meanwhile
 		if got, err := balance.Do(ctx, c.Node(0), "sam", none{}); got != 120 {
 			t.Errorf("sam has %d, want 120: %v", got, err)
 		}

@@ -82,7 +82,7 @@ func TestANodeThatGoesIsAMiss(t *testing.T) {
 		}
 		c.Join()
 		allHit(keys/2, "new")
-		time.Sleep(61 * time.Second)
+		c.Skip(61 * time.Second)
 		if n := hits(0, keys/2, "no"); n > 0 {
 			t.Errorf("%d hits of what has expired", n)
 		}

@@ -2,9 +2,9 @@ package main
 
 import (
 	"fmt"
+	"io"
 	"maps"
 	"net/http"
-	"net/http/httptest"
 	"slices"
 	"strings"
 	"sync"
@@ -15,7 +15,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/vnodetest"
 )
 
-var config = ringcore.Config{Services: []ringcore.Service{service()}, WithoutKV: true}
+var config = ringcore.Config{Services: []ringcore.Service{service}, WithoutKV: true}
 
 func must1[T any](v T, err error) T {
 	if err != nil {
@@ -26,7 +26,7 @@ func must1[T any](v T, err error) T {
 
 func TestBoardIsAVnode(t *testing.T) {
 	ann, bob := must1(score.Call("ann", award{5, "red"})), must1(score.Call("bob", award{Points: 7}))
-	vnodetest.Run(t, service(), vnodetest.Inputs{
+	vnodetest.Run(t, service, vnodetest.Inputs{
 		Commands: []ringcore.Call{ann, bob, ann},
 		Queries:  []ringcore.Call{must1(lookUp.Call("ann", none{})), must1(lookUp.Call("carl", none{}))},
 		Covers:   [][]byte{must1(topTen.Body(none{})), must1(teams.Body(none{}))},
@@ -49,7 +49,7 @@ func TestNoPointIsLost(t *testing.T) {
 				begun.Add(1)
 				scoring.Go(func() {
 					for round := range rounds {
-						if _, err := score.Do(t.Context(), n, p.Name, award{i, p.Team}); err != nil {
+						if _, err := score.Do(t.Context(), n, p.Name, award{int32(i), p.Team}); err != nil {
 							t.Errorf("score for %s: %v", p.Name, err)
 						}
 						if round == 0 {
@@ -75,23 +75,23 @@ func TestNoPointIsLost(t *testing.T) {
 func TestBoardOverHTTP(t *testing.T) {
 	t.Parallel()
 	ringcoretest.Simulate(t, 1, config, func(t *testing.T, c *ringcoretest.Cluster) {
-		h := handler(c.Node(0))
+		url := "http://" + c.Node(0).Info().HTTPAddr + "/v1/services/board/"
 		for _, tt := range []struct {
-			method, path string
-			status       int
-			body         string
+			path, args string
+			status     int
+			body       string
 		}{
-			{"GET", "/top", http.StatusOK, `[]`},
-			{"GET", "/players/ann", http.StatusNotFound, "has not scored"},
-			{"POST", "/players/ann?points=many", http.StatusBadRequest, "whole number"},
-			{"POST", "/players/ann?points=30&team=red", http.StatusOK, `"points":30`},
-			{"GET", "/top", http.StatusOK, `[{"name":"ann","team":"red","points":30}]`},
-			{"GET", "/teams", http.StatusOK, `{"red":30}`},
+			{"player/ann", "", http.StatusNotFound, "has no key"},
+			{"score/ann", `{"points":"many"}`, http.StatusBadRequest, "points"},
+			{"score/ann", `{"points":30,"team":"red"}`, http.StatusOK, `"points":30`},
+			{"top", "", http.StatusOK, `[{"name":"ann","team":"red","points":30}]`},
+			{"teams", "", http.StatusOK, `{"red":30}`},
 		} {
-			w := httptest.NewRecorder()
-			h.ServeHTTP(w, httptest.NewRequest(tt.method, tt.path, nil))
-			if w.Code != tt.status || !strings.Contains(w.Body.String(), tt.body) {
-				t.Errorf("%s %s: %d %s, want %d %s", tt.method, tt.path, w.Code, w.Body, tt.status, tt.body)
+			res := must1(c.HTTPClient().Post(url+tt.path, "application/json", strings.NewReader(tt.args)))
+			body := must1(io.ReadAll(res.Body))
+			res.Body.Close()
+			if res.StatusCode != tt.status || !strings.Contains(string(body), tt.body) {
+				t.Errorf("%s: %d %s, want %d %s", tt.path, res.StatusCode, body, tt.status, tt.body)
 			}
 		}
 	})

@@ -35,34 +35,25 @@ type (
 	}
 )
 
-var (
-	takeTokens = typed.Command[take, taken]{Service: "limits", Name: "take"}
-	buckets    typed.Records[bucket]
-)
+var takeTokens = typed.Command[take, taken]{Service: "limits", Name: "take"}
 
-func service() ringcore.Service {
-	return ringcore.Service{Name: "limits", New: func(ringcore.Partition) ringcore.Vnode {
-		return typed.Methods{takeTokens.By(onTake)}
-	}}
-}
+var service = typed.Service("limits", takeTokens.By(typed.Update(onTake)))
 
-func onTake(tx *ringcore.Tx, a take) (taken, error) {
-	now := tx.Now() // the cluster's time: the next command may run on another node
-	b, known, err := buckets.Get(tx, tx.Key())
-	switch {
-	case err != nil:
-		return taken{}, err
-	case a.N > a.Burst || a.PerSecond <= 0:
+func onTake(tx *ringcore.Tx, stored *bucket, a take) (taken, error) {
+	if a.N > a.Burst || a.PerSecond <= 0 {
 		return taken{}, ringcore.Errorf(ringcore.CodeBadRequest, "a bucket of %g tokens that gets %g a second cannot give %g", a.Burst, a.PerSecond, a.N)
-	case !known:
-		b = bucket{Tokens: a.Burst, At: now}
 	}
-	b = b.refilled(now, a)
+	now := tx.Now() // the cluster's time: the next command may run on another node
+	if typed.IsNew(tx) {
+		*stored = bucket{Tokens: a.Burst, At: now}
+	}
+	b := stored.refilled(now, a) // a copy, so that a refusal writes nothing
 	if b.Tokens < a.N {
 		return taken{Left: b.Tokens, RetryIn: time.Duration((a.N - b.Tokens) / a.PerSecond * float64(time.Second))}, nil
 	}
 	b.Tokens -= a.N
-	return taken{OK: true, Left: b.Tokens}, buckets.Put(tx, tx.Key(), b)
+	*stored = b
+	return taken{OK: true, Left: b.Tokens}, nil
 }
 
 func (b bucket) refilled(now time.Time, a take) bucket {
@@ -93,7 +84,7 @@ func handler(n *ringcore.Node, limit take) http.Handler {
 func main() {
 	limit := take{N: 1}
 	cli.Program{
-		Config:  ringcore.Config{Services: []ringcore.Service{service()}, WithoutKV: true},
+		Config:  ringcore.Config{Services: []ringcore.Service{service}, WithoutKV: true},
 		Handler: func(n *ringcore.Node) http.Handler { return handler(n, limit) },
 		Flags: func(fs *flag.FlagSet) {
 			fs.Float64Var(&limit.Burst, "burst", 10, "requests at once")

@@ -14,7 +14,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/vnodetest"
 )
 
-var config = ringcore.Config{Services: []ringcore.Service{service()}, WithoutKV: true}
+var config = ringcore.Config{Services: []ringcore.Service{service}, WithoutKV: true}
 
 func TestLimiterIsAVnode(t *testing.T) {
 	var commands []ringcore.Call
@@ -25,7 +25,7 @@ func TestLimiterIsAVnode(t *testing.T) {
 		}
 		commands = append(commands, call)
 	}
-	vnodetest.Run(t, service(), vnodetest.Inputs{Commands: commands})
+	vnodetest.Run(t, service, vnodetest.Inputs{Commands: commands})
 }
 
 func TestRefill(t *testing.T) {
@@ -79,7 +79,7 @@ func TestTheFleetGetsTheLimitAndNoMore(t *testing.T) {
 		c.Settle()
 		ask(c.Nodes()[1:], func() { c.Stop(c.Node(0)) })
 		ask(c.Nodes(), func() {})
-		time.Sleep(time.Second)
+		c.Skip(time.Second)
 		if a, err := takeTokens.Do(t.Context(), c.Node(0), "key0", take{N: burst, Burst: burst, PerSecond: burst}); !a.OK {
 			t.Errorf("an empty bucket has not refilled: %+v, %v", a, err)
 		}

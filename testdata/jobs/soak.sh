@@ -52,7 +52,7 @@ job-anti-entropy() { ## wiped and diverged replicas converge; COUNT=100000 recor
 		./vnodes/host/internal/repair ./internal/stories/failures
 }
 
-job-feed() { ## watchers follow a join, a power cut and a leave, and may miss nothing; COUNT=100000 changes
+job-feed() { ## watchers follow a join, a power failure and a leave, and may miss nothing; COUNT=100000 changes
 	RINGCORE_TEST_COUNT=${COUNT:-100000} tests TestWatchThroughFaults ./cli/e2e
 }
 
