@@ -1,0 +1,45 @@
+package e2e
+
+import (
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
+)
+
+func TestWorkflowTutorial(t *testing.T) {
+	testenv.Slow(t)
+	testenv.SlowUnderRace(t)
+	binary := filepath.Join(t.TempDir(), "order")
+	build := exec.Command("go", "build", "-ldflags=-s", "-o", binary, "../../examples/order")
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("go build: %v\n%s", err, out)
+	}
+	adapt := strings.NewReplacer(
+		"./order dev", binary+" dev --base-port $(echo 127.0.0.1:7400 | cut -d: -f2)",
+		"./order", binary,
+	)
+	runPage(t, "docs/learn/workflow-tutorial.md", adapt.Replace)
+}
+
+// The order's workflow has under 60 lines, and the pages show only code that the example has.
+func TestPagesShowTheOrder(t *testing.T) {
+	checkout := exampleFile(t, "order/checkout.go")
+	if lines := strings.Count(checkout, "\n"); lines >= 60 {
+		t.Errorf("the workflow has %d lines", lines)
+	}
+	all := checkout + exampleFile(t, "order/main.go") + exampleFile(t, "order/checkout_test.go")
+	pages := docPages(t)
+	_, readme, _ := strings.Cut(pages["README.md"], "## Write a workflow")
+	if !strings.Contains(readme, "ringcoretest.CrashAtEachStep(") {
+		t.Error("the README does not show CrashAtEachStep after its workflow")
+	}
+	tutorial := pages[filepath.Join("docs", "learn", "workflow-tutorial.md")]
+	for _, block := range docBlock.FindAllStringSubmatch(readme+tutorial, -1) {
+		if block[1] == "go" {
+			wantParagraphs(t, "examples/order", all, block[2])
+		}
+	}
+}
