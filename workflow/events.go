@@ -1,6 +1,7 @@
 package workflow
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -27,6 +28,7 @@ func (s *service) start(tx *ringcore.Tx, o origin, waiter *parent) error {
 	t := &turn{service: s, tx: tx, header: header{ID: newID(), Workflow: o.Workflow, State: Running, Started: tx.Now().UnixMicro()}}
 	if waiter != nil {
 		t.header.Parents = []parent{*waiter}
+		t.header.Child = true
 	}
 	if d.overdue > 0 {
 		setTimer(tx, overdueCommand(s.name), d.overdue)
@@ -76,21 +78,23 @@ func (p *parent) answer(tx *ringcore.Tx, value json.RawMessage, problem *typed.P
 type childStart struct {
 	Workflow string          `json:"workflow"`
 	Args     json.RawMessage `json:"args"`
+	Caller   string          `json:"caller,omitempty"` // the parent's, so that a child joins no run of another end user
 	Parent   parent          `json:"parent"`
 }
 
 func (s *service) onChild(tx *ringcore.Tx, c childStart) (none, error) {
-	return none{}, s.start(tx, origin{Workflow: c.Workflow, Args: c.Args}, &c.Parent)
+	return none{}, s.start(tx, origin{Workflow: c.Workflow, Args: c.Args, Caller: c.Caller}, &c.Parent)
 }
 
-// onCancelChild cancels a run for a step that waits for it. While others wait too, only that step ends.
+// onCancelChild cancels a run for a step that waits for it. If others wait too, or a caller has started it,
+// only that step ends.
 func (s *service) onCancelChild(tx *ringcore.Tx, p parent) (none, error) {
 	t := s.openRunning(tx)
 	if t == nil || !slices.Contains(t.header.Parents, p) { // the step has had its answer
 		return none{}, tx.Err()
 	}
-	if len(t.header.Parents) == 1 {
-		t.header.Canceled = true
+	if t.header.Child && len(t.header.Parents) == 1 {
+		t.header.Canceled = cmp.Or(t.header.Canceled, t.header.nextTime(tx))
 		return none{}, t.advance()
 	}
 	t.header.Parents = slices.DeleteFunc(t.header.Parents, func(other parent) bool { return other == p })
@@ -136,10 +140,10 @@ func (s *service) onCancel(tx *ringcore.Tx, _ none) (none, error) {
 	switch {
 	case t == nil:
 		return none{}, noRun(tx)
-	case t.header.State.ended(), t.header.State == Undoing, t.header.Canceled:
+	case t.header.State.ended(), t.header.State == Undoing, t.header.Canceled != 0:
 		return none{}, nil
 	}
-	t.header.Canceled = true
+	t.header.Canceled = t.header.nextTime(tx)
 	return none{}, t.advance()
 }
 

@@ -54,6 +54,8 @@ type step struct {
 	name     string // "service/method" for a call or a child
 	key      string // of a call or a child
 	value    []byte // JSON: its result or its typed.Problem; empty if that is in valuesMap
+
+	readBy *Run // the call that has counted the value against MaxBytes; not stored
 }
 
 func (s *step) done() bool { return s.progress >= succeeded }

@@ -49,10 +49,11 @@ type header struct {
 	Waiting  []int           `json:"waiting,omitempty"` // the steps whose outcome lets the function go on
 	Changes  map[string]bool `json:"changes,omitempty"` // what Run.Has has answered
 	Parents  []parent        `json:"parents,omitempty"`
+	Child    bool            `json:"child,omitzero"` // a parent has started it
 	Overdue  bool            `json:"overdue,omitzero"`
 	Held     *hold           `json:"held,omitempty"`
 
-	Canceled   bool       `json:"canceled,omitzero"`
+	Canceled   int64      `json:"canceled,omitzero"`     // when that was asked for
 	CanceledAt *waitPoint `json:"canceled_at,omitempty"` // the wait that has returned ErrCanceled
 }
 

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"runtime"
 	"runtime/debug"
 	"slices"
 
@@ -52,9 +53,21 @@ func (w *Run) enter() {
 // beforeWrite precedes each change of the journal. It ends a dry replay, and a turn that has written enough.
 func (w *Run) beforeWrite() {
 	w.checkAllTaken("goes another way")
+	if panicking() {
+		w.stack = debug.Stack()
+		w.misfit("the function has panicked after %d steps, and a deferred function takes another: see the node's log", w.taken)
+	}
 	if w.dry || w.bytesWritten > bytesPerTurn {
 		w.interrupt(yields)
 	}
+}
+
+// panicking reports whether a panic has called the running function. The steps that it would take then are not those
+// of the mended code. Only the stack can tell, since recover would end the panic.
+func panicking() bool {
+	var callers [32]uintptr
+	n := runtime.Callers(3, callers[:])
+	return slices.ContainsFunc(callers[:n], func(pc uintptr) bool { return runtime.FuncForPC(pc-1).Name() == "runtime.gopanic" })
 }
 
 // checkAllTaken holds the run if the function does something new although the journal has further steps. The same
@@ -190,20 +203,27 @@ func (w *Run) await(s *step, try func(), on ...*step) error {
 		w.sawCancel = true
 		return ErrCanceled
 	}
-	if s.done() {
-		return nil
-	}
-	if w.header.Canceled && w.header.CanceledAt == nil && !w.undoing {
+	if w.cancelEnds(s) {
 		w.beforeWrite()
 		w.header.CanceledAt = &here
 		w.sawCancel = true
 		return ErrCanceled
+	}
+	if s.done() {
+		return nil
 	}
 	try()
 	if !s.done() {
 		w.block(on...)
 	}
 	return nil
+}
+
+// cancelEnds reports whether a cancellation that no wait has returned yet ends the wait for s. A run that was held may
+// have got the outcome of s meanwhile.
+func (w *Run) cancelEnds(s *step) bool {
+	pending := w.header.Canceled != 0 && w.header.CanceledAt == nil && !w.undoing
+	return pending && (!s.done() || s.ended > w.header.Canceled)
 }
 
 // block ends the turn, until something happens to one of the steps.
@@ -218,7 +238,10 @@ func (w *Run) block(on ...*step) {
 // resultOf returns the outcome of a step that is done.
 func resultOf[R any](w *Run, s *step) (R, error) {
 	value := s.outcome(w.tx)
-	w.bytesRead += len(value)
+	if s.readBy != w {
+		s.readBy = w
+		w.bytesRead += len(value)
+	}
 	w.checkLimit(w.bytesRead, MaxBytes)
 	if s.progress == failed {
 		var zero R

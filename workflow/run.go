@@ -1,7 +1,6 @@
 package workflow
 
 import (
-	"crypto/sha256"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -25,7 +24,6 @@ type Run struct {
 	sawCancel    bool
 	undoing      bool
 	undos        []func() error
-	random       *rand.Rand
 
 	// How it has ended.
 	stopped stop
@@ -37,7 +35,7 @@ type Run struct {
 // Key is the key under which the run was started.
 func (w *Run) Key() string { return string(w.tx.Key()) }
 
-// Caller is the end user who has started the run; empty if trusted code has.
+// Caller is the end user who has started the run or its parent; empty if trusted code has.
 func (w *Run) Caller() string { return w.origin.Caller }
 
 // Undo registers a compensation. If the function returns an error, its open steps are cancelled and awaited, and then
@@ -60,14 +58,10 @@ func (w *Run) Now() time.Time {
 	return time.UnixMicro(now).UTC()
 }
 
-// Rand returns random numbers that are the same in each turn of this run. They are not fit for secrets: draw those in a
-// Local step.
+// Rand is a step that returns a source of random numbers. They are not fit for secrets: draw those in a Local step.
 func (w *Run) Rand() *rand.Rand {
-	w.enter()
-	if w.random == nil {
-		w.random = rand.New(rand.NewChaCha8(sha256.Sum256([]byte(w.header.ID))))
-	}
-	return w.random
+	seed, _ := Local(w, "rand", func() ([2]uint64, error) { return [2]uint64{rand.Uint64(), rand.Uint64()}, nil })
+	return rand.New(rand.NewPCG(seed[0], seed[1]))
 }
 
 // Future is a step that has begun, and will have an R or an error.

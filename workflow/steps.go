@@ -45,7 +45,7 @@ func Child[A, R any](w *Run, child Workflow[A, R], key string, args A) *Future[R
 		case key == w.Key() && child.Service == w.service.name:
 			w.settle(s, nil, errOwnKey)
 		default:
-			return childCommand(child.Service).Send(w.tx, key, childStart{Workflow: child.Name, Args: mustEncode(args), Parent: w.asParent(s)})
+			return childCommand(child.Service).Send(w.tx, key, childStart{Workflow: child.Name, Args: mustEncode(args), Caller: w.Caller(), Parent: w.asParent(s)})
 		}
 		return nil
 	})

@@ -118,7 +118,7 @@ func (t *turn) conclude(w *Run, value json.RawMessage, failure error) {
 		t.restart(w.origin, again.args)
 	case failure == nil:
 		t.end(Completed, value, nil)
-	case t.header.Canceled && errors.Is(failure, ErrCanceled):
+	case t.header.Canceled != 0 && errors.Is(failure, ErrCanceled):
 		t.end(Canceled, nil, failure)
 	default:
 		t.end(Failed, nil, failure)
@@ -132,7 +132,7 @@ func (t *turn) restart(o origin, args json.RawMessage) {
 	t.header.ID = newID()
 	t.header.Changes = nil
 	if t.header.CanceledAt != nil { // one that no wait has returned yet is for the next call
-		t.header.Canceled = false
+		t.header.Canceled = 0
 		t.header.CanceledAt = nil
 	}
 	setTimer(t.tx, resumeCommand(t.service.name), 0)

@@ -168,6 +168,10 @@ func TestMistakesHoldTheirRunUntilTheCodeIsRight(t *testing.T) {
 		make   func(w *workflow.Run) error
 	}{
 		{"has panicked after 1 steps: oops", func(*workflow.Run) error { panic("oops") }},
+		{"a deferred function takes another", func(w *workflow.Run) error {
+			defer workflow.Call(w, note, w.Key(), 2)
+			panic("oops")
+		}},
 		{"Undo function 1 has failed", func(w *workflow.Run) error {
 			w.Undo(func() error { return errRefused })
 			return errGivenUp
@@ -318,5 +322,38 @@ func TestTimeAndRandomNumbersStay(t *testing.T) {
 	tell(t, 1, fn, func(_ *testing.T, s story) {
 		s.start("a", 0)
 		s.wantResult("a", 0, nil)
+	})
+}
+
+func TestChildThatJoinsARunTakesNothingFromItsStarter(t *testing.T) {
+	fn := func(w *workflow.Run, n int) (int, error) {
+		if n == 0 {
+			return readsOne(w, 0)
+		}
+		return workflow.Child(w, flow, "ann's", 0).Wait()
+	}
+	tell(t, 1, fn, func(t *testing.T, s story) {
+		must(t, flow.Start(t.Context(), ringcoretest.As(s.Node(0), "ann"), "ann's", 0))
+		must(t, flow.Start(t.Context(), ringcoretest.As(s.Node(0), "bob"), "bob's", 1))
+		s.start("trusted", 1)
+		must(t, flow.Cancel(t.Context(), s.Node(0), "trusted"))
+		s.wantResult("trusted", 0, workflow.ErrCanceled)
+		s.signal("ann's", 7)
+		s.wantResult("ann's", 7, nil)
+		s.wantResult("bob's", 0, ringcore.ErrConflict)
+	})
+}
+
+func TestCancelOfAHeldRunComesBeforeLaterOutcomes(t *testing.T) {
+	wrong := func(w *workflow.Run, _ int) (int, error) {
+		w.After(time.Second)
+		panic("oops")
+	}
+	tell(t, 1, wrong, func(t *testing.T, s story) {
+		s.start("a", 0)
+		must(t, flow.Cancel(t.Context(), s.Node(0), "a"))
+		s.Skip(2 * time.Second)
+		s.deploy(s.Nodes(), flow.By(func(w *workflow.Run, _ int) (int, error) { return 0, w.After(time.Second).Err() }))
+		s.wantResult("a", 0, workflow.ErrCanceled)
 	})
 }
