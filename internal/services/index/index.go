@@ -13,7 +13,7 @@ const (
 	Bucket = "ringcore.index"
 	// PostMethod is the command that takes a Post.
 	PostMethod = "ringcore.index"
-	// Ledgers is a key's map of its ledgers, by the name of the index. A purge spares maps that begin with a zero.
+	// Ledgers is a key's map of its ledgers, by the name of the index. A purge spares it.
 	Ledgers = "\x00terms"
 )
 

@@ -54,6 +54,7 @@ type run struct {
 	load  *workload.Load
 	kinds []workload.Kind
 	relay relay
+	jobs  []*jobOrder
 
 	credits credits
 	library library
@@ -100,6 +101,7 @@ func runSeed(t *testing.T, seed uint64) {
 		r.load.Check()
 		r.wantCreditsKept()
 		r.wantRelayed()
+		r.wantJobsEnded()
 		r.wantLibraryInOrder()
 		r.wantAnswered()
 		r.wantNothingPending()
@@ -126,6 +128,7 @@ func (r *run) episode() bool {
 	r.load.SetPause(busy)
 	r.shelveSoon()
 	r.kickSoon()
+	r.beginJobsSoon()
 	r.sleep(200*time.Millisecond, time.Second)
 	e.run(r)
 	return true

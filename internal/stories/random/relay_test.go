@@ -65,13 +65,13 @@ var (
 // services are those of the workloads, the post, the hotel and the relay.
 func services() []ringcore.Service {
 	return append(workload.Services(), postService(), oldHotel(), libraryService(true), ringcore.Service{Name: relayName, New: func(ringcore.Partition) ringcore.Vnode {
-		return typed.Methods{
+		return append(jobMethods(),
 			kick.By(atStation(onKick)), receive.By(atStation(onReceive)), ringing.By(atStation(onRing)), errand.By(onErrand),
 			postcard.By(atStation(onPostcard)), planStall.By(atStation(onPlanStall)), stalling.By(atStation(onStall)),
 			finished.By(atStation(func(_ *ringcore.Tx, s *station, name string) error { s.close(name); return nil })),
 			borrow.By(typed.Update(onBorrow)), lend.By(onLend), borrowed.By(typed.Update(onBorrowed)), openPurse.By(onOpenPurse),
 			look.By(func(tx *ringcore.Tx, _ none) (station, error) { s, _, err := stations.Get(tx, tx.Key()); return s, err }),
-		}
+		)
 	}})
 }
 

@@ -47,6 +47,9 @@ func newTry(r *runner, c *calls.Call, term uint64) *taskTry {
 
 func (t *taskTry) end() { t.cancel(nil) }
 
+// Node implements taskcall.Try.
+func (t *taskTry) Node() string { return string(t.r.Node) }
+
 // run runs the task, and decides what follows.
 func (t *taskTry) run() tasks.Outcome {
 	defer t.end()

@@ -4,13 +4,11 @@ import (
 	"bytes"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/services/index"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
 	"github.com/ringcore/ringcore/vnodes/host/internal/maps"
 )
-
-// termsMap is where package typed notes a key's entries in indexes. It needs that after a purge, to remove them.
-const termsMap = "\x00terms"
 
 // Purge implements bridge.Host.
 func (t *txn) Purge() error {
@@ -29,7 +27,7 @@ func (t *txn) Purge() error {
 		return err
 	}
 	for _, name := range names {
-		if name == termsMap {
+		if name == index.Ledgers { // package typed needs it to remove the key from its indexes, and then empties it
 			continue
 		}
 		if err := t.newMap(o, name).DeleteRange(nil, nil); err != nil {
