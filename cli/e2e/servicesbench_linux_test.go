@@ -28,7 +28,7 @@ import (
 var serviceRows = map[string]func(*lotsCluster){
 	"index":   benchIndex,
 	"counter": benchCounter, "http": benchHTTP, "messages": benchMessages, "timers": benchTimers, "questions": benchQuestions,
-	"rest": benchRest, "skip": benchSkip, "wake": benchWake, "watched": benchWatched,
+	"rest": benchRest, "skip": benchSkip, "tasks": benchTasks, "wake": benchWake, "watched": benchWatched,
 }
 
 const (

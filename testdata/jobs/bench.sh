@@ -18,7 +18,7 @@ job-fastpaths() { ## each fast path on against off, in paired turns; FASTPATHS='
 	FASTPATHS=${FASTPATHS:-all} ROUNDS=${ROUNDS:-40} DURATION=${DURATION:-100ms} RECORDS=${RECORDS:-4000000} testdata/bench/peers.sh
 }
 
-job-services() { ## the goals of timers, messages, following and HTTP; ONLY=counter,http,index,messages,questions,timers,rest,skip,wake,watched
+job-services() { ## the goals of timers, messages, following and HTTP; ONLY=counter,http,index,messages,questions,tasks,timers,rest,skip,wake,watched
 	build-lots
 	tests TestServicesBench ./cli/e2e
 }

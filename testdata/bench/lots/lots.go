@@ -53,7 +53,10 @@ var Services = []ringcore.Service{
 		return typed.Methods{Open.By(open), Get.By(get), Pay.By(pay), Remind.By(remind), closing.By(closeLot)}
 	}},
 	{Name: "wallets", New: func(ringcore.Partition) ringcore.Vnode {
-		return typed.Methods{Credit.By(credit), Balance.By(balance), Total.By(summand), Tip.By(tip), tipped.By(takeTipped)}
+		return typed.Methods{
+			Credit.By(credit), Balance.By(balance), Total.By(summand), Tip.By(tip), tipped.By(takeTipped),
+			Earn.By(earn), Hire.By(hire), errand.By(work), waiting.By(work),
+		}
 	}},
 }
 
