@@ -15,7 +15,7 @@ import (
 const replayChecks = "ringcoretest.replay"
 
 // replays is so high because a Go map of two entries yields them in the same order seven times in eight.
-const replays = 32
+const replays = 64
 
 const notDeterministic = "the function depends on time.Now, the order of a map, or a variable outside itself"
 

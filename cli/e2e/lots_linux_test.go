@@ -24,9 +24,10 @@ import (
 // lotsCluster is processes of testdata/bench/lots/node with default settings, and clients of theirs.
 type lotsCluster struct {
 	*benchNode
-	nodes []*process
-	bare  []string // where the nodes serve a handler that does nothing
-	dir   string   // of the nodes' failpoint files; empty for none
+	program string
+	nodes   []*process
+	bare    []string // where the nodes serve a handler that does nothing
+	dir     string   // of the nodes' failpoint files; empty for none
 }
 
 // startLots starts three nodes with the services of testdata/bench/lots.
@@ -37,7 +38,12 @@ func startLots(t *testing.T) *lotsCluster {
 
 func startLotsWithFailpoints(t *testing.T, dir string) *lotsCluster {
 	t.Helper()
-	c := &lotsCluster{benchNode: &benchNode{t: t}, dir: dir}
+	return startLotsOf(t, testenv.Program(t, "lots", "make soak NAME=lots"), dir)
+}
+
+func startLotsOf(t *testing.T, program, dir string) *lotsCluster {
+	t.Helper()
+	c := &lotsCluster{benchNode: &benchNode{t: t}, program: program, dir: dir}
 	for range 3 {
 		c.add()
 	}
@@ -52,7 +58,7 @@ func startLotsWithFailpoints(t *testing.T, dir string) *lotsCluster {
 func (c *lotsCluster) add() {
 	c.t.Helper()
 	name, bare := fmt.Sprint("n", len(c.bare)+1), freeAddr(c.t)
-	p := &process{t: c.t, name: name, spawn: startAs(testenv.Program(c.t, "lots", "make soak NAME=lots"))}
+	p := &process{t: c.t, name: name, spawn: startAs(c.program)}
 	p.args = []string{"--name", name, "--data-dir", filepath.Join(c.t.TempDir(), name), "--log-level", "warn", "--listen", bare}
 	if c.dir != "" {
 		p.env = []string{base.TestEnv + "=1", serve.FailpointEnv + "=file:" + c.failpointFile(name)}

@@ -66,7 +66,7 @@ func (c *lotsCluster) compare(a, b turn) (ratio float64, rates string) {
 	a()
 	b()
 	var as, bs, ratios []float64
-	for i := range servicePairs {
+	for i := range testenv.Rounds(c.t, servicePairs) {
 		as, bs = append(as, rate(a)), append(bs, rate(b))
 		ratios = append(ratios, as[i]/bs[i])
 	}
