@@ -53,7 +53,7 @@ func need(r *http.Request, pattern string) auth.Need {
 		return auth.Bucket(auth.Write, p.Bucket)
 
 	case "GET /v1/services/{service}", "GET /v1/services/{service}/" + specName,
-		"GET /v1/activity/{service}", "GET /v1/pending/{service}", "GET /v1/parked/{service}":
+		"GET /v1/activity/{service}", "GET /v1/state/{service}", "GET /v1/pending/{service}", "GET /v1/parked/{service}":
 		return auth.Service(auth.Read, serviceOf(r))
 	case "POST /v1/parked/{service}/retry", "POST /v1/parked/{service}/drop", "POST /v1/migrate/{service}",
 		"POST /v1/pending/{service}/pause", "POST /v1/pending/{service}/resume", "POST /v1/pending/{service}/park", "POST /v1/pending/{service}/drop":

@@ -88,6 +88,7 @@ type Unparked struct {
 func (a *api) activityRoutes() []route {
 	return []route{
 		{"GET", "/v1/activity/{service}", "rates, errors and latency by method; counts of timers, messages, tasks and parked calls", answer(a.getActivity)},
+		{"GET", "/v1/state/{service}", "?key=K: what a key of an exact service stores: its state, and the first entries of its maps", answer(a.getState)},
 		{"GET", "/v1/pending/{service}", "?key=K: the timers, messages and tasks that have yet to run", a.getDeferred(false)},
 		{"GET", "/v1/parked/{service}", "the calls that have failed for good, with their errors", a.getDeferred(true)},
 		{"POST", "/v1/parked/{service}/retry", `{"ids":["12-3f"]} or {"all":true}: has parked calls tried again`, a.postUnpark(false)},

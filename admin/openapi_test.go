@@ -103,7 +103,7 @@ func newReference(t *testing.T) *reference {
 			t.Errorf("chapters() has %s, which is no route", route)
 		}
 	}
-	r.schemas = schemas{named: map[string]*schema{}, comments: readComments(t, ".", filepath.Join("..", "dataplane", "wire"))}
+	r.schemas = schemas{named: map[string]*schema{}, comments: readComments(t, ".", filepath.Join("..", "dataplane", "wire"), filepath.Join("..", "internal", "services", "keyview"))}
 	return r
 }
 

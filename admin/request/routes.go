@@ -96,6 +96,11 @@ var routes = map[string]route{
 	"POST /v1/standby/import/begin":   {body: MaxRecords},
 	"POST /v1/standby/import/records": {body: MaxRecords, params: []Param{{Name: "archive", About: "the id of the archive", Needed: true}}},
 	"POST /v1/merge/{service}":        {body: MaxRecords},
+	"GET /v1/state/{service}": {params: []Param{
+		key,
+		{Name: "bucket", About: "that of the key's commands; empty by default"},
+		{Name: "cursor", About: "a next of an earlier answer: the maps are shown from there on", Own: true},
+	}},
 	"GET /v1/watch": {params: []Param{
 		bucket,
 		{Name: "prefix", About: "only keys that begin with it", Own: true},

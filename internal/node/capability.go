@@ -16,6 +16,7 @@ import (
 	"github.com/ringcore/ringcore/internal/services/enduser"
 	"github.com/ringcore/ringcore/internal/services/index"
 	"github.com/ringcore/ringcore/internal/services/jsoncall"
+	"github.com/ringcore/ringcore/internal/services/keyview"
 	"github.com/ringcore/ringcore/internal/services/question"
 	"github.com/ringcore/ringcore/internal/services/schema"
 	"github.com/ringcore/ringcore/internal/services/taskcall"
@@ -82,6 +83,7 @@ func (c *Config) capabilities() ([]metadata.Capability, error) {
 		{Name: view.SlownessCapability, Newest: 1},
 		{Name: wire.FollowCapability, Newest: 1},
 		{Name: jsoncall.Capability, Newest: 1},
+		{Name: keyview.Capability, Newest: 1},
 		{Name: question.Capability, Newest: 1},
 		{Name: calltrace.Capability, Newest: 1},
 		{Name: taskcall.Capability, Newest: 1},

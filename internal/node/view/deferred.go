@@ -80,15 +80,23 @@ func parkedWarnings(nodes map[ring.NodeID]nodeStatus) (warnings []string) {
 	return warnings
 }
 
-// EachDeferred calls fn with the deferred calls of a service that q selects, and reports whether that was all.
-func (c *Cluster) EachDeferred(ctx context.Context, service string, q admin.DeferredQuery, fn func(*host.DeferredCall)) (complete bool, err error) {
+// isExact reports whether a service can have deferred calls and maps. It fails unless this node runs the service.
+func (c *Cluster) isExact(service string) (bool, error) {
 	if _, known := c.Known().Service(service); !known {
 		return false, NoService(service)
 	}
 	if _, here := c.Vnodes.Service(wire.ServiceID(service)); !here {
 		return false, wire.Errorf(wire.Unavailable, "this node does not run service %s: ask one that does; ringcore service list names them", service)
 	}
-	exact := slices.ContainsFunc(c.Vnodes.Deferred(), func(d host.DeferredStatus) bool { return d.Service == service })
+	return slices.ContainsFunc(c.Vnodes.Deferred(), func(d host.DeferredStatus) bool { return d.Service == service }), nil
+}
+
+// EachDeferred calls fn with the deferred calls of a service that q selects, and reports whether that was all.
+func (c *Cluster) EachDeferred(ctx context.Context, service string, q admin.DeferredQuery, fn func(*host.DeferredCall)) (complete bool, err error) {
+	exact, err := c.isExact(service)
+	if err != nil {
+		return false, err
+	}
 	if !exact || c.Capability(metadata.DeferredCapability) < 1 {
 		return true, nil // it cannot have any
 	}

@@ -2,15 +2,22 @@ package maps
 
 import (
 	"bytes"
+	"math"
 
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 )
 
 // Names returns the names of an owner's maps, some of which may be empty. It reads one record of each.
-func Names(records Records, o hidden.Owner) (names []string, err error) {
+func Names(records Records, o hidden.Owner) ([]string, error) {
+	return NamesFrom(records, o, "", math.MaxInt)
+}
+
+// NamesFrom returns at most limit of the Names, from first on in the order of their records.
+func NamesFrom(records Records, o hidden.Owner, first string, limit int) (names []string, err error) {
 	prefix := o.Append([]byte(hidden.Prefix + string(hidden.TagMap)))
-	for next := prefix; next != nil && err == nil; {
+	next := (&Map{Owner: o, Name: first}).KeyPrefix()
+	for next != nil && err == nil && len(names) < limit {
 		from := next
 		next = nil
 		err = records(from, false, func(key []byte, _ vnodes.Record) bool {

@@ -8,6 +8,7 @@ import (
 	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/internal/platform/fastpath"
 	"github.com/ringcore/ringcore/internal/services/contain"
+	"github.com/ringcore/ringcore/internal/services/keyview"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
@@ -55,6 +56,10 @@ func (v *Vnode) answerIn(tx *txn, r *wire.Request) ([]byte, error) {
 		return nil, wire.Errorf(wire.ShuttingDown, "the node is stopping: its commit log has failed")
 	}
 	c := &r.Call
+	if from, ok := keyview.ParseQuery(c.Body); ok && v.Service.Plain && r.Flags&wire.FlagRecords == 0 {
+		tx.user(c.Bucket, c.Key)
+		return tx.viewKey(from)
+	}
 	user := v.User()
 	if _, ok := user.(vnodes.Querier); !ok {
 		return nil, wire.Errorf(wire.BadRequest, "service %s answers no queries", v.Service.Name)
