@@ -2,6 +2,7 @@ package workflow
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -51,6 +52,8 @@ type StepStatus struct {
 	Due     time.Time `json:"due,omitzero"` // of a timer
 	Ended   time.Time `json:"ended,omitzero"`
 	Error   string    `json:"error,omitempty"` // its first 300 characters
+
+	Canceled bool `json:"canceled,omitzero"` // the error is ErrCanceled
 }
 
 // Filter selects runs. An empty field selects all.
@@ -105,6 +108,7 @@ func (s *step) status(tx *ringcore.Tx, h *header) StepStatus {
 	}
 	var problem typed.Problem
 	if s.progress == failed && json.Unmarshal(s.outcome(tx), &problem) == nil {
+		status.Canceled = errors.Is(&problem, ErrCanceled)
 		status.Error = fmt.Sprintf("%.300s", problem.Error())
 	}
 	return status
