@@ -12,5 +12,5 @@ type app struct{ *base.App }
 // Commands returns this package's commands.
 func Commands(shared *base.App) []*cobra.Command {
 	a := &app{shared}
-	return []*cobra.Command{a.callCommand(), a.kvCommand(), a.bucketCommand(), a.Watchable(a.explainCommand())}
+	return []*cobra.Command{a.callCommand(), a.workflowCommand(), a.kvCommand(), a.bucketCommand(), a.Watchable(a.explainCommand())}
 }

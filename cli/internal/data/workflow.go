@@ -1,0 +1,229 @@
+package data
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/cli/internal/base"
+)
+
+// runStatus is what is printed of a workflow.Status. The commands know workflows only by their methods over HTTP.
+type runStatus struct {
+	Workflow, State, Reason string
+	Started, Ended          time.Time
+	Overdue                 bool
+	Problem                 *cause
+	Steps                   []runStep
+}
+
+type runStep struct {
+	Kind, Name, Key, Error string
+	Awaited, Canceled      bool
+	Began, Due, Ended      time.Time
+}
+
+var runStates = []string{"running", "undoing", "held", "completed", "failed", "canceled", "killed"}
+
+func (a *app) workflowCommand() *cobra.Command {
+	return base.Group("workflow", "Inspect, cancel or kill the runs of workflows",
+		a.Watchable(a.workflowList()), a.Watchable(a.workflowShow()),
+		a.workflowStop("cancel", "Have a run's present wait fail, so that it undoes its steps"),
+		a.workflowStop("kill", "End a run at once, also a held one, and undo nothing"))
+}
+
+// workflows calls the methods that every service of workflows has.
+type workflows struct {
+	api     *base.APIClient
+	service string
+}
+
+// withWorkflows is a RunE for the arguments SERVICE and perhaps KEY.
+func (a *app) withWorkflows(run func(ctx context.Context, w workflows, key string) error) func(*cobra.Command, []string) error {
+	return a.Connected(func(ctx context.Context, api *base.APIClient, args []string) error {
+		if slices.Contains(args, "") {
+			return base.Usagef("ringcore workflow list SERVICE shows the keys of its runs", "an argument is empty")
+		}
+		var described admin.ServiceAPI
+		if err := api.Get(ctx, "/v1/services/"+base.Segment(args[0]), nil, &described); err != nil {
+			return err
+		}
+		if described.Find("workflow.list", "coverage") == nil {
+			return base.Usagef("name one that is made by workflow.Service; ringcore service list shows all", "service %s has no workflows", args[0])
+		}
+		key := ""
+		if len(args) > 1 {
+			key = args[1]
+		}
+		return run(ctx, workflows{api, args[0]}, key)
+	})
+}
+
+func (w workflows) request(method, verb, key string) base.Request {
+	path := "/v1/services/" + base.Segment(w.service) + "/workflow." + verb
+	if key != "" {
+		path += "/" + base.Segment(key)
+	}
+	return base.Request{Method: method, Path: path, Query: url.Values{"timeout": {w.api.Share()}}}
+}
+
+// read decodes the reply to r into v, and returns it whole, for -o json.
+func (w workflows) read(ctx context.Context, r base.Request, v any) (json.RawMessage, error) {
+	_, reply, err := w.api.Do(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	return reply, json.Unmarshal(reply, v)
+}
+
+func (w workflows) status(ctx context.Context, key string) (run runStatus, reply json.RawMessage, err error) {
+	reply, err = w.read(ctx, w.request(http.MethodGet, "status", key), &run)
+	return run, reply, err
+}
+
+func (a *app) workflowList() *cobra.Command {
+	var state, name, after string
+	var limit uint
+	cmd := base.Command("list SERVICE", "List the runs of a service, by key", a.withWorkflows(func(ctx context.Context, w workflows, _ string) (err error) {
+		if state != "" && !slices.Contains(runStates, state) {
+			return base.Usagef("use one of "+strings.Join(runStates, ", "), "there is no state %q", state)
+		}
+		r := w.request(http.MethodPost, "list", "")
+		r.Query.Set("limit", fmt.Sprint(limit))
+		r.Query.Set("after", after)
+		r.Body, err = json.Marshal(map[string]string{"state": state, "workflow": name})
+		if err != nil {
+			return err
+		}
+		var runs []listedRun
+		reply, err := w.read(ctx, r, &runs)
+		if err != nil {
+			return err
+		}
+		return a.Print(reply, func() error { return a.printRuns(runs) })
+	}))
+	cmd.Example = "  ringcore workflow list orders --state held"
+	cmd.Flags().StringVar(&state, "state", "", "only runs in this state: "+strings.Join(runStates, ", "))
+	cmd.Flags().StringVar(&name, "workflow", "", "only runs of this workflow")
+	cmd.Flags().UintVar(&limit, "limit", 100, "at most this many runs, up to 1000")
+	cmd.Flags().StringVar(&after, "after", "", "continue where an earlier listing ended")
+	return cmd
+}
+
+// listedRun is an admin.MethodItem of workflow.list.
+type listedRun struct {
+	Key, Encoding, Next string
+	Value               runStatus
+}
+
+func (a *app) printRuns(runs []listedRun) error {
+	if len(runs) == 0 {
+		a.Note("there are no such runs")
+		return nil
+	}
+	var rows base.Rows
+	for i := range runs {
+		key := runs[i].Key
+		if runs[i].Encoding != "" {
+			key = runs[i].Encoding + ":" + key
+		}
+		run := &runs[i].Value
+		rows.Add(key, run.Workflow, run.stateText(), base.LocalTime(run.Started), lasted(run.Started, run.Ended), base.Dash(run.Reason))
+	}
+	err := base.PrintTable(a.Out, "KEY WORKFLOW STATE STARTED TIME REASON", rows, "STARTED")
+	if next := runs[len(runs)-1].Next; next != "" {
+		a.Note("there may be more runs: add --after=%s", base.ShellWord(next))
+	}
+	return err
+}
+
+func (a *app) workflowShow() *cobra.Command {
+	return base.Command("show SERVICE KEY", "Show a run and its steps", a.withWorkflows(func(ctx context.Context, w workflows, key string) error {
+		run, reply, err := w.status(ctx, key)
+		if err != nil {
+			return err
+		}
+		return a.Print(reply, func() error { return a.printRun(w.service, key, &run) })
+	}))
+}
+
+func (a *app) printRun(service, key string, run *runStatus) error {
+	fmt.Fprintf(a.Out, "workflow  %s\nstate     %s\n", run.Workflow, run.stateText())
+	fmt.Fprintf(a.Out, "started   %s\ntime      %v\n", base.LocalTime(run.Started), lasted(run.Started, run.Ended))
+	if run.Reason != "" {
+		fmt.Fprintf(a.Out, "reason    %q\n", run.Reason)
+	}
+	if run.Problem != nil {
+		fmt.Fprintf(a.Out, "error     %s %q\n", run.Problem.Code, run.Problem.Detail)
+	}
+	if len(run.Steps) == 0 {
+		return nil
+	}
+	var rows base.Rows
+	for i := range run.Steps {
+		s := &run.Steps[i]
+		rows.Add(i+1, s.Kind, base.Dash(s.Name), base.Dash(s.Key), base.LocalTime(s.Began), lasted(s.Began, cmp.Or(s.Ended, run.Ended)), s.outcome())
+	}
+	fmt.Fprintln(a.Out)
+	err := base.PrintTable(a.Out, "STEP KIND NAME KEY BEGAN TIME OUTCOME", rows, "BEGAN")
+	if slices.ContainsFunc(run.Steps, func(s runStep) bool { return s.Kind == "task" && s.Ended.IsZero() }) {
+		a.Note("ringcore service pending %s %s shows the tries of open tasks", service, base.ShellWord(key))
+	}
+	return err
+}
+
+// workflowStop is cancel or kill. Either may leave a run as it is, so it prints the state that the run then has.
+func (a *app) workflowStop(verb, short string) *cobra.Command {
+	return base.Command(verb+" SERVICE KEY", short, a.withWorkflows(func(ctx context.Context, w workflows, key string) error {
+		if _, _, err := w.api.Do(ctx, w.request(http.MethodPost, verb, key)); err != nil {
+			return err
+		}
+		run, reply, err := w.status(ctx, key)
+		if err != nil {
+			a.Note("the %s is stored, but the state of the run could not be read", verb)
+			return err
+		}
+		return a.Done("the run's state is "+run.State, reply)
+	}))
+}
+
+func (r *runStatus) stateText() string {
+	if r.Overdue && r.Ended.IsZero() {
+		return r.State + ", overdue"
+	}
+	return r.State
+}
+
+func (s *runStep) outcome() string {
+	switch {
+	case s.Canceled:
+		return "canceled"
+	case s.Error != "":
+		return "failed: " + s.Error
+	case !s.Ended.IsZero():
+		return "done"
+	case !s.Due.IsZero():
+		return "due " + base.LocalTime(s.Due)
+	case s.Awaited:
+		return "awaited"
+	}
+	return "open"
+}
+
+// lasted is the time between two moments, or since the first if the second is zero.
+func lasted(from, to time.Time) time.Duration {
+	d := max(0, cmp.Or(to, time.Now()).Sub(from))
+	if d >= time.Minute {
+		return d.Round(time.Second)
+	}
+	return d.Round(time.Millisecond)
+}
