@@ -137,11 +137,24 @@ groups:
           summary: "{{ $value }} calls of service {{ $labels.service }} have failed for good"
           description: ringcore service parked shows their errors. Mend the cause, then ringcore service retry, or drop.
       - alert: RingcoreServiceWarns
-        expr: sum by (job, service, kind) (ringcore_service_warnings) > 0
+        expr: sum by (job, service, kind) (ringcore_service_warnings{kind!~"run_held|run_overdue"}) > 0
         labels: {severity: warning}
         annotations:
           summary: "Service {{ $labels.service }} warns of {{ $labels.kind }}"
           description: ringcore cluster status names the key, the field and what to do.
+      # Held and overdue runs repeat their warning at least every 5 minutes. The gauge of warnings would stay up for a day.
+      - alert: RingcoreRunsHeld
+        expr: sum by (job, service) (increase(ringcore_service_warnings_total{kind="run_held"}[12m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Service {{ $labels.service }} has runs that its code cannot go on with"
+          description: ringcore workflow list SERVICE --state held says why. Roll back or mend the workflow, and they go on.
+      - alert: RingcoreRunsOverdue
+        expr: sum by (job, service) (increase(ringcore_service_warnings_total{kind="run_overdue"}[12m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Service {{ $labels.service }} has runs that should have ended by now"
+          description: ringcore workflow list marks them, and ringcore workflow show says what one waits for.
       - alert: RingcoreDiskLow
         expr: ringcore_disk_level == 1
         for: 10m

@@ -56,3 +56,16 @@ tests:
           - {labels: '{alertname="RingcoreArchiveLags"}', value: 1}
           - {labels: '{alertname="RingcoreArchiveUnrestorable"}', value: 1}
           - {labels: '{alertname="RingcoreArchiveHasGap"}', value: 1}
+  # Runs are held and overdue from minute 10 to 30. Their alerts end long before the warnings do.
+  - interval: 1m
+    input_series:
+      - {series: 'ringcore_service_warnings{instance="n1", service="orders", kind="run_held"}', values: _x10 1x40}
+      - {series: 'ringcore_service_warnings_total{instance="n1", service="orders", kind="run_held"}', values: _x10 1+1x20 21x19}
+      - {series: 'ringcore_service_warnings_total{instance="n1", service="orders", kind="run_overdue"}', values: _x10 1x4 2x4 3x4 4x4 5x20}
+    promql_expr_test:
+      - eval_time: 29m
+        expr: count by (alertname) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="RingcoreRunsHeld"}', value: 1}
+          - {labels: '{alertname="RingcoreRunsOverdue"}', value: 1}
+      - {eval_time: 45m, expr: ALERTS}
