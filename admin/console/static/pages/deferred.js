@@ -8,8 +8,8 @@ import { keyLabel } from "../kv.js";
 import { button, card, empty, link, loaded, notice, table } from "../parts.js";
 
 /** callsSource is the document of the calls in a state, "pending" or "parked". */
-export const callsSource = (state, service, key) => ({
-  name: state, path: (state === "parked" ? `/v1/parked/${service}` : `/v1/pending/${service}`) + query({ key, limit: 50 }),
+export const callsSource = (state, service, key, limit = 50) => ({
+  name: state, path: (state === "parked" ? `/v1/parked/${service}` : `/v1/pending/${service}`) + query({ key, limit }),
 });
 
 /** callTable shows a listing. short leaves out the keys; actions makes the buttons of a call. */
@@ -29,19 +29,38 @@ export function callTable(label, service, view, { short, actions } = {}) {
   ];
 }
 
-export function parked(app, service) {
+/** unparkButtons retry or drop calls. suffix ends their texts, and what names the calls in the dialog. */
+function unparkButtons(app, service, suffix, what, calls) {
   const run = (done, request) => app.act((a) => `${plural(a.calls, "call")} ${done}.`, request);
-  const retry = (calls) => run("retried", () => post(`/v1/parked/${service}/retry`, calls));
-  const drop = (what, calls) => app.confirm({
+  const retry = () => run("retried", () => post(`/v1/parked/${service}/retry`, calls));
+  const drop = () => app.confirm({
     title: "Drop " + what, body: h("p", null, "A dropped call never runs. This cannot be undone."),
     actions: [{ text: "Drop", kind: "danger", run: () => run("dropped", () => post(`/v1/parked/${service}/drop`, calls)) }],
   });
-  const buttons = (suffix, what, calls) => h("span", { class: "toolbar" },
-    button("Retry" + suffix, () => retry(calls), "small"), button(`Drop${suffix}…`, () => drop(what, calls), "small danger"));
-  const admin = mayUse(app, "admin", service);
-  return card("Parked calls", admin && buttons(" all", "all parked calls", { all: true }),
-    loaded(app, "parked", "The parked calls", (view) => callTable("Parked calls", service, view, { actions: admin && ((c) => buttons("", "call " + c.id, { ids: [c.id] })) || undefined })));
+  return h("span", { class: "toolbar" }, button("Retry" + suffix, retry, "small"), button(`Drop${suffix}…`, drop, "small danger"));
 }
+
+/** unparkActions are those of each parked call, for a user who may use them. */
+const unparkActions = (app, service) => (mayUse(app, "admin", service) ? (c) => unparkButtons(app, service, "", "call " + c.id, { ids: [c.id] }) : undefined);
+
+export function parked(app, service) {
+  const actions = unparkActions(app, service);
+  return card("Parked calls", actions && unparkButtons(app, service, " all", "all parked calls", { all: true }),
+    loaded(app, "parked", "The parked calls", (view) => callTable("Parked calls", service, view, { actions })));
+}
+
+const anyParked = (app) => app.source.data("activity")?.parked > 0;
+
+/** parkedOfKey is the document and the card of one key's parked calls, for a page that has the service's activity. */
+export const parkedOfKey = {
+  source: (app, service, key) => anyParked(app) && { ...callsSource("parked", service, key), name: "parked of key", every: 5000 },
+
+  view(app, service) {
+    const title = "Parked calls of the key";
+    return anyParked(app) && card(title, null,
+      loaded(app, "parked of key", "The parked calls", (view) => callTable(title, service, view, { short: true, actions: unparkActions(app, service) })));
+  },
+};
 
 /** paused says where a service's calls are paused. */
 export function paused(pause) {

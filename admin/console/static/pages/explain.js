@@ -58,8 +58,12 @@ function answer(app) {
     h("div", { class: "columns columns-explain" },
       h("section", { class: "card card-ring" }, h("h2", null, "On the ring"), place(app, x)),
       h("section", { class: "card" }, h("h2", null, "From the key to its nodes"), way(app, x))),
-    card("Copies", !x.service && h("a", { href: link("data", { bucket: x.bucket, key: asked(app) }) }, "Open the value"), copies(app, x)),
+    card("Copies", open(x, asked(app)), copies(app, x)),
   ];
+}
+
+function open({ service: name, bucket }, key) {
+  return name ? h("a", { href: link("service", { name, bucket, key }) }, "Look at the key") : h("a", { href: link("data", { bucket, key }) }, "Open the value");
 }
 
 function place(app, x) {

@@ -1,4 +1,4 @@
-// One service: its methods and their figures, a key as its queries see it, and a form to call a method.
+// One service: its methods and their figures, its runs, all about one key, and a form to call a method.
 
 import { send } from "../api.js";
 import { mayUse } from "../cluster.js";
@@ -7,7 +7,9 @@ import { count, listed, micros, rate, seconds } from "../format.js";
 import { segment } from "../kv.js";
 import { badge, card, empty, failed, field, link, loaded, notice, table } from "../parts.js";
 import { show, utf8 } from "../value.js";
-import { callsSource, callTable, parked, paused, pending } from "./deferred.js";
+import { callsSource, callTable, parked, parkedOfKey, paused, pending } from "./deferred.js";
+import { hasWorkflows, runs, runsSource } from "./runs.js";
+import { stored, storedSource } from "./stored.js";
 
 const maxShown = 32_000; // bytes of a reply
 
@@ -47,6 +49,9 @@ export default {
       { name: "activity", path: `/v1/activity/${service}`, every: 2000 },
       app.source.data("activity")?.parked > 0 && { ...callsSource("parked", service), every: 5000 },
       app.params.has("pending") && callsSource("pending", service),
+      hasWorkflows(app.source.data("api")) && app.source.data("api").name === name(app) && runsSource(app, service),
+      key && storedSource(app, service),
+      key && parkedOfKey.source(app, service, key),
       key && queries && { name: "key", path: link("service", { service, key, queries: queries.map(id) }), every: 3000, read },
       key && { ...callsSource("pending", service, key), name: "calls of key" },
     ];
@@ -55,9 +60,10 @@ export default {
   view: (app) => loaded(app, "api", "The service", (api) => [
     loaded(app, "activity", "Its activity", (a) => [
       a.silent.length > 0 && notice("warn", `No figures from ${listed(a.silent)}.`), a.pause && paused(a.pause),
-      figures(a), a.parked > 0 && parked(app, api.name), methods(app, api, a),
+      figures(a), a.parked > 0 && parked(app, api.name), hasWorkflows(api) && runs(app, api.name), methods(app, api, a),
     ]),
     h("div", { key: "forms", class: "halves" }, lookUp(app, api), caller(app, api)),
+    app.params.get("key") && [parkedOfKey.view(app, api.name), stored(app)],
     pending(app, api.name),
   ]),
 };
@@ -95,17 +101,18 @@ function lookUp(app, api) {
   const key = app.params.get("key");
   const onSubmit = (e) => {
     e.preventDefault();
-    app.go({ key: e.target.elements.key.value });
-    app.source.refresh("key", "calls of key");
+    app.go({ key: e.target.elements.key.value, cursor: null });
+    app.source.refresh("key", "stored", "calls of key");
   };
   const calls = app.source.data("calls of key");
-  return card("Look at a key", key && h("a", { href: link("explain", { service: api.name, key }) }, "Explain its replicas"),
+  const to = (page, text) => h("a", { href: link(page, { service: api.name, key }) }, text);
+  return card("Look at a key", key && h("span", { class: "toolbar" }, hasWorkflows(api) && to("run", "See its run"), to("explain", "Explain its replicas")),
     h("form", { key: "form", class: "lookup", onSubmit },
       field("Key", h("input", { name: "key", type: "search", value: key ?? "", autocomplete: "off", spellcheck: "false" })), h("button", { class: "button" }, "Look")),
-    !key ? empty("Shows the replies of the queries that take no arguments, and the key's pending calls.") : [
+    !key ? empty("Shows the replies of the queries that take no arguments, and the key's state, maps, and pending and parked calls.") : [
       loaded(app, "key", "The key", (replies) => (replies.length === 0 ? empty("The service has no query without arguments.")
         : replies.map((r) => h("div", { key: r.name, class: "value" }, h("code", null, r.name), result(r))))),
-      calls?.total > 0 && callTable("Pending calls of the key", api.name, calls, { short: true }),
+      calls?.total > 0 && [h("h3", null, "Pending calls"), callTable("Pending calls of the key", api.name, calls, { short: true })],
     ]);
 }
 
@@ -121,7 +128,7 @@ function caller(app, api) {
     Object.assign(state, { busy: true, result: null });
     app.update();
     Object.assign(state, { result: await outcome(call(api.name, m, target?.value, args.value)), busy: false });
-    app.source.refresh("key", "calls of key", "activity");
+    app.source.refresh("key", "stored", "runs", "calls of key", "activity");
     app.update();
   };
   const choose = (e) => {

@@ -1,0 +1,135 @@
+// One run of a workflow, as a timeline of its steps.
+
+import { post } from "../api.js";
+import { mayUse } from "../cluster.js";
+import { h } from "../dom.js";
+import { clock, dateTime, plural } from "../format.js";
+import { badge, button, card, empty, link, loaded, notice, pairs, table } from "../parts.js";
+import { callsSource, parkedOfKey, paused } from "./deferred.js";
+import { lasted, runState } from "./runs.js";
+
+const maxSteps = 200; // the latest, unless all are asked for
+const maxPolled = 10_000; // a listing reads all calls of the service, so beyond this many it is repeated only on request
+
+const serviceOf = (app) => app.params.get("service") ?? "";
+const keyOf = (app) => app.params.get("key") ?? "";
+
+function pathOf(app, verb) {
+  const [service, method, key] = [serviceOf(app), "workflow." + verb, keyOf(app)].map(encodeURIComponent);
+  return `/v1/services/${service}/${method}/${key}`;
+}
+
+/** triesSource is the document of the key's pending calls, while the run has an open task. */
+function triesSource(app) {
+  const a = app.source.data("activity");
+  const run = app.source.data("run");
+  if (!a || run?.ended || !run?.steps?.some((s) => s.kind === "task" && !s.ended)) return null;
+  const source = callsSource("pending", encodeURIComponent(serviceOf(app)), keyOf(app), 1000);
+  return a.timers + a.messages + a.tasks > maxPolled ? { ...source, name: "tries on request" } : { ...source, name: "tries", every: 2000 };
+}
+
+export default {
+  title: "Run",
+  parent: "services",
+  heading: (app) => "Run " + keyOf(app),
+  about: "The steps of one run of a workflow, as it takes them.",
+
+  tools(app) {
+    const run = app.source.data("run");
+    return run && !run.ended && mayUse(app, "write", serviceOf(app)) && [
+      run.state !== "undoing" && steer(app, "Cancel", "Its present wait fails. Unless the workflow handles that, it undoes its steps and ends."),
+      steer(app, "Kill", "It ends at once. No more of its code runs, so nothing is undone."),
+    ];
+  },
+
+  needs(app) {
+    const service = encodeURIComponent(serviceOf(app));
+    return [
+      { name: "run", path: pathOf(app, "status"), every: 1000 },
+      { name: "activity", path: `/v1/activity/${service}`, every: 2000 },
+      triesSource(app),
+      parkedOfKey.source(app, service, keyOf(app)),
+    ];
+  },
+
+  view: (app) => loaded(app, "run", "The run", (run) => [
+    run.reason && notice("bad", `The run is held: ${run.reason}. It goes on under a release that fits it.`),
+    app.source.data("activity")?.pause && paused(app.source.data("activity").pause),
+    summary(app, run), parkedOfKey.view(app, serviceOf(app)), timeline(app, run),
+  ]),
+};
+
+function steer(app, verb, effect) {
+  const path = pathOf(app, verb.toLowerCase());
+  return button(verb + "…", () => app.confirm({
+    title: `${verb} the run ${keyOf(app)}`, body: h("p", null, effect),
+    actions: [{ text: verb + " the run", kind: "danger", run: () => app.act(null, () => post(path, {})) }],
+  }), "danger");
+}
+
+function summary(app, run) {
+  const name = serviceOf(app);
+  return card("Summary", h("a", { href: link("service", { name, key: keyOf(app) }) }, "Look at its key"), pairs([
+    ["Service", h("a", { href: link("service", { name }) }, name)], ["Workflow", run.workflow], ["State", runState(run)],
+    ["Started", dateTime(run.started)], run.ended && ["Ended", dateTime(run.ended)], ["Time", lasted(run.started, run.ended)],
+    run.problem && ["Error", [h("code", null, run.problem.code), " ", run.problem.detail]],
+  ]));
+}
+
+function timeline(app, run) {
+  const steps = run.steps ?? [];
+  const first = app.params.has("all") ? 0 : Math.max(0, steps.length - maxSteps);
+  const source = triesSource(app);
+  const tasks = tasksByStep(app.source.data(source?.name)?.calls ?? []);
+  const columns = [{ title: "#", num: true }, { title: "Step" }, { title: "Began" }, { title: "Time", num: true }, { title: "Timeline" }, { title: "Outcome" }];
+  const row = (s, i) => {
+    const [kind, word] = progress(run, s);
+    return { key: String(i), cells: [
+      i + 1, stepName(s), h("span", { title: dateTime(s.began) }, clock(s.began)), lasted(s.began, s.ended ?? run.ended),
+      bar(s, kind, steps[first].began, run.ended),
+      h("span", { class: "call" }, h("span", null, badge(kind, word)), h("small", null, detail(s, tasks.get(i)))),
+    ] };
+  };
+  return card("Steps",
+    h("span", { class: "toolbar" },
+      first > 0 && button("Show " + plural(first, "earlier step"), () => app.go({ all: 1 }), "small"),
+      source && !source.every && button("Reload tries", () => app.source.refresh(source.name), "small")),
+    steps.length === 0 ? empty("It has taken none.") : table("Steps", columns, steps.slice(first).map((s, i) => row(s, first + i)), { cards: true }));
+}
+
+/** tasksByStep finds the steps' tasks by their names, which are workflow.RUN.INDEX. */
+function tasksByStep(calls) {
+  const ofSteps = calls.filter((c) => c.kind === "task" && c.name?.startsWith("workflow."));
+  return new Map(ofSteps.map((c) => [Number(c.name.split(".").at(-1)), c]));
+}
+
+/** stepName links a call or a child, whose name is SERVICE/METHOD, to its key. */
+function stepName(s) {
+  const service = s.name?.split("/")[0];
+  const href = s.kind === "child" ? link("run", { service, key: s.key }) : link("service", { name: service, key: s.key });
+  return h("span", { class: "tags" }, h("span", { class: "muted" }, s.kind), s.name && h("code", null, s.name), s.key && h("a", { class: "mono", href }, s.key));
+}
+
+/** progress is a step's colour and word. */
+function progress(run, s) {
+  if (s.canceled) return ["none", "canceled"];
+  if (s.error) return ["bad", "failed"];
+  if (s.ended) return ["ok", "done"];
+  if (run.ended) return ["none", "left open"];
+  return ["info", s.awaited ? "awaited" : "open"];
+}
+
+function detail(s, task) {
+  if (s.ended) return !s.canceled && s.error;
+  if (task?.tries > 0 && task.method === s.name) return `${plural(task.tries, "try", "tries")} failed: ${task.error}`;
+  return s.due && "due " + dateTime(s.due);
+}
+
+/** bar draws a step on an axis that ends at until, or now. */
+function bar(s, kind, from, until) {
+  const start = Date.parse(from);
+  const length = Math.max(1, (until ? Date.parse(until) : Date.now()) - start);
+  const share = (at) => (at ? Math.min(1, (Date.parse(at) - start) / length) : 1);
+  const style = { "--from": share(s.began), "--to": share(s.ended) };
+  return h("span", { class: "step-bar", "aria-hidden": "true" }, h("span", { class: "step-" + kind, style }));
+}
