@@ -43,7 +43,7 @@ test-slow: ## run the tests of real processes, the tutorials, long stories, and 
 	RINGCORE_TEST_JOB=slow CGO_ENABLED=0 $(GO) test -timeout 10m $(testflags) -run '^($(slow-tests))$$' $(sort $(dir $(slow-files)))
 
 # Packages that are sequential, or only use what others test under the race detector.
-sequential = examples/.*|workflow|metadata/ring|dataplane/wire|vnodes/(consensus|vnodetest|kv/(codec|internal/(engine|lua|script)))|admin/(console|problem|request)|client/history|internal/(admission|security/certs|platform/document|node/view)
+sequential = examples/.*|workflow|metadata/ring|dataplane/wire|vnodes/(consensus|vnodetest|kv/(codec|internal/(engine|lua|script)))|admin/(console|problem|request)|client/history|internal/(admission|certs|platform/document|node/view)
 concurrent = $(shell $(GO) list ./... | grep -vE '/ringcore/($(sequential))$$')
 
 # Without debug information, compiling takes a quarter less time.

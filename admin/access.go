@@ -13,7 +13,7 @@ import (
 	"github.com/ringcore/ringcore/admin/console"
 	"github.com/ringcore/ringcore/admin/request"
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/security/auth"
+	"github.com/ringcore/ringcore/internal/auth"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringcore/ringcore/internal/security/auth"
+	"github.com/ringcore/ringcore/internal/auth"
 	"github.com/ringcore/ringcore/internal/testkit/testenv/bubble"
 )
 

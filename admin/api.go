@@ -11,8 +11,8 @@ import (
 
 	"github.com/ringcore/ringcore/admin/console"
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/platform/memory"
-	"github.com/ringcore/ringcore/internal/security/auth"
+	"github.com/ringcore/ringcore/internal/auth"
+	"github.com/ringcore/ringcore/internal/memory"
 )
 
 // Options of a Handler.

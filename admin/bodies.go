@@ -10,8 +10,8 @@ import (
 	"github.com/ringcore/ringcore/admin/problem"
 	"github.com/ringcore/ringcore/admin/request"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/internal/platform/document"
-	"github.com/ringcore/ringcore/internal/platform/memory"
 )
 
 // body is a request body whose bytes are charged to the memory budget from arrival until the

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/socket"
-	"github.com/ringcore/ringcore/internal/security/auth"
+	"github.com/ringcore/ringcore/internal/auth"
 	"github.com/ringcore/ringcore/internal/testkit/testenv/bubble"
 )
 

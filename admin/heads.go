@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/ringcore/ringcore/admin/request"
-	"github.com/ringcore/ringcore/internal/platform/memory"
+	"github.com/ringcore/ringcore/internal/memory"
 )
 
 // A request's line and header may have over 200 KiB, and net/http reads them before any handler could refuse. So a

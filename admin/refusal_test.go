@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/admin"
-	"github.com/ringcore/ringcore/internal/platform/memory"
+	"github.com/ringcore/ringcore/internal/memory"
 )
 
 // converse sends all of a request before it reads the answer, as many clients do.

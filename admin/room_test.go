@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringcore/ringcore/internal/platform/memory"
+	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/internal/testkit/testenv/bubble"
 )
 

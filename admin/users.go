@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ringcore/ringcore/internal/security/auth"
+	"github.com/ringcore/ringcore/internal/auth"
 )
 
 // Users manage who may use a secure cluster. A change returns when every member that is

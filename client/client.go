@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/socket"
+	"github.com/ringcore/ringcore/internal/fastpath"
 	"github.com/ringcore/ringcore/internal/kv/kvcall"
-	"github.com/ringcore/ringcore/internal/platform/fastpath"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/vnodes/kv/feed"
 )

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/platform/fastpath"
+	"github.com/ringcore/ringcore/internal/fastpath"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 

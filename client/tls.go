@@ -6,7 +6,7 @@ import (
 	"net"
 
 	"github.com/ringcore/ringcore/dataplane/socket"
-	"github.com/ringcore/ringcore/internal/security/certs"
+	"github.com/ringcore/ringcore/internal/certs"
 )
 
 // LoadTLS makes a Config.TLS of a directory as ringcore certs writes it: ca.crt and, if they

@@ -10,8 +10,8 @@ import (
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/internal/platform/document"
-	"github.com/ringcore/ringcore/internal/platform/memory"
 	"github.com/ringcore/ringcore/internal/services/index"
 	"github.com/ringcore/ringcore/internal/services/jsoncall"
 	"github.com/ringcore/ringcore/internal/services/jsoncodec"

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/ringcore/ringcore/internal/security/certs"
+	"github.com/ringcore/ringcore/internal/certs"
 )
 
 // startChat runs the program in dir, and returns the address of its page.

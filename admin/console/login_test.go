@@ -5,7 +5,7 @@ import (
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/admin"
-	"github.com/ringcore/ringcore/internal/security/certs"
+	"github.com/ringcore/ringcore/internal/certs"
 )
 
 // TestConsoleLogin logs in to a secure node, uses it, logs out, and is logged out by a removal.

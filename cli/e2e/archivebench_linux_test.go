@@ -12,8 +12,8 @@ import (
 
 	"github.com/ringcore/ringcore/cli/internal/base"
 	"github.com/ringcore/ringcore/cli/internal/bench"
-	"github.com/ringcore/ringcore/internal/backup/archive"
-	"github.com/ringcore/ringcore/internal/backup/archive/store"
+	"github.com/ringcore/ringcore/internal/archive"
+	"github.com/ringcore/ringcore/internal/archive/store"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
 )

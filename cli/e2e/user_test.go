@@ -21,8 +21,8 @@ import (
 	"github.com/ringcore/ringcore/cli/internal/base"
 	"github.com/ringcore/ringcore/cli/internal/serve"
 	"github.com/ringcore/ringcore/client"
+	"github.com/ringcore/ringcore/internal/certs"
 	"github.com/ringcore/ringcore/internal/node"
-	"github.com/ringcore/ringcore/internal/security/certs"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
 )

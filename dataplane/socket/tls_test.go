@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/socket"
-	"github.com/ringcore/ringcore/internal/security/certs"
+	"github.com/ringcore/ringcore/internal/certs"
 	"github.com/ringcore/ringcore/internal/testkit/testenv/bubble"
 )
 

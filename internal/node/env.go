@@ -4,11 +4,11 @@ import (
 	"context"
 
 	"github.com/ringcore/ringcore/dataplane/socket"
+	"github.com/ringcore/ringcore/internal/fastpath"
+	"github.com/ringcore/ringcore/internal/memory"
+	"github.com/ringcore/ringcore/internal/network"
 	"github.com/ringcore/ringcore/internal/node/view"
 	"github.com/ringcore/ringcore/internal/platform/clustertime"
-	"github.com/ringcore/ringcore/internal/platform/fastpath"
-	"github.com/ringcore/ringcore/internal/platform/memory"
-	"github.com/ringcore/ringcore/internal/platform/network"
 	"github.com/ringcore/ringcore/internal/services/contain"
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 )

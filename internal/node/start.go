@@ -8,8 +8,8 @@ import (
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane"
-	"github.com/ringcore/ringcore/internal/platform/fastpath"
-	"github.com/ringcore/ringcore/internal/platform/network"
+	"github.com/ringcore/ringcore/internal/fastpath"
+	"github.com/ringcore/ringcore/internal/network"
 	"github.com/ringcore/ringcore/internal/services/contain"
 	"github.com/ringcore/ringcore/internal/services/gateway"
 )

@@ -18,9 +18,9 @@ import (
 	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/certs"
 	"github.com/ringcore/ringcore/internal/node/view"
 	"github.com/ringcore/ringcore/internal/platform/system"
-	"github.com/ringcore/ringcore/internal/security/certs"
 	"github.com/ringcore/ringcore/metadata"
 )
 

@@ -26,11 +26,11 @@ never() { report "$3" < <(grep -E "^$1 ($2)$" <<<"$deps"); }
 door() { report "$3" < <(grep -E " ($1)(/[^ ]*)?$" <<<"$direct" | grep -vE "^($2) "); }
 
 pure='ringcore/(metadata/ring|internal/admission|dataplane/wire|vnodes/kv/codec)'
-floor1="$pure|ringcore/admin/problem|ringcore/dataplane/socket|ringcore/internal/(platform/(fastpath|memory|network|outbox|system)|services/follow|kv/kvcall)|golang.org/x/sys/.*|ringcore/vnodes/kv/(txn|feed)"
+floor1="$pure|ringcore/admin/problem|ringcore/dataplane/socket|ringcore/internal/(fastpath|memory|network|platform/(outbox|system)|services/follow|kv/kvcall)|golang.org/x/sys/.*|ringcore/vnodes/kv/(txn|feed)"
 only "($floor1)" "$floor1" 'floor 1 stands on the standard library alone'
 report 'the pure floor does no I/O, starts nothing and draws nothing' < <(
 	grep -E "^$pure (os|net|log|sync|syscall|context|math/rand|crypto/rand)(/[^ ]*)?$" <<<"$direct" | grep -v ' net/netip$') # which only parses
-only 'ringcore/client' "$floor1|ringcore/internal/(security/certs|platform/document)|golang.org/x/sys/.*" 'the client stands on floor 1, and reads certificates'
+only 'ringcore/client' "$floor1|ringcore/internal/(certs|platform/document)|golang.org/x/sys/.*" 'the client stands on floor 1, and reads certificates'
 only 'ringcore/client/(history|load)' 'nothing' 'histories and loads stand on the standard library alone: any test may use them'
 
 never 'ringcore/metadata' 'ringcore|ringcore/(admin|client|cmd|dataplane|vnodes)' 'metadata, dataplane and vnodes do not know each other'
@@ -63,9 +63,9 @@ door 'github.com/tidwall/[^ /]+' 'ringcore/vnodes[^ ]*' 'btree and redcon have o
 door 'github.com/yuin/gopher-lua' 'ringcore/vnodes/kv/internal/lua' 'Lua runs only in the sandbox'
 door 'github.com/prometheus/[^ /]+' 'ringcore/(admin|cli/internal/[^ ]*)' 'Prometheus is for admin and the command line'
 door 'github.com/(spf13|BurntSushi)/[^ /]+' 'ringcore/cli/internal/[^ ]*' 'cobra and toml are for the command line'
-door 'github.com/aws/[^ /]+' 'ringcore/internal/backup/archive/s3' 'the AWS SDK has one door, s3'
-door 'filippo.io/[^ /]+' 'ringcore/internal/backup/archive/agekey' 'age has one door, agekey'
-door 'ringcore/internal/backup/archive/(s3|agekey)' 'ringcore/cli/internal/backups' 'only the command line reaches S3 and holds keys'
+door 'github.com/aws/[^ /]+' 'ringcore/internal/archive/s3' 'the AWS SDK has one door, s3'
+door 'filippo.io/[^ /]+' 'ringcore/internal/archive/agekey' 'age has one door, agekey'
+door 'ringcore/internal/archive/(s3|agekey)' 'ringcore/cli/internal/backups' 'only the command line reaches S3 and holds keys'
 never 'ringcore(/(client|typed|ringcoretest|internal/node))?' '(github.com/aws|filippo.io)/[^ ]*' 'nodes and clients link neither S3 nor age'
 door 'testing|pgregory.net/[^ ]+|go.uber.org/goleak|github.com/(redis|google/go-cmp|rogpeppe)/[^ ]+' 'ringcore/(vnodes/vnodetest|vnodes/internal/storagetest|vnodes/host/internal/hosttest|internal/testkit/[^ ]*|ringcoretest)' 'tests are not part of the program'
 

@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/backup/archive/store"
+	"github.com/ringcore/ringcore/internal/archive/store"
 )
 
 // A backup's parts are read at different moments. Its changes are what was written to exact records meanwhile, up to a

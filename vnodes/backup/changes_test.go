@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/backup/archive/store"
+	"github.com/ringcore/ringcore/internal/archive/store"
 )
 
 func TestChangesReplaceOlderRecords(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/internal/kv/kvcall"
-	"github.com/ringcore/ringcore/internal/platform/memory"
+	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 

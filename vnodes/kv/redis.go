@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/platform/fastpath"
-	"github.com/ringcore/ringcore/internal/platform/memory"
-	"github.com/ringcore/ringcore/internal/security/auth"
+	"github.com/ringcore/ringcore/internal/auth"
+	"github.com/ringcore/ringcore/internal/fastpath"
+	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/vnodes/kv/feed"
 	"github.com/ringcore/ringcore/vnodes/kv/internal/resp"
 )

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringcore/ringcore/internal/security/auth"
+	"github.com/ringcore/ringcore/internal/auth"
 	"github.com/ringcore/ringcore/vnodes/kv/internal/resp"
 )
 

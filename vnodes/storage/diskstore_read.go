@@ -3,8 +3,8 @@ package storage
 import (
 	"bytes"
 
-	"github.com/ringcore/ringcore/internal/platform/fastpath"
-	"github.com/ringcore/ringcore/internal/platform/memory"
+	"github.com/ringcore/ringcore/internal/fastpath"
+	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/storage/internal/bolt"
 	"github.com/ringcore/ringcore/vnodes/storage/internal/cache"

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/cli/internal/base"
-	"github.com/ringcore/ringcore/internal/backup/archive"
+	"github.com/ringcore/ringcore/internal/archive"
 )
 
 // planAt returns the state of a moment, and refuses one that the archive does not have.

@@ -9,7 +9,7 @@ import (
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/cli/internal/base"
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/backup/archive"
+	"github.com/ringcore/ringcore/internal/archive"
 	"github.com/ringcore/ringcore/internal/backup/backupclient"
 	"github.com/ringcore/ringcore/internal/backup/restore"
 )

@@ -10,10 +10,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringcore/ringcore/cli/internal/base"
-	"github.com/ringcore/ringcore/internal/backup/archive"
-	"github.com/ringcore/ringcore/internal/backup/archive/agekey"
-	"github.com/ringcore/ringcore/internal/backup/archive/s3"
-	"github.com/ringcore/ringcore/internal/backup/archive/store"
+	"github.com/ringcore/ringcore/internal/archive"
+	"github.com/ringcore/ringcore/internal/archive/agekey"
+	"github.com/ringcore/ringcore/internal/archive/s3"
+	"github.com/ringcore/ringcore/internal/archive/store"
 	"github.com/ringcore/ringcore/vnodes/backup"
 )
 

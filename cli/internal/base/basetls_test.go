@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringcore/ringcore/internal/platform/network"
-	"github.com/ringcore/ringcore/internal/security/certs"
+	"github.com/ringcore/ringcore/internal/certs"
+	"github.com/ringcore/ringcore/internal/network"
 )
 
 // The hint after a failed handshake is about what has failed.

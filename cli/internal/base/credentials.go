@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/socket"
-	"github.com/ringcore/ringcore/internal/security/certs"
+	"github.com/ringcore/ringcore/internal/certs"
 )
 
 // ClientTLS is the TLS of --certs-dir; nil without it.

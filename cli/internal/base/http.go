@@ -18,7 +18,7 @@ import (
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/platform/network"
+	"github.com/ringcore/ringcore/internal/network"
 	"github.com/ringcore/ringcore/internal/platform/system"
 )
 

@@ -18,7 +18,7 @@ import (
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/cli/internal/base"
-	"github.com/ringcore/ringcore/internal/security/certs"
+	"github.com/ringcore/ringcore/internal/certs"
 )
 
 // Variables that OpenTelemetry defines for every program that exports traces. Each of those of OTLP has a form for traces alone,

@@ -15,7 +15,7 @@ import (
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/cli/internal/base"
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/platform/fastpath"
+	"github.com/ringcore/ringcore/internal/fastpath"
 )
 
 // applyTestSettings lets the environment of a test change the clock and the version, and set failpoints.

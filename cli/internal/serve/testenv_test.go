@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/ringcore/ringcore/cli/internal/base"
-	"github.com/ringcore/ringcore/internal/platform/fastpath"
+	"github.com/ringcore/ringcore/internal/fastpath"
 )
 
 func TestOffFromEnvironment(t *testing.T) {

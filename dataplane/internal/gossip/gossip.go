@@ -18,8 +18,8 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/internal/transport"
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/platform/memory"
-	"github.com/ringcore/ringcore/internal/platform/network"
+	"github.com/ringcore/ringcore/internal/memory"
+	"github.com/ringcore/ringcore/internal/network"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 )

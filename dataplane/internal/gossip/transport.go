@@ -16,8 +16,8 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/ringcore/ringcore/dataplane/socket"
-	"github.com/ringcore/ringcore/internal/platform/memory"
-	"github.com/ringcore/ringcore/internal/platform/network"
+	"github.com/ringcore/ringcore/internal/memory"
+	"github.com/ringcore/ringcore/internal/network"
 	"github.com/ringcore/ringcore/internal/platform/system"
 )
 

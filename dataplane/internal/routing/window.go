@@ -11,8 +11,8 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/internal/meter"
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/platform/fastpath"
-	"github.com/ringcore/ringcore/internal/platform/memory"
+	"github.com/ringcore/ringcore/internal/fastpath"
+	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 

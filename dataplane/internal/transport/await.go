@@ -9,7 +9,7 @@ import (
 	"sync"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/security/auth"
+	"github.com/ringcore/ringcore/internal/auth"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 

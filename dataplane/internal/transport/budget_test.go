@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/platform/memory"
+	"github.com/ringcore/ringcore/internal/memory"
 )
 
 // awaitTaken lets what is in transit arrive, and checks what is taken of b then.

@@ -12,9 +12,9 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/platform/memory"
+	"github.com/ringcore/ringcore/internal/auth"
+	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/internal/platform/outbox"
-	"github.com/ringcore/ringcore/internal/security/auth"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/platform/network"
+	"github.com/ringcore/ringcore/internal/network"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 

@@ -16,11 +16,11 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/platform/fastpath"
-	"github.com/ringcore/ringcore/internal/platform/memory"
+	"github.com/ringcore/ringcore/internal/auth"
+	"github.com/ringcore/ringcore/internal/fastpath"
+	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/internal/platform/outbox"
 	"github.com/ringcore/ringcore/internal/platform/system"
-	"github.com/ringcore/ringcore/internal/security/auth"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 

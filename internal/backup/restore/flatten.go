@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/backup/archive"
-	"github.com/ringcore/ringcore/internal/backup/archive/store"
+	"github.com/ringcore/ringcore/internal/archive"
+	"github.com/ringcore/ringcore/internal/archive/store"
 	"github.com/ringcore/ringcore/internal/backup/backupclient"
 	"github.com/ringcore/ringcore/internal/backup/rounds"
 	"github.com/ringcore/ringcore/metadata/ring"

@@ -8,7 +8,7 @@ import (
 	"fmt"
 	"math"
 
-	"github.com/ringcore/ringcore/internal/backup/archive"
+	"github.com/ringcore/ringcore/internal/archive"
 	"github.com/ringcore/ringcore/internal/backup/rounds"
 )
 

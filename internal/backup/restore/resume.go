@@ -8,7 +8,7 @@ import (
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/backup/archive"
+	"github.com/ringcore/ringcore/internal/archive"
 )
 
 // Reached returns the newest segment of which the cluster may have records; 0 if it has imported none.

@@ -6,7 +6,7 @@ import (
 	"io/fs"
 
 	"github.com/ringcore/ringcore/admin"
-	"github.com/ringcore/ringcore/internal/backup/archive"
+	"github.com/ringcore/ringcore/internal/archive"
 	"github.com/ringcore/ringcore/internal/backup/backupclient"
 )
 

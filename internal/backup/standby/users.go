@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/ringcore/ringcore/internal/backup/archive"
+	"github.com/ringcore/ringcore/internal/archive"
 )
 
 // importUsers gives the cluster the users as of a segment, if the importer is to do that and they have changed.

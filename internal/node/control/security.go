@@ -7,8 +7,8 @@ import (
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/auth"
 	"github.com/ringcore/ringcore/internal/platform/system"
-	"github.com/ringcore/ringcore/internal/security/auth"
 	"github.com/ringcore/ringcore/metadata"
 )
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/admin"
-	"github.com/ringcore/ringcore/internal/security/certs"
+	"github.com/ringcore/ringcore/internal/certs"
 )
 
 // Users lists the users that have a token.

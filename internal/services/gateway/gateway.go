@@ -16,7 +16,7 @@ import (
 	"github.com/ringcore/ringcore/admin/problem"
 	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/platform/memory"
+	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/internal/services/jsoncall"
 	"github.com/ringcore/ringcore/internal/services/stream"
 	"github.com/ringcore/ringcore/vnodes"

@@ -20,7 +20,7 @@ import (
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/client"
-	"github.com/ringcore/ringcore/internal/security/certs"
+	"github.com/ringcore/ringcore/internal/certs"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
 )

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/fastpath"
 	"github.com/ringcore/ringcore/internal/node"
-	"github.com/ringcore/ringcore/internal/platform/fastpath"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/internal/testkit/workload"

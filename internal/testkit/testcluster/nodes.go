@@ -10,8 +10,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/certs"
 	"github.com/ringcore/ringcore/internal/node"
-	"github.com/ringcore/ringcore/internal/security/certs"
 	"github.com/ringcore/ringcore/internal/testkit/sim"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
 )

@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/ringcore/ringcore/internal/platform/fastpath"
+	"github.com/ringcore/ringcore/internal/fastpath"
 )
 
 // allTrials pairs each fast path with the loads that it was built for. A path is kept only if it gains 5 % on one of

@@ -13,7 +13,7 @@ import (
 
 	"github.com/ringcore/ringcore/client"
 	"github.com/ringcore/ringcore/client/load"
-	"github.com/ringcore/ringcore/internal/platform/fastpath"
+	"github.com/ringcore/ringcore/internal/fastpath"
 )
 
 const bucket = "bench"

@@ -5,7 +5,7 @@ import (
 	"runtime"
 	"time"
 
-	"github.com/ringcore/ringcore/internal/platform/fastpath"
+	"github.com/ringcore/ringcore/internal/fastpath"
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 )
 

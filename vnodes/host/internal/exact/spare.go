@@ -3,7 +3,7 @@ package exact
 import (
 	"time"
 
-	"github.com/ringcore/ringcore/internal/platform/fastpath"
+	"github.com/ringcore/ringcore/internal/fastpath"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/consensus"
 )

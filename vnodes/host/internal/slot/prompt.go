@@ -2,7 +2,7 @@ package slot
 
 import (
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/platform/fastpath"
+	"github.com/ringcore/ringcore/internal/fastpath"
 )
 
 // A prompt request runs on the connection's reader goroutine, which saves waking the

@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/fastpath"
 	"github.com/ringcore/ringcore/internal/kv/kvcall"
-	"github.com/ringcore/ringcore/internal/platform/fastpath"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 	"github.com/ringcore/ringcore/vnodes/kv/internal/caller"
 	"github.com/ringcore/ringcore/vnodes/kv/internal/engine"

@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/socket"
-	"github.com/ringcore/ringcore/internal/platform/fastpath"
-	"github.com/ringcore/ringcore/internal/platform/memory"
-	"github.com/ringcore/ringcore/internal/security/auth"
+	"github.com/ringcore/ringcore/internal/auth"
+	"github.com/ringcore/ringcore/internal/fastpath"
+	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/vnodes/kv/feed"
 	"github.com/ringcore/ringcore/vnodes/kv/internal/caller"
 	"github.com/ringcore/ringcore/vnodes/kv/internal/script"

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ringcore/ringcore/internal/security/auth"
+	"github.com/ringcore/ringcore/internal/auth"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 	"github.com/ringcore/ringcore/vnodes/kv/internal/engine"
 )

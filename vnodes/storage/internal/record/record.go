@@ -7,7 +7,7 @@ import (
 	"hash/crc32"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/platform/memory"
+	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/internal/bridge"
 )

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringcore/ringcore/internal/backup/archive/store"
+	"github.com/ringcore/ringcore/internal/archive/store"
 )
 
 // rewrite changes the head of segment n.

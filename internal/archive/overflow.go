@@ -6,7 +6,7 @@ import (
 	"errors"
 	"io"
 
-	"github.com/ringcore/ringcore/internal/backup/archive/store"
+	"github.com/ringcore/ringcore/internal/archive/store"
 )
 
 // A segment's head comes first and is known last, so the blocks of a round wait somewhere: in memory, beyond that in a

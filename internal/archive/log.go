@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ringcore/ringcore/internal/backup/archive/store"
+	"github.com/ringcore/ringcore/internal/archive/store"
 	"github.com/ringcore/ringcore/internal/platform/system"
 )
 

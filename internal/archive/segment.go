@@ -10,7 +10,7 @@ import (
 	"io/fs"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/backup/archive/store"
+	"github.com/ringcore/ringcore/internal/archive/store"
 )
 
 // The file of a segment, and of a base's part, is

@@ -12,7 +12,7 @@ import (
 
 	"filippo.io/age"
 
-	"github.com/ringcore/ringcore/internal/backup/archive/store"
+	"github.com/ringcore/ringcore/internal/archive/store"
 )
 
 // ErrRecipients matches the errors that say why no file can be written to a Key's recipients.

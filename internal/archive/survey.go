@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ringcore/ringcore/internal/backup/archive/store"
+	"github.com/ringcore/ringcore/internal/archive/store"
 )
 
 // Survey says which moments of an archive have all their files. It rests on listings and a few heads, and so does not

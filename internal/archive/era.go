@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/ringcore/ringcore/internal/backup/archive/store"
+	"github.com/ringcore/ringcore/internal/archive/store"
 )
 
 // An era is a row of segments whose times do not go back. A new one begins when the cluster's clocks were set back, and

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/ringcore/ringcore/internal/backup/archive/store"
+	"github.com/ringcore/ringcore/internal/archive/store"
 )
 
 // prune deletes what no moment from oldest on needs. The oldest segments go first and the bases last, so that after

@@ -6,7 +6,7 @@ import (
 	"io/fs"
 	"time"
 
-	"github.com/ringcore/ringcore/internal/backup/archive/store"
+	"github.com/ringcore/ringcore/internal/archive/store"
 )
 
 // What an audit may cost. It lists the newest base each time, and all files when a pause that grows with their number

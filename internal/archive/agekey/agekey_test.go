@@ -8,7 +8,7 @@ import (
 
 	"filippo.io/age"
 
-	"github.com/ringcore/ringcore/internal/backup/archive/store"
+	"github.com/ringcore/ringcore/internal/archive/store"
 )
 
 func newKey(t *testing.T) (key *Key, public string) {

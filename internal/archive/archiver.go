@@ -12,7 +12,7 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/ringcore/ringcore/internal/backup/archive/store"
+	"github.com/ringcore/ringcore/internal/archive/store"
 	"github.com/ringcore/ringcore/internal/platform/system"
 )
 

@@ -14,7 +14,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	sdk "github.com/aws/aws-sdk-go-v2/service/s3"
 
-	"github.com/ringcore/ringcore/internal/backup/archive/store"
+	"github.com/ringcore/ringcore/internal/archive/store"
 )
 
 // Scheme begins the URL of a folder in a bucket.

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ringcore/ringcore/internal/backup/archive/store"
+	"github.com/ringcore/ringcore/internal/archive/store"
 )
 
 // An encrypted archive has a copy of its label for each roster that it has had, encrypted to the keys of that roster:
