@@ -19,6 +19,9 @@ const (
 	CodeCorrupt     = wire.Corrupt     // stored data is invalid
 	CodeUnavailable = wire.Unavailable // something that the request needs is unreachable now
 	CodeBusy        = wire.Busy        // the request must wait; it is retried until its deadline
+
+	// CodeNotSupported says that only another release can serve the request.
+	CodeNotSupported = wire.NotSupported
 )
 
 // Errors to test for with errors.Is. After ErrQuorum, ErrMaybe or ErrDeadline a command may have run:

@@ -132,7 +132,7 @@ func apiServices(n *node.Node) (calls []apiCall) {
 		"GET /v1/services/bank ", "GET /v1/services/bank/openapi.json ", "GET /v1/activity/bank ", "GET /v1/pending/bank ", "GET /v1/parked/bank ",
 		`POST /v1/parked/bank/retry {"all":true}`, `POST /v1/parked/bank/drop {"all":true}`,
 		"POST /v1/pending/bank/pause ", `POST /v1/pending/bank/park {"all":true}`, `POST /v1/pending/bank/drop {"all":true}`,
-		"POST /v1/pending/bank/resume ", "GET /v1/state/bank?key=ann ",
+		"POST /v1/pending/bank/resume ", "GET /v1/state/bank?key=ann ", "POST /v1/migrate/bank {}",
 	} {
 		words := strings.Split(line, " ")
 		calls = append(calls, apiCall{node: n, method: words[0], path: words[1], body: words[2], want: 200})
