@@ -87,7 +87,7 @@ func (f Workflow[A, R]) Result(ctx context.Context, on typed.Caller, key string)
 		}
 		last = err
 	}
-	return zero, cmp.Or(ctx.Err(), last, error(ringcore.ErrUnavailable))
+	return zero, cmp.Or(ctx.Err(), last, ringcore.ErrUnavailable)
 }
 
 func transient(err error) bool {
