@@ -1,5 +1,5 @@
 # Makes the cluster in kubernetes.yaml, if it is new or demoted, a standby. It uses the secrets that
-# kubernetes-archiver.yaml describes. After a promotion the follower ends, and is refused when it is started again:
+# kubernetes-archiver.yaml describes. After a promotion the importer ends, and is refused when it is started again:
 #   kubectl scale deployment ringcore-follower --replicas 0      and --replicas 1 after a demotion
 apiVersion: apps/v1
 kind: Deployment
