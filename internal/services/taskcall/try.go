@@ -18,8 +18,8 @@ var ErrFenced = fmt.Errorf("%w: this try of the task is over, and its command ha
 type Try interface {
 	// Command runs cmd for the task's key, unless the try is over. It fails if service is not the task's.
 	Command(ctx context.Context, service string, cmd []byte) (reply []byte, err error)
-	// Node is the id of the node that runs the try.
-	Node() string
+	// Process is equal for the tries that one node runs between its start and its end.
+	Process() any
 	Logger() *slog.Logger
 }
 

@@ -40,7 +40,8 @@ var (
 		Timeout: 800 * time.Millisecond, Retry: typed.Retry{Tries: 2}, AtOnce: 1,
 	}
 
-	toiling sync.Map // how many tasks run, by node
+	// toiling has how many tasks run, by process. Those of a node that the simulator has killed may outlast its restart.
+	toiling sync.Map
 )
 
 func jobMethods() typed.Methods {
@@ -100,7 +101,7 @@ func onShowJob(tx *ringcore.Tx, _ none) (*job, error) {
 // onToil reports twice, whether or not its context has ended, and may succeed even then.
 func onToil(ctx context.Context, _ typed.Run, _ none) (none, error) {
 	try, _ := taskcall.TryOf(ctx)
-	count, _ := toiling.LoadOrStore(try.Node(), new(atomic.Int64))
+	count, _ := toiling.LoadOrStore(try.Process(), new(atomic.Int64))
 	running := count.(*atomic.Int64)
 	atOnce := int(running.Add(1))
 	defer running.Add(-1)

@@ -47,8 +47,8 @@ func newTry(r *runner, c *calls.Call, term uint64) *taskTry {
 
 func (t *taskTry) end() { t.cancel(nil) }
 
-// Node implements taskcall.Try.
-func (t *taskTry) Node() string { return string(t.r.Node) }
+// Process implements taskcall.Try.
+func (t *taskTry) Process() any { return t.r.Handlers }
 
 // run runs the task, and decides what follows.
 func (t *taskTry) run() tasks.Outcome {
