@@ -190,8 +190,8 @@ func (h *outbound) size() (n int64) {
 }
 
 // closeStreams breaks the streams, so that whoever waits for them stops.
-func (h *outbound) closeStreams() {
-	for _, p := range h.pipes {
+func closeStreams(pipes []*transfer.Pipe) {
+	for _, p := range pipes {
 		p.Close()
 	}
 }
@@ -203,7 +203,7 @@ func (h *outbound) release(ctx context.Context, err error) {
 			p.CollectAcks()
 		}
 	}
-	h.closeStreams()
+	closeStreams(h.pipes)
 	for _, x := range h.shares[:h.started] {
 		if h.progress != proposed {
 			x.v.Do(func(v *slot.Vnode) { v.TellHandoff(h.d.Session.To, false) })

@@ -131,7 +131,7 @@ func (h *outbound) openStage(ctx context.Context, to ring.NodeID) error {
 	if err := h.dial(ctx, to, open, &has); err != nil || h.adopt(&has) {
 		return err
 	}
-	h.closeStreams()
+	closeStreams(h.pipes)
 	h.pipes = nil
 	for _, x := range h.shares {
 		x.folded = nil

@@ -78,7 +78,8 @@ func (h *outbound) awaitSeal(ctx context.Context) error {
 func (h *outbound) seal(ctx context.Context) error {
 	h.d.Enter("sealed")
 	h.progress = sealed
-	late := time.AfterFunc(h.source.Config.SealTimeout, h.closeStreams)
+	pipes := h.pipes // the timer's goroutine may outlast this attempt
+	late := time.AfterFunc(h.source.Config.SealTimeout, func() { closeStreams(pipes) })
 	defer late.Stop()
 	if err := errors.Join(h.pauseWrites(ctx), h.source.Failpoint(wire.SourceSealed)); err != nil {
 		return err
