@@ -1,7 +1,6 @@
 package random
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -61,13 +60,7 @@ func (r *run) stallHandler() {
 	if hangs {
 		want = 0
 		r.c.AwaitLevel(r.running(), admin.Degraded, stalling.Name, fmt.Sprintf("key %q", key))
-		r.insist("drop the parked stall", func(at *node.Node) error {
-			done, err := at.Admin().(admin.ServiceOperator).Unpark(r.ctx(), relayName, admin.UnparkRequest{All: true}, true)
-			if err == nil && done.Calls == 0 {
-				err = errors.New("nothing is parked")
-			}
-			return err
-		})
+		r.dropStall()
 	}
 	r.hold(st.Takes) // by then an abandoned one has tried to write
 	r.insist("read the station", func(at *node.Node) error {
@@ -75,6 +68,22 @@ func (r *run) stallHandler() {
 		if runs := len(slices.DeleteFunc(s.Stalled, func(name string) bool { return name != st.Name })); err == nil && runs != want {
 			err = fmt.Errorf("%s has been committed %d times, want %d", st.Name, runs, want)
 		}
+		return err
+	})
+}
+
+// dropStall waits until a stall is parked, and drops it. A drop may take effect although its request times out, so only
+// the listing shows that there was one.
+func (r *run) dropStall() {
+	r.insist("find the parked stall", func(at *node.Node) error {
+		parked, err := at.Admin().(admin.ServiceOperator).DeferredCalls(r.ctx(), relayName, admin.DeferredQuery{Parked: true, Limit: 2})
+		if err == nil && (parked.Total != 1 || parked.Calls[0].Method != stalling.Name) {
+			err = fmt.Errorf("parked: %+v", parked)
+		}
+		return err
+	})
+	r.insist("drop the parked stall", func(at *node.Node) error {
+		_, err := at.Admin().(admin.ServiceOperator).Unpark(r.ctx(), relayName, admin.UnparkRequest{All: true}, true)
 		return err
 	})
 }
