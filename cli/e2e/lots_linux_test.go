@@ -194,13 +194,20 @@ func TestSoakLots(t *testing.T) {
 	say("%d lots, each closed and credited once; nothing is pending; lateness: median %v, most %v", len(late), late[len(late)/2], late[len(late)-1])
 }
 
-// openLot opens lot i, whose seller has no other, and repeats the call for up to a minute.
+// openLot opens lot i, whose seller has no other.
 func openLot(ctx context.Context, cl *client.Client, i int, ends time.Time) error {
+	return persist(ctx, func(ctx context.Context) error {
+		_, err := lots.Open.Do(ctx, typed.Client(cl), strconv.Itoa(i), lots.Lot{Seller: strconv.Itoa(i), Price: i + 1, Ends: ends})
+		return err
+	})
+}
+
+// persist repeats a call until it succeeds, for up to a minute.
+func persist(ctx context.Context, call func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	for ; ; time.Sleep(50 * time.Millisecond) {
-		_, err := lots.Open.Do(ctx, typed.Client(cl), strconv.Itoa(i), lots.Lot{Seller: strconv.Itoa(i), Price: i + 1, Ends: ends})
-		if err == nil || ctx.Err() != nil {
+		if err := call(ctx); err == nil || ctx.Err() != nil {
 			return err
 		}
 	}

@@ -17,20 +17,14 @@ import (
 // benchRest measures what a million timers and 10,000 subscribers cost while nothing happens. An empty cluster runs
 // beside theirs.
 func benchRest(c *lotsCluster) {
-	const keys, timers, window = 10_000, 1_000_000, 10 * time.Second
+	const keys, timers = 10_000, 1_000_000
 	empty := startLots(c.t)
 	c.all(keys, func(ctx context.Context, on typed.Caller, i int) error {
 		_, err := lots.Remind.Do(ctx, on, strconv.Itoa(i), timers/keys)
 		return err
 	})
-	cpu := func() (ratio float64, used time.Duration) {
-		a, b := cpuOf(c.t, c.nodes...), cpuOf(c.t, empty.nodes...)
-		time.Sleep(window)
-		used = cpuOf(c.t, c.nodes...) - a
-		return float64(used) / float64(cpuOf(c.t, empty.nodes...)-b), (used / (window / time.Second)).Round(10 * time.Microsecond)
-	}
 	time.Sleep(restPause)
-	ratio, used := cpu()
+	ratio, used := c.cpuBeside(empty)
 	say("CPU with a million timers, to an empty cluster's: %.2f (%v a second)", ratio, used)
 	withTimers := c.liveMemory()
 	each := (withTimers - empty.liveMemory()) / timers
@@ -38,11 +32,22 @@ func benchRest(c *lotsCluster) {
 
 	own := ownMemory()
 	c.follow(keys)
-	time.Sleep(window)
-	ratio, used = cpu()
+	time.Sleep(restWindow)
+	ratio, used = c.cpuBeside(empty)
 	bar(c.t, ratio <= 1.2, "CPU with a million timers and 10,000 subscribers, to an empty cluster's: %.2f (%v a second); goal 1.2", ratio, used)
 	inNodes, inClient := (c.liveMemory()-withTimers)/keys, (ownMemory()-own)/keys
 	bar(c.t, inNodes+inClient < 20_000, "memory of a subscriber: %d B in the nodes and %d B in the client; goal under 20 kB", inNodes, inClient)
+}
+
+const restWindow = 10 * time.Second
+
+// cpuBeside returns the CPU time that c's nodes use in a second, and its ratio to that of another cluster.
+func (c *lotsCluster) cpuBeside(other *lotsCluster) (ratio float64, used time.Duration) {
+	own, others := cpuOf(c.t, c.nodes...), cpuOf(c.t, other.nodes...)
+	time.Sleep(restWindow)
+	own = cpuOf(c.t, c.nodes...) - own
+	others = cpuOf(c.t, other.nodes...) - others
+	return float64(own) / float64(others), (own / (restWindow / time.Second)).Round(10 * time.Microsecond)
 }
 
 // restPause lets the nodes write their memtables to their files, which they begin after 30 to 60 s.

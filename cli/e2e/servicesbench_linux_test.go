@@ -37,19 +37,24 @@ const (
 	serviceTurn    = 500 * time.Millisecond
 )
 
-// TestServicesBench is make bench NAME=services. Each row has a new cluster.
+// TestServicesBench is make bench NAME=services.
 func TestServicesBench(t *testing.T) {
 	testenv.Bench(t, "services")
-	known := slices.Sorted(maps.Keys(serviceRows))
+	runRows(t, serviceRows)
+}
+
+// runRows runs the rows that ONLY names, or all. Each has a new cluster.
+func runRows(t *testing.T, all map[string]func(*lotsCluster)) {
+	known := slices.Sorted(maps.Keys(all))
 	rows := testenv.Only()
 	if rows == nil {
 		rows = known
 	}
-	if i := slices.IndexFunc(rows, func(row string) bool { return serviceRows[row] == nil }); i >= 0 {
+	if i := slices.IndexFunc(rows, func(row string) bool { return all[row] == nil }); i >= 0 {
 		t.Fatalf("there is no row %q: choose from %s", rows[i], strings.Join(known, ","))
 	}
 	for _, row := range rows {
-		t.Run(row, func(t *testing.T) { serviceRows[row](startLots(t)) })
+		t.Run(row, func(t *testing.T) { all[row](startLots(t)) })
 	}
 }
 

@@ -23,6 +23,20 @@ job-services() { ## the goals of timers, messages, following and HTTP; ONLY=coun
 	tests TestServicesBench ./cli/e2e
 }
 
+job-workflows() { ## workflows against DBOS and Restate; needs Linux, root, PostgreSQL and npm; ONLY=dbos,restate,replay,waiting ROUNDS=11
+	local folder installed=${XDG_CACHE_HOME:-$HOME/.cache}/ringcore-ci/restate
+	if [[ ${ONLY:-restate} = *restate* && ! -d $installed/node_modules ]]; then
+		mkdir -p "$installed"
+		npm install --prefix "$installed" --no-audit --no-fund --ignore-scripts @restatedev/restate-server@1.8.1
+	fi
+	for folder in /usr/lib/postgresql/*/bin "$installed"/node_modules/@restatedev/restate-server-linux-*/bin; do
+		PATH=$folder:$PATH
+	done
+	GOWORK=off "$GO" build -C testdata/bench/rivals -o "$RINGCORE_TEST_PROGRAMS/rivals"
+	build-lots
+	RINGCORE_TEST_ROUNDS=${ROUNDS:-11} isolated -test.run '^TestWorkflowsBench$'
+}
+
 job-release() { ## a typed counter, puts and gets against the last release, in paired turns; the goal is 0.95; ROUNDS=21
 	local release=${releases[${#releases[@]} - 1]}
 	build-lots

@@ -44,6 +44,15 @@ tests() {
 	"$GO" test -vet=off -count=1 -timeout 0 -v -run "^$1\$" ${TESTFLAGS:-} "${@:2}"
 }
 
+# isolated FLAG... runs tests of cli/e2e, and the servers that they start, in a network namespace that has only loopback.
+isolated() {
+	local namespace=(unshare --net)
+	command -v ip >/dev/null || { echo "install iproute2: its ip sets the namespace up" >&2 && exit 1; }
+	[ "$(id -u)" = 0 ] || namespace+=(--map-root-user)
+	"$GO" test -vet=off -c -o "$work/test" ./cli/e2e
+	(cd cli/e2e && "${namespace[@]}" sh -c 'ip link set lo up && exec "$@"' sh "$work/test" -test.v "$@")
+}
+
 # checkout COMMIT unpacks that commit into $work/COMMIT. In a copy without the history it says so, and fails.
 checkout() {
 	if git cat-file -e "$1^{commit}" 2>/dev/null; then

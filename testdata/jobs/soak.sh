@@ -109,6 +109,11 @@ job-lots() { ## real processes: timers close lots and messages credit wallets, e
 	tests TestSoakLots ./cli/e2e
 }
 
+job-orders() { ## real processes: workflows conserve stock and money through kill -9, a join and an upgrade that adds a step; COUNT=100000
+	build-lots
+	tests TestSoakOrders ./cli/e2e
+}
+
 job-resize() { ## real processes resize under load and kill -9, with the Go clients of the releases; ROUNDS=3
 	local release
 	build-lots
@@ -124,21 +129,14 @@ job-resize() { ## real processes resize under load and kill -9, with the Go clie
 }
 
 job-s3() { ## switch-over and loss of a site under load, through SeaweedFS's S3; needs Linux and micromamba; ONLY=backups|sites ROUNDS=1
-	local weed installed=${XDG_CACHE_HOME:-$HOME/.cache}/ringcore-ci/seaweedfs namespace=(unshare --net)
+	local weed installed=${XDG_CACHE_HOME:-$HOME/.cache}/ringcore-ci/seaweedfs
 	if ! weed=$(PATH=$PATH:$installed/bin command -v weed); then
 		command -v micromamba >/dev/null || { echo "install SeaweedFS's weed, or micromamba, which then installs it" >&2 && exit 1; }
 		micromamba create --yes --quiet --prefix "$installed" --override-channels --channel conda-forge seaweedfs
 		weed=$installed/bin/weed
 	fi
 	ln -s "$weed" "$RINGCORE_TEST_PROGRAMS/weed"
-
-	# The test starts the server, in a network namespace that has only loopback.
-	command -v ip >/dev/null || { echo "install iproute2: its ip sets the namespace up" >&2 && exit 1; }
-	[ "$(id -u)" = 0 ] || namespace+=(--map-root-user)
-	"$GO" test -vet=off -c -o "$work/test" ./cli/e2e
-	cd cli/e2e
-	"${namespace[@]}" sh -c 'ip link set lo up && exec "$@"' sh \
-		"$work/test" -test.v -test.timeout 20m -test.count "${ROUNDS:-1}" -test.run "^TestSoakSite\$/${ONLY:-}"
+	isolated -test.timeout 20m -test.count "${ROUNDS:-1}" -test.run "^TestSoakSite\$/${ONLY:-}"
 }
 
 # seeds N PACKAGE PATTERN runs the tests with N seeds in a row, and prints each failure when it happens. Each seed

@@ -16,6 +16,13 @@ func main() {
 	if os.Getenv(lots.CatalogsEnv) != "" {
 		services = append(services, lots.Small.Service(), lots.Large.Service())
 	}
+	if os.Getenv(lots.FlowsEnv) != "" {
+		services = append(services, lots.Flows())
+	}
+	if bank := os.Getenv(lots.BankEnv); bank != "" {
+		shop := lots.Shop{Bank: bank, Gifts: os.Getenv(lots.GiftsEnv) != ""}
+		services = append(services, shop.Services()...)
+	}
 	cli.Program{
 		Config: ringcore.Config{Services: services},
 		Handler: func(*ringcore.Node) http.Handler {

@@ -1,0 +1,103 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"log/slog"
+	"math/rand/v2"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	restate "github.com/restatedev/sdk-go"
+	"github.com/restatedev/sdk-go/server"
+)
+
+const restateNodes = 3
+
+// restateConfig is that of a node, by its number. As in Ringcore, a write is on two disks, and one node may fail.
+const restateConfig = `
+node-name = "n%[1]d"
+cluster-name = "bench"
+auto-provision = %[2]t
+default-replication = 2
+disable-telemetry = true
+log-filter = "warn"
+bind-address = "127.0.0.1:512%[1]d"
+advertised-address = "http://127.0.0.1:512%[1]d"
+metadata-client.addresses = ["http://127.0.0.1:5120", "http://127.0.0.1:5121", "http://127.0.0.1:5122"]
+admin.bind-address = "127.0.0.1:907%[1]d"
+ingress.bind-address = "127.0.0.1:808%[1]d"
+`
+
+// startRestate starts three nodes of Restate. The workflow runs in this process.
+func startRestate(ctx context.Context, s *site) (counter, error) {
+	serveWorkflow(ctx, s)
+	for i := range restateNodes {
+		config := filepath.Join(s.dir, fmt.Sprint("n", i, ".toml"))
+		if err := os.WriteFile(config, fmt.Appendf(nil, restateConfig, i, i == 0), 0o600); err != nil {
+			return nil, err
+		}
+		if err := s.start(exec.Command("restate-server", "--config-file", config), os.Kill); err != nil {
+			return nil, err
+		}
+	}
+	count := func(key string, steps int) (int, error) {
+		reply, err := post(fmt.Sprintf("http://127.0.0.1:808%d/count/%s/run", rand.N(restateNodes), key), strconv.Itoa(steps))
+		if err != nil {
+			return 0, err
+		}
+		return strconv.Atoi(strings.TrimSpace(reply))
+	}
+	return count, s.until(func() error {
+		if _, err := post("http://127.0.0.1:9070/deployments", `{"uri": "http://127.0.0.1:9080"}`); err != nil {
+			return err
+		}
+		_, err := load(count, 64, 1, 2*time.Second) // all nodes and partitions serve
+		return err
+	})
+}
+
+func serveWorkflow(ctx context.Context, s *site) {
+	workflow := restate.NewWorkflow("count").Handler("run", restate.NewWorkflowHandler(countInRestate))
+	ctx, cancel := context.WithCancel(ctx)
+	var serving sync.WaitGroup
+	serving.Go(func() {
+		err := server.NewRestate().WithLogger(slog.DiscardHandler, true).Bind(workflow).Start(ctx, "127.0.0.1:9080")
+		fmt.Fprintln(s.log, "the workflow's server has ended:", err)
+	})
+	s.stops = append(s.stops, serving.Wait, cancel)
+}
+
+func countInRestate(ctx restate.WorkflowContext, steps int) (int, error) {
+	n := 0
+	for n < steps {
+		next, err := restate.Run(ctx, func(restate.RunContext) (int, error) { return n + 1, nil })
+		if err != nil {
+			return 0, err
+		}
+		n = next
+	}
+	return n, nil
+}
+
+var restateClient = http.Client{Timeout: 30 * time.Second, Transport: &http.Transport{MaxIdleConnsPerHost: 64}}
+
+func post(url, body string) (string, error) {
+	res, err := restateClient.Post(url, "application/json", strings.NewReader(body))
+	if err != nil {
+		return "", err
+	}
+	defer res.Body.Close()
+	reply, err := io.ReadAll(res.Body)
+	if err == nil && res.StatusCode >= http.StatusMultipleChoices {
+		err = fmt.Errorf("%s: %s: %s", url, res.Status, reply)
+	}
+	return string(reply), err
+}
