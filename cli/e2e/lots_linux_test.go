@@ -28,6 +28,8 @@ type lotsCluster struct {
 	nodes   []*process
 	bare    []string // where the nodes serve a handler that does nothing
 	dir     string   // of the nodes' failpoint files; empty for none
+
+	turnLength time.Duration // of callers
 }
 
 // startLots starts three nodes with the services of testdata/bench/lots.
@@ -43,7 +45,7 @@ func startLotsWithFailpoints(t *testing.T, dir string) *lotsCluster {
 
 func startLotsOf(t *testing.T, program, dir string) *lotsCluster {
 	t.Helper()
-	c := &lotsCluster{benchNode: &benchNode{t: t}, program: program, dir: dir}
+	c := &lotsCluster{benchNode: &benchNode{t: t}, program: program, dir: dir, turnLength: serviceTurn}
 	for range 3 {
 		c.add()
 	}

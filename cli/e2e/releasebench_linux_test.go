@@ -2,17 +2,23 @@ package e2e
 
 import (
 	"testing"
+	"time"
 
 	"github.com/ringcore/ringcore/client"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/testdata/bench/lots"
 )
 
+// releaseTurn is short, since a shared machine changes its speed within a second by more than the goal allows.
+const releaseTurn = 80 * time.Millisecond
+
 // TestReleaseBench is make bench NAME=release. One client's code loads both clusters.
 func TestReleaseBench(t *testing.T) {
 	testenv.Bench(t, "release")
 	current := startLots(t)
 	released := startLotsOf(t, testenv.Program(t, "released-lots", "make bench NAME=release"), "")
+	current.turnLength = releaseTurn
+	released.turnLength = releaseTurn
 	compare := func(what string, a, b turn) {
 		ratio, rates := current.compare(a, b)
 		bar(t, ratio >= 0.95, "%s, to those of the last release: %s; goal 0.95", what, rates)

@@ -58,7 +58,7 @@ func runRows(t *testing.T, all map[string]func(*lotsCluster)) {
 	}
 }
 
-// A turn is a load of about half a second. It returns how many operations it has done.
+// A turn is a short load. It returns how many operations it has done.
 type turn func() int
 
 // compare has two loads take turns, after one each to warm up. It returns the median ratio of a's rate to b's,
@@ -83,7 +83,7 @@ func (c *lotsCluster) callers(n int, call func(caller, i int) error) turn {
 	return func() int {
 		var calls atomic.Int64
 		var running sync.WaitGroup
-		errs, end := make([]error, n), time.Now().Add(serviceTurn)
+		errs, end := make([]error, n), time.Now().Add(c.turnLength)
 		for caller := range n {
 			running.Go(func() {
 				for errs[caller] == nil && time.Now().Before(end) {

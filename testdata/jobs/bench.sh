@@ -37,12 +37,12 @@ job-workflows() { ## workflows against DBOS and Restate; needs Linux, root, Post
 	RINGCORE_TEST_ROUNDS=${ROUNDS:-11} isolated -test.run '^TestWorkflowsBench$'
 }
 
-job-release() { ## a typed counter, puts and gets against the last release, in paired turns; the goal is 0.95; ROUNDS=21
+job-release() { ## a typed counter, puts and gets against the last release, in paired turns; the goal is 0.95; ROUNDS=151
 	local release=${releases[${#releases[@]} - 1]}
 	build-lots
 	checkout "$release"
 	"$GO" build -C "$work/$release" -trimpath -o "$RINGCORE_TEST_PROGRAMS/released-lots" ./testdata/bench/lots/node
-	RINGCORE_TEST_ROUNDS=${ROUNDS:-21} tests TestReleaseBench ./cli/e2e
+	RINGCORE_TEST_ROUNDS=${ROUNDS:-151} tests TestReleaseBench ./cli/e2e
 }
 
 job-exact() { ## exact against quorum buckets; the goal is 1.2 times the CPU for puts, 1.1 for gets; LENGTH=1s
