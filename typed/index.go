@@ -3,7 +3,6 @@ package typed
 import (
 	"context"
 	"encoding/base64"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"iter"
@@ -70,7 +69,7 @@ func (x Index[S]) By(terms func(state S) []Term) Method {
 		}
 		return x.read(tx, p)
 	})
-	m.index = &indexer{ID: id, bucket: x.Bucket, terms: func(stored []byte) ([]Term, error) {
+	m.index = &indexer{ID: id, bucket: x.Bucket, damaged: id.Damaged(), terms: func(stored []byte) ([]Term, error) {
 		state, err := Records[S]{}.Parse(stored)
 		if err != nil {
 			return nil, err
@@ -95,7 +94,7 @@ func (x Index[S]) read(tx *ringcore.Tx, p Paging) (Page[match], error) {
 	}
 	size := 0
 	for entry, value := range entries {
-		if count, _ := binary.Varint(value); count <= 0 {
+		if index.ParseEntry(value).Count <= 0 {
 			continue
 		}
 		if len(page.Items) == limit || size >= paging.MaxBytes {

@@ -2,7 +2,6 @@ package typed
 
 import (
 	"bytes"
-	"encoding/binary"
 	"slices"
 
 	"github.com/ringcore/ringcore"
@@ -21,8 +20,9 @@ const (
 // indexer keeps one index up to date.
 type indexer struct {
 	index.ID
-	bucket string
-	terms  func(stored []byte) ([]Term, error)
+	bucket  string
+	damaged string // ID.Damaged, which is slow to compute
+	terms   func(stored []byte) ([]Term, error)
 }
 
 // DeclaredIndexes calls each for the indexes among the methods. A node calls it at its start.
@@ -51,7 +51,7 @@ func (m Methods) checkTerms(state []byte) error {
 	return nil
 }
 
-// withIndexes has the commands of m update its indexes, and adds the methods that fill them.
+// withIndexes has the commands of m update its indexes, and adds the methods that fill and repair them.
 func (m Methods) withIndexes() Methods {
 	indexers := m.indexers()
 	if len(indexers) == 0 {
@@ -67,6 +67,7 @@ func (m Methods) withIndexes() Methods {
 		m = append(m,
 			Method{kind: command, name: x.FillMethod(), takes: parameterOf[struct{}](nil), run: fill},
 			Method{kind: cover, name: x.FillMethod(), takes: parameterOf[struct{}](nil), cover: x.listOutdated})
+		m = append(m, x.repairMethods()...)
 	}
 	return m
 }
@@ -110,19 +111,23 @@ func (x *indexer) update(tx *ringcore.Tx) error {
 	if err != nil || slices.Equal(posted, wanted) {
 		return err
 	}
-	for _, post := range index.Posts(x.Name, string(tx.Key()), posted, wanted) {
-		body, err := encode(nil, index.PostMethod, post)
-		if err != nil {
-			return err
-		}
-		tx.Send(x.Service, index.Bucket, []byte(post.Term), body)
-	}
+	x.post(tx, posted, wanted, tx.Capability(x.damaged))
 	if len(wanted) == 0 {
 		ledgers.Delete([]byte(x.Name))
 	} else {
 		ledgers.Put([]byte(x.Name), wanted.Encode())
 	}
 	return tx.Err()
+}
+
+// post sends what takes the key's entries from one ledger to another, or fails tx.
+func (x *indexer) post(tx *ringcore.Tx, from, to index.Ledger, repair int) {
+	for _, post := range index.Posts(x.Name, string(tx.Key()), from, to) {
+		post.Repair = repair
+		body, err := encode(nil, index.PostMethod, post)
+		tx.Fail(err)
+		tx.Send(x.Service, index.Bucket, []byte(post.Term), body)
+	}
 }
 
 // ledgerOf returns the entries that a key should have. state is empty if it has none.
@@ -168,22 +173,21 @@ var postMethod = Method{kind: command, name: index.PostMethod, internal: true, t
 func onPost(tx *ringcore.Tx, post index.Post) (struct{}, error) {
 	entries := tx.Map(index.Entries(post.Index, post.Version))
 	for _, entry := range post.Add {
-		countEntry(entries, entry, 1)
+		countEntry(entries, entry, 1, post.Repair)
 	}
 	for _, entry := range post.Remove {
-		countEntry(entries, entry, -1)
+		countEntry(entries, entry, -1, post.Repair)
 	}
 	return struct{}{}, tx.Err()
 }
 
-func countEntry(entries ringcore.Map, entry []byte, change int64) {
-	value, _ := entries.Get(entry)
-	count, _ := binary.Varint(value)
-	count += change
-	if count == 0 {
-		entries.Delete(entry)
+func countEntry(entries ringcore.Map, key []byte, change int64, repair int) {
+	value, _ := entries.Get(key)
+	entry := index.ParseEntry(value).Changed(change, repair)
+	if entry.Count == 0 {
+		entries.Delete(key)
 	} else {
-		entries.Put(entry, binary.AppendVarint(nil, count))
+		entries.Put(key, entry.Encode())
 	}
 }
 

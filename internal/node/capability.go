@@ -56,6 +56,7 @@ func (c *core) capability(name string) int {
 			last.versions[k.Name] = min(st.InUse(k), k.Newest) // the State may describe an earlier binary
 		}
 		for _, id := range c.indexes.All {
+			last.versions[id.Damaged()] = indexes.Repair(st, id)
 			if indexes.Complete(st, id) {
 				last.versions[id.Complete()] = 1
 			}

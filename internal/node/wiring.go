@@ -350,7 +350,18 @@ func (c *core) openView() {
 		Capability: c.capability,
 
 		IndexWarnings: c.indexes.Warnings,
+		RepairIndexes: c.repairIndexes,
 		PausedAtStart: c.n.pausedAtStart,
 		EndStartPause: c.brake.endStartPause,
 	})
+}
+
+func (c *core) repairIndexes(service string) {
+	noted := c.indexes.NoteDamage(c.meta.State(), service)
+	if !noted {
+		return
+	}
+	if err := c.registry.declare(); err != nil { // the next declaration has the mark too
+		c.n.log.Warn("repair of indexes not announced yet", "service", service, "err", err)
+	}
 }

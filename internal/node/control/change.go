@@ -37,6 +37,9 @@ func (ctl *Control) Change(ctx context.Context, req admin.ChangeRequest) (string
 			return "", err
 		}
 	}
+	if req.Commit && req.AcceptLoss {
+		defer c.RepairIndexes("")
+	}
 	cmd := metadata.Stage(change)
 	switch {
 	case req.Commit && change.Kind == metadata.ChangeLeave:

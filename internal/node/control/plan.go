@@ -39,6 +39,9 @@ func (ctl *Control) CommitPlan(ctx context.Context, hash string) error {
 			}
 		}
 		err = c.Meta.Propose(ctx, metadata.CommitPlan(st.PlanHash()))
+		if accepted { // a proposal that has failed may be committed too
+			c.RepairIndexes("")
+		}
 		if !errors.Is(err, &wire.Error{Code: wire.Conflict}) || ctx.Err() != nil {
 			return err
 		} // retry: the state has changed, perhaps only by a finished transfer

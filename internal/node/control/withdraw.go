@@ -14,6 +14,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/node/view"
 	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/internal/services/index"
 	"github.com/ringcore/ringcore/vnodes/host"
 )
 
@@ -28,7 +29,13 @@ const (
 // withdrawal is the commands that park or drop some calls.
 type withdrawal struct {
 	commands []wire.Call
+	hasPosts bool // some of the calls belong to an index
 	result   admin.Withdrawn
+}
+
+func (w *withdrawal) add(call *host.DeferredCall, command wire.Call) {
+	w.commands = append(w.commands, command)
+	w.hasPosts = w.hasPosts || call.Bucket == index.Bucket
 }
 
 // Withdraw parks pending calls, or drops them.
@@ -45,6 +52,9 @@ func (ctl *Control) Withdraw(ctx context.Context, service string, req admin.With
 	}
 	if err != nil {
 		return admin.Withdrawn{}, err
+	}
+	if drop && w.hasPosts {
+		defer c.RepairIndexes(service)
 	}
 	total := w.result.Calls + len(w.commands)
 	if err := w.run(ctx, c, service, req.All); err != nil {
@@ -64,7 +74,7 @@ func (w *withdrawal) selectAll(ctx context.Context, c *view.Cluster, service str
 		case len(w.commands) == withdrawnAtOnce:
 			w.result.Left++
 		default:
-			w.commands = append(w.commands, call.Withdraw(drop, c.Meta.Ring()))
+			w.add(call, call.Withdraw(drop, c.Meta.Ring()))
 		}
 	})
 	if err == nil && !complete {
@@ -85,9 +95,9 @@ func (w *withdrawal) selectIDs(ctx context.Context, c *view.Cluster, service str
 			switch {
 			case !missing[call.ID]:
 			case !parked:
-				w.commands = append(w.commands, call.Withdraw(drop, c.Meta.Ring()))
+				w.add(call, call.Withdraw(drop, c.Meta.Ring()))
 			case drop:
-				w.commands = append(w.commands, call.Unpark(drop))
+				w.add(call, call.Unpark(drop))
 			default:
 				w.result.Calls++
 			}
@@ -143,11 +153,11 @@ func (ctl *Control) Unpark(ctx context.Context, service string, req admin.Unpark
 	for _, id := range req.IDs {
 		missing[id] = true
 	}
-	var commands []wire.Call
+	var w withdrawal
 	complete, err := c.EachDeferred(ctx, service, admin.DeferredQuery{Parked: true}, func(call *host.DeferredCall) {
 		if req.All || missing[call.ID] {
 			delete(missing, call.ID)
-			commands = append(commands, call.Unpark(drop))
+			w.add(call, call.Unpark(drop))
 		}
 	})
 	switch {
@@ -159,14 +169,17 @@ func (ctl *Control) Unpark(ctx context.Context, service string, req admin.Unpark
 		return done, wire.Errorf(wire.NotFound, "service %s has no parked call %.40q, so nothing was changed: ringcore service parked %[1]s lists them",
 			service, slices.Sorted(maps.Keys(missing))[0])
 	}
-	c.Router.Commands(ctx, service, commands, func(_ int, _ []byte, failed error) {
+	if drop && w.hasPosts {
+		defer c.RepairIndexes(service)
+	}
+	c.Router.Commands(ctx, service, w.commands, func(_ int, _ []byte, failed error) {
 		err = cmp.Or(err, failed)
 		if failed == nil {
 			done.Calls++
 		}
 	})
 	if err != nil {
-		return done, fmt.Errorf("%w; %d of %d calls are done", err, done.Calls, len(commands))
+		return done, fmt.Errorf("%w; %d of %d calls are done", err, done.Calls, len(w.commands))
 	}
 	return done, nil
 }

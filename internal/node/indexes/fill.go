@@ -85,29 +85,32 @@ func (f *filler) fill(ctx context.Context) error {
 	if !f.due(st) {
 		return nil
 	}
-	if err := f.visitKeys(ctx); err != nil {
+	if err := f.repair(ctx, st); err != nil {
 		return err
 	}
-	if err := f.awaitPosts(ctx); err != nil {
+	if err := f.visit(ctx, "filled", f.id.FillBody()); err != nil {
 		return err
 	}
-	f.keeper.noteFilled(f.id, st.Epoch)
+	if _, err := f.awaitPosts(ctx); err != nil {
+		return err
+	}
+	f.keeper.noteFilled(f.id, st)
 	f.c.Log.Info("index filled", "service", f.id.Service, "index", f.id.Name)
 	return f.publish()
 }
 
-// visitKeys brings all ledgers up to date. A key that fails does not hold up the others.
-func (f *filler) visitKeys(ctx context.Context) error {
+// visit runs the commands that a listing yields. A key that fails does not hold up the others.
+func (f *filler) visit(ctx context.Context, being string, listing []byte) error {
 	var first error
 	visited := 0
 	cluster := walk.Cluster{Router: f.c.Router, Ring: f.c.Meta.Ring, SkipStrays: true}
-	err := walk.Pass(ctx, cluster, f.id.Service, f.id.FillBody(), func(key []byte, failure error) error {
+	err := walk.Pass(ctx, cluster, f.id.Service, listing, func(key []byte, failure error) error {
 		switch {
 		case follow.Transient(failure):
 			return failure
 		case failure == nil:
 			visited++
-			f.keeper.report(f.id, fmt.Sprintf("it is being filled (keys so far: %d)", visited))
+			f.keeper.report(f.id, fmt.Sprintf("it is being %s (keys so far: %d)", being, visited))
 		case first == nil:
 			first = fmt.Errorf("key %.200q: %w", key, failure)
 		}
@@ -116,10 +119,11 @@ func (f *filler) visitKeys(ctx context.Context) error {
 	return cmp.Or(err, first)
 }
 
-// awaitPosts waits until the posts that are under way now have run. Later ones are the index's usual lag.
-func (f *filler) awaitPosts(ctx context.Context) error {
+// awaitPosts waits until the posts that are under way now have run. Later ones are the index's usual lag. It reports
+// whether any had left its outbox for a retry, and so may have run out of order.
+func (f *filler) awaitPosts(ctx context.Context) (retried bool, err error) {
 	var newest time.Time
-	err := f.eachPost(ctx, func(post *host.DeferredCall) {
+	err = f.eachPost(ctx, func(post *host.DeferredCall) {
 		if post.To != 0 && post.Time.After(newest) {
 			newest = post.Time
 		}
@@ -128,6 +132,7 @@ func (f *filler) awaitPosts(ctx context.Context) error {
 		left := 0
 		err = f.eachPost(ctx, func(post *host.DeferredCall) {
 			hasFailed := post.To == 0 || post.Error != "" // its Time is no longer that of its sending
+			retried = retried || post.To == 0 || post.Parked()
 			if hasFailed || !post.Time.After(newest) {
 				left++
 			}
@@ -138,7 +143,7 @@ func (f *filler) awaitPosts(ctx context.Context) error {
 		f.keeper.report(f.id, fmt.Sprintf("it waits for its messages (%d): see ringcore service pending %s, and service parked", left, f.id.Service))
 		system.Sleep(ctx, system.Backoff{First: firstPause, Limit: maxPause}.Delay(try))
 	}
-	return cmp.Or(err, ctx.Err())
+	return retried, cmp.Or(err, ctx.Err())
 }
 
 // eachPost calls fn with the service's pending and parked posts.

@@ -18,12 +18,13 @@ type Keeper struct {
 
 	mu       sync.Mutex
 	filled   map[index.ID]mark   // by this node
+	entries  map[index.ID]mark   // the damage that this node has reported, or repaired
 	progress map[index.ID]string // of the fills under way, for people
 }
 
 // NewKeeper returns the Keeper of the member self.
 func NewKeeper(self *metadata.Member, services []vnodes.Service) *Keeper {
-	k := &Keeper{self: self.ID, filled: make(map[index.ID]mark), progress: make(map[index.ID]string)}
+	k := &Keeper{self: self.ID, filled: make(map[index.ID]mark), entries: make(map[index.ID]mark), progress: make(map[index.ID]string)}
 	for _, s := range services {
 		if s.New == nil {
 			continue // the host refuses it
@@ -48,13 +49,16 @@ func (k *Keeper) Notes(st *metadata.State) (notes []string) {
 	defer k.mu.Unlock()
 	known, _ := st.Member(k.self)
 	for _, id := range k.All {
-		m := latestMark(st, id).later(k.filled[id])
+		m := latestMark(st, id.Capability()).later(k.filled[id])
 		upgraded := known.Can(id.Capability()) == 0 // the others may have been down while this node ran without the index
 		if upgraded || m.complete && !maintained(st, id) {
 			m = mark{epoch: st.Epoch}
 		}
 		if m != (mark{}) {
 			notes = append(notes, m.note(id.Capability()))
+		}
+		if m := k.entriesMark(st, id); m != (mark{}) {
+			notes = append(notes, m.note(entriesOf(id)))
 		}
 	}
 	return notes
@@ -82,8 +86,13 @@ func (k *Keeper) report(id index.ID, progress string) {
 	k.progress[id] = progress
 }
 
-func (k *Keeper) noteFilled(id index.ID, begun ring.Epoch) {
+// noteFilled marks the end of a fill that began in st, and of the repair that was due then.
+func (k *Keeper) noteFilled(id index.ID, st *metadata.State) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.filled[id] = mark{complete: true, epoch: begun}
+	k.filled[id] = mark{complete: true, epoch: st.Epoch}
+	if Repair(st, id) != 0 { // this mark overrides only that damage
+		repaired := mark{complete: true, epoch: latestMark(st, entriesOf(id)).epoch + 1}
+		k.entries[id] = k.entries[id].later(repaired)
+	}
 }

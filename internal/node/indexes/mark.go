@@ -24,20 +24,20 @@ func (m mark) later(other mark) mark {
 	return other
 }
 
-// note returns m as a member publishes it, for the index with that capability.
+// note returns m as a member publishes it, about a subject: an index's capability, or entriesOf it.
 //
-//	CAPABILITY:complete:EPOCH
-//	CAPABILITY:incomplete:EPOCH
-func (m mark) note(capability string) string {
+//	SUBJECT:complete:EPOCH
+//	SUBJECT:incomplete:EPOCH
+func (m mark) note(subject string) string {
 	if m.complete {
-		return fmt.Sprintf("%s:complete:%d", capability, m.epoch)
+		return fmt.Sprintf("%s:complete:%d", subject, m.epoch)
 	}
-	return fmt.Sprintf("%s:incomplete:%d", capability, m.epoch)
+	return fmt.Sprintf("%s:incomplete:%d", subject, m.epoch)
 }
 
 // parseMark is the inverse of note. It returns the zero mark for any other text.
-func parseMark(capability, note string) mark {
-	rest, ok := strings.CutPrefix(note, capability+":")
+func parseMark(subject, note string) mark {
+	rest, ok := strings.CutPrefix(note, subject+":")
 	word, number, _ := strings.Cut(rest, ":")
 	epoch, err := strconv.ParseUint(number, 10, 64)
 	if !ok || err != nil {
@@ -46,14 +46,13 @@ func parseMark(capability, note string) mark {
 	return mark{complete: word == "complete", epoch: ring.Epoch(epoch)}
 }
 
-func latestMark(st *metadata.State, id index.ID) (latest mark) {
-	capability := id.Capability()
+func latestMark(st *metadata.State, subject string) (latest mark) {
 	for i := range st.Members {
 		if st.Members[i].Gone() {
 			continue
 		}
 		for _, note := range st.Members[i].Notes() {
-			latest = latest.later(parseMark(capability, note))
+			latest = latest.later(parseMark(subject, note))
 		}
 	}
 	return latest
@@ -67,5 +66,5 @@ func maintained(st *metadata.State, id index.ID) bool {
 
 // Complete reports whether an index may be read.
 func Complete(st *metadata.State, id index.ID) bool {
-	return maintained(st, id) && latestMark(st, id).complete
+	return maintained(st, id) && latestMark(st, id.Capability()).complete && Repair(st, id) == 0
 }

@@ -81,6 +81,9 @@ func (t *Target) restore(ctx context.Context, service string, partition, of int,
 	if !ring.ValidPartitions(of) || partition < 0 || partition >= of {
 		return done, wire.Errorf(wire.BadRequest, "there is no partition %d in a ring of %d", partition, of)
 	}
+	if c.Meta.Ring().Policy.RoleOf(service) == ring.Primary { // it has records of its own, and takes writes meanwhile
+		defer c.RepairIndexes(service)
+	}
 	q := c.Meta.Ring().Q()
 	x := newBatcher(ctx, restoreParallel, func(ctx context.Context, b *batch, body []byte) error {
 		return restoreBatch(ctx, c, q, func() error { return store(ctx, b.service, b.bucket, b.partition, body) })

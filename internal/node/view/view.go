@@ -80,6 +80,8 @@ type Cluster struct {
 	Unpaused func(context.Context) error
 
 	IndexWarnings func(*metadata.State) []string // why indexes refuse reads
+	// RepairIndexes is called when records of a service, or of any if that is empty, were lost or set back.
+	RepairIndexes func(service string)
 
 	PausedAtStart func() []string      // the services whose deferred calls this node has paused since its start
 	EndStartPause func(service string) // resumes one of them

@@ -43,6 +43,9 @@ func IsCapability(name string) bool { return strings.HasPrefix(name, capabilityP
 // Complete is the name for which Tx.Capability is 1 while the index may be read. No member can declare it.
 func (id ID) Complete() string { return "complete:" + id.Capability() }
 
+// Damaged is the name for which Tx.Capability is the number of the index's repair, while it needs one.
+func (id ID) Damaged() string { return "damaged:" + id.Capability() }
+
 // FillMethod names the coverage query that lists the keys whose ledgers are out of date, and the command that mends one.
 func (id ID) FillMethod() string { return "\x00fill " + id.Name }
 

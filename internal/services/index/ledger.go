@@ -67,6 +67,7 @@ type Post struct {
 	Version uint     `json:"version,omitzero"`
 	Add     [][]byte `json:"add,omitempty"` // see EntryKey
 	Remove  [][]byte `json:"remove,omitempty"`
+	Repair  int      `json:"repair,omitzero"` // the one during which it was sent
 }
 
 // Posts returns the messages that take a key's entries from one ledger to another. A term gets one at most, so a key

@@ -235,12 +235,48 @@ func TestIndexUnderAnOperator(t *testing.T) {
 		s.wantEqual(indexByTag)
 
 		withdraw("drop", 3)
+		s.wantEqual(indexByTag)
+		withdraw("park", 4)
+		s.wantHTTP("POST", "/v1/parked/items/drop", `{"all":true}`, 200)
+		s.wantEqual(indexByTag)
+
 		rebuilt := indexByTag
 		rebuilt.Version = 1
 		rebuilt.Descending = true
 		s.Restart(s.Node(0), indexRelease(rebuilt))
 		s.wantEqual(rebuilt)
 	})
+}
+
+func TestIndexIsRepairedAfterAMerge(t *testing.T) {
+	runIndexStory(t, 3, indexRelease(indexByTag), func(t *testing.T, s indexStory) {
+		s.setAll(0)
+		backup := filepath.Join(testenv.MemoryDir(t), "backup")
+		s.Must(s.TryBackup(s.Node(0), backup, ""))
+		s.setAll(1)
+		s.Must(s.TryRestore(s.Node(0), backup))
+		s.Kill(s.Node(2))
+		for round := range 30 { // before, during and after the repair
+			s.set("busy", []string{"red", "blue"}[round%2], fmt.Sprint(round%3))
+			time.Sleep(100 * time.Millisecond)
+		}
+		time.Sleep(5 * time.Second)
+		s.wantEqual(indexByTag)
+		s.setAll(2) // the counts are right too
+		time.Sleep(2 * time.Second)
+		s.wantEqual(indexByTag)
+	})
+}
+
+func TestIndexIsRepairedAfterALoss(t *testing.T) {
+	testcluster.Simulate(t, 3, node.Config{Partitions: 8, Replicas: 1, WithoutKV: true}, func(t *testing.T, c *testcluster.Cluster) {
+		s := indexStory{c, t}
+		s.setAll(0)
+		time.Sleep(2 * time.Second)
+		s.wantEqual(indexByTag)
+		s.ForceRemove(s.LeaderOf("items", "ringcore.index", "red"))
+		s.wantEqual(indexByTag)
+	}, indexRelease(indexByTag))
 }
 
 func TestIndexFollowedAndMisused(t *testing.T) {

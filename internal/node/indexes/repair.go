@@ -1,0 +1,87 @@
+package indexes
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"slices"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/internal/services/index"
+	"github.com/ringcore/ringcore/metadata"
+)
+
+// repairDelay lets the members learn of damage, and a restore that causes more go on.
+const repairDelay = time.Second
+
+// entriesOf is the subject of the marks which say whether an index's entries equal its ledgers. Without one they do.
+func entriesOf(id index.ID) string { return "entries:" + id.Capability() }
+
+// Repair returns the number of the repair that an index needs; 0 for none. Entries that were restored from another
+// cluster have other numbers.
+func Repair(st *metadata.State, id index.ID) int {
+	m := latestMark(st, entriesOf(id))
+	if m.complete || m == (mark{}) {
+		return 0
+	}
+	return max(int(crc32.ChecksumIEEE(fmt.Append(nil, st.ClusterID, m.epoch))>>1), 1)
+}
+
+// entriesMark is the latest mark about entriesOf an index. mu is held.
+func (k *Keeper) entriesMark(st *metadata.State, id index.ID) mark {
+	return latestMark(st, entriesOf(id)).later(k.entries[id])
+}
+
+// NoteDamage has the indexes of a service repaired, or all if service is empty. It reports whether there are any, and
+// so new Notes.
+func (k *Keeper) NoteDamage(st *metadata.State, service string) (noted bool) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for _, id := range k.All {
+		if service == "" || service == id.Service {
+			k.entries[id] = mark{epoch: max(st.Epoch, k.entriesMark(st, id).epoch+1)}
+			noted = true
+		}
+	}
+	return noted
+}
+
+// repair makes the entries equal the ledgers, if st says that they may not.
+func (f *filler) repair(ctx context.Context, st *metadata.State) error {
+	r := index.Repair{Number: Repair(st, f.id)}
+	if r.Number == 0 {
+		return nil
+	}
+	f.keeper.report(f.id, "it is about to be repaired")
+	system.Sleep(ctx, repairDelay)
+	if !f.allKnow(latestMark(st, entriesOf(f.id))) {
+		return errDamageUnknown
+	}
+	if _, err := f.awaitPosts(ctx); err != nil {
+		return err
+	}
+	if err := f.visit(ctx, "repaired", r.Body(f.id.RepostMethod())); err != nil {
+		return err
+	}
+	retried, err := f.awaitPosts(ctx)
+	if err != nil {
+		return err
+	}
+	if retried {
+		return errors.New("some of its messages have run out of order")
+	}
+	return f.visit(ctx, "repaired", r.Body(f.id.SweepMethod()))
+}
+
+var errDamageUnknown = wire.Errorf(wire.Unavailable, "a member has yet to learn that it needs a repair, or it was damaged again")
+
+// allKnow reports whether all members that are up repeat a mark of damage. Only then do all new posts confirm their entries.
+func (f *filler) allKnow(damage mark) bool {
+	note := damage.note(entriesOf(f.id))
+	return !slices.ContainsFunc(f.c.Meta.State().Members, func(m metadata.Member) bool {
+		return !m.Gone() && f.c.Live.Up(m.ID) && !slices.Contains(m.Notes(), note)
+	})
+}
