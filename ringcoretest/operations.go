@@ -47,3 +47,10 @@ func (c *Cluster) Restore(dir string) {
 	c.t.Helper()
 	c.machines("Restore").Rebuild(dir)
 }
+
+// SwitchOver is a planned move to another site: the cluster is archived and demoted, and a standby is promoted in its
+// place. Nothing is lost. The new cluster is as after [Cluster.Restore].
+func (c *Cluster) SwitchOver() {
+	c.t.Helper()
+	c.machines("SwitchOver").SwitchOver()
+}

@@ -261,6 +261,7 @@ func TestRandomProgramsEndAsTheModelSays(t *testing.T) {
 			func() { c.RandomFaults(15 * time.Second) },
 			func() { c.Resize(16) },
 			func() { c.Restore(c.Backup()) },
+			c.SwitchOver,
 			func() {
 				leader := c.Leader("flows", "run0")
 				c.Kill(leader)

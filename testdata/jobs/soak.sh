@@ -11,7 +11,7 @@ job-sim() { ## random faults and operations on simulated clusters; ROUNDS=2000 s
 	seeds "${ROUNDS:-2000}" ./internal/stories/random TestRandom
 }
 
-job-workflows() { ## random programs of steps end as a model says, through faults, a resize and a restore; ROUNDS=300 seeds
+job-workflows() { ## random programs of steps end as a model says, through faults, a resize, a restore and a promotion; ROUNDS=300 seeds
 	seeds "${ROUNDS:-300}" ./workflow TestRandomProgramsEndAsTheModelSays
 }
 

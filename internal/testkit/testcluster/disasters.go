@@ -25,20 +25,25 @@ func (c *Cluster) Rebuild(dir string) {
 	if err != nil {
 		c.t.Fatalf("open the backup: %v", err)
 	}
-	for _, n := range c.Nodes() {
-		c.Kill(n)
-	}
-	for range max(c.founders, 1) {
-		c.Join()
-	}
-	c.Settle()
-
+	c.replaceAll()
 	ctx, cancel := c.patient()
 	defer cancel()
 	control := c.BackupClient()
 	c.Must(control.BeginRestore(ctx, chain.Newest().ID, servicesOf(chain)))
 	c.Must(c.TryRestore(c.Node(0), dir))
 	c.Must(control.EndRestore(ctx, chain.Newest().ID))
+	c.Settle()
+}
+
+// replaceAll kills all nodes, and starts a new cluster like the first.
+func (c *Cluster) replaceAll() {
+	c.t.Helper()
+	for _, n := range c.Nodes() {
+		c.Kill(n)
+	}
+	for range max(c.founders, 1) {
+		c.Join()
+	}
 	c.Settle()
 }
 
