@@ -47,8 +47,8 @@ func (t *Table) Register(observe func(*Vnode) Observer) {
 
 // StateOf returns the State of type *T among v's observers, or nil. It takes no lock.
 func StateOf[T any](v *Vnode) *T {
-	for i := range v.observers.all {
-		if state, ok := v.observers.all[i].State.(*T); ok {
+	for _, state := range v.observers.states {
+		if state, ok := state.(*T); ok {
 			return state
 		}
 	}
@@ -59,7 +59,8 @@ func StateOf[T any](v *Vnode) *T {
 type observers struct {
 	all []Observer
 
-	// The hooks that every write meets, without those that are nil.
+	// What every write meets, without that which is nil.
+	states       []any
 	executed     []func([]storage.Write)
 	beforeAppend []func([]storage.Write, func(error)) func(error)
 	afterAppend  []func([]storage.Write)
@@ -67,6 +68,9 @@ type observers struct {
 
 func (s *observers) add(o Observer) {
 	s.all = append(s.all, o)
+	if o.State != nil {
+		s.states = append(s.states, o.State)
+	}
 	if o.Executed != nil {
 		s.executed = append(s.executed, o.Executed)
 	}

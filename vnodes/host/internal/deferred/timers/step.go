@@ -27,7 +27,7 @@ type position struct{ time, id uint64 }
 // RunDue passes the calls whose time has come to run, for one turn of r, and moves the queue's cursor on.
 func (s *Step) RunDue(store calls.Store, r calls.Runner, cursors calls.Cursors, run func(*calls.Call) error) error {
 	from, listed := cursors[hidden.Queue]
-	if !listed {
+	if !listed || from > hidden.Time(store.Tx.Now()) {
 		return nil
 	}
 	found, stop, err := first(store, position{from, s.FromID})
