@@ -156,6 +156,8 @@ func (c *methodCall) advise(err error) error {
 		open = open && !strings.Contains(p.Error(), wire.CannotBeMet)
 	}
 	switch {
+	case base.IsProblem(err, wire.Conflict):
+		f.Hint = "" // it is about the key, and the usual hint about the cluster
 	case !open:
 	case c.once != "":
 		f.Hint = "the command may have run, or may still run: repeat it with the same --idempotency-key until it is answered"
