@@ -100,6 +100,9 @@ func answerOfTask(head []byte, result any) ([]byte, error) {
 	return question.Succeeded(head, value), nil
 }
 
+// In reports whether one of the methods does the task.
+func (t Task[A, R]) In(m Methods) bool { return m.named(task, []byte(t.Name)) != nil }
+
 // Args returns the arguments with which the task that has failed was started.
 func (t Task[A, R]) Args(f Failure) (A, error) { return arguments[A](t.Codec, f.Args) }
 

@@ -2,6 +2,7 @@ package vnodes
 
 import (
 	"context"
+	"time"
 
 	"github.com/ringcore/ringcore/vnodes/internal/bridge"
 )
@@ -12,6 +13,10 @@ type Warning struct {
 	Subject string // tells warnings of one kind apart, such as the name of a field; optional
 	Record  []byte // the key of the record concerned, if that is not the call's key
 	Text    string // what has happened, and what to do
+
+	// Lasts is for a state that is warned of again and again until it ends: the warning goes if it does not recur within
+	// this time, and shows its latest key and text. It is a day if zero, and at most.
+	Lasts time.Duration
 }
 
 // Warn shows w in the cluster's status, with the service and the call's key, until it has not recurred for a day or the

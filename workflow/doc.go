@@ -3,6 +3,9 @@
 //	var checkout = workflow.Workflow[Order, Receipt]{Service: "orders", Name: "checkout"}
 //
 //	func onCheckout(w *workflow.Run, o Order) (Receipt, error) {
+//		if o.SKU == "" {
+//			return Receipt{}, ErrNoSKU
+//		}
 //		w.Undo(func() error { return workflow.Call(w, release, o.SKU, w.Key()).Err() })
 //		if err := workflow.Call(w, reserve, o.SKU, w.Key()).Err(); err != nil {
 //			return Receipt{}, err

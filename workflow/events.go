@@ -162,7 +162,7 @@ func (s *service) onKill(tx *ringcore.Tx, _ none) (none, error) {
 	return none{}, t.save()
 }
 
-// overdueReminder is how often an overdue run renews its warning, which a node forgets at a restart.
+// overdueReminder is how often an overdue run renews its warning.
 const overdueReminder = 5 * time.Minute
 
 func (s *service) onOverdue(tx *ringcore.Tx, _ none) (none, error) {
@@ -171,7 +171,7 @@ func (s *service) onOverdue(tx *ringcore.Tx, _ none) (none, error) {
 		return none{}, tx.Err()
 	}
 	age := tx.Now().Sub(time.UnixMicro(t.header.Started)).Round(time.Second)
-	t.warn("run_overdue", fmt.Sprintf("has not ended after %v", age))
+	t.warn("run_overdue", overdueReminder, fmt.Sprintf("has not ended after %v", age))
 	t.header.Overdue = true
 	setTimer(tx, overdueCommand(s.name), overdueReminder)
 	return none{}, t.save()

@@ -29,6 +29,7 @@ type service struct {
 	workflows map[string]*definition
 	signals   map[string]bool
 	changes   map[string]bool
+	methods   typed.Methods
 }
 
 // Service is typed.Service for a service with workflows. It panics on a value that is no [Part].
@@ -47,7 +48,13 @@ func Service(name string, parts ...Part) ringcore.Service {
 			panic(fmt.Sprintf("workflow.Service(%q): part %d is a %T: pass a signal, a change, or the result of a declaration's By", name, i+1, part))
 		}
 	}
+	s.methods = methods
 	return typed.Service(name, methods...)
+}
+
+// unregistered is the error of a step that needs a part which the service lacks.
+func (s *service) unregistered(part string) error {
+	return fmt.Errorf("it would wait in vain: pass the %s to workflow.Service(%q, …)", part, s.name)
 }
 
 func (d *definition) register(s *service) typed.Methods {

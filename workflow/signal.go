@@ -39,7 +39,7 @@ func (g Signal[T]) Send(ctx context.Context, on typed.Caller, key string, value 
 func (g Signal[T]) Next(w *Run) *Future[T] {
 	s := w.take(step{kind: signalStep, name: g.Name}, nil, func(*step) error {
 		if g.Service != w.service.name || !w.service.signals[g.Name] {
-			return fmt.Errorf("nobody can send it: pass the signal to workflow.Service(%q, …)", w.service.name)
+			return w.service.unregistered("signal")
 		}
 		return nil
 	})

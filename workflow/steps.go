@@ -11,6 +11,9 @@ import (
 // Then and no Else. It runs at least once: give run.ID to the other system as an idempotency key.
 func Do[A, R any](w *Run, task typed.Task[A, R], args A) *Future[R] {
 	s := w.take(step{kind: taskStep, name: task.Name}, args, func(s *step) error {
+		if !task.In(w.service.methods) {
+			return w.service.unregistered("task")
+		}
 		tag := w.header.tag(s.index)
 		return task.Named(tag).Ask(w.tx, args, answerCommand[R](w.service.name), tag)
 	})
@@ -40,6 +43,8 @@ var (
 func Child[A, R any](w *Run, child Workflow[A, R], key string, args A) *Future[R] {
 	s := w.take(step{kind: childStep, name: child.Service + "/" + child.Name, key: key}, args, func(s *step) error {
 		switch {
+		case child.Service == w.service.name && w.service.workflows[child.Name] == nil:
+			return w.service.unregistered("workflow")
 		case key == "":
 			w.settle(s, nil, errNoKey)
 		case key == w.Key() && child.Service == w.service.name:

@@ -59,7 +59,7 @@ func (t *turn) advanceFrom(o origin, steps []*step) error {
 		w.checkDeterminism(value, failure)
 	}
 	if w.long {
-		t.warn("run_long", "has used over half of its journal, and fails when that is full: use Restart or child workflows")
+		t.warn("run_long", 24*time.Hour, "has used over half of its journal, and fails when that is full: use Restart or child workflows")
 	}
 	t.header.Waiting = w.waiting
 	if w.stopped == misfits {
@@ -96,13 +96,19 @@ func (t *turn) hold(reason string, stack []byte) {
 	}
 	t.header.Held.Reason = reason
 	t.header.State = Held
-	t.warn("run_held", "is held: "+reason+". It goes on under a release that fits it")
 	heldFor := t.tx.Now().Sub(time.UnixMicro(t.header.Held.Since))
-	setTimer(t.tx, resumeCommand(t.service.name), min(max(heldFor/10, leastHeldPause), mostHeldPause))
+	pause := min(max(heldFor/10, leastHeldPause), mostHeldPause)
+	t.warn("run_held", pause, "is held: "+reason+". It goes on under a release that fits it")
+	setTimer(t.tx, resumeCommand(t.service.name), pause)
 }
 
-func (t *turn) warn(kind, text string) {
-	t.tx.Warn(ringcore.Warning{Kind: kind, Subject: t.header.Workflow, Text: fmt.Sprintf("a run of %s %s", t.header.Workflow, text)})
+// timerSlack is how late the timer may be that repeats a warning.
+const timerSlack = 15 * time.Second
+
+// warn shows a warning until it is due again.
+func (t *turn) warn(kind string, again time.Duration, text string) {
+	text = fmt.Sprintf("a run of %s %s", t.header.Workflow, text)
+	t.tx.Warn(ringcore.Warning{Kind: kind, Subject: t.header.Workflow, Text: text, Lasts: again + timerSlack})
 }
 
 // conclude acts on what the function has returned. Tasks, calls and children that it has not waited for go on.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/ringcoretest"
+	"github.com/ringcore/ringcore/typed"
 	"github.com/ringcore/ringcore/workflow"
 )
 
@@ -184,6 +185,10 @@ func TestMistakesHoldTheirRunUntilTheCodeIsRight(t *testing.T) {
 			_, err := workflow.Local(w, "long", func() ([]byte, error) { return make([]byte, 3<<20), nil })
 			return err
 		}},
+		{"pass the task to", func(w *workflow.Run) error {
+			return workflow.Do(w, typed.Task[int, int]{Service: "flows", Name: "other"}, 1).Err()
+		}},
+		{"pass the workflow to", func(w *workflow.Run) error { return workflow.Child(w, interpret, "child", nil).Err() }},
 		{"pass the signal to", func(w *workflow.Run) error {
 			return workflow.Signal[int]{Service: "flows", Name: "other"}.Next(w).Err()
 		}},
@@ -215,6 +220,26 @@ func TestMistakesHoldTheirRunUntilTheCodeIsRight(t *testing.T) {
 		for i := range mistakes {
 			s.wantResult(fmt.Sprint(i), 7, nil)
 			s.wantNotes(fmt.Sprint(i), 1)
+		}
+	})
+}
+
+func TestWarningEndsWithTheHold(t *testing.T) {
+	tell(t, 1, func(*workflow.Run, int) (int, error) { panic("oops") }, func(t *testing.T, s story) {
+		s.start("a", 0)
+		s.start("b", 0)
+		warningsAfterKilling := func(key string) string {
+			must(t, flow.Kill(t.Context(), s.Node(0), key))
+			time.Sleep(time.Minute)
+			status, err := s.Node(0).Admin().Status(t.Context())
+			must(t, err)
+			return strings.Join(status.Warnings, "\n")
+		}
+		if all := warningsAfterKilling("a"); !strings.Contains(all, `key "b": a run of flow is held`) {
+			t.Errorf("status says %s", all)
+		}
+		if all := warningsAfterKilling("b"); strings.Contains(all, "is held") {
+			t.Errorf("status still says %s", all)
 		}
 	})
 }

@@ -47,6 +47,7 @@ type Warning struct {
 	Subject string
 	Record  []byte
 	Text    string
+	Lasts   time.Duration
 }
 
 // Host implements the methods of vnodes.Tx, which documents them. Those from Actor on

@@ -28,7 +28,7 @@ const otherKind = "other"
 // WarningMessage is the message with which a new warning is logged.
 const WarningMessage = "warning of a service"
 
-// Warning is a vnodes.Warning of one kind and subject, as it first occurred.
+// Warning is the occurrences of a vnodes.Warning of one kind and subject.
 type Warning struct {
 	Service string    `json:"service"`
 	Kind    string    `json:"kind"`
@@ -38,13 +38,15 @@ type Warning struct {
 	Text    string    `json:"text"`
 	Count   int64     `json:"count"`
 	Last    time.Time `json:"last"`
+
+	ends time.Time
 }
 
 // WarningKind is the warnings of one kind that a service has raised.
 type WarningKind struct {
 	Service, Kind string
 	Total         int64     // since the node's start
-	Current       []Warning // those that have occurred within warningLife
+	Current       []Warning // those that have not ended
 }
 
 // Warnings collects what the vnodes of a node warn of. It is safe for concurrent use.
@@ -59,7 +61,7 @@ func newWarnings(log *slog.Logger) *Warnings {
 	return &Warnings{log: log, services: make(map[string][]*WarningKind)}
 }
 
-// Raise notes a warning of a call to key. One that is known already allocates nothing.
+// Raise notes a warning of a call to key. One that is known already allocates nothing, unless it has Lasts.
 func (all *Warnings) Raise(service string, key []byte, w vnodes.Warning) {
 	if added, isNew := all.count(service, key, w); isNew {
 		all.log.Warn(WarningMessage, "service", service, "kind", added.Kind, "text", added.String())
@@ -76,20 +78,36 @@ func (all *Warnings) count(service string, key []byte, w vnodes.Warning) (added 
 	kind.expire(now)
 	for i := range kind.Current {
 		if known := &kind.Current[i]; known.Subject == subject {
-			known.Count++
-			known.Last = now
+			known.note(now, key, &w)
 			return Warning{}, false
 		}
 	}
 	if len(kind.Current) == warningSubjects {
 		return Warning{}, false
 	}
-	added = Warning{
-		Service: service, Kind: kind.Kind, Subject: strings.Clone(subject), Text: strings.Clone(clip(w.Text, maxWarningText)),
-		Key: clipKey(key), Record: clipKey(w.Record), Count: 1, Last: now,
-	}
+	added = Warning{Service: service, Kind: kind.Kind, Subject: strings.Clone(subject)}
+	added.note(now, key, &w)
 	kind.Current = append(kind.Current, added)
 	return added, true
+}
+
+// note adds an occurrence. Of those with Lasts, it shows the one that lasts longest.
+func (w *Warning) note(now time.Time, key []byte, raised *vnodes.Warning) {
+	w.Count++
+	w.Last = now
+	ends := now.Add(warningLife)
+	if raised.Lasts > 0 {
+		ends = now.Add(min(raised.Lasts, warningLife))
+	}
+	if ends.Before(w.ends) {
+		return
+	}
+	w.ends = ends
+	if w.Count == 1 || raised.Lasts > 0 {
+		w.Text = strings.Clone(clip(raised.Text, maxWarningText))
+		w.Key = clipKey(key)
+		w.Record = clipKey(raised.Record)
+	}
 }
 
 // kind finds or adds a kind. mu is held.
@@ -109,7 +127,7 @@ func (all *Warnings) kind(service, name string) *WarningKind {
 }
 
 func (k *WarningKind) expire(now time.Time) {
-	k.Current = slices.DeleteFunc(k.Current, func(w Warning) bool { return now.Sub(w.Last) > warningLife })
+	k.Current = slices.DeleteFunc(k.Current, func(w Warning) bool { return now.After(w.ends) })
 }
 
 // Kinds returns a copy of all that was raised, in no order.
