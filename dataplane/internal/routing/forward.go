@@ -180,7 +180,9 @@ type relay struct {
 // relay asks the node in slot i first.
 func (o *operation) relay(i int) {
 	y := &relay{o: o, first: o.slots[i].Node, open: 1}
+	y.mu.Lock() // the hedge's answer reads the timer
 	y.timer = time.AfterFunc(relayHedge, y.hedge)
+	y.mu.Unlock()
 	y.ask(i)
 }
 
