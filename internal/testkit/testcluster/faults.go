@@ -1,6 +1,7 @@
 package testcluster
 
 import (
+	"fmt"
 	"maps"
 	"math"
 	"math/rand/v2"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/ringcore/ringcore/internal/node"
 	"github.com/ringcore/ringcore/internal/testkit/sim"
+	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
 // Machine returns the simulated machine of a node, for faults of its disk and clock.
@@ -338,6 +340,20 @@ func (c *Cluster) RandomFaultsOf(kinds Kinds, d time.Duration) {
 		}
 	}
 	c.Settle()
+	c.awaitRoom()
+}
+
+// awaitRoom waits until no node still takes its disk for full.
+func (c *Cluster) awaitRoom() {
+	c.t.Helper()
+	for _, n := range c.Nodes() {
+		Eventually(c.t, n.Name()+" sees the room on its disk", func() error {
+			if stats, onDisk := n.Parts().Vnodes.Stats(); onDisk && stats.Space.Level != storage.Roomy {
+				return fmt.Errorf("%d bytes are free", stats.Space.Free)
+			}
+			return nil
+		})
+	}
 }
 
 func (c *Cluster) inMemory() bool {
