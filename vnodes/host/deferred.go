@@ -75,9 +75,6 @@ func ParseDeferred(p ring.Partition, it *wire.Item) (DeferredCall, error) {
 	return call, nil
 }
 
-// Parked reports whether the call waits for an operator.
-func (c *DeferredCall) Parked() bool { return c.call.Parked() }
-
 // ErrUnderWay refuses to park or drop a message that may have run. That ends when its target has answered.
 var ErrUnderWay = operator.ErrUnderWay
 

@@ -37,7 +37,7 @@ func (ctl *Control) Change(ctx context.Context, req admin.ChangeRequest) (string
 			return "", err
 		}
 	}
-	if req.Commit && req.AcceptLoss {
+	if req.Commit && req.AcceptLoss && change.Forces() {
 		defer c.RepairIndexes("")
 	}
 	cmd := metadata.Stage(change)

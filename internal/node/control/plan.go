@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"strings"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -39,7 +40,7 @@ func (ctl *Control) CommitPlan(ctx context.Context, hash string) error {
 			}
 		}
 		err = c.Meta.Propose(ctx, metadata.CommitPlan(st.PlanHash()))
-		if accepted { // a proposal that has failed may be committed too
+		if accepted && slices.ContainsFunc(st.Plan, func(change metadata.Change) bool { return change.Forces() }) { // a proposal that has failed may be committed too
 			c.RepairIndexes("")
 		}
 		if !errors.Is(err, &wire.Error{Code: wire.Conflict}) || ctx.Err() != nil {

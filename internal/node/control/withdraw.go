@@ -29,13 +29,16 @@ const (
 // withdrawal is the commands that park or drop some calls.
 type withdrawal struct {
 	commands []wire.Call
-	hasPosts bool // some of the calls belong to an index
 	result   admin.Withdrawn
+
+	hasPosts  bool // some of the calls belong to an index
+	needOrder bool // see index.NeedsOrder
 }
 
 func (w *withdrawal) add(call *host.DeferredCall, command wire.Call) {
 	w.commands = append(w.commands, command)
 	w.hasPosts = w.hasPosts || call.Bucket == index.Bucket
+	w.needOrder = w.needOrder || index.NeedsOrder(call.Body)
 }
 
 // Withdraw parks pending calls, or drops them.
@@ -169,7 +172,7 @@ func (ctl *Control) Unpark(ctx context.Context, service string, req admin.Unpark
 		return done, wire.Errorf(wire.NotFound, "service %s has no parked call %.40q, so nothing was changed: ringcore service parked %[1]s lists them",
 			service, slices.Sorted(maps.Keys(missing))[0])
 	}
-	if drop && w.hasPosts {
+	if drop && w.hasPosts || w.needOrder {
 		defer c.RepairIndexes(service)
 	}
 	c.Router.Commands(ctx, service, w.commands, func(_ int, _ []byte, failed error) {

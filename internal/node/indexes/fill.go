@@ -91,7 +91,7 @@ func (f *filler) fill(ctx context.Context) error {
 	if err := f.visit(ctx, "filled", f.id.FillBody()); err != nil {
 		return err
 	}
-	if _, err := f.awaitPosts(ctx); err != nil {
+	if err := f.awaitPosts(ctx); err != nil {
 		return err
 	}
 	f.keeper.noteFilled(f.id, st)
@@ -119,11 +119,11 @@ func (f *filler) visit(ctx context.Context, being string, listing []byte) error 
 	return cmp.Or(err, first)
 }
 
-// awaitPosts waits until the posts that are under way now have run. Later ones are the index's usual lag. It reports
-// whether any had left its outbox for a retry, and so may have run out of order.
-func (f *filler) awaitPosts(ctx context.Context) (retried bool, err error) {
+// awaitPosts waits until the posts that are under way now have run. Later ones are the index's usual lag.
+func (f *filler) awaitPosts(ctx context.Context) error {
 	var newest time.Time
-	err = f.eachPost(ctx, func(post *host.DeferredCall) {
+	disordered := false
+	err := f.eachPost(ctx, func(post *host.DeferredCall) {
 		if post.To != 0 && post.Time.After(newest) {
 			newest = post.Time
 		}
@@ -132,7 +132,7 @@ func (f *filler) awaitPosts(ctx context.Context) (retried bool, err error) {
 		left := 0
 		err = f.eachPost(ctx, func(post *host.DeferredCall) {
 			hasFailed := post.To == 0 || post.Error != "" // its Time is no longer that of its sending
-			retried = retried || post.To == 0 || post.Parked()
+			disordered = disordered || post.To == 0 && index.NeedsOrder(post.Body)
 			if hasFailed || !post.Time.After(newest) {
 				left++
 			}
@@ -143,7 +143,10 @@ func (f *filler) awaitPosts(ctx context.Context) (retried bool, err error) {
 		f.keeper.report(f.id, fmt.Sprintf("it waits for its messages (%d): see ringcore service pending %s, and service parked", left, f.id.Service))
 		system.Sleep(ctx, system.Backoff{First: firstPause, Limit: maxPause}.Delay(try))
 	}
-	return retried, cmp.Or(err, ctx.Err())
+	if disordered { // another repair undoes that, and overrides the mark of this one
+		f.c.RepairIndexes(f.id.Service)
+	}
+	return cmp.Or(err, ctx.Err())
 }
 
 // eachPost calls fn with the service's pending and parked posts.

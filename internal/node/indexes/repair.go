@@ -2,7 +2,6 @@ package indexes
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"hash/crc32"
 	"slices"
@@ -12,6 +11,7 @@ import (
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/internal/services/index"
 	"github.com/ringcore/ringcore/metadata"
+	"github.com/ringcore/ringcore/metadata/ring"
 )
 
 // repairDelay lets the members learn of damage, and a restore that causes more go on.
@@ -57,31 +57,35 @@ func (f *filler) repair(ctx context.Context, st *metadata.State) error {
 	}
 	f.keeper.report(f.id, "it is about to be repaired")
 	system.Sleep(ctx, repairDelay)
-	if !f.allKnow(latestMark(st, entriesOf(f.id))) {
-		return errDamageUnknown
-	}
-	if _, err := f.awaitPosts(ctx); err != nil {
-		return err
-	}
-	if err := f.visit(ctx, "repaired", r.Body(f.id.RepostMethod())); err != nil {
-		return err
-	}
-	retried, err := f.awaitPosts(ctx)
+	absent, err := f.absentMembers(latestMark(st, entriesOf(f.id)))
 	if err != nil {
 		return err
 	}
-	if retried {
-		return errors.New("some of its messages have run out of order")
+	for _, method := range []string{f.id.RepostMethod(), f.id.SweepMethod()} {
+		if err := f.awaitPosts(ctx); err != nil {
+			return err
+		}
+		if err := f.visit(ctx, "repaired", r.Body(method)); err != nil {
+			return err
+		}
 	}
-	return f.visit(ctx, "repaired", r.Body(f.id.SweepMethod()))
+	if slices.ContainsFunc(absent, f.c.Live.Up) { // the sweep may have taken what it posted before it knew
+		return wire.Errorf(wire.Unavailable, "a member has returned meanwhile")
+	}
+	return nil
 }
 
-var errDamageUnknown = wire.Errorf(wire.Unavailable, "a member has yet to learn that it needs a repair, or it was damaged again")
-
-// allKnow reports whether all members that are up repeat a mark of damage. Only then do all new posts confirm their entries.
-func (f *filler) allKnow(damage mark) bool {
+// absentMembers returns those that do not repeat a mark of damage, and whose posts would thus not confirm their entries.
+// It fails if one is up.
+func (f *filler) absentMembers(damage mark) (absent []ring.NodeID, _ error) {
 	note := damage.note(entriesOf(f.id))
-	return !slices.ContainsFunc(f.c.Meta.State().Members, func(m metadata.Member) bool {
-		return !m.Gone() && f.c.Live.Up(m.ID) && !slices.Contains(m.Notes(), note)
-	})
+	for _, m := range f.c.Meta.State().Members {
+		if !m.Gone() && !slices.Contains(m.Notes(), note) {
+			absent = append(absent, m.ID)
+		}
+	}
+	if slices.ContainsFunc(absent, f.c.Live.Up) {
+		return nil, wire.Errorf(wire.Unavailable, "a member has yet to learn that it needs a repair, or it was damaged again")
+	}
+	return absent, nil
 }

@@ -57,3 +57,10 @@ func (e Entry) Changed(by int64, repair int) Entry {
 	}
 	return Entry{e.Count + by, e.Repair}
 }
+
+// NeedsOrder reports whether a command is a post that was sent during a repair. Its retry may undo a later one.
+func NeedsOrder(cmd []byte) bool {
+	method, args, _ := wire.CutBytes(cmd)
+	var post Post
+	return string(method) == PostMethod && json.Unmarshal(args, &post) == nil && post.Repair != 0
+}

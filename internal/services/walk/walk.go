@@ -8,11 +8,15 @@ package walk
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
+	"time"
 
 	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/internal/services/follow"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -87,14 +91,9 @@ const atOnce = 16
 // Pass is List, and runs the calls. It gives the outcome of each to done, and stops if that returns an error.
 func Pass(ctx context.Context, c Cluster, service string, listing []byte, done func(key []byte, failure error) error) error {
 	var batch []wire.Call
-	flush := func() (err error) {
-		c.Router.Commands(ctx, service, batch, func(i int, _ []byte, failure error) {
-			if stop := done(batch[i].Key, failure); stop != nil {
-				err = stop
-			}
-		})
-		batch = nil
-		return err
+	flush := func() error {
+		defer func() { batch = nil }()
+		return run(ctx, c, service, batch, done)
 	}
 	err := List(ctx, c, service, listing, func(call wire.Call) error {
 		batch = append(batch, call)
@@ -107,4 +106,29 @@ func Pass(ctx context.Context, c Cluster, service string, listing []byte, done f
 		return err
 	}
 	return flush()
+}
+
+// A call that fails for the moment is tried again, since a long walk would otherwise begin anew at each failover.
+const (
+	tries = 3
+	pause = 500 * time.Millisecond
+)
+
+// run runs the calls of one batch.
+func run(ctx context.Context, c Cluster, service string, batch []wire.Call, done func(key []byte, failure error) error) (stop error) {
+	for try := 1; ; try++ {
+		var again []wire.Call
+		c.Router.Commands(ctx, service, batch, func(i int, _ []byte, failure error) {
+			if try < tries && follow.Transient(failure) {
+				again = append(again, batch[i])
+			} else {
+				stop = cmp.Or(stop, done(batch[i].Key, failure))
+			}
+		})
+		if stop != nil || len(again) == 0 {
+			return stop
+		}
+		system.Sleep(ctx, pause)
+		batch = again
+	}
 }

@@ -240,6 +240,13 @@ func TestIndexUnderAnOperator(t *testing.T) {
 		s.wantHTTP("POST", "/v1/parked/items/drop", `{"all":true}`, 200)
 		s.wantEqual(indexByTag)
 
+		withdraw("drop", 5)
+		withdraw("park", 6) // posts of the repair, which the next ones pass
+		s.setAll(7)
+		time.Sleep(2 * time.Second)
+		s.wantHTTP("POST", "/v1/parked/items/retry", `{"all":true}`, 200)
+		s.wantEqual(indexByTag)
+
 		rebuilt := indexByTag
 		rebuilt.Version = 1
 		rebuilt.Descending = true
