@@ -122,7 +122,8 @@ func receiptOf(ctx context.Context, on typed.Caller, i int) (lots.Receipt, error
 	}
 	receipt, err := lots.Checkout.Result(ctx, on, strconv.Itoa(i))
 	if !errors.Is(err, want) {
-		return receipt, fmt.Errorf("order %d has ended with %v, want %v", i, err, want)
+		status, _ := lots.Checkout.Status().Do(context.WithoutCancel(ctx), on, strconv.Itoa(i), lots.None{})
+		return receipt, fmt.Errorf("order %d has ended with %v, want %v: %+v", i, err, want, status)
 	}
 	return receipt, nil
 }

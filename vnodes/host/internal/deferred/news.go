@@ -11,13 +11,24 @@ import (
 
 // news is what has happened since a runner last looked.
 type news struct {
-	any        bool          // something has been posted
-	search     bool          // see runner.needsSearch
-	recount    bool          // see runner.needsRecount
-	leads      bool          // a command has written a call here
-	lanes      calls.Cursors // of the calls that were written
+	any        bool                   // something has been posted
+	search     bool                   // see runner.needsSearch
+	recount    bool                   // see runner.needsRecount
+	leads      bool                   // a command has written a call here
+	lanes      calls.Cursors          // of the calls that were written
+	newest     map[hidden.Lane]uint64 // the time of the last of those in each lane
 	deliveries []delivery
 	outcomes   []outcome
+}
+
+// addCall notes a call that was written in lane l, whose time there is t.
+func (n *news) addCall(l hidden.Lane, t uint64) {
+	if n.lanes == nil {
+		n.lanes = make(calls.Cursors)
+		n.newest = make(map[hidden.Lane]uint64)
+	}
+	n.lanes.Lower(l, t)
+	n.newest[l] = max(n.newest[l], t)
 }
 
 // post adds to the runner's news, from a delivery or a task.
@@ -54,7 +65,8 @@ func (r *runner) takeNews() (n news, ended bool) {
 // learn brings the runner's state up to date with n.
 func (r *runner) learn(n *news) {
 	for l, t := range n.lanes {
-		if o := r.outboxes[l]; o == nil || t > o.deleted { // a leader hears of its own writes again when it applies them
+		// A leader hears of its own writes again when it applies them. Those may be delivered, and come with one that is not.
+		if o := r.outboxes[l]; o == nil || n.newest[l] > o.deleted {
 			r.lanes.Lower(l, t)
 		}
 		if l == hidden.Queue && t == r.lanes[l] {

@@ -3,7 +3,6 @@ package deferred
 import (
 	"slices"
 
-	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 	"github.com/ringcore/ringcore/vnodes/storage"
@@ -43,10 +42,7 @@ func marksRestore(w storage.Write) bool { return string(w.Key) == hidden.Restore
 // noticeCall tells v's runner of a call in lane l, whose time there is t.
 func (d *Part) noticeCall(v *slot.Vnode, l hidden.Lane, t uint64, own bool) {
 	d.tell(v, func(n *news) {
-		if n.lanes == nil {
-			n.lanes = make(calls.Cursors)
-		}
-		n.lanes.Lower(l, t)
+		n.addCall(l, t)
 		n.leads = n.leads || own
 	})
 }
