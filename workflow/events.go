@@ -181,7 +181,7 @@ func (s *service) onOverdue(tx *ringcore.Tx, _ none) (none, error) {
 func onForget(tx *ringcore.Tx, _ none) (none, error) {
 	h, _, _ := headers.Get(tx, headerKey)
 	if h.State.ended() { // else a restore has set the run back
-		clearMaps(tx, runMap, stepsMap, valuesMap, signalsMap)
+		clearMaps(tx, runMap, headerMap, stepsMap, valuesMap, signalsMap)
 	}
 	return none{}, tx.Err()
 }

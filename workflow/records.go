@@ -12,10 +12,11 @@ import (
 
 // A run is entries of its key's maps, which leaves the key's own state to the author.
 const (
-	runMap     = "workflow"         // the next three entries
+	runMap     = "workflow"         // the next two entries
 	originKey  = "origin"           // written at the start
-	headerKey  = "header"           // written by each turn
 	outcomeKey = "outcome"          // written at the end
+	headerMap  = "workflow.header"  // apart, since a write wakes all who follow a query of its map
+	headerKey  = "header"           // written by each turn
 	stepsMap   = "workflow.steps"   // the journal; see journal.go
 	valuesMap  = "workflow.values"  // its long values
 	signalsMap = "workflow.signals" // those that are unread; see signal.go
@@ -23,7 +24,7 @@ const (
 
 var (
 	origins  = typed.Map[origin]{Name: runMap}
-	headers  = typed.Map[header]{Name: runMap}
+	headers  = typed.Map[header]{Name: headerMap}
 	outcomes = typed.Map[outcome[json.RawMessage]]{Name: runMap}
 )
 
