@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"context"
 	"testing"
 	"time"
 
@@ -28,8 +29,12 @@ func TestReleaseBench(t *testing.T) {
 	compare("gets", current.gets(benchBucket), released.gets(benchBucket))
 }
 
-// gets reads what puts has written.
+// gets writes the keys that its turn reads.
 func (c *lotsCluster) gets(bucket string) turn {
+	_, err := c.each(c.t.Context(), lots.Wallets, func(ctx context.Context, cl *client.Client, i int) error {
+		return cl.Put(ctx, bucket, benchKey(i), benchRecord(0, 0, 100), client.WriteOptions{})
+	})
+	c.must(err)
 	return c.callers(serviceCallers, func(_, i int) error {
 		_, err := c.clients[0].Get(c.t.Context(), bucket, benchKey(i%lots.Wallets), client.ReadOptions{})
 		return err
