@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/node"
@@ -53,6 +54,13 @@ func (r *run) commitPlan(at *node.Node) error {
 	parts := at.Parts()
 	if parts == nil {
 		return errNoNode
+	}
+	if len(parts.Meta.State().Plan) == 0 {
+		// After a power failure that may be a State from before the plan. The leader's refusal brings the latest.
+		err := parts.Meta.Propose(r.ctx(), metadata.CommitPlan(""))
+		if !errors.Is(err, ringcore.ErrConflict) && !errors.Is(err, ringcore.ErrRefused) {
+			return err
+		}
 	}
 	st := parts.Meta.State()
 	if len(st.Plan) == 0 {
