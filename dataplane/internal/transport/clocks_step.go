@@ -80,7 +80,7 @@ func (c *Clocks) keepStampsAhead(members int, passed time.Duration) {
 	}
 	slices.Sort(held)
 	if i := len(held) - (members/2 + 1); i >= 0 {
-		c.line.Accept(time.UnixMicro(held[i]))
+		c.line.AcceptHeld(time.UnixMicro(held[i]))
 	}
 	if r := c.line.Read(); r.Lead() > clustertime.Tolerance && own.Sub(r.Stamps()) < farStep {
 		c.line.Accept(own) // of the same wrong time, and written after the others' last

@@ -29,9 +29,10 @@ const (
 
 // Timeline runs both times on the monotonic clock. It is safe for concurrent use, and reading takes no lock.
 type Timeline struct {
-	born    time.Time
-	enabled atomic.Pointer[func() bool]
-	scale   atomic.Pointer[scale] // replaced under mu
+	born     time.Time
+	enabled  atomic.Pointer[func() bool]
+	scale    atomic.Pointer[scale] // replaced under mu
+	compared atomic.Bool           // AcceptHeld was called
 
 	skips   *Skips // nil outside simulations
 	sleeper atomic.Pointer[Sleeper]
@@ -222,6 +223,17 @@ func (l *Timeline) Held() time.Time {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.held
+}
+
+// AcceptHeld is Accept for the newest stamp that most members hold.
+func (l *Timeline) AcceptHeld(stamp time.Time) {
+	l.Accept(stamp)
+	l.compared.Store(true)
+}
+
+// MayLackLead reports whether this node holds stamps from the future, and has yet to hear whether most members do.
+func (l *Timeline) MayLackLead() bool {
+	return !l.compared.Load() && l.Held().Sub(l.Read().Stamps()) > Tolerance
 }
 
 // LastStep returns the last step of the cluster's time.

@@ -8,6 +8,7 @@ import (
 	"github.com/ringcore/ringcore/internal/node"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
+	"github.com/ringcore/ringcore/vnodes/kv"
 )
 
 // overwrite writes ten keys again and again, through each node in turn, and reads them through the next.
@@ -63,5 +64,49 @@ func TestRecordsAheadOfTheTimeAreReplaced(t *testing.T) {
 		overwrite(c, "three")
 		c.PutAt(n2, "another", "value")
 		c.WantGet("another", "value", n3)
+	})
+}
+
+// Half of the members start. They have a leader of raft, but cannot know yet that the stamps have a lead.
+func TestFallbackLosesNoWriteAfterTheClocksWentBack(t *testing.T) {
+	testcluster.Simulate(t, 4, node.Config{Partitions: 8, Replicas: 1, Buckets: "quorum"}, func(t *testing.T, c *testcluster.Cluster) {
+		const keys = 16
+		nodes := c.Nodes()
+		for i := range keys {
+			c.Put(testcluster.Key(i), "old")
+		}
+		time.Sleep(time.Second) // all have saved the ring
+		for _, n := range nodes {
+			c.Crash(n)
+			c.Machine(n).SetClock(-time.Hour)
+		}
+		for _, n := range nodes[:2] {
+			_, err := c.TryRestart(n)
+			c.Must(err)
+		}
+		time.Sleep(5 * time.Second)
+		var acknowledged []string
+		for i := range keys {
+			key := testcluster.Key(i)
+			if c.Node(0).KV().Put(t.Context(), testcluster.Bucket, []byte(key), []byte("new"), kv.Options{}) == nil {
+				acknowledged = append(acknowledged, key)
+			}
+		}
+		c.Recover(nodes...)
+		c.AwaitHealthy()
+		for _, key := range acknowledged {
+			c.WantGet(key, "new")
+		}
+
+		c.Crash(c.Named(nodes[2].Name())) // the lead is known now, and fallbacks serve
+		time.Sleep(5 * time.Second)
+		for i := range keys {
+			c.Put(testcluster.Key(i), "newer")
+		}
+		c.Recover(nodes...)
+		c.AwaitHealthy()
+		for i := range keys {
+			c.WantGet(testcluster.Key(i), "newer")
+		}
 	})
 }

@@ -42,6 +42,9 @@ func (e *Env) AcceptImported(t uint64) {
 	}
 }
 
+// MayLackLead reports whether the cluster's records may be newer than the stamps that this node would issue.
+func (e *Env) MayLackLead() bool { return e.Config.Timeline != nil && e.Config.Timeline.MayLackLead() }
+
 // hold notes the time of a stamp that was on the disk at the start.
 func (e *Env) hold(t uint64) {
 	if e.Config.Timeline != nil && t > 0 {

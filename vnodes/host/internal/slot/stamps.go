@@ -1,6 +1,7 @@
 package slot
 
 import (
+	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/clock"
 	"github.com/ringcore/ringcore/vnodes/storage"
@@ -64,9 +65,13 @@ func (x *running) stamp(have vnodes.Stamp) (vnodes.Stamp, error) {
 	return x.v.stamp(x.v.lowest(have, x.r.Above), x.r.Call.ID)
 }
 
+var errLeadUnknown = wire.Errorf(wire.Unavailable, "the owner is down, and its fallback's clock was set back: start most members")
+
 // stamp issues a stamp newer than have.
 func (v *Vnode) stamp(have vnodes.Stamp, id uint64) (vnodes.Stamp, error) {
 	switch {
+	case v.ID.Fallback != "" && v.env.MayLackLead(): // it cannot see the owner's record, which would hide this write
+		return vnodes.Stamp{}, errLeadUnknown
 	case v.ID.Fallback != "":
 		return v.env.Stamps.Fallback(have, id)
 	case v.Service.Replicas(v.env.Rings.Ring()) == 1:
