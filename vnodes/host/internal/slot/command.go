@@ -199,6 +199,10 @@ func (x *running) runBatch() error {
 		if x.tx.abandoned() || errors.Is(err, service.ErrPanicked) {
 			return err
 		}
+		// Only a refusal in the log keeps a retry's first try from running later, and a full disk logs none.
+		if x.tx.err() != nil && x.tx.room == roomRefused && x.r.Call.Age > 0 {
+			return x.tx.err()
+		}
 		if err != nil || x.tx.err() != nil || storage.MaxEncodedSize(x.tx.writes) > maxBatchWrites {
 			x.tx.handle.Call().Err = nil // else it would be the result of every command
 			return wire.Errorf(wire.Refused, "a command of the batch has failed or writes too much")
