@@ -119,7 +119,7 @@ func (o *operation) exactAnswered(node ring.NodeID, code wire.Code, epoch uint64
 	if code == wire.NotLeader {
 		better = cluster.SlotIndex(o.slots, ring.NodeID(body))
 	} else if len(body) > 0 {
-		o.lastCode, o.lastText = code, body
+		o.noteCause(code, body)
 	}
 	forwarded := o.from != "" || o.noHop()
 	switch v := judge(code); {
@@ -143,4 +143,13 @@ func (o *operation) exactAnswered(node ring.NodeID, code wire.Code, epoch uint64
 		o.noteEpoch(ring.Epoch(epoch), node)
 		o.endRound()
 	}
+}
+
+// noteCause keeps why a try has failed. One that the deadline has cut short must not hide why those before it have.
+func (o *operation) noteCause(code wire.Code, text []byte) {
+	timedOut := code == wire.Deadline || code == wire.Maybe
+	if timedOut && len(o.lastText) > 0 && !time.Now().Before(o.deadline) {
+		text = message("%s; before that: %s", text, o.lastText)
+	}
+	o.lastCode, o.lastText = code, text
 }
