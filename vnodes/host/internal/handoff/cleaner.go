@@ -175,8 +175,12 @@ func (cl *cleaner) rescueLeftBehind(ctx context.Context, svc *service.Service, r
 
 // pushLeftover sends the records of a slot that has left this node, and returns how many they were.
 func (cl *cleaner) pushLeftover(ctx context.Context, svc *service.Service, p ring.Partition, to ring.NodeID, mode transfer.Mode) (int64, error) {
+	v := cl.slots.OpenLeftover(svc, p)
+	if v == nil {
+		return 0, errors.New("the slot is this node's again")
+	}
 	d := transfer.NewJob(cl.Env, journal.Session{Step: ring.Step{Kind: transfer.KindClean, Partition: p, From: cl.Node, To: to}}, "begun")
-	err := transfer.Push(ctx, cl.slots, d, cl.slots.OpenLeftover(svc, p), mode)
+	err := transfer.Push(ctx, cl.slots, d, v, mode)
 	return d.Records.Load(), err
 }
 

@@ -68,10 +68,15 @@ func (t *Table) Open(svc *service.Service, p ring.Partition, gen uint64) (*Vnode
 	return t.start(svc, p, nil, t.gateLocked(svc, r, p)), nil
 }
 
-// OpenLeftover returns the vnode of a slot that has left this node, to read its records.
+// OpenLeftover returns the vnode of a slot that has left this node, to read its records; nil if the slot is back.
 func (t *Table) OpenLeftover(svc *service.Service, p ring.Partition) *Vnode {
+	t.Ownership.Lock() // a slot that returns has no vnode between Drop and Adopt
+	defer t.Ownership.Unlock()
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	if svc.PlacedOn(t.installed, p, t.Node) {
+		return nil
+	}
 	if v := t.Get(svc, p); v != nil {
 		return v
 	}
