@@ -1,8 +1,6 @@
 package typed
 
 import (
-	"encoding/json"
-
 	"github.com/ringcore/ringcore/internal/services/jsoncodec"
 )
 
@@ -19,7 +17,7 @@ type JSON struct{}
 func (JSON) Marshal(v any) ([]byte, error) { return jsoncodec.Marshal(v) }
 
 // Unmarshal is json.Unmarshal.
-func (JSON) Unmarshal(data []byte, v any) error { return json.Unmarshal(data, v) }
+func (JSON) Unmarshal(data []byte, v any) error { return jsoncodec.Unmarshal(data, v) }
 
 func or(c Codec) Codec {
 	if c == nil {

@@ -13,6 +13,9 @@ import (
 //
 // A type that has such a marshaler without a counterpart is written as json.Marshal does, which can be read back.
 func Marshal(v any) ([]byte, error) {
+	if text := marshalInteger(v); text != nil {
+		return text, nil
+	}
 	text, err := marshal(v)
 	if len(text) > longestEscaped {
 		text = unescapeHTML(text)

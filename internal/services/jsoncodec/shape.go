@@ -85,7 +85,7 @@ func (s *Shape) Unmarshal(c Codec, data []byte, v any) (suspect bool, err error)
 		err = unmarshal(c, data, v)
 		suspect = beginsCompound(data) || c != nil && gobtypes.Is(data)
 	case !s.structs:
-		err = json.Unmarshal(data, v)
+		err = Unmarshal(data, v)
 	default:
 		suspect = !s.unmarshalStrictly(data, v)
 		if suspect {
