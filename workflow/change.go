@@ -2,14 +2,18 @@ package workflow
 
 import (
 	"fmt"
+	"maps"
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/typed"
 )
 
 // Change declares a change of a workflow's steps, so that it can be deployed while runs are in flight. Pass it to
-// [Service], and put the new steps behind [Run.Has]. Once no run from before the change is left, remove the old ones
-// and the Change.
+// [Service], and put the new steps behind [Run.Has].
+//
+// Once no run from before the change is left, retire it in two releases. The first removes the old steps, and still
+// calls Has. The second removes that call and the Change. In a single release, the nodes that are upgraded last would
+// send new runs down the old steps.
 //
 // It is the capability "SERVICE.NAME". A node that holds that at 0 keeps all runs on the old steps.
 type Change struct {
@@ -24,7 +28,8 @@ func (c Change) register(s *service) typed.Methods {
 }
 
 // Has reports whether this run takes the new steps of c. It does if all members have the change when the run first
-// gets here, so that any next leader knows those steps. The answer then stays, until a Restart.
+// gets here, so that any next leader knows those steps. The answer then stays, until a Restart or until a release
+// without the change takes a step.
 func (w *Run) Has(c Change) bool {
 	w.enter()
 	if has, answered := w.header.Changes[c.Name]; answered {
@@ -41,6 +46,12 @@ func (w *Run) Has(c Change) bool {
 	}
 	w.header.Changes[c.Name] = has
 	return has
+}
+
+// forgetUnknownChanges follows each new step. A release that was rolled back has taken it without those changes, so
+// Has must find the run past them when they return.
+func (w *Run) forgetUnknownChanges() {
+	maps.DeleteFunc(w.header.Changes, func(name string, _ bool) bool { return !w.service.changes[name] })
 }
 
 // waitedHere reports whether a cancellation has ended a wait that lies further on, before any further step.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"time"
+	"unicode/utf8"
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/typed"
@@ -19,6 +20,8 @@ func (s *service) start(tx *ringcore.Tx, o origin, waiter *parent) error {
 	switch {
 	case d == nil:
 		return ringcore.Errorf(ringcore.CodeNotSupported, "there is no workflow %q here: its parent may be of another release", o.Workflow)
+	case !utf8.Valid(tx.Key()): // children and listings get it as JSON
+		return refuseStart(tx, waiter, ringcore.Errorf(ringcore.CodeBadRequest, "the key %q is not UTF-8, as that of a run must be: write it in hex", tx.Key()))
 	case len(o.Args) > maxValue:
 		return refuseStart(tx, waiter, ringcore.Errorf(ringcore.CodeTooLarge, "the arguments of %s have %d bytes, over %d: store them elsewhere", d.name, len(o.Args), maxValue))
 	}
@@ -47,13 +50,18 @@ func (t *turn) join(d *definition, o origin, waiter *parent) error {
 		return err
 	case first.Workflow != o.Workflow || !first.visibleTo(o.Caller) || !d.sameArgs(first.Args, o.Args):
 		return refuseStart(t.tx, waiter, ringcore.Errorf(ringcore.CodeConflict, "the key %q has another run, and nothing was started: each run needs a key of its own", t.tx.Key()))
+	case waiter == nil && t.header.Child:
+		t.header.Child = false
+		return t.save()
 	case waiter == nil:
 		return nil
 	case t.header.State.ended():
 		ended, _, _ := outcomes.Get(t.tx, outcomeKey)
 		waiter.answer(t.tx, ended.Value, ended.Problem)
 		return t.tx.Err()
-	case len(t.header.Parents) == maxParents:
+	}
+	t.header.Parents = slices.DeleteFunc(t.header.Parents, waiter.replaces)
+	if len(t.header.Parents) == maxParents {
 		return refuseStart(t.tx, waiter, ringcore.Errorf(ringcore.CodeRefused, "%d steps wait for the run %q already", maxParents, t.tx.Key()))
 	}
 	t.header.Parents = append(t.header.Parents, *waiter)
@@ -83,14 +91,22 @@ type childStart struct {
 }
 
 func (s *service) onChild(tx *ringcore.Tx, c childStart) (none, error) {
+	if _, canceled, _ := earlyCancels.Get(tx, c.Parent.Tag); canceled {
+		tx.Map(earlyCancelsMap).Delete([]byte(c.Parent.Tag))
+		return none{}, tx.Err()
+	}
 	return none{}, s.start(tx, origin{Workflow: c.Workflow, Args: c.Args, Caller: c.Caller}, &c.Parent)
 }
 
 // onCancelChild cancels a run for a step that waits for it. If others wait too, or a caller has started it,
 // only that step ends.
 func (s *service) onCancelChild(tx *ringcore.Tx, p parent) (none, error) {
-	t := s.openRunning(tx)
-	if t == nil || !slices.Contains(t.header.Parents, p) { // the step has had its answer
+	t := s.open(tx)
+	if t == nil { // the start was dropped, is parked, or waits for a release with its workflow
+		p.answer(tx, nil, typed.ProblemOf(ErrCanceled))
+		return none{}, earlyCancels.Put(tx, p.Tag, none{})
+	}
+	if !slices.Contains(t.header.Parents, p) { // the step has had its answer
 		return none{}, tx.Err()
 	}
 	if t.header.Child && len(t.header.Parents) == 1 {
@@ -150,6 +166,9 @@ func (s *service) onCancel(tx *ringcore.Tx, _ none) (none, error) {
 func (s *service) onKill(tx *ringcore.Tx, _ none) (none, error) {
 	t := s.open(tx)
 	switch {
+	case t == nil && hasSignals(tx):
+		clearMaps(tx, signalsMap)
+		return none{}, tx.Err()
 	case t == nil:
 		return none{}, noRun(tx)
 	case t.header.State.ended():

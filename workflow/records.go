@@ -20,12 +20,16 @@ const (
 	stepsMap   = "workflow.steps"   // the journal; see journal.go
 	valuesMap  = "workflow.values"  // its long values
 	signalsMap = "workflow.signals" // those that are unread; see signal.go
+
+	earlyCancelsMap = "workflow.canceled" // the tags of steps whose cancel has come before their start
 )
 
 var (
 	origins  = typed.Map[origin]{Name: runMap}
 	headers  = typed.Map[header]{Name: headerMap}
 	outcomes = typed.Map[outcome[json.RawMessage]]{Name: runMap}
+
+	earlyCancels = typed.Map[none]{Name: earlyCancelsMap}
 )
 
 // origin is what a run was started with.
@@ -50,7 +54,7 @@ type header struct {
 	Waiting  []int           `json:"waiting,omitempty"` // the steps whose outcome lets the function go on
 	Changes  map[string]bool `json:"changes,omitempty"` // what Run.Has has answered
 	Parents  []parent        `json:"parents,omitempty"`
-	Child    bool            `json:"child,omitzero"` // a parent has started it
+	Child    bool            `json:"child,omitzero"` // only parents have started it
 	Overdue  bool            `json:"overdue,omitzero"`
 	Held     *hold           `json:"held,omitempty"`
 
@@ -75,6 +79,12 @@ type parent struct {
 	Service string `json:"service"`
 	Key     string `json:"key"`
 	Tag     string `json:"tag"`
+}
+
+// replaces reports whether earlier is a step of p's key from before a Restart or from a former run. Nobody waits for it.
+func (p *parent) replaces(earlier parent) bool {
+	tagPrefix := strings.TrimRight(p.Tag, "0123456789")
+	return earlier.Service == p.Service && earlier.Key == p.Key && !strings.HasPrefix(earlier.Tag, tagPrefix)
 }
 
 func newID() string { return strconv.FormatUint(rand.Uint64(), 36) }

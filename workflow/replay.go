@@ -170,15 +170,20 @@ func (w *Run) take(want step, args any, begin func(*step) error) *step {
 	s.began = w.tx.Now().UnixMicro()
 	w.taken++
 	w.begun++
-	w.spend(encodeArgs(args), s)
-	if err := begin(s); err != nil {
-		w.enter()
+	var err error
+	w.guard(func() { // the function must not recover from a panic here, since the journal would have a gap
+		w.spend(encodeArgs(args), s)
+		err = begin(s)
+	})
+	w.enter()
+	if err != nil {
 		w.misfit("%v cannot begin: %v", s, err)
 	}
 	if !s.done() {
 		s.store(w.tx)
 	}
 	w.steps = append(w.steps, s)
+	w.forgetUnknownChanges()
 	return s
 }
 

@@ -73,6 +73,13 @@ func oldestSignal(tx *ringcore.Tx, name string) (key string, oldest unreadSignal
 	return "", unreadSignal{}, false
 }
 
+func hasSignals(tx *ringcore.Tx) bool {
+	for range tx.Map(signalsMap).Ascend(nil, nil) {
+		return true
+	}
+	return false
+}
+
 func storeSignal(tx *ringcore.Tx, name string, at int64, value json.RawMessage) error {
 	if len(value) > maxValue {
 		return typed.Permanent(ringcore.Errorf(ringcore.CodeTooLarge, "the signal %q has %d bytes, over %d: store its value elsewhere", name, len(value), maxValue))

@@ -103,6 +103,7 @@ func (f Workflow[A, R]) Cancel(ctx context.Context, on typed.Caller, key string)
 }
 
 // Kill ends the run with ErrKilled, also one that is held. Its tasks and children are cancelled, and nothing is undone.
+// If the key has no run, it removes the signals that wait for one.
 func (f Workflow[A, R]) Kill(ctx context.Context, on typed.Caller, key string) error {
 	_, err := killCommand(f.Service).Do(ctx, on, key, none{})
 	return err

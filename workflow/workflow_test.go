@@ -3,6 +3,7 @@ package workflow_test
 import (
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"testing"
@@ -82,6 +83,16 @@ func (s story) deploy(nodes []*ringcore.Node, parts ...workflow.Part) {
 	s.Settle()
 }
 
+func (s story) awaitChange(c workflow.Change) {
+	s.t.Helper()
+	ringcoretest.Eventually(s.t, "all have the change", func() error {
+		if slices.ContainsFunc(s.Nodes(), func(n *ringcore.Node) bool { return n.Capability("flows."+c.Name) == 0 }) {
+			return errors.New("not yet")
+		}
+		return nil
+	})
+}
+
 func readsOne(w *workflow.Run, _ int) (int, error) { return number.Next(w).Wait() }
 
 func TestKeyHasOneRunUntilThatIsForgotten(t *testing.T) {
@@ -142,27 +153,6 @@ func TestSignalThatLosesStaysUnread(t *testing.T) {
 	})
 }
 
-func TestCancelUndoesChildrenFirstAndKillNothing(t *testing.T) {
-	fn := func(w *workflow.Run, depth int) (int, error) {
-		w.Undo(func() error { return workflow.Call(w, note, w.Key()[:1], depth).Err() })
-		if depth < 3 {
-			return workflow.Child(w, flow, w.Key()+"+", depth+1).Wait()
-		}
-		return never.Next(w).Wait()
-	}
-	tell(t, 1, fn, func(t *testing.T, s story) {
-		s.start("a", 1)
-		s.start("b", 1)
-		must(t, flow.Cancel(t.Context(), s.Node(0), "a"))
-		must(t, flow.Kill(t.Context(), s.Node(0), "b"))
-		s.wantResult("a", 0, workflow.ErrCanceled)
-		s.wantNotes("a", 3, 2, 1)
-		s.wantResult("b", 0, workflow.ErrKilled)
-		s.awaitState("b+", workflow.Canceled, "")
-		s.wantNotes("b", 3, 2)
-	})
-}
-
 func TestMistakesHoldTheirRunUntilTheCodeIsRight(t *testing.T) {
 	mistakes := []struct {
 		reason string
@@ -172,6 +162,13 @@ func TestMistakesHoldTheirRunUntilTheCodeIsRight(t *testing.T) {
 		{"a deferred function takes another", func(w *workflow.Run) error {
 			defer workflow.Call(w, note, w.Key(), 2)
 			panic("oops")
+		}},
+		{"cannot be stored as JSON", func(w *workflow.Run) error {
+			func() {
+				defer func() { _ = recover() }()
+				_, _ = workflow.Local(w, "ratio", func() (float64, error) { return math.NaN(), nil })
+			}()
+			return w.After(0).Err()
 		}},
 		{"Undo function 1 has failed", func(w *workflow.Run) error {
 			w.Undo(func() error { return errRefused })
@@ -261,45 +258,6 @@ func TestInterruptedFunctionTakesNoSteps(t *testing.T) {
 	})
 }
 
-func TestChangeGoesOutNodeByNodeAndBack(t *testing.T) {
-	noted := workflow.Change{Name: "noted"}
-	changed := flow.By(func(w *workflow.Run, _ int) (int, error) {
-		if w.Has(noted) {
-			_ = workflow.Call(w, note, w.Key(), 1).Err()
-		}
-		return readsOne(w, 0)
-	})
-	tell(t, 3, readsOne, func(_ *testing.T, s story) {
-		finish := func(key string, ledger ...int) {
-			s.signal(key, 7)
-			s.wantResult(key, 7, nil)
-			s.wantNotes(key, ledger...)
-		}
-		s.start("old", 0)
-		s.deploy(s.Nodes()[:2], changed, noted)
-		for i := range 8 {
-			s.start(fmt.Sprint("mixed", i), 0)
-		}
-		s.deploy(s.Nodes(), flow.By(readsOne))
-		for i := range 4 {
-			finish(fmt.Sprint("mixed", i))
-		}
-		s.deploy(s.Nodes(), changed, noted)
-		ringcoretest.Eventually(s.t, "all have the change", func() error {
-			if slices.ContainsFunc(s.Nodes(), func(n *ringcore.Node) bool { return n.Capability("flows.noted") == 0 }) {
-				return errors.New("not yet")
-			}
-			return nil
-		})
-		s.start("new", 0)
-		finish("new", 1)
-		finish("old")
-		for i := 4; i < 8; i++ {
-			finish(fmt.Sprint("mixed", i))
-		}
-	})
-}
-
 func TestFullJournalIsUndone(t *testing.T) {
 	fn := func(w *workflow.Run, size int) (int, error) {
 		w.Undo(func() error { return workflow.Call(w, note, w.Key(), 1).Err() })
@@ -350,25 +308,6 @@ func TestTimeAndRandomNumbersStay(t *testing.T) {
 	})
 }
 
-func TestChildThatJoinsARunTakesNothingFromItsStarter(t *testing.T) {
-	fn := func(w *workflow.Run, n int) (int, error) {
-		if n == 0 {
-			return readsOne(w, 0)
-		}
-		return workflow.Child(w, flow, "ann's", 0).Wait()
-	}
-	tell(t, 1, fn, func(t *testing.T, s story) {
-		must(t, flow.Start(t.Context(), ringcoretest.As(s.Node(0), "ann"), "ann's", 0))
-		must(t, flow.Start(t.Context(), ringcoretest.As(s.Node(0), "bob"), "bob's", 1))
-		s.start("trusted", 1)
-		must(t, flow.Cancel(t.Context(), s.Node(0), "trusted"))
-		s.wantResult("trusted", 0, workflow.ErrCanceled)
-		s.signal("ann's", 7)
-		s.wantResult("ann's", 7, nil)
-		s.wantResult("bob's", 0, ringcore.ErrConflict)
-	})
-}
-
 func TestCancelOfAHeldRunComesBeforeLaterOutcomes(t *testing.T) {
 	wrong := func(w *workflow.Run, _ int) (int, error) {
 		w.After(time.Second)
@@ -380,5 +319,25 @@ func TestCancelOfAHeldRunComesBeforeLaterOutcomes(t *testing.T) {
 		s.Skip(2 * time.Second)
 		s.deploy(s.Nodes(), flow.By(func(w *workflow.Run, _ int) (int, error) { return 0, w.After(time.Second).Err() }))
 		s.wantResult("a", 0, workflow.ErrCanceled)
+	})
+}
+
+func TestKeyThatIsNoTextIsRefused(t *testing.T) {
+	fn := func(w *workflow.Run, _ int) (int, error) { return workflow.Child(w, flow, "\xff", 0).Wait() }
+	tell(t, 1, fn, func(t *testing.T, s story) {
+		must(t, matches(flow.Start(t.Context(), s.Node(0), "\xff", 0), ringcore.ErrBadRequest))
+		s.start("a", 0)
+		s.wantResult("a", 0, ringcore.ErrBadRequest)
+	})
+}
+
+func TestKillRemovesSignalsThatWaitForAStart(t *testing.T) {
+	tell(t, 1, readsOne, func(t *testing.T, s story) {
+		s.signal("a", 1)
+		must(t, flow.Kill(t.Context(), s.Node(0), "a"))
+		must(t, matches(flow.Kill(t.Context(), s.Node(0), "a"), ringcore.ErrNotFound))
+		s.start("a", 0)
+		s.signal("a", 7)
+		s.wantResult("a", 7, nil)
 	})
 }

@@ -1,0 +1,107 @@
+package workflow_test
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/workflow"
+)
+
+func TestChangeGoesOutNodeByNodeAndBack(t *testing.T) {
+	noted := workflow.Change{Name: "noted"}
+	changed := flow.By(func(w *workflow.Run, _ int) (int, error) {
+		if w.Has(noted) {
+			_ = workflow.Call(w, note, w.Key(), 1).Err()
+		}
+		return readsOne(w, 0)
+	})
+	tell(t, 3, readsOne, func(_ *testing.T, s story) {
+		finish := func(key string, ledger ...int) {
+			s.signal(key, 7)
+			s.wantResult(key, 7, nil)
+			s.wantNotes(key, ledger...)
+		}
+		s.start("old", 0)
+		s.deploy(s.Nodes()[:2], changed, noted)
+		for i := range 8 {
+			s.start(fmt.Sprint("mixed", i), 0)
+		}
+		s.deploy(s.Nodes(), flow.By(readsOne))
+		for i := range 4 {
+			finish(fmt.Sprint("mixed", i))
+		}
+		s.deploy(s.Nodes(), changed, noted)
+		s.awaitChange(noted)
+		s.start("new", 0)
+		finish("new", 1)
+		finish("old")
+		for i := 4; i < 8; i++ {
+			finish(fmt.Sprint("mixed", i))
+		}
+	})
+}
+
+func TestRunThatWentOnDuringARollbackKeepsTheOldSteps(t *testing.T) {
+	noted := workflow.Change{Name: "noted"}
+	old := func(w *workflow.Run, _ int) (int, error) {
+		_ = number.Next(w).Err()
+		return readsOne(w, 0)
+	}
+	changed := flow.By(func(w *workflow.Run, _ int) (int, error) {
+		has := w.Has(noted)
+		_ = number.Next(w).Err()
+		if has {
+			_ = workflow.Call(w, note, w.Key(), 1).Err()
+		}
+		return readsOne(w, 0)
+	})
+	tell(t, 1, old, func(_ *testing.T, s story) {
+		s.deploy(s.Nodes(), changed, noted)
+		s.awaitChange(noted)
+		s.start("a", 0)
+		s.deploy(s.Nodes(), flow.By(old))
+		s.signal("a", 1)
+		s.deploy(s.Nodes(), changed, noted)
+		s.signal("a", 7)
+		s.awaitState("a", workflow.Completed, "")
+		s.wantNotes("a")
+	})
+}
+
+func TestChangeIsRetiredInTwoReleases(t *testing.T) {
+	noted := workflow.Change{Name: "noted"}
+	newSteps := func(w *workflow.Run, _ int) (int, error) {
+		_ = workflow.Call(w, note, w.Key(), 1).Err()
+		return readsOne(w, 0)
+	}
+	branches := flow.By(func(w *workflow.Run, _ int) (int, error) {
+		if w.Has(noted) {
+			return newSteps(w, 0)
+		}
+		return readsOne(w, 0)
+	})
+	onlyAsks := flow.By(func(w *workflow.Run, _ int) (int, error) {
+		w.Has(noted)
+		return newSteps(w, 0)
+	})
+	tell(t, 3, readsOne, func(_ *testing.T, s story) {
+		s.deploy(s.Nodes(), branches, noted)
+		s.awaitChange(noted)
+		runs := 0
+		for _, release := range [][]workflow.Part{{onlyAsks, noted}, {flow.By(newSteps)}} {
+			for _, n := range s.Nodes() {
+				s.deploy([]*ringcore.Node{n}, release...)
+				for range 4 {
+					s.start(fmt.Sprint(runs), 0)
+					runs++
+				}
+			}
+		}
+		for i := range runs {
+			s.signal(fmt.Sprint(i), 7)
+			s.awaitState(fmt.Sprint(i), workflow.Completed, "")
+			s.wantNotes(fmt.Sprint(i), 1)
+		}
+	})
+}
