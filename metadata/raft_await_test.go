@@ -13,7 +13,8 @@ import (
 
 type slowFSM struct{ raft.MockFSM }
 
-func (*slowFSM) Apply(*raft.Log) any { time.Sleep(time.Minute); return nil }
+// Apply is slow, but not so slow that all entries exceed the limit of the bubble: a raft that stops may apply any number more.
+func (*slowFSM) Apply(*raft.Log) any { time.Sleep(time.Second); return nil }
 
 // Raft never answers what is committed and not yet applied when it stops. The bubble fails if a goroutine still waits.
 func TestAwaitLeavesNoGoroutine(t *testing.T) {
