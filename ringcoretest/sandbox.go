@@ -13,6 +13,7 @@ import (
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/node"
+	"github.com/ringcore/ringcore/internal/node/indexes"
 	"github.com/ringcore/ringcore/internal/testkit/lonely"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/typed"
@@ -45,6 +46,9 @@ func NewSandbox(t testing.TB, cfg ringcore.Config) *Sandbox {
 	versions, err := node.NewestVersions(node.Config(cfg))
 	if err != nil {
 		t.Fatalf("ringcore.Config: %v", err)
+	}
+	for _, id := range indexes.Declared(cfg.Services) {
+		versions[id.Complete()] = 1
 	}
 	s := &Sandbox{t: t}
 	services := slices.Clone(cfg.Services)

@@ -49,7 +49,12 @@ func Permanent(err error) error { return vnodes.Permanent(err) }
 type Taker[A any] interface {
 	take(service string, args A) ([]byte, error)
 	takeAnswers(service string) ([]byte, error)
+	fullName() commandName
 }
+
+type commandName struct{ service, name string }
+
+func (c Command[A, R]) fullName() commandName { return commandName{c.Service, c.Name} }
 
 func (c Command[A, R]) take(service string, args A) ([]byte, error) {
 	if c.Service != service {

@@ -2,6 +2,7 @@ package typed
 
 import (
 	"bytes"
+	"fmt"
 	"slices"
 
 	"github.com/ringcore/ringcore"
@@ -42,13 +43,26 @@ func (m Methods) indexers() (all []*indexer) {
 }
 
 // checkTerms fails for a state that would keep an index from being filled.
-func (m Methods) checkTerms(state []byte) error {
+func (m Methods) checkTerms(key, state []byte) error {
 	for _, x := range m.indexers() {
-		if _, err := x.ledgerOf(nil, state); err != nil {
+		if _, err := x.ledgerOf(key, state); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// checkBucket fails if f is an index that would refuse every command.
+func (m Methods) checkBucket(f *Method) error {
+	if f.index == nil {
+		return nil
+	}
+	for i := range m {
+		if m[i].kind == command && m[i].endpoint != nil && m[i].endpoint().Call.Bucket == f.index.bucket {
+			return nil
+		}
+	}
+	return fmt.Errorf("the index %q is for the bucket %q, and no command is: give all of them the same Bucket", f.name, f.index.bucket)
 }
 
 // withIndexes has the commands of m update its indexes, and adds the methods that fill and repair them.
@@ -116,6 +130,28 @@ func (x *indexer) update(tx *ringcore.Tx) error {
 		ledgers.Delete([]byte(x.Name))
 	} else {
 		ledgers.Put([]byte(x.Name), wanted.Encode())
+	}
+	return tx.Err()
+}
+
+// leaveFormerIndexes takes a purged key out of the indexes that only other releases declare.
+func (m Methods) leaveFormerIndexes(tx *ringcore.Tx) error {
+	ledgers := tx.Map(index.Ledgers)
+	former := make(map[string][]byte)
+	for name, stored := range ledgers.Ascend(nil, nil) {
+		former[string(name)] = bytes.Clone(stored)
+	}
+	for _, x := range m.indexers() {
+		delete(former, x.Name)
+	}
+	for name, stored := range former {
+		posted, err := index.ParseLedger(stored)
+		if err != nil {
+			return err
+		}
+		x := indexer{ID: index.ID{Service: tx.Service(), Name: name}}
+		x.post(tx, posted, nil, 0)
+		ledgers.Delete([]byte(name))
 	}
 	return tx.Err()
 }

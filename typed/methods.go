@@ -36,6 +36,7 @@ type Method struct {
 	task   func(ctx context.Context, run Run, e taskcall.Envelope, args []byte) (then []byte, err error)
 	policy taskcall.Policy
 	failed func(Failure) (otherwise []byte, err error) // nil if the task has no Else
+	takers []commandName                               // its Then and its Else
 
 	formerly []string                 // its other names
 	entries  *storing                 // set by Map.Declare
@@ -86,6 +87,9 @@ func (m Methods) Command(tx *ringcore.Tx, cmd []byte) ([]byte, error) {
 	} else {
 		reply, err = f.call(tx)
 	}
+	if err == nil && tx.Memo().Purges > 0 {
+		err = m.leaveFormerIndexes(tx)
+	}
 	if err == nil && tx.Memo().Asked {
 		return f.replyAsJSON(reply)
 	}
@@ -129,11 +133,11 @@ func (m Methods) Cover(tx *ringcore.Tx, req []byte, emit func(ringcore.Item) err
 	return f.cover(tx, args, emit)
 }
 
-// CheckMethods fails if two methods of one kind have the same name. A node calls it at its start.
+// CheckMethods fails if two methods of one kind have the same name, or one does not fit the others. A node calls it at its start.
 func (m Methods) CheckMethods() error {
 	seen := make(map[[2]string]bool)
 	for i := range m {
-		if err := cmp.Or(m[i].checkListing(), m[i].policy.Check()); err != nil {
+		if err := cmp.Or(m[i].checkListing(), m[i].policy.Check(), m.checkTakers(&m[i]), m.checkBucket(&m[i])); err != nil {
 			return err
 		}
 		id := [2]string{m[i].kind, m[i].name}

@@ -45,7 +45,7 @@ func (m Methods) DeclaredSchema() schema.Schema {
 		Old:      listOldBody(),
 	}
 	if types := m.stateTypes(); len(types) > 0 {
-		s.State = func(value []byte) error { return cmp.Or(checkAny(types, value), m.checkTerms(value)) }
+		s.State = func(key, value []byte) error { return cmp.Or(checkAny(types, value), m.checkTerms(key, value)) }
 	}
 	for i := range m {
 		switch f := &m[i]; f.kind {

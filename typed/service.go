@@ -11,7 +11,8 @@ import (
 //
 //	typed.Service("bank", withdraw.By(typed.Update(onWithdraw)), get.By(typed.Read(onGet)))
 //
-// A node does not start if two methods of one kind have the same name, or one is declared for another service.
+// A node does not start if two methods of one kind have the same name, one is declared for another service, or a task's
+// Then or Else is not among them.
 func Service(name string, methods ...Method) ringcore.Service {
 	all := Methods(slices.Clone(methods))
 	for i := range all {

@@ -1,6 +1,8 @@
 package typed
 
 import (
+	"bytes"
+
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/dataplane/wire"
 )
@@ -103,6 +105,9 @@ func updateOpen[S any](open any, change func(*S) error) error {
 	failure := change(state)
 	if failure == nil {
 		return nil
+	}
+	if after, err := storingOf[S](nil).marshal(*state); err == nil && bytes.Equal(before, after) {
+		return failure // the outer handler's pointers into the state stay valid
 	}
 	restored, err := Records[S]{}.Parse(before) // the outer handler may go on
 	if err != nil {

@@ -2,6 +2,7 @@ package typed
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"time"
 
@@ -86,10 +87,27 @@ func (t Task[A, R]) By(fn func(ctx context.Context, run Run, args A) (R, error))
 		then, err := t.Then.take(t.Service, result)
 		return then, Permanent(err) // the work is done, and must not be repeated
 	}
+	if t.Then != nil {
+		m.takers = append(m.takers, t.Then.fullName())
+	}
 	if t.Else != nil {
+		m.takers = append(m.takers, t.Else.fullName())
 		m.failed = func(f Failure) ([]byte, error) { return t.Else.take(t.Service, f) }
 	}
 	return m
+}
+
+// checkTakers fails if f is a task whose outcome no command would take. Only the methods of a Service are known to be all.
+func (m Methods) checkTakers(f *Method) error {
+	if f.listedIn == "" {
+		return nil
+	}
+	for _, c := range f.takers {
+		if c.service != f.listedIn || m.named(command, []byte(c.name)) == nil {
+			return fmt.Errorf("the task %q passes its outcome to the command %q of service %q: declare and list that in the task's own service", f.name, c.name, c.service)
+		}
+	}
+	return nil
 }
 
 func answerOfTask(head []byte, result any) ([]byte, error) {

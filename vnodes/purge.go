@@ -4,8 +4,9 @@ package vnodes
 // calls that have failed or are parked. A task that is running is ended, and its result dropped. It needs an exact
 // service.
 //
-// What the command writes or starts afterwards stays, and so does its own reply if it has an idempotency key. Messages
-// that the key has sent still arrive. So do those on their way to it, answers too: they find a key without state.
+// What the command writes through t or starts afterwards stays, and so does its own reply if it has an idempotency key.
+// The state of a typed.Update around it is not stored. Messages that the key has sent still arrive. So do those on their
+// way to it, answers too: they find a key without state.
 func (t *Tx) Purge() {
 	if c := t.call(); t.writable() {
 		c.Err = c.Host.Purge()

@@ -34,6 +34,7 @@ value is left. If it is interrupted, the node goes on. It is safe to run it agai
 			if view.State != migrate.Done {
 				return base.Failf(base.ExitFailed, "what is rewritten stays so, and the command can be run again", "%s", view.Error)
 			}
+			a.Note("values of undeclared types are not rewritten: before you drop an Upgrade, see that service check %s lists none as not checked", args[0])
 			return nil
 		}),
 	}

@@ -25,6 +25,16 @@ type Keeper struct {
 // NewKeeper returns the Keeper of the member self.
 func NewKeeper(self *metadata.Member, services []vnodes.Service) *Keeper {
 	k := &Keeper{self: self.ID, filled: make(map[index.ID]mark), entries: make(map[index.ID]mark), progress: make(map[index.ID]string)}
+	for _, id := range Declared(services) {
+		if self.Can(id.Capability()) > 0 {
+			k.All = append(k.All, id)
+		}
+	}
+	return k
+}
+
+// Declared returns the indexes of the services.
+func Declared(services []vnodes.Service) (all []index.ID) {
 	for _, s := range services {
 		if s.New == nil {
 			continue // the host refuses it
@@ -34,12 +44,10 @@ func NewKeeper(self *metadata.Member, services []vnodes.Service) *Keeper {
 			continue
 		}
 		vnode.DeclaredIndexes(func(name string, version uint) {
-			if id := (index.ID{Service: s.Name, Name: name, Version: version}); self.Can(id.Capability()) > 0 {
-				k.All = append(k.All, id)
-			}
+			all = append(all, index.ID{Service: s.Name, Name: name, Version: version})
 		})
 	}
-	return k
+	return all
 }
 
 // Notes implements metadata.Config.Notes. Each member repeats the latest mark, which thus outlasts its author. A release

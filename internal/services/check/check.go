@@ -53,7 +53,7 @@ func (c *Checker) Record(key, value []byte) {
 		return
 	}
 	c.Report.Records++
-	c.try(key, "state", func() error { return c.Schema.State(value) })
+	c.try(key, "state", func() error { return c.Schema.State(key, value) })
 }
 
 // Entry checks an entry of a key's map.

@@ -14,7 +14,7 @@ import (
 type Schema struct {
 	Invalid error // why a node would refuse the service
 
-	State  func(value []byte) error            // decodes a record; nil if their type is not known
+	State  func(key, value []byte) error       // decodes a record; nil if their type is not known
 	Maps   map[string]func(value []byte) error // by name, each decodes an entry
 	Checks map[string]func(*vnodes.Tx) error   // by the name of a map; see typed.Map.Check
 	Call   func(isTask bool, body []byte) error

@@ -320,7 +320,8 @@ func TestIndexFollowedAndMisused(t *testing.T) {
 		s.WantError(err, "the same Bucket")
 		s.WantError(typed.Methods{indexByTag.By(indexTerms)}.CheckMethods(), "typed.Service")
 		schema := typed.Methods{typed.Records[indexedItem]{}.Declare(), indexByTag.By(indexTerms)}.DeclaredSchema()
-		s.WantError(schema.State([]byte(`{"Tags":"panic"}`)), "a mistake")
+		s.WantError(schema.State([]byte("a"), []byte(`{"Tags":"panic"}`)), "a mistake")
+		s.WantError(schema.State(make([]byte, 36), fmt.Appendf(nil, `{"Tags":"red","Rank":"%3980d"}`, 1)), "its Order")
 		const path = "/v1/services/items/by-tag/red"
 		s.wantHTTP("POST", path, `{"after":"a"}`, 400, "no cursor")
 		s.wantHTTP("POST", path, `{"limit":1001}`, 400, "1 to 1000")

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/internal/services/index"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/typed"
@@ -108,5 +109,38 @@ func TestPurgedKeyLeavesItsIndexes(t *testing.T) {
 		_, err := erase.Do(t.Context(), s.Node(0), "k", true)
 		s.Must(err)
 		wantListed(0)
+	})
+}
+
+func TestPurgeErasesEntriesOfAnIndexThatWasRemoved(t *testing.T) {
+	stored := typed.Query[string, int]{Service: "items", Name: "stored"}
+	without := typed.Service("items",
+		indexSet.By(func(tx *ringcore.Tx, _ indexedItem) (bool, error) { return true, taskPurge(tx) }),
+		stored.By(func(tx *ringcore.Tx, name string) (entries int, _ error) {
+			for range tx.Map(name).Ascend(nil, nil) {
+				entries++
+			}
+			return entries, tx.Err()
+		}))
+	runIndexStory(t, 1, indexRelease(indexByTag), func(t *testing.T, s indexStory) {
+		wantStored := func(bucket, key, name string, want int) {
+			query := stored
+			query.Bucket = bucket
+			testcluster.Eventually(t, "the entries of "+key, func() error {
+				got, err := query.Do(t.Context(), s.Node(0), key, name)
+				if err == nil && got != want {
+					return fmt.Errorf("%d, want %d", got, want)
+				}
+				return err
+			})
+		}
+		s.set("purged", "red", "1")
+		s.set("kept", "red blue", "1")
+		s.Restart(s.Node(0), testcluster.Services(without))
+		s.set("purged", "", "")
+		wantStored("", "purged", index.Ledgers, 0)
+		wantStored(index.Bucket, "red", index.Entries(indexByTag.Name, 0), 1)
+		s.Restart(s.Node(0), indexRelease(indexByTag))
+		s.wantEqual(indexByTag)
 	})
 }
