@@ -16,7 +16,7 @@ import (
 // An episode begins in a healthy cluster. After it the faults are healed, and the cluster must converge.
 type episode struct {
 	name     string
-	weight   int
+	weight   int             // high for one that few runs can have, so that those do not miss it
 	possible func(*run) bool // always if nil
 	run      func(*run)
 }
@@ -29,6 +29,7 @@ var episodes = []episode{
 	{"damage", 2, survivesALoss, (*run).damage},
 	{"wipe", 1, survivesALoss, (*run).wipe},
 	{"force-remove", 2, func(r *run) bool { return survivesALoss(r) && len(r.members) > 3 }, (*run).forceRemove},
+	{"force-remove with another node down", 40, survivesTwoLosses, (*run).forceRemoveWithAnotherDown},
 	{"force-replace", 1, survivesALoss, (*run).forceReplace},
 	{"join", 2, func(r *run) bool { return len(r.members) < maxNodes }, (*run).join},
 	{"leave", 2, func(r *run) bool { return len(r.members) > max(3, r.mostReplicas()) }, (*run).leave},
@@ -37,7 +38,7 @@ var episodes = []episode{
 	{"replicas", 2, nil, (*run).setReplicas},
 	{"service replicas", 3, nil, (*run).setServiceReplicas},
 	{"bucket mode", 4, nil, (*run).switchBucket},
-	{"resize", 5, func(r *run) bool { return r.partitions() < maxPartitions }, (*run).resize},
+	{"resize", 8, func(r *run) bool { return r.partitions() < maxPartitions }, (*run).resize},
 	{"drain", 1, nil, (*run).drain},
 	{"marked down", 1, nil, (*run).markDown},
 	{"repair", 1, nil, (*run).repair},
@@ -45,17 +46,18 @@ var episodes = []episode{
 	{"hot receiver", 2, nil, (*run).hotReceiver},
 	{"restore merge", 1, nil, (*run).mergeRestore},
 	{"held capability", 1, nil, (*run).holdCapability},
-	{"rollback", 1, func(r *run) bool { return len(r.members) < maxNodes }, (*run).rollBack},
+	{"rollback", 2, func(r *run) bool { return len(r.members) < maxNodes }, (*run).rollBack},
 	{"stalled handler", 2, nil, (*run).stallHandler},
 	{"brake", 3, nil, (*run).brake},
-	{"added field", 2, nil, (*run).addField},
+	{"added field", 3, nil, (*run).addField},
 	{"index rolled back", 1, nil, (*run).rollIndexBack},
 	{"extra service", 1, nil, (*run).extraService},
 }
 
 const maxNodes = 6
 
-func survivesALoss(r *run) bool { return r.leastReplicas() >= 3 }
+func survivesALoss(r *run) bool     { return r.leastReplicas() >= 3 }
+func survivesTwoLosses(r *run) bool { return r.leastReplicas() >= 5 }
 
 // faults returns those under which the guarantees hold. With one replica they exclude network partitions.
 func (r *run) faults() []testcluster.Fault {

@@ -137,15 +137,22 @@ func (r *run) letGo(n *node.Node) {
 	r.underFaults("commit the plan", r.commitPlan)
 }
 
-// forceRemove removes a dead node. With five replicas another is down meanwhile, and the rest must serve.
-func (r *run) forceRemove() {
-	lost, replicas := r.member(), r.leastReplicas()
+// loseMember turns a member off for good.
+func (r *run) loseMember() *node.Node {
+	lost := r.member()
 	r.c.Kill(lost)
 	r.dropMember(lost)
-	if replicas < 5 {
-		r.change(admin.ChangeRequest{Kind: "force-remove", Node: lost.Name(), Stopped: new(true)})
-		return
-	}
+	return lost
+}
+
+func (r *run) forceRemove() {
+	lost := r.loseMember()
+	r.change(admin.ChangeRequest{Kind: "force-remove", Node: lost.Name(), Stopped: new(true)})
+}
+
+// forceRemoveWithAnotherDown checks that three of five replicas serve after the removal.
+func (r *run) forceRemoveWithAnotherDown() {
+	lost := r.loseMember()
 	other := r.member()
 	r.c.Kill(other)
 	r.hold(detectionTime)

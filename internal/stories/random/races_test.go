@@ -20,11 +20,12 @@ import (
 // slow the cluster down and aim load at the moment, which costs less CPU than more load would.
 var races = []episode{
 	{"fault amid writes", 8, nil, (*run).faultAmidWrites},
-	{"isolation amid writes", 3, func(r *run) bool { return r.leastReplicas() > 1 }, (*run).isolationAmidWrites},
-	{"one-way link of a busy leader", 3, func(r *run) bool { return r.leastReplicas() >= 3 }, (*run).disconnectBusyLeader},
-	{"full disks amid transactions", 3, runs(workload.Lists, workload.SwitchingTransactions), (*run).fullDisksAmidTransactions},
-	{"bucket mode amid transactions", 8, runs(workload.SwitchingTransactions), (*run).switchAmidTransactions},
-	{"replicas rise amid reads", 8, func(r *run) bool {
+	{"isolation amid writes", 5, func(r *run) bool { return r.leastReplicas() > 1 }, (*run).isolationAmidWrites},
+	{"one-way link of a busy leader", 5, func(r *run) bool { return r.leastReplicas() >= 3 }, (*run).disconnectBusyLeader},
+	{"full disks amid transactions", 10, runs(workload.Lists, workload.SwitchingTransactions), (*run).fullDisksAmidTransactions},
+	{"outages amid transactions", 8, runs(workload.Lists, workload.SwitchingTransactions), (*run).outagesAmidTransactions},
+	{"bucket mode amid transactions", 14, runs(workload.SwitchingTransactions), (*run).switchAmidTransactions},
+	{"replicas rise amid reads", 14, func(r *run) bool {
 		return runs(workload.LeaderlessService)(r) && min(r.replicas, len(r.members)) >= 3
 	}, (*run).riseAmidReads},
 }
@@ -124,6 +125,22 @@ func (r *run) fullDisksAmidTransactions() {
 		if len(s.Errors) > 0 {
 			r.t.Errorf("%s cannot be read while all disks are full: %s", kind, s.FirstError)
 		}
+	}
+}
+
+// outagesAmidTransactions turns off all nodes while there are transactions in each phase, the last ones too. Coordinators
+// in the nodes die with them, so the locks alone must tell how each ends.
+func (r *run) outagesAmidTransactions() {
+	for range 3 {
+		r.converge()
+		commit := r.slowDownDisks()
+		r.load.SetPause(intense, workload.Lists, workload.SwitchingTransactions)
+		r.sleep(6*commit, 16*commit)
+		r.load.SetPause(quiet)
+		for _, n := range r.c.Nodes() {
+			r.c.Kill(n)
+		}
+		r.sleep(time.Second, 20*time.Second)
 	}
 }
 
