@@ -2,12 +2,14 @@ package admin
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
+	"strconv"
 	"strings"
 	"time"
 
@@ -177,7 +179,19 @@ func (a *api) standbys() (Standbys, error) {
 	return s, nil
 }
 
+// roleConfirmer is a node whose own knowledge of the role may lag.
+type roleConfirmer interface {
+	ConfirmedStandby(ctx context.Context) (StandbyView, error)
+}
+
 func (a *api) getStandby(r *http.Request) (any, error) {
+	confirm, err := strconv.ParseBool(cmp.Or(r.URL.Query().Get("confirm"), "false"))
+	if err != nil {
+		return nil, wire.Errorf(wire.BadRequest, "?confirm= is true or false")
+	}
+	if node, able := a.node.(roleConfirmer); able && confirm {
+		return node.ConfirmedStandby(r.Context())
+	}
 	s, err := a.standbys()
 	if err != nil {
 		return nil, err

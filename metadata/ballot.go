@@ -96,7 +96,7 @@ func (s *State) patience() time.Duration {
 // It must precede the node's last word for that ballot. It fails if the node has abandoned it.
 func (s *Store) Promise(ctx context.Context, st *State) error {
 	// A promise to a raft without a majority would be of no use, and could not be taken back.
-	if err := s.Propose(ctx, Command{Op: opConfirm}); err != nil {
+	if err := s.Propose(ctx, Confirm()); err != nil {
 		return err
 	}
 	return s.cast(st, vote{Ballot: st.Ring.Try(), Promised: true}, false)

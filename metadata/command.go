@@ -173,6 +173,9 @@ func RaiseFloors(rises []FloorRise, asked []ring.NodeID) Command {
 
 // Only the leader proposes the commands below.
 
+// Confirm changes nothing. Once it is proposed, the proposer's State has all that was committed before.
+func Confirm() Command { return Command{Op: opConfirm} }
+
 func birthCommand(s *State) Command         { return Command{Op: opBirth, Birth: s} }
 func beginCommand(ts []Transfer) Command    { return Command{Op: opBegin, Begin: ts} }
 func settleCommand() Command                { return Command{Op: opSettle} }

@@ -93,7 +93,10 @@ var routes = map[string]route{
 		{Name: "of", About: "partitions of the ring that the records are from", Needed: true, Of: 0},
 		{Name: "missing", About: "store only the keys of kv that do not exist", Of: false},
 	}},
-	"POST /v1/standby/import/begin":   {body: MaxRecords},
+	"POST /v1/standby/import/begin": {body: MaxRecords},
+	"GET /v1/standby": {params: []Param{
+		{Name: "confirm", About: "have raft's majority confirm the answer, which may otherwise lag behind a change of role", Of: false},
+	}},
 	"POST /v1/standby/import/records": {body: MaxRecords, params: []Param{{Name: "archive", About: "the id of the archive", Needed: true}}},
 	"POST /v1/merge/{service}":        {body: MaxRecords},
 	"GET /v1/state/{service}": {params: []Param{

@@ -51,6 +51,8 @@ type Cluster struct {
 type RoleChanger interface {
 	// Reached tells it of its own End or takeover. No round follows before it has succeeded.
 	Reached(ctx context.Context, a *Archive, h *Head) error
+	// HasRole reports whether it really has the role of c, which a node that lags may have given.
+	HasRole(ctx context.Context, c Cluster) (bool, error)
 }
 
 // Archiver writes a cluster's archive. It keeps nothing but the archive, so it may be killed at any time.

@@ -43,6 +43,11 @@ func (w *writer) sync(ctx context.Context) (ours bool, err error) {
 	if err := w.catchUp(ctx, cluster); err != nil {
 		return false, err
 	}
+	if s, ok := w.Source.(RoleChanger); ok && w.contradicts(cluster) {
+		if confirmed, err := s.HasRole(ctx, cluster); err != nil || !confirmed {
+			return false, err
+		}
+	}
 	switch {
 	case w.last != nil && w.last.Cluster == cluster.ID || w.last == nil && !cluster.Standby:
 		if err := w.adoptKeys(ctx); err != nil {
@@ -58,6 +63,15 @@ func (w *writer) sync(ctx context.Context) (ours bool, err error) {
 		return false, nil
 	}
 	return false, fmt.Errorf("%w: cluster %s has written %s up to segment %d, and this is %s", ErrFenced, w.last.Cluster, w.archive, w.last.Number, cluster.ID)
+}
+
+// contradicts reports whether the cluster says that it writes, and the newest segment that it does not. If the cluster is
+// right, the archiver takes an End back, or is fenced.
+func (w *writer) contradicts(cluster Cluster) bool {
+	if w.last == nil || cluster.Standby {
+		return false
+	}
+	return w.last.Cluster != cluster.ID || w.last.End && !cluster.Demoted
 }
 
 // open opens the archive. Only a primary begins one.

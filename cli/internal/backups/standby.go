@@ -184,7 +184,7 @@ timers, messages and tasks paused. It cannot follow again, so rehearse with a se
 		if req.RunCalls && !req.Rehearse {
 			return base.Usagef("a real promotion runs them in any case", "--run-calls needs --rehearse")
 		}
-		before, err := f.client(api, new(base.Progress)).Standby(ctx)
+		before, err := f.client(api, new(base.Progress)).ConfirmedStandby(ctx)
 		if err != nil {
 			return err
 		}

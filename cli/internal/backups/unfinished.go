@@ -19,7 +19,7 @@ import (
 
 // roleOf returns the cluster's role. An older node knows none, and is a primary.
 func roleOf(ctx context.Context, client *backupclient.Client) (admin.StandbyView, error) {
-	state, err := client.Standby(ctx)
+	state, err := client.ConfirmedStandby(ctx)
 	if base.IsProblem(err, wire.NotFound) || base.IsProblem(err, wire.NotSupported) {
 		return admin.StandbyView{Role: admin.IsPrimary}, nil
 	}

@@ -36,6 +36,9 @@ func awaitCaughtUp(ctx context.Context, client *backupclient.Client, limit time.
 	var wanted time.Time // by the cluster's clock
 	for deadline := time.Now().Add(limit); ; {
 		view, err := client.Standby(ctx)
+		if err == nil && staysNoStandby(&view) {
+			view, err = client.ConfirmedStandby(ctx)
+		}
 		if err != nil {
 			return view, err
 		}
@@ -45,7 +48,7 @@ func awaitCaughtUp(ctx context.Context, client *backupclient.Client, limit time.
 		switch {
 		case view.Role == admin.IsStandby && (view.Applied.End || !view.Applied.Time.Before(wanted)):
 			return view, nil
-		case view.Role == admin.IsSuperseded || view.Rehearsal || view.Role == admin.IsPrimary && view.Archive != nil:
+		case staysNoStandby(&view):
 			return view, base.Failf(base.ExitRefused, "give the endpoint of the standby", "this cluster is no standby: it is %s", view.Summary())
 		case !time.Now().Before(deadline):
 			hint := view.Advice
@@ -57,4 +60,9 @@ func awaitCaughtUp(ctx context.Context, client *backupclient.Client, limit time.
 			return view, ctx.Err()
 		}
 	}
+}
+
+// staysNoStandby reports whether no importer can make the cluster a standby.
+func staysNoStandby(view *admin.StandbyView) bool {
+	return view.Role == admin.IsSuperseded || view.Rehearsal || view.Role == admin.IsPrimary && view.Archive != nil
 }

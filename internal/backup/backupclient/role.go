@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"io"
 	"net/http"
+	"net/url"
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -12,9 +13,19 @@ import (
 	"github.com/ringcore/ringcore/internal/backup/rounds"
 )
 
-// Standby returns the cluster's role and progress.
+// Standby returns the cluster's role and progress, as far as one node knows them.
 func (c *Client) Standby(ctx context.Context) (admin.StandbyView, error) {
 	return c.askStandby(ctx, Request{Method: http.MethodGet, Path: "/v1/standby"})
+}
+
+// ConfirmedStandby is Standby for a caller that acts on the role: the answer has all changes that were made before,
+// through whichever node. It costs a raft commit, so it is not for polling.
+func (c *Client) ConfirmedStandby(ctx context.Context) (admin.StandbyView, error) {
+	view, err := c.askStandby(ctx, Request{Method: http.MethodGet, Path: "/v1/standby", Query: url.Values{"confirm": {"true"}}})
+	if HasCode(err, wire.BadRequest) { // an older node does not know the parameter
+		return c.Standby(ctx)
+	}
+	return view, err
 }
 
 // Demote stops the cluster's writes, and returns when its archive has all of them.

@@ -174,6 +174,22 @@ func (s *source) Reached(ctx context.Context, a *archive.Archive, h *archive.Hea
 	return nil
 }
 
+// HasRole implements archive.RoleChanger.
+func (s *source) HasRole(ctx context.Context, c archive.Cluster) (bool, error) {
+	view, err := s.c.ConfirmedStandby(ctx)
+	if err != nil {
+		return false, err
+	}
+	switch view.Role {
+	case admin.IsStandby, admin.IsRestoring:
+		return c.Standby, nil
+	case admin.IsDemoting, admin.IsSuperseded:
+		return c.Demoted, nil
+	default:
+		return !c.Standby && !c.Demoted, nil
+	}
+}
+
 // startOverAt makes an error of that code an archive.ErrStartOver.
 func startOverAt(code wire.Code, err error) error {
 	if HasCode(err, code) {

@@ -55,7 +55,7 @@ func (im *Importer) Run(ctx context.Context) error {
 	standby := false // the cluster has been seen as no primary
 	first := system.Backoff{First: 100 * time.Millisecond, Limit: 2 * time.Second}
 	for backoff := first; ; {
-		view, err := im.Client.Standby(ctx)
+		view, err := im.poll(ctx)
 		if err == nil && view.Role == admin.IsPrimary && standby {
 			im.importLastUsers(ctx)
 			im.Logger.Info("the cluster has been promoted")
@@ -88,9 +88,19 @@ func (im *Importer) Run(ctx context.Context) error {
 	}
 }
 
+// poll returns the cluster's role and progress. A stale progress only repeats an import. A stale role could end the
+// importer, so any but that of a standby is confirmed.
+func (im *Importer) poll(ctx context.Context) (admin.StandbyView, error) {
+	view, err := im.Client.Standby(ctx)
+	if err == nil && view.Role != admin.IsStandby {
+		return im.Client.ConfirmedStandby(ctx)
+	}
+	return view, err
+}
+
 // promoted reports whether the cluster is a primary, which refuses an importer's requests.
 func (im *Importer) promoted(ctx context.Context) bool {
-	view, err := im.Client.Standby(ctx)
+	view, err := im.Client.ConfirmedStandby(ctx)
 	return err == nil && view.Role == admin.IsPrimary
 }
 

@@ -20,11 +20,13 @@ var ErrLoss = errors.New("not promoted")
 // cluster a primary. It logs what is lost before it acts. After an error it may be called again.
 func (im *Importer) Promote(ctx context.Context, req admin.PromoteRequest) (admin.StandbyView, error) {
 	for {
-		view, err := im.Client.Standby(ctx)
+		view, err := im.Client.ConfirmedStandby(ctx)
 		switch {
 		case err != nil:
 			return view, err
-		case view.Role == admin.IsPrimary || view.Role == admin.IsRestoring: // the cluster waits for its members, or refuses
+		case view.Role == admin.IsRestoring:
+			return view, wire.Errorf(wire.Refused, "%s", view.Advice)
+		case view.Role == admin.IsPrimary: // the cluster waits for its members, or refuses
 			return im.Client.AskPromotion(ctx, admin.PromoteRequest{})
 		}
 		err = im.checkSource(&view)
@@ -131,7 +133,7 @@ func (im *Importer) Rehearse(ctx context.Context, req admin.PromoteRequest) (adm
 		return admin.StandbyView{}, err
 	}
 	for {
-		view, err := im.Client.Standby(ctx)
+		view, err := im.Client.ConfirmedStandby(ctx)
 		if err != nil {
 			return view, err
 		}

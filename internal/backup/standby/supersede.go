@@ -13,7 +13,7 @@ import (
 // Supersede is for an archiver that was fenced. If the cluster has written the archive before, it tells it that
 // another has taken its place, after which it takes no writes. The view says whether it is superseded.
 func Supersede(ctx context.Context, c *backupclient.Client, a *archive.Archive) (admin.StandbyView, error) {
-	view, err := c.Standby(ctx)
+	view, err := c.ConfirmedStandby(ctx)
 	if err != nil {
 		return view, err
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/backup/rounds"
+	"github.com/ringcore/ringcore/internal/node/standby"
 	"github.com/ringcore/ringcore/internal/node/view"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -22,11 +23,14 @@ const importParallel = 64
 // Import merges the records of a round's stream into their partitions.
 func (t *Target) Import(ctx context.Context, archive string, blocks io.Reader) (done admin.Restored, err error) {
 	c, err := t.node.Serving()
+	if err == nil && !importing(c.Meta.State(), archive) { // it may just have begun at another node
+		c, err = standby.Confirmed(ctx, t.node)
+	}
 	if err != nil {
 		return done, err
 	}
 	st := c.Meta.State()
-	if st.Standby == nil || st.Standby.Source != archive || st.Standby.Begun == 0 {
+	if !importing(st, archive) {
 		return done, wire.Errorf(wire.Conflict, "no import of archive %q has begun here", archive)
 	}
 	x := newBatcher(ctx, importParallel, func(ctx context.Context, b *batch, body []byte) error {
@@ -41,6 +45,11 @@ func (t *Target) Import(ctx context.Context, archive string, blocks io.Reader) (
 		return importRecord(c, x, st, service, ring.Partition(from), of, it)
 	})
 	return done, x.finish(err)
+}
+
+// importing reports whether records of the archive have been announced.
+func importing(st *metadata.State, archive string) bool {
+	return st.Standby != nil && st.Standby.Source == archive && st.Standby.Begun > 0
 }
 
 // importRecord gives x a record from a partition of a ring whose size is of.

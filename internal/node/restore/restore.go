@@ -40,7 +40,7 @@ func (t *Target) BeginRestore(ctx context.Context, req admin.RestoreRequest) (ad
 
 // EndRestore opens the services again, if they were closed for that backup.
 func (t *Target) EndRestore(ctx context.Context, req admin.RestoreRequest) (admin.StandbyView, error) {
-	c, err := t.node.Serving()
+	c, err := standby.Confirmed(ctx, t.node)
 	if err != nil {
 		return admin.StandbyView{}, err
 	}

@@ -11,7 +11,7 @@ import (
 
 // Demote stops the cluster's writes, and waits until the archiver has stored the last of them.
 func (site *Site) Demote(ctx context.Context) (admin.StandbyView, error) {
-	c, err := site.node.Serving()
+	c, err := Confirmed(ctx, site.node)
 	if err != nil {
 		return admin.StandbyView{}, err
 	}
@@ -36,7 +36,7 @@ func (site *Site) Demote(ctx context.Context) (admin.StandbyView, error) {
 
 // Supersede stops the writes of a primary whose archive another cluster has taken over.
 func (site *Site) Supersede(ctx context.Context, req admin.SupersedeRequest) (admin.StandbyView, error) {
-	c, err := site.node.Serving()
+	c, err := Confirmed(ctx, site.node)
 	if err != nil {
 		return admin.StandbyView{}, err
 	}

@@ -14,7 +14,7 @@ import (
 
 // Promote has the importer promote the cluster, since only that can reach the archive.
 func (site *Site) Promote(ctx context.Context, req admin.PromoteRequest) (admin.StandbyView, error) {
-	c, err := site.node.Serving()
+	c, err := Confirmed(ctx, site.node)
 	if err != nil {
 		return admin.StandbyView{}, err
 	}

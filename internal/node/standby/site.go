@@ -26,6 +26,30 @@ type Site struct {
 // NewSite returns the Site of node. A rehearsal uses pauser.
 func NewSite(node view.Node, pauser Pauser) *Site { return &Site{node, pauser} }
 
+// Confirmed returns the cluster of node, once that knows of all changes of role so far. A request needs this if it may
+// be answered without a commit: a node that lags would call a standby promoted, or an unfinished restore ended.
+func Confirmed(ctx context.Context, node view.Node) (*view.Cluster, error) {
+	c, err := node.Serving()
+	if err != nil {
+		return nil, err
+	}
+	if c.Known().Common(metadata.MetadataCapability) < metadata.ElasticVersion { // the role cannot change
+		return c, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, roleTimeout)
+	defer cancel()
+	return c, c.Meta.Propose(ctx, metadata.Confirm())
+}
+
+// ConfirmedStandby returns the role that the cluster has, whatever this node had heard of it.
+func (site *Site) ConfirmedStandby(ctx context.Context) (admin.StandbyView, error) {
+	c, err := Confirmed(ctx, site.node)
+	if err != nil {
+		return admin.StandbyView{}, err
+	}
+	return c.Role(), nil
+}
+
 // Commit commits cmd. If the role changes, it waits a while for the members that are up to act on that.
 func Commit(ctx context.Context, c *view.Cluster, cmd metadata.Command) (admin.StandbyView, error) {
 	before := c.Meta.Ring().Policy.Role

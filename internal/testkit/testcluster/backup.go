@@ -1,12 +1,9 @@
 package testcluster
 
 import (
-	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"io"
-	"net/http"
 	"time"
 
 	"github.com/ringcore/ringcore/internal/backup/backupclient"
@@ -75,26 +72,7 @@ func (c *Cluster) backupClient(n *node.Node) *backupclient.Client {
 	web := c.HTTP()
 	endpoint := c.endpoint(n)
 	send := func(ctx context.Context, r backupclient.Request, read func(io.Reader) error) error {
-		req, err := http.NewRequestWithContext(ctx, r.Method, endpoint+r.Path+"?"+r.Query.Encode(), bytes.NewReader(r.Body))
-		if err != nil {
-			return err
-		}
-		if r.Header != nil {
-			req.Header = r.Header
-		}
-		res, err := web.Do(req)
-		if err != nil {
-			return err
-		}
-		defer res.Body.Close()
-		if res.StatusCode >= http.StatusBadRequest {
-			problem, _ := io.ReadAll(res.Body) // the status says enough
-			return fmt.Errorf("%s: %s", res.Status, problem)
-		}
-		if read == nil {
-			return nil
-		}
-		return read(res.Body)
+		return exchange(ctx, web, endpoint, r, read)
 	}
 	retry := func(ctx context.Context, try func() error) error {
 		err := try()

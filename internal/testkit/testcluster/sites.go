@@ -37,11 +37,18 @@ func (c *Cluster) Logger(name string) *slog.Logger {
 
 // BackupClient returns the client of the command line's backups and standbys. Like that, it turns to another node when
 // one fails.
-func (c *Cluster) BackupClient() *backupclient.Client {
+func (c *Cluster) BackupClient() *backupclient.Client { return c.backupClientAmong(c.Nodes) }
+
+// BackupClientOf is BackupClient with one endpoint.
+func (c *Cluster) BackupClientOf(n *node.Node) *backupclient.Client {
+	return c.backupClientAmong(func() []*node.Node { return []*node.Node{n} })
+}
+
+func (c *Cluster) backupClientAmong(endpoints func() []*node.Node) *backupclient.Client {
 	web := c.HTTP()
 	var turn atomic.Int64
 	send := func(ctx context.Context, r backupclient.Request, read func(io.Reader) error) error {
-		nodes := c.Nodes()
+		nodes := endpoints()
 		if len(nodes) == 0 {
 			return errors.New("no node runs")
 		}
