@@ -34,13 +34,19 @@ func need(r *http.Request, pattern string) auth.Need {
 		"GET /v1/session", "POST /v1/session", "GET /v1/openapi.json", "GET /metrics",
 		"GET /v1/ring", "GET /v1/members", "GET /v1/capabilities", "GET /v1/services", "GET /v1/events",
 		"GET /v1/cluster/status", "GET /v1/cluster/plan", "GET /v1/load", "GET /v1/vnodes",
-		"GET /v1/standby", "GET /v1/transfers", "GET /v1/transfers/limits", "GET /v1/repairs",
+		"GET /v1/transfers", "GET /v1/transfers/limits", "GET /v1/repairs",
 		"GET /v1/ping", "GET /v1/preflist", "GET /v1/backup", // /v1/backup has no records, and exports need it
 		"GET /v1/buckets", "GET /v1/buckets/{bucket}", "GET /v1/buckets/{$}":
 		return auth.AnyUser()
 
 	case "GET /v1/cluster/events", "GET /v1/history", "GET /v1/traffic", "GET /v1/usage":
 		return auth.AnyUser() // the handlers leave out what the user may not see
+
+	case "GET /v1/standby":
+		if r.URL.Query().Has("confirm") { // it writes to raft's log
+			return auth.ClusterAdmin()
+		}
+		return auth.AnyUser()
 
 	case kvMount:
 		p, err := request.ParseKVPath(r)

@@ -95,7 +95,7 @@ var routes = map[string]route{
 	}},
 	"POST /v1/standby/import/begin": {body: MaxRecords},
 	"GET /v1/standby": {params: []Param{
-		{Name: "confirm", About: "have raft's majority confirm the answer, which may otherwise lag behind a change of role", Of: false},
+		{Name: "confirm", About: "have raft's majority confirm the answer, which may otherwise lag behind a change of role; for admins", Of: false},
 	}},
 	"POST /v1/standby/import/records": {body: MaxRecords, params: []Param{{Name: "archive", About: "the id of the archive", Needed: true}}},
 	"POST /v1/merge/{service}":        {body: MaxRecords},

@@ -175,7 +175,7 @@ func (a *app) restore(ctx context.Context, chain backup.Chain, ar *archive.Archi
 	}
 	control := f.client(api, new(base.Progress))
 	id := chain.Newest().ID
-	state, err := roleOf(ctx, control)
+	state, err := f.roleOf(ctx, control)
 	if err != nil {
 		return err
 	}
@@ -199,7 +199,8 @@ func (a *app) restore(ctx context.Context, chain backup.Chain, ar *archive.Archi
 	if err := a.announce(ctx, api, f, chain.Newest().Dir, moment, forecasts); err != nil || f.dryRun {
 		return err
 	}
-	if !f.merge && !f.keys.Some() || restore.AwaitsBase(&state) {
+	closes := !f.merge && !f.keys.Some() || restore.AwaitsBase(&state)
+	if closes {
 		if err := control.BeginRestore(ctx, id, services); err != nil {
 			return err
 		}
@@ -212,7 +213,7 @@ func (a *app) restore(ctx context.Context, chain backup.Chain, ar *archive.Archi
 	p := a.NewProgress("restore", len(services)*chain.Newest().Partitions)
 	err = f.restorer(f.client(api, p)).Partitions(ctx, chain, services)
 	p.End()
-	if err == nil {
+	if err == nil && (closes || state.Role == admin.IsRestoring) {
 		err = control.EndRestore(ctx, id)
 	}
 	if err != nil {

@@ -69,7 +69,7 @@ func (a *app) restoreArchive(ctx context.Context, ar *archive.Archive, at time.T
 	if err := api.Get(ctx, "/v1/backup", nil, &view); err != nil { // before the long verification
 		return err
 	}
-	state, err := f.client(api, new(base.Progress)).ConfirmedStandby(ctx)
+	state, err := f.askRole(ctx, f.client(api, new(base.Progress)))
 	if err != nil {
 		return err
 	}

@@ -17,9 +17,17 @@ import (
 // A cluster with an unfinished restore takes only what finishes that. All else is refused here, before a record is
 // read or written, with the command that does.
 
+// askRole returns the role that a restore acts on. A dry run commits nothing, not even for that.
+func (f *backupFlags) askRole(ctx context.Context, client *backupclient.Client) (admin.StandbyView, error) {
+	if f.dryRun {
+		return client.Standby(ctx)
+	}
+	return client.ConfirmedStandby(ctx)
+}
+
 // roleOf returns the cluster's role. An older node knows none, and is a primary.
-func roleOf(ctx context.Context, client *backupclient.Client) (admin.StandbyView, error) {
-	state, err := client.ConfirmedStandby(ctx)
+func (f *backupFlags) roleOf(ctx context.Context, client *backupclient.Client) (admin.StandbyView, error) {
+	state, err := f.askRole(ctx, client)
 	if base.IsProblem(err, wire.NotFound) || base.IsProblem(err, wire.NotSupported) {
 		return admin.StandbyView{Role: admin.IsPrimary}, nil
 	}

@@ -22,7 +22,7 @@ func (c *Client) Standby(ctx context.Context) (admin.StandbyView, error) {
 // through whichever node. It costs a raft commit, so it is not for polling.
 func (c *Client) ConfirmedStandby(ctx context.Context) (admin.StandbyView, error) {
 	view, err := c.askStandby(ctx, Request{Method: http.MethodGet, Path: "/v1/standby", Query: url.Values{"confirm": {"true"}}})
-	if HasCode(err, wire.BadRequest) { // an older node does not know the parameter
+	if HasCode(err, wire.BadRequest, wire.Forbidden) { // an older node, or a user who cannot act on the role anyway
 		return c.Standby(ctx)
 	}
 	return view, err

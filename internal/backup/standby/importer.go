@@ -44,6 +44,7 @@ type Importer struct {
 
 	usersIn *uint64       // the segment whose users the cluster was last given; nil before the first
 	head    *archive.Head // the last that was read for applied
+	role    string        // as last confirmed; empty if the importer may have changed it since
 	named   bool          // the cluster has been told the archive's URL
 	state   string        // as last logged
 	failure string        // as last logged; empty once a step has succeeded
@@ -89,12 +90,14 @@ func (im *Importer) Run(ctx context.Context) error {
 }
 
 // poll returns the cluster's role and progress. A stale progress only repeats an import. A stale role could end the
-// importer, so any but that of a standby is confirmed.
+// importer, so each change of it is confirmed.
 func (im *Importer) poll(ctx context.Context) (admin.StandbyView, error) {
 	view, err := im.Client.Standby(ctx)
-	if err == nil && view.Role != admin.IsStandby {
-		return im.Client.ConfirmedStandby(ctx)
+	if err != nil || view.Role == im.role {
+		return view, err
 	}
+	view, err = im.Client.ConfirmedStandby(ctx)
+	im.role = view.Role
 	return view, err
 }
 
@@ -175,6 +178,7 @@ func (im *Importer) importBase(ctx context.Context, view *admin.StandbyView) err
 	if err != nil {
 		return err
 	}
+	im.role = ""
 	im.report(slog.LevelInfo, "importing the base", "from", im.Archive.String(), "items", plan.Base.Records, "bytes", plan.Base.Bytes, "segment", plan.To.Number)
 	return restore.Into(im.Client).ImportPlan(ctx, im.Archive, plan, true)
 }
@@ -185,6 +189,7 @@ const noBase = "awaited"
 // awaitBase closes a new cluster, so that nobody takes it for a primary meanwhile, and waits for a moment.
 func (im *Importer) awaitBase(ctx context.Context, view *admin.StandbyView) error {
 	if view.Role == admin.IsPrimary || view.Source != im.Archive.ID {
+		im.role = ""
 		begin := admin.ImportRequest{Archive: im.Archive.ID, URL: im.Archive.String(), Base: noBase}
 		if _, err := im.Client.BeginImport(ctx, begin); err != nil {
 			return err
@@ -217,6 +222,7 @@ func (im *Importer) passOwn(ctx context.Context, view *admin.StandbyView) (*arch
 	if err != nil {
 		return nil, err
 	}
+	im.role = ""
 	_, err = im.Client.EndImport(ctx, backupclient.Imported(im.Archive, 0, h))
 	return h, err
 }

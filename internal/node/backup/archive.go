@@ -50,6 +50,9 @@ func beginArchive(ctx context.Context, c *view.Cluster, id string, failing *stri
 	if err := wire.CheckText(id); err != nil || len(id) > 64 {
 		return wire.Errorf(wire.BadRequest, "an archive's id is text of at most 64 bytes")
 	}
+	if err := c.Confirm(ctx); err != nil {
+		return err
+	}
 	if other := c.Archived(); other.ID != "" && other.ID != id && c.Clocks.Now().Sub(other.Stored) < archiveSilence {
 		return wire.Errorf(wire.Conflict, "a cluster has one archive, and %s was written %s ago: stop its archiver, and wait %s",
 			other.ID, c.Clocks.Now().Sub(other.Stored).Round(time.Second), archiveSilence)

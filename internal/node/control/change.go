@@ -32,6 +32,11 @@ func (ctl *Control) Change(ctx context.Context, req admin.ChangeRequest) (string
 	if err != nil {
 		return "", err
 	}
+	if req.Commit && change.Forces() { // unlike a plan, it has no hash that ties it to the ring that was checked
+		if err := c.Confirm(ctx); err != nil {
+			return "", err
+		}
+	}
 	if req.Commit && !req.AcceptLoss {
 		if err := c.CheckLoss(ctx, c.Meta.State(), []metadata.Change{change}); err != nil {
 			return "", err

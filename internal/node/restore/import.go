@@ -8,7 +8,6 @@ import (
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/backup/rounds"
-	"github.com/ringcore/ringcore/internal/node/standby"
 	"github.com/ringcore/ringcore/internal/node/view"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -24,7 +23,7 @@ const importParallel = 64
 func (t *Target) Import(ctx context.Context, archive string, blocks io.Reader) (done admin.Restored, err error) {
 	c, err := t.node.Serving()
 	if err == nil && !importing(c.Meta.State(), archive) { // it may just have begun at another node
-		c, err = standby.Confirmed(ctx, t.node)
+		err = c.Confirm(ctx)
 	}
 	if err != nil {
 		return done, err

@@ -20,6 +20,9 @@ func (t *Target) RestoreUsers(ctx context.Context, users []admin.UserToRestore) 
 	if err != nil {
 		return nil, err
 	}
+	if err := c.Confirm(ctx); err != nil {
+		return nil, err
+	}
 	var commands []metadata.Command
 	known := c.Meta.State().Users
 	for _, u := range users {
@@ -65,6 +68,9 @@ func checkBackupUser(u *admin.UserToRestore, grant *auth.Grant) error {
 func (t *Target) ReplaceUsers(ctx context.Context, users []admin.UserToRestore, except string) (kept []string, err error) {
 	c, err := t.node.Cluster()
 	if err != nil {
+		return nil, err
+	}
+	if err := c.Confirm(ctx); err != nil {
 		return nil, err
 	}
 	var commands []metadata.Command

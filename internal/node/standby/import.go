@@ -19,8 +19,8 @@ import (
 // BeginImport commits that records of an archive are about to arrive, if the cluster can take them.
 func (site *Site) BeginImport(ctx context.Context, req admin.ImportRequest) (admin.StandbyView, error) {
 	c, err := site.node.Serving()
-	if req.Base != "" || len(req.Removed) > 0 { // what these refuse depends on the progress of earlier requests
-		c, err = Confirmed(ctx, site.node)
+	if err == nil && (req.Base != "" || len(req.Removed) > 0) { // what these refuse depends on the progress of earlier requests
+		err = c.Confirm(ctx)
 	}
 	if err != nil {
 		return admin.StandbyView{}, err

@@ -33,12 +33,7 @@ func Confirmed(ctx context.Context, node view.Node) (*view.Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	if c.Known().Common(metadata.MetadataCapability) < metadata.ElasticVersion { // the role cannot change
-		return c, nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, roleTimeout)
-	defer cancel()
-	return c, c.Meta.Propose(ctx, metadata.Confirm())
+	return c, c.Confirm(ctx)
 }
 
 // ConfirmedStandby returns the role that the cluster has, whatever this node had heard of it.

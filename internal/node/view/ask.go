@@ -166,6 +166,20 @@ func (c *Cluster) Answers(ctx context.Context, id ring.NodeID) bool {
 	return err == nil
 }
 
+// confirmTimeout is how long Confirm waits for raft to have a leader.
+const confirmTimeout = 10 * time.Second
+
+// Confirm returns when this node's State has all that was committed before. A request needs it if it decides by State
+// what raft does not check again, since the caller's last request may have gone to another node.
+func (c *Cluster) Confirm(ctx context.Context) error {
+	if c.Known().Common(metadata.MetadataCapability) < metadata.ElasticVersion { // some member lacks the command
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
+	defer cancel()
+	return c.Meta.Propose(ctx, metadata.Confirm())
+}
+
 // AwaitEpoch waits briefly until all live members have reached this node's epoch. A member that misses it
 // catches up when it returns.
 func (c *Cluster) AwaitEpoch(ctx context.Context) {

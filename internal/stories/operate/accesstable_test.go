@@ -87,7 +87,7 @@ func TestAccessTable(t *testing.T) {
 func httpRows(c *testcluster.Cluster, root *caller) []accessRow {
 	var doc apiDocument
 	c.Must(json.NewDecoder(root.request("GET", "/v1/openapi.json", nil).Body).Decode(&doc))
-	routes := []string{"GET /console/app.js", "GET /debug/pprof/cmdline", "GET /no/such/path", "GET /v1/export/{partition}?bucket={bucket}"}
+	routes := []string{"GET /console/app.js", "GET /debug/pprof/cmdline", "GET /no/such/path", "GET /v1/export/{partition}?bucket={bucket}", "GET /v1/standby?confirm=true"}
 	for _, path := range slices.Sorted(maps.Keys(doc.Paths)) {
 		for _, method := range slices.Sorted(maps.Keys(doc.Paths[path])) {
 			routes = append(routes, strings.ToUpper(method)+" "+path)

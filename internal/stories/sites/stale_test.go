@@ -2,6 +2,8 @@ package sites
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/json"
 	"errors"
 	"io"
 	"testing"
@@ -9,11 +11,14 @@ import (
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/archive/store"
+	"github.com/ringcore/ringcore/internal/auth"
 	"github.com/ringcore/ringcore/internal/backup/backupclient"
 	"github.com/ringcore/ringcore/internal/node"
 	"github.com/ringcore/ringcore/internal/testkit/sim"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
+	"github.com/ringcore/ringcore/metadata"
 )
 
 // Behind a load balancer, the next request of a command may reach a node that has not heard of the last one's effect.
@@ -24,6 +29,13 @@ func (s *site) isolateLast() *node.Node {
 	s.Isolate(n)
 	s.AwaitStatus(s.Node(0), "the isolation is noticed", func(s *admin.StatusView) bool { return !s.Healthy })
 	return n
+}
+
+// delayNewsTo lets a node hear of each change a little late.
+func (s *site) delayNewsTo(late *node.Node) {
+	for _, n := range s.Others(late) {
+		s.SetLink(n, late, sim.Link{Delay: 100 * time.Millisecond})
+	}
 }
 
 // straying returns cmd, which sends one request for path to each node that it takes from stray.
@@ -125,14 +137,70 @@ func TestRestoreGoesOnPastAStaleNode(t *testing.T) {
 
 		b := a.another(3, node.Config{})
 		stale := b.Node(2)
-		for _, n := range b.Others(stale) {
-			b.SetLink(n, stale, sim.Link{Delay: 100 * time.Millisecond})
-		}
+		b.delayNewsTo(stale)
 		stray := make(chan *node.Node, 100)
 		for range cap(stray) {
 			stray <- stale
 		}
 		b.Must(b.run(straying(restorePlan(plan), "/v1/standby/import/records", stray)))
 		b.WantGet("k", "v")
+	})
+}
+
+func TestStaleNodeRestoresNoRevokedUser(t *testing.T) {
+	simulate(t, 3, node.Config{}, func(t *testing.T, a *site) {
+		hash := sha256.Sum256([]byte("token"))
+		user := admin.UserToRestore{Name: "revoked", Role: "read", TokenHash: hash[:], Issued: time.Now()}
+		stale := a.Node(2)
+		a.delayNewsTo(stale)
+		meta := a.Node(0).Parts().Meta
+		a.Must(meta.Propose(t.Context(), metadata.AddUser(user.Name, auth.Grant{Role: auth.Read}, user.TokenHash, user.Issued)))
+		a.Must(meta.Propose(t.Context(), metadata.RemoveUser(user.Name, time.Now())))
+
+		backedUp, err := json.Marshal([]admin.UserToRestore{user})
+		a.Must(err)
+		a.Must(a.BackupClientOf(stale).RestoreUsers(t.Context(), backedUp, a.Logf))
+		if now := meta.State().Users[user.Name]; now.Exists() {
+			t.Error("the restore has brought back a revoked token")
+		}
+	})
+}
+
+func TestStaleNodeBeginsNoSecondArchive(t *testing.T) {
+	simulate(t, 3, node.Config{}, func(t *testing.T, a *site) {
+		stale := a.Node(2)
+		a.delayNewsTo(stale)
+		a.Must(a.Node(0).Parts().Meta.Propose(t.Context(), metadata.BeginArchive(metadata.Archive{ID: "first", Stored: time.Now()})))
+		_, err := a.BackupClientOf(stale).Source().Round(t.Context(), "second", nil, io.Discard)
+		if !errors.Is(err, ringcore.ErrConflict) {
+			t.Errorf("the first round of a second archive: %v, want a conflict", err)
+		}
+	})
+}
+
+func TestStaleNodeRemovesNoLastCopy(t *testing.T) {
+	simulate(t, 5, node.Config{Partitions: 32, Replicas: 2}, func(t *testing.T, a *site) {
+		var voters, lost []*node.Node
+		for _, m := range a.Node(0).Parts().Meta.State().Members {
+			if m.Voter {
+				voters = append(voters, a.Named(m.Name))
+			} else {
+				lost = append(lost, a.Named(m.Name))
+			}
+		}
+		a.Kill(lost[0])
+		a.Kill(lost[1])
+		time.Sleep(15 * time.Second) // until all have noticed
+		remove := func(n *node.Node) admin.ChangeRequest {
+			return admin.ChangeRequest{Kind: "force-remove", Node: n.Name(), Stopped: new(true), Commit: true}
+		}
+		stale := voters[1]
+		a.Isolate(stale)
+		_, err := voters[0].Admin().Change(t.Context(), remove(lost[0]))
+		a.Must(err)
+		defer time.AfterFunc(1200*time.Millisecond, a.Heal).Stop() // once it has found that the other is down
+		if _, err := stale.Admin().Change(t.Context(), remove(lost[1])); !backupclient.HasCode(err, wire.DataLoss) {
+			t.Errorf("the removal of the other replica: %v, want a refusal", err)
+		}
 	})
 }
