@@ -5,6 +5,9 @@
 #   run.sh [NAME...]   try these patches, or all; LIMIT is the seconds for each, 600 by default
 #   run.sh --check     only check that all patches still apply
 #
+# Read the failure that is printed for each. A seed does not fix the order of goroutines, so one that does not fit the
+# patch may be a rare fault of the product.
+#
 # The source tree is not changed. To write a patch: edit, `git diff -U2`, and put a sentence on top.
 set -euo pipefail
 cd "$(dirname "$0")/../.."

@@ -91,6 +91,9 @@ func (l *Timeline) StampsAgo(d time.Duration) time.Time {
 	return then
 }
 
+// Spans reports whether this node was running d ago. StampsAgo knows of no leap before its start.
+func (l *Timeline) Spans(d time.Duration) bool { return d <= time.Since(l.born) }
+
 // Translate returns the cluster's time for t. That differs from t if t stems from time.Now, and this machine's clock is
 // not the cluster's: its author means a distance from now.
 func (l *Timeline) Translate(t time.Time) time.Time {

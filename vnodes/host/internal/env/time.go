@@ -29,6 +29,11 @@ func (e *Env) StampsAgo(d time.Duration) time.Time {
 	return e.Config.Timeline.StampsAgo(d)
 }
 
+// KnowsLeaps reports whether StampsAgo(d) allows for all leaps of the stamps. It does not for a time before the node's start.
+func (e *Env) KnowsLeaps(d time.Duration) bool {
+	return e.Config.Timeline == nil || e.Config.Timeline.Spans(d)
+}
+
 // Accept makes later stamps follow the time t of one that the cluster has accepted, however far ahead that is. It
 // reports false if they cannot.
 func (e *Env) Accept(t uint64) bool {

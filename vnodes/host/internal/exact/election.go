@@ -27,7 +27,7 @@ func (g *group) fitness(now time.Duration) consensus.Fitness {
 		return consensus.Reluctant
 	case !g.core.Leads() && g.hasOneWayLink():
 		return consensus.Reluctant
-	case now < warmUp && !g.calls.covers(g.StampsAgo(callsSkew)): // it would answer retries with "maybe"
+	case now < warmUp && !g.wouldRemember(callsSkew): // it would answer retries with "maybe"
 		return consensus.Reluctant
 	}
 	return consensus.Fit

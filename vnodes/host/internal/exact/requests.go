@@ -174,12 +174,20 @@ func (g *group) checkRepeat(r *wire.Request) readiness {
 		g.set.counts.repeated.Add(1)
 		g.waiters = append(g.waiters, waiter{r: r, code: first.code, reply: first.reply, index: g.core.Last().Index, logged: true})
 		return readiness{do: repeatIt}
-	case r.Call.Age == 0 || g.calls.covers(g.StampsAgo(time.Since(r.FirstSent))):
+	case r.Call.Age == 0 || g.wouldRemember(time.Since(r.FirstSent)):
 		return readiness{}
 	case g.core.Fitness != consensus.Fit && g.uptime() < min(warmUp, g.heard+successorAge) && g.core.Config().Voters() > 1:
 		return readiness{do: holdIt} // a replica that remembers may be about to take over; later commands wait too
 	}
 	return readiness{refuseIt, wire.Maybe, "the leader does not remember whether the command has run"}
+}
+
+// wouldRemember reports whether a command of that age is among the recent calls if it has run. mu is held.
+func (g *group) wouldRemember(age time.Duration) bool {
+	if !g.KnowsLeaps(age) { // clocks that were set forward make any forgotten command look older than this one
+		return g.calls.Since == 0
+	}
+	return g.calls.covers(g.StampsAgo(age))
 }
 
 // command runs a command on top of all entries, and proposes its writes. Worker only.

@@ -1,0 +1,95 @@
+package data
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/node"
+	"github.com/ringcore/ringcore/internal/testkit/testcluster"
+	"github.com/ringcore/ringcore/typed"
+)
+
+// newTally returns a service of sums, and its command.
+func newTally() (typed.Command[int, int], ringcore.Service) {
+	count := typed.Command[int, int]{Service: "tally", Name: "count"}
+	return count, typed.Service(count.Service, count.By(typed.Update(func(_ *ringcore.Tx, sum *int, n int) (int, error) {
+		*sum += n
+		return *sum, nil
+	})))
+}
+
+// A restart makes the replicas forget a command, and the clocks make it look older than its retry says. After the
+// second restart, not even the stamps on the disks show a gap.
+func TestCommandRunsOnceThroughARestartWithLaterClocks(t *testing.T) {
+	count, tally := newTally()
+	for _, nodes := range []int{1, 3} {
+		t.Run(fmt.Sprint(nodes, " nodes"), func(t *testing.T) {
+			testcluster.Simulate(t, nodes, node.Config{Partitions: 8, Services: []ringcore.Service{tally}}, func(t *testing.T, c *testcluster.Cluster) {
+				call, err := count.Call("a", 1)
+				c.Must(err)
+				call.ID = 7
+				sent := time.Now()
+				_, err = c.Node(0).Command(t.Context(), count.Service, call)
+				c.Must(err)
+				time.Sleep(time.Second)
+
+				restartAll(c, time.Minute)
+				c.Settle()
+				c.Put("a stamp", "of the later clocks")
+				restartAll(c, time.Minute)
+
+				call.Age = time.Since(sent)
+				if _, err := c.Node(0).Command(t.Context(), count.Service, call); !errors.Is(err, ringcore.ErrMaybe) {
+					c.Must(err)
+				}
+				if sum, err := count.Do(t.Context(), c.Node(0), "a", 0); err != nil || sum != 1 {
+					t.Errorf("the sum is %d, want 1: %v", sum, err)
+				}
+			})
+		})
+	}
+}
+
+// restartAll stops all nodes, and starts them with clocks that are off by skew.
+func restartAll(c *testcluster.Cluster, skew time.Duration) {
+	all := c.Nodes()
+	for _, n := range all {
+		c.Stop(n)
+		c.Machine(n).SetClock(skew)
+	}
+	for _, n := range all {
+		_, err := c.TryRestart(n)
+		c.Must(err)
+	}
+}
+
+// The sender of a refused batch runs its commands one by one, under other ids. So its first try must not run after that.
+func TestRetriedBatchIsNotRefusedByAFullDisk(t *testing.T) {
+	count, tally := newTally()
+	testcluster.Simulate(t, 3, node.Config{Partitions: 8, Services: []ringcore.Service{tally}}, func(t *testing.T, c *testcluster.Cluster) {
+		_, err := count.Do(t.Context(), c.Node(0), "a", 1)
+		c.Must(err)
+		for _, n := range c.Nodes() {
+			c.FillDisk(n)
+		}
+		time.Sleep(10 * time.Second)
+
+		call, err := count.Call("a", 1)
+		c.Must(err)
+		batched := wire.BatchedCall{Partition: uint16(c.Node(0).Locate("", call.Key)), Key: call.Key, Body: call.Body}
+		retry := wire.Call{ID: 7, Age: time.Millisecond, Flags: wire.CallBatch, Key: call.Key, Body: batched.Append(nil)}
+		answered := make(chan error, 1)
+		c.Node(0).Parts().Router.Do(wire.OpCommand, wire.ServiceID(count.Service), retry, 0, time.Time{}, func(code wire.Code, _ uint64, body []byte) {
+			answered <- wire.Errorf(code, "%s", body)
+		})
+		err = <-answered
+		if errors.Is(err, ringcore.ErrRefused) {
+			t.Fatalf("the first try may still run, and the retry gets %v", err)
+		}
+		c.WantError(err, "make room")
+	})
+}
