@@ -179,15 +179,15 @@ func TestStaleNodeBeginsNoSecondArchive(t *testing.T) {
 }
 
 func TestStaleNodeRemovesNoLastCopy(t *testing.T) {
-	simulate(t, 5, node.Config{Partitions: 32, Replicas: 2}, func(t *testing.T, a *site) {
-		var voters, lost []*node.Node
-		for _, m := range a.Node(0).Parts().Meta.State().Members {
+	simulate(t, 6, node.Config{Partitions: 32, Replicas: 2}, func(t *testing.T, a *site) {
+		st := a.Node(0).Parts().Meta.State()
+		var voters []*node.Node
+		for _, m := range st.Members {
 			if m.Voter {
 				voters = append(voters, a.Named(m.Name))
-			} else {
-				lost = append(lost, a.Named(m.Name))
 			}
 		}
+		lost := a.replicasWithoutVoter(st)
 		a.Kill(lost[0])
 		a.Kill(lost[1])
 		time.Sleep(15 * time.Second) // until all have noticed
@@ -203,4 +203,22 @@ func TestStaleNodeRemovesNoLastCopy(t *testing.T) {
 			t.Errorf("the removal of the other replica: %v, want a refusal", err)
 		}
 	})
+}
+
+// replicasWithoutVoter returns the nodes of some partition that raft can do without.
+func (s *site) replicasWithoutVoter(st *metadata.State) []*node.Node {
+	s.t.Helper()
+	for _, partition := range st.Ring.Assignments {
+		var nodes []*node.Node
+		for _, replica := range partition.Replicas {
+			if m, _ := st.Member(replica.Node); !m.Voter {
+				nodes = append(nodes, s.Named(m.Name))
+			}
+		}
+		if len(nodes) == len(partition.Replicas) {
+			return nodes
+		}
+	}
+	s.t.Fatal("each partition has a replica at a voter")
+	return nil
 }
