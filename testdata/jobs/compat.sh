@@ -9,7 +9,7 @@
 
 job-all() { ## all that follow
 	local name status=0
-	for name in api cli data redis services upgrade; do
+	for name in api cli data redis services workflows upgrade; do
 		"$script" "$name" || status=1
 	done
 	return $status
@@ -33,6 +33,10 @@ job-redis() { ## Redis commands, hashes, tags, and a watcher's position
 
 job-services() { ## timers, tasks, parked calls, maps, stored replies, a resized ring, an archive, and the names of metrics
 	check services
+}
+
+job-workflows() { ## runs in flight, an index and versioned states, through an upgrade and a rollback
+	check workflows
 }
 
 job-upgrade() { ## a rolling upgrade, a rollback and another upgrade, under load
