@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -228,7 +229,7 @@ func (c *Command) version() int {
 func (c Command) stamped() Command {
 	c.Version = max(c.Version, c.version())
 	if c.ReqID == "" {
-		c.ReqID = randomHex(8)
+		c.ReqID = system.RequestIDs.Hex(8)
 		switch c.Op {
 		case opBegin, opCommit, opAbort, opResizeDone:
 			c.At = millis(time.Now())

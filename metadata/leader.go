@@ -38,7 +38,7 @@ func (s *Store) lead() {
 			s.proposeAll(decide(s.State(), view{
 				up:      s.cfg.Up,
 				stalled: func(t *Transfer) bool { return stalled.is(t.ID) },
-				session: func() string { return randomHex(8) },
+				session: func() string { return system.RequestIDs.Hex(8) },
 				placing: placing,
 			}))
 			s.proposeAll(s.State().adoptions(s.cfg.Capabilities))

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -52,7 +53,7 @@ func Recovered(s *State, self ring.NodeID) (*State, error) {
 	next.Recent = nil
 	next.Epoch = next.Ring.Epoch
 	next.cancelResize("the cluster was recovered")
-	next.Recoveries = append(slices.Clone(s.Recoveries), Recovery{ID: randomHex(4), By: self, From: s.Epoch})
+	next.Recoveries = append(slices.Clone(s.Recoveries), Recovery{ID: system.RequestIDs.Hex(4), By: self, From: s.Epoch})
 	next.Members = slices.Clone(s.Members)
 	for i := range next.Members {
 		next.Members[i].Voter = next.Members[i].ID == self

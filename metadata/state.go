@@ -3,7 +3,6 @@ package metadata
 import (
 	"cmp"
 	"crypto/rand"
-	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/auth"
+	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -275,13 +275,10 @@ func Birth(self Member, q, n int) *State {
 	self.Weight = max(self.Weight, 1)
 	r := ring.New(q, n, self.ID)
 	return &State{
-		Format: CommandVersion, ClusterID: randomHex(clusterIDSize), GossipKey: randomBytes(gossipKeySize),
+		Format: CommandVersion, ClusterID: system.NodeIDs.Hex(clusterIDSize), GossipKey: randomBytes(gossipKeySize),
 		Epoch: r.Epoch, Ring: r, Members: []Member{self}, Roster: r.Epoch, Planned: r.Epoch,
 	}
 }
-
-// randomHex draws n random bytes, written as 2n hexadecimal digits.
-func randomHex(n int) string { return hex.EncodeToString(randomBytes(n)) }
 
 func randomBytes(n int) []byte {
 	b := make([]byte, n)

@@ -1,8 +1,6 @@
 package node
 
 import (
-	"crypto/rand"
-	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -110,9 +108,7 @@ func (d *dataDir) newIdentity() (*identity, error) {
 	if _, err := os.Stat(filepath.Join(d.path, "clusters")); err == nil {
 		return nil, fmt.Errorf("%s holds a cluster's data but no node.json: restore that file, or start on an empty directory", d.path)
 	}
-	var b [8]byte
-	_, _ = rand.Read(b[:]) // never fails
-	return &identity{Format: dirFormat, NodeID: ring.NodeID(hex.EncodeToString(b[:]))}, nil
+	return &identity{Format: dirFormat, NodeID: ring.NodeID(system.NodeIDs.Hex(8))}, nil
 }
 
 // save replaces node.json durably.

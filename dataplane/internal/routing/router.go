@@ -43,6 +43,7 @@ type Router struct {
 	writes  writeBatcher
 	load    load
 	waits   waits
+	ids     *rand.Rand    // of commands
 	turn    atomic.Uint32 // spreads requests over equal nodes
 	last    atomic.Bool   // see LastCalls
 
@@ -66,7 +67,7 @@ func New(c Config) *Router {
 		c.Buckets = func(string) wire.BucketProps { return wire.BucketProps{} }
 	}
 	c.Cork = cmp.Or(c.Cork, new(socket.Cork))
-	r := &Router{Config: c}
+	r := &Router{Config: c, ids: system.RequestIDs.Rand()}
 	r.repairs.keys = map[repairKey]struct{}{}
 	r.repairs.running = make(chan struct{}, repairsAtOnce)
 	r.writes.queues = map[writeQueueID]*writeQueue{}
@@ -138,7 +139,7 @@ func (r *Router) do(o *operation) {
 		}
 		o.ran = o.call.Age > 0
 		if o.call.ID == 0 {
-			o.call.ID = max(rand.Uint64(), 1)
+			o.call.ID = max(r.ids.Uint64(), 1)
 		}
 	}
 	if o.deadline.IsZero() {

@@ -3,7 +3,6 @@ package transport
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -62,7 +61,7 @@ func (p *Peers) AwaitTime(ctx context.Context) {
 func (p *Peers) sampleClocks(set bool) {
 	up := slices.DeleteFunc(slices.Clone(p.cfg.Members()), func(node ring.NodeID) bool { return !p.liveness.Up(node) }) // others are probed
 	if !set && p.cfg.Clocks.isSure() && len(up) > clocksAsked {
-		rand.Shuffle(len(up), func(i, j int) { up[i], up[j] = up[j], up[i] })
+		system.Choices.Rand().Shuffle(len(up), func(i, j int) { up[i], up[j] = up[j], up[i] })
 		up = up[:clocksAsked]
 	}
 	for _, node := range up {

@@ -4,15 +4,14 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"fmt"
 	"maps"
-	"math/rand/v2"
 	"slices"
 	"time"
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/node/view"
+	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -41,7 +40,7 @@ func (ctl *Control) Repair(ctx context.Context, req admin.RepairRequest) (admin.
 	if err := c.CheckAllRun("a repair"); err != nil {
 		return admin.RepairStarted{}, err
 	}
-	started := admin.RepairStarted{ID: fmt.Sprintf("%016x", rand.Uint64())}
+	started := admin.RepairStarted{ID: system.RequestIDs.Hex(8)}
 	shares := make(map[ring.NodeID][]ring.Partition)
 	for _, p := range asked {
 		if node := r.FirstUp(p, c.Live.Up); node != "" {

@@ -8,7 +8,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
@@ -87,7 +86,7 @@ func (r *recorder) step(ctx context.Context) {
 	c := r.c
 	keepers := r.c.logKeepers()
 	if r.tick%pullTicks == downTicks && len(keepers) > 0 { // the first time soon after the start
-		r.v.pullEvents(ctx, c, keepers[rand.IntN(len(keepers)):][:1])
+		r.v.pullEvents(ctx, c, keepers[system.Below(len(keepers)):][:1])
 	}
 	if self, _ := c.Meta.State().Member(c.Self.ID); self.Gone() || self.Status == metadata.StatusExiting || self.Can(ObserveCapability) < 1 {
 		return

@@ -3,11 +3,11 @@ package view
 import (
 	"context"
 	"maps"
-	"math/rand/v2"
 	"slices"
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/internal/node/slowness"
+	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata"
 )
 
@@ -26,7 +26,7 @@ func (v *View) PeerPaces(ctx context.Context) []slowness.Pace {
 	st := c.Meta.State()
 	self, _ := st.Member(c.Self.ID)
 	var near, far []metadata.Member
-	for _, i := range rand.Perm(len(st.Members)) {
+	for _, i := range system.Choices.Rand().Perm(len(st.Members)) {
 		switch m := st.Members[i]; {
 		case m.ID == self.ID || m.Gone() || m.Staged || !c.Live.Up(m.ID) || m.Can(SlownessCapability) < 1:
 		case m.Zone == self.Zone:

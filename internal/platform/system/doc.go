@@ -3,5 +3,6 @@
 // It hides differences between operating systems in file locking, replacement, syncing, memory, scheduling and errors.
 // Windows is supported for development only: by its documentation it gives the same guarantees, except for SyncDir.
 //
-// It also has the one way to wait (Sleep, Backoff) and to own goroutines (Group). It starts none by itself.
+// It also has the one way to wait (Sleep, Backoff), to draw jitter and IDs (Stream), and to own goroutines (Group). It
+// starts none by itself.
 package system

@@ -2,7 +2,6 @@ package system
 
 import (
 	"context"
-	"math/rand/v2"
 	"time"
 )
 
@@ -46,7 +45,7 @@ func (b *Backoff) Next() time.Duration {
 func (b *Backoff) Sleep(ctx context.Context) bool { return Sleep(ctx, b.Next()) }
 
 // Jitter returns a random duration from half of d to one and a half times d, which must be positive.
-func Jitter(d time.Duration) time.Duration { return d/2 + rand.N(d) }
+func Jitter(d time.Duration) time.Duration { return d/2 + Below(d) }
 
 // UntilTick returns the time until the next multiple of d. Periodic loops align to it, so that an idle process wakes
 // once for all of them.

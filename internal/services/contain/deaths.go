@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
@@ -140,7 +139,7 @@ func (d *deaths) waitEnds(id uint64) time.Time {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.waits[id].IsZero() {
-		d.waits[id] = time.Now().Add(suspectWait + rand.N(suspectWait))
+		d.waits[id] = time.Now().Add(suspectWait + system.Below(suspectWait))
 	}
 	return d.waits[id]
 }

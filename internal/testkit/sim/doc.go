@@ -20,5 +20,6 @@
 //     pauses calls [Process.AwaitRunning].
 //   - Monotonic clocks run at one rate, and computing takes no time.
 //
-// The seed fixes the distribution of delays, not the order of goroutines: a run does not replay exactly.
+// The seed fixes the delays, and Ringcore's own jitter and IDs. It fixes neither the order of goroutines nor the jitter
+// of raft and memberlist, so a run does not replay exactly.
 package sim

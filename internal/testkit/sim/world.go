@@ -60,6 +60,7 @@ const librariesEnd = time.Minute
 // NewWorld makes a World without machines, for a test that runs in a Bubble. Its files are removed with the test.
 func NewWorld(t testing.TB, seed uint64) *World {
 	t.Helper()
+	seedStreams(t, seed)
 	return &World{
 		t: t, dir: testenv.MemoryDir(t), rand: rand.New(rand.NewPCG(seed, 0)),
 		machines: make(map[netip.Addr]*Machine), links: make(map[[2]*Machine]Link),

@@ -29,13 +29,18 @@ func Rand(t testing.TB) *rand.Rand {
 	if r, ok := generators.Load(t); ok {
 		return r.(*rand.Rand)
 	}
-	name := fnv.New64()
-	_, _ = name.Write([]byte(t.Name())) // never fails
-	r, known := generators.LoadOrStore(t, rand.New(&sharedSource{source: rand.NewPCG(Seed(t), name.Sum64())}))
+	r, known := generators.LoadOrStore(t, NewRand(Seed(t), t.Name()))
 	if !known {
 		t.Cleanup(func() { generators.Delete(t) })
 	}
 	return r.(*rand.Rand)
+}
+
+// NewRand returns random numbers that follow from a seed and a name. It is safe for concurrent use.
+func NewRand(seed uint64, name string) *rand.Rand {
+	hash := fnv.New64()
+	_, _ = hash.Write([]byte(name)) // never fails
+	return rand.New(&sharedSource{source: rand.NewPCG(seed, hash.Sum64())})
 }
 
 // Below returns one of the test's random numbers, from 0 to below n.

@@ -5,11 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
@@ -37,7 +37,7 @@ func (w *Watcher) fill(ctx context.Context) error {
 	if len(v.gaps) == 0 {
 		return err
 	}
-	rand.Shuffle(len(v.gaps), func(i, j int) { v.gaps[i], v.gaps[j] = v.gaps[j], v.gaps[i] })
+	system.Choices.Rand().Shuffle(len(v.gaps), func(i, j int) { v.gaps[i], v.gaps[j] = v.gaps[j], v.gaps[i] })
 	group, _ := h.nextGroup(v.gaps, w.at)
 	return h.read(ctx, group, w.at)
 }

@@ -5,11 +5,11 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"strconv"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
@@ -62,7 +62,7 @@ func (c *Coordinator) Transact(ctx context.Context, fn func(*Tx) error) error {
 			return cmp.Or(err, result)
 		}
 		select {
-		case <-time.After(rand.N(pause)):
+		case <-time.After(system.Below(pause)):
 		case <-ctx.Done():
 			return fmt.Errorf("%w: %w", errContended, ctx.Err())
 		}

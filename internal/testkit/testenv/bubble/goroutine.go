@@ -49,3 +49,10 @@ func goroutinesOf(stacks, bubble string) []goroutine {
 	}
 	return found
 }
+
+// Name returns the name of the calling goroutine's bubble; empty if it is in none.
+func Name() string {
+	var header [128]byte
+	n := runtime.Stack(header[:], false)
+	return goroutine(header[:n]).bubble()
+}

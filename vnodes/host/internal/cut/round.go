@@ -2,7 +2,6 @@ package cut
 
 import (
 	"context"
-	"crypto/rand"
 	"slices"
 	"sync"
 	"time"
@@ -72,7 +71,7 @@ func (c *Part) Round(ctx context.Context, req *Request) (Result, error) {
 	if c.slots.Ring().Epoch < c.Rings.Ring().Epoch {
 		c.slots.Install()
 	}
-	r := &round{Part: c, Request: req, ctx: ctx, ring: c.slots.Ring(), Result: Result{Token: rand.Text(), Begun: c.Now()}}
+	r := &round{Part: c, Request: req, ctx: ctx, ring: c.slots.Ring(), Result: Result{Token: system.RequestIDs.Hex(16), Begun: c.Now()}}
 	for _, name := range req.Services {
 		svc, err := c.ServiceNamed(name)
 		if err != nil {

@@ -1,12 +1,12 @@
 package exact
 
 import (
-	"math/rand/v2"
 	"slices"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/admission"
+	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/consensus"
 )
@@ -124,7 +124,7 @@ func (g *group) campaign(now time.Duration) {
 	if !g.mayCampaign(now) {
 		return
 	}
-	g.campaignAfter = now + campaignStep/2 + rand.N(campaignStep)
+	g.campaignAfter = now + campaignStep/2 + system.Below(campaignStep)
 	if !g.core.Campaigning() {
 		g.failedOver = g.core.Leader() != consensus.None
 	}

@@ -1,7 +1,6 @@
 package repair
 
 import (
-	"math/rand/v2"
 	"sync"
 	"time"
 
@@ -89,7 +88,7 @@ func (ae *antiEntropy) drives(r *ring.Ring, p ring.Partition) bool {
 // interval, until Close.
 func (ae *antiEntropy) runRounds() {
 	every := ae.Config.CompareEvery
-	if !system.Sleep(ae.Ctx, every/2+rand.N(every/2+1)) { // jitter, for nodes that start together
+	if !system.Sleep(ae.Ctx, every/2+system.Below(every/2+1)) { // jitter, for nodes that start together
 		return
 	}
 	for begun := time.Now(); ae.Ctx.Err() == nil; begun = time.Now() {
