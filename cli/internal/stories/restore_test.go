@@ -33,6 +33,7 @@ func TestDocumentedUndoTouchesOnlyWhatWasLost(t *testing.T) {
 		a.Put("written", "2")
 		a.ok("kv put written 2 --bucket carts")
 		time.Sleep(5 * time.Second)
+		a.AwaitIdle()
 		a.bank.want(t, 3, 3)
 
 		here := strings.NewReplacer("ringcore ", "", "s3://backups/shop", "URL", `"10m ago"`, at, "09:14:02", at)
@@ -40,6 +41,7 @@ func TestDocumentedUndoTouchesOnlyWhatWasLost(t *testing.T) {
 			a.ok(here.Replace(line))
 		}
 		time.Sleep(2 * time.Second)
+		a.AwaitIdle()
 		a.bank.want(t, 3, 3)
 		a.WantGet("lost", "1")
 		a.WantGet("written", "2")
@@ -53,13 +55,15 @@ func TestRestoredTimerStartsTheSameTasks(t *testing.T) {
 		a.openLot("lamp", time.Second)
 		a.ok("backup URL")
 		time.Sleep(2 * time.Second)
+		a.AwaitIdle()
 		a.bank.want(t, 3, 3)
 		a.ok("restore URL --merge")
 		time.Sleep(3 * time.Second)
+		a.AwaitIdle()
 		a.bank.want(t, 6, 3)
 
 		a.openLot("lamp", 0) // another timer of the same name
-		time.Sleep(time.Second)
+		a.AwaitIdle()
 		a.bank.want(t, 9, 6)
 	})
 }
@@ -74,6 +78,7 @@ func TestRestoreSaysWhatWillRun(t *testing.T) {
 		at := archived()
 		a.ok("backup URL.full")
 		time.Sleep(3 * time.Second)
+		a.AwaitIdle()
 		a.bank.want(t, 6, 6)
 
 		const forecast = "lots: 2 timers (1 due now), 0 messages and 0 tasks"
@@ -86,6 +91,7 @@ func TestRestoreSaysWhatWillRun(t *testing.T) {
 		a.bank.want(t, 6, 6)
 		b.ok("restore URL --at "+at, forecast, "restored the state")
 		time.Sleep(time.Second)
+		a.AwaitIdle()
 		a.bank.want(t, 9, 6)
 		b.exits(base.ExitRefused, "restore URL.full --dry-run", "holds records")
 	})
@@ -102,6 +108,7 @@ func TestRestoreLeavesCallsPaused(t *testing.T) {
 		a.ok("backup URL.full")
 		a.ok("service resume wallets")
 		time.Sleep(2 * time.Second)
+		a.AwaitIdle()
 		a.bank.want(t, 4, 4)
 
 		staging := a.another()
@@ -111,6 +118,7 @@ func TestRestoreLeavesCallsPaused(t *testing.T) {
 		a.bank.want(t, 4, 4)
 		staging.ok("service resume lots")
 		time.Sleep(time.Second)
+		a.AwaitIdle()
 		a.bank.want(t, 7, 4)
 	})
 }
@@ -133,6 +141,7 @@ func TestRestoreOfOneBucket(t *testing.T) {
 		a.ok("kv delete k --bucket carts")
 		a.ok("restore URL --bucket carts", "restored 1 records")
 		time.Sleep(3 * time.Second)
+		a.AwaitIdle()
 		a.WantGet("k", "new")
 		a.bank.want(t, 3, 3)
 	})

@@ -143,6 +143,7 @@ func TestRehearsalLeavesProductionAlone(t *testing.T) {
 		eager.WantGet("k", "2")
 		eager.openLot("bowl", 0)
 		time.Sleep(time.Second)
+		a.AwaitIdle()
 		a.bank.want(t, 6, 6)
 		a.ok("cluster status", "primary; its archive is")
 	})
@@ -227,7 +228,7 @@ func TestPauseGoesWithTheCalls(t *testing.T) {
 		a.bank.want(t, 0, 0)
 		_, err := refund.Do(t.Context(), b.Node(0), "lamp", none{})
 		b.Must(err)
-		time.Sleep(time.Second)
+		a.AwaitIdle()
 		a.bank.want(t, 1, 1)
 	})
 }

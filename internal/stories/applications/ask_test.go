@@ -212,7 +212,7 @@ func (s *askStory) unpark(service string, drop bool) {
 func (s *askStory) awaitRest() {
 	s.t.Helper()
 	testcluster.Eventually(s.t, "no call is left", func() error {
-		time.Sleep(2 * time.Second)
+		s.AwaitIdle()
 		for _, n := range s.Nodes() {
 			for _, left := range n.Parts().Vnodes.Deferred() {
 				if left.Timers+left.Messages+left.Parked > 0 {

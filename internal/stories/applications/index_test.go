@@ -163,6 +163,7 @@ func TestIndexThroughReleasesAndFailover(t *testing.T) {
 		s.Kill(s.LeaderOf("items", "ringcore.index", "red"))
 		s.setAll(6)
 		time.Sleep(10 * time.Second)
+		s.AwaitIdle()
 		s.wantEqual(indexByTag)
 	})
 }
@@ -223,15 +224,16 @@ func TestIndexUnderAnOperator(t *testing.T) {
 		withdraw := func(verb string, round int) {
 			s.wantHTTP("POST", "/v1/pending/items/pause", "", 200)
 			s.setAll(round)
-			time.Sleep(time.Second)
+			s.AwaitIdle()
 			s.wantHTTP("POST", "/v1/pending/items/"+verb, `{"all":true}`, 200)
 			s.wantHTTP("POST", "/v1/pending/items/resume", "", 200)
 		}
 		withdraw("park", 1)
 		s.setAll(2) // these posts pass the parked ones
-		time.Sleep(2 * time.Second)
+		s.AwaitIdle()
 		s.wantHTTP("POST", "/v1/parked/items/retry", `{"all":true}`, 200)
 		time.Sleep(2 * time.Second)
+		s.AwaitIdle()
 		s.wantEqual(indexByTag)
 
 		withdraw("drop", 3)
@@ -243,7 +245,7 @@ func TestIndexUnderAnOperator(t *testing.T) {
 		withdraw("drop", 5)
 		withdraw("park", 6) // posts of the repair, which the next ones pass
 		s.setAll(7)
-		time.Sleep(2 * time.Second)
+		s.AwaitIdle()
 		s.wantHTTP("POST", "/v1/parked/items/retry", `{"all":true}`, 200)
 		s.wantEqual(indexByTag)
 
@@ -268,9 +270,10 @@ func TestIndexIsRepairedAfterAMerge(t *testing.T) {
 			time.Sleep(100 * time.Millisecond)
 		}
 		time.Sleep(5 * time.Second)
+		s.AwaitIdle()
 		s.wantEqual(indexByTag)
 		s.setAll(2) // the counts are right too
-		time.Sleep(2 * time.Second)
+		s.AwaitIdle()
 		s.wantEqual(indexByTag)
 	})
 }
@@ -280,6 +283,7 @@ func TestIndexIsRepairedAfterALoss(t *testing.T) {
 		s := indexStory{c, t}
 		s.setAll(0)
 		time.Sleep(2 * time.Second)
+		s.AwaitIdle()
 		s.wantEqual(indexByTag)
 		s.ForceRemove(s.LeaderOf("items", "ringcore.index", "red"))
 		s.wantEqual(indexByTag)

@@ -27,7 +27,7 @@ func wantRestoresBalanced(t *testing.T, c *testcluster.Cluster, dirs ...string) 
 		n := c.Join(testcluster.Alone, func(s *testcluster.Spec) { s.Partitions = 8 << (i % 2) })
 		c.Settle()
 		c.Must(c.TryRestore(n, dir))
-		wantBalanced(t, filepath.Base(dir), n)
+		wantBalanced(t, c, filepath.Base(dir), n)
 		c.Forget(n)
 	}
 }

@@ -146,16 +146,14 @@ func sums(t *testing.T, n *node.Node) (ofAccounts, ofTills, used int) {
 }
 
 // wantBalanced waits for timers and messages, and checks that money has moved and none was made or lost.
-func wantBalanced(t *testing.T, what string, n *node.Node) {
+func wantBalanced(t *testing.T, c *testcluster.Cluster, what string, n *node.Node) {
 	t.Helper()
 	testcluster.Eventually(t, "no timer or message is pending", func() error {
-		time.Sleep(time.Second)
-		if s := n.Parts().Vnodes.Deferred()[0]; s.Timers+s.Messages > 0 {
+		if s := c.Pending(balance.Service); s.Timers+s.Messages > 0 {
 			return fmt.Errorf("%+v", s)
 		}
 		return nil
 	})
-	time.Sleep(2 * time.Second) // for those of other nodes
 	if a, b, used := sums(t, n); a != 0 || b != 0 || used == 0 {
 		t.Fatalf("%s: the accounts add up to %d and the tills to %d, and %d are in use", what, a, b, used)
 	}

@@ -61,7 +61,7 @@ func TestHoldQuiesces(t *testing.T) {
 				release()
 				time.Sleep(100 * time.Millisecond)
 				stop()
-				wantBalanced(t, "after the hold", c.Node(0))
+				wantBalanced(t, c, "after the hold", c.Node(0))
 			})
 		})
 	}
@@ -123,7 +123,7 @@ func TestQuiesceWithRefusedMessage(t *testing.T) {
 		c.Must(allQuiescent(c))
 		upgraded.Store(true)
 		release()
-		wantBalanced(t, "after the upgrade", c.Node(0))
+		wantBalanced(t, c, "after the upgrade", c.Node(0))
 	})
 }
 
@@ -153,7 +153,7 @@ func TestQuiesceOnFullDisk(t *testing.T) {
 		}
 		c.Heal()
 		time.Sleep(5 * time.Second)
-		wantBalanced(t, "with room", n)
+		wantBalanced(t, c, "with room", n)
 	})
 }
 
@@ -185,7 +185,7 @@ func TestQuiesceWithFailingTarget(t *testing.T) {
 				mended.Store(true)
 				c.Heal()
 				time.Sleep(5 * time.Second)
-				wantBalanced(t, "once the target runs it", sender)
+				wantBalanced(t, c, "once the target runs it", sender)
 			})
 		})
 	}

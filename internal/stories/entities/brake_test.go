@@ -119,6 +119,7 @@ func TestPausedCallsWaitThroughEverything(t *testing.T) {
 
 		want(t, "paused", brake(t, c, "resume").Paused, false)
 		time.Sleep(2 * time.Second)
+		c.AwaitIdle()
 		wantNotes(t, c, "early", "result")
 		wantNotes(t, c, "timer", "rung")
 		wantNotes(t, c, "task", "done")
@@ -181,6 +182,7 @@ func TestNodesThatStartPausedLetTheOperatorClearUp(t *testing.T) {
 
 		want(t, "paused", brake(t, c, "resume").Paused, false)
 		time.Sleep(time.Second)
+		c.AwaitIdle()
 		wantNotes(t, c, "t", "harmless")
 		wantNotes(t, c, "k", "1", "2")
 		c.Resize(16)
@@ -188,7 +190,7 @@ func TestNodesThatStartPausedLetTheOperatorClearUp(t *testing.T) {
 		want(t, "the parked message", fmt.Sprint(m.Service, m.Key, m.Method, string(m.Args), m.Error), `svcknote"doubtful"parked by an operator`)
 		retryAll(t, c)
 		ask[admin.Unparked](t, c, "POST", "/v1/parked/"+sender+"/retry", `{"all":true}`)
-		want(t, "left", counted(c), host.DeferredStatus{})
+		want(t, "left", c.Pending(service), host.DeferredStatus{})
 		wantNotes(t, c, "t", "harmless", "doubtful")
 		wantNotes(t, c, "k", "1", "2", "doubtful")
 	})
@@ -224,6 +226,7 @@ func TestParkedTaskIsCancelledAndItsResultIgnored(t *testing.T) {
 		want(t, "cancelled", cancelled.Load(), 2)
 		retryAll(t, c)
 		time.Sleep(4 * time.Second)
+		c.AwaitIdle()
 		wantNotes(t, c, "k", "left alone", "parked")
 	})
 }

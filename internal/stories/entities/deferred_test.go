@@ -102,17 +102,6 @@ func wantNotes(t *testing.T, c *testcluster.Cluster, key string, want ...string)
 	return all
 }
 
-// counted adds up the nodes' counts, once the followers have applied their logs.
-func counted(c *testcluster.Cluster) (sum host.DeferredStatus) {
-	time.Sleep(time.Second)
-	for _, n := range c.Nodes() {
-		s := n.Parts().Vnodes.Deferred()[0]
-		sum.Timers, sum.Messages, sum.Tasks, sum.Parked = sum.Timers+s.Timers, sum.Messages+s.Messages, sum.Tasks+s.Tasks, sum.Parked+s.Parked
-		sum.Bytes, sum.Backlog = sum.Bytes+s.Bytes, max(sum.Backlog, s.Backlog)
-	}
-	return sum
-}
-
 func parkedCalls(t *testing.T, c *testcluster.Cluster) (all []host.DeferredCall) {
 	t.Helper()
 	_, err := c.Node(0).Cover(t.Context(), service, host.ListDeferred(true, nil), ringcore.CoverOptions{R: ringcore.One}, func(it ringcore.CoverItem) error {
@@ -148,7 +137,7 @@ func TestTimersRunInOrderAndOnTime(t *testing.T) {
 				t.Errorf("the %s timer is %v late", e.Text, late)
 			}
 		}
-		if left := counted(c); left != (host.DeferredStatus{}) {
+		if left := c.Pending(service); left != (host.DeferredStatus{}) {
 			t.Errorf("left: %+v", left)
 		}
 	})
@@ -212,7 +201,7 @@ func TestFailingCommandsAreRetriedAndParked(t *testing.T) {
 			}
 			return err
 		})
-		if n := counted(c); n.Parked != 1 || n.Timers != 1 || n.Messages != 0 {
+		if n := c.Pending(service); n.Parked != 1 || n.Timers != 1 || n.Messages != 0 {
 			t.Fatalf("at first: %+v", n)
 		}
 		wantNotes(t, c, "k", "before", "after")
@@ -227,7 +216,7 @@ func TestFailingCommandsAreRetriedAndParked(t *testing.T) {
 				t.Errorf("unpark %d: %v, want %v", i, err, want)
 			}
 		}
-		if left := counted(c); left != (host.DeferredStatus{}) {
+		if left := c.Pending(service); left != (host.DeferredStatus{}) {
 			t.Errorf("left: %+v", left)
 		}
 		wantNotes(t, c, "k", "before", "after", "broken")
@@ -290,7 +279,7 @@ func TestTaskThatFailsForGood(t *testing.T) {
 	}}
 	eachLayout(t, d.vnode, func(t *testing.T, c *testcluster.Cluster, _ int) {
 		d.run(t, c, "k", func(tx *ringcore.Tx) error { return errors.Join(work.Start(tx, ""), risky.Start(tx, " for 5")) })
-		time.Sleep(time.Second)
+		c.AwaitIdle()
 		wantNotes(t, c, "k", "1 card declined for 5")
 		if parked := parkedCalls(t, c); len(parked) != 1 || parked[0].Kind != "task" {
 			t.Errorf("parked: %+v", parked)
@@ -315,7 +304,7 @@ func TestTargetThatIsDownHoldsUpOnlyItsOwnMessages(t *testing.T) {
 		time.Sleep(100 * time.Millisecond)
 		wantNotes(t, c, keys[1], "1", "2")
 		time.Sleep(20 * time.Second)
-		if n := counted(c); n.Messages != 2 || n.Backlog < 20*time.Second {
+		if n := c.Pending(service); n.Messages != 2 || n.Backlog < 20*time.Second {
 			t.Errorf("while it is down: %+v", n)
 		}
 		c.Restart(down)
@@ -338,10 +327,10 @@ func TestMessagesForARemovedService(t *testing.T) {
 		})
 		c.Restart(c.Node(0), testcluster.Services(cfg.Services[0]))
 		time.Sleep(10 * time.Second)
-		want(t, "while the service is missing", counted(c).Messages, 1)
+		want(t, "while the service is missing", c.Pending(service).Messages, 1)
 		c.Change(admin.ChangeRequest{Kind: "remove-service", Service: other.Name, AcceptLoss: true})
 		time.Sleep(10 * time.Second)
-		want(t, "after its removal", counted(c), host.DeferredStatus{})
+		want(t, "after its removal", c.Pending(service), host.DeferredStatus{})
 	})
 }
 
@@ -386,7 +375,7 @@ func TestMessageSeesTheOnesBeforeIt(t *testing.T) {
 		d.run(t, c, "k", func(tx *ringcore.Tx) error {
 			return errors.Join(note.Send(tx, "k", "0"), note.Send(tx, "k", "1"), note.Send(tx, "k", "2"))
 		})
-		time.Sleep(time.Second)
+		c.AwaitIdle()
 		wantNotes(t, c, "k", "0", "1", "2")
 	})
 }
@@ -540,7 +529,7 @@ func TestLargeTasksThatFailTogetherAreParked(t *testing.T) {
 		}
 		d.run(t, c, "k", func(tx *ringcore.Tx) error { return note.At(tx, "", tx.Now().Add(time.Second), "") })
 		time.Sleep(5 * time.Second)
-		if left := counted(c); left.Tasks != 0 || left.Parked < n {
+		if left := c.Pending(service); left.Tasks != 0 || left.Parked < n {
 			t.Errorf("left: %+v", left)
 		}
 	})
@@ -639,7 +628,7 @@ func TestTimerThatNeedsRoomHoldsUpNoOthers(t *testing.T) {
 				c.FillDisk(n)
 			}
 			time.Sleep(11 * time.Minute)
-			if left := counted(c); runs.Load() != 1 || left.Timers == 0 || left.Parked != 0 {
+			if left := c.Pending(service); runs.Load() != 1 || left.Timers == 0 || left.Parked != 0 {
 				t.Errorf("on %d full disks: %d deletions, and left: %+v", replicas, runs.Load(), left)
 			}
 			c.Heal()

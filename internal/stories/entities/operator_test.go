@@ -76,7 +76,7 @@ func TestCancelledOrReplacedTimerIsGoneAlsoAfterItHasFailed(t *testing.T) {
 		mended.Store(true)
 		time.Sleep(10 * time.Second)
 		want(t, "retried", retryAll(t, c), 1)
-		want(t, "parked", counted(c).Parked, 0)
+		want(t, "parked", c.Pending(service).Parked, 0)
 		wantNotes(t, c, "k", "first", "second", "hopeless kept")
 	})
 }
@@ -85,10 +85,10 @@ func TestParkedCallsStayCountedThroughAResize(t *testing.T) {
 	d := failing(new(atomic.Bool))
 	testcluster.Simulate(t, 3, config(3, d.vnode), func(t *testing.T, c *testcluster.Cluster) {
 		d.run(t, c, "k", func(tx *ringcore.Tx) error { return note.At(tx, "", time.Time{}, "hopeless") })
-		before := counted(c)
+		before := c.Pending(service)
 		c.Resize(16)
 		wantWarning(t, c, "has parked calls (1)")
-		want(t, "counts", counted(c), before)
+		want(t, "counts", c.Pending(service), before)
 	})
 }
 

@@ -169,10 +169,11 @@ func TestRestoreOfPendingMessages(t *testing.T) {
 				c.Settle()
 				c.Must(c.TryRestore(c.Node(0), dir))
 				send("c")
-				pending := counted(c)
+				pending := c.Pending(service)
 				want(t, "pending", pending.Messages+pending.Timers*int64(to.delivery), 3*senders)
 				open.Store(true)
 				time.Sleep(5 * time.Second)
+				c.AwaitIdle()
 				got := make(map[string]string)
 				for _, e := range do(t, c, read, "target", none{}) {
 					sender, text, _ := strings.Cut(e.Text, " ")
@@ -181,7 +182,7 @@ func TestRestoreOfPendingMessages(t *testing.T) {
 				for i := range senders {
 					want(t, fmt.Sprint("the messages of sender ", i), got[fmt.Sprint(i)], "abc")
 				}
-				want(t, "left", counted(c), host.DeferredStatus{})
+				want(t, "left", c.Pending(service), host.DeferredStatus{})
 			})
 		})
 	}

@@ -168,7 +168,7 @@ func TestNewArgumentAtOldLeader(t *testing.T) {
 
 		_, err := shipGift.Do(t.Context(), door, key, nothing{})
 		c.Must(err)
-		time.Sleep(time.Second)
+		c.AwaitIdle()
 		wantAnswer(t, c, "GET /v1/cluster/status", "", 200, `the task \"ship\" ran without the argument \"note\"`)
 	}, shop[payment1]())
 }

@@ -291,6 +291,7 @@ func TestParkedCallsAreRetriedAndDropped(t *testing.T) {
 		for _, key := range []string{"ann", "bob", "cy"} {
 			wantAnswer(t, c, "POST bank/plan/"+key, `{"n":-2}`, 200, "")
 			time.Sleep(100 * time.Millisecond)
+			c.AwaitIdle()
 		}
 		wantAnswer(t, c, "GET /v1/activity/bank", "", 200, `"timers":3`)
 		wantAnswer(t, c, "GET /v1/pending/bank?key=bob", "", 200, `"kind":"timer","service":"bank","key":"bob","name":"settle","method":"settle","args":{"n":-2}`)

@@ -22,6 +22,7 @@ func TestStandbyThatIsPausedRunsNothingAfterItsPromotion(t *testing.T) {
 		}
 		b.wantHTTP("POST", "/v1/pending/shops/resume", "", http.StatusOK, `"paused":false`)
 		time.Sleep(time.Second)
+		b.AwaitIdle()
 		if got := b.shop(0); got.Fired != 1 || got.Receipts != 1 {
 			t.Fatalf("after the pause: %+v", got)
 		}

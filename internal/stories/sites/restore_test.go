@@ -59,6 +59,7 @@ func TestUnfinishedRestoreServesNothing(t *testing.T) {
 		b.Must(b.start(restorePlan(plan), eachStep()).wait())
 		b.WantGet("k", "1")
 		time.Sleep(time.Second)
+		a.AwaitIdle()
 		if got := b.shop(0); got.Fired != 1 || got.Receipts != 1 || got.FiredAt.Before(before) {
 			t.Fatalf("the timer after the restore: %+v", got)
 		}
@@ -81,6 +82,7 @@ func TestRestoreClosesItsServicesOnly(t *testing.T) {
 		before := time.Now()
 		a.Must(client.EndRestore(t.Context(), "monday"))
 		time.Sleep(time.Second)
+		a.AwaitIdle()
 		if got := a.shop(0); got.Fired != 1 || got.FiredAt.Before(before) {
 			t.Fatalf("the timer: %+v", got)
 		}

@@ -89,6 +89,7 @@ func TestStandbyServesReadsAndRunsNothing(t *testing.T) {
 		b.wantHTTP("POST", "/v1/standby/promote", `{"stopped":true,"accept_loss":true}`, http.StatusOK, `"role":"primary"`)
 		b.Must(importer.wait())
 		time.Sleep(time.Second)
+		b.AwaitIdle()
 		if got := b.shop(0); got.Fired != 1 || got.Receipts != 1 {
 			t.Fatalf("the timer after the promotion: %+v", got)
 		}
