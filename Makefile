@@ -8,7 +8,7 @@ export GO
 GOLANGCI_LINT ?= golangci-lint
 FUZZTIME ?= 10s
 
-.PHONY: help build test test-slow race browser compat shake soak mutants fuzz bench cover lint fmt vuln docs dist deb clean
+.PHONY: help build test test-all test-slow race browser release-check compat shake soak mutants fuzz bench cover lint fmt vuln docs dist deb clean
 
 help: ## print this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -18,38 +18,53 @@ build: ## build bin/ringcore
 
 # Simulations and in-process clusters keep their files in memory if 2 GB are free there; TMPFS= uses the disk.
 TMPFS ?= $(shell df -Pk /dev/shm 2>/dev/null | awk 'NR == 2 && $$4 > 2000000 { print "/dev/shm" }')
-test test-slow race browser shake cover: export RINGCORE_TEST_TMPFS = $(TMPFS)
+test test-all test-slow race browser shake cover: export RINGCORE_TEST_TMPFS = $(TMPFS)
 
 # These jobs check what is known, so their seed is fixed. The examples use ringcoretest as users do, which by itself
 # draws a fresh seed and has no limit of virtual time.
-test test-slow race cover: export RINGCORE_SIM_SEED = $(or $(SEED),1)
-test test-slow race cover: export RAPID_SEED = $(or $(SEED),1)
-test test-slow race cover shake: export RINGCORE_SIM_LIMIT = 10m
+test test-all test-slow race cover: export RINGCORE_SIM_SEED = $(or $(SEED),1)
+test test-all test-slow race cover: export RAPID_SEED = $(or $(SEED),1)
+test test-all test-slow race cover shake: export RINGCORE_SIM_LIMIT = 10m
 
 # One more package runs at a time than there are cores, since some wait. The slowest start first. Lint runs go vet.
 # TESTFLAGS=-json, for example, adds flags to go test.
 testflags = -count=1 -vet=off -p $$(($$(getconf _NPROCESSORS_ONLN) + 1)) $(TESTFLAGS)
 slowest = ./cli/e2e ./cli/internal/stories ./internal/stories/... ./vnodes/storage ./vnodes/kv ./vnodes/vnodetest ./vnodes/host/...
 
-# The compiler and the linker are faster with more heap. The tests keep the default.
-test: ## run the tests, with fixed seeds; needs only Go
-	GOGC=400 CGO_ENABLED=0 $(GO) test -exec 'env -u GOGC' -timeout 10m $(testflags) $(slowest) ./...
+# The packages of the short suite. Those left out run nothing under -short, and would only be compiled and linked.
+long-packages = ./cli/e2e/ $(dir $(shell grep -rl --include=main_test.go 'testenv.RunSimulations' .))
+test-packages = $(sort $(dir $(shell find . -name '*_test.go' -not -path '*/testdata/*' -not -path './.*' -not -path './dist/*')))
+short-packages = $(filter-out $(long-packages),$(test-packages))
+
+# These set no build flag, so they use what go install has compiled. The compiler and the linker are faster with more
+# heap. The tests keep the default.
+gotest = GOGC=400 $(GO) test -exec 'env -u GOGC' $(testflags)
+
+test: ## run the short suite: unit tests, examples, and five stories on three nodes; needs only Go
+	@$(gotest) -short $(short-packages)
+	@echo "That was the short suite. make test-all adds the longer tests and all stories; make help lists the other jobs."
+
+test-all: ## run the short suite, the longer tests and all stories, with fixed seeds; needs only Go
+	$(gotest) -timeout 20m $(slowest) ./...
 
 # The tests whose first line is testenv.Slow(t), and their packages.
 slow-files = $(shell grep -rl --include='*_test.go' 'testenv.Slow(t)' .)
 slow-tests = $(shell grep -h -B1 'testenv.Slow(t)' $(slow-files) | grep -o 'Test[A-Za-z0-9]*' | paste -sd '|' -)
 
 test-slow: ## run the tests of real processes, the tutorials, long stories, and the short forms of the soaks
-	RINGCORE_TEST_JOB=slow CGO_ENABLED=0 $(GO) test -timeout 10m $(testflags) -run '^($(slow-tests))$$' $(sort $(dir $(slow-files)))
+	RINGCORE_TEST_JOB=slow $(GO) test -timeout 10m $(testflags) -run '^($(slow-tests))$$' $(sort $(dir $(slow-files)))
 
-# Packages that are sequential, or only use what others test under the race detector.
-sequential = examples/.*|workflow|metadata/ring|dataplane/wire|vnodes/(consensus|vnodetest|kv/(codec|internal/(engine|lua|script)))|admin/(console|problem|request)|client/history|internal/(admission|certs|platform/document|node/view)
-concurrent = $(shell $(GO) list ./... | grep -vE '/ringcore/($(sequential))$$')
+race: ## run the tests of concurrent code, and a story for each feature, under the race detector; STORIES=all LONG=1
+	@testdata/jobs/race.sh $(testflags)
 
-# Without debug information, compiling takes a quarter less time.
-race: ## run the tests of concurrent code under the race detector; LONG=1 runs all
-	RINGCORE_TEST_JOB=slow RINGCORE_TEST_LONG=$(LONG) GORACE=atexit_sleep_ms=0 CGO_ENABLED=1 \
-		$(GO) test -race -gcflags=all=-dwarf=false -timeout $(if $(LONG),60m,20m) $(testflags) $(if $(LONG),./...,$(filter-out ./vnodes/vnodetest,$(slowest)) $(concurrent))
+# Services are developed on Windows too, and arm has 32 bits. make dist builds the other systems.
+crossflags = -gcflags='all=-N -l -dwarf=false' -ldflags=-s
+
+release-check: ## run what .ci/run leaves for a release: cross-builds, all older releases, all stories under the race detector
+	CGO_ENABLED=0 GOOS=windows GOARCH=amd64 $(GO) build $(crossflags) ./...
+	CGO_ENABLED=0 GOOS=linux GOARCH=arm $(GO) build $(crossflags) ./...
+	$(MAKE) compat NAME=all
+	$(MAKE) race STORIES=all
 
 browser: ## test the web console and the chat with headless Chromium and axe-core; SHOTS=1 saves every page in dist/screenshots
 	SHOTS=$(SHOTS) admin/console/testdata/browser.sh
@@ -57,9 +72,9 @@ browser: ## test the web console and the chat with headless Chromium and axe-cor
 compat: ## check that programs and data of the releases work with this commit; NAME=… (alone, it lists the names)
 	@testdata/jobs/compat.sh $(NAME)
 
-shake: ## run each test many times on a busy machine, and list failures by rate; ROUNDS=40 SEED= CPU= JOBS= PACKAGES= ONLY= SLOW=1
-	RINGCORE_TEST_JOB=$(if $(SLOW),slow) CGO_ENABLED=0 $(GO) run ./testdata/shake $(if $(ROUNDS),-rounds $(ROUNDS)) $(if $(SEED),-seed $(SEED)) \
-		$(if $(CPU),-cpu $(CPU)) $(if $(JOBS),-jobs $(JOBS)) $(if $(ONLY),-run '$(value ONLY)') $(or $(PACKAGES),./...)
+shake: ## run each test many times on a busy machine, and list failures by rate; ROUNDS=40 SEED= CPU= JOBS= PACKAGES= ONLY= SHORT=1 SLOW=1
+	@RINGCORE_TEST_JOB=$(if $(SLOW),slow) $(GO) run ./testdata/shake $(if $(SHORT),-short) $(if $(ROUNDS),-rounds $(ROUNDS)) $(if $(SEED),-seed $(SEED)) \
+		$(if $(CPU),-cpu $(CPU)) $(if $(JOBS),-jobs $(JOBS)) $(if $(ONLY),-run '$(value ONLY)') $(or $(PACKAGES),$(if $(SHORT),$(short-packages),./...))
 
 soak: ## search for faults, with fresh seeds and for long; NAME=… (alone, it lists the names)
 	@testdata/jobs/soak.sh $(NAME)
@@ -84,11 +99,12 @@ cover: ## write test coverage by function to dist/cover.txt
 	$(GO) tool cover -func=dist/cover.out >dist/cover.txt
 	@tail -1 dist/cover.txt
 
-lint: ## run golangci-lint, check the import rules, and that an external module builds and the mutants apply
+lint: ## run golangci-lint, check imports and exported names, and that an external module builds and the mutants apply
 	testdata/mutants/run.sh --check
 	testdata/floors/floors.sh
+	$(GO) run ./testdata/machinery
 	testdata/outside/build.sh
-	$(GOLANGCI_LINT) run ./... ./testdata/gate ./testdata/shake
+	$(GOLANGCI_LINT) run ./... ./testdata/gate ./testdata/machinery ./testdata/shake
 
 fmt: ## format the code
 	$(GOLANGCI_LINT) fmt ./...

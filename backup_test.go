@@ -94,6 +94,7 @@ func (bank) Command(tx *ringcore.Tx, cmd []byte) ([]byte, error) {
 // change leaves of the hash tree while it looks for those that have changed. That needs real time: in
 // virtual time no command ends while the backup computes.
 func TestIncrementalBackupIsOfOneMoment(t *testing.T) {
+	testenv.Long(t)
 	c := ringcoretest.Start(t, 1, ringcore.Config{Partitions: 8, Services: []ringcore.Service{
 		{Name: "bank", N: 1, New: func(ringcore.Partition) ringcore.Vnode { return bank{} }},
 	}})
@@ -184,6 +185,7 @@ func newRing(c *testcluster.Cluster, partitions, replicas int) *node.Node {
 // A service of one's own is backed up and restored without a line from its author, into
 // a ring of any size that its keys find their way in.
 func TestOwnServicesAreBackedUp(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	const keys = 30
 	testcluster.Simulate(t, 0, node.Config{Services: ownServices()}, func(t *testing.T, c *testcluster.Cluster) {

@@ -9,6 +9,7 @@ import (
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/internal/node"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 )
 
 // census is a vnode that caches the number of its records in a field. A command stores its body, if
@@ -71,6 +72,7 @@ func (l *lives) ask(by func(context.Context, string, ringcore.Call) ([]byte, err
 }
 
 func TestFieldsFollowRestoresAndLeaders(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	l := &lives{t: t}
 	testcluster.Simulate(t, 3, node.Config{Partitions: 8, Services: []ringcore.Service{l.service(0)}}, func(t *testing.T, c *testcluster.Cluster) {

@@ -11,6 +11,7 @@ import (
 
 // One call may hold more commands than the queues behind it.
 func TestCommandsDoNotOverloadTheirNode(t *testing.T) {
+	testenv.Long(t)
 	testenv.SlowUnderRace(t)
 	t.Parallel()
 	service := ringcore.Service{Name: "words", N: 3, New: func(ringcore.Partition) ringcore.Vnode { return longest{} }}

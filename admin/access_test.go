@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/internal/auth"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/internal/testkit/testenv/bubble"
 )
 
@@ -72,6 +73,7 @@ func TestProfilesWithoutCredentials(t *testing.T) {
 }
 
 func TestLoginsAreBoundedAndExpire(t *testing.T) {
+	testenv.Long(t)
 	bubble.Run(t, func(t *testing.T) {
 		bubble.SetLimit(t, 2*loginLifetime)
 		var l logins

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/internal/testkit/testenv/bubble"
 )
 
@@ -30,6 +31,7 @@ func (g oneReply) Follow(context.Context, *MethodCall) iter.Seq2[[]byte, error] 
 // A large reply waits for room among those of the other streams, even one that is larger than all the room. It is not
 // kept meanwhile.
 func TestFollowWaitsForRoom(t *testing.T) {
+	testenv.Long(t)
 	for _, size := range []int{10, smallChange, allChanges} {
 		bubble.Run(t, func(t *testing.T) {
 			reply := `"` + strings.Repeat("x", size) + `"`

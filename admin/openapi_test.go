@@ -22,6 +22,7 @@ import (
 
 // TestOpenAPIIsCurrent: openapi.json and docs/reference/http.md say what the routing table and the types say.
 func TestOpenAPIIsCurrent(t *testing.T) {
+	testenv.Long(t)
 	r := newReference(t)
 	spec := &bytes.Buffer{}
 	e := json.NewEncoder(spec)

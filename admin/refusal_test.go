@@ -13,6 +13,7 @@ import (
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/internal/memory"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 )
 
 // converse sends all of a request before it reads the answer, as many clients do.
@@ -51,6 +52,7 @@ func (zeros) Read(b []byte) (int, error) { clear(b); return len(b), nil }
 // Whoever is refused gets a problem document, also if http.Server itself refuses the request, and
 // if he sends a body that nobody wants.
 func TestRefusalsArrive(t *testing.T) {
+	testenv.Long(t)
 	_, base := start(t, newNode())
 	addr := strings.TrimPrefix(base, "http://")
 	host := "\r\nHost: " + addr

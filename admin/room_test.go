@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/internal/memory"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/internal/testkit/testenv/bubble"
 )
 
@@ -48,6 +49,7 @@ func (w stalledReader) SetWriteDeadline(at time.Time) error {
 }
 
 func TestStalledSubscribersHoldNobodyUp(t *testing.T) {
+	testenv.Long(t)
 	const size = 1 << 20
 	replies := map[string][]byte{"short": []byte(`"` + strings.Repeat("x", 2*smallChange) + `"`)}
 	for _, key := range "abcdefghi" {

@@ -90,6 +90,7 @@ func TestCloseEndsStreamsAndSilentConnections(t *testing.T) {
 
 // Connections that are idle shut nobody out, however many there are.
 func TestIdleConnectionsMakeRoom(t *testing.T) {
+	testenv.Long(t)
 	_, addr, _ := serveHandler(t, network.OS{}, "127.0.0.1:0", answerEmpty)
 	for range 2100 {
 		c, err := net.Dial("tcp", addr)

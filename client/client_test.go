@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/internal/testkit/testenv/bubble"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
@@ -172,6 +173,7 @@ func TestReadsOfAQuorumGoToOneNode(t *testing.T) {
 }
 
 func TestManyCallersShareOneConnection(t *testing.T) {
+	testenv.Long(t)
 	bubble.Run(t, func(t *testing.T) {
 		f := newCluster(t, 1, 1)
 		c := f.open(Config{Timeout: time.Minute})

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/internal/testkit/testenv/bubble"
 )
 
@@ -52,6 +53,7 @@ func mostGoroutines(soFar int) int {
 // What a batch of any length has written a batch finds, in order, with few keys under way
 // and no goroutine for each.
 func TestManyKeys(t *testing.T) {
+	testenv.Long(t)
 	bubble.Run(t, func(t *testing.T) {
 		for _, n := range []int{0, 1, 100, 3000} {
 			f := newCluster(t, 3, 3)
@@ -104,6 +106,7 @@ func TestBatchNeedsNoGoroutines(t *testing.T) {
 
 // The bound of what is under way holds for keys and for bytes.
 func TestBatchIsBounded(t *testing.T) {
+	testenv.Long(t)
 	for size, bound := range map[int]int{10: batchInFlight, 1 << 20: batchBytes >> 20} {
 		bubble.Run(t, func(t *testing.T) {
 			f, c := bubbleClient(t, Config{})
@@ -191,6 +194,7 @@ func TestBatchErrors(t *testing.T) {
 // What did not run is tried again until it works, and what may run twice has one id: of
 // three keys two are refused by the first nodes that are asked, once and twice.
 func TestBatchTriesAgain(t *testing.T) {
+	testenv.Long(t)
 	for _, code := range []wire.Code{wire.Moved, wire.Overload, wire.ShuttingDown, wire.Maybe, wire.QuorumNotMet} {
 		bubble.Run(t, func(t *testing.T) {
 			f, c := bubbleClient(t, Config{})
@@ -284,6 +288,7 @@ func TestHungNodeInABatch(t *testing.T) {
 
 // Keys that are sent after the first slow node was found wait for the next one no longer.
 func TestBatchHedgesAgain(t *testing.T) {
+	testenv.Long(t)
 	bubble.Run(t, func(t *testing.T) {
 		f, c := bubbleClient(t, Config{})
 		keys, writes := batchOf(20_000)

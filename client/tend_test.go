@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/internal/testkit/testenv/bubble"
 )
 
@@ -77,6 +78,7 @@ func TestTwoHungNodes(t *testing.T) {
 // A node that is merely slow keeps its connection, and a client that waits for nothing
 // sends nothing.
 func TestSlowNodeIsKept(t *testing.T) {
+	testenv.Long(t)
 	bubble.Run(t, func(t *testing.T) {
 		bubble.SetLimit(t, 3*time.Hour)
 		f, c := bubbleClient(t, Config{})

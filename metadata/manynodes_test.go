@@ -131,6 +131,7 @@ func (c *cluster) ringSpread(f func()) (all []time.Duration) {
 // everywhere within a second, be it of the ring, let nodes join and leave in 15 s, and cost each node the same
 // whatever their number: nothing grows with its square.
 func TestManyNodes(t *testing.T) {
+	testenv.Long(t)
 	testenv.SlowUnderRace(t)
 	const changes, changeBound = 9, 15 * time.Second
 	idle, change := make(map[int]perNode), make(map[int]perNode)

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -135,6 +136,7 @@ func (m *ballotModel) check() string {
 // No ballot commits after a member has served by the old ring, and all can serve again without raft unless all have
 // promised. Each wrong protocol breaks that.
 func TestBallotModel(t *testing.T) {
+	testenv.Long(t)
 	exiting := func(s *State) *State {
 		c := testMember("c")
 		c.Status = StatusExiting

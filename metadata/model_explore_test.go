@@ -140,6 +140,7 @@ func modelBounds() []bounds {
 // sides, broken streams, lost answers and aborts can come: the promises of docs/design.md
 // hold in every state, and from every state there is a way to the end.
 func TestTransferModel(t *testing.T) {
+	testenv.Long(t)
 	testenv.SlowUnderRace(t)
 	for _, b := range modelBounds() {
 		begun := time.Now()
@@ -160,6 +161,7 @@ func TestTransferModel(t *testing.T) {
 
 // The model can fail: each wrong protocol breaks a promise.
 func TestTransferModelFindsMutants(t *testing.T) {
+	testenv.Long(t)
 	testenv.SlowUnderRace(t)
 	for x := faithful + 1; x < mutants; x++ {
 		t.Run(x.String(), func(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 // TestPlanProperties: nothing that is staged takes place before the commit, all of it does
 // with the commit, and only with the hash of just that plan.
 func TestPlanProperties(t *testing.T) {
+	testenv.Long(t)
 	testenv.SlowUnderRace(t)
 	rapid.Check(t, func(t *rapid.T) {
 		birth := birthCommand(Birth(testMember("n0"), 8, rapid.IntRange(1, 3).Draw(t, "n")))

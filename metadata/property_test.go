@@ -17,6 +17,7 @@ import (
 // TestStepProperties runs random commands, sensible and not, and checks after each
 // what must hold of every step.
 func TestStepProperties(t *testing.T) {
+	testenv.Long(t)
 	testenv.SlowUnderRace(t)
 	rapid.Check(t, func(t *rapid.T) {
 		birth := birthCommand(Birth(testMember("n0"), 8, rapid.IntRange(1, 3).Draw(t, "n")))
@@ -211,6 +212,7 @@ func mustJSON(t *rapid.T, v any) string {
 
 // TestBounds: what State remembers of the past does not grow for ever.
 func TestBounds(t *testing.T) {
+	testenv.Long(t)
 	y := &story{t: t, down: map[ring.NodeID]bool{}}
 	y.step(birthCommand(Birth(testMember("a"), 8, 3)))
 	y.step(Join(testMember("b")))

@@ -24,6 +24,7 @@ const within = 5 * time.Second
 // TestFollowerWithoutDisk: a follower's disk hangs, or has no room, for five seconds. The others go
 // on; it has caught up soon after. Then each of the three can be closed, and the other two go on.
 func TestFollowerWithoutDisk(t *testing.T) {
+	testenv.Long(t)
 	rounds := testenv.Rounds(t, 3)
 	for name, fault := range map[string]func(*sim.Disk){"hangs": hang, "full": fill} {
 		for round := range rounds {
@@ -75,6 +76,7 @@ func withoutDisk(t *testing.T, c *cluster, round int, fault func(*sim.Disk)) {
 
 // TestVotersThatWereNotWritten: a leader that could not write down who votes does not go by it.
 func TestVotersThatWereNotWritten(t *testing.T) {
+	testenv.Long(t)
 	for name, fault := range map[string]error{"full": noRoom(syscall.ENOSPC), "broken": syscall.EIO} {
 		t.Run(name, func(t *testing.T) {
 			simulate(t, func(t *testing.T, c *cluster) {

@@ -8,9 +8,11 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/auth"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 )
 
 func TestUsers(t *testing.T) {
+	testenv.Long(t)
 	now, reader := time.UnixMilli(5000), auth.Grant{Role: auth.Read}
 	_, first := auth.NewToken("app")
 	_, second := auth.NewToken("app")

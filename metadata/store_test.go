@@ -12,11 +12,13 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
 // TestGrow: one, three, five and seven nodes; all see the same ring.
 func TestGrow(t *testing.T) {
+	testenv.Long(t)
 	simulate(t, func(t *testing.T, c *cluster) {
 		nodes := c.grow(64, 3)
 		for _, name := range []string{"n4", "n5", "n6", "n7"} {
@@ -41,6 +43,7 @@ func TestGrow(t *testing.T) {
 
 // TestJoinsSettleFast: empty vnodes move within the two seconds promised.
 func TestJoinsSettleFast(t *testing.T) {
+	testenv.Long(t)
 	simulate(t, func(t *testing.T, c *cluster) {
 		n1 := c.birth("n1", 64)
 		c.leader()
@@ -144,6 +147,7 @@ func TestMemberOutsideRaft(t *testing.T) {
 
 // TestLeaderLeaves: it hands over its slots, then leadership, then its vote.
 func TestLeaderLeaves(t *testing.T) {
+	testenv.Long(t)
 	for _, size := range []int{2, 3, 5} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
 			simulate(t, func(t *testing.T, c *cluster) {
@@ -169,6 +173,7 @@ func TestLeaderLeaves(t *testing.T) {
 // TestDownNodeBlocksNobody: a join goes on as far as it can without a dead node,
 // whose open transfers are given up, and ends when the node is back.
 func TestDownNodeBlocksNobody(t *testing.T) {
+	testenv.Long(t)
 	simulate(t, func(t *testing.T, c *cluster) {
 		nodes := c.grow(16, 4)
 		var dead *node

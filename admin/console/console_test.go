@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"github.com/ringcore/ringcore/admin/console"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 )
 
 func get(t *testing.T, c *console.Console, method, url string, header ...string) *httptest.ResponseRecorder {
@@ -89,6 +90,7 @@ var (
 // TestModules: what is imported is there, everything is used, nothing comes from elsewhere,
 // and nothing makes markup of strings.
 func TestModules(t *testing.T) {
+	testenv.Long(t)
 	c := console.New()
 	used := map[string]bool{"index.html": true}
 	for _, name := range c.Names() {

@@ -125,6 +125,7 @@ func TestClosedLoop(t *testing.T) {
 
 // The shares of a mix are exact, whatever they are.
 func TestMix(t *testing.T) {
+	testenv.Long(t)
 	for _, reads := range []int{0, 1, 5, 50, 95, 100} {
 		bubble.Run(t, func(t *testing.T) {
 			var puts, gets, deletes atomic.Int64
@@ -275,6 +276,7 @@ func TestFill(t *testing.T) {
 // 20 numbers one by one, the others together by powers of two. A right sampler fails it once
 // in a million runs.
 func TestZipf(t *testing.T) {
+	testenv.Long(t)
 	const n, draws = 10_000, 200_000
 	for _, e := range []float64{0.3, 0.99, 1, 1.5, 3} {
 		group := func(k int) int { // of number k

@@ -17,6 +17,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/internal/certs"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/internal/testkit/testenv/bubble"
 )
 
@@ -67,6 +68,7 @@ func connectTLS(t *testing.T, ln net.Listener, cfg *tls.Config) (dialled, accept
 }
 
 func TestTLSWritesResumeWhereTheyStopped(t *testing.T) {
+	testenv.Long(t)
 	ln, cfg := listenTLS(t)
 	r, w, err := connectTLS(t, ln, cfg)
 	check(t, err)

@@ -6,11 +6,14 @@ import (
 	"io"
 	"math/rand/v2"
 	"testing"
+
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 )
 
 // TestReaderKeepsToBudget: long bodies for which there is no memory are skipped, whole and checked; what follows them
 // is read as ever, and all that was taken is given back by who has read it, or by the reader if it fails.
 func TestReaderKeepsToBudget(t *testing.T) {
+	testenv.Long(t)
 	rng := rand.New(rand.NewPCG(1, 2))
 	for range 40 {
 		b := &room{left: 1 << 20}

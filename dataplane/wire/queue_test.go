@@ -5,11 +5,14 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 )
 
 // What is written of a queue, a bit at a time while frames come, are the frames one after the
 // other, short and long ones, with traces and without; and so when the queue is used again.
 func TestQueue(t *testing.T) {
+	testenv.Long(t)
 	draw := rand.New(rand.NewPCG(1, 2))
 	var q Queue
 	for range 50 {

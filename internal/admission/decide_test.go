@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -152,6 +153,7 @@ func combinations() [][]column {
 
 // The page is the specification: in each combination of facts, the first cell that is not empty is the verdict.
 func TestVerdictsAreThoseOfThePage(t *testing.T) {
+	testenv.Long(t)
 	verdicts := readTables(t)
 	for _, holding := range combinations() {
 		for _, r := range rows {

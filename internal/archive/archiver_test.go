@@ -25,6 +25,7 @@ func story(t *testing.T, run func(t *testing.T, s *site)) {
 }
 
 func TestRetentionKeepsEveryMoment(t *testing.T) {
+	testenv.Long(t)
 	story(t, func(t *testing.T, s *site) {
 		s.config.Keep, s.config.BaseEvery = 30*time.Second, 10*time.Second
 		s.start()
@@ -52,6 +53,7 @@ func TestRetentionKeepsEveryMoment(t *testing.T) {
 
 // The archiver is killed at each step of the store in turn, or that step fails.
 func TestEveryStepMayFail(t *testing.T) {
+	testenv.Long(t)
 	testenv.SlowUnderRace(t)
 	for _, kill := range []bool{true, false} {
 		for step, reached := int64(1), true; reached; step++ {
@@ -106,6 +108,7 @@ func spansIfAny(s *site) ([]*Head, error) {
 }
 
 func TestAtRestOnlyHeartbeatsAreWritten(t *testing.T) {
+	testenv.Long(t)
 	story(t, func(t *testing.T, s *site) {
 		s.config.Keep = time.Minute
 		s.start()

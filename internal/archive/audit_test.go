@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/internal/archive/store"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 )
 
 // rewrite changes the head of segment n.
@@ -27,6 +28,7 @@ func (s *site) rewrite(n uint64, change func(*Head)) {
 }
 
 func TestArchiverMendsWhatIsLost(t *testing.T) {
+	testenv.Long(t)
 	part := func(s *site) string { return "p/base/" + s.files("base")[1] }
 	segment := func(*site) string { return "p/log/" + segmentName(7) }
 	remove := func([]byte) []byte { return nil }

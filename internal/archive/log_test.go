@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/archive/store"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 )
 
 // archived runs an archiver under load for a while, and stops it.
@@ -21,6 +22,7 @@ func (s *site) archived(d time.Duration) *site {
 }
 
 func TestDamageIsFound(t *testing.T) {
+	testenv.Long(t)
 	story(t, func(t *testing.T, s *site) {
 		s.archived(12 * time.Second)
 		foreign, a := newSite(t).archived(12*time.Second), s.open()
@@ -109,6 +111,7 @@ func TestSearchOfALongLogIsShort(t *testing.T) {
 }
 
 func TestSegmentLargerThanTheCache(t *testing.T) {
+	testenv.Long(t)
 	a, err := openOrCreate(t.Context(), store.Dir(t.TempDir()))
 	if err != nil {
 		t.Fatal(err)

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 )
 
 func check(t testing.TB, err error) {
@@ -43,6 +45,7 @@ func shell(t *testing.T, dir, script string) {
 }
 
 func TestFilesAreReadOrRefusedWithTheCause(t *testing.T) {
+	testenv.Long(t)
 	const sign = `
 		openssl req -new -key node.key -subj /OU=ringcore-node | openssl x509 -req -CA ca.crt -CAkey ca.key -set_serial 1 -extfile ext -out node.crt`
 	for name, c := range map[string]struct{ script, want string }{

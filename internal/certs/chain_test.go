@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 )
 
 // chainFiles are the PEM texts of a root, an intermediate, and a holder's certificate and key.
@@ -85,6 +87,7 @@ func load(t *testing.T, name, ca, crt, key string) error {
 }
 
 func TestChainsInAnyOrderAndSpelling(t *testing.T) {
+	testenv.Long(t)
 	spellings := map[string]func(string) string{
 		"as written":       func(s string) string { return s },
 		"no last newline":  strings.TrimSpace,

@@ -14,6 +14,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/node"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
@@ -29,6 +30,7 @@ func withTwoNodes(t *testing.T, cfg node.Config, f func(t *testing.T, c *testclu
 
 // A node holds its lifecycle lock while it closes a core, so no goroutine of the core may wait for that lock.
 func TestCoreStopsWhileTheNodeIsLocked(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	testcluster.Simulate(t, 1, node.Config{Partitions: 8}, func(t *testing.T, c *testcluster.Cluster) {
 		n1, n2 := c.Node(0), c.Join(testcluster.Alone)
@@ -104,6 +106,7 @@ func TestStrangersFrameStopsNobody(t *testing.T) {
 
 // n2 runs the service through its removal, as if it had been cut off, and is kept from reopening.
 func TestDataOfARemovedServiceIsFencedOff(t *testing.T) {
+	testenv.Long(t)
 	cfg := node.Config{Services: []vnodes.Service{testcluster.Service("memos", 2, testcluster.Highest{})}}
 	withTwoNodes(t, cfg, func(t *testing.T, c *testcluster.Cluster, n1, n2 *node.Node) {
 		const keys = 24

@@ -6,10 +6,12 @@ import (
 	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/internal/node"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 )
 
 // The files of all partitions stay open. Opening one reads all of it, which no request should wait for twice.
 func TestStoreFilesStayOpen(t *testing.T) {
+	testenv.Long(t)
 	const partitions = 4 * node.LeastStoreFiles
 	if socket.Files() < 2*(partitions+node.OtherFiles) {
 		t.Skip("the limit of open files is too low")

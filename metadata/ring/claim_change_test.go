@@ -7,6 +7,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -133,6 +134,7 @@ func TestClaimOfAReplaceTouchesNobodyElse(t *testing.T) {
 // One replica more adds a place to each list, and one less takes one away: the others
 // hold what they held, as long as all weigh the same in one zone.
 func TestClaimOfMoreOrFewerReplicasMovesOnlyWhatItMust(t *testing.T) {
+	testenv.Long(t)
 	rapid.Check(t, func(t *rapid.T) {
 		q, m := 64<<rapid.IntRange(0, 2).Draw(t, "log q"), rapid.IntRange(6, 20).Draw(t, "members")
 		n := rapid.IntRange(2, 5).Draw(t, "n")

@@ -11,6 +11,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -285,6 +286,7 @@ func TestClaimGivesTheTutorialsShares(t *testing.T) {
 }
 
 func TestClaimOfALargeRing(t *testing.T) {
+	testenv.Long(t)
 	for _, n := range []int{1, 3, 5} {
 		members := equals(100)
 		for i := range members {

@@ -130,6 +130,7 @@ var claimChanges = []struct {
 // TestClaimTable compares the cheaper rows of the golden file with Claim's results.
 // `make bench NAME=claim` computes all of it and rewrites the file.
 func TestClaimTable(t *testing.T) {
+	testenv.Long(t)
 	testenv.SlowUnderRace(t)
 	all := testenv.Benchmarking()
 	doc, err := os.ReadFile(claimDoc)

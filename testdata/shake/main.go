@@ -29,6 +29,7 @@ type settings struct {
 	cpus   []string
 	jobs   int
 	run    string
+	short  bool
 	logs   string
 }
 
@@ -55,6 +56,7 @@ func main() {
 	cpus := flag.String("cpu", "1,2,1,4", "the numbers of processors, which the rounds take in turn")
 	flag.IntVar(&s.jobs, "jobs", 2*runtime.NumCPU(), "processes at a time")
 	flag.StringVar(&s.run, "run", "", "only the tests that match, as in go test")
+	flag.BoolVar(&s.short, "short", false, "only the short suite, as in go test")
 	flag.StringVar(&s.logs, "logs", filepath.Join("dist", "shake"), "the directory for the output of failures")
 	flag.Parse()
 	s.cpus = strings.Split(*cpus, ",")
@@ -133,6 +135,7 @@ func (s settings) build(ctx context.Context, work string, patterns []string) ([]
 func (s settings) try(ctx context.Context, t trial, results *tally) error {
 	seed := strconv.FormatUint(t.seed, 10)
 	cmd := exec.CommandContext(ctx, t.binary, "-test.v", "-test.timeout=10m", "-test.cpu="+t.cpu, "-test.shuffle="+seed, "-test.run="+s.run)
+	cmd.Args = append(cmd.Args, "-test.short="+strconv.FormatBool(s.short))
 	cmd.Dir = t.dir
 	cmd.Env = append(os.Environ(), "RINGCORE_SIM_SEED="+seed, "RAPID_SEED="+seed, "RAPID_NOFAILFILE=true")
 	output, err := cmd.CombinedOutput()

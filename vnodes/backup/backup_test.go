@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
@@ -160,6 +161,7 @@ func TestIncrementalIsFull(t *testing.T) {
 
 // Nothing that is not just as it was made is taken for a backup.
 func TestDamage(t *testing.T) {
+	testenv.Long(t)
 	dir, w := t.TempDir(), newWorld()
 	for i := range 200 {
 		w.put(i%8, fmt.Sprintf("k%03d", i), "v", uint64(i+1))

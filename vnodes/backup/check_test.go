@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 )
 
 // rewrite stores the manifest of s with checksums that match it.
@@ -27,6 +29,7 @@ func rewrite(t *testing.T, s *Set) {
 }
 
 func TestWrongManifestsAreRefused(t *testing.T) {
+	testenv.Long(t)
 	for _, c := range []struct {
 		name, says string
 		change     func(full, next *Set)

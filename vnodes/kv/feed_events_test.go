@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
@@ -144,6 +145,7 @@ func notificationsOf(t *testing.T, subscriber respPeer, write func()) map[string
 }
 
 func TestNotificationsAreThoseOfRedis(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	first := realRedis(t)
 	second, err := net.Dial("unix", first.RemoteAddr().String())
@@ -173,6 +175,7 @@ func TestNotificationsAreThoseOfRedis(t *testing.T) {
 
 // The values of these changes do not fit one log entry.
 func TestFeedOfLargeUpdates(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	const size, updates = 200 << 10, 30
 	run := func(way string) []string {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 	"github.com/ringcore/ringcore/vnodes/kv/feed"
 )
@@ -40,6 +41,7 @@ func TestWatchersShareTheirPolls(t *testing.T) {
 // Watchers pause, resume from their positions and fall behind what the node keeps in memory, while
 // requests fail. Each gets the changes of its keys once, in order.
 func TestSharedWatchersMissNothing(t *testing.T) {
+	testenv.Long(t)
 	const keys, rounds = 10, 40
 	runFeedTest(t, func(t feedTest) {
 		k, rnd := t.f.kv(), rand.New(rand.NewPCG(1, 1))

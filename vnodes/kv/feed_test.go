@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/kv/kvcall"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/internal/testkit/testenv/bubble"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 	"github.com/ringcore/ringcore/vnodes/kv/feed"
@@ -138,6 +139,7 @@ func TestFeedSurvivesAnOutage(t *testing.T) {
 }
 
 func TestFeedExpiry(t *testing.T) {
+	testenv.Long(t)
 	runFeedTest(t, func(t feedTest) {
 		const older = 1200 // several requests' work, all due in one millisecond
 		for i := range older {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/ringcore/ringcore/admin/problem"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/internal/testkit/testenv/bubble"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
@@ -147,6 +148,7 @@ func TestHTTPKeysOfAnyBytes(t *testing.T) {
 func escape(s string) string { return strings.ReplaceAll(url.PathEscape(s), ".", "%2E") }
 
 func TestHTTPRefusals(t *testing.T) {
+	testenv.Long(t)
 	w := newWeb(t, 1)
 	for _, path := range []string{
 		"/v1/kv/b/a?r=many", "/v1/kv/b/a?w=0", "/v1/kv/b/a?timeout=never", "/v1/kv/b/a?sloppy=maybe",

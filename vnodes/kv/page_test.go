@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
@@ -22,6 +23,7 @@ func putKeys(t *testing.T, k *KV, bucket string, keys ...string) {
 }
 
 func TestPagesListEachKeyOnceInOrder(t *testing.T) {
+	testenv.Long(t)
 	f := newFake(1)
 	k := f.kv()
 	var want []string
@@ -92,6 +94,7 @@ func TestHTTPPages(t *testing.T) {
 }
 
 func TestUsage(t *testing.T) {
+	testenv.Long(t)
 	f := newFake(1)
 	f.ring = ring.New(8, 1, "n1")
 	k := f.kv()

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/internal/auth"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/vnodes/kv/internal/resp"
 )
 
@@ -98,6 +99,7 @@ func TestRESPDisconnectsAClientThatDoesNotAuthenticate(t *testing.T) {
 
 // Sending commands does not keep the place of a client that has not authenticated.
 func TestRESPUnauthenticatedClientYields(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	guard := &auth.Guard{Log: slog.New(slog.DiscardHandler)}
 	addr := serveLimited(t, newFake(3).kv(), RESPConfig{Auth: guard, Clients: 1, stallTimeout: time.Hour})

@@ -14,6 +14,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/memory"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/kv/internal/resp"
 )
@@ -98,6 +99,7 @@ func (c charging) Queries(ctx context.Context, service string, calls []wire.Call
 
 // What cannot fit the budget is too large, also when it is refused a little before the limit.
 func TestRESPNeverInvitesAVainRetry(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	const limit, size = 8 << 20, 1 << 20
 	f, budget := newExactFake(), memory.NewBudget(limit)
@@ -162,6 +164,7 @@ func (s slowCover) Cover(ctx context.Context, _ string, _ []byte, _ wire.Quorum,
 }
 
 func TestRESPReadsEndWhenTheClientHasGone(t *testing.T) {
+	testenv.Long(t)
 	if runtime.GOOS != "linux" {
 		t.Skip("hang-ups are detected on Linux only")
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/vnodes/kv/internal/resp"
 )
 
@@ -64,6 +65,7 @@ func TestRESPMultiKeepsTheOrder(t *testing.T) {
 
 // What is queued is kept in memory, so it has an end.
 func TestRESPMultiHasBounds(t *testing.T) {
+	testenv.Long(t)
 	f := newFake(1)
 	c, r := rawRESP(t, serveRESP(t, f))
 	value := strings.Repeat("x", 8<<20)

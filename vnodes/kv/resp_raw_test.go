@@ -15,6 +15,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/network"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/vnodes/kv/internal/resp"
 )
 
@@ -101,6 +102,7 @@ func TestRESPEndsWithHTTP(t *testing.T) {
 
 // What a client asks for at once does not have to fit into memory.
 func TestRESPBoundsAnswers(t *testing.T) {
+	testenv.Long(t)
 	c, r := rawRESP(t, serveRESP(t, newFake(1)))
 	value := strings.Repeat("x", 1<<20)
 	send(t, c, fmt.Sprintf("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$%d\r\n%s\r\n", len(value), value))

@@ -54,6 +54,7 @@ func (p respPeer) want(commands, prefix string) {
 }
 
 func TestScriptsAnswerAsRedis(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	c := realRedis(t)
 	redis, ours := respPeer{t, c, bufio.NewReader(c)}, dialPeer(t, serveRESP(t, newExactFake()))
@@ -146,6 +147,7 @@ func TestScriptsThatDoNotCompile(t *testing.T) {
 
 // A script cannot catch a refusal and go on to another value than in Redis. It writes nothing.
 func TestScriptRefusals(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	p := dialPeer(t, serveRESP(t, newExactFake()))
 	for _, script := range []string{

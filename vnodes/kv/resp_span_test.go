@@ -63,6 +63,7 @@ func TestEditsAnswerAsRedis(t *testing.T) {
 }
 
 func TestBrokenInputAnswersAsRedis(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	addr := serveRESP(t, newFake(1))
 	for _, input := range []string{
@@ -114,6 +115,7 @@ func TestSpanningCommandsFailWhole(t *testing.T) {
 }
 
 func TestEditsAreBounded(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	p, last := dialPeer(t, serveRESP(t, newExactFake())), fmt.Sprint(codec.MaxValue-1)
 	p.want("setrange {t}a "+last+" x", fmt.Sprint(":", codec.MaxValue))

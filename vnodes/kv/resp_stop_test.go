@@ -15,6 +15,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/network"
 	"github.com/ringcore/ringcore/internal/testkit/sim"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/vnodes/kv/internal/resp"
 )
 
@@ -77,6 +78,7 @@ func TestRESPStopsBetweenAnswers(t *testing.T) {
 // With the kernel's sockets, a client that checks its connection before each request never asks in vain.
 // Nor does one that the server has not accepted yet.
 func TestRESPEndsTogetherWithAnAnswer(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	for rounds := 0; rounds < 30; {
 		addr, stop, done := stoppable(t, network.OS{}, "127.0.0.1:0", newFake(1))

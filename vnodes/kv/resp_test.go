@@ -12,6 +12,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 	"github.com/ringcore/ringcore/vnodes/kv/internal/engine"
 )
@@ -59,6 +60,7 @@ func wantNil[T any](t *testing.T, what string, cmd interface{ Result() (T, error
 }
 
 func TestGoRedis(t *testing.T) {
+	testenv.Long(t)
 	for _, n := range []int{1, 3} {
 		for _, proto := range []int{2, 3} {
 			t.Run(fmt.Sprintf("n=%d/RESP%d", n, proto), func(t *testing.T) {

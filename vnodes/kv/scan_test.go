@@ -41,6 +41,7 @@ func scanAll(t *testing.T, k *KV, count int, between func(step int)) (seen map[s
 }
 
 func TestScanSeesEveryKeyOnce(t *testing.T) {
+	testenv.Long(t)
 	for _, n := range []int{0, 1, 10, 500, 12_000} {
 		k := newFake(1).kv()
 		for i := range n {
@@ -89,6 +90,7 @@ func TestScanIsLinear(t *testing.T) {
 
 // Keys that are there throughout are seen once, whatever comes and goes meanwhile.
 func TestScanWhileKeysComeAndGo(t *testing.T) {
+	testenv.Long(t)
 	k := newFake(1).kv()
 	for i := range 6000 {
 		put(t, k, fmt.Sprintf("stay %d", i), "v")

@@ -44,6 +44,7 @@ func wantErrno(t *testing.T, err error, want syscall.Errno) {
 }
 
 func TestFailedGrowthKeepsItsCause(t *testing.T) {
+	testenv.Long(t)
 	d := openDisk(t, testenv.TempDir(t), Options{})
 	_, model := largeStore(t, d)
 	st := openStore(t, d).(*diskStore)
@@ -57,6 +58,7 @@ func TestFailedGrowthKeepsItsCause(t *testing.T) {
 
 // bbolt unmaps the file before it maps it again, and is of no use if that fails.
 func TestFileIsReopenedAfterAFailedRemapping(t *testing.T) {
+	testenv.Long(t)
 	d := openDisk(t, testenv.TempDir(t), Options{})
 	_, model := largeStore(t, d)
 	st := openStore(t, d).(*diskStore)
@@ -74,6 +76,7 @@ func TestFileIsReopenedAfterAFailedRemapping(t *testing.T) {
 
 // After a failed commit bbolt would walk the whole file, on a goroutine whose panic ends the process.
 func TestFailedCommitMeetsNoDamage(t *testing.T) {
+	testenv.Long(t)
 	origin, _ := largeStore(t, openDisk(t, testenv.TempDir(t), Options{}))
 	content := storagetest.ReadFile(t, origin.path())
 	for _, leaf := range pagesWith(t, content, leafPage, numberedKey(largeRecords-1)) {

@@ -237,6 +237,7 @@ type crashPlan struct {
 // creation and removal. The log loses what was not synced; its last write is torn
 // at some byte. Then all that was acknowledged is there, in whole batches.
 func TestCrashAtEachStep(t *testing.T) {
+	testenv.Long(t)
 	testenv.SlowUnderRace(t)
 	t.Parallel()
 	for step := 1; step < 400; step += 1 + step/40 {
@@ -250,6 +251,7 @@ func TestCrashAtEachStep(t *testing.T) {
 
 // The last write is torn at each of its bytes.
 func TestCrashTearsAtEachByte(t *testing.T) {
+	testenv.Long(t)
 	testenv.SlowUnderRace(t)
 	t.Parallel()
 	torn := 0
@@ -275,6 +277,7 @@ func TestCrashTearsAtEachByte(t *testing.T) {
 // The machine goes off at each kind of step of a file's replacement by a copy: the old
 // one or the whole new one is there.
 func TestCrashWhileCopying(t *testing.T) {
+	testenv.Long(t)
 	testenv.SlowUnderRace(t)
 	t.Parallel()
 	for _, kind := range []string{"before create", "after create", "write of", "before sync of", "after sync of", "before rename to", "after rename to"} {

@@ -15,6 +15,7 @@ import (
 // What a digest has to count can be counted ahead of it, a part at a time, also while more
 // comes: of a store's file and memtables, and of one that was being filled.
 func TestDigestIsCountedAhead(t *testing.T) {
+	testenv.Long(t)
 	d := openDisk(t, testenv.TempDir(t), Options{})
 	filled, err := d.Fill(testID, filledName)
 	if err != nil {
@@ -140,6 +141,7 @@ func TestAwaitCopy(t *testing.T) {
 
 // In a large file, Estimate looks up only a sample of the unflushed records.
 func TestEstimate(t *testing.T) {
+	testenv.Long(t)
 	testenv.SlowUnderRace(t)
 	st, _ := createDiskStore(t)
 	put := func(from, to, step int) {

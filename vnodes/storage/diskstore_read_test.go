@@ -17,6 +17,7 @@ import (
 
 // Lookups give the current records after each kind of flush, whatever the keys have in common.
 func TestPointLookups(t *testing.T) {
+	testenv.Long(t)
 	testenv.SlowUnderRace(t)
 	long := strings.Repeat("-", 150) // makes the trees deep
 	for name, key := range map[string]func(i int) string{
@@ -69,6 +70,7 @@ func TestPointLookups(t *testing.T) {
 
 // A reader never gets an older record than was appended, although flushes change the file under the cache.
 func TestCacheFollowsFlushes(t *testing.T) {
+	testenv.Long(t)
 	st, _ := createDiskStore(t)
 	const keys = 4
 	var padding []Write // small files are not cached

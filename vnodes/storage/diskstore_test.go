@@ -188,6 +188,7 @@ func TestFullDiskRecovers(t *testing.T) {
 
 // Over its limit the memtables' memory holds appends up until a flush is done.
 func TestAppendWaitsForRoom(t *testing.T) {
+	testenv.Long(t)
 	d := startDisk(t, testenv.TempDir(t), Options{MemtableBytes: 256 << 10})
 	st := createStore(t, d)
 	highest := int64(0)
@@ -289,6 +290,7 @@ func copyLive(t testing.TB, to, from string) {
 
 // A thousand stores, of which few have their file open, come back after a kill.
 func TestThousandStores(t *testing.T) {
+	testenv.Long(t)
 	testenv.SlowUnderRace(t)
 	const stores, limit = 1024, 32
 	dir := testenv.TempDir(t)
@@ -335,6 +337,7 @@ func TestThousandStores(t *testing.T) {
 // Readers see each batch whole or not at all, while records go from the log's
 // memtable to the file and files are closed and opened again.
 func TestReadersBesideFlushes(t *testing.T) {
+	testenv.Long(t)
 	d := startDisk(t, testenv.TempDir(t), Options{MemtableBytes: 128 << 10, OpenFiles: 1})
 	createNamed(t, d, "kv/other.bolt")
 	st := createStore(t, d)

@@ -167,6 +167,7 @@ func TestFlushFileErrors(t *testing.T) {
 // A disk that is full to the last byte refuses writes and loses nothing; with space
 // all goes on, flushes too, and every acknowledged record is there.
 func TestDiskFullToTheLastByte(t *testing.T) {
+	testenv.Long(t)
 	dir := storagetest.SmallDisk(t, 48<<10)
 	data := filepath.Join(dir, "data")
 	opts := Options{FlushAge: 20 * time.Millisecond, Low: Mark{Bytes: 1}, Critical: Mark{Bytes: 1}}

@@ -78,6 +78,7 @@ func checkDamaged(t *testing.T, what string, st Store, model modelStore) {
 }
 
 func TestDamageIsNoticed(t *testing.T) {
+	testenv.Long(t)
 	testenv.SlowUnderRace(t)
 	origin, content, model := damagedStore(t)
 	draw := rand.New(rand.NewPCG(1, 2))

@@ -78,6 +78,7 @@ func TestHotKeysCopyNoFile(t *testing.T) {
 
 // What a flush writes anew is the same however it is looked at.
 func TestRewriteLikeModel(t *testing.T) {
+	testenv.Long(t)
 	testenv.SlowUnderRace(t)
 	fewChecks(t)
 	d := openDisk(t, testenv.TempDir(t), Options{FS: noSyncFS{}})
@@ -179,6 +180,7 @@ func beginFlush(t *testing.T, st *diskStore) *flushJob {
 
 // A flush of a few keys decides on an update without sampling the file.
 func TestFewKeysNeedNoSample(t *testing.T) {
+	testenv.Long(t)
 	d := openDisk(t, testenv.TempDir(t), Options{})
 	largeStore(t, d)
 	st := openStore(t, d).(*diskStore)
@@ -206,6 +208,7 @@ func commitOf(t *testing.T, path string) int64 {
 
 // An update makes short transactions, unless somebody waits for it.
 func TestUpdateIsGentle(t *testing.T) {
+	testenv.Long(t)
 	const records = 1000
 	st, _ := createDiskStore(t)
 	commits := func(value string) int64 {
@@ -326,6 +329,7 @@ func TestIdleWhileCopied(t *testing.T) {
 // A file that lost most of its records becomes small by itself, when nobody needs
 // their tombstones any more.
 func TestFilesShrink(t *testing.T) {
+	testenv.Long(t)
 	var watermark atomic.Uint64
 	d := openDisk(t, testenv.TempDir(t), Options{GCWatermark: func(Identity) uint64 { return watermark.Load() }})
 	st := createNamed(t, d, testName)

@@ -85,6 +85,7 @@ func pagesWith(t *testing.T, content []byte, flags uint16, key string) (pages []
 
 // Neither our check nor bbolt reads the records of a large file: either would stumble over these leaves.
 func TestLargeFileOpensUnread(t *testing.T) {
+	testenv.Long(t)
 	origin, _ := largeStore(t, openDisk(t, testenv.TempDir(t), Options{}))
 	content := storagetest.ReadFile(t, origin.path())
 	for _, thousands := range []string{"k03", "k04"} {
@@ -108,6 +109,7 @@ func TestLargeFileOpensUnread(t *testing.T) {
 
 // bbolt would follow a cycle until the stack overflows, and free the pages that a leaf wrongly claims.
 func TestUpdateChecksItsPath(t *testing.T) {
+	testenv.Long(t)
 	origin, _ := largeStore(t, openDisk(t, testenv.TempDir(t), Options{}))
 	for name, damage := range map[string]func(content []byte){
 		"cycle": func(content []byte) {
@@ -138,6 +140,7 @@ func TestUpdateChecksItsPath(t *testing.T) {
 
 // The pages that each opening forgets are reclaimed by compaction.
 func TestLargeFileIsReopened(t *testing.T) {
+	testenv.Long(t)
 	d := openDisk(t, testenv.TempDir(t), Options{})
 	origin, model := largeStore(t, d)
 	first := fileSize(origin.path())
@@ -158,6 +161,7 @@ func TestLargeFileIsReopened(t *testing.T) {
 
 // bbolt would take a damaged list at its word, and overwrite records.
 func TestDamagedFreeListIsReplaced(t *testing.T) {
+	testenv.Long(t)
 	d := openDisk(t, testenv.TempDir(t), Options{})
 	origin, model := largeStore(t, d)
 	st := openStore(t, d).(*diskStore)
@@ -180,6 +184,7 @@ func TestDamagedFreeListIsReplaced(t *testing.T) {
 
 // The power fails, or the disk is full, at each step of an opening.
 func TestLargeFileSurvivesItsOpening(t *testing.T) {
+	testenv.Long(t)
 	origin, model := largeStore(t, openDisk(t, testenv.TempDir(t), Options{}))
 	content := storagetest.ReadFile(t, origin.path())
 	for _, fault := range []error{errCrashed, syscall.ENOSPC} {

@@ -70,6 +70,7 @@ func checkLog(t *testing.T, what, dir string, models []modelStore) (refused int)
 // One flipped bit hurts one store at most, unless nobody can tell whose it was,
 // and what is refused once is refused again after the next start.
 func TestFlippedBitInLog(t *testing.T) {
+	testenv.Long(t)
 	dir, models, segments := damagedLog(t)
 	if n := checkLog(t, "whole", killedCopy(t, dir), models); n != 0 {
 		t.Fatalf("%d stores are refused", n)
@@ -104,6 +105,7 @@ func TestFlippedBitInLog(t *testing.T) {
 
 // A segment that is gone, or a whole page of garbage, is never taken for the end.
 func TestMissingPartOfLog(t *testing.T) {
+	testenv.Long(t)
 	dir, models, segments := damagedLog(t)
 	for i, segment := range segments[:len(segments)-2] {
 		damaged := killedCopy(t, dir)

@@ -12,6 +12,7 @@ import (
 // However fast files are opened, no more stay open than twice the limit, and those
 // that are being opened.
 func TestOpenFilesStayFew(t *testing.T) {
+	testenv.Long(t)
 	const stores, limit, readers = 200, 4, 16
 	dir := testenv.TempDir(t)
 	d := openDisk(t, dir, Options{OpenFiles: limit})

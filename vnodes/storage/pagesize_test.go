@@ -76,6 +76,7 @@ func movedDisk(t *testing.T, size int) (*Disk, modelStore) {
 
 // Stores from a machine with another page size are read, scrubbed, updated and rewritten.
 func TestStoresOfOtherPageSizes(t *testing.T) {
+	testenv.Long(t)
 	forPageSizes(t, func(t *testing.T, size int) {
 		d, model := movedDisk(t, size)
 		for _, name := range []string{testName, filledName} {
@@ -104,6 +105,7 @@ func TestStoresOfOtherPageSizes(t *testing.T) {
 
 // Salvage finds the page size even when both meta pages have lost it.
 func TestSalvageOfOtherPageSizes(t *testing.T) {
+	testenv.Long(t)
 	forPageSizes(t, func(t *testing.T, size int) {
 		d, model := movedDisk(t, size)
 		q, err := d.Quarantine(testName)

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/vnodes/internal/storagetest"
 	"github.com/ringcore/ringcore/vnodes/storage/internal/bolt"
 )
@@ -25,6 +26,7 @@ func residentKiB(t *testing.T, path string) (total int) {
 
 // What a scan and an update have mapped is released, and gets map nothing.
 func TestLargeFilesAreNotResident(t *testing.T) {
+	testenv.Long(t)
 	st, path := createDiskStore(t)
 	var writes []Write
 	for i := range 2 * bolt.ResidentBytes / 1000 {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/storage/internal/bolt"
 	"github.com/ringcore/ringcore/vnodes/storage/internal/record"
@@ -16,6 +17,7 @@ import (
 // Scans in both directions agree with a model, over a file of many pages with nested buckets, a memtable of several
 // runs, and writes that may not be durable yet.
 func TestScanLikeModel(t *testing.T) {
+	testenv.Long(t)
 	eachStorage(t, func(t *testing.T, open func(testing.TB) Storage) {
 		st, model, r := createStore(t, open(t)), modelStore{}, rand.New(rand.NewPCG(1, 2))
 		key := func() string {

@@ -86,6 +86,7 @@ func TestScrubFindsDamage(t *testing.T) {
 
 // Files that change while they are read are not taken for damaged ones.
 func TestScrubBesideFlushes(t *testing.T) {
+	testenv.Long(t)
 	d, told := scrubbed(t, Options{})
 	st := createNamed(t, d, "kv/p0000.bolt")
 	var ended atomic.Bool
@@ -117,6 +118,7 @@ func TestScrubBesideFlushes(t *testing.T) {
 // A segment of the log that is needed is damaged while the node runs: its records
 // are in memory, and go to their files; the next start does not need the segment.
 func TestScrubOfLog(t *testing.T) {
+	testenv.Long(t)
 	const segmentHeader = 128
 	for _, at := range []int{70, segmentHeader + 9, segmentHeader + 3000, -40} {
 		opts := Options{SegmentBytes: 16 << 10, FlushAge: time.Hour}

@@ -153,6 +153,7 @@ func equalWrites(a, b Write) bool {
 }
 
 func TestStoreLikeModel(t *testing.T) {
+	testenv.Long(t)
 	fewChecks(t)
 	eachStorage(t, func(t *testing.T, open func(testing.TB) Storage) {
 		storage := open(t)

@@ -83,6 +83,7 @@ func (shop) Command(_ *vnodes.Tx, cmd []byte) ([]byte, error) {
 }
 
 func TestChanceAndOwnErrorsAreLawful(t *testing.T) {
+	testenv.Long(t)
 	commands := Inputs{Commands: words("tea", "milk", "tea").Commands}
 	t.Run("ticket", func(t *testing.T) { Run(t, of(3, ticket{}), commands) })
 	t.Run("shop", func(t *testing.T) { Run(t, of(3, shop{}), commands) })
@@ -91,6 +92,7 @@ func TestChanceAndOwnErrorsAreLawful(t *testing.T) {
 }
 
 func TestChanceHidesNoMistake(t *testing.T) {
+	testenv.Long(t)
 	for name, service := range map[string]vnodes.Service{
 		"Restart":    {Name: "tested", New: func(ring.Partition) vnodes.Vnode { return ticket{new(int)} }},
 		"Concurrent": of(3, idList{}),

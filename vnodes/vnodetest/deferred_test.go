@@ -38,6 +38,7 @@ func (*alarm) RunTask(context.Context, vnodes.Run, []byte) ([]byte, error) {
 func (*alarm) TaskFailed(vnodes.Run, []byte, error) []byte { return nil }
 
 func TestLawsSeeDeferredCalls(t *testing.T) {
+	testenv.Long(t)
 	service := vnodes.Service{Name: "alarm", New: func(ring.Partition) vnodes.Vnode { return new(alarm) }}
 	in := Inputs{Commands: []wire.Call{{Key: []byte("a"), Body: []byte("set")}, {Key: []byte("b"), Body: []byte("set")}}}
 	plain := (&suite{service: service, in: in}).within(t)

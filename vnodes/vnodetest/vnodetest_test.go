@@ -22,6 +22,7 @@ import (
 )
 
 func TestKV(t *testing.T) {
+	testenv.Long(t)
 	for _, n := range []int{1, 3} {
 		for name, siblings := range map[string]func(string) bool{"Last": nil, "Siblings": func(string) bool { return true }} {
 			t.Run(fmt.Sprint(name, n), func(t *testing.T) { Run(t, kv.Service(n, "000000000000000a", siblings), kvInputs()) })
@@ -67,15 +68,25 @@ func kvInputs() Inputs {
 	return in
 }
 
-func TestMerger(t *testing.T) { Run(t, of(3, set{}), words("x", "y", "z", "x", "y")) }
+func TestMerger(t *testing.T) {
+	testenv.Long(t)
+	Run(t, of(3, set{}), words("x", "y", "z", "x", "y"))
+}
 
 func TestCoverMerger(t *testing.T) {
+	testenv.Long(t)
 	Run(t, of(3, coverMerger{rule: unionItem}), words("x", "y", "z", "x", "y"))
 }
 
-func TestReader(t *testing.T) { Run(t, of(1, count{}), words("", "", "")) }
+func TestReader(t *testing.T) {
+	testenv.Long(t)
+	Run(t, of(1, count{}), words("", "", ""))
+}
 
-func TestPlainVnodeWithReplicas(t *testing.T) { Run(t, of(3, count{}), words("", "", "")) }
+func TestPlainVnodeWithReplicas(t *testing.T) {
+	testenv.Long(t)
+	Run(t, of(3, count{}), words("", "", ""))
+}
 
 // of is a service of vnodes that have no state of their own.
 func of(n int, v vnodes.Vnode) vnodes.Service {
@@ -93,6 +104,7 @@ func words(bodies ...string) Inputs {
 
 // every wrong vnode is found out by the check named, with a message that holds what is said.
 func TestWrongVnodes(t *testing.T) {
+	testenv.Long(t)
 	for _, tt := range []struct {
 		check   string
 		service vnodes.Service

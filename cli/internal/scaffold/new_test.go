@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/ringcore/ringcore/cli/internal/base"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 )
 
 func run(t *testing.T, args ...string) (code int, output string) {
@@ -30,6 +31,7 @@ func must(t *testing.T, err error) {
 // TestTutorial of cli/e2e builds, tests and runs such a module, in a workspace for the sake of the build cache.
 // Here go resolves all imports from the module's own go.mod and go.sum.
 func TestModuleNeedsNothingButTheCheckout(t *testing.T) {
+	testenv.Long(t)
 	root, err := filepath.Abs(filepath.Join("..", "..", ".."))
 	must(t, err)
 	link := filepath.Join(t.TempDir(), "my checkout")

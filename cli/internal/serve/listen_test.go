@@ -17,6 +17,7 @@ import (
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/cli/internal/base"
 	"github.com/ringcore/ringcore/internal/certs"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/typed"
 )
 
@@ -35,6 +36,7 @@ func newPair(t *testing.T, dir string) Listen {
 }
 
 func TestEndUsersGetHTTP2(t *testing.T) {
+	testenv.Long(t)
 	whoami := typed.Query[struct{}, string]{Service: "app", Name: "whoami", Public: true}
 	service := typed.Service("app", whoami.By(func(tx *ringcore.Tx, _ struct{}) (string, error) {
 		return fmt.Sprintf("%s at %s", tx.Caller(), tx.Key()), nil

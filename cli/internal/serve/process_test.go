@@ -7,11 +7,13 @@ import (
 	"testing"
 
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 )
 
 // The heap has room while it is small, grows by its own size when it is large, and by what
 // the environment says if that says anything.
 func TestHeapRoom(t *testing.T) {
+	testenv.Long(t)
 	percent := func() uint64 {
 		m := []gometrics.Sample{{Name: "/gc/gogc:percent"}}
 		gometrics.Read(m)

@@ -14,6 +14,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/internal/transport"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/platform/outbox"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/internal/testkit/testenv/bubble"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
@@ -67,6 +68,7 @@ func bigCluster(t *testing.T, n int) *fakeCluster {
 // A client that reads nothing stops the replicas after a few chunks; when it reads,
 // everything comes.
 func TestCoverSlowReaderStopsReplicas(t *testing.T) {
+	testenv.Long(t)
 	bubble.Run(t, func(t *testing.T) {
 		const n = 2000
 		c := bigCluster(t, n)
@@ -123,6 +125,7 @@ func TestCoverLongScanWithFewItems(t *testing.T) {
 
 // A client that is gone, or has stopped reading for good, sets everything free.
 func TestCoverVanishedReader(t *testing.T) {
+	testenv.Long(t)
 	for _, how := range []string{"closes", "hangs"} {
 		bubble.Run(t, func(t *testing.T) {
 			c := bigCluster(t, 2000)

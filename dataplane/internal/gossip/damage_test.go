@@ -95,6 +95,7 @@ func sendStream(t *testing.T, c net.Conn, stream []byte) {
 }
 
 func TestDamagedGossipIsDropped(t *testing.T) {
+	testenv.Long(t)
 	testenv.SlowUnderRace(t)
 	simulate(t, func(t *testing.T, w *testNet) {
 		key := bytes.Repeat([]byte{7}, 32)

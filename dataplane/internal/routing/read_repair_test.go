@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/internal/testkit/testenv/bubble"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
@@ -154,6 +155,7 @@ func TestReadRepairAsksReadableSlots(t *testing.T) {
 // Repairs are few at a time and wait in a bounded queue; what is beyond it is dropped
 // and counted. Closing the router ends those under way.
 func TestReadRepairIsBounded(t *testing.T) {
+	testenv.Long(t)
 	bubble.Run(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c")
 		var open, most atomic.Int32

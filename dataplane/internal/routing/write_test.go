@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/internal/testkit/testenv/bubble"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
@@ -43,6 +44,7 @@ func TestCommandWithoutWrites(t *testing.T) {
 // With some replicas failing, the write is acknowledged or not by the same arithmetic
 // whatever way they fail.
 func TestWriteQuorum(t *testing.T) {
+	testenv.Long(t)
 	for _, x := range []struct {
 		w, pw  wire.Quorum
 		flags  wire.CallFlags

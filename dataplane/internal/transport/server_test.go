@@ -13,6 +13,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/platform/outbox"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -255,6 +256,7 @@ func TestRequestDeadlineAndContext(t *testing.T) {
 // A reader that is slow to take chunks holds up the one who makes them, and the
 // answer is whole in the end.
 func TestChunksWaitForTheReader(t *testing.T) {
+	testenv.Long(t)
 	w := loopback(t)
 	const chunks = 200
 	made := make(chan int, chunks)
@@ -361,6 +363,7 @@ func TestStrangers(t *testing.T) {
 
 // Answers that cannot be kept are replaced, never lost: each request gets one.
 func TestLongAnswersAreReplaced(t *testing.T) {
+	testenv.Long(t)
 	simulate(t, func(t *testing.T, w *testNet) {
 		const requests = 100
 		h := newHolder()

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/internal/archive/store"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/internal/testkit/testenv/bubble"
 )
 
@@ -27,6 +28,7 @@ func randomBytes(n int) []byte {
 
 // Each fault meets each operation three times in a row, and the caller sees none.
 func TestFaultsAreRetried(t *testing.T) {
+	testenv.Long(t)
 	all := []string{"put", "begin", "part", "head", "complete", "get", "list", "delete"}
 	for name, c := range map[string]struct {
 		fault fault

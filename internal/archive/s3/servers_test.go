@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/internal/archive/store"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/internal/testkit/testenv/bubble"
 )
 
@@ -34,6 +35,7 @@ func TestBackupNeedsNoConditionalWrites(t *testing.T) {
 }
 
 func TestPartsAreOfEqualSize(t *testing.T) {
+	testenv.Long(t)
 	m, f := newMock()
 	f.Store.(*bucket).partSize = 1
 	if err := f.WriteFile(t.Context(), "x", randomBytes(1003)); err != nil {

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 )
 
 const ms = time.Millisecond
@@ -127,6 +129,7 @@ func TestGauge(t *testing.T) {
 }
 
 func TestUsualRoundTrip(t *testing.T) {
+	testenv.Long(t)
 	var g Gauge
 	r := Reading{At: time.Unix(1, 0)}
 	want := func(what string, lasts, near, far, usual time.Duration) {

@@ -27,7 +27,7 @@ type changeStep func(t *testing.T, c *testcluster.Cluster) (commit func())
 var changes = []struct {
 	name     string
 	replicas int    // of the services at first; 0 for as many as the cluster
-	quick    string // the fault that make test tries it with, if any
+	quick    string // the fault that make test-all tries it with, if any
 	steps    []changeStep
 }{
 	{name: "bucket", quick: "full disk", steps: []changeStep{turnBuckets(false), turnBuckets(true)}},

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 )
 
@@ -47,6 +48,7 @@ func (m withFile) contents() string {
 }
 
 func TestWhatSurvives(t *testing.T) {
+	testenv.Long(t)
 	replace := func(m withFile) {
 		g := must(m.fs.Create(m.path("g"), 0))
 		must(g.WriteAt([]byte("new"), 0))

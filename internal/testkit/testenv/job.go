@@ -9,11 +9,20 @@ import (
 	"time"
 )
 
-// job is what the tests are run for: empty in make test, or "slow", "soak" or "bench".
+// job is what the tests are run for: empty in make test and make test-all, or "slow", "soak" or "bench".
 func job() string { return os.Getenv("RINGCORE_TEST_JOB") }
 
-// Quick reports whether this is make test, or a plain go test.
+// Quick reports whether this is make test, make test-all or a plain go test.
 func Quick() bool { return job() == "" }
+
+// Long leaves a test out of the short suite, make test. It is for tests that need over a tenth of a second, and never
+// for one that fails now and then.
+func Long(t testing.TB) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("not in the short suite: make test-all runs it")
+	}
+}
 
 // Slow leaves a test to make test-slow. It is for tests that start nodes or other programs as processes, and for the
 // short forms of soaks. It must be the test's first line, where the Makefile looks for it.

@@ -1,6 +1,7 @@
 package testenv
 
 import (
+	"flag"
 	"os"
 	"runtime"
 	"runtime/debug"
@@ -22,8 +23,12 @@ func SlowUnderRace(t *testing.T) {
 	}
 }
 
-// RunSimulations is the TestMain of a package of simulations.
+// RunSimulations is the TestMain of a package of simulations. The short suite leaves such a package out.
 func RunSimulations(m *testing.M) {
+	flag.Parse()
+	if testing.Short() {
+		return
+	}
 	TuneForSimulations()
 	m.Run()
 }

@@ -73,6 +73,7 @@ func comesBack(t *testing.T, what string, bucket, key []byte, o *Object) {
 // Whatever can be stored comes back from its line: every byte, every size up to the limits,
 // times of expiry, siblings.
 func TestLineBringsBackAll(t *testing.T) {
+	testenv.Long(t)
 	testenv.SlowUnderRace(t)
 	for b := range 256 {
 		one := []byte{byte(b)}
@@ -97,6 +98,7 @@ func TestLineBringsBackAll(t *testing.T) {
 // Bytes that would all have to be escaped make no longer line than others: the old form of
 // six for one was longer than an import took.
 func TestLineIsNoLongerThanBase64(t *testing.T) {
+	testenv.Long(t)
 	testenv.SlowUnderRace(t)
 	for _, b := range []byte{0, 'a', '"', '<', 0xff} {
 		text, err := Text(bytes.Repeat([]byte{b}, MaxValue)).MarshalJSON()

@@ -24,6 +24,7 @@ func values(o *Object) []string {
 // nothing replaced comes back, nothing is replaced that nobody has seen. Each write is one
 // of a new copy, as after a loss, so that lists grow as fast as they can.
 func TestSettleChangesNoValue(t *testing.T) {
+	testenv.Long(t)
 	testenv.SlowUnderRace(t)
 	longest := 0
 	for seed := range uint64(25) {

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/internal/testkit/testenv/bubble"
 )
 
@@ -35,6 +36,7 @@ func TestLogUsesCork(t *testing.T) {
 
 // What collects during a sync is written in groups of bounded size, and acknowledged in order.
 func TestGroupsAreBounded(t *testing.T) {
+	testenv.Long(t)
 	bubble.Run(t, func(t *testing.T) {
 		const entries, size = 10, groupBytes / 3
 		dir, opts := t.TempDir(), testOptions()

@@ -7,11 +7,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/internal/testkit/testenv/bubble"
 	"github.com/ringcore/ringcore/vnodes"
 )
 
 func TestWarningsAreBoundedAndExpire(t *testing.T) {
+	testenv.Long(t)
 	bubble.Run(t, func(t *testing.T) {
 		bubble.SetLimit(t, 2*warningLife)
 		var log strings.Builder

@@ -47,6 +47,7 @@ func randomSave(rng *rand.Rand, s *consensus.State, all bool) consensus.Save {
 }
 
 func TestLogStoreModel(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	for seed := range uint64(testenv.Size(4, 1)) {
 		rng, dir := rand.New(rand.NewPCG(seed, 0)), testenv.TempDir(t)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/testkit/sim"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hosttest"
 	"github.com/ringcore/ringcore/vnodes/host/internal/journal"
@@ -57,6 +58,7 @@ func TestTargetCrashesWhileStaging(t *testing.T) {
 // The target crashes between READY and its activation, and comes back before or
 // after the commit, with metadata of before or after it.
 func TestTargetCrashesReady(t *testing.T) {
+	testenv.Long(t)
 	for name, c := range map[string]struct {
 		commitFirst, old, forgotten bool
 	}{

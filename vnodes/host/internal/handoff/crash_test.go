@@ -8,6 +8,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/internal/testkit/sim"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hosttest"
 	"github.com/ringcore/ringcore/vnodes/host/internal/journal"
@@ -46,6 +47,7 @@ func crashWorld(t *testing.T) (w *hosttest.World, source, target *hosttest.Node)
 // The source crashes before it has proposed: it serves again, and the transfer
 // begins anew.
 func TestSourceCrashesBeforeProposal(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	for name, meant := range map[string]func(*hosttest.Passing) bool{
 		"opening":  func(f *hosttest.Passing) bool { return f.N == 0 },

@@ -11,6 +11,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/internal/testkit/sim"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
@@ -23,6 +24,7 @@ import (
 // that was replaced, two nodes never serve one slot, and in the end all files are
 // where the ring says and nowhere else.
 func TestStepsUnderTraffic(t *testing.T) {
+	testenv.Long(t)
 	for name, c := range map[string]struct {
 		replicas int
 		steps    func(p ring.Partition) []ring.Step
@@ -137,6 +139,7 @@ func TestHeldRequestsMove(t *testing.T) {
 // The stream breaks after any number of frames, in both directions: the transfer is
 // tried again and loses nothing.
 func TestBrokenStreams(t *testing.T) {
+	testenv.Long(t)
 	sim.Bubble(t, func(t *testing.T) {
 		w := hosttest.NewWorld(t, 2, 1, hosttest.SmallChunks)
 		const p, records = 5, 40
@@ -195,6 +198,7 @@ func TestDigestMismatch(t *testing.T) {
 // The leader aborts the session at each point before the commit: the source serves
 // on, the target keeps nothing, and the next session goes through.
 func TestAbort(t *testing.T) {
+	testenv.Long(t)
 	const p, records = 4, 60
 	for _, at := range []string{"open", "fold", "sealed", "ready", "proposed"} {
 		hosttest.Subtest(t, at, func(t *testing.T) {
@@ -237,6 +241,7 @@ func TestAbort(t *testing.T) {
 // A target that does not answer the end of a transfer keeps the writers waiting for
 // no longer than the seal's time.
 func TestSealEnds(t *testing.T) {
+	testenv.Long(t)
 	for _, silent := range []string{"ready", "chunk"} {
 		hosttest.Subtest(t, silent, func(t *testing.T) {
 			w := hosttest.NewWorld(t, 2, 1, func(n *hosttest.Node) {

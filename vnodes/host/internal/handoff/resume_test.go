@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/testkit/sim"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hosttest"
 )
@@ -16,6 +17,7 @@ import (
 // After a broken stream a transfer resumes behind what was acknowledged; after a restart
 // of either node it starts over. Writes made meanwhile arrive in both cases.
 func TestResumedHandoff(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	const p, records, breakAt = 4, 400, 40
 	for name, c := range map[string]struct {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/testkit/sim"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hosttest"
 	"github.com/ringcore/ringcore/vnodes/host/internal/transfer"
@@ -16,6 +17,7 @@ import (
 // Large partitions go to a target one at a time. Those that wait are not stuck, small ones pass, and
 // a hung transfer holds the others back only until it is aborted.
 func TestLargePartitionsQueue(t *testing.T) {
+	testenv.Long(t)
 	sim.Bubble(t, func(t *testing.T) {
 		var hung atomic.Bool
 		w := hosttest.NewWorld(t, 2, 1, func(n *hosttest.Node) {

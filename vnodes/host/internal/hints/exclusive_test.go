@@ -43,6 +43,7 @@ func twoFallbacks(t *testing.T, change ...func(*hosttest.Node)) (w *hosttest.Wor
 // A second fallback answers nothing while the first one, which may have newer values,
 // cannot be reached; then it has those, and the first one asks in its turn.
 func TestSecondFallbackAsksTheFirst(t *testing.T) {
+	testenv.Long(t)
 	sim.Bubble(t, func(t *testing.T) {
 		w, key := twoFallbacks(t)
 		for _, op := range []wire.Op{wire.OpCommand, wire.OpRead} {
@@ -124,6 +125,7 @@ func TestRestartedFallbackAsksAgain(t *testing.T) {
 // Handing over breaks at each of its frames once: nobody answers something old
 // meanwhile, and nothing is lost.
 func TestHandOverThatBreaks(t *testing.T) {
+	testenv.Long(t)
 	testenv.SlowUnderRace(t)
 	sim.Bubble(t, func(t *testing.T) {
 		w, key := twoFallbacks(t, hosttest.SmallChunks)
@@ -163,6 +165,7 @@ func TestHandOverThatBreaks(t *testing.T) {
 // Two nodes that are taken for the fallback at the same time never answer something
 // older than what either has acknowledged.
 func TestTwoFallbacksAtOnce(t *testing.T) {
+	testenv.Long(t)
 	sim.Bubble(t, func(t *testing.T) {
 		w, key := twoFallbacks(t)
 		w.Node(2).Start()
@@ -205,6 +208,7 @@ func TestTwoFallbacksAtOnce(t *testing.T) {
 // A fallback's stamps, which are ahead, move no clock: not the next fallback's, the owner's, or its
 // own after a restart.
 func TestFallbackStampsMoveNoClock(t *testing.T) {
+	testenv.Long(t)
 	sim.Bubble(t, func(t *testing.T) {
 		w, key := twoFallbacks(t)
 		check := func(when string) {

@@ -333,6 +333,7 @@ func TestHintsMeetASealedSlot(t *testing.T) {
 // Hints that come while their store is being delivered and dropped are either
 // refused or delivered too, and survive a restart in between.
 func TestHintsWhileDropping(t *testing.T) {
+	testenv.Long(t)
 	sim.Bubble(t, func(t *testing.T) {
 		w := hosttest.NewWorld(t, 2, 1)
 		const p = 1

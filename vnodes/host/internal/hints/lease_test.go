@@ -11,6 +11,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/internal/testkit/sim"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/clock"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
@@ -211,6 +212,7 @@ func TestOwnerHearsOfHolderWithTheRequest(t *testing.T) {
 
 // A holder tells the owner of itself when it reaches it again, before it delivers.
 func TestOwnerHearsOfHolderWhenItIsBack(t *testing.T) {
+	testenv.Long(t)
 	sim.Bubble(t, func(t *testing.T) {
 		w, isolated, key := fallbackWorld(t)
 		w.Net.SetHook(func(f *hosttest.Passing) hosttest.Treatment {

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden/hiddentest"
@@ -68,6 +69,7 @@ func point(i int) []byte { return fmt.Appendf(nil, "%07d", i) }
 
 // A map agrees with a model while chores lag, tombstones are collected and the clock jumps, and leaves nothing behind.
 func TestMapLikeModel(t *testing.T) {
+	testenv.Long(t)
 	const keys = 1500
 	type value struct {
 		text    string
@@ -168,6 +170,7 @@ func TestMapGetBesidePurge(t *testing.T) {
 
 // However a series is trimmed, its oldest point is found without reading the tombstones before it.
 func TestMapSkipsTombstones(t *testing.T) {
+	testenv.Long(t)
 	const points, kept = 20_000, 10
 	for name, trim := range map[string]func(h *mapHost, m *Map){
 		"at once, before the chores": func(h *mapHost, m *Map) {

@@ -95,6 +95,7 @@ func alike(w *hosttest.World, p ring.Partition, nodes ...int) map[string]string 
 // Whatever replicas hold, comparing them leaves each with what a merge of all
 // records would have; and then a comparison finds nothing to move.
 func TestComparedReplicasConverge(t *testing.T) {
+	testenv.Long(t)
 	sim.Bubble(t, func(t *testing.T) {
 		run := 0
 		w := hosttest.NewWorld(t, 3, 3, quickCompares)
@@ -147,6 +148,7 @@ func storeModel(w *hosttest.World, i int, p ring.Partition) modelStore {
 
 // Many records come through small pages and chunks, both ways.
 func TestCompareInPages(t *testing.T) {
+	testenv.Long(t)
 	sim.Bubble(t, func(t *testing.T) {
 		w := hosttest.NewWorld(t, 2, 2, quickCompares)
 		const n = 2*repair.HeadsAtOnce + 100
@@ -372,6 +374,7 @@ func TestCompareUnderTraffic(t *testing.T) {
 // Two replicas that a day's partition has driven apart, by a tenth of their records,
 // converge, deletions too; and a third comparison moves nothing.
 func TestDivergedReplicasConverge(t *testing.T) {
+	testenv.Long(t)
 	sim.Bubble(t, func(t *testing.T) {
 		bubble.SetLimit(t, time.Hour) // for its long form
 		n := testenv.Count(t, 10_000)

@@ -9,6 +9,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/internal/testkit/sim"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hosttest"
@@ -53,6 +54,7 @@ func awaitStep(n *hosttest.Node, reached <-chan struct{}) {
 // A node is killed behind each durable step of a repair, with writes going on: it
 // comes back catching, never serves a slot that is not whole, and gets there.
 func TestKillDuringRepair(t *testing.T) {
+	testenv.Long(t)
 	for _, step := range []wire.Failpoint{
 		wire.RepairNoted, wire.RepairAside, wire.RepairUnmarked, wire.RepairFilling, wire.RepairSalvaged, wire.RepairWhole, wire.RepairEnded,
 	} {
@@ -116,6 +118,7 @@ func TestEffectsDuringRepair(t *testing.T) {
 // Two of three copies are damaged: both are rebuilt, and each of them gives the
 // other what it has left, so that a write on those two alone is not lost.
 func TestTwoCopiesDamaged(t *testing.T) {
+	testenv.Long(t)
 	sim.Bubble(t, func(t *testing.T) {
 		w := repairWorld(t, 3)
 		for _, i := range []int{2, 3} { // a quorum without node 1
@@ -178,6 +181,7 @@ func TestAllCopiesDamaged(t *testing.T) {
 // The ring changes while a slot is rebuilt: another replica moves, the slot itself
 // is to move, or goes away.
 func TestRingChangesDuringRepair(t *testing.T) {
+	testenv.Long(t)
 	for what, step := range map[string]ring.Step{
 		"another moves": hosttest.Move(repairP, 2, 3, 4),
 		"it moves":      hosttest.Move(repairP, 1, 2, 4),

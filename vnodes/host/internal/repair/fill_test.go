@@ -16,6 +16,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/internal/testkit/sim"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
@@ -91,6 +92,7 @@ func pulledChunks(w *hosttest.World) (of func(node int) int) {
 // Whatever the reason for a fill, one replica sends its records, and the other only what the first lacks. That
 // includes the tombstone of a key that the first has never had, which no hash tree shows.
 func TestFillCopiesOneReplica(t *testing.T) {
+	testenv.Long(t)
 	for name, kind := range map[string]struct {
 		world  func(*testing.T) *hosttest.World
 		had    []int
@@ -197,6 +199,7 @@ func TestFillLeavesAHungReplica(t *testing.T) {
 // Large partitions come from a node one at a time. Those that wait are not stuck, small ones pass, and a hung copy
 // holds the others back only until it is aborted.
 func TestLargeCopiesQueue(t *testing.T) {
+	testenv.Long(t)
 	sim.Bubble(t, func(t *testing.T) {
 		const hangs, waits, small = 0, 3, 6
 		var hung atomic.Bool
@@ -251,6 +254,7 @@ func mergesLetters(n *hosttest.Node) {
 // At each call of the file system for its copy, the slot is sent an effect; at one it then loses power. All that it has
 // acknowledged is merged with the copy's record, although no other replica has it.
 func TestKillAtEachStepOfACopy(t *testing.T) {
+	testenv.Long(t)
 	for killAt, killed := 1, true; killed; killAt++ {
 		hosttest.Subtest(t, fmt.Sprint(killAt), func(t *testing.T) {
 			files, key := new(storagetest.FaultFS), hosttest.KeyIn(repairP, 0)
@@ -351,6 +355,7 @@ func TestEffectWhileACopyIsInstalled(t *testing.T) {
 
 // Damage in the replica that is copied does not travel, and hides no record, whether that replica notices it or not.
 func TestFillFromDamagedReplica(t *testing.T) {
+	testenv.Long(t)
 	for _, what := range []string{"value", "key", "leaf count", "leaf element", "branch child", "branch count"} {
 		hosttest.Subtest(t, what, func(t *testing.T) {
 			w := addWorld(t)

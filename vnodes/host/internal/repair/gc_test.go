@@ -394,6 +394,7 @@ func (x *resurrection) end() {
 // Whatever is lost or late on its way, however often tombstones are collected: each key
 // ends as its newest write has left it, on every replica.
 func TestNothingResurrects(t *testing.T) {
+	testenv.Long(t)
 	sim.Bubble(t, func(t *testing.T) {
 		var clock atomic.Int64
 		clock.Store(time.Now().UnixMilli())

@@ -5,12 +5,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
 // A page of heads is answered in time however long the values are.
 func TestPageOfLongValuesEnds(t *testing.T) {
+	testenv.Long(t)
 	st, err := storage.MemoryStorage().Create(storage.Identity{}, "kv/p0000.bolt")
 	if err != nil {
 		t.Fatal(err)

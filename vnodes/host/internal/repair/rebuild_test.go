@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/testkit/sim"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hosttest"
 	"github.com/ringcore/ringcore/vnodes/internal/storagetest"
@@ -148,6 +149,7 @@ func flushed(n *hosttest.Node) []byte {
 // A bit is flipped in a file of a node that is down, or up: nobody ever reads
 // something wrong or that a record is not there, and the slot is rebuilt.
 func TestFlippedBitInFileHeals(t *testing.T) {
+	testenv.Long(t)
 	sim.Bubble(t, func(t *testing.T) {
 		for _, running := range []bool{false, true} {
 			w := repairWorld(t, 3)

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/ringcore/ringcore/internal/testkit/sim"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hosttest"
 	"github.com/ringcore/ringcore/vnodes/host/internal/journal"
@@ -29,6 +30,7 @@ func repaired(n *hosttest.Node, id string, partitions ...ring.Partition) repair.
 // Each partition of a node that was wiped unnoticed is restored by a repair, from
 // whichever replica it is asked of, and the others still have all of theirs.
 func TestRepairRestoresWipedPartitions(t *testing.T) {
+	testenv.Long(t)
 	sim.Bubble(t, func(t *testing.T) {
 		w := hosttest.NewWorld(t, 3, 3, quickCompares)
 		const n = 50
@@ -92,6 +94,7 @@ func TestRepairReadsEveryRecord(t *testing.T) {
 // A repair says which replicas it did not reach, waits while a partition moves, and
 // says so if that takes too long.
 func TestRepairSaysWhatItMissed(t *testing.T) {
+	testenv.Long(t)
 	sim.Bubble(t, func(t *testing.T) {
 		w := hosttest.NewWorld(t, 3, 3, quickCompares)
 		seed(w.Node(1), compareP, old("k", 1, "v"))

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/testkit/sim"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hosttest"
 	"github.com/ringcore/ringcore/vnodes/internal/storagetest"
@@ -17,6 +18,7 @@ import (
 // Damage of the log, and files that are gone, are noticed when a node starts, and
 // all slots that they touch are rebuilt.
 func TestDamagedStartHeals(t *testing.T) {
+	testenv.Long(t)
 	for what, damage := range map[string]func(t *testing.T, dir string){
 		"a file is gone": func(t *testing.T, dir string) {
 			if err := os.Remove(filepath.Join(dir, "kv", fmt.Sprintf("p%04d.bolt", repairP))); err != nil {

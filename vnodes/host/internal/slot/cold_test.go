@@ -14,6 +14,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/testkit/sim"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hosttest"
@@ -51,6 +52,7 @@ func onDisk(t *testing.T) { t.Setenv("RINGCORE_TEST_TMPFS", "") }
 
 // Records that are not in the page cache are served. Only a pure query is interrupted for them.
 func TestColdReads(t *testing.T) {
+	testenv.Long(t)
 	sim.Bubble(t, func(t *testing.T) {
 		onDisk(t)
 		for _, pure := range []bool{false, true} {

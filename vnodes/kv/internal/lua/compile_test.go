@@ -4,10 +4,13 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 )
 
 // The compiler searches all constants of a function for each one that it meets.
 func TestCompileKeepsConstantsFew(t *testing.T) {
+	testenv.Long(t)
 	var items strings.Builder
 	for i := range 10000 {
 		fmt.Fprintf(&items, "%d, 's%d',", i, i)
@@ -23,6 +26,7 @@ func TestCompileKeepsConstantsFew(t *testing.T) {
 
 // What would take the parser or the compiler more than linear time or memory is rejected before they see it.
 func TestCompileRejectsWhatIsCostly(t *testing.T) {
+	testenv.Long(t)
 	const levels, slow = "too many syntax levels", "too long to compile"
 	repeat := strings.Repeat
 	var methods strings.Builder

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringcore/ringcore/internal/node"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/vnodes/kv"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 	"github.com/ringcore/ringcore/vnodes/kv/feed"
@@ -26,6 +27,7 @@ func (s watchOnly) Watch(ctx context.Context, bucket string) (*feed.Watcher, err
 }
 
 func TestSlowSubscriberIsDisconnected(t *testing.T) {
+	testenv.Long(t)
 	testcluster.Simulate(t, 1, node.Config{Partitions: 8}, func(t *testing.T, c *testcluster.Cluster) {
 		ours, theirs := net.Pipe()
 		wait, err := resp.Subscribe(t.Context(), watchOnly{kv: c.Node(0).KV()}, ours)

@@ -5,9 +5,12 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 )
 
 func TestCompilingCountsAgainstTheBudget(t *testing.T) {
+	testenv.Long(t)
 	compiled.Clear()
 	late := Budget{deadline: time.Now().Add(-time.Second)}
 	if _, err := Compile(&late, []byte("return 1")); !errors.Is(err, errTime) {
@@ -26,6 +29,7 @@ func TestCompilingCountsAgainstTheBudget(t *testing.T) {
 
 // With time to spare, it is the limit of memory that ends each of these.
 func TestEverythingThatGrowsIsCharged(t *testing.T) {
+	testenv.Long(t)
 	for _, grow := range []string{
 		"t = {t}", "local u = t t = function() return u end", "t[i] = i", "t[-i] = i", "table.insert(t, i)", "rawset(t, i + 0.5, i)",
 		"t = (function(...) return arg end)(t)", "xpcall(function() error(s) end, type)", "pcall(error, s)", "t = s .. i",

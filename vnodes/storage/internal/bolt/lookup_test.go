@@ -12,6 +12,7 @@ import (
 
 // Lookups seldom need the mapping, whatever the keys have in common.
 func TestLookupsAvoidTheMapping(t *testing.T) {
+	testenv.Long(t)
 	testenv.SlowUnderRace(t)
 	long := strings.Repeat("-", 150) // makes the trees deep
 	for name, key := range map[string]func(i int) string{

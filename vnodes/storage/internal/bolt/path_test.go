@@ -38,6 +38,7 @@ func pointAtItself(t *testing.T, n node) {
 
 // An update meets damage that no lookup of its key would, also if that comes while the file is open.
 func TestUpdateMeetsDamageBesideItsPath(t *testing.T) {
+	testenv.Long(t)
 	testenv.SlowUnderRace(t)
 	value, long := strings.Repeat("v", 1000), strings.Repeat("z", KeySegment)
 	m := numbered(0, CheckedBytes/1000*9/8, value)

@@ -41,6 +41,7 @@ func mustHold(t *testing.T, path string, want model) {
 
 // bbolt reads what is written, finds nothing wrong, and goes on updating it.
 func TestWriter(t *testing.T) {
+	testenv.Long(t)
 	testenv.SlowUnderRace(t)
 	rapid.Check(t, func(rt *rapid.T) {
 		m, changes := model{}, model{}

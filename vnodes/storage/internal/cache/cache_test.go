@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/storage/internal/record"
 )
 
 func TestCache(t *testing.T) {
+	testenv.Long(t)
 	c := New(1<<20, false)
 	defer c.Close()
 	read := func(version uint64, i int) (hit bool) {

@@ -17,6 +17,7 @@ import (
 
 // A memtable is like a map of versions, whatever is asked of it in between.
 func TestTableLikeModel(t *testing.T) {
+	testenv.Long(t)
 	testenv.SlowUnderRace(t)
 	pool := NewPool(false)
 	defer pool.Close()

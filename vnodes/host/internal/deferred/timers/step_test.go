@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden/hiddentest"
@@ -25,6 +26,7 @@ func (r *countingRunner) Full() bool                            { return false }
 func (r *countingRunner) Yields(time.Duration) bool             { return false }
 
 func TestTimersOfOneInstantAreReadOnce(t *testing.T) {
+	testenv.Long(t)
 	const timers = 50 * calls.PerStep
 	h := hiddentest.New()
 	store := calls.Store{Tx: h.Tx(), Partitions: 8}
