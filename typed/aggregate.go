@@ -51,12 +51,12 @@ func (g Aggregate[A, R]) By(fn func(args A, key []byte, r ringcore.Record) (R, b
 				}
 				return inRecord(key, err)
 			},
-			take: func() ([]byte, bool, error) {
+			take: func(tx *ringcore.Tx) ([]byte, bool, error) {
 				if !sum.begun {
 					return nil, false, nil
 				}
 				sum.begun = false
-				b, err := or(g.Codec).Marshal(sum.value)
+				b, err := storingOf[R](or(g.Codec)).reply(tx, sum.value)
 				return b, true, err
 			},
 		}, err
@@ -67,7 +67,7 @@ func (g Aggregate[A, R]) By(fn func(args A, key []byte, r ringcore.Record) (R, b
 func (g Aggregate[A, R]) Body(args A) ([]byte, error) { return g.body(byRecord, args) }
 
 func (g Aggregate[A, R]) body(form string, args A) ([]byte, error) {
-	b, err := encode(g.Codec, g.Name, args)
+	b, err := callBody(aggregate, g.Codec, g.Name, args)
 	return append([]byte(form), b...), err
 }
 

@@ -27,20 +27,20 @@ type Item[T any] struct {
 // depend on nothing but its arguments, and several may run at a time. Deleted records
 // never reach it. key and r are valid only during the call.
 func (c Cover[A, T]) By(fn func(args A, key []byte, r ringcore.Record) (T, bool, error)) Method {
-	return c.each(func(args A, it ringcore.Item, r ringcore.Record) (ringcore.Item, error) {
+	return c.each(func(tx *ringcore.Tx, args A, it ringcore.Item, r ringcore.Record) (ringcore.Item, error) {
 		v, ok, err := fn(args, it.Key, r)
 		if err != nil || !ok {
 			return it, err
 		}
 		it.Deleted = false
-		it.Value, err = or(c.Codec).Marshal(v)
+		it.Value, err = storingOf[T](or(c.Codec)).reply(tx, v)
 		return it, err
 	})
 }
 
 // each emits an item for every record. An item starts out as deleted, which hides older
 // versions on other replicas; fill completes it unless the record is a tombstone.
-func (c Cover[A, T]) each(fill func(A, ringcore.Item, ringcore.Record) (ringcore.Item, error)) Method {
+func (c Cover[A, T]) each(fill func(*ringcore.Tx, A, ringcore.Item, ringcore.Record) (ringcore.Item, error)) Method {
 	return Method{kind: cover, name: c.Name, service: c.Service, takes: parameterOf[A](c.Codec), endpoint: c.endpoint, cover: func(tx *ringcore.Tx, body []byte, emit func(ringcore.Item) error) error {
 		args, err := arguments[A](c.Codec, body)
 		if err != nil {
@@ -49,7 +49,7 @@ func (c Cover[A, T]) each(fill func(A, ringcore.Item, ringcore.Record) (ringcore
 		tx.Ascend(coverStart(tx), func(key []byte, r ringcore.Record) bool {
 			it := ringcore.Item{Key: key, Stamp: r.Stamp, Deleted: true}
 			if !r.Deleted() {
-				it, err = fill(args, it, r)
+				it, err = fill(tx, args, it, r)
 			}
 			if err == nil {
 				err = emit(it)
@@ -61,7 +61,7 @@ func (c Cover[A, T]) each(fill func(A, ringcore.Item, ringcore.Record) (ringcore
 }
 
 // Body is the query as bytes.
-func (c Cover[A, T]) Body(args A) ([]byte, error) { return encode(c.Codec, c.Name, args) }
+func (c Cover[A, T]) Body(args A) ([]byte, error) { return callBody(cover, c.Codec, c.Name, args) }
 
 // Do asks all vnodes and hands each item to emit, one at a time, each partition's in key
 // order. The result says whether that was all. It stops when emit fails and returns that error.

@@ -22,7 +22,7 @@ func CoverEntry[A, T, V any](c Cover[A, T], m Map[V], entry string, fn func(args
 		if !wanted || err != nil {
 			return leftOut, err
 		}
-		b, err := or(c.Codec).Marshal(value)
+		b, err := storingOf[T](or(c.Codec)).reply(tx, value)
 		return ringcore.Item{Key: key, Value: b}, err
 	}
 	method := c.each(nil)

@@ -50,8 +50,8 @@
 // # Compatibility
 //
 // Names are part of the protocol, and so are the fields of arguments and replies: while
-// nodes are upgraded both sides may be of another version. JSON ignores unknown
-// fields; a method that a node does not have answers "not_supported". Stored fields that a program does not know stay
+// nodes are upgraded both sides may be of another version. An argument that a method lacks is refused over HTTP, and
+// ignored with a warning if Go code has sent it. A method that a node does not have answers "not_supported". Stored fields that a program does not know stay
 // when it reads a value and stores it again, so a release may add a field and be rolled back; see docs/services/guide.md#release-a-change.
 // [Versioned] changes what a stored value means, and [Method.Formerly] renames a method.
 //

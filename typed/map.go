@@ -62,13 +62,9 @@ func (m Map[V]) Put(tx *ringcore.Tx, key string, v V) error {
 
 // PutUntil stores v under key until a time, such as tx.Now().Add(time.Hour). The zero time stands for never.
 func (m Map[V]) PutUntil(tx *ringcore.Tx, key string, v V, expires time.Time) error {
-	values := storingOf[V](m.Codec)
-	b, err := values.marshal(v)
+	b, err := storingOf[V](m.Codec).encode(tx, m.at(key), v)
 	if err != nil {
 		tx.Fail(ringcore.Errorf(wire.ServiceError, "encode the value under %q in the map %q: %v", key, m.Name, err))
-	}
-	if values.shape.Suspected() {
-		b = values.keep(tx, m.at(key), b)
 	}
 	m.in(tx).PutUntil([]byte(key), b, expires)
 	return tx.Err()

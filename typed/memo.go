@@ -4,9 +4,9 @@ import "github.com/ringcore/ringcore"
 
 // callMemo is what this package remembers during one call, in its Memo.Value.
 type callMemo struct {
-	trail *trail // nil until the call has read a value that may have unknown fields
-	state any    // a pointer to the key's state, while an Update runs
-	from  []byte // the first key of the page that a coverage query is asked for
+	trail *trail    // nil until the call has read a value that may have unknown fields
+	open  anyOpened // the key's state, while an Update runs
+	from  []byte    // the first key of the page that a coverage query is asked for
 }
 
 // memoOf returns the memo of the call, which its first use allocates.
@@ -26,9 +26,27 @@ func trailOf(tx *ringcore.Tx) *trail {
 	return nil
 }
 
+// anyOpened is an *opened of any type of state.
+type anyOpened interface {
+	pointer() (state any, isCurrent bool)
+	recordWritten(value []byte, deleted bool)
+}
+
+// RecordWritten is called by the Tx when the handler has put, deleted or purged the record of its key.
+func (m *callMemo) RecordWritten(value []byte, deleted bool) {
+	if m.open != nil {
+		m.open.recordWritten(value, deleted)
+	}
+}
+
+// openState returns a pointer to the state of the Update that runs; nil if none does, or the record is newer.
 func openState(tx *ringcore.Tx) any {
-	if memo, ok := tx.Memo().Value.(*callMemo); ok {
-		return memo.state
+	memo, ok := tx.Memo().Value.(*callMemo)
+	if !ok || memo.open == nil {
+		return nil
+	}
+	if state, isCurrent := memo.open.pointer(); isCurrent {
+		return state
 	}
 	return nil
 }

@@ -69,17 +69,17 @@ func (q Query[A, R]) Of(s Mergeable[R]) Method {
 // of all records if keep is nil. keep must depend on nothing but its arguments.
 func (c Cover[A, T]) Of(s Mergeable[T], keep func(args A, key []byte, v T) bool) Method {
 	// A rejected item still carries its value: merged with another replica's it may pass.
-	item := func(args A, it ringcore.Item, v T) (_ ringcore.Item, err error) {
+	item := func(tx *ringcore.Tx, args A, it ringcore.Item, v T) (_ ringcore.Item, err error) {
 		it.Deleted = keep != nil && !keep(args, it.Key, v)
-		it.Value, err = or(c.Codec).Marshal(v)
+		it.Value, err = storingOf[T](or(c.Codec)).reply(tx, v)
 		return it, err
 	}
-	m := c.each(func(args A, it ringcore.Item, r ringcore.Record) (ringcore.Item, error) {
+	m := c.each(func(tx *ringcore.Tx, args A, it ringcore.Item, r ringcore.Record) (ringcore.Item, error) {
 		v, err := s.Parse(r.Value)
 		if err != nil {
 			return it, err
 		}
-		return item(args, it, v)
+		return item(tx, args, it, v)
 	})
 	m.mergeItems = func(body []byte, older, newer ringcore.Item) (ringcore.Item, error) {
 		if len(older.Value) == 0 || len(newer.Value) == 0 {
@@ -91,7 +91,7 @@ func (c Cover[A, T]) Of(s Mergeable[T], keep func(args A, key []byte, v T) bool)
 		if err != nil {
 			return newer, err
 		}
-		return item(args, newer, s.Merge(a, b))
+		return item(nil, args, newer, s.Merge(a, b))
 	}
 	return m
 }

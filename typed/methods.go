@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding/binary"
 	"fmt"
 	"reflect"
 	"time"
@@ -169,20 +168,9 @@ func (m BlindMethods) Blind(cmd []byte) bool {
 	return err == nil && f.blind
 }
 
-// encode is a method's name and arguments as they travel.
-//
-//	uvarint len, name | rest: args
-func encode(c Codec, name string, args any) ([]byte, error) {
-	b, err := or(c).Marshal(args)
-	if err != nil {
-		return nil, ringcore.Errorf(ringcore.CodeBadRequest, "encode the arguments of %s: %v", name, err)
-	}
-	head := wire.AppendBytes(make([]byte, 0, binary.MaxVarintLen32+len(name)+len(b)), []byte(name))
-	return append(head, b...), nil
-}
-
 // by makes a function of bytes of fn.
 func by[A, R any](c Codec, fn func(*ringcore.Tx, A) (R, error)) func(*ringcore.Tx, []byte) ([]byte, error) {
+	replies := storingOf[R](or(c))
 	return func(tx *ringcore.Tx, body []byte) ([]byte, error) {
 		args, err := arguments[A](c, body)
 		if err != nil {
@@ -193,7 +181,10 @@ func by[A, R any](c Codec, fn func(*ringcore.Tx, A) (R, error)) func(*ringcore.T
 			return nil, err
 		}
 		warnOfCopies(tx)
-		return or(c).Marshal(reply)
+		if tx != nil && tx.Memo().Asked { // the answer is stored
+			return Encode(tx, c, reply, nil)
+		}
+		return replies.reply(tx, reply)
 	}
 }
 

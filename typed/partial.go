@@ -39,7 +39,7 @@ var errInexact = ringcore.Errorf(wire.NotReadable, "this replica may lack acknow
 // accumulator is one run of an Aggregate at a vnode, without its types.
 type accumulator struct {
 	add  func(key []byte, r ringcore.Record) error
-	take func() (result []byte, ok bool, err error) // of the records since the last take; false if none counts
+	take func(*ringcore.Tx) (result []byte, ok bool, err error) // of the records since the last take; false if none counts
 }
 
 // accumulator begins the aggregate that body names.
@@ -75,7 +75,7 @@ func (m Methods) aggregateRanges(tx *ringcore.Tx, body []byte, emit func(ringcor
 		case err != nil:
 			return fail(err)
 		}
-		result, ok, err := acc.take()
+		result, ok, err := acc.take(tx)
 		it := ringcore.Item{Key: append([]byte(rangeKey), last...), Value: partial(result, err), Deleted: !ok}
 		if err := emit(it); err != nil || !more {
 			return err
@@ -112,20 +112,20 @@ func (m Methods) aggregateRecords(tx *ringcore.Tx, body []byte, emit func(ringco
 		return err
 	}
 	tx.Ascend(tx.After(), func(key []byte, r ringcore.Record) bool {
-		err = emit(acc.item(key, r))
+		err = emit(acc.item(tx, key, r))
 		return err == nil
 	})
 	return err
 }
 
 // item is the result for one record. If the record does not count, the item is deleted, which
-// hides older versions on other replicas.
-func (acc accumulator) item(key []byte, r ringcore.Record) ringcore.Item {
+// hides older versions on other replicas. tx takes the warnings, and may be nil.
+func (acc accumulator) item(tx *ringcore.Tx, key []byte, r ringcore.Record) ringcore.Item {
 	var failed error
 	if !r.Deleted() {
 		failed = acc.add(key, r)
 	}
-	result, ok, err := acc.take()
+	result, ok, err := acc.take(tx)
 	value := append(partial(result, errors.Join(failed, err)), byte(r.Flags))
 	return ringcore.Item{Key: key, Stamp: r.Stamp, Deleted: !ok && failed == nil, Value: append(value, r.Value...)}
 }
@@ -144,7 +144,7 @@ func (m Methods) mergeRecords(merger ringcore.Merger, body []byte, a, b ringcore
 		}
 		records[i] = ringcore.Record{Stamp: it.Stamp, Flags: vnodes.RecordFlags(rest[0]), Value: rest[1:]}
 	}
-	return acc.item(a.Key, merger.Merge(a.Key, records[0], records[1])), nil
+	return acc.item(nil, a.Key, merger.Merge(a.Key, records[0], records[1])), nil
 }
 
 // partial encodes a result, or err if that is not nil.

@@ -46,24 +46,16 @@ func (s Records[T]) decode(tx *ringcore.Tx, key, b []byte) (v T, err error) {
 	return v, nil
 }
 
-// Put stores v under key, which should be tx.Key().
+// Put stores v under key, which should be tx.Key(). It fails if v would not read back as it is. An error is also the
+// failure of the Tx, so the command writes nothing even if the error is ignored.
 func (s Records[T]) Put(tx *ringcore.Tx, key []byte, v T) error {
-	b, err := s.encode(tx, key, v)
+	b, err := storingOf[T](s.Codec).encode(tx, location{key: string(key)}, v)
 	if err != nil {
+		tx.Fail(err)
 		return err
 	}
 	tx.Put(key, b)
 	return tx.Err()
-}
-
-// encode returns what to store for v under key.
-func (s Records[T]) encode(tx *ringcore.Tx, key []byte, v T) ([]byte, error) {
-	values := storingOf[T](s.Codec)
-	b, err := values.marshal(v)
-	if err == nil && values.shape.Suspected() {
-		b = values.keep(tx, location{key: string(key)}, b)
-	}
-	return b, err
 }
 
 // Parse is a record's value as a T, for coverage queries and merges. What it cannot

@@ -97,7 +97,13 @@ func (m Methods) named(kind string, name []byte) *Method {
 func (r *request) admit(tx *ringcore.Tx) (err error) {
 	weight := 3 * len(r.args) // a guess, for a codec that cannot be looked into
 	if r.byHTTP || r.takes.isJSON {
+		if err := document.CheckDepth(r.args, jsoncodec.MaxDepth); err != nil && !tx.Deferred() { // that was checked as it was stored
+			return jsoncall.Refusal(r.name, err)
+		}
 		survey := r.takes.shape.Survey(r.args)
+		if survey.Rounded != "" && !r.byHTTP {
+			tx.Warn(r.rounding(survey.Rounded))
+		}
 		weight = survey.Weight
 		r.unknown = survey.Unknown
 	}
@@ -116,6 +122,12 @@ func (f *Method) ignoring(argument string) ringcore.Warning {
 		Text: fmt.Sprintf("the %s %q ran without the argument %q, which this node's release does not have: "+
 			"upgrade all nodes before callers set a new field, and have them stop setting one that was removed", f.kind, f.name, argument),
 	}
+}
+
+// rounding is the warning of a Go caller's number that the method reads into an interface.
+func (f *Method) rounding(argument string) ringcore.Warning {
+	text := fmt.Sprintf("the argument %q of the %s %q %s", argument, f.kind, f.name, roundedAdvice)
+	return ringcore.Warning{Kind: valueChanged, Subject: f.name + "." + argument, Text: text}
 }
 
 // admitInTurn is admit for a command or a query, which also checks its caller, and waits until few enough others run.

@@ -1,8 +1,6 @@
 package typed
 
 import (
-	"bytes"
-
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/dataplane/wire"
 )
@@ -13,7 +11,11 @@ import (
 // A key without state starts from the zero S, and [IsNew] is true. It stays without state while fn leaves that zero.
 //
 // The state is the record under tx.Key(), as [Records] read and write it. Another handler may call the result. If
-// that is an Update too, both work on the same S.
+// that is an Update too, both work on the same S. If fn puts another value under the key, that stays; if it changes the
+// state as well, the command fails.
+//
+// The command also fails if the state would not read back as it is, as when a field is set that is not exported. See
+// docs/services/rules.md#values.
 func Update[S, A, R any](fn func(tx *ringcore.Tx, state *S, args A) (R, error)) func(*ringcore.Tx, A) (R, error) {
 	return withState(func(tx *ringcore.Tx, args A) (reply R, err error) {
 		if tx == askingForState {
@@ -52,67 +54,4 @@ func Read[S, A, R any](fn func(tx *ringcore.Tx, state S, args A) (R, error)) fun
 func IsNew(tx *ringcore.Tx) bool {
 	_, found := tx.Get(tx.Key())
 	return !found
-}
-
-// update loads the key's state, calls change, and stores the result.
-func update[S any](tx *ringcore.Tx, change func(*S) error) error {
-	if open := openState(tx); open != nil {
-		return updateOpen(open, change)
-	}
-	var state S
-	stored, existed := tx.Get(tx.Key())
-	err := tx.Err()
-	if existed {
-		state, err = Records[S]{}.decode(tx, tx.Key(), stored)
-	} else if err == nil {
-		stored, err = storingOf[S](nil).marshal(state)
-	}
-	if err != nil {
-		return err
-	}
-
-	purges := tx.Memo().Purges
-	memo := memoOf(tx)
-	memo.state = &state
-	defer func() { memo.state = nil }()
-	if err := change(&state); err != nil {
-		return err
-	}
-
-	if tx.Memo().Purges != purges || existed && IsNew(tx) { // change has purged or deleted the key
-		return tx.Err()
-	}
-	next, err := Records[S]{}.encode(tx, tx.Key(), state)
-	if err != nil {
-		return err
-	}
-	if !storingOf[S](nil).unchanged(next, stored) {
-		tx.Put(tx.Key(), next)
-	}
-	return tx.Err()
-}
-
-// updateOpen is update inside another, which has loaded the state and will store it.
-func updateOpen[S any](open any, change func(*S) error) error {
-	state, ok := open.(*S)
-	if !ok {
-		return Permanent(ringcore.Errorf(wire.ServiceError, "an Update of a %T calls one of a %T, and a key has one state: give both the same type", open, state))
-	}
-	before, err := storingOf[S](nil).marshal(*state)
-	if err != nil {
-		return err
-	}
-	failure := change(state)
-	if failure == nil {
-		return nil
-	}
-	if after, err := storingOf[S](nil).marshal(*state); err == nil && bytes.Equal(before, after) {
-		return failure // the outer handler's pointers into the state stay valid
-	}
-	restored, err := Records[S]{}.Parse(before) // the outer handler may go on
-	if err != nil {
-		return err
-	}
-	*state = restored
-	return failure
 }

@@ -57,7 +57,7 @@ func (s Stream[V]) By(fn func(tx *ringcore.Tx, from string) (iter.Seq2[string, V
 		if err != nil {
 			return nil, err
 		}
-		return s.batch(entries, after)
+		return s.batch(tx, entries, after)
 	})
 	m.state = stateOf(fn)
 	m.endpoint = streamQuery[V](s).endpoint
@@ -73,7 +73,7 @@ func keyAfter(position string) string {
 }
 
 // batch encodes as many of the entries as fit into one reply.
-func (s Stream[V]) batch(entries iter.Seq2[string, V], after string) ([]stream.Entry[json.RawMessage], error) {
+func (s Stream[V]) batch(tx *ringcore.Tx, entries iter.Seq2[string, V], after string) ([]stream.Entry[json.RawMessage], error) {
 	batch := []stream.Entry[json.RawMessage]{}
 	if entries == nil {
 		return batch, nil
@@ -84,7 +84,7 @@ func (s Stream[V]) batch(entries iter.Seq2[string, V], after string) ([]stream.E
 			return nil, ringcore.Errorf(wire.ServiceError, "the stream %q yields the key %.100q after %.100q, and keys must rise and not be empty: "+
 				`return Ascend(tx, from, "") of its map`, s.Name, key, after)
 		}
-		value, err := JSON{}.Marshal(v)
+		value, err := storingOf[V](JSON{}).reply(tx, v)
 		if err != nil {
 			return nil, ringcore.Errorf(wire.ServiceError, "encode the entry %.100q of the stream %q: %v", key, s.Name, err)
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"strings"
 	"time"
 
 	"github.com/ringcore/ringcore"
@@ -234,7 +235,7 @@ func (m Methods) TaskFailed(run Run, body []byte, failure error) []byte {
 		return nil
 	}
 	why := failure.Error()
-	why = why[:min(len(why), maxFailureText)]
+	why = strings.ToValidUTF8(why[:min(len(why), maxFailureText)], "\ufffd")
 	cmd, _ := f.failed(Failure{ID: run.ID, Attempts: run.Attempt, Error: why, Args: args, Canceled: e.Canceled}) // else the task is parked
 	return cmd
 }

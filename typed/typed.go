@@ -78,7 +78,7 @@ func (c Command[A, R]) By(fn func(tx *ringcore.Tx, args A) (R, error)) Method {
 
 // Call is the command as bytes: what Do sends, and a test hands to vnodetest.
 func (c Command[A, R]) Call(key string, args A) (ringcore.Call, error) {
-	body, err := c.withOnce(encode(c.Codec, c.Name, args))
+	body, err := c.withOnce(callBody(command, c.Codec, c.Name, args))
 	if err != nil {
 		return ringcore.Call{}, err
 	}
@@ -125,7 +125,7 @@ func (q Query[A, R]) By(fn func(tx *ringcore.Tx, args A) (R, error)) Method {
 
 // Call is the query as bytes.
 func (q Query[A, R]) Call(key string, args A) (ringcore.Call, error) {
-	body, err := encode(q.Codec, q.Name, args)
+	body, err := callBody(query, q.Codec, q.Name, args)
 	if err != nil {
 		return ringcore.Call{}, err
 	}

@@ -3,32 +3,15 @@ package typed
 import (
 	"bytes"
 	"fmt"
+	"strings"
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/internal/services/jsoncodec"
 )
 
-// storing reads and writes the stored values of one type, and keeps the fields that the type lacks.
-//
-// Decoding notices such fields. Only after it has, anywhere in the process, does a Put read the value that it
-// replaces and copy them from there. So a call needs no copy of all that it has read.
-type storing struct {
-	shape *jsoncodec.Shape
-	codec jsoncodec.Codec // nil for JSON
-}
-
-func storingOf[T any](c Codec) storing {
-	s := storing{shape: jsoncodec.ShapeOf[T]()}
-	if c == nil {
-		c = s.shape.OwnCodec(storedAs)
-	}
-	if _, plain := or(c).(JSON); !plain {
-		s.codec = c
-	}
-	return s
-}
-
-func (s storing) marshal(v any) ([]byte, error) { return or(s.codec).Marshal(v) }
+// A stored value keeps the fields that its type lacks. Decoding notices such fields. Only after it has, anywhere in the
+// process, does a Put read the value that it replaces and copy them from there. So a call needs no copy of all that it
+// has read.
 
 // location is where a value is stored: in a record, or in an entry of one of the key's maps.
 type location struct {
@@ -49,8 +32,11 @@ func (l location) load(tx *ringcore.Tx) ([]byte, bool) {
 	return r.Value, ok && !r.Deleted()
 }
 
-// warn raises a warning about the value at l.
+// warn raises a warning about the value at l, or about the call if l is zero. Without a tx it does nothing.
 func (l location) warn(tx *ringcore.Tx, kind, field, text string) {
+	if tx == nil {
+		return
+	}
 	w := ringcore.Warning{Kind: kind, Subject: field, Text: text}
 	if l.inMap {
 		w.Subject = l.mapName + " " + field
@@ -66,9 +52,10 @@ const remembered = 16
 
 // trail is what a call remembers of the values that may have unknown fields.
 type trail struct {
-	read     []sample // the first ones and the last
-	overflow bool     // there were more
-	added    []sample // the values stored since that replace nothing which the call has read
+	read     []sample           // the first ones and the last
+	overflow bool               // there were more
+	added    []sample           // the values stored since that replace nothing which the call has read
+	written  []jsoncodec.Change // all that it has stored or sent since: the first ones and the last
 }
 
 // sample is an encoded value.
@@ -80,6 +67,9 @@ type sample struct {
 
 // noteRead remembers a value that may have unknown fields.
 func (s storing) noteRead(tx *ringcore.Tx, at location, value []byte) {
+	if path := s.shape.Rounded(s.codec, value); path != "" {
+		s.warnOfChange(tx, at, "stored", jsoncodec.Loss{Path: strings.TrimPrefix(path, "."), Why: roundedAdvice})
+	}
 	t := trailOf(tx)
 	if t == nil {
 		t = new(trail)
@@ -92,6 +82,36 @@ func (s storing) noteRead(tx *ringcore.Tx, at location, value []byte) {
 	t.overflow = true
 	last := &t.read[remembered-1]
 	*last = sample{s, at, append(last.value[:0], value...)}
+}
+
+const roundedAdvice = "has a whole number that an interface reads as a rounded float64: use an integer type or json.RawMessage"
+
+// noteWritten remembers a value that is about to be stored, if a part of it may stem from one with unknown fields.
+func (s storing) noteWritten(tx *ringcore.Tx, at location, next []byte) {
+	t := trailOf(tx)
+	if t == nil || !jsoncodec.MayHaveObjects(next) {
+		return
+	}
+	change := s.change(nil, next)
+	if stored, ok := at.load(tx); ok {
+		change.Before = bytes.Clone(stored)
+	}
+	t.addWritten(change)
+}
+
+// noteSent is noteWritten for the arguments of a deferred call. tx may be nil.
+func (s storing) noteSent(tx *ringcore.Tx, args []byte) {
+	if tx != nil && trailOf(tx) != nil && jsoncodec.MayHaveObjects(args) {
+		trailOf(tx).addWritten(s.change(nil, args))
+	}
+}
+
+func (t *trail) addWritten(c jsoncodec.Change) {
+	t.written = append(t.written[:min(len(t.written), remembered-1)], c)
+}
+
+func (s storing) change(before, after []byte) jsoncodec.Change {
+	return jsoncodec.Change{Shape: s.shape, Codec: s.codec, Before: before, After: after}
 }
 
 // mayHaveRead reports whether what the vnode stores at a location may stem from a value there with unknown fields.
@@ -129,6 +149,11 @@ func (s storing) keep(tx *ringcore.Tx, at location, next []byte) []byte {
 		}
 		return next
 	}
+	return s.carry(tx, at, next, stored)
+}
+
+// carry returns the encoded value next with the unknown fields of stored, and warns of those that it cannot keep.
+func (s storing) carry(tx *ringcore.Tx, at location, next, stored []byte) []byte {
 	whole, report := s.shape.Keep(s.codec, next, stored)
 	for _, field := range report.Lost {
 		at.warn(tx, "field_lost", field, "the stored field "+field+" was lost: this program does not know it, and cannot "+
@@ -159,17 +184,30 @@ func (s storing) warnOfReplaced(tx *ringcore.Tx, at location, next []byte) {
 }
 
 // warnOfCopies is called at the end of a method. It warns if that seems to have copied or moved a value with unknown
-// fields to another key. They are not carried over: a new value that only looks like a copy would get another's data.
+// fields, or a part of one. They are not carried over: a new value that only looks like a copy would get another's data.
 func warnOfCopies(tx *ringcore.Tx) {
 	if tx == nil || trailOf(tx) == nil {
 		return
 	}
 	t := trailOf(tx)
+	moves := jsoncodec.Moves{Written: t.written}
 	for _, source := range t.read {
-		for _, field := range source.leftBehind(tx, t.added) {
-			source.at.warn(tx, "field_not_copied", field, "the value seems to have been copied or moved to another key, without its "+
-				"field "+field+", which this program does not know"+upgradeAdvice)
+		fields := source.leftBehind(tx, t.added)
+		if len(fields) == 0 && len(t.written) > 0 {
+			change := source.change(source.value, nil)
+			if now, stays := source.at.load(tx); stays {
+				change.After = now
+			}
+			fields = moves.LeftBehind(change)
 		}
+		source.at.warnOfMoved(tx, fields)
+	}
+}
+
+func (l location) warnOfMoved(tx *ringcore.Tx, fields []string) {
+	for _, field := range fields {
+		l.warn(tx, "field_not_copied", field, "the value, or a part of it, seems to have been copied or moved to another key or place, "+
+			"without the field "+field+", which this program does not know"+upgradeAdvice)
 	}
 }
 

@@ -1,5 +1,7 @@
 package vnodes
 
+import "bytes"
+
 // Memo is what one call remembers for a package that builds on Tx, as package typed does. A vnode needs none of it.
 type Memo struct {
 	Read     bool   // the call has read a record, or scanned some; entries of maps do not count
@@ -11,3 +13,16 @@ type Memo struct {
 
 // Memo returns the memo of the call.
 func (t *Tx) Memo() *Memo { return (*Memo)(&t.call().Memo) }
+
+// recordWatcher is a Memo.Value that holds a copy of the record under the call's key, as package typed does in an Update.
+type recordWatcher interface {
+	RecordWritten(value []byte, deleted bool)
+}
+
+// tellMemo reports a write to the memo's value, if that watches the record.
+func (t *Tx) tellMemo(key, value []byte, deleted bool) {
+	c := t.call()
+	if w, ok := c.Memo.Value.(recordWatcher); ok && c.Err == nil && bytes.Equal(key, c.Key) {
+		w.RecordWritten(value, deleted)
+	}
+}

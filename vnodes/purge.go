@@ -5,11 +5,14 @@ package vnodes
 // service.
 //
 // What the command writes through t or starts afterwards stays, and so does its own reply if it has an idempotency key.
-// The state of a typed.Update around it is not stored. Messages that the key has sent still arrive. So do those on their
+// The state of a typed.Update around it is not stored, and a further Update starts from the zero state.
+//
+// Messages that the key has sent still arrive. So do those on their
 // way to it, answers too: they find a key without state.
 func (t *Tx) Purge() {
 	if c := t.call(); t.writable() {
 		c.Err = c.Host.Purge()
 		c.Memo.Purges++
+		t.tellMemo(c.Key, nil, true)
 	}
 }

@@ -110,6 +110,7 @@ func (t *Tx) write(key []byte, flags RecordFlags, value []byte) {
 	}
 	c := t.call()
 	c.Err = c.Host.Write(own[:len(key):len(key)], r)
+	t.tellMemo(key, r.Value, r.Deleted())
 }
 
 // writable reports whether t belongs to a command and has not failed. It fails any other call.

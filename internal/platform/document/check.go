@@ -97,17 +97,11 @@ func (c *checker) text(token []byte) error {
 
 // number refuses a whole number that a float64 neither holds nor is printed as.
 func (c *checker) number(name string, token []byte) error {
-	const safeDigits = 15
-	digits, fraction, _ := bytes.Cut(token, []byte("."))
-	if len(digits) <= safeDigits || len(bytes.Trim(fraction, "0")) > 0 || bytes.ContainsAny(digits, "eE") {
+	read := rounded(token)
+	if read == "" {
 		return nil
 	}
-	f, _ := strconv.ParseFloat(string(digits), 64) // what is out of range differs below
-	rounded := strconv.FormatFloat(f, 'f', 0, 64)
-	if string(digits) == rounded || string(digits) == strconv.FormatFloat(f, 'f', -1, 64) {
-		return nil
-	}
-	return c.fail(token, `%s has the number %.40s, which would be read as %.40s: send it as text, in "quotes"`, subject(name), token, rounded)
+	return c.fail(token, `%s has the number %.40s, which would be read as %.40s: send it as text, in "quotes"`, subject(name), token, read)
 }
 
 // inner is the shape of the items of s.

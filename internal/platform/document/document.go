@@ -105,7 +105,7 @@ func Valid(b []byte) ([]byte, error) {
 // Exact decodes b, which [Valid] has returned, into v, a pointer to a value of s. It rejects what Check does.
 func (s *Shape) Exact(b []byte, v any) error {
 	if err := json.Unmarshal(b, v); err != nil {
-		at, cause := explain(b, err)
+		at, cause := explain(b, s.of, err)
 		return locate(b, cause, at)
 	}
 	return s.Check(b)
@@ -124,7 +124,7 @@ func locate(b []byte, err error, at int) error {
 func decode(b []byte, v any, strict bool) (at int, err error) {
 	d := json.NewDecoder(bytes.NewReader(b))
 	if err := d.Decode(v); err != nil {
-		return explain(b, err)
+		return explain(b, reflect.TypeOf(v), err)
 	}
 	end := int(d.InputOffset())
 	if rest := bytes.TrimLeft(b[end:], " \t\r\n"); len(rest) > 0 {
@@ -144,7 +144,7 @@ func decode(b []byte, v any, strict bool) (at int, err error) {
 }
 
 // explain rewords an encoding/json error for the document's author.
-func explain(b []byte, err error) (at int, cause error) {
+func explain(b []byte, into reflect.Type, err error) (at int, cause error) {
 	if err == io.EOF {
 		return -1, errors.New("it is empty, and JSON is needed")
 	}
@@ -162,7 +162,10 @@ func explain(b []byte, err error) (at int, cause error) {
 		return int(kind.Offset), fmt.Errorf("%s is %s, and must be %s", subject(kind.Field), article(kind.Value), kindName(kind.Type)+rangeOf(kind))
 	}
 	if _, ok := errors.AsType[*time.ParseError](err); ok || strings.HasPrefix(err.Error(), "Time.UnmarshalJSON") {
-		return -1, errors.New(`a time is written "2027-01-02T03:04:05Z"`)
+		err = errors.New(`a time is written "2027-01-02T03:04:05Z"`)
+	}
+	if field, at := ShapeOf(into).blame(b); field != "" {
+		return at, fmt.Errorf("%.200q is not valid: %w", field, err)
 	}
 	return -1, err
 }

@@ -2,6 +2,7 @@ package document
 
 import (
 	"bytes"
+	"cmp"
 	"strings"
 )
 
@@ -13,6 +14,8 @@ type Survey struct {
 	// Unknown is the path of the first field that the type lacks, as in items[].note; empty if there is none. Fields
 	// that look like zero values are left out, since Go programs send those unasked.
 	Unknown string
+	// Rounded is the path of the first interface that would round a whole number; "." for the whole value.
+	Rounded string
 }
 
 // The parts of a weight.
@@ -32,12 +35,16 @@ func (s *Shape) Survey(b []byte) Survey {
 	v.Weight = s.size
 	v.value(s)
 	v.Unknown = strings.TrimPrefix(v.Unknown, ".")
+	if v.rounds {
+		v.Rounded = cmp.Or(strings.TrimPrefix(v.Rounded, "."), ".")
+	}
 	return v.Survey
 }
 
 type surveyor struct {
 	cursor
 	Survey
+	rounds bool // a number was found for Rounded
 	depth  int
 	inside int // how many of the open values have a type that reads its own JSON
 }
@@ -96,6 +103,9 @@ func (v *surveyor) anything() {
 		default:
 			v.Weight += boxWeight
 			v.text(token)
+			if !v.rounds && v.inside == 0 {
+				v.rounds = rounded(token) != ""
+			}
 		}
 	}
 }
@@ -135,23 +145,27 @@ func (v *surveyor) members(s *Shape) {
 		switch value := v.skip(); {
 		case v.inside > 0:
 			v.text(value)
-		case v.Unknown == "" && !looksZero(value):
+		case v.Unknown == "" && !LooksZero(value):
 			v.Unknown = "." + strings.ToValidUTF8(string(name[:min(len(name), 64)]), "")
 		}
 	}
 }
 
-// item is value for a part of another value. It adds the part's step to the path of an unknown field.
+// item is value for a part of another value. It adds the part's step to the paths of what it finds there.
 func (v *surveyor) item(s *Shape, step, name string) {
 	found := v.Unknown != ""
+	foundNumber := v.rounds
 	v.value(s)
+	if !foundNumber && v.rounds && len(v.Rounded) < 200 {
+		v.Rounded = step + name + v.Rounded
+	}
 	if !found && v.Unknown != "" && len(v.Unknown) < 200 {
 		v.Unknown = step + name + v.Unknown
 	}
 }
 
-// looksZero reports whether value is how the zero value of some common type is written.
-func looksZero(value []byte) bool {
+// LooksZero reports whether value is how the zero value of some common type is written.
+func LooksZero(value []byte) bool {
 	c := cursor{b: value}
 	for c.peek() != 0 {
 		token := c.token()

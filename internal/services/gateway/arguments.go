@@ -78,6 +78,9 @@ func validJSON(e *vnodes.Endpoint, text []byte) ([]byte, error) {
 		return nil, nil
 	}
 	text, err := document.Valid(text)
+	if err == nil {
+		err = document.CheckDepth(text, jsoncodec.MaxDepth)
+	}
 	if err != nil {
 		return nil, badArguments(e, err)
 	}

@@ -178,7 +178,8 @@ func (p *printer) fields(v reflect.Value, depth int) {
 	}
 }
 
-// appendSet appends the fields of a struct that are not zero, also those of the structs that it embeds.
+// appendSet appends the fields of a struct that are not zero, also those of the structs that it embeds. The names
+// are part of the stored fingerprint and hold for any codec, so they are not those of document.Fields.
 func appendSet(set []namedValue, v reflect.Value) []namedValue {
 	for i := range v.NumField() {
 		value := v.Field(i)

@@ -4,5 +4,8 @@
 // pointer receivers. A [Shape] notices the fields of a stored value that its Go type lacks, and puts them back into
 // what is stored next. [Versioned] stores a version with a value, and upgrades older ones.
 //
+// A type is judged once, when its Shape is made. [Shape.Doubts] names what its codec cannot hold, and [Shape.Verify] reads
+// a value back only if its type or its text gives a reason. [Moves] finds the copies that have left unknown fields behind.
+//
 // The package starts no goroutine. Its only state is what it has learnt of Go types.
 package jsoncodec

@@ -4,7 +4,10 @@ import (
 	"bytes"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
+
+	"github.com/ringcore/ringcore/internal/platform/document"
 )
 
 // grafter adds to a new value the members of stored ones that the program does not know. It walks three trees at once:
@@ -23,12 +26,14 @@ type grafter struct {
 
 	grafts []graft
 	lost   []string
+	exact  bool // a number in next has got its stored digits back
 }
 
 // graft is a member that was added.
 type graft struct {
 	*member
-	path string
+	holder *node // the object that has it
+	path   string
 }
 
 // place is one position in the three trees.
@@ -66,7 +71,20 @@ func (g *grafter) walk(p place) {
 		}
 	case p.stored.isList() && p.known.isList() && p.next.isList():
 		g.walkList(p)
+	case p.typ == nil && p.isRounded():
+		p.next.text = p.stored.text
+		g.exact = true
 	}
+}
+
+// isRounded reports whether p is a long number that the program has read as a float64, and left as it was.
+func (p place) isRounded() bool {
+	if p.known == nil || !bytes.Equal(p.known.text, p.next.text) || !document.HasLongNumber(p.stored.text) {
+		return false
+	}
+	stored, storedErr := strconv.ParseFloat(string(p.stored.text), 64)
+	known, knownErr := strconv.ParseFloat(string(p.known.text), 64)
+	return storedErr == nil && knownErr == nil && stored == known
 }
 
 // transparent returns the struct, map or list behind t's pointers, if encoding/json itself reads it; else nil.
@@ -85,18 +103,18 @@ func (g *grafter) walkMember(p place, m *member) {
 	name := m.name
 	label := m.name
 	inner := place{stored: m.value}
-	var declared *field
+	var declared *document.Field
 	switch {
 	case p.typ == nil:
 	case p.typ.Kind() == reflect.Map:
 		inner.typ = p.typ.Elem()
 		label = "*" // the keys are data
 	case p.typ.Kind() == reflect.Struct:
-		declared = fieldNamed(p.typ, name)
+		declared = document.FieldNamed(p.typ, name)
 	}
 	if declared != nil {
-		name = declared.name
-		inner.typ = declared.typ
+		name = declared.Name
+		inner.typ = declared.Type
 	}
 	inner.path = strings.TrimPrefix(p.path+"."+label, ".")
 	inner.known = p.known.find(name).node()
@@ -105,7 +123,7 @@ func (g *grafter) walkMember(p place, m *member) {
 	case next != nil:
 		inner.next = next.value
 		g.walk(inner)
-	case declared != nil && declared.typ.Kind() == reflect.Struct && !declared.behindPointer:
+	case declared != nil && declared.Type.Kind() == reflect.Struct && !declared.Indirect:
 		// omitzero has left the struct out, judging only by the fields that the program knows.
 		inner.next = &node{text: []byte("{}")}
 		g.walk(inner)
@@ -113,7 +131,7 @@ func (g *grafter) walkMember(p place, m *member) {
 			p.next.add(m, inner.next)
 		}
 	case inner.typ == nil && inner.known == nil:
-		g.grafts = append(g.grafts, graft{p.next.add(m, m.value), inner.path})
+		g.grafts = append(g.grafts, graft{p.next.add(m, m.value), p.next, inner.path})
 	}
 }
 
@@ -122,10 +140,7 @@ func (g *grafter) walkList(p place) {
 	if len(p.known.items) > len(p.stored.items) {
 		p.known = &node{items: p.known.items[:len(p.stored.items)]} // an array that is longer here
 	}
-	inner := place{path: p.path + "[]"}
-	if p.typ != nil && (p.typ.Kind() == reflect.Slice || p.typ.Kind() == reflect.Array) {
-		inner.typ = p.typ.Elem()
-	}
+	inner := place{typ: elemOf(p.typ), path: p.path + "[]"}
 	found, allFound := findItems(p.known.items, p.next.items)
 	for i, known := range p.known.items {
 		inner.stored = p.stored.items[i]
@@ -181,7 +196,7 @@ func findItems(before, after []*node) (found []*node, all bool) {
 
 // finish returns the new value with what was added.
 func (g *grafter) finish() ([]byte, Report) {
-	if len(g.grafts) == 0 {
+	if len(g.grafts) == 0 && !g.exact {
 		return g.text, Report{Lost: g.lost}
 	}
 	if g.codec != nil || g.shape.opaque {
@@ -193,6 +208,9 @@ func (g *grafter) finish() ([]byte, Report) {
 			continue
 		}
 		report.Kept = addName(report.Kept, added.path)
+		if !document.LooksZero(added.value.text) {
+			report.Set = addName(report.Set, added.path)
+		}
 		if strings.Contains(added.path, "[]") {
 			report.AtRisk = addName(report.AtRisk, added.path)
 		}

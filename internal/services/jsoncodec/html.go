@@ -1,10 +1,60 @@
 package jsoncodec
 
-import "bytes"
+import (
+	"bytes"
+	"encoding/json"
+)
 
 // longestEscaped is the length up to which Marshal writes < > & as encoding/json does, in six bytes each. Replies are
 // compared and arguments hashed across releases, so their bytes must stay. A longer text would fit no record.
 const longestEscaped = 8 << 20
+
+// LongestStoredEscaped is the length up to which Shorten leaves a value as it is.
+const LongestStoredEscaped = 4 << 10
+
+// Shorten returns an encoded value with < > & in one byte each, so that they count as one towards the limits on what
+// is stored. Every JSON decoder reads both forms alike.
+func Shorten(c Codec, data []byte) []byte {
+	if len(data) <= LongestStoredEscaped || !isJSON(c) || !bytes.Contains(data, []byte(`\u00`)) {
+		return data
+	}
+	return unescapeHTML(bytes.Clone(data))
+}
+
+// marshalEscaped is json.Marshal, unless escaping < > & would make the text longer than longestEscaped. It escapes last,
+// so that a long text of those never takes six times its memory.
+func marshalEscaped(v any) ([]byte, error) {
+	var out collected
+	encoder := json.NewEncoder(&out)
+	encoder.SetEscapeHTML(false)
+	if err := encoder.Encode(v); err != nil {
+		return nil, err
+	}
+	text := bytes.TrimSuffix(out, []byte("\n"))
+	growth := 0
+	for _, special := range escapedRunes {
+		growth += bytes.Count(text, special) * (len(`\u0026`) - len(special))
+	}
+	if growth == 0 || len(text)+growth > longestEscaped {
+		return text, nil
+	}
+	if bytes.Contains(text, []byte(`:"\"`)) { // a field with the option "string" is escaped twice
+		return json.Marshal(v)
+	}
+	escaped := bytes.NewBuffer(make([]byte, 0, len(text)+growth))
+	json.HTMLEscape(escaped, text)
+	return escaped.Bytes(), nil
+}
+
+var escapedRunes = [][]byte{[]byte("<"), []byte(">"), []byte("&"), []byte("\u2028"), []byte("\u2029")}
+
+// collected is a writer that allocates no more than it is given.
+type collected []byte
+
+func (c *collected) Write(b []byte) (int, error) {
+	*c = append(*c, b...)
+	return len(b), nil
+}
 
 // unescapeHTML undoes, in place, the escaping of < > & in valid JSON.
 func unescapeHTML(text []byte) []byte {

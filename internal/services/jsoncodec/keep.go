@@ -11,6 +11,7 @@ import (
 // Each list has at most maxNamed.
 type Report struct {
 	Kept   []string
+	Set    []string // those of Kept that are not zero
 	AtRisk []string // those of Kept that are in items of lists
 	Lost   []string
 }
@@ -24,7 +25,8 @@ func addName(names []string, name string) []string {
 	return append(names, name)
 }
 
-// Keep returns the encoded value next, with the fields that the type lacks of the value stored, which it replaces.
+// Keep returns the encoded value next, with the fields that the type lacks of the value stored, which it replaces. A number
+// that an interface has rounded, and the program has not changed, gets its digits back.
 func (s *Shape) Keep(c Codec, next, stored []byte) ([]byte, Report) {
 	if v, ok := c.(*Versioned); ok {
 		whole, report := s.Keep(nil, v.ifCurrent(next), v.ifCurrent(stored))
@@ -34,7 +36,7 @@ func (s *Shape) Keep(c Codec, next, stored []byte) ([]byte, Report) {
 		dropped := gobtypes.Dropped(stored, next)
 		return next, Report{Lost: dropped[:min(len(dropped), maxNamed)]}
 	}
-	if sameOutline(next, stored) {
+	if sameOutline(next, stored) && !s.mayRound(stored) {
 		return next, Report{}
 	}
 	g := s.newGrafter(c, next)
@@ -47,6 +49,19 @@ func (s *Shape) Unknown(c Codec, stored []byte) (known []byte, names []string) {
 	known = s.known(c, stored)
 	_, report := s.Keep(c, known, stored)
 	return known, append(report.Kept, report.Lost...)
+}
+
+// Unread names what decoding a stored value loses: the fields that are set and that the type lacks, and a number that
+// an interface rounds.
+func (s *Shape) Unread(c Codec, stored []byte) []string {
+	_, report := s.Keep(c, s.known(c, stored), stored)
+	names := report.Set
+	for _, name := range append(report.Lost, s.Rounded(c, stored)) {
+		if name != "" {
+			names = addName(names, name)
+		}
+	}
+	return names
 }
 
 // KeepOfBoth is Keep for a value that the program has merged from two. It cannot know the rule of a field that it

@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"reflect"
 	"sync"
+
+	"github.com/ringcore/ringcore/internal/platform/document"
 )
 
 // Marshal is json.Marshal, but also calls the marshalers that have pointer receivers, such as that of a big.Int.
@@ -31,7 +33,7 @@ func marshal(v any) ([]byte, error) {
 	if w.byAddress {
 		v = addressOf(reflect.ValueOf(v))
 	}
-	text, err := json.Marshal(v)
+	text, err := marshalEscaped(v)
 	if err != nil || !w.maySkip {
 		return text, err
 	}
@@ -109,9 +111,9 @@ func (found *pointerMarshalers) addFromInside(t reflect.Type) {
 	case reflect.Array:
 		found.addFrom(t.Elem())
 	case reflect.Struct:
-		for _, f := range fieldsOf(t) {
-			if !f.behindPointer {
-				found.addFrom(f.typ)
+		for _, f := range document.Fields(t) {
+			if !f.Indirect {
+				found.addFrom(f.Type)
 			}
 		}
 	}

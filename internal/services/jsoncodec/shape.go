@@ -18,12 +18,14 @@ type Codec interface {
 	Unmarshal(data []byte, v any) error
 }
 
-// Shape is what is known of a type of stored values. It is safe for concurrent use.
+// Shape is what is known of a type of values. It is safe for concurrent use.
 type Shape struct {
 	typ     reflect.Type
 	structs bool // encoding/json reads a struct somewhere in it
 	custom  bool // it has an unmarshaler from outside the standard library
 	opaque  bool // it has such an unmarshaler that may skip members, which the decoder would not report
+
+	asJSON, asOther judgment
 
 	suspected atomic.Bool
 	own       atomic.Pointer[Codec] // see OwnCodec
@@ -33,8 +35,10 @@ type Shape struct {
 var shapes sync.Map
 
 // ShapeOf returns the shape of T.
-func ShapeOf[T any]() *Shape {
-	t := reflect.TypeFor[T]()
+func ShapeOf[T any]() *Shape { return ShapeFor(reflect.TypeFor[T]()) }
+
+// ShapeFor returns the shape of t. Its first call judges the type.
+func ShapeFor(t reflect.Type) *Shape {
 	s, ok := shapes.Load(t)
 	if !ok {
 		s, _ = shapes.LoadOrStore(t, newShape(t))
@@ -43,7 +47,7 @@ func ShapeOf[T any]() *Shape {
 }
 
 func newShape(root reflect.Type) *Shape {
-	s := &Shape{typ: root}
+	s := &Shape{typ: root, asJSON: judgeJSON(root), asOther: judgeOther(root)}
 	eachType(root, func(t reflect.Type) bool {
 		if !unmarshals(reflect.PointerTo(t)) {
 			s.structs = s.structs || t.Kind() == reflect.Struct
@@ -71,7 +75,7 @@ func mayReadObjects(t reflect.Type) bool {
 }
 
 // Unmarshal decodes a stored value into v, a pointer to a zero value of the type. suspect is false if the value is
-// known to have no field that the type lacks.
+// known to have no field that the type lacks, and no number that it rounds.
 func (s *Shape) Unmarshal(c Codec, data []byte, v any) (suspect bool, err error) {
 	if versioned, ok := c.(*Versioned); ok {
 		text, err := versioned.current(data)
@@ -99,6 +103,7 @@ func (s *Shape) Unmarshal(c Codec, data []byte, v any) (suspect bool, err error)
 		}
 		return false, err
 	}
+	suspect = suspect || s.mayRound(data)
 	if suspect && !s.suspected.Load() {
 		s.suspected.Store(true)
 	}

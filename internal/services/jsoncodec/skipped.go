@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"reflect"
 	"strconv"
+
+	"github.com/ringcore/ringcore/internal/platform/document"
 )
 
 // mendSkipped returns text, which json.Marshal has made of v, with the output of the marshalers that it has skipped.
@@ -62,9 +64,9 @@ func (m *mender) walkInside(v reflect.Value, n *node) {
 	case reflect.Pointer:
 		m.walk(v.Elem(), n)
 	case reflect.Struct:
-		for _, f := range fieldsOf(v.Type()) {
-			inner, _ := v.FieldByIndexErr(f.index) // not valid behind a nil pointer
-			m.walk(inner, n.find(f.name).node())
+		for _, f := range document.Fields(v.Type()) {
+			inner, _ := v.FieldByIndexErr(f.Index) // not valid behind a nil pointer
+			m.walk(inner, n.find(f.Name).node())
 		}
 	case reflect.Slice, reflect.Array:
 		for i := range v.Len() {

@@ -25,9 +25,7 @@ func ProblemOf(err error) *Problem {
 	if declared, text, ok := coded.Declared(); ok {
 		p = &Problem{Code: declared.Code, Status: declared.Status, Detail: text, Declared: true}
 	}
-	if len(p.Detail) > maxDetail {
-		p.Detail = strings.ToValidUTF8(p.Detail[:maxDetail], "")
-	}
+	p.Detail = strings.ToValidUTF8(p.Detail[:min(len(p.Detail), maxDetail)], "") // other text could not be stored
 	return p
 }
 

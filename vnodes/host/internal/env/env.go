@@ -120,6 +120,11 @@ func (e *Env) register(services []vnodes.Service) error {
 			svc.Contain = e.containMerges(svc)
 		}
 		e.Services[svc.ID] = svc
+		if typed, ok := svc.Proto.(interface{ DoubtfulTypes() []vnodes.Warning }); ok {
+			for _, w := range typed.DoubtfulTypes() {
+				e.Warnings.Raise(s.Name, nil, w)
+			}
+		}
 	}
 	return nil
 }

@@ -1,0 +1,315 @@
+package jsoncodec
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"reflect"
+	"strings"
+	"sync"
+	"unicode/utf8"
+)
+
+// format is what a codec has turned out to write.
+type format uint8
+
+const (
+	jsonFormat format = iota
+	gobFormat
+	otherFormat
+)
+
+const (
+	whyNotUTF8 = "has text that is not UTF-8, which JSON cannot hold: use []byte or hex for binary data, or else strings.ToValidUTF8"
+	whyRounded = "has a whole number in an interface, which would be read back as a rounded float64: use an integer type, a string or json.RawMessage"
+	whyDiffers = "would be read back as another value: check its tag, its marshaler and its codec, and that no other field has its name"
+)
+
+// maxPath is how many steps of a path are named.
+const maxPath = 16
+
+// comparer finds the worst difference between a value and what it was read back as. Nil and empty are the same to it.
+type comparer struct {
+	format   format
+	strict   bool // no code of the author has decoded the value
+	replaced bool // the encoder may have replaced bytes that are not UTF-8
+
+	path  []string
+	depth int
+	worst Loss
+}
+
+func (c *comparer) note(harm Harm, why string) {
+	if harm > c.worst.Harm {
+		c.worst = Loss{Harm: harm, Path: strings.Join(c.path[:min(len(c.path), maxPath)], ""), Why: why}
+	}
+}
+
+// differs notes a difference without a known cause. An author's codec may mean it, as when it rounds times.
+func (c *comparer) differs() {
+	if c.strict {
+		c.note(Changed, whyDiffers)
+	} else {
+		c.note(Altered, whyDiffers)
+	}
+}
+
+func (c *comparer) enter(step string) { c.path = append(c.path, step) }
+func (c *comparer) leave()            { c.path = c.path[:len(c.path)-1] }
+
+// compare looks at two values of one type.
+func (c *comparer) compare(written, read reflect.Value) {
+	if c.depth == maxDepth { // a cycle through a field that is not encoded
+		c.note(Changed, whyDiffers)
+	}
+	if c.worst.Harm >= Changed {
+		return
+	}
+	c.depth++
+	defer func() { c.depth-- }()
+	traits := traitsOf(written.Type())
+	if traits.decodes[c.format] {
+		c.compareOpaque(written, read)
+		if traits.onlyDecodes && c.format == jsonFormat {
+			c.compareLeniently(traits, written, read)
+		}
+		return
+	}
+	switch written.Kind() {
+	case reflect.Struct:
+		c.compareFields(traits, written, read)
+	case reflect.Pointer:
+		c.comparePointers(written, read)
+	case reflect.Interface:
+		c.compareDynamic(written.Elem(), read.Elem())
+	case reflect.Slice, reflect.Array:
+		c.compareItems(written, read)
+	case reflect.Map:
+		c.compareEntries(written, read)
+	case reflect.Func, reflect.Chan:
+	default:
+		isNaN := !written.Equal(written)
+		if !isNaN && !written.Equal(read) {
+			c.missing(written)
+		}
+	}
+}
+
+// missing notes a scalar or a key that was not read back.
+func (c *comparer) missing(written reflect.Value) {
+	if c.replaced && written.Kind() == reflect.String && !utf8.ValidString(written.String()) {
+		c.note(Changed, whyNotUTF8)
+	}
+	c.differs()
+}
+
+// compareOpaque looks at a type with a decoder of its own, which says what counts as the same value. It is only
+// doubted if nothing has arrived, or bytes were replaced.
+func (c *comparer) compareOpaque(written, read reflect.Value) {
+	vanished := read.IsZero() && !isEmpty(written)
+	doubted := vanished || c.replaced
+	if !doubted || !written.CanInterface() {
+		return
+	}
+	defer func() { _ = recover() }() // a marshaler need not expect a zero value
+	before, _ := Marshal(written.Interface())
+	after, _ := Marshal(read.Interface())
+	switch {
+	case bytes.Count(before, replaced) > bytes.Count(after, replaced):
+		c.note(Changed, whyNotUTF8)
+	case vanished && !bytes.Equal(before, after) && !saysZero(written):
+		c.differs()
+	}
+}
+
+// compareLeniently is compareFields for a struct whose unmarshaler may mean a difference, such as a default.
+func (c *comparer) compareLeniently(t *traits, written, read reflect.Value) {
+	strict := c.strict
+	c.strict = false
+	c.compareFields(t, written, read)
+	c.strict = strict
+}
+
+func (c *comparer) compareFields(t *traits, written, read reflect.Value) {
+	if t.saysZero && read.IsZero() && saysZero(written) { // as omitzero asks
+		return
+	}
+	for _, f := range t.fields {
+		before, after := written.Field(f.index), read.Field(f.index)
+		c.enter(f.step)
+		switch {
+		case f.exported, f.promoted && c.format != gobFormat:
+			c.compare(before, after)
+		case isEmpty(after) && !isEmpty(before):
+			c.note(Dropped, whyUnexported)
+		}
+		c.leave()
+	}
+}
+
+func (c *comparer) comparePointers(written, read reflect.Value) {
+	switch {
+	case written.IsNil():
+	case read.IsNil():
+		c.note(Altered, "points to an empty value, and is read back as nil: store a bool that says whether it is set")
+		c.compare(written.Elem(), reflect.Zero(written.Type().Elem()))
+	default:
+		c.compare(written.Elem(), read.Elem())
+	}
+}
+
+// compareDynamic looks at what two interfaces hold.
+func (c *comparer) compareDynamic(written, read reflect.Value) {
+	if !written.IsValid() {
+		return
+	}
+	if read.IsValid() && written.Type() == read.Type() {
+		c.compare(written, read)
+		return
+	}
+	if c.worst.Harm == Intact {
+		c.note(Altered, fmt.Sprintf("has the type %v in an interface, and is read back as %s: declare a concrete type", written.Type(), typeName(read)))
+	}
+	if c.format != jsonFormat {
+		return
+	}
+	text := c.compareAlone(written)
+	if ShapeOf[any]().Rounded(nil, text) != "" {
+		c.note(Changed, whyRounded)
+	}
+	if !read.IsValid() && string(text) != "null" {
+		c.differs()
+	}
+}
+
+func typeName(v reflect.Value) string {
+	if !v.IsValid() {
+		return "nil"
+	}
+	return v.Type().String()
+}
+
+// compareAlone compares a part that has no counterpart of its type with what its own JSON reads back as, and returns that JSON.
+func (c *comparer) compareAlone(written reflect.Value) []byte {
+	if !written.CanInterface() {
+		return nil
+	}
+	text, err := Marshal(written.Interface())
+	read := reflect.New(written.Type())
+	if err == nil && Unmarshal(text, read.Interface()) == nil {
+		c.compare(written, read.Elem())
+	}
+	return text
+}
+
+func (c *comparer) compareItems(written, read reflect.Value) {
+	if written.Len() != read.Len() {
+		c.differs()
+		return
+	}
+	isBytes := written.Kind() == reflect.Slice && written.Type().Elem().Kind() == reflect.Uint8
+	if isBytes && bytes.Equal(written.Bytes(), read.Bytes()) {
+		return
+	}
+	c.enter("[]")
+	defer c.leave()
+	for i := range written.Len() {
+		c.compare(written.Index(i), read.Index(i))
+	}
+}
+
+func (c *comparer) compareEntries(written, read reflect.Value) {
+	keys := written.Type().Key()
+	opaqueKeys := traitsOf(keys).decodes[c.format] // such as times, which == does not find again
+	for key, before := range written.Seq2() {
+		after := read.MapIndex(key)
+		if !after.IsValid() && !opaqueKeys {
+			c.missing(key)
+			return
+		}
+		c.enter(".*")
+		if after.IsValid() {
+			c.compare(before, after)
+		} else if c.format == jsonFormat {
+			c.compareAlone(key)
+			c.compareAlone(before)
+		}
+		c.leave()
+	}
+	if read.Len() < written.Len() {
+		c.note(Changed, "has keys that would be read back as one: give each key a text of its own")
+	}
+}
+
+func isEmpty(v reflect.Value) bool {
+	if v.Kind() == reflect.Map || v.Kind() == reflect.Slice {
+		return v.Len() == 0
+	}
+	return v.IsZero()
+}
+
+type zeroer interface{ IsZero() bool }
+
+func saysZero(v reflect.Value) bool {
+	if !v.CanInterface() {
+		return false
+	}
+	z, ok := addressOf(v).(zeroer)
+	return ok && z.IsZero()
+}
+
+// traits is what a comparer needs to know of a type.
+type traits struct {
+	decodes     [otherFormat + 1]bool // it has a decoder of its own for the format
+	onlyDecodes bool                  // it has an unmarshaler, and encoding/json writes its fields
+	saysZero    bool                  // it has a method IsZero that speaks for all its fields
+	fields      []dataField
+}
+
+// dataField is a field of a struct that should read back as it was written.
+type dataField struct {
+	index    int
+	step     string // in a path
+	exported bool
+	promoted bool // it is an embedded struct
+}
+
+// knownTraits maps a reflect.Type to its *traits.
+var knownTraits sync.Map
+
+func traitsOf(t reflect.Type) *traits {
+	known, ok := knownTraits.Load(t)
+	if !ok {
+		known, _ = knownTraits.LoadOrStore(t, newTraits(t))
+	}
+	return known.(*traits)
+}
+
+func newTraits(t reflect.Type) *traits {
+	result := new(traits)
+	if lender(t) == nil {
+		pointer := reflect.PointerTo(t)
+		result.decodes[jsonFormat] = unmarshals(pointer) || t == reflect.TypeFor[json.Number]()
+		result.decodes[gobFormat] = decodesBinary(t)
+		result.decodes[otherFormat] = unmarshals(pointer) || decodesBinary(t)
+		result.onlyDecodes = unmarshals(pointer) && !marshals(pointer)
+		result.saysZero = pointer.Implements(reflect.TypeFor[zeroer]())
+	}
+	if t.Kind() != reflect.Struct {
+		return result
+	}
+	for f := range t.Fields() {
+		isCache := !f.IsExported() && isProtobuf(t)
+		if isCache || !holdsData(f) {
+			continue
+		}
+		target := f.Type
+		if target.Kind() == reflect.Pointer {
+			target = target.Elem()
+		}
+		promoted := f.Anonymous && target.Kind() == reflect.Struct
+		result.saysZero = result.saysZero && !promoted
+		result.fields = append(result.fields, dataField{index: f.Index[0], step: "." + f.Name, exported: f.IsExported(), promoted: promoted})
+	}
+	return result
+}

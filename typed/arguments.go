@@ -1,0 +1,67 @@
+package typed
+
+import (
+	"encoding/binary"
+	"reflect"
+
+	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/services/jsoncodec"
+)
+
+// withName is a method's name and encoded arguments as they travel.
+//
+//	uvarint len, name | rest: args
+func withName(name string, args []byte) []byte {
+	head := wire.AppendBytes(make([]byte, 0, binary.MaxVarintLen32+len(name)+len(args)), []byte(name))
+	return append(head, args...)
+}
+
+// storingOfArguments returns the storing of args. A caller that declares them as any says nothing about the type that
+// the method reads, so the type of the value counts.
+func storingOfArguments[A any](c Codec, args any) storing {
+	values := storingOf[A](or(c))
+	if values.codec == nil && args != nil && values.shape.Type() == reflect.TypeFor[any]() {
+		values.shape = jsoncodec.ShapeFor(reflect.TypeOf(args))
+	}
+	return values
+}
+
+// callBody is the body of a call that is sent now, to a method of a kind. It fails if the method would get other data.
+// Only a command also fails for an unexported field, of which the nodes have warned: the other kinds write nothing.
+func callBody[A any](kind string, c Codec, name string, args A) ([]byte, error) {
+	var v any = args
+	values := storingOfArguments[A](c, v)
+	b, err := values.marshal(v)
+	if err != nil {
+		return nil, unencodable(name, err)
+	}
+	tolerated := jsoncodec.Dropped
+	if kind == command {
+		tolerated = jsoncodec.Altered
+	}
+	if loss := values.shape.VerifySent(values.codec, v, b); loss.Harm > tolerated {
+		return nil, unencodable(name, loss)
+	}
+	return withName(name, b), nil
+}
+
+// encode is the body of a call that is stored until it runs.
+func encode[A any](c Codec, name string, args A) ([]byte, error) { return encodeIn(nil, c, name, args) }
+
+// encodeIn is encode in a command. A failure is also a warning, since the handler may ignore it and commit.
+func encodeIn[A any](tx *ringcore.Tx, c Codec, name string, args A) ([]byte, error) {
+	var v any = args
+	values := storingOfArguments[A](c, v)
+	b, err := values.exact(tx, v, jsoncodec.MaxStoredDepth)
+	if err != nil {
+		location{}.warn(tx, notStored, name, "a deferred call of "+name+" was refused: "+err.Error())
+		return nil, unencodable(name, err)
+	}
+	values.noteSent(tx, b)
+	return withName(name, jsoncodec.Shorten(values.codec, b)), nil
+}
+
+func unencodable(method string, why any) error {
+	return ringcore.Errorf(ringcore.CodeBadRequest, "encode the arguments of %s: %v", method, why)
+}

@@ -1,0 +1,174 @@
+package typed
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"reflect"
+
+	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/dataplane/wire"
+)
+
+// notStored is the kind of the warning about a write that a command has made, and that was left out of its commit.
+const notStored = "not_stored"
+
+// standing says what the handler has done to the key's record while an Update has its state open.
+type standing uint8
+
+const (
+	current  standing = iota // nothing, or it has put the state itself
+	replaced                 // it has put another value
+	erased                   // it has deleted or purged the key, and may have put another value since
+)
+
+// opened is the state of a key while an Update runs.
+type opened[S any] struct {
+	state    S
+	values   storing
+	base     []byte // the state as it was loaded, or as it was when the key was erased
+	standing standing
+}
+
+// update loads the key's state, calls change, and stores the result.
+func update[S any](tx *ringcore.Tx, change func(*S) error) error {
+	memo := memoOf(tx)
+	if memo.open != nil {
+		return updateInside(tx, memo.open, change)
+	}
+	o := &opened[S]{values: storingOf[S](nil)}
+	if err := o.load(tx); err != nil {
+		return err
+	}
+	memo.open = o
+	defer func() { memo.open = nil }()
+	if err := change(&o.state); err != nil {
+		return err
+	}
+	memo.open = nil // the write that follows is this Update's own
+	if o.standing != current {
+		return o.abandon(tx)
+	}
+	return o.store(tx)
+}
+
+func (o *opened[S]) load(tx *ringcore.Tx) error {
+	var state S
+	stored, exists := tx.Get(tx.Key())
+	err := tx.Err()
+	if exists {
+		state, err = Records[S]{}.decode(tx, tx.Key(), stored)
+	} else if err == nil {
+		stored, err = o.values.marshal(state)
+	}
+	if err != nil {
+		return err
+	}
+	o.state = state
+	o.base = stored
+	o.standing = current
+	return nil
+}
+
+func (o *opened[S]) store(tx *ringcore.Tx) error {
+	next, err := o.values.encode(tx, location{key: string(tx.Key())}, o.state)
+	switch {
+	case err != nil && o.isZero() && IsNew(tx): // nothing is to be written
+	case err != nil:
+		return err
+	case !o.values.unchanged(next, o.base):
+		tx.Put(tx.Key(), next)
+	}
+	return tx.Err()
+}
+
+// abandon gives up the state, because the handler has written the record itself. It does not let a change vanish silently.
+func (o *opened[S]) abandon(tx *ringcore.Tx) error {
+	record, exists := tx.Get(tx.Key())
+	switch {
+	case o.equals(o.base), exists && o.equals(record):
+	case o.standing == replaced:
+		return Permanent(ringcore.Errorf(wire.ServiceError, "the handler has changed the %T of its Update, and has also put another value "+
+			"under its key, so one of the two would be lost: change only the state, or call another Update", o.state))
+	case !o.isZero():
+		location{}.warn(tx, notStored, o.values.shape.Type().String(), fmt.Sprintf("the handler has changed the %T of its Update after deleting "+
+			"or purging the key, and that is not stored: to begin a new state, call another Update", o.state))
+	}
+	return tx.Err()
+}
+
+func (o *opened[S]) isZero() bool { return reflect.ValueOf(&o.state).Elem().IsZero() }
+
+// equals reports whether the state is what encoded reads as. Another release may have written that, with other fields.
+func (o *opened[S]) equals(encoded []byte) bool {
+	own, err := o.values.marshal(o.state)
+	if err != nil {
+		return false
+	}
+	if bytes.Equal(own, encoded) {
+		return true
+	}
+	other, err := Records[S]{}.Parse(encoded)
+	if err != nil {
+		return false
+	}
+	again, _ := o.values.marshal(other)
+	return bytes.Equal(own, again) || reflect.DeepEqual(o.state, other) // a codec may write maps in any order
+}
+
+func (o *opened[S]) recordWritten(value []byte, deleted bool) {
+	switch {
+	case deleted:
+		o.standing = erased
+		o.base, _ = o.values.marshal(o.state) // one that does not encode counts as changed
+	case o.equals(value):
+		o.standing = current
+		o.base = value
+	case o.standing == current:
+		o.standing = replaced
+	}
+}
+
+func (o *opened[S]) pointer() (state any, isCurrent bool) { return &o.state, o.standing == current }
+
+// updateInside is update inside another, which has loaded the state and will store it.
+func updateInside[S any](tx *ringcore.Tx, outer anyOpened, change func(*S) error) error {
+	o, ok := outer.(*opened[S])
+	if !ok {
+		state, _ := outer.pointer()
+		return Permanent(ringcore.Errorf(wire.ServiceError, "an Update of a %T calls one of a %T, and a key has one state: give both the same type", state, (*S)(nil)))
+	}
+	if o.standing != current {
+		if err := o.abandon(tx); err != nil {
+			return err
+		}
+		if err := o.load(tx); err != nil {
+			return err
+		}
+	}
+	return o.try(tx, change)
+}
+
+// try calls change, and restores the state if that fails: the outer handler may go on.
+func (o *opened[S]) try(tx *ringcore.Tx, change func(*S) error) error {
+	var state any = o.state
+	before, err := o.values.marshal(state)
+	if err != nil {
+		return err
+	}
+	lost := o.values.verify(nil, location{}, state, before)
+	failure := change(&o.state)
+	if failure == nil {
+		return nil
+	}
+	if after, err := o.values.marshal(o.state); err == nil && bytes.Equal(before, after) {
+		return failure // the outer handler's pointers into the state stay valid
+	}
+	restored, err := Records[S]{}.Parse(before)
+	if err := cmp.Or(lost, err); err != nil {
+		tx.Fail(err) // neither the old state nor the new one may be stored
+		return err
+	}
+	o.state = restored
+	return failure
+}

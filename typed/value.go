@@ -1,0 +1,166 @@
+package typed
+
+import (
+	"fmt"
+	"reflect"
+
+	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/document"
+	"github.com/ringcore/ringcore/internal/services/jsoncodec"
+)
+
+// Every value is encoded by a storing, which then asks what it would read back as. What follows from a loss depends on
+// where the value goes:
+//
+//	a state, an entry                     storing.encode   the write fails
+//	an outcome, a deferred call's value   storing.exact    the write fails
+//	a caller's arguments                  callBody         the call is not sent
+//	a reply, an item                      storing.reply    status warns
+
+// Encode returns v in the codec c, which is JSON if nil. It is for packages that store an author's values inside their
+// own, as package workflow does. Like [Update], it fails if v would not read back as it is.
+//
+// replaces is the encoded value from which v was derived, or nil. The fields in it that T lacks are carried over.
+// tx takes the warnings, and may be nil.
+func Encode[T any](tx *ringcore.Tx, c Codec, v T, replaces []byte) ([]byte, error) {
+	values := storingOf[T](or(c))
+	b, err := values.exact(tx, v, jsoncodec.MaxDepth)
+	if err != nil {
+		return nil, err
+	}
+	if replaces != nil {
+		change := values.change(replaces, b)
+		moves := jsoncodec.Moves{Written: []jsoncodec.Change{change}}
+		location{}.warnOfMoved(tx, moves.LeftBehind(change))
+		b = values.carry(tx, location{}, b, replaces)
+	}
+	return jsoncodec.Shorten(values.codec, b), nil
+}
+
+// Decode reads what [Encode] has written, perhaps in another release. unread has the paths of up to eight parts of data
+// that v lacks: fields that are set and that T does not have, and numbers that an interface rounds.
+func Decode[T any](c Codec, data []byte) (v T, unread []string, err error) {
+	values := storingOf[T](or(c))
+	suspect, err := values.shape.Unmarshal(values.codec, data, &v)
+	if suspect {
+		unread = values.shape.Unread(values.codec, data)
+	}
+	return v, unread, err
+}
+
+// encodeAs is Encode for a value of the type t, which replaces none.
+func encodeAs(t reflect.Type, c Codec, v any) ([]byte, error) {
+	values := newStoring(jsoncodec.ShapeFor(t), or(c))
+	b, err := values.exact(nil, v, jsoncodec.MaxDepth)
+	return jsoncodec.Shorten(values.codec, b), err
+}
+
+// storing reads and writes the values of one type in one codec.
+type storing struct {
+	shape *jsoncodec.Shape
+	codec jsoncodec.Codec // nil for JSON
+}
+
+// storingOf returns the storing of T. If c is nil, a [Stored] T chooses the codec.
+func storingOf[T any](c Codec) storing { return newStoring(jsoncodec.ShapeOf[T](), c) }
+
+func newStoring(shape *jsoncodec.Shape, c Codec) storing {
+	s := storing{shape: shape}
+	if c == nil {
+		c = s.shape.OwnCodec(storedAs)
+	}
+	if _, plain := or(c).(JSON); !plain {
+		s.codec = c
+	}
+	return s
+}
+
+// marshal encodes v without any check.
+func (s storing) marshal(v any) ([]byte, error) { return or(s.codec).Marshal(v) }
+
+// exact encodes v, unless it would not read back or nests deeper than depth.
+func (s storing) exact(tx *ringcore.Tx, v any, depth int) ([]byte, error) {
+	b, err := s.marshal(v)
+	if err != nil {
+		return nil, err
+	}
+	if err := jsoncodec.CheckDepth(s.codec, b, depth); err != nil {
+		return nil, s.refusal(err)
+	}
+	if err := s.verify(tx, location{}, v, b); err != nil {
+		return nil, err
+	}
+	return b, nil
+}
+
+// encode returns what to store for v at a location, with the unknown fields of the value that is there.
+func (s storing) encode(tx *ringcore.Tx, at location, v any) ([]byte, error) {
+	b, err := s.marshal(v)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.checkDepth(tx, at, b); err != nil {
+		return nil, s.refusal(err)
+	}
+	if err := s.verify(tx, at, v, b); err != nil {
+		return nil, err
+	}
+	s.noteWritten(tx, at, b)
+	if s.shape.Suspected() {
+		b = s.keep(tx, at, b)
+	}
+	if len(b) > jsoncodec.LongestStoredEscaped && tx.Exact() { // replicas that merge compare bytes, also between releases
+		b = jsoncodec.Shorten(s.codec, b)
+	}
+	return b, nil
+}
+
+// checkDepth fails if next nests too deep. A value from before there was a limit may stay as deep as it is.
+func (s storing) checkDepth(tx *ringcore.Tx, at location, next []byte) error {
+	err := jsoncodec.CheckDepth(s.codec, next, jsoncodec.MaxStoredDepth)
+	if err == nil {
+		return nil
+	}
+	stored, _ := at.load(tx)
+	if _, unreadable := s.unmarshal(stored); unreadable != nil {
+		return err
+	}
+	_, text := jsoncodec.SplitVersion(stored)
+	return jsoncodec.CheckDepth(s.codec, next, max(jsoncodec.MaxStoredDepth, document.Depth(text)))
+}
+
+// verify fails if b, the encoding of v, has lost data. It warns if v only reads back in another form.
+func (s storing) verify(tx *ringcore.Tx, at location, v any, b []byte) error {
+	switch loss := s.shape.Verify(s.codec, v, b); loss.Harm {
+	case jsoncodec.Intact:
+	case jsoncodec.Altered:
+		s.warnOfChange(tx, at, "stored", loss)
+	default:
+		return s.refusal(loss)
+	}
+	return nil
+}
+
+func (s storing) refusal(why any) error {
+	return Permanent(ringcore.Errorf(wire.ServiceError, "a %.200s is not stored: %v", s.shape.Type(), why))
+}
+
+// reply encodes a reply or an item. A loss is a warning, since nothing that is stored suffers from it.
+func (s storing) reply(tx *ringcore.Tx, v any) ([]byte, error) {
+	b, err := s.marshal(v)
+	if err != nil {
+		return nil, err
+	}
+	if loss := s.shape.VerifySent(s.codec, v, b); loss.Harm > jsoncodec.Altered {
+		s.warnOfChange(tx, location{}, "returned", loss)
+	}
+	return b, nil
+}
+
+const valueChanged = "value_changed"
+
+func (s storing) warnOfChange(tx *ringcore.Tx, at location, use string, loss jsoncodec.Loss) {
+	name := s.shape.Type().String()
+	at.warn(tx, valueChanged, loss.Path+" "+name, fmt.Sprintf("in a %s %.200s, %v", use, name, loss))
+}
