@@ -9,6 +9,9 @@ type Memo struct {
 	Asked    bool   // the command is a question: its reply goes into an answer, and must be JSON
 	Purges   uint32 // how often the command has called Purge
 	Value    any    // belongs to that package; nil at first
+
+	AnyCodec bool   // the asker also reads a reply in the command's own codec
+	Cause    uint64 // tells a deferred call from the key's others, also after a restore has brought it back; else 0
 }
 
 // Memo returns the memo of the call.

@@ -66,6 +66,16 @@ func Head(method []byte, tag string) []byte {
 	return slices.Concat(method, []byte(`{"tag":`), quoted)
 }
 
+// anyCodec ends the head of an asker that also reads values in the codec of the asked method. It is white space, so an
+// older release answers with valid JSON.
+const anyCodec = " "
+
+// WithAnyCodec returns the head for such an asker.
+func WithAnyCodec(head []byte) []byte { return append(head, anyCodec...) }
+
+// TakesAnyCodec reports whether head is from WithAnyCodec.
+func TakesAnyCodec(head []byte) bool { return bytes.HasSuffix(head, []byte(anyCodec)) }
+
 // Succeeded returns the answer with a value, which must be JSON.
 func Succeeded(head, value []byte) []byte {
 	return slices.Concat(head, []byte(`,"value":`), value, []byte(`}`))

@@ -57,3 +57,22 @@ func Unwrap(body []byte) (e Envelope, task []byte) {
 	}
 	return Envelope{Canceled: canceled, Name: string(name), Head: head}, task
 }
+
+// idMarker precedes the ID of a task on its way to Tx.Start. It is never stored: the host moves the ID into the task's
+// record, where older releases find it too.
+const idMarker = "\x08\x00task-id"
+
+// WithID returns a task, with or without an envelope, whose run.ID follows from id.
+func WithID(id string, task []byte) []byte {
+	return append(wire.AppendString([]byte(idMarker), id), task...)
+}
+
+// CutID undoes WithID. If body has no ID, it returns "" and body.
+func CutID(body []byte) (string, []byte) {
+	rest, marked := bytes.CutPrefix(body, []byte(idMarker))
+	id, task, whole := wire.CutBytes(rest)
+	if !marked || !whole {
+		return "", body
+	}
+	return string(id), task
+}

@@ -39,6 +39,8 @@ type Memo struct {
 	Asked    bool
 	Purges   uint32
 	Value    any
+	AnyCodec bool
+	Cause    uint64
 }
 
 // Warning is vnodes.Warning.

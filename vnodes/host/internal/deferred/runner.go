@@ -59,6 +59,8 @@ type runner struct {
 
 	tasks  *startedTasks // nil while there are none, and after the lead is lost
 	places *places.Pool  // of the service
+
+	executions executions
 }
 
 func newRunner(d *Part, v *slot.Vnode) *runner {

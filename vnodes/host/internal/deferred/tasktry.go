@@ -57,7 +57,9 @@ func (t *taskTry) run() tasks.Outcome {
 		return t.canceled()
 	}
 	t.Try = t.r.v.BeginTry(&t.call)
-	result := t.contain(t.ctx, t.runTask)
+	result := t.contain(t.ctx, func(user vnodes.Tasker) ([]byte, error) {
+		return t.r.executions.track(t.call.Identity(), func() ([]byte, error) { return t.runTask(user) })
+	})
 	if t.r.Handlers.Witnessed() {
 		result = t.tellWitness(result)
 	}
@@ -117,6 +119,11 @@ func (t *taskTry) failed(why error) tasks.Outcome {
 	if again != nil && !t.isFinal(why) {
 		return tasks.Outcome{Task: *c, Err: why, Again: again}
 	}
+	if c.Envelope().Asked() {
+		if late := t.awaitStragglers(); late != nil {
+			return tasks.Outcome{Task: *c, Succeeded: true, Then: late.then}
+		}
+	}
 	if cmd, _ := t.otherwise(why); cmd != nil {
 		return tasks.Outcome{Task: *c, Then: cmd}
 	}
@@ -132,6 +139,9 @@ func (t *taskTry) isFinal(why error) bool {
 
 // canceled is the outcome of a task that was cancelled. One without an Else just ends.
 func (t *taskTry) canceled() tasks.Outcome {
+	if late := t.awaitStragglers(); late != nil {
+		return tasks.Outcome{Task: t.call, Succeeded: true, Then: late.then}
+	}
 	cmd, err := t.otherwise(taskcall.ErrCanceled)
 	if cmd == nil && err == nil {
 		err = t.lacking // another release may have its Else

@@ -94,6 +94,7 @@ func (x *running) runHeld() (err error) {
 	asker, cmd, asked := question.Unwrap(x.r.Call.Body)
 	x.tx.handle.Call().Deferred = true
 	tx.Memo().Asked = asked
+	tx.Memo().AnyCodec = question.TakesAnyCodec(asker.Head)
 	x.reply, err = x.v.User().Command(tx, cmd)
 	if err == nil && asked {
 		err = x.tx.answer(asker, x.reply)
@@ -192,7 +193,10 @@ func (t *txn) runDeferred(c *calls.Call) ([]byte, error) {
 		return t.v.call(func() ([]byte, error) { return nil, t.runChore(c.Body) })
 	}
 	asker, cmd, asked := c.Question()
-	t.handle.Call().Memo.Asked = asked
+	memo := &t.handle.Call().Memo
+	memo.Asked = asked
+	memo.AnyCodec = question.TakesAnyCodec(asker.Head)
+	memo.Cause = c.Cause()
 	call := contain.Call{Kind: deferredKinds[c.Kind], Body: cmd, ID: cmp.Or(c.Number, c.ID), Due: c.Time}
 	reply, err := t.contain(call, t.v.User(), func(user vnodes.Vnode, tx *vnodes.Tx, cmd []byte) ([]byte, error) { return user.Command(tx, cmd) })
 	if err == nil && asked {

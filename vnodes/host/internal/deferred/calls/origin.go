@@ -1,9 +1,12 @@
 package calls
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/hex"
+
+	"github.com/cespare/xxhash/v2"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
@@ -28,6 +31,14 @@ func originOf(c *Call) Origin {
 		return Origin{of: hidden.AppendNumbers(of, c.ID)}
 	}
 	return Origin{}
+}
+
+// Cause is vnodes.Memo.Cause for the command of c.
+func (c *Call) Cause() uint64 {
+	if c.Kind == Result && c.Name != "" {
+		return xxhash.Sum64String(c.Name)
+	}
+	return cmp.Or(c.Number, c.ID)
 }
 
 // NextName returns the Name of the next task that the command starts; empty if it has no origin.

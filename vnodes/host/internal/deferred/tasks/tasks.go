@@ -3,6 +3,7 @@ package tasks
 import (
 	"time"
 
+	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/services/question"
 	"github.com/ringcore/ringcore/internal/services/taskcall"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
@@ -11,12 +12,16 @@ import (
 
 // Start adds a task. If it has a name, it cancels the owner's task of that name.
 func Start(store calls.Store, o hidden.Owner, task []byte) error {
+	id, task := taskcall.CutID(task)
+	if id == "" || store.Tx.Capability(wire.RestoreCapability) == 0 { // an older leader would ignore it
+		id = store.Origin.NextName()
+	}
 	if e, _ := taskcall.Unwrap(task); e.Name != "" {
 		if err := Cancel(store, o, e.Name); err != nil {
 			return err
 		}
 	}
-	return store.Add(calls.Call{Lane: hidden.Tasks, Time: hidden.Time(store.Tx.Now()), Owner: o, Kind: calls.Task, Name: store.Origin.NextName(), Body: task})
+	return store.Add(calls.Call{Lane: hidden.Tasks, Time: hidden.Time(store.Tx.Now()), Owner: o, Kind: calls.Task, Name: id, Body: task})
 }
 
 // Cancel marks the owner's task of that name as cancelled, if there is one, and makes it due. Its next try then only
