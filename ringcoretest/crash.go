@@ -34,8 +34,9 @@ const (
 //   - for each other step, with its node killed just before the commit, and again just after. The node is back a second
 //     later, and every task runs twice.
 //
-// Workflows are also replayed at each turn, and a run that is held fails the test at once. The first failure ends the
-// test and names its step; go test -run repeats that subtest.
+// Workflows are also replayed at each turn, and a run that is held fails the test at once. Each turn is replayed once
+// more after the scenario, with time.Now a century ahead. The first failure ends the test and names its step; go test -run
+// repeats that subtest.
 //
 // The scenario must reset its fakes first, call through [Cluster.Client] with t.Context(), wait for the outcome, and check
 // it. It should stop no node itself. A command of a service with one replica may fail with ringcore.ErrMaybe. A scenario
@@ -111,6 +112,7 @@ func (test *crashTest) run(t *testing.T, tr trial) (went course) {
 	for _, s := range test.cfg.Services {
 		saboteur.Services = append(saboteur.Services, s.Name)
 	}
+	replays := new(lateReplays)
 	simulate(t, test.nodes, test.cfg, func(t *testing.T, c *Cluster) {
 		t.Helper()
 		c.awaitReplays()
@@ -125,7 +127,8 @@ func (test *crashTest) run(t *testing.T, tr trial) (went course) {
 			t.Logf("this run has ended without %v, so nothing was struck", tr.step)
 		}
 		went = course{steps, time.Since(began)}
-	}, saboteur.Option, withReplays)
+	}, saboteur.Option, withReplays, replays.option)
+	replays.run(t)
 	return went
 }
 

@@ -67,3 +67,60 @@ func TestCrashAtEachStepFindsAVariableInAWorkflow(t *testing.T) {
 	amounts := func() []int { return []int{int(salesInMemory.Add(500))} }
 	wantFailure(t, func() { crashCheckout(t, amounts) }, "checkout is held", "step 2", "book", "a variable")
 }
+
+// crashFlow tests a workflow that ends within three days.
+func crashFlow(t *testing.T, fn func(w *workflow.Run) error) {
+	t.Helper()
+	kept := checkout
+	kept.Keep = 7 * day
+	orders := workflow.Service("orders", kept.By(func(w *workflow.Run, _ int) (none, error) { return none{}, fn(w) }))
+	cfg := ringcore.Config{Partitions: 8, WithoutKV: true, Services: []ringcore.Service{orders}}
+	ringcoretest.CrashAtEachStep(t, 1, cfg, func(t *testing.T, c *ringcoretest.Cluster) {
+		caller := typed.Client(c.Client(client.Config{}))
+		ringcoretest.Eventually(t, "the run starts", func() error { return checkout.Start(t.Context(), caller, "o1", 0) })
+		c.Skip(3 * day)
+		if _, err := checkout.Result(t.Context(), caller, "o1"); err != nil {
+			t.Fatal(err)
+		}
+	})
+}
+
+func TestCrashAtEachStepFindsADeadlineByTimeNow(t *testing.T) {
+	fn := func(w *workflow.Run) error {
+		due := w.Now().Add(2 * day)
+		if time.Now().Before(due) {
+			return w.After(2 * day).Err()
+		}
+		return nil
+	}
+	wantFailure(t, func() { crashFlow(t, fn) }, "checkout", "step 2 (timer)", "time.Now")
+}
+
+// addNames is a step that appends to the key's state.
+func addNames(w *workflow.Run, names func() []string) error {
+	_, err := workflow.Update(w, "add", func(all *[]string) (none, error) {
+		*all = append(*all, names()...)
+		return none{}, nil
+	})
+	return err
+}
+
+func unorderedNames() []string {
+	return slices.Collect(maps.Keys(map[string]int{"a": 1, "b": 2, "c": 3, "d": 4}))
+}
+
+func TestCrashAtEachStepFindsAMapsOrderThatFeedsUpdate(t *testing.T) {
+	fn := func(w *workflow.Run) error {
+		for _, name := range unorderedNames() {
+			_ = addNames(w, func() []string { return []string{name} })
+		}
+		return nil
+	}
+	wantFailure(t, func() { crashFlow(t, fn) }, "checkout is held", "(local add)", "order of a map")
+}
+
+func TestCrashAtEachStepAllowsAMapsOrderInsideUpdate(t *testing.T) {
+	testenv.Long(t)
+	t.Parallel()
+	crashFlow(t, func(w *workflow.Run) error { return addNames(w, unorderedNames) })
+}

@@ -8,8 +8,8 @@ import (
 
 // Answer is the one outcome of a question to a command or a task: its value, or why there is none.
 //
-// It travels as JSON, whatever the codec of the method that was asked. So a command that takes an
-// Answer[json.RawMessage] can take the answer to any question.
+// It travels as JSON, whatever the codec of the method that was asked; see also [AnswerCodec]. So a command that takes
+// an Answer[json.RawMessage] can take the answer to any question.
 type Answer[R any] struct {
 	Tag     string   `json:"tag"` // as it was given with the question
 	Value   R        `json:"value,omitzero"`

@@ -19,8 +19,8 @@ const maxTag = 1 << 10
 // An error of [NewError] with a status below 500, or a [Permanent] one, is answered at once. Any other is answered after
 // the tenth try, where a message would be parked.
 //
-// answered belongs to the service of tx, has no Codec, and should be Internal. tag comes back in the [Answer], and is
-// text of at most 1 KiB.
+// answered belongs to the service of tx, has no Codec or an [AnswerCodec], and should be Internal. tag comes back in
+// the [Answer], and is text of at most 1 KiB.
 func (c Command[A, R]) Ask(tx *ringcore.Tx, key string, args A, answered Taker[Answer[R]], tag string) error {
 	head, err := answerHead(tx, answered, tag)
 	if err != nil {
@@ -49,22 +49,25 @@ func answerHead[A any](tx *ringcore.Tx, answered Taker[A], tag string) ([]byte, 
 	case len(tag) > maxTag || !utf8.ValidString(tag):
 		return nil, badQuestion("the tag %.40q is not UTF-8 of at most %d bytes: keep the data in the key's state, and pass its name", tag, maxTag)
 	}
-	method, err := answered.takeAnswers(tx.Service())
-	if err != nil {
-		return nil, err
-	}
-	return question.Head(method, tag), nil
+	return answered.takeAnswers(tx.Service(), tag)
 }
 
-// takeAnswers returns a call of c up to its arguments, if c can take the answers to the questions of a service.
-func (c Command[A, R]) takeAnswers(service string) ([]byte, error) {
+// takeAnswers returns the head of an answer, if c can take the answers to the questions of a service.
+func (c Command[A, R]) takeAnswers(service, tag string) ([]byte, error) {
 	if c.Service != service {
 		return nil, badQuestion("%s belongs to service %q, and an answer goes to the key that asks: pass a command of service %q", c.Name, c.Service, service)
 	}
-	if _, isJSON := or(c.Codec).(JSON); !isJSON {
-		return nil, badQuestion("%s has a Codec, and an answer travels as JSON: declare it without one", c.Name)
+	method, err := c.withOnce(wire.AppendString(nil, c.Name), nil)
+	if err != nil {
+		return nil, err
 	}
-	return c.withOnce(wire.AppendString(nil, c.Name), nil)
+	switch or(c.Codec).(type) {
+	case JSON:
+		return question.Head(method, tag), nil
+	case answerCodec:
+		return question.WithAnyCodec(question.Head(method, tag)), nil
+	}
+	return nil, badQuestion("%s has a Codec, and an answer travels as JSON: declare it without one, or with typed.AnswerCodec", c.Name)
 }
 
 func badQuestion(format string, args ...any) error {
@@ -72,17 +75,28 @@ func badQuestion(format string, args ...any) error {
 }
 
 // replyAsJSON converts a reply from the codec of the command f, for an answer.
-func (f *Method) replyAsJSON(reply []byte) ([]byte, error) {
+func (f *Method) replyAsJSON(tx *ringcore.Tx, reply []byte) ([]byte, error) {
 	if f.takes.isJSON {
 		return reply, nil
 	}
-	value := reflect.New(f.endpoint().Reply).Interface()
-	err := f.takes.codec.Unmarshal(reply, value)
+	sent := reflect.New(f.endpoint().Reply)
+	var value []byte
+	err := f.takes.codec.Unmarshal(reply, sent.Interface())
 	if err == nil {
-		reply, err = JSON{}.Marshal(value)
+		value, err = encodeAs(sent.Type().Elem(), nil, sent.Elem().Interface())
+		if tx.Memo().AnyCodec && !readsBackAs(value, sent.Interface()) {
+			return wrapEncoded(reply), nil
+		}
 	}
 	if err != nil {
-		return nil, Permanent(ringcore.Errorf(wire.ServiceError, "%s is undone, since its reply cannot travel as JSON in an answer: %v", f.name, err))
+		return nil, Permanent(ringcore.Errorf(wire.ServiceError, "%s is undone, since its reply cannot travel as JSON in an answer (see typed.AnswerCodec): %v", f.name, err))
 	}
-	return reply, nil
+	return value, nil
+}
+
+// readsBackAs reports whether the JSON of an answer decodes to what sent points to.
+func readsBackAs(value []byte, sent any) bool {
+	received := reflect.New(reflect.TypeOf(sent).Elem()).Interface()
+	err := JSON{}.Unmarshal(value, received)
+	return err == nil && reflect.DeepEqual(sent, received)
 }

@@ -48,7 +48,7 @@ func Permanent(err error) error { return vnodes.Permanent(err) }
 // Taker is a [Command] that takes an A, with any reply.
 type Taker[A any] interface {
 	take(service string, args A) ([]byte, error)
-	takeAnswers(service string) ([]byte, error)
+	takeAnswers(service, tag string) ([]byte, error)
 	fullName() commandName
 }
 

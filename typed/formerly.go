@@ -19,6 +19,20 @@ func (f Method) Formerly(names ...string) Method {
 	return f
 }
 
+// Same reports whether a and b are names of one of the methods, present or former.
+func (m Methods) Same(a, b string) bool {
+	for i := range m {
+		if m[i].answersTo(a) && m[i].answersTo(b) {
+			return true
+		}
+	}
+	return false
+}
+
+func (f *Method) answersTo(name string) bool {
+	return f.name == name || slices.Contains(f.formerly, name)
+}
+
 // renamed returns the method that once had a name, as it was then; nil if there is none.
 func (m Methods) renamed(kind, name string) *Method {
 	for i := range m {

@@ -90,7 +90,7 @@ func (m Methods) Command(tx *ringcore.Tx, cmd []byte) ([]byte, error) {
 		err = m.leaveFormerIndexes(tx)
 	}
 	if err == nil && tx.Memo().Asked {
-		return f.replyAsJSON(reply)
+		return f.replyAsJSON(tx, reply)
 	}
 	return reply, err
 }

@@ -47,6 +47,7 @@ type Task[A, R any] struct {
 
 	cancelName string
 	named      bool // Named was called
+	id         string
 }
 
 // Retry says how a task that fails is tried again. The pauses double from a second. The zero value is ten tries, in about
@@ -80,7 +81,7 @@ func (t Task[A, R]) By(fn func(ctx context.Context, run Run, args A) (R, error))
 		}
 		result, err := fn(ctx, run, args)
 		if err == nil && e.Asked() {
-			return answerOfTask(e.Head, result)
+			return t.answer(e.Head, result)
 		}
 		if err != nil || t.Then == nil {
 			return nil, err
@@ -111,8 +112,15 @@ func (m Methods) checkTakers(f *Method) error {
 	return nil
 }
 
-func answerOfTask(head []byte, result any) ([]byte, error) {
-	value, err := JSON{}.Marshal(result)
+// answer returns the command that brings a result to the key that has asked.
+func (t Task[A, R]) answer(head []byte, result R) ([]byte, error) {
+	value, err := Encode(nil, nil, result, nil)
+	if question.TakesAnyCodec(head) && !readsBackAs(value, &result) {
+		// The codec may have been written for the arguments alone.
+		if encoded, err := Encode(nil, t.Codec, result, nil); err == nil {
+			return question.Succeeded(head, wrapEncoded(encoded)), nil
+		}
+	}
 	if err != nil {
 		return nil, Permanent(ringcore.Errorf(wire.ServiceError, "the task has run, but its result cannot travel as JSON in an answer: %v", err))
 	}
@@ -137,6 +145,13 @@ const maxTaskName = 1 << 10
 func (t Task[A, R]) Named(name string) Task[A, R] {
 	t.cancelName = name
 	t.named = true
+	return t
+}
+
+// WithID returns the task with a run.ID that follows only from its service, its key and id. Work that is started again,
+// for example after a restore, then reaches the other system under the same idempotency key. Give other work another id.
+func (t Task[A, R]) WithID(id string) Task[A, R] {
+	t.id = id
 	return t
 }
 
@@ -168,6 +183,9 @@ func (t Task[A, R]) start(tx *ringcore.Tx, args A, head []byte) error {
 				"a task's Named and Ask need the capability %s: upgrade all members, or restart them without --hold, and see ringcore cluster capabilities", taskcall.Capability)
 		}
 		body = e.Wrap(body)
+	}
+	if t.id != "" {
+		body = taskcall.WithID(t.id, body)
 	}
 	tx.Start(body)
 	return tx.Err()

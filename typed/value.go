@@ -41,6 +41,9 @@ func Encode[T any](tx *ringcore.Tx, c Codec, v T, replaces []byte) ([]byte, erro
 // Decode reads what [Encode] has written, perhaps in another release. unread has the paths of up to eight parts of data
 // that v lacks: fields that are set and that T does not have, and numbers that an interface rounds.
 func Decode[T any](c Codec, data []byte) (v T, unread []string, err error) {
+	if answers, ok := c.(answerCodec); ok {
+		c, data = answers.unwrap(data)
+	}
 	values := storingOf[T](or(c))
 	suspect, err := values.shape.Unmarshal(values.codec, data, &v)
 	if suspect {

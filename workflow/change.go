@@ -2,7 +2,7 @@ package workflow
 
 import (
 	"fmt"
-	"maps"
+	"slices"
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/typed"
@@ -14,6 +14,9 @@ import (
 // Once no run from before the change is left, retire it in two releases. The first removes the old steps, and still
 // calls Has. The second removes that call and the Change. In a single release, the nodes that are upgraded last would
 // send new runs down the old steps.
+//
+// Only the arguments of its steps tell a retired change from one that was rolled back. So once the call of Has is gone,
+// a run is held if a step that it has taken after that call gets other arguments.
 //
 // It is the capability "SERVICE.NAME". A node that holds that at 0 keeps all runs on the old steps.
 type Change struct {
@@ -31,31 +34,51 @@ func (c Change) register(s *service) typed.Methods {
 // gets here, so that any next leader knows those steps. The answer then stays, until a Restart or until a release
 // without the change takes a step.
 func (w *Run) Has(c Change) bool {
-	w.enter()
-	if has, answered := w.header.Changes[c.Name]; answered {
-		return has
+	if w.enter() != nil {
+		return false
 	}
-	if !w.service.changes[c.Name] {
-		w.misfit("the change %q is not registered: pass it to workflow.Service(%q, …)", c.Name, w.service.name)
+	has, answered := w.header.Changes[c.Name]
+	if !answered {
+		if !w.service.changes[c.Name] {
+			w.misfit("the change %q is not registered: pass it to workflow.Service(%q, …)", c.Name, w.service.name)
+		}
+		// The answer is no step, so code without the change fits every run that has not taken it.
+		has = !w.wentPast() && w.tx.Capability(c.capability(w.service)) > 0
+		put(&w.header.Changes, c.Name, has)
 	}
-	// The answer is no step, so code without the change fits every run that has not taken it.
-	wentPast := w.taken < len(w.steps) || w.waitedHere()
-	has := !wentPast && w.tx.Capability(c.capability(w.service)) > 0
-	if w.header.Changes == nil {
-		w.header.Changes = make(map[string]bool)
+	if !slices.Contains(w.asked, c.Name) {
+		w.asked = append(w.asked, c.Name)
+		w.header.Course.noteChange(c.Name, has, w.taken)
 	}
-	w.header.Changes[c.Name] = has
 	return has
 }
 
-// forgetUnknownChanges follows each new step. A release that was rolled back has taken it without those changes, so
-// Has must find the run past them when they return.
-func (w *Run) forgetUnknownChanges() {
-	maps.DeleteFunc(w.header.Changes, func(name string, _ bool) bool { return !w.service.changes[name] })
+// wentPast reports whether an earlier turn has come further than this call has so far.
+func (w *Run) wentPast() bool {
+	undoesLater := w.header.Course.UndoFrom != nil && !w.undoing
+	return w.taken < len(w.steps) || w.behind || undoesLater || w.nextCanceledWait() != nil || w.mode == detached
 }
 
-// waitedHere reports whether a cancellation has ended a wait that lies further on, before any further step.
-func (w *Run) waitedHere() bool { return w.header.CanceledAt != nil && !w.sawCancel }
+// forgetUnaskedChanges precedes each write. A release that was rolled back goes on without those changes, so Has must
+// find the run past them when they return.
+func (w *Run) forgetUnaskedChanges() {
+	for name := range w.header.Changes {
+		if !slices.Contains(w.asked, name) {
+			delete(w.header.Changes, name)
+			delete(w.header.Course.ChangedFrom, name)
+		}
+	}
+}
+
+// unaskedChange returns a change under which s was taken, and for which this code has not called Has; "" if there is none.
+func (w *Run) unaskedChange(s *step) string {
+	for _, name := range w.header.changesOf(s) {
+		if !slices.Contains(w.asked, name) {
+			return name
+		}
+	}
+	return ""
+}
 
 // check is for "service check": it fails if this release would hold the key's run.
 func (s *service) check(tx *ringcore.Tx) error {
@@ -64,7 +87,8 @@ func (s *service) check(tx *ringcore.Tx) error {
 		return tx.Err()
 	}
 	o, _, _ := origins.Get(tx, originKey)
-	w := t.dryRun(o, loadSteps(tx))
+	w := t.newRun(o, loadSteps(tx))
+	w.mode = inspected
 	_, _ = w.execute() // a run may fail; what matters is whether it fits
 	if tx.Err() == nil && w.stopped == misfits {
 		return fmt.Errorf("its run of %s would be held: %s", o.Workflow, w.reason)

@@ -105,3 +105,27 @@ func TestChangeIsRetiredInTwoReleases(t *testing.T) {
 		}
 	})
 }
+
+func TestRollbackOverALocalStepWarns(t *testing.T) {
+	deposit := workflow.Change{Name: "deposit"}
+	debits := func(w *workflow.Run, cents int) (int, error) {
+		_, _ = workflow.Local(w, "amount", func() (int, error) { return cents, nil })
+		return readsOne(w, 0)
+	}
+	changed := func(w *workflow.Run, cents int) (int, error) {
+		if w.Has(deposit) {
+			cents /= 10
+		}
+		return debits(w, cents)
+	}
+	tell(t, 1, changed, func(t *testing.T, s story) {
+		s.awaitChange(deposit)
+		s.start("a", 1000)
+		if step := s.awaitState("a", workflow.Running, "").Steps[0]; step.Changes != "deposit" {
+			t.Errorf("the step is %+v", step)
+		}
+		s.deploy(s.Nodes(), flow.By(debits))
+		s.signal("a", 7)
+		s.wantWarning(`step 1 (local amount) under the change "deposit"`)
+	}, deposit)
+}

@@ -28,5 +28,6 @@
 // run at the end of each turn, so use [Run.Undo] to compensate. A run whose function panics, or no longer fits its
 // journal, is held: it loses nothing, and goes on when the code is right. See [Change] for changing the steps.
 //
-// The package uses only what packages ringcore and typed offer to every author. It starts no goroutine.
+// The package uses only what packages ringcore and typed offer to every author. A turn calls the function on a goroutine
+// of its own, and waits for that.
 package workflow

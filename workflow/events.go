@@ -12,7 +12,7 @@ import (
 	"github.com/ringcore/ringcore/typed"
 )
 
-// This file has the handlers of what can happen to a run, but for signals. Each is one turn.
+// This file has the handlers of what can happen to a run, but for signals and cancels. Each is one turn.
 
 // start begins a run, or joins the one that the key has. waiter is nil unless it is a child.
 func (s *service) start(tx *ringcore.Tx, o origin, waiter *parent) error {
@@ -25,10 +25,14 @@ func (s *service) start(tx *ringcore.Tx, o origin, waiter *parent) error {
 	case len(o.Args) > maxValue:
 		return refuseStart(tx, waiter, ringcore.Errorf(ringcore.CodeTooLarge, "the arguments of %s have %d bytes, over %d: store them elsewhere", d.name, len(o.Args), maxValue))
 	}
+	o.Seed = cmp.Or(o.Seed, newSeed(tx))
 	if t := s.open(tx); t != nil {
 		return t.join(d, o, waiter)
 	}
 	t := &turn{service: s, tx: tx, header: header{ID: newID(), Workflow: o.Workflow, State: Running, Started: tx.Now().UnixMicro()}}
+	t.bytesWritten = len(o.Args)
+	t.beginCourse(o.Seed)
+	tx.Cancel(resumeCommand(s.name).Name) // see remindOfSignals
 	if waiter != nil {
 		t.header.Parents = []parent{*waiter}
 		t.header.Child = true
@@ -50,6 +54,11 @@ func (t *turn) join(d *definition, o origin, waiter *parent) error {
 		return err
 	case first.Workflow != o.Workflow || !first.visibleTo(o.Caller) || !d.sameArgs(first.Args, o.Args):
 		return refuseStart(t.tx, waiter, ringcore.Errorf(ringcore.CodeConflict, "the key %q has another run, and nothing was started: each run needs a key of its own", t.tx.Key()))
+	}
+	if first.Seed != o.Seed { // else a restore has brought the same start back
+		t.warnOfJoin(waiter)
+	}
+	switch {
 	case waiter == nil && t.header.Child:
 		t.header.Child = false
 		return t.save()
@@ -66,6 +75,21 @@ func (t *turn) join(d *definition, o origin, waiter *parent) error {
 	}
 	t.header.Parents = append(t.header.Parents, *waiter)
 	return t.save()
+}
+
+// warnOfJoin warns of a start by code that most likely wanted a new run.
+func (t *turn) warnOfJoin(waiter *parent) {
+	const advice = "give each run a key of its own, for example with the date"
+	ended := t.header.State.ended()
+	switch {
+	case waiter == nil:
+		if ended && t.tx.Deferred() {
+			t.notice(doubtfulRun, "joined", "has ended, and is still kept, so a message or a timer has not started it again: %s", advice)
+		}
+	case ended, slices.ContainsFunc(t.header.Parents, waiter.sameKey):
+		t.notice(doubtfulRun, "joined", "under the key %.200q was not started again for the run %.200q of service %s, which gets the outcome of the earlier start: %s",
+			t.tx.Key(), waiter.Key, waiter.Service, advice)
+	}
 }
 
 // refuseStart tells the caller, or the step that waits.
@@ -88,6 +112,7 @@ type childStart struct {
 	Args     json.RawMessage `json:"args"`
 	Caller   string          `json:"caller,omitempty"` // the parent's, so that a child joins no run of another end user
 	Parent   parent          `json:"parent"`
+	Seed     string          `json:"seed,omitempty"`
 }
 
 func (s *service) onChild(tx *ringcore.Tx, c childStart) (none, error) {
@@ -95,90 +120,42 @@ func (s *service) onChild(tx *ringcore.Tx, c childStart) (none, error) {
 		tx.Map(earlyCancelsMap).Delete([]byte(c.Parent.Tag))
 		return none{}, tx.Err()
 	}
-	return none{}, s.start(tx, origin{Workflow: c.Workflow, Args: c.Args, Caller: c.Caller}, &c.Parent)
-}
-
-// onCancelChild cancels a run for a step that waits for it. If others wait too, or a caller has started it,
-// only that step ends.
-func (s *service) onCancelChild(tx *ringcore.Tx, p parent) (none, error) {
-	t := s.open(tx)
-	if t == nil { // the start was dropped, is parked, or waits for a release with its workflow
-		p.answer(tx, nil, typed.ProblemOf(ErrCanceled))
-		return none{}, earlyCancels.Put(tx, p.Tag, none{})
-	}
-	if !slices.Contains(t.header.Parents, p) { // the step has had its answer
-		return none{}, tx.Err()
-	}
-	if t.header.Child && len(t.header.Parents) == 1 {
-		t.header.Canceled = cmp.Or(t.header.Canceled, t.header.nextTime(tx))
-		return none{}, t.advance()
-	}
-	t.header.Parents = slices.DeleteFunc(t.header.Parents, func(other parent) bool { return other == p })
-	p.answer(tx, nil, typed.ProblemOf(ErrCanceled))
-	return none{}, t.save()
+	return none{}, s.start(tx, origin{Workflow: c.Workflow, Args: c.Args, Caller: c.Caller, Seed: c.Seed}, &c.Parent)
 }
 
 // onAnswer stores the outcome of a step. It drops one that comes after the end of its run.
 func (s *service) onAnswer(tx *ringcore.Tx, a typed.Answer[json.RawMessage]) (none, error) {
-	t := s.openRunning(tx)
+	t := s.open(tx)
 	if t == nil {
 		return none{}, tx.Err()
 	}
-	index, ours := t.header.indexOf(a.Tag)
-	if !ours {
+	at := parseTag(a.Tag)
+	if t.header.State.ended() || at.run != t.header.ID {
+		t.warnOfDropped(a.Problem)
 		return none{}, nil
 	}
-	answered := loadStep(tx, index)
-	if answered == nil || answered.done() { // a restore has set the run back, or the other key
+	answered := loadStep(tx, at.index)
+	if answered == nil || answered.done() || t.header.tag(answered) != a.Tag { // a restore has set the run back, or the other key
 		return none{}, tx.Err()
 	}
 	answered.settle(tx, t.header.nextTime(tx), a.Value, a.Problem)
-	if !slices.Contains(t.header.Waiting, index) {
+	if !slices.Contains(t.header.Waiting, at.index) {
 		return none{}, t.save()
 	}
-	if len(a.Value) > bytesPerTurn {
-		setTimer(tx, resumeCommand(s.name), 0)
-		return none{}, t.save()
-	}
+	t.bytesWritten += len(a.Value)
 	return none{}, t.advance()
 }
 
 func (s *service) onResume(tx *ringcore.Tx, _ none) (none, error) {
-	t := s.openRunning(tx)
-	if t == nil {
-		return none{}, tx.Err()
-	}
-	return none{}, t.advance()
-}
-
-func (s *service) onCancel(tx *ringcore.Tx, _ none) (none, error) {
-	t := s.open(tx)
-	switch {
+	switch t := s.open(tx); {
 	case t == nil:
-		return none{}, noRun(tx)
-	case t.header.State.ended(), t.header.State == Undoing, t.header.Canceled != 0:
-		return none{}, nil
+		s.remindOfSignals(tx)
+	case t.header.Closing:
+		return none{}, t.closeSteps()
+	case !t.header.State.ended():
+		return none{}, t.advance()
 	}
-	t.header.Canceled = t.header.nextTime(tx)
-	return none{}, t.advance()
-}
-
-func (s *service) onKill(tx *ringcore.Tx, _ none) (none, error) {
-	t := s.open(tx)
-	switch {
-	case t == nil && hasSignals(tx):
-		clearMaps(tx, signalsMap)
-		return none{}, tx.Err()
-	case t == nil:
-		return none{}, noRun(tx)
-	case t.header.State.ended():
-		return none{}, nil
-	}
-	for _, begun := range loadSteps(tx) {
-		t.cancelStep(begun)
-	}
-	t.end(Killed, nil, ErrKilled)
-	return none{}, t.save()
+	return none{}, tx.Err()
 }
 
 // overdueReminder is how often an overdue run renews its warning.
@@ -197,9 +174,12 @@ func (s *service) onOverdue(tx *ringcore.Tx, _ none) (none, error) {
 }
 
 // onForget frees the key of a run that has been kept for long enough.
-func onForget(tx *ringcore.Tx, _ none) (none, error) {
-	h, _, _ := headers.Get(tx, headerKey)
-	if h.State.ended() { // else a restore has set the run back
+func (s *service) onForget(tx *ringcore.Tx, _ none) (none, error) {
+	switch h, _, _ := headers.Get(tx, headerKey); {
+	case h.Closing:
+		setTimer(tx, resumeCommand(s.name), 0) // release 4 may have taken the last one
+		setTimer(tx, forgetCommand(s.name), time.Second)
+	case h.State.ended(): // else a restore has set the run back
 		clearMaps(tx, runMap, headerMap, stepsMap, valuesMap, signalsMap)
 	}
 	return none{}, tx.Err()

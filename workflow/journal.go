@@ -1,7 +1,6 @@
 package workflow
 
 import (
-	"bytes"
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
@@ -42,77 +41,46 @@ const (
 	failed
 )
 
-// step is an entry of the journal.
+// step is an entry of the journal. The run's course says under which changes it was taken, and whether it undoes.
 type step struct {
-	index    int
-	kind     kind
+	index int
+	target
 	progress progress
 	began    int64  // microseconds since 1970
 	ended    int64  // 0 until it has its outcome
 	due      int64  // of a timer
-	digest   uint32 // of its key and arguments, in a test for determinism; else 0
-	name     string // "service/method" for a call or a child
-	key      string // of a call or a child
+	digest   uint32 // of its arguments; 0 if release 4 has taken it
+	argsSize int    // of its encoded arguments; not stored in format 1
+	ticket   uint32 // random; tells its answer from that of a step which a restore has removed. 0 in format 1
 	value    []byte // JSON: its result or its typed.Problem; empty if that is in valuesMap
+	more     []byte // fields of later releases, which this one keeps
 
 	readBy *Run // the call that has counted the value against MaxBytes; not stored
 }
 
+// target is what a step acts on. A replay gets a step's outcome only for the same target.
+type target struct {
+	kind   kind
+	name   string // "service/method" for a call or a child
+	bucket string // of a call; not stored in format 1
+	key    string // of a call or a child
+}
+
+func (t target) method() string { return strings.TrimSpace(t.kind.String() + " " + t.name) }
+
 func (s *step) done() bool { return s.progress >= succeeded }
 
-func (s *step) String() string {
-	return fmt.Sprintf("step %d (%s)", s.index+1, describe(s.kind, s.name))
+func (s *step) String() string { return fmt.Sprintf("step %d (%s)", s.index+1, s.method()) }
+
+// cost estimates what beginning or cancelling s writes for a run under key, apart from its arguments.
+func (s *step) cost(key []byte) int {
+	return 256 + 2*(len(s.name)+len(s.bucket)+len(s.key)) + 4*len(key)
 }
 
-func describe(k kind, name string) string { return strings.TrimSpace(k.String() + " " + name) }
-
-// A step lies under its index, as a u32. Numbers are big-endian:
-//
-//	version 1 | kind | progress | began u64 | ended u64 | due u64 | digest u32 | len(name) u32 | len(key) u32 | name | key | rest: value
-const (
-	stepVersion = 1
-	stepHead    = 39
-)
-
+// stepKey is where a step lies in stepsMap, and its long value in valuesMap.
 func stepKey(index int) []byte { return binary.BigEndian.AppendUint32(nil, uint32(index)) }
 
-func (s *step) store(tx *ringcore.Tx) {
-	b := make([]byte, 0, stepHead+len(s.name)+len(s.key)+len(s.value))
-	b = append(b, stepVersion, byte(s.kind), byte(s.progress))
-	for _, t := range []int64{s.began, s.ended, s.due} {
-		b = binary.BigEndian.AppendUint64(b, uint64(t))
-	}
-	for _, n := range []uint32{s.digest, uint32(len(s.name)), uint32(len(s.key))} {
-		b = binary.BigEndian.AppendUint32(b, n)
-	}
-	b = append(b, s.name...)
-	b = append(b, s.key...)
-	tx.Map(stepsMap).Put(stepKey(s.index), append(b, s.value...))
-}
-
-// parseStep returns nil if b is no step of this version.
-func parseStep(index int, b []byte) *step {
-	if len(b) < stepHead || b[0] != stepVersion || kind(b[1]) >= kinds || progress(b[2]) > failed {
-		return nil
-	}
-	nameEnd := stepHead + uint64(binary.BigEndian.Uint32(b[31:]))
-	keyEnd := nameEnd + uint64(binary.BigEndian.Uint32(b[35:]))
-	if keyEnd > uint64(len(b)) {
-		return nil
-	}
-	return &step{
-		index:    index,
-		kind:     kind(b[1]),
-		progress: progress(b[2]),
-		began:    int64(binary.BigEndian.Uint64(b[3:])),
-		ended:    int64(binary.BigEndian.Uint64(b[11:])),
-		due:      int64(binary.BigEndian.Uint64(b[19:])),
-		digest:   binary.BigEndian.Uint32(b[27:]),
-		name:     string(b[stepHead:nameEnd]),
-		key:      string(b[nameEnd:keyEnd]),
-		value:    bytes.Clone(b[keyEnd:]),
-	}
-}
+func (s *step) store(tx *ringcore.Tx) { tx.Map(stepsMap).Put(stepKey(s.index), s.encode()) }
 
 func unreadable(index int) error {
 	return ringcore.Errorf(ringcore.CodeCorrupt, "step %d of the run's journal is missing, or a later version of Ringcore has written it", index+1)
@@ -165,18 +133,16 @@ func (s *step) settle(tx *ringcore.Tx, at int64, value json.RawMessage, problem 
 
 // outcome returns the value of a step that is done.
 func (s *step) outcome(tx *ringcore.Tx) []byte {
-	if len(s.value) > 0 {
-		return s.value
+	if len(s.value) == 0 { // a step that is done is not stored again
+		s.value, _ = tx.Map(valuesMap).Get(stepKey(s.index))
 	}
-	value, _ := tx.Map(valuesMap).Get(stepKey(s.index))
-	return value
+	return s.value
 }
 
-// mustEncode panics on a value that JSON cannot express. In a workflow's function that holds the run.
-func mustEncode(v any) json.RawMessage {
-	b, err := typed.JSON{}.Marshal(v)
-	if err != nil {
-		panic(fmt.Sprintf("a %T cannot be stored as JSON: %v", v, err))
+// problem returns the error of a step; nil unless it has failed.
+func (s *step) problem(tx *ringcore.Tx) (p *typed.Problem) {
+	if s.progress == failed && json.Unmarshal(s.outcome(tx), &p) != nil {
+		return typed.ProblemOf(unreadable(s.index))
 	}
-	return b
+	return p
 }

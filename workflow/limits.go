@@ -9,8 +9,9 @@ const (
 // Most turns are deferred commands, which may write 2 MiB. These limits keep a turn below that: it writes
 // bytesPerTurn and one more value, and then the run's result, once for itself and once for each parent.
 const (
-	maxValue     = 256 << 10 // of arguments, signals, and the results of runs and local steps
-	maxParents   = 4         // steps of other runs that wait for one run
+	maxValue     = 256 << 10      // of arguments, signals, and the results of runs and local steps
+	maxParents   = 4              // steps of other runs that wait for one run
+	maxTurn      = 2<<20 - 64<<10 // of a turn that ends with the state of an Update
 	bytesPerTurn = 128 << 10
 	stepsPerTurn = 128 // also lets the partition's other keys have their turn
 )

@@ -81,7 +81,7 @@ func config(parts ...workflow.Part) ringcore.Config {
 		<-ctx.Done()
 		return none{}, ctx.Err()
 	}
-	return ringcore.Config{Partitions: 8, Services: []ringcore.Service{
+	return ringcore.Config{Partitions: 8, WithoutKV: true, Services: []ringcore.Service{
 		typed.Service("ledger", note.By(typed.Update(onNote)), notes.By(typed.Read(onNotes))),
 		workflow.Service("flows", append(parts, number, never, double.By(onDouble), endless.By(onEndless))...),
 	}}

@@ -2,6 +2,7 @@ package workflow
 
 import (
 	"encoding/json"
+	"errors"
 	"math/rand/v2"
 	"strconv"
 	"strings"
@@ -27,7 +28,7 @@ const (
 var (
 	origins  = typed.Map[origin]{Name: runMap}
 	headers  = typed.Map[header]{Name: headerMap}
-	outcomes = typed.Map[outcome[json.RawMessage]]{Name: runMap}
+	outcomes = typed.Map[ending]{Name: runMap}
 
 	earlyCancels = typed.Map[none]{Name: earlyCancelsMap}
 )
@@ -38,10 +39,35 @@ type origin struct {
 	Args     json.RawMessage `json:"args"`
 	Latest   json.RawMessage `json:"latest,omitempty"` // the arguments of the last Restart
 	Caller   string          `json:"caller,omitempty"` // the end user who has started it
+	Seed     string          `json:"seed,omitempty"`   // its first course.Seed; the ID of the parent's step, for a child
 }
 
 // visibleTo reports whether a caller may see and steer the run. The empty one is trusted code.
 func (o *origin) visibleTo(caller string) bool { return caller == "" || caller == o.Caller }
+
+// ending is the stored outcome of a run.
+type ending struct {
+	outcome[json.RawMessage]
+	// Private says that the problem is a step's unexpected failure, whose text may quote the data of other keys.
+	Private bool `json:"private,omitzero"`
+}
+
+func endingOf(value json.RawMessage, failure error) ending {
+	e := ending{outcome: outcome[json.RawMessage]{Ended: true, Value: value, Problem: typed.ProblemOf(failure)}}
+	ofStep, fromStep := errors.AsType[*typed.Problem](failure)
+	e.Private = fromStep && !ofStep.Declared && ofStep.Status >= 500
+	return e
+}
+
+// problemFor returns the problem as a caller may see it. The empty one is trusted code.
+func (e *ending) problemFor(caller string) *typed.Problem {
+	if caller == "" || !e.Private {
+		return e.Problem
+	}
+	shown := *e.Problem
+	shown.Detail = "a step of the run has failed: an operator finds the cause under the run's key"
+	return &shown
+}
 
 // header is the state of a run beside its journal. Times count microseconds since 1970.
 type header struct {
@@ -58,14 +84,20 @@ type header struct {
 	Overdue  bool            `json:"overdue,omitzero"`
 	Held     *hold           `json:"held,omitempty"`
 
-	Canceled   int64      `json:"canceled,omitzero"`     // when that was asked for
-	CanceledAt *waitPoint `json:"canceled_at,omitempty"` // the wait that has returned ErrCanceled
+	Canceled   int64      `json:"canceled,omitzero"`     // when the last cancel was asked for
+	CanceledAt *waitPoint `json:"canceled_at,omitempty"` // the wait that it has ended
+	Cancels    int        `json:"cancels,omitzero"`      // all so far, also before a Restart
+
+	Course  course `json:"course,omitzero"`
+	Closing bool   `json:"closing,omitzero"` // it was killed, and has open steps left to cancel
 }
 
 // hold says why a run is held.
 type hold struct {
 	Since  int64  `json:"since"`
 	Reason string `json:"reason"`
+	// Known says that the course tells whether the run was undoing. It does not if release 4 has held the run.
+	Known bool `json:"known,omitzero"`
 }
 
 // waitPoint names a wait: the function had taken Taken steps, and waited for Step.
@@ -81,11 +113,13 @@ type parent struct {
 	Tag     string `json:"tag"`
 }
 
-// replaces reports whether earlier is a step of p's key from before a Restart or from a former run. Nobody waits for it.
+// replaces reports whether earlier is a step of p's key that is gone: by a Restart, with its run, or by a restore.
 func (p *parent) replaces(earlier parent) bool {
-	tagPrefix := strings.TrimRight(p.Tag, "0123456789")
-	return earlier.Service == p.Service && earlier.Key == p.Key && !strings.HasPrefix(earlier.Tag, tagPrefix)
+	now, then := parseTag(p.Tag), parseTag(earlier.Tag)
+	return p.sameKey(earlier) && (now.run != then.run || now.index == then.index)
 }
+
+func (p *parent) sameKey(other parent) bool { return other.Service == p.Service && other.Key == p.Key }
 
 func newID() string { return strconv.FormatUint(rand.Uint64(), 36) }
 
@@ -96,17 +130,25 @@ func (h *header) nextTime(tx *ringcore.Tx) int64 {
 	return h.Latest
 }
 
-// tag names a step: in its answer, and as its timer or task. It has the run's ID, so that no answer reaches a later
-// run of the same key.
-func (h *header) tag(index int) string { return h.tagPrefix() + strconv.Itoa(index) }
+// tag names a step: in its answer, and as its timer or task. It has the run's ID and the step's ticket, so that no
+// answer reaches another step in the same place.
+//
+// Ticket and index are one number. Release 4 looks the step up by the lower 32 bits, and fails on its format. So it
+// keeps an answer that it cannot take, where it would drop one with a tag of another form.
+func (h *header) tag(s *step) string {
+	return "workflow." + h.ID + "." + strconv.FormatUint(uint64(s.ticket)<<32|uint64(s.index), 10)
+}
 
-func (h *header) tagPrefix() string { return "workflow." + h.ID + "." }
+// place is where the step of a tag is, if it still exists.
+type place struct {
+	run   string // header.ID
+	index int
+}
 
-// indexOf undoes tag; false for a tag of another run.
-func (h *header) indexOf(tag string) (int, bool) {
-	digits, ours := strings.CutPrefix(tag, h.tagPrefix())
-	index, err := strconv.Atoi(digits)
-	return index, ours && err == nil
+func parseTag(tag string) place {
+	run, digits, _ := strings.Cut(strings.TrimPrefix(tag, "workflow."), ".")
+	number, _ := strconv.ParseUint(digits, 10, 64) // else no step has this tag
+	return place{run: run, index: int(uint32(number))}
 }
 
 func clearMaps(tx *ringcore.Tx, names ...string) {

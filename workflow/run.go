@@ -4,36 +4,58 @@ import (
 	"math/rand/v2"
 	"slices"
 	"time"
+
+	"github.com/ringcore/ringcore/typed"
 )
 
 // Run is a workflow's access to its steps, during one call of its function and on that goroutine.
 type Run struct {
 	*turn
+	key      string
 	origin   origin
 	steps    []*step // the journal
-	dry      bool    // it only replays, and changes nothing
-	checking bool    // a test looks for nondeterminism; see determinism.go
+	mode     mode
+	checking *checks // nil unless a test looks for nondeterminism
 
 	// How far this call has come.
-	taken        int // steps, old and new
-	begun        int // new steps
-	bytesRead    int
-	bytesWritten int
-	long         bool // it is past half of a limit
-	inLocal      bool
-	sawCancel    bool
-	undoing      bool
-	undos        []func() error
+	taken       int // steps, old and new
+	begun       int // new steps
+	bytesRead   int
+	long        bool // it is past half of a limit
+	inLocal     bool
+	behind      bool     // it has not yet come to the wait at which the last turn ended
+	asked       []string // the changes for which it has called Has
+	cancelsSeen int
+	heedsCancel bool // Canceled has returned true
+	undoing     bool
+	undoFrom    int // the steps that it had taken by then
+	undos       []func() error
+	order       order
 
 	// How it has ended.
 	stopped stop
 	waiting []int
 	reason  string
 	stack   []byte // of a panic
+	escapes escapes
+}
+
+// mode is what a call of the function is for.
+type mode uint8
+
+const (
+	live      mode = iota
+	inspected      // by "service check": it changes nothing, but warns
+	dry            // it changes nothing
+	detached       // it is dry, and has no Tx
+)
+
+func (t *turn) newRun(o origin, steps []*step) *Run {
+	return &Run{turn: t, key: string(t.tx.Key()), origin: o, steps: steps, behind: len(t.header.Waiting) > 0}
 }
 
 // Key is the key under which the run was started.
-func (w *Run) Key() string { return string(w.tx.Key()) }
+func (w *Run) Key() string { return w.key }
 
 // Caller is the end user who has started the run or its parent; empty if trusted code has.
 func (w *Run) Caller() string { return w.origin.Caller }
@@ -45,29 +67,46 @@ func (w *Run) Caller() string { return w.origin.Caller }
 // Register it before the step that it compensates, since a cancellation may end the wait for that. It must therefore
 // do no harm if that step has failed.
 func (w *Run) Undo(fn func() error) {
-	w.enter()
+	if w.enter() != nil {
+		return
+	}
 	if w.undoing {
 		w.misfit("an Undo function calls Undo")
 	}
 	w.undos = append(w.undos, fn)
 }
 
+// The names of the package's own local steps.
+const (
+	nowName  = "now"
+	randName = "rand"
+)
+
 // Now is a step that returns the cluster's time.
 func (w *Run) Now() time.Time {
-	now, _ := Local(w, "now", func() (int64, error) { return w.tx.Now().UnixMicro(), nil })
+	now, _ := Local(w, nowName, func() (int64, error) { return w.tx.Now().UnixMicro(), nil })
 	return time.UnixMicro(now).UTC()
 }
 
 // Rand is a step that returns a source of random numbers. They are not fit for secrets: draw those in a Local step.
 func (w *Run) Rand() *rand.Rand {
-	seed, _ := Local(w, "rand", func() ([2]uint64, error) { return [2]uint64{rand.Uint64(), rand.Uint64()}, nil })
+	seed, _ := Local(w, randName, func() ([2]uint64, error) { return [2]uint64{rand.Uint64(), rand.Uint64()}, nil })
 	return rand.New(rand.NewPCG(seed[0], seed[1]))
 }
 
 // Future is a step that has begun, and will have an R or an error.
 type Future[R any] struct {
-	run  *Run
-	step *step
+	run   *Run
+	step  *step       // nil if another goroutine has asked for it
+	codec typed.Codec // of its task or command
+}
+
+func newFuture[R any](w *Run, s *step, codec typed.Codec) *Future[R] {
+	if s != nil && w.mode == inspected && s.progress == succeeded { // the replay may end before it reads the outcome
+		_, unread, _ := decode[R](codec, s.outcome(w.tx))
+		w.warnOfUnread(s, unread)
+	}
+	return &Future[R]{run: w, step: s, codec: codec}
 }
 
 // Step is a Future of any type.
@@ -75,25 +114,36 @@ type Step interface{ journaled() *step }
 
 func (f *Future[R]) journaled() *step { return f.step }
 
-// Wait returns the step's outcome, as often as it is called. errors.Is works on a step's error as on that of a call.
-// If the run is cancelled meanwhile, Wait returns ErrCanceled and the step goes on.
+// Wait returns the step's outcome, as often as it is called. If the run is cancelled meanwhile, Wait returns
+// ErrCanceled and the step goes on.
+//
+// errors.Is matches a step's error with those of typed.NewError and package ringcore by code, and with others by text.
 func (f *Future[R]) Wait() (R, error) {
-	if err := f.run.await(f.step, func() { f.run.receive(f.step) }, f.step); err != nil {
+	if err := f.Err(); err != nil {
 		var zero R
 		return zero, err
 	}
-	return resultOf[R](f.run, f.step)
+	return resultOf[R](f.run, f.step, f.codec)
 }
 
 // Err is Wait for a step whose value is not needed.
 func (f *Future[R]) Err() error {
-	_, err := f.Wait()
+	w := f.run
+	if err := w.enter(); err != nil {
+		return err
+	}
+	if err := w.await(f.step, func() { w.receive(f.step) }, f.step); err != nil {
+		return err
+	}
+	_, err := w.read(f.step)
 	return err
 }
 
 // Cancel asks the step to end with ErrCanceled. A task or a child may succeed all the same, and a Call always goes on.
 func (f *Future[R]) Cancel() {
-	f.run.enter()
+	if f.run.enter() != nil {
+		return
+	}
 	f.run.cancel(f.step)
 }
 
@@ -107,7 +157,9 @@ func (w *Run) cancel(s *step) {
 // First waits until one of the steps has its outcome, and returns the one that had it first. The others go on, and a
 // signal that has not won stays unread. Its only error is ErrCanceled.
 func (w *Run) First(steps ...Step) (Step, error) {
-	w.enter()
+	if err := w.enter(); err != nil {
+		return nil, err
+	}
 	if len(steps) == 0 {
 		w.misfit("First has no steps to wait for")
 	}
@@ -115,11 +167,11 @@ func (w *Run) First(steps ...Step) (Step, error) {
 	for i, s := range steps {
 		rivals[i] = s.journaled()
 	}
-	race := w.take(step{kind: firstStep}, nil, func(*step) error { return nil })
+	race := w.take(target{kind: firstStep}, nil, func(*step) error { return nil })
 	if err := w.await(race, func() { w.decide(race, rivals) }, rivals...); err != nil {
 		return nil, err
 	}
-	winner, err := resultOf[int](w, race)
+	winner, err := resultOf[int](w, race, nil)
 	if err != nil {
 		return nil, err
 	}

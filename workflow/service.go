@@ -3,6 +3,7 @@ package workflow
 import (
 	"encoding/json"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/ringcore/ringcore"
@@ -23,13 +24,15 @@ type definition struct {
 	methods  func(*service) typed.Methods
 }
 
-// service is the code of one service. It does not change after Service has returned.
+// service is the code of one service. That does not change after Service has returned.
 type service struct {
 	name      string
 	workflows map[string]*definition
 	signals   map[string]bool
 	changes   map[string]bool
 	methods   typed.Methods
+
+	lateGoroutine atomic.Pointer[string] // a workflow to warn of; see warnOfLateGoroutine
 }
 
 // Service is typed.Service for a service with workflows. It panics on a value that is no [Part].
@@ -70,14 +73,15 @@ func (s *service) commonMethods() typed.Methods {
 		cancelChildCommand(s.name).By(s.onCancelChild),
 		resumeCommand(s.name).By(s.onResume),
 		overdueCommand(s.name).By(s.onOverdue),
-		forgetCommand(s.name).By(onForget),
+		forgetCommand(s.name).By(s.onForget),
 
 		// For operators, who do not know which workflow a key runs.
 		typed.Query[none, Status]{Service: s.name, Name: "workflow.status"}.By(onStatus),
 		typed.Command[none, none]{Service: s.name, Name: "workflow.cancel"}.By(s.onCancel),
 		killCommand(s.name).By(s.onKill),
 		typed.CoverEntry(List(s.name), headers, headerKey, onList),
-		headers.Check(s.check),
+		origins.Check(s.check),
+		typed.Capability(journalCapability),
 	}
 }
 

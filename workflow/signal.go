@@ -5,6 +5,8 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"strings"
+	"time"
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/typed"
@@ -37,19 +39,19 @@ func (g Signal[T]) Send(ctx context.Context, on typed.Caller, key string, value 
 
 // Next is a step that reads one signal. It takes the oldest unread one when it is waited for, or wins a First.
 func (g Signal[T]) Next(w *Run) *Future[T] {
-	s := w.take(step{kind: signalStep, name: g.Name}, nil, func(*step) error {
+	s := w.take(target{kind: signalStep, name: g.Name}, nil, func(*step) error {
 		if g.Service != w.service.name || !w.service.signals[g.Name] {
 			return w.service.unregistered("signal")
 		}
 		return nil
 	})
-	return &Future[T]{w, s}
+	return newFuture[T](w, s, nil)
 }
 
 func (g Signal[T]) register(s *service) typed.Methods {
 	s.signals[g.Name] = true
 	return typed.Methods{g.Command().By(func(tx *ringcore.Tx, value T) (none, error) {
-		encoded, err := typed.JSON{}.Marshal(value)
+		encoded, err := typed.Encode(tx, nil, value, nil)
 		if err != nil {
 			return none{}, err
 		}
@@ -105,6 +107,9 @@ func (s *service) signal(tx *ringcore.Tx, name string, value json.RawMessage) er
 	t := s.open(tx)
 	switch {
 	case t == nil:
+		if !hasSignals(tx) {
+			setTimer(tx, resumeCommand(s.name), signalPatience)
+		}
 		return storeSignal(tx, name, tx.Now().UnixMicro(), value)
 	case t.header.State.ended():
 		return typed.Permanent(ringcore.Errorf(ringcore.CodeConflict, "the run %q has ended, and reads no more signals", tx.Key()))
@@ -112,6 +117,7 @@ func (s *service) signal(tx *ringcore.Tx, name string, value json.RawMessage) er
 	if err := storeSignal(tx, name, t.header.nextTime(tx), value); err != nil {
 		return err
 	}
+	t.bytesWritten += len(value)
 	return t.advance()
 }
 
@@ -125,6 +131,34 @@ func (w *Run) receive(s *step) {
 		w.beforeWrite()
 		w.tx.Map(signalsMap).Delete([]byte(key))
 		w.spend(unread.Value, s)
+		w.bytesWritten += s.cost(w.tx.Key())
+		if early := timeOf(w.header.Started).Sub(timeOf(unread.At)); early >= signalPatience {
+			w.notice(straySignal, s.name+" old", "has read a signal %q that was sent %v before its start, perhaps to an earlier run: use each key once", s.name, early.Round(time.Hour))
+		}
 		s.settle(w.tx, unread.At, unread.Value, nil)
+	}
+}
+
+// signalPatience is how long a signal may wait for its run to start before status warns.
+const signalPatience = 24 * time.Hour
+
+// unreadCounts returns how many unread signals the key has of each name.
+func unreadCounts(tx *ringcore.Tx) (counts map[string]int) {
+	for key := range tx.Map(signalsMap).Ascend(nil, nil) {
+		if counts == nil {
+			counts = make(map[string]int)
+		}
+		name, _, _ := strings.Cut(string(key), "\x00")
+		counts[name]++
+	}
+	return counts
+}
+
+// remindOfSignals warns, once a day, of the signals of a key without a run.
+func (s *service) remindOfSignals(tx *ringcore.Tx) {
+	for name := range unreadCounts(tx) {
+		text := fmt.Sprintf("a signal %q is waiting, and no run has started under its key for a day: start one, or remove the signal with ringcore workflow kill", name)
+		tx.Warn(ringcore.Warning{Kind: straySignal, Subject: name, Text: text})
+		setTimer(tx, resumeCommand(s.name), signalPatience)
 	}
 }

@@ -1,10 +1,10 @@
 package workflow
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/ringcore/ringcore"
@@ -40,6 +40,9 @@ type Status struct {
 	Problem  *typed.Problem `json:"problem,omitempty"` // with which it has ended
 	Reason   string         `json:"reason,omitempty"`  // why it is held
 	Steps    []StepStatus   `json:"steps,omitempty"`
+
+	Cancels int            `json:"cancels,omitzero"` // how many it has accepted. If it is running or completed, it has gone on after them
+	Unread  map[string]int `json:"unread,omitempty"` // how many signals of each name it has not read
 }
 
 // StepStatus describes a step of a run.
@@ -53,7 +56,9 @@ type StepStatus struct {
 	Ended   time.Time `json:"ended,omitzero"`
 	Error   string    `json:"error,omitempty"` // its first 300 characters
 
-	Canceled bool `json:"canceled,omitzero"` // the error is ErrCanceled
+	Canceled bool   `json:"canceled,omitzero"` // the error is ErrCanceled
+	Undoes   bool   `json:"undoes,omitzero"`   // an Undo function has taken it
+	Changes  string `json:"changes,omitempty"` // the names of those under which it was taken, with commas between
 }
 
 // Filter selects runs. An empty field selects all.
@@ -62,7 +67,7 @@ type Filter struct {
 	State    State  `json:"state,omitempty"`
 }
 
-// List is the coverage query for the runs of a service, without their steps and problems.
+// List is the coverage query for the runs of a service, without their steps, signals and problems.
 func List(service string) typed.Cover[Filter, Status] {
 	return typed.Cover[Filter, Status]{Service: service, Name: "workflow.list"}
 }
@@ -77,6 +82,10 @@ func onList(f Filter, _ string, h header) (Status, bool, error) {
 
 func (h *header) status() Status {
 	status := Status{Workflow: h.Workflow, State: h.State, Started: timeOf(h.Started), Ended: timeOf(h.Ended), Overdue: h.Overdue}
+	status.Cancels = h.Cancels
+	if h.Canceled != 0 { // release 4 does not count
+		status.Cancels = max(h.Cancels, 1)
+	}
 	if h.Held != nil {
 		status.Reason = h.Held.Reason
 	}
@@ -90,11 +99,13 @@ func onStatus(tx *ringcore.Tx, _ none) (Status, error) {
 	}
 	ended, _, _ := outcomes.Get(tx, outcomeKey)
 	status := h.status()
-	status.Problem = ended.Problem
+	status.Problem = ended.problemFor(tx.Caller())
 	if tx.Caller() != "" { // reason and steps have the keys and errors of other systems
 		status.Reason = ""
 		return status, tx.Err()
 	}
+	h.adoptCourse()
+	status.Unread = unreadCounts(tx)
 	for _, s := range loadSteps(tx) {
 		status.Steps = append(status.Steps, s.status(tx, &h))
 	}
@@ -105,10 +116,10 @@ func (s *step) status(tx *ringcore.Tx, h *header) StepStatus {
 	status := StepStatus{
 		Kind: s.kind.String(), Name: s.name, Key: s.key, Awaited: slices.Contains(h.Waiting, s.index),
 		Began: timeOf(s.began), Due: timeOf(s.due), Ended: timeOf(s.ended),
+		Undoes: h.Course.undoes(s), Changes: strings.Join(h.changesOf(s), ","),
 	}
-	var problem typed.Problem
-	if s.progress == failed && json.Unmarshal(s.outcome(tx), &problem) == nil {
-		status.Canceled = errors.Is(&problem, ErrCanceled)
+	if problem := s.problem(tx); problem != nil {
+		status.Canceled = errors.Is(problem, ErrCanceled)
 		status.Error = fmt.Sprintf("%.300s", problem.Error())
 	}
 	return status

@@ -1,6 +1,7 @@
 package workflow
 
 import (
+	"bytes"
 	"time"
 
 	"github.com/ringcore/ringcore"
@@ -8,28 +9,39 @@ import (
 )
 
 // Do is a step that runs a task of the workflow's service, with the task's own timeout and retries. The task has no
-// Then and no Else. It runs at least once: give run.ID to the other system as an idempotency key.
+// Then and no Else. It runs at least once: give run.ID to the other system as an idempotency key. That ID follows
+// from the run and the step's place in it, so a step that is taken again after a restore has the same one.
 func Do[A, R any](w *Run, task typed.Task[A, R], args A) *Future[R] {
-	s := w.take(step{kind: taskStep, name: task.Name}, args, func(s *step) error {
+	s := w.take(target{kind: taskStep, name: task.Name}, argumentsOf(task.Codec, args), func(s *step) error {
 		if !task.In(w.service.methods) {
 			return w.service.unregistered("task")
 		}
-		tag := w.header.tag(s.index)
-		return task.Named(tag).Ask(w.tx, args, answerCommand[R](w.service.name), tag)
+		tag := w.header.tag(s)
+		return task.Named(tag).WithID(w.idOf(s)).Ask(w.tx, args, answerTaker[R](w, task.Codec), tag)
 	})
-	return &Future[R]{w, s}
+	return newFuture[R](w, s, task.Codec)
 }
 
 // Call is a step that runs a command of any key, exactly once. An error means that the command has done nothing.
 func Call[A, R any](w *Run, command typed.Command[A, R], key string, args A) *Future[R] {
-	s := w.take(step{kind: callStep, name: command.Service + "/" + command.Name, key: key}, args, func(s *step) error {
+	to := target{kind: callStep, name: command.Service + "/" + command.Name, bucket: command.Bucket, key: key}
+	s := w.take(to, argumentsOf(command.Codec, args), func(s *step) error {
 		if key == "" {
 			w.settle(s, nil, errNoKey)
 			return nil
 		}
-		return command.Ask(w.tx, key, args, answerCommand[R](w.service.name), w.header.tag(s.index))
+		return command.Ask(w.tx, key, args, answerTaker[R](w, command.Codec), w.header.tag(s))
 	})
-	return &Future[R]{w, s}
+	return newFuture[R](w, s, command.Codec)
+}
+
+// answerTaker is the answerCommand for a method with a codec.
+func answerTaker[R any](w *Run, codec typed.Codec) typed.Taker[typed.Answer[R]] {
+	taker := answerCommand[R](w.service.name)
+	if codec != nil && w.header.Course.Format >= format2 {
+		taker.Codec = typed.AnswerCodec(codec)
+	}
+	return taker
 }
 
 // Keys often come from a run's arguments. So a bad one fails its step, where a mistake in the code would hold the run.
@@ -39,9 +51,9 @@ var (
 )
 
 // Child is a step that runs another workflow, of any service. Like Start, it joins a run that the key has with the
-// same arguments.
+// same arguments. If that has ended, the step gets its old outcome, and the cluster's status warns.
 func Child[A, R any](w *Run, child Workflow[A, R], key string, args A) *Future[R] {
-	s := w.take(step{kind: childStep, name: child.Service + "/" + child.Name, key: key}, args, func(s *step) error {
+	s := w.take(target{kind: childStep, name: child.Service + "/" + child.Name, key: key}, argumentsOf(nil, args), func(s *step) error {
 		switch {
 		case child.Service == w.service.name && w.service.workflows[child.Name] == nil:
 			return w.service.unregistered("workflow")
@@ -50,55 +62,107 @@ func Child[A, R any](w *Run, child Workflow[A, R], key string, args A) *Future[R
 		case key == w.Key() && child.Service == w.service.name:
 			w.settle(s, nil, errOwnKey)
 		default:
-			return childCommand(child.Service).Send(w.tx, key, childStart{Workflow: child.Name, Args: mustEncode(args), Caller: w.Caller(), Parent: w.asParent(s)})
+			start := childStart{Workflow: child.Name, Args: storable(w, args, nil), Caller: w.Caller(), Parent: w.asParent(s)}
+			if w.tx.Capability(journalCapability) > 0 { // release 4 would warn of an unknown argument
+				start.Seed = w.idOf(s)
+			}
+			return childCommand(child.Service).Send(w.tx, key, start)
 		}
 		return nil
 	})
-	return &Future[R]{w, s}
+	return newFuture[R](w, s, nil)
 }
 
 // After is a step that ends when d has passed.
 func (w *Run) After(d time.Duration) *Future[struct{}] {
-	s := w.take(step{kind: timerStep}, d, func(s *step) error {
+	s := w.take(target{kind: timerStep}, argumentsOf(nil, d), func(s *step) error {
 		due := w.tx.Now().Add(d)
 		s.due = due.UnixMicro()
-		tag := w.header.tag(s.index)
+		tag := w.header.tag(s)
 		return answerCommand[none](w.service.name).At(w.tx, tag, due, typed.Answer[none]{Tag: tag})
 	})
-	return &Future[none]{w, s}
+	return newFuture[none](w, s, nil)
 }
 
 // Local is a step that calls fn now, and commits its outcome with this turn. Later turns get that outcome without
 // calling it, so fn need not be deterministic, and must pass on what it finds only as its result. It must be quick, and
 // change nothing outside: if the turn does not commit, it is called again.
 func Local[R any](w *Run, name string, fn func() (R, error)) (R, error) {
-	s := w.take(step{kind: localStep, name: name}, nil, func(s *step) error {
+	s := w.take(target{kind: localStep, name: name}, nil, func(s *step) error {
 		w.inLocal = true
 		value, err := fn()
 		w.inLocal = false
-		w.enter()
-		encoded := mustEncode(value)
+		w.checkNotStopped()
+		if err != nil {
+			w.settle(s, nil, err)
+			return nil
+		}
+		encoded := storable(w, value, nil)
 		w.spend(encoded, s)
-		w.settle(s, encoded, err)
+		w.settle(s, encoded, nil)
 		return nil
 	})
-	return resultOf[R](w, s)
+	if s == nil {
+		var zero R
+		return zero, errOtherGoroutine
+	}
+	return resultOf[R](w, s, nil)
 }
 
 // Update is a Local step that reads and changes the state of the run's key, as typed.Update does. Queries of the
 // service see that state, and it stays when the run is no longer kept.
 func Update[S, R any](w *Run, name string, fn func(state *S) (R, error)) (R, error) {
 	var failure error
+	var valueSize int
 	update := typed.Update(func(_ *ringcore.Tx, state *S, _ none) (value R, _ error) {
 		value, failure = fn(state)
-		w.checkSize(mustEncode(value), name) // before the state is stored, since holding the run does not undo that
-		return value, failure
+		if failure != nil {
+			return value, failure
+		}
+		// Whatever can hold the run comes before the state is stored, since holding does not undo that.
+		w.checkNotStopped()
+		encoded := storable(w, value, nil)
+		w.checkSize(encoded, name)
+		valueSize = len(encoded)
+		return value, nil
 	})
-	return Local(w, name, func() (R, error) {
+	value, err := Local(w, name, func() (R, error) {
+		before, existed := w.tx.Get(w.tx.Key())
 		value, err := update(w.tx, none{})
 		if err != nil && failure == nil {
 			w.misfit("local step %d (%s) cannot use the key's state: %v", w.taken, name, err)
 		}
+		w.spendState(before, existed, valueSize)
+		if w.checking != nil {
+			w.noteEffect(before, effectOf(fn))
+		}
 		return value, err
 	})
+	if w.checking != nil && err != errOtherGoroutine {
+		w.compareEffect(effectOf(fn))
+	}
+	return value, err
+}
+
+// spendState counts the state that an Update has just written. If the turn has no room for it, the write is taken back.
+func (w *Run) spendState(before []byte, existed bool, valueSize int) {
+	key := w.tx.Key()
+	after, _ := w.tx.Get(key)
+	if bytes.Equal(before, after) {
+		return
+	}
+	size := len(after) + valueSize
+	if w.bytesWritten+size <= maxTurn || !w.tx.Deferred() {
+		w.bytesWritten += len(after)
+		return
+	}
+	if existed {
+		w.tx.Put(key, before)
+	} else {
+		w.tx.Delete(key)
+	}
+	if w.bytesWritten > 0 {
+		w.interrupt(yields)
+	}
+	w.misfit("local step %d would write %d bytes with the key's state, and a turn may write %d: keep the data under several keys", w.taken, size, maxTurn)
 }

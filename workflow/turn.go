@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -17,6 +18,8 @@ type turn struct {
 	service *service
 	tx      *ringcore.Tx
 	header  header
+
+	bytesWritten int // roughly
 }
 
 // open returns the turn of the key's run; nil if it has none, or tx has failed.
@@ -25,6 +28,7 @@ func (s *service) open(tx *ringcore.Tx) *turn {
 	if !found {
 		return nil
 	}
+	h.adoptCourse()
 	return &turn{service: s, tx: tx, header: h}
 }
 
@@ -50,18 +54,25 @@ func (t *turn) advance() error {
 }
 
 func (t *turn) advanceFrom(o origin, steps []*step) error {
-	w := &Run{turn: t, origin: o, steps: steps, checking: t.tx.Capability(replayChecks) > 0}
+	w := t.newRun(o, steps)
+	if t.tx.Capability(replayChecks) > 0 {
+		w.checking = new(checks)
+	}
 	value, failure := w.execute()
 	if err := t.tx.Err(); err != nil {
 		return err
 	}
-	if w.checking && w.stopped != misfits {
+	if w.checking != nil && w.stopped != misfits {
 		w.checkDeterminism(value, failure)
 	}
 	if w.long {
 		t.warn("run_long", 24*time.Hour, "has used over half of its journal, and fails when that is full: use Restart or child workflows")
 	}
-	t.header.Waiting = w.waiting
+	w.warnOfIgnoredCancel(failure)
+	t.warnOfLateGoroutine()
+	if !w.behind { // else the run is still at its old wait
+		t.header.Waiting = w.waiting
+	}
 	if w.stopped == misfits {
 		t.hold(w.reason, w.stack)
 		return t.save()
@@ -69,6 +80,7 @@ func (t *turn) advanceFrom(o origin, steps []*step) error {
 	t.header.Held = nil
 	t.header.State = Running
 	if w.undoing {
+		w.noteUndoing()
 		t.header.State = Undoing
 	}
 	switch w.stopped {
@@ -88,8 +100,9 @@ const (
 
 // hold keeps a run until other code can go on with it.
 func (t *turn) hold(reason string, stack []byte) {
+	reason = strings.ToValidUTF8(fmt.Sprintf("%.4000s", reason), "?")
 	if t.header.Held == nil {
-		t.header.Held = &hold{Since: t.tx.Now().UnixMicro()}
+		t.header.Held = &hold{Since: t.tx.Now().UnixMicro(), Known: true}
 		if stack != nil {
 			t.tx.Logger().Warn("a workflow has panicked", "err", reason, "stack", string(stack))
 		}
@@ -102,29 +115,23 @@ func (t *turn) hold(reason string, stack []byte) {
 	setTimer(t.tx, resumeCommand(t.service.name), pause)
 }
 
-// timerSlack is how late the timer may be that repeats a warning.
-const timerSlack = 15 * time.Second
-
-// warn shows a warning until it is due again.
-func (t *turn) warn(kind string, again time.Duration, text string) {
-	text = fmt.Sprintf("a run of %s %s", t.header.Workflow, text)
-	t.tx.Warn(ringcore.Warning{Kind: kind, Subject: t.header.Workflow, Text: text, Lasts: again + timerSlack})
-}
-
 // conclude acts on what the function has returned. Tasks, calls and children that it has not waited for go on.
 func (t *turn) conclude(w *Run, value json.RawMessage, failure error) {
-	for _, s := range w.steps {
-		if s.kind != taskStep && s.kind != childStep {
-			t.cancelStep(s)
-		}
+	t.cancelSteps(w.steps, timerStep, signalStep, firstStep)
+	if t.full() {
+		setTimer(t.tx, resumeCommand(t.service.name), 0)
+		return
 	}
-	again, restarts := errors.AsType[*restart](failure)
+	_, restarts := errors.AsType[*restart](failure)
+	if restarts || failure == nil {
+		w.warnOfUnreadFailures()
+	}
 	switch {
 	case restarts:
-		t.restart(w.origin, again.args)
+		t.restart(w.origin, value)
 	case failure == nil:
 		t.end(Completed, value, nil)
-	case t.header.Canceled != 0 && errors.Is(failure, ErrCanceled):
+	case w.cancelsSeen > 0 && errors.Is(failure, ErrCanceled):
 		t.end(Canceled, nil, failure)
 	default:
 		t.end(Failed, nil, failure)
@@ -137,6 +144,8 @@ func (t *turn) restart(o origin, args json.RawMessage) {
 	clearMaps(t.tx, stepsMap, valuesMap)
 	t.header.ID = newID()
 	t.header.Changes = nil
+	t.header.Waiting = nil
+	t.beginCourse(derive(t.header.Course.Seed, "restart"))
 	if t.header.CanceledAt != nil { // one that no wait has returned yet is for the next call
 		t.header.Canceled = 0
 		t.header.CanceledAt = nil
@@ -146,10 +155,13 @@ func (t *turn) restart(o origin, args json.RawMessage) {
 
 // end stores the run's outcome, and tells its parents.
 func (t *turn) end(state State, value json.RawMessage, failure error) {
-	problem := typed.ProblemOf(failure)
-	t.tx.Fail(outcomes.Put(t.tx, outcomeKey, outcome[json.RawMessage]{Ended: true, Value: value, Problem: problem}))
+	ended := endingOf(value, failure)
+	t.tx.Fail(outcomes.Put(t.tx, outcomeKey, ended))
 	for _, p := range t.header.Parents {
-		p.answer(t.tx, value, problem)
+		p.answer(t.tx, value, ended.Problem)
+	}
+	for name := range unreadCounts(t.tx) {
+		t.notice(straySignal, name, "has ended without reading a signal %q, whose sender was told that it is stored", name)
 	}
 	t.header.State = state
 	t.header.Ended = t.header.nextTime(t.tx)
@@ -167,7 +179,23 @@ func (t *turn) end(state State, value json.RawMessage, failure error) {
 
 // settle gives a step its outcome now.
 func (t *turn) settle(s *step, value json.RawMessage, failure error) {
-	s.settle(t.tx, t.header.nextTime(t.tx), value, typed.ProblemOf(failure))
+	problem := typed.ProblemOf(failure)
+	if problem != nil {
+		t.bytesWritten += len(problem.Detail)
+	}
+	s.settle(t.tx, t.header.nextTime(t.tx), value, problem)
+}
+
+// full reports whether the turn has written enough, and must leave the rest to the next.
+func (t *turn) full() bool { return t.bytesWritten > bytesPerTurn }
+
+// cancelSteps cancels the steps of some kinds, until the turn is full.
+func (t *turn) cancelSteps(steps []*step, of ...kind) {
+	for _, s := range steps {
+		if slices.Contains(of, s.kind) && !t.full() {
+			t.cancelStep(s)
+		}
+	}
 }
 
 // cancelStep ends an open step, or asks it to end. A call cannot be taken back.
@@ -175,9 +203,11 @@ func (t *turn) cancelStep(s *step) {
 	if s.progress != open {
 		return
 	}
+	t.bytesWritten += s.cost(t.tx.Key())
 	switch s.kind {
 	case taskStep:
-		t.tx.Cancel(t.header.tag(s.index))
+		t.bytesWritten += s.argsSize // a cancel stores the task again
+		t.tx.Cancel(t.header.tag(s))
 		s.progress = canceling
 		s.store(t.tx)
 	case childStep:
@@ -186,7 +216,7 @@ func (t *turn) cancelStep(s *step) {
 		s.progress = canceling
 		s.store(t.tx)
 	case timerStep:
-		t.tx.Cancel(t.header.tag(s.index))
+		t.tx.Cancel(t.header.tag(s))
 		t.settle(s, nil, ErrCanceled)
 	case signalStep, firstStep:
 		t.settle(s, nil, ErrCanceled)
@@ -194,5 +224,5 @@ func (t *turn) cancelStep(s *step) {
 }
 
 func (t *turn) asParent(s *step) parent {
-	return parent{Service: t.service.name, Key: string(t.tx.Key()), Tag: t.header.tag(s.index)}
+	return parent{Service: t.service.name, Key: string(t.tx.Key()), Tag: t.header.tag(s)}
 }

@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"reflect"
 	"time"
 
@@ -95,8 +96,10 @@ func transient(err error) bool {
 	return ok && coded.Code.Transient()
 }
 
-// Cancel has the run's present wait return ErrCanceled. It does nothing to a run that is undoing, has ended, or has
-// been cancelled before.
+// Cancel has the run's present wait return ErrCanceled. If the function goes on, another Cancel ends another wait.
+//
+// It fails with ringcore.ErrConflict if it would end no wait: the run is undoing, has a cancel that no wait has returned
+// yet, or has ended in another state than Canceled.
 func (f Workflow[A, R]) Cancel(ctx context.Context, on typed.Caller, key string) error {
 	_, err := f.cancel().Do(ctx, on, key, none{})
 	return err
@@ -111,17 +114,18 @@ func (f Workflow[A, R]) Kill(ctx context.Context, on typed.Caller, key string) e
 
 // Restart is for f's function to return. The run then begins afresh, with other arguments, an empty journal and the
 // signals that it has not read. Nothing is undone. A workflow that never ends does so before its journal is full.
+// Fields of the present arguments that this release does not know are carried over.
 //
 //	return renew.Restart(next)
 func (f Workflow[A, R]) Restart(args A) (R, error) {
 	var zero R
-	return zero, &restart{workflow: f.Name, args: mustEncode(args)}
+	return zero, &restart{workflow: f.Name, encode: func(w *Run, former []byte) json.RawMessage { return storable(w, args, former) }}
 }
 
 // restart is the error by which a function asks to begin afresh.
 type restart struct {
 	workflow string
-	args     json.RawMessage
+	encode   func(w *Run, former []byte) json.RawMessage // its arguments
 }
 
 func (*restart) Error() string { return "the run begins afresh" }
@@ -130,11 +134,11 @@ func (*restart) Error() string { return "the run begins afresh" }
 func (f Workflow[A, R]) By(fn func(w *Run, args A) (R, error)) Part {
 	d := &definition{name: f.Name, keep: cmp.Or(f.Keep, defaultKeep), overdue: f.Overdue, sameArgs: sameJSON[A]}
 	d.call = func(w *Run, args json.RawMessage) (json.RawMessage, error) {
-		result, err := fn(w, mustDecode[A](w, args, "the run's arguments"))
+		result, err := fn(w, mustDecode[A](w, nil, args, "the run's arguments"))
 		if err != nil {
 			return nil, err
 		}
-		return mustEncode(result), nil
+		return storable(w, result, nil), nil
 	}
 	d.methods = f.methods
 	return d
@@ -143,7 +147,7 @@ func (f Workflow[A, R]) By(fn func(w *Run, args A) (R, error)) Part {
 // methods are what callers of f use.
 func (f Workflow[A, R]) methods(s *service) typed.Methods {
 	onStart := func(tx *ringcore.Tx, args A) (none, error) {
-		encoded, err := typed.JSON{}.Marshal(args)
+		encoded, err := typed.Encode(tx, nil, args, nil)
 		if err != nil {
 			return none{}, err
 		}
@@ -151,16 +155,24 @@ func (f Workflow[A, R]) methods(s *service) typed.Methods {
 	}
 	return typed.Methods{
 		f.Command().By(onStart),
-		f.result().By(onlyRunsOf(f.Name, onResult[R])),
+		f.result().By(onlyRunsOf(f.Name, f.onResult)),
 		f.Status().By(onlyRunsOf(f.Name, onStatus)),
 		f.cancel().By(onlyRunsOf(f.Name, s.onCancel)),
 	}
 }
 
 // onResult reads nothing that a turn changes, so those who follow it sleep until the run ends.
-func onResult[R any](tx *ringcore.Tx, _ none) (outcome[R], error) {
-	o, _, err := typed.Map[outcome[R]]{Name: runMap}.Get(tx, outcomeKey)
-	return o, err
+func (f Workflow[A, R]) onResult(tx *ringcore.Tx, _ none) (outcome[R], error) {
+	stored, _, err := outcomes.Get(tx, outcomeKey)
+	if err != nil || stored.Value == nil {
+		return outcome[R]{Ended: stored.Ended, Problem: stored.problemFor(tx.Caller())}, err
+	}
+	value, unread, err := decode[R](nil, stored.Value)
+	warnOfUnread(tx, f.Name, "its result", unread)
+	if err != nil {
+		return outcome[R]{}, fmt.Errorf("the run has completed, and this release cannot read its result: %v: %w", err, ringcore.ErrService)
+	}
+	return outcome[R]{Ended: true, Value: value}, nil
 }
 
 // onlyRunsOf returns handler for the keys that have a run of the workflow, which the caller may see.

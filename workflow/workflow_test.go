@@ -25,8 +25,8 @@ type story struct {
 	t *testing.T
 }
 
-func tell(t *testing.T, nodes int, fn function, test func(*testing.T, story)) {
-	ringcoretest.Simulate(t, nodes, config(flow.By(fn)), func(t *testing.T, c *ringcoretest.Cluster) { test(t, story{c, t}) })
+func tell(t *testing.T, nodes int, fn function, test func(*testing.T, story), parts ...workflow.Part) {
+	ringcoretest.Simulate(t, nodes, config(append(parts, flow.By(fn))...), func(t *testing.T, c *ringcoretest.Cluster) { test(t, story{c, t}) })
 }
 
 func (s story) start(key string, n int) {
@@ -340,4 +340,21 @@ func TestKillRemovesSignalsThatWaitForAStart(t *testing.T) {
 		s.signal("a", 7)
 		s.wantResult("a", 7, nil)
 	})
+}
+
+func TestEndUserIsNotShownAStepsPanic(t *testing.T) {
+	peek := typed.Command[none, int]{Service: "flows", Name: "peek"}
+	fn := func(w *workflow.Run, _ int) (int, error) { return workflow.Call(w, peek, "bob", none{}).Wait() }
+	tell(t, 1, fn, func(t *testing.T, s story) {
+		ann := ringcoretest.As(s.Node(0), "ann")
+		must(t, flow.Start(t.Context(), ann, "a", 0))
+		s.Skip(20 * time.Minute)
+		whole := s.awaitState("a", workflow.Failed, "").Problem
+		_, err := flow.Result(t.Context(), ann, "a")
+		must(t, matches(err, ringcore.ErrInternal))
+		status, _ := flow.Status().Do(t.Context(), ann, "a", none{})
+		if shown := fmt.Sprint(err, status.Problem); strings.Contains(shown, "81234") || !strings.Contains(whole.Detail, "81234") {
+			t.Errorf("ann sees %s, and the operator %v", shown, whole)
+		}
+	}, peek.By(func(*ringcore.Tx, none) (int, error) { panic("salary 81234") }))
 }

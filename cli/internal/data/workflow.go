@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -22,14 +23,16 @@ type runStatus struct {
 	Workflow, State, Reason string
 	Started, Ended          time.Time
 	Overdue                 bool
+	Cancels                 int
+	Unread                  map[string]int
 	Problem                 *cause
 	Steps                   []runStep
 }
 
 type runStep struct {
-	Kind, Name, Key, Error string
-	Awaited, Canceled      bool
-	Began, Due, Ended      time.Time
+	Kind, Name, Key, Error    string
+	Awaited, Canceled, Undoes bool
+	Began, Due, Ended         time.Time
 }
 
 var runStates = []string{"running", "undoing", "held", "completed", "failed", "canceled", "killed"}
@@ -165,13 +168,16 @@ func (a *app) printRun(service, key string, run *runStatus) error {
 	if run.Problem != nil {
 		fmt.Fprintf(a.Out, "error     %s %q\n", run.Problem.Code, run.Problem.Detail)
 	}
+	for _, name := range slices.Sorted(maps.Keys(run.Unread)) {
+		fmt.Fprintf(a.Out, "unread    %d of the signal %q\n", run.Unread[name], name)
+	}
 	if len(run.Steps) == 0 {
 		return nil
 	}
 	var rows base.Rows
 	for i := range run.Steps {
 		s := &run.Steps[i]
-		rows.Add(i+1, s.Kind, base.Dash(s.Name), base.Dash(s.Key), base.LocalTime(s.Began), lasted(s.Began, cmp.Or(s.Ended, run.Ended)), s.outcome())
+		rows.Add(i+1, s.kindText(), base.Dash(s.Name), base.Dash(s.Key), base.LocalTime(s.Began), lasted(s.Began, cmp.Or(s.Ended, run.Ended)), s.outcome())
 	}
 	fmt.Fprintln(a.Out)
 	err := base.PrintTable(a.Out, "STEP KIND NAME KEY BEGAN TIME OUTCOME", rows, "BEGAN")
@@ -192,15 +198,26 @@ func (a *app) workflowStop(verb, short string) *cobra.Command {
 			a.Note("the %s is stored, but the state of the run could not be read", verb)
 			return err
 		}
-		return a.Done("the run's state is "+run.State, reply)
+		return a.Done("the run's state is "+run.stateText(), reply)
 	}))
 }
 
 func (r *runStatus) stateText() string {
+	text := r.State
 	if r.Overdue && r.Ended.IsZero() {
-		return r.State + ", overdue"
+		text += ", overdue"
 	}
-	return r.State
+	if r.Cancels > 0 && r.State != "canceled" {
+		text += ", cancel requested"
+	}
+	return text
+}
+
+func (s *runStep) kindText() string {
+	if s.Undoes {
+		return s.Kind + " (undo)"
+	}
+	return s.Kind
 }
 
 func (s *runStep) outcome() string {

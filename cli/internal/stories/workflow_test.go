@@ -47,6 +47,8 @@ func TestWorkflowCommands(t *testing.T) {
 
 		s.ok("workflow cancel trips ann/1", "is canceled")
 		s.ok("workflow kill trips ann/1", "is canceled")
+		s.ok("workflow cancel trips broken", "is held", "cancel requested")
+		s.exits(base.ExitRefused, "workflow cancel trips broken", "an earlier cancel")
 		s.ok("workflow kill trips broken", "is killed")
 		s.ok("workflow show trips broken", "error     killed")
 

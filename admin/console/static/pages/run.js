@@ -72,6 +72,7 @@ function summary(app, run) {
   return card("Summary", h("a", { href: link("service", { name, key: keyOf(app) }) }, "Look at its key"), pairs([
     ["Service", h("a", { href: link("service", { name }) }, name)], ["Workflow", run.workflow], ["State", runState(run)],
     ["Started", dateTime(run.started)], run.ended && ["Ended", dateTime(run.ended)], ["Time", lasted(run.started, run.ended)],
+    run.unread && ["Unread signals", Object.entries(run.unread).map(([signal, count]) => `${signal}: ${count}`).join(", ")],
     run.problem && ["Error", [h("code", null, run.problem.code), " ", run.problem.detail]],
   ]));
 }

@@ -11,7 +11,8 @@ const method = "workflow.list";
 
 export const hasWorkflows = (api) => api?.methods.some((m) => m.name === method && m.kind === "coverage");
 
-export const runState = (run) => h("span", { class: "tags" }, badge(states[run.state] ?? "none", run.state), run.overdue && !run.ended && badge("warn", "overdue"));
+export const runState = (run) => h("span", { class: "tags" }, badge(states[run.state] ?? "none", run.state), run.overdue && !run.ended && badge("warn", "overdue"),
+  run.cancels > 0 && run.state !== "canceled" && badge("warn", "cancel requested"));
 
 /** lasted writes the time between two moments, or since the first. */
 export const lasted = (from, to) => seconds(Math.max(0, (to ? Date.parse(to) : Date.now()) - Date.parse(from)) / 1000);

@@ -1,0 +1,60 @@
+package typed
+
+import (
+	"bytes"
+	"encoding/base64"
+	"encoding/json"
+	"slices"
+)
+
+// AnswerCodec is the Codec for a command that takes the answers of a method with the codec c. It lets them carry values
+// that c can hold and JSON cannot. Without it, such a value is answered with an error.
+//
+// With [Decode] it reads the Value of an Answer[json.RawMessage].
+func AnswerCodec(c Codec) Codec { return answerCodec{asked: or(c)} }
+
+type answerCodec struct {
+	JSON
+	asked Codec
+}
+
+// A value in its own codec is base64 between these. An array of mixed types fits no ordinary Go type, so a reader that
+// expects plain JSON fails.
+const (
+	encodedPrefix = `[0,"typed.encoded","`
+	encodedSuffix = `"]`
+)
+
+func wrapEncoded(value []byte) []byte {
+	return slices.Concat([]byte(encodedPrefix), base64.StdEncoding.AppendEncode(nil, value), []byte(encodedSuffix))
+}
+
+// unwrap returns an answer's value as it was encoded, and the codec that has done that.
+func (c answerCodec) unwrap(data []byte) (Codec, []byte) {
+	if text, wrapped := bytes.CutPrefix(data, []byte(encodedPrefix)); wrapped {
+		if value, err := base64.StdEncoding.AppendDecode(nil, bytes.TrimSuffix(text, []byte(encodedSuffix))); err == nil {
+			return c.asked, value
+		}
+	}
+	return c.JSON, data
+}
+
+func (c answerCodec) Unmarshal(data []byte, v any) error {
+	if answer, ok := v.(interface{ unmarshalWith(Codec, []byte) error }); ok {
+		return answer.unmarshalWith(c, data)
+	}
+	codec, value := c.unwrap(data)
+	return codec.Unmarshal(value, v)
+}
+
+func (a *Answer[R]) unmarshalWith(c Codec, data []byte) error {
+	var raw Answer[json.RawMessage]
+	if err := json.Unmarshal(data, &raw); err != nil {
+		return err
+	}
+	*a = Answer[R]{Tag: raw.Tag, Problem: raw.Problem}
+	if raw.Value == nil {
+		return nil
+	}
+	return c.Unmarshal(raw.Value, &a.Value)
+}

@@ -1,0 +1,146 @@
+package workflow
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/typed"
+)
+
+// maxCancels bounds the waits that a header lists as cancelled.
+const maxCancels = 500
+
+// Canceled reports whether a cancel of this run has ended one of the waits so far. It tells that from the ErrCanceled of
+// a child or a task that was cancelled. If a function goes on after a cancel without having asked, status warns.
+func (w *Run) Canceled() bool {
+	if w.enter() != nil {
+		return false
+	}
+	w.heedsCancel = w.cancelsSeen > 0
+	return w.heedsCancel
+}
+
+// nextCanceledWait returns the first wait that a cancel has ended and this call has yet to reach; nil if there is none.
+func (w *Run) nextCanceledWait() *waitPoint {
+	switch earlier := w.header.Course.CanceledBefore; {
+	case w.cancelsSeen < len(earlier):
+		return &earlier[w.cancelsSeen]
+	case w.cancelsSeen == len(earlier):
+		return w.header.CanceledAt
+	}
+	return nil
+}
+
+// cancelPending reports whether the run has a cancel that no wait has returned yet.
+func (h *header) cancelPending() bool { return h.Canceled != 0 && h.CanceledAt == nil }
+
+// cancelEnds reports whether a pending cancel ends the wait for s. A run that was held may have got the outcome of s
+// meanwhile.
+func (w *Run) cancelEnds(s *step) bool {
+	endedBefore := s.done() && s.ended <= w.header.Canceled
+	return w.header.cancelPending() && !w.undoing && !endedBefore
+}
+
+// warnOfIgnoredCancel follows a call of the function.
+func (w *Run) warnOfIgnoredCancel(failure error) {
+	_, restarts := errors.AsType[*restart](failure)
+	completes := w.stopped == notStopped && failure == nil
+	goesOn := completes || restarts || w.stopped == waits
+	ignored := w.cancelsSeen > 0 && !w.heedsCancel && !w.undoing && goesOn
+	tooLate := completes && w.header.cancelPending()
+	if ignored || tooLate {
+		w.notice(doubtfulRun, "cancel", "has gone on after a cancel: if it still runs, cancel it again or kill it. Its function should return the errors of its waits, or ask w.Canceled()")
+	}
+}
+
+func (s *service) onCancel(tx *ringcore.Tx, _ none) (none, error) {
+	t := s.open(tx)
+	switch {
+	case t == nil:
+		return none{}, noRun(tx)
+	case t.header.State == Canceled:
+		return none{}, nil
+	}
+	if err := t.refuseCancel(); err != nil {
+		return none{}, err
+	}
+	t.requestCancel()
+	return none{}, t.advance()
+}
+
+// refuseCancel returns why a cancel would end no wait; nil if it would.
+func (t *turn) refuseCancel() error {
+	var why string
+	switch h := &t.header; {
+	case h.State.ended():
+		why = "it has ended as " + string(h.State)
+	case h.Course.UndoFrom != nil:
+		why = "it is being undone already. Wait for that, or kill it"
+	case h.cancelPending():
+		why = "an earlier cancel will end its next wait. Wait for that, or kill it"
+	case h.Canceled != 0 && h.Course.Format < format2, len(h.Course.CanceledBefore) == maxCancels:
+		why = "it has gone on after a cancel, and its journal cannot take another. Kill it"
+	default:
+		return nil
+	}
+	return typed.Permanent(ringcore.Errorf(ringcore.CodeConflict, "the run %q takes no cancel: %s", t.tx.Key(), why))
+}
+
+func (t *turn) requestCancel() {
+	h := &t.header
+	if h.CanceledAt != nil {
+		h.Course.CanceledBefore = append(h.Course.CanceledBefore, *h.CanceledAt)
+	}
+	h.Canceled = h.nextTime(t.tx)
+	h.CanceledAt = nil
+	h.Cancels++
+}
+
+// onCancelChild cancels a run for a step that waits for it. If others wait too, or a caller has started it,
+// only that step ends.
+func (s *service) onCancelChild(tx *ringcore.Tx, p parent) (none, error) {
+	t := s.open(tx)
+	if t == nil { // the start was dropped, is parked, or waits for a release with its workflow
+		p.answer(tx, nil, typed.ProblemOf(ErrCanceled))
+		return none{}, earlyCancels.Put(tx, p.Tag, none{})
+	}
+	if !slices.Contains(t.header.Parents, p) { // the step has had its answer
+		return none{}, tx.Err()
+	}
+	if t.header.Child && len(t.header.Parents) == 1 {
+		if t.refuseCancel() == nil { // else the parent waits for the end of the run
+			t.requestCancel()
+		}
+		return none{}, t.advance()
+	}
+	t.header.Parents = slices.DeleteFunc(t.header.Parents, func(other parent) bool { return other == p })
+	p.answer(tx, nil, typed.ProblemOf(ErrCanceled))
+	return none{}, t.save()
+}
+
+func (s *service) onKill(tx *ringcore.Tx, _ none) (none, error) {
+	t := s.open(tx)
+	switch {
+	case t == nil && hasSignals(tx):
+		clearMaps(tx, signalsMap)
+		tx.Cancel(resumeCommand(s.name).Name)
+		return none{}, tx.Err()
+	case t == nil:
+		return none{}, noRun(tx)
+	case t.header.State.ended():
+		return none{}, nil
+	}
+	t.end(Killed, nil, ErrKilled)
+	return none{}, t.closeSteps()
+}
+
+// closeSteps cancels the open steps of a run that was killed, over as many turns as that takes.
+func (t *turn) closeSteps() error {
+	t.cancelSteps(loadSteps(t.tx), taskStep, childStep, timerStep, signalStep, firstStep)
+	t.header.Closing = t.full()
+	if t.header.Closing {
+		setTimer(t.tx, resumeCommand(t.service.name), 0)
+	}
+	return t.save()
+}

@@ -1,0 +1,98 @@
+package workflow
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"slices"
+
+	"github.com/ringcore/ringcore"
+)
+
+// course says what the steps of one journal mean, by their places. It is part of the header, whose unknown fields
+// release 4 keeps. So it also protects runs whose steps are of format 1.
+type course struct {
+	Of     string `json:"of"`     // the header's ID. It is another if release 4 has restarted the run since
+	Format int    `json:"format"` // of new steps
+	Seed   string `json:"seed"`   // from which the IDs of the steps follow
+
+	ChangedFrom    map[string]int `json:"changed_from,omitempty"`    // the first step under each change that the run has
+	UndoFrom       *int           `json:"undo_from,omitempty"`       // the first step that undoes, or unknownStep; nil until the run has failed
+	CanceledBefore []waitPoint    `json:"canceled_before,omitempty"` // the waits that cancels have ended, before header.CanceledAt
+}
+
+// unknownStep is the UndoFrom of a run that has failed under release 4, until a replay finds the place.
+const unknownStep = -1
+
+// beginCourse is for an empty journal.
+func (t *turn) beginCourse(seed string) {
+	t.header.Course = course{Of: t.header.ID, Format: format1, Seed: seed}
+	if t.tx.Capability(journalCapability) > 0 {
+		t.header.Course.Format = format2
+	}
+}
+
+// adoptCourse adds what release 4 has not recorded.
+func (h *header) adoptCourse() {
+	if h.Course.Of != h.ID {
+		h.Course = course{Of: h.ID, Format: format1, Seed: h.ID}
+	}
+	if h.State == Undoing && h.Course.UndoFrom == nil {
+		h.Course.UndoFrom = new(unknownStep)
+	}
+}
+
+// newSeed is for a run that is no child. If a restore brings back the timer or message that has started it, it gets the
+// same seed again.
+func newSeed(tx *ringcore.Tx) string {
+	if cause := tx.Memo().Cause; cause != 0 {
+		return derive(tx.Service(), string(tx.Key()), cause)
+	}
+	return newID()
+}
+
+// idOf returns the ID of a new step. After a restore the run may go another way, so the place alone is not enough.
+func (w *Run) idOf(s *step) string { return derive(w.header.Course.Seed, s.index, s.name, w.undoing) }
+
+// derive returns an ID that follows from the parts. Its results must never change.
+func derive(parts ...any) string {
+	sum := sha256.Sum256(fmt.Appendln(nil, parts...))
+	return hex.EncodeToString(sum[:12])
+}
+
+func (c *course) undoes(s *step) bool {
+	return c.UndoFrom != nil && *c.UndoFrom != unknownStep && s.index >= *c.UndoFrom
+}
+
+// noteUndoing is called once undoing has an effect, or shows. Until then a release may still let the run go forward.
+func (w *Run) noteUndoing() {
+	if w.undoing {
+		w.header.Course.UndoFrom = new(w.undoFrom)
+	}
+}
+
+// noteChange records where the function has first asked for a change.
+func (c *course) noteChange(name string, has bool, taken int) {
+	if _, noted := c.ChangedFrom[name]; has && !noted {
+		put(&c.ChangedFrom, name, taken)
+	}
+}
+
+// changesOf returns the changes under which s was taken. Those that release 4 has answered count from the first step.
+func (h *header) changesOf(s *step) (names []string) {
+	for name, has := range h.Changes {
+		if has && s.index >= h.Course.ChangedFrom[name] {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// put adds to a map that may be nil.
+func put[K comparable, V any](m *map[K]V, key K, value V) {
+	if *m == nil {
+		*m = make(map[K]V)
+	}
+	(*m)[key] = value
+}

@@ -1,0 +1,140 @@
+package workflow
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/typed"
+)
+
+// This file takes an author's values into the journal and out of it.
+
+// storable returns v as JSON, and holds the run if v would not read back. replaces is as in typed.Encode.
+func storable[T any](w *Run, v T, replaces []byte) json.RawMessage {
+	w.checkNotStopped()
+	b, err := typed.Encode(w.tx, nil, v, replaces)
+	if err != nil {
+		w.misfit("after %d steps, a %T cannot be stored as JSON: %v", w.taken, v, err)
+	}
+	return b
+}
+
+// mustEncode is for the package's own values.
+func mustEncode[T any](v T) json.RawMessage {
+	b, err := typed.Encode(nil, nil, v, nil)
+	if err != nil {
+		panic(err)
+	}
+	return b
+}
+
+// arguments encodes those of a step, to weigh and compare them. It is nil for a step that takes none.
+type arguments func() []byte
+
+func argumentsOf[A any](codec typed.Codec, args A) arguments {
+	return func() []byte {
+		b, err := typed.Encode(nil, nil, args, nil) // JSON comes first, since it writes equal values alike
+		if err != nil && codec != nil {
+			b, _ = codec.Marshal(args) // else the step cannot begin, and says why
+		}
+		return b
+	}
+}
+
+func (a arguments) encode() []byte {
+	if a == nil {
+		return nil
+	}
+	return a()
+}
+
+// read returns the stored value or the error of a step that is done.
+func (w *Run) read(s *step) ([]byte, error) {
+	value := s.outcome(w.tx)
+	if s.readBy != w {
+		s.readBy = w
+		w.bytesRead += len(value)
+	}
+	w.checkLimit(w.bytesRead, MaxBytes)
+	switch problem := s.problem(w.tx); {
+	case problem == nil:
+		return value, nil
+	case problem.Declared, s.format() == format1: // a replay must decide as release 4 has
+		return nil, problem
+	default:
+		return nil, stepError{problem}
+	}
+}
+
+// resultOf returns the outcome of a step that is done. codec is that of its task or command.
+func resultOf[R any](w *Run, s *step, codec typed.Codec) (R, error) {
+	value, err := w.read(s)
+	if err != nil {
+		var zero R
+		return zero, err
+	}
+	return mustDecode[R](w, codec, value, s), nil
+}
+
+// mustDecode holds the run if the stored value of what is no T.
+func mustDecode[T any](w *Run, codec typed.Codec, stored []byte, what any) T {
+	v, unread, err := decode[T](codec, stored)
+	w.warnOfUnread(what, unread)
+	if err != nil {
+		w.misfit("%v: %v", what, err)
+	}
+	return v
+}
+
+// decode reads a stored value, and lists its fields that T lacks. It fails if one of those may have been renamed, since
+// the code would then take zero for its value.
+func decode[T any](codec typed.Codec, stored []byte) (v T, unread []string, err error) {
+	if codec != nil {
+		codec = typed.AnswerCodec(codec)
+	}
+	v, unread, err = typed.Decode[T](codec, stored)
+	if err != nil {
+		return v, nil, fmt.Errorf("the stored value is no %T: %w", v, err)
+	}
+	if len(unread) == 0 {
+		return v, nil, nil
+	}
+	if field := unfilledField(v, stored); field != "" {
+		err = fmt.Errorf("the stored value has %s, which a %T lacks, and nothing for its field %s: keep the old field, or its name in a json tag",
+			strings.Join(unread, ", "), v, field)
+	}
+	return v, unread, err
+}
+
+func (w *Run) warnOfUnread(what any, fields []string) {
+	if w.mode < dry {
+		warnOfUnread(w.tx, w.origin.Workflow, what, fields)
+	}
+}
+
+func warnOfUnread(tx *ringcore.Tx, workflow string, what any, fields []string) {
+	for _, field := range fields {
+		text := fmt.Sprintf("a run of %s does not read %s, which is stored in %v: unless that field is obsolete, run a release that has it", workflow, field, what)
+		tx.Warn(ringcore.Warning{Kind: fieldUnread, Subject: workflow + " " + field, Text: text})
+	}
+}
+
+// stepError is the error of a step, if that is none of typed.NewError.
+type stepError struct{ problem *typed.Problem }
+
+func (e stepError) Error() string { return e.problem.Error() }
+
+func (e stepError) Unwrap() error { return e.problem }
+
+// Is matches an error without a code, such as io.EOF, by its text: only that outlasts a process. The text must be a whole
+// part of the detail, as wrapping with ": %w" and errors.Join leave it.
+func (e stepError) Is(target error) bool {
+	if _, coded := errors.AsType[*ringcore.Error](target); coded || typed.ProblemOf(target).Declared {
+		return false
+	}
+	parts := func(text string) string { return ": " + strings.ReplaceAll(text, "\n", ": ") + ": " }
+	return strings.Contains(parts(e.problem.Detail), parts(target.Error()))
+}

@@ -1,0 +1,58 @@
+package workflow
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/typed"
+)
+
+// The kinds of warnings about something that has happened to a run which goes on.
+const (
+	doubtfulRun = "run_doubtful"
+	straySignal = "stray_signal"
+	fieldUnread = "field_unread"
+)
+
+// timerSlack is how late the timer may be that repeats a warning.
+const timerSlack = 15 * time.Second
+
+// warn shows a warning until it is due again.
+func (t *turn) warn(kind string, again time.Duration, text string) {
+	text = fmt.Sprintf("a run of %s %s", t.header.Workflow, text)
+	t.tx.Warn(ringcore.Warning{Kind: kind, Subject: t.header.Workflow, Text: text, Lasts: again + timerSlack})
+}
+
+// notice warns of an event. subject tells it from others of its kind in the same workflow.
+func (t *turn) notice(kind, subject, format string, args ...any) {
+	name := t.header.Workflow
+	t.tx.Warn(ringcore.Warning{Kind: kind, Subject: name + " " + subject, Text: "a run of " + name + " " + fmt.Sprintf(format, args...)})
+}
+
+// warnOfUnreadFailures is for a function that has succeeded.
+func (w *Run) warnOfUnreadFailures() {
+	for _, s := range w.steps {
+		if s.progress == failed && s.readBy != w {
+			w.warnOfDropped(s.problem(w.tx))
+		}
+	}
+}
+
+// warnOfDropped warns of a step's failure that no code will see. problem may be nil.
+func (t *turn) warnOfDropped(problem *typed.Problem) {
+	if problem != nil && !errors.Is(problem, ErrCanceled) {
+		t.notice(doubtfulRun, "failure", "has not waited for a step that failed with %s: %.300s. Wait for each step whose failure matters", problem.Code, problem.Detail)
+	}
+}
+
+// warnOfLateGoroutine tells of a goroutine that has used a Run after its turn, when there was no Tx to hold the run with.
+func (t *turn) warnOfLateGoroutine() {
+	if t.service.lateGoroutine.Load() == nil {
+		return
+	}
+	if name := t.service.lateGoroutine.Swap(nil); name != nil {
+		t.tx.Warn(ringcore.Warning{Kind: doubtfulRun, Subject: *name + " goroutine", Text: fmt.Sprintf("some run of %s has lost a step, since %v", *name, errOtherGoroutine)})
+	}
+}
