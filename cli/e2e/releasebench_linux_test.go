@@ -2,12 +2,14 @@ package e2e
 
 import (
 	"context"
+	"strconv"
 	"testing"
 	"time"
 
 	"github.com/ringcore/ringcore/client"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/testdata/bench/lots"
+	"github.com/ringcore/ringcore/typed"
 )
 
 // releaseTurn is short, since a shared machine changes its speed within a second by more than the goal allows.
@@ -16,6 +18,7 @@ const releaseTurn = 80 * time.Millisecond
 // TestReleaseBench is make bench NAME=release. One client's code loads both clusters.
 func TestReleaseBench(t *testing.T) {
 	testenv.Bench(t, "release")
+	t.Setenv(lots.ProfilesEnv, "1")
 	current := startLots(t)
 	released := startLotsOf(t, testenv.Program(t, "released-lots", "make bench NAME=release"), "")
 	current.turnLength = releaseTurn
@@ -25,8 +28,20 @@ func TestReleaseBench(t *testing.T) {
 		bar(t, ratio >= 0.95, "%s, to those of the last release: %s; goal 0.95", what, rates)
 	}
 	compare("calls of a typed counter", current.credits(), released.credits())
+	compare("Updates of a struct of 1 kB", current.visits(), released.visits())
 	compare("puts", current.puts(benchBucket), released.puts(benchBucket))
 	compare("gets", current.gets(benchBucket), released.gets(benchBucket))
+}
+
+// visits creates the profiles that its turn updates.
+func (c *lotsCluster) visits() turn {
+	visit := func(ctx context.Context, cl *client.Client, i int) error {
+		_, err := lots.Visit.Do(ctx, typed.Client(cl), strconv.Itoa(i%lots.Wallets), 1)
+		return err
+	}
+	_, err := c.each(c.t.Context(), lots.Wallets, visit)
+	c.must(err)
+	return c.callers(serviceCallers, func(_, i int) error { return visit(c.t.Context(), c.clients[0], i) })
 }
 
 // gets writes the keys that its turn reads.

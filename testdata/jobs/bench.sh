@@ -37,10 +37,11 @@ job-workflows() { ## workflows against DBOS and Restate; needs Linux, root, Post
 	RINGCORE_TEST_ROUNDS=${ROUNDS:-11} isolated -test.run '^TestWorkflowsBench$'
 }
 
-job-release() { ## a typed counter, puts and gets against the last release, in paired turns; the goal is 0.95; ROUNDS=151
+job-release() { ## a typed counter, an Update of 1 kB, puts and gets against the last release, in paired turns; the goal is 0.95; ROUNDS=151
 	local release=${releases[${#releases[@]} - 1]}
 	build-lots
 	checkout "$release"
+	cp -R testdata/bench/lots "$work/$release/testdata/bench/" # both clusters run the same services
 	"$GO" build -C "$work/$release" -trimpath -o "$RINGCORE_TEST_PROGRAMS/released-lots" ./testdata/bench/lots/node
 	RINGCORE_TEST_ROUNDS=${ROUNDS:-151} tests TestReleaseBench ./cli/e2e
 }

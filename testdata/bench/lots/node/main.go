@@ -19,6 +19,9 @@ func main() {
 	if os.Getenv(lots.FlowsEnv) != "" {
 		services = append(services, lots.Flows())
 	}
+	if os.Getenv(lots.ProfilesEnv) != "" {
+		services = append(services, lots.Profiles())
+	}
 	if bank := os.Getenv(lots.BankEnv); bank != "" {
 		shop := lots.Shop{Bank: bank, Gifts: os.Getenv(lots.GiftsEnv) != ""}
 		services = append(services, shop.Services()...)
