@@ -6,12 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"sync"
 	"time"
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/internal/platform/document"
+	"github.com/ringcore/ringcore/internal/services/gobtypes"
 	"github.com/ringcore/ringcore/internal/services/index"
 	"github.com/ringcore/ringcore/internal/services/jsoncall"
 	"github.com/ringcore/ringcore/internal/services/jsoncodec"
@@ -26,12 +28,14 @@ type parameter struct {
 	shape  *document.Shape
 	codec  Codec
 	isJSON bool
+	zero   func() []byte // the zero value in the codec
 }
 
 func parameterOf[A any](c Codec) parameter {
 	t := reflect.TypeFor[A]()
 	_, isJSON := or(c).(JSON)
-	return parameter{of: t, shape: document.ShapeOf(t), codec: or(c), isJSON: isJSON}
+	zero := sync.OnceValue(func() []byte { return jsoncodec.ShapeFor(t).Zero(or(c)) })
+	return parameter{of: t, shape: document.ShapeOf(t), codec: or(c), isJSON: isJSON, zero: zero}
 }
 
 func (p *parameter) decode(c Codec, args []byte) (reflect.Value, error) {
@@ -106,6 +110,10 @@ func (r *request) admit(tx *ringcore.Tx) (err error) {
 		}
 		weight = survey.Weight
 		r.unknown = survey.Unknown
+	} else if gobtypes.Is(r.args) {
+		for _, field := range gobtypes.Dropped(r.args, r.takes.zero()) {
+			tx.Warn(r.ignoring(field))
+		}
 	}
 	if r.unknown != "" && !r.byHTTP {
 		tx.Warn(r.ignoring(r.unknown))

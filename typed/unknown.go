@@ -52,7 +52,7 @@ const remembered = 16
 
 // trail is what a call remembers of the values that may have unknown fields.
 type trail struct {
-	read     []sample           // the first ones and the last
+	read     []sample           // the first ones, the last, and the one before each of written
 	overflow bool               // there were more
 	added    []sample           // the values stored since that replace nothing which the call has read
 	written  []jsoncodec.Change // all that it has stored or sent since: the first ones and the last
@@ -75,12 +75,12 @@ func (s storing) noteRead(tx *ringcore.Tx, at location, value []byte) {
 		t = new(trail)
 		memoOf(tx).trail = t
 	}
-	if len(t.read) < remembered {
+	if len(t.read) < remembered+len(t.written) {
 		t.read = append(t.read, sample{s, at, bytes.Clone(value)})
 		return
 	}
 	t.overflow = true
-	last := &t.read[remembered-1]
+	last := &t.read[len(t.read)-1]
 	*last = sample{s, at, append(last.value[:0], value...)}
 }
 
@@ -157,7 +157,7 @@ func (s storing) carry(tx *ringcore.Tx, at location, next, stored []byte) []byte
 	whole, report := s.shape.Keep(s.codec, next, stored)
 	for _, field := range report.Lost {
 		at.warn(tx, "field_lost", field, "the stored field "+field+" was lost: this program does not know it, and cannot "+
-			"keep it in an item of a list that it changes or replaces, nor in a gob"+upgradeAdvice)
+			"keep it in an item of a list that it changes or replaces, beyond the end of an array, or in a gob"+upgradeAdvice)
 	}
 	for _, field := range report.AtRisk {
 		at.warn(tx, "field_at_risk", field, "this program does not know the stored field "+field+", and drops it from each item "+

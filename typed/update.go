@@ -28,6 +28,14 @@ type opened[S any] struct {
 	values   storing
 	base     []byte // the state as it was loaded, or as it was when the key was erased
 	standing standing
+
+	discarded []discarded[S] // the first few
+}
+
+// discarded is a state that was replaced after an inner Update had failed. The outer handler may still point into it.
+type discarded[S any] struct {
+	state   S
+	encoded []byte
 }
 
 // update loads the key's state, calls change, and stores the result.
@@ -71,13 +79,19 @@ func (o *opened[S]) load(tx *ringcore.Tx) error {
 }
 
 func (o *opened[S]) store(tx *ringcore.Tx) error {
-	next, err := o.values.encode(tx, location{key: string(tx.Key())}, o.state)
-	switch {
-	case err != nil && o.isZero() && IsNew(tx): // nothing is to be written
-	case err != nil:
+	if err := o.checkDiscarded(); err != nil {
 		return err
-	case !o.values.unchanged(next, o.base):
-		tx.Put(tx.Key(), next)
+	}
+	next, err := o.values.encodeEscaped(tx, location{key: string(tx.Key())}, o.state)
+	if err != nil && o.isZero() && IsNew(tx) { // nothing is to be written
+		return tx.Err()
+	}
+	if err != nil {
+		return err
+	}
+	short := o.values.shorten(tx, next)
+	if !bytes.Equal(short, o.base) && !o.values.unchanged(next, o.base) {
+		tx.Put(tx.Key(), short)
 	}
 	return tx.Err()
 }
@@ -100,8 +114,10 @@ func (o *opened[S]) abandon(tx *ringcore.Tx) error {
 func (o *opened[S]) isZero() bool { return reflect.ValueOf(&o.state).Elem().IsZero() }
 
 // equals reports whether the state is what encoded reads as. Another release may have written that, with other fields.
-func (o *opened[S]) equals(encoded []byte) bool {
-	own, err := o.values.marshal(o.state)
+func (o *opened[S]) equals(encoded []byte) bool { return o.same(o.state, encoded) }
+
+func (o *opened[S]) same(state S, encoded []byte) bool {
+	own, err := o.values.marshal(state)
 	if err != nil {
 		return false
 	}
@@ -113,7 +129,7 @@ func (o *opened[S]) equals(encoded []byte) bool {
 		return false
 	}
 	again, _ := o.values.marshal(other)
-	return bytes.Equal(own, again) || reflect.DeepEqual(o.state, other) // a codec may write maps in any order
+	return bytes.Equal(own, again) || reflect.DeepEqual(state, other) // a codec may write maps in any order
 }
 
 func (o *opened[S]) recordWritten(value []byte, deleted bool) {
@@ -151,7 +167,7 @@ func updateInside[S any](tx *ringcore.Tx, outer anyOpened, change func(*S) error
 
 // try calls change, and restores the state if that fails: the outer handler may go on.
 func (o *opened[S]) try(tx *ringcore.Tx, change func(*S) error) error {
-	var state any = o.state
+	state := o.state
 	before, err := o.values.marshal(state)
 	if err != nil {
 		return err
@@ -169,6 +185,24 @@ func (o *opened[S]) try(tx *ringcore.Tx, change func(*S) error) error {
 		tx.Fail(err) // neither the old state nor the new one may be stored
 		return err
 	}
+	o.discard(state)
 	o.state = restored
 	return failure
+}
+
+func (o *opened[S]) discard(state S) {
+	if encoded, err := o.values.marshal(state); err == nil && len(o.discarded) < remembered {
+		o.discarded = append(o.discarded, discarded[S]{state, encoded})
+	}
+}
+
+// checkDiscarded fails if the handler has written through a pointer, a map or a slice of a state that was replaced.
+func (o *opened[S]) checkDiscarded() error {
+	for _, d := range o.discarded {
+		if !o.same(d.state, d.encoded) {
+			return Permanent(ringcore.Errorf(wire.ServiceError, "the %T was restored after an inner Update had failed, and the handler has then "+
+				"written through a pointer, a map or a slice from before, which would be lost: take those from the state again", o.state))
+		}
+	}
+	return nil
 }

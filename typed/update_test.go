@@ -2,6 +2,7 @@ package typed_test
 
 import (
 	"errors"
+	"fmt"
 	"testing"
 
 	"github.com/ringcore/ringcore"
@@ -119,5 +120,50 @@ func TestMovedItemWarnsOfItsNewerFields(t *testing.T) {
 				d.wantWarning("field_not_copied", tt.field)
 			}
 		})
+	}
+}
+
+func TestMoveLateInALongRangeWarns(t *testing.T) {
+	t.Parallel()
+	d := newDesk(t)
+	err := d.run(func(tx *ringcore.Tx) error {
+		for i := range 40 {
+			tx.Map(waiting.Name).Put(fmt.Appendf(nil, "%02d", i), fmt.Appendf(nil, `{"Visits":%d,"Credit":500}`, i))
+		}
+		for key, g := range waiting.Ascend(tx, "", "") {
+			if key == "30" {
+				seated.Put(tx, key, g)
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	d.wantWarning("field_not_copied", "Credit")
+}
+
+func TestWriteThroughAStalePointerFails(t *testing.T) {
+	t.Parallel()
+	type suite struct{ Guest *guest }
+	failing := updating(func(_ *ringcore.Tx, s *suite) error {
+		s.Guest.Visits = 99
+		return errors.New("refused")
+	})
+	for stale, want := range map[bool]string{true: `{"Guest":{"Visits":1}}`, false: `{"Guest":{"Visits":2}}`} {
+		d := newDesk(t)
+		d.plant(`{"Guest":{"Visits":1}}`)
+		err := d.run(updating(func(tx *ringcore.Tx, s *suite) error {
+			g := s.Guest
+			_ = failing(tx)
+			if !stale {
+				g = s.Guest
+			}
+			g.Visits++
+			return nil
+		}))
+		if got := d.stored(); got != want || (err != nil) != stale {
+			t.Errorf("stale %v: stored %s with the error %v", stale, got, err)
+		}
 	}
 }

@@ -99,6 +99,20 @@ func (s storing) exact(tx *ringcore.Tx, v any, depth int) ([]byte, error) {
 
 // encode returns what to store for v at a location, with the unknown fields of the value that is there.
 func (s storing) encode(tx *ringcore.Tx, at location, v any) ([]byte, error) {
+	b, err := s.encodeEscaped(tx, at, v)
+	return s.shorten(tx, b), err
+}
+
+// shorten is jsoncodec.Shorten, unless replicas merge: they compare bytes, also between releases.
+func (s storing) shorten(tx *ringcore.Tx, b []byte) []byte {
+	if short := jsoncodec.Shorten(s.codec, b); len(short) < len(b) && tx.Exact() {
+		return short
+	}
+	return b
+}
+
+// encodeEscaped is encode without shorten.
+func (s storing) encodeEscaped(tx *ringcore.Tx, at location, v any) ([]byte, error) {
 	b, err := s.marshal(v)
 	if err != nil {
 		return nil, err
@@ -112,9 +126,6 @@ func (s storing) encode(tx *ringcore.Tx, at location, v any) ([]byte, error) {
 	s.noteWritten(tx, at, b)
 	if s.shape.Suspected() {
 		b = s.keep(tx, at, b)
-	}
-	if len(b) > jsoncodec.LongestStoredEscaped && tx.Exact() { // replicas that merge compare bytes, also between releases
-		b = jsoncodec.Shorten(s.codec, b)
 	}
 	return b, nil
 }

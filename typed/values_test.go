@@ -90,6 +90,12 @@ type (
 	}
 	// color does not read all that it writes.
 	color string
+	// settings has an unmarshaler, which also reads any struct that embeds it.
+	settings struct{ Size int }
+	owned    struct {
+		settings
+		Owner string
+	}
 )
 
 func (c *color) UnmarshalText(text []byte) error {
@@ -98,6 +104,11 @@ func (c *color) UnmarshalText(text []byte) error {
 	}
 	*c = "red"
 	return nil
+}
+
+func (s *settings) UnmarshalJSON(text []byte) error {
+	type plain settings
+	return json.Unmarshal(text, (*plain)(s))
 }
 
 func TestWriteThatWouldLoseDataFails(t *testing.T) {
@@ -114,6 +125,7 @@ func TestWriteThatWouldLoseDataFails(t *testing.T) {
 		"binary keys":          {storing(map[string]int{"\xfe": 1, "\xff": 2}), "not UTF-8"},
 		"binary text":          {storing("\xfe"), "not UTF-8"},
 		"promoted marshaler":   {storing(stamped{Note: "n"}), "Note"},
+		"promoted unmarshaler": {storing(owned{settings{1}, "ann"}), "Owner"},
 		"two fields, one name": {storing(deal{buyer{1}, seller{2}}), "buyer.ID"},
 		"embedded pointer":     {storing(struct{ *buyer }{&buyer{1}}), "read back"},
 		"own unmarshaler":      {storing(color("blue")), "no such color"},
@@ -241,4 +253,26 @@ func TestArgumentsThatWouldDoHarmAreRefused(t *testing.T) {
 		}
 		wantWarning(t, c, "service board", "reading.Degrees")
 	})
+}
+
+func TestUnknownArgumentInAGobWarns(t *testing.T) {
+	t.Parallel()
+	type newer struct{ Visits, Credit int }
+	greet := typed.Command[guest, bool]{Service: "hotel", Name: "greet", Codec: gobs{}}
+	d := newDesk(t, greet.By(func(*ringcore.Tx, guest) (bool, error) { return true, nil }))
+	must(greet.Do(t.Context(), d.box, "k", guest{Visits: 1}))
+	d.wantWarning()
+	must(typed.Command[newer, bool](greet).Do(t.Context(), d.box, "k", newer{1, 500}))
+	d.wantWarning("argument_ignored", "Credit")
+}
+
+func TestShorterArrayWarns(t *testing.T) {
+	t.Parallel()
+	type podium struct{ Places [2]int }
+	d := newDesk(t)
+	d.plant(`{"Places":[1,2,3]}`)
+	if err := d.run(storing(podium{[2]int{2, 1}})); err != nil {
+		t.Fatal(err)
+	}
+	d.wantWarning("field_lost", "Places[2:]")
 }

@@ -16,6 +16,8 @@ type Survey struct {
 	Unknown string
 	// Rounded is the path of the first interface that would round a whole number; "." for the whole value.
 	Rounded string
+	// Cut says that a list is longer than its array, which drops the rest.
+	Cut bool
 }
 
 // The parts of a weight.
@@ -112,9 +114,11 @@ func (v *surveyor) anything() {
 
 func (v *surveyor) list(s *Shape) {
 	v.token()
-	for v.more() {
+	for n := 0; v.more(); n++ {
 		if s.form == listForm {
 			v.Weight += s.elem.size + growthWeight*int(s.elem.of.Size())
+		} else if n == s.of.Len() {
+			v.Cut = true
 		}
 		v.item(s.elem, "[]", "")
 	}

@@ -45,9 +45,11 @@ func (c *comparer) note(harm Harm, why string) {
 	}
 }
 
-// differs notes a difference without a known cause. An author's codec may mean it, as when it rounds times.
-func (c *comparer) differs() {
-	if c.strict {
+// differs notes a difference without a known cause. An author's decoder may mean it, as when it rounds times or sets
+// defaults. But in JSON or gob a value of which nothing was read is lost.
+func (c *comparer) differs(read reflect.Value) {
+	vanished := c.format != otherFormat && (!read.IsValid() || isEmpty(read))
+	if c.strict || vanished {
 		c.note(Changed, whyDiffers)
 	} else {
 		c.note(Altered, whyDiffers)
@@ -90,17 +92,17 @@ func (c *comparer) compare(written, read reflect.Value) {
 	default:
 		isNaN := !written.Equal(written)
 		if !isNaN && !written.Equal(read) {
-			c.missing(written)
+			c.missing(written, read)
 		}
 	}
 }
 
 // missing notes a scalar or a key that was not read back.
-func (c *comparer) missing(written reflect.Value) {
+func (c *comparer) missing(written, read reflect.Value) {
 	if c.replaced && written.Kind() == reflect.String && !utf8.ValidString(written.String()) {
 		c.note(Changed, whyNotUTF8)
 	}
-	c.differs()
+	c.differs(read)
 }
 
 // compareOpaque looks at a type with a decoder of its own, which says what counts as the same value. It is only
@@ -118,7 +120,7 @@ func (c *comparer) compareOpaque(written, read reflect.Value) {
 	case bytes.Count(before, replaced) > bytes.Count(after, replaced):
 		c.note(Changed, whyNotUTF8)
 	case vanished && !bytes.Equal(before, after) && !saysZero(written):
-		c.differs()
+		c.differs(read)
 	}
 }
 
@@ -178,7 +180,7 @@ func (c *comparer) compareDynamic(written, read reflect.Value) {
 		c.note(Changed, whyRounded)
 	}
 	if !read.IsValid() && string(text) != "null" {
-		c.differs()
+		c.differs(read)
 	}
 }
 
@@ -196,7 +198,11 @@ func (c *comparer) compareAlone(written reflect.Value) []byte {
 	}
 	text, err := Marshal(written.Interface())
 	read := reflect.New(written.Type())
-	if err == nil && Unmarshal(text, read.Interface()) == nil {
+	onlyWrites := marshals(written.Type()) && !unmarshals(written.Type()) && !unmarshals(read.Type()) // its JSON is what it means
+	if err != nil || onlyWrites {
+		return text
+	}
+	if err := Unmarshal(text, read.Interface()); err == nil {
 		c.compare(written, read.Elem())
 	}
 	return text
@@ -204,7 +210,7 @@ func (c *comparer) compareAlone(written reflect.Value) []byte {
 
 func (c *comparer) compareItems(written, read reflect.Value) {
 	if written.Len() != read.Len() {
-		c.differs()
+		c.differs(read)
 		return
 	}
 	isBytes := written.Kind() == reflect.Slice && written.Type().Elem().Kind() == reflect.Uint8
@@ -224,7 +230,7 @@ func (c *comparer) compareEntries(written, read reflect.Value) {
 	for key, before := range written.Seq2() {
 		after := read.MapIndex(key)
 		if !after.IsValid() && !opaqueKeys {
-			c.missing(key)
+			c.missing(key, read)
 			return
 		}
 		c.enter(".*")

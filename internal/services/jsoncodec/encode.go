@@ -70,11 +70,15 @@ func (s *Shape) VerifySent(c Codec, v any, data []byte) Loss {
 }
 
 func (s *Shape) mayChange(c Codec, data []byte) bool {
-	lossy := s.asOther.lossy
-	if isJSON(c) {
-		lossy = s.asJSON.lossy
+	switch {
+	case bytes.Contains(data, replaced):
+		return true
+	case isJSON(c):
+		return s.asJSON.lossy
+	case beginsCompound(data): // an author's codec that writes JSON
+		return s.asJSON.lossy || s.asOther.lossy
 	}
-	return lossy || bytes.Contains(data, replaced)
+	return s.asOther.lossy
 }
 
 func (s *Shape) readBack(c Codec, v any, data []byte) Loss {

@@ -140,6 +140,9 @@ func (g *grafter) walkList(p place) {
 	if len(p.known.items) > len(p.stored.items) {
 		p.known = &node{items: p.known.items[:len(p.stored.items)]} // an array that is longer here
 	}
+	if p.typ != nil && len(p.known.items) < len(p.stored.items) { // an array that is shorter here
+		g.lost = addName(g.lost, p.path+"["+strconv.Itoa(len(p.known.items))+":]")
+	}
 	inner := place{typ: elemOf(p.typ), path: p.path + "[]"}
 	found, allFound := findItems(p.known.items, p.next.items)
 	for i, known := range p.known.items {

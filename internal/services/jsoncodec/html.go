@@ -9,13 +9,13 @@ import (
 // compared and arguments hashed across releases, so their bytes must stay. A longer text would fit no record.
 const longestEscaped = 8 << 20
 
-// LongestStoredEscaped is the length up to which Shorten leaves a value as it is.
-const LongestStoredEscaped = 4 << 10
+// longestStoredEscaped is the length up to which Shorten leaves a value as it is.
+const longestStoredEscaped = 4 << 10
 
 // Shorten returns an encoded value with < > & in one byte each, so that they count as one towards the limits on what
 // is stored. Every JSON decoder reads both forms alike.
 func Shorten(c Codec, data []byte) []byte {
-	if len(data) <= LongestStoredEscaped || !isJSON(c) || !bytes.Contains(data, []byte(`\u00`)) {
+	if len(data) <= longestStoredEscaped || !isJSON(c) || !bytes.Contains(data, []byte(`\u00`)) {
 		return data
 	}
 	return unescapeHTML(bytes.Clone(data))

@@ -42,20 +42,24 @@ func (s *Shape) Doubts(c Codec) []Doubt {
 	if isJSON(c) {
 		return s.asJSON.doubts
 	}
-	if len(s.asOther.doubts) > 0 && s.writesGob(c) {
+	if len(s.asOther.doubts) > 0 && gobtypes.Is(s.Zero(c)) {
 		return s.asOther.doubts
 	}
 	return nil
 }
 
-func (s *Shape) writesGob(c Codec) bool {
+// Zero returns the type's zero value in an author's codec; nil if that cannot write it.
+func (s *Shape) Zero(c Codec) []byte {
 	defer func() { _ = recover() }() // a codec need not expect a zero value
 	sample := reflect.Zero(s.typ)
 	if s.typ.Kind() == reflect.Pointer {
 		sample = reflect.New(s.typ.Elem())
 	}
 	data, err := c.Marshal(sample.Interface())
-	return err == nil && gobtypes.Is(data)
+	if err != nil {
+		return nil
+	}
+	return data
 }
 
 // judgeJSON judges a type for this package's JSON.
@@ -134,30 +138,38 @@ func (j *judgment) checkKind(subject string, root reflect.Type) {
 
 // judgeOther judges a type for an author's codec. The doubts hold if that is gob.
 func judgeOther(root reflect.Type) (j judgment) {
-	eachType(root, func(t reflect.Type) bool {
-		if decodesBinary(t) {
-			return false
-		}
-		j.lossy = j.lossy || t.Kind() == reflect.Interface
-		if t.Kind() != reflect.Struct {
-			return true
-		}
-		for _, f := range document.Dropped(t) {
-			if declared := t.FieldByIndex(f.Index); holdsData(declared) && !declared.IsExported() {
-				j.doubt(nameOf(t, declared), whyUnexported)
-			}
-		}
-		for _, f := range document.Fields(t) {
-			declared := t.FieldByIndex(f.Index)
-			if outer := t.Field(f.Index[0]); !outer.IsExported() {
-				j.doubt(nameOf(t, outer), whyUnexported)
-			} else if f.Type.Kind() == reflect.Pointer && document.Scalar(f.Type.Elem()) {
-				j.doubt(nameOf(t, declared), "is a pointer, which gob reads back as nil if it points to zero: use a value, and a bool that says whether it is set")
-			}
-		}
-		return true
-	})
+	j.checkOther(root, make(map[reflect.Type]bool))
 	return j
+}
+
+// checkOther goes through the fields as Go declares them, since JSON's names mean nothing to another codec.
+func (j *judgment) checkOther(t reflect.Type, seen map[reflect.Type]bool) {
+	if seen[t] || traitsOf(t).decodes[gobFormat] {
+		return
+	}
+	seen[t] = true
+	switch t.Kind() {
+	case reflect.Interface:
+		j.lossy = true
+	case reflect.Map:
+		j.checkOther(t.Key(), seen)
+		j.checkOther(t.Elem(), seen)
+	case reflect.Pointer, reflect.Slice, reflect.Array:
+		j.checkOther(t.Elem(), seen)
+	case reflect.Struct:
+		j.lossy = j.lossy || decodesBinary(t) // by a promoted method
+		for f := range t.Fields() {
+			switch {
+			case !holdsData(f):
+			case !f.IsExported():
+				j.doubt(nameOf(t, f), whyUnexported)
+			case f.Type.Kind() == reflect.Pointer && document.Scalar(f.Type.Elem()):
+				j.doubt(nameOf(t, f), "is a pointer, which gob reads back as nil if it points to zero: use a value, and a bool that says whether it is set")
+			default:
+				j.checkOther(f.Type, seen)
+			}
+		}
+	}
 }
 
 func nameOf(t reflect.Type, f reflect.StructField) string {

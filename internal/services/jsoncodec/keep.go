@@ -36,7 +36,7 @@ func (s *Shape) Keep(c Codec, next, stored []byte) ([]byte, Report) {
 		dropped := gobtypes.Dropped(stored, next)
 		return next, Report{Lost: dropped[:min(len(dropped), maxNamed)]}
 	}
-	if sameOutline(next, stored) && !s.mayRound(stored) {
+	if sameOutline(next, stored) && !s.mayRound(stored) && !s.cuts(stored) {
 		return next, Report{}
 	}
 	g := s.newGrafter(c, next)

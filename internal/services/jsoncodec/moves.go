@@ -5,6 +5,8 @@ import (
 	"reflect"
 	"slices"
 
+	"github.com/cespare/xxhash/v2"
+
 	"github.com/ringcore/ringcore/internal/platform/document"
 )
 
@@ -21,7 +23,7 @@ type Moves struct {
 	Written []Change // all that the call has stored or sent
 
 	arrivals []object          // the objects of Written that are new or changed
-	byText   map[string]object // nil until they are collected
+	byText   map[uint64]object // by hash; nil until they are collected
 }
 
 // object is an object in one version of a value, which the other version does not have in that place.
@@ -47,7 +49,7 @@ func (m *Moves) LeftBehind(source Change) (fields []string) {
 			continue
 		}
 		from, hasChanged := changed[field.holder]
-		twin, hasTwin := m.byText[string(field.holder.text)]
+		twin, hasTwin := m.byText[xxhash.Sum64(field.holder.text)]
 		moved := hasTwin && (twin.alone || hasChanged)
 		if !moved && from.alone && !tried[field.path] && len(tried) < maxTrials {
 			tried[field.path] = true
@@ -73,12 +75,12 @@ func (m *Moves) collect() {
 	if m.byText != nil {
 		return
 	}
-	m.byText = make(map[string]object)
+	m.byText = make(map[uint64]object)
 	for _, c := range m.Written {
 		eachChanged(c.root(parse(c.known(c.After))), parse(c.known(c.Before)), func(o object) {
 			m.arrivals = append(m.arrivals, o)
-			if !m.byText[string(o.text)].alone {
-				m.byText[string(o.text)] = o
+			if sum := xxhash.Sum64(o.text); !m.byText[sum].alone {
+				m.byText[sum] = o
 			}
 		})
 	}
@@ -122,9 +124,15 @@ func (c Change) root(n *node) object {
 	return object{node: n}
 }
 
+// longestPath ends the search in a deep value, since each level reads all that lies below it.
+const longestPath = 128
+
 // eachChanged calls visit for each object in o that differs from what other has in its place.
 func eachChanged(o object, other *node, visit func(object)) {
-	if o.node == nil || other != nil && bytes.Equal(o.text, other.text) {
+	if o.node == nil || len(o.path) > longestPath {
+		return
+	}
+	if other != nil && bytes.Equal(o.text, other.text) {
 		return
 	}
 	o.typ = transparent(o.typ)
@@ -153,13 +161,13 @@ func eachChangedItem(list object, other *node, visit func(object)) {
 	if other != nil {
 		others = other.items
 	}
-	unmatched := make(map[string]int)
+	unmatched := make(map[uint64]int)
 	for _, item := range others {
-		unmatched[string(item.text)]++
+		unmatched[xxhash.Sum64(item.text)]++
 	}
 	for i, item := range list.items {
-		if unmatched[string(item.text)] > 0 {
-			unmatched[string(item.text)]--
+		if sum := xxhash.Sum64(item.text); unmatched[sum] > 0 {
+			unmatched[sum]--
 			continue
 		}
 		var counterpart *node

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/ringcore/ringcore/internal/platform/document"
 	"github.com/ringcore/ringcore/internal/services/gobtypes"
 )
 
@@ -22,6 +23,7 @@ type Codec interface {
 type Shape struct {
 	typ     reflect.Type
 	structs bool // encoding/json reads a struct somewhere in it
+	arrays  bool // and an array
 	custom  bool // it has an unmarshaler from outside the standard library
 	opaque  bool // it has such an unmarshaler that may skip members, which the decoder would not report
 
@@ -51,6 +53,7 @@ func newShape(root reflect.Type) *Shape {
 	eachType(root, func(t reflect.Type) bool {
 		if !unmarshals(reflect.PointerTo(t)) {
 			s.structs = s.structs || t.Kind() == reflect.Struct
+			s.arrays = s.arrays || t.Kind() == reflect.Array
 			return true
 		}
 		switch t.PkgPath() {
@@ -103,11 +106,16 @@ func (s *Shape) Unmarshal(c Codec, data []byte, v any) (suspect bool, err error)
 		}
 		return false, err
 	}
-	suspect = suspect || s.mayRound(data)
+	suspect = suspect || s.mayRound(data) || s.cuts(data)
 	if suspect && !s.suspected.Load() {
 		s.suspected.Store(true)
 	}
 	return suspect, nil
+}
+
+// cuts reports whether data has a list that is longer than the array which the type has for it.
+func (s *Shape) cuts(data []byte) bool {
+	return s.arrays && beginsCompound(data) && document.ShapeOf(s.typ).Survey(data).Cut
 }
 
 // Suspected reports whether Unmarshal has ever found a value suspect in this process. Until then no value that the
