@@ -61,7 +61,7 @@ func need(r *http.Request, pattern string) auth.Need {
 	case "GET /v1/services/{service}", "GET /v1/services/{service}/" + specName,
 		"GET /v1/activity/{service}", "GET /v1/state/{service}", "GET /v1/pending/{service}", "GET /v1/parked/{service}":
 		return auth.Service(auth.Read, serviceOf(r))
-	case "POST /v1/parked/{service}/retry", "POST /v1/parked/{service}/drop", "POST /v1/migrate/{service}",
+	case "POST /v1/parked/{service}/retry", "POST /v1/parked/{service}/drop", "POST /v1/migrate/{service}", "DELETE /v1/state/{service}",
 		"POST /v1/pending/{service}/pause", "POST /v1/pending/{service}/resume", "POST /v1/pending/{service}/park", "POST /v1/pending/{service}/drop":
 		return auth.Service(auth.Admin, serviceOf(r))
 	case "GET /v1/explain":
@@ -91,7 +91,7 @@ func need(r *http.Request, pattern string) auth.Need {
 		"POST /v1/cluster/replace", "POST /v1/cluster/force-remove", "POST /v1/cluster/force-replace", "POST /v1/cluster/remove-service",
 		"POST /v1/cluster/commit", "DELETE /v1/cluster/plan", "POST /v1/node/drain", "POST /v1/node/resume",
 		"POST /v1/transfers/limits", "POST /v1/transfers/abort", "POST /v1/repair", "POST /v1/cluster/rotate-gossip-key",
-		"POST /v1/backup/{service}/{partition}", "POST /v1/restore/{service}/{partition}",
+		"POST /v1/backup/{service}/{partition}", "GET /v1/restore/{service}/{partition}", "POST /v1/restore/{service}/{partition}",
 		"GET /v1/backup/users", "POST /v1/restore/users",
 		"POST /v1/restore/begin", "POST /v1/restore/end", "POST /v1/merge/{service}", "POST /v1/standby/demote", "POST /v1/standby/promote",
 		"POST /v1/standby/import/begin", "POST /v1/standby/import/records", "POST /v1/standby/import/end", "POST /v1/standby/supersede",

@@ -93,6 +93,7 @@ func (a *api) activityRoutes() []route {
 		{"GET", "/v1/parked/{service}", "the calls that have failed for good, with their errors", a.getDeferred(true)},
 		{"POST", "/v1/parked/{service}/retry", `{"ids":["12-3f"]} or {"all":true}: has parked calls tried again`, a.postUnpark(false)},
 		{"POST", "/v1/parked/{service}/drop", `{"ids":["12-3f"]} or {"all":true}: deletes parked calls`, a.postUnpark(true)},
+		{"DELETE", "/v1/state/{service}", "?key=K&bucket=B: erases the key's state, maps, timers and tasks, without reading them", answer(a.deleteState)},
 		{"POST", "/v1/migrate/{service}", "{}: has this node rewrite the old versions of stored values, and shows the progress", accept(a.postMigrate)},
 	}
 }

@@ -38,6 +38,7 @@ type BackupView struct {
 	Missing    bool                        `json:"missing,omitempty"`    // it can restore only the keys that do not exist
 	Resized    time.Time                   `json:"resized,omitzero"`     // when the number of partitions last changed
 	AnyStamps  bool                        `json:"any_stamps,omitempty"` // it restores records that are stamped ahead of its time
+	WholeKeys  bool                        `json:"whole_keys,omitempty"` // a restore can delete records of an exact service that it has closed
 }
 
 // BackupService is a service whose records can be backed up.
@@ -47,6 +48,7 @@ type BackupService struct {
 	PlacedByKey bool   `json:"placed_by_key,omitempty"` // it is no Placer: in a ring of another size, a record goes where its own key belongs
 	Unavailable string `json:"unavailable,omitempty"`   // why it cannot be backed up or restored through this node now
 	Paused      bool   `json:"paused,omitempty"`        // an operator has paused its deferred calls in the whole cluster
+	Exact       bool   `json:"exact,omitempty"`         // its keys can have maps and deferred calls
 }
 
 // Restored is the answer to POST /v1/restore/{service}/{partition}.
@@ -75,6 +77,7 @@ func (a *api) backupRoutes() []route {
 		{"GET", "/v1/backup", "the services, buckets and ring size that a backup covers", answer(a.getBackup)},
 		{"POST", "/v1/backup/{service}/{partition}", "the partition's records, for a backup; the body is the hash tree of those it has, or nothing", a.postBackup},
 		{"GET", "/v1/export/{partition}", "?bucket=B: the partition's keys and what they hold, a line of JSON each; of all buckets if none is named", a.getExport},
+		{"GET", "/v1/restore/{service}/{partition}", "?of=64: the records that a partition has while a restore has closed its service", a.getRestore},
 		{"POST", "/v1/restore/{service}/{partition}", "?of=64: stores the records of a partition of a ring of 64, 16 MiB at most", a.postRestore},
 	}, a.roundRoutes()...)
 }
@@ -137,9 +140,35 @@ func (a *api) postBackup(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	setReadDeadline(w, time.Time{})
+	streamRecords(w, r, func(begin func([]byte) error, emit func(*wire.Item) error) error {
+		return a.backups().FoldOf(r.Context(), r.PathValue("service"), p, of, known, begin, emit)
+	})
+}
+
+// closedFolder is a Node that shows a restore the records which it is to replace.
+type closedFolder interface {
+	FoldClosed(ctx context.Context, service string, partition, of int, begin func(leaves []byte) error, emit func(*wire.Item) error) error
+}
+
+func (a *api) getRestore(w http.ResponseWriter, r *http.Request) {
+	streamRecords(w, r, func(begin func([]byte) error, emit func(*wire.Item) error) error {
+		p, of, err := a.partitionOf(r)
+		if err != nil {
+			return err
+		}
+		node, able := a.node.(closedFolder)
+		if !able {
+			return wire.Errorf(wire.NotSupported, "this node cannot set keys back whole")
+		}
+		return node.FoldClosed(r.Context(), r.PathValue("service"), p, of, begin, emit)
+	})
+}
+
+// streamRecords answers with the records that fold reads.
+func streamRecords(w http.ResponseWriter, r *http.Request, fold func(begin func(leaves []byte) error, emit func(*wire.Item) error) error) {
 	out := wire.NewBlockWriter(w)
 	begun := false
-	err = a.backups().FoldOf(r.Context(), r.PathValue("service"), p, of, known, func(leaves []byte) error {
+	err := fold(func(leaves []byte) error {
 		begun = true
 		w.Header().Set("Content-Type", RecordBlocks)
 		unbuffered(w)

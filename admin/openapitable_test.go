@@ -258,6 +258,7 @@ func serviceOperations() []operation {
 		{route: "GET /v1/parked/{service}", replies: gives(DeferredView{})},
 		{route: "POST /v1/parked/{service}/retry", body: sends(UnparkRequest{}), replies: gives(Unparked{})},
 		{route: "POST /v1/parked/{service}/drop", body: sends(UnparkRequest{}), replies: gives(Unparked{})},
+		{route: "DELETE /v1/state/{service}", replies: gives(struct{}{})},
 		{route: "POST /v1/migrate/{service}", body: sends(MigrateRequest{}), replies: gives(MigrationView{})},
 		{route: "POST /v1/pending/{service}/pause", replies: gives(PauseView{})},
 		{route: "POST /v1/pending/{service}/resume", replies: gives(PauseView{})},
@@ -355,6 +356,7 @@ func standbyOperations() []operation {
 		},
 		{route: "POST /v1/standby/import/end", body: sends(ImportEnd{}), replies: gives(StandbyView{})},
 		{route: "POST /v1/restore/begin", body: sends(RestoreRequest{}), replies: gives(StandbyView{})},
+		{route: "GET /v1/restore/{service}/{partition}", replies: []reply{{200, "The records, as for a backup.", text(RecordBlocks), nil}}},
 		{route: "POST /v1/restore/end", body: sends(RestoreRequest{}), replies: gives(StandbyView{})},
 		{route: "POST /v1/merge/{service}", body: text(RecordBlocks), replies: []reply{{200, "The merged records, tombstones included.", text(RecordBlocks), nil}}},
 	}

@@ -129,6 +129,7 @@ type ImportEnd struct {
 type RestoreRequest struct {
 	Backup   string   `json:"backup"`             // its id, or the archive's
 	Services []string `json:"services,omitempty"` // at the beginning: those that it concerns; all if empty
+	Merge    bool     `json:"merge,omitempty"`    // at the beginning: the named services are in use, so their deliveries must end first
 }
 
 // Standbys is a Node whose cluster can be a standby. The methods return the view after their change.

@@ -36,6 +36,7 @@ func (f *Method) doubts() (all []jsoncodec.Doubt) {
 	for _, t := range types {
 		if t != nil {
 			all = append(all, t.shape.Doubts(t.codec)...)
+			all = append(all, t.misfit()...)
 		}
 	}
 	return all

@@ -69,7 +69,7 @@ func (x Index[S]) By(terms func(state S) []Term) Method {
 		}
 		return x.read(tx, p)
 	})
-	m.index = &indexer{ID: id, bucket: x.Bucket, damaged: id.Damaged(), terms: func(stored []byte) ([]Term, error) {
+	m.index = &indexer{ID: id, bucket: x.Bucket, damaged: id.Damaged(), complete: complete, terms: func(stored []byte) ([]Term, error) {
 		state, err := Records[S]{}.Parse(stored)
 		if err != nil {
 			return nil, err

@@ -21,9 +21,10 @@ const (
 // indexer keeps one index up to date.
 type indexer struct {
 	index.ID
-	bucket  string
-	damaged string // ID.Damaged, which is slow to compute
-	terms   func(stored []byte) ([]Term, error)
+	bucket   string
+	damaged  string // ID.Damaged, which is slow to compute
+	complete string // ID.Complete, likewise
+	terms    func(stored []byte) ([]Term, error)
 }
 
 // DeclaredIndexes calls each for the indexes among the methods. A node calls it at its start.
@@ -77,7 +78,7 @@ func (m Methods) withIndexes() Methods {
 		}
 	}
 	for _, x := range indexers {
-		fill := func(tx *ringcore.Tx, _ []byte) ([]byte, error) { return nil, x.update(tx) }
+		fill := func(tx *ringcore.Tx, _ []byte) ([]byte, error) { return nil, x.update(tx, nil) }
 		m = append(m,
 			Method{kind: command, name: x.FillMethod(), takes: parameterOf[struct{}](nil), run: fill},
 			Method{kind: cover, name: x.FillMethod(), takes: parameterOf[struct{}](nil), cover: x.listOutdated})
@@ -100,7 +101,7 @@ func indexing(indexers []*indexer, run func(*ringcore.Tx, []byte) ([]byte, error
 			return reply, nil
 		}
 		for _, x := range indexers {
-			if err := x.update(tx); err != nil {
+			if err := x.update(tx, before); err != nil {
 				return nil, err
 			}
 		}
@@ -108,9 +109,22 @@ func indexing(indexers []*indexer, run func(*ringcore.Tx, []byte) ([]byte, error
 	}
 }
 
+// updateIndexes follows a command of the toolkit that has changed the key's state.
+func (m Methods) updateIndexes(tx *ringcore.Tx) error {
+	for _, x := range m.indexers() {
+		if x.bucket != tx.Bucket() {
+			continue
+		}
+		if err := x.update(tx, nil); err != nil {
+			return err
+		}
+	}
+	return tx.Err()
+}
+
 // update posts the difference between the key's ledger and its state. The state before the command would not do in the
-// ledger's place: a release without the index may have written it.
-func (x *indexer) update(tx *ringcore.Tx) error {
+// ledger's place: a release without the index may have written it. So that state, if given, is only for a warning.
+func (x *indexer) update(tx *ringcore.Tx, before []byte) error {
 	if tx.Bucket() != x.bucket {
 		return x.refusal("it is for the bucket %q, and the command has %.100q: give all of them the same Bucket", x.bucket, tx.Bucket())
 	}
@@ -125,6 +139,7 @@ func (x *indexer) update(tx *ringcore.Tx) error {
 	if err != nil || slices.Equal(posted, wanted) {
 		return err
 	}
+	x.warnIfOutdated(tx, posted, before)
 	x.post(tx, posted, wanted, tx.Capability(x.damaged))
 	if len(wanted) == 0 {
 		ledgers.Delete([]byte(x.Name))
@@ -132,6 +147,17 @@ func (x *indexer) update(tx *ringcore.Tx) error {
 		ledgers.Put([]byte(x.Name), wanted.Encode())
 	}
 	return tx.Err()
+}
+
+// warnIfOutdated warns if an index that counts as complete has listed the key under other terms than its state had.
+func (x *indexer) warnIfOutdated(tx *ringcore.Tx, posted index.Ledger, state []byte) {
+	if len(state) == 0 || tx.Capability(x.complete) == 0 {
+		return
+	}
+	if fitting, err := x.ledgerOf(tx.Key(), state); err == nil && !slices.Equal(fitting, posted) {
+		tx.Warn(ringcore.Warning{Kind: "index_outdated", Subject: x.Name, Text: fmt.Sprintf("the index %q has listed the key under other terms "+
+			"than its function gives, and may do so for other keys: raise its Version whenever the function changes", x.Name)})
+	}
 }
 
 // leaveFormerIndexes takes a purged key out of the indexes that only other releases declare.

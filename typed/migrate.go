@@ -2,6 +2,7 @@ package typed
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -88,6 +89,7 @@ func (m Methods) rewrite(tx *ringcore.Tx, old oldValue) (none struct{}, _ error)
 	if !old.InMap && state != nil {
 		if value, found := tx.Get(tx.Key()); found && !state.isCurrent(value) {
 			tx.Put(tx.Key(), state.upgraded(tx, "its state", value))
+			return none, cmp.Or(tx.Err(), m.updateIndexes(tx))
 		}
 	}
 	for _, f := range m.versionedMaps() {
@@ -105,11 +107,27 @@ func (m Methods) rewrite(tx *ringcore.Tx, old oldValue) (none struct{}, _ error)
 
 // upgraded returns a value in the current version, or fails tx.
 func (s storing) upgraded(tx *ringcore.Tx, what string, value []byte) []byte {
-	value, err := s.upgrade(value)
+	value, err := s.upgradeForGood(tx, value)
 	if err != nil {
 		tx.Fail(ringcore.Errorf(wire.ServiceError, "%s: %v", what, err))
 	}
 	return value
+}
+
+// upgradeForGood is upgrade for a result that replaces the value. It fails for a loss that cannot be meant, and warns of others.
+func (s storing) upgradeForGood(tx *ringcore.Tx, value []byte) ([]byte, error) {
+	v, err := s.unmarshal(value)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.checkUpgrade(tx, location{}, value); err != nil {
+		return nil, err
+	}
+	next, err := s.marshal(v)
+	if err != nil {
+		return nil, err
+	}
+	return next, s.verify(tx, location{}, v, next)
 }
 
 // oldLister emits an item for each versioned value of a partition. That of a current value is deleted, and only shows

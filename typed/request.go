@@ -17,6 +17,7 @@ import (
 	"github.com/ringcore/ringcore/internal/services/index"
 	"github.com/ringcore/ringcore/internal/services/jsoncall"
 	"github.com/ringcore/ringcore/internal/services/jsoncodec"
+	"github.com/ringcore/ringcore/internal/services/schema"
 )
 
 // memoryPatience is how long a request waits for the memory to decode its arguments. Its partition may be waiting too.
@@ -92,6 +93,9 @@ func (m Methods) named(kind string, name []byte) *Method {
 	}
 	if kind == command && string(name) == index.PostMethod {
 		return &postMethod
+	}
+	if kind == command && string(name) == schema.PurgeMethod {
+		return m.purgeMethod()
 	}
 	return m.renamed(kind, string(name))
 }

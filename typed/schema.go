@@ -2,17 +2,20 @@ package typed
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"reflect"
 	"slices"
+	"strings"
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/internal/services/envelope"
+	"github.com/ringcore/ringcore/internal/services/jsoncodec"
 	"github.com/ringcore/ringcore/internal/services/schema"
 )
 
 // Declare tells "service check" and "service migrate" that all records of the service are of type T. List the result
-// among its methods. A service with a handler of [Update] or [Read] needs none.
+// among its methods. A service needs none if it passes the result of [Update] or [Read] directly to a By.
 func (s Records[T]) Declare() Method {
 	values := storingOf[T](s.Codec)
 	return Method{kind: recordType, name: values.shape.Type().String(), state: &values}
@@ -31,21 +34,31 @@ func (m Map[V]) Declare() Method {
 // fn runs in the command line's process, on a copy of the key's state and maps. Its Tx refuses writes, and has every
 // capability at version 1.
 func (m Map[V]) Check(fn func(tx *ringcore.Tx) error) Method {
-	return Method{kind: mapCheck, name: m.Name, checkKey: fn}
+	f := Method{kind: mapCheck, name: m.Name, checkKey: fn}
+	if values := storingOf[V](m.Codec); values.version() > 1 {
+		f.entries = &values
+	}
+	return f
 }
 
 // DeclaredSchema is for the toolkit's "service check" and "service migrate".
 func (m Methods) DeclaredSchema() schema.Schema {
 	s := schema.Schema{
-		Invalid:  m.CheckMethods(),
-		Maps:     make(map[string]func([]byte) error),
-		Checks:   make(map[string]func(*ringcore.Tx) error),
-		Call:     m.checkCall,
-		Versions: m.versions(),
-		Old:      listOldBody(),
+		Invalid:    m.CheckMethods(),
+		Maps:       make(map[string]func([]byte) error),
+		Checks:     make(map[string]func(*ringcore.Tx) error),
+		Call:       m.checkCall,
+		Versions:   m.versions(),
+		Unread:     m.unreadFields,
+		UnreadArgs: m.unreadArgs,
+		Declared:   m.declares,
+		Old:        listOldBody(),
 	}
 	if types := m.stateTypes(); len(types) > 0 {
 		s.State = func(key, value []byte) error { return cmp.Or(checkAny(types, value), m.checkTerms(key, value)) }
+	}
+	for _, w := range m.DoubtfulTypes() {
+		s.Doubts = append(s.Doubts, w.Text)
 	}
 	for i := range m {
 		switch f := &m[i]; f.kind {
@@ -56,6 +69,28 @@ func (m Methods) DeclaredSchema() schema.Schema {
 		}
 	}
 	return s
+}
+
+// declares implements schema.Schema.Declared.
+func (m Methods) declares(mapName *string, value []byte) bool {
+	version, text := jsoncodec.SplitVersion(value)
+	switch {
+	case mapName == nil:
+		if slices.ContainsFunc(m.stateTypes(), func(t *storing) bool { return t.version() >= version }) {
+			return true
+		}
+	case strings.HasPrefix(*mapName, "\x00"), slices.ContainsFunc(m, func(f Method) bool { return f.answersFor(*mapName, version) }):
+		return true
+	}
+	return !json.Valid(text) // no Versioned codec has written it
+}
+
+// answersFor reports whether f declares a map's entries of a version, or checks them as a type that has no versions.
+func (f *Method) answersFor(mapName string, version int) bool {
+	if f.kind == mapType {
+		return f.name == mapName && f.entries.version() >= version
+	}
+	return f.kind == mapCheck && f.entries == nil && strings.HasPrefix(mapName+".", f.name+".")
 }
 
 // stateTypes returns the types in which the methods keep a key's state. Most services have one.
@@ -84,6 +119,9 @@ func checkAny(types []*storing, value []byte) (first error) {
 
 func (s storing) check(value []byte) error {
 	_, err := s.unmarshal(value)
+	if err == nil {
+		_, err = s.dropped(value)
+	}
 	return err
 }
 
@@ -94,8 +132,8 @@ func (s storing) unmarshal(value []byte) (any, error) {
 	return v.Elem().Interface(), err
 }
 
-// checkCall fails if the method of a deferred call is missing, or cannot read its arguments.
-func (m Methods) checkCall(isTask bool, body []byte) error {
+// deferredMethod returns the method of a deferred call, and its arguments.
+func (m Methods) deferredMethod(isTask bool, body []byte) (*Method, []byte, error) {
 	kind := command
 	if isTask {
 		kind = task
@@ -103,10 +141,66 @@ func (m Methods) checkCall(isTask bool, body []byte) error {
 	name, args, _ := envelope.Open(body)
 	f := m.named(kind, name)
 	if f == nil {
-		return fmt.Errorf("this release has no %s %.100q", kind, name)
+		return nil, nil, fmt.Errorf("this release has no %s %.100q", kind, name)
+	}
+	return f, args, nil
+}
+
+// checkCall fails if the method of a deferred call is missing, or cannot read its arguments.
+func (m Methods) checkCall(isTask bool, body []byte) error {
+	f, args, err := m.deferredMethod(isTask, body)
+	if err != nil {
+		return err
 	}
 	if _, err := f.takes.decode(f.takes.codec, args); err != nil {
 		return fmt.Errorf("the arguments of %s: %w", f.name, err)
 	}
 	return nil
+}
+
+// unreadFields implements schema.Schema.Unread. Of several types, a field is unread only if all ignore it.
+func (m Methods) unreadFields(mapName *string, value []byte) (shared []string) {
+	types := m.stateTypes()
+	if mapName != nil {
+		types = []*storing{m.named(mapType, []byte(*mapName)).entries}
+	}
+	first := true
+	for _, t := range types {
+		warnings, readable := t.ignored("the stored field", value)
+		switch {
+		case !readable:
+		case first:
+			first = false
+			shared = warnings
+		default:
+			shared = slices.DeleteFunc(shared, func(w string) bool { return !slices.Contains(warnings, w) })
+		}
+	}
+	return shared
+}
+
+// unreadArgs implements schema.Schema.UnreadArgs.
+func (m Methods) unreadArgs(isTask bool, body []byte) []string {
+	f, args, err := m.deferredMethod(isTask, body)
+	if err != nil {
+		return nil
+	}
+	warnings, _ := newStoring(jsoncodec.ShapeFor(f.takes.of), f.takes.codec).ignored(f.name+"'s argument", args)
+	return warnings
+}
+
+// ignored returns a sentence for each field that is set in a value, and that s does not read. what precedes its name.
+func (s storing) ignored(what string, value []byte) (warnings []string, readable bool) {
+	suspect, err := s.shape.Unmarshal(s.codec, value, reflect.New(s.shape.Type()).Interface())
+	if err != nil {
+		return nil, false
+	}
+	warnings, _ = s.dropped(value) // check reports the error
+	if !suspect {
+		return warnings, true
+	}
+	for _, field := range s.shape.Unread(s.codec, value) {
+		warnings = append(warnings, fmt.Sprintf("this release does not read %s %s: if it was renamed, keep the old name in a json tag", what, field))
+	}
+	return warnings, true
 }

@@ -117,6 +117,7 @@ func (s storing) encodeEscaped(tx *ringcore.Tx, at location, v any) ([]byte, err
 	if err != nil {
 		return nil, err
 	}
+	s.warnOfUpgrade(tx, at)
 	if err := s.checkDepth(tx, at, b); err != nil {
 		return nil, s.refusal(err)
 	}

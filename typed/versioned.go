@@ -3,9 +3,11 @@ package typed
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"reflect"
 
+	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/internal/services/jsoncodec"
 )
 
@@ -42,24 +44,21 @@ func Versioned(version int, upgrades ...Upgrader) Codec {
 	}
 	c := &jsoncodec.Versioned{Version: version}
 	for i, u := range upgrades {
-		if i > 0 && upgrades[i-1].to != u.from {
-			panic(fmt.Sprintf("typed.Versioned(%d, …): upgrade %d makes a %v, and the next takes a %v: list them oldest first", version, i, upgrades[i-1].to, u.from))
+		if i > 0 && upgrades[i-1].step.To != u.step.From {
+			panic(fmt.Sprintf("typed.Versioned(%d, …): upgrade %d makes a %v, and the next takes a %v: list them oldest first", version, i, upgrades[i-1].step.To.Type(), u.step.From.Type()))
 		}
-		c.Upgrades = append(c.Upgrades, u.run)
+		c.Upgrades = append(c.Upgrades, u.step)
 	}
 	return c
 }
 
 // Upgrader is one step of [Versioned]. [Upgrade] makes one.
-type Upgrader struct {
-	from, to reflect.Type
-	run      func(text []byte) ([]byte, error)
-}
+type Upgrader struct{ step jsoncodec.Upgrade }
 
 // Upgrade says how a value of one version becomes one of the next. fn runs at each read of an old value, so it must
-// depend on nothing but its argument. Stored fields that Old lacks are dropped.
+// depend on nothing but its argument. Stored fields that Old lacks are dropped: "ringcore service check" names them.
 func Upgrade[Old, New any](fn func(Old) (New, error)) Upgrader {
-	return Upgrader{from: reflect.TypeFor[Old](), to: reflect.TypeFor[New](), run: func(text []byte) ([]byte, error) {
+	return Upgrader{jsoncodec.Upgrade{From: jsoncodec.ShapeOf[Old](), To: jsoncodec.ShapeOf[New](), Run: func(text []byte) ([]byte, error) {
 		var old Old
 		if err := json.Unmarshal(text, &old); err != nil {
 			return nil, err
@@ -69,7 +68,7 @@ func Upgrade[Old, New any](fn func(Old) (New, error)) Upgrader {
 			return nil, err
 		}
 		return jsoncodec.Marshal(next)
-	}}
+	}}}
 }
 
 // unchanged reports whether next is what stored reads as. An upgrade alone is no change: storing it would take the
@@ -89,6 +88,53 @@ func (s storing) upgrade(value []byte) ([]byte, error) {
 		return nil, err
 	}
 	return s.marshal(v)
+}
+
+// misfit says why the upgrades are doubtful; nil if they lead to the stored type.
+func (s storing) misfit() []jsoncodec.Doubt {
+	c, ok := s.codec.(*jsoncodec.Versioned)
+	if !ok || c.Makes(s.shape.Type()) == nil {
+		return nil
+	}
+	why := fmt.Sprintf("is stored with a last Upgrade that makes a %v: give it a StoredAs whose upgrades lead to it", c.Makes(s.shape.Type()))
+	return []jsoncodec.Doubt{{Subject: s.shape.Type().String(), Why: why}}
+}
+
+// dropped is jsoncodec.Versioned.Dropped, as a sentence for each field.
+func (s storing) dropped(value []byte) (warnings []string, _ error) {
+	c, ok := s.codec.(*jsoncodec.Versioned)
+	if !ok {
+		return nil, nil
+	}
+	fields, err := c.Dropped(s.shape, value)
+	for _, field := range fields {
+		warnings = append(warnings, "an Upgrade drops the stored field "+field+", which its old type lacks: add the field there, and copy or ignore it")
+	}
+	return warnings, err
+}
+
+// checkUpgrade precedes a write that replaces an old value with its upgrade.
+func (s storing) checkUpgrade(tx *ringcore.Tx, at location, old []byte) error {
+	warnings, err := s.dropped(old)
+	for _, text := range warnings {
+		at.warn(tx, "field_lost", text, text)
+	}
+	return err
+}
+
+// warnOfUpgrade is checkUpgrade for a handler's write. That may not stem from the old value at all, so it only warns.
+func (s storing) warnOfUpgrade(tx *ringcore.Tx, at location) {
+	c, ok := s.codec.(*jsoncodec.Versioned)
+	if !ok || !c.HasUpgraded() {
+		return
+	}
+	old, found := at.load(tx)
+	if !found {
+		return
+	}
+	if err := s.checkUpgrade(tx, at, old); errors.Is(err, jsoncodec.ErrUpgradeLoses) {
+		at.warn(tx, "field_lost", s.shape.Type().String(), "a write replaces a value of an older version: "+err.Error())
+	}
 }
 
 // version is that of the values which s writes.

@@ -88,6 +88,7 @@ var routes = map[string]route{
 	"GET /metrics":                          {params: []Param{{Name: "name[]", About: "only the metrics of that name; may be repeated", Many: true}}},
 	"GET /v1/export/{partition}":            {params: []Param{{Name: "bucket", About: "of this bucket only; of all, if none is named"}, ringSize}},
 	"POST /v1/backup/{service}/{partition}": {params: []Param{ringSize}},
+	"GET /v1/restore/{service}/{partition}": {params: []Param{{Name: "of", About: "partitions of the ring", Needed: true, Of: 0}}},
 	"GET /v1/base/{service}/{partition}":    {params: []Param{{Name: "of", About: "partitions of the ring", Needed: true, Of: 0}}},
 	"POST /v1/restore/{service}/{partition}": {body: MaxRecords, params: []Param{
 		{Name: "of", About: "partitions of the ring that the records are from", Needed: true, Of: 0},
@@ -104,6 +105,7 @@ var routes = map[string]route{
 		{Name: "bucket", About: "that of the key's commands; empty by default"},
 		{Name: "cursor", About: "a next of an earlier answer: the maps are shown from there on", Own: true},
 	}},
+	"DELETE /v1/state/{service}": {params: []Param{key, {Name: "bucket", About: "that of the key's commands; empty by default"}}},
 	"GET /v1/watch": {params: []Param{
 		bucket,
 		{Name: "prefix", About: "only keys that begin with it", Own: true},

@@ -80,7 +80,7 @@ func (c *Config) capabilities() ([]metadata.Capability, error) {
 		{Name: view.ObserveCapability, Newest: 1},
 		{Name: view.PlanCapability, Newest: 1},
 		{Name: enduser.Capability, Newest: 1},
-		{Name: wire.RestoreCapability, Newest: 1},
+		{Name: wire.RestoreCapability, Newest: backup.WholeKeysVersion},
 		{Name: view.SlownessCapability, Newest: 1},
 		{Name: wire.FollowCapability, Newest: 1},
 		{Name: jsoncall.Capability, Newest: 1},

@@ -1,16 +1,18 @@
 package node
 
 import (
+	"context"
+	"errors"
+	"fmt"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/services/keyview"
 	"github.com/ringcore/ringcore/internal/services/migrate"
 	"github.com/ringcore/ringcore/internal/services/schema"
 	"github.com/ringcore/ringcore/internal/services/walk"
-	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 )
@@ -54,6 +56,32 @@ func (m *migrations) Migrate(service string, req admin.MigrateRequest) (admin.Mi
 	return run.View(), nil
 }
 
+// Purge erases a key of a typed service.
+func (m *migrations) Purge(ctx context.Context, service, bucket, key string) error {
+	if _, err := m.schemaOf(service); err != nil {
+		return err
+	}
+	c, err := viewOf(m.node.serving())
+	if err != nil {
+		return err
+	}
+	if role := c.Meta.Ring().Policy.RoleOf(service); role != ring.Primary {
+		return wire.Errorf(wire.Refused, "this cluster's role is %s, so it takes no writes: see ringcore standby status", role)
+	}
+	stored, err := m.node.operator.ViewKey(ctx, service, bucket, key, keyview.Position{})
+	if err != nil {
+		return err
+	}
+	if stored.State == nil && len(stored.Maps) == 0 {
+		return wire.Errorf(wire.NotFound, "service %s stores nothing under the key %.200q in the bucket %q: name the Bucket of its commands", service, key, bucket)
+	}
+	_, err = c.Router.Command(ctx, service, wire.Call{Bucket: bucket, Key: []byte(key), Flags: wire.CallDeliver, Body: []byte(schema.PurgeOrder)})
+	if errors.Is(err, &wire.Error{Code: wire.NotSupported}) {
+		return fmt.Errorf("%w: a member of an older version leads the key's partition, so finish the upgrade", err)
+	}
+	return err
+}
+
 func (m *migrations) schemaOf(name string) (schema.Schema, error) {
 	services := m.node.cfg.Services
 	i := slices.IndexFunc(services, func(s vnodes.Service) bool { return s.Name == name })
@@ -66,7 +94,7 @@ func (m *migrations) schemaOf(name string) (schema.Schema, error) {
 		ok = false
 	}
 	if !ok {
-		return s, wire.Errorf(wire.Refused, "only exact services of package typed are migrated, and %s is none: rewrite its keys with a command of your own", name)
+		return s, wire.Errorf(wire.Refused, "only exact services of package typed are migrated or purged, and %s is none: change its keys with a command of your own", name)
 	}
 	return s, nil
 }
@@ -87,19 +115,9 @@ func (m *migrations) cluster(service string, versions []string) (walk.Cluster, e
 	}
 	members := c.Meta.State().Members
 	for i := range members {
-		if other := &members[i]; !other.Gone() && versionsOf(other, service) != own {
+		if other := &members[i]; !other.Gone() && schema.CapabilityOf(other, service) != own {
 			return walk.Cluster{}, wire.Errorf(wire.Refused, "%s does not store service %s in the versions of this node's release: finish the upgrade first", other.Name, service)
 		}
 	}
 	return walk.Cluster{Router: c.Router, Ring: c.Meta.Ring}, nil
-}
-
-// versionsOf returns the schema.Capability that a member has for a service; empty if none.
-func versionsOf(m *metadata.Member, service string) string {
-	for _, name := range m.Names() {
-		if strings.HasPrefix(name, schema.CapabilityPrefix(service)) && m.Can(name) > 0 {
-			return name
-		}
-	}
-	return ""
 }

@@ -82,6 +82,9 @@ func (c *core) open(first *metadata.State) error {
 		return err
 	}
 	c.useHost(m)
+	if first == nil && c.n.cfg.Storage == "memory" {
+		c.indexes.NoteEmptyRestart(c.meta.State())
+	}
 	c.registry.start()
 	c.openRouter()
 	c.n.gateway.Meter(c.router)
@@ -350,18 +353,25 @@ func (c *core) openView() {
 		Capability: c.capability,
 
 		IndexWarnings: c.indexes.Warnings,
-		RepairIndexes: c.repairIndexes,
+		DamageIndexes: c.damageIndexes,
 		PausedAtStart: c.n.pausedAtStart,
 		EndStartPause: c.brake.endStartPause,
 	})
 }
 
-func (c *core) repairIndexes(service string) {
+// damageIndexes marks the damage before, since this node may die, and after, since a repair may have begun meanwhile.
+func (c *core) damageIndexes(service string, act func() error) error {
 	noted := c.indexes.NoteDamage(c.meta.State(), service)
 	if !noted {
-		return
+		return act()
 	}
+	if err := c.registry.declare(); err != nil {
+		return fmt.Errorf("nothing was changed: indexes would need a repair, and only a majority of raft's voters can note that: %w", err)
+	}
+	failure := act()
+	c.indexes.NoteDamage(c.meta.State(), service)
 	if err := c.registry.declare(); err != nil { // the next declaration has the mark too
 		c.n.log.Warn("repair of indexes not announced yet", "service", service, "err", err)
 	}
+	return failure
 }

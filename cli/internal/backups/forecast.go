@@ -85,11 +85,17 @@ func (in *Intent) text(missing bool) string {
 		what = "sets the records of these services back to"
 	}
 	lines := append([]string{fmt.Sprintf("this %s the state of %s: %s", what, momentText(in.Time), strings.Join(names, ", "))}, details...)
+	if in.Merge && len(in.withCalls()) > 0 {
+		lines = append(lines, "a key that the backup has loses all that it has gained since: entries of maps, timers, tasks and unsent messages; "+
+			"exact services take no requests meanwhile",
+			"services that are not restored keep what they were sent since, and do not send again what they have sent")
+	}
 	switch {
 	case in.Paused && len(in.withCalls()) > 0:
 		lines = append(lines, "no timer, message or task will run in "+strings.Join(in.withCalls(), ", ")+" until you resume the service")
 	case pending > 0:
-		lines = append(lines, "unless paused, these calls run, also those that have run since, and tasks act on other systems; --paused holds all back")
+		lines = append(lines, "unless paused, these calls run, also those that have run since, and tasks act on other systems; --paused holds all back",
+			"a task that a message starts again has a new run.ID, unless it is a step of a workflow")
 	}
 	return strings.Join(lines, "\n")
 }

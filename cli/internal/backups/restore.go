@@ -27,6 +27,8 @@ func (a *app) restoreCommand() *cobra.Command {
 replicas and partitions. From an archive, the newest state is restored, or that of --at. Everything is
 verified first, and refused if it is damaged or incomplete. The cluster serves no requests until all is
 there. One that already holds records requires --merge, which sets them back, or --missing, which does not.
+With --merge, each key that the backup has of an exact service goes back whole, with its maps and its calls,
+and that service takes no requests meanwhile. Keys that the backup lacks stay.
 
 The backup's timers, messages and tasks run as soon as they are due, even if they have run since. The command
 says how many there are before it acts; see --dry-run and --paused.
@@ -192,6 +194,10 @@ func (a *app) restore(ctx context.Context, chain backup.Chain, ar *archive.Archi
 	if err := f.checkRoom(ctx, api, &state, &view, services); err != nil {
 		return err
 	}
+	merge := restore.Merge{Restorer: f.restorer(control), Chain: chain, View: &view, Note: a.Note}
+	if err := f.checkMerge(ctx, &merge, &state, services, ar); err != nil {
+		return err
+	}
 	moment := chain.Newest().Begun
 	if ar != nil {
 		moment = chain.Newest().Ended // as --at takes it
@@ -199,7 +205,9 @@ func (a *app) restore(ctx context.Context, chain backup.Chain, ar *archive.Archi
 	if err := a.announce(ctx, api, f, chain.Newest().Dir, moment, forecasts); err != nil || f.dryRun {
 		return err
 	}
-	closes := !f.merge && !f.keys.Some() || restore.AwaitsBase(&state)
+	resumes := state.Role == admin.IsRestoring // perhaps a merge, whatever the flags say now
+	intoEmpty := !resumes && !f.merge && !f.keys.Some()
+	closes := intoEmpty || restore.AwaitsBase(&state)
 	if closes {
 		if err := control.BeginRestore(ctx, id, services); err != nil {
 			return err
@@ -211,9 +219,17 @@ func (a *app) restore(ctx context.Context, chain backup.Chain, ar *archive.Archi
 		}
 	}
 	p := a.NewProgress("restore", len(services)*chain.Newest().Partitions)
-	err = f.restorer(f.client(api, p)).Partitions(ctx, chain, services)
+	merge.Restorer = f.restorer(f.client(api, p))
+	switch {
+	case closes:
+		err = merge.Partitions(ctx, chain, services)
+	case resumes:
+		err = merge.Finish(ctx, services, state.Services)
+	default:
+		err = merge.Run(ctx, services)
+	}
 	p.End()
-	if err == nil && (closes || state.Role == admin.IsRestoring) {
+	if err == nil && closes {
 		err = control.EndRestore(ctx, id)
 	}
 	if err != nil {

@@ -3,6 +3,7 @@ package backups
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -14,6 +15,7 @@ import (
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/cli/internal/base"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/archive"
 	"github.com/ringcore/ringcore/internal/backup/restore"
 	"github.com/ringcore/ringcore/internal/backup/rounds"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -41,6 +43,26 @@ func (f *backupFlags) checkRoom(ctx context.Context, api *base.APIClient, state 
 		return checkBucketsEmpty(ctx, f.restorer(f.client(api, new(base.Progress))))
 	}
 	return checkEmpty(ctx, api, view, services)
+}
+
+// checkMerge refuses a merge that could not set the keys of an exact service back whole.
+func (f *backupFlags) checkMerge(ctx context.Context, merge *restore.Merge, state *admin.StandbyView, services []string, ar *archive.Archive) error {
+	if !f.merge || restore.AwaitsBase(state) {
+		return nil
+	}
+	staysOpen := func(name string) bool { return len(state.Services) > 0 && !slices.Contains(state.Services, name) }
+	if slices.ContainsFunc(merge.Closes(services), staysOpen) {
+		return f.refuseUnfinished(ctx, state, ar)
+	}
+	if state.Role != admin.IsPrimary { // the unfinished restore has found the services empty, or was checked
+		return nil
+	}
+	err := merge.Check(ctx, services)
+	if errors.Is(err, restore.ErrWouldMix) {
+		return base.Failf(base.ExitRefused, "upgrade all nodes, and start them without a --hold of restore or metadata; or restore into a new cluster",
+			"nothing was restored: %w", err)
+	}
+	return err
 }
 
 // restored are the services that are to be restored, if the cluster can take them.

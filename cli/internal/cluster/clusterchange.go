@@ -158,7 +158,7 @@ func number(what, s string) (int, error) {
 
 func (a *app) serviceCommand() *cobra.Command {
 	return base.Group("service", "List, describe and remove services, change their replicas, steer their deferred calls",
-		a.serviceList(), a.serviceDescribe(), a.serviceSet(), a.serviceRemove(), a.serviceCheck(), a.serviceMigrate(),
+		a.serviceList(), a.serviceDescribe(), a.serviceSet(), a.serviceRemove(), a.serviceCheck(), a.serviceMigrate(), a.servicePurge(),
 		a.serviceCalls("pending", "List the timers, messages and tasks that have yet to run"),
 		a.serviceCalls("parked", "List the calls that have failed for good, with their errors"),
 		a.servicePause(), a.serviceResume(), a.servicePark(),

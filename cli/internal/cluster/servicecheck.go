@@ -28,7 +28,8 @@ func (a *app) serviceCheck() *cobra.Command {
 		Use:   "check SERVICE",
 		Short: "Find the stored values and pending calls that this binary could not read",
 		Long: `Run it with the new binary, against the running cluster, before you deploy. It reads the whole service as a backup
-does, needs the admin role, and writes nothing. It exits with 1 if anything is unreadable, and names the first 100.`,
+does, needs the admin role, and writes nothing. It exits with 1 if anything is unreadable, and names the first 100.
+It warns of stored fields that this binary no longer reads, as after a rename.`,
 		Example: "  ringcore service check auction",
 		RunE: a.Connected(func(ctx context.Context, api *base.APIClient, args []string) error {
 			c, err := a.newChecker(args[0])
@@ -59,7 +60,7 @@ func (a *app) newChecker(service string) (*check.Checker, error) {
 		if declared.Invalid != nil {
 			return nil, fmt.Errorf("a node of this binary would not start: service %s: %w", service, declared.Invalid)
 		}
-		return &check.Checker{Service: service, Schema: declared}, nil
+		return check.New(service, declared), nil
 	}
 	return nil, base.Usagef("run the command with the new binary of the program that has the service", "this binary has no typed service %q", service)
 }
@@ -99,8 +100,7 @@ func mayHoldMessages(ctx context.Context, api *base.APIClient, service string) b
 func checkPartition(ctx context.Context, api *base.APIClient, c *check.Checker, service string, p, of int) error {
 	before := c.Report
 	return base.Retry(ctx, func() error {
-		c.Report = before // a try that has failed counts nothing
-		c.Report.Unchecked = maps.Clone(before.Unchecked)
+		c.Report = before.Clone() // a try that has failed counts nothing
 		return api.Follow(ctx, base.Request(backupclient.FoldRequest(service, p, of, nil)), func(body io.Reader) error {
 			blocks := wire.NewBlockReader(body)
 			return host.Inspect(c, service, ring.Partition(p), func() (wire.Item, error) { return blocks.Item(blockError) })
@@ -128,6 +128,13 @@ func (a *app) printCheck(r *check.Report) error {
 	if len(rows) > 0 {
 		if err := base.PrintTable(a.Out, "KEY WHAT ERROR", rows); err != nil {
 			return err
+		}
+	}
+	for _, w := range r.Warnings {
+		if w.Count == 0 {
+			a.Note("warning: %s", w.Text)
+		} else {
+			a.Note("warning: %s (found: %d, first at the key %.200q)", w.Text, w.Count, w.Key)
 		}
 	}
 	for _, what := range slices.Sorted(maps.Keys(r.Unchecked)) {

@@ -21,7 +21,8 @@ func (a *app) serviceMigrate() *cobra.Command {
 		Short: "Rewrite a service's stored values in their current versions",
 		Long: `Run it when all members have the release with the new typed.Versioned. The node that is asked rewrites the states and
 the declared maps in the background, while the service serves. The command shows the progress, and ends when no old
-value is left. If it is interrupted, the node goes on. It is safe to run it again.`,
+value is left. If it is interrupted, the node goes on. It is safe to run it again.
+It fails if the service stores values whose type it does not know, since those may be old.`,
 		Example: "  ringcore service migrate auction",
 		RunE: a.Connected(func(ctx context.Context, api *base.APIClient, args []string) error {
 			view, err := a.awaitMigration(ctx, api, args[0])
@@ -34,7 +35,6 @@ value is left. If it is interrupted, the node goes on. It is safe to run it agai
 			if view.State != migrate.Done {
 				return base.Failf(base.ExitFailed, "what is rewritten stays so, and the command can be run again", "%s", view.Error)
 			}
-			a.Note("values of undeclared types are not rewritten: before you drop an Upgrade, see that service check %s lists none as not checked", args[0])
 			return nil
 		}),
 	}

@@ -13,6 +13,11 @@ func FoldRequest(service string, partition, of int, known []byte) Request {
 	return Request{Method: http.MethodPost, Path: partitionPath("/v1/backup", service, partition), Query: ringSize(of), Body: known}
 }
 
+// ClosedFoldRequest is FoldRequest for a service that a restore has closed.
+func ClosedFoldRequest(service string, partition, of int) Request {
+	return Request{Method: http.MethodGet, Path: partitionPath("/v1/restore", service, partition), Query: ringSize(of)}
+}
+
 // RestoreRequest stores records from a partition of a ring whose size is of, with new stamps. The caller sets the body.
 func RestoreRequest(service string, partition, of int) Request {
 	return postRecords(partitionPath("/v1/restore", service, partition), ringSize(of), nil)

@@ -73,6 +73,12 @@ func (c *Client) BeginRestore(ctx context.Context, backupID string, services []s
 	return c.markRestore(ctx, "/v1/restore/begin", admin.RestoreRequest{Backup: backupID, Services: services})
 }
 
+// BeginMerge is BeginRestore for services that are in use. It needs admin.BackupView.WholeKeys.
+func (c *Client) BeginMerge(ctx context.Context, backupID string, services []string) error {
+	_, err := c.changeStandby(ctx, "/v1/restore/begin", admin.RestoreRequest{Backup: backupID, Services: services, Merge: true})
+	return err
+}
+
 // EndRestore ends the restore of a backup, if one has begun. It fails if that of another backup is unfinished.
 func (c *Client) EndRestore(ctx context.Context, backupID string) error {
 	return c.markRestore(ctx, "/v1/restore/end", admin.RestoreRequest{Backup: backupID})

@@ -88,56 +88,81 @@ func (r *Restorer) Partitions(ctx context.Context, chain backup.Chain, services 
 
 // restorePartition stores the wanted records of one partition, a few megabytes at a time.
 func (r *Restorer) restorePartition(ctx context.Context, chain recordSource, service string, part int, wanted func(*wire.Item) bool) error {
-	req := backupclient.RestoreRequest(service, part, chain.Newest().Partitions)
 	chosen, err := r.chosen(ctx, service, part, chain.Newest().Partitions)
 	if err != nil {
 		return err
 	}
-	if r.Keys.Missing {
-		req.Query.Set("missing", "true")
-	}
-	var buf bytes.Buffer
-	var records, size int64
-	out := wire.NewBlockWriter(&buf)
-	send := func() error {
-		if records == 0 {
-			return nil
-		}
-		if err := out.End(); err != nil {
-			return err
-		}
-		req.Body = buf.Bytes()
-		err := r.client.Retry(ctx, func() error {
-			var done admin.Restored
-			err := r.client.Send(ctx, req, func(body io.Reader) error { return json.NewDecoder(body).Decode(&done) })
-			if err == nil && done.Records != records {
-				err = fmt.Errorf("the node has stored %d of %d", done.Records, records)
-			}
-			return err
-		})
-		if err != nil {
-			return fmt.Errorf("store records of partition %d of service %s: %w", part, service, err)
-		}
-		r.client.Report(0, records, size)
-		buf.Reset()
-		out = wire.NewBlockWriter(&buf)
-		records = 0
-		size = 0
-		return nil
-	}
-	err = chain.Records(service, part, send, func(it *wire.Item) error {
+	out := r.newSender(service, part, chain.Newest().Partitions)
+	flush := func() error { return out.flush(ctx) }
+	err = chain.Records(service, part, flush, func(it *wire.Item) error {
 		if !wanted(it) || !chosen(it.Key) {
 			return nil
 		}
-		records++
-		size += int64(len(it.Key) + len(it.Value))
-		if err := out.Item(it); err != nil || buf.Len() < restoreBody {
-			return err
-		}
-		return send()
+		return out.add(ctx, it)
 	})
 	if err != nil {
 		return err
 	}
-	return send()
+	return flush()
+}
+
+// sender splits the records of one partition into requests. Those of one request must be in the order of their keys.
+type sender struct {
+	client *backupclient.Client
+	part   rounds.Part
+	req    backupclient.Request
+
+	body           bytes.Buffer
+	out            *wire.BlockWriter
+	items          int64
+	records, bytes int64 // of the items that are no deletions
+}
+
+func (r *Restorer) newSender(service string, part, of int) *sender {
+	s := &sender{client: r.client, part: rounds.Part{Service: service, Partition: part}, req: backupclient.RestoreRequest(service, part, of)}
+	s.out = wire.NewBlockWriter(&s.body)
+	if r.Keys.Missing {
+		s.req.Query.Set("missing", "true")
+	}
+	return s
+}
+
+func (s *sender) add(ctx context.Context, it *wire.Item) error {
+	s.items++
+	if !it.Deleted {
+		s.records++
+		s.bytes += int64(len(it.Key) + len(it.Value))
+	}
+	if err := s.out.Item(it); err != nil || s.body.Len() < restoreBody {
+		return err
+	}
+	return s.flush(ctx)
+}
+
+func (s *sender) flush(ctx context.Context) error {
+	if s.items == 0 {
+		return nil
+	}
+	if err := s.out.End(); err != nil {
+		return err
+	}
+	s.req.Body = s.body.Bytes()
+	err := s.client.Retry(ctx, func() error {
+		var done admin.Restored
+		err := s.client.Send(ctx, s.req, func(body io.Reader) error { return json.NewDecoder(body).Decode(&done) })
+		if err == nil && done.Records != s.items {
+			err = fmt.Errorf("the node has stored %d of %d", done.Records, s.items)
+		}
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("store records of partition %d of service %s: %w", s.part.Partition, s.part.Service, err)
+	}
+	s.client.Report(0, s.records, s.bytes)
+	s.body.Reset()
+	s.out = wire.NewBlockWriter(&s.body)
+	s.items = 0
+	s.records = 0
+	s.bytes = 0
+	return nil
 }

@@ -8,5 +8,7 @@
 //   - [Restorer.Archive] imports an archive's records with their own stamps, which needs a new cluster. A standby gets its
 //     records in the same way.
 //
+// A [Merge] is the first way into a cluster that holds records.
+//
 // A [Forecast] says beforehand which timers, messages and tasks a restore brings back.
 package restore

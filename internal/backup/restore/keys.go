@@ -41,13 +41,9 @@ func (r *Restorer) chosen(ctx context.Context, service string, partition, of int
 	case !r.Keys.Missing:
 		return r.Keys.InBuckets, nil
 	}
-	digest := func(record []byte) [16]byte {
-		sum := sha256.Sum256(record)
-		return [16]byte(sum[:])
-	}
-	exists := make(map[[16]byte]bool)
+	exists := make(map[digest]bool)
 	note := func(record []byte) error {
-		exists[digest(record)] = true
+		exists[digestOf(record)] = true
 		return nil
 	}
 	for _, p := range overlapping(ring.Partition(partition), of, r.Keys.Partitions) {
@@ -55,7 +51,15 @@ func (r *Restorer) chosen(ctx context.Context, service string, partition, of int
 			return nil, err
 		}
 	}
-	return func(record []byte) bool { return r.Keys.InBuckets(record) && !exists[digest(record)] }, nil
+	return func(record []byte) bool { return r.Keys.InBuckets(record) && !exists[digestOf(record)] }, nil
+}
+
+// digest stands for a key in a set.
+type digest [16]byte
+
+func digestOf(key []byte) digest {
+	sum := sha256.Sum256(key)
+	return digest(sum[:])
 }
 
 // overlapping returns the partitions of a ring of q that have the keys of partition p in a ring whose size is of.
@@ -70,6 +74,16 @@ func overlapping(p ring.Partition, of, q int) []ring.Partition {
 // repeats some.
 func (r *Restorer) EachKey(ctx context.Context, partition int, fn func(record []byte) error) error {
 	req := backupclient.FoldRequest(codec.Service, partition, r.Keys.Partitions, new(storage.Tree).Append(nil))
+	return r.eachRecord(ctx, req, partition, func(it *wire.Item) error {
+		if !r.Keys.InBuckets(it.Key) {
+			return nil
+		}
+		return fn(it.Key)
+	})
+}
+
+// eachRecord calls fn with the records that req reads of a partition, in the order of their keys. A retry begins anew.
+func (r *Restorer) eachRecord(ctx context.Context, req backupclient.Request, partition int, fn func(*wire.Item) error) error {
 	read := func(body io.Reader) error {
 		for in := wire.NewBlockReader(body); ; {
 			it, err := in.Item(nil)
@@ -79,10 +93,7 @@ func (r *Restorer) EachKey(ctx context.Context, partition int, fn func(record []
 			if err != nil {
 				return fmt.Errorf("read the keys of partition %d: %w", partition, err)
 			}
-			if !r.Keys.InBuckets(it.Key) {
-				continue
-			}
-			if err := fn(it.Key); err != nil {
+			if err := fn(&it); err != nil {
 				return err
 			}
 		}

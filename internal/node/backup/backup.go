@@ -50,7 +50,7 @@ func (src *Source) Backup(context.Context) (admin.BackupView, error) {
 		ClusterID: st.ClusterID, Time: time.Now().UTC(), Version: c.Self.Version, Epoch: uint64(st.Epoch),
 		Partitions: st.Ring.Q(), Replicas: st.Ring.N, Buckets: make(map[string]wire.BucketProps), NoHashes: NoHashes(c),
 		Whole: checkRounds(c, st) == nil, Missing: c.Capability(wire.RestoreCapability) > 0,
-		AnyStamps: c.Clocks.Timeline().Enabled(),
+		AnyStamps: c.Clocks.Timeline().Enabled(), WholeKeys: WholeKeys(c),
 	}
 	for _, r := range st.Ring.Policy.Resizes {
 		b.Resized = time.UnixMilli(r.Time).UTC()
@@ -62,10 +62,19 @@ func (src *Source) Backup(context.Context) (admin.BackupView, error) {
 		if slices.Contains(svc.Missing, c.Self.ID) || c.FailingPartitions(st, svc) > 0 {
 			s.Unavailable = st.NotRunning(svc)
 		}
+		s.Exact = c.Vnodes.HasHidden(svc.Name)
 		_, s.Paused = pauses[svc.Name]
 		b.Services = append(b.Services, s)
 	}
 	return b, nil
+}
+
+// WholeKeysVersion is the version of wire.RestoreCapability from which a restore can delete records.
+const WholeKeysVersion = 2
+
+// WholeKeys reports whether a restore can close a service, and delete what its keys have gained since a backup.
+func WholeKeys(c *view.Cluster) bool {
+	return c.Capability(wire.RestoreCapability) >= WholeKeysVersion && c.Known().Common(metadata.MetadataCapability) >= metadata.ElasticVersion
 }
 
 // NoHashes reports whether the cluster can still be rolled back to a version that cannot read hashes.
@@ -156,6 +165,33 @@ func (src *Source) FoldOf(ctx context.Context, service string, partition, of int
 		}
 	}
 	return foldRecords(ctx, c, service, p, storage.AllLeaves(), nil, begin, emit)
+}
+
+// FoldClosed reads all records of a partition for the restore that has closed its service.
+func (src *Source) FoldClosed(ctx context.Context, service string, partition, of int, begin func(leaves []byte) error, emit func(*wire.Item) error) error {
+	c, err := Serving(src.node)
+	if err == nil {
+		err = cmp.Or(CheckClosed(ctx, c, service), checkSize(c, of))
+	}
+	if err != nil {
+		return err
+	}
+	if partition < 0 || partition >= of {
+		return wire.Errorf(wire.NotFound, "there is no partition %d", partition)
+	}
+	return foldRecords(ctx, c, service, ring.Partition(partition), storage.AllLeaves(), nil, begin, emit)
+}
+
+// CheckClosed fails unless a restore has closed a service.
+func CheckClosed(ctx context.Context, c *view.Cluster, service string) error {
+	closed := func() bool { return c.Meta.Ring().Policy.RoleOf(service) == ring.Restoring }
+	if closed() {
+		return nil
+	}
+	if err := c.Confirm(ctx); err != nil || closed() { // it may just have been closed at another node
+		return err
+	}
+	return wire.Errorf(wire.Refused, "no restore has closed service %s: run the restore again", service)
 }
 
 // foldRecords reads a partition's records in leaves. The other leaves must match rest, if set.

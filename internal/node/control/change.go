@@ -42,9 +42,6 @@ func (ctl *Control) Change(ctx context.Context, req admin.ChangeRequest) (string
 			return "", err
 		}
 	}
-	if req.Commit && req.AcceptLoss && change.Forces() {
-		defer c.RepairIndexes("")
-	}
 	cmd := metadata.Stage(change)
 	switch {
 	case req.Commit && change.Kind == metadata.ChangeLeave:
@@ -52,7 +49,8 @@ func (ctl *Control) Change(ctx context.Context, req admin.ChangeRequest) (string
 	case req.Commit:
 		cmd = metadata.Make(change)
 	}
-	if err := c.Meta.Propose(ctx, cmd); err != nil {
+	loses := req.Commit && mayLoseWrites(c.Meta.State(), []metadata.Change{change}, req.AcceptLoss)
+	if err := damaging(c, "", loses, func() error { return c.Meta.Propose(ctx, cmd) }); err != nil {
 		return "", err
 	}
 	return c.PlanHash(c.Meta.State()), nil

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"slices"
 	"strings"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -39,10 +38,7 @@ func (ctl *Control) CommitPlan(ctx context.Context, hash string) error {
 				return err
 			}
 		}
-		err = c.Meta.Propose(ctx, metadata.CommitPlan(st.PlanHash()))
-		if accepted && slices.ContainsFunc(st.Plan, func(change metadata.Change) bool { return change.Forces() }) { // a proposal that has failed may be committed too
-			c.RepairIndexes("")
-		}
+		err = damaging(c, "", mayLoseWrites(st, st.Plan, accepted), func() error { return c.Meta.Propose(ctx, metadata.CommitPlan(st.PlanHash())) })
 		if !errors.Is(err, &wire.Error{Code: wire.Conflict}) || ctx.Err() != nil {
 			return err
 		} // retry: the state has changed, perhaps only by a finished transfer

@@ -56,11 +56,9 @@ func (ctl *Control) Withdraw(ctx context.Context, service string, req admin.With
 	if err != nil {
 		return admin.Withdrawn{}, err
 	}
-	if drop && w.hasPosts {
-		defer c.RepairIndexes(service)
-	}
 	total := w.result.Calls + len(w.commands)
-	if err := w.run(ctx, c, service, req.All); err != nil {
+	err = damaging(c, service, drop && w.hasPosts, func() error { return w.run(ctx, c, service, req.All) })
+	if err != nil {
 		return w.result, fmt.Errorf("%w; %d of %d calls are done", err, w.result.Calls, total)
 	}
 	return w.result, nil
@@ -172,14 +170,15 @@ func (ctl *Control) Unpark(ctx context.Context, service string, req admin.Unpark
 		return done, wire.Errorf(wire.NotFound, "service %s has no parked call %.40q, so nothing was changed: ringcore service parked %[1]s lists them",
 			service, slices.Sorted(maps.Keys(missing))[0])
 	}
-	if drop && w.hasPosts || w.needOrder {
-		defer c.RepairIndexes(service)
-	}
-	c.Router.Commands(ctx, service, w.commands, func(_ int, _ []byte, failed error) {
-		err = cmp.Or(err, failed)
-		if failed == nil {
-			done.Calls++
-		}
+	dropsPosts := drop && w.hasPosts
+	err = damaging(c, service, dropsPosts || w.needOrder, func() (err error) {
+		c.Router.Commands(ctx, service, w.commands, func(_ int, _ []byte, failed error) {
+			err = cmp.Or(err, failed)
+			if failed == nil {
+				done.Calls++
+			}
+		})
+		return err
 	})
 	if err != nil {
 		return done, fmt.Errorf("%w; %d of %d calls are done", err, done.Calls, len(w.commands))

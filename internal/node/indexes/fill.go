@@ -85,10 +85,14 @@ func (f *filler) fill(ctx context.Context) error {
 	if !f.due(st) {
 		return nil
 	}
-	if err := f.repair(ctx, st); err != nil {
-		return err
+	if unwatched(st, f.id) {
+		return f.markDamaged()
 	}
 	if err := f.visit(ctx, "filled", f.id.FillBody()); err != nil {
+		return err
+	}
+	// Only now, or a key that fails would have all ledgers posted again in each try.
+	if err := f.repair(ctx, st); err != nil {
 		return err
 	}
 	if err := f.awaitPosts(ctx); err != nil {
@@ -144,7 +148,7 @@ func (f *filler) awaitPosts(ctx context.Context) error {
 		system.Sleep(ctx, system.Backoff{First: firstPause, Limit: maxPause}.Delay(try))
 	}
 	if disordered { // another repair undoes that, and overrides the mark of this one
-		f.c.RepairIndexes(f.id.Service)
+		err = cmp.Or(err, f.markDamaged())
 	}
 	return cmp.Or(err, ctx.Err())
 }

@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/ringcore/ringcore/internal/services/index"
+	"github.com/ringcore/ringcore/internal/services/schema"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
@@ -14,7 +15,8 @@ import (
 type Keeper struct {
 	All []index.ID // those that the node declares, and does not hold back
 
-	self ring.NodeID
+	self     ring.NodeID
+	versions map[string]string // by service: its schema.Capability here
 
 	mu       sync.Mutex
 	filled   map[index.ID]mark   // by this node
@@ -25,7 +27,9 @@ type Keeper struct {
 // NewKeeper returns the Keeper of the member self.
 func NewKeeper(self *metadata.Member, services []vnodes.Service) *Keeper {
 	k := &Keeper{self: self.ID, filled: make(map[index.ID]mark), entries: make(map[index.ID]mark), progress: make(map[index.ID]string)}
+	k.versions = make(map[string]string)
 	for _, id := range Declared(services) {
+		k.versions[id.Service] = schema.CapabilityOf(self, id.Service)
 		if self.Can(id.Capability()) > 0 {
 			k.All = append(k.All, id)
 		}
@@ -58,8 +62,11 @@ func (k *Keeper) Notes(st *metadata.State) (notes []string) {
 	known, _ := st.Member(k.self)
 	for _, id := range k.All {
 		m := latestMark(st, id.Capability()).later(k.filled[id])
-		upgraded := known.Can(id.Capability()) == 0 // the others may have been down while this node ran without the index
-		if upgraded || m.complete && !maintained(st, id) {
+		// The others may have been down while this node ran another release.
+		upgraded := known.Can(id.Capability()) == 0 || schema.CapabilityOf(&known, id.Service) != k.versions[id.Service]
+		lapsed := m.complete && !maintained(st, id)
+		imports := m == (mark{}) && st.Ring.Policy.RoleOf(id.Service) != ring.Primary
+		if upgraded || lapsed || imports {
 			m = mark{epoch: st.Epoch}
 		}
 		if m != (mark{}) {
@@ -78,6 +85,9 @@ func (k *Keeper) Warnings(st *metadata.State) (warnings []string) {
 	defer k.mu.Unlock()
 	for _, id := range k.All {
 		why := k.progress[id]
+		if !sameVersions(st, id.Service) {
+			why = "the members store the service in different versions, which may give a key different terms: finish the upgrade"
+		}
 		if st.Common(id.Capability()) == 0 {
 			why = "not all members declare it: ringcore cluster capabilities shows which lack " + id.Capability()
 		}

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/ringcore/ringcore/internal/services/index"
+	"github.com/ringcore/ringcore/internal/services/schema"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
@@ -61,7 +62,18 @@ func latestMark(st *metadata.State, subject string) (latest mark) {
 // maintained reports whether every write of a state updates the index. That of an older release does not, and a restore
 // or an import may bring records from before the index.
 func maintained(st *metadata.State, id index.ID) bool {
-	return st.Common(id.Capability()) > 0 && st.Ring.Policy.RoleOf(id.Service) == ring.Primary
+	return st.Common(id.Capability()) > 0 && st.Ring.Policy.RoleOf(id.Service) == ring.Primary && sameVersions(st, id.Service)
+}
+
+// sameVersions reports whether all members store a service in the same versions. An upgrade may change a state's terms.
+func sameVersions(st *metadata.State, service string) bool {
+	seen := make(map[string]bool)
+	for i := range st.Members {
+		if m := &st.Members[i]; !m.Gone() {
+			seen[schema.CapabilityOf(m, service)] = true
+		}
+	}
+	return len(seen) <= 1
 }
 
 // Complete reports whether an index may be read.

@@ -1,6 +1,7 @@
 package indexes
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"hash/crc32"
@@ -42,11 +43,44 @@ func (k *Keeper) NoteDamage(st *metadata.State, service string) (noted bool) {
 	defer k.mu.Unlock()
 	for _, id := range k.All {
 		if service == "" || service == id.Service {
-			k.entries[id] = mark{epoch: max(st.Epoch, k.entriesMark(st, id).epoch+1)}
+			k.noteDamage(st, id)
 			noted = true
 		}
 	}
 	return noted
+}
+
+// NoteEmptyRestart is for a member that has kept its records in memory. The other replicas of a partition may have
+// restarted too. If all members hold all partitions, those are lost together or not at all.
+func (k *Keeper) NoteEmptyRestart(st *metadata.State) {
+	if !slices.Contains(st.Ring.Nodes(), k.self) {
+		return
+	}
+	for _, s := range st.Services() {
+		if cmp.Or(s.Replicas, st.Ring.N) < len(st.Ring.Nodes()) {
+			k.NoteDamage(st, s.Name)
+		}
+	}
+}
+
+// noteDamage is NoteDamage for one index. mu is held.
+func (k *Keeper) noteDamage(st *metadata.State, id index.ID) {
+	k.entries[id] = mark{epoch: max(st.Epoch, k.entriesMark(st, id).epoch+1)}
+}
+
+// markDamaged has the index repaired by the next fill.
+func (f *filler) markDamaged() error {
+	f.keeper.mu.Lock()
+	f.keeper.noteDamage(f.c.Meta.State(), f.id)
+	f.keeper.mu.Unlock()
+	return f.publish()
+}
+
+// unwatched reports whether an index was not maintained at some time since its last repair. Damage of that time has left
+// no mark: a release without the index makes none, and none comes along with an import.
+func unwatched(st *metadata.State, id index.ID) bool {
+	lapse := latestMark(st, id.Capability())
+	return lapse != (mark{}) && !lapse.complete && latestMark(st, entriesOf(id)).epoch <= lapse.epoch
 }
 
 // repair makes the entries equal the ledgers, if st says that they may not.

@@ -3,6 +3,9 @@ package restore
 import (
 	"context"
 	"io"
+	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -20,16 +23,22 @@ import (
 const restoreParallel = 8
 
 // Target is a node as the target of restores and imports.
-type Target struct{ node view.Node }
+type Target struct {
+	node   view.Node
+	warned atomic.Int64 // see dueToWarn
+}
 
 // NewTarget returns the Target that stores records through node.
-func NewTarget(node view.Node) *Target { return &Target{node} }
+func NewTarget(node view.Node) *Target { return &Target{node: node} }
 
 // BeginRestore closes services until EndRestore.
 func (t *Target) BeginRestore(ctx context.Context, req admin.RestoreRequest) (admin.StandbyView, error) {
 	c, err := t.node.Serving()
 	if err != nil {
 		return admin.StandbyView{}, err
+	}
+	if req.Merge {
+		return beginMerge(ctx, c, &req)
 	}
 	st := c.Known()
 	if st.Common(metadata.MetadataCapability) < metadata.ElasticVersion {
@@ -50,8 +59,24 @@ func (t *Target) EndRestore(ctx context.Context, req admin.RestoreRequest) (admi
 	case at.Source != req.Backup || at.Base != "" && !at.Whole():
 		return s, wire.Errorf(wire.Refused, "%s", s.Advice)
 	default:
+		if err := repairIndexes(c, s.Services); err != nil {
+			return s, err
+		}
 		return standby.Commit(ctx, c, metadata.Promote(at))
 	}
+}
+
+// repairIndexes marks the indexes of restored services as damaged; of all if none is named.
+func repairIndexes(c *view.Cluster, services []string) error {
+	if len(services) == 0 {
+		services = []string{""}
+	}
+	for _, service := range services {
+		if err := c.DamageIndexes(service, func() error { return nil }); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // Restore stores the records of one backed-up partition. The parameter of is the source ring's
@@ -74,24 +99,46 @@ func (t *Target) restore(ctx context.Context, service string, partition, of int,
 	if err != nil {
 		return done, err
 	}
-	store := c.Router.Restore
-	if missing {
-		store = c.Router.RestoreMissing
-	}
 	if !ring.ValidPartitions(of) || partition < 0 || partition >= of {
 		return done, wire.Errorf(wire.BadRequest, "there is no partition %d in a ring of %d", partition, of)
 	}
-	if c.Meta.Ring().Policy.RoleOf(service) == ring.Primary { // it has records of its own, and takes writes meanwhile
-		defer c.RepairIndexes(service)
+	if c.Meta.Ring().Policy.RoleOf(service) != ring.Primary {
+		return storeAll(ctx, c, service, partition, of, missing, next)
+	}
+	if c.Vnodes.HasHidden(service) && t.dueToWarn() {
+		c.Log.Warn("records are restored into an exact service that is open, so its keys keep their later maps and calls; "+
+			"restore --merge of this version sets them back whole", "service", service)
+	}
+	err = c.DamageIndexes(service, func() (err error) {
+		done, err = storeAll(ctx, c, service, partition, of, missing, next)
+		return err
+	})
+	return done, err
+}
+
+// dueToWarn is true at most once a minute.
+func (t *Target) dueToWarn() bool {
+	minute := time.Now().Unix() / 60
+	return t.warned.Swap(minute) != minute
+}
+
+func storeAll(ctx context.Context, c *view.Cluster, service string, partition, of int, missing bool, next func() (wire.Item, error)) (done admin.Restored, _ error) {
+	store := c.Router.Restore
+	if missing {
+		store = c.Router.RestoreMissing
 	}
 	q := c.Meta.Ring().Q()
 	x := newBatcher(ctx, restoreParallel, func(ctx context.Context, b *batch, body []byte) error {
 		return restoreBatch(ctx, c, q, func() error { return store(ctx, b.service, b.bucket, b.partition, body) })
 	})
+	mayDelete := sync.OnceValue(func() error { return checkDeletion(ctx, c, service, of) })
 	for {
 		it, err := next()
 		if err == io.EOF {
 			return done, x.finish(nil)
+		}
+		if err == nil && it.Deleted {
+			err = mayDelete()
 		}
 		if err == nil {
 			err = restoreRecord(c, x, q, service, ring.Partition(partition), of, &it)
@@ -121,6 +168,9 @@ func checkRestore(c *view.Cluster, service string, missing bool) error {
 func restoreRecord(c *view.Cluster, x *batcher, q int, service string, from ring.Partition, of int, it *wire.Item) error {
 	if service == codec.Service && (codec.IsLockRecord(it.Key) || codec.FeedBucket(it.Key) != "") {
 		return nil // open transactions and change feeds are not resumed
+	}
+	if it.Deleted {
+		return x.add(x.batchOf(service, from), it.Key, &vnodes.Record{Flags: vnodes.FlagTombstone})
 	}
 	p, err := c.Vnodes.Place(service, it.Key, from, of, q)
 	if err != nil {

@@ -80,8 +80,9 @@ type Cluster struct {
 	Unpaused func(context.Context) error
 
 	IndexWarnings func(*metadata.State) []string // why indexes refuse reads
-	// RepairIndexes is called when records of a service, or of any if that is empty, were lost or set back.
-	RepairIndexes func(service string)
+	// DamageIndexes runs act, which may lose or set back records of a service, or of any if that is empty, and has their
+	// indexes repaired. It does not run act unless the cluster has taken note.
+	DamageIndexes func(service string, act func() error) error
 
 	PausedAtStart func() []string      // the services whose deferred calls this node has paused since its start
 	EndStartPause func(service string) // resumes one of them

@@ -7,6 +7,8 @@ package check
 import (
 	"cmp"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -29,6 +31,24 @@ type Report struct {
 	Unreadable int64            `json:"unreadable"`
 	Problems   []Problem        `json:"problems,omitempty"`  // the first of those
 	Unchecked  map[string]int64 `json:"unchecked,omitempty"` // values of no declared type, by "records" or "map NAME"
+	Warnings   []Warning        `json:"warnings,omitempty"`
+}
+
+// Clone returns a copy that later checks leave as it is.
+func (r *Report) Clone() Report {
+	c := *r
+	c.Unchecked = maps.Clone(r.Unchecked)
+	c.Warnings = slices.Clone(r.Warnings)
+	return c
+}
+
+// Warning is something that the release reads without an error, but perhaps not as it was meant.
+type Warning struct {
+	Text  string `json:"text"`
+	Count int64  `json:"count,omitempty"` // of the values concerned
+	Key   string `json:"key,omitempty"`   // of the first
+
+	subject string // warnings of one subject count as one
 }
 
 // Problem is something that the release could not read.
@@ -44,25 +64,87 @@ type Checker struct {
 	Schema  schema.Schema
 	Report  Report
 	Hung    bool // the author's code has not returned, and no more of it is called
+
+	// Census has it read no value, and only count as Unchecked those that a migration cannot vouch for.
+	Census bool
+
+	raised []Warning // by the read that is under way, whose goroutine owns them until it returns
+}
+
+// New returns the Checker of a release.
+func New(service string, s schema.Schema) *Checker {
+	c := &Checker{Service: service, Schema: s}
+	for _, text := range s.Doubts {
+		c.Report.Warnings = append(c.Report.Warnings, Warning{Text: text})
+	}
+	return c
+}
+
+// Warn takes a warning about the value or key that is being read.
+func (c *Checker) Warn(subject, text string) {
+	known := slices.ContainsFunc(c.raised, func(w Warning) bool { return w.subject == subject })
+	if !known && len(c.raised) < maxNamed {
+		c.raised = append(c.raised, Warning{Text: fmt.Sprintf("%.1000s", text), subject: subject})
+	}
+}
+
+func (c *Checker) warnOf(where string, texts []string) {
+	for _, text := range texts {
+		c.Warn(where+text, where+": "+text)
+	}
+}
+
+// reportRaised adds the warnings about a key to the report.
+func (c *Checker) reportRaised(key []byte) {
+	for _, w := range c.raised {
+		i := slices.IndexFunc(c.Report.Warnings, func(have Warning) bool { return have.subject == w.subject })
+		switch {
+		case i >= 0:
+			c.Report.Warnings[i].Count++
+		case len(c.Report.Warnings) < maxNamed:
+			c.Report.Warnings = append(c.Report.Warnings, Warning{Text: w.Text, Count: 1, Key: string(key), subject: w.subject})
+		}
+	}
+	c.raised = nil
 }
 
 // Record checks a key's state.
 func (c *Checker) Record(key, value []byte) {
+	if c.Census {
+		c.count("records", nil, value)
+		return
+	}
 	if c.Schema.State == nil {
 		c.skip("records")
 		return
 	}
 	c.Report.Records++
-	c.try(key, "state", func() error { return c.Schema.State(key, value) })
+	c.try(key, "state", func() error {
+		c.warnOf("state", c.Schema.Unread(nil, value))
+		return c.Schema.State(key, value)
+	})
 }
 
 // Entry checks an entry of a key's map.
 func (c *Checker) Entry(key []byte, mapName string, entry, value []byte) {
+	if c.Census {
+		c.count("map "+mapName, &mapName, value)
+		return
+	}
 	if read := c.Schema.Maps[mapName]; read != nil {
 		c.Report.Entries++
-		c.try(key, fmt.Sprintf("map %s, entry %.100q", mapName, entry), func() error { return read(value) })
+		c.try(key, fmt.Sprintf("map %s, entry %.100q", mapName, entry), func() error {
+			c.warnOf("map "+mapName, c.Schema.Unread(&mapName, value))
+			return read(value)
+		})
 	} else if !c.answeredFor(mapName) {
 		c.skip("map " + mapName)
+	}
+}
+
+func (c *Checker) count(what string, mapName *string, value []byte) {
+	if !c.Schema.Declared(mapName, value) {
+		c.skip(what)
 	}
 }
 
@@ -88,7 +170,10 @@ func (c *Checker) Key(mapName string, tx *vnodes.Tx) {
 // Call checks a deferred call, which what names for people.
 func (c *Checker) Call(key []byte, what string, isTask bool, body []byte) {
 	c.Report.Calls++
-	c.try(key, what, func() error { return c.Schema.Call(isTask, body) })
+	c.try(key, what, func() error {
+		c.warnOf("pending calls", c.Schema.UnreadArgs(isTask, body))
+		return c.Schema.Call(isTask, body)
+	})
 }
 
 func (c *Checker) skip(what string) {
@@ -102,10 +187,13 @@ func (c *Checker) skip(what string) {
 }
 
 func (c *Checker) try(key []byte, what string, read func() error) {
-	if c.Hung {
+	if c.Hung || c.Census {
 		return
 	}
 	err := c.contain(read)
+	if !c.Hung {
+		c.reportRaised(key)
+	}
 	if err == nil {
 		return
 	}

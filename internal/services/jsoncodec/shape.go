@@ -81,7 +81,7 @@ func mayReadObjects(t reflect.Type) bool {
 // known to have no field that the type lacks, and no number that it rounds.
 func (s *Shape) Unmarshal(c Codec, data []byte, v any) (suspect bool, err error) {
 	if versioned, ok := c.(*Versioned); ok {
-		text, err := versioned.current(data)
+		text, err := versioned.current(data, s.typ)
 		if err != nil {
 			return false, err
 		}

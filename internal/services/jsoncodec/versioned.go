@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"reflect"
 	"strconv"
+	"sync/atomic"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 )
@@ -18,8 +19,13 @@ import (
 // That is no JSON, so a program without versions fails to read it, and cannot take it for its own.
 type Versioned struct {
 	Version  int
-	Upgrades []func(text []byte) ([]byte, error) // each makes the next version, and the last makes Version
+	Upgrades []Upgrade // each makes the next version, and the last makes Version
+
+	upgraded atomic.Bool
 }
+
+// HasUpgraded reports whether c has read an old value in this process. Until then no write can stem from one.
+func (c *Versioned) HasUpgraded() bool { return c.upgraded.Load() }
 
 // ErrNewer matches the error of a value whose version the program does not know yet. Its code is not_supported.
 var ErrNewer = errors.New("a value is of a newer version")
@@ -57,21 +63,35 @@ func (c *Versioned) mark(text []byte) []byte {
 	return fmt.Appendf(nil, "v%d:%s", c.Version, text)
 }
 
-// current returns a value of any version as the JSON of the current one.
-func (c *Versioned) current(data []byte) (text []byte, err error) {
+// due returns the upgrades that a value needs, and its JSON.
+func (c *Versioned) due(data []byte) (_ []Upgrade, text []byte, _ error) {
 	version, text := SplitVersion(data)
 	oldest := c.Version - len(c.Upgrades)
 	switch {
 	case version > c.Version:
-		return nil, newer(version, c.Version)
+		return nil, nil, newer(version, c.Version)
 	case version < oldest:
-		return nil, fmt.Errorf("it is of version %d, and this release upgrades none before %d: put that Upgrade back, and run ringcore service migrate", version, oldest)
+		return nil, nil, fmt.Errorf("it is of version %d, and this release upgrades none before %d: put that Upgrade back, and run ringcore service migrate", version, oldest)
 	}
-	for ; version < c.Version; version++ {
-		text, err = c.Upgrades[version-oldest](text)
+	return c.Upgrades[version-oldest:], text, nil
+}
+
+// current returns a value of any version as the JSON of the current one, which is to be read as a t.
+func (c *Versioned) current(data []byte, t reflect.Type) ([]byte, error) {
+	upgrades, old, err := c.due(data)
+	if len(upgrades) == 0 {
+		return old, err
+	}
+	c.upgraded.Store(true)
+	text := old
+	for i, u := range upgrades {
+		text, err = u.Run(text)
 		if err != nil {
-			return nil, fmt.Errorf("upgrade it from version %d: %w", version, err)
+			return nil, fmt.Errorf("upgrade it from version %d: %w", c.Version-len(upgrades)+i, err)
 		}
+	}
+	if c.Makes(t) != nil {
+		return withBypassing(upgrades, t, old, text)
 	}
 	return text, nil
 }
@@ -96,7 +116,7 @@ func (c *Versioned) Marshal(v any) ([]byte, error) {
 
 // Unmarshal upgrades data, and decodes it.
 func (c *Versioned) Unmarshal(data []byte, v any) error {
-	text, err := c.current(data)
+	text, err := c.current(data, reflect.TypeOf(v))
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 // Package migrate rewrites a service's stored values in their current versions; see typed.Versioned.
 //
-// A [Run] counts the old values, rewrites them, and counts again, until it finds none. It keeps its progress only in
+// A [Run] counts the old values, rewrites them, and counts again, until it finds none. It is done if the type of
+// every stored value is known then. It keeps its progress only in
 // memory: the values themselves say what is left. Several runs at a time do no harm.
 //
 // The package starts no goroutine.
@@ -91,8 +92,11 @@ var errMore = errors.New("old values keep appearing: look for code that stores t
 // round returns nil if no old value is left, and else rewrites them.
 func (r *Run) round(ctx context.Context, cluster func() (walk.Cluster, error)) error {
 	c, err := cluster()
-	if err != nil || len(r.schema.Versions) == 0 {
+	if err != nil {
 		return err
+	}
+	if len(r.schema.Versions) == 0 {
+		return r.checkAllDeclared(ctx, c)
 	}
 	// Counting comes first, so that a record which is no key's state refuses the run before its like are rewritten.
 	var left int64
@@ -108,13 +112,13 @@ func (r *Run) round(ctx context.Context, cluster func() (walk.Cluster, error)) e
 		v.Failures = nil
 	})
 	if left == 0 {
-		return nil
+		return r.checkAllDeclared(ctx, c)
 	}
 	if err := walk.Pass(ctx, c, r.service, r.schema.Old, r.note); err != nil {
 		return err
 	}
 	if len(r.View().Failures) > 0 {
-		return wire.Errorf(wire.Refused, "some values could not be upgraded, and are unchanged: mend the Upgrade, or delete them")
+		return wire.Errorf(wire.Refused, "some values could not be upgraded, and are unchanged: mend the Upgrade, or erase their keys with ringcore service purge")
 	}
 	return errMore
 }

@@ -19,8 +19,16 @@ type Schema struct {
 	Checks map[string]func(*vnodes.Tx) error   // by the name of a map; see typed.Map.Check
 	Call   func(isTask bool, body []byte) error
 
+	// These warn of the fields that a readable value or call has and the release ignores. mapName is nil for a record.
+	Unread     func(mapName *string, value []byte) []string
+	UnreadArgs func(isTask bool, body []byte) []string
+
+	Doubts []string // about the types, whatever is stored
+
 	Versions []string // what has a version after the first, such as "state v2", in a fixed order
-	Old      []byte   // the coverage query that lists a walk.Visit for each value of another version
+	// Declared reports whether the type of a value is known, so that it is rewritten if it is old. mapName is nil for a record.
+	Declared func(mapName *string, value []byte) bool
+	Old      []byte // the coverage query that lists a walk.Visit for each value of another version
 }
 
 // Of returns the schema of a service; false if it is not written with package typed.
@@ -47,4 +55,20 @@ func CapabilityPrefix(service string) string {
 func Capability(service string, versions []string) string {
 	sum := crc32.ChecksumIEEE([]byte(strings.Join(versions, "\n")))
 	return fmt.Sprintf("%s%08x", CapabilityPrefix(service), sum)
+}
+
+// Member is the capabilities of a metadata.Member.
+type Member interface {
+	Names() []string
+	Can(name string) int
+}
+
+// CapabilityOf returns the Capability that a member has for a service; empty if none.
+func CapabilityOf(m Member, service string) string {
+	for _, name := range m.Names() {
+		if strings.HasPrefix(name, CapabilityPrefix(service)) && m.Can(name) > 0 {
+			return name
+		}
+	}
+	return ""
 }

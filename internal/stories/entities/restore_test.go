@@ -112,6 +112,7 @@ func TestRestoreWithoutPlacer(t *testing.T) {
 }
 
 // A restore brings back a range that was deleted since the backup, and none that was being deleted during it.
+// An entry that was added since goes.
 func TestRestoreOverDeletedRange(t *testing.T) {
 	testcluster.Simulate(t, 1, config(1, series), func(t *testing.T, c *testcluster.Cluster) {
 		dir := filepath.Join(testenv.MemoryDir(t), "backup")
@@ -128,9 +129,9 @@ func TestRestoreOverDeletedRange(t *testing.T) {
 		want(t, "all deleted", do(t, c, trim, "k", span{To: 4000}), ends{})
 		do(t, c, record, "k", span{From: 7, To: 8})
 		c.Must(c.TryRestore(c.Node(0), dir))
-		want(t, "restored", do(t, c, look, "k", none{}), ends{7, 3999, 501})
-		awaitLive(t, c, 1, 501+1+3)
-		want(t, "after the deletions", do(t, c, look, "k", none{}), ends{7, 3999, 501})
+		want(t, "restored", do(t, c, look, "k", none{}), ends{3500, 3999, 500})
+		awaitLive(t, c, 1, 500+1+3)
+		want(t, "after the deletions", do(t, c, look, "k", none{}), ends{3500, 3999, 500})
 	})
 }
 

@@ -122,6 +122,9 @@ func apiStandby(n *node.Node) (calls []apiCall) {
 		{"/v1/merge/kv", noRecords.String()},
 	} {
 		calls = append(calls, apiCall{node: n, method: "POST", path: call[0], body: call[1], want: 200}, apiCall{node: n, method: "GET", path: "/v1/standby", want: 200})
+		if call[0] == "/v1/restore/begin" {
+			calls = append(calls, apiCall{node: n, method: "GET", path: "/v1/restore/kv/0?of=8", want: 200})
+		}
 	}
 	return calls
 }
@@ -133,6 +136,7 @@ func apiServices(n *node.Node) (calls []apiCall) {
 		`POST /v1/parked/bank/retry {"all":true}`, `POST /v1/parked/bank/drop {"all":true}`,
 		"POST /v1/pending/bank/pause ", `POST /v1/pending/bank/park {"all":true}`, `POST /v1/pending/bank/drop {"all":true}`,
 		"POST /v1/pending/bank/resume ", "GET /v1/state/bank?key=ann ", "POST /v1/migrate/bank {}",
+		"DELETE /v1/state/bank?key=ann ",
 	} {
 		words := strings.Split(line, " ")
 		calls = append(calls, apiCall{node: n, method: words[0], path: words[1], body: words[2], want: 200})

@@ -147,6 +147,9 @@ func (r *run) mergeRestore() {
 	chain, err := backups.OpenChain(later)
 	r.c.Must(err)
 	r.c.Logf("restore service %s", postName)
-	r.c.Must(restore.Into(r.c.BackupClient()).Partitions(r.t.Context(), chain, []string{postName}))
+	view, err := r.running().Admin().Backup(r.t.Context())
+	r.c.Must(err)
+	merge := restore.Merge{Restorer: restore.Into(r.c.BackupClient()), Chain: chain, View: &view, Note: r.c.Logf}
+	r.c.Must(merge.Run(r.t.Context(), []string{postName}))
 	r.wantNoBacklog(box)
 }

@@ -6,6 +6,7 @@ import (
 	"io"
 	"time"
 
+	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/internal/backup/backupclient"
 	"github.com/ringcore/ringcore/internal/backup/restore"
 	"github.com/ringcore/ringcore/internal/node"
@@ -65,7 +66,11 @@ func (c *Cluster) TryRestore(n *node.Node, dir string) error {
 	if err := restore.Into(client).Buckets(ctx, chain.Newest().Buckets, &view, c.Logf); err != nil {
 		return err
 	}
-	return restore.Into(client).Partitions(ctx, chain, servicesOf(chain))
+	if role, err := client.ConfirmedStandby(ctx); err == nil && role.Role == admin.IsRestoring { // the caller has closed the services
+		return restore.Into(client).Partitions(ctx, chain, servicesOf(chain))
+	}
+	merge := restore.Merge{Restorer: restore.Into(client), Chain: chain, View: &view, Note: c.Logf}
+	return merge.Run(ctx, servicesOf(chain))
 }
 
 func (c *Cluster) backupClient(n *node.Node) *backupclient.Client {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/services/check"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
@@ -58,6 +59,7 @@ func (r *records) scan(from []byte, descending bool, fn func(key []byte, r vnode
 type keyCopy struct {
 	bridge.Host[vnodes.Record] // nil: only commands call the methods that are left out
 
+	checker      *check.Checker
 	states, maps records
 	handle       bridge.Tx[vnodes.Record]
 }
@@ -99,6 +101,7 @@ func (*keyCopy) Exact() bool              { return true }
 func (*keyCopy) Now() time.Time           { return time.Now() }
 func (*keyCopy) Passed(at time.Time) bool { return passed(at) }
 func (*keyCopy) Logger() *slog.Logger     { return slog.New(slog.DiscardHandler) }
-func (*keyCopy) Warn(bridge.Warning)      {}
+
+func (k *keyCopy) Warn(w bridge.Warning) { k.checker.Warn(w.Kind+" "+w.Subject, w.Text) }
 
 func passed(at time.Time) bool { return !time.Now().Before(at) }

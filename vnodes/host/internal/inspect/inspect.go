@@ -97,7 +97,7 @@ func (in *inspection) takeMap(key, value []byte) error {
 // endOwner runs the service's own checks on the key whose maps have passed.
 func (in *inspection) endOwner() {
 	for _, name := range in.due {
-		key := &keyCopy{states: in.states, maps: in.maps}
+		key := &keyCopy{checker: in.checker, states: in.states, maps: in.maps}
 		in.checker.Key(name, key.tx(in.service, in.partition, in.owner))
 	}
 	in.due = nil

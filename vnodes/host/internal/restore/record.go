@@ -36,3 +36,14 @@ func Record(store calls.Store, records maps.Records, key, value []byte) error {
 	store.ReserveID(c.ID)
 	return store.Put(&c)
 }
+
+// Delete removes a record of a key that goes back to a backup. The service is closed, none of its messages is under way,
+// and all the key's maps and calls go, so only the partition's counts and catalog need care.
+func Delete(store calls.Store, key []byte) error {
+	if hidden.IsCall(key) {
+		_, _, err := store.Take(key)
+		return err
+	}
+	store.Tx.Delete(key)
+	return store.Tx.Err()
+}

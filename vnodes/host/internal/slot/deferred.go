@@ -9,6 +9,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/services/contain"
 	"github.com/ringcore/ringcore/internal/services/question"
+	"github.com/ringcore/ringcore/internal/services/schema"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/messages"
@@ -83,7 +84,7 @@ func (x *running) runForCalls() (err error) {
 		}
 		err = own(store, r)
 	} else if err = x.tx.checkHidden("messages"); err == nil { // an older node passes on a client's CallDeliver
-		x.reply, err = serveCalls(store, r, x.r.Call.Body)
+		x.reply, err = serveCalls(store, r, &x.r.Call)
 	}
 	return err
 }
@@ -103,7 +104,11 @@ func (x *running) runHeld() (err error) {
 }
 
 // serveCalls runs a command with wire.CallDeliver: a delivery, or an operator's.
-func serveCalls(store calls.Store, r calls.Runner, body []byte) ([]byte, error) {
+func serveCalls(store calls.Store, r *nested, call *wire.Call) ([]byte, error) {
+	body := call.Body
+	if string(body) == schema.PurgeOrder {
+		return nil, r.purge(hidden.Owner{Bucket: call.Bucket, Key: call.Key})
+	}
 	if from, ok := messages.SourceOf(body); ok {
 		return messages.Deliver(store, r, from, body)
 	}

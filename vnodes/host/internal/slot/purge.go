@@ -2,11 +2,14 @@ package slot
 
 import (
 	"bytes"
+	"cmp"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/services/index"
+	"github.com/ringcore/ringcore/internal/services/schema"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
+	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 	"github.com/ringcore/ringcore/vnodes/host/internal/maps"
 )
 
@@ -44,4 +47,11 @@ func (t *txn) Purge() error {
 func (w *watchedHost) Purge() error {
 	defer w.runner.Leave(w.runner.Enter())
 	return w.host.Purge()
+}
+
+// purge runs an operator's purge of a key, in a typed service.
+func (n *nested) purge(o hidden.Owner) error {
+	n.x.v.MarkStale() // its fields may hold the key
+	failed, fatal := n.run(&calls.Call{Kind: calls.Message, Owner: o, Body: schema.PurgeCommand()}, n.x.r.Trace)
+	return cmp.Or(fatal, failed)
 }

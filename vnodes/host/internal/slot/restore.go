@@ -15,7 +15,7 @@ import (
 )
 
 // restore is run for records of a backup, the body: each is stored as a new write of
-// what it says, merged with what is there.
+// what it says, merged with what is there. A tombstone deletes a record of an exact service.
 func (x *running) restore() (err error) {
 	defer func() {
 		if why := recover(); why != nil {
@@ -29,12 +29,15 @@ func (x *running) restore() (err error) {
 	if err != nil {
 		return wire.Errorf(wire.BadRequest, "records to restore: %v", err)
 	}
+	if len(writes) == 0 {
+		return x.checkQuiescent()
+	}
 	hasMessages := slices.ContainsFunc(writes, func(w storage.Write) bool { return hidden.InOutbox(w.Key) })
 	x.v.table.spanHold.restoring.note(x.v.ID.Service, hasMessages)
 	latest := clock.Time(x.v.env.StampTime()) + clock.Span(clock.MaxAhead)
 	for i := range writes {
 		switch t := writes[i].Record.Stamp.Time; {
-		case writes[i].Record.Deleted() || i > 0 && bytes.Compare(writes[i-1].Key, writes[i].Key) >= 0:
+		case writes[i].Record.Deleted() && !x.v.Service.Plain, i > 0 && bytes.Compare(writes[i-1].Key, writes[i].Key) >= 0:
 			return wire.Errorf(wire.BadRequest, "records to restore come in the order of their keys, and none is deleted")
 		case t > latest && !x.v.env.Accept(t):
 			return wire.Errorf(wire.ClockAhead, "a record is stamped %d ms ahead of this node's clock, which needs the capability %s: "+
@@ -47,6 +50,16 @@ func (x *running) restore() (err error) {
 	return x.derive()
 }
 
+// checkQuiescent holds new deliveries back, and fails with Unmet while one of the partition's is under way.
+func (x *running) checkQuiescent() error {
+	x.v.table.spanHold.restoring.note(x.v.ID.Service, true)
+	sending, found, err := x.tx.stored([]byte(hidden.SendingKey))
+	if found && !sending.Deleted() {
+		return wire.Errorf(wire.Unmet, "messages of the partition are under way")
+	}
+	return err
+}
+
 // reviver is a Merger in which a deletion outweighs a restored value, although that has the newer stamp.
 type reviver interface {
 	// Revived returns deleted, the result of that merge, with the content of restored.
@@ -55,6 +68,10 @@ type reviver interface {
 
 // restoreOne adds to the command's writes what w becomes here.
 func (x *running) restoreOne(w *storage.Write) error {
+	if w.Record.Deleted() {
+		x.tx.user("", nil)
+		return x.tx.withCalls(func(store calls.Store) error { return restore.Delete(store, w.Key) })
+	}
 	if x.v.Service.Plain && hidden.Is(w.Key) {
 		r := x.v.env.Rings.Ring()
 		_, key := hidden.Place(w.Key, x.v.ID.Partition, r.Q(), r, r.Q())

@@ -1,0 +1,25 @@
+package admin
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+)
+
+// purger is a ServiceOperator that can erase a key.
+type purger interface {
+	Purge(ctx context.Context, service, bucket, key string) error
+}
+
+func (a *api) deleteState(r *http.Request) (any, error) {
+	node, ok := a.Services.(purger)
+	if !ok {
+		return nil, errNoOperator
+	}
+	params := r.URL.Query()
+	if params.Get("key") == "" {
+		return nil, wire.Errorf(wire.BadRequest, "no key is named: add ?key=K")
+	}
+	return struct{}{}, node.Purge(r.Context(), r.PathValue("service"), params.Get("bucket"), params.Get("key"))
+}

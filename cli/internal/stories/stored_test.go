@@ -1,0 +1,153 @@
+package stories
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/cli/internal/base"
+	"github.com/ringcore/ringcore/internal/testkit/testcluster"
+	"github.com/ringcore/ringcore/typed"
+	"github.com/ringcore/ringcore/workflow"
+)
+
+// The service "cards" stores any text as a state, and reads it as the type of its release.
+var (
+	cardPut     = typed.Command[string, none]{Service: "cards", Name: "put"}
+	cardNote    = typed.Command[string, none]{Service: "cards", Name: "note"}
+	cardGet     = typed.Query[none, string]{Service: "cards", Name: "get"}
+	cardsByMail = typed.Index[mail]{Service: "cards", Name: "by-mail"}
+)
+
+func rawCards(more ...typed.Method) ringcore.Service {
+	return typed.Service("cards", append(more,
+		cardPut.By(func(tx *ringcore.Tx, text string) (none, error) {
+			tx.Put(tx.Key(), []byte(text))
+			return none{}, nil
+		}),
+		cardNote.By(func(tx *ringcore.Tx, text string) (none, error) {
+			tx.Map("notes").Put([]byte("first"), []byte(text))
+			return none{}, nil
+		}))...)
+}
+
+func showCard[S any](_ *ringcore.Tx, state S, _ none) (string, error) { return fmt.Sprint(state), nil }
+
+func cards[S any](more ...typed.Method) ringcore.Service {
+	return rawCards(append(more, cardGet.By(typed.Read(showCard[S])))...)
+}
+
+type (
+	ownedCents struct { // inherits StoredAs
+		cents
+		Owner string
+	}
+	shortChain struct{ Total int }
+	mail       struct{ Mail string }
+	lowerMail  struct{ Mail string }
+)
+
+func (shortChain) StoredAs() typed.Codec { return cents{}.StoredAs() }
+
+func (lowerMail) StoredAs() typed.Codec {
+	return typed.Versioned(2, typed.Upgrade(func(m mail) (lowerMail, error) { return lowerMail{strings.ToLower(m.Mail)}, nil }))
+}
+
+func TestMigrationKeepsTheFieldsOfAnOuterType(t *testing.T) {
+	simulateRelease(t, 1, []ringcore.Service{cards[ownedCents]()}, func(_ *testing.T, s *site) {
+		do(s, cardPut, "ann", `{"Amount":5,"Owner":"Ann"}`)
+		s.ok("call cards get ann", "{{500} Ann}")
+		s.ok("service check cards", "last Upgrade", "ownedCents")
+		s.ok("service migrate cards", "rewritten: 1")
+		s.ok("call cards get ann", "{{500} Ann}")
+	})
+}
+
+func TestMigrationRefusesUpgradesThatDoNotFit(t *testing.T) {
+	simulateRelease(t, 1, []ringcore.Service{cards[shortChain]()}, func(_ *testing.T, s *site) {
+		do(s, cardPut, "ann", `{"Amount":5}`)
+		s.exits(base.ExitFailed, "service migrate cards", "ann", "Amount", "rewritten: 0")
+		s.exits(base.ExitFailed, "service check cards", "ann", "Amount")
+	})
+}
+
+func TestMigrationIsNotDoneWithValuesOfUnknownType(t *testing.T) {
+	read := typed.Read(showCard[cents])
+	wrapped := cardGet.By(func(tx *ringcore.Tx, args none) (string, error) { return read(tx, args) })
+	simulateRelease(t, 1, []ringcore.Service{rawCards(wrapped)}, func(_ *testing.T, s *site) {
+		do(s, cardPut, "ann", `{"Amount":5}`)
+		do(s, cardNote, "ann", `{"Amount":6}`)
+		do(s, cardNote, "bob", "no JSON, so of no version")
+		s.exits(base.ExitFailed, "service migrate cards", "records (1)", "map notes (1)", "Declare")
+		do(s, cardNote, "bob", "{}")
+		s.deploy(rawCards(wrapped, typed.Records[cents]{}.Declare(), typed.Map[cents]{Name: "notes"}.Declare()), s.Node(0))
+		s.ok("service migrate cards", "rewritten: 3", "no old value is left")
+	})
+}
+
+func TestCheckNamesFieldsThatAreNotRead(t *testing.T) {
+	simulateRelease(t, 1, []ringcore.Service{cards[euros](typed.Map[euros]{Name: "notes"}.Declare())}, func(t *testing.T, s *site) {
+		do(s, cardPut, "ann", `{"Price":5,"Unused":0}`)
+		do(s, cardNote, "bob", `{"Amount":1,"Tax":2}`)
+		if said := s.ok("service check cards", "Price", "ann", "Tax", "bob", "unreadable: 0"); strings.Contains(said, "Unused") {
+			t.Errorf("an empty field is named:\n%s", said)
+		}
+		s.binary(cards[cents]()).ok("service check cards", "Price", "Upgrade")
+	})
+}
+
+func TestCheckKnowsTheMapsOfWorkflows(t *testing.T) {
+	trip := workflow.Workflow[none, none]{Service: "trips", Name: "trip"}
+	trips := workflow.Service("trips", trip.By(func(w *workflow.Run, _ none) (none, error) { return w.After(time.Hour).Wait() }))
+	simulateRelease(t, 1, []ringcore.Service{trips}, func(t *testing.T, s *site) {
+		s.ok("call trips trip ann")
+		if said := s.ok("service check trips", "own checks: 1"); strings.Contains(said, "Declare") {
+			t.Error(said)
+		}
+		s.ok("service migrate trips")
+	})
+}
+
+func TestOperatorPurgesAnUnreadableKey(t *testing.T) {
+	simulateRelease(t, 1, []ringcore.Service{indexedCards[mail]()}, func(_ *testing.T, s *site) {
+		do(s, cardPut, "ann", `{"Mail":"x"}`)
+		do(s, cardPut, "bob", `{"Mail":"x"}`)
+		s.deploy(cards[mail](), s.Node(0))
+		do(s, cardPut, "ann", strings.Repeat("[", 10_001))
+		do(s, cardNote, "ann", "{}")
+		s.deploy(indexedCards[mail](), s.Node(0))
+		s.exits(base.ExitFailed, "service check cards", "ann", "map notes")
+		s.ok("service pause cards")
+		s.ok("service purge cards ann --yes", "purged")
+		s.ok("service resume cards")
+		s.ok("service check cards", "records: 1,", "unreadable: 0")
+		s.wantIndexed("x", 1)
+		s.exits(base.ExitFailed, "service purge kv ann --yes", "no typed service")
+	})
+}
+
+func TestWriteWarnsOfWhatAnUpgradeDrops(t *testing.T) {
+	touch := typed.Command[none, none]{Service: "cards", Name: "touch"}
+	release := cards[cents](touch.By(typed.Update(func(_ *ringcore.Tx, c *cents, _ none) (none, error) {
+		c.Amount++
+		return none{}, nil
+	})))
+	simulateRelease(t, 1, []ringcore.Service{release}, func(_ *testing.T, s *site) {
+		do(s, cardPut, "ann", `{"Amount":5,"Tip":1}`)
+		do(s, touch, "ann", none{})
+		s.Must(testcluster.Mentions(s.Warnings(), "drops the stored field Tip"))
+	})
+}
+
+func TestCheckNamesArgumentsThatAreNotRead(t *testing.T) {
+	later := typed.Command[none, none]{Service: "cards", Name: "later"}
+	release := rawCards(idle[euros]("cards", "pay"), later.By(func(tx *ringcore.Tx, _ none) (none, error) {
+		return none{}, typed.Command[euros, none]{Service: "cards", Name: "pay"}.At(tx, "pay", tx.Now().Add(time.Hour), euros{5})
+	}))
+	simulateRelease(t, 1, []ringcore.Service{release}, func(_ *testing.T, s *site) {
+		do(s, later, "ann", none{})
+		s.binary(rawCards(idle[shortChain]("cards", "pay"))).ok("service check cards", "pay's argument Amount")
+	})
+}
