@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Shows that the random run can fail; `make mutants` runs it. Each patch in this directory puts one fault into
-# the product. The script builds TestRandom with it, and runs fresh seeds until one fails.
+# the product. The script builds TestRandom with it, and runs fresh seeds until one fails. A patch with a line
+# "Test: PACKAGE NAME" is tried with that random test instead.
 #
 #   run.sh [NAME...]   try these patches, or all; LIMIT is the seconds for each, 600 by default
 #   run.sh --check     only check that all patches still apply
@@ -11,7 +12,7 @@
 # The source tree is not changed. To write a patch: edit, `git diff -U2`, and put a sentence on top.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
-root=$PWD package=internal/stories/random limit=${LIMIT:-600}
+root=$PWD limit=${LIMIT:-600}
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
@@ -33,7 +34,7 @@ overlay() {
 # passes BINARY SEED: runs one seed, on one thread, which is the cheapest way. Its output and the files that a
 # failure keeps go to $work.
 passes() {
-	(cd "$package" && TMPDIR=$work RINGCORE_TEST_JOB=soak RINGCORE_SIM_SEED=$2 "$work/$1" -test.run '^TestRandom$' -test.timeout 10m) >"$work/$1-$2.log" 2>&1
+	(cd "$package" && TMPDIR=$work RINGCORE_TEST_JOB=soak RINGCORE_SIM_SEED=$2 "$work/$1" -test.run "^$test\$" -test.timeout 10m) >"$work/$1-$2.log" 2>&1
 }
 
 # search: runs seeds until one fails with the patch and passes without it, here or in another search.
@@ -73,10 +74,11 @@ if [ "${1:-}" = --check ]; then
 	for name in $all; do overlay "$name"; done
 	exit
 fi
-go test -c -vet=off -o "$work/original" "./$package"
 missed=0
 for name in ${*:-$all}; do
+	read -r _ package test < <(grep -m1 '^Test: ' "testdata/mutants/$name.patch" || echo Test: internal/stories/random TestRandom)
 	overlay "$name"
+	go test -c -vet=off -o "$work/original" "./$package"
 	go test -c -vet=off -overlay "$work/overlay.json" -o "$work/mutant" "./$package"
 	hunt "$name" || missed=1
 done

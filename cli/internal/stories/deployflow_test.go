@@ -48,3 +48,19 @@ func TestRunIsCheckedAndGoesOnAtTheStandby(t *testing.T) {
 		}
 	})
 }
+
+// quotes is a release whose runs read a Q, and then wait.
+func quotes[Q any](quote Q) ringcore.Service {
+	return reviews(func(w *workflow.Run) bool {
+		_, _ = workflow.Local(w, "quote", func() (Q, error) { return quote, nil })
+		return false
+	})
+}
+
+func TestCheckNamesFieldsOfAnOutcomeThatAreNotRead(t *testing.T) {
+	simulateRelease(t, 1, []ringcore.Service{quotes(struct{ Price, Tax int }{500, 5})}, func(t *testing.T, a *site) {
+		a.Must(review.Start(t.Context(), a.Node(0), "draft7", 1))
+		a.binary(quotes(struct{ Cents, Tax int }{})).exits(base.ExitFailed, "service check reviews", "draft7", "would be held", "Price")
+		a.binary(quotes(struct{ Price int }{})).ok("service check reviews", "does not read Tax")
+	})
+}
