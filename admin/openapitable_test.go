@@ -258,7 +258,7 @@ func serviceOperations() []operation {
 		{route: "GET /v1/parked/{service}", replies: gives(DeferredView{})},
 		{route: "POST /v1/parked/{service}/retry", body: sends(UnparkRequest{}), replies: gives(Unparked{})},
 		{route: "POST /v1/parked/{service}/drop", body: sends(UnparkRequest{}), replies: gives(Unparked{})},
-		{route: "DELETE /v1/state/{service}", replies: gives(struct{}{})},
+		{route: "DELETE /v1/state/{service}", replies: gives(purged{})},
 		{route: "POST /v1/migrate/{service}", body: sends(MigrateRequest{}), replies: gives(MigrationView{})},
 		{route: "POST /v1/pending/{service}/pause", replies: gives(PauseView{})},
 		{route: "POST /v1/pending/{service}/resume", replies: gives(PauseView{})},

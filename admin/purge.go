@@ -12,6 +12,11 @@ type purger interface {
 	Purge(ctx context.Context, service, bucket, key string) error
 }
 
+// purged is the answer to a purge.
+type purged struct {
+	Key string `json:"key"`
+}
+
 func (a *api) deleteState(r *http.Request) (any, error) {
 	node, ok := a.Services.(purger)
 	if !ok {
@@ -21,5 +26,5 @@ func (a *api) deleteState(r *http.Request) (any, error) {
 	if params.Get("key") == "" {
 		return nil, wire.Errorf(wire.BadRequest, "no key is named: add ?key=K")
 	}
-	return struct{}{}, node.Purge(r.Context(), r.PathValue("service"), params.Get("bucket"), params.Get("key"))
+	return purged{params.Get("key")}, node.Purge(r.Context(), r.PathValue("service"), params.Get("bucket"), params.Get("key"))
 }
