@@ -112,7 +112,12 @@ func checkReading(t *testing.T, v reflect.Value, name string) {
 	if decodes != (f != nil) || decodes != admitted {
 		t.Fatalf("%v\n%s decodes: %v, is admitted: %v, and has the field %+v", v.Type(), text, decodes, admitted, f)
 	}
-	if f != nil && member(name, f, read.Elem()) != member(name, f, v) {
+	if f == nil {
+		return
+	}
+	want := reflect.New(f.Type) // without the fields inside it that JSON leaves out
+	alone, _ := json.Marshal(v.FieldByIndex(f.Index).Interface())
+	if json.Unmarshal(alone, want.Interface()) != nil || !equal(read.Elem().FieldByIndex(f.Index).Interface(), want.Elem().Interface()) {
 		t.Fatalf("%v\n%s was not read into %+v", v.Type(), text, f)
 	}
 }
