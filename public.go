@@ -13,6 +13,10 @@ import "net/http"
 //
 // Each user has idempotency keys of their own. An event stream ends after 15 minutes at most, so that its reader connects
 // and is authenticated again. Pages of other origins may call only if Config.HTTPOrigins lists them.
+//
+// Each user gets a share of the node's requests, streams and memory. Users read the errors that handlers return; of
+// Ringcore's own they get an ID, under which the node logs the text. A middleware that wraps the ResponseWriter must
+// give it an Unwrap method, which deadlines and streams need; see [http.ResponseController].
 func (n *Node) PublicHandler(authenticate func(r *http.Request) (caller string, err error)) http.Handler {
 	return n.inner().PublicHandler(authenticate)
 }

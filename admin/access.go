@@ -164,7 +164,7 @@ func bearerToken(r *http.Request) string {
 // as long as the caller has the right to. rec is the writer that the handler will get.
 func (a *api) authorize(rec *recorder, r *http.Request, pattern string, next http.Handler) (http.Handler, error) {
 	if a.door != nil {
-		return a.door.admit(r, next)
+		return a.door.admit(rec, r, next)
 	}
 	if a.Auth == nil {
 		return next, nil

@@ -12,6 +12,7 @@ import (
 	"github.com/ringcore/ringcore/admin/console"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/auth"
+	"github.com/ringcore/ringcore/internal/httpguard"
 	"github.com/ringcore/ringcore/internal/memory"
 )
 
@@ -46,6 +47,7 @@ type api struct {
 	node    Node
 	log     *slog.Logger // Logger, or the default
 	metrics *metrics
+	limits  *httpguard.Guard
 	streams *streamSet // limits open event streams
 	index   string
 	console *console.Console
@@ -72,6 +74,8 @@ func Handler(n Node, kv http.Handler, opts Options) http.Handler {
 		node: n, log: cmp.Or(opts.Logger, slog.Default()), kv: kv, metrics: newMetrics(n), streams: newStreamSet(), console: console.New(),
 		origins: http.NewCrossOriginProtection(), Options: opts,
 	}
+	a.limits = httpguard.New(httpguard.ProcessSizes(), a.Budget, a.log)
+	a.streams.limits = a.limits
 	routes := a.routes()
 	for i := range routes {
 		if r := &routes[i]; r.path != console.Prefix && r.handle != nil {
@@ -94,7 +98,7 @@ func Handler(n Node, kv http.Handler, opts Options) http.Handler {
 		}
 	}
 	a.index = indexPage(n.Name(), routes)
-	return nodeHandler{a.guard(mux), a}
+	return nodeHandler{a.limits.Node.Handler(a.guard(mux)), a}
 }
 
 // routes is the table of everything that does not depend on an option.

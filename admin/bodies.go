@@ -20,24 +20,10 @@ type body struct {
 	io.ReadCloser
 	account *memory.Account
 	weight  int // bytes that are charged for each
-	state   bodyState
 }
 
-// bodyState is how far a client has come with sending a body.
-type bodyState uint8
-
-const (
-	bodyArriving bodyState = iota
-	bodyWithheld           // the client waits for 100 Continue, which the first read sends
-	bodyRead               // to its end
-)
-
 func newBody(b *memory.Budget, r *http.Request) *body {
-	state := bodyArriving
-	if r.Header.Get("Expect") != "" {
-		state = bodyWithheld
-	}
-	return &body{ReadCloser: r.Body, account: memory.NewAccount(b), weight: 1, state: state}
+	return &body{ReadCloser: r.Body, account: memory.NewAccount(b), weight: 1}
 }
 
 // admit refuses a body that cannot fit now.
@@ -53,11 +39,6 @@ func (b *body) admit(length int64) error {
 // Read implements io.Reader.
 func (b *body) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
-	if err == io.EOF {
-		b.state = bodyRead
-	} else if b.state == bodyWithheld {
-		b.state = bodyArriving
-	}
 	if refused := b.account.Grow(b.weight * n); refused != nil {
 		b.release() // it is refused as a whole
 		return n, refused
@@ -66,19 +47,6 @@ func (b *body) Read(p []byte) (int, error) {
 }
 
 func (b *body) release() { b.account.Release() }
-
-// linger discards a rejected body for a limited time. Most clients send the whole body before they
-// read, and would miss the response if the connection closed.
-func (b *body) linger(rec *recorder) {
-	if rec.status < http.StatusBadRequest || b.state != bodyArriving {
-		return
-	}
-	if err := rec.rc.Flush(); err != nil {
-		return
-	}
-	setReadDeadline(rec.ResponseWriter, time.Now().Add(lingerTime))
-	_, _ = io.Copy(io.Discard, b.ReadCloser) // a client that stops sending has read the response
-}
 
 // answer returns a handler that sends what fn returns: a JSON document, or the error as a problem document.
 func answer(fn func(r *http.Request) (any, error)) http.HandlerFunc {

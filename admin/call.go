@@ -14,11 +14,14 @@ import (
 	"github.com/ringcore/ringcore/admin/request"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/auth"
+	"github.com/ringcore/ringcore/internal/httpguard"
 )
 
 const (
 	callMount = "/v1/services/" // also the pattern of all calls
 	specName  = "openapi.json"
+
+	callsOfUser = 256 // at a time: a quarter of a vnode's queue
 )
 
 // callPath is what a path under callMount names. The key is all the rest, so its slashes need no escape.
@@ -121,8 +124,18 @@ func (a *api) serveCall(w http.ResponseWriter, r *http.Request) {
 		ctx, cancel = context.WithTimeout(ctx, timeout)
 		defer cancel()
 	}
-	reply, err := a.Gateway.Call(ctx, c)
+	reply, err := a.callInTurn(ctx, c)
 	writeReply(w, r, reply, err)
+}
+
+// callInTurn runs c when few enough other calls of its end user run, if it has one.
+func (a *api) callInTurn(ctx context.Context, c *MethodCall) ([]byte, error) {
+	leave, err := httpguard.VisitOf(ctx).Turn(ctx, callMount, callsOfUser)
+	if err != nil {
+		return nil, err
+	}
+	defer leave()
+	return a.Gateway.Call(ctx, c)
 }
 
 func (a *api) readCall(w http.ResponseWriter, r *http.Request) (c *MethodCall, timeout time.Duration, err error) {
@@ -131,6 +144,9 @@ func (a *api) readCall(w http.ResponseWriter, r *http.Request) (c *MethodCall, t
 	query, err := takePaging(c, r.URL.RawQuery)
 	if err != nil {
 		return nil, 0, err
+	}
+	if query != "" && a.door != nil {
+		query = a.withoutCredentials(r, &p, query)
 	}
 	if query != "" {
 		if c.Args, timeout, err = request.CallParams(query); err != nil {

@@ -2,7 +2,6 @@ package admin
 
 import (
 	"context"
-	"io"
 	"iter"
 	"math"
 	"net"
@@ -17,6 +16,7 @@ import (
 	"github.com/ringcore/ringcore/admin/problem"
 	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/httpguard"
 	"github.com/ringcore/ringcore/internal/memory"
 )
 
@@ -25,6 +25,7 @@ import (
 type conns struct {
 	net.Listener
 	limit       int
+	limits      *httpguard.Guard
 	limiter     *socket.Limiter
 	heads       *semaphore.Weighted     // see heads.go
 	running     atomic.Int64            // requests in their handlers
@@ -37,9 +38,6 @@ type conns struct {
 	mu   sync.Mutex       // guards open
 	open map[net.Conn]int // how often closeIdle has found each idle; -1 if a request is under way
 }
-
-// maxUnread limits how much unread request body is discarded after a connection's last response.
-const maxUnread = 256 << 10
 
 func newConns(ln net.Listener, most int, stopped, closing <-chan struct{}) *conns {
 	last, noMore := iter.Pull(socket.Last(ln))
@@ -60,14 +58,18 @@ func (l *conns) Accept() (net.Conn, error) {
 	case err != nil:
 		return nil, err
 	}
-	evict := func() { socket.Abort(c) }
+	evict := func() {
+		socket.Abort(c)
+		l.limits.Reached(httpguard.Connections, "peer", c.RemoteAddr())
+	}
 	slot := l.limiter.Admit(socket.HandshakeGrace, evict)
 	if slot == nil {
+		l.limits.Reached(httpguard.Connections, "peer", c.RemoteAddr())
 		l.crowded.Store(true)
 		slot = l.limiter.Wait(l.stopped, socket.HandshakeGrace, evict)
 		l.crowded.Store(false)
 	}
-	return &limitedConn{Conn: c, slot: slot, head: head{memory: l.heads}}, nil
+	return &limitedConn{Conn: c, limits: l.limits, slot: slot, head: head{memory: l.heads}}, nil
 }
 
 // limitRequests protects a connection from eviction while h serves it. It refuses requests
@@ -80,12 +82,7 @@ func (l *conns) limitRequests(h http.Handler) http.Handler {
 		}
 		c.counted = &l.running
 		defer c.yield()
-		var refusal error
-		if limit := l.requestLimit(r); l.running.Add(1) > int64(limit) {
-			refusal = wire.Errorf(wire.Overload, "%d HTTP requests are under way already: try again, or ask another node", limit)
-		} else if !c.head.admit(r) {
-			refusal = memory.Refusal()
-		}
+		refusal := l.admit(c, r)
 		if refusal != nil {
 			if pages, ok := h.(*crossOrigin); ok {
 				pages.share(w, r)
@@ -96,6 +93,23 @@ func (l *conns) limitRequests(h http.Handler) http.Handler {
 		}
 		h.ServeHTTP(w, r)
 	})
+}
+
+// admit counts r as running. At the limit it takes the place of a stalled request, or is refused.
+func (l *conns) admit(c *limitedConn, r *http.Request) error {
+	limit := l.requestLimit(r)
+	running := l.running.Add(1)
+	if running > int64(limit) {
+		l.limits.Reached(httpguard.Requests, "peer", r.RemoteAddr)
+		if !l.limits.Node.EvictStalled() {
+			return wire.Errorf(wire.Overload, "%d HTTP requests are under way already: try again, or ask another node", limit)
+		}
+	}
+	if !c.head.admit(r) {
+		l.limits.Reached(httpguard.Memory, "peer", r.RemoteAddr)
+		return memory.Refusal()
+	}
+	return nil
 }
 
 // yield stops counting the request under way and lets c be evicted. It may be called again.
@@ -132,13 +146,10 @@ func closed(ch <-chan struct{}) bool {
 // wait for a slot, so that clients do not reuse the connection.
 func (l *conns) limitKeepAlive(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if !l.crowded.Load() && !closed(l.closing) {
-			h.ServeHTTP(w, r)
-			return
+		if l.crowded.Load() || closed(l.closing) {
+			w.Header().Set("Connection", "close")
 		}
-		w.Header().Set("Connection", "close")
 		h.ServeHTTP(w, r)
-		_, _ = io.CopyN(io.Discard, r.Body, maxUnread) // closing with unread data would reset the connection and lose the response
 	})
 }
 
@@ -192,6 +203,7 @@ func (l *conns) closeIdle() int {
 // limitedConn releases its limiter slot, if it has one, when it closes.
 type limitedConn struct {
 	net.Conn
+	limits     *httpguard.Guard // may be nil
 	slot       *socket.Slot
 	head       head
 	dispatched atomic.Bool // the current request has reached a handler; see trackDispatch

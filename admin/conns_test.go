@@ -18,7 +18,7 @@ import (
 // Stalled data requests leave room for operators, and both leave room for probes.
 func TestRequestsLeaveRoomForProbes(t *testing.T) {
 	bubble.Run(t, func(t *testing.T) {
-		l := &conns{limit: 8}
+		l := &conns{limit: 8, limits: testLimits()}
 		h := l.limitRequests(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }))
 		for _, c := range []struct {
 			path     string
@@ -49,7 +49,7 @@ func TestUnauthenticatedRequestsYield(t *testing.T) {
 		defer sender.Close()
 		conn := &limitedConn{slot: l.limiter.Admit(0, func() { _ = sender.Close() })}
 		r := httptest.NewRequestWithContext(context.WithValue(t.Context(), connKey{}, conn), http.MethodPut, "/v1/kv/b/k", body)
-		go l.limitRequests(a.guard(http.NewServeMux())).ServeHTTP(httptest.NewRecorder(), r)
+		go testLimits().Node.Handler(l.limitRequests(a.guard(http.NewServeMux()))).ServeHTTP(httptest.NewRecorder(), r)
 		time.Sleep(time.Second)
 		if n := l.running.Load(); n != 0 || l.limiter.Admit(0, nil) == nil {
 			t.Errorf("the connection keeps its place; %d requests count", n)

@@ -11,16 +11,14 @@ import (
 	"github.com/ringcore/ringcore/admin/problem"
 	"github.com/ringcore/ringcore/admin/request"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/httpguard"
 	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
 // Limits of a request.
 const (
-	bodyDeadline = time.Minute      // for a request's body to arrive
-	lingerTime   = 10 * time.Second // for the rest of a body that is refused
-	writeTimeout = time.Minute      // for the client to read one writePiece; at least half of it is granted
-	writePiece   = 128 << 10
+	bodyDeadline = time.Minute // for the whole body, which holds a part of the budget while it arrives
 
 	// callCopies is how many copies of a call's arguments a node holds. They are charged as the body arrives: bodies
 	// that had filled the budget would leave none of the calls room to go on.
@@ -29,19 +27,23 @@ const (
 
 // guard wraps mux. It records metrics, checks access, rejects cross-origin writes and oversized
 // bodies, sets the body deadline, and answers unknown paths and methods with problem documents.
+// It must run in a httpguard.Port, which closes a connection whose body is left unread.
 func (a *api) guard(mux *http.ServeMux) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		began := time.Now()
-		rec := newRecorder(w, r, writeTimeout, a.Budget)
+		rec := newRecorder(w, r, a.Budget)
+		refusals := a.Budget.Refusals()
 		w.Header().Set("X-Content-Type-Options", "nosniff")
 		handler, pattern := a.find(mux, r)
 		err := a.admit(r, pattern)
 		if err == nil {
 			handler, err = a.authorize(rec, r, pattern, handler)
 		}
+		defer rec.visit.End()
 		if r.Body != http.NoBody {
+			httpguard.ChargesBody(r)
 			setReadDeadline(w, began.Add(bodyDeadline))
-			own := newBody(a.Budget, r)
+			own := newBody(rec.budget, r)
 			defer own.release()
 			if pattern == callMount && !wantsEvents(r) {
 				own.weight = callCopies
@@ -51,10 +53,9 @@ func (a *api) guard(mux *http.ServeMux) http.Handler {
 			}
 			r = r.WithContext(r.Context()) // copy r: http.Server relies on the original Body
 			r.Body = own
-			defer own.linger(rec)
 		}
 		if pattern == kvMount || pattern == callMount {
-			rec.fetched = memory.NewAccount(a.Budget)
+			rec.fetched = memory.NewAccount(rec.budget)
 			defer rec.fetched.Release()
 			r = r.WithContext(memory.WithAccount(r.Context(), rec.fetched))
 		}
@@ -68,7 +69,9 @@ func (a *api) guard(mux *http.ServeMux) http.Handler {
 		} else {
 			handler.ServeHTTP(rec, r)
 		}
-		rec.extendDeadline() // for output that is still buffered
+		if rec.status == http.StatusServiceUnavailable && a.Budget.Refusals() != refusals {
+			a.limits.Reached(httpguard.Memory, "peer", r.RemoteAddr)
+		}
 		a.metrics.count(cmp.Or(pattern, "none"), rec.status, time.Since(began))
 	})
 }
@@ -142,56 +145,24 @@ func (p *probe) Header() http.Header         { return p.header }
 func (p *probe) Write(b []byte) (int, error) { return len(b), nil }
 func (p *probe) WriteHeader(status int)      { p.status = status }
 
-// recorder records a response's status and extends the write deadline for each chunk, so that long
-// responses succeed and stalled clients time out. Deadlines persist on the connection, so every
-// request must set one.
+// recorder records a response's status, and charges long responses to the memory budget.
 type recorder struct {
 	http.ResponseWriter
 	request *http.Request
 	status  int
-	begun   bool // the header is out
-	budget  *memory.Budget
-	fetched *memory.Account // holds the value or the reply that a request has read; else nil
-	rc      *http.ResponseController
-	each    time.Duration
-	until   time.Time // the deadline for writing
+	begun   bool             // the header is out
+	visit   *httpguard.Visit // nil unless an end user was admitted
+	budget  *memory.Budget   // the node's, or that user's part of it
+	fetched *memory.Account  // holds the value or the reply that a request has read; else nil
 }
 
-func newRecorder(w http.ResponseWriter, r *http.Request, each time.Duration, b *memory.Budget) *recorder {
-	return &recorder{ResponseWriter: w, request: r, status: http.StatusOK, rc: http.NewResponseController(w), each: each, budget: b}
-}
-
-// extendDeadline renews the write deadline once half of it has passed.
-func (r *recorder) extendDeadline() {
-	if now := time.Now(); r.until.Sub(now) < r.each/2 {
-		r.until = now.Add(r.each)
-		_ = r.rc.SetWriteDeadline(r.until) // fails only for writers without a connection
-	}
-}
-
-// rest ends the deadline of HTTP/2, which would reset the stream even while nothing is being written.
-func (r *recorder) rest() {
-	if r.request.ProtoMajor == 2 {
-		r.until = time.Time{}
-		_ = r.rc.SetWriteDeadline(r.until)
-	}
-}
-
-// FlushError implements Flush of http.ResponseController.
-func (r *recorder) FlushError() error {
-	r.extendDeadline()
-	defer r.rest()
-	return r.rc.Flush()
+func newRecorder(w http.ResponseWriter, r *http.Request, b *memory.Budget) *recorder {
+	return &recorder{ResponseWriter: w, request: r, status: http.StatusOK, budget: b}
 }
 
 func (r *recorder) WriteHeader(status int) {
-	defer r.rest()
 	r.status = status
 	r.begun = true
-	if status >= http.StatusBadRequest {
-		_ = r.rc.EnableFullDuplex() // the answer comes before the rest of the body: see linger
-	}
-	r.extendDeadline()
 	r.ResponseWriter.WriteHeader(status)
 }
 
@@ -205,15 +176,13 @@ func (r *recorder) Write(b []byte) (n int, err error) {
 		defer r.budget.Give(len(b))
 	}
 	r.begun = true
-	defer r.rest()
 	var watch *stallWatch
 	if len(b) > wire.LongBody && r.fetched != nil {
 		watch = r.watchReply()
 		defer watch.stop()
 	}
 	for {
-		piece := b[n:min(len(b), n+writePiece)]
-		r.extendDeadline()
+		piece := b[n:min(len(b), n+httpguard.WritePiece)]
 		m, err := r.ResponseWriter.Write(piece)
 		watch.progress()
 		n += m

@@ -3,14 +3,18 @@ package admin
 import (
 	"bufio"
 	"io"
+	"log/slog"
 	"net"
 	"net/http"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
-	"github.com/ringcore/ringcore/internal/testkit/testenv/bubble"
+	"github.com/ringcore/ringcore/internal/httpguard"
 )
+
+func testLimits() *httpguard.Guard { return limitsOf(nil, slog.New(slog.DiscardHandler)) }
 
 // pipeListener gives out one connection.
 type pipeListener struct {
@@ -31,13 +35,13 @@ func (l *pipeListener) Addr() net.Addr { return &net.TCPAddr{} }
 // A caller may take long over a long answer, also if he has kept the connection for long;
 // one who stops reading is given up.
 func TestAnswersTakeTheirTime(t *testing.T) {
-	bubble.Run(t, func(t *testing.T) {
-		const each, length = time.Second, 1 << 20
+	synctest.Test(t, func(t *testing.T) {
+		const each, length = httpguard.WriteTimeout, 1 << 20
 		wrote := make(chan error, 1)
-		srv := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			_, err := newRecorder(w, r, each, nil).Write(make([]byte, length))
+		srv := &http.Server{Handler: testLimits().Node.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			_, err := newRecorder(w, r, nil).Write(make([]byte, length))
 			wrote <- err
-		})}
+		}))}
 		here, there := net.Pipe()
 		l := &pipeListener{conns: make(chan net.Conn, 1)}
 		l.conns <- there

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/ringcore/ringcore/admin/request"
+	"github.com/ringcore/ringcore/internal/httpguard"
 	"github.com/ringcore/ringcore/internal/memory"
 )
 
@@ -34,10 +35,14 @@ type head struct {
 }
 
 func (c *limitedConn) Read(b []byte) (int, error) {
+	if c.multiplexed.Load() && c.limits != nil {
+		c.limits.Node.Pace()
+	}
 	if c.dispatched.Load() || c.multiplexed.Load() {
 		return c.Conn.Read(b)
 	}
 	if err := c.head.await(); err != nil {
+		c.limits.Reached(httpguard.Memory, "peer", c.RemoteAddr())
 		return 0, err
 	}
 	n, err := c.Conn.Read(b)
@@ -64,7 +69,7 @@ func (h *head) await() error {
 
 // admit keeps the memory that the head of r needs, now that it is read. With HTTP/2 none is held yet, and there may be none.
 func (h *head) admit(r *http.Request) bool {
-	size := int64(headSize(r))
+	size := int64(httpguard.HeadSize(r))
 	need := min(headCopies*size, longHead)
 	if h.held.CompareAndSwap(longHead, need) {
 		h.memory.Release(longHead - need)
@@ -90,15 +95,4 @@ func (h *head) release() {
 	if held := h.held.Swap(0); held > 0 {
 		h.memory.Release(held)
 	}
-}
-
-// headSize is about the length of the line and the header of r.
-func headSize(r *http.Request) int {
-	size := len(r.RequestURI)
-	for name, values := range r.Header {
-		for _, value := range values {
-			size += len(name) + len(value)
-		}
-	}
-	return size
 }

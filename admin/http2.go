@@ -5,6 +5,7 @@ import (
 	"net/http"
 
 	"github.com/ringcore/ringcore/dataplane/socket"
+	"github.com/ringcore/ringcore/internal/httpguard"
 )
 
 // Browsers open six connections to a host, and over HTTP/1.1 each event stream takes one. With TLS they use HTTP/2, which
@@ -24,7 +25,7 @@ func allowHTTP2(srv *http.Server, ln net.Listener) {
 		MaxReadFrameSize:              16 << 10,
 		MaxReceiveBufferPerConnection: 256 << 10, // outside the budget
 		MaxReceiveBufferPerStream:     256 << 10,
-		WriteByteTimeout:              writeTimeout,
+		WriteByteTimeout:              httpguard.WriteTimeout,
 	}
 }
 

@@ -1,16 +1,22 @@
 package admin
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"net/http"
+	"net/url"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/ringcore/ringcore/admin/problem"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/httpguard"
 	"github.com/ringcore/ringcore/internal/services/enduser"
 )
 
@@ -33,14 +39,18 @@ type nodeHandler struct {
 	api *api
 }
 
+// Guard returns the limits that all HTTP handlers of the node share.
+func (h nodeHandler) Guard() *httpguard.Guard { return h.api.limits }
+
 // ForEndUsers returns a handler that serves the methods of g, and nothing else, to those whom authenticate knows. It shares
 // the memory, the limit of streams and the metrics of h. Pages of the given origins may call it.
 func (h nodeHandler) ForEndUsers(g Gateway, authenticate func(*http.Request) (string, error), origins []string) http.Handler {
-	door := &publicDoor{authenticate: authenticate, servers: make(map[*http.Server]context.Context)}
+	door := &publicDoor{authenticate: authenticate, limits: h.api.limits, servers: make(map[*http.Server]context.Context)}
 	a := &api{
 		Options: Options{Gateway: g, Tracer: h.api.Tracer, Budget: h.api.Budget},
 		log:     h.api.log,
 		metrics: h.api.metrics.withPrefix("public "),
+		limits:  h.api.limits,
 		streams: h.api.streams,
 		origins: h.api.origins,
 		door:    door,
@@ -52,12 +62,13 @@ func (h nodeHandler) ForEndUsers(g Gateway, authenticate func(*http.Request) (st
 		problem.Write(w, r, wire.Errorf(wire.NotFound, "there is nothing at %.200s: methods are at %sSERVICE/METHOD/KEY", r.URL.EscapedPath(), callMount))
 	})
 	door.next = &crossOrigin{next: a.guard(mux), origins: origins, keepCookies: true}
-	return door
+	return a.limits.Public.Handler(door)
 }
 
 // publicDoor admits end users. It runs in a server of the program, not in a Server.
 type publicDoor struct {
 	authenticate func(*http.Request) (string, error)
+	limits       *httpguard.Guard
 	next         http.Handler
 
 	mu      sync.Mutex                       // held only to look up or add a server
@@ -77,17 +88,23 @@ func withoutBody(r *http.Request) *http.Request {
 	return r
 }
 
-// admit refuses r, before its body is read, or returns the handler that runs next in the name of its user.
-func (d *publicDoor) admit(r *http.Request, next http.Handler) (http.Handler, error) {
+// admit refuses r, before its body is read, or returns the handler that runs next in the name of its user. It gives
+// rec the user's visit and budget.
+func (d *publicDoor) admit(rec *recorder, r *http.Request, next http.Handler) (http.Handler, error) {
 	name, err := d.authenticate(withoutBody(r)) // FormValue would use up the arguments
 	if err != nil {
-		return nil, refusalOfUser(err)
+		return nil, d.refusal(err)
 	}
 	if name == "" {
 		return nil, fmt.Errorf("%w: log in first", errNobody)
 	}
+	rec.visit, err = d.limits.Admit(r, name)
+	if err != nil {
+		return nil, err
+	}
+	rec.budget = rec.visit.Budget()
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		ctx := enduser.Vouch(r.Context(), name)
+		ctx := enduser.Vouch(rec.visit.Context(r.Context()), name)
 		if wantsEvents(r) {
 			end, stop := context.WithTimeout(d.shutdownOf(r), shortestStream+rand.N(longestStream-shortestStream))
 			defer stop()
@@ -97,8 +114,8 @@ func (d *publicDoor) admit(r *http.Request, next http.Handler) (http.Handler, er
 	}), nil
 }
 
-// refusalOfUser is the answer to a request for which authenticate has returned err.
-func refusalOfUser(err error) error {
+// refusal is the answer to a request for which authenticate has returned err.
+func (d *publicDoor) refusal(err error) error {
 	if wire.EncodeDeclared(err) != nil {
 		return err
 	}
@@ -108,12 +125,37 @@ func refusalOfUser(err error) error {
 	}
 	_, _, declared := e.Declared()
 	switch {
-	case declared, e.Code.Transient(): // an outage must not log users out
+	case declared, e.Code.Transient() && e.Message == "": // an outage must not log users out
 		return err
+	case e.Code.Transient(): // the text is that of a failed call
+		return d.limits.Conceal(err, "method", "Authenticate")
 	case e.Code == wire.Forbidden:
 		return errForbidden
 	}
 	return errNobody
+}
+
+// withoutCredentials removes the parameters from a call's query that may be meant for authenticate: token and access_token,
+// and any others of a GET, since an EventSource can send no header. One that has the name of an argument stays and is
+// refused, so that the method does not silently run without it.
+func (a *api) withoutCredentials(r *http.Request, p *callPath, query string) string {
+	params, malformed := url.ParseQuery(query)
+	m, missing := a.method(r, p)
+	if malformed != nil || missing != nil {
+		return query // the call is refused
+	}
+	var arguments map[string]json.RawMessage
+	_ = json.Unmarshal(bytes.ToLower(m.Args), &arguments) // those that are no object have no names
+	maps.DeleteFunc(params, func(name string, _ []string) bool {
+		switch name {
+		case "args", "timeout":
+			return false
+		case "token", "access_token":
+			return true
+		}
+		return isRead(r) && arguments[strings.ToLower(name)] == nil
+	})
+	return params.Encode()
 }
 
 // shutdownOf returns a context that ends when the server of r begins to shut down. That waits for all requests, and

@@ -29,7 +29,7 @@ func (quietQuery) Follow(ctx context.Context, _ *MethodCall) iter.Seq2[[]byte, e
 func TestEndUsersStreamIsAuthenticatedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
-		node := nodeHandler{api: &api{metrics: newMetrics(nil), streams: newStreamSet(), origins: http.NewCrossOriginProtection()}}
+		node := nodeHandler{api: &api{limits: testLimits(), metrics: newMetrics(nil), streams: newStreamSet(), origins: http.NewCrossOriginProtection()}}
 		door := node.ForEndUsers(quietQuery{}, func(*http.Request) (string, error) {
 			if time.Since(began) > time.Second {
 				return "", nil
@@ -54,6 +54,29 @@ func TestEndUsersStreamIsAuthenticatedAgain(t *testing.T) {
 		}
 		if w := follow(); w.Code != http.StatusUnauthorized {
 			t.Errorf("a reconnect after the session's end: %d %s", w.Code, w.Body)
+		}
+	})
+}
+
+func TestStreamsOfOneUserLeaveRoomForAnother(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		node := nodeHandler{api: &api{limits: testLimits(), metrics: newMetrics(nil), streams: newStreamSet(), origins: http.NewCrossOriginProtection()}}
+		node.api.streams.limit = 32
+		door := node.ForEndUsers(quietQuery{}, func(r *http.Request) (string, error) { return r.Header.Get("User"), nil }, nil)
+		follow := func(user string) int {
+			r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/v1/services/s/get/k", nil)
+			r.Header.Set("Accept", "text/event-stream")
+			r.Header.Set("User", user)
+			w := httptest.NewRecorder()
+			go door.ServeHTTP(w, r)
+			synctest.Wait()
+			return w.Code
+		}
+		for range 28 {
+			follow("eve")
+		}
+		if eve, ann := follow("eve"), follow("ann"); eve != http.StatusServiceUnavailable || ann != http.StatusOK {
+			t.Errorf("eve gets %d, and ann %d", eve, ann)
 		}
 	})
 }

@@ -10,13 +10,16 @@ import (
 	"time"
 
 	"golang.org/x/sync/semaphore"
+
+	"github.com/ringcore/ringcore/internal/httpguard"
 )
 
-// The data of a long event takes room while it is sent. Three rules keep readers that stall from holding others up:
+// The data of a long event takes room while it is sent. Four rules keep readers that stall from holding others up:
 //
 //   - Events of similar size have a room of their own.
 //   - Streams that send the same data share it, as one parcel.
 //   - While a stream waits for a room, the readers that stall in it are disconnected.
+//   - End users wait for a room in turns, however many streams each has.
 const (
 	smallChange  = 4 << 10  // bytes that a stream may hold without asking
 	mediumChange = 64 << 10 // the longest data in the first room
@@ -78,6 +81,11 @@ func (r *room) await(ctx context.Context, size int) (share, error) {
 	}
 	r.waiting.Add(1)
 	defer r.waiting.Add(-1)
+	leave, err := httpguard.VisitOf(ctx).Turn(ctx, r, 1)
+	if err != nil {
+		return share{}, err
+	}
+	defer leave()
 	if err := r.free.Acquire(ctx, s.bytes); err != nil {
 		return share{}, err
 	}

@@ -92,7 +92,7 @@ func TestStalledReaderOfAReplyGivesWay(t *testing.T) {
 		budget := memory.NewBudget(1 << 20)
 		reading, disconnect := context.WithCancel(t.Context())
 		defer disconnect()
-		rec := newRecorder(stalledReader{httptest.NewRecorder(), reading, disconnect}, httptest.NewRequest(http.MethodGet, "/", nil), writeTimeout, budget)
+		rec := newRecorder(stalledReader{httptest.NewRecorder(), reading, disconnect}, httptest.NewRequest(http.MethodGet, "/", nil), budget)
 		rec.fetched = memory.NewAccount(budget)
 		go rec.Write(make([]byte, 1<<20))
 		time.Sleep(2 * replyStallLimit)

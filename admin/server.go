@@ -20,6 +20,7 @@ import (
 	"github.com/ringcore/ringcore/admin/request"
 	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/httpguard"
 	"github.com/ringcore/ringcore/internal/memory"
 )
 
@@ -54,8 +55,9 @@ func Serve(ln net.Listener, h http.Handler, log *slog.Logger) *Server {
 	base := context.WithValue(context.Background(), closingKey{}, closing)
 	accepting, stop := context.WithCancel(context.Background())
 	s := &Server{conns: newConns(ln, socket.ProcessLimits().HTTP, accepting.Done(), closing.Done()), stop: stop, closing: cancel, done: make(chan struct{}), log: log}
+	s.conns.limits = limitsOf(h, log)
 	s.http = &http.Server{
-		Handler:           s.conns.limitKeepAlive(s.conns.limitRequests(h)),
+		Handler:           s.conns.limits.Node.Handler(s.conns.limitKeepAlive(s.conns.limitRequests(h))),
 		ReadHeaderTimeout: readHeaderTimeout,
 		IdleTimeout:       idleTimeout,
 		MaxHeaderBytes:    request.MaxLine + request.MaxFields,
@@ -74,6 +76,17 @@ func Serve(ln net.Listener, h http.Handler, log *slog.Logger) *Server {
 	}
 	go s.accept(accepting)
 	return s
+}
+
+// limitsOf returns the guard of the node that h serves, or a new one for any other handler.
+func limitsOf(h http.Handler, log *slog.Logger) *httpguard.Guard {
+	switch h := h.(type) {
+	case nodeHandler:
+		return h.Guard()
+	case *crossOrigin:
+		return limitsOf(h.next, log)
+	}
+	return httpguard.New(httpguard.ProcessSizes(), nil, log)
 }
 
 // accept runs the HTTP server; Close waits for it.
@@ -128,9 +141,6 @@ func trackDispatch(srv *http.Server) {
 		r.TLS = socket.TLSState(c) // http.Server knows only a bare *tls.Conn
 		if r.ProtoMajor == 2 {
 			r = r.WithContext(context.WithValue(r.Context(), connKey{}, c.forRequest()))
-			if r.ContentLength == 0 {
-				r.Body = http.NoBody // as with HTTP/1.1
-			}
 		}
 		next.ServeHTTP(w, r)
 	})

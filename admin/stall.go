@@ -40,7 +40,7 @@ func watchStall(rc *http.ResponseController, conn *limitedConn, tooSlow func(sta
 func (r *recorder) watchReply() *stallWatch {
 	conn, _ := r.request.Context().Value(connKey{}).(*limitedConn)
 	refusals := r.budget.Refusals()
-	return watchStall(r.rc, conn, func(stalled, _ time.Duration) bool {
+	return watchStall(http.NewResponseController(r), conn, func(stalled, _ time.Duration) bool {
 		if stalled < stallCheck {
 			refusals = r.budget.Refusals()
 		}

@@ -17,6 +17,7 @@ import (
 	"github.com/ringcore/ringcore/admin/problem"
 	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/httpguard"
 	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/vnodes/kv/feed"
 )
@@ -31,6 +32,7 @@ const (
 
 // streamSet limits the event streams of a node. Their connections do not count as HTTP connections.
 type streamSet struct {
+	limits  *httpguard.Guard
 	limit   int
 	running atomic.Int64
 
@@ -53,9 +55,13 @@ func newStreamSet() *streamSet {
 
 // keep charges the request of a stream, whose arguments have args bytes. The caller must release it.
 func (all *streamSet) keep(r *http.Request, args int) (release func(), err error) {
-	size := headSize(r) + args
+	size := httpguard.HeadSize(r) + args
 	cost := min(requestCopies*max(size-freeRequest, 0), all.requestLimit)
+	if err := httpguard.VisitOf(r.Context()).Take(httpguard.StreamMemory, cost, all.requestLimit); err != nil {
+		return nil, err
+	}
 	if !all.requests.Take(cost) {
+		all.limits.Reached(httpguard.Streams, "peer", r.RemoteAddr)
 		return nil, wire.Errorf(wire.Overload, "the requests of this node's event streams take all of their %d MiB: "+
 			"send shorter arguments, or ask another node", all.requestLimit>>20)
 	}
@@ -85,12 +91,11 @@ func (all *streamSet) open(w http.ResponseWriter, r *http.Request, limit int) (s
 	if r.ProtoMajor == 1 { // with HTTP/2, the page's next request would need another connection
 		w.Header().Set("Connection", "close")
 	}
-	if all.running.Add(1) > int64(limit) {
-		all.running.Add(-1)
-		problem.Write(w, r, wire.Errorf(wire.Overload, "this node serves its limit of %d event streams: "+
-			"ask another node, or raise this one's limits of open files and memory", limit))
+	if err := all.admit(w, r, limit); err != nil {
+		problem.Write(w, r, err)
 		return stream{}, false
 	}
+	httpguard.BecomeStream(r)
 	conn, _ := r.Context().Value(connKey{}).(*limitedConn)
 	if conn != nil {
 		conn.leaveLimit()
@@ -104,6 +109,27 @@ func (all *streamSet) open(w http.ResponseWriter, r *http.Request, limit int) (s
 		cancel()
 		all.running.Add(-1)
 	}}, true
+}
+
+var errNoFlush = wire.Errorf(wire.NotSupported, "the server cannot send event streams, because a middleware's http.ResponseWriter "+
+	"cannot flush: give it the method Unwrap() http.ResponseWriter")
+
+// admit counts the stream of r as running, or refuses it.
+func (all *streamSet) admit(w http.ResponseWriter, r *http.Request, limit int) error {
+	if !httpguard.CanFlush(w) {
+		all.limits.LogFailure(errNoFlush)
+		return errNoFlush
+	}
+	if err := httpguard.VisitOf(r.Context()).Take(httpguard.StreamCount, 1, limit); err != nil {
+		return err
+	}
+	if all.running.Add(1) > int64(limit) {
+		all.running.Add(-1)
+		all.limits.Reached(httpguard.Streams, "peer", r.RemoteAddr)
+		return wire.Errorf(wire.Overload, "this node serves its limit of %d event streams: "+
+			"ask another node, or raise this one's limits of open files and memory", limit)
+	}
+	return nil
 }
 
 // serveStream runs fn on an event stream.

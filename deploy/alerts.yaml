@@ -142,6 +142,13 @@ groups:
         annotations:
           summary: "Service {{ $labels.service }} warns of {{ $labels.kind }}"
           description: ringcore cluster status names the key, the field and what to do.
+      - alert: RingcoreHTTPLimitReached
+        expr: rate(ringcore_http_limit_reached_total{limit!~"user_share|body_deadline"}[5m]) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "HTTP clients of {{ $labels.instance }} keep reaching its limit of {{ $labels.limit }}"
+          description: The node's log names a peer. If the load is legitimate, add nodes, or raise the limits of open files and memory.
       # Held and overdue runs repeat their warning at least every 5 minutes. The gauge of warnings would stay up for a day.
       - alert: RingcoreRunsHeld
         expr: sum by (job, service) (increase(ringcore_service_warnings_total{kind="run_held"}[12m])) > 0

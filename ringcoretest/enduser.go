@@ -9,7 +9,8 @@ import (
 )
 
 // As makes calls through n as if its PublicHandler had authenticated the end user of that name. Handlers get the name from
-// tx.Caller(), and methods that are not Public fail. A followed query is polled.
+// tx.Caller(), and methods that are not Public fail. A followed query is polled. Errors keep the text that
+// PublicHandler would move to the log.
 //
 //	_, err := say.Do(ctx, ringcoretest.As(c.Node(0), "ann"), "kitchen", "hello")
 func As(n *ringcore.Node, name string) typed.Caller { return endUser{n, name} }
@@ -24,7 +25,7 @@ func (u endUser) Command(ctx context.Context, service string, call ringcore.Call
 	if err != nil {
 		return nil, err
 	}
-	return u.node.Command(enduser.Vouch(ctx, u.name), service, call)
+	return unmarked(u.node.Command(enduser.Vouch(ctx, u.name), service, call))
 }
 
 func (u endUser) Query(ctx context.Context, service string, call ringcore.Call) (_ []byte, err error) {
@@ -32,9 +33,14 @@ func (u endUser) Query(ctx context.Context, service string, call ringcore.Call) 
 	if err != nil {
 		return nil, err
 	}
-	return u.node.Query(enduser.Vouch(ctx, u.name), service, call)
+	return unmarked(u.node.Query(enduser.Vouch(ctx, u.name), service, call))
 }
 
 func (endUser) Cover(context.Context, string, []byte, ringcore.CoverOptions, func(ringcore.CoverItem) error) (ringcore.CoverResult, error) {
 	return ringcore.CoverResult{}, ringcore.Errorf(ringcore.CodeRefused, "end users cannot run coverage queries")
+}
+
+func unmarked(reply []byte, err error) ([]byte, error) {
+	_, err = enduser.Unmark(err, enduser.MarksErrors)
+	return reply, err
 }

@@ -151,7 +151,11 @@ func (r *request) admitInTurn(tx *ringcore.Tx) error {
 	if err != nil {
 		return err
 	}
-	r.turn, err = memory.TakeTurn()
+	if r.kind == query {
+		r.turn, err = memory.TakeTurnFor(tx.Caller())
+	} else { // a command that waited for its user's share would hold up its whole partition
+		r.turn, err = memory.TakeTurn()
+	}
 	if err != nil {
 		r.release()
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/platform/document"
+	"github.com/ringcore/ringcore/internal/services/enduser"
 	"github.com/ringcore/ringcore/internal/services/jsoncodec"
 )
 
@@ -49,7 +50,7 @@ func Decode[T any](c Codec, data []byte) (v T, unread []string, err error) {
 	if suspect {
 		unread = values.shape.Unread(values.codec, data)
 	}
-	return v, unread, err
+	return v, unread, enduser.Private(err)
 }
 
 // encodeAs is Encode for a value of the type t, which replaces none.
@@ -80,7 +81,10 @@ func newStoring(shape *jsoncodec.Shape, c Codec) storing {
 }
 
 // marshal encodes v without any check.
-func (s storing) marshal(v any) ([]byte, error) { return or(s.codec).Marshal(v) }
+func (s storing) marshal(v any) ([]byte, error) {
+	b, err := or(s.codec).Marshal(v)
+	return b, enduser.Private(err) // it may quote the value
+}
 
 // exact encodes v, unless it would not read back or nests deeper than depth.
 func (s storing) exact(tx *ringcore.Tx, v any, depth int) ([]byte, error) {

@@ -170,7 +170,8 @@ func (f Workflow[A, R]) onResult(tx *ringcore.Tx, _ none) (outcome[R], error) {
 	value, unread, err := decode[R](nil, stored.Value)
 	warnOfUnread(tx, f.Name, "its result", unread)
 	if err != nil {
-		return outcome[R]{}, fmt.Errorf("the run has completed, and this release cannot read its result: %v: %w", err, ringcore.ErrService)
+		// The first operand gives the code. The second is wrapped too, which keeps its text from end users.
+		return outcome[R]{}, fmt.Errorf("the run has completed, and this release cannot read its result: %[2]w: %[1]w", ringcore.ErrService, err)
 	}
 	return outcome[R]{Ended: true, Value: value}, nil
 }

@@ -3,6 +3,7 @@ package memory
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"io/fs"
@@ -115,6 +116,7 @@ func limitIn(root fs.FS) int64 {
 type Budget struct {
 	limit int64
 	taken *atomic.Int64 // shared with ForMembers
+	whole *Budget       // of which this is a Half; else nil
 
 	refusals atomic.Int64
 }
@@ -130,25 +132,51 @@ func (b *Budget) ForMembers() *Budget {
 	return &Budget{limit: 2 * b.limit, taken: b.taken}
 }
 
+// Half returns a budget that draws on b, and takes at most half of it, or what the longest call needs. b may be nil.
+func Half(b *Budget) *Budget {
+	if b == nil {
+		return nil
+	}
+	half := NewBudget(max(b.limit/2, leastMessages-leastMessages/8))
+	half.whole = b
+	return half
+}
+
 // Take asks for n bytes. They must be given back if it returns true.
 func (b *Budget) Take(n int) bool {
-	for b != nil && n != 0 {
+	if b == nil || n == 0 {
+		return true
+	}
+	if !b.takeOwn(n) {
+		b.root().refusals.Add(1)
+		return false
+	}
+	if !b.whole.Take(n) {
+		b.taken.Add(-int64(n))
+		return false
+	}
+	return true
+}
+
+func (b *Budget) root() *Budget { return cmp.Or(b.whole, b) }
+
+func (b *Budget) takeOwn(n int) bool {
+	for {
 		taken := b.taken.Load()
 		if taken+int64(n) > b.limit {
-			b.refusals.Add(1)
 			return false
 		}
 		if b.taken.CompareAndSwap(taken, taken+int64(n)) {
-			break
+			return true
 		}
 	}
-	return true
 }
 
 // Give returns n bytes that were taken.
 func (b *Budget) Give(n int) {
 	if b != nil && n != 0 {
 		b.taken.Add(-int64(n))
+		b.whole.Give(n)
 	}
 }
 
@@ -160,12 +188,12 @@ func (b *Budget) Taken() int64 {
 	return b.taken.Load()
 }
 
-// Refusals counts how often Take has found no room.
+// Refusals counts how often Take has found no room, in the whole budget or a Half of it.
 func (b *Budget) Refusals() int64 {
 	if b == nil {
 		return 0
 	}
-	return b.refusals.Load()
+	return b.root().refusals.Load()
 }
 
 const refusal = "the node's memory for requests and replies is in use: try again, with fewer or smaller ones at a time"
@@ -214,7 +242,7 @@ const tooLarge = "this needs all or nearly all of the node's"
 // Refuse returns the error for n more bytes that have found no room: Overload, or TooLarge if the account
 // would then hold nearly all of the budget. A node is never quite idle, so no retry would pass.
 func (a *Account) Refuse(n int) error {
-	if b := a.Budget(); b != nil && int64(charged(a.used.Load()+int64(n))) > b.limit-b.limit/8 {
+	if b := a.Budget(); b != nil && int64(charged(a.used.Load()+int64(n))) > min(b.limit, b.root().limit/8*7) {
 		return wire.Errorf(wire.TooLarge, tooLarge+" %d MiB for requests and replies: "+
 			"send or fetch less at a time, or give the node more memory", b.limit>>20)
 	}

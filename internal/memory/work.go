@@ -2,6 +2,7 @@ package memory
 
 import (
 	"context"
+	"hash/maphash"
 	"runtime"
 	"runtime/metrics"
 	"sync"
@@ -80,11 +81,44 @@ func (r Reserved) Release() {
 type Turn struct {
 	set        *turnSet
 	generation uint32
+	ofUser     *Turn // see TakeTurnFor
 }
 
 // TakeTurn waits until few enough others have a turn. Without turns, a thousand callers of a query with a long reply would
 // each be preempted with a reply half built. The error is a Refusal.
 func TakeTurn() (Turn, error) { return turns().take() }
+
+// userTurns has the turns of end users, by a hash of their names.
+var (
+	userSeed  = maphash.MakeSeed()
+	userTurns = sync.OnceValue(func() []turnSet {
+		sets := make([]turnSet, 1024)
+		for i := range sets {
+			sets[i].limit = max(turns().limit/4, leastTurns/2)
+			sets[i].tight = heapIsTight
+		}
+		return sets
+	})
+)
+
+// TakeTurnFor is TakeTurn for an end user, who gets a quarter of the turns. The empty name has no such limit.
+func TakeTurnFor(user string) (Turn, error) {
+	if user == "" {
+		return TakeTurn()
+	}
+	sets := userTurns()
+	own, err := sets[maphash.String(userSeed, user)%uint64(len(sets))].take()
+	if err != nil {
+		return Turn{}, err
+	}
+	t, err := TakeTurn()
+	if err != nil {
+		own.End()
+		return Turn{}, err
+	}
+	t.ofUser = &own
+	return t, nil
+}
 
 // turnSet counts turns. Handlers that wait or hang must not keep others out for long, so a waiter may begin a new
 // generation, in which the turns of the one before do not count.
@@ -126,7 +160,7 @@ func (s *turnSet) take() (Turn, error) {
 func (s *turnSet) try() (Turn, bool) {
 	for {
 		state := s.state.Load()
-		t := Turn{s, uint32(state >> 32)}
+		t := Turn{set: s, generation: uint32(state >> 32)}
 		if uint32(state) >= s.limit {
 			return t, false
 		}
@@ -148,6 +182,9 @@ func (s *turnSet) lapse(generation uint32) {
 
 // End gives the turn back. It does nothing for the zero Turn.
 func (t Turn) End() {
+	if t.ofUser != nil {
+		t.ofUser.End()
+	}
 	for t.set != nil {
 		state := t.set.state.Load()
 		if uint32(state>>32) != t.generation || t.set.state.CompareAndSwap(state, state-1) {

@@ -51,3 +51,22 @@ func TestTurnsOfHungHandlersLapse(t *testing.T) {
 		})
 	}
 }
+
+func TestUserLeavesTurnsToOthers(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		waits := func(user string) bool {
+			began := time.Now()
+			turn, err := TakeTurnFor(user)
+			t.Cleanup(turn.End)
+			return err != nil || time.Since(began) > 0
+		}
+		for range userTurns()[0].limit {
+			if waits("eve") {
+				t.Fatal("eve waits within her share")
+			}
+		}
+		if waits("") || !waits("eve") {
+			t.Error("another caller waits, or eve does not")
+		}
+	})
+}

@@ -79,7 +79,7 @@ func (c *Config) capabilities() ([]metadata.Capability, error) {
 		{Name: codec.ProgramCapability, Newest: 2},
 		{Name: view.ObserveCapability, Newest: 1},
 		{Name: view.PlanCapability, Newest: 1},
-		{Name: enduser.Capability, Newest: 1},
+		{Name: enduser.Capability, Newest: enduser.MarksErrors},
 		{Name: wire.RestoreCapability, Newest: backup.WholeKeysVersion},
 		{Name: view.SlownessCapability, Newest: 1},
 		{Name: wire.FollowCapability, Newest: 1},

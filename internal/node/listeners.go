@@ -6,16 +6,19 @@ import (
 	"net"
 	"net/http"
 	"sync"
+	"sync/atomic"
 
 	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/internal/httpguard"
 	"github.com/ringcore/ringcore/vnodes/kv"
 )
 
 // listeners are the HTTP, RESP and gossip ports.
 type listeners struct {
 	httpLn, respLn net.Listener
-	gossipLn       net.Listener   // keeps gossip's port until gossip listens itself
-	api            func() httpAPI // also without an HTTP port, for end users
+	gossipLn       net.Listener                    // keeps gossip's port until gossip listens itself
+	api            func() httpAPI                  // also without an HTTP port, for end users
+	guard          atomic.Pointer[httpguard.Guard] // of api; nil until that is used
 	http           *admin.Server
 	respDone       chan struct{} // closed when the RESP server has stopped; nil if there is none
 }
@@ -92,8 +95,9 @@ func (n *Node) newAPI() httpAPI {
 		Auth:       n.guard,
 		Hosts:      n.cfg.HTTPHosts,
 		Advertised: n.cfg.advertised(n.cfg.HTTPAddr),
-	})
-	return h.(httpAPI)
+	}).(httpAPI)
+	n.listeners.guard.Store(h.Guard())
+	return h
 }
 
 // close stops the listeners and waits for their servers.

@@ -7,12 +7,14 @@ import (
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/httpguard"
 	"github.com/ringcore/ringcore/internal/services/enduser"
 )
 
 // httpAPI is what admin.Handler returns.
 type httpAPI interface {
 	http.Handler
+	Guard() *httpguard.Guard
 	ForEndUsers(g admin.Gateway, authenticate func(*http.Request) (string, error), origins []string) http.Handler
 }
 
@@ -21,8 +23,11 @@ func (n *Node) PublicHandler(authenticate func(*http.Request) (string, error)) h
 	if authenticate == nil {
 		panic(`ringcore: PublicHandler(nil): pass a function that names the caller; to admit everybody, let it return "guest"`)
 	}
-	return n.listeners.api().ForEndUsers(n.gateway.Public(), authenticate, n.cfg.HTTPOrigins)
+	return n.listeners.api().ForEndUsers(n.gateway.Public(n.HTTPGuard()), authenticate, n.cfg.HTTPOrigins)
 }
+
+// HTTPGuard returns the limits of the node's HTTP clients, for a program's own server.
+func (n *Node) HTTPGuard() *httpguard.Guard { return n.listeners.api().Guard() }
 
 // checkEndUser refuses a call of this process that names an end user, unless that user has been authenticated and all
 // members know what the name means.

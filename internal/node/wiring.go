@@ -351,6 +351,7 @@ func (c *core) openView() {
 		Pace:       c.ownPace,
 		Offered:    c.caps.own,
 		Capability: c.capability,
+		HTTP:       c.n.listeners.guard.Load,
 
 		IndexWarnings: c.indexes.Warnings,
 		DamageIndexes: c.damageIndexes,

@@ -100,6 +100,12 @@ job-memory() { ## peak memory of a real node with GOMEMLIMIT=512MiB while hundre
 	tests 'TestSoakMemory(OfCalls)?' ./cli/e2e
 }
 
+job-end-users() { ## visitors and one user stall and flood a real node, directly and behind nginx: another is served; needs Linux; ONLY=direct LENGTH=15s
+	export PATH=$PATH:/usr/sbin
+	command -v nginx >/dev/null || { echo "install nginx: the node is also tried behind it" >&2 && exit 1; }
+	isolated -test.timeout 30m -test.run "^TestSoakEndUsers\$/${ONLY:-}"
+}
+
 job-nodes() { ## metadata propagation and idle cost with 10, 25 and 50 nodes; idle cost needs root
 	tests 'Test(ManyNodes|IdleNodes)' ./metadata ./cli/e2e
 }

@@ -14,7 +14,6 @@ import (
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/cli/internal/base"
-	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/internal/certs"
 )
 
@@ -86,6 +85,7 @@ func (o *devOptions) prepareListen(p *base.Program) error {
 func newServer(p *base.Program, n *ringcore.Node, l Listen, log *slog.Logger) *http.Server {
 	srv := &http.Server{
 		ReadHeaderTimeout: headerTimeout,
+		MaxHeaderBytes:    http.DefaultMaxHeaderBytes,
 		IdleTimeout:       idleTimeout,
 		ErrorLog:          slog.NewLogLogger(log.Handler(), slog.LevelWarn),
 		Protocols:         new(http.Protocols),
@@ -102,10 +102,11 @@ func newServer(p *base.Program, n *ringcore.Node, l Listen, log *slog.Logger) *h
 		srv.Handler = p.Handler(n)
 	}
 	if p.Authenticate != nil {
-		limits := socket.ProcessLimits()
 		srv.Handler = beside(n.PublicHandler(p.Authenticate), srv.Handler)
 		srv.MaxHeaderBytes = maxPublicHeader
-		srv.ConnState = newConnLimit(max(limits.HTTP, limits.Streams)).track
+	}
+	if srv.Handler == nil {
+		srv.Handler = http.DefaultServeMux // as net/http does
 	}
 	return srv
 }
@@ -148,55 +149,4 @@ func (k *keyPair) get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 		k.log.Warn("keeping the previous certificate of --listen-cert", "err", err)
 	}
 	return k.current, nil
-}
-
-// connLimit keeps end users from taking the files that the node needs. At the limit a new connection replaces an idle one,
-// or is closed.
-type connLimit struct {
-	limiter *socket.Limiter
-
-	mu   sync.Mutex // held for one change of state
-	open map[net.Conn]*countedConn
-}
-
-type countedConn struct {
-	slot   *socket.Slot
-	active bool // the slot knows of a request
-}
-
-func newConnLimit(limit int) *connLimit {
-	return &connLimit{limiter: socket.NewLimiter(limit), open: make(map[net.Conn]*countedConn)}
-}
-
-// track is a server's ConnState.
-func (l *connLimit) track(conn net.Conn, state http.ConnState) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if state == http.StateNew {
-		l.admit(conn)
-		return
-	}
-	c := l.open[conn]
-	if c == nil {
-		return
-	}
-	switch {
-	case state == http.StateActive && !c.active:
-		c.active = c.slot.Begin()
-	case state == http.StateIdle && c.active:
-		c.active = false
-		c.slot.End(socket.HandshakeGrace)
-	case state == http.StateClosed, state == http.StateHijacked:
-		c.slot.Release()
-		delete(l.open, conn)
-	}
-}
-
-func (l *connLimit) admit(conn net.Conn) {
-	slot := l.limiter.Admit(socket.HandshakeGrace, func() { socket.Abort(conn) })
-	if slot == nil {
-		socket.Abort(conn)
-		return
-	}
-	l.open[conn] = &countedConn{slot: slot}
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -108,28 +107,6 @@ func TestRenewedCertificateIsServed(t *testing.T) {
 		noError(t, os.Rename(renewed.Key, files.Key))
 		if served() == first {
 			t.Error("the old certificate is still served")
-		}
-	})
-}
-
-func TestConnectionsOfEndUsersAreLimited(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		limit := newConnLimit(1)
-		connect := func() net.Conn {
-			time.Sleep(time.Minute)
-			conn, _ := net.Pipe()
-			limit.track(conn, http.StateNew)
-			return conn
-		}
-		isOpen := func(conn net.Conn) bool { return conn.SetDeadline(time.Time{}) == nil }
-		first := connect()
-		limit.track(first, http.StateActive)
-		if second := connect(); isOpen(second) || !isOpen(first) {
-			t.Error("a connection beyond the limit was not closed, or one with a request was")
-		}
-		limit.track(first, http.StateIdle)
-		if third := connect(); !isOpen(third) || isOpen(first) {
-			t.Error("a new connection has not replaced an idle one")
 		}
 	})
 }

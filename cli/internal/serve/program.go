@@ -18,6 +18,7 @@ import (
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/cli/internal/base"
+	"github.com/ringcore/ringcore/internal/node"
 )
 
 // ownAnnotation marks the flags that an author's program adds to the settings.
@@ -99,7 +100,8 @@ func (p *ownParts) addr() string {
 func (p *ownParts) start(running base.RunningNode) {
 	n, _ := running.(*ringcore.Node) // only tests open others, and their programs have no parts
 	if p.listener != nil {
-		p.serveHTTP(newServer(p.program, n, p.listen, p.log))
+		srv := newServer(p.program, n, p.listen, p.log)
+		p.serveHTTP(srv, (*node.Handle)(n).Node().HTTPGuard().Listen(srv, p.listener))
 	}
 	if p.program.Run != nil {
 		p.running.Go(func() {
@@ -110,13 +112,13 @@ func (p *ownParts) start(running base.RunningNode) {
 	}
 }
 
-func (p *ownParts) serveHTTP(srv *http.Server) {
+func (p *ownParts) serveHTTP(srv *http.Server, ln net.Listener) {
 	serve := srv.Serve
 	if srv.TLSConfig != nil {
 		serve = func(ln net.Listener) error { return srv.ServeTLS(ln, "", "") }
 	}
 	p.running.Go(func() {
-		if err := serve(p.listener); !errors.Is(err, http.ErrServerClosed) {
+		if err := serve(ln); !errors.Is(err, http.ErrServerClosed) {
 			p.failed <- err
 		}
 	})

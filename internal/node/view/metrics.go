@@ -82,6 +82,7 @@ func (v *View) Metrics() []admin.Metric {
 	metrics = append(metrics, raftMetrics(new(c.Meta.Figures()))...)
 	metrics = append(metrics, gossipMetrics(new(c.Gossip.Figures()))...)
 	metrics = append(metrics, c.authMetrics()...)
+	metrics = append(metrics, c.httpMetrics()...)
 	metrics = append(metrics, c.requestMetrics()...)
 	metrics = append(metrics, c.methodMetrics()...)
 	metrics = append(metrics, c.warningMetrics()...)

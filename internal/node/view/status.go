@@ -55,6 +55,7 @@ func (v *View) ownStatus(c *Cluster) nodeStatus {
 		s.Warnings = append(c.TLS().Warnings(), c.userWarnings()...)
 	}
 	s.Warnings = append(s.Warnings, c.IndexWarnings(c.Meta.State())...)
+	s.Warnings = append(s.Warnings, c.HTTP().Warnings()...)
 	_, checks := v.Ready()
 	for _, check := range checks {
 		if !check.OK {

@@ -13,6 +13,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/auth"
+	"github.com/ringcore/ringcore/internal/httpguard"
 	"github.com/ringcore/ringcore/internal/node/resize"
 	"github.com/ringcore/ringcore/internal/node/slowness"
 	"github.com/ringcore/ringcore/internal/services/contain"
@@ -91,6 +92,7 @@ type Cluster struct {
 	Resize func() resize.Progress      // this node's part of it
 	TLS    func() TLS                  // nil without certificates
 	Guard  *auth.Guard                 // nil without certificates
+	HTTP   func() *httpguard.Guard     // returns nil while the node serves no HTTP
 	Spawn  func(func(context.Context)) // runs a goroutine that the node cancels and waits for
 
 	*observed

@@ -121,6 +121,11 @@ func Method(body []byte) string {
 	return string(name)
 }
 
+// LogAttrs names the key and the method of a call, for the log.
+func LogAttrs(key, body []byte) []any {
+	return []any{"key", printable(string(clip(key, maxKey))), "method", Method(body)}
+}
+
 // printable replaces what a terminal or a metric's label cannot show.
 func printable(s string) string {
 	return strings.Map(func(r rune) rune {

@@ -45,9 +45,11 @@ func openPublicDoor(t *testing.T, c *testcluster.Cluster, n *node.Node) *publicD
 	c.Must(err)
 	var http2 http.Protocols
 	http2.SetUnencryptedHTTP2(true)
+	both := http2
+	both.SetHTTP1(true)
 	d := &publicDoor{
 		t: t, c: c, url: "http://" + ln.Addr().String(),
-		server:    &http.Server{Handler: n.PublicHandler(publicUser), Protocols: &http2},
+		server:    &http.Server{Handler: n.PublicHandler(publicUser), Protocols: &both},
 		transport: &http.Transport{DialContext: c.Dial, Protocols: &http2},
 	}
 	var serving sync.WaitGroup

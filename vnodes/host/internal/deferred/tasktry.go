@@ -174,7 +174,7 @@ func (t *taskTry) contain(ctx context.Context, fn func(vnodes.Tasker) ([]byte, e
 		if !ok {
 			return nil, wire.Errorf(wire.NotSupported, "the vnode of service %s runs no tasks", r.v.Service.Name)
 		}
-		return r.Guard(r.v.Service, r.v.ID.Partition, func() ([]byte, error) { return fn(user) })
+		return r.Guard(r.v.Service, r.v.ID.Partition, func() ([]byte, error) { return fn(user) }, contain.LogAttrs(c.Key, task)...)
 	})
 	result := r.Handlers.Run(&call, run)
 	for result.Failure != nil && result.Failure.Reason == contain.Postponed && system.Sleep(ctx, recheck) {

@@ -216,19 +216,20 @@ func (e *Env) IsMember(node ring.NodeID) bool {
 }
 
 // Guard runs a user's function; a panic becomes an error and is logged.
-func (e *Env) Guard(svc *service.Service, p ring.Partition, fn func() ([]byte, error)) (reply []byte, err error) {
+func (e *Env) Guard(svc *service.Service, p ring.Partition, fn func() ([]byte, error), call ...any) (reply []byte, err error) {
 	defer func() {
 		if why := recover(); why != nil {
 			reply = nil
-			err = e.Panicked(svc, p, why)
+			err = e.Panicked(svc, p, why, call...)
 		}
 	}()
 	return fn()
 }
 
-// Panicked logs a panic of user code and turns it into an error.
-func (e *Env) Panicked(svc *service.Service, p ring.Partition, why any) error {
-	e.Log.Error("vnode panicked", "service", svc.Name, "partition", p, "err", why, "stack", string(debug.Stack()))
+// Panicked logs a panic of user code and turns it into an error. call says what ran, for the log.
+func (e *Env) Panicked(svc *service.Service, p ring.Partition, why any, call ...any) error {
+	attrs := append([]any{"service", svc.Name, "partition", p}, call...)
+	e.Log.Error("vnode panicked", append(attrs, "err", why, "stack", string(debug.Stack()))...)
 	return fmt.Errorf("%w: %v", service.ErrPanicked, why)
 }
 

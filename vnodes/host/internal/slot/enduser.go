@@ -1,8 +1,12 @@
 package slot
 
 import (
+	"errors"
+
 	"github.com/ringcore/ringcore/internal/services/enduser"
+	"github.com/ringcore/ringcore/internal/services/jsoncodec"
 	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 	"github.com/ringcore/ringcore/vnodes/internal/bridge"
 )
 
@@ -14,4 +18,15 @@ func takeCaller(tx *vnodes.Tx, body []byte) ([]byte, error) {
 	}
 	(*bridge.Tx[vnodes.Record])(tx).Call().Caller = string(name) // also if empty: the commands of a batch share a Tx
 	return inner, nil
+}
+
+// errorForCaller encodes the error that a command or query has returned, and marks it if its end user may read it.
+func errorForCaller(tx *vnodes.Tx, err error) error {
+	if err == nil || tx.Caller() == "" || tx.Capability(enduser.Capability) < enduser.MarksErrors {
+		return service.UserError(err)
+	}
+	if errors.Is(err, jsoncodec.ErrUndecodable) || errors.Is(err, jsoncodec.ErrNewer) {
+		return service.UserError(err)
+	}
+	return enduser.Mark(err)
 }

@@ -6,7 +6,6 @@ import (
 
 	"github.com/ringcore/ringcore/internal/services/contain"
 	"github.com/ringcore/ringcore/vnodes"
-	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 )
 
 // The user's code runs in the node's contain.Pool, which abandons it if it hangs. From then on it may still use its Tx's
@@ -21,7 +20,7 @@ func callCommand(user vnodes.Vnode, tx *vnodes.Tx, cmd []byte) ([]byte, error) {
 		return nil, err
 	}
 	reply, err := user.Command(tx, cmd)
-	return reply, service.UserError(err)
+	return reply, errorForCaller(tx, err)
 }
 
 func callQuery(user vnodes.Vnode, tx *vnodes.Tx, q []byte) ([]byte, error) {
@@ -30,7 +29,7 @@ func callQuery(user vnodes.Vnode, tx *vnodes.Tx, q []byte) ([]byte, error) {
 		return nil, err
 	}
 	reply, err := user.(vnodes.Querier).Query(tx, q)
-	return reply, service.UserError(err)
+	return reply, errorForCaller(tx, err)
 }
 
 // handling is a txn as a contain.Handler. What that needs lies in the txn, so that a call allocates nothing.
@@ -50,7 +49,7 @@ func (t *handling) Handle(r *contain.Runner) (reply []byte, err error) {
 	defer func() {
 		if why := recover(); why != nil {
 			reply = nil
-			err = t.v.env.Panicked(t.v.Service, t.v.ID.Partition, why)
+			err = t.v.env.Panicked(t.v.Service, t.v.ID.Partition, why, contain.LogAttrs(t.handle.Call().Key, t.handler.body)...)
 		}
 	}()
 	h := &t.handler

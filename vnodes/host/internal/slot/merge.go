@@ -188,7 +188,7 @@ func (v *Vnode) callMerge(key []byte, have, incoming vnodes.Record, fresh bool) 
 		if why := recover(); why != nil {
 			merged = vnodes.Record{}
 			superseded = false
-			err = v.env.Panicked(v.Service, v.ID.Partition, why)
+			err = v.env.Panicked(v.Service, v.ID.Partition, why, "key", string(key), "method", "Merge")
 		}
 	}()
 	if fresh && v.Service.Superseded(key, have, incoming) {

@@ -1,0 +1,14 @@
+// Package httpguard keeps HTTP clients from taking what other clients and the node need. A node has one [Guard], for its
+// own port, its PublicHandler and a program's own handler.
+//
+//	Port      bounds the requests under way, and puts deadlines on their bodies and responses
+//	Listen    bounds the connections of a program's server
+//	Visit     holds what one request takes of its end user's share
+//	Limit     names a bound in log, metrics and status
+//	Conceal   moves the text of an error from the response to the log
+//
+// A limit alone would let clients that stall keep all others out. So where there is no room, a request that waits for its
+// client gives way to a new one. One that is being worked on never does.
+//
+// The package starts no goroutine.
+package httpguard

@@ -1,0 +1,175 @@
+package httpguard
+
+import (
+	"context"
+	"crypto/tls"
+	"net"
+	"net/http"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/socket"
+)
+
+// shortHead is how much a connection may read before a request begins, without a place among those with long heads.
+// net/http reads a whole head before any handler could refuse it.
+const shortHead = 12 << 10
+
+// Listen guards srv, which must have its Handler and MaxHeaderBytes, and returns the listener for it to serve. At the
+// limit, a new connection replaces one that is idle or whose client is late, or else waits.
+func (g *Guard) Listen(srv *http.Server, ln net.Listener) net.Listener {
+	srv.Handler = g.Public.Handler(srv.Handler)
+	srv.ConnContext = func(ctx context.Context, c net.Conn) context.Context {
+		if secure, ok := c.(*tls.Conn); ok {
+			c = secure.NetConn()
+		}
+		return context.WithValue(ctx, connKey{}, c)
+	}
+	closed := make(chan struct{})
+	return &listener{
+		Listener:  ln,
+		guard:     g,
+		conns:     socket.NewLimiter(g.sizes.Connections),
+		longHeads: socket.NewLimiter(max(g.sizes.Memory/4/(headCopies*srv.MaxHeaderBytes), 1)),
+		closed:    closed,
+		stop:      sync.OnceFunc(func() { close(closed) }),
+	}
+}
+
+type listener struct {
+	net.Listener
+	guard     *Guard
+	conns     *socket.Limiter
+	longHeads *socket.Limiter
+	crowded   atomic.Bool // a new connection waits
+	closed    <-chan struct{}
+	stop      func()
+}
+
+func (l *listener) Accept() (net.Conn, error) {
+	accepted, err := l.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	c := &conn{Conn: accepted, listener: l}
+	c.slot = l.admit(l.conns, c, Connections, l.closed)
+	if c.slot == nil {
+		accepted.Close()
+		return nil, net.ErrClosed
+	}
+	return c, nil
+}
+
+// admit waits for a slot for c; nil if stop is closed first.
+func (l *listener) admit(among *socket.Limiter, c *conn, limit Limit, stop <-chan struct{}) *socket.Slot {
+	evict := func() {
+		socket.Abort(c)
+		l.guard.Reached(limit, "peer", c.RemoteAddr())
+	}
+	if slot := among.Admit(socket.HandshakeGrace, evict); slot != nil {
+		return slot
+	}
+	l.guard.Reached(limit, "peer", c.RemoteAddr())
+	if limit == Connections {
+		l.crowded.Store(true)
+		defer l.crowded.Store(false)
+	}
+	return among.Wait(stop, socket.HandshakeGrace, evict)
+}
+
+func (l *listener) Close() error {
+	l.stop()
+	return l.Listener.Close()
+}
+
+type connKey struct{}
+
+// conn is a connection of a listener.
+type conn struct {
+	net.Conn
+	listener *listener
+	slot     *socket.Slot
+	requests atomic.Int32 // under way
+	headRead atomic.Int64 // bytes, since it has had no request
+	longHead atomic.Pointer[socket.Slot]
+}
+
+func (c *conn) Read(b []byte) (int, error) {
+	if c.requests.Load() > 1 {
+		c.listener.guard.Public.Pace()
+	}
+	if c.requests.Load() == 0 && c.headRead.Load() > shortHead && c.longHead.Load() == nil {
+		ctx, cancel := context.WithTimeout(context.Background(), closeTime)
+		defer cancel()
+		slot := c.listener.admit(c.listener.longHeads, c, Memory, ctx.Done())
+		if slot == nil {
+			socket.Abort(c)
+		}
+		c.longHead.Store(slot)
+		if c.requests.Load() > 0 { // with HTTP/2 one may have begun meanwhile
+			c.endHead()
+		}
+	}
+	n, err := c.Conn.Read(b)
+	if c.requests.Load() == 0 {
+		c.headRead.Add(int64(n))
+	}
+	return n, err
+}
+
+func (c *conn) endHead() {
+	c.headRead.Store(0)
+	c.longHead.Swap(nil).Release()
+}
+
+// protect keeps c from being evicted. If that has happened already, its reads and writes fail.
+func (c *conn) protect() { c.slot.Begin() }
+
+// unprotect undoes protect after a grace period, which may be negative.
+func (c *conn) unprotect(grace time.Duration) { c.slot.End(grace) }
+
+// beginRequest counts a request, which protects c. c may be nil.
+func (c *conn) beginRequest() {
+	if c != nil {
+		c.requests.Add(1)
+		c.protect()
+		c.endHead()
+	}
+}
+
+// endRequest undoes beginRequest. c may be nil.
+func (c *conn) endRequest(protects bool) {
+	if c == nil {
+		return
+	}
+	c.requests.Add(-1)
+	if protects {
+		c.unprotect(socket.HandshakeGrace)
+	}
+}
+
+// leave takes c out of the listener's limits. c may be nil.
+func (c *conn) leave() {
+	if c != nil {
+		c.requests.Add(1) // what it reads from now on is no head
+		c.endHead()
+		c.slot.Release()
+	}
+}
+
+func (c *conn) Close() error {
+	c.leave()
+	return c.Conn.Close()
+}
+
+// NetConn returns the connection that c wraps.
+func (c *conn) NetConn() net.Conn { return c.Conn }
+
+// CloseWrite lets net/http half-close the connection, so that the client can read a refusal before the full close.
+func (c *conn) CloseWrite() error {
+	if half, ok := c.Conn.(interface{ CloseWrite() error }); ok {
+		return half.CloseWrite()
+	}
+	return nil
+}
