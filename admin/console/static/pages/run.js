@@ -98,10 +98,10 @@ function timeline(app, run) {
     steps.length === 0 ? empty("It has taken none.") : table("Steps", columns, steps.slice(first).map((s, i) => row(s, first + i)), { cards: true }));
 }
 
-/** tasksByStep finds the steps' tasks by their names, which are workflow.RUN.INDEX. */
+/** tasksByStep finds the steps' tasks by their names, which are workflow.RUN.NUMBER. The number's lower 32 bits are the index. */
 function tasksByStep(calls) {
-  const ofSteps = calls.filter((c) => c.kind === "task" && c.name?.startsWith("workflow."));
-  return new Map(ofSteps.map((c) => [Number(c.name.split(".").at(-1)), c]));
+  const ofSteps = calls.filter((c) => c.kind === "task" && /^workflow\..*\.\d+$/.test(c.name));
+  return new Map(ofSteps.map((c) => [Number(BigInt.asUintN(32, BigInt(c.name.split(".").at(-1)))), c]));
 }
 
 /** stepName links a call or a child, whose name is SERVICE/METHOD, to its key. */
