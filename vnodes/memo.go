@@ -7,10 +7,9 @@ type Memo struct {
 	Read     bool   // the call has read a record, or scanned some; entries of maps do not count
 	Stateful bool   // the vnode has fields, which may hold what earlier calls have read
 	Asked    bool   // the command is a question: its reply goes into an answer, and must be JSON
+	AnyCodec bool   // the asker also reads a reply in the command's own codec
 	Purges   uint32 // how often the command has called Purge
 	Value    any    // belongs to that package; nil at first
-
-	AnyCodec bool   // the asker also reads a reply in the command's own codec
 	Cause    uint64 // tells a deferred call from the key's others, also after a restore has brought it back; else 0
 }
 

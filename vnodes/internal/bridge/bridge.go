@@ -16,11 +16,11 @@ type Tx[R any] struct{ call Call[R] }
 // Call returns the state of t. vnodes.Tx does not inherit this method.
 func (t *Tx[R]) Call() *Call[R] { return &t.call }
 
-// Call is the state of one call to a user's vnode.
+// Call is the state of one call to a user's vnode. Each query allocates one, so the small fields stand together.
 type Call[R any] struct {
 	Host      Host[R]
-	Partition ring.Partition
 	Service   string
+	Partition ring.Partition
 	Writable  bool   // true in commands
 	Deferred  bool   // see vnodes.Tx.Deferred
 	Reserve   bool   // see vnodes.Tx.UseReserve
@@ -37,9 +37,9 @@ type Memo struct {
 	Read     bool
 	Stateful bool
 	Asked    bool
+	AnyCodec bool
 	Purges   uint32
 	Value    any
-	AnyCodec bool
 	Cause    uint64
 }
 
