@@ -168,7 +168,7 @@ type running struct {
 // A correct register gives no violation, whatever order things happen in.
 func TestCorrectRegister(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		if r := simulate(t, 2); len(r.Faults) > 0 {
+		if r := simulate(rapid.Uint64().Draw(t, "seed"), 2); len(r.Faults) > 0 {
 			t.Fatalf("%v", r.Violations)
 		}
 	})
@@ -177,19 +177,18 @@ func TestCorrectRegister(t *testing.T) {
 // One whose writes are acknowledged by one replica only is found out.
 func TestWrongRegister(t *testing.T) {
 	found := map[Fault]uint64{}
-	rapid.Check(t, func(t *rapid.T) {
-		for f, n := range simulate(t, 1).Faults {
+	for seed := range uint64(100) { // fixed, since about one history in twelve has a stale read
+		for f, n := range simulate(seed, 1).Faults {
 			found[f] += n
 		}
-	})
+	}
 	if found[Stale] == 0 || found[Resurrected] == 0 {
 		t.Errorf("found %v", found)
 	}
 }
 
 // simulate runs a register in which w replicas store a write before it is acknowledged.
-func simulate(t *rapid.T, w int) Report {
-	seed := rapid.Uint64().Draw(t, "seed")
+func simulate(seed uint64, w int) Report {
 	draw := rand.New(rand.NewPCG(seed, 1)) // evenly, which rapid's numbers are not
 	q := &quorums{w: w}
 	puts := Value(0)
