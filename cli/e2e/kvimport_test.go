@@ -73,7 +73,7 @@ func TestImportRefusesWithTheCause(t *testing.T) {
 		first + `{"key":"2","value":"v"}`:                                `line 2: it names no bucket.*--bucket`,
 		first + `{"bucket":"b","value":"v"}`:                             `line 2: it has no key`,
 		first + `{"bucket":"b","key":"2"}`:                               `line 2: it has no value`,
-		first + `{"bucket":"b","key":2,"value":"v"}`:                     `line 2: 2 is not text: write "2"`,
+		first + `{"bucket":"b","key":2,"value":"v"}`:                     `line 2: "key" is not valid: 2 is not text: write "2"`,
 		first + `{"bucket":"b","key":"2","value":"v","value":"w"}`:       `line 2: the field "value" is there twice`,
 		first + `{"bucket":"b","key":"2","value":"v","ttl":5}`:           `line 2: there is no field "ttl"`,
 		first + `{"bucket":"b","key":"2","value":"v"},`:                  `line 2: there is a comma`,

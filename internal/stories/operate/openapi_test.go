@@ -136,7 +136,7 @@ func apiServices(n *node.Node) (calls []apiCall) {
 		`POST /v1/parked/bank/retry {"all":true}`, `POST /v1/parked/bank/drop {"all":true}`,
 		"POST /v1/pending/bank/pause ", `POST /v1/pending/bank/park {"all":true}`, `POST /v1/pending/bank/drop {"all":true}`,
 		"POST /v1/pending/bank/resume ", "GET /v1/state/bank?key=ann ", "POST /v1/migrate/bank {}",
-		"DELETE /v1/state/bank?key=ann ",
+		`POST /v1/services/bank/deposit/ann {"n":1}`, "DELETE /v1/state/bank?key=ann ",
 	} {
 		words := strings.Split(line, " ")
 		calls = append(calls, apiCall{node: n, method: words[0], path: words[1], body: words[2], want: 200})

@@ -59,7 +59,6 @@ func TestRestoreStampsAnew(t *testing.T) {
 		}{
 			"another time": {[]storage.Write{old("d", future+clock.Span(clock.MaxAhead))}, wire.ClockAhead},
 			"order":        {[]storage.Write{old("e", 1), old("d", 1)}, wire.BadRequest},
-			"deleted":      {[]storage.Write{{Key: []byte("d"), Record: vnodes.Record{Flags: vnodes.FlagTombstone}}}, wire.BadRequest},
 		} {
 			if got := restoreAt(n, at, c.writes...); got.Code != c.code {
 				t.Errorf("%s: %v, want %v", name, got, c.code)
@@ -68,6 +67,19 @@ func TestRestoreStampsAnew(t *testing.T) {
 		w.Node(1).Restart()
 		if got, err := n.Fold(p, host.FoldRecords(&leaves, nil), nil); err != nil || len(got) != 3 {
 			t.Errorf("after a restart: %v, %v", got, err)
+		}
+	})
+}
+
+// Only an exact service can set a key back whole, so only there may a restore delete.
+func TestRestoreRefusesDeletionInMergingService(t *testing.T) {
+	sim.Bubble(t, func(t *testing.T) {
+		w := hosttest.NewWorld(t, 1, 1, func(n *hosttest.Node) {
+			n.Services[0].New = func(ring.Partition) vnodes.Vnode { return &longerValue{} }
+		})
+		deletion := storage.Write{Key: []byte("d"), Record: vnodes.Record{Flags: vnodes.FlagTombstone}}
+		if got := restoreAt(w.Node(1), "d", deletion); got.Code != wire.BadRequest {
+			t.Errorf("%v, want %v", got, wire.BadRequest)
 		}
 	})
 }
