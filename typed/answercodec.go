@@ -36,6 +36,9 @@ func (c answerCodec) unwrap(data []byte) (Codec, []byte) {
 			return c.asked, value
 		}
 	}
+	if d := parseDamaged(data); d != nil {
+		return d, d.Remains
+	}
 	return c.JSON, data
 }
 
@@ -56,5 +59,10 @@ func (a *Answer[R]) unmarshalWith(c Codec, data []byte) error {
 	if raw.Value == nil {
 		return nil
 	}
-	return c.Unmarshal(raw.Value, &a.Value)
+	err := c.Unmarshal(raw.Value, &a.Value)
+	if err != nil && parseDamaged(raw.Value) != nil {
+		*a = Answer[R]{Tag: raw.Tag, Problem: ProblemOf(err)}
+		return nil
+	}
+	return err
 }

@@ -115,11 +115,14 @@ func (m Methods) checkTakers(f *Method) error {
 // answer returns the command that brings a result to the key that has asked.
 func (t Task[A, R]) answer(head []byte, result R) ([]byte, error) {
 	value, err := Encode(nil, nil, result, nil)
-	if question.TakesAnyCodec(head) && !readsBackAs(value, &result) {
+	if t.Codec != nil && question.TakesAnyCodec(head) && !readsBackAs(value, &result) {
 		// The codec may have been written for the arguments alone.
 		if encoded, err := Encode(nil, t.Codec, result, nil); err == nil {
 			return question.Succeeded(head, wrapEncoded(encoded)), nil
 		}
+	}
+	if err != nil && question.TakesAnyCodec(head) {
+		value, err = wrapDamaged(result, err)
 	}
 	if err != nil {
 		return nil, Permanent(ringcore.Errorf(wire.ServiceError, "the task has run, but its result cannot travel as JSON in an answer: %v", err))
