@@ -59,7 +59,7 @@ func (s *service) onCancel(tx *ringcore.Tx, _ none) (none, error) {
 	switch {
 	case t == nil:
 		return none{}, noRun(tx)
-	case t.header.State == Canceled:
+	case t.header.needsNoCancel():
 		return none{}, nil
 	}
 	if err := t.refuseCancel(); err != nil {
@@ -69,14 +69,20 @@ func (s *service) onCancel(tx *ringcore.Tx, _ none) (none, error) {
 	return none{}, t.advance()
 }
 
-// refuseCancel returns why a cancel would end no wait; nil if it would.
+// needsNoCancel reports whether the run takes no further step forward, and has not completed in spite of a cancel.
+func (h *header) needsNoCancel() bool {
+	if h.State == Completed {
+		return h.status().Cancels == 0
+	}
+	return h.State.ended() || h.Course.UndoFrom != nil
+}
+
+// refuseCancel returns why a run that needs a cancel cannot take it; nil if it can.
 func (t *turn) refuseCancel() error {
 	var why string
 	switch h := &t.header; {
-	case h.State.ended():
-		why = "it has ended as " + string(h.State)
-	case h.Course.UndoFrom != nil:
-		why = "it is being undone already. Wait for that, or kill it"
+	case h.State == Completed:
+		why = "it has gone on after an earlier cancel, and has completed"
 	case h.cancelPending():
 		why = "an earlier cancel will end its next wait. Wait for that, or kill it"
 	case h.Canceled != 0 && h.Course.Format < format2, len(h.Course.CanceledBefore) == maxCancels:
@@ -109,7 +115,7 @@ func (s *service) onCancelChild(tx *ringcore.Tx, p parent) (none, error) {
 		return none{}, tx.Err()
 	}
 	if t.header.Child && len(t.header.Parents) == 1 {
-		if t.refuseCancel() == nil { // else the parent waits for the end of the run
+		if !t.header.needsNoCancel() && t.refuseCancel() == nil { // else the parent waits for the end of the run
 			t.requestCancel()
 		}
 		return none{}, t.advance()

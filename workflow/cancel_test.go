@@ -36,7 +36,6 @@ func TestEachCancelEndsAWaitOrIsRefused(t *testing.T) {
 		s.cancel("a", nil)
 		s.awaitState("a", workflow.Undoing, "")
 		s.wantWarning("has gone on after a cancel")
-		s.cancel("a", ringcore.ErrConflict)
 		s.signal("a", 1)
 		s.wantResult("a", 0, workflow.ErrCanceled)
 		s.cancel("a", nil)
@@ -126,7 +125,7 @@ func TestFunctionTellsItsOwnCancelFromItsChilds(t *testing.T) {
 		s.cancel("b+", nil)
 		s.wantResult("a", 1, nil)
 		s.wantResult("b", 2, nil)
-		s.cancel("b", ringcore.ErrConflict)
+		s.cancel("a", ringcore.ErrConflict)
 		if warnings := s.Warnings(); len(warnings) > 0 {
 			t.Errorf("warnings: %q", warnings)
 		}
@@ -149,5 +148,45 @@ func TestRunInTheOldFormatRefusesASecondCancel(t *testing.T) {
 		s.cancel("a", ringcore.ErrConflict)
 		s.signal("a", 7)
 		s.wantResult("a", 7, nil)
+	})
+}
+
+func TestCancelOfARunThatGoesNoFurtherSucceeds(t *testing.T) {
+	fn := func(w *workflow.Run, _ int) (int, error) {
+		w.Undo(func() error { return never.Next(w).Err() })
+		return readsOne(w, 0)
+	}
+	tell(t, 1, fn, func(t *testing.T, s story) {
+		s.start("completed", 0)
+		s.signal("completed", 1)
+		s.cancel("completed", nil)
+		s.start("a", 0)
+		s.cancel("a", nil)
+		s.cancel("a", nil)
+		s.awaitState("a", workflow.Undoing, "")
+		must(t, flow.Kill(t.Context(), s.Node(0), "a"))
+		s.cancel("a", nil)
+	})
+}
+
+func TestRunInTheOldFormatCancelsLargeTasksOverSeveralTurns(t *testing.T) {
+	testenv.Long(t)
+	upload := typed.Task[string, none]{Service: "flows", Name: "upload"}
+	onUpload := func(ctx context.Context, _ typed.Run, _ string) (none, error) {
+		<-ctx.Done()
+		return none{}, ctx.Err()
+	}
+	text := strings.Repeat("x", 200<<10)
+	cfg := config(upload.By(onUpload), flow.By(func(w *workflow.Run, _ int) (int, error) {
+		for range 12 {
+			workflow.Do(w, upload, text)
+		}
+		return 0, errors.Join(w.After(time.Second).Err(), errGivenUp)
+	}))
+	cfg.Hold = map[string]int{"workflow-journal": 0}
+	ringcoretest.Simulate(t, 1, cfg, func(t *testing.T, c *ringcoretest.Cluster) {
+		s := story{c, t}
+		s.start("a", 0)
+		s.awaitState("a", workflow.Failed, "")
 	})
 }

@@ -2,7 +2,6 @@ package workflow
 
 import (
 	"hash/crc32"
-	"slices"
 	"strings"
 )
 
@@ -55,13 +54,10 @@ func (w *Run) compareArguments(have *step, args arguments) {
 		w.warnOfUncompared(have)
 		return
 	}
-	if change == "" && w.checking == nil && w.order.bytes > maxOrderBytes {
+	if change == "" && w.checking == nil && !w.samples(have) {
 		return
 	}
-	encoded := args()
-	digest := digestOf(have.target, encoded)
-	w.order.bytes += max(len(encoded), minOrderBytes)
-	w.order.digests = append(w.order.digests, digest)
+	digest := w.noteArguments(have, args())
 	switch {
 	case digest == have.digest:
 	case change != "":
@@ -69,45 +65,13 @@ func (w *Run) compareArguments(have *step, args arguments) {
 	case w.checking != nil:
 		w.misfit("%v has got other arguments in a replay: %s", have, notDeterministic)
 	default:
-		w.checkNotMoved(have, digest)
-		w.order.displaced = append(w.order.displaced, have.digest)
+		w.checkOrder(have, digest)
 	}
 }
 
 // digestOf is never 0.
 func digestOf(to target, args []byte) uint32 {
 	return crc32.Update(crc32.ChecksumIEEE(args), crc32.IEEETable, []byte(to.key)) | 1
-}
-
-// order finds steps with one target that change places, as those of a loop over a Go map do.
-type order struct {
-	bytes     int      // of the arguments that this call has compared
-	digests   []uint32 // of those arguments
-	displaced []uint32 // what the journal has where they differ
-	stable    bool     // replays have shown that a release has made the difference
-}
-
-// Encoding arguments again costs time, so a replay does it only for its first 128 steps, or 64 KiB.
-const (
-	maxOrderBytes = 64 << 10
-	minOrderBytes = maxOrderBytes / 128
-)
-
-// checkNotMoved checks a step whose arguments may belong to an earlier one. A release may have changed both, so the run
-// is held only if replays disagree with each other.
-func (w *Run) checkNotMoved(s *step, digest uint32) {
-	if w.mode >= dry || w.order.stable || !slices.Contains(w.order.displaced, digest) {
-		return
-	}
-	for range replays {
-		again := w.dryRun()
-		_, _ = again.execute() // only its steps matter
-		common := min(len(w.order.digests), len(again.order.digests))
-		if !slices.Equal(w.order.digests[:common], again.order.digests[:common]) {
-			w.misfit("%v has got the arguments of an earlier step: %s", s, notDeterministic)
-		}
-	}
-	w.order.stable = true
 }
 
 // checkAllTaken precedes whatever the function does that is new. The same code has by then done all that the run has

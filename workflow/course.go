@@ -19,6 +19,9 @@ type course struct {
 	ChangedFrom    map[string]int `json:"changed_from,omitempty"`    // the first step under each change that the run has
 	UndoFrom       *int           `json:"undo_from,omitempty"`       // the first step that undoes, or unknownStep; nil until the run has failed
 	CanceledBefore []waitPoint    `json:"canceled_before,omitempty"` // the waits that cancels have ended, before header.CanceledAt
+
+	// Unordered has the names of the steps whose arguments have differed in a replay: true if they vary like the keys of a map.
+	Unordered map[string]bool `json:"unordered,omitempty"`
 }
 
 // unknownStep is the UndoFrom of a run that has failed under release 4, until a replay finds the place.
@@ -80,6 +83,9 @@ func (c *course) noteChange(name string, has bool, taken int) {
 
 // changesOf returns the changes under which s was taken. Those that release 4 has answered count from the first step.
 func (h *header) changesOf(s *step) (names []string) {
+	if len(h.Changes) == 0 {
+		return nil
+	}
 	for name, has := range h.Changes {
 		if has && s.index >= h.Course.ChangedFrom[name] {
 			names = append(names, name)

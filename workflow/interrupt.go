@@ -7,6 +7,7 @@ import (
 	"runtime/debug"
 	"slices"
 	"sync/atomic"
+	"time"
 )
 
 // This file ends a call of the function, also of one that recovers from panics or starts goroutines.
@@ -28,6 +29,7 @@ type unwinding struct{}
 // escapes counts the uses of a Run that it has refused.
 type escapes struct {
 	afterStop int
+	since     time.Time    // the first of those
 	foreign   atomic.Int64 // by other goroutines
 	over      atomic.Bool  // the call has ended
 }
@@ -35,6 +37,14 @@ type escapes struct {
 // maxEscapes is the number of refused uses from which a goroutine is taken to loop for ever, and is ended. A correct
 // function comes back once for each of its deferred calls.
 const maxEscapes = 5 * MaxSteps
+
+// maxEscapeTime ends a loop that sleeps between its tries.
+const maxEscapeTime = time.Second
+
+// loops reports whether a function that was interrupted keeps coming back.
+func (e *escapes) loops() bool {
+	return e.afterStop > maxEscapes || time.Since(e.since) >= maxEscapeTime
+}
 
 var errOtherGoroutine = errors.New("the function uses its Run in another goroutine: begin several steps and then wait for them, or use First")
 
@@ -86,15 +96,23 @@ func (w *Run) proceed() {
 // checkNotStopped interrupts the function again if it has recovered from that, or takes steps in a deferred function.
 func (w *Run) checkNotStopped() {
 	switch {
-	case w.escapes.afterStop > maxEscapes:
-		w.holdFor("the function calls recover in a loop, and so never lets a wait end its turn: take no steps under a recover")
-		runtime.Goexit()
 	case w.stopped != notStopped:
-		w.escapes.afterStop++
-		panic(unwinding{})
+		w.interruptAgain()
 	case w.mode != detached && w.tx.Err() != nil: // the turn fails as a whole, and is tried again
 		w.interrupt(yields)
 	}
+}
+
+func (w *Run) interruptAgain() {
+	if w.escapes.afterStop == 0 {
+		w.escapes.since = time.Now()
+	}
+	w.escapes.afterStop++
+	if w.escapes.loops() {
+		w.holdFor("the function calls recover in a loop, and so never lets a wait end its turn: take no steps under a recover")
+		runtime.Goexit()
+	}
+	panic(unwinding{})
 }
 
 // isolate calls fn on a goroutine of its own, and waits for that. Only ending its goroutine stops a function that
@@ -104,9 +122,8 @@ func (w *Run) isolate(fn func()) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		if rootFrame.Load() == 0 {
-			rootFrame.Store(outermostFunction())
-		}
+		growStack(0)
+		debug.SetPanicOnFault(true) // see onOwnGoroutine
 		fn()
 		returned = true
 	}()
@@ -120,24 +137,36 @@ func (w *Run) isolate(fn func()) {
 	}
 }
 
-// rootFrame is the address of the function with which isolate's goroutines begin.
-var rootFrame atomic.Uintptr
-
-// onOwnGoroutine reports whether a panic here would reach guard. iter.Pull passes on those of its coroutine.
-func onOwnGoroutine() bool {
-	root := outermostFunction()
-	return root == rootFrame.Load() || runtime.FuncForPC(root).Name() == "runtime.corostart"
+// growStack makes room for a step while the stack is still empty. Growing it later means copying all its frames, several
+// times in each turn. The index keeps the compiler from removing the array.
+//
+//go:noinline
+func growStack(i int) byte {
+	var room [12 << 10]byte
+	return room[i]
 }
 
-// outermostFunction returns the address of the function with which this goroutine has begun.
-func outermostFunction() uintptr {
+// onOwnGoroutine reports whether a panic here would reach guard. iter.Pull passes on those of its coroutine.
+//
+// Go gives a goroutine no name, and walking the stack at each step is slow. So isolate marks its goroutine with
+// SetPanicOnFault: that setting is cheap to read, and no other goroutine inherits it.
+func onOwnGoroutine() bool {
+	if marked := debug.SetPanicOnFault(true); marked {
+		return true
+	}
+	debug.SetPanicOnFault(false)
+	return outermostFunction() == "runtime.corostart"
+}
+
+// outermostFunction returns the name of the function with which this goroutine has begun.
+func outermostFunction() string {
 	callers := make([]uintptr, 32)
 	n := runtime.Callers(1, callers)
 	for n == len(callers) {
 		callers = make([]uintptr, 4*n)
 		n = runtime.Callers(1, callers)
 	}
-	return runtime.FuncForPC(callers[n-2] - 1).Entry() // the last is runtime.goexit
+	return runtime.FuncForPC(callers[n-2] - 1).Name() // the last is runtime.goexit
 }
 
 // guard calls fn, and notes why it has not returned.

@@ -94,3 +94,24 @@ func TestRecoverInALoopHoldsTheRun(t *testing.T) {
 		s.awaitState("a", workflow.Held, "recover")
 	})
 }
+
+func TestRecoverInALoopWithPausesHoldsTheRun(t *testing.T) {
+	fn := func(w *workflow.Run, _ int) (int, error) {
+		try := func() (ok bool) {
+			defer func() { _ = recover() }()
+			return number.Next(w).Err() == nil
+		}
+		for range 100 {
+			if try() {
+				break
+			}
+			time.Sleep(200 * time.Millisecond)
+		}
+		return 0, nil
+	}
+	tell(t, 1, fn, func(t *testing.T, s story) {
+		s.start("a", 0)
+		s.awaitState("a", workflow.Held, "recover")
+		must(t, flow.Kill(t.Context(), s.Node(0), "a"))
+	})
+}

@@ -220,7 +220,7 @@ func (th *theatre) poke() {
 		case 0:
 			for range 1 + th.rand.IntN(3) {
 				err := play.Cancel(th.t.Context(), th.Node(0), p.key)
-				if th.accepted(err) {
+				if th.accepted(err) && !th.completedUncanceled(p) {
 					p.cancels++
 				}
 			}
@@ -228,6 +228,13 @@ func (th *theatre) poke() {
 			th.accepted(number.Send(th.t.Context(), th.Node(0), p.key, 1))
 		}
 	}
+}
+
+// completedUncanceled reports whether the run had completed before its first cancel came.
+func (th *theatre) completedUncanceled(p *performance) bool {
+	status, err := play.Status().Do(th.t.Context(), th.Node(0), p.key, none{})
+	th.Must(err)
+	return status.State == workflow.Completed && status.Cancels == 0
 }
 
 // deploy goes node by node.

@@ -8,6 +8,8 @@ import (
 	"math/rand/v2"
 	"runtime/debug"
 	"slices"
+
+	"github.com/ringcore/ringcore/typed"
 )
 
 // beforeWrite precedes each change of the journal. It ends a dry replay, and a turn that has written enough.
@@ -42,11 +44,16 @@ func (w *Run) callAndUndo() (value json.RawMessage, failure error) {
 		if d == nil {
 			w.misfit("this release has no workflow %q", w.origin.Workflow)
 		}
-		value, failure = d.call(w, args)
+		result, err := d.call(w, args)
+		_ = typed.ProblemOf(err) // it panics on a nil pointer in an error, which must hold the run
+		value, failure = result, err
 	})
 	if w.stopped == full {
 		w.stopped = notStopped
 		failure = fmt.Errorf("%w: a run may take %d steps and read %d MiB: use Restart or child workflows", ErrTooLong, MaxSteps, MaxBytes>>20)
+	}
+	if w.stopped != notStopped {
+		return value, failure
 	}
 	w.guard(func() {
 		w.proceed()

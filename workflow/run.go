@@ -98,7 +98,7 @@ func (w *Run) Rand() *rand.Rand {
 type Future[R any] struct {
 	run   *Run
 	step  *step       // nil if another goroutine has asked for it
-	codec typed.Codec // of its task or command
+	codec typed.Codec // of its outcome
 }
 
 func newFuture[R any](w *Run, s *step, codec typed.Codec) *Future[R] {

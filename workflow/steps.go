@@ -19,7 +19,7 @@ func Do[A, R any](w *Run, task typed.Task[A, R], args A) *Future[R] {
 		tag := w.header.tag(s)
 		return task.Named(tag).WithID(w.idOf(s)).Ask(w.tx, args, answerTaker[R](w, task.Codec), tag)
 	})
-	return newFuture[R](w, s, task.Codec)
+	return newFuture[R](w, s, answersOf(task.Codec))
 }
 
 // Call is a step that runs a command of any key, exactly once. An error means that the command has done nothing.
@@ -32,16 +32,26 @@ func Call[A, R any](w *Run, command typed.Command[A, R], key string, args A) *Fu
 		}
 		return command.Ask(w.tx, key, args, answerTaker[R](w, command.Codec), w.header.tag(s))
 	})
-	return newFuture[R](w, s, command.Codec)
+	return newFuture[R](w, s, answersOf(command.Codec))
 }
 
 // answerTaker is the answerCommand for a method with a codec.
 func answerTaker[R any](w *Run, codec typed.Codec) typed.Taker[typed.Answer[R]] {
 	taker := answerCommand[R](w.service.name)
-	if codec != nil && w.header.Course.Format >= format2 {
-		taker.Codec = typed.AnswerCodec(codec)
+	if codec == nil || w.header.Course.Format >= format2 { // release 4 reads no value in another codec
+		taker.Codec = answersOf(codec)
 	}
 	return taker
+}
+
+var jsonAnswers = typed.AnswerCodec(nil)
+
+// answersOf returns the codec that reads the outcomes of a method with a codec.
+func answersOf(codec typed.Codec) typed.Codec {
+	if codec == nil {
+		return jsonAnswers
+	}
+	return typed.AnswerCodec(codec)
 }
 
 // Keys often come from a run's arguments. So a bad one fails its step, where a mistake in the code would hold the run.

@@ -206,7 +206,7 @@ func (t *turn) cancelStep(s *step) {
 	t.bytesWritten += s.cost(t.tx.Key())
 	switch s.kind {
 	case taskStep:
-		t.bytesWritten += s.argsSize // a cancel stores the task again
+		t.bytesWritten += t.costOfCancel(s)
 		t.tx.Cancel(t.header.tag(s))
 		s.progress = canceling
 		s.store(t.tx)
@@ -221,6 +221,15 @@ func (t *turn) cancelStep(s *step) {
 	case signalStep, firstStep:
 		t.settle(s, nil, ErrCanceled)
 	}
+}
+
+// costOfCancel estimates the size of a task, which a cancel stores again. Format 1 does not tell it, so a turn with
+// little room cancels only as many as would fit with arguments of maxValue.
+func (t *turn) costOfCancel(s *step) int {
+	if s.argsSize == 0 && t.tx.Deferred() {
+		return bytesPerTurn / 4
+	}
+	return s.argsSize
 }
 
 func (t *turn) asParent(s *step) parent {

@@ -69,7 +69,7 @@ func (w *Run) read(s *step) ([]byte, error) {
 	}
 }
 
-// resultOf returns the outcome of a step that is done. codec is that of its task or command.
+// resultOf returns the outcome of a step that is done.
 func resultOf[R any](w *Run, s *step, codec typed.Codec) (R, error) {
 	value, err := w.read(s)
 	if err != nil {
@@ -92,9 +92,6 @@ func mustDecode[T any](w *Run, codec typed.Codec, stored []byte, what any) T {
 // decode reads a stored value, and lists its fields that T lacks. It fails if one of those may have been renamed, since
 // the code would then take zero for its value.
 func decode[T any](codec typed.Codec, stored []byte) (v T, unread []string, err error) {
-	if codec != nil {
-		codec = typed.AnswerCodec(codec)
-	}
 	v, unread, err = typed.Decode[T](codec, stored)
 	if err != nil {
 		return v, nil, fmt.Errorf("the stored value is no %T: %w", v, err)

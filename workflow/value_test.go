@@ -2,6 +2,7 @@ package workflow_test
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/typed"
 	"github.com/ringcore/ringcore/workflow"
 )
@@ -180,4 +182,80 @@ func TestAskNeedsAnAnswerCodecForWhatJSONCannotHold(t *testing.T) {
 		s.wantNotes("plain", -1)
 		s.wantNotes("coded", 99)
 	}, echo.By(onEcho), ask.By(onAsk), plain.By(onAnswer), coded.By(onAnswer))
+}
+
+func TestOptionalFieldIsNoRenamedOne(t *testing.T) {
+	testenv.Long(t)
+	type (
+		older struct {
+			Price int
+			Note  string `json:",omitempty"`
+		}
+		newer struct {
+			Price, Tax int
+			Note       string `json:",omitempty"`
+		}
+	)
+	tell(t, 1, readsOne, func(_ *testing.T, s story) {
+		s.deploy(s.Nodes(), quoting(newer{Price: 500, Tax: 5}, func(q newer) int { return q.Price })...)
+		s.start("a", 0)
+		s.Skip(time.Minute)
+		s.deploy(s.Nodes(), quoting(older{}, func(q older) int { return q.Price })...)
+		s.signal("a", 1)
+		s.awaitState("a", workflow.Completed, "")
+		s.wantWarning("does not read Tax")
+	})
+}
+
+// charging is a release whose task returns receipt. The run reads that after a signal.
+func charging[R any](receipt R, read func(R) int) []workflow.Part {
+	task := typed.Task[none, R]{Service: "flows", Name: "charge"}
+	return []workflow.Part{
+		task.By(func(context.Context, typed.Run, none) (R, error) { return receipt, nil }),
+		flow.By(func(w *workflow.Run, _ int) (int, error) {
+			charge := workflow.Do(w, task, none{})
+			if err := errors.Join(charge.Err(), number.Next(w).Err()); err != nil {
+				return 0, err
+			}
+			r, err := charge.Wait()
+			return read(r), err
+		}),
+	}
+}
+
+func TestDamagedResultHoldsTheRunThatReadsIt(t *testing.T) {
+	testenv.Long(t)
+	type (
+		hidden   struct{ Cents, fee int }
+		exported struct{ Cents, Fee int }
+		tagged   struct {
+			Cents int
+			fee   int `json:"-"`
+		}
+	)
+	const key = "a"
+	tell(t, 1, readsOne, func(_ *testing.T, s story) {
+		s.deploy(s.Nodes(), charging(hidden{500, 5}, func(r hidden) int { return r.Cents + r.fee })...)
+		s.start(key, 0)
+		s.Skip(time.Minute)
+		s.awaitState(key, workflow.Running, "")
+		s.signal(key, 1)
+		s.awaitState(key, workflow.Held, "fee")
+		s.deploy(s.Nodes(), charging(exported{}, func(r exported) int { return r.Cents + r.Fee })...)
+		s.awaitState(key, workflow.Held, "workflow_test.exported")
+		s.deploy(s.Nodes(), charging(tagged{}, func(r tagged) int { return r.Cents + r.fee })...)
+		s.wantResult(key, 500, nil)
+	})
+}
+
+func TestDamagedTextIsReadAsRawJSON(t *testing.T) {
+	testenv.Long(t)
+	tell(t, 1, readsOne, func(_ *testing.T, s story) {
+		s.deploy(s.Nodes(), charging("é"[:1], func(string) int { return 0 })...)
+		s.start("task", 0)
+		s.signal("task", 1)
+		s.awaitState("task", workflow.Held, "json.RawMessage")
+		s.deploy(s.Nodes(), charging(nil, func(raw json.RawMessage) int { return len(raw) })...)
+		s.wantResult("task", len(`"\ufffd"`), nil)
+	})
 }

@@ -98,8 +98,8 @@ func transient(err error) bool {
 
 // Cancel has the run's present wait return ErrCanceled. If the function goes on, another Cancel ends another wait.
 //
-// It fails with ringcore.ErrConflict if it would end no wait: the run is undoing, has a cancel that no wait has returned
-// yet, or has ended in another state than Canceled.
+// It does nothing to a run that is undoing or has ended: Result tells how. It fails with ringcore.ErrConflict if an
+// earlier cancel has not reached a wait yet, or the run has completed in spite of one.
 func (f Workflow[A, R]) Cancel(ctx context.Context, on typed.Caller, key string) error {
 	_, err := f.cancel().Do(ctx, on, key, none{})
 	return err

@@ -159,6 +159,7 @@ func TestMistakesHoldTheirRunUntilTheCodeIsRight(t *testing.T) {
 		make   func(w *workflow.Run) error
 	}{
 		{"has panicked after 1 steps: oops", func(*workflow.Run) error { panic("oops") }},
+		{"nil pointer", func(*workflow.Run) error { return (*typed.Problem)(nil) }},
 		{"a deferred function takes another", func(w *workflow.Run) error {
 			defer workflow.Call(w, note, w.Key(), 2)
 			panic("oops")
