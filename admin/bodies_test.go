@@ -96,7 +96,7 @@ func TestLongAnswersAreBounded(t *testing.T) {
 		w.Header().Set("Content-Length", strconv.Itoa(length))
 		_, _ = w.Write(value)
 	})
-	srv := httptest.NewServer(admin.Handler(newNode(), kv, admin.Options{Budget: budget}))
+	srv := httptest.NewServer(admin.Handler(newNode(), kv, admin.Options{Budget: budget, Logger: slog.New(slog.DiscardHandler)}))
 	defer srv.Close()
 	get := func() *http.Response {
 		resp, err := http.Get(srv.URL + "/v1/kv/b/k")

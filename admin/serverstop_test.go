@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"io"
+	"log/slog"
 	"net"
 	"net/http"
 	"strings"
@@ -23,7 +24,7 @@ func serveHandler(t *testing.T, nw network.Network, at string, h http.Handler) (
 	if err != nil {
 		t.Fatal(err)
 	}
-	srv := admin.Serve(ln, h, nil)
+	srv := admin.Serve(ln, h, slog.New(slog.DiscardHandler))
 	t.Cleanup(func() { _ = srv.Close() })
 	dial := func(ctx context.Context, _, addr string) (net.Conn, error) { return nw.Dial(ctx, addr) }
 	return srv, ln.Addr().String(), &http.Client{Transport: &http.Transport{DialContext: dial}}
@@ -64,7 +65,7 @@ func TestCloseBreaksNoRequest(t *testing.T) {
 func TestCloseEndsStreamsAndSilentConnections(t *testing.T) {
 	sim.Run(t, 1, func(t *testing.T, w *sim.World) {
 		nw := w.NewMachine("n").Start()
-		srv, addr, client := serveHandler(t, nw, "0.0.0.0:0", admin.Handler(newNode(), nil, admin.Options{}))
+		srv, addr, client := serveHandler(t, nw, "0.0.0.0:0", admin.Handler(newNode(), nil, admin.Options{Logger: slog.New(slog.DiscardHandler)}))
 		silent, err := nw.Dial(t.Context(), addr)
 		if err != nil {
 			t.Fatal(err)
