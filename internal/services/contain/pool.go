@@ -114,7 +114,7 @@ func (f briefFunc) Handle(*Runner) ([]byte, error) {
 // admit returns why c may not run now; nil if it may.
 func (p *Pool) admit(c *Call) *Failure {
 	if hung := p.hung.Load(); hung != nil && !c.Kind.deferred() {
-		if failure := cmp.Or((*hung)[c.identity(0)], (*hung)[c.methodIdentity()]); failure != nil {
+		if failure := cmp.Or((*hung)[c.identity(0)], (*hung)[c.callerIdentity()], (*hung)[c.methodIdentity()]); failure != nil {
 			return failure
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/internal/services/enduser"
 )
 
 // The watchdog counts ticks and reads no clock, so that a process that was paused abandons nothing.
@@ -27,7 +28,8 @@ const TasksAtOnce = 16
 // So many calls that hang have further ones refused, which bounds the goroutines that one mistake can leave behind.
 const (
 	mostEqualCalls = 4
-	mostOfAMethod  = 1024
+	mostOfACaller  = 1024 // of one method, by one end user or by all trusted callers
+	mostOfAMethod  = 4 * mostOfACaller
 )
 
 // maxTroubles limits what Troubles lists.
@@ -64,6 +66,7 @@ type sighting struct {
 	kind             Kind
 	ownPlace         bool
 	identity, method uint64
+	caller           uint64 // see callerIdentity
 	abandoned        time.Duration
 }
 
@@ -201,7 +204,8 @@ func (r *Runner) sighting() sighting {
 	c := &r.call
 	s := sighting{
 		Trouble: Trouble{Name: c.name(), State: Hanging, Age: r.ticks.age},
-		runner:  r, kind: c.Kind, ownPlace: c.OwnPlace, identity: c.identity(0), method: c.methodIdentity(), abandoned: r.ticks.abandoned,
+		runner:  r, kind: c.Kind, ownPlace: c.OwnPlace, identity: c.identity(0), abandoned: r.ticks.abandoned,
+		method: c.methodIdentity(), caller: c.callerIdentity(),
 	}
 	switch {
 	case r.state == left:
@@ -218,18 +222,31 @@ func (c *Call) methodIdentity() uint64 {
 	return method.identity(1)
 }
 
+// callerIdentity is the same for the calls of one method by one end user, and for those by all trusted callers.
+func (c *Call) callerIdentity() uint64 {
+	user, _, _ := enduser.Unwrap(c.Body)
+	caller := Call{Body: user}
+	return caller.identity(c.methodIdentity())
+}
+
 // refuseRepeats has callers' calls refused that would most likely hang too. A deferred call is parked instead.
 func (p *Pool) refuseRepeats(seen []sighting) {
 	counts := make(map[uint64]int)
 	hung := make(map[uint64]*Failure)
+	count := func(s *sighting, identity uint64, most int) {
+		counts[identity]++
+		if counts[identity] == most {
+			hung[identity] = fail(Refused, "%d calls like %s hang on this node, so no more are begun: mend it, and restart the node", most, s.Name)
+		}
+	}
 	for i := range seen {
 		s := &seen[i]
 		if s.kind.deferred() {
 			continue
 		}
-		counts[s.method]++
-		if counts[s.method] == mostOfAMethod {
-			hung[s.method] = fail(Refused, "%d calls like %s hang on this node, so no more are begun: mend it, and restart the node", mostOfAMethod, s.Name)
+		if counts[s.caller] < mostOfACaller { // so that one user cannot have the others refused
+			count(s, s.caller, mostOfACaller)
+			count(s, s.method, mostOfAMethod)
 		}
 		if s.abandoned >= refusalTime {
 			continue
