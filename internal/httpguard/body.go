@@ -5,8 +5,11 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"runtime/metrics"
 	"sync/atomic"
 	"time"
+
+	"github.com/ringcore/ringcore/internal/memory"
 )
 
 const (
@@ -16,17 +19,21 @@ const (
 
 	// keptBody is how much of a body a handler is taken to keep in memory. It is the limit of Request.ParseForm.
 	keptBody = 10 << 20
+
+	// shortBody is how much of an unread body net/http discards.
+	shortBody = 256 << 10
 )
 
 // upload is the state of a request's body.
 type upload struct {
 	complete  atomic.Bool  // it was read to its end, or there is none
 	withheld  atomic.Bool  // the client waits for 100 Continue, which the first read sends
-	closed    atomic.Bool  // by the handler
+	closed    atomic.Bool  // by the handler, or because the rest is discarded
 	uncharged atomic.Int64 // bytes that will still be charged to the Port
 
 	// Owned by the reader.
 	patience time.Duration
+	buffer   readBuffer
 	err      error // ends all reads: after an error, net/http may report the end of a body that has not ended
 }
 
@@ -45,13 +52,16 @@ func ChargesBody(r *http.Request) {
 }
 
 // body is an exchange as the Body of its request.
-type body struct{ *exchange }
+type body struct {
+	*exchange
+	trailer *http.Header // of the handler's copy of the request
+}
 
-func (x *exchange) body() io.ReadCloser {
+func (x *exchange) body(trailer *http.Header) io.ReadCloser {
 	if x.upload.complete.Load() {
 		return http.NoBody
 	}
-	return body{x}
+	return body{x, trailer}
 }
 
 func (b body) Read(p []byte) (n int, err error) {
@@ -64,10 +74,14 @@ func (b body) Read(p []byte) (n int, err error) {
 	}
 	u.withheld.Store(false)
 	n, err = b.readInTime(p)
+	if u.closed.Load() { // some bytes before these may have been discarded
+		return 0, http.ErrBodyReadAfterClose
+	}
 	if err == io.EOF {
 		u.complete.Store(true)
+		b.passTrailer()
 	}
-	if n > 0 && !b.charge(n) {
+	if n > 0 && !b.charge(p[:n]) {
 		err = errNoRoom
 	}
 	if !errors.Is(err, os.ErrDeadlineExceeded) { // a handler may set a later one
@@ -76,6 +90,13 @@ func (b body) Read(p []byte) (n int, err error) {
 		b.port.guard.Reached(BodyDeadline, "peer", b.r.RemoteAddr)
 	}
 	return n, err
+}
+
+// passTrailer passes on trailers that were not announced, for which net/http has made a new map.
+func (b body) passTrailer() {
+	if *b.trailer == nil && b.r.Trailer != nil {
+		*b.trailer = b.r.Trailer
+	}
 }
 
 func (b body) readInTime(p []byte) (int, error) {
@@ -88,18 +109,87 @@ func (b body) readInTime(p []byte) (int, error) {
 	return n, err
 }
 
-func (b body) setReadDeadline(t time.Time) {
-	if !b.in.ownDeadline.Load() {
-		_ = b.setDeadline(b.rc.SetReadDeadline, t) // fails only without a connection, or when reads fail anyway
+func (x *exchange) setReadDeadline(t time.Time) {
+	err := x.setGuardDeadline(&x.in, x.rc.SetReadDeadline, t)
+	x.noteHiddenConnection(err)
+}
+
+// noteHiddenConnection logs once if err, from setting a read deadline, means that bodies may take for ever.
+func (x *exchange) noteHiddenConnection(err error) {
+	if !errors.Is(err, http.ErrNotSupported) {
+		return
+	}
+	srv, _ := x.r.Context().Value(http.ServerContextKey).(*http.Server)
+	if srv == nil || srv.ReadTimeout > 0 {
+		return
+	}
+	g := x.port.guard
+	g.warnOfMiddleware.Do(func() {
+		g.log.Warn("request bodies have no deadline, because a middleware's http.ResponseWriter hides the connection: " +
+			"give it the method Unwrap() http.ResponseWriter, or set the server's ReadTimeout")
+	})
+}
+
+// charge takes room for the bytes of one read. A handler that reads over earlier bytes has most likely passed those on,
+// to a file or another server. It may also have copied them, so that is believed only while the heap has room.
+func (b body) charge(read []byte) bool {
+	u := &b.upload
+	if u.uncharged.Load() <= 0 {
+		return true
+	}
+	n := u.buffer.fill(read)
+	if n < len(read) && !b.port.guard.heapHasRoom() {
+		n = len(read)
+	}
+	u.uncharged.Add(-int64(n))
+	return n == 0 || b.port.take(b.exchange, n, false)
+}
+
+// heapHasRoom reports whether the heap's objects, dead ones too, take less than half of the memory.
+func heapHasRoom() bool {
+	sample := []metrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}}
+	metrics.Read(sample)
+	return int64(sample[0].Value.Uint64()) < memory.Allowed()/2
+}
+
+// readBuffer is the array into which a handler has last read.
+type readBuffer struct {
+	end    *byte // identifies it
+	unused int   // bytes before its end that no read has reached
+}
+
+// fill notes a read, which must not be empty, and returns how many of its bytes have replaced no earlier ones.
+func (b *readBuffer) fill(read []byte) int {
+	end := &read[:cap(read)][cap(read)-1]
+	if end != b.end {
+		*b = readBuffer{end: end, unused: cap(read)}
+	}
+	before := b.unused
+	b.unused = min(before, cap(read)-len(read))
+	return min(before-b.unused, len(read))
+}
+
+// settleBody follows a handler's first flush, after which the response may go on for any time.
+func (x *exchange) settleBody() {
+	switch {
+	case x.upload.complete.Load(), x.conn == nil:
+	case x.r.ProtoMajor == 2, x.duplex.Load(): // a stream in both directions, whose client may have nothing to say
+		if !x.in.ownDeadline.Load() {
+			_ = response{x}.SetReadDeadline(time.Time{}) // fails only when reads fail anyway
+		}
+	case x.closeAsked, x.r.ContentLength >= shortBody, x.r.Header.Get("Expect") != "": // net/http lets the handler read on
+	default:
+		x.discardBody()
 	}
 }
 
-func (b body) charge(n int) bool {
-	if b.upload.uncharged.Load() <= 0 {
-		return true
-	}
-	b.upload.uncharged.Add(-int64(n))
-	return b.port.take(b.exchange, n, false)
+// discardBody does what net/http would have done without decideReuse. Only after the end of the body does net/http watch
+// the connection, and end the request's context when the client has gone.
+func (x *exchange) discardBody() {
+	x.upload.closed.Store(true)
+	x.setReadDeadline(time.Now().Add(bodyPatience))
+	_, _ = x.await(&x.out, func() (int, error) { return 0, x.r.Body.Close() }) // a failed read ends the context
+	x.setReadDeadline(time.Time{})
 }
 
 // Close leaves a body of HTTP/1.1 to the end of the request: net/http would read its rest without a deadline.

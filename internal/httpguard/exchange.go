@@ -29,12 +29,17 @@ type exchange struct {
 	w     http.ResponseWriter
 	rc    *http.ResponseController
 
-	in, out direction
-	upload  upload
+	in, out  direction
+	upload   upload
+	duplex   atomic.Bool // the handler has called EnableFullDuplex
+	hijacked atomic.Bool
 
 	// Owned by whoever writes the response.
 	status     int       // 0 until the header is written
 	buffered   bool      // there were writes since the last flush
+	streams    bool      // the handler has flushed
+	closeAsked bool      // the client or the handler has said Connection: close
+	lingers    bool      // the rest of the body has its deadline
 	writeUntil time.Time // the guard's deadline
 
 	mu    sync.Mutex // held while a deadline is set; guards the rest
@@ -106,6 +111,16 @@ func (x *exchange) setDeadline(set func(time.Time) error, t time.Time) error {
 	return set(t)
 }
 
+// setGuardDeadline is setDeadline, unless the handler has set its own for d.
+func (x *exchange) setGuardDeadline(d *direction, set func(time.Time) error, t time.Time) error {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.phase != serving || d.ownDeadline.Load() {
+		return nil
+	}
+	return set(t)
+}
+
 // interrupt makes the request's reads and writes fail.
 func (x *exchange) interrupt() {
 	x.mu.Lock()
@@ -139,27 +154,35 @@ func (x *exchange) decideReuse() {
 
 // finish follows a handler that has returned.
 func (x *exchange) finish() {
-	switch {
-	case x.status == 0:
+	if x.status == 0 {
 		x.decideReuse()
+	}
+	switch {
 	case !x.isServing():
 	case x.bodyLeft():
 		x.linger()
 	case x.r.ProtoMajor == 2 && x.buffered && x.r.Method != http.MethodHead:
-		response{x}.Flush() // net/http would wait for the client's window outside all limits
+		_ = x.flush() // net/http would wait for the client's window outside all limits
 	}
 }
 
 // linger discards the rest of the body for a limited time. Most clients send the whole body before they read, and would
 // miss the response if the connection closed. Others stop sending, so they must be able to tell that the response is complete.
 func (x *exchange) linger() {
-	if x.upload.withheld.Load() || x.w.Header().Get("Content-Length") == "" {
+	if x.upload.withheld.Load() {
 		return
 	}
-	if err := x.setDeadline(x.rc.SetReadDeadline, time.Now().Add(lingerTime)); err != nil {
+	err := response{x}.SetReadDeadline(time.Now().Add(lingerTime))
+	if err != nil {
 		return
 	}
-	response{x}.Flush()
+	x.lingers = true
+	x.upload.closed.Store(true) // for a goroutine that has outlived the handler
+	x.conn.expectNoHead()
+	if x.status == 0 || x.w.Header().Get("Content-Length") == "" {
+		return // net/http completes the response, and then discards a short body
+	}
+	_ = x.flush()                                // if the client has gone, reading fails too
 	_, _ = x.await(&x.out, func() (int, error) { // a client that stops sending has read the response
 		_, err := io.Copy(io.Discard, x.r.Body)
 		return 0, err
@@ -169,7 +192,7 @@ func (x *exchange) linger() {
 // end leaves deadlines for what net/http still writes and discards. It also follows a panic.
 func (x *exchange) end() {
 	x.extendWriteDeadline()
-	if x.bodyLeft() {
+	if x.bodyLeft() && !x.lingers {
 		_ = x.setDeadline(x.rc.SetReadDeadline, time.Now().Add(closeTime))
 	}
 	x.detach()

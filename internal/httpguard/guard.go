@@ -3,6 +3,7 @@ package httpguard
 import (
 	"fmt"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -13,13 +14,18 @@ import (
 // Sizes are the bounds of a Guard.
 type Sizes struct {
 	Connections int // of a program's server; also the requests and streams of all end users
+	Hijacked    int // connections that its handler has taken over
 	Memory      int // bytes for the requests of each Port
 }
 
 // ProcessSizes returns the sizes for the open files and the memory that this process may use.
 func ProcessSizes() Sizes {
 	limits := socket.ProcessLimits()
-	return Sizes{Connections: max(limits.HTTP, limits.Streams), Memory: int(min(max(memory.Allowed()/4, 32<<20), 1<<30))}
+	return Sizes{
+		Connections: max(limits.HTTP, limits.Streams),
+		Hijacked:    socket.Files() / 2,
+		Memory:      int(min(max(memory.Allowed()/4, 32<<20), 1<<30)),
+	}
 }
 
 // Guard has the HTTP limits of one node. It is safe for concurrent use.
@@ -32,11 +38,14 @@ type Guard struct {
 	users   users
 	hidden  hiddenErrors
 	reached [len(limitTable)]tally
+
+	heapHasRoom      func() bool
+	warnOfMiddleware sync.Once
 }
 
 // New returns a Guard. End users get shares of budget, which may be nil.
 func New(sizes Sizes, budget *memory.Budget, log *slog.Logger) *Guard {
-	g := &Guard{sizes: sizes, log: log}
+	g := &Guard{sizes: sizes, log: log, heapHasRoom: heapHasRoom}
 	g.users = users{budget: budget, byName: make(map[string]*user)}
 	g.Node = newPort(g)
 	g.Public = newPort(g)
@@ -59,7 +68,7 @@ const (
 const addRoom = "if the load is legitimate, add nodes or raise this one's limits of open files and memory"
 
 var limitTable = [...]struct{ name, effect, advice string }{
-	Connections:  {"connections", "new connections have waited, or replaced idle and stalled ones", addRoom},
+	Connections:  {"connections", "new connections have waited, were refused, or have replaced idle and stalled ones", addRoom},
 	Requests:     {"requests", "requests were refused, or have replaced stalled ones", addRoom},
 	Memory:       {"memory", "long requests or replies were refused", addRoom},
 	Streams:      {"streams", "event streams were refused", addRoom},

@@ -27,8 +27,11 @@ type site struct {
 	t       *testing.T
 	dialed  chan net.Conn
 	closed  chan struct{}
+	own     http.HandlerFunc // serves /own
 	running atomic.Int32
 	clients sync.WaitGroup
+
+	heapIsFull bool
 }
 
 func (s *site) Accept() (net.Conn, error) {
@@ -47,6 +50,9 @@ func (s *site) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.running.Add(1)
 	defer s.running.Add(-1)
 	switch r.URL.Path {
+	case "/own":
+		s.own(w, r)
+		return
 	case "/ignore":
 		r.Body.Close()
 		return
@@ -76,6 +82,7 @@ func withSite(t *testing.T, name string, sizes Sizes, story func(*testing.T, *si
 	t.Run(name, func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			s := &site{Guard: New(sizes, nil, slog.New(slog.DiscardHandler)), t: t, dialed: make(chan net.Conn, 100), closed: make(chan struct{})}
+			s.heapHasRoom = func() bool { return !s.heapIsFull }
 			srv := &http.Server{Handler: s, MaxHeaderBytes: 64 << 10, Protocols: new(http.Protocols)}
 			srv.Protocols.SetHTTP1(true)
 			srv.Protocols.SetUnencryptedHTTP2(true)
@@ -244,13 +251,21 @@ func TestMemoryOfRequestsIsBounded(t *testing.T) {
 		}
 		s.want(s.begin(post("/", 0)), 200, time.Second)
 	})
-	withSite(t, "bodies", fourRequests, func(_ *testing.T, s *site) {
-		long := strings.Repeat("x", 2*requestCost)
-		stalled := s.begin(post("/", len(long)+1) + long)
-		time.Sleep(2 * mostCredit)
-		s.want(s.begin(post("/", len(long))+long), 200, time.Second)
-		s.want(stalled, 0, time.Second)
-	})
+	for name, path := range map[string]string{"bodies that are kept": "/own", "any bodies in a full heap": "/"} {
+		withSite(t, name, fourRequests, func(_ *testing.T, s *site) {
+			s.heapIsFull = path == "/"
+			s.own = func(w http.ResponseWriter, r *http.Request) {
+				if _, err := io.ReadAll(r.Body); err != nil {
+					w.WriteHeader(http.StatusBadRequest)
+				}
+			}
+			long := strings.Repeat("x", 2*requestCost)
+			stalled := s.begin(post(path, len(long)+1) + long)
+			time.Sleep(2 * mostCredit)
+			s.want(s.begin(post(path, len(long))+long), 200, time.Second)
+			s.want(stalled, 0, time.Second)
+		})
+	}
 	withSite(t, "heads", fourRequests, func(_ *testing.T, s *site) {
 		long := post("/"+strings.Repeat("x", 2*shortHead), 0)
 		stalled := s.begin(long[:len(long)-2])

@@ -32,6 +32,7 @@ func (g *Guard) Listen(srv *http.Server, ln net.Listener) net.Listener {
 		guard:     g,
 		conns:     socket.NewLimiter(g.sizes.Connections),
 		longHeads: socket.NewLimiter(max(g.sizes.Memory/4/(headCopies*srv.MaxHeaderBytes), 1)),
+		hijacked:  openSockets{limit: g.sizes.Hijacked},
 		closed:    closed,
 		stop:      sync.OnceFunc(func() { close(closed) }),
 	}
@@ -42,6 +43,7 @@ type listener struct {
 	guard     *Guard
 	conns     *socket.Limiter
 	longHeads *socket.Limiter
+	hijacked  openSockets
 	crowded   atomic.Bool // a new connection waits
 	closed    <-chan struct{}
 	stop      func()
@@ -149,11 +151,18 @@ func (c *conn) endRequest(protects bool) {
 	}
 }
 
+// expectNoHead says that c carries no further request. c may be nil.
+func (c *conn) expectNoHead() {
+	if c != nil {
+		c.requests.Add(1)
+		c.endHead()
+	}
+}
+
 // leave takes c out of the listener's limits. c may be nil.
 func (c *conn) leave() {
 	if c != nil {
-		c.requests.Add(1) // what it reads from now on is no head
-		c.endHead()
+		c.expectNoHead()
 		c.slot.Release()
 	}
 }

@@ -69,7 +69,7 @@ func (p *Port) Handler(next http.Handler) http.Handler {
 			return
 		}
 		guarded := r.WithContext(context.WithValue(r.Context(), exchangeKey{}, x)) // net/http relies on the Body of r
-		guarded.Body = x.body()
+		guarded.Body = x.body(&guarded.Trailer)
 		defer func() { r.MultipartForm = guarded.MultipartForm }() // net/http removes its files
 		next.ServeHTTP(response{x}, guarded)
 		x.finish()
@@ -119,7 +119,7 @@ func (p *Port) refuse(x *exchange) {
 	w := response{x}
 	_ = w.SetWriteDeadline(time.Now().Add(closeTime)) // fails only for writers without a connection
 	problem.Write(w, x.r, errNoRoom)
-	w.Flush()
+	_ = x.flush() // the client may have gone
 }
 
 // take adds n bytes to the place of x, and evicts stalled requests if that needs room.

@@ -1,8 +1,7 @@
 package httpguard
 
 import (
-	"bufio"
-	"net"
+	"io"
 	"net/http"
 	"time"
 )
@@ -29,6 +28,7 @@ func (w response) WriteHeader(status int) {
 func (w response) begin(status int) {
 	if w.status == 0 {
 		w.status = status
+		w.closeAsked = w.r.Close || w.Header().Get("Connection") == "close"
 		w.decideReuse()
 	}
 }
@@ -51,10 +51,19 @@ func (w response) Write(b []byte) (n int, err error) {
 // FlushError implements Flush of http.ResponseController.
 func (w response) FlushError() error {
 	w.begin(http.StatusOK)
-	w.buffered = false
-	w.extendWriteDeadline()
-	defer w.rest()
-	_, err := w.await(&w.out, func() (int, error) { return 0, w.rc.Flush() })
+	err := w.flush()
+	if !w.streams {
+		w.streams = true
+		w.settleBody()
+	}
+	return err
+}
+
+func (x *exchange) flush() error {
+	x.buffered = false
+	x.extendWriteDeadline()
+	defer x.rest()
+	_, err := x.await(&x.out, func() (int, error) { return 0, x.rc.Flush() })
 	return err
 }
 
@@ -77,31 +86,48 @@ func (x *exchange) rest() {
 
 func (x *exchange) setWriteDeadline(t time.Time) {
 	x.writeUntil = t
-	if !x.out.ownDeadline.Load() {
-		_ = x.setDeadline(x.rc.SetWriteDeadline, t) // fails only without a connection, or when writes fail anyway
-	}
+	_ = x.setGuardDeadline(&x.out, x.rc.SetWriteDeadline, t) // fails only without a connection, or when writes fail anyway
 }
 
 // SetReadDeadline implements that of http.ResponseController.
 func (w response) SetReadDeadline(t time.Time) error {
-	w.in.ownDeadline.Store(true)
-	return w.setDeadline(w.rc.SetReadDeadline, t)
+	err := w.setOwnDeadline(&w.in, w.rc.SetReadDeadline, t)
+	w.noteHiddenConnection(err)
+	return err
 }
 
 // SetWriteDeadline implements that of http.ResponseController.
 func (w response) SetWriteDeadline(t time.Time) error {
-	w.out.ownDeadline.Store(true)
-	return w.setDeadline(w.rc.SetWriteDeadline, t)
+	return w.setOwnDeadline(&w.out, w.rc.SetWriteDeadline, t)
 }
 
-// Hijack implements http.Hijacker. The connection leaves all limits, since its protocol is not known.
-func (w response) Hijack() (net.Conn, *bufio.ReadWriter, error) {
-	c, buffers, err := w.rc.Hijack()
-	if err == nil {
-		w.detach()
-		w.conn.leave()
+// setOwnDeadline sets a deadline that replaces the guard's.
+func (w response) setOwnDeadline(d *direction, set func(time.Time) error, t time.Time) error {
+	if w.hijacked.Load() {
+		return set(t)
 	}
-	return c, buffers, err
+	d.ownDeadline.Store(true)
+	return w.setDeadline(set, t)
+}
+
+// EnableFullDuplex implements that of http.ResponseController.
+func (w response) EnableFullDuplex() error {
+	w.duplex.Store(true)
+	return w.rc.EnableFullDuplex()
+}
+
+// WriteString implements io.StringWriter.
+func (w response) WriteString(s string) (int, error) { return w.Write([]byte(s)) }
+
+// ReadFrom implements io.ReaderFrom.
+func (w response) ReadFrom(r io.Reader) (int64, error) { return io.Copy(struct{ io.Writer }{w}, r) }
+
+// Push implements http.Pusher.
+func (w response) Push(target string, opts *http.PushOptions) error {
+	if pusher, ok := w.w.(http.Pusher); ok {
+		return pusher.Push(target, opts)
+	}
+	return http.ErrNotSupported
 }
 
 // CloseNotify implements http.CloseNotifier.
