@@ -136,7 +136,7 @@ func (d *publicDoor) refusal(err error) error {
 }
 
 // withoutCredentials removes the parameters from a call's query that may be meant for authenticate: token and access_token,
-// and any others of a GET, since an EventSource can send no header. One that has the name of an argument stays and is
+// and any others of a GET, since an EventSource can send no header. One that may be a misplaced argument stays and is
 // refused, so that the method does not silently run without it.
 func (a *api) withoutCredentials(r *http.Request, p *callPath, query string) string {
 	params, malformed := url.ParseQuery(query)
@@ -146,14 +146,17 @@ func (a *api) withoutCredentials(r *http.Request, p *callPath, query string) str
 	}
 	var arguments map[string]json.RawMessage
 	_ = json.Unmarshal(bytes.ToLower(m.Args), &arguments) // those that are no object have no names
+	given := params.Has("args") || r.ContentLength != 0
+	lacksArguments := !given && !m.Stream && string(m.Args) != "{}"
 	maps.DeleteFunc(params, func(name string, _ []string) bool {
+		isArgument := arguments[strings.ToLower(name)] != nil
 		switch name {
 		case "args", "timeout":
 			return false
 		case "token", "access_token":
-			return true
+			return given || !isArgument
 		}
-		return isRead(r) && arguments[strings.ToLower(name)] == nil
+		return isRead(r) && !isArgument && !lacksArguments
 	})
 	return params.Encode()
 }

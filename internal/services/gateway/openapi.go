@@ -14,13 +14,14 @@ import (
 
 // Problem is the schema of an error's document; package problem writes it.
 type Problem struct {
-	Type   string `json:"type"`
-	Title  string `json:"title"`
-	Status int    `json:"status"`
-	Code   string `json:"code"`
-	Detail string `json:"detail,omitempty"`
-	Hint   string `json:"hint,omitempty"`
-	Reason string `json:"reason,omitempty"`
+	Type    string `json:"type"`
+	Title   string `json:"title"`
+	Status  int    `json:"status"`
+	Code    string `json:"code"`
+	Detail  string `json:"detail,omitempty"`
+	Hint    string `json:"hint,omitempty"`
+	Reason  string `json:"reason,omitempty"`
+	ErrorID string `json:"error_id,omitempty"`
 }
 
 // spec is the OpenAPI document of a service while it is made.

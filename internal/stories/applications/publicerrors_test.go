@@ -61,6 +61,12 @@ func (payrollUnfit) MarshalJSON() ([]byte, error) { return nil, errors.New(payro
 // payroll stores a salary that its queries cannot read. The query "hang" returns when hang is closed.
 func payroll(hang <-chan struct{}) testcluster.Option {
 	fails := func(err error) payrollHandler { return func(*ringcore.Tx, struct{}) (any, error) { return nil, err } }
+	passesOn := func(wrap func(error) error) payrollHandler {
+		return func(tx *ringcore.Tx, _ struct{}) (any, error) {
+			_, _, err := typed.Records[payrollEntry]{}.Get(tx, tx.Key())
+			return nil, wrap(err)
+		}
+	}
 	methods := []typed.Method{
 		typed.Command[struct{}, bool]{Service: "payroll", Name: "hire", Public: true}.By(func(tx *ringcore.Tx, _ struct{}) (bool, error) {
 			stored := []byte(`{"Salary":` + payrollSecret + `}`)
@@ -72,11 +78,11 @@ func payroll(hang <-chan struct{}) testcluster.Option {
 			typed.Update(func(*ringcore.Tx, *payrollEntry, struct{}) (bool, error) { return false, ringcore.ErrForbidden })),
 	}
 	for name, handler := range map[string]payrollHandler{
-		"read": typed.Read(func(*ringcore.Tx, payrollEntry, struct{}) (any, error) { return nil, ringcore.ErrForbidden }),
-		"wrapped": func(tx *ringcore.Tx, _ struct{}) (any, error) {
-			_, _, err := typed.Records[payrollEntry]{}.Get(tx, tx.Key())
-			return nil, fmt.Errorf("load: %w", err)
-		},
+		"read":      typed.Read(func(*ringcore.Tx, payrollEntry, struct{}) (any, error) { return nil, ringcore.ErrForbidden }),
+		"wrapped":   passesOn(func(err error) error { return fmt.Errorf("load: %w", err) }),
+		"flattened": passesOn(func(err error) error { return fmt.Errorf("load: %v", err) }),
+		"recoded":   passesOn(func(err error) error { return ringcore.Errorf(ringcore.CodeCorrupt, "load: %v", err) }),
+		"joined":    passesOn(func(err error) error { return errors.Join(typed.NewError("gone", 410), err) }),
 		"entry": func(tx *ringcore.Tx, _ struct{}) (any, error) {
 			_, _, err := typed.Map[payrollEntry]{Name: "years"}.Get(tx, "2026")
 			return nil, err
@@ -118,9 +124,12 @@ func TestEndUsersReadOnlyTheErrorsOfHandlers(t *testing.T) {
 			d.want("ann", "POST payroll/hire/ann", "", 200, "")
 			for method, code := range map[string]string{
 				"read": "corrupt", "update": "corrupt", "wrapped": "corrupt", "entry": "service_error", "reply": "service_error", "panic": "internal",
+				"flattened": "service_error", "recoded": "corrupt",
 			} {
 				wantConcealed(d.want("bob", "POST payroll/"+method+"/ann", "", 500, `"code":"`+code), payrollSecret)
 			}
+			d.want("bob", "GET payroll/joined/ann", "", 410, `"detail":"gone"`)
+			d.want("bob", "GET payroll/openapi.json", "", 200, `"error_id"`)
 			wantConcealed(d.follow("bob", "payroll/entry/ann").next(), payrollSecret)
 			d.follow("bob", "payroll/plain/ann").want(`"detail":"own words"`)
 			for method, status := range map[string]int{"plain": 500, "declared": 410, "refused": 409, "corrupt": 500, "unsupported": 501} {
@@ -148,6 +157,20 @@ func TestCredentialsMayBeInTheQuery(t *testing.T) {
 		d.follow("ann", "diary/read/k?token=t").want("ann:1")
 		d.follow("ann", "diary/own/k?ticket=t&expires=1").want("ann:1")
 	}, diaryWith(diaryWrite))
+}
+
+func TestMisplacedArgumentsAreNotTakenForCredentials(t *testing.T) {
+	type invitation struct{ Token string }
+	club := typed.Service("club",
+		typed.Query[int, int]{Service: "club", Name: "price", Public: true}.By(func(_ *ringcore.Tx, n int) (int, error) { return 7 * n, nil }),
+		typed.Command[invitation, string]{Service: "club", Name: "join", Public: true}.By(func(_ *ringcore.Tx, i invitation) (string, error) { return i.Token, nil }))
+	testcluster.Simulate(t, 1, diaryConfig, func(t *testing.T, c *testcluster.Cluster) {
+		d := openPublicDoor(t, c, c.Node(0))
+		d.want("ann", "GET club/price/k?arg=3", "", 400, "no parameter")
+		d.want("ann", "GET club/price/k?args=3&ticket=t", "", 200, "21")
+		d.want("ann", "POST club/join/k?token=welcome", "", 400, "no parameter")
+		d.want("ann", "POST club/join/k?token=t", `{"Token":"welcome"}`, 200, "welcome")
+	}, testcluster.Services(club))
 }
 
 func TestStreamSaysThatMiddlewareCannotFlush(t *testing.T) {

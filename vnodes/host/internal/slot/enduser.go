@@ -2,7 +2,9 @@ package slot
 
 import (
 	"errors"
+	"strings"
 
+	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/services/enduser"
 	"github.com/ringcore/ringcore/internal/services/jsoncodec"
 	"github.com/ringcore/ringcore/vnodes"
@@ -25,8 +27,19 @@ func errorForCaller(tx *vnodes.Tx, err error) error {
 	if err == nil || tx.Caller() == "" || tx.Capability(enduser.Capability) < enduser.MarksErrors {
 		return service.UserError(err)
 	}
-	if errors.Is(err, jsoncodec.ErrUndecodable) || errors.Is(err, jsoncodec.ErrNewer) {
-		return service.UserError(err)
+	if !tellsOfStoredValue(err) {
+		return enduser.Mark(err)
 	}
-	return enduser.Mark(err)
+	if declared, ok := errors.AsType[*wire.DeclaredError](err); ok {
+		return service.UserError(declared) // it is always shown, so it goes without the text around it
+	}
+	return service.UserError(err)
+}
+
+// undecodableText begins package typed's error about a value that does not decode. Only the text is left of an error that a
+// handler has formatted with %v.
+const undecodableText = "corrupt: a stored "
+
+func tellsOfStoredValue(err error) bool {
+	return errors.Is(err, jsoncodec.ErrUndecodable) || errors.Is(err, jsoncodec.ErrNewer) || strings.Contains(err.Error(), undecodableText)
 }
