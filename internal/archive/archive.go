@@ -161,9 +161,6 @@ func (a *Archive) checkStore(ctx context.Context) error {
 // archiver of another cluster can append after that. ErrConflict says that another segment came first. A repeated
 // call returns the first one's head.
 func (a *Archive) TakeOver(ctx context.Context, last *Head, cluster string, meta, position json.RawMessage) (*Head, error) {
-	if last.Takeover && last.Cluster == cluster {
-		return last, nil
-	}
 	writing, readers, err := a.forTakeover(ctx, last)
 	if err == nil {
 		err = writing.checkStore(ctx)

@@ -111,6 +111,27 @@ func TestOldPrimaryStopsAfterItsArchiveHasEnded(t *testing.T) {
 	})
 }
 
+// No archiver has run since the takeover, so that is still the newest segment.
+func TestDemotionRightAfterATakeoverIsTakenBack(t *testing.T) {
+	simulate(t, false, func(_ *testing.T, a *site) {
+		b, restored := a.another(), a.another()
+		a.Put("early", "1")
+		stop := a.start("backup URL --follow")
+		b.start("standby follow URL")
+		b.ok("standby wait")
+		stop()
+		b.ok("standby promote --stopped --accept-loss")
+		b.Put("late", "2")
+		b.exits(base.ExitFailed, "standby demote", "see that the archiver runs")
+		b.ok("standby promote URL")
+		b.start("backup URL --follow")
+		archived()
+		restored.ok("restore URL")
+		restored.WantGet("early", "1")
+		restored.WantGet("late", "2")
+	})
+}
+
 func TestRehearsalLeavesProductionAlone(t *testing.T) {
 	simulate(t, true, func(t *testing.T, a *site) {
 		b, eager := a.another(), a.another()
