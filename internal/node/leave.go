@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/internal/node/view"
 	"github.com/ringcore/ringcore/metadata"
 )
 
@@ -24,7 +25,7 @@ func (c *core) watchState() {
 			c.gossip.AnnounceEpoch(uint64(st.Epoch))
 			publish(&c.n.hub, seen, st)
 			if st.Standby != nil { // after a promotion, this node's stamps must follow the imported ones
-				c.clocks.Timeline().Import(st.Standby.Fixed)
+				c.clocks.Timeline().Import(view.LastPromotion(st).Fixed)
 			}
 			seen = st
 		}

@@ -186,3 +186,50 @@ func TestInterruptedMerge(t *testing.T) {
 		s.wantPurse("ann", "5 [5]")
 	})
 }
+
+func TestMergeRemembersARehearsal(t *testing.T) {
+	simulateRelease(t, 1, []ringcore.Service{purses()}, func(t *testing.T, a *site) {
+		b := a.another()
+		do(a, purseAdd, "ann", 5)
+		a.ok("backup URL.full")
+		a.start("backup URL --follow")
+		b.start("standby follow URL")
+		b.ok("standby wait")
+		b.ok("standby promote --rehearse")
+		b.ok("restore URL.full --merge")
+
+		set, err := backup.Open(a.archive + ".full")
+		b.Must(err)
+		b.Must(b.BackupClient().BeginMerge(t.Context(), set.ID, []string{"purses"})) // a second one is interrupted
+		b.exits(base.ExitUnhealthy, "cluster status", "purses", "backup "+set.ID+" is unfinished", "run the same restore again")
+		b.ok("restore URL.full --merge")
+		b.exits(base.ExitRefused, "standby promote --stopped --accept-loss", "has rehearsed")
+		b.ok("cluster status", "rehearsal")
+	})
+}
+
+func TestMergeRemembersATakeover(t *testing.T) {
+	simulateRelease(t, 1, []ringcore.Service{purses()}, func(_ *testing.T, a *site) {
+		b := a.another()
+		do(a, purseAdd, "ann", 5)
+		a.ok("backup URL.full")
+		stop := a.start("backup URL --follow")
+		b.start("standby follow URL")
+		b.ok("standby wait")
+		stop()
+		b.ok("standby promote --stopped --accept-loss")
+
+		// The old primary's operator insists, and that still counts after a merge.
+		a.exits(base.ExitFailed, "backup URL --follow", "belongs to another cluster")
+		a.ok("standby promote --without-archive --stopped --accept-loss")
+		a.ok("restore URL.full --merge")
+		a.exits(base.ExitFailed, "backup URL --follow", "belongs to another cluster")
+		a.ok("kv put k 1")
+
+		// The new one takes a demotion back, and does not mistake the old one's segments for a later takeover.
+		b.ok("restore URL.full --merge")
+		b.exits(base.ExitFailed, "standby demote", "see that the archiver runs")
+		b.ok("standby promote URL")
+		b.ok("kv put k 2")
+	})
+}

@@ -51,7 +51,7 @@ func closeIfQuiescent(ctx context.Context, c *view.Cluster, req *admin.RestoreRe
 			return false, err
 		}
 	}
-	if _, err := standby.Commit(ctx, c, metadata.BeginRestore(req.Backup, "", req.Services)); err != nil {
+	if _, err := standby.Commit(ctx, c, metadata.BeginRestore(view.RestoreSource(c.Meta.State(), req.Backup), "", req.Services)); err != nil {
 		return false, err
 	}
 	closing := c.Meta.State().Standby

@@ -44,7 +44,11 @@ func (t *Target) BeginRestore(ctx context.Context, req admin.RestoreRequest) (ad
 	if st.Common(metadata.MetadataCapability) < metadata.ElasticVersion {
 		return c.Role(), nil
 	}
-	return standby.Commit(ctx, c, metadata.BeginRestore(req.Backup, "", req.Services))
+	source := req.Backup
+	if backup.WholeKeys(c) { // older members take all of a source for the id
+		source = view.RestoreSource(c.Meta.State(), req.Backup)
+	}
+	return standby.Commit(ctx, c, metadata.BeginRestore(source, "", req.Services))
 }
 
 // EndRestore opens the services again, if they were closed for that backup.
@@ -56,7 +60,7 @@ func (t *Target) EndRestore(ctx context.Context, req admin.RestoreRequest) (admi
 	switch at, s := c.Meta.State().Standby, c.Role(); {
 	case s.Role != admin.IsRestoring:
 		return s, nil
-	case at.Source != req.Backup || at.Base != "" && !at.Whole():
+	case s.Source != req.Backup || at.Base != "" && !at.Whole():
 		return s, wire.Errorf(wire.Refused, "%s", s.Advice)
 	default:
 		if err := repairIndexes(c, s.Services); err != nil {

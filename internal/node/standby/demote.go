@@ -18,7 +18,7 @@ func (site *Site) Demote(ctx context.Context) (admin.StandbyView, error) {
 	if s := c.Role(); s.Role == admin.IsPrimary && s.Archive != nil && s.Archive.Lag > view.LagLimit.Seconds() {
 		return s, wire.Errorf(wire.Refused, "nothing was changed: %s", s.Advice)
 	}
-	if _, err := Commit(ctx, c, metadata.Demote(c.Clocks.Now())); err != nil {
+	if err := beginDemotion(ctx, c); err != nil {
 		return admin.StandbyView{}, err
 	}
 	awaitState(ctx, c, roleTimeout, func(*metadata.State) bool { return c.Role().Role != admin.IsDemoting })
@@ -34,6 +34,28 @@ func (site *Site) Demote(ctx context.Context) (admin.StandbyView, error) {
 	}
 }
 
+// beginDemotion stops the writes. If a restore has hidden the cluster's takeover from the metadata, it commits that
+// again: the segments before it say nothing about this demotion.
+func beginDemotion(ctx context.Context, c *view.Cluster) error {
+	last := view.LastPromotion(c.Meta.State())
+	if _, err := Commit(ctx, c, metadata.Demote(c.Clocks.Now())); err != nil {
+		return err
+	}
+	at := c.Meta.State().Standby
+	if last == nil || last.Source != at.Source || last.Applied.Number <= at.Applied.Number {
+		return nil
+	}
+	takeover := at.Applied
+	takeover.Number = last.Applied.Number
+	return c.Meta.Propose(ctx, metadata.EndImport(at.Source, last.URL, 0, takeover, false))
+}
+
+// goesItsOwnWay reports whether the cluster was promoted without the archive, and a restore has hidden that from the metadata.
+func goesItsOwnWay(st *metadata.State, req admin.SupersedeRequest) bool {
+	earlier := metadata.State{ClusterID: st.ClusterID, Ring: st.Ring, Archive: st.Archive, Standby: view.LastPromotion(st)}
+	return st.LosesArchive(req.Archive, req.Segment) && !earlier.LosesArchive(req.Archive, req.Segment)
+}
+
 // Supersede stops the writes of a primary whose archive another cluster has taken over.
 func (site *Site) Supersede(ctx context.Context, req admin.SupersedeRequest) (admin.StandbyView, error) {
 	c, err := Confirmed(ctx, site.node)
@@ -44,6 +66,9 @@ func (site *Site) Supersede(ctx context.Context, req admin.SupersedeRequest) (ad
 		return admin.StandbyView{}, wire.Errorf(wire.BadRequest, "the ids of an archive and of a cluster are text of at most 64 bytes")
 	}
 	st := c.Known()
+	if goesItsOwnWay(st, req) {
+		return c.Role(), nil
+	}
 	cmd := metadata.Supersede(req.Archive, req.Segment, req.By)
 	if st.Common(metadata.MetadataCapability) < metadata.SupersedeVersion && st.Archive != nil && st.LosesArchive(req.Archive, req.Segment) {
 		cmd = metadata.Demote(c.Clocks.Now()) // older members know only this way to stop the writes

@@ -164,7 +164,7 @@ func (c *Cluster) StampTime() time.Time {
 	if !line.Enabled() {
 		return time.Time{}
 	}
-	if at := c.Meta.State().Standby; at != nil {
+	if at := LastPromotion(c.Meta.State()); at != nil {
 		line.Import(at.Fixed)
 	}
 	return line.Read().Stamps().UTC()

@@ -32,14 +32,14 @@ func (c *Cluster) Role() admin.StandbyView {
 	s.Archive = c.archiveLag(now)
 	if role == ring.Primary {
 		s.Role = admin.IsPrimary
-		s.Rehearsal = at != nil && at.Rehearsal && s.Archive == nil
+		s.Rehearsal = at != nil && LastPromotion(st).Rehearsal && s.Archive == nil
 		s.Advice = advice(&s)
 		return s
 	}
 	if age := now.Sub(at.Applied.Time); role == ring.Standby && (!at.Applied.Idle || at.Begun > at.Applied.Number || age > idleLimit) {
 		s.Lag = max(age.Seconds(), 0)
 	}
-	s.Source = at.Source
+	s.Source = sourceID(at)
 	s.URL = at.URL
 	s.Base = at.Base
 	s.Services = st.Ring.Policy.Restores
