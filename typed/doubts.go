@@ -26,7 +26,7 @@ func (m Methods) DoubtfulTypes() []ringcore.Warning {
 
 // doubts judges the types that f stores, takes and returns.
 func (f *Method) doubts() (all []jsoncodec.Doubt) {
-	types := []*storing{f.state, f.entries}
+	types := []*storing{f.state, f.entries, f.result}
 	if f.callable() {
 		types = append(types, new(newStoring(jsoncodec.ShapeFor(f.takes.of), f.takes.codec)))
 	}

@@ -1,6 +1,10 @@
 package typed
 
-import "github.com/ringcore/ringcore"
+import (
+	"bytes"
+
+	"github.com/ringcore/ringcore"
+)
 
 // callMemo is what this package remembers during one call, in its Memo.Value.
 type callMemo struct {
@@ -29,6 +33,7 @@ func trailOf(tx *ringcore.Tx) *trail {
 // anyOpened is an *opened of any type of state.
 type anyOpened interface {
 	pointer() (state any, isCurrent bool)
+	recordRead()
 	recordWritten(value []byte, deleted bool)
 }
 
@@ -36,6 +41,13 @@ type anyOpened interface {
 func (m *callMemo) RecordWritten(value []byte, deleted bool) {
 	if m.open != nil {
 		m.open.recordWritten(value, deleted)
+	}
+}
+
+// noteGet tells the Update that runs, if any, when the handler reads the record of its key.
+func noteGet(tx *ringcore.Tx, key []byte) {
+	if memo, ok := tx.Memo().Value.(*callMemo); ok && memo.open != nil && bytes.Equal(key, tx.Key()) {
+		memo.open.recordRead()
 	}
 }
 

@@ -33,6 +33,7 @@ type Method struct {
 	accumulate func(args []byte) (accumulator, error)
 
 	task   func(ctx context.Context, run Run, e taskcall.Envelope, args []byte) (then []byte, err error)
+	result *storing
 	policy taskcall.Policy
 	failed func(Failure) (otherwise []byte, err error) // nil if the task has no Else
 	takers []commandName                               // its Then and its Else

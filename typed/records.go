@@ -20,6 +20,7 @@ type Records[T any] struct{ Codec Codec }
 
 // Get reads the value under key; false if there is none or it was deleted.
 func (s Records[T]) Get(tx *ringcore.Tx, key []byte) (v T, ok bool, err error) {
+	noteGet(tx, key)
 	b, ok := tx.Get(key)
 	if !ok {
 		return v, false, tx.Err()

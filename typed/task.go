@@ -73,6 +73,7 @@ func RetryAfter(err error, d time.Duration) error {
 // [Permanent]. It must return when ctx ends: at the Timeout, after a cancel or a purge, or when the node no longer leads.
 func (t Task[A, R]) By(fn func(ctx context.Context, run Run, args A) (R, error)) Method {
 	m := Method{kind: task, name: t.Name, service: t.Service, takes: parameterOf[A](t.Codec)}
+	m.result = new(storingOf[R](or(t.Codec)))
 	m.policy = taskcall.Policy{Name: t.Name, Timeout: t.Timeout, Retry: taskcall.Retry(t.Retry), AtOnce: t.AtOnce}
 	m.task = func(ctx context.Context, run Run, e taskcall.Envelope, body []byte) ([]byte, error) {
 		args, err := arguments[A](t.Codec, body)
@@ -90,6 +91,7 @@ func (t Task[A, R]) By(fn func(ctx context.Context, run Run, args A) (R, error))
 		return then, Permanent(err) // the work is done, and must not be repeated
 	}
 	if t.Then != nil {
+		m.result = nil // it is judged as the argument of that command, in its codec
 		m.takers = append(m.takers, t.Then.fullName())
 	}
 	if t.Else != nil {

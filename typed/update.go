@@ -28,6 +28,8 @@ type opened[S any] struct {
 	values   storing
 	base     []byte // the state as it was loaded, or as it was when the key was erased
 	standing standing
+	reread   bool // the handler has read the record beside the state, and has not written it since
+	forked   bool // its last write may stem from such a read, and it has not read the result
 
 	discarded []discarded[S] // the first few
 }
@@ -75,6 +77,8 @@ func (o *opened[S]) load(tx *ringcore.Tx) error {
 	o.state = state
 	o.base = stored
 	o.standing = current
+	o.reread = false
+	o.forked = false
 	return nil
 }
 
@@ -82,6 +86,7 @@ func (o *opened[S]) store(tx *ringcore.Tx) error {
 	if err := o.checkDiscarded(); err != nil {
 		return err
 	}
+	o.warnIfForked(tx)
 	next, err := o.values.encodeEscaped(tx, location{key: string(tx.Key())}, o.state)
 	if err != nil && o.isZero() && IsNew(tx) { // nothing is to be written
 		return tx.Err()
@@ -100,7 +105,9 @@ func (o *opened[S]) store(tx *ringcore.Tx) error {
 func (o *opened[S]) abandon(tx *ringcore.Tx) error {
 	record, exists := tx.Get(tx.Key())
 	switch {
-	case o.equals(o.base), exists && o.equals(record):
+	case o.equals(o.base):
+	case exists && o.equals(record):
+		o.warnIfForked(tx)
 	case o.standing == replaced:
 		return Permanent(ringcore.Errorf(wire.ServiceError, "the handler has changed the %T of its Update, and has also put another value "+
 			"under its key, so one of the two would be lost: change only the state, or call another Update", o.state))
@@ -109,6 +116,14 @@ func (o *opened[S]) abandon(tx *ringcore.Tx) error {
 			"or purging the key, and that is not stored: to begin a new state, call another Update", o.state))
 	}
 	return tx.Err()
+}
+
+// warnIfForked is called if the state and the record have got the same value. That may be one change, or two equal ones.
+func (o *opened[S]) warnIfForked(tx *ringcore.Tx) {
+	if o.forked {
+		location{}.warn(tx, notStored, o.values.shape.Type().String(), fmt.Sprintf("the handler has changed the %T of its Update, and has "+
+			"also read and put its record, with the same result. If those were two changes, one is lost: change only the state", o.state))
+	}
 }
 
 func (o *opened[S]) isZero() bool { return reflect.ValueOf(&o.state).Elem().IsZero() }
@@ -132,12 +147,20 @@ func (o *opened[S]) same(state S, encoded []byte) bool {
 	return bytes.Equal(own, again) || reflect.DeepEqual(state, other) // a codec may write maps in any order
 }
 
+func (o *opened[S]) recordRead() {
+	o.reread = true
+	o.forked = o.forked && o.standing == current
+}
+
 func (o *opened[S]) recordWritten(value []byte, deleted bool) {
+	o.forked = o.reread && !deleted
+	o.reread = false
 	switch {
 	case deleted:
 		o.standing = erased
 		o.base, _ = o.values.marshal(o.state) // one that does not encode counts as changed
 	case o.equals(value):
+		o.forked = o.forked && !o.equals(o.base)
 		o.standing = current
 		o.base = value
 	case o.standing == current:

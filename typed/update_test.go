@@ -22,6 +22,14 @@ func TestUpdateAndOtherWritesToItsKey(t *testing.T) {
 		state.N += 10
 		return nil
 	}
+	alike := func(_ *ringcore.Tx, state *tally) error {
+		state.N += 100
+		return nil
+	}
+	reload := func(tx *ringcore.Tx, state *tally) (err error) {
+		*state, _, err = tallies.Get(tx, tx.Key())
+		return err
+	}
 	inner := func(tx *ringcore.Tx, _ *tally) error { return updating(change)(tx) }
 	purge := func(tx *ringcore.Tx, _ *tally) error {
 		tx.Purge()
@@ -47,6 +55,9 @@ func TestUpdateAndOtherWritesToItsKey(t *testing.T) {
 		"put, update":     {steps: steps{put, inner}, want: `{"N":111,"Added":0}`},
 		"put, change":     {steps: steps{put, change}, want: before, err: ringcore.ErrService},
 		"change, put":     {steps: steps{change, put}, want: before, err: ringcore.ErrService},
+		"put, alike":      {steps: steps{put, alike}, want: `{"N":101,"Added":0}`, warning: []string{"not_stored"}},
+		"alike, put":      {steps: steps{alike, put}, want: `{"N":101,"Added":0}`, warning: []string{"not_stored"}},
+		"put, reload":     {steps: steps{put, reload}, want: `{"N":101,"Added":0}`},
 		"put of itself":   {steps: steps{change, save, change}, want: `{"N":21,"Added":0}`},
 		"purge, update":   {steps: steps{change, purge, inner}, want: `{"N":10,"Added":0}`},
 		"delete, update":  {steps: steps{remove, inner}, want: `{"N":10,"Added":0}`},

@@ -100,17 +100,23 @@ func (s storing) misfit() []jsoncodec.Doubt {
 	return []jsoncodec.Doubt{{Subject: s.shape.Type().String(), Why: why}}
 }
 
-// dropped is jsoncodec.Versioned.Dropped, as a sentence for each field.
+// dropped is jsoncodec.Versioned.Dropped and Emptied, as a sentence for each field.
 func (s storing) dropped(value []byte) (warnings []string, _ error) {
 	c, ok := s.codec.(*jsoncodec.Versioned)
 	if !ok {
 		return nil, nil
 	}
 	fields, err := c.Dropped(s.shape, value)
+	if err != nil {
+		return nil, err
+	}
+	for _, field := range c.Emptied(s.shape, value) {
+		warnings = append(warnings, "an Upgrade leaves the stored field "+field+" empty: unless that is meant, copy it there")
+	}
 	for _, field := range fields {
 		warnings = append(warnings, "an Upgrade drops the stored field "+field+", which its old type lacks: add the field there, and copy or ignore it")
 	}
-	return warnings, err
+	return warnings, nil
 }
 
 // checkUpgrade precedes a write that replaces an old value with its upgrade.

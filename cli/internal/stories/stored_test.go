@@ -151,3 +151,40 @@ func TestCheckNamesArgumentsThatAreNotRead(t *testing.T) {
 		s.binary(rawCards(idle[shortChain]("cards", "pay"))).ok("service check cards", "pay's argument Amount")
 	})
 }
+
+type (
+	oldParcel struct {
+		Stops []struct{ City string }
+		Note  string
+	}
+	parcel struct {
+		Stops []struct{ City, Zip string }
+		Note  string
+	}
+)
+
+// StoredAs has two mistakes: the old type lacks Zip, and the upgrade does not copy Note.
+func (parcel) StoredAs() typed.Codec {
+	return typed.Versioned(2, typed.Upgrade(func(old oldParcel) (p parcel, _ error) {
+		for _, stop := range old.Stops {
+			p.Stops = append(p.Stops, struct{ City, Zip string }{City: stop.City})
+		}
+		return p, nil
+	}))
+}
+
+func TestMigrationRefusesToDropAnInnerField(t *testing.T) {
+	simulateRelease(t, 1, []ringcore.Service{cards[parcel]()}, func(_ *testing.T, s *site) {
+		do(s, cardPut, "ann", `{"Stops":[{"City":"Bern","Zip":"3011"}]}`)
+		s.exits(base.ExitFailed, "service migrate cards", "ann", "Stops[].Zip", "rewritten: 0")
+	})
+}
+
+func TestCheckNamesAFieldThatAnUpgradeLeavesEmpty(t *testing.T) {
+	simulateRelease(t, 1, []ringcore.Service{cards[parcel]()}, func(_ *testing.T, s *site) {
+		do(s, cardPut, "ann", `{"Note":"fragile"}`)
+		s.ok("service check cards", "ann", "leaves the stored field Note empty")
+		s.ok("service migrate cards", "rewritten: 1")
+		s.Must(testcluster.Mentions(s.Warnings(), "leaves the stored field Note empty"))
+	})
+}

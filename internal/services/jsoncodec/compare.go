@@ -31,12 +31,14 @@ const maxPath = 16
 // comparer finds the worst difference between a value and what it was read back as. Nil and empty are the same to it.
 type comparer struct {
 	format   format
-	strict   bool // no code of the author has decoded the value
+	ownCodec bool // the codec is the author's
 	replaced bool // the encoder may have replaced bytes that are not UTF-8
 
-	path  []string
-	depth int
-	worst Loss
+	path     []string
+	depth    int
+	trust    trust            // in the part that is being compared
+	followed map[address]bool // nil outside comparePaired
+	worst    Loss
 }
 
 func (c *comparer) note(harm Harm, why string) {
@@ -49,7 +51,7 @@ func (c *comparer) note(harm Harm, why string) {
 // defaults. But in JSON or gob a value of which nothing was read is lost.
 func (c *comparer) differs(read reflect.Value) {
 	vanished := c.format != otherFormat && (!read.IsValid() || isEmpty(read))
-	if c.strict || vanished {
+	if c.trust == trustNothing || c.trust == trustChanges && vanished {
 		c.note(Changed, whyDiffers)
 	} else {
 		c.note(Altered, whyDiffers)
@@ -67,16 +69,31 @@ func (c *comparer) compare(written, read reflect.Value) {
 	if c.worst.Harm >= Changed {
 		return
 	}
-	c.depth++
-	defer func() { c.depth-- }()
 	traits := traitsOf(written.Type())
-	if traits.decodes[c.format] {
-		c.compareOpaque(written, read)
-		if traits.onlyDecodes && c.format == jsonFormat {
-			c.compareLeniently(traits, written, read)
-		}
+	outer := c.trust
+	c.trust = max(outer, traits.trust)
+	c.depth++
+	defer func() {
+		c.trust = outer
+		c.depth--
+	}()
+	if !traits.decodes[c.format] {
+		c.compareParts(traits, written, read)
 		return
 	}
+	c.compareOpaque(written, read)
+	switch {
+	case c.format != jsonFormat:
+	case traits.onlyDecodes:
+		c.compareFields(traits, written, read)
+	case traits.showsParts:
+		c.comparePaired(traits, written, read)
+	case written.Type() == bigFloat:
+		c.compareFloats(written, read)
+	}
+}
+
+func (c *comparer) compareParts(traits *traits, written, read reflect.Value) {
 	switch written.Kind() {
 	case reflect.Struct:
 		c.compareFields(traits, written, read)
@@ -124,14 +141,6 @@ func (c *comparer) compareOpaque(written, read reflect.Value) {
 	}
 }
 
-// compareLeniently is compareFields for a struct whose unmarshaler may mean a difference, such as a default.
-func (c *comparer) compareLeniently(t *traits, written, read reflect.Value) {
-	strict := c.strict
-	c.strict = false
-	c.compareFields(t, written, read)
-	c.strict = strict
-}
-
 func (c *comparer) compareFields(t *traits, written, read reflect.Value) {
 	if t.saysZero && read.IsZero() && saysZero(written) { // as omitzero asks
 		return
@@ -140,6 +149,7 @@ func (c *comparer) compareFields(t *traits, written, read reflect.Value) {
 		before, after := written.Field(f.index), read.Field(f.index)
 		c.enter(f.step)
 		switch {
+		case f.skippable && c.ownCodec:
 		case f.exported, f.promoted && c.format != gobFormat:
 			c.compare(before, after)
 		case isEmpty(after) && !isEmpty(before):
@@ -150,8 +160,9 @@ func (c *comparer) compareFields(t *traits, written, read reflect.Value) {
 }
 
 func (c *comparer) comparePointers(written, read reflect.Value) {
+	isNew := c.follow(written)
 	switch {
-	case written.IsNil():
+	case written.IsNil(), !isNew:
 	case read.IsNil():
 		c.note(Altered, "points to an empty value, and is read back as nil: store a bool that says whether it is set")
 		c.compare(written.Elem(), reflect.Zero(written.Type().Elem()))
@@ -176,12 +187,24 @@ func (c *comparer) compareDynamic(written, read reflect.Value) {
 		return
 	}
 	text := c.compareAlone(written)
-	if ShapeOf[any]().Rounded(nil, text) != "" {
+	if hasExactNumber(text) && !keepsExactNumber(read) {
 		c.note(Changed, whyRounded)
 	}
 	if !read.IsValid() && string(text) != "null" {
 		c.differs(read)
 	}
+}
+
+// hasExactNumber reports whether JSON has a whole number that a float64 would round.
+func hasExactNumber(text []byte) bool { return ShapeOf[any]().Rounded(nil, text) != "" }
+
+// keepsExactNumber reports whether a decoded value has such a number, as after json.Decoder.UseNumber.
+func keepsExactNumber(read reflect.Value) bool {
+	if !read.IsValid() || !read.CanInterface() {
+		return false
+	}
+	text, _ := Marshal(read.Interface())
+	return hasExactNumber(text)
 }
 
 func typeName(v reflect.Value) string {
@@ -269,15 +292,18 @@ type traits struct {
 	decodes     [otherFormat + 1]bool // it has a decoder of its own for the format
 	onlyDecodes bool                  // it has an unmarshaler, and encoding/json writes its fields
 	saysZero    bool                  // it has a method IsZero that speaks for all its fields
+	showsParts  bool
+	trust       trust
 	fields      []dataField
 }
 
 // dataField is a field of a struct that should read back as it was written.
 type dataField struct {
-	index    int
-	step     string // in a path
-	exported bool
-	promoted bool // it is an embedded struct
+	index     int
+	step      string // in a path
+	exported  bool
+	promoted  bool // it is an embedded struct
+	skippable bool // JSON writes it, and an author's codec may not
 }
 
 // knownTraits maps a reflect.Type to its *traits.
@@ -299,6 +325,8 @@ func newTraits(t reflect.Type) *traits {
 		result.decodes[gobFormat] = decodesBinary(t)
 		result.decodes[otherFormat] = unmarshals(pointer) || decodesBinary(t)
 		result.onlyDecodes = unmarshals(pointer) && !marshals(pointer)
+		result.showsParts = showsParts(t)
+		result.trust = trustOf(t)
 		result.saysZero = pointer.Implements(reflect.TypeFor[zeroer]())
 	}
 	if t.Kind() != reflect.Struct {
@@ -306,7 +334,8 @@ func newTraits(t reflect.Type) *traits {
 	}
 	for f := range t.Fields() {
 		isCache := !f.IsExported() && isProtobuf(t)
-		if isCache || !holdsData(f) {
+		skippable := f.IsExported() && hasSkipTag(f) && f.Tag.Get("json") != "-"
+		if isCache || !holdsData(f) && !skippable {
 			continue
 		}
 		target := f.Type
@@ -315,7 +344,7 @@ func newTraits(t reflect.Type) *traits {
 		}
 		promoted := f.Anonymous && target.Kind() == reflect.Struct
 		result.saysZero = result.saysZero && !promoted
-		result.fields = append(result.fields, dataField{index: f.Index[0], step: "." + f.Name, exported: f.IsExported(), promoted: promoted})
+		result.fields = append(result.fields, dataField{index: f.Index[0], step: "." + f.Name, exported: f.IsExported(), promoted: promoted, skippable: skippable})
 	}
 	return result
 }

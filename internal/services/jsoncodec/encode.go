@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+	"fmt"
 	"reflect"
 	"strings"
 
@@ -82,7 +83,7 @@ func (s *Shape) mayChange(c Codec, data []byte) bool {
 }
 
 func (s *Shape) readBack(c Codec, v any, data []byte) Loss {
-	both := comparer{format: jsonFormat, strict: isJSON(c), replaced: bytes.Contains(data, replaced)}
+	both := comparer{format: jsonFormat, ownCodec: !isJSON(c), replaced: bytes.Contains(data, replaced)}
 	switch {
 	case isJSON(c), json.Valid(data):
 	case gobtypes.Is(data):
@@ -91,10 +92,11 @@ func (s *Shape) readBack(c Codec, v any, data []byte) Loss {
 		both.format = otherFormat
 	}
 	if !isJSON(c) {
+		both.trust = trustChanges
 		data = bytes.Clone(data) // a codec may decode in place
 	}
 	read := reflect.New(s.typ)
-	if err := unmarshal(c, data, read.Interface()); err != nil {
+	if err := tryUnmarshal(c, data, read.Interface()); err != nil {
 		return Loss{Harm: Unreadable, Why: "could not be read back (" + err.Error() + "): use a type and a value that its codec decodes"}
 	}
 	written := reflect.New(s.typ).Elem()
@@ -104,6 +106,16 @@ func (s *Shape) readBack(c Codec, v any, data []byte) Loss {
 	both.compare(written, read.Elem())
 	both.worst.Path = strings.TrimPrefix(both.worst.Path, ".")
 	return both.worst
+}
+
+// tryUnmarshal is unmarshal, with a panic as its error. An unmarshaler of an embedded nil pointer causes one.
+func tryUnmarshal(c Codec, data []byte, v any) (err error) {
+	defer func() {
+		if why := recover(); why != nil {
+			err = fmt.Errorf("its decoder has panicked: %v", why)
+		}
+	}()
+	return unmarshal(c, data, v)
 }
 
 // jsonOf returns the JSON of an encoded value; nil if c is an author's codec.

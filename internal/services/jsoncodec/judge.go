@@ -6,6 +6,7 @@ import (
 	"encoding/gob"
 	"encoding/json"
 	"fmt"
+	"net/netip"
 	"reflect"
 	"strings"
 	"sync"
@@ -72,7 +73,7 @@ func judgeJSON(root reflect.Type) (j judgment) {
 			j.doubt(t.String(), fmt.Sprintf("has the marshaler of the embedded %v, which leaves out its other fields: give the embedded field a name", from))
 			return false
 		case marshals(pointer), unmarshals(pointer):
-			j.lossy = j.lossy || marshals(pointer) != unmarshals(pointer)
+			j.lossy = j.lossy || marshals(pointer) != unmarshals(pointer) || t == bigFloat || t == reflect.TypeFor[netip.Prefix]()
 			return false
 		}
 		switch t.Kind() {
@@ -194,12 +195,23 @@ func holdsData(f reflect.StructField) bool {
 		t = t.Elem()
 	}
 	switch {
-	case f.Name == "_", f.Type.Size() == 0, strings.Contains(string(f.Tag), `:"-"`):
+	case f.Name == "_", f.Type.Size() == 0, hasSkipTag(f), !f.IsExported() && isHandle(t):
 		return false
 	case t.PkgPath() == "sync":
 		return t == reflect.TypeFor[sync.Map]()
 	}
 	return t.Kind() != reflect.Func && t.Kind() != reflect.Chan
+}
+
+func hasSkipTag(f reflect.StructField) bool { return strings.Contains(string(f.Tag), `:"-"`) }
+
+// isHandle reports whether t is a well-known type that only has a meaning in the running process.
+func isHandle(t reflect.Type) bool {
+	switch t.PkgPath() + "." + t.Name() {
+	case "context.Context", "log.Logger", "log/slog.Logger", "github.com/ringcore/ringcore/vnodes.Tx":
+		return true
+	}
+	return false
 }
 
 // decodesBinary reports whether t has a decoder of its own for another format than JSON.

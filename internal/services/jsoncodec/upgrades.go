@@ -47,6 +47,57 @@ func hasField(t reflect.Type, name string) bool {
 	return slices.ContainsFunc(document.Fields(t), func(f document.Field) bool { return strings.EqualFold(f.Name, name) })
 }
 
+// hasPath reports whether t has the field at a path, as in a Report.
+func hasPath(t reflect.Type, path string) bool {
+	for step := range strings.SplitSeq(strings.TrimPrefix(strings.ReplaceAll(path, "[]", ".*"), "."), ".") {
+		t = pointedTo(t)
+		switch kind := t.Kind(); {
+		case step == "*" && (kind == reflect.Map || kind == reflect.Slice || kind == reflect.Array):
+			t = t.Elem()
+		case kind == reflect.Struct && document.FieldNamed(t, step) != nil:
+			t = document.FieldNamed(t, step).Type
+		default:
+			return false
+		}
+	}
+	return true
+}
+
+// Emptied names the fields of the stored type that are set in an old value, and empty after its upgrades.
+func (c *Versioned) Emptied(stored *Shape, data []byte) (names []string) {
+	version, old := SplitVersion(data)
+	if version == c.Version {
+		return nil
+	}
+	text, err := c.current(data, stored.typ)
+	if err != nil {
+		return nil
+	}
+	before := setFields(stored.typ, old)
+	after := setFields(stored.typ, text)
+	for _, name := range slices.Sorted(maps.Keys(before)) {
+		if !after[name] {
+			names = addName(names, name)
+		}
+	}
+	return names
+}
+
+// setFields returns the names of the fields of t that are set in an object.
+func setFields(t reflect.Type, text []byte) map[string]bool {
+	t = pointedTo(t)
+	if t.Kind() != reflect.Struct {
+		return nil
+	}
+	set := make(map[string]bool)
+	for name, value := range topMembers(text) {
+		if f := document.FieldNamed(t, name); f != nil && !document.LooksZero(value) {
+			set[f.Name] = true
+		}
+	}
+	return set
+}
+
 // topMembers returns the members of an object; nil for any other text.
 func topMembers(text []byte) (members map[string]json.RawMessage) {
 	_ = json.Unmarshal(text, &members)
@@ -95,7 +146,7 @@ func (c *Versioned) Dropped(stored *Shape, data []byte) (dropped []string, err e
 		for _, name := range u.From.Unread(nil, text) {
 			switch {
 			case bypasses(upgrades, stored.typ, name):
-			case hasField(stored.typ, name):
+			case hasField(stored.typ, name), hasPath(stored.typ, name):
 				return nil, fmt.Errorf("%w %s, since an Upgrade takes a %v, which lacks it: add it there, and copy or ignore it", ErrUpgradeLoses, name, u.From.typ)
 			default:
 				dropped = addName(dropped, name)
