@@ -1,6 +1,9 @@
 package typed
 
 import (
+	"errors"
+	"strings"
+
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/services/question"
 	"github.com/ringcore/ringcore/internal/services/taskcall"
@@ -34,6 +37,8 @@ type Problem struct {
 	Status   int    `json:"status"`            // as in HTTP
 	Detail   string `json:"detail"`            // the error's text; its first 16 KiB
 	Declared bool   `json:"declared,omitzero"` // the code is one of NewError
+
+	byText bool `json:"-"` // see MatchingText
 }
 
 // ProblemOf returns err as a Problem, and nil for nil.
@@ -41,7 +46,8 @@ func ProblemOf(err error) *Problem {
 	if err == nil {
 		return nil
 	}
-	return (*Problem)(question.ProblemOf(err))
+	p := question.ProblemOf(err)
+	return &Problem{Code: p.Code, Status: p.Status, Detail: p.Detail, Declared: p.Declared}
 }
 
 // Error returns the detail, or else the code.
@@ -60,8 +66,28 @@ func (p *Problem) Unwrap() []error {
 	return []error{&wire.Error{Code: wire.CodeNamed(p.Code)}}
 }
 
-// Is compares the errors of NewError by their codes.
+// Is compares the errors of NewError by their codes. See also [Problem.MatchingText].
 func (p *Problem) Is(target error) bool {
+	if p.byText {
+		return p.hasTextOf(target)
+	}
 	declared, ok := target.(*wire.DeclaredError)
 	return ok && p.Declared && declared.Code == p.Code
+}
+
+// MatchingText returns a copy of p that errors.Is also matches with an error without a code, such as io.EOF, unless p is
+// Declared. Only the text of such an error outlasts a process. It must be a whole part of the detail, as wrapping with
+// ": %w" and errors.Join leave it. The errors of a workflow's steps are such copies.
+func (p *Problem) MatchingText() *Problem {
+	matching := *p
+	matching.byText = !p.Declared
+	return &matching
+}
+
+func (p *Problem) hasTextOf(target error) bool {
+	if _, coded := errors.AsType[*wire.Error](target); coded || ProblemOf(target).Declared {
+		return false
+	}
+	parts := func(text string) string { return ": " + strings.ReplaceAll(text, "\n", ": ") + ": " }
+	return strings.Contains(parts(p.Detail), parts(target.Error()))
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // Formerly returns the method with further names, under which it takes calls too: pending and parked ones, and those
-// of older callers, also over HTTP. An idempotency key holds across the names.
+// of older callers, also over HTTP. An idempotency key holds across the names. List the oldest name first.
 //
 //	closing.By(typed.Update(onClose)).Formerly("end")
 func (f Method) Formerly(names ...string) Method {
@@ -27,6 +27,16 @@ func (m Methods) Same(a, b string) bool {
 		}
 	}
 	return false
+}
+
+// FirstName returns the oldest name that the task has among the methods; see [Method.Formerly].
+func (t Task[A, R]) FirstName(m Methods) string {
+	for i := range m {
+		if f := &m[i]; f.kind == task && len(f.formerly) > 0 && f.answersTo(t.Name) {
+			return f.formerly[0]
+		}
+	}
+	return t.Name
 }
 
 func (f *Method) answersTo(name string) bool {

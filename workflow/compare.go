@@ -60,12 +60,12 @@ func (w *Run) compareArguments(have *step, args arguments) {
 	digest := w.noteArguments(have, args())
 	switch {
 	case digest == have.digest:
-	case change != "":
+	case change != "" && !args.canBeThoseOf(have):
 		w.misfit("%v was taken under the change %q, and this code, which does not ask for that, gives it other arguments: deploy a release that calls Has", have, change)
-	case w.checking != nil:
+	case w.checking != nil && !args.vary():
 		w.misfit("%v has got other arguments in a replay: %s", have, notDeterministic)
 	default:
-		w.checkOrder(have, digest)
+		w.checkOrder(have, digest, args)
 	}
 }
 

@@ -22,6 +22,8 @@ type course struct {
 
 	// Unordered has the names of the steps whose arguments have differed in a replay: true if they vary like the keys of a map.
 	Unordered map[string]bool `json:"unordered,omitempty"`
+	// Carried has the fields of the arguments that the release which restarted the run did not read.
+	Carried []string `json:"carried,omitempty"`
 }
 
 // unknownStep is the UndoFrom of a run that has failed under release 4, until a replay finds the place.
@@ -55,7 +57,9 @@ func newSeed(tx *ringcore.Tx) string {
 }
 
 // idOf returns the ID of a new step. After a restore the run may go another way, so the place alone is not enough.
-func (w *Run) idOf(s *step) string { return derive(w.header.Course.Seed, s.index, s.name, w.undoing) }
+func (w *Run) idOf(s *step, name string) string {
+	return derive(w.header.Course.Seed, s.index, name, w.undoing)
+}
 
 // derive returns an ID that follows from the parts. Its results must never change.
 func derive(parts ...any) string {

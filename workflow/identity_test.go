@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/typed"
 	"github.com/ringcore/ringcore/workflow"
 )
@@ -197,5 +198,38 @@ func TestHasIsFalseBeforeTheWaitThatARunHasReached(t *testing.T) {
 		s.signal("a", 7)
 		s.wantResult("a", 7, nil)
 		s.wantNotes("a", 2)
+	})
+}
+
+func TestRenamedTaskKeepsItsIDThroughARestore(t *testing.T) {
+	testenv.Long(t)
+	ids := make(chan string, 10)
+	onCharge := func(_ context.Context, run typed.Run, n int) (int, error) {
+		ids <- run.ID
+		return n, nil
+	}
+	release := func(name string, formerly ...string) []workflow.Part {
+		task := typed.Task[int, int]{Service: "flows", Name: name}
+		return []workflow.Part{
+			task.By(onCharge).Formerly(formerly...),
+			flow.By(func(w *workflow.Run, _ int) (int, error) {
+				n, _ := number.Next(w).Wait()
+				return workflow.Do(w, task, n).Wait()
+			}),
+		}
+	}
+	tell(t, 1, readsOne, func(t *testing.T, s story) {
+		s.start("a", 0)
+		backup := s.Backup()
+		s.deploy(s.Nodes(), release("bill")...)
+		s.signal("a", 7)
+		s.wantResult("a", 7, nil)
+		s.Restore(backup)
+		s.deploy(s.Nodes(), release("charge", "bill")...)
+		s.signal("a", 7)
+		s.wantResult("a", 7, nil)
+		if before, after := <-ids, <-ids; before != after {
+			t.Errorf("the task has run as %s and as %s", before, after)
+		}
 	})
 }

@@ -13,9 +13,10 @@ type order struct {
 	others    [][]uint32 // the digests of further replays, once they are needed
 }
 
-// Encoding arguments again costs time. Until some have differed, a replay does it only at both ends of the journal.
+// Encoding arguments again costs time. Until some have differed, a replay does it only for the first 64 KiB of them,
+// and for the latest steps.
 const (
-	sampledSteps    = 8 // at each end
+	latestSteps     = 8
 	maxSampledBytes = 64 << 10
 	maxOrderBytes   = 1 << 20
 )
@@ -25,10 +26,10 @@ func (w *Run) samples(s *step) bool {
 	switch later := len(w.steps) - 1 - s.index; {
 	case later == 0:
 		return true
-	case len(w.header.Course.Unordered) > 0:
+	case later < latestSteps, len(w.header.Course.Unordered) > 0:
 		return w.order.bytes <= maxOrderBytes
 	default:
-		return min(s.index, later) < sampledSteps && w.order.bytes <= maxSampledBytes
+		return s.kind != timerStep && w.order.bytes <= maxSampledBytes
 	}
 }
 
@@ -43,18 +44,18 @@ func (w *Run) noteArguments(s *step, encoded []byte) uint32 {
 }
 
 // checkOrder checks an old step that has got other arguments. A timer has no outcome that could go astray.
-func (w *Run) checkOrder(s *step, digest uint32) {
+func (w *Run) checkOrder(s *step, digest uint32, args arguments) {
 	if w.mode >= dry || s.kind == timerStep {
 		return
 	}
 	unordered, examined := w.header.Course.Unordered[s.name]
 	if unordered || !examined {
 		put(&w.header.Course.Unordered, s.name, unordered)
-		if recurs(append([]uint32{s.digest}, w.variants(s)...)) {
+		if recurs(append([]uint32{s.digest}, w.variants(s)...)) && !args.vary() {
 			w.misfitOrder(s, "gets other arguments from one replay to the next")
 		}
 	}
-	w.checkNotMoved(s, digest)
+	w.checkNotMoved(s, digest, args)
 	if unordered {
 		w.notice(doubtfulRun, "order", "took %v with other arguments, when its steps had no fixed order: check what it has made of that outcome", s)
 	}
@@ -62,13 +63,16 @@ func (w *Run) checkOrder(s *step, digest uint32) {
 }
 
 // checkNotMoved checks a step whose arguments may belong to an earlier one.
-func (w *Run) checkNotMoved(s *step, digest uint32) {
+func (w *Run) checkNotMoved(s *step, digest uint32, args arguments) {
 	i := slices.IndexFunc(w.order.displaced, func(earlier *step) bool { return earlier.digest == digest && earlier.target == s.target })
 	if i < 0 {
 		return
 	}
 	// A release that sorts the map does not sort the journal.
 	if w.header.Course.Unordered[s.name] || len(w.variants(w.order.displaced[i])) > 1 {
+		if args.vary() {
+			return
+		}
 		w.misfitOrder(s, "has got the arguments of an earlier step")
 	}
 	w.notice(doubtfulRun, "order", "gives %v the arguments of an earlier step. If a release has added or moved a step without a Change, one runs twice and one never", s)

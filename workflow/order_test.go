@@ -1,12 +1,17 @@
 package workflow_test
 
 import (
+	"context"
+	"encoding/json"
 	"errors"
+	"maps"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
+	"github.com/ringcore/ringcore/typed"
 	"github.com/ringcore/ringcore/workflow"
 )
 
@@ -91,4 +96,57 @@ func TestArgumentsFromAClockHoldNoRun(t *testing.T) {
 			t.Errorf("warnings: %q", warnings)
 		}
 	})
+}
+
+func TestMapInTheMiddleOfTheJournalHoldsTheRun(t *testing.T) {
+	testenv.Long(t)
+	var payees unordered
+	fn := func(w *workflow.Run, _ int) (int, error) {
+		others := slices.Repeat([]int{4}, 10)
+		for _, n := range slices.Concat(others, payees.keys(), others) {
+			workflow.Do(w, double, n)
+		}
+		return readsOne(w, 0)
+	}
+	tell(t, 1, fn, func(_ *testing.T, s story) {
+		s.start("a", 0)
+		s.signal("a", 1)
+		s.awaitState("a", workflow.Held, "the order of a map")
+	})
+}
+
+// set writes its members in any order, as gob and protobuf do with the entries of a map.
+type set map[int]bool
+
+func (s set) MarshalJSON() ([]byte, error) { return json.Marshal(slices.Collect(maps.Keys(s))) }
+
+func (s *set) UnmarshalJSON(data []byte) error {
+	var members []int
+	err := json.Unmarshal(data, &members)
+	*s = set{}
+	for _, n := range members {
+		(*s)[n] = true
+	}
+	return err
+}
+
+func TestEncodingWithoutAFixedOrderHoldsNoRun(t *testing.T) {
+	testenv.Long(t)
+	count := typed.Task[set, int]{Service: "flows", Name: "count"}
+	onCount := func(_ context.Context, _ typed.Run, s set) (int, error) { return len(s), nil }
+	fn := func(w *workflow.Run, _ int) (sum int, _ error) {
+		for range 10 {
+			n, _ := workflow.Do(w, count, set{1: true, 2: true, 3: true, 4: true, 5: true}).Wait()
+			sum += n
+		}
+		return sum, nil
+	}
+	tell(t, 1, fn, func(t *testing.T, s story) {
+		s.start("a", 0)
+		s.awaitState("a", workflow.Completed, "")
+		s.wantResult("a", 50, nil)
+		if warnings := s.Warnings(); len(warnings) > 0 {
+			t.Errorf("warnings: %q", warnings)
+		}
+	}, count.By(onCount))
 }

@@ -124,7 +124,7 @@ func (w *Run) take(to target, args arguments, begin func(*step) error) *step {
 		encoded := args.encode()
 		s.digest = digestOf(to, encoded)
 		s.argsSize = len(encoded)
-		w.checkNotMoved(s, s.digest)
+		w.checkNotMoved(s, s.digest, args)
 		w.spend(encoded, s)
 		err = begin(s)
 	})

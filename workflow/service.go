@@ -21,6 +21,7 @@ type definition struct {
 	overdue  time.Duration
 	call     func(w *Run, args json.RawMessage) (json.RawMessage, error)
 	sameArgs func(a, b json.RawMessage) bool
+	unread   func(args json.RawMessage) []string
 	methods  func(*service) typed.Methods
 }
 

@@ -17,7 +17,8 @@ func Do[A, R any](w *Run, task typed.Task[A, R], args A) *Future[R] {
 			return w.service.unregistered("task")
 		}
 		tag := w.header.tag(s)
-		return task.Named(tag).WithID(w.idOf(s)).Ask(w.tx, args, answerTaker[R](w, task.Codec), tag)
+		id := w.idOf(s, task.FirstName(w.service.methods))
+		return task.Named(tag).WithID(id).Ask(w.tx, args, answerTaker[R](w, task.Codec), tag)
 	})
 	return newFuture[R](w, s, answersOf(task.Codec))
 }
@@ -74,7 +75,7 @@ func Child[A, R any](w *Run, child Workflow[A, R], key string, args A) *Future[R
 		default:
 			start := childStart{Workflow: child.Name, Args: storable(w, args, nil), Caller: w.Caller(), Parent: w.asParent(s)}
 			if w.tx.Capability(journalCapability) > 0 { // release 4 would warn of an unknown argument
-				start.Seed = w.idOf(s)
+				start.Seed = w.idOf(s, s.name)
 			}
 			return childCommand(child.Service).Send(w.tx, key, start)
 		}

@@ -146,6 +146,7 @@ func (t *turn) restart(o origin, args json.RawMessage) {
 	t.header.Changes = nil
 	t.header.Waiting = nil
 	t.beginCourse(derive(t.header.Course.Seed, "restart"))
+	t.header.Course.Carried = t.service.workflows[o.Workflow].unread(args)
 	if t.header.CanceledAt != nil { // one that no wait has returned yet is for the next call
 		t.header.Canceled = 0
 		t.header.CanceledAt = nil

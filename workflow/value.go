@@ -1,9 +1,10 @@
 package workflow
 
 import (
+	"bytes"
 	"encoding/json"
-	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/ringcore/ringcore"
@@ -51,6 +52,30 @@ func (a arguments) encode() []byte {
 	return a()
 }
 
+// encodings is how often the same arguments are encoded to see whether that varies; compare replays.
+const encodings = 4 * replays
+
+// vary reports whether the same value has several encodings. gob, protobuf and some marshalers write a map in any order,
+// which is no fault of the function.
+func (a arguments) vary() bool {
+	first := a.encode()
+	return a.anyEncoding(func(b []byte) bool { return !bytes.Equal(b, first) })
+}
+
+// canBeThoseOf reports whether some encoding has the digest of s.
+func (a arguments) canBeThoseOf(s *step) bool {
+	return a.anyEncoding(func(b []byte) bool { return digestOf(s.target, b) == s.digest })
+}
+
+func (a arguments) anyEncoding(fits func([]byte) bool) bool {
+	for range encodings {
+		if fits(a.encode()) {
+			return true
+		}
+	}
+	return false
+}
+
 // read returns the stored value or the error of a step that is done.
 func (w *Run) read(s *step) ([]byte, error) {
 	value := s.outcome(w.tx)
@@ -62,10 +87,10 @@ func (w *Run) read(s *step) ([]byte, error) {
 	switch problem := s.problem(w.tx); {
 	case problem == nil:
 		return value, nil
-	case problem.Declared, s.format() == format1: // a replay must decide as release 4 has
+	case s.format() == format1: // a replay must decide as release 4 has
 		return nil, problem
 	default:
-		return nil, stepError{problem}
+		return nil, problem.MatchingText()
 	}
 }
 
@@ -79,9 +104,9 @@ func resultOf[R any](w *Run, s *step, codec typed.Codec) (R, error) {
 	return mustDecode[R](w, codec, value, s), nil
 }
 
-// mustDecode holds the run if the stored value of what is no T.
-func mustDecode[T any](w *Run, codec typed.Codec, stored []byte, what any) T {
-	v, unread, err := decode[T](codec, stored)
+// mustDecode holds the run if the stored value of what is no T. obsolete is as in decode.
+func mustDecode[T any](w *Run, codec typed.Codec, stored []byte, what any, obsolete ...string) T {
+	v, unread, err := decode[T](codec, stored, obsolete...)
 	w.warnOfUnread(what, unread)
 	if err != nil {
 		w.misfit("%v: %v", what, err)
@@ -89,15 +114,19 @@ func mustDecode[T any](w *Run, codec typed.Codec, stored []byte, what any) T {
 	return v
 }
 
+// maxUnreadFields is where typed.Decode ends its list.
+const maxUnreadFields = 8
+
 // decode reads a stored value, and lists its fields that T lacks. It fails if one of those may have been renamed, since
-// the code would then take zero for its value.
-func decode[T any](codec typed.Codec, stored []byte) (v T, unread []string, err error) {
+// the code would then take zero for its value. The run has done without the obsolete fields before, so they do not count.
+func decode[T any](codec typed.Codec, stored []byte, obsolete ...string) (v T, unread []string, err error) {
 	v, unread, err = typed.Decode[T](codec, stored)
 	if err != nil {
 		return v, nil, fmt.Errorf("the stored value is no %T: %w", v, err)
 	}
-	if len(unread) == 0 {
-		return v, nil, nil
+	inUse := func(field string) bool { return !slices.Contains(obsolete, field) }
+	if len(unread) < maxUnreadFields && !slices.ContainsFunc(unread, inUse) {
+		return v, unread, nil
 	}
 	if field := unfilledField(v, stored); field != "" {
 		err = fmt.Errorf("the stored value has %s, which a %T lacks, and nothing for its field %s: keep the old field, or its name in a json tag",
@@ -117,21 +146,4 @@ func warnOfUnread(tx *ringcore.Tx, workflow string, what any, fields []string) {
 		text := fmt.Sprintf("a run of %s does not read %s, which is stored in %v: unless that field is obsolete, run a release that has it", workflow, field, what)
 		tx.Warn(ringcore.Warning{Kind: fieldUnread, Subject: workflow + " " + field, Text: text})
 	}
-}
-
-// stepError is the error of a step, if that is none of typed.NewError.
-type stepError struct{ problem *typed.Problem }
-
-func (e stepError) Error() string { return e.problem.Error() }
-
-func (e stepError) Unwrap() error { return e.problem }
-
-// Is matches an error without a code, such as io.EOF, by its text: only that outlasts a process. The text must be a whole
-// part of the detail, as wrapping with ": %w" and errors.Join leave it.
-func (e stepError) Is(target error) bool {
-	if _, coded := errors.AsType[*ringcore.Error](target); coded || typed.ProblemOf(target).Declared {
-		return false
-	}
-	parts := func(text string) string { return ": " + strings.ReplaceAll(text, "\n", ": ") + ": " }
-	return strings.Contains(parts(e.problem.Detail), parts(target.Error()))
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
+	"github.com/ringcore/ringcore/ringcoretest"
 	"github.com/ringcore/ringcore/typed"
 	"github.com/ringcore/ringcore/workflow"
 )
@@ -257,5 +258,62 @@ func TestDamagedTextIsReadAsRawJSON(t *testing.T) {
 		s.awaitState("task", workflow.Held, "json.RawMessage")
 		s.deploy(s.Nodes(), charging(nil, func(raw json.RawMessage) int { return len(raw) })...)
 		s.wantResult("task", len(`"\ufffd"`), nil)
+	})
+}
+
+func TestStepErrorIsAProblemInBothFormats(t *testing.T) {
+	testenv.Long(t)
+	fn := func(w *workflow.Run, _ int) (int, error) {
+		_, err := workflow.Local(w, "read", func() (none, error) { return none{}, io.EOF })
+		problem, ok := any(err).(*typed.Problem)
+		if !ok {
+			return 0, fmt.Errorf("the step's error is a %T", err)
+		}
+		_, storeErr := workflow.Local(w, "keep", func() (*typed.Problem, error) { return problem, nil })
+		if errors.Is(err, io.EOF) {
+			return 1, storeErr
+		}
+		return 0, storeErr
+	}
+	for level := range 2 {
+		cfg := config(flow.By(fn))
+		cfg.Hold = map[string]int{"workflow-journal": level}
+		ringcoretest.Simulate(t, 1, cfg, func(t *testing.T, c *ringcoretest.Cluster) {
+			s := story{c, t}
+			s.start("a", 0)
+			s.wantResult("a", level, nil) // the old format matches no error by its text
+		})
+	}
+}
+
+// renewing is a release of flow that takes a P, and restarts with next after each signal.
+func renewing[P any](next P) workflow.Part {
+	renew := workflow.Workflow[P, int]{Service: flow.Service, Name: flow.Name}
+	return renew.By(func(w *workflow.Run, _ P) (int, error) {
+		_ = number.Next(w).Err()
+		return renew.Restart(next)
+	})
+}
+
+func TestFieldThatRestartHasCarriedIsNoRenamedOne(t *testing.T) {
+	testenv.Long(t)
+	type (
+		first   struct{ Month, Coupon int }
+		removed struct{ Month int }
+		added   struct{ Month, Seats int }
+		renamed struct{ Month, Places int }
+	)
+	tell(t, 1, readsOne, func(t *testing.T, s story) {
+		s.deploy(s.Nodes(), renewing(first{}))
+		renew := workflow.Workflow[first, int]{Service: flow.Service, Name: flow.Name}
+		must(t, renew.Start(t.Context(), s.Node(0), "a", first{1, 5}))
+		for _, release := range []workflow.Part{renewing(removed{2}), renewing(added{3, 7})} {
+			s.deploy(s.Nodes(), release)
+			s.signal("a", 1)
+			s.awaitState("a", workflow.Running, "")
+		}
+		s.deploy(s.Nodes(), renewing(renamed{}))
+		s.signal("a", 1)
+		s.awaitState("a", workflow.Held, "Places")
 	})
 }

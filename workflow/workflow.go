@@ -132,9 +132,9 @@ func (*restart) Error() string { return "the run begins afresh" }
 
 // By says which function is the workflow. It must be deterministic: see the package's comment.
 func (f Workflow[A, R]) By(fn func(w *Run, args A) (R, error)) Part {
-	d := &definition{name: f.Name, keep: cmp.Or(f.Keep, defaultKeep), overdue: f.Overdue, sameArgs: sameJSON[A]}
+	d := &definition{name: f.Name, keep: cmp.Or(f.Keep, defaultKeep), overdue: f.Overdue, sameArgs: sameJSON[A], unread: unreadBy[A]}
 	d.call = func(w *Run, args json.RawMessage) (json.RawMessage, error) {
-		result, err := fn(w, mustDecode[A](w, nil, args, "the run's arguments"))
+		result, err := fn(w, mustDecode[A](w, nil, args, "the run's arguments", w.header.Course.Carried...))
 		if err != nil {
 			return nil, err
 		}
@@ -192,6 +192,12 @@ func onlyRunsOf[R any](workflow string, handler func(*ringcore.Tx, none) (R, err
 
 func noRun(tx *ringcore.Tx) error {
 	return ringcore.Errorf(ringcore.CodeNotFound, "there is no such run under the key %q: it was never started, or is no longer kept", tx.Key())
+}
+
+// unreadBy returns the fields of stored arguments that A lacks.
+func unreadBy[A any](args json.RawMessage) []string {
+	_, unread, _ := typed.Decode[A](nil, args) // an error holds the run at its next call
+	return unread
 }
 
 // sameJSON reports whether a and b are the same A, though releases with other fields may have written them.
