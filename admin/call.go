@@ -179,8 +179,12 @@ func readArgs(w http.ResponseWriter, r *http.Request) (b []byte, err error) {
 	case n == 0:
 		return nil, nil
 	case n > 0 && n <= 4<<10: // more must arrive before it gets memory
-		b = make([]byte, n)
+		b = make([]byte, n, n+1)
 		_, err = io.ReadFull(r.Body, b)
+		if err == nil && r.ProtoMajor == 1 {
+			// The connection is reused only after io.EOF, which a middleware's copy of the body reports in a read of its own.
+			_, _ = r.Body.Read(b[n : n+1])
+		}
 	default:
 		b, err = io.ReadAll(http.MaxBytesReader(w, r.Body, request.MaxArgs))
 	}

@@ -76,8 +76,8 @@ type publicDoor struct {
 }
 
 func (d *publicDoor) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if r.Body == nil || r.ProtoMajor == 2 && r.ContentLength == 0 {
-		r = withoutBody(r) // as with HTTP/1.1
+	if r.Body == nil || r.ContentLength == 0 {
+		r = withoutBody(r) // a middleware may have wrapped http.NoBody
 	}
 	d.next.ServeHTTP(w, r)
 }

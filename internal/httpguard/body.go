@@ -38,10 +38,16 @@ type upload struct {
 }
 
 func (u *upload) begin(r *http.Request) {
-	u.complete.Store(r.Body == nil || r.Body == http.NoBody || r.ProtoMajor == 2 && r.ContentLength == 0)
+	u.complete.Store(!hasBody(r))
 	u.withheld.Store(r.Header.Get("Expect") != "")
 	u.uncharged.Store(keptBody)
 	u.patience = bodyPatience
+}
+
+// hasBody goes by the length, since HTTP/2 and middleware give each request a Body. Only in a request that no server has
+// read can a length of 0 mean that it is unknown.
+func hasBody(r *http.Request) bool {
+	return r.Body != nil && r.Body != http.NoBody && (r.ContentLength != 0 || r.RequestURI == "")
 }
 
 // ChargesBody says that the handler of r bounds the memory of the body itself.

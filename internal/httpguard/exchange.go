@@ -3,6 +3,7 @@ package httpguard
 import (
 	"io"
 	"net/http"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -33,6 +34,7 @@ type exchange struct {
 	upload   upload
 	duplex   atomic.Bool // the handler has called EnableFullDuplex
 	hijacked atomic.Bool
+	events   atomic.Bool // it counts among the event streams of conn
 
 	// Owned by whoever writes the response.
 	status     int       // 0 until the header is written
@@ -146,9 +148,16 @@ func (x *exchange) bodyLeft() bool { return x.r.ProtoMajor == 1 && !x.upload.com
 // decideReuse must precede the header of each response. If net/http reused a connection with a body left, it would take
 // that for the next request. And busy connections, which are never idle for long, must give way to those that wait.
 func (x *exchange) decideReuse() {
-	crowded := x.conn != nil && x.conn.listener.crowded.Load()
-	if x.bodyLeft() || crowded {
+	if x.bodyLeft() || x.conn.shouldGiveWay() {
 		x.w.Header().Set("Connection", "close")
+	}
+}
+
+// countEventStream precedes decideReuse for a response that may go on.
+func (x *exchange) countEventStream() {
+	if x.conn != nil && x.r.ProtoMajor == 2 && strings.HasPrefix(x.w.Header().Get("Content-Type"), "text/event-stream") {
+		x.events.Store(true)
+		x.conn.eventStreams.Add(1)
 	}
 }
 
@@ -191,11 +200,29 @@ func (x *exchange) linger() {
 
 // end leaves deadlines for what net/http still writes and discards. It also follows a panic.
 func (x *exchange) end() {
-	x.extendWriteDeadline()
+	if x.r.ProtoMajor == 2 {
+		x.clearOwnDeadlines()
+	} else {
+		x.extendWriteDeadline()
+	}
 	if x.bodyLeft() && !x.lingers {
 		_ = x.setDeadline(x.rc.SetReadDeadline, time.Now().Add(closeTime))
 	}
+	if x.events.Load() {
+		x.conn.eventStreams.Add(-1)
+	}
 	x.detach()
+}
+
+// clearOwnDeadlines is for HTTP/2, where finish leaves nothing that waits for the client's window. A deadline that was set
+// after the client has reset its stream is a timer that nobody stops, and keeps the unread body in memory.
+func (x *exchange) clearOwnDeadlines() {
+	if x.in.ownDeadline.Load() {
+		_ = x.setDeadline(x.rc.SetReadDeadline, time.Time{}) // both fail only where no deadline is pending
+	}
+	if x.out.ownDeadline.Load() {
+		_ = x.setDeadline(x.rc.SetWriteDeadline, time.Time{})
+	}
 }
 
 // detach frees what the request holds. It may be called again.

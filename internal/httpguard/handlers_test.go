@@ -17,10 +17,8 @@ import (
 // These tests are about handlers that work in a plain http.Server, and must work behind the guard.
 
 func (s *site) http2(body io.Reader) *http.Response {
-	transport := &http.Transport{DialContext: s.dial, Protocols: new(http.Protocols)}
-	transport.Protocols.SetUnencryptedHTTP2(true)
 	r, _ := http.NewRequestWithContext(s.t.Context(), "POST", "http://site/own", body)
-	res, err := transport.RoundTrip(r)
+	res, err := s.browser().Do(r)
 	if err != nil {
 		s.t.Fatal(err)
 	}

@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 	"net"
 	"net/http"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -26,15 +25,15 @@ func (g *Guard) Listen(srv *http.Server, ln net.Listener) net.Listener {
 		}
 		return context.WithValue(ctx, connKey{}, c)
 	}
-	closed := make(chan struct{})
+	open, stop := context.WithCancel(context.Background())
 	return &listener{
 		Listener:  ln,
 		guard:     g,
 		conns:     socket.NewLimiter(g.sizes.Connections),
 		longHeads: socket.NewLimiter(max(g.sizes.Memory/4/(headCopies*srv.MaxHeaderBytes), 1)),
 		hijacked:  openSockets{limit: g.sizes.Hijacked},
-		closed:    closed,
-		stop:      sync.OnceFunc(func() { close(closed) }),
+		open:      open,
+		stop:      stop,
 	}
 }
 
@@ -44,8 +43,8 @@ type listener struct {
 	conns     *socket.Limiter
 	longHeads *socket.Limiter
 	hijacked  openSockets
-	crowded   atomic.Bool // a new connection waits
-	closed    <-chan struct{}
+	crowded   atomic.Bool     // a new connection waits
+	open      context.Context // ends with Close
 	stop      func()
 }
 
@@ -55,7 +54,7 @@ func (l *listener) Accept() (net.Conn, error) {
 		return nil, err
 	}
 	c := &conn{Conn: accepted, listener: l}
-	c.slot = l.admit(l.conns, c, Connections, l.closed)
+	c.slot = l.admit(l.open, l.conns, c, Connections)
 	if c.slot == nil {
 		accepted.Close()
 		return nil, net.ErrClosed
@@ -63,8 +62,8 @@ func (l *listener) Accept() (net.Conn, error) {
 	return c, nil
 }
 
-// admit waits for a slot for c; nil if stop is closed first.
-func (l *listener) admit(among *socket.Limiter, c *conn, limit Limit, stop <-chan struct{}) *socket.Slot {
+// admit waits for a slot for c; nil if ctx ends first.
+func (l *listener) admit(ctx context.Context, among *socket.Limiter, c *conn, limit Limit) *socket.Slot {
 	evict := func() {
 		socket.Abort(c)
 		l.guard.Reached(limit, "peer", c.RemoteAddr())
@@ -72,12 +71,20 @@ func (l *listener) admit(among *socket.Limiter, c *conn, limit Limit, stop <-cha
 	if slot := among.Admit(socket.HandshakeGrace, evict); slot != nil {
 		return slot
 	}
-	l.guard.Reached(limit, "peer", c.RemoteAddr())
 	if limit == Connections {
 		l.crowded.Store(true)
 		defer l.crowded.Store(false)
 	}
-	return among.Wait(stop, socket.HandshakeGrace, evict)
+	for ctx.Err() == nil { // nothing else is accepted meanwhile, so only this wait can keep the limit in log and status
+		l.guard.Reached(limit, "peer", c.RemoteAddr())
+		round, cancel := context.WithTimeout(ctx, logEvery)
+		slot := among.Wait(round.Done(), socket.HandshakeGrace, evict)
+		cancel()
+		if slot != nil {
+			return slot
+		}
+	}
+	return nil
 }
 
 func (l *listener) Close() error {
@@ -95,6 +102,14 @@ type conn struct {
 	requests atomic.Int32 // under way
 	headRead atomic.Int64 // bytes, since it has had no request
 	longHead atomic.Pointer[socket.Slot]
+
+	eventStreams atomic.Int32 // of HTTP/2, under way
+}
+
+// shouldGiveWay reports whether c is to close after its requests, for a connection that waits. With an event stream it would
+// stay open, and its client would need a second place for the next request. c may be nil.
+func (c *conn) shouldGiveWay() bool {
+	return c != nil && c.listener.crowded.Load() && c.eventStreams.Load() == 0
 }
 
 func (c *conn) Read(b []byte) (int, error) {
@@ -104,7 +119,7 @@ func (c *conn) Read(b []byte) (int, error) {
 	if c.requests.Load() == 0 && c.headRead.Load() > shortHead && c.longHead.Load() == nil {
 		ctx, cancel := context.WithTimeout(context.Background(), closeTime)
 		defer cancel()
-		slot := c.listener.admit(c.listener.longHeads, c, Memory, ctx.Done())
+		slot := c.listener.admit(ctx, c.listener.longHeads, c, Memory)
 		if slot == nil {
 			socket.Abort(c)
 		}

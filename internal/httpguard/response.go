@@ -29,6 +29,7 @@ func (w response) begin(status int) {
 	if w.status == 0 {
 		w.status = status
 		w.closeAsked = w.r.Close || w.Header().Get("Connection") == "close"
+		w.countEventStream()
 		w.decideReuse()
 	}
 }
