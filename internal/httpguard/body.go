@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"os"
 	"runtime/metrics"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -31,7 +32,7 @@ type upload struct {
 	closed    atomic.Bool  // by the handler, or because the rest is discarded
 	uncharged atomic.Int64 // bytes that will still be charged to the Port
 
-	// Owned by the reader.
+	reading  sync.Mutex // guards the rest, and the credit of the direction in
 	patience time.Duration
 	buffer   readBuffer
 	err      error // ends all reads: after an error, net/http may report the end of a body that has not ended
@@ -75,6 +76,8 @@ func (b body) Read(p []byte) (n int, err error) {
 	if u.closed.Load() {
 		return 0, http.ErrBodyReadAfterClose
 	}
+	u.reading.Lock()
+	defer u.reading.Unlock()
 	if u.err != nil {
 		return 0, u.err
 	}
@@ -183,26 +186,41 @@ func (x *exchange) settleBody() {
 		if !x.in.ownDeadline.Load() {
 			_ = response{x}.SetReadDeadline(time.Time{}) // fails only when reads fail anyway
 		}
-	case x.closeAsked, x.r.ContentLength >= shortBody, x.r.Header.Get("Expect") != "": // net/http lets the handler read on
+	case x.closeAsked, !x.sendsShortBody(): // net/http lets the handler read on
 	default:
-		x.discardBody()
+		x.discardBody(&x.out)
 	}
 }
 
-// discardBody does what net/http would have done without decideReuse. Only after the end of the body does net/http watch
+// sendsShortBody reports whether the body comes unasked, and is not known to be long.
+func (x *exchange) sendsShortBody() bool {
+	return x.r.ContentLength < shortBody && x.r.Header.Get("Expect") == ""
+}
+
+// discardBody does what net/http would have done without the guard. Only after the end of the body does net/http watch
 // the connection, and end the request's context when the client has gone.
-func (x *exchange) discardBody() {
+func (x *exchange) discardBody(d *direction) {
 	x.upload.closed.Store(true)
 	x.setReadDeadline(time.Now().Add(bodyPatience))
-	_, _ = x.await(&x.out, func() (int, error) { return 0, x.r.Body.Close() }) // a failed read ends the context
+	_, _ = x.await(d, func() (int, error) { return 0, x.r.Body.Close() }) // a failed read ends the context
 	x.setReadDeadline(time.Time{})
 }
 
-// Close leaves a body of HTTP/1.1 to the end of the request: net/http would read its rest without a deadline.
+// Close discards a short body of HTTP/1.1, under the guard's limits. It leaves others to the end of the request.
 func (b body) Close() error {
-	b.upload.closed.Store(true)
-	if b.r.ProtoMajor == 1 {
+	u := &b.upload
+	u.closed.Store(true)
+	if b.r.ProtoMajor != 1 {
+		return b.r.Body.Close()
+	}
+	idle := u.reading.TryLock()
+	if !idle { // a proxy closes a body while it is being read
 		return nil
 	}
-	return b.r.Body.Close()
+	defer u.reading.Unlock()
+	goesOn := u.err == nil && u.patience > 0
+	if goesOn && b.conn != nil && b.sendsShortBody() && b.isServing() {
+		b.discardBody(&b.in)
+	}
+	return nil
 }

@@ -54,6 +54,8 @@ func (s *site) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		s.own(w, r)
 		return
 	case "/ignore":
+		return
+	case "/close":
 		r.Body.Close()
 		return
 	case "/panic":
@@ -160,6 +162,7 @@ func TestStalledConnectionsGiveWay(t *testing.T) {
 		"half a head": func(s *site) { s.begin("POST / HTTP/1.1\r\n") },
 		"no body":     func(s *site) { s.begin(post("/", 100)) },
 		"unread body": func(s *site) { s.begin(post("/ignore", 100)) },
+		"closed body": func(s *site) { s.begin(post("/close", 100)) },
 		"trickle":     func(s *site) { s.send(post("/", 1000), "x", 37*time.Millisecond, 1000) },
 		"no reader":   func(s *site) { s.begin(post("/download", 0)) },
 		"busy": func(s *site) {
@@ -212,6 +215,7 @@ func TestBodiesHaveDeadlines(t *testing.T) {
 		s.want(s.begin(post("/", 100)), 400, 61*time.Second)
 		s.want(s.send(post("/", 100), "x", 7*time.Second, 100), 400, 61*time.Second)
 		s.wantReached("body_deadline")
+		s.want(s.begin(post("/close", 100)), 200, 61*time.Second)
 		s.want(s.send(post("/", 20*40000), strings.Repeat("x", 40000), 30*time.Second, 20), 200, time.Hour)
 		s.want(s.send(post("/patient", 1), "x", time.Hour, 1), 200, 2*time.Hour)
 	})
@@ -219,7 +223,7 @@ func TestBodiesHaveDeadlines(t *testing.T) {
 
 func TestConnectionIsReusedOnlyAfterAWholeBody(t *testing.T) {
 	next := post("/", 0)
-	for path, answers := range map[string]int{"/ignore": 1, "/duplex": 1, "/panic": 0} {
+	for path, answers := range map[string]int{"/ignore": 1, "/close": 1, "/duplex": 1, "/panic": 0} {
 		withSite(t, path[1:], oneConnection, func(t *testing.T, s *site) {
 			c := s.send(post(path, len(next)), next, 12*time.Second, 2)
 			c.SetReadDeadline(time.Now().Add(time.Minute))

@@ -40,6 +40,25 @@ func TestStatusWarnsForAsLongAsConnectionsWait(t *testing.T) {
 	})
 }
 
+func TestLongPollThatClosesItsBodyEndsWithItsClient(t *testing.T) {
+	withSite(t, "all", oneConnection, func(t *testing.T, s *site) {
+		s.own = func(_ http.ResponseWriter, r *http.Request) {
+			r.Body.Close()
+			select {
+			case <-r.Context().Done():
+			case <-t.Context().Done():
+			}
+		}
+		c := s.begin(post("/own", 2) + "{}")
+		time.Sleep(time.Hour)
+		if s.running.Load() != 1 {
+			t.Error("the poll has ended before its client")
+		}
+		c.Close()
+		s.want(s.begin(post("/", 0)), 200, time.Second)
+	})
+}
+
 func TestPageWithAStreamKeepsCallingInACrowd(t *testing.T) {
 	withSite(t, "all", oneConnection, func(t *testing.T, s *site) {
 		s.own = liveStream
