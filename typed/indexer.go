@@ -46,7 +46,7 @@ func (m Methods) indexers() (all []*indexer) {
 // checkTerms fails for a state that would keep an index from being filled.
 func (m Methods) checkTerms(key, state []byte) error {
 	for _, x := range m.indexers() {
-		if _, err := x.ledgerOf(key, state); err != nil {
+		if _, err := x.ledgerOf(key, present(state, true)); err != nil {
 			return err
 		}
 	}
@@ -92,12 +92,12 @@ func (m Methods) withIndexes() Methods {
 func indexing(indexers []*indexer, run func(*ringcore.Tx, []byte) ([]byte, error)) func(*ringcore.Tx, []byte) ([]byte, error) {
 	return func(tx *ringcore.Tx, args []byte) ([]byte, error) {
 		state := location{key: string(tx.Key())}
-		before, _ := state.load(tx)
+		before, existed := state.load(tx)
 		reply, err := run(tx, args)
 		if err != nil {
 			return nil, err
 		}
-		if after, _ := state.load(tx); bytes.Equal(before, after) {
+		if after, exists := state.load(tx); existed == exists && bytes.Equal(before, after) {
 			return reply, nil
 		}
 		for _, x := range indexers {
@@ -128,7 +128,7 @@ func (x *indexer) update(tx *ringcore.Tx, before []byte) error {
 	if tx.Bucket() != x.bucket {
 		return x.refusal("it is for the bucket %q, and the command has %.100q: give all of them the same Bucket", x.bucket, tx.Bucket())
 	}
-	state, _ := tx.Get(tx.Key())
+	state := present(tx.Get(tx.Key()))
 	wanted, err := x.ledgerOf(tx.Key(), state)
 	if err != nil {
 		return err
@@ -192,9 +192,17 @@ func (x *indexer) post(tx *ringcore.Tx, from, to index.Ledger, repair int) {
 	}
 }
 
-// ledgerOf returns the entries that a key should have. state is empty if it has none.
+// present returns nil only for a state that does not exist. A codec may write a value as no bytes, as protobuf does.
+func present(state []byte, exists bool) []byte {
+	if exists && state == nil {
+		return []byte{}
+	}
+	return state
+}
+
+// ledgerOf returns the entries that a key should have. state is nil if it has none.
 func (x *indexer) ledgerOf(key, state []byte) (_ index.Ledger, err error) {
-	if len(state) == 0 {
+	if state == nil {
 		return nil, nil
 	}
 	defer func() {
@@ -203,6 +211,9 @@ func (x *indexer) ledgerOf(key, state []byte) (_ index.Ledger, err error) {
 		}
 	}()
 	terms, err := x.terms(state)
+	if err != nil && len(state) == 0 { // an empty record that is no value of the codec
+		return nil, nil
+	}
 	if err != nil {
 		return nil, x.refusal("%v: declare it with the type of the service's state", err)
 	}
@@ -264,7 +275,7 @@ func (x *indexer) listOutdated(tx *ringcore.Tx, _ []byte, emit func(ringcore.Ite
 	}
 	tx.Ascend(nil, func(key []byte, r ringcore.Record) bool {
 		if !r.Deleted() {
-			err = emit(x.itemOf(tx, 1, key, r.Value))
+			err = emit(x.itemOf(tx, 1, key, present(r.Value, true)))
 		}
 		return err == nil
 	})

@@ -177,3 +177,34 @@ func TestIndexIsRepairedAfterTheLossOfAMajority(t *testing.T) {
 		s.wantIndexed("x", 1)
 	})
 }
+
+// bareMail is stored as its text alone, so its zero value has no bytes, like that of a protobuf message.
+type (
+	bareMail  struct{ Mail string }
+	bareCodec struct{}
+)
+
+func (bareMail) StoredAs() typed.Codec { return bareCodec{} }
+
+func (bareCodec) Marshal(v any) ([]byte, error) { return []byte(v.(bareMail).Mail), nil }
+
+func (bareCodec) Unmarshal(data []byte, v any) error {
+	v.(*bareMail).Mail = string(data)
+	return nil
+}
+
+func TestIndexListsAStateOfNoBytes(t *testing.T) {
+	index := typed.Index[bareMail](cardsByMail).By(func(m bareMail) []typed.Term { return []typed.Term{{Text: "to:" + m.Mail}} })
+	simulateRelease(t, 1, []ringcore.Service{cards[bareMail]()}, func(_ *testing.T, s *site) {
+		do(s, cardPut, "filled", "")
+		s.ok("call cards get filled")
+		s.deploy(cards[bareMail](index), s.Node(0))
+		s.wantIndexed("to:", 1)
+		do(s, cardPut, "new", "")
+		do(s, cardPut, "emptied", "x")
+		do(s, cardPut, "emptied", "")
+		s.ok("service purge cards filled --yes")
+		time.Sleep(2 * time.Second)
+		s.wantIndexed("to:", 2)
+	})
+}
