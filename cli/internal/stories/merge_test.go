@@ -120,6 +120,15 @@ func TestMergeSetsARunBackWhole(t *testing.T) {
 	})
 }
 
+func TestMergeDoesNotPassForAPromotion(t *testing.T) {
+	simulateRelease(t, 1, []ringcore.Service{purses()}, func(_ *testing.T, s *site) {
+		do(s, purseAdd, "ann", 5)
+		s.ok("backup URL")
+		s.ok("restore URL --merge")
+		s.exits(base.ExitRefused, "standby promote", "never been a standby")
+	})
+}
+
 // Whenever the restore meets the payments, each that the payer has made arrives once.
 func TestMergeUnderLoad(t *testing.T) {
 	simulateRelease(t, 3, []ringcore.Service{purses()}, func(t *testing.T, s *site) {

@@ -52,11 +52,18 @@ func checkPromoted(c *view.Cluster, s *admin.StandbyView) error {
 	switch {
 	case s.Rehearsal:
 		return wire.Errorf(wire.Refused, "not promoted: this cluster has rehearsed a promotion, and lacks all writes since: promote a standby, or restore the archive into a new cluster")
-	case s.Archive == nil && c.Meta.State().Standby == nil:
+	case s.Archive == nil && !hasHadARole(c.Meta.State()):
 		return wire.Errorf(wire.Refused, "not promoted: this cluster has never been a standby, and has imported nothing: "+
 			"check the endpoint; if its importer has just been started, run ringcore standby wait")
 	}
 	return nil
+}
+
+// hasHadARole reports whether the cluster has imported an archive, or was demoted. The restore of a backup also leaves
+// a Standby, which has only a Source.
+func hasHadARole(st *metadata.State) bool {
+	last := view.LastPromotion(st)
+	return last != nil && (last.Base != "" || last.Applied.Writer != "")
 }
 
 func refuseLoss(loss string) error {
