@@ -7,6 +7,7 @@ import (
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/services/jsoncodec"
+	"github.com/ringcore/ringcore/internal/services/question"
 )
 
 // withName is a method's name and encoded arguments as they travel.
@@ -28,7 +29,7 @@ func storingOfArguments[A any](c Codec, args any) storing {
 }
 
 // callBody is the body of a call that is sent now, to a method of a kind. It fails if the method would get other data.
-// Only a command also fails for an unexported field, of which the nodes have warned: the other kinds write nothing.
+// The nodes have warned of unexported fields. Only a command fails for a struct of nothing else: the other kinds write nothing.
 func callBody[A any](kind string, c Codec, name string, args A) ([]byte, error) {
 	var v any = args
 	values := storingOfArguments[A](c, v)
@@ -38,7 +39,7 @@ func callBody[A any](kind string, c Codec, name string, args A) ([]byte, error) 
 	}
 	tolerated := jsoncodec.Dropped
 	if kind == command {
-		tolerated = jsoncodec.Altered
+		tolerated = jsoncodec.Omitted
 	}
 	if loss := values.shape.VerifySent(values.codec, v, b); loss.Harm > tolerated {
 		return nil, unencodable(name, loss)
@@ -47,12 +48,16 @@ func callBody[A any](kind string, c Codec, name string, args A) ([]byte, error) 
 }
 
 // encode is the body of a call that is stored until it runs.
-func encode[A any](c Codec, name string, args A) ([]byte, error) { return encodeIn(nil, c, name, args) }
+func encode[A any](c Codec, name string, args A) ([]byte, error) {
+	return encodeIn(nil, c, name, args, nil)
+}
 
 // encodeIn is encode in a command. A failure is also a warning, since the handler may ignore it and commit.
-func encodeIn[A any](tx *ringcore.Tx, c Codec, name string, args A) ([]byte, error) {
+// head is that of the call's answer, or nil. An asker with an AnswerCodec, such as a workflow, sends only whole values.
+func encodeIn[A any](tx *ringcore.Tx, c Codec, name string, args A, head []byte) ([]byte, error) {
 	var v any = args
 	values := storingOfArguments[A](c, v)
+	values.strict = question.TakesAnyCodec(head)
 	b, err := values.exact(tx, v, jsoncodec.MaxStoredDepth)
 	if err != nil {
 		location{}.warn(tx, notStored, name, "a deferred call of "+name+" was refused: "+err.Error())

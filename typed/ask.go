@@ -26,7 +26,7 @@ func (c Command[A, R]) Ask(tx *ringcore.Tx, key string, args A, answered Taker[A
 	if err != nil {
 		return err
 	}
-	cmd, err := c.withOnce(encodeIn(tx, c.Codec, c.Name, args))
+	cmd, err := c.withOnce(encodeIn(tx, c.Codec, c.Name, args, head))
 	if err != nil {
 		return err
 	}
@@ -72,6 +72,24 @@ func (c Command[A, R]) takeAnswers(service, tag string) ([]byte, error) {
 
 func badQuestion(format string, args ...any) error {
 	return Permanent(ringcore.Errorf(ringcore.CodeBadRequest, format, args...))
+}
+
+// encodeAsked encodes the reply of a command that was asked. It goes without what may be a cache, unless the asker has
+// an AnswerCodec, as a workflow has: that gets the whole value, or learns what is missing.
+func encodeAsked[R any](tx *ringcore.Tx, c Codec, reply R) ([]byte, error) {
+	whole, lost := Encode(tx, c, reply, nil)
+	if lost == nil {
+		return whole, nil
+	}
+	values := storingOf[R](or(c))
+	remains, err := values.outcome(tx, reply)
+	switch {
+	case err != nil, !tx.Memo().AnyCodec:
+		return remains, err
+	case values.codec == nil:
+		return wrapDamaged(reply, lost)
+	}
+	return nil, lost
 }
 
 // replyAsJSON converts a reply from the codec of the command f, for an answer.

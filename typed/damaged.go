@@ -10,7 +10,7 @@ import (
 	"github.com/ringcore/ringcore/internal/services/jsoncodec"
 )
 
-// damaged stands in an answer for a task's result that would not read back as it was. The task has done its work, so
+// damaged stands in an answer for a result that would not read back as it was. The method has done its work, so
 // only a reader of the value fails. It is the Codec of its Remains.
 type damaged struct {
 	JSON    `json:"-"`
@@ -58,5 +58,5 @@ func (d *damaged) Unmarshal(remains []byte, v any) error {
 	if err == nil && mended && bytes.Equal(again, remains) {
 		return nil
 	}
-	return fmt.Errorf(`the task has run, but a part of its result is lost (%s). To go on without that part, tag its field json:"-", or read the result as a json.RawMessage`, d.Why)
+	return fmt.Errorf(`the command or task has run, but a part of its result is lost (%s). To go on without that part, tag its field json:"-", or read the result as a json.RawMessage`, d.Why)
 }

@@ -2,6 +2,7 @@ package typed
 
 import (
 	"fmt"
+	"reflect"
 	"slices"
 
 	"github.com/ringcore/ringcore"
@@ -39,5 +40,46 @@ func (f *Method) doubts() (all []jsoncodec.Doubt) {
 			all = append(all, t.misfit()...)
 		}
 	}
+	for _, t := range []*storing{f.state, f.entries} {
+		if t != nil {
+			all = append(all, nestedVersions(t.shape.Type(), t.shape.Type(), make(map[reflect.Type]bool))...)
+		}
+	}
 	return all
+}
+
+// nestedVersions doubts the [Versioned] types inside t. Only a whole value has a version, so their upgrades never run.
+// The upgrades of root, the stored type, see all of a tree of that type.
+func nestedVersions(root, t reflect.Type, seen map[reflect.Type]bool) (all []jsoncodec.Doubt) {
+	if seen[t] {
+		return nil
+	}
+	seen[t] = true
+	visit := func(subject string, part reflect.Type, inherited bool) {
+		if !inherited && part != root && part != reflect.PointerTo(root) && hasVersions(part) {
+			why := fmt.Sprintf("has a %v, whose upgrades run only if it is a whole state or entry: "+
+				"use a type without StoredAs here, and upgrade the value around it", part)
+			all = append(all, jsoncodec.Doubt{Subject: subject, Why: why})
+		}
+		all = append(all, nestedVersions(root, part, seen)...)
+	}
+	switch t.Kind() {
+	case reflect.Pointer:
+		return nestedVersions(root, t.Elem(), seen)
+	case reflect.Array, reflect.Map, reflect.Slice:
+		visit(t.String(), t.Elem(), false)
+	case reflect.Struct:
+		for f := range t.Fields() {
+			if (f.IsExported() || f.Anonymous) && f.Tag.Get("json") != "-" {
+				visit(t.String()+"."+f.Name, f.Type, f.Anonymous && hasVersions(t))
+			}
+		}
+	}
+	return all
+}
+
+// hasVersions reports whether t is stored in a version after the first.
+func hasVersions(t reflect.Type) bool {
+	defer func() { _ = recover() }() // its StoredAs may be that of an embedded nil pointer
+	return storing{codec: storedAs(t)}.version() > 1
 }

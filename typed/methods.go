@@ -183,7 +183,7 @@ func by[A, R any](c Codec, fn func(*ringcore.Tx, A) (R, error)) func(*ringcore.T
 		}
 		warnOfCopies(tx)
 		if tx != nil && tx.Memo().Asked { // the answer is stored
-			return Encode(tx, c, reply, nil)
+			return encodeAsked(tx, c, reply)
 		}
 		return replies.reply(tx, reply)
 	}

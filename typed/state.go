@@ -12,10 +12,10 @@ import (
 //
 // The state is the record under tx.Key(), as [Records] read and write it. Another handler may call the result. If
 // that is an Update too, both work on the same S. If fn puts another value under the key, that stays; if it changes the
-// state as well, the command fails.
+// state as well, the command fails, unless fn has read that value again: then the state is stored, with a warning.
 //
-// The command also fails if the state would not read back as it is, as when a field is set that is not exported. See
-// docs/services/rules.md#values.
+// The command also fails if the state would not read back as it is. An unexported field beside exported ones is
+// left out, with a warning. See docs/services/rules.md#values.
 func Update[S, A, R any](fn func(tx *ringcore.Tx, state *S, args A) (R, error)) func(*ringcore.Tx, A) (R, error) {
 	return withState(func(tx *ringcore.Tx, args A) (reply R, err error) {
 		if tx == askingForState {

@@ -125,6 +125,8 @@ func (t Task[A, R]) answer(head []byte, result R) ([]byte, error) {
 	}
 	if err != nil && question.TakesAnyCodec(head) {
 		value, err = wrapDamaged(result, err)
+	} else if err != nil && t.Codec == nil { // it may only lack a cache
+		value, err = storingOf[R](JSON{}).outcome(nil, result)
 	}
 	if err != nil {
 		return nil, Permanent(ringcore.Errorf(wire.ServiceError, "the task has run, but its result cannot travel as JSON in an answer: %v", err))
@@ -178,7 +180,7 @@ func (t Task[A, R]) start(tx *ringcore.Tx, args A, head []byte) error {
 	if t.named && (t.cancelName == "" || len(t.cancelName) > maxTaskName) {
 		return Permanent(ringcore.Errorf(ringcore.CodeBadRequest, "the task %s is Named with %d bytes: give it a name of 1 to %d", t.Name, len(t.cancelName), maxTaskName))
 	}
-	body, err := own(tx, t.Service, t.Codec, t.Name, args)
+	body, err := own(tx, t.Service, t.Codec, t.Name, args, head)
 	if err != nil {
 		return err
 	}

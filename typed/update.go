@@ -57,7 +57,7 @@ func update[S any](tx *ringcore.Tx, change func(*S) error) error {
 	}
 	memo.open = nil // the write that follows is this Update's own
 	if o.standing != current {
-		return o.abandon(tx)
+		return o.reconcile(tx)
 	}
 	return o.store(tx)
 }
@@ -101,13 +101,18 @@ func (o *opened[S]) store(tx *ringcore.Tx) error {
 	return tx.Err()
 }
 
-// abandon gives up the state, because the handler has written the record itself. It does not let a change vanish silently.
-func (o *opened[S]) abandon(tx *ringcore.Tx) error {
+// reconcile chooses between the state and the record, which the handler has written itself. No change vanishes silently.
+func (o *opened[S]) reconcile(tx *ringcore.Tx) error {
 	record, exists := tx.Get(tx.Key())
 	switch {
 	case o.equals(o.base):
 	case exists && o.equals(record):
 		o.warnIfForked(tx)
+	case o.standing == replaced && o.reread: // it cannot be seen whether the handler has assigned what it read
+		location{}.warn(tx, notStored, o.values.shape.Type().String(), fmt.Sprintf("the handler has put its record and read it again, and the "+
+			"changed %T of its Update replaces that. Unless it was loaded into the state, the put is lost: change only the state", o.state))
+		o.base = record
+		return o.store(tx)
 	case o.standing == replaced:
 		return Permanent(ringcore.Errorf(wire.ServiceError, "the handler has changed the %T of its Update, and has also put another value "+
 			"under its key, so one of the two would be lost: change only the state, or call another Update", o.state))
@@ -178,7 +183,7 @@ func updateInside[S any](tx *ringcore.Tx, outer anyOpened, change func(*S) error
 		return Permanent(ringcore.Errorf(wire.ServiceError, "an Update of a %T calls one of a %T, and a key has one state: give both the same type", state, (*S)(nil)))
 	}
 	if o.standing != current {
-		if err := o.abandon(tx); err != nil {
+		if err := o.reconcile(tx); err != nil {
 			return err
 		}
 		if err := o.load(tx); err != nil {

@@ -18,14 +18,18 @@ import (
 //	an outcome, a deferred call's value   storing.exact    the write fails
 //	a caller's arguments                  callBody         the call is not sent
 //	a reply, an item                      storing.reply    status warns
+//
+// An unexported field beside encoded ones may be a cache. Its loss is only a warning, unless the storing is strict.
 
 // Encode returns v in the codec c, which is JSON if nil. It is for packages that store an author's values inside their
-// own, as package workflow does. Like [Update], it fails if v would not read back as it is.
+// own, as package workflow does. It fails if v would not read back as it is, also for an unexported field of which
+// [Update] only warns.
 //
 // replaces is the encoded value from which v was derived, or nil. The fields in it that T lacks are carried over.
 // tx takes the warnings, and may be nil.
 func Encode[T any](tx *ringcore.Tx, c Codec, v T, replaces []byte) ([]byte, error) {
 	values := storingOf[T](or(c))
+	values.strict = true
 	b, err := values.exact(tx, v, jsoncodec.MaxDepth)
 	if err != nil {
 		return nil, err
@@ -56,14 +60,21 @@ func Decode[T any](c Codec, data []byte) (v T, unread []string, err error) {
 // encodeAs is Encode for a value of the type t, which replaces none.
 func encodeAs(t reflect.Type, c Codec, v any) ([]byte, error) {
 	values := newStoring(jsoncodec.ShapeFor(t), or(c))
-	b, err := values.exact(nil, v, jsoncodec.MaxDepth)
-	return jsoncodec.Shorten(values.codec, b), err
+	values.strict = true
+	return values.outcome(nil, v)
+}
+
+// outcome encodes the value of an answer. tx may be nil.
+func (s storing) outcome(tx *ringcore.Tx, v any) ([]byte, error) {
+	b, err := s.exact(tx, v, jsoncodec.MaxDepth)
+	return jsoncodec.Shorten(s.codec, b), err
 }
 
 // storing reads and writes the values of one type in one codec.
 type storing struct {
-	shape *jsoncodec.Shape
-	codec jsoncodec.Codec // nil for JSON
+	shape  *jsoncodec.Shape
+	codec  jsoncodec.Codec // nil for JSON
+	strict bool            // it refuses to leave out what may be a cache
 }
 
 // storingOf returns the storing of T. If c is nil, a [Stored] T chooses the codec.
@@ -149,11 +160,12 @@ func (s storing) checkDepth(tx *ringcore.Tx, at location, next []byte) error {
 	return jsoncodec.CheckDepth(s.codec, next, max(jsoncodec.MaxStoredDepth, document.Depth(text)))
 }
 
-// verify fails if b, the encoding of v, has lost data. It warns if v only reads back in another form.
+// verify fails if b, the encoding of v, has lost data. It warns if v only reads back in another form, or
+// without what may be a cache.
 func (s storing) verify(tx *ringcore.Tx, at location, v any, b []byte) error {
-	switch loss := s.shape.Verify(s.codec, v, b); loss.Harm {
-	case jsoncodec.Intact:
-	case jsoncodec.Altered:
+	switch loss := s.shape.Verify(s.codec, v, b); {
+	case loss.Harm == jsoncodec.Intact:
+	case loss.Harm == jsoncodec.Altered, loss.Harm == jsoncodec.Omitted && !s.strict:
 		s.warnOfChange(tx, at, "stored", loss)
 	default:
 		return s.refusal(loss)

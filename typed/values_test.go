@@ -118,6 +118,8 @@ func TestWriteThatWouldLoseDataFails(t *testing.T) {
 		want  string
 	}{
 		"unexported":           {storing(purse{5}), "cents is not exported"},
+		"after a cache":        {storing(struct{ cache, Purse purse }{purse{1}, purse{5}}), "Purse.cents"},
+		"only embedded":        {storing(struct{ purse }{purse{5}}), "cents"},
 		"error":                {storing(attempt{io.EOF}), "attempt.Err"},
 		"error in an any":      {storing[any](io.EOF), "is not exported"},
 		"number in an any":     {storing[any](int64(1<<53 + 1)), "rounded"},
@@ -132,9 +134,8 @@ func TestWriteThatWouldLoseDataFails(t *testing.T) {
 		"depth":                {storing(nested(1101)), "nested 1101 deep"},
 		"entry":                {func(tx *ringcore.Tx) error { return typed.Map[purse]{Name: "m"}.Put(tx, "e", purse{5}) }, "cents"},
 		"message":              {func(tx *ringcore.Tx) error { return plant.Send(tx, "bob", "\xfe") }, "not UTF-8"},
-		"gob, error ignored": {func(tx *ringcore.Tx) error {
-			type mixed struct{ Euros, cents int }
-			_ = typed.Records[mixed]{Codec: gobs{}}.Put(tx, tx.Key(), mixed{1, 5})
+		"error ignored": {func(tx *ringcore.Tx) error {
+			_ = typed.Records[purse]{}.Put(tx, tx.Key(), purse{5})
 			return nil
 		}, "cents"},
 	} {

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"sync"
 	"unicode/utf8"
+
+	"github.com/ringcore/ringcore/internal/platform/document"
 )
 
 // format is what a codec has turned out to write.
@@ -39,6 +41,8 @@ type comparer struct {
 	trust    trust            // in the part that is being compared
 	followed map[address]bool // nil outside comparePaired
 	worst    Loss
+
+	besideKept bool // the part is an unexported embedded struct, in one that keeps some field
 }
 
 func (c *comparer) note(harm Harm, why string) {
@@ -145,14 +149,21 @@ func (c *comparer) compareFields(t *traits, written, read reflect.Value) {
 	if t.saysZero && read.IsZero() && saysZero(written) { // as omitzero asks
 		return
 	}
+	outer := c.besideKept
+	defer func() { c.besideKept = outer }()
+	keepsSome := t.keepsSome || outer
 	for _, f := range t.fields {
+		c.besideKept = keepsSome && !f.exported
 		before, after := written.Field(f.index), read.Field(f.index)
 		c.enter(f.step)
 		switch {
 		case f.skippable && c.ownCodec:
 		case f.exported, f.promoted && c.format != gobFormat:
 			c.compare(before, after)
-		case isEmpty(after) && !isEmpty(before):
+		case isEmpty(before) || !isEmpty(after):
+		case keepsSome && !f.encodes:
+			c.note(Omitted, whyUnexported)
+		default:
 			c.note(Dropped, whyUnexported)
 		}
 		c.leave()
@@ -292,6 +303,7 @@ type traits struct {
 	decodes     [otherFormat + 1]bool // it has a decoder of its own for the format
 	onlyDecodes bool                  // it has an unmarshaler, and encoding/json writes its fields
 	saysZero    bool                  // it has a method IsZero that speaks for all its fields
+	keepsSome   bool                  // it is a struct with a field that is encoded
 	showsParts  bool
 	trust       trust
 	fields      []dataField
@@ -303,6 +315,7 @@ type dataField struct {
 	step      string // in a path
 	exported  bool
 	promoted  bool // it is an embedded struct
+	encodes   bool // and has exported fields or a marshaler, so it is no cache
 	skippable bool // JSON writes it, and an author's codec may not
 }
 
@@ -344,7 +357,11 @@ func newTraits(t reflect.Type) *traits {
 		}
 		promoted := f.Anonymous && target.Kind() == reflect.Struct
 		result.saysZero = result.saysZero && !promoted
-		result.fields = append(result.fields, dataField{index: f.Index[0], step: "." + f.Name, exported: f.IsExported(), promoted: promoted, skippable: skippable})
+		encodes := promoted && (len(document.Fields(target)) > 0 || marshals(reflect.PointerTo(target)))
+		result.keepsSome = result.keepsSome || f.IsExported() || encodes
+		result.fields = append(result.fields, dataField{
+			index: f.Index[0], step: "." + f.Name, exported: f.IsExported(), promoted: promoted, encodes: encodes, skippable: skippable,
+		})
 	}
 	return result
 }

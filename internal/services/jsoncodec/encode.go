@@ -25,7 +25,8 @@ type Harm uint8
 const (
 	Intact     Harm = iota
 	Altered         // it has another form, as an int in an any has
-	Dropped         // a field is missing that the codec never writes
+	Omitted         // an unexported field is missing beside others that are kept, so it may be a cache
+	Dropped         // an unexported field is missing that is no cache, as in a struct that keeps nothing
 	Changed         // it has other data
 	Unreadable      // it does not decode
 )
@@ -70,6 +71,9 @@ func (s *Shape) VerifySent(c Codec, v any, data []byte) Loss {
 	return Loss{}
 }
 
+// Lossy reports whether the type alone is a reason to verify its values.
+func (s *Shape) Lossy() bool { return s.asJSON.lossy || s.asOther.lossy }
+
 func (s *Shape) mayChange(c Codec, data []byte) bool {
 	switch {
 	case bytes.Contains(data, replaced):
@@ -77,7 +81,7 @@ func (s *Shape) mayChange(c Codec, data []byte) bool {
 	case isJSON(c):
 		return s.asJSON.lossy
 	case beginsCompound(data): // an author's codec that writes JSON
-		return s.asJSON.lossy || s.asOther.lossy
+		return s.Lossy()
 	}
 	return s.asOther.lossy
 }
