@@ -42,6 +42,8 @@ type diskStore struct {
 	use        fileUse
 	generation uint64 // rises when a memtable is rotated or flushed; scans and digests then retry, and reads are not cached
 
+	tombstonesScanned atomic.Int64 // in the file, since its last rewrite
+
 	file storeFile
 	copy *fileCopy // nil unless the store is Mirrored
 

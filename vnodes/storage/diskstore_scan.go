@@ -82,6 +82,7 @@ func (s *diskStore) fillFrom(c *chunk, from []byte, newer memtable.Excerpt) erro
 	if err != nil {
 		return err
 	}
+	s.tombstonesScanned.Add(m.tombstones)
 	m.rest()
 	c.unflushed = len(newer.Items) - len(m.newer.Items)
 	return m.err
@@ -93,6 +94,8 @@ type chunkMerge struct {
 	newer memtable.Excerpt
 	full  bool // c takes no more
 	err   error
+
+	tombstones int64 // taken from the file
 }
 
 // older takes the next record of the file; false if that ends the chunk.
@@ -113,7 +116,7 @@ func (m *chunkMerge) older(key, stored []byte) bool {
 		m.end()
 		return false
 	}
-	return m.take(key, stored)
+	return m.take(key, stored, true)
 }
 
 // rest takes the memtable records after the file's last key.
@@ -129,14 +132,17 @@ func (m *chunkMerge) rest() {
 func (m *chunkMerge) takeNewer() bool {
 	k := m.newer.Items[0]
 	m.newer.Items = m.newer.Items[1:]
-	return m.take(k.Key, k.Stored)
+	return m.take(k.Key, k.Stored, false)
 }
 
-func (m *chunkMerge) take(key, stored []byte) bool {
+func (m *chunkMerge) take(key, stored []byte, inFile bool) bool {
 	r, err := record.Parse(key, stored)
 	m.err = err
 	if err != nil {
 		return false
+	}
+	if inFile && r.Deleted() {
+		m.tombstones++
 	}
 	m.full = !m.c.add(key, &r)
 	return !m.full

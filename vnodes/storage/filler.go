@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/storage/internal/bolt"
@@ -171,6 +172,7 @@ func (f *filler) finishFile() (Store, error) {
 	}
 	s.use.size = fileSize(d.path(f.name))
 	s.use.rewritten = s.use.size
+	s.use.since = time.Now()
 	return d.adopt(s, b)
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math/rand/v2"
 	"os"
+	"time"
 
 	"github.com/ringcore/ringcore/vnodes/storage/internal/bolt"
 	"github.com/ringcore/ringcore/vnodes/storage/internal/record"
@@ -45,7 +46,9 @@ func (s *diskStore) runFlush(w *flushJob) error {
 		// Only a compaction failed. Keep serving the intact records, and do not try again.
 		s.mu.Lock()
 		s.use.rewritten = s.use.size
+		s.use.since = time.Now()
 		s.use.watermark = w.watermark
+		s.tombstonesScanned.Store(0)
 		s.disk.damaged(s, s.name, err)
 		s.mu.Unlock()
 		return err
@@ -82,7 +85,7 @@ func (s *diskStore) rotate() (*flushJob, error) {
 		s.since.Store(0)
 	}
 	w := &flushJob{t: s.immutable, state: s.state, watermark: watermark}
-	w.compact = s.use.needsCompaction(&s.state.digest, func() uint64 { return watermark })
+	w.compact = s.use.needsCompaction(&s.state.digest, s.tombstonesScanned.Load(), func() uint64 { return watermark })
 	if w.t != nil {
 		w.state.maxTime = w.t.maxTime
 		w.state.covered = w.t.Last() + 1
@@ -187,10 +190,6 @@ const (
 	rewritePages = 64
 	// A flush that touches over 1/rewriteShare of the pages rewrites the file.
 	rewriteShare = 4
-	// A file over rewriteWaste times the size of its data is compacted.
-	rewriteWaste = 2
-	// gcTombstones is the least number of tombstones that justifies compacting a file of over rewritePages.
-	gcTombstones = 1000
 	// recordOverhead is what a record costs in a file besides key and value.
 	recordOverhead = record.Header + bolt.ElementSize
 	// sampleKeys is the sample size of estimate.
@@ -200,35 +199,6 @@ const (
 // packedSize estimates the size of a file with these records after a rewrite.
 func packedSize(d *Digest) int64 {
 	return (d.Bytes + recordOverhead*d.Records) * 16 / bolt.Fill
-}
-
-// fileUse is the in-memory state for deciding when to compact a file.
-type fileUse struct {
-	size      int64
-	rewritten int64  // size after the last rewrite; 0 if there was none since the start
-	watermark uint64 // the tombstone watermark of the last rewrite
-	damaged   bool   // the file is damaged, and can be rewritten from its copy in memory
-}
-
-// needsCompaction reports whether a rewrite would free enough pages or tombstones.
-func (u *fileUse) needsCompaction(d *Digest, watermark func() uint64) bool {
-	if u.damaged || u.size > rewritePages*bolt.PageSize() && u.size > rewriteWaste*d.Bytes && u.size > 3*max(packedSize(d), u.rewritten)/2 {
-		return true
-	}
-	tombstones := d.Records - d.Live
-	small := packedSize(d) < rewritePages*bolt.PageSize()
-	return tombstones > d.Live/2 && (small || tombstones > gcTombstones) && watermark() > u.watermark
-}
-
-// needsCompaction reports whether the store's file is due for compaction.
-func (s *diskStore) needsCompaction() bool {
-	s.mu.RLock()
-	known := s.loaded && !s.closed
-	id := s.id
-	use := s.use
-	d := s.state.digest
-	s.mu.RUnlock()
-	return known && use.needsCompaction(&d, func() uint64 { return s.disk.watermark(id) })
 }
 
 // worthRewriting decides how w is written.

@@ -49,7 +49,8 @@ func (s *diskStore) replaceFile(path string, f *bolt.File, w *flushJob, state *f
 	old, err := s.file.replace(s, f)
 	size := fileSize(path)
 	s.copy = w.copy
-	s.install(w, state, fileUse{size: size, rewritten: size, watermark: w.watermark})
+	s.install(w, state, fileUse{size: size, rewritten: size, since: time.Now(), watermark: w.watermark})
+	s.tombstonesScanned.Store(0)
 	s.installMu.Unlock()
 	if old != nil {
 		err = errors.Join(err, old.Close())

@@ -10,6 +10,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/ringcore/ringcore/vnodes/storage/internal/bolt"
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
@@ -112,6 +113,7 @@ func (s *diskStore) load() error {
 	s.id = id
 	s.state = state
 	s.use.size = size
+	s.use.since = time.Now()
 	s.loaded = true
 	s.maxTime = max(s.maxTime, state.maxTime)
 	return nil

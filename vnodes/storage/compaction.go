@@ -1,0 +1,69 @@
+package storage
+
+import (
+	"time"
+
+	"github.com/ringcore/ringcore/vnodes/storage/internal/bolt"
+)
+
+// This file decides when a store's file is compacted: rewritten to free its unused pages and its tombstones.
+
+const (
+	// A file over rewriteWaste times the size of its data is compacted.
+	rewriteWaste = 2
+	// A file of over rewritePages needs gcTombstones to be compacted for their share alone.
+	gcTombstones = 1000
+	// A scan that reads a tombstone is charged as much as a rewrite of tombstoneCost bytes.
+	tombstoneCost = 32
+
+	// A sweep is a compaction for tombstones that are neither many nor often read. A file with sweepTombstones gets one
+	// at most each sweepEvery, and so seldom that its sweeps write no more than sweepRate bytes per second.
+	sweepTombstones = 32
+	sweepEvery      = 10 * time.Minute
+	sweepRate       = 8 << 10
+)
+
+// fileUse is the in-memory state for deciding when to compact a file.
+type fileUse struct {
+	size      int64
+	rewritten int64     // size after the last rewrite; 0 if there was none since the start
+	since     time.Time // of the last rewrite, or when the file was first opened
+	watermark uint64    // the tombstone watermark of the last rewrite
+	damaged   bool      // the file is damaged, and can be rewritten from its copy in memory
+}
+
+// needsCompaction reports whether the store's file is due for compaction.
+func (s *diskStore) needsCompaction() bool {
+	s.mu.RLock()
+	known := s.loaded && !s.closed
+	id := s.id
+	use := s.use
+	d := s.state.digest
+	s.mu.RUnlock()
+	return known && use.needsCompaction(&d, s.tombstonesScanned.Load(), func() uint64 { return s.disk.watermark(id) })
+}
+
+// needsCompaction reports whether a rewrite would free enough pages or tombstones.
+func (u *fileUse) needsCompaction(d *Digest, tombstonesScanned int64, watermark func() uint64) bool {
+	if u.damaged || u.wastesPages(d) {
+		return true
+	}
+	slowsScans := tombstonesScanned*tombstoneCost > max(u.size, rewritePages*bolt.PageSize())
+	worthCollecting := hasManyTombstones(d) || slowsScans || u.isSweepDue(d)
+	return worthCollecting && watermark() > u.watermark
+}
+
+func (u *fileUse) wastesPages(d *Digest) bool {
+	return u.size > rewritePages*bolt.PageSize() && u.size > rewriteWaste*d.Bytes && u.size > 3*max(packedSize(d), u.rewritten)/2
+}
+
+func hasManyTombstones(d *Digest) bool {
+	tombstones := d.Records - d.Live
+	small := packedSize(d) < rewritePages*bolt.PageSize()
+	return tombstones > d.Live/2 && (small || tombstones > gcTombstones)
+}
+
+func (u *fileUse) isSweepDue(d *Digest) bool {
+	pause := max(sweepEvery, time.Duration(u.size/sweepRate)*time.Second)
+	return d.Records-d.Live >= sweepTombstones && time.Since(u.since) > pause
+}
