@@ -1,10 +1,8 @@
 package workflow
 
 import (
-	"fmt"
 	"slices"
 
-	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/typed"
 )
 
@@ -73,25 +71,11 @@ func (w *Run) forgetUnaskedChanges() {
 // unaskedChange returns a change under which s was taken, and for which this code has not called Has; "" if there is none.
 func (w *Run) unaskedChange(s *step) string {
 	for _, name := range w.header.changesOf(s) {
-		if !slices.Contains(w.asked, name) {
+		_, placed := w.header.Course.ChangedFrom[name] // release 4 does not record where it has asked
+		asksLater := !placed && w.service.changes[name]
+		if !asksLater && !slices.Contains(w.asked, name) {
 			return name
 		}
 	}
 	return ""
-}
-
-// check is for "service check": it fails if this release would hold the key's run.
-func (s *service) check(tx *ringcore.Tx) error {
-	t := s.openRunning(tx)
-	if t == nil {
-		return tx.Err()
-	}
-	o, _, _ := origins.Get(tx, originKey)
-	w := t.newRun(o, loadSteps(tx))
-	w.mode = inspected
-	_, _ = w.execute() // a run may fail; what matters is whether it fits
-	if tx.Err() == nil && w.stopped == misfits {
-		return fmt.Errorf("its run of %s would be held: %s", o.Workflow, w.reason)
-	}
-	return tx.Err()
 }

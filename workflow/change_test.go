@@ -1,10 +1,13 @@
 package workflow_test
 
 import (
+	"encoding/json"
 	"fmt"
 	"testing"
 
 	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
+	"github.com/ringcore/ringcore/typed"
 	"github.com/ringcore/ringcore/workflow"
 )
 
@@ -128,4 +131,32 @@ func TestRollbackOverALocalStepWarns(t *testing.T) {
 		s.signal("a", 7)
 		s.wantWarning(`step 1 (local amount) under the change "deposit"`)
 	}, deposit)
+}
+
+func TestChangeThatRelease4HasAnsweredIsNoRollback(t *testing.T) {
+	testenv.Long(t)
+	change := workflow.Change{Name: "second"}
+	age := typed.Command[none, none]{Service: "flows", Name: "age"}
+	onAge := func(tx *ringcore.Tx, _ none) (none, error) { // leaves the header as release 4 writes it
+		headers := typed.Map[map[string]json.RawMessage]{Name: "workflow.header"}
+		header, _, _ := headers.Get(tx, "header")
+		delete(header, "course")
+		return none{}, headers.Put(tx, "header", header)
+	}
+	fn := func(w *workflow.Run, _ int) (int, error) {
+		_, _ = workflow.Local(w, "first", func() (int, error) { return 1, nil })
+		w.Has(change)
+		return readsOne(w, 0)
+	}
+	tell(t, 1, fn, func(t *testing.T, s story) {
+		s.awaitChange(change)
+		s.start("a", 0)
+		_, err := age.Do(t.Context(), s.Node(0), "a", none{})
+		must(t, err)
+		s.signal("a", 7)
+		s.wantResult("a", 7, nil)
+		if warnings := s.Warnings(); len(warnings) > 0 {
+			t.Errorf("status warns: %q", warnings)
+		}
+	}, change, age.By(onAge))
 }

@@ -103,8 +103,7 @@ type Future[R any] struct {
 
 func newFuture[R any](w *Run, s *step, codec typed.Codec) *Future[R] {
 	if s != nil && w.mode == inspected && s.progress == succeeded { // the replay may end before it reads the outcome
-		_, unread, _ := decode[R](codec, s.outcome(w.tx))
-		w.warnOfUnread(s, unread)
+		inspect[R](w.tx, w.origin.Workflow, s, codec, s.outcome(w.tx))
 	}
 	return &Future[R]{run: w, step: s, codec: codec}
 }

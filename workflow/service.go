@@ -23,13 +23,15 @@ type definition struct {
 	sameArgs func(a, b json.RawMessage) bool
 	unread   func(args json.RawMessage) []string
 	methods  func(*service) typed.Methods
+
+	checkResult func(*ringcore.Tx) error // fails if that of the key's run cannot be read
 }
 
 // service is the code of one service. That does not change after Service has returned.
 type service struct {
 	name      string
 	workflows map[string]*definition
-	signals   map[string]bool
+	signals   map[string]inspector
 	changes   map[string]bool
 	methods   typed.Methods
 
@@ -38,7 +40,7 @@ type service struct {
 
 // Service is typed.Service for a service with workflows. It panics on a value that is no [Part].
 func Service(name string, parts ...Part) ringcore.Service {
-	s := &service{name: name, workflows: make(map[string]*definition), signals: make(map[string]bool), changes: make(map[string]bool)}
+	s := &service{name: name, workflows: make(map[string]*definition), signals: make(map[string]inspector), changes: make(map[string]bool)}
 	methods := s.commonMethods()
 	for i, part := range parts {
 		switch p := part.(type) {
@@ -82,6 +84,7 @@ func (s *service) commonMethods() typed.Methods {
 		killCommand(s.name).By(s.onKill),
 		typed.CoverEntry(List(s.name), headers, headerKey, onList),
 		origins.Check(s.check),
+		unreadSignals.Check(s.checkSignals),
 		typed.Capability(journalCapability),
 	}
 }

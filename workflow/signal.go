@@ -40,7 +40,7 @@ func (g Signal[T]) Send(ctx context.Context, on typed.Caller, key string, value 
 // Next is a step that reads one signal. It takes the oldest unread one when it is waited for, or wins a First.
 func (g Signal[T]) Next(w *Run) *Future[T] {
 	s := w.take(target{kind: signalStep, name: g.Name}, nil, func(*step) error {
-		if g.Service != w.service.name || !w.service.signals[g.Name] {
+		if g.Service != w.service.name || w.service.signals[g.Name] == nil {
 			return w.service.unregistered("signal")
 		}
 		return nil
@@ -49,7 +49,7 @@ func (g Signal[T]) Next(w *Run) *Future[T] {
 }
 
 func (g Signal[T]) register(s *service) typed.Methods {
-	s.signals[g.Name] = true
+	s.signals[g.Name] = inspect[T]
 	return typed.Methods{g.Command().By(func(tx *ringcore.Tx, value T) (none, error) {
 		encoded, err := typed.Encode(tx, nil, value, nil)
 		if err != nil {

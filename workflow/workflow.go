@@ -49,6 +49,13 @@ type outcome[R any] struct {
 	Problem *typed.Problem `json:"problem,omitempty"`
 }
 
+// wholeOutcome is an outcome for an R with a method IsZero. omitzero would ask that, and leave out 0 EUR with its currency.
+type wholeOutcome[R any] struct {
+	Ended   bool           `json:"ended"`
+	Value   *R             `json:"value,omitempty"`
+	Problem *typed.Problem `json:"problem,omitempty"`
+}
+
 // Command is the command that Start calls. A handler starts a run with its Send, and its Once takes an idempotency key.
 func (f Workflow[A, R]) Command() typed.Command[A, struct{}] {
 	return typed.Command[A, none]{Service: f.Service, Name: f.Name, Public: f.Public}
@@ -140,6 +147,10 @@ func (f Workflow[A, R]) By(fn func(w *Run, args A) (R, error)) Part {
 		}
 		return storable(w, result, nil), nil
 	}
+	d.checkResult = func(tx *ringcore.Tx) error {
+		_, err := f.onResult(tx, none{})
+		return err
+	}
 	d.methods = f.methods
 	return d
 }
@@ -155,10 +166,29 @@ func (f Workflow[A, R]) methods(s *service) typed.Methods {
 	}
 	return typed.Methods{
 		f.Command().By(onStart),
-		f.result().By(onlyRunsOf(f.Name, f.onResult)),
+		f.resultMethod(),
 		f.Status().By(onlyRunsOf(f.Name, onStatus)),
 		f.cancel().By(onlyRunsOf(f.Name, s.onCancel)),
 	}
+}
+
+func (f Workflow[A, R]) resultMethod() typed.Method {
+	type zeroer interface{ IsZero() bool }
+	_, asksValue := any(*new(R)).(zeroer)
+	_, asksPointer := any(new(R)).(zeroer)
+	if asksValue || asksPointer {
+		return typed.Query[none, wholeOutcome[R]](f.result()).By(onlyRunsOf(f.Name, f.onWholeResult))
+	}
+	return f.result().By(onlyRunsOf(f.Name, f.onResult))
+}
+
+func (f Workflow[A, R]) onWholeResult(tx *ringcore.Tx, _ none) (wholeOutcome[R], error) {
+	o, err := f.onResult(tx, none{})
+	whole := wholeOutcome[R]{Ended: o.Ended, Problem: o.Problem}
+	if !reflect.ValueOf(&o.Value).Elem().IsZero() {
+		whole.Value = &o.Value
+	}
+	return whole, err
 }
 
 // onResult reads nothing that a turn changes, so those who follow it sleep until the run ends.

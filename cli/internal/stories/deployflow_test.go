@@ -6,6 +6,7 @@ import (
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/cli/internal/base"
+	"github.com/ringcore/ringcore/typed"
 	"github.com/ringcore/ringcore/workflow"
 )
 
@@ -62,5 +63,40 @@ func TestCheckNamesFieldsOfAnOutcomeThatAreNotRead(t *testing.T) {
 		a.Must(review.Start(t.Context(), a.Node(0), "draft7", 1))
 		a.binary(quotes(struct{ Cents, Tax int }{})).exits(base.ExitFailed, "service check reviews", "draft7", "would be held", "Price")
 		a.binary(quotes(struct{ Price int }{})).ok("service check reviews", "does not read Tax")
+	})
+}
+
+// offers is a release that stores a Q in places which a replay does not read.
+func offers[Q any](quote Q) ringcore.Service {
+	ask := typed.Command[none, Q]{Service: "offers", Name: "ask"}
+	onOffer := func(w *workflow.Run, _ none) (Q, error) {
+		if w.Key() == "ended" {
+			return quote, nil
+		}
+		answer := workflow.Call(w, ask, "seller", none{})
+		_ = w.After(time.Hour).Err()
+		return answer.Wait()
+	}
+	return workflow.Service("offers",
+		workflow.Workflow[none, Q]{Service: "offers", Name: "offer"}.By(onOffer),
+		workflow.Signal[Q]{Service: "offers", Name: "bid"},
+		workflow.Signal[Q]{Service: "offers", Name: "early"},
+		ask.By(func(*ringcore.Tx, none) (Q, error) { return quote, nil }))
+}
+
+func TestCheckReadsValuesThatNoReplayReaches(t *testing.T) {
+	type quote struct{ Price, Tax int }
+	simulateRelease(t, 1, []ringcore.Service{offers(quote{500, 5})}, func(_ *testing.T, a *site) {
+		a.ok("call offers offer open")
+		do(a, workflow.Signal[quote]{Service: "offers", Name: "bid"}.Command(), "open", quote{400, 4})
+		do(a, workflow.Signal[quote]{Service: "offers", Name: "early"}.Command(), "unstarted", quote{400, 4})
+		time.Sleep(time.Second)
+		retyped := offers(struct{ Price, Tax string }{})
+		a.binary(retyped).ok("service check offers", "held if it reads step 1", `held if it reads the signal "bid"`, `held if it reads the signal "early"`)
+		a.binary(offers(struct{ Price int }{})).ok("service check offers", `does not read Tax, which is stored in the signal`)
+
+		a.ok("call offers offer ended")
+		a.ok("service check offers", "unreadable: 0")
+		a.binary(offers(struct{ Cents, Tax int }{})).exits(base.ExitFailed, "service check offers", "ended", "cannot read its result", "Price")
 	})
 }
