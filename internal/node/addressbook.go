@@ -150,7 +150,7 @@ func (c *core) discoverMembers() {
 			wait = min(wait, time.Second)
 		}
 		for _, id := range c.live.Unsure() {
-			c.view.Answers(c.ctx, id) // the probe updates c.live
+			c.view.Probe(c.ctx, id) // it updates c.live
 		}
 		missing := c.missing(told)
 		if len(missing) > 0 {

@@ -155,12 +155,31 @@ func unanswered[T any](c *Cluster, answers map[ring.NodeID]T) (names []string) {
 	return names
 }
 
-// Answers probes a member. Cached liveness may be stale, especially without recent traffic.
+const (
+	probeTimeout = time.Second
+	reprobePause = 300 * time.Millisecond // longer than the transport's pause between two dials
+)
+
+// Answers reports whether a member can be reached. It probes twice if the first probe fails early, since that one may
+// have met a connection or a dial from before the member came back.
 func (c *Cluster) Answers(ctx context.Context, id ring.NodeID) bool {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	if c.Probe(ctx, id) {
+		return true
+	}
+	if !system.Sleep(ctx, reprobePause) {
+		return false
+	}
+	return c.Probe(ctx, id)
+}
+
+// Probe calls a member once. Cached liveness may be stale, especially without recent traffic.
+func (c *Cluster) Probe(ctx context.Context, id ring.NodeID) bool {
 	if id == c.Self.ID {
 		return true
 	}
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	_, err := c.Peers.Call(ctx, id, wire.Header{Op: wire.OpProgress}, nil)
 	return err == nil

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -185,5 +186,18 @@ func TestClearedJoinerGoesHomeAfterARecovery(t *testing.T) {
 			return p != nil && p.Meta.State().ClusterID == home && ready
 		})
 		c.WantGet("own", "data", joiner)
+	})
+}
+
+// One failed call does not prove that a member is lost.
+func TestMemberThatIsRestartingIsNotTakenForLost(t *testing.T) {
+	story(t, 3, node.Config{}, func(t *testing.T, c *testcluster.Cluster) {
+		n1, n3 := c.Node(0), c.Node(2)
+		c.Stop(n3)
+		refusal := make(chan error, 1)
+		go func() { refusal <- tryChange(t, n1, admin.ChangeRequest{Kind: "force-remove", Node: "n3"}) }()
+		time.Sleep(50 * time.Millisecond)
+		c.Restart(n3)
+		wantCode(t, <-refusal, wire.Refused, "n3 answers")
 	})
 }
