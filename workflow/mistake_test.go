@@ -115,3 +115,18 @@ func TestRecoverInALoopWithPausesHoldsTheRun(t *testing.T) {
 		must(t, flow.Kill(t.Context(), s.Node(0), "a"))
 	})
 }
+
+func TestUndoThatDoesNotWaitForAFailingStepWarns(t *testing.T) {
+	fn := func(w *workflow.Run, _ int) (int, error) {
+		w.Undo(func() error {
+			workflow.Call(w, note, "", 1)
+			return book(w, "stock", 1)
+		})
+		return 0, errGivenUp
+	}
+	tell(t, 1, fn, func(_ *testing.T, s story) {
+		s.start("a", 0)
+		s.wantResult("a", 0, errGivenUp)
+		s.wantWarning("has not waited for a step that failed")
+	})
+}

@@ -43,9 +43,13 @@ func (w *Run) noteArguments(s *step, encoded []byte) uint32 {
 	return w.order.digests[s.index]
 }
 
-// checkOrder checks an old step that has got other arguments. A timer has no outcome that could go astray.
+// checkOrder checks an old step that has got other arguments.
 func (w *Run) checkOrder(s *step, digest uint32, args arguments) {
-	if w.mode >= dry || s.kind == timerStep {
+	if w.mode >= dry {
+		return
+	}
+	if s.kind == timerStep {
+		w.warnOfVaryingTimer(s)
 		return
 	}
 	unordered, examined := w.header.Course.Unordered[s.name]
@@ -60,6 +64,17 @@ func (w *Run) checkOrder(s *step, digest uint32, args arguments) {
 		w.notice(doubtfulRun, "order", "took %v with other arguments, when its steps had no fixed order: check what it has made of that outcome", s)
 	}
 	w.order.displaced = append(w.order.displaced, s)
+}
+
+// warnOfVaryingTimer holds no run, since a random delay looks like the entries of a map, and does no harm.
+func (w *Run) warnOfVaryingTimer(s *step) {
+	if _, examined := w.header.Course.Unordered[s.name]; examined {
+		return
+	}
+	put(&w.header.Course.Unordered, s.name, false)
+	if recurs(append([]uint32{s.digest}, w.variants(s)...)) {
+		w.notice(doubtfulRun, "timer", "gives %v another duration from one replay to the next, and may take it for another timer: sort the keys of a map, and draw random delays from w.Rand", s)
+	}
 }
 
 // checkNotMoved checks a step whose arguments may belong to an earlier one.

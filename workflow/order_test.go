@@ -150,3 +150,20 @@ func TestEncodingWithoutAFixedOrderHoldsNoRun(t *testing.T) {
 		}
 	}, count.By(onCount))
 }
+
+func TestTimersInAMapsOrderWarn(t *testing.T) {
+	var delays unordered
+	fn := func(w *workflow.Run, _ int) (int, error) {
+		var timers []workflow.Step
+		for _, n := range delays.keys() {
+			timers = append(timers, w.After(time.Duration(n)*time.Second))
+		}
+		_, err := w.First(timers...)
+		return 0, err
+	}
+	tell(t, 1, fn, func(_ *testing.T, s story) {
+		s.start("a", 0)
+		s.wantResult("a", 0, nil)
+		s.wantWarning("another duration")
+	})
+}

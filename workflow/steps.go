@@ -135,7 +135,7 @@ func Update[S, R any](w *Run, name string, fn func(state *S) (R, error)) (R, err
 		encoded := storable(w, value, nil)
 		w.checkSize(encoded, name)
 		valueSize = len(encoded)
-		return value, checkWhole(state)
+		return value, nil
 	})
 	value, err := Local(w, name, func() (R, error) {
 		before, existed := w.tx.Get(w.tx.Key())

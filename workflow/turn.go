@@ -122,10 +122,8 @@ func (t *turn) conclude(w *Run, value json.RawMessage, failure error) {
 		setTimer(t.tx, resumeCommand(t.service.name), 0)
 		return
 	}
+	w.warnOfUnreadFailures()
 	_, restarts := errors.AsType[*restart](failure)
-	if restarts || failure == nil {
-		w.warnOfUnreadFailures()
-	}
 	switch {
 	case restarts:
 		t.restart(w.origin, value)

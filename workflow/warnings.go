@@ -31,9 +31,9 @@ func (t *turn) notice(kind, subject, format string, args ...any) {
 	t.tx.Warn(ringcore.Warning{Kind: kind, Subject: name + " " + subject, Text: "a run of " + name + " " + fmt.Sprintf(format, args...)})
 }
 
-// warnOfUnreadFailures is for a function that has succeeded.
+// warnOfUnreadFailures is for a function that has ended. If it has failed, only the steps that undo count.
 func (w *Run) warnOfUnreadFailures() {
-	for _, s := range w.steps {
+	for _, s := range w.steps[w.undoFrom:] {
 		if s.progress == failed && s.readBy != w {
 			w.warnOfDropped(s.problem(w.tx))
 		}
