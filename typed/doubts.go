@@ -17,12 +17,16 @@ func (m Methods) DoubtfulTypes() []ringcore.Warning {
 		f := &m[i]
 		for _, d := range f.doubts() {
 			if !slices.ContainsFunc(all, func(w ringcore.Warning) bool { return w.Subject == d.Subject }) {
-				text := fmt.Sprintf("in a type of the %s %.100q, %.200s %s", f.kind, f.name, d.Subject, d.Why)
-				all = append(all, ringcore.Warning{Kind: "doubtful_type", Subject: d.Subject, Text: text})
+				all = append(all, f.doubting(d))
 			}
 		}
 	}
 	return all
+}
+
+func (f *Method) doubting(d jsoncodec.Doubt) ringcore.Warning {
+	text := fmt.Sprintf("in a type of the %s %.100q, %.200s %s", f.kind, f.name, d.Subject, d.Why)
+	return ringcore.Warning{Kind: "doubtful_type", Subject: d.Subject, Text: text}
 }
 
 // doubts judges the types that f stores, takes and returns.
@@ -45,7 +49,22 @@ func (f *Method) doubts() (all []jsoncodec.Doubt) {
 			all = append(all, nestedVersions(t.shape.Type(), t.shape.Type(), make(map[reflect.Type]bool))...)
 		}
 	}
+	if f.kind == task { // of a command it is not known here whether its calls are ever stored
+		all = append(all, f.takes.doubtsIfStored()...)
+	}
 	return all
+}
+
+// versionedArguments doubts the arguments of a stored call if they have a [Versioned] type, and c writes no version.
+func versionedArguments(t reflect.Type, c Codec) []jsoncodec.Doubt {
+	if _, versioned := c.(*jsoncodec.Versioned); versioned {
+		return nil
+	}
+	if !hasVersions(t) && len(nestedVersions(t, t, make(map[reflect.Type]bool))) == 0 {
+		return nil
+	}
+	return []jsoncodec.Doubt{{Subject: t.String(), Why: "is or has a versioned type, which is not upgraded in the arguments of a timer, " +
+		"a message or a task: take a type without StoredAs, and add another method when its meaning changes"}}
 }
 
 // nestedVersions doubts the [Versioned] types inside t. Only a whole value has a version, so their upgrades never run.

@@ -76,6 +76,7 @@ func (x Index[S]) By(terms func(state S) []Term) Method {
 		}
 		return terms(state), nil
 	}}
+	m.index.state = storingOf[S](nil)
 	return m
 }
 

@@ -24,6 +24,7 @@ type indexer struct {
 	bucket   string
 	damaged  string // ID.Damaged, which is slow to compute
 	complete string // ID.Complete, likewise
+	state    storing
 	terms    func(stored []byte) ([]Term, error)
 }
 

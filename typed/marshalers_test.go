@@ -146,3 +146,21 @@ func TestResultOfATaskIsJudgedAtTheStart(t *testing.T) {
 	d := newDesk(t, count.By(func(context.Context, typed.Run, int) (purse, error) { return purse{}, nil }))
 	d.wantWarning("doubtful_type", "purse.cents")
 }
+
+// square writes a field that it computes, and does not read.
+type square struct{ Side int }
+
+func (s square) MarshalJSON() ([]byte, error) {
+	return json.Marshal(map[string]int{"Area": s.Side * s.Side, "Side": s.Side})
+}
+
+func TestComputedArgumentIsNotTakenForAnUnknownOne(t *testing.T) {
+	t.Parallel()
+	type newer struct{ Area, Side, Height int }
+	tile := typed.Command[[]square, bool]{Service: "hotel", Name: "tile"}
+	d := newDesk(t, tile.By(func(*ringcore.Tx, []square) (bool, error) { return true, nil }))
+	must(tile.Do(t.Context(), d.box, "k", []square{{2}}))
+	d.wantWarning()
+	must(typed.Command[[]newer, bool](tile).Do(t.Context(), d.box, "k", []newer{{4, 2, 1}}))
+	d.wantWarning("argument_ignored", "Height")
+}

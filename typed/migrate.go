@@ -58,6 +58,11 @@ func (m Methods) versions() []string {
 			all = append(all, fmt.Sprintf("state v%d", t.version()))
 		}
 	}
+	for _, x := range m.indexers() { // it is filled anew when the versions change, also if no handler shows the state's type
+		if len(all) == 0 && x.state.version() > 1 {
+			all = append(all, fmt.Sprintf("state v%d", x.state.version()))
+		}
+	}
 	for _, f := range m.versionedMaps() {
 		all = append(all, fmt.Sprintf("map %s v%d", f.name, f.entries.version()))
 	}

@@ -30,13 +30,33 @@ type parameter struct {
 	codec  Codec
 	isJSON bool
 	zero   func() []byte // the zero value in the codec
+
+	doubtsIfStored func() []jsoncodec.Doubt // those that hold only for a deferred call
 }
 
 func parameterOf[A any](c Codec) parameter {
 	t := reflect.TypeFor[A]()
 	_, isJSON := or(c).(JSON)
 	zero := sync.OnceValue(func() []byte { return jsoncodec.ShapeFor(t).Zero(or(c)) })
-	return parameter{of: t, shape: document.ShapeOf(t), codec: or(c), isJSON: isJSON, zero: zero}
+	doubts := sync.OnceValue(func() []jsoncodec.Doubt { return versionedArguments(t, c) })
+	return parameter{of: t, shape: document.ShapeOf(t), codec: or(c), isJSON: isJSON, zero: zero, doubtsIfStored: doubts}
+}
+
+// ignored returns the path of an argument that the method runs without, or "". unknown is the first for which the
+// type has no field. That one does not count if the type's own marshaler writes it.
+func (p *parameter) ignored(args []byte, unknown string) (path string) {
+	if unknown == "" || !jsoncodec.ShapeFor(p.of).MayComputeFields() {
+		return unknown
+	}
+	defer func() {
+		if recover() != nil { // a marshaler need not expect another release's value
+			path = unknown
+		}
+	}()
+	if unread := jsoncodec.ShapeFor(p.of).Unread(nil, args); len(unread) > 0 {
+		return unread[0]
+	}
+	return ""
 }
 
 func (p *parameter) decode(c Codec, args []byte) (reflect.Value, error) {
@@ -119,11 +139,19 @@ func (r *request) admit(tx *ringcore.Tx) (err error) {
 			tx.Warn(r.ignoring(field))
 		}
 	}
-	if r.unknown != "" && !r.byHTTP {
-		tx.Warn(r.ignoring(r.unknown))
-	}
 	r.reserved, err = memory.Reserve(context.Background(), weight, memoryPatience)
-	return err
+	if err != nil || r.byHTTP {
+		return err
+	}
+	if path := r.takes.ignored(r.args, r.unknown); path != "" {
+		tx.Warn(r.ignoring(path))
+	}
+	for _, d := range r.takes.doubtsIfStored() {
+		if tx.Deferred() {
+			tx.Warn(r.doubting(d))
+		}
+	}
+	return nil
 }
 
 // ignoring is the warning of a Go caller's argument that the method lacks.

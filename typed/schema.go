@@ -186,6 +186,9 @@ func (m Methods) unreadArgs(isTask bool, body []byte) []string {
 		return nil
 	}
 	warnings, _ := newStoring(jsoncodec.ShapeFor(f.takes.of), f.takes.codec).ignored(f.name+"'s argument", args)
+	for _, d := range f.takes.doubtsIfStored() {
+		warnings = append(warnings, f.doubting(d).Text)
+	}
 	return warnings
 }
 

@@ -58,16 +58,12 @@ type Upgrader struct{ step jsoncodec.Upgrade }
 // Upgrade says how a value of one version becomes one of the next. fn runs at each read of an old value, so it must
 // depend on nothing but its argument. Stored fields that Old lacks are dropped: "ringcore service check" names them.
 func Upgrade[Old, New any](fn func(Old) (New, error)) Upgrader {
-	return Upgrader{jsoncodec.Upgrade{From: jsoncodec.ShapeOf[Old](), To: jsoncodec.ShapeOf[New](), Run: func(text []byte) ([]byte, error) {
+	return Upgrader{jsoncodec.Upgrade{From: jsoncodec.ShapeOf[Old](), To: jsoncodec.ShapeOf[New](), Make: func(text []byte) (any, error) {
 		var old Old
 		if err := json.Unmarshal(text, &old); err != nil {
 			return nil, err
 		}
-		next, err := fn(old)
-		if err != nil {
-			return nil, err
-		}
-		return jsoncodec.Marshal(next)
+		return fn(old)
 	}}}
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/cli/internal/base"
 	"github.com/ringcore/ringcore/internal/node"
 	"github.com/ringcore/ringcore/internal/testkit/sim"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
@@ -206,5 +207,19 @@ func TestIndexListsAStateOfNoBytes(t *testing.T) {
 		s.ok("service purge cards filled --yes")
 		time.Sleep(2 * time.Second)
 		s.wantIndexed("to:", 2)
+	})
+}
+
+func TestIndexFollowsAnUpgradeThatNoHandlerDeclares(t *testing.T) {
+	before := rawCards(cardsByMail.By(func(m mail) []typed.Term { return []typed.Term{{Text: m.Mail}} }))
+	after := rawCards(typed.Index[lowerMail](cardsByMail).By(func(m lowerMail) []typed.Term { return []typed.Term{{Text: m.Mail}} }))
+	simulateRelease(t, 1, []ringcore.Service{before}, func(_ *testing.T, s *site) {
+		do(s, cardPut, "ann", `{"Mail":"Ann@X"}`)
+		time.Sleep(2 * time.Second)
+		s.deploy(after, s.Node(0))
+		s.wantIndexed("ann@x", 1)
+		s.exits(base.ExitFailed, "service migrate cards", "Declare")
+		s.deploy(before, s.Node(0))
+		s.wantIndexed("Ann@X", 1)
 	})
 }

@@ -1,6 +1,7 @@
 package stories
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"testing"
@@ -186,5 +187,60 @@ func TestCheckNamesAFieldThatAnUpgradeLeavesEmpty(t *testing.T) {
 		s.ok("service check cards", "ann", "leaves the stored field Note empty")
 		s.ok("service migrate cards", "rewritten: 1")
 		s.Must(testcluster.Mentions(s.Warnings(), "leaves the stored field Note empty"))
+	})
+}
+
+// upgradedCards stores its states in version 2, to which upgrade leads.
+func upgradedCards[Old, New any](upgrade func(Old) New) ringcore.Service {
+	codec := typed.Versioned(2, typed.Upgrade(func(old Old) (New, error) { return upgrade(old), nil }))
+	return rawCards(typed.Records[New]{Codec: codec}.Declare())
+}
+
+func TestMigrationRefusesAnUpgradeThatJSONWouldChange(t *testing.T) {
+	type purse struct{ cents int }
+	for name, tt := range map[string]struct {
+		release      ringcore.Service
+		stored, want string
+	}{
+		"binary text": {upgradedCards(func(b []byte) mail { return mail{string(b)} }), `"/v8="`, "not UTF-8"},
+		"unexported":  {upgradedCards(func(n int) purse { return purse{n} }), "5", "not exported"},
+		"number made": {upgradedCards(func(id int64) []any { return []any{id} }), "9007199254740993", "rounded"},
+		"number read": {upgradedCards(func(old map[string]any) mail { return mail{fmt.Sprint(old["ID"])} }), `{"ID":9007199254740993}`, "rounded"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulateRelease(t, 1, []ringcore.Service{tt.release}, func(_ *testing.T, s *site) {
+				do(s, cardPut, "ann", tt.stored)
+				s.exits(base.ExitFailed, "service migrate cards", "ann", tt.want, "rewritten: 0")
+				s.exits(base.ExitFailed, "service check cards", "ann", tt.want)
+			})
+		})
+	}
+}
+
+func TestCheckNamesAnInnerFieldThatAnUpgradeLeavesEmpty(t *testing.T) {
+	type stop struct{ City, Zip string }
+	type tour struct{ Stops []stop }
+	release := upgradedCards(func(old tour) tour { return tour{[]stop{{City: old.Stops[0].City}}} })
+	simulateRelease(t, 1, []ringcore.Service{release}, func(_ *testing.T, s *site) {
+		do(s, cardPut, "ann", `{"Stops":[{"City":"Bern","Zip":"3011"}]}`)
+		s.ok("service check cards", "leaves the stored field Stops[].Zip empty")
+	})
+}
+
+func TestVersionedArgumentsOfAStoredCallAreDoubted(t *testing.T) {
+	const doubt = "not upgraded"
+	later := typed.Command[none, none]{Service: "cards", Name: "later"}
+	before := rawCards(idle[euros]("cards", "pay"), later.By(func(tx *ringcore.Tx, _ none) (none, error) {
+		return none{}, typed.Command[euros, none]{Service: "cards", Name: "pay"}.At(tx, "pay", tx.Now().Add(20*time.Second), euros{5})
+	}))
+	after := rawCards(idle[cents]("cards", "pay"))
+	bill := typed.Task[[]cents, none]{Service: "cards", Name: "bill"}.By(func(context.Context, typed.Run, []cents) (none, error) { return none{}, nil })
+	simulateRelease(t, 1, []ringcore.Service{before}, func(t *testing.T, s *site) {
+		s.binary(rawCards(bill)).ok("service check cards", "bill", doubt)
+		do(s, later, "ann", none{})
+		s.binary(after).ok("service check cards", "pay", doubt)
+		s.deploy(after, s.Node(0))
+		time.Sleep(20 * time.Second)
+		testcluster.Eventually(t, "the timer warns", func() error { return testcluster.Mentions(s.Warnings(), doubt) })
 	})
 }

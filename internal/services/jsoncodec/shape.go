@@ -21,11 +21,12 @@ type Codec interface {
 
 // Shape is what is known of a type of values. It is safe for concurrent use.
 type Shape struct {
-	typ     reflect.Type
-	structs bool // encoding/json reads a struct somewhere in it
-	arrays  bool // and an array
-	custom  bool // it has an unmarshaler from outside the standard library
-	opaque  bool // it has such an unmarshaler that may skip members, which the decoder would not report
+	typ      reflect.Type
+	structs  bool // encoding/json reads a struct somewhere in it
+	arrays   bool // and an array
+	custom   bool // it has an unmarshaler from outside the standard library
+	opaque   bool // it has such an unmarshaler that may skip members, which the decoder would not report
+	computes bool // see MayComputeFields
 
 	asJSON, asOther judgment
 
@@ -53,6 +54,7 @@ func newShape(root reflect.Type) *Shape {
 	eachType(root, func(t reflect.Type) bool {
 		if !unmarshals(reflect.PointerTo(t)) {
 			s.structs = s.structs || t.Kind() == reflect.Struct
+			s.computes = s.computes || marshals(reflect.PointerTo(t))
 			s.arrays = s.arrays || t.Kind() == reflect.Array
 			return true
 		}
@@ -66,6 +68,9 @@ func newShape(root reflect.Type) *Shape {
 	})
 	return s
 }
+
+// MayComputeFields reports whether the type has a marshaler without an unmarshaler, which may write what nothing reads.
+func (s *Shape) MayComputeFields() bool { return s.computes }
 
 // mayReadObjects reports whether the unmarshaler of t may be given objects. A type that also has a form as text is
 // taken for a string or a number.

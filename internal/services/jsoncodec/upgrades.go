@@ -15,7 +15,17 @@ import (
 // Upgrade makes the next version of a value.
 type Upgrade struct {
 	From, To *Shape
-	Run      func(text []byte) ([]byte, error)
+	Make     func(text []byte) (any, error) // returns a value of the type To
+}
+
+// run returns the next version of a value, and its JSON.
+func (u Upgrade) run(old []byte) (next any, text []byte, err error) {
+	next, err = u.Make(old)
+	if err != nil {
+		return nil, nil, err
+	}
+	text, err = Marshal(next)
+	return next, text, err
 }
 
 // Makes returns the type that the upgrades lead to, if that is not the stored type t; else nil. A struct that embeds a
@@ -73,29 +83,45 @@ func (c *Versioned) Emptied(stored *Shape, data []byte) (names []string) {
 	if err != nil {
 		return nil
 	}
-	before := setFields(stored.typ, old)
-	after := setFields(stored.typ, text)
-	for _, name := range slices.Sorted(maps.Keys(before)) {
-		if !after[name] {
-			names = addName(names, name)
+	before := make(setFields)
+	before.add(stored.typ, parse(old), "", "")
+	after := make(setFields)
+	after.add(stored.typ, parse(text), "", "")
+	for _, path := range slices.Sorted(maps.Keys(before)) {
+		outer := before[path]
+		if !after.has(path) && (outer == "" || after.has(outer)) {
+			names = addName(names, strings.TrimPrefix(path, "."))
 		}
 	}
 	return names
 }
 
-// setFields returns the names of the fields of t that are set in an object.
-func setFields(t reflect.Type, text []byte) map[string]bool {
+// setFields maps the path of each field that is set somewhere in a value to that of the field around it, if any.
+type setFields map[string]string
+
+func (set setFields) has(path string) bool {
+	_, found := set[path]
+	return found
+}
+
+// add notes the fields of t that are set in n, which lies at path, inside the field outer.
+func (set setFields) add(t reflect.Type, n *node, path, outer string) {
 	t = pointedTo(t)
-	if t.Kind() != reflect.Struct {
-		return nil
+	if t == nil || n == nil || len(path) > longestPath {
+		return
 	}
-	set := make(map[string]bool)
-	for name, value := range topMembers(text) {
-		if f := document.FieldNamed(t, name); f != nil && !document.LooksZero(value) {
-			set[f.Name] = true
+	for _, item := range n.items {
+		set.add(elemOf(t), item, path+"[]", outer)
+	}
+	for _, m := range n.members {
+		if t.Kind() != reflect.Struct {
+			set.add(elemOf(t), m.value, path+".*", outer)
+		} else if f := document.FieldNamed(t, m.name); f != nil && !document.LooksZero(m.value.text) {
+			field := path + "." + f.Name
+			set[field] = outer
+			set.add(f.Type, m.value, field, field)
 		}
 	}
-	return set
 }
 
 // topMembers returns the members of an object; nil for any other text.
@@ -126,11 +152,11 @@ func withBypassing(upgrades []Upgrade, t reflect.Type, old, upgraded []byte) ([]
 	return Marshal(members)
 }
 
-// ErrUpgradeLoses matches the error of Dropped about a field.
-var ErrUpgradeLoses = errors.New("upgrading it loses the field")
+// ErrUpgradeLoses matches the error of Dropped about a loss.
+var ErrUpgradeLoses = errors.New("upgrading it loses")
 
 // Dropped names the fields of an old value that are set, and that its upgrades drop. It fails if that cannot be meant:
-// the stored type has such a field, or lacks one that the upgrades make.
+// the stored type has such a field or lacks one that the upgrades make, or JSON changes what an upgrade takes or makes.
 func (c *Versioned) Dropped(stored *Shape, data []byte) (dropped []string, err error) {
 	defer func() {
 		if why := recover(); why != nil { // a write must be able to replace such a value
@@ -142,22 +168,32 @@ func (c *Versioned) Dropped(stored *Shape, data []byte) (dropped []string, err e
 		return nil, err
 	}
 	text := old
-	for _, u := range upgrades {
+	made := c.Makes(stored.typ)
+	for i, u := range upgrades {
+		if path := u.From.Rounded(nil, text); path != "" {
+			return nil, fmt.Errorf("%w data, since an Upgrade takes a %v, in which %s %s", ErrUpgradeLoses, u.From.typ, path, whyRounded)
+		}
 		for _, name := range u.From.Unread(nil, text) {
 			switch {
 			case bypasses(upgrades, stored.typ, name):
 			case hasField(stored.typ, name), hasPath(stored.typ, name):
-				return nil, fmt.Errorf("%w %s, since an Upgrade takes a %v, which lacks it: add it there, and copy or ignore it", ErrUpgradeLoses, name, u.From.typ)
+				return nil, fmt.Errorf("%w the field %s, since an Upgrade takes a %v, which lacks it: add it there, and copy or ignore it", ErrUpgradeLoses, name, u.From.typ)
 			default:
 				dropped = addName(dropped, name)
 			}
 		}
-		text, err = u.Run(text)
+		var next any
+		next, text, err = u.run(text)
 		if err != nil {
 			return nil, err
 		}
+		if i == len(upgrades)-1 && made != nil && made.Kind() != reflect.Struct {
+			break // such as a map[string]any, whose numbers the stored type may read exactly
+		}
+		if loss := u.To.Verify(nil, next, text); loss.Harm > Omitted {
+			return nil, fmt.Errorf("%w data, since an Upgrade makes a %v, in which %v", ErrUpgradeLoses, u.To.typ, loss)
+		}
 	}
-	made := c.Makes(stored.typ)
 	if made == nil {
 		return dropped, nil
 	}
@@ -169,7 +205,7 @@ func (c *Versioned) Dropped(stored *Shape, data []byte) (dropped []string, err e
 		}
 	}
 	if len(lost) > 0 {
-		return nil, fmt.Errorf("%w %s, since the last Upgrade makes a %v: give %v a StoredAs whose upgrades lead to it", ErrUpgradeLoses, lost[0], made, stored.typ)
+		return nil, fmt.Errorf("%w the field %s, since the last Upgrade makes a %v: give %v a StoredAs whose upgrades lead to it", ErrUpgradeLoses, lost[0], made, stored.typ)
 	}
 	return dropped, nil
 }

@@ -85,7 +85,7 @@ func (c *Versioned) current(data []byte, t reflect.Type) ([]byte, error) {
 	c.upgraded.Store(true)
 	text := old
 	for i, u := range upgrades {
-		text, err = u.Run(text)
+		_, text, err = u.run(text)
 		if err != nil {
 			return nil, fmt.Errorf("upgrade it from version %d: %w", c.Version-len(upgrades)+i, err)
 		}
