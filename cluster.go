@@ -30,6 +30,9 @@ func (n *Node) Leave(ctx context.Context, node string) error { return n.inner().
 // take over leadership and coordination, and the node is not ready. It keeps its data and
 // serves as a replica. A restart ends the drain. If no other replica can lead one of its exact
 // partitions, Drain says why, and the node stays draining.
+//
+// A draining node starts no tasks. Drain waits until the running ones have finished, or the drain has lasted for
+// Config.TaskGrace. Call it before Close, which interrupts them.
 func (n *Node) Drain(ctx context.Context, on bool) error { return n.Admin().Drain(ctx, on) }
 
 // Bucket returns the properties of a bucket, as this node knows them.

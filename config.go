@@ -85,6 +85,8 @@ type Config struct {
 	HandlerLimit time.Duration
 	// TaskLimit is the same for a task; 30 minutes if 0.
 	TaskLimit time.Duration
+	// TaskGrace is how long Node.Drain and a stop signal wait for running tasks: 25 seconds if 0, not at all if negative.
+	TaskGrace time.Duration
 	// KeepCrashOutput is for a program that calls debug.SetCrashOutput itself. Without it, a node with Services has crashes
 	// reported in its data directory too, from which its next start learns which handler has ended the process.
 	KeepCrashOutput bool

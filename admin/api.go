@@ -131,7 +131,7 @@ func (a *api) routes() []route {
 		{"GET", "/v1/buckets/{$}", "", a.slashBucket(answer(a.getBucket))},
 		{"PUT", "/v1/buckets/{$}", "", a.slashBucket(accept(a.putBucket))},
 		{"POST", "/v1/cluster/join", `{"seed":"host:port"}: this node joins that cluster; staged, unless "commit":true`, accept(a.postJoin)},
-		{"POST", "/v1/node/drain", "this node hands leadership and coordination over, before a stop", a.postDrain(true)},
+		{"POST", "/v1/node/drain", "this node hands leadership and coordination over, and waits for its running tasks, before a stop", a.postDrain(true)},
 		{"POST", "/v1/node/resume", "ends this node's drain", a.postDrain(false)},
 	}
 	return slices.Concat(routes, a.planRoutes(), a.insightRoutes(), a.observerRoutes(), a.backupRoutes(), a.standbyRoutes(), a.userRoutes(), a.serviceRoutes(), a.activityRoutes(), a.brakeRoutes())

@@ -115,6 +115,8 @@ type MemberView struct {
 	Capabilities []string `json:"capabilities"` // supported versions, as "name=newest" or "name=oldest-newest"
 
 	Slow *SlowView `json:"slow,omitempty"` // set while it is much slower than its peers
+
+	FinishingTasks int `json:"finishing_tasks,omitempty"` // only in status: the running tasks that its drain or leave waits for
 }
 
 // TransfersView is the answer to GET /v1/transfers.

@@ -175,7 +175,7 @@ type DrainRequest struct {
 type drained struct {
 	Draining bool   `json:"draining"`
 	Node     string `json:"node"`              // node name
-	Warning  string `json:"warning,omitempty"` // set if stopping the node would end a majority
+	Warning  string `json:"warning,omitempty"` // set if stopping the node would end a majority, or interrupt tasks
 }
 
 // postDrain starts or ends this node's drain. It refuses requests that name another node.
@@ -203,6 +203,11 @@ func (a *api) drained(r *http.Request, node string, on bool) drained {
 		for i := range s.Needed {
 			if s.Needed[i].Node == node {
 				d.Warning = s.Needed[i].Warning()
+			}
+		}
+		for i := range s.Members {
+			if m := &s.Members[i]; m.Name == node && m.FinishingTasks > 0 && d.Warning == "" {
+				d.Warning = "some of its tasks have outlasted --task-grace, and a stop would interrupt them"
 			}
 		}
 	}

@@ -19,6 +19,7 @@ x-node: &node
   <<: *image
   depends_on: {probe-cert: {condition: service_completed_successfully}}
   restart: unless-stopped # also when Docker restarts; stop a node that has left with "docker compose stop"
+  # Keep this at least 20 s above RINGCORE_TASK_GRACE, which is 25 s by default.
   stop_grace_period: 60s
   healthcheck:
     test: ["CMD", "/usr/bin/ringcore", "ping"]

@@ -93,6 +93,7 @@ spec:
       labels: {app.kubernetes.io/name: ringcore}
       annotations: {prometheus.io/scrape: "true", prometheus.io/port: "7402", prometheus.io/scheme: https}
     spec:
+      # Keep this at least 20 s above RINGCORE_TASK_GRACE, which is 25 s by default.
       terminationGracePeriodSeconds: 90
       securityContext:
         runAsNonRoot: true

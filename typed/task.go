@@ -50,8 +50,8 @@ type Task[A, R any] struct {
 	id         string
 }
 
-// Retry says how a task that fails is tried again. The pauses double from a second. The zero value is ten tries, in about
-// ten minutes.
+// Retry says how a task that fails is tried again. The pauses double from a second, and jitter takes up to a quarter off
+// each. The zero value is ten tries, in about eight minutes.
 type Retry struct {
 	Tries    int           // in all, at most 255; if zero, ten, or any number if For is set
 	For      time.Duration // the task fails for good if its next try would be due later than this after its start
@@ -60,7 +60,8 @@ type Retry struct {
 
 // RetryAfter marks an error of a task as the other system's wish to be called again after d, as with HTTP's 429. That
 // costs no try, until Retry.For or else a day has passed since the task's start. A d over a day counts as a day, and one
-// that is not positive as the usual pause. RetryAfter(nil, d) is nil.
+// that is not positive as the usual pause. Jitter adds up to a quarter of d, and ten seconds at most.
+// RetryAfter(nil, d) is nil.
 func RetryAfter(err error, d time.Duration) error {
 	if err == nil {
 		return nil
@@ -68,9 +69,10 @@ func RetryAfter(err error, d time.Duration) error {
 	return &taskcall.BusyError{Err: err, Pause: d}
 }
 
-// By says which function does the task. It runs on the partition's leader, beside its commands, and at least once:
+// By says which function does the task. It starts on the partition's leader, and runs beside its commands, at least once:
 // give run.ID to the other system as an idempotency key. An error has it tried again as Retry says, unless it is
-// [Permanent]. It must return when ctx ends: at the Timeout, after a cancel or a purge, or when the node no longer leads.
+// [Permanent]. It must return when ctx ends: at the Timeout, after a cancel or a purge, or when its node stops or is
+// cut off. A change of leader does not end it.
 func (t Task[A, R]) By(fn func(ctx context.Context, run Run, args A) (R, error)) Method {
 	m := Method{kind: task, name: t.Name, service: t.Service, takes: parameterOf[A](t.Codec)}
 	m.result = new(storingOf[R](or(t.Codec)))

@@ -56,8 +56,8 @@ func (t *Tx) Service() string { return t.call().Service }
 type Tasker interface {
 	// RunTask runs a task that Tx.Start has started. It may run again, also on another node at the same time. Of the
 	// commands that its runs return, the vnode gets exactly one, for the task's key; nil is none. An error has the task
-	// tried again. ctx ends when this node no longer leads the partition, or stops; RunTask then has ten seconds to return.
-	// One that runs for longer than the node's task limit is parked.
+	// tried again. ctx ends when this node stops, or is cut off from the partition; RunTask then has ten seconds to return.
+	// One that runs for longer than the node's task limit has failed for good.
 	RunTask(ctx context.Context, run Run, task []byte) (then []byte, err error)
 	// TaskFailed returns the command that the vnode gets instead when the task has failed for good. With nil, the
 	// task is parked.
@@ -69,6 +69,9 @@ type Run struct {
 	Bucket, Key string // of the command that has started it
 	ID          string // the same in each run, and different for each task: the other system's idempotency key
 	Attempt     int    // 1, and one more after each run that has returned an error
+	// Interrupted counts the earlier runs that were cut short because their node stopped or was lost. They cost no
+	// attempt. A crash in the first two seconds of a run may go uncounted, so 0 does not prove that this run is the first.
+	Interrupted int
 }
 
 // Permanent marks an error of a deferred command or a task as one that another try will not mend. Permanent(nil) is

@@ -52,6 +52,7 @@ type Config struct {
 	VoterPatience   time.Duration
 	HandlerLimit    time.Duration
 	TaskLimit       time.Duration
+	TaskGrace       time.Duration
 	KeepCrashOutput bool
 	Capabilities    []metadata.Capability
 	Hold            map[string]int

@@ -16,6 +16,7 @@ import (
 	"github.com/ringcore/ringcore/internal/node/slowness"
 	"github.com/ringcore/ringcore/internal/node/view"
 	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/internal/services/tries"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host"
@@ -47,6 +48,7 @@ type core struct {
 	resizing sync.WaitGroup // of the resizer
 	registry *registry
 	brake    brake
+	tries    *tries.Table
 	indexes  *indexes.Keeper
 	trust    ringTrust
 	book     *addressBook
@@ -86,7 +88,11 @@ func (c *core) watchStorage() {
 // close stops all components, each before those that it depends on.
 func (c *core) close() error {
 	if c.router != nil {
+		c.tries.Hold(true)
 		c.vnodes().HandOver()
+	}
+	if c.tries != nil {
+		c.tries.Close() // while their outcomes can still be stored
 	}
 	c.tasks.Stop()
 	c.cancel()

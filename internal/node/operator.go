@@ -10,6 +10,7 @@ import (
 	"github.com/ringcore/ringcore/internal/node/restore"
 	"github.com/ringcore/ringcore/internal/node/standby"
 	"github.com/ringcore/ringcore/internal/node/view"
+	"github.com/ringcore/ringcore/internal/services/tries"
 )
 
 // operator is the node as the HTTP API has it: one part that shows the cluster, and one for each kind of action.
@@ -29,6 +30,7 @@ var _ interface {
 	admin.ServiceBrake
 	admin.ServiceOperator
 	admin.Standbys
+	tries.Finisher
 } = (*operator)(nil)
 
 func newOperator(n *Node, tail *admin.LogTail) *operator {

@@ -77,6 +77,7 @@ func (c *core) open(first *metadata.State) error {
 	fresh := first != nil && c.n.id.ClusterID != c.clusterID // else only the metadata is new
 	c.peers.AwaitTime(c.ctx)                                 // before anything is stamped
 	c.followDeaths()
+	c.openTries()
 	m, err := c.openHost(fresh)
 	if err != nil {
 		return err
@@ -342,6 +343,7 @@ func (c *core) openView() {
 		Live:       c.live,
 		Gossip:     c.gossip,
 		Handlers:   c.n.handlers,
+		Tries:      c.tries,
 		Dir:        c.n.dir.path,
 		Spawn:      func(fn func(context.Context)) { c.tasks.Go(func() { fn(c.ctx) }) },
 		Clocks:     c.clocks,

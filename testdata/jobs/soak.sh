@@ -120,6 +120,11 @@ job-orders() { ## real processes: workflows conserve stock and money through kil
 	tests TestSoakOrders ./cli/e2e
 }
 
+job-deploys() { ## real processes: no task runs twice through rolling restarts, a join, a leave and a resize; COUNT=1000 at a time
+	build-lots
+	tests TestSoakDeploys ./cli/e2e
+}
+
 job-resize() { ## real processes resize under load and kill -9, with the Go clients of the releases; ROUNDS=3
 	local release
 	build-lots

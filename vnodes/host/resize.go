@@ -90,6 +90,7 @@ func (m *Manager) BeginResize(ctx context.Context, openFiles int) (*Resize, erro
 	if z.next, err = newManager(e); err != nil {
 		return nil, err
 	}
+	z.next.deferred.SharePlaces(m.deferred)
 	if z.split, err = resize.New(m.slots, r, e); err != nil {
 		return nil, errors.Join(err, z.next.Close(), m.RemoveOtherSizes())
 	}

@@ -35,8 +35,11 @@ func (m *Manager) CatchingUp() int {
 }
 
 // Vacant reports whether this node holds no slot file, hint, undecided session or idle
-// service, so that it may leave the cluster.
+// service, and runs no task, so that it may leave the cluster.
 func (m *Manager) Vacant() bool {
+	if m.env.Tries.Running() > 0 {
+		return false
+	}
 	// Files are checked last: hints and staged records can still become slot files.
 	return m.env.CheckNoneIdle() == nil && m.hints.Idle() && m.handoffs.Empty() && len(m.slots.Proposed()) == 0 && len(m.env.Journal.Files()) == 0
 }

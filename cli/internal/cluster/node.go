@@ -3,6 +3,7 @@ package cluster
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/url"
 	"slices"
@@ -19,7 +20,7 @@ import (
 func (a *app) nodeCommand() *cobra.Command {
 	return base.Group("node", "Inspect a node, or prepare it for a stop",
 		a.nodeLog(), a.Watchable(a.nodeHistory()), a.Watchable(a.nodeVnodes()),
-		a.nodeChange("drain", "Move leadership and coordination off a node; its data stays", "is draining: it is not ready, and may be stopped"),
+		a.nodeChange("drain", "Move leadership and coordination off a node, and let its tasks finish; its data stays", "is draining: it is not ready, and may be stopped"),
 		a.nodeChange("resume", "End a drain", "takes part again"),
 	)
 }
@@ -46,7 +47,8 @@ func (a *app) nodeChange(verb, short, said string) *cobra.Command {
 			}
 			api.Endpoints = api.Endpoints[:1] // the next one is another node
 			var answer struct{ Node, Warning string }
-			if err := api.Post(ctx, "/v1/node/"+verb, req, &answer); err != nil {
+			post := func() error { return api.Post(ctx, "/v1/node/"+verb, req, &answer) }
+			if err := a.whileFinishing(ctx, api, post); err != nil {
 				return err
 			}
 			name := cmp.Or(answer.Node, req.Node) // older versions do not send theirs
@@ -61,6 +63,26 @@ func (a *app) nodeChange(verb, short, said string) *cobra.Command {
 			}
 			return a.Done(who+" "+said, result)
 		}),
+	}
+}
+
+// whileFinishing repeats a drain that times out because the node waits for its tasks, and says how many are left. The
+// node ends that wait at its --task-grace.
+func (a *app) whileFinishing(ctx context.Context, api *base.APIClient, post func() error) error {
+	for {
+		err := post()
+		if f, ok := errors.AsType[*base.Failure](err); !ok || f.Code != base.ExitTimeout {
+			return err
+		}
+		var s admin.StatusView
+		if unknown := api.Get(ctx, "/v1/cluster/status", nil, &s); unknown != nil {
+			return err
+		}
+		i := slices.IndexFunc(s.Members, func(m admin.MemberView) bool { return m.Name == s.Node && m.FinishingTasks > 0 })
+		if i < 0 {
+			return post() // the last task may just have finished
+		}
+		a.Note("%s is finishing its tasks: %d left", s.Node, s.Members[i].FinishingTasks)
 	}
 }
 

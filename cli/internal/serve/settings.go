@@ -17,6 +17,7 @@ import (
 	"github.com/ringcore/ringcore/cli/internal/base"
 	"github.com/ringcore/ringcore/cli/internal/otlp"
 	"github.com/ringcore/ringcore/internal/services/contain"
+	"github.com/ringcore/ringcore/internal/services/tries"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
@@ -37,7 +38,7 @@ type startSettings struct {
 var StartNames = []string{
 	"data-dir", "name", "addr", "gossip-addr", "http-addr", "http-hosts", "http-origins", "resp-addr", "join", "advertise", "insecure", "certs-dir",
 	"join-token", "zone", "weight", "partitions", "replicas", "buckets", "storage", "disk-low", "disk-critical", "hint-rate", "accept-loss", "no-leases", "compare-every", "voter-patience", "hold",
-	"handler-limit", "task-limit", "drain-timeout", "trace-endpoint", "trace-ratio", "log-level", "log-format", "pause",
+	"handler-limit", "task-limit", "task-grace", "drain-timeout", "trace-endpoint", "trace-ratio", "log-level", "log-format", "pause",
 }
 
 // newSettings gives cmd a flag for each setting. The program's Config has the defaults.
@@ -69,8 +70,9 @@ func (a *app) newSettings(cmd *cobra.Command) *startSettings {
 	f.StringSliceVar(&s.hold, "hold", nil, "NAME=VERSION: cap a capability, to keep rollback possible")
 	f.DurationVar(&cfg.VoterPatience, "voter-patience", cmp.Or(cfg.VoterPatience, 30*time.Second), "how long a raft voter may be down before it is replaced; negative for never")
 	f.DurationVar(&cfg.HandlerLimit, "handler-limit", cmp.Or(cfg.HandlerLimit, contain.DefaultHandlerLimit), "how long a command, query or hook of a service may run before it is abandoned; negative for no limit")
-	f.DurationVar(&cfg.TaskLimit, "task-limit", cmp.Or(cfg.TaskLimit, contain.DefaultTaskLimit), "how long a task may run before it is abandoned and parked; negative for no limit")
-	f.DurationVar(&s.drainTimeout, "drain-timeout", 0, "on SIGINT or SIGTERM, drain for at most this long before stopping; 0 does not drain")
+	f.DurationVar(&cfg.TaskLimit, "task-limit", cmp.Or(cfg.TaskLimit, contain.DefaultTaskLimit), "how long a task may run before it is abandoned, and has failed; negative for no limit")
+	f.DurationVar(&cfg.TaskGrace, "task-grace", cmp.Or(cfg.TaskGrace, tries.DefaultGrace), "how long a drain, SIGINT or SIGTERM waits for running tasks; negative does not wait")
+	f.DurationVar(&s.drainTimeout, "drain-timeout", 0, "on SIGINT or SIGTERM, how long to wait for other nodes to take over; 0 drains only a node with running tasks")
 	s.trace.Flags(cmd)
 	addLogFlags(cmd, &s.level, &s.format, "info")
 	f.StringVar(&s.file, "config", "", "TOML file with settings (RINGCORE_CONFIG)")

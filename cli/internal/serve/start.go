@@ -19,6 +19,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/fastpath"
 	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/internal/services/tries"
 	"github.com/ringcore/ringcore/metadata"
 )
 
@@ -66,7 +67,7 @@ file.`,
 			defer giveHeapRoom(a.Getenv, off)()
 			ctx, done := a.standing(fastpath.With(cmd.Context(), off), cfg.Logger)
 			defer done()
-			return Start(ctx, a.App, Node{cfg, s.listen, s.drainTimeout})
+			return Start(ctx, a.App, Node{Config: cfg, Listen: s.listen, DrainTimeout: s.drainTimeout})
 		},
 	}
 	s = a.newSettings(cmd)
@@ -78,11 +79,14 @@ type Node struct {
 	ringcore.Config
 	Listen       Listen
 	DrainTimeout time.Duration
+
+	alone bool // it stops by itself, and not together with its cluster as under dev
 }
 
 // Start runs one node until ctx ends or it has left.
 func Start(ctx context.Context, shared *base.App, node Node) error {
 	a := &app{shared}
+	node.alone = true
 	left, err := a.serve(ctx, node, func(r ready) { fmt.Fprintln(a.Out, r) })
 	if left {
 		a.Note("this node has left its cluster")
@@ -119,6 +123,9 @@ func (a *app) serve(ctx context.Context, node Node, serving func(ready)) (left b
 		if node.DrainTimeout > 0 {
 			drainBeforeStop(n, node.DrainTimeout, node.Logger)
 		}
+		if node.alone {
+			finishTasks(n)
+		}
 	case <-n.Done():
 		err = n.Err()
 		left = err == nil
@@ -139,7 +146,14 @@ func drainBeforeStop(n base.RunningNode, timeout time.Duration, log *slog.Logger
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	if err := n.Drain(ctx, true); err != nil {
-		log.Warn("stopping without a drain", "node", n.Info().Name, "err", err)
+		log.Warn("drain not complete", "node", n.Info().Name, "err", err)
+	}
+}
+
+// finishTasks waits for the running tasks, up to --task-grace since the drain began. A second signal ends the process.
+func finishTasks(n base.RunningNode) {
+	if node, ok := n.(*ringcore.Node); ok {
+		_ = node.Admin().(tries.Finisher).FinishTasks(context.Background()) // it fails only when its context ends
 	}
 }
 

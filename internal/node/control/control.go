@@ -29,6 +29,8 @@ func (ctl *Control) Respond(ctx context.Context, c *view.Cluster, q *view.Questi
 		return ownUsed(ctx, c, q.Epoch)
 	case "pause":
 		return learnPause(ctx, c, q)
+	case "tries":
+		return c.Tries.Answer(q.Tries), nil
 	case "drain":
 		c.Log.Info("drain asked for", "draining", q.On)
 		return struct{}{}, ctl.Drain(ctx, q.On)

@@ -9,27 +9,57 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// drainTimeout is how long DrainNode waits for the member.
+// drainTimeout is how long DrainNode waits for the member, besides the grace of its tasks.
 const drainTimeout = 30 * time.Second
 
 // handOverTimeout is how long a drain waits for other replicas to lead.
 const handOverTimeout = 8 * time.Second
 
-// Drain announces that this node is about to stop, or withdraws that.
+// Drain announces that this node is about to stop, and waits for its running tasks; or it withdraws that.
 func (ctl *Control) Drain(ctx context.Context, on bool) error {
 	c, err := ctl.node.Serving()
 	if err != nil {
 		return err
 	}
-	if err := c.Meta.Drain(ctx, on); err != nil || !on {
+	err = c.Meta.Drain(ctx, on)
+	c.Tries.Hold(c.Meta.Draining())
+	c.Newest().Vnodes.WakeDeferred()
+	if err != nil || !on {
 		return err
 	}
-	return awaitHandOver(ctx, c)
+	if err := awaitHandOver(ctx, c); err != nil {
+		return err
+	}
+	if err := c.Tries.Await(ctx); err != nil {
+		return wire.Errorf(wire.Deadline, "%s is draining, but %v; drain again to wait longer", c.Name(c.Self.ID), err)
+	}
+	return nil
+}
+
+// FinishTasks implements tries.Finisher.
+func (ctl *Control) FinishTasks(ctx context.Context) error {
+	c, err := ctl.node.Cluster()
+	if err != nil {
+		return nil // a node without a cluster has no tasks
+	}
+	c.Tries.Hold(true)
+	if c.Tries.Running() > 0 && c.Tries.Grace() > 0 && !c.Meta.Draining() { // other leaders start the new tasks meanwhile
+		announce, cancel := context.WithTimeout(ctx, min(handOverTimeout, c.Tries.Grace()))
+		defer cancel()
+		if err := c.Meta.Drain(announce, true); err != nil {
+			c.Log.Warn("drain not announced", "err", err)
+		}
+	}
+	return c.Tries.Await(ctx)
 }
 
 // DrainNode starts or ends a member's drain.
 func (ctl *Control) DrainNode(ctx context.Context, node string, on bool) error {
-	_, err := view.AskNamed[struct{}](ctx, ctl.Respond, ctl.node, node, drainTimeout, view.Question{What: "drain", On: on})
+	c, err := ctl.node.Cluster()
+	if err != nil {
+		return err
+	}
+	_, err = view.AskNamed[struct{}](ctx, ctl.Respond, ctl.node, node, drainTimeout+c.Tries.Grace(), view.Question{What: "drain", On: on})
 	return err
 }
 

@@ -1,6 +1,7 @@
 package view
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 
@@ -34,6 +35,18 @@ func (c *Cluster) addHandlers(s *admin.StatusView, nodes map[ring.NodeID]nodeSta
 	}
 }
 
+// addFinishing adds the tasks that a drain or a leave waits for.
+func addFinishing(s *admin.StatusView, nodes map[ring.NodeID]nodeStatus) {
+	for i := range s.Members {
+		m := &s.Members[i]
+		tasks := nodes[ring.NodeID(m.ID)].Tasks
+		if tasks > 0 && (m.Draining || m.Slots == 0) {
+			m.FinishingTasks = tasks
+			s.Warnings = append(s.Warnings, fmt.Sprintf("%s is finishing its tasks (%d): a leave waits for them, and a stop interrupts them", m.Name, tasks))
+		}
+	}
+}
+
 // handlerMetrics has a series for each handler in trouble. Any user may read metrics, so a node with users names no keys.
 func (c *Cluster) handlerMetrics() (all []admin.Metric) {
 	listed := make(map[contain.Trouble]bool)
@@ -54,7 +67,9 @@ func (c *Cluster) handlerMetrics() (all []admin.Metric) {
 	for _, svc := range c.Vnodes.Services() {
 		m := counter("handlers_abandoned_total", "Handlers that have not returned in time.", float64(abandoned[svc.Name]))
 		m.Labels = map[string]string{"service": svc.Name}
-		all = append(all, m)
+		again := counter("tasks_interrupted_total", "Tasks that have begun again here, because the node of their last try stopped or was lost.", float64(c.Tries.Interrupted(svc.Name)))
+		again.Labels = m.Labels
+		all = append(all, m, again)
 	}
 	return all
 }

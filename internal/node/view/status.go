@@ -34,6 +34,7 @@ type nodeStatus struct {
 	Overdue       map[string]time.Duration `json:"overdue,omitempty"` // timers, by service
 	PausedAtStart []string                 `json:"paused_at_start,omitempty"`
 	Handlers      []contain.Trouble        `json:"handlers,omitempty"`
+	Tasks         int                      `json:"tasks,omitempty"` // that run
 
 	Clock *clockReport `json:"clock,omitempty"`
 
@@ -49,6 +50,7 @@ func (v *View) ownStatus(c *Cluster) nodeStatus {
 	s.Raised = c.Vnodes.Warnings()
 	s.archiveReport = c.ownArchive()
 	s.Handlers = c.Handlers.Troubles()
+	s.Tasks = c.Tries.Running()
 	s.OnlyFrom, s.OnlyTo = c.Live.OneWay()
 	s.Clock = c.ownClock()
 	if c.TLS != nil {
@@ -95,6 +97,7 @@ func (v *View) Status(ctx context.Context) (admin.StatusView, error) {
 	c.addDeferred(&s, nodes)
 	c.addNodes(&s, nodes)
 	c.addHandlers(&s, nodes)
+	addFinishing(&s, nodes)
 	c.addClock(&s, nodes)
 	s.Idle = c.idlePartitions(&s)
 	s.Cuts = c.oneWayLinks(nodes)

@@ -17,6 +17,7 @@ import (
 	"github.com/ringcore/ringcore/internal/node/resize"
 	"github.com/ringcore/ringcore/internal/node/slowness"
 	"github.com/ringcore/ringcore/internal/services/contain"
+	"github.com/ringcore/ringcore/internal/services/tries"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host"
@@ -67,6 +68,7 @@ type Cluster struct {
 	Gossip   *dataplane.Gossip
 	Clocks   *dataplane.Clocks
 	Handlers *contain.Pool
+	Tries    *tries.Table
 	Log      *slog.Logger
 	Dir      string // the data directory
 

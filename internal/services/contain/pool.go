@@ -56,6 +56,9 @@ func New(cfg Config) *Pool {
 // HandlerLimit is that of the Config, or its default.
 func (p *Pool) HandlerLimit() time.Duration { return p.cfg.HandlerLimit }
 
+// TaskLimit is that of the Config, or its default.
+func (p *Pool) TaskLimit() time.Duration { return p.cfg.TaskLimit }
+
 // Handler is what a Pool runs. It recovers from its own panics.
 type Handler interface {
 	// Handle runs on r, which may be nil. If the call is abandoned, it must share nothing with its caller except

@@ -9,6 +9,8 @@ import (
 const (
 	// Capability says that all members read an Envelope.
 	Capability = "task-control"
+	// RelayVersion of Capability says that all members let a try outlast the lead under which it began.
+	RelayVersion = 2
 
 	// To an older release the marker reads as the name of a task that it lacks, which then waits.
 	marker = "\x0e\x00task-envelope"

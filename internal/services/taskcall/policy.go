@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"math"
 	"time"
+
+	"github.com/ringcore/ringcore/internal/platform/system"
 )
 
 const (
@@ -20,6 +22,8 @@ const (
 	// patience is the longest pause that another system can ask for. Without Retry.For it is also for how long such
 	// pauses cost no try.
 	patience = 24 * time.Hour
+	// maxBusyJitter is the most that is added to a pause that another system has asked for.
+	maxBusyJitter = 10 * time.Second
 )
 
 // Policy is how the tasks of one declaration run. It is not stored, so a new one also holds for those that wait. The
@@ -67,10 +71,13 @@ type Again struct {
 func (r Retry) After(failure error, attempt int, age time.Duration) *Again {
 	doubled := time.Second << min(attempt-1, 32)
 	next := Again{Pause: min(doubled, cmp.Or(r.MaxPause, defaultMaxPause))}
+	// Tasks that have failed together must not come back together. Jitter shortens the pause, so MaxPause and For hold.
+	jitter := -system.Below(next.Pause/4 + 1)
 	if busy, ok := errors.AsType[*BusyError](failure); ok {
 		next.Free = age < cmp.Or(r.For, patience)
 		if busy.Pause > 0 {
 			next.Pause = min(busy.Pause, patience)
+			jitter = system.Below(min(next.Pause/4, maxBusyJitter) + 1) // never earlier than the other system wishes
 		}
 	}
 	next.Pause = max(next.Pause, minPause)
@@ -78,6 +85,10 @@ func (r Retry) After(failure error, attempt int, age time.Duration) *Again {
 	if tooLate || !next.Free && attempt >= r.tries() {
 		return nil
 	}
+	if r.For > 0 {
+		jitter = min(jitter, r.For-age-next.Pause)
+	}
+	next.Pause = max(next.Pause+jitter, minPause)
 	return &next
 }
 

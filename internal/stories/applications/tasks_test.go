@@ -38,7 +38,12 @@ func TestTasksFollowTheirTimeoutAndRetry(t *testing.T) {
 		s.want(time.Second/2, "too late", "failed 1")
 
 		s.start("slow", taskHasty, taskWaits)
-		s.start("down", taskEager, taskReturns("", errTaskDown))
+		var tries atomic.Int64
+		s.start("down", taskEager, func(context.Context, typed.Run) (string, error) {
+			tries.Add(1)
+			return "", errTaskDown
+		})
+		giveUp := time.After(taskEager.Retry.For + time.Second/4)
 		s.ask("busy", taskHasty, busy(4, time.Second))
 		s.start("busy for long", taskHasty, busy(1, time.Hour))
 		s.start("deaf", taskHasty, func(context.Context, typed.Run) (string, error) {
@@ -48,9 +53,13 @@ func TestTasksFollowTheirTimeoutAndRetry(t *testing.T) {
 		time.Sleep(2500 * time.Millisecond)
 		s.want(time.Millisecond, "slow", "")
 		s.want(time.Second, "slow", "failed 2")
-		s.want(2*time.Second, "busy", "tag attempt 1")
-		s.want(3*time.Second, "down", "failed 12")
-		time.Sleep(16 * time.Second)
+		s.want(2500*time.Millisecond, "busy", "tag attempt 1") // jitter adds up to a quarter to each pause
+		<-giveUp
+		s.want(time.Second/4, "down", fmt.Sprint("failed ", tries.Load()))
+		if n := tries.Load(); n < 12 || n > 16 {
+			t.Errorf("%d tries in 6 s, with pauses of 390 to 520 ms", n)
+		}
+		time.Sleep(15 * time.Second)
 		s.want(5*time.Second, "deaf", "failed 2")
 
 		s.c.Skip(58 * time.Minute)

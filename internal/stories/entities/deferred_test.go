@@ -227,7 +227,6 @@ func TestTaskRunsAgainUnderItsID(t *testing.T) {
 	var mu sync.Mutex
 	var runs []typed.Run
 	var cancelled atomic.Bool
-	handedOver := 0
 	d := &diary{task: func(ctx context.Context, run typed.Run, text string) (string, error) {
 		mu.Lock()
 		runs = append(runs, run)
@@ -241,14 +240,8 @@ func TestTaskRunsAgainUnderItsID(t *testing.T) {
 		case 2:
 			return "", errors.New("as told")
 		}
-		select {
-		case <-time.After(20 * time.Second):
-		case <-ctx.Done(): // the first leader after an election may hand over
-			mu.Lock()
-			defer mu.Unlock()
-			handedOver++
-		}
-		return text, nil
+		time.Sleep(20 * time.Second)
+		return text, ctx.Err()
 	}}
 	testcluster.Simulate(t, 3, config(3, d.vnode), func(t *testing.T, c *testcluster.Cluster) {
 		d.run(t, c, "k", func(tx *ringcore.Tx) error { return work.Start(tx, "paid") })
@@ -265,10 +258,10 @@ func TestTaskRunsAgainUnderItsID(t *testing.T) {
 		wantNotes(t, c, "k", "meanwhile", "paid")
 		mu.Lock()
 		defer mu.Unlock()
-		first := typed.Run{Key: "k", ID: runs[0].ID, Attempt: 1}
-		seconds := slices.Repeat([]typed.Run{{Key: "k", ID: first.ID, Attempt: 2}}, 1+handedOver)
-		if first.ID == "" || handedOver > 1 || !slices.Equal(runs, append([]typed.Run{first, first}, seconds...)) {
-			t.Errorf("runs, with %d hand-overs: %+v", handedOver, runs)
+		id := runs[0].ID
+		wanted := []typed.Run{{Key: "k", ID: id, Attempt: 1}, {Key: "k", ID: id, Attempt: 1, Interrupted: 1}, {Key: "k", ID: id, Attempt: 2, Interrupted: 1}}
+		if id == "" || !slices.Equal(runs, wanted) {
+			t.Errorf("runs: %+v", runs)
 		}
 	})
 }

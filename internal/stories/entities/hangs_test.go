@@ -244,12 +244,14 @@ func TestHookThatHangsIsAbandoned(t *testing.T) {
 	}
 }
 
-// Tasks that ignore their context hold up neither a resize nor a leave.
+// Tasks that ignore their context hold up no resize, and a leave only until the task limit.
 func TestTaskThatIgnoresItsContext(t *testing.T) {
 	d := new(diary)
 	withHangs(t, 2, func(hang func()) node.Config {
 		d.task = func(context.Context, typed.Run, string) (string, error) { hang(); return "", nil }
-		return config(1, d.vnode)
+		cfg := config(1, d.vnode)
+		cfg.TaskLimit = 20 * time.Second
+		return cfg
 	}, func(t *testing.T, c *testcluster.Cluster, _ func()) {
 		d.run(t, c, "k", func(tx *ringcore.Tx) error { return work.Start(tx, "") })
 		c.Resize(16)
@@ -258,6 +260,7 @@ func TestTaskThatIgnoresItsContext(t *testing.T) {
 	})
 }
 
+// These have no Else.
 func TestTasksThatHangAreParked(t *testing.T) {
 	const taskLimit = 30 * time.Second
 	d := new(diary)
@@ -273,17 +276,17 @@ func TestTasksThatHangAreParked(t *testing.T) {
 		return cfg
 	}, func(t *testing.T, c *testcluster.Cluster, release func()) {
 		for range 16 {
-			d.run(t, c, "k", func(tx *ringcore.Tx) error { return risky.Start(tx, "hang") })
+			d.run(t, c, "k", func(tx *ringcore.Tx) error { return work.Start(tx, "hang") })
 		}
 		other := neighbour(c, "k")
 		d.run(t, c, other, func(tx *ringcore.Tx) error { return work.Start(tx, "done") })
-		awaitWarning(t, c, 6*time.Second, `task "risky"`, "service svc", `key "k"`)
+		awaitWarning(t, c, 6*time.Second, `task "work"`, "service svc", `key "k"`)
 		time.Sleep(handlerLimit)
 		wantNotes(t, c, other, "done") // they have given up their places
 
 		awaitWarning(t, c, taskLimit, "has parked calls (16)")
 		release()
 		time.Sleep(time.Second)
-		wantNotes(t, c, "k") // neither Then nor Else
+		wantNotes(t, c, "k") // their results come too late
 	})
 }

@@ -40,6 +40,7 @@ var episodes = []episode{
 	{"bucket mode", 4, nil, (*run).switchBucket},
 	{"resize", 8, func(r *run) bool { return r.partitions() < maxPartitions }, (*run).resize},
 	{"drain", 1, nil, (*run).drain},
+	{"planned change", 6, nil, (*run).plannedChange},
 	{"marked down", 1, nil, (*run).markDown},
 	{"repair", 1, nil, (*run).repair},
 	{"backup", 2, nil, (*run).backUp},

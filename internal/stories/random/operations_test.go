@@ -12,6 +12,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/node"
 	"github.com/ringcore/ringcore/internal/node/view"
+	"github.com/ringcore/ringcore/internal/services/taskcall"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 	"github.com/ringcore/ringcore/internal/testkit/workload"
 	"github.com/ringcore/ringcore/metadata"
@@ -282,6 +283,7 @@ func (r *run) repair() {
 func (r *run) holdCapability() {
 	n, hold := r.member(), testcluster.Pick(r.rand, []map[string]int{
 		{codec.ProgramCapability: 1}, {codec.BrowseCapability: 0}, {view.ObserveCapability: 0}, {view.PlanCapability: 0},
+		{taskcall.Capability: 1},
 	})
 	r.c.Logf("%s holds %v", n.Name(), hold)
 	r.c.Restart(n, func(s *testcluster.Spec) { s.Hold = hold })

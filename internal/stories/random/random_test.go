@@ -55,6 +55,7 @@ type run struct {
 	kinds []workload.Kind
 	relay relay
 	jobs  []*jobOrder
+	hauls []int64 // their numbers
 
 	credits credits
 	library library
@@ -100,6 +101,7 @@ func runSeed(t *testing.T, seed uint64) {
 		}
 		r.load.Check()
 		r.wantCreditsKept()
+		r.wantHauled(0)
 		r.wantRelayed()
 		r.wantJobsEnded()
 		r.wantLibraryInOrder()
@@ -126,6 +128,7 @@ func (r *run) episode() bool {
 	r.c.Logf("EPISODE %s", e.name)
 	r.single = r.leastReplicas() == 1
 	r.load.SetPause(busy)
+	r.beginHauls(1)
 	r.shelveSoon()
 	r.kickSoon()
 	r.beginJobsSoon()

@@ -65,7 +65,7 @@ var (
 // services are those of the workloads, the post, the hotel and the relay.
 func services() []ringcore.Service {
 	return append(workload.Services(), postService(), oldHotel(), libraryService(true), ringcore.Service{Name: relayName, New: func(ringcore.Partition) ringcore.Vnode {
-		return append(jobMethods(),
+		return append(append(jobMethods(), haulMethods()...),
 			kick.By(atStation(onKick)), receive.By(atStation(onReceive)), ringing.By(atStation(onRing)), errand.By(onErrand),
 			postcard.By(atStation(onPostcard)), planStall.By(atStation(onPlanStall)), stalling.By(atStation(onStall)),
 			finished.By(atStation(func(_ *ringcore.Tx, s *station, name string) error { s.close(name); return nil })),

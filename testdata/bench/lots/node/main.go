@@ -22,6 +22,9 @@ func main() {
 	if os.Getenv(lots.ProfilesEnv) != "" {
 		services = append(services, lots.Profiles())
 	}
+	if url := os.Getenv(lots.MailEnv); url != "" {
+		services = append(services, lots.Mails(url))
+	}
 	if bank := os.Getenv(lots.BankEnv); bank != "" {
 		shop := lots.Shop{Bank: bank, Gifts: os.Getenv(lots.GiftsEnv) != ""}
 		services = append(services, shop.Services()...)

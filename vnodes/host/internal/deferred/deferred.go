@@ -20,16 +20,21 @@ type Part struct {
 	slots *slot.Table
 
 	searched map[service.VnodeID]*slot.Vnode // used by Schedule only
+	places   map[uint32]*places.Pool         // by service; constant once a runner exists
 
 	mu      sync.Mutex // guards these, and the news of the runners
 	runners map[*slot.Vnode]*runner
-	places  map[uint32]*places.Pool // by service
+	leads   map[service.VnodeID]*lead // of the runners that have ended for lack of work
 }
 
 // New returns the part, which observes the vnodes of slots.
 func New(slots *slot.Table) *Part {
 	d := &Part{env: slots.Env, slots: slots, searched: make(map[service.VnodeID]*slot.Vnode), runners: make(map[*slot.Vnode]*runner)}
 	d.places = make(map[uint32]*places.Pool)
+	for id := range d.env.Services {
+		d.places[id] = new(places.Pool)
+	}
+	d.leads = make(map[service.VnodeID]*lead)
 	slots.Register(d.observe)
 	return d
 }
@@ -70,6 +75,8 @@ func (d *Part) tell(v *slot.Vnode, add func(*news)) {
 	r := d.runners[v]
 	if r == nil {
 		r = newRunner(d, v)
+		r.lead = d.leads[v.ID]
+		delete(d.leads, v.ID)
 		started := d.env.Tasks.Go(r.run)
 		if !started {
 			return
@@ -81,13 +88,8 @@ func (d *Part) tell(v *slot.Vnode, add func(*news)) {
 	system.Wake(r.woken)
 }
 
-// placesOf returns the places for the tasks of a service. mu is held.
-func (d *Part) placesOf(service uint32) *places.Pool {
-	if d.places[service] == nil {
-		d.places[service] = new(places.Pool)
-	}
-	return d.places[service]
-}
+// SharePlaces has the part of a resized ring count the tries of the former one towards AtOnce. d has not started yet.
+func (d *Part) SharePlaces(former *Part) { d.places = former.places }
 
 // Status is the deferred calls of a service, in the partitions whose first replica that is up and runs it is this
 // node. So the statuses of all nodes add up.

@@ -16,5 +16,7 @@
 // its work done, and a batch that is delivered again is dropped by its target.
 //
 // A slot with deferred calls has a runner: one goroutine, which ends when none is left. Deliveries and tasks have
-// goroutines of their own. All are tasks of the env. The package uses no other part.
+// goroutines of their own. All are tasks of the env, except the tries, which belong to the node's tries.Table and outlast
+// their runner: see relay.go for their side of a change of leader, and lead.go for the new leader's. The package uses no
+// other part.
 package deferred

@@ -19,6 +19,8 @@ type news struct {
 	newest     map[hidden.Lane]uint64 // the time of the last of those in each lane
 	deliveries []delivery
 	outcomes   []outcome
+	survey     *survey
+	claimed    uint64 // the time of the first task that was written with a claim; 0 if none was
 }
 
 // addCall notes a call that was written in lane l, whose time there is t.
@@ -59,6 +61,10 @@ func (r *runner) takeNews() (n news, ended bool) {
 	if ended {
 		delete(r.part.runners, r.v)
 	}
+	if idle && r.tasks == nil && r.lead != nil {
+		r.part.leads[r.v.ID] = r.lead
+		r.lead = nil
+	}
 	return n, ended
 }
 
@@ -75,6 +81,12 @@ func (r *runner) learn(n *news) {
 		if l == hidden.Tasks {
 			r.noticeTasks(t)
 		}
+	}
+	if n.claimed != 0 { // a leader knows of that task, and need not read its backlog again
+		r.lanes.Lower(hidden.Tasks, n.claimed)
+	}
+	if n.survey != nil {
+		r.endSurvey(n.survey)
 	}
 	r.needsSearch = r.needsSearch || n.search
 	r.needsRecount = r.needsRecount || n.recount

@@ -1,8 +1,10 @@
 package deferred
 
 import (
+	"cmp"
 	"slices"
 
+	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 	"github.com/ringcore/ringcore/vnodes/storage"
@@ -29,7 +31,7 @@ func (d *Part) notice(v *slot.Vnode, writes []storage.Write, own bool) {
 	}
 	for i := range writes {
 		if l, t, ok := hidden.Waiting(writes[i].Key); ok && !writes[i].Record.Deleted() {
-			d.noticeCall(v, l, t, own)
+			d.noticeCall(v, l, t, writes[i].Record.Value, own)
 		}
 	}
 	if !own && slices.ContainsFunc(writes, marksRestore) {
@@ -40,9 +42,14 @@ func (d *Part) notice(v *slot.Vnode, writes []storage.Write, own bool) {
 func marksRestore(w storage.Write) bool { return string(w.Key) == hidden.RestoredKey }
 
 // noticeCall tells v's runner of a call in lane l, whose time there is t.
-func (d *Part) noticeCall(v *slot.Vnode, l hidden.Lane, t uint64, own bool) {
+func (d *Part) noticeCall(v *slot.Vnode, l hidden.Lane, t uint64, value []byte, own bool) {
+	claimed := l == hidden.Tasks && calls.ClaimOf(value).Token != 0
 	d.tell(v, func(n *news) {
-		n.addCall(l, t)
+		if claimed {
+			n.claimed = min(cmp.Or(n.claimed, t), t)
+		} else {
+			n.addCall(l, t)
+		}
 		n.leads = n.leads || own
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/internal/platform/clustertime"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
@@ -57,22 +58,22 @@ type runner struct {
 	sending   []hidden.Lane     // the outboxes with messages that may have run, as of the last step that has succeeded
 	holdEnds  <-chan struct{}   // nil unless new batches wait; see slot.Table.HoldSpanning
 
-	tasks  *startedTasks // nil while there are none, and after the lead is lost
-	places *places.Pool  // of the service
-
-	executions executions
+	tasks     *startedTasks // nil while there are none, and after the lead is lost
+	places    *places.Pool  // of the service
+	lead      *lead         // nil until a step has met tasks, and after the lead is lost
+	surveying bool          // see survey
 }
 
 func newRunner(d *Part, v *slot.Vnode) *runner {
 	return &runner{
-		Env: d.env, part: d, v: v, woken: make(chan struct{}, 1), places: d.placesOf(v.ID.Service),
+		Env: d.env, part: d, v: v, woken: make(chan struct{}, 1), places: d.places[v.ID.Service],
 		lanes: make(calls.Cursors), outboxes: make(map[hidden.Lane]*outbox),
 	}
 }
 
 // run steps whenever something is due, until no call is left or the vnode has stopped.
 func (r *runner) run() {
-	defer r.stopTasks()
+	defer r.detachTasks()
 	timer := time.NewTimer(longestSleep)
 	defer timer.Stop()
 	for {
@@ -84,6 +85,7 @@ func (r *runner) run() {
 		r.holdEnds = r.part.slots.HoldEnds()
 		r.paused = r.v.Paused()
 		r.publishDue()
+		r.survey()
 		wait := max(r.untilDue(), time.Until(r.notBefore), r.untilRested())
 		if wait <= 0 {
 			r.advance()
@@ -151,6 +153,9 @@ func (r *runner) advance() {
 		r.stepDown(e.Message)
 		return
 	}
+	if r.relays() && !r.v.May(admission.Deferred) { // the slot has moved, or may be about to
+		r.detachTasks()
+	}
 	r.Log.Debug("deferred calls wait", "service", r.v.Service.Name, "partition", r.v.ID.Partition, "err", err)
 	r.backoff.First = 20 * time.Millisecond
 	r.backoff.Limit = time.Second
@@ -158,12 +163,12 @@ func (r *runner) advance() {
 }
 
 // stepDown leaves the calls to a leader, whose name is empty if none is known. What the runner forgets is safe to lose:
-// that leader sends the batches again, which their targets know for repeats, and runs the tasks again.
+// that leader sends the batches again, which their targets know for repeats, and asks which tasks still run.
 func (r *runner) stepDown(leader string) {
 	r.notBefore = time.Now().Add(recheck)
 	r.delivered = nil
 	r.answers = nil
-	r.stopTasks()
+	r.detachTasks()
 	if leader == "" {
 		r.standing = leaderless
 		return

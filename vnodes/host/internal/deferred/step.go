@@ -86,9 +86,7 @@ func (r *runner) step() error {
 		r.standing = unconfirmed // a step that fails may be committed all the same
 	}
 	if err := r.commit(s); err != nil {
-		if s.tasks.claim != nil {
-			s.tasks.claim.Revoke()
-		}
+		s.tasks.revoke()
 		return err
 	}
 	r.standing = leading

@@ -13,6 +13,7 @@ import (
 	"github.com/ringcore/ringcore/internal/services/taskcall"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
+	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/tasks"
 )
 
 // Command implements taskcall.Try. It waits while the service is paused, or the partition takes no commands.
@@ -28,18 +29,35 @@ func (t *taskTry) Command(ctx context.Context, service string, cmd []byte) ([]by
 		if err := cmp.Or(t.over(), ctx.Err()); err != nil {
 			return nil, err
 		}
-		f := &fencedCommand{try: t, cmd: cmd}
-		err := t.r.v.RunOwn(t.r.Ctx, false, f.do)
-		began := f.decided.Swap(true)
-		switch {
-		case began && err != nil:
-			return nil, wire.Errorf(wire.Maybe, "the task's command may have run: %v", err)
-		case began:
-			return f.reply, f.failed
-		case t.over() == nil:
+		reply, began, err := t.runCommand(cmd)
+		if began {
+			return reply, err
+		}
+		if t.over() == nil {
 			system.Sleep(ctx, backoff.Next())
 		}
 	}
+}
+
+// runCommand makes one request to run cmd. Unless that has begun, it may be repeated.
+func (t *taskTry) runCommand(cmd []byte) (reply []byte, began bool, err error) {
+	if t.isDetached() || t.r.Ctx.Err() != nil {
+		return t.relayCommand(cmd)
+	}
+	f := &fencedCommand{try: t, cmd: cmd}
+	err = t.r.v.RunOwn(t.r.Ctx, false, f.do)
+	began = f.decided.Swap(true)
+	switch {
+	case !began:
+		return nil, false, nil
+	case err != nil:
+		return nil, true, errMayHaveRun(err)
+	}
+	return f.reply, true, f.failed
+}
+
+func errMayHaveRun(why error) error {
+	return wire.Errorf(wire.Maybe, "the task's command may have run: %v", why)
 }
 
 // over returns why the try may run no more commands; nil if it may.
@@ -64,9 +82,10 @@ type fencedCommand struct {
 // do checks that the try still counts, and runs the command in the same log entry.
 func (f *fencedCommand) do(store calls.Store, r calls.Leader) (fatal error) {
 	t := f.try
-	// A cancel, a purge and a failure all take the record away. A later try with the same record is one of another term,
-	// or one that this node has begun after it ended this one.
-	if !store.Has(t.key) || r.Term() != t.term {
+	// A cancel, a purge and a failure all take the record away. A later try with the same record has claimed it, or has
+	// begun after this one ended. An older release makes no claims, but leads in another term.
+	superseded := r.Term() != t.tenure.term && !t.isPortable()
+	if superseded || !store.Admits(t.key, t.entry.Token) {
 		t.end()
 	}
 	if t.over() != nil || r.Full() || r.Yields(0) || !t.r.v.May(admission.Timer) {
@@ -76,7 +95,7 @@ func (f *fencedCommand) do(store calls.Store, r calls.Leader) (fatal error) {
 	if givenUp {
 		return nil
 	}
-	f.failed, fatal = r.Run(&calls.Call{ID: t.call.ID, Owner: t.call.Owner, Kind: calls.Result, Tries: t.call.Tries, Body: f.cmd, Trace: t.call.Trace})
+	f.failed, fatal = r.Run(tasks.CommandOf(&t.call, f.cmd))
 	f.reply = r.Reply()
 	return fatal
 }

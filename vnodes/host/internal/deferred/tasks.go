@@ -7,8 +7,8 @@ import (
 
 	"github.com/ringcore/ringcore/internal/services/contain"
 	"github.com/ringcore/ringcore/internal/services/taskcall"
+	"github.com/ringcore/ringcore/internal/services/tries"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
-	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/places"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/tasks"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 )
@@ -26,31 +26,15 @@ type startedTasks struct {
 	shared   map[uint64]time.Time // when those of class tasks.Shared began, until they return
 	outcomes []tasks.Outcome
 	backlog  tasks.Backlog
-	checked  time.Time // when a step has last shown that this replica leads, and which tries still count
+	checked  time.Time     // when a step has last shown that this replica leads, and which tries still count
+	passed   uint64        // see tasks.Step.Passed
+	detached chan struct{} // closed when the runner takes no more outcomes of these tries
 }
 
-// outcome is the end of a try. It is ignored if the lead has been lost since that began.
+// outcome is the end of a try. If the lead has been lost since that began, the runner ignores it, and the try relays it.
 type outcome struct {
 	tasks.Outcome
 	of *startedTasks
-}
-
-// taskStep is what a step does about tasks.
-type taskStep struct {
-	tasks.Step
-	claim *places.Claim // nil if the partition has no tasks
-	check []*taskTry    // the step leaves those whose records are gone
-	term  uint64        // in which it has run
-}
-
-// do is the last part of a step, so that it starts no task which an earlier part has cancelled.
-func (s *taskStep) do(store calls.Store, r calls.Leader, cursors calls.Cursors) error {
-	s.term = r.Term()
-	s.check = slices.DeleteFunc(s.check, func(t *taskTry) bool { return store.Has(t.key) })
-	if _, listed := cursors[hidden.Tasks]; !listed {
-		return nil
-	}
-	return s.Pick(store)
 }
 
 // policyOf returns the policy of a task. It fails if this release is known to lack the task.
@@ -91,6 +75,12 @@ func (r *runner) mayHavePlace(class tasks.Class) bool {
 	return !r.places.InLine(r.woken, class)
 }
 
+// mayStartTasks reports whether it is worth a step to pick tasks.
+func (r *runner) mayStartTasks() bool {
+	awaitsSurvey := r.lead != nil && !r.lead.surveyed
+	return !r.paused && !awaitsSurvey && !r.Tries.Held()
+}
+
 // untilTasks is the time until a task is to be started, or those that run are to be checked.
 func (r *runner) untilTasks(now time.Time) time.Duration {
 	next, ok := r.lanes[hidden.Tasks]
@@ -98,8 +88,10 @@ func (r *runner) untilTasks(now time.Time) time.Duration {
 		return longestSleep
 	}
 	wait := longestSleep
+	mayStart := r.mayStartTasks()
 	if ts := r.tasks; ts != nil {
-		if len(ts.tries) > 0 || len(ts.backlog.Waiting) > 0 && !r.paused {
+		waiting := len(ts.backlog.Waiting) > 0 && !r.paused
+		if len(ts.tries) > 0 || waiting || ts.passed != tasks.End.Time {
 			wait = time.Until(ts.checked.Add(recheck))
 		}
 		next = ts.backlog.Unseen.Time
@@ -109,7 +101,7 @@ func (r *runner) untilTasks(now time.Time) time.Duration {
 			}
 		}
 	}
-	if r.paused || next == tasks.End.Time {
+	if !mayStart || next == tasks.End.Time {
 		return wait
 	}
 	due := tasks.Due(next, hidden.Time(now))
@@ -127,19 +119,26 @@ func (r *runner) noticeTasks(t uint64) {
 func (r *runner) planTasks() taskStep {
 	if first, listed := r.lanes[hidden.Tasks]; listed && r.tasks == nil {
 		r.tasks = &startedTasks{
-			tries:   make(map[uint64]*taskTry),
-			shared:  make(map[uint64]time.Time),
-			backlog: tasks.Backlog{Unseen: tasks.Position{Time: first}},
+			tries:    make(map[uint64]*taskTry),
+			shared:   make(map[uint64]time.Time),
+			backlog:  tasks.Backlog{Unseen: tasks.Position{Time: first}},
+			passed:   tasks.End.Time,
+			detached: make(chan struct{}),
 		}
 	}
 	ts := r.tasks
 	if ts == nil {
 		return taskStep{}
 	}
-	s := taskStep{claim: r.places.Claim(r.woken)}
+	s := taskStep{r: r, places: r.places.Claim(r.woken), batch: tries.Batch{Table: r.Tries}}
 	s.Step = tasks.Step{
 		Outcomes: ts.outcomes, Running: make(map[uint64]uint64, len(ts.tries)), Backlog: ts.backlog.Clone(),
-		ClassOf: r.classOf, Room: r.taskRoom(), Claim: s.claim.Take,
+		ClassOf: r.classOf, Room: r.taskRoom(), Claim: s.places.Take, Passed: ts.passed,
+	}
+	if l := r.lead; l != nil && l.surveyed {
+		s.surveyed = &l.tenure
+		s.Elsewhere = l.elsewhere
+		s.Doubted = l.doubted
 	}
 	for id, t := range ts.tries {
 		s.Running[id] = t.call.Time
@@ -161,15 +160,19 @@ func (r *runner) startTasks(s *taskStep) {
 		t.end()
 	}
 	_, listed := r.lanes[hidden.Tasks]
-	if listed && !r.v.Paused() {
+	if s.picked && !r.v.Paused() {
 		ts.backlog = s.Backlog
+		ts.passed = s.Passed
 		for i := range s.Start {
-			r.startTry(&s.Start[i], s.term)
+			r.startTry(&s.Start[i], s.batch.Tries[i], s.tenure)
 		}
 		ts.noteMoves(s.Moved)
 		r.places.Leave(r.woken, ts.backlog.Waiting)
 	} else {
-		s.claim.Revoke()
+		s.revoke()
+	}
+	if r.lead == nil || r.lead.tenure != s.tenure {
+		r.beginLead(s.tenure, s.lastID)
 	}
 	ts.forgetTaken(s.Outcomes)
 	switch first := ts.first(); {
@@ -194,6 +197,7 @@ func (ts *startedTasks) forgetTaken(left []tasks.Outcome) {
 	for i := range len(ts.outcomes) - len(left) {
 		id := ts.outcomes[i].Task.Identity()
 		ts.backlog.Notice(ts.tries[id].movedTo)
+		close(ts.tries[id].taken)
 		delete(ts.tries, id)
 	}
 	ts.outcomes = left
@@ -201,7 +205,7 @@ func (ts *startedTasks) forgetTaken(left []tasks.Outcome) {
 
 // first is a time that no task is before; tasks.End.Time if there is none.
 func (ts *startedTasks) first() uint64 {
-	first := ts.backlog.First()
+	first := min(ts.backlog.First(), ts.passed)
 	for _, t := range ts.tries {
 		first = min(first, t.call.Time, t.movedTo)
 	}
@@ -209,30 +213,39 @@ func (ts *startedTasks) first() uint64 {
 }
 
 // startTry starts a try of c, which has its place.
-func (r *runner) startTry(c *calls.Call, term uint64) {
+func (r *runner) startTry(c *calls.Call, entry *tries.Try, in tenure) {
 	ts := r.tasks
-	t := newTry(r, c, term)
+	t := newTry(r, c, entry, in)
 	ts.tries[c.Identity()] = t
 	class := r.classOf(c)
 	if class == tasks.Shared {
-		ts.shared[c.Identity()] = time.Now()
+		ts.shared[c.Identity()] = t.began
 	}
-	r.Tasks.Go(func() {
+	started := r.Tries.Go(func() {
+		defer r.Tries.End(entry)
 		o := t.run()
+		o.Token = entry.Token
 		if class.AtOnce > 0 { // only now, even if the lead was lost long ago
 			r.places.Release(class)
 		}
 		r.post(func(n *news) { n.outcomes = append(n.outcomes, outcome{o, ts}) })
+		t.awaitStored(&o)
 	})
+	if !started {
+		r.Tries.End(entry)
+	}
 }
 
-// stopTasks ends the running tasks, and forgets them: the next leader runs them again.
-func (r *runner) stopTasks() {
-	if r.tasks == nil {
+// detachTasks forgets the running tries, which turn to the partition's next leader.
+func (r *runner) detachTasks() {
+	r.lead = nil
+	ts := r.tasks
+	if ts == nil {
 		return
 	}
-	for _, t := range r.tasks.tries {
-		t.end()
+	close(ts.detached)
+	if len(ts.tries) > 0 {
+		r.Tries.Go(func() { r.keepClaims(slices.Collect(maps.Values(ts.tries))) })
 	}
 	r.tasks = nil
 	r.places.Leave(r.woken, nil)

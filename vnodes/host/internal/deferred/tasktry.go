@@ -11,6 +11,8 @@ import (
 	"github.com/ringcore/ringcore/internal/services/contain"
 	"github.com/ringcore/ringcore/internal/services/question"
 	"github.com/ringcore/ringcore/internal/services/taskcall"
+	"github.com/ringcore/ringcore/internal/services/tries"
+	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/tasks"
@@ -18,30 +20,37 @@ import (
 	"github.com/ringcore/ringcore/vnodes/internal/bridge"
 )
 
-// maxFailed is the longest command that takes a task's failure; with a longer one the task is parked. It has room for
-// the longest arguments in base64, and the error.
-const maxFailed = calls.MaxBody * 3 / 2
-
 // taskTry is one try of a task. It implements taskcall.Try.
 type taskTry struct {
 	slot.Try
 	r       *runner
 	call    calls.Call
-	key     string // of the task's record
-	term    uint64 // in which the try has begun
+	entry   *tries.Try
+	user    vnodes.Vnode // the slot may be closed before the try ends
+	key     []byte       // of the task's record
+	began   time.Time
+	tenure  tenure        // in which the try has begun
+	hosts   []ring.NodeID // see lead
 	policy  taskcall.Policy
 	lacking error // why the task has no policy
 
 	ctx    context.Context // ends with the try
 	cancel context.CancelCauseFunc
 
-	movedTo uint64 // the earliest tasks.Move of it; the runner's
+	taken    chan struct{}   // closed when the runner has taken the outcome
+	detached <-chan struct{} // see startedTasks
+
+	movedTo   uint64    // the earliest tasks.Move of it; the runner's
+	confirmed time.Time // when a leader last said that the detached try counts; keepClaims owns it
 }
 
-func newTry(r *runner, c *calls.Call, term uint64) *taskTry {
-	t := &taskTry{r: r, call: *c, key: string(c.RecordKey()), term: term, movedTo: tasks.End.Time}
+func newTry(r *runner, c *calls.Call, entry *tries.Try, in tenure) *taskTry {
+	t := &taskTry{
+		r: r, call: *c, entry: entry, user: r.v.User(), key: c.RecordKey(), began: time.Now(), tenure: in, hosts: r.lead.hosts,
+		taken: make(chan struct{}), detached: r.tasks.detached, movedTo: tasks.End.Time,
+	}
 	t.policy, t.lacking = r.policyOf(c)
-	t.ctx, t.cancel = context.WithCancelCause(r.Ctx)
+	t.ctx, t.cancel = context.WithCancelCause(r.Tries.Ctx)
 	return t
 }
 
@@ -57,9 +66,10 @@ func (t *taskTry) run() tasks.Outcome {
 		return t.canceled()
 	}
 	t.Try = t.r.v.BeginTry(&t.call)
-	result := t.contain(t.ctx, func(user vnodes.Tasker) ([]byte, error) {
-		return t.r.executions.track(t.call.Identity(), func() ([]byte, error) { return t.runTask(user) })
-	})
+	if t.call.Error == calls.InterruptedText {
+		t.r.Tries.CountInterrupted(t.r.v.Service.Name)
+	}
+	result := t.contain(t.ctx, t.execute)
 	if t.r.Handlers.Witnessed() {
 		result = t.tellWitness(result)
 	}
@@ -68,14 +78,38 @@ func (t *taskTry) run() tasks.Outcome {
 	switch {
 	case result.Err == nil:
 		return tasks.Outcome{Task: t.call, Succeeded: true, Then: result.Reply}
-	case result.Failure != nil && result.Failure.Final():
-		// It hangs, or has ended processes. Nobody knows what it has done or will do yet, so it is parked despite an Else.
+	case result.Failure != nil && result.Failure.Reason == contain.Abandoned:
+		return t.hung(result.Err)
+	case result.Failure != nil && result.Failure.Final(): // it has ended processes, and its Else might too
 		return tasks.Outcome{Task: t.call, Err: vnodes.Permanent(result.Err)}
 	case interrupted:
-		return tasks.Outcome{Task: t.call, Err: result.Err, Again: &taskcall.Again{Pause: recheck, Free: true}}
+		return t.interrupted()
 	}
 	t.LogFailure(result.Err)
 	return t.failed(result.Err)
+}
+
+// interrupted is the outcome of a try that the node has ended. After a cancel it finds no record, and is ignored.
+func (t *taskTry) interrupted() tasks.Outcome {
+	return tasks.Outcome{Task: t.call, Interrupted: true, Err: errors.New(calls.InterruptedText), Again: &taskcall.Again{Pause: recheck, Free: true}}
+}
+
+// hung is the outcome of a try that has reached the task limit. It gets as long again to return, before its Else runs.
+func (t *taskTry) hung(why error) tasks.Outcome {
+	t.end()
+	cmd, _ := t.otherwise(wire.Errorf(wire.Maybe, "%v", why))
+	if cmd == nil {
+		return tasks.Outcome{Task: t.call, Err: vnodes.Permanent(why)}
+	}
+	if late := t.awaitStragglers(min(t.r.Handlers.TaskLimit(), stragglerPatience)); late != nil {
+		return *late
+	}
+	return tasks.Outcome{Task: t.call, Then: cmd}
+}
+
+// execute is runTask, noted in the node's table.
+func (t *taskTry) execute(user vnodes.Tasker) ([]byte, error) {
+	return t.r.Tries.Execute(t.entry, func() ([]byte, error) { return t.runTask(user) })
 }
 
 // runTask calls the author's function.
@@ -103,25 +137,22 @@ func (t *taskTry) runTask(user vnodes.Tasker) ([]byte, error) {
 	return then, err
 }
 
-func (t *taskTry) describe() vnodes.Run {
-	c := &t.call
-	return vnodes.Run{Bucket: c.Bucket, Key: string(c.Key), ID: c.RunID(t.r.v.Service.Name), Attempt: c.Tries + 1}
-}
+func (t *taskTry) describe() vnodes.Run { return tasks.Describe(&t.call, t.r.v.Service.Name) }
 
 // failed is the outcome of a try that has returned an error.
 func (t *taskTry) failed(why error) tasks.Outcome {
 	c := &t.call
 	now := t.r.Now()
 	if calls.AwaitsUpgrade(why, c.ID, now) {
-		return tasks.Outcome{Task: *c, Err: why, Again: &taskcall.Again{Pause: calls.LackingPause, Free: true}}
+		return tasks.Outcome{Task: *c, Err: why, Again: &taskcall.Again{Pause: calls.LackingPause - system.Below(calls.LackingPause/4), Free: true}}
 	}
 	again := t.policy.Retry.After(why, c.Tries+1, now.Sub(time.UnixMicro(int64(c.ID))))
 	if again != nil && !t.isFinal(why) {
 		return tasks.Outcome{Task: *c, Err: why, Again: again}
 	}
 	if c.Envelope().Asked() {
-		if late := t.awaitStragglers(); late != nil {
-			return tasks.Outcome{Task: *c, Succeeded: true, Then: late.then}
+		if late := t.awaitStragglers(stragglerPatience); late != nil {
+			return *late
 		}
 	}
 	if cmd, _ := t.otherwise(why); cmd != nil {
@@ -139,8 +170,8 @@ func (t *taskTry) isFinal(why error) bool {
 
 // canceled is the outcome of a task that was cancelled. One without an Else just ends.
 func (t *taskTry) canceled() tasks.Outcome {
-	if late := t.awaitStragglers(); late != nil {
-		return tasks.Outcome{Task: t.call, Succeeded: true, Then: late.then}
+	if late := t.awaitStragglers(stragglerPatience); late != nil {
+		return *late
 	}
 	cmd, err := t.otherwise(taskcall.ErrCanceled)
 	if cmd == nil && err == nil {
@@ -151,11 +182,11 @@ func (t *taskTry) canceled() tasks.Outcome {
 
 // otherwise returns the command that takes the task's failure; nil if there is none.
 func (t *taskTry) otherwise(why error) ([]byte, error) {
-	result := t.contain(t.r.Ctx, func(user vnodes.Tasker) ([]byte, error) {
+	result := t.contain(t.r.Tries.Ctx, func(user vnodes.Tasker) ([]byte, error) {
 		return user.TaskFailed(t.describe(), t.call.Body, why), nil
 	})
-	if len(result.Reply) > maxFailed {
-		return nil, wire.Errorf(wire.TooLarge, "the task's failure has %d bytes, and at most %d are passed on", len(result.Reply), maxFailed)
+	if len(result.Reply) > tasks.MaxFailed {
+		return nil, wire.Errorf(wire.TooLarge, "the task's failure has %d bytes, and at most %d are passed on", len(result.Reply), tasks.MaxFailed)
 	}
 	return result.Reply, result.Err
 }
@@ -170,7 +201,7 @@ func (t *taskTry) contain(ctx context.Context, fn func(vnodes.Tasker) ([]byte, e
 		Bucket: c.Bucket, Key: c.Key, Body: task, ID: c.ID, Due: c.Time, OwnPlace: t.policy.AtOnce > 0,
 	}
 	run := contain.HandlerFunc(func(*contain.Runner) ([]byte, error) {
-		user, ok := r.v.User().(vnodes.Tasker)
+		user, ok := t.user.(vnodes.Tasker)
 		if !ok {
 			return nil, wire.Errorf(wire.NotSupported, "the vnode of service %s runs no tasks", r.v.Service.Name)
 		}

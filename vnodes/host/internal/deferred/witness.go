@@ -19,5 +19,5 @@ func (t *taskTry) tellWitness(first contain.Result) contain.Result {
 	if !again {
 		return first
 	}
-	return t.contain(t.ctx, t.runTask)
+	return t.contain(t.ctx, t.execute)
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/internal/services/contain"
+	"github.com/ringcore/ringcore/internal/services/tries"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/clock"
@@ -48,7 +49,8 @@ type Env struct {
 
 	Warnings    *Warnings
 	Handlers    *contain.Pool
-	FailedTries LogLimit // of deferred calls
+	Tries       *tries.Table // the node's, which outlasts a resize; a host without a node has its own
+	FailedTries LogLimit     // of deferred calls
 
 	Ctx    context.Context // ends at Stop
 	cancel context.CancelFunc
@@ -86,6 +88,12 @@ func open(cfg Config, r *ring.Ring) (*Env, error) {
 	if e.Handlers == nil {
 		e.Handlers = contain.New(contain.Config{Logger: e.Log})
 	}
+	if node, ok := cfg.Registry.(tries.Owner); ok {
+		e.Tries = node.Tries()
+	} else {
+		unreachable := func(ring.NodeID) bool { return false }
+		e.Tries = tries.New(tries.Config{Self: e.Node, Logger: e.Log, Ring: cfg.Rings.Ring, Up: unreachable, Seen: unreachable})
+	}
 	e.Ctx, e.cancel = context.WithCancel(context.Background())
 	return e, nil
 }
@@ -95,6 +103,9 @@ func (e *Env) Stop() {
 	e.Tasks.Stop()
 	e.cancel()
 	e.Tasks.Close()
+	if _, shared := e.Config.Registry.(tries.Owner); !shared {
+		e.Tries.Close()
+	}
 }
 
 // Close closes the clock and the files, after Stop.

@@ -25,6 +25,12 @@ func Record(store calls.Store, records maps.Records, key, value []byte) error {
 	case messages.Waits(&c):
 		return messages.RestoreWaiting(store, &c)
 	}
+	if present, _ := store.Tx.Get(key); calls.ClaimOf(present).Token != 0 { // the task is running, and its try goes on
+		return nil
+	}
+	if c.Claim.Token != 0 { // it was running during the backup
+		c.NoteInterruption()
+	}
 	if _, _, err := store.Take(key); err != nil { // a call that is still there must not be counted twice
 		return err
 	}

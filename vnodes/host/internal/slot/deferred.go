@@ -14,6 +14,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/messages"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/operator"
+	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/tasks"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
@@ -103,7 +104,7 @@ func (x *running) runHeld() (err error) {
 	return service.UserError(err)
 }
 
-// serveCalls runs a command with wire.CallDeliver: a delivery, or an operator's.
+// serveCalls runs a command with wire.CallDeliver: a delivery, a relay, or an operator's.
 func serveCalls(store calls.Store, r *nested, call *wire.Call) ([]byte, error) {
 	body := call.Body
 	if string(body) == schema.PurgeOrder {
@@ -112,7 +113,10 @@ func serveCalls(store calls.Store, r *nested, call *wire.Call) ([]byte, error) {
 	if from, ok := messages.SourceOf(body); ok {
 		return messages.Deliver(store, r, from, body)
 	}
-	return nil, operator.Run(store, body)
+	if tasks.IsRelay(body) {
+		return r.serveRelay(store, body)
+	}
+	return nil, operator.Run(store, body, r.x.v.elseOf)
 }
 
 // maxNestedWrites bounds the bytes that one deferred command writes, so that it fits into a log entry with others.

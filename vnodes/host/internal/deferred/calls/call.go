@@ -48,6 +48,7 @@ type Call struct {
 	Body  []byte // the command, or the task
 
 	Trace *calltrace.Link
+	Claim Claim // of a task
 }
 
 // Parked reports whether c has failed for good.
@@ -72,10 +73,10 @@ func (c *Call) RecordKey() []byte {
 
 // Value is the value of c's record.
 //
-//	u8 kind | u8 tries | uvarint len, name | uvarint len, trace and error | rest: body
+//	u8 kind | u8 tries | uvarint len, name | uvarint len, trace, claim and error | rest: body
 func (c *Call) Value() []byte {
 	b := append(make([]byte, 0, 8+len(c.Name)+len(c.Error)+len(c.Body)), byte(c.Kind), byte(min(c.Tries, math.MaxUint8)))
-	return append(wire.AppendString(wire.AppendString(b, c.Name), c.Trace.Encode()+c.Error), c.Body...)
+	return append(wire.AppendString(wire.AppendString(b, c.Name), c.Trace.Encode()+c.Claim.encode()+c.Error), c.Body...)
 }
 
 // Parse reads the record of a call, whose memory the result shares.
@@ -91,9 +92,10 @@ func Parse(key, value []byte) (c Call, err error) {
 		return c, errDamaged
 	}
 	trace, text := calltrace.Parse(text)
+	claim, text := parseClaim(text)
 	return Call{
 		Lane: hidden.Lane(key[:n]), Time: binary.BigEndian.Uint64(key[n:]), ID: binary.BigEndian.Uint64(key[n+8:]), Owner: owner, From: from,
-		Kind: Kind(value[0]), Tries: int(value[1]), Name: string(name), Error: string(text), Body: rest, Trace: trace,
+		Kind: Kind(value[0]), Tries: int(value[1]), Name: string(name), Error: string(text), Body: rest, Trace: trace, Claim: claim,
 	}, nil
 }
 

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cespare/xxhash/v2"
+
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 	"github.com/ringcore/ringcore/vnodes/internal/bridge"
@@ -43,10 +45,18 @@ func (store Store) Retry(c *Call, why error) error {
 		c.Time = hidden.Time(now)
 		c.Tries++
 	default:
-		c.Time = hidden.Time(now.Add(time.Second << c.Tries))
+		c.Time = hidden.Time(now.Add(c.pause()))
 		c.Tries++
 	}
 	return store.Put(c)
+}
+
+// pause is the time until the next try of a call that has failed. Jitter takes up to a quarter off. It follows from the
+// key, so that the calls of one key which have failed together keep their order.
+func (c *Call) pause() time.Duration {
+	const steps = 1024
+	full := time.Second << c.Tries
+	return full - full/4/steps*time.Duration(xxhash.Sum64(c.Key)%steps)
 }
 
 // Final reports whether a call that has failed with err is not tried again.

@@ -60,8 +60,9 @@ func (store Store) Add(c Call) error {
 	return store.Put(&c)
 }
 
-// Put stores c, and gives it an ID if it has none.
+// Put stores c, and gives it an ID if it has none. A task then waits for a try, so none has claimed it.
 func (store Store) Put(c *Call) (err error) {
+	c.Claim.Token = 0
 	store.change(func(s *state) {
 		if c.ID == 0 {
 			c.ID = s.nextID(store.Tx.Now())

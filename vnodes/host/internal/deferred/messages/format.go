@@ -11,7 +11,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 )
 
-// The body of a command with wire.CallDeliver is an operator's (package operator), or one of
+// The body of a command with wire.CallDeliver is an operator's (package operator), a tasks.Relay, or one of
 //
 //	'D' source | messages                          each: number u64 | owner | uvarint len, command
 //	'E' source | picked u64 | u8 fence | messages  each: number u64 | owner | uvarint len, trace and from | uvarint len, command

@@ -14,7 +14,7 @@ import (
 var ErrUnderWay = wire.Errorf(wire.Conflict, "the message is on its way, and may have run at its target")
 
 // Run runs an operator's command.
-func Run(store calls.Store, body []byte) error {
+func Run(store calls.Store, body []byte, otherwise tasks.Else) error {
 	if len(body) == 0 {
 		return errUnknownCommand
 	}
@@ -23,7 +23,7 @@ func Run(store calls.Store, body []byte) error {
 	case op == opRetry && hidden.Parked.Has(rest):
 		return unpark(store, rest)
 	case op == opDrop:
-		return drop(store, rest)
+		return drop(store, rest, otherwise)
 	case op == opPark:
 		o, key, ok := hidden.ParseOwner(rest)
 		if !ok || hidden.Parked.Has(key) {
@@ -42,14 +42,14 @@ var errDropped = wire.Errorf(wire.Refused, "an operator has dropped the question
 
 var errTaskDropped = wire.Errorf(wire.Maybe, "an operator has dropped the task, which may have run")
 
-// drop deletes the call under key. If that is a question, its asker is told.
-func drop(store calls.Store, key []byte) error {
+// drop deletes the call under key. The key that waits for a question or a task is told.
+func drop(store calls.Store, key []byte, otherwise tasks.Else) error {
 	c, err := withdraw(store, key)
 	if err != nil {
 		return err
 	}
 	if c.Kind == calls.Task {
-		return tasks.Decline(store, &c, errTaskDropped)
+		return tasks.Decline(store, &c, errTaskDropped, otherwise)
 	}
 	return store.Decline(&c, errDropped)
 }

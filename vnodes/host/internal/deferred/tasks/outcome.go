@@ -8,16 +8,21 @@ import (
 
 // Outcome is how a try of a task has ended.
 type Outcome struct {
-	Task      calls.Call
-	Succeeded bool
-	Err       error           // nil if the task is done with
-	Again     *taskcall.Again // after Err; if nil, calls.Store.Retry decides
-	Then      []byte          // the command that takes its result or failure; nil for none
+	Task        calls.Call
+	Token       uint64 // of the try
+	Succeeded   bool
+	Interrupted bool            // with Again: the try has failed because its node has ended it
+	Err         error           // nil if the task is done with
+	Again       *taskcall.Again // after Err; if nil, calls.Store.Retry decides
+	Then        []byte          // the command that takes its result or failure; nil for none
 }
 
 // take deletes the task's record, or stores it for another try. It returns the command that is to follow, if any. That
 // needs the record, so one outcome of a task counts at most.
 func (o *Outcome) take(store calls.Store) (*calls.Call, error) {
+	if !o.Succeeded && !store.Admits(o.Task.RecordKey(), o.Token) { // a later try may be running
+		return nil, store.Tx.Err()
+	}
 	c, there, err := store.Take(o.Task.RecordKey())
 	if !there && err == nil && o.Succeeded { // the work is done, even if it was cancelled meanwhile
 		c, there, err = store.TakeCanceled(&o.Task)
@@ -30,6 +35,9 @@ func (o *Outcome) take(store calls.Store) (*calls.Call, error) {
 			c.Tries++
 		}
 		c.Error = calls.Shorten(o.Err.Error())
+		if o.Interrupted && Relays(store.Tx.Capability) {
+			c.NoteInterruption()
+		}
 		return nil, postpone(store, &c, o.Again.Pause)
 	case o.Err != nil:
 		return nil, store.Retry(&c, o.Err)

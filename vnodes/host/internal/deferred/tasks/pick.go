@@ -135,9 +135,15 @@ func (p *picker) start(c *calls.Call, class Class) bool {
 	if !p.store.Has(string(c.RecordKey())) {
 		return true
 	}
+	if p.MustClaim(c) && p.ClaimBytes >= MaxClaimBytes {
+		return false
+	}
 	placed := p.takePlace(class)
 	if !placed {
 		return false
+	}
+	if p.MustClaim(c) {
+		p.ClaimBytes += ClaimSize(c)
 	}
 	c.Key = bytes.Clone(c.Key)
 	c.Body = bytes.Clone(c.Body)
@@ -186,6 +192,10 @@ func (p *picker) scan(from, to Position, fn func(*calls.Call) bool) (stop Positi
 			return false
 		}
 		began, runs := p.Running[c.Identity()]
+		if !runs && p.Elsewhere[c.Identity()] {
+			p.Passed = min(p.Passed, c.Time)
+			return true
+		}
 		if !runs {
 			return fn(&c)
 		}

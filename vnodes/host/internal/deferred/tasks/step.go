@@ -8,13 +8,31 @@ type Step struct {
 	Running  map[uint64]uint64 // by Identity, the Time of the tasks that run, or whose outcome waits
 	Backlog  Backlog           // Pick moves it on
 
+	Elsewhere map[uint64]bool // by Identity, the tasks whose tries have begun under an earlier lead, and still run
+	Doubted   uint64          // tasks up to this ID may be running on a node that has not answered
+
 	ClassOf func(*calls.Call) Class
 	Room    int              // for more tasks of the Shared class, once all Outcomes are taken
 	Claim   func(Class) bool // takes a place for a task of a class with AtOnce
 
 	// Pick sets these.
-	Start []calls.Call // the tasks to run
-	Moved []Move
+	Start  []calls.Call // the tasks to run
+	Moved  []Move
+	Passed uint64 // Pick lowers it to the Time of the tasks that it leaves to a try Elsewhere
+
+	ClaimBytes int // of the records that the step writes again with a claim
+}
+
+// MaxClaimBytes is the size of claimed records after which a command claims no more.
+const MaxClaimBytes = 256 << 10
+
+// MustClaim reports whether a new try of c must claim it first, because an earlier one may still count.
+func (s *Step) MustClaim(c *calls.Call) bool { return c.Claim.Token != 0 || c.ID <= s.Doubted }
+
+// ClaimSize is about how many bytes a claim of c writes.
+func ClaimSize(c *calls.Call) int {
+	const fixed = 128
+	return fixed + len(c.Bucket) + len(c.Key) + len(c.Name) + len(c.Error) + len(c.Body)
 }
 
 // Move is a record with the Identity of a running task, and another Time. Pick passes it by, so it must be found again

@@ -6,6 +6,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/services/question"
 	"github.com/ringcore/ringcore/internal/services/taskcall"
+	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 )
@@ -45,13 +46,27 @@ func Cancel(store calls.Store, o hidden.Owner, name string) error {
 	return store.Put(&c)
 }
 
-// Decline answers c with an error, if it is a task that was asked. Its record must be gone.
-func Decline(store calls.Store, c *calls.Call, why error) error {
-	e := c.Envelope()
-	if !e.Asked() {
-		return nil
+// MaxFailed is the longest command that takes a task's failure. It has room for the longest arguments in base64, and
+// the error.
+const MaxFailed = calls.MaxBody * 3 / 2
+
+// Else returns the command that takes a task's failure; nil if there is none. It runs the service's code.
+type Else func(task *calls.Call, why error) []byte
+
+// Decline passes the failure of the task c to its key. Its record must be gone.
+func Decline(store calls.Store, c *calls.Call, why error, otherwise Else) error {
+	if e := c.Envelope(); e.Asked() {
+		return enqueue(store, resultOf(c, question.Failed(e.Head, why)))
 	}
-	return enqueue(store, resultOf(c, question.Failed(e.Head, why)))
+	if cmd := otherwise(c, why); cmd != nil && len(cmd) <= MaxFailed {
+		return enqueue(store, resultOf(c, cmd))
+	}
+	return nil
+}
+
+// Describe returns the next try of c as the service sees it.
+func Describe(c *calls.Call, service string) vnodes.Run {
+	return vnodes.Run{Bucket: c.Bucket, Key: string(c.Key), ID: c.RunID(service), Attempt: c.Tries + 1, Interrupted: int(c.Claim.Interrupted)}
 }
 
 // longestPause is the longest that a task waits in hidden.Tasks for its next try.

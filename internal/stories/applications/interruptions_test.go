@@ -1,0 +1,259 @@
+package applications
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/internal/node"
+	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/internal/services/taskcall"
+	"github.com/ringcore/ringcore/internal/testkit/testcluster"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
+	"github.com/ringcore/ringcore/typed"
+)
+
+// taskTellsInterruptions runs until it is interrupted. The next try says what it knows.
+func taskTellsInterruptions(ctx context.Context, run typed.Run) (string, error) {
+	if run.Interrupted == 0 {
+		return taskWaits(ctx, run)
+	}
+	return fmt.Sprintf("attempt %d after %d", run.Attempt, run.Interrupted), nil
+}
+
+// moveLead begins to drain the leader of "k", which has a running task, and returns that node.
+func (s *taskShop) moveLead() *node.Node {
+	s.t.Helper()
+	time.Sleep(time.Second / 4)
+	old := s.leader()
+	ctx, cancel := context.WithTimeout(s.t.Context(), 3*time.Second)
+	defer cancel()
+	s.c.WantError(old.Admin().Drain(ctx, true), "still runs tasks")
+	return old
+}
+
+// settledStory is a taskStory of three nodes, among which the lead of "k" no longer moves by itself.
+func settledStory(t *testing.T, story func(*testing.T, *taskShop)) {
+	taskStory(t, 3, func(t *testing.T, s *taskShop) {
+		s.leader()
+		time.Sleep(5 * time.Second)
+		story(t, s)
+	})
+}
+
+func TestNextTryKnowsOfAnInterruption(t *testing.T) {
+	for name, interrupt := range map[string]func(*taskShop){
+		"stop": func(s *taskShop) {
+			time.Sleep(time.Second / 4)
+			s.c.Restart(s.leader())
+		},
+		"kill": func(s *taskShop) {
+			time.Sleep(3 * time.Second)
+			s.c.Kill(s.leader())
+		},
+		"kill during a drain": func(s *taskShop) { s.c.Kill(s.moveLead()) },
+		"stop after the grace": func(s *taskShop) {
+			old := s.moveLead()
+			s.c.Must(old.Admin().Drain(s.t.Context(), true))
+			s.c.AwaitStatus(old, "the task is shown", func(v *admin.StatusView) bool {
+				return testcluster.Mentions(fmt.Sprint(v.Warnings), old.Name()+" is finishing its tasks (1)") == nil
+			})
+			s.c.Restart(old)
+		},
+		"restore": func(s *taskShop) {
+			time.Sleep(3 * time.Second)
+			dir := filepath.Join(testenv.MemoryDir(s.t), "backup")
+			s.c.Must(s.c.TryBackup(s.c.Node(0), dir, ""))
+			s.c.Rebuild(dir)
+		},
+		"switch-over": func(s *taskShop) {
+			s.c.Must(s.moveLead().Admin().Drain(s.t.Context(), false))
+			s.c.SwitchOver()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			settledStory(t, func(t *testing.T, s *taskShop) {
+				s.start("k", taskPlain, taskTellsInterruptions)
+				interrupt(s)
+				s.want(10*time.Second, "k", "attempt 1 after 1")
+				var counted int64
+				for _, n := range s.c.Nodes() {
+					counted += n.Parts().Tries.Interrupted("jobs")
+				}
+				if counted != 1 {
+					t.Errorf("the metric has counted %d interruptions", counted)
+				}
+			})
+		})
+	}
+}
+
+func TestCancelWaitsForATryOnAFormerLeader(t *testing.T) {
+	for outcome, failure := range map[string]error{"tag paid": nil, "tag is canceled": errTaskDown} {
+		settledStory(t, func(t *testing.T, s *taskShop) {
+			var told atomic.Bool
+			s.ask("k", taskPlain.Named("n"), func(ctx context.Context, _ typed.Run) (string, error) {
+				<-ctx.Done()
+				told.Store(true)
+				system.Sleep(t.Context(), 15*time.Second) // it is abandoned meanwhile
+				return "paid", failure
+			})
+			s.moveLead()
+			s.cancel("k")
+			time.Sleep(time.Second)
+			if !told.Load() {
+				t.Error("the cancel has not ended the try's context")
+			}
+			time.Sleep(13 * time.Second)
+			s.want(time.Second/2, "k", "")
+			s.want(3*time.Second, "k", outcome)
+		})
+	}
+}
+
+func TestTryOnAFormerLeaderIsFencedByALaterOne(t *testing.T) {
+	settledStory(t, func(t *testing.T, s *taskShop) {
+		tries := make(chan context.Context, 8)
+		s.start("k", taskPlain, func(ctx context.Context, run typed.Run) (string, error) {
+			tries <- context.WithoutCancel(ctx)
+			return taskWaits(ctx, run)
+		})
+		first := <-tries
+		old := s.moveLead()
+		_, err := taskNote.FromTask(first, "relayed")
+		s.c.Must(err)
+		_, err = taskNote.FromTask(first, "fail")
+		s.c.WantError(err, errTaskDown.Error())
+
+		s.c.Isolate(old)
+		second := <-tries
+		s.c.Heal()
+		if _, err := taskNote.FromTask(first, "late"); err == nil {
+			t.Error("the first try has run a command after the start of the second")
+		}
+		s.c.Stop(old)
+		_, err = taskNote.FromTask(second, "second")
+		s.c.Must(err)
+		s.want(time.Second, "k", "relayed, second")
+	})
+}
+
+func TestOutcomesFromAFormerLeaderObeyAPause(t *testing.T) {
+	settledStory(t, func(t *testing.T, s *taskShop) {
+		pause := func(paused bool) {
+			_, err := s.c.Node(0).Admin().(admin.ServiceBrake).SetPaused(t.Context(), "jobs", paused)
+			s.c.Must(err)
+		}
+		var begun atomic.Int64
+		for _, failure := range []error{nil, errTaskDown} {
+			s.start("k", taskPlain, func(ctx context.Context, run typed.Run) (string, error) {
+				begun.Add(1)
+				system.Sleep(ctx, 6*time.Second)
+				if run.Attempt > 1 {
+					return "retried", nil
+				}
+				return "sent", failure
+			})
+		}
+		old := s.moveLead()
+		pause(true)
+		s.c.Must(old.Admin().Drain(t.Context(), true))
+		s.c.Restart(old)
+		s.want(time.Second, "k", "")
+		pause(false)
+		s.want(10*time.Second, "k", "sent, retried")
+		if n := begun.Load(); n != 3 {
+			t.Errorf("%d tries have begun, want 3", n)
+		}
+	})
+}
+
+// A member that goes back to an older release would start the task again, and make no claim.
+func TestRollbackEndsATryOnAFormerLeader(t *testing.T) {
+	settledStory(t, func(t *testing.T, s *taskShop) {
+		s.start("k", taskPlain, taskTellsInterruptions)
+		old := s.moveLead()
+		s.c.Restart(s.c.Others(old, s.leader())[0], func(spec *testcluster.Spec) { spec.Hold = map[string]int{taskcall.Capability: 1} })
+		s.want(5*time.Second, "k", "attempt 1 after 1")
+		time.Sleep(time.Second)
+		if n := old.Parts().Tries.Running(); n > 0 {
+			t.Errorf("%d tries go on", n)
+		}
+	})
+}
+
+func TestDrainingNodeStartsNoTask(t *testing.T) {
+	taskStory(t, 1, func(t *testing.T, s *taskShop) {
+		s.c.Must(s.c.Node(0).Admin().Drain(t.Context(), true))
+		s.start("k", taskLimited, taskReturns("sent", nil))
+		time.Sleep(3 * time.Second)
+		s.want(time.Second, "k", "")
+		s.c.Must(s.c.Node(0).Admin().Drain(t.Context(), false))
+		s.want(time.Second, "k", "sent")
+	})
+}
+
+func TestAtOnceHoldsThroughAResize(t *testing.T) {
+	taskStory(t, 1, func(t *testing.T, s *taskShop) {
+		var begun atomic.Int64
+		for range 2 * taskLimited.AtOnce {
+			s.start("k", taskLimited, func(ctx context.Context, run typed.Run) (string, error) {
+				begun.Add(1)
+				return taskWaits(ctx, run)
+			})
+		}
+		s.c.Resize(16)
+		time.Sleep(time.Second)
+		if n := begun.Load(); n != int64(taskLimited.AtOnce) {
+			t.Errorf("%d tasks have begun", n)
+		}
+	})
+}
+
+// Together their claims would not fit into one entry of the log.
+func TestLargeTasksAreClaimedInTurn(t *testing.T) {
+	testenv.Slow(t)
+	const tasks, size = 12, 900 << 10
+	var begun, repeated atomic.Int64
+	large := typed.Task[string, bool]{Service: "jobs", Name: "large"}
+	service := typed.Service("jobs",
+		taskAct.By(func(tx *ringcore.Tx, _ int) (bool, error) { return true, large.Start(tx, strings.Repeat("x", size)) }),
+		large.By(func(ctx context.Context, run typed.Run, _ string) (bool, error) {
+			begun.Add(1)
+			repeated.Add(int64(run.Interrupted))
+			_, err := taskTellsInterruptions(ctx, run)
+			return true, err
+		}))
+	testcluster.Simulate(t, 3, node.Config{Partitions: 8, Services: []ringcore.Service{service}}, func(t *testing.T, c *testcluster.Cluster) {
+		s := &taskShop{t: t, c: c}
+		s.leader()
+		time.Sleep(5 * time.Second)
+		for range tasks {
+			s.do("k", nil)
+		}
+		old := s.moveLead()
+		time.Sleep(3 * time.Second)
+		c.Kill(old)
+		time.Sleep(10 * time.Second)
+		if begun.Load() != 2*tasks || repeated.Load() != tasks {
+			t.Errorf("%d tasks have begun %d times, after %d interruptions", tasks, begun.Load(), repeated.Load())
+		}
+	})
+}
+
+// A busy machine stands still now and then, for long enough to lose its leads.
+func TestShortStallRepeatsNoTask(t *testing.T) {
+	settledStory(t, func(_ *testing.T, s *taskShop) {
+		m := s.mail(taskTakes(10 * time.Second))
+		s.c.Pause(s.c.Node(1))
+		time.Sleep(2500 * time.Millisecond)
+		s.c.Resume(s.c.Node(1))
+		m.wantOnce("nearly, sent")
+	})
+}

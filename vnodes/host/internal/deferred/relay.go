@@ -1,0 +1,183 @@
+package deferred
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/internal/services/tries"
+	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/operator"
+	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/tasks"
+)
+
+// A try is detached once its runner has lost the lead or has ended. It goes on, and sends its claim, its commands and its
+// outcome through the router. Its vnode and even its host may be closed by then.
+const (
+	// relayTimeout limits one request.
+	relayTimeout = 5 * time.Second
+	// claimPatience is how long a detached try goes on while no leader confirms that it counts.
+	claimPatience = 10 * time.Second
+	// outcomePatience is how long a detached try offers its outcome.
+	outcomePatience = time.Minute
+	// stopPatience is how long a node that stops waits for an outcome to be stored.
+	stopPatience = time.Second
+)
+
+var errNoRelays = wire.Errorf(wire.NotSupported, "some members take no relays")
+
+// refusesRelays reports whether err says that no leader will take a relay: one is older, or the cluster is no primary.
+func refusesRelays(err error) bool {
+	e, ok := errors.AsType[*wire.Error](err)
+	return ok && (e.Code == wire.NotSupported || e.Code == wire.Refused)
+}
+
+func (t *taskTry) isDetached() bool {
+	select {
+	case <-t.detached:
+		return true
+	default:
+		return false
+	}
+}
+
+// relay sends a request for tries of one partition to its leader, and ends those that no longer count.
+func (r *runner) relay(ctx context.Context, request tasks.Relay, of ...*taskTry) (receipt tasks.Receipt, err error) {
+	ring := r.Config.Rings.Ring()
+	p := r.Tries.Locate(of[0].entry, ring.Q())
+	request.Partitions = p.Of
+	for _, t := range of {
+		if !t.isPortable() {
+			return receipt, errNoRelays
+		}
+		if r.Tries.Locate(t.entry, p.Of) == p { // the ring may just have been resized
+			request.Tries = append(request.Tries, tasks.Try{Key: t.key, Token: t.entry.Token})
+		}
+	}
+	call := operator.Probe(ring, p.Number)
+	if call.Body, err = request.Encode(); err != nil {
+		return receipt, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, relayTimeout)
+	defer cancel()
+	reply, err := r.Config.Command(ctx, r.v.Service.Name, call)
+	if err == nil {
+		err = json.Unmarshal(reply, &receipt)
+	}
+	for _, t := range of {
+		if slices.Contains(receipt.Fenced, t.entry.Token) {
+			t.end()
+		}
+	}
+	return receipt, err
+}
+
+// isPortable reports whether all leaders since the try's start have respected it.
+func (t *taskTry) isPortable() bool { return t.tenure.relays && t.r.relays() }
+
+// keepClaims claims the tasks of detached tries again and again, which tells them of a cancel. It returns when all have ended.
+func (r *runner) keepClaims(detached []*taskTry) {
+	for _, t := range detached {
+		t.confirmed = time.Now()
+		if !t.isPortable() {
+			t.end()
+		}
+	}
+	for {
+		detached = slices.DeleteFunc(detached, func(t *taskTry) bool { return t.ctx.Err() != nil })
+		if len(detached) == 0 {
+			return
+		}
+		q := r.Config.Rings.Ring().Q()
+		byPartition := make(map[tries.Partition][]*taskTry)
+		for _, t := range detached {
+			p := r.Tries.Locate(t.entry, q)
+			byPartition[p] = append(byPartition[p], t)
+		}
+		var claims sync.WaitGroup
+		for _, some := range byPartition {
+			claims.Go(func() { r.claim(some) })
+		}
+		claims.Wait()
+		system.Sleep(r.Tries.Ctx, recheck)
+	}
+}
+
+// claim claims the tasks of tries of one partition, and ends the tries that no leader confirms.
+func (r *runner) claim(left []*taskTry) {
+	var err error
+	for len(left) > 0 {
+		n := 0
+		for size := 0; n < len(left) && size < tasks.MaxClaimBytes; n++ {
+			size += tasks.ClaimSize(&left[n].call)
+		}
+		if _, err = r.relay(r.Tries.Ctx, tasks.Relay{}, left[:n]...); err != nil {
+			break
+		}
+		for _, t := range left[:n] {
+			t.confirmed = time.Now()
+		}
+		left = left[n:]
+	}
+	for _, t := range left {
+		if refusesRelays(err) || time.Since(t.confirmed) >= claimPatience {
+			t.end()
+		}
+	}
+}
+
+// awaitStored returns when the runner has taken o, or another leader has, or none can. The try stays in the node's table
+// until then, so that no leader starts the task again and a drain waits.
+func (t *taskTry) awaitStored(o *tasks.Outcome) {
+	stopping := t.r.Tries.Ctx
+	select {
+	case <-t.taken:
+		return
+	case <-t.detached:
+	case <-stopping.Done():
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), outcomePatience)
+	defer cancel()
+	release := context.AfterFunc(stopping, func() {
+		system.Sleep(ctx, stopPatience)
+		cancel()
+	})
+	defer release()
+	select {
+	case <-t.taken:
+	case <-ctx.Done():
+	case <-t.detached:
+		t.relayOutcome(ctx, o)
+	}
+}
+
+func (t *taskTry) relayOutcome(ctx context.Context, o *tasks.Outcome) {
+	backoff := system.Backoff{First: 10 * time.Millisecond, Limit: time.Second}
+	for {
+		_, err := t.r.relay(ctx, tasks.Relay{Outcome: o.Relayed()}, t)
+		if err == nil {
+			return
+		}
+		if refusesRelays(err) || ctx.Err() != nil {
+			t.r.Log.Info("outcome of a try not stored, so its task may begin again", "service", t.r.v.Service.Name, "err", err)
+			return
+		}
+		backoff.Sleep(ctx)
+	}
+}
+
+// relayCommand is runCommand for a detached try.
+func (t *taskTry) relayCommand(cmd []byte) (reply []byte, began bool, err error) {
+	receipt, err := t.r.relay(t.r.Tries.Ctx, tasks.Relay{Command: cmd}, t)
+	switch {
+	case mayRun(err):
+		return nil, true, errMayHaveRun(err)
+	case receipt.Code != wire.OK:
+		return nil, true, &wire.Error{Code: receipt.Code, Message: string(receipt.Reply)}
+	}
+	return receipt.Reply, receipt.Ran, nil
+}
