@@ -55,8 +55,10 @@ func (t *turn) join(d *definition, o origin, waiter *parent) error {
 	case first.Workflow != o.Workflow || !first.visibleTo(o.Caller) || !d.sameArgs(first.Args, o.Args):
 		return refuseStart(t.tx, waiter, ringcore.Errorf(ringcore.CodeConflict, "the key %q has another run, and nothing was started: each run needs a key of its own", t.tx.Key()))
 	}
-	if first.Seed != o.Seed { // else a restore has brought the same start back
+	if first.Seed != o.Seed {
 		t.warnOfJoin(waiter)
+	} else if waiter != nil {
+		t.warnOfRestoredParent(first, waiter)
 	}
 	switch {
 	case waiter == nil && t.header.Child:
@@ -89,6 +91,17 @@ func (t *turn) warnOfJoin(waiter *parent) {
 	case ended, slices.ContainsFunc(t.header.Parents, waiter.sameKey):
 		t.notice(doubtfulRun, "joined", "under the key %.200q was not started again for the run %.200q of service %s, which gets the outcome of the earlier start: %s",
 			t.tx.Key(), waiter.Key, waiter.Service, advice)
+	}
+}
+
+// warnOfRestoredParent is for a start that a restore has brought back. The keys that this run has called may have gone
+// back with the parent.
+func (t *turn) warnOfRestoredParent(first origin, waiter *parent) {
+	reachesOtherKey := func(s *step) bool { return s.kind == callStep || s.kind == childStep }
+	restarted := first.Latest != nil // its earlier steps are unknown
+	if restarted || slices.ContainsFunc(loadSteps(t.tx), reachesOtherKey) {
+		t.notice(doubtfulRun, "restored", "has stayed as it was when a restore set back its parent, the run %.200q of service %s, and does not repeat its calls: "+
+			"check whether the restore has taken their effects back", waiter.Key, waiter.Service)
 	}
 }
 

@@ -120,6 +120,32 @@ func TestMergeSetsARunBackWhole(t *testing.T) {
 	})
 }
 
+// The backup lacks the child, which therefore stays completed, while the purse that it has paid goes back.
+func TestMergeWarnsOfAChildThatDoesNotRepeatItsCalls(t *testing.T) {
+	gift := workflow.Workflow[none, none]{Service: "gifts", Name: "gift"}
+	payment := workflow.Workflow[none, none]{Service: "gifts", Name: "payment"}
+	onGift := func(w *workflow.Run, _ none) (none, error) {
+		if err := w.After(5 * time.Second).Err(); err != nil {
+			return none{}, err
+		}
+		return workflow.Child(w, payment, "first/payment", none{}).Wait()
+	}
+	onPayment := func(w *workflow.Run, _ none) (none, error) { return workflow.Call(w, purseAdd, "ann", 100).Wait() }
+	gifts := workflow.Service("gifts", gift.By(onGift), payment.By(onPayment))
+	simulateRelease(t, 1, []ringcore.Service{purses(), gifts}, func(_ *testing.T, s *site) {
+		do(s, purseAdd, "ann", 5)
+		s.ok("call gifts gift first")
+		s.ok("backup URL")
+		time.Sleep(10 * time.Second)
+		said := s.ok("restore URL --merge")
+		time.Sleep(10 * time.Second)
+		s.ok("workflow show gifts first", "completed")
+		s.wantPurse("ann", "5 [5]")
+		s.Must(testcluster.Mentions(s.Warnings(), "first/payment", "does not repeat its calls"))
+		s.Must(testcluster.Mentions(said, "first/payment", "do not send it again"))
+	})
+}
+
 func TestMergeDoesNotPassForAPromotion(t *testing.T) {
 	simulateRelease(t, 1, []ringcore.Service{purses()}, func(_ *testing.T, s *site) {
 		do(s, purseAdd, "ann", 5)

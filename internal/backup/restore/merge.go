@@ -141,7 +141,8 @@ func (m *Merge) clear(ctx context.Context, service string) error {
 	}
 	if all.keys > 0 {
 		m.Note("warning: service %s has keys that the backup lacks: %d, such as %.200q. They stay as they are, with all that "+
-			"the restored keys have sent them since, and may be sent that again", service, all.keys, all.example)
+			"the restored keys have sent them since, and may be sent that again. What they have sent to the restored keys since is lost, "+
+			"and they do not send it again", service, all.keys, all.example)
 	}
 	if all.messages > 0 {
 		m.Note("warning: service %s has messages whose sender is not known: %d. They stay, and a restored key may send them again: "+
