@@ -7,7 +7,6 @@ import (
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/services/jsoncodec"
-	"github.com/ringcore/ringcore/internal/services/question"
 )
 
 // withName is a method's name and encoded arguments as they travel.
@@ -49,15 +48,13 @@ func callBody[A any](kind string, c Codec, name string, args A) ([]byte, error) 
 
 // encode is the body of a call that is stored until it runs.
 func encode[A any](c Codec, name string, args A) ([]byte, error) {
-	return encodeIn(nil, c, name, args, nil)
+	return encodeIn(nil, c, name, args)
 }
 
 // encodeIn is encode in a command. A failure is also a warning, since the handler may ignore it and commit.
-// head is that of the call's answer, or nil. An asker with an AnswerCodec, such as a workflow, sends only whole values.
-func encodeIn[A any](tx *ringcore.Tx, c Codec, name string, args A, head []byte) ([]byte, error) {
+func encodeIn[A any](tx *ringcore.Tx, c Codec, name string, args A) ([]byte, error) {
 	var v any = args
 	values := storingOfArguments[A](c, v)
-	values.strict = question.TakesAnyCodec(head)
 	b, err := values.exact(tx, v, jsoncodec.MaxStoredDepth)
 	if err != nil {
 		location{}.warn(tx, notStored, name, "a deferred call of "+name+" was refused: "+err.Error())

@@ -26,7 +26,7 @@ func (c Command[A, R]) Ask(tx *ringcore.Tx, key string, args A, answered Taker[A
 	if err != nil {
 		return err
 	}
-	cmd, err := c.withOnce(encodeIn(tx, c.Codec, c.Name, args, head))
+	cmd, err := c.withOnce(encodeIn(tx, c.Codec, c.Name, args))
 	if err != nil {
 		return err
 	}

@@ -13,7 +13,7 @@ import (
 // If the command fails, it is undone and tried again, ten times in about ten minutes, while later ones pass it.
 // Then, or at once after a [Permanent] error, it is parked until an operator retries or drops it.
 func (c Command[A, R]) Send(tx *ringcore.Tx, key string, args A) error {
-	body, err := c.withOnce(encodeIn(tx, c.Codec, c.Name, args, nil))
+	body, err := c.withOnce(encodeIn(tx, c.Codec, c.Name, args))
 	if err != nil {
 		return err
 	}
@@ -33,12 +33,12 @@ func (c Command[A, R]) At(tx *ringcore.Tx, name string, when time.Time, args A) 
 }
 
 // own is encodeIn for a method that must belong to the service of tx.
-func own[A any](tx *ringcore.Tx, service string, c Codec, name string, args A, head []byte) ([]byte, error) {
+func own[A any](tx *ringcore.Tx, service string, c Codec, name string, args A, _ []byte) ([]byte, error) {
 	if service != tx.Service() {
 		return nil, Permanent(ringcore.Errorf(ringcore.CodeBadRequest,
 			"%s belongs to service %q, and timers and tasks are those of the running command's, %q: use Send", name, service, tx.Service()))
 	}
-	return encodeIn(tx, c, name, args, head)
+	return encodeIn(tx, c, name, args)
 }
 
 // Permanent marks an error of a task, or of a command that a timer or a message runs, as one that another try will

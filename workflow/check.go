@@ -54,7 +54,7 @@ type inspector func(tx *ringcore.Tx, workflow string, what any, codec typed.Code
 // inspect warns if the stored value of what is no whole T. That is no error, since the run may never need the value.
 func inspect[T any](tx *ringcore.Tx, workflow string, what any, codec typed.Codec, stored []byte) {
 	_, unread, err := decode[T](codec, stored)
-	warnOfUnread(tx, workflow, what, unread)
+	warnOfMisread[T](tx, workflow, what, unread)
 	if err != nil {
 		text := fmt.Sprintf("a run of %s will be held if it reads %v: %v", workflow, what, err)
 		tx.Warn(ringcore.Warning{Kind: fieldUnread, Subject: fmt.Sprintf("%s %v", workflow, what), Text: text})

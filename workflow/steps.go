@@ -73,7 +73,7 @@ func Child[A, R any](w *Run, child Workflow[A, R], key string, args A) *Future[R
 		case key == w.Key() && child.Service == w.service.name:
 			w.settle(s, nil, errOwnKey)
 		default:
-			start := childStart{Workflow: child.Name, Args: storable(w, args, nil), Caller: w.Caller(), Parent: w.asParent(s)}
+			start := childStart{Workflow: child.Name, Args: childArguments(w, args), Caller: w.Caller(), Parent: w.asParent(s)}
 			if w.tx.Capability(journalCapability) > 0 { // release 4 would warn of an unknown argument
 				start.Seed = w.idOf(s, s.name)
 			}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/internal/services/jsoncodec"
 	"github.com/ringcore/ringcore/typed"
 )
 
@@ -38,11 +39,36 @@ type arguments func() []byte
 func argumentsOf[A any](codec typed.Codec, args A) arguments {
 	return func() []byte {
 		b, err := typed.Encode(nil, nil, args, nil) // JSON comes first, since it writes equal values alike
-		if err != nil && codec != nil {
+		switch {
+		case err == nil:
+		case codec != nil:
 			b, _ = codec.Marshal(args) // else the step cannot begin, and says why
+		default:
+			b, _ = remainsOf(args)
 		}
 		return b
 	}
+}
+
+// remainsOf returns what JSON keeps of v, and what it loses. It returns nil if v has no JSON that could be stored.
+func remainsOf[T any](v T) ([]byte, jsoncodec.Loss) {
+	b, err := jsoncodec.Marshal(v)
+	if err != nil || jsoncodec.CheckDepth(nil, b, jsoncodec.MaxDepth) != nil {
+		return nil, jsoncodec.Loss{Harm: jsoncodec.Unreadable}
+	}
+	loss := jsoncodec.ShapeOf[T]().Verify(nil, v, b)
+	return jsoncodec.Shorten(nil, b), loss
+}
+
+// childArguments is storable, but only warns of what may be a cache, as for the arguments of a command or a task.
+func childArguments[A any](w *Run, args A) json.RawMessage {
+	b, loss := remainsOf(args)
+	if loss.Harm != jsoncodec.Omitted {
+		return storable(w, args, nil)
+	}
+	name := fmt.Sprintf("%T", args)
+	w.tx.Warn(ringcore.Warning{Kind: valueChanged, Subject: loss.Path + " " + name, Text: fmt.Sprintf("in a stored %.200s, %v", name, loss)})
+	return b
 }
 
 func (a arguments) encode() []byte {
@@ -107,7 +133,9 @@ func resultOf[R any](w *Run, s *step, codec typed.Codec) (R, error) {
 // mustDecode holds the run if the stored value of what is no T. obsolete is as in decode.
 func mustDecode[T any](w *Run, codec typed.Codec, stored []byte, what any, obsolete ...string) T {
 	v, unread, err := decode[T](codec, stored, obsolete...)
-	w.warnOfUnread(what, unread)
+	if w.mode < dry {
+		warnOfMisread[T](w.tx, w.origin.Workflow, what, unread)
+	}
 	if err != nil {
 		w.misfit("%v: %v", what, err)
 	}
@@ -135,14 +163,14 @@ func decode[T any](codec typed.Codec, stored []byte, obsolete ...string) (v T, u
 	return v, unread, err
 }
 
-func (w *Run) warnOfUnread(what any, fields []string) {
-	if w.mode < dry {
-		warnOfUnread(w.tx, w.origin.Workflow, what, fields)
+// warnOfMisread warns if the stored value of what may mean something else as a T. unread is from decode.
+func warnOfMisread[T any](tx *ringcore.Tx, workflow string, what any, unread []string) {
+	if name := versionedIn[T](); name != "" {
+		text := fmt.Sprintf("a run of %s does not upgrade the %s in %v, which is stored without a version: "+
+			"use a type without StoredAs there, and add a field when a meaning changes", workflow, name, what)
+		tx.Warn(ringcore.Warning{Kind: doubtfulType, Subject: workflow + " " + name, Text: text})
 	}
-}
-
-func warnOfUnread(tx *ringcore.Tx, workflow string, what any, fields []string) {
-	for _, field := range fields {
+	for _, field := range unread {
 		text := fmt.Sprintf("a run of %s does not read %s, which is stored in %v: unless that field is obsolete, run a release that has it", workflow, field, what)
 		tx.Warn(ringcore.Warning{Kind: fieldUnread, Subject: workflow + " " + field, Text: text})
 	}

@@ -14,6 +14,10 @@ const (
 	doubtfulRun = "run_doubtful"
 	straySignal = "stray_signal"
 	fieldUnread = "field_unread"
+
+	// Package typed has these too.
+	doubtfulType = "doubtful_type"
+	valueChanged = "value_changed"
 )
 
 // timerSlack is how late the timer may be that repeats a warning.

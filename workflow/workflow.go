@@ -198,7 +198,7 @@ func (f Workflow[A, R]) onResult(tx *ringcore.Tx, _ none) (outcome[R], error) {
 		return outcome[R]{Ended: stored.Ended, Problem: stored.problemFor(tx.Caller())}, err
 	}
 	value, unread, err := decode[R](nil, stored.Value)
-	warnOfUnread(tx, f.Name, "its result", unread)
+	warnOfMisread[R](tx, f.Name, "its result", unread)
 	if err != nil {
 		// The first operand gives the code. The second is wrapped too, which keeps its text from end users.
 		return outcome[R]{}, fmt.Errorf("the run has completed, and this release cannot read its result: %[2]w: %[1]w", ringcore.ErrService, err)

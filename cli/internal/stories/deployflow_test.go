@@ -6,6 +6,7 @@ import (
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/cli/internal/base"
+	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 	"github.com/ringcore/ringcore/typed"
 	"github.com/ringcore/ringcore/workflow"
 )
@@ -98,5 +99,36 @@ func TestCheckReadsValuesThatNoReplayReaches(t *testing.T) {
 		a.ok("call offers offer ended")
 		a.ok("service check offers", "unreadable: 0")
 		a.binary(offers(struct{ Cents, Tax int }{})).exits(base.ExitFailed, "service check offers", "ended", "cannot read its result", "Price")
+	})
+}
+
+func TestVersionedValuesOfARunAreDoubted(t *testing.T) {
+	const doubt = "does not upgrade the stories.cents in "
+	simulateRelease(t, 1, []ringcore.Service{offers([]euros{{5}})}, func(_ *testing.T, a *site) {
+		a.ok("call offers offer open")
+		do(a, workflow.Signal[[]euros]{Service: "offers", Name: "early"}.Command(), "unstarted", []euros{{4}})
+		time.Sleep(time.Second)
+		a.binary(offers([]cents{})).ok("service check offers", doubt+"step 1", doubt+`the signal "early"`)
+
+		a.ok("call offers workflow.kill open") // a type is named once for each workflow
+		a.ok("call offers offer ended")
+		a.binary(offers([]cents{})).ok("service check offers", doubt+"its result")
+	})
+}
+
+// plans is a release whose runs take a P, and wait for a signal.
+func plans[P any]() ringcore.Service {
+	onPlan := func(w *workflow.Run, _ P) (string, error) { return reviewed.Next(w).Wait() }
+	return workflow.Service("reviews", workflow.Workflow[P, string]{Service: "reviews", Name: "plan"}.By(onPlan), reviewed)
+}
+
+func TestVersionedArgumentsOfARunAreDoubted(t *testing.T) {
+	const doubt = "does not upgrade the stories.cents in the run's arguments"
+	simulateRelease(t, 1, []ringcore.Service{plans[euros]()}, func(_ *testing.T, a *site) {
+		do(a, typed.Command[euros, none]{Service: "reviews", Name: "plan"}, "ann", euros{5})
+		a.binary(plans[cents]()).ok("service check reviews", doubt)
+		a.deploy(plans[cents](), a.Node(0))
+		do(a, reviewed.Command(), "ann", "bob")
+		a.Must(testcluster.Mentions(a.Warnings(), doubt))
 	})
 }
