@@ -24,7 +24,7 @@ func (c Command[A, R]) Send(tx *ringcore.Tx, key string, args A) error {
 // At sets a timer: the command runs for the key of tx, exactly once and not before when. It replaces that key's timer
 // of the same name, and tx.Cancel(name) deletes it. Failures are as with Send.
 func (c Command[A, R]) At(tx *ringcore.Tx, name string, when time.Time, args A) error {
-	body, err := c.withOnce(own(tx, c.Service, c.Codec, c.Name, args, nil))
+	body, err := c.withOnce(own(tx, c.Service, c.Codec, c.Name, args))
 	if err != nil {
 		return err
 	}
@@ -33,7 +33,7 @@ func (c Command[A, R]) At(tx *ringcore.Tx, name string, when time.Time, args A) 
 }
 
 // own is encodeIn for a method that must belong to the service of tx.
-func own[A any](tx *ringcore.Tx, service string, c Codec, name string, args A, _ []byte) ([]byte, error) {
+func own[A any](tx *ringcore.Tx, service string, c Codec, name string, args A) ([]byte, error) {
 	if service != tx.Service() {
 		return nil, Permanent(ringcore.Errorf(ringcore.CodeBadRequest,
 			"%s belongs to service %q, and timers and tasks are those of the running command's, %q: use Send", name, service, tx.Service()))

@@ -182,7 +182,7 @@ func (t Task[A, R]) start(tx *ringcore.Tx, args A, head []byte) error {
 	if t.named && (t.cancelName == "" || len(t.cancelName) > maxTaskName) {
 		return Permanent(ringcore.Errorf(ringcore.CodeBadRequest, "the task %s is Named with %d bytes: give it a name of 1 to %d", t.Name, len(t.cancelName), maxTaskName))
 	}
-	body, err := own(tx, t.Service, t.Codec, t.Name, args, head)
+	body, err := own(tx, t.Service, t.Codec, t.Name, args)
 	if err != nil {
 		return err
 	}
@@ -244,8 +244,9 @@ func (m Methods) RunTask(ctx context.Context, run Run, body []byte) ([]byte, err
 		return nil, err
 	}
 	if f.takes.isJSON {
-		if unknown := f.takes.shape.Survey(args).Unknown; unknown != "" {
-			vnodes.WarnInTask(ctx, f.ignoring(unknown))
+		unknown := f.takes.shape.Survey(args).Unknown
+		if path := f.takes.ignored(args, unknown); path != "" {
+			vnodes.WarnInTask(ctx, f.ignoring(path))
 		}
 	}
 	return f.task(ctx, run, e, args)
