@@ -60,7 +60,7 @@ func versionedArguments(t reflect.Type, c Codec) []jsoncodec.Doubt {
 	if _, versioned := c.(*jsoncodec.Versioned); versioned {
 		return nil
 	}
-	if !hasVersions(t) && len(nestedVersions(t, t, make(map[reflect.Type]bool))) == 0 {
+	if findVersioned(t, make(map[reflect.Type]bool)) == "" {
 		return nil
 	}
 	return []jsoncodec.Doubt{{Subject: t.String(), Why: "is or has a versioned type, which is not upgraded in the arguments of a timer, " +

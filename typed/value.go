@@ -43,6 +43,12 @@ func Encode[T any](tx *ringcore.Tx, c Codec, v T, replaces []byte) ([]byte, erro
 	return jsoncodec.Shorten(values.codec, b), nil
 }
 
+// EncodeArguments is [Encode] in JSON, by the rule for a message's arguments: an unexported field beside exported ones
+// may be a cache, so it is left out with a warning.
+func EncodeArguments[T any](tx *ringcore.Tx, v T) ([]byte, error) {
+	return storingOf[T](JSON{}).outcome(tx, v)
+}
+
 // Decode reads what [Encode] has written, perhaps in another release. unread has the paths of up to eight parts of data
 // that v lacks: fields that are set and that T does not have, and numbers that an interface rounds.
 func Decode[T any](c Codec, data []byte) (v T, unread []string, err error) {

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/ringcore/ringcore"
-	"github.com/ringcore/ringcore/internal/services/jsoncodec"
 	"github.com/ringcore/ringcore/typed"
 )
 
@@ -18,9 +17,7 @@ import (
 func storable[T any](w *Run, v T, replaces []byte) json.RawMessage {
 	w.checkNotStopped()
 	b, err := typed.Encode(w.tx, nil, v, replaces)
-	if err != nil {
-		w.misfit("after %d steps, a %T cannot be stored as JSON: %v", w.taken, v, err)
-	}
+	w.checkEncoded(v, err)
 	return b
 }
 
@@ -44,31 +41,24 @@ func argumentsOf[A any](codec typed.Codec, args A) arguments {
 		case codec != nil:
 			b, _ = codec.Marshal(args) // else the step cannot begin, and says why
 		default:
-			b, _ = remainsOf(args)
+			b, _ = typed.EncodeArguments(nil, args)
 		}
 		return b
 	}
 }
 
-// remainsOf returns what JSON keeps of v, and what it loses. It returns nil if v has no JSON that could be stored.
-func remainsOf[T any](v T) ([]byte, jsoncodec.Loss) {
-	b, err := jsoncodec.Marshal(v)
-	if err != nil || jsoncodec.CheckDepth(nil, b, jsoncodec.MaxDepth) != nil {
-		return nil, jsoncodec.Loss{Harm: jsoncodec.Unreadable}
-	}
-	loss := jsoncodec.ShapeOf[T]().Verify(nil, v, b)
-	return jsoncodec.Shorten(nil, b), loss
-}
-
 // childArguments is storable, but only warns of what may be a cache, as for the arguments of a command or a task.
 func childArguments[A any](w *Run, args A) json.RawMessage {
-	b, loss := remainsOf(args)
-	if loss.Harm != jsoncodec.Omitted {
-		return storable(w, args, nil)
-	}
-	name := fmt.Sprintf("%T", args)
-	w.tx.Warn(ringcore.Warning{Kind: valueChanged, Subject: loss.Path + " " + name, Text: fmt.Sprintf("in a stored %.200s, %v", name, loss)})
+	w.checkNotStopped()
+	b, err := typed.EncodeArguments(w.tx, args)
+	w.checkEncoded(args, err)
 	return b
+}
+
+func (w *Run) checkEncoded(v any, err error) {
+	if err != nil {
+		w.misfit("after %d steps, a %T cannot be stored as JSON: %v", w.taken, v, err)
+	}
 }
 
 func (a arguments) encode() []byte {
@@ -165,7 +155,7 @@ func decode[T any](codec typed.Codec, stored []byte, obsolete ...string) (v T, u
 
 // warnOfMisread warns if the stored value of what may mean something else as a T. unread is from decode.
 func warnOfMisread[T any](tx *ringcore.Tx, workflow string, what any, unread []string) {
-	if name := versionedIn[T](); name != "" {
+	if name := typed.VersionedIn[T](); name != "" {
 		text := fmt.Sprintf("a run of %s does not upgrade the %s in %v, which is stored without a version: "+
 			"use a type without StoredAs there, and add a field when a meaning changes", workflow, name, what)
 		tx.Warn(ringcore.Warning{Kind: doubtfulType, Subject: workflow + " " + name, Text: text})

@@ -17,7 +17,6 @@ const (
 
 	// Package typed has these too.
 	doubtfulType = "doubtful_type"
-	valueChanged = "value_changed"
 )
 
 // timerSlack is how late the timer may be that repeats a warning.

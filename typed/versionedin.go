@@ -1,0 +1,42 @@
+package typed
+
+import (
+	"cmp"
+	"reflect"
+	"sync"
+)
+
+// knownVersioned maps a reflect.Type to the result of VersionedIn.
+var knownVersioned sync.Map
+
+// VersionedIn names T, or a type inside it, that is [Versioned] and past its first version; "" if there is none.
+// [Encode] writes no version, so a package that stores such a type should warn that its upgrades will not run.
+func VersionedIn[T any]() string {
+	t := reflect.TypeFor[T]()
+	name, ok := knownVersioned.Load(t)
+	if !ok {
+		name, _ = knownVersioned.LoadOrStore(t, findVersioned(t, make(map[reflect.Type]bool)))
+	}
+	return name.(string)
+}
+
+func findVersioned(t reflect.Type, seen map[reflect.Type]bool) (name string) {
+	if seen[t] {
+		return ""
+	}
+	seen[t] = true
+	if hasVersions(t) {
+		return t.String()
+	}
+	switch t.Kind() {
+	case reflect.Pointer, reflect.Array, reflect.Map, reflect.Slice:
+		return findVersioned(t.Elem(), seen)
+	case reflect.Struct:
+		for f := range t.Fields() {
+			if (f.IsExported() || f.Anonymous) && f.Tag.Get("json") != "-" {
+				name = cmp.Or(name, findVersioned(f.Type, seen))
+			}
+		}
+	}
+	return name
+}
