@@ -69,6 +69,8 @@ func judgeJSON(root reflect.Type) (j judgment) {
 	eachType(root, func(t reflect.Type) bool {
 		pointer := reflect.PointerTo(t)
 		switch from := lender(t); {
+		case isLock(t):
+			return false
 		case from != nil:
 			j.doubt(t.String(), fmt.Sprintf("has the marshaler of the embedded %v, which leaves out its other fields: give the embedded field a name", from))
 			return false
@@ -96,7 +98,7 @@ func (j *judgment) checkStruct(t reflect.Type) {
 	for _, f := range document.Dropped(t) {
 		declared := t.FieldByIndex(f.Index)
 		switch {
-		case !holdsData(declared), isProtobuf(t):
+		case !holdsData(declared), inLock(t, f.Index), isProtobuf(t):
 		case declared.IsExported():
 			j.doubt(nameOf(t, declared), whyHidden)
 		default:
@@ -197,10 +199,28 @@ func holdsData(f reflect.StructField) bool {
 	switch {
 	case f.Name == "_", f.Type.Size() == 0, hasSkipTag(f), !f.IsExported() && isHandle(t):
 		return false
-	case t.PkgPath() == "sync":
-		return t == reflect.TypeFor[sync.Map]()
+	case isLock(t):
+		return false
 	}
 	return t.Kind() != reflect.Func && t.Kind() != reflect.Chan
+}
+
+// isLock reports whether t is, or points to, a type of package sync that holds no data.
+func isLock(t reflect.Type) bool {
+	if t.Kind() == reflect.Pointer {
+		t = t.Elem()
+	}
+	return t.PkgPath() == "sync" && t != reflect.TypeFor[sync.Map]()
+}
+
+// inLock reports whether the field of t with that index belongs to an embedded lock.
+func inLock(t reflect.Type, index []int) bool {
+	for i := range index {
+		if isLock(t.FieldByIndex(index[:i+1]).Type) {
+			return true
+		}
+	}
+	return false
 }
 
 func hasSkipTag(f reflect.StructField) bool { return strings.Contains(string(f.Tag), `:"-"`) }
