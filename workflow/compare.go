@@ -66,6 +66,21 @@ func (w *Run) compareArguments(have *step, args arguments) {
 		w.misfit("%v has got other arguments in a replay: %s", have, notDeterministic)
 	default:
 		w.checkOrder(have, digest, args)
+		w.warnOfEarlyRetirement(have, args)
+	}
+}
+
+// warnOfEarlyRetirement is for a step with changed arguments. After a Has that was false, the code may have lost its old
+// steps and be taking the new ones. That cannot be told from changed arguments, which are allowed.
+func (w *Run) warnOfEarlyRetirement(s *step, args arguments) {
+	if w.mode >= dry {
+		return
+	}
+	for _, change := range w.asked {
+		if !w.header.Changes[change] && !args.canBeThoseOf(s) {
+			w.notice(doubtfulRun, change, "is on the old steps of the change %q, and this release gives %v other arguments. "+
+				"If it has removed the old steps, check this run, and bring them back until all such runs have ended", change, s)
+		}
 	}
 }
 

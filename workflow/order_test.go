@@ -167,3 +167,19 @@ func TestTimersInAMapsOrderWarn(t *testing.T) {
 		s.wantWarning("another duration")
 	})
 }
+
+func TestOldStepsThatAreRemovedTooEarlyWarn(t *testing.T) {
+	old := func(w *workflow.Run, _ int) (int, error) {
+		return 0, errors.Join(book(w, "a", 1000), number.Next(w).Err())
+	}
+	onlyNewSteps := func(w *workflow.Run, _ int) (int, error) {
+		w.Has(split)
+		return 0, errors.Join(book(w, "a", 100), number.Next(w).Err(), book(w, "a", 900))
+	}
+	tell(t, 1, old, func(_ *testing.T, s story) {
+		s.start("a", 0)
+		s.deploy(s.Nodes(), flow.By(onlyNewSteps), split)
+		s.signal("a", 1)
+		s.wantWarning(`is on the old steps of the change "split"`)
+	})
+}

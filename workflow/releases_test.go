@@ -254,6 +254,18 @@ func (th *theatre) deploy(next version) {
 	}
 }
 
+// awaitChange waits until no node sends a new run down the old steps.
+func (th *theatre) awaitChange() {
+	for _, n := range th.Nodes() {
+		testcluster.Eventually(th.t, n.Name()+" uses the change", func() error {
+			if n.Capability("flows."+split.Name) == 0 {
+				return errors.New("some member still lacks it")
+			}
+			return nil
+		})
+	}
+}
+
 func (th *theatre) backUp() {
 	th.backup = filepath.Join(testenv.MemoryDir(th.t), "backup")
 	th.Must(th.TryBackup(th.Node(0), th.backup, ""))
@@ -311,6 +323,7 @@ func TestRandomReleasesGiveEachStepItsOwnOutcome(t *testing.T) {
 		next := th.version
 		next.stage = gated
 		th.deploy(next)
+		th.awaitChange()
 		th.finish() // the change can be retired once no run on the old steps is left
 		for _, next.stage = range []int{onlyAsked, retired} {
 			th.startSome()
