@@ -110,8 +110,12 @@ func TestValuesWithMarshalers(t *testing.T) {
 		warning []string
 	}{
 		"nothing lost": {write: storing(common{
-			invoice{Net: 1}, 1, decimal{1, 2}, big.NewFloat(0.1), must(url.Parse("https://example.com/a?b")),
-			netip.MustParsePrefix("10.0.0.0/8"), sql.NullTime{Time: time.Now(), Valid: true},
+			invoice{Net: 1},
+			1,
+			decimal{1, 2},
+			big.NewFloat(0.1), must(url.Parse("https://example.com/a?b")),
+			netip.MustParsePrefix("10.0.0.0/8"),
+			sql.NullTime{Time: time.Now(), Valid: true},
 		})},
 		"handles":            {write: func(tx *ringcore.Tx) error { return storing(helped{1, tx, slog.Default()})(tx) }},
 		"forgotten field":    {write: storing(invoice{Net: 1, Tax: 2}), warning: []string{"value_changed", "Tax"}},

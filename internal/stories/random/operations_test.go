@@ -282,7 +282,10 @@ func (r *run) repair() {
 // holdCapability lets a node offer less, as an older version would.
 func (r *run) holdCapability() {
 	n, hold := r.member(), testcluster.Pick(r.rand, []map[string]int{
-		{codec.ProgramCapability: 1}, {codec.BrowseCapability: 0}, {view.ObserveCapability: 0}, {view.PlanCapability: 0},
+		{codec.ProgramCapability: 1},
+		{codec.BrowseCapability: 0},
+		{view.ObserveCapability: 0},
+		{view.PlanCapability: 0},
 		{taskcall.Capability: 1},
 	})
 	r.c.Logf("%s holds %v", n.Name(), hold)
