@@ -42,6 +42,8 @@ job-release() { ## a typed counter, an Update of 1 kB, puts and gets against the
 	build-lots
 	checkout "$release"
 	cp -R testdata/bench/lots "$work/$release/testdata/bench/" # both clusters run the same services
+	local mails=testdata/bench/lots/mails.go # not measured here; it reads a field that the release lacks
+	sed 's/run\.Interrupted/0/' $mails >"$work/$release/$mails"
 	"$GO" build -C "$work/$release" -trimpath -o "$RINGCORE_TEST_PROGRAMS/released-lots" ./testdata/bench/lots/node
 	RINGCORE_TEST_ROUNDS=${ROUNDS:-151} tests TestReleaseBench ./cli/e2e
 }
