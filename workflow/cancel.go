@@ -1,7 +1,6 @@
 package workflow
 
 import (
-	"errors"
 	"slices"
 
 	"github.com/ringcore/ringcore"
@@ -44,9 +43,8 @@ func (w *Run) cancelEnds(s *step) bool {
 
 // warnOfIgnoredCancel follows a call of the function.
 func (w *Run) warnOfIgnoredCancel(failure error) {
-	_, restarts := errors.AsType[*restart](failure)
 	completes := w.stopped == notStopped && failure == nil
-	goesOn := completes || restarts || w.stopped == waits
+	goesOn := completes || isRestart(failure) || w.stopped == waits
 	ignored := w.cancelsSeen > 0 && !w.heedsCancel && !w.undoing && goesOn
 	tooLate := completes && w.header.cancelPending()
 	if ignored || tooLate {
@@ -55,6 +53,7 @@ func (w *Run) warnOfIgnoredCancel(failure error) {
 }
 
 func (s *service) onCancel(tx *ringcore.Tx, _ none) (none, error) {
+	tx.UseReserve()
 	t := s.open(tx)
 	switch {
 	case t == nil:
@@ -100,12 +99,14 @@ func (t *turn) requestCancel() {
 	}
 	h.Canceled = h.nextTime(t.tx)
 	h.CanceledAt = nil
+	h.CanceledByParent = false
 	h.Cancels++
 }
 
 // onCancelChild cancels a run for a step that waits for it. If others wait too, or a caller has started it,
 // only that step ends.
 func (s *service) onCancelChild(tx *ringcore.Tx, p parent) (none, error) {
+	tx.UseReserve()
 	t := s.open(tx)
 	if t == nil { // the start was dropped, is parked, or waits for a release with its workflow
 		p.answer(tx, nil, typed.ProblemOf(ErrCanceled))
@@ -117,6 +118,7 @@ func (s *service) onCancelChild(tx *ringcore.Tx, p parent) (none, error) {
 	if t.header.Child && len(t.header.Parents) == 1 {
 		if !t.header.needsNoCancel() && t.refuseCancel() == nil { // else the parent waits for the end of the run
 			t.requestCancel()
+			t.header.CanceledByParent = true
 		}
 		return none{}, t.advance()
 	}
@@ -126,6 +128,7 @@ func (s *service) onCancelChild(tx *ringcore.Tx, p parent) (none, error) {
 }
 
 func (s *service) onKill(tx *ringcore.Tx, _ none) (none, error) {
+	tx.UseReserve()
 	t := s.open(tx)
 	switch {
 	case t == nil && hasSignals(tx):

@@ -23,12 +23,11 @@ func (s *service) check(tx *ringcore.Tx) error {
 		}
 		return nil
 	}
-	o, _, _ := origins.Get(tx, originKey)
-	w := t.newRun(o, loadSteps(tx))
+	w := t.load()
 	w.mode = inspected
 	_, _ = w.execute() // a run may fail; what matters is whether it fits
 	if tx.Err() == nil && w.stopped == misfits {
-		return fmt.Errorf("its run of %s would be held: %s", o.Workflow, w.reason)
+		return fmt.Errorf("its run of %s would be held: %s", w.origin.Workflow, w.reason)
 	}
 	return tx.Err()
 }

@@ -24,6 +24,11 @@ type course struct {
 	Unordered map[string]bool `json:"unordered,omitempty"`
 	// Carried has the fields of the arguments that the release which restarted the run did not read.
 	Carried []string `json:"carried,omitempty"`
+
+	Again        []int      `json:"again,omitempty"`       // the failed steps that a retry has yet to begin again, in order
+	AgainAfresh  bool       `json:"again_afresh,omitzero"` // the children among them may start afresh
+	SkippedUndos []undoCall `json:"skipped_undos,omitempty"`
+	Logged       int        `json:"logged,omitzero"` // the first Run.position whose lines are not logged yet
 }
 
 // unknownStep is the UndoFrom of a run that has failed under release 4, until a replay finds the place.

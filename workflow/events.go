@@ -27,7 +27,11 @@ func (s *service) start(tx *ringcore.Tx, o origin, waiter *parent) error {
 	}
 	o.Seed = cmp.Or(o.Seed, newSeed(tx))
 	if t := s.open(tx); t != nil {
-		return t.join(d, o, waiter)
+		if !t.outdatedBy(o) {
+			return t.join(o, waiter)
+		}
+		tx.Cancel(forgetCommand(s.name).Name)
+		clearMaps(tx, runMap, headerMap, stepsMap, valuesMap)
 	}
 	t := &turn{service: s, tx: tx, header: header{ID: newID(), Workflow: o.Workflow, State: Running, Started: tx.Now().UnixMicro()}}
 	t.bytesWritten = len(o.Args)
@@ -43,17 +47,19 @@ func (s *service) start(tx *ringcore.Tx, o origin, waiter *parent) error {
 	if err := origins.Put(tx, originKey, o); err != nil {
 		return err
 	}
-	return t.advanceFrom(o, nil)
+	return t.play(t.newRun(o, nil))
 }
 
 // join is start for a key that has a run.
-func (t *turn) join(d *definition, o origin, waiter *parent) error {
+func (t *turn) join(o origin, waiter *parent) error {
 	first, _, err := origins.Get(t.tx, originKey)
 	switch {
 	case err != nil:
 		return err
-	case first.Workflow != o.Workflow || !first.visibleTo(o.Caller) || !d.sameArgs(first.Args, o.Args):
+	case !t.service.sameRun(first, o):
 		return refuseStart(t.tx, waiter, ringcore.Errorf(ringcore.CodeConflict, "the key %q has another run, and nothing was started: each run needs a key of its own", t.tx.Key()))
+	case waiter == nil && t.header.Exhausted && !t.tx.Deferred():
+		return t.conflict("has failed since a step ran out of tries, and nothing was started: an operator can retry it, or free its key")
 	}
 	if first.Seed != o.Seed {
 		t.warnOfJoin(waiter)
@@ -66,7 +72,19 @@ func (t *turn) join(d *definition, o origin, waiter *parent) error {
 		return t.save()
 	case waiter == nil:
 		return nil
-	case t.header.State.ended():
+	}
+	return t.addParent(waiter)
+}
+
+// sameRun reports whether the start o means the run that has begun with first.
+func (s *service) sameRun(first, o origin) bool {
+	d := s.workflows[o.Workflow]
+	return d != nil && first.Workflow == o.Workflow && first.visibleTo(o.Caller) && d.sameArgs(first.Args, o.Args)
+}
+
+// addParent has a step get the outcome of the run.
+func (t *turn) addParent(waiter *parent) error {
+	if t.header.State.ended() {
 		ended, _, _ := outcomes.Get(t.tx, outcomeKey)
 		waiter.answer(t.tx, ended.Value, ended.Problem)
 		return t.tx.Err()
@@ -126,6 +144,12 @@ type childStart struct {
 	Caller   string          `json:"caller,omitempty"` // the parent's, so that a child joins no run of another end user
 	Parent   parent          `json:"parent"`
 	Seed     string          `json:"seed,omitempty"`
+	Afresh   int64           `json:"afresh,omitzero"` // as in the parent's origin
+	Retry    *retryOptions   `json:"retry,omitempty"` // the step has failed, and begins again
+}
+
+func (c *childStart) origin() origin {
+	return origin{Workflow: c.Workflow, Args: c.Args, Caller: c.Caller, Seed: c.Seed, Parent: derive(c.Parent.Service, c.Parent.Key), Afresh: c.Afresh}
 }
 
 func (s *service) onChild(tx *ringcore.Tx, c childStart) (none, error) {
@@ -133,18 +157,25 @@ func (s *service) onChild(tx *ringcore.Tx, c childStart) (none, error) {
 		tx.Map(earlyCancelsMap).Delete([]byte(c.Parent.Tag))
 		return none{}, tx.Err()
 	}
-	return none{}, s.start(tx, origin{Workflow: c.Workflow, Args: c.Args, Caller: c.Caller, Seed: c.Seed}, &c.Parent)
+	if c.Retry != nil {
+		return none{}, s.retryChild(tx, &c)
+	}
+	return none{}, s.start(tx, c.origin(), &c.Parent)
 }
 
-// onAnswer stores the outcome of a step. It drops one that comes after the end of its run.
+// onAnswer stores the outcome of a step, also after the end of its run.
 func (s *service) onAnswer(tx *ringcore.Tx, a typed.Answer[json.RawMessage]) (none, error) {
 	t := s.open(tx)
 	if t == nil {
+		gone := turn{tx: tx, header: header{Workflow: s.name}}
+		gone.warnOfDropped(a.Problem)
 		return none{}, tx.Err()
 	}
 	at := parseTag(a.Tag)
 	if t.header.State.ended() || at.run != t.header.ID {
 		t.warnOfDropped(a.Problem)
+	}
+	if at.run != t.header.ID {
 		return none{}, nil
 	}
 	answered := loadStep(tx, at.index)
@@ -152,6 +183,7 @@ func (s *service) onAnswer(tx *ringcore.Tx, a typed.Answer[json.RawMessage]) (no
 		return none{}, tx.Err()
 	}
 	answered.settle(tx, t.header.nextTime(tx), a.Value, a.Problem)
+	tx.UseReserve()
 	if !slices.Contains(t.header.Waiting, at.index) {
 		return none{}, t.save()
 	}
@@ -184,16 +216,4 @@ func (s *service) onOverdue(tx *ringcore.Tx, _ none) (none, error) {
 	t.header.Overdue = true
 	setTimer(tx, overdueCommand(s.name), overdueReminder)
 	return none{}, t.save()
-}
-
-// onForget frees the key of a run that has been kept for long enough.
-func (s *service) onForget(tx *ringcore.Tx, _ none) (none, error) {
-	switch h, _, _ := headers.Get(tx, headerKey); {
-	case h.Closing:
-		setTimer(tx, resumeCommand(s.name), 0) // release 4 may have taken the last one
-		setTimer(tx, forgetCommand(s.name), time.Second)
-	case h.State.ended(): // else a restore has set the run back
-		clearMaps(tx, runMap, headerMap, stepsMap, valuesMap, signalsMap)
-	}
-	return none{}, tx.Err()
 }

@@ -55,7 +55,10 @@ type step struct {
 	value    []byte // JSON: its result or its typed.Problem; empty if that is in valuesMap
 	more     []byte // fields of later releases, which this one keeps
 
-	readBy *Run // the call that has counted the value against MaxBytes; not stored
+	// These are not stored.
+	readBy    *Run // the call that has counted the value against MaxBytes
+	sightedBy *Run // the call that has it among its sightings
+	retaken   bool // this turn begins it again
 }
 
 // target is what a step acts on. A replay gets a step's outcome only for the same target.

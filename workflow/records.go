@@ -40,6 +40,16 @@ type origin struct {
 	Latest   json.RawMessage `json:"latest,omitempty"` // the arguments of the last Restart
 	Caller   string          `json:"caller,omitempty"` // the end user who has started it
 	Seed     string          `json:"seed,omitempty"`   // its first course.Seed; the ID of the parent's step, for a child
+	Parent   string          `json:"parent,omitempty"` // a hash of the service and key of the run that has started it
+	Afresh   int64           `json:"afresh,omitzero"`  // when it, or a run above it, was last started afresh
+}
+
+// arguments returns those of the present journal.
+func (o *origin) arguments() json.RawMessage {
+	if o.Latest != nil {
+		return o.Latest
+	}
+	return o.Args
 }
 
 // visibleTo reports whether a caller may see and steer the run. The empty one is trusted code.
@@ -87,6 +97,10 @@ type header struct {
 	Canceled   int64      `json:"canceled,omitzero"`     // when the last cancel was asked for
 	CanceledAt *waitPoint `json:"canceled_at,omitempty"` // the wait that it has ended
 	Cancels    int        `json:"cancels,omitzero"`      // all so far, also before a Restart
+
+	CanceledByParent bool `json:"canceled_by_parent,omitzero"` // the last cancel came from its parent
+	Exhausted        bool `json:"exhausted,omitzero"`          // it has failed because a step ran out of tries
+	Retries          int  `json:"retries,omitzero"`
 
 	Course  course `json:"course,omitzero"`
 	Closing bool   `json:"closing,omitzero"` // it was killed, and has open steps left to cancel

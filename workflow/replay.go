@@ -34,24 +34,27 @@ func (w *Run) execute() (value json.RawMessage, failure error) {
 	return value, failure
 }
 
-func (w *Run) callAndUndo() (value json.RawMessage, failure error) {
-	args := w.origin.Args
-	if w.origin.Latest != nil {
-		args = w.origin.Latest
-	}
+// call calls the function from the top.
+func (w *Run) call() (value json.RawMessage, failure error) {
 	w.guard(func() {
 		d := w.service.workflows[w.origin.Workflow]
 		if d == nil {
 			w.misfit("this release has no workflow %q", w.origin.Workflow)
 		}
-		result, err := d.call(w, args)
+		result, err := d.call(w, w.origin.arguments())
 		_ = typed.ProblemOf(err) // it panics on a nil pointer in an error, which must hold the run
 		value, failure = result, err
+		w.exhausted = w.exhaustedStep(err)
 	})
 	if w.stopped == full {
 		w.stopped = notStopped
 		failure = fmt.Errorf("%w: a run may take %d steps and read %d MiB: use Restart or child workflows", ErrTooLong, MaxSteps, MaxBytes>>20)
 	}
+	return value, failure
+}
+
+func (w *Run) callAndUndo() (value json.RawMessage, failure error) {
+	value, failure = w.call()
 	if w.stopped != notStopped {
 		return value, failure
 	}
@@ -62,7 +65,7 @@ func (w *Run) callAndUndo() (value json.RawMessage, failure error) {
 		case restarts && again.workflow != w.origin.Workflow:
 			w.misfit("the function returns the Restart of another workflow, %q", again.workflow)
 		case restarts:
-			value = again.encode(w, args)
+			value = again.encode(w, w.origin.arguments())
 			w.checkSize(value, "the arguments of Restart")
 		case failure == nil:
 			w.checkSize(value, "the function's result")
@@ -72,28 +75,6 @@ func (w *Run) callAndUndo() (value json.RawMessage, failure error) {
 		w.checkAllTaken("ends")
 	})
 	return value, failure
-}
-
-// undoAll lets the open steps end, so that nothing happens after its compensation, and calls the Undo functions.
-func (w *Run) undoAll() {
-	w.beginUndoing()
-	begun := w.steps[:w.taken]
-	for _, s := range begun {
-		w.cancel(s)
-	}
-	for _, s := range begun {
-		if !s.done() {
-			w.block(s)
-		}
-		w.reach(s)
-	}
-	for i, undo := range slices.Backward(w.undos) {
-		err := undo()
-		w.proceed()
-		if err != nil {
-			w.misfit("Undo function %d has failed after %d steps: %v", i+1, w.taken, err)
-		}
-	}
 }
 
 // take returns the function's next step; nil to another goroutine. If the journal lacks the step, begin starts it, and
@@ -106,27 +87,44 @@ func (w *Run) take(to target, args arguments, begin func(*step) error) *step {
 	if w.taken < len(w.steps) {
 		s := w.steps[w.taken]
 		w.compare(s, to, args)
+		if again := w.header.Course.Again; len(again) > 0 && again[0] == s.index {
+			return w.retake(&step{index: s.index, target: to, due: s.due, retaken: true}, args, begin)
+		}
 		w.taken++
+		w.pass()
 		return s
 	}
 	w.beforeWrite()
+	s := &step{index: w.taken, target: to}
+	w.begin(s, args, begin)
+	w.steps = append(w.steps, s)
+	return s
+}
+
+// pass notes that the function has got past something that the run has recorded.
+func (w *Run) pass() {
+	w.position++
+	w.sightings.makeFinal()
+}
+
+// begin starts the function's next step, and stores it.
+func (w *Run) begin(s *step, args arguments, start func(*step) error) {
 	if w.begun == stepsPerTurn {
 		w.interrupt(yields)
 	}
-	s := &step{index: w.taken, target: to, began: w.tx.Now().UnixMicro()}
+	s.began = w.tx.Now().UnixMicro()
 	if w.header.Course.Format >= format2 {
 		s.ticket = 1 + rand.Uint32N(math.MaxInt32)
 	}
 	w.taken++
-	w.begun++
 	var err error
 	w.guard(func() { // the function must not recover from a panic here, since the journal would have a gap
 		encoded := args.encode()
-		s.digest = digestOf(to, encoded)
+		s.digest = digestOf(s.target, encoded)
 		s.argsSize = len(encoded)
 		w.checkNotMoved(s, s.digest, args)
 		w.spend(encoded, s)
-		err = begin(s)
+		err = start(s)
 	})
 	w.checkNotStopped()
 	if err != nil {
@@ -136,8 +134,8 @@ func (w *Run) take(to target, args arguments, begin func(*step) error) *step {
 		s.store(w.tx)
 	}
 	w.bytesWritten += s.cost(w.tx.Key())
-	w.steps = append(w.steps, s)
-	return s
+	w.begun++
+	w.pass()
 }
 
 // await returns when s has its outcome, or ErrCanceled if a cancel of the run ends this wait. try gives s its outcome,
@@ -147,6 +145,7 @@ func (w *Run) await(s *step, try func(), on ...*step) error {
 	// Before looking at the outcome, which may have come after the cancel.
 	if at := w.nextCanceledWait(); at != nil && *at == here {
 		w.cancelsSeen++
+		w.pass()
 		return ErrCanceled
 	}
 	w.reach(on...)
@@ -154,6 +153,7 @@ func (w *Run) await(s *step, try func(), on ...*step) error {
 		w.beforeWrite()
 		w.header.CanceledAt = new(here)
 		w.cancelsSeen++
+		w.pass()
 		return ErrCanceled
 	}
 	if !s.done() && w.mode != detached {
@@ -162,6 +162,7 @@ func (w *Run) await(s *step, try func(), on ...*step) error {
 	if !s.done() {
 		w.block(on...)
 	}
+	w.position++
 	return nil
 }
 

@@ -1,6 +1,7 @@
 package workflow
 
 import (
+	"log/slog"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -30,7 +31,11 @@ type Run struct {
 	undoing     bool
 	undoFrom    int // the steps that it had taken by then
 	undos       []func() error
+	undo        undoCall // the present one
 	order       order
+	position    int // counts the steps, waits and Undo functions that it has passed
+	sightings   sightings
+	logger      *slog.Logger // nil until the function asks for it
 
 	// How it has ended.
 	stopped stop
@@ -38,6 +43,8 @@ type Run struct {
 	reason  string
 	stack   []byte // of a panic
 	escapes escapes
+
+	exhausted *step // see exhaustedStep
 }
 
 // mode is what a call of the function is for.
@@ -62,7 +69,7 @@ func (w *Run) Caller() string { return w.origin.Caller }
 
 // Undo registers a compensation. If the function returns an error, its open steps are cancelled and awaited, and then
 // the Undo functions run, last first. They may take steps, and their waits cannot be cancelled. If one returns an
-// error, the run is held.
+// error, the run is held until [Workflow.Retry] or [Workflow.SkipUndo].
 //
 // Register it before the step that it compensates, since a cancellation may end the wait for that. It must therefore
 // do no harm if that step has failed.
@@ -143,7 +150,9 @@ func (f *Future[R]) Cancel() {
 	if f.run.enter() != nil {
 		return
 	}
+	f.run.sight(f.step, false)
 	f.run.cancel(f.step)
+	f.run.position++
 }
 
 func (w *Run) cancel(s *step) {

@@ -24,7 +24,8 @@ type definition struct {
 	unread   func(args json.RawMessage) []string
 	methods  func(*service) typed.Methods
 
-	checkResult func(*ringcore.Tx) error // fails if that of the key's run cannot be read
+	keepExhausted time.Duration
+	checkResult   func(*ringcore.Tx) error // fails if that of the key's run cannot be read
 }
 
 // service is the code of one service. That does not change after Service has returned.
@@ -79,9 +80,13 @@ func (s *service) commonMethods() typed.Methods {
 		forgetCommand(s.name).By(s.onForget),
 
 		// For operators, who do not know which workflow a key runs.
-		typed.Query[none, Status]{Service: s.name, Name: "workflow.status"}.By(onStatus),
+		typed.Query[none, details]{Service: s.name, Name: "workflow.status"}.By(onDetails),
 		typed.Command[none, none]{Service: s.name, Name: "workflow.cancel"}.By(s.onCancel),
 		killCommand(s.name).By(s.onKill),
+		retryCommand(s.name).By(s.onRetry),
+		typed.Query[retryOptions, retryReply]{Service: s.name, Name: "workflow.retry-plan"}.By(s.onRetryPlan),
+		skipUndoCommand(s.name).By(s.onSkipUndo),
+		freeCommand(s.name).By(s.onFree),
 		typed.CoverEntry(List(s.name), headers, headerKey, onList),
 		origins.Check(s.check),
 		unreadSignals.Check(s.checkSignals),

@@ -117,6 +117,7 @@ func (s *service) signal(tx *ringcore.Tx, name string, value json.RawMessage) er
 	if err := storeSignal(tx, name, t.header.nextTime(tx), value); err != nil {
 		return err
 	}
+	tx.UseReserve()
 	t.bytesWritten += len(value)
 	return t.advance()
 }

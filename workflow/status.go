@@ -1,6 +1,7 @@
 package workflow
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -15,13 +16,15 @@ import (
 //
 //	running ─→ completed          running, undoing ⇄ held
 //	   └→ undoing ─→ failed, canceled          any of these three ─→ killed
+//
+// A retry takes a run that has ended without completing back to running.
 type State string
 
 // The states.
 const (
 	Running   State = "running"
 	Undoing   State = "undoing" // its function has returned an error
-	Held      State = "held"    // this release cannot go on with it
+	Held      State = "held"    // it needs another release, or a retry of an Undo function
 	Completed State = "completed"
 	Failed    State = "failed"
 	Canceled  State = "canceled"
@@ -43,6 +46,9 @@ type Status struct {
 
 	Cancels int            `json:"cancels,omitzero"` // how many it has accepted. If it is running or completed, it has gone on after them
 	Unread  map[string]int `json:"unread,omitempty"` // how many signals of each name it has not read
+
+	Exhausted bool `json:"exhausted,omitzero"` // it has failed because a step ran out of tries, and not by a refusal
+	Retries   int  `json:"retries,omitzero"`   // how often it was retried
 }
 
 // StepStatus describes a step of a run.
@@ -82,6 +88,8 @@ func onList(f Filter, _ string, h header) (Status, bool, error) {
 
 func (h *header) status() Status {
 	status := Status{Workflow: h.Workflow, State: h.State, Started: timeOf(h.Started), Ended: timeOf(h.Ended), Overdue: h.Overdue}
+	status.Exhausted = h.Exhausted
+	status.Retries = h.Retries
 	status.Cancels = h.Cancels
 	if h.Canceled != 0 { // release 4 does not count
 		status.Cancels = max(h.Cancels, 1)
@@ -110,6 +118,44 @@ func onStatus(tx *ringcore.Tx, _ none) (Status, error) {
 		status.Steps = append(status.Steps, s.status(tx, &h))
 	}
 	return status, tx.Err()
+}
+
+// details is the status for operators. It is no part of Status, which programs pass on to their users.
+type details struct {
+	Status
+	Args         json.RawMessage `json:"args,omitempty"`
+	Result       json.RawMessage `json:"result,omitempty"`
+	StepResults  []string        `json:"step_results,omitempty"`  // by step: the first 300 characters of the JSON
+	SkippedUndos []int           `json:"skipped_undos,omitempty"` // their numbers
+}
+
+// maxDetailBytes bounds the long results that onDetails reads. It begins with the latest.
+const maxDetailBytes = 1 << 20
+
+func onDetails(tx *ringcore.Tx, _ none) (details, error) {
+	status, err := onStatus(tx, none{})
+	if err != nil {
+		return details{}, err
+	}
+	h, _, _ := headers.Get(tx, headerKey)
+	o, _, _ := origins.Get(tx, originKey)
+	ended, _, _ := outcomes.Get(tx, outcomeKey)
+	steps := loadSteps(tx)
+	d := details{Status: status, Args: o.arguments(), Result: ended.Value, StepResults: make([]string, len(steps))}
+	for _, skip := range h.Course.SkippedUndos {
+		d.SkippedUndos = append(d.SkippedUndos, skip.Number)
+	}
+	read := 0
+	for i, s := range slices.Backward(steps) {
+		hasResult := s.progress == succeeded && s.kind != timerStep && s.kind != firstStep
+		affordable := len(s.value) > 0 || read < maxDetailBytes
+		if hasResult && affordable {
+			value := s.outcome(tx)
+			read += len(value)
+			d.StepResults[i] = fmt.Sprintf("%.300s", value)
+		}
+	}
+	return d, tx.Err()
 }
 
 func (s *step) status(tx *ringcore.Tx, h *header) StepStatus {

@@ -76,6 +76,10 @@ func Child[A, R any](w *Run, child Workflow[A, R], key string, args A) *Future[R
 			start := childStart{Workflow: child.Name, Args: childArguments(w, args), Caller: w.Caller(), Parent: w.asParent(s)}
 			if w.tx.Capability(journalCapability) > 0 { // release 4 would warn of an unknown argument
 				start.Seed = w.idOf(s, s.name)
+				start.Afresh = w.origin.Afresh
+			}
+			if s.retaken {
+				start.Retry = &retryOptions{Afresh: w.header.Course.AgainAfresh}
 			}
 			return childCommand(child.Service).Send(w.tx, key, start)
 		}
@@ -88,6 +92,9 @@ func Child[A, R any](w *Run, child Workflow[A, R], key string, args A) *Future[R
 func (w *Run) After(d time.Duration) *Future[struct{}] {
 	s := w.take(target{kind: timerStep}, argumentsOf(nil, d), func(s *step) error {
 		due := w.tx.Now().Add(d)
+		if s.retaken {
+			due = time.UnixMicro(s.due)
+		}
 		s.due = due.UnixMicro()
 		tag := w.header.tag(s)
 		return answerCommand[none](w.service.name).At(w.tx, tag, due, typed.Answer[none]{Tag: tag})

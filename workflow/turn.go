@@ -43,18 +43,19 @@ func (s *service) openRunning(tx *ringcore.Tx) *turn {
 
 func (t *turn) save() error { return headers.Put(t.tx, headerKey, t.header) }
 
-// advance calls the function, and saves how far it has come.
-func (t *turn) advance() error {
+// load returns a call of the function on the stored journal.
+func (t *turn) load() *Run {
 	o, _, _ := origins.Get(t.tx, originKey)
-	steps := loadSteps(t.tx)
+	return t.newRun(o, loadSteps(t.tx))
+}
+
+// advance calls the function, and saves how far it has come.
+func (t *turn) advance() error { return t.play(t.load()) }
+
+func (t *turn) play(w *Run) error {
 	if err := t.tx.Err(); err != nil {
 		return err
 	}
-	return t.advanceFrom(o, steps)
-}
-
-func (t *turn) advanceFrom(o origin, steps []*step) error {
-	w := t.newRun(o, steps)
 	if t.tx.Capability(replayChecks) > 0 {
 		w.checking = new(checks)
 	}
@@ -68,13 +69,14 @@ func (t *turn) advanceFrom(o origin, steps []*step) error {
 	if w.long {
 		t.warn("run_long", 24*time.Hour, "has used over half of its journal, and fails when that is full: use Restart or child workflows")
 	}
+	w.noteLogged()
 	w.warnOfIgnoredCancel(failure)
 	t.warnOfLateGoroutine()
 	if !w.behind { // else the run is still at its old wait
 		t.header.Waiting = w.waiting
 	}
 	if w.stopped == misfits {
-		t.hold(w.reason, w.stack)
+		t.hold(w)
 		return t.save()
 	}
 	t.header.Held = nil
@@ -98,20 +100,24 @@ const (
 	mostHeldPause  = 5 * time.Minute
 )
 
-// hold keeps a run until other code can go on with it.
-func (t *turn) hold(reason string, stack []byte) {
-	reason = strings.ToValidUTF8(fmt.Sprintf("%.4000s", reason), "?")
+// hold keeps a run until other code can go on with it, or an operator helps it.
+func (t *turn) hold(w *Run) {
+	reason := strings.ToValidUTF8(fmt.Sprintf("%.4000s", w.reason), "?")
 	if t.header.Held == nil {
 		t.header.Held = &hold{Since: t.tx.Now().UnixMicro(), Known: true}
-		if stack != nil {
-			t.tx.Logger().Warn("a workflow has panicked", "err", reason, "stack", string(stack))
+		if w.stack != nil {
+			t.tx.Logger().Warn("a workflow has panicked", "err", reason, "stack", string(w.stack))
 		}
 	}
 	t.header.Held.Reason = reason
 	t.header.State = Held
 	heldFor := t.tx.Now().Sub(time.UnixMicro(t.header.Held.Since))
 	pause := min(max(heldFor/10, leastHeldPause), mostHeldPause)
-	t.warn("run_held", pause, "is held: "+reason+". It goes on under a release that fits it")
+	advice := "It goes on under a release that fits it"
+	if w.undo.Number > 0 {
+		advice += ", or by ringcore workflow retry or skip-undo"
+	}
+	t.warn("run_held", pause, "is held: "+reason+". "+advice)
 	setTimer(t.tx, resumeCommand(t.service.name), pause)
 }
 
@@ -123,15 +129,15 @@ func (t *turn) conclude(w *Run, value json.RawMessage, failure error) {
 		return
 	}
 	w.warnOfUnreadFailures()
-	_, restarts := errors.AsType[*restart](failure)
 	switch {
-	case restarts:
+	case isRestart(failure):
 		t.restart(w.origin, value)
 	case failure == nil:
 		t.end(Completed, value, nil)
 	case w.cancelsSeen > 0 && errors.Is(failure, ErrCanceled):
 		t.end(Canceled, nil, failure)
 	default:
+		t.header.Exhausted = w.exhausted != nil
 		t.end(Failed, nil, failure)
 	}
 }
@@ -139,17 +145,22 @@ func (t *turn) conclude(w *Run, value json.RawMessage, failure error) {
 func (t *turn) restart(o origin, args json.RawMessage) {
 	o.Latest = args
 	t.tx.Fail(origins.Put(t.tx, originKey, o))
-	clearMaps(t.tx, stepsMap, valuesMap)
-	t.header.ID = newID()
-	t.header.Changes = nil
-	t.header.Waiting = nil
-	t.beginCourse(derive(t.header.Course.Seed, "restart"))
+	t.emptyJournal("restart")
 	t.header.Course.Carried = t.service.workflows[o.Workflow].unread(args)
 	if t.header.CanceledAt != nil { // one that no wait has returned yet is for the next call
 		t.header.Canceled = 0
 		t.header.CanceledAt = nil
 	}
 	setTimer(t.tx, resumeCommand(t.service.name), 0)
+}
+
+// emptyJournal gives the run a new journal, whose seed follows from the old one and the occasion.
+func (t *turn) emptyJournal(occasion string) {
+	clearMaps(t.tx, stepsMap, valuesMap)
+	t.header.ID = newID()
+	t.header.Changes = nil
+	t.header.Waiting = nil
+	t.beginCourse(derive(t.header.Course.Seed, occasion))
 }
 
 // end stores the run's outcome, and tells its parents.
@@ -168,12 +179,8 @@ func (t *turn) end(state State, value json.RawMessage, failure error) {
 	t.header.Waiting = nil
 	t.header.Held = nil
 	t.header.Overdue = false
-	keep := defaultKeep
-	if d := t.service.workflows[t.header.Workflow]; d != nil {
-		keep = d.keep
-	}
 	t.tx.Cancel(overdueCommand(t.service.name).Name)
-	setTimer(t.tx, forgetCommand(t.service.name), keep)
+	setTimer(t.tx, forgetCommand(t.service.name), t.keep())
 }
 
 // settle gives a step its outcome now.

@@ -100,6 +100,9 @@ func (w *Run) read(s *step) ([]byte, error) {
 		w.bytesRead += len(value)
 	}
 	w.checkLimit(w.bytesRead, MaxBytes)
+	if s.progress == failed {
+		w.sight(s, true)
+	}
 	switch problem := s.problem(w.tx); {
 	case problem == nil:
 		return value, nil

@@ -26,9 +26,10 @@ type Workflow[A, R any] struct {
 	Overdue time.Duration
 	// Public lets end users start runs, and see and cancel those that they have started.
 	Public bool
+	// KeepExhausted is Keep for a run that has failed because a step ran out of tries, and so is the time that is left to
+	// retry it. If zero, it is 7 days, or Keep if that is longer.
+	KeepExhausted time.Duration
 }
-
-const defaultKeep = 24 * time.Hour
 
 // Errors with which a run can end.
 var (
@@ -76,6 +77,7 @@ func (f Workflow[A, R]) cancel() typed.Command[none, none] {
 
 // Start begins a run under key, and returns once that is stored. If the key has a run of f with the same arguments,
 // Start does nothing, so it may be repeated after any error. If it has another, Start fails with ringcore.ErrConflict.
+// So it does if the run has failed because a step ran out of tries: that one needs [Workflow.Retry].
 func (f Workflow[A, R]) Start(ctx context.Context, on typed.Caller, key string, args A) error {
 	_, err := f.Command().Do(ctx, on, key, args)
 	return err
@@ -137,9 +139,15 @@ type restart struct {
 
 func (*restart) Error() string { return "the run begins afresh" }
 
+func isRestart(err error) bool {
+	_, restarts := errors.AsType[*restart](err)
+	return restarts
+}
+
 // By says which function is the workflow. It must be deterministic: see the package's comment.
 func (f Workflow[A, R]) By(fn func(w *Run, args A) (R, error)) Part {
 	d := &definition{name: f.Name, keep: cmp.Or(f.Keep, defaultKeep), overdue: f.Overdue, sameArgs: sameJSON[A], unread: unreadBy[A]}
+	d.keepExhausted = cmp.Or(f.KeepExhausted, max(f.Keep, defaultKeepExhausted))
 	d.call = func(w *Run, args json.RawMessage) (json.RawMessage, error) {
 		result, err := fn(w, mustDecode[A](w, nil, args, "the run's arguments", w.header.Course.Carried...))
 		if err != nil {

@@ -1,0 +1,91 @@
+package workflow
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/ringcore/ringcore/typed"
+)
+
+// This file finds the steps because of which a function has failed.
+
+// sighting is the first time that a call of the function reads the error of a step, or cancels the step.
+type sighting struct {
+	step     *step
+	position int  // see Run.position
+	read     bool // else it has cancelled the step
+}
+
+// sightings are those of one call, in their order.
+type sightings struct {
+	all []sighting
+	// final counts those on which the journal may depend, since the function has taken a step after them, or a cancel
+	// has ended a later wait.
+	final int
+}
+
+func (g *sightings) makeFinal() { g.final = len(g.all) }
+
+func (w *Run) sight(s *step, read bool) {
+	if s.sightedBy != w {
+		s.sightedBy = w
+		w.sightings.all = append(w.sightings.all, sighting{step: s, position: w.position, read: read})
+	}
+}
+
+// unexpected reports whether a step has ended without a decision of the other side: it was not refused or cancelled.
+func (w *Run) unexpected(s *step) bool {
+	p := s.problem(w.tx)
+	if p == nil || s.kind == localStep || errors.Is(p, ErrCanceled) {
+		return false
+	}
+	undeclaredOfTask := s.kind == taskStep && !p.Declared // those are tried again whatever their status
+	return p.Status >= 500 || undeclaredOfTask
+}
+
+// exhaustedStep returns the step that has run out of tries, and so made the function return failure; nil if there is none.
+func (w *Run) exhaustedStep(failure error) *step {
+	if failure == nil || errors.Is(failure, ErrCanceled) {
+		return nil
+	}
+	suspects := w.sightings.all
+	if typed.ProblemOf(failure).Status < 500 {
+		if ofStep, ok := errors.AsType[*typed.Problem](failure); ok && ofStep.Declared && ofStep.Status < 500 {
+			return nil
+		}
+		suspects = suspects[w.sightings.final:] // the function may have put its own error in the place of theirs
+	}
+	for _, g := range slices.Backward(suspects) {
+		if g.read && w.unexpected(g.step) {
+			return g.step
+		}
+	}
+	return nil
+}
+
+// repeatable returns the failed steps from the index first on that can begin again, since nothing in the journal depends
+// on their outcomes. cause is where the function has first read one of them; nil if it has read none.
+//
+// If a step has run out of tries, the refusals of other steps stand.
+func (w *Run) repeatable(first int) (steps []int, cause *sighting) {
+	eligible := func(s *step) bool {
+		if s.index < first || s.progress != failed {
+			return false
+		}
+		return w.exhausted == nil || w.unexpected(s) || errors.Is(s.problem(w.tx), ErrCanceled)
+	}
+	stands := make(map[*step]bool)
+	for i, g := range w.sightings.all {
+		if i >= w.sightings.final && g.read && eligible(g.step) {
+			cause = &g
+			break
+		}
+		stands[g.step] = true
+	}
+	for _, s := range w.steps {
+		if !stands[s] && eligible(s) {
+			steps = append(steps, s.index)
+		}
+	}
+	return steps, cause
+}

@@ -1,0 +1,65 @@
+package workflow
+
+import (
+	"context"
+	"time"
+
+	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/typed"
+)
+
+// This file keeps a run that has ended, and removes it.
+
+const (
+	defaultKeep          = 24 * time.Hour
+	defaultKeepExhausted = 7 * 24 * time.Hour
+)
+
+// keep returns how long the run stays after its end. A child that its parent has cancelled may be retried with that.
+func (t *turn) keep() time.Duration {
+	switch d := t.service.workflows[t.header.Workflow]; {
+	case d == nil:
+		return defaultKeep
+	case t.header.Exhausted, t.header.CanceledByParent:
+		return d.keepExhausted
+	default:
+		return d.keep
+	}
+}
+
+// onForget frees the key of a run that has been kept for long enough.
+func (s *service) onForget(tx *ringcore.Tx, _ none) (none, error) {
+	switch h, _, _ := headers.Get(tx, headerKey); {
+	case h.Closing:
+		setTimer(tx, resumeCommand(s.name), 0) // release 4 may have taken the last one
+		setTimer(tx, forgetCommand(s.name), time.Second)
+	case h.State.ended(): // else a restore has set the run back
+		clearMaps(tx, runMap, headerMap, stepsMap, valuesMap, signalsMap)
+	}
+	return none{}, tx.Err()
+}
+
+// Free removes a run that has ended, with its result and its unread signals, so that its key can start another. It fails
+// with ringcore.ErrConflict if the run has not ended, and with ringcore.ErrNotFound if the key is free.
+func (f Workflow[A, R]) Free(ctx context.Context, on typed.Caller, key string) error {
+	_, err := freeCommand(f.Service).Do(ctx, on, key, none{})
+	return err
+}
+
+func freeCommand(service string) typed.Command[none, none] {
+	return typed.Command[none, none]{Service: service, Name: "workflow.free"}
+}
+
+func (s *service) onFree(tx *ringcore.Tx, _ none) (none, error) {
+	tx.UseReserve()
+	switch t := s.open(tx); {
+	case t == nil:
+		return none{}, noRun(tx)
+	case !t.header.State.ended():
+		return none{}, t.conflict("has not ended: cancel or kill it first")
+	case t.header.Closing:
+		return none{}, t.conflict("is still cancelling its steps: try again in a moment")
+	}
+	tx.Cancel(forgetCommand(s.name).Name)
+	return s.onForget(tx, none{})
+}

@@ -1,0 +1,293 @@
+package workflow
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/typed"
+)
+
+// Retry has a failed or held run go on at the step that failed, also in an Undo function. That step begins again, with
+// all its tries and the same run.ID. So do the steps that failed beside it, or that its failure cancelled. No step that has
+// succeeded is repeated. A step that is a child retries the child.
+//
+// Retry does nothing to a run that is running, undoing or completed, so it may be repeated after any error. It fails with
+// ringcore.ErrConflict, and says why, if the run cannot go on: for example, because it has been undone.
+func (f Workflow[A, R]) Retry(ctx context.Context, on typed.Caller, key string) error {
+	_, err := retryCommand(f.Service).Do(ctx, on, key, retryOptions{Workflow: f.Name})
+	return err
+}
+
+// RetryAfresh is Retry, but a run or child that has ended and cannot go on starts from the top, with its stored arguments.
+// It then takes all steps again, with new values of run.ID, and needs its signals again.
+func (f Workflow[A, R]) RetryAfresh(ctx context.Context, on typed.Caller, key string) error {
+	_, err := retryCommand(f.Service).Do(ctx, on, key, retryOptions{Workflow: f.Name, Afresh: true})
+	return err
+}
+
+// retryOptions are the arguments of a retry.
+type retryOptions struct {
+	Workflow string `json:"workflow,omitempty"` // the run must be one of this
+	Afresh   bool   `json:"afresh,omitzero"`
+	// Bulk says that nobody has looked at this run. If it has ended, it is skipped unless it has run out of tries.
+	Bulk     bool `json:"bulk,omitzero"`
+	Children bool `json:"children,omitzero"` // Bulk does not skip a child
+}
+
+// retryReply says what a retry has done, or would do.
+type retryReply struct {
+	Action string `json:"action"`           // one of the next three
+	Reason string `json:"reason,omitempty"` // why the run was not resumed
+}
+
+const (
+	resumed       = "resumed"
+	startedAfresh = "afresh"
+	skipped       = "skipped"
+	refused       = "refused" // the caller gets an error
+)
+
+// retryPlan is how a run goes on.
+type retryPlan struct {
+	retryReply
+	steps []int     // those that begin again
+	cause *sighting // see repeatable
+}
+
+func planTo(action, reason string) retryPlan {
+	return retryPlan{retryReply: retryReply{Action: action, Reason: reason}}
+}
+
+func retryCommand(service string) typed.Command[retryOptions, retryReply] {
+	return typed.Command[retryOptions, retryReply]{Service: service, Name: "workflow.retry"}
+}
+
+func (s *service) onRetry(tx *ringcore.Tx, options retryOptions) (retryReply, error) {
+	t, plan, err := s.prepareRetry(tx, options)
+	if err != nil || plan.Action == skipped {
+		return plan.retryReply, err
+	}
+	if t.header.State.ended() {
+		t.header.Child = false // a parent that starts afresh takes its outcome, and does not repeat it
+	}
+	if err := t.retry(plan, options.Afresh); err != nil {
+		return retryReply{}, err
+	}
+	if plan.Action == resumed && len(plan.steps) == 0 && t.header.State == Held {
+		return retryReply{}, t.conflict("cannot go on: " + needsRelease(t.header.Held.Reason))
+	}
+	return plan.retryReply, nil
+}
+
+// onRetryPlan is onRetry as a query.
+func (s *service) onRetryPlan(tx *ringcore.Tx, options retryOptions) (retryReply, error) {
+	_, plan, err := s.prepareRetry(tx, options)
+	return plan.retryReply, err
+}
+
+func (s *service) prepareRetry(tx *ringcore.Tx, options retryOptions) (*turn, retryPlan, error) {
+	t, err := s.openToRepair(tx, options.Workflow)
+	if err != nil {
+		return nil, retryPlan{}, err
+	}
+	plan := t.planRetry(options)
+	if plan.Action == refused {
+		return nil, retryPlan{}, t.conflict("cannot go on: " + plan.Reason)
+	}
+	return t, plan, tx.Err()
+}
+
+// openToRepair is open for a command whose effect release 4 would misread. An empty workflow stands for any.
+func (s *service) openToRepair(tx *ringcore.Tx, workflow string) (*turn, error) {
+	if tx.Capability(journalCapability) == 0 {
+		return nil, ringcore.Errorf(ringcore.CodeNotSupported,
+			"this needs the capability %s: upgrade all members, or restart them without --hold, and see ringcore cluster capabilities", journalCapability)
+	}
+	t := s.open(tx)
+	if t == nil {
+		return nil, noRun(tx)
+	}
+	if workflow != "" && workflow != t.header.Workflow {
+		return nil, noRun(tx)
+	}
+	return t, nil
+}
+
+// conflict is the error of a command that does not fit the state of the run.
+func (t *turn) conflict(text string) error {
+	return typed.Permanent(ringcore.Errorf(ringcore.CodeConflict, "the run %q %s", t.tx.Key(), text))
+}
+
+func needsRelease(reason string) string { return reason + ". Deploy a release that fits it" }
+
+// planRetry changes nothing.
+func (t *turn) planRetry(options retryOptions) retryPlan {
+	switch t.header.State {
+	case Running, Undoing, Completed:
+		return planTo(skipped, "it is "+string(t.header.State))
+	case Held:
+		return t.load().dryRun().planHeld(options)
+	default:
+		return t.load().dryRun().planEnded(options)
+	}
+}
+
+func (w *Run) planHeld(options retryOptions) retryPlan {
+	_, _ = w.execute() // only where it stops matters
+	if w.stopped != misfits {
+		return planTo(resumed, "")
+	}
+	w.exhausted = nil // that is about the steps forward
+	steps, cause := w.repeatable(w.undo.From)
+	fitsJournal := w.taken == len(w.steps) && (w.undoing || w.header.Course.UndoFrom == nil)
+	if cause == nil || !fitsJournal {
+		return planTo(refused, needsRelease(w.reason))
+	}
+	return w.planResume(steps, cause, options)
+}
+
+func (w *Run) planEnded(options retryOptions) retryPlan {
+	h := &w.header
+	undoFrom := h.Course.UndoFrom
+	h.Course.UndoFrom = nil // a later release need not fail there
+	var failure error
+	w.isolate(func() { _, failure = w.call() })
+	if why := w.whySkipped(options); why != "" {
+		return planTo(skipped, why)
+	}
+	steps, cause := w.repeatable(0)
+	why := w.whyNotResumable(undoFrom, failure, cause)
+	stillOpen := func(s *step) bool { return !s.done() && s.format() >= format2 } // release 4 drops late outcomes
+	switch {
+	case why == "":
+		return w.planResume(steps, cause, options)
+	case !options.Afresh:
+		return planTo(refused, why+". Retry it afresh to take all its steps again")
+	case h.Closing || slices.ContainsFunc(w.steps, stillOpen):
+		return planTo(refused, "some of its steps are still open. Wait until they have ended")
+	}
+	return planTo(startedAfresh, why)
+}
+
+// whySkipped returns why a retry of many runs leaves this one as it has ended; "" if it does not.
+func (w *Run) whySkipped(options retryOptions) string {
+	switch h := &w.header; {
+	case !options.Bulk:
+		return ""
+	case h.State != Failed:
+		return "it is " + string(h.State)
+	case !h.Exhausted && w.exhausted == nil:
+		return "no step of it has run out of tries"
+	case h.Child && !options.Children:
+		return "it is a child, which the retry of its parent includes"
+	case len(h.Course.SkippedUndos) > 0:
+		return "one of its Undo functions was skipped"
+	}
+	return ""
+}
+
+// whyNotResumable follows the replay of a run that has ended. It returns "" if the run can go on.
+func (w *Run) whyNotResumable(undoFrom *int, failure error, cause *sighting) string {
+	forward := w.taken // release 4 does not record where a run has failed, so only the same failure tells
+	recorded := undoFrom != nil && *undoFrom != unknownStep
+	if recorded {
+		forward = *undoFrom
+	}
+	switch {
+	case w.header.State != Failed:
+		return "it was " + string(w.header.State)
+	case !recorded && failure == nil:
+		return "an older version of Ringcore has stored it, and its function no longer fails there"
+	case forward < len(w.steps), len(w.header.Course.SkippedUndos) > 0:
+		return "it has been undone"
+	case w.stopped == misfits:
+		return w.reason
+	case w.taken < len(w.steps):
+		return fmt.Sprintf("the journal has %v, and the code ends before that", w.steps[w.taken])
+	case cause != nil, failure == nil, isRestart(failure):
+		return ""
+	case w.exhausted != nil:
+		return fmt.Sprintf("its function has taken further steps after the failure of %v", w.exhausted)
+	}
+	return "its function has returned an error of its own, and would do so again"
+}
+
+func (w *Run) planResume(steps []int, cause *sighting, options retryOptions) retryPlan {
+	for _, i := range steps {
+		if s := w.steps[i]; s.kind == taskStep && s.format() == format1 && !options.Afresh {
+			return planTo(refused, fmt.Sprintf("it began under an older version of Ringcore, which has not kept the run.ID of %v. "+
+				"Retry it afresh to go on at that step with a new ID", s))
+		}
+	}
+	return retryPlan{retryReply: retryReply{Action: resumed}, steps: steps, cause: cause}
+}
+
+// retry carries out a plan. afresh is passed on to children.
+func (t *turn) retry(plan retryPlan, afresh bool) error {
+	if plan.Action == resumed {
+		t.tx.UseReserve()
+	}
+	h := &t.header
+	if h.State.ended() {
+		t.revive()
+	}
+	h.Retries++
+	if plan.Action == startedAfresh {
+		return t.startAfresh()
+	}
+	if len(plan.steps) > 0 {
+		h.Course.Format = format2
+		h.Course.Again = plan.steps
+		h.Course.AgainAfresh = afresh
+		h.Waiting = nil
+	}
+	if plan.cause != nil {
+		h.Course.Logged = min(h.Course.Logged, plan.cause.position)
+	}
+	return t.advance()
+}
+
+// revive takes back the end of a run.
+func (t *turn) revive() {
+	t.tx.Map(runMap).Delete([]byte(outcomeKey))
+	t.tx.Cancel(forgetCommand(t.service.name).Name)
+	if d := t.service.workflows[t.header.Workflow]; d != nil && d.overdue > 0 {
+		setTimer(t.tx, overdueCommand(t.service.name), d.overdue)
+	}
+	t.header.State = Running
+	t.header.Ended = 0
+	t.header.Exhausted = false
+	t.header.Course.UndoFrom = nil
+	t.header.Course.Again = nil
+}
+
+// startAfresh gives the run an empty journal. After a Restart it has that one's arguments, since nothing earlier was undone.
+func (t *turn) startAfresh() error {
+	o, _, _ := origins.Get(t.tx, originKey)
+	o.Afresh = t.header.nextTime(t.tx)
+	if err := origins.Put(t.tx, originKey, o); err != nil {
+		return err
+	}
+	t.bytesWritten += len(o.Args) + len(o.Latest)
+	carried := t.header.Course.Carried
+	t.emptyJournal("afresh")
+	t.header.Course.Carried = carried
+	t.header.Canceled = 0
+	t.header.CanceledAt = nil
+	t.header.CanceledByParent = false
+	t.header.Cancels = 0
+	return t.play(t.newRun(o, nil))
+}
+
+// retake begins s in the place of a step that has failed. Only a replay knows its arguments.
+func (w *Run) retake(s *step, args arguments, begin func(*step) error) *step {
+	if w.mode != live || w.full() {
+		w.interrupt(yields)
+	}
+	w.begin(s, args, begin)
+	w.steps[s.index] = s
+	w.header.Course.Again = w.header.Course.Again[1:]
+	return s
+}
