@@ -149,15 +149,53 @@ groups:
         annotations:
           summary: "HTTP clients of {{ $labels.instance }} keep reaching its limit of {{ $labels.limit }}"
           description: The node's log names a peer. If the load is legitimate, add nodes, or raise the limits of open files and memory.
-      # Held and overdue runs repeat their warning at least every 5 minutes. The gauge of warnings would stay up for a day.
-      - alert: RingcoreRunsHeld
-        expr: sum by (job, service) (increase(ringcore_service_warnings_total{kind="run_held"}[12m])) > 0
+      # The next rules use gauges, which show the very first failure. max_over_time bridges the seconds in which another
+      # replica takes a partition's figures over.
+      - alert: RingcoreCallsKeepFailing
+        expr: max by (job, service, kind, method) (max_over_time(ringcore_deferred_failing_seconds[1m])) > 0
         labels: {severity: warning}
         annotations:
-          summary: "Service {{ $labels.service }} has runs that its code cannot go on with"
-          description: ringcore workflow list SERVICE --state held says why. Roll back or mend the workflow, and they go on.
+          summary: "The {{ $labels.kind }} {{ $labels.method }} of service {{ $labels.service }} keeps failing"
+          description: ringcore cluster status quotes the error. Fix its cause before the calls run out of tries.
+      - alert: RingcoreRunsOutOfTries
+        expr: max by (job, service, workflow, method) (max_over_time(ringcore_workflow_runs_stuck{state="failed"}[1m])) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "Runs of {{ $labels.workflow }} in service {{ $labels.service }} have failed because {{ $labels.method }} ran out of tries"
+          description: Fix the cause, then retry the runs before they expire. ringcore cluster status prints the command.
+      - alert: RingcoreRunsHeld
+        expr: >- # nodes of older releases only warn
+          max by (job, service, workflow, method) (max_over_time(ringcore_workflow_runs_stuck{state="held"}[1m])) > 0
+          or max by (job, service) (ringcore_service_warnings{kind="run_held"} unless on (job, service) ringcore_workflow_runs_stuck{state="held"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Service {{ $labels.service }} has held runs{{ with $labels.method }}, because {{ . }} ran out of tries{{ end }}"
+          description: ringcore workflow list SERVICE --state held says why. Retry them after an outage; otherwise roll back or fix the workflow, and they go on.
+      - alert: RingcoreQueueGrows
+        expr: >-
+          max by (job, service, kind, method) (ringcore_deferred_oldest_seconds) > 120
+          and sum by (job, service, kind, method) (ringcore_deferred_waiting) > sum by (job, service, kind, method) (ringcore_deferred_waiting offset 2m)
+          unless on (job, service) ringcore_calls_paused == 1
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: "The queue of the {{ $labels.kind }} {{ $labels.method }} of service {{ $labels.service }} grows"
+          description: Calls arrive faster than they finish. Start less work, raise the task's AtOnce, or add nodes.
+      - alert: RingcoreBacklogHalfFull
+        expr: max by (job, service) (max_over_time(ringcore_deferred_backlog_ratio[1m])) >= 0.5
+        labels: {severity: warning}
+        annotations:
+          summary: "The backlog of a partition of service {{ $labels.service }} is {{ $value | humanizePercentage }} full"
+          description: New work is refused when it is full. ringcore service pending and ringcore service parked show what fills it.
+      - alert: RingcoreTombstonesStay
+        expr: max by (job, down) (ringcore_tombstones_blocked) > 0
+        for: 30m # a round of anti-entropy may be under way
+        labels: {severity: warning}
+        annotations:
+          summary: "Tombstones cannot be collected{{ with $labels.down }} without {{ . }}{{ end }}"
+          description: Deleted records use disk space and slow down listings. Start all members, or remove those that are lost. ringcore cluster status says how.
       - alert: RingcoreRunsOverdue
-        expr: sum by (job, service) (increase(ringcore_service_warnings_total{kind="run_overdue"}[12m])) > 0
+        expr: sum by (job, service) (ringcore_service_warnings{kind="run_overdue"}) > 0
         labels: {severity: warning}
         annotations:
           summary: "Service {{ $labels.service }} has runs that should have ended by now"

@@ -16,6 +16,7 @@ import (
 	"github.com/ringcore/ringcore/internal/node/slowness"
 	"github.com/ringcore/ringcore/internal/node/view"
 	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/internal/services/tally"
 	"github.com/ringcore/ringcore/internal/services/tries"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -49,6 +50,7 @@ type core struct {
 	registry *registry
 	brake    brake
 	tries    *tries.Table
+	tally    tally.Board
 	indexes  *indexes.Keeper
 	trust    ringTrust
 	book     *addressBook

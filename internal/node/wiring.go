@@ -344,6 +344,7 @@ func (c *core) openView() {
 		Gossip:     c.gossip,
 		Handlers:   c.n.handlers,
 		Tries:      c.tries,
+		Tally:      &c.tally,
 		Dir:        c.n.dir.path,
 		Spawn:      func(fn func(context.Context)) { c.tasks.Go(func() { fn(c.ctx) }) },
 		Clocks:     c.clocks,
@@ -355,6 +356,7 @@ func (c *core) openView() {
 		Capability: c.capability,
 		HTTP:       c.n.listeners.guard.Load,
 
+		CompareEvery:  c.n.cfg.CompareEvery,
 		IndexWarnings: c.indexes.Warnings,
 		DamageIndexes: c.damageIndexes,
 		PausedAtStart: c.n.pausedAtStart,

@@ -56,16 +56,66 @@ tests:
           - {labels: '{alertname="RingcoreArchiveLags"}', value: 1}
           - {labels: '{alertname="RingcoreArchiveUnrestorable"}', value: 1}
           - {labels: '{alertname="RingcoreArchiveHasGap"}', value: 1}
-  # Runs are held and overdue from minute 10 to 30. Their alerts end long before the warnings do.
+  # A node of an older release warns of held and overdue runs from minute 10 to 30. One warning is enough.
   - interval: 1m
     input_series:
-      - {series: 'ringcore_service_warnings{instance="n1", service="orders", kind="run_held"}', values: _x10 1x40}
-      - {series: 'ringcore_service_warnings_total{instance="n1", service="orders", kind="run_held"}', values: _x10 1+1x20 21x19}
-      - {series: 'ringcore_service_warnings_total{instance="n1", service="orders", kind="run_overdue"}', values: _x10 1x4 2x4 3x4 4x4 5x20}
+      - {series: 'ringcore_service_warnings{instance="n1", service="orders", kind="run_held"}', values: _x10 1x20 0x20}
+      - {series: 'ringcore_service_warnings{instance="n1", service="orders", kind="run_overdue"}', values: _x10 1x20 0x20}
     promql_expr_test:
-      - eval_time: 29m
+      - eval_time: 10m
         expr: count by (alertname) (ALERTS{alertstate="firing"})
         exp_samples:
           - {labels: '{alertname="RingcoreRunsHeld"}', value: 1}
           - {labels: '{alertname="RingcoreRunsOverdue"}', value: 1}
-      - {eval_time: 45m, expr: ALERTS}
+      - {eval_time: 31m, expr: ALERTS}
+  # An outage from minute 10 to 30 alerts with the first sample. At minute 20 the failed runs pass from n1 to n2, with a gap.
+  - interval: 30s
+    input_series:
+      - {series: 'ringcore_deferred_failing_seconds{instance="n1", service="orders", kind="task", method="charge"}', values: _x20 60+30x40 0x20}
+      - {series: 'ringcore_workflow_runs_stuck{instance="n1", service="orders", workflow="checkout", state="failed", method="charge"}', values: _x20 500x19 stale}
+      - {series: 'ringcore_workflow_runs_stuck{instance="n2", service="orders", workflow="checkout", state="failed", method="charge"}', values: _x41 500x19 0x20}
+      - {series: 'ringcore_workflow_runs_stuck{instance="n1", service="orders", workflow="checkout", state="held", method="refund"}', values: _x20 1x40 0x20}
+      - {series: 'ringcore_service_warnings{instance="n1", service="orders", kind="run_held"}', values: _x20 1x60}
+      - {series: 'ringcore_deferred_backlog_ratio{instance="n1", service="orders"}', values: 0.49x19 0.5x40 0.1x20}
+    promql_expr_test:
+      - {eval_time: 9m, expr: ALERTS}
+      - eval_time: 10m
+        expr: count by (alertname, method) (ALERTS{alertstate="firing"})
+        exp_samples: &outage
+          - {labels: '{alertname="RingcoreCallsKeepFailing", method="charge"}', value: 1}
+          - {labels: '{alertname="RingcoreRunsOutOfTries", method="charge"}', value: 1}
+          - {labels: '{alertname="RingcoreRunsHeld", method="refund"}', value: 1}
+          - {labels: '{alertname="RingcoreBacklogHalfFull"}', value: 1}
+      - eval_time: 20m
+        expr: count by (alertname, method) (ALERTS{alertstate="firing"})
+        exp_samples: *outage
+      - {eval_time: 32m, expr: ALERTS}
+  # A queue grows for 10 minutes, and then shrinks. Neither a quick one nor business refusals alert.
+  - interval: 1m
+    input_series:
+      - {series: 'ringcore_deferred_waiting{instance="n1", service="orders", kind="task", method="pack"}', values: 0+100x10 950-50x10}
+      - {series: 'ringcore_deferred_oldest_seconds{instance="n1", service="orders", kind="task", method="pack"}', values: 0+40x20}
+      - {series: 'ringcore_deferred_waiting{instance="n1", service="orders", kind="task", method="mail"}', values: 0+100x20}
+      - {series: 'ringcore_deferred_oldest_seconds{instance="n1", service="orders", kind="task", method="mail"}', values: 2x20}
+      - {series: 'ringcore_deferred_tries_total{instance="n1", service="orders", kind="task", method="charge", result="refused"}', values: 0+100x20}
+      - {series: 'ringcore_workflow_runs_total{instance="n1", service="orders", workflow="checkout", outcome="failed"}', values: 0+100x20}
+    promql_expr_test:
+      - eval_time: 8m
+        expr: count by (alertname, method) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="RingcoreQueueGrows", method="pack"}', value: 1}
+      - {eval_time: 12m, expr: ALERTS}
+  # Two nodes name the dead one in one alert.
+  - interval: 1m
+    input_series:
+      - {series: 'ringcore_tombstones_blocked{instance="n1", down="n3"}', values: 1x40 stale}
+      - {series: 'ringcore_tombstones_blocked{instance="n2", down="n3"}', values: 1x40 stale}
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: RingcoreTombstonesStay
+        exp_alerts:
+          - exp_labels: {severity: warning, down: n3}
+            exp_annotations:
+              summary: Tombstones cannot be collected without n3
+              description: Deleted records use disk space and slow down listings. Start all members, or remove those that are lost. ringcore cluster status says how.
+      - {eval_time: 41m, alertname: RingcoreTombstonesStay}

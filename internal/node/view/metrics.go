@@ -87,6 +87,8 @@ func (v *View) Metrics() []admin.Metric {
 	metrics = append(metrics, c.methodMetrics()...)
 	metrics = append(metrics, c.warningMetrics()...)
 	metrics = append(metrics, c.deferredMetrics()...)
+	metrics = append(metrics, c.workMetrics()...)
+	metrics = append(metrics, c.tombstoneMetrics()...)
 	metrics = append(metrics, c.handlerMetrics()...)
 	metrics = append(metrics, c.lagMetrics()...)
 	metrics = append(metrics, c.storageMetrics()...)

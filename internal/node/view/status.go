@@ -13,6 +13,7 @@ import (
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/services/contain"
+	"github.com/ringcore/ringcore/internal/services/tally"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host"
@@ -35,6 +36,7 @@ type nodeStatus struct {
 	PausedAtStart []string                 `json:"paused_at_start,omitempty"`
 	Handlers      []contain.Trouble        `json:"handlers,omitempty"`
 	Tasks         int                      `json:"tasks,omitempty"` // that run
+	Work          tally.Report             `json:"work,omitzero"`
 
 	Clock *clockReport `json:"clock,omitempty"`
 
@@ -50,6 +52,7 @@ func (v *View) ownStatus(c *Cluster) nodeStatus {
 	s.Raised = c.Vnodes.Warnings()
 	s.archiveReport = c.ownArchive()
 	s.Handlers = c.Handlers.Troubles()
+	s.Work = c.Tally.Report()
 	s.Tasks = c.Tries.Running()
 	s.OnlyFrom, s.OnlyTo = c.Live.OneWay()
 	s.Clock = c.ownClock()
@@ -95,6 +98,8 @@ func (v *View) Status(ctx context.Context) (admin.StatusView, error) {
 	s.Live = c.availability(st, waits, c.unreadable(st, nodes), c.unserved(st, nodes))
 	s.Warnings = append(s.Warnings, parkedWarnings(nodes)...)
 	c.addDeferred(&s, nodes)
+	s.Warnings = append(s.Warnings, workWarnings(nodes, s.Paused)...)
+	s.Warnings = append(s.Warnings, c.tombstoneWarnings()...)
 	c.addNodes(&s, nodes)
 	c.addHandlers(&s, nodes)
 	addFinishing(&s, nodes)

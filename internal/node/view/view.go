@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane"
@@ -17,6 +18,7 @@ import (
 	"github.com/ringcore/ringcore/internal/node/resize"
 	"github.com/ringcore/ringcore/internal/node/slowness"
 	"github.com/ringcore/ringcore/internal/services/contain"
+	"github.com/ringcore/ringcore/internal/services/tally"
 	"github.com/ringcore/ringcore/internal/services/tries"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -69,8 +71,11 @@ type Cluster struct {
 	Clocks   *dataplane.Clocks
 	Handlers *contain.Pool
 	Tries    *tries.Table
+	Tally    *tally.Board
 	Log      *slog.Logger
 	Dir      string // the data directory
+
+	CompareEvery time.Duration // as in the node's Config
 
 	Offered    []metadata.Capability // the capabilities that this node supports
 	Capability func(name string) int // the version that the cluster uses

@@ -77,6 +77,10 @@ type Host[R any] interface {
 	Send(service, bucket string, key, cmd []byte) error
 	Start(task []byte) error
 	Purge() error
+
+	CountRun(workflow, outcome string)
+	MarkRun(workflow, state, method string, until time.Time) error
+	UnmarkRun() error
 }
 
 // Map implements one call of a method of vnodes.Map.

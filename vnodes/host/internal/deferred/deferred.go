@@ -115,12 +115,9 @@ func (d *Part) Status(svc *service.Service) Status {
 		}
 		return now.Sub(time.UnixMicro(int64(t)))
 	}
-	up := func(node ring.NodeID) bool {
-		return node == d.env.Node || d.env.Config.Up(node) && !d.env.Config.Registry.Lacks(node, svc.ID)
-	}
 	for p := range ring.Partition(r.Q()) {
 		v := d.slots.Get(svc, p)
-		if v == nil || !svc.PlacedOn(r, p, d.env.Node) || r.FirstUp(p, up) != d.env.Node {
+		if v == nil || !d.reports(v) {
 			continue
 		}
 		c, _ := countsOf(v)
@@ -140,6 +137,15 @@ func (d *Part) Status(svc *service.Service) Status {
 		s.Overdue = 0
 	}
 	return s
+}
+
+// reports says whether v is the first replica of its partition that is up and runs the service.
+func (d *Part) reports(v *slot.Vnode) bool {
+	up := func(node ring.NodeID) bool {
+		return node == d.env.Node || d.env.Config.Up(node) && !d.env.Config.Registry.Lacks(node, v.ID.Service)
+	}
+	r := d.slots.Ring()
+	return v.Service.PlacedOn(r, v.ID.Partition, d.env.Node) && r.FirstUp(v.ID.Partition, up) == d.env.Node
 }
 
 // countsOf returns the counts of a slot. A resize or an import drops them (see hidden.Place), and until a step has

@@ -62,18 +62,22 @@ type runner struct {
 	places    *places.Pool  // of the service
 	lead      *lead         // nil until a step has met tasks, and after the lead is lost
 	surveying bool          // see survey
+
+	counting counting
 }
 
 func newRunner(d *Part, v *slot.Vnode) *runner {
 	return &runner{
 		Env: d.env, part: d, v: v, woken: make(chan struct{}, 1), places: d.places[v.ID.Service],
 		lanes: make(calls.Cursors), outboxes: make(map[hidden.Lane]*outbox),
+		counting: counting{next: time.Now().Add(shortestCountPause)},
 	}
 }
 
 // run steps whenever something is due, until no call is left or the vnode has stopped.
 func (r *runner) run() {
 	defer r.detachTasks()
+	defer r.endCounts()
 	timer := time.NewTimer(longestSleep)
 	defer timer.Stop()
 	for {
@@ -86,6 +90,7 @@ func (r *runner) run() {
 		r.paused = r.v.Paused()
 		r.publishDue()
 		r.survey()
+		r.countIfDue()
 		wait := max(r.untilDue(), time.Until(r.notBefore), r.untilRested())
 		if wait <= 0 {
 			r.advance()
@@ -206,6 +211,7 @@ func (r *runner) search() error {
 		r.needsRecount = true
 	}
 	r.needsSearch = err != nil
+	r.countSoon()
 	return err
 }
 

@@ -74,6 +74,7 @@ func (t *taskTry) run() tasks.Outcome {
 		result = t.tellWitness(result)
 	}
 	interrupted := errors.Is(context.Cause(t.ctx), context.Canceled)
+	t.Count(result.Err, interrupted)
 	t.End(result.Err)
 	switch {
 	case result.Err == nil:

@@ -14,6 +14,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/internal/services/contain"
+	"github.com/ringcore/ringcore/internal/services/tally"
 	"github.com/ringcore/ringcore/internal/services/tries"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
@@ -50,6 +51,7 @@ type Env struct {
 	Warnings    *Warnings
 	Handlers    *contain.Pool
 	Tries       *tries.Table // the node's, which outlasts a resize; a host without a node has its own
+	Tally       *tally.Board // likewise
 	FailedTries LogLimit     // of deferred calls
 
 	Ctx    context.Context // ends at Stop
@@ -93,6 +95,10 @@ func open(cfg Config, r *ring.Ring) (*Env, error) {
 	} else {
 		unreachable := func(ring.NodeID) bool { return false }
 		e.Tries = tries.New(tries.Config{Self: e.Node, Logger: e.Log, Ring: cfg.Rings.Ring, Up: unreachable, Seen: unreachable})
+	}
+	e.Tally = new(tally.Board)
+	if node, ok := cfg.Registry.(tally.Owner); ok {
+		e.Tally = node.Tally()
 	}
 	e.Ctx, e.cancel = context.WithCancel(context.Background())
 	return e, nil

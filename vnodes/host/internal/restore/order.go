@@ -50,7 +50,11 @@ func (s *Sieve) Pass(key, value []byte) Pass {
 	if !hidden.Is(key) {
 		return PassRecords
 	}
-	if c, err := calls.Parse(key, value); err == nil && c.Kind != calls.Chore {
+	c, err := calls.Parse(key, value)
+	if c.IsMark() { // before any call that could remove it
+		return PassMaps
+	}
+	if err == nil && c.Kind != calls.Chore {
 		return PassCalls
 	}
 	isEntry := s.entries.Sift(key, value)

@@ -18,6 +18,9 @@ func Record(store calls.Store, records maps.Records, key, value []byte) error {
 	}
 	c, err := calls.Parse(key, value)
 	switch {
+	case c.IsMark():
+		store.Tx.Put(key, value)
+		return store.Tx.Err()
 	case err != nil || c.Kind == calls.Chore:
 		return err
 	case c.Lane.IsOutbox():

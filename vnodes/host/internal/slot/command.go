@@ -72,6 +72,7 @@ type running struct {
 	write    [1]storage.Write
 	replaced [1]vnodes.Stamp
 	origin   *calls.Origin // in a step of the deferred calls
+	ended    *endedRun     // the last run that it has ended
 }
 
 func (v *Vnode) newCommand(r *wire.Request) *running {
@@ -108,6 +109,7 @@ func (x *running) execute() (err error) {
 		err = wire.Errorf(wire.Deadline, "the deadline passed while the command ran, or its caller has given it up: nothing was written")
 	case err == nil:
 		v.observers.commandExecuted(x.tx.writes)
+		x.countAtCommit()
 		return nil
 	case len(x.tx.writes) == 0:
 		return err

@@ -144,9 +144,14 @@ func (n *nested) Full() bool { return n.spoiled || n.written > maxBatchWrites ||
 
 func (n *nested) Run(c *calls.Call) (failed, fatal error) {
 	try := n.x.v.BeginTry(c)
+	endedBefore := n.x.ended
 	failed, fatal = n.run(c, try.Trace())
+	if failed != nil {
+		n.x.ended = endedBefore
+	}
 	if fatal == nil {
 		try.LogFailure(failed)
+		try.Count(failed, false)
 	}
 	try.End(failed)
 	return failed, fatal

@@ -4,6 +4,7 @@ import (
 	"encoding/hex"
 	"log/slog"
 	"strings"
+	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/services/calltrace"
@@ -68,16 +69,17 @@ func (t *txn) traceOfCalls() *calltrace.Link {
 	return own.Next(t.trace)
 }
 
-// Try is one try of a deferred call, as logs and traces show it.
+// Try is one try of a deferred call, as logs, traces and metrics show it.
 type Try struct {
-	v    *Vnode
-	call *calls.Call
-	span wire.Span // nil unless it is recorded
+	v     *Vnode
+	call  *calls.Call
+	began time.Time
+	span  wire.Span // nil unless it is recorded
 }
 
 // BeginTry begins a try of c. End must follow.
 func (v *Vnode) BeginTry(c *calls.Call) Try {
-	try := Try{v: v, call: c}
+	try := Try{v: v, call: c, began: time.Now()}
 	if tracer := v.env.Config.Tracer; tracer != nil && c.Trace != nil {
 		name := strings.TrimSpace(c.Kind.String() + " " + v.methodOf(c.Body))
 		try.span = tracer.Start(&c.Trace.Parent, name, wire.SpanInfo{Service: v.Service.Name, Partition: int(v.ID.Partition)})

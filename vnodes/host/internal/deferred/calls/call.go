@@ -21,12 +21,12 @@ const (
 	Message
 	Task
 	Result // the command that takes a task's result or failure
-	Chore  // the toolkit's own upkeep of a map, or of messages that wait; neither counted nor listed
+	Chore  // the toolkit's own upkeep of a map, or of messages that wait, or a Mark; neither counted nor listed
 )
 
-func (k Kind) String() string {
-	return map[Kind]string{Timer: "timer", Message: "message", Task: "task", Result: "result", Chore: "chore"}[k]
-}
+var kindNames = map[Kind]string{Timer: "timer", Message: "message", Task: "task", Result: "result", Chore: "chore"}
+
+func (k Kind) String() string { return kindNames[k] }
 
 // Call is a deferred call.
 type Call struct {

@@ -53,7 +53,7 @@ func keyAt(o hidden.Owner, address []byte) []byte {
 
 var errPurged = wire.Errorf(wire.Refused, "the key was purged while the question waited for another try, and it has not run")
 
-// Purge deletes an owner's timers, tasks, results, and calls that have failed. scan shows the command's own writes.
+// Purge deletes an owner's timers, tasks, results, mark, and calls that have failed. scan shows the command's own writes.
 func (store Store) Purge(scan Scan, o hidden.Owner) error {
 	if err := store.fillCatalog(scan, o); err != nil {
 		return err
@@ -89,7 +89,7 @@ func (store Store) Purge(scan Scan, o hidden.Owner) error {
 	for _, key := range pointers { // an older version leaves some that lead nowhere
 		store.Tx.Delete(key)
 	}
-	return store.Tx.Err()
+	return store.DeleteMark(o)
 }
 
 // fillCatalog adds the calls that the catalog lacks: some of them, and always those of o.

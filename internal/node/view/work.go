@@ -1,0 +1,89 @@
+package view
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/internal/services/tally"
+	"github.com/ringcore/ringcore/metadata/ring"
+)
+
+// Status warns from these values on, as deploy/alerts.yaml does.
+const (
+	longWait    = 2 * time.Minute // of the oldest call in a queue that grows
+	halfBacklog = 0.5
+)
+
+// workWarnings name the runs that need an operator, the methods that keep failing or fall behind, and the backlogs that
+// fill up.
+func workWarnings(nodes map[ring.NodeID]nodeStatus, paused []admin.PauseView) (warnings []string) {
+	methods := make(map[tally.MethodID]tally.MethodReport)
+	stuck := make(map[tally.Cause]int64)
+	backlog := make(map[string]float64)
+	for _, id := range slices.Sorted(maps.Keys(nodes)) {
+		work := nodes[id].Work
+		for _, share := range work.Methods {
+			sum := methods[share.MethodID]
+			sum.Add(share)
+			methods[share.MethodID] = sum
+		}
+		for _, share := range work.Stuck {
+			stuck[share.Cause] += share.Runs
+		}
+		for service, used := range work.Backlog {
+			backlog[service] = max(backlog[service], used)
+		}
+	}
+	for id, m := range methods {
+		if m.Failing > 0 {
+			warnings = append(warnings, failingWarning(id, &m))
+		}
+		isPaused := slices.ContainsFunc(paused, func(p admin.PauseView) bool { return p.Service == id.Service })
+		if m.Growth > 0 && m.Oldest > longWait && !isPaused {
+			warnings = append(warnings, queueWarning(id, &m))
+		}
+	}
+	for cause, runs := range stuck {
+		if runs > 0 {
+			warnings = append(warnings, stuckWarning(cause, runs))
+		}
+	}
+	for service, used := range backlog {
+		if used >= halfBacklog {
+			warnings = append(warnings, fmt.Sprintf("service %s: a partition's backlog of timers, messages and tasks is %.0f%% full, and new work is refused when it is full. "+
+				"See what fills it with ringcore service pending %[1]s and ringcore service parked %[1]s", service, 100*used))
+		}
+	}
+	return warnings
+}
+
+func kindAndName(id tally.MethodID) string { return strings.TrimSpace(id.Kind + " " + id.Name) }
+
+func failingWarning(id tally.MethodID, m *tally.MethodReport) string {
+	return fmt.Sprintf("service %s: the %s keeps failing, for %v now: %s. Fix the cause before the calls run out of tries; ringcore service pending %[1]s lists those that have some left (%[5]d)",
+		id.Service, kindAndName(id), m.Failing.Round(time.Second), m.Error, m.Retrying)
+}
+
+func queueWarning(id tally.MethodID, m *tally.MethodReport) string {
+	advice := "Start less work, make the handler faster, or add nodes"
+	if id.Kind == "task" {
+		advice = "Start less work, raise the task's AtOnce, or add nodes"
+	}
+	return fmt.Sprintf("service %s: the queue of the %s grows: %d calls wait, the oldest for %v. %s", id.Service, kindAndName(id), m.Waiting, m.Oldest.Round(time.Second), advice)
+}
+
+func stuckWarning(c tally.Cause, runs int64) string {
+	what := "have failed"
+	if c.State == tally.RunHeld {
+		what = "are held"
+	}
+	if c.Method == "" {
+		return fmt.Sprintf("service %s: runs of %s %s (%d). See why with ringcore workflow list %[1]s --state %[5]s", c.Service, c.Workflow, what, runs, c.State)
+	}
+	return fmt.Sprintf("service %s: runs of %s %s because %s ran out of tries (%d). Fix the cause, then run ringcore workflow retry %[1]s --state %[6]s",
+		c.Service, c.Workflow, what, c.Method, runs, c.State)
+}

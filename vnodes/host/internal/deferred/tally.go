@@ -1,0 +1,171 @@
+package deferred
+
+import (
+	"cmp"
+	"maps"
+	"math"
+	"sync/atomic"
+	"time"
+
+	"github.com/ringcore/ringcore/internal/services/tally"
+	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
+	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
+)
+
+// A runner has its slot's waiting calls and marks counted in the background, so that a scrape reads no records.
+// Followers count too, and have the figures ready when another replica fails.
+const (
+	// The pause between two counts grows with the records that were read, which bounds their share of a processor.
+	shortestCountPause = 5 * time.Second
+	longestCountPause  = 2 * time.Minute
+	pausePerRecord     = 500 * time.Microsecond
+
+	// A count reads the queue as far as retries with the default pauses lie ahead, and laterRecords more. The rest may be
+	// millions of timers that are not due.
+	retryHorizon = 10 * time.Minute
+	laterRecords = 256
+)
+
+// counting is the state of a runner's counts.
+type counting struct {
+	source *tally.Source // nil before the first count
+	busy   atomic.Bool   // a count is under way, and owns the fields below
+
+	next time.Time
+	last *count
+}
+
+// countIfDue starts a count, if it is time for one. A runner that ends within seconds never counts.
+func (r *runner) countIfDue() {
+	c := &r.counting
+	if c.busy.Load() || r.needsSearch || time.Now().Before(c.next) {
+		return
+	}
+	if c.source == nil {
+		c.source = r.Tally.AddSource(r.v.Service.Name, func() bool { return r.part.reports(r.v) })
+	}
+	c.busy.Store(true)
+	lanes := maps.Clone(r.lanes)
+	r.Tasks.Go(func() {
+		defer c.busy.Store(false)
+		read := r.publishCount(lanes)
+		c.next = time.Now().Add(min(max(time.Duration(read)*pausePerRecord, shortestCountPause), longestCountPause))
+	})
+}
+
+// countSoon follows a search that may have found calls from before the node's start.
+func (r *runner) countSoon() {
+	if r.counting.source == nil {
+		r.counting.next = time.Time{}
+	}
+}
+
+func (r *runner) endCounts() { r.Tally.RemoveSource(r.counting.source) }
+
+// publishCount brings the slot's figures up to date, and returns how many records it has read: none if the slot is at rest.
+func (r *runner) publishCount(lanes calls.Cursors) (read int) {
+	now := r.Now()
+	n := &count{r: r, lanes: lanes, now: hidden.Time(now), appends: r.v.Store.AppendCount(), validUntil: math.MaxUint64}
+	if last := r.counting.last; last == nil || !last.standsFor(n) {
+		if err := n.take(); err != nil {
+			r.Log.Debug("deferred calls not counted", "service", r.v.Service.Name, "partition", r.v.ID.Partition, "err", err)
+			return n.read
+		}
+		r.counting.last = n
+	}
+	r.counting.source.Publish(&r.counting.last.Stock, now)
+	return n.read
+}
+
+// count is one reading of a slot's lanes.
+type count struct {
+	tally.Stock
+	r       *runner // the count reads only its constant fields
+	lanes   calls.Cursors
+	now     uint64
+	appends uint64 // the store's, before the count
+
+	validUntil uint64 // when a call falls due, or a mark expires
+	read       int    // records
+}
+
+// standsFor reports whether a later count would find the same.
+func (n *count) standsFor(later *count) bool {
+	return n.appends == later.appends && n.now <= later.now && later.now < n.validUntil && maps.Equal(n.lanes, later.lanes)
+}
+
+func (n *count) take() error {
+	if err := n.r.v.Store.Sync(); err != nil { // scans see only durable records
+		return err
+	}
+	counts, _ := countsOf(n.r.v)
+	n.Backlog = backlogShare(counts)
+	for l, from := range n.lanes {
+		if err := n.scan(l, from, n.now+uint64(retryHorizon.Microseconds()), n.addCall); err != nil {
+			return err
+		}
+	}
+	return n.scan(hidden.Queue, calls.MarkTime, math.MaxUint64, n.addMark)
+}
+
+// backlogShare is 1 when a partition begins to refuse new calls.
+func backlogShare(c calls.Counts) float64 { return float64(c.Bytes) / calls.MaxPending }
+
+// scan passes the calls of a lane from a time on to add, and stops laterRecords after the horizon.
+func (n *count) scan(l hidden.Lane, from, horizon uint64, add func(*calls.Call) error) (err error) {
+	var c calls.Call
+	later := 0
+	failed := n.r.v.Store.Ascend(l.From(from), func(key []byte, record vnodes.Record) bool {
+		in, due, _ := hidden.Waiting(key)
+		if in != l {
+			return false
+		}
+		n.read++
+		if due > horizon {
+			later++
+		}
+		if later > laterRecords {
+			n.validUntil = min(n.validUntil, due)
+			return false
+		}
+		if record.Deleted() {
+			return true
+		}
+		c, err = calls.Parse(key, record.Value)
+		if err == nil {
+			err = add(&c)
+		}
+		return err == nil
+	})
+	return cmp.Or(failed, err)
+}
+
+func (n *count) addCall(c *calls.Call) error {
+	svc := n.r.v.Service
+	if target, isOutbox := c.Lane.Target(); isOutbox {
+		svc = n.r.Services[target]
+	}
+	if svc == nil || c.Kind == calls.Chore {
+		return nil
+	}
+	running := c.Claim.Token != 0
+	if c.Time > n.now {
+		n.validUntil = min(n.validUntil, c.Time)
+	} else if !running {
+		n.AddWaiting(n.r.v.TallyOf(svc, c), time.UnixMicro(int64(c.Time)))
+	}
+	if c.Tries > 0 && !c.Lane.IsOutbox() { // there they are tries to deliver it
+		n.AddRetrying(n.r.v.TallyOf(svc, c), time.UnixMicro(int64(c.ID)), c.Tries, c.Error)
+	}
+	return nil
+}
+
+func (n *count) addMark(c *calls.Call) error {
+	m, err := c.Mark()
+	if err == nil && m.Until > n.now {
+		n.validUntil = min(n.validUntil, m.Until)
+		n.AddStuck(n.r.Tally.Cause(tally.Cause{Service: n.r.v.Service.Name, Workflow: m.Workflow, State: m.State, Method: m.Method}))
+	}
+	return err
+}
