@@ -37,6 +37,15 @@ func (t *Tx) Send(service, bucket string, key, cmd []byte) {
 	}
 }
 
+// CheckSend returns the error with which Send would fail the command because this node lacks the service, or that is not
+// exact. It does not fail the command itself.
+func (t *Tx) CheckSend(service string) error {
+	if !t.writable() {
+		return t.Err()
+	}
+	return t.call().Host.CheckSend(service)
+}
+
 // Start starts a task for t's key: the vnode, which must be a [Tasker], runs it at least once. See [Tx.At].
 func (t *Tx) Start(task []byte) {
 	if c := t.call(); t.writable() {

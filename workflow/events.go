@@ -31,6 +31,7 @@ func (s *service) start(tx *ringcore.Tx, o origin, waiter *parent) error {
 			return t.join(o, waiter)
 		}
 		tx.Cancel(forgetCommand(s.name).Name)
+		tx.UnmarkRun()
 		clearMaps(tx, runMap, headerMap, stepsMap, valuesMap)
 	}
 	t := &turn{service: s, tx: tx, header: header{ID: newID(), Workflow: o.Workflow, State: Running, Started: tx.Now().UnixMicro()}}

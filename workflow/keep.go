@@ -34,6 +34,7 @@ func (s *service) onForget(tx *ringcore.Tx, _ none) (none, error) {
 		setTimer(tx, resumeCommand(s.name), 0) // release 4 may have taken the last one
 		setTimer(tx, forgetCommand(s.name), time.Second)
 	case h.State.ended(): // else a restore has set the run back
+		tx.UnmarkRun()
 		clearMaps(tx, runMap, headerMap, stepsMap, valuesMap, signalsMap)
 	}
 	return none{}, tx.Err()

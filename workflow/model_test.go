@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -42,6 +43,8 @@ const (
 	opRefusal                   // a command's, which the program survives
 	opChild                     // its failure is survived too
 	opFail                      // with a task still open
+	opOutage                    // fails the run and its parents, until a retry
+	opUndoOutage                // holds the run when it is undone, until a retry
 	opAwaitCancel               // tells the test, which then cancels the run
 	opKinds
 )
@@ -52,6 +55,7 @@ var (
 	never     = workflow.Signal[int]{Service: "flows", Name: "never"}
 	double    = typed.Task[int, int]{Service: "flows", Name: "double"}
 	endless   = typed.Task[none, none]{Service: "flows", Name: "endless", AtOnce: 1000}
+	flaky     = typed.Task[int, int]{Service: "flows", Name: "flaky", Retry: typed.Retry{Tries: 1}}
 	note      = typed.Command[int, int]{Service: "ledger", Name: "note"}
 	notes     = typed.Query[none, []int]{Service: "ledger", Name: "notes"}
 
@@ -87,15 +91,32 @@ func config(parts ...workflow.Part) ringcore.Config {
 	}}
 }
 
-func randomProgram(r *rand.Rand, depth int) (p program) {
+// flakyMethod fails the first time that it sees an ID. So a retry that changed the ID would never succeed.
+func flakyMethod() typed.Method {
+	var seen sync.Map
+	return flaky.By(func(_ context.Context, run typed.Run, n int) (int, error) {
+		if _, again := seen.LoadOrStore(run.ID, true); !again {
+			return 0, errors.New("the other system is down")
+		}
+		return 2 * n, nil
+	})
+}
+
+// randomProgram has no opOutage once it or a parent has something to undo, since an undone run cannot go on.
+func randomProgram(r *rand.Rand, depth int, undoes bool) (p program) {
 	for range 2 + r.IntN(7) {
 		op := operation{Kind: opKind(r.IntN(int(opKinds))), N: 1 + r.IntN(9)}
 		switch {
+		case !undoes && r.IntN(4) == 0:
+			op.Kind = opOutage
+		case undoes && op.Kind == opOutage:
+			op.Kind = opUndoOutage
 		case r.IntN(4) == 0, depth > 0 && op.Kind == opAwaitCancel, depth == 2 && op.Kind == opChild:
 			op.Kind = opNote
 		case op.Kind == opChild:
-			op.Child = randomProgram(r, depth+1)
+			op.Child = randomProgram(r, depth+1, undoes)
 		}
+		undoes = undoes || op.Kind == opNote || op.Kind == opUndoOutage
 		p = append(p, op)
 	}
 	return p
@@ -155,6 +176,16 @@ func (op operation) run(w *workflow.Run, i int) (int, error) {
 			return -1, nil
 		}
 		return n, err
+	case opOutage:
+		first, second, timer := workflow.Do(w, flaky, 1), workflow.Do(w, flaky, op.N), w.After(time.Second)
+		if err := first.Err(); err != nil {
+			return 0, err
+		}
+		n, err := second.Wait()
+		return n, errors.Join(err, timer.Err())
+	case opUndoOutage:
+		w.Undo(func() error { return workflow.Do(w, flaky, op.N).Err() })
+		return 1, nil
 	case opFail:
 		workflow.Do(w, endless, none{})
 		return 0, errGivenUp
@@ -198,7 +229,7 @@ func (m *model) run(key string, p program) (sum int, _ error) {
 			undos = slices.Insert(undos, 0, -op.N)
 			m.ledger = append(m.ledger, op.N)
 			n = len(m.ledger)
-		case opTask, opFanOut, opTaskWins:
+		case opTask, opFanOut, opTaskWins, opOutage:
 			n = 2 * op.N
 		case opSignalWins:
 			m.signals = append(m.signals, keyedSignal{key, op.N})
@@ -233,20 +264,51 @@ func (x *trial) signal(t *testing.T, c *ringcoretest.Cluster) {
 	for i, s := range x.signals {
 		ringcoretest.Eventually(t, "the signal is stored", func() error {
 			_, err := number.Command().Once(fmt.Sprint(i)).Do(t.Context(), c.Node(0), s.key, s.n)
+			if errors.Is(err, ringcore.ErrConflict) {
+				retryAll(t, c)
+			}
 			return err
 		})
 	}
 }
 
+// retryAll retries the runs that an outage has stopped, and leaves failed children to their parents.
+func retryAll(t *testing.T, c *ringcoretest.Cluster) {
+	runs, _ := workflow.List("flows").All(t.Context(), c.Node(0), workflow.Filter{}) // the next call finds the others
+	for _, listed := range runs {
+		key, run := listed.Key, listed.Value
+		failed := run.Exhausted && !strings.Contains(key, "/")
+		if !failed && run.State != workflow.Held {
+			continue
+		}
+		if err := interpret.Retry(t.Context(), c.Node(0), key); errors.Is(err, ringcore.ErrConflict) {
+			t.Fatal(err)
+		}
+	}
+}
+
+// retryUntil retries runs until done reports true.
+func (x *trial) retryUntil(t *testing.T, c *ringcoretest.Cluster, done func() bool) {
+	for began := time.Now(); !done(); time.Sleep(time.Second) {
+		if time.Since(began) > 5*time.Minute {
+			t.Fatalf("%s, %v: retries do not bring it on", x.key, x.program)
+		}
+		retryAll(t, c)
+	}
+}
+
 func (x *trial) check(t *testing.T, c *ringcoretest.Cluster) {
 	if x.err == workflow.ErrCanceled {
-		for _, err := range notes.Follow(t.Context(), c.Node(0), x.key+" waits", none{}) {
-			if err == nil {
-				break
-			}
-		}
+		x.retryUntil(t, c, func() bool {
+			_, err := notes.Do(t.Context(), c.Node(0), x.key+" waits", none{})
+			return err == nil
+		})
 		must(t, interpret.Cancel(t.Context(), c.Node(0), x.key))
 	}
+	x.retryUntil(t, c, func() bool {
+		status, _ := interpret.Status().Do(t.Context(), c.Node(0), x.key, none{})
+		return !status.Ended.IsZero() && !status.Exhausted
+	})
 	sum, err := interpret.Result(t.Context(), c.Node(0), x.key)
 	ledger, _ := notes.Do(t.Context(), c.Node(0), x.key, none{})
 	if !errors.Is(err, x.err) || err == nil && sum != x.sum || !slices.Equal(ledger, x.ledger) {
@@ -255,7 +317,7 @@ func (x *trial) check(t *testing.T, c *ringcoretest.Cluster) {
 }
 
 func TestRandomProgramsEndAsTheModelSays(t *testing.T) {
-	ringcoretest.Simulate(t, 3, config(interpret.By(onInterpret)), func(t *testing.T, c *ringcoretest.Cluster) {
+	ringcoretest.Simulate(t, 3, config(interpret.By(onInterpret), flakyMethod()), func(t *testing.T, c *ringcoretest.Cluster) {
 		r := testenv.Rand(t)
 		events := []func(){
 			func() { c.RandomFaults(15 * time.Second) },
@@ -271,12 +333,16 @@ func TestRandomProgramsEndAsTheModelSays(t *testing.T) {
 		var all []*trial
 		for _, event := range r.Perm(len(events)) {
 			for range 8 {
-				x := &trial{key: fmt.Sprint("run", len(all)), program: randomProgram(r, 0)}
+				x := &trial{key: fmt.Sprint("run", len(all)), program: randomProgram(r, 0, false)}
 				x.sum, x.err = x.run(x.key, x.program)
 				all = append(all, x)
-				ringcoretest.Eventually(t, "the run starts", func() error { return interpret.Start(t.Context(), c.Node(0), x.key, x.program) })
+				ringcoretest.Eventually(t, "the run starts", func() error {
+					_, err := interpret.Command().Once("start").Do(t.Context(), c.Node(0), x.key, x.program)
+					return err
+				})
 				all[r.IntN(len(all))].signal(t, c)
 			}
+			retryAll(t, c)
 			events[event]()
 		}
 		c.Settle()

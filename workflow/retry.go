@@ -252,6 +252,7 @@ func (t *turn) retry(plan retryPlan, afresh bool) error {
 // revive takes back the end of a run.
 func (t *turn) revive() {
 	t.tx.Map(runMap).Delete([]byte(outcomeKey))
+	t.tx.UnmarkRun()
 	t.tx.Cancel(forgetCommand(t.service.name).Name)
 	if d := t.service.workflows[t.header.Workflow]; d != nil && d.overdue > 0 {
 		setTimer(t.tx, overdueCommand(t.service.name), d.overdue)

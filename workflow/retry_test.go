@@ -90,6 +90,20 @@ func (s story) wantConflict(r repair, key, text string) {
 	}
 }
 
+// wantReported checks of which states the cluster's status warns.
+func (s story) wantReported(states ...string) {
+	s.t.Helper()
+	time.Sleep(time.Minute)
+	status, err := s.Node(0).Admin().Status(s.t.Context())
+	must(s.t, err)
+	all := strings.Join(status.Warnings, "\n")
+	for _, state := range []string{"failed", "held"} {
+		if strings.Contains(all, "--state "+state) != slices.Contains(states, state) {
+			s.t.Errorf("status says %q, want warnings of %q", all, states)
+		}
+	}
+}
+
 func notesAndPays(w *workflow.Run, n int) (int, error) {
 	if err := book(w, w.Key(), 1); err != nil {
 		return 0, err
@@ -110,6 +124,7 @@ func TestRetryGoesOnAtTheStepThatFailed(t *testing.T) {
 		return readsOne(w, n)
 	}
 	outage(t, fn, workflow.Failed, func(t *testing.T, s story, p *provider) {
+		s.wantReported("failed")
 		must(t, matches(flow.Start(t.Context(), s.Node(0), "a", 7), ringcore.ErrConflict))
 		s.do(flow.Retry, "a") // too early
 		s.wantResult("a", 0, ringcore.ErrService)
@@ -117,6 +132,7 @@ func TestRetryGoesOnAtTheStepThatFailed(t *testing.T) {
 		p.recover()
 		s.do(flow.Retry, "a")
 		s.do(flow.Retry, "a")
+		s.wantReported()
 		s.Skip(2 * 24 * time.Hour) // past the day of its removal
 		if status := s.awaitState("a", workflow.Running, ""); status.Retries != 2 || status.Exhausted || status.Problem != nil || !status.Overdue {
 			t.Errorf("the status is %+v", status)
@@ -140,6 +156,7 @@ func TestRefusalIsNoExhaustion(t *testing.T) {
 		if s.awaitState("a", workflow.Failed, "").Exhausted || len(s.Warnings()) > 0 {
 			t.Errorf("it counts as exhausted, with the warnings %q", s.Warnings())
 		}
+		s.wantReported()
 		s.Skip(61 * time.Minute)
 		s.wantResult("a", 0, ringcore.ErrNotFound)
 	})
@@ -233,11 +250,13 @@ func paysInAnUndo(w *workflow.Run, n int) (int, error) {
 
 func TestRetryOfAnUndo(t *testing.T) {
 	outage(t, paysInAnUndo, workflow.Held, func(t *testing.T, s story, p *provider) {
+		s.wantReported("held")
 		p.recover()
 		s.do(flow.Retry, "a")
 		s.wantResult("a", 0, errGivenUp)
 		s.wantNotes("a", 1, -1)
 		p.want(t, "a 7", 3, 1)
+		s.wantReported()
 	})
 }
 

@@ -158,6 +158,9 @@ func (f *Future[R]) Cancel() {
 func (w *Run) cancel(s *step) {
 	if s.progress == open && s.kind != callStep {
 		w.beforeWrite()
+		if w.unreachable(s) {
+			w.misfit("%v cannot be cancelled, since this node lacks its service", s)
+		}
 		w.cancelStep(s)
 	}
 }

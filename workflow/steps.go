@@ -31,6 +31,9 @@ func Call[A, R any](w *Run, command typed.Command[A, R], key string, args A) *Fu
 			w.settle(s, nil, errNoKey)
 			return nil
 		}
+		if err := w.tx.CheckSend(command.Service); err != nil {
+			return err
+		}
 		return command.Ask(w.tx, key, args, answerTaker[R](w, command.Codec), w.header.tag(s))
 	})
 	return newFuture[R](w, s, answersOf(command.Codec))
@@ -73,6 +76,9 @@ func Child[A, R any](w *Run, child Workflow[A, R], key string, args A) *Future[R
 		case key == w.Key() && child.Service == w.service.name:
 			w.settle(s, nil, errOwnKey)
 		default:
+			if err := w.tx.CheckSend(child.Service); err != nil {
+				return err
+			}
 			start := childStart{Workflow: child.Name, Args: childArguments(w, args), Caller: w.Caller(), Parent: w.asParent(s)}
 			if w.tx.Capability(journalCapability) > 0 { // release 4 would warn of an unknown argument
 				start.Seed = w.idOf(s, s.name)

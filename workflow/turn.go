@@ -79,7 +79,7 @@ func (t *turn) play(w *Run) error {
 		t.hold(w)
 		return t.save()
 	}
-	t.header.Held = nil
+	t.endHold()
 	t.header.State = Running
 	if w.undoing {
 		w.noteUndoing()
@@ -113,11 +113,7 @@ func (t *turn) hold(w *Run) {
 	t.header.State = Held
 	heldFor := t.tx.Now().Sub(time.UnixMicro(t.header.Held.Since))
 	pause := min(max(heldFor/10, leastHeldPause), mostHeldPause)
-	advice := "It goes on under a release that fits it"
-	if w.undo.Number > 0 {
-		advice += ", or by ringcore workflow retry or skip-undo"
-	}
-	t.warn("run_held", pause, "is held: "+reason+". "+advice)
+	w.reportHeld(pause)
 	setTimer(t.tx, resumeCommand(t.service.name), pause)
 }
 
@@ -137,7 +133,7 @@ func (t *turn) conclude(w *Run, value json.RawMessage, failure error) {
 	case w.cancelsSeen > 0 && errors.Is(failure, ErrCanceled):
 		t.end(Canceled, nil, failure)
 	default:
-		t.header.Exhausted = w.exhausted != nil
+		w.noteExhausted()
 		t.end(Failed, nil, failure)
 	}
 }
@@ -170,15 +166,18 @@ func (t *turn) end(state State, value json.RawMessage, failure error) {
 	for _, p := range t.header.Parents {
 		p.answer(t.tx, value, ended.Problem)
 	}
-	for name := range unreadCounts(t.tx) {
-		t.notice(straySignal, name, "has ended without reading a signal %q, whose sender was told that it is stored", name)
+	if !t.header.Exhausted { // else a retry reads them
+		for name := range unreadCounts(t.tx) {
+			t.notice(straySignal, name, "has ended without reading a signal %q, whose sender was told that it is stored", name)
+		}
 	}
 	t.header.State = state
 	t.header.Ended = t.header.nextTime(t.tx)
 	t.header.Parents = nil
 	t.header.Waiting = nil
-	t.header.Held = nil
+	t.endHold()
 	t.header.Overdue = false
+	t.countEnd()
 	t.tx.Cancel(overdueCommand(t.service.name).Name)
 	setTimer(t.tx, forgetCommand(t.service.name), t.keep())
 }
@@ -206,7 +205,7 @@ func (t *turn) cancelSteps(steps []*step, of ...kind) {
 
 // cancelStep ends an open step, or asks it to end. A call cannot be taken back.
 func (t *turn) cancelStep(s *step) {
-	if s.progress != open {
+	if s.progress != open || t.unreachable(s) {
 		return
 	}
 	t.bytesWritten += s.cost(t.tx.Key())
@@ -227,6 +226,12 @@ func (t *turn) cancelStep(s *step) {
 	case signalStep, firstStep:
 		t.settle(s, nil, ErrCanceled)
 	}
+}
+
+// unreachable reports whether s is a child in a service that this node lacks.
+func (t *turn) unreachable(s *step) bool {
+	service, _, _ := strings.Cut(s.name, "/")
+	return s.kind == childStep && t.tx.CheckSend(service) != nil
 }
 
 // costOfCancel estimates the size of a task, which a cancel stores again. Format 1 does not tell it, so a turn with

@@ -187,6 +187,12 @@ func TestMistakesHoldTheirRunUntilTheCodeIsRight(t *testing.T) {
 			return workflow.Do(w, typed.Task[int, int]{Service: "flows", Name: "other"}, 1).Err()
 		}},
 		{"pass the workflow to", func(w *workflow.Run) error { return workflow.Child(w, interpret, "child", nil).Err() }},
+		{"(call absent/note) cannot begin", func(w *workflow.Run) error {
+			return workflow.Call(w, typed.Command[int, int]{Service: "absent", Name: "note"}, "a", 1).Err()
+		}},
+		{"(child absent/flow) cannot begin", func(w *workflow.Run) error {
+			return workflow.Child(w, workflow.Workflow[int, int]{Service: "absent", Name: "flow"}, "a", 1).Err()
+		}},
 		{"pass the signal to", func(w *workflow.Run) error {
 			return workflow.Signal[int]{Service: "flows", Name: "other"}.Next(w).Err()
 		}},

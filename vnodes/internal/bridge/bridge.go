@@ -75,6 +75,7 @@ type Host[R any] interface {
 	At(name string, when time.Time, cmd []byte) error
 	Cancel(name string) error
 	Send(service, bucket string, key, cmd []byte) error
+	CheckSend(service string) error
 	Start(task []byte) error
 	Purge() error
 

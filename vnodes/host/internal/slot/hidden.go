@@ -121,16 +121,31 @@ func (t *txn) Start(task []byte) error {
 	})
 }
 
-func (t *txn) Send(name, bucket string, key, cmd []byte) error {
+// receiver returns the service of that name, if it can take messages.
+func (t *txn) receiver(name string) (*service.Service, error) {
 	to := t.v.env.Services[wire.ServiceID(name)]
 	switch {
 	case to == nil && t.v.env.Config.HoldCalls:
 		to = service.Bare(name, 0)
 	case to == nil:
-		return wire.Errorf(wire.NotSupported, "a message for service %s, which this node does not run: add it to Config.Services", name)
+		return nil, wire.Errorf(wire.NotSupported, "a message for service %s, which this node does not run: add it to Config.Services", name)
 	case !to.Plain:
-		return wire.Errorf(wire.Refused, "a message for service %s, which is not exact: its vnode has Merge, Blind or Exact", name)
-	case len(key) == 0:
+		return nil, wire.Errorf(wire.Refused, "a message for service %s, which is not exact: its vnode has Merge, Blind or Exact", name)
+	}
+	return to, nil
+}
+
+func (t *txn) CheckSend(name string) error {
+	_, err := t.receiver(name)
+	return err
+}
+
+func (t *txn) Send(name, bucket string, key, cmd []byte) error {
+	to, err := t.receiver(name)
+	if err != nil {
+		return err
+	}
+	if len(key) == 0 {
 		return wire.Errorf(wire.BadRequest, "a message for service %s has no key", name)
 	}
 	return t.withCalls(func(store calls.Store) error {

@@ -101,6 +101,11 @@ func (w *watchedHost) Cancel(name string) error {
 	return w.host.Cancel(name)
 }
 
+func (w *watchedHost) CheckSend(service string) error {
+	defer w.runner.Leave(w.runner.Enter())
+	return w.host.CheckSend(service)
+}
+
 func (w *watchedHost) Send(service, bucket string, key, cmd []byte) error {
 	defer w.runner.Leave(w.runner.Enter())
 	return w.host.Send(service, bucket, key, cmd)
