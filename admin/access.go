@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/url"
 	"path"
+	"slices"
 	"strings"
 
 	"github.com/ringcore/ringcore/admin/console"
@@ -110,9 +111,15 @@ func isRead(r *http.Request) bool { return r.Method == http.MethodGet || r.Metho
 // isData reports whether a route is for the calls of applications, as opposed to those of operators.
 func isData(pattern string) bool { return pattern == kvMount || pattern == callMount }
 
+// runCommands are those by which operators change the run of a workflow.
+var runCommands = []string{"workflow.retry", "workflow.skip-undo", "workflow.free", "workflow.cancel", "workflow.kill"}
+
 // audited reports whether a request belongs in the audit log: all but reads and
-// operations on single keys. Logging in and out changes nothing in the cluster.
+// operations on single keys other than runCommands. Logging in and out changes nothing in the cluster.
 func audited(r *http.Request, pattern string) bool {
+	if pattern == callMount {
+		return !isRead(r) && slices.Contains(runCommands, parseCallPath(r).method)
+	}
 	if pattern == kvMount && r.Method == http.MethodDelete {
 		p, err := request.ParseKVPath(r)
 		return err == nil && !p.HasKey

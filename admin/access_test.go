@@ -25,6 +25,17 @@ func TestEveryRouteHasAnAccessRule(t *testing.T) {
 	}
 }
 
+func TestOperatorsChangesOfRunsAreAudited(t *testing.T) {
+	for method, want := range map[string]bool{
+		"workflow.retry": true, "workflow%2Eskip-undo": true, "workflow.free": true, "workflow.kill": true, "workflow.cancel": true,
+		"workflow.retry-plan": false, "workflow.status": false, "checkout": false,
+	} {
+		if got := audited(httptest.NewRequest("POST", callMount+"orders/"+method+"/17", nil), callMount); got != want {
+			t.Errorf("%s is audited: %v", method, got)
+		}
+	}
+}
+
 func TestHostCheck(t *testing.T) {
 	page := http.Header{"User-Agent": {"Mozilla/5.0"}, "Accept-Language": {"en"}}
 	write := http.Header{"Origin": {"http://other.example"}}

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -16,17 +17,21 @@ import (
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/cli/internal/base"
+	"github.com/ringcore/ringcore/dataplane/wire"
 )
 
 // runStatus is what is printed of a workflow.Status. The commands know workflows only by their methods over HTTP.
 type runStatus struct {
 	Workflow, State, Reason string
 	Started, Ended          time.Time
-	Overdue                 bool
-	Cancels                 int
+	Overdue, Exhausted      bool
+	Cancels, Retries        int
 	Unread                  map[string]int
 	Problem                 *cause
 	Steps                   []runStep
+	Args, Result            json.RawMessage
+	StepResults             []string `json:"step_results"`
+	SkippedUndos            []int    `json:"skipped_undos"`
 }
 
 type runStep struct {
@@ -38,10 +43,12 @@ type runStep struct {
 var runStates = []string{"running", "undoing", "held", "completed", "failed", "canceled", "killed"}
 
 func (a *app) workflowCommand() *cobra.Command {
-	return base.Group("workflow", "Inspect, cancel or kill the runs of workflows",
-		a.Watchable(a.workflowList()), a.Watchable(a.workflowShow()),
-		a.workflowStop("cancel", "Have a run's present wait fail, so that it undoes its steps"),
-		a.workflowStop("kill", "End a run at once, also a held one, and undo nothing"))
+	return base.Group("workflow", "Inspect, retry, cancel or kill the runs of workflows",
+		a.Watchable(a.workflowList()), a.Watchable(a.workflowShow()), a.workflowRetry(),
+		a.workflowSteer("cancel", "Have a run's present wait fail, so that it undoes its steps"),
+		a.workflowSteer("kill", "End a run at once, also a held one, and undo nothing"),
+		a.workflowSteer("skip-undo", "Give up the Undo function that a run is in, so that the others run"),
+		a.workflowSteer("free", "Remove a run that has ended, so that its key can start another"))
 }
 
 // workflows calls the methods that every service of workflows has.
@@ -93,22 +100,27 @@ func (w workflows) status(ctx context.Context, key string) (run runStatus, reply
 	return run, reply, err
 }
 
+// list returns a page of runs.
+func (w workflows) list(ctx context.Context, state, name, after string, limit uint) (runs []listedRun, reply json.RawMessage, err error) {
+	r := w.request(http.MethodPost, "list", "")
+	r.Query.Set("limit", fmt.Sprint(limit))
+	r.Query.Set("after", after)
+	r.Body, err = json.Marshal(map[string]string{"state": state, "workflow": name})
+	if err != nil {
+		return nil, nil, err
+	}
+	reply, err = w.read(ctx, r, &runs)
+	return runs, reply, err
+}
+
 func (a *app) workflowList() *cobra.Command {
 	var state, name, after string
 	var limit uint
-	cmd := base.Command("list SERVICE", "List the runs of a service, by key", a.withWorkflows(func(ctx context.Context, w workflows, _ string) (err error) {
+	cmd := base.Command("list SERVICE", "List the runs of a service, by key", a.withWorkflows(func(ctx context.Context, w workflows, _ string) error {
 		if state != "" && !slices.Contains(runStates, state) {
 			return base.Usagef("use one of "+strings.Join(runStates, ", "), "there is no state %q", state)
 		}
-		r := w.request(http.MethodPost, "list", "")
-		r.Query.Set("limit", fmt.Sprint(limit))
-		r.Query.Set("after", after)
-		r.Body, err = json.Marshal(map[string]string{"state": state, "workflow": name})
-		if err != nil {
-			return err
-		}
-		var runs []listedRun
-		reply, err := w.read(ctx, r, &runs)
+		runs, reply, err := w.list(ctx, state, name, after, limit)
 		if err != nil {
 			return err
 		}
@@ -150,18 +162,60 @@ func (a *app) printRuns(runs []listedRun) error {
 }
 
 func (a *app) workflowShow() *cobra.Command {
-	return base.Command("show SERVICE KEY", "Show a run and its steps", a.withWorkflows(func(ctx context.Context, w workflows, key string) error {
+	return base.Command("show SERVICE KEY", "Show a run with its arguments, steps, results and errors", a.withWorkflows(func(ctx context.Context, w workflows, key string) error {
 		run, reply, err := w.status(ctx, key)
 		if err != nil {
 			return err
 		}
-		return a.Print(reply, func() error { return a.printRun(w.service, key, &run) })
+		return a.Print(reply, func() error { return a.printRun(&run, a.stepDetails(ctx, w, key, &run)) })
 	}))
 }
 
-func (a *app) printRun(service, key string, run *runStatus) error {
+// stepDetails returns the results of steps and the last errors of open tasks, by the steps' indexes.
+func (a *app) stepDetails(ctx context.Context, w workflows, key string, run *runStatus) map[int]string {
+	details := make(map[int]string)
+	for i, result := range run.StepResults {
+		if !slices.Contains([]string{"", "null", "{}"}, result) {
+			details[i] = ": " + result
+		}
+	}
+	if !slices.ContainsFunc(run.Steps, func(s runStep) bool { return s.Kind == "task" && s.Ended.IsZero() }) {
+		return details
+	}
+	var pending struct{ Calls []admin.DeferredCall }
+	if err := w.api.Get(ctx, "/v1/pending/"+base.Segment(w.service), url.Values{"key": {key}, "limit": {"1000"}}, &pending); err != nil {
+		a.Note("the tries of open tasks could not be read: %v", err)
+	}
+	for _, c := range pending.Calls {
+		i, ofStep := stepOfTask(c.Name)
+		if ofStep && c.Tries > 0 && i < len(run.Steps) && run.Steps[i].Ended.IsZero() && run.Steps[i].Name == c.Method {
+			details[i] = fmt.Sprintf(", %d of its tries have failed: %.300s", c.Tries, c.Error)
+		}
+	}
+	return details
+}
+
+// stepOfTask reads a name of the form workflow.RUN.NUMBER. The number's lower 32 bits are the step's index.
+func stepOfTask(name string) (index int, ok bool) {
+	number, err := strconv.ParseUint(name[strings.LastIndex(name, ".")+1:], 10, 64)
+	return int(uint32(number)), err == nil && strings.HasPrefix(name, "workflow.")
+}
+
+func (a *app) printRun(run *runStatus, details map[int]string) error {
 	fmt.Fprintf(a.Out, "workflow  %s\nstate     %s\n", run.Workflow, run.stateText())
 	fmt.Fprintf(a.Out, "started   %s\ntime      %v\n", base.LocalTime(run.Started), lasted(run.Started, run.Ended))
+	if run.Args != nil {
+		fmt.Fprintf(a.Out, "arguments %s\n", run.Args)
+	}
+	if run.Result != nil {
+		fmt.Fprintf(a.Out, "result    %s\n", run.Result)
+	}
+	if run.Retries > 0 {
+		fmt.Fprintf(a.Out, "retries   %d\n", run.Retries)
+	}
+	for _, number := range run.SkippedUndos {
+		fmt.Fprintf(a.Out, "skipped   Undo function %d\n", number)
+	}
 	if run.Reason != "" {
 		fmt.Fprintf(a.Out, "reason    %q\n", run.Reason)
 	}
@@ -177,23 +231,22 @@ func (a *app) printRun(service, key string, run *runStatus) error {
 	var rows base.Rows
 	for i := range run.Steps {
 		s := &run.Steps[i]
-		rows.Add(i+1, s.kindText(), base.Dash(s.Name), base.Dash(s.Key), base.LocalTime(s.Began), lasted(s.Began, cmp.Or(s.Ended, run.Ended)), s.outcome())
+		rows.Add(i+1, s.kindText(), base.Dash(s.Name), base.Dash(s.Key), base.LocalTime(s.Began), lasted(s.Began, cmp.Or(s.Ended, run.Ended)), s.outcome()+details[i])
 	}
 	fmt.Fprintln(a.Out)
-	err := base.PrintTable(a.Out, "STEP KIND NAME KEY BEGAN TIME OUTCOME", rows, "BEGAN")
-	if slices.ContainsFunc(run.Steps, func(s runStep) bool { return s.Kind == "task" && s.Ended.IsZero() }) {
-		a.Note("ringcore service pending %s %s shows the tries of open tasks", service, base.ShellWord(key))
-	}
-	return err
+	return base.PrintTable(a.Out, "STEP KIND NAME KEY BEGAN TIME OUTCOME", rows, "BEGAN")
 }
 
-// workflowStop is cancel or kill. Either may leave a run as it is, so it prints the state that the run then has.
-func (a *app) workflowStop(verb, short string) *cobra.Command {
+// workflowSteer is a command for one run. It prints the state that the run then has.
+func (a *app) workflowSteer(verb, short string) *cobra.Command {
 	return base.Command(verb+" SERVICE KEY", short, a.withWorkflows(func(ctx context.Context, w workflows, key string) error {
 		if _, _, err := w.api.Do(ctx, w.request(http.MethodPost, verb, key)); err != nil {
 			return err
 		}
 		run, reply, err := w.status(ctx, key)
+		if base.IsProblem(err, wire.NotFound) {
+			return a.Done("the key has no run now, and no signals", struct{}{})
+		}
 		if err != nil {
 			a.Note("the %s is stored, but the state of the run could not be read", verb)
 			return err
@@ -204,6 +257,9 @@ func (a *app) workflowStop(verb, short string) *cobra.Command {
 
 func (r *runStatus) stateText() string {
 	text := r.State
+	if r.Exhausted {
+		text += ", out of tries"
+	}
 	if r.Overdue && r.Ended.IsZero() {
 		text += ", overdue"
 	}
