@@ -93,7 +93,7 @@ type Command struct {
 	Birth   *State             `json:"birth,omitempty"`   // birth
 	Member  *Member            `json:"member,omitempty"`  // join, address
 	Node    ring.NodeID        `json:"node,omitempty"`    // leave, exit, left, down, up; commit: who says so
-	Basis   ring.Epoch         `json:"basis,omitempty"`   // rebalance: the Roster it was computed for
+	Basis   ring.Epoch         `json:"basis,omitempty"`   // rebalance, a forced change: the Roster it was computed for
 	Target  [][]ring.NodeID    `json:"target,omitempty"`  // rebalance
 	Begin   []Transfer         `json:"begin,omitempty"`   // begin: ID and Step
 	Session string             `json:"session,omitempty"` // commit, abort

@@ -119,6 +119,9 @@ func (s *Store) apply(ctx context.Context, c Command) (ring.Epoch, error) {
 		err.Epoch = uint64(st.Epoch)
 		return 0, err
 	}
+	if c.Op == opChange || c.Op == opCommitPlan {
+		return s.applyChanges(ctx, c)
+	}
 	return s.raft().propose(ctx, c)
 }
 

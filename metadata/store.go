@@ -32,6 +32,8 @@ type Store struct {
 	saving system.LongLock // held to write state.json
 	saved  ring.Epoch      // of that file
 
+	changing system.LongLock // held by applyChanges
+
 	voting  system.LongLock           // held to cast a vote
 	vote    atomic.Pointer[vote]      // as in vote.json; written under voting and mu
 	resumed atomic.Pointer[ring.Ring] // Resumed() of the newest ring whose ballot is abandoned; written under mu

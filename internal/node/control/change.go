@@ -3,6 +3,7 @@ package control
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"strings"
 
@@ -32,28 +33,47 @@ func (ctl *Control) Change(ctx context.Context, req admin.ChangeRequest) (string
 	if err != nil {
 		return "", err
 	}
-	if req.Commit && change.Forces() { // unlike a plan, it has no hash that ties it to the ring that was checked
-		if err := c.Confirm(ctx); err != nil {
-			return "", err
-		}
-	}
-	if req.Commit && !req.AcceptLoss {
-		if err := c.CheckLoss(ctx, c.Meta.State(), []metadata.Change{change}); err != nil {
-			return "", err
-		}
-	}
-	cmd := metadata.Stage(change)
 	switch {
-	case req.Commit && change.Kind == metadata.ChangeLeave:
-		cmd = metadata.Leave(change.Node) // idempotent
-	case req.Commit:
-		cmd = metadata.Make(change)
+	case !req.Commit:
+		err = c.Meta.Propose(ctx, metadata.Stage(change))
+	case change.Kind == metadata.ChangeLeave:
+		err = c.Meta.Propose(ctx, metadata.Leave(change.Node)) // idempotent
+	case change.Forces():
+		err = force(ctx, c, change, req.AcceptLoss)
+	default:
+		err = commit(ctx, c, c.Meta.State(), metadata.Make(change), req.AcceptLoss)
 	}
-	loses := req.Commit && mayLoseWrites(c.Meta.State(), []metadata.Change{change}, req.AcceptLoss)
-	if err := damaging(c, "", loses, func() error { return c.Meta.Propose(ctx, cmd) }); err != nil {
+	if err != nil {
 		return "", err
 	}
 	return c.PlanHash(c.Meta.State()), nil
+}
+
+// force commits a forced change. Its losses are checked again if the members change meanwhile.
+func force(ctx context.Context, c *view.Cluster, change metadata.Change, acceptLoss bool) error {
+	if err := c.Confirm(ctx); err != nil { // a leader of an older release ignores the Basis
+		return err
+	}
+	for {
+		st := c.Meta.State()
+		cmd := metadata.Make(change)
+		cmd.Basis = st.Roster
+		err := commit(ctx, c, st, cmd, acceptLoss)
+		overtaken := errors.Is(err, &wire.Error{Code: wire.Conflict}) && c.Meta.State().Roster != st.Roster
+		if !overtaken {
+			return err
+		}
+	}
+}
+
+// commit proposes cmd, unless its change loses data in st and that is not accepted.
+func commit(ctx context.Context, c *view.Cluster, st *metadata.State, cmd metadata.Command, acceptLoss bool) error {
+	if !acceptLoss {
+		if err := c.CheckLoss(ctx, st, cmd.Changes); err != nil {
+			return err
+		}
+	}
+	return damaging(c, "", mayLoseWrites(st, cmd.Changes, acceptLoss), func() error { return c.Meta.Propose(ctx, cmd) })
 }
 
 // changeOf converts req to a change. It checks what the metadata cannot: the reachability of
