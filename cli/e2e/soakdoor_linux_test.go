@@ -24,6 +24,7 @@ type doorLoad struct {
 	body         string
 	headers      []string
 	stalls       bool // they read no reply
+	eager        bool // they pause only after a failure
 }
 
 // listOf is JSON of up to size bytes: head, as many items as fit, and tail. A %d in the item is its number.
@@ -128,6 +129,9 @@ func runLoads(ctx context.Context, endpoint string, loads []doorLoad) map[int]in
 					mu.Lock()
 					statuses[status]++
 					mu.Unlock()
+					if l.eager && status == http.StatusOK {
+						continue
+					}
 					select {
 					case <-ctx.Done():
 					case <-time.After(time.Second): // as Retry-After says

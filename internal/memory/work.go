@@ -50,19 +50,26 @@ func Reserve(ctx context.Context, n int, patience time.Duration) (Reserved, erro
 	if n <= Allowance {
 		return 0, nil
 	}
-	b := decoded()
+	if err := awaitRoom(ctx, decoded(), n, patience); err != nil {
+		return 0, err
+	}
+	return Reserved(n), nil
+}
+
+// awaitRoom takes n bytes of a budget for decoded values.
+func awaitRoom(ctx context.Context, b *Budget, n int, patience time.Duration) error {
 	if int64(n) > b.limit {
-		return 0, wire.Errorf(wire.TooLarge, "decoding the arguments would take %d MiB of memory, and this node has %d MiB for that: "+
+		return wire.Errorf(wire.TooLarge, "decoding the arguments would take %d MiB of memory, and this node has %d MiB for that: "+
 			"send fewer items at a time, or give the node more memory", n>>20, b.limit>>20)
 	}
 	end := time.Now().Add(patience)
 	pause := pauses()
 	for !b.Take(n) {
 		if time.Now().After(end) || !pause.Sleep(ctx) {
-			return 0, Refusal()
+			return Refusal()
 		}
 	}
-	return Reserved(n), nil
+	return nil
 }
 
 // ReserveUpTo is Reserve for work that must be possible on any node: it asks for all that there is, at most.

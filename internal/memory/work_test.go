@@ -70,3 +70,28 @@ func TestUserLeavesTurnsToOthers(t *testing.T) {
 		}
 	})
 }
+
+func TestAdmissionEndsWithItsCallOrLapses(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		all := int(decoded().limit)
+		var hung, next, last Admission
+		if err := hung.Enter(t.Context(), all, 0); err != nil {
+			t.Fatal(err)
+		}
+		if err := next.Enter(t.Context(), all, 2*admissionLapse); !Refused(err) {
+			t.Fatalf("while another call is decoded: %v", err)
+		}
+		hung.Sent()
+		if err := next.Enter(t.Context(), all, 2*admissionLapse); err != nil {
+			t.Fatalf("while another call hangs: %v", err)
+		}
+		hung.Leave()
+		if err := last.Enter(t.Context(), all, 0); !Refused(err) {
+			t.Errorf("an admission that had lapsed has freed another's: %v", err)
+		}
+		next.Leave()
+		if taken := admitted().Taken(); taken != 0 {
+			t.Errorf("%d bytes stay taken", taken)
+		}
+	})
+}

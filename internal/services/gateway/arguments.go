@@ -24,14 +24,14 @@ func (g *Gateway) passesJSON(e *vnodes.Endpoint) bool {
 }
 
 // encode makes the call of a command, a query or a coverage query.
-func (g *Gateway) encode(ctx context.Context, e *vnodes.Endpoint, c *admin.MethodCall) (call wire.Call, err error) {
+func (g *Gateway) encode(ctx context.Context, e *vnodes.Endpoint, c *admin.MethodCall, admission *memory.Admission) (call wire.Call, err error) {
 	defer contain(&err, wire.Internal, "the encoding of the arguments")
 	if c.Once != "" && e.Once == nil {
 		return call, wire.Errorf(wire.BadRequest, "the command %s does not support idempotency keys: leave out Idempotency-Key", e.Name)
 	}
 	call = e.Call
 	call.Key = []byte(c.Key)
-	call.Body, err = g.body(ctx, e, c)
+	call.Body, err = g.body(ctx, e, c, admission)
 	if err == nil && c.Once != "" {
 		call.Body, err = e.Once(c.Once, call.Body)
 	}
@@ -39,8 +39,12 @@ func (g *Gateway) encode(ctx context.Context, e *vnodes.Endpoint, c *admin.Metho
 }
 
 // body selects the method, and has its arguments.
-func (g *Gateway) body(ctx context.Context, e *vnodes.Endpoint, c *admin.MethodCall) ([]byte, error) {
+func (g *Gateway) body(ctx context.Context, e *vnodes.Endpoint, c *admin.MethodCall, admission *memory.Admission) ([]byte, error) {
 	text, err := validJSON(e, c.Args)
+	if err != nil {
+		return nil, err
+	}
+	weight, err := admit(ctx, e, text, admission)
 	if err != nil {
 		return nil, err
 	}
@@ -49,7 +53,7 @@ func (g *Gateway) body(ctx context.Context, e *vnodes.Endpoint, c *admin.MethodC
 		// Only the vnode judges them: this may repeat a request that has run in another release, with other fields.
 		return slices.Concat(e.JSONBody, text), nil
 	}
-	args, reserved, err := arguments(ctx, e, text)
+	args, reserved, err := arguments(ctx, e, text, weight)
 	if err != nil {
 		return nil, err
 	}
@@ -87,9 +91,15 @@ func validJSON(e *vnodes.Endpoint, text []byte) ([]byte, error) {
 	return text, nil
 }
 
+// admit waits until a call with this JSON may enter, and returns the memory that decoding it takes.
+func admit(ctx context.Context, e *vnodes.Endpoint, text []byte, admission *memory.Admission) (weight int, _ error) {
+	weight = document.ShapeOf(e.Args).Survey(text).Weight
+	return weight, admission.Enter(ctx, weight, memoryPatience)
+}
+
 // arguments reads valid JSON strictly into the endpoint's type. The caller must release the value's memory.
-func arguments(ctx context.Context, e *vnodes.Endpoint, text []byte) (_ any, _ memory.Reserved, err error) {
-	reserved, err := memory.Reserve(ctx, document.ShapeOf(e.Args).Survey(text).Weight, memoryPatience)
+func arguments(ctx context.Context, e *vnodes.Endpoint, text []byte, weight int) (_ any, _ memory.Reserved, err error) {
+	reserved, err := memory.Reserve(ctx, weight, memoryPatience)
 	if err != nil {
 		return nil, 0, err
 	}

@@ -33,10 +33,13 @@ func (g *Gateway) Call(ctx context.Context, c *admin.MethodCall) ([]byte, error)
 	if e.Kind == vnodes.AggregateEndpoint {
 		return g.aggregate(ctx, c, e)
 	}
-	call, err := g.encode(ctx, e, c)
+	var admission memory.Admission
+	defer admission.Leave()
+	call, err := g.encode(ctx, e, c, &admission)
 	if err != nil {
 		return nil, err
 	}
+	admission.Sent()
 	var reply []byte
 	unreadable := wire.Internal
 	switch e.Kind {
@@ -61,12 +64,16 @@ func (g *Gateway) Call(ctx context.Context, c *admin.MethodCall) ([]byte, error)
 func (g *Gateway) Follow(ctx context.Context, c *admin.MethodCall) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
 		e := g.services[c.Service].endpoint(c.Method.Kind, c.Method.Name)
-		call, err := g.encode(ctx, e, c)
+		var admission memory.Admission
+		defer admission.Leave()
+		call, err := g.encode(ctx, e, c, &admission)
 		if err != nil {
 			yield(nil, err)
 			return
 		}
+		admission.Sent()
 		for reply, err := range g.node.FollowReadOnly(ctx, c.Service, call) {
+			admission.Leave()
 			if err == nil {
 				reply, err = decodeFollowed(e, reply)
 			}
@@ -132,11 +139,18 @@ func (g *Gateway) aggregate(ctx context.Context, c *admin.MethodCall, e *vnodes.
 	if err != nil {
 		return nil, err
 	}
-	args, reserved, err := arguments(ctx, e, text)
+	var admission memory.Admission
+	defer admission.Leave()
+	weight, err := admit(ctx, e, text, &admission)
+	if err != nil {
+		return nil, err
+	}
+	args, reserved, err := arguments(ctx, e, text, weight)
 	if err != nil {
 		return nil, err
 	}
 	defer reserved.Release()
+	admission.Sent()
 	cover := g.cover(c.Service)
 	if g.passesJSON(e) {
 		cover = withJSON(cover, e, text)
