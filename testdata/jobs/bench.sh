@@ -37,6 +37,12 @@ job-workflows() { ## workflows against DBOS and Restate; needs Linux, root, Post
 	RINGCORE_TEST_ROUNDS=${ROUNDS:-11} isolated -test.run '^TestWorkflowsBench$'
 }
 
+job-age() { ## a listing an hour after 30,000 deletions; starts among ended runs; needs Linux; COUNT=5000000 runs
+	build-lots
+	tests TestListingBench ./internal/stories/entities
+	tests TestEndedRunsBench ./cli/e2e
+}
+
 job-release() { ## a typed counter, an Update of 1 kB, puts and gets against the last release, in paired turns; the goal is 0.95; ROUNDS=151
 	local release=${releases[${#releases[@]} - 1]}
 	build-lots
@@ -80,8 +86,8 @@ job-archive() { ## puts/s with and without an archive, its lag at half load, its
 	tests TestArchiveBench ./cli/e2e
 }
 
-job-overload() { ## p99 of other callers while a vnode or node hangs; LENGTH=10s
-	tests 'Test(Overload|StoppedNode)Bench' ./internal/stories/data ./cli/e2e
+job-overload() { ## p99 of other callers while a vnode or node hangs; large calls served under overload; LENGTH=10s
+	tests 'Test(Overload|StoppedNode|LargeCalls)Bench' ./internal/stories/data ./cli/e2e
 }
 
 job-allocations() { ## fail if allocations exceed testdata/bench/baseline.json by 15 %
