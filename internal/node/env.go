@@ -78,14 +78,33 @@ const leastStoreFiles, mostStoreFiles = 128, 8192
 // storeFiles returns how many files of stores may stay open, and warns if the descriptors that are not
 // reserved for clients are too few for all. Opening one again reads all of it.
 func (n *Node) storeFiles(stores int) int {
-	conns := socket.ProcessLimits()
-	room := socket.Files() - conns.Total() - conns.Streams - otherFiles
+	files := socket.Files()
+	bytes := memory.Allowed()
+	if needed := filesNeeded(stores, files, bytes); needed > files {
+		n.log.Warn("the limit of open files is too low for this ring: raise it (ulimit -n, LimitNOFILE)",
+			"open_files", files, "needed", needed)
+	}
+	room := roomForStores(files, bytes)
 	open := room / 2 // until some are closed, twice as many may be open
 	if stores < room {
 		open = max(open, stores+1) // with that of the consensus log
-	} else {
-		n.log.Warn("the limit of open files is too low for this ring: raise it (ulimit -n, LimitNOFILE)",
-			"open_files", socket.Files(), "needed", 2*(stores+1+otherFiles))
 	}
 	return min(max(open, leastStoreFiles), mostStoreFiles)
+}
+
+// roomForStores returns how many descriptors are left for stores in a process with these limits of files and memory.
+func roomForStores(files int, bytes int64) int {
+	conns := socket.LimitsFor(files, bytes)
+	return files - conns.Total() - conns.Streams - otherFiles
+}
+
+// filesNeeded returns files if that limit suffices for the stores, and else a higher one that does.
+// It searches, because the share that is reserved for clients grows with the limit.
+func filesNeeded(stores, files int, bytes int64) int {
+	const step = 1024
+	wanted := min(stores+1, 2*mostStoreFiles) // more room would keep no more files open
+	for roomForStores(files, bytes) < wanted {
+		files += step - files%step
+	}
+	return files
 }

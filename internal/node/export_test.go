@@ -6,7 +6,9 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-const LeastStoreFiles, OtherFiles = leastStoreFiles, otherFiles
+const LeastStoreFiles = leastStoreFiles
+
+var FilesNeeded = filesNeeded
 
 // HoldLifecycle keeps the node from closing or opening a core until release, which is idempotent.
 func (n *Node) HoldLifecycle() (release func()) {
