@@ -22,21 +22,30 @@ import (
 //go:embed all:template
 var templates embed.FS
 
+// options are the flags of new.
+type options struct {
+	checkout string
+	workflow bool
+}
+
 // Commands returns this package's commands.
 func Commands(a *base.App) []*cobra.Command {
-	var checkout string
+	var o options
 	cmd := &cobra.Command{
 		Use:   "new DIR",
-		Short: "Make a Go module with a service, its test and its binary",
-		Long: `Write a module with a small service, a test in virtual time and a main, and print the next commands.
+		Short: "Make a Go module with a service or a workflow, its test and its binary",
+		Long: `Write a Go module with a small service, a test on a simulated cluster and a main function, and print the commands
+that run them. The service is a counter, or with --workflow a signup workflow.
 DIR must be empty or new. Its last element names the service and the binary.
 
-The module depends on the published version of Ringcore that this binary has. A binary from a checkout looks for
-that checkout where it was compiled, above itself and above the working directory; --source names one.`,
-		Example: "  ringcore new shop\n  ringcore new ~/src/shop --source ~/src/ringcore",
-		RunE:    func(_ *cobra.Command, args []string) error { return create(a, args[0], checkout) },
+The module depends on the version of Ringcore that this binary was built from. If that was a checkout, new looks
+for it where the binary was compiled, then in the parent directories of the binary and of the working directory.
+Pass --source to name the checkout yourself.`,
+		Example: "  ringcore new shop\n  ringcore new users --workflow\n  ringcore new ~/src/shop --source ~/src/ringcore",
+		RunE:    func(_ *cobra.Command, args []string) error { return create(a, args[0], o) },
 	}
-	cmd.Flags().StringVar(&checkout, "source", "", "a checkout of Ringcore for the module to depend on")
+	cmd.Flags().BoolVar(&o.workflow, "workflow", false, "start from a workflow with a task, a signal and a timer")
+	cmd.Flags().StringVar(&o.checkout, "source", "", "a checkout of Ringcore for the module to depend on")
 	return []*cobra.Command{cmd}
 }
 
@@ -47,9 +56,11 @@ type module struct {
 	Ringcore source   `json:"ringcore"`
 	Files    []string `json:"files"`
 	Next     []string `json:"next"` // shell commands
+
+	workflow bool
 }
 
-func create(a *base.App, dir, checkout string) error {
+func create(a *base.App, dir string, o options) error {
 	name, err := nameOf(dir)
 	if err != nil {
 		return err
@@ -57,8 +68,8 @@ func create(a *base.App, dir, checkout string) error {
 	if err := checkEmpty(dir); err != nil {
 		return err
 	}
-	m := module{Name: name, Dir: dir}
-	if m.Ringcore, err = findSource(checkout); err != nil {
+	m := module{Name: name, Dir: dir, workflow: o.workflow}
+	if m.Ringcore, err = findSource(o.checkout); err != nil {
 		return err
 	}
 	files, err := m.render()
@@ -121,7 +132,11 @@ func (m module) render() (map[string][]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, t := range template.Must(template.ParseFS(templates, "template/*")).Templates() {
+	own := "template/service/*"
+	if m.workflow {
+		own = "template/workflow/*"
+	}
+	for _, t := range template.Must(template.ParseFS(templates, "template/common/*", own)).Templates() {
 		var b bytes.Buffer
 		if err := t.Execute(&b, m); err != nil {
 			return nil, err
@@ -163,6 +178,13 @@ func (m module) nextCommands() (next []string) {
 	if m.Ringcore.Checkout == "" {
 		next = append(next, "go mod tidy")
 	}
-	return append(next, "go test .", "go build", "./"+m.Name+" dev",
-		"curl -d 5 http://127.0.0.1:7402/v1/services/"+m.Name+"/add/apples    # in another terminal")
+	binary := "./" + m.Name
+	next = append(next, "go test .", "go build", binary+" dev --temp")
+	if m.workflow {
+		return append(next,
+			binary+" call "+m.Name+` signup ann '{"email":"ann@example.com"}'    # in another terminal`,
+			binary+" call "+m.Name+" confirm ann",
+			binary+" workflow show "+m.Name+" ann")
+	}
+	return append(next, "curl -d 5 http://127.0.0.1:7402/v1/services/"+m.Name+"/add/apples    # in another terminal")
 }

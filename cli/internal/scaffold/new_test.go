@@ -36,7 +36,7 @@ func TestModuleNeedsNothingButTheCheckout(t *testing.T) {
 	must(t, err)
 	link := filepath.Join(t.TempDir(), "my checkout")
 	must(t, os.Symlink(root, link))
-	for _, flags := range [][]string{nil, {"--source", link}} {
+	for _, flags := range [][]string{nil, {"--source", link}, {"--workflow"}} {
 		dir := filepath.Join(t.TempDir(), "my src", "shop-2")
 		if code, out := run(t, append(flags, dir)...); code != 0 || !strings.Contains(out, "cd '"+dir+"'\n  go test .\n") {
 			t.Fatalf("exit code %d:\n%s", code, out)
@@ -46,8 +46,12 @@ func TestModuleNeedsNothingButTheCheckout(t *testing.T) {
 		if out, err := list.CombinedOutput(); err != nil {
 			t.Errorf("go list: %v\n%s", err, out)
 		}
-		for _, name := range []string{"main.go", "service.go", "service_test.go"} {
-			text, err := os.ReadFile(filepath.Join(dir, name))
+		files, _ := filepath.Glob(filepath.Join(dir, "*.go"))
+		if len(files) != 3 {
+			t.Errorf("new %q has written %q, want a main, a service and a test", flags, files)
+		}
+		for _, name := range files {
+			text, err := os.ReadFile(name)
 			must(t, err)
 			if formatted, err := format.Source(text); err != nil || !bytes.Equal(text, formatted) {
 				t.Errorf("%s is not formatted: %v", name, err)

@@ -29,6 +29,7 @@ const PortStep = 10
 type devOptions struct {
 	nodes    int
 	dir      string
+	temp     bool
 	basePort int
 	secure   bool
 	listen   Listen
@@ -36,7 +37,7 @@ type devOptions struct {
 }
 
 // DevNames are the flags of dev that the file and the environment can set.
-var DevNames = []string{"nodes", "data-dir", "base-port", "secure", "certs-dir", "http-hosts", "http-origins", "partitions", "replicas", "buckets", "storage", "trace-endpoint", "trace-ratio", "log-level", "log-format"}
+var DevNames = []string{"nodes", "data-dir", "temp", "base-port", "secure", "certs-dir", "http-hosts", "http-origins", "partitions", "replicas", "buckets", "storage", "trace-endpoint", "trace-ratio", "log-level", "log-format"}
 
 func (a *app) devCommand() *cobra.Command {
 	o := devOptions{node: a.Program.Config}
@@ -47,18 +48,25 @@ func (a *app) devCommand() *cobra.Command {
 		Short: "Run a cluster on this machine, in one process",
 		Long: "Run a cluster on this machine, in one process, until SIGINT or SIGTERM.\n\n" +
 			"Node n1 listens at the base port, n2 ten above, and so on. The data stays in the data directory;\n" +
-			"the same command, also on other ports, starts the same cluster again.",
-		Example: "  ringcore dev\n  ringcore dev --nodes 5 --base-port 8400 --data-dir /tmp/five",
+			"the same command, also on other ports, starts the same cluster again, with its keys, timers and workflow runs.\n" +
+			"Use --temp to start with an empty cluster each time, for example after each edit of a workflow.",
+		Example: "  ringcore dev\n  ringcore dev --temp\n  ringcore dev --nodes 5 --base-port 8400 --data-dir /tmp/five",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if _, err := a.Layer(cmd, []string{"config"}, ""); err != nil {
 				return err
 			}
-			if _, err := a.Layer(cmd, withOwn(DevNames, cmd), file); err != nil {
+			from, err := a.Layer(cmd, withOwn(DevNames, cmd), file)
+			if err != nil {
 				return err
+			}
+			if o.temp {
+				if o.dir, err = a.makeTempDir(from); err != nil {
+					return err
+				}
+				defer a.removeTempDir(o.dir)
 			}
 			out := newLogWriter(a.Err)
 			defer out.Close()
-			var err error
 			if o.node.Logger, err = logger(namedLog{out, a}, level, format, o.node.Logger); err != nil {
 				return err
 			}
@@ -88,7 +96,7 @@ func (a *app) devCommand() *cobra.Command {
 				}
 				defer traced()
 			}
-			d := &devCluster{app: a, dir: o.dir, configs: configs, listen: o.listen}
+			d := &devCluster{app: a, dataNote: o.dataNote(configs), configs: configs, listen: o.listen}
 			ctx, done := a.standing(cmd.Context(), o.node.Logger)
 			defer done()
 			return d.run(ctx)
@@ -107,6 +115,9 @@ func (a *app) devCommand() *cobra.Command {
 	f.StringVar(&file, "config", "", "TOML file with settings")
 	a.addProgramFlags(cmd)
 	a.addListenTLSFlags(cmd, &o.listen)
+	if f.Lookup("temp") == nil { // a program's own flag of that name keeps working
+		f.BoolVar(&o.temp, "temp", false, "start empty, in a temporary data directory that is deleted when dev stops")
+	}
 	return cmd
 }
 
@@ -181,12 +192,12 @@ func offOrDefault(addr string) string {
 // devCluster is one run of dev. The goroutine that calls run prints and decides;
 // each node has one more, which starts it and waits until it ends.
 type devCluster struct {
-	app     *app
-	listen  Listen
-	dir     string
-	configs []ringcore.Config
-	events  chan devEvent  // from the nodes' goroutines, each of which sends at most twice
-	wg      sync.WaitGroup // the nodes' goroutines
+	app      *app
+	listen   Listen
+	dataNote string // where the data is, and whether it stays
+	configs  []ringcore.Config
+	events   chan devEvent  // from the nodes' goroutines, each of which sends at most twice
+	wg       sync.WaitGroup // the nodes' goroutines
 }
 
 // devEvent says that a node serves now, or that it has ended.
@@ -328,7 +339,7 @@ func (d *devCluster) tips(first ready) {
 	if d.app.Program.Authenticate != nil {
 		d.app.Note("End users are served at %s://%s/.", d.listen.scheme(), first.listen)
 	}
-	d.app.Note("Ctrl-C stops the cluster. Its folder is %s.", d.dir)
+	d.app.Note("Ctrl-C stops the cluster. %s", d.dataNote)
 }
 
 const (
