@@ -11,21 +11,34 @@ import (
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
 )
 
+func checkoutDir(t *testing.T) string {
+	t.Helper()
+	root, err := filepath.Abs(filepath.Join("..", ".."))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return root
+}
+
+// beginTutorial returns a shell in an empty directory, and the module that "ringcore new NAME" will make there.
+func beginTutorial(t *testing.T, name string) (*docModule, *shell, docPorts) {
+	t.Helper()
+	m := newDocModule(t)
+	ports := docPorts(freePorts(t, 100))
+	m.write("go.work", fmt.Sprintf("go 1.26.0\n\nuse ./%s\nuse %q\n", name, checkoutDir(t)))
+	sh := newShell(t, m.dir, "RINGCORE_ENDPOINT="+ports.apply("http://127.0.0.1:7402"), "TMPDIR="+m.dir)
+	m.dir = filepath.Join(m.dir, name)
+	return m, sh, ports
+}
+
 // TestTutorial runs docs/learn/tutorial.md: it builds and tests what ringcore new makes, and then the page's listings.
 func TestTutorial(t *testing.T) {
 	testenv.Slow(t)
 	testenv.SlowUnderRace(t)
 	t.Parallel()
-	root, err := filepath.Abs(filepath.Join("..", ".."))
-	if err != nil {
-		t.Fatal(err)
-	}
-	m, ports := newDocModule(t), docPorts(freePorts(t, 100))
-	m.write("go.work", fmt.Sprintf("go 1.26.0\n\nuse ./auction\nuse %q\n", root))
-	sh := newShell(t, m.dir, "RINGCORE_ENDPOINT="+ports.apply("http://127.0.0.1:7402"))
-	m.dir = filepath.Join(m.dir, "auction")
+	m, sh, ports := beginTutorial(t, "auction")
 	adapt := strings.NewReplacer(
-		"ringcore new auction", fmt.Sprintf("ringcore new auction --source %q", root), // this ringcore is not in the checkout
+		"ringcore new auction", fmt.Sprintf("ringcore new auction --source %q", checkoutDir(t)), // this ringcore is not in the checkout
 		"./auction dev", fmt.Sprint("./auction dev --base-port ", ports),
 		`"seconds":60`, `"seconds":10`,
 	)
@@ -49,7 +62,7 @@ func TestTutorial(t *testing.T) {
 	}
 }
 
-// The auction's services have under 100 lines, the tutorial shows the whole program, and the README shows nothing else.
+// The auction's services have under 100 lines, and the tutorial shows the whole program.
 func TestPagesShowTheAuction(t *testing.T) {
 	service := exampleFile(t, "auction/service.go")
 	program := service + "\n" + exampleFile(t, "auction/main.go")
@@ -62,12 +75,6 @@ func TestPagesShowTheAuction(t *testing.T) {
 	pages := docPages(t)
 	all := program + "\n" + exampleFile(t, "auction/service_test.go")
 	wantParagraphs(t, "docs/learn/tutorial.md", pages[filepath.Join("docs", "learn", "tutorial.md")], all)
-	_, listing, _ := strings.Cut(pages["README.md"], "```go\n")
-	listing, _, _ = strings.Cut(listing, "```")
-	if !strings.Contains(listing, "func main()") {
-		t.Error("the README's first listing has no main")
-	}
-	wantParagraphs(t, "examples/auction", all, listing)
 }
 
 // exampleFile returns a file below examples, without its package comment.

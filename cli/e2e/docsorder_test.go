@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"fmt"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -9,7 +10,30 @@ import (
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
 )
 
+// TestWorkflowTutorial tests what ringcore new --workflow makes, and then builds and runs the page's listings.
 func TestWorkflowTutorial(t *testing.T) {
+	testenv.Slow(t)
+	testenv.SlowUnderRace(t)
+	t.Parallel()
+	m, sh, ports := beginTutorial(t, "shop")
+	adapt := strings.NewReplacer(
+		"ringcore new shop", fmt.Sprintf("ringcore new shop --source %q", checkoutDir(t)),
+		"./shop dev", fmt.Sprint("./shop dev --base-port ", ports),
+	)
+	page := docPages(t)[filepath.Join("docs", "learn", "workflow-tutorial.md")]
+	for _, block := range docBlock.FindAllStringSubmatch(page, -1) {
+		if block[1] == "go" {
+			m.add(block[2])
+			continue
+		}
+		runBlock(t, adapt.Replace(ports.apply(block[2])), m, sh, nil)
+	}
+	if ids := sh.run(`grep -h 'charging.*4500' n?.log | grep -o ' id=.*' | sort -u`); len(ids) != 1 {
+		t.Errorf("the retried order was charged under the ids %q, want one", ids)
+	}
+}
+
+func TestOrderExamplePage(t *testing.T) {
 	testenv.Slow(t)
 	testenv.SlowUnderRace(t)
 	binary := filepath.Join(t.TempDir(), "order")
@@ -21,10 +45,10 @@ func TestWorkflowTutorial(t *testing.T) {
 		"./order dev", binary+" dev --base-port $(echo 127.0.0.1:7400 | cut -d: -f2)",
 		"./order", binary,
 	)
-	runPage(t, "docs/learn/workflow-tutorial.md", adapt.Replace)
+	runPage(t, "examples/order/README.md", adapt.Replace)
 }
 
-// The order's workflow has under 60 lines, and the pages show only code that the example has.
+// The order's workflow has under 60 lines, and the README shows only code that the example has.
 func TestPagesShowTheOrder(t *testing.T) {
 	checkout := exampleFile(t, "order/checkout.go")
 	if lines := strings.Count(checkout, "\n"); lines >= 60 {
@@ -36,8 +60,7 @@ func TestPagesShowTheOrder(t *testing.T) {
 	if !strings.Contains(readme, "ringcoretest.CrashAtEachStep(") {
 		t.Error("the README does not show CrashAtEachStep after its workflow")
 	}
-	tutorial := pages[filepath.Join("docs", "learn", "workflow-tutorial.md")]
-	for _, block := range docBlock.FindAllStringSubmatch(readme+tutorial, -1) {
+	for _, block := range docBlock.FindAllStringSubmatch(readme, -1) {
 		if block[1] == "go" {
 			wantParagraphs(t, "examples/order", all, block[2])
 		}

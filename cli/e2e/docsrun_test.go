@@ -99,6 +99,8 @@ type shell struct {
 	t     *testing.T
 	in    io.WriteCloser
 	lines chan string // of its standard output, and of what it runs
+
+	patience time.Duration // with one command
 }
 
 func newShell(t *testing.T, dir string, env ...string) *shell {
@@ -116,7 +118,7 @@ func newShell(t *testing.T, dir string, env ...string) *shell {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	s := &shell{t: t, in: in, lines: make(chan string, 1000)}
+	s := &shell{t: t, in: in, lines: make(chan string, 1000), patience: time.Minute}
 	s.send("set -m; trap 'kill -9 $(jobs -p) 2>/dev/null' EXIT")
 	read := make(chan struct{})
 	go func() {
@@ -146,7 +148,7 @@ func (s *shell) run(cmd string) (out []string) {
 	const end = "__end__"
 	// jobs frees the numbers of jobs that have ended, as an interactive shell does at each prompt.
 	s.send(cmd + "\njobs >/dev/null; printf '\\n" + end + "\\n'")
-	for limit := time.After(time.Minute); ; {
+	for limit := time.After(s.patience); ; {
 		select {
 		case line := <-s.lines:
 			if line == end {
@@ -160,7 +162,7 @@ func (s *shell) run(cmd string) (out []string) {
 }
 
 // looks are commands that a reader who sees something else gives again.
-var looks = regexp.MustCompile(`\b(get|status|members|transfers|preflist|plan|keys|curl|tail|check)\b`)
+var looks = regexp.MustCompile(`\b(get|status|members|transfers|preflist|plan|keys|curl|tail|check|workflow (list|show))\b`)
 
 // do runs a step until it prints what the page shows; what goes on in the background, in
 // any order.
@@ -242,16 +244,5 @@ func TestKVPage(t *testing.T) {
 	testenv.Slow(t)
 	runPage(t, "docs/kv/README.md", func(cmd string) string {
 		return strings.Replace(cmd, "ringcore dev", "ringcore dev --base-port $(echo 127.0.0.1:7400 | cut -d: -f2)", 1)
-	})
-}
-
-// The first commands of the README, which it runs from a checkout.
-func TestReadmeCommands(t *testing.T) {
-	runPage(t, "README.md", func(cmd string) string {
-		cmd = strings.Replace(cmd, "go run ./cmd/ringcore", "ringcore", 1)
-		if strings.HasSuffix(cmd, " dev") {
-			cmd += " --base-port $(echo 127.0.0.1:7400 | cut -d: -f2) 2>/dev/null &" // another terminal
-		}
-		return cmd
 	})
 }

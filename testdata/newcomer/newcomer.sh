@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # newcomer.sh goes the way of somebody who has never heard of Ringcore, by the README alone, and
-# takes the time: clone, run, first put and get; then an own service from an empty folder. It
+# takes the time: clone, install, first calls of the counter; then an own service from an empty folder. It
 # fails if that takes three minutes, or if something is not as the README prints it.
 # CACHE=cold begins without downloaded modules and without compiled packages (it needs the
 # network), CACHE=build without compiled packages only, CACHE=warm with all that this user has.
@@ -15,7 +15,7 @@ cleanup() {
 trap cleanup EXIT
 set -m # what runs in the background is a process group of its own, and ends with its children
 
-export GOFLAGS="-buildvcs=false -modcacherw" GOWORK=off
+export GOFLAGS="-buildvcs=false -modcacherw" GOWORK=off GOBIN=$work/bin PATH=$work/bin:$PATH
 case ${CACHE:=cold} in
 cold) export GOMODCACHE=$work/modules GOCACHE=$work/build ;;
 build) export GOCACHE=$work/build ;;
@@ -35,7 +35,7 @@ took() { # what has been done since the last line, and in all
 	last=$now
 }
 command_of() { # the README's command that has these words, with ports that are free
-	sed -n 's/^\$ //p' README.md | grep -m1 -- "$1" | sed "s/127\.0\.0\.1:74/127.0.0.1:$((base / 100))/"
+	grep -m1 -- "$1" README.md | sed "s/ &$//; s/127\.0\.0\.1:74/127.0.0.1:$((base / 100))/"
 }
 run() { # such a command, which must print what the README prints
 	local cmd out
@@ -45,7 +45,7 @@ run() { # such a command, which must print what the README prints
 }
 start() { # a dev command, and wait for its cluster
 	: >"$work/dev.out"
-	bash -c "$1 --base-port $base --data-dir $(mktemp -d "$work/data.XXXXXX")" >"$work/dev.out" 2>"$work/dev.err" &
+	TMPDIR=$work bash -c "$1 --base-port $base" >"$work/dev.out" 2>"$work/dev.err" &
 	dev=$!
 	disown # and nobody tells of its end
 	until grep -q '^ready cluster nodes=3$' "$work/dev.out"; do
@@ -59,26 +59,29 @@ git clone -q "file://$root" "$work/ringcore"
 cd "$work/ringcore"
 took "git clone"
 
-start "$(command_of ' dev')"
-took "$(command_of ' dev')"
-run 'kv put hello' ok
-took "first put"
-run 'kv get hello' world
-took "get from another node"
+run '^go install' ''
+took "go install"
+run '^go build' ''
+start "$(command_of '^bin/counter dev')"
+took "build and start the counter"
+run '^curl -s -d 5' 5
+took "first call"
+run '^curl -s -d 2' 7
+took "call at another node"
 first=$last
 
 kill -- "-$dev"
 while kill -0 -- "-$dev" 2>/dev/null; do sleep 0.2; done
-go run ./cmd/ringcore new "$work/shop" >/dev/null
+ringcore new "$work/shop" >/dev/null
 cd "$work/shop"
 go test . >&2
 took "ringcore new, go test"
-start "go run . dev"
+start "go run . dev --temp"
 count=$(curl -sS -d 5 "http://127.0.0.1:$((base + 2))/v1/services/shop/add/apples")
 [ "$count" = 5 ] || { echo "the new service answered $count, not 5" >&2 && exit 1; }
 took "own service, first call by curl"
 
 awk -v a="$began" -v f="$first" -v n="$last" 'BEGIN {
-	printf "clone to first put and get %.0f s, own service %.0f s; the bar is 180 s for both\n", f - a, n - f
+	printf "clone to first calls %.0f s, own service %.0f s; the bar is 180 s for both\n", f - a, n - f
 	exit n - a >= 180
 }'
