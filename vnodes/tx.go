@@ -93,9 +93,9 @@ func (t *Tx) Delete(key []byte) { t.write(key, FlagTombstone, nil) }
 // a deletion removed. The value is copied.
 func (t *Tx) Bury(key, value []byte) { t.write(key, FlagTombstone, value) }
 
-// UseReserve lets the command's further writes pass while the disk is full. Without it, a full disk fails the
-// command at its first Put; Delete and Bury always pass. It is for commands that free space or release
-// something and must store a little to do so. They use the space that a node keeps free for its own work.
+// UseReserve is for commands that free space or finish work, and must store a little to do so. Their further writes pass on a
+// full disk, in the space that a node keeps for its own work; without it, only Delete and Bury do. Their timers, messages and
+// tasks pass a full backlog, and those tasks go before the first tasks of new work.
 func (t *Tx) UseReserve() { t.call().Reserve = true }
 
 func (t *Tx) write(key []byte, flags RecordFlags, value []byte) {

@@ -122,7 +122,7 @@ func overdueCommand(service string) typed.Command[none, none] {
 }
 
 func forgetCommand(service string) typed.Command[none, none] {
-	return internal[none](service, "workflow.forget")
+	return internal[none](service, "workflow.forget") // the ending of the name exempts it from the backlog
 }
 
 func setTimer(tx *ringcore.Tx, c typed.Command[none, none], after time.Duration) {

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// deliveriesAtOnce is how many batches a partition has under way, not counting those to targets that have failed or
-	// are busy. Meanwhile the other outboxes fill up, which makes for fewer and larger batches.
+	// deliveriesAtOnce is how many batches a partition has under way to one service, not counting those to targets that have
+	// failed or are busy. Meanwhile the other outboxes fill up, which makes for fewer and larger batches.
 	deliveriesAtOnce = 8
 	// fewestCalls is the shortest batch for a busy target.
 	fewestCalls = 8
@@ -81,15 +81,17 @@ func (r *runner) holding() (held bool, wait time.Duration) {
 
 // sendable returns the outboxes that may send a batch now, and the time until one may.
 func (r *runner) sendable() (lanes []hidden.Lane, wait time.Duration) {
-	free := deliveriesAtOnce
-	for _, o := range r.outboxes {
+	underWay := make(map[uint32]int) // by service, so that one that is missing holds up no other
+	for l, o := range r.outboxes {
 		if o.busy && o.prompt() {
-			free--
+			target, _ := l.Target()
+			underWay[target]++
 		}
 	}
 	held, wait := r.holding()
 	for l := range r.lanes {
-		if !l.IsOutbox() {
+		target, isOutbox := l.Target()
+		if !isOutbox {
 			continue
 		}
 		o := r.outbox(l)
@@ -107,9 +109,9 @@ func (r *runner) sendable() (lanes []hidden.Lane, wait time.Duration) {
 			wait = min(wait, left)
 		case !o.prompt():
 			lanes = append(lanes, l)
-		case free > 0:
+		case underWay[target] < deliveriesAtOnce:
 			lanes = append(lanes, l)
-			free--
+			underWay[target]++
 		}
 	}
 	if len(lanes) > 0 {
@@ -174,7 +176,7 @@ func (r *runner) deliver(b messages.Batch) {
 		if id, _ := l.Target(); r.Services[id] != nil {
 			r.exchange(id, &end)
 		} else if r.removed(id) {
-			r.Log.Warn("messages for a removed service are deleted", "service", r.v.Service.Name, "partition", r.v.ID.Partition, "messages", len(b.Calls))
+			r.Log.Warn("messages for a removed service are deleted, and questions answered", "service", r.v.Service.Name, "partition", r.v.ID.Partition, "messages", len(b.Calls))
 			end.done = b.Calls
 		}
 		r.post(func(n *news) { n.deliveries = append(n.deliveries, end) })

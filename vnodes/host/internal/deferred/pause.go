@@ -25,7 +25,7 @@ func (d *Part) Wake() {
 // asked about, since cuts wait for the answer.
 func (r *runner) waitsForTarget(l hidden.Lane) bool {
 	target, _ := l.Target()
-	if !r.Config.Paused(target) {
+	if !r.Config.Paused(target) || r.Services[target] == nil { // the service may have been removed since
 		return false
 	}
 	if r.standing == leading {

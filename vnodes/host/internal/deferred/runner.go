@@ -207,7 +207,10 @@ func (r *runner) search() error {
 	if t, ok := found[hidden.Tasks]; ok {
 		r.noticeTasks(t)
 	}
-	if counts, stored := countsOf(r.v); !stored && (len(found) > 0 || counts.Parked > 0) {
+	counts, stored := countsOf(r.v)
+	dropped := !stored && (len(found) > 0 || counts.Parked > 0)
+	overstated := !counts.Itemized() && counts.Bytes > calls.MaxPending/4 // status may take retention for a backlog
+	if dropped || overstated {
 		r.needsRecount = true
 	}
 	r.needsSearch = err != nil

@@ -110,7 +110,7 @@ func (n *count) take() error {
 }
 
 // backlogShare is 1 when a partition begins to refuse new calls.
-func backlogShare(c calls.Counts) float64 { return float64(c.Bytes) / calls.MaxPending }
+func backlogShare(c calls.Counts) float64 { return float64(c.Backlog()) / calls.MaxPending }
 
 // scan passes the calls of a lane from a time on to add, and stops laterRecords after the horizon.
 func (n *count) scan(l hidden.Lane, from, horizon uint64, add func(*calls.Call) error) (err error) {

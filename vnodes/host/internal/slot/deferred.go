@@ -161,6 +161,9 @@ func (n *nested) run(c *calls.Call, trace *wire.Trace) (failed, fatal error) {
 	v := n.x.v
 	parent := &n.x.tx
 	t := &txn{v: v, command: n.x, log: parent.log, parent: parent, room: parent.room, deferred: c, trace: trace}
+	if c.Replaceable() {
+		t.freedCalls = 1 // enough for one call of any size
+	}
 	t.user(c.Bucket, c.Key)
 	t.handle.Call().Deferred = true
 	v.inOwn.Store(true)
@@ -189,6 +192,7 @@ func (n *nested) run(c *calls.Call, trace *wire.Trace) (failed, fatal error) {
 			v.MarkStale()
 		}
 		t.warnIfLacking(c, failed)
+		t.warnIfRunaway(c, failed)
 		n.written += len(c.Body) // it is stored for another try
 		return failed, fatal
 	}

@@ -91,7 +91,7 @@ func (t *txn) withCalls(fn func(calls.Store) error) error {
 	}
 	return fn(calls.Store{
 		Tx: t.whole(), Partitions: t.v.Service.Partitions, Ring: t.v.env.Rings.Ring(), Service: t.v.ID.Service,
-		Limited: t.parent == nil, Freed: &t.freedCalls, Trace: t.traceOfCalls(),
+		Limit: t.limitOfCalls(), Freed: &t.freedCalls, Trace: t.traceOfCalls(), Chain: t.chainOfCalls(),
 	})
 }
 

@@ -77,7 +77,7 @@ func (x *running) restoreOne(w *storage.Write) error {
 		_, key := hidden.Place(w.Key, x.v.ID.Partition, r.Q(), r, r.Q())
 		x.tx.user("", nil)
 		return x.tx.withCalls(func(store calls.Store) error {
-			store.Limited = false
+			store.Limit = calls.Unlimited
 			return restore.Record(store, x.tx.Scan, key, w.Record.Value)
 		})
 	}

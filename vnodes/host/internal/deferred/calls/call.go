@@ -48,7 +48,9 @@ type Call struct {
 	Body  []byte // the command, or the task
 
 	Trace *calltrace.Link
+	Chain Chain
 	Claim Claim // of a task
+	OfTry bool  // it is a command that a running task makes, and has no record
 }
 
 // Parked reports whether c has failed for good.
@@ -73,10 +75,11 @@ func (c *Call) RecordKey() []byte {
 
 // Value is the value of c's record.
 //
-//	u8 kind | u8 tries | uvarint len, name | uvarint len, trace, claim and error | rest: body
+//	u8 kind | u8 tries | uvarint len, name | uvarint len, trace, chain, claim and error | rest: body
 func (c *Call) Value() []byte {
-	b := append(make([]byte, 0, 8+len(c.Name)+len(c.Error)+len(c.Body)), byte(c.Kind), byte(min(c.Tries, math.MaxUint8)))
-	return append(wire.AppendString(wire.AppendString(b, c.Name), c.Trace.Encode()+c.Claim.encode()+c.Error), c.Body...)
+	notes := c.Trace.Encode() + c.Chain.Encode() + c.Claim.encode() + c.Error
+	b := append(make([]byte, 0, 8+len(c.Name)+len(notes)+len(c.Body)), byte(c.Kind), byte(min(c.Tries, math.MaxUint8)))
+	return append(wire.AppendString(wire.AppendString(b, c.Name), notes), c.Body...)
 }
 
 // Parse reads the record of a call, whose memory the result shares.
@@ -91,11 +94,11 @@ func Parse(key, value []byte) (c Call, err error) {
 	if !ok || !ok1 || !ok2 {
 		return c, errDamaged
 	}
-	trace, text := calltrace.Parse(text)
+	trace, chain, text := CutAncestry(text)
 	claim, text := parseClaim(text)
 	return Call{
 		Lane: hidden.Lane(key[:n]), Time: binary.BigEndian.Uint64(key[n:]), ID: binary.BigEndian.Uint64(key[n+8:]), Owner: owner, From: from,
-		Kind: Kind(value[0]), Tries: int(value[1]), Name: string(name), Error: string(text), Body: rest, Trace: trace, Claim: claim,
+		Kind: Kind(value[0]), Tries: int(value[1]), Name: string(name), Error: string(text), Body: rest, Trace: trace, Chain: chain, Claim: claim,
 	}, nil
 }
 

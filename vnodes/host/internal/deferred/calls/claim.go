@@ -6,7 +6,6 @@ import (
 	"strconv"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/services/calltrace"
 )
 
 // InterruptedText is the Error of a task whose last try was interrupted.
@@ -55,7 +54,7 @@ func parseClaim(b []byte) (Claim, []byte) {
 func ClaimOf(value []byte) Claim {
 	_, rest, _ := wire.CutBytes(value[min(2, len(value)):]) // Parse reports damage
 	text, _, _ := wire.CutBytes(rest)
-	_, text = calltrace.Parse(text)
+	_, _, text = CutAncestry(text)
 	claim, _ := parseClaim(text)
 	return claim
 }

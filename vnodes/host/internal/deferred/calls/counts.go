@@ -15,7 +15,16 @@ type Counts struct {
 	Tasks    int64
 	Parked   int64
 	Bytes    int64 // of all their records
+
+	// Parts of Bytes. An older release drops them whenever it writes the counts.
+	itemized int64 // 1 if they are there
+	retained int64 // of retention timers
+	outgoing int64 // of the messages in outboxes
+	chains   chainSizes
 }
+
+// Itemized reports whether Backlog is right. If not, it is too high until the partition's next call is stored or deleted.
+func (c Counts) Itemized() bool { return c.itemized == 1 }
 
 // state is the record under hidden.StateKey: varints in the order of numbers.
 type state struct {
@@ -26,8 +35,13 @@ type state struct {
 	catalog               int64 // see catalogUnused
 }
 
-func (s *state) numbers() [10]*int64 {
-	return [...]*int64{&s.partition, &s.partitions, &s.lastID, &s.Timers, &s.Messages, &s.Tasks, &s.Parked, &s.Bytes, &s.named, &s.catalog}
+func (s *state) numbers() [21]*int64 {
+	c := &s.chains
+	return [...]*int64{
+		&s.partition, &s.partitions, &s.lastID, &s.Timers, &s.Messages, &s.Tasks, &s.Parked, &s.Bytes, &s.named, &s.catalog,
+		&s.itemized, &s.retained, &s.outgoing,
+		&c[0].root, &c[0].bytes, &c[1].root, &c[1].bytes, &c[2].root, &c[2].bytes, &c[3].root, &c[3].bytes,
+	}
 }
 
 func (s *state) parse(b []byte) {
@@ -45,10 +59,10 @@ func ParseCounts(value []byte) Counts {
 	return s.Counts
 }
 
-// count adds n calls of size bytes each to a lane. A restore into a running service may have left a count too low.
-func (s *state) count(l hidden.Lane, n, size int) {
+// count adds c, whose record has that size, or removes it if n is -1. A restore into a running service may have left a count too low.
+func (s *state) count(c *Call, n, size int) {
 	of := &s.Messages
-	switch l {
+	switch c.Lane {
 	case hidden.Queue:
 		of = &s.Timers
 	case hidden.Tasks:
@@ -57,7 +71,21 @@ func (s *state) count(l hidden.Lane, n, size int) {
 		of = &s.Parked
 	}
 	*of = max(*of+int64(n), 0)
-	s.Bytes = max(s.Bytes+int64(n*size), 0)
+	bytes := int64(n * size)
+	s.Bytes = max(s.Bytes+bytes, 0)
+	if c.Lane.IsOutbox() {
+		s.outgoing = max(s.outgoing+bytes, 0)
+	}
+	switch {
+	case c.isRetention():
+		s.retained = max(s.retained+bytes, 0)
+	case c.Chain == Chain{}:
+		return
+	case n < 0:
+		s.chains.remove(c.Chain, -bytes)
+	case s.Bytes-s.retained > watchedFrom:
+		s.chains.add(c.Chain, bytes)
+	}
 }
 
 // Recount counts the calls anew. That is needed after records have arrived without a command of this partition.
@@ -68,20 +96,25 @@ func (store Store) Recount() error {
 
 func (store Store) recount(s *state) {
 	*s = state{lastID: s.lastID, partition: int64(store.Tx.Partition()), partitions: int64(store.Partitions), catalog: min(s.catalog, catalogPartial)}
+	s.itemized = 1
 	store.Tx.Ascend([]byte(hidden.Outboxes), func(key []byte, r vnodes.Record) bool {
 		if n := hidden.LaneSize(key); n > 0 && !r.Deleted() && !isChore(r.Value) {
-			s.count(hidden.Lane(key[:n]), 1, len(key)+len(r.Value))
+			c, err := Parse(key, r.Value)
+			if err != nil { // whoever runs it reports that
+				c.Lane = hidden.Lane(key[:n])
+			}
+			s.count(&c, 1, len(key)+len(r.Value))
 			s.lastID = max(s.lastID, int64(hidden.CallID(key)))
 		}
 		return hidden.Is(key)
 	})
 }
 
-// state reads the partition's state, or counts it if hidden.Place has dropped it.
+// state reads the partition's state, or counts it if hidden.Place has dropped it or an older release has written it.
 func (store Store) state() (s state) {
 	value, _ := store.Tx.Get([]byte(hidden.StateKey))
 	s.parse(value)
-	if s.partition != int64(store.Tx.Partition()) || s.partitions != int64(store.Partitions) {
+	if s.partition != int64(store.Tx.Partition()) || s.partitions != int64(store.Partitions) || !s.Itemized() {
 		store.recount(&s)
 	}
 	if s.Parked == 0 {
@@ -94,7 +127,7 @@ func (store Store) state() (s state) {
 func (store Store) change(fn func(*state)) {
 	s := store.state()
 	fn(&s)
-	value := make([]byte, 0, 48)
+	value := make([]byte, 0, 64)
 	for _, n := range s.numbers() {
 		value = binary.AppendVarint(value, *n)
 	}

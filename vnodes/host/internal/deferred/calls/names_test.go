@@ -20,7 +20,7 @@ func must(t *testing.T, err error) {
 func parkAsOlder(store Store, key, name string, since uint64) {
 	c := Call{Lane: hidden.Parked, Time: since, ID: since, Owner: hidden.Owner{Key: []byte(key)}, Kind: Timer, Name: name}
 	store.change(func(s *state) {
-		s.count(hidden.Parked, 1, len(c.RecordKey())+len(c.Value()))
+		s.count(&c, 1, len(c.RecordKey())+len(c.Value()))
 		s.named = 0
 	})
 	store.Tx.Put(c.RecordKey(), c.Value())

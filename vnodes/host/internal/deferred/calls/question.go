@@ -56,10 +56,11 @@ func (store Store) Decline(c *Call, why error) error {
 		why = wire.Errorf(wire.Internal, "%v", why)
 	}
 	store.Trace = c.Trace
+	store.Chain = c.NextChain()
 	return store.sendAnswer(c.Owner, to, question.Failed(to.Head, why))
 }
 
 func (store Store) sendAnswer(from hidden.Owner, to question.Asker, answer []byte) error {
-	store.Limited = false // it takes the place of its question
+	store.Limit = Unlimited // it takes the place of its question
 	return store.Send(from, to.Service, hidden.Owner{Bucket: string(to.Bucket), Key: to.Key}, answer)
 }

@@ -13,7 +13,7 @@ import (
 
 func TestFullBacklogRefusesQuestionsAndTakesAnswers(t *testing.T) {
 	r := ring.New(8, 1, "0000000000000001")
-	store := Store{Tx: hiddentest.New().Tx(), Partitions: 8, Ring: r, Limited: true}
+	store := Store{Tx: hiddentest.New().Tx(), Partitions: 8, Ring: r, Limit: ForCaller}
 	store.change(func(s *state) { s.Bytes = 3 * MaxPending })
 	asker := question.Asker{Key: []byte("ann")}
 	asked := Call{Kind: Message, Owner: hidden.Owner{Key: []byte("bob")}, Body: question.Wrap(asker, nil)}

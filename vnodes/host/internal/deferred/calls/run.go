@@ -49,6 +49,9 @@ func Turn(r Runner) (over func() bool) {
 
 // Run runs a command that is in no lane, and has it tried again if it fails.
 func (store Store) Run(r Runner, c *Call) error {
+	if why := store.stillRunaway(c); why != nil {
+		return store.Retry(c, why)
+	}
 	if store.Origin != nil { // the tasks that the command starts are named after c
 		*store.Origin = originOf(c)
 		defer func() { *store.Origin = Origin{} }()

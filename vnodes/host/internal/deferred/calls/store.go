@@ -10,45 +10,22 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 )
 
-const (
-	// MaxPending is how many bytes of calls a partition may have before it refuses callers who add more.
-	MaxPending = 64 << 20
-	// MaxBody is the longest command or task that can be deferred.
-	MaxBody = 1 << 20
-)
+// MaxBody is the longest command or task that can be deferred.
+const MaxBody = 1 << 20
 
 // Store is the deferred calls of a partition, as one command sees them. A failure sticks to its Tx.
 type Store struct {
 	Tx         *vnodes.Tx // sees hidden records
 	Partitions int        // of the ring
 	Origin     *Origin    // of the deferred command that is running; nil if tasks are not named after one
-	// Limited refuses new calls beyond MaxPending. Deferred commands are not limited: two partitions that are both
-	// full could otherwise not take each other's messages.
-	Limited bool
+	Limit      Limit
 	// Freed counts the bytes of calls that the command has deleted and not replaced; optional. It may use them again
-	// although it is Limited.
+	// whatever its Limit.
 	Freed   *int
 	Ring    *ring.Ring      // only for messages and an operator's commands
 	Service uint32          // the id of the partition's; only for messages
 	Trace   *calltrace.Link // of the calls that are added
-}
-
-// refuses reports whether a partition with that many bytes of calls refuses one more of that size. A call that replaces
-// a smaller one passes too, up to twice the limit.
-func (store Store) refuses(pending int64, size int) bool {
-	if !store.Limited || pending <= MaxPending {
-		return false
-	}
-	if store.Freed == nil || *store.Freed <= 0 {
-		return true
-	}
-	return size > *store.Freed && pending > 2*MaxPending
-}
-
-func (store Store) free(size int) {
-	if store.Freed != nil {
-		*store.Freed = max(*store.Freed+size, 0)
-	}
+	Chain   Chain           // of the calls that are added
 }
 
 // Add stores a new call.
@@ -57,27 +34,30 @@ func (store Store) Add(c Call) error {
 		return wire.Errorf(wire.TooLarge, "a %v of %d bytes, and at most %d can wait: store the data in a record, and pass its key", c.Kind, len(c.Body), MaxBody)
 	}
 	c.Trace = store.Trace
+	c.Chain = store.Chain
 	return store.Put(&c)
 }
 
 // Put stores c, and gives it an ID if it has none. A task then waits for a try, so none has claimed it.
 func (store Store) Put(c *Call) (err error) {
 	c.Claim.Token = 0
+	if !c.isWork() || !store.KeepsChains() {
+		c.Chain = Chain{}
+	}
 	store.change(func(s *state) {
 		if c.ID == 0 {
 			c.ID = s.nextID(store.Tx.Now())
 		}
 		c.Time = cmp.Or(c.Time, c.ID)
 		key, value := c.RecordKey(), c.Value()
-		if store.refuses(s.Bytes, len(key)+len(value)) {
-			err = wire.Errorf(wire.Overload, "partition %d has over %d MiB of timers, messages and tasks: try again when some have run, "+
-				"and look for parked calls and paused services", s.partition, MaxPending>>20)
+		err = store.admit(s, c, len(key)+len(value))
+		if err != nil {
 			return
 		}
 		store.Tx.Put(key, value)
-		store.free(-len(key) - len(value))
+		store.free(c, -len(key)-len(value))
 		if c.Kind != Chore {
-			s.count(c.Lane, 1, len(key)+len(value))
+			s.count(c, 1, len(key)+len(value))
 		}
 		if s.catalog != catalogUnused && c.inCatalog() {
 			store.Tx.Put(c.catalogKey(), nil)
@@ -105,7 +85,7 @@ func (store Store) Take(key []byte) (Call, bool, error) {
 	}
 	if c.Kind != Chore {
 		store.change(func(s *state) {
-			s.count(c.Lane, -1, len(key)+len(value))
+			s.count(&c, -1, len(key)+len(value))
 			if s.catalog != catalogUnused && c.inCatalog() {
 				store.Tx.Delete(c.catalogKey())
 			}
@@ -113,7 +93,7 @@ func (store Store) Take(key []byte) (Call, bool, error) {
 	}
 	store.unnameTask(&c)
 	store.Tx.Delete(key)
-	store.free(len(key) + len(value))
+	store.free(&c, len(key)+len(value))
 	if c.Kind == Timer && (c.Lane == hidden.Queue || store.isNamed(&c)) {
 		store.Tx.Delete(c.nameKey())
 	}

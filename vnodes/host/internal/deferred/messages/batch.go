@@ -22,6 +22,7 @@ type Batch struct {
 	greeting bool   // it only asks for a receipt
 	fenced   bool   // it is sent as opDeliverFenced
 	traced   bool   // its messages are sent with their traces
+	chained  bool   // and with their chains
 	ceiling  uint64 // above every number that the outbox has given
 }
 

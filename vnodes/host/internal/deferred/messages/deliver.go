@@ -2,6 +2,7 @@ package messages
 
 import (
 	"encoding/binary"
+	"errors"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
@@ -102,7 +103,7 @@ func receive(store calls.Store, r calls.Runner, c *calls.Call) (refusal, err err
 		c.Tries = 1
 		c.Error = calls.Shorten(failed.Error())
 		return nil, wait(store, p, c)
-	case calls.AwaitsUpgrade(failed, c.Number, store.Tx.Now()):
+	case calls.AwaitsUpgrade(failed, c.Number, store.Tx.Now()), errors.Is(failed, calls.ErrNoRoom):
 		return failed, nil
 	}
 	return nil, store.Retry(unpaired(c), failed)

@@ -5,7 +5,6 @@ import (
 	"errors"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/services/calltrace"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
@@ -14,7 +13,7 @@ import (
 // The body of a command with wire.CallDeliver is an operator's (package operator), a tasks.Relay, or one of
 //
 //	'D' source | messages                          each: number u64 | owner | uvarint len, command
-//	'E' source | picked u64 | u8 fence | messages  each: number u64 | owner | uvarint len, trace and from | uvarint len, command
+//	'E' source | picked u64 | u8 fence | messages  each: number u64 | owner | uvarint len, trace, chain and from | uvarint len, command
 //
 // The reply to both is a Receipt.
 const (
@@ -66,12 +65,19 @@ func (b *Batch) Delivery(from Source) wire.Call {
 	return wire.Call{Bucket: b.Calls[0].Bucket, Key: b.Calls[0].Key, Flags: wire.CallDeliver, Body: body}
 }
 
-// origin returns the trace of a message, if it is sent, and its From, which is too short to be taken for one.
+// origin returns the trace and the chain of a message, if they are sent, and its From, which is too short to be taken for either.
 func (b *Batch) origin(c *calls.Call) []byte {
-	if c.Trace == nil || !b.traced {
+	var ancestry string
+	if b.traced {
+		ancestry = c.Trace.Encode()
+	}
+	if b.chained {
+		ancestry += c.Chain.Encode()
+	}
+	if ancestry == "" {
 		return c.From
 	}
-	return append([]byte(c.Trace.Encode()), c.From...)
+	return append([]byte(ancestry), c.From...)
 }
 
 // Inquiry returns a command that gets the same receipt as Delivery, and writes nothing: its only message has the number 0.
@@ -88,7 +94,7 @@ func parseMessage(b []byte, hasFrom bool) (c calls.Call, rest []byte, ok bool) {
 	c.Owner, rest, ok = hidden.ParseOwner(b[8:])
 	if ok && hasFrom {
 		c.From, rest, ok = wire.CutBytes(rest)
-		c.Trace, c.From = calltrace.Parse(c.From)
+		c.Trace, c.Chain, c.From = calls.CutAncestry(c.From)
 	}
 	if ok {
 		c.Body, rest, ok = wire.CutBytes(rest)

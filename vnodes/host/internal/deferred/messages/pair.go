@@ -74,7 +74,7 @@ func savePair(store calls.Store, p *pair, pause time.Duration) {
 
 // hasRoom reports whether another message of p may wait here.
 func hasRoom(store calls.Store, p *pair) bool {
-	return p.bytes < maxPairBytes && store.Counts().Bytes < calls.MaxPending
+	return p.bytes < maxPairBytes && store.Counts().TakesMessages()
 }
 
 var errPairFull = fmt.Errorf("%s, and its target has no room for more of those", waitsBehind)
@@ -116,7 +116,7 @@ func RunOfPair(store calls.Store, r calls.Runner, c *calls.Call) error {
 
 // unpaired returns a message as if it had just been delivered, and had no place to keep.
 func unpaired(c *calls.Call) *calls.Call {
-	return &calls.Call{ID: c.ID, Owner: c.Owner, Kind: calls.Message, Body: c.Body, Trace: c.Trace}
+	return &calls.Call{ID: c.ID, Owner: c.Owner, Kind: calls.Message, Body: c.Body, Trace: c.Trace, Chain: c.Chain}
 }
 
 // probe runs the waiting messages of a pair, until one must wait on or the turn is over.

@@ -35,7 +35,11 @@ func (s *Step) DeleteDelivered(store calls.Store) error {
 		if c.Number <= h.number { // an earlier step has done this, and a restore may have brought it back since
 			continue
 		}
-		if _, _, err := store.Take(c.RecordKey()); err != nil {
+		_, there, err := store.Take(c.RecordKey())
+		if there && err == nil {
+			err = s.declineIfRemoved(store, c)
+		}
+		if err != nil {
 			return err
 		}
 		if i+1 == len(s.Delivered) || s.Delivered[i+1].Lane != c.Lane {
@@ -49,9 +53,8 @@ func (s *Step) DeleteDelivered(store calls.Store) error {
 func (s *Step) Pick(store calls.Store, cursors calls.Cursors) error {
 	open := loadSending(store)
 	open.remove(func(e sent) bool {
-		target, _ := e.lane.Target()
 		h, _ := headOf(store, e.lane)
-		return h.number >= e.last || !s.Runs(target) && s.Removed(target)
+		return h.number >= e.last || s.isAbandoned(store, e.lane, h)
 	})
 	for i := range s.Answers {
 		if err := takeAnswer(store, open, &s.Answers[i]); err != nil {
@@ -103,6 +106,7 @@ func (s *Step) pickBatch(store calls.Store, cursors calls.Cursors, open *sending
 	noted := s.Runs(target) && store.Tx.Capability(hidden.Capability) > 1 // an older leader would leave the entry
 	b := Batch{fenced: store.Tx.Capability(calls.DeliveryCapability) > 0, ceiling: math.MaxUint64}
 	b.traced = store.Tx.Capability(calltrace.Capability) > 0
+	b.chained = store.KeepsChains()
 	most := batchCalls
 	limit := uint64(math.MaxUint64)
 	switch e := open.of(l); {

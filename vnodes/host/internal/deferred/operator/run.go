@@ -125,6 +125,7 @@ func unpark(store calls.Store, key []byte) error {
 	if target, to, cmd, ok := c.Unsent(); ok {
 		store.Service = 0 // c.Owner is not the key that has sent it, and must not share that owner's signature
 		store.Trace = c.Trace
+		store.Chain = c.Chain
 		return store.Send(c.Owner, target, to, cmd)
 	}
 	if c.Kind == calls.Timer && store.Replaced(&c) { // under an older version, which leaves the parked one

@@ -78,7 +78,7 @@ func (p *Pool) InLine(w Waiter, of tasks.Class) bool {
 }
 
 // Leave takes w out of the lines and frees the places that are kept for it, except in the classes that it still needs.
-func (p *Pool) Leave(w Waiter, needed map[tasks.Class]tasks.Position) {
+func (p *Pool) Leave(w Waiter, needed map[tasks.Class]*tasks.Line) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for of, c := range p.classes {

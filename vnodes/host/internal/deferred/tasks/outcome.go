@@ -49,7 +49,7 @@ func (o *Outcome) take(store calls.Store) (*calls.Call, error) {
 
 // resultOf returns the call of the command that takes a task's result or failure.
 func resultOf(task *calls.Call, cmd []byte) *calls.Call {
-	return &calls.Call{ID: task.ID, Owner: task.Owner, Kind: calls.Result, Name: task.Name, Body: cmd, Trace: task.Trace}
+	return &calls.Call{ID: task.ID, Owner: task.Owner, Kind: calls.Result, Name: task.Name, Body: cmd, Trace: task.Trace, Chain: task.NextChain().AfterTask()}
 }
 
 // enqueue leaves a result to a later step.

@@ -3,7 +3,6 @@ package tasks
 import (
 	"bytes"
 	"cmp"
-	"maps"
 	"math"
 
 	"github.com/ringcore/ringcore/vnodes"
@@ -39,11 +38,11 @@ var End = Position{Time: math.MaxUint64}
 
 func (p Position) before(q Position) bool { return p.Time < q.Time || p.Time == q.Time && p.ID < q.ID }
 
-// Backlog says where the tasks are that a leader has yet to start. Each lies at or after Unseen, or at or after the
-// position of its class in Waiting. So all classes share one stored lane, and none waits for another.
+// Backlog says where the tasks are that a leader has yet to start. Each lies at or after Unseen, or is in the
+// Line of its class. So all classes share one stored lane, and none waits for another.
 type Backlog struct {
 	Unseen  Position
-	Waiting map[Class]Position // the classes that have lacked a place
+	Waiting map[Class]*Line // the classes that have lacked a place
 }
 
 // Notice has the tasks from time t on looked at again.
@@ -56,22 +55,34 @@ func (b *Backlog) Notice(t uint64) {
 // First is a time that no task of b is before; End.Time if there is none.
 func (b *Backlog) First() uint64 {
 	first := b.Unseen.Time
-	for _, p := range b.Waiting {
+	for _, line := range b.Waiting {
+		_, p := line.oldest()
 		first = min(first, p.Time)
 	}
 	return first
 }
 
 // Clone returns a copy of b.
-func (b *Backlog) Clone() Backlog { return Backlog{b.Unseen, maps.Clone(b.Waiting)} }
+func (b *Backlog) Clone() Backlog {
+	clone := Backlog{Unseen: b.Unseen}
+	for class, line := range b.Waiting {
+		clone.setLine(class, line.clone())
+	}
+	return clone
+}
 
-func (b *Backlog) wait(class Class, at Position) {
+func (b *Backlog) setLine(class Class, line *Line) {
 	if b.Waiting == nil {
-		b.Waiting = make(map[Class]Position)
+		b.Waiting = make(map[Class]*Line)
 	}
-	if first, waits := b.Waiting[class]; !waits || at.before(first) {
-		b.Waiting[class] = at
+	b.Waiting[class] = line
+}
+
+func (b *Backlog) wait(class Class, c *calls.Call) {
+	if b.Waiting[class] == nil {
+		b.setLine(class, &Line{heads: make(map[uint8]Position)})
 	}
+	b.Waiting[class].add(c.Chain.Rank, Position{c.Time, c.ID})
 }
 
 // picker is the state of one Pick.
@@ -82,34 +93,57 @@ type picker struct {
 	started map[Class]int
 }
 
-// Pick finds the tasks to start: first of the classes that wait, and then among those not seen yet.
+// Pick finds the tasks to start. Those not seen yet join the lines first, since they may outrank all that wait.
 func (s *Step) Pick(store calls.Store) error {
 	p := picker{Step: s, store: store, now: hidden.Time(store.Tx.Now()), started: make(map[Class]int)}
-	for class, from := range s.Backlog.Waiting {
-		if err := p.pickWaiting(class, from); err != nil {
+	if err := p.pickUnseen(); err != nil {
+		return err
+	}
+	for class, line := range s.Backlog.Waiting {
+		if err := p.pickWaiting(class, line); err != nil {
 			return err
 		}
 	}
-	return p.pickUnseen()
+	return nil
 }
 
-func (p *picker) pickWaiting(class Class, from Position) error {
-	stop, err := p.scan(from, p.Backlog.Unseen, func(c *calls.Call) bool {
+func (p *picker) pickWaiting(class Class, line *Line) error {
+	for len(line.heads) > 0 {
+		goesOn, err := p.pickTurn(class, line)
+		if !goesOn || err != nil {
+			return err
+		}
+	}
+	delete(p.Backlog.Waiting, class)
+	return nil
+}
+
+// pickTurn starts the tasks whose turn it is. It returns false if one lacks a place, or the scan has read enough.
+func (p *picker) pickTurn(class Class, line *Line) (goesOn bool, err error) {
+	t := line.next()
+	stop, err := p.scan(line.heads[t.rank], p.Backlog.Unseen, func(c *calls.Call) bool {
 		if Due(c.Time, p.now) > p.now {
 			p.Backlog.Notice(c.Time)
 			return false
 		}
-		if p.ClassOf(c) != class {
+		if c.Chain.Rank != t.rank || p.ClassOf(c) != class {
 			return true
 		}
-		return p.start(c, class)
+		if t.tasks == 0 {
+			return false
+		}
+		started := p.start(c, class)
+		if started {
+			line.use(&t)
+		}
+		return started
 	})
-	if stop.before(p.Backlog.Unseen) {
-		p.Backlog.Waiting[class] = stop
-	} else {
-		delete(p.Backlog.Waiting, class)
+	if !stop.before(p.Backlog.Unseen) {
+		delete(line.heads, t.rank)
+		return true, err
 	}
-	return err
+	line.heads[t.rank] = stop
+	return t.tasks == 0, err
 }
 
 func (p *picker) pickUnseen() (err error) {
@@ -123,7 +157,7 @@ func (p *picker) pickUnseen() (err error) {
 			waits = !p.start(c, class)
 		}
 		if waits {
-			p.Backlog.wait(class, Position{c.Time, c.ID})
+			p.Backlog.wait(class, c)
 		}
 		return true
 	})

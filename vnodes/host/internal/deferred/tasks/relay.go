@@ -147,5 +147,5 @@ func runRelayed(store calls.Store, leader calls.Leader, try Try, cmd []byte) (Re
 
 // CommandOf returns the call of a command that a try of task runs.
 func CommandOf(task *calls.Call, cmd []byte) *calls.Call {
-	return &calls.Call{ID: task.ID, Owner: task.Owner, Kind: calls.Result, Tries: task.Tries, Body: cmd, Trace: task.Trace}
+	return &calls.Call{ID: task.ID, Owner: task.Owner, Kind: calls.Result, Tries: task.Tries, Body: cmd, Trace: task.Trace, Chain: task.Chain, OfTry: true}
 }

@@ -28,7 +28,7 @@ func Start(store calls.Store, o hidden.Owner, task []byte) error {
 // Cancel marks the owner's task of that name as cancelled, if there is one, and makes it due. Its next try then only
 // makes the command that takes its failure.
 func Cancel(store calls.Store, o hidden.Owner, name string) error {
-	store.Limited = false // it neither adds a call nor frees the room of one
+	store.Limit = calls.Unlimited // it neither adds a call nor frees the room of one
 	store.Freed = nil
 	c, there, err := store.TakeTask(o, name)
 	if !there || err != nil {

@@ -1,0 +1,161 @@
+package calls
+
+import (
+	"cmp"
+	"encoding/binary"
+	"encoding/hex"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/ringcore/ringcore/internal/services/calltrace"
+	"github.com/ringcore/ringcore/internal/services/taskcall"
+)
+
+// Chain ties a call to the caller's command that it descends from. The calls which that command makes itself have the
+// zero Chain, which is not stored.
+//
+//	"\xffchain " | root and rank, as 10 hexadecimal digits | spaces, up to calltrace.Size
+//
+// That follows the call's trace, in its record and in a delivery. It has the length of a trace, so an older release
+// skips it as one that is not valid. After a real trace, that release shows it as text.
+type Chain struct {
+	Root uint32 // tells chains apart
+	Rank uint8  // how many tasks of the chain have ended before this call, modulo ranks; higher ones go first
+}
+
+const (
+	// ranks is after how many tasks a chain goes to the back of the line, since it may never end.
+	ranks = 64
+	// resumedRank is that of work which a caller continues. How far it has come is unknown.
+	resumedRank = 16
+
+	chainMarker = "\xffchain "
+	chainDigits = 10
+)
+
+// KeepsChains reports whether all members read a Chain.
+func (store Store) KeepsChains() bool {
+	return store.Tx.Capability(taskcall.Capability) >= taskcall.RelayVersion
+}
+
+// NextChain returns the chain of the calls that c's command makes. If c has none, a chain begins. It is shared by the calls
+// that one key has made in the same second, which usually covers those of one command.
+func (c *Call) NextChain() Chain {
+	if c.Chain != (Chain{}) {
+		return c.Chain
+	}
+	maker := c.Key
+	if len(c.From) == SignedSize {
+		maker = c.From
+	}
+	second := cmp.Or(c.Number, c.ID) / 1e6
+	return Chain{Root: max(uint32(xxhash.Sum64(maker)+second), 1)}
+}
+
+// AfterTask returns ch with one more task ended.
+func (ch Chain) AfterTask() Chain { return Chain{Root: ch.Root, Rank: (ch.Rank + 1) % ranks} }
+
+// Resumed returns ch as the continuation of work that has waited for a caller.
+func (ch Chain) Resumed() Chain { return Chain{Root: ch.Root, Rank: resumedRank} }
+
+// Encode returns ch as it is stored and sent.
+func (ch Chain) Encode() string {
+	if ch == (Chain{}) {
+		return ""
+	}
+	fields := binary.BigEndian.AppendUint32(make([]byte, 0, chainDigits/2), ch.Root)
+	b := append(make([]byte, 0, calltrace.Size), chainMarker...)
+	b = hex.AppendEncode(b, append(fields, ch.Rank))
+	for len(b) < calltrace.Size {
+		b = append(b, ' ')
+	}
+	return string(b)
+}
+
+// CutAncestry reads the trace and the chain that b begins with. Either may be missing.
+func CutAncestry(b []byte) (trace *calltrace.Link, ch Chain, rest []byte) {
+	if !beginsWithChain(b) {
+		trace, b = calltrace.Parse(b)
+	}
+	if !beginsWithChain(b) {
+		return trace, Chain{}, b
+	}
+	var fields [chainDigits / 2]byte
+	if _, err := hex.Decode(fields[:], b[len(chainMarker):][:chainDigits]); err == nil {
+		ch = Chain{Root: binary.BigEndian.Uint32(fields[:]), Rank: fields[4]}
+	}
+	return trace, ch, b[calltrace.Size:]
+}
+
+func beginsWithChain(b []byte) bool {
+	return len(b) >= calltrace.Size && string(b[:len(chainMarker)]) == chainMarker
+}
+
+const (
+	// watchedFrom is the size of a partition's backlog from which it looks for large chains.
+	watchedFrom = 1 << 20
+	// largeChain is the size from which a chain has room of its own, beside the backlog.
+	largeChain = MaxPending / 8
+)
+
+// chainSizes lists the chains that have the most bytes in a partition. A chain that is not listed wears the smallest
+// entry down and then takes its place, as in a majority vote. So a size may be too low, but never too high.
+type chainSizes [4]chainSize
+
+type chainSize struct{ root, bytes int64 }
+
+func (cs *chainSizes) find(ch Chain) *chainSize {
+	for i := range cs {
+		if cs[i].root == int64(ch.Root) {
+			return &cs[i]
+		}
+	}
+	return nil
+}
+
+func (cs *chainSizes) add(ch Chain, bytes int64) {
+	if listed := cs.find(ch); listed != nil {
+		listed.bytes += bytes
+		return
+	}
+	smallest := &cs[0]
+	for i := range cs {
+		if cs[i].bytes < smallest.bytes {
+			smallest = &cs[i]
+		}
+	}
+	switch {
+	case smallest.bytes <= bytes:
+		*smallest = chainSize{int64(ch.Root), bytes}
+	case smallest.bytes < largeChain:
+		smallest.bytes -= bytes
+	}
+}
+
+func (cs *chainSizes) remove(ch Chain, bytes int64) {
+	listed := cs.find(ch)
+	if listed == nil {
+		return
+	}
+	listed.bytes -= bytes
+	if listed.bytes <= 0 {
+		*listed = chainSize{}
+	}
+}
+
+func (cs *chainSizes) of(ch Chain) int64 {
+	if listed := cs.find(ch); listed != nil {
+		return listed.bytes
+	}
+	return 0
+}
+
+// large is the bytes of the chains that have room of their own.
+func (cs *chainSizes) large() (bytes int64) {
+	for _, listed := range cs {
+		if listed.bytes >= largeChain {
+			bytes += listed.bytes
+		}
+	}
+	return bytes
+}

@@ -1,0 +1,56 @@
+package slot
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/ringcore/ringcore/internal/services/schema"
+	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
+	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
+	"github.com/ringcore/ringcore/vnodes/internal/bridge"
+)
+
+// limitOfCalls returns the limit for the timers, messages and tasks that t's command makes.
+func (t *txn) limitOfCalls() calls.Limit {
+	call := t.handle.Call()
+	finishes := call.Reserve || call.Memo.Purges > 0
+	switch {
+	case t.deferred == nil && finishes:
+		return calls.ForReserve
+	case t.deferred == nil:
+		return calls.ForCaller
+	case string(t.command.r.Call.Body) == schema.PurgeOrder: // an operator's
+		return calls.Unlimited
+	case t.deferred.Number != 0 && !finishes:
+		return calls.ForArrival
+	}
+	return calls.ForDeferred
+}
+
+// chainOfCalls returns their chain. With Tx.UseReserve, a caller's command or its message continues earlier work.
+func (t *txn) chainOfCalls() calls.Chain {
+	resumes := t.handle.Call().Reserve
+	c := t.deferred
+	switch {
+	case c == nil && !resumes:
+		return calls.Chain{}
+	case c == nil:
+		command := calls.Call{Owner: t.owner(), ID: hidden.Time(t.v.env.Now())}
+		return command.NextChain().Resumed()
+	case resumes && c.Kind == calls.Message && c.Chain == calls.Chain{}:
+		return c.NextChain().Resumed()
+	}
+	return c.NextChain()
+}
+
+// warnIfRunaway warns if a deferred call has failed because its chain may not grow.
+func (t *txn) warnIfRunaway(c *calls.Call, failed error) {
+	if !errors.Is(failed, calls.ErrRunaway) {
+		return
+	}
+	method := t.v.methodOf(c.Body)
+	text := fmt.Sprintf("a %v of the method %q could add no more calls: %v. It is tried again and then parked: see ringcore service pending %s",
+		c.Kind, method, failed, t.v.Service.Name)
+	t.Warn(bridge.Warning{Kind: "runaway_chain", Subject: method, Text: text, Lasts: time.Hour})
+}
