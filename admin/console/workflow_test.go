@@ -13,13 +13,29 @@ import (
 	"github.com/ringcore/ringcore/workflow"
 )
 
+// parcel has one try to send.
+var parcel = workflow.Workflow[string, string]{Service: "orders", Name: "parcel"}
+
 // orders is a service whose workflow waits for a signal, overdraws an account, ships once it can, and then sleeps.
 func orders(canShip *atomic.Bool) ringcore.Service {
 	type none = struct{}
 	order := workflow.Workflow[none, none]{Service: "orders", Name: "order"}
 	approve := workflow.Signal[none]{Service: "orders", Name: "approve"}
 	ship := typed.Task[none, none]{Service: "orders", Name: "ship", Retry: typed.Retry{For: time.Hour, MaxPause: time.Second}}
+	send := typed.Task[string, string]{Service: "orders", Name: "send", Retry: typed.Retry{Tries: 1}}
 	return workflow.Service("orders", approve,
+		send.By(func(_ context.Context, _ typed.Run, city string) (string, error) {
+			if !canShip.Load() {
+				return "", errors.New("no van")
+			}
+			return "sent to " + city, nil
+		}),
+		parcel.By(func(w *workflow.Run, city string) (string, error) {
+			if w.Key() == "undoes" {
+				w.Undo(func() error { return workflow.Do(w, send, "the depot").Err() })
+			}
+			return workflow.Do(w, send, city).Wait()
+		}),
 		ship.By(func(context.Context, typed.Run, none) (none, error) {
 			if !canShip.Load() {
 				return none{}, errors.New("no van")
@@ -37,7 +53,7 @@ func orders(canShip *atomic.Bool) ringcore.Service {
 		}))
 }
 
-// TestConsoleWorkflow lists runs, watches one take its steps, cancels it, and kills another.
+// TestConsoleWorkflow lists runs, watches one take its steps, cancels it, kills another, and repairs those of an outage.
 func TestConsoleWorkflow(t *testing.T) {
 	needBrowser(t)
 	t.Parallel()
@@ -83,6 +99,47 @@ func TestConsoleWorkflow(t *testing.T) {
 	p.click(find("button", "Kill…"))
 	p.confirm("Kill the run")
 	p.has(summary, "killed")
-	p.count(".page-head button", 0)
+	p.count(".page-head button", 1)
+
+	canShip.Store(false)
+	for _, key := range []string{"p/1", "p/2", "undoes"} {
+		ask(t, n, "v1/services/orders/parcel/"+key, `"Berlin"`)
+	}
+	show := func(key string) {
+		p.until("the run opens", fmt.Sprintf(`!!(location.hash = "#/run?service=orders&key=%s")`, key))
+	}
+	for _, key := range []string{"p/1", "p/2"} {
+		if _, err := parcel.Result(t.Context(), n, key); err == nil {
+			t.Fatal(key, "was sent without a van")
+		}
+	}
+	show("undoes")
+	p.has(".notice-bad", "Undo function 1")
+	usable("held run")
+	p.click(find("button", "Skip an Undo…"))
+	p.confirm("Skip an Undo of the run")
+	p.has(summary, "Skipped Undo functions")
+	canShip.Store(true)
+	show("p/1")
+	p.count(steps, 1)
+	p.has(summary, "out of tries")
+	p.has(summary, "Berlin")
+	p.click(find("button", "Retry…"))
+	p.confirm("Go on at the failed step")
+	p.has(summary, "sent to Berlin")
+	p.has(steps, "sent to Berlin")
+	p.click(find("a", "orders"))
+	p.click(find("button", "failed"))
+	p.count(runs, 2)
+	p.click(find("button", "Retry all…"))
+	p.confirm("Go on at the failed step")
+	p.shows("1 resumed")
+	p.count(runs, 1)
 	p.quiet("workflows")
+
+	p.click(find("a", "undoes"))
+	p.click(find("button", "Free the key…"))
+	p.confirm("Remove the run")
+	p.click(find("button", "failed"))
+	p.has(`[aria-label="Runs"]`, "There are none.")
 }

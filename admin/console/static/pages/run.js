@@ -6,6 +6,7 @@ import { h } from "../dom.js";
 import { clock, dateTime, plural } from "../format.js";
 import { badge, button, card, empty, link, loaded, notice, pairs, table } from "../parts.js";
 import { callsSource, parkedOfKey, paused } from "./deferred.js";
+import { canRetry, retryOne } from "./retry.js";
 import { lasted, runState } from "./runs.js";
 
 const maxSteps = 200; // the latest, unless all are asked for
@@ -13,6 +14,7 @@ const maxPolled = 10_000; // a listing reads all calls of the service, so beyond
 
 const serviceOf = (app) => app.params.get("service") ?? "";
 const keyOf = (app) => app.params.get("key") ?? "";
+const inUndo = (run) => !run.ended && (run.steps?.at(-1)?.undoes || run.reason?.startsWith("Undo function"));
 
 function pathOf(app, verb) {
   const [service, method, key] = [serviceOf(app), "workflow." + verb, keyOf(app)].map(encodeURIComponent);
@@ -36,9 +38,12 @@ export default {
 
   tools(app) {
     const run = app.source.data("run");
-    return run && !run.ended && mayUse(app, "write", serviceOf(app)) && [
-      run.state !== "undoing" && steer(app, "Cancel", "Its present wait fails. Unless the workflow handles that, it undoes its steps and ends."),
-      steer(app, "Kill", "It ends at once. No more of its code runs, so nothing is undone."),
+    return run && mayUse(app, "write", serviceOf(app)) && [
+      canRetry(run.state) && retryOne(app, serviceOf(app), keyOf(app)),
+      inUndo(run) && steer(app, "Skip an Undo", "It gives up the Undo function that it is in, and runs the others. That compensation is left to you.", "skip-undo", "Skip an Undo of"),
+      !run.ended && run.state !== "undoing" && steer(app, "Cancel", "Its present wait fails. Unless the workflow handles that, it undoes its steps and ends."),
+      !run.ended && steer(app, "Kill", "It ends at once. No more of its code runs, so nothing is undone."),
+      run.ended && steer(app, "Free the key", "The run and its result are removed for good, and the key can start another.", "free", "Remove"),
     ];
   },
 
@@ -53,17 +58,22 @@ export default {
   },
 
   view: (app) => loaded(app, "run", "The run", (run) => [
-    run.reason && notice("bad", `The run is held: ${run.reason}. It goes on under a release that fits it.`),
+    run.reason && notice("bad", `The run is held: ${run.reason}. It goes on under a release that fits it, or by a retry if a step has failed.`),
     app.source.data("activity")?.pause && paused(app.source.data("activity").pause),
     summary(app, run), parkedOfKey.view(app, serviceOf(app)), timeline(app, run),
   ]),
 };
 
-function steer(app, verb, effect) {
-  const path = pathOf(app, verb.toLowerCase());
-  return button(verb + "…", () => app.confirm({
+function steer(app, label, effect, method = label.toLowerCase(), verb = label) {
+  const path = pathOf(app, method);
+  const service = link("service", { name: serviceOf(app) });
+  const send = async () => {
+    await post(path, {});
+    if (method === "free") location.assign(service); // this page has nothing left to show
+  };
+  return button(label + "…", () => app.confirm({
     title: `${verb} the run ${keyOf(app)}`, body: h("p", null, effect),
-    actions: [{ text: verb + " the run", kind: "danger", run: () => app.act(null, () => post(path, {})) }],
+    actions: [{ text: verb + " the run", kind: "danger", run: () => app.act(null, send) }],
   }), "danger");
 }
 
@@ -72,6 +82,9 @@ function summary(app, run) {
   return card("Summary", h("a", { href: link("service", { name, key: keyOf(app) }) }, "Look at its key"), pairs([
     ["Service", h("a", { href: link("service", { name }) }, name)], ["Workflow", run.workflow], ["State", runState(run)],
     ["Started", dateTime(run.started)], run.ended && ["Ended", dateTime(run.ended)], ["Time", lasted(run.started, run.ended)],
+    "args" in run && ["Arguments", h("code", null, JSON.stringify(run.args))],
+    "result" in run && ["Result", h("code", null, JSON.stringify(run.result))],
+    run.retries > 0 && ["Retries", run.retries], run.skipped_undos && ["Skipped Undo functions", run.skipped_undos.join(", ")],
     run.unread && ["Unread signals", Object.entries(run.unread).map(([signal, count]) => `${signal}: ${count}`).join(", ")],
     run.problem && ["Error", [h("code", null, run.problem.code), " ", run.problem.detail]],
   ]));
@@ -88,7 +101,7 @@ function timeline(app, run) {
     return { key: String(i), cells: [
       i + 1, stepName(s), h("span", { title: dateTime(s.began) }, clock(s.began)), lasted(s.began, s.ended ?? run.ended),
       bar(s, kind, steps[first].began, run.ended),
-      h("span", { class: "call" }, h("span", null, badge(kind, word)), h("small", null, detail(s, tasks.get(i)))),
+      h("span", { class: "call" }, h("span", null, badge(kind, word)), h("small", null, detail(s, tasks.get(i), run.step_results?.[i]))),
     ] };
   };
   return card("Steps",
@@ -120,8 +133,9 @@ function progress(run, s) {
   return ["info", s.awaited ? "awaited" : "open"];
 }
 
-function detail(s, task) {
-  if (s.ended) return !s.canceled && s.error;
+function detail(s, task, result) {
+  if (s.error) return !s.canceled && s.error;
+  if (s.ended) return result !== "null" && result !== "{}" && result;
   if (task?.tries > 0 && task.method === s.name) return `${plural(task.tries, "try", "tries")} failed: ${task.error}`;
   return s.due && "due " + dateTime(s.due);
 }

@@ -1,10 +1,12 @@
 // The runs of a service's workflows, by state. Package workflow gives every such service the methods used here.
 
 import { post, query } from "../api.js";
+import { mayUse } from "../cluster.js";
 import { h } from "../dom.js";
 import { dateTime, seconds } from "../format.js";
 import { keyLabel } from "../kv.js";
 import { badge, button, card, empty, link, loaded, segmented, table } from "../parts.js";
+import { canRetry, retryAll } from "./retry.js";
 
 const states = { running: "info", undoing: "warn", held: "bad", completed: "ok", failed: "bad", canceled: "none", killed: "none" };
 const method = "workflow.list";
@@ -12,7 +14,7 @@ const method = "workflow.list";
 export const hasWorkflows = (api) => api?.methods.some((m) => m.name === method && m.kind === "coverage");
 
 export const runState = (run) => h("span", { class: "tags" }, badge(states[run.state] ?? "none", run.state), run.overdue && !run.ended && badge("warn", "overdue"),
-  run.cancels > 0 && run.state !== "canceled" && badge("warn", "cancel requested"));
+  run.exhausted && badge("warn", "out of tries"), run.cancels > 0 && run.state !== "canceled" && badge("warn", "cancel requested"));
 
 /** lasted writes the time between two moments, or since the first. */
 export const lasted = (from, to) => seconds(Math.max(0, (to ? Date.parse(to) : Date.now()) - Date.parse(from)) / 1000);
@@ -35,6 +37,7 @@ export function runs(app, service) {
   return card("Runs",
     h("span", { class: "toolbar run-states" },
       segmented("State", options, app.params.get("state") ?? "", (state) => app.go({ state, after: null })),
+      canRetry(app.params.get("state")) && mayUse(app, "write", service) && retryAll(app, service, app.params.get("state")),
       button("Reload", () => app.source.refresh("runs"), "small")),
     loaded(app, "runs", "The runs", (items) => [
       items.length === 0 ? empty("There are none.") : table("Runs", columns, items.map(row), { cards: true }),
