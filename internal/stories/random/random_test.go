@@ -57,6 +57,8 @@ type run struct {
 	jobs  []*jobOrder
 	hauls []int64 // their numbers
 
+	bookings []string // their kinds
+
 	credits credits
 	library library
 
@@ -104,6 +106,7 @@ func runSeed(t *testing.T, seed uint64) {
 		r.wantHauled(0)
 		r.wantRelayed()
 		r.wantJobsEnded()
+		r.wantBooked()
 		r.wantLibraryInOrder()
 		r.wantAnswered()
 		r.wantNothingPending()
@@ -128,6 +131,7 @@ func (r *run) episode() bool {
 	r.c.Logf("EPISODE %s", e.name)
 	r.single = r.leastReplicas() == 1
 	r.load.SetPause(busy)
+	r.bookSoon()
 	r.beginHauls(1)
 	r.shelveSoon()
 	r.kickSoon()
