@@ -3,6 +3,7 @@ package workflow
 import (
 	"errors"
 	"slices"
+	"strings"
 
 	"github.com/ringcore/ringcore/typed"
 )
@@ -45,22 +46,32 @@ func (w *Run) unexpected(s *step) bool {
 
 // exhaustedStep returns the step that has run out of tries, and so made the function return failure; nil if there is none.
 func (w *Run) exhaustedStep(failure error) *step {
-	if failure == nil || errors.Is(failure, ErrCanceled) {
+	if failure == nil || w.endsByCancel(failure) {
 		return nil
 	}
-	suspects := w.sightings.all
-	if typed.ProblemOf(failure).Status < 500 {
-		if ofStep, ok := errors.AsType[*typed.Problem](failure); ok && ofStep.Declared && ofStep.Status < 500 {
-			return nil
-		}
-		suspects = suspects[w.sightings.final:] // the function may have put its own error in the place of theirs
-	}
-	for _, g := range slices.Backward(suspects) {
-		if g.read && w.unexpected(g.step) {
+	for i, g := range slices.Backward(w.sightings.all) {
+		if g.read && w.unexpected(g.step) && explains(g.step.problem(w.tx), i >= w.sightings.final, failure) {
 			return g.step
 		}
 	}
 	return nil
+}
+
+func (w *Run) endsByCancel(failure error) bool {
+	return w.cancelsSeen > 0 && errors.Is(failure, ErrCanceled)
+}
+
+// explains reports whether the unexpected problem of a step is the likely cause of a function's failure. last says that
+// the function has taken no step since it read the problem.
+func explains(p *typed.Problem, last bool, failure error) bool {
+	ofStep, wrapsStep := errors.AsType[*typed.Problem](failure)
+	switch {
+	case !wrapsStep: // the function has put an error of its own in the place of the step's
+		return last || typed.ProblemOf(failure).Status >= 500
+	case ofStep.Declared && ofStep.Status < 500 && !errors.Is(ofStep, ErrCanceled):
+		return false
+	}
+	return ofStep.Detail == p.Detail || strings.Contains(failure.Error(), p.Error())
 }
 
 // repeatable returns the failed steps from the index first on that can begin again, since nothing in the journal depends

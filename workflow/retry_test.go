@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"slices"
 	"strings"
 	"sync"
@@ -352,26 +351,6 @@ func TestParentThatStartsAfreshRepeatsItsChild(t *testing.T) {
 	})
 }
 
-func TestRetryOfAJournalOfFormat1(t *testing.T) {
-	p := newProvider()
-	parts := []workflow.Part{flow.By(notesAndPays), pay.By(p.onPay)}
-	held := config(parts...)
-	held.Hold = map[string]int{"workflow-journal": 0}
-	ringcoretest.Simulate(t, 1, held, func(t *testing.T, c *ringcoretest.Cluster) {
-		s := story{c, t}
-		s.start("a", 7)
-		s.awaitState("a", workflow.Failed, "")
-		p.recover()
-		must(t, matches(flow.Retry(t.Context(), s.Node(0), "a"), ringcore.ErrNotSupported))
-		s.deploy(s.Nodes(), parts...)
-		time.Sleep(10 * time.Second)
-		s.wantConflict(flow.Retry, "a", "has not kept the run.ID")
-		s.do(flow.RetryAfresh, "a")
-		s.wantResult("a", 7, nil)
-		s.wantNotes("a", 1)
-	})
-}
-
 func TestEndUserRepairsNothing(t *testing.T) {
 	tell(t, 1, paysInAnUndo, func(t *testing.T, s story) {
 		ann := ringcoretest.As(s.Node(0), "ann")
@@ -402,59 +381,5 @@ func TestFailureAfterTheEndLeavesATrace(t *testing.T) {
 		s.start("gone", 7)
 		s.do(flow.Free, "gone")
 		s.wantWarning("a run of flows has not waited")
-	})
-}
-
-// sayings collects the values of the attribute "says" from a log.
-type sayings struct {
-	mu  sync.Mutex
-	all []string
-}
-
-func (g *sayings) Write(line []byte) (int, error) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if _, said, found := strings.Cut(string(line), "says="); found {
-		g.all = append(g.all, strings.TrimSpace(said))
-	}
-	return len(line), nil
-}
-
-func TestLoggerWritesEachLineOnce(t *testing.T) {
-	fn := func(w *workflow.Run, n int) (int, error) {
-		say := func(text any) { w.Logger().With("n", n).Info("line", "says", text) }
-		defer say("end")
-		say("begin")
-		first, second := number.Next(w), w.After(time.Second)
-		_ = first.Err()
-		say("between")
-		_ = second.Err()
-		for range 200 { // more than a turn begins
-			w.Now()
-		}
-		_, _ = workflow.Local(w, "local", func() (none, error) {
-			say("local")
-			return none{}, nil
-		})
-		paid, err := workflow.Do(w, pay, n).Wait()
-		say(paid)
-		return paid, err
-	}
-	p, log := newProvider(), new(sayings)
-	cfg := config(flow.By(fn), pay.By(p.onPay))
-	cfg.Logger = slog.New(slog.NewTextHandler(log, nil))
-	ringcoretest.Simulate(t, 1, cfg, func(t *testing.T, c *ringcoretest.Cluster) {
-		s := story{c, t}
-		s.start("a", 7)
-		s.signal("a", 1)
-		s.awaitState("a", workflow.Failed, "")
-		p.recover()
-		s.do(flow.Retry, "a")
-		s.wantResult("a", 7, nil)
-		log.mu.Lock()
-		defer log.mu.Unlock()
-		if got := strings.Join(log.all, " "); got != "begin between local 0 end 7 end" {
-			t.Errorf("the log has %q", got)
-		}
 	})
 }

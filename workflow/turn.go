@@ -2,7 +2,6 @@ package workflow
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -130,7 +129,7 @@ func (t *turn) conclude(w *Run, value json.RawMessage, failure error) {
 		t.restart(w.origin, value)
 	case failure == nil:
 		t.end(Completed, value, nil)
-	case w.cancelsSeen > 0 && errors.Is(failure, ErrCanceled):
+	case w.endsByCancel(failure):
 		t.end(Canceled, nil, failure)
 	default:
 		w.noteExhausted()
