@@ -11,15 +11,19 @@ import (
 // heldMarkLasts is far longer than the pause after which a held run renews its mark.
 const heldMarkLasts = 24 * time.Hour
 
-// reportHeld is for a run that is held, and will be tried again after pause.
-func (w *Run) reportHeld(pause time.Duration) {
-	method := ""
+// exhaustedInUndo returns the method that holds the run, since it ran out of tries in an Undo function; "" if none does.
+func (w *Run) exhaustedInUndo() string {
 	for _, g := range slices.Backward(w.sightings.all[w.sightings.final:]) {
 		if w.undo.Number > 0 && g.read && w.unexpected(g.step) {
-			method = g.step.methodName()
-			break
+			return g.step.methodName()
 		}
 	}
+	return ""
+}
+
+// reportHeld is for a run that is held, and will be tried again after pause.
+func (w *Run) reportHeld(pause time.Duration) {
+	method := w.exhaustedInUndo()
 	w.tx.MarkRun(w.header.Workflow, string(Held), method, w.tx.Now().Add(heldMarkLasts))
 	if method != "" { // the mark says all
 		return

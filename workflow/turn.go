@@ -112,6 +112,9 @@ func (t *turn) hold(w *Run) {
 	t.header.State = Held
 	heldFor := t.tx.Now().Sub(time.UnixMicro(t.header.Held.Since))
 	pause := min(max(heldFor/10, leastHeldPause), mostHeldPause)
+	if w.exhaustedInUndo() != "" { // an outage holds thousands, and they wait for an operator
+		pause = mostHeldPause
+	}
 	w.reportHeld(pause)
 	setTimer(t.tx, resumeCommand(t.service.name), pause)
 }

@@ -100,6 +100,16 @@ func (w workflows) status(ctx context.Context, key string) (run runStatus, reply
 	return run, reply, err
 }
 
+// listTimeout is so long because a page of runs in a rare state reads all runs that are kept.
+const listTimeout = 5 * time.Minute
+
+// allowForListing is the PreRun of a command that lists runs.
+func (a *app) allowForListing(cmd *cobra.Command, _ []string) {
+	if !cmd.Flags().Changed("timeout") {
+		a.Timeout = max(a.Timeout, listTimeout)
+	}
+}
+
 // list returns a page of runs.
 func (w workflows) list(ctx context.Context, state, name, after string, limit uint) (runs []listedRun, reply json.RawMessage, err error) {
 	r := w.request(http.MethodPost, "list", "")
@@ -126,6 +136,7 @@ func (a *app) workflowList() *cobra.Command {
 		}
 		return a.Print(reply, func() error { return a.printRuns(runs) })
 	}))
+	cmd.PreRun = a.allowForListing
 	cmd.Example = "  ringcore workflow list orders --state held"
 	cmd.Flags().StringVar(&state, "state", "", "only runs in this state: "+strings.Join(runStates, ", "))
 	cmd.Flags().StringVar(&name, "workflow", "", "only runs of this workflow")

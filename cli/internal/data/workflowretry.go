@@ -52,6 +52,7 @@ func (a *app) workflowRetry() *cobra.Command {
 		}
 		return base.Usagef("for example: ringcore workflow retry "+w.service+" --state failed", "name either a key, or --state failed or held")
 	}))
+	cmd.PreRun = a.allowForListing
 	cmd.Long = `Have failed or held runs go on at the step that failed, under the same run.ID.
 No step that has succeeded is repeated, and the command is safe to repeat.
 

@@ -46,7 +46,7 @@ async function retryPages(service, state, afresh) {
   };
   let after;
   do {
-    const runs = await post(pathOf(service, "list") + query({ limit: 1000, after }), { state });
+    const runs = await post(pathOf(service, "list") + query({ limit: 1000, after, timeout: "25s" }), { state });
     after = runs.at(-1)?.next;
     while (runs.length > 0) await Promise.all(runs.splice(0, atOnce).map(retryListed));
   } while (after);
