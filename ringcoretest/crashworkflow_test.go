@@ -1,6 +1,8 @@
 package ringcoretest_test
 
 import (
+	"context"
+	"errors"
 	"maps"
 	"slices"
 	"testing"
@@ -69,11 +71,12 @@ func TestCrashAtEachStepFindsAVariableInAWorkflow(t *testing.T) {
 }
 
 // crashFlow tests a workflow that ends within three days.
-func crashFlow(t *testing.T, fn func(w *workflow.Run) error) {
+func crashFlow(t *testing.T, fn func(w *workflow.Run) error, parts ...workflow.Part) {
 	t.Helper()
 	kept := checkout
 	kept.Keep = 7 * day
-	orders := workflow.Service("orders", kept.By(func(w *workflow.Run, _ int) (none, error) { return none{}, fn(w) }))
+	parts = append(parts, kept.By(func(w *workflow.Run, _ int) (none, error) { return none{}, fn(w) }))
+	orders := workflow.Service("orders", parts...)
 	cfg := ringcore.Config{Partitions: 8, WithoutKV: true, Services: []ringcore.Service{orders}}
 	ringcoretest.CrashAtEachStep(t, 1, cfg, func(t *testing.T, c *ringcoretest.Cluster) {
 		caller := typed.Client(c.Client(client.Config{}))
@@ -123,4 +126,14 @@ func TestCrashAtEachStepAllowsAMapsOrderInsideUpdate(t *testing.T) {
 	testenv.Long(t)
 	t.Parallel()
 	crashFlow(t, func(w *workflow.Run) error { return addNames(w, unorderedNames) })
+}
+
+func TestCrashAtEachStepFindsAnUndoThatRunsOutOfTries(t *testing.T) {
+	refund := typed.Task[none, none]{Service: "orders", Name: "refund", Retry: typed.Retry{Tries: 1}}
+	fails := func(context.Context, typed.Run, none) (none, error) { return none{}, errors.New("no such payment") }
+	fn := func(w *workflow.Run) error {
+		w.Undo(func() error { return workflow.Do(w, refund, none{}).Err() })
+		return errors.New("sold out")
+	}
+	wantFailure(t, func() { crashFlow(t, fn, refund.By(fails)) }, "checkout is held", "no such payment")
 }
