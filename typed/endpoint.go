@@ -31,7 +31,7 @@ func NewError(code string, status int) error {
 func (m Methods) Endpoints() []vnodes.Endpoint {
 	var all []vnodes.Endpoint
 	for i := range m {
-		if m[i].endpoint != nil {
+		if m[i].endpoint != nil && m[i].alarm == nil {
 			all = append(all, m[i].endpoint())
 			all = append(all, m[i].formerEndpoints()...)
 		}

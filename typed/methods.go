@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/services/alarm"
 	"github.com/ringcore/ringcore/internal/services/idempotency"
 	"github.com/ringcore/ringcore/internal/services/paging"
 	"github.com/ringcore/ringcore/internal/services/taskcall"
@@ -37,6 +38,10 @@ type Method struct {
 	policy taskcall.Policy
 	failed func(Failure) (otherwise []byte, err error) // nil if the task has no Else
 	takers []commandName                               // its Then and its Else
+
+	spacing *spacing           // of a task
+	alarm   *alarm.Declaration // of a command that the nodes call
+	invalid error              // stops the start
 
 	formerly []string                 // its other names
 	entries  *storing                 // set by Map.Declare
@@ -137,7 +142,7 @@ func (m Methods) Cover(tx *ringcore.Tx, req []byte, emit func(ringcore.Item) err
 func (m Methods) CheckMethods() error {
 	seen := make(map[[2]string]bool)
 	for i := range m {
-		if err := cmp.Or(m[i].checkListing(), m[i].policy.Check(), m.checkTakers(&m[i]), m.checkBucket(&m[i])); err != nil {
+		if err := cmp.Or(m[i].invalid, m[i].checkListing(), m[i].policy.Check(), m.checkTakers(&m[i]), m.checkBucket(&m[i])); err != nil {
 			return err
 		}
 		id := [2]string{m[i].kind, m[i].name}

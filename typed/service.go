@@ -32,7 +32,7 @@ func (f *Method) checkListing() error {
 		return fmt.Errorf("the index %q would never be updated: list the methods with typed.Service", f.name)
 	case f.listedIn == "" || !f.callable():
 		return nil
-	case f.service != f.listedIn:
+	case f.service != f.listedIn && f.alarm == nil:
 		return fmt.Errorf("the %s %q is declared with Service %q, so no call of it would arrive here: declare it with Service %q, or move it",
 			f.kind, f.name, f.service, f.listedIn)
 	case f.blind:
@@ -45,6 +45,10 @@ func (f *Method) checkListing() error {
 // run a release that declares it and none has --hold NAME=0, and else 0. A name is 1 to 63 of a-z, 0-9, '.', '_' and
 // '-', a letter first. Names are shared by all services, so begin it with that of yours.
 func Capability(name string) Method { return Method{kind: capability, name: name} }
+
+// Invalid returns a method that keeps a node from starting, with err as the cause. It is for packages that turn
+// declarations of their own into methods, and find a mistake in one.
+func Invalid(err error) Method { return Method{invalid: err} }
 
 // DeclaredCapabilities returns the names given to [Capability]. A node calls it at its start.
 func (m Methods) DeclaredCapabilities() []string {

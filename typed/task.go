@@ -77,6 +77,7 @@ func (t Task[A, R]) By(fn func(ctx context.Context, run Run, args A) (R, error))
 	m := Method{kind: task, name: t.Name, service: t.Service, takes: parameterOf[A](t.Codec)}
 	m.result = new(storingOf[R](or(t.Codec)))
 	m.policy = taskcall.Policy{Name: t.Name, Timeout: t.Timeout, Retry: taskcall.Retry(t.Retry), AtOnce: t.AtOnce}
+	m.spacing = &spacing{free: make(map[string]time.Time)}
 	m.task = func(ctx context.Context, run Run, e taskcall.Envelope, body []byte) ([]byte, error) {
 		args, err := arguments[A](t.Codec, body)
 		if err != nil {
@@ -186,15 +187,19 @@ func (t Task[A, R]) start(tx *ringcore.Tx, args A, head []byte) error {
 	if err != nil {
 		return err
 	}
-	if e := (taskcall.Envelope{Name: t.cancelName, Head: head}); e.Needed() {
+	return startTask(tx, taskcall.Envelope{Name: t.cancelName, Head: head}, t.id, body)
+}
+
+func startTask(tx *ringcore.Tx, e taskcall.Envelope, id string, body []byte) error {
+	if e.Needed() {
 		if tx.Capability(taskcall.Capability) == 0 {
 			return ringcore.Errorf(wire.NotSupported,
 				"a task's Named and Ask need the capability %s: upgrade all members, or restart them without --hold, and see ringcore cluster capabilities", taskcall.Capability)
 		}
 		body = e.Wrap(body)
 	}
-	if t.id != "" {
-		body = taskcall.WithID(t.id, body)
+	if id != "" {
+		body = taskcall.WithID(id, body)
 	}
 	tx.Start(body)
 	return tx.Err()
@@ -228,10 +233,13 @@ func Logger(ctx context.Context) *slog.Logger {
 
 // TaskPolicy tells a node how to run the task that body names.
 func (m Methods) TaskPolicy(body []byte) (taskcall.Policy, error) {
-	_, body = taskcall.Unwrap(body)
+	e, body := taskcall.Unwrap(body)
 	f, err := m.lookUp(task, body)
 	if err != nil {
 		return taskcall.Policy{}, err
+	}
+	if isTry(e) {
+		return policyOfTry(f.policy), nil
 	}
 	return f.policy, nil
 }
@@ -249,12 +257,18 @@ func (m Methods) RunTask(ctx context.Context, run Run, body []byte) ([]byte, err
 			vnodes.WarnInTask(ctx, f.ignoring(path))
 		}
 	}
+	if isTry(e) {
+		return f.runTry(ctx, run, e, args)
+	}
 	return f.task(ctx, run, e, args)
 }
 
 // TaskFailed returns the answer or the Else command of the task that body names; nil if it has none.
 func (m Methods) TaskFailed(run Run, body []byte, failure error) []byte {
 	e, body := taskcall.Unwrap(body)
+	if isTry(e) {
+		return failedTry(e.Head, failure)
+	}
 	if e.Asked() {
 		return question.Failed(e.Head, failure)
 	}

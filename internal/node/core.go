@@ -16,6 +16,7 @@ import (
 	"github.com/ringcore/ringcore/internal/node/slowness"
 	"github.com/ringcore/ringcore/internal/node/view"
 	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/internal/services/alarm"
 	"github.com/ringcore/ringcore/internal/services/tally"
 	"github.com/ringcore/ringcore/internal/services/tries"
 	"github.com/ringcore/ringcore/metadata"
@@ -52,6 +53,7 @@ type core struct {
 	tries    *tries.Table
 	tally    tally.Board
 	indexes  *indexes.Keeper
+	alarms   alarm.Set
 	trust    ringTrust
 	book     *addressBook
 	view     *view.Cluster

@@ -104,6 +104,7 @@ func (b *brake) endStartPause(service string) {
 	left := slices.DeleteFunc(slices.Clone(b.c.n.pausedAtStart()), func(name string) bool { return name == service })
 	b.c.n.startPauses.Store(&left)
 	b.c.vnodes().WakeDeferred()
+	b.c.alarms.Wake()
 }
 
 // follow tells the vnodes when a service is paused or resumed, until the core closes.
@@ -122,6 +123,7 @@ func (b *brake) follow() {
 		now := b.current()
 		if told == nil || !maps.Equal(now.ids, told.ids) {
 			c.vnodes().WakeDeferred()
+			c.alarms.Wake()
 		}
 		told = now
 		select {

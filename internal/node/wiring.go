@@ -90,6 +90,7 @@ func (c *core) open(first *metadata.State) error {
 	c.openRouter()
 	c.n.gateway.Meter(c.router)
 	c.openResizer()
+	c.openAlarms(dir)
 	c.openView()
 	if c.n.tls != nil {
 		c.view.TLS = c.n.tls.status

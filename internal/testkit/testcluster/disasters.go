@@ -1,8 +1,11 @@
 package testcluster
 
 import (
+	"slices"
+
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/internal/node"
+	"github.com/ringcore/ringcore/internal/services/alarm"
 	"github.com/ringcore/ringcore/vnodes/backup"
 )
 
@@ -25,26 +28,44 @@ func (c *Cluster) Rebuild(dir string) {
 	if err != nil {
 		c.t.Fatalf("open the backup: %v", err)
 	}
-	c.replaceAll()
+	resume := c.replaceAll()
 	ctx, cancel := c.patient()
 	defer cancel()
 	control := c.BackupClient()
 	c.Must(control.BeginRestore(ctx, chain.Newest().ID, servicesOf(chain)))
 	c.Must(c.TryRestore(c.Node(0), dir))
 	c.Must(control.EndRestore(ctx, chain.Newest().ID))
+	resume()
 	c.Settle()
 }
 
-// replaceAll kills all nodes, and starts a new cluster like the first.
-func (c *Cluster) replaceAll() {
+// replaceAll kills all nodes, and starts a new cluster like the first. Its services with alarms are paused until resume
+// is called, so that it stays empty.
+func (c *Cluster) replaceAll() (resume func()) {
 	c.t.Helper()
 	for _, n := range c.Nodes() {
 		c.Kill(n)
 	}
+	var paused []string
+	for _, s := range c.spec.Services {
+		if len(alarm.Declared(s)) > 0 && !slices.Contains(c.spec.Pause, s.Name) {
+			paused = append(paused, s.Name)
+		}
+	}
 	for range max(c.founders, 1) {
-		c.Join()
+		h := c.host(c.Join(func(s *Spec) { s.Pause = slices.Concat(s.Pause, paused) }))
+		c.mu.Lock()
+		h.spec.Pause = c.spec.Pause // for its restarts
+		c.mu.Unlock()
 	}
 	c.Settle()
+	return func() {
+		for _, n := range c.Nodes() {
+			for _, service := range paused {
+				n.Parts().EndStartPause(service)
+			}
+		}
+	}
 }
 
 func servicesOf(chain backup.Chain) (names []string) {

@@ -77,6 +77,9 @@ func (cal *calendar) leap(d time.Duration) {
 		for _, parts := range site.sleepers() {
 			parts.Clocks.Timeline().Sleeper().Wake()
 		}
+		for _, n := range site.Nodes() {
+			n.Alarms().Wake()
+		}
 	}
 }
 
@@ -109,7 +112,7 @@ func (l *lookout) idleFor(limit time.Duration) time.Duration {
 	return limit
 }
 
-// dueCalls returns the first call of each lane, and the time until it is due. Of a partition that has a leader it
+// dueCalls returns the first call of each lane and alarm, and the time until it is due. Of a partition that has a leader it
 // asks no follower, since those learn late what has run.
 func (c *Cluster) dueCalls() map[clustertime.Due]time.Duration {
 	type partition struct {
@@ -132,6 +135,13 @@ func (c *Cluster) dueCalls() map[clustertime.Due]time.Duration {
 		for _, call := range parts.Clocks.Timeline().Sleeper().Due() {
 			led := leaders[partition{call.Service, call.Partition}]
 			if len(led) == 0 || slices.Contains(led, parts) {
+				waits[call] = call.At.Sub(parts.Clocks.Now())
+			}
+		}
+	}
+	for _, n := range c.Nodes() {
+		if parts := n.Parts(); parts != nil {
+			for _, call := range n.Alarms().Due() {
 				waits[call] = call.At.Sub(parts.Clocks.Now())
 			}
 		}

@@ -19,7 +19,7 @@ func (c *Cluster) SwitchOver() {
 	ctx, cancel := context.WithTimeout(c.t.Context(), 3*time.Minute)
 	defer cancel()
 	a := c.archiveUntilDemoted(ctx)
-	c.replaceAll()
+	resume := c.replaceAll()
 	importer := &standby.Importer{Client: c.BackupClient(), Archive: a, Logger: c.Logger("importer")}
 	c.beside(ctx, importer.Run, func() {
 		Eventually(c.t, "the standby has its base", func() error {
@@ -30,6 +30,7 @@ func (c *Cluster) SwitchOver() {
 			return err
 		})
 	})
+	resume()
 	_, err := importer.Promote(ctx, admin.PromoteRequest{})
 	c.Must(err)
 	c.Settle()

@@ -98,7 +98,7 @@ func (t *taskTry) interrupted() tasks.Outcome {
 // hung is the outcome of a try that has reached the task limit. It gets as long again to return, before its Else runs.
 func (t *taskTry) hung(why error) tasks.Outcome {
 	t.end()
-	cmd, _ := t.otherwise(wire.Errorf(wire.Maybe, "%v", why))
+	cmd, _ := t.otherwise(vnodes.Permanent(wire.Errorf(wire.Maybe, "%v", why)))
 	if cmd == nil {
 		return tasks.Outcome{Task: t.call, Err: vnodes.Permanent(why)}
 	}

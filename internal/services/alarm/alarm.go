@@ -1,0 +1,205 @@
+// Package alarm calls the commands of typed.Alarm, at the times that they ask for.
+//
+// Each node does so by itself, and stores no record for it. A new cluster thus stays empty until an alarm has work to
+// do, and can still be joined to another one, restored into, or made a standby.
+package alarm
+
+import (
+	"context"
+	"encoding/json"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/clustertime"
+	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/vnodes"
+)
+
+const (
+	callTimeout = 10 * time.Second
+	firstPause  = 50 * time.Millisecond
+	maxPause    = 5 * time.Second
+	// maxSleep bounds how late an alarm is after the clock was set forward.
+	maxSleep = time.Minute
+	// loggedFailure is the number of failures in a row that is logged. They take longer than any failover.
+	loggedFailure = 30
+)
+
+// Declaration is typed.Alarm.
+type Declaration struct{ Name, Key, Needs, Version string }
+
+// Args are the arguments of an alarm's command. Its reply is the time of the next call.
+type Args struct {
+	Version string    `json:"version"` // in the calling node's release
+	Since   time.Time `json:"since"`   // when that node first ran that version
+}
+
+// declarer is a vnode with alarms.
+type declarer interface {
+	DeclaredAlarms() []Declaration
+	DeclaredCapabilities() []string
+}
+
+// Declared returns the alarms of a service.
+func Declared(s vnodes.Service) []Declaration {
+	if vnode, ok := s.New(0).(declarer); ok {
+		return vnode.DeclaredAlarms()
+	}
+	return nil
+}
+
+// Node is what alarms need of their node. Its functions are called from any goroutine.
+type Node struct {
+	Now        func() time.Time
+	Acts       func(service string) bool // false while it is paused, restored or on a standby
+	Capability func(name string) int
+	Changed    func() <-chan struct{} // closed when Acts or Capability may have changed
+	Command    func(ctx context.Context, service string, call wire.Call) ([]byte, error)
+	Log        *slog.Logger
+}
+
+// Set is the alarms of one node.
+type Set []*alarm
+
+type alarm struct {
+	Declaration
+	node         Node
+	service      string
+	capabilities []string // that the service declares
+	since        time.Time
+	wake         chan struct{}
+
+	mu       sync.Mutex // guards the fields below
+	next     time.Time  // the reply to the last call
+	versions []int      // of the capabilities at that call; nil if another call is needed
+}
+
+// Open returns the alarms of the services. The file at path records since when the node has had each.
+func Open(node Node, services []vnodes.Service, path string) Set {
+	var set Set
+	for _, s := range services {
+		vnode, ok := s.New(0).(declarer)
+		if !ok {
+			continue
+		}
+		for _, d := range vnode.DeclaredAlarms() {
+			set = append(set, &alarm{Declaration: d, node: node, service: s.Name, capabilities: vnode.DeclaredCapabilities(), wake: make(chan struct{}, 1)})
+		}
+	}
+	if err := set.recall(path, node.Now()); err != nil {
+		node.Log.Warn("start times of alarms not saved", "err", err)
+	}
+	return set
+}
+
+// Run calls the alarms until ctx ends.
+func (set Set) Run(ctx context.Context) {
+	var running sync.WaitGroup
+	for _, a := range set {
+		running.Go(func() { a.run(ctx) })
+	}
+	running.Wait()
+}
+
+// Wake has the alarms look at the clock and at their node again.
+func (set Set) Wake() {
+	for _, a := range set {
+		system.Wake(a.wake)
+	}
+}
+
+// Due returns the next calls, for a simulation that skips idle time.
+func (set Set) Due() (all []clustertime.Due) {
+	for _, a := range set {
+		if at, wanted := a.due(); wanted {
+			all = append(all, clustertime.Due{Service: a.service, Lane: a.Name, At: at})
+		}
+	}
+	return all
+}
+
+func (a *alarm) run(ctx context.Context) {
+	failures := 0
+	for ctx.Err() == nil {
+		changed := a.node.Changed()
+		if wait := a.untilDue(); wait > 0 {
+			select {
+			case <-time.After(wait):
+			case <-changed:
+			case <-a.wake:
+			case <-ctx.Done():
+			}
+			continue
+		}
+		err := a.call(ctx)
+		if err == nil {
+			failures = 0
+			continue
+		}
+		failures++
+		if failures == loggedFailure {
+			a.node.Log.Warn("an alarm keeps failing, and is tried again", "service", a.service, "method", a.Name, "err", err)
+		}
+		system.Sleep(ctx, system.Backoff{First: firstPause, Limit: maxPause}.Delay(failures-1))
+	}
+}
+
+func (a *alarm) untilDue() time.Duration {
+	at, wanted := a.due()
+	if !wanted {
+		return maxSleep
+	}
+	return min(at.Sub(a.node.Now()), maxSleep)
+}
+
+// due returns the time of the next call, if one is wanted.
+func (a *alarm) due() (at time.Time, wanted bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	lacking := a.Needs != "" && a.node.Capability(a.Needs) == 0
+	switch {
+	case lacking, !a.node.Acts(a.service):
+		a.versions = nil
+		return time.Time{}, false
+	case a.versions == nil, !slices.Equal(a.versions, a.versionsInUse()):
+		return time.Time{}, true
+	}
+	return a.next, !a.next.IsZero()
+}
+
+func (a *alarm) versionsInUse() []int {
+	versions := make([]int, len(a.capabilities))
+	for i, name := range a.capabilities {
+		versions[i] = a.node.Capability(name)
+	}
+	return versions
+}
+
+func (a *alarm) call(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	versions := a.versionsInUse()
+	args, err := json.Marshal(Args{Version: a.Version, Since: a.since})
+	if err != nil {
+		return err
+	}
+	reply, err := a.node.Command(ctx, a.service, wire.Call{Key: []byte(a.Key), Body: append(wire.AppendString(nil, a.Name), args...)})
+	if err != nil {
+		return err
+	}
+	var next time.Time
+	if err := json.Unmarshal(reply, &next); err != nil {
+		return err
+	}
+	if !next.IsZero() && !next.After(a.node.Now()) { // the leader's clock may be behind this one
+		system.Sleep(ctx, firstPause)
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.next = next
+	a.versions = versions
+	return nil
+}

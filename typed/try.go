@@ -1,0 +1,188 @@
+package typed
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/internal/services/question"
+	"github.com/ringcore/ringcore/internal/services/taskcall"
+)
+
+// Try is a single try of a [Task], which the node does not repeat after an error. It is a building block for code that
+// paces many tasks together with their retries: to run a task for each item of a list, use workflow.Each.
+//
+// It does not wait for the places that a partition's tasks share, so the caller must limit how many it starts. The
+// task's own AtOnce holds.
+type Try struct {
+	Task    string    `json:"task"`    // its name, in the service of the command that starts it
+	ID      string    `json:"id"`      // as in Task.WithID
+	Attempt int       `json:"attempt"` // run.Attempt, from 1
+	First   time.Time `json:"first"`   // when the first try was started; Retry.For counts from there
+
+	// On one node, the tries of a Group begin at least Gap apart, also after they have piled up. A Gap over a second
+	// counts as a second.
+	Group string        `json:"group,omitempty"`
+	Gap   time.Duration `json:"gap,omitzero"`
+}
+
+// Tried is the outcome of a [Try]. Tag, Value and Problem are as in an [Answer]; read Value with [Decode] and an [AnswerCodec].
+type Tried struct {
+	Tag     string          `json:"tag"`
+	Try     Try             `json:"try"`
+	Value   json.RawMessage `json:"value,omitempty"`
+	Problem *Problem        `json:"problem,omitempty"`
+
+	Temporary  bool           `json:"temporary,omitzero"`    // another try may succeed
+	RetryAfter *time.Duration `json:"retry_after,omitempty"` // what the task has passed to RetryAfter
+	Crowded    bool           `json:"crowded,omitzero"`      // the try has not run, since too many of its Group were waiting
+}
+
+// A try is an asked task with tryField in the head of its answer. Any other head ends with the quote of its tag.
+const (
+	tryField = `,"try":`
+	tryEnd   = "} "
+
+	maxGapWait     = time.Second
+	unlimitedTries = 1 << 16 // as an AtOnce
+)
+
+var errCrowded = ringcore.Errorf(ringcore.CodeUnavailable, "the try has not run, since too many others were waiting to begin")
+
+// Ask starts the try with arguments that are encoded in the task's codec. Its one outcome goes to the command answered,
+// with the tag. tx.Cancel(tag) cancels it.
+func (t Try) Ask(tx *ringcore.Tx, args []byte, answered Taker[Tried], tag string) error {
+	head, err := answerHead(tx, answered, tag)
+	if err != nil {
+		return err
+	}
+	described, err := json.Marshal(t)
+	if err != nil {
+		return err
+	}
+	head = question.WithAnyCodec(slices.Concat(head, []byte(tryField), described))
+	return startTask(tx, taskcall.Envelope{Name: tag, Head: head}, t.ID, withName(t.Task, args))
+}
+
+// Next returns the try that follows by the Retry of the task among m, and the pause before it. It returns nil if the
+// task has succeeded, or has failed for good.
+func (t *Tried) Next(m Methods, now time.Time) (*Try, time.Duration) {
+	next := t.Try
+	if t.Crowded {
+		return &next, maxGapWait
+	}
+	if !t.Temporary {
+		return nil, 0
+	}
+	var retry taskcall.Retry
+	if f := m.named(task, []byte(next.Task)); f != nil {
+		retry = f.policy.Retry
+	}
+	var failure error = t.Problem
+	if t.RetryAfter != nil {
+		failure = RetryAfter(failure, *t.RetryAfter)
+	}
+	again := retry.After(failure, max(next.Attempt, 1), now.Sub(next.First))
+	if again == nil {
+		return nil, 0
+	}
+	if !again.Free {
+		next.Attempt++
+	}
+	return &next, again.Pause
+}
+
+func isTry(e taskcall.Envelope) bool { return bytes.HasSuffix(e.Head, []byte(tryEnd)) }
+
+// policyOfTry has the node give up after any error. runTry applies the exact Timeout.
+func policyOfTry(p taskcall.Policy) taskcall.Policy {
+	p.Retry = taskcall.Retry{Tries: 1, For: time.Nanosecond}
+	if p.AtOnce == 0 {
+		p.AtOnce = unlimitedTries
+	}
+	if p.Timeout > 0 {
+		p.Timeout = max(p.Timeout, p.Timeout+maxGapWait) // the sum may overflow
+	}
+	return p
+}
+
+func (f *Method) runTry(ctx context.Context, run Run, e taskcall.Envelope, args []byte) ([]byte, error) {
+	var try Try
+	_, described, _ := bytes.Cut(e.Head, []byte(tryField))
+	if err := json.Unmarshal(described, &try); err != nil {
+		return nil, Permanent(err)
+	}
+	wait := f.spacing.reserve(try.Group, try.Gap)
+	if wait > maxGapWait {
+		return question.Failed(slices.Concat(e.Head, []byte(`,"crowded":true`)), errCrowded), nil
+	}
+	if wait > 0 && !system.Sleep(ctx, wait) {
+		return nil, ctx.Err()
+	}
+	run.Attempt = try.Attempt
+	if f.policy.Timeout == 0 {
+		return f.task(ctx, run, e, args)
+	}
+	limited, release := context.WithTimeout(ctx, f.policy.Timeout)
+	defer release()
+	answer, err := f.task(limited, run, e, args)
+	if err != nil && limited.Err() != nil && ctx.Err() == nil {
+		err = fmt.Errorf("the try has reached its Timeout of %s: %w", f.policy.Timeout, err)
+	}
+	return answer, err
+}
+
+// failedTry returns the command that brings the failure of a try to its key.
+func failedTry(head []byte, failure error) []byte {
+	head = slices.Clip(head)
+	busy, isBusy := errors.AsType[*taskcall.BusyError](failure)
+	if isBusy {
+		head = fmt.Appendf(head, `,"retry_after":%d`, busy.Pause)
+	}
+	refused := !isBusy && question.IsRefusal(failure)
+	lacking := errors.Is(failure, ringcore.ErrNotSupported) // the node has already waited for an upgrade
+	if !refused && !lacking && !isPermanent(failure) {
+		head = append(head, `,"temporary":true`...)
+	}
+	return question.Failed(head, failure)
+}
+
+// isPermanent looks for the unexported type that Permanent wraps an error in.
+func isPermanent(err error) bool {
+	return errors.As(err, reflect.New(reflect.TypeOf(Permanent(err))).Interface())
+}
+
+// spacing keeps the tries of each Group apart.
+type spacing struct {
+	mu      sync.Mutex
+	free    map[string]time.Time // by group: when its next try may begin
+	sweepAt int                  // the size of free at which its past entries are deleted
+}
+
+// reserve returns how long a try must wait. It reserves nothing if that is over maxGapWait.
+func (s *spacing) reserve(group string, gap time.Duration) time.Duration {
+	if gap <= 0 {
+		return 0
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	now := time.Now()
+	if len(s.free) >= s.sweepAt {
+		maps.DeleteFunc(s.free, func(_ string, free time.Time) bool { return free.Before(now) })
+		s.sweepAt = 2*len(s.free) + 64
+	}
+	wait := max(s.free[group].Sub(now), 0)
+	if wait <= maxGapWait {
+		s.free[group] = now.Add(wait + min(gap, maxGapWait))
+	}
+	return wait
+}
