@@ -45,7 +45,7 @@ func (w *Run) cancelEnds(s *step) bool {
 func (w *Run) warnOfIgnoredCancel(failure error) {
 	completes := w.stopped == notStopped && failure == nil
 	goesOn := completes || isRestart(failure) || w.stopped == waits
-	ignored := w.cancelsSeen > 0 && !w.heedsCancel && !w.undoing && goesOn
+	ignored := w.cancelsSeen > 0 && !w.heedsCancel && !w.undoing && !w.stoppingBatch && goesOn
 	tooLate := completes && w.header.cancelPending()
 	if ignored || tooLate {
 		w.notice(doubtfulRun, "cancel", "has gone on after a cancel: if it still runs, cancel it again or kill it. Its function should return the errors of its waits, or ask w.Canceled()")
@@ -146,7 +146,7 @@ func (s *service) onKill(tx *ringcore.Tx, _ none) (none, error) {
 
 // closeSteps cancels the open steps of a run that was killed, over as many turns as that takes.
 func (t *turn) closeSteps() error {
-	t.cancelSteps(loadSteps(t.tx), taskStep, childStep, timerStep, signalStep, firstStep)
+	t.cancelSteps(loadSteps(t.tx), taskStep, eachStep, childStep, timerStep, signalStep, firstStep)
 	t.header.Closing = t.full()
 	if t.header.Closing {
 		setTimer(t.tx, resumeCommand(t.service.name), 0)

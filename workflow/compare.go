@@ -44,7 +44,7 @@ func (s *service) sameName(k kind, a, b string) bool {
 	if k == callStep && strings.HasPrefix(a, own) && strings.HasPrefix(b, own) {
 		return s.methods.Same(a[len(own):], b[len(own):])
 	}
-	return k == taskStep && s.methods.Same(a, b)
+	return k.runsTasks() && s.methods.Same(a, b)
 }
 
 // compareArguments lets a release change a step's arguments, unless they show that the code means another step.

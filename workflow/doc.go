@@ -17,6 +17,8 @@
 // commands of any key ([Call]), other workflows ([Child]), functions ([Local], [Update]), timers ([Run.After]) and
 // signals ([Signal.Next]). Those that take time begin at once and return a [Future]. [Service] registers it all.
 //
+// [Each] runs a task for each item of a list, as one step. A [Schedule] starts runs at fixed times.
+//
 // # Turns
 //
 // A run that waits is only records: its journal, which has each step with its outcome. Whatever happens to the run is

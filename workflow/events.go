@@ -22,6 +22,8 @@ func (s *service) start(tx *ringcore.Tx, o origin, waiter *parent) error {
 		return ringcore.Errorf(ringcore.CodeNotSupported, "there is no workflow %q here: its parent may be of another release", o.Workflow)
 	case !utf8.Valid(tx.Key()): // children and listings get it as JSON
 		return refuseStart(tx, waiter, ringcore.Errorf(ringcore.CodeBadRequest, "the key %q is not UTF-8, as that of a run must be: write it in hex", tx.Key()))
+	case o.Caller != "" && s.belongsToSchedule(string(tx.Key())):
+		return refuseStart(tx, waiter, ringcore.Errorf(ringcore.CodeConflict, "the key %q is reserved for a schedule: choose another", tx.Key()))
 	case len(o.Args) > maxValue:
 		return refuseStart(tx, waiter, ringcore.Errorf(ringcore.CodeTooLarge, "the arguments of %s have %d bytes, over %d: store them elsewhere", d.name, len(o.Args), maxValue))
 	}

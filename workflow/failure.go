@@ -40,7 +40,7 @@ func (w *Run) unexpected(s *step) bool {
 	if p == nil || s.kind == localStep || errors.Is(p, ErrCanceled) {
 		return false
 	}
-	undeclaredOfTask := s.kind == taskStep && !p.Declared // those are tried again whatever their status
+	undeclaredOfTask := s.kind.runsTasks() && !p.Declared // those are tried again whatever their status
 	return p.Status >= 500 || undeclaredOfTask
 }
 
@@ -50,7 +50,11 @@ func (w *Run) exhaustedStep(failure error) *step {
 		return nil
 	}
 	for i, g := range slices.Backward(w.sightings.all) {
-		if g.read && w.unexpected(g.step) && explains(g.step.problem(w.tx), i >= w.sightings.final, failure) {
+		if !g.read || !w.unexpected(g.step) {
+			continue
+		}
+		last := i >= w.sightings.final
+		if explains(g.step.problem(w.tx), last, failure) || w.batchExplains(g.step, last, failure) {
 			return g.step
 		}
 	}
@@ -72,6 +76,18 @@ func explains(p *typed.Problem, last bool, failure error) bool {
 		return false
 	}
 	return ofStep.Detail == p.Detail || strings.Contains(failure.Error(), p.Error())
+}
+
+// batchExplains is explains for a batch with items that have run out of tries. The function may return any item's error.
+func (w *Run) batchExplains(s *step, last bool, failure error) bool {
+	ofItem, wrapsStep := errors.AsType[*typed.Problem](failure)
+	if s.kind != eachStep || !wrapsStep {
+		return false
+	}
+	b := s.loadBatch(w.tx)
+	return last || slices.ContainsFunc(b.loadEntries(w.tx), func(e entry) bool {
+		return e.state == itemExhausted && b.problemOf(e).Detail == ofItem.Detail
+	})
 }
 
 // repeatable returns the failed steps from the index first on that can begin again, since nothing in the journal depends

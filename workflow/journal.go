@@ -24,12 +24,15 @@ const (
 	timerStep
 	signalStep
 	firstStep
+	eachStep
 	kinds
 )
 
 func (k kind) String() string {
-	return [...]string{"task", "call", "child", "local", "timer", "signal", "first"}[k]
+	return [...]string{"task", "call", "child", "local", "timer", "signal", "first", "each"}[k]
 }
+
+func (k kind) runsTasks() bool { return k == taskStep || k == eachStep }
 
 // progress is how far a step has come. The numbers are stored.
 type progress byte
@@ -56,9 +59,10 @@ type step struct {
 	more     []byte // fields of later releases, which this one keeps
 
 	// These are not stored.
-	readBy    *Run // the call that has counted the value against MaxBytes
-	sightedBy *Run // the call that has it among its sightings
-	retaken   bool // this turn begins it again
+	readBy    *Run   // the call that has counted the value against MaxBytes
+	sightedBy *Run   // the call that has it among its sightings
+	retaken   bool   // this turn begins it again
+	batch     *batch // see loadBatch
 }
 
 // target is what a step acts on. A replay gets a step's outcome only for the same target.

@@ -42,6 +42,7 @@ const (
 	opUpdate                    // counts in the key's state
 	opRefusal                   // a command's, which the program survives
 	opChild                     // its failure is survived too
+	opEach                      // a batch of N tasks, with the retries of opTask
 	opFail                      // with a task still open
 	opOutage                    // fails the run and its parents, until a retry
 	opUndoOutage                // holds the run when it is undone, until a retry
@@ -151,6 +152,12 @@ func (op operation) run(w *workflow.Run, i int) (int, error) {
 			return 0, err
 		}
 		return first.Wait()
+	case opEach:
+		outcomes, err := workflow.Each(w, double, upTo(op.N), workflow.Pace{AtOnce: op.N % 4, PerSecond: float64(op.N % 3)})
+		for item := range outcomes {
+			outcomes[item].Value *= item // so their order counts
+		}
+		return sumOf(outcomes, err)
 	case opTaskWins:
 		return wins(w, workflow.Do(w, double, op.N), w.After(year))
 	case opTimerWins:
@@ -177,6 +184,9 @@ func (op operation) run(w *workflow.Run, i int) (int, error) {
 		}
 		return n, err
 	case opOutage:
+		if op.N%3 == 0 {
+			return sumOf(workflow.Each(w, flaky, []int{1, op.N - 1}, workflow.Pace{AtOnce: 1}))
+		}
 		first, second, timer := workflow.Do(w, flaky, 1), workflow.Do(w, flaky, op.N), w.After(time.Second)
 		if err := first.Err(); err != nil {
 			return 0, err
@@ -191,6 +201,10 @@ func (op operation) run(w *workflow.Run, i int) (int, error) {
 		return 0, errGivenUp
 	}
 	workflow.Call(w, note, ledger+" waits", 1)
+	if op.N%2 == 0 {
+		_, err := workflow.Each(w, endless, make([]none, op.N), workflow.Pace{AtOnce: 2})
+		return 0, err
+	}
 	return never.Next(w).Wait()
 }
 
@@ -231,6 +245,11 @@ func (m *model) run(key string, p program) (sum int, _ error) {
 			n = len(m.ledger)
 		case opTask, opFanOut, opTaskWins, opOutage:
 			n = 2 * op.N
+		case opEach:
+			n = 0
+			for item := range op.N {
+				n += 2 * item * item
+			}
 		case opSignalWins:
 			m.signals = append(m.signals, keyedSignal{key, op.N})
 			n = op.N
@@ -317,8 +336,17 @@ func (x *trial) check(t *testing.T, c *ringcoretest.Cluster) {
 }
 
 func TestRandomProgramsEndAsTheModelSays(t *testing.T) {
-	ringcoretest.Simulate(t, 3, config(interpret.By(onInterpret), flakyMethod()), func(t *testing.T, c *ringcoretest.Cluster) {
+	seed := testenv.Seed(t)
+	programAt := func(due time.Time) program {
+		if due.Minute() > 1 { // it may start after the checks, so it must need no help
+			return program{{Kind: opNote, N: 1}, {Kind: opEach, N: 2}}
+		}
+		return randomProgram(testenv.NewRand(seed, "scheduled"), 0, false)
+	}
+	ringcoretest.Simulate(t, 3, config(interpret.By(onInterpret), interpret.On(everyMinute, programAt), flakyMethod()), func(t *testing.T, c *ringcoretest.Cluster) {
 		r := testenv.Rand(t)
+		began := c.Now().Truncate(time.Minute)
+		c.Skip(30*time.Second + testenv.Below(t, 30*time.Second)) // a due time falls among the events
 		events := []func(){
 			func() { c.RandomFaults(15 * time.Second) },
 			func() { c.Resize(16) },
@@ -346,6 +374,7 @@ func TestRandomProgramsEndAsTheModelSays(t *testing.T) {
 			events[event]()
 		}
 		c.Settle()
+		all = append(all, scheduledTrials(t, c, began, programAt)...)
 		for _, x := range all {
 			x.signal(t, c)
 		}

@@ -48,7 +48,8 @@ func (w *Run) call() (value json.RawMessage, failure error) {
 	})
 	if w.stopped == full {
 		w.stopped = notStopped
-		failure = fmt.Errorf("%w: a run may take %d steps and read %d MiB: use Restart or child workflows", ErrTooLong, MaxSteps, MaxBytes>>20)
+		failure = fmt.Errorf("%w: a run may take %d steps and read %d MiB, and its batches may have %d items of %d MiB in all: use Restart or child workflows",
+			ErrTooLong, MaxSteps, MaxBytes>>20, MaxItems, MaxBatchBytes>>20)
 	}
 	return value, failure
 }

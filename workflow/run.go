@@ -22,6 +22,7 @@ type Run struct {
 	taken       int // steps, old and new
 	begun       int // new steps
 	bytesRead   int
+	batches     batchTotals
 	long        bool // it is past half of a limit
 	inLocal     bool
 	behind      bool     // it has not yet come to the wait at which the last turn ended
@@ -43,6 +44,8 @@ type Run struct {
 	reason  string
 	stack   []byte // of a panic
 	escapes escapes
+
+	stoppingBatch bool // it waits for the tasks of a cancelled batch, and the function has yet to see the cancel
 
 	exhausted *step // see exhaustedStep
 }

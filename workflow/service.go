@@ -10,8 +10,8 @@ import (
 	"github.com/ringcore/ringcore/typed"
 )
 
-// Part is what a service of workflows is made of: the result of [Workflow.By], a [Signal], a [Change], a typed.Method
-// or typed.Methods.
+// Part is what a service of workflows is made of: the result of [Workflow.By] or [Workflow.On], a [Signal], a [Change],
+// a typed.Method or typed.Methods.
 type Part any
 
 // definition is a workflow with its function.
@@ -34,6 +34,7 @@ type service struct {
 	workflows map[string]*definition
 	signals   map[string]inspector
 	changes   map[string]bool
+	schedules map[string]*schedule
 	methods   typed.Methods
 
 	lateGoroutine atomic.Pointer[string] // a workflow to warn of; see warnOfLateGoroutine
@@ -55,6 +56,7 @@ func Service(name string, parts ...Part) ringcore.Service {
 			panic(fmt.Sprintf("workflow.Service(%q): part %d is a %T: pass a signal, a change, or the result of a declaration's By", name, i+1, part))
 		}
 	}
+	methods = append(methods, s.scheduleMethods()...)
 	s.methods = methods
 	return typed.Service(name, methods...)
 }
@@ -78,6 +80,8 @@ func (s *service) commonMethods() typed.Methods {
 		resumeCommand(s.name).By(s.onResume),
 		overdueCommand(s.name).By(s.onOverdue),
 		forgetCommand(s.name).By(s.onForget),
+		triedCommand(s.name).By(s.onTried),
+		pumpCommand(s.name).By(s.onPump),
 
 		// For operators, who do not know which workflow a key runs.
 		typed.Query[none, details]{Service: s.name, Name: "workflow.status"}.By(onDetails),

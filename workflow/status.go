@@ -53,7 +53,7 @@ type Status struct {
 
 // StepStatus describes a step of a run.
 type StepStatus struct {
-	Kind    string    `json:"kind"` // task, call, child, local, timer, signal or first
+	Kind    string    `json:"kind"` // task, call, child, local, timer, signal, first or each
 	Name    string    `json:"name,omitempty"`
 	Key     string    `json:"key,omitempty"` // of a call or a child
 	Awaited bool      `json:"awaited,omitzero"`
@@ -65,6 +65,8 @@ type StepStatus struct {
 	Canceled bool   `json:"canceled,omitzero"` // the error is ErrCanceled
 	Undoes   bool   `json:"undoes,omitzero"`   // an Undo function has taken it
 	Changes  string `json:"changes,omitempty"` // the names of those under which it was taken, with commas between
+
+	Batch *BatchStatus `json:"batch,omitempty"` // the progress of an Each
 }
 
 // Filter selects runs. An empty field selects all.
@@ -147,7 +149,7 @@ func onDetails(tx *ringcore.Tx, _ none) (details, error) {
 	}
 	read := 0
 	for i, s := range slices.Backward(steps) {
-		hasResult := s.progress == succeeded && s.kind != timerStep && s.kind != firstStep
+		hasResult := s.progress == succeeded && s.kind != timerStep && s.kind != firstStep && s.kind != eachStep
 		affordable := len(s.value) > 0 || read < maxDetailBytes
 		if hasResult && affordable {
 			value := s.outcome(tx)
@@ -163,6 +165,9 @@ func (s *step) status(tx *ringcore.Tx, h *header) StepStatus {
 		Kind: s.kind.String(), Name: s.name, Key: s.key, Awaited: slices.Contains(h.Waiting, s.index),
 		Began: timeOf(s.began), Due: timeOf(s.due), Ended: timeOf(s.ended),
 		Undoes: h.Course.undoes(s), Changes: strings.Join(h.changesOf(s), ","),
+	}
+	if s.kind == eachStep {
+		status.Batch = s.loadBatch(tx).status(tx)
 	}
 	if problem := s.problem(tx); problem != nil {
 		status.Canceled = errors.Is(problem, ErrCanceled)

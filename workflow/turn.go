@@ -75,6 +75,7 @@ func (t *turn) play(w *Run) error {
 		t.header.Waiting = w.waiting
 	}
 	if w.stopped == misfits {
+		w.stopBatchIfCanceled()
 		t.hold(w)
 		return t.save()
 	}
@@ -220,6 +221,10 @@ func (t *turn) cancelStep(s *step) {
 	case childStep:
 		service, _, _ := strings.Cut(s.name, "/")
 		t.tx.Fail(cancelChildCommand(service).Send(t.tx, s.key, t.asParent(s)))
+		s.progress = canceling
+		s.store(t.tx)
+	case eachStep:
+		t.setPumpTimer(s, t.tx.Now())
 		s.progress = canceling
 		s.store(t.tx)
 	case timerStep:

@@ -37,7 +37,7 @@ var (
 	ErrCanceled = typed.ErrCanceled
 	// ErrKilled ends a run that was stopped without running any more of its code.
 	ErrKilled = typed.NewError("killed", 409)
-	// ErrTooLong ends a run that has reached MaxSteps or MaxBytes, after its Undo functions. See Workflow.Restart.
+	// ErrTooLong ends a run that has reached a limit such as MaxSteps, after its Undo functions. See Workflow.Restart.
 	ErrTooLong = typed.NewError("journal_full", 500)
 )
 

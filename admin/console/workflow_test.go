@@ -143,3 +143,40 @@ func TestConsoleWorkflow(t *testing.T) {
 	p.click(find("button", "failed"))
 	p.has(`[aria-label="Runs"]`, "There are none.")
 }
+
+// TestConsoleSchedule follows a schedule to its last run, and watches the batch of that.
+func TestConsoleSchedule(t *testing.T) {
+	needBrowser(t)
+	t.Parallel()
+	digest := workflow.Workflow[int, int]{Service: "mail", Name: "digest"}
+	send := typed.Task[int, int]{Service: "mail", Name: "send"}
+	mail := workflow.Service("mail", digest.On(workflow.Schedule{Name: "often", Cron: "* * * * *", Zone: "Asia/Tokyo"}, nil),
+		send.By(func(_ context.Context, _ typed.Run, item int) (int, error) {
+			if item == 2 {
+				return 0, typed.RetryAfter(errors.New("slow down"), time.Hour)
+			}
+			return item, nil
+		}),
+		digest.By(func(w *workflow.Run, _ int) (int, error) {
+			_, err := workflow.Each(w, send, []int{1, 2, 3}, workflow.Pace{AtOnce: 1})
+			return 0, err
+		}))
+	n := openNode(t, ringcore.Config{Name: "n1", Partitions: 8, WithoutKV: true, Services: []ringcore.Service{mail}})
+	p := openBrowser(t).open(t, url(n)+"#/service?name=mail")
+	const schedules, steps = `[aria-label="Schedules"] tbody tr`, `[aria-label="Steps"] tbody tr`
+	p.has(schedules, "Asia/Tokyo")
+	listing := typed.Query[struct{}, []workflow.ScheduleStatus]{Service: "mail", Name: "workflow.schedules"}
+	for all, err := range listing.Follow(t.Context(), n, "workflow.schedules", struct{}{}) {
+		if err != nil || all[0].Started > 0 {
+			break
+		}
+	}
+	p.count(schedules+" a", 1)
+	p.accessible("schedules")
+	p.size(390, 844)
+	p.until("the schedules fit on a phone", "document.documentElement.scrollWidth <= 390")
+	p.size(1280, 900)
+	p.click("document.querySelector(" + js(schedules+" a") + ")")
+	p.has(steps, "1 of 3 items succeeded, 0 failed, 0 running, 1 retrying; paused until")
+	p.quiet("schedules")
+}

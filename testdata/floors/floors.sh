@@ -61,6 +61,7 @@ door 'github.com/hashicorp/memberlist' 'ringcore/dataplane/internal/gossip' 'mem
 door 'go.etcd.io/bbolt' 'ringcore/(vnodes/storage/internal/bolt|metadata)' 'bbolt is for vnodes/storage, and for the options of the raft log'
 door 'github.com/tidwall/[^ /]+' 'ringcore/vnodes[^ ]*' 'btree and redcon have one door, vnodes'
 door 'github.com/yuin/gopher-lua' 'ringcore/vnodes/kv/internal/lua' 'Lua runs only in the sandbox'
+door 'github.com/netresearch/go-cron' 'ringcore/workflow' 'cron expressions have one door, workflow'
 door 'github.com/prometheus/[^ /]+' 'ringcore/(admin|cli/internal/[^ ]*)' 'Prometheus is for admin and the command line'
 door 'github.com/(spf13|BurntSushi)/[^ /]+' 'ringcore/cli/internal/[^ ]*' 'cobra and toml are for the command line'
 door 'github.com/aws/[^ /]+' 'ringcore/internal/archive/s3' 'the AWS SDK has one door, s3'

@@ -15,6 +15,14 @@ job-workflows() { ## random programs of steps end as a model says, through fault
 	seeds "${ROUNDS:-300}" ./workflow TestRandomProgramsEndAsTheModelSays
 }
 
+job-schedules() { ## a simulated year in five time zones, with faults, a resize and a switch-over, has each due time once; a crash at each step
+	tests 'Test(YearOfSchedules|NightlyJob).*' ./workflow
+}
+
+job-batches() { ## a batch on three simulated nodes with a crash at each step, and one with too many large results
+	tests 'TestBatch(Survives|Drops).*' ./workflow
+}
+
 job-sites() { ## two simulated sites through switch-overs and a disaster, under faults; ROUNDS=200 seeds
 	seeds "${ROUNDS:-200}" ./internal/stories/sites TestRandomSites
 }

@@ -118,7 +118,7 @@ func refuseRecords(service string, records *wire.BlockReader) error {
 		case err != nil:
 			return err
 		case service != codec.Service || codec.FeedBucket(it.Key) == "":
-			const hint = "restore into a new cluster; or pass --merge: the backup's records then take the place of those under the same keys, and others stay; " +
+			const hint = "restore into a new cluster, started with --pause all if its program has schedules; or pass --merge: the backup's records then take the place of those under the same keys, and others stay; " +
 				"or pass --missing, for only the keys of kv that do not exist"
 			return base.Failf(base.ExitRefused, hint, "the cluster holds records of service %s already", service)
 		}

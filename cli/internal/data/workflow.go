@@ -38,13 +38,14 @@ type runStep struct {
 	Kind, Name, Key, Error    string
 	Awaited, Canceled, Undoes bool
 	Began, Due, Ended         time.Time
+	Batch                     *batchStatus
 }
 
 var runStates = []string{"running", "undoing", "held", "completed", "failed", "canceled", "killed"}
 
 func (a *app) workflowCommand() *cobra.Command {
 	return base.Group("workflow", "Inspect, retry, cancel or kill the runs of workflows",
-		a.Watchable(a.workflowList()), a.Watchable(a.workflowShow()), a.workflowRetry(),
+		a.Watchable(a.workflowList()), a.Watchable(a.workflowShow()), a.Watchable(a.workflowSchedules()), a.workflowRetry(),
 		a.workflowSteer("cancel", "Have a run's present wait fail, so that it undoes its steps"),
 		a.workflowSteer("kill", "End a run at once, also a held one, and undo nothing"),
 		a.workflowSteer("skip-undo", "Give up the Undo function that a run is in, so that the others run"),
@@ -242,7 +243,7 @@ func (a *app) printRun(run *runStatus, details map[int]string) error {
 	var rows base.Rows
 	for i := range run.Steps {
 		s := &run.Steps[i]
-		rows.Add(i+1, s.kindText(), base.Dash(s.Name), base.Dash(s.Key), base.LocalTime(s.Began), lasted(s.Began, cmp.Or(s.Ended, run.Ended)), s.outcome()+details[i])
+		rows.Add(i+1, s.kindText(), base.Dash(s.Name), base.Dash(s.Key), base.LocalTime(s.Began), lasted(s.Began, cmp.Or(s.Ended, run.Ended)), s.outcome()+details[i]+s.progress())
 	}
 	fmt.Fprintln(a.Out)
 	return base.PrintTable(a.Out, "STEP KIND NAME KEY BEGAN TIME OUTCOME", rows, "BEGAN")
@@ -301,6 +302,33 @@ func (s *runStep) outcome() string {
 		return "awaited"
 	}
 	return "open"
+}
+
+// batchStatus is a workflow.BatchStatus.
+type batchStatus struct {
+	Items, Succeeded, Failed, Running, Retrying int
+	LastError                                   string    `json:"last_error"`
+	PausedUntil                                 time.Time `json:"paused_until"`
+}
+
+// progress is empty unless the step is a batch.
+func (s *runStep) progress() string {
+	b := s.Batch
+	if b == nil {
+		return ""
+	}
+	text := fmt.Sprintf("; %d of %d items succeeded, %d failed", b.Succeeded, b.Items, b.Failed)
+	if !s.Ended.IsZero() {
+		return text
+	}
+	text += fmt.Sprintf(", %d running, %d retrying", b.Running, b.Retrying)
+	if !b.PausedUntil.IsZero() {
+		text += "; paused until " + base.LocalTime(b.PausedUntil)
+	}
+	if b.LastError != "" {
+		text += "; last error: " + b.LastError
+	}
+	return text
 }
 
 // lasted is the time between two moments, or since the first if the second is zero.

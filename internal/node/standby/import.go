@@ -140,7 +140,7 @@ func checkNew(ctx context.Context, c *view.Cluster) error {
 	used, err := c.WithRecords(ctx)
 	if len(used) > 0 {
 		return wire.Errorf(wire.Unmet, "this cluster has records of service %s, or has had some: an archive is imported into a new cluster, "+
-			"or into its own primary after ringcore standby demote", slices.Sorted(maps.Keys(used))[0])
+			"or into its own primary after ringcore standby demote. If the program has schedules, start the new cluster with --pause all", slices.Sorted(maps.Keys(used))[0])
 	}
 	return err
 }

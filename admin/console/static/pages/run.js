@@ -133,7 +133,17 @@ function progress(run, s) {
   return ["info", s.awaited ? "awaited" : "open"];
 }
 
+function batchDetail({ batch: b, ...s }) {
+  const outcomes = `${b.succeeded} of ${plural(b.items, "item")} succeeded, ${b.failed} failed`;
+  const parts = s.ended ? [outcomes, !s.canceled && s.error] : [
+    `${outcomes}, ${b.running} running, ${b.retrying} retrying`,
+    b.paused_until && "paused until " + dateTime(b.paused_until), b.last_error && "last error: " + b.last_error,
+  ];
+  return parts.filter(Boolean).join("; ");
+}
+
 function detail(s, task, result) {
+  if (s.batch) return batchDetail(s);
   if (s.error) return !s.canceled && s.error;
   if (s.ended) return result !== "null" && result !== "{}" && result;
   if (task?.tries > 0 && task.method === s.name) return `${plural(task.tries, "try", "tries")} failed: ${task.error}`;

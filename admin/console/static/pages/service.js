@@ -9,6 +9,7 @@ import { badge, card, empty, failed, field, link, loaded, notice, table } from "
 import { show, utf8 } from "../value.js";
 import { callsSource, callTable, parked, parkedOfKey, paused, pending } from "./deferred.js";
 import { hasWorkflows, runs, runsSource } from "./runs.js";
+import { listsSchedules, schedules, schedulesSource } from "./schedules.js";
 import { stored, storedSource } from "./stored.js";
 
 const maxShown = 32_000; // bytes of a reply
@@ -50,6 +51,7 @@ export default {
       app.source.data("activity")?.parked > 0 && { ...callsSource("parked", service), every: 5000 },
       app.params.has("pending") && callsSource("pending", service),
       hasWorkflows(app.source.data("api")) && app.source.data("api").name === name(app) && runsSource(app, service),
+      listsSchedules(app.source.data("api")) && app.source.data("api").name === name(app) && schedulesSource(service),
       key && storedSource(app, service),
       key && parkedOfKey.source(app, service, key),
       key && queries && { name: "key", path: link("service", { service, key, queries: queries.map(id) }), every: 3000, read },
@@ -60,7 +62,7 @@ export default {
   view: (app) => loaded(app, "api", "The service", (api) => [
     loaded(app, "activity", "Its activity", (a) => [
       a.silent.length > 0 && notice("warn", `No figures from ${listed(a.silent)}.`), a.pause && paused(a.pause),
-      figures(a), a.parked > 0 && parked(app, api.name), hasWorkflows(api) && runs(app, api.name), methods(app, api, a),
+      figures(a), a.parked > 0 && parked(app, api.name), listsSchedules(api) && schedules(app, api.name), hasWorkflows(api) && runs(app, api.name), methods(app, api, a),
     ]),
     h("div", { key: "forms", class: "halves" }, lookUp(app, api), caller(app, api)),
     app.params.get("key") && [parkedOfKey.view(app, api.name), stored(app)],

@@ -1,0 +1,112 @@
+package workflow
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+	_ "time/tzdata" // for machines without zone files
+
+	cron "github.com/netresearch/go-cron"
+)
+
+// calendar yields the due times of a cron expression in a time zone.
+//
+// The library only matches readings of the wall clock, which it gets as times in UTC. Given the zone, it would yield
+// 02:30 twice when the clocks go back, and lose a day where they jump at midnight or by half an hour.
+type calendar struct {
+	spec *cron.SpecSchedule
+	zone *time.Location
+}
+
+const (
+	cronSyntax = cron.Minute | cron.Hour | cron.Dom | cron.Month | cron.Dow | cron.Descriptor | cron.DomL | cron.DowOrDom
+	allHours   = 1<<24 - 1
+	// searchYears reaches the next 29 February, also across the year 2100.
+	searchYears = 9
+)
+
+func parseCalendar(expression, zone string) (calendar, error) {
+	location, err := time.LoadLocation(zone)
+	if zone == "Local" {
+		err = errors.New("it may differ between the nodes")
+	}
+	if err != nil {
+		return calendar{}, fmt.Errorf(`the Zone %q is not valid (%w): use a name such as "Europe/Berlin"`, zone, err)
+	}
+	spec, err := parseCron(expression)
+	if err != nil {
+		return calendar{}, fmt.Errorf(`the Cron %q is not valid (%w): write minute, hour, day of month, month and day of week, as in "30 2 * * *"`, expression, err)
+	}
+	return calendar{spec: spec, zone: location}, nil
+}
+
+func parseCron(expression string) (*cron.SpecSchedule, error) {
+	if strings.Contains(expression, "TZ=") {
+		return nil, errors.New("the time zone belongs in Zone")
+	}
+	parsed, err := cron.NewParser(cronSyntax).Parse(expression)
+	if err != nil {
+		return nil, err
+	}
+	spec, ok := parsed.(*cron.SpecSchedule)
+	if !ok {
+		return nil, errors.New("it names no times of day")
+	}
+	spec.Location = time.UTC
+	spec.MaxSearchYears = searchYears
+	if spec.Next(time.Unix(0, 0)).IsZero() {
+		return nil, errors.New("no year has such a day")
+	}
+	return spec, nil
+}
+
+// next returns the first due time after t, in UTC.
+//
+// An expression for every hour keeps its rhythm when the clocks change. Any other has each time of day once: a repeated
+// one at its first occurrence, and a missing one at the moment of the jump.
+func (c calendar) next(t time.Time) time.Time {
+	byTimeOfDay := c.spec.Hour&allHours != allHours
+	t = t.UTC()
+	within := t
+	for {
+		start, end := c.period(within)
+		offset := c.offset(within)
+		reading := t.Add(offset)
+		if byTimeOfDay && !start.IsZero() {
+			before := start.Add(-time.Second)
+			reading = later(reading, before.Add(c.offset(before)))
+		}
+		match := c.spec.Next(reading)
+		due := match.Add(-offset)
+		switch {
+		case end.IsZero(), due.Before(end):
+			return due
+		case byTimeOfDay && match.Before(end.Add(c.offset(end))):
+			return end
+		}
+		within = end
+		t = end.Add(-time.Second)
+	}
+}
+
+// period returns a stretch of time around t in which the zone has one offset. A bound is zero if there is none.
+func (c calendar) period(t time.Time) (start, end time.Time) {
+	start, end = t.In(c.zone).ZoneBounds()
+	if !end.IsZero() && !end.After(t) { // ZoneBounds ends a leap year a day early
+		end = end.Add(24 * time.Hour)
+	}
+	return start.UTC(), end.UTC()
+}
+
+func (c calendar) offset(t time.Time) time.Duration {
+	_, seconds := t.In(c.zone).Zone()
+	return time.Duration(seconds) * time.Second
+}
+
+func later(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
+}

@@ -1,0 +1,240 @@
+package workflow
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/typed"
+)
+
+// This file starts the runs of schedules. One key of the service decides about each due time, once:
+//
+//	onAlarm ─→ onIsOpen, at the last run ─→ onWasOpen ─→ onStartDue, at the new run ─→ onStartedDue
+//
+// The first question is left out if there is no last run, or runs may overlap. The tag of both is the new run's key.
+
+// schedulesKey is the key that has the records of all schedules of a service.
+const schedulesKey = "workflow.schedules"
+
+var scheduleRecords = typed.Map[scheduleRecord]{Name: "workflow.schedules"}
+
+// scheduleRecord is the state of a schedule from its first due time on. Times count microseconds since 1970.
+type scheduleRecord struct {
+	Cron     string `json:"cron"` // in force, like Zone
+	Zone     string `json:"zone"`
+	Through  int64  `json:"through"`           // all due times up to this one have been taken up
+	Deciding int64  `json:"deciding,omitzero"` // the due time that waits for onWasOpen
+	Last     int64  `json:"last,omitzero"`     // the due time of the last start
+
+	// As in ScheduleStatus.
+	Started    int    `json:"started,omitzero"`
+	Skipped    int    `json:"skipped,omitzero"`
+	Missed     int    `json:"missed,omitzero"`
+	Refused    int    `json:"refused,omitzero"`
+	LastSkip   int64  `json:"last_skip,omitzero"`
+	SkipReason string `json:"skip_reason,omitempty"`
+}
+
+const (
+	// dueTimesPerTurn keeps a command short that counts the due times of a long downtime.
+	dueTimesPerTurn = 5000
+	// maxClockLead is how far ahead of the clock a record may be, before it counts as the work of a wrong clock.
+	maxClockLead = 24 * time.Hour
+
+	scheduleFailed = "schedule_failed" // a kind of warning
+)
+
+func isOpenCommand(service string) typed.Command[none, bool] {
+	return typed.Command[none, bool]{Service: service, Name: "workflow.is-open", Internal: true}
+}
+
+func wasOpenCommand(service string) typed.Command[typed.Answer[bool], none] {
+	return internal[typed.Answer[bool]](service, "workflow.was-open")
+}
+
+func startDueCommand(service string) typed.Command[none, none] {
+	return internal[none](service, "workflow.start-due")
+}
+
+func startedDueCommand(service string) typed.Command[typed.Answer[none], none] {
+	return internal[typed.Answer[none]](service, "workflow.started-due")
+}
+
+// load returns the schedule's record, or a new one that begins at since.
+func (d *schedule) load(tx *ringcore.Tx, since time.Time) scheduleRecord {
+	r, found, _ := scheduleRecords.Get(tx, d.Name)
+	if !found {
+		return scheduleRecord{Cron: d.Cron, Zone: d.Zone, Through: since.UnixMicro()}
+	}
+	return r
+}
+
+func (d *schedule) inForce(r *scheduleRecord) bool { return r.Cron == d.Cron && r.Zone == d.Zone }
+
+// calendarOf returns the calendar in force, or this release's if it cannot read that.
+func (d *schedule) calendarOf(r *scheduleRecord) calendar {
+	if !d.inForce(r) {
+		if stored, err := parseCalendar(r.Cron, r.Zone); err == nil {
+			return stored
+		}
+	}
+	return d.calendar
+}
+
+// onAlarm takes up the due times that have passed, and then a change on which all members agree.
+func (d *schedule) onAlarm(tx *ringcore.Tx, since time.Time) (time.Time, error) {
+	now := tx.Now()
+	before := d.load(tx, since)
+	r := before
+	if timeOf(r.Through).Sub(now) > maxClockLead {
+		r.Through = now.UnixMicro()
+	}
+	next := d.catchUp(tx, &r, now)
+	if !d.inForce(&r) && next.After(now) {
+		own := d.calendar.next(now)
+		if tx.Capability(d.timesCapability()) > 0 {
+			r.Cron = d.Cron
+			r.Zone = d.Zone
+			r.Through = max(r.Through, now.UnixMicro())
+		}
+		if d.inForce(&r) || own.Before(next) { // the caller may have learnt of the agreement before this node
+			next = own
+		}
+	}
+	if r == before {
+		return next, tx.Err()
+	}
+	return next, scheduleRecords.Put(tx, d.Name, r)
+}
+
+// catchUp takes up the due times until now, and returns the next. That has passed too if there were too many.
+func (d *schedule) catchUp(tx *ringcore.Tx, r *scheduleRecord, now time.Time) (next time.Time) {
+	times := d.calendarOf(r)
+	var latest []time.Time
+	next = times.next(timeOf(r.Through))
+	for n := 0; !next.After(now); n++ {
+		if n == dueTimesPerTurn {
+			return next
+		}
+		latest = append(latest, next)
+		if len(latest) > max(d.CatchUp, 1) {
+			r.miss(latest[0])
+			r.Through = latest[0].UnixMicro()
+			latest = latest[1:]
+		}
+		next = times.next(next)
+	}
+	for _, due := range latest {
+		d.takeUp(tx, r, due)
+	}
+	return next
+}
+
+func (d *schedule) takeUp(tx *ringcore.Tx, r *scheduleRecord, due time.Time) {
+	r.Through = due.UnixMicro()
+	if r.Deciding != 0 { // the last run's key has not answered in time
+		r.miss(timeOf(r.Deciding))
+		r.Deciding = 0
+	}
+	if d.Overlap || r.Last == 0 {
+		d.service.askToStart(tx, r, d.Key(due))
+		return
+	}
+	r.Deciding = due.UnixMicro()
+	tx.Fail(isOpenCommand(d.service.name).Ask(tx, d.Key(timeOf(r.Last)), none{}, wasOpenCommand(d.service.name), d.Key(due)))
+}
+
+func (r *scheduleRecord) miss(due time.Time) {
+	r.Missed++
+	r.noteSkip(due, "the schedule could not run until a later due time")
+}
+
+func (r *scheduleRecord) noteSkip(due time.Time, reason string) {
+	if due.UnixMicro() >= r.LastSkip {
+		r.LastSkip = due.UnixMicro()
+		r.SkipReason = reason
+	}
+}
+
+// parseRunKey undoes Schedule.Key. The time is zero for any other key.
+func parseRunKey(key string) (name string, due time.Time) {
+	name, text, _ := strings.Cut(key, "@")
+	due, _ = time.Parse(time.RFC3339, text)
+	return name, due
+}
+
+// onIsOpen ignores another run that has taken the key.
+func (s *service) onIsOpen(tx *ringcore.Tx, _ none) (bool, error) {
+	o, _, _ := origins.Get(tx, originKey)
+	name, _ := parseRunKey(string(tx.Key()))
+	d := s.schedules[name]
+	ofSchedule := o.Seed == s.seedOfDueRun(tx) || d != nil && o.Workflow == d.workflow
+	return ofSchedule && s.openRunning(tx) != nil, tx.Err()
+}
+
+// onWasOpen starts the run also if the question has failed, so that one damaged key does not end the schedule.
+func (s *service) onWasOpen(tx *ringcore.Tx, a typed.Answer[bool]) (none, error) {
+	name, due := parseRunKey(a.Tag)
+	r, _, err := scheduleRecords.Get(tx, name)
+	if err != nil || r.Deciding != due.UnixMicro() {
+		return none{}, err
+	}
+	r.Deciding = 0
+	if a.Value {
+		r.Skipped++
+		r.noteSkip(due, fmt.Sprintf("the run %s had not ended", Schedule{Name: name}.Key(timeOf(r.Last))))
+	} else {
+		s.askToStart(tx, &r, a.Tag)
+	}
+	return none{}, scheduleRecords.Put(tx, name, r)
+}
+
+func (s *service) askToStart(tx *ringcore.Tx, r *scheduleRecord, key string) {
+	_, due := parseRunKey(key)
+	r.Last = due.UnixMicro()
+	tx.Fail(startDueCommand(s.name).Ask(tx, key, none{}, startedDueCommand(s.name), key))
+}
+
+var errScheduleRemoved = errors.New("a release has removed the schedule")
+
+// seedOfDueRun follows from the key, so a run that is started again after a restore has the same IDs.
+func (s *service) seedOfDueRun(tx *ringcore.Tx) string { return derive(s.name, string(tx.Key())) }
+
+func (s *service) onStartDue(tx *ringcore.Tx, _ none) (none, error) {
+	name, due := parseRunKey(string(tx.Key()))
+	d := s.schedules[name]
+	if d == nil {
+		return none{}, typed.Permanent(errScheduleRemoved)
+	}
+	if o, _, err := origins.Get(tx, originKey); o.Workflow == d.workflow && o.Caller == "" {
+		return none{}, err // it was started by hand, or a restore has set only the schedule back
+	}
+	args, err := d.args(tx, due.In(d.calendar.zone))
+	if err != nil {
+		return none{}, typed.Permanent(err)
+	}
+	if s.open(tx) != nil {
+		return none{}, typed.Permanent(ringcore.Errorf(ringcore.CodeConflict, "its key has another run"))
+	}
+	return none{}, s.start(tx, origin{Workflow: d.workflow, Args: args, Seed: s.seedOfDueRun(tx)}, nil)
+}
+
+func (s *service) onStartedDue(tx *ringcore.Tx, a typed.Answer[none]) (none, error) {
+	name, due := parseRunKey(a.Tag)
+	r, found, err := scheduleRecords.Get(tx, name)
+	if !found {
+		return none{}, err
+	}
+	if a.Problem == nil {
+		r.Started++
+	} else {
+		r.Refused++
+		r.noteSkip(due, fmt.Sprintf("its run could not start: %.300s", a.Problem.Error()))
+		text := fmt.Sprintf("the schedule %s could not start the run %s: %.300s. If that run is needed, start it by hand", name, a.Tag, a.Problem.Error())
+		tx.Warn(ringcore.Warning{Kind: scheduleFailed, Subject: name, Text: text})
+	}
+	return none{}, scheduleRecords.Put(tx, name, r)
+}
