@@ -9,7 +9,11 @@ const words = { afresh: "started afresh" };
 
 export const canRetry = (state) => state === "failed" || state === "held";
 
-const pathOf = (service, verb) => `/v1/services/${encodeURIComponent(service)}/workflow.${verb}`;
+function pathOf(name, verb) {
+  const [service, method] = [name, "workflow." + verb].map(encodeURIComponent);
+  return `/v1/services/${service}/${method}`;
+}
+
 const retry = (service, key, options) => post(`${pathOf(service, "retry")}/${encodeURIComponent(key)}`, options);
 
 /** dialog is a button that asks, and then calls act with whether to start afresh. act returns what has happened. */
