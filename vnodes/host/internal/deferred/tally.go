@@ -29,8 +29,9 @@ const (
 
 // counting is the state of a runner's counts.
 type counting struct {
-	source *tally.Source // nil before the first count
-	busy   atomic.Bool   // a count is under way, and owns the fields below
+	source   *tally.Source // nil before the first count
+	searched bool          // since the last count began, so the slot may have another file
+	busy     atomic.Bool   // a count is under way, and owns the fields below
 
 	next time.Time
 	last *count
@@ -45,6 +46,10 @@ func (r *runner) countIfDue() {
 	if c.source == nil {
 		c.source = r.Tally.AddSource(r.v.Service.Name, func() bool { return r.part.reports(r.v) })
 	}
+	if c.searched {
+		c.last = nil
+		c.searched = false
+	}
 	c.busy.Store(true)
 	lanes := maps.Clone(r.lanes)
 	r.Tasks.Go(func() {
@@ -54,8 +59,9 @@ func (r *runner) countIfDue() {
 	})
 }
 
-// countSoon follows a search that may have found calls from before the node's start.
+// countSoon follows a search, which finds calls from before the node's start, or in a file that was copied here.
 func (r *runner) countSoon() {
+	r.counting.searched = true
 	if r.counting.source == nil {
 		r.counting.next = time.Time{}
 	}

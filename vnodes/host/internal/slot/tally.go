@@ -13,7 +13,6 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
-	"github.com/ringcore/ringcore/vnodes/internal/bridge"
 )
 
 // endedRun is a call of Tx.CountRun that waits for its command's commit.
@@ -90,14 +89,13 @@ func (t Try) result(err error, interrupted bool) tally.Result {
 	if err == nil {
 		return tally.OK
 	}
-	isTask := t.call.Kind == calls.Task
 	_, busy := errors.AsType[*taskcall.BusyError](err)
 	switch {
 	case interrupted:
 		return tally.Interrupted
-	case isTask && busy, calls.Lacks(err):
+	case busy && t.call.Kind == calls.Task, calls.Lacks(err):
 		return tally.Postponed
-	case isTask && errors.Is(err, bridge.ErrPermanent), question.IsRefusal(err):
+	case question.IsRefusal(err):
 		return tally.Refused
 	}
 	return tally.Failed
