@@ -162,7 +162,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Runs of {{ $labels.workflow }} in service {{ $labels.service }} have failed because {{ $labels.method }} ran out of tries"
-          description: Fix the cause, then retry the runs before they expire. ringcore cluster status prints the command.
+          description: Fix the cause, then retry the runs before they expire, as in docs/operate/playbooks.md#another-system-was-down.
       - alert: RingcoreRunsHeld
         expr: >- # nodes of older releases only warn
           max by (job, service, workflow, method) (max_over_time(ringcore_workflow_runs_stuck{state="held"}[1m])) > 0

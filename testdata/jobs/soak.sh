@@ -133,6 +133,13 @@ job-deploys() { ## real processes: no task runs twice through rolling restarts, 
 	tests TestSoakDeploys ./cli/e2e
 }
 
+job-outage() { ## real processes and Prometheus: a provider is down, alerts name the method, and the playbook finishes all runs; needs Linux; COUNT=10000
+	export PATH=$PATH:${XDG_CACHE_HOME:-$HOME/.cache}/ringcore-ci/prometheus/usr/bin
+	command -v prometheus >/dev/null || { echo "install prometheus: it evaluates the alerts" >&2 && exit 1; }
+	build-lots
+	isolated -test.timeout 30m -test.run '^TestSoakOutage$'
+}
+
 job-resize() { ## real processes resize under load and kill -9, with the Go clients of the releases; ROUNDS=3
 	local release
 	build-lots

@@ -25,6 +25,9 @@ func main() {
 	if url := os.Getenv(lots.MailEnv); url != "" {
 		services = append(services, lots.Mails(url))
 	}
+	if url := os.Getenv(lots.ProviderEnv); url != "" {
+		services = append(services, lots.Cards(url)...)
+	}
 	if bank := os.Getenv(lots.BankEnv); bank != "" {
 		shop := lots.Shop{Bank: bank, Gifts: os.Getenv(lots.GiftsEnv) != ""}
 		services = append(services, shop.Services()...)
