@@ -59,7 +59,7 @@ func (s *service) onCancel(tx *ringcore.Tx, _ none) (none, error) {
 	case t == nil:
 		return none{}, noRun(tx)
 	case t.header.needsNoCancel():
-		return none{}, nil
+		return none{}, t.withdraw()
 	}
 	if err := t.refuseCancel(); err != nil {
 		return none{}, err
@@ -74,6 +74,15 @@ func (h *header) needsNoCancel() bool {
 		return h.status().Cancels == 0
 	}
 	return h.State.ended() || h.Course.UndoFrom != nil
+}
+
+// withdraw records a cancel or a kill that finds nothing to stop. Its sender relies on it, so a retry must know.
+func (t *turn) withdraw() error {
+	if t.header.State == Completed || t.header.Withdrawn {
+		return nil
+	}
+	t.header.Withdrawn = true
+	return t.save()
 }
 
 // refuseCancel returns why a run that needs a cancel cannot take it; nil if it can.
@@ -138,7 +147,7 @@ func (s *service) onKill(tx *ringcore.Tx, _ none) (none, error) {
 	case t == nil:
 		return none{}, noRun(tx)
 	case t.header.State.ended():
-		return none{}, nil
+		return none{}, t.withdraw()
 	}
 	t.end(Killed, nil, ErrKilled)
 	return none{}, t.closeSteps()

@@ -89,7 +89,7 @@ func (s *service) sameRun(first, o origin) bool {
 func (t *turn) addParent(waiter *parent) error {
 	if t.header.State.ended() {
 		ended, _, _ := outcomes.Get(t.tx, outcomeKey)
-		waiter.answer(t.tx, ended.Value, ended.Problem)
+		t.answerParent(waiter, ended)
 		return t.tx.Err()
 	}
 	t.header.Parents = slices.DeleteFunc(t.header.Parents, waiter.replaces)

@@ -41,7 +41,7 @@ func (w *Run) unexpected(s *step) bool {
 		return false
 	}
 	undeclaredOfTask := s.kind.runsTasks() && !p.Declared // those are tried again whatever their status
-	return p.Status >= 500 || undeclaredOfTask
+	return p.Status >= 500 || undeclaredOfTask || s.undecided(w.tx)
 }
 
 // exhaustedStep returns the step that has run out of tries, and so made the function return failure; nil if there is none.
@@ -73,7 +73,7 @@ func explains(p *typed.Problem, last bool, failure error) bool {
 	case !wrapsStep: // the function has put an error of its own in the place of the step's
 		return last || typed.ProblemOf(failure).Status >= 500
 	case ofStep.Declared && ofStep.Status < 500 && !errors.Is(ofStep, ErrCanceled):
-		return false
+		return ofStep.Code == p.Code && ofStep.Detail == p.Detail // only an undecided child has such a problem
 	}
 	return ofStep.Detail == p.Detail || strings.Contains(failure.Error(), p.Error())
 }

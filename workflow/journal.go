@@ -55,7 +55,7 @@ type step struct {
 	digest   uint32 // of its arguments; 0 if release 4 has taken it
 	argsSize int    // of its encoded arguments; not stored in format 1
 	ticket   uint32 // random; tells its answer from that of a step which a restore has removed. 0 in format 1
-	value    []byte // JSON: its result or its typed.Problem; empty if that is in valuesMap
+	value    []byte // JSON: its result or its storedProblem; empty if that is in valuesMap
 	more     []byte // fields of later releases, which this one keeps
 
 	// These are not stored.
@@ -119,6 +119,22 @@ func loadSteps(tx *ringcore.Tx) (steps []*step) {
 	return steps
 }
 
+// storedProblem is the value of a step that has failed.
+type storedProblem struct {
+	typed.Problem
+	Undecided bool `json:"undecided,omitzero"` // see undecidedValue
+}
+
+// undecided reports whether s is a child whose failure is no refusal, whatever its error says.
+func (s *step) undecided(tx *ringcore.Tx) bool {
+	if s.kind != childStep || s.progress != failed {
+		return false
+	}
+	var stored storedProblem
+	err := json.Unmarshal(s.outcome(tx), &stored)
+	return err == nil && stored.Undecided
+}
+
 // settle gives the step its outcome, which is problem unless that is nil.
 func (s *step) settle(tx *ringcore.Tx, at int64, value json.RawMessage, problem *typed.Problem) {
 	s.ended = at
@@ -126,7 +142,7 @@ func (s *step) settle(tx *ringcore.Tx, at int64, value json.RawMessage, problem 
 	switch {
 	case problem != nil:
 		s.progress = failed
-		value = mustEncode(problem)
+		value = mustEncode(storedProblem{Problem: *problem, Undecided: string(value) == undecidedValue})
 	case len(value) == 0: // an answer leaves a zero value out
 		value = json.RawMessage("null")
 	}

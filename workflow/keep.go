@@ -15,16 +15,25 @@ const (
 	defaultKeepExhausted = 7 * 24 * time.Hour
 )
 
-// keep returns how long the run stays after its end. A child that its parent has cancelled may be retried with that.
+// keep returns how long the run stays after its end.
 func (t *turn) keep() time.Duration {
 	switch d := t.service.workflows[t.header.Workflow]; {
 	case d == nil:
 		return defaultKeep
-	case t.header.Exhausted, t.header.CanceledByParent:
+	case t.header.Exhausted, t.neededByParent():
 		return d.keepExhausted
 	default:
 		return d.keep
 	}
+}
+
+// neededByParent reports whether the run is a child that a retry of its parent may come back to.
+func (t *turn) neededByParent() bool {
+	if t.header.Retries == 0 {
+		return t.header.CanceledByParent
+	}
+	o, _, _ := origins.Get(t.tx, originKey)
+	return o.Parent != "" || t.header.CanceledByParent
 }
 
 // onForget frees the key of a run that has been kept for long enough.

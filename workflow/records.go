@@ -99,6 +99,7 @@ type header struct {
 	Cancels    int        `json:"cancels,omitzero"`      // all so far, also before a Restart
 
 	CanceledByParent bool `json:"canceled_by_parent,omitzero"` // the last cancel came from its parent
+	Withdrawn        bool `json:"withdrawn,omitzero"`          // a cancel or a kill has come after its failure
 	Exhausted        bool `json:"exhausted,omitzero"`          // it has failed because a step ran out of tries
 	Retries          int  `json:"retries,omitzero"`
 

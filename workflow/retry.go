@@ -21,7 +21,7 @@ func (f Workflow[A, R]) Retry(ctx context.Context, on typed.Caller, key string) 
 }
 
 // RetryAfresh is Retry, but a run or child that has ended and cannot go on starts from the top, with its stored arguments.
-// It then takes all steps again, with new values of run.ID, and needs its signals again.
+// It then takes all steps again, with new values of run.ID, and needs its signals again. It also overrides a Cancel.
 func (f Workflow[A, R]) RetryAfresh(ctx context.Context, on typed.Caller, key string) error {
 	_, err := retryCommand(f.Service).Do(ctx, on, key, retryOptions{Workflow: f.Name, Afresh: true})
 	return err
@@ -31,10 +31,16 @@ func (f Workflow[A, R]) RetryAfresh(ctx context.Context, on typed.Caller, key st
 type retryOptions struct {
 	Workflow string `json:"workflow,omitempty"` // the run must be one of this
 	Afresh   bool   `json:"afresh,omitzero"`
-	// Bulk says that nobody has looked at this run. If it has ended, it is skipped unless it has run out of tries.
+	// Bulk says that nobody has looked at this run. If it has ended, it is skipped unless it has run out of tries,
+	// and starts afresh only if it has been undone.
 	Bulk     bool `json:"bulk,omitzero"`
 	Children bool `json:"children,omitzero"` // Bulk does not skip a child
+
+	byParent bool `json:"-"` // Bulk skips nothing, since a step waits for the run
 }
+
+// forced reports whether somebody has asked for this very run to start afresh.
+func (o retryOptions) forced() bool { return o.Afresh && !o.Bulk }
 
 // retryReply says what a retry has done, or would do.
 type retryReply struct {
@@ -72,7 +78,7 @@ func (s *service) onRetry(tx *ringcore.Tx, options retryOptions) (retryReply, er
 	if t.header.State.ended() {
 		t.header.Child = false // a parent that starts afresh takes its outcome, and does not repeat it
 	}
-	if err := t.retry(plan, options.Afresh); err != nil {
+	if err := t.retry(plan, options); err != nil {
 		return retryReply{}, err
 	}
 	if plan.Action == resumed && len(plan.steps) == 0 && t.header.State == Held {
@@ -160,9 +166,14 @@ func (w *Run) planEnded(options retryOptions) retryPlan {
 	steps, cause := w.repeatable(0)
 	why := w.whyNotResumable(undoFrom, failure, cause)
 	stillOpen := func(s *step) bool { return !s.done() && s.format() >= format2 } // release 4 drops late outcomes
+	risk := w.riskOfAfresh(undoFrom, failure)
 	switch {
+	case h.Withdrawn && h.State == Failed && !options.forced():
+		return planTo(refused, "it was cancelled or killed after its failure. Free it, or retry it afresh by its key to override that")
 	case why == "":
 		return w.planResume(steps, cause, options)
+	case options.Bulk && risk != "":
+		return planTo(refused, why+". "+risk+": check the run, and then free it or retry it afresh by its key")
 	case !options.Afresh:
 		return planTo(refused, why+". Retry it afresh to take all its steps again")
 	case h.Closing || slices.ContainsFunc(w.steps, stillOpen):
@@ -174,7 +185,7 @@ func (w *Run) planEnded(options retryOptions) retryPlan {
 // whySkipped returns why a retry of many runs leaves this one as it has ended; "" if it does not.
 func (w *Run) whySkipped(options retryOptions) string {
 	switch h := &w.header; {
-	case !options.Bulk:
+	case !options.Bulk, options.byParent:
 		return ""
 	case h.State != Failed:
 		return "it is " + string(h.State)
@@ -188,17 +199,39 @@ func (w *Run) whySkipped(options retryOptions) string {
 	return ""
 }
 
+// riskOfAfresh follows the replay of a run that has ended. It returns why starting afresh may do something twice, or
+// against somebody's wish; "" if nothing suggests that.
+func (w *Run) riskOfAfresh(undoFrom *int, failure error) string {
+	forward, known := w.stepsForward(undoFrom, failure)
+	switch h := &w.header; {
+	case h.State == Killed, h.Withdrawn, h.Canceled != 0 && !h.CanceledByParent:
+		return "Somebody has cancelled or killed it"
+	case len(h.Course.SkippedUndos) > 0:
+		return "One of its Undo functions was skipped"
+	case !known, forward >= len(w.steps):
+		return "It has not been undone, so its steps would happen twice"
+	case slices.ContainsFunc(w.steps[forward:], w.unexpected):
+		return "A step has failed in an Undo function, which has ignored that"
+	}
+	return ""
+}
+
+// stepsForward returns how many steps the run had taken when it failed. Release 4 does not record that, so only the same
+// failure in a replay tells.
+func (w *Run) stepsForward(undoFrom *int, failure error) (n int, known bool) {
+	if undoFrom != nil && *undoFrom != unknownStep {
+		return *undoFrom, true
+	}
+	return w.taken, failure != nil
+}
+
 // whyNotResumable follows the replay of a run that has ended. It returns "" if the run can go on.
 func (w *Run) whyNotResumable(undoFrom *int, failure error, cause *sighting) string {
-	forward := w.taken // release 4 does not record where a run has failed, so only the same failure tells
-	recorded := undoFrom != nil && *undoFrom != unknownStep
-	if recorded {
-		forward = *undoFrom
-	}
+	forward, known := w.stepsForward(undoFrom, failure)
 	switch {
 	case w.header.State != Failed:
 		return "it was " + string(w.header.State)
-	case !recorded && failure == nil:
+	case !known:
 		return "an older version of Ringcore has stored it, and its function no longer fails there"
 	case forward < len(w.steps), len(w.header.Course.SkippedUndos) > 0:
 		return "it has been undone"
@@ -224,8 +257,8 @@ func (w *Run) planResume(steps []int, cause *sighting, options retryOptions) ret
 	return retryPlan{retryReply: retryReply{Action: resumed}, steps: steps, cause: cause}
 }
 
-// retry carries out a plan. afresh is passed on to children.
-func (t *turn) retry(plan retryPlan, afresh bool) error {
+// retry carries out a plan. The options are passed on to children.
+func (t *turn) retry(plan retryPlan, options retryOptions) error {
 	if plan.Action == resumed {
 		t.tx.UseReserve()
 	}
@@ -240,7 +273,8 @@ func (t *turn) retry(plan retryPlan, afresh bool) error {
 	if len(plan.steps) > 0 {
 		h.Course.Format = format2
 		h.Course.Again = plan.steps
-		h.Course.AgainAfresh = afresh
+		h.Course.AgainAfresh = options.Afresh
+		h.Course.AgainBulk = options.Bulk
 		h.Waiting = nil
 	}
 	if plan.cause != nil {
@@ -260,6 +294,7 @@ func (t *turn) revive() {
 	t.header.State = Running
 	t.header.Ended = 0
 	t.header.Exhausted = false
+	t.header.Withdrawn = false
 	t.header.Course.UndoFrom = nil
 	t.header.Course.Again = nil
 }

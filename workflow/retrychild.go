@@ -1,21 +1,36 @@
 package workflow
 
 import (
+	"encoding/json"
 	"fmt"
 
 	"github.com/ringcore/ringcore"
 )
 
+// undecidedValue goes beside the problem in the answer of a child that has run out of tries, or has failed by its parent's
+// cancel. Its function may have made that look like a refusal. Release 4 ignores a value beside a problem.
+const undecidedValue = `"undecided"`
+
+// answerParent sends the outcome of a run that has ended.
+func (t *turn) answerParent(p *parent, ended ending) {
+	value := ended.Value
+	failedByCancel := t.header.State == Failed && t.header.CanceledByParent
+	if t.header.Exhausted || failedByCancel {
+		value = json.RawMessage(undecidedValue)
+	}
+	p.answer(t.tx, value, ended.Problem)
+}
+
 // retryChild is the turn of a child whose parent is retried.
 func (s *service) retryChild(tx *ringcore.Tx, c *childStart) error {
 	t := s.open(tx)
 	if t == nil {
-		if c.Retry.Afresh {
+		if c.Retry.forced() {
 			c.Seed = derive(c.Seed, "afresh", c.Parent.Tag)
 			c.Afresh = tx.Now().UnixMicro()
 			return s.start(tx, c.origin(), &c.Parent)
 		}
-		return c.refuseRetry(tx, "it is no longer kept. Retry it afresh to take all its steps again")
+		return c.refuseRetry(tx, "it is no longer kept. Retry the parent afresh by its key to take all the child's steps again")
 	}
 	first, _, _ := origins.Get(tx, originKey)
 	if first.Seed != c.Seed && !s.sameRun(first, c.origin()) {
@@ -25,12 +40,13 @@ func (s *service) retryChild(tx *ringcore.Tx, c *childStart) error {
 		return t.addParent(&c.Parent)
 	}
 	t.takeBackCancel()
+	c.Retry.byParent = true
 	plan := t.planRetry(*c.Retry)
 	if plan.Action == refused {
 		return c.refuseRetry(tx, plan.Reason)
 	}
 	t.header.Parents = []parent{c.Parent}
-	return t.retry(plan, c.Retry.Afresh)
+	return t.retry(plan, *c.Retry)
 }
 
 // refuseRetry fails the parent's step with a status of 500, so that the parent still counts as exhausted.

@@ -85,7 +85,7 @@ func Child[A, R any](w *Run, child Workflow[A, R], key string, args A) *Future[R
 				start.Afresh = w.origin.Afresh
 			}
 			if s.retaken {
-				start.Retry = &retryOptions{Afresh: w.header.Course.AgainAfresh}
+				start.Retry = &retryOptions{Afresh: w.header.Course.AgainAfresh, Bulk: w.header.Course.AgainBulk}
 			}
 			return childCommand(child.Service).Send(w.tx, key, start)
 		}

@@ -166,15 +166,15 @@ func (t *turn) emptyJournal(occasion string) {
 func (t *turn) end(state State, value json.RawMessage, failure error) {
 	ended := endingOf(value, failure)
 	t.tx.Fail(outcomes.Put(t.tx, outcomeKey, ended))
+	t.header.State = state
 	for _, p := range t.header.Parents {
-		p.answer(t.tx, value, ended.Problem)
+		t.answerParent(&p, ended)
 	}
 	if !t.header.Exhausted { // else a retry reads them
 		for name := range unreadCounts(t.tx) {
 			t.notice(straySignal, name, "has ended without reading a signal %q, whose sender was told that it is stored", name)
 		}
 	}
-	t.header.State = state
 	t.header.Ended = t.header.nextTime(t.tx)
 	t.header.Parents = nil
 	t.header.Waiting = nil

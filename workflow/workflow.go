@@ -27,7 +27,7 @@ type Workflow[A, R any] struct {
 	// Public lets end users start runs, and see and cancel those that they have started.
 	Public bool
 	// KeepExhausted is Keep for a run that has failed because a step ran out of tries, and so is the time that is left to
-	// retry it. If zero, it is 7 days, or Keep if that is longer.
+	// retry it. If zero, it is Keep; if both are zero, 7 days.
 	KeepExhausted time.Duration
 }
 
@@ -107,15 +107,15 @@ func transient(err error) bool {
 
 // Cancel has the run's present wait return ErrCanceled. If the function goes on, another Cancel ends another wait.
 //
-// It does nothing to a run that is undoing or has ended: Result tells how. It fails with ringcore.ErrConflict if an
-// earlier cancel has not reached a wait yet, or the run has completed in spite of one.
+// A run that is undoing or has ended keeps its result, but [Workflow.Retry] no longer takes it forward. Cancel fails with
+// ringcore.ErrConflict if an earlier cancel has not reached a wait yet, or the run has completed in spite of one.
 func (f Workflow[A, R]) Cancel(ctx context.Context, on typed.Caller, key string) error {
 	_, err := f.cancel().Do(ctx, on, key, none{})
 	return err
 }
 
 // Kill ends the run with ErrKilled, also one that is held. Its tasks and children are cancelled, and nothing is undone.
-// If the key has no run, it removes the signals that wait for one.
+// For a run that has failed, it is like Cancel. If the key has no run, it removes the signals that wait for one.
 func (f Workflow[A, R]) Kill(ctx context.Context, on typed.Caller, key string) error {
 	_, err := killCommand(f.Service).Do(ctx, on, key, none{})
 	return err
@@ -147,7 +147,7 @@ func isRestart(err error) bool {
 // By says which function is the workflow. It must be deterministic: see the package's comment.
 func (f Workflow[A, R]) By(fn func(w *Run, args A) (R, error)) Part {
 	d := &definition{name: f.Name, keep: cmp.Or(f.Keep, defaultKeep), overdue: f.Overdue, sameArgs: sameJSON[A], unread: unreadBy[A]}
-	d.keepExhausted = cmp.Or(f.KeepExhausted, max(f.Keep, defaultKeepExhausted))
+	d.keepExhausted = cmp.Or(f.KeepExhausted, f.Keep, defaultKeepExhausted)
 	d.call = func(w *Run, args json.RawMessage) (json.RawMessage, error) {
 		result, err := fn(w, mustDecode[A](w, nil, args, "the run's arguments", w.header.Course.Carried...))
 		if err != nil {

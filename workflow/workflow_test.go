@@ -15,7 +15,7 @@ import (
 	"github.com/ringcore/ringcore/workflow"
 )
 
-var flow = workflow.Workflow[int, int]{Service: "flows", Name: "flow", Public: true, Keep: time.Hour, Overdue: 2 * time.Hour}
+var flow = workflow.Workflow[int, int]{Service: "flows", Name: "flow", Public: true, Keep: time.Hour, KeepExhausted: 7 * 24 * time.Hour, Overdue: 2 * time.Hour}
 
 type function = func(*workflow.Run, int) (int, error)
 

@@ -1,0 +1,167 @@
+package workflow_test
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/ringcoretest"
+	"github.com/ringcore/ringcore/typed"
+	"github.com/ringcore/ringcore/workflow"
+)
+
+// retryInBulk is what "workflow retry --state failed --afresh" sends to each run.
+func retryInBulk(ctx context.Context, on typed.Caller, key string) error {
+	retry := typed.Command[map[string]bool, map[string]string]{Service: "flows", Name: "workflow.retry"}
+	_, err := retry.Do(ctx, on, key, map[string]bool{"bulk": true, "afresh": true})
+	return err
+}
+
+func apologizes(w *workflow.Run, n int) (int, error) {
+	if _, err := notesAndPays(w, n); err != nil {
+		return 0, errors.Join(err, book(w, "apologies", 1))
+	}
+	return n, nil
+}
+
+func TestBulkRetryRepeatsNothingThatWasNotUndone(t *testing.T) {
+	ignoresFailedUndo := func(w *workflow.Run, n int) (int, error) {
+		w.Undo(func() error {
+			_ = workflow.Do(w, pay, -n).Err()
+			return nil
+		})
+		return notesAndPays(w, n)
+	}
+	for name, c := range map[string]struct {
+		fn, nextRelease function
+		why             string
+	}{
+		"apology":       {apologizes, apologizes, "has not been undone"},
+		"other release": {notesAndPays, readsOne, "has not been undone"},
+		"failed undo":   {ignoresFailedUndo, ignoresFailedUndo, "has failed in an Undo"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			outage(t, c.fn, workflow.Failed, func(_ *testing.T, s story, p *provider) {
+				s.deploy(s.Nodes(), flow.By(c.nextRelease), pay.By(p.onPay))
+				s.wantConflict(retryInBulk, "a", c.why)
+				s.do(flow.RetryAfresh, "a")
+			})
+		})
+	}
+}
+
+func TestBulkRetryRepeatsOnlyUndoneChildren(t *testing.T) {
+	outage(t, parentOf(apologizes), workflow.Failed, func(t *testing.T, s story, p *provider) {
+		p.recover()
+		s.do(flow.Free, "hangs")
+		s.do(retryInBulk, "a")
+		s.wantResult("a", 0, ringcore.ErrService)
+		if status := s.awaitState("a", workflow.Failed, ""); !status.Exhausted || !strings.Contains(status.Problem.Detail, "has not been undone") {
+			t.Errorf("the status is %+v", status)
+		}
+		s.wantNotes("fails", 1)
+		s.wantNotes("hangs", 1)
+	})
+	outage(t, parentOf(undoesItsNote), workflow.Failed, func(_ *testing.T, s story, p *provider) {
+		p.recover()
+		s.do(retryInBulk, "a")
+		s.wantResult("a", hanging, nil)
+	})
+}
+
+func TestRetryHeedsACancelAfterTheFailure(t *testing.T) {
+	for name, stop := range map[string]repair{"cancel": flow.Cancel, "kill": flow.Kill} {
+		t.Run(name, func(t *testing.T) {
+			outage(t, notesAndPays, workflow.Failed, func(_ *testing.T, s story, p *provider) {
+				s.do(stop, "a")
+				p.recover()
+				s.wantConflict(retryInBulk, "a", "cancelled or killed")
+				s.wantConflict(flow.Retry, "a", "cancelled or killed")
+				s.do(flow.RetryAfresh, "a")
+				s.wantResult("a", 7, nil)
+				s.wantNotes("a", 1)
+			})
+		})
+	}
+}
+
+func TestRetryHeedsACancelDuringAnUndo(t *testing.T) {
+	fn := func(w *workflow.Run, n int) (int, error) {
+		w.Undo(func() error { return workflow.Do(w, pay, -n).Err() })
+		return notesAndPays(w, n)
+	}
+	outage(t, fn, workflow.Held, func(_ *testing.T, s story, p *provider) {
+		s.do(flow.Cancel, "a")
+		p.recover()
+		s.do(retryInBulk, "a")
+		s.wantResult("a", 0, ringcore.ErrService)
+		s.wantConflict(retryInBulk, "a", "cancelled or killed")
+	})
+}
+
+func TestBulkRetryHeedsACancelBeforeTheFailure(t *testing.T) {
+	fn := func(w *workflow.Run, n int) (int, error) {
+		if _ = w.After(year).Err(); w.Canceled() {
+			return undoesItsNote(w, n)
+		}
+		return 0, nil
+	}
+	outage(t, fn, workflow.Running, func(_ *testing.T, s story, _ *provider) {
+		s.do(flow.Cancel, "a")
+		s.wantResult("a", 0, ringcore.ErrService)
+		s.wantConflict(retryInBulk, "a", "cancelled or killed")
+	})
+}
+
+func TestChildThatReplacesItsErrorIsRetriedWithItsParent(t *testing.T) {
+	for _, replacing := range []string{"fails", "hangs"} {
+		child := func(w *workflow.Run, n int) (int, error) {
+			paid, err := notesAndPays(w, n)
+			if err != nil && w.Key() == replacing {
+				return 0, errGivenUp
+			}
+			return paid, err
+		}
+		t.Run(replacing, func(t *testing.T) {
+			outage(t, parentOf(child), workflow.Failed, func(_ *testing.T, s story, p *provider) {
+				p.recover()
+				s.do(retryInBulk, "a")
+				s.wantResult("a", hanging, nil)
+				s.wantNotes(replacing, 1)
+				s.wantReported()
+			})
+		})
+	}
+}
+
+func TestRetriedChildIsKeptForItsParent(t *testing.T) {
+	outage(t, parentOf(notesAndPays), workflow.Failed, func(_ *testing.T, s story, p *provider) {
+		p.recover()
+		s.do(flow.Retry, "fails")
+		s.wantResult("fails", 7, nil)
+		s.Skip(48 * time.Hour)
+		s.wantReported("failed")
+		s.do(flow.RetryAfresh, "a")
+		s.wantResult("a", hanging, nil)
+		s.wantNotes("fails", 1)
+	})
+}
+
+func TestKeepHoldsForExhaustedRuns(t *testing.T) {
+	for keep, kept := range map[time.Duration]time.Duration{time.Hour: time.Hour, 0: 7 * 24 * time.Hour} {
+		declared := workflow.Workflow[int, int]{Service: flow.Service, Name: flow.Name, Keep: keep}
+		ringcoretest.Simulate(t, 1, config(declared.By(notesAndPays), pay.By(newProvider().onPay)), func(t *testing.T, c *ringcoretest.Cluster) {
+			s := story{c, t}
+			s.start("a", 7)
+			s.wantResult("a", 0, ringcore.ErrService)
+			s.Skip(kept - 10*time.Minute)
+			s.wantReported("failed")
+			s.Skip(10 * time.Minute)
+			s.wantReported()
+			s.start("a", 8)
+		})
+	}
+}
