@@ -4,11 +4,12 @@ import { h } from "../dom.js";
 import { count, dateTime } from "../format.js";
 import { badge, card, link, loaded, table } from "../parts.js";
 
-const method = "workflow.schedules"; // also the key that has them
+const method = "workflow.schedules";
+const key = "workflow.schedules";
 
 export const listsSchedules = (api) => api?.methods.some((m) => m.name === method);
 
-export const schedulesSource = (service) => ({ name: "schedules", path: `/v1/services/${service}/${method}/${method}`, every: 5000 });
+export const schedulesSource = (service) => ({ name: "schedules", path: `/v1/services/${service}/${method}/${key}`, every: 5000 });
 
 export function schedules(app, service) {
   const columns = [{ title: "Schedule" }, { title: "Cron" }, { title: "Last run" }, { title: "Next run" }, { title: "Started", num: true }, { title: "Without a run" }];
