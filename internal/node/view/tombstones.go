@@ -25,7 +25,7 @@ type collection struct {
 }
 
 func (c *Cluster) collection() (gc collection) {
-	if c.CompareEvery < 0 { // an operator has turned it off
+	if c.CompareEvery < 0 || len(c.others()) == 0 { // an operator has turned it off, or it needs no watermarks
 		return gc
 	}
 	for _, id := range c.others() {
@@ -39,7 +39,6 @@ func (c *Cluster) collection() (gc collection) {
 	now := wire.StampTime(line.StampsAgo(0))
 	for p := range ring.Partition(st.Ring.Q()) {
 		switch floor := st.Floor(p).Time; {
-		case len(st.Ring.Assignments[p].Replicas) < 2: // it has no rounds
 		case floor > 0:
 			ms := (now - min(floor, now)) / wire.StampSpan(time.Millisecond)
 			gc.lag = max(gc.lag, time.Duration(ms)*time.Millisecond)

@@ -79,6 +79,20 @@ func sharedPartitions(r *ring.Ring, node ring.NodeID) (all []ring.Partition) {
 	return all
 }
 
+// solePartitions are those whose watermarks may rise without a comparison, since only this node holds them. A lone node
+// needs no watermarks, and during a conversion a former replica may still have records.
+func (ae *antiEntropy) solePartitions(r *ring.Ring) (all []ring.Partition) {
+	if len(ae.Transfers.Others()) == 0 || len(r.Policy.Pending) > 0 {
+		return nil
+	}
+	for p := range ring.Partition(r.Q()) {
+		if r.Place(p, ae.Node) >= 0 && len(r.Assignments[p].Replicas) == 1 {
+			all = append(all, p)
+		}
+	}
+	return all
+}
+
 // drives reports whether this node is the first replica of p that is up.
 func (ae *antiEntropy) drives(r *ring.Ring, p ring.Partition) bool {
 	return r.FirstUp(p, func(node ring.NodeID) bool { return node == ae.Node || ae.Config.Up(node) }) == ae.Node
@@ -108,11 +122,15 @@ func (ae *antiEntropy) round(every time.Duration) {
 			mine = append(mine, p)
 		}
 	}
-	if len(mine) == 0 {
+	sole := ae.solePartitions(r)
+	if len(mine)+len(sole) == 0 {
 		return
 	}
 	watermarks := ae.gc.beginRound(ae.Ctx)
-	rest := time.Duration(float64(every) * roundShare / float64(len(mine)))
+	for _, p := range sole {
+		watermarks.add(p, r.Gen(p))
+	}
+	rest := time.Duration(float64(every) * roundShare / float64(max(len(mine), 1)))
 	for _, p := range mine {
 		begun := time.Now()
 		o, err := ae.comparer.compare(p)
