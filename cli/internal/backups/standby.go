@@ -138,7 +138,8 @@ func (a *app) standbyDemote() *cobra.Command {
 	return &cobra.Command{
 		Use:   "demote",
 		Short: "Stop this primary's writes and complete its archive, for a switch-over",
-		Long: `Make this primary a standby. It refuses writes at once, finishes its transactions, and the command returns when
+		Long: `Make this primary a standby. It starts no more tasks, and waits up to --task-grace for the running ones.
+Then it refuses writes and finishes its transactions. The command returns when
 ringcore backup --follow has stored the last write. Then ringcore standby promote at the other site loses nothing.
 Given here, that command undoes the demotion.`,
 		RunE: a.Connected(func(ctx context.Context, api *base.APIClient, _ []string) error {

@@ -31,6 +31,8 @@ func (ctl *Control) Respond(ctx context.Context, c *view.Cluster, q *view.Questi
 		return learnPause(ctx, c, q)
 	case "tries":
 		return c.Tries.Answer(q.Tries), nil
+	case "suspend":
+		return suspendOwnTasks(c, q.On), nil
 	case "drain":
 		c.Log.Info("drain asked for", "draining", q.On)
 		return struct{}{}, ctl.Drain(ctx, q.On)

@@ -9,7 +9,7 @@ import (
 	"github.com/ringcore/ringcore/metadata"
 )
 
-// Demote stops the cluster's writes, and waits until the archiver has stored the last of them.
+// Demote lets running tasks finish, stops the cluster's writes, and waits until the archiver has stored the last of them.
 func (site *Site) Demote(ctx context.Context) (admin.StandbyView, error) {
 	c, err := Confirmed(ctx, site.node)
 	if err != nil {
@@ -18,7 +18,7 @@ func (site *Site) Demote(ctx context.Context) (admin.StandbyView, error) {
 	if s := c.Role(); s.Role == admin.IsPrimary && s.Archive != nil && s.Archive.Lag > view.LagLimit.Seconds() {
 		return s, wire.Errorf(wire.Refused, "nothing was changed: %s", s.Advice)
 	}
-	if err := beginDemotion(ctx, c); err != nil {
+	if err := site.stopWrites(ctx, c); err != nil {
 		return admin.StandbyView{}, err
 	}
 	awaitState(ctx, c, roleTimeout, func(*metadata.State) bool { return c.Role().Role != admin.IsDemoting })
@@ -32,6 +32,14 @@ func (site *Site) Demote(ctx context.Context) (admin.StandbyView, error) {
 	default:
 		return s, nil
 	}
+}
+
+// stopWrites waits for tasks first, since only a primary stores their outcomes.
+func (site *Site) stopWrites(ctx context.Context, c *view.Cluster) error {
+	if s := c.Role(); s.Role != admin.IsPrimary || s.Archive == nil { // the demotion is repeated, or will be refused
+		return beginDemotion(ctx, c)
+	}
+	return site.pauser.BetweenTasks(ctx, func() error { return beginDemotion(ctx, c) })
 }
 
 // beginDemotion stops the writes. If a restore has hidden the cluster's takeover from the metadata, it commits that

@@ -12,9 +12,11 @@ import (
 // roleTimeout limits the wait for the members, the archiver or the importer to act on a change of role.
 const roleTimeout = 10 * time.Second
 
-// Pauser pauses the deferred calls of a service in the whole cluster.
+// Pauser pauses deferred calls in the whole cluster.
 type Pauser interface {
 	SetPaused(ctx context.Context, service string, paused bool) (admin.PauseView, error)
+	// BetweenTasks calls change once the running tasks have finished, or have outlasted their grace.
+	BetweenTasks(ctx context.Context, change func() error) error
 }
 
 // Site changes the role of a node's cluster.
@@ -23,7 +25,7 @@ type Site struct {
 	pauser Pauser
 }
 
-// NewSite returns the Site of node. A rehearsal uses pauser.
+// NewSite returns the Site of node. Rehearsals and demotions use pauser.
 func NewSite(node view.Node, pauser Pauser) *Site { return &Site{node, pauser} }
 
 // Confirmed returns the cluster of node, once that knows of all changes of role so far. A request needs this if it may

@@ -24,7 +24,7 @@ type Question struct {
 	What    string     `json:"what"`
 	Since   time.Time  `json:"since,omitzero"`    // history
 	Limit   int        `json:"limit,omitempty"`   // log
-	On      bool       `json:"on,omitempty"`      // drain, pause
+	On      bool       `json:"on,omitempty"`      // drain, pause, suspend
 	Digest  string     `json:"digest,omitempty"`  // events: that of the caller's log
 	Service string     `json:"service,omitempty"` // activity, pause
 	Events  *eventLog  `json:"events,omitempty"`  // record

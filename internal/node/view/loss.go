@@ -62,6 +62,10 @@ func (c *Cluster) incompleteCopies(ctx context.Context) func(metadata.Copy) bool
 	}
 }
 
+// unfinishedWork is said of every removal: no member runs the service, so none can list its calls.
+const unfinishedWork = ". Any unfinished work goes with it, so keys and workflow runs that wait for its accepted questions or its child runs get no answer. " +
+	"To check, run the service again, and see ringcore service pending %[1]s and ringcore service parked %[1]s"
+
 // removalLosses describes what the removals of services among changes delete.
 func (c *Cluster) removalLosses(st *metadata.State, changes []metadata.Change, reports map[ring.NodeID]nodeSizes) (lost []string) {
 	for _, change := range changes {
@@ -75,7 +79,7 @@ func (c *Cluster) removalLosses(st *metadata.State, changes []metadata.Change, r
 		if silent := slices.DeleteFunc(holders, func(id ring.NodeID) bool { return reports[id] != nil }); len(silent) > 0 {
 			text += fmt.Sprintf(" (not counted, and deleted when they are back: the records on %s)", strings.Join(st.NamesOf(silent), ", "))
 		}
-		lost = append(lost, text)
+		lost = append(lost, text+fmt.Sprintf(unfinishedWork, svc.Name))
 	}
 	return lost
 }

@@ -39,8 +39,10 @@ func (t *Table) Hold(on bool) {
 func (t *Table) Held() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return !t.heldSince.IsZero()
+	return t.held()
 }
+
+func (t *Table) held() bool { return !t.heldSince.IsZero() || t.suspension.lasts() }
 
 // Running counts the tries that have not ended.
 func (t *Table) Running() int {

@@ -65,7 +65,8 @@ type Table struct {
 	byPartition map[Partition]map[*Try]struct{}
 	running     int // tries that have not ended
 	lastToken   uint64
-	heldSince   time.Time        // zero unless new tries are refused
+	heldSince   time.Time // zero unless the node drains or stops
+	suspension  suspension
 	interrupted map[string]int64 // by service
 }
 
@@ -102,7 +103,7 @@ func (b *Batch) Add(all []*Try) (added bool) {
 	t := b.Table
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if b.revoked || !t.heldSince.IsZero() { // a command that has timed out may still be running
+	if b.revoked || t.held() { // a command that has timed out may still be running
 		return false
 	}
 	for _, try := range all {

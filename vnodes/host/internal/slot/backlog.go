@@ -24,6 +24,8 @@ func (t *txn) limitOfCalls() calls.Limit {
 		return calls.Unlimited
 	case t.deferred.Number != 0 && !finishes:
 		return calls.ForArrival
+	case t.deferred.RetriedRunaway():
+		return calls.ForRetried
 	}
 	return calls.ForDeferred
 }
@@ -50,7 +52,8 @@ func (t *txn) warnIfRunaway(c *calls.Call, failed error) {
 		return
 	}
 	method := t.v.methodOf(c.Body)
-	text := fmt.Sprintf("a %v of the method %q could add no more calls: %v. It is tried again and then parked: see ringcore service pending %s",
+	text := fmt.Sprintf("a %v of the method %q could add no more calls: %v. It is tried again and then parked: see ringcore service pending %s. "+
+		"If so much work is intended, ringcore service retry lets the parked calls pass",
 		c.Kind, method, failed, t.v.Service.Name)
 	t.Warn(bridge.Warning{Kind: "runaway_chain", Subject: method, Text: text, Lasts: time.Hour})
 }

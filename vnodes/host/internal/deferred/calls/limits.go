@@ -21,6 +21,8 @@ const (
 	maxGrown = 6 * MaxPending
 	// maxReserve is the backlog at which Tx.UseReserve no longer helps a caller.
 	maxReserve = 8 * MaxPending
+	// maxRetried is the size of all work, with the large chains, at which an operator's retry no longer lets a chain grow.
+	maxRetried = 16 * MaxPending
 )
 
 // Limit says which limit holds for the calls that a command adds.
@@ -32,6 +34,7 @@ const (
 	ForCaller                // a caller's command
 	ForReserve               // a caller's command that continues or ends work
 	ForArrival               // a message that its sender still has
+	ForRetried               // see Call.RetriedRunaway
 	ForDeferred              // any other deferred command
 )
 
@@ -83,7 +86,7 @@ func (store Store) admit(s *state, c *Call, size int) error {
 		return s.admitCaller(2 * MaxPending)
 	case store.Limit == ForCaller:
 		return s.admitCaller(MaxPending)
-	case freed > 0:
+	case freed > 0, store.Limit == ForRetried && s.Bytes-s.retained <= maxRetried:
 		return nil
 	}
 	return s.admitGrowth(c.Chain)
@@ -107,10 +110,16 @@ func (s *state) admitGrowth(ch Chain) error {
 	return nil
 }
 
+func (c *Call) failedToGrow() bool { return strings.HasSuffix(c.Error, ErrRunaway.Error()) }
+
+// RetriedRunaway reports whether an operator has retried c, which was parked because its chain might not grow. It may then
+// grow once. Parked calls keep their chain over its limit, so a large fan-out could otherwise never finish.
+func (c *Call) RetriedRunaway() bool { return c.Tries == 0 && c.failedToGrow() }
+
 // stillRunaway returns why c would again fail to grow its chain; nil if it may succeed. Such calls are many, and one that
 // is run and undone takes a whole step.
 func (store Store) stillRunaway(c *Call) error {
-	if c.Tries == 0 || !strings.HasSuffix(c.Error, ErrRunaway.Error()) {
+	if c.Tries == 0 || !c.failedToGrow() {
 		return nil
 	}
 	s := store.state()

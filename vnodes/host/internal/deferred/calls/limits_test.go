@@ -32,6 +32,8 @@ func TestLimitsTurnNewWorkAwayFirst(t *testing.T) {
 		"the end of the reserve":          {counts: Counts{Bytes: maxReserve + 1}, limit: ForReserve, want: overload},
 		"a next step":                     {counts: Counts{Bytes: 2 * maxReserve}, limit: ForDeferred, freed: 1},
 		"a runaway chain":                 {counts: withRunaway, limit: ForDeferred, root: runaway, want: ErrRunaway},
+		"an operator's retry":             {counts: withRunaway, limit: ForRetried, root: runaway},
+		"too many retries":                {counts: Counts{Bytes: maxRetried + 1}, limit: ForRetried, want: ErrRunaway},
 		"a chain beside it":               {counts: withRunaway, limit: ForDeferred, root: 8},
 		"a caller beside it":              {counts: withRunaway, limit: ForCaller},
 	} {
