@@ -28,6 +28,7 @@ type course struct {
 	Again        []int      `json:"again,omitempty"`       // the failed steps that a retry has yet to begin again, in order
 	AgainAfresh  bool       `json:"again_afresh,omitzero"` // the children among them may start afresh
 	AgainBulk    bool       `json:"again_bulk,omitzero"`   // see retryOptions.Bulk
+	Dormant      []int      `json:"dormant,omitempty"`     // the failed steps that begin again at a wait; see dormant.go
 	SkippedUndos []undoCall `json:"skipped_undos,omitempty"`
 	Logged       int        `json:"logged,omitzero"` // the first Run.position whose lines are not logged yet
 }

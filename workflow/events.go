@@ -32,6 +32,9 @@ func (s *service) start(tx *ringcore.Tx, o origin, waiter *parent) error {
 		if !t.outdatedBy(o) {
 			return t.join(o, waiter)
 		}
+		if risk := t.riskOfReplacing(o); risk != "" {
+			return refuseStart(tx, waiter, fmt.Errorf("the child %q was not started afresh. %s: check it, retry or free it by its key, and then retry its parent", tx.Key(), risk))
+		}
 		tx.Cancel(forgetCommand(s.name).Name)
 		tx.UnmarkRun()
 		clearMaps(tx, runMap, headerMap, stepsMap, valuesMap)
@@ -148,11 +151,12 @@ type childStart struct {
 	Parent   parent          `json:"parent"`
 	Seed     string          `json:"seed,omitempty"`
 	Afresh   int64           `json:"afresh,omitzero"` // as in the parent's origin
+	Bulk     bool            `json:"bulk,omitzero"`   // likewise
 	Retry    *retryOptions   `json:"retry,omitempty"` // the step has failed, and begins again
 }
 
 func (c *childStart) origin() origin {
-	return origin{Workflow: c.Workflow, Args: c.Args, Caller: c.Caller, Seed: c.Seed, Parent: derive(c.Parent.Service, c.Parent.Key), Afresh: c.Afresh}
+	return origin{Workflow: c.Workflow, Args: c.Args, Caller: c.Caller, Seed: c.Seed, Parent: derive(c.Parent.Service, c.Parent.Key), Afresh: c.Afresh, Bulk: c.Bulk}
 }
 
 func (s *service) onChild(tx *ringcore.Tx, c childStart) (none, error) {

@@ -1,6 +1,7 @@
 package workflow_test
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -100,5 +101,32 @@ func TestRetryOfRunsOfRelease4(t *testing.T) {
 			s.wantResult(key, 0, errGivenUp)
 			s.wantNotes(key, 1, -1)
 		}
+	})
+}
+
+func TestHeldRunIsReportedThroughALongPause(t *testing.T) {
+	outage(t, paysInAnUndo, workflow.Held, func(_ *testing.T, s story, p *provider) {
+		paused := config(flow.By(paysInAnUndo), pay.By(p.onPay))
+		paused.Pause = []string{"flows"}
+		n := s.Node(0)
+		s.Stop(n)
+		s.RestartWith(n, paused)
+		s.Settle()
+		s.Skip(72 * time.Hour)
+		s.wantReported("held")
+	})
+}
+
+func TestRefusalsAfterAnOutageSayWhatHelps(t *testing.T) {
+	fn := func(w *workflow.Run, n int) (int, error) {
+		w.Undo(func() error { return errors.Join(workflow.Do(w, pay, -n).Err(), book(w, "a", -1)) })
+		return notesAndPays(w, n)
+	}
+	signal := func(ctx context.Context, on typed.Caller, key string) error { return number.Send(ctx, on, key, 1) }
+	outage(t, fn, workflow.Held, func(_ *testing.T, s story, _ *provider) {
+		s.wantConflict(flow.Retry, "a", "skip-undo")
+		s.do(flow.SkipUndo, "a")
+		s.awaitState("a", workflow.Failed, "")
+		s.wantConflict(signal, "a", "send it again")
 	})
 }

@@ -34,6 +34,8 @@ func (k kind) String() string {
 
 func (k kind) runsTasks() bool { return k == taskStep || k == eachStep }
 
+func (k kind) actsOutside() bool { return k.runsTasks() || k == callStep || k == childStep }
+
 // progress is how far a step has come. The numbers are stored.
 type progress byte
 
@@ -61,6 +63,8 @@ type step struct {
 	// These are not stored.
 	readBy    *Run   // the call that has counted the value against MaxBytes
 	sightedBy *Run   // the call that has it among its sightings
+	wonIn     *Run   // the call in which it has won a First
+	lostAt    int    // Run.taken at the last First that has waited for it
 	retaken   bool   // this turn begins it again
 	batch     *batch // see loadBatch
 }

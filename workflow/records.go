@@ -42,6 +42,7 @@ type origin struct {
 	Seed     string          `json:"seed,omitempty"`   // its first course.Seed; the ID of the parent's step, for a child
 	Parent   string          `json:"parent,omitempty"` // a hash of the service and key of the run that has started it
 	Afresh   int64           `json:"afresh,omitzero"`  // when it, or a run above it, was last started afresh
+	Bulk     bool            `json:"bulk,omitzero"`    // a retry of many runs has done that
 }
 
 // arguments returns those of the present journal.

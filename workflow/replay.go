@@ -157,6 +157,9 @@ func (w *Run) await(s *step, try func(), on ...*step) error {
 		w.pass()
 		return ErrCanceled
 	}
+	if s.kind != firstStep || !s.done() {
+		w.wake(on)
+	}
 	if !s.done() && w.mode != detached {
 		try()
 	}

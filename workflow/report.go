@@ -8,8 +8,15 @@ import (
 
 // This file tells the cluster's status and metrics of runs that end or need an operator.
 
-// heldMarkLasts is far longer than the pause after which a held run renews its mark.
-const heldMarkLasts = 24 * time.Hour
+// heldMarkLasts returns how long the mark of a held run counts. The run renews it, but not while its service is paused.
+// So it expires only if release 4 can end the run, which would leave the mark behind.
+func (w *Run) heldMarkLasts() time.Duration {
+	const day = 24 * time.Hour
+	if slices.ContainsFunc(w.steps, func(s *step) bool { return s.format() >= format2 }) {
+		return 10 * 365 * day
+	}
+	return day
+}
 
 // exhaustedInUndo returns the method that holds the run, since it ran out of tries in an Undo function; "" if none does.
 func (w *Run) exhaustedInUndo() string {
@@ -24,7 +31,7 @@ func (w *Run) exhaustedInUndo() string {
 // reportHeld is for a run that is held, and will be tried again after pause.
 func (w *Run) reportHeld(pause time.Duration) {
 	method := w.exhaustedInUndo()
-	w.tx.MarkRun(w.header.Workflow, string(Held), method, w.tx.Now().Add(heldMarkLasts))
+	w.tx.MarkRun(w.header.Workflow, string(Held), method, w.tx.Now().Add(w.heldMarkLasts()))
 	if method != "" && w.checking == nil { // the mark says all, but CrashAtEachStep looks for the warning
 		return
 	}

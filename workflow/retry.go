@@ -58,8 +58,9 @@ const (
 // retryPlan is how a run goes on.
 type retryPlan struct {
 	retryReply
-	steps []int     // those that begin again
-	cause *sighting // see repeatable
+	steps   []int     // those that begin again
+	dormant []int     // those of them that do so only at a wait
+	cause   *sighting // see repeatable
 }
 
 func planTo(action, reason string) retryPlan {
@@ -148,18 +149,26 @@ func (w *Run) planHeld(options retryOptions) retryPlan {
 	w.exhausted = nil // that is about the steps forward
 	steps, cause := w.repeatable(w.undo.From)
 	fitsJournal := w.taken == len(w.steps) && (w.undoing || w.header.Course.UndoFrom == nil)
+	if cause == nil && fitsJournal && w.undo.Number > 0 {
+		return planTo(refused, needsRelease(w.reason)+", or do that Undo function's work by hand and run ringcore workflow skip-undo")
+	}
 	if cause == nil || !fitsJournal {
 		return planTo(refused, needsRelease(w.reason))
 	}
 	return w.planResume(steps, cause, options)
 }
 
+// replayEnded calls the function of a run that has ended, without its Undo functions. undoFrom is that of its course.
+func (w *Run) replayEnded() (undoFrom *int, failure error) {
+	undoFrom = w.header.Course.UndoFrom
+	w.header.Course.UndoFrom = nil // a later release need not fail there
+	w.isolate(func() { _, failure = w.call() })
+	return undoFrom, failure
+}
+
 func (w *Run) planEnded(options retryOptions) retryPlan {
 	h := &w.header
-	undoFrom := h.Course.UndoFrom
-	h.Course.UndoFrom = nil // a later release need not fail there
-	var failure error
-	w.isolate(func() { _, failure = w.call() })
+	undoFrom, failure := w.replayEnded()
 	if why := w.whySkipped(options); why != "" {
 		return planTo(skipped, why)
 	}
@@ -248,13 +257,17 @@ func (w *Run) whyNotResumable(undoFrom *int, failure error, cause *sighting) str
 }
 
 func (w *Run) planResume(steps []int, cause *sighting, options retryOptions) retryPlan {
+	var dormant []int
 	for _, i := range steps {
+		if w.leftBehind(w.steps[i]) {
+			dormant = append(dormant, i)
+		}
 		if s := w.steps[i]; s.kind == taskStep && s.format() == format1 && !options.Afresh {
 			return planTo(refused, fmt.Sprintf("it began under an older version of Ringcore, which has not kept the run.ID of %v. "+
 				"Retry it afresh to go on at that step with a new ID", s))
 		}
 	}
-	return retryPlan{retryReply: retryReply{Action: resumed}, steps: steps, cause: cause}
+	return retryPlan{retryReply: retryReply{Action: resumed}, steps: steps, dormant: dormant, cause: cause}
 }
 
 // retry carries out a plan. The options are passed on to children.
@@ -268,11 +281,12 @@ func (t *turn) retry(plan retryPlan, options retryOptions) error {
 	}
 	h.Retries++
 	if plan.Action == startedAfresh {
-		return t.startAfresh()
+		return t.startAfresh(options)
 	}
 	if len(plan.steps) > 0 {
 		h.Course.Format = format2
-		h.Course.Again = plan.steps
+		h.Course.Again = without(plan.steps, plan.dormant)
+		h.Course.Dormant = plan.dormant
 		h.Course.AgainAfresh = options.Afresh
 		h.Course.AgainBulk = options.Bulk
 		h.Waiting = nil
@@ -300,9 +314,10 @@ func (t *turn) revive() {
 }
 
 // startAfresh gives the run an empty journal. After a Restart it has that one's arguments, since nothing earlier was undone.
-func (t *turn) startAfresh() error {
+func (t *turn) startAfresh(options retryOptions) error {
 	o, _, _ := origins.Get(t.tx, originKey)
 	o.Afresh = t.header.nextTime(t.tx)
+	o.Bulk = options.Bulk
 	if err := origins.Put(t.tx, originKey, o); err != nil {
 		return err
 	}

@@ -165,3 +165,37 @@ func TestKeepHoldsForExhaustedRuns(t *testing.T) {
 		})
 	}
 }
+
+func TestBulkRetryOfAnUndoneParentRepeatsOnlyUndoneChildren(t *testing.T) {
+	undoneParentOf := func(child function) function {
+		return func(w *workflow.Run, n int) (int, error) {
+			if w.Key() != "a" {
+				return child(w, n)
+			}
+			w.Undo(func() error { return book(w, "a", -1) })
+			return workflow.Child(w, flow, "child", n).Wait()
+		}
+	}
+	outage(t, undoneParentOf(notesAndPays), workflow.Failed, func(_ *testing.T, s story, p *provider) {
+		p.recover()
+		s.do(retryInBulk, "a")
+		time.Sleep(5 * time.Second)
+		s.wantNotes("child", 1)
+		s.wantResult("a", 0, ringcore.ErrService)
+		s.do(flow.Retry, "child")
+		s.do(retryInBulk, "a")
+		s.wantResult("a", 7, nil)
+		s.wantNotes("child", 1)
+	})
+	onlyPays := func(w *workflow.Run, n int) (int, error) { return workflow.Do(w, pay, n).Wait() }
+	for _, c := range []struct {
+		child function
+		retry repair
+	}{{undoesItsNote, retryInBulk}, {onlyPays, retryInBulk}, {notesAndPays, flow.RetryAfresh}} {
+		outage(t, undoneParentOf(c.child), workflow.Failed, func(_ *testing.T, s story, p *provider) {
+			p.recover()
+			s.do(c.retry, "a")
+			s.wantResult("a", 7, nil)
+		})
+	}
+}

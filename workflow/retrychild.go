@@ -3,6 +3,7 @@ package workflow
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 
 	"github.com/ringcore/ringcore"
 )
@@ -78,4 +79,20 @@ func (t *turn) outdatedBy(o origin) bool {
 	first, _, _ := origins.Get(t.tx, originKey)
 	sameParent := first.Parent == o.Parent || first.Parent == "" // release 4 does not record it
 	return sameParent && first.Workflow == o.Workflow && first.Caller == o.Caller && first.Seed != o.Seed && first.Afresh < o.Afresh
+}
+
+// riskOfReplacing is riskOfAfresh for a child that is outdated by o. One that has completed, or has achieved nothing, is
+// repeated like any other step of its parent.
+func (t *turn) riskOfReplacing(o origin) string {
+	if !o.Bulk || t.header.State == Completed {
+		return ""
+	}
+	w := t.load().dryRun()
+	hasTakenEffect := func(s *step) bool {
+		return s.kind == eachStep || s.kind == childStep || s.kind.actsOutside() && s.progress == succeeded
+	}
+	if !t.header.Withdrawn && !slices.ContainsFunc(w.steps, hasTakenEffect) {
+		return ""
+	}
+	return w.riskOfAfresh(w.replayEnded())
 }

@@ -153,8 +153,10 @@ func (f *Future[R]) Cancel() {
 	if f.run.enter() != nil {
 		return
 	}
-	f.run.sight(f.step, false)
-	f.run.cancel(f.step)
+	if f.step.wonIn != f.run { // a winner had ended by now, even if a retry has begun it again
+		f.run.sight(f.step, false)
+		f.run.cancel(f.step)
+	}
 	f.run.position++
 }
 
@@ -193,6 +195,7 @@ func (w *Run) First(steps ...Step) (Step, error) {
 	if i < 0 {
 		w.misfit("step %d has won %v, and the code no longer waits for it there", winner+1, race)
 	}
+	w.noteRace(rivals, rivals[i])
 	return steps[i], nil
 }
 

@@ -111,6 +111,8 @@ func (s *service) signal(tx *ringcore.Tx, name string, value json.RawMessage) er
 			setTimer(tx, resumeCommand(s.name), signalPatience)
 		}
 		return storeSignal(tx, name, tx.Now().UnixMicro(), value)
+	case t.header.Exhausted:
+		return t.conflict("has ended since a step ran out of tries, and the signal was not stored: send it again if the run is retried")
 	case t.header.State.ended():
 		return typed.Permanent(ringcore.Errorf(ringcore.CodeConflict, "the run %q has ended, and reads no more signals", tx.Key()))
 	}

@@ -83,6 +83,7 @@ func Child[A, R any](w *Run, child Workflow[A, R], key string, args A) *Future[R
 			if w.tx.Capability(journalCapability) > 0 { // release 4 would warn of an unknown argument
 				start.Seed = w.idOf(s, s.name)
 				start.Afresh = w.origin.Afresh
+				start.Bulk = w.origin.Bulk
 			}
 			if s.retaken {
 				start.Retry = &retryOptions{Afresh: w.header.Course.AgainAfresh, Bulk: w.header.Course.AgainBulk}

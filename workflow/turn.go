@@ -128,6 +128,7 @@ func (t *turn) conclude(w *Run, value json.RawMessage, failure error) {
 		return
 	}
 	w.warnOfUnreadFailures()
+	w.warnOfDormantSteps()
 	switch {
 	case isRestart(failure):
 		t.restart(w.origin, value)
