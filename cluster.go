@@ -16,8 +16,9 @@ func (n *Node) Join(ctx context.Context, seed string, discard bool) error {
 	return n.inner().Join(ctx, seed, discard)
 }
 
-// StageJoin is Join, but the node gets no data until the other cluster's plan is committed.
-// If the plan is cleared instead, the node returns to its former cluster, with its data.
+// StageJoin is like [Node.Join], but only adds the join to the other cluster's plan of staged changes. The node
+// gets no data until that plan is committed. If the plan is cleared instead, the node returns to its former
+// cluster, with its data.
 func (n *Node) StageJoin(ctx context.Context, seed string, discard bool) error {
 	return n.inner().StageJoin(ctx, seed, discard)
 }
@@ -26,10 +27,10 @@ func (n *Node) StageJoin(ctx context.Context, seed string, discard bool) error {
 // that is committed; the member stops once it holds nothing.
 func (n *Node) Leave(ctx context.Context, node string) error { return n.inner().Leave(ctx, node) }
 
-// Drain announces that this node is about to stop, or with on false withdraws that. Other nodes
-// take over leadership and coordination, and the node is not ready. It keeps its data and
-// serves as a replica. A restart ends the drain. If no other replica can lead one of its exact
-// partitions, Drain says why, and the node stays draining.
+// Drain prepares this node to stop; with on false, it cancels the drain. Other nodes take over leadership and
+// request coordination, and the node reports that it is not ready. It keeps its data and still serves as a replica.
+// A restart ends the drain. If no other replica can lead one of its partitions, Drain returns an error that says
+// why, and the node keeps draining.
 //
 // A draining node starts no tasks. Drain waits until the running ones have finished, or the drain has lasted for
 // Config.TaskGrace. Call it before Close, which interrupts them.
@@ -46,10 +47,10 @@ func (n *Node) SetBucket(ctx context.Context, name string, change BucketChange) 
 	return n.Admin().SetBucket(ctx, name, change)
 }
 
-// Capability returns the version of a capability that the cluster uses: the newest that all
-// members support, including those that are down; for a lasting one, the version committed as
-// in use. It is 0 if a member lacks it, or the node belongs to no cluster. It is cheap enough
-// to call for each request; a vnode asks its [Tx].
+// Capability returns the version of a capability (a versioned feature) that the cluster uses. That is the newest
+// version that all members support, including those that are down; for a Lasting capability, it is the version that
+// the cluster has committed to. The result is 0 if a member lacks the capability, or the node belongs to no
+// cluster. It is cheap enough to call for each request. Inside a handler, use the method of [Tx] instead.
 func (n *Node) Capability(name string) int { return n.inner().Capability(name) }
 
 // Admin offers programs what the HTTP API and the command line offer operators: members, ring,

@@ -80,15 +80,17 @@ type Config struct {
 	// as a voter; 30 s if 0, forever if negative. It remains a member and keeps its data.
 	VoterPatience time.Duration
 
-	// HandlerLimit is how long a command, a query or a hook may run; 2 minutes if 0, for ever if negative. Then it is
-	// abandoned: it can write nothing more, its caller gets an error or the call is parked, and its partition serves again.
+	// HandlerLimit is how long a command, a query or a hook may run; 2 minutes if 0, unlimited if negative. After that
+	// the handler is abandoned: it can no longer write, and its partition serves other calls again. Its caller gets an
+	// error; a timer or a message is parked (dead-lettered).
 	HandlerLimit time.Duration
-	// TaskLimit is the same for a task; 30 minutes if 0.
+	// TaskLimit is how long one try of a task (background job) may run; 30 minutes if 0, unlimited if negative.
 	TaskLimit time.Duration
 	// TaskGrace is how long Node.Drain and a stop signal wait for running tasks: 25 seconds if 0, not at all if negative.
 	TaskGrace time.Duration
-	// KeepCrashOutput is for a program that calls debug.SetCrashOutput itself. Without it, a node with Services has crashes
-	// reported in its data directory too, from which its next start learns which handler has ended the process.
+	// KeepCrashOutput must be set by a program that calls debug.SetCrashOutput itself. Otherwise a node with Services
+	// has Go copy crash reports to its data directory, so that it can tell after a restart which handler crashed the
+	// process.
 	KeepCrashOutput bool
 
 	// Capabilities declares the versioned features of the program's services, for rolling upgrades.

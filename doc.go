@@ -1,5 +1,6 @@
-// Package ringcore is riak_core for Go: a toolkit for services that spread their
-// work and their state over a ring of virtual nodes.
+// Package ringcore is a toolkit for building stateful, distributed services in Go, modelled on Erlang's riak_core.
+// It divides keys into partitions (shards), spreads those over a cluster, and runs your code for each partition in
+// a virtual node, or vnode.
 //
 // Write a [Vnode], register it as a [Service] in a node's [Config], and [Open] the
 // node: commands are routed by key hash to the vnode that serves the key's
@@ -12,11 +13,11 @@
 //
 // # Replication
 //
-// A service is exact by default: the leader of each partition runs its commands one at a time, and
-// replies when a majority of the replicas has their writes. Commands and queries are linearizable,
-// and another replica takes over when the leader fails. Only writes are replicated, so a command need
-// not be deterministic. A service whose vnode is a [Merger] or a [BlindCommander] has no leader: any
-// replica runs commands, and requests use quorums.
+// By default a service is exact (strongly consistent): the leader of each partition runs its commands one at a
+// time, and replies when a majority of the replicas has their writes. Commands and queries are linearizable, and
+// another replica takes over when the leader fails. Only writes are replicated, so a command need not be
+// deterministic. A service whose vnode is a [Merger] or a [BlindCommander] has no leader: any replica runs
+// commands, and requests use quorums.
 //
 // # Writing a vnode
 //

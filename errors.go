@@ -17,7 +17,8 @@ const (
 	CodeUnavailable = wire.Unavailable // something that the request needs is unreachable now
 	CodeBusy        = wire.Busy        // the request must wait; it is retried until its deadline
 
-	// CodeNotSupported says that only another release can serve the request. A deferred call waits for that.
+	// CodeNotSupported means that only another release of the program can serve the request. A timer, message or task
+	// that gets this code waits for the rollout.
 	CodeNotSupported = wire.NotSupported
 )
 

@@ -5,13 +5,17 @@ import (
 	"iter"
 )
 
-// Follow yields the reply of a query, and then each reply that differs from the one before. A slow reader skips
-// some. With an exact service or a single replica it never goes back, through failovers, moves and restarts, and
-// waits at the leader until a record changes that the query has read. Other services are polled.
+// Follow subscribes to a query. It yields the current reply, and then each reply that differs from the previous
+// one. A slow reader skips intermediate replies.
 //
-// An error of the query, such as [ErrNotFound], is yielded like a reply, and the sequence goes on. So is the error of
-// a cluster that cannot answer at first, or later for a minute. The last error is that of ctx, [ErrClosed] once
-// the node is closed, or one that says that the request is malformed, unknown or not allowed.
+// If the service is exact (strongly consistent) or has a single replica, an older reply never follows a newer one,
+// even across failovers, moves and restarts. The partition's leader reruns the query when a record that it has read
+// changes. Other services are polled.
+//
+// If the query returns an error, such as [ErrNotFound], Follow yields it and continues. It does the same if the
+// cluster cannot answer the first read, or any later read for a minute. The sequence ends with the error of ctx,
+// with [ErrClosed] once the node is closed, or with an error saying that the request is malformed, unknown or not
+// allowed.
 func (n *Node) Follow(ctx context.Context, service string, call Call) iter.Seq2[[]byte, error] {
 	return n.inner().Follow(ctx, service, call)
 }

@@ -61,10 +61,10 @@ func (n *Node) Query(ctx context.Context, service string, call Call) ([]byte, er
 	return n.inner().Query(ctx, service, call)
 }
 
-// Commands runs many commands concurrently, in no particular order, more cheaply than separate
-// calls of Command. It invokes each once per call, in order, with what Command would have returned.
-// There may be any number of calls: a few hundred run at a time. If ctx has no deadline, none is
-// started after a minute.
+// Commands runs many commands concurrently, in no particular order, more cheaply than separate calls of Command.
+// The callback each is invoked once per call, in the order of the calls, with what Command would have returned.
+// There may be any number of calls: a few hundred run at a time. If ctx has no deadline, no call is started after a
+// minute.
 func (n *Node) Commands(ctx context.Context, service string, calls []Call, each func(i int, reply []byte, err error)) {
 	n.inner().Commands(ctx, service, calls, each)
 }
@@ -74,9 +74,9 @@ func (n *Node) Queries(ctx context.Context, service string, calls []Call, each f
 	n.inner().Queries(ctx, service, calls, each)
 }
 
-// Cover asks every partition of a service for its part of the answer to body. emit is called
-// from one goroutine at a time; its item is valid only during the call. An error of the service's Cover
-// is returned; partitions that cannot be read are in the result.
+// Cover runs a coverage query: it sends body to every partition of a service, and passes the items that they return
+// to emit. emit is called from one goroutine at a time, and its item is valid only during the call. If the
+// service's Cover method fails, Cover returns that error. The result lists the partitions that could not be read.
 func (n *Node) Cover(ctx context.Context, service string, body []byte, opts CoverOptions, emit func(CoverItem) error) (CoverResult, error) {
 	return n.inner().Cover(ctx, service, body, opts, emit)
 }

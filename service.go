@@ -9,7 +9,7 @@ import (
 
 // Aliases of the types needed to write a service, so that one import is enough.
 type (
-	// Service is a kind of vnode, registered under a name.
+	// Service registers your code under a name. Each partition of the service is served by a [Vnode].
 	Service = vnodes.Service
 	// Vnode handles the commands of one partition. Package vnodes documents its optional
 	// interfaces.
@@ -18,7 +18,7 @@ type (
 	Tx = vnodes.Tx
 	// Record is one version of what a vnode holds under a key.
 	Record = vnodes.Record
-	// Item is one piece of a coverage answer.
+	// Item is one result of a coverage query, which scans all partitions.
 	Item = vnodes.Item
 
 	// Call is a command or query and the key that it is addressed to.
@@ -26,7 +26,7 @@ type (
 	// Error is a refusal or failure with a code that a caller can act on.
 	Error = wire.Error
 
-	// Partition is one of the ring's equal parts.
+	// Partition identifies a shard: one of the equal ranges into which the hashes of keys are divided.
 	Partition = ring.Partition
 	// NodeID is a node's permanent identifier.
 	NodeID = ring.NodeID
@@ -43,7 +43,7 @@ type (
 type (
 	// Querier answers read-only requests, concurrently with commands.
 	Querier = vnodes.Querier
-	// Coverer takes part in coverage queries.
+	// Coverer answers coverage queries, which scan all partitions.
 	Coverer = vnodes.Coverer
 	// Merger merges two versions of a record, replacing the default of last-write-wins.
 	Merger = vnodes.Merger
@@ -57,9 +57,10 @@ type (
 	Resolver = vnodes.Resolver
 	// BlindCommander tells which commands do not read what they replace.
 	BlindCommander = vnodes.BlindCommander
-	// Exacter chooses for each bucket whether its requests are exact.
+	// Exacter chooses for each bucket whether its requests are exact (strongly consistent).
 	Exacter = vnodes.Exacter
-	// Invalidator is told of records that change under it, instead of being replaced.
+	// Invalidator is a vnode with a cache. When records change from outside, it is told their keys instead of being
+	// replaced.
 	Invalidator = vnodes.Invalidator
 	// Superseder is a Merger that reports when a stored record would hide a new write.
 	Superseder = vnodes.Superseder
@@ -76,12 +77,12 @@ type (
 	// Warning is what Tx.Warn shows in the cluster's status.
 	Warning = vnodes.Warning
 
-	// Map is ordered records that belong to the key of a call; see Tx.Map.
+	// Map is a stored, ordered collection that belongs to the key of a call; see Tx.Map.
 	Map = vnodes.Map
 
 	// Opener is called when the vnode starts serving.
 	Opener = vnodes.Opener
-	// Leader builds state in fields before it serves as the leader or only replica.
+	// Leader is a vnode that builds in-memory state before it serves as its partition's leader or only replica.
 	Leader = vnodes.Leader
 	// HandoffStarter is called before a handoff, and may postpone it.
 	HandoffStarter = vnodes.HandoffStarter
@@ -96,7 +97,7 @@ type (
 )
 
 type (
-	// Stamp orders the versions of a record.
+	// Stamp is the timestamp that orders the versions of a record.
 	Stamp = vnodes.Stamp
 	// Quorum is how many replicas must answer: a number, One, Majority or All. Zero selects the
 	// bucket's default, or else the service's.

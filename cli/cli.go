@@ -27,13 +27,14 @@ import (
 // Main runs the command that os.Args names, and exits. See [Program.Config] for cfg.
 func Main(cfg ringcore.Config) { Program{Config: cfg}.Main() }
 
-// Program is a binary that adds more than services. All fields are optional.
+// Program describes a binary that has its own HTTP handler, flags or background work in addition to services. All
+// fields are optional.
 type Program struct {
-	// Name is the binary's name in help, advice and errors; that of its file if empty.
+	// Name is the binary's name in help, hints and errors. It defaults to the executable's file name.
 	Name string
 
-	// Config has the services, and the defaults of the settings. Version is what the version command prints.
-	// A Logger takes the place of --log-level and --log-format.
+	// Config lists the services, and supplies the defaults of the settings. The version command prints Config.Version.
+	// If Config.Logger is set, it replaces --log-level and --log-format.
 	Config ringcore.Config
 
 	// Handler returns the program's own HTTP handler, for a node that is ready. It is served at --listen, by
@@ -42,12 +43,13 @@ type Program struct {
 	// limits and deadlines in docs/operate/deploy.md.
 	Handler func(n *ringcore.Node) http.Handler
 
-	// Run does background work beside a node that is ready, until ctx ends. The node is closed after it has
-	// returned. An error before ctx ends stops the node, with exit code 1.
+	// Run is called once the node is ready, and does background work until ctx ends. The node is closed only after Run
+	// has returned. If Run returns an error before ctx ends, the node stops with exit code 1.
 	Run func(ctx context.Context, n *ringcore.Node) error
 
-	// Flags defines more settings of start and dev. As the others, each is also an environment variable and a
-	// key of the file. Flags may be called several times, and must only define flags.
+	// Flags defines additional settings for the commands start and dev. Like the built-in settings, each can also be
+	// set by an environment variable or in the configuration file. Flags may be called several times, and must do
+	// nothing but define flags.
 	Flags func(fs *flag.FlagSet)
 
 	// Authenticate names the end user of a request; see [ringcore.Node.PublicHandler]. If it is set, the Public methods

@@ -15,7 +15,8 @@ func (c *Client) Keys(ctx context.Context, bucket string, o CoverOptions, emit f
 	})
 }
 
-// Values is like Keys, with the values. A key with siblings is emitted once for each, newest first.
+// Values is like Keys, but also returns the values. A key with siblings (concurrent values) is emitted once for
+// each, newest first.
 func (c *Client) Values(ctx context.Context, bucket string, o CoverOptions, emit func(*Item) error) (Coverage, error) {
 	return c.list(ctx, codec.CoverValues, bucket, o, func(it *Item) error {
 		return kvcall.EachValue(it.Value, func(value []byte) error {

@@ -14,7 +14,7 @@ import (
 
 // The names that package ringcore uses for the same things.
 type (
-	// Partition is one of the ring's equal parts.
+	// Partition identifies a shard: one of the equal ranges into which the hashes of keys are divided.
 	Partition = ring.Partition
 	// CoverItem is one item of a coverage answer and where it was found.
 	CoverItem = Item

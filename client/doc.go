@@ -1,5 +1,5 @@
-// Package client is the Go client for a Ringcore cluster. It caches the ring and sends each request
-// straight to a replica of its key.
+// Package client is the Go client for a Ringcore cluster. It caches the ring (the map from partitions to nodes),
+// and sends each request straight to a replica of its key.
 //
 //	c, err := client.Open(ctx, client.Config{Addrs: []string{"127.0.0.1:7400"}})
 //	defer c.Close()
@@ -10,9 +10,9 @@
 // its requests. Command, Query and Cover call your own services. A [Session] adds read-your-writes and
 // monotonic reads.
 //
-// In exact buckets every request is linearizable, and there are counters ([Client.Increment]),
-// transactions ([Client.Transact]), locks with fencing numbers ([Client.Lock]) and a change feed
-// ([Client.Watch]).
+// In exact (strongly consistent) buckets, every request is linearizable. These buckets also support counters
+// ([Client.Increment]), transactions ([Client.Transact]), locks with fencing numbers ([Client.Lock]) and a change
+// feed ([Client.Watch]).
 //
 // # Connections
 //
@@ -22,10 +22,14 @@
 //
 // # Retries
 //
-// A request that certainly did not run is retried until its deadline, on other nodes if necessary. So are
-// queries and blind writes, which are idempotent. So are commands to replicated exact buckets and services:
-// the leader recognizes a retry and repeats its first reply. Any other command that may have run fails
-// with [ErrMaybe].
+// The client retries a request until its deadline, on other nodes if necessary, whenever that is safe:
+//
+//   - the request certainly did not run;
+//   - it is a query or a blind write (one that does not read the old value), and so is idempotent;
+//   - it is a command to a replicated exact bucket or service, whose leader recognizes a retry and repeats its
+//     first reply.
+//
+// Any other command that may have run fails with [ErrMaybe].
 //
 // A slow query that needs no leader is hedged: it is also sent to another node, and the first reply wins.
 // A node that is silent for about a second is avoided until it answers a probe.

@@ -47,9 +47,9 @@ func (c *Client) Lock(ctx context.Context, bucket string, key []byte, ttl time.D
 
 // TryLock is like [Client.Lock], but returns ErrUnmet if the lock is held.
 //
-// If either fails after it may have taken the lock, as when ctx ends, it releases the lock. It waits half a
-// second for that, which then goes on in the background. The key stays locked for ttl only if the cluster
-// cannot be reached, or the Client is closed first.
+// If Lock or TryLock fails when it may already have acquired the lock, as when ctx ends, it releases the lock. It
+// waits up to half a second for the release, which then continues in the background. The key stays locked for ttl
+// only if the cluster cannot be reached, or the Client is closed first.
 func (c *Client) TryLock(ctx context.Context, bucket string, key []byte, ttl time.Duration) (*Lock, error) {
 	l := &Lock{client: c, bucket: bucket, key: bytes.Clone(key), token: []byte(rand.Text()), ttl: ttl}
 	wrote := false

@@ -21,8 +21,9 @@ type Call struct {
 	Timeout time.Duration // Config.Timeout if zero; the context's deadline also applies
 }
 
-// Command runs a command of a service and returns the service's reply. If the reply of a replicated
-// exact service is lost, the command is retried and still runs once. ErrMaybe leaves its outcome open.
+// Command runs a command of a service and returns the service's reply. If a reply from a replicated exact (strongly
+// consistent) service is lost, the command is retried, and still runs only once. After ErrMaybe, the command may or
+// may not have run.
 func (c *Client) Command(ctx context.Context, service string, call Call) ([]byte, error) {
 	r := request{
 		op: wire.OpCommand, service: wire.ServiceID(service), call: call.encode(),

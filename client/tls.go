@@ -9,9 +9,9 @@ import (
 	"github.com/ringcore/ringcore/internal/certs"
 )
 
-// LoadTLS makes a Config.TLS of a directory as ringcore certs writes it: ca.crt and, if they
-// are there, client.crt and client.key (or tls.crt and tls.key). A renewed client
-// certificate is picked up; ca.crt is read once.
+// LoadTLS builds a value for Config.TLS from a directory written by "ringcore certs". It reads ca.crt and, if they
+// exist, client.crt and client.key (or tls.crt and tls.key). A renewed client certificate is picked up
+// automatically; ca.crt is read only once.
 func LoadTLS(certsDir string) (*tls.Config, error) { return certs.ClientConfig(certsDir) }
 
 // connect opens a connection to addr, with TLS if c asks for it.

@@ -16,10 +16,10 @@ type (
 	Position = feed.Position
 )
 
-// Watch follows the changes of the keys with a prefix in an exact bucket: each once, and a key's in order,
-// through moves and failovers. With an empty from, it sees every write that begins after Watch returns.
-// Otherwise it continues after that result of Watcher.Position. Changes are kept for an hour; an older
-// position gives ErrPositionGone.
+// Watch subscribes to the changes of the keys with a prefix in an exact (strongly consistent) bucket. Each change
+// is delivered once, and the changes of one key arrive in order, even across moves and failovers. If from is empty,
+// the Watcher sees every write that begins after Watch returns. To resume, pass a saved result of Watcher.Position.
+// Changes are kept for an hour; an older position gives ErrPositionGone.
 //
 // ctx applies only to this call. Watching needs the read role. The watchers of a Client share their requests.
 func (c *Client) Watch(ctx context.Context, bucket string, prefix []byte, from Position) (*Watcher, error) {

@@ -8,8 +8,9 @@ import (
 	"github.com/ringcore/ringcore/client"
 )
 
-// Client opens a Go client, which is closed with the test. The zero Config connects to all running nodes. Under
-// Simulate it runs on a machine of its own, which no fault strikes. typed.Client adapts it to typed calls.
+// Client opens a Go client, which is closed when the test ends. The zero Config connects to all running nodes.
+// Under Simulate, the client has its own machine, which faults do not affect. typed.Client adapts it to typed
+// calls.
 func (c *Cluster) Client(cfg client.Config) *client.Client {
 	c.t.Helper()
 	return c.nodes.Client(cfg)

@@ -27,22 +27,24 @@ const (
 	stuckAfter = 5 * time.Minute
 )
 
-// CrashAtEachStep checks that a scenario holds wherever a node dies. It runs it as [Simulate] does, and notes its steps:
-// the commands, timers, messages and tasks of cfg.Services. Then it repeats it in subtests, each with a new cluster:
+// CrashAtEachStep checks that a scenario passes no matter when a node crashes. It first runs the scenario as
+// [Simulate] does, and records its steps: the commands, timers, messages and tasks of cfg.Services. Then it repeats
+// the scenario in subtests, each with a new cluster:
 //
 //   - for each task, with that task run twice under one run.ID;
 //   - for each other step, with its node killed just before the commit, and again just after. The node is back a second
 //     later, and every task runs twice.
 //
-// Workflows are also replayed at each turn, and a run that is held fails the test at once. Each turn is replayed once
-// more after the scenario, with time.Now a century ahead. The first failure ends the test and names its step; go test -run
-// repeats that subtest.
+// It also checks that workflows are deterministic. Each time that a run advances, it is replayed, and a run that
+// becomes held (suspended) fails the test at once. Each replay is repeated after the scenario, with time.Now a
+// century ahead. The first failure ends the test and names its step; go test -run repeats that subtest.
 //
 // The scenario must reset its fakes first, call through [Cluster.Client] with t.Context(), wait for the outcome, and check
 // it. It should stop no node itself. A command of a service with one replica may fail with ringcore.ErrMaybe. A scenario
 // may have 500 steps.
 //
-// Variables of your package survive a kill. State that is kept there shows only if a repeated command changes it again.
+// Package variables survive a simulated kill. So state that is wrongly kept in one is detected only if repeating a
+// command changes it again.
 func CrashAtEachStep(t *testing.T, n int, cfg ringcore.Config, scenario func(t *testing.T, c *Cluster)) {
 	t.Helper()
 	test := crashTest{nodes: n, cfg: cfg, scenario: scenario}

@@ -27,8 +27,8 @@
 // [Start] runs the nodes in real time on loopback, for tests that need real sockets or other processes.
 // Package vnodetest checks a vnode without a cluster.
 //
-// An exact service needs a majority of each partition's replicas: start three nodes to stop one. Nodes are closed when
-// the test ends. The helpers fail the test instead of returning errors.
+// An exact (strongly consistent) service needs a majority of each partition's replicas, so start three nodes if the
+// test stops one. Nodes are closed when the test ends. The helpers fail the test instead of returning errors.
 //
 // # Virtual time
 //
@@ -47,8 +47,8 @@
 //   - Create channels, timers and contexts inside, and use the inner t: the outer one's context ends in a fatal error
 //     about a "synctest channel". Call t.Run and t.Parallel outside.
 //
-// Idle time is cheap but not free: three nodes use a few milliseconds of CPU per virtual second. [Cluster.Skip]
-// leaves it out.
+// Idle time is cheap but not free: three nodes use a few milliseconds of CPU per virtual second. Use [Cluster.Skip]
+// to jump over long idle periods.
 //
 // # Tests that hang
 //

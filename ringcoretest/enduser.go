@@ -8,9 +8,9 @@ import (
 	"github.com/ringcore/ringcore/typed"
 )
 
-// As makes calls through n as if its PublicHandler had authenticated the end user of that name. Handlers get the name from
-// tx.Caller(), and methods that are not Public fail. A followed query is polled. Errors keep the text that
-// PublicHandler would move to the log.
+// As returns a caller that acts as the named end user, as if n's PublicHandler had authenticated them. Handlers get
+// the name from tx.Caller(), and calls of methods that are not Public fail. Unlike with PublicHandler, followed
+// queries are polled, and errors are not redacted.
 //
 //	_, err := say.Do(ctx, ringcoretest.As(c.Node(0), "ann"), "kitchen", "hello")
 func As(n *ringcore.Node, name string) typed.Caller { return endUser{n, name} }

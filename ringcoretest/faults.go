@@ -18,8 +18,8 @@ func (c *Cluster) machines(method string) *testcluster.Cluster {
 	return c.nodes
 }
 
-// Kill is a power failure of a node: what it has not synced may be gone, and its peers get no answer. Restart brings it back.
-// It needs [Simulate], like all faults but Stop.
+// Kill simulates a power failure of a node: unsynced writes may be lost, and its peers get no answer. Restart
+// brings the node back. Like all faults except Stop, Kill needs [Simulate].
 func (c *Cluster) Kill(n *ringcore.Node) {
 	c.t.Helper()
 	c.machines("Kill").Kill(inner(n))
@@ -44,14 +44,14 @@ func (c *Cluster) Resume(n *ringcore.Node) {
 	c.machines("Resume").Resume(inner(n))
 }
 
-// Cut loses all packets between two nodes, in both directions, until Heal.
+// Cut drops all packets between two nodes, in both directions, until Heal.
 func (c *Cluster) Cut(a, b *ringcore.Node) {
 	c.t.Helper()
 	c.machines("Cut").Cut(inner(a), inner(b))
 }
 
-// CutOneWay keeps one node from reaching another until Heal, as a firewall would. The connections that the other
-// dials work.
+// CutOneWay keeps one node from connecting to another until Heal, as a firewall would. Connections opened in the
+// opposite direction still work.
 func (c *Cluster) CutOneWay(from, to *ringcore.Node) {
 	c.t.Helper()
 	c.machines("CutOneWay").CutOneWay(inner(from), inner(to))
@@ -78,10 +78,10 @@ func (c *Cluster) Isolate(side ...*ringcore.Node) {
 	c.machines("Isolate").Isolate(nodes...)
 }
 
-// SkewClock sets a node's wall clock ahead of the true time, or behind it if by is negative, until Heal. Tx.Now follows
-// the median of the members' clocks, so one wrong clock of three does not move it. If most are set alike it steps, within
-// a fraction of a second; if they are over 15 hours ahead, after a minute. Neither time.Now nor a Config.Now of your own
-// is affected.
+// SkewClock sets a node's wall clock ahead of the true time, or behind it if by is negative, until Heal. Tx.Now
+// follows the median of the nodes' clocks, so one wrong clock of three does not affect it. If most clocks get the
+// same skew, Tx.Now jumps within a fraction of a second, or after a minute if they are over 15 hours ahead. Neither
+// time.Now nor your own Config.Now is affected.
 func (c *Cluster) SkewClock(n *ringcore.Node, by time.Duration) {
 	c.t.Helper()
 	c.machines("SkewClock").Machine(inner(n)).SetClock(by)

@@ -22,8 +22,9 @@ func (c *Cluster) SetReplicas(service string, n int) {
 	c.nodes.Settle()
 }
 
-// ForceRemove loses a node for good: it is killed if it runs, and removed without a handoff. Data that has no other
-// replica is lost. It waits until the cluster has settled, and needs [Simulate].
+// ForceRemove simulates the permanent loss of a node: it is killed if it is running, and removed without handing
+// off its data. Data that has no other replica is lost. ForceRemove waits until the cluster has settled, and needs
+// [Simulate].
 func (c *Cluster) ForceRemove(n *ringcore.Node) {
 	c.t.Helper()
 	c.machines("ForceRemove").ForceRemove(inner(n))
@@ -40,16 +41,16 @@ func (c *Cluster) Backup() (dir string) {
 	return dir
 }
 
-// Restore is the recovery from a disaster: all nodes are lost, and a new cluster gets the backup in dir. That has the
-// Config and the number of nodes given to [Simulate]. Its nodes have new names and addresses, so open a new Client.
-// Time does not go back: timers that have become due since the backup run at once.
+// Restore simulates disaster recovery: it discards all nodes, and restores the backup in dir into a new cluster,
+// with the Config and the number of nodes given to [Simulate]. The new nodes have new names and addresses, so open
+// a new Client. Time does not go back, so timers that have become due since the backup run at once.
 func (c *Cluster) Restore(dir string) {
 	c.t.Helper()
 	c.machines("Restore").Rebuild(dir)
 }
 
-// SwitchOver is a planned move to another site: the cluster is archived and demoted, and a standby is promoted in its
-// place. Nothing is lost. The new cluster is as after [Cluster.Restore].
+// SwitchOver simulates a planned move to another site: the cluster is archived and demoted, and a standby is
+// promoted in its place. Nothing is lost. As after [Cluster.Restore], the nodes are new, so open a new Client.
 func (c *Cluster) SwitchOver() {
 	c.t.Helper()
 	c.machines("SwitchOver").SwitchOver()

@@ -13,16 +13,18 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host"
 )
 
-// Pending is a message, a timer or a task that a handler in a [Sandbox] has left. Lists of them are sorted by Key. Within
-// a key, timers are in the order of Due, and the messages from one key and tasks in the order in which they were made.
+// Pending is a message, a timer or a task that a handler has created in a [Sandbox]. Lists of them are sorted by
+// Key. Within a key, timers are sorted by Due. Tasks, and the messages from any one sender, are in the order of
+// their creation.
 type Pending[A any] struct {
-	Key  string // that it would run for
+	Key  string // the key on which it would run
 	Args A
 	Name string    // of a timer, or of a task that is Named
 	Due  time.Time // of a timer, in UTC
 }
 
-// Sent returns all messages and questions for cmd so far. Its service need not be in the sandbox.
+// Sent returns all messages that handlers have sent to cmd with Send or Ask. The service of cmd need not be in the
+// sandbox.
 func Sent[A, R any](s *Sandbox, cmd typed.Command[A, R]) []Pending[A] {
 	s.t.Helper()
 	return pending[A](s, "message", cmd.Service, cmd.Name, cmd.Codec)
@@ -34,7 +36,7 @@ func Timers[A, R any](s *Sandbox, cmd typed.Command[A, R]) []Pending[A] {
 	return pending[A](s, "timer", cmd.Service, cmd.Name, cmd.Codec)
 }
 
-// Started returns all starts of task so far, but for those that were cancelled.
+// Started returns all starts of task so far, except those that were cancelled.
 func Started[A, R any](s *Sandbox, task typed.Task[A, R]) []Pending[A] {
 	s.t.Helper()
 	return pending[A](s, "task", task.Service, task.Name, task.Codec)

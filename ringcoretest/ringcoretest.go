@@ -17,8 +17,9 @@ import (
 // Cluster is a set of nodes in the test's process. Call its methods from any goroutine that may fail the
 // test.
 //
-// A *ringcore.Node is one run of a node. After Stop or Kill its calls fail with ringcore.ErrClosed, and Restart
-// returns a new one. The methods of Cluster go by the node's name, so they take either.
+// A *ringcore.Node lasts until that node stops. After Stop or Kill, its calls fail with ringcore.ErrClosed, and
+// Restart returns a new value. The methods of Cluster identify a node by its name, so they accept both the old and
+// the new value.
 type Cluster struct {
 	_         [0]func() // not comparable
 	t         testing.TB
@@ -178,9 +179,9 @@ func (c *Cluster) Restart(n *ringcore.Node) *ringcore.Node {
 	return public(c.nodes.Restart(inner(n)))
 }
 
-// RestartWith is Restart with another Config, which the node keeps for later restarts. It tries an upgrade or a
-// rollback: pass other Services, Capabilities or Hold. A node that the cluster refuses stops a moment later, and its
-// Err says why.
+// RestartWith is like Restart, but with another Config, which the node keeps for later restarts. Use it to test an
+// upgrade or a rollback, by passing other Services, Capabilities or Hold. If the cluster refuses the node, it stops
+// a moment later, and its Err says why.
 func (c *Cluster) RestartWith(n *ringcore.Node, cfg ringcore.Config) *ringcore.Node {
 	c.t.Helper()
 	return public(c.nodes.Restart(inner(n), c.with(cfg)))

@@ -75,7 +75,7 @@ func NewSandbox(t testing.TB, cfg ringcore.Config) *Sandbox {
 	return s
 }
 
-// Now returns what Tx.Now shows. It stands still but for Advance.
+// Now returns the time that Tx.Now reports. Only Advance changes it.
 func (s *Sandbox) Now() time.Time { return sandboxEpoch.Add(time.Duration(s.passed.Load())) }
 
 // Advance moves the clock forward. No timer runs.
@@ -137,7 +137,8 @@ func (s *Sandbox) run(ctx context.Context, op wire.Op, service string, call ring
 	return []byte(answer.Message), nil
 }
 
-// Deferred returns a caller whose commands run as a timer's or a message's would, so they may be Internal.
+// Deferred returns a caller that runs commands as a timer or a message would. It can therefore run Internal
+// commands.
 func (s *Sandbox) Deferred() typed.Caller { return deferredCaller{s} }
 
 type deferredCaller struct{ *Sandbox }

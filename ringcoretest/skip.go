@@ -5,14 +5,15 @@ import "time"
 // mostSkipped keeps all times far from what a time.Duration can hold.
 const mostSkipped = 100 * 365 * 24 * time.Hour
 
-// Skip lets d of the cluster's time pass, and leaves out the idle part: a month takes milliseconds. Timers and retries
-// run when they are due, in their order, and values expire. It needs [Simulate].
+// Skip fast-forwards the cluster's time by d. It jumps over idle periods, so a month takes a fraction of a second.
+// Timers and retries run in order at their due times, and values expire. It needs [Simulate].
 //
-// While a message or a task is under way, time passes as in time.Sleep. That lasts up to a minute for each, and up
-// to a second beyond d. A task that takes longer goes on running, but the time is skipped around it.
+// While a message or a task is in progress, Skip does not jump, and time passes as in time.Sleep. It waits up to a
+// minute for each such call, and may overshoot d by up to a second. If a task takes longer, Skip jumps ahead while
+// the task keeps running.
 //
-// What is left out counts for Tx.Now and [Cluster.Now], but not for time.Now, sleeps, timeouts and [Cluster.Limit]. So
-// a client does not renew its sessions and locks in time.
+// Skipped time advances Tx.Now and [Cluster.Now], but not time.Now, sleeps, timeouts or [Cluster.Limit]. So a
+// client's sessions and locks may expire, because it does not renew them in time.
 func (c *Cluster) Skip(d time.Duration) {
 	c.t.Helper()
 	nodes := c.machines("Skip")
@@ -22,5 +23,6 @@ func (c *Cluster) Skip(d time.Duration) {
 	nodes.Skip(d)
 }
 
-// Now returns the time that Tx.Now shows while the clocks are right: time.Now, plus what Skip has left out.
+// Now returns the time that Tx.Now reports if no clock is skewed: time.Now, plus the time that Skip has jumped
+// over.
 func (c *Cluster) Now() time.Time { return c.nodes.Now() }

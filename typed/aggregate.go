@@ -8,23 +8,23 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 )
 
-// Aggregate declares a coverage query with a single result, such as a count, a sum, the top k or
-// a result per group. The function given to By maps each record to an R, and Reduce combines them.
+// Aggregate declares a map-reduce query over all records of a service, such as a count, a sum, the top k or a
+// result per group. The function given to By maps each record to an R, and Reduce combines those.
 //
 //	var total = typed.Aggregate[struct{}, int]{Service: "game", Name: "total", Reduce: typed.Sum[int]}
 //
-// Each record counts once, with every write that a majority acknowledged before the call began,
-// also if nodes fail or partitions move meanwhile. It is no snapshot: a command that runs during
-// the call may count for some of its records and not for others.
+// Each record is counted once, and reflects every write that a majority acknowledged before the call began, even if
+// nodes fail or partitions move meanwhile. The result is not a snapshot: it may include only some of the writes of
+// a concurrent command.
 //
-// In an exact service, or with one replica, the vnodes reduce their records and send only partial
-// results. With a Merge or blind commands no single replica is known to have every write. Then
-// records are read from a quorum and merged, and the caller reduces them, at the cost of a listing.
-// A [Mergeable] vnode does that by itself; any other Merger needs [Methods.MergeItemsBy]. An exact
-// service takes this slower way while a partition has no leader.
+// If the service is exact (strongly consistent) or has one replica, each partition reduces its own records and
+// sends only a partial result. In a leaderless service, no single replica is known to have every write. So the
+// records are read from a quorum, merged, and reduced by the caller, which costs as much as listing them. A
+// [Mergeable] vnode supports that automatically; any other Merger must use [Methods.MergeItemsBy]. An exact service
+// also takes this slower path while a partition has no leader.
 type Aggregate[A, R any] struct {
 	Service string
-	Name    string // unique among the service's aggregates, for ever
+	Name    string // unique among the service's aggregates; keep it stable across releases
 	Codec   Codec  // JSON if nil
 	// Reduce combines two results; it may change and return either. It must be commutative and
 	// associative. See [Sum], [Top] and [GroupBy].
@@ -33,9 +33,9 @@ type Aggregate[A, R any] struct {
 	ReduceFor func(args A) func(a, b R) R
 }
 
-// By says which function maps a record to a result; false leaves the record out. It must depend
-// on nothing but its arguments, and several may run at a time. Deleted records never reach it.
-// key and r are valid only during the call, so the result must not share their memory.
+// By sets the function that maps a record to a result, or returns false to skip the record. The function must
+// depend only on its arguments, and may be called concurrently. It is not called for deleted records. key and r are
+// valid only during the call, so the result must not share their memory.
 func (g Aggregate[A, R]) By(fn func(args A, key []byte, r ringcore.Record) (R, bool, error)) Method {
 	return Method{kind: aggregate, name: g.Name, service: g.Service, takes: parameterOf[A](g.Codec), endpoint: g.endpoint, accumulate: func(body []byte) (accumulator, error) {
 		args, err := arguments[A](g.Codec, body)

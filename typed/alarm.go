@@ -23,7 +23,8 @@ type Alarm struct {
 	Version string
 }
 
-// By says which function is the alarm's command. It returns when it wants to be called next, or the zero time for never.
+// By sets the alarm's handler. The handler returns the time at which it should next be called, or the zero time for
+// never.
 //
 // since is when the calling node first ran with this Version of the alarm, also before a restart. Use it in place of
 // a stored start time, and write nothing until there is work: a new cluster that holds records cannot join another

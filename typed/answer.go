@@ -9,12 +9,12 @@ import (
 	"github.com/ringcore/ringcore/internal/services/taskcall"
 )
 
-// Answer is the one outcome of a question to a command or a task: its value, or why there is none.
+// Answer is the outcome of [Command.Ask] or [Task.Ask]: either a value or an error.
 //
-// It travels as JSON, whatever the codec of the method that was asked; see also [AnswerCodec]. So a command that takes
-// an Answer[json.RawMessage] can take the answer to any question.
+// An Answer is encoded as JSON, whatever the codec of the method that was asked; see also [AnswerCodec]. So a
+// command that takes an Answer[json.RawMessage] can receive the answer of any method.
 type Answer[R any] struct {
-	Tag     string   `json:"tag"` // as it was given with the question
+	Tag     string   `json:"tag"` // the tag that was passed to Ask
 	Value   R        `json:"value,omitzero"`
 	Problem *Problem `json:"problem,omitempty"` // nil on success
 }
@@ -75,9 +75,10 @@ func (p *Problem) Is(target error) bool {
 	return ok && p.Declared && declared.Code == p.Code
 }
 
-// MatchingText returns a copy of p that errors.Is also matches with an error without a code, such as io.EOF, unless p is
-// Declared. Only the text of such an error outlasts a process. It must be a whole part of the detail, as wrapping with
-// ": %w" and errors.Join leave it. The errors of a workflow's steps are such copies.
+// MatchingText returns a copy of p that errors.Is can also match against errors without a code, such as io.EOF,
+// unless p is Declared. Only the text of such an error can be stored, so the match is by text. That text must be a
+// complete segment of Detail, as it is after wrapping with ": %w" or errors.Join. The errors of workflow steps
+// already match in this way.
 func (p *Problem) MatchingText() *Problem {
 	matching := *p
 	matching.byText = !p.Declared

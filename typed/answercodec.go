@@ -7,10 +7,11 @@ import (
 	"slices"
 )
 
-// AnswerCodec is the Codec for a command that takes the answers of a method with the codec c. It lets them carry values
-// that c can hold and JSON cannot. Without it, such a value is answered with an error.
+// AnswerCodec returns the Codec for a callback command that receives an [Answer] from a method whose codec is c. It
+// lets the answer carry values that c can encode but JSON cannot. Without it, the callback receives an error
+// instead of such a value.
 //
-// With [Decode] it reads the Value of an Answer[json.RawMessage].
+// You can also pass it to [Decode], to read the Value of an Answer[json.RawMessage].
 func AnswerCodec(c Codec) Codec { return answerCodec{asked: or(c)} }
 
 type answerCodec struct {

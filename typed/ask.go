@@ -11,16 +11,17 @@ import (
 
 const maxTag = 1 << 10
 
-// Ask is [Command.Send] with exactly one answer: the command answered then runs for the key of tx, with the reply or the
-// error of c. An error means that c has done nothing. Nobody waits meanwhile, so keys may ask each other.
+// Ask is like [Command.Send], but also delivers the outcome: the callback command answered runs exactly once on the
+// key of tx, with the reply or the error of c. An error in the answer means that c has had no effect. Ask does not
+// block, so two keys can ask each other without a deadlock.
 //
 //	err := withdraw.Ask(tx, "ann", 500, withdrawn, "order-7")
 //
-// An error of [NewError] with a status below 500, or a [Permanent] one, is answered at once. Any other is answered after
-// the tenth try, where a message would be parked.
+// An error from [NewError] with a status below 500, or a [Permanent] error, is delivered at once. After any other
+// error c is retried, and the sender receives the error of the tenth try.
 //
-// answered belongs to the service of tx, has no Codec or an [AnswerCodec], and should be Internal. tag comes back in
-// the [Answer], and is text of at most 1 KiB.
+// answered must belong to the service of tx, and should be Internal. Its Codec must be nil or an [AnswerCodec]. tag
+// is text of at most 1 KiB, which is returned in the [Answer] to identify the request.
 func (c Command[A, R]) Ask(tx *ringcore.Tx, key string, args A, answered Taker[Answer[R]], tag string) error {
 	head, err := answerHead(tx, answered, tag)
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"github.com/ringcore/ringcore/client"
 )
 
-// Client makes a Caller of a client, for programs that are no nodes.
+// Client adapts a Go client to the [Caller] interface, for programs that run outside the cluster.
 func Client(c *client.Client) Caller { return clientCaller{c} }
 
 type clientCaller struct{ c *client.Client }

@@ -10,7 +10,7 @@ type Codec interface {
 	Unmarshal(data []byte, v any) error
 }
 
-// JSON is the Codec of whatever names none.
+// JSON is the default Codec.
 type JSON struct{}
 
 // Marshal is json.Marshal, and also calls marshalers that have pointer receivers, such as that of a big.Int.

@@ -7,25 +7,25 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 )
 
-// Cover declares a coverage query: it looks at every record of the service, once, and
-// makes a T of those that it is about.
+// Cover declares a coverage query: a scan that visits every record of the service once, and returns a T for each
+// record that it selects.
 type Cover[A, T any] struct {
 	Service string
-	Name    string          // unique among the service's coverage queries, for ever
+	Name    string          // unique among the service's coverage queries; keep it stable across releases
 	Codec   Codec           // JSON if nil
-	Quorum  ringcore.Quorum // replicas of each partition to read; enough to meet every write of a majority if 0
+	Quorum  ringcore.Quorum // replicas of each partition to read; if 0, enough to see every write that a majority has
 }
 
-// Item is one piece of the answer.
+// Item is one result of a [Cover].
 type Item[T any] struct {
 	Key       string
 	Value     T
 	Partition ringcore.Partition
 }
 
-// By says which function makes an item of a record; false leaves the record out. It must
-// depend on nothing but its arguments, and several may run at a time. Deleted records
-// never reach it. key and r are valid only during the call.
+// By sets the function that turns a record into an item, or returns false to skip the record. The function must
+// depend only on its arguments, and may be called concurrently. It is not called for deleted records. key and r are
+// valid only during the call.
 func (c Cover[A, T]) By(fn func(args A, key []byte, r ringcore.Record) (T, bool, error)) Method {
 	return c.each(func(tx *ringcore.Tx, args A, it ringcore.Item, r ringcore.Record) (ringcore.Item, error) {
 		v, ok, err := fn(args, it.Key, r)
@@ -63,8 +63,8 @@ func (c Cover[A, T]) each(fill func(*ringcore.Tx, A, ringcore.Item, ringcore.Rec
 // Body is the query as bytes.
 func (c Cover[A, T]) Body(args A) ([]byte, error) { return callBody(cover, c.Codec, c.Name, args) }
 
-// Do asks all vnodes and hands each item to emit, one at a time, each partition's in key
-// order. The result says whether that was all. It stops when emit fails and returns that error.
+// Do scans all partitions and passes each item to emit, one at a time, in key order within each partition. The
+// result reports whether every partition was read. If emit fails, Do stops and returns that error.
 func (c Cover[A, T]) Do(ctx context.Context, on Caller, args A, emit func(Item[T]) error) (ringcore.CoverResult, error) {
 	body, err := c.Body(args)
 	if err != nil {
@@ -79,8 +79,8 @@ func (c Cover[A, T]) Do(ctx context.Context, on Caller, args A, emit func(Item[T
 	})
 }
 
-// All is Do for answers that fit into memory. It is all or an error: ErrUnavailable if
-// partitions are missing.
+// All is like Do, but collects the items in memory. It never returns a partial list: if a partition cannot be read,
+// the error is ErrUnavailable.
 func (c Cover[A, T]) All(ctx context.Context, on Caller, args A) ([]Item[T], error) {
 	var all []Item[T]
 	result, err := c.Do(ctx, on, args, func(it Item[T]) error {

@@ -7,10 +7,12 @@ import (
 // errBehind has a coverage query ask another replica.
 var errBehind = ringcore.Errorf(ringcore.CodeUnavailable, "this replica has no leader to catch up with, and may lack acknowledged writes")
 
-// CoverEntry implements a coverage query that looks at one entry of a map instead of the records: fn gets each key
-// whose map has that entry, with its value, and false leaves the key out. fn must depend on nothing but its arguments.
+// CoverEntry implements a [Cover] that scans one entry of each key's map, instead of the keys' states. fn is called
+// with each key whose map has that entry, and with the entry's value. It returns false to skip the key, and must
+// depend only on its arguments.
 //
-// It reads the keys of the empty bucket; for another, pass m.Of(bucket, ""). A partition without a leader is missing.
+// The scan covers the bucket with the empty name; for another bucket, pass m.Of(bucket, ""). A partition without a
+// leader is reported as missing.
 func CoverEntry[A, T, V any](c Cover[A, T], m Map[V], entry string, fn func(args A, key string, v V) (T, bool, error)) Method {
 	item := func(tx *ringcore.Tx, args A, key []byte) (ringcore.Item, error) {
 		leftOut := ringcore.Item{Key: key, Deleted: true} // it shows that the scan makes progress

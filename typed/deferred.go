@@ -7,11 +7,13 @@ import (
 	"github.com/ringcore/ringcore/vnodes"
 )
 
-// Send has the command run for key, exactly once, if and after the command of tx commits. Commands that one key
-// sends to another run in that order. c may belong to any exact service; its reply goes nowhere.
+// Send sends a message: if the current command commits, c then runs on key exactly once. Messages from one key to
+// another run in the order in which they were sent. c may belong to any exact (strongly consistent) service. Its
+// reply is discarded; use [Command.Ask] to receive it.
 //
-// If the command fails, it is undone and tried again, ten times in about ten minutes, while later ones pass it.
-// Then, or at once after a [Permanent] error, it is parked until an operator retries or drops it.
+// If c fails, it is rolled back and retried, for ten tries in about ten minutes, and later messages overtake it.
+// After the last try, or at once after a [Permanent] error, the message is parked (dead-lettered) until an operator
+// retries or drops it.
 func (c Command[A, R]) Send(tx *ringcore.Tx, key string, args A) error {
 	body, err := c.withOnce(encodeIn(tx, c.Codec, c.Name, args))
 	if err != nil {
@@ -41,8 +43,8 @@ func own[A any](tx *ringcore.Tx, service string, c Codec, name string, args A) (
 	return encodeIn(tx, c, name, args)
 }
 
-// Permanent marks an error of a task, or of a command that a timer or a message runs, as one that another try will
-// not mend. Permanent(nil) is nil.
+// Permanent marks an error as not worth retrying. Return it from a task, or from a command that a timer or a
+// message runs. Permanent(nil) is nil.
 func Permanent(err error) error { return vnodes.Permanent(err) }
 
 // Taker is a [Command] that takes an A, with any reply.

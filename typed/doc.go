@@ -21,15 +21,16 @@
 // and an [Index] finds keys by their state. A [Caller] is a node, or a client behind [Client]. A [Codec] turns
 // values into bytes, JSON unless a declaration names another.
 //
-// Such a service is exact: its commands and queries are linearizable, with any number of replicas.
-// An [Aggregate] computes one result over all its records at the vnodes:
+// Such a service is exact (strongly consistent): its commands and queries are linearizable, with any number of
+// replicas. An [Aggregate] computes one result from all its records, on the nodes that store them:
 //
 //	var top = typed.Aggregate[struct{}, []Player]{Service: "game", Name: "top", Reduce: typed.Top(10, byPoints)}
 //
 // Nodes also serve the methods as JSON over HTTP; see docs/services/guide.md#http. [NewError] declares an error
 // with a code of its own.
 //
-// A vnode with hooks or fields embeds [Methods] in a type of its own. [Records] decode what a Cover or Aggregate reads.
+// To add lifecycle hooks or in-memory fields, embed [Methods] in your own vnode type (the object that serves one
+// partition). Use [Records] to decode the records that a Cover or an Aggregate reads.
 //
 // # Timers, messages and tasks
 //
@@ -49,11 +50,16 @@
 //
 // # Compatibility
 //
-// Names are part of the protocol, and so are the fields of arguments and replies: while
-// nodes are upgraded both sides may be of another version. An argument that a method lacks is refused over HTTP, and
-// ignored with a warning if Go code has sent it. A method that a node does not have answers "not_supported". Stored fields that a program does not know stay
-// when it reads a value and stores it again, so a release may add a field and be rolled back; see docs/services/guide.md#release-a-change.
-// [Versioned] changes what a stored value means, and [Method.Formerly] renames a method.
+// The names of methods, and the fields of their arguments and replies, are part of your protocol: during a rolling
+// upgrade, caller and handler may belong to different releases.
+//
+//   - A node that lacks a method answers "not_supported". [Method.Formerly] renames a method safely.
+//   - An HTTP call whose arguments have an unknown field is refused with status 400.
+//   - If Go code sends an unknown field, the method runs without it, and the cluster's status warns.
+//   - Unknown fields of a stored value are preserved when a program reads the value and stores it again. So a
+//     release can add a field and still be rolled back.
+//
+// Use [Versioned] to change what a stored value means. See also docs/services/guide.md#release-a-change.
 //
 // The package starts no goroutine.
 package typed

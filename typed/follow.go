@@ -9,17 +9,18 @@ import (
 	"github.com/ringcore/ringcore/internal/services/follow"
 )
 
-// Follower is a Caller that can wait for the next reply of a query. A node is one, and so is a client behind Client.
+// Follower is a Caller that supports subscriptions to queries. A node and the result of [Client] both implement it.
 type Follower interface {
 	Follow(ctx context.Context, service string, call ringcore.Call) iter.Seq2[[]byte, error]
 }
 
-// Follow yields the present value of the query, and then each new one. A slow reader skips some.
+// Follow subscribes to the query: it yields the current value, and then each new one. A slow reader skips
+// intermediate values.
 //
 //	for lot, err := range get.Follow(ctx, node, "lot-7", struct{}{}) { … }
 //
-// Its errors and guarantees are those of ringcore.Node.Follow: after an error of the query, such as not_found, it goes
-// on unless the loop is left. A Caller that is no Follower is polled.
+// Errors and guarantees are those of ringcore.Node.Follow. After an error from the query, such as not_found, the
+// subscription continues unless you leave the loop. If the Caller does not implement [Follower], Follow polls.
 func (q Query[A, R]) Follow(ctx context.Context, on Caller, key string, args A) iter.Seq2[R, error] {
 	call, err := q.Call(key, args)
 	return func(yield func(R, error) bool) {

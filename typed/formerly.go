@@ -10,8 +10,9 @@ import (
 	"github.com/ringcore/ringcore/vnodes"
 )
 
-// Formerly returns the method with further names, under which it takes calls too: pending and parked ones, and those
-// of older callers, also over HTTP. An idempotency key holds across the names. List the oldest name first.
+// Formerly returns a method that also accepts calls under its former names. Use it when you rename a method, so
+// that stored timers, messages and tasks still run, and older Go and HTTP callers still work. Idempotency keys are
+// shared by all the names. List the oldest name first.
 //
 //	closing.By(typed.Update(onClose)).Formerly("end")
 func (f Method) Formerly(names ...string) Method {

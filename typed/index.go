@@ -13,7 +13,8 @@ import (
 	"github.com/ringcore/ringcore/internal/services/paging"
 )
 
-// Index declares a way to find the keys of a [Service] by their state, which is an S:
+// Index declares a secondary index, which finds the keys of a [Service] by terms computed from their state of type
+// S:
 //
 //	var byOwner = typed.Index[Account]{Service: "bank", Name: "by-owner"}
 //
@@ -21,28 +22,29 @@ import (
 //
 //	page, err := byOwner.Page(ctx, node, "ann", typed.Paging{})
 //
-// A command that changes or deletes its key's state updates the index by messages. So the index lags by a delivery, and
-// loses nothing. All entries of a term are in one partition. Over HTTP an index is a query whose key is the term.
+// When a command changes or deletes its key's state, messages update the index asynchronously. So the index may
+// briefly be out of date, but never loses an update. All entries of one term are in one partition. Over HTTP, an
+// index is a query whose key is the term.
 type Index[S any] struct {
 	Service    string
-	Name       string // unique among the service's queries, for ever
-	Bucket     string // that of the service's commands
+	Name       string // unique among the service's queries; keep it stable across releases
+	Bucket     string // must be the bucket of the service's commands
 	Descending bool   // pages begin with the highest Order
-	// Version must change with the meaning of the terms. The index is then built anew.
+	// Version must be raised whenever the function that computes the terms changes. The index is then rebuilt.
 	Version uint
 }
 
-// Term lists a key in an [Index].
+// Term is a value under which an [Index] lists a key, such as the owner of an account.
 type Term struct {
-	Text  string // what the key is found by: up to 1 KiB. An empty one lists nothing
-	Order string // keys are sorted by this, as strings, and then by themselves: up to 4,000 bytes with the key
+	Text  string // the value to search by, up to 1 KiB; a term with an empty Text is ignored
+	Order string // the sort key, compared as a string; ties are sorted by key. Up to 4,000 bytes together with the key
 }
 
 // Match is a key that an [Index] lists, with the Order of its term.
 type Match struct{ Key, Order string }
 
-// ErrIndexIncomplete refuses a read of an [Index] that may lack keys: until all members declare it, and while it is
-// filled in the background.
+// ErrIndexIncomplete is returned by reads of an [Index] that may lack keys: until all nodes declare the index, and
+// while it is being filled in the background.
 var ErrIndexIncomplete = NewError("index_incomplete", 503)
 
 // match is a Match as JSON.
@@ -56,8 +58,8 @@ func (x Index[S]) query() Query[Paging, Page[match]] {
 	return Query[Paging, Page[match]]{Service: x.Service, Name: x.Name, Options: Options{Bucket: index.Bucket}}
 }
 
-// By says which function gives the terms of a state, up to 100. It must depend on nothing but the state, and several
-// may run at a time. If it panics or exceeds a limit, the command that has changed the state fails.
+// By sets the function that computes the terms of a state, up to 100. The function must depend only on the state,
+// and may be called concurrently. If it panics or exceeds a limit, the command that changed the state fails.
 func (x Index[S]) By(terms func(state S) []Term) Method {
 	id := index.ID{Service: x.Service, Name: x.Name, Version: x.Version}
 	complete := id.Complete()
@@ -141,7 +143,8 @@ func decodeMatches(sent Page[match], err error) (Page[Match], error) {
 	return page, nil
 }
 
-// Page returns some of the keys that have a term, in order. It asks one partition, however many keys there are.
+// Page returns one page of the keys that have a term, in order. It queries one partition, however many keys there
+// are.
 func (x Index[S]) Page(ctx context.Context, on Caller, term string, p Paging) (Page[Match], error) {
 	return decodeMatches(x.query().Do(ctx, on, term, p))
 }

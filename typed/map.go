@@ -17,20 +17,21 @@ import (
 //
 //	for id, bid := range bids.Descend(tx, "", "") { … }
 //
-// Keys are ordered as strings, so give numbers a fixed width: fmt.Sprintf("%020d", n). A range is the keys from from
-// up to, but without, to; an empty to stands for the end. [ringcore.Map] has the guarantees.
+// Entry keys are ordered as strings, so give numbers a fixed width: fmt.Sprintf("%020d", n). Ranges are half-open,
+// [from, to), and an empty to means no upper bound. See [ringcore.Map] for the guarantees.
 //
-// Fields of a stored value that V lacks stay when it is read and put again under its key, as in [Records].
+// Stored fields that V lacks are preserved when you read an entry and put it back under the same key, as in
+// [Records].
 //
-// Every error is also the failure of the Tx, so the call fails and writes nothing even if the error is ignored.
+// Any error from a Map also fails the Tx, so the call fails and writes nothing even if you ignore the error.
 type Map[V any] struct {
-	Name  string // unique among the service's maps, for ever
+	Name  string // unique among the service's maps; keep it stable across releases
 	Codec Codec  // if nil, that of a Stored V, or else JSON
 
 	bucket, owner string // set by Of
 }
 
-// Of returns the map of a key of this partition, for Lead, whose Tx has no key of its own.
+// Of returns the map that belongs to a given key of this partition. Use it in the hook Lead, whose Tx has no key.
 func (m Map[V]) Of(bucket, key string) Map[V] {
 	m.bucket = bucket
 	m.owner = key
@@ -87,7 +88,7 @@ func (m Map[V]) Ascend(tx *ringcore.Tx, from, to string) iter.Seq2[string, V] {
 	return m.decodeAll(tx, m.in(tx).Ascend([]byte(from), []byte(to)))
 }
 
-// Descend is Ascend of the same range, the highest key first.
+// Descend is like Ascend, but returns the highest key first.
 func (m Map[V]) Descend(tx *ringcore.Tx, from, to string) iter.Seq2[string, V] {
 	return m.decodeAll(tx, m.in(tx).Descend([]byte(from), []byte(to)))
 }

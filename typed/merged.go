@@ -9,12 +9,13 @@ import (
 	"github.com/ringcore/ringcore/internal/services/paging"
 )
 
-// Mergeable are Records that several replicas change concurrently, with the one rule that
-// merges stored versions, replies to queries, coverage items and the records of an [Aggregate].
+// Mergeable describes the records of a leaderless service, which several replicas may change concurrently. Its one
+// Merge function reconciles stored versions, replies to queries, the items of a [Cover] and the records of an
+// [Aggregate].
 //
-// All records of the vnode must be of type T, and the codec must encode equal values to
-// equal bytes, as JSON does. Mark deletions inside T: a tombstone does not say what it
-// has deleted, so a merge would bring that back.
+// All records of the vnode must be of type T, and the codec must encode equal values to equal bytes, as JSON does.
+// Represent deletions inside T instead of deleting the record: a tombstone (deletion marker) does not say which
+// value it deleted, so a merge would bring that value back.
 //
 // A merge keeps the fields that T lacks. If both versions have one, it is taken from the version that equals the result,
 // or else from the newer.
@@ -103,8 +104,8 @@ type Merged struct {
 	values func(a, b []byte) ([]byte, error)
 }
 
-// Merge implements ringcore.Merger. It panics on a value that cannot be decoded: that
-// fails the one call, where choosing a version would lose the other.
+// Merge implements ringcore.Merger. It panics if a value cannot be decoded. That fails only the current call,
+// whereas picking one version would lose the other.
 func (m Merged) Merge(key []byte, have, incoming ringcore.Record) ringcore.Record {
 	preferred, other := have.Value, incoming.Value
 	// Equal stamps are left by merges. Of two such values, the longer has usually absorbed the other.

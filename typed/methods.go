@@ -17,7 +17,8 @@ import (
 	"github.com/ringcore/ringcore/vnodes"
 )
 
-// Method is a command, query, coverage query or aggregate with the function that does it. By makes one.
+// Method is a declaration, such as a [Command] or a [Query], together with its handler. The declaration's By
+// returns one.
 type Method struct {
 	kind, name string
 	service    string   // that of its declaration
@@ -68,11 +69,11 @@ const (
 	mapCheck   = "check of the map"
 )
 
-// Methods are the vnode of an exact service. Embed them in a type that does more. A node does not start if two of
-// one kind have the same name.
+// Methods is a list of methods that acts as the vnode of an exact (strongly consistent) service. Embed it in your
+// own type to add fields or hooks. A node does not start if two methods of one kind have the same name.
 type Methods []Method
 
-// Command does the command that cmd names.
+// Command runs the handler of the command that cmd names.
 func (m Methods) Command(tx *ringcore.Tx, cmd []byte) ([]byte, error) {
 	id, cmd, once := idempotency.Unwrap(cmd)
 	f, err := m.lookUp(command, cmd)
@@ -101,7 +102,7 @@ func (m Methods) Command(tx *ringcore.Tx, cmd []byte) ([]byte, error) {
 	return reply, err
 }
 
-// Query does the query that q names.
+// Query runs the handler of the query that q names.
 func (m Methods) Query(tx *ringcore.Tx, q []byte) ([]byte, error) {
 	f, err := m.lookUp(query, q)
 	if err != nil {
@@ -114,7 +115,7 @@ func (m Methods) Query(tx *ringcore.Tx, q []byte) ([]byte, error) {
 	return f.call(tx)
 }
 
-// Cover does the coverage query or aggregate that req names.
+// Cover runs the coverage query or aggregate that req names.
 func (m Methods) Cover(tx *ringcore.Tx, req []byte, emit func(ringcore.Item) error) error {
 	window, req, paged := paging.Unwrap(req)
 	admitted, err := m.admitCover(tx, req)
@@ -164,8 +165,8 @@ func (m Methods) find(kind string, body []byte) (*Method, []byte, error) {
 	return r.Method, args, err
 }
 
-// BlindMethods are Methods of which some are blind: they do not read what they replace.
-// Their service is not exact: any replica takes writes, and the newest record wins.
+// BlindMethods is like [Methods], for a service with blind commands, which do not read the value that they replace.
+// Such a service is leaderless: any replica accepts writes, and the last write wins.
 type BlindMethods struct{ Methods }
 
 // Blind reports whether cmd names a blind command.

@@ -22,11 +22,12 @@ var ErrKeyReused = wire.ErrKeyReused
 //
 //	receipt, err := pay.Once(order).Do(ctx, node, "ann", Pay{Cents: 500})
 //
-// The command's reply is stored with its writes, for KeepReply. A repeat with the same key and idempotency key gets
-// that reply and does nothing, so a call that has failed in any way, with ErrMaybe too, may be repeated. It may come
-// from a release whose arguments have more fields, if those are zero. A repeat with another command or other arguments
-// fails with [ErrKeyReused]. A command that returns an error has stored nothing, and runs again. The service must be
-// exact.
+// The command's reply is stored with its writes, and kept for KeepReply. A second call with the same key and
+// idempotency key returns that reply without running the handler. So you can safely repeat a call after any error,
+// including ErrMaybe. The repeat may come from a release whose arguments have more fields, if those are zero.
+//
+// Reusing the idempotency key with another command or other arguments fails with [ErrKeyReused]. If the handler
+// returns an error, nothing is stored, and a repeat runs it again. The service must be exact (strongly consistent).
 func (c Command[A, R]) Once(idempotencyKey string) Command[A, R] {
 	c.once = idempotencyKey
 	c.hasOnce = true

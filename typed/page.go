@@ -15,16 +15,16 @@ type Paging struct {
 	Limit int    `json:"limit,omitempty"` // of items, up to 1,000; 100 if zero
 }
 
-// Page is a part of a list. It ends early at about 1 MiB, so only an empty Next says that it is the last.
+// Page is one page of a list. A page is cut short at about 1 MiB, so only an empty Next shows that it is the last.
 type Page[T any] struct {
 	Items []T    `json:"items"`
-	Next  string `json:"next,omitempty"` // valid at any node, and for ever
+	Next  string `json:"next,omitempty"` // the cursor of the next page; it is valid on any node, and does not expire
 }
 
-// Page returns some of the items, in the order of their keys. It is all of that page or an error, as with All. A record
-// that is an item all the time is on exactly one page.
+// Page returns one page of items, in key order. Like All, it fails if a partition cannot be read. A record that
+// matches the query throughout the pagination appears on exactly one page.
 //
-// It asks every partition, and each reads until it has found its share. To find a few keys among many, use an [Index].
+// Each call scans every partition until it has found enough items. To find a few keys among many, use an [Index].
 func (c Cover[A, T]) Page(ctx context.Context, on Caller, args A, p Paging) (Page[Item[T]], error) {
 	body, err := c.Body(args)
 	if err != nil {

@@ -8,11 +8,12 @@ import (
 	"github.com/ringcore/ringcore/internal/services/jsoncodec"
 )
 
-// Records are a vnode's records as values of one type. The zero value writes JSON, unless T is [Stored].
+// Records reads and writes a partition's records as values of type T. Its zero value uses JSON, unless T implements
+// [Stored].
 //
-// Use them with tx.Key(). A record lies in the partition of the command that writes it, whatever its key, so what
-// ann's command puts under "bob" is not what bob's commands get; status warns of that. To change another key, use
-// [Command.Send]. For many values under one key, use a [Map].
+// Use it with tx.Key(). A record is stored in the partition of the command that writes it, whatever the record's
+// key. So if a command on "ann" puts a record under "bob", commands on "bob" may not see it, and the cluster's
+// status warns. To change another key, use [Command.Send]. For many values under one key, use a [Map].
 //
 // Fields of a stored value that T lacks, such as those of a newer release, stay when the value is read and put again
 // under its key. To drop them, delete the record before the Put. docs/services/rules.md#unknown-fields has the rules.
@@ -47,8 +48,8 @@ func (s Records[T]) decode(tx *ringcore.Tx, key, b []byte) (v T, err error) {
 	return v, nil
 }
 
-// Put stores v under key, which should be tx.Key(). It fails if v would not read back as it is. An error is also the
-// failure of the Tx, so the command writes nothing even if the error is ignored.
+// Put stores v under key, which should be tx.Key(). It fails if v would not survive encoding and decoding. An error
+// also fails the Tx, so the command writes nothing even if you ignore the error.
 func (s Records[T]) Put(tx *ringcore.Tx, key []byte, v T) error {
 	b, err := storingOf[T](s.Codec).encode(tx, location{key: string(key)}, v)
 	if err != nil {
@@ -59,8 +60,8 @@ func (s Records[T]) Put(tx *ringcore.Tx, key []byte, v T) error {
 	return tx.Err()
 }
 
-// Parse is a record's value as a T, for coverage queries and merges. What it cannot
-// read is corrupt.
+// Parse decodes a record's value as a T, for coverage queries and merges. It reports an undecodable value as
+// corrupt.
 func (s Records[T]) Parse(value []byte) (v T, err error) {
 	values := storingOf[T](s.Codec)
 	_, err = values.shape.Unmarshal(values.codec, value, &v)

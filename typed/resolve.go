@@ -10,9 +10,9 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 )
 
-// ByResolving is By for a service with a Merge or blind commands: two makes one reply of the
-// replies of two replicas. It must not depend on their order or repetition.
-// [Methods.ResolveQuery] applies it.
+// ByResolving is like By, for a leaderless service, in which several replicas answer a query. The function two
+// combines two replicas' replies into one. Its result must not depend on their order, or on duplicates.
+// [Methods.ResolveQuery] calls it.
 func (q Query[A, R]) ByResolving(fn func(tx *ringcore.Tx, args A) (R, error), two func(a, b R) R) Method {
 	m := q.By(fn)
 	m.resolve = func(replies [][]byte) ([]byte, error) { return combine(q.Codec, q.Name, replies, two) }
@@ -39,10 +39,10 @@ func (m Methods) ResolveQuery(q []byte, replies [][]byte) ([]byte, error) {
 	return f.resolve(replies)
 }
 
-// Resolve is for the Resolve method of a vnode whose only query is q: it makes one reply of
-// those of several replicas, two at a time. Replies that are all equal are passed on as they
-// are, and JSON objects of another shape than R are an error. With several queries use
-// [Query.ByResolving]: a reply does not say which query it answers.
+// Resolve helps to implement the Resolve method of a vnode whose only query is q. It combines the replies of
+// several replicas into one, two at a time. If all replies are equal, it returns that reply unchanged. A JSON
+// object that does not have the shape of R is an error. A reply does not say which query it answers, so a vnode
+// with several queries must use [Query.ByResolving].
 func (q Query[A, R]) Resolve(replies [][]byte, two func(a, b R) R) ([]byte, error) {
 	if agree(replies) {
 		return replies[0], nil

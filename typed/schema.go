@@ -28,8 +28,9 @@ func (m Map[V]) Declare() Method {
 	return Method{kind: mapType, name: m.Name, entries: &values}
 }
 
-// Check has "service check" call fn for each key that has entries in the map, and report its error or panic. List
-// the result among the service's methods. It also answers for the maps whose names begin with this one's and a dot.
+// Check makes "service check" call fn for each key that has entries in the map, and report any error or panic. List
+// the result among the service's methods. Maps whose names begin with this map's name and a dot then count as
+// checked too.
 //
 // fn runs in the command line's process, on a copy of the key's state and maps. Its Tx refuses writes, and has every
 // capability at version 1.
@@ -41,7 +42,7 @@ func (m Map[V]) Check(fn func(tx *ringcore.Tx) error) Method {
 	return f
 }
 
-// DeclaredSchema is for the toolkit's "service check" and "service migrate".
+// DeclaredSchema describes what the methods store. The commands "service check" and "service migrate" call it.
 func (m Methods) DeclaredSchema() schema.Schema {
 	s := schema.Schema{
 		Invalid:    m.CheckMethods(),

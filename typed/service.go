@@ -7,7 +7,7 @@ import (
 	"github.com/ringcore/ringcore"
 )
 
-// Service returns the exact service that consists of methods, for ringcore.Config.Services:
+// Service builds an exact (strongly consistent) service from its methods, for ringcore.Config.Services:
 //
 //	typed.Service("bank", withdraw.By(typed.Update(onWithdraw)), get.By(typed.Read(onGet)))
 //
@@ -41,9 +41,12 @@ func (f *Method) checkListing() error {
 	return nil
 }
 
-// Capability declares a capability of version 1 among a service's methods. tx.Capability(name) is 1 while all members
-// run a release that declares it and none has --hold NAME=0, and else 0. A name is 1 to 63 of a-z, 0-9, '.', '_' and
-// '-', a letter first. Names are shared by all services, so begin it with that of yours.
+// Capability declares a feature flag that turns on when a rollout is complete. List it among a service's methods.
+// tx.Capability(name) returns 1 while all nodes run a release that declares it and none was started with --hold
+// NAME=0. Otherwise it returns 0.
+//
+// A name has 1 to 63 characters from a-z, 0-9, '.', '_' and '-', and begins with a letter. All services share one
+// namespace, so begin it with your service's name.
 func Capability(name string) Method { return Method{kind: capability, name: name} }
 
 // Invalid returns a method that keeps a node from starting, with err as the cause. It is for packages that turn

@@ -8,14 +8,17 @@ import (
 // Update makes the handler of a command from a function of the key's state. It loads the state, calls fn, and stores
 // the state, unless fn has failed, changed nothing, or deleted or purged the key.
 //
-// A key without state starts from the zero S, and [IsNew] is true. It stays without state while fn leaves that zero.
+// For a key without stored state, fn receives the zero S, and [IsNew] is true. If fn leaves that value zero,
+// nothing is stored.
 //
-// The state is the record under tx.Key(), as [Records] read and write it. Another handler may call the result. If
-// that is an Update too, both work on the same S. If fn puts another value under the key, that stays; if it changes the
-// state as well, the command fails, unless fn has read that value again: then the state is stored, with a warning.
+// The state is the record under tx.Key(), which [Records] can also read and write. If fn puts another value there
+// directly, that value is kept. If fn changes the state as well, the command fails, because one write would be
+// lost. But if fn has read the record back after its put, the state is stored, with a warning.
 //
-// The command also fails if the state would not read back as it is. An unexported field beside exported ones is
-// left out, with a warning. See docs/services/rules.md#values.
+// Another handler may call the handler that Update returns. If both are Updates, they work on the same S.
+//
+// The command fails if the state would not survive encoding and decoding. As an exception, an unexported field in a
+// struct that also has exported ones is left out, with a warning. See docs/services/rules.md#values.
 func Update[S, A, R any](fn func(tx *ringcore.Tx, state *S, args A) (R, error)) func(*ringcore.Tx, A) (R, error) {
 	return withState(func(tx *ringcore.Tx, args A) (reply R, err error) {
 		if tx == askingForState {

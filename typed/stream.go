@@ -20,10 +20,11 @@ const (
 // Stream declares a query that follows a [Map] from a position: a subscriber gets each entry once, in the order of
 // their keys, and then waits for more. Values travel as JSON.
 //
-// It is for maps that grow at their end. A subscriber does not see what is put, changed or deleted behind its position.
+// Use it for append-only maps. A subscriber does not see puts, changes or deletions at keys that it has already
+// passed.
 type Stream[V any] struct {
 	Service string
-	Name    string // unique among the service's queries, for ever
+	Name    string // unique among the service's queries; keep it stable across releases
 	Bucket  string // as in Options
 	Public  bool   // as in Query
 }
@@ -39,14 +40,14 @@ func streamQuery[T, V any](s Stream[V]) Query[stream.Position, []stream.Entry[T]
 	return Query[stream.Position, []stream.Entry[T]]{Service: s.Service, Name: s.Name, Options: Options{Bucket: s.Bucket}, Public: s.Public}
 }
 
-// By says which function returns the entries whose keys are at least from, which is empty at the start:
+// By sets the handler, which returns the entries whose keys are >= from. At the start of the stream, from is empty:
 //
 //	func onHistory(tx *ringcore.Tx, from string) (iter.Seq2[string, Message], error) {
 //		return messages.Ascend(tx, from, ""), nil
 //	}
 //
-// It runs like a followed query, again for each few entries, so it can refuse a subscriber at any time. It may leave
-// entries out. Keys must rise, and must not be empty.
+// The handler is called again for each batch of entries, like a followed query, so it can refuse a subscriber at
+// any time. It may skip entries. The keys that it returns must be ascending and not empty.
 func (s Stream[V]) By(fn func(tx *ringcore.Tx, from string) (iter.Seq2[string, V], error)) Method {
 	m := streamQuery[json.RawMessage](s).By(func(tx *ringcore.Tx, at stream.Position) ([]stream.Entry[json.RawMessage], error) {
 		after, err := stream.Key(at.After)

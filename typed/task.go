@@ -14,35 +14,38 @@ import (
 	"github.com/ringcore/ringcore/vnodes"
 )
 
-// Run describes one run of a task.
+// Run describes one try (attempt) of a task. Pass its ID to other systems as an idempotency key.
 type Run = vnodes.Run
 
-// Failure tells the Else of a [Task] why that has failed for good.
+// Failure is the argument of a [Task]'s Else command. It says why the task has failed permanently.
 type Failure struct {
 	ID       string `json:"id"` // as in Run
 	Attempts int    `json:"attempts"`
-	Error    string `json:"error"` // of the last one; its first 16 KiB
+	Error    string `json:"error"` // the first 16 KiB of the last try's error
 	Args     []byte `json:"args"`  // encoded; see Task.Args
-	// Canceled says that tx.Cancel has ended the task. Attempts then counts a last one, whether or not that had begun.
+	// Canceled reports that tx.Cancel ended the task. Attempts then includes the cancelled try, even if it had not
+	// begun.
 	Canceled bool `json:"canceled,omitzero"`
 }
 
 // maxFailureText keeps a Failure small enough to be passed on.
 const maxFailureText = 16 << 10
 
-// Task declares work that may block, such as a call to another system: with an A it makes an R.
+// Task declares a background job (an activity) with arguments A and result R. Unlike a command it may block, so use
+// it to call other systems.
 type Task[A, R any] struct {
 	Service string
-	Name    string         // unique among the service's tasks, for ever
+	Name    string         // unique among the service's tasks; keep it stable across releases
 	Codec   Codec          // JSON if nil
-	Then    Taker[R]       // gets the result, exactly once, for the key that has started the task; optional
-	Else    Taker[Failure] // gets the failure of a task that would be parked otherwise, also for a result over 1 MiB; optional
+	Then    Taker[R]       // optional; receives the result, exactly once, on the key that started the task
+	Else    Taker[Failure] // optional; receives a permanent failure, such as a result over 1 MiB. If nil, the task is parked (dead-lettered)
 
-	// Timeout ends the context of one try; none if zero. The node's task limit holds too.
+	// Timeout is the time after which the context of one try is cancelled; none if zero. The node's TaskLimit also
+	// applies.
 	Timeout time.Duration
 	Retry   Retry
-	// AtOnce is how many of these tasks run on a node at a time, at most 65,536. They then neither wait for other
-	// tasks nor hold them up. If it is zero, they share 16 places in each partition with the others.
+	// AtOnce gives this task its own concurrency limit on each node, at most 65,536. It then neither waits for other
+	// tasks nor delays them. Tasks whose AtOnce is zero share a limit of 16 per partition.
 	AtOnce int
 
 	cancelName string
@@ -54,14 +57,16 @@ type Task[A, R any] struct {
 // each. The zero value is ten tries, in about eight minutes.
 type Retry struct {
 	Tries    int           // in all, at most 255; if zero, ten, or any number if For is set
-	For      time.Duration // the task fails for good if its next try would be due later than this after its start
+	For      time.Duration // total time from the task's start; it fails permanently if its next try would be due later
 	MaxPause time.Duration // five minutes if zero
 }
 
-// RetryAfter marks an error of a task as the other system's wish to be called again after d, as with HTTP's 429. That
-// costs no try, until Retry.For or else a day has passed since the task's start. A d over a day counts as a day, and one
-// that is not positive as the usual pause. Jitter adds up to a quarter of d, and ten seconds at most.
-// RetryAfter(nil, d) is nil.
+// RetryAfter wraps a task's error to ask for the next try after d, as when another system answers with HTTP
+// status 429. The failed try does not count against Retry.Tries until the task is older than Retry.For, or than 24
+// hours if For is not set.
+//
+// d is capped at a day. If it is not positive, the usual backoff applies. Jitter adds up to a quarter of d, but at
+// most ten seconds. RetryAfter(nil, d) is nil.
 func RetryAfter(err error, d time.Duration) error {
 	if err == nil {
 		return nil
@@ -69,10 +74,12 @@ func RetryAfter(err error, d time.Duration) error {
 	return &taskcall.BusyError{Err: err, Pause: d}
 }
 
-// By says which function does the task. It starts on the partition's leader, and runs beside its commands, at least once:
-// give run.ID to the other system as an idempotency key. An error has it tried again as Retry says, unless it is
-// [Permanent]. It must return when ctx ends: at the Timeout, after a cancel or a purge, or when its node stops or is
-// cut off. A change of leader does not end it.
+// By sets the task's function. It starts on the leader of the key's partition, and runs concurrently with commands.
+// It runs at least once, so pass run.ID to the other system as an idempotency key. After an error it is retried
+// according to Retry, unless the error is [Permanent].
+//
+// The function must return when ctx is cancelled: at the Timeout, after tx.Cancel or tx.Purge, or when its node
+// stops or is cut off from the cluster. A change of leader does not cancel it.
 func (t Task[A, R]) By(fn func(ctx context.Context, run Run, args A) (R, error)) Method {
 	m := Method{kind: task, name: t.Name, service: t.Service, takes: parameterOf[A](t.Codec)}
 	m.result = new(storingOf[R](or(t.Codec)))
@@ -137,10 +144,10 @@ func (t Task[A, R]) answer(head []byte, result R) ([]byte, error) {
 	return question.Succeeded(head, value), nil
 }
 
-// In reports whether one of the methods does the task.
+// In reports whether the methods include a handler for the task.
 func (t Task[A, R]) In(m Methods) bool { return m.named(task, []byte(t.Name)) != nil }
 
-// Args returns the arguments with which the task that has failed was started.
+// Args decodes the task's original arguments from a [Failure].
 func (t Task[A, R]) Args(f Failure) (A, error) { return arguments[A](t.Codec, f.Args) }
 
 const maxTaskName = 1 << 10
@@ -150,27 +157,29 @@ const maxTaskName = 1 << 10
 //	err := charge.Named("payment").Start(tx, payment)
 //	tx.Cancel("payment") // in a later command
 //
-// That ends its context and its retries. Exactly one of Then and Else still runs: Else with Failure.Canceled, or Then if
-// a try that was running succeeds all the same. To start a task cancels the key's earlier one of that name.
+// Cancelling ends the task's context and its retries. Exactly one of Then and Else still runs: Else with
+// Failure.Canceled, or Then if a running try succeeds anyway. Starting a named task cancels the key's earlier task
+// of the same name.
 func (t Task[A, R]) Named(name string) Task[A, R] {
 	t.cancelName = name
 	t.named = true
 	return t
 }
 
-// WithID returns the task with a run.ID that follows only from its service, its key and id. Work that is started again,
-// for example after a restore, then reaches the other system under the same idempotency key. Give other work another id.
+// WithID returns a task whose run.ID is derived only from its service, its key and id. If the same work is started
+// again, for example after a restore, the other system then sees the same idempotency key. Use a different id for
+// different work.
 func (t Task[A, R]) WithID(id string) Task[A, R] {
 	t.id = id
 	return t
 }
 
-// Start has the task run for the key of tx, if and after the command of tx commits.
+// Start schedules the task for the key of tx. The task runs after the current command commits, and only if it does.
 func (t Task[A, R]) Start(tx *ringcore.Tx, args A) error { return t.start(tx, args, nil) }
 
-// Ask is Start, but the task's one outcome goes to the command answered, and not to Then or Else. An error of [NewError]
-// keeps its code, and is not tried again if its status is below 500. After a cancel the error matches [ErrCanceled].
-// answered and tag are as in [Command.Ask].
+// Ask is like Start, but delivers the task's result or error to the command answered, exactly once, instead of to
+// Then or Else. An error from [NewError] keeps its code, and is not retried if its status is below 500. After a
+// cancel, the error matches [ErrCanceled]. answered and tag are as in [Command.Ask].
 func (t Task[A, R]) Ask(tx *ringcore.Tx, args A, answered Taker[Answer[R]], tag string) error {
 	head, err := answerHead(tx, answered, tag)
 	if err != nil {
@@ -208,8 +217,8 @@ func startTask(tx *ringcore.Tx, e taskcall.Envelope, id string, body []byte) err
 // FromTask runs the command for the key of the task that ctx belongs to, and returns when that is committed. It is for
 // progress and streamed output. The command belongs to the task's service, and may be Internal.
 //
-// It is fenced: after a cancel, a purge or the start of a later try it does not run, and fails with [ErrCanceled]. A
-// command that fails is not tried again. After ringcore.ErrMaybe it may have run.
+// Once the task was cancelled, its key was purged, or a later try has started, FromTask runs nothing and returns
+// [ErrCanceled]. A command that fails is not retried. After ringcore.ErrMaybe, the command may have run.
 func (c Command[A, R]) FromTask(ctx context.Context, args A) (r R, err error) {
 	try, ok := taskcall.TryOf(ctx)
 	if !ok {
@@ -244,7 +253,7 @@ func (m Methods) TaskPolicy(body []byte) (taskcall.Policy, error) {
 	return f.policy, nil
 }
 
-// RunTask does the task that body names.
+// RunTask runs the task that body names.
 func (m Methods) RunTask(ctx context.Context, run Run, body []byte) ([]byte, error) {
 	e, body := taskcall.Unwrap(body)
 	f, args, err := m.find(task, body)

@@ -21,8 +21,8 @@ import (
 // Try is a single try of a [Task], which the node does not repeat after an error. It is a building block for code that
 // paces many tasks together with their retries: to run a task for each item of a list, use workflow.Each.
 //
-// It does not wait for the places that a partition's tasks share, so the caller must limit how many it starts. The
-// task's own AtOnce holds.
+// A Try bypasses the concurrency limit that a partition's tasks share, so the caller must limit how many it starts.
+// The task's own AtOnce still applies.
 type Try struct {
 	Task    string    `json:"task"`    // its name, in the service of the command that starts it
 	ID      string    `json:"id"`      // as in Task.WithID
@@ -73,8 +73,8 @@ func (t Try) Ask(tx *ringcore.Tx, args []byte, answered Taker[Tried], tag string
 	return startTask(tx, taskcall.Envelope{Name: tag, Head: head}, t.ID, withName(t.Task, args))
 }
 
-// Next returns the try that follows by the Retry of the task among m, and the pause before it. It returns nil if the
-// task has succeeded, or has failed for good.
+// Next returns the next try and the pause before it, according to the Retry policy that the task has in m. It
+// returns nil if the task has succeeded or has failed permanently.
 func (t *Tried) Next(m Methods, now time.Time) (*Try, time.Duration) {
 	next := t.Try
 	if t.Crowded {

@@ -8,25 +8,25 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 )
 
-// Caller runs calls: a *ringcore.Node does, and a client behind Client.
+// Caller sends calls to a cluster. A *ringcore.Node is a Caller, and [Client] turns a Go client into one.
 type Caller interface {
 	Command(ctx context.Context, service string, call ringcore.Call) ([]byte, error)
 	Query(ctx context.Context, service string, call ringcore.Call) ([]byte, error)
 	Cover(ctx context.Context, service string, body []byte, o ringcore.CoverOptions, emit func(ringcore.CoverItem) error) (ringcore.CoverResult, error)
 }
 
-// Options say how sure a call must be; the zero value is the service's default. They
-// are fields of the declarations: for one call, change a copy.
+// Options set the bucket and the quorums of a call; the zero value selects the service's defaults. Options are part
+// of a method's declaration. To change them for one call, change a copy of the declaration.
 //
 //	sure := enter
 //	sure.Quorum = ringcore.All
 //	room, err := sure.Do(ctx, node, "kitchen", Enter{Name: "ann"})
 type Options struct {
-	Bucket  string          // with the key, says which partition is asked
-	Quorum  ringcore.Quorum // W of a command, R of a query
-	Primary ringcore.Quorum // PW or PR
-	Sloppy  bool            // nodes that stand in for others count
-	Strict  bool            // none does, whatever the bucket says
+	Bucket  string          // the key's namespace; bucket and key together select the partition
+	Quorum  ringcore.Quorum // replicas that must answer: W for a command, R for a query
+	Primary ringcore.Quorum // how many of them must be primaries, not fallbacks: PW or PR
+	Sloppy  bool            // count fallbacks (nodes that stand in for unreachable ones) towards the quorum
+	Strict  bool            // never count fallbacks, even if the bucket does
 }
 
 func (o Options) call(key string, body []byte) ringcore.Call {
@@ -40,14 +40,14 @@ func (o Options) call(key string, body []byte) ringcore.Call {
 	return c
 }
 
-// Command declares a command: with a key and an A it makes an R.
+// Command declares a method that changes a key. It takes arguments of type A, and replies with an R.
 type Command[A, R any] struct {
 	Service string
-	Name    string // unique among the service's commands, for ever
-	Blind   bool   // it does not read what it replaces; of BlindMethods only
+	Name    string // unique among the service's commands; keep it stable across releases
+	Blind   bool   // the command does not read the value that it replaces; only for BlindMethods
 	Codec   Codec  // JSON if nil
 	Options
-	// Internal refuses callers: only timers, messages and tasks run the command.
+	// Internal allows only timers, messages and tasks to run the command. Other callers are refused.
 	Internal bool
 	// Public lets end users call it too, at Node.PublicHandler. Its handler must check what tx.Caller() may do.
 	Public bool
@@ -58,8 +58,8 @@ type Command[A, R any] struct {
 	hasOnce bool   // Once was called
 }
 
-// By says which function does the command. It runs alone in its vnode, and its writes are
-// durable before the reply leaves; an error undoes them.
+// By sets the command's handler. A partition runs one command at a time. The handler's writes are durable before
+// the reply is sent, and are rolled back if it returns an error.
 func (c Command[A, R]) By(fn func(tx *ringcore.Tx, args A) (R, error)) Method {
 	return Method{
 		kind:      command,
@@ -76,7 +76,7 @@ func (c Command[A, R]) By(fn func(tx *ringcore.Tx, args A) (R, error)) Method {
 	}
 }
 
-// Call is the command as bytes: what Do sends, and a test hands to vnodetest.
+// Call returns the encoded call that Do would send, for example to pass to vnodetest.
 func (c Command[A, R]) Call(key string, args A) (ringcore.Call, error) {
 	body, err := c.withOnce(callBody(command, c.Codec, c.Name, args))
 	if err != nil {
@@ -89,7 +89,7 @@ func (c Command[A, R]) Call(key string, args A) (ringcore.Call, error) {
 	return call, nil
 }
 
-// Do runs the command where key lives. Its errors are those of ringcore.Node.Command.
+// Do runs the command on key, and returns its reply. Its errors are those of ringcore.Node.Command.
 func (c Command[A, R]) Do(ctx context.Context, on Caller, key string, args A) (r R, err error) {
 	call, err := c.Call(key, args)
 	if err != nil {
@@ -99,17 +99,17 @@ func (c Command[A, R]) Do(ctx context.Context, on Caller, key string, args A) (r
 	return reply[R](c.Codec, c.Name, b, err, wire.Maybe) // its writes are there
 }
 
-// Query declares a query: it changes nothing, and runs beside commands.
+// Query declares a read-only method with arguments A and reply R. Queries run concurrently with commands.
 type Query[A, R any] struct {
 	Service string
-	Name    string // unique among the service's queries, for ever
+	Name    string // unique among the service's queries; keep it stable across releases
 	Codec   Codec  // JSON if nil
 	Options
 	// Public lets end users call and follow it too, at Node.PublicHandler. Its handler must check what tx.Caller() may see.
 	Public bool
 }
 
-// By says which function does the query. Several may run at a time.
+// By sets the query's handler, which may be called concurrently.
 func (q Query[A, R]) By(fn func(tx *ringcore.Tx, args A) (R, error)) Method {
 	return Method{
 		kind:     query,
@@ -123,7 +123,7 @@ func (q Query[A, R]) By(fn func(tx *ringcore.Tx, args A) (R, error)) Method {
 	}
 }
 
-// Call is the query as bytes.
+// Call returns the encoded call that Do would send.
 func (q Query[A, R]) Call(key string, args A) (ringcore.Call, error) {
 	body, err := callBody(query, q.Codec, q.Name, args)
 	if err != nil {
@@ -132,7 +132,7 @@ func (q Query[A, R]) Call(key string, args A) (ringcore.Call, error) {
 	return q.call(key, body), nil
 }
 
-// Do asks the vnode of key.
+// Do runs the query on key, and returns its reply.
 func (q Query[A, R]) Do(ctx context.Context, on Caller, key string, args A) (r R, err error) {
 	call, err := q.Call(key, args)
 	if err != nil {

@@ -21,9 +21,9 @@ import (
 //
 // An unexported field beside encoded ones may be a cache. Its loss is only a warning, unless the storing is strict.
 
-// Encode returns v in the codec c, which is JSON if nil. It is for packages that store an author's values inside their
-// own, as package workflow does. It fails if v would not read back as it is, also for an unexported field of which
-// [Update] only warns.
+// Encode encodes v with the codec c, or as JSON if c is nil. It is for libraries that store their users' values
+// inside their own records, as package workflow does. It fails if v would not survive encoding and decoding. That
+// includes unexported fields, about which [Update] only warns.
 //
 // replaces is the encoded value from which v was derived, or nil. The fields in it that T lacks are carried over.
 // tx takes the warnings, and may be nil.
@@ -49,8 +49,9 @@ func EncodeArguments[T any](tx *ringcore.Tx, v T) ([]byte, error) {
 	return storingOf[T](JSON{}).outcome(tx, v)
 }
 
-// Decode reads what [Encode] has written, perhaps in another release. unread has the paths of up to eight parts of data
-// that v lacks: fields that are set and that T does not have, and numbers that an interface rounds.
+// Decode decodes what [Encode] has written, perhaps in another release. unread lists the paths of up to eight parts
+// of data that were lost: fields that are set but missing from T, and numbers that were rounded in an interface
+// value.
 func Decode[T any](c Codec, data []byte) (v T, unread []string, err error) {
 	if answers, ok := c.(answerCodec); ok {
 		c, data = answers.unwrap(data)

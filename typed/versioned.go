@@ -11,8 +11,9 @@ import (
 	"github.com/ringcore/ringcore/internal/services/jsoncodec"
 )
 
-// Stored is a type that chooses how it is stored: as a key's state, and in [Records] and a [Map] that name no Codec.
-// As an argument, a reply or a field of another value it stays JSON.
+// Stored is implemented by a type that chooses its own storage codec. The codec is used when the type is a key's
+// state, or the value of [Records] or a [Map] without a Codec. As an argument, a reply or a field of another value,
+// the type is still plain JSON.
 type Stored interface {
 	// StoredAs is called on a zero value, and its result is kept.
 	StoredAs() Codec
@@ -34,10 +35,12 @@ func storedAs(t reflect.Type) jsoncodec.Codec {
 //
 //	func (Account) StoredAs() typed.Codec { return typed.Versioned(2, typed.Upgrade(toCents)) }
 //
-// Each upgrade leads to the next version, and the last to this one. Remove the first when "ringcore service migrate"
-// has said that no older value is left. A newer value fails its call with not_supported, for which deferred calls wait.
+// List the upgrades oldest first: each converts to the next version, and the last to the current one. You can
+// remove the oldest once "ringcore service migrate" reports that no old value is left. Reading a value of a newer
+// version fails the call with not_supported; timers, messages and tasks then wait for the rollout.
 //
-// It panics if there are too many upgrades, or one does not take the type that the one before it makes.
+// Versioned panics if there are too many upgrades, or if an upgrade's input type is not the previous one's output
+// type.
 func Versioned(version int, upgrades ...Upgrader) Codec {
 	if version <= len(upgrades) {
 		panic(fmt.Sprintf("typed.Versioned(%d, …): versions count from 1, so %d upgrades lead at least to version %d", version, len(upgrades), len(upgrades)+1))

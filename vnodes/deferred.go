@@ -10,18 +10,19 @@ import (
 // At sets a timer: the vnode gets cmd as a command for t's key, exactly once and not before when. It replaces the
 // key's timer of the same name.
 //
-// At, Send and Start defer a call. It is stored with the command's writes, so it happens if and only if the
-// command commits, on whichever node then leads. They need an exact service: a vnode without Merge, Blind and Exact.
-// A deferred command that fails is undone and tried again, ten times in about ten minutes. Then it is parked, until
-// an operator retries or drops it.
+// At, Send and Start each create a deferred call. The call is stored with the current command's writes, so it runs
+// if and only if that command commits, on whichever node then leads the partition. These methods need an exact
+// (strongly consistent) service: a vnode without the methods Merge, Blind and Exact. A deferred command that fails
+// is rolled back and retried, for ten tries in about ten minutes. Then it is parked (dead-lettered) until an
+// operator retries or drops it.
 func (t *Tx) At(name string, when time.Time, cmd []byte) {
 	if c := t.call(); t.writable() {
 		c.Err = c.Host.At(name, when, cmd)
 	}
 }
 
-// Cancel deletes the timer of t's key with that name, and cancels its task with that name, if there are such. Package
-// typed gives names to tasks.
+// Cancel deletes the timer and cancels the task that have this name on t's key, if they exist. To name a task, use
+// typed.Task.Named.
 func (t *Tx) Cancel(name string) {
 	if c := t.call(); t.writable() {
 		c.Err = c.Host.Cancel(name)
@@ -37,8 +38,8 @@ func (t *Tx) Send(service, bucket string, key, cmd []byte) {
 	}
 }
 
-// CheckSend returns the error with which Send would fail the command because this node lacks the service, or that is not
-// exact. It does not fail the command itself.
+// CheckSend returns an error if Send cannot reach the service, because this node lacks it or it is not exact
+// (strongly consistent). Unlike Send, it does not fail the current command.
 func (t *Tx) CheckSend(service string) error {
 	if !t.writable() {
 		return t.Err()
@@ -53,8 +54,8 @@ func (t *Tx) Start(task []byte) {
 	}
 }
 
-// Deferred reports whether the command comes from a timer, a message or a task, and not from a caller. Its reply
-// goes nowhere then.
+// Deferred reports whether the command was run by a timer, a message or a task, rather than by a caller. If so, no
+// caller is waiting for its reply.
 func (t *Tx) Deferred() bool { return t.call().Deferred }
 
 // Service is the name of the vnode's service.
@@ -63,13 +64,15 @@ func (t *Tx) Service() string { return t.call().Service }
 // Tasker is a vnode with tasks: work that may block, such as a call to another system. Its methods run on goroutines
 // of their own, beside commands, and may outlast the vnode's Close.
 type Tasker interface {
-	// RunTask runs a task that Tx.Start has started. It may run again, also on another node at the same time. Of the
-	// commands that its runs return, the vnode gets exactly one, for the task's key; nil is none. An error has the task
-	// tried again. ctx ends when this node stops, or is cut off from the partition; RunTask then has ten seconds to return.
-	// One that runs for longer than the node's task limit has failed for good.
+	// RunTask runs a task that Tx.Start has started. The task may run more than once, even concurrently on another
+	// node. RunTask returns a command for the task's key, or nil for none; the result of exactly one run is used.
+	// After an error, the task is retried.
+	//
+	// ctx is cancelled when this node stops or is cut off from the partition, and RunTask then has ten seconds to
+	// return. A task that exceeds the node's task limit fails permanently.
 	RunTask(ctx context.Context, run Run, task []byte) (then []byte, err error)
-	// TaskFailed returns the command that the vnode gets instead when the task has failed for good. With nil, the
-	// task is parked.
+	// TaskFailed returns the command to run when the task has failed permanently. If it returns nil, the task is
+	// parked (dead-lettered).
 	TaskFailed(run Run, task []byte, err error) (otherwise []byte)
 }
 
@@ -83,8 +86,7 @@ type Run struct {
 	Interrupted int
 }
 
-// Permanent marks an error of a deferred command or a task as one that another try will not mend. Permanent(nil) is
-// nil.
+// Permanent marks an error of a timer, a message or a task as not worth retrying. Permanent(nil) is nil.
 func Permanent(err error) error {
 	if err == nil {
 		return nil

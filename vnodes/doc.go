@@ -1,14 +1,15 @@
-// Package vnodes defines what you write to get a distributed service.
+// Package vnodes defines the interfaces that a distributed service implements. A vnode (virtual node) is the object
+// that serves one partition, or shard, of a service.
 //
 // A [Service] has a [Vnode] for each partition. A vnode handles commands one at a time, and
 // reads and writes [Record] values through a [Tx]. The toolkit stores and replicates the
 // records, and moves them when nodes join or leave.
 //
-// A plain vnode is exact with any number of replicas: the partition's leader runs all commands, and
-// a majority stores their writes before the reply. Only records are replicated. So keep state in
-// records, take the time from [Tx.Now], and leave later work to [Tx.At], [Tx.Send] and
-// [Tx.Start]. Fields may cache records: the vnode is replaced when they change under it, as after a restore
-// or a change of leader. Hooks run on followers too.
+// By default a service is exact (strongly consistent), with any number of replicas: the partition's leader runs all
+// commands, and a majority stores their writes before the reply. Only records are replicated. So keep state in
+// records, take the time from [Tx.Now], and schedule later work with [Tx.At], [Tx.Send] and [Tx.Start]. A vnode's
+// fields may cache records, because the vnode is replaced when something else changes them, such as a restore or
+// another leader. Lifecycle hooks also run on replicas that do not lead.
 //
 // # What most services need
 //

@@ -9,8 +9,8 @@ type Leader interface {
 	// command, and before the first read for which [Tx.Exact] is true. tx reads all committed records, refuses
 	// writes, and has no key. The partition serves nothing else meanwhile.
 	//
-	// ctx outlives the call. It ends when this value is replaced or closed, or the replica learns that it leads no
-	// more, which may be after another has taken over. An error fails the request as unavailable, and the next
-	// request calls Lead on a new value.
+	// ctx remains valid after Lead returns. It is cancelled when this vnode is replaced or closed, or when the replica
+	// learns that it no longer leads, by which time another may have taken over. If Lead returns an error, the request
+	// fails as unavailable, and the next request calls Lead on a new vnode.
 	Lead(ctx context.Context, tx *Tx) error
 }

@@ -8,14 +8,15 @@ import (
 	"github.com/ringcore/ringcore/vnodes/internal/bridge"
 )
 
-// Map is a collection of values, ordered by key bytes, that belongs to the call's bucket and key. It is valid as long
-// as its Tx, to which its failures stick. Maps need an exact service.
+// Map is a stored collection of values, ordered by key bytes, that belongs to the call's bucket and key. It is
+// valid as long as its Tx, and any failure of a Map operation fails that Tx. Maps need an exact (strongly
+// consistent) service.
 //
 // A command sees its own writes and those of all earlier commands, in ranges too. The entries are replicated, moved
 // and backed up like other records, and need no [Placer]. [Tx.Ascend] does not show them.
 //
-// A range is the keys from from up to, but without, to. An empty to stands for the end of the map. A key has at most
-// 4 KiB, and may be empty.
+// Ranges are half-open, [from, to), and an empty to means no upper bound. An entry's key is limited to 4 KiB, and
+// may be empty.
 type Map struct {
 	tx     *Tx
 	name   string
@@ -37,9 +38,9 @@ func (m Map) Of(bucket string, key []byte) Map {
 	return m
 }
 
-// MapOwners returns the buckets and keys of this partition that have or lately had an entry in any map, from a bucket
-// and a key on. It is for the same calls as [Map.Of]. The keys of a bucket come together and in ascending order, and
-// the empty bucket comes first.
+// MapOwners iterates over the buckets and keys of this partition that have, or recently had, an entry in any map,
+// starting at the given bucket and key. Like [Map.Of], it is for calls without a key of their own. Keys are grouped
+// by bucket, and ascend within each; the bucket with the empty name comes first.
 func (t *Tx) MapOwners(bucket string, from []byte) iter.Seq2[string, []byte] {
 	if len(from) == 0 {
 		from = []byte{0} // the lowest key that can have a map
@@ -81,7 +82,8 @@ func (m Map) Get(key []byte) (value []byte, ok bool) {
 // Put stores value under key, without an expiry. Both are copied.
 func (m Map) Put(key, value []byte) { m.PutUntil(key, value, time.Time{}) }
 
-// PutUntil is Put for an entry that is gone once [Tx.Passed] is true of expires. The zero time stands for never.
+// PutUntil is like Put, but the entry expires as soon as [Tx.Passed] is true for expires. The zero time means
+// never.
 func (m Map) PutUntil(key, value []byte, expires time.Time) {
 	m.change(func(r bridge.Map) error { return r.Put(key, value, expires) })
 }
@@ -104,7 +106,7 @@ func (m Map) DeleteRange(from, to []byte) {
 // be changed. The loop may write to the map; whether it then sees what it has changed ahead of itself is undefined.
 func (m Map) Ascend(from, to []byte) iter.Seq2[[]byte, []byte] { return m.scan(from, to, false) }
 
-// Descend is Ascend of the same range, the highest key first.
+// Descend is like Ascend, but returns the highest key first.
 func (m Map) Descend(from, to []byte) iter.Seq2[[]byte, []byte] { return m.scan(from, to, true) }
 
 func (m Map) scan(from, to []byte, descending bool) iter.Seq2[[]byte, []byte] {
@@ -115,8 +117,8 @@ func (m Map) scan(from, to []byte, descending bool) iter.Seq2[[]byte, []byte] {
 	}
 }
 
-// Fail makes err the failure of t, unless it is nil or t has failed before. It is for code that cannot return an
-// error, such as an iterator.
+// Fail fails the call with err, unless err is nil or the call has already failed. It is for code that cannot return
+// an error, such as an iterator.
 func (t *Tx) Fail(err error) {
 	if c := t.call(); c.Err == nil {
 		c.Err = err

@@ -1,14 +1,14 @@
 package vnodes
 
-// Purge erases all that t's key has: the record under it, its maps and stored replies, its timers and tasks, and its
-// calls that have failed or are parked. A task that is running is ended, and its result dropped. It needs an exact
-// service.
+// Purge erases everything that belongs to t's key: its record, maps, replies stored for idempotency keys, timers
+// and tasks, and its failed or parked (dead-lettered) calls. A running task is cancelled, and its result is
+// discarded. Purge needs an exact (strongly consistent) service.
 //
-// What the command writes through t or starts afterwards stays, and so does its own reply if it has an idempotency key.
-// The state of a typed.Update around it is not stored, and a further Update starts from the zero state.
+// Whatever the command writes or starts after Purge is kept, and so is its reply if it has an idempotency key. An
+// enclosing typed.Update does not store its state, and a later Update starts from the zero state.
 //
-// Messages that the key has sent still arrive. So do those on their
-// way to it, answers too: they find a key without state.
+// Messages that the key has already sent are still delivered. So are messages and answers in flight to the key,
+// whose handlers then find no state.
 func (t *Tx) Purge() {
 	if c := t.call(); t.writable() {
 		c.Err = c.Host.Purge()

@@ -10,9 +10,8 @@ import (
 // Tx is a vnode's access to its records during one call. It must not be kept
 // after the call returns, nor used from another goroutine.
 //
-// Its methods do not return errors. The first failure sticks: later reads find
-// nothing, nothing is written, and the caller gets the failure whatever the vnode
-// returns. [Tx.Err] reports it early.
+// Its methods do not return errors. Instead the Tx remembers its first failure: later reads find nothing, nothing
+// is written, and the caller gets that failure whatever the vnode returns. Use [Tx.Err] to check for it early.
 type Tx bridge.Tx[Record]
 
 func (t *Tx) call() *bridge.Call[Record] { return (*bridge.Tx[Record])(t).Call() }
@@ -26,8 +25,9 @@ func (t *Tx) Bucket() string { return t.call().Bucket }
 // Key is the key that the command or query is addressed to; empty in coverage calls.
 func (t *Tx) Key() []byte { return t.call().Key }
 
-// Caller is the end user who has made the command or query, as the function of Node.PublicHandler has named them. It is
-// empty only for trusted code: nodes, clients, the node's HTTP port, and timers, messages and tasks, whoever began them.
+// Caller returns the name of the end user who made the call, as authenticated by Node.PublicHandler. It is empty
+// only for trusted code: nodes, Go clients and the node's HTTP port. Timers, messages and tasks are trusted too,
+// even if an end user's command created them.
 func (t *Tx) Caller() string { return t.call().Caller }
 
 // After is the key of the last item that the caller of a coverage query has received, when the
@@ -48,8 +48,8 @@ func (t *Tx) Get(key []byte) ([]byte, bool) {
 	return r.Value, true
 }
 
-// Record returns the record under key, which may be a tombstone. On a fallback a
-// missing key fails the call, because the owner may have it.
+// Record returns the record under key, which may be a tombstone (deletion marker). On a fallback (a node that
+// stands in for an unreachable owner), a missing key fails the call, because the owner may have it.
 func (t *Tx) Record(key []byte) (r Record, ok bool) {
 	if c := t.call(); c.Err == nil {
 		c.Memo.Read = true
@@ -82,8 +82,9 @@ func (t *Tx) Ascend(from []byte, fn func(key []byte, r Record) bool) {
 	}
 }
 
-// Put stores value under key. Both are copied. The record lies in this partition, whatever its key: calls to another
-// key may go elsewhere, and then do not see it. Status warns of that unless the vnode is a [Placer] or a [Splitter].
+// Put stores value under key. Both are copied. The record is stored in this partition, whatever its key. If that
+// key belongs to another partition, calls to it do not see the record, and the cluster's status warns unless the
+// vnode is a [Placer] or a [Splitter].
 func (t *Tx) Put(key, value []byte) { t.write(key, 0, value) }
 
 // Delete leaves a tombstone under key, so that the deletion reaches every replica.
@@ -93,9 +94,10 @@ func (t *Tx) Delete(key []byte) { t.write(key, FlagTombstone, nil) }
 // a deletion removed. The value is copied.
 func (t *Tx) Bury(key, value []byte) { t.write(key, FlagTombstone, value) }
 
-// UseReserve is for commands that free space or finish work, and must store a little to do so. Their further writes pass on a
-// full disk, in the space that a node keeps for its own work; without it, only Delete and Bury do. Their timers, messages and
-// tasks pass a full backlog, and those tasks go before the first tasks of new work.
+// UseReserve is for commands that free space or finish work, and must store a little to do so. After it, the
+// command's writes succeed even on a full disk, by using the node's reserved space; otherwise only Delete and Bury
+// do. The command's timers, messages and tasks are also accepted when the backlog is too full for new work, and its
+// tasks have priority over those of new work.
 func (t *Tx) UseReserve() { t.call().Reserve = true }
 
 func (t *Tx) write(key []byte, flags RecordFlags, value []byte) {
@@ -173,9 +175,9 @@ func (t *Tx) Exact() bool {
 	return h != nil && h.Exact()
 }
 
-// Now is the cluster's time, which follows the clocks of most members. In the commands of a partition with a leader
-// it does not go back behind an earlier write, even if the next leader's clock is slow. Only setting most clocks
-// back, by over 2 s, takes it back with them.
+// Now returns the cluster's time, which follows the clocks of most nodes. In a partition with a leader, a command
+// never sees a time before that of an earlier write, even after a failover to a node with a slow clock. The only
+// exception is when most clocks are set back by over 2 s.
 func (t *Tx) Now() time.Time {
 	if h := t.call().Host; h != nil {
 		return h.Now()
@@ -183,8 +185,8 @@ func (t *Tx) Now() time.Time {
 	return time.Now()
 }
 
-// Passed reports whether the time at has come. Use it for expiry: once a leader has replied on
-// the strength of a true result, the result is true on all later leaders too, unless the clocks are set back.
+// Passed reports whether the time at has been reached. Use it for expiry: once a call has seen true and replied,
+// all later leaders also see true, unless the clocks are set back.
 func (t *Tx) Passed(at time.Time) bool {
 	if h := t.call().Host; h != nil {
 		return h.Passed(at)

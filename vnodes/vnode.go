@@ -12,8 +12,8 @@ import (
 // of the first N nodes of the partition's preference list.
 type Service struct {
 	Name string
-	// N is the number of replicas, from 1 to the cluster's, which is the default. It counts when the
-	// service is first registered; "ringcore service set" changes it later.
+	// N is the number of replicas, from 1 up to the cluster's replica count, which is the default. It is used only
+	// when the service is first registered; "ringcore service set" changes the number later.
 	N int
 	// New returns a vnode for partition p. The toolkit loads and saves its records. It replaces the vnode
 	// by a new one when its fields may no longer match them; see [Vnode].
@@ -23,10 +23,10 @@ type Service struct {
 // Vnode serves one partition of a service. Only Command is required; the other interfaces of this
 // package are optional.
 //
-// Fields may cache records. When the records change other than by the vnode's own commands, it is
-// closed and replaced before the next command, and before the next read for which [Tx.Exact] is true.
-// That follows a restore, a repair, a change of leader, a panic, a command whose writes were undone,
-// and, in a service without a leader, each write that another replica has run; see [Invalidator].
+// A vnode's fields may cache records. When anything but its own commands changes the records, the vnode is closed
+// and replaced, before the next command and before the next read for which [Tx.Exact] is true. That happens after a
+// restore, a repair, a change of leader, a panic or a rolled-back command. In a leaderless service, it also happens
+// after each write that another replica has run; see [Invalidator].
 //
 // A method that runs for longer than the node's handler limit is abandoned: its goroutine ends at its next use of the
 // Tx, nothing is written, and a new vnode serves meanwhile.
@@ -46,7 +46,7 @@ type Querier interface {
 	Query(tx *Tx, q []byte) (reply []byte, err error)
 }
 
-// Coverer is a vnode that takes part in coverage queries.
+// Coverer is a vnode that answers coverage queries, which scan all partitions.
 type Coverer interface {
 	// Cover emits this vnode's part of the answer to req, in key order. It runs concurrently with
 	// commands. If emit fails, it must return that error. An error of its own, other than corrupt,
@@ -143,9 +143,9 @@ type PromptCommander interface {
 	Prompt(cmd []byte) bool
 }
 
-// PureQuerier marks a Querier whose queries keep nothing from a run in which Tx.Err is set. When such
-// a query needs a record from the disk, the read may fail at once and the query run again on the
-// vnode's goroutine. The connection's other requests then do not wait for the disk.
+// PureQuerier marks a Querier whose queries are safe to abort and repeat: they keep nothing from a run in which
+// Tx.Err is set. When such a query needs a record from disk, the node may fail that read at once, and rerun the
+// query on the vnode's goroutine. Other requests on the same connection then do not wait for the disk.
 type PureQuerier interface {
 	// PureQueries is never called.
 	PureQueries()
@@ -194,8 +194,9 @@ type Placer interface {
 // Splitter is a vnode with records that describe their partition, or whose place depends on their value. When the
 // ring gets more partitions it is asked instead of a [Placer].
 type Splitter interface {
-	// Split says which of a partition's successors get the record r under key. The bucket and key count only
-	// for ToAddressed. A tombstone must go wherever a value under its key may have gone. Split is a pure function.
+	// Split says which of the new partitions get the record r under key when its partition is divided. The returned
+	// bucket and key are used only with ToAddressed. A tombstone must go wherever a value under its key may have gone.
+	// Split must be a pure function.
 	Split(key []byte, r Record) (bucket string, addressed []byte, to Share)
 }
 

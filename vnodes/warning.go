@@ -7,15 +7,15 @@ import (
 	"github.com/ringcore/ringcore/vnodes/internal/bridge"
 )
 
-// Warning is something that a service's author or operator should look at, though the call goes on.
+// Warning reports a problem that does not fail the call, but that the service's author or operator should look at.
 type Warning struct {
 	Kind    string // a constant such as "field_lost", and a label of the metrics; a service may have 16
 	Subject string // tells warnings of one kind apart, such as the name of a field; optional
 	Record  []byte // the key of the record concerned, if that is not the call's key
 	Text    string // what has happened, and what to do
 
-	// Lasts is for a state that is warned of again and again until it ends: the warning goes if it does not recur within
-	// this time, and shows its latest key and text. It is a day if zero, and at most.
+	// Lasts is how long the warning is shown unless it is raised again; the default and the maximum are a day. Set it
+	// for an ongoing condition that you report repeatedly. The warning then shows its latest key and text.
 	Lasts time.Duration
 }
 

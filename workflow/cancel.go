@@ -10,8 +10,9 @@ import (
 // maxCancels bounds the waits that a header lists as cancelled.
 const maxCancels = 500
 
-// Canceled reports whether a cancel of this run has ended one of the waits so far. It tells that from the ErrCanceled of
-// a child or a task that was cancelled. If a function goes on after a cancel without having asked, status warns.
+// Canceled reports whether a cancel of this run has interrupted one of its waits so far. Use it to distinguish that
+// from the ErrCanceled of a cancelled child or task. If the function continues after a cancel without having called
+// Canceled, the cluster's status warns.
 func (w *Run) Canceled() bool {
 	if w.enter() != nil {
 		return false

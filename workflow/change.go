@@ -13,12 +13,14 @@ import (
 // calls Has. The second removes that call and the Change. In a single release, the nodes that are upgraded last would
 // send new runs down the old steps.
 //
-// Only the arguments of its steps tell a retired change from one that was rolled back. So once the call of Has is gone,
-// a run is held if a step that it has taken after that call gets other arguments.
+// Ringcore can distinguish a retired change from a rolled-back one only by the arguments of its steps. So once the
+// call of Has is removed, the steps that a run took after that call must replay with the same arguments, or the run
+// is held (suspended).
 //
-// It is the capability "SERVICE.NAME". A node that holds that at 0 keeps all runs on the old steps.
+// A Change is the capability "SERVICE.NAME". Starting one node with --hold SERVICE.NAME=0 keeps runs on the old
+// steps.
 type Change struct {
-	Name string // of a-z, 0-9, '.', '_' and '-'; unique among the service's changes, for ever
+	Name string // of a-z, 0-9, '.', '_' and '-'; unique among the service's changes; keep it stable across releases
 }
 
 func (c Change) capability(s *service) string { return s.name + "." + c.Name }
@@ -28,9 +30,9 @@ func (c Change) register(s *service) typed.Methods {
 	return typed.Methods{typed.Capability(c.capability(s))}
 }
 
-// Has reports whether this run takes the new steps of c. It does if all members have the change when the run first
-// gets here, so that any next leader knows those steps. The answer then stays, until a Restart or until a release
-// without the change takes a step.
+// Has reports whether this run should take the new steps of c. It is true if all nodes declare the change when the
+// run first reaches this call, so that any node can continue the run. The run keeps that answer until a Restart, or
+// until it takes a step under a release without the change.
 func (w *Run) Has(c Change) bool {
 	if w.enter() != nil {
 		return false

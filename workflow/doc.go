@@ -1,4 +1,5 @@
-// Package workflow runs a process of several steps as one function, which outlives any machine.
+// Package workflow provides durable workflows: processes of several steps, written as one Go function, that survive
+// crashes and deployments.
 //
 //	var checkout = workflow.Workflow[Order, Receipt]{Service: "orders", Name: "checkout"}
 //
@@ -21,15 +22,17 @@
 //
 // # Turns
 //
-// A run that waits is only records: its journal, which has each step with its outcome. Whatever happens to the run is
-// a command of its key, called a turn. A turn stores what has happened, and calls the function from the top. Steps that
-// the journal has return what they returned before, new ones begin, and a wait without an outcome ends the call.
+// A waiting run has no goroutine. It exists only as its journal (event history), which stores each step with its
+// outcome. Each event, such as a signal or the end of a step, is handled in a turn: one atomic command on the run's
+// key. A turn records the event, and then replays the function from the top. Steps that are in the journal return
+// their recorded outcomes, and new steps begin. The turn ends when the function waits for a step that has not
+// finished.
 //
-// So the function must take the same steps each time. It may depend on its arguments and on the outcomes of its steps,
-// and on nothing else: no clock, no order of a Go map, no variable outside itself, no goroutine. Deferred functions
-// run at the end of each turn, so use [Run.Undo] to compensate. A run whose function panics, or no longer fits its
-// journal, is held: it loses nothing, and goes on when the code is right. See [Change] for changing the steps.
+// So the function must be deterministic. It may depend only on its arguments and the outcomes of its steps, and not
+// on the clock, the order of a Go map, outside variables or goroutines. Deferred functions run at the end of each
+// turn, so use [Run.Undo] to compensate. If the function panics, or no longer matches the journal, the run is held
+// (suspended). It loses nothing, and resumes once the code is fixed. See [Change] for changing the steps.
 //
-// The package uses only what packages ringcore and typed offer to every author. A turn calls the function on a goroutine
-// of its own, and waits for that.
+// The package is built only on the public API of packages ringcore and typed. Each turn calls the function on a
+// separate goroutine, and waits for it.
 package workflow

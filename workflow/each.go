@@ -16,7 +16,7 @@ import (
 // The limits of all batches of a run together. The cluster's status warns at half of the limits on items.
 const (
 	MaxItems      = 200_000
-	MaxBatchBytes = 32 << 20 // of the encoded items, and as much again of their results
+	MaxBatchBytes = 32 << 20 // limits the encoded items and, separately, their results
 )
 
 // ErrResultDropped is the outcome of an item whose task has succeeded, but whose result would exceed MaxBatchBytes.
@@ -251,7 +251,7 @@ func (b *batch) problemOf(e entry) *typed.Problem {
 type BatchStatus struct {
 	Items     int `json:"items"`
 	Succeeded int `json:"succeeded"`
-	Failed    int `json:"failed"` // for good
+	Failed    int `json:"failed"` // items that have failed permanently
 	Running   int `json:"running"`
 	Retrying  int `json:"retrying"` // waiting for their next try
 

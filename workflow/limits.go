@@ -1,6 +1,7 @@
 package workflow
 
-// The limits of a run's journal. The cluster's status warns at half of either, and Undo functions have as much again.
+// The limits of a run's journal (its recorded steps). The cluster's status warns at half of either limit. Undo
+// functions get their own allowance of the same size.
 const (
 	MaxSteps = 2000
 	MaxBytes = 8 << 20 // of the outcomes that the function has read

@@ -9,9 +9,9 @@ import (
 	"github.com/ringcore/ringcore/typed"
 )
 
-// Retry has a failed or held run go on at the step that failed, also in an Undo function. That step begins again, with
-// all its tries and the same run.ID. So do the steps that failed beside it, or that its failure cancelled. No step that has
-// succeeded is repeated. A step that is a child retries the child.
+// Retry resumes a failed or held (suspended) run at the step that failed, even inside an Undo function. That step
+// begins again, with a fresh set of tries and the same run.ID. So do parallel steps that failed, or that the
+// failure cancelled. No successful step is repeated. If the step is a child workflow, the child is retried.
 //
 // Retry does nothing to a run that is running, undoing or completed, so it may be repeated after any error. It fails with
 // ringcore.ErrConflict, and says why, if the run cannot go on: for example, because it has been undone.
@@ -20,8 +20,9 @@ func (f Workflow[A, R]) Retry(ctx context.Context, on typed.Caller, key string) 
 	return err
 }
 
-// RetryAfresh is Retry, but a run or child that has ended and cannot go on starts from the top, with its stored arguments.
-// It then takes all steps again, with new values of run.ID, and needs its signals again. It also overrides a Cancel.
+// RetryAfresh is like Retry, but if a finished run or child cannot be resumed, it starts again from the beginning
+// with its stored arguments. It then takes all steps again, with new values of run.ID, and its signals must be sent
+// again. It also overrides a Cancel.
 func (f Workflow[A, R]) RetryAfresh(ctx context.Context, on typed.Caller, key string) error {
 	_, err := retryCommand(f.Service).Do(ctx, on, key, retryOptions{Workflow: f.Name, Afresh: true})
 	return err

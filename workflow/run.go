@@ -9,7 +9,8 @@ import (
 	"github.com/ringcore/ringcore/typed"
 )
 
-// Run is a workflow's access to its steps, during one call of its function and on that goroutine.
+// Run is the handle through which a workflow function takes its steps. It is valid only during that call of the
+// function, and only on its goroutine.
 type Run struct {
 	*turn
 	key      string
@@ -67,15 +68,15 @@ func (t *turn) newRun(o origin, steps []*step) *Run {
 // Key is the key under which the run was started.
 func (w *Run) Key() string { return w.key }
 
-// Caller is the end user who has started the run or its parent; empty if trusted code has.
+// Caller returns the end user who started the run or its parent. It is empty if trusted code started the run.
 func (w *Run) Caller() string { return w.origin.Caller }
 
 // Undo registers a compensation. If the function returns an error, its open steps are cancelled and awaited, and then
 // the Undo functions run, last first. They may take steps, and their waits cannot be cancelled. If one returns an
 // error, the run is held until [Workflow.Retry] or [Workflow.SkipUndo].
 //
-// Register it before the step that it compensates, since a cancellation may end the wait for that. It must therefore
-// do no harm if that step has failed.
+// Register the compensation before its step, because a cancel may interrupt the wait for a step that still takes
+// effect. The compensation must therefore be harmless if the step has failed.
 func (w *Run) Undo(fn func() error) {
 	if w.enter() != nil {
 		return
@@ -123,8 +124,8 @@ type Step interface{ journaled() *step }
 
 func (f *Future[R]) journaled() *step { return f.step }
 
-// Wait returns the step's outcome, as often as it is called. If the run is cancelled meanwhile, Wait returns
-// ErrCanceled and the step goes on.
+// Wait waits for the step to finish, and returns its outcome. It may be called more than once. If the run is
+// cancelled meanwhile, Wait returns ErrCanceled, and the step keeps running.
 //
 // errors.Is matches a step's error with those of typed.NewError and package ringcore by code, and with others by text.
 func (f *Future[R]) Wait() (R, error) {
@@ -148,7 +149,8 @@ func (f *Future[R]) Err() error {
 	return err
 }
 
-// Cancel asks the step to end with ErrCanceled. A task or a child may succeed all the same, and a Call always goes on.
+// Cancel asks the step to end with ErrCanceled. A task or a child may still succeed, and a [Call] cannot be
+// cancelled.
 func (f *Future[R]) Cancel() {
 	if f.run.enter() != nil {
 		return
@@ -170,8 +172,8 @@ func (w *Run) cancel(s *step) {
 	}
 }
 
-// First waits until one of the steps has its outcome, and returns the one that had it first. The others go on, and a
-// signal that has not won stays unread. Its only error is ErrCanceled.
+// First waits until one of the steps has finished, and returns the one that finished first. The other steps
+// continue, and consume no signal. The only error is ErrCanceled.
 func (w *Run) First(steps ...Step) (Step, error) {
 	if err := w.enter(); err != nil {
 		return nil, err

@@ -20,8 +20,9 @@ import (
 // run has not ended, and after downtime it makes up only the latest due time. [Schedules] counts both kinds of skips.
 // A run that fails or is cancelled does not affect later ones.
 //
-// When the clocks change, a time of day that occurs twice is due the first time, and one that is left out is due when
-// the clocks jump. An expression that matches every hour keeps its usual intervals.
+// When daylight saving time repeats a time of day, only its first occurrence is due. When it skips a time of day,
+// that run is due at the moment when the clocks jump. An expression that matches every hour keeps its usual
+// intervals.
 type Schedule struct {
 	// Name is unique among the service's schedules. It has 1 to 40 of a-z, 0-9, '.', '_' and '-'.
 	Name string
@@ -44,8 +45,8 @@ var scheduleName = regexp.MustCompile(`^[a-z0-9._-]{1,40}$`)
 // Key returns the key of the run for a due time, such as "nightly@2027-01-05T01:30:00Z". The time is in UTC.
 func (s Schedule) Key(due time.Time) string { return s.Name + "@" + due.UTC().Format(time.RFC3339) }
 
-// On has the cluster start f at each due time of s. Pass the result to [Service], beside that of [Workflow.By]. A node
-// does not start if s is invalid.
+// On makes the cluster start f at each due time of s. Pass the result to [Service], in addition to the result of
+// [Workflow.By]. A node does not start if s is invalid.
 //
 // args makes the arguments of a run from its due time, which is in the schedule's zone. It must be quick, and change
 // nothing. If it is nil, the arguments are the zero A.

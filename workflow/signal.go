@@ -15,7 +15,7 @@ import (
 // Signal declares a value that runs wait for, such as an approval. Pass it to [Service].
 type Signal[T any] struct {
 	Service string
-	Name    string // unique among the service's commands, signals and workflows, for ever
+	Name    string // unique among the service's commands, signals and workflows; keep it stable across releases
 	// Public lets end users send it to the runs that they have started. For other rules, write a public command that
 	// checks its caller, and sends the signal with Command().Send.
 	Public bool
@@ -24,20 +24,21 @@ type Signal[T any] struct {
 // maxUnread is how many unread signals of one name a key can have.
 const maxUnread = 1000
 
-// Command is the command that Send calls. A handler sends the signal with its Send, and its Once takes an
-// idempotency key.
+// Command returns the typed command that delivers the signal. Use that command's Send method to signal from inside
+// a handler, or its Once method to add an idempotency key.
 func (g Signal[T]) Command() typed.Command[T, struct{}] {
 	return typed.Command[T, none]{Service: g.Service, Name: g.Name, Public: g.Public}
 }
 
-// Send stores the signal for the run under key, which reads those of one name in their order. The run need not have
-// started. If it has ended, Send fails with ringcore.ErrConflict.
+// Send stores the signal for the run under key. A run reads the signals of one name in the order in which they
+// arrived. The run need not have started yet. If it has ended, Send fails with ringcore.ErrConflict.
 func (g Signal[T]) Send(ctx context.Context, on typed.Caller, key string, value T) error {
 	_, err := g.Command().Do(ctx, on, key, value)
 	return err
 }
 
-// Next is a step that reads one signal. It takes the oldest unread one when it is waited for, or wins a First.
+// Next is a step that receives one signal. It consumes the oldest unread signal only when you wait for the step, or
+// when [Run.First] returns it.
 func (g Signal[T]) Next(w *Run) *Future[T] {
 	s := w.take(target{kind: signalStep, name: g.Name}, nil, func(*step) error {
 		if g.Service != w.service.name || w.service.signals[g.Name] == nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/ringcore/ringcore/typed"
 )
 
-// State is how far a run has come.
+// State is the stage of a run's life cycle.
 //
 //	running ─→ completed          running, undoing ⇄ held
 //	   └→ undoing ─→ failed, canceled          any of these three ─→ killed
@@ -23,8 +23,8 @@ type State string
 // The states.
 const (
 	Running   State = "running"
-	Undoing   State = "undoing" // its function has returned an error
-	Held      State = "held"    // it needs another release, or a retry of an Undo function
+	Undoing   State = "undoing" // compensating, because its function has returned an error
+	Held      State = "held"    // suspended until its code is fixed, or a failed Undo function is retried
 	Completed State = "completed"
 	Failed    State = "failed"
 	Canceled  State = "canceled"
@@ -40,14 +40,14 @@ type Status struct {
 	Started  time.Time      `json:"started"`
 	Ended    time.Time      `json:"ended,omitzero"`
 	Overdue  bool           `json:"overdue,omitzero"`
-	Problem  *typed.Problem `json:"problem,omitempty"` // with which it has ended
+	Problem  *typed.Problem `json:"problem,omitempty"` // the error with which the run ended
 	Reason   string         `json:"reason,omitempty"`  // why it is held
 	Steps    []StepStatus   `json:"steps,omitempty"`
 
-	Cancels int            `json:"cancels,omitzero"` // how many it has accepted. If it is running or completed, it has gone on after them
+	Cancels int            `json:"cancels,omitzero"` // accepted cancels; a running or completed run has continued despite them
 	Unread  map[string]int `json:"unread,omitempty"` // how many signals of each name it has not read
 
-	Exhausted bool `json:"exhausted,omitzero"` // it has failed because a step ran out of tries, and not by a refusal
+	Exhausted bool `json:"exhausted,omitzero"` // it failed because a step ran out of tries, and not because of a business refusal
 	Retries   int  `json:"retries,omitzero"`   // how often it was retried
 }
 
@@ -64,7 +64,7 @@ type StepStatus struct {
 
 	Canceled bool   `json:"canceled,omitzero"` // the error is ErrCanceled
 	Undoes   bool   `json:"undoes,omitzero"`   // an Undo function has taken it
-	Changes  string `json:"changes,omitempty"` // the names of those under which it was taken, with commas between
+	Changes  string `json:"changes,omitempty"` // the comma-separated names of the Changes in force for this step
 
 	Batch *BatchStatus `json:"batch,omitempty"` // the progress of an Each
 }
@@ -75,7 +75,8 @@ type Filter struct {
 	State    State  `json:"state,omitempty"`
 }
 
-// List is the coverage query for the runs of a service, without their steps, signals and problems.
+// List returns the query that lists a service's runs, by scanning all partitions. It omits their steps, signals and
+// errors.
 func List(service string) typed.Cover[Filter, Status] {
 	return typed.Cover[Filter, Status]{Service: service, Name: "workflow.list"}
 }

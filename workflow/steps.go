@@ -8,9 +8,10 @@ import (
 	"github.com/ringcore/ringcore/typed"
 )
 
-// Do is a step that runs a task of the workflow's service, with the task's own timeout and retries. The task has no
-// Then and no Else. It runs at least once: give run.ID to the other system as an idempotency key. That ID follows
-// from the run and the step's place in it, so a step that is taken again after a restore has the same one.
+// Do is a step that runs a task (activity) of the workflow's service, with the task's own timeout and retries. The
+// task must have no Then or Else. It runs at least once, so pass run.ID to the other system as an idempotency key.
+// That ID is derived from the run and the step's position, so it stays the same if the step is repeated after a
+// restore.
 func Do[A, R any](w *Run, task typed.Task[A, R], args A) *Future[R] {
 	s := w.take(target{kind: taskStep, name: task.Name}, argumentsOf(task.Codec, args), func(s *step) error {
 		if !task.In(w.service.methods) {
@@ -64,8 +65,9 @@ var (
 	errOwnKey = ringcore.Errorf(ringcore.CodeConflict, "a child needs another key than its parent")
 )
 
-// Child is a step that runs another workflow, of any service. Like Start, it joins a run that the key has with the
-// same arguments. If that has ended, the step gets its old outcome, and the cluster's status warns.
+// Child is a step that runs another workflow, of any service. If the key already has a run with the same arguments,
+// the step waits for that run instead of starting one. If that run has already ended, the step returns its old
+// outcome, and the cluster's status warns.
 func Child[A, R any](w *Run, child Workflow[A, R], key string, args A) *Future[R] {
 	s := w.take(target{kind: childStep, name: child.Service + "/" + child.Name, key: key}, argumentsOf(nil, args), func(s *step) error {
 		switch {
@@ -109,9 +111,9 @@ func (w *Run) After(d time.Duration) *Future[struct{}] {
 	return newFuture[none](w, s, nil)
 }
 
-// Local is a step that calls fn now, and commits its outcome with this turn. Later turns get that outcome without
-// calling it, so fn need not be deterministic, and must pass on what it finds only as its result. It must be quick, and
-// change nothing outside: if the turn does not commit, it is called again.
+// Local is a step that calls fn at once, and records its outcome in the journal. Replays return that outcome
+// without calling fn. So fn need not be deterministic, but must communicate only through its result. It must be
+// quick and free of side effects, because it is called again if the outcome is not committed.
 func Local[R any](w *Run, name string, fn func() (R, error)) (R, error) {
 	s := w.take(target{kind: localStep, name: name}, nil, func(s *step) error {
 		w.inLocal = true
@@ -134,8 +136,8 @@ func Local[R any](w *Run, name string, fn func() (R, error)) (R, error) {
 	return resultOf[R](w, s, nil)
 }
 
-// Update is a Local step that reads and changes the state of the run's key, as typed.Update does. Queries of the
-// service see that state, and it stays when the run is no longer kept.
+// Update is a [Local] step that reads and changes the state of the run's key, as typed.Update does. The service's
+// queries can read that state, and it remains after the finished run has been deleted.
 func Update[S, R any](w *Run, name string, fn func(state *S) (R, error)) (R, error) {
 	var failure error
 	var valueSize int

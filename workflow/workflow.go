@@ -14,11 +14,11 @@ import (
 	"github.com/ringcore/ringcore/typed"
 )
 
-// Workflow declares a workflow: with a key and an A it makes an R. Both are stored as JSON. A key has one run at a
-// time, among all workflows of its service.
+// Workflow declares a workflow with arguments A and result R, both stored as JSON. Each run is identified by a key.
+// A key has at most one run at a time, among all workflows of its service.
 type Workflow[A, R any] struct {
 	Service string
-	Name    string // unique among the service's commands, signals and workflows, for ever
+	Name    string // unique among the service's commands, signals and workflows; keep it stable across releases
 
 	// Keep is how long a run that has ended keeps its key and its result; 24 hours if zero.
 	Keep time.Duration
@@ -26,8 +26,8 @@ type Workflow[A, R any] struct {
 	Overdue time.Duration
 	// Public lets end users start runs, and see and cancel those that they have started.
 	Public bool
-	// KeepExhausted is Keep for a run that has failed because a step ran out of tries, and so is the time that is left to
-	// retry it. If zero, it is Keep; if both are zero, 7 days.
+	// KeepExhausted replaces Keep for a run that failed because a step ran out of tries. It is how long you have to
+	// retry that run. If zero, it is Keep; if both are zero, 7 days.
 	KeepExhausted time.Duration
 }
 
@@ -57,7 +57,8 @@ type wholeOutcome[R any] struct {
 	Problem *typed.Problem `json:"problem,omitempty"`
 }
 
-// Command is the command that Start calls. A handler starts a run with its Send, and its Once takes an idempotency key.
+// Command returns the typed command that starts a run. Use that command's Send method to start a run from inside a
+// handler, or its Once method to add an idempotency key.
 func (f Workflow[A, R]) Command() typed.Command[A, struct{}] {
 	return typed.Command[A, none]{Service: f.Service, Name: f.Name, Public: f.Public}
 }
@@ -75,9 +76,10 @@ func (f Workflow[A, R]) cancel() typed.Command[none, none] {
 	return typed.Command[none, none]{Service: f.Service, Name: f.Name + ".cancel", Public: f.Public}
 }
 
-// Start begins a run under key, and returns once that is stored. If the key has a run of f with the same arguments,
-// Start does nothing, so it may be repeated after any error. If it has another, Start fails with ringcore.ErrConflict.
-// So it does if the run has failed because a step ran out of tries: that one needs [Workflow.Retry].
+// Start begins a run under key, and returns once the run is stored. If the key already has a run of f with the same
+// arguments, Start does nothing, so it is safe to repeat after any error. Start fails with ringcore.ErrConflict if
+// the key has a different run, or one that failed because a step ran out of tries; use [Workflow.Retry] for that
+// one.
 func (f Workflow[A, R]) Start(ctx context.Context, on typed.Caller, key string, args A) error {
 	_, err := f.Command().Do(ctx, on, key, args)
 	return err
@@ -105,25 +107,29 @@ func transient(err error) bool {
 	return ok && coded.Code.Transient()
 }
 
-// Cancel has the run's present wait return ErrCanceled. If the function goes on, another Cancel ends another wait.
+// Cancel interrupts the run's current wait, which returns ErrCanceled. If the function continues, a second Cancel
+// interrupts another wait.
 //
-// A run that is undoing or has ended keeps its result, but [Workflow.Retry] no longer takes it forward. Cancel fails with
-// ringcore.ErrConflict if an earlier cancel has not reached a wait yet, or the run has completed in spite of one.
+// A run that is compensating or has ended keeps its result, but [Workflow.Retry] then refuses it. Cancel fails with
+// ringcore.ErrConflict if an earlier cancel has not interrupted a wait yet, or the run has completed despite one.
 func (f Workflow[A, R]) Cancel(ctx context.Context, on typed.Caller, key string) error {
 	_, err := f.cancel().Do(ctx, on, key, none{})
 	return err
 }
 
-// Kill ends the run with ErrKilled, also one that is held. Its tasks and children are cancelled, and nothing is undone.
-// For a run that has failed, it is like Cancel. If the key has no run, it removes the signals that wait for one.
+// Kill ends the run at once with ErrKilled, even if it is held (suspended). Its tasks and children are cancelled,
+// and no Undo function runs. If the key has no run, Kill removes the signals that were sent to it in advance.
+// On a run that has already failed, it acts like Cancel.
 func (f Workflow[A, R]) Kill(ctx context.Context, on typed.Caller, key string) error {
 	_, err := killCommand(f.Service).Do(ctx, on, key, none{})
 	return err
 }
 
-// Restart is for f's function to return. The run then begins afresh, with other arguments, an empty journal and the
-// signals that it has not read. Nothing is undone. A workflow that never ends does so before its journal is full.
-// Fields of the present arguments that this release does not know are carried over.
+// Restart is continue-as-new: return its result from the workflow function.
+// The run then begins again with the given arguments
+// and an empty journal, and keeps its unread signals. No Undo function runs. A workflow that never ends must
+// restart before its journal is full. Stored fields of the current arguments that this release does not know are
+// carried over.
 //
 //	return renew.Restart(next)
 func (f Workflow[A, R]) Restart(args A) (R, error) {
@@ -144,7 +150,7 @@ func isRestart(err error) bool {
 	return restarts
 }
 
-// By says which function is the workflow. It must be deterministic: see the package's comment.
+// By sets the workflow's function, which must be deterministic: see the package documentation.
 func (f Workflow[A, R]) By(fn func(w *Run, args A) (R, error)) Part {
 	d := &definition{name: f.Name, keep: cmp.Or(f.Keep, defaultKeep), overdue: f.Overdue, sameArgs: sameJSON[A], unread: unreadBy[A]}
 	d.keepExhausted = cmp.Or(f.KeepExhausted, f.Keep, defaultKeepExhausted)
