@@ -76,12 +76,13 @@ func (a *app) backupCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "backup URL",
 		Short: "Back up the running cluster, once or continuously",
-		Long: `Back up the records of all services, and the bucket properties, into a new folder. The backup has every
-write acknowledged before it began, no part of a transaction, and each message once. It is valid only
-when it is complete. With --base it is incremental; keep the two side by side, since a restore needs both.
+		Long: `Back up the records of all services, and the bucket properties, into a new folder. The backup contains
+every write acknowledged before it began, no partial transaction, and each pending message exactly once.
+It is valid only when it is complete. With --base it is incremental; keep it in the same parent folder as
+its base, because a restore needs both.
 
-With --follow the command keeps an archive at URL until it is stopped: any second of it can be restored,
-and a standby can follow it. Started again, it goes on where it was.
+With --follow the command maintains an archive (a continuous backup) at URL until it is stopped. You can
+restore any second of it, and a standby cluster can import it. After a restart, it resumes where it stopped.
 
 ` + urlHelp,
 		Example: `  ringcore backup /backups/monday

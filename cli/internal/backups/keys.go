@@ -22,7 +22,7 @@ const (
 
 // addWriting adds the flags of a command that writes files.
 func (f *storeFlags) addWriting(cmd *cobra.Command) {
-	cmd.Flags().StringArrayVar(&f.recipients, "recipient", nil, "encrypt to this public age key, too or only; an archive remembers it; may be repeated")
+	cmd.Flags().StringArrayVar(&f.recipients, "recipient", nil, "encrypt to this public age key, with or without --key-file; an archive remembers it; may be repeated")
 	cmd.Flags().StringArrayVar(&f.retired, "retire", nil, "no longer encrypt to this public age key, even if --key-file has its secret one; may be repeated")
 	f.writes = true
 }

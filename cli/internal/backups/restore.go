@@ -23,12 +23,14 @@ func (a *app) restoreCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "restore URL",
 		Short: "Restore a backup, or a moment of an archive, into the running cluster",
-		Long: `Restore records and bucket properties into the running cluster, which may have other numbers of nodes,
-replicas and partitions. From an archive, the newest state is restored, or that of --at. Everything is
-verified first, and refused if it is damaged or incomplete. The cluster serves no requests until all is
-there. One that already holds records requires --merge, which sets them back, or --missing, which does not.
-With --merge, each key that the backup has of an exact service goes back whole, with its maps and its calls,
-and that service takes no requests meanwhile. Keys that the backup lacks stay.
+		Long: `Restore records and bucket properties into the running cluster, which may have different numbers of nodes,
+replicas and partitions. From an archive (a continuous backup), the command restores the newest state, or the
+time given by --at. It verifies all files first, and refuses a damaged or incomplete backup. The services being
+restored are offline until the restore has finished.
+
+If the cluster already holds records, pass --merge to roll them back, or --missing to restore only the key/value
+keys that no longer exist. With --merge, only your exact (strongly consistent) services go offline. Each of their
+keys in the backup is rolled back completely, with its maps and pending calls. Other keys are untouched.
 
 The backup's timers, messages and tasks run as soon as they are due, even if they have run since. The command
 says how many there are before it acts; see --dry-run and --paused.
@@ -64,7 +66,7 @@ says how many there are before it acts; see --dry-run and --paused.
 	cmd.Flags().BoolVar(&f.list, "list", false, "only list what can be restored, or with --at the segments around that moment; needs no cluster")
 	cmd.Flags().BoolVar(&f.verify, "verify", false, "only verify the backup and its bases, or the archive; needs no cluster")
 	cmd.Flags().BoolVar(&f.merge, "merge", false, "allow a non-empty cluster: restored records replace existing ones or become their siblings")
-	cmd.Flags().BoolVar(&f.keys.Missing, "missing", false, "only the keys of kv that do not exist now; all else stays as it is")
+	cmd.Flags().BoolVar(&f.keys.Missing, "missing", false, "restore only those keys of the key/value store that do not exist now")
 	cmd.Flags().StringArrayVar(&f.keys.Buckets, "bucket", nil, "only this bucket of kv; may be repeated")
 	cmd.Flags().BoolVar(&f.paused, "paused", false, "pause the timers, messages and tasks of the restored services, until ringcore service resume")
 	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "check everything and say what would be restored and what would run, but change nothing")

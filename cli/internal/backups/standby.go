@@ -34,7 +34,7 @@ func (a *app) standbyFollow() *cobra.Command {
 		Long: `Make this cluster a standby of the one that runs ringcore backup URL --follow. A standby may have any number of
 nodes and partitions. It answers reads, which may be stale, refuses writes, and runs no timers, messages or tasks.
 
-The cluster must be new, or be the demoted primary of that archive. Started again, the command goes on where it was.
+The cluster must be new, or be the demoted primary of that archive. After a restart, the command resumes its import.
 
 ` + urlHelp,
 		Example: "  ringcore standby follow s3://backups/shop --key-file backup.key",
@@ -138,10 +138,10 @@ func (a *app) standbyDemote() *cobra.Command {
 	return &cobra.Command{
 		Use:   "demote",
 		Short: "Stop this primary's writes and complete its archive, for a switch-over",
-		Long: `Make this primary a standby. It starts no more tasks, and waits up to --task-grace for the running ones.
-Then it refuses writes and finishes its transactions. The command returns when
-ringcore backup --follow has stored the last write. Then ringcore standby promote at the other site loses nothing.
-Given here, that command undoes the demotion.`,
+		Long: `Make this primary cluster a standby. It starts no more tasks, and waits up to --task-grace for the running ones.
+Then it refuses writes, and finishes its open transactions. The command returns when ringcore backup --follow has
+archived the last write. You can then run ringcore standby promote at the other site without losing anything.
+To undo the demotion, promote this cluster instead.`,
 		RunE: a.Connected(func(ctx context.Context, api *base.APIClient, _ []string) error {
 			view, err := new(backupFlags).client(api, new(base.Progress)).Demote(ctx)
 			if err != nil {
@@ -165,14 +165,15 @@ func (a *app) standbyPromote() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "promote [URL]",
 		Short: "Make this standby the primary",
-		Long: `Import the rest of the archive, take it over so that no other cluster can write it, and take writes.
-URL is where the importer has last found the archive, unless it is given.
+		Long: `Import the rest of the archive (the continuous backup), lock other clusters out of writing to it, and begin to
+accept writes. URL defaults to the location from which this standby last imported.
 
-After ringcore standby demote at the primary, nothing is lost. Otherwise the command says which writes would be lost,
-and acts only with --stopped --accept-loss. It cannot stop the old primary's clients: see to that first.
+If you have run ringcore standby demote at the primary, nothing is lost. Otherwise the command says which writes
+would be lost, and proceeds only with --stopped --accept-loss. It cannot keep clients from writing to the old
+primary, so stop them first.
 
-With --rehearse the archive is only read, and the primary goes on. This cluster becomes a primary of its own, with its
-timers, messages and tasks paused. It cannot follow again, so rehearse with a second standby.`,
+With --rehearse, the archive is only read and the primary is not affected. This cluster becomes an independent
+primary, with its timers, messages and tasks paused. It cannot resume the import, so rehearse on a second standby.`,
 		Example: "  ringcore standby promote\n  ringcore standby promote --stopped --accept-loss\n  ringcore standby promote --rehearse",
 	}
 	cmd.RunE = a.Connected(func(ctx context.Context, api *base.APIClient, args []string) error {
@@ -208,9 +209,9 @@ timers, messages and tasks paused. It cannot follow again, so rehearse with a se
 	})
 	f.where.add(cmd)
 	f.where.addRecipientsOfOldArchives(cmd)
-	cmd.Flags().BoolVar(&req.Stopped, "stopped", false, "the old primary takes no writes any more")
+	cmd.Flags().BoolVar(&req.Stopped, "stopped", false, "confirm that the old primary no longer accepts writes")
 	cmd.Flags().BoolVar(&req.AcceptLoss, "accept-loss", false, "lose the old primary's writes that the archive lacks")
-	cmd.Flags().BoolVar(&req.WithoutArchive, "without-archive", false, "promote with what has been imported, if the archive is lost or damaged; this fences nobody")
+	cmd.Flags().BoolVar(&req.WithoutArchive, "without-archive", false, "promote with what has been imported, if the archive is lost or damaged; the old primary is not locked out")
 	cmd.Flags().BoolVar(&req.Rehearse, "rehearse", false, "leave the archive and the primary alone, and pause timers, messages and tasks; this cluster cannot follow again")
 	cmd.Flags().BoolVar(&req.RunCalls, "run-calls", false, "with --rehearse: run timers, messages and tasks, although the primary runs them too")
 	cmd.Flags().BoolVar(&f.users, "users", false, "first add, change and remove users as the archive has them")

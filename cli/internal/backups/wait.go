@@ -18,8 +18,8 @@ func (a *app) standbyWait() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "wait",
 		Short: "Wait until this standby has all that its primary has acknowledged so far",
-		Long: `Wait until this cluster is a standby that has every write from before the command began, or the last one of a
-demoted primary. If the primary is idle, that takes up to 30 s.`,
+		Long: `Wait until this cluster is a standby that has imported every write made before this command began. If the primary
+was demoted, wait for its last write. If the primary is idle, the wait can take up to 30 s.`,
 		RunE: a.Connected(func(ctx context.Context, api *base.APIClient, _ []string) error {
 			view, err := awaitCaughtUp(ctx, new(backupFlags).client(api, new(base.Progress)), limit)
 			if err != nil {

@@ -30,7 +30,7 @@ type storeFlags struct {
 }
 
 func (f *storeFlags) add(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&f.keyFile, "key-file", "", "file of secret age keys, as age-keygen writes it: the files at URL are encrypted")
+	cmd.Flags().StringVar(&f.keyFile, "key-file", "", "file of secret age keys, as age-keygen writes it, to encrypt or decrypt the files at URL")
 }
 
 // otherScheme matches a URL that would else be taken for a relative directory.

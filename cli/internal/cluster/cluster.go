@@ -48,7 +48,7 @@ func (a *app) clusterRotateGossipKey() *cobra.Command {
 }
 
 func (a *app) clusterCapabilities() *cobra.Command {
-	return base.ShowCommand(a.App, "capabilities", "Show the capabilities in use, and which members hold them back",
+	return base.ShowCommand(a.App, "capabilities", "Show the capabilities (versioned features) in use, and which members hold them back",
 		"", "/v1/capabilities", func(list []admin.CapabilityView) error {
 			var rows base.Rows
 			for _, k := range list {

@@ -87,7 +87,7 @@ func (a *app) memberChange(use, short, long, said string, forces bool) *cobra.Co
 		return fmt.Sprintf(said, req.New, req.Old), nil
 	})
 	if forces { // only the operator can know that the member is stopped, so the request always says whether it is
-		req.Stopped = cmd.Flags().Bool("stopped", false, "the node is stopped, and will not be started again on its data")
+		req.Stopped = cmd.Flags().Bool("stopped", false, "confirm that the node is stopped, and will never be started with its data directory again")
 		cmd.Flags().BoolVar(&req.AcceptLoss, "accept-loss", false, "with --commit: proceed even if data is lost permanently")
 	}
 	return cmd
@@ -95,21 +95,21 @@ func (a *app) memberChange(use, short, long, said string, forces bool) *cobra.Co
 
 func (a *app) memberChanges() []*cobra.Command {
 	return []*cobra.Command{
-		a.memberChange("leave NODE", "Hand off a member's slots and remove it", "",
+		a.memberChange("leave NODE", "Move a member's data to other nodes, and remove it", "",
 			"%s is leaving; ringcore transfers shows how it goes", false),
 		a.memberChange("down NODE", "Mark a member as down",
-			"It keeps what it owns, and counts as a member; it is up again as soon as it is seen.",
+			"The node keeps its partitions and remains a member. It is marked up again as soon as it can be reached.",
 			"%s is marked as down", false),
 		a.memberChange("force-remove NODE", "Remove a lost member without handoff",
-			"Other nodes take its slots and fill them from the remaining replicas. Data that\n"+
+			"Other nodes take its partitions and fill them from the remaining replicas. Data that\n"+
 				"has no other replica is lost: with --commit that requires --accept-loss.\nThe node must be stopped, or it would keep serving stale data.",
 			"%s is removed; ringcore transfers shows how its slots are filled", true),
-		a.memberChange("replace OLD NEW", "Hand off all slots of OLD to NEW, and remove OLD",
+		a.memberChange("replace OLD NEW", "Move all data of OLD to NEW, and remove OLD",
 			"NEW is a member that has no slots yet: one whose join is staged. Nothing else moves. If OLD cannot be\n"+
 				"reached, --stopped makes it a force-replace.",
 			"%s takes over from %s; ringcore transfers shows how it goes", true),
-		a.memberChange("force-replace OLD NEW", "Give the slots of a lost member to another",
-			"Like force-remove, but NEW, which has no slots yet, takes them all, and nothing else moves.",
+		a.memberChange("force-replace OLD NEW", "Give the partitions of a lost member to another",
+			"Like force-remove, but NEW, which must have no partitions yet, takes all those of the lost member, and nothing else moves.",
 			"%s has the slots of %s; ringcore transfers shows how they are filled", true),
 	}
 }
@@ -160,9 +160,9 @@ func (a *app) serviceCommand() *cobra.Command {
 	return base.Group("service", "List, describe and remove services, change their replicas, steer their deferred calls",
 		a.serviceList(), a.serviceDescribe(), a.serviceSet(), a.serviceRemove(), a.serviceCheck(), a.serviceMigrate(), a.servicePurge(),
 		a.serviceCalls("pending", "List the timers, messages and tasks that have yet to run"),
-		a.serviceCalls("parked", "List the calls that have failed for good, with their errors"),
+		a.serviceCalls("parked", "List the parked (dead-lettered) timers, messages and tasks, with their errors"),
 		a.servicePause(), a.serviceResume(), a.servicePark(),
-		a.serviceUnpark("retry", "retried", "Have parked calls tried again from the start"),
+		a.serviceUnpark("retry", "retried", "Retry parked (dead-lettered) calls, with a fresh set of tries"),
 		a.serviceUnpark("drop", "dropped", "Delete parked or pending calls without running them"))
 }
 

@@ -32,8 +32,8 @@ func (a *app) checkCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "check",
 		Short: "Report the cluster's health in one line, for monitoring",
-		Long: "Say in one line whether the cluster is well, and why not. Something is critical if data cannot be read or\n" +
-			"written with a majority, or if nobody leads; it is a warning if a node or replicas are missing,\n" +
+		Long: "Report the cluster's health and any problems in one line. The result is critical if data cannot be read or\n" +
+			"written with a majority, or if there is no raft leader. It is a warning if a node or replicas are missing,\n" +
 			"if timers are overdue or paused, or if the archive is late or cannot be restored.\n\n" +
 			"The exit code is 0 if all is well, else 3, or 4 if no node can be reached. With --format nagios it is that of\n" +
 			"a monitoring plug-in: 0 ok, 1 warning, 2 critical, 3 unknown.",

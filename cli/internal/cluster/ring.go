@@ -53,7 +53,7 @@ func (a *app) ringPreflist() *cobra.Command {
 	var n int
 	cmd := &cobra.Command{
 		Use:     "preflist KEY",
-		Short:   "Print the preference list of a key",
+		Short:   "Print the nodes responsible for a key (its preference list)",
 		Example: "  ringcore ring preflist k1 -n 3\n  ringcore ring preflist kitchen --service chat",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			query := f.Query(cmd, args[0])

@@ -20,10 +20,10 @@ const withdrawTimeout = 30 * time.Second
 func (a *app) servicePause() *cobra.Command {
 	return &cobra.Command{
 		Use:   "pause SERVICE",
-		Short: "Make a service's timers, tasks and incoming messages wait, on all members",
-		Long: "Nothing is lost, and callers are served. Tasks that run may finish; their results wait. The pause lasts until\n" +
-			"service resume, also through restarts, and does not prevent a rollback. It needs raft's majority: if the nodes\n" +
-			"do not stay up, start them with --pause.",
+		Short: "Pause a service's timers, tasks and incoming messages on all nodes",
+		Long: "Paused calls are kept, and the service still answers its callers. Running tasks may finish, but their results are\n" +
+			"handled only after service resume. The pause survives restarts, and does not prevent a rollback. Pausing needs a\n" +
+			"majority of the raft voters: if the nodes keep crashing, start them with --pause instead.",
 		Example: "  ringcore service pause auction\n  ringcore service pending auction\n  ringcore service resume auction",
 		Args:    cobra.ExactArgs(1),
 		RunE:    func(cmd *cobra.Command, args []string) error { return a.setPaused(cmd, args[0], "pause") },
@@ -33,7 +33,7 @@ func (a *app) servicePause() *cobra.Command {
 func (a *app) serviceResume() *cobra.Command {
 	return &cobra.Command{
 		Use:   "resume SERVICE",
-		Short: "End a pause, also that of start --pause; overdue calls run at once",
+		Short: "Resume a paused service, even after start --pause; overdue calls run at once",
 		Args:  cobra.ExactArgs(1),
 		RunE:  func(cmd *cobra.Command, args []string) error { return a.setPaused(cmd, args[0], "resume") },
 	}
@@ -57,9 +57,9 @@ func (a *app) servicePark() *cobra.Command {
 	var req admin.WithdrawRequest
 	cmd := &cobra.Command{
 		Use:   "park SERVICE [ID...]",
-		Short: "Set pending calls aside, until they are retried or dropped",
-		Long: "A task that runs is cancelled, and its result ignored. A message is listed and parked at the service that has sent\n" +
-			"it; one that is on its way is waited for, and parked only if it has not run.",
+		Short: "Park (dead-letter) pending timers, messages or tasks, until they are retried or dropped",
+		Long: "Parking a running task cancels it, and its result is ignored. List and park a message at the service that sent it.\n" +
+			"If the message is being delivered, the command waits, and parks it only if it has not run.",
 		Example: "  ringcore service park auction 12-3f 40-1a\n  ringcore service park auction --all --method close",
 		Args:    cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -19,10 +19,10 @@ func (a *app) serviceMigrate() *cobra.Command {
 	return &cobra.Command{
 		Use:   "migrate SERVICE",
 		Short: "Rewrite a service's stored values in their current versions",
-		Long: `Run it when all members have the release with the new typed.Versioned. The node that is asked rewrites the states and
-the declared maps in the background, while the service serves. The command shows the progress, and ends when no old
-value is left. If it is interrupted, the node goes on. It is safe to run it again.
-It fails if the service stores values whose type it does not know, since those may be old.`,
+		Long: `Run this command once all nodes have the release with the new typed.Versioned. One node rewrites the states and the
+declared maps in the background, while the service stays online. The command shows the progress, and ends when no
+old value is left. If you interrupt it, the node continues, and it is safe to run the command again.
+The command fails if the service stores values of an undeclared type, because those may still be old.`,
 		Example: "  ringcore service migrate auction",
 		RunE: a.Connected(func(ctx context.Context, api *base.APIClient, args []string) error {
 			view, err := a.awaitMigration(ctx, api, args[0])

@@ -18,8 +18,8 @@ func (a *app) servicePurge() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "purge SERVICE KEY",
 		Short: "Erase a key's state, maps, timers and tasks, even if the service cannot read them",
-		Long: `It does what tx.Purge does, takes the key out of its indexes, and runs no handler. Only a backup brings the key back.
-Kill a workflow's run first if a parent waits for it.`,
+		Long: `Erase a key as tx.Purge does, and remove it from all indexes, without running a handler. Only a backup can bring
+the key back. If the key is a workflow run whose parent is waiting for it, kill the run first.`,
 		Example: "  ringcore service purge auction lamp --yes",
 		RunE: a.Connected(func(ctx context.Context, api *base.APIClient, args []string) error {
 			if !yes {
@@ -34,6 +34,6 @@ Kill a workflow's run first if a parent waits for it.`,
 		}),
 	}
 	cmd.Flags().StringVar(&bucket, "bucket", "", "the Bucket of the service's commands, if they have one")
-	cmd.Flags().BoolVar(&yes, "yes", false, "erase it")
+	cmd.Flags().BoolVar(&yes, "yes", false, "confirm that the key is to be erased")
 	return cmd
 }

@@ -23,11 +23,12 @@ const statusColumns = `The first table lists the members:
   UP           whether this node can reach it
   ZONE         its failure domain; replicas are spread over zones
   WEIGHT       its share of the ring, relative to the others
-  OWNED        partitions whose first slot it has
+  OWNED        partitions for which it is the first replica
   SLOTS        partitions of which it has a replica
   RAFT         its part in committing changes of the ring
 
-The second counts exact partitions, for each service separately. An idle partition needs no leader.
+The second table counts exact (strongly consistent) partitions, for each service separately.
+An idle partition needs no leader.
 
   LEADS        partitions that it leads
   FAILED-OVER  those that it leads in place of their owner

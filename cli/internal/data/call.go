@@ -37,9 +37,9 @@ func (a *app) callCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "call SERVICE METHOD [KEY] [JSON]",
 		Short: "Call a method of a service, or follow a query",
-		Long: `Print the method's reply as JSON. Commands and queries take a KEY; coverage queries and aggregates do not.
-Without JSON the arguments are zero values, and - reads them from standard input. ringcore service describe
-lists the methods.`,
+		Long: `Print the method's reply as JSON. Commands and queries take a KEY. Coverage queries and aggregates scan all
+partitions, and take none. If you omit JSON, the arguments are zero values; pass - to read them from standard input.
+ringcore service describe lists the methods.`,
 		Example: `  ringcore call auction bid lot-7 '{"bidder":"ann","amount":120}'
   ringcore call auction get lot-7 --follow`,
 		Args: cobra.RangeArgs(2, 4),
@@ -49,8 +49,8 @@ lists the methods.`,
 	}
 	c.hasOnce = func() bool { return cmd.Flags().Changed("idempotency-key") }
 	cmd.Flags().BoolVarP(&c.follow, "follow", "f", false, "print a query's reply and then each new one, a line each, until interrupted")
-	cmd.Flags().UintVar(&c.limit, "limit", 0, "with --follow: exit after this many replies; of a coverage query: print a page of this many items")
-	cmd.Flags().StringVar(&c.after, "after", "", "of a coverage query: print the page after the item that has this as its next")
+	cmd.Flags().UintVar(&c.limit, "limit", 0, "with --follow: exit after this many replies; for a coverage query: print a page of this many items")
+	cmd.Flags().StringVar(&c.after, "after", "", "for a coverage query: the cursor to continue from, found as next in the last item of a page")
 	cmd.Flags().StringVar(&c.once, "idempotency-key", "", "a repeat of the command with this value gets the first reply, and does not run again")
 	return cmd
 }

@@ -19,7 +19,7 @@ func (a *app) kvWatch(f *kvFlags) *cobra.Command {
 	w := &keyWatch{app: a}
 	cmd := &cobra.Command{
 		Use:   "watch",
-		Short: "Print the changes of an exact bucket as they happen",
+		Short: "Print the changes of an exact (strongly consistent) bucket as they happen",
 		Long: `Print each change of a key, until interrupted. After a broken connection it resumes without loss, on any
 of the endpoints. With -o json each line has a position, which --from accepts for an hour.`,
 		Example: "  ringcore kv watch -b orders --prefix eu/\n  ringcore kv watch -o json --limit 1",

@@ -46,10 +46,10 @@ var runStates = []string{"running", "undoing", "held", "completed", "failed", "c
 func (a *app) workflowCommand() *cobra.Command {
 	return base.Group("workflow", "Inspect, retry, cancel or kill the runs of workflows",
 		a.Watchable(a.workflowList()), a.Watchable(a.workflowShow()), a.Watchable(a.workflowSchedules()), a.workflowRetry(),
-		a.workflowSteer("cancel", "Have a run's present wait fail, so that it undoes its steps"),
-		a.workflowSteer("kill", "End a run at once, also a held one, and undo nothing"),
-		a.workflowSteer("skip-undo", "Give up the Undo function that a run is in, so that the others run"),
-		a.workflowSteer("free", "Remove a run that has ended, so that its key can start another"))
+		a.workflowSteer("cancel", "Cancel a run: interrupt its current wait, so that it can undo its steps"),
+		a.workflowSteer("kill", "End a run at once, even a held (suspended) one, without undoing its steps"),
+		a.workflowSteer("skip-undo", "Skip a run's current Undo function (compensation), so that the remaining ones run"),
+		a.workflowSteer("free", "Delete a finished run, so that its key can be used again"))
 }
 
 // workflows calls the methods that every service of workflows has.

@@ -43,7 +43,7 @@ const (
 func (a *app) workflowRetry() *cobra.Command {
 	var options retryOptions
 	var state string
-	cmd := base.Command("retry SERVICE [KEY]", "Have failed or held runs go on at the step that failed", a.withWorkflows(func(ctx context.Context, w workflows, key string) error {
+	cmd := base.Command("retry SERVICE [KEY]", "Resume failed or held (suspended) runs at the step that failed", a.withWorkflows(func(ctx context.Context, w workflows, key string) error {
 		switch {
 		case key != "" && state == "":
 			return a.retryOne(ctx, w, key, options)
@@ -53,18 +53,20 @@ func (a *app) workflowRetry() *cobra.Command {
 		return base.Usagef("for example: ringcore workflow retry "+w.service+" --state failed", "name either a key, or --state failed or held")
 	}))
 	cmd.PreRun = a.allowForListing
-	cmd.Long = `Have failed or held runs go on at the step that failed, under the same run.ID.
+	cmd.Long = `Resume failed or held (suspended) runs at the step that failed.
+That step keeps its idempotency key, run.ID.
 No step that has succeeded is repeated, and the command is safe to repeat.
 
---state failed takes the runs that ran out of tries. It skips business refusals,
-and children, which their parents retry. A run that cannot go on stops no others.
+--state failed selects the runs that ran out of tries. It skips business refusals,
+such as a declined card, and child runs, which are retried through their parents.
+If one run cannot be resumed, the others are still retried.
 
 A run that has been undone cannot go on. --afresh starts it from the top, with its
 stored arguments: it takes all steps again, with new IDs, and needs its signals again.`
 	cmd.Example = "  ringcore workflow retry orders order-17\n  ringcore workflow retry orders --state failed --dry-run"
 	cmd.Flags().StringVar(&state, "state", "", "all runs in this state: failed or held")
 	cmd.Flags().StringVar(&options.Workflow, "workflow", "", "only runs of this workflow")
-	cmd.Flags().BoolVar(&options.Afresh, "afresh", false, "start a run that cannot go on from the top")
+	cmd.Flags().BoolVar(&options.Afresh, "afresh", false, "if a run cannot be resumed, start it again from the beginning")
 	cmd.Flags().BoolVar(&options.Children, "children", false, "with --state failed: also runs that another run has started")
 	cmd.Flags().BoolVar(&options.dryRun, "dry-run", false, "show what would happen, and change nothing")
 	return cmd

@@ -27,9 +27,9 @@ Finally remove or replace the lost nodes.
 Do not start the lost nodes where they cannot reach a survivor. They would form their old majority
 and serve as a second cluster. On first contact they rejoin, or stop if their ring has changed.
 
-If another survivor has newer metadata, recover there. If no node has metadata as new as its
-records, as after a power failure, --accept-loss continues from this node's. Partitions that moved
-since are then lost, and the nodes involved stop and keep their files.
+If another survivor has newer metadata, run the command there instead. After a power failure, every
+node's metadata may be older than its records. --accept-loss then continues from this node's metadata.
+Partitions that moved after it was written are lost, and the nodes involved stop and keep their files.
 
 Without --yes this is a dry run.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -66,11 +66,11 @@ func (a *app) newSettings(cmd *cobra.Command) *startSettings {
 	f.StringVar(&s.hintRate, "hint-rate", "", "bytes per second for hinted handoff (64MiB)")
 	f.BoolVar(&cfg.NoLeases, "no-leases", cfg.NoLeases, "confirm each exact read with a majority instead of relying on clocks")
 	f.BoolVar(&cfg.AcceptLoss, "accept-loss", cfg.AcceptLoss, "with one replica, serve even if a fallback that may hold newer writes is unreachable")
-	f.DurationVar(&cfg.CompareEvery, "compare-every", cmp.Or(cfg.CompareEvery, 10*time.Minute), "anti-entropy interval; negative disables it")
-	f.StringSliceVar(&s.hold, "hold", nil, "NAME=VERSION: cap a capability, to keep rollback possible")
+	f.DurationVar(&cfg.CompareEvery, "compare-every", cmp.Or(cfg.CompareEvery, 10*time.Minute), "how often replicas are compared and repaired (anti-entropy); negative disables it")
+	f.StringSliceVar(&s.hold, "hold", nil, "NAME=VERSION: cap a capability (a versioned feature), to keep rollback possible")
 	f.DurationVar(&cfg.VoterPatience, "voter-patience", cmp.Or(cfg.VoterPatience, 30*time.Second), "how long a raft voter may be down before it is replaced; negative for never")
 	f.DurationVar(&cfg.HandlerLimit, "handler-limit", cmp.Or(cfg.HandlerLimit, contain.DefaultHandlerLimit), "how long a command, query or hook of a service may run before it is abandoned; negative for no limit")
-	f.DurationVar(&cfg.TaskLimit, "task-limit", cmp.Or(cfg.TaskLimit, contain.DefaultTaskLimit), "how long a task may run before it is abandoned, and has failed; negative for no limit")
+	f.DurationVar(&cfg.TaskLimit, "task-limit", cmp.Or(cfg.TaskLimit, contain.DefaultTaskLimit), "how long a task may run before it is abandoned and counts as failed; negative for no limit")
 	f.DurationVar(&cfg.TaskGrace, "task-grace", cmp.Or(cfg.TaskGrace, tries.DefaultGrace), "how long a drain, SIGINT or SIGTERM waits for running tasks; negative does not wait")
 	f.DurationVar(&s.drainTimeout, "drain-timeout", 0, "on SIGINT or SIGTERM, how long to wait for other nodes to take over; 0 drains only a node with running tasks")
 	s.trace.Flags(cmd)
@@ -83,7 +83,7 @@ func (a *app) newSettings(cmd *cobra.Command) *startSettings {
 	a.addProgramFlags(cmd)
 	a.addListenTLSFlags(cmd, &s.listen)
 	if f.Lookup("pause") == nil { // a program's own flag of that name keeps working
-		f.StringSliceVar(&cfg.Pause, "pause", cfg.Pause, "services, or all, whose timers, tasks and incoming messages do not run here until service resume")
+		f.StringSliceVar(&cfg.Pause, "pause", cfg.Pause, "start with the timers, tasks and incoming messages of these services, or all, paused until service resume")
 	}
 	return s
 }
@@ -148,7 +148,7 @@ func parseHold(hold []string, program map[string]int) (map[string]int, error) {
 func addBrowserFlags(cmd *cobra.Command, cfg *ringcore.Config) {
 	f := cmd.Flags()
 	f.StringSliceVar(&cfg.HTTPHosts, "http-hosts", cfg.HTTPHosts, "host names under which HTTP without TLS is served, such as a proxy's")
-	f.StringSliceVar(&cfg.HTTPOrigins, "http-origins", cfg.HTTPOrigins, "origins whose pages may call the methods of services, such as https://app.example")
+	f.StringSliceVar(&cfg.HTTPOrigins, "http-origins", cfg.HTTPOrigins, "origins whose web pages may call the methods of services (CORS), such as https://app.example")
 }
 
 // addBirthFlags are those that start and dev share.
