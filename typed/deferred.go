@@ -11,7 +11,7 @@ import (
 // another run in the order in which they were sent. c may belong to any exact (strongly consistent) service. Its
 // reply is discarded; use [Command.Ask] to receive it.
 //
-// If c fails, it is rolled back and retried, for ten tries in about ten minutes, and later messages overtake it.
+// If c fails, it is rolled back and retried, for ten tries in about eight minutes, and later messages overtake it.
 // After the last try, or at once after a [Permanent] error, the message is parked (dead-lettered) until an operator
 // retries or drops it.
 func (c Command[A, R]) Send(tx *ringcore.Tx, key string, args A) error {

@@ -13,7 +13,7 @@ import (
 // At, Send and Start each create a deferred call. The call is stored with the current command's writes, so it runs
 // if and only if that command commits, on whichever node then leads the partition. These methods need an exact
 // (strongly consistent) service: a vnode without the methods Merge, Blind and Exact. A deferred command that fails
-// is rolled back and retried, for ten tries in about ten minutes. Then it is parked (dead-lettered) until an
+// is rolled back and retried, for ten tries in about eight minutes. Then it is parked (dead-lettered) until an
 // operator retries or drops it.
 func (t *Tx) At(name string, when time.Time, cmd []byte) {
 	if c := t.call(); t.writable() {
