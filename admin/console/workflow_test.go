@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/internal/services/alarm"
 	"github.com/ringcore/ringcore/typed"
 	"github.com/ringcore/ringcore/workflow"
 )
@@ -165,6 +166,11 @@ func TestConsoleSchedule(t *testing.T) {
 	p := openBrowser(t).open(t, url(n)+"#/service?name=mail")
 	const schedules, steps = `[aria-label="Schedules"] tbody tr`, `[aria-label="Steps"] tbody tr`
 	p.has(schedules, "Asia/Tokyo")
+	// The schedule learns that it is a minute old, and makes up a due time at once.
+	wake := typed.Command[alarm.Args, time.Time]{Service: "mail", Name: "workflow.schedule.often"}
+	if _, err := wake.Do(t.Context(), n, "workflow.schedules", alarm.Args{Version: "* * * * * Asia/Tokyo", Since: time.Now().Add(-time.Minute)}); err != nil {
+		t.Fatal(err)
+	}
 	listing := typed.Query[struct{}, []workflow.ScheduleStatus]{Service: "mail", Name: "workflow.schedules"}
 	for all, err := range listing.Follow(t.Context(), n, "workflow.schedules", struct{}{}) {
 		if err != nil || all[0].Started > 0 {
