@@ -29,8 +29,8 @@ type Try struct {
 	Attempt int       `json:"attempt"` // run.Attempt, from 1
 	First   time.Time `json:"first"`   // when the first try was started; Retry.For counts from there
 
-	// On one node, the tries of a Group begin at least Gap apart, also after they have piled up. A Gap over a second
-	// counts as a second.
+	// On one node, the tries of a Group begin at least Gap apart, also after they have piled up. One that would wait
+	// over a second for that does not run: see Tried.Crowded.
 	Group string        `json:"group,omitempty"`
 	Gap   time.Duration `json:"gap,omitzero"`
 }
@@ -121,7 +121,7 @@ func (f *Method) runTry(ctx context.Context, run Run, e taskcall.Envelope, args 
 	if err := json.Unmarshal(described, &try); err != nil {
 		return nil, Permanent(err)
 	}
-	wait := f.spacing.reserve(try.Group, try.Gap)
+	wait := f.spacing.reserve(try.Group, try.Gap, time.Now().Add(skippedTime(ctx)))
 	if wait > maxGapWait {
 		return question.Failed(slices.Concat(e.Head, []byte(`,"crowded":true`)), errCrowded), nil
 	}
@@ -161,6 +161,15 @@ func isPermanent(err error) bool {
 	return errors.As(err, reflect.New(reflect.TypeOf(Permanent(err))).Interface())
 }
 
+// skippedTime is zero outside a simulation.
+func skippedTime(ctx context.Context) time.Duration {
+	try, _ := taskcall.TryOf(ctx)
+	if host, ok := try.(interface{ Skipped() time.Duration }); ok {
+		return host.Skipped()
+	}
+	return 0
+}
+
 // spacing keeps the tries of each Group apart.
 type spacing struct {
 	mu      sync.Mutex
@@ -169,20 +178,19 @@ type spacing struct {
 }
 
 // reserve returns how long a try must wait. It reserves nothing if that is over maxGapWait.
-func (s *spacing) reserve(group string, gap time.Duration) time.Duration {
+func (s *spacing) reserve(group string, gap time.Duration, now time.Time) time.Duration {
 	if gap <= 0 {
 		return 0
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	now := time.Now()
 	if len(s.free) >= s.sweepAt {
 		maps.DeleteFunc(s.free, func(_ string, free time.Time) bool { return free.Before(now) })
 		s.sweepAt = 2*len(s.free) + 64
 	}
 	wait := max(s.free[group].Sub(now), 0)
 	if wait <= maxGapWait {
-		s.free[group] = now.Add(wait + min(gap, maxGapWait))
+		s.free[group] = now.Add(wait + gap)
 	}
 	return wait
 }

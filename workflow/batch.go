@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"iter"
+	"strconv"
 	"time"
 
 	"github.com/ringcore/ringcore"
@@ -13,11 +14,15 @@ import (
 // A batch lies in valuesMap, so it goes with its journal. Each key is that of its step, a section, and big-endian numbers:
 //
 //	'b'                     the batchRecord, as JSON
+//	'd' digest              of the started items with that digest: the last u64, and how many came before it u64
+//	'e' item u64            how many equal items come before it u64; absent if none
 //	'i' first u64           a chunk of items, each a uvarint length and that many bytes
 //	'o' item u64            an entry: itemState u8 | the result or the typed.Problem, as JSON
 //	'w' due u64, item u64   the typed.Try that waits for that time, as JSON
 const (
 	recordSection  = 'b'
+	digestSection  = 'd'
+	equalsSection  = 'e'
 	itemSection    = 'i'
 	entrySection   = 'o'
 	waitingSection = 'w'
@@ -34,6 +39,8 @@ type batchRecord struct {
 	ID     string        `json:"id"` // from which those of the items follow
 	AtOnce int           `json:"at_once"`
 	Gap    time.Duration `json:"gap,omitzero"` // between two starts
+
+	IDsByValue bool `json:"ids_by_value,omitzero"` // else they follow from the index, as in the first batches that were stored
 
 	Items       int `json:"items"`
 	ItemBytes   int `json:"item_bytes"`
@@ -195,6 +202,36 @@ func (b *batch) loadItems(tx *ringcore.Tx) [][]byte {
 		tx.Fail(unreadable(b.step.index))
 	}
 	return b.items
+}
+
+// itemID follows from the item's value, not from its place. After a restore the run may fetch its list again, and
+// another item at the same place must not pass for a repeat.
+func (b *batch) itemID(tx *ringcore.Tx, item int, encoded []byte) string {
+	if !b.IDsByValue {
+		return b.ID + "." + strconv.Itoa(item)
+	}
+	digest := derive(string(encoded))
+	return derive(b.ID, digest, b.countEqualsBefore(tx, item, digest))
+}
+
+// countEqualsBefore returns how many earlier items have the same digest. It must have been called for all of those.
+func (b *batch) countEqualsBefore(tx *ringcore.Tx, item int, digest string) (n uint64) {
+	values := tx.Map(valuesMap)
+	ofDigest := append(b.key(digestSection), digest...)
+	ofItem := b.key(equalsSection, int64(item))
+	if last, found := values.Get(ofDigest); found {
+		if uint64(item) <= binary.BigEndian.Uint64(last) { // an earlier pass has counted them
+			if stored, found := values.Get(ofItem); found {
+				return binary.BigEndian.Uint64(stored)
+			}
+			return 0
+		}
+		n = binary.BigEndian.Uint64(last[8:]) + 1
+		values.Put(ofItem, binary.BigEndian.AppendUint64(nil, n))
+	}
+	last := binary.BigEndian.AppendUint64(nil, uint64(item))
+	values.Put(ofDigest, binary.BigEndian.AppendUint64(last, n))
+	return n
 }
 
 func parseEntry(stored []byte) entry {

@@ -45,6 +45,11 @@ func parseCron(expression string) (*cron.SpecSchedule, error) {
 	if strings.Contains(expression, "TZ=") {
 		return nil, errors.New("the time zone belongs in Zone")
 	}
+	if fields := strings.Fields(expression); len(fields) == 5 {
+		if err := checkDays(fields[2], fields[4]); err != nil {
+			return nil, err
+		}
+	}
 	parsed, err := cron.NewParser(cronSyntax).Parse(expression)
 	if err != nil {
 		return nil, err
@@ -59,6 +64,21 @@ func parseCron(expression string) (*cron.SpecSchedule, error) {
 		return nil, errors.New("no year has such a day")
 	}
 	return spec, nil
+}
+
+// checkDays refuses the forms that would not mean here what they mean in the crontab that they come from.
+func checkDays(ofMonth, ofWeek string) error {
+	everyDay := func(field string) bool { return field == "*" || field == "?" || field == "*/1" }
+	switch {
+	case strings.ContainsAny(ofWeek, "#Ll"), strings.ContainsAny(ofMonth, "Ww"):
+		return errors.New("days such as MON#2, 5L and 15W are not supported; schedule more days, and let the workflow check the date")
+	case everyDay(ofMonth), everyDay(ofWeek):
+		return nil
+	case strings.HasPrefix(ofMonth, "*"), strings.HasPrefix(ofWeek, "*"):
+		return errors.New("cron programs disagree on whether both day fields must match if one begins with */; " +
+			"list the days if either may match, or else let the workflow check the date")
+	}
+	return nil
 }
 
 // next returns the first due time after t, in UTC.

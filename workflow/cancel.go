@@ -156,7 +156,9 @@ func (s *service) onKill(tx *ringcore.Tx, _ none) (none, error) {
 
 // closeSteps cancels the open steps of a run that was killed, over as many turns as that takes.
 func (t *turn) closeSteps() error {
-	t.cancelSteps(loadSteps(t.tx), taskStep, eachStep, childStep, timerStep, signalStep, firstStep)
+	steps := loadSteps(t.tx)
+	t.cancelSteps(steps, taskStep, eachStep, childStep, timerStep, signalStep, firstStep)
+	t.cancelTriesNow(steps)
 	t.header.Closing = t.full()
 	if t.header.Closing {
 		setTimer(t.tx, resumeCommand(t.service.name), 0)

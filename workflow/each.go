@@ -75,7 +75,7 @@ func Each[A, R any](w *Run, task typed.Task[A, R], items []A, pace Pace) ([]Outc
 		}
 		return w.beginBatch(s, pace, func() batchRecord {
 			id := w.idOf(s, task.FirstName(w.service.methods))
-			return batchRecord{ID: id, Items: len(items), ItemBytes: list.size(), Room: MaxBatchBytes - w.batches.resultBytes}
+			return batchRecord{ID: id, IDsByValue: true, Items: len(items), ItemBytes: list.size(), Room: MaxBatchBytes - w.batches.resultBytes}
 		})
 	})
 	if s == nil {
@@ -91,6 +91,10 @@ func Each[A, R any](w *Run, task typed.Task[A, R], items []A, pace Pace) ([]Outc
 	err := w.await(s, func() { list.launch(b) }, s)
 	if err != nil {
 		w.stoppingBatch = true
+		w.cancel(s)
+		if w.mode == live {
+			w.cancelTriesNow([]*step{s})
+		}
 		w.finish([]*step{s})
 		w.stoppingBatch = false
 	}

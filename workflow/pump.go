@@ -255,7 +255,7 @@ func (t *turn) startNext(b *batch, now int64) {
 			return
 		}
 	}
-	t.startTry(b, item, typed.Try{Task: b.step.name, ID: b.ID + "." + strconv.Itoa(item), Attempt: 1, First: timeOf(now)}, now)
+	t.startTry(b, item, typed.Try{Task: b.step.name, Attempt: 1, First: timeOf(now)}, now)
 }
 
 func (t *turn) startTry(b *batch, item int, try typed.Try, now int64) {
@@ -269,6 +269,10 @@ func (t *turn) startTry(b *batch, item int, try typed.Try, now int64) {
 		b.Pass.NextStart = max(b.Pass.NextStart, earliest) + b.Gap.Microseconds()
 	}
 	args := b.loadItem(t.tx, item)
+	if try.ID == "" { // the item's first try in this pass
+		try.ID = b.itemID(t.tx, item, args)
+		t.bytesWritten += b.step.cost(t.tx.Key())
+	}
 	t.tx.Fail(try.Ask(t.tx, args, triedCommand(t.service.name), t.itemTag(b, item)))
 	b.storeEntry(t.tx, item, entry{state: itemRunning})
 	b.Pass.Running++
@@ -281,6 +285,19 @@ func (w *Run) stopBatchIfCanceled() {
 		return
 	}
 	w.cancelSteps(w.steps, eachStep)
+	w.cancelTriesNow(w.steps)
+}
+
+// cancelTriesNow does not leave the tries of a cancelled batch to its timer. They might start before that runs, and
+// a run that was killed might be freed.
+func (t *turn) cancelTriesNow(steps []*step) {
+	for _, s := range steps {
+		if s.kind == eachStep && s.progress == canceling {
+			b := s.loadBatch(t.tx)
+			t.cancelTries(b)
+			b.store(t.tx)
+		}
+	}
 }
 
 // cancelTries returns the present time if it has left some to the next turn, and else noTime.

@@ -15,6 +15,7 @@ import (
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/client"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
+	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/ringcoretest"
 	"github.com/ringcore/ringcore/typed"
 	"github.com/ringcore/ringcore/workflow"
@@ -199,6 +200,38 @@ func TestReleasesAddChangeAndRemoveASchedule(t *testing.T) {
 	})
 }
 
+func TestOldDueTimeKeepsItsZoneUnderANewRelease(t *testing.T) {
+	moved := daily
+	moved.Zone = "America/New_York"
+	tell(t, 1, notesItsArgument, func(_ *testing.T, s story) {
+		s.Skip(oneDay)
+		n := s.Node(0)
+		s.Stop(n)
+		s.Skip(8 * time.Hour)
+		s.RestartWith(n, config(flow.By(notesItsArgument), flow.On(moved, dayAndHour)))
+		s.Settle()
+		s.Skip(oneDay)
+		s.wantNotes("daily", 102, 202, 302)
+	}, flow.On(daily, dayAndHour))
+}
+
+func TestFullBacklogStopsNoSchedule(t *testing.T) {
+	r := ring.New(16, 1, "0000000000000001")
+	tell(t, 1, notesItsArgument, func(t *testing.T, s story) {
+		var err error
+		for i := 0; err == nil; i++ {
+			key := fmt.Sprint("key", i)
+			if r.Locate("", []byte(key)) == r.Locate("", []byte("workflow.schedules")) {
+				_, err = loadBallast.Do(t.Context(), s.Node(0), key, 1<<20)
+			}
+		}
+		must(t, matches(err, ringcore.ErrOverload))
+		s.Skip(s.schedule("daily").Next.Sub(s.Now()) - time.Second)
+		time.Sleep(30 * time.Second)
+		s.wantCounts("daily", 1, 0, 0, 0)
+	}, flow.On(daily, dayAndHour), loadMethods())
+}
+
 func TestBadScheduleStopsTheStart(t *testing.T) {
 	on := func(s workflow.Schedule) workflow.Part { return flow.On(s, nil) }
 	for want, part := range map[string]workflow.Part{
@@ -207,6 +240,9 @@ func TestBadScheduleStopsTheStart(t *testing.T) {
 		`"0 0 2 * * *" is not valid`:     on(workflow.Schedule{Name: "a", Cron: "0 0 2 * * *"}),
 		"no year has such a day":         on(workflow.Schedule{Name: "a", Cron: "0 0 30 2 *"}),
 		"no times of day":                on(workflow.Schedule{Name: "a", Cron: "@every 1h"}),
+		"cron programs disagree":         on(workflow.Schedule{Name: "a", Cron: "0 0 */2 * MON"}),
+		"list the days":                  on(workflow.Schedule{Name: "a", Cron: "0 0 1-7 * */7"}),
+		"are not supported":              on(workflow.Schedule{Name: "a", Cron: "0 0 * * MON#2"}),
 		"belongs in Zone":                on(workflow.Schedule{Name: "a", Cron: "TZ=UTC @daily"}),
 		"unknown time zone Europe/Bonn":  on(workflow.Schedule{Name: "a", Cron: "@daily", Zone: "Europe/Bonn"}),
 		"may differ between the nodes":   on(workflow.Schedule{Name: "a", Cron: "@daily", Zone: "Local"}),

@@ -1,6 +1,7 @@
 package workflow
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -29,6 +30,8 @@ type scheduleRecord struct {
 	Deciding int64  `json:"deciding,omitzero"` // the due time that waits for onWasOpen
 	Last     int64  `json:"last,omitzero"`     // the due time of the last start
 
+	DueZone string `json:"due_zone,omitempty"` // the Zone at the latest due time that was taken up
+
 	// As in ScheduleStatus.
 	Started    int    `json:"started,omitzero"`
 	Skipped    int    `json:"skipped,omitzero"`
@@ -55,8 +58,13 @@ func wasOpenCommand(service string) typed.Command[typed.Answer[bool], none] {
 	return internal[typed.Answer[bool]](service, "workflow.was-open")
 }
 
-func startDueCommand(service string) typed.Command[none, none] {
-	return internal[none](service, "workflow.start-due")
+// dueStart names the zone in which a time was due. The release that starts its run may declare another.
+type dueStart struct {
+	Zone string `json:"zone,omitempty"`
+}
+
+func startDueCommand(service string) typed.Command[dueStart, none] {
+	return internal[dueStart](service, "workflow.start-due")
 }
 
 func startedDueCommand(service string) typed.Command[typed.Answer[none], none] {
@@ -134,7 +142,9 @@ func (d *schedule) catchUp(tx *ringcore.Tx, r *scheduleRecord, now time.Time) (n
 }
 
 func (d *schedule) takeUp(tx *ringcore.Tx, r *scheduleRecord, due time.Time) {
+	tx.UseReserve() // else one partition with a full backlog would stop all schedules
 	r.Through = due.UnixMicro()
+	r.DueZone = r.Zone
 	if r.Deciding != 0 { // the last run's key has not answered in time
 		r.miss(timeOf(r.Deciding))
 		r.Deciding = 0
@@ -195,7 +205,7 @@ func (s *service) onWasOpen(tx *ringcore.Tx, a typed.Answer[bool]) (none, error)
 func (s *service) askToStart(tx *ringcore.Tx, r *scheduleRecord, key string) {
 	_, due := parseRunKey(key)
 	r.Last = due.UnixMicro()
-	tx.Fail(startDueCommand(s.name).Ask(tx, key, none{}, startedDueCommand(s.name), key))
+	tx.Fail(startDueCommand(s.name).Ask(tx, key, dueStart{Zone: r.DueZone}, startedDueCommand(s.name), key))
 }
 
 var errScheduleRemoved = errors.New("a release has removed the schedule")
@@ -203,7 +213,7 @@ var errScheduleRemoved = errors.New("a release has removed the schedule")
 // seedOfDueRun follows from the key, so a run that is started again after a restore has the same IDs.
 func (s *service) seedOfDueRun(tx *ringcore.Tx) string { return derive(s.name, string(tx.Key())) }
 
-func (s *service) onStartDue(tx *ringcore.Tx, _ none) (none, error) {
+func (s *service) onStartDue(tx *ringcore.Tx, start dueStart) (none, error) {
 	name, due := parseRunKey(string(tx.Key()))
 	d := s.schedules[name]
 	if d == nil {
@@ -212,7 +222,11 @@ func (s *service) onStartDue(tx *ringcore.Tx, _ none) (none, error) {
 	if o, _, err := origins.Get(tx, originKey); o.Workflow == d.workflow && o.Caller == "" {
 		return none{}, err // it was started by hand, or a restore has set only the schedule back
 	}
-	args, err := d.args(tx, due.In(d.calendar.zone))
+	zone, err := time.LoadLocation(cmp.Or(start.Zone, d.Zone))
+	if err != nil {
+		zone = d.calendar.zone // as in calendarOf
+	}
+	args, err := d.args(tx, due.In(zone))
 	if err != nil {
 		return none{}, typed.Permanent(err)
 	}

@@ -42,3 +42,6 @@ func (r *runner) publishDue() {
 func (r *runner) dueAt(l hidden.Lane, t uint64) clustertime.Due {
 	return clustertime.Due{Service: r.v.Service.Name, Partition: int(r.v.ID.Partition), Lane: string(l), At: time.UnixMicro(int64(t))}
 }
+
+// Skipped returns the time that a simulation has skipped. Package typed counts it towards the gap between tries.
+func (t *taskTry) Skipped() time.Duration { return t.r.Config.Timeline.Skips().Total() }
