@@ -25,10 +25,11 @@ type course struct {
 	// Carried has the fields of the arguments that the release which restarted the run did not read.
 	Carried []string `json:"carried,omitempty"`
 
-	Again        []int      `json:"again,omitempty"`       // the failed steps that a retry has yet to begin again, in order
-	AgainAfresh  bool       `json:"again_afresh,omitzero"` // the children among them may start afresh
-	AgainBulk    bool       `json:"again_bulk,omitzero"`   // see retryOptions.Bulk
-	Dormant      []int      `json:"dormant,omitempty"`     // the failed steps that begin again at a wait; see dormant.go
+	Again        []int      `json:"again,omitempty"`         // the failed steps that a retry has yet to begin again, in order
+	AgainAfresh  bool       `json:"again_afresh,omitzero"`   // the children among them may start afresh
+	AgainBulk    bool       `json:"again_bulk,omitzero"`     // see retryOptions.Bulk
+	Dormant      []int      `json:"dormant,omitempty"`       // the failed steps that begin again at a wait; see dormant.go
+	LateChildren []int      `json:"late_children,omitempty"` // the children that have completed after their cancel, since the last retry
 	SkippedUndos []undoCall `json:"skipped_undos,omitempty"`
 	Logged       int        `json:"logged,omitzero"` // the first Run.position whose lines are not logged yet
 }

@@ -9,16 +9,18 @@ import "slices"
 func (w *Run) noteRace(rivals []*step, winner *step) {
 	for _, s := range rivals {
 		s.lostAt = w.taken
+		s.beaten = winner.progress == succeeded
 	}
 	winner.wonIn = w
 }
 
 // leftBehind follows a replay. It reports whether the function has gone on without s.
 func (w *Run) leftBehind(s *step) bool {
-	if !s.kind.actsOutside() || s.sightedBy == w {
+	awaited := func(g sighting) bool { return g.step == s && g.read }
+	if !s.kind.actsOutside() || slices.ContainsFunc(w.sightings.all, awaited) {
 		return false
 	}
-	lostRace := s.wonIn != w && s.lostAt > 0 && s.lostAt < w.taken
+	lostRace := s.wonIn != w && s.lostAt > 0 && (s.beaten || s.lostAt < w.taken)
 	precedesCancel := w.header.CanceledAt != nil && s.index < w.header.CanceledAt.Taken
 	return lostRace || precedesCancel
 }

@@ -88,3 +88,29 @@ func TestCancelOfAWinnerHidesNoOutage(t *testing.T) {
 		p.want(t, "a 7", 3, 1)
 	})
 }
+
+func TestRetryLeavesAStepThatTimedOut(t *testing.T) {
+	for name, fn := range map[string]function{
+		"deferred cancel": func(w *workflow.Run, n int) (int, error) {
+			slow := workflow.Do(w, pay, hanging)
+			defer slow.Cancel()
+			_, _ = w.First(slow, w.After(time.Second))
+			return workflow.Do(w, pay, n).Wait()
+		},
+		"no step since": func(w *workflow.Run, n int) (int, error) {
+			slow, other := workflow.Do(w, pay, hanging), workflow.Do(w, pay, n)
+			_, _ = w.First(slow, w.After(time.Second))
+			return other.Wait()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			outage(t, fn, workflow.Failed, func(t *testing.T, s story, p *provider) {
+				p.recover()
+				s.do(retryInBulk, "a")
+				s.wantResult("a", 7, nil)
+				time.Sleep(time.Second)
+				p.want(t, "a 99", 1, 1)
+			})
+		})
+	}
+}

@@ -73,12 +73,14 @@ func (t *turn) join(o origin, waiter *parent) error {
 		t.warnOfRestoredParent(first, waiter)
 	}
 	switch {
-	case waiter == nil && t.header.Child:
+	case waiter == nil && (t.header.Child || t.header.RetriedAlone):
 		t.header.Child = false
+		t.header.RetriedAlone = false
 		return t.save()
 	case waiter == nil:
 		return nil
 	}
+	t.returnToParent(first, o)
 	return t.addParent(waiter)
 }
 
@@ -188,6 +190,9 @@ func (s *service) onAnswer(tx *ringcore.Tx, a typed.Answer[json.RawMessage]) (no
 	answered := loadStep(tx, at.index)
 	if answered == nil || answered.done() || t.header.tag(answered) != a.Tag { // a restore has set the run back, or the other key
 		return none{}, tx.Err()
+	}
+	if answered.kind == childStep && answered.progress == canceling && a.Problem == nil {
+		t.header.Course.LateChildren = append(t.header.Course.LateChildren, at.index)
 	}
 	answered.settle(tx, t.header.nextTime(tx), a.Value, a.Problem)
 	tx.UseReserve()

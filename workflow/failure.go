@@ -44,6 +44,19 @@ func (w *Run) unexpected(s *step) bool {
 	return p.Status >= 500 || undeclaredOfTask || s.undecided(w.tx)
 }
 
+// unfinished reports whether a step has failed with its work possibly still to do.
+func (w *Run) unfinished(s *step) bool {
+	canceled := s.progress == failed && errors.Is(s.problem(w.tx), ErrCanceled)
+	return w.unexpected(s) || canceled && s.kind.actsOutside()
+}
+
+// followsRefusal reports whether failure is a business refusal, and the function has read one from a step. What ran out
+// of tries may then be only the notice of that.
+func (w *Run) followsRefusal(failure error) bool {
+	wasRefused := func(g sighting) bool { return g.read && g.step.kind.actsOutside() && !w.unfinished(g.step) }
+	return failure != nil && isRefusal(typed.ProblemOf(failure)) && slices.ContainsFunc(w.sightings.all, wasRefused)
+}
+
 // exhaustedStep returns the step that has run out of tries, and so made the function return failure; nil if there is none.
 func (w *Run) exhaustedStep(failure error) *step {
 	if failure == nil || w.endsByCancel(failure) {

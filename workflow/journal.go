@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/typed"
@@ -65,8 +66,11 @@ type step struct {
 	sightedBy *Run   // the call that has it among its sightings
 	wonIn     *Run   // the call in which it has won a First
 	lostAt    int    // Run.taken at the last First that has waited for it
+	beaten    bool   // the winner of that First has succeeded
 	retaken   bool   // this turn begins it again
 	batch     *batch // see loadBatch
+
+	keptFor time.Duration // of a child that runs out of tries; not stored either
 }
 
 // target is what a step acts on. A replay gets a step's outcome only for the same target.

@@ -1,6 +1,7 @@
 package workflow
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -14,6 +15,15 @@ const (
 	defaultKeep          = 24 * time.Hour
 	defaultKeepExhausted = 7 * 24 * time.Hour
 )
+
+func (f Workflow[A, R]) keepExhausted() time.Duration {
+	return cmp.Or(f.KeepExhausted, f.Keep, defaultKeepExhausted)
+}
+
+// forgotten follows a replay. It reports whether s is an unfinished child whose time to be kept is over.
+func (w *Run) forgotten(s *step) bool {
+	return s.keptFor > 0 && w.unfinished(s) && w.tx.Passed(timeOf(s.ended).Add(s.keptFor))
+}
 
 // keep returns how long the run stays after its end.
 func (t *turn) keep() time.Duration {

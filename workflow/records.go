@@ -102,6 +102,7 @@ type header struct {
 	CanceledByParent bool `json:"canceled_by_parent,omitzero"` // the last cancel came from its parent
 	Withdrawn        bool `json:"withdrawn,omitzero"`          // a cancel or a kill has come after its failure
 	Exhausted        bool `json:"exhausted,omitzero"`          // it has failed because a step ran out of tries
+	RetriedAlone     bool `json:"retried_alone,omitzero"`      // it is no Child until its parent comes back to it
 	Retries          int  `json:"retries,omitzero"`
 
 	Course  course `json:"course,omitzero"`

@@ -62,6 +62,7 @@ type retryPlan struct {
 	steps   []int     // those that begin again
 	dormant []int     // those of them that do so only at a wait
 	cause   *sighting // see repeatable
+	doubt   string    // see doubtOfChildren
 }
 
 func planTo(action, reason string) retryPlan {
@@ -77,8 +78,9 @@ func (s *service) onRetry(tx *ringcore.Tx, options retryOptions) (retryReply, er
 	if err != nil || plan.Action == skipped {
 		return plan.retryReply, err
 	}
-	if t.header.State.ended() {
+	if t.header.State.ended() && t.header.Child {
 		t.header.Child = false // a parent that starts afresh takes its outcome, and does not repeat it
+		t.header.RetriedAlone = true
 	}
 	if err := t.retry(plan, options); err != nil {
 		return retryReply{}, err
@@ -220,8 +222,12 @@ func (w *Run) riskOfAfresh(undoFrom *int, failure error) string {
 		return "One of its Undo functions was skipped"
 	case !known, forward >= len(w.steps):
 		return "It has not been undone, so its steps would happen twice"
-	case slices.ContainsFunc(w.steps[forward:], w.unexpected):
+	case slices.ContainsFunc(w.steps[forward:], w.unfinished):
 		return "A step has failed in an Undo function, which has ignored that"
+	case slices.ContainsFunc(w.steps, w.forgotten):
+		return "A child that failed is no longer kept, and may not have been undone"
+	case h.Exhausted && w.followsRefusal(failure):
+		return "One of its steps has got a business refusal, and it has ended with one"
 	}
 	return ""
 }
@@ -258,6 +264,10 @@ func (w *Run) whyNotResumable(undoFrom *int, failure error, cause *sighting) str
 }
 
 func (w *Run) planResume(steps []int, cause *sighting, options retryOptions) retryPlan {
+	doubt := w.doubtOfChildren(cause)
+	if doubt != "" && options.Bulk {
+		return planTo(refused, doubt+". Check that child, and retry this run by its key to go on with the child's result")
+	}
 	var dormant []int
 	for _, i := range steps {
 		if w.leftBehind(w.steps[i]) {
@@ -268,7 +278,7 @@ func (w *Run) planResume(steps []int, cause *sighting, options retryOptions) ret
 				"Retry it afresh to go on at that step with a new ID", s))
 		}
 	}
-	return retryPlan{retryReply: retryReply{Action: resumed}, steps: steps, dormant: dormant, cause: cause}
+	return retryPlan{retryReply: retryReply{Action: resumed}, steps: steps, dormant: dormant, cause: cause, doubt: doubt}
 }
 
 // retry carries out a plan. The options are passed on to children.
@@ -284,7 +294,11 @@ func (t *turn) retry(plan retryPlan, options retryOptions) error {
 	if plan.Action == startedAfresh {
 		return t.startAfresh(options)
 	}
+	if plan.doubt != "" {
+		t.notice(doubtfulRun, "child", "was retried, but %s: check whether that child has done its work", plan.doubt)
+	}
 	if len(plan.steps) > 0 {
+		h.Course.LateChildren = nil
 		h.Course.Format = format2
 		h.Course.Again = without(plan.steps, plan.dormant)
 		h.Course.Dormant = plan.dormant

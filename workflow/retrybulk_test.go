@@ -35,6 +35,15 @@ func TestBulkRetryRepeatsNothingThatWasNotUndone(t *testing.T) {
 		})
 		return notesAndPays(w, n)
 	}
+	givesUpItsUndo := func(w *workflow.Run, n int) (int, error) {
+		w.Undo(func() error {
+			refund := workflow.Do(w, pay, hanging)
+			_, err := w.First(refund, w.After(time.Second))
+			refund.Cancel()
+			return err
+		})
+		return notesAndPays(w, n)
+	}
 	for name, c := range map[string]struct {
 		fn, nextRelease function
 		why             string
@@ -42,9 +51,11 @@ func TestBulkRetryRepeatsNothingThatWasNotUndone(t *testing.T) {
 		"apology":       {apologizes, apologizes, "has not been undone"},
 		"other release": {notesAndPays, readsOne, "has not been undone"},
 		"failed undo":   {ignoresFailedUndo, ignoresFailedUndo, "has failed in an Undo"},
+		"undo timeout":  {givesUpItsUndo, givesUpItsUndo, "has failed in an Undo"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			outage(t, c.fn, workflow.Failed, func(_ *testing.T, s story, p *provider) {
+				time.Sleep(time.Second) // until cancelled steps have ended
 				s.deploy(s.Nodes(), flow.By(c.nextRelease), pay.By(p.onPay))
 				s.wantConflict(retryInBulk, "a", c.why)
 				s.do(flow.RetryAfresh, "a")
@@ -198,4 +209,18 @@ func TestBulkRetryOfAnUndoneParentRepeatsOnlyUndoneChildren(t *testing.T) {
 			s.wantResult("a", 7, nil)
 		})
 	}
+}
+
+func TestBulkRetryLeavesARefusalWhoseNoticeFailed(t *testing.T) {
+	fn := func(w *workflow.Run, n int) (int, error) {
+		if _, err := undoesItsNote(w, declined); err != nil {
+			_ = workflow.Do(w, pay, n).Err() // stands for a mail to the customer
+			return 0, errGivenUp
+		}
+		return n, nil
+	}
+	outage(t, fn, workflow.Failed, func(_ *testing.T, s story, p *provider) {
+		p.recover()
+		s.wantConflict(retryInBulk, "a", "business refusal")
+	})
 }

@@ -37,6 +37,7 @@ func (s *service) retryChild(tx *ringcore.Tx, c *childStart) error {
 	if first.Seed != c.Seed && !s.sameRun(first, c.origin()) {
 		return s.start(tx, c.origin(), &c.Parent) // it says why not
 	}
+	t.returnToParent(first, c.origin())
 	if t.header.State == Completed || !t.header.State.ended() {
 		return t.addParent(&c.Parent)
 	}
@@ -48,6 +49,39 @@ func (s *service) retryChild(tx *ringcore.Tx, c *childStart) error {
 	}
 	t.header.Parents = []parent{c.Parent}
 	return t.retry(plan, *c.Retry)
+}
+
+// returnToParent makes a run that was retried by its own key a child again, if the start o is its parent's. From now on
+// the parent may cancel or undo it, and must then repeat it when it starts afresh.
+func (t *turn) returnToParent(first, o origin) {
+	if !t.header.RetriedAlone || !first.hasParentOf(o) {
+		return
+	}
+	t.header.RetriedAlone = false
+	t.header.Child = true
+	t.tx.Fail(t.save())
+	if first.Afresh < o.Afresh {
+		first.Afresh = o.Afresh
+		first.Bulk = o.Bulk
+		t.tx.Fail(origins.Put(t.tx, originKey, first))
+		t.bytesWritten += len(first.Args) + len(first.Latest)
+	}
+}
+
+func (o *origin) hasParentOf(other origin) bool {
+	return o.Parent == other.Parent || o.Parent == "" // release 4 does not record it
+}
+
+// doubtOfChildren follows a replay. It names a child that the failure has cancelled, and whose result a retry would
+// take for that of its whole work; "" if there is none.
+func (w *Run) doubtOfChildren(cause *sighting) string {
+	for _, i := range w.header.Course.LateChildren {
+		givenUpEarlier := func(g sighting) bool { return g.step.index == i && (cause == nil || g.position < cause.position) }
+		if i >= w.undo.From && !slices.ContainsFunc(w.sightings.all, givenUpEarlier) {
+			return fmt.Sprintf("%v has completed after the failure cancelled it, and may have stopped early", w.steps[i])
+		}
+	}
+	return ""
 }
 
 // refuseRetry fails the parent's step with a status of 500, so that the parent still counts as exhausted.
@@ -77,8 +111,7 @@ func (t *turn) outdatedBy(o origin) bool {
 		return false
 	}
 	first, _, _ := origins.Get(t.tx, originKey)
-	sameParent := first.Parent == o.Parent || first.Parent == "" // release 4 does not record it
-	return sameParent && first.Workflow == o.Workflow && first.Caller == o.Caller && first.Seed != o.Seed && first.Afresh < o.Afresh
+	return first.hasParentOf(o) && first.Workflow == o.Workflow && first.Caller == o.Caller && first.Seed != o.Seed && first.Afresh < o.Afresh
 }
 
 // riskOfReplacing is riskOfAfresh for a child that is outdated by o. One that has completed, or has achieved nothing, is

@@ -94,6 +94,9 @@ func Child[A, R any](w *Run, child Workflow[A, R], key string, args A) *Future[R
 		}
 		return nil
 	})
+	if s != nil {
+		s.keptFor = child.keepExhausted()
+	}
 	return newFuture[R](w, s, nil)
 }
 

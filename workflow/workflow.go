@@ -153,7 +153,7 @@ func isRestart(err error) bool {
 // By sets the workflow's function, which must be deterministic: see the package documentation.
 func (f Workflow[A, R]) By(fn func(w *Run, args A) (R, error)) Part {
 	d := &definition{name: f.Name, keep: cmp.Or(f.Keep, defaultKeep), overdue: f.Overdue, sameArgs: sameJSON[A], unread: unreadBy[A]}
-	d.keepExhausted = cmp.Or(f.KeepExhausted, f.Keep, defaultKeepExhausted)
+	d.keepExhausted = f.keepExhausted()
 	d.call = func(w *Run, args json.RawMessage) (json.RawMessage, error) {
 		result, err := fn(w, mustDecode[A](w, nil, args, "the run's arguments", w.header.Course.Carried...))
 		if err != nil {

@@ -1,0 +1,95 @@
+package workflow_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/ringcore/ringcore/workflow"
+)
+
+func TestChildThatWasRetriedAloneIsRepeatedAfterALaterUndo(t *testing.T) {
+	for name, undoesFirst := range map[string]bool{"parent resumes": false, "parent starts afresh": true} {
+		fn := func(w *workflow.Run, n int) (int, error) {
+			if w.Key() == "child" {
+				return notesAndPays(w, n)
+			}
+			if undoesFirst {
+				w.Undo(func() error { return book(w, "a", -1) })
+			}
+			if err := workflow.Child(w, flow, "child", n).Err(); err != nil {
+				return 0, err
+			}
+			w.Undo(func() error { return book(w, "child", -1) })
+			amount, _ := readsOne(w, n)
+			return workflow.Do(w, pay, amount).Wait()
+		}
+		t.Run(name, func(t *testing.T) {
+			outage(t, fn, workflow.Failed, func(_ *testing.T, s story, p *provider) {
+				p.recover()
+				s.do(flow.Retry, "child")
+				s.wantResult("child", 7, nil)
+				s.do(retryInBulk, "a")
+				s.signal("a", declined)
+				s.wantResult("a", 0, errRefused)
+				s.wantNotes("child", 1, -1)
+				s.do(flow.RetryAfresh, "a")
+				s.signal("a", 5)
+				s.wantResult("a", 5, nil)
+				s.wantNotes("child", 1, -1, 1)
+			})
+		})
+	}
+}
+
+func TestChildThatWasRetriedAloneIsCanceledWithItsParent(t *testing.T) {
+	child := func(w *workflow.Run, n int) (int, error) {
+		if _, err := notesAndPays(w, n); err != nil {
+			return 0, err
+		}
+		return readsOne(w, n)
+	}
+	outage(t, parentOf(child), workflow.Failed, func(_ *testing.T, s story, p *provider) {
+		p.recover()
+		s.do(flow.Retry, "fails")
+		s.do(flow.Retry, "a")
+		time.Sleep(time.Second)
+		s.do(flow.Cancel, "a")
+		s.awaitState("fails", workflow.Canceled, "")
+	})
+}
+
+func TestRetryDoubtsAChildThatCompletedAfterItsCancel(t *testing.T) {
+	child := func(w *workflow.Run, n int) (int, error) {
+		paid, err := notesAndPays(w, n)
+		if w.Canceled() {
+			return 0, nil
+		}
+		return paid, err
+	}
+	outage(t, parentOf(child), workflow.Failed, func(_ *testing.T, s story, p *provider) {
+		p.recover()
+		s.wantConflict(retryInBulk, "a", "may have stopped early")
+		s.do(flow.Retry, "a")
+		s.wantResult("a", 0, nil)
+		s.wantWarning("may have stopped early")
+	})
+}
+
+func TestBulkRetryOfAnUndoneParentRepeatsNoForgottenChild(t *testing.T) {
+	brief := workflow.Workflow[int, int]{Service: "flows", Name: "brief", Keep: time.Hour}
+	fn := func(w *workflow.Run, n int) (int, error) {
+		w.Undo(func() error { return book(w, "a", -1) })
+		return workflow.Child(w, brief, "child", n).Wait()
+	}
+	p := newProvider()
+	tell(t, 1, fn, func(_ *testing.T, s story) {
+		s.start("a", 7)
+		s.awaitState("a", workflow.Failed, "")
+		s.Skip(2 * time.Hour)
+		p.recover()
+		s.wantConflict(retryInBulk, "a", "no longer kept")
+		s.do(flow.RetryAfresh, "a")
+		s.wantResult("a", 7, nil)
+		s.wantNotes("child", 1, 1)
+	}, brief.By(notesAndPays), pay.By(p.onPay))
+}
