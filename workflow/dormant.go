@@ -14,15 +14,22 @@ func (w *Run) noteRace(rivals []*step, winner *step) {
 	winner.wonIn = w
 }
 
-// leftBehind follows a replay. It reports whether the function has gone on without s.
-func (w *Run) leftBehind(s *step) bool {
+// leftBehind follows a replay. It reports whether the function has gone on without s. cause is that of repeatable.
+func (w *Run) leftBehind(s *step, cause *sighting) bool {
 	awaited := func(g sighting) bool { return g.step == s && g.read }
 	if !s.kind.actsOutside() || slices.ContainsFunc(w.sightings.all, awaited) {
 		return false
 	}
 	lostRace := s.wonIn != w && s.lostAt > 0 && (s.beaten || s.lostAt < w.taken)
 	precedesCancel := w.header.CanceledAt != nil && s.index < w.header.CanceledAt.Taken
-	return lostRace || precedesCancel
+	return lostRace || precedesCancel || cause == nil && w.mayStillFail()
+}
+
+// mayStillFail follows a replay. It reports whether the function has acted on an error, and now wants a new step. A
+// release may only have added that to its handling of the error.
+func (w *Run) mayStillFail() bool {
+	read := func(g sighting) bool { return g.read }
+	return w.stopped == yields && slices.ContainsFunc(w.sightings.all[:w.sightings.final], read)
 }
 
 // isDormant reports whether a wait would begin s again. It does not once the function has cancelled s, or has failed.

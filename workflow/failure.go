@@ -108,11 +108,12 @@ func (w *Run) batchExplains(s *step, last bool, failure error) bool {
 //
 // If a step has run out of tries, the refusals of other steps stand.
 func (w *Run) repeatable(first int) (steps []int, cause *sighting) {
+	refusalsStand := w.exhausted != nil || w.header.Exhausted // a later release may not fail in the replay
 	eligible := func(s *step) bool {
 		if s.index < first || s.progress != failed {
 			return false
 		}
-		return w.exhausted == nil || w.unexpected(s) || errors.Is(s.problem(w.tx), ErrCanceled)
+		return !refusalsStand || w.unexpected(s) || errors.Is(s.problem(w.tx), ErrCanceled)
 	}
 	stands := make(map[*step]bool)
 	for i, g := range w.sightings.all {

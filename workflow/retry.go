@@ -215,6 +215,7 @@ func (w *Run) whySkipped(options retryOptions) string {
 // against somebody's wish; "" if nothing suggests that.
 func (w *Run) riskOfAfresh(undoFrom *int, failure error) string {
 	forward, known := w.stepsForward(undoFrom, failure)
+	failsAsBefore := failure != nil && w.taken == forward
 	switch h := &w.header; {
 	case h.State == Killed, h.Withdrawn, h.Canceled != 0 && !h.CanceledByParent:
 		return "Somebody has cancelled or killed it"
@@ -224,12 +225,36 @@ func (w *Run) riskOfAfresh(undoFrom *int, failure error) string {
 		return "It has not been undone, so its steps would happen twice"
 	case slices.ContainsFunc(w.steps[forward:], w.unfinished):
 		return "A step has failed in an Undo function, which has ignored that"
+	case !slices.ContainsFunc(w.steps[forward:], w.mayHaveEffect):
+		return "Its Undo functions have changed nothing, so its steps would happen twice"
+	case !failsAsBefore && slices.ContainsFunc(w.steps[:forward], w.needsReplay):
+		return "This release does not replay it up to its failure, and it has a refused step or a failed child"
 	case slices.ContainsFunc(w.steps, w.forgotten):
 		return "A child that failed is no longer kept, and may not have been undone"
 	case h.Exhausted && w.followsRefusal(failure):
 		return "One of its steps has got a business refusal, and it has ended with one"
 	}
 	return ""
+}
+
+// mayHaveEffect reports whether s can change anything outside the journal, which does not tell an Update from a Local.
+func (w *Run) mayHaveEffect(s *step) bool {
+	switch s.kind {
+	case localStep:
+		return s.name != nowName && s.name != randName
+	case eachStep:
+		return s.loadBatch(w.tx).Items > 0
+	default:
+		return s.kind.actsOutside()
+	}
+}
+
+// needsReplay reports whether only a replay tells if s is a risk; see forgotten and followsRefusal.
+func (w *Run) needsReplay(s *step) bool {
+	if s.progress != failed || !s.kind.actsOutside() {
+		return false
+	}
+	return s.kind == childStep || !w.unfinished(s)
 }
 
 // stepsForward returns how many steps the run had taken when it failed. Release 4 does not record that, so only the same
@@ -270,7 +295,7 @@ func (w *Run) planResume(steps []int, cause *sighting, options retryOptions) ret
 	}
 	var dormant []int
 	for _, i := range steps {
-		if w.leftBehind(w.steps[i]) {
+		if w.leftBehind(w.steps[i], cause) {
 			dormant = append(dormant, i)
 		}
 		if s := w.steps[i]; s.kind == taskStep && s.format() == format1 && !options.Afresh {
@@ -353,6 +378,10 @@ func (w *Run) retake(s *step, args arguments, begin func(*step) error) *step {
 		w.interrupt(yields)
 	}
 	w.begin(s, args, begin)
+	if old := w.steps[s.index]; s.kind.actsOutside() && old.digest != 0 && !args.canBeThoseOf(old) {
+		w.notice(doubtfulRun, "arguments", "has retried %v with other arguments than it had at first. A task keeps its run.ID, "+
+			"and a child its first arguments: check that this release means the same step", s)
+	}
 	w.steps[s.index] = s
 	w.header.Course.Again = w.header.Course.Again[1:]
 	return s

@@ -224,3 +224,58 @@ func TestBulkRetryLeavesARefusalWhoseNoticeFailed(t *testing.T) {
 		s.wantConflict(retryInBulk, "a", "business refusal")
 	})
 }
+
+func TestUndoWithoutEffectUndoesNothing(t *testing.T) {
+	fn := func(w *workflow.Run, n int) (int, error) {
+		w.Undo(func() error {
+			w.Now()
+			_, err := workflow.Each(w, pay, nil, workflow.Pace{})
+			return err
+		})
+		return notesAndPays(w, n)
+	}
+	outage(t, fn, workflow.Failed, func(_ *testing.T, s story, _ *provider) {
+		s.wantConflict(retryInBulk, "a", "have changed nothing")
+	})
+}
+
+func TestBulkRetryKeepsTheEarlierWorkOfAChild(t *testing.T) {
+	for name, child := range map[string]function{
+		"restart": func(w *workflow.Run, page int) (int, error) {
+			if page == 0 {
+				_ = book(w, "child", 1)
+				return flow.Restart(1)
+			}
+			return workflow.Do(w, pay, 1).Wait()
+		},
+		"update": func(w *workflow.Run, _ int) (int, error) {
+			count, _ := workflow.Update(w, "count", func(state *struct{ Count int }) (int, error) {
+				state.Count++
+				return state.Count, nil
+			})
+			if err := workflow.Do(w, pay, 1).Err(); err != nil {
+				return 0, err
+			}
+			return 1, book(w, "child", count)
+		},
+	} {
+		fn := func(w *workflow.Run, n int) (int, error) {
+			if w.Key() != "a" {
+				return child(w, n)
+			}
+			w.Undo(func() error { return book(w, "a", -1) })
+			return workflow.Child(w, flow, "b", 0).Wait()
+		}
+		t.Run(name, func(t *testing.T) {
+			outage(t, fn, workflow.Failed, func(_ *testing.T, s story, p *provider) {
+				p.recover()
+				s.do(retryInBulk, "a")
+				time.Sleep(5 * time.Second)
+				s.do(flow.Retry, "b")
+				s.do(retryInBulk, "a")
+				s.wantResult("a", 1, nil)
+				s.wantNotes("child", 1)
+			})
+		})
+	}
+}

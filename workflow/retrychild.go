@@ -121,8 +121,11 @@ func (t *turn) riskOfReplacing(o origin) string {
 		return ""
 	}
 	w := t.load().dryRun()
+	if w.origin.Latest != nil {
+		return "Nothing undoes the steps before its last Restart, so they would happen twice"
+	}
 	hasTakenEffect := func(s *step) bool {
-		return s.kind == eachStep || s.kind == childStep || s.kind.actsOutside() && s.progress == succeeded
+		return s.kind == eachStep || s.kind == childStep || w.mayHaveEffect(s) && s.progress == succeeded
 	}
 	if !t.header.Withdrawn && !slices.ContainsFunc(w.steps, hasTakenEffect) {
 		return ""
