@@ -50,7 +50,7 @@ func parseCron(expression string) (*cron.SpecSchedule, error) {
 			return nil, err
 		}
 	}
-	parsed, err := cron.NewParser(cronSyntax).Parse(expression)
+	parsed, err := cron.MustNewParser(cronSyntax).Parse(expression)
 	if err != nil {
 		return nil, err
 	}
