@@ -233,9 +233,13 @@ func (w *Run) riskOfAfresh(undoFrom *int, failure error) string {
 		return "A child that failed is no longer kept, and may not have been undone"
 	case h.Exhausted && w.followsRefusal(failure):
 		return "One of its steps has got a business refusal, and it has ended with one"
+	case slices.ContainsFunc(w.steps[:forward], (*step).hasReadSignal):
+		return "It has read a signal, which somebody would have to send again"
 	}
 	return ""
 }
+
+func (s *step) hasReadSignal() bool { return s.kind == signalStep && s.progress == succeeded }
 
 // mayHaveEffect reports whether s can change anything outside the journal, which does not tell an Update from a Local.
 func (w *Run) mayHaveEffect(s *step) bool {

@@ -279,3 +279,20 @@ func TestBulkRetryKeepsTheEarlierWorkOfAChild(t *testing.T) {
 		})
 	}
 }
+
+// Started afresh, the run would wait for an approval that nobody knows to send again, and its alert would be gone.
+func TestBulkRetryLosesNoSignal(t *testing.T) {
+	fn := func(w *workflow.Run, _ int) (int, error) {
+		n, err := number.Next(w).Wait()
+		if err != nil {
+			return 0, err
+		}
+		return undoesItsNote(w, n)
+	}
+	outage(t, fn, workflow.Running, func(_ *testing.T, s story, _ *provider) {
+		s.signal("a", 7)
+		s.awaitState("a", workflow.Failed, "")
+		s.wantConflict(retryInBulk, "a", "has read a signal")
+		s.wantReported("failed")
+	})
+}
