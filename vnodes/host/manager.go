@@ -98,6 +98,7 @@ func (m *Manager) start() error {
 // compose makes the parts, and gives each what it needs of the others.
 func (m *Manager) compose() (err error) {
 	// The observers of every vnode; see slot.Observer. cut.New and deferred.New register theirs below.
+	m.registerWitness()
 	tail.Register(m.slots)
 	quiesce.Register(m.slots)
 	fold.Register(m.slots)

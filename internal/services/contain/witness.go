@@ -8,6 +8,8 @@ type Witness interface {
 	CommandRan(Name) (decided func())
 	// TaskRan is called when a task has succeeded. It reports whether the result is to be dropped, and the task run again.
 	TaskRan(Name) (again bool)
+	// Wrote is called with the number of records that one commit puts or deletes, on the replica that has run its command.
+	Wrote(records int)
 }
 
 // Witnessed reports whether the pool has a Witness.
@@ -18,3 +20,6 @@ func (p *Pool) CommandRan(c *Call) (decided func()) { return p.cfg.Witness.Comma
 
 // TaskRan tells the pool's Witness of c.
 func (p *Pool) TaskRan(c *Call) (again bool) { return p.cfg.Witness.TaskRan(c.name()) }
+
+// Wrote tells the Witness, which must exist.
+func (p *Pool) Wrote(records int) { p.cfg.Witness.Wrote(records) }

@@ -158,3 +158,5 @@ func (w witness) TaskRan(name contain.Name) (again bool) {
 	strikes := w.count(w.node, name)
 	return strikes || w.Blow == KillBefore || w.Blow == KillAfter
 }
+
+func (witness) Wrote(int) {}

@@ -1,0 +1,19 @@
+package host
+
+import (
+	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
+	"github.com/ringcore/ringcore/vnodes/storage"
+)
+
+// registerWitness tells the contain.Witness of a simulated node how many records each commit changes.
+func (m *Manager) registerWitness() {
+	if !m.env.Handlers.Witnessed() {
+		return
+	}
+	tell := func(writes []storage.Write) {
+		if len(writes) > 0 {
+			m.env.Handlers.Wrote(len(writes))
+		}
+	}
+	m.slots.Register(func(*slot.Vnode) slot.Observer { return slot.Observer{Executed: tell} })
+}
