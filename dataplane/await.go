@@ -5,6 +5,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/services/enduser"
+	"github.com/ringcore/ringcore/internal/services/header"
 )
 
 // Await starts a wire.OpAwait. done is called once, from any goroutine, at the latest soon after ctx ends. It must
@@ -21,7 +22,7 @@ func (r *Router) Await(ctx context.Context, service string, call wire.Call, done
 
 func (r *Router) serveAwait(req *Request) {
 	call, err := wire.ParseCall(req.Body)
-	if req.From == "" && enduser.Named(call.Body) {
+	if req.From == "" && header.NamesUser(call.Body) {
 		err = enduser.ErrUnvouched
 	}
 	if err != nil {

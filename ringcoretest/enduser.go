@@ -5,6 +5,7 @@ import (
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/internal/services/enduser"
+	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/typed"
 )
 
@@ -21,7 +22,7 @@ type endUser struct {
 }
 
 func (u endUser) Command(ctx context.Context, service string, call ringcore.Call) (_ []byte, err error) {
-	call.Body, err = enduser.Wrap(u.name, call.Body)
+	call.Body, err = header.WithUser(u.name, call.Body)
 	if err != nil {
 		return nil, err
 	}
@@ -29,7 +30,7 @@ func (u endUser) Command(ctx context.Context, service string, call ringcore.Call
 }
 
 func (u endUser) Query(ctx context.Context, service string, call ringcore.Call) (_ []byte, err error) {
-	call.Body, err = enduser.Wrap(u.name, call.Body)
+	call.Body, err = header.WithUser(u.name, call.Body)
 	if err != nil {
 		return nil, err
 	}

@@ -7,8 +7,7 @@ import (
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/services/envelope"
-	"github.com/ringcore/ringcore/internal/services/taskcall"
+	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/typed"
 	"github.com/ringcore/ringcore/vnodes/host"
 )
@@ -48,9 +47,9 @@ func pending[A any](s *Sandbox, kind, service, method string, codec typed.Codec)
 		codec = typed.JSON{}
 	}
 	for _, call := range s.callsTo(service) {
-		name, args, _ := envelope.Open(call.Body)
-		task, _ := taskcall.Unwrap(call.Body)
-		if call.Kind != kind || string(name) != method || task.Canceled {
+		name, args, _ := header.Method(call.Body)
+		h, _ := header.Parse(call.Body, header.Task)
+		if call.Kind != kind || string(name) != method || h.Envelope.Canceled {
 			continue
 		}
 		p := Pending[A]{Key: string(call.Key), Name: call.Name}

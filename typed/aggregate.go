@@ -6,6 +6,7 @@ import (
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/services/header"
 )
 
 // Aggregate declares a map-reduce query over all records of a service, such as a count, a sum, the top k or a
@@ -64,24 +65,24 @@ func (g Aggregate[A, R]) By(fn func(args A, key []byte, r ringcore.Record) (R, b
 }
 
 // Body is the query as bytes, for vnodetest.
-func (g Aggregate[A, R]) Body(args A) ([]byte, error) { return g.body(byRecord, args) }
+func (g Aggregate[A, R]) Body(args A) ([]byte, error) { return g.body(header.ByRecord, args) }
 
-func (g Aggregate[A, R]) body(form string, args A) ([]byte, error) {
+func (g Aggregate[A, R]) body(form header.Marks, args A) ([]byte, error) {
 	b, err := callBody(aggregate, g.Codec, g.Name, args)
-	return append([]byte(form), b...), err
+	return header.Header{Marks: form}.Wrap(b), err
 }
 
 // Do returns the result over all records, or the zero R if none counts. It never returns a
 // partial result: if partitions cannot be read, the error is ErrUnavailable.
 func (g Aggregate[A, R]) Do(ctx context.Context, on Caller, args A) (R, error) {
-	r, err := g.run(ctx, on, args, byRange, ringcore.One)
+	r, err := g.run(ctx, on, args, header.ByRange, ringcore.One)
 	if errors.Is(err, errInexact) {
-		return g.run(ctx, on, args, byRecord, wire.QuorumDefault)
+		return g.run(ctx, on, args, header.ByRecord, wire.QuorumDefault)
 	}
 	return r, err
 }
 
-func (g Aggregate[A, R]) run(ctx context.Context, on Caller, args A, form string, quorum ringcore.Quorum) (zero R, _ error) {
+func (g Aggregate[A, R]) run(ctx context.Context, on Caller, args A, form header.Marks, quorum ringcore.Quorum) (zero R, _ error) {
 	sum, err := g.begin(args)
 	if err != nil {
 		return zero, err

@@ -1,21 +1,15 @@
 package typed
 
 import (
-	"encoding/binary"
 	"reflect"
 
 	"github.com/ringcore/ringcore"
-	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/internal/services/jsoncodec"
 )
 
 // withName is a method's name and encoded arguments as they travel.
-//
-//	uvarint len, name | rest: args
-func withName(name string, args []byte) []byte {
-	head := wire.AppendBytes(make([]byte, 0, binary.MaxVarintLen32+len(name)+len(args)), []byte(name))
-	return append(head, args...)
-}
+func withName(name string, args []byte) []byte { return header.Header{}.Call(name, args) }
 
 // storingOfArguments returns the storing of args. A caller that declares them as any says nothing about the type that
 // the method reads, so the type of the value counts.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/internal/services/question"
 )
 
@@ -35,8 +36,8 @@ func (c Command[A, R]) Ask(tx *ringcore.Tx, key string, args A, answered Taker[A
 		return ringcore.Errorf(wire.NotSupported,
 			"Ask needs the capability %s: upgrade all members, or restart them without --hold, and see ringcore cluster capabilities", question.Capability)
 	}
-	from := question.Asker{Service: wire.ServiceID(tx.Service()), Bucket: []byte(tx.Bucket()), Key: tx.Key(), Head: head}
-	tx.Send(c.Service, c.Bucket, []byte(key), question.Wrap(from, cmd))
+	from := header.Asker{Service: wire.ServiceID(tx.Service()), Bucket: []byte(tx.Bucket()), Key: tx.Key(), Head: head}
+	tx.Send(c.Service, c.Bucket, []byte(key), header.Header{Marks: header.Question, Asker: from}.Wrap(cmd))
 	return tx.Err()
 }
 

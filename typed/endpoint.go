@@ -7,8 +7,7 @@ import (
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/services/idempotency"
-	"github.com/ringcore/ringcore/internal/services/jsoncall"
+	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/vnodes"
 )
 
@@ -44,7 +43,7 @@ func newEndpoint[A, R any](kind vnodes.EndpointKind, name string, c Codec, o Opt
 		Name: name, Kind: kind, Args: reflect.TypeFor[A](), Reply: reflect.TypeFor[R](),
 		Call: o.call("", wire.AppendBytes(nil, []byte(name))),
 	}
-	e.JSONBody = append([]byte(jsoncall.Marker), e.Call.Body...)
+	e.JSONBody = header.Header{Marks: header.JSON}.Wrap(e.Call.Body)
 	if _, plain := or(c).(JSON); !plain {
 		e.Encode = c.Marshal
 		e.Decode = c.Unmarshal
@@ -56,7 +55,7 @@ func (c Command[A, R]) endpoint() vnodes.Endpoint {
 	e := newEndpoint[A, R](vnodes.CommandEndpoint, c.Name, c.Codec, c.Options)
 	e.Internal = c.Internal
 	e.Public = c.Public
-	e.Once = idempotency.Wrap
+	e.Once = header.WithOnce
 	if c.Blind {
 		e.Call.Flags |= ringcore.Blind
 	}

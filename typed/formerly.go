@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/internal/services/idempotency"
-	"github.com/ringcore/ringcore/internal/services/jsoncall"
 	"github.com/ringcore/ringcore/vnodes"
 )
 
@@ -89,7 +89,7 @@ func (f *Method) formerEndpoints() []vnodes.Endpoint {
 		e := f.endpoint()
 		e.Name = name
 		e.Call.Body = wire.AppendString(nil, name)
-		e.JSONBody = append([]byte(jsoncall.Marker), e.Call.Body...)
+		e.JSONBody = header.Header{Marks: header.JSON}.Wrap(e.Call.Body)
 		all = append(all, e)
 	}
 	return all

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/internal/services/paging"
 )
 
@@ -145,19 +146,16 @@ func (m Methods) MergeItemsBy(merger ringcore.Merger, req []byte, a, b ringcore.
 	if a.Deleted == b.Deleted && bytes.Equal(a.Value, b.Value) {
 		return b, nil
 	}
-	_, req, paged := paging.Unwrap(req)
-	if paged && paging.IsStop(b.Value) {
-		return b, nil
-	}
-	if bytes.HasPrefix(req, []byte(byRange)) {
-		return b, nil // only failures share a key
-	}
-	if body, ok := bytes.CutPrefix(req, []byte(byRecord)); ok {
-		return m.mergeRecords(merger, body, a, b)
-	}
 	f, args, err := m.find(cover, req)
-	if err != nil {
+	switch {
+	case f.header.Has(header.Paged) && paging.IsStop(b.Value):
+		return b, nil
+	case f.header.Has(header.ByRange):
+		return b, nil // only failures share a key
+	case err != nil:
 		return b, err
+	case f.header.Has(header.ByRecord):
+		return f.mergeRecords(merger, a, b)
 	}
 	if f.mergeItems == nil {
 		return b, ringcore.Errorf(wire.Internal,

@@ -1,7 +1,6 @@
 package typed
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"fmt"
@@ -11,8 +10,7 @@ import (
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/services/alarm"
-	"github.com/ringcore/ringcore/internal/services/idempotency"
-	"github.com/ringcore/ringcore/internal/services/paging"
+	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/internal/services/taskcall"
 	"github.com/ringcore/ringcore/vnodes"
 )
@@ -34,7 +32,7 @@ type Method struct {
 	cover      func(tx *ringcore.Tx, args []byte, emit func(ringcore.Item) error) error
 	accumulate func(args []byte) (accumulator, error)
 
-	task   func(ctx context.Context, run Run, e taskcall.Envelope, args []byte) (then []byte, err error)
+	task   func(ctx context.Context, run Run, e header.Envelope, args []byte) (then []byte, err error)
 	result *storing
 	policy taskcall.Policy
 	failed func(Failure) (otherwise []byte, err error) // nil if the task has no Else
@@ -75,7 +73,6 @@ type Methods []Method
 
 // Command runs the handler of the command that cmd names.
 func (m Methods) Command(tx *ringcore.Tx, cmd []byte) ([]byte, error) {
-	id, cmd, once := idempotency.Unwrap(cmd)
 	f, err := m.lookUp(command, cmd)
 	if err != nil {
 		return nil, err
@@ -88,8 +85,8 @@ func (m Methods) Command(tx *ringcore.Tx, cmd []byte) ([]byte, error) {
 	}
 	defer f.release()
 	var reply []byte
-	if once {
-		reply, err = f.runOnce(tx, id)
+	if f.header.Has(header.Once) {
+		reply, err = f.runOnce(tx, f.header.Once)
 	} else {
 		reply, err = f.call(tx)
 	}
@@ -117,26 +114,31 @@ func (m Methods) Query(tx *ringcore.Tx, q []byte) ([]byte, error) {
 
 // Cover runs the coverage query or aggregate that req names.
 func (m Methods) Cover(tx *ringcore.Tx, req []byte, emit func(ringcore.Item) error) error {
-	window, req, paged := paging.Unwrap(req)
-	admitted, err := m.admitCover(tx, req)
+	r, err := m.lookUp(cover, req)
+	if err != nil && r.header.Has(header.ByRange) {
+		return emit(failedRange(err))
+	}
 	if err != nil {
 		return err
 	}
-	defer admitted.release()
-	if paged {
-		return m.coverWindow(tx, window, req, emit)
+	if err := r.admit(tx); err != nil {
+		return err
 	}
-	if body, ok := bytes.CutPrefix(req, []byte(byRange)); ok {
-		return m.aggregateRanges(tx, body, emit)
+	defer r.release()
+	switch {
+	case r.header.Has(header.ByRange):
+		return r.aggregateRanges(tx, emit)
+	case r.header.Has(header.ByRecord):
+		return r.aggregateRecords(tx, emit)
 	}
-	if body, ok := bytes.CutPrefix(req, []byte(byRecord)); ok {
-		return m.aggregateRecords(tx, body, emit)
-	}
-	f, args, err := m.find(cover, req)
+	args, err := r.encoded()
 	if err != nil {
 		return err
 	}
-	return f.cover(tx, args, emit)
+	if r.header.Has(header.Paged) {
+		return r.coverWindow(tx, r.header.Window, args, emit)
+	}
+	return r.cover(tx, args, emit)
 }
 
 // CheckMethods fails if two methods of one kind have the same name, or one does not fit the others. A node calls it at its start.
@@ -155,14 +157,14 @@ func (m Methods) CheckMethods() error {
 	return m.checkFormerNames(seen)
 }
 
-// find is the method that a body names, and its encoded arguments.
-func (m Methods) find(kind string, body []byte) (*Method, []byte, error) {
+// find is lookUp, and also returns the arguments as the method's codec reads them.
+func (m Methods) find(kind string, body []byte) (request, []byte, error) {
 	r, err := m.lookUp(kind, body)
 	if err != nil {
-		return nil, nil, err
+		return r, nil, err
 	}
 	args, err := r.encoded()
-	return r.Method, args, err
+	return r, args, err
 }
 
 // BlindMethods is like [Methods], for a service with blind commands, which do not read the value that they replace.
@@ -172,7 +174,7 @@ type BlindMethods struct{ Methods }
 // Blind reports whether cmd names a blind command.
 func (m BlindMethods) Blind(cmd []byte) bool {
 	f, err := m.lookUp(command, cmd)
-	return err == nil && f.blind
+	return err == nil && f.blind && !f.header.Has(header.Once)
 }
 
 // by makes a function of bytes of fn.

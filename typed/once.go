@@ -10,8 +10,9 @@ import (
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/platform/document"
+	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/internal/services/idempotency"
-	"github.com/ringcore/ringcore/internal/services/jsoncall"
+	"github.com/ringcore/ringcore/internal/services/jsoncodec"
 )
 
 // ErrKeyReused matches the error of a command whose idempotency key belongs to an earlier request with another command
@@ -43,7 +44,7 @@ func (c Command[A, R]) withOnce(body []byte, err error) ([]byte, error) {
 		return nil, ringcore.Errorf(ringcore.CodeBadRequest,
 			"the idempotency key is empty, and would not keep %s from running twice: pass one to Once, such as a UUID", c.Name)
 	}
-	return idempotency.Wrap(c.once, body)
+	return header.WithOnce(c.once, body)
 }
 
 // A key has two maps by idempotency key, whose entries expire together:
@@ -91,7 +92,7 @@ func (r *request) runOnce(tx *ringcore.Tx, id []byte) ([]byte, error) {
 // prepare returns the arguments in the method's codec, and the request's entry in requestsMap.
 func (r *request) prepare() (args, marks []byte, err error) {
 	var value reflect.Value
-	if r.byHTTP {
+	if r.byHTTP() {
 		value, args, err = r.transcode()
 	} else {
 		args = r.args
@@ -146,10 +147,10 @@ func (r *request) repeats(sum idempotency.Hash, marks []byte) bool {
 // decodeLeniently decodes the arguments without the checks of an HTTP call, which the first request may not have had.
 func (r *request) decodeLeniently() (reflect.Value, error) {
 	switch {
-	case !r.byHTTP:
+	case !r.byHTTP():
 		return r.takes.decode(r.takes.codec, r.args)
-	case jsoncall.Nothing(r.takes.of, r.args):
-		return jsoncall.Decode(r.takes.of, r.args)
+	case jsoncodec.NoArguments(r.takes.of, r.args):
+		return jsoncodec.DecodeStrictly(r.takes.of, r.args)
 	}
 	return r.takes.decode(JSON{}, r.args)
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/internal/services/paging"
 )
 
@@ -51,17 +52,13 @@ func (c Cover[A, T]) Page(ctx context.Context, on Caller, args A, p Paging) (Pag
 	return page, nil
 }
 
-// coverWindow answers a part of the coverage query that req names.
-func (m Methods) coverWindow(tx *ringcore.Tx, w paging.Window, req []byte, emit func(ringcore.Item) error) error {
-	f, args, err := m.find(cover, req)
-	if err != nil {
-		return err
-	}
+// coverWindow answers a part of a coverage query.
+func (f *Method) coverWindow(tx *ringcore.Tx, w header.Window, args []byte, emit func(ringcore.Item) error) error {
 	if after := []byte(keyAfter(string(tx.After()))); bytes.Compare(after, w.From) > 0 {
 		w.From = after // the host would drop a stop among the items that the caller has
 	}
 	memoOf(tx).from = w.From
-	return w.Serve(func(emit func(ringcore.Item) error) error { return f.cover(tx, args, emit) }, emit)
+	return paging.Serve(w, func(emit func(ringcore.Item) error) error { return f.cover(tx, args, emit) }, emit)
 }
 
 // coverStart returns the key below which a coverage query need not look.

@@ -9,13 +9,8 @@ import (
 	"github.com/ringcore/ringcore/vnodes"
 )
 
-// An aggregate travels as a coverage query. Its body is one of these forms, which read as method
-// names that begin with a zero byte, and then the aggregate's name and arguments.
-const (
-	byRange  = "\x02\x00p" // ask one replica for a partial result per range of keys
-	byRecord = "\x02\x00r" // ask a quorum for a result per record, with the record for merging
-)
-
+// An aggregate travels as a coverage query, whose header has the mark ByRange or ByRecord.
+//
 // The value of an item is a partial result or a failure. Failures travel as items because coverage
 // takes a vnode's error for that of a replica, and reports only a missing partition.
 //
@@ -42,26 +37,23 @@ type accumulator struct {
 	take func(*ringcore.Tx) (result []byte, ok bool, err error) // of the records since the last take; false if none counts
 }
 
-// accumulator begins the aggregate that body names.
-func (m Methods) accumulator(body []byte) (accumulator, error) {
-	f, args, err := m.find(aggregate, body)
+// accumulator begins the aggregate that r calls.
+func (r *request) accumulator() (accumulator, error) {
+	args, err := r.encoded()
 	if err != nil {
 		return accumulator{}, err
 	}
-	return f.accumulate(args)
+	return r.accumulate(args)
 }
 
-// aggregateRanges answers the form byRange.
-func (m Methods) aggregateRanges(tx *ringcore.Tx, body []byte, emit func(ringcore.Item) error) error {
-	fail := func(err error) error {
-		return emit(ringcore.Item{Key: []byte(failureKey), Value: partial(nil, err)})
-	}
-	acc, err := m.accumulator(body)
+// aggregateRanges answers the form ByRange.
+func (r *request) aggregateRanges(tx *ringcore.Tx, emit func(ringcore.Item) error) error {
+	acc, err := r.accumulator()
 	switch {
 	case err != nil:
-		return fail(err)
+		return emit(failedRange(err))
 	case !tx.Exact():
-		return fail(errInexact)
+		return emit(failedRange(errInexact))
 	}
 	var from []byte
 	if last, resumed := bytes.CutPrefix(tx.After(), []byte(rangeKey)); resumed {
@@ -73,7 +65,7 @@ func (m Methods) aggregateRanges(tx *ringcore.Tx, body []byte, emit func(ringcor
 		case tx.Err() != nil:
 			return tx.Err()
 		case err != nil:
-			return fail(err)
+			return emit(failedRange(err))
 		}
 		result, ok, err := acc.take(tx)
 		it := ringcore.Item{Key: append([]byte(rangeKey), last...), Value: partial(result, err), Deleted: !ok}
@@ -82,6 +74,10 @@ func (m Methods) aggregateRanges(tx *ringcore.Tx, body []byte, emit func(ringcor
 		}
 		from = append(last, 0)
 	}
+}
+
+func failedRange(err error) ringcore.Item {
+	return ringcore.Item{Key: []byte(failureKey), Value: partial(nil, err)}
 }
 
 // addRange adds the records of the range that starts at from, and returns its last key.
@@ -105,14 +101,14 @@ func (acc accumulator) addRange(tx *ringcore.Tx, from []byte) (last []byte, more
 	return last, more, err
 }
 
-// aggregateRecords answers the form byRecord.
-func (m Methods) aggregateRecords(tx *ringcore.Tx, body []byte, emit func(ringcore.Item) error) error {
-	acc, err := m.accumulator(body)
+// aggregateRecords answers the form ByRecord.
+func (r *request) aggregateRecords(tx *ringcore.Tx, emit func(ringcore.Item) error) error {
+	acc, err := r.accumulator()
 	if err != nil {
 		return err
 	}
-	tx.Ascend(tx.After(), func(key []byte, r ringcore.Record) bool {
-		err = emit(acc.item(tx, key, r))
+	tx.Ascend(tx.After(), func(key []byte, record ringcore.Record) bool {
+		err = emit(acc.item(tx, key, record))
 		return err == nil
 	})
 	return err
@@ -131,8 +127,8 @@ func (acc accumulator) item(tx *ringcore.Tx, key []byte, r ringcore.Record) ring
 }
 
 // mergeRecords returns the item of the merged records of a and b.
-func (m Methods) mergeRecords(merger ringcore.Merger, body []byte, a, b ringcore.Item) (ringcore.Item, error) {
-	acc, err := m.accumulator(body)
+func (r *request) mergeRecords(merger ringcore.Merger, a, b ringcore.Item) (ringcore.Item, error) {
+	acc, err := r.accumulator()
 	if err != nil {
 		return b, err
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/internal/platform/fact"
 	"github.com/ringcore/ringcore/internal/services/jsoncodec"
 )
 
@@ -75,7 +76,7 @@ func (s Records[T]) Parse(value []byte) (v T, err error) {
 type undecodable struct{ coded *ringcore.Error }
 
 func newUndecodable(v any, why error) undecodable {
-	return undecodable{ringcore.Errorf(ringcore.CodeCorrupt, "a stored %T: %v", v, why)}
+	return undecodable{ringcore.Errorf(ringcore.CodeCorrupt, "%s%T: %v", fact.Undecodable, v, why)}
 }
 
 func (e undecodable) Error() string        { return e.coded.Error() }

@@ -1,7 +1,6 @@
 package typed
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -14,8 +13,8 @@ import (
 	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/internal/platform/document"
 	"github.com/ringcore/ringcore/internal/services/gobtypes"
+	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/internal/services/index"
-	"github.com/ringcore/ringcore/internal/services/jsoncall"
 	"github.com/ringcore/ringcore/internal/services/jsoncodec"
 	"github.com/ringcore/ringcore/internal/services/schema"
 )
@@ -78,8 +77,8 @@ func badArguments(of reflect.Type, why error) error {
 // request is a call of a method, as it has arrived.
 type request struct {
 	*Method
+	header header.Header
 	args   []byte
-	byHTTP bool // args is the caller's JSON, and is read strictly; see package jsoncall
 
 	// Set by admit.
 	unknown  string // the path of an argument that the method lacks
@@ -87,18 +86,41 @@ type request struct {
 	turn     memory.Turn
 }
 
-// lookUp finds the method that a body names.
-func (m Methods) lookUp(kind string, body []byte) (request, error) {
-	body, byHTTP := jsoncall.Unwrap(body)
+// byHTTP reports whether args is an HTTP caller's JSON. The vnode reads that strictly into its own release's type, so it
+// refuses an argument that it does not know, even if the node that was asked knows it.
+func (r *request) byHTTP() bool { return r.header.Has(header.JSON) }
+
+// acceptedMarks returns what a vnode reads in the header of a kind of call. An end user's name and a return address are
+// for the host to read: if they arrive here, a caller has made them up.
+func acceptedMarks(kind string) header.Marks {
+	switch kind {
+	case command:
+		return header.Once | header.JSON
+	case task:
+		return header.Task | header.JSON
+	case cover:
+		return header.Coverage | header.JSON
+	}
+	return header.JSON
+}
+
+// lookUp parses a body, and finds the method that it names. An aggregate travels as a coverage query. The request has its
+// header even after an error.
+func (m Methods) lookUp(kind string, body []byte) (r request, _ error) {
+	r.header, body = header.Parse(body, acceptedMarks(kind))
+	if r.header.Has(header.ByRange | header.ByRecord) {
+		kind = aggregate
+	}
 	name, args, ok := wire.CutBytes(body)
 	if !ok {
-		return request{}, ringcore.Errorf(ringcore.CodeBadRequest, "a %s without a name", kind)
+		return r, ringcore.Errorf(ringcore.CodeBadRequest, "a %s without a name", kind)
 	}
-	f := m.named(kind, name)
-	if f == nil {
-		return request{}, ringcore.Errorf(wire.NotSupported, "there is no %s %q here: the caller may be of another version", kind, name)
+	r.args = args
+	r.Method = m.named(kind, name)
+	if r.Method == nil {
+		return r, ringcore.Errorf(wire.NotSupported, "there is no %s %q here: the caller may be of another version", kind, name)
 	}
-	return request{Method: f, args: args, byHTTP: byHTTP}, nil
+	return r, nil
 }
 
 // named returns the method that takes the calls of a name; nil if there is none.
@@ -124,12 +146,12 @@ func (m Methods) named(kind string, name []byte) *Method {
 // follow, unless it fails.
 func (r *request) admit(tx *ringcore.Tx) (err error) {
 	weight := 3 * len(r.args) // a guess, for a codec that cannot be looked into
-	if r.byHTTP || r.takes.isJSON {
+	if r.byHTTP() || r.takes.isJSON {
 		if err := document.CheckDepth(r.args, jsoncodec.MaxDepth); err != nil && !tx.Deferred() { // that was checked as it was stored
-			return jsoncall.Refusal(r.name, err)
+			return r.refusal(err)
 		}
 		survey := r.takes.shape.Survey(r.args)
-		if survey.Rounded != "" && !r.byHTTP {
+		if survey.Rounded != "" && !r.byHTTP() {
 			tx.Warn(r.rounding(survey.Rounded))
 		}
 		weight = survey.Weight
@@ -140,7 +162,7 @@ func (r *request) admit(tx *ringcore.Tx) (err error) {
 		}
 	}
 	r.reserved, err = memory.Reserve(context.Background(), weight, memoryPatience)
-	if err != nil || r.byHTTP {
+	if err != nil || r.byHTTP() {
 		return err
 	}
 	if path := r.takes.ignored(r.args, r.unknown); path != "" {
@@ -195,21 +217,6 @@ func (r *request) release() {
 	r.reserved.Release()
 }
 
-// admitCover is admit for a coverage query or an aggregate. One that is not known is admitted, and fails later.
-func (m Methods) admitCover(tx *ringcore.Tx, req []byte) (request, error) {
-	kind := cover
-	if bytes.HasPrefix(req, []byte(byRange)) || bytes.HasPrefix(req, []byte(byRecord)) {
-		kind = aggregate
-		req = req[len(byRange):]
-	}
-	r, err := m.lookUp(kind, req)
-	if err != nil {
-		return request{}, nil
-	}
-	err = r.admit(tx)
-	return r, err
-}
-
 // call runs a command or a query.
 func (r *request) call(tx *ringcore.Tx) ([]byte, error) {
 	args, err := r.encoded()
@@ -221,31 +228,39 @@ func (r *request) call(tx *ringcore.Tx) ([]byte, error) {
 
 // encoded returns the arguments as the method's codec reads them.
 func (r *request) encoded() ([]byte, error) {
-	if !r.byHTTP {
+	if !r.byHTTP() {
 		return r.args, nil
 	}
-	if !r.takes.isJSON || jsoncall.Nothing(r.takes.of, r.args) {
+	if !r.takes.isJSON || jsoncodec.NoArguments(r.takes.of, r.args) {
 		_, args, err := r.transcode()
 		return args, err
 	}
 	if _, err := document.Valid(r.args); err != nil {
-		return nil, jsoncall.Refusal(r.name, err)
+		return nil, r.refusal(err)
 	}
 	if err := r.takes.shape.Check(r.args); err != nil {
-		return nil, jsoncall.Refusal(r.name, err)
+		return nil, r.refusal(err)
 	}
 	return r.args, nil
 }
 
 // transcode decodes the JSON of an HTTP caller, and encodes it as a Go caller would.
 func (r *request) transcode() (reflect.Value, []byte, error) {
-	value, err := jsoncall.Decode(r.takes.of, r.args)
+	value, err := jsoncodec.DecodeStrictly(r.takes.of, r.args)
 	if err != nil {
-		return value, nil, jsoncall.Refusal(r.name, err)
+		return value, nil, r.refusal(err)
 	}
 	args, err := r.takes.codec.Marshal(value.Interface())
 	if err != nil {
 		return value, nil, ringcore.Errorf(ringcore.CodeBadRequest, "encode the arguments of %s: %v", r.name, err)
 	}
 	return value, args, nil
+}
+
+// refusal is the answer to JSON that the method cannot read.
+func (f *Method) refusal(cause error) error {
+	if errors.Is(cause, document.ErrNoField) {
+		cause = fmt.Errorf("%w in the release of the node that runs the method: if the field is new, send it once all nodes are upgraded", cause)
+	}
+	return wire.Errorf(wire.BadRequest, "the arguments of %s: %v", f.name, cause)
 }

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/ringcore/ringcore"
-	"github.com/ringcore/ringcore/internal/services/envelope"
+	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/internal/services/jsoncodec"
 	"github.com/ringcore/ringcore/internal/services/schema"
 )
@@ -139,7 +139,7 @@ func (m Methods) deferredMethod(isTask bool, body []byte) (*Method, []byte, erro
 	if isTask {
 		kind = task
 	}
-	name, args, _ := envelope.Open(body)
+	name, args, _ := header.Method(body)
 	f := m.named(kind, name)
 	if f == nil {
 		return nil, nil, fmt.Errorf("this release has no %s %.100q", kind, name)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/internal/services/question"
 	"github.com/ringcore/ringcore/internal/services/taskcall"
 	"github.com/ringcore/ringcore/vnodes"
@@ -85,7 +86,7 @@ func (t Task[A, R]) By(fn func(ctx context.Context, run Run, args A) (R, error))
 	m.result = new(storingOf[R](or(t.Codec)))
 	m.policy = taskcall.Policy{Name: t.Name, Timeout: t.Timeout, Retry: taskcall.Retry(t.Retry), AtOnce: t.AtOnce}
 	m.spacing = &spacing{free: make(map[string]time.Time)}
-	m.task = func(ctx context.Context, run Run, e taskcall.Envelope, body []byte) ([]byte, error) {
+	m.task = func(ctx context.Context, run Run, e header.Envelope, body []byte) ([]byte, error) {
 		args, err := arguments[A](t.Codec, body)
 		if err != nil {
 			return nil, err
@@ -196,19 +197,23 @@ func (t Task[A, R]) start(tx *ringcore.Tx, args A, head []byte) error {
 	if err != nil {
 		return err
 	}
-	return startTask(tx, taskcall.Envelope{Name: t.cancelName, Head: head}, t.id, body)
+	return startTask(tx, header.Envelope{Name: []byte(t.cancelName), Head: head}, t.id, body)
 }
 
-func startTask(tx *ringcore.Tx, e taskcall.Envelope, id string, body []byte) error {
+func startTask(tx *ringcore.Tx, e header.Envelope, id string, body []byte) error {
+	h := header.Header{Envelope: e, TaskID: []byte(id)}
 	if e.Needed() {
 		if tx.Capability(taskcall.Capability) == 0 {
 			return ringcore.Errorf(wire.NotSupported,
 				"a task's Named and Ask need the capability %s: upgrade all members, or restart them without --hold, and see ringcore cluster capabilities", taskcall.Capability)
 		}
-		body = e.Wrap(body)
+		h.Marks |= header.Task
 	}
 	if id != "" {
-		body = taskcall.WithID(id, body)
+		h.Marks |= header.TaskID
+	}
+	if h.Marks != 0 {
+		body = h.Wrap(body)
 	}
 	tx.Start(body)
 	return tx.Err()
@@ -242,12 +247,11 @@ func Logger(ctx context.Context) *slog.Logger {
 
 // TaskPolicy tells a node how to run the task that body names.
 func (m Methods) TaskPolicy(body []byte) (taskcall.Policy, error) {
-	e, body := taskcall.Unwrap(body)
 	f, err := m.lookUp(task, body)
 	if err != nil {
 		return taskcall.Policy{}, err
 	}
-	if isTry(e) {
+	if isTry(f.header.Envelope) {
 		return policyOfTry(f.policy), nil
 	}
 	return f.policy, nil
@@ -255,7 +259,6 @@ func (m Methods) TaskPolicy(body []byte) (taskcall.Policy, error) {
 
 // RunTask runs the task that body names.
 func (m Methods) RunTask(ctx context.Context, run Run, body []byte) ([]byte, error) {
-	e, body := taskcall.Unwrap(body)
 	f, args, err := m.find(task, body)
 	if err != nil {
 		return nil, err
@@ -266,6 +269,7 @@ func (m Methods) RunTask(ctx context.Context, run Run, body []byte) ([]byte, err
 			vnodes.WarnInTask(ctx, f.ignoring(path))
 		}
 	}
+	e := f.header.Envelope
 	if isTry(e) {
 		return f.runTry(ctx, run, e, args)
 	}
@@ -274,14 +278,14 @@ func (m Methods) RunTask(ctx context.Context, run Run, body []byte) ([]byte, err
 
 // TaskFailed returns the answer or the Else command of the task that body names; nil if it has none.
 func (m Methods) TaskFailed(run Run, body []byte, failure error) []byte {
-	e, body := taskcall.Unwrap(body)
+	f, args, err := m.find(task, body)
+	e := f.header.Envelope
 	if isTry(e) {
 		return failedTry(e.Head, failure)
 	}
 	if e.Asked() {
 		return question.Failed(e.Head, failure)
 	}
-	f, args, err := m.find(task, body)
 	if err != nil || f.failed == nil {
 		return nil
 	}

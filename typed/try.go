@@ -14,6 +14,7 @@ import (
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/internal/services/question"
 	"github.com/ringcore/ringcore/internal/services/taskcall"
 )
@@ -70,7 +71,7 @@ func (t Try) Ask(tx *ringcore.Tx, args []byte, answered Taker[Tried], tag string
 		return err
 	}
 	head = question.WithAnyCodec(slices.Concat(head, []byte(tryField), described))
-	return startTask(tx, taskcall.Envelope{Name: tag, Head: head}, t.ID, withName(t.Task, args))
+	return startTask(tx, header.Envelope{Name: []byte(tag), Head: head}, t.ID, withName(t.Task, args))
 }
 
 // Next returns the next try and the pause before it, according to the Retry policy that the task has in m. It
@@ -101,7 +102,7 @@ func (t *Tried) Next(m Methods, now time.Time) (*Try, time.Duration) {
 	return &next, again.Pause
 }
 
-func isTry(e taskcall.Envelope) bool { return bytes.HasSuffix(e.Head, []byte(tryEnd)) }
+func isTry(e header.Envelope) bool { return bytes.HasSuffix(e.Head, []byte(tryEnd)) }
 
 // policyOfTry has the node give up after any error. runTry applies the exact Timeout.
 func policyOfTry(p taskcall.Policy) taskcall.Policy {
@@ -115,7 +116,7 @@ func policyOfTry(p taskcall.Policy) taskcall.Policy {
 	return p
 }
 
-func (f *Method) runTry(ctx context.Context, run Run, e taskcall.Envelope, args []byte) ([]byte, error) {
+func (f *Method) runTry(ctx context.Context, run Run, e header.Envelope, args []byte) ([]byte, error) {
 	var try Try
 	_, described, _ := bytes.Cut(e.Head, []byte(tryField))
 	if err := json.Unmarshal(described, &try); err != nil {

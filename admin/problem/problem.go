@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/fact"
 )
 
 // ContentType is that of every problem document.
@@ -102,7 +103,7 @@ func From(err error) Problem {
 		Detail: detail,
 		Hint:   hint(code),
 	}
-	if code == wire.QuorumNotMet && strings.Contains(detail, wire.CannotBeMet) {
+	if code == wire.QuorumNotMet && fact.TooFewReplicas.In(err) {
 		p.Hint = "The request did not run. Ask for fewer replicas, here or in the bucket's properties, or add replicas."
 	}
 	if code == wire.Overload || code == wire.ShuttingDown {

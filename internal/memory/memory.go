@@ -5,7 +5,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"errors"
 	"io/fs"
 	"math"
 	"os"
@@ -19,6 +18,7 @@ import (
 	"sync/atomic"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/fact"
 )
 
 // Shares are the parts that a node may use. With 2 GiB or more each has its full size.
@@ -196,16 +196,11 @@ func (b *Budget) Refusals() int64 {
 	return b.root().refusals.Load()
 }
 
-const refusal = "the node's memory for requests and replies is in use: try again, with fewer or smaller ones at a time"
-
 // Refusal is the reply to a request for which there is no memory.
-func Refusal() *wire.Error { return &wire.Error{Code: wire.Overload, Message: refusal} }
+func Refusal() *wire.Error { return &wire.Error{Code: wire.Overload, Message: string(fact.NoMemory)} }
 
 // Refused reports whether err is a Refusal, of this node or another.
-func Refused(err error) bool {
-	e, ok := errors.AsType[*wire.Error](err)
-	return ok && e.Message == refusal
-}
+func Refused(err error) bool { return fact.NoMemory.In(err) }
 
 // Allowance is how many bytes an Account holds without asking its Budget, so that short
 // requests are served when the budget is exhausted.
@@ -237,23 +232,18 @@ func (a *Account) Grow(n int) error {
 	return nil
 }
 
-const tooLarge = "this needs all or nearly all of the node's"
-
 // Refuse returns the error for n more bytes that have found no room: Overload, or TooLarge if the account
 // would then hold nearly all of the budget. A node is never quite idle, so no retry would pass.
 func (a *Account) Refuse(n int) error {
 	if b := a.Budget(); b != nil && int64(charged(a.used.Load()+int64(n))) > min(b.limit, b.root().limit/8*7) {
-		return wire.Errorf(wire.TooLarge, tooLarge+" %d MiB for requests and replies: "+
+		return wire.Errorf(wire.TooLarge, string(fact.ExceedsMemory)+" %d MiB for requests and replies: "+
 			"send or fetch less at a time, or give the node more memory", b.limit>>20)
 	}
 	return Refusal()
 }
 
 // Lacking reports whether err is either result of Refuse.
-func Lacking(err error) bool {
-	e, ok := errors.AsType[*wire.Error](err)
-	return ok && (e.Message == refusal || strings.HasPrefix(e.Message, tooLarge))
-}
+func Lacking(err error) bool { return Refused(err) || fact.ExceedsMemory.In(err) }
 
 // Shrink returns n bytes that Grow has added.
 func (a *Account) Shrink(n int) {

@@ -11,6 +11,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/services/enduser"
+	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -62,7 +63,7 @@ func (n *Node) runBatch(service string, calls []wire.Call, each func(i int, repl
 		refuseAll(calls, err, each)
 		return
 	}
-	if slices.ContainsFunc(calls, func(call wire.Call) bool { return enduser.Named(call.Body) }) {
+	if slices.ContainsFunc(calls, func(call wire.Call) bool { return header.NamesUser(call.Body) }) {
 		refuseAll(calls, enduser.ErrUnvouched, each)
 		return
 	}

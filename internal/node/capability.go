@@ -14,8 +14,8 @@ import (
 	"github.com/ringcore/ringcore/internal/platform/clustertime"
 	"github.com/ringcore/ringcore/internal/services/calltrace"
 	"github.com/ringcore/ringcore/internal/services/enduser"
+	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/internal/services/index"
-	"github.com/ringcore/ringcore/internal/services/jsoncall"
 	"github.com/ringcore/ringcore/internal/services/keyview"
 	"github.com/ringcore/ringcore/internal/services/question"
 	"github.com/ringcore/ringcore/internal/services/schema"
@@ -83,7 +83,7 @@ func (c *Config) capabilities() ([]metadata.Capability, error) {
 		{Name: wire.RestoreCapability, Newest: backup.WholeKeysVersion},
 		{Name: view.SlownessCapability, Newest: 1},
 		{Name: wire.FollowCapability, Newest: 1},
-		{Name: jsoncall.Capability, Newest: 1},
+		{Name: header.JSONCapability, Newest: 1},
 		{Name: keyview.Capability, Newest: 1},
 		{Name: question.Capability, Newest: 1},
 		{Name: calltrace.Capability, Newest: 1},

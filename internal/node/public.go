@@ -9,6 +9,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/httpguard"
 	"github.com/ringcore/ringcore/internal/services/enduser"
+	"github.com/ringcore/ringcore/internal/services/header"
 )
 
 // httpAPI is what admin.Handler returns.
@@ -32,11 +33,11 @@ func (n *Node) HTTPGuard() *httpguard.Guard { return n.listeners.api().Guard() }
 // checkEndUser refuses a call of this process that names an end user, unless that user has been authenticated and all
 // members know what the name means.
 func (n *Node) checkEndUser(ctx context.Context, body []byte) error {
-	name, _, named := enduser.Unwrap(body)
+	h, _ := header.Parse(body, header.EndUser)
 	switch {
-	case !named:
+	case !h.Has(header.EndUser):
 		return nil
-	case string(name) != enduser.Vouched(ctx):
+	case string(h.User) != enduser.Vouched(ctx):
 		return enduser.ErrUnvouched
 	case n.Capability(enduser.Capability) == 0:
 		return enduser.ErrNotSupported
@@ -56,5 +57,5 @@ func (n *Node) servingCall(ctx context.Context, service string, body []byte) (*c
 // ofEndUser reports whether r is a call that names an end user.
 func ofEndUser(r *dataplane.Request) bool {
 	call, err := wire.ParseCall(r.Body)
-	return err == nil && enduser.Named(call.Body)
+	return err == nil && header.NamesUser(call.Body)
 }

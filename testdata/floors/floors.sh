@@ -26,13 +26,14 @@ never() { report "$3" < <(grep -E "^$1 ($2)$" <<<"$deps"); }
 door() { report "$3" < <(grep -E " ($1)(/[^ ]*)?$" <<<"$direct" | grep -vE "^($2) "); }
 
 pure='ringcore/(metadata/ring|internal/admission|dataplane/wire|vnodes/kv/codec)'
-floor1="$pure|ringcore/admin/problem|ringcore/dataplane/socket|ringcore/internal/(fastpath|memory|network|platform/(outbox|system)|services/follow|kv/kvcall)|golang.org/x/sys/.*|ringcore/vnodes/kv/(txn|feed)"
+floor1="$pure|ringcore/admin/problem|ringcore/dataplane/socket|ringcore/internal/(fastpath|memory|network|platform/(fact|outbox|system)|services/follow|kv/kvcall)|golang.org/x/sys/.*|ringcore/vnodes/kv/(txn|feed)"
 only "($floor1)" "$floor1" 'floor 1 stands on the standard library alone'
 report 'the pure floor does no I/O, starts nothing and draws nothing' < <(
 	grep -E "^$pure (os|net|log|sync|syscall|context|math/rand|crypto/rand)(/[^ ]*)?$" <<<"$direct" | grep -v ' net/netip$') # which only parses
 only 'ringcore/client' "$floor1|ringcore/internal/(certs|platform/document)|golang.org/x/sys/.*" 'the client stands on floor 1, and reads certificates'
 only 'ringcore/client/(history|load)' 'nothing' 'histories and loads stand on the standard library alone: any test may use them'
 
+only 'ringcore/internal/(services/header|platform/fact)' "$pure" 'every plane reads headers and errors, so they stand on the pure floor'
 never 'ringcore/metadata' 'ringcore|ringcore/(admin|client|cmd|dataplane|vnodes)' 'metadata, dataplane and vnodes do not know each other'
 never 'ringcore/dataplane' 'ringcore|ringcore/(admin|client|cmd|metadata|vnodes)' 'metadata, dataplane and vnodes do not know each other'
 never 'ringcore/vnodes(/[^ ]*)?' 'ringcore|ringcore/(admin|client|cmd|dataplane|metadata)' 'metadata, dataplane and vnodes do not know each other'

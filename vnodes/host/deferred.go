@@ -64,7 +64,7 @@ func ParseDeferred(p ring.Partition, it *wire.Item) (DeferredCall, error) {
 		ID: fmt.Sprintf("%d-%s", p, strconv.FormatUint(c.ID, 36)), Kind: c.Kind.String(), Bucket: c.Bucket, Key: c.Key,
 		To: to, Time: time.UnixMicro(int64(c.Time)), Tries: c.Tries, Error: c.Error, Body: c.Body, call: c, partition: p,
 	}
-	call.Name = c.Envelope().Name
+	call.Name = string(c.Envelope().Name)
 	if c.Kind == calls.Timer { // a task's Name means nothing to people
 		call.Name = c.Name
 	}

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/services/enduser"
+	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
@@ -46,7 +46,8 @@ func (m *Manager) Resolve(id uint32, p ring.Partition, q []byte, replies [][]byt
 		return replies[0], nil
 	}
 	return m.env.Guard(svc, p, func() ([]byte, error) {
-		reply, err := svc.Solver.Resolve(enduser.Strip(q), replies)
+		_, q := header.Parse(q, header.EndUser)
+		reply, err := svc.Solver.Resolve(q, replies)
 		return reply, service.UserError(err)
 	})
 }

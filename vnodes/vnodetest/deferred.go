@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/internal/services/taskcall"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
@@ -76,7 +77,7 @@ func (n *node) earliest(taken map[string]bool) (first *host.DeferredCall, err er
 func (s *suite) runTask(c *host.DeferredCall, p ring.Partition) []byte {
 	tasker, _ := s.service.New(p).(vnodes.Tasker) // else it could not have started the task
 	run := vnodes.Run{Bucket: c.Bucket, Key: string(c.Key), ID: c.ID, Attempt: 1}
-	if e, _ := taskcall.Unwrap(c.Body); e.Canceled {
+	if h, _ := header.Parse(c.Body, header.Task); h.Envelope.Canceled {
 		return tasker.TaskFailed(run, c.Body, taskcall.ErrCanceled)
 	}
 	then, err := tasker.RunTask(context.Background(), run, c.Body)

@@ -10,7 +10,6 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -19,6 +18,7 @@ import (
 	"github.com/ringcore/ringcore/admin/request"
 	"github.com/ringcore/ringcore/cli/internal/base"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/fact"
 )
 
 // methodCall is a run of ringcore call.
@@ -153,7 +153,7 @@ func (c *methodCall) advise(err error) error {
 	open := f.Code == base.ExitTimeout
 	if p, ok := errors.AsType[*base.ProblemError](err); ok {
 		open = slices.Contains([]wire.Code{wire.Maybe, wire.Deadline, wire.QuorumNotMet}, wire.CodeNamed(p.Code))
-		open = open && !strings.Contains(p.Error(), wire.CannotBeMet)
+		open = open && !fact.TooFewReplicas.In(p)
 	}
 	switch {
 	case base.IsProblem(err, wire.Conflict):

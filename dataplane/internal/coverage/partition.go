@@ -5,10 +5,10 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 
 	"github.com/ringcore/ringcore/dataplane/internal/cluster"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/fact"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
@@ -163,10 +163,8 @@ func refuses(e *wire.Error) bool {
 	switch e.Code {
 	case wire.ServiceError, wire.NotFound, wire.BadRequest, wire.TooLarge, wire.Refused, wire.Conflict, wire.NotSupported:
 		return true
-	case wire.Internal:
-		return strings.HasPrefix(e.Message, wire.PanicText)
 	}
-	return false
+	return fact.Panicked.In(e)
 }
 
 // prepareRetry records which part failed, and backs off unless there is a newer ring.

@@ -7,9 +7,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/services/enduser"
-	"github.com/ringcore/ringcore/internal/services/idempotency"
-	"github.com/ringcore/ringcore/internal/services/jsoncall"
+	"github.com/ringcore/ringcore/internal/services/header"
 )
 
 // maxDeclared is how many declared errors of a method are counted apart. The rest count as service_error.
@@ -58,8 +56,7 @@ func (k *kindMeter) method(body []byte) *methodMeter {
 	if meters == nil {
 		return nil
 	}
-	_, body, _ = idempotency.Unwrap(enduser.Strip(body))
-	body, _ = jsoncall.Unwrap(body)
+	_, body = header.Parse(body, header.EndUser|header.Once|header.JSON)
 	for _, m := range *meters {
 		if bytes.HasPrefix(body, m.Prefix) {
 			return m

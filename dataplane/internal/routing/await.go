@@ -90,7 +90,7 @@ func (w *wait) ask(node ring.NodeID) {
 		}
 	}
 	w.tried |= 1 << i
-	h := header(wire.OpAwait, 0, w.service, w.ring, w.part)
+	h := requestHeader(wire.OpAwait, 0, w.service, w.ring, w.part)
 	node = w.slots[i].Node
 	if node == w.r.Self {
 		w.r.AwaitHere(w.ctx, &wire.Request{Op: h.Op, Service: h.Service, Partition: h.Partition, Gen: h.Gen, Epoch: h.Epoch, Call: w.call, Replier: w})

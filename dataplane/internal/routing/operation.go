@@ -109,10 +109,10 @@ func (o *operation) repeatable() bool { return o.blind && !o.once || o.op == wir
 
 // header returns the header of a request of this round.
 func (o *operation) header(op wire.Op, flags wire.Flags) wire.Header {
-	return header(op, flags, o.service, o.ring, o.part)
+	return requestHeader(op, flags, o.service, o.ring, o.part)
 }
 
-func header(op wire.Op, flags wire.Flags, service uint32, g *ring.Ring, p ring.Partition) wire.Header {
+func requestHeader(op wire.Op, flags wire.Flags, service uint32, g *ring.Ring, p ring.Partition) wire.Header {
 	return wire.Header{Kind: wire.KindRequest, Op: op, Flags: flags, Service: service, Partition: uint16(p), Gen: uint64(g.Gen(p)), Epoch: uint64(g.Epoch)}
 }
 

@@ -273,7 +273,7 @@ func (r *Router) repair(service uint32, info *wire.ServiceInfo, call *wire.Call)
 			requests = append(requests, cluster.Exchange{Node: s.Node, Slot: uint8(i), Body: read})
 		}
 	}
-	h := header(wire.OpRead, wire.FlagRecords, service, g, part)
+	h := requestHeader(wire.OpRead, wire.FlagRecords, service, g, part)
 	replicas := slices.Collect(r.AskAll(r.stop, h, call, requests, time.Now().Add(repairTimeout)))
 	if len(replicas) < 2 {
 		return
@@ -292,7 +292,7 @@ func (r *Router) repair(service uint32, info *wire.ServiceInfo, call *wire.Call)
 		replicas[i].Body = effects[i]
 	}
 	behind := slices.DeleteFunc(replicas, func(x cluster.Exchange) bool { return x.Body == nil })
-	for range r.AskAll(r.stop, header(wire.OpEffect, 0, service, g, part), call, behind, time.Now().Add(repairTimeout)) {
+	for range r.AskAll(r.stop, requestHeader(wire.OpEffect, 0, service, g, part), call, behind, time.Now().Add(repairTimeout)) {
 		r.repairs.brought.Add(1)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/internal/services/enduser"
+	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -68,7 +69,7 @@ func (r *Router) serveCall(in Inbound) {
 	case c.Flags&wire.CallDeliver != 0 && in.Op == wire.OpCommand && in.From == "":
 		r.refuse(in.To, errors.New("only nodes of the cluster may deliver messages"))
 		return
-	case in.From == "" && enduser.Named(c.Body):
+	case in.From == "" && header.NamesUser(c.Body):
 		r.refuse(in.To, enduser.ErrUnvouched)
 		return
 	case c.Flags&wire.CallBatch == 0:

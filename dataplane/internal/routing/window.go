@@ -170,7 +170,7 @@ func (w *window) answer(i int, a result, took time.Duration, waitedFor ring.Node
 	if w.account.Grow(len(a.body)) != nil {
 		a = noMemory()
 	}
-	if a.code == wire.Overload && w.account != nil && string(a.body) == memory.Refusal().Message {
+	if a.code == wire.Overload && w.account != nil && memory.Refused(&wire.Error{Code: a.code, Message: string(a.body)}) {
 		w.refused.Store(true)
 	}
 	w.answers[i] = a

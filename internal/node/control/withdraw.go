@@ -7,12 +7,12 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/node/view"
+	"github.com/ringcore/ringcore/internal/platform/fact"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/internal/services/index"
 	"github.com/ringcore/ringcore/vnodes/host"
@@ -126,7 +126,7 @@ func (w *withdrawal) run(ctx context.Context, c *view.Cluster, service string, a
 			switch {
 			case err == nil:
 				w.result.Calls++
-			case errors.Is(err, &wire.Error{Code: wire.Conflict}) && strings.Contains(err.Error(), host.ErrUnderWay.Message):
+			case fact.UnderWay.In(err):
 				again = append(again, w.commands[i])
 			case errors.Is(err, &wire.Error{Code: wire.NotSupported}):
 				failed = cmp.Or(failed, fmt.Errorf("%w: a member of an older version may lead its partition", err))

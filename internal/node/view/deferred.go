@@ -13,7 +13,7 @@ import (
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/services/envelope"
+	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host"
@@ -151,7 +151,7 @@ func (c *Cluster) DescribeCall(service string, call *host.DeferredCall) admin.De
 		target, _ := c.Vnodes.Service(call.To)
 		shown.Service = cmp.Or(target.Name, "(unknown)")
 	}
-	if name, args, ok := envelope.Open(call.Body); ok && utf8.Valid(name) { // as package typed encodes a call
+	if name, args, ok := header.Method(call.Body); ok && utf8.Valid(name) { // as package typed encodes a call
 		shown.Method = string(name)
 		if len(args) <= maxArgsShown && json.Valid(args) {
 			shown.Args = args

@@ -9,7 +9,7 @@ import (
 	"unicode"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/services/envelope"
+	"github.com/ringcore/ringcore/internal/services/header"
 )
 
 // Kind says what a handler is called for. The values are stored; see notes.go.
@@ -114,7 +114,7 @@ func (c *Call) method() string {
 
 // Method is the name of the typed method that body calls; empty if it has another form.
 func Method(body []byte) string {
-	name, _, ok := envelope.Open(body)
+	name, _, ok := header.Method(body)
 	if !ok || len(name) > maxBody || printable(string(name)) != string(name) {
 		return ""
 	}

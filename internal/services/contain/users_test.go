@@ -4,13 +4,13 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/ringcore/ringcore/internal/services/enduser"
+	"github.com/ringcore/ringcore/internal/services/header"
 )
 
 func TestOneUsersHangingCallsRefuseNoOther(t *testing.T) {
 	p := newPool(t)
 	query := func(user string, key int) *Call {
-		body, _ := enduser.Wrap(user, []byte("\x04read"))
+		body, _ := header.WithUser(user, []byte("\x04read"))
 		return &Call{Kind: Query, Service: "s", Key: fmt.Append(nil, key), Body: body}
 	}
 	var seen []sighting

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/internal/platform/system"
-	"github.com/ringcore/ringcore/internal/services/enduser"
+	"github.com/ringcore/ringcore/internal/services/header"
 )
 
 // The watchdog counts ticks and reads no clock, so that a process that was paused abandons nothing.
@@ -224,8 +224,8 @@ func (c *Call) methodIdentity() uint64 {
 
 // callerIdentity is the same for the calls of one method by one end user, and for those by all trusted callers.
 func (c *Call) callerIdentity() uint64 {
-	user, _, _ := enduser.Unwrap(c.Body)
-	caller := Call{Body: user}
+	h, _ := header.Parse(c.Body, header.EndUser)
+	caller := Call{Body: h.User}
 	return caller.identity(c.methodIdentity())
 }
 

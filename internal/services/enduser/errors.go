@@ -2,9 +2,9 @@ package enduser
 
 import (
 	"errors"
-	"strings"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/fact"
 )
 
 // Ringcore's own errors may quote keys and values of other users, so an end user reads only what a handler has returned.
@@ -13,7 +13,7 @@ const (
 	// MarksErrors is the version of Capability from which hosts do that.
 	MarksErrors = 2
 
-	shownMark = "for the end user: "
+	shownMark = string(fact.ForEndUser)
 )
 
 type privateError struct{ error }
@@ -69,8 +69,8 @@ func Unmark(err error, version int) (shown bool, _ error) {
 	if !coded {
 		return false, err
 	}
-	if text, marked := strings.CutPrefix(e.Message, shownMark); marked {
-		return true, &wire.Error{Code: e.Code, Message: text, Epoch: e.Epoch}
+	if fact.ForEndUser.In(e) {
+		return true, &wire.Error{Code: e.Code, Message: e.Message[len(shownMark):], Epoch: e.Epoch}
 	}
 	if needsNoMark(e) {
 		return true, e

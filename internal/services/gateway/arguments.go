@@ -10,7 +10,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/internal/platform/document"
-	"github.com/ringcore/ringcore/internal/services/jsoncall"
+	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/internal/services/jsoncodec"
 	"github.com/ringcore/ringcore/vnodes"
 )
@@ -20,7 +20,7 @@ const memoryPatience = 3 * time.Second
 
 // passesJSON reports whether the vnodes of e get the caller's JSON as it is.
 func (g *Gateway) passesJSON(e *vnodes.Endpoint) bool {
-	return e.JSONBody != nil && g.node.Capability(jsoncall.Capability) > 0
+	return e.JSONBody != nil && g.node.Capability(header.JSONCapability) > 0
 }
 
 // encode makes the call of a command, a query or a coverage query.
@@ -109,7 +109,7 @@ func arguments(ctx context.Context, e *vnodes.Endpoint, text []byte, weight int)
 		}
 	}()
 	defer contain(&err, wire.Internal, "the decoding of the arguments")
-	args, err := jsoncall.Decode(e.Args, text)
+	args, err := jsoncodec.DecodeStrictly(e.Args, text)
 	if err != nil {
 		return nil, 0, badArguments(e, err)
 	}

@@ -17,7 +17,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/memory"
-	"github.com/ringcore/ringcore/internal/services/jsoncall"
+	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/internal/services/stream"
 	"github.com/ringcore/ringcore/vnodes"
 )
@@ -82,7 +82,7 @@ func (s *service) add(e vnodes.Endpoint) error {
 	}
 	e.Args = cmp.Or(e.Args, rawType)
 	e.Reply = cmp.Or(e.Reply, rawType)
-	if !bytes.Equal(e.JSONBody, append([]byte(jsoncall.Marker), e.Call.Body...)) && bytes.HasPrefix(e.JSONBody, []byte(jsoncall.Marker)) {
+	if h, method := header.Parse(e.JSONBody, header.JSON); h.Has(header.JSON) && !bytes.Equal(method, e.Call.Body) {
 		e.JSONBody = nil // a vnode has changed the Call of a typed method, and expects its own
 	}
 	s.endpoints = append(s.endpoints, e)

@@ -1,13 +1,12 @@
 package gateway
 
 import (
-	"bytes"
 	"context"
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/memory"
-	"github.com/ringcore/ringcore/internal/services/jsoncall"
+	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/internal/services/paging"
 	"github.com/ringcore/ringcore/vnodes"
 )
@@ -24,7 +23,8 @@ func (g *Gateway) page(ctx context.Context, c *admin.MethodCall, e *vnodes.Endpo
 			return emit(paging.Item{Key: string(it.Key), Value: it.Value})
 		})
 	}
-	isTyped := bytes.HasPrefix(e.JSONBody, []byte(jsoncall.Marker))
+	h, _ := header.Parse(e.JSONBody, header.JSON)
+	isTyped := h.Has(header.JSON)
 	found, next, err := paging.Read(paging.Query{Body: call.Body, Windows: isTyped, Run: run}, c.After, c.Limit)
 	if err != nil {
 		return nil, err

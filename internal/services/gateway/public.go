@@ -14,6 +14,7 @@ import (
 	"github.com/ringcore/ringcore/internal/httpguard"
 	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/internal/services/enduser"
+	"github.com/ringcore/ringcore/internal/services/header"
 )
 
 // Public returns the Gateway for end users. It knows only the public methods of g, and the services that have some. It
@@ -94,7 +95,7 @@ func called(reply []byte, err error) ([]byte, error) {
 type asEndUser struct{ node Node }
 
 func (a asEndUser) Command(ctx context.Context, service string, call wire.Call) (_ []byte, err error) {
-	call.Body, err = enduser.Wrap(enduser.Vouched(ctx), call.Body)
+	call.Body, err = header.WithUser(enduser.Vouched(ctx), call.Body)
 	if err != nil {
 		return nil, err
 	}
@@ -102,7 +103,7 @@ func (a asEndUser) Command(ctx context.Context, service string, call wire.Call) 
 }
 
 func (a asEndUser) Query(ctx context.Context, service string, call wire.Call) (_ []byte, err error) {
-	call.Body, err = enduser.Wrap(enduser.Vouched(ctx), call.Body)
+	call.Body, err = header.WithUser(enduser.Vouched(ctx), call.Body)
 	if err != nil {
 		return nil, err
 	}
@@ -111,7 +112,7 @@ func (a asEndUser) Query(ctx context.Context, service string, call wire.Call) (_
 
 // FollowReadOnly shares runs only among the subscribers of one user, since the host tells queries apart by their bodies.
 func (a asEndUser) FollowReadOnly(ctx context.Context, service string, call wire.Call) iter.Seq2[[]byte, error] {
-	body, err := enduser.Wrap(enduser.Vouched(ctx), call.Body)
+	body, err := header.WithUser(enduser.Vouched(ctx), call.Body)
 	if err != nil {
 		return func(yield func([]byte, error) bool) { yield(nil, err) }
 	}

@@ -1,3 +1,5 @@
+// Package idempotency tells the repeat of a request from another request with the same idempotency key, by a
+// [Fingerprint] of its arguments. It does no I/O.
 package idempotency
 
 import (

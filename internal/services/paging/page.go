@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -49,7 +50,7 @@ type Item struct {
 // Query is a coverage query.
 type Query struct {
 	Body    []byte
-	Windows bool // its vnodes may understand a Window
+	Windows bool // its vnodes may understand a header.Window
 	// Run fails unless it has read all partitions. A value is valid only during the call of emit.
 	Run func(body []byte, emit func(Item) error) error
 }
@@ -90,7 +91,8 @@ type page struct {
 func (p *page) extend(q *Query, share int) error {
 	defer p.trim()
 	if q.Windows {
-		err := q.Run(Window{From: []byte(p.from), Items: uint32(share)}.Wrap(q.Body), p.add)
+		h := header.Header{Marks: header.Paged, Window: header.Window{From: []byte(p.from), Items: uint32(share)}}
+		err := q.Run(h.Wrap(q.Body), p.add)
 		if !errors.Is(err, &wire.Error{Code: wire.NotSupported}) {
 			return err
 		}

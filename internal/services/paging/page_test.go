@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/services/header"
 )
 
 // partition is the items of two replicas.
@@ -22,12 +23,12 @@ func (p partition) answer(body []byte, emit func(Item) error) error {
 		}
 		return nil
 	}
-	w, _, paged := Unwrap(body)
-	if !paged {
-		w.Items = 1 << 30
+	h, _ := header.Parse(body, header.Paged)
+	if !h.Has(header.Paged) {
+		h.Window.Items = 1 << 30
 	}
 	for _, items := range p {
-		err := w.Serve(func(emit func(wire.Item) error) (err error) {
+		err := Serve(h.Window, func(emit func(wire.Item) error) (err error) {
 			for i := 0; i < len(items) && err == nil; i++ {
 				err = emit(items[i])
 			}
@@ -69,7 +70,7 @@ func TestPagesHaveEachItemOnce(t *testing.T) {
 		}
 		q := Query{Windows: true, Run: func(body []byte, emit func(Item) error) error {
 			for i, p := range partitions {
-				if _, _, paged := Unwrap(body); paged && i == 1 && seed%4 == 0 {
+				if h, _ := header.Parse(body, header.Paged); h.Has(header.Paged) && i == 1 && seed%4 == 0 {
 					return wire.Errorf(wire.NotSupported, "no such query")
 				}
 				if err := p.answer(body, emit); err != nil {

@@ -8,6 +8,13 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 )
 
+const (
+	// Capability says that all members read a header.Envelope.
+	Capability = "task-control"
+	// RelayVersion of Capability says that all members let a try outlast the lead under which it began.
+	RelayVersion = 2
+)
+
 // ErrCanceled is typed.ErrCanceled.
 var ErrCanceled error = &wire.DeclaredError{Code: "canceled", Status: 409}
 

@@ -16,6 +16,7 @@ import (
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/node"
+	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/internal/services/question"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
@@ -294,7 +295,7 @@ func TestBadQuestionIsNotAsked(t *testing.T) {
 		// A return address counts only in a message.
 		call, err := askInGob.Call("gob", "")
 		s.Must(err)
-		call.Body = question.Wrap(question.Asker{Service: wire.ServiceID("askers"), Key: []byte("ann")}, call.Body)
+		call.Body = header.Header{Marks: header.Question, Asker: header.Asker{Service: wire.ServiceID("askers"), Key: []byte("ann")}}.Wrap(call.Body)
 		if _, err := s.Node(0).Command(s.t.Context(), "oracles", call); !errors.Is(err, ringcore.ErrNotSupported) {
 			s.t.Errorf("a caller's question: %v", err)
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/node"
 	"github.com/ringcore/ringcore/internal/services/enduser"
+	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/typed"
@@ -133,7 +134,7 @@ func TestOnlyAuthenticateSetsTheCaller(t *testing.T) {
 		d := openPublicDoor(t, c, n)
 		asBob := func(call ringcore.Call, err error) ringcore.Call {
 			c.Must(err)
-			call.Body, err = enduser.Wrap("bob", call.Body)
+			call.Body, err = header.WithUser("bob", call.Body)
 			c.Must(err)
 			return call
 		}

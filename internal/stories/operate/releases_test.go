@@ -10,7 +10,7 @@ import (
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/internal/node"
-	"github.com/ringcore/ringcore/internal/services/jsoncall"
+	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 	"github.com/ringcore/ringcore/typed"
 )
@@ -134,8 +134,8 @@ func TestStoredRepliesKeepTheirForm(t *testing.T) {
 
 // While a member lacks json-calls, the node that is asked encodes the arguments.
 func TestRepeatsSurviveTheCapability(t *testing.T) {
-	story(t, 1, node.Config{WithoutKV: true, Hold: map[string]int{jsoncall.Capability: 0}}, func(t *testing.T, c *testcluster.Cluster) {
-		for _, hold := range []map[string]int{nil, {jsoncall.Capability: 0}} {
+	story(t, 1, node.Config{WithoutKV: true, Hold: map[string]int{header.JSONCapability: 0}}, func(t *testing.T, c *testcluster.Cluster) {
+		for _, hold := range []map[string]int{nil, {header.JSONCapability: 0}} {
 			wantAnswer(t, c, "POST shop/pay/ann", `{"cents": 5}`, 200, `{"n":5}`, "Idempotency-Key", "one")
 			c.Restart(c.Node(0), shop[payment2](), func(s *testcluster.Spec) { s.Hold = hold })
 		}

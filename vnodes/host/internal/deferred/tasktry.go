@@ -9,6 +9,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/internal/services/contain"
+	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/internal/services/question"
 	"github.com/ringcore/ringcore/internal/services/taskcall"
 	"github.com/ringcore/ringcore/internal/services/tries"
@@ -196,7 +197,7 @@ func (t *taskTry) otherwise(why error) ([]byte, error) {
 func (t *taskTry) contain(ctx context.Context, fn func(vnodes.Tasker) ([]byte, error)) contain.Result {
 	r := t.r
 	c := &t.call
-	_, task := taskcall.Unwrap(c.Body)
+	_, task := header.Parse(c.Body, header.Task)
 	call := contain.Call{
 		Ctx: ctx, Kind: contain.Task, Service: r.v.Service.Name, Partition: uint16(r.v.ID.Partition),
 		Bucket: c.Bucket, Key: c.Key, Body: task, ID: c.ID, Due: c.Time, OwnPlace: t.policy.AtOnce > 0,

@@ -2,7 +2,7 @@ package deferred
 
 import (
 	"github.com/ringcore/ringcore/internal/services/contain"
-	"github.com/ringcore/ringcore/internal/services/taskcall"
+	"github.com/ringcore/ringcore/internal/services/header"
 )
 
 // tellWitness tells the contain.Witness of a simulated node of a try that has succeeded. That may have the task run
@@ -12,7 +12,7 @@ func (t *taskTry) tellWitness(first contain.Result) contain.Result {
 		return first
 	}
 	v := t.r.v
-	_, task := taskcall.Unwrap(t.call.Body)
+	_, task := header.Parse(t.call.Body, header.Task)
 	again := t.r.Handlers.TaskRan(&contain.Call{
 		Kind: contain.Task, Service: v.Service.Name, Partition: uint16(v.ID.Partition), Bucket: t.call.Bucket, Key: t.call.Key, Body: task,
 	})

@@ -13,8 +13,8 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/services/check"
+	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/internal/services/question"
-	"github.com/ringcore/ringcore/internal/services/taskcall"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
@@ -122,11 +122,12 @@ func (in *inspection) takeCall(key, value []byte) error {
 	if target == checked && c.Kind != calls.Chore {
 		in.checker.Call(c.Key, in.describe(&c), c.Kind == calls.Task, c.Body)
 	}
-	if task, _ := taskcall.Unwrap(c.Body); task.Asked() && target == checked {
-		in.checkAnswer(&c, c.Key, task.Head)
+	h, _ := header.Parse(c.Body, header.Task|header.Question)
+	if h.Envelope.Asked() && target == checked {
+		in.checkAnswer(&c, c.Key, h.Envelope.Head)
 	}
-	if asker, _, asks := question.Unwrap(c.Body); asks && asker.Service == checked {
-		in.checkAnswer(&c, asker.Key, asker.Head)
+	if h.Has(header.Question) && h.Asker.Service == checked {
+		in.checkAnswer(&c, h.Asker.Key, h.Asker.Head)
 	}
 	return nil
 }

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/services/enduser"
+	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/storage"
@@ -132,7 +132,8 @@ func (s *Service) Reads(cmd []byte) (reads bool) {
 			reads = true
 		}
 	}()
-	return s.blind == nil || !s.blind.Blind(enduser.Strip(cmd))
+	_, cmd = header.Parse(cmd, header.EndUser)
+	return s.blind == nil || !s.blind.Blind(cmd)
 }
 
 // Expires is when r goes out of date; zero for never, and if Expires panics.

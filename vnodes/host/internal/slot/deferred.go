@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/services/contain"
+	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/internal/services/question"
 	"github.com/ringcore/ringcore/internal/services/schema"
 	"github.com/ringcore/ringcore/vnodes"
@@ -93,7 +94,8 @@ func (x *running) runForCalls() (err error) {
 // runHeld runs a deferred command that a test has taken from a host with HoldCalls.
 func (x *running) runHeld() (err error) {
 	tx := x.tx.user(x.r.Call.Bucket, x.r.Call.Key)
-	asker, cmd, asked := question.Unwrap(x.r.Call.Body)
+	h, cmd := header.Parse(x.r.Call.Body, header.Question)
+	asker, asked := h.Asker, h.Has(header.Question)
 	x.tx.handle.Call().Deferred = true
 	tx.Memo().Asked = asked
 	tx.Memo().AnyCodec = question.TakesAnyCodec(asker.Head)
@@ -224,7 +226,7 @@ func (t *txn) runDeferred(c *calls.Call) ([]byte, error) {
 }
 
 // answer sends the reply of t's command to who has asked. The answer is among t's writes, so both count or neither does.
-func (t *txn) answer(to question.Asker, reply []byte) error {
+func (t *txn) answer(to header.Asker, reply []byte) error {
 	if t.err() == nil {
 		t.handle.Call().Err = t.withCalls(func(store calls.Store) error { return store.Answer(t.owner(), to, reply) })
 	}

@@ -2,10 +2,11 @@ package slot
 
 import (
 	"errors"
-	"strings"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/fact"
 	"github.com/ringcore/ringcore/internal/services/enduser"
+	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/internal/services/jsoncodec"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
@@ -14,11 +15,11 @@ import (
 
 // takeCaller moves the end user's name, if there is one, from the body of a command or query to tx. It returns the rest.
 func takeCaller(tx *vnodes.Tx, body []byte) ([]byte, error) {
-	name, inner, named := enduser.Unwrap(body)
-	if named && tx.Capability(enduser.Capability) == 0 { // an older member passes on whatever a client has sent
+	h, inner := header.Parse(body, header.EndUser)
+	if h.Has(header.EndUser) && tx.Capability(enduser.Capability) == 0 { // an older member passes on whatever a client has sent
 		return nil, enduser.ErrNotSupported
 	}
-	(*bridge.Tx[vnodes.Record])(tx).Call().Caller = string(name) // also if empty: the commands of a batch share a Tx
+	(*bridge.Tx[vnodes.Record])(tx).Call().Caller = string(h.User) // also if empty: the commands of a batch share a Tx
 	return inner, nil
 }
 
@@ -36,10 +37,6 @@ func errorForCaller(tx *vnodes.Tx, err error) error {
 	return service.UserError(err)
 }
 
-// undecodableText begins package typed's error about a value that does not decode. Only the text is left of an error that a
-// handler has formatted with %v.
-const undecodableText = "corrupt: a stored "
-
 func tellsOfStoredValue(err error) bool {
-	return errors.Is(err, jsoncodec.ErrUndecodable) || errors.Is(err, jsoncodec.ErrNewer) || strings.Contains(err.Error(), undecodableText)
+	return errors.Is(err, jsoncodec.ErrUndecodable) || errors.Is(err, jsoncodec.ErrNewer) || fact.Undecodable.In(err)
 }

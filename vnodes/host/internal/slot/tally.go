@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/services/envelope"
+	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/internal/services/question"
 	"github.com/ringcore/ringcore/internal/services/tally"
 	"github.com/ringcore/ringcore/internal/services/taskcall"
@@ -71,7 +71,7 @@ func (w *watchedHost) UnmarkRun() error {
 
 // TallyOf returns the figures of the method of svc that c calls. The calls of a vnode on bytes have no name.
 func (v *Vnode) TallyOf(svc *service.Service, c *calls.Call) *tally.Method {
-	name, _, ok := envelope.Open(c.Body)
+	name, _, ok := header.Method(c.Body)
 	if _, typed := svc.Proto.(vnodes.Describer); !typed || !ok {
 		name = nil
 	}

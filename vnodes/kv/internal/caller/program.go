@@ -5,12 +5,12 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/kv/kvcall"
 	"github.com/ringcore/ringcore/internal/memory"
+	"github.com/ringcore/ringcore/internal/platform/fact"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 	"github.com/ringcore/ringcore/vnodes/kv/internal/engine"
@@ -19,15 +19,13 @@ import (
 
 // Refusals of a program.
 var (
-	ErrCrossSlot  = wire.Errorf(wire.BadRequest, "the keys are in different partitions: give them the same {tag}")
+	ErrCrossSlot  = wire.Errorf(wire.BadRequest, string(fact.CrossSlot))
 	ErrOldMembers = wire.Errorf(wire.NotSupported, "not all members have the capability %s: finish the upgrade, and restart those with a --hold without it", codec.ProgramCapability)
 	ErrNotRecent  = wire.Errorf(wire.NotSupported, "not all members have version 2 of the capability %s: finish the upgrade, and restart those with a --hold without it", codec.ProgramCapability)
 )
 
 // IsCrossSlot reports whether err is ErrCrossSlot, which may have come from another node.
-func IsCrossSlot(err error) bool {
-	return err != nil && Code(err) == ErrCrossSlot.Code && strings.Contains(err.Error(), ErrCrossSlot.Message)
-}
+func IsCrossSlot(err error) bool { return fact.CrossSlot.In(err) }
 
 // Outgrown reports whether err comes from keys that were grouped by r, which has since got more partitions.
 // Nothing was written then.

@@ -4,12 +4,12 @@ import (
 	"fmt"
 	"net/http"
 	"strconv"
-	"strings"
 
 	"github.com/tidwall/redcon"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/memory"
+	"github.com/ringcore/ringcore/internal/platform/fact"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 	"github.com/ringcore/ringcore/vnodes/kv/internal/caller"
 	"github.com/ringcore/ringcore/vnodes/kv/internal/engine"
@@ -149,12 +149,12 @@ func (c *request) failure(err error) string {
 		word = "NOAUTH "
 	case code == wire.Forbidden:
 		word = "NOPERM "
-	case code == wire.Refused && strings.Contains(err.Error(), wire.ReadOnly):
+	case fact.ReadOnly.In(err):
 		word = "READONLY "
 	case code == wire.DiskFull:
 		word = "MISCONF " // Redis' word for a server that cannot keep what it is given
 	case status != http.StatusServiceUnavailable && status != http.StatusGatewayTimeout:
-	case code != wire.Maybe && (c.access()&accessWrite == 0 || !c.several()) && strings.Contains(err.Error(), wire.CannotBeMet):
+	case code != wire.Maybe && (c.access()&accessWrite == 0 || !c.several()) && fact.TooFewReplicas.In(err):
 	case c.access()&accessWrite != 0 && (mayHaveRun(code) || c.several()):
 		word = "MAYBE "
 	case c.cmd.name == "exec": // a client would repeat it without its WATCH

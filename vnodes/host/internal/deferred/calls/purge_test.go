@@ -5,13 +5,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ringcore/ringcore/internal/services/taskcall"
+	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden/hiddentest"
 )
 
 func namedTask(key string, due uint64) *Call {
-	body := taskcall.Envelope{Name: "n"}.Wrap(nil)
+	body := header.Header{Marks: header.Task, Envelope: header.Envelope{Name: []byte("n")}}.Wrap(nil)
 	return &Call{Lane: hidden.Tasks, Time: due, Owner: hidden.Owner{Key: []byte(key)}, Kind: Task, Body: body}
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/internal/services/question"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
@@ -15,11 +16,12 @@ import (
 // also sends its answer, which is a message too. So there is exactly one.
 
 // Question returns who has asked c, and its command. For any other call it returns c.Body and false.
-func (c *Call) Question() (from question.Asker, cmd []byte, ok bool) {
+func (c *Call) Question() (from header.Asker, cmd []byte, ok bool) {
 	if c.Kind != Message {
-		return question.Asker{}, c.Body, false
+		return header.Asker{}, c.Body, false
 	}
-	return question.Unwrap(c.Body)
+	h, cmd := header.Parse(c.Body, header.Question)
+	return h.Asker, cmd, h.Has(header.Question)
 }
 
 func (c *Call) isQuestion() bool {
@@ -31,7 +33,7 @@ func (c *Call) isQuestion() bool {
 func (c *Call) Refused(err error) bool { return c.isQuestion() && question.IsRefusal(err) }
 
 // Answer sends the reply of the owner's command to who has asked. After an error the command must be undone.
-func (store Store) Answer(o hidden.Owner, to question.Asker, reply []byte) error {
+func (store Store) Answer(o hidden.Owner, to header.Asker, reply []byte) error {
 	answer := question.Succeeded(to.Head, reply)
 	if len(answer) > MaxBody {
 		return vnodes.Permanent(wire.Errorf(wire.TooLarge,
@@ -47,7 +49,8 @@ func (store Store) Answer(o hidden.Owner, to question.Asker, reply []byte) error
 func (store Store) Decline(c *Call, why error) error {
 	to, _, asked := c.Question()
 	if _, _, cmd, unsent := c.Unsent(); unsent {
-		to, _, asked = question.Unwrap(cmd)
+		h, _ := header.Parse(cmd, header.Question)
+		to, asked = h.Asker, h.Has(header.Question)
 	}
 	if !asked {
 		return nil
@@ -60,7 +63,7 @@ func (store Store) Decline(c *Call, why error) error {
 	return store.sendAnswer(c.Owner, to, question.Failed(to.Head, why))
 }
 
-func (store Store) sendAnswer(from hidden.Owner, to question.Asker, answer []byte) error {
+func (store Store) sendAnswer(from hidden.Owner, to header.Asker, answer []byte) error {
 	store.Limit = Unlimited // it takes the place of its question
 	return store.Send(from, to.Service, hidden.Owner{Bucket: string(to.Bucket), Key: to.Key}, answer)
 }

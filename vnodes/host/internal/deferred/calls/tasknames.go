@@ -3,7 +3,7 @@ package calls
 import (
 	"bytes"
 
-	"github.com/ringcore/ringcore/internal/services/taskcall"
+	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 )
 
@@ -15,11 +15,12 @@ const (
 )
 
 // Envelope returns that of a task; the zero one for any other call.
-func (c *Call) Envelope() (e taskcall.Envelope) {
-	if c.Kind == Task {
-		e, _ = taskcall.Unwrap(c.Body)
+func (c *Call) Envelope() header.Envelope {
+	if c.Kind != Task {
+		return header.Envelope{}
 	}
-	return e
+	h, _ := header.Parse(c.Body, header.Task)
+	return h.Envelope
 }
 
 // taskNameKey is the key of the record that names c; nil unless c is a task with a name.
@@ -27,8 +28,8 @@ func (c *Call) taskNameKey() []byte {
 	switch e := c.Envelope(); {
 	case e.Canceled:
 		return c.canceledKey()
-	case e.Name != "":
-		return hidden.NameKey(c.Owner, taskName+e.Name)
+	case e.Named():
+		return hidden.NameKey(c.Owner, taskName+string(e.Name))
 	}
 	return nil
 }

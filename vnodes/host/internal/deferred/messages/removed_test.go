@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ringcore/ringcore/internal/services/question"
+	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
@@ -18,7 +18,7 @@ func TestRemovalAnswersMaybeOnlyForABatchInDoubt(t *testing.T) {
 	o := hidden.Owner{Key: []byte("k")}
 	p := store.Ring.Locate("", o.Key)
 	outbox := hidden.Outbox(removed, p)
-	body := question.Wrap(question.Asker{Service: asking, Key: o.Key}, nil)
+	body := header.Header{Marks: header.Question, Asker: header.Asker{Service: asking, Key: o.Key}}.Wrap(nil)
 	err := store.Send(o, removed, o, body)
 	open := loadSending(store)
 	open.add(outbox, store.LastID(), 1)

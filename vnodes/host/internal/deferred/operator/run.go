@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/fact"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/messages"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/tasks"
@@ -11,7 +12,7 @@ import (
 )
 
 // ErrUnderWay refuses to park or drop a message that may have run. That ends when its target has answered.
-var ErrUnderWay = wire.Errorf(wire.Conflict, "the message is on its way, and may have run at its target")
+var ErrUnderWay = wire.Errorf(wire.Conflict, string(fact.UnderWay))
 
 // Run runs an operator's command.
 func Run(store calls.Store, body []byte, otherwise tasks.Else) error {

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/internal/services/question"
 	"github.com/ringcore/ringcore/internal/services/taskcall"
 	"github.com/ringcore/ringcore/vnodes"
@@ -13,16 +14,18 @@ import (
 
 // Start adds a task. If it has a name, it cancels the owner's task of that name.
 func Start(store calls.Store, o hidden.Owner, task []byte) error {
-	id, task := taskcall.CutID(task)
+	h, task := header.Parse(task, header.TaskID)
+	id := string(h.TaskID)
 	if id == "" || store.Tx.Capability(wire.RestoreCapability) == 0 { // an older leader would ignore it
 		id = store.Origin.NextName()
 	}
-	if e, _ := taskcall.Unwrap(task); e.Name != "" {
-		if err := Cancel(store, o, e.Name); err != nil {
+	c := calls.Call{Lane: hidden.Tasks, Time: hidden.Time(store.Tx.Now()), Owner: o, Kind: calls.Task, Name: id, Body: task}
+	if e := c.Envelope(); e.Named() {
+		if err := Cancel(store, o, string(e.Name)); err != nil {
 			return err
 		}
 	}
-	return store.Add(calls.Call{Lane: hidden.Tasks, Time: hidden.Time(store.Tx.Now()), Owner: o, Kind: calls.Task, Name: id, Body: task})
+	return store.Add(c)
 }
 
 // Cancel marks the owner's task of that name as cancelled, if there is one, and makes it due. Its next try then only
@@ -34,9 +37,9 @@ func Cancel(store calls.Store, o hidden.Owner, name string) error {
 	if !there || err != nil {
 		return err
 	}
-	e, task := taskcall.Unwrap(c.Body)
-	e.Canceled = true
-	c.Body = e.Wrap(task)
+	h, task := header.Parse(c.Body, header.Task)
+	h.Envelope.Canceled = true
+	c.Body = h.Wrap(task)
 	due := hidden.Time(store.Tx.Now())
 	if due == c.Time { // the record's key must change, since that fences a try
 		due++
@@ -87,8 +90,9 @@ func postpone(store calls.Store, c *calls.Call, pause time.Duration) error {
 		pause = min(pause, longestPause/2)
 	}
 	if pause > longestPause/2 {
-		e, task := taskcall.Unwrap(c.Body)
-		c.Body = e.Wrap(task) // an older version would run a bare task as a command
+		h, task := header.Parse(c.Body, header.Task)
+		h.Marks |= header.Task // an older version would run a bare task as a command
+		c.Body = h.Wrap(task)
 		c.Lane = hidden.Queue
 	}
 	c.Time = hidden.Time(store.Tx.Now().Add(pause))
@@ -97,7 +101,7 @@ func postpone(store calls.Store, c *calls.Call, pause time.Duration) error {
 
 // Wake makes a task due that was taken from the queue.
 func Wake(store calls.Store, c *calls.Call) error {
-	if e, task := taskcall.Unwrap(c.Body); !e.Needed() {
+	if h, task := header.Parse(c.Body, header.Task); !h.Envelope.Needed() {
 		c.Body = task
 	}
 	c.Lane = hidden.Tasks

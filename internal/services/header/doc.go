@@ -1,0 +1,23 @@
+// Package header reads and writes what precedes the method in the body of a call. It does no I/O.
+//
+// A body is any of these marks, in this order, and then the method's name and the arguments. A field without a type
+// is bytes after their uvarint length.
+//
+//	EndUser   "\x09\x00end-user"      | name
+//	TaskID    "\x08\x00task-id"       | id
+//	Task      "\x0e\x00task-envelope" | u8 canceled | name | head
+//	Question  "\x02\x00q"             | u32 service | bucket | key | head
+//	Once      "\x02\x00i"             | idempotency key
+//	Paged     "\x02\x00w"             | from | u32 items    ┐
+//	ByRange   "\x02\x00p"                                   │ at most one
+//	ByRecord  "\x02\x00r"                                   ┘
+//	JSON      "\x02\x00j"
+//	          method's name | rest: arguments
+//
+// Each mark also reads as a method's name that begins with a zero byte, which no author can declare. So a release that
+// does not know a mark answers not_supported, and runs nothing.
+//
+// The same rule keeps callers from forging a mark. Each reader tells [Parse] which marks it accepts, and any other is
+// left as such a name. The host accepts Question only in a message, and Task and TaskID only in a task. It accepts
+// EndUser only as the first mark, where every entrance of a node looks for it.
+package header

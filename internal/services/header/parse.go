@@ -1,0 +1,94 @@
+package header
+
+import (
+	"bytes"
+	"encoding/binary"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+)
+
+// Parse takes the accepted marks off the start of body. It stops at a mark that is not accepted, is out of order or is
+// malformed. Both results point into body.
+func Parse(body []byte, accepted Marks) (h Header, rest []byte) {
+	for i := 0; i < len(markers) && mayBeMarked(body); i++ {
+		mark := Marks(1) << i
+		if !accepted.Has(mark) || !bytes.HasPrefix(body, []byte(markers[i])) {
+			continue
+		}
+		longer, rest, ok := h.with(mark, body[len(markers[i]):])
+		if !ok {
+			break
+		}
+		h, body = longer, rest
+		if Coverage.Has(mark) {
+			accepted &^= Coverage
+		}
+	}
+	return h, body
+}
+
+func mayBeMarked(body []byte) bool { return len(body) > 2 && body[1] == 0 }
+
+// with returns h with one more mark, whose fields b begins with, and the bytes after those.
+func (h Header) with(mark Marks, b []byte) (_ Header, rest []byte, ok bool) {
+	h.Marks |= mark
+	switch mark {
+	case EndUser:
+		h.User, rest, ok = wire.CutBytes(b)
+		ok = ok && len(h.User) > 0
+	case TaskID:
+		h.TaskID, rest, ok = wire.CutBytes(b)
+	case Task:
+		h.Envelope, rest, ok = cutEnvelope(b)
+	case Question:
+		h.Asker, rest, ok = cutAsker(b)
+	case Once:
+		h.Once, rest, ok = wire.CutBytes(b)
+		ok = ok && len(h.Once) > 0 && len(h.Once) <= maxOnce
+	case Paged:
+		h.Window, rest, ok = cutWindow(b)
+	default:
+		rest, ok = b, true
+	}
+	return h, rest, ok
+}
+
+func cutEnvelope(b []byte) (_ Envelope, rest []byte, ok bool) {
+	if len(b) == 0 {
+		return Envelope{}, nil, false
+	}
+	name, rest, hasName := wire.CutBytes(b[1:])
+	head, rest, hasHead := wire.CutBytes(rest)
+	return Envelope{Canceled: b[0] == 1, Name: name, Head: head}, rest, hasName && hasHead
+}
+
+func cutAsker(b []byte) (_ Asker, rest []byte, ok bool) {
+	if len(b) < 4 {
+		return Asker{}, nil, false
+	}
+	bucket, rest, hasBucket := wire.CutBytes(b[4:])
+	key, rest, _ := wire.CutBytes(rest)
+	head, rest, hasHead := wire.CutBytes(rest)
+	return Asker{Service: binary.BigEndian.Uint32(b), Bucket: bucket, Key: key, Head: head}, rest, hasBucket && len(key) > 0 && hasHead
+}
+
+func cutWindow(b []byte) (_ Window, rest []byte, ok bool) {
+	from, rest, ok := wire.CutBytes(b)
+	if !ok || len(rest) < 4 {
+		return Window{}, nil, false
+	}
+	return Window{From: from, Items: binary.BigEndian.Uint32(rest)}, rest[4:], true
+}
+
+// NamesUser reports whether body names an end user. Nodes accept such a call from each other, and from no client.
+func NamesUser(body []byte) bool {
+	h, _ := Parse(body, EndUser)
+	return h.Has(EndUser)
+}
+
+// Method returns the method's name and the arguments of a typed command, query or task; false if body has another form.
+// It is for code that shows or checks calls.
+func Method(body []byte) (name, args []byte, ok bool) {
+	_, rest := Parse(body, EndUser|Task|Question|Once|JSON)
+	return wire.CutBytes(rest)
+}
