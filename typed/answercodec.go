@@ -5,6 +5,8 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"slices"
+
+	"github.com/ringcore/ringcore/internal/services/jsoncodec"
 )
 
 // AnswerCodec returns the Codec for a callback command that receives an [Answer] from a method whose codec is c. It
@@ -53,7 +55,7 @@ func (c answerCodec) Unmarshal(data []byte, v any) error {
 
 func (a *Answer[R]) unmarshalWith(c Codec, data []byte) error {
 	var raw Answer[json.RawMessage]
-	if err := json.Unmarshal(data, &raw); err != nil {
+	if err := jsoncodec.Unmarshal(data, &raw); err != nil {
 		return err
 	}
 	*a = Answer[R]{Tag: raw.Tag, Problem: raw.Problem}

@@ -15,6 +15,7 @@ import (
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/internal/services/header"
+	"github.com/ringcore/ringcore/internal/services/jsoncodec"
 	"github.com/ringcore/ringcore/internal/services/question"
 	"github.com/ringcore/ringcore/internal/services/taskcall"
 )
@@ -119,7 +120,7 @@ func policyOfTry(p taskcall.Policy) taskcall.Policy {
 func (f *Method) runTry(ctx context.Context, run Run, e header.Envelope, args []byte) ([]byte, error) {
 	var try Try
 	_, described, _ := bytes.Cut(e.Head, []byte(tryField))
-	if err := json.Unmarshal(described, &try); err != nil {
+	if err := jsoncodec.Unmarshal(bytes.TrimSpace(described), &try); err != nil {
 		return nil, Permanent(err)
 	}
 	wait := f.spacing.reserve(try.Group, try.Gap, time.Now().Add(skippedTime(ctx)))

@@ -3,6 +3,7 @@ package jsoncodec
 import (
 	"bytes"
 	"encoding/json"
+	"sync"
 )
 
 // longestEscaped is the length up to which Marshal writes < > & as encoding/json does, in six bytes each. Replies are
@@ -24,13 +25,10 @@ func Shorten(c Codec, data []byte) []byte {
 // marshalEscaped is json.Marshal, unless escaping < > & would make the text longer than longestEscaped. It escapes last,
 // so that a long text of those never takes six times its memory.
 func marshalEscaped(v any) ([]byte, error) {
-	var out collected
-	encoder := json.NewEncoder(&out)
-	encoder.SetEscapeHTML(false)
-	if err := encoder.Encode(v); err != nil {
+	text, err := marshalUnescaped(v)
+	if err != nil {
 		return nil, err
 	}
-	text := bytes.TrimSuffix(out, []byte("\n"))
 	growth := 0
 	for _, special := range escapedRunes {
 		growth += bytes.Count(text, special) * (len(`\u0026`) - len(special))
@@ -48,12 +46,33 @@ func marshalEscaped(v any) ([]byte, error) {
 
 var escapedRunes = [][]byte{[]byte("<"), []byte(">"), []byte("&"), []byte("\u2028"), []byte("\u2029")}
 
-// collected is a writer that allocates no more than it is given.
-type collected []byte
+// encoder is a json.Encoder with its writer, which allocates no more than it is given.
+type encoder struct {
+	*json.Encoder
+	text []byte
+}
 
-func (c *collected) Write(b []byte) (int, error) {
-	*c = append(*c, b...)
+func (e *encoder) Write(b []byte) (int, error) {
+	e.text = append(e.text, b...)
 	return len(b), nil
+}
+
+var encoders = sync.Pool{New: func() any {
+	e := new(encoder)
+	e.Encoder = json.NewEncoder(e)
+	e.SetEscapeHTML(false)
+	return e
+}}
+
+func marshalUnescaped(v any) ([]byte, error) {
+	e := encoders.Get().(*encoder)
+	if err := e.Encode(v); err != nil {
+		return nil, err
+	}
+	text := bytes.TrimSuffix(e.text, []byte("\n"))
+	e.text = nil
+	encoders.Put(e)
+	return text, nil
 }
 
 // unescapeHTML undoes, in place, the escaping of < > & in valid JSON.

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/ringcore/ringcore/internal/platform/document"
+	"github.com/ringcore/ringcore/internal/services/plainjson"
 )
 
 // Marshal is json.Marshal, but also calls the marshalers that have pointer receivers, such as that of a big.Int.
@@ -15,14 +16,19 @@ import (
 //
 // A type that has such a marshaler without a counterpart is written as json.Marshal does, which can be read back.
 func Marshal(v any) ([]byte, error) {
-	if text := marshalInteger(v); text != nil {
-		return text, nil
-	}
 	text, err := marshal(v)
 	if len(text) > longestEscaped {
 		text = unescapeHTML(text)
 	}
 	return text, err
+}
+
+// Unmarshal is json.Unmarshal.
+func Unmarshal(data []byte, v any) error {
+	if plainjson.Read(data, v) {
+		return nil
+	}
+	return json.Unmarshal(data, v)
 }
 
 func marshal(v any) ([]byte, error) {

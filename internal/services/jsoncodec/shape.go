@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringcore/ringcore/internal/platform/document"
 	"github.com/ringcore/ringcore/internal/services/gobtypes"
+	"github.com/ringcore/ringcore/internal/services/plainjson"
 )
 
 // Codec is typed.Codec. In this package nil stands for its own JSON. Another codec's fields are kept if it writes JSON,
@@ -151,6 +152,9 @@ const maxPooled = 256 << 10
 
 // unmarshalStrictly reports whether data was one value, all of which has gone into v.
 func (s *Shape) unmarshalStrictly(data []byte, v any) bool {
+	if plainjson.Read(data, v) {
+		return true
+	}
 	data = bytes.TrimRight(data, space)
 	d := strictDecoders.Get().(*strictDecoder)
 	d.input.Reset(data)
@@ -169,7 +173,7 @@ func unmarshal(c Codec, data []byte, v any) error {
 	if c != nil {
 		return c.Unmarshal(data, v)
 	}
-	return json.Unmarshal(data, v)
+	return Unmarshal(data, v)
 }
 
 // known returns data as the program would write it after reading it; nil if it cannot.

@@ -5,6 +5,7 @@ import (
 	"reflect"
 
 	"github.com/ringcore/ringcore/internal/platform/document"
+	"github.com/ringcore/ringcore/internal/services/plainjson"
 )
 
 // DecodeStrictly reads the valid JSON of an HTTP caller into a value of t. No text is the zero value, and so is null
@@ -13,6 +14,9 @@ func DecodeStrictly(t reflect.Type, text []byte) (reflect.Value, error) {
 	args := reflect.New(t)
 	if NoArguments(t, text) {
 		return args.Elem(), nil
+	}
+	if plainjson.Read(text, args.Interface()) {
+		return args.Elem(), document.ShapeOf(t).Check(text)
 	}
 	return args.Elem(), document.ShapeOf(t).Exact(text, args.Interface())
 }

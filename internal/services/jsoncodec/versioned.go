@@ -2,7 +2,6 @@ package jsoncodec
 
 import (
 	"bytes"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"reflect"
@@ -120,7 +119,7 @@ func (c *Versioned) Unmarshal(data []byte, v any) error {
 	if err != nil {
 		return err
 	}
-	return json.Unmarshal(text, v)
+	return Unmarshal(text, v)
 }
 
 // Type returns the type whose shape s is.

@@ -1,6 +1,7 @@
 package values
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"math/big"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/ringcore/ringcore/internal/platform/document"
 	"github.com/ringcore/ringcore/internal/services/jsoncodec"
+	"github.com/ringcore/ringcore/internal/services/plainjson"
 )
 
 // equal also compares unexported fields.
@@ -47,6 +49,33 @@ func TestGeneratedTypesReadBackOrAreRefused(t *testing.T) {
 	}
 	if min(passed, refused) < 500 {
 		t.Errorf("%d values have passed and %d were refused: the generator is one-sided", passed, refused)
+	}
+}
+
+func TestGeneratedTypesDecodeAsWithEncodingJSON(t *testing.T) {
+	g := newGenerator(t)
+	accepted := 0
+	for range 1500 {
+		typ := g.newStruct(1 + g.IntN(3)).Type()
+		for _, written := range []reflect.Type{typ, g.newStruct(1).Type()} {
+			text, err := jsoncodec.Marshal(g.value(written).Interface())
+			if err != nil {
+				t.Fatal(err)
+			}
+			got, want := reflect.New(typ).Interface(), reflect.New(typ).Interface()
+			if plainjson.Read(text, got) {
+				accepted++
+				strict := json.NewDecoder(bytes.NewReader(text))
+				strict.DisallowUnknownFields()
+				err = strict.Decode(want)
+			}
+			if err != nil || !reflect.DeepEqual(got, want) {
+				t.Fatalf("%s is read as %#v\nwant %#v, %v", text, got, want, err)
+			}
+		}
+	}
+	if accepted < 200 {
+		t.Errorf("only %d texts were accepted", accepted)
 	}
 }
 
