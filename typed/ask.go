@@ -59,7 +59,7 @@ func (c Command[A, R]) takeAnswers(service, tag string) ([]byte, error) {
 	if c.Service != service {
 		return nil, badQuestion("%s belongs to service %q, and an answer goes to the key that asks: pass a command of service %q", c.Name, c.Service, service)
 	}
-	method, err := c.withOnce(wire.AppendString(nil, c.Name), nil)
+	method, err := c.withOnce(withName(c.Name, nil), nil)
 	if err != nil {
 		return nil, err
 	}

@@ -92,13 +92,12 @@ func (m Methods) withIndexes() Methods {
 // at the record, so it also sees what Records, tx.Delete and tx.Purge do.
 func indexing(indexers []*indexer, run func(*ringcore.Tx, []byte) ([]byte, error)) func(*ringcore.Tx, []byte) ([]byte, error) {
 	return func(tx *ringcore.Tx, args []byte) ([]byte, error) {
-		state := location{key: string(tx.Key())}
-		before, existed := state.load(tx)
+		before, existed := peek(tx, tx.Key())
 		reply, err := run(tx, args)
 		if err != nil {
 			return nil, err
 		}
-		if after, exists := state.load(tx); existed == exists && bytes.Equal(before, after) {
+		if after, exists := peek(tx, tx.Key()); existed == exists && bytes.Equal(before, after) {
 			return reply, nil
 		}
 		for _, x := range indexers {

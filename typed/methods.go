@@ -86,7 +86,7 @@ func (m Methods) Command(tx *ringcore.Tx, cmd []byte) ([]byte, error) {
 	defer f.release()
 	var reply []byte
 	if f.header.Has(header.Once) {
-		reply, err = f.runOnce(tx, f.header.Once)
+		reply, err = f.runOnce(tx)
 	} else {
 		reply, err = f.call(tx)
 	}

@@ -52,7 +52,9 @@ func (c Command[A, R]) withOnce(body []byte, err error) ([]byte, error) {
 //	replies:  hash of the name and the arguments in the method's codec | rest: the reply
 //	requests: hash of the name and the arguments as they were sent | their fingerprint, if they have one
 //
-// Release 773a523 knows only the first. Arguments that are a single number or string need no second entry.
+// Release 773a523 knows only the first, and returns all that follows the hash. Release 7569c43 needs the second to
+// recognize a repeat whose arguments have other fields. So the two cannot be one entry while a node may go back to it.
+// Arguments that are a single number or string need no second entry.
 const (
 	repliesMap  = "\x00replies"
 	requestsMap = "\x00requests"
@@ -62,12 +64,12 @@ const (
 // searchBytes bounds the text that is hashed in search of the encoding that an earlier release gave to some arguments.
 const searchBytes = 2 << 20
 
-// runOnce runs the command, unless its reply is stored under id.
-func (r *request) runOnce(tx *ringcore.Tx, id []byte) ([]byte, error) {
-	place := placeOf(tx, id)
+// runOnce runs the command, unless its reply is stored under its idempotency key.
+func (r *request) runOnce(tx *ringcore.Tx) ([]byte, error) {
+	place := placeOf(tx, r.header.Once)
 	stored, ok := tx.Map(place.replies).Get(place.entry)
 	if ok {
-		return r.repeat(tx, id, stored)
+		return r.repeat(tx, place, stored)
 	}
 	if err := tx.Err(); err != nil {
 		return nil, err
@@ -102,7 +104,7 @@ func (r *request) prepare() (args, marks []byte, err error) {
 		return nil, nil, err
 	}
 	sent := r.hash(r.args)
-	marks = sent[:]
+	marks = append(make([]byte, 0, 2*hashSize), sent[:]...)
 	if fingerprint, ok := idempotency.Fingerprint(r.name, value); ok {
 		marks = append(marks, fingerprint[:]...)
 	}
@@ -110,17 +112,16 @@ func (r *request) prepare() (args, marks []byte, err error) {
 }
 
 func (f *Method) hash(args []byte) idempotency.Hash {
-	return idempotency.Sum(wire.AppendBytes(nil, []byte(f.name)), args)
+	return idempotency.Sum(wire.AppendString(make([]byte, 0, 64), f.name), args)
 }
 
 // repeat answers a request whose idempotency key has the entry stored in repliesMap.
-func (r *request) repeat(tx *ringcore.Tx, id, stored []byte) ([]byte, error) {
-	place := placeOf(tx, id)
+func (r *request) repeat(tx *ringcore.Tx, place replyPlace, stored []byte) ([]byte, error) {
 	marks, _ := tx.Map(place.requests).Get(place.entry)
 	if len(stored) >= hashSize && r.repeatsUnderAnyName(idempotency.Hash(stored), marks) {
 		return stored[hashSize:], nil
 	}
-	return nil, &wire.KeyReusedError{Key: string(id)}
+	return nil, &wire.KeyReusedError{Key: string(r.header.Once)}
 }
 
 // repeats reports whether r is the request that has left sum in repliesMap and marks in requestsMap. The same bytes are,

@@ -25,9 +25,14 @@ func (l location) load(tx *ringcore.Tx) ([]byte, bool) {
 	if l.inMap {
 		return tx.Map(l.mapName).Get([]byte(l.key))
 	}
+	return peek(tx, []byte(l.key))
+}
+
+// peek returns the record under key as the command has left it so far.
+func peek(tx *ringcore.Tx, key []byte) ([]byte, bool) {
 	memo := tx.Memo()
 	read := memo.Read
-	r, ok := tx.Held([]byte(l.key))
+	r, ok := tx.Held(key)
 	memo.Read = read // the program has not seen it
 	return r.Value, ok && !r.Deleted()
 }

@@ -11,7 +11,6 @@ import (
 	"encoding/gob"
 	"encoding/json"
 	"hash"
-	"io"
 	"reflect"
 	"slices"
 	"strconv"
@@ -27,7 +26,7 @@ func Sum(parts ...[]byte) Hash {
 	for _, part := range parts {
 		_, _ = h.Write(part) // never fails
 	}
-	return Hash(h.Sum(nil))
+	return Hash(h.Sum(make([]byte, 0, sha256.Size)))
 }
 
 // Fingerprint hashes a method's name and decoded arguments. The result depends on no codec, on no order of fields or of a
@@ -38,7 +37,7 @@ func Fingerprint(method string, args reflect.Value) (_ Hash, ok bool) {
 	p := printer{Hash: sha256.New()}
 	p.text('m', method)
 	p.value(args, 0)
-	return Hash(p.Sum(nil)), !p.failed
+	return Hash(p.Sum(p.scratch[:0])), !p.failed
 }
 
 // deepest ends the walk of a value that contains itself.
@@ -47,17 +46,17 @@ const deepest = 1000
 // printer writes a value to a hash. Each part has a tag and a length, so different values give different bytes.
 type printer struct {
 	hash.Hash
-	failed bool
-	head   [1 + binary.MaxVarintLen64]byte
+	failed  bool
+	scratch [128]byte // spares an allocation for each part
 }
 
 func (p *printer) tag(tag byte, n int) {
-	_, _ = p.Write(binary.AppendUvarint(append(p.head[:0], tag), uint64(n))) // never fails
+	_, _ = p.Write(binary.AppendUvarint(append(p.scratch[:0], tag), uint64(n))) // never fails
 }
 
 func (p *printer) text(tag byte, text string) {
 	p.tag(tag, len(text))
-	_, _ = io.WriteString(p.Hash, text)
+	_, _ = p.Write(append(p.scratch[:0], text...))
 }
 
 func (p *printer) value(v reflect.Value, depth int) {
@@ -171,7 +170,7 @@ type namedValue struct {
 }
 
 func (p *printer) fields(v reflect.Value, depth int) {
-	set := appendSet(nil, v)
+	set := appendSet(make([]namedValue, 0, 8), v)
 	slices.SortStableFunc(set, func(a, b namedValue) int { return strings.Compare(a.name, b.name) })
 	p.tag('{', len(set))
 	for _, f := range set {
