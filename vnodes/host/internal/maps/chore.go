@@ -49,6 +49,7 @@ func (m *Map) moveChore(at string, was, due uint64) {
 func (m *Map) RunChore(body []byte) error {
 	f := fields{rest: body[len(hidden.Prefix):]}
 	m.Name = f.text()
+	m.scratch = nil
 	if f.err != nil {
 		return f.err
 	}

@@ -110,18 +110,25 @@ func parseHeader(value []byte) (*header, error) {
 }
 
 // header reads the map's header; an empty one if there is none.
-func (m *Map) header() *header {
-	value, ok := m.Tx.Get(m.key(atHeader))
+func (m *Map) header() *header { return new(m.readHeader()) } // inlined, so that most callers allocate nothing
+
+func (m *Map) readHeader() header {
+	if m.headless {
+		return header{}
+	}
+	value, ok := m.Tx.Get(m.briefKey(atHeader))
 	if !ok {
-		return new(header)
+		m.headless = m.Exclusive
+		return header{}
 	}
 	h, err := parseHeader(value)
 	m.Tx.Fail(err)
-	return h
+	return *h
 }
 
 // save stores h, and sees to it that the map's chore is due: at once if there are purges.
 func (m *Map) save(h *header) {
+	m.headless = false
 	was := h.due
 	now := m.Tx.Now()
 	h.due = cmp.Or(was, hidden.Time(now.Add(tidyEvery)))

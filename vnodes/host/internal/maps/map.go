@@ -34,6 +34,13 @@ type Map struct {
 	Passed  func(time.Time) bool // that of the user's Tx
 	hidden.Owner
 	Name string
+
+	// Exclusive says that the map's records change only through this Map. It then does not read again what it knows.
+	Exclusive bool
+	headless  bool   // the map has no header
+	lasting   string // a position that has no entry with an expiry
+
+	scratch []byte // see briefKey
 }
 
 // entry is a record of a map.
@@ -59,10 +66,21 @@ func parseEntry(at string, r *vnodes.Record) (entry, error) {
 	return e, f.err
 }
 
+// keyRoom is for the lengths in a key, and for a short position after a KeyPrefix.
+const keyRoom = 24
+
 // key is the key of the record at a position.
 func (m *Map) key(at string) []byte {
-	b := append(append(make([]byte, 0, len(hidden.Prefix)+8+len(m.Bucket)+len(m.Key)+len(m.Name)+len(at)), hidden.Prefix...), hidden.TagMap)
+	b := append(append(make([]byte, 0, len(hidden.Prefix)+keyRoom+len(m.Bucket)+len(m.Key)+len(m.Name)+len(at)), hidden.Prefix...), hidden.TagMap)
 	return append(wire.AppendString(m.Owner.Append(b), m.Name), at...)
+}
+
+// briefKey is key, valid until its next call.
+func (m *Map) briefKey(at string) []byte {
+	if m.scratch == nil {
+		m.scratch = m.KeyPrefix()
+	}
+	return append(m.scratch, at...)
 }
 
 // KeyPrefix begins the keys of all records of m.
@@ -70,7 +88,7 @@ func (m *Map) KeyPrefix() []byte { return m.key("") }
 
 // entry reads the record at a position; a tombstone if there is none.
 func (m *Map) entry(at string) entry {
-	r, ok := m.Tx.Record(m.key(at))
+	r, ok := m.Tx.Record(m.briefKey(at))
 	if !ok {
 		return entry{at: at, tombstone: true}
 	}
@@ -95,6 +113,9 @@ func (m *Map) Get(key []byte) ([]byte, bool, error) {
 	for n := 0; n < maxRereads && e.generation > h.generation && h.deleted(&e); n++ {
 		h = m.header()
 		e = m.entry(e.at)
+	}
+	if m.Exclusive && e.expires == 0 {
+		m.lasting = e.at
 	}
 	if m.shows(h, &e) {
 		return e.value, true, m.Tx.Err()
@@ -131,9 +152,14 @@ func (m *Map) Put(key, value []byte, expires time.Time) error {
 	if !expires.IsZero() {
 		e.expires = hidden.Time(expires)
 	}
-	m.moveChore(e.at, m.entry(e.at).expires, e.expires)
+	var was uint64
+	if e.at != m.lasting {
+		was = m.entry(e.at).expires
+	}
+	m.lasting = ""
+	m.moveChore(e.at, was, e.expires)
 	b := binary.AppendUvarint(binary.AppendUvarint(make([]byte, 0, 20+len(value)), e.generation), e.expires)
-	m.Tx.Put(m.key(e.at), append(b, value...))
+	m.Tx.Put(m.briefKey(e.at), append(b, value...))
 	return m.Tx.Err()
 }
 
@@ -194,7 +220,7 @@ func (m *Map) DeleteRange(from, to []byte) error {
 // remove deletes e's record and its chore.
 func (m *Map) remove(e *entry) {
 	if !e.tombstone {
-		m.Tx.Delete(m.key(e.at))
+		m.Tx.Delete(m.briefKey(e.at))
 		m.moveChore(e.at, e.expires, 0)
 	}
 }

@@ -67,6 +67,24 @@ func (h *mapHost) first(m *Map, from, to []byte, descending bool, n int) (found 
 
 func point(i int) []byte { return fmt.Appendf(nil, "%07d", i) }
 
+func TestExclusiveMapLeavesNoChoreOfAReplacedEntry(t *testing.T) {
+	h := newMapHost(t)
+	m := h.open("a")
+	m.Exclusive = true
+	for _, getsBetween := range []bool{false, true} {
+		m.Get(point(1))
+		h.must(m.Put(point(1), nil, h.Clock.Add(time.Hour)))
+		if getsBetween {
+			m.Get(point(1))
+		}
+		h.must(m.Put(point(1), nil, time.Time{}))
+		h.collectTombstones()
+		if n := h.Records.Len(); n != 1 {
+			t.Errorf("one entry has %d records", n)
+		}
+	}
+}
+
 // A map agrees with a model while chores lag, tombstones are collected and the clock jumps, and leaves nothing behind.
 func TestMapLikeModel(t *testing.T) {
 	testenv.Long(t)
@@ -78,6 +96,7 @@ func TestMapLikeModel(t *testing.T) {
 	for seed := range uint64(3) {
 		h, r, model := newMapHost(t), rand.New(rand.NewPCG(seed, 0)), map[string]value{}
 		m := h.open("b")
+		m.Exclusive = seed > 0
 		h.must(h.open("a").Put(point(1), []byte("before"), time.Time{}))
 		h.must(h.open("c").Put(point(1), []byte("behind"), time.Time{}))
 		for step := range 300 {
@@ -105,6 +124,8 @@ func TestMapLikeModel(t *testing.T) {
 				maps.DeleteFunc(model, func(key string, _ value) bool { return within(key) })
 			case 7:
 				h.runChores(1 << r.IntN(10))
+				m = h.open("b")
+				m.Exclusive = seed > 0
 			case 8:
 				h.Clock = h.Clock.Add(time.Duration(r.Int64N(int64(30 * time.Hour))))
 			case 9:

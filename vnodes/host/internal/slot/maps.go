@@ -19,21 +19,44 @@ func (t *txn) Map(bucket string, key []byte, name string) (bridge.Map, error) {
 	if len(key) == 0 {
 		return nil, wire.Errorf(wire.BadRequest, "the map %q belongs to a key, and this call has none: in Lead and coverage calls, name one with Of", name)
 	}
-	return userMap{t.newMap(hidden.Owner{Bucket: bucket, Key: key}, name), t.v.env}, nil
+	o := hidden.Owner{Bucket: bucket, Key: key}
+	if t.command == nil || len(t.owner().Key) == 0 {
+		return t.openMap(o, name), nil
+	}
+	// A command uses only the maps of its own key, and nothing else writes them meanwhile.
+	for _, m := range t.openMaps {
+		if m != nil && m.Name == name {
+			return m, nil
+		}
+	}
+	m := t.openMap(o, name)
+	m.Exclusive = true
+	copy(t.openMaps[1:], t.openMaps[:])
+	t.openMaps[0] = m
+	return m, nil
 }
+
+// openMaps are the last maps that a command's handler has opened.
+type openMaps [3]*userMap
 
 // userMap is a map that takes times as its service names them.
 type userMap struct {
-	*maps.Map
+	maps.Map
 	env *env.Env
 }
 
-func (m userMap) Put(key, value []byte, expires time.Time) error {
+func (m *userMap) Put(key, value []byte, expires time.Time) error {
 	return m.Map.Put(key, value, m.env.Translate(expires))
 }
 
+func (t *txn) openMap(o hidden.Owner, name string) *userMap {
+	return &userMap{maps.Map{Tx: t.whole(), Records: t.Scan, Passed: t.handle.Call().Host.Passed, Owner: o, Name: name}, t.v.env}
+}
+
+// newMap returns a map for the host's own use.
 func (t *txn) newMap(o hidden.Owner, name string) *maps.Map {
-	return &maps.Map{Tx: t.whole(), Records: t.Scan, Passed: t.handle.Call().Host.Passed, Owner: o, Name: name}
+	t.openMaps = openMaps{} // they would miss its writes
+	return &t.openMap(o, name).Map
 }
 
 // runChore runs the chore of a map as t's command.

@@ -9,6 +9,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
+	"github.com/ringcore/ringcore/vnodes/host/internal/maps"
 	"github.com/ringcore/ringcore/vnodes/internal/bridge"
 )
 
@@ -177,7 +178,7 @@ func (t tracked) Passed(at time.Time) bool {
 
 // Map takes any use of a map for a read of all of it. The map asks t.Passed whether an entry has expired.
 func (t tracked) Map(bucket string, key []byte, name string) (bridge.Map, error) {
-	prefix := t.newMap(hidden.Owner{Bucket: bucket, Key: key}, name).KeyPrefix()
+	prefix := (&maps.Map{Owner: hidden.Owner{Bucket: bucket, Key: key}, Name: name}).KeyPrefix()
 	if !slices.ContainsFunc(t.reads.ranges, func(r keyRange) bool { return bytes.Equal(r.first, prefix) }) {
 		t.reads.addRange(prefix, prefix)
 	}
