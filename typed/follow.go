@@ -36,6 +36,15 @@ func (q Query[A, R]) Follow(ctx context.Context, on Caller, key string, args A) 
 	}
 }
 
+// FollowFrom is [Query.Follow] for a reader that expects the value known, and waits for another. That saves the first
+// request. It yields any other current value at once, and may or may not yield known.
+func (q Query[A, R]) FollowFrom(ctx context.Context, on Caller, key string, args A, known R) iter.Seq2[R, error] {
+	if expected, err := or(q.Codec).Marshal(known); err == nil { // else no reply is like it
+		ctx = follow.Expecting(ctx, key, expected)
+	}
+	return q.Follow(ctx, on, key, args)
+}
+
 func replies(ctx context.Context, on Caller, service string, call ringcore.Call) iter.Seq2[[]byte, error] {
 	if f, ok := on.(Follower); ok {
 		return f.Follow(ctx, service, call)

@@ -37,6 +37,15 @@ type Source struct {
 	ErrClosed error           // ends the sequence then
 }
 
+// expectation is the key of a context's value: the digest of the reply that the subscriber of a key expects.
+type expectation struct{ key string }
+
+// Expecting returns a context in which Replies for key begins by waiting for a reply other than this one. It is a hint,
+// which reaches Replies through any wrapper of a node or a client.
+func Expecting(ctx context.Context, key string, reply []byte) context.Context {
+	return context.WithValue(ctx, expectation{key}, digest(reply, nil))
+}
+
 // Replies implements ringcore.Node.Follow, which documents it.
 func Replies(ctx context.Context, s Source, call wire.Call) iter.Seq2[[]byte, error] {
 	call.Key = bytes.Clone(call.Key)
@@ -44,6 +53,7 @@ func Replies(ctx context.Context, s Source, call wire.Call) iter.Seq2[[]byte, er
 	call.Flags = call.Flags&^wire.CallSloppy | wire.CallStrict // a fallback may have an older value
 	return func(yield func([]byte, error) bool) {
 		sub := subscriber{Source: s, call: call}
+		sub.seen, _ = ctx.Value(expectation{string(call.Key)}).(uint64)
 		if call.Quorum <= 1 { // a single replica may have an older value, and the bucket's default may be one
 			sub.call.Quorum = wire.QuorumMajority
 			sub.raised = true
@@ -80,7 +90,7 @@ type subscriber struct {
 	call   wire.Call
 	raised bool // call has a higher quorum than was asked for, which the service has yet to accept
 
-	seen    uint64 // the digest of what the reader got last; 0 for an outage
+	seen    uint64 // the digest of what the reader got last, or expects at first; 0 for an outage
 	state   state
 	pauses  int       // since the last news
 	failing time.Time // when the outage began, or was last reported; zero without one
@@ -88,7 +98,7 @@ type subscriber struct {
 
 // next returns the query's next result, which may be the same as before.
 func (sub *subscriber) next(ctx context.Context) ([]byte, error) {
-	if sub.state == current && sub.Await != nil {
+	if sub.state != outage && sub.seen != 0 && sub.Await != nil {
 		began := time.Now()
 		reply, err := sub.await(ctx)
 		if !Transient(err) && !final(err) && digest(reply, err) != sub.seen {

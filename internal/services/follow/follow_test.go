@@ -62,6 +62,24 @@ func TestReplies(t *testing.T) {
 	}
 }
 
+func TestExpectedReplySavesTheFirstQuery(t *testing.T) {
+	for results, want := range map[string]string{"b": "wait", "not_supported b": "wait r=quorum", "unavailable a b": "wait r=quorum wait"} {
+		bubble.Run(t, func(t *testing.T) {
+			s := &script{results: strings.Fields(results)}
+			began := time.Now()
+			for reply, err := range Replies(Expecting(t.Context(), "k", []byte("a")), s.source(), wire.Call{Key: []byte("k")}) {
+				if string(reply) != "b" || err != nil {
+					t.Errorf("%s: the first reply is %q, %v", results, reply, err)
+				}
+				break
+			}
+			if got := strings.Join(s.log, " "); got != want || time.Since(began) > 0 {
+				t.Errorf("%s: requests %q in %v, want %q at once", results, got, time.Since(began), want)
+			}
+		})
+	}
+}
+
 func TestOutagesAreReportedEachMinute(t *testing.T) {
 	bubble.Run(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 150*time.Second)
