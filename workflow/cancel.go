@@ -142,7 +142,7 @@ func (s *service) onKill(tx *ringcore.Tx, _ none) (none, error) {
 	t := s.open(tx)
 	switch {
 	case t == nil && hasSignals(tx):
-		clearMaps(tx, signalsMap)
+		clearMap(tx, signalsMap)
 		tx.Cancel(resumeCommand(s.name).Name)
 		return none{}, tx.Err()
 	case t == nil:
@@ -156,7 +156,7 @@ func (s *service) onKill(tx *ringcore.Tx, _ none) (none, error) {
 
 // closeSteps cancels the open steps of a run that was killed, over as many turns as that takes.
 func (t *turn) closeSteps() error {
-	steps := loadSteps(t.tx)
+	steps := t.loadSteps()
 	t.cancelSteps(steps, taskStep, eachStep, childStep, timerStep, signalStep, firstStep)
 	t.cancelTriesNow(steps)
 	t.header.Closing = t.full()

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
+	"github.com/ringcore/ringcore/ringcoretest"
 	"github.com/ringcore/ringcore/typed"
 	"github.com/ringcore/ringcore/workflow"
 )
@@ -148,7 +149,8 @@ func TestChangeThatRelease4HasAnsweredIsNoRollback(t *testing.T) {
 		w.Has(change)
 		return readsOne(w, 0)
 	}
-	tell(t, 1, fn, func(t *testing.T, s story) {
+	ringcoretest.Simulate(t, 1, plainConfig(flow.By(fn), change, age.By(onAge)), func(t *testing.T, c *ringcoretest.Cluster) {
+		s := story{c, t}
 		s.awaitChange(change)
 		s.start("a", 0)
 		_, err := age.Do(t.Context(), s.Node(0), "a", none{})
@@ -158,5 +160,5 @@ func TestChangeThatRelease4HasAnsweredIsNoRollback(t *testing.T) {
 		if warnings := s.Warnings(); len(warnings) > 0 {
 			t.Errorf("status warns: %q", warnings)
 		}
-	}, change, age.By(onAge))
+	})
 }

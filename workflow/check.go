@@ -34,14 +34,14 @@ func (s *service) check(tx *ringcore.Tx) error {
 
 // checkSignals inspects the signals that a run may still read, also one that has yet to start.
 func (s *service) checkSignals(tx *ringcore.Tx) error {
-	h, _, err := headers.Get(tx, headerKey)
-	if err != nil || h.State.ended() {
-		return err
+	run, _ := loadSummary(tx)
+	if run.Ended {
+		return tx.Err()
 	}
 	for key, unread := range unreadSignals.Ascend(tx, "", "") {
 		name, _, _ := strings.Cut(key, "\x00")
 		if inspectSignal := s.signals[name]; inspectSignal != nil {
-			inspectSignal(tx, cmp.Or(h.Workflow, s.name), fmt.Sprintf("the signal %q", name), nil, unread.Value)
+			inspectSignal(tx, cmp.Or(run.workflow, s.name), fmt.Sprintf("the signal %q", name), nil, unread.Value)
 		}
 	}
 	return tx.Err()

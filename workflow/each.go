@@ -133,6 +133,7 @@ func (w *Run) beginBatch(s *step, pace Pace, describe func() batchRecord) error 
 	w.header.Course.Format = format2
 	s.batch.AtOnce = cmp.Or(pace.AtOnce, defaultAtOnce)
 	s.batch.Gap = pace.gap()
+	w.willHave(longValues)
 	s.batch.store(w.tx)
 	return nil
 }

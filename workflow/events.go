@@ -37,31 +37,32 @@ func (s *service) start(tx *ringcore.Tx, o origin, waiter *parent) error {
 		}
 		tx.Cancel(forgetCommand(s.name).Name)
 		tx.UnmarkRun()
-		clearMaps(tx, runMap, headerMap, stepsMap, valuesMap)
+		t.remove()
 	}
 	t := &turn{service: s, tx: tx, header: header{ID: newID(), Workflow: o.Workflow, State: Running, Started: tx.Now().UnixMicro()}}
 	t.bytesWritten = len(o.Args)
+	t.create(o)
 	t.beginCourse(o.Seed)
-	tx.Cancel(resumeCommand(s.name).Name) // see remindOfSignals
+	if hasSignals(tx) {
+		t.willHave(storedSignals)
+		tx.Cancel(resumeCommand(s.name).Name) // see remindOfSignals
+	}
 	if waiter != nil {
 		t.header.Parents = []parent{*waiter}
 		t.header.Child = true
 	}
 	if d.overdue > 0 {
-		setTimer(tx, overdueCommand(s.name), d.overdue)
-	}
-	if err := origins.Put(tx, originKey, o); err != nil {
-		return err
+		t.setOverdueTimer(d.overdue)
 	}
 	return t.play(t.newRun(o, nil))
 }
 
 // join is start for a key that has a run.
 func (t *turn) join(o origin, waiter *parent) error {
-	first, _, err := origins.Get(t.tx, originKey)
+	first := t.loadOrigin()
 	switch {
-	case err != nil:
-		return err
+	case t.tx.Err() != nil:
+		return t.tx.Err()
 	case !t.service.sameRun(first, o):
 		return refuseStart(t.tx, waiter, ringcore.Errorf(ringcore.CodeConflict, "the key %q has another run, and nothing was started: each run needs a key of its own", t.tx.Key()))
 	case waiter == nil && t.header.Exhausted && !t.tx.Deferred():
@@ -93,8 +94,8 @@ func (s *service) sameRun(first, o origin) bool {
 // addParent has a step get the outcome of the run.
 func (t *turn) addParent(waiter *parent) error {
 	if t.header.State.ended() {
-		ended, _, _ := outcomes.Get(t.tx, outcomeKey)
-		t.answerParent(waiter, ended)
+		run, _ := loadSummary(t.tx)
+		t.answerParent(waiter, run.ending)
 		return t.tx.Err()
 	}
 	t.header.Parents = slices.DeleteFunc(t.header.Parents, waiter.replaces)
@@ -125,7 +126,7 @@ func (t *turn) warnOfJoin(waiter *parent) {
 func (t *turn) warnOfRestoredParent(first origin, waiter *parent) {
 	reachesOtherKey := func(s *step) bool { return s.kind == callStep || s.kind == childStep }
 	restarted := first.Latest != nil // its earlier steps are unknown
-	if restarted || slices.ContainsFunc(loadSteps(t.tx), reachesOtherKey) {
+	if restarted || slices.ContainsFunc(t.loadSteps(), reachesOtherKey) {
 		t.notice(doubtfulRun, "restored", "has stayed as it was when a restore set back its parent, the run %.200q of service %s, and does not repeat its calls: "+
 			"check whether the restore has taken their effects back", waiter.Key, waiter.Service)
 	}
@@ -187,20 +188,21 @@ func (s *service) onAnswer(tx *ringcore.Tx, a typed.Answer[json.RawMessage]) (no
 	if at.run != t.header.ID {
 		return none{}, nil
 	}
-	answered := loadStep(tx, at.index)
+	answered := t.loadStep(at.index)
 	if answered == nil || answered.done() || t.header.tag(answered) != a.Tag { // a restore has set the run back, or the other key
 		return none{}, tx.Err()
 	}
 	if answered.kind == childStep && answered.progress == canceling && a.Problem == nil {
 		t.header.Course.LateChildren = append(t.header.Course.LateChildren, at.index)
 	}
-	answered.settle(tx, t.header.nextTime(tx), a.Value, a.Problem)
+	answered.settle(t, t.header.nextTime(tx), a.Value, a.Problem)
 	tx.UseReserve()
-	if !slices.Contains(t.header.Waiting, at.index) {
+	t.header.Gathering.count(answered)
+	if !slices.Contains(t.header.Waiting, at.index) && !t.header.Gathering.postponed {
 		return none{}, t.save()
 	}
 	t.bytesWritten += len(a.Value)
-	return none{}, t.advance()
+	return none{}, t.advanceSoon()
 }
 
 func (s *service) onResume(tx *ringcore.Tx, _ none) (none, error) {
@@ -209,10 +211,18 @@ func (s *service) onResume(tx *ringcore.Tx, _ none) (none, error) {
 		s.remindOfSignals(tx)
 	case t.header.Closing:
 		return none{}, t.closeSteps()
+	case t.header.Gathering.postponed:
+		tx.UseReserve() // like the answers that it stands for
+		return none{}, t.advance()
 	case !t.header.State.ended():
 		return none{}, t.advance()
 	}
 	return none{}, tx.Err()
+}
+
+func (t *turn) setOverdueTimer(after time.Duration) {
+	t.willHave(overdueTimer)
+	setTimer(t.tx, overdueCommand(t.service.name), after)
 }
 
 // overdueReminder is how often an overdue run renews its warning.
@@ -226,6 +236,6 @@ func (s *service) onOverdue(tx *ringcore.Tx, _ none) (none, error) {
 	age := tx.Now().Sub(time.UnixMicro(t.header.Started)).Round(time.Second)
 	t.warn("run_overdue", overdueReminder, fmt.Sprintf("has not ended after %v", age))
 	t.header.Overdue = true
-	setTimer(tx, overdueCommand(s.name), overdueReminder)
+	t.setOverdueTimer(overdueReminder)
 	return none{}, t.save()
 }

@@ -1,7 +1,6 @@
 package workflow
 
 import (
-	"bytes"
 	"encoding/binary"
 )
 
@@ -51,7 +50,7 @@ func (s *step) encode() []byte {
 	return b
 }
 
-// parseStep returns nil if b is no step of a known format.
+// parseStep returns nil if b is no step of a known format. The step keeps parts of b.
 func parseStep(index int, b []byte) *step {
 	if len(b) < stepHead || kind(b[1]) >= kinds || progress(b[2]) > failed {
 		return nil
@@ -82,7 +81,7 @@ func parseFormat1(s *step, b []byte) *step {
 	}
 	s.name = string(b[stepHead:nameEnd])
 	s.key = string(b[nameEnd:keyEnd])
-	s.value = bytes.Clone(b[keyEnd:])
+	s.value = b[keyEnd:]
 	return s
 }
 
@@ -105,7 +104,7 @@ func parseFormat2(s *step, b []byte) *step {
 	s.name = string(texts[0])
 	s.bucket = string(texts[1])
 	s.key = string(texts[2])
-	s.value = bytes.Clone(texts[3])
-	s.more = bytes.Clone(texts[4])
+	s.value = texts[3]
+	s.more = texts[4]
 	return s
 }

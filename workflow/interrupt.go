@@ -187,5 +187,16 @@ func (w *Run) guard(fn func()) {
 func panicking() bool {
 	var callers [32]uintptr
 	n := runtime.Callers(3, callers[:])
-	return slices.ContainsFunc(callers[:n], func(pc uintptr) bool { return runtime.FuncForPC(pc-1).Name() == "runtime.gopanic" })
+	return slices.Contains(callers[:n], panicSite)
 }
+
+// panicSite is the place in the runtime from which a panic calls deferred functions.
+var panicSite = func() (site uintptr) {
+	defer func() {
+		var callers [1]uintptr
+		runtime.Callers(2, callers[:])
+		site = callers[0]
+		_ = recover()
+	}()
+	panic(unwinding{})
+}()

@@ -1,7 +1,6 @@
 package workflow
 
 import (
-	"encoding/binary"
 	"encoding/json"
 	"fmt"
 	"strings"
@@ -92,39 +91,8 @@ func (s *step) cost(key []byte) int {
 	return 256 + 2*(len(s.name)+len(s.bucket)+len(s.key)) + 4*len(key)
 }
 
-// stepKey is where a step lies in stepsMap, and its long value in valuesMap.
-func stepKey(index int) []byte { return binary.BigEndian.AppendUint32(nil, uint32(index)) }
-
-func (s *step) store(tx *ringcore.Tx) { tx.Map(stepsMap).Put(stepKey(s.index), s.encode()) }
-
 func unreadable(index int) error {
 	return ringcore.Errorf(ringcore.CodeCorrupt, "step %d of the run's journal is missing, or a later version of Ringcore has written it", index+1)
-}
-
-// loadStep returns one step; nil if the journal lacks it, or tx has failed.
-func loadStep(tx *ringcore.Tx, index int) *step {
-	b, found := tx.Map(stepsMap).Get(stepKey(index))
-	if !found {
-		return nil
-	}
-	s := parseStep(index, b)
-	if s == nil {
-		tx.Fail(unreadable(index))
-	}
-	return s
-}
-
-// loadSteps returns the journal, unless tx fails.
-func loadSteps(tx *ringcore.Tx) (steps []*step) {
-	for key, b := range tx.Map(stepsMap).Ascend(nil, nil) {
-		s := parseStep(len(steps), b)
-		if s == nil || len(key) != 4 || int(binary.BigEndian.Uint32(key)) != s.index {
-			tx.Fail(unreadable(len(steps)))
-			return nil
-		}
-		steps = append(steps, s)
-	}
-	return steps
 }
 
 // storedProblem is the value of a step that has failed.
@@ -144,7 +112,7 @@ func (s *step) undecided(tx *ringcore.Tx) bool {
 }
 
 // settle gives the step its outcome, which is problem unless that is nil.
-func (s *step) settle(tx *ringcore.Tx, at int64, value json.RawMessage, problem *typed.Problem) {
+func (s *step) settle(t *turn, at int64, value json.RawMessage, problem *typed.Problem) {
 	s.ended = at
 	s.progress = succeeded
 	switch {
@@ -155,11 +123,12 @@ func (s *step) settle(tx *ringcore.Tx, at int64, value json.RawMessage, problem 
 		value = json.RawMessage("null")
 	}
 	if len(value) > maxInline {
-		tx.Map(valuesMap).Put(stepKey(s.index), value)
+		t.willHave(longValues)
+		t.tx.Map(valuesMap).Put(stepKey(s.index), value)
 	} else {
 		s.value = value
 	}
-	s.store(tx)
+	t.storeStep(s)
 }
 
 // outcome returns the value of a step that is done.
@@ -171,8 +140,12 @@ func (s *step) outcome(tx *ringcore.Tx) []byte {
 }
 
 // problem returns the error of a step; nil unless it has failed.
-func (s *step) problem(tx *ringcore.Tx) (p *typed.Problem) {
-	if s.progress == failed && json.Unmarshal(s.outcome(tx), &p) != nil {
+func (s *step) problem(tx *ringcore.Tx) *typed.Problem {
+	if s.progress != failed {
+		return nil
+	}
+	var p *typed.Problem
+	if err := json.Unmarshal(s.outcome(tx), &p); err != nil {
 		return typed.ProblemOf(unreadable(s.index))
 	}
 	return p

@@ -42,19 +42,23 @@ func (t *turn) neededByParent() bool {
 	if t.header.Retries == 0 {
 		return t.header.CanceledByParent
 	}
-	o, _, _ := origins.Get(t.tx, originKey)
+	o := t.loadOrigin()
 	return o.Parent != "" || t.header.CanceledByParent
 }
 
 // onForget frees the key of a run that has been kept for long enough.
 func (s *service) onForget(tx *ringcore.Tx, _ none) (none, error) {
-	switch h, _, _ := headers.Get(tx, headerKey); {
-	case h.Closing:
+	switch t := s.open(tx); {
+	case t == nil:
+	case t.header.Closing:
 		setTimer(tx, resumeCommand(s.name), 0) // release 4 may have taken the last one
 		setTimer(tx, forgetCommand(s.name), time.Second)
-	case h.State.ended(): // else a restore has set the run back
+	case t.header.State.ended(): // else a restore has set the run back
 		tx.UnmarkRun()
-		clearMaps(tx, runMap, headerMap, stepsMap, valuesMap, signalsMap)
+		t.remove()
+		if t.mayHave(storedSignals) {
+			clearMap(tx, signalsMap)
+		}
 	}
 	return none{}, tx.Err()
 }

@@ -57,7 +57,7 @@ func (s *service) batchTurn(tx *ringcore.Tx, tag string, event func(*turn, *batc
 	if t == nil {
 		return tx.Err()
 	}
-	each := loadStep(tx, parseTag(tag).index)
+	each := t.loadStep(parseTag(tag).index)
 	if each == nil || each.done() || t.header.tag(each) != tag {
 		return tx.Err()
 	}
@@ -335,7 +335,7 @@ func (t *turn) endBatch(b *batch) {
 	default:
 		problem = b.firstFailure(t.tx, itemRefused)
 	}
-	b.step.settle(t.tx, t.header.nextTime(t.tx), nil, problem)
+	b.step.settle(t, t.header.nextTime(t.tx), nil, problem)
 }
 
 // firstFailure returns the error of the first item in a state; nil if there is none.

@@ -11,28 +11,6 @@ import (
 	"github.com/ringcore/ringcore/typed"
 )
 
-// A run is entries of its key's maps, which leaves the key's own state to the author.
-const (
-	runMap     = "workflow"         // the next two entries
-	originKey  = "origin"           // written at the start
-	outcomeKey = "outcome"          // written at the end
-	headerMap  = "workflow.header"  // apart, since a write wakes all who follow a query of its map
-	headerKey  = "header"           // written by each turn
-	stepsMap   = "workflow.steps"   // the journal; see journal.go
-	valuesMap  = "workflow.values"  // its long values
-	signalsMap = "workflow.signals" // those that are unread; see signal.go
-
-	earlyCancelsMap = "workflow.canceled" // the tags of steps whose cancel has come before their start
-)
-
-var (
-	origins  = typed.Map[origin]{Name: runMap}
-	headers  = typed.Map[header]{Name: headerMap}
-	outcomes = typed.Map[ending]{Name: runMap}
-
-	earlyCancels = typed.Map[none]{Name: earlyCancelsMap}
-)
-
 // origin is what a run was started with.
 type origin struct {
 	Workflow string          `json:"workflow"`
@@ -55,6 +33,14 @@ func (o *origin) arguments() json.RawMessage {
 
 // visibleTo reports whether a caller may see and steer the run. The empty one is trusted code.
 func (o *origin) visibleTo(caller string) bool { return caller == "" || caller == o.Caller }
+
+// summary is what the query for a run's result needs.
+type summary struct {
+	workflow, caller string // as in the origin
+	ending
+}
+
+func (run *summary) visibleTo(caller string) bool { return caller == "" || caller == run.caller }
 
 // ending is the stored outcome of a run.
 type ending struct {
@@ -107,6 +93,8 @@ type header struct {
 
 	Course  course `json:"course,omitzero"`
 	Closing bool   `json:"closing,omitzero"` // it was killed, and has open steps left to cancel
+
+	Gathering gathering `json:"-"` // only the packed layout stores it
 }
 
 // hold says why a run is held.
@@ -153,7 +141,8 @@ func (h *header) nextTime(tx *ringcore.Tx) int64 {
 // Ticket and index are one number. Release 4 looks the step up by the lower 32 bits, and fails on its format. So it
 // keeps an answer that it cannot take, where it would drop one with a tag of another form.
 func (h *header) tag(s *step) string {
-	return "workflow." + h.ID + "." + strconv.FormatUint(uint64(s.ticket)<<32|uint64(s.index), 10)
+	digits := strconv.AppendUint(make([]byte, 0, 20), uint64(s.ticket)<<32|uint64(s.index), 10)
+	return "workflow." + h.ID + "." + string(digits)
 }
 
 // place is where the step of a tag is, if it still exists.
@@ -166,10 +155,4 @@ func parseTag(tag string) place {
 	run, digits, _ := strings.Cut(strings.TrimPrefix(tag, "workflow."), ".")
 	number, _ := strconv.ParseUint(digits, 10, 64) // else no step has this tag
 	return place{run: run, index: int(uint32(number))}
-}
-
-func clearMaps(tx *ringcore.Tx, names ...string) {
-	for _, name := range names {
-		tx.Map(name).DeleteRange(nil, nil)
-	}
 }

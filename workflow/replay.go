@@ -105,6 +105,7 @@ func (w *Run) take(to target, args arguments, begin func(*step) error) *step {
 // pass notes that the function has got past something that the run has recorded.
 func (w *Run) pass() {
 	w.position++
+	w.gathered = 0
 	w.sightings.makeFinal()
 }
 
@@ -132,7 +133,7 @@ func (w *Run) begin(s *step, args arguments, start func(*step) error) {
 		w.misfit("%v cannot begin: %v", s, err)
 	}
 	if !s.done() {
-		s.store(w.tx)
+		w.storeStep(s)
 	}
 	w.bytesWritten += s.cost(w.tx.Key())
 	w.begun++
@@ -167,6 +168,7 @@ func (w *Run) await(s *step, try func(), on ...*step) error {
 		w.block(on...)
 	}
 	w.position++
+	w.gathered++
 	return nil
 }
 

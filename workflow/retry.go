@@ -343,11 +343,11 @@ func (t *turn) retry(plan retryPlan, options retryOptions) error {
 
 // revive takes back the end of a run.
 func (t *turn) revive() {
-	t.tx.Map(runMap).Delete([]byte(outcomeKey))
+	t.setEnding(ending{})
 	t.tx.UnmarkRun()
 	t.tx.Cancel(forgetCommand(t.service.name).Name)
 	if d := t.service.workflows[t.header.Workflow]; d != nil && d.overdue > 0 {
-		setTimer(t.tx, overdueCommand(t.service.name), d.overdue)
+		t.setOverdueTimer(d.overdue)
 	}
 	t.header.State = Running
 	t.header.Ended = 0
@@ -359,12 +359,10 @@ func (t *turn) revive() {
 
 // startAfresh gives the run an empty journal. After a Restart it has that one's arguments, since nothing earlier was undone.
 func (t *turn) startAfresh(options retryOptions) error {
-	o, _, _ := origins.Get(t.tx, originKey)
+	o := t.loadOrigin()
 	o.Afresh = t.header.nextTime(t.tx)
 	o.Bulk = options.Bulk
-	if err := origins.Put(t.tx, originKey, o); err != nil {
-		return err
-	}
+	t.setOrigin(o)
 	t.bytesWritten += len(o.Args) + len(o.Latest)
 	carried := t.header.Course.Carried
 	t.emptyJournal("afresh")

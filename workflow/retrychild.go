@@ -33,7 +33,7 @@ func (s *service) retryChild(tx *ringcore.Tx, c *childStart) error {
 		}
 		return c.refuseRetry(tx, "it is no longer kept. Retry the parent afresh by its key to take all the child's steps again")
 	}
-	first, _, _ := origins.Get(tx, originKey)
+	first := t.loadOrigin()
 	if first.Seed != c.Seed && !s.sameRun(first, c.origin()) {
 		return s.start(tx, c.origin(), &c.Parent) // it says why not
 	}
@@ -59,13 +59,13 @@ func (t *turn) returnToParent(first, o origin) {
 	}
 	t.header.RetriedAlone = false
 	t.header.Child = true
-	t.tx.Fail(t.save())
 	if first.Afresh < o.Afresh {
 		first.Afresh = o.Afresh
 		first.Bulk = o.Bulk
-		t.tx.Fail(origins.Put(t.tx, originKey, first))
+		t.setOrigin(first)
 		t.bytesWritten += len(first.Args) + len(first.Latest)
 	}
+	t.tx.Fail(t.save())
 }
 
 func (o *origin) hasParentOf(other origin) bool {
@@ -95,7 +95,7 @@ func (t *turn) takeBackCancel() {
 	if !h.CanceledByParent || h.Canceled == 0 || h.State == Killed {
 		return
 	}
-	if h.CanceledAt != nil && loadStep(t.tx, h.CanceledAt.Taken) != nil {
+	if h.CanceledAt != nil && t.loadStep(h.CanceledAt.Taken) != nil {
 		return
 	}
 	h.State = Failed
@@ -110,7 +110,7 @@ func (t *turn) outdatedBy(o origin) bool {
 	if o.Afresh == 0 || !t.header.Child || !t.header.State.ended() || t.header.Closing {
 		return false
 	}
-	first, _, _ := origins.Get(t.tx, originKey)
+	first := t.loadOrigin()
 	return first.hasParentOf(o) && first.Workflow == o.Workflow && first.Caller == o.Caller && first.Seed != o.Seed && first.Afresh < o.Afresh
 }
 

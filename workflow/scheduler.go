@@ -178,11 +178,15 @@ func parseRunKey(key string) (name string, due time.Time) {
 
 // onIsOpen ignores another run that has taken the key.
 func (s *service) onIsOpen(tx *ringcore.Tx, _ none) (bool, error) {
-	o, _, _ := origins.Get(tx, originKey)
+	t := s.openRunning(tx)
+	if t == nil {
+		return false, tx.Err()
+	}
+	o := t.loadOrigin()
 	name, _ := parseRunKey(string(tx.Key()))
 	d := s.schedules[name]
 	ofSchedule := o.Seed == s.seedOfDueRun(tx) || d != nil && o.Workflow == d.workflow
-	return ofSchedule && s.openRunning(tx) != nil, tx.Err()
+	return ofSchedule, tx.Err()
 }
 
 // onWasOpen starts the run also if the question has failed, so that one damaged key does not end the schedule.
@@ -219,8 +223,8 @@ func (s *service) onStartDue(tx *ringcore.Tx, start dueStart) (none, error) {
 	if d == nil {
 		return none{}, typed.Permanent(errScheduleRemoved)
 	}
-	if o, _, err := origins.Get(tx, originKey); o.Workflow == d.workflow && o.Caller == "" {
-		return none{}, err // it was started by hand, or a restore has set only the schedule back
+	if run, _ := loadSummary(tx); run.workflow == d.workflow && run.caller == "" {
+		return none{}, tx.Err() // it was started by hand, or a restore has set only the schedule back
 	}
 	zone, err := time.LoadLocation(cmp.Or(start.Zone, d.Zone))
 	if err != nil {

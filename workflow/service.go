@@ -84,17 +84,18 @@ func (s *service) commonMethods() typed.Methods {
 		pumpCommand(s.name).By(s.onPump),
 
 		// For operators, who do not know which workflow a key runs.
-		typed.Query[none, details]{Service: s.name, Name: "workflow.status"}.By(onDetails),
+		typed.Query[none, details]{Service: s.name, Name: "workflow.status"}.By(s.onDetails),
 		typed.Command[none, none]{Service: s.name, Name: "workflow.cancel"}.By(s.onCancel),
 		killCommand(s.name).By(s.onKill),
 		retryCommand(s.name).By(s.onRetry),
 		typed.Query[retryOptions, retryReply]{Service: s.name, Name: "workflow.retry-plan"}.By(s.onRetryPlan),
 		skipUndoCommand(s.name).By(s.onSkipUndo),
 		freeCommand(s.name).By(s.onFree),
-		typed.CoverEntry(List(s.name), headers, headerKey, onList),
-		origins.Check(s.check),
+		typed.CoverEntry(List(s.name), listedHeaders, headerKey, onList),
+		plainOrigins.Check(s.check),
 		unreadSignals.Check(s.checkSignals),
 		typed.Capability(journalCapability),
+		typed.Capability(packedCapability),
 	}
 }
 

@@ -101,8 +101,8 @@ func storeSignal(tx *ringcore.Tx, name string, at int64, value json.RawMessage) 
 // signal is the turn of a signal.
 func (s *service) signal(tx *ringcore.Tx, name string, value json.RawMessage) error {
 	if tx.Caller() != "" {
-		if o, _, err := origins.Get(tx, originKey); !o.visibleTo(tx.Caller()) {
-			return cmp.Or(err, noRun(tx))
+		if run, _ := loadSummary(tx); !run.visibleTo(tx.Caller()) {
+			return cmp.Or(tx.Err(), noRun(tx))
 		}
 	}
 	t := s.open(tx)
@@ -121,6 +121,7 @@ func (s *service) signal(tx *ringcore.Tx, name string, value json.RawMessage) er
 		return err
 	}
 	tx.UseReserve()
+	t.willHave(storedSignals)
 	t.bytesWritten += len(value)
 	return t.advance()
 }
@@ -139,12 +140,19 @@ func (w *Run) receive(s *step) {
 		if early := timeOf(w.header.Started).Sub(timeOf(unread.At)); early >= signalPatience {
 			w.notice(straySignal, s.name+" old", "has read a signal %q that was sent %v before its start, perhaps to an earlier run: use each key once", s.name, early.Round(time.Hour))
 		}
-		s.settle(w.tx, unread.At, unread.Value, nil)
+		s.settle(w.turn, unread.At, unread.Value, nil)
 	}
 }
 
 // signalPatience is how long a signal may wait for its run to start before status warns.
 const signalPatience = 24 * time.Hour
+
+func (t *turn) unreadCounts() map[string]int {
+	if !t.mayHave(storedSignals) {
+		return nil
+	}
+	return unreadCounts(t.tx)
+}
 
 // unreadCounts returns how many unread signals the key has of each name.
 func unreadCounts(tx *ringcore.Tx) (counts map[string]int) {

@@ -81,7 +81,8 @@ func List(service string) typed.Cover[Filter, Status] {
 	return typed.Cover[Filter, Status]{Service: service, Name: "workflow.list"}
 }
 
-func onList(f Filter, _ string, h header) (Status, bool, error) {
+func onList(f Filter, _ string, listed listedHeader) (Status, bool, error) {
+	h := header(listed)
 	if !f.State.ended() && !slices.Contains([]State{"", Running, Undoing, Held}, f.State) {
 		return Status{}, false, ringcore.Errorf(ringcore.CodeBadRequest, "there is no state %q: a run is running, undoing, held, completed, failed, canceled or killed", f.State)
 	}
@@ -103,22 +104,27 @@ func (h *header) status() Status {
 	return status
 }
 
-func onStatus(tx *ringcore.Tx, _ none) (Status, error) {
-	h, found, _ := headers.Get(tx, headerKey)
-	if !found {
+func (s *service) onStatus(tx *ringcore.Tx, _ summary) (Status, error) {
+	t := s.open(tx)
+	if t == nil {
 		return Status{}, noRun(tx)
 	}
-	ended, _, _ := outcomes.Get(tx, outcomeKey)
-	status := h.status()
+	run, _ := loadSummary(tx) // after the header, which may be newer than an earlier read
+	return t.status(run.ending)
+}
+
+// status is as the caller may see it.
+func (t *turn) status(ended ending) (Status, error) {
+	tx := t.tx
+	status := t.header.status()
 	status.Problem = ended.problemFor(tx.Caller())
 	if tx.Caller() != "" { // reason and steps have the keys and errors of other systems
 		status.Reason = ""
 		return status, tx.Err()
 	}
-	h.adoptCourse()
-	status.Unread = unreadCounts(tx)
-	for _, s := range loadSteps(tx) {
-		status.Steps = append(status.Steps, s.status(tx, &h))
+	status.Unread = t.unreadCounts()
+	for _, s := range t.loadSteps() {
+		status.Steps = append(status.Steps, s.status(tx, &t.header))
 	}
 	return status, tx.Err()
 }
@@ -135,17 +141,20 @@ type details struct {
 // maxDetailBytes bounds the long results that onDetails reads. It begins with the latest.
 const maxDetailBytes = 1 << 20
 
-func onDetails(tx *ringcore.Tx, _ none) (details, error) {
-	status, err := onStatus(tx, none{})
+func (s *service) onDetails(tx *ringcore.Tx, _ none) (details, error) {
+	t := s.open(tx)
+	if t == nil {
+		return details{}, noRun(tx)
+	}
+	run, _ := loadSummary(tx)
+	status, err := t.status(run.ending)
 	if err != nil {
 		return details{}, err
 	}
-	h, _, _ := headers.Get(tx, headerKey)
-	o, _, _ := origins.Get(tx, originKey)
-	ended, _, _ := outcomes.Get(tx, outcomeKey)
-	steps := loadSteps(tx)
-	d := details{Status: status, Args: o.arguments(), Result: ended.Value, StepResults: make([]string, len(steps))}
-	for _, skip := range h.Course.SkippedUndos {
+	o := t.loadOrigin()
+	steps := t.loadSteps()
+	d := details{Status: status, Args: o.arguments(), Result: run.Value, StepResults: make([]string, len(steps))}
+	for _, skip := range t.header.Course.SkippedUndos {
 		d.SkippedUndos = append(d.SkippedUndos, skip.Number)
 	}
 	read := 0

@@ -17,18 +17,9 @@ type turn struct {
 	service *service
 	tx      *ringcore.Tx
 	header  header
+	stored  stored
 
 	bytesWritten int // roughly
-}
-
-// open returns the turn of the key's run; nil if it has none, or tx has failed.
-func (s *service) open(tx *ringcore.Tx) *turn {
-	h, found, _ := headers.Get(tx, headerKey)
-	if !found {
-		return nil
-	}
-	h.adoptCourse()
-	return &turn{service: s, tx: tx, header: h}
 }
 
 // openRunning is open for a run that has not ended.
@@ -40,13 +31,8 @@ func (s *service) openRunning(tx *ringcore.Tx) *turn {
 	return t
 }
 
-func (t *turn) save() error { return headers.Put(t.tx, headerKey, t.header) }
-
 // load returns a call of the function on the stored journal.
-func (t *turn) load() *Run {
-	o, _, _ := origins.Get(t.tx, originKey)
-	return t.newRun(o, loadSteps(t.tx))
-}
+func (t *turn) load() *Run { return t.newRun(t.loadOrigin(), t.loadSteps()) }
 
 // advance calls the function, and saves how far it has come.
 func (t *turn) advance() error { return t.play(t.load()) }
@@ -69,6 +55,7 @@ func (t *turn) play(w *Run) error {
 		t.warn("run_long", 24*time.Hour, "has used over half of its journal, and fails when that is full: use Restart or child workflows")
 	}
 	w.noteLogged()
+	w.noteGathering()
 	w.warnOfIgnoredCancel(failure)
 	t.warnOfLateGoroutine()
 	if !w.behind { // else the run is still at its old wait
@@ -144,7 +131,7 @@ func (t *turn) conclude(w *Run, value json.RawMessage, failure error) {
 
 func (t *turn) restart(o origin, args json.RawMessage) {
 	o.Latest = args
-	t.tx.Fail(origins.Put(t.tx, originKey, o))
+	t.setOrigin(o)
 	t.emptyJournal("restart")
 	t.header.Course.Carried = t.service.workflows[o.Workflow].unread(args)
 	if t.header.CanceledAt != nil { // one that no wait has returned yet is for the next call
@@ -156,7 +143,7 @@ func (t *turn) restart(o origin, args json.RawMessage) {
 
 // emptyJournal gives the run a new journal, whose seed follows from the old one and the occasion.
 func (t *turn) emptyJournal(occasion string) {
-	clearMaps(t.tx, stepsMap, valuesMap)
+	t.clearJournal()
 	t.header.ID = newID()
 	t.header.Changes = nil
 	t.header.Waiting = nil
@@ -166,23 +153,26 @@ func (t *turn) emptyJournal(occasion string) {
 // end stores the run's outcome, and tells its parents.
 func (t *turn) end(state State, value json.RawMessage, failure error) {
 	ended := endingOf(value, failure)
-	t.tx.Fail(outcomes.Put(t.tx, outcomeKey, ended))
+	t.setEnding(ended)
 	t.header.State = state
 	for _, p := range t.header.Parents {
 		t.answerParent(&p, ended)
 	}
 	if !t.header.Exhausted { // else a retry reads them
-		for name := range unreadCounts(t.tx) {
+		for name := range t.unreadCounts() {
 			t.notice(straySignal, name, "has ended without reading a signal %q, whose sender was told that it is stored", name)
 		}
 	}
 	t.header.Ended = t.header.nextTime(t.tx)
 	t.header.Parents = nil
 	t.header.Waiting = nil
+	t.header.Gathering = gathering{}
 	t.endHold()
 	t.header.Overdue = false
 	t.countEnd()
-	t.tx.Cancel(overdueCommand(t.service.name).Name)
+	if t.mayHave(overdueTimer) {
+		t.tx.Cancel(overdueCommand(t.service.name).Name)
+	}
 	setTimer(t.tx, forgetCommand(t.service.name), t.keep())
 }
 
@@ -192,7 +182,7 @@ func (t *turn) settle(s *step, value json.RawMessage, failure error) {
 	if problem != nil {
 		t.bytesWritten += len(problem.Detail)
 	}
-	s.settle(t.tx, t.header.nextTime(t.tx), value, problem)
+	s.settle(t, t.header.nextTime(t.tx), value, problem)
 }
 
 // full reports whether the turn has written enough, and must leave the rest to the next.
@@ -218,16 +208,16 @@ func (t *turn) cancelStep(s *step) {
 		t.bytesWritten += t.costOfCancel(s)
 		t.tx.Cancel(t.header.tag(s))
 		s.progress = canceling
-		s.store(t.tx)
+		t.storeStep(s)
 	case childStep:
 		service, _, _ := strings.Cut(s.name, "/")
 		t.tx.Fail(cancelChildCommand(service).Send(t.tx, s.key, t.asParent(s)))
 		s.progress = canceling
-		s.store(t.tx)
+		t.storeStep(s)
 	case eachStep:
 		t.setPumpTimer(s, t.tx.Now())
 		s.progress = canceling
-		s.store(t.tx)
+		t.storeStep(s)
 	case timerStep:
 		t.tx.Cancel(t.header.tag(s))
 		t.settle(s, nil, ErrCanceled)

@@ -19,6 +19,7 @@ type undoCall struct {
 // undoAll lets the open steps end, so that nothing happens after its compensation, and calls the Undo functions.
 func (w *Run) undoAll() {
 	w.beginUndoing()
+	w.gathered = 0
 	w.finish(w.steps[:w.taken])
 	for i, undo := range slices.Backward(w.undos) {
 		w.pass()
@@ -40,7 +41,7 @@ func (w *Run) finish(steps []*step) {
 	for _, s := range steps {
 		w.cancel(s)
 	}
-	for _, s := range steps {
+	for _, s := range slices.Backward(steps) { // they mostly end in order, so one replay is enough
 		if !s.done() {
 			w.block(s)
 		}

@@ -90,7 +90,7 @@ func (f Workflow[A, R]) Start(ctx context.Context, on typed.Caller, key string, 
 func (f Workflow[A, R]) Result(ctx context.Context, on typed.Caller, key string) (R, error) {
 	var zero R
 	var last error
-	for o, err := range f.result().Follow(ctx, on, key, none{}) {
+	for o, err := range f.result().FollowFrom(ctx, on, key, none{}, outcome[R]{}) {
 		if err == nil && o.Ended {
 			return typed.Answer[R]{Value: o.Value, Problem: o.Problem}.Result()
 		}
@@ -162,7 +162,8 @@ func (f Workflow[A, R]) By(fn func(w *Run, args A) (R, error)) Part {
 		return storable(w, result, nil), nil
 	}
 	d.checkResult = func(tx *ringcore.Tx) error {
-		_, err := f.onResult(tx, none{})
+		run, _ := loadSummary(tx)
+		_, err := f.onResult(tx, run)
 		return err
 	}
 	d.methods = f.methods
@@ -178,11 +179,12 @@ func (f Workflow[A, R]) methods(s *service) typed.Methods {
 		}
 		return none{}, s.start(tx, origin{Workflow: f.Name, Args: encoded, Caller: tx.Caller()}, nil)
 	}
+	onCancel := func(tx *ringcore.Tx, _ summary) (none, error) { return s.onCancel(tx, none{}) }
 	return typed.Methods{
 		f.Command().By(onStart),
 		f.resultMethod(),
-		f.Status().By(onlyRunsOf(f.Name, onStatus)),
-		f.cancel().By(onlyRunsOf(f.Name, s.onCancel)),
+		f.Status().By(onlyRunsOf(f.Name, s.onStatus)),
+		f.cancel().By(onlyRunsOf(f.Name, onCancel)),
 	}
 }
 
@@ -196,8 +198,8 @@ func (f Workflow[A, R]) resultMethod() typed.Method {
 	return f.result().By(onlyRunsOf(f.Name, f.onResult))
 }
 
-func (f Workflow[A, R]) onWholeResult(tx *ringcore.Tx, _ none) (wholeOutcome[R], error) {
-	o, err := f.onResult(tx, none{})
+func (f Workflow[A, R]) onWholeResult(tx *ringcore.Tx, run summary) (wholeOutcome[R], error) {
+	o, err := f.onResult(tx, run)
 	whole := wholeOutcome[R]{Ended: o.Ended, Problem: o.Problem}
 	if !reflect.ValueOf(&o.Value).Elem().IsZero() {
 		whole.Value = &o.Value
@@ -206,12 +208,11 @@ func (f Workflow[A, R]) onWholeResult(tx *ringcore.Tx, _ none) (wholeOutcome[R],
 }
 
 // onResult reads nothing that a turn changes, so those who follow it sleep until the run ends.
-func (f Workflow[A, R]) onResult(tx *ringcore.Tx, _ none) (outcome[R], error) {
-	stored, _, err := outcomes.Get(tx, outcomeKey)
-	if err != nil || stored.Value == nil {
-		return outcome[R]{Ended: stored.Ended, Problem: stored.problemFor(tx.Caller())}, err
+func (f Workflow[A, R]) onResult(tx *ringcore.Tx, run summary) (outcome[R], error) {
+	if run.Value == nil {
+		return outcome[R]{Ended: run.Ended, Problem: run.problemFor(tx.Caller())}, nil
 	}
-	value, unread, err := decode[R](nil, stored.Value)
+	value, unread, err := decode[R](nil, run.Value)
 	warnOfMisread[R](tx, f.Name, "its result", unread)
 	if err != nil {
 		// The first operand gives the code. The second is wrapped too, which keeps its text from end users.
@@ -221,16 +222,16 @@ func (f Workflow[A, R]) onResult(tx *ringcore.Tx, _ none) (outcome[R], error) {
 }
 
 // onlyRunsOf returns handler for the keys that have a run of the workflow, which the caller may see.
-func onlyRunsOf[R any](workflow string, handler func(*ringcore.Tx, none) (R, error)) func(*ringcore.Tx, none) (R, error) {
+func onlyRunsOf[R any](workflow string, handler func(*ringcore.Tx, summary) (R, error)) func(*ringcore.Tx, none) (R, error) {
 	return func(tx *ringcore.Tx, _ none) (reply R, _ error) {
-		o, found, err := origins.Get(tx, originKey)
-		if err != nil {
+		run, found := loadSummary(tx)
+		if err := tx.Err(); err != nil {
 			return reply, err
 		}
-		if !found || o.Workflow != workflow || !o.visibleTo(tx.Caller()) {
+		if !found || run.workflow != workflow || !run.visibleTo(tx.Caller()) {
 			return reply, noRun(tx)
 		}
-		return handler(tx, none{})
+		return handler(tx, run)
 	}
 }
 

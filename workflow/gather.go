@@ -1,0 +1,64 @@
+package workflow
+
+import "time"
+
+// A function that begins many steps, and then waits for each in turn, would be replayed for each result, only to reach
+// its next wait. So such results share a replay. That never delays the last result, a failure, a timer, a signal or a cancel.
+
+// A function gathers once it has passed minGathered waits since its last step. The pause grows with their number, and
+// so with the cost of a replay. That keeps the cost of all replays linear in the number of results.
+const (
+	minGathered    = 16
+	pausePerResult = 5 * time.Millisecond
+	maxGatherPause = time.Second
+)
+
+// gathering is the state of a run whose function gathers results. It is zero for any other.
+type gathering struct {
+	open      int           // steps whose results are still to come
+	pause     time.Duration // by which a replay may be postponed
+	postponed bool          // the function could go on, and the timer for that is set
+}
+
+// noteGathering follows a call of the function, and precedes setting the timer for the next.
+func (w *Run) noteGathering() {
+	if w.header.Gathering.postponed {
+		w.tx.Cancel(resumeCommand(w.service.name).Name)
+	}
+	w.header.Gathering = gathering{}
+	if w.stopped != waits || w.gathered < minGathered {
+		return
+	}
+	g := gathering{pause: min(time.Duration(w.gathered)*pausePerResult, maxGatherPause)}
+	for _, s := range w.steps {
+		if s.progress == failed && s.sightedBy != w { // the next result may lead the function to it
+			return
+		}
+		if !s.done() && s.kind.actsOutside() {
+			g.open++
+		}
+	}
+	w.header.Gathering = g
+}
+
+// count notes the outcome of a step.
+func (g *gathering) count(s *step) {
+	if g.open > 0 && s.progress == succeeded && s.kind.actsOutside() {
+		g.open--
+	} else {
+		g.open = 0
+	}
+}
+
+// advanceSoon is advance, unless further results can share the replay.
+func (t *turn) advanceSoon() error {
+	g := &t.header.Gathering
+	if g.open == 0 {
+		return t.advance()
+	}
+	if !g.postponed {
+		g.postponed = true
+		setTimer(t.tx, resumeCommand(t.service.name), g.pause)
+	}
+	return t.save()
+}
