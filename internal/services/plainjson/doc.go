@@ -1,6 +1,6 @@
 // Package plainjson reads back what encoding/json has written for a plain type, in one pass.
 //
-// Nearly all JSON that a service decodes was encoded from the same Go type: it has no white space, and its members are
+// Nearly all JSON that a service decodes was encoded from the same Go type: it is compact, and its members are
 // in the order of the fields. [Read] accepts only such text, and gives exactly the value that json.Unmarshal would. It
 // declines everything else, so encoding/json still decides every error and every unusual case.
 //

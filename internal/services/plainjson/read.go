@@ -57,7 +57,7 @@ func (r *reader) next(i int, closing string) bool {
 	if r.take(closing) {
 		return false
 	}
-	r.require(i == 0 || r.take(","))
+	r.require(i == 0 || r.take(",") || r.take(" ,")) // an answer may have a space there; see question.WithAnyCodec
 	return !r.declined
 }
 

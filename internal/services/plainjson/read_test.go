@@ -87,6 +87,12 @@ func TestReadsWhatEncodingJSONWrites(t *testing.T) {
 	}
 }
 
+func TestReadsTheSpaceAfterTheHeadOfAnAnswer(t *testing.T) {
+	if !compare[everything](t, []byte(`{"s":"tag" ,"r":{"N":1}}`)) {
+		t.Error("the answer is declined")
+	}
+}
+
 func TestTextsThatDifferInOneByte(t *testing.T) {
 	testenv.Long(t)
 	for _, v := range samples {
