@@ -37,6 +37,11 @@ job-workflows() { ## workflows against DBOS and Restate; needs Linux, root, Post
 	RINGCORE_TEST_ROUNDS=${ROUNDS:-11} isolated -test.run '^TestWorkflowsBench$'
 }
 
+job-idle() { ## 30 idle services against 3, and bytes written for a run; needs Linux; ONLY=idle,reports,restart,join,disk COUNT=64 partitions, LENGTH=20m of runs
+	"$GO" build -o "$RINGCORE_TEST_PROGRAMS/idle" ./testdata/bench/idle
+	"$RINGCORE_TEST_PROGRAMS/idle" ${ONLY:+-only "$ONLY"} ${COUNT:+-partitions "$COUNT"} ${LENGTH:+-length "$LENGTH"} ${SOFT:+-soft}
+}
+
 job-age() { ## a listing an hour after 30,000 deletions; starts among ended runs; needs Linux; COUNT=5000000 runs
 	build-lots
 	tests TestListingBench ./internal/stories/entities
