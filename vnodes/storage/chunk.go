@@ -3,6 +3,7 @@ package storage
 import (
 	"errors"
 	"fmt"
+	"sync"
 
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/storage/internal/memtable"
@@ -19,6 +20,9 @@ const (
 // shortChunk is the size of the first chunk of AscendShort, in records. Each further one is twice as large.
 const shortChunk = 4
 
+// shortChunkBytes is a guess at the size of those records.
+const shortChunkBytes = 512
+
 // chunk is a copy of consecutive records, so that a scan's callback runs without locks.
 type chunk struct {
 	direction record.Direction
@@ -28,6 +32,7 @@ type chunk struct {
 	buf   []byte // what the items' slices point to
 	items []Write
 	last  []byte // key of the last record
+	next  []byte // where the next chunk begins
 	more  bool   // the chunk was full before the records ended
 
 	excerpts  [2]memtable.Excerpt // buffers for a diskStore's memtables
@@ -59,6 +64,9 @@ func (c *chunk) add(key []byte, r *vnodes.Record) bool {
 func (c *chunk) copy(b []byte) []byte {
 	if len(b) == 0 {
 		return nil
+	}
+	if c.buf == nil {
+		c.buf = make([]byte, 0, max(len(b), shortChunkBytes))
 	}
 	start := len(c.buf)
 	c.buf = append(c.buf, b...)
@@ -94,19 +102,33 @@ func Scan(st Store, from []byte, o ScanOptions, fn func(key []byte, r vnodes.Rec
 	return chunk{most: shortChunk, direction: record.Direction(o.Descending), latest: o.Latest}.scan(s, from, fn)
 }
 
-// scan calls fn with the records of s. c is the first chunk, still empty.
+// chunks recycles what a scan needs, except buf: a callback that keeps a slice must not see another scan's records in it.
+var chunks = sync.Pool{New: func() any { return new(chunk) }}
+
+// scan calls fn with the records of s. c describes the first chunk.
 func (c chunk) scan(s chunkSource, from []byte, fn func(key []byte, r vnodes.Record) bool) error {
+	reused := chunks.Get().(*chunk)
+	reused.direction = c.direction
+	reused.latest = c.latest
+	reused.most = c.most
+	err := reused.visit(s, from, fn)
+	reused.reset()
+	reused.buf = nil
+	chunks.Put(reused)
+	return err
+}
+
+func (c *chunk) visit(s chunkSource, from []byte, fn func(key []byte, r vnodes.Record) bool) error {
 	c.unflushed = c.most
-	var next []byte
 	for ; ; c.most = min(2*c.most, chunkRecords) {
 		c.reset()
-		if err := s.fill(&c, from); err != nil {
+		if err := s.fill(c, from); err != nil {
 			return err
 		}
 		// Computed first, because fn may change the slices.
-		next = append(next[:0], c.last...)
+		c.next = append(c.next[:0], c.last...)
 		if c.direction == record.Ascending {
-			next = append(next, 0)
+			c.next = append(c.next, 0)
 		}
 		for i := range c.items {
 			if !fn(c.items[i].Key, c.items[i].Record) {
@@ -116,6 +138,6 @@ func (c chunk) scan(s chunkSource, from []byte, fn func(key []byte, r vnodes.Rec
 		if !c.more {
 			return nil
 		}
-		from = next
+		from = c.next
 	}
 }

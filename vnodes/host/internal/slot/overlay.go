@@ -99,7 +99,8 @@ type scan = func(from []byte, fn func(key []byte, r vnodes.Record) bool) error
 
 // ascend is a scan of the records, with o laid on top.
 func (o Overlay) ascend(records scan, from []byte, fn func(key []byte, r vnodes.Record) bool) error {
-	return scanUnder(o.AppendWrites(nil), records, from, false, fn)
+	above := &scanOrder{logged: o}
+	return above.begin(from, false).merge(0, records, from, fn)
 }
 
 // View is how an exact call sees the log.
@@ -119,19 +120,21 @@ type View struct {
 	finds    int
 	newestOf map[uint64]int // by hash of a key: the length of overlay up to its last write; nil at first
 
-	sorted     []storage.Write // the last writes of overlay from the key sortedFrom on; nil at first
+	sorted     *scanOrder // of overlay from the key sortedFrom on; nil at first
 	sortedFrom []byte
 }
 
 // ascend is overlay.ascend. The scans of a call share the sorting as long as they move forward, like those of a step
 // through its outboxes.
 func (v *View) ascend(records scan, from []byte, fn func(key []byte, r vnodes.Record) bool) error {
+	if len(v.Overlay) == 0 {
+		return records(from, fn)
+	}
 	if v.sorted == nil || bytes.Compare(from, v.sortedFrom) < 0 {
-		v.sorted = inScanOrder(v.Overlay.AppendWrites(make([]storage.Write, 0, len(v.Overlay))), from, false)
+		v.sorted = (&scanOrder{logged: v.Overlay}).begin(from, false)
 		v.sortedFrom = bytes.Clone(from)
 	}
-	first, _ := slices.BinarySearchFunc(v.sorted, from, func(w storage.Write, from []byte) int { return bytes.Compare(w.Key, from) })
-	return mergeScan(v.sorted[first:], records, from, false, fn)
+	return v.sorted.merge(v.sorted.seek(from), records, from, fn)
 }
 
 // find is overlay.find. A call that reads many keys beside many unapplied writes, as a restore does, indexes them.

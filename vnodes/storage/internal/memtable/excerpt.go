@@ -29,7 +29,7 @@ func (p *Excerpt) Read(t *Table, key []byte, d record.Direction, durable wal.Pos
 	if t == nil {
 		return
 	}
-	heads := make([][]uint32, 0, len(t.runs))
+	heads := make([][]uint32, 0, 16) // on the stack
 	for _, r := range t.runs {
 		i, _ := slices.BinarySearchFunc(r, key, func(number uint32, key []byte) int {
 			return bytes.Compare(t.Key(number), key)
