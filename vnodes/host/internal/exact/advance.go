@@ -21,6 +21,7 @@ func (g *group) advance(change func()) {
 // advanceIf is advance, but sends nothing if change reports false.
 func (g *group) advanceIf(change func() bool) {
 	g.mu.Lock()
+	g.setPace(awake)
 	if !change() {
 		g.mu.Unlock()
 		return

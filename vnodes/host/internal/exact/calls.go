@@ -91,6 +91,8 @@ func (c *recentCalls) forget(t uint64) {
 	}
 }
 
+func (c *recentCalls) empty() bool { return len(c.New.Outcomes)+len(c.Old.Outcomes) == 0 }
+
 func (c *recentCalls) retried(id uint64) bool { return c.New.Retries[id] || c.Old.Retries[id] }
 
 func (c *recentCalls) find(id uint64) (outcome, bool) {

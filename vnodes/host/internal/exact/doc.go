@@ -9,7 +9,7 @@
 //	apply.go      committed writes go into the records in batches; until then they lie in an overlay
 //	calls.go      the format of an entry, and the outcomes that are kept for retries
 //	logstore.go   one store for the logs of all groups
-//	ticks.go      which groups are ticked when
+//	ticks.go      when busy groups are ticked; idle.go lets the others sleep
 //	timers.go     what a tick does; election.go and handover.go say who leads
 //	snapshot.go   a follower that lacks dropped entries copies the leader's newer records
 //	transfer.go   how a log follows a move, an add and a drop
@@ -18,5 +18,5 @@
 //
 // A group's mutex guards the replica, and is never held while sending, replying or writing. Whatever may give the
 // replica something to say runs in group.advance, which sends it after unlocking. Responses and ticks enter on any
-// goroutine; whatever writes to a store runs in the vnode's turn. Two tasks tick all groups.
+// goroutine; whatever writes to a store runs in the vnode's turn. Two tasks tick the groups.
 package exact

@@ -41,3 +41,6 @@ func newTestGroup(self ring.NodeID, up, mutual []ring.NodeID) *group {
 }
 
 var everybody = []ring.NodeID{"a", "b", "c"}
+
+// Ticks counts the ticks of all groups of a node.
+func Ticks(slots *slot.Table) int64 { return slots.Logs.(*Groups).counts.ticks.Load() }

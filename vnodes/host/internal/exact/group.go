@@ -34,6 +34,7 @@ type group struct {
 	urgent  atomic.Int64  // urgentAt, as of the last advance
 	renewed atomic.Uint64 // the term in which the user's vnode serves
 	busy    atomic.Bool   // it is in groups.busy
+	pace    atomic.Int32  // while it is not busy; it changes under mu
 	queued  atomic.Bool   // work is in the worker's inbox
 	leaving atomic.Bool   // the slot is about to move
 	inCalls atomic.Bool   // the worker runs deferred calls; see keepLead
@@ -50,6 +51,7 @@ type group struct {
 	gathering bool                // new entries wait for save; see proposals
 	untidy    bool                // the log store has applied entries
 	gone      bool                // as the gate says
+	stopped   bool
 	unapplied
 	timers
 	inherited consensus.Mark // the last entry when the user's vnode was replaced
@@ -178,6 +180,7 @@ func (g *group) Stop() {
 		active := g.core.Self() != consensus.None
 		g.core.Configure(consensus.Config{})
 		g.account(0)
+		g.stopped = true
 		if !active || !g.untidy {
 			return false
 		}

@@ -35,14 +35,15 @@ type Groups struct {
 
 	rejoining sync.Map // the slots that have not caught up since the start
 
-	mu    sync.Mutex
-	busy  []*group // have work to do
-	woken chan struct{}
+	mu     sync.Mutex          // taken after that of a group
+	ticked map[*group]struct{} // those that are not asleep
+	busy   []*group            // have work to do
+	woken  chan struct{}
 }
 
 // groupCounts count since the manager was opened.
 type groupCounts struct {
-	elections, handOvers, snapshots, scans, repeated, leaseMisses atomic.Int64
+	elections, handOvers, snapshots, scans, repeated, leaseMisses, ticks atomic.Int64
 }
 
 // Open reads the stored logs. No group begins before its slot needs it.
@@ -58,7 +59,10 @@ func Open(slots *slot.Table) (*Groups, error) {
 }
 
 func newGroups(e *env.Env) *Groups {
-	return &Groups{Env: e, born: time.Now(), restores: make(chan struct{}, 4), woken: make(chan struct{}, 1)}
+	return &Groups{
+		Env: e, born: time.Now(), restores: make(chan struct{}, 4), woken: make(chan struct{}, 1),
+		ticked: make(map[*group]struct{}),
+	}
 }
 
 // Start starts the ticks.

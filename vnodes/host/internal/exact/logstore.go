@@ -48,7 +48,7 @@ type logStore struct {
 	made   bool              // as journal.LogMadeKey
 	groups map[service.VnodeID]*storedLog
 	writes []storage.Write // reused, like keys
-	keys   []byte
+	keys   []byte          // and headers
 }
 
 // storedLog is what the store holds of one group.
@@ -153,8 +153,7 @@ func (s *storedLog) numbers() [6]*uint64 {
 	return [...]*uint64{&s.hard.Term, &s.hard.Gen, &s.hard.Settled, &s.applied.Index, &s.applied.Term, &s.applied.Time}
 }
 
-func (s *storedLog) header() []byte {
-	b := make([]byte, 0, headerSize+len(s.hard.Vote))
+func (s *storedLog) appendHeader(b []byte) []byte {
 	for _, n := range s.numbers() {
 		b = binary.BigEndian.AppendUint64(b, *n)
 	}
@@ -277,7 +276,7 @@ func (ls *logStore) encode(s *storedLog, change *consensus.Save, whole bool) {
 	s.changed = true
 	s.touched = max(s.touched, s.used)
 	if changed {
-		ls.add(s.id, groupKeySize, 0, vnodes.Record{Value: s.header()})
+		ls.addHeader(s)
 	}
 	if whole {
 		for cell := uint32(len(s.entries)); cell < s.used; cell++ {
@@ -309,6 +308,12 @@ func (s *storedLog) record(index uint64) vnodes.Record {
 
 var emptyCell = vnodes.Record{Flags: vnodes.FlagTombstone}
 
+func (ls *logStore) addHeader(s *storedLog) {
+	at := len(ls.keys)
+	ls.keys = s.appendHeader(ls.keys)
+	ls.add(s.id, groupKeySize, 0, vnodes.Record{Value: ls.keys[at:]})
+}
+
 // add appends a group's header or cell to ls.writes.
 func (ls *logStore) add(id service.VnodeID, keySize int, cell uint32, r vnodes.Record) {
 	at, be := len(ls.keys), binary.BigEndian
@@ -326,7 +331,7 @@ func (ls *logStore) mirror(take func([]storage.Write)) {
 		if !s.changed {
 			continue
 		}
-		ls.add(id, groupKeySize, 0, vnodes.Record{Value: s.header()})
+		ls.addHeader(s)
 		first := s.applied.Index + 1
 		for cell := range max(s.touched, s.used) {
 			r := emptyCell

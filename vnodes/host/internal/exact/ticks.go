@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/internal/platform/system"
-	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/consensus"
 )
 
@@ -15,7 +14,7 @@ import (
 // partitions has batches as long as one on few. Elections, hand-overs and stalled commits do not wait for a turn.
 const (
 	busyTick   = 20 * time.Millisecond
-	idleTick   = 200 * time.Millisecond // of groups without work; no busy one waits longer for its turn
+	idleTick   = 200 * time.Millisecond // see idle.go; no busy group waits longer for its turn
 	tickGroups = 64
 	inTurn     = time.Duration(math.MaxInt64) // see urgentAt
 )
@@ -104,25 +103,13 @@ func (gs *Groups) takeDue(round int, now time.Duration) (due []*group) {
 	return due
 }
 
-// runIdle ticks the other groups, and opens the slots whose logs need attention, until Close.
-func (gs *Groups) runIdle() {
-	var seen *ring.Ring
-	for system.Sleep(gs.Ctx, system.UntilTick(idleTick)) {
-		if r := gs.slots.Ring(); r != seen {
-			seen = r
-			gs.openUnfinished(r)
-		}
-		gs.tickRejoin(seen)
-		gs.tick(slices.DeleteFunc(gs.all(), func(g *group) bool { return g.busy.Load() }))
-	}
-}
-
 // tick ticks the groups in one batch, so that they share writes to the network and the disk.
 func (gs *Groups) tick(batch []*group) {
 	if cork := gs.Config.Cork; cork != nil && len(batch) > 1 {
 		cork.Hold()
 		defer cork.Release()
 	}
+	gs.counts.ticks.Add(int64(len(batch)))
 	for _, g := range batch {
 		g.tick()
 	}

@@ -180,11 +180,16 @@ func (g *group) slack() time.Duration {
 	return 0
 }
 
+// needsLeader reports whether a follower has something that only a leader can decide. mu is held.
+func (g *group) needsLeader() bool {
+	hard := g.core.Hard()
+	return g.view.commit < g.core.Last().Index || hard.Memory != consensus.Intact || hard.Settled < g.core.Config().Forced
+}
+
 // tickFollower campaigns if a leader is needed, and fetches a snapshot if one is. mu is held.
 func (g *group) tickFollower(now time.Duration) {
-	hard := g.core.Hard()
-	unsettled := g.view.commit < g.core.Last().Index || hard.Memory != consensus.Intact || hard.Settled < g.core.Config().Forced
-	if now < g.wantedUntil || hard.Memory == consensus.Lost || unsettled && (g.view.leader == consensus.None || now > g.heard+leaderSilence) {
+	leaderless := g.view.leader == consensus.None || now > g.heard+leaderSilence
+	if now < g.wantedUntil || g.core.Hard().Memory == consensus.Lost || g.needsLeader() && leaderless {
 		g.campaign(now)
 	}
 	if g.core.NeedsSnapshot() {

@@ -32,5 +32,5 @@
 //
 // A vnode's turn is held to run one request or function, by its worker or by a caller that finds it idle. A method
 // marked "Worker only" needs the turn: call it from Do, Post or Await. Queries run beside the turn. The table owns
-// the workers, and Close waits for them.
+// the workers, and Close waits for them. A worker has a goroutine only while it has had a message lately.
 package slot

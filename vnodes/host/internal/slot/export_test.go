@@ -38,3 +38,6 @@ func FallbackTx(e *env.Env, st storage.Store) *vnodes.Tx {
 	v := &Vnode{env: e, Service: new(service.Service), ID: service.VnodeID{Fallback: "0000000000000002"}, Store: openSlotStore(st)}
 	return (&txn{v: v, command: &running{v: v}}).user("", nil)
 }
+
+// Goroutines counts those of the workers.
+func (t *Table) Goroutines() int { return len(t.allShifts()) }

@@ -25,10 +25,15 @@ type inbox struct {
 	list   []message
 	next   int // of list, what is taken next
 	closed bool
+
+	attended  bool   // a goroutine takes the messages
+	dismissed bool   // it is to end if none has come
+	attend    func() // starts one
 }
 
-func newInbox() *inbox {
-	b := new(inbox)
+// newInbox returns an inbox whose first goroutine the caller starts.
+func newInbox(attend func()) *inbox {
+	b := &inbox{attended: true, attend: attend}
 	b.more.L = &b.mu
 	return b
 }
@@ -46,17 +51,40 @@ func (b *inbox) add(m message, most int) (ok, closed bool) {
 		b.next = 0
 	}
 	b.list = append(b.list, m)
-	b.more.Signal()
+	b.notify()
 	return true, false
 }
 
-// take waits for the next message; false when the inbox is closed and empty. Worker only.
-func (b *inbox) take() (m message, ok bool) {
+// notify wakes the inbox's goroutine, or starts one. mu is held.
+func (b *inbox) notify() {
+	b.dismissed = false
+	if b.attended {
+		b.more.Signal()
+		return
+	}
+	b.attended = true
+	b.attend()
+}
+
+// dismiss has the inbox's goroutine end when it finds no message, unless one comes first.
+func (b *inbox) dismiss() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.dismissed = true
+	b.more.Signal()
+}
+
+// take waits for the next message; false when the inbox is empty, and closed or its goroutine dismissed.
+func (b *inbox) take() (m message, ok, closed bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for b.next == len(b.list) {
 		if b.closed {
-			return m, false
+			return m, false, true
+		}
+		if b.dismissed {
+			b.attended = false
+			return m, false, false
 		}
 		b.more.Wait()
 	}
@@ -70,7 +98,7 @@ func (b *inbox) take() (m message, ok bool) {
 			b.list = nil
 		}
 	}
-	return m, true
+	return m, true, false
 }
 
 // len is how many messages wait.
@@ -85,5 +113,5 @@ func (b *inbox) close() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.closed = true
-	b.more.Signal()
+	b.notify()
 }

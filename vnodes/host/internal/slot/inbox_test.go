@@ -11,7 +11,7 @@ import (
 // Messages are taken in the order in which they came, whatever comes meanwhile, and an inbox
 // that was full keeps no memory for that.
 func TestInbox(t *testing.T) {
-	b := newInbox()
+	b := newInbox(nil)
 	draw := rand.New(rand.NewPCG(1, 2))
 	added, taken := uint64(0), uint64(0)
 	for range 20_000 {
@@ -21,7 +21,7 @@ func TestInbox(t *testing.T) {
 			}
 			added++
 		} else if added > taken {
-			if m, ok := b.take(); !ok || m.req.Gen != taken {
+			if m, ok, _ := b.take(); !ok || m.req.Gen != taken {
 				t.Fatalf("%+v, %v, want number %d", m, ok, taken)
 			}
 			taken++
@@ -41,7 +41,7 @@ func TestInbox(t *testing.T) {
 		t.Error("it is closed")
 	}
 	n := 0
-	for _, ok := b.take(); ok; _, ok = b.take() {
+	for _, ok, _ := b.take(); ok; _, ok, _ = b.take() {
 		n++
 	}
 	if n != inboxSize || cap(b.list) > inboxKept {

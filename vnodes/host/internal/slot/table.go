@@ -82,7 +82,8 @@ type cell struct {
 func NewTable(e *env.Env) *Table {
 	r := e.Rings.Ring()
 	t := &Table{
-		Env: e, cells: make([][]cell, len(e.Services)), workers: workers{live: make(map[*Vnode]struct{})},
+		Env: e, cells: make([][]cell, len(e.Services)),
+		workers:   workers{live: make(map[*Vnode]struct{}), shifts: make(map[*shift]struct{})},
 		installed: &ring.Ring{N: r.N, Assignments: make([]ring.Assignment, r.Q())},
 		soleIn:    make(map[uint32]*ring.Ring), states: make(map[service.VnodeID]State), proposals: make(map[ring.Partition]journal.Session),
 	}

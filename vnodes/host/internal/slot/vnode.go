@@ -13,7 +13,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
-// Vnode is one running vnode: a worker goroutine that runs commands, appends to the store and
+// Vnode is one running vnode: a worker that runs commands, appends to the store and
 // swaps the gate. Prompt requests run on the caller's goroutine instead; see prompt.go.
 // "Worker only" means that the caller holds turn.
 type Vnode struct {
@@ -48,20 +48,27 @@ type Vnode struct {
 	done chan struct{} // closed when the worker has ended
 
 	inbox *inbox
-	still stallCount // used by Table.watch only
 
 	held heldRequests
 }
 
-// run is the worker. It ends when the inbox is closed, after everything in it.
-func (v *Vnode) run() {
+// open is the first thing that the worker does.
+func (v *Vnode) open() {
 	v.turn.Lock()
+	defer v.turn.Unlock()
 	if v.ID.Fallback == "" && v.table.Logs.Unfinished(v.Service, v.ID.Partition) {
 		v.JoinLog()
 	}
 	_ = v.openUser() // the gate tells requests of a failure
-	v.turn.Unlock()
-	for msg, ok := v.inbox.take(); ok; msg, ok = v.inbox.take() {
+}
+
+// runInbox runs messages until the inbox is empty, and closed or its goroutine dismissed.
+func (v *Vnode) runInbox() (closed bool) {
+	for {
+		msg, ok, closed := v.inbox.take()
+		if !ok {
+			return closed
+		}
 		v.turn.Lock()
 		v.begin()
 		if msg.do != nil {
@@ -72,6 +79,10 @@ func (v *Vnode) run() {
 		v.queued.Add(-1)
 		v.turn.Unlock()
 	}
+}
+
+// end is the last thing that the worker does.
+func (v *Vnode) end() {
 	v.turn.Lock()
 	v.ended = true
 	if l := v.Log(); l != nil {

@@ -13,7 +13,8 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 )
 
-// workers is the goroutines of all vnodes, and what they share.
+// workers is the goroutines of all vnodes, and what they share. A worker without messages gives up its goroutine, and
+// the next message starts another.
 type workers struct {
 	running sync.WaitGroup
 
@@ -24,14 +25,22 @@ type workers struct {
 
 	liveMu sync.Mutex
 	live   map[*Vnode]struct{}
+	shifts map[*shift]struct{}
+}
+
+// shift is one goroutine of a worker.
+type shift struct {
+	v *Vnode
+
+	// Used by Table.watch only.
+	turns         uint32 // of v, at the last tick
+	idle, stalled int    // ticks since the last turn began: without and with messages in the inbox
 }
 
 // startWorker starts a vnode on st.
 func (t *Table) startWorker(svc *service.Service, id service.VnodeID, st *Store, g Gate) *Vnode {
-	v := &Vnode{
-		ID: id, Service: svc, env: t.Env, table: t, Store: st,
-		inbox: newInbox(), done: make(chan struct{}),
-	}
+	v := &Vnode{ID: id, Service: svc, env: t.Env, table: t, Store: st, done: make(chan struct{})}
+	v.inbox = newInbox(func() { t.running.Go(func() { t.runShift(v, false) }) })
 	v.gate.Store(&g)
 	v.user.Store(new(vnodes.Vnode(unmade{})))
 	for _, observe := range t.registered {
@@ -40,14 +49,46 @@ func (t *Table) startWorker(svc *service.Service, id service.VnodeID, st *Store,
 	t.liveMu.Lock()
 	defer t.liveMu.Unlock()
 	t.live[v] = struct{}{}
-	t.running.Go(func() {
-		defer close(v.done)
-		v.run()
-		t.liveMu.Lock()
-		defer t.liveMu.Unlock()
-		delete(t.live, v)
-	})
+	t.running.Go(func() { t.runShift(v, true) })
 	return v
+}
+
+// runShift is the worker of v, until it is dismissed or the vnode stops.
+func (t *Table) runShift(v *Vnode, first bool) {
+	s := &shift{v: v}
+	t.liveMu.Lock()
+	t.shifts[s] = struct{}{}
+	t.liveMu.Unlock()
+	if first {
+		v.open()
+	}
+	closed := v.runInbox()
+	if closed {
+		v.end()
+	}
+	t.liveMu.Lock()
+	defer t.liveMu.Unlock()
+	delete(t.shifts, s)
+	if closed {
+		delete(t.live, v)
+		close(v.done)
+	}
+}
+
+func (t *Table) allShifts() []*shift {
+	t.liveMu.Lock()
+	defer t.liveMu.Unlock()
+	return slices.Collect(maps.Keys(t.shifts))
+}
+
+// Stalled lists the vnodes that are Busy or InSlowTurn.
+func (t *Table) Stalled() (all []*Vnode) {
+	for _, s := range t.allShifts() {
+		if s.v.Busy() || s.v.InSlowTurn() {
+			all = append(all, s.v)
+		}
+	}
+	return all
 }
 
 // WithFallbacks lists all running vnodes.
@@ -106,34 +147,40 @@ func (t *Table) Close(fallbacks []*Vnode) error {
 // then refused at once. The table checks every watchTick, so that workers need not read the
 // clock.
 const (
-	watchTick  = 100 * time.Millisecond
-	stuckAfter = time.Second
+	watchTick    = 100 * time.Millisecond
+	stuckAfter   = time.Second
+	dismissAfter = time.Second // a goroutine without messages ends
 )
 
-// stallCount counts the ticks in which a worker made no progress.
-type stallCount struct {
-	turns uint32
-	ticks int
-}
-
-// watch detects stuck workers, until Close.
+// watch detects stuck workers and dismisses idle ones, until Close.
 func (t *Table) watch() {
 	for system.Sleep(t.Ctx, system.UntilTick(watchTick)) {
-		for _, v := range t.WithFallbacks() {
-			v.watch()
+		for _, s := range t.allShifts() {
+			s.watch()
 		}
 	}
 }
 
 // watch checks the worker once.
-func (v *Vnode) watch() {
+func (s *shift) watch() {
+	v := s.v
 	turns := v.turns.Load()
-	if turns != v.still.turns || v.inbox.len() == 0 {
-		v.still = stallCount{turns: turns}
+	if turns != s.turns {
+		s.turns = turns
+		s.idle = 0
+		s.stalled = 0
 		return
 	}
-	v.still.ticks++
-	if v.still.ticks < int(stuckAfter/watchTick) || v.stuck.Load() {
+	if v.inbox.len() == 0 {
+		s.stalled = 0
+		s.idle++
+		if s.idle >= int(dismissAfter/watchTick) {
+			v.inbox.dismiss()
+		}
+		return
+	}
+	s.stalled++
+	if s.stalled < int(stuckAfter/watchTick) || v.stuck.Load() {
 		return
 	}
 	v.env.Log.Warn("vnode is stuck", "service", v.Service.Name, "partition", v.ID.Partition, "items", v.inbox.len())

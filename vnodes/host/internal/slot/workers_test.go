@@ -226,3 +226,17 @@ func TestServicesApart(t *testing.T) {
 		}
 	})
 }
+
+func TestIdleWorkerHasNoGoroutine(t *testing.T) {
+	sim.Bubble(t, func(t *testing.T) {
+		n := hosttest.NewWorld(t, 1, 1).Node(1)
+		for round := range 3 {
+			n.MustPut("a", fmt.Sprint(round))
+			n.MustGet("a", fmt.Sprint(round))
+			time.Sleep(3 * time.Second)
+			if left := n.Host.Load().Slots.Goroutines(); left != 0 {
+				t.Fatalf("%d idle workers have a goroutine", left)
+			}
+		}
+	})
+}

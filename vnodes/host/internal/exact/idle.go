@@ -1,0 +1,191 @@
+package exact
+
+import (
+	"slices"
+	"time"
+
+	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/consensus"
+)
+
+// A group that is not busy is ticked only while a tick could do something. Whatever a tick reads is either part of the
+// group, whose every advance wakes it, or part of the node's conditions, whose every change wakes all groups.
+
+// pace is how often a group is ticked while it is not busy.
+type pace = int32
+
+const (
+	asleep pace = iota // never
+	dozing             // in every dozeRounds-th round
+	awake              // in every round, each idleTick
+)
+
+const dozeRounds = 5
+
+// runIdle ticks the groups that are not busy, and opens the slots whose logs need attention, until Close.
+func (gs *Groups) runIdle() {
+	var seen *ring.Ring
+	var nodes []ring.NodeID
+	var before conditions
+	for round := 0; system.Sleep(gs.Ctx, system.UntilTick(idleTick)); round++ {
+		if r := gs.slots.Ring(); r != seen {
+			seen = r
+			nodes = replicaNodes(r)
+			gs.openUnfinished(r)
+		}
+		gs.tickRejoin(seen)
+		now := gs.readConditions(nodes)
+		if now.own != before.own || !slices.Equal(now.troubled, before.troubled) {
+			for _, g := range gs.all() {
+				g.wake()
+			}
+		}
+		before = now
+		for _, v := range gs.slots.Stalled() {
+			if g := groupOf(v); g != nil {
+				g.wake()
+			}
+		}
+		due := gs.idleDue(round)
+		gs.tick(due)
+		for _, g := range due {
+			g.slowDown(len(now.troubled) > 0)
+		}
+	}
+}
+
+// idleDue lists the groups to tick in a round.
+func (gs *Groups) idleDue(round int) (due []*group) {
+	gs.mu.Lock()
+	defer gs.mu.Unlock()
+	for g := range gs.ticked {
+		hasTurn := g.pace.Load() == awake || round%dozeRounds == 0
+		if hasTurn && !g.busy.Load() {
+			due = append(due, g)
+		}
+	}
+	return due
+}
+
+func (g *group) wake() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.setPace(awake)
+}
+
+// setPace changes the pace, and keeps Groups.ticked in step. mu is held.
+func (g *group) setPace(to pace) {
+	if g.pace.Load() == to {
+		return
+	}
+	g.pace.Store(to)
+	g.set.mu.Lock()
+	defer g.set.mu.Unlock()
+	if to == asleep {
+		delete(g.set.ticked, g)
+	} else {
+		g.set.ticked[g] = struct{}{}
+	}
+}
+
+// slowDown sets the slowest pace that will do. While a node is troubled no group sleeps: a leader then keeps confirming
+// itself for its followed queries, which come without an advance.
+func (g *group) slowDown(troubled bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	switch {
+	case g.stopped:
+		g.setPace(asleep)
+	case !g.settled(g.uptime()):
+		g.setPace(awake)
+	case troubled, g.hasLeftovers(), g.awaitsMember():
+		g.setPace(dozing)
+	default:
+		g.setPace(asleep)
+	}
+}
+
+// settled reports whether there is nothing to save, apply, repeat or decide. mu is held.
+func (g *group) settled(now time.Duration) bool {
+	switch {
+	case g.needsTick(), g.saving > 0:
+		return false
+	case g.core.Self() == consensus.None:
+		return true
+	case g.core.Dirty(), g.core.Fitness != consensus.Fit:
+		return false
+	case !g.core.Leads():
+		return !g.needsLeader() && now >= g.wantedUntil
+	}
+	for i, m := range g.core.Config().Members {
+		if g.core.Follower(i).Failing && g.Config.Up(m.Node) {
+			return false
+		}
+	}
+	_, preferred := g.reachable()
+	return g.core.Ready() && g.view.commit == g.core.Last().Index && preferred == 0
+}
+
+// hasLeftovers reports whether applied entries or their outcomes are still kept. mu is held.
+func (g *group) hasLeftovers() bool {
+	return g.untidy || g.core.Base().Index < g.view.applied || g.missed.keys != nil || !g.calls.empty()
+}
+
+// awaitsMember reports whether a leader will have work when a member returns. That may have been away too briefly for
+// the conditions to show it. mu is held.
+func (g *group) awaitsMember() bool {
+	if !g.core.Leads() {
+		return false
+	}
+	for i := 1; i < len(g.core.Config().Members); i++ {
+		if f := g.core.Follower(i); f.Failing || f.Lag > 0 {
+			return true
+		}
+	}
+	return g.core.Self() > 0
+}
+
+// conditions is what ticks read outside their groups.
+type conditions struct {
+	own      ownCondition
+	troubled []nodeCondition // of the nodes that are down, half connected or avoided
+}
+
+type ownCondition struct {
+	draining, stopping, diskFull bool
+	faultsFound                  int64
+}
+
+type nodeCondition struct {
+	node                             ring.NodeID
+	down, notMutual, oneWay, avoided bool
+}
+
+func (gs *Groups) readConditions(nodes []ring.NodeID) (c conditions) {
+	c.own = ownCondition{gs.Config.Draining(), gs.stopping.Load(), gs.DiskFull(), gs.Faults.Found.Load()}
+	for _, node := range nodes {
+		n := nodeCondition{node: node, avoided: gs.Config.Avoided(node)}
+		if node != gs.Node {
+			n.down = !gs.Config.Up(node)
+			n.notMutual = !gs.Config.Mutual(node)
+			n.oneWay = gs.Config.OneWay(node)
+		}
+		if n != (nodeCondition{node: node}) {
+			c.troubled = append(c.troubled, n)
+		}
+	}
+	return c
+}
+
+// replicaNodes lists the nodes that have a slot in r, sorted.
+func replicaNodes(r *ring.Ring) (nodes []ring.NodeID) {
+	for p := range r.Assignments {
+		for _, x := range r.Assignments[p].Replicas {
+			if i, found := slices.BinarySearch(nodes, x.Node); !found {
+				nodes = slices.Insert(nodes, i, x.Node)
+			}
+		}
+	}
+	return nodes
+}
