@@ -11,6 +11,7 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/journal"
+	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 	"github.com/ringcore/ringcore/vnodes/host/internal/transfer"
 )
 
@@ -142,10 +143,18 @@ func (cp *comparer) compareOnce(d *transfer.Job, r *ring.Ring, p ring.Partition,
 			missed = append(missed, x.Node)
 			continue
 		}
+		var services []*service.Service
 		for _, svc := range cp.Services {
-			if i >= svc.Replicas(r) || !svc.PlacedOn(r, p, cp.Node) {
-				continue
+			if i < svc.Replicas(r) && svc.PlacedOn(r, p, cp.Node) {
+				services = append(services, svc)
 			}
+		}
+		if !full && len(services) > 1 {
+			var failed error
+			services, failed = cp.differing(services, p, x.Node)
+			err = errors.Join(err, failed)
+		}
+		for _, svc := range services {
 			t, failed := cp.compareWith(d, svc, p, x.Node, full)
 			all.add(t)
 			err = errors.Join(err, failed)

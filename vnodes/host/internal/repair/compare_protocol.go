@@ -47,6 +47,8 @@ type compareOpen struct {
 	Service string      `json:"service"`
 	From    ring.NodeID `json:"from"`           // the driver
 	Pull    bool        `json:"pull,omitempty"` // for a conversion: the driver only reads
+
+	Sums map[string]uint64 `json:"sums,omitempty"` // in place of Service: see compare_sums.go
 }
 
 // head is a record without its value: enough to tell whether another one is the same.

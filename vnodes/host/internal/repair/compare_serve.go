@@ -30,6 +30,9 @@ func (cp *comparer) serve(ctx context.Context, in *transfer.Inbound) error {
 	if served > comparesServed && !open.Pull { // requests wait for a pull
 		return wire.Errorf(wire.Overload, "this node takes part in %d comparisons already", comparesServed)
 	}
+	if len(open.Sums) > 0 {
+		return cp.serveSums(ctx, in, open)
+	}
 	side, err := cp.admit(ctx, in, open)
 	if err == nil {
 		err = in.Accept(nil)
@@ -51,25 +54,31 @@ func (cp *comparer) serve(ctx context.Context, in *transfer.Inbound) error {
 	return nil
 }
 
-// admit finds the slot to compare. It pins the driver's ring, and with it that ring's GC
-// watermarks.
+// admit finds the slot to compare.
 func (cp *comparer) admit(ctx context.Context, in *transfer.Inbound, open compareOpen) (*comparedSlot, error) {
 	svc, err := cp.ServiceNamed(open.Service)
 	if err != nil {
 		return nil, err
 	}
-	if err := cp.Slots.Fetch(ctx, in.Epoch()); err != nil {
+	if err := cp.admitDriver(ctx, in, open); err != nil {
 		return nil, err
+	}
+	side := &comparedSlot{Needs: cp.Needs, svc: svc, p: in.Partition(), gen: in.First.Gen, pull: open.Pull}
+	return side, side.begin()
+}
+
+// admitDriver pins the driver's ring, and with it that ring's GC watermarks. It refuses if this node goes first.
+func (cp *comparer) admitDriver(ctx context.Context, in *transfer.Inbound, open compareOpen) error {
+	if err := cp.Slots.Fetch(ctx, in.Epoch()); err != nil {
+		return err
 	}
 	if err := cp.Slots.PinRing(); err != nil {
-		return nil, err
+		return err
 	}
-	p := in.Partition()
-	if !open.Pull && cp.leads(p, open.From) {
-		return nil, wire.Errorf(wire.Overload, "this node compares partition %d itself", p)
+	if p := in.Partition(); !open.Pull && cp.leads(p, open.From) {
+		return wire.Errorf(wire.Overload, "this node compares partition %d itself", p)
 	}
-	side := &comparedSlot{Needs: cp.Needs, svc: svc, p: p, gen: in.First.Gen, pull: open.Pull}
-	return side, side.begin()
+	return nil
 }
 
 // leads reports whether this node is comparing p itself and precedes node in the list. That
