@@ -63,14 +63,19 @@ func (cl *cleaner) clean(ctx context.Context, d *transfer.Job) {
 func (cl *cleaner) cleanOnce(ctx context.Context, p ring.Partition) error {
 	r := cl.slots.Ring()
 	left, _ := cl.slots.Leftovers(p)
+	notes, err := cl.Journal.Sessions()
+	if err != nil {
+		return err
+	}
 	for _, svc := range left {
-		if err := errors.Join(cl.confirmed(ctx, svc, r, p), cl.Failpoint(wire.SourceConfirmed)); err != nil {
+		successors := successorsIn(notes, svc, r, p)
+		if err := errors.Join(cl.confirmed(ctx, svc, r, p, successors), cl.Failpoint(wire.SourceConfirmed)); err != nil {
 			return err
 		}
-		if err := cl.rescueOnlyCopy(ctx, svc, r, p); err != nil {
+		if err := cl.rescueOnlyCopy(ctx, svc, r, p, successors); err != nil {
 			return err
 		}
-		if err := cl.rescueLeftBehind(ctx, svc, r, p); err != nil {
+		if err := cl.rescueLeftBehind(ctx, svc, r, p, notes); err != nil {
 			return err
 		}
 		if err := errors.Join(cl.dropLeftover(svc, r, p), cl.Failpoint(wire.SourceDropped)); err != nil {
@@ -82,11 +87,7 @@ func (cl *cleaner) cleanOnce(ctx context.Context, p ring.Partition) error {
 
 // confirmed asks the replicas of p under ring r whether they serve it. All that are up must
 // say yes, and at least one. This node's successors must be up.
-func (cl *cleaner) confirmed(ctx context.Context, svc *service.Service, r *ring.Ring, p ring.Partition) error {
-	successors, err := cl.successors(svc, r, p)
-	if err != nil {
-		return err
-	}
+func (cl *cleaner) confirmed(ctx context.Context, svc *service.Service, r *ring.Ring, p ring.Partition, successors map[ring.NodeID]ring.Gen) error {
 	yes := 0
 	for _, x := range svc.Members(r, p) {
 		up := cl.Config.Up(x.Node)
@@ -107,13 +108,9 @@ func (cl *cleaner) confirmed(ctx context.Context, svc *service.Service, r *ring.
 	return nil
 }
 
-// successors are the nodes that this node handed its slot of p to, with the gen at which each
+// successorsIn returns the nodes that this node handed its slot of p to, with the gen at which each
 // session began.
-func (cl *cleaner) successors(svc *service.Service, r *ring.Ring, p ring.Partition) (map[ring.NodeID]ring.Gen, error) {
-	notes, err := cl.Journal.Sessions()
-	if err != nil {
-		return nil, err
-	}
+func successorsIn(notes []journal.SessionNote, svc *service.Service, r *ring.Ring, p ring.Partition) map[ring.NodeID]ring.Gen {
 	all := make(map[ring.NodeID]ring.Gen)
 	for _, n := range notes {
 		s := &n.Session
@@ -121,16 +118,15 @@ func (cl *cleaner) successors(svc *service.Service, r *ring.Ring, p ring.Partiti
 			all[s.To] = s.Gen
 		}
 	}
-	return all, nil
+	return all
 }
 
 // rescueOnlyCopy merges this node's copy of a slot with one replica into the current owner's,
 // if the successor has lost the slot and a node was forced out since. The successor never
 // confirmed the records, so these may be the only ones.
-func (cl *cleaner) rescueOnlyCopy(ctx context.Context, svc *service.Service, r *ring.Ring, p ring.Partition) error {
-	successors, err := cl.successors(svc, r, p)
-	if err != nil || svc.Replicas(r) != 1 {
-		return err
+func (cl *cleaner) rescueOnlyCopy(ctx context.Context, svc *service.Service, r *ring.Ring, p ring.Partition, successors map[ring.NodeID]ring.Gen) error {
+	if svc.Replicas(r) != 1 {
+		return nil
 	}
 	owner := r.Owner(p)
 	if _, ok := successors[owner]; ok {
@@ -153,16 +149,15 @@ func (cl *cleaner) rescueOnlyCopy(ctx context.Context, svc *service.Service, r *
 
 // rescueLeftBehind merges a file that no session has handed over into the current replicas. Older versions
 // left such files when they moved a slot while its service was idle, and they may be the only copies.
-func (cl *cleaner) rescueLeftBehind(ctx context.Context, svc *service.Service, r *ring.Ring, p ring.Partition) error {
+func (cl *cleaner) rescueLeftBehind(ctx context.Context, svc *service.Service, r *ring.Ring, p ring.Partition, notes []journal.SessionNote) error {
 	if !cl.HadFile(svc, p) || svc.Count(r).Changing() {
 		return nil
 	}
-	notes, err := cl.Journal.Sessions()
 	handedOver := func(n journal.SessionNote) bool {
 		return n.State == journal.NoteProposed && n.Session.Partition == p && n.Moves(svc.Name)
 	}
-	if err != nil || slices.ContainsFunc(notes, handedOver) {
-		return err
+	if slices.ContainsFunc(notes, handedOver) {
+		return nil
 	}
 	for _, x := range svc.Voters(r, p) {
 		if _, err := cl.pushLeftover(ctx, svc, p, x.Node, transfer.ModeLeft); err != nil {
