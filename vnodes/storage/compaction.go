@@ -21,6 +21,10 @@ const (
 	sweepTombstones = 32
 	sweepEvery      = 10 * time.Minute
 	sweepRate       = 8 << 10
+
+	// A file that keeps being written would be swept for ever. It goes by writtenSweepRate, up to a pause of a day.
+	writtenSweepRate = 512
+	writtenFor       = 5 * time.Minute // after a flush
 )
 
 // fileUse is the in-memory state for deciding when to compact a file.
@@ -39,17 +43,30 @@ func (s *diskStore) needsCompaction() bool {
 	id := s.id
 	use := s.use
 	d := s.state.digest
+	written := s.isWrittenLocked()
 	s.mu.RUnlock()
-	return known && use.needsCompaction(&d, s.tombstonesScanned.Load(), func() uint64 { return s.disk.watermark(id) })
+	return known && use.needsCompaction(&d, written, s.tombstonesScanned.Load(), func() uint64 { return s.disk.watermark(id) })
+}
+
+// isWrittenLocked reports whether the store has had writes lately. The caller holds mu.
+func (s *diskStore) isWrittenLocked() bool {
+	return s.immutable != nil || s.active.First() != 0 || time.Since(s.flushed) < writtenFor
+}
+
+// hasTombstones reports whether the file has any. Otherwise only a write or damage can make it due for compaction.
+func (s *diskStore) hasTombstones() bool {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.state.digest.Records > s.state.digest.Live
 }
 
 // needsCompaction reports whether a rewrite would free enough pages or tombstones.
-func (u *fileUse) needsCompaction(d *Digest, tombstonesScanned int64, watermark func() uint64) bool {
+func (u *fileUse) needsCompaction(d *Digest, written bool, tombstonesScanned int64, watermark func() uint64) bool {
 	if u.damaged || u.wastesPages(d) {
 		return true
 	}
 	slowsScans := tombstonesScanned*tombstoneCost > max(u.size, rewritePages*bolt.PageSize())
-	worthCollecting := hasManyTombstones(d) || slowsScans || u.isSweepDue(d)
+	worthCollecting := hasManyTombstones(d) || slowsScans || u.isSweepDue(d, written)
 	return worthCollecting && watermark() > u.watermark
 }
 
@@ -63,7 +80,10 @@ func hasManyTombstones(d *Digest) bool {
 	return tombstones > d.Live/2 && (small || tombstones > gcTombstones)
 }
 
-func (u *fileUse) isSweepDue(d *Digest) bool {
+func (u *fileUse) isSweepDue(d *Digest, written bool) bool {
 	pause := max(sweepEvery, time.Duration(u.size/sweepRate)*time.Second)
+	if written {
+		pause = max(pause, min(time.Duration(u.size/writtenSweepRate)*time.Second, 24*time.Hour))
+	}
 	return d.Records-d.Live >= sweepTombstones && time.Since(u.since) > pause
 }

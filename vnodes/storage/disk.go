@@ -32,7 +32,7 @@ type Options struct {
 	LogBytes      int64         // log size that triggers a flush: 512 MiB
 	SegmentBytes  int64         // size of a log segment: 16 MiB
 	OpenFiles     int           // how many files stay open: 128
-	FlushAge      time.Duration // a memtable is flushed at one to two times this age: 30 s
+	FlushAge      time.Duration // a memtable is flushed at one to two times this age, or 20 times later under a light load: 30 s
 	Low           Mark          // free space below which partitions do not move here: 10 % of the disk, at most 10 GiB
 	Critical      Mark          // free space below which writes are refused: 3 % of the disk, at most 2 GiB
 	// GCWatermark returns the stamp time below which a store's tombstones may be collected, 0 for
@@ -81,6 +81,9 @@ type Disk struct {
 	flushWaiters atomic.Int32  // callers of Flush
 	pinnedLog    atomic.Uint64 // position from which failed or blocked stores pin the log; set by nextFlush
 	scrubs       scrubCounts
+	watched      watchlist
+	appended     atomic.Bool // since the last tick
+	inUse        atomic.Bool // there was an append within FlushAge
 
 	kick        chan struct{}   // wakes a flusher
 	tooManyOpen chan struct{}   // wakes tick to evict files

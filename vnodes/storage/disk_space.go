@@ -6,6 +6,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -39,8 +40,12 @@ type diskSpace struct {
 	check   chan struct{}
 	refused atomic.Int64 // commands, effects, chunks and sessions
 
-	largest int64     // disk usage of the largest file; used by checkSpace only
-	listed  time.Time // when largest was measured
+	written sync.Map // paths of the files that may have grown since largest was measured
+
+	// Used by checkSpace only.
+	largest     int64 // disk usage of the largest file
+	largestPath string
+	listed      time.Time // when largest was measured
 }
 
 // fitDisk scales the sizes in o down for a small disk.
@@ -193,23 +198,47 @@ func (d *Disk) reserve() int64 {
 	return spaceSlack + 2*tables + d.log.MinSegment() + d.space.largestFile(d)
 }
 
-// largestFile returns the disk usage of the largest store, cached for listEvery.
+// noteWritten has the file at path measured again.
+func (w *diskSpace) noteWritten(path string) { w.written.Store(path, nil) }
+
+// largestFile returns the disk usage of the largest store, cached for listEvery. It measures all files only if that
+// one has shrunk or gone.
 func (w *diskSpace) largestFile(d *Disk) int64 {
 	if time.Since(w.listed) < listEvery {
 		return w.largest
 	}
-	names, err := d.List()
-	if err != nil {
-		return w.largest
-	}
-	w.largest = 0
-	w.listed = time.Now()
-	for _, name := range names {
-		if info, err := os.Stat(d.path(name)); err == nil { // else it was renamed or dropped just now
-			w.largest = max(w.largest, vfs.Allocated(info))
+	if w.listed.IsZero() || diskUsage(w.largestPath) < w.largest {
+		names, err := d.List()
+		if err != nil {
+			return w.largest
+		}
+		w.largest = 0
+		for _, name := range names {
+			w.measure(d.path(name))
 		}
 	}
+	w.listed = time.Now()
+	for path := range w.written.Range {
+		w.written.Delete(path)
+		w.measure(path.(string))
+	}
 	return w.largest
+}
+
+func (w *diskSpace) measure(path string) {
+	if size := diskUsage(path); size > w.largest {
+		w.largest = size
+		w.largestPath = path
+	}
+}
+
+// diskUsage is 0 for a file that was renamed or dropped.
+func diskUsage(path string) int64 {
+	info, err := os.Stat(path)
+	if err != nil {
+		return 0
+	}
+	return vfs.Allocated(info)
 }
 
 // Level classifies the free space of a disk.

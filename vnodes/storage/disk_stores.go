@@ -49,6 +49,8 @@ func (d *Disk) adopt(s *diskStore, f *bolt.File) (Store, error) {
 	if !closed {
 		delete(d.blocked, s.name) // it referred to a deleted file
 		d.stores[s.name] = s
+		d.watched.add(s)
+		d.space.noteWritten(d.path(s.name))
 	}
 	d.mu.Unlock()
 	d.limitOpenFiles()
@@ -188,6 +190,7 @@ func (d *Disk) move(s *diskStore, name string) error {
 	delete(d.stores, s.name)
 	delete(d.blocked, name)
 	d.stores[name] = s
+	d.space.noteWritten(path)
 	s.mu.Lock()
 	s.name = name
 	s.mu.Unlock()

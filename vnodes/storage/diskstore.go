@@ -40,9 +40,10 @@ type diskStore struct {
 	name       string
 	open       bool // held by a caller of Open or Create; guarded by Disk.mu
 	use        fileUse
-	generation uint64 // rises when a memtable is rotated or flushed; scans and digests then retry, and reads are not cached
+	flushed    time.Time // when a memtable last was
+	generation uint64    // rises when a memtable is rotated or flushed; scans and digests then retry, and reads are not cached
 
-	tombstonesScanned atomic.Int64 // in the file, since its last rewrite
+	tombstonesScanned atomic.Int64 // since the file's last rewrite
 
 	file storeFile
 	copy *fileCopy // nil unless the store is Mirrored
@@ -120,6 +121,9 @@ func (s *diskStore) enter(writes []Write, payload []byte, sum uint32, done func(
 	if err != nil {
 		return err
 	}
+	if !s.disk.appended.Load() {
+		s.disk.appended.Store(true)
+	}
 	if s.mirror != nil {
 		s.active.Cover(at)
 		writes = nil
@@ -142,6 +146,7 @@ func (s *diskStore) insert(writes []Write, at wal.Position) {
 func (s *diskStore) grown(before int64) {
 	if s.since.Load() == 0 {
 		s.since.Store(time.Now().UnixNano())
+		s.disk.watched.add(s)
 	}
 	s.pending.Store(s.active.Bytes())
 	s.disk.grown(s, s.active.Bytes()-before)
@@ -360,6 +365,7 @@ func (s *diskStore) restoreFile() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.use.damaged = s.copy != nil
+	s.disk.watched.add(s)
 }
 
 // Append is Store.Append for a caller whose next writes must not follow a gap: it returns a failure

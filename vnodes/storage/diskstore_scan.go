@@ -95,7 +95,7 @@ type chunkMerge struct {
 	full  bool // c takes no more
 	err   error
 
-	tombstones int64 // taken from the file
+	tombstones int64 // taken
 }
 
 // older takes the next record of the file; false if that ends the chunk.
@@ -116,7 +116,7 @@ func (m *chunkMerge) older(key, stored []byte) bool {
 		m.end()
 		return false
 	}
-	return m.take(key, stored, true)
+	return m.take(key, stored)
 }
 
 // rest takes the memtable records after the file's last key.
@@ -132,16 +132,16 @@ func (m *chunkMerge) rest() {
 func (m *chunkMerge) takeNewer() bool {
 	k := m.newer.Items[0]
 	m.newer.Items = m.newer.Items[1:]
-	return m.take(k.Key, k.Stored, false)
+	return m.take(k.Key, k.Stored)
 }
 
-func (m *chunkMerge) take(key, stored []byte, inFile bool) bool {
+func (m *chunkMerge) take(key, stored []byte) bool {
 	r, err := record.Parse(key, stored)
 	m.err = err
 	if err != nil {
 		return false
 	}
-	if inFile && r.Deleted() {
+	if r.Deleted() {
 		m.tombstones++
 	}
 	m.full = !m.c.add(key, &r)

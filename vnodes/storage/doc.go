@@ -17,10 +17,10 @@
 //	format.go               what a store's file holds besides records
 //	disk*.go, recovery.go   Disk: opening, log replay, stores by name, free space
 //	diskstore*.go           one store: append, read, scan, digest; Mirrored, for the consensus log
-//	flusher.go, flush*.go   when a memtable is flushed, and how
+//	flusher.go, flush*.go   when a memtable is flushed, and how; watchlist.go has the stores that may need it
 //	filler.go               bulk load of a slot's copy, bypassing log and memtable
 //	replace.go              one store takes the place of another
-//	damage.go               finding damage and rescuing records
+//	damage.go               finding damage and rescuing records; scrub_turns.go picks the files to check
 //
 // # Parts
 //

@@ -39,6 +39,7 @@ func (s *diskStore) flush() error {
 // runFlush writes w and decides whether an error fails the store.
 func (s *diskStore) runFlush(w *flushJob) error {
 	err := s.nameError("checkpoint", s.write(w))
+	s.disk.space.noteWritten(s.path())
 	switch {
 	case err == nil:
 		return nil
@@ -85,7 +86,7 @@ func (s *diskStore) rotate() (*flushJob, error) {
 		s.since.Store(0)
 	}
 	w := &flushJob{t: s.immutable, state: s.state, watermark: watermark}
-	w.compact = s.use.needsCompaction(&s.state.digest, s.tombstonesScanned.Load(), func() uint64 { return watermark })
+	w.compact = s.use.needsCompaction(&s.state.digest, s.isWrittenLocked(), s.tombstonesScanned.Load(), func() uint64 { return watermark })
 	if w.t != nil {
 		w.state.maxTime = w.t.maxTime
 		w.state.covered = w.t.Last() + 1
@@ -133,6 +134,9 @@ func (s *diskStore) install(w *flushJob, state *fileState, use fileUse) {
 	s.immutable = nil
 	s.state = *state
 	s.use = use
+	if w.t != nil {
+		s.flushed = time.Now()
+	}
 	s.generation++
 	if w.collected {
 		s.active.uncount() // its delta may refer to a collected tombstone

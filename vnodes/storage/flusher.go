@@ -16,6 +16,14 @@ const flushers = 2
 // A memtable is flushed when it alone exceeds 1/memtableShare of Options.MemtableBytes.
 const memtableShare = 4
 
+// A flush writes whole pages or a whole file, however little has changed. So under a light load a memtable gets
+// lightAge times as old. A load is light while it has filled less than these shares of the memtables and of the log.
+const (
+	lightAge           = 20
+	lightMemtableShare = 8
+	lightLogShare      = 4
+)
+
 // retryPause is the delay before a failed flush is retried.
 const retryPause = time.Second
 
@@ -52,6 +60,7 @@ func (d *Disk) wake() { system.Wake(d.kick) }
 func (d *Disk) tick() {
 	t := time.NewTicker(min(time.Second, d.opts.FlushAge))
 	defer t.Stop()
+	var lastAppend time.Time
 	for {
 		select {
 		case <-d.ctx.Done():
@@ -59,6 +68,10 @@ func (d *Disk) tick() {
 		case <-d.tooManyOpen:
 			d.evictFiles()
 		case <-t.C:
+			if d.appended.Swap(false) {
+				lastAppend = time.Now()
+			}
+			d.inUse.Store(time.Since(lastAppend) < d.opts.FlushAge)
 			d.clock.Add(1)
 			d.blocks.Shrink()
 			d.index.Misses.Forget()
@@ -88,7 +101,16 @@ func (d *Disk) nextFlush(now time.Time) *diskStore {
 	for _, b := range d.blocked {
 		held = min(held, b.from)
 	}
-	for _, s := range d.stores {
+	tables, log := d.memtableBytes.Load(), d.log.SizeBetween(d.log.Start(), wal.MaxPosition)
+	pressed := tables > d.opts.MemtableBytes/memtableShare || log > d.opts.LogBytes
+	small := tables < d.opts.MemtableBytes/lightMemtableShare && log < d.opts.LogBytes/lightLogShare
+	light := small && d.inUse.Load() && d.Space().Level == Roomy
+	watched := d.watched.current()
+	for s := range watched {
+		if d.stores[s.name] != s {
+			delete(watched, s)
+			continue
+		}
 		if d.busy[s] {
 			continue
 		}
@@ -102,6 +124,8 @@ func (d *Disk) nextFlush(now time.Time) *diskStore {
 		if !needs {
 			if s.needsCompaction() {
 				compact = s
+			} else if !s.hasTombstones() {
+				delete(watched, s)
 			}
 			continue
 		}
@@ -111,9 +135,12 @@ func (d *Disk) nextFlush(now time.Time) *diskStore {
 		if oldest == nil || at < from {
 			oldest, from = s, at
 		}
-		since := s.since.Load() // after oldestUnflushed: Append sets both under one lock
-		if since == 0 || critical || now.Sub(time.Unix(0, since)) > d.age(s.name) {
-			aged = s // also one whose last attempt has failed
+		if critical || s.isAged(now, light) {
+			aged = s
+		}
+		if aged != nil && !pressed { // no other store can come first
+			d.busy[aged] = true
+			return aged
 		}
 	}
 	d.pinnedLog.Store(uint64(held))
@@ -128,6 +155,19 @@ func (d *Disk) nextFlush(now time.Time) *diskStore {
 		d.busy[due] = true
 	}
 	return due
+}
+
+// isAged reports whether a store with unflushed records has waited long enough. The caller holds Disk.mu.
+func (s *diskStore) isAged(now time.Time, light bool) bool {
+	since := s.since.Load()
+	if since == 0 {
+		return true // its last attempt has failed
+	}
+	waited, age := now.Sub(time.Unix(0, since)), s.disk.age(s.name)
+	if waited <= age {
+		return false
+	}
+	return !light || waited/lightAge > age || s.needsCompaction()
 }
 
 // age is FlushAge with a jitter per store, so that stores are not all flushed at once.
@@ -159,11 +199,15 @@ func (d *Disk) flushDone(s *diskStore, err error) (known bool) {
 // trim discards the part of the log that all stores have flushed.
 func (d *Disk) trim() error {
 	needed := d.log.End() // read first: later appends are after it
+	start := d.log.Start()
 	d.mu.Lock()
 	for _, b := range d.blocked {
 		needed = min(needed, b.from)
 	}
 	for _, s := range d.stores {
+		if needed.Segment() <= start.Segment() {
+			break // nothing can be trimmed
+		}
 		if at, ok := s.oldestUnflushed(); ok {
 			needed = min(needed, at)
 		}

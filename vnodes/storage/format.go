@@ -115,6 +115,7 @@ func (s *diskStore) load() error {
 	s.use.size = size
 	s.use.since = time.Now()
 	s.loaded = true
+	s.disk.watched.add(s)
 	s.maxTime = max(s.maxTime, state.maxTime)
 	return nil
 }

@@ -154,6 +154,7 @@ func (r *recovery) finish(damages []wal.Damage) {
 			s.pending.Store(s.active.Bytes())
 			d.memtableBytes.Add(s.active.Bytes())
 			d.stores[s.name] = s
+			d.watched.add(s)
 		}
 	}
 }

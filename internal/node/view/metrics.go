@@ -109,7 +109,7 @@ func loadMetrics(load *host.Load) []admin.Metric {
 		gauge("vnodes_queued", "Requests and tasks that wait for a vnode.", float64(load.Queue)),
 		gauge("vnodes_queued_deepest", "Length of the longest vnode queue.", float64(load.Deepest)),
 		gauge("vnodes_busy", "Vnodes stuck in one request.", float64(load.Busy)),
-		gauge("records", "Records of this node's slots whose files are open, with tombstones and those of timers, messages and tasks. The last minute's change of a large file is estimated.", float64(load.Records)),
+		gauge("records", "Records of this node's slots whose files are open, with tombstones and those of timers, messages and tasks. Recent changes of a large file are estimated.", float64(load.Records)),
 		gauge("records_bytes", "Keys and values of these records.", float64(load.Bytes)),
 	}
 }

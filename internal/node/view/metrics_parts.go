@@ -110,7 +110,7 @@ func faultMetrics(c host.FaultCounts) []admin.Metric {
 	return []admin.Metric{
 		counter("scrub_records_total", "Stored records whose checksum the scrub has verified.", float64(c.Scrubbed)),
 		counter("scrub_bytes_total", "Bytes of files and log that the scrub has read.", float64(c.ScrubbedBytes)),
-		counter("scrub_passes_total", "Passes of the scrub over all files.", float64(c.Passes)),
+		counter("scrub_passes_total", "Passes of the scrub over the files.", float64(c.Passes)),
 		counter("storage_damage_found_total", "Files that were found damaged.", float64(c.Found)),
 		counter("storage_repairs_done_total", "Slots that were rebuilt from other replicas after damage.", float64(c.Rebuilt)),
 		counter("storage_repairs_failed_total", "Attempts to rebuild a damaged slot that failed and will be retried.", float64(c.Failed)),
