@@ -233,7 +233,7 @@ func (f *File) catch(err *error) {
 		return
 	}
 	*err = fmt.Errorf("%w: bbolt: %v", record.ErrCorrupt, p)
-	f.broken.CompareAndSwap(nil, err)
+	f.broken.CompareAndSwap(nil, new(*err)) // a copy, or every read would allocate its err
 }
 
 // closedError translates bbolt's error for a closed database to that of a closed store.
