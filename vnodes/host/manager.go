@@ -98,7 +98,6 @@ func (m *Manager) start() error {
 // compose makes the parts, and gives each what it needs of the others.
 func (m *Manager) compose() (err error) {
 	// The observers of every vnode; see slot.Observer. cut.New and deferred.New register theirs below.
-	m.registerWitness()
 	tail.Register(m.slots)
 	quiesce.Register(m.slots)
 	fold.Register(m.slots)
@@ -116,6 +115,7 @@ func (m *Manager) compose() (err error) {
 	m.slots.Dispatch = m.Dispatch
 	m.rounds = cut.New(m.slots, m.groups, m.hints)
 	m.deferred = deferred.New(m.slots)
+	m.registerWitness() // last, so that it sees the writes which other observers add
 	m.handoffs = handoff.New(handoff.Needs{
 		Slots: m.slots, Jobs: m.jobs, Logs: m.groups, Hints: m.hints,
 		Fill: func(ctx context.Context, d *transfer.Job, services []*service.Service) error {

@@ -4,12 +4,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
-	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/places"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
-	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 )
@@ -36,6 +33,7 @@ func New(slots *slot.Table) *Part {
 	}
 	d.leads = make(map[service.VnodeID]*lead)
 	slots.Register(d.observe)
+	slots.OnHold(d.Wake)
 	return d
 }
 
@@ -59,33 +57,27 @@ func (d *Part) Schedule() {
 }
 
 // Search has v's file searched for deferred calls.
-func (d *Part) Search(v *slot.Vnode) {
-	if v.Service.Plain {
-		d.tell(v, func(n *news) { n.search = true })
-	}
-}
+func (d *Part) Search(v *slot.Vnode) { d.Resume(v, false) }
 
-// tell adds to the news of v's runner, which it starts if there is none.
-func (d *Part) tell(v *slot.Vnode, add func(*news)) {
-	if d.env.Config.HoldCalls {
-		return
+// runnerOf returns v's runner, which it starts if there is none; nil if none may run. mu is held.
+func (d *Part) runnerOf(v *slot.Vnode) *runner {
+	if r := d.runners[v]; r != nil {
+		return r
 	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	r := d.runners[v]
-	if r == nil {
-		r = newRunner(d, v)
-		r.lead = d.leads[v.ID]
-		delete(d.leads, v.ID)
-		started := d.env.Tasks.Go(r.run)
-		if !started {
-			return
-		}
-		d.runners[v] = r
+	o := slot.StateOf[observer](v)
+	if o == nil || d.env.Config.HoldCalls {
+		return nil
 	}
-	add(&r.news)
-	r.news.any = true
-	system.Wake(r.woken)
+	r := newRunner(d, o)
+	r.lead = d.leads[v.ID]
+	delete(d.leads, v.ID)
+	started := d.env.Tasks.Go(r.run)
+	if !started {
+		return nil
+	}
+	d.runners[v] = r
+	o.runner.Store(r)
+	return r
 }
 
 // SharePlaces has the part of a resized ring count the tries of the former one towards AtOnce. d has not started yet.
@@ -120,7 +112,7 @@ func (d *Part) Status(svc *service.Service) Status {
 		if v == nil || !d.reports(v) {
 			continue
 		}
-		c, _ := countsOf(v)
+		c := slot.StateOf[observer](v).counts.get(v)
 		s.Timers += c.Timers
 		s.Messages += c.Messages
 		s.Tasks += c.Tasks
@@ -129,7 +121,9 @@ func (d *Part) Status(svc *service.Service) Status {
 		d.mu.Lock()
 		if r := d.runners[v]; r != nil {
 			s.Overdue = max(s.Overdue, age(r.firstTimer))
-			s.Backlog = max(s.Backlog, age(r.firstMessage))
+			for _, first := range r.sender.undelivered() {
+				s.Backlog = max(s.Backlog, age(first))
+			}
 		}
 		d.mu.Unlock()
 	}
@@ -146,14 +140,4 @@ func (d *Part) reports(v *slot.Vnode) bool {
 	}
 	r := d.slots.Ring()
 	return v.Service.PlacedOn(r, v.ID.Partition, d.env.Node) && r.FirstUp(v.ID.Partition, up) == d.env.Node
-}
-
-// countsOf returns the counts of a slot. A resize or an import drops them (see hidden.Place), and until a step has
-// stored them again only the parked calls are counted. The store itself reports its damage.
-func countsOf(v *slot.Vnode) (c calls.Counts, stored bool) {
-	if record, ok, _ := v.Store.Get([]byte(hidden.StateKey)); ok {
-		return calls.ParseCounts(record.Value), true
-	}
-	c.Parked, _ = calls.CountParked(v.Store.Ascend)
-	return c, false
 }

@@ -15,6 +15,9 @@
 // its request has one elected. Nothing here must survive a crash or a change of leader. A step that is repeated finds
 // its work done, and a batch that is delivered again is dropped by its target.
 //
+// Messages seldom need a step: a leader ends its commands with a dispatch, which deletes what is delivered and picks the
+// next batches. See sender.go and dispatch.go.
+//
 // A slot with deferred calls has a runner: one goroutine, which ends when none is left. Deliveries and tasks have
 // goroutines of their own. All are tasks of the env, except the tries, which belong to the node's tries.Table and outlast
 // their runner: see relay.go for their side of a change of leader, and lead.go for the new leader's. The package uses no

@@ -1,39 +1,59 @@
 package deferred
 
 import (
-	"cmp"
 	"time"
 
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
+	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
 // news is what has happened since a runner last looked.
 type news struct {
-	any        bool                   // something has been posted
-	search     bool                   // see runner.needsSearch
-	recount    bool                   // see runner.needsRecount
-	leads      bool                   // a command has written a call here
-	lanes      calls.Cursors          // of the calls that were written
-	newest     map[hidden.Lane]uint64 // the time of the last of those in each lane
-	deliveries []delivery
-	outcomes   []outcome
-	survey     *survey
-	claimed    uint64 // the time of the first task that was written with a claim; 0 if none was
+	any      bool // something has been posted
+	search   bool // see runner.needsSearch
+	recount  bool // see runner.needsRecount
+	leads    bool // a command has written a call here
+	outcomes []outcome
+	survey   *survey
+
+	// The times of the first calls that were written; 0 if none was.
+	queued  uint64
+	task    uint64
+	claimed uint64 // a task with a claim
+
+	taskEvent uint64 // observer.events when the last task was written
 }
 
-// addCall notes a call that was written in lane l, whose time there is t.
-func (n *news) addCall(l hidden.Lane, t uint64) {
-	if n.lanes == nil {
-		n.lanes = make(calls.Cursors)
-		n.newest = make(map[hidden.Lane]uint64)
+// addCall notes a call that was written to the queue or the tasks.
+func (n *news) addCall(w *storage.Write, event uint64) {
+	switch t := hidden.CallTime(w.Key); {
+	case hidden.Queue.Has(w.Key):
+		n.queued = earlier(n.queued, t)
+	case calls.ClaimOf(w.Record.Value).Token != 0:
+		n.claimed = earlier(n.claimed, t)
+	default:
+		n.task = earlier(n.task, t)
+		n.taskEvent = event
 	}
-	n.lanes.Lower(l, t)
-	n.newest[l] = max(n.newest[l], t)
 }
 
-// post adds to the runner's news, from a delivery or a task.
+// firstNewTask returns the time of the first task that the runner has yet to learn of, counting the writes of the command
+// that is running; 0 if there is none.
+func (r *runner) firstNewTask(writes []storage.Write) uint64 {
+	r.part.mu.Lock()
+	n := news{task: r.news.task}
+	r.part.mu.Unlock()
+	for i := range writes {
+		if w := &writes[i]; hidden.Tasks.Has(w.Key) && !w.Record.Deleted() {
+			n.addCall(w, 0)
+		}
+	}
+	return n.task
+}
+
+// post adds to the runner's news, from a task or a survey.
 func (r *runner) post(add func(*news)) {
 	r.part.mu.Lock()
 	defer r.part.mu.Unlock()
@@ -50,16 +70,12 @@ func (r *runner) takeNews() (n news, ended bool) {
 	n = r.news
 	r.news = news{}
 	r.firstTimer = r.lanes[hidden.Queue]
-	r.firstMessage = 0
-	for l, t := range r.lanes {
-		if l.IsOutbox() {
-			r.firstMessage = min(cmp.Or(r.firstMessage, t), t)
-		}
-	}
-	idle := !n.any && !r.needsSearch && !r.needsRecount && len(r.lanes) == 0
+	r.sender.awaitsRecount.Store(n.recount || r.needsRecount)
+	idle := !n.any && !r.needsSearch && !r.needsRecount && len(r.lanes) == 0 && r.sender.idle()
 	ended = r.Ctx.Err() != nil || r.stopped() || r.v.Passive() || idle
 	if ended {
 		delete(r.part.runners, r.v)
+		r.observer.runner.Store(nil)
 	}
 	if idle && r.tasks == nil && r.lead != nil {
 		r.part.leads[r.v.ID] = r.lead
@@ -70,17 +86,15 @@ func (r *runner) takeNews() (n news, ended bool) {
 
 // learn brings the runner's state up to date with n.
 func (r *runner) learn(n *news) {
-	for l, t := range n.lanes {
-		// A leader hears of its own writes again when it applies them. Those may be delivered, and come with one that is not.
-		if o := r.outboxes[l]; o == nil || n.newest[l] > o.deleted {
-			r.lanes.Lower(l, t)
-		}
-		if l == hidden.Queue && t == r.lanes[l] {
+	if n.queued != 0 {
+		r.lanes.Lower(hidden.Queue, n.queued)
+		if n.queued == r.lanes[hidden.Queue] {
 			r.queueID = 0
 		}
-		if l == hidden.Tasks {
-			r.noticeTasks(t)
-		}
+	}
+	if n.taskEvent > r.pickedAt {
+		r.lanes.Lower(hidden.Tasks, n.task)
+		r.noticeTasks(n.task)
 	}
 	if n.claimed != 0 { // a leader knows of that task, and need not read its backlog again
 		r.lanes.Lower(hidden.Tasks, n.claimed)
@@ -93,9 +107,6 @@ func (r *runner) learn(n *news) {
 	if n.leads && !r.standing.leads() {
 		r.standing = r.standing.afterCommand()
 		r.notBefore = time.Time{}
-	}
-	for i := range n.deliveries {
-		r.endDelivery(&n.deliveries[i])
 	}
 	for _, o := range n.outcomes {
 		if o.of == r.tasks {

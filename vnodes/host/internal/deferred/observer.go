@@ -1,55 +1,127 @@
 package deferred
 
 import (
-	"cmp"
 	"slices"
+	"sync/atomic"
 
-	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
+	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
-// observe has v's runner told of the calls that are written at v.
+// observer tells a vnode's runner of the calls that are written there.
+type observer struct {
+	part   *Part
+	v      *slot.Vnode
+	runner atomic.Pointer[runner] // as in Part.runners
+	counts countsCache
+
+	// Worker only.
+	events uint64     // counts commands and appends
+	told   stampRange // of the calls that commands have written here, which are no news when they are appended
+}
+
+// stampRange is the stamps of one node between two times. The zero value is empty.
+type stampRange struct{ node, first, last uint64 }
+
+func (r *stampRange) add(s vnodes.Stamp) {
+	*r = stampRange{node: s.Node, first: earlier(r.first, s.Time), last: max(r.last, s.Time)}
+}
+
+func (r *stampRange) has(s vnodes.Stamp) bool {
+	return s.Node == r.node && r.first <= s.Time && s.Time <= r.last
+}
+
 func (d *Part) observe(v *slot.Vnode) slot.Observer {
 	if !v.Service.Plain || v.ID.Fallback != "" {
 		return slot.Observer{}
 	}
-	return slot.Observer{
-		Executed: func(writes []storage.Write) { d.notice(v, writes, true) },
-		// Every replica learns of a call, so that it runs although its leader fails. That is after the append,
-		// because the runner will look for the call in the store.
-		AfterAppend: func(writes []storage.Write) { d.notice(v, writes, false) },
-	}
+	o := &observer{part: d, v: v}
+	return slot.Observer{State: o, Executed: o.executed, BeforeAppend: o.counts.beforeAppend, AfterAppend: o.appended, BeforeInstall: o.installing}
 }
 
-// notice tells v's runner of the calls among writes. own says that a command has written them here, so that this
-// replica leads.
-func (d *Part) notice(v *slot.Vnode, writes []storage.Write, own bool) {
-	if v.Passive() {
+// installing has the counts read again once a copy has become the vnode's file.
+func (o *observer) installing(storage.Store) error {
+	o.v.Post(func(*slot.Vnode) { o.counts.changes.Add(1) })
+	return nil
+}
+
+// executed notices the calls of a command that has run here, and has it dispatch the partition's messages.
+func (o *observer) executed(c slot.Command) error {
+	o.events++
+	if o.v.Passive() {
+		return nil
+	}
+	written := len(c.Writes())
+	sent := o.notice(c.Writes(), true)
+	r := o.runner.Load()
+	if r == nil {
+		return nil
+	}
+	err := r.sender.dispatch(c, sent)
+	answered := o.notice(c.Writes()[written:], true) // the questions for a removed service
+	if answered {
+		system.Wake(r.woken)
+	}
+	return err
+}
+
+// appended tells every replica of a call, so that it runs although its leader fails. That is after the append, because the
+// runner will look for the call in the store.
+func (o *observer) appended(writes []storage.Write) {
+	o.events++
+	if o.v.Passive() {
 		return
 	}
-	for i := range writes {
-		if l, t, ok := hidden.Waiting(writes[i].Key); ok && !writes[i].Record.Deleted() {
-			d.noticeCall(v, l, t, writes[i].Record.Value, own)
-		}
-	}
-	if !own && slices.ContainsFunc(writes, marksRestore) {
-		d.Search(v)
+	o.notice(writes, false)
+	if slices.ContainsFunc(writes, marksRestore) {
+		o.part.Search(o.v)
 	}
 }
 
 func marksRestore(w storage.Write) bool { return string(w.Key) == hidden.RestoredKey }
 
-// noticeCall tells v's runner of a call in lane l, whose time there is t.
-func (d *Part) noticeCall(v *slot.Vnode, l hidden.Lane, t uint64, value []byte, own bool) {
-	claimed := l == hidden.Tasks && calls.ClaimOf(value).Token != 0
-	d.tell(v, func(n *news) {
-		if claimed {
-			n.claimed = min(cmp.Or(n.claimed, t), t)
-		} else {
-			n.addCall(l, t)
+// notice tells the runner of the calls among writes, and reports whether one is a message. own says that a command has
+// written them here, so that this replica leads.
+func (o *observer) notice(writes []storage.Write, own bool) (sent bool) {
+	for i := range writes {
+		w := &writes[i]
+		if !hidden.IsCall(w.Key) || hidden.Parked.Has(w.Key) {
+			continue
 		}
-		n.leads = n.leads || own
-	})
+		if own {
+			o.told.add(w.Record.Stamp)
+		} else if o.told.has(w.Record.Stamp) {
+			continue
+		}
+		if !w.Record.Deleted() {
+			o.noticeCall(w, own)
+			sent = sent || hidden.InOutbox(w.Key)
+		} else if r := o.runner.Load(); r != nil && hidden.InOutbox(w.Key) {
+			r.sender.noticeWrite(w, own)
+		}
+	}
+	return sent
+}
+
+func (o *observer) noticeCall(w *storage.Write, own bool) {
+	o.part.mu.Lock()
+	defer o.part.mu.Unlock()
+	r := o.part.runnerOf(o.v)
+	if r == nil {
+		return
+	}
+	r.news.any = true
+	r.news.leads = r.news.leads || own
+	isMessage := hidden.InOutbox(w.Key)
+	if isMessage {
+		r.sender.noticeWrite(w, own)
+	} else {
+		r.news.addCall(w, o.events)
+	}
+	if !isMessage || !own { // the command itself dispatches a message
+		system.Wake(r.woken)
+	}
 }

@@ -12,10 +12,10 @@ import (
 	"github.com/ringcore/ringcore/internal/platform/clustertime"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
-	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/messages"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/places"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
+	"github.com/ringcore/ringcore/vnodes/host/internal/quiesce"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 )
 
@@ -25,6 +25,10 @@ const (
 	recheck = 250 * time.Millisecond
 	// deliveryTime is how old a message is before a follower looks whether it has been delivered.
 	deliveryTime = time.Second
+	// restCheck is how often a runner whose vnode rests looks whether the lull has ended.
+	restCheck = 20 * time.Millisecond
+	// lingerTime is how long a runner without calls may wait for another, before it ends.
+	lingerTime = time.Second
 	// longestSleep bounds how late a timer is after the wall clock has jumped.
 	longestSleep = 10 * time.Second
 )
@@ -32,14 +36,15 @@ const (
 // runner moves the deferred calls of one slot on. Times are those of package hidden.
 type runner struct {
 	*env.Env
-	part  *Part
-	v     *slot.Vnode
-	woken chan struct{}
+	part     *Part
+	v        *slot.Vnode
+	observer *observer
+	woken    chan struct{}
 
 	// Part.mu guards these.
-	news                     news
-	firstTimer, firstMessage uint64            // for Status; 0 if there is none
-	due                      []clustertime.Due // for Part.Due
+	news       news
+	firstTimer uint64            // for Status; 0 if there is none
+	due        []clustertime.Due // for Part.Due
 
 	standing  standing
 	paused    bool           // an operator has paused the service's calls
@@ -47,31 +52,29 @@ type runner struct {
 	backoff   system.Backoff // between steps that fail
 	probeAt   time.Time      // see probeLeader; zero unless due calls are left to another leader
 
-	lanes        calls.Cursors
-	queueID      uint64 // the next step's timers.Step.FromID
-	needsSearch  bool   // the slot's file may have calls that lanes lacks
-	needsRecount bool   // the partition's counts may be wrong
+	lanes        calls.Cursors // the queue and the tasks
+	queueID      uint64        // the next step's timers.Step.FromID
+	needsSearch  bool          // the slot's file may have calls that lanes lacks
+	needsRecount bool          // the partition's counts may be wrong
 
-	outboxes  map[hidden.Lane]*outbox
-	delivered []calls.Call      // to be deleted by the next step
-	answers   []messages.Answer // for the next step
-	sending   []hidden.Lane     // the outboxes with messages that may have run, as of the last step that has succeeded
-	holdEnds  <-chan struct{}   // nil unless new batches wait; see slot.Table.HoldSpanning
+	sender sender
 
 	tasks     *startedTasks // nil while there are none, and after the lead is lost
 	places    *places.Pool  // of the service
 	lead      *lead         // nil until a step has met tasks, and after the lead is lost
+	pickedAt  uint64        // a step has seen the tasks that were written up to this one of observer.events
 	surveying bool          // see survey
 
 	counting counting
 }
 
-func newRunner(d *Part, v *slot.Vnode) *runner {
-	return &runner{
-		Env: d.env, part: d, v: v, woken: make(chan struct{}, 1), places: d.places[v.ID.Service],
-		lanes: make(calls.Cursors), outboxes: make(map[hidden.Lane]*outbox),
-		counting: counting{next: time.Now().Add(shortestCountPause)},
+func newRunner(d *Part, o *observer) *runner {
+	r := &runner{
+		Env: d.env, part: d, v: o.v, observer: o, woken: make(chan struct{}, 1), places: d.places[o.v.ID.Service],
+		lanes: make(calls.Cursors), counting: counting{next: time.Now().Add(shortestCountPause)},
 	}
+	r.sender.r = r
+	return r
 }
 
 // run steps whenever something is due, until no call is left or the vnode has stopped.
@@ -86,21 +89,27 @@ func (r *runner) run() {
 		if ended {
 			return
 		}
-		r.holdEnds = r.part.slots.HoldEnds()
+		holdEnds := r.part.slots.HoldEnds()
 		r.paused = r.v.Paused()
 		r.publishDue()
 		r.survey()
 		r.countIfDue()
-		wait := max(r.untilDue(), time.Until(r.notBefore), r.untilRested())
+		wait := time.Until(r.notBefore)
+		if wait <= 0 {
+			wait = r.untilDue()
+		}
 		if wait <= 0 {
 			r.advance()
 			continue
+		}
+		if len(r.lanes) == 0 {
+			wait = min(wait, lingerTime)
 		}
 		timer.Reset(min(wait, longestSleep))
 		select {
 		case <-timer.C:
 		case <-r.woken:
-		case <-r.holdEnds:
+		case <-holdEnds:
 		case <-r.v.Stopped():
 		case <-r.Ctx.Done():
 		}
@@ -116,19 +125,21 @@ func (r *runner) stopped() bool {
 	}
 }
 
-// hasBookkeeping reports whether there is work that runs none of the service's code, and waits for no time.
-func (r *runner) hasBookkeeping() bool {
-	return r.needsSearch || r.needsRecount || len(r.delivered) > 0 || len(r.answers) > 0
-}
-
 // untilDue is the time until there is something to do.
 func (r *runner) untilDue() time.Duration {
-	if r.hasBookkeeping() || r.tasks != nil && len(r.tasks.outcomes) > 0 {
+	if r.needsSearch || r.needsRecount {
 		return 0
 	}
 	now := r.Now()
-	_, untilMessages := r.sendable()
-	return min(r.untilTimers(now), r.untilTasks(now), untilMessages, longestSleep)
+	untilCalls := min(r.untilTimers(now), r.untilTasks(now))
+	if r.tasks != nil && len(r.tasks.outcomes) > 0 {
+		untilCalls = 0
+	}
+	if r.v.Rest() > 0 { // a step only dispatches messages then
+		untilCalls = max(untilCalls, restCheck)
+	}
+	quiescent := !r.standing.leads() && !r.sender.idle() && quiesce.Of(r.v).Quiescent()
+	return min(untilCalls, r.sender.untilDue(quiescent))
 }
 
 // untilTimers is the time until the first call of the queue is to run.
@@ -171,8 +182,7 @@ func (r *runner) advance() {
 // that leader sends the batches again, which their targets know for repeats, and asks which tasks still run.
 func (r *runner) stepDown(leader string) {
 	r.notBefore = time.Now().Add(recheck)
-	r.delivered = nil
-	r.answers = nil
+	r.sender.stepDown()
 	r.detachTasks()
 	if leader == "" {
 		r.standing = leaderless
@@ -189,26 +199,34 @@ func (r *runner) settle() error { return cmp.Or(r.v.Idle(r.Ctx), r.v.Store.Sync(
 // look corrects the lanes by the slot's own records.
 func (r *runner) look() error {
 	r.queueID = 0
-	if err := r.settle(); err != nil {
+	overdue := r.sender.overdue(r.Now())
+	// The store lacks the calls that are only in this replica's log. So those are news again when they are applied.
+	forget := func(*slot.Vnode) { r.observer.told = stampRange{} }
+	if err := cmp.Or(r.v.Await(r.Ctx, forget), r.v.Store.Sync()); err != nil {
 		return err
 	}
 	if r.needsSearch {
 		return r.search()
 	}
-	return r.catchUp()
+	return cmp.Or(r.catchUp(), r.catchUpOutboxes(overdue))
 }
 
 // search adds the lanes that have calls in the slot's file.
 func (r *runner) search() error {
 	found, err := calls.Lanes(r.v.Store.Ascend)
 	for l, t := range found {
-		r.lanes.Lower(l, t)
+		if l.IsOutbox() {
+			r.sender.found(l, t)
+		} else {
+			r.lanes.Lower(l, t)
+		}
 	}
 	if t, ok := found[hidden.Tasks]; ok {
 		r.noticeTasks(t)
 	}
-	counts, stored := countsOf(r.v)
-	dropped := !stored && (len(found) > 0 || counts.Parked > 0)
+	r.observer.counts.changes.Add(1) // the slot may have another file
+	counts := r.observer.counts.get(r.v)
+	dropped := !counts.stored && (len(found) > 0 || counts.Parked > 0)
 	overstated := !counts.Itemized() && counts.Bytes > calls.MaxPending/4 // status may take retention for a backlog
 	if dropped || overstated {
 		r.needsRecount = true
@@ -221,27 +239,29 @@ func (r *runner) search() error {
 // catchUp moves the lanes past the calls that the leader has run. Only a follower may do that: the calls that a leader
 // has noticed may be only in its log.
 func (r *runner) catchUp() error {
-	oldestFirst := slices.SortedFunc(maps.Keys(r.lanes), func(a, b hidden.Lane) int { return cmp.Compare(r.lanes[a], r.lanes[b]) })
-	recently := hidden.Time(r.Now().Add(-deliveryTime))
-	stuck := false // there may be an outbox for every partition, and the oldest one that is stuck is enough to know
-	for _, l := range oldestFirst {
-		from := r.lanes[l]
-		// An ID in the future says nothing about a message's age: IDs stay ahead after the clock is set back.
-		if l.IsOutbox() && (stuck || from > recently && from <= hidden.Time(r.Now())) {
-			continue
-		}
+	for l, from := range r.lanes {
 		first, err := r.v.FirstCall(l, from)
 		if err != nil {
 			return err
-		}
-		if l.IsOutbox() && first == from {
-			stuck = true
 		}
 		if first == 0 {
 			delete(r.lanes, l)
 		} else {
 			r.lanes[l] = first
 		}
+	}
+	return nil
+}
+
+// catchUpOutboxes is catchUp for outboxes. There may be one for every partition, so it stops at the oldest that is stuck.
+func (r *runner) catchUpOutboxes(overdue calls.Cursors) error {
+	oldestFirst := slices.SortedFunc(maps.Keys(overdue), func(a, b hidden.Lane) int { return cmp.Compare(overdue[a], overdue[b]) })
+	for _, l := range oldestFirst {
+		first, err := r.v.FirstCall(l, overdue[l])
+		if err != nil || first == overdue[l] {
+			return err
+		}
+		r.sender.caughtUp(l, first)
 	}
 	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/internal/platform/clustertime"
+	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 )
 
@@ -14,9 +15,25 @@ func (d *Part) Due() (all []clustertime.Due) {
 	defer d.mu.Unlock()
 	for _, r := range d.runners {
 		all = append(all, r.due...)
-		for l, first := range r.news.lanes { // it has yet to learn of these
-			all = append(all, r.dueAt(l, first))
+		all = append(all, r.sender.due()...)
+		for l, first := range (calls.Cursors{hidden.Queue: r.news.queued, hidden.Tasks: r.news.task}) { // it has yet to learn of these
+			if first != 0 {
+				all = append(all, r.dueAt(l, first))
+			}
 		}
+	}
+	return all
+}
+
+// due returns the outboxes. The simulation waits until they are empty, so delivered messages are deleted at once.
+func (s *sender) due() (all []clustertime.Due) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.recordAt.IsZero() {
+		s.recordWithin(0)
+	}
+	for l, o := range s.outboxes {
+		all = append(all, s.r.dueAt(l, o.first()))
 	}
 	return all
 }
@@ -33,7 +50,7 @@ func (r *runner) publishDue() {
 		r.due = append(r.due, r.dueAt("", 0))
 	}
 	for l, first := range r.lanes {
-		if !r.paused || l.IsOutbox() {
+		if !r.paused {
 			r.due = append(r.due, r.dueAt(l, first))
 		}
 	}

@@ -1,6 +1,7 @@
 package deferred
 
 import (
+	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 )
 
@@ -9,10 +10,17 @@ import (
 // Resume searches a slot for the calls that have waited for the cluster to be a primary. imported says that some
 // have come without a command, so that the partition's counts are wrong.
 func (d *Part) Resume(v *slot.Vnode, imported bool) {
-	if v.Service.Plain {
-		d.tell(v, func(n *news) {
-			n.search = true
-			n.recount = n.recount || imported
-		})
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	r := d.runnerOf(v)
+	if r == nil {
+		return
 	}
+	r.news.any = true
+	r.news.search = true
+	if imported {
+		r.news.recount = true
+		r.sender.awaitsRecount.Store(true)
+	}
+	system.Wake(r.woken)
 }

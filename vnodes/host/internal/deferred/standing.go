@@ -3,17 +3,16 @@ package deferred
 // standing is what a runner believes about the lead of its partition. It only decides when the runner asks for a step:
 // the vnode refuses one unless it leads.
 //
-//	any ── a step succeeds ──────────────────→ leading ── the next step begins ──────→ unconfirmed
-//	any ── refused, and a leader is named ───→ following ── a command writes a call ─→ unconfirmed
+//	any ── a step succeeds ──────────────────→ leading
+//	any ── refused, and a leader is named ───→ following ── a command writes a call ─→ leading
 //	any ── refused, and no leader is named ──→ leaderless ── a command writes a call → elected
 type standing uint8
 
 const (
-	following   standing = iota // another replica leads, for all that the runner knows
-	leaderless                  // no leader is known
-	elected                     // this replica has run a command since it was leaderless, but no step yet
-	unconfirmed                 // this replica seems to lead, but its last step has not shown that
-	leading                     // the last step has succeeded, so runner.sending is current
+	following  standing = iota // another replica leads, for all that the runner knows
+	leaderless                 // no leader is known
+	elected                    // this replica has run a command since it was leaderless, but no step yet
+	leading                    // this replica seems to lead
 )
 
 // leads reports whether this replica seems to lead.
@@ -27,7 +26,7 @@ func (s standing) mayElect() bool { return s == leaderless || s == elected }
 func (s standing) afterCommand() standing {
 	switch s {
 	case following:
-		return unconfirmed
+		return leading
 	case leaderless:
 		return elected
 	}

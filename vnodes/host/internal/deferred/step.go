@@ -15,13 +15,13 @@ import (
 
 // step is one command of a partition's leader that moves its deferred calls on. The runner plans it, the vnode's worker
 // runs it, and the runner takes its results once it is committed. It works on copies, so one that fails changes nothing.
+// Like other commands, it ends with a dispatch of messages.
 type step struct {
-	cursors calls.Cursors // the step moves them on, but does not see the calls that it adds itself
+	cursors calls.Cursors // the step moves them on; the calls that it adds itself come as news
 	recount bool          // calls have arrived without a command of this partition
 
-	timers   timers.Step
-	messages messages.Step
-	tasks    taskStep
+	timers timers.Step
+	tasks  taskStep
 }
 
 // do is the command.
@@ -30,9 +30,6 @@ func (s *step) do(store calls.Store, r calls.Leader) error {
 		if err := cmp.Or(store.Recount(), messages.RewindAll(store)); err != nil {
 			return err
 		}
-	}
-	if err := s.messages.DeleteDelivered(store); err != nil {
-		return err
 	}
 	if err := s.tasks.TakeOutcomes(store, r); err != nil {
 		return err
@@ -47,13 +44,12 @@ func (s *step) do(store calls.Store, r calls.Leader) error {
 		return store.Run(r, c)
 	}
 	return errors.Join(
-		s.messages.Pick(store, s.cursors),
 		s.timers.RunDue(store, r, s.cursors, run),
 		s.tasks.do(store, r, s.cursors),
 	)
 }
 
-// skipTimersAndTasks leaves the step only its outboxes, and returns the cursors that it has taken away.
+// skipTimersAndTasks leaves the step only its dispatch, and returns the cursors that it has taken away.
 func (s *step) skipTimersAndTasks() calls.Cursors {
 	skipped := make(calls.Cursors)
 	for _, l := range []hidden.Lane{hidden.Queue, hidden.Tasks} {
@@ -65,7 +61,7 @@ func (s *step) skipTimersAndTasks() calls.Cursors {
 	return skipped
 }
 
-// step runs a step, and starts the deliveries and tasks that it has picked.
+// step runs a step, and starts the tasks that it has picked.
 func (r *runner) step() error {
 	r.part.mu.Lock()
 	r.firstTimer = r.lanes[hidden.Queue] // the step may take long
@@ -76,14 +72,10 @@ func (r *runner) step() error {
 		}
 	}
 	s := &step{
-		cursors:  maps.Clone(r.lanes),
-		recount:  r.needsRecount,
-		timers:   timers.Step{FromID: r.queueID},
-		messages: r.planMessages(),
-		tasks:    r.planTasks(),
-	}
-	if r.standing == leading {
-		r.standing = unconfirmed // a step that fails may be committed all the same
+		cursors: maps.Clone(r.lanes),
+		recount: r.needsRecount,
+		timers:  timers.Step{FromID: r.queueID},
+		tasks:   r.planTasks(),
 	}
 	if err := r.commit(s); err != nil {
 		s.tasks.revoke()
@@ -93,7 +85,6 @@ func (r *runner) step() error {
 	r.needsRecount = false
 	r.lanes = s.cursors
 	r.queueID = s.timers.FromID
-	r.startDeliveries(&s.messages)
 	r.startTasks(&s.tasks)
 	return nil
 }

@@ -51,7 +51,8 @@ func (r *runner) countIfDue() {
 		c.searched = false
 	}
 	c.busy.Store(true)
-	lanes := maps.Clone(r.lanes)
+	lanes := r.sender.undelivered()
+	maps.Copy(lanes, r.lanes)
 	r.Tasks.Go(func() {
 		defer c.busy.Store(false)
 		read := r.publishCount(lanes)
@@ -105,8 +106,7 @@ func (n *count) take() error {
 	if err := n.r.v.Store.Sync(); err != nil { // scans see only durable records
 		return err
 	}
-	counts, _ := countsOf(n.r.v)
-	n.Backlog = backlogShare(counts)
+	n.Backlog = backlogShare(n.r.observer.counts.get(n.r.v).Counts)
 	for l, from := range n.lanes {
 		if err := n.scan(l, from, n.now+uint64(retryHorizon.Microseconds()), n.addCall); err != nil {
 			return err

@@ -163,6 +163,9 @@ func (r *runner) startTasks(s *taskStep) {
 	if s.picked && !r.v.Paused() {
 		ts.backlog = s.Backlog
 		ts.passed = s.Passed
+		if !slices.ContainsFunc(ts.outcomes, storesTaskAgain) { // the step takes such a task for one that still runs
+			r.pickedAt = s.event
+		}
 		for i := range s.Start {
 			r.startTry(&s.Start[i], s.batch.Tries[i], s.tenure)
 		}
@@ -183,6 +186,8 @@ func (r *runner) startTasks(s *taskStep) {
 		r.lanes[hidden.Tasks] = first
 	}
 }
+
+func storesTaskAgain(o tasks.Outcome) bool { return o.Err != nil }
 
 func (ts *startedTasks) noteMoves(moves []tasks.Move) {
 	for _, m := range moves {

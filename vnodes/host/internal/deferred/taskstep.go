@@ -28,6 +28,7 @@ type taskStep struct {
 	tenure tenure
 	lastID uint64 // the partition's, if the tenure is not the surveyed one
 	picked bool
+	event  uint64 // which of observer.events it is, if it has picked
 }
 
 // do is the last part of a step, so that it starts no task which an earlier part has cancelled.
@@ -47,7 +48,7 @@ func (s *taskStep) do(store calls.Store, leader calls.Leader, cursors calls.Curs
 	case s.surveyed == nil || *s.surveyed != s.tenure:
 		s.lastID = store.LastID()
 	case mayRun && !s.r.Tries.Held():
-		return s.pick(store)
+		return s.pick(store, leader)
 	}
 	return nil
 }
@@ -69,7 +70,11 @@ func (s *taskStep) claimLongTries(store calls.Store) error {
 }
 
 // pick finds the tasks to start, lists them in the node's table, and fences their earlier tries.
-func (s *taskStep) pick(store calls.Store) error {
+func (s *taskStep) pick(store calls.Store, leader calls.Leader) error {
+	if first := s.r.firstNewTask(leader.Writes()); first != 0 {
+		s.Backlog.Notice(first)
+	}
+	s.event = s.r.observer.events + 1
 	if err := s.Pick(store); err != nil {
 		return err
 	}

@@ -202,12 +202,17 @@ func (t *taskTry) contain(ctx context.Context, fn func(vnodes.Tasker) ([]byte, e
 		Ctx: ctx, Kind: contain.Task, Service: r.v.Service.Name, Partition: uint16(r.v.ID.Partition),
 		Bucket: c.Bucket, Key: c.Key, Body: task, ID: c.ID, Due: c.Time, OwnPlace: t.policy.AtOnce > 0,
 	}
-	run := contain.HandlerFunc(func(*contain.Runner) ([]byte, error) {
+	run := contain.HandlerFunc(func(*contain.Runner) (reply []byte, err error) {
+		defer func() {
+			if why := recover(); why != nil {
+				err = r.Panicked(r.v.Service, r.v.ID.Partition, why, contain.LogAttrs(c.Key, task)...)
+			}
+		}()
 		user, ok := t.user.(vnodes.Tasker)
 		if !ok {
 			return nil, wire.Errorf(wire.NotSupported, "the vnode of service %s runs no tasks", r.v.Service.Name)
 		}
-		return r.Guard(r.v.Service, r.v.ID.Partition, func() ([]byte, error) { return fn(user) }, contain.LogAttrs(c.Key, task)...)
+		return fn(user)
 	})
 	result := r.Handlers.Run(&call, run)
 	for result.Failure != nil && result.Failure.Reason == contain.Postponed && system.Sleep(ctx, recheck) {

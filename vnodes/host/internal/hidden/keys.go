@@ -83,6 +83,10 @@ func ParseOwner(b []byte) (o Owner, rest []byte, ok bool) {
 }
 
 // NameKey is the key of the record that an owner has under a name.
-func NameKey(o Owner, name string) []byte {
-	return append(o.Append(append([]byte(Prefix), TagName)), name...)
+func NameKey(o Owner, name string) []byte { return append(o.KeyPrefix(TagName, len(name)), name...) }
+
+// KeyPrefix returns the beginning of o's keys with that tag, with room for so many more bytes.
+func (o Owner) KeyPrefix(tag byte, room int) []byte {
+	b := make([]byte, 0, len(Prefix)+8+len(o.Bucket)+len(o.Key)+room)
+	return o.Append(append(append(b, Prefix...), tag))
 }

@@ -21,7 +21,7 @@ const Outboxes = Prefix + string(TagOutbox)
 
 // Outbox returns the lane of the messages for partition p of a service.
 func Outbox(service uint32, p ring.Partition) Lane {
-	b := binary.BigEndian.AppendUint32([]byte(Outboxes), service)
+	b := binary.BigEndian.AppendUint32(append(make([]byte, 0, 32), Outboxes...), service)
 	return Lane(binary.BigEndian.AppendUint16(b, uint16(p)))
 }
 
@@ -37,21 +37,33 @@ func (l Lane) Target() (service uint32, ok bool) {
 }
 
 // HeadKey is the key of an outbox's head.
-func (l Lane) HeadKey() []byte { return append([]byte(Prefix+string(TagHead)), l[len(Outboxes):]...) }
+func (l Lane) HeadKey() []byte { return []byte(Prefix + string(TagHead) + string(l[len(Outboxes):])) }
 
 // From is the first key of l at time t or later.
-func (l Lane) From(t uint64) []byte { return binary.BigEndian.AppendUint64([]byte(l), t) }
+func (l Lane) From(t uint64) []byte {
+	return binary.BigEndian.AppendUint64(append(make([]byte, 0, len(l)+16), l...), t) // with room for an ID
+}
 
 // Has reports whether key is in l.
 func (l Lane) Has(key []byte) bool { return len(key) > len(l) && string(key[:len(l)]) == string(l) }
 
 // Waiting returns the lane of a call's key and its time there; false for a parked call and any other key.
 func Waiting(key []byte) (l Lane, t uint64, ok bool) {
-	n := LaneSize(key)
-	if n == 0 || Parked.Has(key) {
+	if !IsCall(key) || Parked.Has(key) {
 		return "", 0, false
 	}
-	return Lane(key[:n]), binary.BigEndian.Uint64(key[n:]), true
+	return LaneOf(key), CallTime(key), true
+}
+
+// LaneOf returns the lane in key, which must be that of a call.
+func LaneOf(key []byte) Lane {
+	switch key[len(Prefix)] { // the constants need no allocation
+	case TagQueue:
+		return Queue
+	case TagTask:
+		return Tasks
+	}
+	return Lane(key[:LaneSize(key)])
 }
 
 // LaneSize is the length of the lane in a call's key, 0 for any other key.
@@ -84,6 +96,9 @@ func TargetOf(key []byte) (service uint32, ok bool) {
 	}
 	return Lane(key[:LaneSize(key)]).Target()
 }
+
+// CallTime returns the time in key, which must be that of a call.
+func CallTime(key []byte) uint64 { return binary.BigEndian.Uint64(key[LaneSize(key):]) }
 
 // CallID returns the ID in key, which must be that of a call.
 func CallID(key []byte) uint64 { return binary.BigEndian.Uint64(key[LaneSize(key)+8:]) }

@@ -108,9 +108,7 @@ func (x *running) execute() (err error) {
 		// now, would overwrite what was written since.
 		err = wire.Errorf(wire.Deadline, "the deadline passed while the command ran, or its caller has given it up: nothing was written")
 	case err == nil:
-		v.observers.commandExecuted(x.tx.writes)
-		x.countAtCommit()
-		return nil
+		return x.finish()
 	case len(x.tx.writes) == 0:
 		return err
 	}

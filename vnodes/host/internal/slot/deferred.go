@@ -35,6 +35,17 @@ type ownCommand func(calls.Store, calls.Leader) error
 
 func (ownCommand) Forsaken() bool { return false }
 
+// ownReply is the Replier of such a request.
+type ownReply chan error
+
+func (c ownReply) Reply(code wire.Code, _ uint64, body []byte) {
+	var err error
+	if code != wire.OK {
+		err = &wire.Error{Code: code, Message: string(body)}
+	}
+	c <- err
+}
+
 // ownTimeout limits a command of the node's own.
 const ownTimeout = 5 * time.Second
 
@@ -42,18 +53,15 @@ const ownTimeout = 5 * time.Second
 // elect it has a leader elected unless it knows one that works. After an error fn may still be running.
 func (v *Vnode) RunOwn(ctx context.Context, elect bool, fn func(calls.Store, calls.Leader) error) error {
 	g := v.Gate()
-	answer := make(chan *wire.Error, 1)
+	answer := make(ownReply, 1)
 	v.table.Dispatch(&wire.Request{
 		Op: wire.OpCommand, Service: v.ID.Service, Partition: uint16(v.ID.Partition), Gen: g.Gen, Epoch: v.env.Epoch(),
 		Exact: v.exact(g, ""), Hasty: !elect, Deadline: time.Now().Add(ownTimeout), Caller: ownCommand(fn),
-		Replier: wire.ReplyFunc(func(code wire.Code, _ uint64, body []byte) { answer <- &wire.Error{Code: code, Message: string(body)} }),
+		Replier: answer,
 	})
 	select {
-	case e := <-answer:
-		if e.Code != wire.OK {
-			return e
-		}
-		return nil
+	case err := <-answer:
+		return err
 	case <-ctx.Done():
 		return ctx.Err()
 	}
@@ -73,11 +81,7 @@ func (x *running) runForCalls() (err error) {
 	if x.v.env.Config.HoldCalls {
 		return x.runHeld()
 	}
-	tx := x.tx.user("", nil)
-	c := x.tx.handle.Call()
-	c.Host = &x.tx
-	c.Reserve = true // only the service's own writes need room
-	store := calls.Store{Tx: tx, Partitions: x.v.Service.Partitions, Ring: x.v.env.Rings.Ring(), Service: x.v.ID.Service}
+	store := x.calls()
 	r := &nested{x: x}
 	if own, ok := x.r.Caller.(ownCommand); ok {
 		if x.tx.Capability(wire.RestoreCapability) > 0 { // an older leader would run a named task under another ID
@@ -89,6 +93,15 @@ func (x *running) runForCalls() (err error) {
 		x.reply, err = serveCalls(store, r, &x.r.Call)
 	}
 	return err
+}
+
+// calls hands x's Tx to the toolkit, and returns the partition's deferred calls.
+func (x *running) calls() calls.Store {
+	tx := x.tx.user("", nil)
+	c := x.tx.handle.Call()
+	c.Host = &x.tx
+	c.Reserve = true // only the service's own writes need room
+	return calls.Store{Tx: tx, Partitions: x.v.Service.Partitions, Ring: x.v.env.Rings.Ring(), Service: x.v.ID.Service}
 }
 
 // runHeld runs a deferred command that a test has taken from a host with HoldCalls.
@@ -130,9 +143,15 @@ type nested struct {
 	written int  // bytes
 	spoiled bool // the user's vnode must be replaced before it runs another
 	reply   []byte
+
+	// Room for the writes of each command in turn.
+	writes   [8]storage.Write
+	replaced [8]vnodes.Stamp
 }
 
 func (n *nested) Reply() []byte { return n.reply }
+
+func (n *nested) Writes() []storage.Write { return n.x.tx.writes }
 
 // Term is that of the log's last entry: a leader begins its term with one.
 func (n *nested) Term() uint64 {
@@ -163,6 +182,7 @@ func (n *nested) run(c *calls.Call, trace *wire.Trace) (failed, fatal error) {
 	v := n.x.v
 	parent := &n.x.tx
 	t := &txn{v: v, command: n.x, log: parent.log, parent: parent, room: parent.room, deferred: c, trace: trace}
+	t.writes, t.replaced = n.writes[:0], n.replaced[:0]
 	if c.Replaceable() {
 		t.freedCalls = 1 // enough for one call of any size
 	}

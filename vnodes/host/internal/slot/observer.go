@@ -16,9 +16,9 @@ type Observer struct {
 	// State is what the feature keeps for the vnode. [StateOf] finds it by its type.
 	State any
 
-	// Executed is told of the writes of a command that has succeeded on this replica. They are in the store, or in
-	// the log, when the turn ends.
-	Executed func(writes []storage.Write)
+	// Executed is shown a command that has succeeded on this replica, and may add to its writes. They are in the store,
+	// or in the log, when the turn ends. An error fails the command.
+	Executed func(Command) error
 
 	// BeforeAppend is told of writes of any origin, while the store still has the records that they replace. The
 	// store will call done, on any goroutine, when they are durable or have failed. BeforeAppend returns done, or a
@@ -61,7 +61,7 @@ type observers struct {
 
 	// What every write meets, without that which is nil.
 	states       []any
-	executed     []func([]storage.Write)
+	executed     []func(Command) error
 	beforeAppend []func([]storage.Write, func(error)) func(error)
 	afterAppend  []func([]storage.Write)
 }
@@ -79,12 +79,6 @@ func (s *observers) add(o Observer) {
 	}
 	if o.AfterAppend != nil {
 		s.afterAppend = append(s.afterAppend, o.AfterAppend)
-	}
-}
-
-func (s *observers) commandExecuted(writes []storage.Write) {
-	for _, executed := range s.executed {
-		executed(writes)
 	}
 }
 

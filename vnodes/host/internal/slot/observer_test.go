@@ -44,8 +44,11 @@ func TestObserver(t *testing.T) {
 		m.Slots.Register(func(v *slot.Vnode) slot.Observer { // no vnode has started yet
 			d := &diary{v: v}
 			return slot.Observer{
-				State:    d,
-				Executed: func(w []storage.Write) { d.noteWrites("executed", w) },
+				State: d,
+				Executed: func(c slot.Command) error {
+					d.noteWrites("executed", c.Writes())
+					return nil
+				},
 				BeforeAppend: func(w []storage.Write, done func(error)) func(error) {
 					d.noteWrites("before", w)
 					return func(err error) {

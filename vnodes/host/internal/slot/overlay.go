@@ -124,8 +124,7 @@ type View struct {
 	sortedFrom []byte
 }
 
-// ascend is overlay.ascend. The scans of a call share the sorting as long as they move forward, like those of a step
-// through its outboxes.
+// ascend is overlay.ascend. The scans of a call share the sorting as long as they move forward.
 func (v *View) ascend(records scan, from []byte, fn func(key []byte, r vnodes.Record) bool) error {
 	if len(v.Overlay) == 0 {
 		return records(from, fn)

@@ -37,10 +37,9 @@ func (t *txn) Purge() error {
 			return err
 		}
 	}
-	scan := func(from []byte, fn func([]byte, vnodes.Record) bool) error { return t.Scan(from, false, fn) }
 	return t.withCalls(func(store calls.Store) error {
 		store.Tx.UseReserve() // a purge makes room
-		return store.Purge(scan, o)
+		return store.Purge(o)
 	})
 }
 

@@ -13,14 +13,22 @@ type spanHold struct {
 	holders int
 	waiting map[*Vnode]struct{} // those that hold a request
 
+	began func() // see OnHold
+
 	lull      lull
 	restoring restoring
 }
+
+// OnHold has fn called whenever a hold has begun. It must be called before the first one, and fn must not block.
+func (t *Table) OnHold(fn func()) { t.spanHold.began = fn }
 
 // HoldSpanning makes new transactions and new batches of messages wait, until every hold has been released. Those
 // under way go on. release may be called twice.
 func (t *Table) HoldSpanning() (release func()) {
 	h := &t.spanHold
+	if h.began != nil {
+		defer h.began()
+	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.holders++

@@ -11,6 +11,7 @@ import (
 	"github.com/ringcore/ringcore/internal/services/contain"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
@@ -36,6 +37,8 @@ type instance struct {
 	served bool               // user has served requests; worker only
 	cancel context.CancelFunc // ends life; worker only
 	term   term               // worker only
+
+	lanes calls.LaneCache // is reset whenever user's fields could be out of date; worker only
 }
 
 // Changed is called before writes that no command of the user's vnode has made are stored. Worker only.
@@ -43,6 +46,7 @@ func (v *Vnode) Changed(writes []storage.Write) {
 	if len(writes) == 0 {
 		return
 	}
+	v.lanes.Reset()
 	inv, ok := (*v.user.Load()).(vnodes.Invalidator)
 	if !ok || v.invalidate(inv, writes) != nil {
 		v.stale.Store(true)
@@ -133,6 +137,7 @@ func (v *Vnode) awaitEarlierWrites() {
 func (v *Vnode) renew() error {
 	v.unsynced.Add(1)
 	v.stale.Store(false)
+	v.lanes.Reset()
 	if l := v.Log(); l != nil {
 		l.UserReplaced()
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"math"
+	"slices"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -69,7 +70,7 @@ func (c *Call) Identity() uint64 { return c.ID ^ xxhash.Sum64(c.Key) ^ 3*xxhash.
 
 // RecordKey is the key of c's record.
 func (c *Call) RecordKey() []byte {
-	b := append(make([]byte, 0, len(c.Lane)+24+len(c.Bucket)+len(c.Key)), c.Lane...)
+	b := append(make([]byte, 0, len(c.Lane)+24+len(c.Bucket)+len(c.Key)+len(c.From)), c.Lane...)
 	return append(c.Owner.Append(hidden.AppendNumbers(b, c.Time, c.ID)), c.From...)
 }
 
@@ -77,9 +78,10 @@ func (c *Call) RecordKey() []byte {
 //
 //	u8 kind | u8 tries | uvarint len, name | uvarint len, trace, chain, claim and error | rest: body
 func (c *Call) Value() []byte {
-	notes := c.Trace.Encode() + c.Chain.Encode() + c.Claim.encode() + c.Error
+	notes := c.Chain.Append(append(make([]byte, 0, 2*calltrace.Size), c.Trace.Encode()...))
+	notes = append(notes, c.Claim.encode()+c.Error...)
 	b := append(make([]byte, 0, 8+len(c.Name)+len(notes)+len(c.Body)), byte(c.Kind), byte(min(c.Tries, math.MaxUint8)))
-	return append(wire.AppendString(wire.AppendString(b, c.Name), notes), c.Body...)
+	return append(wire.AppendBytes(wire.AppendString(b, c.Name), notes), c.Body...)
 }
 
 // Parse reads the record of a call, whose memory the result shares.
@@ -97,9 +99,17 @@ func Parse(key, value []byte) (c Call, err error) {
 	trace, chain, text := CutAncestry(text)
 	claim, text := parseClaim(text)
 	return Call{
-		Lane: hidden.Lane(key[:n]), Time: binary.BigEndian.Uint64(key[n:]), ID: binary.BigEndian.Uint64(key[n+8:]), Owner: owner, From: from,
+		Lane: hidden.LaneOf(key), Time: binary.BigEndian.Uint64(key[n:]), ID: binary.BigEndian.Uint64(key[n+8:]), Owner: owner, From: from,
 		Kind: Kind(value[0]), Tries: int(value[1]), Name: string(name), Error: string(text), Body: rest, Trace: trace, Chain: chain, Claim: claim,
 	}, nil
+}
+
+// ParseCopy is Parse for a record whose memory must not be kept.
+func ParseCopy(key, value []byte) (Call, error) { return Parse(cloneRecord(key, value)) }
+
+func cloneRecord(key, value []byte) (keyCopy, valueCopy []byte) {
+	both := slices.Concat(key, value)
+	return both[:len(key):len(key)], both[len(key):]
 }
 
 var errDamaged = wire.Errorf(wire.Corrupt, "the record of a deferred call does not parse")

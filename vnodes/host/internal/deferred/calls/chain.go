@@ -58,18 +58,19 @@ func (ch Chain) AfterTask() Chain { return Chain{Root: ch.Root, Rank: (ch.Rank +
 // Resumed returns ch as the continuation of work that has waited for a caller.
 func (ch Chain) Resumed() Chain { return Chain{Root: ch.Root, Rank: resumedRank} }
 
-// Encode returns ch as it is stored and sent.
-func (ch Chain) Encode() string {
+// Append appends ch as it is stored and sent.
+func (ch Chain) Append(b []byte) []byte {
 	if ch == (Chain{}) {
-		return ""
+		return b
 	}
+	end := len(b) + calltrace.Size
 	fields := binary.BigEndian.AppendUint32(make([]byte, 0, chainDigits/2), ch.Root)
-	b := append(make([]byte, 0, calltrace.Size), chainMarker...)
+	b = append(b, chainMarker...)
 	b = hex.AppendEncode(b, append(fields, ch.Rank))
-	for len(b) < calltrace.Size {
+	for len(b) < end {
 		b = append(b, ' ')
 	}
-	return string(b)
+	return b
 }
 
 // CutAncestry reads the trace and the chain that b begins with. Either may be missing.

@@ -26,6 +26,8 @@ type Counts struct {
 // Itemized reports whether Backlog is right. If not, it is too high until the partition's next call is stored or deleted.
 func (c Counts) Itemized() bool { return c.itemized == 1 }
 
+var stateKey = []byte(hidden.StateKey)
+
 // state is the record under hidden.StateKey: varints in the order of numbers.
 type state struct {
 	Counts
@@ -90,12 +92,12 @@ func (s *state) count(c *Call, n, size int) {
 
 // Recount counts the calls anew. That is needed after records have arrived without a command of this partition.
 func (store Store) Recount() error {
-	store.change(store.recount)
+	store.save(store.recounted(store.state()))
 	return store.Tx.Err()
 }
 
-func (store Store) recount(s *state) {
-	*s = state{lastID: s.lastID, partition: int64(store.Tx.Partition()), partitions: int64(store.Partitions), catalog: min(s.catalog, catalogPartial)}
+func (store Store) recounted(old state) state {
+	s := state{lastID: old.lastID, partition: int64(store.Tx.Partition()), partitions: int64(store.Partitions), catalog: min(old.catalog, catalogPartial)}
 	s.itemized = 1
 	store.Tx.Ascend([]byte(hidden.Outboxes), func(key []byte, r vnodes.Record) bool {
 		if n := hidden.LaneSize(key); n > 0 && !r.Deleted() && !isChore(r.Value) {
@@ -108,14 +110,15 @@ func (store Store) recount(s *state) {
 		}
 		return hidden.Is(key)
 	})
+	return s
 }
 
 // state reads the partition's state, or counts it if hidden.Place has dropped it or an older release has written it.
 func (store Store) state() (s state) {
-	value, _ := store.Tx.Get([]byte(hidden.StateKey))
+	value, _ := store.Tx.Get(stateKey)
 	s.parse(value)
 	if s.partition != int64(store.Tx.Partition()) || s.partitions != int64(store.Partitions) || !s.Itemized() {
-		store.recount(&s)
+		s = store.recounted(s)
 	}
 	if s.Parked == 0 {
 		s.named = 1
@@ -127,11 +130,15 @@ func (store Store) state() (s state) {
 func (store Store) change(fn func(*state)) {
 	s := store.state()
 	fn(&s)
+	store.save(s)
+}
+
+func (store Store) save(s state) {
 	value := make([]byte, 0, 64)
 	for _, n := range s.numbers() {
 		value = binary.AppendVarint(value, *n)
 	}
-	store.Tx.Put([]byte(hidden.StateKey), value)
+	store.PutRecord(stateKey, value)
 }
 
 // CountParked counts the parked calls of a partition whose state hidden.Place has dropped.

@@ -23,7 +23,7 @@ type Origin struct {
 }
 
 func originOf(c *Call) Origin {
-	of := wire.AppendString([]byte{byte(c.Kind)}, c.Name)
+	of := wire.AppendString(append(make([]byte, 0, 24+len(c.Name)), byte(c.Kind)), c.Name)
 	switch {
 	case c.Kind == Result && c.Name != "": // its ID is new each time that its task is started
 		return Origin{of: of}
@@ -54,7 +54,7 @@ func (o *Origin) NextName() string {
 // RunID returns the ID of the runs of a task of a service. It does not depend on the partition, so it outlasts a
 // restore into another ring.
 func (c *Call) RunID(service string) string {
-	text := c.Owner.Append(wire.AppendString(nil, service))
+	text := c.Owner.Append(wire.AppendString(make([]byte, 0, 128), service))
 	if c.Name == "" {
 		text = hidden.AppendNumbers(text, c.ID)
 	}

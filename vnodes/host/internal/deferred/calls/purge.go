@@ -32,40 +32,43 @@ func (c *Call) inCatalog() bool {
 	return !onItsWay && !pendingTimer && c.Kind != Chore
 }
 
-func catalogOf(o hidden.Owner) []byte {
-	return o.Append([]byte(hidden.Prefix + string(hidden.TagCatalog)))
-}
+func catalogOf(o hidden.Owner) []byte { return o.KeyPrefix(hidden.TagCatalog, addressSize) }
 
-func (c *Call) catalogKey() []byte { return append(catalogOf(c.Owner), c.address()...) }
+func (c *Call) catalogKey() []byte { return c.appendAddress(catalogOf(c.Owner)) }
 
 // address is the key of c's record without Prefix and the owner.
 //
 //	u8 the lane's tag | time u64 | id u64 | rest: from
-func (c *Call) address() []byte {
-	return append(hidden.AppendNumbers([]byte(c.Lane[len(hidden.Prefix):]), c.Time, c.ID), c.From...)
+func (c *Call) address() []byte { return c.appendAddress(make([]byte, 0, addressSize)) }
+
+// addressSize is the length of an address without a from.
+const addressSize = 1 + 16
+
+func (c *Call) appendAddress(b []byte) []byte {
+	return append(hidden.AppendNumbers(append(b, c.Lane[len(hidden.Prefix):]...), c.Time, c.ID), c.From...)
 }
 
 // keyAt undoes address.
 func keyAt(o hidden.Owner, address []byte) []byte {
-	n := min(len(address), 1+16)
+	n := min(len(address), addressSize)
 	return slices.Concat([]byte(hidden.Prefix), address[:n], o.Append(nil), address[n:])
 }
 
 var errPurged = wire.Errorf(wire.Refused, "the key was purged while the question waited for another try, and it has not run")
 
-// Purge deletes an owner's timers, tasks, results, mark, and calls that have failed. scan shows the command's own writes.
-func (store Store) Purge(scan Scan, o hidden.Owner) error {
-	if err := store.fillCatalog(scan, o); err != nil {
+// Purge deletes an owner's timers, tasks, results, mark, and calls that have failed.
+func (store Store) Purge(o hidden.Owner) error {
+	if err := store.fillCatalog(o); err != nil {
 		return err
 	}
 	var keys, pointers [][]byte // of the calls, and of the records that lead to them
 	catalog := catalogOf(o)
-	catalogErr := eachUnder(scan, catalog, func(key, _ []byte) {
+	catalogErr := store.eachUnder(catalog, func(key, _ []byte) {
 		keys = append(keys, keyAt(o, key[len(catalog):]))
 		pointers = append(pointers, bytes.Clone(key))
 	})
 	names := hidden.NameKey(o, "")
-	namesErr := eachUnder(scan, names, func(key, place []byte) {
+	namesErr := store.eachUnder(names, func(key, place []byte) {
 		name := key[len(names):]
 		if !hidden.Is(name) {
 			keys = append(keys, o.Append(append([]byte(hidden.Queue), place...)))
@@ -93,13 +96,16 @@ func (store Store) Purge(scan Scan, o hidden.Owner) error {
 }
 
 // fillCatalog adds the calls that the catalog lacks: some of them, and always those of o.
-func (store Store) fillCatalog(scan Scan, o hidden.Owner) error {
+func (store Store) fillCatalog(o hidden.Owner) error {
 	if store.state().catalog == catalogComplete {
 		return nil
 	}
 	var missing [][]byte
 	size := 0
 	reached := int64(catalogComplete)
+	scan := func(from []byte, fn func([]byte, vnodes.Record) bool) error {
+		return store.host().ScanPrefix([]byte(hidden.Prefix), from, fn)
+	}
 	err := eachHere(scan, func(c *Call) {
 		switch {
 		case !c.inCatalog():
@@ -140,12 +146,11 @@ func eachHere(scan Scan, fn func(*Call)) error {
 }
 
 // eachUnder calls fn with the records whose keys begin with prefix.
-func eachUnder(scan Scan, prefix []byte, fn func(key, value []byte)) error {
-	return scan(prefix, func(key []byte, r vnodes.Record) bool {
-		under := bytes.HasPrefix(key, prefix)
-		if under && !r.Deleted() {
+func (store Store) eachUnder(prefix []byte, fn func(key, value []byte)) error {
+	return store.host().ScanPrefix(prefix, prefix, func(key []byte, r vnodes.Record) bool {
+		if !r.Deleted() {
 			fn(key, r.Value)
 		}
-		return under
+		return true
 	})
 }

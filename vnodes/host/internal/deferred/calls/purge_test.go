@@ -17,7 +17,7 @@ func namedTask(key string, due uint64) *Call {
 
 func wantOnlyCounts(t *testing.T, h *hiddentest.Partition) {
 	t.Helper()
-	must(t, eachUnder(h.Ascend, nil, func(key, _ []byte) {
+	must(t, Store{Tx: h.Tx()}.eachUnder(nil, func(key, _ []byte) {
 		if string(key) != hidden.StateKey {
 			t.Errorf("%.80q is left", key)
 		}
@@ -34,7 +34,7 @@ func TestPurgesDoNotReadAllCalls(t *testing.T) {
 	}
 	h.Scanned = 0
 	for i := keys - 1; i >= 0; i-- {
-		must(t, store.Purge(h.Ascend, hidden.Owner{Key: fmt.Append(nil, long, i)}))
+		must(t, store.Purge(hidden.Owner{Key: fmt.Append(nil, long, i)}))
 		if left := store.Counts().Tasks; left != int64(i) {
 			t.Fatalf("%d tasks are left after the purge of number %d", left, i)
 		}
@@ -48,7 +48,7 @@ func TestPurgesDoNotReadAllCalls(t *testing.T) {
 func TestTasksThatAnOlderVersionHasMovedAreFound(t *testing.T) {
 	h := hiddentest.New()
 	store := Store{Tx: h.Tx(), Partitions: 8}
-	must(t, store.Purge(h.Ascend, hidden.Owner{Key: []byte("other")}))
+	must(t, store.Purge(hidden.Owner{Key: []byte("other")}))
 	canceled := namedTask("canceled", 1)
 	purged := namedTask("purged", 1)
 	for _, c := range []*Call{canceled, purged} {
@@ -62,7 +62,7 @@ func TestTasksThatAnOlderVersionHasMovedAreFound(t *testing.T) {
 	if _, there, err := store.TakeTask(canceled.Owner, "n"); !there {
 		t.Errorf("the task was not found by its name: %v", err)
 	}
-	must(t, store.Purge(h.Ascend, canceled.Owner))
-	must(t, store.Purge(h.Ascend, purged.Owner))
+	must(t, store.Purge(canceled.Owner))
+	must(t, store.Purge(purged.Owner))
 	wantOnlyCounts(t, h)
 }

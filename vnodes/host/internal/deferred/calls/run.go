@@ -6,6 +6,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
+	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
 // Runner runs deferred commands, as parts of the command that is running.
@@ -26,6 +27,8 @@ type Leader interface {
 	Term() uint64
 	// Reply is that of the command that has run last.
 	Reply() []byte
+	// Writes returns what the command has written so far.
+	Writes() []storage.Write
 }
 
 // PerStep is how many calls run in one step. Callers get their turn in between.

@@ -17,6 +17,22 @@ func (store Store) Scan(from []byte, fn func(key []byte, r vnodes.Record) bool) 
 	return store.Tx.Err()
 }
 
+// Host is what the host of a Store's Tx implements besides bridge.Host. Its scans show the command's own writes. fn must
+// neither write nor change the bytes that it gets, and must copy those that it keeps.
+type Host interface {
+	// ScanPrefix scans the records with a prefix, from a key on that has it too.
+	ScanPrefix(prefix, from []byte, fn func(key []byte, r vnodes.Record) bool) error
+	// ScanLane is ScanPrefix for a leader's step or dispatch. It may use a LaneCache, which has no tombstones.
+	ScanLane(l hidden.Lane, from []byte, fn func(key []byte, r vnodes.Record) bool) error
+}
+
+func (store Store) host() Host { return store.call().Host.(Host) }
+
+// ScanLane is Host.ScanLane from the call with that time and ID on.
+func (store Store) ScanLane(l hidden.Lane, t, id uint64, fn func(key []byte, r vnodes.Record) bool) error {
+	return store.host().ScanLane(l, hidden.AppendNumbers(l.From(t), id), fn)
+}
+
 // Each calls fn with the calls of a lane from time t on, until fn returns false. The slices are copies.
 func Each(scan Scan, l hidden.Lane, t uint64, fn func(Call) bool) (err error) {
 	failed := scan(l.From(t), func(key []byte, r vnodes.Record) bool {
@@ -27,7 +43,7 @@ func Each(scan Scan, l hidden.Lane, t uint64, fn func(Call) bool) (err error) {
 			return true
 		}
 		var c Call
-		c, err = Parse(bytes.Clone(key), bytes.Clone(r.Value))
+		c, err = ParseCopy(key, r.Value)
 		return err == nil && fn(c)
 	})
 	return cmp.Or(failed, err)
@@ -50,25 +66,6 @@ func (cs Cursors) Lower(l hidden.Lane, t uint64) {
 	if have, ok := cs[l]; !ok || t < have {
 		cs[l] = t
 	}
-}
-
-// Advance calls fn with the calls of a lane that are not gone, and moves its cursor on to the first of them. It
-// deletes the cursor of an empty lane.
-func (cs Cursors) Advance(scan Scan, l hidden.Lane, gone func(*Call) bool, fn func(Call) bool) error {
-	from, listed := cs[l]
-	if !listed {
-		return nil
-	}
-	delete(cs, l)
-	return Each(scan, l, from, func(c Call) bool {
-		if gone(&c) {
-			return true
-		}
-		if cs[l] == 0 {
-			cs[l] = c.Time
-		}
-		return fn(c)
-	})
 }
 
 // Lanes returns the lanes that have calls, each with the time of its first.

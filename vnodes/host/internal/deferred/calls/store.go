@@ -8,6 +8,7 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
+	"github.com/ringcore/ringcore/vnodes/internal/bridge"
 )
 
 // MaxBody is the longest command or task that can be deferred.
@@ -28,6 +29,24 @@ type Store struct {
 	Chain   Chain           // of the calls that are added
 }
 
+func (store Store) call() *bridge.Call[vnodes.Record] {
+	return (*bridge.Tx[vnodes.Record])(store.Tx).Call()
+}
+
+// PutRecord is Tx.Put without a copy: key and value must not change afterwards.
+func (store Store) PutRecord(key, value []byte) { store.write(key, vnodes.Record{Value: value}) }
+
+// DeleteRecord is Tx.Delete without a copy: key must not change afterwards.
+func (store Store) DeleteRecord(key []byte) {
+	store.write(key, vnodes.Record{Flags: vnodes.FlagTombstone})
+}
+
+func (store Store) write(key []byte, r vnodes.Record) {
+	if c := store.call(); c.Err == nil {
+		c.Err = c.Host.Write(key, r)
+	}
+}
+
 // Add stores a new call.
 func (store Store) Add(c Call) error {
 	if len(c.Body) > MaxBody {
@@ -44,30 +63,29 @@ func (store Store) Put(c *Call) (err error) {
 	if !c.isWork() || !store.KeepsChains() {
 		c.Chain = Chain{}
 	}
-	store.change(func(s *state) {
-		if c.ID == 0 {
-			c.ID = s.nextID(store.Tx.Now())
-		}
-		c.Time = cmp.Or(c.Time, c.ID)
-		key, value := c.RecordKey(), c.Value()
-		err = store.admit(s, c, len(key)+len(value))
-		if err != nil {
-			return
-		}
-		store.Tx.Put(key, value)
-		store.free(c, -len(key)-len(value))
-		if c.Kind != Chore {
-			s.count(c, 1, len(key)+len(value))
-		}
-		if s.catalog != catalogUnused && c.inCatalog() {
-			store.Tx.Put(c.catalogKey(), nil)
-		}
-		store.nameTask(c)
-		if c.Kind == Timer && c.Lane == hidden.Queue {
-			store.Tx.Put(c.nameKey(), key[len(hidden.Queue):len(hidden.Queue)+16])
-		}
-	})
-	if err == nil && c.Kind == Timer && c.Lane == hidden.Parked {
+	s := store.state()
+	if c.ID == 0 {
+		c.ID = s.nextID(store.Tx.Now())
+	}
+	c.Time = cmp.Or(c.Time, c.ID)
+	key, value := c.RecordKey(), c.Value()
+	if err := store.admit(&s, c, len(key)+len(value)); err != nil {
+		return err
+	}
+	store.PutRecord(key, value)
+	store.free(c, -len(key)-len(value))
+	if c.Kind != Chore {
+		s.count(c, 1, len(key)+len(value))
+	}
+	if s.catalog != catalogUnused && c.inCatalog() {
+		store.PutRecord(c.catalogKey(), nil)
+	}
+	store.nameTask(c)
+	store.save(s)
+	if c.Kind == Timer && c.Lane == hidden.Queue {
+		store.PutRecord(c.nameKey(), c.place())
+	}
+	if c.Kind == Timer && c.Lane == hidden.Parked {
 		err = store.name(c)
 	}
 	return cmp.Or(err, store.Tx.Err())
@@ -84,18 +102,18 @@ func (store Store) Take(key []byte) (Call, bool, error) {
 		return c, false, err
 	}
 	if c.Kind != Chore {
-		store.change(func(s *state) {
-			s.count(&c, -1, len(key)+len(value))
-			if s.catalog != catalogUnused && c.inCatalog() {
-				store.Tx.Delete(c.catalogKey())
-			}
-		})
+		s := store.state()
+		s.count(&c, -1, len(key)+len(value))
+		if s.catalog != catalogUnused && c.inCatalog() {
+			store.DeleteRecord(c.catalogKey())
+		}
+		store.save(s)
 	}
 	store.unnameTask(&c)
-	store.Tx.Delete(key)
+	store.Tx.Delete(key) // a copy, since the call's handler gets a part of key
 	store.free(&c, len(key)+len(value))
 	if c.Kind == Timer && (c.Lane == hidden.Queue || store.isNamed(&c)) {
-		store.Tx.Delete(c.nameKey())
+		store.DeleteRecord(c.nameKey())
 	}
 	return c, true, store.Tx.Err()
 }

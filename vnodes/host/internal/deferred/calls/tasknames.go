@@ -40,7 +40,7 @@ func (c *Call) canceledKey() []byte {
 
 func (store Store) nameTask(c *Call) {
 	if key := c.taskNameKey(); key != nil {
-		store.Tx.Put(key, c.address())
+		store.PutRecord(key, c.address())
 	}
 }
 
@@ -50,7 +50,7 @@ func (store Store) unnameTask(c *Call) {
 		return
 	}
 	if address, _ := store.Tx.Get(key); bytes.Equal(address, c.address()) { // a restore may have brought another of that name
-		store.Tx.Delete(key)
+		store.DeleteRecord(key)
 	}
 }
 

@@ -15,6 +15,8 @@ const (
 // Batch is one try to deliver the oldest messages of an outbox.
 type Batch struct {
 	Calls  []calls.Call
+	Bytes  int    // of their keys and commands
+	More   bool   // the outbox has further messages
 	Picked uint64 // identifies this try
 	// Doubted says that an earlier try has had no answer. Only a receipt can end that doubt.
 	Doubted bool
@@ -35,24 +37,26 @@ type Pace struct {
 // Answer is how a try has ended.
 type Answer struct {
 	Lane    hidden.Lane
-	Picked  uint64      // as in Batch
-	Ended   bool        // no message has run in this try, or will, but those in Step.Delivered
-	Receipt *Receipt    // nil if the target has given none
-	Stuck   *calls.Call // the outbox's first message, if it is to show another Error
+	Picked  uint64       // as in Batch
+	Ended   bool         // no message has run in this try, or will, but those in Done
+	Done    []calls.Call // the messages that have run
+	Receipt *Receipt     // nil if the target has given none
+	Stuck   *calls.Call  // the outbox's first message, if it is to show another Error
 
 	greeting bool
 }
 
-// Answered returns the messages of b that have run, and what a step is to know besides. receipt may be nil.
-func (b *Batch) Answered(ended bool, receipt *Receipt) (done []calls.Call, a Answer) {
-	a = Answer{Lane: b.Calls[0].Lane, Picked: b.Picked, Ended: ended, Receipt: receipt, greeting: b.greeting}
+// Answered returns how the try has ended. receipt may be nil.
+func (b *Batch) Answered(ended bool, receipt *Receipt) Answer {
+	a := Answer{Lane: b.Calls[0].Lane, Picked: b.Picked, Ended: ended, Receipt: receipt, greeting: b.greeting}
 	if receipt == nil || b.Moot(receipt) {
-		return nil, a
+		return a
 	}
+	a.Done = b.Calls
 	if i := slices.IndexFunc(b.Calls, func(c calls.Call) bool { return c.Number > receipt.Last }); i >= 0 {
-		return b.Calls[:i], a
+		a.Done = b.Calls[:i]
 	}
-	return b.Calls, a
+	return a
 }
 
 // Moot reports whether a receipt says nothing about the messages of b, and only where their numbers must begin.

@@ -13,7 +13,8 @@ import (
 // SourceOf(body).
 func Deliver(store calls.Store, r calls.Runner, from Source, body []byte) ([]byte, error) {
 	messages := body[1+len(from):]
-	receipt := &Receipt{Last: readNumber(store, from.key(hidden.TagInbox)), Fence: readNumber(store, from.key(hidden.TagFence)), Bare: body[0] == opDeliver}
+	inbox := from.key(hidden.TagInbox)
+	receipt := &Receipt{Last: readNumber(store, inbox), Fence: readNumber(store, from.key(hidden.TagFence)), Bare: body[0] == opDeliver}
 	// A try that was sent before the capability came into use has no time, and is earlier than any fence.
 	late := receipt.Fence != 0 && store.Tx.Capability(calls.DeliveryCapability) > 0
 	if !receipt.Bare {
@@ -36,8 +37,8 @@ func Deliver(store calls.Store, r calls.Runner, from Source, body []byte) ([]byt
 	}
 	if receipt.Last > before {
 		// The inbox and the messages' writes are one log entry: no replica ever has one without the other.
-		store.Tx.Put(from.key(hidden.TagInbox), hidden.AppendNumbers(nil, receipt.Last))
-		loadSending(store).save(store) // unchanged; the write tells a cut that messages have run here
+		store.PutRecord(inbox, hidden.AppendNumbers(nil, receipt.Last))
+		touchSending(store) // that tells a cut that messages have run here
 	}
 	return receipt.encode(), store.Tx.Err()
 }

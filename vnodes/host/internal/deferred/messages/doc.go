@@ -1,7 +1,7 @@
 // Package messages carries a command from one key to another, exactly once and in order.
 //
-// A message waits in its sender's outbox for the target's partition. The sender's [Step] picks a [Batch], the target runs
-// it in [Deliver] and replies with a [Receipt], and the sender's next step deletes what has run. The outbox's head and the
+// A message waits in its sender's outbox for the target's partition. The sender's [Dispatch] picks a [Batch], the target runs
+// it in [Deliver] and replies with a [Receipt], and the sender's next dispatch deletes what has run. The outbox's head and the
 // target's inbox each hold the number of the last message.
 //
 // A message runs exactly once, and in order, because of three rules. None of them reads a clock.

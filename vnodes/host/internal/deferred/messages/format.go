@@ -3,8 +3,10 @@ package messages
 import (
 	"encoding/binary"
 	"errors"
+	"slices"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/services/calltrace"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
@@ -39,14 +41,16 @@ func SourceOf(body []byte) (Source, bool) {
 	return Source(body[1:]), true
 }
 
-func (s Source) key(tag byte) []byte { return append(append([]byte(hidden.Prefix), tag), s[:]...) }
+func (s Source) key(tag byte) []byte { return slices.Concat([]byte(hidden.Prefix), []byte{tag}, s[:]) }
 
 // Delivery returns the command that delivers b.
 func (b *Batch) Delivery(from Source) wire.Call {
 	if b.greeting {
 		return b.Inquiry(from)
 	}
-	body := append([]byte{opDeliver}, from[:]...)
+	const overhead = 96 // of a message with a chain
+	body := append(make([]byte, 0, 16+b.Bytes+overhead*len(b.Calls)), opDeliver)
+	body = append(body, from[:]...)
 	if b.fenced {
 		body[0] = opDeliverFenced
 		body = append(hidden.AppendNumbers(body, b.Picked), 0)
@@ -58,26 +62,24 @@ func (b *Batch) Delivery(from Source) wire.Call {
 		c := &b.Calls[i]
 		body = c.Owner.Append(hidden.AppendNumbers(body, c.Number))
 		if b.fenced {
-			body = wire.AppendBytes(body, b.origin(c))
+			body = b.appendOrigin(body, c)
 		}
 		body = wire.AppendBytes(body, c.Body)
 	}
 	return wire.Call{Bucket: b.Calls[0].Bucket, Key: b.Calls[0].Key, Flags: wire.CallDeliver, Body: body}
 }
 
-// origin returns the trace and the chain of a message, if they are sent, and its From, which is too short to be taken for either.
-func (b *Batch) origin(c *calls.Call) []byte {
-	var ancestry string
+// appendOrigin appends the trace and the chain of a message, if they are sent, and its From, which is too short to be
+// taken for either.
+func (b *Batch) appendOrigin(body []byte, c *calls.Call) []byte {
+	origin := make([]byte, 0, 2*calltrace.Size+calls.SignedSize)
 	if b.traced {
-		ancestry = c.Trace.Encode()
+		origin = append(origin, c.Trace.Encode()...)
 	}
 	if b.chained {
-		ancestry += c.Chain.Encode()
+		origin = c.Chain.Append(origin)
 	}
-	if ancestry == "" {
-		return c.From
-	}
-	return append([]byte(ancestry), c.From...)
+	return wire.AppendBytes(body, append(origin, c.From...))
 }
 
 // Inquiry returns a command that gets the same receipt as Delivery, and writes nothing: its only message has the number 0.
@@ -126,7 +128,7 @@ func ParseReceipt(reply []byte) (*Receipt, error) {
 }
 
 func (r *Receipt) encode() []byte {
-	reply := hidden.AppendNumbers(nil, r.Last)
+	reply := hidden.AppendNumbers(make([]byte, 0, 16), r.Last)
 	if r.Bare {
 		return reply
 	}

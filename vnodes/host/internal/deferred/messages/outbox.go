@@ -26,7 +26,7 @@ func setHead(store calls.Store, l hidden.Lane, h head) {
 	if h.number != h.id {
 		value = hidden.AppendNumbers(value, h.number)
 	}
-	store.Tx.Put(l.HeadKey(), value)
+	store.PutRecord(l.HeadKey(), value)
 }
 
 // rewind makes an outbox begin at a message that has come from elsewhere, if that is older than its head. The message

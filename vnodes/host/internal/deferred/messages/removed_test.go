@@ -24,18 +24,20 @@ func TestRemovalAnswersMaybeOnlyForABatchInDoubt(t *testing.T) {
 	open.add(outbox, store.LastID(), 1)
 	open.save(store)
 
-	s := Step{Send: []hidden.Lane{outbox}, Runs: func(id uint32) bool { return id == asking }, Removed: func(id uint32) bool { return id == removed }}
-	if err := errors.Join(err, store.Send(o, removed, o, body), s.Pick(store, calls.Cursors{})); err != nil {
+	err = errors.Join(err, store.Send(o, removed, o, body))
+	d := Begin(store, onlyService(asking))
+	b, failed := d.Pick(outbox, Pace{}, false)
+	if err := errors.Join(err, failed, d.End()); err != nil {
 		t.Fatal(err)
 	}
-	s.Delivered = s.Batches[0].Calls
 	var answers []string
 	collect := func(c calls.Call) bool {
 		answers = append(answers, string(c.Body))
 		return true
 	}
-	for range 2 { // a step may be repeated
-		err = errors.Join(err, s.DeleteDelivered(store), s.Pick(store, calls.Cursors{}))
+	for range 2 { // a dispatch may be repeated
+		d := Begin(store, onlyService(asking))
+		err = errors.Join(err, d.Record(&Answer{Lane: outbox, Done: b.Calls}), d.End())
 	}
 	err = errors.Join(err, calls.Each(store.Scan, hidden.Outbox(asking, p), 0, collect))
 	if err != nil || len(answers) != 2 || !strings.Contains(answers[0], `"maybe"`) || !strings.Contains(answers[1], `"refused"`) {
@@ -45,3 +47,9 @@ func TestRemovalAnswersMaybeOnlyForABatchInDoubt(t *testing.T) {
 		t.Error("the batch is still in doubt")
 	}
 }
+
+// onlyService is a cluster that has removed all other services.
+type onlyService uint32
+
+func (s onlyService) Runs(service uint32) bool    { return service == uint32(s) }
+func (s onlyService) Removed(service uint32) bool { return !s.Runs(service) }

@@ -9,9 +9,19 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 )
 
+// target is the end of an outbox's lane.
+type target [6]byte
+
+func targetOf(l hidden.Lane) (t target) {
+	copy(t[:], l[len(hidden.Outboxes):])
+	return t
+}
+
+var sendingKey = []byte(hidden.SendingKey)
+
 // sent describes the tries to deliver from one outbox.
 type sent struct {
-	lane    hidden.Lane
+	target  target
 	last    uint64 // the highest Call.Number in any of them
 	picked  uint64 // the time of the latest one that has no answer; it identifies that try
 	doubted uint64 // the time of the one before, if that has had no answer; else 0
@@ -28,7 +38,7 @@ const (
 )
 
 // sending is the record under hidden.SendingKey, which lists the outboxes whose messages may have run at their target.
-// A step adds an outbox before its batch is sent, and removes it when it deletes those messages. So while no partition
+// A dispatch adds an outbox before its batch is sent, and removes it when it deletes those messages. So while no partition
 // has this record, every message in an outbox has yet to run. A delivery writes the record of its target too, unchanged:
 // that makes it the open record of messages, as in vnodes.Spanner.
 //
@@ -38,32 +48,43 @@ type sending struct {
 	changed bool
 }
 
-func loadSending(store calls.Store) *sending {
-	s := new(sending)
-	value, _ := store.Tx.Get([]byte(hidden.SendingKey))
+func loadSending(store calls.Store) sending {
+	value, _ := store.Tx.Get(sendingKey)
+	s := sending{all: make([]sent, 0, len(value)/sentSize+1)}
 	for ; len(value) >= sentSize; value = value[sentSize:] {
 		number := func(i int) uint64 { return binary.BigEndian.Uint64(value[6+8*i:]) }
-		s.all = append(s.all, sent{hidden.Lane(hidden.Outboxes + string(value[:6])), number(0), number(1), number(2)})
+		s.all = append(s.all, sent{target(value), number(0), number(1), number(2)})
 	}
 	return s
 }
 
 func (s *sending) save(store calls.Store) {
-	var value []byte
+	value := make([]byte, 0, len(s.all)*sentSize)
 	for _, e := range s.all {
-		value = append(value, e.lane[len(hidden.Outboxes):]...)
+		value = append(value, e.target[:]...)
 		value = hidden.AppendNumbers(value, e.last, e.picked, e.doubted)
 	}
-	if value == nil {
-		store.Tx.Delete([]byte(hidden.SendingKey))
+	writeSending(store, value)
+}
+
+// touchSending writes the record unchanged.
+func touchSending(store calls.Store) {
+	value, _ := store.Tx.Get(sendingKey)
+	writeSending(store, value)
+}
+
+func writeSending(store calls.Store, value []byte) {
+	if len(value) == 0 {
+		store.DeleteRecord(sendingKey)
 	} else {
-		store.Tx.Put([]byte(hidden.SendingKey), value)
+		store.PutRecord(sendingKey, value)
 	}
 }
 
 // of returns the entry of an outbox, nil if it has none.
 func (s *sending) of(l hidden.Lane) *sent {
-	if i := slices.IndexFunc(s.all, func(e sent) bool { return e.lane == l }); i >= 0 {
+	wanted := targetOf(l)
+	if i := slices.IndexFunc(s.all, func(e sent) bool { return e.target == wanted }); i >= 0 {
 		return &s.all[i]
 	}
 	return nil
@@ -76,13 +97,16 @@ func (s *sending) remove(done func(sent) bool) {
 }
 
 // close removes the entry of an outbox.
-func (s *sending) close(l hidden.Lane) { s.remove(func(e sent) bool { return e.lane == l }) }
+func (s *sending) close(l hidden.Lane) {
+	closed := targetOf(l)
+	s.remove(func(e sent) bool { return e.target == closed })
+}
 
 // add notes a try whose highest number is last, and returns the outbox's entry.
 func (s *sending) add(l hidden.Lane, last, now uint64) *sent {
 	s.changed = true
 	if s.of(l) == nil {
-		s.all = append(s.all, sent{lane: l})
+		s.all = append(s.all, sent{target: targetOf(l)})
 	}
 	e := s.of(l)
 	// An earlier try may have been longer, and may yet arrive. last never falls, so MayHaveRun covers its messages too.
@@ -122,6 +146,7 @@ func (a *Answer) endsDoubt(doubted uint64) bool {
 // MayHaveRun reports whether a message with that ID could be in a batch of the outbox l that has had no answer, or lie
 // before one. No message's number is below its ID, so one whose ID is above every number sent is behind all batches.
 func MayHaveRun(store calls.Store, l hidden.Lane, id uint64) bool {
-	e := loadSending(store).of(l)
+	open := loadSending(store)
+	e := open.of(l)
 	return e != nil && id <= e.last
 }

@@ -164,11 +164,8 @@ func (p *picker) pickUnseen() (err error) {
 	return err
 }
 
-// start adds c to Start, unless this step has deleted it. It returns false if c must wait for a place.
+// start adds c to Start. It returns false if c must wait for a place.
 func (p *picker) start(c *calls.Call, class Class) bool {
-	if !p.store.Has(string(c.RecordKey())) {
-		return true
-	}
 	if p.MustClaim(c) && p.ClaimBytes >= MaxClaimBytes {
 		return false
 	}
@@ -238,12 +235,8 @@ func (p *picker) scan(from, to Position, fn func(*calls.Call) bool) (stop Positi
 		}
 		return true
 	}
-	failed := p.store.Scan(hidden.AppendNumbers(hidden.Tasks.From(from.Time), from.ID), func(key []byte, r vnodes.Record) bool {
-		l, due, _ := hidden.Waiting(key)
-		if l != hidden.Tasks {
-			return false
-		}
-		at := Position{due, hidden.CallID(key)}
+	failed := p.store.ScanLane(hidden.Tasks, from.Time, from.ID, func(key []byte, r vnodes.Record) bool {
+		at := Position{hidden.CallTime(key), hidden.CallID(key)}
 		read++
 		passed := at.before(to) && (read <= maxRead || at == from)
 		if passed && !r.Deleted() {

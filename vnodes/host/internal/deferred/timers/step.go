@@ -1,7 +1,6 @@
 package timers
 
 import (
-	"bytes"
 	"cmp"
 	"time"
 
@@ -67,12 +66,9 @@ func (s *Step) moveTo(cursors calls.Cursors, p position) {
 func first(store calls.Store, from position) (found []calls.Call, stop position, err error) {
 	now := hidden.Time(store.Tx.Now())
 	var size, cancelled int
-	failed := store.Scan(hidden.AppendNumbers(hidden.Queue.From(from.time), from.id), func(key []byte, r vnodes.Record) bool {
-		if !hidden.Queue.Has(key) {
-			return false
-		}
+	failed := store.ScanLane(hidden.Queue, from.time, from.id, func(key []byte, r vnodes.Record) bool {
 		if r.Deleted() {
-			_, due, _ := hidden.Waiting(key)
+			due := hidden.CallTime(key)
 			if due > now {
 				cancelled++
 			}
@@ -83,7 +79,7 @@ func first(store calls.Store, from position) (found []calls.Call, stop position,
 			return false
 		}
 		var c calls.Call
-		c, err = calls.Parse(bytes.Clone(key), bytes.Clone(r.Value))
+		c, err = calls.ParseCopy(key, r.Value)
 		if err != nil {
 			return false
 		}

@@ -1,11 +1,13 @@
 package hiddentest
 
 import (
+	"bytes"
 	"time"
 
 	"github.com/tidwall/btree"
 
 	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 	"github.com/ringcore/ringcore/vnodes/internal/bridge"
 )
 
@@ -71,4 +73,14 @@ func (h *Partition) Scan(from []byte, descending bool, fn func([]byte, vnodes.Re
 		h.Records.Ascend(string(from), visit)
 	}
 	return nil
+}
+
+// ScanPrefix implements calls.Host.
+func (h *Partition) ScanPrefix(prefix, from []byte, fn func([]byte, vnodes.Record) bool) error {
+	return h.Ascend(from, func(key []byte, r vnodes.Record) bool { return bytes.HasPrefix(key, prefix) && fn(key, r) })
+}
+
+// ScanLane implements calls.Host.
+func (h *Partition) ScanLane(l hidden.Lane, from []byte, fn func([]byte, vnodes.Record) bool) error {
+	return h.ScanPrefix([]byte(l), from, fn)
 }

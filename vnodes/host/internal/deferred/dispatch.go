@@ -1,0 +1,178 @@
+package deferred
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/messages"
+	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
+)
+
+// dispatch is what one command does about the partition's messages. It runs on the vnode's worker, and takes the
+// command's reply on any goroutine.
+type dispatch struct {
+	s      *sender
+	caller wire.Replier
+	held   bool
+	sweeps bool
+
+	ended  []*delivery // the tries that it records
+	ready  []*outbox   // those that may have a batch to send
+	picked []*delivery // the tries that begin once it is committed; some have no messages
+
+	// Room for the usual one of each.
+	oneEnded, onePicked [1]*delivery
+	oneReady            [1]*outbox
+}
+
+// dispatch adds a dispatch to c, if there is work for one. sent says that c has written messages. Worker only.
+func (s *sender) dispatch(c slot.Command, sent bool) error {
+	d := s.plan(c, sent)
+	if d == nil {
+		return nil
+	}
+	d.caller = c.Intercept(d)
+	m := messages.Begin(c.Calls(), s.r)
+	err := cmp.Or(d.run(&m), m.End())
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.failed = err != nil
+	for _, try := range d.picked {
+		try.outbox.quiescent = !m.Noted(try.outbox.lane)
+	}
+	for _, try := range d.ended {
+		o := try.outbox
+		o.quiescent = !m.Noted(o.lane)
+		if !o.quiescent && !o.busy { // only another pick removes its note
+			o.more = true
+		}
+	}
+	return err
+}
+
+// plan returns the dispatch for c; nil if there is none. It wakes the runner for the messages that it leaves.
+func (s *sender) plan(c slot.Command, sent bool) *dispatch {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case len(s.outboxes) == 0, s.awaitsRecount.Load():
+		return nil
+	case c.Own():
+	case !sent && s.recordAt.IsZero():
+		return nil
+	case s.failed || !c.TakesMore():
+		system.Wake(s.r.woken)
+		return nil
+	}
+	d := &dispatch{s: s, held: s.held(), sweeps: !s.swept}
+	d.ended, d.ready, d.picked = d.oneEnded[:0], d.oneReady[:0], d.onePicked[:0]
+	s.recordAt = time.Time{}
+	for _, o := range s.outboxes {
+		if o.ended != nil {
+			d.ended = append(d.ended, o.ended)
+			o.ended = nil
+			o.recording++
+		}
+		if s.untilBatch(o, d.held) <= 0 {
+			d.ready = append(d.ready, o)
+		}
+	}
+	if len(d.ended) == 0 && len(d.ready) == 0 {
+		return nil
+	}
+	s.swept = true
+	return d
+}
+
+func (d *dispatch) run(m *messages.Dispatch) error {
+	if d.sweeps {
+		m.Sweep()
+	}
+	for _, try := range d.ended {
+		if err := m.Record(&try.Answer); err != nil {
+			return err
+		}
+	}
+	for _, o := range d.ready {
+		if err := d.pick(m, o); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// pick takes the next batch of o, if there is still room for one.
+func (d *dispatch) pick(m *messages.Dispatch, o *outbox) (err error) {
+	s := d.s
+	reserved := s.reserve(o, d.held)
+	if !reserved {
+		return nil
+	}
+	try := &delivery{outbox: o}
+	d.picked = append(d.picked, try)
+	try.batch, err = m.Pick(o.lane, o.Pace, d.held || s.r.targetPaused(o)) // only the end of a try changes the pace
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	o.more = o.more || try.batch.More
+	if o.prompt() && len(try.batch.Calls) > 0 {
+		try.load = load{batches: 1, bytes: try.batch.Bytes}
+		s.underWay[o.target] = s.underWay[o.target].plus(try.load)
+	}
+	return err
+}
+
+// reserve makes o busy, if it may send a batch.
+func (s *sender) reserve(o *outbox, held bool) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.outboxes[o.lane] != o || s.untilBatch(o, held) > 0 {
+		return false
+	}
+	o.notice(o.first()) // a leader strikes none of the listed messages
+	o.busy = true
+	o.more = false
+	return true
+}
+
+// Reply implements wire.Replier. The receipt for a question leaves before its answer, whose entry can then delete it.
+func (d *dispatch) Reply(code wire.Code, epoch uint64, body []byte) {
+	d.caller.Reply(code, epoch, body)
+	d.end(code == wire.OK)
+}
+
+// end sends the batches, if the command is known to be committed. None is sent before that: a message of a command that is
+// not committed must not run, and a later leader must find the batch noted.
+func (d *dispatch) end(committed bool) {
+	s := d.s
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, try := range d.picked {
+		o := try.outbox
+		if committed && len(try.batch.Calls) > 0 {
+			o.from = try.batch.Calls[0].Time
+			s.r.Tasks.Go(func() { s.r.deliver(try) }) // if that fails, the host is closing
+			continue
+		}
+		s.release(try)
+		s.settle(o, committed)
+	}
+	for _, try := range d.ended {
+		try.outbox.recording--
+		s.settle(try.outbox, committed)
+	}
+}
+
+// settle follows the reply to a dispatch that has concerned o. mu is held.
+func (s *sender) settle(o *outbox, committed bool) {
+	if !committed {
+		o.doubt()
+	}
+	if o.more && !o.busy {
+		system.Wake(s.r.woken)
+	}
+	s.dropIfEmpty(o)
+}
