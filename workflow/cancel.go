@@ -55,7 +55,7 @@ func (w *Run) warnOfIgnoredCancel(failure error) {
 
 func (s *service) onCancel(tx *ringcore.Tx, _ none) (none, error) {
 	tx.UseReserve()
-	t := s.open(tx)
+	t := s.openCaughtUp(tx)
 	switch {
 	case t == nil:
 		return none{}, noRun(tx)
@@ -117,7 +117,7 @@ func (t *turn) requestCancel() {
 // only that step ends.
 func (s *service) onCancelChild(tx *ringcore.Tx, p parent) (none, error) {
 	tx.UseReserve()
-	t := s.open(tx)
+	t := s.openCaughtUp(tx)
 	if t == nil { // the start was dropped, is parked, or waits for a release with its workflow
 		p.answer(tx, nil, typed.ProblemOf(ErrCanceled))
 		return none{}, earlyCancels.Put(tx, p.Tag, none{})

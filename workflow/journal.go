@@ -61,13 +61,14 @@ type step struct {
 	more     []byte // fields of later releases, which this one keeps
 
 	// These are not stored.
-	readBy    *Run   // the call that has counted the value against MaxBytes
-	sightedBy *Run   // the call that has it among its sightings
-	wonIn     *Run   // the call in which it has won a First
-	lostAt    int    // Run.taken at the last First that has waited for it
-	beaten    bool   // the winner of that First has succeeded
-	retaken   bool   // this turn begins it again
-	batch     *batch // see loadBatch
+	readBy     *Run   // the call that has counted the value against MaxBytes
+	sightedBy  *Run   // the call that has it among its sightings
+	gatheredBy *Run   // the call that has passed a wait for it
+	wonIn      *Run   // the call in which it has won a First
+	lostAt     int    // Run.taken at the last First that has waited for it
+	beaten     bool   // the winner of that First has succeeded
+	retaken    bool   // this turn begins it again
+	batch      *batch // see loadBatch
 
 	keptFor time.Duration // of a child that runs out of tries; not stored either
 }

@@ -168,7 +168,7 @@ func (w *Run) await(s *step, try func(), on ...*step) error {
 		w.block(on...)
 	}
 	w.position++
-	w.gathered++
+	w.gather(s)
 	return nil
 }
 

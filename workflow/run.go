@@ -36,7 +36,7 @@ type Run struct {
 	undo        undoCall // the present one
 	order       order
 	position    int // counts the steps, waits and Undo functions that it has passed
-	gathered    int // waits that it has passed since its last step
+	gathered    int // results that it has first waited for since its last step
 	sightings   sightings
 	logger      *slog.Logger // nil until the function asks for it
 
