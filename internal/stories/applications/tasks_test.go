@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/services/taskcall"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
@@ -271,4 +272,22 @@ func TestTaskOptionsOutOfRangeAreRefused(t *testing.T) {
 			t.Error(err)
 		}
 	}
+}
+
+func TestCancelAndPurgePassOnAFullDisk(t *testing.T) {
+	taskStory(t, 1, func(t *testing.T, s *taskShop) {
+		s.start("canceled", taskPlain.Named("n"), taskWaits)
+		s.start("purged", taskPlain, taskWaits)
+		s.c.FillDisk(s.c.Node(0))
+		s.c.AwaitError(wire.DiskFull, func() error {
+			return s.try("other", func(tx *ringcore.Tx) error { return taskNote.Send(tx, "other", "room") })
+		})
+		if err := s.try("purged", taskPurge); err != nil {
+			t.Errorf("the partition's first purge: %v", err)
+		}
+		s.cancel("canceled")
+		s.c.Heal()
+		s.want(time.Minute, "canceled", "canceled")
+		s.wantCalls(0, 0)
+	})
 }

@@ -95,6 +95,16 @@ func (t *txn) withCalls(fn func(calls.Store) error) error {
 	})
 }
 
+// withReserve lets the writes of fn pass on a full disk. UseReserve would not do that for a Tx of whole, since Write asks
+// the user's.
+func (t *txn) withReserve(fn func() error) error {
+	c := t.handle.Call()
+	before := c.Reserve
+	c.Reserve = true
+	defer func() { c.Reserve = before }()
+	return fn()
+}
+
 func (t *txn) At(name string, when time.Time, cmd []byte) error {
 	return t.withCalls(func(store calls.Store) error { return timers.Set(store, t.owner(), name, t.v.env.Translate(when), cmd) })
 }
@@ -104,8 +114,7 @@ func (t *txn) Cancel(name string) error {
 		if err := timers.Cancel(store, t.owner(), name); err != nil {
 			return err
 		}
-		store.Tx.UseReserve() // a cancel passes on a full disk
-		return tasks.Cancel(store, t.owner(), name)
+		return t.withReserve(func() error { return tasks.Cancel(store, t.owner(), name) })
 	})
 }
 

@@ -38,8 +38,7 @@ func (t *txn) Purge() error {
 		}
 	}
 	return t.withCalls(func(store calls.Store) error {
-		store.Tx.UseReserve() // a purge makes room
-		return store.Purge(o)
+		return t.withReserve(func() error { return store.Purge(o) }) // a purge makes room
 	})
 }
 
