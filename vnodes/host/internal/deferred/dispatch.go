@@ -138,10 +138,10 @@ func (s *sender) reserve(o *outbox, held bool) bool {
 	return true
 }
 
-// Reply implements wire.Replier. The receipt for a question leaves before its answer, whose entry can then delete it.
+// Reply implements wire.Replier.
 func (d *dispatch) Reply(code wire.Code, epoch uint64, body []byte) {
-	d.caller.Reply(code, epoch, body)
 	d.end(code == wire.OK)
+	d.caller.Reply(code, epoch, body)
 }
 
 // end sends the batches, if the command is known to be committed. None is sent before that: a message of a command that is
