@@ -83,6 +83,7 @@ type Disk struct {
 	scrubs       scrubCounts
 	watched      watchlist
 	appended     atomic.Bool // since the last tick
+	oversized    atomic.Bool // a memtable has grown beyond its share since the last nextFlush
 	inUse        atomic.Bool // there was an append within FlushAge
 
 	kick        chan struct{}   // wakes a flusher

@@ -102,7 +102,7 @@ func (d *Disk) nextFlush(now time.Time) *diskStore {
 		held = min(held, b.from)
 	}
 	tables, log := d.memtableBytes.Load(), d.log.SizeBetween(d.log.Start(), wal.MaxPosition)
-	pressed := tables > d.opts.MemtableBytes/memtableShare || log > d.opts.LogBytes
+	pressed := d.oversized.Swap(false) || tables > d.opts.MemtableBytes || log > d.opts.LogBytes
 	small := tables < d.opts.MemtableBytes/lightMemtableShare && log < d.opts.LogBytes/lightLogShare
 	light := small && d.inUse.Load() && d.Space().Level == Roomy
 	watched := d.watched.current()
@@ -225,7 +225,11 @@ func (d *Disk) grown(s *diskStore, n int64) {
 	if total-d.space.seen.Load() > d.opts.MemtableBytes/8 {
 		d.requestSpaceCheck()
 	}
-	if total > d.opts.MemtableBytes || s.pending.Load() > d.opts.MemtableBytes/memtableShare {
+	oversized := s.pending.Load() > d.opts.MemtableBytes/memtableShare
+	if oversized {
+		d.oversized.Store(true)
+	}
+	if oversized || total > d.opts.MemtableBytes {
 		d.wake()
 	}
 }
