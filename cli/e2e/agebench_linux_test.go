@@ -66,7 +66,7 @@ func (c *lotsCluster) startRuns(n int, newKey func() string) time.Duration {
 	began := time.Now()
 	c.all(n, func(ctx context.Context, on typed.Caller, _ int) error {
 		key := newKey()
-		return persist(ctx, func(ctx context.Context) error { return lots.Count.Start(ctx, on, key, 0) })
+		return persist(ctx, func(ctx context.Context) error { return lots.Count.Start(ctx, on, key, lots.NewJob(key, 0)) })
 	})
 	return time.Since(began)
 }

@@ -17,7 +17,7 @@ func benchQuestions(c *lotsCluster) {
 		return n
 	}
 	ask := c.callers(serviceCallers, func(_, i int) error {
-		_, err := lots.Tip.Do(c.t.Context(), typed.Client(c.clients[0]), strconv.Itoa(i%lots.Wallets), i+1)
+		_, err := lots.Tip.Do(c.t.Context(), typed.Client(c.clients[0]), strconv.Itoa(i%lots.Wallets), strconv.Itoa((i+1)%lots.Wallets))
 		return err
 	})
 	questions := func() int {

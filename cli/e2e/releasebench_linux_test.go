@@ -36,7 +36,7 @@ func TestReleaseBench(t *testing.T) {
 // visits creates the profiles that its turn updates.
 func (c *lotsCluster) visits() turn {
 	visit := func(ctx context.Context, cl *client.Client, i int) error {
-		_, err := lots.Visit.Do(ctx, typed.Client(cl), strconv.Itoa(i%lots.Wallets), 1)
+		_, err := lots.Visit.Do(ctx, typed.Client(cl), strconv.Itoa(i%lots.Wallets), lots.Visits{Count: 1})
 		return err
 	}
 	_, err := c.each(c.t.Context(), lots.Wallets, visit)

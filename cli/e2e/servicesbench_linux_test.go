@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -106,7 +107,7 @@ func (c *lotsCluster) must(err error) {
 
 func (c *lotsCluster) credits() turn {
 	return c.callers(serviceCallers, func(_, i int) error {
-		_, err := lots.Credit.Do(c.t.Context(), typed.Client(c.clients[0]), strconv.Itoa(i%lots.Wallets), 1)
+		_, err := lots.Credit.Do(c.t.Context(), typed.Client(c.clients[0]), strconv.Itoa(i%lots.Wallets), lots.PaymentOf(1))
 		return err
 	})
 }
@@ -138,9 +139,11 @@ func (c *lotsCluster) posts(addrs ...string) turn {
 		c.t.Cleanup(func() { _ = conn.Close() })
 		conns[i] = bufio.NewReadWriter(bufio.NewReader(conn), bufio.NewWriter(conn))
 	}
+	body, err := json.Marshal(lots.PaymentOf(1))
+	c.must(err)
 	return c.callers(len(conns), func(caller, i int) error {
 		conn := conns[caller]
-		fmt.Fprintf(conn, "POST /v1/services/wallets/credit/%d HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\n\r\n1", i%lots.Wallets)
+		fmt.Fprintf(conn, "POST /v1/services/wallets/credit/%d HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n%s", i%lots.Wallets, len(body), body)
 		if err := conn.Flush(); err != nil {
 			return err
 		}

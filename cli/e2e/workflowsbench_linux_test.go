@@ -34,12 +34,12 @@ var lastRun atomic.Int64
 func (c *lotsCluster) count(steps int) (key string, _ error) {
 	key = strconv.FormatInt(lastRun.Add(1), 10)
 	on := typed.Client(c.clients[0])
-	if err := lots.Count.Start(c.t.Context(), on, key, steps); err != nil {
+	if err := lots.Count.Start(c.t.Context(), on, key, lots.NewJob(key, steps)); err != nil {
 		return key, err
 	}
-	n, err := lots.Count.Result(c.t.Context(), on, key)
-	if err == nil && n != steps {
-		err = fmt.Errorf("run %s has counted %d of %d steps", key, n, steps)
+	job, err := lots.Count.Result(c.t.Context(), on, key)
+	if err == nil && job.Done != steps {
+		err = fmt.Errorf("run %s has counted %d of %d steps", key, job.Done, steps)
 	}
 	return key, err
 }

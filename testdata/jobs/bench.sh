@@ -23,6 +23,11 @@ job-services() { ## the goals of timers, messages, following and HTTP; ONLY=coun
 	tests TestServicesBench ./cli/e2e
 }
 
+job-cost() { ## CPU and allocations of a command, a message, a run and more, against a put; needs Linux; ONLY=run,ask,… ROUNDS=5
+	"$GO" build -o "$work/cost" ./testdata/bench/cost
+	TMPDIR=$work on-loopback "$work/cost" -only "${ONLY:-}" -turns "${ROUNDS:-5}" ${SOFT:+-soft}
+}
+
 job-workflows() { ## workflows against DBOS and Restate; needs Linux, root, PostgreSQL and npm; ONLY=dbos,restate,replay,waiting ROUNDS=11
 	local folder installed=${XDG_CACHE_HOME:-$HOME/.cache}/ringcore-ci/restate
 	if [[ ${ONLY:-restate} = *restate* && ! -d $installed/node_modules ]]; then

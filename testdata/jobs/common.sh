@@ -44,13 +44,18 @@ tests() {
 	"$GO" test -vet=off -count=1 -timeout 0 -v -run "^$1\$" ${TESTFLAGS:-} "${@:2}"
 }
 
-# isolated FLAG... runs tests of cli/e2e, and the servers that they start, in a network namespace that has only loopback.
-isolated() {
+# on-loopback COMMAND... runs a command, and the servers that it starts, in a network namespace that has only loopback.
+on-loopback() {
 	local namespace=(unshare --net)
 	command -v ip >/dev/null || { echo "install iproute2: its ip sets the namespace up" >&2 && exit 1; }
 	[ "$(id -u)" = 0 ] || namespace+=(--map-root-user)
+	"${namespace[@]}" sh -c 'ip link set lo up && exec "$@"' sh "$@"
+}
+
+# isolated FLAG... runs tests of cli/e2e in such a namespace.
+isolated() {
 	"$GO" test -vet=off -c -o "$work/test" ./cli/e2e
-	(cd cli/e2e && "${namespace[@]}" sh -c 'ip link set lo up && exec "$@"' sh "$work/test" -test.v "$@")
+	(cd cli/e2e && on-loopback "$work/test" -test.v "$@")
 }
 
 # checkout COMMIT unpacks that commit into $work/COMMIT. In a copy without the history it says so, and fails.

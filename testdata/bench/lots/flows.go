@@ -12,28 +12,46 @@ import (
 // FlowsEnv, if it is set, has a node run the service of Flows.
 const FlowsEnv = "LOTS_FLOWS"
 
+// Job is the argument and the result of a run and of each of its steps. Its JSON has about 150 bytes.
+type Job struct {
+	Order, Customer, Item string
+	Cents                 int
+	Placed                time.Time
+	Steps, Done           int
+}
+
+// NewJob returns a job of so many steps.
+func NewJob(key string, steps int) Job {
+	return Job{Order: key, Customer: "customer-00421337", Item: "Stoneware mug, blue", Cents: 1299, Placed: time.Now().UTC(), Steps: steps}
+}
+
+func (j Job) next() Job {
+	j.Done++
+	return j
+}
+
 // The workflows of make bench NAME=workflows.
 var (
-	// Count runs so many tasks, one after the other, and returns their number.
-	Count = workflow.Workflow[int, int]{Service: "flows", Name: "count"}
+	// Count runs a task for each step of the job, one after the other.
+	Count = workflow.Workflow[Job, Job]{Service: "flows", Name: "count"}
 	// Await waits for a signal that nobody sends, or for two days.
 	Await = workflow.Workflow[None, None]{Service: "flows", Name: "await"}
 
-	increment = typed.Task[int, int]{Service: "flows", Name: "increment"}
+	increment = typed.Task[Job, Job]{Service: "flows", Name: "increment"}
 	wake      = workflow.Signal[None]{Service: "flows", Name: "wake"}
 )
 
 // Flows returns their service.
 func Flows() ringcore.Service {
-	onIncrement := func(_ context.Context, _ typed.Run, n int) (int, error) { return n + 1, nil }
+	onIncrement := func(_ context.Context, _ typed.Run, j Job) (Job, error) { return j.next(), nil }
 	return workflow.Service("flows", Count.By(onCount), Await.By(onAwait), increment.By(onIncrement), wake)
 }
 
-func onCount(w *workflow.Run, steps int) (n int, err error) {
-	for n < steps && err == nil {
-		n, err = workflow.Do(w, increment, n).Wait()
+func onCount(w *workflow.Run, j Job) (_ Job, err error) {
+	for j.Done < j.Steps && err == nil {
+		j, err = workflow.Do(w, increment, j).Wait()
 	}
-	return n, err
+	return j, err
 }
 
 func onAwait(w *workflow.Run, _ None) (None, error) {

@@ -3,7 +3,6 @@
 package lots
 
 import (
-	"encoding/json"
 	"errors"
 	"strconv"
 	"time"
@@ -20,6 +19,24 @@ type Lot struct {
 
 	Closings int           // how often its timer has run
 	Late     time.Duration // after Ends, the last time
+}
+
+// Payment is what a wallet is credited with.
+type Payment struct {
+	Cents             int
+	Currency, Purpose string
+}
+
+// PaymentOf returns a payment of ordinary size.
+func PaymentOf(cents int) Payment {
+	return Payment{Cents: cents, Currency: "EUR", Purpose: "sale of a mantel clock"}
+}
+
+// Wallet is the record of a wallet. Its JSON has about 130 bytes.
+type Wallet struct {
+	Balance int
+	Changed time.Time
+	Last    Payment
 }
 
 // Payout credits Count wallets with 1 each. They are numbered from First, modulo Wallets.
@@ -39,12 +56,12 @@ var (
 	Remind  = typed.Command[int, None]{Service: "lots", Name: "remind"} // sets so many timers for tomorrow
 	closing = typed.Command[None, None]{Service: "lots", Name: "close", Internal: true}
 
-	Credit  = typed.Command[int, int]{Service: "wallets", Name: "credit"}
+	Credit  = typed.Command[Payment, Wallet]{Service: "wallets", Name: "credit"}
 	Balance = typed.Query[None, int]{Service: "wallets", Name: "balance"}
 	Total   = typed.Aggregate[None, int]{Service: "wallets", Name: "total", Reduce: typed.Sum[int]}
 
-	lots     typed.Records[Lot]
-	balances typed.Records[int]
+	lots    typed.Records[Lot]
+	wallets typed.Records[Wallet]
 )
 
 // Services are the lots and the wallets.
@@ -72,7 +89,7 @@ func closeLot(tx *ringcore.Tx, _ None) (None, error) {
 	lot, err := get(tx, None{})
 	lot.Closings, lot.Late = lot.Closings+1, tx.Now().Sub(lot.Ends)
 	if err == nil && lot.Seller != "" {
-		err = Credit.Send(tx, lot.Seller, lot.Price)
+		err = Credit.Send(tx, lot.Seller, PaymentOf(lot.Price))
 	}
 	return None{}, errors.Join(err, lots.Put(tx, tx.Key(), lot))
 }
@@ -84,7 +101,7 @@ func get(tx *ringcore.Tx, _ None) (Lot, error) {
 
 func pay(tx *ringcore.Tx, p Payout) (_ None, err error) {
 	for i := 0; i < p.Count && err == nil; i++ {
-		err = Credit.Send(tx, strconv.Itoa((p.First+i)%Wallets), 1)
+		err = Credit.Send(tx, strconv.Itoa((p.First+i)%Wallets), PaymentOf(1))
 	}
 	return None{}, err
 }
@@ -96,17 +113,18 @@ func remind(tx *ringcore.Tx, count int) (_ None, err error) {
 	return None{}, err
 }
 
-func credit(tx *ringcore.Tx, amount int) (int, error) {
+func credit(tx *ringcore.Tx, p Payment) (Wallet, error) {
 	have, err := balance(tx, None{})
-	return have + amount, errors.Join(err, balances.Put(tx, tx.Key(), have+amount))
+	w := Wallet{Balance: have + p.Cents, Changed: tx.Now(), Last: p}
+	return w, errors.Join(err, wallets.Put(tx, tx.Key(), w))
 }
 
 func balance(tx *ringcore.Tx, _ None) (int, error) {
-	have, _, err := balances.Get(tx, tx.Key())
-	return have, err
+	w, _, err := wallets.Get(tx, tx.Key())
+	return w.Balance, err
 }
 
-func summand(_ None, _ []byte, r ringcore.Record) (have int, _ bool, err error) {
-	err = json.Unmarshal(r.Value, &have)
-	return have, true, err
+func summand(_ None, _ []byte, r ringcore.Record) (int, bool, error) {
+	w, err := wallets.Parse(r.Value)
+	return w.Balance, true, err
 }

@@ -86,7 +86,7 @@ func (s Shop) onCheckout(w *workflow.Run, o Order) (Receipt, error) {
 	if o.Undeliverable {
 		return Receipt{}, ErrRejected
 	}
-	return receipt, workflow.Call(w, Credit, o.Item, o.Cents).Err()
+	return receipt, workflow.Call(w, Credit, o.Item, PaymentOf(o.Cents)).Err()
 }
 
 func reserve(w *workflow.Run, item string, count int) error {

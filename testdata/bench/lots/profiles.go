@@ -12,7 +12,10 @@ import (
 const ProfilesEnv = "LOTS_PROFILES"
 
 // Visit adds to the visits of a profile, and returns their number.
-var Visit = typed.Command[int, int]{Service: "profiles", Name: "visit"}
+var Visit = typed.Command[Visits, Visits]{Service: "profiles", Name: "visit"}
+
+// Visits counts visits.
+type Visits struct{ Count int }
 
 // profile is an ordinary state. Its JSON has about 1 kB.
 type profile struct {
@@ -31,7 +34,7 @@ type purchase struct {
 // Profiles returns the service with which make bench NAME=release measures an Update.
 func Profiles() ringcore.Service { return typed.Service("profiles", Visit.By(typed.Update(onVisit))) }
 
-func onVisit(tx *ringcore.Tx, p *profile, visits int) (int, error) {
+func onVisit(tx *ringcore.Tx, p *profile, visits Visits) (Visits, error) {
 	if p.Visits == 0 {
 		p.Name = string(tx.Key())
 		p.About = strings.Repeat("Collects old clocks. ", 20)
@@ -41,6 +44,6 @@ func onVisit(tx *ringcore.Tx, p *profile, visits int) (int, error) {
 			p.Purchases = append(p.Purchases, purchase{Item: "mantel clock", Count: i, Cents: 12_500})
 		}
 	}
-	p.Visits += visits
-	return p.Visits, nil
+	p.Visits += visits.Count
+	return Visits{Count: p.Visits}, nil
 }

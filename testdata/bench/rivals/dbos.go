@@ -28,20 +28,21 @@ func startDBOS(ctx context.Context, s *site) (counter, error) {
 	dbos.RegisterWorkflow(app, countInDBOS)
 	s.stops = append(s.stops, func() { _ = dbos.Shutdown(app, time.Second) })
 	count := func(key string, steps int) (int, error) {
-		run, err := dbos.RunWorkflow(app, countInDBOS, steps, dbos.WithWorkflowID(key))
+		run, err := dbos.RunWorkflow(app, countInDBOS, NewJob(key, steps), dbos.WithWorkflowID(key))
 		if err != nil {
 			return 0, err
 		}
-		return run.GetResult()
+		j, err := run.GetResult()
+		return j.Done, err
 	}
 	return count, dbos.Launch(app)
 }
 
-func countInDBOS(ctx dbos.Context, steps int) (n int, err error) {
-	for n < steps && err == nil {
-		n, err = dbos.RunAsStep(ctx, func(context.Context) (int, error) { return n + 1, nil })
+func countInDBOS(ctx dbos.Context, j Job) (_ Job, err error) {
+	for j.Done < j.Steps && err == nil {
+		j, err = dbos.RunAsStep(ctx, func(context.Context) (Job, error) { return j.next(), nil })
 	}
-	return n, err
+	return j, err
 }
 
 // nobody runs PostgreSQL, which refuses to run as root.

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"io"
 	"log/slog"
@@ -10,7 +11,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -49,11 +49,17 @@ func startRestate(ctx context.Context, s *site) (counter, error) {
 		}
 	}
 	count := func(key string, steps int) (int, error) {
-		reply, err := post(fmt.Sprintf("http://127.0.0.1:808%d/count/%s/run", rand.N(restateNodes), key), strconv.Itoa(steps))
+		args, err := json.Marshal(NewJob(key, steps))
 		if err != nil {
 			return 0, err
 		}
-		return strconv.Atoi(strings.TrimSpace(reply))
+		reply, err := post(fmt.Sprintf("http://127.0.0.1:808%d/count/%s/run", rand.N(restateNodes), key), string(args))
+		if err != nil {
+			return 0, err
+		}
+		var j Job
+		err = json.Unmarshal([]byte(reply), &j)
+		return j.Done, err
 	}
 	return count, s.until(func() error {
 		if _, err := post("http://127.0.0.1:9070/deployments", `{"uri": "http://127.0.0.1:9080"}`); err != nil {
@@ -75,16 +81,15 @@ func serveWorkflow(ctx context.Context, s *site) {
 	s.stops = append(s.stops, serving.Wait, cancel)
 }
 
-func countInRestate(ctx restate.WorkflowContext, steps int) (int, error) {
-	n := 0
-	for n < steps {
-		next, err := restate.Run(ctx, func(restate.RunContext) (int, error) { return n + 1, nil })
+func countInRestate(ctx restate.WorkflowContext, j Job) (Job, error) {
+	for j.Done < j.Steps {
+		next, err := restate.Run(ctx, func(restate.RunContext) (Job, error) { return j.next(), nil })
 		if err != nil {
-			return 0, err
+			return j, err
 		}
-		n = next
+		j = next
 	}
-	return n, nil
+	return j, nil
 }
 
 var restateClient = http.Client{Timeout: 30 * time.Second, Transport: &http.Transport{MaxIdleConnsPerHost: 64}}
