@@ -231,3 +231,60 @@ func ExampleRetryAfter() {
 	fmt.Println(awaitState(ctx, node, get, "ann"))
 	// Output: sent a postcard <nil>
 }
+
+// One command takes a task's result or its error, and the tag says which task has ended.
+func ExampleTask_Ask() {
+	check := typed.Command[string, struct{}]{Service: "links", Name: "check"}
+	fetch := typed.Task[string, int]{Service: "links", Name: "fetch"}
+	fetched := typed.Command[typed.Answer[int], struct{}]{Service: "links", Name: "fetched", Internal: true}
+	get := typed.Query[struct{}, string]{Service: "links", Name: "get"}
+	node, stop := startNode(typed.Service("links",
+		check.By(func(tx *ringcore.Tx, path string) (struct{}, error) {
+			return struct{}{}, fetch.Ask(tx, path, fetched, path)
+		}),
+		fetch.By(func(context.Context, typed.Run, string) (int, error) { return 200, nil }),
+		fetched.By(typed.Update(func(_ *ringcore.Tx, state *string, answer typed.Answer[int]) (struct{}, error) {
+			status, err := answer.Result()
+			*state = fmt.Sprintf("%s: status %d, failed: %t", answer.Tag, status, err != nil)
+			return struct{}{}, nil
+		})),
+		get.By(typed.Read(getState[string])),
+	))
+	defer stop()
+	ctx := context.Background()
+
+	_, err := check.Do(ctx, node, "shop", "/about")
+	exitOn(err)
+	fmt.Println(awaitState(ctx, node, get, "shop"))
+	// Output: /about: status 200, failed: false <nil>
+}
+
+// Tasks for the same invoice get the same idempotency key, so the payment provider can recognize a repeat.
+func ExampleTask_WithID() {
+	bill := typed.Command[string, struct{}]{Service: "customers", Name: "bill"}
+	charge := typed.Task[string, struct{}]{Service: "customers", Name: "charge"}
+	ids := make(chan string, 3)
+	node, stop := startNode(typed.Service("customers",
+		bill.By(func(tx *ringcore.Tx, invoice string) (struct{}, error) {
+			return struct{}{}, charge.WithID(invoice).Start(tx, invoice)
+		}),
+		charge.By(func(_ context.Context, run typed.Run, _ string) (struct{}, error) {
+			ids <- run.ID
+			return struct{}{}, nil
+		}),
+	))
+	defer stop()
+
+	seen := make(map[string]bool)
+	for _, invoice := range []string{"may", "june", "may"} {
+		_, err := bill.Do(context.Background(), node, "ann", invoice)
+		exitOn(err)
+		id := <-ids
+		fmt.Println(invoice, "is a repeat:", seen[id])
+		seen[id] = true
+	}
+	// Output:
+	// may is a repeat: false
+	// june is a repeat: false
+	// may is a repeat: true
+}

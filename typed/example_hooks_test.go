@@ -52,3 +52,14 @@ func ExampleTry() {
 	fmt.Println(outcome.Problem, outcome.Temporary)
 	// Output: the printer is off true
 }
+
+// A new release offers gifts only once every node can handle them. In a cluster of one node, that is from its start.
+func ExampleCapability() {
+	offersGifts := typed.Query[struct{}, bool]{Service: "shop", Name: "offers-gifts"}
+	onOffersGifts := func(tx *ringcore.Tx, _ struct{}) (bool, error) { return tx.Capability("shop.gifts") > 0, nil }
+	node, stop := startNode(typed.Service("shop", typed.Capability("shop.gifts"), offersGifts.By(onOffersGifts)))
+	defer stop()
+
+	fmt.Println(offersGifts.Do(context.Background(), node, "ann", struct{}{}))
+	// Output: true <nil>
+}

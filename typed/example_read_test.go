@@ -166,3 +166,55 @@ func ExampleAggregate() {
 	// [30 20] <nil>
 	// map[blue:20 red:40] <nil>
 }
+
+// This lists the carts whose map has milk, without reading their other entries.
+func ExampleCoverEntry() {
+	items := typed.Map[int]{Name: "items"}
+	add := typed.Command[string, struct{}]{Service: "carts", Name: "add"}
+	withMilk := typed.Cover[struct{}, int]{Service: "carts", Name: "with-milk"}
+	node, stop := startNode(typed.Service("carts",
+		items.Declare(),
+		add.By(func(tx *ringcore.Tx, item string) (struct{}, error) { return struct{}{}, items.Put(tx, item, 1) }),
+		typed.CoverEntry(withMilk, items, "milk", func(_ struct{}, _ string, count int) (int, bool, error) { return count, true, nil }),
+	))
+	defer stop()
+	ctx := context.Background()
+
+	for cart, item := range map[string]string{"ann": "milk", "bob": "eggs"} {
+		_, err := add.Do(ctx, node, cart, item)
+		exitOn(err)
+	}
+	carts, err := withMilk.All(ctx, node, struct{}{})
+	exitOn(err)
+	for _, cart := range carts {
+		fmt.Println(cart.Key, cart.Value)
+	}
+	// Output: ann 1
+}
+
+// Several replicas answer a query of a leaderless service. Here a score has been reached if any of them says so.
+func ExampleQuery_ByResolving() {
+	highest := typed.Mergeable[uint]{Merge: func(a, b uint) uint { return max(a, b) }}
+	report := typed.Command[uint, struct{}]{Service: "arcade", Name: "report"}
+	reached := typed.Query[uint, bool]{Service: "arcade", Name: "reached"}
+	onReport := func(tx *ringcore.Tx, points uint) (struct{}, error) {
+		old, _, err := highest.Get(tx, tx.Key())
+		return struct{}{}, errors.Join(err, highest.Put(tx, tx.Key(), max(old, points)))
+	}
+	onReached := func(tx *ringcore.Tx, points uint) (bool, error) {
+		score, _, err := highest.Get(tx, tx.Key())
+		return score >= points, err
+	}
+	either := func(a, b bool) bool { return a || b }
+	newVnode := func(ringcore.Partition) ringcore.Vnode {
+		return highest.Vnode(report.By(onReport), reached.ByResolving(onReached, either))
+	}
+	node, stop := startNode(ringcore.Service{Name: "arcade", New: newVnode})
+	defer stop()
+	ctx := context.Background()
+
+	_, err := report.Do(ctx, node, "ann", 70)
+	exitOn(err)
+	fmt.Println(reached.Do(ctx, node, "ann", 50))
+	// Output: true <nil>
+}

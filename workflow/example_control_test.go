@@ -167,3 +167,81 @@ func ExampleChange() {
 	// screening ann
 	// welcome, ann <nil>
 }
+
+// A run that has been undone cannot go on at its failed step. RetryAfresh takes all its steps again.
+func ExampleWorkflow_RetryAfresh() {
+	var bankIsUp atomic.Bool
+	checkout := workflow.Workflow[string, string]{Service: "orders", Name: "checkout"}
+	stock := typed.Task[string, struct{}]{Service: "orders", Name: "stock"}
+	charge := typed.Task[string, string]{Service: "orders", Name: "charge", Retry: typed.Retry{Tries: 1}}
+	onCheckout := func(w *workflow.Run, item string) (string, error) {
+		w.Undo(func() error { return workflow.Do(w, stock, "release the "+item).Err() })
+		if err := workflow.Do(w, stock, "reserve the "+item).Err(); err != nil {
+			return "", err
+		}
+		return workflow.Do(w, charge, item).Wait()
+	}
+	onStock := func(_ context.Context, _ typed.Run, order string) (struct{}, error) {
+		fmt.Println(order)
+		return struct{}{}, nil
+	}
+	onCharge := func(_ context.Context, _ typed.Run, item string) (string, error) {
+		if !bankIsUp.Load() {
+			return "", errors.New("the bank is down")
+		}
+		return "paid for the " + item, nil
+	}
+	node, stop := startNode(workflow.Service("orders", checkout.By(onCheckout), stock.By(onStock), charge.By(onCharge)))
+	defer stop()
+	ctx := context.Background()
+
+	exitOn(checkout.Start(ctx, node, "order-1", "lamp"))
+	_, err := checkout.Result(ctx, node, "order-1")
+	fmt.Println(err)
+
+	bankIsUp.Store(true)
+	exitOn(checkout.RetryAfresh(ctx, node, "order-1"))
+	fmt.Println(checkout.Result(ctx, node, "order-1"))
+	// Output:
+	// reserve the lamp
+	// release the lamp
+	// the bank is down
+	// reserve the lamp
+	// paid for the lamp <nil>
+}
+
+// A compensation that can never succeed holds its run. SkipUndo gives it up, so that the others run.
+func ExampleWorkflow_SkipUndo() {
+	trip := workflow.Workflow[[]string, struct{}]{Service: "trips", Name: "trip"}
+	release := typed.Task[string, struct{}]{Service: "trips", Name: "release"}
+	onTrip := func(w *workflow.Run, parts []string) (struct{}, error) {
+		for _, part := range parts {
+			w.Undo(func() error { return workflow.Do(w, release, part).Err() })
+		}
+		return struct{}{}, errors.New("the trip is off")
+	}
+	onRelease := func(_ context.Context, _ typed.Run, part string) (struct{}, error) {
+		if part == "hotel" {
+			return struct{}{}, typed.Permanent(errors.New("the hotel has closed"))
+		}
+		fmt.Println("released the", part)
+		return struct{}{}, nil
+	}
+	node, stop := startNode(workflow.Service("trips", trip.By(onTrip), release.By(onRelease)))
+	defer stop()
+	ctx := context.Background()
+
+	exitOn(trip.Start(ctx, node, "trip-1", []string{"flight", "hotel"}))
+	for status, err := range trip.Status().Follow(ctx, node, "trip-1", struct{}{}) {
+		exitOn(err)
+		if status.State == workflow.Held {
+			break
+		}
+	}
+	exitOn(trip.SkipUndo(ctx, node, "trip-1"))
+	_, err := trip.Result(ctx, node, "trip-1")
+	fmt.Println(err)
+	// Output:
+	// released the flight
+	// the trip is off
+}
