@@ -53,8 +53,8 @@ job-age() { ## a listing an hour after 30,000 deletions; starts among ended runs
 	tests TestEndedRunsBench ./cli/e2e
 }
 
-job-batches() { ## CPU of workflow.Each for 100,000 items against 10,000; the goal is 12 times; COUNT=100000
-	tests TestBatchBench ./workflow
+job-batches() { ## CPU of workflow.Each for 100,000 items against 10,000, and of a fan-out of 1,000 tasks against 100; COUNT=100000
+	tests 'Test(Batch|FanOut)Bench' ./workflow
 }
 
 job-release() { ## a typed counter, an Update of 1 kB, puts and gets against the last release, in paired turns; the goal is 0.95; ROUNDS=151
