@@ -64,19 +64,19 @@ func (s *service) onForget(tx *ringcore.Tx, _ none) (none, error) {
 }
 
 // Free removes a run that has ended, with its result and its unread signals, so that its key can start another. It fails
-// with ringcore.ErrConflict if the run has not ended, and with ringcore.ErrNotFound if the key is free.
+// with ringcore.ErrConflict if the run has not ended, and with ringcore.ErrNotFound if the key has no run of f.
 func (f Workflow[A, R]) Free(ctx context.Context, on typed.Caller, key string) error {
-	_, err := freeCommand(f.Service).Do(ctx, on, key, none{})
+	_, err := freeCommand(f.Service).Do(ctx, on, key, runFilter{Workflow: f.Name})
 	return err
 }
 
-func freeCommand(service string) typed.Command[none, none] {
-	return typed.Command[none, none]{Service: service, Name: "workflow.free"}
+func freeCommand(service string) typed.Command[runFilter, none] {
+	return typed.Command[runFilter, none]{Service: service, Name: "workflow.free"}
 }
 
-func (s *service) onFree(tx *ringcore.Tx, _ none) (none, error) {
+func (s *service) onFree(tx *ringcore.Tx, of runFilter) (none, error) {
 	tx.UseReserve()
-	switch t := s.open(tx); {
+	switch t := s.openRunOf(tx, of.Workflow); {
 	case t == nil:
 		return none{}, noRun(tx)
 	case !t.header.State.ended():

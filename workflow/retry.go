@@ -109,17 +109,28 @@ func (s *service) prepareRetry(tx *ringcore.Tx, options retryOptions) (*turn, re
 	return t, plan, tx.Err()
 }
 
-// openToRepair is open for a command whose effect release 4 would misread. An empty workflow stands for any.
+// runFilter is the arguments of a command that needs only to find its run.
+type runFilter struct {
+	Workflow string `json:"workflow,omitempty"` // as in openRunOf
+}
+
+// openRunOf is open, but ignores a run of another workflow. An empty workflow stands for any.
+func (s *service) openRunOf(tx *ringcore.Tx, workflow string) *turn {
+	t := s.open(tx)
+	if t != nil && workflow != "" && workflow != t.header.Workflow {
+		return nil
+	}
+	return t
+}
+
+// openToRepair is openRunOf for a command whose effect release 4 would misread.
 func (s *service) openToRepair(tx *ringcore.Tx, workflow string) (*turn, error) {
 	if tx.Capability(journalCapability) == 0 {
 		return nil, ringcore.Errorf(ringcore.CodeNotSupported,
 			"this needs the capability %s: upgrade all members, or restart them without --hold, and see ringcore cluster capabilities", journalCapability)
 	}
-	t := s.open(tx)
+	t := s.openRunOf(tx, workflow)
 	if t == nil {
-		return nil, noRun(tx)
-	}
-	if workflow != "" && workflow != t.header.Workflow {
 		return nil, noRun(tx)
 	}
 	return t, nil

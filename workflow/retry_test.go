@@ -383,3 +383,19 @@ func TestFailureAfterTheEndLeavesATrace(t *testing.T) {
 		s.wantWarning("a run of flows has not waited")
 	})
 }
+
+func TestRepairsLeaveAnotherWorkflowsRunAlone(t *testing.T) {
+	other := workflow.Workflow[int, int]{Service: flow.Service, Name: "other"}
+	outage(t, paysInAnUndo, workflow.Held, func(t *testing.T, s story, _ *provider) {
+		for i, r := range []repair{other.Retry, other.RetryAfresh, other.SkipUndo} {
+			if err := r(t.Context(), s.Node(0), "a"); !errors.Is(err, ringcore.ErrNotFound) {
+				t.Errorf("call %d: %v", i, err)
+			}
+		}
+		s.do(flow.Kill, "a")
+		if err := other.Free(t.Context(), s.Node(0), "a"); !errors.Is(err, ringcore.ErrNotFound) {
+			t.Errorf("Free: %v", err)
+		}
+		s.awaitState("a", workflow.Killed, "")
+	})
+}

@@ -74,17 +74,17 @@ func (w *Run) passOver(skip *undoCall) {
 // cancelled, and what it should have compensated is left to you. Each call may skip another function, so look at the run
 // before you repeat one. SkipUndo fails with ringcore.ErrConflict if the run is in no Undo function.
 func (f Workflow[A, R]) SkipUndo(ctx context.Context, on typed.Caller, key string) error {
-	_, err := skipUndoCommand(f.Service).Do(ctx, on, key, none{})
+	_, err := skipUndoCommand(f.Service).Do(ctx, on, key, runFilter{Workflow: f.Name})
 	return err
 }
 
-func skipUndoCommand(service string) typed.Command[none, none] {
-	return typed.Command[none, none]{Service: service, Name: "workflow.skip-undo"}
+func skipUndoCommand(service string) typed.Command[runFilter, none] {
+	return typed.Command[runFilter, none]{Service: service, Name: "workflow.skip-undo"}
 }
 
-func (s *service) onSkipUndo(tx *ringcore.Tx, _ none) (none, error) {
+func (s *service) onSkipUndo(tx *ringcore.Tx, of runFilter) (none, error) {
 	tx.UseReserve()
-	t, err := s.openToRepair(tx, "")
+	t, err := s.openToRepair(tx, of.Workflow)
 	if err != nil {
 		return none{}, err
 	}
