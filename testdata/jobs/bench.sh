@@ -104,8 +104,8 @@ job-overload() { ## p99 of other callers while a vnode or node hangs; large call
 	tests 'Test(Overload|StoppedNode|LargeCalls)Bench' ./internal/stories/data ./cli/e2e
 }
 
-job-allocations() { ## fail if allocations exceed testdata/bench/baseline.json by 15 %
-	tests TestGuardAllocations ./cli/e2e
+job-allocations() { ## fail if allocations exceed testdata/bench/baseline.json by 15 %, or a unit of work exceeds its budget of counts
+	tests 'Test(GuardAllocations|Counts)' ./cli/e2e ./internal/stories/cost
 }
 
 job-cpu() { ## CPU per operation against the commit of that baseline

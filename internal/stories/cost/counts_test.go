@@ -26,25 +26,26 @@ type counts struct {
 }
 
 // budgets are today's counts. Lower one when a change saves work. Raise one only with the reason in the commit.
+// An answer may arrive before its question's receipt, which then needs a commit of its own. The budgets allow for that.
 var budgets = []struct {
 	load string
 	counts
 }{
-	{"put", counts{1, 1, 32}},
-	{"command", counts{1, 1, 59}},
-	{"http", counts{1, 1, 192}},
-	{"message", counts{4, 10, 332}},
-	{"ask", counts{7, 20, 516}},
-	{"task", counts{2, 5, 187}},
-	{"run", counts{4, 30, 1738}},
-	{"run+removal", counts{5, 39, 2101}},
-	{"run-calls", counts{18, 71, 2907}},
-	{"run-hot", counts{19, 72, 2170}},
-	{"update-1k", counts{1, 1, 95}},
-	{"update-once", counts{1, 5, 279}},
-	{"update-index", counts{1, 1, 140}},
-	{"update-reindex", counts{6, 20, 692}},
-	{"update-10k", counts{1, 1, 283}},
+	{"put", counts{1, 1, 29}},
+	{"command", counts{1, 1, 46}},
+	{"http", counts{1, 1, 180}},
+	{"message", counts{3, 10, 166}},
+	{"ask", counts{5, 19, 247}},
+	{"task", counts{2, 5, 123}},
+	{"run", counts{4, 24, 764}},
+	{"run+removal", counts{5, 29, 832}},
+	{"run-calls", counts{11, 57, 1174}},
+	{"run-hot", counts{11, 57, 939}},
+	{"update-1k", counts{1, 1, 68}},
+	{"update-once", counts{1, 5, 125}},
+	{"update-index", counts{1, 1, 88}},
+	{"update-reindex", counts{4, 18, 349}},
+	{"update-10k", counts{1, 1, 88}},
 }
 
 // allocationSlack is in percent. The size of batches, and so the allocations, vary with the order of goroutines.
