@@ -27,6 +27,15 @@ type delivery struct {
 // complete reports whether the whole batch has run.
 func (d *delivery) complete() bool { return len(d.Done) == len(d.batch.Calls) }
 
+// deletionBytes is about how much it takes in the log to delete the messages that have run.
+func (d *delivery) deletionBytes() (size int) {
+	const fixed = 80
+	for i := range d.Done {
+		size += fixed + len(d.Done[i].Bucket) + len(d.Done[i].Key)
+	}
+	return size
+}
+
 // cause says why nothing has run; empty if the target is only busy.
 func (d *delivery) cause() string {
 	switch {

@@ -10,6 +10,9 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 )
 
+// maxDeletionBytes is the size of deletions after which a dispatch records no further try, so that it fits into a log entry.
+const maxDeletionBytes = 1 << 20
+
 // dispatch is what one command does about the partition's messages. It runs on the vnode's worker, and takes the
 // command's reply on any goroutine.
 type dispatch struct {
@@ -70,8 +73,14 @@ func (s *sender) plan(c slot.Command, sent bool) *dispatch {
 	d := &dispatch{s: s, held: s.held(), sweeps: !s.swept}
 	d.ended, d.ready, d.picked = d.oneEnded[:0], d.oneReady[:0], d.onePicked[:0]
 	s.recordAt = time.Time{}
+	room := maxDeletionBytes
 	for _, o := range s.outboxes {
+		if o.ended != nil && room <= 0 {
+			s.recordWithin(0)
+			continue
+		}
 		if o.ended != nil {
+			room -= o.ended.deletionBytes()
 			d.ended = append(d.ended, o.ended)
 			o.ended = nil
 			o.recording++

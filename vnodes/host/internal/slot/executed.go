@@ -3,6 +3,7 @@ package slot
 import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/admission"
+	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
@@ -21,10 +22,16 @@ func (c Command) Own() bool {
 
 // TakesMore reports whether the command needs a log entry anyway, and that may also carry work on deferred calls.
 func (c Command) TakesMore() bool {
-	if len(c.Writes()) == 0 || c.x.r.Call.Flags&wire.CallRestore != 0 {
+	if len(c.Writes()) == 0 || c.x.r.Call.Flags&wire.CallRestore != 0 || c.outlastsCommit() {
 		return false
 	}
 	return storage.MaxEncodedSize(c.Writes()) <= maxBatchWrites && c.x.v.May(admission.Deferred)
+}
+
+// outlastsCommit reports whether the command's reply waits for more replicas than its commit does.
+func (c Command) outlastsCommit() bool {
+	voting := c.x.v.Gate().Voting
+	return voting != nil && c.x.r.Call.Copies(voting.Voters()) > ring.Majority(voting.Voters())
 }
 
 // Calls returns the partition's deferred calls. What is written there is a part of the command.
