@@ -73,6 +73,8 @@ type running struct {
 	replaced [1]vnodes.Stamp
 	origin   *calls.Origin // in a step of the deferred calls
 	ended    *endedRun     // the last run that it has ended
+
+	openMaps openMaps
 }
 
 func (v *Vnode) newCommand(r *wire.Request) *running {

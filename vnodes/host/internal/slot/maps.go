@@ -24,20 +24,33 @@ func (t *txn) Map(bucket string, key []byte, name string) (bridge.Map, error) {
 		return t.openMap(o, name), nil
 	}
 	// A command uses only the maps of its own key, and nothing else writes them meanwhile.
-	for _, m := range t.openMaps {
+	open := &t.command.openMaps
+	if open.in != t {
+		*open = openMaps{in: t}
+	}
+	for _, m := range open.last {
 		if m != nil && m.Name == name {
 			return m, nil
 		}
 	}
 	m := t.openMap(o, name)
 	m.Exclusive = true
-	copy(t.openMaps[1:], t.openMaps[:])
-	t.openMaps[0] = m
+	copy(open.last[1:], open.last[:])
+	open.last[0] = m
 	return m, nil
 }
 
 // openMaps are the last maps that a command's handler has opened.
-type openMaps [3]*userMap
+type openMaps struct {
+	in   *txn // the command's own, or that of a deferred command within it
+	last [3]*userMap
+}
+
+func (t *txn) forgetMaps() {
+	if t.command != nil {
+		t.command.openMaps = openMaps{}
+	}
+}
 
 // userMap is a map that takes times as its service names them.
 type userMap struct {
@@ -55,7 +68,7 @@ func (t *txn) openMap(o hidden.Owner, name string) *userMap {
 
 // newMap returns a map for the host's own use.
 func (t *txn) newMap(o hidden.Owner, name string) *maps.Map {
-	t.openMaps = openMaps{} // they would miss its writes
+	t.forgetMaps() // they would miss its writes
 	return &t.openMap(o, name).Map
 }
 

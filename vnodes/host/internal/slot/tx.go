@@ -37,7 +37,6 @@ type txn struct {
 	noWait    bool             // in a query: a read that needs the disk fails it
 	room      room             // in a command
 	usedActor bool
-	openMaps  openMaps
 	handler   handler
 	deferred  *calls.Call // nil unless it is a deferred command
 	trace     *wire.Trace // the span that it runs in; nil unless it is traced
@@ -76,7 +75,7 @@ var ErrPartial = wire.Errorf(wire.Unavailable, "the owner is down and its fallba
 
 // user returns the Tx to pass to the user's vnode. It is called once for each command or query.
 func (t *txn) user(bucket string, key []byte) *vnodes.Tx {
-	t.openMaps = openMaps{}
+	t.forgetMaps()
 	*t.handle.Call() = bridge.Call[vnodes.Record]{
 		Host: visible{t}, Service: t.v.Service.Name, Partition: t.v.ID.Partition, Writable: t.command != nil, Bucket: bucket, Key: key,
 		Memo: bridge.Memo{Stateful: t.v.Service.Stateful},
