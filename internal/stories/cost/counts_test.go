@@ -51,6 +51,9 @@ var budgets = []struct {
 // allocationSlack is in percent. The size of batches, and so the allocations, vary with the order of goroutines.
 const allocationSlack = 10
 
+// backgroundSlack is in allocations for each unit. A turn meets more or fewer heartbeats, whatever its load.
+const backgroundSlack = 4
+
 // TestCounts is part of make bench NAME=allocations.
 func TestCounts(t *testing.T) {
 	testenv.Bench(t, "allocations")
@@ -68,7 +71,8 @@ func TestCounts(t *testing.T) {
 }
 
 func (c counts) exceed(budget counts) bool {
-	return c.commits > budget.commits || c.records > budget.records || c.allocations*100 > budget.allocations*(100+allocationSlack)
+	allowed := budget.allocations*(100+allocationSlack)/100 + backgroundSlack
+	return c.commits > budget.commits || c.records > budget.records || c.allocations > allowed
 }
 
 // countWrites returns the medians of single units. A few have both their keys in one partition, or are the first between two.
