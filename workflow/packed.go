@@ -103,10 +103,16 @@ func packRun(h *header, st *stored) ([]byte, error) {
 
 // otherFields returns the JSON of the fields that have no place of their own; nil if all are zero. unknown is as in stored.
 func otherFields(h header, unknown []byte) ([]byte, error) {
-	h.ID, h.Workflow, h.State = "", "", ""
-	h.Started, h.Ended, h.Latest = 0, 0, 0
-	h.Course.Of, h.Course.Seed = "", ""
-	h.Course.Format, h.Course.Logged = 0, 0
+	h.ID = ""
+	h.Workflow = ""
+	h.State = ""
+	h.Started = 0
+	h.Ended = 0
+	h.Latest = 0
+	h.Course.Of = ""
+	h.Course.Seed = ""
+	h.Course.Format = 0
+	h.Course.Logged = 0
 	h.Gathering = gathering{}
 	h.Waiting = nil
 	if unknown == nil && reflect.ValueOf(&h).Elem().IsZero() {

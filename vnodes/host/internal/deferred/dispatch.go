@@ -71,7 +71,9 @@ func (s *sender) plan(c slot.Command, sent bool) *dispatch {
 		return nil
 	}
 	d := &dispatch{s: s, held: s.held(), sweeps: !s.swept}
-	d.ended, d.ready, d.picked = d.oneEnded[:0], d.oneReady[:0], d.onePicked[:0]
+	d.ended = d.oneEnded[:0]
+	d.ready = d.oneReady[:0]
+	d.picked = d.onePicked[:0]
 	s.recordAt = time.Time{}
 	room := maxDeletionBytes
 	for _, o := range s.outboxes {
