@@ -80,6 +80,19 @@ func TestForcedRemovalKeepsWhatHasAMajority(t *testing.T) {
 	})
 }
 
+// Partitions that no request has reached have never had a leader, which tells a replica who the voters are.
+func TestForcedRemovalKeepsUnusedPartitions(t *testing.T) {
+	withFiveReplicas(t, func(t *testing.T, c *testcluster.Cluster, n []*node.Node, keys *keySet) {
+		c.Resize(16)
+		c.Kill(n[3])
+		c.Kill(n[4])
+		c.AwaitLevel(n[0], admin.Unavailable) // the service with three replicas
+		c.Must(n[0].Admin().CommitPlan(t.Context(), planForcedRemoval(t, n[0], n[3]).Plan))
+		keys.want(n[0])
+		keys.write(n[0], 0)
+	})
+}
+
 // The third node that is down may be the only one left with some writes, so the other two must wait for it.
 func TestForcedRemovalWithoutAMajority(t *testing.T) {
 	withFiveReplicas(t, func(t *testing.T, c *testcluster.Cluster, n []*node.Node, keys *keySet) {

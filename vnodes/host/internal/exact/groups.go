@@ -153,10 +153,15 @@ func (gs *Groups) openUnfinished(r *ring.Ring) {
 	for _, svc := range gs.Services {
 		for p := range r.Assignments {
 			if p := ring.Partition(p); svc.PlacedOn(r, p, gs.Node) && gs.store.unfinished(svc, p) {
-				if v, err := gs.slots.Open(svc, p, 0); err == nil { // else a rebuild opens it
-					v.Post(func(v *slot.Vnode) { v.JoinLog() })
-				}
+				gs.beginSoon(svc, p)
 			}
 		}
+	}
+}
+
+// beginSoon has a slot's worker begin its group. A slot that cannot be opened is left to its rebuild.
+func (gs *Groups) beginSoon(svc *service.Service, p ring.Partition) {
+	if v, err := gs.slots.Open(svc, p, 0); err == nil {
+		v.Post(func(v *slot.Vnode) { v.JoinLog() })
 	}
 }

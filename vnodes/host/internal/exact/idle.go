@@ -40,6 +40,9 @@ func (gs *Groups) runIdle() {
 			for _, g := range gs.all() {
 				g.wake()
 			}
+			if now.anyDown() {
+				gs.beginLargeGroups(seen)
+			}
 		}
 		before = now
 		for _, v := range gs.slots.Stalled() {
@@ -150,6 +153,10 @@ func (g *group) awaitsMember() bool {
 type conditions struct {
 	own      ownCondition
 	troubled []nodeCondition // of the nodes that are down, half connected or avoided
+}
+
+func (c conditions) anyDown() bool {
+	return slices.ContainsFunc(c.troubled, func(n nodeCondition) bool { return n.down })
 }
 
 type ownCondition struct {

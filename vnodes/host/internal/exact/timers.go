@@ -183,7 +183,8 @@ func (g *group) slack() time.Duration {
 // needsLeader reports whether a follower has something that only a leader can decide. mu is held.
 func (g *group) needsLeader() bool {
 	hard := g.core.Hard()
-	return g.view.commit < g.core.Last().Index || hard.Memory != consensus.Intact || hard.Settled < g.core.Config().Forced
+	unsettled := hard.Settled < g.core.Config().Forced || g.needsFirstLeader()
+	return g.view.commit < g.core.Last().Index || hard.Memory != consensus.Intact || unsettled
 }
 
 // tickFollower campaigns if a leader is needed, and fetches a snapshot if one is. mu is held.
