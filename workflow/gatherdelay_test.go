@@ -2,9 +2,11 @@ package workflow_test
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"time"
 
+	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/typed"
 	"github.com/ringcore/ringcore/workflow"
@@ -100,4 +102,26 @@ func TestCancelDoesNotOvertakeAPostponedReplay(t *testing.T) {
 			}, nap.By(onNap), parent.By(onParent))
 		})
 	}
+}
+
+// The step in the background has the awaited method, so the replay after the last awaited result is postponed.
+func TestSignalDoesNotOvertakeResults(t *testing.T) {
+	testenv.Long(t)
+	const tasks = 40
+	fn := func(w *workflow.Run, n int) (int, error) {
+		workflow.Do(w, nap, 2000)
+		all := fanOut(w, nap, n-1)
+		return awaitSum(append(all, workflow.Do(w, nap, 200)))
+	}
+	tell(t, 1, fn, func(t *testing.T, s story) {
+		s.start("a", tasks)
+		time.Sleep(2*time.Second + 100*time.Millisecond) // the last result is due
+		if last := s.awaitState("a", workflow.Running, "").Steps[tasks]; last.Ended.IsZero() {
+			t.Fatalf("the last step is open: %+v", last)
+		}
+		if err := number.Send(t.Context(), s.Node(0), "a", 1); !errors.Is(err, ringcore.ErrConflict) {
+			t.Errorf("a signal that the run will not read: %v", err)
+		}
+		s.wantResult("a", tasks, nil)
+	}, nap.By(onNap))
 }

@@ -105,7 +105,7 @@ func (s *service) signal(tx *ringcore.Tx, name string, value json.RawMessage) er
 			return cmp.Or(tx.Err(), noRun(tx))
 		}
 	}
-	t := s.open(tx)
+	t := s.openCaughtUp(tx)
 	switch {
 	case t == nil:
 		if !hasSignals(tx) {
