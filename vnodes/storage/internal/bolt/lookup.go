@@ -5,7 +5,7 @@ import (
 	"errors"
 	"math"
 	"os"
-	"sync"
+	"slices"
 	"sync/atomic"
 
 	"github.com/ringcore/ringcore/vnodes/storage/internal/record"
@@ -29,6 +29,7 @@ type Index struct {
 // It decides the common cases only. Long keys, long values, gaps between branches and all signs of
 // damage are left to pager.find.
 type pointReader struct {
+	version uint64 // unique in the process
 	index   *Index
 	file    *vfs.RandomReader
 	pages   *pager
@@ -45,11 +46,6 @@ const (
 	longPage = 16 << 10
 )
 
-// pageBuffer holds the pages of a lookup.
-type pageBuffer struct{ leaf, parent, sibling [longPage]byte }
-
-var pageBuffers = sync.Pool{New: func() any { return new(pageBuffer) }}
-
 var errUndecided = errors.New("the lookup needs the mapped file")
 
 // newPointReader returns nil if the file is not suited for one.
@@ -61,7 +57,7 @@ func newPointReader(p *pager, file *os.File, index *Index) *pointReader {
 	if root == nil {
 		return nil
 	}
-	return &pointReader{index: index, file: vfs.NewRandomReader(file, &index.Misses), pages: p, root: root}
+	return &pointReader{version: lastVersion.Add(1), index: index, file: vfs.NewRandomReader(file, &index.Misses), pages: p, root: root}
 }
 
 // close gives up the index. No lookup may be running.
@@ -76,7 +72,7 @@ func (r *pointReader) find(key []byte, buf *pageBuffer, wait bool) ([]byte, erro
 	if last := r.last.Load(); last != nil && bytes.Compare(key, *last) > 0 { // as when keys ascend
 		return nil, nil
 	}
-	leaf, parent, err := r.leaf(key, &buf.leaf, wait)
+	leaf, parent, err := r.leaf(key, buf, wait)
 	if err != nil {
 		return nil, err
 	}
@@ -99,7 +95,7 @@ func (r *pointReader) find(key []byte, buf *pageBuffer, wait bool) ([]byte, erro
 
 // confirmGap checks that key lies between leaf and its right sibling, as confirmAbsent does.
 func (r *pointReader) confirmGap(key []byte, leaf *node, parentID uint64, buf *pageBuffer, wait bool) error {
-	parent, err := r.read(parentID, &buf.parent, wait)
+	parent, err := r.read(parentID, buf, wait)
 	if err != nil {
 		return err
 	}
@@ -111,7 +107,7 @@ func (r *pointReader) confirmGap(key []byte, leaf *node, parentID uint64, buf *p
 	if leaf.within(parent.key(i), parent.key(i+1)) != nil {
 		return errUndecided
 	}
-	sibling, err := r.read(parent.child(i+1), &buf.sibling, wait)
+	sibling, err := r.read(parent.child(i+1), buf, wait)
 	if err == nil && sibling.within(parent.key(i+1), nil) != nil {
 		return errUndecided
 	}
@@ -139,7 +135,7 @@ func (n *node) intact(i int) bool {
 }
 
 // leaf reads the leaf in which key belongs, and indexes the branches on the way.
-func (r *pointReader) leaf(key []byte, buf *[longPage]byte, wait bool) (n node, parent uint64, err error) {
+func (r *pointReader) leaf(key []byte, buf *pageBuffer, wait bool) (n node, parent uint64, err error) {
 	b := r.root
 	id := r.pages.records.id
 	for range maxDepth {
@@ -177,10 +173,23 @@ func (r *pointReader) leaf(key []byte, buf *[longPage]byte, wait bool) (n node, 
 	return n, 0, errUndecided
 }
 
-// read is pager.node, into buf.
-func (r *pointReader) read(id uint64, buf *[longPage]byte, wait bool) (node, error) {
+// read is pager.node, through buf.
+func (r *pointReader) read(id uint64, buf *pageBuffer, wait bool) (_ node, err error) {
+	page, found := buf.use(r.version, id)
+	if found {
+		return page.node, nil
+	}
+	page.node, err = r.readFile(id, page.node.b, wait)
+	if err == nil {
+		page.version = r.version
+	}
+	return page.node, err
+}
+
+// readFile reads a page into the memory of reuse, if that is large enough.
+func (r *pointReader) readFile(id uint64, reuse []byte, wait bool) (node, error) {
 	p := r.pages
-	n := node{id: id, b: buf[:p.pageSize]}
+	n := node{id: id, b: slices.Grow(reuse[:0], int(p.pageSize))[:p.pageSize]}
 	at := int64(id) * p.pageSize
 	if id < 2 || id >= p.count {
 		return n, errUndecided
@@ -190,7 +199,7 @@ func (r *pointReader) read(id uint64, buf *[longPage]byte, wait bool) (node, err
 		if length > longPage {
 			return n, errUndecided
 		}
-		n.b = buf[:length]
+		n.b = slices.Grow(n.b, int(length-p.pageSize))[:length]
 		err = r.file.Read(n.b[p.pageSize:], at+p.pageSize, wait)
 	}
 	if errors.Is(err, vfs.ErrWouldBlock) {

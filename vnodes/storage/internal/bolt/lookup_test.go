@@ -84,6 +84,28 @@ func TestLookupsBeyondTheLastKey(t *testing.T) {
 	}
 }
 
+// A buffer spares the second read of a leaf, and serves no page of another file.
+func TestLookupsShareALeaf(t *testing.T) {
+	buf := new(pageBuffer)
+	for _, letter := range []string{"a", "b"} {
+		value := strings.Repeat(letter, 100)
+		path := numbered(0, 2000, value).write(t, PageSize())
+		err := openStore(t, path).View(func(r *Reader) error {
+			for _, i := range []int{1, 1000, 2} {
+				stored, err := r.points.find([]byte(numberedKey(i)), buf, true)
+				if err != nil || !strings.HasSuffix(string(stored), value) {
+					return fmt.Errorf("key %d is %q: %w", i, stored, err)
+				}
+				overwrite(t, path, int(buf[0].node.id)*int(PageSize()), make([]byte, PageSize()))
+			}
+			return nil
+		})
+		if err != nil {
+			t.Error(err)
+		}
+	}
+}
+
 // During an update, lookups keep their index and stay away from the mapping, where they could not be declined.
 func TestLookupsDuringAnUpdate(t *testing.T) {
 	value := strings.Repeat("v", 100)

@@ -61,6 +61,7 @@ func TestFlippedWhileOpen(t *testing.T) {
 				t.Errorf("%s: a walk shows %d of %d records, or others; %v", what, len(got), len(m), err)
 			}
 			f.shared.points.root.below.Store(nil) // the lookups read the branches again
+			f.shared.points.version = lastVersion.Add(1)
 			for key, want := range m {
 				if got, _, err := get(f, key); err == nil && got != want || err != nil && !errors.Is(err, record.ErrCorrupt) {
 					t.Errorf("%s: %s is %.20q; %v", what, key, got, err)

@@ -70,11 +70,12 @@ func (c *pathChecker) meta() error {
 func (c *pathChecker) records(keys [][]byte) error {
 	buf := pageBuffers.Get().(*pageBuffer)
 	defer pageBuffers.Put(buf)
+	buf.forget() // a page may have been damaged since a lookup read it
 	var y system.Yielder
 	for _, key := range keys {
 		var loaded *node
 		if c.r.points != nil {
-			if leaf, _, err := c.r.points.leaf(key[:min(len(key), KeySegment)], &buf.leaf, true); err == nil {
+			if leaf, _, err := c.r.points.leaf(key[:min(len(key), KeySegment)], buf, true); err == nil {
 				loaded = &leaf
 			}
 		}
