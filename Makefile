@@ -79,8 +79,8 @@ shake: ## run each test many times on a busy machine, and list failures by rate;
 soak: ## search for faults, with fresh seeds and for long; NAME=… (alone, it lists the names)
 	@testdata/jobs/soak.sh $(NAME)
 
-mutants: ## put known faults into the product, and check that the random run finds each; ONLY=<patch> LIMIT=600
-	LIMIT=$(LIMIT) testdata/mutants/run.sh $(ONLY)
+mutants: ## put known faults into the product, and check that the random run finds each; ONLY=<patch> ROUNDS=100 SEED= JOBS=
+	@testdata/mutants/run.sh $(ONLY)
 
 fuzz: ## run each fuzz test; FUZZTIME=10s
 	@set -e; for pkg in $$($(GO) list ./...); do \

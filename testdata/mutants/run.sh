@@ -3,7 +3,7 @@
 # the product. The script builds TestRandom with it, and runs fresh seeds until one fails. A patch with a line
 # "Test: PACKAGE NAME" is tried with that random test instead.
 #
-#   run.sh [NAME...]   try these patches, or all; LIMIT is the seconds for each, 600 by default
+#   run.sh [NAME...]   try these patches, or all, JOBS at a time; each gets up to ROUNDS seeds, from SEED on
 #   run.sh --check     only check that all patches still apply
 #
 # Read the failure that is printed for each. A seed does not fix the order of goroutines, so one that does not fit the
@@ -12,7 +12,9 @@
 # The source tree is not changed. To write a patch: edit, `git diff -U2`, and put a sentence on top.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
-root=$PWD limit=${LIMIT:-600}
+root=$PWD
+rounds=${ROUNDS:-100}
+first=${SEED:-$((RANDOM << 15 | RANDOM))}
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
@@ -28,45 +30,39 @@ overlay() {
 		echo "mutants: $1.patch no longer applies: make the same fault in today's code" >&2
 		exit 1
 	fi
-	echo "{\"Replace\":{$entries}}" >"$work/overlay.json"
+	echo "{\"Replace\":{$entries}}" >"$copy/overlay.json"
 }
 
 # passes BINARY SEED: runs one seed, on one thread, which is the cheapest way. Its output and the files that a
 # failure keeps go to $work.
 passes() {
-	(cd "$package" && TMPDIR=$work RINGCORE_TEST_JOB=soak RINGCORE_SIM_SEED=$2 "$work/$1" -test.run "^$test\$" -test.timeout 10m) >"$work/$1-$2.log" 2>&1
+	(cd "$package" && TMPDIR=$work RINGCORE_TEST_JOB=soak RINGCORE_SIM_SEED=$2 "$1" -test.run "^$test\$" -test.timeout 20m) >"$1-$2.log" 2>&1
 }
 
-# search: runs seeds until one fails with the patch and passes without it, here or in another search.
-search() {
-	local seed
-	while ((SECONDS < limit)) && [ ! -s "$work/found" ]; do
-		seed=$((RANDOM << 15 | RANDOM))
-		echo "$seed" >>"$work/tried"
-		passes mutant "$seed" && continue
-		local result="$seed $SECONDS $(($(wc -l <"$work/tried")))"
-		if passes original "$seed"; then
-			echo "$result" >>"$work/found"
-		else
-			echo "mutants: seed $seed fails without a patch too, and does not count" >&2
-		fi
-	done
+# passes-unpatched NAME SEED: all patches get the same seeds, so another's search may know that already.
+passes-unpatched() {
+	local known=$work/passed-$test-$2 original=$work/$1/original
+	[ -e "$known" ] && return
+	go test -c -vet=off -o "$original" "./$package" && passes "$original" "$2" && touch "$known"
 }
 
-# hunt NAME: searches on all cores, and prints the result.
+# hunt NAME: runs seeds until one fails with the patch and passes without it, and prints the result.
 hunt() {
-	local seed took seeds
-	: >"$work/tried"
-	: >"$work/found"
-	SECONDS=0
-	for _ in $(seq "$(getconf _NPROCESSORS_ONLN)"); do search & done
-	wait
-	if ! read -r seed took seeds <"$work/found"; then
-		printf '%-36s NOT FOUND in %d s, %d seeds\n' "$1" "$SECONDS" "$(wc -l <"$work/tried")"
-		return 1
-	fi
-	printf '%-36s found in %d s, %d seeds; seed %d:\n' "$1" "$took" "$seeds" "$seed"
-	grep -m1 -E '\.go:[0-9]+: |^panic' "$work/mutant-$seed.log" | sed 's/^ */    /' | cut -c1-240 || true
+	local package test seed failure mutant=$work/$1/mutant
+	read -r _ package test < <(grep -m1 '^Test: ' "testdata/mutants/$1.patch" || echo Test: internal/stories/random TestRandom)
+	go test -c -vet=off -overlay "$work/$1/overlay.json" -o "$mutant" "./$package" || return
+	for seed in $(seq "$first" $((first + rounds - 1))); do
+		passes "$mutant" "$seed" && continue
+		if passes-unpatched "$1" "$seed"; then
+			failure=$(grep -m1 -E '\.go:[0-9]+: |^panic' "$mutant-$seed.log" | sed 's/^ */    /' | cut -c1-240)
+			printf '%-36s found in %d seeds; seed %d:\n%s\n' "$1" $((seed - first + 1)) "$seed" "$failure"
+			rm -r "${work:?}/$1"
+			return
+		fi
+		echo "mutants: seed $seed of $test fails without a patch too, and does not count" >&2
+	done
+	printf '%-36s NOT FOUND in %d seeds\n' "$1" "$rounds"
+	return 1
 }
 
 all=$(basename -s .patch testdata/mutants/*.patch)
@@ -74,12 +70,9 @@ if [ "${1:-}" = --check ]; then
 	for name in $all; do overlay "$name"; done
 	exit
 fi
-missed=0
-for name in ${*:-$all}; do
-	read -r _ package test < <(grep -m1 '^Test: ' "testdata/mutants/$name.patch" || echo Test: internal/stories/random TestRandom)
-	overlay "$name"
-	go test -c -vet=off -o "$work/original" "./$package"
-	go test -c -vet=off -overlay "$work/overlay.json" -o "$work/mutant" "./$package"
-	hunt "$name" || missed=1
-done
-exit "$missed"
+names=${*:-$all}
+for name in $names; do overlay "$name"; done
+echo "SEED=$first"
+export work first rounds
+export -f hunt passes passes-unpatched
+xargs -n 1 -P "${JOBS:-$(getconf _NPROCESSORS_ONLN)}" bash -c 'hunt "$0"' <<<"$names"
