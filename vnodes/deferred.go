@@ -58,6 +58,9 @@ func (t *Tx) Start(task []byte) {
 // caller is waiting for its reply.
 func (t *Tx) Deferred() bool { return t.call().Deferred }
 
+// Retried reports whether the command is a deferred one whose last try failed. Later calls may have overtaken it.
+func (t *Tx) Retried() bool { return t.call().Retried }
+
 // Service is the name of the vnode's service.
 func (t *Tx) Service() string { return t.call().Service }
 

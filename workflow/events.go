@@ -195,6 +195,9 @@ func (s *service) onAnswer(tx *ringcore.Tx, a typed.Answer[json.RawMessage]) (no
 	if answered.kind == childStep && answered.progress == canceling && a.Problem == nil {
 		t.header.Course.LateChildren = append(t.header.Course.LateChildren, at.index)
 	}
+	if tx.Retried() {
+		t.warnIfOvertaken(answered)
+	}
 	answered.settle(t, t.header.nextTime(tx), a.Value, a.Problem)
 	tx.UseReserve()
 	t.header.Gathering.count(answered)

@@ -215,6 +215,7 @@ func (w *Run) decide(race *step, rivals []*step) {
 	}
 	if winner != nil {
 		w.beforeWrite()
+		winner = w.enforceDeadline(winner, earliest, rivals)
 		w.warnOfLateDeadline(winner, rivals)
 		w.receive(winner)
 		w.settle(race, mustEncode(winner.index), nil)

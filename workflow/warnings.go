@@ -3,7 +3,6 @@ package workflow
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/ringcore/ringcore"
@@ -48,22 +47,6 @@ func (w *Run) warnOfUnreadFailures() {
 func (t *turn) warnOfDropped(problem *typed.Problem) {
 	if problem != nil && !errors.Is(problem, ErrCanceled) {
 		t.notice(doubtfulRun, "failure", "has not waited for a step that failed with %s: %.300s. Wait for each step whose failure matters", problem.Code, problem.Detail)
-	}
-}
-
-// lateDeadline is a delay of a timer that no failover explains. It is the pause after a call that a release cannot read.
-const lateDeadline = 10 * time.Second
-
-// warnOfLateDeadline warns if a race is won by a timer that fell due while the run could take no outcome: in an outage,
-// in a pause, or under a release that could not read it. What has waited then arrives in any order.
-func (w *Run) warnOfLateDeadline(winner *step, rivals []*step) {
-	late := timeOf(winner.ended).Sub(timeOf(max(winner.due, winner.began)))
-	if winner.kind != timerStep || winner.progress != succeeded || late < lateDeadline {
-		return
-	}
-	if i := slices.IndexFunc(rivals, func(s *step) bool { return s.kind.actsOutside() }); i >= 0 {
-		w.notice(doubtfulRun, "deadline", "has timed out by a timer that came %v late, as after an outage or a rollback. "+
-			"Its rival, %v, may have ended in time: check what that has done", late.Round(time.Second), rivals[i])
 	}
 }
 

@@ -23,6 +23,7 @@ type Call[R any] struct {
 	Partition ring.Partition
 	Writable  bool   // true in commands
 	Deferred  bool   // see vnodes.Tx.Deferred
+	Retried   bool   // see vnodes.Tx.Retried
 	Reserve   bool   // see vnodes.Tx.UseReserve
 	Caller    string // see vnodes.Tx.Caller
 	Bucket    string

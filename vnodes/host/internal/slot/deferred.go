@@ -233,6 +233,7 @@ func (t *txn) runDeferred(c *calls.Call) ([]byte, error) {
 		return t.v.call(func() ([]byte, error) { return nil, t.runChore(c.Body) })
 	}
 	asker, cmd, asked := c.Question()
+	t.handle.Call().Retried = c.Error != ""
 	memo := &t.handle.Call().Memo
 	memo.Asked = asked
 	memo.AnyCodec = question.TakesAnyCodec(asker.Head)
