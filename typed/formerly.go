@@ -12,10 +12,16 @@ import (
 
 // Formerly returns a method that also accepts calls under its former names. Use it when you rename a method, so
 // that stored timers, messages and tasks still run, and older Go and HTTP callers still work. Idempotency keys are
-// shared by all the names. List the oldest name first.
+// shared by all the names. List the oldest name first, also if that is still the method's own.
 //
 //	closing.By(typed.Update(onClose)).Formerly("end")
 func (f Method) Formerly(names ...string) Method {
+	if f.oldest == "" && len(names) > 0 {
+		f.oldest = names[0]
+		if f.oldest == f.name && len(names) > 1 {
+			names = names[1:]
+		}
+	}
 	f.formerly = slices.Concat(f.formerly, names)
 	return f
 }
@@ -34,7 +40,7 @@ func (m Methods) Same(a, b string) bool {
 func (t Task[A, R]) FirstName(m Methods) string {
 	for i := range m {
 		if f := &m[i]; f.kind == task && len(f.formerly) > 0 && f.answersTo(t.Name) {
-			return f.formerly[0]
+			return f.oldest
 		}
 	}
 	return t.Name

@@ -43,6 +43,7 @@ type Method struct {
 	invalid error              // stops the start
 
 	formerly []string                 // its other names
+	oldest   string                   // of its names; empty without Formerly
 	entries  *storing                 // set by Map.Declare
 	checkKey func(*ringcore.Tx) error // set by Map.Check
 

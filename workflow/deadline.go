@@ -15,9 +15,11 @@ const (
 	lateDeadline = 10 * time.Second
 )
 
-// overdueAt returns how long a timer has been due at some moment. One that is set for the past is due when it is set.
-func (s *step) overdueAt(moment int64) time.Duration {
-	return timeOf(moment).Sub(timeOf(max(s.due, s.began)))
+// delay returns how long after a due time something has reached the run. Times of arrival never fall, so they lie in
+// the future after the clocks were set back.
+func (t *turn) delay(due, arrived int64) time.Duration {
+	arrived = min(arrived, t.tx.Now().UnixMicro())
+	return timeOf(arrived).Sub(timeOf(due))
 }
 
 // enforceDeadline returns the winner of a race, given the first step to arrive. A signal loses to the earliest timer
@@ -29,9 +31,9 @@ func (w *Run) enforceDeadline(first *step, arrived int64, rivals []*step) *step 
 	winner := first
 	longest := signalGrace
 	for _, s := range rivals {
-		if s.kind == timerStep && s.progress != failed && s.overdueAt(arrived) > longest {
+		if s.kind == timerStep && s.progress != failed && w.delay(s.due, arrived) > longest {
 			winner = s
-			longest = s.overdueAt(arrived)
+			longest = w.delay(s.due, arrived)
 		}
 	}
 	if winner != first && !winner.done() {
@@ -46,7 +48,7 @@ func (w *Run) warnOfLateDeadline(winner *step, rivals []*step) {
 	if winner.kind != timerStep || winner.progress != succeeded {
 		return
 	}
-	late := winner.overdueAt(winner.ended)
+	late := w.delay(max(winner.due, winner.began), winner.ended) // a retry sets a timer again, for its old time
 	i := slices.IndexFunc(rivals, func(s *step) bool { return s.kind != timerStep })
 	if late >= lateDeadline && i >= 0 {
 		w.notice(doubtfulRun, "deadline", "has timed out by a timer that came %v late, as after an outage or a rollback. "+
@@ -54,12 +56,22 @@ func (w *Run) warnOfLateDeadline(winner *step, rivals []*step) {
 	}
 }
 
-// warnIfOvertaken is for an outcome whose delivery has failed before. The journal does not say which steps were in a
-// race, so any that was decided while the step was open counts.
-func (t *turn) warnIfOvertaken(answered *step) {
-	decided := func(s *step) bool { return s.index > answered.index && s.kind == firstStep && s.progress == succeeded }
-	if answered.kind.actsOutside() && slices.ContainsFunc(t.loadSteps(), decided) {
-		t.notice(doubtfulRun, "overtaken", "has decided a First without %v, whose outcome could not be delivered for a while, "+
-			"as during a rollback: check the run", answered)
+// warnIfOvertaken is for an outcome whose delivery has failed before. The journal does not say which steps are in a
+// race, so any timer or First counts that has ended while the step was open. So does a Restart, which leaves no journal.
+func (t *turn) warnIfOvertaken(run string, index int) {
+	if run == t.header.ID && !t.overtaken(index) {
+		return
 	}
+	t.notice(doubtfulRun, "overtaken", "has gone on without step %d, whose outcome could not be delivered for a while, "+
+		"as during a rollback: check whether it has wrongly timed out", index+1)
+}
+
+func (t *turn) overtaken(index int) bool {
+	late := t.loadStep(index)
+	if late == nil || late.done() || !late.kind.actsOutside() {
+		return false
+	}
+	return slices.ContainsFunc(t.loadSteps(), func(s *step) bool {
+		return (s.kind == timerStep || s.kind == firstStep) && s.progress == succeeded && s.ended > late.began
+	})
 }

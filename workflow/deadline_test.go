@@ -52,18 +52,37 @@ func TestDeadlineThatPassesInAnOutageWarns(t *testing.T) {
 // The release in between runs the task, but cannot take its result. The deadline comes before the next try of that.
 func TestDeadlineThatOvertakesAResultWarns(t *testing.T) {
 	testenv.Long(t)
-	tell(t, 1, napsInTime, func(_ *testing.T, s story) {
-		s.start("a", 1)
-		older := config()
-		older.Services = []ringcore.Service{typed.Service("flows", nap.By(onNap))}
-		n := s.Node(0)
-		s.Kill(n)
-		s.RestartWith(n, older)
-		time.Sleep(4 * time.Second) // the result is due
-		s.deploy(s.Nodes(), flow.By(napsInTime), nap.By(onNap))
-		s.wantResult("a", timedOut, nil)
-		s.wantWarning("could not be delivered")
-	}, nap.By(onNap))
+	for name, fn := range map[string]function{
+		"waiting": napsInTime,
+		"before it waits": func(w *workflow.Run, _ int) (int, error) {
+			deadline := w.After(8 * time.Second)
+			task := workflow.Do(w, nap, 100)
+			_ = w.After(15 * time.Second).Err()
+			return raceAgainst(w, deadline, task)
+		},
+		"restarted": func(w *workflow.Run, n int) (int, error) {
+			if n == timedOut {
+				return n, nil
+			}
+			outcome, _ := napsInTime(w, n)
+			return flow.Restart(outcome)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			tell(t, 1, fn, func(_ *testing.T, s story) {
+				s.start("a", 1)
+				older := config()
+				older.Services = []ringcore.Service{typed.Service("flows", nap.By(onNap))}
+				n := s.Node(0)
+				s.Kill(n)
+				s.RestartWith(n, older)
+				time.Sleep(4 * time.Second) // the result is due
+				s.deploy(s.Nodes(), flow.By(fn), nap.By(onNap))
+				s.wantResult("a", timedOut, nil)
+				s.wantWarning("could not be delivered")
+			}, nap.By(onNap))
+		})
+	}
 }
 
 func TestLateSignalLosesToALateTimer(t *testing.T) {
@@ -74,11 +93,7 @@ func TestLateSignalLosesToALateTimer(t *testing.T) {
 	tell(t, 1, fn, func(t *testing.T, s story) {
 		s.start("early", 0)
 		s.start("late", 0)
-		paused := config(flow.By(fn))
-		paused.Pause = []string{"flows"}
-		n := s.Node(0)
-		s.Stop(n)
-		s.RestartWith(n, paused)
+		s.deployPaused(flow.By(fn))
 		time.Sleep(3 * time.Second)
 		s.signal("early", 1)
 		time.Sleep(15 * time.Second) // the timers are due
@@ -87,4 +102,77 @@ func TestLateSignalLosesToALateTimer(t *testing.T) {
 		s.wantResult("late", timedOut, nil)
 		s.wantWarning("may have been in time")
 	})
+}
+
+func TestClockThatWasAheadExpiresNoDeadline(t *testing.T) {
+	testenv.Long(t)
+	fn := func(w *workflow.Run, _ int) (int, error) {
+		_ = number.Next(w).Err()
+		_ = number.Next(w).Err()
+		return raceAgainst(w, w.After(10*time.Minute), number.Next(w))
+	}
+	tell(t, 1, fn, func(_ *testing.T, s story) {
+		s.start("a", 0)
+		s.SkewClock(s.Node(0), time.Hour)
+		time.Sleep(3 * time.Second) // the node reads its clock
+		s.signal("a", 1)
+		s.Heal()
+		time.Sleep(10 * time.Second)
+		s.signal("a", 2)
+		s.signal("a", 3)
+		s.wantResult("a", inTime, nil)
+	})
+}
+
+func TestRetryReopensNoDeadline(t *testing.T) {
+	testenv.Long(t)
+	fn := func(w *workflow.Run, n int) (int, error) {
+		deadline := w.After(time.Hour)
+		if err := workflow.Do(w, pay, n).Err(); err != nil {
+			return 0, err
+		}
+		return raceAgainst(w, deadline, number.Next(w))
+	}
+	outage(t, fn, workflow.Failed, func(_ *testing.T, s story, p *provider) {
+		s.Skip(2 * time.Hour)
+		p.recover()
+		s.deployPaused(flow.By(fn), pay.By(p.onPay))
+		s.do(flow.Retry, "a")
+		s.signal("a", 1)
+		s.deploy(s.Nodes(), flow.By(fn), pay.By(p.onPay))
+		s.wantResult("a", timedOut, nil)
+	})
+}
+
+func TestTimersThatAReleaseMovesWarn(t *testing.T) {
+	testenv.Long(t)
+	sets := func(delays ...time.Duration) function {
+		return func(w *workflow.Run, _ int) (int, error) {
+			for _, d := range delays {
+				w.After(d)
+			}
+			return 0, w.After(10 * time.Second).Err()
+		}
+	}
+	for name, next := range map[string]function{
+		"swapped":  sets(time.Hour, time.Minute),
+		"inserted": sets(time.Minute, time.Hour, time.Second),
+	} {
+		t.Run(name, func(t *testing.T) {
+			tell(t, 1, sets(time.Minute, time.Hour), func(_ *testing.T, s story) {
+				s.start("a", 0)
+				s.deploy(s.Nodes(), flow.By(next))
+				s.wantWarning("the duration of an earlier timer")
+			})
+		})
+	}
+}
+
+// deployPaused restarts the only node so that it runs no timer or task.
+func (s story) deployPaused(parts ...workflow.Part) {
+	paused := config(parts...)
+	paused.Pause = []string{"flows"}
+	n := s.Node(0)
+	s.Stop(n)
+	s.RestartWith(n, paused)
 }

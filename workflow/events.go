@@ -182,6 +182,9 @@ func (s *service) onAnswer(tx *ringcore.Tx, a typed.Answer[json.RawMessage]) (no
 		return none{}, tx.Err()
 	}
 	at := parseTag(a.Tag)
+	if tx.Retried() {
+		t.warnIfOvertaken(at.run, at.index)
+	}
 	if t.header.State.ended() || at.run != t.header.ID {
 		t.warnOfDropped(a.Problem)
 	}
@@ -194,9 +197,6 @@ func (s *service) onAnswer(tx *ringcore.Tx, a typed.Answer[json.RawMessage]) (no
 	}
 	if answered.kind == childStep && answered.progress == canceling && a.Problem == nil {
 		t.header.Course.LateChildren = append(t.header.Course.LateChildren, at.index)
-	}
-	if tx.Retried() {
-		t.warnIfOvertaken(answered)
 	}
 	answered.settle(t, t.header.nextTime(tx), a.Value, a.Problem)
 	tx.UseReserve()

@@ -8,8 +8,9 @@ import (
 //
 //	both: format u8 | kind u8 | progress u8 | began u64 | ended u64 | due u64 | digest u32 | …
 //	1:    … len(name) u32 | len(key) u32 | name | key | rest: value
-//	2:    … ticket u32 | argsSize u32 | texts: name, bucket, key, value, more
+//	2:    … ticket u32 | argsSize u32 | texts: name, bucket, key, value, additions
 //
+// The additions are usually empty. Else they are the text idName, and then the fields of later releases.
 // A step of format 2 says where it ends, so several can share a record.
 const (
 	format1  = 1
@@ -43,11 +44,29 @@ func (s *step) encode() []byte {
 	}
 	b = binary.BigEndian.AppendUint32(b, s.ticket)
 	b = binary.BigEndian.AppendUint32(b, uint32(s.argsSize))
-	for _, text := range [][]byte{[]byte(s.name), []byte(s.bucket), []byte(s.key), s.value, s.more} {
+	for _, text := range [][]byte{[]byte(s.name), []byte(s.bucket), []byte(s.key), s.value, s.additions()} {
 		b = binary.AppendUvarint(b, uint64(len(text)))
 		b = append(b, text...)
 	}
 	return b
+}
+
+func (s *step) additions() []byte {
+	if s.idName == "" && len(s.more) == 0 {
+		return nil
+	}
+	b := binary.AppendUvarint(nil, uint64(len(s.idName)))
+	b = append(b, s.idName...)
+	return append(b, s.more...)
+}
+
+// cutText splits b after its first text.
+func cutText(b []byte) (text, rest []byte, ok bool) {
+	size, n := binary.Uvarint(b)
+	if n <= 0 || size > uint64(len(b)-n) {
+		return nil, nil, false
+	}
+	return b[n:][:size], b[n:][size:], true
 }
 
 // parseStep returns nil if b is no step of a known format. The step keeps parts of b.
@@ -91,12 +110,10 @@ func parseFormat2(s *step, b []byte) *step {
 	var texts [5][]byte
 	rest := b[stepHead:]
 	for i := range texts {
-		size, n := binary.Uvarint(rest)
-		if n <= 0 || size > uint64(len(rest)-n) {
+		var ok bool
+		if texts[i], rest, ok = cutText(rest); !ok {
 			return nil
 		}
-		texts[i] = rest[n:][:size]
-		rest = rest[n:][size:]
 	}
 	if s.ticket == 0 || len(rest) > 0 {
 		return nil
@@ -105,6 +122,13 @@ func parseFormat2(s *step, b []byte) *step {
 	s.bucket = string(texts[1])
 	s.key = string(texts[2])
 	s.value = texts[3]
-	s.more = texts[4]
+	if additions := texts[4]; len(additions) > 0 {
+		idName, more, ok := cutText(additions)
+		if !ok {
+			return nil
+		}
+		s.idName = string(idName)
+		s.more = append(s.more, more...)
+	}
 	return s
 }

@@ -8,7 +8,7 @@ import (
 
 func FuzzStep(f *testing.F) {
 	for _, ticket := range []uint32{0, 7} {
-		s := step{target: target{callStep, "bank/pay", "b", "ann"}, ticket: ticket, value: []byte("1"), more: []byte("later")}
+		s := step{target: target{callStep, "bank/pay", "b", "ann"}, ticket: ticket, value: []byte("1"), idName: "bill", more: []byte("later")}
 		f.Add(s.encode())
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {

@@ -224,12 +224,39 @@ func TestRenamedTaskKeepsItsIDThroughARestore(t *testing.T) {
 		s.deploy(s.Nodes(), release("bill")...)
 		s.signal("a", 7)
 		s.wantResult("a", 7, nil)
-		s.Restore(backup)
-		s.deploy(s.Nodes(), release("charge", "bill")...)
-		s.signal("a", 7)
-		s.wantResult("a", 7, nil)
-		if before, after := <-ids, <-ids; before != after {
-			t.Errorf("the task has run as %s and as %s", before, after)
+		before := <-ids
+		for _, next := range [][]workflow.Part{release("bill", "bill", "charge"), release("charge", "bill")} {
+			s.Restore(backup)
+			s.deploy(s.Nodes(), next...)
+			s.signal("a", 7)
+			s.wantResult("a", 7, nil)
+			if after := <-ids; before != after {
+				t.Errorf("the task has run as %s and as %s", before, after)
+			}
+		}
+	})
+}
+
+// Each release has a name for the task, and then its former names.
+func TestRenamedTaskKeepsItsIDThroughRetries(t *testing.T) {
+	testenv.Long(t)
+	releases := [][]string{{"bill"}, {"bill", "charge"}, {"charge", "bill"}, {"charge"}}
+	p := newProvider()
+	tell(t, 1, readsOne, func(t *testing.T, s story) {
+		for i, names := range releases {
+			task := typed.Task[int, int]{Service: "flows", Name: names[0]}
+			fn := func(w *workflow.Run, n int) (int, error) { return workflow.Do(w, task, n).Wait() }
+			s.deploy(s.Nodes(), task.By(p.onPay).Formerly(names[1:]...), flow.By(fn))
+			for began := range i + 1 {
+				key := fmt.Sprint("run-", began)
+				if began == i {
+					s.start(key, declined)
+				} else {
+					s.do(flow.Retry, key)
+				}
+				s.awaitState(key, workflow.Failed, "")
+				p.want(t, fmt.Sprint(key, " ", declined), i-began+1, 1)
+			}
 		}
 	})
 }

@@ -1,6 +1,7 @@
 package workflow
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"strings"
@@ -58,6 +59,7 @@ type step struct {
 	argsSize int    // of its encoded arguments; not stored in format 1
 	ticket   uint32 // random; tells its answer from that of a step which a restore has removed. 0 in format 1
 	value    []byte // JSON: its result or its storedProblem; empty if that is in valuesMap
+	idName   string // the name of its task from which its ID follows, unless that is name; not stored in format 1
 	more     []byte // fields of later releases, which this one keeps
 
 	// These are not stored.
@@ -86,6 +88,15 @@ func (t target) method() string { return strings.TrimSpace(t.kind.String() + " "
 func (s *step) done() bool { return s.progress >= succeeded }
 
 func (s *step) String() string { return fmt.Sprintf("step %d (%s)", s.index+1, s.method()) }
+
+// successor returns the step that a retry begins in place of s. It has the same due time, and the same ID.
+func (s *step) successor(to target) *step {
+	next := &step{index: s.index, target: to, due: s.due, retaken: true}
+	if s.kind == taskStep && s.format() >= format2 {
+		next.idName = cmp.Or(s.idName, s.name)
+	}
+	return next
+}
 
 // cost estimates what beginning or cancelling s writes for a run under key, apart from its arguments.
 func (s *step) cost(key []byte) int {

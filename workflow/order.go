@@ -50,6 +50,8 @@ func (w *Run) checkOrder(s *step, digest uint32, args arguments) {
 	}
 	if s.kind == timerStep {
 		w.warnOfVaryingTimer(s)
+		w.checkNotMoved(s, digest, args)
+		w.order.displaced = append(w.order.displaced, s)
 		return
 	}
 	unordered, examined := w.header.Course.Unordered[s.name]
@@ -81,6 +83,10 @@ func (w *Run) warnOfVaryingTimer(s *step) {
 func (w *Run) checkNotMoved(s *step, digest uint32, args arguments) {
 	i := slices.IndexFunc(w.order.displaced, func(earlier *step) bool { return earlier.digest == digest && earlier.target == s.target })
 	if i < 0 {
+		return
+	}
+	if s.kind == timerStep {
+		w.notice(doubtfulRun, "moved timer", "gives %v the duration of an earlier timer. If a release has added or moved a timer without a Change, they end at each other's times", s)
 		return
 	}
 	// A release that sorts the map does not sort the journal.

@@ -89,7 +89,7 @@ func (w *Run) take(to target, args arguments, begin func(*step) error) *step {
 		s := w.steps[w.taken]
 		w.compare(s, to, args)
 		if again := w.header.Course.Again; len(again) > 0 && again[0] == s.index {
-			return w.retake(&step{index: s.index, target: to, due: s.due, retaken: true}, args, begin)
+			return w.retake(s.successor(to), args, begin)
 		}
 		w.taken++
 		w.pass()

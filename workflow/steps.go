@@ -2,6 +2,7 @@ package workflow
 
 import (
 	"bytes"
+	"cmp"
 	"time"
 
 	"github.com/ringcore/ringcore"
@@ -18,7 +19,11 @@ func Do[A, R any](w *Run, task typed.Task[A, R], args A) *Future[R] {
 			return w.service.unregistered("task")
 		}
 		tag := w.header.tag(s)
-		id := w.idOf(s, task.FirstName(w.service.methods))
+		idName := cmp.Or(s.idName, task.FirstName(w.service.methods))
+		if idName != s.name {
+			s.idName = idName
+		}
+		id := w.idOf(s, idName)
 		return task.Named(tag).WithID(id).Ask(w.tx, args, answerTaker[R](w, task.Codec), tag)
 	})
 	return newFuture[R](w, s, answersOf(task.Codec))
@@ -103,7 +108,7 @@ func Child[A, R any](w *Run, child Workflow[A, R], key string, args A) *Future[R
 // After is a step that ends when d has passed.
 func (w *Run) After(d time.Duration) *Future[struct{}] {
 	s := w.take(target{kind: timerStep}, argumentsOf(nil, d), func(s *step) error {
-		due := w.tx.Now().Add(d)
+		due := w.tx.Now().Add(max(d, 0))
 		if s.retaken {
 			due = time.UnixMicro(s.due)
 		}
