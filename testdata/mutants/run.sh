@@ -6,6 +6,9 @@
 #   run.sh [NAME...]   try these patches, or all, JOBS at a time; each gets up to ROUNDS seeds, from SEED on
 #   run.sh --check     only check that all patches still apply
 #
+# With QUICK=1 a seed has three episodes, of the kinds in the patch's line "Episodes: NAME,…" if it has one. That shows
+# that the checks see each fault, but not that the usual mix of episodes meets it often enough.
+#
 # Read the failure that is printed for each. A seed does not fix the order of goroutines, so one that does not fit the
 # patch may be a rare fault of the product.
 #
@@ -41,16 +44,20 @@ passes() {
 
 # passes-unpatched NAME SEED: all patches get the same seeds, so another's search may know that already.
 passes-unpatched() {
-	local known=$work/passed-$test-$2 original=$work/$1/original
+	local known=$work/passed-$test-$2-${RINGCORE_TEST_ONLY:-} original=$work/$1/original
 	[ -e "$known" ] && return
-	go test -c -vet=off -o "$original" "./$package" && passes "$original" "$2" && touch "$known"
+	go test -c -vet=off -ldflags=-s -o "$original" "./$package" && passes "$original" "$2" && touch "$known"
 }
 
 # hunt NAME: runs seeds until one fails with the patch and passes without it, and prints the result.
 hunt() {
 	local package test seed failure mutant=$work/$1/mutant
 	read -r _ package test < <(grep -m1 '^Test: ' "testdata/mutants/$1.patch" || echo Test: internal/stories/random TestRandom)
-	go test -c -vet=off -overlay "$work/$1/overlay.json" -o "$mutant" "./$package" || return
+	if [ -n "${QUICK:-}" ] && [ "$test" = TestRandom ]; then
+		RINGCORE_TEST_ONLY=$(sed -n 's/^Episodes: //p' "testdata/mutants/$1.patch")
+		export RINGCORE_TEST_ONLY RINGCORE_TEST_COUNT=3
+	fi
+	go test -c -vet=off -ldflags=-s -overlay "$work/$1/overlay.json" -o "$mutant" "./$package" || return
 	for seed in $(seq "$first" $((first + rounds - 1))); do
 		passes "$mutant" "$seed" && continue
 		if passes-unpatched "$1" "$seed"; then
