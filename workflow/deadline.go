@@ -22,14 +22,19 @@ func (t *turn) delay(due, arrived int64) time.Duration {
 	return timeOf(arrived).Sub(timeOf(due))
 }
 
-// enforceDeadline returns the winner of a race, given the first step to arrive. A signal loses to the earliest timer
-// that was due well before it. A result does not: its step has had its effect, and may have ended in time.
+// enforceDeadline returns the winner of a race, given the first step to arrive. A signal or a timer loses to the
+// earliest timer that was due before it. A result does not: its step has had its effect, and may have ended in time.
 func (w *Run) enforceDeadline(first *step, arrived int64, rivals []*step) *step {
-	if first.kind != signalStep {
+	var longest time.Duration
+	switch {
+	case first.kind == signalStep:
+		longest = signalGrace
+	case first.kind == timerStep && first.progress == succeeded:
+		longest = w.delay(first.due, arrived)
+	default:
 		return first
 	}
 	winner := first
-	longest := signalGrace
 	for _, s := range rivals {
 		if s.kind == timerStep && s.progress != failed && w.delay(s.due, arrived) > longest {
 			winner = s

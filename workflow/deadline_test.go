@@ -144,6 +144,24 @@ func TestRetryReopensNoDeadline(t *testing.T) {
 	})
 }
 
+func TestRetryKeepsTheOrderOfTimers(t *testing.T) {
+	testenv.Long(t)
+	fn := func(w *workflow.Run, n int) (int, error) {
+		deadline := w.After(2 * time.Hour)
+		earlier := w.After(time.Hour)
+		if err := workflow.Do(w, pay, n).Err(); err != nil {
+			return 0, err
+		}
+		return raceAgainst(w, deadline, earlier)
+	}
+	outage(t, fn, workflow.Failed, func(_ *testing.T, s story, p *provider) {
+		s.Skip(3 * time.Hour)
+		p.recover()
+		s.do(flow.Retry, "a")
+		s.wantResult("a", inTime, nil)
+	})
+}
+
 func TestTimersThatAReleaseMovesWarn(t *testing.T) {
 	testenv.Long(t)
 	sets := func(delays ...time.Duration) function {

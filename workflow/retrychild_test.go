@@ -93,3 +93,20 @@ func TestBulkRetryOfAnUndoneParentRepeatsNoForgottenChild(t *testing.T) {
 		s.wantNotes("child", 1, 1)
 	}, brief.By(notesAndPays), pay.By(p.onPay))
 }
+
+func TestStatusTellsAChildFromItsParent(t *testing.T) {
+	fn := func(w *workflow.Run, n int) (int, error) {
+		if w.Key() == "child" {
+			return n, nil
+		}
+		return workflow.Child(w, flow, "child", n).Wait()
+	}
+	tell(t, 1, fn, func(t *testing.T, s story) {
+		s.start("parent", 1)
+		parent := s.awaitState("parent", workflow.Completed, "")
+		child := s.awaitState("child", workflow.Completed, "")
+		if parent.Child || !child.Child {
+			t.Errorf("Child is %v for the parent, and %v for the child", parent.Child, child.Child)
+		}
+	})
+}

@@ -49,6 +49,7 @@ type Status struct {
 
 	Exhausted bool `json:"exhausted,omitzero"` // it failed because a step ran out of tries, and not because of a business refusal
 	Retries   int  `json:"retries,omitzero"`   // how often it was retried
+	Child     bool `json:"child,omitzero"`     // only other runs have started it; retry those instead, since they may have gone on without it
 }
 
 // StepStatus describes a step of a run.
@@ -94,6 +95,7 @@ func (h *header) status() Status {
 	status := Status{Workflow: h.Workflow, State: h.State, Started: timeOf(h.Started), Ended: timeOf(h.Ended), Overdue: h.Overdue}
 	status.Exhausted = h.Exhausted
 	status.Retries = h.Retries
+	status.Child = h.Child
 	status.Cancels = h.Cancels
 	if h.Canceled != 0 { // release 4 does not count
 		status.Cancels = max(h.Cancels, 1)
