@@ -6,8 +6,9 @@
 #   run.sh [NAME...]   try these patches, or all, JOBS at a time; each gets up to ROUNDS seeds, from SEED on
 #   run.sh --check     only check that all patches still apply
 #
-# With QUICK=1 a seed has three episodes, of the kinds in the patch's line "Episodes: NAME,…" if it has one. That shows
-# that the checks see each fault, but not that the usual mix of episodes meets it often enough.
+# With QUICK=1 a patch with a line "Episodes: NAME,…" gets seeds of three such episodes. That shows
+# that the checks see each fault, but not that the usual mix of episodes meets it often enough. A seed whose
+# cluster allows none of those episodes has no load, and fails without the patch too.
 #
 # Read the failure that is printed for each. A seed does not fix the order of goroutines, so one that does not fit the
 # patch may be a rare fault of the product.
@@ -51,11 +52,11 @@ passes-unpatched() {
 
 # hunt NAME: runs seeds until one fails with the patch and passes without it, and prints the result.
 hunt() {
-	local package test seed failure mutant=$work/$1/mutant
+	local package test episodes seed failure mutant=$work/$1/mutant
 	read -r _ package test < <(grep -m1 '^Test: ' "testdata/mutants/$1.patch" || echo Test: internal/stories/random TestRandom)
-	if [ -n "${QUICK:-}" ] && [ "$test" = TestRandom ]; then
-		RINGCORE_TEST_ONLY=$(sed -n 's/^Episodes: //p' "testdata/mutants/$1.patch")
-		export RINGCORE_TEST_ONLY RINGCORE_TEST_COUNT=3
+	episodes=$(sed -n 's/^Episodes: //p' "testdata/mutants/$1.patch")
+	if [ -n "${QUICK:-}" ] && [ -n "$episodes" ]; then
+		export RINGCORE_TEST_ONLY=$episodes RINGCORE_TEST_COUNT=3
 	fi
 	go test -c -vet=off -ldflags=-s -overlay "$work/$1/overlay.json" -o "$mutant" "./$package" || return
 	for seed in $(seq "$first" $((first + rounds - 1))); do
