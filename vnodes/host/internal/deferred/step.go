@@ -66,7 +66,7 @@ func (r *runner) step() error {
 	r.part.mu.Lock()
 	r.firstTimer = r.lanes[hidden.Queue] // the step may take long
 	r.part.mu.Unlock()
-	if voting := r.v.Gate().Voting; voting != nil && voting.Sole { // its scans see only durable records
+	if voting := r.v.Gate().Voting; voting != nil && voting.Sole { // a handler's Tx.Ascend sees only durable records
 		if err := r.settle(); err != nil {
 			return err
 		}

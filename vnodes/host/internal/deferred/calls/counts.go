@@ -99,7 +99,7 @@ func (store Store) Recount() error {
 func (store Store) recounted(old state) state {
 	s := state{lastID: old.lastID, partition: int64(store.Tx.Partition()), partitions: int64(store.Partitions), catalog: min(old.catalog, catalogPartial)}
 	s.itemized = 1
-	store.Tx.Ascend([]byte(hidden.Outboxes), func(key []byte, r vnodes.Record) bool {
+	_ = store.Scan([]byte(hidden.Outboxes), func(key []byte, r vnodes.Record) bool { // a failure sticks to the Tx
 		if n := hidden.LaneSize(key); n > 0 && !r.Deleted() && !isChore(r.Value) {
 			c, err := Parse(key, r.Value)
 			if err != nil { // whoever runs it reports that
@@ -108,7 +108,7 @@ func (store Store) recounted(old state) state {
 			s.count(&c, 1, len(key)+len(r.Value))
 			s.lastID = max(s.lastID, int64(hidden.CallID(key)))
 		}
-		return hidden.Is(key)
+		return true
 	})
 	return s
 }

@@ -107,7 +107,7 @@ func (store Store) nameParked(o hidden.Owner, name string) error {
 
 // name gives the parked timer c its name. Of two timers with one name, it deletes the earlier.
 func (store Store) name(c *Call) error {
-	if !store.Has(string(c.RecordKey())) { // a scan still shows what this command has deleted
+	if !store.Has(string(c.RecordKey())) { // a later timer of that name has replaced it
 		return store.Tx.Err()
 	}
 	if store.Replaced(c) {

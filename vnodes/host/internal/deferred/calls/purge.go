@@ -103,10 +103,7 @@ func (store Store) fillCatalog(o hidden.Owner) error {
 	var missing [][]byte
 	size := 0
 	reached := int64(catalogComplete)
-	scan := func(from []byte, fn func([]byte, vnodes.Record) bool) error {
-		return store.host().ScanPrefix([]byte(hidden.Prefix), from, fn)
-	}
-	err := eachHere(scan, func(c *Call) {
+	err := eachHere(store.Scan, func(c *Call) {
 		switch {
 		case !c.inCatalog():
 			return

@@ -11,9 +11,9 @@ import (
 // Scan is the type of storage.Store.Ascend.
 type Scan = func(from []byte, fn func(key []byte, r vnodes.Record) bool) error
 
-// Scan scans the command's records. It still shows what the command has deleted, and not what it has added.
+// Scan scans the hidden records as Tx.Get finds them. With one replica, Tx.Ascend would miss those that are not yet durable.
 func (store Store) Scan(from []byte, fn func(key []byte, r vnodes.Record) bool) error {
-	store.Tx.Ascend(from, fn)
+	store.Tx.Fail(store.host().ScanPrefix([]byte(hidden.Prefix), from, fn))
 	return store.Tx.Err()
 }
 
