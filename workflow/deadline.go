@@ -29,6 +29,9 @@ func (w *Run) enforceDeadline(first *step, arrived int64, rivals []*step) *step 
 	switch {
 	case first.kind == signalStep:
 		longest = signalGrace
+		if _, unread, _ := oldestSignal(w.tx, first.name); !first.done() {
+			arrived -= unread.Ahead
+		}
 	case first.kind == timerStep && first.progress == succeeded:
 		longest = w.delay(first.due, arrived)
 	default:

@@ -112,16 +112,38 @@ func TestClockThatWasAheadExpiresNoDeadline(t *testing.T) {
 		return raceAgainst(w, w.After(10*time.Minute), number.Next(w))
 	}
 	tell(t, 1, fn, func(_ *testing.T, s story) {
-		s.start("a", 0)
-		s.SkewClock(s.Node(0), time.Hour)
-		time.Sleep(3 * time.Second) // the node reads its clock
-		s.signal("a", 1)
-		s.Heal()
-		time.Sleep(10 * time.Second)
+		s.startWithClockAhead("a")
 		s.signal("a", 2)
 		s.signal("a", 3)
 		s.wantResult("a", inTime, nil)
 	})
+}
+
+func TestTimelySignalWinsALateRaceAfterAClockWasAhead(t *testing.T) {
+	testenv.Long(t)
+	fn := func(w *workflow.Run, _ int) (int, error) {
+		_ = number.Next(w).Err()
+		_ = number.Next(w).Err()
+		deadline := w.After(5 * time.Second)
+		_ = w.After(10 * time.Second).Err()
+		return raceAgainst(w, deadline, number.Next(w))
+	}
+	tell(t, 1, fn, func(_ *testing.T, s story) {
+		s.startWithClockAhead("a")
+		s.signal("a", 2)
+		s.signal("a", 3)
+		s.wantResult("a", inTime, nil)
+	})
+}
+
+// startWithClockAhead starts a run, and signals it while the clock is an hour ahead.
+func (s story) startWithClockAhead(key string) {
+	s.start(key, 0)
+	s.SkewClock(s.Node(0), time.Hour)
+	time.Sleep(3 * time.Second) // the node reads its clock
+	s.signal(key, 1)
+	s.Heal()
+	time.Sleep(10 * time.Second)
 }
 
 func TestRetryReopensNoDeadline(t *testing.T) {

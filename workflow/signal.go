@@ -65,6 +65,8 @@ type unreadSignal struct {
 	Number int64           `json:"number"`
 	At     int64           `json:"at"`
 	Value  json.RawMessage `json:"value"`
+	// Ahead is by how much At was in the future, in microseconds, because the clocks had been set back.
+	Ahead int64 `json:"ahead,omitzero"`
 }
 
 var unreadSignals = typed.Map[unreadSignal]{Name: signalsMap}
@@ -95,7 +97,11 @@ func storeSignal(tx *ringcore.Tx, name string, at int64, value json.RawMessage) 
 	if _, oldest, _ := oldestSignal(tx, name); number-oldest.Number >= maxUnread {
 		return ringcore.Errorf(ringcore.CodeRefused, "the key %q has %d unread signals %q: send this one when its run has read some", tx.Key(), maxUnread, name)
 	}
-	return unreadSignals.Put(tx, fmt.Sprintf("%s\x00%020d", name, number), unreadSignal{Number: number, At: at, Value: value})
+	unread := unreadSignal{Number: number, At: at, Value: value}
+	if ahead := timeOf(at).Sub(tx.Now()); ahead > signalGrace {
+		unread.Ahead = ahead.Microseconds()
+	}
+	return unreadSignals.Put(tx, fmt.Sprintf("%s\x00%020d", name, number), unread)
 }
 
 // signal is the turn of a signal.
