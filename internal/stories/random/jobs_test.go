@@ -130,7 +130,11 @@ func (r *run) beginJobsSoon() {
 		at := r.running()
 		untilBegin := testcluster.Between(r.rand, time.Millisecond, 2*time.Second)
 		untilEnd := testcluster.Between(r.rand, time.Millisecond, time.Second)
+		purgedBefore := end == &purgeJob && r.rand.IntN(2) == 0 // a partition's first purge takes another way than the later ones
 		r.relay.kicks.Go(func() {
+			if purgedBefore {
+				_, _ = purgeJob.Do(r.t.Context(), at, o.key, none{}) // the checks hold whether or not it runs
+			}
 			time.Sleep(untilBegin)
 			_, err := beginJob.Do(r.t.Context(), at, o.key, none{})
 			o.begun = err == nil
