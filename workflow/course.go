@@ -24,6 +24,8 @@ type course struct {
 	Unordered map[string]bool `json:"unordered,omitempty"`
 	// Carried has the fields of the arguments that the release which restarted the run did not read.
 	Carried []string `json:"carried,omitempty"`
+	// AfreshDeadline is Run.afreshDeadline of the earlier journals, whose children this one may not have reached.
+	AfreshDeadline int64 `json:"afresh_deadline,omitzero"`
 
 	Again        []int      `json:"again,omitempty"`         // the failed steps that a retry has yet to begin again, in order
 	AgainAfresh  bool       `json:"again_afresh,omitzero"`   // the children among them may start afresh

@@ -33,7 +33,7 @@ func (s *service) start(tx *ringcore.Tx, o origin, waiter *parent) error {
 			return t.join(o, waiter)
 		}
 		if risk := t.riskOfReplacing(o); risk != "" {
-			return refuseStart(tx, waiter, fmt.Errorf("the child %q was not started afresh. %s: check it, retry or free it by its key, and then retry its parent", tx.Key(), risk))
+			return waiter.refuseRetry(tx, t.header.KeptUntil, "was not started afresh. "+risk+": check it, retry or free it by its key, and then retry its parent")
 		}
 		tx.Cancel(forgetCommand(s.name).Name)
 		tx.UnmarkRun()

@@ -41,7 +41,7 @@ func (w *Run) unexpected(s *step) bool {
 		return false
 	}
 	undeclaredOfTask := s.kind.runsTasks() && !p.Declared // those are tried again whatever their status
-	return p.Status >= 500 || undeclaredOfTask || s.undecided(w.tx)
+	return p.Status >= 500 || undeclaredOfTask || s.childFailure(w.tx).Undecided
 }
 
 // unfinished reports whether a step has failed with its work possibly still to do.
@@ -81,25 +81,53 @@ func (w *Run) endsByCancel(failure error) bool {
 // explains reports whether the unexpected problem of a step is the likely cause of a function's failure. last says that
 // the function has taken no step since it read the problem.
 func explains(p *typed.Problem, last bool, failure error) bool {
-	ofStep, wrapsStep := errors.AsType[*typed.Problem](failure)
-	switch {
-	case !wrapsStep: // the function has put an error of its own in the place of the step's
+	wrapped := problemsIn(failure)
+	if len(wrapped) == 0 { // the function has put an error of its own in the place of the step's
 		return last || typed.ProblemOf(failure).Status >= 500
-	case ofStep.Declared && ofStep.Status < 500 && !errors.Is(ofStep, ErrCanceled):
-		return ofStep.Code == p.Code && ofStep.Detail == p.Detail // only an undecided child has such a problem
 	}
-	return ofStep.Detail == p.Detail || strings.Contains(failure.Error(), p.Error())
+	onlyRefusals := true
+	for _, ofStep := range wrapped {
+		refusal := ofStep.Declared && ofStep.Status < 500 && !errors.Is(ofStep, ErrCanceled)
+		if ofStep.Detail == p.Detail && (!refusal || ofStep.Code == p.Code) { // only an undecided child's problem is a refusal
+			return true
+		}
+		onlyRefusals = onlyRefusals && refusal
+	}
+	return !onlyRefusals && strings.Contains(failure.Error(), p.Error())
+}
+
+// problemsIn returns all errors of steps that err wraps or joins, some perhaps twice.
+func problemsIn(err error) (all []*typed.Problem) {
+	for ; err != nil; err = errors.Unwrap(err) {
+		first, found := errors.AsType[*typed.Problem](err)
+		if !found {
+			break
+		}
+		all = append(all, first)
+		if joined, ok := err.(interface{ Unwrap() []error }); ok {
+			for _, part := range joined.Unwrap() {
+				all = append(all, problemsIn(part)...)
+			}
+		}
+	}
+	return all
 }
 
 // batchExplains is explains for a batch with items that have run out of tries. The function may return any item's error.
 func (w *Run) batchExplains(s *step, last bool, failure error) bool {
-	ofItem, wrapsStep := errors.AsType[*typed.Problem](failure)
-	if s.kind != eachStep || !wrapsStep {
+	if s.kind != eachStep {
+		return false
+	}
+	details := make(map[string]bool)
+	for _, ofItem := range problemsIn(failure) {
+		details[ofItem.Detail] = true
+	}
+	if len(details) == 0 {
 		return false
 	}
 	b := s.loadBatch(w.tx)
 	return last || slices.ContainsFunc(b.loadEntries(w.tx), func(e entry) bool {
-		return e.state == itemExhausted && b.problemOf(e).Detail == ofItem.Detail
+		return e.state == itemExhausted && details[b.problemOf(e).Detail]
 	})
 }
 

@@ -110,17 +110,15 @@ func unreadable(index int) error {
 // storedProblem is the value of a step that has failed.
 type storedProblem struct {
 	typed.Problem
-	Undecided bool `json:"undecided,omitzero"` // see undecidedValue
+	childFailure
 }
 
-// undecided reports whether s is a child whose failure is no refusal, whatever its error says.
-func (s *step) undecided(tx *ringcore.Tx) bool {
+// childFailure is zero unless s is a child that has failed.
+func (s *step) childFailure(tx *ringcore.Tx) childFailure {
 	if s.kind != childStep || s.progress != failed {
-		return false
+		return childFailure{}
 	}
-	var stored storedProblem
-	err := json.Unmarshal(s.outcome(tx), &stored)
-	return err == nil && stored.Undecided
+	return parseChildFailure(s.outcome(tx))
 }
 
 // settle gives the step its outcome, which is problem unless that is nil.
@@ -130,7 +128,7 @@ func (s *step) settle(t *turn, at int64, value json.RawMessage, problem *typed.P
 	switch {
 	case problem != nil:
 		s.progress = failed
-		value = mustEncode(storedProblem{Problem: *problem, Undecided: string(value) == undecidedValue})
+		value = mustEncode(storedProblem{Problem: *problem, childFailure: parseChildFailure(value)})
 	case len(value) == 0: // an answer leaves a zero value out
 		value = json.RawMessage("null")
 	}

@@ -20,9 +20,31 @@ func (f Workflow[A, R]) keepExhausted() time.Duration {
 	return cmp.Or(f.KeepExhausted, f.Keep, defaultKeepExhausted)
 }
 
-// forgotten follows a replay. It reports whether s is an unfinished child whose time to be kept is over.
-func (w *Run) forgotten(s *step) bool {
-	return s.keptFor > 0 && w.unfinished(s) && w.tx.Passed(timeOf(s.ended).Add(s.keptFor))
+// childKeptUntil follows a replay. It returns when the failed child of s is removed; 0 if s has none.
+func (w *Run) childKeptUntil(s *step) int64 {
+	until := s.childFailure(w.tx).KeptUntil
+	if until == 0 && s.keptFor > 0 && w.unfinished(s) { // an older release does not tell
+		return s.ended + s.keptFor.Microseconds()
+	}
+	return until
+}
+
+// afreshDeadline follows a replay. It returns until when the run can start afresh and still find its failed children,
+// if it takes as long as before to reach them; 0 if it has none.
+func (w *Run) afreshDeadline() int64 {
+	deadline := w.header.Course.AfreshDeadline
+	for _, s := range w.steps {
+		if until := w.childKeptUntil(s); until != 0 {
+			latest := until - (s.began - w.steps[0].began)
+			deadline = min(cmp.Or(deadline, latest), latest)
+		}
+	}
+	return deadline
+}
+
+func (w *Run) pastAfreshDeadline() bool {
+	deadline := w.afreshDeadline()
+	return deadline != 0 && w.tx.Passed(timeOf(deadline))
 }
 
 // keep returns how long the run stays after its end.
@@ -39,6 +61,9 @@ func (t *turn) keep() time.Duration {
 
 // neededByParent reports whether the run is a child that a retry of its parent may come back to.
 func (t *turn) neededByParent() bool {
+	if p := t.stored.ending.Problem; t.header.Child && p != nil && p.Status >= 500 { // its parent runs out of tries
+		return true
+	}
 	if t.header.Retries == 0 {
 		return t.header.CanceledByParent
 	}

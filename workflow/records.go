@@ -2,8 +2,8 @@ package workflow
 
 import (
 	"encoding/json"
-	"errors"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -51,8 +51,7 @@ type ending struct {
 
 func endingOf(value json.RawMessage, failure error) ending {
 	e := ending{outcome: outcome[json.RawMessage]{Ended: true, Value: value, Problem: typed.ProblemOf(failure)}}
-	ofStep, fromStep := errors.AsType[*typed.Problem](failure)
-	e.Private = fromStep && !ofStep.Declared && ofStep.Status >= 500
+	e.Private = slices.ContainsFunc(problemsIn(failure), func(p *typed.Problem) bool { return !p.Declared && p.Status >= 500 })
 	return e
 }
 
@@ -90,6 +89,8 @@ type header struct {
 	Exhausted        bool `json:"exhausted,omitzero"`          // it has failed because a step ran out of tries
 	RetriedAlone     bool `json:"retried_alone,omitzero"`      // it is no Child until its parent comes back to it
 	Retries          int  `json:"retries,omitzero"`
+
+	KeptUntil int64 `json:"kept_until,omitzero"` // only of a run that has ended without completing
 
 	Course  course `json:"course,omitzero"`
 	Closing bool   `json:"closing,omitzero"` // it was killed, and has open steps left to cancel

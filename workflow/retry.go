@@ -63,6 +63,8 @@ type retryPlan struct {
 	dormant []int     // those of them that do so only at a wait
 	cause   *sighting // see repeatable
 	doubt   string    // see doubtOfChildren
+
+	afreshDeadline int64
 }
 
 func planTo(action, reason string) retryPlan {
@@ -202,7 +204,9 @@ func (w *Run) planEnded(options retryOptions) retryPlan {
 	case h.Closing || slices.ContainsFunc(w.steps, stillOpen):
 		return planTo(refused, "some of its steps are still open. Wait until they have ended")
 	}
-	return planTo(startedAfresh, why)
+	plan := planTo(startedAfresh, why)
+	plan.afreshDeadline = w.afreshDeadline()
+	return plan
 }
 
 // whySkipped returns why a retry of many runs leaves this one as it has ended; "" if it does not.
@@ -240,8 +244,8 @@ func (w *Run) riskOfAfresh(undoFrom *int, failure error) string {
 		return "Its Undo functions have changed nothing, so its steps would happen twice"
 	case !failsAsBefore && slices.ContainsFunc(w.steps[:forward], w.needsReplay):
 		return "This release does not replay it up to its failure, and it has a refused step or a failed child"
-	case slices.ContainsFunc(w.steps, w.forgotten):
-		return "A child that failed is no longer kept, and may not have been undone"
+	case w.pastAfreshDeadline():
+		return "A child that failed is no longer kept by the time the run reaches it, and may not have been undone"
 	case h.Exhausted && w.followsRefusal(failure):
 		return "One of its steps has got a business refusal, and it has ended with one"
 	case slices.ContainsFunc(w.steps[:forward], (*step).hasReadSignal):
@@ -264,7 +268,7 @@ func (w *Run) mayHaveEffect(s *step) bool {
 	}
 }
 
-// needsReplay reports whether only a replay tells if s is a risk; see forgotten and followsRefusal.
+// needsReplay reports whether only a replay tells if s is a risk; see childKeptUntil and followsRefusal.
 func (w *Run) needsReplay(s *step) bool {
 	if s.progress != failed || !s.kind.actsOutside() {
 		return false
@@ -332,7 +336,7 @@ func (t *turn) retry(plan retryPlan, options retryOptions) error {
 	}
 	h.Retries++
 	if plan.Action == startedAfresh {
-		return t.startAfresh(options)
+		return t.startAfresh(plan, options)
 	}
 	if plan.doubt != "" {
 		t.notice(doubtfulRun, "child", "was retried, but %s: check whether that child has done its work", plan.doubt)
@@ -362,6 +366,7 @@ func (t *turn) revive() {
 	}
 	t.header.State = Running
 	t.header.Ended = 0
+	t.header.KeptUntil = 0
 	t.header.Exhausted = false
 	t.header.Withdrawn = false
 	t.header.Course.UndoFrom = nil
@@ -369,7 +374,7 @@ func (t *turn) revive() {
 }
 
 // startAfresh gives the run an empty journal. After a Restart it has that one's arguments, since nothing earlier was undone.
-func (t *turn) startAfresh(options retryOptions) error {
+func (t *turn) startAfresh(plan retryPlan, options retryOptions) error {
 	o := t.loadOrigin()
 	o.Afresh = t.header.nextTime(t.tx)
 	o.Bulk = options.Bulk
@@ -378,6 +383,7 @@ func (t *turn) startAfresh(options retryOptions) error {
 	carried := t.header.Course.Carried
 	t.emptyJournal("afresh")
 	t.header.Course.Carried = carried
+	t.header.Course.AfreshDeadline = plan.afreshDeadline
 	t.header.Canceled = 0
 	t.header.CanceledAt = nil
 	t.header.CanceledByParent = false

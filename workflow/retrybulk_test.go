@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/ringcoretest"
 	"github.com/ringcore/ringcore/typed"
 	"github.com/ringcore/ringcore/workflow"
@@ -295,4 +296,94 @@ func TestBulkRetryLosesNoSignal(t *testing.T) {
 		s.wantConflict(retryInBulk, "a", "has read a signal")
 		s.wantReported("failed")
 	})
+}
+
+// Once a failed child is gone, nothing tells whether it was undone.
+func TestBulkRetryRepeatsNoChildThatIsGone(t *testing.T) {
+	testenv.Long(t)
+	const day = 24 * time.Hour
+	failsWith := func(err error) function {
+		return func(w *workflow.Run, _ int) (int, error) { return 0, errors.Join(book(w, "child", 1), err) }
+	}
+	for name, c := range map[string]struct {
+		child         function
+		keep, newKeep time.Duration   // the child's, before and after a release
+		delay         time.Duration   // of the parent, before it starts the child
+		pauses        []time.Duration // before each retry
+	}{
+		"own error":     {child: failsWith(errors.New("no carrier")), pauses: []time.Duration{2 * day}},
+		"refusal":       {child: failsWith(errGivenUp), pauses: []time.Duration{2 * day}},
+		"longer keep":   {child: notesAndPays, keep: time.Hour, newKeep: 30 * day, pauses: []time.Duration{day}},
+		"second retry":  {child: notesAndPays, pauses: []time.Duration{6 * day, 2 * day}},
+		"gone too soon": {child: notesAndPays, delay: 2 * day, pauses: []time.Duration{6 * day}},
+	} {
+		p := newProvider()
+		release := func(keep time.Duration) []workflow.Part {
+			child := workflow.Workflow[int, int]{Service: flow.Service, Name: "child", Keep: keep}
+			return []workflow.Part{child.By(c.child), pay.By(p.onPay), flow.By(func(w *workflow.Run, n int) (int, error) {
+				w.Undo(func() error { return book(w, "a", -1) })
+				_ = w.After(c.delay).Err()
+				if err := workflow.Child(w, child, "child", n).Err(); !errors.Is(err, errGivenUp) {
+					return 0, err
+				}
+				return workflow.Do(w, pay, n).Wait()
+			})}
+		}
+		t.Run(name, func(t *testing.T) {
+			ringcoretest.Simulate(t, 1, config(release(c.keep)...), func(t *testing.T, cluster *ringcoretest.Cluster) {
+				s := story{cluster, t}
+				s.start("a", 7)
+				s.Skip(c.delay + time.Minute)
+				s.awaitState("a", workflow.Failed, "")
+				p.recover()
+				s.deploy(s.Nodes(), release(c.newKeep)...)
+				for _, pause := range c.pauses {
+					s.Skip(pause)
+					if err := retryInBulk(t.Context(), s.Node(0), "a"); !errors.Is(err, ringcore.ErrConflict) {
+						must(t, err)
+					}
+					s.Skip(c.delay + time.Minute)
+					s.wantNotes("child", 1)
+				}
+			})
+		})
+	}
+}
+
+func TestRefusalHidesNoErrorThatIsJoinedToIt(t *testing.T) {
+	fn := func(w *workflow.Run, n int) (int, error) {
+		refused := workflow.Do(w, pay, declined)
+		exhausted := workflow.Do(w, pay, n)
+		return 0, errors.Join(refused.Err(), exhausted.Err())
+	}
+	outage(t, fn, workflow.Failed, func(t *testing.T, s story, p *provider) {
+		s.wantReported("failed")
+		p.recover()
+		s.do(retryInBulk, "a")
+		s.wantResult("a", 0, errRefused)
+		p.want(t, "a 7", 3, 1)
+		p.want(t, "a 0", 1, 1)
+	})
+}
+
+func TestFailedChildIsRememberedThroughARetryThatDoesNotReachIt(t *testing.T) {
+	brief := workflow.Workflow[int, int]{Service: flow.Service, Name: "brief", Keep: time.Hour}
+	fn := func(w *workflow.Run, n int) (int, error) {
+		w.Undo(func() error { return book(w, "a", -1) })
+		starts, _ := workflow.Update(w, "count", func(state *struct{ Starts int }) (int, error) {
+			state.Starts++
+			return state.Starts, nil
+		})
+		if starts == 2 {
+			return workflow.Do(w, pay, n).Wait()
+		}
+		return workflow.Child(w, brief, "child", n).Wait()
+	}
+	tell(t, 1, fn, func(_ *testing.T, s story) {
+		s.start("a", 7)
+		s.awaitState("a", workflow.Failed, "")
+		s.do(retryInBulk, "a")
+		s.Skip(2 * time.Hour)
+		s.wantConflict(retryInBulk, "a", "no longer kept")
+	}, brief.By(notesAndPays), pay.By(newProvider().onPay))
 }

@@ -6,18 +6,33 @@ import (
 	"slices"
 
 	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/typed"
 )
 
-// undecidedValue goes beside the problem in the answer of a child that has run out of tries, or has failed by its parent's
-// cancel. Its function may have made that look like a refusal. Release 4 ignores a value beside a problem.
+// childFailure is the value beside the problem in a child's answer. Release 4 ignores such a value.
+type childFailure struct {
+	// Undecided says that the child has run out of tries, or has failed by its parent's cancel. Its function may have made
+	// that look like a refusal.
+	Undecided bool  `json:"undecided,omitzero"`
+	KeptUntil int64 `json:"kept_until,omitzero"`
+}
+
+// undecidedValue is the older form of a childFailure.
 const undecidedValue = `"undecided"`
+
+func parseChildFailure(value []byte) (f childFailure) {
+	if json.Unmarshal(value, &f) != nil {
+		return childFailure{Undecided: string(value) == undecidedValue}
+	}
+	return f
+}
 
 // answerParent sends the outcome of a run that has ended.
 func (t *turn) answerParent(p *parent, ended ending) {
 	value := ended.Value
-	failedByCancel := t.header.State == Failed && t.header.CanceledByParent
-	if t.header.Exhausted || failedByCancel {
-		value = json.RawMessage(undecidedValue)
+	if ended.Problem != nil {
+		failedByCancel := t.header.State == Failed && t.header.CanceledByParent
+		value = mustEncode(childFailure{Undecided: t.header.Exhausted || failedByCancel, KeptUntil: t.header.KeptUntil})
 	}
 	p.answer(t.tx, value, ended.Problem)
 }
@@ -31,7 +46,8 @@ func (s *service) retryChild(tx *ringcore.Tx, c *childStart) error {
 			c.Afresh = tx.Now().UnixMicro()
 			return s.start(tx, c.origin(), &c.Parent)
 		}
-		return c.refuseRetry(tx, "it is no longer kept. Retry the parent afresh by its key to take all the child's steps again")
+		return c.Parent.refuseRetry(tx, tx.Now().UnixMicro(),
+			"cannot go on: it is no longer kept. Retry the parent afresh by its key to take all the child's steps again")
 	}
 	first := t.loadOrigin()
 	if first.Seed != c.Seed && !s.sameRun(first, c.origin()) {
@@ -45,7 +61,7 @@ func (s *service) retryChild(tx *ringcore.Tx, c *childStart) error {
 	c.Retry.byParent = true
 	plan := t.planRetry(*c.Retry)
 	if plan.Action == refused {
-		return c.refuseRetry(tx, plan.Reason)
+		return c.Parent.refuseRetry(tx, t.header.KeptUntil, "cannot go on: "+plan.Reason)
 	}
 	t.header.Parents = []parent{c.Parent}
 	return t.retry(plan, *c.Retry)
@@ -85,8 +101,9 @@ func (w *Run) doubtOfChildren(cause *sighting) string {
 }
 
 // refuseRetry fails the parent's step with a status of 500, so that the parent still counts as exhausted.
-func (c *childStart) refuseRetry(tx *ringcore.Tx, why string) error {
-	return refuseStart(tx, &c.Parent, fmt.Errorf("the child %q cannot go on: %s", tx.Key(), why))
+func (p *parent) refuseRetry(tx *ringcore.Tx, keptUntil int64, what string) error {
+	p.answer(tx, mustEncode(childFailure{KeptUntil: keptUntil}), typed.ProblemOf(fmt.Errorf("the child %q %s", tx.Key(), what)))
+	return tx.Err()
 }
 
 // takeBackCancel lets a child go on that its parent's failure has cancelled, unless it has taken steps since.

@@ -155,6 +155,9 @@ func (t *turn) end(state State, value json.RawMessage, failure error) {
 	ended := endingOf(value, failure)
 	t.setEnding(ended)
 	t.header.State = state
+	if state != Completed {
+		t.header.KeptUntil = t.tx.Now().Add(t.keep()).UnixMicro()
+	}
 	for _, p := range t.header.Parents {
 		t.answerParent(&p, ended)
 	}
