@@ -27,13 +27,11 @@ func (ctl *Control) Drain(ctx context.Context, on bool) error {
 	if err != nil || !on {
 		return err
 	}
-	if err := awaitHandOver(ctx, c); err != nil {
-		return err
-	}
-	if err := c.Tries.Await(ctx); err != nil {
+	handOverErr := awaitHandOver(ctx, c) // it fails when the whole cluster stops, whose tasks should finish too
+	if err := c.Tries.Await(ctx); err != nil && handOverErr == nil {
 		return wire.Errorf(wire.Deadline, "%s is draining, but %v; drain again to wait longer", c.Name(c.Self.ID), err)
 	}
-	return nil
+	return handOverErr
 }
 
 // FinishTasks implements tries.Finisher.

@@ -93,6 +93,36 @@ func TestPlannedChangesRepeatNoTask(t *testing.T) {
 	}
 }
 
+func TestTaskOutlastsARestartOfItsNewOnlyReplica(t *testing.T) {
+	taskStory(t, 1, func(t *testing.T, s *taskShop) {
+		m := s.mail(taskTakes(28 * time.Second))
+		joined := s.c.Join()
+		s.c.Settle()
+		s.c.Must(joined.Admin().Drain(t.Context(), true))
+		s.c.Stop(joined)
+		time.Sleep(18 * time.Second) // a slow start
+		s.c.Restart(joined)
+		m.wantOnce("nearly, sent")
+	})
+}
+
+func TestDrainOfAllNodesWaitsForTasks(t *testing.T) {
+	taskStory(t, 3, func(t *testing.T, s *taskShop) {
+		m := s.mail(taskTakes(15 * time.Second))
+		var drains sync.WaitGroup
+		for _, n := range s.c.Nodes() {
+			drains.Go(func() {
+				err := n.Admin().Drain(t.Context(), true) // it fails where no other node can take the lead
+				if running := n.Parts().Tries.Running(); running > 0 {
+					t.Errorf("the drain of %s has returned %v while %d tasks run", n.Name(), err, running)
+				}
+			})
+		}
+		drains.Wait()
+		m.wantOnce("nearly, sent")
+	})
+}
+
 func TestSuccessDuringAStopCounts(t *testing.T) {
 	for _, replicas := range []int{1, 3} {
 		taskStory(t, replicas, func(_ *testing.T, s *taskShop) {

@@ -11,6 +11,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/internal/services/tries"
+	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/operator"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/tasks"
 )
@@ -22,6 +23,8 @@ const (
 	relayTimeout = 5 * time.Second
 	// claimPatience is how long a detached try goes on while no leader confirms that it counts.
 	claimPatience = 10 * time.Second
+	// restartPatience replaces it once all replicas of the try's partition drain, as an only one does before a restart.
+	restartPatience = time.Minute
 	// outcomePatience is how long a detached try offers its outcome.
 	outcomePatience = time.Minute
 	// stopPatience is how long a node that stops waits for an outcome to be stored.
@@ -47,8 +50,8 @@ func (t *taskTry) isDetached() bool {
 
 // relay sends a request for tries of one partition to its leader, and ends those that no longer count.
 func (r *runner) relay(ctx context.Context, request tasks.Relay, of ...*taskTry) (receipt tasks.Receipt, err error) {
-	ring := r.Config.Rings.Ring()
-	p := r.Tries.Locate(of[0].entry, ring.Q())
+	current := r.Config.Rings.Ring()
+	p := r.Tries.Locate(of[0].entry, current.Q())
 	request.Partitions = p.Of
 	for _, t := range of {
 		if !t.isPortable() {
@@ -58,7 +61,7 @@ func (r *runner) relay(ctx context.Context, request tasks.Relay, of ...*taskTry)
 			request.Tries = append(request.Tries, tasks.Try{Key: t.key, Token: t.entry.Token})
 		}
 	}
-	call := operator.Probe(ring, p.Number)
+	call := operator.Probe(current, p.Number)
 	if call.Body, err = request.Encode(); err != nil {
 		return receipt, err
 	}
@@ -82,7 +85,7 @@ func (t *taskTry) isPortable() bool { return t.tenure.relays && t.r.relays() }
 // keepClaims claims the tasks of detached tries again and again, which tells them of a cancel. It returns when all have ended.
 func (r *runner) keepClaims(detached []*taskTry) {
 	for _, t := range detached {
-		t.confirmed = time.Now()
+		t.confirm()
 		if !t.isPortable() {
 			t.end()
 		}
@@ -119,15 +122,33 @@ func (r *runner) claim(left []*taskTry) {
 			break
 		}
 		for _, t := range left[:n] {
-			t.confirmed = time.Now()
+			t.confirm()
 		}
 		left = left[n:]
 	}
 	for _, t := range left {
-		if refusesRelays(err) || time.Since(t.confirmed) >= claimPatience {
+		if t.allReplicasDrain() {
+			t.patience = restartPatience
+		}
+		if refusesRelays(err) || time.Since(t.confirmed) >= t.patience {
 			t.end()
 		}
 	}
+}
+
+func (t *taskTry) confirm() {
+	t.confirmed = time.Now()
+	t.patience = claimPatience
+}
+
+// allReplicasDrain also counts a replica that is avoided for being slow.
+func (t *taskTry) allReplicasDrain() bool {
+	current := t.r.Config.Rings.Ring()
+	p := t.r.Tries.Locate(t.entry, current.Q()).Number
+	stays := func(node ring.NodeID) bool {
+		return t.r.v.Service.PlacedOn(current, p, node) && !t.r.Config.Avoided(node)
+	}
+	return current.FirstUp(p, stays) == ""
 }
 
 // awaitStored returns when the runner has taken o, or another leader has, or none can. The try stays in the node's table

@@ -41,8 +41,9 @@ type taskTry struct {
 	taken    chan struct{}   // closed when the runner has taken the outcome
 	detached <-chan struct{} // see startedTasks
 
-	movedTo   uint64    // the earliest tasks.Move of it; the runner's
-	confirmed time.Time // when a leader last said that the detached try counts; keepClaims owns it
+	movedTo   uint64        // the earliest tasks.Move of it; the runner's
+	confirmed time.Time     // when a leader last said that the detached try counts; keepClaims owns it
+	patience  time.Duration // how long it may go on after that; likewise
 }
 
 func newTry(r *runner, c *calls.Call, entry *tries.Try, in tenure) *taskTry {
