@@ -28,12 +28,16 @@ func (s *service) start(tx *ringcore.Tx, o origin, waiter *parent) error {
 		return refuseStart(tx, waiter, ringcore.Errorf(ringcore.CodeTooLarge, "the arguments of %s have %d bytes, over %d: store them elsewhere", d.name, len(o.Args), maxValue))
 	}
 	o.Seed = cmp.Or(o.Seed, newSeed(tx))
+	var failedChildren map[string]int64
 	if t := s.open(tx); t != nil {
 		if !t.outdatedBy(o) {
 			return t.join(o, waiter)
 		}
 		if risk := t.riskOfReplacing(o); risk != "" {
 			return waiter.refuseRetry(tx, t.header.KeptUntil, "was not started afresh. "+risk+": check it, retry or free it by its key, and then retry its parent")
+		}
+		if o.Bulk {
+			failedChildren = t.load().failedChildren()
 		}
 		tx.Cancel(forgetCommand(s.name).Name)
 		tx.UnmarkRun()
@@ -43,6 +47,7 @@ func (s *service) start(tx *ringcore.Tx, o origin, waiter *parent) error {
 	t.bytesWritten = len(o.Args)
 	t.create(o)
 	t.beginCourse(o.Seed)
+	t.header.Course.FailedChildren = failedChildren
 	if hasSignals(tx) {
 		t.willHave(storedSignals)
 		tx.Cancel(resumeCommand(s.name).Name) // see remindOfSignals
@@ -156,6 +161,8 @@ type childStart struct {
 	Afresh   int64           `json:"afresh,omitzero"` // as in the parent's origin
 	Bulk     bool            `json:"bulk,omitzero"`   // likewise
 	Retry    *retryOptions   `json:"retry,omitempty"` // the step has failed, and begins again
+
+	KeptUntil int64 `json:"kept_until,omitzero"` // of the failed run that this one replaces; see course.FailedChildren
 }
 
 func (c *childStart) origin() origin {
@@ -169,6 +176,9 @@ func (s *service) onChild(tx *ringcore.Tx, c childStart) (none, error) {
 	}
 	if c.Retry != nil {
 		return none{}, s.retryChild(tx, &c)
+	}
+	if c.KeptUntil != 0 && tx.Passed(timeOf(c.KeptUntil)) && s.open(tx) == nil {
+		return none{}, c.Parent.refuseRetry(tx, c.KeptUntil, "was not started afresh. "+childIsGone)
 	}
 	return none{}, s.start(tx, c.origin(), &c.Parent)
 }

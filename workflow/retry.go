@@ -64,7 +64,7 @@ type retryPlan struct {
 	cause   *sighting // see repeatable
 	doubt   string    // see doubtOfChildren
 
-	afreshDeadline int64
+	failedChildren map[string]int64 // as in course
 }
 
 func planTo(action, reason string) retryPlan {
@@ -205,7 +205,9 @@ func (w *Run) planEnded(options retryOptions) retryPlan {
 		return planTo(refused, "some of its steps are still open. Wait until they have ended")
 	}
 	plan := planTo(startedAfresh, why)
-	plan.afreshDeadline = w.afreshDeadline()
+	if options.Bulk {
+		plan.failedChildren = w.failedChildren()
+	}
 	return plan
 }
 
@@ -229,13 +231,12 @@ func (w *Run) whySkipped(options retryOptions) string {
 // riskOfAfresh follows the replay of a run that has ended. It returns why starting afresh may do something twice, or
 // against somebody's wish; "" if nothing suggests that.
 func (w *Run) riskOfAfresh(undoFrom *int, failure error) string {
+	if decision := w.header.decisionAgainstAfresh(); decision != "" {
+		return decision
+	}
 	forward, known := w.stepsForward(undoFrom, failure)
 	failsAsBefore := failure != nil && w.taken == forward
 	switch h := &w.header; {
-	case h.State == Killed, h.Withdrawn, h.Canceled != 0 && !h.CanceledByParent:
-		return "Somebody has cancelled or killed it"
-	case len(h.Course.SkippedUndos) > 0:
-		return "One of its Undo functions was skipped"
 	case !known, forward >= len(w.steps):
 		return "It has not been undone, so its steps would happen twice"
 	case slices.ContainsFunc(w.steps[forward:], w.unfinished):
@@ -244,12 +245,25 @@ func (w *Run) riskOfAfresh(undoFrom *int, failure error) string {
 		return "Its Undo functions have changed nothing, so its steps would happen twice"
 	case !failsAsBefore && slices.ContainsFunc(w.steps[:forward], w.needsReplay):
 		return "This release does not replay it up to its failure, and it has a refused step or a failed child"
-	case w.pastAfreshDeadline():
-		return "A child that failed is no longer kept by the time the run reaches it, and may not have been undone"
+	case w.lacksFailedChild():
+		return "A child that failed is no longer kept, and may not have been undone"
 	case h.Exhausted && w.followsRefusal(failure):
 		return "One of its steps has got a business refusal, and it has ended with one"
 	case slices.ContainsFunc(w.steps[:forward], (*step).hasReadSignal):
-		return "It has read a signal, which somebody would have to send again"
+		return riskOfLostSignal
+	}
+	return ""
+}
+
+const riskOfLostSignal = "It has read a signal, which somebody would have to send again"
+
+// decisionAgainstAfresh returns what somebody has done to the run that starting afresh would override; "" if nothing.
+func (h *header) decisionAgainstAfresh() string {
+	switch {
+	case h.State == Killed, h.Withdrawn, h.Canceled != 0 && !h.CanceledByParent:
+		return "Somebody has cancelled or killed it"
+	case len(h.Course.SkippedUndos) > 0:
+		return "One of its Undo functions was skipped"
 	}
 	return ""
 }
@@ -383,7 +397,7 @@ func (t *turn) startAfresh(plan retryPlan, options retryOptions) error {
 	carried := t.header.Course.Carried
 	t.emptyJournal("afresh")
 	t.header.Course.Carried = carried
-	t.header.Course.AfreshDeadline = plan.afreshDeadline
+	t.header.Course.FailedChildren = plan.failedChildren
 	t.header.Canceled = 0
 	t.header.CanceledAt = nil
 	t.header.CanceledByParent = false

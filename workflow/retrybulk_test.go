@@ -387,3 +387,61 @@ func TestFailedChildIsRememberedThroughARetryThatDoesNotReachIt(t *testing.T) {
 		s.wantConflict(retryInBulk, "a", "no longer kept")
 	}, brief.By(notesAndPays), pay.By(newProvider().onPay))
 }
+
+// toleratesChild is a parent that is undone when the payment after its child fails.
+func toleratesChild(child function) function {
+	return func(w *workflow.Run, n int) (int, error) {
+		if w.Key() != "a" {
+			return child(w, n)
+		}
+		w.Undo(func() error { return book(w, "a", -1) })
+		_ = workflow.Child(w, flow, "child", n).Err()
+		return workflow.Do(w, pay, n).Wait()
+	}
+}
+
+func TestBulkRetryHeedsWhatPeopleHaveDoneToAChild(t *testing.T) {
+	approve := func(ctx context.Context, on typed.Caller, key string) error { return number.Send(ctx, on, key, 1) }
+	paysIfApproved := func(w *workflow.Run, n int) (int, error) {
+		_ = number.Next(w).Err()
+		return workflow.Do(w, pay, n).Wait()
+	}
+	voids := func(w *workflow.Run, n int) (int, error) {
+		w.Undo(func() error { return workflow.Do(w, pay, -n).Err() })
+		return workflow.Do(w, pay, n).Wait()
+	}
+	for name, c := range map[string]struct {
+		child         function
+		act           repair
+		before, after workflow.State
+	}{
+		"cancel":            {readsOne, flow.Cancel, workflow.Running, workflow.Canceled},
+		"kill":              {readsOne, flow.Kill, workflow.Running, workflow.Killed},
+		"signal":            {paysIfApproved, approve, workflow.Running, workflow.Failed},
+		"signal, completed": {readsOne, approve, workflow.Running, workflow.Completed},
+		"skipped undo":      {voids, flow.SkipUndo, workflow.Held, workflow.Failed},
+	} {
+		t.Run(name, func(t *testing.T) {
+			outage(t, toleratesChild(c.child), workflow.Running, func(_ *testing.T, s story, p *provider) {
+				s.Skip(time.Minute)
+				s.awaitState("child", c.before, "")
+				s.do(c.act, "child")
+				s.awaitState("a", workflow.Failed, "")
+				p.recover()
+				s.do(retryInBulk, "a")
+				s.awaitState("a", workflow.Completed, "")
+				s.awaitState("child", c.after, "")
+				s.wantWarning("was not started afresh")
+			})
+		})
+	}
+}
+
+func TestChildThatWaitsForASignalAfterABulkRetryWarns(t *testing.T) {
+	outage(t, toleratesChild(readsOne), workflow.Running, func(_ *testing.T, s story, _ *provider) {
+		s.signal("child", 1)
+		s.Skip(48 * time.Hour) // the child completes, and is removed
+		s.do(retryInBulk, "a")
+		s.wantWarning("send it again")
+	})
+}

@@ -37,6 +37,8 @@ func (t *turn) answerParent(p *parent, ended ending) {
 	p.answer(t.tx, value, ended.Problem)
 }
 
+const childIsGone = "It is no longer kept. Retry the parent afresh by its key to take all the child's steps again"
+
 // retryChild is the turn of a child whose parent is retried.
 func (s *service) retryChild(tx *ringcore.Tx, c *childStart) error {
 	t := s.open(tx)
@@ -46,8 +48,7 @@ func (s *service) retryChild(tx *ringcore.Tx, c *childStart) error {
 			c.Afresh = tx.Now().UnixMicro()
 			return s.start(tx, c.origin(), &c.Parent)
 		}
-		return c.Parent.refuseRetry(tx, tx.Now().UnixMicro(),
-			"cannot go on: it is no longer kept. Retry the parent afresh by its key to take all the child's steps again")
+		return c.Parent.refuseRetry(tx, tx.Now().UnixMicro(), "cannot go on. "+childIsGone)
 	}
 	first := t.loadOrigin()
 	if first.Seed != c.Seed && !s.sameRun(first, c.origin()) {
@@ -100,9 +101,12 @@ func (w *Run) doubtOfChildren(cause *sighting) string {
 	return ""
 }
 
-// refuseRetry fails the parent's step with a status of 500, so that the parent still counts as exhausted.
+// refuseRetry fails the parent's step with a status of 500, so that the parent still counts as exhausted. It also warns,
+// since the parent may ignore the error.
 func (p *parent) refuseRetry(tx *ringcore.Tx, keptUntil int64, what string) error {
-	p.answer(tx, mustEncode(childFailure{KeptUntil: keptUntil}), typed.ProblemOf(fmt.Errorf("the child %q %s", tx.Key(), what)))
+	why := fmt.Errorf("the child %.200q %s", tx.Key(), what)
+	tx.Warn(ringcore.Warning{Kind: doubtfulRun, Subject: "refused child", Text: fmt.Sprintf("in a retry of the run %.200q, %v", p.Key, why)})
+	p.answer(tx, mustEncode(childFailure{KeptUntil: keptUntil}), typed.ProblemOf(why))
 	return tx.Err()
 }
 
@@ -132,20 +136,35 @@ func (t *turn) outdatedBy(o origin) bool {
 }
 
 // riskOfReplacing is riskOfAfresh for a child that is outdated by o. One that has completed, or has achieved nothing, is
-// repeated like any other step of its parent.
+// repeated like any other step of its parent, unless somebody has had a part in it.
 func (t *turn) riskOfReplacing(o origin) string {
-	if !o.Bulk || t.header.State == Completed {
+	if !o.Bulk {
 		return ""
 	}
 	w := t.load().dryRun()
-	if w.origin.Latest != nil {
-		return "Nothing undoes the steps before its last Restart, so they would happen twice"
-	}
 	hasTakenEffect := func(s *step) bool {
 		return s.kind == eachStep || s.kind == childStep || w.mayHaveEffect(s) && s.progress == succeeded
 	}
-	if !t.header.Withdrawn && !slices.ContainsFunc(w.steps, hasTakenEffect) {
+	switch decision := t.header.decisionAgainstAfresh(); {
+	case decision != "":
+		return decision
+	case slices.ContainsFunc(w.steps, (*step).hasReadSignal):
+		return riskOfLostSignal
+	case t.header.State == Completed:
+		return ""
+	case w.origin.Latest != nil:
+		return "Nothing undoes the steps before its last Restart, so they would happen twice"
+	case !slices.ContainsFunc(w.steps, hasTakenEffect):
 		return ""
 	}
 	return w.riskOfAfresh(w.replayEnded())
+}
+
+// warnOfLostSignal is for a new step that receives a signal. A child that had read it and completed may be gone by the time
+// of a retry, so nothing could refuse to repeat it.
+func (w *Run) warnOfLostSignal(name string) {
+	recent := w.tx.Now().Sub(timeOf(w.origin.Afresh)) < defaultKeepExhausted
+	if w.header.Child && w.origin.Bulk && recent {
+		w.notice(doubtfulRun, "afresh", "waits for a signal %q after a retry of many runs. If it was sent before the failure, send it again", name)
+	}
 }

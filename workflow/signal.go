@@ -44,6 +44,7 @@ func (g Signal[T]) Next(w *Run) *Future[T] {
 		if g.Service != w.service.name || w.service.signals[g.Name] == nil {
 			return w.service.unregistered("signal")
 		}
+		w.warnOfLostSignal(g.Name)
 		return nil
 	})
 	return newFuture[T](w, s, nil)
