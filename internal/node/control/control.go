@@ -31,6 +31,8 @@ func (ctl *Control) Respond(ctx context.Context, c *view.Cluster, q *view.Questi
 		return learnPause(ctx, c, q)
 	case "tries":
 		return c.Tries.Answer(q.Tries), nil
+	case "running":
+		return c.Tries.Running(), nil
 	case "suspend":
 		return suspendOwnTasks(c, q.On), nil
 	case "drain":

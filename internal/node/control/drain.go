@@ -6,6 +6,8 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/node/view"
+	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -28,7 +30,7 @@ func (ctl *Control) Drain(ctx context.Context, on bool) error {
 		return err
 	}
 	handOverErr := awaitHandOver(ctx, c) // it fails when the whole cluster stops, whose tasks should finish too
-	if err := c.Tries.Await(ctx); err != nil && handOverErr == nil {
+	if err := ctl.awaitTasks(ctx, c); err != nil && handOverErr == nil {
 		return wire.Errorf(wire.Deadline, "%s is draining, but %v; drain again to wait longer", c.Name(c.Self.ID), err)
 	}
 	return handOverErr
@@ -48,7 +50,32 @@ func (ctl *Control) FinishTasks(ctx context.Context) error {
 			c.Log.Warn("drain not announced", "err", err)
 		}
 	}
-	return c.Tries.Await(ctx)
+	return ctl.awaitTasks(ctx, c)
+}
+
+// awaitTasks waits, within the grace, for the tasks of this node and of the others that drain. Those may need this node
+// for a majority that stores their results.
+func (ctl *Control) awaitTasks(ctx context.Context, c *view.Cluster) error {
+	if err := c.Tries.Await(ctx); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, c.Tries.GraceLeft())
+	defer cancel()
+	for ctx.Err() == nil && c.Tries.Held() && ctl.othersFinishTasks(ctx, c) {
+		system.Sleep(ctx, suspendPause)
+	}
+	return nil
+}
+
+func (ctl *Control) othersFinishTasks(ctx context.Context, c *view.Cluster) bool {
+	var draining []metadata.Member
+	for _, m := range c.Meta.State().Members {
+		if m.Draining && m.ID != c.Self.ID && c.Live.Up(m.ID) {
+			draining = append(draining, m)
+		}
+	}
+	running, _ := view.AskMembers[int](ctx, ctl.Respond, c, draining, view.Question{What: "running"}) // an older release does not answer
+	return anyRuns(running)
 }
 
 // DrainNode starts or ends a member's drain.

@@ -54,7 +54,8 @@ func (t *Table) Running() int {
 // Grace is the longest that Await waits.
 func (t *Table) Grace() time.Duration { return max(t.cfg.Grace, 0) }
 
-func (t *Table) graceLeft() time.Duration {
+// GraceLeft is how much longer Await would wait.
+func (t *Table) GraceLeft() time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return time.Until(t.heldSince.Add(t.Grace()))
@@ -64,7 +65,7 @@ func (t *Table) graceLeft() time.Duration {
 func (t *Table) Await(ctx context.Context) error {
 	var logged time.Time
 	for {
-		running, left := t.Running(), t.graceLeft()
+		running, left := t.Running(), t.GraceLeft()
 		switch {
 		case running == 0 || !t.Held():
 			return nil

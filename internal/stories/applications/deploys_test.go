@@ -108,13 +108,17 @@ func TestTaskOutlastsARestartOfItsNewOnlyReplica(t *testing.T) {
 
 func TestDrainOfAllNodesWaitsForTasks(t *testing.T) {
 	taskStory(t, 3, func(t *testing.T, s *taskShop) {
-		m := s.mail(taskTakes(15 * time.Second))
+		var begun, ended atomic.Int64
+		m := s.mail(func(ctx context.Context, run typed.Run) (string, error) {
+			defer ended.Add(1)
+			return taskTakes(5*time.Second+time.Duration(begun.Add(1))*time.Second/2)(ctx, run)
+		})
 		var drains sync.WaitGroup
 		for _, n := range s.c.Nodes() {
 			drains.Go(func() {
 				err := n.Admin().Drain(t.Context(), true) // it fails where no other node can take the lead
-				if running := n.Parts().Tries.Running(); running > 0 {
-					t.Errorf("the drain of %s has returned %v while %d tasks run", n.Name(), err, running)
+				if left := mails - ended.Load(); left > 0 && (err != nil || n.Parts().Tries.Running() > 0) {
+					t.Errorf("the drain of %s has returned %v while %d tasks run", n.Name(), err, left)
 				}
 			})
 		}
