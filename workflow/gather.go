@@ -72,9 +72,19 @@ func (t *turn) advanceSoon() error {
 	}
 	if !g.postponed {
 		g.postponed = true
-		setTimer(t.tx, resumeCommand(t.service.name), g.pause)
+		setTimer(t.tx, resumeCommand(t.service.name), t.shortenForTimers(g.pause))
 	}
 	return t.save()
+}
+
+// shortenForTimers limits a pause to a twentieth of the time until the run's next timer, which may be a deadline.
+func (t *turn) shortenForTimers(pause time.Duration) time.Duration {
+	for _, s := range t.loadSteps() {
+		if s.kind == timerStep && !s.done() {
+			pause = min(pause, timeOf(s.due).Sub(t.tx.Now())/20)
+		}
+	}
+	return max(pause, 0)
 }
 
 // openCaughtUp is open for an event that must not overtake the results which have come before it.

@@ -125,3 +125,19 @@ func TestSignalDoesNotOvertakeResults(t *testing.T) {
 		s.wantResult("a", tasks, nil)
 	}, nap.By(onNap))
 }
+
+func TestPostponedReplayLeavesTimeBeforeADeadline(t *testing.T) {
+	testenv.Long(t)
+	fn := func(w *workflow.Run, n int) (int, error) {
+		deadline := w.After(3200 * time.Millisecond)
+		workflow.Do(w, nap, 2000)
+		if _, err := awaitSum(append(fanOut(w, nap, n), workflow.Do(w, nap, 300))); err != nil {
+			return 0, err
+		}
+		return raceAgainst(w, deadline, workflow.Do(w, nap, 1))
+	}
+	tell(t, 1, fn, func(_ *testing.T, s story) {
+		s.start("a", 80)
+		s.wantResult("a", inTime, nil)
+	}, nap.By(onNap))
+}
