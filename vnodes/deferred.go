@@ -31,7 +31,7 @@ func (t *Tx) Cancel(name string) {
 
 // Send sends a message: the vnode of a key, in any exact service, gets cmd as a command, exactly once. Messages
 // from one key to another run in the order in which they were sent, except that later ones overtake one that has
-// failed. See [Tx.At].
+// failed. The prefix "\x02\x00q" of cmd is reserved for typed.Command.Ask. See [Tx.At].
 func (t *Tx) Send(service, bucket string, key, cmd []byte) {
 	if c := t.call(); t.writable() {
 		c.Err = c.Host.Send(service, bucket, key, cmd)

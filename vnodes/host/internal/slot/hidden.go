@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/tasks"
@@ -156,6 +157,9 @@ func (t *txn) Send(name, bucket string, key, cmd []byte) error {
 	}
 	if len(key) == 0 {
 		return wire.Errorf(wire.BadRequest, "a message for service %s has no key", name)
+	}
+	if h, _ := header.Parse(cmd, header.Question); h.Has(header.Question) && h.Asker.Service != t.v.ID.Service {
+		return wire.Errorf(wire.BadRequest, "a message for service %s begins with %.3q, which is reserved for Ask: put another byte first", name, cmd)
 	}
 	return t.withCalls(func(store calls.Store) error {
 		return store.Send(t.owner(), to.ID, hidden.Owner{Bucket: bucket, Key: key}, cmd)
