@@ -24,9 +24,9 @@ type course struct {
 	Unordered map[string]bool `json:"unordered,omitempty"`
 	// Carried has the fields of the arguments that the release which restarted the run did not read.
 	Carried []string `json:"carried,omitempty"`
-	// FailedChildren has header.KeptUntil, by childHash, of the children that had failed when a retry of many runs started
-	// this one afresh, and that it has not reached again.
-	FailedChildren map[string]int64 `json:"failed_children,omitempty"`
+	// RiskyChildren has header.KeptUntil, by childHash, of the risky children from before a retry of many runs started
+	// this one afresh, until it reaches them again.
+	RiskyChildren map[string]int64 `json:"risky_children,omitempty"`
 
 	Again        []int      `json:"again,omitempty"`         // the failed steps that a retry has yet to begin again, in order
 	AgainAfresh  bool       `json:"again_afresh,omitzero"`   // the children among them may start afresh

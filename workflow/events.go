@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 	"unicode/utf8"
 
@@ -28,7 +29,7 @@ func (s *service) start(tx *ringcore.Tx, o origin, waiter *parent) error {
 		return refuseStart(tx, waiter, ringcore.Errorf(ringcore.CodeTooLarge, "the arguments of %s have %d bytes, over %d: store them elsewhere", d.name, len(o.Args), maxValue))
 	}
 	o.Seed = cmp.Or(o.Seed, newSeed(tx))
-	var failedChildren map[string]int64
+	var riskyChildren map[string]int64
 	if t := s.open(tx); t != nil {
 		if !t.outdatedBy(o) {
 			return t.join(o, waiter)
@@ -37,7 +38,7 @@ func (s *service) start(tx *ringcore.Tx, o origin, waiter *parent) error {
 			return waiter.refuseRetry(tx, t.header.KeptUntil, "was not started afresh. "+risk+": check it, retry or free it by its key, and then retry its parent")
 		}
 		if o.Bulk {
-			failedChildren = t.load().failedChildren()
+			riskyChildren = t.load().riskyChildren()
 		}
 		tx.Cancel(forgetCommand(s.name).Name)
 		tx.UnmarkRun()
@@ -47,7 +48,7 @@ func (s *service) start(tx *ringcore.Tx, o origin, waiter *parent) error {
 	t.bytesWritten = len(o.Args)
 	t.create(o)
 	t.beginCourse(o.Seed)
-	t.header.Course.FailedChildren = failedChildren
+	t.header.Course.RiskyChildren = riskyChildren
 	if hasSignals(tx) {
 		t.willHave(storedSignals)
 		tx.Cancel(resumeCommand(s.name).Name) // see remindOfSignals
@@ -162,7 +163,7 @@ type childStart struct {
 	Bulk     bool            `json:"bulk,omitzero"`   // likewise
 	Retry    *retryOptions   `json:"retry,omitempty"` // the step has failed, and begins again
 
-	KeptUntil int64 `json:"kept_until,omitzero"` // of the failed run that this one replaces; see course.FailedChildren
+	KeptUntil int64 `json:"kept_until,omitzero"` // of the run that this one replaces; see course.RiskyChildren
 }
 
 func (c *childStart) origin() origin {
@@ -190,6 +191,9 @@ func (s *service) onAnswer(tx *ringcore.Tx, a typed.Answer[json.RawMessage]) (no
 		gone := turn{tx: tx, header: header{Workflow: s.name}}
 		gone.warnOfDropped(a.Problem)
 		return none{}, tx.Err()
+	}
+	if tag, ok := strings.CutSuffix(a.Tag, keptSuffix); ok {
+		return none{}, t.takeKeptUntil(tag, a.Value)
 	}
 	at := parseTag(a.Tag)
 	if tx.Retried() {

@@ -41,7 +41,8 @@ func (w *Run) unexpected(s *step) bool {
 		return false
 	}
 	undeclaredOfTask := s.kind.runsTasks() && !p.Declared // those are tried again whatever their status
-	return p.Status >= 500 || undeclaredOfTask || s.childFailure(w.tx).Undecided
+	signalMetOutage := s.kind == callStep && strings.HasSuffix(p.Detail, signalAfterExhaustion)
+	return p.Status >= 500 || undeclaredOfTask || signalMetOutage || s.childFailure(w.tx).Undecided
 }
 
 // unfinished reports whether a step has failed with its work possibly still to do.

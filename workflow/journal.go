@@ -54,7 +54,7 @@ type step struct {
 	progress progress
 	began    int64  // microseconds since 1970
 	ended    int64  // 0 until it has its outcome
-	due      int64  // of a timer
+	due      int64  // of a timer; of a completed child, see childKeptUntil
 	digest   uint32 // of its arguments; 0 if release 4 has taken it
 	argsSize int    // of its encoded arguments; not stored in format 1
 	ticket   uint32 // random; tells its answer from that of a step which a restore has removed. 0 in format 1

@@ -3,8 +3,6 @@ package workflow
 import (
 	"cmp"
 	"context"
-	"maps"
-	"strings"
 	"time"
 
 	"github.com/ringcore/ringcore"
@@ -20,50 +18,6 @@ const (
 
 func (f Workflow[A, R]) keepExhausted() time.Duration {
 	return cmp.Or(f.KeepExhausted, f.Keep, defaultKeepExhausted)
-}
-
-// childKeptUntil returns when the failed child of s is removed; 0 if s has none.
-func (w *Run) childKeptUntil(s *step) int64 {
-	until := s.childFailure(w.tx).KeptUntil
-	if until == 0 && s.keptFor > 0 && w.unfinished(s) { // an older release does not tell, so only a replay knows
-		return s.ended + s.keptFor.Microseconds()
-	}
-	return until
-}
-
-// failedChildren returns course.FailedChildren for the run's next journal.
-func (w *Run) failedChildren() map[string]int64 {
-	all := maps.Clone(w.header.Course.FailedChildren)
-	for _, s := range w.steps {
-		if until := w.childKeptUntil(s); until != 0 {
-			put(&all, s.childHash(), until)
-		}
-	}
-	return all
-}
-
-func (t target) childHash() string {
-	service, _, _ := strings.Cut(t.name, "/")
-	return derive(service, t.key)[:12]
-}
-
-// takeFailedChild removes the child of a new step from c.FailedChildren, and returns its time; 0 if it is not there.
-func (c *course) takeFailedChild(s *step) (keptUntil int64) {
-	if len(c.FailedChildren) > 0 {
-		keptUntil = c.FailedChildren[s.childHash()]
-		delete(c.FailedChildren, s.childHash())
-	}
-	return keptUntil
-}
-
-// lacksFailedChild follows a replay. It reports whether the time to keep a failed child is over.
-func (w *Run) lacksFailedChild() bool {
-	for _, until := range w.failedChildren() {
-		if w.tx.Passed(timeOf(until)) {
-			return true
-		}
-	}
-	return false
 }
 
 // keep returns how long the run stays after its end.

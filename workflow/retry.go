@@ -64,7 +64,7 @@ type retryPlan struct {
 	cause   *sighting // see repeatable
 	doubt   string    // see doubtOfChildren
 
-	failedChildren map[string]int64 // as in course
+	riskyChildren map[string]int64 // as in course
 }
 
 func planTo(action, reason string) retryPlan {
@@ -206,7 +206,7 @@ func (w *Run) planEnded(options retryOptions) retryPlan {
 	}
 	plan := planTo(startedAfresh, why)
 	if options.Bulk {
-		plan.failedChildren = w.failedChildren()
+		plan.riskyChildren = w.riskyChildren()
 	}
 	return plan
 }
@@ -220,7 +220,7 @@ func (w *Run) whySkipped(options retryOptions) string {
 		return "it is " + string(h.State)
 	case !h.Exhausted && w.exhausted == nil:
 		return "no step of it has run out of tries"
-	case h.Child && !options.Children:
+	case h.isChild() && !options.Children:
 		return "it is a child, which the retry of its parent includes"
 	case len(h.Course.SkippedUndos) > 0:
 		return "one of its Undo functions was skipped"
@@ -245,8 +245,8 @@ func (w *Run) riskOfAfresh(undoFrom *int, failure error) string {
 		return "Its Undo functions have changed nothing, so its steps would happen twice"
 	case !failsAsBefore && slices.ContainsFunc(w.steps[:forward], w.needsReplay):
 		return "This release does not replay it up to its failure, and it has a refused step or a failed child"
-	case w.lacksFailedChild():
-		return "A child that failed is no longer kept, and may not have been undone"
+	case w.lacksRiskyChild():
+		return "A child that failed, or was cancelled or signalled, is no longer kept, and may not be safe to repeat"
 	case h.Exhausted && w.followsRefusal(failure):
 		return "One of its steps has got a business refusal, and it has ended with one"
 	case slices.ContainsFunc(w.steps[:forward], (*step).hasReadSignal):
@@ -397,7 +397,7 @@ func (t *turn) startAfresh(plan retryPlan, options retryOptions) error {
 	carried := t.header.Course.Carried
 	t.emptyJournal("afresh")
 	t.header.Course.Carried = carried
-	t.header.Course.FailedChildren = plan.failedChildren
+	t.header.Course.RiskyChildren = plan.riskyChildren
 	t.header.Canceled = 0
 	t.header.CanceledAt = nil
 	t.header.CanceledByParent = false

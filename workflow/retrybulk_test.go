@@ -388,6 +388,10 @@ func TestFailedChildIsRememberedThroughARetryThatDoesNotReachIt(t *testing.T) {
 	}, brief.By(notesAndPays), pay.By(newProvider().onPay))
 }
 
+func approve(ctx context.Context, on typed.Caller, key string) error {
+	return number.Send(ctx, on, key, 1)
+}
+
 // toleratesChild is a parent that is undone when the payment after its child fails.
 func toleratesChild(child function) function {
 	return func(w *workflow.Run, n int) (int, error) {
@@ -401,7 +405,6 @@ func toleratesChild(child function) function {
 }
 
 func TestBulkRetryHeedsWhatPeopleHaveDoneToAChild(t *testing.T) {
-	approve := func(ctx context.Context, on typed.Caller, key string) error { return number.Send(ctx, on, key, 1) }
 	paysIfApproved := func(w *workflow.Run, n int) (int, error) {
 		_ = number.Next(w).Err()
 		return workflow.Do(w, pay, n).Wait()
@@ -437,11 +440,75 @@ func TestBulkRetryHeedsWhatPeopleHaveDoneToAChild(t *testing.T) {
 	}
 }
 
-func TestChildThatWaitsForASignalAfterABulkRetryWarns(t *testing.T) {
-	outage(t, toleratesChild(readsOne), workflow.Running, func(_ *testing.T, s story, _ *provider) {
-		s.signal("child", 1)
-		s.Skip(48 * time.Hour) // the child completes, and is removed
-		s.do(retryInBulk, "a")
-		s.wantWarning("send it again")
+func TestBulkRetryRepeatsNoCompletedChildThatPeopleHaveSteered(t *testing.T) {
+	heedsCancel := func(w *workflow.Run, _ int) (int, error) {
+		_ = number.Next(w).Err()
+		w.Canceled()
+		return 0, nil
+	}
+	nested := func(w *workflow.Run, n int) (int, error) {
+		if w.Key() == "child" {
+			return workflow.Child(w, flow, "grandchild", n).Wait()
+		}
+		return heedsCancel(w, n)
+	}
+	for name, c := range map[string]struct {
+		child function
+		act   repair
+		key   string
+	}{
+		"signal": {readsOne, approve, "child"},
+		"cancel": {heedsCancel, flow.Cancel, "child"},
+		"nested": {nested, flow.Cancel, "grandchild"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			outage(t, toleratesChild(c.child), workflow.Running, func(_ *testing.T, s story, _ *provider) {
+				s.Skip(time.Minute)
+				s.do(c.act, c.key)
+				s.Skip(48 * time.Hour) // the child completes, and is removed
+				s.wantConflict(retryInBulk, "a", "no longer kept")
+			})
+		})
+	}
+}
+
+func TestBulkRetrySkipsAChildThatWasRetriedByItsKey(t *testing.T) {
+	outage(t, toleratesChild(notesAndPays), workflow.Failed, func(t *testing.T, s story, p *provider) {
+		s.do(flow.Retry, "child")
+		s.awaitState("child", workflow.Failed, "")
+		p.recover()
+		s.do(retryInBulk, "child")
+		if !s.awaitState("child", workflow.Failed, "").Child {
+			t.Error("its status does not say that it is a child")
+		}
 	})
+}
+
+func TestRunWhoseSignalMeetsAnOutageIsRetriedToo(t *testing.T) {
+	fn := func(w *workflow.Run, n int) (int, error) {
+		if w.Key() == "sender" {
+			return n, workflow.Call(w, number.Command(), "a", n).Err()
+		}
+		if _, err := notesAndPays(w, n); err != nil {
+			return 0, err
+		}
+		return number.Next(w).Wait()
+	}
+	outage(t, fn, workflow.Failed, func(_ *testing.T, s story, p *provider) {
+		s.start("sender", 5)
+		s.wantResult("sender", 0, ringcore.ErrConflict)
+		p.recover()
+		s.do(retryInBulk, "a")
+		s.do(retryInBulk, "sender")
+		s.wantResult("sender", 5, nil)
+		s.wantResult("a", 5, nil)
+	})
+}
+
+func TestRunThatCompletesWithExhaustedItemsWarns(t *testing.T) {
+	fn := func(w *workflow.Run, n int) (int, error) {
+		_, err := workflow.Each(w, pay, []int{declined, n}, workflow.Pace{})
+		return n, err
+	}
+	outage(t, fn, workflow.Completed, func(_ *testing.T, s story, _ *provider) { s.wantWarning("cannot be retried") })
 }

@@ -30,7 +30,9 @@ func parseChildFailure(value []byte) (f childFailure) {
 // answerParent sends the outcome of a run that has ended.
 func (t *turn) answerParent(p *parent, ended ending) {
 	value := ended.Value
-	if ended.Problem != nil {
+	if ended.Problem == nil {
+		t.tellKeptUntil(*p)
+	} else {
 		failedByCancel := t.header.State == Failed && t.header.CanceledByParent
 		value = mustEncode(childFailure{Undecided: t.header.Exhausted || failedByCancel, KeptUntil: t.header.KeptUntil})
 	}
@@ -158,13 +160,4 @@ func (t *turn) riskOfReplacing(o origin) string {
 		return ""
 	}
 	return w.riskOfAfresh(w.replayEnded())
-}
-
-// warnOfLostSignal is for a new step that receives a signal. A child that had read it and completed may be gone by the time
-// of a retry, so nothing could refuse to repeat it.
-func (w *Run) warnOfLostSignal(name string) {
-	recent := w.tx.Now().Sub(timeOf(w.origin.Afresh)) < defaultKeepExhausted
-	if w.header.Child && w.origin.Bulk && recent {
-		w.notice(doubtfulRun, "afresh", "waits for a signal %q after a retry of many runs. If it was sent before the failure, send it again", name)
-	}
 }

@@ -44,7 +44,6 @@ func (g Signal[T]) Next(w *Run) *Future[T] {
 		if g.Service != w.service.name || w.service.signals[g.Name] == nil {
 			return w.service.unregistered("signal")
 		}
-		w.warnOfLostSignal(g.Name)
 		return nil
 	})
 	return newFuture[T](w, s, nil)
@@ -105,6 +104,9 @@ func storeSignal(tx *ringcore.Tx, name string, at int64, value json.RawMessage) 
 	return unreadSignals.Put(tx, fmt.Sprintf("%s\x00%020d", name, number), unread)
 }
 
+// signalAfterExhaustion ends the text of a conflict. Journals store it, and Run.unexpected reads it, so it must not change.
+const signalAfterExhaustion = "has ended since a step ran out of tries, and the signal was not stored: send it again if the run is retried"
+
 // signal is the turn of a signal.
 func (s *service) signal(tx *ringcore.Tx, name string, value json.RawMessage) error {
 	if tx.Caller() != "" {
@@ -120,7 +122,7 @@ func (s *service) signal(tx *ringcore.Tx, name string, value json.RawMessage) er
 		}
 		return storeSignal(tx, name, tx.Now().UnixMicro(), value)
 	case t.header.Exhausted:
-		return t.conflict("has ended since a step ran out of tries, and the signal was not stored: send it again if the run is retried")
+		return t.conflict(signalAfterExhaustion)
 	case t.header.State.ended():
 		return typed.Permanent(ringcore.Errorf(ringcore.CodeConflict, "the run %q has ended, and reads no more signals", tx.Key()))
 	}

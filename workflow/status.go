@@ -95,7 +95,7 @@ func (h *header) status() Status {
 	status := Status{Workflow: h.Workflow, State: h.State, Started: timeOf(h.Started), Ended: timeOf(h.Ended), Overdue: h.Overdue}
 	status.Exhausted = h.Exhausted
 	status.Retries = h.Retries
-	status.Child = h.Child
+	status.Child = h.isChild()
 	status.Cancels = h.Cancels
 	if h.Canceled != 0 { // release 4 does not count
 		status.Cancels = max(h.Cancels, 1)
@@ -175,7 +175,7 @@ func (s *service) onDetails(tx *ringcore.Tx, _ none) (details, error) {
 func (s *step) status(tx *ringcore.Tx, h *header) StepStatus {
 	status := StepStatus{
 		Kind: s.kind.String(), Name: s.name, Key: s.key, Awaited: slices.Contains(h.Waiting, s.index),
-		Began: timeOf(s.began), Due: timeOf(s.due), Ended: timeOf(s.ended),
+		Began: timeOf(s.began), Due: s.dueTime(), Ended: timeOf(s.ended),
 		Undoes: h.Course.undoes(s), Changes: strings.Join(h.changesOf(s), ","),
 	}
 	if s.kind == eachStep {
@@ -194,4 +194,11 @@ func timeOf(micros int64) time.Time {
 		return time.Time{}
 	}
 	return time.UnixMicro(micros).UTC()
+}
+
+func (s *step) dueTime() time.Time {
+	if s.kind != timerStep {
+		return time.Time{}
+	}
+	return timeOf(s.due)
 }

@@ -116,10 +116,12 @@ func (t *turn) conclude(w *Run, value json.RawMessage, failure error) {
 	}
 	w.warnOfUnreadFailures()
 	w.warnOfDormantSteps()
+	w.warnOfExhaustedItems(failure)
 	switch {
 	case isRestart(failure):
 		t.restart(w.origin, value)
 	case failure == nil:
+		w.noteIfRisky()
 		t.end(Completed, value, nil)
 	case w.endsByCancel(failure):
 		t.end(Canceled, nil, failure)
@@ -156,7 +158,7 @@ func (t *turn) end(state State, value json.RawMessage, failure error) {
 	t.setEnding(ended)
 	t.header.State = state
 	if state != Completed {
-		t.header.KeptUntil = t.tx.Now().Add(t.keep()).UnixMicro()
+		t.noteKeptUntil()
 	}
 	for _, p := range t.header.Parents {
 		t.answerParent(&p, ended)

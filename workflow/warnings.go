@@ -43,6 +43,18 @@ func (w *Run) warnOfUnreadFailures() {
 	}
 }
 
+// warnOfExhaustedItems is for a function that has ended. Each returns no error for those, so it may not have seen them.
+func (w *Run) warnOfExhaustedItems(failure error) {
+	if failure != nil && !isRestart(failure) {
+		return
+	}
+	for _, s := range w.steps {
+		if s.kind == eachStep && w.unexpected(s) {
+			w.notice(doubtfulRun, "items", "has gone on after items of %v ran out of tries, so they cannot be retried: check that it has dealt with them", s)
+		}
+	}
+}
+
 // warnOfDropped warns of a step's failure that no code will see. problem may be nil.
 func (t *turn) warnOfDropped(problem *typed.Problem) {
 	if problem != nil && !errors.Is(problem, ErrCanceled) {
