@@ -21,6 +21,8 @@ func (s *service) start(tx *ringcore.Tx, o origin, waiter *parent) error {
 	switch {
 	case d == nil:
 		return ringcore.Errorf(ringcore.CodeNotSupported, "there is no workflow %q here: its parent may be of another release", o.Workflow)
+	case len(tx.Key()) == 0:
+		return refuseStart(tx, waiter, ringcore.Errorf(ringcore.CodeBadRequest, "a run needs a key, such as an order's number"))
 	case !utf8.Valid(tx.Key()): // children and listings get it as JSON
 		return refuseStart(tx, waiter, ringcore.Errorf(ringcore.CodeBadRequest, "the key %q is not UTF-8, as that of a run must be: write it in hex", tx.Key()))
 	case o.Caller != "" && s.belongsToSchedule(string(tx.Key())):

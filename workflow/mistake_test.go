@@ -1,6 +1,7 @@
 package workflow_test
 
 import (
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -128,5 +129,13 @@ func TestUndoThatDoesNotWaitForAFailingStepWarns(t *testing.T) {
 		s.start("a", 0)
 		s.wantResult("a", 0, errGivenUp)
 		s.wantWarning("has not waited for a step that failed")
+	})
+}
+
+func TestStartWithoutAKeySaysSo(t *testing.T) {
+	tell(t, 1, readsOne, func(t *testing.T, s story) {
+		if err := flow.Start(t.Context(), s.Node(0), "", 0); err == nil || !strings.Contains(err.Error(), "a run needs a key") {
+			t.Errorf("got %v", err)
+		}
 	})
 }
