@@ -119,7 +119,7 @@ func (s *service) onCancelChild(tx *ringcore.Tx, p parent) (none, error) {
 	tx.UseReserve()
 	t := s.openCaughtUp(tx)
 	if t == nil { // the start was dropped, is parked, or waits for a release with its workflow
-		p.answer(tx, nil, typed.ProblemOf(ErrCanceled))
+		p.answer(tx, mustEncode(childFailure{Repeatable: true}), typed.ProblemOf(ErrCanceled))
 		return none{}, earlyCancels.Put(tx, p.Tag, none{})
 	}
 	if !slices.Contains(t.header.Parents, p) { // the step has had its answer

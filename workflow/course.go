@@ -24,9 +24,8 @@ type course struct {
 	Unordered map[string]bool `json:"unordered,omitempty"`
 	// Carried has the fields of the arguments that the release which restarted the run did not read.
 	Carried []string `json:"carried,omitempty"`
-	// RiskyChildren has header.KeptUntil, by childHash, of the risky children from before a retry of many runs started
-	// this one afresh, until it reaches them again.
-	RiskyChildren map[string]int64 `json:"risky_children,omitempty"`
+	// RiskyChild says that a child which has completed is not safe to repeat; see riskychild.go.
+	RiskyChild bool `json:"risky_child,omitzero"`
 
 	Again        []int      `json:"again,omitempty"`         // the failed steps that a retry has yet to begin again, in order
 	AgainAfresh  bool       `json:"again_afresh,omitzero"`   // the children among them may start afresh

@@ -31,16 +31,12 @@ func (s *service) start(tx *ringcore.Tx, o origin, waiter *parent) error {
 		return refuseStart(tx, waiter, ringcore.Errorf(ringcore.CodeTooLarge, "the arguments of %s have %d bytes, over %d: store them elsewhere", d.name, len(o.Args), maxValue))
 	}
 	o.Seed = cmp.Or(o.Seed, newSeed(tx))
-	var riskyChildren map[string]int64
 	if t := s.open(tx); t != nil {
 		if !t.outdatedBy(o) {
 			return t.join(o, waiter)
 		}
 		if risk := t.riskOfReplacing(o); risk != "" {
-			return waiter.refuseRetry(tx, t.header.KeptUntil, "was not started afresh. "+risk+": check it, retry or free it by its key, and then retry its parent")
-		}
-		if o.Bulk {
-			riskyChildren = t.load().riskyChildren()
+			return waiter.refuseRetry(tx, "was not started afresh. "+risk+": check it, retry or free it by its key, and then retry its parent afresh by its key")
 		}
 		tx.Cancel(forgetCommand(s.name).Name)
 		tx.UnmarkRun()
@@ -50,7 +46,6 @@ func (s *service) start(tx *ringcore.Tx, o origin, waiter *parent) error {
 	t.bytesWritten = len(o.Args)
 	t.create(o)
 	t.beginCourse(o.Seed)
-	t.header.Course.RiskyChildren = riskyChildren
 	if hasSignals(tx) {
 		t.willHave(storedSignals)
 		tx.Cancel(resumeCommand(s.name).Name) // see remindOfSignals
@@ -164,8 +159,6 @@ type childStart struct {
 	Afresh   int64           `json:"afresh,omitzero"` // as in the parent's origin
 	Bulk     bool            `json:"bulk,omitzero"`   // likewise
 	Retry    *retryOptions   `json:"retry,omitempty"` // the step has failed, and begins again
-
-	KeptUntil int64 `json:"kept_until,omitzero"` // of the run that this one replaces; see course.RiskyChildren
 }
 
 func (c *childStart) origin() origin {
@@ -180,9 +173,6 @@ func (s *service) onChild(tx *ringcore.Tx, c childStart) (none, error) {
 	if c.Retry != nil {
 		return none{}, s.retryChild(tx, &c)
 	}
-	if c.KeptUntil != 0 && tx.Passed(timeOf(c.KeptUntil)) && s.open(tx) == nil {
-		return none{}, c.Parent.refuseRetry(tx, c.KeptUntil, "was not started afresh. "+childIsGone)
-	}
 	return none{}, s.start(tx, c.origin(), &c.Parent)
 }
 
@@ -194,8 +184,8 @@ func (s *service) onAnswer(tx *ringcore.Tx, a typed.Answer[json.RawMessage]) (no
 		gone.warnOfDropped(a.Problem)
 		return none{}, tx.Err()
 	}
-	if tag, ok := strings.CutSuffix(a.Tag, keptSuffix); ok {
-		return none{}, t.takeKeptUntil(tag, a.Value)
+	if tag, ok := strings.CutSuffix(a.Tag, riskySuffix); ok {
+		return none{}, t.noteRiskyChild(parseTag(tag))
 	}
 	at := parseTag(a.Tag)
 	if tx.Retried() {

@@ -41,7 +41,7 @@ func (w *Run) unexpected(s *step) bool {
 		return false
 	}
 	undeclaredOfTask := s.kind.runsTasks() && !p.Declared // those are tried again whatever their status
-	signalMetOutage := s.kind == callStep && strings.HasSuffix(p.Detail, signalAfterExhaustion)
+	signalMetOutage := s.kind == callStep && strings.HasSuffix(p.Detail, sendAgainAfterRetry)
 	return p.Status >= 500 || undeclaredOfTask || signalMetOutage || s.childFailure(w.tx).Undecided
 }
 
@@ -54,7 +54,7 @@ func (w *Run) unfinished(s *step) bool {
 // followsRefusal reports whether failure is a business refusal, and the function has read one from a step. What ran out
 // of tries may then be only the notice of that.
 func (w *Run) followsRefusal(failure error) bool {
-	wasRefused := func(g sighting) bool { return g.read && g.step.kind.actsOutside() && !w.unfinished(g.step) }
+	wasRefused := func(g sighting) bool { return g.read && w.wasRefused(g.step) }
 	return failure != nil && isRefusal(typed.ProblemOf(failure)) && slices.ContainsFunc(w.sightings.all, wasRefused)
 }
 

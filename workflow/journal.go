@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"strings"
-	"time"
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/typed"
@@ -54,7 +53,7 @@ type step struct {
 	progress progress
 	began    int64  // microseconds since 1970
 	ended    int64  // 0 until it has its outcome
-	due      int64  // of a timer; of a completed child, see childKeptUntil
+	due      int64  // of a timer
 	digest   uint32 // of its arguments; 0 if release 4 has taken it
 	argsSize int    // of its encoded arguments; not stored in format 1
 	ticket   uint32 // random; tells its answer from that of a step which a restore has removed. 0 in format 1
@@ -71,8 +70,6 @@ type step struct {
 	beaten     bool   // the winner of that First has succeeded
 	retaken    bool   // this turn begins it again
 	batch      *batch // see loadBatch
-
-	keptFor time.Duration // of a child that runs out of tries; not stored either
 }
 
 // target is what a step acts on. A replay gets a step's outcome only for the same target.

@@ -90,8 +90,6 @@ type header struct {
 	RetriedAlone     bool `json:"retried_alone,omitzero"`      // it is no Child until its parent comes back to it
 	Retries          int  `json:"retries,omitzero"`
 
-	KeptUntil int64 `json:"kept_until,omitzero"` // of a run that has ended; if it has completed, only of a risky child
-
 	Course  course `json:"course,omitzero"`
 	Closing bool   `json:"closing,omitzero"` // it was killed, and has open steps left to cancel
 

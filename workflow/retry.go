@@ -63,8 +63,6 @@ type retryPlan struct {
 	dormant []int     // those of them that do so only at a wait
 	cause   *sighting // see repeatable
 	doubt   string    // see doubtOfChildren
-
-	riskyChildren map[string]int64 // as in course
 }
 
 func planTo(action, reason string) retryPlan {
@@ -204,11 +202,7 @@ func (w *Run) planEnded(options retryOptions) retryPlan {
 	case h.Closing || slices.ContainsFunc(w.steps, stillOpen):
 		return planTo(refused, "some of its steps are still open. Wait until they have ended")
 	}
-	plan := planTo(startedAfresh, why)
-	if options.Bulk {
-		plan.riskyChildren = w.riskyChildren()
-	}
-	return plan
+	return planTo(startedAfresh, why)
 }
 
 // whySkipped returns why a retry of many runs leaves this one as it has ended; "" if it does not.
@@ -231,8 +225,8 @@ func (w *Run) whySkipped(options retryOptions) string {
 // riskOfAfresh follows the replay of a run that has ended. It returns why starting afresh may do something twice, or
 // against somebody's wish; "" if nothing suggests that.
 func (w *Run) riskOfAfresh(undoFrom *int, failure error) string {
-	if decision := w.header.decisionAgainstAfresh(); decision != "" {
-		return decision
+	if risk := w.riskBeyondSteps(); risk != "" {
+		return risk
 	}
 	forward, known := w.stepsForward(undoFrom, failure)
 	failsAsBefore := failure != nil && w.taken == forward
@@ -243,27 +237,28 @@ func (w *Run) riskOfAfresh(undoFrom *int, failure error) string {
 		return "A step has failed in an Undo function, which has ignored that"
 	case !slices.ContainsFunc(w.steps[forward:], w.mayHaveEffect):
 		return "Its Undo functions have changed nothing, so its steps would happen twice"
-	case !failsAsBefore && slices.ContainsFunc(w.steps[:forward], w.needsReplay):
-		return "This release does not replay it up to its failure, and it has a refused step or a failed child"
-	case w.lacksRiskyChild():
-		return "A child that failed, or was cancelled or signalled, is no longer kept, and may not be safe to repeat"
+	case !failsAsBefore && slices.ContainsFunc(w.steps[:forward], w.wasRefused):
+		return "This release does not replay it up to its failure, and it has a refused step"
 	case h.Exhausted && w.followsRefusal(failure):
 		return "One of its steps has got a business refusal, and it has ended with one"
-	case slices.ContainsFunc(w.steps[:forward], (*step).hasReadSignal):
-		return riskOfLostSignal
 	}
 	return ""
 }
 
-const riskOfLostSignal = "It has read a signal, which somebody would have to send again"
-
-// decisionAgainstAfresh returns what somebody has done to the run that starting afresh would override; "" if nothing.
-func (h *header) decisionAgainstAfresh() string {
-	switch {
+// riskBeyondSteps is the part of riskOfAfresh that no Undo function can remove.
+func (w *Run) riskBeyondSteps() string {
+	switch h := &w.header; {
 	case h.State == Killed, h.Withdrawn, h.Canceled != 0 && !h.CanceledByParent:
 		return "Somebody has cancelled or killed it"
 	case len(h.Course.SkippedUndos) > 0:
 		return "One of its Undo functions was skipped"
+	case slices.ContainsFunc(w.steps, (*step).hasReadSignal):
+		return "It has read a signal, which somebody would have to send again"
+	case w.mayHave(storedSignals) && hasSignals(w.tx):
+		return "It has an unread signal, which may be about work that has been undone"
+	case w.hasRiskyChild():
+		return "One of its children may not be safe to repeat, because it was not undone, or was cancelled, signalled or restarted. " +
+			"A failed child keeps its steps only if you first retry it by its own key"
 	}
 	return ""
 }
@@ -282,12 +277,8 @@ func (w *Run) mayHaveEffect(s *step) bool {
 	}
 }
 
-// needsReplay reports whether only a replay tells if s is a risk; see childKeptUntil and followsRefusal.
-func (w *Run) needsReplay(s *step) bool {
-	if s.progress != failed || !s.kind.actsOutside() {
-		return false
-	}
-	return s.kind == childStep || !w.unfinished(s)
+func (w *Run) wasRefused(s *step) bool {
+	return s.progress == failed && s.kind.actsOutside() && !w.unfinished(s)
 }
 
 // stepsForward returns how many steps the run had taken when it failed. Release 4 does not record that, so only the same
@@ -350,7 +341,7 @@ func (t *turn) retry(plan retryPlan, options retryOptions) error {
 	}
 	h.Retries++
 	if plan.Action == startedAfresh {
-		return t.startAfresh(plan, options)
+		return t.startAfresh(options)
 	}
 	if plan.doubt != "" {
 		t.notice(doubtfulRun, "child", "was retried, but %s: check whether that child has done its work", plan.doubt)
@@ -380,7 +371,6 @@ func (t *turn) revive() {
 	}
 	t.header.State = Running
 	t.header.Ended = 0
-	t.header.KeptUntil = 0
 	t.header.Exhausted = false
 	t.header.Withdrawn = false
 	t.header.Course.UndoFrom = nil
@@ -388,7 +378,7 @@ func (t *turn) revive() {
 }
 
 // startAfresh gives the run an empty journal. After a Restart it has that one's arguments, since nothing earlier was undone.
-func (t *turn) startAfresh(plan retryPlan, options retryOptions) error {
+func (t *turn) startAfresh(options retryOptions) error {
 	o := t.loadOrigin()
 	o.Afresh = t.header.nextTime(t.tx)
 	o.Bulk = options.Bulk
@@ -397,7 +387,6 @@ func (t *turn) startAfresh(plan retryPlan, options retryOptions) error {
 	carried := t.header.Course.Carried
 	t.emptyJournal("afresh")
 	t.header.Course.Carried = carried
-	t.header.Course.RiskyChildren = plan.riskyChildren
 	t.header.Canceled = 0
 	t.header.CanceledAt = nil
 	t.header.CanceledByParent = false

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore"
-	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/ringcoretest"
 	"github.com/ringcore/ringcore/typed"
 	"github.com/ringcore/ringcore/workflow"
@@ -190,12 +189,11 @@ func TestBulkRetryOfAnUndoneParentRepeatsOnlyUndoneChildren(t *testing.T) {
 	}
 	outage(t, undoneParentOf(notesAndPays), workflow.Failed, func(_ *testing.T, s story, p *provider) {
 		p.recover()
-		s.do(retryInBulk, "a")
-		time.Sleep(5 * time.Second)
+		s.wantConflict(retryInBulk, "a", riskyChild)
 		s.wantNotes("child", 1)
 		s.wantResult("a", 0, ringcore.ErrService)
 		s.do(flow.Retry, "child")
-		s.do(retryInBulk, "a")
+		s.do(flow.RetryAfresh, "a")
 		s.wantResult("a", 7, nil)
 		s.wantNotes("child", 1)
 	})
@@ -270,10 +268,9 @@ func TestBulkRetryKeepsTheEarlierWorkOfAChild(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			outage(t, fn, workflow.Failed, func(_ *testing.T, s story, p *provider) {
 				p.recover()
-				s.do(retryInBulk, "a")
-				time.Sleep(5 * time.Second)
+				s.wantConflict(retryInBulk, "a", riskyChild)
 				s.do(flow.Retry, "b")
-				s.do(retryInBulk, "a")
+				s.do(flow.RetryAfresh, "a")
 				s.wantResult("a", 1, nil)
 				s.wantNotes("child", 1)
 			})
@@ -298,58 +295,6 @@ func TestBulkRetryLosesNoSignal(t *testing.T) {
 	})
 }
 
-// Once a failed child is gone, nothing tells whether it was undone.
-func TestBulkRetryRepeatsNoChildThatIsGone(t *testing.T) {
-	testenv.Long(t)
-	const day = 24 * time.Hour
-	failsWith := func(err error) function {
-		return func(w *workflow.Run, _ int) (int, error) { return 0, errors.Join(book(w, "child", 1), err) }
-	}
-	for name, c := range map[string]struct {
-		child         function
-		keep, newKeep time.Duration   // the child's, before and after a release
-		delay         time.Duration   // of the parent, before it starts the child
-		pauses        []time.Duration // before each retry
-	}{
-		"own error":     {child: failsWith(errors.New("no carrier")), pauses: []time.Duration{2 * day}},
-		"refusal":       {child: failsWith(errGivenUp), pauses: []time.Duration{2 * day}},
-		"longer keep":   {child: notesAndPays, keep: time.Hour, newKeep: 30 * day, pauses: []time.Duration{day}},
-		"second retry":  {child: notesAndPays, pauses: []time.Duration{6 * day, 2 * day}},
-		"gone too soon": {child: notesAndPays, delay: 2 * day, pauses: []time.Duration{6 * day}},
-	} {
-		p := newProvider()
-		release := func(keep time.Duration) []workflow.Part {
-			child := workflow.Workflow[int, int]{Service: flow.Service, Name: "child", Keep: keep}
-			return []workflow.Part{child.By(c.child), pay.By(p.onPay), flow.By(func(w *workflow.Run, n int) (int, error) {
-				w.Undo(func() error { return book(w, "a", -1) })
-				_ = w.After(c.delay).Err()
-				if err := workflow.Child(w, child, "child", n).Err(); !errors.Is(err, errGivenUp) {
-					return 0, err
-				}
-				return workflow.Do(w, pay, n).Wait()
-			})}
-		}
-		t.Run(name, func(t *testing.T) {
-			ringcoretest.Simulate(t, 1, config(release(c.keep)...), func(t *testing.T, cluster *ringcoretest.Cluster) {
-				s := story{cluster, t}
-				s.start("a", 7)
-				s.Skip(c.delay + time.Minute)
-				s.awaitState("a", workflow.Failed, "")
-				p.recover()
-				s.deploy(s.Nodes(), release(c.newKeep)...)
-				for _, pause := range c.pauses {
-					s.Skip(pause)
-					if err := retryInBulk(t.Context(), s.Node(0), "a"); !errors.Is(err, ringcore.ErrConflict) {
-						must(t, err)
-					}
-					s.Skip(c.delay + time.Minute)
-					s.wantNotes("child", 1)
-				}
-			})
-		})
-	}
-}
-
 func TestRefusalHidesNoErrorThatIsJoinedToIt(t *testing.T) {
 	fn := func(w *workflow.Run, n int) (int, error) {
 		refused := workflow.Do(w, pay, declined)
@@ -364,112 +309,6 @@ func TestRefusalHidesNoErrorThatIsJoinedToIt(t *testing.T) {
 		p.want(t, "a 7", 3, 1)
 		p.want(t, "a 0", 1, 1)
 	})
-}
-
-func TestFailedChildIsRememberedThroughARetryThatDoesNotReachIt(t *testing.T) {
-	brief := workflow.Workflow[int, int]{Service: flow.Service, Name: "brief", Keep: time.Hour}
-	fn := func(w *workflow.Run, n int) (int, error) {
-		w.Undo(func() error { return book(w, "a", -1) })
-		starts, _ := workflow.Update(w, "count", func(state *struct{ Starts int }) (int, error) {
-			state.Starts++
-			return state.Starts, nil
-		})
-		if starts == 2 {
-			return workflow.Do(w, pay, n).Wait()
-		}
-		return workflow.Child(w, brief, "child", n).Wait()
-	}
-	tell(t, 1, fn, func(_ *testing.T, s story) {
-		s.start("a", 7)
-		s.awaitState("a", workflow.Failed, "")
-		s.do(retryInBulk, "a")
-		s.Skip(2 * time.Hour)
-		s.wantConflict(retryInBulk, "a", "no longer kept")
-	}, brief.By(notesAndPays), pay.By(newProvider().onPay))
-}
-
-func approve(ctx context.Context, on typed.Caller, key string) error {
-	return number.Send(ctx, on, key, 1)
-}
-
-// toleratesChild is a parent that is undone when the payment after its child fails.
-func toleratesChild(child function) function {
-	return func(w *workflow.Run, n int) (int, error) {
-		if w.Key() != "a" {
-			return child(w, n)
-		}
-		w.Undo(func() error { return book(w, "a", -1) })
-		_ = workflow.Child(w, flow, "child", n).Err()
-		return workflow.Do(w, pay, n).Wait()
-	}
-}
-
-func TestBulkRetryHeedsWhatPeopleHaveDoneToAChild(t *testing.T) {
-	paysIfApproved := func(w *workflow.Run, n int) (int, error) {
-		_ = number.Next(w).Err()
-		return workflow.Do(w, pay, n).Wait()
-	}
-	voids := func(w *workflow.Run, n int) (int, error) {
-		w.Undo(func() error { return workflow.Do(w, pay, -n).Err() })
-		return workflow.Do(w, pay, n).Wait()
-	}
-	for name, c := range map[string]struct {
-		child         function
-		act           repair
-		before, after workflow.State
-	}{
-		"cancel":            {readsOne, flow.Cancel, workflow.Running, workflow.Canceled},
-		"kill":              {readsOne, flow.Kill, workflow.Running, workflow.Killed},
-		"signal":            {paysIfApproved, approve, workflow.Running, workflow.Failed},
-		"signal, completed": {readsOne, approve, workflow.Running, workflow.Completed},
-		"skipped undo":      {voids, flow.SkipUndo, workflow.Held, workflow.Failed},
-	} {
-		t.Run(name, func(t *testing.T) {
-			outage(t, toleratesChild(c.child), workflow.Running, func(_ *testing.T, s story, p *provider) {
-				s.Skip(time.Minute)
-				s.awaitState("child", c.before, "")
-				s.do(c.act, "child")
-				s.awaitState("a", workflow.Failed, "")
-				p.recover()
-				s.do(retryInBulk, "a")
-				s.awaitState("a", workflow.Completed, "")
-				s.awaitState("child", c.after, "")
-				s.wantWarning("was not started afresh")
-			})
-		})
-	}
-}
-
-func TestBulkRetryRepeatsNoCompletedChildThatPeopleHaveSteered(t *testing.T) {
-	heedsCancel := func(w *workflow.Run, _ int) (int, error) {
-		_ = number.Next(w).Err()
-		w.Canceled()
-		return 0, nil
-	}
-	nested := func(w *workflow.Run, n int) (int, error) {
-		if w.Key() == "child" {
-			return workflow.Child(w, flow, "grandchild", n).Wait()
-		}
-		return heedsCancel(w, n)
-	}
-	for name, c := range map[string]struct {
-		child function
-		act   repair
-		key   string
-	}{
-		"signal": {readsOne, approve, "child"},
-		"cancel": {heedsCancel, flow.Cancel, "child"},
-		"nested": {nested, flow.Cancel, "grandchild"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			outage(t, toleratesChild(c.child), workflow.Running, func(_ *testing.T, s story, _ *provider) {
-				s.Skip(time.Minute)
-				s.do(c.act, c.key)
-				s.Skip(48 * time.Hour) // the child completes, and is removed
-				s.wantConflict(retryInBulk, "a", "no longer kept")
-			})
-		})
-	}
 }
 
 func TestBulkRetrySkipsAChildThatWasRetriedByItsKey(t *testing.T) {
@@ -511,4 +350,39 @@ func TestRunThatCompletesWithExhaustedItemsWarns(t *testing.T) {
 		return n, err
 	}
 	outage(t, fn, workflow.Completed, func(_ *testing.T, s story, _ *provider) { s.wantWarning("cannot be retried") })
+}
+
+func TestBulkRetryTakesNoSignalFromBeforeAnUndo(t *testing.T) {
+	outage(t, undoesItsNote, workflow.Failed, func(_ *testing.T, s story, _ *provider) {
+		s.signal("b", 1)
+		s.start("b", 7)
+		s.awaitState("b", workflow.Failed, "")
+		s.wantConflict(retryInBulk, "b", "unread signal")
+	})
+}
+
+func TestRunThatSignalsACanceledChildRunsOutOfTries(t *testing.T) {
+	fn := func(w *workflow.Run, n int) (int, error) {
+		switch w.Key() {
+		case "sender":
+			return n, workflow.Call(w, number.Command(), "child", n).Err()
+		case "child":
+			return number.Next(w).Wait()
+		}
+		child := workflow.Child(w, flow, "child", n)
+		if _, err := notesAndPays(w, n); err != nil {
+			return 0, err
+		}
+		return child.Wait()
+	}
+	outage(t, fn, workflow.Failed, func(_ *testing.T, s story, p *provider) {
+		s.start("sender", 5)
+		s.wantResult("sender", 0, ringcore.ErrConflict)
+		p.recover()
+		s.do(retryInBulk, "a")
+		s.awaitState("child", workflow.Running, "")
+		s.do(retryInBulk, "sender")
+		s.wantResult("sender", 5, nil)
+		s.wantResult("a", 5, nil)
+	})
 }

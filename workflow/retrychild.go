@@ -6,15 +6,15 @@ import (
 	"slices"
 
 	"github.com/ringcore/ringcore"
-	"github.com/ringcore/ringcore/typed"
 )
 
 // childFailure is the value beside the problem in a child's answer. Release 4 ignores such a value.
 type childFailure struct {
 	// Undecided says that the child has run out of tries, or has failed by its parent's cancel. Its function may have made
 	// that look like a refusal.
-	Undecided bool  `json:"undecided,omitzero"`
-	KeptUntil int64 `json:"kept_until,omitzero"`
+	Undecided bool `json:"undecided,omitzero"`
+	// Repeatable says that riskOfRepeating has found nothing.
+	Repeatable bool `json:"repeatable,omitzero"`
 }
 
 // undecidedValue is the older form of a childFailure.
@@ -30,16 +30,17 @@ func parseChildFailure(value []byte) (f childFailure) {
 // answerParent sends the outcome of a run that has ended.
 func (t *turn) answerParent(p *parent, ended ending) {
 	value := ended.Value
-	if ended.Problem == nil {
-		t.tellKeptUntil(*p)
-	} else {
+	repeatable := t.riskOfRepeating() == ""
+	switch {
+	case ended.Problem != nil:
 		failedByCancel := t.header.State == Failed && t.header.CanceledByParent
-		value = mustEncode(childFailure{Undecided: t.header.Exhausted || failedByCancel, KeptUntil: t.header.KeptUntil})
+		value = mustEncode(childFailure{Undecided: t.header.Exhausted || failedByCancel, Repeatable: repeatable})
+	case !repeatable:
+		warned := parent{Service: p.Service, Key: p.Key, Tag: p.Tag + riskySuffix}
+		warned.answer(t.tx, nil, nil)
 	}
 	p.answer(t.tx, value, ended.Problem)
 }
-
-const childIsGone = "It is no longer kept. Retry the parent afresh by its key to take all the child's steps again"
 
 // retryChild is the turn of a child whose parent is retried.
 func (s *service) retryChild(tx *ringcore.Tx, c *childStart) error {
@@ -50,11 +51,15 @@ func (s *service) retryChild(tx *ringcore.Tx, c *childStart) error {
 			c.Afresh = tx.Now().UnixMicro()
 			return s.start(tx, c.origin(), &c.Parent)
 		}
-		return c.Parent.refuseRetry(tx, tx.Now().UnixMicro(), "cannot go on. "+childIsGone)
+		return c.Parent.refuseRetry(tx, "cannot go on: it is no longer kept. Retry the parent afresh by its key to take all the child's steps again")
 	}
 	first := t.loadOrigin()
 	if first.Seed != c.Seed && !s.sameRun(first, c.origin()) {
 		return s.start(tx, c.origin(), &c.Parent) // it says why not
+	}
+	if t.header.State == Completed && t.outdatedBy(c.origin()) { // its parent has undone its work
+		c.Bulk = !c.Retry.forced()
+		return s.start(tx, c.origin(), &c.Parent)
 	}
 	t.returnToParent(first, c.origin())
 	if t.header.State == Completed || !t.header.State.ended() {
@@ -64,7 +69,7 @@ func (s *service) retryChild(tx *ringcore.Tx, c *childStart) error {
 	c.Retry.byParent = true
 	plan := t.planRetry(*c.Retry)
 	if plan.Action == refused {
-		return c.Parent.refuseRetry(tx, t.header.KeptUntil, "cannot go on: "+plan.Reason)
+		return c.Parent.refuseRetry(tx, "cannot go on: "+plan.Reason)
 	}
 	t.header.Parents = []parent{c.Parent}
 	return t.retry(plan, *c.Retry)
@@ -105,11 +110,10 @@ func (w *Run) doubtOfChildren(cause *sighting) string {
 
 // refuseRetry fails the parent's step with a status of 500, so that the parent still counts as exhausted. It also warns,
 // since the parent may ignore the error.
-func (p *parent) refuseRetry(tx *ringcore.Tx, keptUntil int64, what string) error {
+func (p *parent) refuseRetry(tx *ringcore.Tx, what string) error {
 	why := fmt.Errorf("the child %.200q %s", tx.Key(), what)
 	tx.Warn(ringcore.Warning{Kind: doubtfulRun, Subject: "refused child", Text: fmt.Sprintf("in a retry of the run %.200q, %v", p.Key, why)})
-	p.answer(tx, mustEncode(childFailure{KeptUntil: keptUntil}), typed.ProblemOf(why))
-	return tx.Err()
+	return refuseStart(tx, p, why)
 }
 
 // takeBackCancel lets a child go on that its parent's failure has cancelled, unless it has taken steps since.
@@ -135,29 +139,4 @@ func (t *turn) outdatedBy(o origin) bool {
 	}
 	first := t.loadOrigin()
 	return first.hasParentOf(o) && first.Workflow == o.Workflow && first.Caller == o.Caller && first.Seed != o.Seed && first.Afresh < o.Afresh
-}
-
-// riskOfReplacing is riskOfAfresh for a child that is outdated by o. One that has completed, or has achieved nothing, is
-// repeated like any other step of its parent, unless somebody has had a part in it.
-func (t *turn) riskOfReplacing(o origin) string {
-	if !o.Bulk {
-		return ""
-	}
-	w := t.load().dryRun()
-	hasTakenEffect := func(s *step) bool {
-		return s.kind == eachStep || s.kind == childStep || w.mayHaveEffect(s) && s.progress == succeeded
-	}
-	switch decision := t.header.decisionAgainstAfresh(); {
-	case decision != "":
-		return decision
-	case slices.ContainsFunc(w.steps, (*step).hasReadSignal):
-		return riskOfLostSignal
-	case t.header.State == Completed:
-		return ""
-	case w.origin.Latest != nil:
-		return "Nothing undoes the steps before its last Restart, so they would happen twice"
-	case !slices.ContainsFunc(w.steps, hasTakenEffect):
-		return ""
-	}
-	return w.riskOfAfresh(w.replayEnded())
 }

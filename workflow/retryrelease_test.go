@@ -57,6 +57,7 @@ func TestLongerErrorPathRepeatsNoRefusal(t *testing.T) {
 }
 
 func TestRollbackHidesNoRiskFromABulkRetry(t *testing.T) {
+	reasons := map[string]string{"child": riskyChild, "refusal": "does not replay"}
 	for name, fails := range map[string]func(*workflow.Run, int) error{
 		"child": func(w *workflow.Run, n int) error { return workflow.Child(w, flow, "child", n).Err() },
 		"refusal": func(w *workflow.Run, n int) error {
@@ -85,7 +86,7 @@ func TestRollbackHidesNoRiskFromABulkRetry(t *testing.T) {
 				s.start("a", 7)
 				s.awaitState("a", workflow.Failed, "")
 				s.deploy(s.Nodes(), flow.By(old), pay.By(p.onPay))
-				s.wantConflict(retryInBulk, "a", "does not replay")
+				s.wantConflict(retryInBulk, "a", reasons[name])
 			}, reported, pay.By(p.onPay))
 		})
 	}

@@ -1,95 +1,55 @@
 package workflow
 
-import (
-	"encoding/json"
-	"maps"
-	"slices"
-	"strings"
-)
+import "slices"
 
-// A child is risky if a retry of many runs must ask it before repeating it: it has not completed, somebody has cancelled
-// or signalled it, or it has risky children. It tells its parent how long it is kept. After that, such a retry is refused.
+// A run that starts afresh repeats its children. Only a child knows whether that is safe, and it may be gone by then, or
+// the run may choose another key for it. So each child tells its parent when it ends, and a retry of many runs decides
+// from the parent's journal. A child that is still kept is asked again, since somebody may have acted on it meanwhile.
 
-// keptSuffix follows the tag in an answer by which a completed child tells that time, just before its result. Older
-// releases find no step with such a tag, and drop the answer.
-const keptSuffix = ".kept"
+// riskySuffix follows the tag in an answer by which a completed child says, just before its result, that it is not safe
+// to repeat. Older releases find no step with such a tag, and drop the answer.
+const riskySuffix = ".risky"
 
-// noteIfRisky precedes the end of a run as completed.
-func (w *Run) noteIfRisky() {
-	h := &w.header
-	if !h.isChild() || h.Course.Format < format2 {
-		return
+// riskOfRepeating is riskOfAfresh for a child that has ended. One that has completed, or has achieved nothing, is
+// repeated like any other step of its parent, unless somebody has had a part in it.
+func (t *turn) riskOfRepeating() string {
+	w := t.load()
+	hasTakenEffect := func(s *step) bool {
+		return s.kind == eachStep || s.kind == childStep || w.mayHaveEffect(s) && s.progress == succeeded
 	}
-	if h.decisionAgainstAfresh() != "" || slices.ContainsFunc(w.steps, (*step).hasReadSignal) || len(w.riskyChildren()) > 0 {
-		w.noteKeptUntil()
+	switch risk := w.riskBeyondSteps(); {
+	case risk != "":
+		return risk
+	case w.origin.Latest != nil:
+		return "Its steps before its last Restart are unknown, and would happen twice"
+	case t.header.State == Completed, !slices.ContainsFunc(w.steps, hasTakenEffect):
+		return ""
 	}
+	w = w.dryRun()
+	return w.riskOfAfresh(w.replayEnded())
 }
 
-func (t *turn) noteKeptUntil() { t.header.KeptUntil = t.tx.Now().Add(t.keep()).UnixMicro() }
-
-// tellKeptUntil is for a run that has completed.
-func (t *turn) tellKeptUntil(p parent) {
-	if t.header.KeptUntil != 0 {
-		p.Tag += keptSuffix
-		p.answer(t.tx, mustEncode(t.header.KeptUntil), nil)
+// riskOfReplacing is for a child that is outdated by o.
+func (t *turn) riskOfReplacing(o origin) string {
+	if !o.Bulk {
+		return ""
 	}
+	return t.riskOfRepeating()
 }
 
-// takeKeptUntil is the parent's turn for that.
-func (t *turn) takeKeptUntil(tag string, value json.RawMessage) error {
-	s := t.loadStep(parseTag(tag).index)
-	if s == nil || s.done() || t.header.tag(s) != tag {
-		return t.tx.Err()
+// hasRiskyChild reports whether a child of the run may not be safe to repeat.
+func (w *Run) hasRiskyChild() bool {
+	return w.header.Course.RiskyChild || slices.ContainsFunc(w.steps, func(s *step) bool {
+		return s.kind == childStep && s.progress != succeeded && !s.childFailure(w.tx).Repeatable
+	})
+}
+
+// noteRiskyChild is the parent's turn for an answer with riskySuffix.
+func (t *turn) noteRiskyChild(at place) error {
+	if at.run != t.header.ID {
+		return nil
 	}
 	t.tx.UseReserve()
-	t.tx.Fail(json.Unmarshal(value, &s.due))
-	t.storeStep(s)
+	t.header.Course.RiskyChild = true
 	return t.save()
-}
-
-// childKeptUntil returns when the risky child of s is removed; 0 if s has none.
-func (w *Run) childKeptUntil(s *step) int64 {
-	if s.kind == childStep && s.progress == succeeded {
-		return s.due
-	}
-	until := s.childFailure(w.tx).KeptUntil
-	if until == 0 && s.keptFor > 0 && w.unfinished(s) { // an older release does not tell, so only a replay knows
-		return s.ended + s.keptFor.Microseconds()
-	}
-	return until
-}
-
-// riskyChildren returns course.RiskyChildren for the run's next journal.
-func (w *Run) riskyChildren() map[string]int64 {
-	all := maps.Clone(w.header.Course.RiskyChildren)
-	for _, s := range w.steps {
-		if until := w.childKeptUntil(s); until != 0 {
-			put(&all, s.childHash(), until)
-		}
-	}
-	return all
-}
-
-func (t target) childHash() string {
-	service, _, _ := strings.Cut(t.name, "/")
-	return derive(service, t.key)[:12]
-}
-
-// takeRiskyChild removes the child of a new step from c.RiskyChildren, and returns its time; 0 if it is not there.
-func (c *course) takeRiskyChild(s *step) (keptUntil int64) {
-	if len(c.RiskyChildren) > 0 {
-		keptUntil = c.RiskyChildren[s.childHash()]
-		delete(c.RiskyChildren, s.childHash())
-	}
-	return keptUntil
-}
-
-// lacksRiskyChild follows a replay. It reports whether the time to keep a risky child is over.
-func (w *Run) lacksRiskyChild() bool {
-	for _, until := range w.riskyChildren() {
-		if w.tx.Passed(timeOf(until)) {
-			return true
-		}
-	}
-	return false
 }

@@ -104,8 +104,8 @@ func storeSignal(tx *ringcore.Tx, name string, at int64, value json.RawMessage) 
 	return unreadSignals.Put(tx, fmt.Sprintf("%s\x00%020d", name, number), unread)
 }
 
-// signalAfterExhaustion ends the text of a conflict. Journals store it, and Run.unexpected reads it, so it must not change.
-const signalAfterExhaustion = "has ended since a step ran out of tries, and the signal was not stored: send it again if the run is retried"
+// sendAgainAfterRetry ends the text of a conflict. Journals store it, and Run.unexpected reads it, so it must not change.
+const sendAgainAfterRetry = "the signal was not stored: send it again if the run is retried"
 
 // signal is the turn of a signal.
 func (s *service) signal(tx *ringcore.Tx, name string, value json.RawMessage) error {
@@ -122,7 +122,9 @@ func (s *service) signal(tx *ringcore.Tx, name string, value json.RawMessage) er
 		}
 		return storeSignal(tx, name, tx.Now().UnixMicro(), value)
 	case t.header.Exhausted:
-		return t.conflict(signalAfterExhaustion)
+		return t.conflict("has ended since a step ran out of tries, and " + sendAgainAfterRetry)
+	case t.header.CanceledByParent && (t.header.State == Canceled || t.header.State == Failed): // the parent may have run out of tries
+		return t.conflict("has ended since its parent cancelled it, and " + sendAgainAfterRetry)
 	case t.header.State.ended():
 		return typed.Permanent(ringcore.Errorf(ringcore.CodeConflict, "the run %q has ended, and reads no more signals", tx.Key()))
 	}

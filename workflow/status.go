@@ -175,7 +175,7 @@ func (s *service) onDetails(tx *ringcore.Tx, _ none) (details, error) {
 func (s *step) status(tx *ringcore.Tx, h *header) StepStatus {
 	status := StepStatus{
 		Kind: s.kind.String(), Name: s.name, Key: s.key, Awaited: slices.Contains(h.Waiting, s.index),
-		Began: timeOf(s.began), Due: s.dueTime(), Ended: timeOf(s.ended),
+		Began: timeOf(s.began), Due: timeOf(s.due), Ended: timeOf(s.ended),
 		Undoes: h.Course.undoes(s), Changes: strings.Join(h.changesOf(s), ","),
 	}
 	if s.kind == eachStep {
@@ -194,11 +194,4 @@ func timeOf(micros int64) time.Time {
 		return time.Time{}
 	}
 	return time.UnixMicro(micros).UTC()
-}
-
-func (s *step) dueTime() time.Time {
-	if s.kind != timerStep {
-		return time.Time{}
-	}
-	return timeOf(s.due)
 }

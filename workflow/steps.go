@@ -91,7 +91,6 @@ func Child[A, R any](w *Run, child Workflow[A, R], key string, args A) *Future[R
 				start.Seed = w.idOf(s, s.name)
 				start.Afresh = w.origin.Afresh
 				start.Bulk = w.origin.Bulk
-				start.KeptUntil = w.header.Course.takeRiskyChild(s)
 			}
 			if s.retaken {
 				start.Retry = &retryOptions{Afresh: w.header.Course.AgainAfresh, Bulk: w.header.Course.AgainBulk}
@@ -100,9 +99,6 @@ func Child[A, R any](w *Run, child Workflow[A, R], key string, args A) *Future[R
 		}
 		return nil
 	})
-	if s != nil {
-		s.keptFor = child.keepExhausted()
-	}
 	return newFuture[R](w, s, nil)
 }
 

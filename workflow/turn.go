@@ -121,7 +121,6 @@ func (t *turn) conclude(w *Run, value json.RawMessage, failure error) {
 	case isRestart(failure):
 		t.restart(w.origin, value)
 	case failure == nil:
-		w.noteIfRisky()
 		t.end(Completed, value, nil)
 	case w.endsByCancel(failure):
 		t.end(Canceled, nil, failure)
@@ -157,9 +156,6 @@ func (t *turn) end(state State, value json.RawMessage, failure error) {
 	ended := endingOf(value, failure)
 	t.setEnding(ended)
 	t.header.State = state
-	if state != Completed {
-		t.noteKeptUntil()
-	}
 	for _, p := range t.header.Parents {
 		t.answerParent(&p, ended)
 	}

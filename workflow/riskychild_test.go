@@ -1,0 +1,114 @@
+package workflow_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
+	"github.com/ringcore/ringcore/typed"
+	"github.com/ringcore/ringcore/workflow"
+)
+
+const riskyChild = "may not be safe to repeat"
+
+// toleratesChild is a parent that is undone when the payment after its child fails.
+func toleratesChild(child function) function {
+	return func(w *workflow.Run, n int) (int, error) {
+		if w.Key() != "a" {
+			return child(w, n)
+		}
+		w.Undo(func() error { return book(w, "a", -1) })
+		_ = workflow.Child(w, flow, "child", n).Err()
+		return workflow.Do(w, pay, n).Wait()
+	}
+}
+
+func TestBulkRetryRefusesTheParentOfARiskyChild(t *testing.T) {
+	testenv.Long(t)
+	approve := func(ctx context.Context, on typed.Caller, key string) error { return number.Send(ctx, on, key, 1) }
+	failsWith := func(err error) function {
+		return func(w *workflow.Run, _ int) (int, error) { return 0, errors.Join(book(w, "child", 1), err) }
+	}
+	paysIfApproved := func(w *workflow.Run, n int) (int, error) {
+		_ = number.Next(w).Err()
+		return workflow.Do(w, pay, n).Wait()
+	}
+	voids := func(w *workflow.Run, n int) (int, error) {
+		w.Undo(func() error { return workflow.Do(w, pay, -n).Err() })
+		return workflow.Do(w, pay, n).Wait()
+	}
+	heedsCancel := func(w *workflow.Run, _ int) (int, error) {
+		_ = number.Next(w).Err()
+		w.Canceled()
+		return 0, nil
+	}
+	nested := func(w *workflow.Run, n int) (int, error) {
+		if w.Key() == "child" {
+			return workflow.Child(w, flow, "grandchild", n).Wait()
+		}
+		return heedsCancel(w, n)
+	}
+	restarts := func(w *workflow.Run, n int) (int, error) {
+		if n == 1 {
+			return n, nil
+		}
+		answer, _ := number.Next(w).Wait()
+		return flow.Restart(answer)
+	}
+	for name, c := range map[string]struct {
+		child function
+		act   repair
+		key   string
+	}{
+		"own error":         {child: failsWith(errors.New("no carrier"))},
+		"refusal":           {child: failsWith(errGivenUp)},
+		"cancel":            {readsOne, flow.Cancel, "child"},
+		"cancel, completed": {heedsCancel, flow.Cancel, "child"},
+		"cancel, nested":    {nested, flow.Cancel, "grandchild"},
+		"kill":              {readsOne, flow.Kill, "child"},
+		"signal":            {paysIfApproved, approve, "child"},
+		"signal, completed": {readsOne, approve, "child"},
+		"signal, restarted": {restarts, approve, "child"},
+		"skipped undo":      {voids, flow.SkipUndo, "child"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			tell(t, 1, toleratesChild(c.child), func(_ *testing.T, s story) {
+				s.start("a", 7)
+				s.Skip(time.Minute)
+				if c.act != nil {
+					s.do(c.act, c.key)
+				}
+				s.awaitState("a", workflow.Failed, "")
+				s.wantConflict(retryInBulk, "a", riskyChild)
+				s.Skip(48 * time.Hour) // most children are removed
+				s.wantConflict(retryInBulk, "a", riskyChild)
+			}, pay.By(newProvider().onPay))
+		})
+	}
+}
+
+func TestBulkRetryRepeatsSafeChildrenThatAreGone(t *testing.T) {
+	completes := func(_ *workflow.Run, n int) (int, error) { return n, nil }
+	isUndone := func(w *workflow.Run, _ int) (int, error) { return undoesItsNote(w, declined) }
+	for _, child := range []function{completes, isUndone} {
+		outage(t, toleratesChild(child), workflow.Failed, func(_ *testing.T, s story, p *provider) {
+			s.Skip(48 * time.Hour)
+			p.recover()
+			s.do(retryInBulk, "a")
+			s.wantResult("a", 7, nil)
+		})
+	}
+}
+
+func TestBulkRetryHeedsACancelAfterAChildHasEnded(t *testing.T) {
+	outage(t, toleratesChild(undoesItsNote), workflow.Failed, func(_ *testing.T, s story, p *provider) {
+		s.do(flow.Cancel, "child")
+		p.recover()
+		s.do(retryInBulk, "a")
+		s.wantResult("a", 7, nil)
+		s.wantNotes("child", 1, -1)
+		s.wantWarning("was not started afresh")
+	})
+}
