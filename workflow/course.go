@@ -26,6 +26,8 @@ type course struct {
 	Carried []string `json:"carried,omitempty"`
 	// RiskyChild says that a child which has completed is not safe to repeat; see riskychild.go.
 	RiskyChild bool `json:"risky_child,omitzero"`
+	// FailedChild is the key of a child that had failed before the run started afresh.
+	FailedChild string `json:"failed_child,omitempty"`
 
 	Again        []int      `json:"again,omitempty"`         // the failed steps that a retry has yet to begin again, in order
 	AgainAfresh  bool       `json:"again_afresh,omitzero"`   // the children among them may start afresh

@@ -66,6 +66,9 @@ func (t *turn) join(o origin, waiter *parent) error {
 	switch {
 	case t.tx.Err() != nil:
 		return t.tx.Err()
+	case o.Afresh != 0 && t.header.isChild() && first.hasParentOf(o) && !t.service.sameRun(first, o):
+		return waiter.refuseRetry(t.tx, "was not started afresh. It has gone on with other arguments than its parent gives it now: "+
+			"undo its work by hand, free it, and retry its parent afresh by its key")
 	case !t.service.sameRun(first, o):
 		return refuseStart(t.tx, waiter, ringcore.Errorf(ringcore.CodeConflict, "the key %q has another run, and nothing was started: each run needs a key of its own", t.tx.Key()))
 	case waiter == nil && t.header.Exhausted && !t.tx.Deferred():

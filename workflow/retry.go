@@ -237,6 +237,8 @@ func (w *Run) riskOfAfresh(undoFrom *int, failure error) string {
 		return "A step has failed in an Undo function, which has ignored that"
 	case !slices.ContainsFunc(w.steps[forward:], w.mayHaveEffect):
 		return "Its Undo functions have changed nothing, so its steps would happen twice"
+	case w.stopped == notStopped && w.taken < forward:
+		return "This release ends it earlier than the one under which it failed"
 	case !failsAsBefore && slices.ContainsFunc(w.steps[:forward], w.wasRefused):
 		return "This release does not replay it up to its failure, and it has a refused step"
 	case h.Exhausted && w.followsRefusal(failure):
@@ -385,7 +387,9 @@ func (t *turn) startAfresh(options retryOptions) error {
 	t.setOrigin(o)
 	t.bytesWritten += len(o.Args) + len(o.Latest)
 	carried := t.header.Course.Carried
+	failedChild := t.firstFailedChild()
 	t.emptyJournal("afresh")
+	t.header.Course.FailedChild = failedChild
 	t.header.Course.Carried = carried
 	t.header.Canceled = 0
 	t.header.CanceledAt = nil

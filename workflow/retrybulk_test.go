@@ -386,3 +386,14 @@ func TestRunThatSignalsACanceledChildRunsOutOfTries(t *testing.T) {
 		s.wantResult("a", 5, nil)
 	})
 }
+
+func TestUndoThatIgnoresExhaustedItemsWarns(t *testing.T) {
+	fn := func(w *workflow.Run, n int) (int, error) {
+		w.Undo(func() error {
+			_, err := workflow.Each(w, pay, []int{-n}, workflow.Pace{})
+			return err
+		})
+		return 0, errGivenUp
+	}
+	outage(t, fn, workflow.Failed, func(_ *testing.T, s story, _ *provider) { s.wantWarning("cannot be retried") })
+}

@@ -105,3 +105,10 @@ func TestRetryWarnsOfOtherArgumentsUnderAnOldID(t *testing.T) {
 		s.wantWarning("step 2 (task pay) with other arguments")
 	})
 }
+
+func TestBulkRetryStartsNoRunThatThisReleaseRefuses(t *testing.T) {
+	outage(t, undoesItsNote, workflow.Failed, func(_ *testing.T, s story, p *provider) {
+		s.deploy(s.Nodes(), flow.By(func(*workflow.Run, int) (int, error) { return 0, errGivenUp }), pay.By(p.onPay))
+		s.wantConflict(retryInBulk, "a", "ends it earlier")
+	})
+}

@@ -53,3 +53,25 @@ func (t *turn) noteRiskyChild(at place) error {
 	t.header.Course.RiskyChild = true
 	return t.save()
 }
+
+// firstFailedChild returns course.FailedChild for the run's next journal.
+func (t *turn) firstFailedChild() string {
+	for _, s := range t.loadSteps() {
+		if s.kind == childStep && s.progress == failed {
+			return s.key
+		}
+	}
+	return t.header.Course.FailedChild
+}
+
+// warnOfMissedChild is for a function that has ended. A child whose key has changed could not be asked again.
+func (w *Run) warnOfMissedChild(failure error) {
+	key := w.header.Course.FailedChild
+	if key == "" || failure != nil && !isRestart(failure) {
+		return
+	}
+	if !slices.ContainsFunc(w.steps, func(s *step) bool { return s.kind == childStep && s.key == key }) {
+		w.notice(doubtfulRun, "missed child", "has started afresh, and has not come back to its child %.200q. "+
+			"If that was retried or cancelled, check whether another child has done its work again", key)
+	}
+}

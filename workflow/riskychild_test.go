@@ -3,6 +3,7 @@ package workflow_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"testing"
 	"time"
 
@@ -111,4 +112,37 @@ func TestBulkRetryHeedsACancelAfterAChildHasEnded(t *testing.T) {
 		s.wantNotes("child", 1, -1)
 		s.wantWarning("was not started afresh")
 	})
+}
+
+// countStarts stands for a step whose result is another after a start afresh.
+func countStarts(w *workflow.Run) int {
+	starts, _ := workflow.Update(w, "count", func(state *struct{ Starts int }) (int, error) {
+		state.Starts++
+		return state.Starts, nil
+	})
+	return starts
+}
+
+func TestParentThatCannotJoinItsRetriedChildSaysSo(t *testing.T) {
+	retryBoth := func(start function, check func(story)) {
+		fn := func(w *workflow.Run, n int) (int, error) {
+			if w.Key() != "a" {
+				return notesAndPays(w, n)
+			}
+			w.Undo(func() error { return book(w, "a", -1) })
+			return start(w, countStarts(w))
+		}
+		outage(t, fn, workflow.Failed, func(_ *testing.T, s story, p *provider) {
+			p.recover()
+			s.do(flow.Retry, "child 1")
+			s.do(flow.RetryAfresh, "a")
+			check(s)
+		})
+	}
+	otherArguments := func(w *workflow.Run, n int) (int, error) { return workflow.Child(w, flow, "child 1", n).Wait() }
+	retryBoth(otherArguments, func(s story) { s.wantReported("failed") })
+	otherKey := func(w *workflow.Run, n int) (int, error) {
+		return workflow.Child(w, flow, fmt.Sprint("child ", n), 7).Wait()
+	}
+	retryBoth(otherKey, func(s story) { s.wantWarning("has not come back to its child") })
 }

@@ -116,7 +116,8 @@ func (t *turn) conclude(w *Run, value json.RawMessage, failure error) {
 	}
 	w.warnOfUnreadFailures()
 	w.warnOfDormantSteps()
-	w.warnOfExhaustedItems(failure)
+	w.warnOfExhaustedItems()
+	w.warnOfMissedChild(failure)
 	switch {
 	case isRestart(failure):
 		t.restart(w.origin, value)

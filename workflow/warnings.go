@@ -44,11 +44,13 @@ func (w *Run) warnOfUnreadFailures() {
 }
 
 // warnOfExhaustedItems is for a function that has ended. Each returns no error for those, so it may not have seen them.
-func (w *Run) warnOfExhaustedItems(failure error) {
-	if failure != nil && !isRestart(failure) {
-		return
+// If the run itself has run out of tries, only the steps that undo count.
+func (w *Run) warnOfExhaustedItems() {
+	steps := w.steps
+	if w.exhausted != nil {
+		steps = steps[w.undoFrom:]
 	}
-	for _, s := range w.steps {
+	for _, s := range steps {
 		if s.kind == eachStep && w.unexpected(s) {
 			w.notice(doubtfulRun, "items", "has gone on after items of %v ran out of tries, so they cannot be retried: check that it has dealt with them", s)
 		}
