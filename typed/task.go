@@ -66,8 +66,8 @@ type Retry struct {
 // status 429. The failed try does not count against Retry.Tries until the task is older than Retry.For, or than 24
 // hours if For is not set.
 //
-// d is capped at a day. If it is not positive, the usual backoff applies. Jitter adds up to a quarter of d, but at
-// most ten seconds. RetryAfter(nil, d) is nil.
+// d is capped at a day. If it is not positive, the pause grows with the task's age, up to Retry.MaxPause. Jitter adds
+// up to a quarter of d, but at most ten seconds. RetryAfter(nil, d) is nil.
 func RetryAfter(err error, d time.Duration) error {
 	if err == nil {
 		return nil

@@ -57,7 +57,7 @@ func deferredMethodMetrics(r *tally.MethodReport) []admin.Metric {
 		took,
 		gauge("deferred_waiting", "Calls that are due and have not begun.", float64(r.Waiting)),
 		gauge("deferred_oldest_seconds", "For how long the oldest waiting call has been due.", r.Oldest.Seconds()),
-		gauge("deferred_retrying", "Calls that have failed and have tries left.", float64(r.Retrying)),
+		gauge("deferred_retrying", "Calls that have failed and have tries left, without the items of batches.", float64(r.Retrying)),
 		gauge("deferred_failing_seconds", "For how long the method has kept failing; 0 if it does not.", r.Failing.Seconds()),
 	}
 	labels := map[string]string{"service": r.Service, "kind": r.Kind, "method": r.Name}

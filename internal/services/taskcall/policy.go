@@ -69,11 +69,16 @@ type Again struct {
 
 // After returns what follows the failure of an attempt, of a task that was started age ago; nil if it has failed for good.
 func (r Retry) After(failure error, attempt int, age time.Duration) *Again {
-	doubled := time.Second << min(attempt-1, 32)
-	next := Again{Pause: min(doubled, cmp.Or(r.MaxPause, defaultMaxPause))}
+	backoff := time.Second << min(attempt-1, 32)
+	busy, isBusy := errors.AsType[*BusyError](failure)
+	if isBusy { // such failures do not raise attempt
+		left := cmp.Or(r.For, patience) - age
+		backoff = max(backoff, min(age/4, left))
+	}
+	next := Again{Pause: min(backoff, cmp.Or(r.MaxPause, defaultMaxPause))}
 	// Tasks that have failed together must not come back together. Jitter shortens the pause, so MaxPause and For hold.
 	jitter := -system.Below(next.Pause/4 + 1)
-	if busy, ok := errors.AsType[*BusyError](failure); ok {
+	if isBusy {
 		next.Free = age < cmp.Or(r.For, patience)
 		if busy.Pause > 0 {
 			next.Pause = min(busy.Pause, patience)
