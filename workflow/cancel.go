@@ -83,6 +83,7 @@ func (t *turn) withdraw() error {
 		return nil
 	}
 	t.header.Withdrawn = true
+	t.warnFormerParents()
 	return t.save()
 }
 

@@ -24,7 +24,7 @@ type course struct {
 	Unordered map[string]bool `json:"unordered,omitempty"`
 	// Carried has the fields of the arguments that the release which restarted the run did not read.
 	Carried []string `json:"carried,omitempty"`
-	// RiskyChild says that a child which has completed is not safe to repeat; see riskychild.go.
+	// RiskyChild says that a child has told the run that it is not safe to repeat; see riskychild.go.
 	RiskyChild bool `json:"risky_child,omitzero"`
 	// FailedChild is the key of a child that had failed before the run started afresh.
 	FailedChild string `json:"failed_child,omitempty"`

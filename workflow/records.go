@@ -90,6 +90,8 @@ type header struct {
 	RetriedAlone     bool `json:"retried_alone,omitzero"`      // it is no Child until its parent comes back to it
 	Retries          int  `json:"retries,omitzero"`
 
+	FormerParents []parent `json:"former_parents,omitempty"` // those that have got its last failure
+
 	Course  course `json:"course,omitzero"`
 	Closing bool   `json:"closing,omitzero"` // it was killed, and has open steps left to cancel
 

@@ -78,9 +78,13 @@ func (s *service) onRetry(tx *ringcore.Tx, options retryOptions) (retryReply, er
 	if err != nil || plan.Action == skipped {
 		return plan.retryReply, err
 	}
+	if plan.Action == resumed {
+		tx.UseReserve() // also for the messages to former parents
+	}
 	if t.header.State.ended() && t.header.Child {
 		t.header.Child = false // a parent that starts afresh takes its outcome, and does not repeat it
 		t.header.RetriedAlone = true
+		t.warnFormerParents()
 	}
 	if err := t.retry(plan, options); err != nil {
 		return retryReply{}, err
@@ -193,10 +197,14 @@ func (w *Run) planEnded(options retryOptions) retryPlan {
 	switch {
 	case h.Withdrawn && h.State == Failed && !options.forced():
 		return planTo(refused, "it was cancelled or killed after its failure. Free it, or retry it afresh by its key to override that")
+	case w.service.workflows[h.Workflow] == nil:
+		return planTo(refused, needsRelease(w.reason))
 	case why == "":
 		return w.planResume(steps, cause, options)
 	case options.Bulk && risk != "":
 		return planTo(refused, why+". "+risk+": check the run, and then free it or retry it afresh by its key")
+	case !options.Afresh && why == w.reason:
+		return planTo(refused, needsRelease(why)+", or retry it afresh to take all its steps again")
 	case !options.Afresh:
 		return planTo(refused, why+". Retry it afresh to take all its steps again")
 	case h.Closing || slices.ContainsFunc(w.steps, stillOpen):
@@ -259,7 +267,7 @@ func (w *Run) riskBeyondSteps() string {
 	case w.mayHave(storedSignals) && hasSignals(w.tx):
 		return "It has an unread signal, which may be about work that has been undone"
 	case w.hasRiskyChild():
-		return "One of its children may not be safe to repeat, because it was not undone, or was cancelled, signalled or restarted. " +
+		return "One of its children may not be safe to repeat, because it was not undone, or was cancelled, retried, signalled or restarted. " +
 			"A failed child keeps its steps only if you first retry it by its own key"
 	}
 	return ""

@@ -36,8 +36,7 @@ func (t *turn) answerParent(p *parent, ended ending) {
 		failedByCancel := t.header.State == Failed && t.header.CanceledByParent
 		value = mustEncode(childFailure{Undecided: t.header.Exhausted || failedByCancel, Repeatable: repeatable})
 	case !repeatable:
-		warned := parent{Service: p.Service, Key: p.Key, Tag: p.Tag + riskySuffix}
-		warned.answer(t.tx, nil, nil)
+		t.tellOfRisk(*p)
 	}
 	p.answer(t.tx, value, ended.Problem)
 }

@@ -112,3 +112,15 @@ func TestBulkRetryStartsNoRunThatThisReleaseRefuses(t *testing.T) {
 		s.wantConflict(retryInBulk, "a", "ends it earlier")
 	})
 }
+
+func TestReleaseWithoutTheWorkflowKeepsItsJournal(t *testing.T) {
+	outage(t, notesAndPays, workflow.Failed, func(_ *testing.T, s story, p *provider) {
+		p.recover()
+		s.deploy(s.Nodes(), pay.By(p.onPay))
+		s.wantConflict(flow.RetryAfresh, "a", "Deploy a release")
+		s.deploy(s.Nodes(), flow.By(notesAndPays), pay.By(p.onPay))
+		s.do(flow.Retry, "a")
+		s.wantResult("a", 7, nil)
+		s.wantNotes("a", 1)
+	})
+}

@@ -6,8 +6,8 @@ import "slices"
 // the run may choose another key for it. So each child tells its parent when it ends, and a retry of many runs decides
 // from the parent's journal. A child that is still kept is asked again, since somebody may have acted on it meanwhile.
 
-// riskySuffix follows the tag in an answer by which a completed child says, just before its result, that it is not safe
-// to repeat. Older releases find no step with such a tag, and drop the answer.
+// riskySuffix follows the tag in an answer by which a child says that it is not safe to repeat: just before its result,
+// or after its failure. Older releases find no step with such a tag, and drop the answer.
 const riskySuffix = ".risky"
 
 // riskOfRepeating is riskOfAfresh for a child that has ended. One that has completed, or has achieved nothing, is
@@ -42,6 +42,21 @@ func (w *Run) hasRiskyChild() bool {
 	return w.header.Course.RiskyChild || slices.ContainsFunc(w.steps, func(s *step) bool {
 		return s.kind == childStep && s.progress != succeeded && !s.childFailure(w.tx).Repeatable
 	})
+}
+
+func (t *turn) tellOfRisk(p parent) {
+	p.Tag += riskySuffix
+	p.answer(t.tx, nil, nil)
+}
+
+// warnFormerParents is for a failed child that somebody retries or cancels. What it has told them no longer holds.
+func (t *turn) warnFormerParents() {
+	for _, p := range t.header.FormerParents {
+		if t.tx.CheckSend(p.Service) == nil {
+			t.tellOfRisk(p)
+		}
+	}
+	t.header.FormerParents = nil
 }
 
 // noteRiskyChild is the parent's turn for an answer with riskySuffix.

@@ -103,11 +103,15 @@ func TestBulkRetryRepeatsSafeChildrenThatAreGone(t *testing.T) {
 	}
 }
 
-func TestBulkRetryHeedsACancelAfterAChildHasEnded(t *testing.T) {
-	outage(t, toleratesChild(undoesItsNote), workflow.Failed, func(_ *testing.T, s story, p *provider) {
-		s.do(flow.Cancel, "child")
+func TestBulkRetryHeedsACancelOfAChildThatItHasYetToReach(t *testing.T) {
+	slow := func(w *workflow.Run, n int) (int, error) {
+		_ = w.After(time.Second).Err()
+		return toleratesChild(undoesItsNote)(w, n)
+	}
+	outage(t, slow, workflow.Failed, func(_ *testing.T, s story, p *provider) {
 		p.recover()
 		s.do(retryInBulk, "a")
+		s.do(flow.Cancel, "child")
 		s.wantResult("a", 7, nil)
 		s.wantNotes("child", 1, -1)
 		s.wantWarning("was not started afresh")
@@ -145,4 +149,18 @@ func TestParentThatCannotJoinItsRetriedChildSaysSo(t *testing.T) {
 		return workflow.Child(w, flow, fmt.Sprint("child ", n), 7).Wait()
 	}
 	retryBoth(otherKey, func(s story) { s.wantWarning("has not come back to its child") })
+}
+
+func TestChildTellsItsParentWhatHappensAfterItsEnd(t *testing.T) {
+	for name, act := range map[string]repair{"cancel": flow.Cancel, "retry": flow.RetryAfresh} {
+		t.Run(name, func(t *testing.T) {
+			outage(t, toleratesChild(undoesItsNote), workflow.Failed, func(_ *testing.T, s story, p *provider) {
+				p.recover()
+				s.do(act, "child")
+				s.Skip(time.Minute)
+				s.do(flow.Free, "child")
+				s.wantConflict(retryInBulk, "a", riskyChild)
+			})
+		})
+	}
 }

@@ -166,6 +166,9 @@ func (t *turn) end(state State, value json.RawMessage, failure error) {
 		}
 	}
 	t.header.Ended = t.header.nextTime(t.tx)
+	if state != Completed {
+		t.header.FormerParents = t.header.Parents
+	}
 	t.header.Parents = nil
 	t.header.Waiting = nil
 	t.header.Gathering = gathering{}
