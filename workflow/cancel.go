@@ -128,8 +128,9 @@ func (s *service) onCancelChild(tx *ringcore.Tx, p parent) (none, error) {
 	}
 	if t.header.Child && len(t.header.Parents) == 1 {
 		if !t.header.needsNoCancel() && t.refuseCancel() == nil { // else the parent waits for the end of the run
+			canceledByOther := t.header.Canceled != 0 && !t.header.CanceledByParent
 			t.requestCancel()
-			t.header.CanceledByParent = true
+			t.header.CanceledByParent = !canceledByOther
 		}
 		return none{}, t.advance()
 	}

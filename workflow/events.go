@@ -101,6 +101,9 @@ func (s *service) sameRun(first, o origin) bool {
 func (t *turn) addParent(waiter *parent) error {
 	if t.header.State.ended() {
 		run, _ := loadSummary(t.tx)
+		if t.header.State != Completed { // the waiter is not among its FormerParents
+			t.tellOfRisk(*waiter)
+		}
 		t.answerParent(waiter, run.ending)
 		return t.tx.Err()
 	}

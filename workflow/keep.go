@@ -74,7 +74,8 @@ func freeCommand(service string) typed.Command[runFilter, none] {
 
 func (s *service) onFree(tx *ringcore.Tx, of runFilter) (none, error) {
 	tx.UseReserve()
-	switch t := s.openRunOf(tx, of.Workflow); {
+	t := s.openRunOf(tx, of.Workflow)
+	switch {
 	case t == nil:
 		return none{}, noRun(tx)
 	case !t.header.State.ended():
@@ -82,6 +83,7 @@ func (s *service) onFree(tx *ringcore.Tx, of runFilter) (none, error) {
 	case t.header.Closing:
 		return none{}, t.conflict("is still cancelling its steps: try again in a moment")
 	}
+	t.warnFormerParents()
 	tx.Cancel(forgetCommand(s.name).Name)
 	return s.onForget(tx, none{})
 }

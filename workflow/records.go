@@ -84,7 +84,7 @@ type header struct {
 	CanceledAt *waitPoint `json:"canceled_at,omitempty"` // the wait that it has ended
 	Cancels    int        `json:"cancels,omitzero"`      // all so far, also before a Restart
 
-	CanceledByParent bool `json:"canceled_by_parent,omitzero"` // the last cancel came from its parent
+	CanceledByParent bool `json:"canceled_by_parent,omitzero"` // only its parent has cancelled it
 	Withdrawn        bool `json:"withdrawn,omitzero"`          // a cancel or a kill has come after its failure
 	Exhausted        bool `json:"exhausted,omitzero"`          // it has failed because a step ran out of tries
 	RetriedAlone     bool `json:"retried_alone,omitzero"`      // it is no Child until its parent comes back to it

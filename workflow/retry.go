@@ -267,7 +267,7 @@ func (w *Run) riskBeyondSteps() string {
 	case w.mayHave(storedSignals) && hasSignals(w.tx):
 		return "It has an unread signal, which may be about work that has been undone"
 	case w.hasRiskyChild():
-		return "One of its children may not be safe to repeat, because it was not undone, or was cancelled, retried, signalled or restarted. " +
+		return "One of its children may not be safe to repeat, because it was not undone, or was cancelled, retried, freed, signalled or restarted. " +
 			"A failed child keeps its steps only if you first retry it by its own key"
 	}
 	return ""

@@ -49,7 +49,7 @@ func (t *turn) tellOfRisk(p parent) {
 	p.answer(t.tx, nil, nil)
 }
 
-// warnFormerParents is for a failed child that somebody retries or cancels. What it has told them no longer holds.
+// warnFormerParents is for a failed child that somebody retries, cancels or frees. What it has told them no longer holds.
 func (t *turn) warnFormerParents() {
 	for _, p := range t.header.FormerParents {
 		if t.tx.CheckSend(p.Service) == nil {
@@ -66,6 +66,7 @@ func (t *turn) noteRiskyChild(at place) error {
 	}
 	t.tx.UseReserve()
 	t.header.Course.RiskyChild = true
+	t.warnFormerParents()
 	return t.save()
 }
 

@@ -158,9 +158,52 @@ func TestChildTellsItsParentWhatHappensAfterItsEnd(t *testing.T) {
 				p.recover()
 				s.do(act, "child")
 				s.Skip(time.Minute)
-				s.do(flow.Free, "child")
 				s.wantConflict(retryInBulk, "a", riskyChild)
 			})
 		})
 	}
+}
+
+func TestRiskReachesEveryRunAboveAFailedChild(t *testing.T) {
+	undoesItsChild := func(w *workflow.Run, n int) (int, error) {
+		if w.Key() == "grandchild" {
+			return undoesItsNote(w, n)
+		}
+		w.Undo(func() error { return book(w, "child", -1) })
+		return workflow.Child(w, flow, "grandchild", n).Wait()
+	}
+	for name, act := range map[string]func(story){
+		"free":       func(s story) { s.do(flow.Free, "child") },
+		"grandchild": func(s story) { s.do(flow.Cancel, "grandchild") },
+		"later parent": func(s story) {
+			s.do(flow.Free, "a")
+			s.start("a", 7)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			outage(t, toleratesChild(undoesItsChild), workflow.Failed, func(_ *testing.T, s story, _ *provider) {
+				act(s)
+				s.Skip(time.Minute)
+				s.wantConflict(retryInBulk, "a", riskyChild)
+			})
+		})
+	}
+}
+
+func TestParentsCancelHidesNoEarlierOne(t *testing.T) {
+	fn := func(w *workflow.Run, n int) (int, error) {
+		if w.Key() == "child" {
+			_ = w.After(year).Err()
+			return 0, w.After(year).Err() // stands for cleaning up
+		}
+		workflow.Child(w, flow, "child", n)
+		_ = w.After(time.Hour).Err()
+		return undoesItsNote(w, n)
+	}
+	outage(t, fn, workflow.Running, func(_ *testing.T, s story, _ *provider) {
+		s.Skip(time.Minute)
+		s.do(flow.Cancel, "child")
+		s.Skip(2 * time.Hour)
+		s.wantConflict(retryInBulk, "a", riskyChild)
+	})
 }
