@@ -38,6 +38,9 @@ func (s *service) start(tx *ringcore.Tx, o origin, waiter *parent) error {
 		if risk := t.riskOfReplacing(o); risk != "" {
 			return waiter.refuseRetry(tx, "was not started afresh. "+risk+": check it, retry or free it by its key, and then retry its parent afresh by its key")
 		}
+		if o.Bulk {
+			t.load().warnOfRefusedUndo()
+		}
 		tx.Cancel(forgetCommand(s.name).Name)
 		tx.UnmarkRun()
 		t.remove()

@@ -3,6 +3,7 @@ package workflow
 import (
 	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"github.com/ringcore/ringcore"
@@ -34,7 +35,7 @@ func (t *turn) keep() time.Duration {
 
 // neededByParent reports whether the run is a child that a retry of its parent may come back to.
 func (t *turn) neededByParent() bool {
-	if p := t.stored.ending.Problem; t.header.Child && p != nil && p.Status >= 500 { // its parent runs out of tries
+	if t.header.Child && t.header.State == Failed && t.failedUnexpectedly() { // its parent runs out of tries
 		return true
 	}
 	if t.header.Retries == 0 {
@@ -44,6 +45,15 @@ func (t *turn) neededByParent() bool {
 	return o.Parent != "" || t.header.CanceledByParent
 }
 
+func (t *turn) failedUnexpectedly() bool {
+	p := t.stored.ending.Problem
+	if !t.stored.newEnding {
+		run, _ := loadSummary(t.tx)
+		p = run.Problem
+	}
+	return p != nil && p.Status >= 500
+}
+
 // onForget frees the key of a run that has been kept for long enough.
 func (s *service) onForget(tx *ringcore.Tx, _ none) (none, error) {
 	switch t := s.open(tx); {
@@ -51,14 +61,38 @@ func (s *service) onForget(tx *ringcore.Tx, _ none) (none, error) {
 	case t.header.Closing:
 		setTimer(tx, resumeCommand(s.name), 0) // release 4 may have taken the last one
 		setTimer(tx, forgetCommand(s.name), time.Second)
-	case t.header.State.ended(): // else a restore has set the run back
-		tx.UnmarkRun()
-		t.remove()
-		if t.mayHave(storedSignals) {
-			clearMap(tx, signalsMap)
-		}
+	case !t.header.State.ended(): // a restore has set the run back
+	case t.header.State != Completed && !tx.Passed(t.keptUntil().Add(-timerSlack)):
+		t.keepLonger()
+	default:
+		t.forget()
 	}
 	return none{}, tx.Err()
+}
+
+func (t *turn) keptUntil() time.Time { return timeOf(t.header.Ended).Add(t.keep()) }
+
+// keepLonger is for a run whose time a release has raised, as during a long outage.
+func (t *turn) keepLonger() {
+	setTimer(t.tx, forgetCommand(t.service.name), t.keptUntil().Sub(t.tx.Now()))
+	if !t.header.Exhausted {
+		return
+	}
+	w := t.load()
+	for _, s := range slices.Backward(w.steps) {
+		if w.unexpected(s) {
+			t.tx.MarkRun(t.header.Workflow, string(Failed), s.methodName(), t.keptUntil())
+			return
+		}
+	}
+}
+
+func (t *turn) forget() {
+	t.tx.UnmarkRun()
+	t.remove()
+	if t.mayHave(storedSignals) {
+		clearMap(t.tx, signalsMap)
+	}
 }
 
 // Free removes a run that has ended, with its result and its unread signals, so that its key can start another. It fails
@@ -85,5 +119,6 @@ func (s *service) onFree(tx *ringcore.Tx, of runFilter) (none, error) {
 	}
 	t.warnFormerParents()
 	tx.Cancel(forgetCommand(s.name).Name)
-	return s.onForget(tx, none{})
+	t.forget()
+	return none{}, tx.Err()
 }

@@ -249,7 +249,7 @@ func (w *Run) riskOfAfresh(undoFrom *int, failure error) string {
 		return "This release ends it earlier than the one under which it failed"
 	case !failsAsBefore && slices.ContainsFunc(w.steps[:forward], w.wasRefused):
 		return "This release does not replay it up to its failure, and it has a refused step"
-	case h.Exhausted && w.followsRefusal(failure):
+	case (h.Exhausted || h.CanceledByParent) && w.followsRefusal(failure):
 		return "One of its steps has got a business refusal, and it has ended with one"
 	}
 	return ""
@@ -345,6 +345,9 @@ func (t *turn) retry(plan retryPlan, options retryOptions) error {
 	if plan.Action == resumed {
 		t.tx.UseReserve()
 	}
+	if options.Bulk && plan.Action == startedAfresh {
+		t.load().warnOfRefusedUndo()
+	}
 	h := &t.header
 	if h.State.ended() {
 		t.revive()
@@ -352,6 +355,9 @@ func (t *turn) retry(plan retryPlan, options retryOptions) error {
 	h.Retries++
 	if plan.Action == startedAfresh {
 		return t.startAfresh(options)
+	}
+	if options.Bulk {
+		t.endOverride()
 	}
 	if plan.doubt != "" {
 		t.notice(doubtfulRun, "child", "was retried, but %s: check whether that child has done its work", plan.doubt)

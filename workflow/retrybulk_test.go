@@ -397,3 +397,17 @@ func TestUndoThatIgnoresExhaustedItemsWarns(t *testing.T) {
 	}
 	outage(t, fn, workflow.Failed, func(_ *testing.T, s story, _ *provider) { s.wantWarning("cannot be retried") })
 }
+
+func TestBulkRetryWarnsOfARefusedCompensation(t *testing.T) {
+	fn := func(w *workflow.Run, n int) (int, error) {
+		w.Undo(func() error {
+			_ = workflow.Do(w, pay, declined).Err()
+			return nil
+		})
+		return notesAndPays(w, n)
+	}
+	outage(t, fn, workflow.Failed, func(_ *testing.T, s story, _ *provider) {
+		s.do(retryInBulk, "a")
+		s.wantWarning("was refused in an Undo function")
+	})
+}

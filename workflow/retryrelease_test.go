@@ -124,3 +124,18 @@ func TestReleaseWithoutTheWorkflowKeepsItsJournal(t *testing.T) {
 		s.wantNotes("a", 1)
 	})
 }
+
+func TestLongerKeepSavesRunsThatHaveFailed(t *testing.T) {
+	const day = 24 * time.Hour
+	outage(t, notesAndPays, workflow.Failed, func(_ *testing.T, s story, p *provider) {
+		longer := flow
+		longer.KeepExhausted = 10 * day
+		s.deploy(s.Nodes(), longer.By(notesAndPays), pay.By(p.onPay))
+		s.Skip(9 * day)
+		s.wantReported("failed")
+		s.awaitState("a", workflow.Failed, "")
+		s.Skip(day)
+		s.wantReported()
+		s.start("a", 8)
+	})
+}

@@ -37,6 +37,15 @@ func (t *turn) riskOfReplacing(o origin) string {
 	return t.riskOfRepeating()
 }
 
+// endOverride has the children asked again that the run has yet to repeat, although it was started afresh by its key.
+func (t *turn) endOverride() {
+	if o := t.loadOrigin(); o.Afresh != 0 && !o.Bulk {
+		o.Bulk = true
+		t.setOrigin(o)
+		t.bytesWritten += len(o.Args) + len(o.Latest)
+	}
+}
+
 // hasRiskyChild reports whether a child of the run may not be safe to repeat.
 func (w *Run) hasRiskyChild() bool {
 	return w.header.Course.RiskyChild || slices.ContainsFunc(w.steps, func(s *step) bool {
@@ -61,7 +70,7 @@ func (t *turn) warnFormerParents() {
 
 // noteRiskyChild is the parent's turn for an answer with riskySuffix.
 func (t *turn) noteRiskyChild(at place) error {
-	if at.run != t.header.ID {
+	if at.run != t.header.ID && t.header.Course.FailedChild == "" { // else it may be from before the run started afresh
 		return nil
 	}
 	t.tx.UseReserve()

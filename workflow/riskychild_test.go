@@ -207,3 +207,48 @@ func TestParentsCancelHidesNoEarlierOne(t *testing.T) {
 		s.wantConflict(retryInBulk, "a", riskyChild)
 	})
 }
+
+// The parent's second start fails before it reaches the child.
+func TestCancelOfAChildCountsAfterItsParentHasFailedAgain(t *testing.T) {
+	for name, undone := range map[string]bool{"resumed": false, "undone": true} {
+		fn := func(w *workflow.Run, n int) (int, error) {
+			if w.Key() == "a" && countStarts(w) == 2 {
+				if undone {
+					return undoesItsNote(w, n)
+				}
+				if err := workflow.Do(w, pay, n).Err(); err != nil {
+					return 0, err
+				}
+			}
+			return toleratesChild(undoesItsNote)(w, n)
+		}
+		t.Run(name, func(t *testing.T) {
+			outage(t, fn, workflow.Failed, func(_ *testing.T, s story, p *provider) {
+				s.do(flow.RetryAfresh, "a")
+				s.do(flow.Cancel, "child")
+				s.Skip(time.Minute)
+				p.recover()
+				if undone {
+					s.wantConflict(retryInBulk, "a", riskyChild)
+					return
+				}
+				s.do(retryInBulk, "a")
+				s.wantResult("a", 7, nil)
+				s.wantNotes("child", 1, -1)
+			})
+		})
+	}
+}
+
+func TestChildThatWasCanceledWhileItReportedARefusalIsRisky(t *testing.T) {
+	fn := func(w *workflow.Run, n int) (int, error) {
+		if w.Key() == "child" {
+			_, err := undoesItsNote(w, declined)
+			_ = w.After(year).Err() // stands for a mail to the customer
+			return 0, err
+		}
+		workflow.Child(w, flow, "child", n)
+		return undoesItsNote(w, n)
+	}
+	outage(t, fn, workflow.Failed, func(_ *testing.T, s story, _ *provider) { s.wantConflict(retryInBulk, "a", riskyChild) })
+}

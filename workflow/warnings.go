@@ -57,6 +57,15 @@ func (w *Run) warnOfExhaustedItems() {
 	}
 }
 
+// warnOfRefusedUndo is for a run that starts afresh. It refuses nothing, since there may have been nothing to compensate.
+func (w *Run) warnOfRefusedUndo() {
+	for _, s := range w.steps {
+		if w.header.Course.undoes(s) && w.wasRefused(s) {
+			w.notice(doubtfulRun, "refused undo", "has started afresh, although %v was refused in an Undo function: check that nothing has happened twice", s)
+		}
+	}
+}
+
 // warnOfDropped warns of a step's failure that no code will see. problem may be nil.
 func (t *turn) warnOfDropped(problem *typed.Problem) {
 	if problem != nil && !errors.Is(problem, ErrCanceled) {
