@@ -26,7 +26,7 @@ type course struct {
 	Carried []string `json:"carried,omitempty"`
 	// RiskyChild says that a child has told the run that it is not safe to repeat; see riskychild.go.
 	RiskyChild bool `json:"risky_child,omitzero"`
-	// FailedChild is the key of a child that had failed before the run started afresh.
+	// FailedChild is the key of the last child that had failed before the run started afresh.
 	FailedChild string `json:"failed_child,omitempty"`
 
 	Again        []int      `json:"again,omitempty"`         // the failed steps that a retry has yet to begin again, in order

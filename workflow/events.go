@@ -31,6 +31,7 @@ func (s *service) start(tx *ringcore.Tx, o origin, waiter *parent) error {
 		return refuseStart(tx, waiter, ringcore.Errorf(ringcore.CodeTooLarge, "the arguments of %s have %d bytes, over %d: store them elsewhere", d.name, len(o.Args), maxValue))
 	}
 	o.Seed = cmp.Or(o.Seed, newSeed(tx))
+	var failedChild string
 	if t := s.open(tx); t != nil {
 		if !t.outdatedBy(o) {
 			return t.join(o, waiter)
@@ -38,8 +39,10 @@ func (s *service) start(tx *ringcore.Tx, o origin, waiter *parent) error {
 		if risk := t.riskOfReplacing(o); risk != "" {
 			return waiter.refuseRetry(tx, "was not started afresh. "+risk+": check it, retry or free it by its key, and then retry its parent afresh by its key")
 		}
+		replaced := t.load()
+		failedChild = replaced.lastFailedChild()
 		if o.Bulk {
-			t.load().warnOfRefusedUndo()
+			replaced.warnOfRefusedUndo()
 		}
 		tx.Cancel(forgetCommand(s.name).Name)
 		tx.UnmarkRun()
@@ -49,6 +52,7 @@ func (s *service) start(tx *ringcore.Tx, o origin, waiter *parent) error {
 	t.bytesWritten = len(o.Args)
 	t.create(o)
 	t.beginCourse(o.Seed)
+	t.header.Course.FailedChild = failedChild
 	if hasSignals(tx) {
 		t.willHave(storedSignals)
 		tx.Cancel(resumeCommand(s.name).Name) // see remindOfSignals

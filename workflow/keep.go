@@ -62,7 +62,7 @@ func (s *service) onForget(tx *ringcore.Tx, _ none) (none, error) {
 		setTimer(tx, resumeCommand(s.name), 0) // release 4 may have taken the last one
 		setTimer(tx, forgetCommand(s.name), time.Second)
 	case !t.header.State.ended(): // a restore has set the run back
-	case t.header.State != Completed && !tx.Passed(t.keptUntil().Add(-timerSlack)):
+	case (t.header.State != Completed || t.neededByParent()) && !tx.Passed(t.keptUntil().Add(-timerSlack)):
 		t.keepLonger()
 	default:
 		t.forget()

@@ -266,6 +266,8 @@ func (w *Run) riskBeyondSteps() string {
 		return "It has read a signal, which somebody would have to send again"
 	case w.mayHave(storedSignals) && hasSignals(w.tx):
 		return "It has an unread signal, which may be about work that has been undone"
+	case w.doubtOfMissedChild() != "":
+		return "It " + w.doubtOfMissedChild()
 	case w.hasRiskyChild():
 		return "One of its children may not be safe to repeat, because it was not undone, or was cancelled, retried, freed, signalled or restarted. " +
 			"A failed child keeps its steps only if you first retry it by its own key"
@@ -324,8 +326,11 @@ func (w *Run) whyNotResumable(undoFrom *int, failure error, cause *sighting) str
 
 func (w *Run) planResume(steps []int, cause *sighting, options retryOptions) retryPlan {
 	doubt := w.doubtOfChildren(cause)
+	if missed := w.doubtOfMissedChild(); missed != "" && !w.undoing {
+		doubt = "it " + missed
+	}
 	if doubt != "" && options.Bulk {
-		return planTo(refused, doubt+". Check that child, and retry this run by its key to go on with the child's result")
+		return planTo(refused, doubt+". Check that child, and retry this run by its key to go on")
 	}
 	var dormant []int
 	for _, i := range steps {
@@ -356,7 +361,7 @@ func (t *turn) retry(plan retryPlan, options retryOptions) error {
 	if plan.Action == startedAfresh {
 		return t.startAfresh(options)
 	}
-	if options.Bulk {
+	if !options.forced() {
 		t.endOverride()
 	}
 	if plan.doubt != "" {
@@ -401,7 +406,7 @@ func (t *turn) startAfresh(options retryOptions) error {
 	t.setOrigin(o)
 	t.bytesWritten += len(o.Args) + len(o.Latest)
 	carried := t.header.Course.Carried
-	failedChild := t.firstFailedChild()
+	failedChild := t.load().lastFailedChild()
 	t.emptyJournal("afresh")
 	t.header.Course.FailedChild = failedChild
 	t.header.Course.Carried = carried

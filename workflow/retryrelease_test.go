@@ -127,13 +127,18 @@ func TestReleaseWithoutTheWorkflowKeepsItsJournal(t *testing.T) {
 
 func TestLongerKeepSavesRunsThatHaveFailed(t *testing.T) {
 	const day = 24 * time.Hour
-	outage(t, notesAndPays, workflow.Failed, func(_ *testing.T, s story, p *provider) {
+	fn := toleratesChild(notesAndPays)
+	outage(t, fn, workflow.Failed, func(_ *testing.T, s story, p *provider) {
+		p.recover()
+		s.do(flow.Retry, "child")
+		s.wantResult("child", 7, nil)
 		longer := flow
 		longer.KeepExhausted = 10 * day
-		s.deploy(s.Nodes(), longer.By(notesAndPays), pay.By(p.onPay))
+		s.deploy(s.Nodes(), longer.By(fn), pay.By(p.onPay))
 		s.Skip(9 * day)
 		s.wantReported("failed")
 		s.awaitState("a", workflow.Failed, "")
+		s.wantResult("child", 7, nil)
 		s.Skip(day)
 		s.wantReported()
 		s.start("a", 8)

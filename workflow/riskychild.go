@@ -1,6 +1,9 @@
 package workflow
 
-import "slices"
+import (
+	"fmt"
+	"slices"
+)
 
 // A run that starts afresh repeats its children. Only a child knows whether that is safe, and it may be gone by then, or
 // the run may choose another key for it. So each child tells its parent when it ends, and a retry of many runs decides
@@ -70,7 +73,7 @@ func (t *turn) warnFormerParents() {
 
 // noteRiskyChild is the parent's turn for an answer with riskySuffix.
 func (t *turn) noteRiskyChild(at place) error {
-	if at.run != t.header.ID && t.header.Course.FailedChild == "" { // else it may be from before the run started afresh
+	if at.run != t.header.ID {
 		return nil
 	}
 	t.tx.UseReserve()
@@ -79,24 +82,31 @@ func (t *turn) noteRiskyChild(at place) error {
 	return t.save()
 }
 
-// firstFailedChild returns course.FailedChild for the run's next journal.
-func (t *turn) firstFailedChild() string {
-	for _, s := range t.loadSteps() {
+// lastFailedChild returns course.FailedChild for the run's next journal.
+func (w *Run) lastFailedChild() string {
+	if w.doubtOfMissedChild() != "" {
+		return w.header.Course.FailedChild
+	}
+	for _, s := range slices.Backward(w.steps) {
 		if s.kind == childStep && s.progress == failed {
 			return s.key
 		}
 	}
-	return t.header.Course.FailedChild
+	return ""
+}
+
+// doubtOfMissedChild names a failed child of an earlier journal, of which this one knows nothing; "" if there is none.
+func (w *Run) doubtOfMissedChild() string {
+	key := w.header.Course.FailedChild
+	if key == "" || slices.ContainsFunc(w.steps, func(s *step) bool { return s.kind == childStep && s.key == key }) {
+		return ""
+	}
+	return fmt.Sprintf("has started afresh, and has not come back to its child %.200q, which may have been retried or cancelled", key)
 }
 
 // warnOfMissedChild is for a function that has ended. A child whose key has changed could not be asked again.
 func (w *Run) warnOfMissedChild(failure error) {
-	key := w.header.Course.FailedChild
-	if key == "" || failure != nil && !isRestart(failure) {
-		return
-	}
-	if !slices.ContainsFunc(w.steps, func(s *step) bool { return s.kind == childStep && s.key == key }) {
-		w.notice(doubtfulRun, "missed child", "has started afresh, and has not come back to its child %.200q. "+
-			"If that was retried or cancelled, check whether another child has done its work again", key)
+	if doubt := w.doubtOfMissedChild(); doubt != "" && (failure == nil || isRestart(failure)) {
+		w.notice(doubtfulRun, "missed child", "%s: check whether another child has done its work again", doubt)
 	}
 }

@@ -209,7 +209,7 @@ func TestParentsCancelHidesNoEarlierOne(t *testing.T) {
 }
 
 // The parent's second start fails before it reaches the child.
-func TestCancelOfAChildCountsAfterItsParentHasFailedAgain(t *testing.T) {
+func TestFailedChildCountsAfterItsParentHasFailedAgain(t *testing.T) {
 	for name, undone := range map[string]bool{"resumed": false, "undone": true} {
 		fn := func(w *workflow.Run, n int) (int, error) {
 			if w.Key() == "a" && countStarts(w) == 2 {
@@ -225,14 +225,14 @@ func TestCancelOfAChildCountsAfterItsParentHasFailedAgain(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			outage(t, fn, workflow.Failed, func(_ *testing.T, s story, p *provider) {
 				s.do(flow.RetryAfresh, "a")
-				s.do(flow.Cancel, "child")
 				s.Skip(time.Minute)
 				p.recover()
+				s.wantConflict(retryInBulk, "a", "has not come back to its child")
 				if undone {
-					s.wantConflict(retryInBulk, "a", riskyChild)
 					return
 				}
-				s.do(retryInBulk, "a")
+				s.do(flow.Cancel, "child")
+				s.do(flow.Retry, "a")
 				s.wantResult("a", 7, nil)
 				s.wantNotes("child", 1, -1)
 			})
