@@ -74,7 +74,11 @@ func (t *turn) warnFormerParents() {
 // noteRiskyChild is the parent's turn for an answer with riskySuffix.
 func (t *turn) noteRiskyChild(at place) error {
 	if at.run != t.header.ID {
-		return nil
+		if !t.header.State.ended() && t.load().doubtOfMissedChild() != "" {
+			t.notice(doubtfulRun, "earlier child", "has started afresh, and a child of its earlier start was then retried, cancelled or freed. "+
+				"If that is no longer kept when the run reaches it, it runs again")
+		}
+		return t.tx.Err()
 	}
 	t.tx.UseReserve()
 	t.header.Course.RiskyChild = true
@@ -105,8 +109,8 @@ func (w *Run) doubtOfMissedChild() string {
 }
 
 // warnOfMissedChild is for a function that has ended. A child whose key has changed could not be asked again.
-func (w *Run) warnOfMissedChild(failure error) {
-	if doubt := w.doubtOfMissedChild(); doubt != "" && (failure == nil || isRestart(failure)) {
-		w.notice(doubtfulRun, "missed child", "%s: check whether another child has done its work again", doubt)
+func (w *Run) warnOfMissedChild() {
+	if doubt := w.doubtOfMissedChild(); doubt != "" && w.exhausted == nil {
+		w.notice(doubtfulRun, "missed child", "%s: check that its work was not done twice or in vain, and free it", doubt)
 	}
 }

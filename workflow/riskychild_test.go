@@ -252,3 +252,24 @@ func TestChildThatWasCanceledWhileItReportedARefusalIsRisky(t *testing.T) {
 	}
 	outage(t, fn, workflow.Failed, func(_ *testing.T, s story, _ *provider) { s.wantConflict(retryInBulk, "a", riskyChild) })
 }
+
+func TestParentThatHasLeftItsFailedChildBehindWarns(t *testing.T) {
+	for warning, secondStart := range map[string]function{
+		"has not come back to its child": func(*workflow.Run, int) (int, error) { return 0, errGivenUp },
+		"a child of its earlier start":   readsOne,
+	} {
+		fn := func(w *workflow.Run, n int) (int, error) {
+			if w.Key() == "a" && countStarts(w) == 2 {
+				return secondStart(w, n)
+			}
+			return toleratesChild(undoesItsNote)(w, n)
+		}
+		t.Run(warning, func(t *testing.T) {
+			outage(t, fn, workflow.Failed, func(_ *testing.T, s story, _ *provider) {
+				s.do(retryInBulk, "a")
+				s.do(flow.RetryAfresh, "child")
+				s.wantWarning(warning)
+			})
+		})
+	}
+}

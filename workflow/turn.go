@@ -117,7 +117,7 @@ func (t *turn) conclude(w *Run, value json.RawMessage, failure error) {
 	w.warnOfUnreadFailures()
 	w.warnOfDormantSteps()
 	w.warnOfExhaustedItems()
-	w.warnOfMissedChild(failure)
+	w.warnOfMissedChild()
 	switch {
 	case isRestart(failure):
 		t.restart(w.origin, value)
