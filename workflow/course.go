@@ -24,6 +24,8 @@ type course struct {
 	Unordered map[string]bool `json:"unordered,omitempty"`
 	// Carried has the fields of the arguments that the release which restarted the run did not read.
 	Carried []string `json:"carried,omitempty"`
+	// Undos is how many Undo functions the last replay has registered before it failed.
+	Undos int `json:"undos,omitzero"`
 	// RiskyChild says that a child has told the run that it is not safe to repeat; see riskychild.go.
 	RiskyChild bool `json:"risky_child,omitzero"`
 	// FailedChild is the key of the last child that had failed before the run started afresh.

@@ -124,7 +124,7 @@ func (t *turn) addParent(waiter *parent) error {
 
 // warnOfJoin warns of a start by code that most likely wanted a new run.
 func (t *turn) warnOfJoin(waiter *parent) {
-	const advice = "give each run a key of its own, for example with the date"
+	const advice = "give each run a key of its own, for example with the date. After a retry, check whether the earlier run's work was undone"
 	ended := t.header.State.ended()
 	switch {
 	case waiter == nil:

@@ -245,6 +245,8 @@ func (w *Run) riskOfAfresh(undoFrom *int, failure error) string {
 		return "A step has failed in an Undo function, which has ignored that"
 	case !slices.ContainsFunc(w.steps[forward:], w.mayHaveEffect):
 		return "Its Undo functions have changed nothing, so its steps would happen twice"
+	case failsAsBefore && h.Course.Undos > 0 && len(w.undos) > h.Course.Undos:
+		return "This release has further Undo functions, which have not run"
 	case w.stopped == notStopped && w.taken < forward:
 		return "This release ends it earlier than the one under which it failed"
 	case !failsAsBefore && slices.ContainsFunc(w.steps[:forward], w.wasRefused):

@@ -144,3 +144,23 @@ func TestLongerKeepSavesRunsThatHaveFailed(t *testing.T) {
 		s.start("a", 8)
 	})
 }
+
+func TestRollbackThatDropsAnUndoIsNotSilent(t *testing.T) {
+	old := func(w *workflow.Run, n int) (int, error) {
+		w.Undo(func() error { return workflow.Do(w, pay, -n).Err() })
+		return notesAndPays(w, n)
+	}
+	withRefund := func(w *workflow.Run, n int) (int, error) {
+		w.Undo(func() error { return book(w, "a", -1) })
+		return old(w, n)
+	}
+	outage(t, withRefund, workflow.Held, func(_ *testing.T, s story, p *provider) {
+		p.recover()
+		s.deploy(s.Nodes(), flow.By(old), pay.By(p.onPay))
+		s.do(flow.Retry, "a")
+		s.awaitState("a", workflow.Failed, "")
+		s.wantWarning("fewer Undo functions")
+		s.deploy(s.Nodes(), flow.By(withRefund), pay.By(p.onPay))
+		s.wantConflict(retryInBulk, "a", "have not run")
+	})
+}

@@ -19,6 +19,7 @@ type undoCall struct {
 // undoAll lets the open steps end, so that nothing happens after its compensation, and calls the Undo functions.
 func (w *Run) undoAll() {
 	w.beginUndoing()
+	w.countUndos()
 	w.gathered = 0
 	w.finish(w.steps[:w.taken])
 	for i, undo := range slices.Backward(w.undos) {
@@ -34,6 +35,15 @@ func (w *Run) undoAll() {
 			w.misfit("Undo function %d has failed after %d steps: %v", i+1, w.taken, err)
 		}
 	}
+}
+
+// countUndos only warns of a missing Undo function, since a release may remove one that cannot succeed.
+func (w *Run) countUndos() {
+	c := &w.header.Course
+	if w.mode < dry && c.UndoFrom != nil && len(w.undos) < c.Undos {
+		w.notice(doubtfulRun, "undos", "has fewer Undo functions under this release than when it failed, as after a rollback: do the missing ones' work by hand")
+	}
+	c.Undos = len(w.undos)
 }
 
 // finish cancels steps, and waits for their outcomes.
