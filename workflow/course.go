@@ -26,6 +26,8 @@ type course struct {
 	Carried []string `json:"carried,omitempty"`
 	// Undos is how many Undo functions the last replay has registered before it failed.
 	Undos int `json:"undos,omitzero"`
+	// LostUndo says that this number has fallen since the run began to undo its steps.
+	LostUndo bool `json:"lost_undo,omitzero"`
 	// RiskyChild says that a child has told the run that it is not safe to repeat; see riskychild.go.
 	RiskyChild bool `json:"risky_child,omitzero"`
 	// FailedChild is the key of the last child that had failed before the run started afresh.

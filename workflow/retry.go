@@ -264,6 +264,8 @@ func (w *Run) riskBeyondSteps() string {
 		return "Somebody has cancelled or killed it"
 	case len(h.Course.SkippedUndos) > 0:
 		return "One of its Undo functions was skipped"
+	case h.Course.LostUndo:
+		return "A release has removed one of its Undo functions"
 	case slices.ContainsFunc(w.steps, (*step).hasReadSignal):
 		return "It has read a signal, which somebody would have to send again"
 	case w.mayHave(storedSignals) && hasSignals(w.tx):

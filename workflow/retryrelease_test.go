@@ -160,6 +160,16 @@ func TestRollbackThatDropsAnUndoIsNotSilent(t *testing.T) {
 		s.do(flow.Retry, "a")
 		s.awaitState("a", workflow.Failed, "")
 		s.wantWarning("fewer Undo functions")
+		s.wantConflict(retryInBulk, "a", "removed one of its Undo functions")
+	})
+}
+
+func TestBulkRetryKnowsThatANewUndoHasNotRun(t *testing.T) {
+	withRefund := func(w *workflow.Run, n int) (int, error) {
+		w.Undo(func() error { return workflow.Do(w, pay, -n).Err() })
+		return undoesItsNote(w, n)
+	}
+	outage(t, undoesItsNote, workflow.Failed, func(_ *testing.T, s story, p *provider) {
 		s.deploy(s.Nodes(), flow.By(withRefund), pay.By(p.onPay))
 		s.wantConflict(retryInBulk, "a", "have not run")
 	})

@@ -41,6 +41,7 @@ func (w *Run) undoAll() {
 func (w *Run) countUndos() {
 	c := &w.header.Course
 	if w.mode < dry && c.UndoFrom != nil && len(w.undos) < c.Undos {
+		c.LostUndo = true
 		w.notice(doubtfulRun, "undos", "has fewer Undo functions under this release than when it failed, as after a rollback: do the missing ones' work by hand")
 	}
 	c.Undos = len(w.undos)
