@@ -97,17 +97,19 @@ func explains(p *typed.Problem, last bool, failure error) bool {
 	return !onlyRefusals && strings.Contains(failure.Error(), p.Error())
 }
 
-// problemsIn returns all errors of steps that err wraps or joins, some perhaps twice.
+// problemsIn returns all errors of steps that err wraps or joins.
 func problemsIn(err error) (all []*typed.Problem) {
-	for ; err != nil; err = errors.Unwrap(err) {
-		first, found := errors.AsType[*typed.Problem](err)
-		if !found {
-			break
-		}
-		all = append(all, first)
-		if joined, ok := err.(interface{ Unwrap() []error }); ok {
-			for _, part := range joined.Unwrap() {
-				all = append(all, problemsIn(part)...)
+	for left := []error{err}; len(left) > 0; left = left[1:] {
+		switch e := left[0].(type) { //nolint:errorlint // errors.As finds only the first
+		case *typed.Problem:
+			all = append(all, e)
+		case interface{ Unwrap() []error }:
+			left = append(left, e.Unwrap()...)
+		case interface{ Unwrap() error }:
+			left = append(left, e.Unwrap())
+		default:
+			if p, found := errors.AsType[*typed.Problem](e); found {
+				all = append(all, p)
 			}
 		}
 	}
