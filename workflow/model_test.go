@@ -381,7 +381,9 @@ func TestRandomProgramsEndAsTheModelSays(t *testing.T) {
 		for _, x := range all {
 			x.check(t, c)
 		}
-		if warnings := c.Warnings(); len(warnings) > 0 {
+		// The faults last long enough to make a timer late, and the node is right to say so.
+		lateTimer := func(warning string) bool { return strings.Contains(warning, "has timed out by a timer that came") }
+		if warnings := slices.DeleteFunc(c.Warnings(), lateTimer); len(warnings) > 0 {
 			t.Errorf("warnings: %q", warnings)
 		}
 	})
