@@ -2,6 +2,7 @@ package control
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -43,7 +44,8 @@ func (ctl *Control) FinishTasks(ctx context.Context) error {
 		return nil // a node without a cluster has no tasks
 	}
 	c.Tries.Hold(true)
-	if c.Tries.Running() > 0 && c.Tries.Grace() > 0 && !c.Meta.Draining() { // other leaders start the new tasks meanwhile
+	// The announcement has other leaders start the new tasks, and has tries on other nodes wait for this one's restart.
+	if c.Tries.Grace() > 0 && !c.Meta.Draining() && (c.Tries.Running() > 0 || ctl.anyRunsTasks(ctx, c, othersUp(c))) {
 		announce, cancel := context.WithTimeout(ctx, min(handOverTimeout, c.Tries.Grace()))
 		defer cancel()
 		if err := c.Meta.Drain(announce, true); err != nil {
@@ -68,13 +70,17 @@ func (ctl *Control) awaitTasks(ctx context.Context, c *view.Cluster) error {
 }
 
 func (ctl *Control) othersFinishTasks(ctx context.Context, c *view.Cluster) bool {
-	var draining []metadata.Member
-	for _, m := range c.Meta.State().Members {
-		if m.Draining && m.ID != c.Self.ID && c.Live.Up(m.ID) {
-			draining = append(draining, m)
-		}
-	}
-	running, _ := view.AskMembers[int](ctx, ctl.Respond, c, draining, view.Question{What: "running"}) // an older release does not answer
+	draining := slices.DeleteFunc(othersUp(c), func(m metadata.Member) bool { return !m.Draining })
+	return ctl.anyRunsTasks(ctx, c, draining)
+}
+
+func othersUp(c *view.Cluster) []metadata.Member {
+	members := slices.Clone(c.Meta.State().Members)
+	return slices.DeleteFunc(members, func(m metadata.Member) bool { return m.ID == c.Self.ID || !c.Live.Up(m.ID) })
+}
+
+func (ctl *Control) anyRunsTasks(ctx context.Context, c *view.Cluster, members []metadata.Member) bool {
+	running, _ := view.AskMembers[int](ctx, ctl.Respond, c, members, view.Question{What: "running"}) // an older release does not answer
 	return anyRuns(running)
 }
 

@@ -19,7 +19,7 @@ const (
 
 // Finisher is a node's Admin, as the command line uses it at a stop signal.
 type Finisher interface {
-	// FinishTasks starts no more tasks. If any run, it drains the node and waits for them, as Table.Await does.
+	// FinishTasks starts no more tasks. If any run in the cluster, it drains the node. It waits as Table.Await does.
 	FinishTasks(ctx context.Context) error
 }
 
@@ -44,7 +44,7 @@ func (t *Table) Held() bool {
 
 func (t *Table) held() bool { return !t.heldSince.IsZero() || t.suspension.lasts() }
 
-// Running counts the tries that have not ended.
+// Running counts the tries that a stop would interrupt.
 func (t *Table) Running() int {
 	t.mu.Lock()
 	defer t.mu.Unlock()

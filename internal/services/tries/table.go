@@ -51,6 +51,7 @@ type Try struct {
 	succeeded bool
 	then      []byte
 	expires   time.Time // of a try that has succeeded after it had ended
+	returned  func()    // wakes Abandon; nil unless that waits
 }
 
 // Table is the tries of one node. It is safe for concurrent use.
@@ -63,7 +64,7 @@ type Table struct {
 
 	mu          sync.Mutex
 	byPartition map[Partition]map[*Try]struct{}
-	running     int // tries that have not ended
+	running     int // tries that have not ended, or that Abandon waits for
 	lastToken   uint64
 	heldSince   time.Time // zero unless the node drains or stops
 	suspension  suspension
@@ -147,13 +148,22 @@ func (t *Table) noteReturn(try *Try, succeeded bool, then []byte) {
 	try.executing = false
 	try.succeeded = succeeded
 	try.then = then
-	switch {
-	case try.ended && succeeded:
-		t.dropExpired(try.Began)
-		try.expires = time.Now().Add(lateTime)
-	case try.ended:
-		delete(t.byPartition[try.Began], try)
+	if try.ended {
+		t.noteLateReturn(try)
 	}
+}
+
+// noteLateReturn keeps an abandoned try for a while if it has succeeded. mu is held.
+func (t *Table) noteLateReturn(try *Try) {
+	if try.returned != nil {
+		try.returned()
+	}
+	if !try.succeeded {
+		delete(t.byPartition[try.Began], try)
+		return
+	}
+	t.dropExpired(try.Began)
+	try.expires = time.Now().Add(lateTime)
 }
 
 // dropExpired forgets old successes of abandoned tries. mu is held.
@@ -171,9 +181,27 @@ func (t *Table) End(try *Try) {
 	defer t.mu.Unlock()
 	try.ended = true
 	t.running--
-	if !try.executing {
+	if !try.executing && try.expires.IsZero() {
 		delete(t.byPartition[try.Began], try)
 	}
+}
+
+// Abandon lets a leader start the task again, though the function of its try may not have returned. It waits for that
+// function, at most for patience, and returns its result. A drain waits too, until the caller calls End.
+func (t *Table) Abandon(try *Try, patience time.Duration) (then []byte, succeeded bool) {
+	waiting, cancel := context.WithTimeout(t.Ctx, patience)
+	defer cancel()
+	t.mu.Lock()
+	try.ended = true
+	try.returned = cancel
+	if !try.executing {
+		t.noteLateReturn(try)
+	}
+	t.mu.Unlock()
+	<-waiting.Done()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return try.then, try.succeeded
 }
 
 // Locate returns the partition that has the task of a try, in a ring of q partitions.

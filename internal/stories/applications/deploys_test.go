@@ -12,6 +12,7 @@ import (
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/internal/node"
 	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/internal/services/tries"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 	"github.com/ringcore/ringcore/typed"
 )
@@ -104,6 +105,44 @@ func TestTaskOutlastsARestartOfItsNewOnlyReplica(t *testing.T) {
 		s.c.Restart(joined)
 		m.wantOnce("nearly, sent")
 	})
+}
+
+func TestTaskOutlastsARebootOfAReplicaThatItNeeds(t *testing.T) {
+	for _, replicas := range []int{1, 2} {
+		taskStory(t, replicas, func(t *testing.T, s *taskShop) {
+			m := s.mail(func(ctx context.Context, _ typed.Run) (string, error) {
+				system.Sleep(ctx, 28*time.Second)
+				return "sent", ctx.Err()
+			})
+			joined := s.c.Join()
+			s.c.Settle()
+			s.c.Must(joined.Admin().(tries.Finisher).FinishTasks(t.Context())) // as at SIGTERM
+			s.c.Stop(joined)
+			time.Sleep(100 * time.Second)
+			s.c.Restart(joined)
+			m.wantOnce("sent")
+		})
+	}
+}
+
+func TestLateSuccessOfACanceledTaskOutlastsADeploy(t *testing.T) {
+	for _, replicas := range []int{1, 3} {
+		taskStory(t, replicas, func(t *testing.T, s *taskShop) {
+			m := s.mail(func(context.Context, typed.Run) (string, error) {
+				time.Sleep(24 * time.Second)
+				return "sent", nil
+			})
+			for i := range mails {
+				s.do(fmt.Sprint("mail ", i), func(tx *ringcore.Tx) error {
+					tx.Cancel("n")
+					return nil
+				})
+			}
+			s.c.Must(s.c.Node(0).Admin().Drain(t.Context(), true))
+			s.c.Restart(s.c.Node(0))
+			m.wantOnce("sent")
+		})
+	}
 }
 
 func TestDrainOfAllNodesWaitsForTasks(t *testing.T) {

@@ -11,7 +11,6 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/internal/services/tries"
-	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/operator"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/tasks"
 )
@@ -23,10 +22,10 @@ const (
 	relayTimeout = 5 * time.Second
 	// claimPatience is how long a detached try goes on while no leader confirms that it counts.
 	claimPatience = 10 * time.Second
-	// restartPatience replaces it once all replicas of the try's partition drain, as an only one does before a restart.
-	restartPatience = time.Minute
 	// outcomePatience is how long a detached try offers its outcome.
 	outcomePatience = time.Minute
+	// restartPatience replaces both once the try awaits a restart. It is long enough for a machine to reboot.
+	restartPatience = 10 * time.Minute
 	// stopPatience is how long a node that stops waits for an outcome to be stored.
 	stopPatience = time.Second
 )
@@ -127,7 +126,7 @@ func (r *runner) claim(left []*taskTry) {
 		left = left[n:]
 	}
 	for _, t := range left {
-		if t.allReplicasDrain() {
+		if t.awaitsRestart() {
 			t.patience = restartPatience
 		}
 		if refusesRelays(err) || time.Since(t.confirmed) >= t.patience {
@@ -141,33 +140,35 @@ func (t *taskTry) confirm() {
 	t.patience = claimPatience
 }
 
-// allReplicasDrain also counts a replica that is avoided for being slow.
-func (t *taskTry) allReplicasDrain() bool {
+// awaitsRestart reports whether the try's partition needs a draining replica for its majority, as with one or two
+// replicas. It also counts one that is avoided for being slow.
+func (t *taskTry) awaitsRestart() bool {
 	current := t.r.Config.Rings.Ring()
 	p := t.r.Tries.Locate(t.entry, current.Q()).Number
-	stays := func(node ring.NodeID) bool {
-		return t.r.v.Service.PlacedOn(current, p, node) && !t.r.Config.Avoided(node)
+	var staying, draining int
+	for _, node := range append(t.r.Transfers.Others(), t.r.Node) {
+		switch {
+		case !t.r.v.Service.PlacedOn(current, p, node):
+		case t.r.Config.Avoided(node):
+			draining++
+		default:
+			staying++
+		}
 	}
-	return current.FirstUp(p, stays) == ""
+	return staying <= draining
 }
 
 // awaitStored returns when the runner has taken o, or another leader has, or none can. The try stays in the node's table
 // until then, so that no leader starts the task again and a drain waits.
 func (t *taskTry) awaitStored(o *tasks.Outcome) {
-	stopping := t.r.Tries.Ctx
 	select {
 	case <-t.taken:
 		return
 	case <-t.detached:
-	case <-stopping.Done():
+	case <-t.r.Tries.Ctx.Done():
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), outcomePatience)
+	ctx, cancel := t.outlastStop()
 	defer cancel()
-	release := context.AfterFunc(stopping, func() {
-		system.Sleep(ctx, stopPatience)
-		cancel()
-	})
-	defer release()
 	select {
 	case <-t.taken:
 	case <-ctx.Done():
@@ -176,14 +177,32 @@ func (t *taskTry) awaitStored(o *tasks.Outcome) {
 	}
 }
 
+// outlastStop returns a context that ends stopPatience after the node has begun to stop.
+func (t *taskTry) outlastStop() (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(context.Background())
+	release := context.AfterFunc(t.r.Tries.Ctx, func() {
+		system.Sleep(ctx, stopPatience)
+		cancel()
+	})
+	return ctx, func() {
+		release()
+		cancel()
+	}
+}
+
 func (t *taskTry) relayOutcome(ctx context.Context, o *tasks.Outcome) {
+	began := time.Now()
+	patience := outcomePatience
 	backoff := system.Backoff{First: 10 * time.Millisecond, Limit: time.Second}
 	for {
 		_, err := t.r.relay(ctx, tasks.Relay{Outcome: o.Relayed()}, t)
 		if err == nil {
 			return
 		}
-		if refusesRelays(err) || ctx.Err() != nil {
+		if t.awaitsRestart() {
+			patience = restartPatience
+		}
+		if refusesRelays(err) || ctx.Err() != nil || time.Since(began) >= patience {
 			t.r.Log.Info("outcome of a try not stored, so its task may begin again", "service", t.r.v.Service.Name, "err", err)
 			return
 		}

@@ -46,3 +46,19 @@ func (t *taskTry) awaitStragglers(patience time.Duration) *tasks.Outcome {
 	})
 	return success
 }
+
+// relayLateSuccess waits for the function of an abandoned try, and sends its success to the leader. This node may stop
+// before awaitStragglers asks for it.
+func (t *taskTry) relayLateSuccess() {
+	patience := stragglerPatience
+	if limit := t.r.Handlers.TaskLimit(); limit > 0 { // a leave waits no longer than for any other try
+		patience = min(patience, limit-time.Since(t.began))
+	}
+	then, succeeded := t.r.Tries.Abandon(t.entry, patience)
+	if !succeeded {
+		return
+	}
+	ctx, cancel := t.outlastStop()
+	defer cancel()
+	t.relayOutcome(ctx, &tasks.Outcome{Task: t.call, Succeeded: true, Then: then})
+}

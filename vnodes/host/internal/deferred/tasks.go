@@ -235,6 +235,9 @@ func (r *runner) startTry(c *calls.Call, entry *tries.Try, in tenure) {
 		}
 		r.post(func(n *news) { n.outcomes = append(n.outcomes, outcome{o, ts}) })
 		t.awaitStored(&o)
+		if t.abandoned {
+			t.relayLateSuccess()
+		}
 	})
 	if !started {
 		r.Tries.End(entry)

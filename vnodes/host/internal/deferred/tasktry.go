@@ -35,6 +35,8 @@ type taskTry struct {
 	policy  taskcall.Policy
 	lacking error // why the task has no policy
 
+	abandoned bool // run has stopped waiting for the task's function
+
 	ctx    context.Context // ends with the try
 	cancel context.CancelCauseFunc
 
@@ -72,6 +74,7 @@ func (t *taskTry) run() tasks.Outcome {
 		t.r.Tries.CountInterrupted(t.r.v.Service.Name)
 	}
 	result := t.contain(t.ctx, t.execute)
+	t.abandoned = result.Failure != nil && result.Failure.MayRun()
 	if t.r.Handlers.Witnessed() {
 		result = t.tellWitness(result)
 	}
