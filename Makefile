@@ -49,7 +49,7 @@ test-all: ## run the short suite, the longer tests and all stories, with fixed s
 
 # The tests whose first line is testenv.Slow(t), and their packages.
 slow-files = $(shell grep -rl --include='*_test.go' 'testenv.Slow(t)' .)
-slow-tests = $(shell grep -h -B1 'testenv.Slow(t)' $(slow-files) | grep -o 'Test[A-Za-z0-9]*' | paste -sd '|' -)
+slow-tests = $(shell grep -h -B1 'testenv.Slow(t)' $(slow-files) | grep -o 'Test[A-Za-z0-9_]*' | paste -sd '|' -)
 
 test-slow: ## run the tests of real processes, the tutorials, long stories, and the short forms of the soaks
 	RINGCORE_TEST_JOB=slow $(GO) test -timeout 10m $(testflags) -run '^($(slow-tests))$$' $(sort $(dir $(slow-files)))

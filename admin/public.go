@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math/rand/v2"
 	"net/http"
 	"net/url"
 	"strings"
@@ -17,6 +16,7 @@ import (
 	"github.com/ringcore/ringcore/admin/problem"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/httpguard"
+	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/internal/services/enduser"
 )
 
@@ -106,7 +106,7 @@ func (d *publicDoor) admit(rec *recorder, r *http.Request, next http.Handler) (h
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		ctx := enduser.Vouch(rec.visit.Context(r.Context()), name)
 		if wantsEvents(r) {
-			end, stop := context.WithTimeout(d.shutdownOf(r), shortestStream+rand.N(longestStream-shortestStream))
+			end, stop := context.WithTimeout(d.shutdownOf(r), shortestStream+system.Below(longestStream-shortestStream))
 			defer stop()
 			ctx = context.WithValue(ctx, closingKey{}, end)
 		}

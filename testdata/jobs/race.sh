@@ -11,9 +11,9 @@ export RINGCORE_TEST_JOB=slow RINGCORE_TEST_LONG=${LONG:-} GORACE=atexit_sleep_m
 flags=("$@")
 
 # Packages that are sequential, or only use what others test under the race detector.
-sequential='examples/.*|workflow|metadata/ring|dataplane/wire|vnodes/(consensus|vnodetest|kv/(codec|internal/(engine|lua|script)))|admin/(console|problem|request)|client/history|internal/(admission|certs|platform/document|node/view)'
+sequential='examples/.*|metadata/ring|dataplane/wire|vnodes/(consensus|vnodetest|kv/(codec|internal/(engine|lua|script)))|admin/(console|problem|request)|client/history|internal/(admission|certs|platform/document|node/view)'
 # Packages whose tests run whole clusters.
-stories='internal/stories/.*|cli/internal/stories|cli/e2e|ringcoretest|internal/testkit/(testcluster|workload)'
+stories='internal/stories/.*|cli/internal/stories|cli/e2e|workflow|ringcoretest|internal/testkit/(testcluster|workload)'
 
 # Without debug information, compiling takes a quarter less time.
 race() { "$GO" test -race -gcflags=all=-dwarf=false -timeout 60m "${flags[@]}" "$@"; }
@@ -34,7 +34,7 @@ race-listed-stories() {
 		fi
 		folders+=("./$folder")
 		tests+="|$test"
-	done < <(grep -v '^#' testdata/jobs/race-stories.txt)
+	done < <(grep -vE '^(#|$)' testdata/jobs/race-stories.txt)
 	race -run "^(${tests#|})\$" ./internal/stories/random "${folders[@]}" # the slowest starts first
 }
 
@@ -42,6 +42,9 @@ if [ -n "${LONG:-}" ]; then
 	race ./...
 elif [ "${STORIES:-}" = all ]; then
 	race-all-but "$sequential"
+elif [ -n "${STORIES:-}" ]; then
+	echo "STORIES=$STORIES is not known: use STORIES=all, or leave it out" >&2
+	exit 2
 else
 	status=0
 	race-listed-stories || status=1

@@ -23,7 +23,7 @@ type outcomes struct{ passed, failed int }
 const wholePackage = "(package)"
 
 var (
-	resultLine = regexp.MustCompile(`(?m)^--- (PASS|FAIL): (\w+)`)
+	resultLine = regexp.MustCompile(`(?m)^--- (PASS|FAIL|SKIP): (\w+)`)
 	hangLine   = regexp.MustCompile(`(?m)^panic: (Test\w+)\S*: `) // as package bubble writes it
 )
 
@@ -33,9 +33,11 @@ func (t *tally) add(dir, output string, exitedOK bool) (failed []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, m := range resultLine.FindAllStringSubmatch(output, -1) {
-		if m[1] == "PASS" {
-			t.of(dir, m[2]).passed++
-		} else {
+		o := t.of(dir, m[2])
+		switch m[1] {
+		case "PASS":
+			o.passed++
+		case "FAIL":
 			failed = append(failed, m[2])
 		}
 	}
@@ -66,6 +68,11 @@ func (t *tally) of(dir, name string) *outcomes {
 func (t *tally) report(w io.Writer) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	listed := len(t.tests)
+	maps.DeleteFunc(t.tests, func(_ string, o *outcomes) bool { return o.passed+o.failed == 0 })
+	if skipped := listed - len(t.tests); skipped > 0 {
+		fmt.Fprintf(w, "%d tests were always skipped; the slow ones need SLOW=1\n", skipped)
+	}
 	if len(t.tests) == 0 {
 		return errors.New("no test has run: check PACKAGES and ONLY")
 	}

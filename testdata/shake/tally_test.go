@@ -25,7 +25,8 @@ func TestTallyListsEachFailureWithItsRate(t *testing.T) {
 	}
 	var report strings.Builder
 	err := results.report(&report)
-	const want = `   1 of    1 failed: ./p (package)
+	const want = `1 tests were always skipped; the slow ones need SLOW=1
+   1 of    1 failed: ./p (package)
    1 of    2 failed: ./p TestB
    1 of    3 failed: ./p TestC
 1 tests never failed, and passed at least 4 times each
