@@ -145,6 +145,26 @@ func TestLateSuccessOfACanceledTaskOutlastsADeploy(t *testing.T) {
 	}
 }
 
+func TestLateSuccessEndsATaskThatHasTriesLeft(t *testing.T) {
+	taskStory(t, 1, func(t *testing.T, s *taskShop) {
+		begun := make(chan struct{})
+		s.start("k", taskHasty, func(_ context.Context, run typed.Run) (string, error) {
+			if run.Attempt > 1 {
+				return "again", nil
+			}
+			close(begun)
+			time.Sleep(20 * time.Second)
+			return "sent", nil
+		})
+		<-begun
+		leader := s.leader()
+		s.c.Must(leader.Admin().Drain(t.Context(), true))
+		s.c.Restart(leader)
+		s.want(time.Minute, "k", "sent")
+		s.wantCalls(0, 0)
+	})
+}
+
 func TestDrainOfAllNodesWaitsForTasks(t *testing.T) {
 	taskStory(t, 3, func(t *testing.T, s *taskShop) {
 		var begun, ended atomic.Int64

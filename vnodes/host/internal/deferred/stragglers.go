@@ -60,5 +60,5 @@ func (t *taskTry) relayLateSuccess() {
 	}
 	ctx, cancel := t.outlastStop()
 	defer cancel()
-	t.relayOutcome(ctx, &tasks.Outcome{Task: t.call, Succeeded: true, Then: then})
+	t.relayOutcome(ctx, &tasks.Outcome{Task: t.call, Succeeded: true, Late: true, Then: then})
 }

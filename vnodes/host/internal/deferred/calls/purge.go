@@ -13,8 +13,8 @@ import (
 // Lanes are in the order of time, and a purge needs the calls of one key. It finds pending timers by their names. The
 // others are in the catalog, which has an empty record for each under its owner.
 //
-// A partition has no catalog before its first purge, which reads the lanes and makes one. So a service that never purges
-// pays nothing. The same happens after a recount, and after an older version has led, which drops state.catalog.
+// A partition has no catalog before its first Purge or TakeMoved, which reads the lanes and makes one. Until then it pays
+// nothing. The same happens after a recount, and after an older version has led, which drops state.catalog.
 const (
 	catalogUnused   = iota
 	catalogPartial  // calls that are stored from now on are in it
@@ -93,6 +93,31 @@ func (store Store) Purge(o hidden.Owner) error {
 		store.Tx.Delete(key)
 	}
 	return store.DeleteMark(o)
+}
+
+// TakeMoved is Take for a task that may have moved since it was read, as it does after each failed try.
+func (store Store) TakeMoved(task *Call) (Call, bool, error) {
+	if err := store.fillCatalog(task.Owner); err != nil {
+		return Call{}, false, err
+	}
+	var keys [][]byte
+	catalog := catalogOf(task.Owner)
+	id := hidden.AppendNumbers(nil, task.ID)
+	err := store.eachUnder(catalog, func(key, _ []byte) {
+		if bytes.HasSuffix(key, id) {
+			keys = append(keys, keyAt(task.Owner, key[len(catalog):]))
+		}
+	})
+	if err != nil {
+		return Call{}, false, err
+	}
+	for _, key := range keys {
+		value, _ := store.Tx.Get(key)
+		if c, err := Parse(key, value); err == nil && c.Kind == Task { // its result has the same ID
+			return store.Take(key)
+		}
+	}
+	return Call{}, false, store.Tx.Err()
 }
 
 // fillCatalog adds the calls that the catalog lacks: some of them, and always those of o.

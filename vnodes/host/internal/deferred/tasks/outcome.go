@@ -12,6 +12,7 @@ type Outcome struct {
 	Token       uint64 // of the try
 	Succeeded   bool
 	Interrupted bool            // with Again: the try has failed because its node has ended it
+	Late        bool            // the success of a try that was abandoned, and has been counted as a failure
 	Err         error           // nil if the task is done with
 	Again       *taskcall.Again // after Err; if nil, calls.Store.Retry decides
 	Then        []byte          // the command that takes its result or failure; nil for none
@@ -26,6 +27,9 @@ func (o *Outcome) take(store calls.Store) (*calls.Call, error) {
 	c, there, err := store.Take(o.Task.RecordKey())
 	if !there && err == nil && o.Succeeded { // the work is done, even if it was cancelled meanwhile
 		c, there, err = store.TakeCanceled(&o.Task)
+	}
+	if !there && err == nil && o.Late {
+		c, there, err = store.TakeMoved(&o.Task)
 	}
 	switch {
 	case !there: // another outcome was taken, or the task was cancelled, purged or withdrawn

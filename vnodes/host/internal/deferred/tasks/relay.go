@@ -39,6 +39,7 @@ type Try struct {
 // RelayedOutcome is an Outcome as it travels.
 type RelayedOutcome struct {
 	Succeeded   bool            `json:"succeeded,omitempty"`
+	Late        bool            `json:"late,omitempty"`
 	Interrupted bool            `json:"interrupted,omitempty"`
 	Error       *string         `json:"error,omitempty"`
 	Permanent   bool            `json:"permanent,omitempty"`
@@ -57,7 +58,7 @@ type Receipt struct {
 
 // Relayed returns o for a Relay.
 func (o *Outcome) Relayed() *RelayedOutcome {
-	r := &RelayedOutcome{Succeeded: o.Succeeded, Interrupted: o.Interrupted, Again: o.Again, Then: o.Then}
+	r := &RelayedOutcome{Succeeded: o.Succeeded, Late: o.Late, Interrupted: o.Interrupted, Again: o.Again, Then: o.Then}
 	if o.Err != nil {
 		r.Error = new(calls.Shorten(o.Err.Error()))
 		r.Permanent = errors.Is(o.Err, bridge.ErrPermanent)
@@ -103,7 +104,7 @@ func (r *RelayedOutcome) store(store calls.Store, try Try) error {
 	if err != nil {
 		return wire.ErrBody
 	}
-	o := Outcome{Task: task, Token: try.Token, Succeeded: r.Succeeded, Interrupted: r.Interrupted, Again: r.Again, Then: r.Then}
+	o := Outcome{Task: task, Token: try.Token, Succeeded: r.Succeeded, Late: r.Late, Interrupted: r.Interrupted, Again: r.Again, Then: r.Then}
 	switch {
 	case r.Error != nil && r.Permanent:
 		o.Err = vnodes.Permanent(errors.New(*r.Error))
