@@ -73,7 +73,7 @@ func Each[A, R any](w *Run, task typed.Task[A, R], items []A, pace Pace) ([]Outc
 		if !task.In(w.service.methods) {
 			return w.service.unregistered("task")
 		}
-		return w.beginBatch(s, pace, func() batchRecord {
+		return w.beginBatch(s, pace, task.AtOnce, func() batchRecord {
 			id := w.idOf(s, task.FirstName(w.service.methods))
 			return batchRecord{ID: id, IDsByValue: true, Items: len(items), ItemBytes: list.size(), Room: MaxBatchBytes - w.batches.resultBytes}
 		})
@@ -117,7 +117,7 @@ func (w *Run) countItems(b *batch) {
 }
 
 // beginBatch stores the record of a new batch, or rewinds that of one which is retried.
-func (w *Run) beginBatch(s *step, pace Pace, describe func() batchRecord) error {
+func (w *Run) beginBatch(s *step, pace Pace, taskAtOnce int, describe func() batchRecord) error {
 	if err := pace.check(); err != nil {
 		return err
 	}
@@ -132,6 +132,9 @@ func (w *Run) beginBatch(s *step, pace Pace, describe func() batchRecord) error 
 	s.ticket = 1 + rand.Uint32N(math.MaxInt32) // also in a run that has begun in format 1
 	w.header.Course.Format = format2
 	s.batch.AtOnce = cmp.Or(pace.AtOnce, defaultAtOnce)
+	if taskAtOnce > 0 { // further tries would wait in the node, where no RetryAfter stops them
+		s.batch.AtOnce = min(s.batch.AtOnce, taskAtOnce)
+	}
 	s.batch.Gap = pace.gap()
 	w.willHave(longValues)
 	s.batch.store(w.tx)

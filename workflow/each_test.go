@@ -331,3 +331,23 @@ func TestBatchWarnsOfAnOutage(t *testing.T) {
 		s.awaitState("a", workflow.Failed, "")
 	}, patient.By(func(context.Context, typed.Run, int) (int, error) { return 0, io.EOF }))
 }
+
+func TestRetryAfterStopsItemsBehindTheLimitOfTheTask(t *testing.T) {
+	var begun atomic.Int64
+	limited := typed.Task[int, none]{Service: "flows", Name: "limited", AtOnce: 2}
+	refuse := func(context.Context, typed.Run, int) (none, error) {
+		begun.Add(1)
+		return none{}, typed.RetryAfter(errors.New("too many requests"), time.Hour)
+	}
+	fn := func(w *workflow.Run, n int) (int, error) {
+		_, err := workflow.Each(w, limited, make([]int, n), workflow.Pace{AtOnce: n})
+		return 0, err
+	}
+	tell(t, 1, fn, func(t *testing.T, s story) {
+		s.start("k", 20)
+		s.Skip(time.Minute)
+		if n := begun.Load(); n != 2 {
+			t.Errorf("%d tries have begun, want 2", n)
+		}
+	}, limited.By(refuse))
+}
