@@ -19,7 +19,8 @@ type Alarm struct {
 	Key   string // the key for which the command runs
 	Needs string // a Capability that all members must have before the command is called; optional
 
-	// Version describes the alarm's settings. The time "since" starts anew when a release changes it.
+	// Version describes the alarm's settings. The time "since" starts anew when a release changes it. If the alarm
+	// has been due by then, "since" is just before its first due time instead, so that downtime loses no work.
 	Version string
 }
 

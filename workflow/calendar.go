@@ -28,7 +28,7 @@ const (
 
 func parseCalendar(expression, zone string) (calendar, error) {
 	location, err := time.LoadLocation(zone)
-	if zone == "Local" {
+	if zone == "Local" || zone == "localtime" {
 		err = errors.New("it may differ between the nodes")
 	}
 	if err != nil {
@@ -44,6 +44,9 @@ func parseCalendar(expression, zone string) (calendar, error) {
 func parseCron(expression string) (*cron.SpecSchedule, error) {
 	if strings.Contains(expression, "TZ=") {
 		return nil, errors.New("the time zone belongs in Zone")
+	}
+	if strings.Contains(expression, "*-") { // the library would read it as *
+		return nil, errors.New("a range begins with a number, and a step is written */5")
 	}
 	if fields := strings.Fields(expression); len(fields) == 5 {
 		if err := checkDays(fields[2], fields[4]); err != nil {

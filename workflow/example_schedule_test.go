@@ -13,7 +13,10 @@ func ExampleSchedule() {
 	report := workflow.Workflow[string, string]{Service: "reports", Name: "report"}
 	onReport := func(_ *workflow.Run, day string) (string, error) { return "the report of " + day, nil }
 	nightly := workflow.Schedule{Name: "nightly", Cron: "30 2 * * *", Zone: "Europe/Berlin"}
-	dayBefore := func(due time.Time) string { return due.AddDate(0, 0, -1).Format(time.DateOnly) }
+	dayBefore := func(due time.Time) string {
+		year, month, day := due.Date()
+		return time.Date(year, month, day-1, 0, 0, 0, 0, time.UTC).Format(time.DateOnly) // UTC skips no hour
+	}
 	node, stop := startNode(workflow.Service("reports", report.By(onReport), report.On(nightly, dayBefore)))
 	defer stop()
 

@@ -133,7 +133,7 @@ func (s *service) belongsToSchedule(key string) bool {
 	return s.schedules[name] != nil && !due.IsZero()
 }
 
-// ScheduleStatus describes a schedule.
+// ScheduleStatus describes a schedule. Its times have the offset of the schedule's zone.
 type ScheduleStatus struct {
 	Name     string `json:"name"`
 	Workflow string `json:"workflow"`
@@ -186,9 +186,11 @@ const lateAfter = 10 * time.Second
 
 func (d *schedule) status(tx *ringcore.Tx) ScheduleStatus {
 	r := d.load(tx, tx.Now())
+	times := d.calendarOf(&r)
 	status := ScheduleStatus{
-		Name: d.Name, Workflow: d.workflow, Cron: r.Cron, Zone: r.Zone, Next: d.calendarOf(&r).next(timeOf(r.Through)), Last: timeOf(r.Last),
-		Started: r.Started, Skipped: r.Skipped, Missed: r.Missed, Refused: r.Refused, LastSkip: timeOf(r.LastSkip), SkipReason: r.SkipReason,
+		Name: d.Name, Workflow: d.workflow, Cron: r.Cron, Zone: r.Zone,
+		Next: times.next(timeOf(r.Through)).In(times.zone), Last: timeOf(r.Last).In(times.zone), LastSkip: timeOf(r.LastSkip).In(times.zone),
+		Started: r.Started, Skipped: r.Skipped, Missed: r.Missed, Refused: r.Refused, SkipReason: r.SkipReason,
 	}
 	if r.Last != 0 {
 		status.LastKey = d.Key(status.Last)

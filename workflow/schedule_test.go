@@ -83,7 +83,10 @@ func nightlyJob(files *outsider) ringcore.Config {
 	report := workflow.Workflow[string, none]{Service: "reports", Name: "report"}
 	export := typed.Task[string, none]{Service: "reports", Name: "export"}
 	nightly := workflow.Schedule{Name: "nightly", Cron: "30 2 * * *", Zone: "Europe/Berlin"}
-	dayBefore := func(due time.Time) string { return due.AddDate(0, 0, -1).Format(time.DateOnly) }
+	dayBefore := func(due time.Time) string {
+		year, month, day := due.Date()
+		return time.Date(year, month, day-1, 0, 0, 0, 0, time.UTC).Format(time.DateOnly) // UTC skips no hour
+	}
 	onReport := func(w *workflow.Run, day string) (none, error) { return workflow.Do(w, export, day).Wait() }
 	reports := workflow.Service("reports", report.By(onReport), report.On(nightly, dayBefore), export.By(files.do))
 	return ringcore.Config{Partitions: 8, WithoutKV: true, Services: []ringcore.Service{reports}}
@@ -246,6 +249,8 @@ func TestBadScheduleStopsTheStart(t *testing.T) {
 		"belongs in Zone":                on(workflow.Schedule{Name: "a", Cron: "TZ=UTC @daily"}),
 		"unknown time zone Europe/Bonn":  on(workflow.Schedule{Name: "a", Cron: "@daily", Zone: "Europe/Bonn"}),
 		"may differ between the nodes":   on(workflow.Schedule{Name: "a", Cron: "@daily", Zone: "Local"}),
+		"a step is written":              on(workflow.Schedule{Name: "a", Cron: "*-5 * * * *"}),
+		`"localtime" is not valid`:       on(workflow.Schedule{Name: "a", Cron: "@daily", Zone: "localtime"}),
 		"its Name must":                  on(workflow.Schedule{Name: "a@b", Cron: "@daily"}),
 		"set Overlap":                    on(workflow.Schedule{Name: "a", Cron: "@daily", CatchUp: 2}),
 		"declared twice":                 on(daily),
@@ -329,4 +334,28 @@ func scheduledTrials(t *testing.T, c *ringcoretest.Cluster, began time.Time, pro
 		all = append(all, x)
 	}
 	return all
+}
+
+func TestFirstDueTimeOutlastsDowntimeAndAChange(t *testing.T) {
+	tell(t, 1, notesItsArgument, func(_ *testing.T, s story) {
+		s.Skip(90 * time.Minute)
+		n := s.Node(0)
+		s.Kill(n)
+		s.Skip(time.Hour)
+		changed := workflow.Schedule{Name: "daily", Cron: "0 1,2 * * *"}
+		s.deploy([]*ringcore.Node{n}, flow.By(notesItsArgument), flow.On(changed, dayAndHour))
+		s.Skip(time.Minute)
+		s.wantNotes("daily", 102)
+		s.wantCounts("daily", 1, 0, 0, 0)
+	}, flow.On(daily, dayAndHour))
+}
+
+func TestStatusHasDueTimesInTheZoneOfTheSchedule(t *testing.T) {
+	tell(t, 1, notesItsArgument, func(t *testing.T, s story) {
+		s.Skip(oneDay)
+		s.wantNotes("daily", 202)
+		if got := s.schedule("daily"); dayAndHour(got.Last) != 202 || dayAndHour(got.Next) != 302 {
+			t.Errorf("the last is %v, and the next %v", got.Last, got.Next)
+		}
+	}, flow.On(workflow.Schedule{Name: "daily", Cron: daily.Cron, Zone: "Asia/Tokyo"}, dayAndHour))
 }

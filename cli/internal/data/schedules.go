@@ -61,12 +61,14 @@ func (w workflows) describeLastRun(ctx context.Context, key string) string {
 	return fmt.Sprintf("%s (%s)", key, run.stateText())
 }
 
+const dueTimeLayout = time.DateTime + " -07:00"
+
 func (a *app) printSchedule(s *scheduleStatus, lastRun string) {
 	fmt.Fprintf(a.Out, "schedule   %s\nworkflow   %s\ncron       %s (%s)\n", s.Name, s.Workflow, s.Cron, s.Zone)
-	fmt.Fprintf(a.Out, "last run   %s\nnext run   %s\n", lastRun, base.LocalTime(s.Next))
+	fmt.Fprintf(a.Out, "last run   %s\nnext run   %s\n", lastRun, s.Next.Format(dueTimeLayout))
 	fmt.Fprintf(a.Out, "due times  %d started, %d skipped, %d missed, %d refused\n", s.Started, s.Skipped, s.Missed, s.Refused)
 	if !s.LastSkip.IsZero() {
-		fmt.Fprintf(a.Out, "last skip  %s %q\n", base.LocalTime(s.LastSkip), s.SkipReason)
+		fmt.Fprintf(a.Out, "last skip  %s %q\n", s.LastSkip.Format(dueTimeLayout), s.SkipReason)
 	}
 	if s.Note != "" {
 		fmt.Fprintf(a.Out, "note       %s\n", s.Note)

@@ -70,6 +70,7 @@ type alarm struct {
 	service      string
 	capabilities []string // that the service declares
 	since        time.Time
+	file         *timesFile
 	wake         chan struct{}
 
 	mu       sync.Mutex // guards the fields below
@@ -80,18 +81,17 @@ type alarm struct {
 // Open returns the alarms of the services. The file at path records since when the node has had each.
 func Open(node Node, services []vnodes.Service, path string) Set {
 	var set Set
+	file := &timesFile{path: path, log: node.Log}
 	for _, s := range services {
 		vnode, ok := s.New(0).(declarer)
 		if !ok {
 			continue
 		}
 		for _, d := range vnode.DeclaredAlarms() {
-			set = append(set, &alarm{Declaration: d, node: node, service: s.Name, capabilities: vnode.DeclaredCapabilities(), wake: make(chan struct{}, 1)})
+			set = append(set, &alarm{Declaration: d, node: node, file: file, service: s.Name, capabilities: vnode.DeclaredCapabilities(), wake: make(chan struct{}, 1)})
 		}
 	}
-	if err := set.recall(path, node.Now()); err != nil {
-		node.Log.Warn("start times of alarms not saved", "err", err)
-	}
+	file.recall(set, node.Now())
 	return set
 }
 
@@ -194,6 +194,7 @@ func (a *alarm) call(ctx context.Context) error {
 	if err := json.Unmarshal(reply, &next); err != nil {
 		return err
 	}
+	a.file.noteNext(a, next, a.node.Now())
 	if !next.IsZero() && !next.After(a.node.Now()) { // the leader's clock may be behind this one
 		system.Sleep(ctx, firstPause)
 	}
