@@ -51,7 +51,7 @@ type Try struct {
 	succeeded bool
 	then      []byte
 	expires   time.Time // of a try that has succeeded after it had ended
-	returned  func()    // wakes Abandon; nil unless that waits
+	returned  func()    // wakes Abandon; set from then until End
 }
 
 // Table is the tries of one node. It is safe for concurrent use.
@@ -148,16 +148,16 @@ func (t *Table) noteReturn(try *Try, succeeded bool, then []byte) {
 	try.executing = false
 	try.succeeded = succeeded
 	try.then = then
-	if try.ended {
-		t.noteLateReturn(try)
+	switch {
+	case try.returned != nil:
+		try.returned()
+	case try.ended:
+		t.retireAbandoned(try)
 	}
 }
 
-// noteLateReturn keeps an abandoned try for a while if it has succeeded. mu is held.
-func (t *Table) noteLateReturn(try *Try) {
-	if try.returned != nil {
-		try.returned()
-	}
+// retireAbandoned removes an abandoned try that has returned, or keeps it for lateTime if it has succeeded. mu is held.
+func (t *Table) retireAbandoned(try *Try) {
 	if !try.succeeded {
 		delete(t.byPartition[try.Began], try)
 		return
@@ -179,23 +179,29 @@ func (t *Table) dropExpired(p Partition) {
 func (t *Table) End(try *Try) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	abandoned := try.ended
 	try.ended = true
+	try.returned = nil
 	t.running--
-	if !try.executing && try.expires.IsZero() {
+	switch {
+	case try.executing:
+	case abandoned:
+		t.retireAbandoned(try)
+	default:
 		delete(t.byPartition[try.Began], try)
 	}
 }
 
 // Abandon lets a leader start the task again, though the function of its try may not have returned. It waits for that
-// function, at most for patience, and returns its result. A drain waits too, until the caller calls End.
-func (t *Table) Abandon(try *Try, patience time.Duration) (then []byte, succeeded bool) {
-	waiting, cancel := context.WithTimeout(t.Ctx, patience)
+// function, or until ctx ends, and returns its result. A drain waits too, until the caller calls End.
+func (t *Table) Abandon(ctx context.Context, try *Try) (then []byte, succeeded bool) {
+	waiting, cancel := context.WithCancel(ctx)
 	defer cancel()
 	t.mu.Lock()
 	try.ended = true
 	try.returned = cancel
 	if !try.executing {
-		t.noteLateReturn(try)
+		cancel()
 	}
 	t.mu.Unlock()
 	<-waiting.Done()

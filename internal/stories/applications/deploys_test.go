@@ -165,6 +165,38 @@ func TestLateSuccessEndsATaskThatHasTriesLeft(t *testing.T) {
 	})
 }
 
+func TestLateSuccessDoesNotOvertakeALaterTry(t *testing.T) {
+	taskStory(t, 1, func(t *testing.T, s *taskShop) {
+		var running atomic.Int64
+		s.ask("k", taskHasty, func(context.Context, typed.Run) (string, error) {
+			running.Add(1)
+			defer running.Add(-1)
+			time.Sleep(20 * time.Second)
+			return "sent", nil
+		})
+		s.want(time.Minute, "k", "tag sent")
+		if running.Load() > 0 {
+			t.Error("the task has ended while a try runs")
+		}
+	})
+}
+
+func TestLateSuccessDoesNotCountWhereALaterTryMayHaveWritten(t *testing.T) {
+	taskStory(t, 1, func(_ *testing.T, s *taskShop) {
+		s.start("k", taskHasty, func(ctx context.Context, run typed.Run) (string, error) {
+			_, err := taskNote.FromTask(ctx, fmt.Sprint("part ", run.Attempt))
+			switch {
+			case run.Attempt == 1:
+				time.Sleep(20 * time.Second)
+			case s.c.Now().Minute() == 0:
+				err = typed.RetryAfter(errTaskDown, time.Minute)
+			}
+			return "sent", err
+		})
+		s.want(2*time.Minute, "k", "part 1, part 2, part 2, sent")
+	})
+}
+
 func TestDrainOfAllNodesWaitsForTasks(t *testing.T) {
 	taskStory(t, 3, func(t *testing.T, s *taskShop) {
 		var begun, ended atomic.Int64

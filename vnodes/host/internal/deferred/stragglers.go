@@ -2,6 +2,7 @@ package deferred
 
 import (
 	"cmp"
+	"context"
 	"time"
 
 	"github.com/ringcore/ringcore/internal/platform/system"
@@ -54,11 +55,30 @@ func (t *taskTry) relayLateSuccess() {
 	if limit := t.r.Handlers.TaskLimit(); limit > 0 { // a leave waits no longer than for any other try
 		patience = min(patience, limit-time.Since(t.began))
 	}
-	then, succeeded := t.r.Tries.Abandon(t.entry, patience)
-	if !succeeded {
+	waiting, release := context.WithTimeout(t.r.Tries.Ctx, patience)
+	defer release()
+	then, succeeded := t.r.Tries.Abandon(waiting, t.entry)
+	if !succeeded || !t.awaitOtherTries(waiting) {
 		return
 	}
 	ctx, cancel := t.outlastStop()
 	defer cancel()
 	t.relayOutcome(ctx, &tasks.Outcome{Task: t.call, Succeeded: true, Late: true, Then: then})
+}
+
+// awaitOtherTries waits until no node executes the task, since whoever takes its result may undo its work. It returns
+// false if ctx ends first.
+func (t *taskTry) awaitOtherTries(ctx context.Context) bool {
+	for ctx.Err() == nil {
+		q := tries.Question{Partition: t.r.Tries.Locate(t.entry, t.r.Config.Rings.Ring().Q()), Task: t.entry.Task}
+		executing := false
+		for _, a := range t.r.Tries.Ask(ctx, append(t.r.Transfers.Others(), t.r.Node), q) {
+			executing = executing || a.Executing
+		}
+		if !executing {
+			break
+		}
+		system.Sleep(ctx, recheck)
+	}
+	return ctx.Err() == nil
 }

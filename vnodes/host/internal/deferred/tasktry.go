@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -35,7 +36,9 @@ type taskTry struct {
 	policy  taskcall.Policy
 	lacking error // why the task has no policy
 
-	abandoned bool // run has stopped waiting for the task's function
+	abandoned bool        // run has stopped waiting for the task's function
+	retried   atomic.Bool // it has failed, and another try is to follow
+	writes    atomic.Bool // its function has called Command
 
 	ctx    context.Context // ends with the try
 	cancel context.CancelCauseFunc
@@ -135,6 +138,8 @@ func (t *taskTry) runTask(user vnodes.Tasker) ([]byte, error) {
 	}
 	then, err := user.RunTask(ctx, t.describe(), t.call.Body)
 	switch {
+	case t.retried.Load() && t.writes.Load(): // the next try may have replaced a part of its output
+		return nil, taskcall.ErrFenced
 	case err == nil && len(then) > calls.MaxBody:
 		return nil, vnodes.Permanent(wire.Errorf(wire.TooLarge, "the task has run, but its result has %d bytes, and at most %d are passed on", len(then), calls.MaxBody))
 	case err != nil && errors.Is(context.Cause(ctx), context.DeadlineExceeded):
@@ -154,6 +159,7 @@ func (t *taskTry) failed(why error) tasks.Outcome {
 	}
 	again := t.policy.Retry.After(why, c.Tries+1, now.Sub(time.UnixMicro(int64(c.ID))))
 	if again != nil && !t.isFinal(why) {
+		t.retried.Store(true)
 		return tasks.Outcome{Task: *c, Err: why, Again: again}
 	}
 	if c.Envelope().Asked() {
