@@ -70,7 +70,8 @@ type pass struct {
 	NextStart   int64  `json:"next_start,omitzero"`   // by the Pace
 	PausedUntil int64  `json:"paused_until,omitzero"` // by a RetryAfter
 	Timer       int64  `json:"timer,omitzero"`        // when the batch's timer is due; 0 if it has none
-	FailingFrom int64  `json:"failing_from,omitzero"` // the first unexpected failure since the last success
+	NewFirst    int    `json:"new_first,omitzero"`    // how many more new items start before the waiting tries
+	FailingFrom int64  `json:"failing_from,omitzero"` // the first unexpected failure or RetryAfter since the last success
 	LastError   string `json:"last_error,omitempty"`
 }
 

@@ -74,7 +74,7 @@ func Each[A, R any](w *Run, task typed.Task[A, R], items []A, pace Pace) ([]Outc
 			return w.service.unregistered("task")
 		}
 		return w.beginBatch(s, pace, task.AtOnce, func() batchRecord {
-			id := w.idOf(s, task.FirstName(w.service.methods))
+			id := w.idOfBatch(task.FirstName(w.service.methods))
 			return batchRecord{ID: id, IDsByValue: true, Items: len(items), ItemBytes: list.size(), Room: MaxBatchBytes - w.batches.resultBytes}
 		})
 	})
@@ -107,9 +107,15 @@ func Each[A, R any](w *Run, task typed.Task[A, R], items []A, pace Pace) ([]Outc
 }
 
 // batchTotals are the sums over the batches that a call of the function has passed.
-type batchTotals struct{ items, itemBytes, resultBytes int }
+type batchTotals struct{ count, items, itemBytes, resultBytes int }
+
+// idOfBatch is idOf with the place among the batches. A restored run may need more steps to fetch the same list.
+func (w *Run) idOfBatch(task string) string {
+	return derive(w.header.Course.Seed, "batch", w.batches.count, task, w.undoing)
+}
 
 func (w *Run) countItems(b *batch) {
+	w.batches.count++
 	w.checkLimit(w.batches.items+b.Items, MaxItems)
 	w.checkLimit(w.batches.itemBytes+b.ItemBytes, MaxBatchBytes)
 	w.batches.items += b.Items

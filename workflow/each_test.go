@@ -351,3 +351,21 @@ func TestRetryAfterStopsItemsBehindTheLimitOfTheTask(t *testing.T) {
 		}
 	}, limited.By(refuse))
 }
+
+func TestItemThatIsAlwaysBusyStopsNoOther(t *testing.T) {
+	var done atomic.Int64
+	work := func(_ context.Context, _ typed.Run, item int) (int, error) {
+		if item == 1 {
+			return 0, typed.RetryAfter(errors.New("locked"), 0)
+		}
+		return int(done.Add(1)), nil
+	}
+	tell(t, 1, processesAll(workflow.Pace{AtOnce: 1}), func(t *testing.T, s story) {
+		s.start("k", 10)
+		s.Skip(70 * time.Minute)
+		if n := done.Load(); n != 9 {
+			t.Errorf("%d items are done, want 9", n)
+		}
+		s.wantWarning("has had only failures")
+	}, process.By(work))
+}

@@ -25,8 +25,11 @@ const (
 	paceCredit   = 100 * time.Millisecond
 
 	maxRetryAfter = 24 * time.Hour // as in typed.RetryAfter
+	// newAfterPause items start ahead of the retries after a pause. Else an item that always asks for one would stop all.
+	newAfterPause = 100
 
 	failingPatience = time.Minute
+	busyPatience    = time.Hour       // replaces it for a RetryAfter
 	failingReminder = 5 * time.Minute // the default of Retry.MaxPause
 
 	// costOfSkip counts against a turn for each item that a retry passes over.
@@ -119,6 +122,7 @@ func (t *turn) takeOutcome(b *batch, item int, tried *typed.Tried) entry {
 			wish = pause
 		}
 		p.PausedUntil = max(p.PausedUntil, now.Add(wish).UnixMicro())
+		p.NewFirst = newAfterPause
 	}
 	if next == nil {
 		return b.takeFailure(*tried.Problem)
@@ -136,11 +140,15 @@ func (t *turn) takeOutcome(b *batch, item int, tried *typed.Tried) entry {
 func (t *turn) noteFailure(b *batch, tried *typed.Tried) {
 	p := &b.Pass
 	p.LastError = fmt.Sprintf("%.300s", tried.Problem.Error())
-	if tried.RetryAfter != nil || isRefusal(tried.Problem) {
+	patience := failingPatience
+	switch {
+	case tried.RetryAfter != nil:
+		patience = busyPatience
+	case isRefusal(tried.Problem):
 		return
 	}
 	p.FailingFrom = cmp.Or(p.FailingFrom, t.tx.Now().UnixMicro())
-	if d := t.tx.Now().Sub(timeOf(p.FailingFrom)); d >= failingPatience {
+	if d := t.tx.Now().Sub(timeOf(p.FailingFrom)); d >= patience {
 		t.warn("batch_failing", failingReminder, fmt.Sprintf("has had only failures in %v for %v: %s", b.step, d.Round(time.Second), p.LastError))
 	}
 }
@@ -211,6 +219,9 @@ func (t *turn) startTries(b *batch) (again int64) {
 			return max(ready, now+pumpInterval.Microseconds())
 		case t.full():
 			return now
+		case p.NewFirst > 0 && p.Next < b.Items:
+			p.NewFirst--
+			t.startNext(b, now)
 		case p.Waiting > 0 && p.FirstDue <= now:
 			t.startWaiting(b, now)
 		default:
