@@ -19,23 +19,33 @@ type Alarm struct {
 	Key   string // the key for which the command runs
 	Needs string // a Capability that all members must have before the command is called; optional
 
-	// Version describes the alarm's settings. The time "since" starts anew when a release changes it. If the alarm
-	// has been due by then, "since" is just before its first due time instead, so that downtime loses no work.
-	Version string
+	// Version describes the alarm's settings. VersionCapability names a Capability that only releases with this Version
+	// declare. Both are optional, and are for [AlarmHistory].
+	Version           string
+	VersionCapability string
+}
+
+// AlarmHistory is what the node that calls an alarm remembers of it, also from before a restart.
+type AlarmHistory struct {
+	Version string    // the handler's. If the node has another, the history begins at the time of the call
+	Since   time.Time // when the node first ran with that Version
+	Agreed  time.Time // when it first saw that all members have the VersionCapability; zero until then
+
+	Earlier      string    // the Version that the node had before
+	EarlierSince time.Time // when it first ran with that one; zero if there was none
 }
 
 // By sets the alarm's handler. The handler returns the time at which it should next be called, or the zero time for
 // never.
 //
-// since is when the calling node first ran with this Version of the alarm, also before a restart. Use it in place of
-// a stored start time, and write nothing until there is work: a new cluster that holds records cannot join another
-// one, take a restore or become a standby.
-func (a Alarm) By(fn func(tx *ringcore.Tx, since time.Time) (next time.Time, err error)) Method {
+// Use the history in place of a stored start time, and write nothing until there is work: a new cluster that holds
+// records cannot join another one, take a restore or become a standby.
+func (a Alarm) By(fn func(tx *ringcore.Tx, h AlarmHistory) (next time.Time, err error)) Method {
 	m := Command[alarm.Args, time.Time]{Name: a.Name}.By(func(tx *ringcore.Tx, args alarm.Args) (time.Time, error) {
 		if args.Version != a.Version {
-			args.Since = tx.Now()
+			args = alarm.Args{Version: a.Version, Since: tx.Now()}
 		}
-		next, err := fn(tx, args.Since)
+		next, err := fn(tx, AlarmHistory(args))
 		return next.UTC(), err
 	})
 	m.alarm = new(alarm.Declaration(a))

@@ -15,7 +15,7 @@ func ExampleAlarm() {
 	opening := time.Date(2020, 1, 1, 9, 0, 0, 0, time.UTC)
 	open := typed.Alarm{Name: "open", Key: "door"}
 	get := typed.Query[struct{}, string]{Service: "shop", Name: "get"}
-	onOpen := func(tx *ringcore.Tx, _ time.Time) (next time.Time, _ error) {
+	onOpen := func(tx *ringcore.Tx, _ typed.AlarmHistory) (next time.Time, _ error) {
 		if !tx.Passed(opening) {
 			return opening, nil
 		}

@@ -127,6 +127,23 @@ func (c calendar) offset(t time.Time) time.Duration {
 	return time.Duration(seconds) * time.Second
 }
 
+func (c calendar) has(due time.Time) bool { return c.next(due.Add(-time.Second)).Equal(due) }
+
+// changingCalendar yields the due times of one calendar up to a change, and those of another after it.
+type changingCalendar struct {
+	before, after calendar
+	change        time.Time // zero for never
+}
+
+func (c changingCalendar) changedBy(t time.Time) bool { return !c.change.IsZero() && t.After(c.change) }
+
+func (c changingCalendar) next(t time.Time) time.Time {
+	if due := c.before.next(t); !c.changedBy(due) {
+		return due
+	}
+	return c.after.next(later(t, c.change))
+}
+
 func later(a, b time.Time) time.Time {
 	if a.After(b) {
 		return a

@@ -80,7 +80,10 @@ func (d schedule) register(s *service) typed.Methods {
 		return typed.Methods{typed.Invalid(fmt.Errorf("the schedule %q: %w", d.Name, err))}
 	}
 	put(&s.schedules, d.Name, &d)
-	alarm := typed.Alarm{Name: "workflow.schedule." + d.Name, Key: schedulesKey, Needs: d.capability(), Version: d.Cron + " " + d.Zone}
+	alarm := typed.Alarm{
+		Name: "workflow.schedule." + d.Name, Key: schedulesKey, Needs: d.capability(),
+		Version: d.Cron + " " + d.Zone, VersionCapability: d.timesCapability(),
+	}
 	return typed.Methods{alarm.By(d.onAlarm), typed.Capability(d.capability()), typed.Capability(d.timesCapability())}
 }
 
@@ -185,7 +188,7 @@ func (s *service) onSchedules(tx *ringcore.Tx, f scheduleFilter) ([]ScheduleStat
 const lateAfter = 10 * time.Second
 
 func (d *schedule) status(tx *ringcore.Tx) ScheduleStatus {
-	r := d.load(tx, tx.Now())
+	r := d.load(tx, typed.AlarmHistory{Since: tx.Now()})
 	times := d.calendarOf(&r)
 	status := ScheduleStatus{
 		Name: d.Name, Workflow: d.workflow, Cron: r.Cron, Zone: r.Zone,

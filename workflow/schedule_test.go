@@ -359,3 +359,33 @@ func TestStatusHasDueTimesInTheZoneOfTheSchedule(t *testing.T) {
 		}
 	}, flow.On(workflow.Schedule{Name: "daily", Cron: daily.Cron, Zone: "Asia/Tokyo"}, dayAndHour))
 }
+
+func TestFirstRunIsMadeUpAfterAMoveToAnEarlierTime(t *testing.T) {
+	tell(t, 1, notesItsArgument, func(_ *testing.T, s story) {
+		n := s.Node(0)
+		s.Kill(n)
+		s.Skip(3 * time.Hour)
+		earlier := workflow.Schedule{Name: "daily", Cron: "0 1 * * *"}
+		s.deploy([]*ringcore.Node{n}, flow.By(notesItsArgument), flow.On(earlier, dayAndHour))
+		s.Skip(time.Minute)
+		s.wantNotes("daily", 102)
+		s.wantWarning("its earlier Cron")
+	}, flow.On(daily, dayAndHour))
+}
+
+func TestChangeOfAScheduleAppliesDuringAPause(t *testing.T) {
+	tell(t, 1, notesItsArgument, func(_ *testing.T, s story) {
+		s.Skip(oneDay)
+		release := []workflow.Part{flow.By(notesItsArgument), flow.On(workflow.Schedule{Name: "daily", Cron: "0 5 2,3 * *"}, dayAndHour)}
+		paused := config(release...)
+		paused.Pause = []string{"flows"}
+		s.RestartWith(s.Node(0), paused)
+		s.Settle()
+		time.Sleep(2 * time.Second) // until the node's capabilities are in use
+		s.Skip(4 * oneDay)
+		s.deploy(s.Nodes(), release...)
+		s.Skip(time.Minute)
+		s.wantNotes("daily", 102, 305)
+		s.wantCounts("daily", 2, 0, 1, 0)
+	}, flow.On(daily, dayAndHour))
+}

@@ -71,13 +71,18 @@ func startedDueCommand(service string) typed.Command[typed.Answer[none], none] {
 	return internal[typed.Answer[none]](service, "workflow.started-due")
 }
 
-// load returns the schedule's record, or a new one that begins at since.
-func (d *schedule) load(tx *ringcore.Tx, since time.Time) scheduleRecord {
-	r, found, _ := scheduleRecords.Get(tx, d.Name)
-	if !found {
-		return scheduleRecord{Cron: d.Cron, Zone: d.Zone, Through: since.UnixMicro()}
+// load returns the schedule's record, or a new one.
+func (d *schedule) load(tx *ringcore.Tx, h typed.AlarmHistory) scheduleRecord {
+	if r, found, _ := scheduleRecords.Get(tx, d.Name); found {
+		return r
 	}
-	return r
+	if i := strings.LastIndex(h.Earlier, " "); i >= 0 {
+		earlier := scheduleRecord{Cron: h.Earlier[:i], Zone: h.Earlier[i+1:], Through: h.EarlierSince.UnixMicro()}
+		if d.calendarOf(&earlier).next(h.EarlierSince).Before(h.Since) { // it was first due during downtime
+			return earlier
+		}
+	}
+	return scheduleRecord{Cron: d.Cron, Zone: d.Zone, Through: h.Since.UnixMicro()}
 }
 
 func (d *schedule) inForce(r *scheduleRecord) bool { return r.Cron == d.Cron && r.Zone == d.Zone }
@@ -92,25 +97,30 @@ func (d *schedule) calendarOf(r *scheduleRecord) calendar {
 	return d.calendar
 }
 
-// onAlarm takes up the due times that have passed, and then a change on which all members agree.
-func (d *schedule) onAlarm(tx *ringcore.Tx, since time.Time) (time.Time, error) {
+// onAlarm takes up the due times that have passed, and a change on which all members agree.
+func (d *schedule) onAlarm(tx *ringcore.Tx, h typed.AlarmHistory) (time.Time, error) {
 	now := tx.Now()
-	before := d.load(tx, since)
+	before := d.load(tx, h)
 	r := before
 	if timeOf(r.Through).Sub(now) > maxClockLead {
 		r.Through = now.UnixMicro()
 	}
-	next := d.catchUp(tx, &r, now)
-	if !d.inForce(&r) && next.After(now) {
-		own := d.calendar.next(now)
-		if tx.Capability(d.timesCapability()) > 0 {
-			r.Cron = d.Cron
-			r.Zone = d.Zone
-			r.Through = max(r.Through, now.UnixMicro())
+	times := changingCalendar{before: d.calendarOf(&r), after: d.calendar}
+	if !d.inForce(&r) && tx.Capability(d.timesCapability()) > 0 {
+		times.change = now
+		if !h.Agreed.IsZero() && h.Agreed.Before(now) { // long before, if the service was paused
+			times.change = h.Agreed
 		}
-		if d.inForce(&r) || own.Before(next) { // the caller may have learnt of the agreement before this node
-			next = own
-		}
+	}
+	next := d.catchUp(tx, &r, times)
+	switch own := d.calendar.next(now); {
+	case d.inForce(&r), !next.After(now):
+	case !times.change.IsZero():
+		r.Cron = d.Cron
+		r.Zone = d.Zone
+		r.Through = max(r.Through, now.UnixMicro())
+	case own.Before(next): // the caller may have learnt of the agreement before this node
+		next = own
 	}
 	if r == before {
 		return next, tx.Err()
@@ -119,8 +129,8 @@ func (d *schedule) onAlarm(tx *ringcore.Tx, since time.Time) (time.Time, error) 
 }
 
 // catchUp takes up the due times until now, and returns the next. That has passed too if there were too many.
-func (d *schedule) catchUp(tx *ringcore.Tx, r *scheduleRecord, now time.Time) (next time.Time) {
-	times := d.calendarOf(r)
+func (d *schedule) catchUp(tx *ringcore.Tx, r *scheduleRecord, times changingCalendar) (next time.Time) {
+	now := tx.Now()
 	var latest []time.Time
 	next = times.next(timeOf(r.Through))
 	for n := 0; !next.After(now); n++ {
@@ -136,6 +146,15 @@ func (d *schedule) catchUp(tx *ringcore.Tx, r *scheduleRecord, now time.Time) (n
 		next = times.next(next)
 	}
 	for _, due := range latest {
+		r.DueZone = r.Zone
+		switch {
+		case times.changedBy(due):
+			r.DueZone = d.Zone
+		case !times.change.IsZero() && now.Sub(due) > lateAfter && !d.calendar.has(due):
+			text := fmt.Sprintf("the schedule %s makes up %s, a due time of its earlier Cron %q in %s. "+
+				"After a restore, check whether that work had already been done at the new time", d.Name, d.Key(due), r.Cron, r.Zone)
+			tx.Warn(ringcore.Warning{Kind: doubtfulRun, Subject: d.Name, Text: text})
+		}
 		d.takeUp(tx, r, due)
 	}
 	return next
@@ -144,7 +163,6 @@ func (d *schedule) catchUp(tx *ringcore.Tx, r *scheduleRecord, now time.Time) (n
 func (d *schedule) takeUp(tx *ringcore.Tx, r *scheduleRecord, due time.Time) {
 	tx.UseReserve() // else one partition with a full backlog would stop all schedules
 	r.Through = due.UnixMicro()
-	r.DueZone = r.Zone
 	if r.Deciding != 0 { // the last run's key has not answered in time
 		r.miss(timeOf(r.Deciding))
 		r.Deciding = 0

@@ -29,12 +29,15 @@ const (
 )
 
 // Declaration is typed.Alarm.
-type Declaration struct{ Name, Key, Needs, Version string }
+type Declaration struct{ Name, Key, Needs, Version, VersionCapability string }
 
-// Args are the arguments of an alarm's command. Its reply is the time of the next call.
+// Args are the arguments of an alarm's command: see typed.AlarmHistory. Its reply is the time of the next call.
 type Args struct {
-	Version string    `json:"version"` // in the calling node's release
-	Since   time.Time `json:"since"`   // when that node first ran that version
+	Version      string    `json:"version"`
+	Since        time.Time `json:"since"`
+	Agreed       time.Time `json:"agreed,omitzero"`
+	Earlier      string    `json:"earlier,omitempty"`
+	EarlierSince time.Time `json:"earlier_since,omitzero"`
 }
 
 // declarer is a vnode with alarms.
@@ -69,8 +72,7 @@ type alarm struct {
 	node         Node
 	service      string
 	capabilities []string // that the service declares
-	since        time.Time
-	file         *timesFile
+	file         *historyFile
 	wake         chan struct{}
 
 	mu       sync.Mutex // guards the fields below
@@ -81,7 +83,7 @@ type alarm struct {
 // Open returns the alarms of the services. The file at path records since when the node has had each.
 func Open(node Node, services []vnodes.Service, path string) Set {
 	var set Set
-	file := &timesFile{path: path, log: node.Log}
+	file := &historyFile{path: path, log: node.Log}
 	for _, s := range services {
 		vnode, ok := s.New(0).(declarer)
 		if !ok {
@@ -125,6 +127,7 @@ func (a *alarm) run(ctx context.Context) {
 	failures := 0
 	for ctx.Err() == nil {
 		changed := a.node.Changed()
+		args := a.file.argsOf(a) // also during a pause
 		if wait := a.untilDue(); wait > 0 {
 			select {
 			case <-time.After(wait):
@@ -134,7 +137,7 @@ func (a *alarm) run(ctx context.Context) {
 			}
 			continue
 		}
-		err := a.call(ctx)
+		err := a.call(ctx, args)
 		if err == nil {
 			failures = 0
 			continue
@@ -178,15 +181,15 @@ func (a *alarm) versionsInUse() []int {
 	return versions
 }
 
-func (a *alarm) call(ctx context.Context) error {
+func (a *alarm) call(ctx context.Context, args Args) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	versions := a.versionsInUse()
-	args, err := json.Marshal(Args{Version: a.Version, Since: a.since})
+	encoded, err := json.Marshal(args)
 	if err != nil {
 		return err
 	}
-	reply, err := a.node.Command(ctx, a.service, wire.Call{Key: []byte(a.Key), Body: append(wire.AppendString(nil, a.Name), args...)})
+	reply, err := a.node.Command(ctx, a.service, wire.Call{Key: []byte(a.Key), Body: append(wire.AppendString(nil, a.Name), encoded...)})
 	if err != nil {
 		return err
 	}
@@ -194,7 +197,6 @@ func (a *alarm) call(ctx context.Context) error {
 	if err := json.Unmarshal(reply, &next); err != nil {
 		return err
 	}
-	a.file.noteNext(a, next, a.node.Now())
 	if !next.IsZero() && !next.After(a.node.Now()) { // the leader's clock may be behind this one
 		system.Sleep(ctx, firstPause)
 	}

@@ -1,0 +1,88 @@
+package alarm
+
+import (
+	"bytes"
+	"encoding/json"
+	"log/slog"
+	"os"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/ringcore/ringcore/internal/platform/system"
+)
+
+// historyFile keeps the Args of a node's alarms through restarts.
+type historyFile struct {
+	path string
+	log  *slog.Logger
+
+	mu    sync.Mutex
+	args  map[string]Args // by alarm.id
+	saved []byte
+}
+
+func (a *alarm) id() string { return a.service + "/" + a.Name }
+
+// recall notes which alarms are new or changed, and forgets those that are gone.
+func (f *historyFile) recall(set Set, now time.Time) {
+	stored := f.load()
+	f.args = make(map[string]Args)
+	for _, a := range set {
+		args, known := stored[a.id()]
+		switch {
+		case !known, args.Since.After(now):
+			args = Args{Version: a.Version, Since: now.UTC()}
+		case args.Version != a.Version:
+			args = Args{Version: a.Version, Since: now.UTC(), Earlier: args.Version, EarlierSince: args.Since}
+		}
+		f.args[a.id()] = args
+	}
+	if len(stored)+len(set) > 0 {
+		f.save()
+	}
+}
+
+// load leaves out what it cannot read. Those alarms count as new.
+func (f *historyFile) load() map[string]Args {
+	f.saved, _ = os.ReadFile(f.path)
+	var entries map[string]json.RawMessage
+	_ = json.Unmarshal(f.saved, &entries)
+	stored := make(map[string]Args)
+	for key, entry := range entries {
+		var args Args
+		switch parts := strings.SplitN(key, "/", 3); {
+		case json.Unmarshal(entry, &args) == nil:
+			stored[key] = args
+		case len(parts) == 3 && json.Unmarshal(entry, &args.Since) == nil: // the first format: a time by service/name/version
+			args.Version = parts[2]
+			stored[parts[0]+"/"+parts[1]] = args
+		}
+	}
+	return stored
+}
+
+// argsOf returns the arguments for a call of a. It notes the time at which all members first have its version.
+func (f *historyFile) argsOf(a *alarm) Args {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	args := f.args[a.id()]
+	if args.Agreed.IsZero() && a.VersionCapability != "" && a.node.Capability(a.VersionCapability) > 0 {
+		args.Agreed = a.node.Now().UTC()
+		f.args[a.id()] = args
+		f.save()
+	}
+	return args
+}
+
+func (f *historyFile) save() {
+	b, err := json.Marshal(f.args)
+	if err == nil && !bytes.Equal(b, f.saved) {
+		err = system.ReplaceFile(f.path, b)
+	}
+	if err != nil {
+		f.log.Warn("history of alarms not saved", "err", err)
+		return
+	}
+	f.saved = b
+}
