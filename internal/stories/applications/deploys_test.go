@@ -197,6 +197,22 @@ func TestLateSuccessDoesNotCountWhereALaterTryMayHaveWritten(t *testing.T) {
 	})
 }
 
+func TestLateSuccessDuringTheLastTryPreventsElse(t *testing.T) {
+	taskStory(t, 1, func(_ *testing.T, s *taskShop) {
+		retried := make(chan struct{})
+		s.start("k", taskHasty, func(ctx context.Context, run typed.Run) (string, error) {
+			if run.Attempt == 1 {
+				<-retried
+				return "sent", nil
+			}
+			close(retried)
+			system.Sleep(ctx, 600*time.Millisecond)
+			return "", errTaskDown
+		})
+		s.want(time.Minute, "k", "sent")
+	})
+}
+
 func TestDrainOfAllNodesWaitsForTasks(t *testing.T) {
 	taskStory(t, 3, func(t *testing.T, s *taskShop) {
 		var begun, ended atomic.Int64

@@ -144,6 +144,36 @@ func TestTryOnAFormerLeaderIsFencedByALaterOne(t *testing.T) {
 	})
 }
 
+func TestSuccessOfAFencedTryDoesNotEndALaterOne(t *testing.T) {
+	settledStory(t, func(t *testing.T, s *taskShop) {
+		results := make(chan chan string, 8)
+		s.start("k", taskPlain, func(context.Context, typed.Run) (string, error) {
+			result := make(chan string, 1)
+			results <- result
+			select {
+			case text := <-result:
+				return text, nil
+			case <-t.Context().Done():
+				return "", errTaskDown
+			}
+		})
+		first := <-results
+		old := s.leader()
+		s.c.Isolate(old)
+		second := <-results
+		s.c.Heal()
+		first <- "first"
+		testcluster.Eventually(t, "the first try has offered its outcome", func() error {
+			if n := old.Parts().Tries.Running(); n > 0 {
+				return fmt.Errorf("%d tries run", n)
+			}
+			return nil
+		})
+		second <- "second"
+		s.want(time.Minute, "k", "second")
+	})
+}
+
 func TestOutcomesFromAFormerLeaderObeyAPause(t *testing.T) {
 	settledStory(t, func(t *testing.T, s *taskShop) {
 		pause := func(paused bool) {

@@ -48,6 +48,18 @@ func (t *taskTry) awaitStragglers(patience time.Duration) *tasks.Outcome {
 	return success
 }
 
+// lateSuccess is awaitStragglers without the wait.
+func (t *taskTry) lateSuccess() *tasks.Outcome {
+	table := t.r.Tries
+	nodes := append([]ring.NodeID{t.r.Node}, t.hosts...)
+	for _, a := range table.Ask(table.Ctx, nodes, tries.Question{Partition: t.entry.Began, Task: t.entry.Task}) {
+		if a.Succeeded {
+			return &tasks.Outcome{Task: t.call, Succeeded: true, Then: a.Then}
+		}
+	}
+	return nil
+}
+
 // relayLateSuccess waits for the function of an abandoned try, and sends its success to the leader. This node may stop
 // before awaitStragglers asks for it.
 func (t *taskTry) relayLateSuccess() {
@@ -63,7 +75,7 @@ func (t *taskTry) relayLateSuccess() {
 	}
 	ctx, cancel := t.outlastStop()
 	defer cancel()
-	t.relayOutcome(ctx, &tasks.Outcome{Task: t.call, Succeeded: true, Late: true, Then: then})
+	t.relayOutcome(ctx, &tasks.Outcome{Task: t.call, Succeeded: true, Late: t.retried.Load(), Then: then})
 }
 
 // awaitOtherTries waits until no node executes the task, since whoever takes its result may undo its work. It returns

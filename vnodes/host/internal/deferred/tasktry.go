@@ -162,10 +162,15 @@ func (t *taskTry) failed(why error) tasks.Outcome {
 		t.retried.Store(true)
 		return tasks.Outcome{Task: *c, Err: why, Again: again}
 	}
-	if c.Envelope().Asked() {
-		if late := t.awaitStragglers(stragglerPatience); late != nil {
-			return *late
-		}
+	var late *tasks.Outcome
+	switch {
+	case c.Envelope().Asked():
+		late = t.awaitStragglers(stragglerPatience)
+	case c.Tries > 0:
+		late = t.lateSuccess()
+	}
+	if late != nil {
+		return *late
 	}
 	if cmd, _ := t.otherwise(why); cmd != nil {
 		return tasks.Outcome{Task: *c, Then: cmd}

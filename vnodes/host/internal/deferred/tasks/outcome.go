@@ -21,10 +21,11 @@ type Outcome struct {
 // take deletes the task's record, or stores it for another try. It returns the command that is to follow, if any. That
 // needs the record, so one outcome of a task counts at most.
 func (o *Outcome) take(store calls.Store) (*calls.Call, error) {
-	if !o.Succeeded && !store.Admits(o.Task.RecordKey(), o.Token) { // a later try may be running
+	key := o.Task.RecordKey()
+	if value, _ := store.Tx.Get(key); !calls.ClaimOf(value).Admits(o.Token) { // a later try may be running
 		return nil, store.Tx.Err()
 	}
-	c, there, err := store.Take(o.Task.RecordKey())
+	c, there, err := store.Take(key)
 	if !there && err == nil && o.Succeeded { // the work is done, even if it was cancelled meanwhile
 		c, there, err = store.TakeCanceled(&o.Task)
 	}
