@@ -74,7 +74,7 @@ func Each[A, R any](w *Run, task typed.Task[A, R], items []A, pace Pace) ([]Outc
 			return w.service.unregistered("task")
 		}
 		return w.beginBatch(s, pace, task.AtOnce, func() batchRecord {
-			id := w.idOfBatch(task.FirstName(w.service.methods))
+			id := w.idOfBatch(s, task.FirstName(w.service.methods))
 			return batchRecord{ID: id, IDsByValue: true, Items: len(items), ItemBytes: list.size(), Room: MaxBatchBytes - w.batches.resultBytes}
 		})
 	})
@@ -107,15 +107,20 @@ func Each[A, R any](w *Run, task typed.Task[A, R], items []A, pace Pace) ([]Outc
 }
 
 // batchTotals are the sums over the batches that a call of the function has passed.
-type batchTotals struct{ count, items, itemBytes, resultBytes int }
+type batchTotals struct{ items, itemBytes, resultBytes int }
 
-// idOfBatch is idOf with the place among the batches. A restored run may need more steps to fetch the same list.
-func (w *Run) idOfBatch(task string) string {
-	return derive(w.header.Course.Seed, "batch", w.batches.count, task, w.undoing)
+// idOfBatch is idOf with the place among the task's batches. A restored run may need more steps to fetch the same list.
+func (w *Run) idOfBatch(s *step, task string) string {
+	place := 0
+	for _, earlier := range w.steps[:s.index] {
+		if earlier.kind == eachStep && w.service.methods.Same(earlier.name, task) {
+			place++
+		}
+	}
+	return derive(w.header.Course.Seed, "batch", place, task, w.undoing)
 }
 
 func (w *Run) countItems(b *batch) {
-	w.batches.count++
 	w.checkLimit(w.batches.items+b.Items, MaxItems)
 	w.checkLimit(w.batches.itemBytes+b.ItemBytes, MaxBatchBytes)
 	w.batches.items += b.Items

@@ -369,3 +369,27 @@ func TestItemThatIsAlwaysBusyStopsNoOther(t *testing.T) {
 		s.wantWarning("has had only failures")
 	}, process.By(work))
 }
+
+func TestRetriesGetTheirShareOfAQuota(t *testing.T) {
+	var calls atomic.Int64
+	limited := typed.Task[int, none]{Service: "flows", Name: "limited", Retry: typed.Retry{For: 5 * time.Minute}}
+	work := func(context.Context, typed.Run, int) (none, error) {
+		if calls.Add(1)%5 == 0 {
+			return none{}, typed.RetryAfter(errors.New("too many requests"), time.Minute)
+		}
+		return none{}, nil
+	}
+	fn := func(w *workflow.Run, n int) (int, error) {
+		outcomes, err := workflow.Each(w, limited, make([]int, n), workflow.Pace{AtOnce: 1})
+		for _, o := range outcomes {
+			err = errors.Join(err, o.Err)
+		}
+		return 0, err
+	}
+	tell(t, 1, fn, func(t *testing.T, s story) {
+		s.start("k", 60)
+		s.Skip(time.Hour)
+		_, err := flow.Result(t.Context(), s.Node(0), "k")
+		must(t, err)
+	}, limited.By(work))
+}

@@ -20,7 +20,7 @@ func TestItemsKeepTheirIDsInAListThatIsFetchedAgainAfterARestore(t *testing.T) {
 	billsAll := func(w *workflow.Run, _ int) (int, error) {
 		items, err := workflow.Do(w, fetch, none{}).Wait()
 		for range items { // a longer list takes more steps, as when it comes in pages
-			_ = workflow.Do(w, fetch, none{}).Err()
+			_, _ = workflow.Each(w, fetch, []none{{}}, workflow.Pace{})
 		}
 		if err == nil {
 			_, err = workflow.Each(w, bill, items, workflow.Pace{})

@@ -25,8 +25,7 @@ const (
 	paceCredit   = 100 * time.Millisecond
 
 	maxRetryAfter = 24 * time.Hour // as in typed.RetryAfter
-	// newAfterPause items start ahead of the retries after a pause. Else an item that always asks for one would stop all.
-	newAfterPause = 100
+	newAfterPause = 100            // see orderAfterPause
 
 	failingPatience = time.Minute
 	busyPatience    = time.Hour       // replaces it for a RetryAfter
@@ -113,6 +112,9 @@ func (t *turn) takeOutcome(b *batch, item int, tried *typed.Tried) entry {
 		return entry{state: itemPending}
 	}
 	p := &b.Pass
+	if tried.RetryAfter != nil && p.PausedUntil <= now.UnixMicro() {
+		p.orderAfterPause(tried.Try.First)
+	}
 	if !tried.Crowded {
 		t.noteFailure(b, tried)
 	}
@@ -122,7 +124,6 @@ func (t *turn) takeOutcome(b *batch, item int, tried *typed.Tried) entry {
 			wish = pause
 		}
 		p.PausedUntil = max(p.PausedUntil, now.Add(wish).UnixMicro())
-		p.NewFirst = newAfterPause
 	}
 	if next == nil {
 		return b.takeFailure(*tried.Problem)
@@ -134,6 +135,17 @@ func (t *turn) takeOutcome(b *batch, item int, tried *typed.Tried) entry {
 	}
 	p.Waiting++
 	return entry{state: itemPending}
+}
+
+// orderAfterPause is called when an item begins a pause, with the time of its first try. Retries go first after it, unless
+// they have made no progress since the last pause. Else an item that always asks for one would stop all others.
+func (p *pass) orderAfterPause(firstTry time.Time) {
+	p.NewFirst = 0
+	retried := firstTry.UnixMicro() < p.PausedUntil
+	stuck := p.FailingFrom != 0 && p.FailingFrom < p.PausedUntil
+	if retried && stuck {
+		p.NewFirst = newAfterPause
+	}
 }
 
 // noteFailure warns of an outage. The node cannot, since it does not see the tries that wait in a batch.
