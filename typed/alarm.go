@@ -31,8 +31,15 @@ type AlarmHistory struct {
 	Since   time.Time // when the node first ran with that Version
 	Agreed  time.Time // when it first saw that all members have the VersionCapability; zero until then
 
-	Earlier      string    // the Version that the node had before
-	EarlierSince time.Time // when it first ran with that one; zero if there was none
+	Earlier []AlarmHistory // up to eight earlier versions that all members have had, the oldest first
+}
+
+func historyOf(args alarm.Args) AlarmHistory {
+	h := AlarmHistory{Version: args.Version, Since: args.Since, Agreed: args.Agreed}
+	for _, earlier := range args.Earlier {
+		h.Earlier = append(h.Earlier, historyOf(earlier))
+	}
+	return h
 }
 
 // By sets the alarm's handler. The handler returns the time at which it should next be called, or the zero time for
@@ -45,7 +52,7 @@ func (a Alarm) By(fn func(tx *ringcore.Tx, h AlarmHistory) (next time.Time, err 
 		if args.Version != a.Version {
 			args = alarm.Args{Version: a.Version, Since: tx.Now()}
 		}
-		next, err := fn(tx, AlarmHistory(args))
+		next, err := fn(tx, historyOf(args))
 		return next.UTC(), err
 	})
 	m.alarm = new(alarm.Declaration(a))

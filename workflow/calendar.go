@@ -15,6 +15,7 @@ import (
 // The library only matches readings of the wall clock, which it gets as times in UTC. Given the zone, it would yield
 // 02:30 twice when the clocks go back, and lose a day where they jump at midnight or by half an hour.
 type calendar struct {
+	cron string
 	spec *cron.SpecSchedule
 	zone *time.Location
 }
@@ -38,7 +39,7 @@ func parseCalendar(expression, zone string) (calendar, error) {
 	if err != nil {
 		return calendar{}, fmt.Errorf(`the Cron %q is not valid (%w): write minute, hour, day of month, month and day of week, as in "30 2 * * *"`, expression, err)
 	}
-	return calendar{spec: spec, zone: location}, nil
+	return calendar{cron: expression, spec: spec, zone: location}, nil
 }
 
 func parseCron(expression string) (*cron.SpecSchedule, error) {
@@ -129,19 +130,30 @@ func (c calendar) offset(t time.Time) time.Duration {
 
 func (c calendar) has(due time.Time) bool { return c.next(due.Add(-time.Second)).Equal(due) }
 
-// changingCalendar yields the due times of one calendar up to a change, and those of another after it.
-type changingCalendar struct {
-	before, after calendar
-	change        time.Time // zero for never
+// timetable is the calendars of a schedule, in the order of its changes.
+type timetable []calendarFrom
+
+// calendarFrom has the due times after from, until the next one takes over.
+type calendarFrom struct {
+	calendar
+	from time.Time
 }
 
-func (c changingCalendar) changedBy(t time.Time) bool { return !c.change.IsZero() && t.After(c.change) }
-
-func (c changingCalendar) next(t time.Time) time.Time {
-	if due := c.before.next(t); !c.changedBy(due) {
-		return due
+// next returns the first due time after t, in the zone of its calendar.
+func (all timetable) next(t time.Time) time.Time {
+	due := all[0].next(later(t, all[0].from))
+	if len(all) > 1 && due.After(all[1].from) {
+		return all[1:].next(t)
 	}
-	return c.after.next(later(t, c.change))
+	return due.In(all[0].zone)
+}
+
+// at returns the calendar in force at t.
+func (all timetable) at(t time.Time) calendar {
+	for len(all) > 1 && all[1].from.UnixMicro() <= t.UnixMicro() {
+		all = all[1:]
+	}
+	return all[0].calendar
 }
 
 func later(a, b time.Time) time.Time {

@@ -82,7 +82,7 @@ func (d schedule) register(s *service) typed.Methods {
 	put(&s.schedules, d.Name, &d)
 	alarm := typed.Alarm{
 		Name: "workflow.schedule." + d.Name, Key: schedulesKey, Needs: d.capability(),
-		Version: d.Cron + " " + d.Zone, VersionCapability: d.timesCapability(),
+		Version: d.version(), VersionCapability: d.timesCapability(),
 	}
 	return typed.Methods{alarm.By(d.onAlarm), typed.Capability(d.capability()), typed.Capability(d.timesCapability())}
 }
@@ -144,7 +144,7 @@ type ScheduleStatus struct {
 	Zone     string `json:"zone"`
 	Note     string `json:"note,omitempty"` // why the schedule, or a change of it, is waiting
 
-	Next    time.Time `json:"next"`               // the next due time; in the past if it has yet to be made up
+	Next    time.Time `json:"next"`               // the next due time; in the past if one after the first has yet to be made up
 	Last    time.Time `json:"last,omitzero"`      // the due time of the last run
 	LastKey string    `json:"last_key,omitempty"` // the key of that run
 
@@ -188,7 +188,7 @@ func (s *service) onSchedules(tx *ringcore.Tx, f scheduleFilter) ([]ScheduleStat
 const lateAfter = 10 * time.Second
 
 func (d *schedule) status(tx *ringcore.Tx) ScheduleStatus {
-	r := d.load(tx, typed.AlarmHistory{Since: tx.Now()})
+	r, _ := d.load(tx, typed.AlarmHistory{Version: d.version(), Since: tx.Now()})
 	times := d.calendarOf(&r)
 	status := ScheduleStatus{
 		Name: d.Name, Workflow: d.workflow, Cron: r.Cron, Zone: r.Zone,
@@ -203,8 +203,10 @@ func (d *schedule) status(tx *ringcore.Tx) ScheduleStatus {
 		status.Note = "it starts nothing until all members declare it: ringcore cluster capabilities shows which lack " + d.capability()
 	case tx.Now().Sub(status.Next) > lateAfter:
 		status.Note = "it is late: the service may be paused or overloaded, or this cluster may be a standby"
-	case tx.Capability(d.timesCapability()) == 0:
+	case !d.agreed(tx):
 		status.Note = "the members declare different times for it: these stay in force until all agree"
+	case !r.follows(d.calendar):
+		status.Note = "a release has changed these times: the new ones apply, and show here once the service is not paused"
 	}
 	return status
 }

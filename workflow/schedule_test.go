@@ -374,7 +374,7 @@ func TestFirstRunIsMadeUpAfterAMoveToAnEarlierTime(t *testing.T) {
 }
 
 func TestChangeOfAScheduleAppliesDuringAPause(t *testing.T) {
-	tell(t, 1, notesItsArgument, func(_ *testing.T, s story) {
+	tell(t, 1, notesItsArgument, func(t *testing.T, s story) {
 		s.Skip(oneDay)
 		release := []workflow.Part{flow.By(notesItsArgument), flow.On(workflow.Schedule{Name: "daily", Cron: "0 5 2,3 * *"}, dayAndHour)}
 		paused := config(release...)
@@ -387,5 +387,33 @@ func TestChangeOfAScheduleAppliesDuringAPause(t *testing.T) {
 		s.Skip(time.Minute)
 		s.wantNotes("daily", 102, 305)
 		s.wantCounts("daily", 2, 0, 1, 0)
+
+		paused = config(flow.By(notesItsArgument), flow.On(daily, dayAndHour))
+		paused.Pause = []string{"flows"}
+		s.RestartWith(s.Node(0), paused)
+		s.Settle()
+		time.Sleep(2 * time.Second)
+		s.Skip(oneDay)
+		s.deploy(s.Nodes(), release...) // a second change in the same pause
+		s.Skip(time.Minute)
+		s.wantNotes("daily", 102, 305, 602)
+		if status := s.schedule("daily"); status.Cron == daily.Cron {
+			t.Errorf("the last change is not in force: %+v", status)
+		}
+	}, flow.On(daily, dayAndHour))
+}
+
+func TestCanaryThatIsRolledBackLeavesNoDueTime(t *testing.T) {
+	tell(t, 2, notesItsArgument, func(_ *testing.T, s story) {
+		for _, cron := range []string{"30 * * * *", daily.Cron} {
+			for _, n := range s.Nodes() {
+				if n.Info().Name == "n2" {
+					s.deploy([]*ringcore.Node{n}, flow.By(notesItsArgument), flow.On(workflow.Schedule{Name: "daily", Cron: cron}, dayAndHour))
+				}
+			}
+			time.Sleep(2 * time.Second) // until all know the node's capabilities
+			s.Skip(45 * time.Minute)
+		}
+		s.wantCounts("daily", 0, 0, 0, 0)
 	}, flow.On(daily, dayAndHour))
 }

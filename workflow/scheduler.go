@@ -71,25 +71,63 @@ func startedDueCommand(service string) typed.Command[typed.Answer[none], none] {
 	return internal[typed.Answer[none]](service, "workflow.started-due")
 }
 
-// load returns the schedule's record, or a new one.
-func (d *schedule) load(tx *ringcore.Tx, h typed.AlarmHistory) scheduleRecord {
-	if r, found, _ := scheduleRecords.Get(tx, d.Name); found {
-		return r
+// load returns the schedule's record, or a new one that begins with its history.
+func (d *schedule) load(tx *ringcore.Tx, h typed.AlarmHistory) (r scheduleRecord, stored bool) {
+	if r, stored, _ = scheduleRecords.Get(tx, d.Name); stored {
+		return r, true
 	}
-	if i := strings.LastIndex(h.Earlier, " "); i >= 0 {
-		earlier := scheduleRecord{Cron: h.Earlier[:i], Zone: h.Earlier[i+1:], Through: h.EarlierSince.UnixMicro()}
-		if d.calendarOf(&earlier).next(h.EarlierSince).Before(h.Since) { // it was first due during downtime
-			return earlier
-		}
+	if len(h.Earlier) > 0 {
+		h = h.Earlier[0]
 	}
-	return scheduleRecord{Cron: d.Cron, Zone: d.Zone, Through: h.Since.UnixMicro()}
+	r.Cron, r.Zone = parseVersion(h.Version)
+	r.Through = h.Since.UnixMicro()
+	return r, false
 }
 
-func (d *schedule) inForce(r *scheduleRecord) bool { return r.Cron == d.Cron && r.Zone == d.Zone }
+// version is that of the schedule's alarm.
+func (d *schedule) version() string { return d.Cron + " " + d.Zone }
+
+func parseVersion(version string) (cron, zone string) {
+	i := strings.LastIndex(version, " ")
+	return version[:max(i, 0)], version[i+1:]
+}
+
+// agreed reports whether all members declare this release's times.
+func (d *schedule) agreed(tx *ringcore.Tx) bool { return tx.Capability(d.timesCapability()) > 0 }
+
+// timetableOf returns the record's calendar, and those on which the members have agreed since. The record lacks those if
+// the service was paused, or the schedule has never been due.
+func (d *schedule) timetableOf(tx *ringcore.Tx, r *scheduleRecord, h typed.AlarmHistory) timetable {
+	times := timetable{{calendar: d.calendarOf(r)}}
+	for _, earlier := range h.Earlier {
+		if earlier.Agreed.UnixMicro() <= r.Through {
+			continue
+		}
+		if c, err := parseCalendar(parseVersion(earlier.Version)); err == nil {
+			times = append(times, calendarFrom{c, earlier.Agreed})
+		}
+	}
+	switch {
+	case !h.Agreed.IsZero() && h.Agreed.Before(tx.Now()) && (d.agreed(tx) || h.Agreed.UnixMicro() > r.Through):
+		return append(times, calendarFrom{d.calendar, h.Agreed})
+	case d.agreed(tx):
+		return append(times, calendarFrom{d.calendar, tx.Now()})
+	}
+	return times
+}
+
+func (r *scheduleRecord) follows(c calendar) bool {
+	return r.Cron == c.cron && r.Zone == c.zone.String()
+}
+
+func (r *scheduleRecord) follow(c calendar) {
+	r.Cron = c.cron
+	r.Zone = c.zone.String()
+}
 
 // calendarOf returns the calendar in force, or this release's if it cannot read that.
 func (d *schedule) calendarOf(r *scheduleRecord) calendar {
-	if !d.inForce(r) {
+	if !r.follows(d.calendar) {
 		if stored, err := parseCalendar(r.Cron, r.Zone); err == nil {
 			return stored
 		}
@@ -100,27 +138,23 @@ func (d *schedule) calendarOf(r *scheduleRecord) calendar {
 // onAlarm takes up the due times that have passed, and a change on which all members agree.
 func (d *schedule) onAlarm(tx *ringcore.Tx, h typed.AlarmHistory) (time.Time, error) {
 	now := tx.Now()
-	before := d.load(tx, h)
+	before, stored := d.load(tx, h)
 	r := before
 	if timeOf(r.Through).Sub(now) > maxClockLead {
 		r.Through = now.UnixMicro()
 	}
-	times := changingCalendar{before: d.calendarOf(&r), after: d.calendar}
-	if !d.inForce(&r) && tx.Capability(d.timesCapability()) > 0 {
-		times.change = now
-		if !h.Agreed.IsZero() && h.Agreed.Before(now) { // long before, if the service was paused
-			times.change = h.Agreed
-		}
-	}
+	times := d.timetableOf(tx, &r, h)
 	next := d.catchUp(tx, &r, times)
-	switch own := d.calendar.next(now); {
-	case d.inForce(&r), !next.After(now):
-	case !times.change.IsZero():
-		r.Cron = d.Cron
-		r.Zone = d.Zone
-		r.Through = max(r.Through, now.UnixMicro())
-	case own.Before(next): // the caller may have learnt of the agreement before this node
+	if own := d.calendar.next(now); own.Before(next) { // the caller may have learnt of an agreement before this node
 		next = own
+	}
+	if !stored && r == before {
+		return next, tx.Err()
+	}
+	r.follow(times.at(timeOf(r.Through)))
+	if latest := times[len(times)-1]; next.After(now) && !r.follows(latest.calendar) {
+		r.Through = max(r.Through, now.UnixMicro())
+		r.follow(latest.calendar)
 	}
 	if r == before {
 		return next, tx.Err()
@@ -129,7 +163,7 @@ func (d *schedule) onAlarm(tx *ringcore.Tx, h typed.AlarmHistory) (time.Time, er
 }
 
 // catchUp takes up the due times until now, and returns the next. That has passed too if there were too many.
-func (d *schedule) catchUp(tx *ringcore.Tx, r *scheduleRecord, times changingCalendar) (next time.Time) {
+func (d *schedule) catchUp(tx *ringcore.Tx, r *scheduleRecord, times timetable) (next time.Time) {
 	now := tx.Now()
 	var latest []time.Time
 	next = times.next(timeOf(r.Through))
@@ -146,13 +180,10 @@ func (d *schedule) catchUp(tx *ringcore.Tx, r *scheduleRecord, times changingCal
 		next = times.next(next)
 	}
 	for _, due := range latest {
-		r.DueZone = r.Zone
-		switch {
-		case times.changedBy(due):
-			r.DueZone = d.Zone
-		case !times.change.IsZero() && now.Sub(due) > lateAfter && !d.calendar.has(due):
-			text := fmt.Sprintf("the schedule %s makes up %s, a due time of its earlier Cron %q in %s. "+
-				"After a restore, check whether that work had already been done at the new time", d.Name, d.Key(due), r.Cron, r.Zone)
+		r.DueZone = due.Location().String()
+		if d.agreed(tx) && now.Sub(due) > lateAfter && !d.calendar.has(due) {
+			text := fmt.Sprintf("the schedule %s makes up %s, a due time of its earlier Cron or Zone. "+
+				"After a restore, check whether that work had already been done at the new time", d.Name, d.Key(due))
 			tx.Warn(ringcore.Warning{Kind: doubtfulRun, Subject: d.Name, Text: text})
 		}
 		d.takeUp(tx, r, due)

@@ -33,11 +33,10 @@ type Declaration struct{ Name, Key, Needs, Version, VersionCapability string }
 
 // Args are the arguments of an alarm's command: see typed.AlarmHistory. Its reply is the time of the next call.
 type Args struct {
-	Version      string    `json:"version"`
-	Since        time.Time `json:"since"`
-	Agreed       time.Time `json:"agreed,omitzero"`
-	Earlier      string    `json:"earlier,omitempty"`
-	EarlierSince time.Time `json:"earlier_since,omitzero"`
+	Version string    `json:"version"`
+	Since   time.Time `json:"since"`
+	Agreed  time.Time `json:"agreed,omitzero"`
+	Earlier []Args    `json:"earlier,omitempty"`
 }
 
 // declarer is a vnode with alarms.

@@ -34,13 +34,24 @@ func (f *historyFile) recall(set Set, now time.Time) {
 		case !known, args.Since.After(now):
 			args = Args{Version: a.Version, Since: now.UTC()}
 		case args.Version != a.Version:
-			args = Args{Version: a.Version, Since: now.UTC(), Earlier: args.Version, EarlierSince: args.Since}
+			args = Args{Version: a.Version, Since: now.UTC(), Earlier: args.agreedVersions()}
 		}
 		f.args[a.id()] = args
 	}
 	if len(stored)+len(set) > 0 {
 		f.save()
 	}
+}
+
+// agreedVersions returns the latest versions that all members have had, the oldest first.
+func (args Args) agreedVersions() []Args {
+	const kept = 8
+	all := args.Earlier
+	if !args.Agreed.IsZero() {
+		args.Earlier = nil
+		all = append(all, args)
+	}
+	return all[max(len(all)-kept, 0):]
 }
 
 // load leaves out what it cannot read. Those alarms count as new.
