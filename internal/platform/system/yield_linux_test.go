@@ -84,3 +84,23 @@ func TestYielderIsNotStarved(t *testing.T) {
 		t.Errorf("%d yields in 400 steps", yields)
 	}
 }
+
+// On one processor, a scrub that yields again and again must not keep a flush in its yield.
+func TestYieldsTakeTurns(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	var done atomic.Bool
+	var other sync.WaitGroup
+	defer other.Wait()
+	other.Go(func() {
+		for range 10 {
+			yield()
+		}
+		done.Store(true)
+	})
+	for yields := 0; !done.Load(); yields++ {
+		if yields == 1000 {
+			t.Fatal("the other goroutine is starved")
+		}
+		yield()
+	}
+}
