@@ -23,6 +23,8 @@ const (
 type Question struct {
 	Partition Partition `json:"partition"`
 	Task      uint64    `json:"task,omitempty"` // if set, only for the tries of this task
+	// Latest is the token of the last try, if known. It may have replaced what earlier ones have written, so those have not succeeded.
+	Latest uint64 `json:"latest,omitempty"`
 }
 
 // Answer is the reply to a Question.
@@ -46,7 +48,7 @@ func (t *Table) Answer(q Question) (a Answer) {
 		for try := range all {
 			wanted := q.Task == 0 || q.Task == try.Task
 			if wanted && t.locate(try, q.Partition.Of) == q.Partition {
-				a.add(try)
+				a.add(try, q.Latest)
 			}
 		}
 	}
@@ -56,12 +58,13 @@ func (t *Table) Answer(q Question) (a Answer) {
 	return a
 }
 
-func (a *Answer) add(try *Try) {
+func (a *Answer) add(try *Try, latest uint64) {
 	if !try.ended {
 		a.Running = append(a.Running, try.Task)
 	}
 	a.Executing = a.Executing || try.executing
-	if try.succeeded {
+	replaced := latest != 0 && latest != try.Token && try.Writes.Load()
+	if try.succeeded && !replaced {
 		a.Succeeded = true
 		a.Then = try.then
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ringcore/ringcore/internal/platform/system"
@@ -42,7 +43,8 @@ type Try struct {
 	Task   uint64 // tells the tasks of a partition apart
 	Bucket string
 	Key    []byte
-	Token  uint64 // set by Batch.Add; tells the tries of all nodes apart, and is never 0
+	Token  uint64      // set by Batch.Add; tells the tries of all nodes apart, and is never 0
+	Writes atomic.Bool // its function has run a command
 
 	// Table.mu guards these.
 	position  *ring.Hash // of the key; nil until it is needed

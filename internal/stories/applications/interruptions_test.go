@@ -144,34 +144,45 @@ func TestTryOnAFormerLeaderIsFencedByALaterOne(t *testing.T) {
 	})
 }
 
-func TestSuccessOfAFencedTryDoesNotEndALaterOne(t *testing.T) {
-	settledStory(t, func(t *testing.T, s *taskShop) {
-		results := make(chan chan string, 8)
-		s.start("k", taskPlain, func(context.Context, typed.Run) (string, error) {
-			result := make(chan string, 1)
-			results <- result
-			select {
-			case text := <-result:
-				return text, nil
-			case <-t.Context().Done():
-				return "", errTaskDown
-			}
-		})
-		first := <-results
-		old := s.leader()
-		s.c.Isolate(old)
-		second := <-results
-		s.c.Heal()
-		first <- "first"
-		testcluster.Eventually(t, "the first try has offered its outcome", func() error {
-			if n := old.Parts().Tries.Running(); n > 0 {
-				return fmt.Errorf("%d tries run", n)
-			}
-			return nil
-		})
-		second <- "second"
-		s.want(time.Minute, "k", "second")
+// overlap starts a task whose tries ignore their context, and cuts its leader off until a second try runs. Each try ends
+// with the result that is sent to it, and fails permanently if that is empty.
+func (s *taskShop) overlap(note string) (first, second chan<- string) {
+	results := make(chan chan string, 8)
+	s.start("k", taskPlain.Named("n"), func(ctx context.Context, _ typed.Run) (text string, err error) {
+		_, err = taskNote.FromTask(ctx, note)
+		result := make(chan string, 1)
+		results <- result
+		select {
+		case text = <-result:
+		case <-s.t.Context().Done():
+		}
+		if text == "" {
+			err = typed.Permanent(errTaskDown)
+		}
+		return text, err
 	})
+	first = <-results
+	s.c.Isolate(s.leader())
+	second = <-results
+	s.c.Heal()
+	return first, second
+}
+
+func TestSuccessOfAFencedTryDoesNotEndALaterOne(t *testing.T) {
+	for _, canceled := range []bool{false, true} {
+		settledStory(t, func(_ *testing.T, s *taskShop) {
+			first, second := s.overlap("began")
+			s.c.AwaitHealthy()
+			if canceled {
+				s.cancel("k")
+			}
+			first <- "sent"
+			time.Sleep(3 * time.Second) // the task must not end meanwhile
+			s.want(time.Second, "k", "began, began")
+			second <- "sent"
+			s.want(time.Minute, "k", "began, began, sent")
+		})
+	}
 }
 
 func TestOutcomesFromAFormerLeaderObeyAPause(t *testing.T) {

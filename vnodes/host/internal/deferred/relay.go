@@ -195,7 +195,7 @@ func (t *taskTry) relayOutcome(ctx context.Context, o *tasks.Outcome) {
 	patience := outcomePatience
 	backoff := system.Backoff{First: 10 * time.Millisecond, Limit: time.Second}
 	for {
-		_, err := t.r.relay(ctx, tasks.Relay{Outcome: o.Relayed()}, t)
+		err := t.offerOutcome(ctx, o)
 		if err == nil {
 			return
 		}
@@ -208,6 +208,24 @@ func (t *taskTry) relayOutcome(ctx context.Context, o *tasks.Outcome) {
 		}
 		backoff.Sleep(ctx)
 	}
+}
+
+// offerOutcome sends o once. The record of a cancelled task has no claim that would refuse the success of a fenced try,
+// so such a try first waits for the others.
+func (t *taskTry) offerOutcome(ctx context.Context, o *tasks.Outcome) error {
+	if o.Succeeded {
+		receipt, err := t.r.relay(ctx, tasks.Relay{}, t)
+		if err != nil {
+			return err
+		}
+		waiting, cancel := context.WithTimeout(ctx, stragglerPatience)
+		defer cancel()
+		if len(receipt.Fenced) > 0 && !t.awaitOtherTries(waiting) {
+			return waiting.Err()
+		}
+	}
+	_, err := t.r.relay(ctx, tasks.Relay{Outcome: o.Relayed()}, t)
+	return err
 }
 
 // relayCommand is runCommand for a detached try.

@@ -23,7 +23,7 @@ func (t *taskTry) awaitStragglers(patience time.Duration) *tasks.Outcome {
 	nodes := append([]ring.NodeID{t.r.Node}, t.hosts...)
 	backoff := system.Backoff{First: 10 * time.Millisecond, Limit: recheck}
 	for began := time.Now(); time.Since(began) < patience; backoff.Sleep(table.Ctx) {
-		answers := table.Ask(table.Ctx, nodes, tries.Question{Partition: t.entry.Began, Task: t.entry.Task})
+		answers := table.Ask(table.Ctx, nodes, t.stragglerQuestion())
 		unanswered := len(answers) < len(nodes)
 		nodes = nil
 		for node, a := range answers {
@@ -48,16 +48,22 @@ func (t *taskTry) awaitStragglers(patience time.Duration) *tasks.Outcome {
 	return success
 }
 
-// lateSuccess is awaitStragglers without the wait.
-func (t *taskTry) lateSuccess() *tasks.Outcome {
-	table := t.r.Tries
+func (t *taskTry) stragglerSucceeded() bool {
 	nodes := append([]ring.NodeID{t.r.Node}, t.hosts...)
-	for _, a := range table.Ask(table.Ctx, nodes, tries.Question{Partition: t.entry.Began, Task: t.entry.Task}) {
+	for _, a := range t.r.Tries.Ask(t.r.Tries.Ctx, nodes, t.stragglerQuestion()) {
 		if a.Succeeded {
-			return &tasks.Outcome{Task: t.call, Succeeded: true, Then: a.Then}
+			return true
 		}
 	}
-	return nil
+	return false
+}
+
+func (t *taskTry) stragglerQuestion() tries.Question {
+	q := tries.Question{Partition: t.entry.Began, Task: t.entry.Task}
+	if !t.call.Envelope().Canceled { // else t has not run the task
+		q.Latest = t.entry.Token
+	}
+	return q
 }
 
 // relayLateSuccess waits for the function of an abandoned try, and sends its success to the leader. This node may stop

@@ -24,7 +24,7 @@ func (t *taskTry) Command(ctx context.Context, service string, cmd []byte) ([]by
 	if len(cmd) > calls.MaxBody {
 		return nil, wire.Errorf(wire.TooLarge, "a task's command has %d bytes, and may have %d: split it", len(cmd), calls.MaxBody)
 	}
-	t.writes.Store(true)
+	t.entry.Writes.Store(true)
 	backoff := system.Backoff{First: 10 * time.Millisecond, Limit: recheck}
 	for {
 		if err := cmp.Or(t.over(), ctx.Err()); err != nil {

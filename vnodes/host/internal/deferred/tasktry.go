@@ -38,7 +38,6 @@ type taskTry struct {
 
 	abandoned bool        // run has stopped waiting for the task's function
 	retried   atomic.Bool // it has failed, and another try is to follow
-	writes    atomic.Bool // its function has called Command
 
 	ctx    context.Context // ends with the try
 	cancel context.CancelCauseFunc
@@ -138,7 +137,7 @@ func (t *taskTry) runTask(user vnodes.Tasker) ([]byte, error) {
 	}
 	then, err := user.RunTask(ctx, t.describe(), t.call.Body)
 	switch {
-	case t.retried.Load() && t.writes.Load(): // the next try may have replaced a part of its output
+	case t.retried.Load() && t.entry.Writes.Load(): // the next try may have replaced a part of its output
 		return nil, taskcall.ErrFenced
 	case err == nil && len(then) > calls.MaxBody:
 		return nil, vnodes.Permanent(wire.Errorf(wire.TooLarge, "the task has run, but its result has %d bytes, and at most %d are passed on", len(then), calls.MaxBody))
@@ -162,15 +161,10 @@ func (t *taskTry) failed(why error) tasks.Outcome {
 		t.retried.Store(true)
 		return tasks.Outcome{Task: *c, Err: why, Again: again}
 	}
-	var late *tasks.Outcome
-	switch {
-	case c.Envelope().Asked():
-		late = t.awaitStragglers(stragglerPatience)
-	case c.Tries > 0:
-		late = t.lateSuccess()
-	}
-	if late != nil {
-		return *late
+	if c.Envelope().Asked() || c.Tries > 0 && t.stragglerSucceeded() {
+		if late := t.awaitStragglers(stragglerPatience); late != nil {
+			return *late
+		}
 	}
 	if cmd, _ := t.otherwise(why); cmd != nil {
 		return tasks.Outcome{Task: *c, Then: cmd}
