@@ -29,7 +29,7 @@ type Alarm struct {
 type AlarmHistory struct {
 	Version string    // the handler's. If the node has another, the history begins at the time of the call
 	Since   time.Time // when the node first ran with that Version
-	Agreed  time.Time // when it first saw that all members have the VersionCapability; zero until then
+	Agreed  time.Time // when it first saw that all members have the VersionCapability; zero until then, and on a standby
 
 	Earlier []AlarmHistory // up to eight earlier versions that all members have had, the oldest first
 }

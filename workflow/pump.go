@@ -137,7 +137,7 @@ func (t *turn) takeOutcome(b *batch, item int, tried *typed.Tried) entry {
 	return entry{state: itemPending}
 }
 
-// orderAfterPause is called when an item begins a pause, with the time of its first try. Retries go first after it, unless
+// orderAfterPause is called when an item begins a pause, with the time of its first try. Due retries go first after it, unless
 // they have made no progress since the last pause. Else an item that always asks for one would stop all others.
 func (p *pass) orderAfterPause(firstTry time.Time) {
 	p.NewFirst = 0

@@ -183,7 +183,7 @@ func (d *schedule) catchUp(tx *ringcore.Tx, r *scheduleRecord, times timetable) 
 		r.DueZone = due.Location().String()
 		if d.agreed(tx) && now.Sub(due) > lateAfter && !d.calendar.has(due) {
 			text := fmt.Sprintf("the schedule %s makes up %s, a due time of its earlier Cron or Zone. "+
-				"After a restore, check whether that work had already been done at the new time", d.Name, d.Key(due))
+				"Check whether that work had already been done at the new time", d.Name, d.Key(due))
 			tx.Warn(ringcore.Warning{Kind: doubtfulRun, Subject: d.Name, Text: text})
 		}
 		d.takeUp(tx, r, due)

@@ -9,10 +9,11 @@ import (
 )
 
 func (c *core) openAlarms(dir string) {
-	acts := func(service string) bool {
-		return c.meta.Ring().Policy.RoleOf(service) == ring.Primary && !c.brake.paused(wire.ServiceID(service))
+	node := alarm.Node{
+		Primary: func(service string) bool { return c.meta.Ring().Policy.RoleOf(service) == ring.Primary },
+		Paused:  func(service string) bool { return c.brake.paused(wire.ServiceID(service)) },
+		Now:     c.clocks.Now, Capability: c.capability, Changed: c.meta.Changed, Command: c.n.Command, Log: c.n.log,
 	}
-	node := alarm.Node{Now: c.clocks.Now, Acts: acts, Capability: c.capability, Changed: c.meta.Changed, Command: c.n.Command, Log: c.n.log}
 	c.alarms = alarm.Open(node, c.n.cfg.Services, filepath.Join(dir, "alarms.json"))
 	c.tasks.Go(func() { c.alarms.Run(c.ctx) })
 }

@@ -56,9 +56,10 @@ func Declared(s vnodes.Service) []Declaration {
 // Node is what alarms need of their node. Its functions are called from any goroutine.
 type Node struct {
 	Now        func() time.Time
-	Acts       func(service string) bool // false while it is paused, restored or on a standby
+	Primary    func(service string) bool // false while it is restored or on a standby
+	Paused     func(service string) bool
 	Capability func(name string) int
-	Changed    func() <-chan struct{} // closed when Acts or Capability may have changed
+	Changed    func() <-chan struct{} // closed when Primary, Paused or Capability may have changed
 	Command    func(ctx context.Context, service string, call wire.Call) ([]byte, error)
 	Log        *slog.Logger
 }
@@ -163,7 +164,7 @@ func (a *alarm) due() (at time.Time, wanted bool) {
 	defer a.mu.Unlock()
 	lacking := a.Needs != "" && a.node.Capability(a.Needs) == 0
 	switch {
-	case lacking, !a.node.Acts(a.service):
+	case lacking, !a.node.Primary(a.service), a.node.Paused(a.service):
 		a.versions = nil
 		return time.Time{}, false
 	case a.versions == nil, !slices.Equal(a.versions, a.versionsInUse()):

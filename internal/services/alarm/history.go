@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"log/slog"
+	"maps"
 	"os"
 	"strings"
 	"sync"
@@ -24,10 +25,12 @@ type historyFile struct {
 
 func (a *alarm) id() string { return a.service + "/" + a.Name }
 
-// recall notes which alarms are new or changed, and forgets those that are gone.
+// recall notes which alarms are new or changed. It keeps those that are gone if all members have had them, since a
+// release may bring them back.
 func (f *historyFile) recall(set Set, now time.Time) {
 	stored := f.load()
-	f.args = make(map[string]Args)
+	f.args = maps.Clone(stored)
+	maps.DeleteFunc(f.args, func(_ string, args Args) bool { return len(args.agreedVersions()) == 0 })
 	for _, a := range set {
 		args, known := stored[a.id()]
 		switch {
@@ -78,11 +81,16 @@ func (f *historyFile) argsOf(a *alarm) Args {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	args := f.args[a.id()]
-	if args.Agreed.IsZero() && a.VersionCapability != "" && a.node.Capability(a.VersionCapability) > 0 {
+	switch {
+	case !a.node.Primary(a.service): // the releases of another cluster count
+		args = Args{Version: args.Version, Since: args.Since}
+	case args.Agreed.IsZero() && a.VersionCapability != "" && a.node.Capability(a.VersionCapability) > 0:
 		args.Agreed = a.node.Now().UTC()
-		f.args[a.id()] = args
-		f.save()
+	default:
+		return args
 	}
+	f.args[a.id()] = args
+	f.save()
 	return args
 }
 
