@@ -201,6 +201,8 @@ func (w *Run) planEnded(options retryOptions) retryPlan {
 		return planTo(refused, needsRelease(w.reason))
 	case why == "":
 		return w.planResume(steps, cause, options)
+	case options.Bulk && risk != "" && why == w.reason:
+		return planTo(refused, needsRelease(why)+". "+risk+": check the run before you retry it afresh by its key")
 	case options.Bulk && risk != "":
 		return planTo(refused, why+". "+risk+": check the run, and then free it or retry it afresh by its key")
 	case !options.Afresh && why == w.reason:

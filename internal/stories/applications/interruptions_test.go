@@ -169,18 +169,18 @@ func (s *taskShop) overlap(note string) (first, second chan<- string) {
 }
 
 func TestSuccessOfAFencedTryDoesNotEndALaterOne(t *testing.T) {
-	for _, canceled := range []bool{false, true} {
+	for canceled, outcome := range map[bool]string{false: "failed 1", true: "canceled"} {
 		settledStory(t, func(_ *testing.T, s *taskShop) {
 			first, second := s.overlap("began")
-			s.c.AwaitHealthy()
+			time.Sleep(6 * time.Second) // until the first try has learnt of the second
 			if canceled {
 				s.cancel("k")
 			}
-			first <- "sent"
+			first <- "first"
 			time.Sleep(3 * time.Second) // the task must not end meanwhile
 			s.want(time.Second, "k", "began, began")
-			second <- "sent"
-			s.want(time.Minute, "k", "began, began, sent")
+			second <- ""
+			s.want(time.Minute, "k", "began, began, "+outcome)
 		})
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/url"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
@@ -16,6 +17,7 @@ import (
 	"github.com/ringcore/ringcore/internal/services/taskcall"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
+	"github.com/ringcore/ringcore/ringcoretest"
 	"github.com/ringcore/ringcore/typed"
 )
 
@@ -289,5 +291,31 @@ func TestCancelAndPurgePassOnAFullDisk(t *testing.T) {
 		s.c.Heal()
 		s.want(time.Minute, "canceled", "canceled")
 		s.wantCalls(0, 0)
+	})
+}
+
+func TestNilPointerAsTheErrorOfATaskCountsAsAPanic(t *testing.T) {
+	taskStory(t, 1, func(_ *testing.T, s *taskShop) {
+		var none *url.Error
+		for key, err := range map[string]error{"bare": none, "wrapped": fmt.Errorf("send: %w", none)} {
+			s.start(key, taskHasty, func(context.Context, typed.Run) (string, error) { return "", err })
+			s.want(time.Minute, key, "failed 2")
+		}
+	})
+}
+
+func TestNilPointerAsTheErrorOfAHandlerCountsAsAPanic(t *testing.T) {
+	command := typed.Command[int, int]{Service: "jobs", Name: "command"}
+	query := typed.Query[int, int]{Service: "jobs", Name: "query"}
+	fails := func(*ringcore.Tx, int) (int, error) { return 0, (*url.Error)(nil) }
+	cfg := ringcore.Config{Partitions: 8, Services: []ringcore.Service{typed.Service("jobs", command.By(fails), query.By(fails))}}
+	ringcoretest.Simulate(t, 1, cfg, func(t *testing.T, c *ringcoretest.Cluster) {
+		_, commandErr := command.Do(t.Context(), c.Node(0), "k", 0)
+		_, queryErr := query.Do(t.Context(), c.Node(0), "k", 0)
+		for _, err := range []error{commandErr, queryErr} {
+			if !strings.Contains(fmt.Sprint(err), "panic") {
+				t.Errorf("got %v", err)
+			}
+		}
 	})
 }

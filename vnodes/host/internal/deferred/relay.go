@@ -71,6 +71,9 @@ func (r *runner) relay(ctx context.Context, request tasks.Relay, of ...*taskTry)
 		err = json.Unmarshal(reply, &receipt)
 	}
 	for _, t := range of {
+		if slices.Contains(receipt.Replaced, t.entry.Token) {
+			t.retried.Store(true)
+		}
 		if slices.Contains(receipt.Fenced, t.entry.Token) {
 			t.end()
 		}
@@ -215,7 +218,7 @@ func (t *taskTry) relayOutcome(ctx context.Context, o *tasks.Outcome) {
 func (t *taskTry) offerOutcome(ctx context.Context, o *tasks.Outcome) error {
 	if o.Succeeded {
 		receipt, err := t.r.relay(ctx, tasks.Relay{}, t)
-		if err != nil {
+		if err != nil || t.outputReplaced() {
 			return err
 		}
 		waiting, cancel := context.WithTimeout(ctx, stragglerPatience)

@@ -18,6 +18,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/tasks"
+	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 	"github.com/ringcore/ringcore/vnodes/internal/bridge"
 )
@@ -37,7 +38,7 @@ type taskTry struct {
 	lacking error // why the task has no policy
 
 	abandoned bool        // run has stopped waiting for the task's function
-	retried   atomic.Bool // it has failed, and another try is to follow
+	retried   atomic.Bool // another try follows, because this one has failed or was taken for lost
 
 	ctx    context.Context // ends with the try
 	cancel context.CancelCauseFunc
@@ -136,8 +137,9 @@ func (t *taskTry) runTask(user vnodes.Tasker) ([]byte, error) {
 		ctx = limited
 	}
 	then, err := user.RunTask(ctx, t.describe(), t.call.Body)
+	service.ProbeError(err)
 	switch {
-	case t.retried.Load() && t.entry.Writes.Load(): // the next try may have replaced a part of its output
+	case t.outputReplaced():
 		return nil, taskcall.ErrFenced
 	case err == nil && len(then) > calls.MaxBody:
 		return nil, vnodes.Permanent(wire.Errorf(wire.TooLarge, "the task has run, but its result has %d bytes, and at most %d are passed on", len(then), calls.MaxBody))
@@ -146,6 +148,9 @@ func (t *taskTry) runTask(user vnodes.Tasker) ([]byte, error) {
 	}
 	return then, err
 }
+
+// outputReplaced reports whether a later try may have replaced what this one has written. It then cannot succeed.
+func (t *taskTry) outputReplaced() bool { return t.retried.Load() && t.entry.Writes.Load() }
 
 func (t *taskTry) describe() vnodes.Run { return tasks.Describe(&t.call, t.r.v.Service.Name) }
 

@@ -240,7 +240,9 @@ func (e *Env) Guard(svc *service.Service, p ring.Partition, fn func() ([]byte, e
 			err = e.Panicked(svc, p, why, call...)
 		}
 	}()
-	return fn()
+	reply, err = fn()
+	service.ProbeError(err)
+	return reply, err
 }
 
 // Panicked logs a panic of user code and turns it into an error. call says what ran, for the log.

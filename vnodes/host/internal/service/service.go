@@ -278,6 +278,15 @@ func UserError(err error) error {
 	return wire.EncodeService(err)
 }
 
+// ProbeError calls the methods of an author's error, which panic if it holds a nil pointer. Call it where that is recovered.
+func ProbeError(err error) {
+	if err != nil {
+		_ = err.Error()
+		_ = errors.Is(err, ErrPanicked) // this walks the chain
+		_ = UserError(err)
+	}
+}
+
 // ErrPanicked is wrapped by the error that a panic of the user's code becomes.
 var ErrPanicked = errors.New(wire.PanicText)
 

@@ -49,7 +49,8 @@ type RelayedOutcome struct {
 
 // Receipt is the reply to a Relay.
 type Receipt struct {
-	Fenced []uint64 `json:"fenced,omitempty"` // the tokens of the tries that no longer count
+	Fenced   []uint64 `json:"fenced,omitempty"`   // the tokens of the tries that no longer count
+	Replaced []uint64 `json:"replaced,omitempty"` // those of them whose task a later try has claimed
 
 	Ran   bool      `json:"ran,omitempty"` // the Command
 	Code  wire.Code `json:"code,omitempty"`
@@ -121,6 +122,9 @@ func claimAll(store calls.Store, tries []Try) (receipt Receipt, err error) {
 	for _, try := range tries {
 		if !store.Admits(try.Key, try.Token) {
 			receipt.Fenced = append(receipt.Fenced, try.Token)
+			if store.Has(string(try.Key)) {
+				receipt.Replaced = append(receipt.Replaced, try.Token)
+			}
 		} else if _, err := store.Claim(try.Key, try.Token); err != nil {
 			return Receipt{}, err
 		}
