@@ -70,6 +70,12 @@ func (s *service) retryChild(tx *ringcore.Tx, c *childStart) error {
 	if plan.Action == refused {
 		return c.Parent.refuseRetry(tx, "cannot go on: "+plan.Reason)
 	}
+	if !first.hasParentOf(c.origin()) { // for the parent that has started it, this is like a retry by its own key
+		t.header.RetriedAlone = t.header.isChild()
+		t.header.Child = false
+	}
+	t.header.FormerParents = slices.DeleteFunc(t.header.FormerParents, c.Parent.sameKey)
+	t.warnFormerParents()
 	t.header.Parents = []parent{c.Parent}
 	return t.retry(plan, *c.Retry)
 }

@@ -110,3 +110,25 @@ func TestStatusTellsAChildFromItsParent(t *testing.T) {
 		}
 	})
 }
+
+func TestChildThatAnotherParentHasRetriedIsNotRepeated(t *testing.T) {
+	fn := func(w *workflow.Run, n int) (int, error) {
+		switch w.Key() {
+		case "child":
+			return notesAndPays(w, n)
+		case "a":
+			w.Undo(func() error { return book(w, "a", -1) })
+		}
+		return workflow.Child(w, flow, "child", n).Wait()
+	}
+	outage(t, fn, workflow.Failed, func(_ *testing.T, s story, p *provider) {
+		s.start("b", 7)
+		s.awaitState("b", workflow.Failed, "")
+		p.recover()
+		s.do(flow.Retry, "b")
+		s.wantResult("b", 7, nil)
+		s.do(flow.RetryAfresh, "a")
+		s.wantResult("a", 7, nil)
+		s.wantNotes("child", 1)
+	})
+}
