@@ -192,7 +192,6 @@ func (w *Run) planEnded(options retryOptions) retryPlan {
 	}
 	steps, cause := w.repeatable(0)
 	why := w.whyNotResumable(undoFrom, failure, cause)
-	stillOpen := func(s *step) bool { return !s.done() && s.format() >= format2 } // release 4 drops late outcomes
 	risk := w.riskOfAfresh(undoFrom, failure)
 	switch {
 	case h.Withdrawn && h.State == Failed && !options.forced():
@@ -209,10 +208,15 @@ func (w *Run) planEnded(options retryOptions) retryPlan {
 		return planTo(refused, needsRelease(why)+", or retry it afresh to take all its steps again")
 	case !options.Afresh:
 		return planTo(refused, why+". Retry it afresh to take all its steps again")
-	case h.Closing || slices.ContainsFunc(w.steps, stillOpen):
+	case h.Closing || w.hasOpenSteps():
 		return planTo(refused, "some of its steps are still open. Wait until they have ended")
 	}
 	return planTo(startedAfresh, why)
+}
+
+// hasOpenSteps is for a run that has ended. It leaves out the steps of release 4, which drops their late outcomes.
+func (w *Run) hasOpenSteps() bool {
+	return slices.ContainsFunc(w.steps, func(s *step) bool { return !s.done() && s.format() >= format2 })
 }
 
 // whySkipped returns why a retry of many runs leaves this one as it has ended; "" if it does not.

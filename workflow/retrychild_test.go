@@ -132,3 +132,24 @@ func TestChildThatAnotherParentHasRetriedIsNotRepeated(t *testing.T) {
 		s.wantNotes("child", 1)
 	})
 }
+
+func TestChildIsNotRepeatedWhileItsCompensationRuns(t *testing.T) {
+	fn := func(w *workflow.Run, n int) (int, error) {
+		if w.Key() == "a" {
+			w.Undo(func() error { return book(w, "a", -1) })
+			return workflow.Child(w, flow, "child", n).Wait()
+		}
+		w.Undo(func() error {
+			workflow.Do(w, pay, hanging) // the author forgets to wait
+			return nil
+		})
+		return notesAndPays(w, n)
+	}
+	outage(t, fn, workflow.Failed, func(_ *testing.T, s story, p *provider) {
+		p.recover()
+		s.wantConflict(retryInBulk, "a", "child")
+		s.do(flow.RetryAfresh, "a")
+		s.awaitState("a", workflow.Failed, "")
+		s.wantNotes("child", 1)
+	})
+}

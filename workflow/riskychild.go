@@ -23,6 +23,8 @@ func (t *turn) riskOfRepeating() string {
 	switch risk := w.riskBeyondSteps(); {
 	case risk != "":
 		return risk
+	case w.hasOpenSteps():
+		return "Some of its steps are still open"
 	case w.origin.Latest != nil:
 		return "Its steps before its last Restart are unknown, and would happen twice"
 	case t.header.State == Completed, !slices.ContainsFunc(w.steps, hasTakenEffect):
@@ -34,7 +36,7 @@ func (t *turn) riskOfRepeating() string {
 
 // riskOfReplacing is for a child that is outdated by o.
 func (t *turn) riskOfReplacing(o origin) string {
-	if !o.Bulk {
+	if !o.Bulk && !t.load().hasOpenSteps() {
 		return ""
 	}
 	return t.riskOfRepeating()
