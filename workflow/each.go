@@ -70,6 +70,9 @@ type Outcome[R any] struct {
 func Each[A, R any](w *Run, task typed.Task[A, R], items []A, pace Pace) ([]Outcome[R], error) {
 	list := itemList[A]{run: w, codec: task.Codec, items: items}
 	s := w.take(target{kind: eachStep, name: task.Name}, nil, func(s *step) error {
+		if task.Service != w.service.name {
+			return fmt.Errorf("%s belongs to service %q: run the batch in a child workflow of that service", task.Name, task.Service)
+		}
 		if !task.In(w.service.methods) {
 			return w.service.unregistered("task")
 		}

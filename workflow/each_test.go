@@ -393,3 +393,16 @@ func TestRetriesGetTheirShareOfAQuota(t *testing.T) {
 		must(t, err)
 	}, limited.By(work))
 }
+
+func TestBatchOfAnotherServicesTaskHoldsTheRun(t *testing.T) {
+	foreign := process
+	foreign.Service = "other"
+	fn := func(w *workflow.Run, n int) (int, error) {
+		_, err := workflow.Each(w, foreign, []int{n}, workflow.Pace{})
+		return 0, err
+	}
+	tell(t, 1, fn, func(_ *testing.T, s story) {
+		s.start("k", 1)
+		s.awaitState("k", workflow.Held, `belongs to service "other"`)
+	}, process.By(func(context.Context, typed.Run, int) (int, error) { return 0, nil }))
+}

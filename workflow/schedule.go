@@ -51,7 +51,7 @@ func (s Schedule) Key(due time.Time) string { return s.Name + "@" + due.UTC().Fo
 // args makes the arguments of a run from its due time, which is in the schedule's zone. It must be quick, and change
 // nothing. If it is nil, the arguments are the zero A.
 func (f Workflow[A, R]) On(s Schedule, args func(due time.Time) A) Part {
-	return schedule{Schedule: s, workflow: f.Name, args: func(tx *ringcore.Tx, due time.Time) ([]byte, error) {
+	return schedule{Schedule: s, workflow: f.Name, owner: f.Service, args: func(tx *ringcore.Tx, due time.Time) ([]byte, error) {
 		var value A
 		if args != nil {
 			value = args(due)
@@ -64,6 +64,7 @@ func (f Workflow[A, R]) On(s Schedule, args func(due time.Time) A) Part {
 type schedule struct {
 	Schedule
 	workflow string
+	owner    string // the workflow's service
 	args     func(tx *ringcore.Tx, due time.Time) ([]byte, error)
 
 	// Set by register.
@@ -91,6 +92,8 @@ func (d *schedule) check() error {
 	switch {
 	case !scheduleName.MatchString(d.Name):
 		return errors.New("its Name must have 1 to 40 of a-z, 0-9, '.', '_' and '-'")
+	case d.owner != d.service.name:
+		return fmt.Errorf("its workflow belongs to service %q: declare the schedule there", d.owner)
 	case d.service.schedules[d.Name] != nil:
 		return errors.New("it is declared twice: give each schedule its own Name")
 	case d.CatchUp < 0 || d.CatchUp > maxCatchUp:

@@ -251,6 +251,7 @@ func TestBadScheduleStopsTheStart(t *testing.T) {
 		"may differ between the nodes":   on(workflow.Schedule{Name: "a", Cron: "@daily", Zone: "Local"}),
 		"a step is written":              on(workflow.Schedule{Name: "a", Cron: "*-5 * * * *"}),
 		`"localtime" is not valid`:       on(workflow.Schedule{Name: "a", Cron: "@daily", Zone: "localtime"}),
+		`belongs to service "other"`:     workflow.Workflow[int, int]{Service: "other", Name: flow.Name}.On(workflow.Schedule{Name: "a", Cron: "@daily"}, nil),
 		"its Name must":                  on(workflow.Schedule{Name: "a@b", Cron: "@daily"}),
 		"set Overlap":                    on(workflow.Schedule{Name: "a", Cron: "@daily", CatchUp: 2}),
 		"declared twice":                 on(daily),
@@ -415,5 +416,15 @@ func TestCanaryThatIsRolledBackLeavesNoDueTime(t *testing.T) {
 			s.Skip(45 * time.Minute)
 		}
 		s.wantCounts("daily", 0, 0, 0, 0)
+	}, flow.On(daily, dayAndHour))
+}
+
+func TestScheduleWarnsWhenTheClockGoesBackByDays(t *testing.T) {
+	tell(t, 1, notesItsArgument, func(_ *testing.T, s story) {
+		s.Skip(4 * oneDay)
+		s.SkewClock(s.Node(0), -3*oneDay)
+		s.Restart(s.Node(0))
+		s.Settle()
+		s.wantWarning("may run again")
 	}, flow.On(daily, dayAndHour))
 }

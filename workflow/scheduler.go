@@ -141,6 +141,9 @@ func (d *schedule) onAlarm(tx *ringcore.Tx, h typed.AlarmHistory) (time.Time, er
 	before, stored := d.load(tx, h)
 	r := before
 	if timeOf(r.Through).Sub(now) > maxClockLead {
+		text := fmt.Sprintf("the schedule %s had reached %s, and the clock has gone back by over a day. "+
+			"Due times until then may run again, or count as missed: check the clocks", d.Name, timeOf(r.Through).Format(time.RFC3339))
+		tx.Warn(ringcore.Warning{Kind: doubtfulRun, Subject: d.Name, Text: text})
 		r.Through = now.UnixMicro()
 	}
 	times := d.timetableOf(tx, &r, h)
