@@ -131,6 +131,15 @@ func (f *Method) runTry(ctx context.Context, run Run, e header.Envelope, args []
 		return nil, ctx.Err()
 	}
 	run.Attempt = try.Attempt
+	answer, err := f.runWithTimeout(ctx, run, e, args)
+	_, busy := errors.AsType[*taskcall.BusyError](err)
+	if errors.Is(err, ringcore.ErrNotSupported) && !isPermanent(err) && !busy {
+		return nil, errors.New(err.Error()) // else the node would repeat the try, as for a task that a release lacks
+	}
+	return answer, err
+}
+
+func (f *Method) runWithTimeout(ctx context.Context, run Run, e header.Envelope, args []byte) ([]byte, error) {
 	if f.policy.Timeout == 0 {
 		return f.task(ctx, run, e, args)
 	}

@@ -3,6 +3,7 @@ package workflow
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 	"time"
 	_ "time/tzdata" // for machines without zone files
@@ -70,12 +71,16 @@ func parseCron(expression string) (*cron.SpecSchedule, error) {
 	return spec, nil
 }
 
+var steppedRange = regexp.MustCompile(`-\w+/`)
+
 // checkDays refuses the forms that would not mean here what they mean in the crontab that they come from.
 func checkDays(ofMonth, ofWeek string) error {
 	everyDay := func(field string) bool { return field == "*" || field == "?" || field == "*/1" }
 	switch {
 	case strings.ContainsAny(ofWeek, "#Ll"), strings.ContainsAny(ofMonth, "Ww"):
 		return errors.New("days such as MON#2, 5L and 15W are not supported; schedule more days, and let the workflow check the date")
+	case steppedRange.MatchString(ofWeek): // the library counts Sunday twice in a range that wraps
+		return errors.New("a range of weekdays cannot have a step; list the days")
 	case everyDay(ofMonth), everyDay(ofWeek):
 		return nil
 	case strings.HasPrefix(ofMonth, "*"), strings.HasPrefix(ofWeek, "*"):
@@ -88,7 +93,7 @@ func checkDays(ofMonth, ofWeek string) error {
 // next returns the first due time after t, in UTC.
 //
 // An expression for every hour keeps its rhythm when the clocks change. Any other has each time of day once: a repeated
-// one at its first occurrence, and a missing one at the moment of the jump.
+// one at its first occurrence, and a missing one at the moment of the jump, or a second earlier if that keeps its date.
 func (c calendar) next(t time.Time) time.Time {
 	byTimeOfDay := c.spec.Hour&allHours != allHours
 	t = t.UTC()
@@ -106,8 +111,11 @@ func (c calendar) next(t time.Time) time.Time {
 		switch {
 		case end.IsZero(), due.Before(end):
 			return due
-		case byTimeOfDay && match.Before(end.Add(c.offset(end))):
+		case !byTimeOfDay, !match.Before(end.Add(c.offset(end))): // the jump does not skip it
+		case match.Day() == end.In(c.zone).Day():
 			return end
+		case t.Before(end.Add(-time.Second)):
+			return end.Add(-time.Second)
 		}
 		within = end
 		t = end.Add(-time.Second)

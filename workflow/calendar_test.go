@@ -36,7 +36,7 @@ func TestDueTimes(t *testing.T) {
 }
 
 func TestDailyJobIsDueOnceEachDay(t *testing.T) {
-	for _, zone := range []string{"Europe/Berlin", "America/New_York", "America/Santiago", "America/Havana", "Australia/Lord_Howe", "Africa/Casablanca", "Antarctica/Troll"} {
+	for _, zone := range []string{"Europe/Berlin", "America/New_York", "America/Santiago", "America/Havana", "America/Nuuk", "Australia/Lord_Howe", "Africa/Casablanca", "Antarctica/Troll"} {
 		for _, cron := range []string{"0 0 * * *", "45 1 * * *", "0 2 * * *", "0 3 * * *", "30 23 * * *"} {
 			c, err := parseCalendar(cron, zone)
 			if err != nil {

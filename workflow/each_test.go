@@ -406,3 +406,20 @@ func TestBatchOfAnotherServicesTaskHoldsTheRun(t *testing.T) {
 		s.awaitState("k", workflow.Held, `belongs to service "other"`)
 	}, process.By(func(context.Context, typed.Run, int) (int, error) { return 0, nil }))
 }
+
+func TestItemThatIsNotSupportedStopsNoOther(t *testing.T) {
+	var done atomic.Int64
+	work := func(_ context.Context, _ typed.Run, item int) (int, error) {
+		if item == 1 {
+			return 0, ringcore.ErrNotSupported
+		}
+		return int(done.Add(1)), nil
+	}
+	tell(t, 1, processesAll(workflow.Pace{PerSecond: 0.02}), func(t *testing.T, s story) {
+		s.start("k", 6)
+		s.Skip(20 * time.Minute)
+		if n := done.Load(); n != 5 {
+			t.Errorf("%d items are done, want 5", n)
+		}
+	}, process.By(work))
+}

@@ -252,6 +252,7 @@ func TestBadScheduleStopsTheStart(t *testing.T) {
 		"a step is written":              on(workflow.Schedule{Name: "a", Cron: "*-5 * * * *"}),
 		`"localtime" is not valid`:       on(workflow.Schedule{Name: "a", Cron: "@daily", Zone: "localtime"}),
 		`belongs to service "other"`:     workflow.Workflow[int, int]{Service: "other", Name: flow.Name}.On(workflow.Schedule{Name: "a", Cron: "@daily"}, nil),
+		"cannot have a step":             on(workflow.Schedule{Name: "a", Cron: "0 2 * * SAT-TUE/2"}),
 		"its Name must":                  on(workflow.Schedule{Name: "a@b", Cron: "@daily"}),
 		"set Overlap":                    on(workflow.Schedule{Name: "a", Cron: "@daily", CatchUp: 2}),
 		"declared twice":                 on(daily),
