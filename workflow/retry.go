@@ -279,7 +279,8 @@ func (w *Run) riskBeyondSteps() string {
 	case w.doubtOfMissedChild() != "":
 		return "It " + w.doubtOfMissedChild()
 	case w.hasRiskyChild():
-		return "One of its children may not be safe to repeat, because it was not undone, or was cancelled, retried, freed, signalled or restarted. " +
+		return "One of its children may not be safe to repeat, because it was not undone, has ignored a failure, was started by somebody else, " +
+			"or was cancelled, retried, freed, signalled or restarted. " +
 			"A failed child keeps its steps only if you first retry it by its own key"
 	}
 	return ""

@@ -35,7 +35,7 @@ func (t *turn) answerParent(p *parent, ended ending) {
 	case ended.Problem != nil:
 		failedByCancel := t.header.State == Failed && t.header.CanceledByParent
 		value = mustEncode(childFailure{Undecided: t.header.Exhausted || failedByCancel, Repeatable: repeatable})
-	case !repeatable:
+	case !repeatable, !t.isOwnChildOf(p), t.load().hasIgnoredFailure():
 		t.tellOfRisk(*p)
 	}
 	p.answer(t.tx, value, ended.Problem)
@@ -145,3 +145,11 @@ func (t *turn) outdatedBy(o origin) bool {
 	first := t.loadOrigin()
 	return first.hasParentOf(o) && first.Workflow == o.Workflow && first.Caller == o.Caller && first.Seed != o.Seed && first.Afresh < o.Afresh
 }
+
+// isOwnChildOf is false if p has only joined the run. Once that is no longer kept, p would start it again.
+func (t *turn) isOwnChildOf(p *parent) bool {
+	o := t.loadOrigin()
+	return t.header.isChild() && o.hasParentOf(origin{Parent: derive(p.Service, p.Key)})
+}
+
+func (w *Run) hasIgnoredFailure() bool { return slices.ContainsFunc(w.steps, w.unfinished) }

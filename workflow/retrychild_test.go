@@ -153,3 +153,31 @@ func TestChildIsNotRepeatedWhileItsCompensationRuns(t *testing.T) {
 		s.wantNotes("child", 1)
 	})
 }
+
+func TestBulkRetryRefusesARunWhoseChildIsInDoubt(t *testing.T) {
+	for name, useChild := range map[string]func(*workflow.Run) error{
+		"a call has started it": func(w *workflow.Run) error {
+			_ = workflow.Call(w, flow.Command(), "child", 0).Err()
+			return workflow.Child(w, flow, "child", 0).Err()
+		},
+		"it has dropped the failure of a compensation": func(w *workflow.Run) error {
+			w.Undo(func() error { return workflow.Child(w, flow, "child", 1).Err() })
+			return nil
+		},
+	} {
+		fn := func(w *workflow.Run, n int) (int, error) {
+			if w.Key() == "child" {
+				_ = workflow.Do(w, pay, n).Err()
+				return 0, nil
+			}
+			w.Undo(func() error { return book(w, "a", -1) })
+			if err := useChild(w); err != nil {
+				return 0, err
+			}
+			return workflow.Do(w, pay, n).Wait()
+		}
+		t.Run(name, func(t *testing.T) {
+			outage(t, fn, workflow.Failed, func(_ *testing.T, s story, _ *provider) { s.wantConflict(retryInBulk, "a", "child") })
+		})
+	}
+}
