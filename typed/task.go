@@ -284,7 +284,7 @@ func (m Methods) TaskFailed(run Run, body []byte, failure error) []byte {
 		return failedTry(e.Head, failure)
 	}
 	if e.Asked() {
-		return question.Failed(e.Head, failure)
+		return question.TaskFailed(e.Head, failure)
 	}
 	if err != nil || f.failed == nil {
 		return nil

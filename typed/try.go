@@ -164,7 +164,7 @@ func failedTry(head []byte, failure error) []byte {
 	if !refused && !lacking && !isPermanent(failure) {
 		head = append(head, `,"temporary":true`...)
 	}
-	return question.Failed(head, failure)
+	return question.TaskFailed(head, failure)
 }
 
 // isPermanent looks for the unexported type that Permanent wraps an error in.

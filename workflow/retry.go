@@ -170,7 +170,7 @@ func (w *Run) planHeld(options retryOptions) retryPlan {
 	if cause == nil && fitsJournal && w.undo.Number > 0 {
 		return planTo(refused, needsRelease(w.reason)+", or do that Undo function's work by hand and run ringcore workflow skip-undo")
 	}
-	if cause == nil || !fitsJournal {
+	if cause == nil || !fitsJournal || w.header.missedCancel() && !w.undoing {
 		return planTo(refused, needsRelease(w.reason))
 	}
 	return w.planResume(steps, cause, options)
@@ -194,7 +194,7 @@ func (w *Run) planEnded(options retryOptions) retryPlan {
 	why := w.whyNotResumable(undoFrom, failure, cause)
 	risk := w.riskOfAfresh(undoFrom, failure)
 	switch {
-	case h.Withdrawn && h.State == Failed && !options.forced():
+	case (h.Withdrawn || h.missedCancel()) && h.State == Failed && !options.forced():
 		return planTo(refused, "it was cancelled or killed after its failure. Free it, or retry it afresh by its key to override that")
 	case w.service.workflows[h.Workflow] == nil:
 		return planTo(refused, needsRelease(w.reason))
@@ -213,6 +213,9 @@ func (w *Run) planEnded(options retryOptions) retryPlan {
 	}
 	return planTo(startedAfresh, why)
 }
+
+// missedCancel reports whether somebody has cancelled the run, and no wait has seen that, since its step had already failed.
+func (h *header) missedCancel() bool { return h.cancelPending() && !h.CanceledByParent }
 
 // hasOpenSteps is for a run that has ended. It leaves out the steps of release 4, which drops their late outcomes.
 func (w *Run) hasOpenSteps() bool {
@@ -358,6 +361,10 @@ func (w *Run) planResume(steps []int, cause *sighting, options retryOptions) ret
 
 // retry carries out a plan. The options are passed on to children.
 func (t *turn) retry(plan retryPlan, options retryOptions) error {
+	if t.header.State == Failed && t.header.missedCancel() { // the operator overrides it
+		t.header.Canceled = 0
+		t.header.Cancels--
+	}
 	if plan.Action == resumed {
 		t.tx.UseReserve()
 	}

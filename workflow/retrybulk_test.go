@@ -411,3 +411,45 @@ func TestBulkRetryWarnsOfARefusedCompensation(t *testing.T) {
 		s.wantWarning("was refused in an Undo function")
 	})
 }
+
+func TestRunThatWasCanceledWhileHeldIsNotResumed(t *testing.T) {
+	buggy := func(w *workflow.Run, n int) (int, error) {
+		_, err := notesAndPays(w, n)
+		panic(err)
+	}
+	outage(t, buggy, workflow.Held, func(_ *testing.T, s story, p *provider) {
+		s.do(flow.Cancel, "a")
+		s.wantConflict(flow.Retry, "a", "release")
+		s.deploy(s.Nodes(), flow.By(notesAndPays), pay.By(p.onPay))
+		s.Skip(10 * time.Minute)
+		s.awaitState("a", workflow.Failed, "")
+		p.recover()
+		s.wantConflict(retryInBulk, "a", "cancelled")
+		s.do(flow.RetryAfresh, "a")
+		s.wantResult("a", 7, nil)
+	})
+}
+
+func TestRateLimitThatOutlastsTheTriesIsNoRefusal(t *testing.T) {
+	errLimited := typed.NewError("rate_limited", 429)
+	limited := typed.Task[int, int]{Service: "flows", Name: "limited", Retry: typed.Retry{For: 3 * time.Second}}
+	busy := func(context.Context, typed.Run, int) (int, error) {
+		return 0, typed.RetryAfter(errLimited, time.Second)
+	}
+	fn := func(w *workflow.Run, n int) (int, error) {
+		if w.Key() == "do" {
+			return workflow.Do(w, limited, n).Wait()
+		}
+		outcomes, _ := workflow.Each(w, limited, []int{n}, workflow.Pace{})
+		return 0, outcomes[0].Err
+	}
+	tell(t, 1, fn, func(t *testing.T, s story) {
+		for _, key := range []string{"do", "each"} {
+			s.start(key, 0)
+			s.wantResult(key, 0, errLimited)
+			if status, err := flow.Status().Do(t.Context(), s.Node(0), key, none{}); !status.Exhausted {
+				t.Errorf("%s has not run out of tries: %v", key, err)
+			}
+		}
+	}, limited.By(busy))
+}

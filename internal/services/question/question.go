@@ -10,7 +10,11 @@ package question
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"slices"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/services/taskcall"
 )
 
 // Capability says that all members answer questions.
@@ -38,7 +42,18 @@ func Succeeded(head, value []byte) []byte {
 }
 
 // Failed returns the answer with an error.
-func Failed(head []byte, err error) []byte {
-	problem, _ := json.Marshal(ProblemOf(err)) // strings and numbers always encode
+func Failed(head []byte, err error) []byte { return withProblem(head, ProblemOf(err)) }
+
+// TaskFailed is Failed for a task. One that has asked for a later try was not refused, whatever the status of its error.
+func TaskFailed(head []byte, err error) []byte {
+	p := ProblemOf(err)
+	if _, busy := errors.AsType[*taskcall.BusyError](err); busy && IsRefusal(err) {
+		p.Status = wire.Unavailable.HTTPStatus()
+	}
+	return withProblem(head, p)
+}
+
+func withProblem(head []byte, p *Problem) []byte {
+	problem, _ := json.Marshal(p) // strings and numbers always encode
 	return slices.Concat(head, []byte(`,"problem":`), problem, []byte(`}`))
 }
