@@ -60,6 +60,9 @@ func (s *service) retryChild(tx *ringcore.Tx, c *childStart) error {
 		c.Bulk = !c.Retry.forced()
 		return s.start(tx, c.origin(), &c.Parent)
 	}
+	if t.header.State == Completed && t.header.parentsCancelStands() && !c.Retry.forced() {
+		return c.Parent.refuseRetry(tx, actedOnCancel)
+	}
 	t.returnToParent(first, c.origin())
 	if t.header.State == Completed || !t.header.State.ended() {
 		return t.addParent(&c.Parent)
@@ -70,6 +73,9 @@ func (s *service) retryChild(tx *ringcore.Tx, c *childStart) error {
 	if plan.Action == refused {
 		return c.Parent.refuseRetry(tx, "cannot go on: "+plan.Reason)
 	}
+	if plan.Action == resumed && t.header.parentsCancelStands() && !c.Retry.forced() {
+		return c.Parent.refuseRetry(tx, actedOnCancel)
+	}
 	if !first.hasParentOf(c.origin()) { // for the parent that has started it, this is like a retry by its own key
 		t.header.RetriedAlone = t.header.isChild()
 		t.header.Child = false
@@ -79,6 +85,11 @@ func (s *service) retryChild(tx *ringcore.Tx, c *childStart) error {
 	t.header.Parents = []parent{c.Parent}
 	return t.retry(plan, *c.Retry)
 }
+
+const actedOnCancel = "has acted on its parent's cancel, and may have stopped early. Check it, and retry the parent afresh by its key. " +
+	"To run the child again, free it first"
+
+func (h *header) parentsCancelStands() bool { return h.CanceledByParent && h.Canceled != 0 }
 
 // returnToParent makes a run that was retried by its own key a child again, if the start o is its parent's. From now on
 // the parent may cancel or undo it, and must then repeat it when it starts afresh.

@@ -181,3 +181,25 @@ func TestBulkRetryRefusesARunWhoseChildIsInDoubt(t *testing.T) {
 		})
 	}
 }
+
+func TestCleanUpOfACanceledChildDoesNotPassForItsWork(t *testing.T) {
+	fn := func(w *workflow.Run, n int) (int, error) {
+		if w.Key() == "child" {
+			if w.After(time.Hour).Err() != nil && w.Canceled() {
+				return workflow.Do(w, pay, -n).Wait()
+			}
+			return n, nil
+		}
+		child := workflow.Child(w, flow, "child", n)
+		if err := workflow.Do(w, pay, n).Err(); err != nil {
+			return 0, err
+		}
+		return child.Wait()
+	}
+	outage(t, fn, workflow.Failed, func(_ *testing.T, s story, p *provider) {
+		p.recover()
+		s.do(retryInBulk, "a")
+		s.wantWarning("has acted on its parent's cancel")
+		s.awaitState("a", workflow.Failed, "")
+	})
+}
