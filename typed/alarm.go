@@ -32,10 +32,13 @@ type AlarmHistory struct {
 	Agreed  time.Time // when it first saw that all members have the VersionCapability; zero until then, and on a standby
 
 	Earlier []AlarmHistory // up to eight earlier versions that all members have had, the oldest first
+
+	// Copied says that a backup or a switch-over begins. That does not take the history along, so store what is needed.
+	Copied bool
 }
 
 func historyOf(args alarm.Args) AlarmHistory {
-	h := AlarmHistory{Version: args.Version, Since: args.Since, Agreed: args.Agreed}
+	h := AlarmHistory{Version: args.Version, Since: args.Since, Agreed: args.Agreed, Copied: args.Copied}
 	for _, earlier := range args.Earlier {
 		h.Earlier = append(h.Earlier, historyOf(earlier))
 	}

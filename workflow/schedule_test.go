@@ -429,3 +429,13 @@ func TestScheduleWarnsWhenTheClockGoesBackByDays(t *testing.T) {
 		s.wantWarning("may run again")
 	}, flow.On(daily, dayAndHour))
 }
+
+func TestBackupFromBeforeTheFirstDueTimeHasTheSchedule(t *testing.T) {
+	tell(t, 1, notesItsArgument, func(_ *testing.T, s story) {
+		backup := s.Backup()
+		s.Skip(3 * time.Hour)
+		s.Restore(backup)
+		s.Skip(time.Minute)
+		s.wantNotes("daily", 102)
+	}, flow.On(daily, dayAndHour))
+}

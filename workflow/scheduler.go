@@ -22,7 +22,7 @@ const schedulesKey = "workflow.schedules"
 
 var scheduleRecords = typed.Map[scheduleRecord]{Name: "workflow.schedules"}
 
-// scheduleRecord is the state of a schedule from its first due time on. Times count microseconds since 1970.
+// scheduleRecord is the state of a schedule from its first due time or backup on. Times count microseconds since 1970.
 type scheduleRecord struct {
 	Cron     string `json:"cron"` // in force, like Zone
 	Zone     string `json:"zone"`
@@ -151,7 +151,7 @@ func (d *schedule) onAlarm(tx *ringcore.Tx, h typed.AlarmHistory) (time.Time, er
 	if own := d.calendar.next(now); own.Before(next) { // the caller may have learnt of an agreement before this node
 		next = own
 	}
-	if !stored && r == before {
+	if !stored && r == before && !h.Copied {
 		return next, tx.Err()
 	}
 	r.follow(times.at(timeOf(r.Through)))
@@ -159,7 +159,7 @@ func (d *schedule) onAlarm(tx *ringcore.Tx, h typed.AlarmHistory) (time.Time, er
 		r.Through = max(r.Through, now.UnixMicro())
 		r.follow(latest.calendar)
 	}
-	if r == before {
+	if stored && r == before {
 		return next, tx.Err()
 	}
 	return next, scheduleRecords.Put(tx, d.Name, r)

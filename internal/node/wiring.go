@@ -345,6 +345,7 @@ func (c *core) openView() {
 		Gossip:     c.gossip,
 		Handlers:   c.n.handlers,
 		Tries:      c.tries,
+		Alarms:     c.alarms,
 		Tally:      &c.tally,
 		Dir:        c.n.dir.path,
 		Spawn:      func(fn func(context.Context)) { c.tasks.Go(func() { fn(c.ctx) }) },

@@ -164,6 +164,7 @@ func (src *Source) Round(ctx context.Context, req *rounds.Request, to io.Writer)
 	}
 	next := req.After
 	if req.Begin {
+		s.c.Alarms.BeforeCopy(ctx)
 		next = rounds.Cursor{Archive: next.Archive}
 	}
 	next.Series = cmp.Or(next.Series, rand.Text())

@@ -39,6 +39,7 @@ func (site *Site) stopWrites(ctx context.Context, c *view.Cluster) error {
 	if s := c.Role(); s.Role != admin.IsPrimary || s.Archive == nil { // the demotion is repeated, or will be refused
 		return beginDemotion(ctx, c)
 	}
+	c.Alarms.BeforeCopy(ctx)
 	return site.pauser.BetweenTasks(ctx, func() error { return beginDemotion(ctx, c) })
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/ringcore/ringcore/internal/httpguard"
 	"github.com/ringcore/ringcore/internal/node/resize"
 	"github.com/ringcore/ringcore/internal/node/slowness"
+	"github.com/ringcore/ringcore/internal/services/alarm"
 	"github.com/ringcore/ringcore/internal/services/contain"
 	"github.com/ringcore/ringcore/internal/services/tally"
 	"github.com/ringcore/ringcore/internal/services/tries"
@@ -71,6 +72,7 @@ type Cluster struct {
 	Clocks   *dataplane.Clocks
 	Handlers *contain.Pool
 	Tries    *tries.Table
+	Alarms   alarm.Set
 	Tally    *tally.Board
 	Log      *slog.Logger
 	Dir      string // the data directory

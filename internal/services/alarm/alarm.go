@@ -37,6 +37,7 @@ type Args struct {
 	Since   time.Time `json:"since"`
 	Agreed  time.Time `json:"agreed,omitzero"`
 	Earlier []Args    `json:"earlier,omitempty"`
+	Copied  bool      `json:"copied,omitempty"`
 }
 
 // declarer is a vnode with alarms.
@@ -113,6 +114,23 @@ func (set Set) Wake() {
 	}
 }
 
+// BeforeCopy calls the alarms, because their records are about to be copied to
+// where no node has their history. A failure must not stop that copy, so it is only logged.
+func (set Set) BeforeCopy(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	for _, a := range set {
+		if _, wanted := a.due(); !wanted {
+			continue
+		}
+		args := a.file.argsOf(a)
+		args.Copied = true
+		if _, err := a.command(ctx, args); err != nil {
+			a.node.Log.Warn("an alarm was not told of a copy of its records", "service", a.service, "method", a.Name, "err", err)
+		}
+	}
+}
+
 // Due returns the next calls, for a simulation that skips idle time.
 func (set Set) Due() (all []clustertime.Due) {
 	for _, a := range set {
@@ -185,16 +203,8 @@ func (a *alarm) call(ctx context.Context, args Args) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	versions := a.versionsInUse()
-	encoded, err := json.Marshal(args)
+	next, err := a.command(ctx, args)
 	if err != nil {
-		return err
-	}
-	reply, err := a.node.Command(ctx, a.service, wire.Call{Key: []byte(a.Key), Body: append(wire.AppendString(nil, a.Name), encoded...)})
-	if err != nil {
-		return err
-	}
-	var next time.Time
-	if err := json.Unmarshal(reply, &next); err != nil {
 		return err
 	}
 	if !next.IsZero() && !next.After(a.node.Now()) { // the leader's clock may be behind this one
@@ -205,4 +215,17 @@ func (a *alarm) call(ctx context.Context, args Args) error {
 	a.next = next
 	a.versions = versions
 	return nil
+}
+
+func (a *alarm) command(ctx context.Context, args Args) (next time.Time, err error) {
+	encoded, err := json.Marshal(args)
+	if err != nil {
+		return next, err
+	}
+	reply, err := a.node.Command(ctx, a.service, wire.Call{Key: []byte(a.Key), Body: append(wire.AppendString(nil, a.Name), encoded...)})
+	if err != nil {
+		return next, err
+	}
+	err = json.Unmarshal(reply, &next)
+	return next, err
 }
