@@ -45,7 +45,7 @@ func (ctl *Control) FinishTasks(ctx context.Context) error {
 	}
 	c.Tries.Hold(true)
 	// The announcement has other leaders start the new tasks, and has tries on other nodes wait for this one's restart.
-	if c.Tries.Grace() > 0 && !c.Meta.Draining() && (c.Tries.Running() > 0 || ctl.anyRunsTasks(ctx, c, othersUp(c))) {
+	if c.Tries.Grace() > 0 && !c.Meta.Draining() && ctl.clusterRunsTasks(ctx, c) {
 		announce, cancel := context.WithTimeout(ctx, min(handOverTimeout, c.Tries.Grace()))
 		defer cancel()
 		if err := c.Meta.Drain(announce, true); err != nil {
@@ -53,6 +53,14 @@ func (ctl *Control) FinishTasks(ctx context.Context) error {
 		}
 	}
 	return ctl.awaitTasks(ctx, c)
+}
+
+// clusterRunsTasks waits only briefly for answers. Members that stop at the same time give none, and must not delay this stop.
+func (ctl *Control) clusterRunsTasks(ctx context.Context, c *view.Cluster) bool {
+	const patience = 150 * time.Millisecond
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	return c.Tries.Running() > 0 || ctl.anyRunsTasks(ctx, c, othersUp(c))
 }
 
 // awaitTasks waits, within the grace, for the tasks of this node and of the others that drain. Those may need this node
