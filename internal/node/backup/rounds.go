@@ -164,10 +164,12 @@ func (src *Source) Round(ctx context.Context, req *rounds.Request, to io.Writer)
 	}
 	next := req.After
 	if req.Begin {
-		s.c.Alarms.BeforeCopy(ctx)
 		next = rounds.Cursor{Archive: next.Archive}
 	}
 	next.Series = cmp.Or(next.Series, rand.Text())
+	if next.Time.IsZero() { // a backup or an archive begins
+		s.c.Alarms.BeforeCopy(ctx)
+	}
 	ask := &host.RoundRequest{
 		Follower: host.RoundFollower{ID: next.Series, Archive: next.Archive, After: next.Token, Seq: next.Seq, Stored: next.Time},
 		Cut:      req.Cut, Emit: s.emit,
