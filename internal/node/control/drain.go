@@ -45,7 +45,7 @@ func (ctl *Control) FinishTasks(ctx context.Context) error {
 	}
 	c.Tries.Hold(true)
 	// The announcement has other leaders start the new tasks, and has tries on other nodes wait for this one's restart.
-	if c.Tries.Grace() > 0 && !c.Meta.Draining() && ctl.clusterRunsTasks(ctx, c) {
+	if c.Tries.Grace() > 0 && !c.Meta.Draining() && ctl.tasksNeedThisNode(ctx, c) {
 		announce, cancel := context.WithTimeout(ctx, min(handOverTimeout, c.Tries.Grace()))
 		defer cancel()
 		if err := c.Meta.Drain(announce, true); err != nil {
@@ -55,12 +55,24 @@ func (ctl *Control) FinishTasks(ctx context.Context) error {
 	return ctl.awaitTasks(ctx, c)
 }
 
-// clusterRunsTasks waits only briefly for answers. Members that stop at the same time give none, and must not delay this stop.
-func (ctl *Control) clusterRunsTasks(ctx context.Context, c *view.Cluster) bool {
-	const patience = 150 * time.Millisecond
+// tasksNeedThisNode reports whether tasks run here, or run elsewhere and may have no leader without this node.
+func (ctl *Control) tasksNeedThisNode(ctx context.Context, c *view.Cluster) bool {
+	const patience = 150 * time.Millisecond // members that stop at the same time give no answer
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	return c.Tries.Running() > 0 || ctl.anyRunsTasks(ctx, c, othersUp(c))
+	return c.Tries.Running() > 0 || needsAllReplicas(c) && ctl.anyRunsTasks(ctx, c, othersUp(c))
+}
+
+// needsAllReplicas reports whether some service has fewer than three replicas.
+func needsAllReplicas(c *view.Cluster) bool {
+	st := c.Meta.State()
+	fewest := min(st.Ring.N, 1+len(st.Others(c.Self.ID)))
+	for _, svc := range st.Services() {
+		if svc.Replicas > 0 {
+			fewest = min(fewest, svc.Replicas)
+		}
+	}
+	return fewest < 3
 }
 
 // awaitTasks waits, within the grace, for the tasks of this node and of the others that drain. Those may need this node

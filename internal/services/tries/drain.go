@@ -19,7 +19,7 @@ const (
 
 // Finisher is a node's Admin, as the command line uses it at a stop signal.
 type Finisher interface {
-	// FinishTasks starts no more tasks. If any run in the cluster, it drains the node. It waits as Table.Await does.
+	// FinishTasks starts no more tasks. If running ones need the node, it drains it. It waits as Table.Await does.
 	FinishTasks(ctx context.Context) error
 }
 
