@@ -73,7 +73,8 @@ func startedDueCommand(service string) typed.Command[typed.Answer[none], none] {
 
 // load returns the schedule's record, or a new one that begins with its history.
 func (d *schedule) load(tx *ringcore.Tx, h typed.AlarmHistory) (r scheduleRecord, stored bool) {
-	if r, stored, _ = scheduleRecords.Get(tx, d.Name); stored {
+	r, stored, _ = scheduleRecords.Get(tx, d.Name)
+	if stored {
 		return r, true
 	}
 	if len(h.Earlier) > 0 {
