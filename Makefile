@@ -29,30 +29,41 @@ test test-all test-slow race cover shake: export RINGCORE_SIM_LIMIT = 10m
 # One more package runs at a time than there are cores, since some wait. The slowest start first. Lint runs go vet.
 # TESTFLAGS=-json, for example, adds flags to go test.
 testflags = -count=1 -vet=off -p $$(($$(getconf _NPROCESSORS_ONLN) + 1)) $(TESTFLAGS)
-slowest = ./cli/e2e ./cli/internal/stories ./internal/stories/... ./vnodes/storage ./vnodes/kv ./vnodes/vnodetest ./vnodes/host/...
+slowest = ./cli/e2e/ ./cli/internal/stories/ ./internal/stories/% ./workflow/ ./vnodes/storage/ ./vnodes/kv/ ./vnodes/vnodetest/ ./vnodes/host/%
 
 # The packages of the short suite. Those left out run nothing under -short, and would only be compiled and linked.
 long-packages = ./cli/e2e/ $(dir $(shell grep -rl --include=main_test.go 'testenv.RunSimulations' .))
 test-packages = $(sort $(dir $(shell find . -name '*_test.go' -not -path '*/testdata/*' -not -path './.*' -not -path './dist/*')))
 short-packages = $(filter-out $(long-packages),$(test-packages))
 
-# These set no build flag, so they use what go install has compiled. The compiler and the linker are faster with more
+# These set no compiler flag, so they use what go install has compiled. The compiler and the linker are faster with more
 # heap. The tests keep the default.
-gotest = GOGC=400 $(GO) test -exec 'env -u GOGC' $(testflags)
+gotest = GOGC=400 $(GO) test -ldflags=-s -exec 'env -u GOGC' $(testflags)
+
+# $(call run-tests,FLAGS,PACKAGES) keeps the test programs in bin/tests, so that only changed ones are linked again.
+# Go names each program after its directory, so of those with the same name only the first is kept.
+same-name = $(shell printf '%s\n' $(test-packages) | awk -F / 'seen[$$(NF - 1)]++')
+define run-tests
+status=0; \
+$(gotest) $1 -o bin/tests/ $(filter-out $(same-name),$2) || status=1; \
+$(if $(filter $(same-name),$2),$(gotest) $1 $(filter $(same-name),$2) || status=1;) \
+exit $$status
+endef
 
 test: ## run the short suite: unit tests, examples, and five stories on three nodes; needs only Go
-	@$(gotest) -short $(short-packages)
+	@$(call run-tests,-short,$(short-packages))
 	@echo "That was the short suite. make test-all adds the longer tests and all stories; make help lists the other jobs."
 
 test-all: ## run the short suite, the longer tests and all stories, with fixed seeds; needs only Go
-	$(gotest) -timeout 20m $(slowest) ./...
+	@$(call run-tests,-timeout 20m,$(filter $(slowest),$(test-packages)) $(filter-out $(slowest),$(test-packages)))
 
 # The tests whose first line is testenv.Slow(t), and their packages.
 slow-files = $(shell grep -rl --include='*_test.go' 'testenv.Slow(t)' .)
 slow-tests = $(shell grep -h -B1 'testenv.Slow(t)' $(slow-files) | grep -o 'Test[A-Za-z0-9_]*' | paste -sd '|' -)
 
+test-slow: export RINGCORE_TEST_JOB = slow
 test-slow: ## run the tests of real processes, the tutorials, long stories, and the short forms of the soaks
-	RINGCORE_TEST_JOB=slow $(GO) test -timeout 10m $(testflags) -run '^($(slow-tests))$$' $(sort $(dir $(slow-files)))
+	@$(call run-tests,-timeout 10m -run '^($(slow-tests))$$',$(sort $(dir $(slow-files))))
 
 race: ## run the tests of concurrent code, and a story for each feature, under the race detector; STORIES=all LONG=1
 	@testdata/jobs/race.sh $(testflags)
