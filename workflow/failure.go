@@ -137,9 +137,8 @@ func (w *Run) batchExplains(s *step, last bool, failure error) bool {
 // repeatable returns the failed steps from the index first on that can begin again, since nothing in the journal depends
 // on their outcomes. cause is where the function has first read one of them; nil if it has read none.
 //
-// If a step has run out of tries, the refusals of other steps stand.
-func (w *Run) repeatable(first int) (steps []int, cause *sighting) {
-	refusalsStand := w.exhausted != nil || w.header.Exhausted // a later release may not fail in the replay
+// Steps that got a business refusal are left out if refusalsStand.
+func (w *Run) repeatable(first int, refusalsStand bool) (steps []int, cause *sighting) {
 	eligible := func(s *step) bool {
 		if s.index < first || s.progress != failed {
 			return false

@@ -37,7 +37,8 @@ type retryOptions struct {
 	Bulk     bool `json:"bulk,omitzero"`
 	Children bool `json:"children,omitzero"` // Bulk does not skip a child
 
-	byParent bool `json:"-"` // Bulk skips nothing, since a step waits for the run
+	byParent   bool `json:"-"` // Bulk skips nothing, since a step waits for the run
+	uncanceled bool `json:"-"` // the run has ended by its parent's cancel, which is taken back
 }
 
 // forced reports whether somebody has asked for this very run to start afresh.
@@ -164,14 +165,17 @@ func (w *Run) planHeld(options retryOptions) retryPlan {
 	if w.stopped != misfits {
 		return planTo(resumed, "")
 	}
-	w.exhausted = nil // that is about the steps forward
-	steps, cause := w.repeatable(w.undo.From)
+	refusalsStand := w.undo.Number == 0 || w.exhaustedInUndo() != ""
+	steps, cause := w.repeatable(w.undo.From, refusalsStand)
 	fitsJournal := w.taken == len(w.steps) && (w.undoing || w.header.Course.UndoFrom == nil)
 	if cause == nil && fitsJournal && w.undo.Number > 0 {
 		return planTo(refused, needsRelease(w.reason)+", or do that Undo function's work by hand and run ringcore workflow skip-undo")
 	}
 	if cause == nil || !fitsJournal || w.header.missedCancel() && !w.undoing {
 		return planTo(refused, needsRelease(w.reason))
+	}
+	if options.Bulk && slices.ContainsFunc(steps, func(i int) bool { return w.wasRefused(w.steps[i]) }) {
+		return planTo(refused, w.reason+". That is a business refusal: retry the run by its key to ask again, or run ringcore workflow skip-undo")
 	}
 	return w.planResume(steps, cause, options)
 }
@@ -190,8 +194,8 @@ func (w *Run) planEnded(options retryOptions) retryPlan {
 	if why := w.whySkipped(options); why != "" {
 		return planTo(skipped, why)
 	}
-	steps, cause := w.repeatable(0)
-	why := w.whyNotResumable(undoFrom, failure, cause)
+	steps, cause := w.repeatable(0, w.refusalsStand(options))
+	why := w.whyNotResumable(undoFrom, failure, cause != nil || options.uncanceled)
 	risk := w.riskOfAfresh(undoFrom, failure)
 	switch {
 	case (h.Withdrawn || h.missedCancel()) && h.State == Failed && !options.forced():
@@ -212,6 +216,14 @@ func (w *Run) planEnded(options retryOptions) retryPlan {
 		return planTo(refused, "some of its steps are still open. Wait until they have ended")
 	}
 	return planTo(startedAfresh, why)
+}
+
+// refusalsStand follows the replay of a run that has ended. A refused step is repeated only if nothing else has made the
+// run fail, and somebody has chosen the run by its key.
+func (w *Run) refusalsStand(options retryOptions) bool {
+	exhausted := w.exhausted != nil || w.header.Exhausted // a later release may not fail in the replay
+	canceled := options.uncanceled || w.header.CanceledByParent
+	return exhausted || canceled || options.Bulk
 }
 
 // missedCancel reports whether somebody has cancelled the run, and no wait has seen that, since its step had already failed.
@@ -316,8 +328,9 @@ func (w *Run) stepsForward(undoFrom *int, failure error) (n int, known bool) {
 	return w.taken, failure != nil
 }
 
-// whyNotResumable follows the replay of a run that has ended. It returns "" if the run can go on.
-func (w *Run) whyNotResumable(undoFrom *int, failure error, cause *sighting) string {
+// whyNotResumable follows the replay of a run that has ended. It returns "" if the run can go on. mayEndOtherwise says
+// that the retry takes back a failure or a cancel which the function has seen.
+func (w *Run) whyNotResumable(undoFrom *int, failure error, mayEndOtherwise bool) string {
 	forward, known := w.stepsForward(undoFrom, failure)
 	switch {
 	case w.header.State != Failed:
@@ -330,7 +343,7 @@ func (w *Run) whyNotResumable(undoFrom *int, failure error, cause *sighting) str
 		return w.reason
 	case w.taken < len(w.steps):
 		return fmt.Sprintf("the journal has %v, and the code ends before that", w.steps[w.taken])
-	case cause != nil, failure == nil, isRestart(failure):
+	case mayEndOtherwise, failure == nil, isRestart(failure):
 		return ""
 	case w.exhausted != nil:
 		return fmt.Sprintf("its function has taken further steps after the failure of %v", w.exhausted)

@@ -60,20 +60,23 @@ func (s *service) retryChild(tx *ringcore.Tx, c *childStart) error {
 		c.Bulk = !c.Retry.forced()
 		return s.start(tx, c.origin(), &c.Parent)
 	}
-	if t.header.State == Completed && t.header.parentsCancelStands() && !c.Retry.forced() {
+	if t.header.State == Completed && t.header.CanceledByParent && !c.Retry.forced() {
 		return c.Parent.refuseRetry(tx, actedOnCancel)
 	}
 	t.returnToParent(first, c.origin())
 	if t.header.State == Completed || !t.header.State.ended() {
 		return t.addParent(&c.Parent)
 	}
-	t.takeBackCancel()
+	if t.header.stoppedByUser() && !c.Retry.forced() { // the parent gets the same answer again
+		return t.addParent(&c.Parent)
+	}
+	c.Retry.uncanceled = t.takeBackCancel()
 	c.Retry.byParent = true
 	plan := t.planRetry(*c.Retry)
 	if plan.Action == refused {
 		return c.Parent.refuseRetry(tx, "cannot go on: "+plan.Reason)
 	}
-	if plan.Action == resumed && t.header.parentsCancelStands() && !c.Retry.forced() {
+	if plan.Action == resumed && t.header.CanceledByParent && !c.Retry.forced() {
 		return c.Parent.refuseRetry(tx, actedOnCancel)
 	}
 	if !first.hasParentOf(c.origin()) { // for the parent that has started it, this is like a retry by its own key
@@ -89,7 +92,9 @@ func (s *service) retryChild(tx *ringcore.Tx, c *childStart) error {
 const actedOnCancel = "has acted on its parent's cancel, and may have stopped early. Check it, and retry the parent afresh by its key. " +
 	"To run the child again, free it first"
 
-func (h *header) parentsCancelStands() bool { return h.CanceledByParent && h.Canceled != 0 }
+func (h *header) stoppedByUser() bool {
+	return h.State == Killed || h.State == Canceled && !h.CanceledByParent
+}
 
 // returnToParent makes a run that was retried by its own key a child again, if the start o is its parent's. From now on
 // the parent may cancel or undo it, and must then repeat it when it starts afresh.
@@ -133,19 +138,20 @@ func (p *parent) refuseRetry(tx *ringcore.Tx, what string) error {
 }
 
 // takeBackCancel lets a child go on that its parent's failure has cancelled, unless it has taken steps since.
-func (t *turn) takeBackCancel() {
+func (t *turn) takeBackCancel() (done bool) {
 	h := &t.header
 	if !h.CanceledByParent || h.Canceled == 0 || h.State == Killed {
-		return
+		return false
 	}
 	if h.CanceledAt != nil && t.loadStep(h.CanceledAt.Taken) != nil {
-		return
+		return false
 	}
 	h.State = Failed
 	h.Canceled = 0
 	h.CanceledAt = nil
 	h.CanceledByParent = false
 	h.Cancels--
+	return true
 }
 
 // outdatedBy reports whether the run is a child from before its parent started afresh, and o is the start that repeats it.

@@ -203,3 +203,19 @@ func TestCleanUpOfACanceledChildDoesNotPassForItsWork(t *testing.T) {
 		s.awaitState("a", workflow.Failed, "")
 	})
 }
+
+func TestRestartDoesNotHideTheCancelOfAChild(t *testing.T) {
+	child := func(w *workflow.Run, n int) (int, error) {
+		if n < 0 {
+			return workflow.Do(w, pay, n).Wait()
+		}
+		_ = w.After(time.Hour).Err()
+		return flow.Restart(-n)
+	}
+	outage(t, failsBeside(child), workflow.Failed, func(_ *testing.T, s story, p *provider) {
+		p.recover()
+		s.do(retryInBulk, "a")
+		s.wantWarning("has acted on its parent's cancel")
+		s.awaitState("a", workflow.Failed, "")
+	})
+}
