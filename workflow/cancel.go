@@ -35,6 +35,11 @@ func (w *Run) nextCanceledWait() *waitPoint {
 // cancelPending reports whether the run has a cancel that no wait has returned yet.
 func (h *header) cancelPending() bool { return h.Canceled != 0 && h.CanceledAt == nil }
 
+// precedesCancel reports whether s began before the wait that the latest cancel has ended.
+func (h *header) precedesCancel(s *step) bool {
+	return h.CanceledAt != nil && s.index < h.CanceledAt.Taken
+}
+
 // cancelEnds reports whether a pending cancel ends the wait for s. A run that was held may have got the outcome of s
 // meanwhile.
 func (w *Run) cancelEnds(s *step) bool {
@@ -49,7 +54,7 @@ func (w *Run) warnOfIgnoredCancel(failure error) {
 	ignored := w.cancelsSeen > 0 && !w.heedsCancel && !w.undoing && !w.stoppingBatch && goesOn
 	tooLate := completes && w.header.cancelPending()
 	if ignored || tooLate {
-		w.notice(doubtfulRun, "cancel", "has gone on after a cancel: if it still runs, cancel it again or kill it. Its function should return the errors of its waits, or ask w.Canceled()")
+		w.notice(doubtfulRun, "cancel", "has gone on after a cancel: if it still runs, cancel it again or kill it. Its function should return the errors of its waits, or ask w.Canceled() after each wait")
 	}
 }
 

@@ -77,6 +77,17 @@ func (w *Run) idOf(s *step, name string) string {
 	return derive(w.header.Course.Seed, s.index, name, w.undoing)
 }
 
+// seedOfChild is idOf with the child's key in place of the step's index, since a restored run may reach it after other steps.
+func (w *Run) seedOfChild(s *step) string {
+	earlier := 0
+	for _, other := range w.steps[:s.index] {
+		if other.kind == childStep && other.key == s.key && other.name == s.name {
+			earlier++
+		}
+	}
+	return derive(w.header.Course.Seed, "child", earlier, s.name, s.key, w.undoing)
+}
+
 // derive returns an ID that follows from the parts. Its results must never change.
 func derive(parts ...any) string {
 	sum := sha256.Sum256(fmt.Appendln(nil, parts...))

@@ -21,8 +21,7 @@ func (w *Run) leftBehind(s *step, cause *sighting) bool {
 		return false
 	}
 	lostRace := s.wonIn != w && s.lostAt > 0 && (s.beaten || s.lostAt < w.taken)
-	precedesCancel := w.header.CanceledAt != nil && s.index < w.header.CanceledAt.Taken
-	return lostRace || precedesCancel || cause == nil && w.mayStillFail()
+	return lostRace || w.header.precedesCancel(s) || cause == nil && w.mayStillFail()
 }
 
 // mayStillFail follows a replay. It reports whether the function has acted on an error, and now wants a new step. A

@@ -60,8 +60,11 @@ func (w *Run) followsRefusal(failure error) bool {
 
 // exhaustedStep returns the step that has run out of tries, and so made the function return failure; nil if there is none.
 func (w *Run) exhaustedStep(failure error) *step {
-	if failure == nil || w.endsByCancel(failure) {
+	if failure == nil {
 		return nil
+	}
+	if w.endsByCancel(failure) {
+		return w.exhaustedCleanUp(failure)
 	}
 	for i, g := range slices.Backward(w.sightings.all) {
 		if !g.read || !w.unexpected(g.step) {
@@ -69,6 +72,20 @@ func (w *Run) exhaustedStep(failure error) *step {
 		}
 		last := i >= w.sightings.final
 		if explains(g.step.problem(w.tx), last, failure) || w.batchExplains(g.step, last, failure) {
+			return g.step
+		}
+	}
+	return nil
+}
+
+// exhaustedCleanUp is exhaustedStep for a function that returns its cancel. A step counts only if it began after the
+// cancel, and the function returns its error too.
+func (w *Run) exhaustedCleanUp(failure error) *step {
+	for _, g := range slices.Backward(w.sightings.all) {
+		if !g.read || w.header.precedesCancel(g.step) || !w.unexpected(g.step) {
+			continue
+		}
+		if strings.Contains(failure.Error(), g.step.problem(w.tx).Error()) || w.batchExplains(g.step, false, failure) {
 			return g.step
 		}
 	}
@@ -137,13 +154,14 @@ func (w *Run) batchExplains(s *step, last bool, failure error) bool {
 // repeatable returns the failed steps from the index first on that can begin again, since nothing in the journal depends
 // on their outcomes. cause is where the function has first read one of them; nil if it has read none.
 //
-// Steps that got a business refusal are left out if refusalsStand.
+// If refusalsStand, it leaves out steps that got a business refusal, and children that a user has stopped.
 func (w *Run) repeatable(first int, refusalsStand bool) (steps []int, cause *sighting) {
 	eligible := func(s *step) bool {
 		if s.index < first || s.progress != failed {
 			return false
 		}
-		return !refusalsStand || w.unexpected(s) || errors.Is(s.problem(w.tx), ErrCanceled)
+		canceled := errors.Is(s.problem(w.tx), ErrCanceled) && !s.childFailure(w.tx).Stopped
+		return !refusalsStand || w.unexpected(s) || canceled
 	}
 	stands := make(map[*step]bool)
 	for i, g := range w.sightings.all {

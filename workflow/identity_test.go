@@ -260,3 +260,32 @@ func TestRenamedTaskKeepsItsIDThroughRetries(t *testing.T) {
 		}
 	})
 }
+
+func TestChildrenKeepTheirIDsAtOtherPlacesAfterARestore(t *testing.T) {
+	fetch := typed.Task[none, []string]{Service: "flows", Name: "fetch"}
+	bill := typed.Task[string, none]{Service: "flows", Name: "bill"}
+	var bank outsider
+	bank.reset()
+	var customers atomic.Pointer[[]string]
+	customers.Store(new([]string))
+	fn := func(w *workflow.Run, depth int) (int, error) {
+		if depth > 0 {
+			return 0, workflow.Do(w, bill, w.Key()).Err()
+		}
+		keys, err := workflow.Do(w, fetch, none{}).Wait()
+		for _, key := range keys {
+			err = errors.Join(err, workflow.Child(w, flow, key, 1).Err())
+		}
+		return 0, err
+	}
+	tell(t, 1, fn, func(t *testing.T, s story) {
+		s.Skip(oneDay)
+		backup := s.Backup()
+		customers.Store(&[]string{"b", "c"})
+		s.Skip(oneDay)
+		customers.Store(&[]string{"a", "b", "c"})
+		s.Restore(backup)
+		s.Skip(time.Minute)
+		bank.want(t, "a", "b", "c")
+	}, flow.On(daily, nil), bill.By(bank.do), fetch.By(func(context.Context, typed.Run, none) ([]string, error) { return *customers.Load(), nil }))
+}

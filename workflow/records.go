@@ -17,7 +17,7 @@ type origin struct {
 	Args     json.RawMessage `json:"args"`
 	Latest   json.RawMessage `json:"latest,omitempty"` // the arguments of the last Restart
 	Caller   string          `json:"caller,omitempty"` // the end user who has started it
-	Seed     string          `json:"seed,omitempty"`   // its first course.Seed; the ID of the parent's step, for a child
+	Seed     string          `json:"seed,omitempty"`   // its first course.Seed; see seedOfChild
 	Parent   string          `json:"parent,omitempty"` // a hash of the service and key of the run that has started it
 	Afresh   int64           `json:"afresh,omitzero"`  // when it, or a run above it, was last started afresh
 	Bulk     bool            `json:"bulk,omitzero"`    // a retry of many runs has done that

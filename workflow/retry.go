@@ -361,10 +361,14 @@ func (w *Run) planResume(steps []int, cause *sighting, options retryOptions) ret
 	}
 	var dormant []int
 	for _, i := range steps {
-		if w.leftBehind(w.steps[i], cause) {
+		s := w.steps[i]
+		switch {
+		case w.leftBehind(s, cause):
 			dormant = append(dormant, i)
+		case s.kind.actsOutside() && w.header.precedesCancel(s) && !w.header.CanceledByParent && !options.forced():
+			return planTo(refused, fmt.Sprintf("it was cancelled after it had begun %v. Free it, or retry it afresh by its key to repeat that step", s))
 		}
-		if s := w.steps[i]; s.kind == taskStep && s.format() == format1 && !options.Afresh {
+		if s.kind == taskStep && s.format() == format1 && !options.Afresh {
 			return planTo(refused, fmt.Sprintf("it began under an older version of Ringcore, which has not kept the run.ID of %v. "+
 				"Retry it afresh to go on at that step with a new ID", s))
 		}

@@ -15,6 +15,8 @@ type childFailure struct {
 	Undecided bool `json:"undecided,omitzero"`
 	// Repeatable says that riskOfRepeating has found nothing.
 	Repeatable bool `json:"repeatable,omitzero"`
+	// Stopped says that somebody other than its parent has cancelled or killed it.
+	Stopped bool `json:"stopped,omitzero"`
 }
 
 // undecidedValue is the older form of a childFailure.
@@ -34,7 +36,7 @@ func (t *turn) answerParent(p *parent, ended ending) {
 	switch {
 	case ended.Problem != nil:
 		failedByCancel := t.header.State == Failed && t.header.CanceledByParent
-		value = mustEncode(childFailure{Undecided: t.header.Exhausted || failedByCancel, Repeatable: repeatable})
+		value = mustEncode(childFailure{Undecided: t.header.Exhausted || failedByCancel, Repeatable: repeatable, Stopped: t.header.stoppedByUser()})
 	case !repeatable, !t.isOwnChildOf(p), t.load().hasIgnoredFailure():
 		t.tellOfRisk(*p)
 	}
@@ -60,14 +62,14 @@ func (s *service) retryChild(tx *ringcore.Tx, c *childStart) error {
 		c.Bulk = !c.Retry.forced()
 		return s.start(tx, c.origin(), &c.Parent)
 	}
-	if t.header.State == Completed && t.header.CanceledByParent && !c.Retry.forced() {
-		return c.Parent.refuseRetry(tx, actedOnCancel)
+	if t.header.State == Completed && t.header.CanceledByParent {
+		if !c.Retry.forced() {
+			return c.Parent.refuseRetry(tx, completedAfterCancel)
+		}
+		t.notice(doubtfulRun, "cancelled child", "has completed after its parent's cancel, and the retried parent has taken that result: check whether it has done its work")
 	}
 	t.returnToParent(first, c.origin())
 	if t.header.State == Completed || !t.header.State.ended() {
-		return t.addParent(&c.Parent)
-	}
-	if t.header.stoppedByUser() && !c.Retry.forced() { // the parent gets the same answer again
 		return t.addParent(&c.Parent)
 	}
 	c.Retry.uncanceled = t.takeBackCancel()
@@ -76,8 +78,8 @@ func (s *service) retryChild(tx *ringcore.Tx, c *childStart) error {
 	if plan.Action == refused {
 		return c.Parent.refuseRetry(tx, "cannot go on: "+plan.Reason)
 	}
-	if plan.Action == resumed && t.header.CanceledByParent && !c.Retry.forced() {
-		return c.Parent.refuseRetry(tx, actedOnCancel)
+	if plan.Action == resumed && t.header.CanceledByParent {
+		return c.Parent.refuseRetry(tx, failedAfterCancel)
 	}
 	if !first.hasParentOf(c.origin()) { // for the parent that has started it, this is like a retry by its own key
 		t.header.RetriedAlone = t.header.isChild()
@@ -89,8 +91,12 @@ func (s *service) retryChild(tx *ringcore.Tx, c *childStart) error {
 	return t.retry(plan, *c.Retry)
 }
 
-const actedOnCancel = "has acted on its parent's cancel, and may have stopped early. Check it, and retry the parent afresh by its key. " +
-	"To run the child again, free it first"
+// Why a child that has gone on after its parent's cancel does not take part in a retry.
+const (
+	completedAfterCancel = "has acted on its parent's cancel, and may have stopped early. Check it, and retry the parent afresh by its key. " +
+		"To run the child again, free it first"
+	failedAfterCancel = "has acted on its parent's cancel, and has failed in that. Retry it by its own key, so that it finishes, and then retry the parent again"
+)
 
 func (h *header) stoppedByUser() bool {
 	return h.State == Killed || h.State == Canceled && !h.CanceledByParent

@@ -108,10 +108,11 @@ func TestRetryOfAParentLeavesAChildThatAUserStopped(t *testing.T) {
 				s.awaitState("child", workflow.Running, "")
 				s.do(stop, "child")
 				s.wantResult("a", 0, ringcore.ErrService)
+				s.awaitState("child", state, "")
+				s.Skip(3 * oneDay) // the child is no longer kept
 				p.recover()
 				s.do(retryInBulk, "a")
 				s.wantResult("a", 7, nil)
-				s.awaitState("child", state, "")
 			})
 		})
 	}

@@ -88,7 +88,7 @@ func Child[A, R any](w *Run, child Workflow[A, R], key string, args A) *Future[R
 			}
 			start := childStart{Workflow: child.Name, Args: childArguments(w, args), Caller: w.Caller(), Parent: w.asParent(s)}
 			if w.tx.Capability(journalCapability) > 0 { // release 4 would warn of an unknown argument
-				start.Seed = w.idOf(s, s.name)
+				start.Seed = w.seedOfChild(s)
 				start.Afresh = w.origin.Afresh
 				start.Bulk = w.origin.Bulk
 			}

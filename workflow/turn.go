@@ -123,7 +123,7 @@ func (t *turn) conclude(w *Run, value json.RawMessage, failure error) {
 		t.restart(w.origin, value)
 	case failure == nil:
 		t.end(Completed, value, nil)
-	case w.endsByCancel(failure):
+	case w.endsByCancel(failure) && w.exhausted == nil:
 		t.end(Canceled, nil, failure)
 	default:
 		w.noteExhausted()
