@@ -132,16 +132,45 @@ func (s *service) onCancelChild(tx *ringcore.Tx, p parent) (none, error) {
 		return none{}, tx.Err()
 	}
 	if t.header.Child && len(t.header.Parents) == 1 {
-		if !t.header.needsNoCancel() && t.refuseCancel() == nil { // else the parent waits for the end of the run
-			canceledByOther := t.header.Canceled != 0 && !t.header.CanceledByParent
-			t.requestCancel()
-			t.header.CanceledByParent = !canceledByOther
-		}
+		t.cancelForParent()
 		return none{}, t.advance()
 	}
 	t.header.Parents = slices.DeleteFunc(t.header.Parents, func(other parent) bool { return other == p })
 	p.answer(tx, nil, typed.ProblemOf(ErrCanceled))
 	return none{}, t.save()
+}
+
+// cancelForParent may leave the run as it is. Either way, the parent waits for its end.
+func (t *turn) cancelForParent() {
+	if t.header.needsNoCancel() || t.refuseCancel() != nil {
+		return
+	}
+	if t.cleansUp() {
+		t.notice(doubtfulRun, "clean-up", "is acting on an earlier cancel, so its parent waits and has not cancelled it. If it does not end, cancel it again")
+		return
+	}
+	canceledByOther := t.header.Canceled != 0 && !t.header.CanceledByParent
+	t.requestCancel()
+	t.header.CanceledByParent = !canceledByOther
+}
+
+// cleansUp reports whether the function has heeded a cancel, and waits for work that it has begun since.
+func (t *turn) cleansUp() bool {
+	if t.header.CanceledAt == nil {
+		return false
+	}
+	w := t.load().dryRun()
+	_, _ = w.execute() // only where it stops matters
+	begunSince := func(i int) bool { return w.steps[i].kind.actsOutside() && !t.header.precedesCancel(w.steps[i]) }
+	return w.heedsCancel && slices.ContainsFunc(t.header.Waiting, begunSince)
+}
+
+// warnOfRepeatedCancel precedes the end of the wait for s by a cancel.
+func (w *Run) warnOfRepeatedCancel(s *step) {
+	if w.cancelsSeen > 0 {
+		w.notice(doubtfulRun, "repeated cancel", "was cancelled again while it waited for %v, which may be part of a clean-up: "+
+			"check that nothing is left to do. No cancel interrupts an Undo function", s)
+	}
 }
 
 func (s *service) onKill(tx *ringcore.Tx, _ none) (none, error) {

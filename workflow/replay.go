@@ -153,6 +153,7 @@ func (w *Run) await(s *step, try func(), on ...*step) error {
 	w.reach(on...)
 	if w.cancelEnds(s) {
 		w.beforeWrite()
+		w.warnOfRepeatedCancel(s)
 		w.header.CanceledAt = new(here)
 		w.cancelsSeen++
 		w.pass()

@@ -210,6 +210,8 @@ func (w *Run) planEnded(options retryOptions) retryPlan {
 		return planTo(refused, why+". "+risk+": check the run, and then free it or retry it afresh by its key")
 	case !options.Afresh && why == w.reason:
 		return planTo(refused, needsRelease(why)+", or retry it afresh to take all its steps again")
+	case !options.Afresh && risk != "":
+		return planTo(refused, why+". "+risk+". Retry it afresh to take all its steps again in spite of that")
 	case !options.Afresh:
 		return planTo(refused, why+". Retry it afresh to take all its steps again")
 	case h.Closing || w.hasOpenSteps():
@@ -244,7 +246,7 @@ func (w *Run) whySkipped(options retryOptions) string {
 	case !h.Exhausted && w.exhausted == nil:
 		return "no step of it has run out of tries"
 	case h.isChild() && !options.Children:
-		return "it is a child, which the retry of its parent includes"
+		return "it is a child: retry its parent, or add --children if that cannot go on"
 	case len(h.Course.SkippedUndos) > 0:
 		return "one of its Undo functions was skipped"
 	}

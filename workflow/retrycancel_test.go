@@ -59,3 +59,32 @@ func TestRetryRepeatsNoStepFromBeforeAUsersCancel(t *testing.T) {
 		}
 	})
 }
+
+func TestParentDoesNotInterruptTheCleanUpOfItsChild(t *testing.T) {
+	child := func(w *workflow.Run, _ int) (int, error) { return refundsOnCancel(w, -hanging) }
+	outage(t, failsBeside(child), workflow.Running, func(t *testing.T, s story, _ *provider) {
+		s.awaitState("child", workflow.Running, "")
+		s.do(flow.Cancel, "child")
+		s.wantWarning("its parent waits")
+		if status := s.awaitState("child", workflow.Running, ""); status.Cancels != 1 {
+			t.Errorf("the child has had %d cancels", status.Cancels)
+		}
+		s.do(flow.Cancel, "child")
+		s.wantWarning("may be part of a clean-up")
+		s.awaitState("a", workflow.Failed, "")
+	})
+}
+
+func TestRetryDoesNotTurnAChildsRefusalIntoAnOutage(t *testing.T) {
+	fn := func(w *workflow.Run, n int) (int, error) {
+		if w.Key() == "child" {
+			return 0, errRefused
+		}
+		return workflow.Child(w, flow, "child", n).Wait()
+	}
+	outage(t, fn, workflow.Failed, func(_ *testing.T, s story, _ *provider) {
+		s.do(flow.Retry, "a")
+		s.wantResult("a", 0, errRefused)
+		s.wantWarning("an error of its own")
+	})
+}

@@ -75,6 +75,10 @@ func (s *service) retryChild(tx *ringcore.Tx, c *childStart) error {
 	c.Retry.uncanceled = t.takeBackCancel()
 	c.Retry.byParent = true
 	plan := t.planRetry(*c.Retry)
+	if plan.Action == refused && !c.Retry.uncanceled && t.endedByDecision() {
+		tx.Warn(c.Parent.refusalWarning(childError(tx, "cannot go on: "+plan.Reason)))
+		return t.addParent(&c.Parent) // it gets the same answer again
+	}
 	if plan.Action == refused {
 		return c.Parent.refuseRetry(tx, "cannot go on: "+plan.Reason)
 	}
@@ -100,6 +104,12 @@ const (
 
 func (h *header) stoppedByUser() bool {
 	return h.State == Killed || h.State == Canceled && !h.CanceledByParent
+}
+
+// endedByDecision reports whether a business refusal or a user has ended the run.
+func (t *turn) endedByDecision() bool {
+	h := &t.header
+	return h.stoppedByUser() || !h.Exhausted && !h.CanceledByParent && !t.failedUnexpectedly()
 }
 
 // returnToParent makes a run that was retried by its own key a child again, if the start o is its parent's. From now on
@@ -138,9 +148,17 @@ func (w *Run) doubtOfChildren(cause *sighting) string {
 // refuseRetry fails the parent's step with a status of 500, so that the parent still counts as exhausted. It also warns,
 // since the parent may ignore the error.
 func (p *parent) refuseRetry(tx *ringcore.Tx, what string) error {
-	why := fmt.Errorf("the child %.200q %s", tx.Key(), what)
-	tx.Warn(ringcore.Warning{Kind: doubtfulRun, Subject: "refused child", Text: fmt.Sprintf("in a retry of the run %.200q, %v", p.Key, why)})
+	why := childError(tx, what)
+	tx.Warn(p.refusalWarning(why))
 	return refuseStart(tx, p, why)
+}
+
+func childError(tx *ringcore.Tx, what string) error {
+	return fmt.Errorf("the child %.200q %s", tx.Key(), what)
+}
+
+func (p *parent) refusalWarning(why error) ringcore.Warning {
+	return ringcore.Warning{Kind: doubtfulRun, Subject: "refused child", Text: fmt.Sprintf("in a retry of the run %.200q, %v", p.Key, why)}
 }
 
 // takeBackCancel lets a child go on that its parent's failure has cancelled, unless it has taken steps since.
