@@ -40,6 +40,14 @@ func (h *header) precedesCancel(s *step) bool {
 	return h.CanceledAt != nil && s.index < h.CanceledAt.Taken
 }
 
+// stepAfterCancel returns the first step that the run has taken after its latest cancel; nil if there is none.
+func (t *turn) stepAfterCancel() *step {
+	if t.header.CanceledAt == nil {
+		return nil
+	}
+	return t.loadStep(t.header.CanceledAt.Taken)
+}
+
 // cancelEnds reports whether a pending cancel ends the wait for s. A run that was held may have got the outcome of s
 // meanwhile.
 func (w *Run) cancelEnds(s *step) bool {

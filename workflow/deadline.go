@@ -56,9 +56,14 @@ func (w *Run) warnOfLateDeadline(winner *step, rivals []*step) {
 	if winner.kind != timerStep || winner.progress != succeeded {
 		return
 	}
-	late := w.delay(max(winner.due, winner.began), winner.ended) // a retry sets a timer again, for its old time
+	late := w.delay(winner.due, winner.ended)
 	i := slices.IndexFunc(rivals, func(s *step) bool { return s.kind != timerStep })
-	if late >= lateDeadline && i >= 0 {
+	switch {
+	case i < 0:
+	case winner.began > winner.due: // a retry sets a timer again, for its old time
+		w.notice(doubtfulRun, "retried deadline", "has timed out by a deadline that passed before its retry, so %v did not get its full time. "+
+			"Check the retried runs, and retry them afresh by their keys if that work is still wanted", rivals[i])
+	case late >= lateDeadline:
 		w.notice(doubtfulRun, "deadline", "has timed out by a timer that came %v late, as after an outage or a rollback. "+
 			"Its rival, %v, may have been in time: check the run", late.Round(time.Second), rivals[i])
 	}

@@ -28,10 +28,15 @@ func (t *turn) keep() time.Duration {
 		return defaultKeep
 	case t.header.Exhausted, t.neededByParent():
 		return d.keepExhausted
+	case t.header.failedAgain():
+		return max(d.keep, d.keepExhausted)
 	default:
 		return d.keep
 	}
 }
+
+// failedAgain reports whether the run has failed after a retry. Even a business refusal may then be due to the outage.
+func (h *header) failedAgain() bool { return h.State == Failed && h.Retries > 0 }
 
 // neededByParent reports whether the run is a child that a retry of its parent may come back to.
 func (t *turn) neededByParent() bool {

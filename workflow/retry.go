@@ -335,6 +335,8 @@ func (w *Run) stepsForward(undoFrom *int, failure error) (n int, known bool) {
 func (w *Run) whyNotResumable(undoFrom *int, failure error, mayEndOtherwise bool) string {
 	forward, known := w.stepsForward(undoFrom, failure)
 	switch {
+	case w.header.State == Canceled && w.header.CanceledByParent && w.stepAfterCancel() != nil:
+		return fmt.Sprintf("it was canceled by its parent, and has then taken %v", w.stepAfterCancel())
 	case w.header.State != Failed:
 		return "it was " + string(w.header.State)
 	case !known:

@@ -88,3 +88,22 @@ func TestRetryDoesNotTurnAChildsRefusalIntoAnOutage(t *testing.T) {
 		s.wantWarning("an error of its own")
 	})
 }
+
+func TestDeadlineThatPassedBeforeTheRetryIsSeen(t *testing.T) {
+	child := func(w *workflow.Run, n int) (int, error) {
+		deadline := w.After(time.Hour)
+		winner, err := w.First(number.Next(w), deadline)
+		if winner == deadline {
+			return 0, errGivenUp
+		}
+		return n, err
+	}
+	outage(t, failsBeside(child), workflow.Failed, func(_ *testing.T, s story, p *provider) {
+		s.Skip(2 * time.Hour)
+		p.recover()
+		s.do(retryInBulk, "a")
+		s.wantWarning("passed before its retry")
+		s.Skip(3 * oneDay)
+		s.wantResult("a", 0, errGivenUp)
+	})
+}

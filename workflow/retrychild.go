@@ -167,7 +167,7 @@ func (t *turn) takeBackCancel() (done bool) {
 	if !h.CanceledByParent || h.Canceled == 0 || h.State == Killed {
 		return false
 	}
-	if h.CanceledAt != nil && t.loadStep(h.CanceledAt.Taken) != nil {
+	if t.stepAfterCancel() != nil {
 		return false
 	}
 	h.State = Failed

@@ -160,11 +160,7 @@ func (t *turn) end(state State, value json.RawMessage, failure error) {
 	for _, p := range t.header.Parents {
 		t.answerParent(&p, ended)
 	}
-	if !t.header.Exhausted { // else a retry reads them
-		for name := range t.unreadCounts() {
-			t.notice(straySignal, name, "has ended without reading a signal %q, whose sender was told that it is stored", name)
-		}
-	}
+	t.warnOfUnreadSignals()
 	t.header.Ended = t.header.nextTime(t.tx)
 	if state != Completed {
 		t.header.FormerParents = t.header.Parents

@@ -43,6 +43,20 @@ func (w *Run) warnOfUnreadFailures() {
 	}
 }
 
+// warnOfUnreadSignals is for a run that has ended.
+func (t *turn) warnOfUnreadSignals() {
+	if t.header.Exhausted { // a retry reads them
+		return
+	}
+	var advice string
+	if t.header.CanceledByParent && t.header.State != Completed {
+		advice = ". If a retry of its parent resumes the run, it reads the signal: do not send it again"
+	}
+	for name := range t.unreadCounts() {
+		t.notice(straySignal, name, "has ended without reading a signal %q, whose sender was told that it is stored%s", name, advice)
+	}
+}
+
 // warnOfExhaustedItems is for a function that has ended. Each returns no error for those, so it may not have seen them.
 // If the run itself has run out of tries, only the steps that undo count.
 func (w *Run) warnOfExhaustedItems() {
