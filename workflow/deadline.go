@@ -60,8 +60,8 @@ func (w *Run) warnOfLateDeadline(winner *step, rivals []*step) {
 	i := slices.IndexFunc(rivals, func(s *step) bool { return s.kind != timerStep })
 	switch {
 	case i < 0:
-	case winner.began > winner.due: // a retry sets a timer again, for its old time
-		w.notice(doubtfulRun, "retried deadline", "has timed out by a deadline that passed before its retry, so %v did not get its full time. "+
+	case winner.shortened:
+		w.notice(doubtfulRun, "retried deadline", "has timed out by a timer, most of whose time had passed before its retry, so %v did not get its full time. "+
 			"Check the retried runs, and retry them afresh by their keys if that work is still wanted", rivals[i])
 	case late >= lateDeadline:
 		w.notice(doubtfulRun, "deadline", "has timed out by a timer that came %v late, as after an outage or a rollback. "+

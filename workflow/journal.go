@@ -68,6 +68,7 @@ type step struct {
 	wonIn      *Run   // the call in which it has won a First
 	lostAt     int    // Run.taken at the last First that has waited for it
 	beaten     bool   // the winner of that First has succeeded
+	shortened  bool   // a retry has left this timer less than half of its time
 	retaken    bool   // this turn begins it again
 	batch      *batch // see loadBatch
 }

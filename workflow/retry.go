@@ -264,6 +264,8 @@ func (w *Run) riskOfAfresh(undoFrom *int, failure error) string {
 	switch h := &w.header; {
 	case !known, forward >= len(w.steps):
 		return "It has not been undone, so its steps would happen twice"
+	case w.origin.Latest != nil:
+		return "Its Undo functions may have reversed steps from before its last Restart, which it would not take again"
 	case slices.ContainsFunc(w.steps[forward:], w.unfinished):
 		return "A step has failed in an Undo function, which has ignored that"
 	case !slices.ContainsFunc(w.steps[forward:], w.mayHaveEffect):
@@ -390,7 +392,9 @@ func (t *turn) retry(plan retryPlan, options retryOptions) error {
 		t.tx.UseReserve()
 	}
 	if options.Bulk && plan.Action == startedAfresh {
-		t.load().warnOfRefusedUndo()
+		w := t.load()
+		w.warnOfRefusedUndo()
+		w.warnOfUndoWithoutWork()
 	}
 	h := &t.header
 	if h.State.ended() {
@@ -437,7 +441,7 @@ func (t *turn) revive() {
 	t.header.Course.Again = nil
 }
 
-// startAfresh gives the run an empty journal. After a Restart it has that one's arguments, since nothing earlier was undone.
+// startAfresh gives the run an empty journal. After a Restart it has that one's arguments.
 func (t *turn) startAfresh(options retryOptions) error {
 	o := t.loadOrigin()
 	o.Afresh = t.header.nextTime(t.tx)

@@ -453,3 +453,23 @@ func TestRateLimitThatOutlastsTheTriesIsNoRefusal(t *testing.T) {
 		}
 	}, limited.By(busy))
 }
+
+func TestBulkRetryDoubtsAnUndoOfWorkThatItWouldNotRepeat(t *testing.T) {
+	prepaid := func(w *workflow.Run, n int) (int, error) {
+		w.Undo(func() error { return book(w, "a", -1) })
+		return workflow.Do(w, pay, n).Wait()
+	}
+	restarts := func(w *workflow.Run, n int) (int, error) {
+		if n > 0 {
+			return flow.Restart(-n)
+		}
+		return undoesItsNote(w, n)
+	}
+	outage(t, restarts, workflow.Failed, func(_ *testing.T, s story, _ *provider) {
+		s.wantConflict(retryInBulk, "a", "before its last Restart")
+	})
+	outage(t, prepaid, workflow.Failed, func(_ *testing.T, s story, _ *provider) {
+		s.do(retryInBulk, "a")
+		s.wantWarning("none of its steps had succeeded")
+	})
+}

@@ -98,12 +98,14 @@ func TestDeadlineThatPassedBeforeTheRetryIsSeen(t *testing.T) {
 		}
 		return n, err
 	}
-	outage(t, failsBeside(child), workflow.Failed, func(_ *testing.T, s story, p *provider) {
-		s.Skip(2 * time.Hour)
-		p.recover()
-		s.do(retryInBulk, "a")
-		s.wantWarning("passed before its retry")
-		s.Skip(3 * oneDay)
-		s.wantResult("a", 0, errGivenUp)
-	})
+	for _, stopped := range []time.Duration{time.Hour - 30*time.Second, 2 * time.Hour} {
+		outage(t, failsBeside(child), workflow.Failed, func(_ *testing.T, s story, p *provider) {
+			s.Skip(stopped)
+			p.recover()
+			s.do(retryInBulk, "a")
+			s.wantWarning("passed before its retry")
+			s.Skip(3 * oneDay)
+			s.wantResult("a", 0, errGivenUp)
+		})
+	}
 }

@@ -113,6 +113,9 @@ func (w *Run) After(d time.Duration) *Future[struct{}] {
 		tag := w.header.tag(s)
 		return answerCommand[none](w.service.name).At(w.tx, tag, due, typed.Answer[none]{Tag: tag})
 	})
+	if s != nil && w.header.Retries > 0 {
+		s.shortened = timeOf(s.due).Sub(timeOf(s.began)) < d/2
+	}
 	return newFuture[none](w, s, nil)
 }
 

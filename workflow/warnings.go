@@ -3,6 +3,7 @@ package workflow
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/ringcore/ringcore"
@@ -77,6 +78,15 @@ func (w *Run) warnOfRefusedUndo() {
 		if w.header.Course.undoes(s) && w.wasRefused(s) {
 			w.notice(doubtfulRun, "refused undo", "has started afresh, although %v was refused in an Undo function: check that nothing has happened twice", s)
 		}
+	}
+}
+
+// warnOfUndoWithoutWork is for a run that starts afresh. It refuses nothing, since an Undo may only void a failed step.
+func (w *Run) warnOfUndoWithoutWork() {
+	worked := func(s *step) bool { return !w.header.Course.undoes(s) && s.progress == succeeded && w.mayHaveEffect(s) }
+	if !slices.ContainsFunc(w.steps, worked) {
+		w.notice(doubtfulRun, "undo without work", "has started afresh after it was undone, although none of its steps had succeeded. "+
+			"If its Undo functions reverse work from before the run, such as a payment, do that work again")
 	}
 }
 

@@ -127,7 +127,7 @@ func (f Workflow[A, R]) Kill(ctx context.Context, on typed.Caller, key string) e
 
 // Restart is continue-as-new: return its result from the workflow function.
 // The run then begins again with the given arguments
-// and an empty journal, and keeps its unread signals. No Undo function runs. A workflow that never ends must
+// and an empty journal, and keeps its unread signals. Its Undo functions are discarded. A workflow that never ends must
 // restart before its journal is full. Stored fields of the current arguments that this release does not know are
 // carried over.
 //
