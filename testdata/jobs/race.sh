@@ -14,15 +14,18 @@ flags=("$@")
 sequential='examples/.*|metadata/ring|dataplane/wire|vnodes/(consensus|vnodetest|kv/(codec|internal/(engine|lua|script)))|admin/(console|problem|request)|client/history|internal/(admission|certs|platform/document|node/view)'
 # Packages whose tests run whole clusters.
 stories='internal/stories/.*|cli/internal/stories|cli/e2e|workflow|ringcoretest|internal/testkit/(testcluster|workload)'
+# Slow tests in concurrent packages that are about answers or damaged files. They run with STORIES=all.
+for_release='RedisClients|.*Answers?AsRedis|RESPBoundsAnswers|EditsAreBounded|FlippedBitInFileHeals|DamagedStartHeals|ScanLikeModel|TextsThatDifferInOneByte'
 
 # Without debug information, compiling takes a quarter less time.
 race() { "$GO" test -race -gcflags=all=-dwarf=false -timeout 60m "${flags[@]}" "$@"; }
 
+# race-all-but PACKAGES [FLAG...]
 race-all-but() {
 	local packages
 	packages=$("$GO" list ./... | grep -vE "/ringcore/($1)\$")
 	# shellcheck disable=SC2086 # it is a list
-	race $packages
+	race "${@:2}" $packages
 }
 
 race-listed-stories() {
@@ -48,6 +51,6 @@ elif [ -n "${STORIES:-}" ]; then
 else
 	status=0
 	race-listed-stories || status=1
-	race-all-but "$sequential|$stories" || status=1
+	race-all-but "$sequential|$stories" -skip "^Test($for_release)\$" || status=1
 	exit $status
 fi
