@@ -221,6 +221,7 @@ func (s *service) onAnswer(tx *ringcore.Tx, a typed.Answer[json.RawMessage]) (no
 	tx.UseReserve()
 	t.header.Gathering.count(answered)
 	if !slices.Contains(t.header.Waiting, at.index) && !t.header.Gathering.postponed {
+		t.warnIfUnnoticed(answered)
 		return none{}, t.save()
 	}
 	t.bytesWritten += len(a.Value)

@@ -35,14 +35,14 @@ func (w *Run) sight(s *step, read bool) {
 }
 
 // unexpected reports whether a step has ended without a decision of the other side: it was not refused or cancelled.
-func (w *Run) unexpected(s *step) bool {
-	p := s.problem(w.tx)
+func (t *turn) unexpected(s *step) bool {
+	p := s.problem(t.tx)
 	if p == nil || s.kind == localStep || errors.Is(p, ErrCanceled) {
 		return false
 	}
 	undeclaredOfTask := s.kind.runsTasks() && !p.Declared // those are tried again whatever their status
 	signalMetOutage := s.kind == callStep && strings.HasSuffix(p.Detail, sendAgainAfterRetry)
-	return p.Status >= 500 || undeclaredOfTask || signalMetOutage || s.childFailure(w.tx).Undecided
+	return p.Status >= 500 || undeclaredOfTask || signalMetOutage || s.childFailure(t.tx).Undecided
 }
 
 // unfinished reports whether a step has failed with its work possibly still to do.

@@ -130,3 +130,28 @@ func TestRefusalsAfterAnOutageSayWhatHelps(t *testing.T) {
 		s.wantConflict(signal, "a", "send it again")
 	})
 }
+
+func TestStepThatRunsOutOfTriesUnreadIsSeen(t *testing.T) {
+	for name, before := range map[string]func(*workflow.Run){
+		"during the wait": func(*workflow.Run) {},
+		"before the wait": func(w *workflow.Run) {
+			for range 5 {
+				_ = workflow.Do(w, pay, 1).Err()
+			}
+		},
+	} {
+		fn := func(w *workflow.Run, n int) (int, error) {
+			workflow.Do(w, pay, n)
+			before(w)
+			_, _ = readsOne(w, n)
+			return 0, errGivenUp
+		}
+		t.Run(name, func(t *testing.T) {
+			outage(t, fn, workflow.Running, func(_ *testing.T, s story, _ *provider) {
+				s.wantWarning("has not noticed that step 1 (task pay)")
+				s.signal("a", 1)
+				s.wantWarning("has not waited for a step that failed")
+			})
+		})
+	}
+}

@@ -73,6 +73,8 @@ func (t *turn) play(w *Run) error {
 		t.header.State = Undoing
 	}
 	switch w.stopped {
+	case waits:
+		w.warnOfUnnoticedFailures()
 	case yields:
 		setTimer(t.tx, resumeCommand(t.service.name), 0)
 	case notStopped:

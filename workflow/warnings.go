@@ -35,12 +35,38 @@ func (t *turn) notice(kind, subject, format string, args ...any) {
 	t.tx.Warn(ringcore.Warning{Kind: kind, Subject: name + " " + subject, Text: "a run of " + name + " " + fmt.Sprintf(format, args...)})
 }
 
-// warnOfUnreadFailures is for a function that has ended. If it has failed, only the steps that undo count.
+// warnOfUnreadFailures is for a function that has ended. If it has failed, a step forward counts only if that has run out
+// of tries, and the run raises no alert.
 func (w *Run) warnOfUnreadFailures() {
-	for _, s := range w.steps[w.undoFrom:] {
-		if s.progress == failed && s.readBy != w {
+	for _, s := range w.steps {
+		if s.progress != failed || s.readBy == w {
+			continue
+		}
+		if s.index >= w.undoFrom || w.exhausted == nil && w.unexpected(s) {
 			w.warnOfDropped(s.problem(w.tx))
 		}
+	}
+}
+
+// warnOfUnnoticedFailures follows a call of the function that has stopped at a wait.
+func (w *Run) warnOfUnnoticedFailures() {
+	for _, s := range w.steps {
+		if s.progress == failed && s.sightedBy != w {
+			w.warnIfUnnoticed(s)
+		}
+	}
+}
+
+// warnIfUnnoticed is for a step whose outcome the function has not read. A wait for a timer, a signal or a child may last
+// for days, and may depend on that step's work.
+func (t *turn) warnIfUnnoticed(s *step) {
+	mayLast := func(i int) bool {
+		awaited := t.loadStep(i)
+		return awaited != nil && (awaited.kind == timerStep || awaited.kind == signalStep || awaited.kind == childStep && s.kind != childStep)
+	}
+	if s.progress == failed && t.header.State == Running && t.unexpected(s) && slices.ContainsFunc(t.header.Waiting, mayLast) {
+		t.notice(doubtfulRun, "unnoticed", "waits for something else, and has not noticed that %v has run out of tries. "+
+			"No retry reaches that step until the run fails: if it is urgent, do its work by hand", s)
 	}
 }
 

@@ -62,7 +62,8 @@ such as a declined card, and child runs, which are retried through their parents
 If one run cannot be resumed, the others are still retried.
 
 A run that has been undone cannot go on. --afresh starts it from the top, with its
-stored arguments: it takes all steps again, with new IDs, and needs its signals again.`
+stored arguments: it takes all steps again, with new IDs, and needs its signals again.
+That is safe only if its steps redo exactly what its Undo functions have reversed.`
 	cmd.Example = "  ringcore workflow retry orders order-17\n  ringcore workflow retry orders --state failed --dry-run"
 	cmd.Flags().StringVar(&state, "state", "", "all runs in this state: failed or held")
 	cmd.Flags().StringVar(&options.Workflow, "workflow", "", "only runs of this workflow")
