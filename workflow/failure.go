@@ -70,8 +70,8 @@ func (w *Run) exhaustedStep(failure error) *step {
 		if !g.read || !w.unexpected(g.step) {
 			continue
 		}
-		last := i >= w.sightings.final
-		if explains(g.step.problem(w.tx), last, failure) || w.batchExplains(g.step, last, failure) {
+		last := i >= w.sightings.final // the function has taken no step since, so it has not dealt with the error
+		if last || explains(g.step.problem(w.tx), failure) || w.batchExplains(g.step, failure) {
 			return g.step
 		}
 	}
@@ -85,7 +85,7 @@ func (w *Run) exhaustedCleanUp(failure error) *step {
 		if !g.read || w.header.precedesCancel(g.step) || !w.unexpected(g.step) {
 			continue
 		}
-		if strings.Contains(failure.Error(), g.step.problem(w.tx).Error()) || w.batchExplains(g.step, false, failure) {
+		if strings.Contains(failure.Error(), g.step.problem(w.tx).Error()) || w.batchExplains(g.step, failure) {
 			return g.step
 		}
 	}
@@ -96,12 +96,11 @@ func (w *Run) endsByCancel(failure error) bool {
 	return w.cancelsSeen > 0 && errors.Is(failure, ErrCanceled)
 }
 
-// explains reports whether the unexpected problem of a step is the likely cause of a function's failure. last says that
-// the function has taken no step since it read the problem.
-func explains(p *typed.Problem, last bool, failure error) bool {
+// explains reports whether the unexpected problem of a step is the likely cause of a function's failure.
+func explains(p *typed.Problem, failure error) bool {
 	wrapped := problemsIn(failure)
 	if len(wrapped) == 0 { // the function has put an error of its own in the place of the step's
-		return last || typed.ProblemOf(failure).Status >= 500
+		return typed.ProblemOf(failure).Status >= 500
 	}
 	onlyRefusals := true
 	for _, ofStep := range wrapped {
@@ -134,7 +133,7 @@ func problemsIn(err error) (all []*typed.Problem) {
 }
 
 // batchExplains is explains for a batch with items that have run out of tries. The function may return any item's error.
-func (w *Run) batchExplains(s *step, last bool, failure error) bool {
+func (w *Run) batchExplains(s *step, failure error) bool {
 	if s.kind != eachStep {
 		return false
 	}
@@ -146,7 +145,7 @@ func (w *Run) batchExplains(s *step, last bool, failure error) bool {
 		return false
 	}
 	b := s.loadBatch(w.tx)
-	return last || slices.ContainsFunc(b.loadEntries(w.tx), func(e entry) bool {
+	return slices.ContainsFunc(b.loadEntries(w.tx), func(e entry) bool {
 		return e.state == itemExhausted && details[b.problemOf(e).Detail]
 	})
 }

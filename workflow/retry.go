@@ -276,6 +276,8 @@ func (w *Run) riskOfAfresh(undoFrom *int, failure error) string {
 		return "This release ends it earlier than the one under which it failed"
 	case !failsAsBefore && slices.ContainsFunc(w.steps[:forward], w.wasRefused):
 		return "This release does not replay it up to its failure, and it has a refused step"
+	case w.mayHideRefusal():
+		return hiddenRefusal
 	case (h.Exhausted || h.CanceledByParent) && w.followsRefusal(failure):
 		return "One of its steps has got a business refusal, and it has ended with one"
 	}

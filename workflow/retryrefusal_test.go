@@ -117,3 +117,52 @@ func TestRetryOfAParentLeavesAChildThatAUserStopped(t *testing.T) {
 		})
 	}
 }
+
+func TestReturnedRefusalHidesNoLaterStepThatRanOutOfTries(t *testing.T) {
+	fn := func(w *workflow.Run, n int) (int, error) {
+		refusal := workflow.Do(w, pay, declined).Err()
+		_ = workflow.Do(w, pay, -n).Err()
+		return 0, refusal
+	}
+	outage(t, fn, workflow.Failed, func(t *testing.T, s story, p *provider) {
+		s.wantReported("failed")
+		p.recover()
+		s.do(retryInBulk, "a")
+		s.wantResult("a", 0, errRefused)
+		s.wantReported()
+		p.want(t, "a -7", 3, 1)
+		p.want(t, "a 0", 1, 1)
+	})
+}
+
+func TestCleanUpThatIgnoresAnOutageIsSeen(t *testing.T) {
+	inUndo := func(w *workflow.Run, n int) (int, error) {
+		w.Undo(func() error {
+			_ = workflow.Do(w, pay, -n).Err()
+			return nil
+		})
+		return readsOne(w, n)
+	}
+	inline := func(w *workflow.Run, n int) (int, error) {
+		_, err := readsOne(w, n)
+		_ = workflow.Do(w, pay, -n).Err()
+		return 0, err
+	}
+	for _, fn := range []function{inUndo, inline} {
+		outage(t, fn, workflow.Running, func(_ *testing.T, s story, _ *provider) {
+			s.do(flow.Cancel, "a")
+			s.wantWarning("has ignored that step 2 (task pay) ran out of tries")
+		})
+	}
+}
+
+func TestBulkRetryRepeatsNoRefusalThatAChildHasDisguised(t *testing.T) {
+	fn := func(w *workflow.Run, n int) (int, error) {
+		if w.Key() == "child" {
+			return 0, errors.New(workflow.Do(w, pay, declined).Err().Error())
+		}
+		w.Undo(func() error { return book(w, "a", -1) })
+		return workflow.Child(w, flow, "child", n).Wait()
+	}
+	outage(t, fn, workflow.Failed, func(_ *testing.T, s story, _ *provider) { s.wantConflict(retryInBulk, "a", riskyChild) })
+}

@@ -117,6 +117,7 @@ func (t *turn) conclude(w *Run, value json.RawMessage, failure error) {
 		return
 	}
 	w.warnOfUnreadFailures()
+	w.warnOfFailedCleanUp()
 	w.warnOfDormantSteps()
 	w.warnOfExhaustedItems()
 	w.warnOfMissedChild()

@@ -48,6 +48,16 @@ func (w *Run) warnOfUnreadFailures() {
 	}
 }
 
+// warnOfFailedCleanUp is for a function that has ended. It looks at the steps that undo, or follow a cancel.
+func (w *Run) warnOfFailedCleanUp() {
+	for _, g := range w.sightings.all {
+		followsCancel := w.cancelsSeen > 0 && !w.header.precedesCancel(g.step) && w.exhausted == nil
+		if g.read && (w.header.Course.undoes(g.step) || followsCancel) && w.unexpected(g.step) {
+			w.notice(doubtfulRun, "failed clean-up", "has ignored that %v ran out of tries during its clean-up: check whether that work is still needed", g.step)
+		}
+	}
+}
+
 // warnOfUnnoticedFailures follows a call of the function that has stopped at a wait.
 func (w *Run) warnOfUnnoticedFailures() {
 	for _, s := range w.steps {
