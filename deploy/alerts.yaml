@@ -173,8 +173,10 @@ groups:
           description: ringcore workflow list SERVICE --state held says why. Retry them after an outage; otherwise roll back or fix the workflow, and they go on.
       - alert: RingcoreQueueGrows
         expr: >-
-          max by (job, service, kind, method) (ringcore_deferred_oldest_seconds) > 120
+          (max by (job, service, kind, method) (ringcore_deferred_oldest_seconds) > 120
           and sum by (job, service, kind, method) (ringcore_deferred_waiting) > sum by (job, service, kind, method) (ringcore_deferred_waiting offset 2m)
+          or max by (job, service, kind, method) (ringcore_deferred_oldest_seconds) > 900
+          and sum by (job, service, kind, method) (ringcore_deferred_waiting) > sum by (job, service, kind, method) (ringcore_deferred_waiting offset 15m))
           unless on (job, service) ringcore_calls_paused == 1
         for: 3m
         labels: {severity: warning}

@@ -105,6 +105,18 @@ tests:
         exp_samples:
           - {labels: '{alertname="RingcoreQueueGrows", method="pack"}', value: 1}
       - {eval_time: 12m, expr: ALERTS}
+  # Bursts come faster than they are worked off. A single one, however long it takes, does not alert.
+  - interval: 1m
+    input_series:
+      - {series: 'ringcore_deferred_waiting{instance="n1", service="orders", kind="task", method="pack"}', values: 100-5x4 175-5x4 250-5x4 325-5x4 400-5x4 475-5x4}
+      - {series: 'ringcore_deferred_oldest_seconds{instance="n1", service="orders", kind="task", method="pack"}', values: 0+45x29}
+      - {series: 'ringcore_deferred_waiting{instance="n1", service="orders", kind="task", method="mail"}', values: 0x9 1000-5x19}
+      - {series: 'ringcore_deferred_oldest_seconds{instance="n1", service="orders", kind="task", method="mail"}', values: 0x9 0+60x19}
+    promql_expr_test:
+      - eval_time: 24m
+        expr: count by (alertname, method) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="RingcoreQueueGrows", method="pack"}', value: 1}
   # Two nodes name the dead one in one alert.
   - interval: 1m
     input_series:
