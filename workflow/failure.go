@@ -51,11 +51,9 @@ func (w *Run) unfinished(s *step) bool {
 	return w.unexpected(s) || canceled && s.kind.actsOutside()
 }
 
-// followsRefusal reports whether failure is a business refusal, and the function has read one from a step. What ran out
-// of tries may then be only the notice of that.
-func (w *Run) followsRefusal(failure error) bool {
-	wasRefused := func(g sighting) bool { return g.read && w.wasRefused(g.step) }
-	return failure != nil && isRefusal(typed.ProblemOf(failure)) && slices.ContainsFunc(w.sightings.all, wasRefused)
+// carries reports whether a function's failure includes the error of s, which has failed.
+func (w *Run) carries(failure error, s *step) bool {
+	return strings.Contains(failure.Error(), s.problem(w.tx).Error()) || w.batchExplains(s, failure)
 }
 
 // exhaustedStep returns the step that has run out of tries, and so made the function return failure; nil if there is none.
@@ -85,7 +83,7 @@ func (w *Run) exhaustedCleanUp(failure error) *step {
 		if !g.read || w.header.precedesCancel(g.step) || !w.unexpected(g.step) {
 			continue
 		}
-		if strings.Contains(failure.Error(), g.step.problem(w.tx).Error()) || w.batchExplains(g.step, failure) {
+		if w.carries(failure, g.step) {
 			return g.step
 		}
 	}

@@ -3,6 +3,7 @@ package workflow
 import (
 	"fmt"
 	"slices"
+	"strings"
 )
 
 // A run that starts afresh repeats its children. Only a child knows whether that is safe, and it may be gone by then, or
@@ -63,8 +64,14 @@ func (t *turn) endOverride() {
 // hasRiskyChild reports whether a child of the run may not be safe to repeat.
 func (w *Run) hasRiskyChild() bool {
 	return w.header.Course.RiskyChild || slices.ContainsFunc(w.steps, func(s *step) bool {
-		return s.kind == childStep && s.progress != succeeded && !s.childFailure(w.tx).Repeatable
+		return w.startsRunByCall(s) || s.kind == childStep && s.progress != succeeded && !s.childFailure(w.tx).Repeatable
 	})
+}
+
+// startsRunByCall knows only the workflows of the run's own service.
+func (w *Run) startsRunByCall(s *step) bool {
+	name, ownService := strings.CutPrefix(s.name, w.service.name+"/")
+	return s.kind == callStep && ownService && w.service.workflows[name] != nil
 }
 
 func (t *turn) tellOfRisk(p parent) {

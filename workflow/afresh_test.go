@@ -1,0 +1,51 @@
+package workflow_test
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/ringcore/ringcore/workflow"
+)
+
+// In each case the order is off, and only the notice of that meets the outage.
+func TestBulkRetryOverturnsNoDecision(t *testing.T) {
+	notify := func(w *workflow.Run) error { return workflow.Do(w, pay, 1).Err() }
+	for why, decide := range map[string]func(*workflow.Run) error{
+		"business refusal": func(w *workflow.Run) error {
+			_ = workflow.Do(w, pay, declined).Err()
+			return notify(w)
+		},
+		"local error": func(w *workflow.Run) error {
+			_, _ = workflow.Local(w, "check", func() (none, error) { return none{}, errRefused })
+			return notify(w)
+		},
+		"timed out": func(w *workflow.Run) error {
+			_, _ = w.First(number.Next(w), w.After(time.Second))
+			return notify(w)
+		},
+		"error of its own": func(w *workflow.Run) error {
+			_ = notify(w)
+			return errors.New("rejected")
+		},
+	} {
+		fn := func(w *workflow.Run, _ int) (int, error) {
+			w.Undo(func() error { return book(w, "a", -1) })
+			return 0, decide(w)
+		}
+		t.Run(why, func(t *testing.T) {
+			outage(t, fn, workflow.Failed, func(_ *testing.T, s story, _ *provider) { s.wantConflict(retryInBulk, "a", why) })
+		})
+	}
+}
+
+func TestBulkRetryRepeatsNoStartByACall(t *testing.T) {
+	fn := func(w *workflow.Run, n int) (int, error) {
+		if w.Key() == "other" {
+			return n, nil
+		}
+		_ = workflow.Call(w, flow.Command(), "other", n).Err()
+		return undoesItsNote(w, n)
+	}
+	outage(t, fn, workflow.Failed, func(_ *testing.T, s story, _ *provider) { s.wantConflict(retryInBulk, "a", riskyChild) })
+}
