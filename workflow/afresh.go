@@ -1,6 +1,11 @@
 package workflow
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"strings"
+)
 
 // This file starts a run afresh, and tells whether a retry of many runs may do so.
 
@@ -44,30 +49,66 @@ func (w *Run) riskOfAfresh(undoFrom *int, failure error) string {
 		return "This release has further Undo functions, which have not run"
 	case w.stopped == notStopped && w.taken < forward:
 		return "This release ends it earlier than the one under which it failed"
-	case !failsAsBefore && slices.ContainsFunc(w.steps[:forward], w.wasRefused):
-		return "This release does not replay it up to its failure, and it has a refused step"
-	case w.mayHideRefusal():
-		return hiddenRefusal
-	case h.Exhausted || h.CanceledByParent:
-		return w.riskOfOverturning(failure)
+	}
+	return w.riskOfDecidingAgain(w.steps[:forward])
+}
+
+func (w *Run) riskOfDecidingAgain(forward []*step) string {
+	return cmp.Or(w.riskOfOverturning(forward), w.riskOfOwnError())
+}
+
+// riskOfOverturning looks for an outcome that may have decided against the run's work. What ran out of tries may be only
+// the notice of that. It reads only the journal, since a later release need not replay the run that far.
+func (w *Run) riskOfOverturning(forward []*step) string {
+	for _, s := range forward {
+		switch {
+		case w.wasRefused(s), w.hasRefusedItem(s), s.kind == localStep && s.progress == failed:
+			return "One of its steps has got a business refusal or a local error"
+		case w.timedOut(s):
+			return "One of its waits has timed out"
+		}
 	}
 	return ""
 }
 
-// riskOfOverturning looks for a decision against the run's work. What ran out of tries may be only the notice of that.
-func (w *Run) riskOfOverturning(failure error) string {
-	refusal := func(g sighting) bool { return g.read && (w.wasRefused(g.step) || g.step.kind == localStep) }
-	timeout := func(s *step) bool { return s.kind == timerStep && s.wonIn == w }
-	returned := func(g sighting) bool { return g.read && w.unexpected(g.step) && w.carries(failure, g.step) }
-	switch {
-	case slices.ContainsFunc(w.sightings.all, refusal):
-		return "One of its steps has got a business refusal or a local error"
-	case slices.ContainsFunc(w.steps, timeout):
-		return "One of its waits has timed out"
-	case w.exhausted != nil && !slices.ContainsFunc(w.sightings.all, returned):
-		return "It has returned an error of its own, which does not wrap that of the step that ran out of tries"
+func (w *Run) hasRefusedItem(s *step) bool {
+	return s.kind == eachStep && s.loadBatch(w.tx).firstFailure(w.tx, itemRefused) != nil
+}
+
+// timedOut reports whether s is a First that a timer has won.
+func (w *Run) timedOut(s *step) bool {
+	if s.kind != firstStep || s.progress != succeeded {
+		return false
+	}
+	winner, err := strconv.Atoi(string(s.outcome(w.tx)))
+	return err == nil && w.steps[winner].kind == timerStep
+}
+
+// riskOfOwnError is for a run that has run out of tries. Its function may have decided against its work by itself.
+func (w *Run) riskOfOwnError() string {
+	if !w.header.Exhausted && w.exhausted == nil {
+		return ""
+	}
+	failure := w.problem()
+	if failure == nil { // the Tx has failed
+		return ""
+	}
+	returned := func(s *step) bool { return w.unexpected(s) && w.isNamedIn(failure.Detail, s) }
+	if isRefusal(failure) || !slices.ContainsFunc(w.steps, returned) {
+		return "It has returned an error of its own, and not just that of the step that ran out of tries"
 	}
 	return ""
+}
+
+// isNamedIn reports whether a text includes the error of s, or of one of its items that ran out of tries.
+func (w *Run) isNamedIn(text string, s *step) bool {
+	if s.kind != eachStep {
+		return strings.Contains(text, s.problem(w.tx).Detail)
+	}
+	b := s.loadBatch(w.tx)
+	return slices.ContainsFunc(b.loadEntries(w.tx), func(e entry) bool {
+		return e.state == itemExhausted && strings.Contains(text, b.problemOf(e).Detail)
+	})
 }
 
 // riskBeyondSteps is the part of riskOfAfresh that no Undo function can remove.
@@ -86,7 +127,7 @@ func (w *Run) riskBeyondSteps() string {
 	case w.doubtOfMissedChild() != "":
 		return "It " + w.doubtOfMissedChild()
 	case w.hasRiskyChild():
-		return "One of its children may not be safe to repeat, because it was not undone, has ignored a failure, was started by somebody else, " +
+		return "One of its children may not be safe to repeat, because it was not undone, has met a failure or a timeout, was started by somebody else, " +
 			"or was cancelled, retried, freed, signalled or restarted. " +
 			"A failed child keeps its steps only if you first retry it by its own key"
 	}

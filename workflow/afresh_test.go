@@ -16,6 +16,11 @@ func TestBulkRetryOverturnsNoDecision(t *testing.T) {
 			_ = workflow.Do(w, pay, declined).Err()
 			return notify(w)
 		},
+		"a business refusal": func(w *workflow.Run) error {
+			items, _ := workflow.Each(w, pay, []int{declined, 1}, workflow.Pace{})
+			return items[1].Err
+		},
+		"an error of its own": func(w *workflow.Run) error { return errors.Join(errGivenUp, notify(w)) },
 		"local error": func(w *workflow.Run) error {
 			_, _ = workflow.Local(w, "check", func() (none, error) { return none{}, errRefused })
 			return notify(w)
@@ -34,7 +39,13 @@ func TestBulkRetryOverturnsNoDecision(t *testing.T) {
 			return 0, decide(w)
 		}
 		t.Run(why, func(t *testing.T) {
-			outage(t, fn, workflow.Failed, func(_ *testing.T, s story, _ *provider) { s.wantConflict(retryInBulk, "a", why) })
+			outage(t, fn, workflow.Failed, func(_ *testing.T, s story, _ *provider) {
+				s.wantConflict(retryInBulk, "a", why)
+				s.deploy(s.Nodes(), flow.By(notesAndPays))
+				s.wantConflict(retryInBulk, "a", why)
+			})
+			child := func(w *workflow.Run, _ int) (int, error) { return 0, decide(w) }
+			outage(t, toleratesChild(child), workflow.Failed, func(_ *testing.T, s story, _ *provider) { s.wantConflict(retryInBulk, "a", riskyChild) })
 		})
 	}
 }

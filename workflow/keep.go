@@ -51,12 +51,17 @@ func (t *turn) neededByParent() bool {
 }
 
 func (t *turn) failedUnexpectedly() bool {
-	p := t.stored.ending.Problem
-	if !t.stored.newEnding {
-		run, _ := loadSummary(t.tx)
-		p = run.Problem
-	}
+	p := t.problem()
 	return p != nil && p.Status >= 500
+}
+
+// problem returns the error with which the run has ended; nil if there is none.
+func (t *turn) problem() *typed.Problem {
+	if t.stored.newEnding {
+		return t.stored.ending.Problem
+	}
+	run, _ := loadSummary(t.tx)
+	return run.Problem
 }
 
 // onForget frees the key of a run that has been kept for long enough.

@@ -57,7 +57,7 @@ func TestLongerErrorPathRepeatsNoRefusal(t *testing.T) {
 }
 
 func TestRollbackHidesNoRiskFromABulkRetry(t *testing.T) {
-	reasons := map[string]string{"child": riskyChild, "refusal": "does not replay"}
+	reasons := map[string]string{"child": riskyChild, "refusal": "business refusal"}
 	for name, fails := range map[string]func(*workflow.Run, int) error{
 		"child": func(w *workflow.Run, n int) error { return workflow.Child(w, flow, "child", n).Err() },
 		"refusal": func(w *workflow.Run, n int) error {

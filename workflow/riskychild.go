@@ -28,20 +28,11 @@ func (t *turn) riskOfRepeating() string {
 		return "Some of its steps are still open"
 	case w.origin.Latest != nil:
 		return "Its steps before its last Restart are unknown, and would happen twice"
-	case w.mayHideRefusal():
-		return hiddenRefusal
 	case t.header.State == Completed, !slices.ContainsFunc(w.steps, hasTakenEffect):
-		return ""
+		return w.riskOfDecidingAgain(w.steps)
 	}
 	w = w.dryRun()
 	return w.riskOfAfresh(w.replayEnded())
-}
-
-const hiddenRefusal = "Its error may stand for a business refusal of one of its steps"
-
-// mayHideRefusal reports whether a child looks to its parent like one that has run out of tries, but has only a refused step.
-func (w *Run) mayHideRefusal() bool {
-	return w.header.isChild() && !w.header.Exhausted && slices.ContainsFunc(w.steps, w.wasRefused) && w.failedUnexpectedly()
 }
 
 // riskOfReplacing is for a child that is outdated by o.

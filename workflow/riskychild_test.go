@@ -92,21 +92,23 @@ func TestBulkRetryRefusesTheParentOfARiskyChild(t *testing.T) {
 
 func TestBulkRetryRepeatsSafeChildrenThatAreGone(t *testing.T) {
 	completes := func(_ *workflow.Run, n int) (int, error) { return n, nil }
-	leavesUndoneChild := func(w *workflow.Run, n int) (int, error) {
-		if w.Key() == "child" {
-			return undoesItsNote(w, declined)
-		}
-		_, _ = w.First(workflow.Child(w, flow, "child", n)) // it does not read the refusal, and so cannot act on it
-		return undoesItsNote(w, n)
-	}
-	for _, fn := range []function{toleratesChild(completes), leavesUndoneChild} {
-		outage(t, fn, workflow.Failed, func(_ *testing.T, s story, p *provider) {
-			s.Skip(48 * time.Hour)
-			p.recover()
-			s.do(retryInBulk, "a")
-			s.wantResult("a", 7, nil)
-		})
-	}
+	outage(t, toleratesChild(completes), workflow.Failed, func(_ *testing.T, s story, p *provider) {
+		s.Skip(48 * time.Hour)
+		p.recover()
+		s.do(retryInBulk, "a")
+		s.wantResult("a", 7, nil)
+	})
+}
+
+func TestRefusedChildThatIsGoneIsRepeatedOnlyByKey(t *testing.T) {
+	isUndone := func(w *workflow.Run, _ int) (int, error) { return undoesItsNote(w, declined) }
+	outage(t, toleratesChild(isUndone), workflow.Failed, func(_ *testing.T, s story, p *provider) {
+		s.Skip(48 * time.Hour)
+		p.recover()
+		s.wantConflict(retryInBulk, "a", riskyChild)
+		s.do(flow.RetryAfresh, "a")
+		s.wantResult("a", 7, nil)
+	})
 }
 
 func TestBulkRetryHeedsACancelOfAChildThatItHasYetToReach(t *testing.T) {
