@@ -2,6 +2,7 @@ package workflow
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 	"strconv"
 	"strings"
@@ -84,18 +85,15 @@ func (w *Run) timedOut(s *step) bool {
 	return err == nil && w.steps[winner].kind == timerStep
 }
 
-// riskOfOwnError is for a run that has run out of tries. Its function may have decided against its work by itself.
+// riskOfOwnError is for a run that has ended. Its function may have decided against its work by itself.
 func (w *Run) riskOfOwnError() string {
-	if !w.header.Exhausted && w.exhausted == nil {
-		return ""
-	}
 	failure := w.problem()
-	if failure == nil { // the Tx has failed
+	if failure == nil || errors.Is(failure, ErrCanceled) {
 		return ""
 	}
 	returned := func(s *step) bool { return w.unexpected(s) && w.isNamedIn(failure.Detail, s) }
 	if isRefusal(failure) || !slices.ContainsFunc(w.steps, returned) {
-		return "It has returned an error of its own, and not just that of the step that ran out of tries"
+		return "It has returned an error of its own, and not just that of a step that ran out of tries"
 	}
 	return ""
 }

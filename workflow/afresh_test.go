@@ -60,3 +60,26 @@ func TestBulkRetryRepeatsNoStartByACall(t *testing.T) {
 	}
 	outage(t, fn, workflow.Failed, func(_ *testing.T, s story, _ *provider) { s.wantConflict(retryInBulk, "a", riskyChild) })
 }
+
+func TestBulkRetryOverturnsNoErrorOfAChildsOwn(t *testing.T) {
+	for name, decide := range map[string]func(*workflow.Run) error{
+		"undeclared": func(*workflow.Run) error { return errors.New("rejected") },
+		"after its parent's cancel": func(w *workflow.Run) error {
+			_ = workflow.Do(w, pay, hanging).Err()
+			return errGivenUp
+		},
+	} {
+		child := func(w *workflow.Run, _ int) (int, error) {
+			w.Undo(func() error { return book(w, "child", -1) })
+			return 0, decide(w)
+		}
+		t.Run(name, func(t *testing.T) {
+			outage(t, failsBeside(child), workflow.Failed, func(_ *testing.T, s story, p *provider) {
+				p.recover()
+				s.do(retryInBulk, "a")
+				s.wantWarning("an error of its own")
+				s.wantNotes("child", -1)
+			})
+		})
+	}
+}
