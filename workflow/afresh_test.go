@@ -83,3 +83,14 @@ func TestBulkRetryOverturnsNoErrorOfAChildsOwn(t *testing.T) {
 		})
 	}
 }
+
+func TestBulkRetryWarnsOfAChildWhoseUndoNeverRan(t *testing.T) {
+	child := func(w *workflow.Run, n int) (int, error) {
+		w.Undo(func() error { return book(w, "child", -1) })
+		return n, book(w, "child", 1)
+	}
+	outage(t, toleratesChild(child), workflow.Failed, func(_ *testing.T, s story, _ *provider) {
+		s.do(retryInBulk, "a")
+		s.wantWarning("its own Undo functions never ran")
+	})
+}

@@ -43,6 +43,7 @@ func (s *service) start(tx *ringcore.Tx, o origin, waiter *parent) error {
 		failedChild = replaced.lastFailedChild()
 		if o.Bulk {
 			replaced.warnOfRefusedUndo()
+			replaced.warnOfUnusedUndos()
 		}
 		tx.Cancel(forgetCommand(s.name).Name)
 		tx.UnmarkRun()

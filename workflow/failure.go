@@ -98,7 +98,7 @@ func (w *Run) endsByCancel(failure error) bool {
 func explains(p *typed.Problem, failure error) bool {
 	wrapped := problemsIn(failure)
 	if len(wrapped) == 0 { // the function has put an error of its own in the place of the step's
-		return typed.ProblemOf(failure).Status >= 500
+		return typed.ProblemOf(failure).Status >= 500 || strings.Contains(failure.Error(), p.Error())
 	}
 	onlyRefusals := true
 	for _, ofStep := range wrapped {

@@ -246,7 +246,7 @@ func (w *Run) whySkipped(options retryOptions) string {
 	case !h.Exhausted && w.exhausted == nil:
 		return "no step of it has run out of tries"
 	case h.isChild() && !options.Children:
-		return "it is a child: retry its parent, or add --children if that cannot go on"
+		return "it is a child: retry its parent. If that cannot go on, check whether the child's work is still wanted"
 	case len(h.Course.SkippedUndos) > 0:
 		return "one of its Undo functions was skipped"
 	}

@@ -2,6 +2,7 @@ package workflow_test
 
 import (
 	"errors"
+	"fmt"
 	"testing"
 	"time"
 
@@ -165,4 +166,12 @@ func TestBulkRetryRepeatsNoRefusalThatAChildHasDisguised(t *testing.T) {
 		return workflow.Child(w, flow, "child", n).Wait()
 	}
 	outage(t, fn, workflow.Failed, func(_ *testing.T, s story, _ *provider) { s.wantConflict(retryInBulk, "a", riskyChild) })
+}
+
+func TestRefusalThatQuotesAnOutageRaisesTheAlert(t *testing.T) {
+	fn := func(w *workflow.Run, n int) (int, error) {
+		_, err := apologizes(w, n)
+		return 0, fmt.Errorf("%w: %s", errGivenUp, err.Error())
+	}
+	outage(t, fn, workflow.Failed, func(_ *testing.T, s story, _ *provider) { s.wantReported("failed") })
 }

@@ -43,6 +43,19 @@ func (t *turn) riskOfReplacing(o origin) string {
 	return t.riskOfRepeating()
 }
 
+// warnOfUnusedUndos is for a child that is about to be replaced. It refuses nothing, since its parent may have compensated for it.
+func (w *Run) warnOfUnusedUndos() {
+	if w.header.State != Completed {
+		return
+	}
+	replay := w.dryRun()
+	_, _ = replay.replayEnded() // only what it registers matters
+	if len(replay.undos) > 0 {
+		w.notice(doubtfulRun, "unused undos", "is repeated for a parent that has started afresh. It had completed, so its own Undo functions never ran: "+
+			"check that those of its parent have reversed its work")
+	}
+}
+
 // endOverride has the children asked again that the run has yet to repeat, although it was started afresh by its key.
 func (t *turn) endOverride() {
 	if o := t.loadOrigin(); o.Afresh != 0 && !o.Bulk {
