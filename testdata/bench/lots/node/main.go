@@ -1,8 +1,9 @@
-// Command node runs the services of package lots. At --listen it serves a handler that does nothing, which
+// Command node runs the services of package lots. At --listen it serves a handler that only reads the body, which
 // make bench NAME=services compares them with.
 package main
 
 import (
+	"io"
 	"net/http"
 	"os"
 
@@ -35,7 +36,9 @@ func main() {
 	cli.Program{
 		Config: ringcore.Config{Services: services},
 		Handler: func(*ringcore.Node) http.Handler {
-			return http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})
+			return http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+				_, _ = io.Copy(io.Discard, r.Body) // the server closes a connection whose body is left unread
+			})
 		},
 	}.Main()
 }
