@@ -31,14 +31,18 @@ test test-all test-slow race cover shake: export RINGCORE_SIM_LIMIT = 10m
 testflags = -count=1 -vet=off -p $$(($$(getconf _NPROCESSORS_ONLN) + 1)) $(TESTFLAGS)
 slowest = ./cli/e2e/ ./cli/internal/stories/ ./internal/stories/% ./workflow/ ./vnodes/storage/ ./vnodes/kv/ ./vnodes/vnodetest/ ./vnodes/host/%
 
+# The directories of this module's packages that have tests. They are listed once, when a job first needs them.
+directory-if-tested = {{if or .TestGoFiles .XTestGoFiles .Error}}.{{slice .ImportPath (len .Module.Path)}}/{{end}}
+test-packages = $(eval test-packages := $(sort $(shell $(GO) list -e -find -f '$(directory-if-tested)' ./...)))$(test-packages)
+
 # The packages of the short suite. Those left out run nothing under -short, and would only be compiled and linked.
 long-packages = ./cli/e2e/ $(dir $(shell grep -rl --include=main_test.go 'testenv.RunSimulations' .))
-test-packages = $(sort $(dir $(shell find . -name '*_test.go' -not -path '*/testdata/*' -not -path './.*' -not -path './dist/*')))
 short-packages = $(filter-out $(long-packages),$(test-packages))
 
 # These set no compiler flag, so they use what go install has compiled. The compiler and the linker are faster with more
 # heap. The tests keep the default.
-gotest = GOGC=400 $(GO) test -ldflags=-s -exec 'env -u GOGC' $(testflags)
+default-heap = -exec "sh -c 'unset GOGC; exec \"\$$@\"' sh"
+gotest = GOGC=400 $(GO) test -ldflags=-s $(default-heap) $(testflags)
 
 # $(call run-tests,FLAGS,PACKAGES) keeps the test programs in bin/tests, so that only changed ones are linked again.
 # Go names each program after its directory, so of those with the same name only the first is kept.
@@ -66,7 +70,7 @@ test-slow: ## run the tests of real processes, the tutorials, long stories, and 
 	@$(call run-tests,-timeout 10m -run '^($(slow-tests))$$',$(sort $(dir $(slow-files))))
 
 race: ## run the tests of concurrent code, and a story for each feature, under the race detector; STORIES=all LONG=1
-	@testdata/jobs/race.sh $(testflags)
+	@GOGC=400 testdata/jobs/race.sh $(default-heap) $(testflags)
 
 # Services are developed on Windows too, and arm has 32 bits. make dist builds the other systems.
 crossflags = -gcflags='all=-N -l -dwarf=false' -ldflags=-s

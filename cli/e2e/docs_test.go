@@ -28,7 +28,7 @@ func checkoutFiles(t *testing.T, suffixes ...string) map[string]string {
 		if err != nil {
 			return err
 		}
-		if d.IsDir() && isIgnoredFolder(d.Name()) {
+		if d.IsDir() && (isIgnoredFolder(d.Name()) || isUsersModule(checkout, path)) {
 			return fs.SkipDir
 		}
 		wanted := slices.ContainsFunc(suffixes, func(suffix string) bool { return strings.HasSuffix(path, suffix) })
@@ -52,6 +52,15 @@ func checkoutFiles(t *testing.T, suffixes ...string) map[string]string {
 func isIgnoredFolder(name string) bool {
 	hidden := name != "." && strings.HasPrefix(name, ".")
 	return hidden || name == "dist" || name == "bin" || name == "ringcore-data"
+}
+
+// isUsersModule reports whether a folder holds a module that is not the project's, such as one from ringcore new.
+func isUsersModule(checkout fs.FS, folder string) bool {
+	if folder == "." || strings.HasPrefix(folder, "testdata/") {
+		return false
+	}
+	_, err := fs.Stat(checkout, folder+"/go.mod")
+	return err == nil
 }
 
 // docPages are the checkout's Markdown files, by their paths.
