@@ -63,6 +63,18 @@ func (p *provider) want(t *testing.T, what string, tries, ids int) {
 	}
 }
 
+func (p *provider) awaitTry(t *testing.T, key string, amount int) {
+	t.Helper()
+	ringcoretest.Eventually(t, "the payment is tried", func() error {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		if len(p.tries[fmt.Sprint(key, " ", amount)]) == 0 {
+			return fmt.Errorf("the tries are %v", p.tries)
+		}
+		return nil
+	})
+}
+
 func newProvider() *provider { return &provider{tries: make(map[string][]string)} }
 
 // outage tells a story that begins with the run "a", once that is in a state.

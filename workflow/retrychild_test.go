@@ -146,6 +146,7 @@ func TestChildIsNotRepeatedWhileItsCompensationRuns(t *testing.T) {
 		return notesAndPays(w, n)
 	}
 	outage(t, fn, workflow.Failed, func(_ *testing.T, s story, p *provider) {
+		p.awaitTry(s.t, "child", hanging)
 		p.recover()
 		s.wantConflict(retryInBulk, "a", "child")
 		s.do(flow.RetryAfresh, "a")
