@@ -200,7 +200,7 @@ func (c *Cluster) Dir(n *ringcore.Node) string {
 	return c.nodes.Dir(inner(n))
 }
 
-// Settle waits until the running nodes agree on members and ring, reach each other, and have finished all
+// Settle waits until the running nodes agree on members, capabilities and ring, reach each other, and have finished all
 // transfers and catching up that do not need a stopped node.
 func (c *Cluster) Settle() {
 	c.t.Helper()

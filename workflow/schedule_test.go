@@ -186,7 +186,6 @@ func TestReleasesAddChangeAndRemoveASchedule(t *testing.T) {
 			t.Helper()
 			for _, n := range s.Nodes() {
 				s.deploy([]*ringcore.Node{n}, release...)
-				time.Sleep(2 * time.Second) // until all know the node's capabilities
 				s.Skip(oneDay)
 			}
 			want = append(want, runs...)
@@ -383,7 +382,6 @@ func TestChangeOfAScheduleAppliesDuringAPause(t *testing.T) {
 		paused.Pause = []string{"flows"}
 		s.RestartWith(s.Node(0), paused)
 		s.Settle()
-		time.Sleep(2 * time.Second) // until the node's capabilities are in use
 		s.Skip(4 * oneDay)
 		s.deploy(s.Nodes(), release...)
 		s.Skip(time.Minute)
@@ -394,7 +392,6 @@ func TestChangeOfAScheduleAppliesDuringAPause(t *testing.T) {
 		paused.Pause = []string{"flows"}
 		s.RestartWith(s.Node(0), paused)
 		s.Settle()
-		time.Sleep(2 * time.Second)
 		s.Skip(oneDay)
 		s.deploy(s.Nodes(), release...) // a second change in the same pause
 		s.Skip(time.Minute)
@@ -413,7 +410,6 @@ func TestCanaryThatIsRolledBackLeavesNoDueTime(t *testing.T) {
 					s.deploy([]*ringcore.Node{n}, flow.By(notesItsArgument), flow.On(workflow.Schedule{Name: "daily", Cron: cron}, dayAndHour))
 				}
 			}
-			time.Sleep(2 * time.Second) // until all know the node's capabilities
 			s.Skip(45 * time.Minute)
 		}
 		s.wantCounts("daily", 0, 0, 0, 0)

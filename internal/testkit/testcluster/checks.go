@@ -14,6 +14,7 @@ import (
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/node"
+	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 	vnodehost "github.com/ringcore/ringcore/vnodes/host"
 )
@@ -149,8 +150,8 @@ func Within(t testing.TB, limit time.Duration, what string, ok func() error) {
 	}
 }
 
-// Settle waits until the nodes, by default all that run, agree on members and ring, reach each other, and have
-// finished all transfers and catching up that do not need a stopped node.
+// Settle waits until the nodes, by default all that run, agree on members, capabilities and ring, reach each other, and
+// have finished all transfers and catching up that do not need a stopped node.
 func (c *Cluster) Settle(nodes ...*node.Node) {
 	c.t.Helper()
 	if len(nodes) == 0 {
@@ -163,12 +164,12 @@ func (c *Cluster) Settle(nodes ...*node.Node) {
 		}
 	}
 	for _, n := range nodes {
-		Eventually(c.t, n.Name()+" is at rest", func() error { return atRest(c.t.Context(), n, len(nodes), newest) })
+		Eventually(c.t, n.Name()+" is at rest", func() error { return atRest(c.t.Context(), n, nodes, newest) })
 	}
 }
 
 // atRest says what is still going on, as n sees it.
-func atRest(ctx context.Context, n *node.Node, running int, epoch ring.Epoch) error {
+func atRest(ctx context.Context, n *node.Node, running []*node.Node, epoch ring.Epoch) error {
 	parts := n.Parts()
 	if parts == nil {
 		return errors.New("it belongs to no cluster")
@@ -178,13 +179,16 @@ func atRest(ctx context.Context, n *node.Node, running int, epoch ring.Epoch) er
 	if err != nil {
 		return err
 	}
-	up, voters := 0, 0
+	var up, voters, votersUp int
 	for _, m := range members {
 		if m.Voter {
 			voters++
 		}
 		if m.Up {
 			up++
+		}
+		if m.Voter && m.Up {
+			votersUp++
 		}
 		if m.Status != "valid" {
 			return fmt.Errorf("%s is %s", m.Name, m.Status)
@@ -196,9 +200,12 @@ func atRest(ctx context.Context, n *node.Node, running int, epoch ring.Epoch) er
 			return errors.New(check.Detail)
 		}
 	}
+	outdated := outdatedCapabilities(st, running)
 	switch {
-	case up != running:
-		return fmt.Errorf("%d of %d nodes are seen", up, running)
+	case up != len(running):
+		return fmt.Errorf("%d of %d nodes are seen", up, len(running))
+	case len(outdated) > 0 && votersUp > voters/2:
+		return fmt.Errorf("it knows only the earlier capabilities of %v", outdated)
 	case up < len(members):
 		return nil // what needs those that are down cannot move
 	case up >= 3 && voters < 3:
@@ -207,6 +214,22 @@ func atRest(ctx context.Context, n *node.Node, running int, epoch ring.Epoch) er
 		return fmt.Errorf("epoch %d of %d, %d transfers are under way", st.Epoch, epoch, len(st.Transfers))
 	}
 	return nil
+}
+
+// outdatedCapabilities names the nodes that have restarted with other capabilities than st lists.
+func outdatedCapabilities(st *metadata.State, nodes []*node.Node) (names []string) {
+	for _, n := range nodes {
+		parts := n.Parts()
+		if parts == nil {
+			continue
+		}
+		known, isMember := st.Member(parts.Self.ID)
+		listed := slices.Sorted(slices.Values(known.Capabilities()))
+		if isMember && !slices.Equal(listed, metadata.Claims(parts.Offered)) {
+			names = append(names, n.Name())
+		}
+	}
+	return names
 }
 
 // AwaitStatus waits until n reports a status that ok accepts, and returns it.

@@ -51,10 +51,11 @@ func (c *Cluster) Skip(d time.Duration) {
 	c.Logf("skip %v", d)
 	end := c.Now().Add(d)
 	latest := end.Add(skipOvertime)
+	c.calendar.awaitCapabilities(min(d, skipPatience))
 	look := lookout{calendar: c.calendar}
 	lastLeap := time.Now()
 	for c.t.Context().Err() == nil {
-		time.Sleep(min(max(time.Since(lastLeap)/20, skipPoll), skipOvertime/10))
+		time.Sleep(skipPause(time.Since(lastLeap)))
 		if c.calendar.outages.Load() > 0 {
 			latest = end.Add(skipPatience) // what the outage delays is still to run
 			continue
@@ -69,6 +70,26 @@ func (c *Cluster) Skip(d time.Duration) {
 			lastLeap = time.Now()
 		}
 	}
+}
+
+// awaitCapabilities waits up to limit until the nodes know each other's capabilities. A release that has just been
+// deployed would else come into use only after the skipped time.
+func (cal *calendar) awaitCapabilities(limit time.Duration) {
+	began := time.Now()
+	for time.Since(began) < limit && slices.ContainsFunc(cal.allSites(), (*Cluster).hasOutdatedCapabilities) {
+		time.Sleep(skipPause(time.Since(began)))
+	}
+}
+
+func (c *Cluster) hasOutdatedCapabilities() bool {
+	return slices.ContainsFunc(c.sleepers(), func(parts *view.Cluster) bool {
+		return len(outdatedCapabilities(parts.Meta.State(), c.Nodes())) > 0
+	})
+}
+
+// skipPause is the time until the next look, which grows with the wait so far.
+func skipPause(waited time.Duration) time.Duration {
+	return min(max(waited/20, skipPoll), skipOvertime/10)
 }
 
 func (cal *calendar) leap(d time.Duration) {
