@@ -225,7 +225,7 @@ func outdatedCapabilities(st *metadata.State, nodes []*node.Node) (names []strin
 		}
 		known, isMember := st.Member(parts.Self.ID)
 		listed := slices.Sorted(slices.Values(known.Capabilities()))
-		if isMember && !slices.Equal(listed, metadata.Claims(parts.Offered)) {
+		if isMember && !slices.Equal(listed, parts.Self.Capabilities()) {
 			names = append(names, n.Name())
 		}
 	}
