@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"log/slog"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -98,6 +100,34 @@ func TestDeferredCommandThatHangsIsParked(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A leader that handed over between the handler's end and the commit would lose the outcome.
+func TestAbandonedTimerIsNotBegunAgain(t *testing.T) {
+	slowLog := slog.NewTextHandler(io.Discard, &slog.HandlerOptions{ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
+		if a.Value.String() == "deferred call failed" {
+			time.Sleep(500 * time.Millisecond)
+		}
+		return a
+	}})
+	var begun atomic.Int32
+	d := new(diary)
+	withHangs(t, 3, func(hang func()) node.Config {
+		d.check = func(*ringcore.Tx, string) error {
+			begun.Add(1)
+			hang()
+			return nil
+		}
+		cfg := config(3, d.vnode)
+		cfg.Logger = slog.New(slowLog)
+		return cfg
+	}, func(t *testing.T, c *testcluster.Cluster, _ func()) {
+		d.run(t, c, "k", func(tx *ringcore.Tx) error { return note.At(tx, "now", time.Time{}, "hang") })
+		awaitWarning(t, c, 2*handlerLimit, "has parked calls (1)")
+		if n := begun.Load(); n != 1 {
+			t.Errorf("the timer was begun %d times, want once", n)
+		}
+	})
 }
 
 // A command that never stops using its Tx is ended there.

@@ -189,7 +189,7 @@ func (n *nested) run(c *calls.Call, trace *wire.Trace) (failed, fatal error) {
 	t.user(c.Bucket, c.Key)
 	t.handle.Call().Deferred = true
 	v.inOwn.Store(true)
-	defer v.inOwn.Store(false)
+	defer v.endOwn()
 	n.reply, failed = t.runDeferred(c)
 	parent.room = t.room
 	if f := t.handler.failure; f != nil {

@@ -48,7 +48,7 @@ func (v *Vnode) lead() error {
 	v.queries.lock()
 	defer v.queries.unlock()
 	v.inOwn.Store(true)
-	defer v.inOwn.Store(false)
+	defer v.endOwn()
 	tx.user("", nil)
 	_, err := tx.contain(contain.Call{Kind: contain.Hook, Body: []byte("Lead")}, v.User(), func(user vnodes.Vnode, tx *vnodes.Tx, _ []byte) ([]byte, error) {
 		return nil, user.(vnodes.Leader).Lead(ctx, tx)

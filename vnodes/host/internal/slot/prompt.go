@@ -27,7 +27,7 @@ func (v *Vnode) TryTurn(fn func()) bool {
 	if v.queued.Load() != 0 || v.ended {
 		return false
 	}
-	v.begin()
+	v.noteProgress()
 	v.borrowed = true
 	fn()
 	v.borrowed = false

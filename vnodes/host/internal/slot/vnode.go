@@ -30,7 +30,7 @@ type Vnode struct {
 	doubts   atomic.Uint32   // incremented when hints for the slot may exist; see Doubt
 	applied  atomic.Uint32   // doubts as of the current gate
 	queued   atomic.Int32    // messages that were sent and are not run yet
-	turns    atomic.Uint32   // messages started
+	turns    atomic.Uint32   // calls of noteProgress
 	turn     system.LongLock // held to run one message
 	borrowed bool            // turn is held by another goroutine than the worker; under turn
 	ended    bool            // the worker has ended; under turn
@@ -70,7 +70,7 @@ func (v *Vnode) runInbox() (closed bool) {
 			return closed
 		}
 		v.turn.Lock()
-		v.begin()
+		v.noteProgress()
 		if msg.do != nil {
 			msg.do(v)
 		} else {
@@ -101,7 +101,15 @@ func (v *Vnode) Gate() *Gate { return v.gate.Load() }
 func (v *Vnode) Busy() bool { return v.stuck.Load() }
 
 // Stuck is Busy, unless that message is Lead or a deferred command: the next leader would begin it again.
-func (v *Vnode) Stuck() bool { return v.stuck.Load() && !v.inOwn.Load() }
+// It reads the flags in the opposite order to that in which endOwn clears them.
+func (v *Vnode) Stuck() bool { return !v.inOwn.Load() && v.stuck.Load() }
+
+// endOwn notes that Lead or a deferred command has ended. That counts as progress: if the vnode were Stuck now, its
+// leader could hand over before it has proposed the outcome. Worker only.
+func (v *Vnode) endOwn() {
+	v.noteProgress()
+	v.inOwn.Store(false)
+}
 
 // Stopped is closed when the worker has ended.
 func (v *Vnode) Stopped() <-chan struct{} { return v.done }
@@ -120,8 +128,8 @@ func (v *Vnode) Check() error {
 	return err
 }
 
-// begin notes that one more message is being run. Worker only.
-func (v *Vnode) begin() {
+// noteProgress tells the watcher that the worker has moved on. Worker only.
+func (v *Vnode) noteProgress() {
 	v.turns.Add(1)
 	if v.stuck.Load() {
 		v.stuck.Store(false)
