@@ -4,8 +4,6 @@
 #   by default    the concurrent packages' own tests, and the stories of race-stories.txt
 #   STORIES=all   all stories that are not marked SlowUnderRace
 #   LONG=1        every test of every package, at full size
-#
-# With --compile as the only argument, it fills the build cache and runs nothing.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 GO=${GO:-go}
@@ -20,16 +18,12 @@ stories='internal/stories/.*|cli/internal/stories|cli/e2e|workflow|ringcoretest|
 for_release='RedisClients|.*Answers?AsRedis|RESPBoundsAnswers|EditsAreBounded|FlippedBitInFileHeals|DamagedStartHeals|ScanLikeModel|TextsThatDifferInOneByte'
 
 # Without debug information, compiling takes a quarter less time.
-buildflags=(-race -gcflags=all=-dwarf=false)
-
-race() { "$GO" test "${buildflags[@]}" -timeout 60m "${flags[@]}" "$@"; }
-
-packages-but() { "$GO" list ./... | grep -vE "/ringcore/($1)\$"; }
+race() { "$GO" test -race -gcflags=all=-dwarf=false -timeout 60m "${flags[@]}" "$@"; }
 
 # race-all-but PACKAGES [FLAG...]
 race-all-but() {
 	local packages
-	packages=$(packages-but "$1")
+	packages=$("$GO" list ./... | grep -vE "/ringcore/($1)\$")
 	# shellcheck disable=SC2086 # it is a list
 	race "${@:2}" $packages
 }
@@ -47,9 +41,7 @@ race-listed-stories() {
 	race -run "^(${tests#|})\$" ./internal/stories/random "${folders[@]}" # the slowest starts first
 }
 
-if [ "$*" = --compile ]; then
-	packages-but "$sequential" | xargs "$GO" list "${buildflags[@]}" -export -test >/dev/null
-elif [ -n "${LONG:-}" ]; then
+if [ -n "${LONG:-}" ]; then
 	race ./...
 elif [ "${STORIES:-}" = all ]; then
 	race-all-but "$sequential"
