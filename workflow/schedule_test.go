@@ -159,6 +159,22 @@ func TestScheduleSkipsWhileItsRunIsOpenAndOutlivesFailures(t *testing.T) {
 	}, flow.On(workflow.Schedule{Name: "daily", Cron: "* 2 * * *"}, nil), flow.On(overlapping, nil), other.By(readsOne))
 }
 
+func TestScheduledRunThatFailsRaisesAWarning(t *testing.T) {
+	failsAtSignal := func(w *workflow.Run, _ int) (int, error) { return 0, cmp.Or(number.Next(w).Err(), errGivenUp) }
+	tell(t, 1, failsAtSignal, func(t *testing.T, s story) {
+		must(t, flow.Start(t.Context(), s.Node(0), "by-hand", 0))
+		s.signal("by-hand", 1)
+		s.Skip(3 * time.Hour)
+		must(t, flow.Cancel(t.Context(), s.Node(0), dailyKey(1)))
+		s.Skip(oneDay - 30*time.Minute)
+		if warnings := s.Warnings(); len(warnings) > 0 {
+			t.Fatalf("a cancel, or a run that has a caller, warns: %q", warnings)
+		}
+		s.signal(dailyKey(2), 1)
+		s.wantWarning("the run " + dailyKey(2) + " of the schedule daily has failed: " + errGivenUp.Error())
+	}, flow.On(daily, nil))
+}
+
 func TestScheduleMakesUpTheLatestAfterDowntime(t *testing.T) {
 	thorough := workflow.Schedule{Name: "thorough", Cron: daily.Cron, Overlap: true, CatchUp: 3}
 	often := workflow.Schedule{Name: "often", Cron: "* * 2-5 * *"}

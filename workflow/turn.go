@@ -130,6 +130,7 @@ func (t *turn) conclude(w *Run, value json.RawMessage, failure error) {
 		t.end(Canceled, nil, failure)
 	default:
 		w.noteExhausted()
+		t.warnOfFailedDueRun(failure)
 		t.end(Failed, nil, failure)
 	}
 }

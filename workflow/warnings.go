@@ -94,6 +94,19 @@ func (t *turn) warnOfUnreadSignals() {
 	}
 }
 
+// warnOfFailedDueRun is for a run that has failed. If a schedule has started it, no caller waits for its error.
+// A run that has run out of tries has an alert of its own.
+func (t *turn) warnOfFailedDueRun(failure error) {
+	key := string(t.tx.Key())
+	if t.header.Exhausted || !t.service.belongsToSchedule(key) {
+		return
+	}
+	name, _ := parseRunKey(key)
+	text := fmt.Sprintf("the run %s of the schedule %s has failed: %.300s. Later due times still run. "+
+		"If its work is needed, see ringcore workflow show %s %s", key, name, typed.ProblemOf(failure).Error(), t.service.name, key)
+	t.tx.Warn(ringcore.Warning{Kind: scheduleFailed, Subject: name + " run", Text: text})
+}
+
 // warnOfExhaustedItems is for a function that has ended. Each returns no error for those, so it may not have seen them.
 // If the run itself has run out of tries, only the steps that undo count.
 func (w *Run) warnOfExhaustedItems() {
