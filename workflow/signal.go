@@ -31,7 +31,8 @@ func (g Signal[T]) Command() typed.Command[T, struct{}] {
 }
 
 // Send stores the signal for the run under key. A run reads the signals of one name in the order in which they
-// arrived. The run need not have started yet. If it has ended, Send fails with ringcore.ErrConflict.
+// arrived. The run need not have started yet. While an ended run is kept (see Workflow.Keep), Send fails with
+// ringcore.ErrConflict. After that it succeeds, and the signal waits for the next run under key.
 func (g Signal[T]) Send(ctx context.Context, on typed.Caller, key string, value T) error {
 	_, err := g.Command().Do(ctx, on, key, value)
 	return err

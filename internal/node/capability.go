@@ -109,7 +109,7 @@ func (c *Config) capabilities() ([]metadata.Capability, error) {
 		}
 	}
 	for name := range held {
-		return nil, fmt.Errorf("hold %s: this version knows no such capability", name)
+		return nil, fmt.Errorf("hold %s: this version knows no such capability: check the name, or remove the hold if you have rolled back", name)
 	}
 	return all, nil
 }

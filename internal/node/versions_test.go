@@ -22,7 +22,7 @@ func TestCapabilitiesOfConfig(t *testing.T) {
 		{Config{Capabilities: []metadata.Capability{likes, likes}}, "twice"},
 		{Config{Capabilities: []metadata.Capability{{Name: "metadata", Newest: 1}}}, "twice"},
 		{Config{Capabilities: []metadata.Capability{likes}, Hold: map[string]int{"likes.format": 3}}, "can do 0 to 2"},
-		{Config{Hold: map[string]int{"likes.format": 1}}, "knows no such capability"},
+		{Config{Hold: map[string]int{"likes.format": 1}}, "knows no such capability: check the name, or remove the hold"},
 	} {
 		tc.cfg.Dir = filepath.Join(t.TempDir(), "d")
 		_, err := Open(t.Context(), tc.cfg)

@@ -23,6 +23,9 @@ import (
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
+const unreadableHint = "give a changed type an Upgrade with typed.Versioned, and a renamed method its former name with Formerly. " +
+	"Put changed steps of a workflow behind a workflow.Change; before a rollback, let the runs that would be held end"
+
 func (a *app) serviceCheck() *cobra.Command {
 	return &cobra.Command{
 		Use:   "check SERVICE",
@@ -43,8 +46,7 @@ It warns of stored fields that this binary no longer reads, as after a rename.`,
 				return err
 			}
 			if c.Report.Unreadable > 0 {
-				return base.Failf(base.ExitFailed, "give a changed type an Upgrade with typed.Versioned, and a renamed method its former name with Formerly",
-					"this binary cannot read all that service %s has stored", c.Service)
+				return base.Failf(base.ExitFailed, unreadableHint, "this binary cannot read all that service %s has stored", c.Service)
 			}
 			return nil
 		}),

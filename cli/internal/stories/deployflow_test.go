@@ -32,7 +32,7 @@ func TestRunIsCheckedAndGoesOnAtTheStandby(t *testing.T) {
 	simulateRelease(t, 1, []ringcore.Service{reviews(func(*workflow.Run) bool { return false })}, func(t *testing.T, a *site) {
 		a.Must(review.Start(t.Context(), a.Node(0), "draft7", 1))
 		careless := reviews(func(*workflow.Run) bool { return true })
-		a.binary(careless).exits(base.ExitFailed, "service check reviews", "draft7", "would be held", "step 1 (signal reviewed)")
+		a.binary(careless).exits(base.ExitFailed, "service check reviews", "draft7", "would be held", "step 1 (signal reviewed)", "workflow.Change")
 		gated := reviews(func(w *workflow.Run) bool { return w.Has(cooling) }, cooling)
 		a.binary(gated).ok("service check reviews", "unreadable: 0")
 
