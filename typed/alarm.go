@@ -23,6 +23,9 @@ type Alarm struct {
 	// declare. Both are optional, and are for [AlarmHistory].
 	Version           string
 	VersionCapability string
+
+	// CopyWhilePaused has the command called during a pause too, but only with AlarmHistory.Copied and Paused set.
+	CopyWhilePaused bool
 }
 
 // AlarmHistory is what the node that calls an alarm remembers of it, also from before a restart.
@@ -33,12 +36,15 @@ type AlarmHistory struct {
 
 	Earlier []AlarmHistory // up to eight earlier versions that all members have had, the oldest first
 
-	// Copied says that a backup or a switch-over begins. That does not take the history along, so store what is needed.
+	// Copied says that a backup or a switch-over begins, or that the node leaves. None of those takes the history along,
+	// so store what is needed.
 	Copied bool
+	// Paused says that the service is paused: do none of the alarm's work. See Alarm.CopyWhilePaused.
+	Paused bool
 }
 
 func historyOf(args alarm.Args) AlarmHistory {
-	h := AlarmHistory{Version: args.Version, Since: args.Since, Agreed: args.Agreed, Copied: args.Copied}
+	h := AlarmHistory{Version: args.Version, Since: args.Since, Agreed: args.Agreed, Copied: args.Copied, Paused: args.Paused}
 	for _, earlier := range args.Earlier {
 		h.Earlier = append(h.Earlier, historyOf(earlier))
 	}
@@ -53,7 +59,7 @@ func historyOf(args alarm.Args) AlarmHistory {
 func (a Alarm) By(fn func(tx *ringcore.Tx, h AlarmHistory) (next time.Time, err error)) Method {
 	m := Command[alarm.Args, time.Time]{Name: a.Name}.By(func(tx *ringcore.Tx, args alarm.Args) (time.Time, error) {
 		if args.Version != a.Version {
-			args = alarm.Args{Version: a.Version, Since: tx.Now()}
+			args = alarm.Args{Version: a.Version, Since: tx.Now(), Paused: args.Paused}
 		}
 		next, err := fn(tx, historyOf(args))
 		return next.UTC(), err

@@ -47,8 +47,11 @@ func parseCron(expression string) (*cron.SpecSchedule, error) {
 	if strings.Contains(expression, "TZ=") {
 		return nil, errors.New("the time zone belongs in Zone")
 	}
-	if strings.Contains(expression, "*-") { // the library would read it as *
+	if strings.Contains(expression, "*-") || strings.Contains(expression, "?-") { // the library would read it as *
 		return nil, errors.New("a range begins with a number, and a step is written */5")
+	}
+	if emptyItem.MatchString(expression) { // the library would skip it
+		return nil, errors.New("a list has an empty item")
 	}
 	if fields := strings.Fields(expression); len(fields) == 5 {
 		if err := checkDays(fields[2], fields[4]); err != nil {
@@ -71,7 +74,11 @@ func parseCron(expression string) (*cron.SpecSchedule, error) {
 	return spec, nil
 }
 
-var steppedRange = regexp.MustCompile(`-\w+/`)
+var (
+	emptyItem    = regexp.MustCompile(`(^|[\s,]),|,(\s|$)`)
+	steppedRange = regexp.MustCompile(`-\w+/`)
+	steppedDay   = regexp.MustCompile(`\w/`)
+)
 
 // checkDays refuses the forms that would not mean here what they mean in the crontab that they come from.
 func checkDays(ofMonth, ofWeek string) error {
@@ -81,6 +88,8 @@ func checkDays(ofMonth, ofWeek string) error {
 		return errors.New("days such as MON#2, 5L and 15W are not supported; schedule more days, and let the workflow check the date")
 	case steppedRange.MatchString(ofWeek): // the library counts Sunday twice in a range that wraps
 		return errors.New("a range of weekdays cannot have a step; list the days")
+	case steppedDay.MatchString(ofWeek): // the library would count on to Sunday
+		return errors.New("only */ can begin a step of weekdays; list the days")
 	case everyDay(ofMonth), everyDay(ofWeek):
 		return nil
 	case strings.HasPrefix(ofMonth, "*"), strings.HasPrefix(ofWeek, "*"):

@@ -210,9 +210,7 @@ func TestTimersThatAReleaseMovesWarn(t *testing.T) {
 
 // deployPaused restarts the only node so that it runs no timer or task.
 func (s story) deployPaused(parts ...workflow.Part) {
-	paused := config(parts...)
-	paused.Pause = []string{"flows"}
 	n := s.Node(0)
 	s.Stop(n)
-	s.RestartWith(n, paused)
+	s.RestartWith(n, pausedConfig(parts...))
 }

@@ -217,18 +217,25 @@ func (l itemList[A]) compare(b *batch) {
 	}
 	stored := b.loadItems(w.tx)
 	w.checkNotStopped()
+	encodingVaries := false
 	for i := range stored {
-		if !l.same(stored[i], l.encode(i)) {
+		given := l.encode(i)
+		if bytes.Equal(stored[i], given) {
+			continue
+		}
+		if !l.sameValue(stored[i], given) {
 			w.misfit("items[%d] of %v differs in a replay: a release has changed the items, or %s", i, b.step, notDeterministic)
 		}
+		encodingVaries = true
+	}
+	if encodingVaries && b.IDsByValue {
+		w.notice(doubtfulRun, "item IDs", "encodes the items of %v differently in a replay, so they would get another run.ID after a restore. "+
+			"Use a codec that writes maps in a fixed order, such as JSON, and tag new fields omitzero", b.step)
 	}
 }
 
-// same allows for a codec that writes a map in any order, and for a new field that is zero.
-func (l itemList[A]) same(stored, given []byte) bool {
-	if bytes.Equal(stored, given) {
-		return true
-	}
+// sameValue allows for a codec that writes a map in any order, and for a new field that is zero.
+func (l itemList[A]) sameValue(stored, given []byte) bool {
 	x, _, errX := typed.Decode[A](l.codec, stored)
 	y, _, errY := typed.Decode[A](l.codec, given)
 	return errX == nil && errY == nil && reflect.DeepEqual(x, y)

@@ -2,6 +2,7 @@ package workflow_test
 
 import (
 	"context"
+	"encoding/json"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -94,4 +95,24 @@ func TestSlowPaceHoldsForTriesThatHaveQueuedBehindTheTasksLimit(t *testing.T) {
 			t.Errorf("the simulation has not skipped the gaps, and has taken %v", took)
 		}
 	}, single.By(firstIsSlow))
+}
+
+// numbered is a codec whose encoding of a value differs each time, as that of gob does for a map.
+type numbered struct{ calls *atomic.Int64 }
+
+func (c numbered) Marshal(v any) ([]byte, error) { return json.Marshal([]any{c.calls.Add(1), v}) }
+
+func (numbered) Unmarshal(data []byte, v any) error { return json.Unmarshal(data, &[]any{nil, v}) }
+
+func TestItemsWhoseEncodingVariesRaiseAWarning(t *testing.T) {
+	task := process
+	task.Codec = numbered{new(atomic.Int64)}
+	batch := func(w *workflow.Run, n int) (int, error) {
+		return sumOf(workflow.Each(w, task, upTo(n), workflow.Pace{}))
+	}
+	tell(t, 1, batch, func(_ *testing.T, s story) {
+		s.start("k", 4)
+		s.wantResult("k", 6, nil)
+		s.wantWarning("would get another run.ID after a restore")
+	}, task.By(func(_ context.Context, _ typed.Run, item int) (int, error) { return item, nil }))
 }

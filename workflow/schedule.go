@@ -83,7 +83,7 @@ func (d schedule) register(s *service) typed.Methods {
 	put(&s.schedules, d.Name, &d)
 	alarm := typed.Alarm{
 		Name: "workflow.schedule." + d.Name, Key: schedulesKey, Needs: d.capability(),
-		Version: d.version(), VersionCapability: d.timesCapability(),
+		Version: d.version(), VersionCapability: d.timesCapability(), CopyWhilePaused: true,
 	}
 	return typed.Methods{alarm.By(d.onAlarm), typed.Capability(d.capability()), typed.Capability(d.timesCapability())}
 }

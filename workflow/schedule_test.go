@@ -268,6 +268,9 @@ func TestBadScheduleStopsTheStart(t *testing.T) {
 		`"localtime" is not valid`:       on(workflow.Schedule{Name: "a", Cron: "@daily", Zone: "localtime"}),
 		`belongs to service "other"`:     workflow.Workflow[int, int]{Service: "other", Name: flow.Name}.On(workflow.Schedule{Name: "a", Cron: "@daily"}, nil),
 		"cannot have a step":             on(workflow.Schedule{Name: "a", Cron: "0 2 * * SAT-TUE/2"}),
+		"only */ can begin a step":       on(workflow.Schedule{Name: "a", Cron: "0 9 * * MON/2"}),
+		"a range begins with":            on(workflow.Schedule{Name: "a", Cron: "0 ?-5 * * *"}),
+		"has an empty item":              on(workflow.Schedule{Name: "a", Cron: "0 9 , * MON"}),
 		"its Name must":                  on(workflow.Schedule{Name: "a@b", Cron: "@daily"}),
 		"set Overlap":                    on(workflow.Schedule{Name: "a", Cron: "@daily", CatchUp: 2}),
 		"declared twice":                 on(daily),
@@ -415,6 +418,21 @@ func TestChangeOfAScheduleAppliesDuringAPause(t *testing.T) {
 		if status := s.schedule("daily"); status.Cron == daily.Cron {
 			t.Errorf("the last change is not in force: %+v", status)
 		}
+	}, flow.On(daily, dayAndHour))
+}
+
+func TestMoveToATimeThatHasPassedWarns(t *testing.T) {
+	tell(t, 1, notesItsArgument, func(t *testing.T, s story) {
+		s.Skip(6 * time.Hour)
+		s.deploy(s.Nodes(), dailyAt("5")...) // the day has had its run
+		s.Skip(oneDay + 21*time.Hour)
+		if warnings := s.Warnings(); len(warnings) > 0 {
+			t.Fatalf("warnings: %q", warnings)
+		}
+		s.deploy(s.Nodes(), dailyAt("2")...)
+		s.wantWarning("start " + dailyKey(3) + " by hand")
+		s.Skip(oneDay)
+		s.wantNotes("daily", 102, 205, 402)
 	}, flow.On(daily, dayAndHour))
 }
 

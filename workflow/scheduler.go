@@ -20,27 +20,6 @@ import (
 // schedulesKey is the key that has the records of all schedules of a service.
 const schedulesKey = "workflow.schedules"
 
-var scheduleRecords = typed.Map[scheduleRecord]{Name: "workflow.schedules"}
-
-// scheduleRecord is the state of a schedule from its first due time or backup on. Times count microseconds since 1970.
-type scheduleRecord struct {
-	Cron     string `json:"cron"` // in force, like Zone
-	Zone     string `json:"zone"`
-	Through  int64  `json:"through"`           // all due times up to this one have been taken up
-	Deciding int64  `json:"deciding,omitzero"` // the due time that waits for onWasOpen
-	Last     int64  `json:"last,omitzero"`     // the due time of the last start
-
-	DueZone string `json:"due_zone,omitempty"` // the Zone at the latest due time that was taken up
-
-	// As in ScheduleStatus.
-	Started    int    `json:"started,omitzero"`
-	Skipped    int    `json:"skipped,omitzero"`
-	Missed     int    `json:"missed,omitzero"`
-	Refused    int    `json:"refused,omitzero"`
-	LastSkip   int64  `json:"last_skip,omitzero"`
-	SkipReason string `json:"skip_reason,omitempty"`
-}
-
 const (
 	// dueTimesPerTurn keeps a command short that counts the due times of a long downtime.
 	dueTimesPerTurn = 5000
@@ -71,73 +50,11 @@ func startedDueCommand(service string) typed.Command[typed.Answer[none], none] {
 	return internal[typed.Answer[none]](service, "workflow.started-due")
 }
 
-// load returns the schedule's record, or a new one that begins with its history.
-func (d *schedule) load(tx *ringcore.Tx, h typed.AlarmHistory) (r scheduleRecord, stored bool) {
-	r, stored, _ = scheduleRecords.Get(tx, d.Name)
-	if stored {
-		return r, true
-	}
-	if len(h.Earlier) > 0 {
-		h = h.Earlier[0]
-	}
-	r.Cron, r.Zone = parseVersion(h.Version)
-	r.Through = h.Since.UnixMicro()
-	return r, false
-}
-
-// version is that of the schedule's alarm.
-func (d *schedule) version() string { return d.Cron + " " + d.Zone }
-
-func parseVersion(version string) (cron, zone string) {
-	i := strings.LastIndex(version, " ")
-	return version[:max(i, 0)], version[i+1:]
-}
-
-// agreed reports whether all members declare this release's times.
-func (d *schedule) agreed(tx *ringcore.Tx) bool { return tx.Capability(d.timesCapability()) > 0 }
-
-// timetableOf returns the record's calendar, and those on which the members have agreed since. The record lacks those if
-// the service was paused, or the schedule has never been due.
-func (d *schedule) timetableOf(tx *ringcore.Tx, r *scheduleRecord, h typed.AlarmHistory) timetable {
-	times := timetable{{calendar: d.calendarOf(r)}}
-	for _, earlier := range h.Earlier {
-		if earlier.Agreed.UnixMicro() <= r.Through {
-			continue
-		}
-		if c, err := parseCalendar(parseVersion(earlier.Version)); err == nil {
-			times = append(times, calendarFrom{c, earlier.Agreed})
-		}
-	}
-	switch {
-	case !h.Agreed.IsZero() && h.Agreed.Before(tx.Now()) && (d.agreed(tx) || h.Agreed.UnixMicro() > r.Through):
-		return append(times, calendarFrom{d.calendar, h.Agreed})
-	case d.agreed(tx):
-		return append(times, calendarFrom{d.calendar, tx.Now()})
-	}
-	return times
-}
-
-func (r *scheduleRecord) follows(c calendar) bool {
-	return r.Cron == c.cron && r.Zone == c.zone.String()
-}
-
-func (r *scheduleRecord) follow(c calendar) {
-	r.Cron = c.cron
-	r.Zone = c.zone.String()
-}
-
-// calendarOf returns the calendar in force, or this release's if it cannot read that.
-func (d *schedule) calendarOf(r *scheduleRecord) calendar {
-	if !r.follows(d.calendar) {
-		if stored, err := parseCalendar(r.Cron, r.Zone); err == nil {
-			return stored
-		}
-	}
-	return d.calendar
-}
-
 // onAlarm takes up the due times that have passed, and a change on which all members agree.
 func (d *schedule) onAlarm(tx *ringcore.Tx, h typed.AlarmHistory) (time.Time, error) {
+	if h.Paused {
+		return time.Time{}, d.storeHistory(tx, h)
+	}
 	now := tx.Now()
 	before, stored := d.load(tx, h)
 	r := before
@@ -152,18 +69,36 @@ func (d *schedule) onAlarm(tx *ringcore.Tx, h typed.AlarmHistory) (time.Time, er
 	if own := d.calendar.next(now); own.Before(next) { // the caller may have learnt of an agreement before this node
 		next = own
 	}
-	if !stored && r == before && !h.Copied {
+	if !stored && r.equals(&before) && !h.Copied {
 		return next, tx.Err()
 	}
 	r.follow(times.at(timeOf(r.Through)))
 	if latest := times[len(times)-1]; next.After(now) && !r.follows(latest.calendar) {
+		d.warnOfDroppedTime(tx, &r, latest)
 		r.Through = max(r.Through, now.UnixMicro())
 		r.follow(latest.calendar)
 	}
-	if stored && r == before {
+	if r.Through > before.Through {
+		r.advanced()
+	}
+	if stored && r.equals(&before) {
 		return next, tx.Err()
 	}
 	return next, scheduleRecords.Put(tx, d.Name, r)
+}
+
+// warnOfDroppedTime is for a change that moves the next due time into the past, as from 05:00 to 02:00 at 03:00.
+// The old time counts as moved to the nearest new one.
+func (d *schedule) warnOfDroppedTime(tx *ringcore.Tx, r *scheduleRecord, change calendarFrom) {
+	old := d.calendarOf(r).next(change.from)
+	wait := change.next(change.from).Sub(old)
+	passed := change.next(later(timeOf(r.Through), old.Add(-wait)))
+	if wait <= 0 || passed.After(change.from) {
+		return
+	}
+	text := fmt.Sprintf("a change of the schedule %s has moved its next due time, %s, to one that had already passed. "+
+		"If that work is still needed, start %s by hand", d.Name, old.Format(time.RFC3339), d.Key(passed))
+	tx.Warn(ringcore.Warning{Kind: doubtfulRun, Subject: d.Name, Text: text})
 }
 
 // catchUp takes up the due times until now, and returns the next. That has passed too if there were too many.

@@ -29,7 +29,10 @@ const (
 )
 
 // Declaration is typed.Alarm.
-type Declaration struct{ Name, Key, Needs, Version, VersionCapability string }
+type Declaration struct {
+	Name, Key, Needs, Version, VersionCapability string
+	CopyWhilePaused                              bool
+}
 
 // Args are the arguments of an alarm's command: see typed.AlarmHistory. Its reply is the time of the next call.
 type Args struct {
@@ -38,6 +41,7 @@ type Args struct {
 	Agreed  time.Time `json:"agreed,omitzero"`
 	Earlier []Args    `json:"earlier,omitempty"`
 	Copied  bool      `json:"copied,omitempty"`
+	Paused  bool      `json:"paused,omitempty"`
 }
 
 // declarer is a vnode with alarms.
@@ -60,7 +64,8 @@ type Node struct {
 	Primary    func(service string) bool // false while it is restored or on a standby
 	Paused     func(service string) bool
 	Capability func(name string) int
-	Changed    func() <-chan struct{} // closed when Primary, Paused or Capability may have changed
+	Leaving    func() bool
+	Changed    func() <-chan struct{} // closed when Primary, Paused, Capability or Leaving may have changed
 	Command    func(ctx context.Context, service string, call wire.Call) ([]byte, error)
 	Log        *slog.Logger
 }
@@ -103,6 +108,7 @@ func (set Set) Run(ctx context.Context) {
 	var running sync.WaitGroup
 	for _, a := range set {
 		running.Go(func() { a.run(ctx) })
+		running.Go(func() { a.awaitLeave(ctx) })
 	}
 	running.Wait()
 }
@@ -120,14 +126,7 @@ func (set Set) BeforeCopy(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	for _, a := range set {
-		if _, wanted := a.due(); !wanted {
-			continue
-		}
-		args := a.file.argsOf(a)
-		args.Copied = true
-		if _, err := a.command(ctx, args); err != nil {
-			a.node.Log.Warn("an alarm was not told of a copy of its records", "service", a.service, "method", a.Name, "err", err)
-		}
+		a.announceCopy(ctx)
 	}
 }
 
@@ -168,6 +167,42 @@ func (a *alarm) run(ctx context.Context) {
 	}
 }
 
+// awaitLeave announces a copy when the node begins to leave, since its history goes with it.
+func (a *alarm) awaitLeave(ctx context.Context) {
+	for changed := a.node.Changed(); !a.node.Leaving(); changed = a.node.Changed() {
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	a.announceCopy(ctx)
+}
+
+func (a *alarm) announceCopy(ctx context.Context) {
+	args := a.file.argsOf(a)
+	args.Copied = true
+	args.Paused = a.node.Paused(a.service)
+	_, wanted := a.due()
+	if args.Paused {
+		wanted = a.CopyWhilePaused && a.enabled()
+	}
+	if !wanted {
+		return
+	}
+	if _, err := a.command(ctx, args); err != nil {
+		a.node.Log.Warn("an alarm was not told of a copy of its records", "service", a.service, "method", a.Name, "err", err)
+	}
+}
+
+// enabled reports whether the alarm may be called, apart from a pause.
+func (a *alarm) enabled() bool {
+	lacking := a.Needs != "" && a.node.Capability(a.Needs) == 0
+	return !lacking && a.node.Primary(a.service)
+}
+
 func (a *alarm) untilDue() time.Duration {
 	at, wanted := a.due()
 	if !wanted {
@@ -180,9 +215,8 @@ func (a *alarm) untilDue() time.Duration {
 func (a *alarm) due() (at time.Time, wanted bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	lacking := a.Needs != "" && a.node.Capability(a.Needs) == 0
 	switch {
-	case lacking, !a.node.Primary(a.service), a.node.Paused(a.service):
+	case !a.enabled(), a.node.Paused(a.service):
 		a.versions = nil
 		return time.Time{}, false
 	case a.versions == nil, !slices.Equal(a.versions, a.versionsInUse()):

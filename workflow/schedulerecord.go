@@ -1,0 +1,154 @@
+package workflow
+
+import (
+	"reflect"
+	"strings"
+
+	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/typed"
+)
+
+// This file has the stored record of a schedule, and joins it with the history that a node remembers.
+
+var scheduleRecords = typed.Map[scheduleRecord]{Name: "workflow.schedules"}
+
+// scheduleRecord is the state of a schedule from its first due time or backup on. Times count microseconds since 1970.
+type scheduleRecord struct {
+	Cron     string `json:"cron"` // in force, like Zone
+	Zone     string `json:"zone"`
+	Through  int64  `json:"through"`           // all due times up to this one have been taken up
+	Deciding int64  `json:"deciding,omitzero"` // the due time that waits for onWasOpen
+	Last     int64  `json:"last,omitzero"`     // the due time of the last start
+
+	DueZone string `json:"due_zone,omitempty"` // the Zone at the latest due time that was taken up
+
+	// A copy during a pause stores these two.
+	Changes   []storedChange `json:"changes,omitempty"`  // those after Through, the oldest first
+	Tentative bool           `json:"tentative,omitzero"` // Through is from one node's history, and another's may begin earlier
+
+	// As in ScheduleStatus.
+	Started    int    `json:"started,omitzero"`
+	Skipped    int    `json:"skipped,omitzero"`
+	Missed     int    `json:"missed,omitzero"`
+	Refused    int    `json:"refused,omitzero"`
+	LastSkip   int64  `json:"last_skip,omitzero"`
+	SkipReason string `json:"skip_reason,omitempty"`
+}
+
+// storedChange is a Cron and Zone on which all members have agreed.
+type storedChange struct {
+	Cron string `json:"cron"`
+	Zone string `json:"zone"`
+	From int64  `json:"from"`
+}
+
+// maxStoredChanges bounds a record. Beyond it the oldest changes are dropped, which can only alter the count of missed times.
+const maxStoredChanges = 16
+
+func (r *scheduleRecord) equals(other *scheduleRecord) bool { return reflect.DeepEqual(r, other) }
+
+// load returns the schedule's record, or a new one that begins with its history.
+func (d *schedule) load(tx *ringcore.Tx, h typed.AlarmHistory) (r scheduleRecord, stored bool) {
+	if len(h.Earlier) > 0 {
+		h = h.Earlier[0]
+	}
+	r, stored, _ = scheduleRecords.Get(tx, d.Name)
+	knowsMore := r.Tentative && h.Since.UnixMicro() < r.Through
+	if stored && !knowsMore {
+		return r, true
+	}
+	r = scheduleRecord{Through: h.Since.UnixMicro()}
+	r.Cron, r.Zone = parseVersion(h.Version)
+	return r, false
+}
+
+// storeHistory is the alarm's command during a pause. It takes no due time up.
+func (d *schedule) storeHistory(tx *ringcore.Tx, h typed.AlarmHistory) error {
+	if !h.Copied { // the caller has another release, so its history is unknown here
+		return nil
+	}
+	before, stored := d.load(tx, h)
+	r := before
+	r.Tentative = r.Tentative || !stored
+	r.Changes = d.timetableOf(tx, &r, h).changes()
+	if stored && r.equals(&before) {
+		return tx.Err()
+	}
+	return scheduleRecords.Put(tx, d.Name, r)
+}
+
+// changes returns the calendars that differ from the one before them.
+func (all timetable) changes() (changes []storedChange) {
+	for i, c := range all[1:] {
+		if previous := all[i]; c.cron != previous.cron || c.zone.String() != previous.zone.String() {
+			changes = append(changes, storedChange{Cron: c.cron, Zone: c.zone.String(), From: c.from.UnixMicro()})
+		}
+	}
+	return changes[max(len(changes)-maxStoredChanges, 0):]
+}
+
+// advanced follows a rise of Through.
+func (r *scheduleRecord) advanced() {
+	r.Tentative = false
+	for len(r.Changes) > 0 && r.Changes[0].From <= r.Through {
+		r.Changes = r.Changes[1:]
+	}
+}
+
+// version is that of the schedule's alarm.
+func (d *schedule) version() string { return d.Cron + " " + d.Zone }
+
+func parseVersion(version string) (cron, zone string) {
+	i := strings.LastIndex(version, " ")
+	return version[:max(i, 0)], version[i+1:]
+}
+
+// agreed reports whether all members declare this release's times.
+func (d *schedule) agreed(tx *ringcore.Tx) bool { return tx.Capability(d.timesCapability()) > 0 }
+
+// timetableOf returns the record's calendar, and those on which the members have agreed since. The record lacks those if
+// the service was paused, or the schedule has never been due.
+func (d *schedule) timetableOf(tx *ringcore.Tx, r *scheduleRecord, h typed.AlarmHistory) timetable {
+	times := timetable{{calendar: d.calendarOf(r)}}
+	known := r.Through
+	for _, change := range r.Changes {
+		if c, err := parseCalendar(change.Cron, change.Zone); err == nil {
+			times = append(times, calendarFrom{c, timeOf(change.From)})
+			known = max(known, change.From)
+		}
+	}
+	for _, earlier := range h.Earlier {
+		if earlier.Agreed.UnixMicro() <= known {
+			continue
+		}
+		if c, err := parseCalendar(parseVersion(earlier.Version)); err == nil {
+			times = append(times, calendarFrom{c, earlier.Agreed})
+		}
+	}
+	switch {
+	case !h.Agreed.IsZero() && h.Agreed.Before(tx.Now()) && (d.agreed(tx) || h.Agreed.UnixMicro() > known):
+		return append(times, calendarFrom{d.calendar, h.Agreed})
+	case d.agreed(tx):
+		return append(times, calendarFrom{d.calendar, tx.Now()})
+	}
+	return times
+}
+
+func (r *scheduleRecord) follows(c calendar) bool {
+	return r.Cron == c.cron && r.Zone == c.zone.String()
+}
+
+func (r *scheduleRecord) follow(c calendar) {
+	r.Cron = c.cron
+	r.Zone = c.zone.String()
+}
+
+// calendarOf returns the calendar in force, or this release's if it cannot read that.
+func (d *schedule) calendarOf(r *scheduleRecord) calendar {
+	if !r.follows(d.calendar) {
+		if stored, err := parseCalendar(r.Cron, r.Zone); err == nil {
+			return stored
+		}
+	}
+	return d.calendar
+}
