@@ -172,6 +172,11 @@ func TestScheduledRunThatFailsRaisesAWarning(t *testing.T) {
 		}
 		s.signal(dailyKey(2), 1)
 		s.wantWarning("the run " + dailyKey(2) + " of the schedule daily has failed: " + errGivenUp.Error())
+
+		s.Skip(oneDay + time.Hour)
+		s.deploy(s.Nodes(), flow.By(failsAtSignal)) // without the schedule
+		s.signal(dailyKey(3), 1)
+		s.wantWarning("the run " + dailyKey(3) + " of the schedule daily has failed")
 	}, flow.On(daily, nil))
 }
 
@@ -434,6 +439,59 @@ func TestMoveToATimeThatHasPassedWarns(t *testing.T) {
 		s.Skip(oneDay)
 		s.wantNotes("daily", 102, 205, 402)
 	}, flow.On(daily, dayAndHour))
+}
+
+func TestDroppedDueTimeWarnsAlsoBeforeTheFirstRun(t *testing.T) {
+	on := func(cron string) workflow.Part {
+		return flow.On(workflow.Schedule{Name: "daily", Cron: cron}, dayAndHour)
+	}
+	for name, c := range map[string]struct {
+		old, changed string
+		at           time.Duration
+		day          int
+	}{
+		"by three hours":     {"0 5 * * *", "0 2 * * *", 3 * time.Hour, 1},
+		"by most of a day":   {"0 20 * * *", "0 2 * * *", 12 * time.Hour, 1},
+		"by most of a month": {"0 2 25 * *", "0 2 5 * *", 10 * oneDay, 5},
+	} {
+		t.Run(name, func(t *testing.T) {
+			tell(t, 1, notesItsArgument, func(_ *testing.T, s story) {
+				s.Skip(c.at)
+				s.deploy(s.Nodes(), flow.By(notesItsArgument), on(c.changed))
+				s.wantWarning("start " + dailyKey(c.day) + " by hand")
+			}, on(c.old))
+		})
+	}
+}
+
+func TestDueTimeThatIsDroppedDuringAPauseWarns(t *testing.T) {
+	for name, c := range map[string]struct {
+		resumeAt string
+		after    time.Duration
+		want     []int
+	}{
+		"a rollback":   {"5", 4 * time.Hour, []int{105}},
+		"a long pause": {"2", oneDay, []int{105, 302}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			tell(t, 1, notesItsArgument, func(t *testing.T, s story) {
+				s.Skip(oneDay + 3*time.Hour)
+				s.deployPaused(dailyAt("2")...)
+				s.Settle()
+				s.Skip(c.after)
+				s.deployPaused(dailyAt(c.resumeAt)...)
+				s.Settle()
+				s.Skip(time.Minute)
+				s.deploy(s.Nodes(), dailyAt(c.resumeAt)...)
+				s.Skip(time.Minute)
+				s.wantWarning("start " + dailyKey(2) + " by hand")
+				s.wantNotes("daily", c.want...)
+				if status := s.schedule("daily"); status.Note != "" || status.Next.Before(s.Now()) {
+					t.Errorf("got %+v", status)
+				}
+			}, dailyAt("5")[1])
+		})
+	}
 }
 
 func TestCanaryThatIsRolledBackLeavesNoDueTime(t *testing.T) {

@@ -65,16 +65,19 @@ func (d *schedule) onAlarm(tx *ringcore.Tx, h typed.AlarmHistory) (time.Time, er
 		r.Through = now.UnixMicro()
 	}
 	times := d.timetableOf(tx, &r, h)
+	changes := times.changes()
+	dropped := d.warnOfDroppedTimes(tx, &r, changes)
 	next := d.catchUp(tx, &r, times)
 	if own := d.calendar.next(now); own.Before(next) { // the caller may have learnt of an agreement before this node
 		next = own
 	}
-	if !stored && r.equals(&before) && !h.Copied {
+	if !stored && r.equals(&before) && !h.Copied && !dropped {
 		return next, tx.Err()
 	}
 	r.follow(times.at(timeOf(r.Through)))
-	if latest := times[len(times)-1]; next.After(now) && !r.follows(latest.calendar) {
-		d.warnOfDroppedTime(tx, &r, latest)
+	latest := times[len(times)-1]
+	changedSince := len(changes) > 0 && changes[len(changes)-1].from.UnixMicro() > r.Through // also there and back
+	if next.After(now) && (changedSince || !r.follows(latest.calendar)) {
 		r.Through = max(r.Through, now.UnixMicro())
 		r.follow(latest.calendar)
 	}
@@ -87,18 +90,19 @@ func (d *schedule) onAlarm(tx *ringcore.Tx, h typed.AlarmHistory) (time.Time, er
 	return next, scheduleRecords.Put(tx, d.Name, r)
 }
 
-// warnOfDroppedTime is for a change that moves the next due time into the past, as from 05:00 to 02:00 at 03:00.
-// The old time counts as moved to the nearest new one.
-func (d *schedule) warnOfDroppedTime(tx *ringcore.Tx, r *scheduleRecord, change calendarFrom) {
-	old := d.calendarOf(r).next(change.from)
-	wait := change.next(change.from).Sub(old)
-	passed := change.next(later(timeOf(r.Through), old.Add(-wait)))
-	if wait <= 0 || passed.After(change.from) {
-		return
+// warnOfDroppedTimes is for changes that move the next due time into the past, as from 05:00 to 02:00 at 03:00.
+func (d *schedule) warnOfDroppedTimes(tx *ringcore.Tx, r *scheduleRecord, changes []calendarChange) (warned bool) {
+	for _, change := range changes {
+		passed, found := change.droppedTime(timeOf(r.Last))
+		if !found {
+			continue
+		}
+		text := fmt.Sprintf("a change of the schedule %s has moved its next due time to one that had already passed. "+
+			"If that work is still needed, start %s by hand", d.Name, d.Key(passed))
+		tx.Warn(ringcore.Warning{Kind: doubtfulRun, Subject: d.Key(passed), Text: text})
+		warned = true
 	}
-	text := fmt.Sprintf("a change of the schedule %s has moved its next due time, %s, to one that had already passed. "+
-		"If that work is still needed, start %s by hand", d.Name, old.Format(time.RFC3339), d.Key(passed))
-	tx.Warn(ringcore.Warning{Kind: doubtfulRun, Subject: d.Name, Text: text})
+	return warned
 }
 
 // catchUp takes up the due times until now, and returns the next. That has passed too if there were too many.

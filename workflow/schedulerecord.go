@@ -70,21 +70,18 @@ func (d *schedule) storeHistory(tx *ringcore.Tx, h typed.AlarmHistory) error {
 	before, stored := d.load(tx, h)
 	r := before
 	r.Tentative = r.Tentative || !stored
-	r.Changes = d.timetableOf(tx, &r, h).changes()
+	r.setChanges(d.timetableOf(tx, &r, h).changes())
 	if stored && r.equals(&before) {
 		return tx.Err()
 	}
 	return scheduleRecords.Put(tx, d.Name, r)
 }
 
-// changes returns the calendars that differ from the one before them.
-func (all timetable) changes() (changes []storedChange) {
-	for i, c := range all[1:] {
-		if previous := all[i]; c.cron != previous.cron || c.zone.String() != previous.zone.String() {
-			changes = append(changes, storedChange{Cron: c.cron, Zone: c.zone.String(), From: c.from.UnixMicro()})
-		}
+func (r *scheduleRecord) setChanges(changes []calendarChange) {
+	r.Changes = nil
+	for _, c := range changes[max(len(changes)-maxStoredChanges, 0):] {
+		r.Changes = append(r.Changes, storedChange{Cron: c.cron, Zone: c.zone.String(), From: c.from.UnixMicro()})
 	}
-	return changes[max(len(changes)-maxStoredChanges, 0):]
 }
 
 // advanced follows a rise of Through.

@@ -98,13 +98,16 @@ func (t *turn) warnOfUnreadSignals() {
 // A run that has run out of tries has an alert of its own.
 func (t *turn) warnOfFailedDueRun(failure error) {
 	key := string(t.tx.Key())
-	if t.header.Exhausted || !t.service.belongsToSchedule(key) {
+	name, due := parseRunKey(key)
+	if t.header.Exhausted || due.IsZero() {
 		return
 	}
-	name, _ := parseRunKey(key)
-	text := fmt.Sprintf("the run %s of the schedule %s has failed: %.300s. Later due times still run. "+
+	if !t.service.belongsToSchedule(key) && t.loadOrigin().Seed != t.service.seedOfDueRun(t.tx) { // a release may have removed it
+		return
+	}
+	text := fmt.Sprintf("the run %s of the schedule %s has failed: %.300s. "+
 		"If its work is needed, see ringcore workflow show %s %s", key, name, typed.ProblemOf(failure).Error(), t.service.name, key)
-	t.tx.Warn(ringcore.Warning{Kind: scheduleFailed, Subject: name + " run", Text: text})
+	t.tx.Warn(ringcore.Warning{Kind: scheduleFailed, Subject: name + " run", Text: text, Lasts: 24 * time.Hour})
 }
 
 // warnOfExhaustedItems is for a function that has ended. Each returns no error for those, so it may not have seen them.
