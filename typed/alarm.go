@@ -30,7 +30,7 @@ type Alarm struct {
 
 // AlarmHistory is what the node that calls an alarm remembers of it, also from before a restart.
 type AlarmHistory struct {
-	Version string    // the handler's. If the node has another, the history begins at the time of the call
+	Version string    // the handler's. If the node has another, Since is the time of the call, and only a copy has Earlier
 	Since   time.Time // when the node first ran with that Version
 	Agreed  time.Time // when it first saw that all members have the VersionCapability; zero until then, and on a standby
 
@@ -58,10 +58,7 @@ func historyOf(args alarm.Args) AlarmHistory {
 // records cannot join another one, take a restore or become a standby.
 func (a Alarm) By(fn func(tx *ringcore.Tx, h AlarmHistory) (next time.Time, err error)) Method {
 	m := Command[alarm.Args, time.Time]{Name: a.Name}.By(func(tx *ringcore.Tx, args alarm.Args) (time.Time, error) {
-		if args.Version != a.Version {
-			args = alarm.Args{Version: a.Version, Since: tx.Now(), Paused: args.Paused}
-		}
-		next, err := fn(tx, historyOf(args))
+		next, err := fn(tx, historyOf(args.ForHandler(a.Version, tx.Now())))
 		return next.UTC(), err
 	})
 	m.alarm = new(alarm.Declaration(a))

@@ -335,6 +335,10 @@ func (x *trial) check(t *testing.T, c *ringcoretest.Cluster) {
 	}
 }
 
+func (x *trial) isNamedAsFailed(warning string) bool {
+	return strings.Contains(warning, "the run "+x.key+" of the schedule minute has failed")
+}
+
 func TestRandomProgramsEndAsTheModelSays(t *testing.T) {
 	seed := testenv.Seed(t)
 	programAt := func(due time.Time) program {
@@ -374,7 +378,8 @@ func TestRandomProgramsEndAsTheModelSays(t *testing.T) {
 			events[event]()
 		}
 		c.Settle()
-		all = append(all, scheduledTrials(t, c, began, programAt)...)
+		scheduled := scheduledTrials(t, c, began, programAt)
+		all = append(all, scheduled...)
 		for _, x := range all {
 			x.signal(t, c)
 		}
@@ -383,7 +388,13 @@ func TestRandomProgramsEndAsTheModelSays(t *testing.T) {
 		}
 		// The faults last long enough to make a timer late, and the node is right to say so.
 		lateTimer := func(warning string) bool { return strings.Contains(warning, "has timed out by a timer that came") }
-		if warnings := slices.DeleteFunc(c.Warnings(), lateTimer); len(warnings) > 0 {
+		warnings := slices.DeleteFunc(c.Warnings(), lateTimer)
+		for _, x := range scheduled {
+			if x.err != nil && x.err != workflow.ErrCanceled {
+				warnings = slices.DeleteFunc(warnings, x.isNamedAsFailed)
+			}
+		}
+		if len(warnings) > 0 {
 			t.Errorf("warnings: %q", warnings)
 		}
 	})

@@ -438,6 +438,7 @@ func TestMoveToATimeThatHasPassedWarns(t *testing.T) {
 		s.wantWarning("start " + dailyKey(3) + " by hand")
 		s.Skip(oneDay)
 		s.wantNotes("daily", 102, 205, 402)
+		s.wantCounts("daily", 3, 0, 1, 0)
 	}, flow.On(daily, dayAndHour))
 }
 

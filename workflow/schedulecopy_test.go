@@ -65,6 +65,23 @@ func TestNodeThatJoinsAndLeavesInAPauseHidesNoDueTime(t *testing.T) {
 	}, flow.On(daily, dayAndHour))
 }
 
+func TestLeavingNodeTellsAnotherReleaseOfItsDueTimes(t *testing.T) {
+	tell(t, 1, notesItsArgument, func(_ *testing.T, s story) {
+		s.deployPaused(dailyAt("2")...)
+		s.Settle()
+		s.Skip(3 * time.Hour)
+		old := s.Node(0)
+		s.JoinWith(pausedConfig(dailyAt("9")...))
+		s.JoinWith(pausedConfig(dailyAt("9")...))
+		s.Settle()
+		must(s.t, old.Drain(s.t.Context(), true)) // so that a node of the other release leads the schedule's key
+		s.Leave(old)
+		s.deploy(s.Nodes(), dailyAt("9")...)
+		s.Skip(time.Minute)
+		s.wantNotes("daily", 102)
+	}, flow.On(daily, dayAndHour))
+}
+
 func TestChangesOutlastAPauseAndNewMachines(t *testing.T) {
 	for name, move := range newMachines {
 		t.Run(name, func(t *testing.T) {

@@ -65,21 +65,19 @@ func (d *schedule) onAlarm(tx *ringcore.Tx, h typed.AlarmHistory) (time.Time, er
 		r.Through = now.UnixMicro()
 	}
 	times := d.timetableOf(tx, &r, h)
-	changes := times.changes()
-	dropped := d.warnOfDroppedTimes(tx, &r, changes)
+	drops := times.drops(r.lastRun())
 	next := d.catchUp(tx, &r, times)
 	if own := d.calendar.next(now); own.Before(next) { // the caller may have learnt of an agreement before this node
 		next = own
 	}
-	if !stored && r.equals(&before) && !h.Copied && !dropped {
+	if !stored && r.equals(&before) && !h.Copied && len(drops) == 0 {
 		return next, tx.Err()
 	}
-	r.follow(times.at(timeOf(r.Through)))
-	latest := times[len(times)-1]
-	changedSince := len(changes) > 0 && changes[len(changes)-1].from.UnixMicro() > r.Through // also there and back
-	if next.After(now) && (changedSince || !r.follows(latest.calendar)) {
-		r.Through = max(r.Through, now.UnixMicro())
-		r.follow(latest.calendar)
+	r.adopt(times, now, next.After(now))
+	for _, dropped := range drops {
+		if dropped.changed.UnixMicro() <= r.Through { // else a later call comes to that change
+			d.countDrop(tx, &r, dropped.due)
+		}
 	}
 	if r.Through > before.Through {
 		r.advanced()
@@ -90,19 +88,13 @@ func (d *schedule) onAlarm(tx *ringcore.Tx, h typed.AlarmHistory) (time.Time, er
 	return next, scheduleRecords.Put(tx, d.Name, r)
 }
 
-// warnOfDroppedTimes is for changes that move the next due time into the past, as from 05:00 to 02:00 at 03:00.
-func (d *schedule) warnOfDroppedTimes(tx *ringcore.Tx, r *scheduleRecord, changes []calendarChange) (warned bool) {
-	for _, change := range changes {
-		passed, found := change.droppedTime(timeOf(r.Last))
-		if !found {
-			continue
-		}
-		text := fmt.Sprintf("a change of the schedule %s has moved its next due time to one that had already passed. "+
-			"If that work is still needed, start %s by hand", d.Name, d.Key(passed))
-		tx.Warn(ringcore.Warning{Kind: doubtfulRun, Subject: d.Key(passed), Text: text})
-		warned = true
-	}
-	return warned
+// countDrop is for a change that has moved the next due time into the past, as from 05:00 to 02:00 at 03:00.
+func (d *schedule) countDrop(tx *ringcore.Tx, r *scheduleRecord, due time.Time) {
+	r.Missed++
+	r.noteSkip(due, "it had already passed when a change of the schedule came into force")
+	text := fmt.Sprintf("a change of the schedule %s has moved its next due time to one that had already passed. "+
+		"If that work is still needed, start %s by hand", d.Name, d.Key(due))
+	tx.Warn(ringcore.Warning{Kind: doubtfulRun, Subject: d.Key(due), Text: text})
 }
 
 // catchUp takes up the due times until now, and returns the next. That has passed too if there were too many.

@@ -3,6 +3,7 @@ package workflow
 import (
 	"reflect"
 	"strings"
+	"time"
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/typed"
@@ -64,7 +65,7 @@ func (d *schedule) load(tx *ringcore.Tx, h typed.AlarmHistory) (r scheduleRecord
 
 // storeHistory is the alarm's command during a pause. It takes no due time up.
 func (d *schedule) storeHistory(tx *ringcore.Tx, h typed.AlarmHistory) error {
-	if !h.Copied { // the caller has another release, so its history is unknown here
+	if !h.Copied { // the caller has another release, and no history that all members have had
 		return nil
 	}
 	before, stored := d.load(tx, h)
@@ -82,6 +83,27 @@ func (r *scheduleRecord) setChanges(changes []calendarChange) {
 	for _, c := range changes[max(len(changes)-maxStoredChanges, 0):] {
 		r.Changes = append(r.Changes, storedChange{Cron: c.cron, Zone: c.zone.String(), From: c.from.UnixMicro()})
 	}
+}
+
+// adopt puts the calendar of Through in force. If no due time is left until now, it moves Through past all changes.
+func (r *scheduleRecord) adopt(times timetable, now time.Time, caughtUp bool) {
+	r.follow(times.at(timeOf(r.Through)))
+	latest := times[len(times)-1]
+	changes := times.changes()
+	changedSince := len(changes) > 0 && changes[len(changes)-1].from.UnixMicro() > r.Through // also there and back
+	if caughtUp && (changedSince || !r.follows(latest.calendar)) {
+		r.Through = max(r.Through, now.UnixMicro())
+		r.follow(latest.calendar)
+	}
+}
+
+// lastRun returns Last in the zone in which it was due.
+func (r *scheduleRecord) lastRun() time.Time {
+	zone, err := time.LoadLocation(r.DueZone)
+	if err != nil {
+		zone = time.UTC
+	}
+	return timeOf(r.Last).In(zone)
 }
 
 // advanced follows a rise of Through.

@@ -57,6 +57,20 @@ func (args Args) agreedVersions() []Args {
 	return all[max(len(all)-kept, 0):]
 }
 
+// ForHandler returns args as a handler of that version sees them. A caller with another version tells it nothing, unless
+// the caller's history is about to be lost.
+func (args Args) ForHandler(version string, now time.Time) Args {
+	if args.Version == version {
+		return args
+	}
+	seen := Args{Version: version, Since: now, Paused: args.Paused}
+	if args.Copied {
+		seen.Earlier = args.agreedVersions()
+		seen.Copied = len(seen.Earlier) > 0
+	}
+	return seen
+}
+
 // load leaves out what it cannot read. Those alarms count as new.
 func (f *historyFile) load() map[string]Args {
 	f.saved, _ = os.ReadFile(f.path)

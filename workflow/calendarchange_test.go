@@ -1,0 +1,58 @@
+package workflow
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestDropsOfChanges(t *testing.T) {
+	const layout = "01-02T15:04" // in UTC, in a year whose 4 January is a Sunday
+	at := func(text string) time.Time {
+		parsed, err := time.Parse("2006-"+layout, "2026-"+text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return parsed
+	}
+	// A calendar is written "from zone cron".
+	for name, c := range map[string]struct{ calendars, want []string }{
+		"earlier":                  {[]string{"01-01T00:00 UTC 0 5 * * *", "01-02T03:00 UTC 0 2 * * *"}, []string{"01-02T02:00"}},
+		"earlier, in time":         {[]string{"01-01T00:00 UTC 0 5 * * *", "01-02T01:00 UTC 0 2 * * *"}, nil},
+		"earlier, after the run":   {[]string{"01-01T00:00 UTC 0 5 * * *", "01-02T06:00 UTC 0 2 * * *"}, nil},
+		"later, after both":        {[]string{"01-01T00:00 UTC 0 1 * * *", "01-02T23:30 UTC 0 23 * * *"}, nil},
+		"hourly":                   {[]string{"01-01T00:00 UTC 30 * * * *", "01-02T03:25 UTC 20 * * * *"}, []string{"01-02T03:20"}},
+		"weekly":                   {[]string{"01-01T00:00 UTC 0 0 * * FRI", "01-07T00:00 UTC 0 0 * * MON"}, []string{"01-05T00:00"}},
+		"weekly, after Sunday":     {[]string{"01-01T00:00 UTC 0 0 * * SUN", "01-06T00:00 UTC 0 0 * * MON"}, nil},
+		"yearly":                   {[]string{"01-01T00:00 UTC 0 0 1 6 *", "03-01T00:00 UTC 0 0 1 2 *"}, []string{"02-01T00:00"}},
+		"a zone to the west":       {[]string{"01-01T00:00 UTC 0 2 * * *", "01-02T12:00 America/New_York 0 2 * * *"}, nil},
+		"monthly, to the west":     {[]string{"01-01T00:00 UTC 0 2 1 * *", "02-10T12:00 America/New_York 0 2 1 * *"}, nil},
+		"a zone to the east":       {[]string{"01-01T00:00 UTC 30 23 * * *", "01-02T22:45 Europe/Berlin 30 23 * * *"}, []string{"01-02T22:30"}},
+		"hourly, in another zone":  {[]string{"01-01T00:00 UTC 0 * * * *", "01-02T12:30 Asia/Tokyo 0 * * * *"}, nil},
+		"a day without a midnight": {[]string{"01-01T00:00 America/Santiago 30 23 * * *", "09-06T15:00 America/Santiago 0 2 * * *"}, []string{"09-06T05:00"}},
+		"there and back, in time":  {[]string{"01-01T00:00 UTC 0 5 * * *", "01-02T03:00 UTC 0 2 * * *", "01-02T03:30 UTC 0 5 * * *"}, nil},
+		"there and back, too late": {[]string{"01-01T00:00 UTC 0 5 * * *", "01-02T03:00 UTC 0 2 * * *", "01-02T07:00 UTC 0 5 * * *"}, []string{"01-02T02:00"}},
+		"twice, after a due time":  {[]string{"01-01T00:00 UTC 0 2 * * *", "01-02T03:00 UTC 0 5 * * *", "01-02T04:00 UTC 0 1 * * *"}, nil},
+		"twice on one day": {[]string{
+			"01-01T00:00 UTC 0 5 * * *", "01-02T03:00 UTC 0 2 * * *", "01-02T04:00 UTC 0 9 * * *", "01-02T08:00 UTC 0 1 * * *",
+		}, []string{"01-02T02:00"}},
+	} {
+		var times timetable
+		for _, line := range c.calendars {
+			fields := strings.SplitN(line, " ", 3)
+			parsed, err := parseCalendar(fields[2], fields[1])
+			if err != nil {
+				t.Fatal(err)
+			}
+			times = append(times, calendarFrom{parsed, at(fields[0])})
+		}
+		var got []string
+		for _, d := range times.drops(time.Time{}) {
+			got = append(got, d.due.UTC().Format(layout))
+		}
+		if !slices.Equal(got, c.want) {
+			t.Errorf("%s: dropped %v, want %v", name, got, c.want)
+		}
+	}
+}
