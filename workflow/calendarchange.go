@@ -36,10 +36,13 @@ func (all timetable) drops(lastRun time.Time) (drops []drop) {
 	var dropped []time.Time // the old due times
 	for _, change := range all.changes() {
 		pending := change.old.next(change.from).In(change.old.zone)
-		for _, s := range spansOf(pending) {
+		for _, s := range change.spansAround(pending) {
 			passed, found := s.first(change.calendar, time.Time{})
-			hasRun := s.contains(lastRun) || all.isDueIn(s)
-			if !found || passed.After(change.from) || hasRun || slices.ContainsFunc(dropped, s.contains) {
+			if !found || passed.After(change.from) || slices.ContainsFunc(dropped, s.contains) {
+				continue
+			}
+			takenUp := !passed.After(lastRun) || change.old.has(passed) // as when two zones name one instant
+			if takenUp || s.contains(lastRun) || all.isDueIn(s) {
 				continue
 			}
 			drops = append(drops, drop{changed: change.from, due: passed})
@@ -66,21 +69,26 @@ type span struct {
 	ofDates    bool // start and end are midnights in UTC
 }
 
-// spansOf returns those around t, the shortest first. A week begins on Sunday.
-func spansOf(t time.Time) []span {
+// spansAround returns the spans that contain t, the shortest first. A week begins on Sunday. The hour is among them only
+// if the new calendar has several due times on that day.
+func (c calendarChange) spansAround(t time.Time) []span {
 	year, month, day := t.Date()
 	dates := func(month time.Month, day, months, days int) span {
 		start := time.Date(year, month, day, 0, 0, 0, 0, time.UTC)
 		return span{start: start, end: start.AddDate(0, months, days), ofDates: true}
 	}
-	hour := t.Add(-time.Duration(t.Minute())*time.Minute - time.Duration(t.Second())*time.Second)
-	return []span{
-		{start: hour, end: hour.Add(time.Hour)},
+	spans := []span{
 		dates(month, day, 0, 1),
 		dates(month, day-int(t.Weekday()), 0, 7),
 		dates(month, 1, 1, 0),
 		dates(time.January, 1, 12, 0),
 	}
+	first, _ := spans[0].first(c.calendar, time.Time{})
+	if _, several := spans[0].first(c.calendar, first); several {
+		hour := t.Add(-time.Duration(t.Minute())*time.Minute - time.Duration(t.Second())*time.Second)
+		spans = slices.Insert(spans, 0, span{start: hour, end: hour.Add(time.Hour)})
+	}
+	return spans
 }
 
 // contains goes by t's own zone.

@@ -34,6 +34,8 @@ func TestDropsOfChanges(t *testing.T) {
 		"there and back, in time":  {[]string{"01-01T00:00 UTC 0 5 * * *", "01-02T03:00 UTC 0 2 * * *", "01-02T03:30 UTC 0 5 * * *"}, nil},
 		"there and back, too late": {[]string{"01-01T00:00 UTC 0 5 * * *", "01-02T03:00 UTC 0 2 * * *", "01-02T07:00 UTC 0 5 * * *"}, []string{"01-02T02:00"}},
 		"twice, after a due time":  {[]string{"01-01T00:00 UTC 0 2 * * *", "01-02T03:00 UTC 0 5 * * *", "01-02T04:00 UTC 0 1 * * *"}, nil},
+		"the same instants":        {[]string{"01-01T00:00 UTC 0 23 * * *", "01-02T23:30 Europe/Berlin 0 0 * * *"}, nil},
+		"daily, within an hour":    {[]string{"01-01T00:00 UTC 0 1 * * *", "01-02T01:30 UTC 30 2 * * *", "01-02T02:15 UTC 0 2 * * *"}, nil},
 		"twice on one day": {[]string{
 			"01-01T00:00 UTC 0 5 * * *", "01-02T03:00 UTC 0 2 * * *", "01-02T04:00 UTC 0 9 * * *", "01-02T08:00 UTC 0 1 * * *",
 		}, []string{"01-02T02:00"}},

@@ -436,6 +436,10 @@ func TestMoveToATimeThatHasPassedWarns(t *testing.T) {
 		}
 		s.deploy(s.Nodes(), dailyAt("2")...)
 		s.wantWarning("start " + dailyKey(3) + " by hand")
+		for _, hour := range []string{"5", "2"} { // the same day counts once
+			s.Skip(time.Minute)
+			s.deploy(s.Nodes(), dailyAt(hour)...)
+		}
 		s.Skip(oneDay)
 		s.wantNotes("daily", 102, 205, 402)
 		s.wantCounts("daily", 3, 0, 1, 0)

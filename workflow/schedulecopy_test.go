@@ -116,6 +116,6 @@ func TestRestoreFromBeforeAChangeWarnsOfADayWithoutARun(t *testing.T) {
 		s.Kill(s.Node(0))
 		s.Skip(3 * time.Hour)
 		s.Restore(backup)
-		s.wantWarning("start " + dailyKey(2) + " by hand")
+		s.wantWarning("as it may have been before a restore, start " + dailyKey(2) + " by hand")
 	}, flow.On(daily, dayAndHour))
 }

@@ -90,10 +90,13 @@ func (d *schedule) onAlarm(tx *ringcore.Tx, h typed.AlarmHistory) (time.Time, er
 
 // countDrop is for a change that has moved the next due time into the past, as from 05:00 to 02:00 at 03:00.
 func (d *schedule) countDrop(tx *ringcore.Tx, r *scheduleRecord, due time.Time) {
+	if r.LastSkip == due.UnixMicro() { // the release was rolled back, and has come again
+		return
+	}
 	r.Missed++
 	r.noteSkip(due, "it had already passed when a change of the schedule came into force")
 	text := fmt.Sprintf("a change of the schedule %s has moved its next due time to one that had already passed. "+
-		"If that work is still needed, start %s by hand", d.Name, d.Key(due))
+		"Unless that work has been done, as it may have been before a restore, start %s by hand", d.Name, d.Key(due))
 	tx.Warn(ringcore.Warning{Kind: doubtfulRun, Subject: d.Key(due), Text: text})
 }
 
