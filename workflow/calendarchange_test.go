@@ -36,9 +36,11 @@ func TestDropsOfChanges(t *testing.T) {
 		"twice, after a due time":  {[]string{"01-01T00:00 UTC 0 2 * * *", "01-02T03:00 UTC 0 5 * * *", "01-02T04:00 UTC 0 1 * * *"}, nil},
 		"the same instants":        {[]string{"01-01T00:00 UTC 0 23 * * *", "01-02T23:30 Europe/Berlin 0 0 * * *"}, nil},
 		"daily, within an hour":    {[]string{"01-01T00:00 UTC 0 1 * * *", "01-02T01:30 UTC 30 2 * * *", "01-02T02:15 UTC 0 2 * * *"}, nil},
-		"twice on one day": {[]string{
-			"01-01T00:00 UTC 0 5 * * *", "01-02T03:00 UTC 0 2 * * *", "01-02T04:00 UTC 0 9 * * *", "01-02T08:00 UTC 0 1 * * *",
-		}, []string{"01-02T02:00"}},
+		"twice a month":            {[]string{"01-01T00:00 UTC 0 9 1,15 * *", "01-12T00:00 UTC 0 9 1,10 * *"}, []string{"01-10T09:00"}},
+		"twice a day":              {[]string{"01-01T00:00 UTC 0 6,18 * * *", "01-02T17:30 UTC 0 5,17 * * *"}, []string{"01-02T17:00"}},
+		"twice a day, later":       {[]string{"01-01T00:00 UTC 0 6,18 * * *", "01-02T08:00 UTC 0 7,19 * * *"}, nil},
+		"less often":               {[]string{"01-01T00:00 UTC * * * * *", "01-12T00:00 UTC 0 0 1 * *"}, nil},
+		"more often":               {[]string{"01-01T00:00 UTC 0 0 1 * *", "01-12T00:00 UTC * * * * *"}, nil},
 	} {
 		var times timetable
 		for _, line := range c.calendars {
@@ -50,8 +52,10 @@ func TestDropsOfChanges(t *testing.T) {
 			times = append(times, calendarFrom{parsed, at(fields[0])})
 		}
 		var got []string
-		for _, d := range times.drops(time.Time{}) {
-			got = append(got, d.due.UTC().Format(layout))
+		for _, change := range times.changes() {
+			if d, found := times.dropOf(change); found {
+				got = append(got, d.due.UTC().Format(layout))
+			}
 		}
 		if !slices.Equal(got, c.want) {
 			t.Errorf("%s: dropped %v, want %v", name, got, c.want)

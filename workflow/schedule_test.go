@@ -436,7 +436,7 @@ func TestMoveToATimeThatHasPassedWarns(t *testing.T) {
 		}
 		s.deploy(s.Nodes(), dailyAt("2")...)
 		s.wantWarning("start " + dailyKey(3) + " by hand")
-		for _, hour := range []string{"5", "2"} { // the same day counts once
+		for _, hour := range []string{"5", "1", "2"} { // the same day counts once
 			s.Skip(time.Minute)
 			s.deploy(s.Nodes(), dailyAt(hour)...)
 		}
@@ -444,6 +444,17 @@ func TestMoveToATimeThatHasPassedWarns(t *testing.T) {
 		s.wantNotes("daily", 102, 205, 402)
 		s.wantCounts("daily", 3, 0, 1, 0)
 	}, flow.On(daily, dayAndHour))
+}
+
+func TestTwoChangesThatLeaveADayWithoutARunCountOnce(t *testing.T) {
+	tell(t, 1, notesItsArgument, func(_ *testing.T, s story) {
+		s.Skip(oneDay + 3*time.Hour)
+		s.deploy(s.Nodes(), dailyAt("2,14")...)
+		s.Skip(7 * time.Hour)
+		s.deploy(s.Nodes(), dailyAt("2")...)
+		s.wantWarning("start " + dailyKey(2) + " by hand")
+		s.wantCounts("daily", 1, 0, 1, 0)
+	}, dailyAt("23")[1])
 }
 
 func TestDroppedDueTimeWarnsAlsoBeforeTheFirstRun(t *testing.T) {

@@ -65,22 +65,19 @@ func (d *schedule) onAlarm(tx *ringcore.Tx, h typed.AlarmHistory) (time.Time, er
 		r.Through = now.UnixMicro()
 	}
 	times := d.timetableOf(tx, &r, h)
-	drops := times.drops(r.lastRun())
 	next := d.catchUp(tx, &r, times)
 	if own := d.calendar.next(now); own.Before(next) { // the caller may have learnt of an agreement before this node
 		next = own
 	}
-	if !stored && r.equals(&before) && !h.Copied && len(drops) == 0 {
-		return next, tx.Err()
-	}
+	tookUp := !r.equals(&before)
 	r.adopt(times, now, next.After(now))
-	for _, dropped := range drops {
-		if dropped.changed.UnixMicro() <= r.Through { // else a later call comes to that change
-			d.countDrop(tx, &r, dropped.due)
-		}
-	}
+	d.countDrops(tx, &r, times)
 	if r.Through > before.Through {
 		r.advanced()
+	}
+	mustBegin := tookUp || h.Copied || r.Missed > before.Missed // else a new cluster stays empty
+	if !stored && !mustBegin {
+		return next, tx.Err()
 	}
 	if stored && r.equals(&before) {
 		return next, tx.Err()
@@ -88,16 +85,35 @@ func (d *schedule) onAlarm(tx *ringcore.Tx, h typed.AlarmHistory) (time.Time, er
 	return next, scheduleRecords.Put(tx, d.Name, r)
 }
 
-// countDrop is for a change that has moved the next due time into the past, as from 05:00 to 02:00 at 03:00.
-func (d *schedule) countDrop(tx *ringcore.Tx, r *scheduleRecord, due time.Time) {
-	if r.LastSkip == due.UnixMicro() { // the release was rolled back, and has come again
+// countDrops judges the changes that have just come into force. One may have moved the next due time into the past, as
+// from 05:00 to 02:00 at 03:00.
+func (d *schedule) countDrops(tx *ringcore.Tx, r *scheduleRecord, times timetable) {
+	changes := times.changes()
+	if len(changes) == 0 {
 		return
 	}
-	r.Missed++
-	r.noteSkip(due, "it had already passed when a change of the schedule came into force")
+	all := r.withPast(times)
+	for _, change := range changes {
+		if change.from.UnixMicro() > r.Through { // a later call comes to it
+			break
+		}
+		if dropped, found := all.dropOf(change); found {
+			d.countDrop(tx, r, dropped)
+		}
+	}
+	r.setPast(all)
+}
+
+func (d *schedule) countDrop(tx *ringcore.Tx, r *scheduleRecord, dropped drop) {
+	counted := r.Dropped != 0 && dropped.span.contains(timeOf(r.Dropped).In(dropped.due.Location())) // as before a rollback
+	if !counted {
+		r.Missed++
+	}
+	r.Dropped = dropped.due.UnixMicro()
+	r.noteSkip(dropped.due, "it had already passed when a change of the schedule came into force")
 	text := fmt.Sprintf("a change of the schedule %s has moved its next due time to one that had already passed. "+
-		"Unless that work has been done, as it may have been before a restore, start %s by hand", d.Name, d.Key(due))
-	tx.Warn(ringcore.Warning{Kind: doubtfulRun, Subject: d.Key(due), Text: text})
+		"Unless that work has been done, as it may have been before a restore, start %s by hand", d.Name, d.Key(dropped.due))
+	tx.Warn(ringcore.Warning{Kind: doubtfulRun, Subject: d.Name + " change", Text: text, Lasts: 24 * time.Hour})
 }
 
 // catchUp takes up the due times until now, and returns the next. That has passed too if there were too many.

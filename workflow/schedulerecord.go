@@ -23,6 +23,10 @@ type scheduleRecord struct {
 
 	DueZone string `json:"due_zone,omitempty"` // the Zone at the latest due time that was taken up
 
+	// A change is judged by these two.
+	Past    []storedChange `json:"past,omitempty"`   // the latest calendars that have been in force; empty until one is replaced
+	Dropped int64          `json:"dropped,omitzero"` // the latest due time that a change has moved into the past
+
 	// A copy during a pause stores these two.
 	Changes   []storedChange `json:"changes,omitempty"`  // those after Through, the oldest first
 	Tentative bool           `json:"tentative,omitzero"` // Through is from one node's history, and another's may begin earlier
@@ -71,18 +75,32 @@ func (d *schedule) storeHistory(tx *ringcore.Tx, h typed.AlarmHistory) error {
 	before, stored := d.load(tx, h)
 	r := before
 	r.Tentative = r.Tentative || !stored
-	r.setChanges(d.timetableOf(tx, &r, h).changes())
+	var agreed timetable
+	for _, change := range d.timetableOf(tx, &r, h).changes() {
+		agreed = append(agreed, change.calendarFrom)
+	}
+	r.Changes = storeChanges(agreed)
 	if stored && r.equals(&before) {
 		return tx.Err()
 	}
 	return scheduleRecords.Put(tx, d.Name, r)
 }
 
-func (r *scheduleRecord) setChanges(changes []calendarChange) {
-	r.Changes = nil
-	for _, c := range changes[max(len(changes)-maxStoredChanges, 0):] {
-		r.Changes = append(r.Changes, storedChange{Cron: c.cron, Zone: c.zone.String(), From: c.from.UnixMicro()})
+func storeChanges(times timetable) (stored []storedChange) {
+	for _, c := range times[max(len(times)-maxStoredChanges, 0):] {
+		stored = append(stored, storedChange{Cron: c.cron, Zone: c.zone.String(), From: c.from.UnixMicro()})
 	}
+	return stored
+}
+
+// parseChanges leaves out what this release cannot read.
+func parseChanges(stored []storedChange) (times timetable) {
+	for _, change := range stored {
+		if c, err := parseCalendar(change.Cron, change.Zone); err == nil {
+			times = append(times, calendarFrom{c, time.UnixMicro(change.From)})
+		}
+	}
+	return times
 }
 
 // adopt puts the calendar of Through in force. If no due time is left until now, it moves Through past all changes.
@@ -97,13 +115,26 @@ func (r *scheduleRecord) adopt(times timetable, now time.Time, caughtUp bool) {
 	}
 }
 
-// lastRun returns Last in the zone in which it was due.
-func (r *scheduleRecord) lastRun() time.Time {
-	zone, err := time.LoadLocation(r.DueZone)
-	if err != nil {
-		zone = time.UTC
+// withPast returns times, preceded by the calendars that were in force before the record's.
+func (r *scheduleRecord) withPast(times timetable) timetable {
+	past := parseChanges(r.Past)
+	if len(past) == 0 {
+		return times
 	}
-	return timeOf(r.Last).In(zone)
+	return append(past, times[1:]...)
+}
+
+// setPast keeps the latest calendars of all that have come into force. One alone needs no record.
+func (r *scheduleRecord) setPast(all timetable) {
+	past := timetable{all[0]}
+	for _, change := range all.changes() {
+		if change.from.UnixMicro() <= r.Through {
+			past = append(past, change.calendarFrom)
+		}
+	}
+	if len(past) > 1 {
+		r.Past = storeChanges(past)
+	}
 }
 
 // advanced follows a rise of Through.
@@ -129,13 +160,8 @@ func (d *schedule) agreed(tx *ringcore.Tx) bool { return tx.Capability(d.timesCa
 // the service was paused, or the schedule has never been due.
 func (d *schedule) timetableOf(tx *ringcore.Tx, r *scheduleRecord, h typed.AlarmHistory) timetable {
 	times := timetable{{calendar: d.calendarOf(r)}}
-	known := r.Through
-	for _, change := range r.Changes {
-		if c, err := parseCalendar(change.Cron, change.Zone); err == nil {
-			times = append(times, calendarFrom{c, timeOf(change.From)})
-			known = max(known, change.From)
-		}
-	}
+	times = append(times, parseChanges(r.Changes)...)
+	known := max(r.Through, times[len(times)-1].from.UnixMicro())
 	for _, earlier := range h.Earlier {
 		if earlier.Agreed.UnixMicro() <= known {
 			continue
