@@ -2,6 +2,7 @@ package workflow
 
 import (
 	"iter"
+	"slices"
 	"time"
 )
 
@@ -30,18 +31,19 @@ type drop struct {
 	span span
 }
 
-// dropOf reports whether a change leaves a day, week, month or year with fewer runs than either calendar has in it. It
-// judges the shortest one that has the old calendar's next due time, and any of the new one.
+// dropOf reports whether a change leaves a span with fewer runs than either calendar has in it. It judges the day of the
+// old calendar's next due time, and then the week, month or year in which both calendars repeat.
 func (all timetable) dropOf(change calendarChange) (d drop, found bool) {
 	changed := timetable{{calendar: change.calendar}}
 	unchanged := timetable{{calendar: change.old}}
-	for _, s := range spansAround(unchanged.next(change.from)) {
+	without := all.before(change.from)
+	with := append(slices.Clip(without), change.calendarFrom)
+	pending := unchanged.next(change.from)
+	for _, c := range []cycle{dayCycle, max(change.cycle(), change.old.cycle())} {
+		s := c.around(pending)
 		expected := min(changed.countIn(s), unchanged.countIn(s))
-		if expected == 0 {
+		if all.countIn(s) >= expected || with.countIn(s) >= without.countIn(s) {
 			continue
-		}
-		if all.countIn(s) >= expected {
-			return drop{}, false
 		}
 		for due := range changed.dueIn(s) {
 			if !due.After(change.from) && !all.has(due) { // two zones may give one instant different dates
@@ -52,6 +54,15 @@ func (all timetable) dropOf(change calendarChange) (d drop, found bool) {
 		return d, found
 	}
 	return drop{}, false
+}
+
+// before returns the first calendar, and the others that have come into force before t.
+func (all timetable) before(t time.Time) timetable {
+	n := 1
+	for n < len(all) && all[n].from.Before(t) {
+		n++
+	}
+	return all[:n]
 }
 
 func (all timetable) has(due time.Time) bool { return all.next(due.Add(-time.Second)).Equal(due) }
@@ -84,14 +95,46 @@ func (all timetable) dueIn(s span) iter.Seq[time.Time] {
 // whichever zone that was due.
 type span struct{ start, end time.Time } // midnights in UTC
 
-// spansAround returns the day, week, month and year of t. A week begins on Sunday.
-func spansAround(t time.Time) []span {
+// cycle is the unit in which a calendar repeats.
+type cycle int
+
+const (
+	dayCycle cycle = iota
+	weekCycle
+	monthCycle
+	yearCycle
+)
+
+func (c calendar) cycle() cycle {
+	const allWeekdays, allDays, allMonths = 1<<7 - 1, 1<<32 - 2, 1<<13 - 2
+	switch {
+	case c.spec.Month&allMonths != allMonths:
+		return yearCycle
+	case c.spec.Dom&allDays != allDays:
+		return monthCycle
+	case c.spec.Dow&allWeekdays != allWeekdays:
+		return weekCycle
+	}
+	return dayCycle
+}
+
+// around returns the day, week, month or year of t. A week begins on Sunday.
+func (c cycle) around(t time.Time) span {
 	year, month, day := t.Date()
 	dates := func(month time.Month, day, months, days int) span {
 		start := time.Date(year, month, day, 0, 0, 0, 0, time.UTC)
 		return span{start: start, end: start.AddDate(0, months, days)}
 	}
-	return []span{dates(month, day, 0, 1), dates(month, day-int(t.Weekday()), 0, 7), dates(month, 1, 1, 0), dates(time.January, 1, 12, 0)}
+	switch c {
+	case weekCycle:
+		return dates(month, day-int(t.Weekday()), 0, 7)
+	case monthCycle:
+		return dates(month, 1, 1, 0)
+	case yearCycle:
+		return dates(time.January, 1, 12, 0)
+	default:
+		return dates(month, day, 0, 1)
+	}
 }
 
 // contains goes by t's own zone.

@@ -39,6 +39,11 @@ func TestDropsOfChanges(t *testing.T) {
 		"twice a month":            {[]string{"01-01T00:00 UTC 0 9 1,15 * *", "01-12T00:00 UTC 0 9 1,10 * *"}, []string{"01-10T09:00"}},
 		"twice a day":              {[]string{"01-01T00:00 UTC 0 6,18 * * *", "01-02T17:30 UTC 0 5,17 * * *"}, []string{"01-02T17:00"}},
 		"twice a day, later":       {[]string{"01-01T00:00 UTC 0 6,18 * * *", "01-02T08:00 UTC 0 7,19 * * *"}, nil},
+		"monthly, within a week":   {[]string{"01-01T00:00 UTC 0 9 30 * *", "03-10T00:00 UTC 0 9 2 * *"}, []string{"03-02T09:00"}},
+		"monthly, after both":      {[]string{"01-01T00:00 UTC 0 9 2 * *", "03-31T00:00 UTC 0 9 30 * *"}, nil},
+		"the same next time":       {[]string{"01-01T00:00 UTC 0 9 15,L * *", "02-09T00:00 UTC 0 9 1,15 * *"}, []string{"02-01T09:00"}},
+		"to weekdays":              {[]string{"01-01T00:00 UTC 0 5 * * *", "01-06T03:00 UTC 0 2 * * 1-5"}, []string{"01-06T02:00"}},
+		"a later change":           {[]string{"01-01T00:00 UTC 0 9 15,25 * *", "02-09T00:00 UTC 0 9 1,25 * *", "02-10T00:00 UTC 0 9 1,26 * *"}, []string{"02-01T09:00"}},
 		"less often":               {[]string{"01-01T00:00 UTC * * * * *", "01-12T00:00 UTC 0 0 1 * *"}, nil},
 		"more often":               {[]string{"01-01T00:00 UTC 0 0 1 * *", "01-12T00:00 UTC * * * * *"}, nil},
 	} {
