@@ -31,29 +31,54 @@ type drop struct {
 	span span
 }
 
-// dropOf reports whether a change leaves a span with fewer runs than either calendar has in it. It judges the day of the
-// old calendar's next due time, and then the week, month or year in which both calendars repeat.
-func (all timetable) dropOf(change calendarChange) (d drop, found bool) {
+// dropsOf returns, in order, a drop for each day that a change leaves with fewer runs than either calendar has in it. It
+// does the same for the week, month or year in which both calendars repeat, unless one of its days has a drop.
+func (all timetable) dropsOf(change calendarChange) (drops []drop) {
+	for _, c := range []cycle{dayCycle, max(change.cycle(), change.old.cycle())} {
+		for _, s := range change.spans(c) {
+			if slices.ContainsFunc(drops, func(d drop) bool { return s.contains(d.due) }) {
+				continue
+			}
+			if due, found := all.droppedIn(s, change); found {
+				drops = append(drops, drop{due: due, span: s})
+			}
+		}
+	}
+	slices.SortFunc(drops, func(a, b drop) int { return a.due.Compare(b.due) })
+	return drops
+}
+
+// spans returns those that the change falls into, by the clock of either zone or of one between them. Any other span
+// follows one calendar alone.
+func (change calendarChange) spans(c cycle) (spans []span) {
+	first := c.around(change.from.In(change.old.zone))
+	last := c.around(change.from.In(change.zone))
+	if last.start.Before(first.start) {
+		first, last = last, first
+	}
+	for s := first; !s.start.After(last.start); s = c.around(s.end) {
+		spans = append(spans, s)
+	}
+	return spans
+}
+
+// droppedIn returns the latest due time of the new calendar that has had no run, if the change leaves s short of runs.
+func (all timetable) droppedIn(s span, change calendarChange) (latest time.Time, found bool) {
 	changed := timetable{{calendar: change.calendar}}
 	unchanged := timetable{{calendar: change.old}}
 	without := all.before(change.from)
 	with := append(slices.Clip(without), change.calendarFrom)
-	pending := unchanged.next(change.from)
-	for _, c := range []cycle{dayCycle, max(change.cycle(), change.old.cycle())} {
-		s := c.around(pending)
-		expected := min(changed.countIn(s), unchanged.countIn(s))
-		if all.countIn(s) >= expected || with.countIn(s) >= without.countIn(s) {
-			continue
-		}
-		for due := range changed.dueIn(s) {
-			if !due.After(change.from) && !all.has(due) { // two zones may give one instant different dates
-				d = drop{due: due, span: s}
-				found = true
-			}
-		}
-		return d, found
+	expected := min(changed.countIn(s), unchanged.countIn(s))
+	if all.countIn(s) >= expected || with.countIn(s) >= without.countIn(s) {
+		return time.Time{}, false
 	}
-	return drop{}, false
+	for due := range changed.dueIn(s) {
+		if !due.After(change.from) && !all.has(due) { // two zones may give one instant different dates
+			latest = due
+			found = true
+		}
+	}
+	return latest, found
 }
 
 // before returns the first calendar, and the others that have come into force before t.

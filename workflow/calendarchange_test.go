@@ -2,9 +2,12 @@ package workflow
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
+
+	"pgregory.net/rapid"
 )
 
 func TestDropsOfChanges(t *testing.T) {
@@ -29,6 +32,9 @@ func TestDropsOfChanges(t *testing.T) {
 		"a zone to the west":       {[]string{"01-01T00:00 UTC 0 2 * * *", "01-02T12:00 America/New_York 0 2 * * *"}, nil},
 		"monthly, to the west":     {[]string{"01-01T00:00 UTC 0 2 1 * *", "02-10T12:00 America/New_York 0 2 1 * *"}, nil},
 		"a zone to the east":       {[]string{"01-01T00:00 UTC 30 23 * * *", "01-02T22:45 Europe/Berlin 30 23 * * *"}, []string{"01-02T22:30"}},
+		"east, into the next date": {[]string{"01-01T00:00 UTC 0 8,20 * * *", "01-02T18:00 Asia/Tokyo 0 2 * * *"}, []string{"01-02T17:00"}},
+		"east, over two dates":     {[]string{"01-01T00:00 America/Los_Angeles 0 23 * * *", "01-03T04:00 UTC 0 2 * * *"}, []string{"01-02T02:00", "01-03T02:00"}},
+		"east, over two months":    {[]string{"01-01T00:00 UTC 0 23 L * *", "02-28T20:00 Asia/Tokyo 0 2 1 * *"}, []string{"01-31T17:00", "02-28T17:00"}},
 		"hourly, in another zone":  {[]string{"01-01T00:00 UTC 0 * * * *", "01-02T12:30 Asia/Tokyo 0 * * * *"}, nil},
 		"a day without a midnight": {[]string{"01-01T00:00 America/Santiago 30 23 * * *", "09-06T15:00 America/Santiago 0 2 * * *"}, []string{"09-06T05:00"}},
 		"there and back, in time":  {[]string{"01-01T00:00 UTC 0 5 * * *", "01-02T03:00 UTC 0 2 * * *", "01-02T03:30 UTC 0 5 * * *"}, nil},
@@ -58,7 +64,7 @@ func TestDropsOfChanges(t *testing.T) {
 		}
 		var got []string
 		for _, change := range times.changes() {
-			if d, found := times.dropOf(change); found {
+			for _, d := range times.dropsOf(change) {
 				got = append(got, d.due.UTC().Format(layout))
 			}
 		}
@@ -66,4 +72,54 @@ func TestDropsOfChanges(t *testing.T) {
 			t.Errorf("%s: dropped %v, want %v", name, got, c.want)
 		}
 	}
+}
+
+// The test counts the runs of every date near the change, with no idea of which ones the change can reach.
+func TestEveryDateThatLosesARunHasADrop(t *testing.T) {
+	zones := []string{"Pacific/Pago_Pago", "America/Los_Angeles", "UTC", "Europe/Berlin", "Asia/Kolkata", "Asia/Tokyo", "Pacific/Kiritimati"}
+	drawCalendar := func(t *rapid.T) calendar {
+		var hours []string
+		for _, hour := range rapid.SliceOfNDistinct(rapid.IntRange(0, 23), 1, 3, rapid.ID).Draw(t, "hours") {
+			hours = append(hours, strconv.Itoa(hour))
+		}
+		c, err := parseCalendar("0 "+strings.Join(hours, ",")+" * * *", rapid.SampledFrom(zones).Draw(t, "zone"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return c
+	}
+	rapid.Check(t, func(t *rapid.T) {
+		began := time.Date(2026, time.March, 1, 0, 0, 0, 0, time.UTC) // clocks change on the 8th and the 29th
+		from := began.Add(5*24*time.Hour + time.Duration(rapid.IntRange(0, 25*24*4).Draw(t, "quarters"))*15*time.Minute)
+		old := calendarFrom{drawCalendar(t), began}
+		changed := calendarFrom{drawCalendar(t), from}
+		times := timetable{old, changed}
+		byDate := func(times timetable) map[string][]time.Time {
+			dates := map[string][]time.Time{}
+			for due := times.next(began); due.Before(from.AddDate(0, 0, 6)); due = times.next(due) {
+				dates[due.Format(time.DateOnly)] = append(dates[due.Format(time.DateOnly)], due)
+			}
+			return dates
+		}
+		runs := byDate(times)
+		oldRuns := byDate(timetable{old})
+		newRuns := byDate(timetable{{calendar: changed.calendar}})
+
+		var got, want []string
+		for days := -3; days <= 3; days++ {
+			date := from.AddDate(0, 0, days).Format(time.DateOnly)
+			short := len(runs[date]) < min(len(oldRuns[date]), len(newRuns[date]))
+			if short && slices.ContainsFunc(newRuns[date], func(due time.Time) bool { return !times.has(due) }) {
+				want = append(want, date)
+			}
+		}
+		for _, change := range times.changes() {
+			for _, d := range times.dropsOf(change) {
+				got = append(got, d.due.Format(time.DateOnly))
+			}
+		}
+		if !slices.Equal(got, want) {
+			t.Fatalf("at %v: drops on %v, want %v", from, got, want)
+		}
+	})
 }

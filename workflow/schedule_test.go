@@ -457,6 +457,24 @@ func TestTwoChangesThatLeaveADayWithoutARunCountOnce(t *testing.T) {
 	}, dailyAt("23")[1])
 }
 
+func TestChangeOfZoneNamesEachDayThatItDrops(t *testing.T) {
+	inTheWest := flow.On(workflow.Schedule{Name: "daily", Cron: "0 23 * * *", Zone: "America/Los_Angeles"}, dayAndHour)
+	tell(t, 1, notesItsArgument, func(_ *testing.T, s story) {
+		s.Skip(2*oneDay + 4*time.Hour) // 20:00 on the 2nd in the west
+		s.deploy(s.Nodes(), dailyAt("2")...)
+		s.wantWarning("start " + dailyKey(2) + " by hand")
+		s.wantWarning("start " + dailyKey(3) + " by hand")
+		s.wantCounts("daily", 2, 0, 2, 0)
+
+		s.Skip(time.Minute)
+		s.deploy(s.Nodes(), flow.By(notesItsArgument), inTheWest)
+		s.Skip(time.Minute)
+		s.deploy(s.Nodes(), dailyAt("2")...)
+		s.Skip(oneDay)
+		s.wantCounts("daily", 3, 0, 2, 0)
+	}, inTheWest)
+}
+
 func TestDroppedDueTimeWarnsAlsoBeforeTheFirstRun(t *testing.T) {
 	on := func(cron string) workflow.Part {
 		return flow.On(workflow.Schedule{Name: "daily", Cron: cron}, dayAndHour)

@@ -97,7 +97,7 @@ func (d *schedule) countDrops(tx *ringcore.Tx, r *scheduleRecord, times timetabl
 		if change.from.UnixMicro() > r.Through { // a later call comes to it
 			break
 		}
-		if dropped, found := all.dropOf(change); found {
+		for _, dropped := range all.dropsOf(change) {
 			d.countDrop(tx, r, dropped)
 		}
 	}
@@ -105,15 +105,16 @@ func (d *schedule) countDrops(tx *ringcore.Tx, r *scheduleRecord, times timetabl
 }
 
 func (d *schedule) countDrop(tx *ringcore.Tx, r *scheduleRecord, dropped drop) {
-	counted := r.Dropped != 0 && dropped.span.contains(timeOf(r.Dropped).In(dropped.due.Location())) // as before a rollback
+	latest := timeOf(r.Dropped).In(dropped.due.Location())
+	counted := r.Dropped != 0 && (latest.After(dropped.due) || dropped.span.contains(latest)) // as before a rollback
 	if !counted {
 		r.Missed++
 	}
-	r.Dropped = dropped.due.UnixMicro()
+	r.Dropped = max(r.Dropped, dropped.due.UnixMicro())
 	r.noteSkip(dropped.due, "it had already passed when a change of the schedule came into force")
-	text := fmt.Sprintf("a change of the schedule %s has moved its next due time to one that had already passed. "+
+	text := fmt.Sprintf("a change of the schedule %s has moved a due time to one that had already passed. "+
 		"Unless that work has been done, as it may have been before a restore, start %s by hand", d.Name, d.Key(dropped.due))
-	tx.Warn(ringcore.Warning{Kind: doubtfulRun, Subject: d.Name + " change", Text: text, Lasts: 24 * time.Hour})
+	tx.Warn(ringcore.Warning{Kind: doubtfulRun, Subject: d.Key(dropped.due), Text: text, Lasts: 24 * time.Hour})
 }
 
 // catchUp takes up the due times until now, and returns the next. That has passed too if there were too many.
