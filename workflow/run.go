@@ -77,7 +77,8 @@ func (w *Run) Caller() string { return w.origin.Caller }
 // error, the run is held until [Workflow.Retry] or [Workflow.SkipUndo].
 //
 // Register the compensation before its step, because a cancel may interrupt the wait for a step that still takes
-// effect. The compensation must therefore be harmless if the step has failed.
+// effect. The compensation must therefore be harmless if the step has failed. For a batch, register it right after
+// [Each] returns, which it does with all outcomes even after a cancel.
 func (w *Run) Undo(fn func() error) {
 	if w.enter() != nil {
 		return

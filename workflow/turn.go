@@ -52,7 +52,8 @@ func (t *turn) play(w *Run) error {
 		w.checkDeterminism(value, failure)
 	}
 	if w.long {
-		t.warn("run_long", 24*time.Hour, "has used over half of its journal, and fails when that is full: use Restart or child workflows")
+		t.warn("run_long", 24*time.Hour, "has used over half of its journal, or of its limit on items of batches. "+
+			"It fails at the limit: use Restart or child workflows")
 	}
 	w.noteLogged()
 	w.noteGathering()
