@@ -39,9 +39,10 @@ type operation struct {
 	received   []byte         // the call as it came over the network; else nil
 	budget     *memory.Budget // of the listener that the caller came through; nil for none
 	began      time.Time
-	from       ring.NodeID // the forwarding node and its epoch; empty for a client's request
-	epoch      ring.Epoch
-	span       wire.Span // nil unless it is traced
+	from       ring.NodeID // the forwarding node; empty for a client's request
+	epoch      ring.Epoch  // of the sender's ring
+	gen        ring.Gen    // of the partition in that ring
+	span       wire.Span   // nil unless it is traced
 
 	// The present round: one ring, each of its nodes tried at most once.
 	planned       time.Time
@@ -169,6 +170,8 @@ func (o *operation) plan() {
 	switch {
 	case o.exact:
 		o.planExact(me)
+	case o.mayNeedLeader():
+		o.decline(me)
 	case o.ran && !o.repeatable():
 		o.finish(wire.Maybe, message("the command may have run, and only a leader could tell"))
 	case o.batch():
@@ -187,6 +190,13 @@ func (o *operation) plan() {
 	}
 }
 
+// mayNeedLeader reports whether the partition may have got a log that this node has not heard of. The sender then counts
+// on that log to order the command and to recognize its retry, so the command must not run without it.
+func (o *operation) mayNeedLeader() bool {
+	senderIsAhead := o.epoch > o.ring.Epoch && o.gen > o.ring.Gen(o.part)
+	return senderIsAhead && o.op == wire.OpCommand && !o.blind && o.info.Exact != nil
+}
+
 // handsOver reports whether this avoided node should forward the operation. It does so once; if no other
 // node takes it, this one coordinates.
 func (o *operation) handsOver() bool {
@@ -197,7 +207,7 @@ func (o *operation) handsOver() bool {
 	return i >= 0 && !o.r.Avoided(o.slots[i].Node)
 }
 
-// decline rejects a forwarded operation that this node cannot coordinate, after checking the sender's
+// decline rejects an operation that this node can neither coordinate nor forward, after checking the sender's
 // ring.
 func (o *operation) decline(me int) {
 	switch {

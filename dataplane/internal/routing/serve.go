@@ -91,7 +91,7 @@ func (r *Router) serveCall(in Inbound) {
 	}
 	o := &operation{
 		r: r, op: in.Op, service: in.Service, call: c, part: ring.Partition(in.Partition), flags: in.Flags,
-		origin: in.Origin, to: in.To, from: in.From, epoch: ring.Epoch(in.Epoch), span: span,
+		origin: in.Origin, to: in.To, from: in.From, epoch: ring.Epoch(in.Epoch), gen: ring.Gen(in.Gen), span: span,
 	}
 	if !in.Deadline.IsZero() {
 		o.deadline = early(in.Deadline)

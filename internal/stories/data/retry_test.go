@@ -3,14 +3,19 @@ package data
 import (
 	"errors"
 	"fmt"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/client"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/node"
+	"github.com/ringcore/ringcore/internal/testkit/sim"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 	"github.com/ringcore/ringcore/typed"
+	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
 // newTally returns a service of sums, and its command.
@@ -50,6 +55,85 @@ func TestCommandRunsOnceThroughARestartWithLaterClocks(t *testing.T) {
 					t.Errorf("the sum is %d, want 1: %v", sum, err)
 				}
 			})
+		})
+	}
+}
+
+// The client knows that the bucket is exact, and so retries its commands. n3 learns that later.
+func TestCommandRunsOnceAtANodeThatMissedAChangeOfMode(t *testing.T) {
+	simulate(t, 3, node.Config{Partitions: 8, Buckets: "quorum"}, func(t *testing.T, c *cluster) {
+		const keys = 24
+		n1, n2, n3 := three(c)
+		c.Fill(keys, "v")
+		slow := sim.Link{Delay: 100 * time.Millisecond, Steady: true}
+		c.SetLink(n1, n3, slow)
+		c.SetLink(n2, n3, slow)
+		beginConversion(t, n1, "default", true)
+		cl := c.Client(client.Config{Addrs: []string{n1.Info().Addr}})
+		if n3.Parts().Meta.Ring().Exact("default") {
+			t.Fatal("n3 is not behind")
+		}
+		var deletes sync.WaitGroup
+		for k := range keys {
+			deletes.Go(func() {
+				if _, err := cl.Delete(t.Context(), "default", []byte(testcluster.Key(k)), client.WriteOptions{}); err != nil {
+					t.Errorf("delete of key %d: %v", k, err)
+				}
+			})
+		}
+		deletes.Wait()
+	})
+}
+
+// The first try has run before its partition had a log, and its reply was lost.
+func TestCommandThatBypassedTheLogDoesNotRunAgain(t *testing.T) {
+	count, tally := newTally()
+	tally.N = 1
+	add, err := count.Call("a", 1)
+	noError(t, err)
+	take := wire.Call{Bucket: "default", Key: []byte("a"), Body: codec.AppendCommand(nil, &codec.Command{Op: codec.OpTake})}
+	toExact := func(t *testing.T, c *cluster) { beginConversion(t, c.Node(0), "default", true) }
+	toThree := func(_ *testing.T, c *cluster) {
+		c.Change(admin.ChangeRequest{Kind: "set", Service: tally.Name, Replicas: new(3)})
+	}
+	for name, x := range map[string]struct {
+		service string
+		call    wire.Call
+		change  func(*testing.T, *cluster)
+	}{
+		"a bucket turns exact":    {codec.Service, take, toExact},
+		"a service gets replicas": {tally.Name, add, toThree},
+	} {
+		cfg := node.Config{Partitions: 8, Buckets: "quorum", Services: []ringcore.Service{tally}}
+		subStory(t, name, 3, cfg, func(t *testing.T, c *cluster) {
+			c.Put("a", "v")
+			call := x.call
+			call.ID = 7
+			sent := time.Now()
+			_, err := c.Node(0).Command(t.Context(), x.service, call)
+			noError(t, err)
+			retry := func() {
+				t.Helper()
+				call.Age = time.Since(sent)
+				_, err := c.Node(0).Command(t.Context(), x.service, call)
+				wantErr(t, err, ringcore.ErrMaybe)
+			}
+
+			x.change(t, c)
+			retry()
+			awaitConverted(t, c)
+			retry()
+
+			later := call // its first try was sent after the change, and has not arrived
+			later.Key = []byte("b")
+			later.ID = 8
+			later.Age = time.Nanosecond
+			_, err = c.Node(0).Command(t.Context(), x.service, later)
+			noError(t, err)
+
+			restartAll(c, 0)
+			c.Settle()
+			retry()
 		})
 	}
 }

@@ -174,7 +174,7 @@ func (g *group) checkRepeat(r *wire.Request) readiness {
 		g.set.counts.repeated.Add(1)
 		g.waiters = append(g.waiters, waiter{r: r, code: first.code, reply: first.reply, index: g.core.Last().Index, logged: true})
 		return readiness{do: repeatIt}
-	case r.Call.Age == 0 || g.wouldRemember(time.Since(r.FirstSent)):
+	case r.Call.Age == 0, g.wouldRemember(time.Since(r.FirstSent)) && !g.v.MayHaveBypassedLog(r):
 		return readiness{}
 	case g.core.Fitness != consensus.Fit && g.uptime() < min(warmUp, g.heard+successorAge) && g.core.Config().Voters() > 1:
 		return readiness{do: holdIt} // a replica that remembers may be about to take over; later commands wait too

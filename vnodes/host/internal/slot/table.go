@@ -74,8 +74,9 @@ type Table struct {
 
 // cell is what requests read of a slot without a lock.
 type cell struct {
-	vnode     atomic.Pointer[Vnode] // nil unless it is open
-	converted atomic.Uint64         // the Policy.Changed that the slot has reached
+	vnode     atomic.Pointer[Vnode]     // nil unless it is open
+	converted atomic.Uint64             // the Policy.Changed that the slot has reached
+	logBegan  atomic.Pointer[time.Time] // see SetLogBegan; nil if it was not called
 }
 
 // NewTable returns a table in which no ring is installed.
