@@ -40,12 +40,11 @@ func (m *Manager) Convert(ctx context.Context) (ring.Epoch, error) {
 
 // conversion is what the slots of one service must do.
 type conversion struct {
-	svc       *service.Service
-	ring      *ring.Ring
-	beginsLog bool                                        // commands that have bypassed the log use it from now on
-	catchUp   bool                                        // apply the committed log
-	pulls     func(key []byte) bool                       // merge these records of the other replicas; nil for none
-	hinted    func(service string, p ring.Partition) bool // whether hints are still to come; set with pulls
+	svc     *service.Service
+	ring    *ring.Ring
+	catchUp bool                                        // apply the committed log
+	pulls   func(key []byte) bool                       // merge these records of the other replicas; nil for none
+	hinted  func(service string, p ring.Partition) bool // whether hints are still to come; set with pulls
 }
 
 func (m *Manager) convertAll(ctx context.Context, r *ring.Ring) error {
@@ -68,9 +67,6 @@ func (m *Manager) convertAll(ctx context.Context, r *ring.Ring) error {
 				if err := m.convert(ctx, c, p); err != nil {
 					return fmt.Errorf("partition %d of service %s: %w", p, svc.Name, err)
 				}
-				if c.beginsLog {
-					m.slots.SetLogBegan(svc, p)
-				}
 				m.slots.SetConverted(svc, p, r.Policy.Changed)
 				m.resumeCalls(svc, r, p)
 				return nil
@@ -85,7 +81,6 @@ func (m *Manager) planConversion(svc *service.Service, r *ring.Ring) *conversion
 	// A change of replicas may have raised Forced: all groups elect now, while all voters are up.
 	c := &conversion{svc: svc, ring: r, catchUp: r.Policy.Resizing()}
 	if count := r.Policy.Services[svc.Name]; count.Changing() {
-		c.beginsLog = count.Old == 1
 		_, mixed := svc.Proto.(vnodes.Exacter)
 		if count.Falling() && (mixed || svc.Info.Exact == nil) {
 			c.pulls = func([]byte) bool { return true }
@@ -106,7 +101,6 @@ func (m *Manager) planConversion(svc *service.Service, r *ring.Ring) *conversion
 		}
 	}
 	if len(toExact) > 0 {
-		c.beginsLog = true
 		c.pulls = func(key []byte) bool {
 			bucket, _ := placer.Place(key)
 			return toExact[bucket]

@@ -190,11 +190,11 @@ func (o *operation) plan() {
 	}
 }
 
-// mayNeedLeader reports whether the partition may have got a log that this node has not heard of. The sender then counts
-// on that log to order the command and to recognize its retry, so the command must not run without it.
+// mayNeedLeader reports whether the bucket may have turned exact without this node knowing. The sender then counts on a
+// log to order the command and to recognize its retry, so the command must not run without one.
 func (o *operation) mayNeedLeader() bool {
 	senderIsAhead := o.epoch > o.ring.Epoch && o.gen > o.ring.Gen(o.part)
-	return senderIsAhead && o.op == wire.OpCommand && !o.blind && o.info.Exact != nil
+	return senderIsAhead && o.op == wire.OpCommand && !o.blind && o.info.Exact != nil && o.info.N > 1
 }
 
 // handsOver reports whether this avoided node should forward the operation. It does so once; if no other

@@ -88,24 +88,41 @@ func TestCommandRunsOnceAtANodeThatMissedAChangeOfMode(t *testing.T) {
 // The first try has run before its partition had a log, and its reply was lost.
 func TestCommandThatBypassedTheLogDoesNotRunAgain(t *testing.T) {
 	count, tally := newTally()
-	tally.N = 1
+	soleTally := tally
+	soleTally.N = 1
 	add, err := count.Call("a", 1)
 	noError(t, err)
-	take := wire.Call{Bucket: "default", Key: []byte("a"), Body: codec.AppendCommand(nil, &codec.Command{Op: codec.OpTake})}
+	kvCall := func(cmd codec.Command) wire.Call {
+		return wire.Call{Bucket: "default", Key: []byte("a"), Body: codec.AppendCommand(nil, &cmd)}
+	}
 	toExact := func(t *testing.T, c *cluster) { beginConversion(t, c.Node(0), "default", true) }
-	toThree := func(_ *testing.T, c *cluster) {
-		c.Change(admin.ChangeRequest{Kind: "set", Service: tally.Name, Replicas: new(3)})
+	toThree := func(service string) func(*testing.T, *cluster) {
+		return func(_ *testing.T, c *cluster) {
+			c.Change(admin.ChangeRequest{Kind: "set", Service: service, Replicas: new(3)})
+		}
 	}
 	for name, x := range map[string]struct {
+		cfg     node.Config
 		service string
 		call    wire.Call
 		change  func(*testing.T, *cluster)
+		blind   bool
 	}{
-		"a bucket turns exact":    {codec.Service, take, toExact},
-		"a service gets replicas": {tally.Name, add, toThree},
+		"a bucket turns exact": {
+			cfg: node.Config{Buckets: "quorum"}, service: codec.Service, call: kvCall(codec.Command{Op: codec.OpTake}), change: toExact,
+		},
+		"a service gets replicas": {
+			cfg: node.Config{Services: []ringcore.Service{soleTally}}, service: tally.Name, call: add, change: toThree(tally.Name),
+		},
+		"the cluster gets replicas": {
+			cfg: node.Config{Replicas: 1, Services: []ringcore.Service{tally}}, service: tally.Name, call: add, change: toThree(""),
+		},
+		"an exact bucket gets replicas": {
+			cfg: node.Config{Replicas: 1, Buckets: "exact"}, service: codec.Service, call: kvCall(codec.Command{Op: codec.OpPut}), change: toThree(""), blind: true,
+		},
 	} {
-		cfg := node.Config{Partitions: 8, Buckets: "quorum", Services: []ringcore.Service{tally}}
-		subStory(t, name, 3, cfg, func(t *testing.T, c *cluster) {
+		x.cfg.Partitions = 8
+		subStory(t, name, 3, x.cfg, func(t *testing.T, c *cluster) {
 			c.Put("a", "v")
 			call := x.call
 			call.ID = 7
@@ -121,6 +138,7 @@ func TestCommandThatBypassedTheLogDoesNotRunAgain(t *testing.T) {
 
 			x.change(t, c)
 			retry()
+			c.Settle()
 			awaitConverted(t, c)
 			retry()
 
@@ -131,9 +149,11 @@ func TestCommandThatBypassedTheLogDoesNotRunAgain(t *testing.T) {
 			_, err = c.Node(0).Command(t.Context(), x.service, later)
 			noError(t, err)
 
-			restartAll(c, 0)
-			c.Settle()
-			retry()
+			if !x.blind {
+				restartAll(c, 0)
+				c.Settle()
+				retry()
+			}
 		})
 	}
 }

@@ -1,8 +1,6 @@
 package slot
 
 import (
-	"time"
-
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 )
@@ -16,9 +14,4 @@ func (t *Table) ConvertedTo(svc *service.Service, p ring.Partition) ring.Epoch {
 func (t *Table) SetConverted(svc *service.Service, p ring.Partition, changed ring.Epoch) {
 	t.cells[svc.Index][p].converted.Store(uint64(changed))
 	t.RefreshGate(svc, p)
-}
-
-// SetLogBegan notes that a slot has just collected the writes of commands that ran without its log, and no longer do.
-func (t *Table) SetLogBegan(svc *service.Service, p ring.Partition) {
-	t.cells[svc.Index][p].logBegan.Store(new(time.Now()))
 }

@@ -1,8 +1,6 @@
 package slot
 
 import (
-	"time"
-
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -127,28 +125,6 @@ func (v *Vnode) conversion(policy *ring.Policy, since ring.Epoch) admission.Conv
 		return admission.ConvertingWithoutRoom
 	}
 	return admission.Converting
-}
-
-// MayHaveBypassedLog reports whether r is the retry of a command that must not run twice, and whose first try may have
-// run before its bucket or its service used the log.
-func (v *Vnode) MayHaveBypassedLog(r *wire.Request) bool {
-	if r.Call.Flags&(wire.CallBatch|wire.CallRestore) != 0 { // a batch needs a log, and a restore may run twice
-		return false
-	}
-	return !v.hadLogAt(r.FirstSent) && v.Service.Reads(r.Call.Body)
-}
-
-// hadLogAt reports whether all commands that now use the slot's log have surely done so since t.
-func (v *Vnode) hadLogAt(t time.Time) bool {
-	policy := &v.env.Rings.Ring().Policy
-	if policy.Services[v.Service.Name].Old == 1 && v.conversion(policy, policy.Changed) != admission.Converted {
-		return false
-	}
-	if !v.env.KnowsLeaps(time.Since(t)) && v.Store.MaxTime() != 0 { // an earlier process may have converted it
-		return false
-	}
-	began := v.table.cells[v.Service.Index][v.ID.Partition].logBegan.Load()
-	return began == nil || !t.Before(*began)
 }
 
 func (v *Vnode) kindOf(r *wire.Request, f *admission.Facts) admission.Kind {

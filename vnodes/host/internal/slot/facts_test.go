@@ -21,7 +21,7 @@ var keepers = map[string][]string{
 	"RoleOf": nil,
 	"role":   nil,
 
-	"Policy":       {"HoldWhileDemoting", "Open", "RetryWhenPlaced"},
+	"Policy":       {"HoldWhileDemoting", "Open", "RetryWhenPlaced", "noteNewLogs"},
 	"Splitting":    nil,
 	"converted":    {"ConvertedTo", "SetConverted"},
 	"ConvertedTo":  nil,

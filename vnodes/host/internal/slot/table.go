@@ -68,15 +68,15 @@ type Table struct {
 	mu        sync.Mutex
 	installed *ring.Ring                         // of epoch 0 and without replicas before the first install
 	soleIn    map[uint32]*ring.Ring              // by service: the last installed ring in which it had one replica
+	unlogged  map[uint32]unlogged                // by service
 	states    map[service.VnodeID]State          // healthy slots have no entry
 	proposals map[ring.Partition]journal.Session // handoffs from here that may be committed
 }
 
 // cell is what requests read of a slot without a lock.
 type cell struct {
-	vnode     atomic.Pointer[Vnode]     // nil unless it is open
-	converted atomic.Uint64             // the Policy.Changed that the slot has reached
-	logBegan  atomic.Pointer[time.Time] // see SetLogBegan; nil if it was not called
+	vnode     atomic.Pointer[Vnode] // nil unless it is open
+	converted atomic.Uint64         // the Policy.Changed that the slot has reached
 }
 
 // NewTable returns a table in which no ring is installed.
@@ -86,6 +86,7 @@ func NewTable(e *env.Env) *Table {
 		Env: e, cells: make([][]cell, len(e.Services)),
 		workers:   workers{live: make(map[*Vnode]struct{}), shifts: make(map[*shift]struct{})},
 		installed: &ring.Ring{N: r.N, Assignments: make([]ring.Assignment, r.Q())},
+		unlogged:  make(map[uint32]unlogged),
 		soleIn:    make(map[uint32]*ring.Ring), states: make(map[service.VnodeID]State), proposals: make(map[ring.Partition]journal.Session),
 	}
 	for i := range t.cells {
@@ -126,12 +127,13 @@ func (t *Table) Ring() *ring.Ring {
 func (t *Table) SetRing(r *ring.Ring) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.installed = r
 	for id, svc := range t.Services {
+		t.noteNewLogs(svc, r)
 		if svc.Replicas(r) == 1 {
 			t.soleIn[id] = r
 		}
 	}
+	t.installed = r
 }
 
 // WasSole reports whether the service is getting more replicas, and this node had the only one of p. It
