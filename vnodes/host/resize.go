@@ -91,6 +91,7 @@ func (m *Manager) BeginResize(ctx context.Context, openFiles int) (*Resize, erro
 		return nil, err
 	}
 	z.next.deferred.SharePlaces(m.deferred)
+	z.next.slots.ShareUnlogged(m.slots)
 	if z.split, err = resize.New(m.slots, r, e); err != nil {
 		return nil, errors.Join(err, z.next.Close(), m.RemoveOtherSizes())
 	}

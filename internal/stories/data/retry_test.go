@@ -149,6 +149,9 @@ func TestCommandThatBypassedTheLogDoesNotRunAgain(t *testing.T) {
 			_, err = c.Node(0).Command(t.Context(), x.service, later)
 			noError(t, err)
 
+			c.Resize(16)
+			retry()
+
 			if !x.blind {
 				restartAll(c, 0)
 				c.Settle()

@@ -68,9 +68,10 @@ type Table struct {
 	mu        sync.Mutex
 	installed *ring.Ring                         // of epoch 0 and without replicas before the first install
 	soleIn    map[uint32]*ring.Ring              // by service: the last installed ring in which it had one replica
-	unlogged  map[uint32]unlogged                // by service
 	states    map[service.VnodeID]State          // healthy slots have no entry
 	proposals map[ring.Partition]journal.Session // handoffs from here that may be committed
+
+	unlogged *unloggedServices
 }
 
 // cell is what requests read of a slot without a lock.
@@ -86,7 +87,7 @@ func NewTable(e *env.Env) *Table {
 		Env: e, cells: make([][]cell, len(e.Services)),
 		workers:   workers{live: make(map[*Vnode]struct{}), shifts: make(map[*shift]struct{})},
 		installed: &ring.Ring{N: r.N, Assignments: make([]ring.Assignment, r.Q())},
-		unlogged:  make(map[uint32]unlogged),
+		unlogged:  &unloggedServices{byID: make(map[uint32]unlogged)},
 		soleIn:    make(map[uint32]*ring.Ring), states: make(map[service.VnodeID]State), proposals: make(map[ring.Partition]journal.Session),
 	}
 	for i := range t.cells {

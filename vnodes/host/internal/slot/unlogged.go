@@ -1,6 +1,7 @@
 package slot
 
 import (
+	"sync"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -16,13 +17,30 @@ type unlogged struct {
 	quorum time.Time // one of its exact buckets was a quorum bucket
 }
 
+// unloggedServices outlasts a resize, as the logs' memory of recent calls does.
+type unloggedServices struct {
+	mu   sync.Mutex // held to read or change an entry
+	byID map[uint32]unlogged
+}
+
+func (u *unloggedServices) of(svc *service.Service) unlogged {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return u.byID[svc.ID]
+}
+
+// ShareUnlogged makes t know what the table that it succeeds knows of new logs. Call it before t is in use.
+func (t *Table) ShareUnlogged(predecessor *Table) { t.unlogged = predecessor.unlogged }
+
 // noteNewLogs records which commands use a log in the ring r, and did not in the installed one. mu is held.
 func (t *Table) noteNewLogs(svc *service.Service, r *ring.Ring) {
 	old := t.installed
 	if old.Epoch == 0 {
 		return
 	}
-	until := t.unlogged[svc.ID]
+	t.unlogged.mu.Lock()
+	defer t.unlogged.mu.Unlock()
+	until := t.unlogged.byID[svc.ID]
 	if svc.Replicas(old) == 1 && svc.Replicas(r) > 1 {
 		until.sole = time.Now()
 	}
@@ -31,15 +49,13 @@ func (t *Table) noteNewLogs(svc *service.Service, r *ring.Ring) {
 			until.quorum = time.Now()
 		}
 	}
-	t.unlogged[svc.ID] = until
+	t.unlogged.byID[svc.ID] = until
 }
 
 // MayHaveBypassedLog reports whether r is the retry of a command that must not run twice, and whose first try may have
 // run without the log.
 func (v *Vnode) MayHaveBypassedLog(r *wire.Request) bool {
-	v.table.mu.Lock()
-	until := v.table.unlogged[v.Service.ID]
-	v.table.mu.Unlock()
+	until := v.table.unlogged.of(v.Service)
 	switch {
 	case r.Call.Flags&(wire.CallBatch|wire.CallRestore) != 0: // a batch needs a log, and a restore may run twice
 		return false
