@@ -85,8 +85,15 @@ func TestCommandRunsOnceAtANodeThatMissedAChangeOfMode(t *testing.T) {
 	})
 }
 
-// The first try has run before its partition had a log, and its reply was lost.
-func TestCommandThatBypassedTheLogDoesNotRunAgain(t *testing.T) {
+// newLog is a change after which a command uses a log.
+type newLog struct {
+	cfg     node.Config
+	service string
+	call    wire.Call // on the key "a"
+	change  func(*testing.T, *cluster)
+}
+
+func newLogs(t *testing.T) map[string]newLog {
 	count, tally := newTally()
 	soleTally := tally
 	soleTally.N = 1
@@ -101,13 +108,7 @@ func TestCommandThatBypassedTheLogDoesNotRunAgain(t *testing.T) {
 			c.Change(admin.ChangeRequest{Kind: "set", Service: service, Replicas: new(3)})
 		}
 	}
-	for name, x := range map[string]struct {
-		cfg     node.Config
-		service string
-		call    wire.Call
-		change  func(*testing.T, *cluster)
-		blind   bool
-	}{
+	return map[string]newLog{
 		"a bucket turns exact": {
 			cfg: node.Config{Buckets: "quorum"}, service: codec.Service, call: kvCall(codec.Command{Op: codec.OpTake}), change: toExact,
 		},
@@ -118,9 +119,14 @@ func TestCommandThatBypassedTheLogDoesNotRunAgain(t *testing.T) {
 			cfg: node.Config{Replicas: 1, Services: []ringcore.Service{tally}}, service: tally.Name, call: add, change: toThree(""),
 		},
 		"an exact bucket gets replicas": {
-			cfg: node.Config{Replicas: 1, Buckets: "exact"}, service: codec.Service, call: kvCall(codec.Command{Op: codec.OpPut}), change: toThree(""), blind: true,
+			cfg: node.Config{Replicas: 1, Buckets: "exact"}, service: codec.Service, call: kvCall(codec.Command{Op: codec.OpPut}), change: toThree(""),
 		},
-	} {
+	}
+}
+
+// The first try has run before its partition had a log, and its reply was lost.
+func TestCommandThatBypassedTheLogDoesNotRunAgain(t *testing.T) {
+	for name, x := range newLogs(t) {
 		x.cfg.Partitions = 8
 		subStory(t, name, 3, x.cfg, func(t *testing.T, c *cluster) {
 			c.Put("a", "v")
@@ -152,12 +158,54 @@ func TestCommandThatBypassedTheLogDoesNotRunAgain(t *testing.T) {
 			c.Resize(16)
 			retry()
 
-			if !x.blind {
-				restartAll(c, 0)
-				c.Settle()
-				retry()
-			}
+			restartAll(c, 0)
+			c.Settle()
+			retry()
 		})
+	}
+}
+
+// The first try has run at n3 after the other nodes had learnt of the change. One of those leads when the retry arrives.
+func TestCommandThatALateNodeRanWithoutTheLogDoesNotRunAgain(t *testing.T) {
+	for name, x := range newLogs(t) {
+		x.cfg.Partitions = 8
+		subStory(t, name, 3, x.cfg, func(t *testing.T, c *cluster) {
+			n1, n2, n3 := three(c)
+			call := x.call
+			call.ID = 7
+			call.Key = keyOwnedBy(n3, call.Bucket)
+			c.Put(string(call.Key), "v")
+			slow := sim.Link{Delay: 100 * time.Millisecond, Steady: true}
+			c.SetLink(n1, n3, slow)
+			c.SetLink(n2, n3, slow)
+			before := n3.Parts().Meta.Ring().Epoch
+			x.change(t, c)
+			time.Sleep(slow.Delay / 4) // virtual time, in which n1 and n2 install the ring
+			if n3.Parts().Meta.Ring().Epoch != before {
+				t.Fatal("n3 is not behind")
+			}
+			sent := time.Now()
+			_, lost := n3.Command(t.Context(), x.service, call)
+			c.Logf("the first try's reply, which the caller does not get: %v", lost)
+			c.Heal()
+			c.Settle()
+			awaitConverted(t, c)
+
+			c.Kill(n3)
+			call.Age = time.Since(sent)
+			_, err := n1.Command(t.Context(), x.service, call)
+			wantErr(t, err, ringcore.ErrMaybe)
+		})
+	}
+}
+
+// keyOwnedBy returns a key of the bucket whose first replica is on n.
+func keyOwnedBy(n *node.Node, bucket string) []byte {
+	for k := 0; ; k++ {
+		key := []byte(testcluster.Key(k))
+		if n.Parts().Meta.Ring().Owner(n.Locate(bucket, key)) == n.Info().ID {
+			return key
+		}
 	}
 }
 

@@ -21,7 +21,7 @@ var keepers = map[string][]string{
 	"RoleOf": nil,
 	"role":   nil,
 
-	"Policy":       {"HoldWhileDemoting", "Open", "RetryWhenPlaced", "noteNewLogs"},
+	"Policy":       {"HoldWhileDemoting", "Open", "RetryWhenPlaced", "followModes"},
 	"Splitting":    nil,
 	"converted":    {"ConvertedTo", "SetConverted"},
 	"ConvertedTo":  nil,
