@@ -387,9 +387,12 @@ func TestFailureAfterTheEndLeavesATrace(t *testing.T) {
 	}
 	outage(t, fn, workflow.Completed, func(t *testing.T, s story, _ *provider) {
 		s.wantWarning("a run of flow has not waited")
-		if steps := s.awaitState("a", workflow.Completed, "").Steps; steps[0].Error != "the provider is down" {
-			t.Errorf("the steps are %+v", steps)
-		}
+		ringcoretest.Eventually(t, "the step has its error", func() error { // a warning shows before its command commits
+			if steps := s.awaitState("a", workflow.Completed, "").Steps; steps[0].Error != "the provider is down" {
+				return fmt.Errorf("the steps are %+v", steps)
+			}
+			return nil
+		})
 		s.start("gone", 7)
 		s.do(flow.Free, "gone")
 		s.wantWarning("a run of flows has not waited")
