@@ -9,7 +9,7 @@
 
 job-all() { ## all that follow
 	local name status=0
-	for name in api cli data redis services workflows upgrade; do
+	for name in api cli data redis services workflows jobs upgrade; do
 		"$script" "$name" || status=1
 	done
 	return $status
@@ -37,6 +37,10 @@ job-services() { ## timers, tasks, parked calls, maps, stored replies, a resized
 
 job-workflows() { ## runs in flight, an index and versioned states, through an upgrade and a rollback
 	check workflows
+}
+
+job-jobs() { ## a schedule, half of a batch and failed runs; it waits for the clock for two minutes
+	check jobs
 }
 
 job-upgrade() { ## a rolling upgrade, a rollback and another upgrade, under load
