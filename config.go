@@ -88,6 +88,9 @@ type Config struct {
 	TaskLimit time.Duration
 	// TaskGrace is how long Node.Drain and a stop signal wait for running tasks: 25 seconds if 0, not at all if negative.
 	TaskGrace time.Duration
+	// ShutdownDelay is how long the node keeps serving, with a failing /readyz, before Close or a leave stops it.
+	// Set it above the time that your load balancer needs to drop a node.
+	ShutdownDelay time.Duration
 	// KeepCrashOutput must be set by a program that calls debug.SetCrashOutput itself. Otherwise a node with Services
 	// has Go copy crash reports to its data directory, so that it can tell after a restart which handler crashed the
 	// process.

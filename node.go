@@ -39,8 +39,11 @@ func (n *Node) Done() <-chan struct{} { return n.inner().Done() }
 // Err tells why the node stopped by itself; nil after Close or a leave.
 func (n *Node) Err() error { return n.inner().Err() }
 
-// Close stops the node and waits for its goroutines. Its data stays.
-func (n *Node) Close() error { return n.inner().Close() }
+// Close stops the node, after Config.ShutdownDelay, and waits for its goroutines. Its data stays.
+func (n *Node) Close() error {
+	n.inner().AwaitWithdrawal()
+	return n.inner().Close()
+}
 
 // KV returns the key/value service; nil with Config.WithoutKV.
 func (n *Node) KV() *kv.KV { return n.inner().KV() }

@@ -39,6 +39,8 @@ type Guard struct {
 	hidden  hiddenErrors
 	reached [len(limitTable)]tally
 
+	closeConns atomic.Bool // see EndKeepAlives
+
 	heapHasRoom      func() bool
 	warnOfMiddleware sync.Once
 }
@@ -51,6 +53,10 @@ func New(sizes Sizes, budget *memory.Budget, log *slog.Logger) *Guard {
 	g.Public = newPort(g)
 	return g
 }
+
+// EndKeepAlives makes each response from now on the last of its connection. The client then reconnects between two
+// requests, whereas closing an idle connection may lose a request that is in transit.
+func (g *Guard) EndKeepAlives() { g.closeConns.Store(true) }
 
 // Limit is a bound that HTTP clients can reach.
 type Limit int

@@ -62,6 +62,9 @@ func (p *Port) Handler(next http.Handler) http.Handler {
 			next.ServeHTTP(w, r)
 			return
 		}
+		if p.guard.closeConns.Load() {
+			w.Header().Set("Connection", "close") // HTTP/2 sends GOAWAY for it
+		}
 		x := newExchange(p, w, r)
 		x.conn.beginRequest()
 		defer x.end()

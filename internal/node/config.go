@@ -53,6 +53,7 @@ type Config struct {
 	HandlerLimit    time.Duration
 	TaskLimit       time.Duration
 	TaskGrace       time.Duration
+	ShutdownDelay   time.Duration
 	KeepCrashOutput bool
 	Capabilities    []metadata.Capability
 	Hold            map[string]int

@@ -55,7 +55,7 @@ func (c *core) watchState() {
 	}
 }
 
-// tryExit proposes this node's exit once it has no slots, data or transfers.
+// tryExit proposes this node's exit once it has no slots, data or transfers, and load balancers have dropped it.
 func (c *core) tryExit(st *metadata.State) {
 	if st.Holds(c.self.ID) > 0 {
 		return
@@ -68,6 +68,10 @@ func (c *core) tryExit(st *metadata.State) {
 		if t.From == c.self.ID || t.To == c.self.ID {
 			return
 		}
+	}
+	left := c.n.Withdraw() // before the exit: only a member can serve
+	if left > 0 {
+		return
 	}
 	ctx, cancel := context.WithTimeout(c.ctx, 5*time.Second)
 	defer cancel()

@@ -21,6 +21,8 @@ type operator struct {
 	*restore.Target
 	*standby.Site
 	*migrations
+
+	withdrawal withdrawal
 }
 
 // The API finds the optional interfaces by assertion, so a method that two parts had would vanish silently.

@@ -93,11 +93,15 @@ type pong struct {
 }
 
 func (a *app) pingCommand() *cobra.Command {
-	return &cobra.Command{
+	var ready bool
+	cmd := &cobra.Command{
 		Use:     "ping [KEY]",
 		Short:   "Ping the vnode of KEY, or of a random key",
 		Example: "  ringcore ping\n  ringcore ping k1",
 		RunE: a.Connected(func(ctx context.Context, api *base.APIClient, args []string) error {
+			if ready {
+				return a.pingReady(ctx, api, args)
+			}
 			query := url.Values{"timeout": {api.Share()}}
 			if len(args) == 1 {
 				query.Set("key", args[0])
@@ -109,4 +113,6 @@ func (a *app) pingCommand() *cobra.Command {
 			return a.Done(fmt.Sprintf("pong %s %s", p.Index, p.Node), p)
 		}),
 	}
+	cmd.Flags().BoolVar(&ready, "ready", false, "ask the node's /readyz instead, as a container's health check")
+	return cmd
 }

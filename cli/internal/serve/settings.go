@@ -38,7 +38,7 @@ type startSettings struct {
 var StartNames = []string{
 	"data-dir", "name", "addr", "gossip-addr", "http-addr", "http-hosts", "http-origins", "resp-addr", "join", "advertise", "insecure", "certs-dir",
 	"join-token", "zone", "weight", "partitions", "replicas", "buckets", "storage", "disk-low", "disk-critical", "hint-rate", "accept-loss", "no-leases", "compare-every", "voter-patience", "hold",
-	"handler-limit", "task-limit", "task-grace", "drain-timeout", "trace-endpoint", "trace-ratio", "log-level", "log-format", "pause",
+	"handler-limit", "task-limit", "task-grace", "drain-timeout", "shutdown-delay", "trace-endpoint", "trace-ratio", "log-level", "log-format", "pause",
 }
 
 // newSettings gives cmd a flag for each setting. The program's Config has the defaults.
@@ -85,6 +85,9 @@ func (a *app) newSettings(cmd *cobra.Command) *startSettings {
 	if f.Lookup("pause") == nil { // a program's own flag of that name keeps working
 		f.StringSliceVar(&cfg.Pause, "pause", cfg.Pause, "start with the timers, tasks and incoming messages of these services, or all, paused until service resume")
 	}
+	if f.Lookup("shutdown-delay") == nil { // likewise
+		f.DurationVar(&cfg.ShutdownDelay, "shutdown-delay", cfg.ShutdownDelay, "how long a node that stops or leaves keeps serving with a failing /readyz, so that load balancers drop it first")
+	}
 	return s
 }
 
@@ -118,6 +121,9 @@ func (s *startSettings) check() error {
 	}
 	if s.drainTimeout < 0 {
 		return base.Usagef("pass for example 15s, or 0", "--drain-timeout is %s", s.drainTimeout)
+	}
+	if s.cfg.ShutdownDelay < 0 {
+		return base.Usagef("pass for example 10s, or 0", "--shutdown-delay is %s", s.cfg.ShutdownDelay)
 	}
 	if s.cfg.Hold, err = parseHold(s.hold, s.cfg.Hold); err != nil {
 		return err

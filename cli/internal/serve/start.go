@@ -120,6 +120,7 @@ func (a *app) serve(ctx context.Context, node Node, serving func(ready)) (left b
 	select {
 	case <-ctx.Done():
 		node.Logger.Info("stopping", "node", n.Info().Name)
+		withdraw(n)
 		if node.DrainTimeout > 0 {
 			drainBeforeStop(n, node.DrainTimeout, node.Logger)
 		}
@@ -131,6 +132,7 @@ func (a *app) serve(ctx context.Context, node Node, serving func(ready)) (left b
 		left = err == nil
 	case err = <-own.failed:
 	}
+	awaitWithdrawal(n)
 	own.stop() // first: they use the node
 	switch closeErr := n.Close(); {
 	case err != nil: // what fails after that is its consequence, and logged
