@@ -1,9 +1,41 @@
 # Alert rules for Prometheus; what to do is in each one's description, and in docs/operate/playbooks.md.
+# Give each cluster a job of its own whose name begins with "ringcore", as in docs/reference/metrics.md.
 groups:
   - name: ringcore
     rules:
+      # A rule is silent when its series are gone. So the first five alert when metrics are missing.
+      - alert: RingcoreClusterDown
+        expr: group by (job) (up{job=~"ringcore.*"} or last_over_time(ringcore_members[7d])) unless on (job) ringcore_members
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "No member of the cluster {{ $labels.job }} reports"
+          description: All nodes are down, wait for a cluster, or cannot be scraped. See their logs, and the targets of Prometheus. For a cluster that you have retired, silence this for a week.
+      - alert: RingcoreNotScraped
+        expr: absent(ringcore_members)
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: Prometheus has no metrics of any Ringcore cluster
+          description: No other rule can fire. If the nodes run, compare the scrape configuration with docs/reference/metrics.md.
+      - alert: RingcoreMemberMissing
+        expr: max by (job) (ringcore_members) - count by (job) (ringcore_members) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} members of the cluster {{ $labels.job }} do not report"
+          description: ringcore cluster status says whether they are down. If they are up, add them to the targets of Prometheus, or their trouble raises no alert.
+      - alert: RingcoreNodeWaits
+        expr: up{job=~"ringcore.*"} == 1 unless on (job, instance) ringcore_members
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} runs, but belongs to no cluster"
+          description: Its log says what it waits for.
       - alert: RingcoreNodeDown
-        expr: up == 0 and on (job, instance) last_over_time(ringcore_members[1d]) # a target that has been a node within a day
+        expr: >- # in a job of another name, a target that has the pods' label or has been a node
+          up{job=~"ringcore.*"} == 0 or up{app_kubernetes_io_name="ringcore"} == 0
+          or (up == 0 and on (job, instance) last_over_time(ringcore_members[1d]))
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -222,7 +254,9 @@ groups:
           summary: "{{ $labels.instance }} cannot write to its disk"
           description: Look at the disk and the system's log, then start the node again.
       - alert: RingcoreDamage
-        expr: increase(ringcore_storage_damage_found_total[1h]) > 0
+        expr: >- # increase misses what a node with a new address has found before its first scrape
+          increase(ringcore_storage_damage_found_total[1h]) > 0
+          or (ringcore_storage_damage_found_total > 0 unless last_over_time(ringcore_storage_damage_found_total[1d] offset 1h))
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has found damaged files"
@@ -308,7 +342,9 @@ groups:
           summary: "The archive of {{ $labels.instance }} lacks some earlier moments"
           description: ringcore cluster status says which. If files were lost, find what deletes or changes them.
       - alert: RingcoreArchiveEnded
-        expr: ringcore_archive_expected == 0 and ringcore_archive_expected offset 1h == 1 and on (instance) ringcore_cluster_role{role="primary"}
+        expr: >- # by job, since the nodes may have had other addresses
+          ringcore_archive_expected == 0 and on (job) max_over_time(ringcore_archive_expected[1h]) == 1
+          and on (job, instance) ringcore_cluster_role{role="primary"}
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -33,6 +33,7 @@ tests:
   # Each trouble with a service, the cluster's time or the archive has its alert. They begin after ten quiet minutes.
   - interval: 1m
     input_series:
+      - &member {series: 'ringcore_members{instance="n1"}', values: 1x100}
       - {series: 'ringcore_handler_trouble_seconds{instance="n1", state="hanging"}', values: _x10 6+60x20}
       - {series: 'ringcore_handler_trouble_seconds{instance="n1", state="crashed"}', values: _x10 6+60x20}
       - {series: 'ringcore_timers_overdue_seconds{instance="n1", service="lots"}', values: 0x9 60+60x20}
@@ -59,6 +60,7 @@ tests:
   # A node of an older release warns of held and overdue runs from minute 10 to 30. One warning is enough.
   - interval: 1m
     input_series:
+      - *member
       - {series: 'ringcore_service_warnings{instance="n1", service="orders", kind="run_held"}', values: _x10 1x20 0x20}
       - {series: 'ringcore_service_warnings{instance="n1", service="orders", kind="run_overdue"}', values: _x10 1x20 0x20}
     promql_expr_test:
@@ -71,6 +73,7 @@ tests:
   # An outage from minute 10 to 30 alerts with the first sample. At minute 20 the failed runs pass from n1 to n2, with a gap.
   - interval: 30s
     input_series:
+      - *member
       - {series: 'ringcore_deferred_failing_seconds{instance="n1", service="orders", kind="task", method="charge"}', values: _x20 60+30x40 0x20}
       - {series: 'ringcore_workflow_runs_stuck{instance="n1", service="orders", workflow="checkout", state="failed", method="charge"}', values: _x20 500x19 stale}
       - {series: 'ringcore_workflow_runs_stuck{instance="n2", service="orders", workflow="checkout", state="failed", method="charge"}', values: _x41 500x19 0x20}
@@ -93,6 +96,7 @@ tests:
   # A queue grows for 10 minutes, and then shrinks. Neither a quick one nor business refusals alert.
   - interval: 1m
     input_series:
+      - *member
       - {series: 'ringcore_deferred_waiting{instance="n1", service="orders", kind="task", method="pack"}', values: 0+100x10 950-50x10}
       - {series: 'ringcore_deferred_oldest_seconds{instance="n1", service="orders", kind="task", method="pack"}', values: 0+40x20}
       - {series: 'ringcore_deferred_waiting{instance="n1", service="orders", kind="task", method="mail"}', values: 0+100x20}
@@ -108,6 +112,7 @@ tests:
   # Bursts come faster than they are worked off. A single one, however long it takes, does not alert.
   - interval: 1m
     input_series:
+      - *member
       - {series: 'ringcore_deferred_waiting{instance="n1", service="orders", kind="task", method="pack"}', values: 100-5x4 175-5x4 250-5x4 325-5x4 400-5x4 475-5x4}
       - {series: 'ringcore_deferred_oldest_seconds{instance="n1", service="orders", kind="task", method="pack"}', values: 0+45x29}
       - {series: 'ringcore_deferred_waiting{instance="n1", service="orders", kind="task", method="mail"}', values: 0x9 1000-5x19}
@@ -120,6 +125,7 @@ tests:
   # Two nodes name the dead one in one alert.
   - interval: 1m
     input_series:
+      - *member
       - {series: 'ringcore_tombstones_blocked{instance="n1", down="n3"}', values: 1x40 stale}
       - {series: 'ringcore_tombstones_blocked{instance="n2", down="n3"}', values: 1x40 stale}
     alert_rule_test:
@@ -131,3 +137,74 @@ tests:
               summary: Tombstones cannot be collected without n3
               description: Deleted records use disk space and slow down listings. Start all members, or remove those that are lost. ringcore cluster status says how.
       - {eval_time: 41m, alertname: RingcoreTombstonesStay}
+  # All pods come back with new addresses, and do not answer. The job is shared with another program.
+  - interval: 1m
+    input_series:
+      - {series: 'ringcore_members{job="pods", instance="old"}', values: 1x9 stale}
+      - {series: 'up{job="pods", instance="old"}', values: 1x9 stale}
+      - {series: 'up{job="pods", instance="new", app_kubernetes_io_name="ringcore"}', values: _x10 0x9}
+      - {series: 'up{job="pods", instance="web"}', values: 0x19}
+    promql_expr_test:
+      - {eval_time: 9m, expr: 'ALERTS{alertstate="firing"}'}
+      - eval_time: 12m
+        expr: count by (alertname) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="RingcoreClusterDown"}', value: 1}
+          - {labels: '{alertname="RingcoreNodeDown"}', value: 1}
+  # All targets of one cluster vanish, while another cluster is well.
+  - interval: 1m
+    input_series:
+      - {series: 'ringcore_members{job="a", instance="n1"}', values: 1x9 stale}
+      - {series: 'ringcore_members{job="b", instance="n1"}', values: 1x30}
+    promql_expr_test:
+      - {eval_time: 9m, expr: 'ALERTS{alertstate="firing"}'}
+      - eval_time: 30m
+        expr: count by (alertname) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="RingcoreClusterDown"}', value: 1}
+  # Prometheus has never seen a member: one node is down, and one waits.
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="ringcore", instance="n1"}', values: 0x9}
+      - {series: 'up{job="ringcore", instance="n2"}', values: 1x9}
+    promql_expr_test:
+      - eval_time: 6m
+        expr: count by (alertname) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="RingcoreClusterDown"}', value: 1}
+          - {labels: '{alertname="RingcoreNodeDown"}', value: 1}
+          - {labels: '{alertname="RingcoreNodeWaits"}', value: 1}
+  # Prometheus has no target at all.
+  - interval: 1m
+    input_series: []
+    promql_expr_test:
+      - eval_time: 11m
+        expr: count by (alertname) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="RingcoreNotScraped"}', value: 1}
+  # A member gets a new address, which raises nothing. Later its target vanishes.
+  - interval: 1m
+    input_series:
+      - {series: 'ringcore_members{job="ringcore", instance="n1"}', values: 2x30}
+      - {series: 'ringcore_members{job="ringcore", instance="old"}', values: 2x4 stale}
+      - {series: 'ringcore_members{job="ringcore", instance="new"}', values: _x6 2x9 stale}
+    promql_expr_test:
+      - {eval_time: 15m, expr: 'ALERTS{alertstate="firing"}'}
+      - eval_time: 22m
+        expr: count by (alertname) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="RingcoreMemberMissing"}', value: 1}
+  # A node comes back at a new address, has found damage at its start, and has no archive any more.
+  - interval: 1m
+    input_series:
+      - {series: 'ringcore_members{job="a", instance="new"}', values: _x10 1x9}
+      - {series: 'ringcore_archive_expected{job="a", instance="old"}', values: 1x9 stale}
+      - {series: 'ringcore_archive_expected{job="a", instance="new"}', values: _x10 0x9}
+      - {series: 'ringcore_cluster_role{job="a", instance="new", role="primary"}', values: _x10 1x9}
+      - {series: 'ringcore_storage_damage_found_total{job="a", instance="new"}', values: _x10 1x9}
+    promql_expr_test:
+      - eval_time: 16m
+        expr: count by (alertname) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="RingcoreArchiveEnded"}', value: 1}
+          - {labels: '{alertname="RingcoreDamage"}', value: 1}
