@@ -35,6 +35,7 @@ type Coverage struct {
 	Complete bool
 	Missing  []ring.Partition // partitions whose items may be missing; never nil
 	Reduced  bool             // too few replicas were read to see every acknowledged write
+	Cause    string           // why one of the missing partitions could not be read; older nodes do not say
 }
 
 // CoverOptions configure a coverage query.
@@ -155,7 +156,7 @@ func (q *coverQuery) chunk(v *view, body []byte) error {
 }
 
 func coverage(end wire.CoverEnd) Coverage {
-	cover := Coverage{Complete: end.Complete, Reduced: end.Reduced, Missing: make([]ring.Partition, len(end.Missing))}
+	cover := Coverage{Complete: end.Complete, Reduced: end.Reduced, Cause: end.Cause, Missing: make([]ring.Partition, len(end.Missing))}
 	for i, p := range end.Missing {
 		cover.Missing[i] = ring.Partition(p)
 	}

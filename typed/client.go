@@ -31,5 +31,5 @@ func (a clientCaller) Cover(ctx context.Context, service string, body []byte, o 
 	all, err := a.c.Cover(ctx, service, body, client.CoverOptions{R: o.R}, func(it *client.Item) error {
 		return emit(ringcore.CoverItem{Partition: it.Partition, Item: ringcore.Item{Key: it.Key, Value: it.Value}})
 	})
-	return ringcore.CoverResult{Complete: all.Complete, Missing: all.Missing, Reduced: all.Reduced}, err
+	return ringcore.CoverResult{Complete: all.Complete, Missing: all.Missing, Reduced: all.Reduced, Cause: all.Cause}, err
 }

@@ -1,6 +1,7 @@
 package typed
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/ringcore/ringcore"
@@ -96,7 +97,7 @@ func (c Cover[A, T]) All(ctx context.Context, on Caller, args A) ([]Item[T], err
 // complete turns missing partitions into an error.
 func complete(name string, result ringcore.CoverResult, err error) error {
 	if err == nil && !result.Complete {
-		return ringcore.Errorf(ringcore.CodeUnavailable, "%s could not read partitions %v", name, result.Missing)
+		return ringcore.Errorf(ringcore.CodeUnavailable, "%s could not read partitions %v: %s", name, result.Missing, cmp.Or(result.Cause, "see ringcore cluster status"))
 	}
 	return err
 }

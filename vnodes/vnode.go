@@ -49,8 +49,9 @@ type Querier interface {
 // Coverer is a vnode that answers coverage queries, which scan all partitions.
 type Coverer interface {
 	// Cover emits this vnode's part of the answer to req, in key order. It runs concurrently with
-	// commands. If emit fails, it must return that error. An error of its own, other than corrupt,
-	// unavailable or busy, ends the query and reaches the caller if other replicas fail too; so does a panic. With more
+	// commands. If emit fails, it must return that error. tx refuses writes. If other replicas fail too, an error,
+	// a failed tx or a panic ends the query and reaches the caller. A code that describes a replica, such as corrupt,
+	// unavailable or busy, only leaves the partition missing, with the error as the result's Cause. With more
 	// than one replica it must emit every record with its stamp, tombstones too, so that the
 	// replicas' versions can be reconciled; see Tx.Ascend and CoverMerger.
 	Cover(tx *Tx, req []byte, emit func(Item) error) error

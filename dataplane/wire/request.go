@@ -293,6 +293,7 @@ type CoverEnd struct {
 	Complete bool     `json:"complete"`
 	Missing  []uint16 `json:"missing"`           // partitions of which items may be missing, in order
 	Reduced  bool     `json:"reduced,omitempty"` // too few slots were read to see every write
+	Cause    string   `json:"cause,omitempty"`   // why one of the missing partitions could not be read
 }
 
 // HintStore names the hints that a node keeps for another node's slot of a partition.

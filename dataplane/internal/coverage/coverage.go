@@ -40,6 +40,7 @@ type CoverResult struct {
 	Complete bool             // every partition was read to its end, including hints that counted for a quorum
 	Missing  []ring.Partition // the others, in order; some of their items may have been emitted
 	Reduced  bool             // too few slots were read to see every acknowledged write
+	Cause    string           // why one of the missing partitions could not be read
 }
 
 // FrameStream is one bulk conversation with a peer. It belongs to one goroutine,
@@ -184,7 +185,7 @@ func (c *Coverage) cover(ctx context.Context, id uint32, info wire.ServiceInfo, 
 	}
 	readers.Wait()
 	res := CoverResult{
-		Complete: len(q.missing) == 0, Missing: q.missed(),
+		Complete: len(q.missing) == 0, Missing: q.missed(), Cause: q.cause(),
 		Reduced: cluster.CoverQuorum(opts.R, info.N) < cluster.CoverQuorum(wire.QuorumDefault, info.N),
 	}
 	switch {
@@ -192,6 +193,8 @@ func (c *Coverage) cover(ctx context.Context, id uint32, info wire.ServiceInfo, 
 		return res, q.failed
 	case errors.Is(ctx.Err(), context.Canceled):
 		return res, ctx.Err()
+	case q.refusal() != nil: // the deadline or a lack of replicas has cut the retries short
+		return res, q.refusal()
 	case c.stop.Err() != nil && !res.Complete:
 		return res, wire.Errorf(wire.ShuttingDown, "the node shuts down")
 	}

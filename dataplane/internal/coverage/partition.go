@@ -8,7 +8,6 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/internal/cluster"
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/platform/fact"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
@@ -37,7 +36,8 @@ type partitionReader struct {
 	bad   []origin // failed since the ring last changed
 
 	hintsUnread bool  // hints that a quorum has counted could not be read
-	refusal     error // the error of the last part that failed, if it was the service's answer
+	refusal     error // the last error of a part that was the service's answer
+	failure     error // why the last attempt failed
 }
 
 // errTooFew says that fewer slots are up and readable than must be read.
@@ -48,7 +48,8 @@ var errTooManyFailed = errors.New("too many slots have failed")
 
 // attempt resumes reading with the newest ring. If too few slots are available it returns an
 // error, after reading those that are if partly is set.
-func (r *partitionReader) attempt(ctx context.Context, partly bool) error {
+func (r *partitionReader) attempt(ctx context.Context, partly bool) (err error) {
+	defer func() { r.noteFailure(err) }()
 	g, unconfirmed := r.confirmedRing(ctx)
 	if g.Q() != r.of {
 		if r.q.divisible {
@@ -61,7 +62,7 @@ func (r *partitionReader) attempt(ctx context.Context, partly bool) error {
 	}
 	r.ring = g
 	slots := g.Replicas(r.p, cmp.Or(g.Policy.Services[r.q.info.Name].Readable(), r.q.info.N))
-	err := cmp.Or(r.choose(slots, cluster.CoverQuorum(r.q.r, len(slots))), unconfirmed)
+	err = cmp.Or(r.choose(slots, cluster.CoverQuorum(r.q.r, len(slots))), unconfirmed)
 	if err != nil && !partly {
 		return err
 	}
@@ -161,10 +162,27 @@ func (r *partitionReader) noteUnreadHints(nodes ...ring.NodeID) {
 // refuses reports whether e is a service's answer to a request, as opposed to the failure of a replica.
 func refuses(e *wire.Error) bool {
 	switch e.Code {
-	case wire.ServiceError, wire.NotFound, wire.BadRequest, wire.TooLarge, wire.Refused, wire.Conflict, wire.NotSupported:
+	case wire.ServiceError, wire.NotFound, wire.BadRequest, wire.TooLarge, wire.Refused, wire.Conflict, wire.NotSupported,
+		wire.Internal, wire.Unmet, wire.DataLoss, wire.Forbidden, wire.PositionGone:
 		return true
 	}
-	return fact.Panicked.In(e)
+	return false
+}
+
+// noteFailure keeps the error of an attempt for the query's caller.
+func (r *partitionReader) noteFailure(err error) {
+	if err == errTooManyFailed { // the failures before it say more
+		return
+	}
+	r.failure = err
+	part, ok := errors.AsType[*sourceError](err)
+	if !ok {
+		return
+	}
+	r.failure = part.err
+	if e, ok := errors.AsType[*wire.Error](part.err); ok && refuses(e) {
+		r.refusal = e
+	}
 }
 
 // prepareRetry records which part failed, and backs off unless there is a newer ring.
@@ -177,10 +195,6 @@ func (r *partitionReader) prepareRetry(ctx context.Context, err error, tries int
 		part := r.parts[e.source]
 		r.bad = append(r.bad, part)
 		we, ok := errors.AsType[*wire.Error](e.err)
-		r.refusal = nil
-		if ok && refuses(we) {
-			r.refusal = we
-		}
 		if ok && part.node != c.Self {
 			c.CatchUp(ctx, ring.Epoch(we.Epoch), part.node, c.Deadline(ctx))
 		}

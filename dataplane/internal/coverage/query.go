@@ -112,6 +112,32 @@ func (q *query) missed() (all []ring.Partition) {
 	return all
 }
 
+// cause says why a missing partition was not read; empty if none is missing.
+func (q *query) cause() string {
+	for _, r := range q.missing {
+		switch {
+		case r.failure != nil:
+			return fmt.Sprintf("partition %d: %v", r.p, r.failure)
+		case r.hintsUnread:
+			return fmt.Sprintf("partition %d: %v", r.p, errHintsUnreachable)
+		}
+	}
+	if len(q.missing) > 0 {
+		return "the query ended before all partitions were read"
+	}
+	return ""
+}
+
+// refusal returns the service's error for a missing partition; nil if there is none.
+func (q *query) refusal() error {
+	for _, r := range q.missing {
+		if r.refusal != nil {
+			return r.refusal
+		}
+	}
+	return nil
+}
+
 // inGrace reports whether to keep waiting for down nodes, which may have joined or returned unnoticed.
 func (q *query) inGrace() bool {
 	q.mu.Lock()

@@ -140,7 +140,7 @@ func (c *Coverage) answerCover(to Client, service uint32, info wire.ServiceInfo,
 	if err != nil {
 		return err
 	}
-	end := wire.CoverEnd{Complete: res.Complete, Missing: make([]uint16, len(res.Missing)), Reduced: res.Reduced}
+	end := wire.CoverEnd{Complete: res.Complete, Missing: make([]uint16, len(res.Missing)), Reduced: res.Reduced, Cause: res.Cause}
 	for i, p := range res.Missing {
 		end.Missing[i] = uint16(p)
 	}

@@ -174,7 +174,7 @@ func (g *Gateway) cover(service string) vnodes.CoverFunc {
 			return emit(it.Item)
 		})
 		if err == nil && !result.Complete {
-			return wire.Errorf(wire.Unavailable, "partitions %v of service %s could not be read", result.Missing, service)
+			return wire.Errorf(wire.Unavailable, "partitions %v of service %s could not be read: %s", result.Missing, service, result.Cause)
 		}
 		return err
 	}

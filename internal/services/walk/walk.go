@@ -62,7 +62,7 @@ func List(ctx context.Context, c Cluster, service string, listing []byte, each f
 	case c.Ring().Q() != r.Q():
 		return wire.Errorf(wire.Unavailable, "the ring was resized meanwhile")
 	case err == nil && !result.Complete:
-		return wire.Errorf(wire.Unavailable, "partitions %v of service %s could not be read", result.Missing, service)
+		return wire.Errorf(wire.Unavailable, "partitions %v of service %s could not be read: %s", result.Missing, service, result.Cause)
 	}
 	return err
 }

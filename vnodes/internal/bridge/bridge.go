@@ -98,7 +98,7 @@ type Map interface {
 }
 
 // ErrReadOnly is the failure of a query or coverage call that tries to write.
-var ErrReadOnly = errors.New("write in a read-only call")
+var ErrReadOnly = errors.New("write in a read-only call: only a command may write, so list the keys and send a command to each")
 
 // ErrPermanent is what the errors of vnodes.Permanent are.
 var ErrPermanent = errors.New("permanent failure")
