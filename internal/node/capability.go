@@ -87,7 +87,7 @@ func (c *Config) capabilities() ([]metadata.Capability, error) {
 		{Name: keyview.Capability, Newest: 1},
 		{Name: question.Capability, Newest: 1},
 		{Name: calltrace.Capability, Newest: 1},
-		{Name: taskcall.Capability, Newest: taskcall.RelayVersion},
+		{Name: taskcall.Capability, Newest: taskcall.NumberedVersion},
 		{Name: metadata.PauseCapability, Newest: 1},
 	}, c.Capabilities...)
 	all = append(all, c.serviceCapabilities()...)

@@ -13,6 +13,8 @@ const (
 	Capability = "task-control"
 	// RelayVersion of Capability says that all members let a try outlast the lead under which it began.
 	RelayVersion = 2
+	// NumberedVersion of Capability says that all members recognize a relayed command that a try sends again.
+	NumberedVersion = 3
 )
 
 // ErrCanceled is typed.ErrCanceled.

@@ -65,24 +65,25 @@ func taskTakes(d time.Duration) taskWork {
 	}
 }
 
+var plannedChanges = map[string]func(*taskShop){
+	"restarts": func(s *taskShop) {
+		for _, n := range s.c.Nodes() {
+			s.c.Must(n.Admin().Drain(s.t.Context(), true))
+			s.c.Restart(n)
+			s.c.AwaitHealthy()
+		}
+	},
+	"join and leave": func(s *taskShop) {
+		s.c.Join()
+		s.c.Settle()
+		s.c.Leave(s.c.Node(0))
+	},
+	"resize": func(s *taskShop) { s.c.Resize(16) },
+}
+
 func TestPlannedChangesRepeatNoTask(t *testing.T) {
-	changes := map[string]func(*taskShop){
-		"restarts": func(s *taskShop) {
-			for _, n := range s.c.Nodes() {
-				s.c.Must(n.Admin().Drain(s.t.Context(), true))
-				s.c.Restart(n)
-				s.c.AwaitHealthy()
-			}
-		},
-		"join and leave": func(s *taskShop) {
-			s.c.Join()
-			s.c.Settle()
-			s.c.Leave(s.c.Node(0))
-		},
-		"resize": func(s *taskShop) { s.c.Resize(16) },
-	}
-	for name, change := range changes {
-		for _, replicas := range []int{1, 3} {
+	for name, change := range plannedChanges {
+		for _, replicas := range []int{1, 2, 3} {
 			t.Run(fmt.Sprint(name, "/", replicas), func(t *testing.T) {
 				taskStory(t, replicas, func(_ *testing.T, s *taskShop) {
 					m := s.mail(taskTakes(20 * time.Second))

@@ -230,15 +230,3 @@ func (t *taskTry) offerOutcome(ctx context.Context, o *tasks.Outcome) error {
 	_, err := t.r.relay(ctx, tasks.Relay{Outcome: o.Relayed()}, t)
 	return err
 }
-
-// relayCommand is runCommand for a detached try.
-func (t *taskTry) relayCommand(cmd []byte) (reply []byte, began bool, err error) {
-	receipt, err := t.r.relay(t.r.Tries.Ctx, tasks.Relay{Command: cmd}, t)
-	switch {
-	case mayRun(err):
-		return nil, true, errMayHaveRun(err)
-	case receipt.Code != wire.OK:
-		return nil, true, &wire.Error{Code: receipt.Code, Message: string(receipt.Reply)}
-	}
-	return receipt.Reply, receipt.Ran, nil
-}

@@ -30,7 +30,7 @@ func (t *taskTry) Command(ctx context.Context, service string, cmd []byte) ([]by
 		if err := cmp.Or(t.over(), ctx.Err()); err != nil {
 			return nil, err
 		}
-		reply, began, err := t.runCommand(cmd)
+		reply, began, err := t.runCommand(ctx, cmd)
 		if began {
 			return reply, err
 		}
@@ -41,8 +41,13 @@ func (t *taskTry) Command(ctx context.Context, service string, cmd []byte) ([]by
 }
 
 // runCommand makes one request to run cmd. Unless that has begun, it may be repeated.
-func (t *taskTry) runCommand(cmd []byte) (reply []byte, began bool, err error) {
-	if t.isDetached() || t.r.Ctx.Err() != nil {
+func (t *taskTry) runCommand(ctx context.Context, cmd []byte) (reply []byte, began bool, err error) {
+	detached := t.isDetached() || t.r.Ctx.Err() != nil
+	needsNumber := detached || t.needsOtherReplica()
+	switch {
+	case needsNumber && t.mayNumber():
+		return t.relayNumbered(ctx, cmd)
+	case detached:
 		return t.relayCommand(cmd)
 	}
 	f := &fencedCommand{try: t, cmd: cmd}
@@ -55,6 +60,58 @@ func (t *taskTry) runCommand(cmd []byte) (reply []byte, began bool, err error) {
 		return nil, true, errMayHaveRun(err)
 	}
 	return f.reply, true, f.failed
+}
+
+// needsOtherReplica reports whether the partition has two voters. A restart of the other one then leaves the commands
+// that are under way undecided until it is back.
+func (t *taskTry) needsOtherReplica() bool {
+	voting := t.r.v.Gate().Voting
+	return voting != nil && voting.Voters() == 2
+}
+
+func (t *taskTry) mayNumber() bool {
+	return t.isPortable() && t.r.Config.Capability(taskcall.Capability) >= taskcall.NumberedVersion
+}
+
+// relayCommand is runCommand for a detached try, while some member knows no numbered commands.
+func (t *taskTry) relayCommand(cmd []byte) (reply []byte, began bool, err error) {
+	receipt, err := t.r.relay(t.r.Tries.Ctx, tasks.Relay{Command: cmd}, t)
+	if mayRun(err) {
+		return nil, true, errMayHaveRun(err)
+	}
+	return resultOf(receipt)
+}
+
+// relayNumbered is runCommand through the router. Once cmd may have run, it sends it again until a leader tells its outcome.
+func (t *taskTry) relayNumbered(ctx context.Context, cmd []byte) (reply []byte, began bool, err error) {
+	select {
+	case t.numbering <- struct{}{}:
+		defer func() { <-t.numbering }()
+	case <-ctx.Done():
+		return nil, false, nil
+	}
+	if t.over() != nil { // it has ended while another command was under way
+		return nil, false, nil
+	}
+	t.numbered++
+	request := tasks.Relay{Numbered: &tasks.Numbered{Number: t.numbered, Command: cmd}}
+	receipt, doubt := t.r.relay(t.r.Tries.Ctx, request, t)
+	backoff := system.Backoff{First: 10 * time.Millisecond, Limit: recheck}
+	for mayRun(doubt) && !receipt.Ran {
+		backoff.Sleep(ctx)
+		if ctx.Err() != nil || t.over() != nil || !t.mayNumber() {
+			return nil, true, errMayHaveRun(doubt)
+		}
+		receipt, _ = t.r.relay(t.r.Tries.Ctx, request, t) // no failure says anything about the first request
+	}
+	return resultOf(receipt)
+}
+
+func resultOf(receipt tasks.Receipt) (reply []byte, began bool, err error) {
+	if receipt.Code != wire.OK {
+		return nil, true, &wire.Error{Code: receipt.Code, Message: string(receipt.Reply)}
+	}
+	return receipt.Reply, receipt.Ran, nil
 }
 
 func errMayHaveRun(why error) error {

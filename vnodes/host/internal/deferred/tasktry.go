@@ -46,6 +46,9 @@ type taskTry struct {
 	taken    chan struct{}   // closed when the runner has taken the outcome
 	detached <-chan struct{} // see startedTasks
 
+	numbering chan struct{} // semaphore of one, held while a numbered command is under way
+	numbered  uint64        // how many there have been
+
 	movedTo   uint64        // the earliest tasks.Move of it; the runner's
 	confirmed time.Time     // when a leader last said that the detached try counts; keepClaims owns it
 	patience  time.Duration // how long it may go on after that; likewise
@@ -54,7 +57,7 @@ type taskTry struct {
 func newTry(r *runner, c *calls.Call, entry *tries.Try, in tenure) *taskTry {
 	t := &taskTry{
 		r: r, call: *c, entry: entry, user: r.v.User(), key: c.RecordKey(), began: time.Now(), tenure: in, hosts: r.lead.hosts,
-		taken: make(chan struct{}), detached: r.tasks.detached, movedTo: tasks.End.Time,
+		numbering: make(chan struct{}, 1), taken: make(chan struct{}), detached: r.tasks.detached, movedTo: tasks.End.Time,
 	}
 	t.policy, t.lacking = r.policyOf(c)
 	t.ctx, t.cancel = context.WithCancelCause(r.Tries.Ctx)

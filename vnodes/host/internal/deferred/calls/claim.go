@@ -83,8 +83,14 @@ func (store Store) Claim(key []byte, token uint64) (Call, error) {
 		c.NoteInterruption()
 	}
 	c.Claim.Token = token
+	c.Last = LastCommand{}
+	return c, store.rewrite(key, before, &c)
+}
+
+// rewrite replaces the value before, which is under key, by that of c.
+func (store Store) rewrite(key, before []byte, c *Call) error {
 	value := c.Value()
 	store.change(func(s *state) { s.Bytes += int64(len(value) - len(before)) })
 	store.Tx.Put(key, value)
-	return c, store.Tx.Err()
+	return store.Tx.Err()
 }

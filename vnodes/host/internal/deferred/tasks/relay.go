@@ -28,6 +28,15 @@ type Relay struct {
 
 	Outcome *RelayedOutcome `json:"outcome,omitempty"`
 	Command []byte          `json:"command"`
+
+	// Numbered replaces Command from taskcall.NumberedVersion on. An older leader overlooks it, and so cannot run it twice.
+	Numbered *Numbered `json:"numbered,omitempty"`
+}
+
+// Numbered is a command that runs once, however often it is sent. A try has one under way at a time.
+type Numbered struct {
+	Number  uint64 `json:"number"` // rises from 1 within a try
+	Command []byte `json:"command"`
 }
 
 // Try names a try in a Relay.
@@ -89,7 +98,9 @@ func ServeRelay(store calls.Store, leader calls.Leader, body []byte) (reply []by
 	case r.Outcome != nil:
 		err = r.Outcome.store(store, r.Tries[0])
 	case r.Command != nil:
-		receipt, err = runRelayed(store, leader, r.Tries[0], r.Command)
+		receipt, err = runRelayed(store, leader, r.Tries[0], Numbered{Command: r.Command})
+	case r.Numbered != nil:
+		receipt, err = runRelayed(store, leader, r.Tries[0], *r.Numbered)
 	default:
 		receipt, err = claimAll(store, r.Tries)
 	}
@@ -134,7 +145,7 @@ func claimAll(store calls.Store, tries []Try) (receipt Receipt, err error) {
 
 // runRelayed runs a command only for a try that has claimed its task before. A request may arrive after its try has
 // ended, and a later try replaces a claim, but need not make one.
-func runRelayed(store calls.Store, leader calls.Leader, try Try, cmd []byte) (Receipt, error) {
+func runRelayed(store calls.Store, leader calls.Leader, try Try, cmd Numbered) (Receipt, error) {
 	value, _ := store.Tx.Get(try.Key)
 	if calls.ClaimOf(value).Token != try.Token {
 		return claimAll(store, []Try{try})
@@ -143,7 +154,23 @@ func runRelayed(store calls.Store, leader calls.Leader, try Try, cmd []byte) (Re
 	if err != nil || leader.Full() || leader.Yields(0) {
 		return Receipt{}, err
 	}
-	failed, fatal := leader.Run(CommandOf(&task, cmd))
+	switch last := task.Last; {
+	case cmd.Number == 0:
+		return runCommand(leader, &task, cmd.Command)
+	case cmd.Number < last.Number: // the try has gone on, and waits for no receipt
+		return Receipt{}, nil
+	case cmd.Number == last.Number:
+		return Receipt{Ran: true, Code: last.Code, Reply: []byte(last.Reply)}, nil
+	}
+	receipt, err := runCommand(leader, &task, cmd.Command)
+	if err != nil {
+		return Receipt{}, err
+	}
+	return receipt, store.KeepLastCommand(try.Key, calls.LastCommand{Number: cmd.Number, Code: receipt.Code, Reply: string(receipt.Reply)})
+}
+
+func runCommand(leader calls.Leader, task *calls.Call, cmd []byte) (Receipt, error) {
+	failed, fatal := leader.Run(CommandOf(task, cmd))
 	if e, ok := errors.AsType[*wire.Error](service.UserError(failed)); ok {
 		return Receipt{Ran: true, Code: e.Code, Reply: []byte(e.Message)}, fatal
 	}
