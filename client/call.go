@@ -155,6 +155,7 @@ func (l *link) deliver(id uint64, a answer) {
 	l.mu.Unlock()
 	if pinged {
 		l.peer.measured(trip)
+		l.latency.Note(trip)
 	}
 	if c != nil {
 		a.item = c.item

@@ -53,6 +53,7 @@ func (n *line) connect(ctx context.Context, limit time.Time) (*link, error) {
 	if n.dialErr != nil && n.dialed.After(asked) {
 		return nil, fmt.Errorf("%w: %w", errUnsent, n.dialErr)
 	}
+	began := time.Now()
 	nc, hello, err := p.client.dial(ctx, p.addr, p.client.clusterID(), p.id)
 	n.dialed = time.Now()
 	n.dialErr = err
@@ -60,6 +61,7 @@ func (n *line) connect(ctx context.Context, limit time.Time) (*link, error) {
 		return nil, fmt.Errorf("%w: %w", errUnsent, err)
 	}
 	l := newLink(p.client, p, nc, hello.Caps...)
+	l.latency.Note(n.dialed.Sub(began))
 	if !p.client.start(l) {
 		_ = nc.Close()
 		return nil, fmt.Errorf("%w: %w", errUnsent, ErrClosed)

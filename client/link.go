@@ -43,6 +43,7 @@ type link struct {
 	woken sync.WaitGroup // callers that have an answer and have not run since
 
 	out      *outbox.Outbox
+	latency  outbox.Latency
 	traces   bool // the node reads traces
 	canAwait bool // it knows wire.OpAwait
 

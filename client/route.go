@@ -202,7 +202,7 @@ func (c *Client) attempt(ctx context.Context, r *request, to *route, t *try) ans
 		now = time.Now()
 	}
 	if !r.sent.IsZero() {
-		r.call.Age = time.Since(r.sent) + time.Millisecond // rounded up
+		r.call.Age = time.Since(r.sent) + l.latency.Bound()
 	}
 	rest := left - now.Sub(t.begun) // the node must not go on for longer than this caller waits
 	h := c.header(ctx, t.view, l, t.partition, r, rest)

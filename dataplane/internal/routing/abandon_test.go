@@ -117,3 +117,22 @@ func TestStalledExactCommandIsARetry(t *testing.T) {
 		}
 	})
 }
+
+// The sender knew of a log, so it has retried the stalled command. The partition has lost its log since.
+func TestStalledCommandDoesNotRunAfterAChangeOfMode(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		before := abc("a")
+		c := newFakeCluster(t, 1, before.Fence(false), "a")
+		c.info.Exact = func(string) bool { return false }
+		code := make(chan wire.Code, 1)
+		c.nodes["a"].router.Serve(Inbound{
+			Header: wire.Header{Op: wire.OpCommand, Service: wire.ServiceID(testService), Epoch: 9, Gen: uint64(before.Gen(0))},
+			Body:   wire.AppendCall(nil, &wire.Call{Bucket: "b", Key: []byte("k"), ID: 1, Body: []byte("add")}),
+			Origin: &fakeOrigin{transit: time.Second},
+			To:     wire.ReplyFunc(func(c wire.Code, _ uint64, _ []byte) { code <- c }),
+		})
+		if got := <-code; got != wire.Maybe || c.nodes["a"].local.runs != 0 {
+			t.Errorf("it ran %d times, and ended with %v", c.nodes["a"].local.runs, got)
+		}
+	})
+}

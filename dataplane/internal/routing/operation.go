@@ -172,7 +172,7 @@ func (o *operation) plan() {
 		o.planExact(me)
 	case o.mayNeedLeader():
 		o.decline(me)
-	case o.ran && !o.repeatable():
+	case o.ran && !o.repeatable(), o.mayBeOvertaken():
 		o.finish(wire.Maybe, message("the command may have run, and only a leader could tell"))
 	case o.batch():
 		o.finish(wire.Refused, message("only exact buckets take batches"))
@@ -195,6 +195,13 @@ func (o *operation) plan() {
 func (o *operation) mayNeedLeader() bool {
 	senderIsAhead := o.epoch > o.ring.Epoch && o.gen > o.ring.Gen(o.part)
 	return senderIsAhead && o.op == wire.OpCommand && !o.blind && o.info.Exact != nil && o.info.N > 1
+}
+
+// mayBeOvertaken reports whether this command has stalled while its partition may have lost its log. Its sender may have
+// retried it meanwhile, and only that log could tell.
+func (o *operation) mayBeOvertaken() bool {
+	rebuiltSince := o.gen != 0 && o.gen < o.ring.Assignments[o.part].Rebuilt
+	return rebuiltSince && !o.repeatable() && o.info.Exact != nil && o.stalled()
 }
 
 // handsOver reports whether this avoided node should forward the operation. It does so once; if no other

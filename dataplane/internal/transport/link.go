@@ -37,6 +37,7 @@ type link struct {
 	unreached bool        // as the peer's last reply said; reader only
 	heard     atomic.Bool // the peer has sent or read something since the last tick
 	ticks     linkTicks
+	latency   outbox.Latency
 
 	mu      sync.Mutex // held for a few instructions, never while done is called
 	id      uint64     // the last request's
@@ -65,6 +66,9 @@ func (l *link) send(h *wire.Header, body []byte, c call) *wire.Error {
 	}
 	if !l.traces {
 		h.Trace = nil
+	}
+	if h.Op == wire.OpCommand {
+		body = l.withLatency(body)
 	}
 	linger, refusal := l.add(h, c)
 	if refusal != nil {

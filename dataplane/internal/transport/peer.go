@@ -86,6 +86,7 @@ func (p *peer) cameUp() bool { return !p.fresh && p.own.liveness.Up(p.node) }
 // connection, a failed dial does not mark the node down.
 func (p *peer) connect(needed bool) {
 	wasUp := p.own.liveness.Up(p.node)
+	began := time.Now()
 	c, theirs, err := p.dial()
 	if err != nil {
 		for _, w := range p.dialFailed(err, needed, wasUp) {
@@ -94,6 +95,7 @@ func (p *peer) connect(needed bool) {
 		return
 	}
 	l := newLink(p, c, theirs.Caps)
+	l.latency.Note(time.Since(began))
 	unsent, first := p.linkUp(l)
 	if first && p.own.cfg.Clocks != nil {
 		l.ping(false) // a node that starts waits for the time

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -19,7 +20,29 @@ func (t trips) usual() time.Duration {
 	return t.last[len(t.last)-2]
 }
 
+// withLatency adds the link's latency to the age of a command that is a retry, so that it looks no younger than it is.
+func (l *link) withLatency(command []byte) []byte {
+	if !hasAge(command) {
+		return command
+	}
+	call, err := wire.ParseCall(command)
+	if err != nil {
+		return command
+	}
+	call.Age += l.latency.Bound()
+	return wire.AppendCall(make([]byte, 0, len(command)), &call)
+}
+
+// hasAge reads one flag of an encoded wire.Call. Parsing it all would cost each forwarded command an allocation.
+func hasAge(call []byte) bool {
+	const flagsAt, aged = 2, 1 << 6
+	_, afterBucket, _ := wire.CutBytes(call)
+	_, afterKey, _ := wire.CutBytes(afterBucket)
+	return len(afterKey) > flagsAt && afterKey[flagsAt]&aged != 0
+}
+
 func (l *link) noteTrip(took time.Duration) {
+	l.latency.Note(took)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.trips.last[l.trips.n%len(l.trips.last)] = took

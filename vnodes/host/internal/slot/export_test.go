@@ -2,8 +2,10 @@ package slot
 
 import (
 	"sync"
+	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
@@ -37,6 +39,18 @@ func (v *Vnode) RetractNothing()               { (&running{v: v}).Retract() }
 func FallbackTx(e *env.Env, st storage.Store) *vnodes.Tx {
 	v := &Vnode{env: e, Service: new(service.Service), ID: service.VnodeID{Fallback: "0000000000000002"}, Store: openSlotStore(st)}
 	return (&txn{v: v, command: &running{v: v}}).user("", nil)
+}
+
+// FollowRings returns what installs a ring at a node, and what tells until when a service's commands may have run without a log.
+func FollowRings(node ring.NodeID) (install func(*ring.Ring), unloggedUntil func() time.Time) {
+	svc := new(service.Service)
+	t := &Table{Env: new(env.Env), installed: new(ring.Ring), unlogged: &unloggedServices{byID: map[uint32]unlogged{}}}
+	t.Node = node
+	install = func(r *ring.Ring) {
+		t.noteNewLogs(svc, r)
+		t.installed = r
+	}
+	return install, func() time.Time { return t.unlogged.of(svc).sole }
 }
 
 // Goroutines counts those of the workers.

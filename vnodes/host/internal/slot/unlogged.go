@@ -20,7 +20,7 @@ type unlogged struct {
 
 	filling bool      // the service's own count is rising from one
 	adding  bool      // the cluster's count may be rising from one: another node is still some partition's only voter
-	sole    time.Time // when this node last replaced a ring with either, or with one replica
+	sole    time.Time // when this node last replaced a ring with either, or with one replica, or skipped rings
 
 	turning []string  // the buckets that are turning exact
 	quorum  time.Time // when this node last saw one finish
@@ -63,12 +63,28 @@ func (t *Table) noteNewLogs(svc *service.Service, r *ring.Ring) {
 // followReplicas follows a rise from one replica. That of the cluster's count has no conversion. But another node can lead
 // only in a ring that has made it a voter, and by then the only replica knows of the rise: it took part in that step.
 func (t *Table) followReplicas(u *unlogged, svc *service.Service, old, r *ring.Ring) {
-	mayRise := u.adding || svc.Replicas(old) == 1
+	mayRise := u.adding || svc.Replicas(old) == 1 || maySkipChanges(svc, old, r)
 	if u.filling || mayRise {
 		u.sole = time.Now()
 	}
 	u.filling = svc.Count(r).Old == 1
 	u.adding = mayRise && t.othersVoteAlone(svc, r)
+}
+
+// maySkipChanges reports whether commands may have run without a log in rings between old and r, which this node never
+// installs. Losing a log and getting it back each rebuild a partition; before the second, it may still have one voter.
+func maySkipChanges(svc *service.Service, old, r *ring.Ring) bool {
+	if r.Epoch <= old.Epoch+1 {
+		return false
+	}
+	for p := range ring.Partition(r.Q()) {
+		rebuilt, next := r.Assignments[p].Rebuilt, old.Gen(p)+1
+		leftAlone := rebuilt == next && len(svc.Voters(r, p)) == 1
+		if rebuilt > next || leftAlone {
+			return true
+		}
+	}
+	return false
 }
 
 // othersVoteAlone reports whether another node is the only voter of some partition.
