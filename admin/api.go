@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
-	"net/http/pprof"
 	"slices"
 	"strings"
 
 	"github.com/ringcore/ringcore/admin/console"
+	"github.com/ringcore/ringcore/admin/internal/profiles"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/auth"
 	"github.com/ringcore/ringcore/internal/httpguard"
@@ -154,14 +154,14 @@ func kvRoutes(kv http.Handler) []route {
 	}
 }
 
-// pprofRoutes returns the profiling routes. pprof.Index serves the profiles not listed here.
+// pprofRoutes returns the profiling routes. profiles.Named serves the profiles not listed here.
 func pprofRoutes() []route {
 	return []route{
-		{"GET", "/debug/pprof/", "profiles", pprof.Index},
-		{"GET", "/debug/pprof/cmdline", "", pprof.Cmdline},
-		{"GET", "/debug/pprof/profile", "", pprof.Profile},
-		{"GET", "/debug/pprof/symbol", "", pprof.Symbol},
-		{"GET", "/debug/pprof/trace", "", pprof.Trace},
+		{"GET", "/debug/pprof/", "profiles", profiles.Named},
+		{"GET", "/debug/pprof/cmdline", "", profiles.CommandLine},
+		{"GET", "/debug/pprof/profile", "", profiles.CPU},
+		{"GET", "/debug/pprof/symbol", "", profiles.Symbols},
+		{"GET", "/debug/pprof/trace", "", profiles.Trace},
 	}
 }
 

@@ -4,53 +4,82 @@ import (
 	"log/slog"
 	"net/http"
 	"strconv"
+	"sync"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/collectors"
-	"github.com/prometheus/client_golang/prometheus/promhttp"
+	"github.com/ringcore/ringcore/admin/internal/scrape"
 )
 
-// namespace is the prefix of every metric of ours.
-const namespace = "ringcore"
+const (
+	namespace  = "ringcore_" // the prefix of every metric of ours
+	maxScrapes = 8           // at a time
 
-// metrics is a private registry with the process, Go runtime, node and HTTP metrics.
+	// The bounds of the latency histogram begin at firstLatency, and each is four times the one before.
+	firstLatency  = 256 * time.Microsecond
+	latencyBounds = 9
+)
+
+// metrics serves the process, Go runtime, node and HTTP metrics.
 type metrics struct {
-	registry *prometheus.Registry
-	requests *prometheus.CounterVec
-	seconds  *prometheus.HistogramVec
-	prefix   string // of the label route
+	node   Node
+	routes *sync.Map // a *routeCounts for each value of the label route
+	prefix string    // of that label
 }
 
-func newMetrics(n Node) *metrics {
-	m := &metrics{
-		registry: prometheus.NewRegistry(),
-		requests: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Namespace: namespace, Name: "http_requests_total", Help: "HTTP requests answered, by route and status.",
-		}, []string{"route", "status"}),
-		seconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Namespace: namespace, Name: "http_request_seconds", Help: "Latency of HTTP requests, by route.",
-			Buckets: prometheus.ExponentialBuckets(0.000256, 4, 9),
-		}, []string{"route"}),
-	}
-	m.registry.MustRegister(
-		collectors.NewGoCollector(),
-		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
-		m.requests, m.seconds,
-		nodeCollector{n},
-	)
-	return m
+// routeCounts are the answered requests of one route.
+type routeCounts struct {
+	mu       sync.Mutex
+	byStatus map[int]uint64
+	upTo     [latencyBounds]uint64
+	seconds  float64
 }
+
+func latencyBound(i int) time.Duration { return firstLatency << (2 * i) }
+
+func newMetrics(n Node) *metrics { return &metrics{node: n, routes: new(sync.Map)} }
 
 // handler serves scrapes. An inconsistent metric is logged and omitted; it does not fail the
 // scrape.
 func (m *metrics) handler(log *slog.Logger) http.Handler {
-	return promhttp.HandlerFor(m.registry, promhttp.HandlerOpts{
-		ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelWarn), ErrorHandling: promhttp.ContinueOnError, MaxRequestsInFlight: 8,
+	running := make(chan struct{}, maxScrapes)
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		select {
+		case running <- struct{}{}:
+			defer func() { <-running }()
+		default:
+			http.Error(w, "too many scrapes at once: try again", http.StatusServiceUnavailable)
+			return
+		}
+		s := m.collect()
+		if err := s.Err(); err != nil {
+			log.Warn("metrics left out", "err", err)
+		}
+		s.ServeHTTP(w, r)
 	})
 }
 
-// withPrefix returns metrics that count in the same registry, under routes of their own.
+func (m *metrics) collect() *scrape.Scrape {
+	s := new(scrape.Scrape)
+	s.Runtime()
+	s.Process()
+	for route, counts := range m.routes.Range {
+		counts.(*routeCounts).addTo(s, route.(string))
+	}
+	for _, x := range m.node.Metrics() {
+		series := scrape.Series{Name: namespace + x.Name, Help: x.Help, Labels: x.Labels}
+		switch {
+		case x.Steps != nil:
+			s.Histogram(series, x.Count, x.Value, x.Steps)
+		case x.Counter:
+			s.Counter(series, x.Value)
+		default:
+			s.Gauge(series, x.Value)
+		}
+	}
+	return s
+}
+
+// withPrefix returns metrics that count for the same scrapes, under routes of their own.
 func (m *metrics) withPrefix(prefix string) *metrics {
 	prefixed := *m
 	prefixed.prefix = prefix
@@ -60,32 +89,38 @@ func (m *metrics) withPrefix(prefix string) *metrics {
 // count notes one answered request. route is a pattern of the routing table, so
 // that the number of series is bounded.
 func (m *metrics) count(route string, status int, took time.Duration) {
-	route = m.prefix + route
-	m.requests.WithLabelValues(route, strconv.Itoa(status)).Inc()
-	m.seconds.WithLabelValues(route).Observe(took.Seconds())
+	counts, known := m.routes.Load(m.prefix + route)
+	if !known {
+		counts, _ = m.routes.LoadOrStore(m.prefix+route, &routeCounts{byStatus: make(map[int]uint64)})
+	}
+	counts.(*routeCounts).count(status, took)
 }
 
-// nodeCollector turns the node's snapshot into samples at each scrape.
-type nodeCollector struct{ node Node }
-
-// Describe sends nothing: which metrics there are is known at the scrape only.
-func (c nodeCollector) Describe(chan<- *prometheus.Desc) {}
-
-// Collect implements prometheus.Collector.
-func (c nodeCollector) Collect(out chan<- prometheus.Metric) {
-	for _, m := range c.node.Metrics() {
-		kind := prometheus.GaugeValue
-		if m.Counter {
-			kind = prometheus.CounterValue
+func (c *routeCounts) count(status int, took time.Duration) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.byStatus[status]++
+	c.seconds += took.Seconds()
+	for i := range c.upTo {
+		if took <= latencyBound(i) {
+			c.upTo[i]++
 		}
-		desc := prometheus.NewDesc(prometheus.BuildFQName(namespace, "", m.Name), m.Help, nil, m.Labels)
-		sample, err := prometheus.NewConstMetric(desc, kind, m.Value)
-		if m.Steps != nil {
-			sample, err = prometheus.NewConstHistogram(desc, m.Count, m.Value, m.Steps)
-		}
-		if err != nil {
-			sample = prometheus.NewInvalidMetric(desc, err)
-		}
-		out <- sample
 	}
+}
+
+func (c *routeCounts) addTo(s *scrape.Scrape, route string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	var all uint64
+	for status, n := range c.byStatus {
+		all += n
+		labels := map[string]string{"route": route, "status": strconv.Itoa(status)}
+		s.Counter(scrape.Series{Name: namespace + "http_requests_total", Help: "HTTP requests answered, by route and status.", Labels: labels}, float64(n))
+	}
+	upTo := make(map[float64]uint64)
+	for i, n := range c.upTo {
+		upTo[latencyBound(i).Seconds()] = n
+	}
+	labels := map[string]string{"route": route}
+	s.Histogram(scrape.Series{Name: namespace + "http_request_seconds", Help: "Latency of HTTP requests, by route.", Labels: labels}, all, c.seconds, upTo)
 }

@@ -5,7 +5,7 @@ set -euo pipefail
 cd "$(dirname "$0")/../.."
 module=$(go list -m)
 
-lines() { go list -f "{{\$p := .ImportPath}}{{range .$1}}{{\$p}} {{.}}{{\"\\n\"}}{{end}}" ./... | sed "s#$module#ringcore#g"; }
+lines() { GOOS=linux go list -f "{{\$p := .ImportPath}}{{range .$1}}{{\$p}} {{.}}{{\"\\n\"}}{{end}}" ./... | sed "s#$module#ringcore#g"; }
 direct=$(lines Imports)
 deps=$(lines Deps) # direct ones and theirs
 foreign='ringcore[^ ]*|[^ /]+\.[^ ]*' # not the standard library
@@ -57,13 +57,15 @@ never 'ringcore' 'ringcore/workflow' 'a node knows no workflows'
 report 'the subjects of the command line do not know each other' < <(
 	grep -E '^ringcore/cli/internal/[^ ]* ringcore/cli/internal/' <<<"$direct" | grep -vE '/commands |/base$|/serve .*/otlp$')
 
+never 'ringcore[^ ]*' 'net/http/pprof|expvar|golang.org/x/net/trace' 'an import publishes nothing on http.DefaultServeMux'
+
 door 'github.com/hashicorp/(raft|raft-boltdb|go-hclog)' 'ringcore/metadata' 'raft has one door, metadata'
 door 'github.com/hashicorp/memberlist' 'ringcore/dataplane/internal/gossip' 'memberlist has one door, gossip'
 door 'go.etcd.io/bbolt' 'ringcore/(vnodes/storage/internal/bolt|metadata)' 'bbolt is for vnodes/storage, and for the options of the raft log'
 door 'github.com/tidwall/[^ /]+' 'ringcore/vnodes[^ ]*' 'btree and redcon have one door, vnodes'
 door 'github.com/yuin/gopher-lua' 'ringcore/vnodes/kv/internal/lua' 'Lua runs only in the sandbox'
 door 'github.com/netresearch/go-cron' 'ringcore/workflow' 'cron expressions have one door, workflow'
-door 'github.com/prometheus/[^ /]+' 'ringcore/(admin|cli/internal/[^ ]*)' 'Prometheus is for admin and the command line'
+door 'github.com/prometheus/[^ /]+' 'ringcore/(admin/internal/scrape|cli/internal/[^ ]*)' 'Prometheus is for admin and the command line'
 door 'github.com/(spf13|BurntSushi)/[^ /]+' 'ringcore/cli/internal/[^ ]*' 'cobra and toml are for the command line'
 door 'github.com/aws/[^ /]+' 'ringcore/internal/archive/s3' 'the AWS SDK has one door, s3'
 door 'filippo.io/[^ /]+' 'ringcore/internal/archive/agekey' 'age has one door, agekey'
