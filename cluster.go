@@ -6,6 +6,16 @@ import (
 	"github.com/ringcore/ringcore/admin"
 )
 
+// InitCluster creates the cluster that this node is waiting for. Open all nodes with the same Config.Join, which
+// includes themselves, and call it once on any of them. It is refused unless all seeds answer and none has a cluster.
+// On a member it does nothing, and concurrent calls create one cluster.
+//
+// Leave the call to an operator. A program that makes it at every start creates an empty cluster when all its data
+// directories are missing.
+func (n *Node) InitCluster(ctx context.Context) (admin.InitView, error) {
+	return n.inner().InitCluster(ctx)
+}
+
 // Join makes the node a member of the cluster of the node at seed, and returns when that is
 // committed; its share of the data arrives afterwards. The node must be alone in its cluster,
 // and hold no data unless discard allows losing it.

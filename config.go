@@ -41,7 +41,8 @@ type Config struct {
 	JoinToken string
 
 	// Join lists seeds: the Addr of one or more members of a cluster. A new node joins that cluster
-	// instead of creating its own. A member uses the seeds to find the other members.
+	// instead of creating its own. A member uses the seeds to find the other members. The list may include the node
+	// itself. If no seed has a cluster, the node waits for [Node.InitCluster].
 	Join []string
 
 	Zone       string // failure domain, such as a rack; replicas are spread over zones

@@ -88,6 +88,9 @@ func need(r *http.Request, pattern string) auth.Need {
 	case "PUT /v1/buckets/{$}":
 		return auth.Bucket(auth.Admin, "/")
 
+	case "POST /v1/cluster/init":
+		return auth.Founder()
+
 	case "POST /v1/cluster/join", "POST /v1/cluster/leave", "POST /v1/cluster/down", "POST /v1/cluster/set",
 		"POST /v1/cluster/replace", "POST /v1/cluster/force-remove", "POST /v1/cluster/force-replace", "POST /v1/cluster/remove-service",
 		"POST /v1/cluster/commit", "DELETE /v1/cluster/plan", "POST /v1/node/drain", "POST /v1/node/resume",

@@ -130,6 +130,7 @@ func (a *api) routes() []route {
 		{"PUT", "/v1/buckets/{bucket}", `{"siblings":true,"w":"all"}: changes those that are named`, accept(a.putBucket)},
 		{"GET", "/v1/buckets/{$}", "", a.slashBucket(answer(a.getBucket))},
 		{"PUT", "/v1/buckets/{$}", "", a.slashBucket(accept(a.putBucket))},
+		{"POST", "/v1/cluster/init", "creates the cluster that this node and its seeds are waiting for; on a member it does nothing", a.postInit},
 		{"POST", "/v1/cluster/join", `{"seed":"host:port"}: this node joins that cluster; staged, unless "commit":true`, accept(a.postJoin)},
 		{"POST", "/v1/node/drain", "this node hands leadership and coordination over, and waits for its running tasks, before a stop", a.postDrain(true)},
 		{"POST", "/v1/node/resume", "ends this node's drain", a.postDrain(false)},

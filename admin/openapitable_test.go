@@ -284,6 +284,7 @@ func clusterOperations() []operation {
 		{route: "POST /v1/cluster/rotate-gossip-key", body: sends(rotateRequest{}), replies: gives(committed{})},
 		{route: "POST /v1/cluster/commit", body: sends(commitRequest{}), needs: []string{"plan"}, about: "A stale hash is a conflict.", replies: gives(committed{})},
 		{route: "DELETE /v1/cluster/plan", replies: gives(cleared{})},
+		{route: "POST /v1/cluster/init", about: "Refused unless all seeds answer and none has a cluster.", replies: gives(InitView{})},
 		{route: "POST /v1/cluster/join", body: sends(JoinRequest{}), needs: []string{"seed"}, replies: gives(committed{}, staged{})},
 		{route: "POST /v1/cluster/leave", body: sends(ChangeRequest{}), needs: []string{"node"}, replies: gives(committed{}, staged{})},
 		{route: "POST /v1/cluster/down", body: sends(ChangeRequest{}), needs: []string{"node"}, replies: gives(committed{}, staged{})},

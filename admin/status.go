@@ -56,7 +56,9 @@ func (a *api) getReady(w http.ResponseWriter, r *http.Request) {
 	if _, err := callerOf(r).session.Grant(); err != nil { // the details name members and files
 		checks = slices.Clone(checks)
 		for i := range checks {
-			checks[i].Detail = ""
+			if checks[i].Name != "init" { // its text is constant
+				checks[i].Detail = ""
+			}
 		}
 	}
 	status := http.StatusOK

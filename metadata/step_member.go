@@ -34,7 +34,7 @@ func (s *State) join(m *Member) (bool, error) {
 }
 
 func leftForGood(m *Member) error {
-	return wire.Errorf(wire.Refused, "node %s (%s) has left this cluster; start it on an empty data directory to come back as a new node", m.ID, m.Name)
+	return wire.Errorf(wire.Refused, "node %s (%s) has left this cluster; to come back as a new node, start it with --join and another, empty data directory", m.ID, m.Name)
 }
 
 // enroll makes m a joining member.
@@ -63,12 +63,13 @@ func (s *State) nameFree(m *Member) error {
 	case other.Addr == m.Addr:
 		return wire.Errorf(wire.Refused,
 			"the name %q belongs to node %s, which was at this address, and this is another node: its data directory is new. Start it with "+
-				"the old directory or another --name; if the old one is lost for good, first ask a member: ringcore cluster force-remove %s --stopped --commit",
+				"the old directory or another --name; if the old one is lost for good, it joins at its next start once you have asked a member: ringcore cluster force-remove %s --stopped --commit",
 			m.Name, other.ID, m.Name)
 	default:
 		return wire.Errorf(wire.Refused,
-			"the name %q is in use by node %s at %s; start this node with another --name, or let that one leave first",
-			m.Name, other.ID, other.Addr)
+			"the name %q is in use by node %s at %s; start this node with another --name, or let that one leave first; "+
+				"if that one is lost for good, ask a member: ringcore cluster force-remove %s --stopped --commit",
+			m.Name, other.ID, other.Addr, m.Name)
 	}
 }
 

@@ -52,6 +52,8 @@ type Need struct {
 	scope scope
 	role  Role
 	name  string // of the bucket or service
+
+	beforeUsers bool // a certificate counts although the node knows no users yet
 }
 
 // Public is met by everyone, also without credentials.
@@ -61,13 +63,16 @@ func Public() Need { return Need{scope: scopePublic} }
 func AnyUser() Need { return Need{scope: scopeUser, role: Read} }
 
 // Bucket needs role on one bucket of the key/value service.
-func Bucket(role Role, name string) Need { return Need{scopeBucket, role, name} }
+func Bucket(role Role, name string) Need { return Need{scope: scopeBucket, role: role, name: name} }
 
 // Service needs role on all data of a service.
-func Service(role Role, name string) Need { return Need{scopeService, role, name} }
+func Service(role Role, name string) Need { return Need{scope: scopeService, role: role, name: name} }
 
 // ClusterAdmin needs an administrator who is not limited to buckets or services.
 func ClusterAdmin() Need { return Need{scope: scopeCluster, role: Admin} }
+
+// Founder is ClusterAdmin for the one request that precedes the cluster, and so its users and revocations.
+func Founder() Need { return Need{scope: scopeCluster, role: Admin, beforeUsers: true} }
 
 // String completes the sentence "this needs ...".
 func (n Need) String() string {

@@ -113,7 +113,7 @@ var (
 		"its CN must be 1 to 64 letters, digits and . _ @ -, and its OU read, write or admin; ringcore certs client makes one")
 	errExpired = wire.Errorf(wire.Unauthenticated, "the client certificate has expired")
 	errRevoked = wire.Errorf(wire.Unauthenticated, "the certificate's user was removed: only a certificate that is valid from a later time is accepted")
-	errNoUsers = wire.Errorf(wire.Unavailable, "this node cannot check credentials while it starts, joins or stops: try again")
+	errNoUsers = wire.Errorf(wire.Unavailable, "this node cannot check credentials while it starts, joins or stops: try again. The nodes of a new cluster wait for ringcore cluster init")
 )
 
 // noHash stands in for the hash of a user that does not exist, so that the
@@ -145,6 +145,14 @@ func (s *Session) Grant() (Grant, *wire.Error) {
 	return user.Grant, nil
 }
 
+// grantBeforeUsers is Grant on a node that has no cluster.
+func (s *Session) grantBeforeUsers() (Grant, *wire.Error) {
+	if s.cert == nil {
+		return Grant{}, wire.Errorf(wire.Unauthenticated, "a node without a cluster knows no tokens: leave the token out, and pass an administrator's certificate (--certs-dir)")
+	}
+	return s.certGrant(new(User))
+}
+
 // certGrant is the certificate's role, limited by the user of that name if there is one.
 func (s *Session) certGrant(user *User) (Grant, *wire.Error) {
 	switch {
@@ -170,6 +178,9 @@ func (s *Session) Allow(op string, n Need) *wire.Error {
 		return nil
 	}
 	grant, err := s.Grant()
+	if err == errNoUsers && n.beforeUsers {
+		grant, err = s.grantBeforeUsers()
+	}
 	if err == nil && !grant.meets(n) {
 		err = wire.Errorf(wire.Forbidden, "user %s may not do this: it needs %s", s.Name(), n.String())
 	}

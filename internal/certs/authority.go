@@ -170,7 +170,7 @@ func install(dir string, trusted []*x509.Certificate) error {
 	old, err := readAuthorities(dir)
 	shared := func(c *x509.Certificate) bool { return slices.ContainsFunc(trusted, c.Equal) }
 	if err == nil && !slices.ContainsFunc(old, shared) {
-		return fmt.Errorf("%s is of another authority: remove it, or choose another directory", certPath(dir, AuthorityName))
+		return fmt.Errorf("%s is of another authority: move it aside, or choose another directory", certPath(dir, AuthorityName))
 	}
 	return writeCerts(dir, AuthorityName, trusted...)
 }

@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"iter"
 	"log/slog"
 	"maps"
@@ -145,6 +144,7 @@ func (c *core) discoverMembers() {
 	c.tasks.Go(c.checkSelf)
 	defer c.book.former.close()
 	told := make(map[ring.NodeID]bool)
+	warned := ""
 	for wait := 100 * time.Millisecond; ; wait = min(2*wait, 5*time.Second) {
 		if time.Since(c.book.former.begun) < formerFor { // others may just be starting
 			wait = min(wait, time.Second)
@@ -160,6 +160,7 @@ func (c *core) discoverMembers() {
 		}
 		c.updateFormer(len(missing) > 0)
 		c.warnIfIsolated()
+		warned = c.watchForeign(warned)
 		if !system.Sleep(c.ctx, wait) {
 			return
 		}
@@ -189,6 +190,7 @@ func (c *core) contactMissing(missing []ring.NodeID, told map[ring.NodeID]bool) 
 	}
 	var gossip []string
 	for i := range c.introduceAll(addrs) {
+		c.noteIfForeign(i.Introduction)
 		if i.ClusterID != c.clusterID || !c.isCurrent(ring.NodeID(i.NodeID)) || i.NodeID == string(c.self.ID) {
 			continue
 		}
@@ -246,8 +248,12 @@ func (c *core) introduce(addr string) (introduceReply, error) {
 // introduceTo sends me, which may be empty, to the node at addr and returns that node's
 // introduction.
 func introduceTo(ctx context.Context, addr string, who dataplane.Identity, me wire.Introduction) (introduceReply, error) {
+	return askIntroduction(ctx, addr, who, introduceRequest{Introduction: me})
+}
+
+func askIntroduction(ctx context.Context, addr string, who dataplane.Identity, req introduceRequest) (introduceReply, error) {
 	var i introduceReply
-	body, err := json.Marshal(me)
+	body, err := json.Marshal(req)
 	if err != nil {
 		return i, err
 	}
@@ -260,7 +266,7 @@ func introduceTo(ctx context.Context, addr string, who dataplane.Identity, me wi
 		err = i.Check()
 	}
 	if err != nil {
-		return introduceReply{}, fmt.Errorf("what %s says of itself: %w", addr, err)
+		return introduceReply{}, wire.Errorf(wire.BadRequest, "what answers at %s is no cluster that can be joined: %v", addr, err)
 	}
 	return i, nil
 }
@@ -370,9 +376,9 @@ func (f *formerListeners) close() {
 	f.wg.Wait()
 }
 
-// warnIfIsolated logs once that the node has found no other member.
+// warnIfIsolated logs once that the node still lacks contact with other members.
 func (c *core) warnIfIsolated() {
-	if why := c.view.Isolated(); why != "" && time.Since(c.book.former.begun) > lostAfter && !c.book.former.told {
+	if why := c.missingContact(); why != "" && time.Since(c.book.former.begun) > lostAfter && !c.book.former.told {
 		c.book.former.told = true
 		c.n.log.Warn(why)
 	}

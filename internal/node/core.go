@@ -56,6 +56,7 @@ type core struct {
 	alarms   alarm.Set
 	trust    ringTrust
 	book     *addressBook
+	contact  firstContact
 	view     *view.Cluster
 
 	gossipKeys gossipKeys
@@ -158,6 +159,7 @@ func (c *core) isMember(id ring.NodeID) bool {
 func (c *core) sawPeer(id ring.NodeID) {
 	if c.isCurrent(id) {
 		c.live.Worked(id)
+		c.contact.called.Store(id, time.Now())
 	}
 	c.peers.Saw(id)
 }

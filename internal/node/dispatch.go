@@ -156,8 +156,10 @@ func (h nonMembers) Serve(r *dataplane.Request) {
 			if known, _ := c.resolve(ring.NodeID(i.NodeID)); known != i.Addr || i.Generation != c.generation {
 				c.addrAnnounced(ring.NodeID(i.NodeID), i.Addr) // it has been restarted elsewhere
 			}
+		} else {
+			c.n.foreign.noteCall(i)
 		}
-		me := introduceReply{c.introduction(), c.self.Incarnation}
+		me := introduceReply{Introduction: c.introduction(), Incarnation: c.self.Incarnation}
 		me.Epoch = max(c.epoch(), uint64(c.vnodes().HeldEpoch())) // Recover must not roll back past either epoch
 		body, err := json.Marshal(me)
 		c.answer(r, body, err)

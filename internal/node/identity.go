@@ -71,6 +71,12 @@ func unusableDirError(err error) error {
 	return fmt.Errorf("data directory: %w; choose one that user %d may write to", err, os.Geteuid())
 }
 
+// newNodeAdvice is the advice for a data directory that cannot be used. A node cannot know that the others still have
+// its data, and without --join it would create a second cluster.
+func newNodeAdvice(dir string) string {
+	return "start a new node with --join and another, empty data directory. Keep the files in " + dir + " until you have checked that the cluster has all its data"
+}
+
 func (d *dataDir) close() error { return errors.Join(system.Unlock(d.lock), d.lock.Close()) }
 
 // cluster is the folder of one cluster's metadata and vnodes. It is never used
@@ -98,15 +104,15 @@ func (d *dataDir) load() (*identity, error) {
 		}
 	}
 	if err != nil || id.Format != dirFormat || len(id.NodeID) != 16 {
-		return nil, fmt.Errorf("%s does not hold a node's identity (%v): restore it from a backup, or start on an empty directory and join again",
-			filepath.Join(d.path, "node.json"), err)
+		return nil, fmt.Errorf("%s does not hold a node's identity (%v): restore that file, or %s",
+			filepath.Join(d.path, "node.json"), err, newNodeAdvice(d.path))
 	}
 	return &id, nil
 }
 
 func (d *dataDir) newIdentity() (*identity, error) {
 	if _, err := os.Stat(filepath.Join(d.path, "clusters")); err == nil {
-		return nil, fmt.Errorf("%s holds a cluster's data but no node.json: restore that file, or start on an empty directory", d.path)
+		return nil, fmt.Errorf("%s holds a cluster's data but no node.json: restore that file, or %s", d.path, newNodeAdvice(d.path))
 	}
 	return &identity{Format: dirFormat, NodeID: ring.NodeID(system.NodeIDs.Hex(8))}, nil
 }

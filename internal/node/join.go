@@ -16,6 +16,9 @@ import (
 	"github.com/ringcore/ringcore/metadata"
 )
 
+// joinTimeout bounds one request to a seed.
+const joinTimeout = 10 * time.Second
+
 // Join implements ringcore.Node.Join.
 func (n *Node) Join(ctx context.Context, seed string, discard bool) error {
 	return n.joinBy(ctx, &joinIntent{Seeds: []string{seed}, Discard: discard})
@@ -106,8 +109,8 @@ func (n *Node) intendJoin(intent *joinIntent) error {
 	case err != nil:
 		err = wire.Errorf(wire.Refused, "this node cannot tell whether it holds data: %v", err)
 	case held > 0 && !intent.Discard:
-		err = wire.Errorf(wire.Refused, "this node holds %d records, which would be lost: join with an empty node, "+
-			"or say that they may be discarded (--discard)", held)
+		err = wire.Errorf(wire.Refused, "this node holds %d records, which would be lost, since no other node has them: let the other node "+
+			"join this one, or join with an empty node. If you have a backup of them, or do not need them, pass --discard", held)
 	default:
 		n.id.Join = intent
 		if err = n.dir.save(n.id); err != nil {
@@ -167,14 +170,31 @@ func (n *Node) hasCluster() bool { return n.member.Load() }
 func (n *Node) join(ctx context.Context) error {
 	n.lifecycle.Lock()
 	intent := n.id.Join
+	isNew := n.id.ClusterID == ""
 	self := n.self()
 	n.lifecycle.Unlock()
-	if intent == nil {
-		return wire.Errorf(wire.Refused, "the join was given up")
+	if intent == nil { // the node has created a cluster instead
+		return nil
 	}
-	seeds := slices.Sorted(slices.Values(slices.Concat(intent.Seeds, n.cfg.Join)))
+	seeds := sortedSet(slices.Concat(intent.Seeds, n.cfg.Join))
+	var err error
+	if isNew {
+		seeds, err = n.seedsToJoin(ctx, seeds)
+	} else {
+		seeds = n.withoutSelf(ctx, seeds)
+	}
+	n.entering.Lock()
+	defer n.entering.Unlock()
+	switch {
+	case isNew && n.hasCluster(): // it has just created one
+		return nil
+	case definitive(err, false):
+		return errors.Join(err, n.giveUpJoin())
+	case err != nil:
+		return err
+	}
 	var errs []error
-	for _, seed := range slices.Compact(seeds) {
+	for _, seed := range seeds {
 		reply, err := n.askToJoin(ctx, seed, n.tls.trust(), metadata.JoinRequest{Member: self, Staged: intent.Staged})
 		if err == nil {
 			return n.switchCluster(reply)
@@ -193,7 +213,7 @@ func (n *Node) askToJoin(ctx context.Context, seed string, trust *dataplane.Trus
 	if err != nil {
 		return reply, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
 	f, err := dataplane.CallStranger(ctx, seed, dataplane.Identity{NodeID: req.Member.ID, Addr: req.Member.Addr, Trust: trust, Network: n.env.Network}, wire.OpJoin, body)
 	if dataplane.IsUntrusted(err) {
@@ -281,27 +301,6 @@ func (n *Node) giveUpJoin() error {
 	n.joining.Store(false)
 	n.notify()
 	return nil
-}
-
-// checkSeeds refuses to start if the seeds belong to a different cluster than the data directory.
-// Unreachable seeds are ignored.
-func (n *Node) checkSeeds(ctx context.Context) error {
-	var wrong error
-	for _, seed := range n.cfg.Join {
-		ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
-		i, err := introduceTo(ctx, seed, n.stranger(), wire.Introduction{NodeID: string(n.nodeID), Name: n.cfg.Name})
-		cancel()
-		switch {
-		case err != nil || i.ClusterID == "":
-		case i.ClusterID == n.id.ClusterID:
-			return nil
-		default:
-			wrong = fmt.Errorf("the data directory %s belongs to cluster %s, and %s, the node at %s, to cluster %s: start without --join and "+
-				"then ask this node to join (ringcore cluster join %s --commit%s, with --discard if its data may be lost), or start it with an empty data directory",
-				n.dir.path, n.id.ClusterID, i.Name, seed, i.ClusterID, seed, n.endpoint())
-		}
-	}
-	return wrong
 }
 
 // endpoint returns the --endpoint flag for this node, for use in error messages.

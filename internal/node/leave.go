@@ -198,6 +198,5 @@ func (n *Node) saveLeft(forced bool) {
 
 func forceRemovedError(name, dir string) error {
 	return fmt.Errorf("node %s was removed from its cluster by force, because it was taken for lost: others have its places, "+
-		"what it holds is out of date, and its id is never admitted again: start with an empty data directory to make a new node; "+
-		"this one, %s, can be deleted", name, dir)
+		"and its id is never admitted again: %s", name, newNodeAdvice(dir))
 }

@@ -24,6 +24,7 @@ type Node struct {
 
 	nodeID      ring.NodeID // set at the start
 	incarnation uint64      // set at the start
+	seeds       []string    // set at the start, sorted: those of the join that was pending then
 	cfg         Config
 	env         Env
 	handle      Handle
@@ -50,6 +51,11 @@ type Node struct {
 	cancel context.CancelFunc
 	tasks  system.Group
 	mu     sync.Mutex // held to replace changed
+
+	foreign foreignNodes
+
+	// entering is held, before lifecycle, to ask for admission or to create a cluster, so that only one of them succeeds.
+	entering system.LongLock
 
 	admitting sync.RWMutex // read-locked while admitting a node, to keep this one from joining elsewhere
 

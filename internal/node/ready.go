@@ -45,8 +45,8 @@ func (n *Node) waitingFor() string {
 	switch {
 	case refused != nil && n.core.Load() == nil:
 		return "its join was refused: " + (*refused).Error()
-	case n.core.Load() == nil && len(n.cfg.Join) > 0:
-		why := "it is trying to join by " + strings.Join(n.cfg.Join, ", ")
+	case n.core.Load() == nil && len(n.seeds) > 0:
+		why := "it is trying to join by " + strings.Join(n.seeds, ", ")
 		if last := n.notJoined.Load(); last != nil {
 			why += ": " + *last
 		}

@@ -319,8 +319,7 @@ func (n *Node) markStale(why error) {
 }
 
 func staleError(dir, why string) error {
-	return fmt.Errorf("the cluster was recovered without this node, and its records do not fit any more: %s. Start a new node on an empty "+
-		"directory, and let it replace this one; %s can be deleted when nothing is missing", why, dir)
+	return fmt.Errorf("the cluster was recovered without this node, and its records do not fit any more: %s. To replace it, %s", why, newNodeAdvice(dir))
 }
 
 // whyNotServing returns why the running node refuses requests; empty if it serves.

@@ -87,16 +87,15 @@ func (n *Node) start(ctx context.Context) error {
 	}
 	if n.id.ClusterID == "" {
 		self := n.self()
-		me := introduceReply{introductionOf(&self), self.Incarnation}
 		n.preJoin = dataplane.NewServer(dataplane.ServerConfig{
 			Identity:  dataplane.Identity{NodeID: self.ID, Addr: self.Addr, Trust: n.tls.trust()},
-			Strangers: preJoin{me},
+			Strangers: preJoin{n},
 			Auth:      n.guard,
 			Budget:    n.budget,
 			Logger:    n.log,
 		})
 	}
-	if n.id.ClusterID != "" && n.id.Join == nil {
+	if n.id.ClusterID != "" && n.id.Join == nil && len(n.cfg.Join) > 0 {
 		if err := n.checkSeeds(ctx); err != nil {
 			return err
 		}
@@ -121,21 +120,23 @@ func (n *Node) loadIdentity() error {
 		return forceRemovedError(id.Name, n.dir.path)
 	}
 	if id.Left {
-		return fmt.Errorf("node %s (%s) has left its cluster, and its id is never admitted again: start with an empty data directory "+
-			"to make a new node; this one, %s, can be deleted", id.Name, id.NodeID, n.dir.path)
+		return fmt.Errorf("node %s (%s) has left its cluster, and its id is never admitted again: %s", id.Name, id.NodeID, newNodeAdvice(n.dir.path))
 	}
 	if id.Outlived != "" {
 		return staleError(n.dir.path, id.Outlived)
 	}
 	storage := cmp.Or(n.cfg.Storage, "disk")
 	if id.Storage != "" && id.Storage != storage {
-		return fmt.Errorf("this node keeps its records on %s, not %s: start it with --storage %s, or on an empty directory", id.Storage, storage, id.Storage)
+		return fmt.Errorf("this node keeps its records on %s, not %s: start it with --storage %s. To change the storage, replace the node with a new one", id.Storage, storage, id.Storage)
 	}
 	id.Name = n.cfg.Name
 	id.Storage = storage
 	id.Incarnation++
-	if id.ClusterID == "" && id.Join == nil && len(n.cfg.Join) > 0 {
+	if id.ClusterID == "" && len(n.cfg.Join) > 0 {
 		id.Join = &joinIntent{Seeds: n.cfg.Join}
+	}
+	if id.Join != nil {
+		n.seeds = sortedSet(id.Join.Seeds)
 	}
 	n.id = id
 	n.nodeID = id.NodeID
@@ -156,13 +157,5 @@ func (n *Node) openCluster() error {
 	if n.id.ClusterID != "" {
 		return n.openCore(n.id.ClusterID, nil)
 	}
-	self := n.self()
-	first := n.cfg.birth(self)
-	if err := n.openCore(first.ClusterID, first); err != nil {
-		return err
-	}
-	n.id.ClusterID = first.ClusterID
-	n.member.Store(true)
-	n.log.Info("cluster born", "cluster", first.ClusterID, "partitions", n.cfg.Partitions, "replicas", n.cfg.Replicas)
-	return n.dir.save(n.id)
+	return n.createCluster()
 }

@@ -2,12 +2,10 @@ package node
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"os"
 	"time"
 
-	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata"
@@ -69,10 +67,19 @@ func (b *addressBook) pendingAddr(id ring.NodeID, at string) (addr string, settl
 	return addr, addr == at
 }
 
+// introduceRequest is the body of OpIntroduce.
+type introduceRequest struct {
+	wire.Introduction
+	Init bool `json:"init,omitempty"` // create a cluster first; a node that has one ignores this
+}
+
 // introduceReply is the reply to OpIntroduce.
 type introduceReply struct {
 	wire.Introduction
 	Incarnation uint64 `json:"incarnation,omitempty"` // 0 from older versions
+
+	Seeds   []string `json:"seeds,omitempty"`   // of a node without a cluster, sorted; older versions name none
+	Created bool     `json:"created,omitempty"` // this request has created the cluster
 }
 
 // callBackTimeout bounds one probe of a node's advertised address.
@@ -98,27 +105,6 @@ func (c *core) callBack(ctx context.Context, m *metadata.Member) error {
 		return wire.Errorf(wire.Refused, "node %s says that it is reached at %s, and %v: %s", m.Name, m.Addr, err, see)
 	}
 	return wire.Errorf(wire.Conflict, "%s cannot reach node %s at %s (%v): %s", c.self.Name, m.Name, m.Addr, err, see)
-}
-
-// preJoin answers requests while the node has no cluster, so that it passes the callBack check of
-// the cluster that it is joining.
-type preJoin struct{ self introduceReply }
-
-// Serve answers who the node is.
-func (l preJoin) Serve(r *dataplane.Request) {
-	switch r.Op {
-	case wire.OpIntroduce:
-		body, err := json.Marshal(l.self)
-		if err != nil {
-			r.Reply(wire.Internal, 0, []byte(err.Error()))
-			return
-		}
-		r.Reply(wire.OK, 0, body)
-	case wire.OpJoin:
-		r.Reply(wire.Conflict, 0, []byte(joiningItself))
-	default:
-		r.Reply(wire.NotSupported, 0, unknownOp(r.Op))
-	}
 }
 
 const joiningItself = "the node there is itself joining another cluster: wait until it has, or join by another member"

@@ -97,6 +97,8 @@ func (c *core) open(first *metadata.State) error {
 		c.tasks.Go(c.recordKey)
 		c.tasks.Go(c.disconnectRemoved)
 	}
+	c.contact.begun = time.Now()
+	c.tasks.Go(c.makeContact)
 	c.tasks.Go(c.discoverMembers)
 	c.tasks.Go(c.watchState)
 	c.tasks.Go(c.followPolicy)
@@ -363,6 +365,9 @@ func (c *core) openView() {
 		DamageIndexes: c.damageIndexes,
 		PausedAtStart: c.n.pausedAtStart,
 		EndStartPause: c.brake.endStartPause,
+
+		MissingContact: c.missingContact,
+		ForeignWarning: c.foreignWarning,
 	})
 }
 

@@ -84,10 +84,10 @@ func (a *app) devCommand() *cobra.Command {
 				return err
 			}
 			for _, name := range left {
-				a.Note("note: %s has left the cluster and is not started; remove %s to let it join again", name, filepath.Join(o.dir, name))
+				a.Note("note: %s has left the cluster and is not started; move %s aside to let it join again", name, filepath.Join(o.dir, name))
 			}
 			if len(configs) == 0 {
-				return base.Failf(base.ExitRefused, "remove the folder to begin anew, or choose another --data-dir", "every node in %s has left its cluster", o.dir)
+				return base.Failf(base.ExitRefused, "move the folder aside to begin anew, or choose another --data-dir", "every node in %s has left its cluster", o.dir)
 			}
 			for i := range configs {
 				traced, err := trace.Open(a.Getenv, &configs[i])

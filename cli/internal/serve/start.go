@@ -30,8 +30,8 @@ func (a *app) startCommand() *cobra.Command {
 		Short: "Run one node",
 		Long: `Run one node until SIGINT or SIGTERM, or until it has left its cluster.
 
-On an empty data directory the node creates a cluster, or joins one with --join. Once it serves, it
-prints a line that begins with "ready".
+On an empty data directory the node creates a cluster, or joins one with --join. If no node in --join
+has a cluster, it waits for ringcore cluster init. Once it serves, it prints a line that begins with "ready".
 
 Every flag is also an environment variable (RINGCORE_DATA_DIR) and a key in a TOML file (data_dir).
 Flags override the environment, which overrides the file. ringcore config describe prints such a
@@ -194,7 +194,7 @@ func openFailure(ctx context.Context, cfg *ringcore.Config, err error) error {
 	switch _, left := traces(cfg.Dir); {
 	case left:
 		f.Code = base.ExitRefused
-		f.Hint = "choose another --data-dir, or remove this one, and join again as a new node"
+		f.Hint = "choose another --data-dir, or move this one aside, and join again as a new node"
 	case errors.Is(err, &wire.Error{Code: wire.Refused}), errors.Is(err, metadata.ErrNewer): // by the cluster, or by what that uses
 		f.Code = base.ExitRefused
 	case system.IsAddrInUse(err):

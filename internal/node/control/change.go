@@ -15,6 +15,11 @@ import (
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
+// InitCluster creates the cluster that the node is waiting for.
+func (ctl *Control) InitCluster(ctx context.Context) (admin.InitView, error) {
+	return ctl.node.InitCluster(ctx)
+}
+
 // Join joins another cluster now, or stages the join in that cluster's plan.
 func (ctl *Control) Join(ctx context.Context, req admin.JoinRequest) error {
 	if req.Commit {

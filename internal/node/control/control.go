@@ -3,12 +3,14 @@ package control
 import (
 	"context"
 
+	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/internal/node/view"
 )
 
 // Node is what a Control needs of the node's life cycle.
 type Node interface {
 	view.Node
+	InitCluster(ctx context.Context) (admin.InitView, error)
 	Join(ctx context.Context, seed string, discard bool) error
 	StageJoin(ctx context.Context, seed string, discard bool) error
 }

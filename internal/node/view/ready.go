@@ -39,13 +39,30 @@ func (v *View) Ready() (bool, []admin.Check) {
 		checks = append(checks, c.storageChecks()...)
 		checks = append(checks, faultCheck(c.Vnodes.Faults()))
 		checks = append(checks, peers, slots)
+		checks = append(checks, c.foreignChecks()...)
+	} else {
+		checks = append(checks, admin.Check{Name: "init", Detail: noCluster})
 	}
 	return ready, checks
 }
 
+// noCluster is shown to callers without credentials too, since a node without a cluster knows no users.
+const noCluster = "this node is waiting to join the cluster of its seeds (--join), and its log has the details. " +
+	"If the cluster is new, start all seeds and run once: ringcore cluster init"
+
+// foreignChecks has a failing check if this node is alone and another cluster shares its addresses. It has then probably
+// lost its data, and must not look healthy. A cluster of several members only warns.
+func (c *Cluster) foreignChecks() []admin.Check {
+	warning := c.ForeignWarning()
+	if warning == "" || len(c.others()) > 0 {
+		return nil
+	}
+	return []admin.Check{{Name: "cluster", Detail: warning}}
+}
+
 // startChecks fail from a restart until the node has found its cluster and has what it missed.
 func (c *Cluster) startChecks() (peers, slots admin.Check) {
-	why := c.Isolated()
+	why := c.MissingContact()
 	peers = admin.Check{Name: "peers", OK: why == "", Detail: why}
 	slots = admin.Check{Name: "slots", OK: true}
 	if n := c.Vnodes.Recovering(); n > 0 {

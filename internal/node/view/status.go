@@ -61,6 +61,9 @@ func (v *View) ownStatus(c *Cluster) nodeStatus {
 	}
 	s.Warnings = append(s.Warnings, c.IndexWarnings(c.Meta.State())...)
 	s.Warnings = append(s.Warnings, c.HTTP().Warnings()...)
+	if warning := c.ForeignWarning(); warning != "" {
+		s.Warnings = append(s.Warnings, warning)
+	}
 	_, checks := v.Ready()
 	for _, check := range checks {
 		if !check.OK {

@@ -97,6 +97,9 @@ type Cluster struct {
 	PausedAtStart func() []string      // the services whose deferred calls this node has paused since its start
 	EndStartPause func(service string) // resumes one of them
 
+	MissingContact func() string // why the node has not been in contact with its cluster since its start; else empty
+	ForeignWarning func() string // of another cluster that shares addresses with this one; else empty
+
 	Pace   func() slowness.Pace        // of this node, lately
 	Resize func() resize.Progress      // this node's part of it
 	TLS    func() TLS                  // nil without certificates

@@ -229,6 +229,7 @@ func apiChanges(n1, n2, n3 *node.Node) []apiCall {
 		post(n1, "/v1/repair", `{}`, 202),
 		{node: n1, method: "GET", path: "/v1/repairs", want: 200},
 		post(n1, "/v1/cluster/rotate-gossip-key", `{}`, 200),
+		post(n2, "/v1/cluster/init", "", 200),
 		post(n2, "/v1/node/drain", `{}`, 200),
 		post(n2, "/v1/nodes/n2/drain", "", 200),
 		post(n2, "/v1/node/resume", `{"node":"n2"}`, 200),

@@ -2,6 +2,7 @@ package exact
 
 import (
 	"slices"
+	"time"
 
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/consensus"
@@ -9,6 +10,10 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 )
+
+// oneWayPatience is how long a slot waits after the start for a leader that runs but cannot connect to this node, whose
+// former address may still be in DNS caches.
+const oneWayPatience = time.Minute
 
 // beginRejoin marks the slots that may have missed entries while the node was stopped. Only a leader
 // can tell, so each of them asks for one.
@@ -36,7 +41,7 @@ func (gs *Groups) votesWithOthers(r *ring.Ring, id service.VnodeID) bool {
 // tickRejoin begins the groups of the marked slots, and unmarks those that are done.
 func (gs *Groups) tickRejoin(r *ring.Ring) {
 	for _, id := range gs.RejoiningSlots() {
-		if !gs.votesWithOthers(r, id) || gs.rejoin(id) {
+		if !gs.votesWithOthers(r, id) || gs.rejoin(r, id) {
 			gs.rejoining.Delete(id)
 		}
 	}
@@ -44,7 +49,7 @@ func (gs *Groups) tickRejoin(r *ring.Ring) {
 
 // rejoin reports whether the slot has caught up, or waiting is of no use. Full and damaged disks
 // have checks of their own.
-func (gs *Groups) rejoin(id service.VnodeID) (done bool) {
+func (gs *Groups) rejoin(r *ring.Ring, id service.VnodeID) (done bool) {
 	v, err := gs.slots.Open(gs.Services[id.Service], id.Partition, 0)
 	if err != nil || gs.Faults.Has(v.Store.Name) || gs.DiskFull() {
 		return true
@@ -54,10 +59,15 @@ func (gs *Groups) rejoin(id service.VnodeID) (done bool) {
 		v.Post(func(v *slot.Vnode) { v.JoinLog() })
 		return false
 	}
+	oneWay := slices.ContainsFunc(gs.Services[id.Service].Voters(r, id.Partition), func(x ring.Replica) bool { return gs.Config.OneWay(x.Node) })
 	g.advance(func() {
-		switch now := g.uptime(); {
+		now := g.uptime()
+		if oneWay && now < oneWayPatience {
+			g.sawOneWay = now
+		}
+		switch {
 		case g.core.Hard().Memory != consensus.Intact && g.core.Self() != consensus.None: // it campaigns by itself
-		case g.caughtUp, g.core.Ready(), now > g.heard+env.DiscoveryTime:
+		case g.caughtUp, g.core.Ready(), now > max(g.heard, g.sawOneWay)+env.DiscoveryTime:
 			done = true
 		case g.view.leader == consensus.None, now > g.heard+leaderSilence:
 			g.wantLeader(now)

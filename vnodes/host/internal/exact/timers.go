@@ -48,6 +48,7 @@ type timers struct {
 	relay                 ring.NodeID   // a member that reaches a leader
 	yieldedIn             uint64        // the term in which it has let a preferred candidate go first
 	failedOver            bool          // its last candidacy began when its leader fell silent
+	sawOneWay             time.Duration // when a link with a voter last worked one way only, while it rejoined
 	caughtUp              bool          // it once had all that a ready leader had committed
 }
 

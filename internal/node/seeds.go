@@ -1,0 +1,134 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane"
+	"github.com/ringcore/ringcore/dataplane/wire"
+)
+
+// stragglerWait is how long the other seeds may still answer after one has named its cluster.
+const stragglerWait = time.Second
+
+// seed is an address in --join, and what the node there has said of itself.
+type seed struct {
+	addr string
+	node introduceReply
+	err  error // why it has not answered
+}
+
+func (s seed) isSilent() bool   { return s.err != nil }
+func (s seed) hasCluster() bool { return s.node.ClusterID != "" }
+
+// seedList holds the answers of seeds, in the order of their addresses.
+type seedList []seed
+
+func sortedSet(addrs []string) []string { return slices.Compact(slices.Sorted(slices.Values(addrs))) }
+
+// askSeeds asks the nodes at all addresses at once who they are.
+func (n *Node) askSeeds(ctx context.Context, addrs []string, timeout time.Duration) seedList {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	limit := time.AfterFunc(timeout, cancel)
+	defer limit.Stop()
+	hurry := sync.OnceFunc(func() { limit.Reset(min(timeout, stragglerWait)) })
+
+	addrs = sortedSet(addrs)
+	seeds := make(seedList, len(addrs))
+	var asking sync.WaitGroup
+	for i, addr := range addrs {
+		asking.Go(func() {
+			node, err := introduceTo(ctx, addr, n.stranger(), wire.Introduction{})
+			if err != nil && ctx.Err() != nil {
+				err = errors.New("no answer in time")
+			}
+			seeds[i] = seed{addr, node, err}
+			if seeds[i].hasCluster() {
+				hurry()
+			}
+		})
+	}
+	asking.Wait()
+	return seeds
+}
+
+func (l seedList) those(wanted func(seed) bool) seedList {
+	return slices.DeleteFunc(slices.Clone(l), func(s seed) bool { return !wanted(s) })
+}
+
+func (l seedList) addrs() (all []string) {
+	for _, s := range l {
+		all = append(all, s.addr)
+	}
+	return all
+}
+
+// String lists the seeds, each with its error or its cluster.
+func (l seedList) String() string {
+	var all []string
+	for _, s := range l {
+		if s.isSilent() {
+			all = append(all, fmt.Sprintf("%s (%v)", s.addr, s.err))
+		} else {
+			all = append(all, fmt.Sprintf("%s at %s (cluster %s)", s.node.Name, s.addr, s.node.ClusterID))
+		}
+	}
+	return strings.Join(all, ", ")
+}
+
+// seedsToJoin returns those of addrs through which a new node can join. The error says what it has to wait for, or is
+// definitive.
+func (n *Node) seedsToJoin(ctx context.Context, addrs []string) ([]string, error) {
+	seeds := n.askSeeds(ctx, addrs, joinTimeout)
+	members := seeds.those(seed.hasCluster)
+	if slices.ContainsFunc(members, func(s seed) bool { return s.node.ClusterID != members[0].node.ClusterID }) {
+		return nil, fmt.Errorf("the seeds belong to different clusters: %v. This node joins when only one of the clusters answers; %s", members, twoClustersAdvice)
+	}
+	if len(members) > 0 {
+		return members.addrs(), nil
+	}
+	silent := seeds.those(seed.isSilent)
+	for _, s := range silent {
+		if dataplane.IsUntrusted(s.err) || definitive(s.err, false) {
+			return nil, wire.Errorf(wire.Refused, "%v", s.err)
+		}
+	}
+	if err := n.checkNotCalled(); err != nil {
+		return nil, errors.New(err.Message)
+	}
+	if len(silent) > 0 {
+		return nil, fmt.Errorf("waiting for the seeds that do not answer: %v. Start them, and if the cluster is new, then run: %s", silent, n.initCommand())
+	}
+	return nil, fmt.Errorf("no seed has a cluster. If they had one, start them with their former data directories. To create a new cluster, run: %s", n.initCommand())
+}
+
+// withoutSelf returns the addresses at which this node does not answer. Its own refusal would end its join.
+func (n *Node) withoutSelf(ctx context.Context, addrs []string) []string {
+	if len(n.cfg.Join) == 0 {
+		return addrs
+	}
+	return n.askSeeds(ctx, addrs, stragglerWait).those(func(s seed) bool { return s.node.NodeID != string(n.nodeID) }).addrs()
+}
+
+// checkSeeds refuses the start of a node that is a cluster of its own, while its seeds belong to another. It would answer
+// that cluster's clients without their data. A node that has other members starts in any case, and warns.
+func (n *Node) checkSeeds(ctx context.Context) error {
+	st, err := newestState(n.dir.cluster(n.id.ClusterID), nil)
+	if err != nil || st == nil || len(st.Others(n.nodeID)) > 0 {
+		return err
+	}
+	members := n.askSeeds(ctx, n.cfg.Join, 500*time.Millisecond).those(seed.hasCluster)
+	if len(members) == 0 || slices.ContainsFunc(members, func(s seed) bool { return s.node.ClusterID == n.id.ClusterID }) {
+		return nil
+	}
+	return fmt.Errorf("the data directory %s belongs to cluster %s, of which this node is the only member, and --join names %v. "+
+		"Keep the directory: no other node has its data. To serve that data, start without --join. To join the other cluster, "+
+		"start with another, empty data directory; a running node without data can also be told to: ringcore cluster join %s --commit%s",
+		n.dir.path, n.id.ClusterID, members, members[0].addr, n.endpoint())
+}
