@@ -227,7 +227,7 @@ func TestOwnServicesAreBackedUp(t *testing.T) {
 
 		// Keys that do not tell where they belong fit into as many partitions only.
 		for i := range keys {
-			if _, err := a.Command(ctx, "ledger", ringcore.Call{Bucket: "summed", Key: key(i), Body: []byte("x")}); err != nil {
+			if _, err := a.Command(ctx, "ledger", ringcore.Call{Bucket: "summed", Key: key(keys + i), Body: []byte("x")}); err != nil {
 				t.Fatal(err)
 			}
 		}

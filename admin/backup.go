@@ -49,6 +49,9 @@ type BackupService struct {
 	Unavailable string `json:"unavailable,omitempty"`   // why it cannot be backed up or restored through this node now
 	Paused      bool   `json:"paused,omitempty"`        // an operator has paused its deferred calls in the whole cluster
 	Exact       bool   `json:"exact,omitempty"`         // its keys can have maps and deferred calls
+
+	PlacedByBucket bool   `json:"placed_by_bucket,omitempty"` // a state goes where its key belongs in the bucket that has written it
+	Bucket         string `json:"bucket,omitempty"`           // with that: the bucket that all its commands declare
 }
 
 // Restored is the answer to POST /v1/restore/{service}/{partition}.

@@ -8,6 +8,7 @@ import (
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/services/index"
+	"github.com/ringcore/ringcore/internal/services/statebucket"
 	"github.com/ringcore/ringcore/internal/services/walk"
 )
 
@@ -128,7 +129,7 @@ func (x *indexer) update(tx *ringcore.Tx, before []byte) error {
 	if tx.Bucket() != x.bucket {
 		return x.refusal("it is for the bucket %q, and the command has %.100q: give all of them the same Bucket", x.bucket, tx.Bucket())
 	}
-	state := present(tx.Get(tx.Key()))
+	state := present(peek(tx, tx.Key())) // another bucket's state counts as none
 	wanted, err := x.ledgerOf(tx.Key(), state)
 	if err != nil {
 		return err
@@ -274,7 +275,7 @@ func (x *indexer) listOutdated(tx *ringcore.Tx, _ []byte, emit func(ringcore.Ite
 		return errBehind
 	}
 	tx.Ascend(nil, func(key []byte, r ringcore.Record) bool {
-		if !r.Deleted() {
+		if x.covers(r) {
 			err = emit(x.itemOf(tx, 1, key, present(r.Value, true)))
 		}
 		return err == nil
@@ -284,12 +285,17 @@ func (x *indexer) listOutdated(tx *ringcore.Tx, _ []byte, emit func(ringcore.Ite
 			break
 		}
 		it := ringcore.Item{Key: append([]byte{2}, key...), Deleted: true}
-		if _, hasState := tx.Get(key); !hasState {
+		if r, found := tx.Record(key); !found || !x.covers(r) {
 			it = x.itemOf(tx, 2, key, nil)
 		}
 		err = emit(it)
 	}
 	return err
+}
+
+// covers reports whether r is a state that the index lists.
+func (x *indexer) covers(r ringcore.Record) bool {
+	return !r.Deleted() && !statebucket.Foreign(r.Stamp, x.bucket)
 }
 
 func (x *indexer) itemOf(tx *ringcore.Tx, part byte, key, state []byte) ringcore.Item {

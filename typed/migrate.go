@@ -14,11 +14,9 @@ import (
 	"github.com/ringcore/ringcore/vnodes"
 )
 
-// migrateName is the name of two methods that every service has: the coverage query that lists the values of another
-// version, and the command that rewrites one.
-const migrateName = "\x00migrate"
+const migrateName = schema.MigrateMethod
 
-// oldValue is the argument of that command: the key's state, or an entry of one of its maps.
+// oldValue is the argument of the migration's command: the key's state, or an entry of one of its maps.
 type oldValue struct {
 	InMap bool   `json:"in_map,omitzero"`
 	Map   string `json:"map,omitempty"`

@@ -21,8 +21,11 @@ type Caller interface {
 //	sure := enter
 //	sure.Quorum = ringcore.All
 //	room, err := sure.Do(ctx, node, "kitchen", Enter{Name: "ann"})
+//
+// A bucket is no namespace for state. A service keeps its state in one bucket, so put a tenant's name into the key. The
+// cluster's status warns of a second bucket, and a call fails if it meets a state that another bucket has written.
 type Options struct {
-	Bucket  string          // the key's namespace; bucket and key together select the partition
+	Bucket  string          // bucket and key together select the partition; use one for the whole service
 	Quorum  ringcore.Quorum // replicas that must answer: W for a command, R for a query
 	Primary ringcore.Quorum // how many of them must be primaries, not fallbacks: PW or PR
 	Sloppy  bool            // count fallbacks (nodes that stand in for unreachable ones) towards the quorum

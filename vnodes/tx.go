@@ -19,7 +19,9 @@ func (t *Tx) call() *bridge.Call[Record] { return (*bridge.Tx[Record])(t).Call()
 // Partition is the partition that the vnode serves.
 func (t *Tx) Partition() ring.Partition { return t.call().Partition }
 
-// Bucket is the bucket that the command or query is addressed to; empty in coverage calls.
+// Bucket is the bucket that the command or query is addressed to; empty in coverage calls. It is not part of a
+// record's key. In an exact or typed service, the record under Key belongs to the bucket that has written it, and a
+// call of another bucket fails if it reads, replaces or deletes that record.
 func (t *Tx) Bucket() string { return t.call().Bucket }
 
 // Key is the key that the command or query is addressed to; empty in coverage calls.
@@ -59,7 +61,7 @@ func (t *Tx) Record(key []byte) (r Record, ok bool) {
 }
 
 // Held is Record for blind commands: a fallback reports a missing key as not found
-// instead of failing the call.
+// instead of failing the call. Another bucket's state is not found either.
 func (t *Tx) Held(key []byte) (r Record, ok bool) {
 	if c := t.call(); c.Err == nil {
 		c.Memo.Read = true

@@ -184,7 +184,7 @@ type (
 )
 
 // Placer is a vnode that can tell from a record's key which partition it belongs to. Restoring a
-// backup into another number of partitions needs it, unless the service uses no buckets and
+// backup into another number of partitions needs it, unless the service keeps its state in one bucket and
 // writes only under [Tx.Key] and in a [Map].
 type Placer interface {
 	// Place returns the bucket and key that commands on the record under key are addressed

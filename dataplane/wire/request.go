@@ -158,6 +158,9 @@ func ParseCoverCall(h *Header, b []byte) (CoverCall, error) {
 // Stamp orders the versions of one record: a hybrid logical clock's time, the
 // node that issued it, the write's id. Time is milliseconds since 1970 shifted
 // left by 16, plus a counter (Kulkarni et al., "Logical Physical Clocks", 2014).
+//
+// In the stamp of a key's state in an exact or typed service, the lower half of Node says whether a named bucket has
+// written it. If one has, ID identifies that bucket instead of the write.
 type Stamp struct {
 	Time uint64
 	Node uint64 // the NodeID's 64 bits

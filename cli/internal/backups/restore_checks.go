@@ -18,6 +18,7 @@ import (
 	"github.com/ringcore/ringcore/internal/archive"
 	"github.com/ringcore/ringcore/internal/backup/restore"
 	"github.com/ringcore/ringcore/internal/backup/rounds"
+	"github.com/ringcore/ringcore/internal/services/statebucket"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/backup"
 	"github.com/ringcore/ringcore/vnodes/host"
@@ -164,17 +165,26 @@ func recordCheck(set *backup.Set, s admin.BackupService, view *admin.BackupView)
 		}
 	case s.PlacedByKey && set.Partitions != view.Partitions:
 		return func(part int, it *wire.Item) error {
-			if host.PlacedByKey(it.Key, ring.Partition(part), set.Partitions) {
+			if hasPlace(s, it, ring.Partition(part), set.Partitions, view.Partitions) {
 				return nil
 			}
 			return &base.Failure{
 				Code: base.ExitRefused,
 				Err:  fmt.Errorf("nothing was restored: the keys of service %s do not tell to which of %d partitions its records belong", s.Name, view.Partitions),
-				Hint: fmt.Sprintf("restore into a cluster of %d partitions, make the service a Placer, or choose others with --service", set.Partitions),
+				Hint: fmt.Sprintf("restore into a cluster of %d partitions, make the service a Placer, or choose others with --service; %s",
+					set.Partitions, statebucket.PlaceAdvice),
 			}
 		}
 	}
 	return nil
+}
+
+// hasPlace reports whether a record from a partition of a ring of fromQ has a place in a ring of q.
+func hasPlace(s admin.BackupService, it *wire.Item, from ring.Partition, fromQ, q int) bool {
+	if s.PlacedByBucket && !host.IsHidden(it.Key) {
+		return statebucket.Movable(s.Bucket, it.Key, it.Stamp, from, fromQ, q)
+	}
+	return host.PlacedByKey(it.Key, from, fromQ)
 }
 
 // setsMode reports whether the restore will set a bucket's mode, after which the cluster takes hashes.

@@ -62,6 +62,7 @@ func (src *Source) Backup(context.Context) (admin.BackupView, error) {
 		if slices.Contains(svc.Missing, c.Self.ID) || c.FailingPartitions(st, svc) > 0 {
 			s.Unavailable = st.NotRunning(svc)
 		}
+		s.Bucket, s.PlacedByBucket = c.Vnodes.StateBucket(svc.Name)
 		s.Exact = c.Vnodes.HasHidden(svc.Name)
 		_, s.Paused = pauses[svc.Name]
 		b.Services = append(b.Services, s)

@@ -10,11 +10,13 @@ import (
 	"hash/crc32"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 	"unicode/utf8"
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/services/statebucket"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
@@ -53,6 +55,7 @@ func (c *Cluster) ownCopies(ask *copiesRequest) []admin.CopyView {
 		case x.Record != nil:
 			now := c.Clocks.Timeline().Read()
 			describe(&cv, x.Record, uint64(max(now.Time.UnixMilli(), 0)))
+			cv.By = c.writerOf(x.Record.Stamp)
 			cv.Written = new(now.Written(*cv.Written).Truncate(time.Millisecond).UTC())
 		}
 		views = append(views, cv)
@@ -60,12 +63,23 @@ func (c *Cluster) ownCopies(ask *copiesRequest) []admin.CopyView {
 	return views
 }
 
+// writerOf returns the id of the node that has issued a stamp. One with a bucket's mark has only its first half.
+func (c *Cluster) writerOf(s vnodes.Stamp) string {
+	id := fmt.Sprintf("%016x", s.Node)
+	_, marked := statebucket.MarkOf(s)
+	for _, m := range c.Meta.State().Members {
+		if marked && strings.HasPrefix(string(m.ID), id[:8]) {
+			return string(m.ID)
+		}
+	}
+	return id
+}
+
 // describe fills cv with a record's version and values.
 func describe(cv *admin.CopyView, r *vnodes.Record, nowMS uint64) {
 	cv.Found = true
 	cv.Deleted = r.Deleted()
 	cv.Bytes = len(r.Value)
-	cv.By = fmt.Sprintf("%016x", r.Stamp.Node)
 	cv.Written = new(time.UnixMilli(int64(r.Stamp.Time >> 16)).UTC())
 	cv.Version = fmt.Sprintf("%x-%x", r.Stamp.Time, crc32.ChecksumIEEE(fmt.Appendf(r.Value[:len(r.Value):len(r.Value)], "%x %x %d", r.Stamp.Node, r.Stamp.ID, r.Flags)))
 	if cv.Service != "" { // only its vnode knows the format

@@ -22,6 +22,7 @@ func Is(key []byte) bool { return len(key) >= len(Prefix) && string(key[:len(Pre
 // After Prefix, a key has one of these tags and what follows it. Integers are big-endian, and times count
 // microseconds since 1970. An owner is "uvarint len, bucket | uvarint len, key".
 const (
+	TagNamed    = 'b' //                                                                    see NamedKey
 	TagRestored = 'e' //                                                                    see RestoredKey
 	TagFence    = 'f' // service u32 | partition u16                                        tries from there before this time run nothing
 	TagHead     = 'h' // service u32 | partition u16                                        the last message delivered to there
@@ -36,6 +37,9 @@ const (
 	TagTask     = 't' // due u64 | id u64 | owner                                           a task
 	TagSending  = 'u' //                                                                    see SendingKey
 )
+
+// NamedKey is the key of an empty record, which says that a named bucket may have state in the partition.
+const NamedKey = Prefix + string(TagNamed)
 
 // StateKey is the key of the counts of a partition's calls.
 const StateKey = Prefix + string(TagState)

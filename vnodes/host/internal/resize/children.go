@@ -1,15 +1,18 @@
 package resize
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
 	"sync"
 	"syscall"
 
+	"github.com/ringcore/ringcore/internal/services/statebucket"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
+	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 	"github.com/ringcore/ringcore/vnodes/storage"
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 )
@@ -28,6 +31,7 @@ type children struct {
 	stores  []storage.Store // nil until a child gets a record
 	marked  []bool          // the journal has its file
 	filling bool            // records come in the order of their keys
+	named   bool            // a record of a named bucket has come
 
 	chunk  [][]storage.Write // by child: added and not written
 	bytes  []byte            // of their keys and values
@@ -44,11 +48,15 @@ func newChildren(to *env.Env, u Rule) *children {
 
 // add copies a record into the chunk, and reports whether that has room for more.
 func (c *children) add(key []byte, r vnodes.Record) (more bool) {
-	child, key, err := c.Place(key, r)
+	child, placed, err := c.Place(key, r)
+	if err == nil && c.Service.PlacedByBucket() && !hidden.Is(key) {
+		err = c.evict(key, r.Stamp, child)
+	}
 	c.failed = err
 	if err != nil || child == None {
 		return err == nil
 	}
+	key = placed
 	at := len(c.bytes)
 	c.bytes = append(append(c.bytes, key...), r.Value...)
 	w := storage.Write{Key: c.bytes[at : at+len(key) : at+len(key)], Record: r}
@@ -61,6 +69,29 @@ func (c *children) add(key []byte, r vnodes.Record) (more bool) {
 		}
 	}
 	return len(c.bytes) < chunkBytes
+}
+
+// evict deletes a state from the children other than owner. It is there if its key has passed to another bucket since
+// it was copied.
+func (c *children) evict(key []byte, stamp vnodes.Stamp, owner int) error {
+	c.named = c.named || statebucket.Named(stamp) || c.Service.Buckets.Declared != ""
+	if c.filling || !c.named {
+		return nil
+	}
+	for i, st := range c.stores {
+		if st == nil || i == owner {
+			continue
+		}
+		old, found, err := st.Latest(key)
+		if err != nil {
+			return err
+		}
+		if found && !old.Deleted() {
+			old.Stamp.Time = stamp.Time
+			c.chunk[i] = append(c.chunk[i], storage.Write{Key: bytes.Clone(key), Record: vnodes.Record{Stamp: old.Stamp, Flags: vnodes.FlagTombstone}})
+		}
+	}
+	return nil
 }
 
 // write appends the chunk to the stores, and waits for them.

@@ -3,6 +3,7 @@ package resize
 import (
 	"fmt"
 
+	"github.com/ringcore/ringcore/internal/services/statebucket"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
@@ -27,12 +28,18 @@ const (
 // the record's key belongs to another partition.
 func (u *Rule) Place(key []byte, r vnodes.Record) (child int, placed []byte, err error) {
 	var p ring.Partition
-	if u.Service.Plain && hidden.Is(key) {
+	switch {
+	case u.Service.Plain && string(key) == hidden.NamedKey:
+		return All, key, nil
+	case u.Service.Plain && hidden.Is(key):
 		p, placed = hidden.Place(key, u.Partition, u.Ring.Q(), u.Ring, u.To)
 		if placed == nil {
 			return None, nil, nil
 		}
-	} else {
+	case u.Service.PlacedByBucket():
+		p = ring.Locate(statebucket.Position(u.Ring, u.Service.Buckets.Declared, key, r.Stamp), u.To)
+		placed = key
+	default:
 		bucket, addressed, share, err := u.Service.Split(key, r)
 		switch {
 		case err != nil:
@@ -52,5 +59,5 @@ func (u *Rule) Place(key []byte, r vnodes.Record) (child int, placed []byte, err
 		return None, nil, nil
 	}
 	return None, nil, fmt.Errorf("service %s cannot be split: its record %.80q is in partition %d, and its key belongs elsewhere; "+
-		"let the service implement Placer or Splitter", u.Service.Name, key, u.Partition)
+		"%s; else let the service implement Placer or Splitter", u.Service.Name, key, u.Partition, statebucket.PlaceAdvice)
 }

@@ -45,6 +45,8 @@ type Service struct {
 	Stateful    bool // see vnodes.Memo
 	Invalidates bool // it is a vnodes.Invalidator
 
+	Buckets *Buckets // nil if its states are not marked with their bucket
+
 	// Contain runs a merge outside a vnode, and fails if that hangs. It is nil unless MergeMayHang.
 	Contain func(hook string, key []byte, merge func() error) error
 
@@ -108,6 +110,7 @@ func New(s vnodes.Service, index, partitions int) (*Service, error) {
 		svc.Plain = true
 		svc.Info.Exact = func(string) bool { return true }
 	}
+	svc.Buckets = bucketsOf(svc)
 	return svc, nil
 }
 

@@ -5,6 +5,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/services/contain"
+	"github.com/ringcore/ringcore/internal/services/schema"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
@@ -154,6 +155,9 @@ func (x *running) call(key, cmd []byte) ([]byte, error) {
 	v := x.v
 	x.tx.user(x.r.Call.Bucket, key)
 	x.tx.trace = x.r.Trace
+	if v.Service.Buckets != nil && schema.Migrates(cmd) {
+		x.tx.purpose = migrating
+	}
 	if v.borrowed || v.Service.Prompt != nil && v.Service.Promptly(cmd) {
 		return x.tx.trust(cmd, v.User(), callCommand)
 	}

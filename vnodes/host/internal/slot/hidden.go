@@ -1,6 +1,7 @@
 package slot
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -27,14 +28,24 @@ func (t visible) Record(key []byte) (vnodes.Record, bool, error) {
 	if !ok {
 		t.warnIfStray(key, strayRead)
 	}
-	return r, ok, err
+	if err == nil {
+		err = t.checkRead(key, &r, ok)
+	}
+	if err != nil {
+		return vnodes.Record{}, false, err
+	}
+	return r, ok, nil
 }
 
 func (t visible) Held(key []byte) (vnodes.Record, bool, error) {
 	if hidden.Is(key) {
 		return vnodes.Record{}, false, errReserved
 	}
-	return t.txn.Held(key)
+	r, ok, err := t.txn.Held(key)
+	if ok && t.foreign(&r) { // a write in its place fails
+		return vnodes.Record{}, false, nil
+	}
+	return r, ok, err
 }
 
 func (t visible) Write(key []byte, r vnodes.Record) error {
@@ -42,10 +53,28 @@ func (t visible) Write(key []byte, r vnodes.Record) error {
 		return errReserved
 	}
 	t.warnIfStray(key, strayWrite)
+	if t.v.Service.Buckets != nil {
+		return t.writeMarked(key, r)
+	}
 	return t.txn.Write(key, r)
 }
 
 func (t visible) Ascend(from []byte, fn func(key []byte, r vnodes.Record) bool) error {
+	if !t.guarded() {
+		return t.ascendShown(from, fn)
+	}
+	var refused error
+	err := t.ascendShown(from, func(key []byte, r vnodes.Record) bool {
+		if t.isState(key) && t.foreign(&r) {
+			refused = t.refuseForeign(key, r.Stamp)
+		}
+		return refused == nil && fn(key, r)
+	})
+	return cmp.Or(err, refused)
+}
+
+// ascendShown scans the records that are not hidden.
+func (t visible) ascendShown(from []byte, fn func(key []byte, r vnodes.Record) bool) error {
 	if !t.v.Service.Plain {
 		return t.txn.Ascend(from, fn)
 	}

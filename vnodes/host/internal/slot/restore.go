@@ -6,6 +6,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/platform/clustertime"
+	"github.com/ringcore/ringcore/internal/services/statebucket"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/clock"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
@@ -69,8 +70,7 @@ type reviver interface {
 // restoreOne adds to the command's writes what w becomes here.
 func (x *running) restoreOne(w *storage.Write) error {
 	if w.Record.Deleted() {
-		x.tx.user("", nil)
-		return x.tx.withCalls(func(store calls.Store) error { return restore.Delete(store, w.Key) })
+		return x.restoreDeletion(w.Key)
 	}
 	if x.v.Service.Plain && hidden.Is(w.Key) {
 		r := x.v.env.Rings.Ring()
@@ -99,6 +99,7 @@ func (x *running) restoreOne(w *storage.Write) error {
 	if r.Stamp, err = x.stamp(base); err != nil {
 		return err
 	}
+	r.Stamp = statebucket.Carry(w.Record.Stamp, r.Stamp)
 	if ok {
 		restored := r
 		if r, _, err = x.v.mergeRecord(w.Key, have, restored, false); err != nil {
@@ -114,5 +115,22 @@ func (x *running) restoreOne(w *storage.Write) error {
 	}
 	x.tx.writes = append(x.tx.writes, *w)
 	x.tx.replaced = append(x.tx.replaced, base)
+	if statebucket.Named(r.Stamp) {
+		return x.tx.flagNamedBucket()
+	}
 	return nil
+}
+
+// restoreDeletion deletes a record. The tombstone of a state keeps its mark, by which a standby places it.
+func (x *running) restoreDeletion(key []byte) error {
+	have, _, err := x.tx.stored(key)
+	if err != nil {
+		return err
+	}
+	x.tx.user("", nil)
+	err = x.tx.withCalls(func(store calls.Store) error { return restore.Delete(store, key) })
+	if w := x.tx.written(key); w != nil {
+		w.Record.Stamp = statebucket.Carry(have.Stamp, w.Record.Stamp)
+	}
+	return err
 }

@@ -37,9 +37,13 @@ type txn struct {
 	noWait    bool             // in a query: a read that needs the disk fails it
 	room      room             // in a command
 	usedActor bool
-	handler   handler
-	deferred  *calls.Call // nil unless it is a deferred command
-	trace     *wire.Trace // the span that it runs in; nil unless it is traced
+
+	purpose      purpose
+	stateChecked bool // the state under the call's key is of no other bucket
+
+	handler  handler
+	deferred *calls.Call // nil unless it is a deferred command
+	trace    *wire.Trace // the span that it runs in; nil unless it is traced
 
 	freedCalls int // see calls.Store.Freed
 }
@@ -76,6 +80,8 @@ var ErrPartial = wire.Errorf(wire.Unavailable, "the owner is down and its fallba
 // user returns the Tx to pass to the user's vnode. It is called once for each command or query.
 func (t *txn) user(bucket string, key []byte) *vnodes.Tx {
 	t.forgetMaps()
+	t.purpose = serving
+	t.stateChecked = false
 	*t.handle.Call() = bridge.Call[vnodes.Record]{
 		Host: visible{t}, Service: t.v.Service.Name, Partition: t.v.ID.Partition, Writable: t.command != nil, Bucket: bucket, Key: key,
 		Memo: bridge.Memo{Stateful: t.v.Service.Stateful},

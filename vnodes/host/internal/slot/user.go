@@ -39,6 +39,9 @@ type instance struct {
 	term   term               // worker only
 
 	lanes calls.LaneCache // is reset whenever user's fields could be out of date; worker only
+
+	unnamed atomic.Bool // the slot is known to lack hidden.NamedKey; is reset with lanes
+	sampled atomic.Bool // see sampleSlots
 }
 
 // Changed is called before writes that no command of the user's vnode has made are stored. Worker only.
@@ -47,6 +50,7 @@ func (v *Vnode) Changed(writes []storage.Write) {
 		return
 	}
 	v.lanes.Reset()
+	v.unnamed.Store(false)
 	inv, ok := (*v.user.Load()).(vnodes.Invalidator)
 	if !ok || v.invalidate(inv, writes) != nil {
 		v.stale.Store(true)
@@ -138,6 +142,7 @@ func (v *Vnode) renew() error {
 	v.unsynced.Add(1)
 	v.stale.Store(false)
 	v.lanes.Reset()
+	v.unnamed.Store(false)
 	if l := v.Log(); l != nil {
 		l.UserReplaced()
 	}

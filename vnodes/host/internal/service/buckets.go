@@ -1,0 +1,49 @@
+package service
+
+import (
+	"sync/atomic"
+
+	"github.com/ringcore/ringcore/internal/services/statebucket"
+	"github.com/ringcore/ringcore/vnodes"
+)
+
+// Buckets is what a node knows of the buckets in which a service keeps its state.
+type Buckets struct {
+	statebucket.Usage
+	Declared string      // the bucket of all commands that are not internal; else empty
+	Sampled  atomic.Bool // the node's slots have been searched for a state
+}
+
+// bucketsOf returns nil for a leaderless vnode that is not typed. Its own Merge may read all parts of a stamp, so its
+// records get no marks.
+func bucketsOf(s *Service) *Buckets {
+	methods, typed := s.Proto.(interface {
+		vnodes.Describer
+		CheckMethods() error
+	})
+	switch {
+	case typed:
+		return &Buckets{Declared: declaredBucket(methods.Endpoints())}
+	case s.Plain:
+		return new(Buckets)
+	}
+	return nil
+}
+
+func declaredBucket(endpoints []vnodes.Endpoint) (bucket string) {
+	first := true
+	for _, e := range endpoints {
+		switch {
+		case e.Kind != vnodes.CommandEndpoint || e.Internal:
+		case first:
+			first = false
+			bucket = e.Call.Bucket
+		case e.Call.Bucket != bucket:
+			return ""
+		}
+	}
+	return bucket
+}
+
+// PlacedByBucket reports whether statebucket.Position places the service's own records.
+func (s *Service) PlacedByBucket() bool { return s.Buckets != nil && !s.Places }
