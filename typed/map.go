@@ -64,7 +64,9 @@ func (m Map[V]) Put(tx *ringcore.Tx, key string, v V) error {
 // PutUntil stores v under key until a time, such as tx.Now().Add(time.Hour). The zero time stands for never.
 func (m Map[V]) PutUntil(tx *ringcore.Tx, key string, v V, expires time.Time) error {
 	b, err := storingOf[V](m.Codec).encode(tx, m.at(key), v)
-	if err != nil {
+	if errors.Is(err, errWouldLose) {
+		tx.Fail(err)
+	} else if err != nil {
 		tx.Fail(ringcore.Errorf(wire.ServiceError, "encode the value under %q in the map %q: %v", key, m.Name, err))
 	}
 	m.in(tx).PutUntil([]byte(key), b, expires)
@@ -107,6 +109,9 @@ func (m Map[V]) decodeAll(tx *ringcore.Tx, entries iter.Seq2[[]byte, []byte]) it
 func (m Map[V]) decode(tx *ringcore.Tx, key string, b []byte) (v V, ok bool) {
 	values := storingOf[V](m.Codec)
 	suspect, err := values.shape.Unmarshal(values.codec, b, &v)
+	if err == nil && values.isOld(b) {
+		values.noteUpgraded(tx, m.at(key), b)
+	}
 	if suspect {
 		values.noteRead(tx, m.at(key), b)
 	}

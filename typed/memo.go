@@ -11,6 +11,8 @@ type callMemo struct {
 	trail *trail    // nil until the call has read a value that may have unknown fields
 	open  anyOpened // the key's state, while an Update runs
 	from  []byte    // the first key of the page that a coverage query is asked for
+
+	upgraded bool // the call has read a value of an older version
 }
 
 // memoOf returns the memo of the call, which its first use allocates.

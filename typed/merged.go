@@ -51,6 +51,11 @@ func (s Mergeable[T]) mergeValues(a, b []byte) ([]byte, error) {
 		return nil, err
 	}
 	values := storingOf[T](s.Codec)
+	for _, value := range [][]byte{a, b} {
+		if _, err := values.dropped(value); err != nil {
+			return nil, err
+		}
+	}
 	merged, err := values.marshal(s.Merge(x, y))
 	if err == nil && values.shape.Suspected() {
 		merged = values.shape.KeepOfBoth(values.codec, merged, a, b)

@@ -117,7 +117,7 @@ func (s storing) upgraded(tx *ringcore.Tx, what string, value []byte) []byte {
 	return value
 }
 
-// upgradeForGood is upgrade for a result that replaces the value. It fails for a loss that cannot be meant, and warns of others.
+// upgradeForGood is upgrade for a result that replaces the value. It fails for a certain loss, and warns of a possible one.
 func (s storing) upgradeForGood(tx *ringcore.Tx, value []byte) ([]byte, error) {
 	v, err := s.unmarshal(value)
 	if err != nil {

@@ -43,6 +43,9 @@ func (s Records[T]) decode(tx *ringcore.Tx, key, b []byte) (v T, err error) {
 		location{key: string(key)}.warn(tx, jsoncodec.UndecodableKind, "", failure.coded.Message+jsoncodec.UndecodableAdvice)
 		return v, inRecord(key, failure)
 	}
+	if values.isOld(b) {
+		values.noteUpgraded(tx, location{key: string(key)}, b)
+	}
 	if suspect {
 		values.noteRead(tx, location{key: string(key)}, b)
 	}

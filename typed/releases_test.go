@@ -204,12 +204,14 @@ func TestStatusNamesFieldsThatCannotBeKept(t *testing.T) {
 		must(plant.Do(t.Context(), c.Node(0), "ann", `{"Stays":[{"Nights":1,"Room":7}]}`))
 		must(plant.Do(t.Context(), c.Node(0), "bob", `{"Credit":500}`))
 		for key := range all {
-			must(act.Do(t.Context(), c.Node(0), key, struct{}{}))
+			if _, err := act.Do(t.Context(), c.Node(0), key, struct{}{}); (err == nil) != (key == "bob") { // a move is only suspected
+				t.Errorf("%s: %v", key, err)
+			}
 		}
-		wantWarning(t, c, "service hotel", `"ann"`, "Stays[].Room", "lost")
+		wantWarning(t, c, "service hotel", `"ann"`, "Stays[].Room", "would lose")
 		wantWarning(t, c, "service hotel", `"bob"`, "Credit", "another key")
-		wantWarning(t, c, "service hotel", `"carl"`, "Points", "lost")
-		if want := `ringcore_service_warnings_total{kind="field_lost",service="hotel"} 3`; !hasAll(string(page(c, "/metrics")), want) {
+		wantWarning(t, c, "service hotel", `"carl"`, "Points", "would lose")
+		if want := `ringcore_service_warnings_total{kind="field_at_risk",service="hotel"} 2`; !hasAll(string(page(c, "/metrics")), want) {
 			t.Errorf("the metrics lack %s", want)
 		}
 	})

@@ -140,7 +140,7 @@ func mayHaveRead(tx *ringcore.Tx, at location) bool {
 const upgradeAdvice = ". Unless the field is obsolete, run a release that has it on all nodes"
 
 // keep returns the encoded value next with the unknown fields of the value that it replaces.
-func (s storing) keep(tx *ringcore.Tx, at location, next []byte) []byte {
+func (s storing) keep(tx *ringcore.Tx, at location, next []byte) ([]byte, error) {
 	var stored []byte
 	replaces := mayHaveRead(tx, at)
 	if replaces {
@@ -152,23 +152,28 @@ func (s storing) keep(tx *ringcore.Tx, at location, next []byte) []byte {
 		if t := trailOf(tx); t != nil && len(t.added) < remembered {
 			t.added = append(t.added, sample{s, at, next})
 		}
-		return next
+		return next, nil
 	}
 	return s.carry(tx, at, next, stored)
 }
 
-// carry returns the encoded value next with the unknown fields of stored, and warns of those that it cannot keep.
-func (s storing) carry(tx *ringcore.Tx, at location, next, stored []byte) []byte {
+// carry returns the encoded value next with the unknown fields of stored. It fails if one would be erased, and warns
+// of those that may be empty, or removed on purpose.
+func (s storing) carry(tx *ringcore.Tx, at location, next, stored []byte) ([]byte, error) {
 	whole, report := s.shape.Keep(s.codec, next, stored)
+	if len(report.Erased) > 0 {
+		return nil, s.refuseLoss(tx, at, "the write would lose the field "+strings.Join(report.Erased, " or ")+", which this program does not know. "+
+			"Run a release that has it on all nodes; to drop it, clear it in such a release, or delete the value before the Put")
+	}
 	for _, field := range report.Lost {
 		at.warn(tx, "field_lost", field, "the stored field "+field+" was lost: this program does not know it, and cannot "+
 			"keep it in an item of a list that it changes or replaces, beyond the end of an array, or in a gob"+upgradeAdvice)
 	}
 	for _, field := range report.AtRisk {
-		at.warn(tx, "field_at_risk", field, "this program does not know the stored field "+field+", and drops it from each item "+
-			"of the list that it changes"+upgradeAdvice)
+		at.warn(tx, fieldAtRisk, field, "this program does not know the stored field "+field+", and cannot change an item "+
+			"of the list in which it is set"+upgradeAdvice)
 	}
-	return whole
+	return whole, nil
 }
 
 // warnOfReplaced warns if the value at a location, which the command replaces unread, has unknown fields. The new one

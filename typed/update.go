@@ -3,6 +3,7 @@ package typed
 import (
 	"bytes"
 	"cmp"
+	"errors"
 	"fmt"
 	"reflect"
 
@@ -88,6 +89,9 @@ func (o *opened[S]) store(tx *ringcore.Tx) error {
 	}
 	o.warnIfForked(tx)
 	next, err := o.values.encodeEscaped(tx, location{key: string(tx.Key())}, o.state)
+	if errors.Is(err, errWouldLose) && o.equals(o.base) { // the handler has changed nothing
+		return tx.Err()
+	}
 	if err != nil && o.isZero() && IsNew(tx) { // nothing is to be written
 		return tx.Err()
 	}

@@ -25,8 +25,8 @@ import (
 // inside their own records, as package workflow does. It fails if v would not survive encoding and decoding. That
 // includes unexported fields, about which [Update] only warns.
 //
-// replaces is the encoded value from which v was derived, or nil. The fields in it that T lacks are carried over.
-// tx takes the warnings, and may be nil.
+// replaces is the encoded value from which v was derived, or nil. The fields in it that T lacks are carried over,
+// and Encode fails if it would erase one. tx takes the warnings, and may be nil.
 func Encode[T any](tx *ringcore.Tx, c Codec, v T, replaces []byte) ([]byte, error) {
 	values := storingOf[T](or(c))
 	values.strict = true
@@ -38,7 +38,10 @@ func Encode[T any](tx *ringcore.Tx, c Codec, v T, replaces []byte) ([]byte, erro
 		change := values.change(replaces, b)
 		moves := jsoncodec.Moves{Written: []jsoncodec.Change{change}}
 		location{}.warnOfMoved(tx, moves.LeftBehind(change))
-		b = values.carry(tx, location{}, b, replaces)
+		b, err = values.carry(tx, location{}, b, replaces)
+		if err != nil {
+			return nil, err
+		}
 	}
 	return jsoncodec.Shorten(values.codec, b), nil
 }
@@ -139,7 +142,9 @@ func (s storing) encodeEscaped(tx *ringcore.Tx, at location, v any) ([]byte, err
 	if err != nil {
 		return nil, err
 	}
-	s.warnOfUpgrade(tx, at)
+	if err := s.checkReplaced(tx, at); err != nil {
+		return nil, err
+	}
 	if err := s.checkDepth(tx, at, b); err != nil {
 		return nil, s.refusal(err)
 	}
@@ -148,7 +153,7 @@ func (s storing) encodeEscaped(tx *ringcore.Tx, at location, v any) ([]byte, err
 	}
 	s.noteWritten(tx, at, b)
 	if s.shape.Suspected() {
-		b = s.keep(tx, at, b)
+		return s.keep(tx, at, b)
 	}
 	return b, nil
 }

@@ -267,13 +267,13 @@ func TestUnknownArgumentInAGobWarns(t *testing.T) {
 	d.wantWarning("argument_ignored", "Credit")
 }
 
-func TestShorterArrayWarns(t *testing.T) {
+func TestShorterArrayIsRefused(t *testing.T) {
 	t.Parallel()
 	type podium struct{ Places [2]int }
 	d := newDesk(t)
 	d.plant(`{"Places":[1,2,3]}`)
-	if err := d.run(storing(podium{[2]int{2, 1}})); err != nil {
-		t.Fatal(err)
+	if err := d.run(storing(podium{[2]int{2, 1}})); err == nil {
+		t.Errorf("the record has become %s", d.stored())
 	}
-	d.wantWarning("field_lost", "Places[2:]")
+	d.wantWarning("field_at_risk", "Places[2:]")
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/internal/services/jsoncodec"
@@ -59,7 +60,11 @@ func Versioned(version int, upgrades ...Upgrader) Codec {
 type Upgrader struct{ step jsoncodec.Upgrade }
 
 // Upgrade says how a value of one version becomes one of the next. fn runs at each read of an old value, so it must
-// depend on nothing but its argument. Stored fields that Old lacks are dropped: "ringcore service check" names them.
+// depend on nothing but its argument.
+//
+// An old value is not replaced if its upgrade loses data: the command or the migration fails, and "ringcore service
+// check" names the field. To drop a field on purpose, keep it in Old and leave it out of New. To empty one that New still
+// has, use [Upgrader.Clears].
 func Upgrade[Old, New any](fn func(Old) (New, error)) Upgrader {
 	return Upgrader{jsoncodec.Upgrade{From: jsoncodec.ShapeOf[Old](), To: jsoncodec.ShapeOf[New](), Make: func(text []byte) (any, error) {
 		var old Old
@@ -68,6 +73,13 @@ func Upgrade[Old, New any](fn func(Old) (New, error)) Upgrader {
 		}
 		return fn(old)
 	}}}
+}
+
+// Clears declares that the upgrade empties these fields on purpose. They are named as in JSON, such as "Note",
+// "Owner.Name", "Lines[].Color" in a list, or "Prices.*.Tax" in a map.
+func (u Upgrader) Clears(fields ...string) Upgrader {
+	u.step.Clears = slices.Concat(u.step.Clears, fields)
+	return u
 }
 
 // unchanged reports whether next is what stored reads as. An upgrade alone is no change: storing it would take the
@@ -99,23 +111,17 @@ func (s storing) misfit() []jsoncodec.Doubt {
 	return []jsoncodec.Doubt{{Subject: s.shape.Type().String(), Why: why}}
 }
 
-// dropped is jsoncodec.Versioned.Dropped and Emptied, as a sentence for each field.
+// dropped is jsoncodec.Versioned.Check, with a sentence for each field.
 func (s storing) dropped(value []byte) (warnings []string, _ error) {
 	c, ok := s.codec.(*jsoncodec.Versioned)
 	if !ok {
 		return nil, nil
 	}
-	fields, err := c.Dropped(s.shape, value)
-	if err != nil {
-		return nil, err
+	emptied, err := c.Check(s.shape, value)
+	for _, field := range emptied {
+		warnings = append(warnings, fmt.Sprintf("an Upgrade leaves the stored field %s empty: if that is meant, add Clears(%[1]q) to it", field))
 	}
-	for _, field := range c.Emptied(s.shape, value) {
-		warnings = append(warnings, "an Upgrade leaves the stored field "+field+" empty: unless that is meant, copy it there")
-	}
-	for _, field := range fields {
-		warnings = append(warnings, "an Upgrade drops the stored field "+field+", which its old type lacks: add the field there, and copy or ignore it")
-	}
-	return warnings, nil
+	return warnings, err
 }
 
 // checkUpgrade precedes a write that replaces an old value with its upgrade.
@@ -127,18 +133,35 @@ func (s storing) checkUpgrade(tx *ringcore.Tx, at location, old []byte) error {
 	return err
 }
 
-// warnOfUpgrade is checkUpgrade for a handler's write. That may not stem from the old value at all, so it only warns.
-func (s storing) warnOfUpgrade(tx *ringcore.Tx, at location) {
+// checkReplaced is checkUpgrade for a handler's write. It only warns if the handler has not read the old value.
+func (s storing) checkReplaced(tx *ringcore.Tx, at location) error {
 	c, ok := s.codec.(*jsoncodec.Versioned)
 	if !ok || !c.HasUpgraded() {
-		return
+		return nil
 	}
 	old, found := at.load(tx)
 	if !found {
+		return nil
+	}
+	err := s.checkUpgrade(tx, at, old)
+	switch {
+	case !errors.Is(err, jsoncodec.ErrUpgradeLoses):
+	case mayHaveRead(tx, at) || memoOf(tx).upgraded:
+		return s.refuseLoss(tx, at, err.Error())
+	default:
+		at.warn(tx, "field_replaced", s.shape.Type().String(), "a Put has replaced a value of an older version without reading it: "+err.Error())
+	}
+	return nil
+}
+
+// noteUpgraded follows each read of an old value. It warns if the call's first was not read whole.
+func (s storing) noteUpgraded(tx *ringcore.Tx, at location, value []byte) {
+	if memoOf(tx).upgraded {
 		return
 	}
-	if err := s.checkUpgrade(tx, at, old); errors.Is(err, jsoncodec.ErrUpgradeLoses) {
-		at.warn(tx, "field_lost", s.shape.Type().String(), "a write replaces a value of an older version: "+err.Error())
+	memoOf(tx).upgraded = true
+	if _, err := s.dropped(value); err != nil {
+		at.warn(tx, fieldAtRisk, s.shape.Type().String(), "a value of an older version is not read whole, and cannot be changed: "+err.Error())
 	}
 }
 
@@ -154,3 +177,6 @@ func (s storing) isCurrent(value []byte) bool {
 	version, _ := jsoncodec.SplitVersion(value)
 	return version == s.version()
 }
+
+// isOld reports whether a value that s has read needed an upgrade.
+func (s storing) isOld(value []byte) bool { return s.version() > 1 && !s.isCurrent(value) }

@@ -95,7 +95,7 @@ func TestCheckNamesFieldsThatAreNotRead(t *testing.T) {
 		if said := s.ok("service check cards", "Price", "ann", "Tax", "bob", "unreadable: 0"); strings.Contains(said, "Unused") {
 			t.Errorf("an empty field is named:\n%s", said)
 		}
-		s.binary(cards[cents]()).ok("service check cards", "Price", "Upgrade")
+		s.binary(cards[cents]()).exits(base.ExitFailed, "service check cards", "Price", "Upgrade")
 	})
 }
 
@@ -129,7 +129,7 @@ func TestOperatorPurgesAnUnreadableKey(t *testing.T) {
 	})
 }
 
-func TestWriteWarnsOfWhatAnUpgradeDrops(t *testing.T) {
+func TestWriteRefusesWhatAnUpgradeDrops(t *testing.T) {
 	touch := typed.Command[none, none]{Service: "cards", Name: "touch"}
 	release := cards[cents](touch.By(typed.Update(func(_ *ringcore.Tx, c *cents, _ none) (none, error) {
 		c.Amount++
@@ -137,8 +137,10 @@ func TestWriteWarnsOfWhatAnUpgradeDrops(t *testing.T) {
 	})))
 	simulateRelease(t, 1, []ringcore.Service{release}, func(_ *testing.T, s *site) {
 		do(s, cardPut, "ann", `{"Amount":5,"Tip":1}`)
-		do(s, touch, "ann", none{})
-		s.Must(testcluster.Mentions(s.Warnings(), "drops the stored field Tip"))
+		_, err := touch.Do(s.t.Context(), s.Node(0), "ann", none{})
+		s.WantError(err, "left unchanged", "Tip")
+		s.ok("call cards get ann", "{500}")
+		s.Must(testcluster.Mentions(s.Warnings(), "loses the field Tip"))
 	})
 }
 
@@ -184,9 +186,8 @@ func TestMigrationRefusesToDropAnInnerField(t *testing.T) {
 func TestCheckNamesAFieldThatAnUpgradeLeavesEmpty(t *testing.T) {
 	simulateRelease(t, 1, []ringcore.Service{cards[parcel]()}, func(_ *testing.T, s *site) {
 		do(s, cardPut, "ann", `{"Note":"fragile"}`)
-		s.ok("service check cards", "ann", "leaves the stored field Note empty")
-		s.ok("service migrate cards", "rewritten: 1")
-		s.Must(testcluster.Mentions(s.Warnings(), "leaves the stored field Note empty"))
+		s.exits(base.ExitFailed, "service check cards", "ann", "leaves the stored field Note empty")
+		s.exits(base.ExitFailed, "service migrate cards", `Clears("Note")`, "rewritten: 0")
 	})
 }
 
@@ -223,7 +224,7 @@ func TestCheckNamesAnInnerFieldThatAnUpgradeLeavesEmpty(t *testing.T) {
 	release := upgradedCards(func(old tour) tour { return tour{[]stop{{City: old.Stops[0].City}}} })
 	simulateRelease(t, 1, []ringcore.Service{release}, func(_ *testing.T, s *site) {
 		do(s, cardPut, "ann", `{"Stops":[{"City":"Bern","Zip":"3011"}]}`)
-		s.ok("service check cards", "leaves the stored field Stops[].Zip empty")
+		s.exits(base.ExitFailed, "service check cards", "leaves the stored field Stops[].Zip empty")
 	})
 }
 

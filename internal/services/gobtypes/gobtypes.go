@@ -19,6 +19,9 @@ func Dropped(before, after []byte) []string {
 	return c.dropped
 }
 
+// ValueSize is the length of a gob without its definitions. Fields that are zero take no room in it.
+func ValueSize(data []byte) int { return parse(data).size }
+
 type comparison struct {
 	before, after stream
 	seen          map[int64]bool // types of before, which may be recursive
@@ -49,6 +52,7 @@ next:
 type stream struct {
 	types map[int64]*definition
 	root  int64 // of its value
+	size  int   // of its value
 }
 
 type definition struct {
@@ -72,6 +76,7 @@ func parse(data []byte) stream {
 		id := message.int()
 		if id >= 0 {
 			s.root = id
+			s.size = len(message.rest) + len(r.rest)
 			break
 		}
 		s.types[-id] = message.definition()

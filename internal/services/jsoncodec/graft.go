@@ -26,6 +26,7 @@ type grafter struct {
 
 	grafts []graft
 	lost   []string
+	erased []string
 	exact  bool // a number in next has got its stored digits back
 }
 
@@ -34,6 +35,7 @@ type graft struct {
 	*member
 	holder *node // the object that has it
 	path   string
+	unread bool // no codec or unmarshaler of the program can have read it
 }
 
 // place is one position in the three trees.
@@ -131,7 +133,7 @@ func (g *grafter) walkMember(p place, m *member) {
 			p.next.add(m, inner.next)
 		}
 	case inner.typ == nil && inner.known == nil:
-		g.grafts = append(g.grafts, graft{p.next.add(m, m.value), p.next, inner.path})
+		g.grafts = append(g.grafts, graft{p.next.add(m, m.value), p.next, inner.path, p.typ != nil})
 	}
 }
 
@@ -140,11 +142,17 @@ func (g *grafter) walkList(p place) {
 	if len(p.known.items) > len(p.stored.items) {
 		p.known = &node{items: p.known.items[:len(p.stored.items)]} // an array that is longer here
 	}
-	if p.typ != nil && len(p.known.items) < len(p.stored.items) { // an array that is shorter here
-		g.lost = addName(g.lost, p.path+"["+strconv.Itoa(len(p.known.items))+":]")
+	if p.typ != nil {
+		for _, extra := range p.stored.items[len(p.known.items):] { // of an array that is shorter here
+			g.lose(p.path+"["+strconv.Itoa(len(p.known.items))+":]", extra)
+		}
 	}
 	inner := place{typ: elemOf(p.typ), path: p.path + "[]"}
 	found, allFound := findItems(p.known.items, p.next.items)
+	unchanged := make(map[*node]bool, len(found))
+	for _, item := range found {
+		unchanged[item] = true
+	}
 	for i, known := range p.known.items {
 		inner.stored = p.stored.items[i]
 		inner.known = known
@@ -153,18 +161,31 @@ func (g *grafter) walkList(p place) {
 		case inner.next != nil:
 			g.walk(inner)
 		case !allFound: // else the item was removed, and nothing has taken its place
-			g.noteLost(inner)
+			g.noteLost(inner, p.next.item(i) != nil && !unchanged[p.next.item(i)])
 		}
 	}
 }
 
-// noteLost names the unknown members at p, which has no place in the new value.
-func (g *grafter) noteLost(p place) {
+// noteLost names the unknown members of the item at p, which the new list lacks. Unless it was edited in its place, the
+// program may have removed it and added another.
+func (g *grafter) noteLost(p place, edited bool) {
 	var trial grafter
 	p.next = parse(p.known.text)
 	trial.walk(p)
 	for _, added := range trial.grafts {
-		g.lost = addName(g.lost, added.path)
+		if edited && added.unread {
+			g.lose(added.path, added.value)
+		} else {
+			g.lost = addName(g.lost, added.path)
+		}
+	}
+}
+
+// lose notes a value that the new one certainly lacks.
+func (g *grafter) lose(path string, value *node) {
+	g.lost = addName(g.lost, path)
+	if !document.LooksZero(value.text) {
+		g.erased = addName(g.erased, path)
 	}
 }
 
@@ -200,12 +221,12 @@ func findItems(before, after []*node) (found []*node, all bool) {
 // finish returns the new value with what was added.
 func (g *grafter) finish() ([]byte, Report) {
 	if len(g.grafts) == 0 && !g.exact {
-		return g.text, Report{Lost: g.lost}
+		return g.text, Report{Lost: g.lost, Erased: g.erased}
 	}
 	if g.codec != nil || g.shape.opaque {
 		g.withholdWhatIsRead()
 	}
-	report := Report{Lost: g.lost}
+	report := Report{Lost: g.lost, Erased: g.erased}
 	for _, added := range g.grafts {
 		if added.withheld {
 			continue

@@ -14,6 +14,7 @@ type Report struct {
 	Set    []string // those of Kept that are not zero
 	AtRisk []string // those of Kept that are in items of lists
 	Lost   []string
+	Erased []string // those of Lost that are set, in a part that the program has not removed
 }
 
 const maxNamed = 8
@@ -34,7 +35,11 @@ func (s *Shape) Keep(c Codec, next, stored []byte) ([]byte, Report) {
 	}
 	if c != nil && gobtypes.Is(stored) {
 		dropped := gobtypes.Dropped(stored, next)
-		return next, Report{Lost: dropped[:min(len(dropped), maxNamed)]}
+		report := Report{Lost: dropped[:min(len(dropped), maxNamed)]}
+		if len(dropped) > 0 && gobtypes.ValueSize(s.known(c, stored)) < gobtypes.ValueSize(stored) {
+			report.Erased = report.Lost
+		}
+		return next, report
 	}
 	if sameOutline(next, stored) && !s.mayRound(stored) && !s.cuts(stored) {
 		return next, Report{}

@@ -1,6 +1,7 @@
 package jsoncodec
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -16,6 +17,7 @@ import (
 type Upgrade struct {
 	From, To *Shape
 	Make     func(text []byte) (any, error) // returns a value of the type To
+	Clears   []string                       // the paths of the fields that it empties on purpose
 }
 
 // run returns the next version of a value, and its JSON.
@@ -57,26 +59,11 @@ func hasField(t reflect.Type, name string) bool {
 	return slices.ContainsFunc(document.Fields(t), func(f document.Field) bool { return strings.EqualFold(f.Name, name) })
 }
 
-// hasPath reports whether t has the field at a path, as in a Report.
-func hasPath(t reflect.Type, path string) bool {
-	for step := range strings.SplitSeq(strings.TrimPrefix(strings.ReplaceAll(path, "[]", ".*"), "."), ".") {
-		t = pointedTo(t)
-		switch kind := t.Kind(); {
-		case step == "*" && (kind == reflect.Map || kind == reflect.Slice || kind == reflect.Array):
-			t = t.Elem()
-		case kind == reflect.Struct && document.FieldNamed(t, step) != nil:
-			t = document.FieldNamed(t, step).Type
-		default:
-			return false
-		}
-	}
-	return true
-}
-
-// Emptied names the fields of the stored type that are set in an old value, and empty after its upgrades.
+// Emptied names the fields of the stored type that are set in an old value, and empty after its upgrades, unless one of
+// those clears them on purpose.
 func (c *Versioned) Emptied(stored *Shape, data []byte) (names []string) {
-	version, old := SplitVersion(data)
-	if version == c.Version {
+	upgrades, old, _ := c.due(data)
+	if len(upgrades) == 0 {
 		return nil
 	}
 	text, err := c.current(data, stored.typ)
@@ -88,16 +75,41 @@ func (c *Versioned) Emptied(stored *Shape, data []byte) (names []string) {
 	after := make(setFields)
 	after.add(stored.typ, parse(text), "", "")
 	for _, path := range slices.Sorted(maps.Keys(before)) {
-		outer := before[path]
-		if !after.has(path) && (outer == "" || after.has(outer)) {
-			names = addName(names, strings.TrimPrefix(path, "."))
+		name := strings.TrimPrefix(path, ".")
+		outer := before[path].outer
+		outerStays := outer == "" || after.has(outer)
+		meant := slices.ContainsFunc(upgrades, func(u Upgrade) bool { return slices.Contains(u.Clears, name) })
+		if !after.has(path) && outerStays && !meant {
+			names = append(names, name)
 		}
 	}
 	return names
 }
 
-// setFields maps the path of each field that is set somewhere in a value to that of the field around it, if any.
-type setFields map[string]string
+// ignores reports whether the upgrades make the same of an old value without the field that Emptied has named. Its
+// content has then gone nowhere else.
+func (c *Versioned) ignores(stored *Shape, data []byte, name string) (same bool) {
+	defer func() { _ = recover() }() // an upgrade that needs the field
+	_, old := SplitVersion(data)
+	tree := parse(old)
+	set := make(setFields)
+	set.add(stored.typ, tree, "", "")
+	for _, m := range slices.Concat(set[name].members, set["."+name].members) {
+		m.withheld = true
+	}
+	mark := bytes.Clone(data[:len(data)-len(old)])
+	with, _ := c.current(data, stored.typ)
+	without, err := c.current(tree.appendTo(mark), stored.typ)
+	return err == nil && bytes.Equal(with, without)
+}
+
+// setFields has the fields that are set somewhere in a value, by their paths.
+type setFields map[string]setField
+
+type setField struct {
+	outer   string    // the path of the field around it, if any
+	members []*member // where it is set
+}
 
 func (set setFields) has(path string) bool {
 	_, found := set[path]
@@ -118,7 +130,7 @@ func (set setFields) add(t reflect.Type, n *node, path, outer string) {
 			set.add(elemOf(t), m.value, path+".*", outer)
 		} else if f := document.FieldNamed(t, m.name); f != nil && !document.LooksZero(m.value.text) {
 			field := path + "." + f.Name
-			set[field] = outer
+			set[field] = setField{outer, append(set[field].members, m)}
 			set.add(f.Type, m.value, field, field)
 		}
 	}
@@ -152,12 +164,27 @@ func withBypassing(upgrades []Upgrade, t reflect.Type, old, upgraded []byte) ([]
 	return Marshal(members)
 }
 
-// ErrUpgradeLoses matches the error of Dropped about a loss.
+// ErrUpgradeLoses matches the error of Check about a loss.
 var ErrUpgradeLoses = errors.New("upgrading it loses")
 
-// Dropped names the fields of an old value that are set, and that its upgrades drop. It fails if that cannot be meant:
-// the stored type has such a field or lacks one that the upgrades make, or JSON changes what an upgrade takes or makes.
-func (c *Versioned) Dropped(stored *Shape, data []byte) (dropped []string, err error) {
+// Check fails if the upgrades of an old value lose data. It returns those of the fields of Emptied whose content may have
+// moved to others.
+func (c *Versioned) Check(stored *Shape, data []byte) (emptied []string, _ error) {
+	if err := c.checkSteps(stored, data); err != nil {
+		return nil, err
+	}
+	emptied = c.Emptied(stored, data)
+	for _, name := range emptied {
+		if c.ignores(stored, data, name) {
+			return nil, fmt.Errorf("%w data, since an Upgrade leaves the stored field %s empty: copy it there, or add Clears(%[2]q) to that Upgrade", ErrUpgradeLoses, name)
+		}
+	}
+	return emptied[:min(len(emptied), maxNamed)], nil
+}
+
+// checkSteps fails if an upgrade does not read a field that is set, the stored type lacks one that the upgrades make, or
+// JSON changes what an upgrade takes or makes.
+func (c *Versioned) checkSteps(stored *Shape, data []byte) (err error) {
 	defer func() {
 		if why := recover(); why != nil { // a write must be able to replace such a value
 			err = fmt.Errorf("an Upgrade has panicked: %v", why)
@@ -165,37 +192,34 @@ func (c *Versioned) Dropped(stored *Shape, data []byte) (dropped []string, err e
 	}()
 	upgrades, old, err := c.due(data)
 	if err != nil || len(upgrades) == 0 {
-		return nil, err
+		return err
 	}
 	text := old
 	made := c.Makes(stored.typ)
 	for i, u := range upgrades {
 		if path := u.From.Rounded(nil, text); path != "" {
-			return nil, fmt.Errorf("%w data, since an Upgrade takes a %v, in which %s %s", ErrUpgradeLoses, u.From.typ, path, whyRounded)
+			return fmt.Errorf("%w data, since an Upgrade takes a %v, in which %s %s", ErrUpgradeLoses, u.From.typ, path, whyRounded)
 		}
 		for _, name := range u.From.Unread(nil, text) {
-			switch {
-			case bypasses(upgrades, stored.typ, name):
-			case hasField(stored.typ, name), hasPath(stored.typ, name):
-				return nil, fmt.Errorf("%w the field %s, since an Upgrade takes a %v, which lacks it: add it there, and copy or ignore it", ErrUpgradeLoses, name, u.From.typ)
-			default:
-				dropped = addName(dropped, name)
+			if made == nil || !bypasses(upgrades, stored.typ, name) {
+				return fmt.Errorf("%w the field %s, since the Upgrade from version %d takes a %v, which lacks it: "+
+					"see that each version has its Upgrade, or add the field to that type, and copy or ignore it", ErrUpgradeLoses, name, c.Version-len(upgrades)+i, u.From.typ)
 			}
 		}
 		var next any
 		next, text, err = u.run(text)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		if i == len(upgrades)-1 && made != nil && made.Kind() != reflect.Struct {
 			break // such as a map[string]any, whose numbers the stored type may read exactly
 		}
 		if loss := u.To.Verify(nil, next, text); loss.Harm > Omitted {
-			return nil, fmt.Errorf("%w data, since an Upgrade makes a %v, in which %v", ErrUpgradeLoses, u.To.typ, loss)
+			return fmt.Errorf("%w data, since an Upgrade makes a %v, in which %v", ErrUpgradeLoses, u.To.typ, loss)
 		}
 	}
 	if made == nil {
-		return dropped, nil
+		return nil
 	}
 	lost := stored.Unread(nil, text)
 	for _, name := range slices.Sorted(maps.Keys(topMembers(old))) {
@@ -205,7 +229,7 @@ func (c *Versioned) Dropped(stored *Shape, data []byte) (dropped []string, err e
 		}
 	}
 	if len(lost) > 0 {
-		return nil, fmt.Errorf("%w the field %s, since the last Upgrade makes a %v: give %v a StoredAs whose upgrades lead to it", ErrUpgradeLoses, lost[0], made, stored.typ)
+		return fmt.Errorf("%w the field %s, since the last Upgrade makes a %v: give %v a StoredAs whose upgrades lead to it", ErrUpgradeLoses, lost[0], made, stored.typ)
 	}
-	return dropped, nil
+	return nil
 }

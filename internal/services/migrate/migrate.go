@@ -118,7 +118,7 @@ func (r *Run) round(ctx context.Context, cluster func() (walk.Cluster, error)) e
 		return err
 	}
 	if len(r.View().Failures) > 0 {
-		return wire.Errorf(wire.Refused, "some values could not be upgraded, and are unchanged: mend the Upgrade, or erase their keys with ringcore service purge")
+		return wire.Errorf(wire.Refused, "some values could not be upgraded, and are unchanged: mend the Upgrade, deploy it, and migrate again")
 	}
 	return errMore
 }
