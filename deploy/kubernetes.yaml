@@ -5,17 +5,18 @@
 #   ringcore certs node --certs-dir certs --out node '*.ringcore.default.svc' ringcore-client ringcore-client.default.svc
 #   kubectl create secret generic ringcore-tls --from-file=node
 #   kubectl apply -f deploy/kubernetes.yaml
-#   kubectl port-forward ringcore-0 7402 & ringcore --certs-dir certs cluster status
+#   kubectl port-forward ringcore-0 7402      in another terminal, once the pods run
+#   ringcore cluster init --certs-dir certs   once: until then the pods wait, and are not ready
 # In another namespace, write its name in place of "default". A cert-manager secret works too; docs/operate/security.md says what the
 # certificate must be. Nodes use a renewed secret without a restart.
 #
-# Pod 0 makes the cluster if the others know of none, and they join it. To grow, raise replicas. To shrink, let the
-# last node leave first (ringcore cluster leave ringcore-3 --commit), wait until it has, then lower
-# replicas. Data stays on the volumes; pods may come back with other addresses. A new pod on the volume of a node that has
-# left joins as a new node, and keeps the old files in /data/left-TIME, which you may delete.
+# No pod founds a cluster by itself, so one that loses its volume cannot begin a second one. docs/operate/deploy.md says how
+# to update, grow and shrink the cluster. A new pod on the volume of a node that has left joins as a new node, and keeps the
+# old files in /data/left-TIME, which you may delete.
 #
-# Every port needs TLS and credentials. In addition, the NetworkPolicy lets in only pods of any namespace
-# with the label ringcore-client: "true", and Prometheus to the port of its metrics.
+# The ports 7400 to 7403 need TLS and credentials. In addition, the NetworkPolicy lets in only pods of any namespace
+# with the label ringcore-client: "true", and Prometheus to the port of its metrics. Port 7404 is open to all: there a
+# program of yours serves its end users, with its own authentication. The ringcore binary does not listen there.
 apiVersion: v1
 kind: Service
 metadata:
@@ -43,6 +44,16 @@ spec:
     - {name: node, port: 7400}
     - {name: http, port: 7402}
     - {name: resp, port: 7403}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: ringcore-public # for your Ingress or Gateway
+  labels: {app.kubernetes.io/name: ringcore}
+spec:
+  selector: {app.kubernetes.io/name: ringcore}
+  ports:
+    - {name: public, port: 7404}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -75,6 +86,7 @@ spec:
           podSelector:
             matchLabels: {app.kubernetes.io/name: prometheus}
       ports: [{port: 7402}]
+    - ports: [{port: 7404}]
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -107,7 +119,6 @@ spec:
           labelSelector:
             matchLabels: {app.kubernetes.io/name: ringcore}
       volumes:
-        - {name: config, emptyDir: {}}
         - {name: certs, secret: {secretName: ringcore-tls, defaultMode: 0440}}
       initContainers:
         - name: former-node # a node that has left never starts again, and a kept volume may hold one
@@ -128,23 +139,6 @@ spec:
             capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: data, mountPath: /data}
-        - name: seeds # whom to join: nobody for pod 0, unless there is a cluster already
-          image: busybox:1.37
-          command:
-            - sh
-            - -ec
-            - |
-              first=true
-              # The service ringcore-client leads to ready pods only.
-              for try in 1 2 3; do nc -z -w 2 ringcore-client 7400 && first=false && break; sleep 1; done
-              [ "$HOSTNAME" = ringcore-0 ] && [ $first = true ] && exec touch /config/ringcore.toml
-              echo 'join = ["ringcore-0.ringcore:7400", "ringcore-1.ringcore:7400", "ringcore-2.ringcore:7400"]' >/config/ringcore.toml
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
-          volumeMounts:
-            - {name: config, mountPath: /config}
       containers:
         - name: ringcore
           image: ringcore:local
@@ -157,9 +151,13 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
             # Other namespaces resolve this name, and OpenSSL matches a wildcard only before two labels or more.
             - {name: RINGCORE_ADVERTISE, value: $(RINGCORE_NAME).ringcore.$(NAMESPACE).svc}
-            - {name: RINGCORE_CONFIG, value: /config/ringcore.toml}
+            - name: RINGCORE_JOIN # cluster init needs all of these; further pods need not be listed
+              value: ringcore-0.ringcore.$(NAMESPACE).svc:7400,ringcore-1.ringcore.$(NAMESPACE).svc:7400,ringcore-2.ringcore.$(NAMESPACE).svc:7400
+            - {name: RINGCORE_LISTEN, value: "0.0.0.0:7404"}
             - {name: RINGCORE_CERTS_DIR, value: /certs}
             - {name: RINGCORE_DRAIN_TIMEOUT, value: 15s}
+            # A stopping node serves on until the Services have dropped it. Unlike a preStop hook, this covers a leave too.
+            - {name: RINGCORE_SHUTDOWN_DELAY, value: 10s}
             - {name: RINGCORE_LOG_FORMAT, value: json}
           ports:
             - {name: node, containerPort: 7400}
@@ -167,6 +165,7 @@ spec:
             - {name: gossip-udp, containerPort: 7401, protocol: UDP}
             - {name: http, containerPort: 7402}
             - {name: resp, containerPort: 7403}
+            - {name: public, containerPort: 7404}
           startupProbe:
             httpGet: {path: /livez, port: http, scheme: HTTPS}
             periodSeconds: 2
@@ -188,7 +187,6 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /data}
             - {name: certs, mountPath: /certs, readOnly: true}
-            - {name: config, mountPath: /config}
   volumeClaimTemplates:
     - metadata:
         name: data

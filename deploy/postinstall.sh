@@ -7,10 +7,12 @@ if [ ! -e /etc/ringcore/ringcore.toml ]; then
 	install -d -m 0700 -o ringcore -g ringcore /etc/ringcore/certs
 	install -m 0640 -g ringcore /usr/share/ringcore/ringcore.toml /etc/ringcore/ringcore.toml
 	cat <<END
-Set addr in /etc/ringcore/ringcore.toml, and give the node a certificate. On a cluster's first node:
-  runuser -u ringcore -- ringcore certs init --certs-dir /etc/ringcore/certs
-  runuser -u ringcore -- ringcore certs node --certs-dir /etc/ringcore/certs HOST
-On the others, set join and join_token (from ringcore certs token). Then: systemctl enable --now ringcore
+In /etc/ringcore/ringcore.toml, set addr, and set join to the same list on every node, this one included.
+On your own machine, make an authority once, and a certificate for each node:
+  ringcore certs init --certs-dir certs
+  ringcore certs node --certs-dir certs --out HOST HOST
+Copy the files in HOST to that node's /etc/ringcore/certs, owned by ringcore. Then: systemctl enable --now ringcore
+When all nodes of a new cluster run, found it: ringcore cluster init --certs-dir certs --endpoint HOST
 END
 fi
 [ ! -d /run/systemd/system ] || systemctl daemon-reload

@@ -35,7 +35,8 @@ func Commands(a *base.App) []*cobra.Command {
 		Use:   "new DIR",
 		Short: "Make a Go module with a service or a workflow, its test and its binary",
 		Long: `Write a Go module with a small service, a test on a simulated cluster and a main function, and print the commands
-that run them. The service is a counter, or with --workflow a signup workflow.
+that run them. The service is a counter, or with --workflow a signup workflow. A Dockerfile and the files in deploy/ run
+it under Docker Compose or Kubernetes: see docs/operate/deploy.md.
 DIR must be empty or new. Its last element names the service and the binary.
 
 The module depends on the version of Ringcore that this binary was built from. If that was a checkout, new looks
@@ -89,9 +90,9 @@ func create(a *base.App, dir string, o options) error {
 
 var (
 	validName = regexp.MustCompile(`^[a-z][a-z0-9_-]{0,62}$`)
-	// reservedName matches the built-in service, the stock binary, and what Go refuses or treats specially at the end
-	// of a module path or as a file in a module.
-	reservedName = regexp.MustCompile(`^(kv|ringcore|vendor|v\d+|con|prn|aux|nul|com\d|lpt\d)$`)
+	// reservedName matches the built-in service, the stock binary, the folder that the binary would collide with, and
+	// what Go refuses or treats specially at the end of a module path or as a file in a module.
+	reservedName = regexp.MustCompile(`^(kv|ringcore|deploy|vendor|v\d+|con|prn|aux|nul|com\d|lpt\d)$`)
 )
 
 // nameOf returns the name of the service and the binary in dir.
@@ -143,14 +144,20 @@ func (m module) render() (map[string][]byte, error) {
 		}
 		files[strings.TrimSuffix(t.Name(), ".tmpl")] = b.Bytes()
 	}
-	return files, nil
+	return files, m.addDeployFiles(files)
 }
 
 // write creates the files in dir. After an error it removes those that it has created, so that new can be run again.
 func write(dir string, files map[string][]byte) (err error) {
-	if err := os.MkdirAll(dir, 0o755); err != nil {
+	deploy := filepath.Join(dir, "deploy")
+	if err := os.MkdirAll(deploy, 0o755); err != nil {
 		return err
 	}
+	defer func() {
+		if err != nil {
+			_ = os.Remove(deploy)
+		}
+	}()
 	for name, text := range files {
 		f, openErr := os.OpenFile(filepath.Join(dir, name), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
 		if openErr != nil {
