@@ -140,6 +140,20 @@ job-outage() { ## real processes and Prometheus: a provider is down, alerts name
 	isolated -test.timeout 30m -test.run '^TestSoakOutage$'
 }
 
+job-deployment() { ## play the files of deploy/ for Kubernetes and Compose under load; needs root; ONLY=compose,canary,… JOBS=4 COUNT=16 partitions
+	local program release=9e350f8 # the last whose files founded a cluster by themselves
+	export PATH=$PATH:/usr/sbin:${XDG_CACHE_HOME:-$HOME/.cache}/ringcore-ci/prometheus/usr/bin
+	[ "$(id -u)" = 0 ] || { echo "run it as root: it makes namespaces, mounts and users' files" >&2 && exit 1; }
+	for program in ip nft prometheus; do
+		command -v $program >/dev/null || { echo "there is no $program: install iproute2, nftables and prometheus" >&2 && exit 1; }
+	done
+	checkout $release
+	ln -s "$work/$release" "$RINGCORE_TEST_PROGRAMS/released"
+	ln -s "$(command -v prometheus)" "$RINGCORE_TEST_PROGRAMS"
+	"$GO" build -trimpath -ldflags=-s -o "$RINGCORE_TEST_PROGRAMS" ./cmd/ringcore
+	tests TestSoakDeployment ./internal/stories/deployment -parallel "${JOBS:-4}"
+}
+
 job-resize() { ## real processes resize under load and kill -9, with the Go clients of the releases; ROUNDS=3
 	local release
 	build-lots

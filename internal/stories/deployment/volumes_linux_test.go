@@ -1,0 +1,68 @@
+package deployment
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"time"
+)
+
+func loseVolumesWithOthersUp(s *site) {
+	s.begin()
+	for _, node := range s.Nodes() {
+		s.loseVolume(node)
+		s.mend(node)
+	}
+	s.end()
+}
+
+func loseVolumesWithOthersDown(s *site) {
+	s.begin()
+	for _, node := range s.Nodes() {
+		s.load.disturb()
+		for _, other := range s.Nodes() {
+			if other != node {
+				s.Kill(other)
+			}
+		}
+		s.loseVolume(node)
+		s.pass(15 * time.Second)
+		out, err := s.admin("ringcore cluster init") // an operator's mistake
+		s.Logf("%s", out)
+		if err == nil || s.Instance(node).Ready() {
+			s.t.Fatalf("%s serves without the others", node)
+		}
+		s.wantOneCluster()
+		for _, other := range s.Nodes() {
+			s.Start(other)
+		}
+		s.mend(node)
+	}
+	s.end()
+}
+
+// loseVolume kills a node, and starts it on an empty volume.
+func (s *site) loseVolume(node string) {
+	s.Logf("%s loses its volume", node)
+	s.load.disturb()
+	s.Kill(node)
+	entries, err := os.ReadDir(s.Volume(node))
+	must(s.t, err)
+	for _, e := range entries {
+		must(s.t, os.RemoveAll(filepath.Join(s.Volume(node), e.Name())))
+	}
+	s.Start(node)
+}
+
+var removalAdvice = regexp.MustCompile(`ringcore cluster force-remove [\w-]+( --[\w-]+)*`)
+
+// mend runs the command that an empty node prints, once and as printed.
+func (s *site) mend(node string) {
+	s.Await("the advice of "+node, func() error {
+		s.wantOneCluster()
+		return mentions(s.Instance(node).Log(), "force-remove")
+	})
+	s.do(removalAdvice.FindString(s.Instance(node).Log()))
+	s.recovered()
+	s.wantOneCluster()
+}
