@@ -192,11 +192,31 @@ func (c *APIClient) decode(ctx context.Context, r Request, v any) error {
 func (c *APIClient) Send(ctx context.Context, r Request) (res *http.Response, err error) {
 	for i, e := range c.Endpoints {
 		res, err = c.sendInTime(ctx, e, r, len(c.Endpoints)-i)
-		if err == nil || !harmless(ctx, r, err) {
+		if err == nil || i == len(c.Endpoints)-1 {
+			break
+		}
+		if !harmless(ctx, r, err) && !c.lacksCluster(ctx, e, err) {
 			break
 		}
 	}
 	return res, err
+}
+
+// lacksCluster reports whether a request was refused because the node at endpoint waits for a cluster. A member
+// answers unavailable too, but always knows the members.
+func (c *APIClient) lacksCluster(ctx context.Context, endpoint string, refusal error) bool {
+	if p, ok := errors.AsType[*ProblemError](refusal); !ok || p.Code != wire.Unavailable.String() {
+		return false
+	}
+	res, err := c.sendTo(ctx, endpoint, Request{Method: http.MethodGet, Path: "/v1/members"})
+	if err == nil {
+		_ = res.Body.Close()
+		return false
+	}
+	if p, ok := errors.AsType[*ProblemError](err); ok {
+		return p.Status == http.StatusServiceUnavailable
+	}
+	return ctx.Err() == nil // it has exited meanwhile
 }
 
 // leastShare is what a node may need that asks others.

@@ -101,8 +101,7 @@ func (s *site) found(p platform, init func() (string, error)) {
 		}
 	}
 	s.Await("cluster init", func() error {
-		out, err := init()
-		s.Logf("%s", out)
+		_, err := init()
 		return err
 	})
 }

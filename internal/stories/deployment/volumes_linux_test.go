@@ -11,6 +11,7 @@ func loseVolumesWithOthersUp(s *site) {
 	s.begin()
 	for _, node := range s.Nodes() {
 		s.loseVolume(node)
+		s.awaitStandby() // the archive goes on without it
 		s.mend(node)
 	}
 	s.end()
