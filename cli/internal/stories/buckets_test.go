@@ -1,6 +1,7 @@
 package stories
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -152,9 +153,28 @@ func TestLeaderlessStateIsClosedToOtherBuckets(t *testing.T) {
 	})
 }
 
+func TestSecondBucketWarnsAtItsFirstCall(t *testing.T) {
+	simulateRelease(t, 3, files(""), func(t *testing.T, s *site) {
+		do(s, tenant("acme").command("add"), "ann", 5)
+		do(s, tenant("globex").command("note"), "bob", 0)
+		s.Request(s.Node(0), http.MethodGet, "/v1/state/files?key=bob", "")
+		s.wantBucketWarning(false)
+		key := "bob"
+		for i := 0; i < 20 && s.LeaderOf("files", "globex", key) == s.LeaderOf("files", "acme", "ann"); i++ {
+			key = testcluster.Key(i)
+		}
+		if _, err := tenant("globex").get().Do(t.Context(), s.Node(0), key, none{}); !errors.Is(err, ringcore.ErrNotFound) {
+			t.Fatal(err)
+		}
+		s.wantBucketWarning(true)
+	})
+}
+
 func TestSecondBucketWarnsAfterARestart(t *testing.T) {
 	simulateRelease(t, 1, files(""), func(_ *testing.T, s *site) {
 		do(s, tenant("acme").command("add"), "ann", 5)
+		_, copies := s.Request(s.Node(0), http.MethodGet, "/v1/explain?service=files&bucket=acme&key=ann", "")
+		s.Must(testcluster.Mentions(copies, `"by":"n1"`)) // the mark has half of its id
 		s.deploy(files("")[0], s.Node(0))
 		do(s, tenant("globex").command("add"), "bob", 5)
 		s.Must(testcluster.Mentions(s.Warnings(), "globex", "one bucket"))

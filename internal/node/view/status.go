@@ -13,6 +13,7 @@ import (
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/services/contain"
+	"github.com/ringcore/ringcore/internal/services/statebucket"
 	"github.com/ringcore/ringcore/internal/services/tally"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -26,7 +27,8 @@ type nodeStatus struct {
 	Checks   []admin.Check `json:"checks,omitempty"` // those that fail
 	Warnings []string      `json:"warnings,omitempty"`
 
-	Raised []host.Warning `json:"raised,omitempty"` // by vnodes
+	Raised  []host.Warning              `json:"raised,omitempty"`        // by vnodes
+	Buckets map[string]*statebucket.Use `json:"state_buckets,omitempty"` // by service
 
 	Traffic []admin.BucketTraffic `json:"traffic,omitempty"`
 	Parked  map[string]int64      `json:"parked,omitempty"` // calls, by service
@@ -50,6 +52,7 @@ func (v *View) ownStatus(c *Cluster) nodeStatus {
 	s.Parked, s.Overdue = c.ownDeferred()
 	s.PausedAtStart = c.PausedAtStart()
 	s.Raised = c.Vnodes.Warnings()
+	s.Buckets = c.Vnodes.BucketUses()
 	s.archiveReport = c.ownArchive()
 	s.Handlers = c.Handlers.Troubles()
 	s.Work = c.Tally.Report()

@@ -1,12 +1,14 @@
 package view
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
 	"time"
 
 	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/internal/services/statebucket"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host"
 )
@@ -29,10 +31,31 @@ func serviceWarnings(nodes map[ring.NodeID]nodeStatus) (lines []string) {
 			}
 		}
 	}
+	for _, w := range bucketWarnings(nodes) {
+		id := identity{w.Service, w.Kind, w.Subject}
+		all[id] = cmp.Or(all[id], w)
+	}
 	for _, w := range all {
 		lines = append(lines, fmt.Sprintf("%s (%s: %d, last at %s)", w, w.Kind, w.Count, w.Last.UTC().Format(time.RFC3339)))
 	}
 	return lines
+}
+
+// bucketWarnings finds the second buckets that no single node has seen beside the first.
+func bucketWarnings(nodes map[ring.NodeID]nodeStatus) map[string]*host.Warning {
+	all := make(map[string]*host.Warning)
+	ids := slices.Sorted(maps.Keys(nodes))
+	for _, a := range ids {
+		for service, first := range nodes[a].Buckets {
+			for _, b := range ids {
+				second := nodes[b].Buckets[service]
+				if first.Conflicts(second) && !second.Since.Before(first.Since) {
+					all[service] = &host.Warning{Service: service, Kind: statebucket.WarningKind, Text: first.Warning(second), Count: 1, Last: second.Since}
+				}
+			}
+		}
+	}
+	return all
 }
 
 // warningMetrics count the warnings of this node's vnodes.
