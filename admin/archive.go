@@ -32,6 +32,13 @@ func (s *StatusView) archiveCauses() (causes []Cause) {
 	var archive *ArchiveLag
 	if s.Standby != nil {
 		archive = s.Standby.Archive
+		holder := "archive"
+		if archive == nil {
+			holder = "standby"
+		}
+		for _, l := range s.Standby.Lacks {
+			add("the %s lacks %s", holder, l)
+		}
 	}
 	switch failure := s.Archiver; {
 	case s.Standby != nil && s.Standby.Late():

@@ -39,6 +39,7 @@ type BackupView struct {
 	Resized    time.Time                   `json:"resized,omitzero"`     // when the number of partitions last changed
 	AnyStamps  bool                        `json:"any_stamps,omitempty"` // it restores records that are stamped ahead of its time
 	WholeKeys  bool                        `json:"whole_keys,omitempty"` // a restore can delete records of an exact service that it has closed
+	Partial    bool                        `json:"partial,omitempty"`    // its rounds can name the services that are in trouble
 }
 
 // BackupService is a service whose records can be backed up.
@@ -52,6 +53,7 @@ type BackupService struct {
 
 	PlacedByBucket bool   `json:"placed_by_bucket,omitempty"` // a state goes where its key belongs in the bucket that has written it
 	Bucket         string `json:"bucket,omitempty"`           // with that: the bucket that all its commands declare
+	Unused         bool   `json:"unused,omitempty"`           // too few members have ever run it for a write to be acknowledged
 }
 
 // Restored is the answer to POST /v1/restore/{service}/{partition}.

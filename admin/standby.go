@@ -15,6 +15,7 @@ import (
 
 	"github.com/ringcore/ringcore/admin/problem"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/backup/lack"
 	"github.com/ringcore/ringcore/internal/platform/document"
 )
 
@@ -57,7 +58,25 @@ type StandbyView struct {
 
 	Asked bool `json:"asked,omitempty"` // the importer is to promote the cluster
 	Lossy bool `json:"lossy,omitempty"` // even if the primary was not demoted
+
+	// Lacks are the services that are behind the others: in a primary's archive, or in a standby. The answer to a
+	// promotion has those that the standby lacked.
+	Lacks []LackingService `json:"lacks,omitempty"`
+
+	// These are for the importer.
+	Partial bool             `json:"partial,omitempty"` // the standby can go on without a service
+	Skipped []SkippedService `json:"skipped,omitempty"` // the services whose records are not to be sent
+	Due     []string         `json:"due,omitempty"`     // those of them that it can catch up with now
 }
+
+// LackingService names a service of which an archive or a standby lacks writes: its Service, Since when, and the Cause.
+type LackingService = lack.Lack
+
+// SkippedService tells an importer where in the archive a standby has stopped importing a service.
+type SkippedService = lack.Skip
+
+// CaughtUpService is a SkippedService, as an importer gives it back when it has sent the skipped records.
+type CaughtUpService SkippedService
 
 // ArchiveLag says how much a disaster would lose.
 type ArchiveLag struct {
@@ -71,6 +90,7 @@ type ArchiveLag struct {
 	Gap          string  `json:"gap,omitempty"`           // which earlier moments cannot be restored
 	Every        float64 `json:"every_seconds,omitempty"` // between the archiver's rounds, if that is long
 	Lapsed       bool    `json:"lapsed,omitempty"`        // nothing was stored for a day, so the archiver will start over
+	Error        string  `json:"error,omitempty"`         // why the archiver stores nothing, if it has said so
 }
 
 // ImportedSegment is a segment of an archive.
@@ -114,6 +134,9 @@ type ImportRequest struct {
 	Fixed   time.Time       `json:"fixed,omitzero"`    // of segment To: no record was written after
 	Meta    json.RawMessage `json:"meta,omitempty"`    // of segment To
 	Removed []string        `json:"removed,omitempty"` // the services that the primary has removed since the applied segment
+
+	Partial  bool             `json:"partial,omitempty"`   // the caller heeds StandbyView.Lacks and Skipped
+	CaughtUp *CaughtUpService `json:"caught_up,omitempty"` // its records up to To are stored now
 }
 
 // ImportEnd is the body of POST /v1/standby/import/end, which says that all records after segment From and up to To are stored.
@@ -290,6 +313,18 @@ func recordsFailed(err error) error {
 
 // Loss says what a promotion at the applied segment loses; "" if nothing.
 func (v *StandbyView) Loss() string {
+	loss := v.lossOfAll()
+	if v.Role != IsStandby || len(v.Lacks) == 0 {
+		return loss
+	}
+	if loss != "" {
+		loss += "; "
+	}
+	return loss + "the standby lacks " + lack.Text(v.Lacks) + "; " + lack.Consequence
+}
+
+// lossOfAll is the part of Loss that concerns all services.
+func (v *StandbyView) lossOfAll() string {
 	if v.Applied.End || v.Applied.Writer == v.ClusterID {
 		return ""
 	}
@@ -299,6 +334,14 @@ func (v *StandbyView) Loss() string {
 
 // Summary describes the role and the lag in one line.
 func (v *StandbyView) Summary() string {
+	text := v.roleAndLag()
+	for _, l := range v.Lacks {
+		text += ", and lacks writes of service " + l.Service
+	}
+	return text
+}
+
+func (v *StandbyView) roleAndLag() string {
 	switch {
 	case v.Role == IsSuperseded:
 		return "superseded by cluster " + v.SupersededBy

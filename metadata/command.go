@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/backup/lack"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
@@ -13,7 +14,7 @@ import (
 // identically: see the rules in docs/maintainers/compatibility.md.
 const (
 	CommandVersion = 1 // of the commands that every version understands
-	newestCommand  = 7 // of those that this version understands, and of State.Format
+	newestCommand  = 8 // of those that this version understands, and of State.Format
 )
 
 // ElasticVersion is the metadata version that brought resizes, archives and standbys.
@@ -193,6 +194,9 @@ func rebalanceCommand(basis ring.Epoch, target [][]ring.NodeID) Command {
 // version returns the oldest metadata version that understands c. An unlisted operation needs
 // the newest. A new field of an old operation must be handled here too.
 func (c *Command) version() int {
+	if c.Standby != nil && c.Standby.Lacks != nil {
+		return lack.MetadataVersion
+	}
 	if c.Op == opAddress && c.Member != nil && c.Member.Draining {
 		return 2
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/backup/lack"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -26,6 +27,8 @@ type Standby struct {
 	// SupersededBy is the cluster that has taken the archive from this one, which stays demoting.
 	SupersededBy string `json:"superseded_by,omitempty"`
 	Rehearsal    bool   `json:"rehearsal,omitempty"` // the promotion was only rehearsed
+
+	Lacks *lack.Ledger `json:"lacks,omitempty"` // the services that are behind Applied; nil if none ever was
 }
 
 // Segment is a point of an archive at which no transaction is half done.
@@ -114,6 +117,8 @@ func (s *State) changeStandby(op string, c *StandbyChange) (bool, error) {
 		return true, nil
 	case c.Source != s.Standby.Source:
 		return false, wire.Errorf(wire.Refused, "this cluster has the records of %s, not of %s: use a new cluster", s.Standby.Source, c.Source)
+	case op == opImport && c.Lacks != nil:
+		return s.replaceLacks(c)
 	case op == opImport:
 		return s.beginImport(c)
 	case op == opImported:
@@ -176,6 +181,15 @@ func (s *State) beginImport(c *StandbyChange) (bool, error) {
 		return true, nil
 	}
 	return true, s.followBuckets(c.Buckets, *c.Exact)
+}
+
+// replaceLacks fails if the ledger or the announced segments have changed since the proposer saw them.
+func (s *State) replaceLacks(c *StandbyChange) (bool, error) {
+	if c.Begun != s.Standby.Begun || c.Lacks.Revision != s.Standby.Lacks.Copy().Revision+1 {
+		return false, wire.Errorf(wire.Conflict, "another importer has gone on meanwhile")
+	}
+	s.Standby.Lacks = c.Lacks
+	return true, nil
 }
 
 // followBuckets gives the buckets the properties and modes that they have in the primary.
@@ -263,6 +277,9 @@ func (s *State) promote() error {
 func (s *State) importFloor(t uint64) uint64 {
 	if s.Ring.Policy.Role == ring.Primary {
 		return t
+	}
+	for _, skip := range s.Standby.Lacks.Copy().Skipped {
+		t = min(t, skip.Position)
 	}
 	return min(t, s.Standby.Applied.Position)
 }

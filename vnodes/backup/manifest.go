@@ -18,6 +18,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/archive/store"
+	"github.com/ringcore/ringcore/internal/backup/lack"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -25,6 +26,8 @@ import (
 const (
 	Format       = 2 // with hashes, or keys that a {tag} places
 	NewestFormat = 3 // with changes
+
+	partialFormat = 4 // with Lacks, which an older reader would pass over
 )
 
 // Manifest says what a backup holds.
@@ -48,6 +51,8 @@ type Manifest struct {
 	Users    json.RawMessage             `json:"users,omitempty"` // with the hashes of their tokens; only on request
 
 	Recipients []string `json:"recipients,omitempty"` // the public keys that it is encrypted to; older commands do not say
+
+	Lacks []lack.Lack `json:"lacks,omitempty"` // the services that it was meant to have, and that could not be read
 }
 
 // Base names the backup that an incremental one builds on.
@@ -203,8 +208,8 @@ func open(ctx context.Context, f store.Folder) (*Set, error) {
 	if err := json.Unmarshal(b, &s.Manifest); err != nil {
 		return nil, damaged("%s: %w", manifestName, err)
 	}
-	if s.Format > NewestFormat {
-		return nil, fmt.Errorf("%w that this version knows: %s is of format %d, this version reads up to %d: use a newer one", ErrNoBackup, dir, s.Format, NewestFormat)
+	if s.Format > partialFormat {
+		return nil, fmt.Errorf("%w that this version knows: %s is of format %d, this version reads up to %d: use a newer one", ErrNoBackup, dir, s.Format, partialFormat)
 	}
 	if err := s.check(); err != nil {
 		return nil, damaged("%s: %w", manifestName, err)
@@ -277,6 +282,8 @@ func (m *Manifest) check() error {
 		return fmt.Errorf("%d partitions: a ring has a power of two from %d to %d", m.Partitions, ring.MinPartitions, ring.MaxPartitions)
 	case len(m.Services) > maxServices:
 		return fmt.Errorf("%d services, at most %d are allowed", len(m.Services), maxServices)
+	case strings.ContainsFunc(lack.Text(m.Lacks), unicode.IsControl):
+		return errors.New("what it lacks has control characters")
 	case m.Base != nil && strings.ContainsFunc(m.Base.ID+m.Base.Dir, unicode.IsControl):
 		return errors.New("the id or folder of its base has control characters")
 	}

@@ -248,6 +248,9 @@ func (w *Writer) Finish() (*Set, error) {
 			return nil, err
 		}
 	}
+	if len(w.m.Lacks) > 0 {
+		w.m.Format = partialFormat
+	}
 	w.m.Ended = time.Now().UTC()
 	b, err := json.MarshalIndent(&w.m, "", "  ")
 	if err != nil {

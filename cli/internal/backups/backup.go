@@ -16,6 +16,7 @@ import (
 	"github.com/ringcore/ringcore/cli/internal/base"
 	"github.com/ringcore/ringcore/internal/archive/store"
 	"github.com/ringcore/ringcore/internal/backup/backupclient"
+	"github.com/ringcore/ringcore/internal/backup/lack"
 	"github.com/ringcore/ringcore/internal/backup/restore"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/vnodes/backup"
@@ -38,6 +39,9 @@ type backupFlags struct {
 	paused    bool
 	dryRun    bool
 	announced bool // the restore has said what it will do
+
+	acceptLoss bool
+	lacks      []lack.Lack // what the backup or the restore goes on without
 }
 
 func (f *backupFlags) add(cmd *cobra.Command) {
@@ -79,7 +83,8 @@ func (a *app) backupCommand() *cobra.Command {
 		Long: `Back up the records of all services, and the bucket properties, into a new folder. The backup contains
 every write acknowledged before it began, no partial transaction, and each pending message exactly once.
 It is valid only when it is complete. With --base it is incremental; keep it in the same parent folder as
-its base, because a restore needs both.
+its base, because a restore needs both. If a service cannot be read, the command backs up the others, names
+what is lacking, and exits with status 1.
 
 With --follow the command maintains an archive (a continuous backup) at URL until it is stopped. You can
 restore any second of it, and a standby cluster can import it. After a restart, it resumes where it stopped.
@@ -126,6 +131,8 @@ type Done struct {
 	Took    time.Duration `json:"-"`
 	TookS   float64       `json:"seconds,omitempty"`
 	Damaged string        `json:"damaged,omitempty"` // why it cannot be relied on
+
+	Lacks []lack.Lack `json:"lacks,omitempty"` // the services that it does not have whole
 }
 
 // note gives d its figures.
@@ -146,7 +153,10 @@ func (a *app) backup(ctx context.Context, api *base.APIClient, folder store.Fold
 	if err := api.Get(ctx, "/v1/backup", nil, &view); err != nil {
 		return err
 	}
+	api = bestSource(ctx, api, &view)
+	f.leaveOutUnavailable(&view)
 	m := backupclient.NewManifest(&view)
+	m.Lacks = f.lacks
 	members, err := api.Members(ctx)
 	if err != nil {
 		return err
@@ -170,10 +180,12 @@ func (a *app) backup(ctx context.Context, api *base.APIClient, folder store.Fold
 		return storeFailed(fmt.Errorf("begin the backup: %w", err))
 	}
 	if left := w.Leftovers(); len(left) > 0 {
-		a.Note("backups to this folder were broken off, and left %v: they can be removed", left)
+		a.Note("backups to this folder were broken off, and left %v: they can be removed, unless another backup is running", left)
 	}
 	p := a.NewProgress("backup", len(m.Services)*m.Partitions)
-	err = f.client(api, p).ReadPartitions(ctx, w, &m)
+	client := f.client(api, p)
+	client.Partial = view.Partial && f.services == nil
+	err = client.ReadPartitions(ctx, w, &m)
 	p.End()
 	var set *backup.Set
 	if err == nil {
@@ -186,12 +198,20 @@ func (a *app) backup(ctx context.Context, api *base.APIClient, folder store.Fold
 			a.Note("the ring has been resized to %d partitions: the backup begins again", now.Partitions)
 			return a.backup(ctx, api, folder, f)
 		}
+		if e, ok := errors.AsType[*backupclient.LackError](err); ok && aborted == nil && len(e.Lacks) < len(m.Services) {
+			a.Note("%v: the backup begins again with the other services", e)
+			f.lacks = append(f.lacks, e.Lacks...)
+			return a.backup(ctx, api, folder, f)
+		}
 		return errors.Join(unfinished("no backup was made", err, "try again when ringcore cluster status is healthy and the disk has room"), aborted)
 	}
 	a.noteTorn(set.Dir, set.Whole)
 	done := doneOf(set)
 	done.note(p)
-	return a.Done(done.String()+" in "+set.Dir, done)
+	if err := a.Done(done.String()+" in "+set.Dir, done); err != nil {
+		return err
+	}
+	return incompleteBackup(set)
 }
 
 // noteTorn warns of a backup that is not whole.
@@ -276,6 +296,9 @@ func (f *backupFlags) backedUp(view *admin.BackupView, members []admin.MemberVie
 	}
 	for _, s := range services {
 		if f.services != nil && !slices.Contains(f.services, s.Name) {
+			continue
+		}
+		if f.leavesOut(s) {
 			continue
 		}
 		if err := checkAvailable(s); err != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/ringcore/ringcore/cli/internal/base"
 	"github.com/ringcore/ringcore/internal/archive"
 	"github.com/ringcore/ringcore/internal/archive/store"
+	"github.com/ringcore/ringcore/internal/backup/lack"
 	"github.com/ringcore/ringcore/vnodes/backup"
 )
 
@@ -28,6 +29,8 @@ type Restorable struct {
 
 	BaseRecords int64 `json:"base_records,omitempty"` // of an archive: those of the base alone
 	AtLeast     bool  `json:"at_least,omitempty"`     // of an older archive: not all changes were counted
+
+	Lacks []lack.Lack `json:"lacks,omitempty"` // the services that it does not have whole, as of To
 }
 
 // list is restore --list: of the backup or archive in folder, or else of those directly below it.
@@ -48,6 +51,7 @@ func (a *app) list(ctx context.Context, folder store.Folder) error {
 	var rows base.Rows
 	for _, r := range all {
 		a.noteTorn(r.URL, r.Whole)
+		a.noteLacks(r.URL+" as of "+base.LocalTime(r.To), r.Lacks)
 		from, to := r.From, r.To
 		if r.Kind == "archive" { // so that --at takes them as printed
 			from = nextSecond(from)
@@ -75,7 +79,7 @@ func (a *app) restorable(ctx context.Context, folder store.Folder) ([]Restorable
 			return nil, err
 		}
 		s := chain.Newest()
-		r := Restorable{URL: folder.String(), Kind: "full", Cluster: s.ClusterID, From: s.Begun, To: s.Begun, Whole: s.Whole}
+		r := Restorable{URL: folder.String(), Kind: "full", Cluster: s.ClusterID, From: s.Begun, To: s.Begun, Whole: s.Whole, Lacks: s.Lacks}
 		r.Records, r.Bytes = s.Size()
 		if s.Base != nil {
 			r.Kind = "incremental"
@@ -136,6 +140,7 @@ func (a *app) listAround(ctx context.Context, ar *archive.Archive, at time.Time)
 	if _, err := ar.PlanAt(ctx, at, nil); err != nil {
 		a.Note("note: %v", err)
 	}
+	a.noteLacks("that moment", lacksAt(plan.To))
 	var all []Moment
 	var rows base.Rows
 	chosen := plan.To.Number

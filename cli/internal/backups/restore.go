@@ -47,10 +47,10 @@ says how many there are before it acts; see --dry-run and --paused.
 				at, err = parseMoment(f.at, time.Now())
 			}
 			if err == nil && f.list {
-				err = refuseFlags(cmd, "does not go with --list", "verify", "merge", "users", "bucket", "missing", "paused", "dry-run")
+				err = refuseFlags(cmd, "does not go with --list", "verify", "merge", "users", "bucket", "missing", "paused", "dry-run", "accept-loss")
 			}
 			if err == nil && f.verify {
-				err = refuseFlags(cmd, "does not go with --verify", "bucket", "missing", "paused", "dry-run")
+				err = refuseFlags(cmd, "does not go with --verify", "bucket", "missing", "paused", "dry-run", "accept-loss")
 			}
 			if err == nil {
 				err = f.checkKeyFlags()
@@ -68,6 +68,7 @@ says how many there are before it acts; see --dry-run and --paused.
 	cmd.Flags().BoolVar(&f.merge, "merge", false, "allow a non-empty cluster: restored records replace existing ones or become their siblings")
 	cmd.Flags().BoolVar(&f.keys.Missing, "missing", false, "restore only those keys of the key/value store that do not exist now")
 	cmd.Flags().StringArrayVar(&f.keys.Buckets, "bucket", nil, "only this bucket of kv; may be repeated")
+	cmd.Flags().BoolVar(&f.acceptLoss, "accept-loss", false, "restore even if the backup, or that moment of the archive, lacks writes of a service")
 	cmd.Flags().BoolVar(&f.paused, "paused", false, "pause the timers, messages and tasks of the restored services, until ringcore service resume")
 	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "check everything and say what would be restored and what would run, but change nothing")
 	cmd.Flags().BoolVar(&f.users, "users", false, "also add the users that the cluster does not know; their tokens then work")
@@ -97,6 +98,9 @@ func (a *app) restoreFrom(ctx context.Context, url string, at time.Time, f *back
 			"%s is a backup of one moment, %s", folder, base.LocalTime(chain.Newest().Begun))
 	case f.verify:
 		return a.verifyBackup(ctx, chain)
+	}
+	if err := a.checkLacks(f, chain.Newest().Dir, chain.Newest().Lacks, "use another backup"); err != nil {
+		return err
 	}
 	return a.restore(ctx, chain, nil, f)
 }
@@ -142,6 +146,7 @@ func (a *app) verifyBackup(ctx context.Context, chain backup.Chain) error {
 		rows.Add(s.Dir, base.LocalTime(s.Begun), kind, d.Records, base.Size(d.Bytes))
 	}
 	a.noteTorn(chain.Newest().Dir, chain.Newest().Whole) // it replaces all that differs in its bases
+	a.noteLacks(chain.Newest().Dir, chain.Newest().Lacks)
 	if a.JSON() {
 		return a.PrintJSON(done)
 	}
@@ -151,6 +156,9 @@ func (a *app) verifyBackup(ctx context.Context, chain backup.Chain) error {
 	verdict := "whole and undamaged"
 	if !chain.Newest().Whole {
 		verdict = "the files are whole and undamaged, but transactions may be torn"
+	}
+	if len(chain.Newest().Lacks) > 0 {
+		verdict = lackingVerdict
 	}
 	_, err = fmt.Fprintf(a.Out, "%s: %d records, %s read in %s\n", verdict, p.Records.Load(), base.Size(p.Bytes.Load()), time.Since(p.Begun).Round(time.Millisecond))
 	return err
@@ -264,5 +272,5 @@ func (a *app) inspect(ctx context.Context, restorer *restore.Restorer, chain bac
 }
 
 func doneOf(s *backup.Set) Done {
-	return Done{Dir: s.Dir, ID: s.ID, Base: s.Base, Begun: s.Begun, Whole: s.Whole}
+	return Done{Dir: s.Dir, ID: s.ID, Base: s.Base, Begun: s.Begun, Whole: s.Whole, Lacks: s.Lacks}
 }

@@ -55,7 +55,8 @@ func (a *app) verifyPlan(ctx context.Context, ar *archive.Archive, plan *archive
 }
 
 func doneOfPlan(ar *archive.Archive, plan *archive.Plan) Done {
-	return Done{Dir: ar.String(), ID: ar.ID, Begun: plan.To.Begun, Segment: plan.To.Number, Whole: true}
+	lacks := lacksAt(plan.To)
+	return Done{Dir: ar.String(), ID: ar.ID, Begun: plan.To.Begun, Segment: plan.To.Number, Whole: len(lacks) == 0, Lacks: lacks}
 }
 
 // restoreArchive puts the state at a moment into the cluster.
@@ -75,6 +76,9 @@ func (a *app) restoreArchive(ctx context.Context, ar *archive.Archive, at time.T
 	}
 	plan, err := a.planAt(ctx, backupclient.AsKnown(ar, &state), at, &f.where)
 	if err != nil {
+		return err
+	}
+	if err := a.checkLacks(f, ar.String(), lacksAt(plan.To), f.lastComplete(ctx, ar, plan.To)); err != nil {
 		return err
 	}
 	services, err := f.checkServices(plan.To, &view)
@@ -145,7 +149,9 @@ func (f *backupFlags) checkServices(h *archive.Head, view *admin.BackupView) ([]
 	}
 	var set backup.Set
 	for _, s := range source.Services {
-		set.Services = append(set.Services, backup.Service{Name: s.Name})
+		if !s.Unused {
+			set.Services = append(set.Services, backup.Service{Name: s.Name})
+		}
 	}
 	return f.restored(&set, view)
 }
@@ -164,6 +170,7 @@ func (a *app) restoreInPlace(ctx context.Context, api *base.APIClient, ar *archi
 	set.Dir = ar.String()
 	set.Users = users
 	set.Whole = true
+	set.Lacks = f.lacks
 	set.Ended = plan.To.Fixed
 	return a.restore(ctx, chain, ar, f)
 }

@@ -98,6 +98,9 @@ func (f *backupFlags) restored(s *backup.Set, view *admin.BackupView) ([]string,
 // checkEmpty refuses a cluster that holds records of the services.
 func checkEmpty(ctx context.Context, api *base.APIClient, view *admin.BackupView, services []string) error {
 	for _, service := range services {
+		if slices.ContainsFunc(view.Services, func(s admin.BackupService) bool { return s.Name == service && s.Unused }) {
+			continue
+		}
 		for part := range view.Partitions {
 			r := base.Request{Method: http.MethodPost, Path: "/v1/backup/" + base.Segment(service) + "/" + strconv.Itoa(part), Body: new(storage.Tree).Append(nil)}
 			r.Query = url.Values{"of": {strconv.Itoa(view.Partitions)}}
@@ -119,7 +122,7 @@ func refuseRecords(service string, records *wire.BlockReader) error {
 		case err != nil:
 			return err
 		case service != codec.Service || codec.FeedBucket(it.Key) == "":
-			const hint = "restore into a new cluster, started with --pause all if its program has schedules; or pass --merge: the backup's records then take the place of those under the same keys, and others stay; " +
+			const hint = "restore into a new cluster, started with --pause all if its program has schedules; or back this one up and pass --merge: the backup's records then take the place of those under the same keys, and others stay; " +
 				"or pass --missing, for only the keys of kv that do not exist"
 			return base.Failf(base.ExitRefused, hint, "the cluster holds records of service %s already", service)
 		}

@@ -17,6 +17,7 @@ import (
 	"github.com/ringcore/ringcore/internal/archive"
 	"github.com/ringcore/ringcore/internal/archive/store"
 	"github.com/ringcore/ringcore/internal/backup/backupclient"
+	"github.com/ringcore/ringcore/internal/backup/lack"
 	"github.com/ringcore/ringcore/internal/backup/standby"
 	"github.com/ringcore/ringcore/internal/platform/system"
 )
@@ -86,11 +87,14 @@ func (a *app) importer(ctx context.Context, api *base.APIClient, url string, f *
 	return &standby.Importer{Client: f.client(api, new(base.Progress)), Archive: opened, Logger: a.logger(), Users: f.users}, nil
 }
 
+// keepStandby ends the advice to replace a standby, which may be the last good copy.
+const keepStandby = ", and keep this one until that has caught up"
+
 // importFailed gives an importer's error its exit code and its hint.
 func importFailed(err error) error {
 	switch _, done := errors.AsType[*base.Failure](err); {
 	case errors.Is(err, backupclient.ErrNotNew): // the hint of its code is for a conditional write
-		return &base.Failure{Code: base.ExitRefused, Err: err, Hint: "start a cluster with empty data directories, and follow with that"}
+		return &base.Failure{Code: base.ExitRefused, Err: err, Hint: "keep this cluster's data, which may be in no archive; start another cluster in new data directories, and follow with that"}
 	case err == nil || done:
 		return err
 	case errors.Is(err, standby.ErrLoss):
@@ -98,11 +102,11 @@ func importFailed(err error) error {
 	case errors.Is(err, backupclient.ErrRefused):
 		return &base.Failure{Code: base.ExitRefused, Err: err}
 	case errors.Is(err, archive.ErrExpired):
-		return &base.Failure{Code: base.ExitFailed, Err: err, Hint: "this standby is further behind than the archiver's --keep, and cannot catch up: follow with a new cluster"}
+		return &base.Failure{Code: base.ExitFailed, Err: err, Hint: "this standby is further behind than the archiver's --keep, and cannot catch up: follow with a new cluster" + keepStandby}
 	case errors.Is(err, archive.ErrDamaged):
-		return &base.Failure{Code: base.ExitFailed, Err: err, Hint: "put the files back from a copy; or archive the primary to a new URL, and follow that with a new cluster"}
+		return &base.Failure{Code: base.ExitFailed, Err: err, Hint: "put the files back from a copy; or archive the primary to a new URL, and follow that with a new cluster" + keepStandby}
 	case errors.Is(err, archive.ErrStartOver):
-		return &base.Failure{Code: base.ExitFailed, Err: err, Hint: "this standby cannot catch up: follow with a new cluster"}
+		return &base.Failure{Code: base.ExitFailed, Err: err, Hint: "this standby cannot catch up: follow with a new cluster" + keepStandby}
 	}
 	return storeFailed(err)
 }
@@ -125,6 +129,9 @@ func (a *app) standbyStatus() *cobra.Command {
 			if v.Role == admin.IsStandby {
 				line("follows", "%s", v.URL)
 				line("has", "all writes before %s", base.LocalTime(v.Applied.Time))
+			}
+			for _, l := range v.Lacks {
+				line("lacks", "%s", l)
 			}
 			if v.Advice != "" {
 				line("next", "%s", a.Addressed(strings.ReplaceAll(v.Advice, "; ", "\n           ")))
@@ -194,6 +201,9 @@ primary, with its timers, messages and tasks paused. It cannot resume the import
 		if err != nil {
 			return err
 		}
+		if len(view.Lacks) > 0 && before.Role != admin.IsPrimary {
+			a.Note("warning: this cluster lacks %s", lack.Text(view.Lacks))
+		}
 		said := "promoted: the cluster takes writes"
 		switch {
 		case before.Role == admin.IsPrimary:
@@ -239,6 +249,9 @@ func (a *app) promote(ctx context.Context, api *base.APIClient, view admin.Stand
 			promote = importer.Rehearse
 		}
 		view, err = promote(ctx, req)
+	}
+	if errors.Is(err, standby.ErrLoss) && len(view.Skipped) > 0 {
+		return view, base.Failf(base.ExitRefused, view.Advice+"; to promote it as it is, make sure that the primary stays stopped and pass --stopped --accept-loss", "%w", err)
 	}
 	if failure, ok := errors.AsType[*base.Failure](importFailed(err)); ok && failure.Code == base.ExitFailed && !errors.Is(err, store.ErrKey) {
 		failure.Hint += "; if the archive is beyond repair, pass --without-archive"

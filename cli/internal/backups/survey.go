@@ -84,7 +84,7 @@ func (a *app) restorableMoments(ctx context.Context, ar *archive.Archive) (all [
 		for _, s := range stretches {
 			all = append(all, Restorable{
 				URL: ar.String(), Kind: "archive", Cluster: s.Last.Cluster, From: s.First.Fixed, To: s.Last.Fixed,
-				Records: s.Records, Bytes: s.Bytes, BaseRecords: span.End.Base.Records, AtLeast: s.AtLeast, Whole: true,
+				Records: s.Records, Bytes: s.Bytes, BaseRecords: span.End.Base.Records, AtLeast: s.AtLeast, Whole: true, Lacks: lacksAt(s.Last),
 			})
 		}
 	}
@@ -145,6 +145,7 @@ func (a *app) verifyArchive(ctx context.Context, ar *archive.Archive, at time.Ti
 			return err
 		}
 		a.noteGaps(stretches)
+		a.noteLacks(ar.String()+" as of "+base.LocalTime(span.End.Fixed), done.Lacks)
 		all = append(all, done)
 		rows.Add(base.LocalTime(nextSecond(plan.Base.Time)), base.LocalTime(nextSecond(span.End.Fixed)), plan.Steps(), done.Records, base.Size(done.Bytes))
 	}
@@ -154,6 +155,9 @@ func (a *app) verifyArchive(ctx context.Context, ar *archive.Archive, at time.Ti
 	verdict := "whole and undamaged"
 	if mended {
 		verdict = "these are whole and undamaged; other moments are lost, and the archiver has stored a new base for that reason"
+	}
+	if len(all) > 0 && len(all[len(all)-1].Lacks) > 0 {
+		verdict = lackingVerdict
 	}
 	_, err = fmt.Fprintln(a.Out, verdict)
 	return err

@@ -101,6 +101,9 @@ func (f *backupFlags) lineAt(url string, at time.Time) string {
 	if !at.IsZero() {
 		line += " --at " + momentText(at)
 	}
+	if f.acceptLoss {
+		line += " --accept-loss"
+	}
 	if f.paused {
 		line += " --paused"
 	}

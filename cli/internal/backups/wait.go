@@ -46,7 +46,7 @@ func awaitCaughtUp(ctx context.Context, client *backupclient.Client, limit time.
 			wanted = view.Time
 		}
 		switch {
-		case view.Role == admin.IsStandby && (view.Applied.End || !view.Applied.Time.Before(wanted)):
+		case view.Role == admin.IsStandby && len(view.Lacks) == 0 && (view.Applied.End || !view.Applied.Time.Before(wanted)):
 			return view, nil
 		case staysNoStandby(&view):
 			return view, base.Failf(base.ExitRefused, "give the endpoint of the standby", "this cluster is no standby: it is %s", view.Summary())

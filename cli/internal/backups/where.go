@@ -85,7 +85,7 @@ func storeAdvice(err error) (code int, hint string) {
 	case errors.Is(err, store.ErrSpool):
 		return base.ExitFailed, "set TMPDIR to a directory that has room; a restore of an archive may keep all records there twice"
 	case errors.Is(err, store.ErrFull):
-		return base.ExitFailed, "make room there, or raise the bucket's quota"
+		return base.ExitFailed, "make room there, or raise the bucket's quota; delete no file of an archive, nor the newest backup or those that it builds on"
 	case errors.Is(err, store.ErrUnsuitable):
 		return base.ExitFailed, "check the URL, and for S3 that the bucket exists, AWS_REGION and AWS_ENDPOINT_URL; an archive needs conditional writes or hard links"
 	case store.Failed(err) && errors.Is(err, fs.ErrPermission):
@@ -97,11 +97,11 @@ func storeAdvice(err error) (code int, hint string) {
 	case errors.Is(err, backup.ErrNoBackup):
 		return base.ExitFailed, "pass the folder that ringcore backup has made, and keep those beside it that it builds on"
 	case errors.Is(err, archive.ErrDamaged):
-		return base.ExitFailed, "put the files back from a copy, or end this archive with --end and begin one at a new URL; ringcore restore URL --list shows the earlier moments"
+		return base.ExitFailed, "put the files back from a copy, or end this archive with --end and begin one at a new URL; keep its files: ringcore restore URL --list shows the earlier moments"
 	case errors.Is(err, archive.ErrNoArchive):
-		return base.ExitFailed, "pass the URL that the primary's archiver writes to; a new archive needs an empty one"
+		return base.ExitFailed, "pass the URL that the primary's archiver writes to; a new archive needs an empty one: choose another, and keep what is here"
 	case errors.Is(err, archive.ErrFenced): // no refusal for good: the cluster may be about to become a standby
-		return base.ExitFailed, "if a standby was promoted, stop this cluster's clients: its writes no longer count. Else archive this cluster to a new URL"
+		return base.ExitFailed, "if a standby was promoted, stop this cluster's clients: its writes no longer count, and it may have the only copy of the last ones. Else archive this cluster to a new URL"
 	case errors.Is(err, archive.ErrConflict):
 		return base.ExitRefused, "run one archiver for a cluster: the other one goes on"
 	}

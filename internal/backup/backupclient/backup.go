@@ -6,6 +6,8 @@ import (
 	"io"
 
 	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/backup/lack"
 	"github.com/ringcore/ringcore/internal/backup/rounds"
 	"github.com/ringcore/ringcore/vnodes/backup"
 )
@@ -32,7 +34,11 @@ func (c *Client) ReadPartitions(ctx context.Context, w *backup.Writer, m *backup
 
 func (c *Client) readParts(ctx context.Context, w *backup.Writer, m *backup.Manifest, parts []rounds.Part) error {
 	return c.eachPart(ctx, parts, func(ctx context.Context, service string, p int) error {
-		return c.Retry(ctx, func() error { return c.readPartition(ctx, w, service, p, m.Partitions) })
+		err := c.Retry(ctx, func() error { return c.readPartition(ctx, w, service, p, m.Partitions) })
+		if c.Partial && HasCode(err, wire.Unavailable) {
+			return &LackError{[]lack.Lack{{Service: service, Cause: rounds.OneLine(err.Error(), 400)}}}
+		}
+		return err
 	})
 }
 

@@ -31,6 +31,8 @@ type Client struct {
 	Progress func(partitions, records, bytes int64)
 	// Parallel is the number of partitions that are copied at a time.
 	Parallel int
+	// Partial has a backup end with a *LackError if only some services are in trouble. It needs admin.BackupView.Partial.
+	Partial bool
 }
 
 // Report tells Progress of a further amount.

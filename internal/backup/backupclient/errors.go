@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/backup/lack"
 )
 
 // ErrRefused matches what a rule forbids.
@@ -22,3 +23,8 @@ func HasCode(err error, codes ...wire.Code) bool {
 func Misconfigured(err error) bool {
 	return HasCode(err, wire.NotSupported, wire.NotFound, wire.BadRequest, wire.Unauthenticated, wire.Forbidden)
 }
+
+// LackError names the services that keep a backup from being made.
+type LackError struct{ Lacks []lack.Lack }
+
+func (e *LackError) Error() string { return "cannot read " + lack.Text(e.Lacks) }

@@ -7,12 +7,16 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
+	"slices"
+	"sync"
 	"time"
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/archive"
+	"github.com/ringcore/ringcore/internal/backup/lack"
 	"github.com/ringcore/ringcore/internal/backup/rounds"
 )
 
@@ -64,6 +68,13 @@ type source struct {
 	// skipped it; as far as the cluster is concerned it is stored.
 	empty      rounds.Cursor
 	emptyAfter []byte
+
+	partial   bool      // see rounds.Head
+	needsBase bool      // nothing can be restored until a base is stored
+	searched  time.Time // when no endpoint was found that runs all services
+
+	mu      sync.Mutex     // held to use leftOut, which Base reads beside the rounds
+	leftOut []lack.LeftOut // by the newest round
 }
 
 func (s *source) Cluster(ctx context.Context) (archive.Cluster, error) {
@@ -71,6 +82,7 @@ func (s *source) Cluster(ctx context.Context) (archive.Cluster, error) {
 	if err != nil {
 		return archive.Cluster{}, err
 	}
+	s.partial = h.Partial
 	view, err := s.c.Standby(ctx)
 	id, segment := newestKnown(&view)
 	return archive.Cluster{ID: h.ClusterID, Standby: h.Standby, Demoted: h.Demoted, Archive: id, Segment: segment}, err
@@ -94,6 +106,7 @@ func AsKnown(a *archive.Archive, view *admin.StandbyView) *archive.Archive {
 
 func (s *source) Upkeep(c archive.Condition) {
 	s.every = c.Every
+	s.needsBase = c.Unrestorable != ""
 	if c.Known {
 		s.failing = new(rounds.Trouble{Unrestorable: c.Unrestorable, Failing: c.Failing, Gap: c.Gap}.String())
 	}
@@ -126,11 +139,9 @@ func (s *source) Round(ctx context.Context, archiveID string, last *archive.Head
 	if s.every > longEvery && !s.oldNode {
 		req.Every = s.every.Seconds()
 	}
-	r, err := postJSON("/v1/rounds", req)
-	if err != nil {
-		return archive.Round{}, err
-	}
-	head, round, err := s.c.copyStream(ctx, r, blocks)
+	req.Partial = s.partial
+	req.After.LeftOut = s.stillLeftOut(req.After.LeftOut)
+	head, round, err := s.askCoordinator(ctx, req, blocks)
 	if req.Every > 0 && head == nil && HasCode(err, wire.BadRequest) {
 		s.oldNode = true
 		defer func() { s.oldNode = false }() // the next round may meet an upgraded one
@@ -144,6 +155,10 @@ func (s *source) Round(ctx context.Context, archiveID string, last *archive.Head
 		s.empty = round.Cursor
 		s.emptyAfter = last.Position
 	}
+	s.mu.Lock()
+	s.leftOut = round.Cursor.LeftOut
+	s.mu.Unlock()
+	noteLeftOut(head, round.Cursor.LeftOut)
 	meta, errMeta := json.Marshal(head)
 	position, err := json.Marshal(round.Cursor)
 	return archive.Round{
@@ -152,9 +167,78 @@ func (s *source) Round(ctx context.Context, archiveID string, last *archive.Head
 	}, errors.Join(errMeta, err)
 }
 
+// noteLeftOut adds to the head of a stream what is known only at its end.
+func noteLeftOut(head *rounds.Head, leftOut []lack.LeftOut) {
+	if len(leftOut) == 0 {
+		return
+	}
+	head.Lacks = lack.Services(leftOut)
+	needed := map[string]int{lack.Capability: 1}
+	maps.Copy(needed, head.Capabilities)
+	head.Capabilities = needed
+	for i, svc := range head.Services {
+		if _, lacking := lack.Find(leftOut, svc.Name); lacking {
+			head.Services[i].Unused = false
+		}
+	}
+}
+
+// stillLeftOut returns what the next round is told of the services that the last one has left out. A base waits for them, since
+// retention would otherwise delete their last copy. Only if the others need that base does the log get all their records instead.
+func (s *source) stillLeftOut(last []lack.LeftOut) []lack.LeftOut {
+	if !s.partial { // an older node refuses the field, and catches up from the position
+		return nil
+	}
+	all := slices.Clone(last)
+	for i := range all {
+		if l := &all[i]; s.needsBase && !l.Lack.Since.IsZero() {
+			l.Reread = l.Lack.Since
+			l.Lack.Since = time.Time{}
+		}
+	}
+	return all
+}
+
+// Limits of the search for a node that runs all services.
+const (
+	searchTries = 16
+	searchTime  = time.Second
+	searchEvery = 30 * time.Second
+)
+
+// askCoordinator copies a round from a node that runs all services, or else from any. Client.Send turns to the next
+// endpoint after each error.
+func (s *source) askCoordinator(ctx context.Context, req rounds.Request, blocks io.Writer) (*rounds.Head, rounds.Round, error) {
+	begun := time.Now()
+	for try := 1; ; try++ {
+		req.Here = req.Partial && time.Since(s.searched) < searchEvery
+		r, err := postJSON("/v1/rounds", req)
+		if err != nil {
+			return nil, rounds.Round{}, err
+		}
+		head, round, err := s.c.copyStream(ctx, r, blocks)
+		if head != nil || req.Here || !req.Partial || !HasCode(err, wire.Moved) {
+			return head, round, err
+		}
+		if try == searchTries || time.Since(begun) > searchTime {
+			s.searched = time.Now()
+		}
+	}
+}
+
 func (s *source) Base(ctx context.Context) (parts []archive.Part, err error) {
 	h, err := s.c.RoundsHead(ctx)
+	s.mu.Lock()
+	leftOut := s.leftOut
+	s.mu.Unlock()
 	for _, svc := range h.Services {
+		l, lacking := lack.Find(leftOut, svc.Name)
+		if l.Unread() {
+			continue
+		}
+		if lacking && !l.Lack.Since.IsZero() {
+			return nil, fmt.Errorf("the last one is kept while the archive lacks %s", l.Lack)
+		}
 		for p := range h.Partitions {
 			r := Request{Method: http.MethodGet, Path: partitionPath("/v1/base", svc.Name, p), Query: ringSize(h.Partitions)}
 			parts = append(parts, func(ctx context.Context, blocks io.Writer) (archive.Round, error) {

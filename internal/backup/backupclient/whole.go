@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/backup/lack"
 	"github.com/ringcore/ringcore/internal/backup/rounds"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/vnodes/backup"
@@ -88,6 +89,8 @@ func (x *collector) during(ctx context.Context, read func(context.Context) error
 // round adds the next round to the backup.
 func (x *collector) round(ctx context.Context, cut bool) (round rounds.Round, err error) {
 	x.req.Cut = cut
+	x.req.Partial = cut && x.c.Partial
+	x.req.Here = x.req.Partial
 	r, err := postJSON("/v1/rounds", x.req)
 	if err != nil {
 		return round, err
@@ -100,6 +103,9 @@ func (x *collector) round(ctx context.Context, cut bool) (round rounds.Round, er
 	})
 	if err != nil {
 		return round, fmt.Errorf("follow the writes: %w", err)
+	}
+	if left := round.Cursor.LeftOut; len(left) > 0 {
+		return round, &LackError{lack.Services(left)}
 	}
 	x.req.After = round.Cursor
 	for _, p := range round.Lost {

@@ -31,6 +31,9 @@ func (r *Restorer) Flatten(ctx context.Context, a *archive.Archive, p *archive.P
 	m := backup.Manifest{ClusterID: head.ClusterID, Begun: p.To.Begun, Partitions: past.partitions, Replicas: head.Replicas, Buckets: head.Buckets}
 	s := &sorter{Spool: store.Spool{Memory: store.SpoolMemory}, partitions: m.Partitions}
 	for _, svc := range head.Services {
+		if svc.Unused && len(services) == 0 {
+			continue
+		}
 		if len(services) == 0 || slices.Contains(services, svc.Name) {
 			m.Services = append(m.Services, backup.Service{Name: svc.Name, Replicas: svc.Replicas, Paused: svc.Paused})
 			s.services = append(s.services, svc.Name)

@@ -116,6 +116,9 @@ func ForecastArchive(ctx context.Context, a *archive.Archive, p *archive.Plan, n
 	}
 	var all []Forecast
 	for _, s := range past.last.Services {
+		if s.Unused {
+			continue
+		}
 		census, err := versions.count(s.Name)
 		if err != nil {
 			return nil, err

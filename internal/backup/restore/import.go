@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"math"
 
 	"golang.org/x/sync/errgroup"
 
@@ -43,22 +44,17 @@ func (r *Restorer) ImportPlan(ctx context.Context, a *archive.Archive, p *archiv
 		return err
 	}
 	begin := admin.ImportRequest{Archive: a.ID, URL: a.String(), Base: p.Base.Name, To: p.To.Number, Fixed: p.To.Fixed, Meta: p.To.Meta}
+	begin.Partial = len(past.last.Lacks) > 0
 	if serve { // its writes may reach the old primary, so they must follow all stamps of that, not only the imported ones
 		begin.Fixed = p.To.StampTime()
 	}
 	if _, err := r.client.BeginImport(ctx, begin); err != nil {
 		return err
 	}
-	if err := r.inheritPauses(ctx, nil, p.To.Meta); err != nil {
+	if err := r.inheritPauses(ctx, nil, p.To.Meta, nil); err != nil {
 		return err
 	}
-	err = a.EachPart(ctx, p.Base, r.client.Parallel, func(part *archive.Segment) error {
-		return r.importing(ctx, a, 2, past.inBase, func(add func(*archive.Segment) error) error { return add(part) })
-	})
-	if err == nil {
-		err = r.importing(ctx, a, r.client.Parallel, past.inLog, func(add func(*archive.Segment) error) error { return a.Each(ctx, p.From, p.To, add) })
-	}
-	if err != nil {
+	if err := r.importFiles(ctx, a, p, past.inBase.passes, past.inLog.passes); err != nil {
 		return err
 	}
 	end := backupclient.Imported(a, 0, p.To)
@@ -67,19 +63,46 @@ func (r *Restorer) ImportPlan(ctx context.Context, a *archive.Archive, p *archiv
 	return err
 }
 
+// importFiles sends the records of a plan, which need not have a base.
+func (r *Restorer) importFiles(ctx context.Context, a *archive.Archive, p *archive.Plan, inBase, inLog filter) error {
+	if p.Base != nil {
+		err := a.EachPart(ctx, p.Base, r.client.Parallel, func(part *archive.Segment) error {
+			return r.importing(ctx, a, 2, inBase, func(add func(*archive.Segment) error) error { return add(part) })
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return r.importing(ctx, a, r.client.Parallel, inLog, func(add func(*archive.Segment) error) error { return a.Each(ctx, p.From, p.To, add) })
+}
+
+// filter reports whether a record of a file is to be imported.
+type filter func(service string, file *archive.Segment, it *wire.Item) (bool, error)
+
+// passes is the filter of the records that are not outdated.
+func (o outdated) passes(service string, file *archive.Segment, _ *wire.Item) (bool, error) {
+	return !o.has(service, file), nil
+}
+
 // ImportSegments takes a standby from the segment after to the last of batch, which follows it without a gap.
 func (r *Restorer) ImportSegments(ctx context.Context, a *archive.Archive, after *archive.Head, batch []*archive.Segment) error {
 	to := batch[len(batch)-1].Head
 	begin := admin.ImportRequest{Archive: a.ID, To: to.Number, Fixed: to.StampTime(), Meta: to.Meta, Removed: RemovedServices(after.Meta, to.Meta)}
-	if _, err := r.client.BeginImport(ctx, begin); err != nil {
+	begin.Partial = r.Partial
+	view, err := r.client.BeginImport(ctx, begin)
+	if err != nil {
 		return err
 	}
+	skipped := outdated{}
+	for _, s := range view.Skipped {
+		skipped[s.Service] = math.MaxUint64
+	}
 	if !bytes.Equal(after.Meta, to.Meta) {
-		if err := r.inheritPauses(ctx, after.Meta, to.Meta); err != nil {
+		if err := r.inheritPauses(ctx, after.Meta, to.Meta, view.Skipped); err != nil {
 			return err
 		}
 	}
-	err := r.importing(ctx, a, r.client.Parallel, nil, func(add func(*archive.Segment) error) (err error) {
+	err = r.importing(ctx, a, r.client.Parallel, skipped.passes, func(add func(*archive.Segment) error) (err error) {
 		for i := 0; i < len(batch) && err == nil; i++ {
 			err = add(batch[i])
 		}
@@ -94,8 +117,8 @@ func (r *Restorer) ImportSegments(ctx context.Context, a *archive.Archive, after
 
 // importing sends the records of the segments that feed adds, with up to limit requests in flight. Records carry
 // their stamps, so their order does not matter.
-func (r *Restorer) importing(ctx context.Context, a *archive.Archive, limit int, skip outdated, feed func(add func(*archive.Segment) error) error) error {
-	s := &importSender{client: r.client, archive: a.ID, skip: skip}
+func (r *Restorer) importing(ctx context.Context, a *archive.Archive, limit int, wanted filter, feed func(add func(*archive.Segment) error) error) error {
+	s := &importSender{client: r.client, archive: a.ID, wanted: wanted}
 	s.group, s.ctx = errgroup.WithContext(ctx)
 	s.group.SetLimit(max(limit, 1))
 	err := feed(s.add)
@@ -112,7 +135,7 @@ func (r *Restorer) importing(ctx context.Context, a *archive.Archive, limit int,
 type importSender struct {
 	client  *backupclient.Client
 	archive string
-	skip    outdated
+	wanted  filter
 	group   *errgroup.Group
 	ctx     context.Context
 
@@ -129,8 +152,8 @@ func (s *importSender) add(segment *archive.Segment) error {
 	}
 	return segment.Read(s.ctx, func(blocks io.Reader) error {
 		_, err := rounds.Read(blocks, s.head, func(service string, partition int, it *wire.Item) error {
-			if s.skip.has(service, segment) {
-				return nil
+			if ok, err := s.wanted(service, segment, it); !ok {
+				return err
 			}
 			return s.item(service, partition, it)
 		})

@@ -6,6 +6,8 @@ import "github.com/ringcore/ringcore/internal/backup/backupclient"
 type Restorer struct {
 	// Keys narrows what Partitions stores of kv.
 	Keys Keys
+	// Partial lets a standby skip the services that it cannot import. It needs admin.StandbyView.Partial.
+	Partial bool
 
 	client *backupclient.Client
 }

@@ -1,10 +1,12 @@
 package rounds
 
 import (
+	"encoding/json"
 	"slices"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/backup/lack"
 )
 
 // Cursor names a round. Asking for the one after it says that it is stored.
@@ -18,6 +20,8 @@ type Cursor struct {
 	Time     time.Time `json:"time,omitzero"`   // the round's Begun
 	Epoch    uint64    `json:"epoch,omitempty"` // of the cluster then
 	Modes    uint64    `json:"modes,omitempty"` // of a backup: a hash of the modes of buckets
+	// LeftOut are the services that the round lacks. Position stays where it was until there are none.
+	LeftOut []lack.LeftOut `json:"left_out,omitempty"`
 }
 
 // Request is the body of POST /v1/rounds.
@@ -29,6 +33,10 @@ type Request struct {
 	Failing *string `json:"failing,omitempty"`
 	// Every is the time between the archiver's rounds, if that is long. The archive is late only after that.
 	Every float64 `json:"every_seconds,omitempty"`
+	// Partial lets the round leave out services that are in trouble. It needs Head.Partial.
+	Partial bool `json:"partial,omitempty"`
+	// Here has the node run the round even if another could include more services. Otherwise it answers moved.
+	Here bool `json:"here,omitempty"`
 
 	// The rest is for a backup, whose rounds have only the records that can be part of a transaction or a message.
 	Services   []string `json:"services,omitempty"`
@@ -47,6 +55,16 @@ type Head struct {
 	Capabilities map[string]int              `json:"capabilities"`      // the lasting ones in use, which a reader of the records needs
 	Demoted      bool                        `json:"demoted,omitempty"` // it takes no commands
 	Standby      bool                        `json:"standby,omitempty"` // it has no rounds: it is a standby, or is being restored
+
+	Partial bool        `json:"partial,omitempty"` // only in GET /v1/rounds: its rounds can leave out services
+	Lacks   []lack.Lack `json:"lacks,omitempty"`   // only in a segment's head: what the archive lacks at that segment
+}
+
+// Described returns the Head in a segment's description. It is empty if that does not parse, which an import refuses.
+func Described(meta json.RawMessage) *Head {
+	h := new(Head)
+	_ = json.Unmarshal(meta, h)
+	return h
 }
 
 // Service is one of the cluster's services.
@@ -56,6 +74,8 @@ type Service struct {
 	// Generation changes when the cluster removes the service, whose name may return. It is 0 if that is not known.
 	Generation uint64 `json:"generation,omitempty"`
 	Paused     bool   `json:"paused,omitempty"` // an operator has paused its deferred calls in the whole cluster
+	// Unused says that too few members have ever run it for a write to be acknowledged. A reader need not run it.
+	Unused bool `json:"unused,omitempty"`
 }
 
 // Part names a partition of a service.

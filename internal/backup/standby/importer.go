@@ -48,6 +48,11 @@ type Importer struct {
 	named   bool          // the cluster has been told the archive's URL
 	state   string        // as last logged
 	failure string        // as last logged; empty once a step has succeeded
+
+	partial         bool      // see admin.StandbyView
+	lacks           string    // as last logged
+	catchUpAt       time.Time // not before
+	catchUpFailures int       // in a row
 }
 
 // Run makes a new or a demoted cluster a standby, and imports each segment as it appears. It returns nil when the
@@ -134,7 +139,11 @@ func (im *Importer) step(ctx context.Context, view *admin.StandbyView) error {
 		if last, err := im.passOwn(ctx, view); err != nil || last.End {
 			return err
 		}
+	case im.catchUpDue(view):
+		im.tryCatchUp(ctx, view)
+		return nil
 	default:
+		im.reportLacks(view)
 		im.report(slog.LevelInfo, "following", "from", im.Archive.String(), "segment", view.Applied.Number)
 		return im.importNext(ctx, view)
 	}
@@ -150,8 +159,9 @@ func (im *Importer) checkSource(view *admin.StandbyView) error {
 	case view.Role == admin.IsSuperseded:
 		return wire.Errorf(wire.Refused, "%s", view.Advice)
 	case view.Role != admin.IsPrimary && view.Source != im.Archive.ID && !restore.AwaitsBase(view):
-		return wire.Errorf(wire.Refused, "%s is archive %s, and this cluster has the records of %s: give the URL of that, or use a new cluster", im.Archive, im.Archive.ID, view.Source)
+		return wire.Errorf(wire.Refused, "%s is archive %s, and this cluster has the records of %s: give the URL of that, or follow with a new cluster and keep this one until that has caught up", im.Archive, im.Archive.ID, view.Source)
 	}
+	im.partial = view.Partial
 	im.Archive = backupclient.AsKnown(im.Archive, view)
 	return nil
 }
@@ -261,7 +271,7 @@ func (im *Importer) importNext(ctx context.Context, view *admin.StandbyView) err
 	var polling sync.WaitGroup
 	polling.Go(func() {
 		for system.Sleep(waiting, pollEvery) {
-			if now, err := im.Client.Standby(waiting); err == nil && (now.Role != admin.IsStandby || now.Asked) {
+			if now, err := im.Client.Standby(waiting); err == nil && (now.Role != admin.IsStandby || now.Asked || now.Partial != im.partial || im.catchUpDue(&now)) {
 				stop()
 			}
 		}
@@ -298,7 +308,9 @@ func (im *Importer) importFrom(ctx context.Context, after *archive.Head, first *
 			return nil
 		})
 	}
-	if err := restore.Into(im.Client).ImportSegments(ctx, im.Archive, after, batch); err != nil {
+	restorer := restore.Into(im.Client)
+	restorer.Partial = im.partial
+	if err := restorer.ImportSegments(ctx, im.Archive, after, batch); err != nil {
 		return err
 	}
 	im.head = new(batch[len(batch)-1].Head)

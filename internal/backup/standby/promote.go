@@ -5,11 +5,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/archive"
 	"github.com/ringcore/ringcore/internal/backup/backupclient"
+	"github.com/ringcore/ringcore/internal/backup/lack"
 	"github.com/ringcore/ringcore/internal/backup/rounds"
 )
 
@@ -63,6 +65,13 @@ func (im *Importer) towardsPromotion(ctx context.Context, view *admin.StandbyVie
 		return err
 	}
 	next, err := im.Archive.Next(ctx, last)
+	if errors.Is(err, archive.ErrNotYet) && len(view.Due) > 0 { // no loss is accepted that the archive can prevent
+		failed := im.catchUp(ctx, view)
+		if !neverCatchesUp(failed) {
+			return failed
+		}
+		im.warn(failed.Error())
+	}
 	if errors.Is(err, archive.ErrNotYet) {
 		return im.finishPromotion(ctx, view, last, lossy)
 	}
@@ -84,6 +93,11 @@ func (im *Importer) checkLossless(ctx context.Context, view *admin.StandbyView) 
 		return err
 	}
 	view.Applied = admin.AppliedSegment(backupclient.Imported(im.Archive, 0, newest).To)
+	if view.Applied.End || view.Applied.Writer == view.ClusterID { // the rest of the import may bring what is lacking, and finishPromotion asks again
+		return nil
+	}
+	view.Lacks = slices.DeleteFunc(view.Lacks, func(l lack.Lack) bool { return lack.Index(view.Skipped, l.Service) < 0 })
+	view.Lacks = append(view.Lacks, rounds.Described(newest.Meta).Lacks...)
 	if loss := view.Loss(); loss != "" {
 		return fmt.Errorf("%w: %s", ErrLoss, loss)
 	}
@@ -158,6 +172,9 @@ func (im *Importer) towardsSegment(ctx context.Context, view *admin.StandbyView,
 	last, err := im.applied(ctx, view)
 	if err != nil {
 		return false, err
+	}
+	if last.Number >= n && len(view.Due) > 0 && view.Importing == 0 {
+		return false, im.catchUp(ctx, view)
 	}
 	if last.Number >= n {
 		return true, im.importUsers(ctx, last)

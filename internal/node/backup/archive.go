@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/backup/lack"
 	"github.com/ringcore/ringcore/internal/backup/rounds"
 	"github.com/ringcore/ringcore/internal/node/view"
 	"github.com/ringcore/ringcore/metadata"
@@ -32,17 +33,35 @@ func (s *roundStream) archiveRound(ctx context.Context, req *rounds.Request, ask
 		if req.Begin {
 			return nil // a base follows
 		}
+		if l, _ := lack.Find(next.LeftOut, service); l.Unread() {
+			return s.readSince(ctx, service, p, 0, emit)
+		}
 		return s.readSince(ctx, service, p, next.Position, emit)
 	}
 	if req.Begin {
 		err = beginArchive(ctx, s.c, next.Archive, req.Failing)
 	} else {
+		ask.Scope.Since = next.Time
+		if next.Time.IsZero() { // after a takeover
+			ask.Scope.Since = s.c.Archived().Stored
+		}
 		err = continueArchive(s.c, next, req.Failing)
 	}
 	if err == nil {
 		done, err = s.c.Vnodes.Round(ctx, ask)
 	}
-	next.Position = max(next.Position, done.Position)
+	if len(done.LeftOut) == 0 {
+		next.Position = max(next.Position, done.Position)
+	}
+	for i := range done.LeftOut {
+		l := &done.LeftOut[i]
+		if req.Begin { // the base does without it
+			l.Reread = done.Begun.UTC()
+		}
+		if l.Unread() { // a standby must still take its oldest records
+			next.Position = 0
+		}
+	}
 	return done, cmp.Or(err, s.checkSize(s.head.Partitions))
 }
 

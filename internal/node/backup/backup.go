@@ -50,7 +50,7 @@ func (src *Source) Backup(context.Context) (admin.BackupView, error) {
 		ClusterID: st.ClusterID, Time: time.Now().UTC(), Version: c.Self.Version, Epoch: uint64(st.Epoch),
 		Partitions: st.Ring.Q(), Replicas: st.Ring.N, Buckets: make(map[string]wire.BucketProps), NoHashes: NoHashes(c),
 		Whole: checkRounds(c, st) == nil, Missing: c.Capability(wire.RestoreCapability) > 0,
-		AnyStamps: c.Clocks.Timeline().Enabled(), WholeKeys: WholeKeys(c),
+		AnyStamps: c.Clocks.Timeline().Enabled(), WholeKeys: WholeKeys(c), Partial: c.Partial(),
 	}
 	for _, r := range st.Ring.Policy.Resizes {
 		b.Resized = time.UnixMilli(r.Time).UTC()
@@ -63,6 +63,7 @@ func (src *Source) Backup(context.Context) (admin.BackupView, error) {
 			s.Unavailable = st.NotRunning(svc)
 		}
 		s.Bucket, s.PlacedByBucket = c.Vnodes.StateBucket(svc.Name)
+		s.Unused = unused(st, svc)
 		s.Exact = c.Vnodes.HasHidden(svc.Name)
 		_, s.Paused = pauses[svc.Name]
 		b.Services = append(b.Services, s)

@@ -14,6 +14,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/backup/lack"
 	"github.com/ringcore/ringcore/internal/backup/rounds"
 	"github.com/ringcore/ringcore/internal/node/view"
 	"github.com/ringcore/ringcore/metadata"
@@ -48,6 +49,7 @@ func (src *Source) RoundsHead() (rounds.Head, error) {
 	}
 	st := c.Known()
 	h := roundsHead(st)
+	h.Partial = c.Partial()
 	if !h.Standby {
 		err = checkRounds(c, st)
 	}
@@ -66,7 +68,10 @@ func roundsHead(st *metadata.State) *rounds.Head {
 	pauses := st.Paused()
 	for _, svc := range st.Services() {
 		s := rounds.Service{Name: svc.Name, Replicas: cmp.Or(svc.Replicas, st.Ring.N), Generation: uint64(st.Removed[svc.Name]) + 1}
-		_, s.Paused = pauses[svc.Name]
+		s.Unused = unused(st, svc)
+		if !s.Unused {
+			_, s.Paused = pauses[svc.Name]
+		}
 		h.Services = append(h.Services, s)
 	}
 	return h
@@ -107,6 +112,9 @@ func (src *Source) beginStream(ctx context.Context, epoch ring.Epoch, to io.Writ
 func (s *roundStream) emit(service string, p ring.Partition, it *wire.Item) error {
 	if service == codec.Service && (codec.IsLockRecord(it.Key) || codec.FeedBucket(it.Key) != "") {
 		return nil
+	}
+	if svc, _ := s.head.Service(service); svc.Unused { // readers rely on the head
+		return wire.Errorf(wire.Unavailable, "service %s has just begun to take writes: try again", service)
 	}
 	return s.Item(service, int(p), it)
 }
@@ -149,15 +157,33 @@ func (src *Source) Base(ctx context.Context, service string, partition, of int, 
 	}
 	r := rounds.Round{Begun: time.Now().UTC()}
 	p := ring.Partition(partition)
-	if err := s.readSince(ctx, service, p, 0, func(it *wire.Item) error { return s.emit(service, p, it) }); err != nil {
+	empty, err := s.confirmUnused(ctx, service, p)
+	if err == nil && !empty {
+		err = s.readSince(ctx, service, p, 0, func(it *wire.Item) error { return s.emit(service, p, it) })
+	}
+	if err != nil {
 		return err
 	}
 	r.Fixed = time.Now().UTC()
 	return s.End(&r)
 }
 
+// confirmUnused is unusedPartition by a State that is not stale.
+func (s *roundStream) confirmUnused(ctx context.Context, service string, p ring.Partition) (bool, error) {
+	if svc, _ := s.st.Service(service); !unusedPartition(s.st, svc, p) {
+		return false, nil
+	}
+	err := s.c.Confirm(ctx)
+	st := s.c.Known()
+	svc, _ := st.Service(service)
+	return unusedPartition(st, svc, p), err
+}
+
 // Round writes the round that req asks for.
 func (src *Source) Round(ctx context.Context, req *rounds.Request, to io.Writer) error {
+	if err := src.checkAsked(req); err != nil {
+		return err
+	}
 	s, err := src.beginStream(ctx, ring.Epoch(req.After.Epoch), to)
 	if err != nil {
 		return err
@@ -171,8 +197,10 @@ func (src *Source) Round(ctx context.Context, req *rounds.Request, to io.Writer)
 		s.c.Alarms.BeforeCopy(ctx)
 	}
 	ask := &host.RoundRequest{
-		Follower: host.RoundFollower{ID: next.Series, Archive: next.Archive, After: next.Token, Seq: next.Seq, Stored: next.Time},
+		Follower: host.RoundFollower{ID: next.Series, Archive: next.Archive, After: next.Token, Seq: next.Seq, Stored: next.Time, Lacks: next.LeftOut},
 		Cut:      req.Cut, Emit: s.emit,
+		// The last round of a demoted cluster promises that nothing is lacking.
+		Scope: lack.Scope{Partial: req.Partial && s.c.Partial() && !s.head.Demoted, Absent: absences(s.st, next.LeftOut)},
 	}
 	ask.Every = time.Duration(min(max(req.Every, 0), metadata.ArchivePatience.Seconds()) * float64(time.Second))
 	run := s.backupRound
@@ -180,12 +208,16 @@ func (src *Source) Round(ctx context.Context, req *rounds.Request, to io.Writer)
 		run = s.archiveRound
 	}
 	done, err := run(ctx, req, ask, &next)
+	if err == nil && len(done.LeftOut) > 0 {
+		err = src.checkAsked(req) // a member may have started with the service meanwhile
+	}
 	if err != nil {
 		return err
 	}
 	if s.Records() > 0 {
 		next.Seq++
 	}
+	next.LeftOut = done.LeftOut
 	next.Token = done.Token
 	next.Time = done.Begun.UTC()
 	next.Epoch = uint64(s.c.Meta.Ring().Epoch)
@@ -196,10 +228,25 @@ func (src *Source) Round(ctx context.Context, req *rounds.Request, to io.Writer)
 	return s.End(&r)
 }
 
+// checkAsked sends an archiver to a better coordinator, if there is one.
+func (src *Source) checkAsked(req *rounds.Request) error {
+	c, err := Serving(src.node)
+	if err != nil || !req.Partial || req.Here {
+		return err
+	}
+	return checkCoordinator(c)
+}
+
 // backupRound runs a round over the services whose records can be torn.
 func (s *roundStream) backupRound(ctx context.Context, req *rounds.Request, ask *host.RoundRequest, next *rounds.Cursor) (done host.RoundResult, err error) {
 	for _, svc := range s.head.Services {
-		if slices.Contains(req.Services, svc.Name) && s.c.Vnodes.CanSpan(svc.Name) {
+		if !slices.Contains(req.Services, svc.Name) {
+			continue
+		}
+		if _, runs := s.c.Vnodes.Service(wire.ServiceID(svc.Name)); !runs {
+			return done, wire.Errorf(wire.Unavailable, "service %s is not running on the node that is asked", svc.Name)
+		}
+		if s.c.Vnodes.CanSpan(svc.Name) {
 			ask.Services = append(ask.Services, svc.Name)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/backup/lack"
 	"github.com/ringcore/ringcore/internal/node/view"
 	"github.com/ringcore/ringcore/metadata"
 )
@@ -17,6 +18,9 @@ func (site *Site) Demote(ctx context.Context) (admin.StandbyView, error) {
 	}
 	if s := c.Role(); s.Role == admin.IsPrimary && s.Archive != nil && s.Archive.Lag > view.LagLimit.Seconds() {
 		return s, wire.Errorf(wire.Refused, "nothing was changed: %s", s.Advice)
+	}
+	if s := c.Role(); s.Role == admin.IsPrimary && len(s.Lacks) > 0 {
+		return s, wire.Errorf(wire.Refused, "nothing was changed: the archive lacks %s; %s", lack.Text(s.Lacks), s.Advice)
 	}
 	if err := site.stopWrites(ctx, c); err != nil {
 		return admin.StandbyView{}, err

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/backup/lack"
 	"github.com/ringcore/ringcore/internal/backup/rounds"
 	"github.com/ringcore/ringcore/internal/node/view"
 	"github.com/ringcore/ringcore/metadata"
@@ -31,10 +32,15 @@ func (site *Site) BeginImport(ctx context.Context, req admin.ImportRequest) (adm
 			return admin.StandbyView{}, wire.Errorf(wire.BadRequest, "the description of segment %d: %v", req.To, err)
 		}
 	}
-	if err := checkRemoved(ctx, c, &req, &head); err != nil {
-		return admin.StandbyView{}, err
+	noted := req.Meta != nil && c.Partial()
+	if noted && req.Partial && req.Base == "" {
+		err = skipTroubled(ctx, c, &req, &head)
+	} else {
+		err = cmp.Or(checkRemoved(ctx, c, &req, &head), checkServices(c, &head))
 	}
-	err = checkSupports(c, &head)
+	if err == nil {
+		err = checkCapabilities(c, &req, &head)
+	}
 	if err == nil && req.Base != "" {
 		err = beginBase(ctx, c, &req)
 	}
@@ -45,29 +51,52 @@ func (site *Site) BeginImport(ctx context.Context, req admin.ImportRequest) (adm
 	if req.Meta != nil {
 		buckets = changedBuckets(c.Meta.State(), &head)
 	}
-	return Commit(ctx, c, metadata.BeginImport(req.Archive, req.URL, req.To, req.Fixed, buckets, head.Exact))
+	s, err := Commit(ctx, c, metadata.BeginImport(req.Archive, req.URL, req.To, req.Fixed, buckets, head.Exact))
+	if err != nil || !noted {
+		return s, err
+	}
+	err = noteProgress(ctx, c, &req, &head) // after a commit, this node's State is not stale
+	return c.Role(), err
 }
 
-// checkRemoved refuses an import while the cluster has a service that the primary has removed. If its name has
-// returned, the service must be empty.
+// checkRemoved refuses an import while the cluster has a service that the primary has removed.
 func checkRemoved(ctx context.Context, c *view.Cluster, req *admin.ImportRequest, head *rounds.Head) error {
-	if at := c.Meta.State().Standby; at != nil && at.Begun >= req.To { // an earlier try has passed, and brought records
-		return nil
-	}
-	for _, name := range req.Removed {
-		if _, known := c.Known().Service(name); !known {
-			continue
-		}
-		if !slices.ContainsFunc(head.Services, func(s rounds.Service) bool { return s.Name == name }) {
-			return wire.Errorf(wire.Refused, "the primary has removed service %q: remove it here too, and follow again", name)
-		}
-		if used, err := c.WithRecords(ctx); used[name] {
-			return wire.Errorf(wire.Refused, "the primary has removed service %q and added it again: do the same here, and follow again", name)
-		} else if err != nil {
+	const caution = "this cluster may have the last copy of its records; if they are no longer needed, "
+	for _, name := range newlyRemoved(c, req) {
+		switch need, err := afterRemoval(ctx, c, name, head); {
+		case err != nil:
 			return err
+		case need == lack.NeedsRemoval:
+			return wire.Errorf(wire.Refused, "the primary has removed service %q: "+caution+"remove it here too, and follow again", name)
+		case need == lack.NeedsRenewal:
+			return wire.Errorf(wire.Refused, "the primary has removed service %q and added it again: "+caution+"do the same here, and follow again", name)
 		}
 	}
 	return nil
+}
+
+// newlyRemoved returns req.Removed, unless an earlier try has dealt with those and brought records.
+func newlyRemoved(c *view.Cluster, req *admin.ImportRequest) []string {
+	if at := c.Meta.State().Standby; at != nil && at.Begun >= req.To {
+		return nil
+	}
+	return req.Removed
+}
+
+// afterRemoval returns what the cluster needs once the primary has removed a service; "" if nothing. If the name has
+// returned, the service must be empty.
+func afterRemoval(ctx context.Context, c *view.Cluster, name string, head *rounds.Head) (lack.Need, error) {
+	if _, known := c.Known().Service(name); !known {
+		return "", nil
+	}
+	if _, returned := head.Service(name); !returned {
+		return lack.NeedsRemoval, nil
+	}
+	used, err := c.WithRecords(ctx)
+	if svc, _ := c.Known().Service(name); used[name] || len(svc.Idle) > 0 {
+		return lack.NeedsRenewal, nil
+	}
+	return "", err
 }
 
 // changedBuckets returns the properties that the buckets must get to be as in head; nil if they have them. A quorum
@@ -88,10 +117,13 @@ func changedBuckets(st *metadata.State, head *rounds.Head) map[string]wire.Bucke
 	return buckets
 }
 
-// checkSupports refuses the records of a cluster that has a service or a capability which this one lacks.
-func checkSupports(c *view.Cluster, head *rounds.Head) error {
+// checkServices refuses the records of a cluster that uses a service which this one lacks.
+func checkServices(c *view.Cluster, head *rounds.Head) error {
 	st := c.Known()
 	for _, s := range head.Services {
+		if s.Unused {
+			continue
+		}
 		svc, known := st.Service(s.Name)
 		if !known {
 			return wire.Errorf(wire.NotSupported, "the archive has service %q, which this cluster lacks: start its nodes with the primary's program", s.Name)
@@ -100,6 +132,22 @@ func checkSupports(c *view.Cluster, head *rounds.Head) error {
 			return wire.Errorf(wire.NotSupported, "%s", st.NotRunning(svc))
 		}
 	}
+	return nil
+}
+
+// checkCapabilities refuses records that this cluster cannot read, and a lack that it or the caller would pass over.
+func checkCapabilities(c *view.Cluster, req *admin.ImportRequest, head *rounds.Head) error {
+	st := c.Known()
+	lacks := head.Lacks
+	if st.Ring.Policy.Role == ring.Standby {
+		lacks = slices.Concat(lacks, c.ImportLacks())
+	}
+	switch {
+	case len(lacks) == 0 || req.Meta == nil:
+	case !req.Partial || !c.Partial():
+		return wire.Errorf(wire.NotSupported, "the import lacks %s: to go on, upgrade this command and all nodes, and start them without a --hold of metadata", lack.Text(lacks))
+	}
+	delete(head.Capabilities, lack.Capability)
 	for _, name := range slices.Sorted(maps.Keys(head.Capabilities)) {
 		if used, can := head.Capabilities[name], st.Common(name); can < used && name != metadata.MetadataCapability {
 			return wire.Errorf(wire.NotSupported, "the primary uses version %d of the capability %s, and this cluster supports %d: upgrade it, or restart it without --hold; "+

@@ -12,12 +12,22 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// Promote has the importer promote the cluster, since only that can reach the archive.
+// Promote makes the cluster a primary. The answer names what it lacked as a standby.
 func (site *Site) Promote(ctx context.Context, req admin.PromoteRequest) (admin.StandbyView, error) {
 	c, err := Confirmed(ctx, site.node)
 	if err != nil {
 		return admin.StandbyView{}, err
 	}
+	wasPrimary := c.Role().Role == admin.IsPrimary
+	s, err := site.promote(ctx, c, req)
+	if err == nil && !wasPrimary {
+		s.Lacks = c.ImportLacks()
+	}
+	return s, err
+}
+
+// promote has the importer promote the cluster, since only that can reach the archive.
+func (site *Site) promote(ctx context.Context, c *view.Cluster, req admin.PromoteRequest) (admin.StandbyView, error) {
 	s := c.Role()
 	lossy := req.Stopped && req.AcceptLoss
 	switch {
@@ -33,8 +43,8 @@ func (site *Site) Promote(ctx context.Context, req admin.PromoteRequest) (admin.
 	}
 	if !lossy { // the importer may be about to import the last segment
 		awaitState(ctx, c, time.Second, func(*metadata.State) bool { s = c.Role(); return s.Loss() == "" })
-		if loss := s.Loss(); loss != "" {
-			return s, refuseLoss(loss)
+		if s.Loss() != "" {
+			return s, refuseLoss(&s)
 		}
 	}
 	if err := c.Meta.Propose(ctx, metadata.AskPromotion(s.Time.Add(roleTimeout), lossy)); err != nil {
@@ -66,7 +76,11 @@ func hasHadARole(st *metadata.State) bool {
 	return last != nil && (last.Base != "" || last.Applied.Writer != "")
 }
 
-func refuseLoss(loss string) error {
+func refuseLoss(s *admin.StandbyView) error {
+	loss := s.Loss()
+	if len(s.Skipped) > 0 {
+		return wire.Errorf(wire.Refused, "not promoted: %s; %s; to promote it as it is, make sure that the primary is stopped and pass --stopped --accept-loss", loss, s.Advice)
+	}
 	return wire.Errorf(wire.Refused, "not promoted: %s; demote it first, or make sure that it is stopped and pass --stopped --accept-loss", loss)
 }
 
@@ -97,7 +111,7 @@ func checkWithoutArchive(s *admin.StandbyView, at *metadata.Standby, req admin.P
 	case req.Stopped && req.AcceptLoss:
 		return nil
 	case s.Loss() != "":
-		return refuseLoss(s.Loss())
+		return refuseLoss(s)
 	default:
 		return wire.Errorf(wire.Refused, "not promoted: only the archive tells whether another cluster has become the primary; "+
 			"make sure that none takes writes, and pass --stopped --accept-loss")

@@ -70,7 +70,18 @@ func (c *Cluster) archiveLag(now time.Time) *admin.ArchiveLag {
 	if f := c.Vnodes.Archived(); f.Archive == id {
 		lag.Every = f.Every.Seconds()
 	}
+	if failure := c.archiverFailure(); failure != nil {
+		lag.Error = failure.Error
+	}
 	return lag
+}
+
+// archiverAdvice says why nothing reaches the archive, which may be nil.
+func archiverAdvice(a *admin.ArchiveLag) string {
+	if a != nil && a.Error != "" {
+		return "the archiver has failed: " + a.Error
+	}
+	return "see that the archiver runs"
 }
 
 // archiveAdvice says what the operator must do about the archive, which may be nil.
@@ -79,7 +90,7 @@ func archiveAdvice(a *admin.ArchiveLag) string {
 	case a == nil:
 		return ""
 	case a.Late() || a.Lag > LagLimit.Seconds():
-		return "the archive is far behind, and a disaster would lose all writes since: see that the archiver runs; " +
+		return "the archive is far behind, and a disaster would lose all writes since: " + archiverAdvice(a) + "; " +
 			"if archiving has ended for good, run ringcore backup " + a.ID + " --end"
 	case a.Failing != "":
 		return "the archiver cannot " + a.Failing + "; it keeps trying, and ringcore restore URL --list shows what can be restored"
@@ -93,10 +104,11 @@ func archiveAdvice(a *admin.ArchiveLag) string {
 type archiveReport struct {
 	Archive  *admin.ArchiveLag      `json:"archive,omitempty"`
 	Archiver *admin.ArchiverFailure `json:"archiver,omitempty"`
+	Lacks    []admin.LackingService `json:"archive_lacks,omitempty"`
 }
 
 func (c *Cluster) ownArchive() archiveReport {
-	return archiveReport{Archive: c.archiveLag(c.Clocks.Now()), Archiver: c.archiverFailure()}
+	return archiveReport{Archive: c.archiveLag(c.Clocks.Now()), Archiver: c.archiverFailure(), Lacks: c.archiveLacks()}
 }
 
 // addArchive completes s with what the nodes know of the archive: one that has just started has seen no round.
@@ -112,8 +124,14 @@ func addArchive(s *admin.StatusView, nodes map[ring.NodeID]nodeStatus) {
 			own.Stored = n.Archive.Stored
 			own.Lag = min(own.Lag, n.Archive.Lag)
 			own.Every = n.Archive.Every
-			s.Standby.Advice = advice(s.Standby)
+			s.Standby.Lacks = n.Lacks
 		}
+	}
+	if s.Standby != nil && s.Standby.Archive != nil {
+		if s.Archiver != nil {
+			s.Standby.Archive.Error = s.Archiver.Error
+		}
+		s.Standby.Advice = advice(s.Standby)
 	}
 	if s.Archiver != nil {
 		s.Warnings = append(s.Warnings, "an archiver has failed: "+s.Archiver.Error)

@@ -30,6 +30,7 @@ func (c *Cluster) Role() admin.StandbyView {
 	role, at := st.Ring.Policy.Role, st.Standby
 	s := admin.StandbyView{Role: string(role), ClusterID: st.ClusterID, Time: now, StampTime: c.StampTime()}
 	s.Archive = c.archiveLag(now)
+	s.Lacks = c.archiveLacks()
 	if role == ring.Primary {
 		s.Role = admin.IsPrimary
 		s.Rehearsal = at != nil && LastPromotion(st).Rehearsal && s.Archive == nil
@@ -39,6 +40,7 @@ func (c *Cluster) Role() admin.StandbyView {
 	if age := now.Sub(at.Applied.Time); role == ring.Standby && (!at.Applied.Idle || at.Begun > at.Applied.Number || age > idleLimit) {
 		s.Lag = max(age.Seconds(), 0)
 	}
+	c.addLacks(&s, st)
 	s.Source = sourceID(at)
 	s.URL = at.URL
 	s.Base = at.Base
@@ -67,9 +69,9 @@ func advice(s *admin.StandbyView) string {
 	switch {
 	case s.Role == admin.IsSuperseded:
 		return "cluster " + s.SupersededBy + " has taken the archive over, and this one may have writes that never reached it: " +
-			"send its clients there; back this cluster up if you need those writes, and follow with a new one"
+			"send its clients there; back this cluster up, since it has the only copy of those writes, and follow with a new one"
 	case s.Rehearsal:
-		return "the real primary and its archive go on without this cluster, which is no standby any more: discard it when the rehearsal is over"
+		return "the real primary and its archive go on without this cluster, which is no standby any more: discard it when the rehearsal is over, if the real primary is healthy"
 	case s.Role == admin.IsRestoring && s.Base != "" && s.Importing == 0 && s.Applied.Number == 0:
 		return "nothing of archive " + s.Source + " has arrived: the importer waits for its first base, so see that the archiver and the importer run; " +
 			"to use this cluster as an empty one instead, run ringcore standby promote --without-archive --incomplete"
@@ -78,23 +80,41 @@ func advice(s *admin.StandbyView) string {
 	case s.Role == admin.IsRestoring:
 		return "the import of archive " + s.Source + " is unfinished: unless it is running, run the same importer or restore again" + giveUp
 	case s.Role == admin.IsDemoting:
-		return "the archive lacks the last writes: see that the archiver runs; to take writes again, run ringcore standby promote URL"
+		return "the archive lacks the last writes: " + archiverAdvice(s.Archive) + "; to take writes again, run ringcore standby promote URL"
+	case len(s.Lacks) > 0 && !allLate(s):
+		return lackAdvice(s)
 	case s.Applied.End && s.Applied.Writer == s.ClusterID:
 		return "the archive is complete: promote the standby at the other site; to follow that, run here: ringcore standby follow URL"
 	case s.Applied.End:
 		return "the primary is demoted: ringcore standby promote loses nothing"
 	case s.Late():
-		return "the standby is far behind: see that its importer runs, and the archiver at the primary"
+		return "the standby is far behind: see that its importer runs and what that logs, and what the status of the primary says of the archive"
 	}
 	return archiveAdvice(s.Archive)
+}
+
+// allLate reports whether the whole archive, or the whole standby, is far behind.
+func allLate(s *admin.StandbyView) bool {
+	if s.Archive != nil {
+		return s.Archive.Late()
+	}
+	return s.Late()
 }
 
 // lagMetrics are those of the archive and of the standby.
 func (c *Cluster) lagMetrics() (all []admin.Metric) {
 	s := c.Role()
+	if s.Archive != nil {
+		s.Archive.Lag = withLacks(s.Archive.Lag, &s)
+		for _, l := range s.Lacks {
+			if l.Since.IsZero() {
+				s.Archive.Unrestorable = l.String()
+			}
+		}
+	}
 	all = c.archiveMetrics(s.Archive)
 	if s.Role == admin.IsStandby {
-		all = append(all, gauge("standby_lag_seconds", "Age of the newest point of the archive that the standby has imported; 0 while the primary is idle.", s.Lag))
+		all = append(all, gauge("standby_lag_seconds", "Age of the newest point of the archive that the standby has imported; 0 while the primary is idle.", withLacks(s.Lag, &s)))
 	}
 	role := gauge("cluster_role", "1 for the cluster's role: primary, demoting, standby, restoring or superseded.", 1)
 	role.Labels = map[string]string{"role": s.Role}

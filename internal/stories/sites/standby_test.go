@@ -410,10 +410,10 @@ func TestImporterRefusals(t *testing.T) {
 	})
 }
 
-// The name of a removed service may return, so a standby does not go on with its records.
+// The name of a removed service may return, so a standby that cannot skip it does not go on with its records.
 func TestStandbyStopsAtRemovedService(t *testing.T) {
 	simulate(t, 1, withShops(8), func(t *testing.T, a *site) {
-		b := a.another(1, withShops(8))
+		b := a.another(1, withShops(8), skipsNoService)
 		_, importer := pair(a, b)
 		remove := func(s *site) {
 			s.Restart(s.Node(0), testcluster.Services())

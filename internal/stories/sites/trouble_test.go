@@ -21,6 +21,9 @@ import (
 
 var withoutArchive = admin.PromoteRequest{Stopped: true, AcceptLoss: true, WithoutArchive: true}
 
+// skipsNoService holds a standby at the version whose importer stops where it cannot import a service.
+func skipsNoService(s *testcluster.Spec) { s.Hold = map[string]int{"metadata": 7} }
+
 // renew removes the service sets from a cluster of one node, and adds it again.
 func (s *site) renew(sets testcluster.Option) {
 	s.Restart(s.Node(0), testcluster.Services())
@@ -41,7 +44,7 @@ func TestServiceReturnsBetweenTwoSegments(t *testing.T) {
 			c.wantSet(want)
 			c.destroy()
 		}
-		b := a.another(1, small, sets)
+		b := a.another(1, small, sets, skipsNoService)
 		a.add("a")
 		archiver, importer := pair(a, b)
 		archiver.stop()

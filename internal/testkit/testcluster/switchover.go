@@ -9,6 +9,7 @@ import (
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/internal/archive"
 	"github.com/ringcore/ringcore/internal/archive/store"
+	"github.com/ringcore/ringcore/internal/backup/rounds"
 	"github.com/ringcore/ringcore/internal/backup/standby"
 )
 
@@ -40,6 +41,11 @@ func (c *Cluster) SwitchOver() {
 func (c *Cluster) archiveUntilDemoted(ctx context.Context) (a *archive.Archive) {
 	c.t.Helper()
 	client := c.BackupClient()
+	view, err := client.ConfirmedStandby(ctx)
+	c.Must(err)
+	if view.Archive != nil { // of an earlier switch-over: a cluster has only one
+		c.Must(client.EndRounds(ctx, rounds.Cursor{Archive: view.Archive.ID}))
+	}
 	archiver := archive.Archiver{Folder: store.Folder{Store: store.NewMemory()}, Source: client.Source(), Logger: c.Logger("archiver")}
 	c.beside(ctx, archiver.Run, func() {
 		Eventually(c.t, "the archive has a base", func() (err error) {

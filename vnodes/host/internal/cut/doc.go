@@ -19,5 +19,7 @@
 // who leads. A tail is kept until a later round says that this one was stored, and nothing here survives a restart:
 // the reader then reads the partition's records, unless the other replicas' tails are enough.
 //
+// A service that cannot be read, or does not become quiescent, is left out, so that the others go on (leave.go).
+//
 // A round's goroutines end before it returns. A session runs on the goroutine of its stream, or of its coordinator.
 package cut

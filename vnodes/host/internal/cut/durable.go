@@ -2,6 +2,7 @@ package cut
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -12,18 +13,25 @@ import (
 const slowCheck = 50 * time.Millisecond
 
 // awaitDurable returns when the stores have made durable what is in the tails. A tail has a write just before its store
-// does, so that takes a turn of the worker, unless that is seen to be running a deferred call.
+// does, so that takes a turn of the worker, unless that is seen to be running a deferred call, or is held up by a
+// handler after its last write.
 func awaitDurable(ctx context.Context, tails []*tail) error {
 	type result struct {
 		of  *tail
 		err error
 	}
 	synced := make(chan result, len(tails))
-	waiting := make(map[*tail]bool, len(tails))
+	waiting := make(map[*tail]*atomic.Bool, len(tails)) // whether the worker has got to it
+	begun := time.Now()
 	for _, t := range tails {
-		waiting[t] = true
+		reached := new(atomic.Bool)
+		waiting[t] = reached
 		done := func(err error) { synced <- result{t, err} }
-		if !t.v.Post(func(v *slot.Vnode) { v.Store.Append(nil, done) }) {
+		posted := t.v.Post(func(v *slot.Vnode) {
+			reached.Store(true)
+			v.Store.Append(nil, done)
+		})
+		if !posted {
 			return wire.Errorf(wire.Unavailable, "partition %d has stopped here", t.v.ID.Partition)
 		}
 	}
@@ -42,8 +50,10 @@ func awaitDurable(ctx context.Context, tails []*tail) error {
 		case r := <-synced:
 			err = end(r.of, r.err)
 		case <-check.C:
-			for t := range waiting {
-				if err == nil && t.v.InSlowTurn() {
+			for t, reached := range waiting {
+				heldUp := !reached.Load() && time.Since(begun) > holdTime && t.v.Store.AppendCount() >= t.appends.Load()
+				inHandler := heldUp || t.v.InSlowTurn()
+				if err == nil && inHandler {
 					err = end(t, t.v.Store.Sync())
 				}
 			}

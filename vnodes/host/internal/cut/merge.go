@@ -18,8 +18,10 @@ func (r *round) collect(how step, want status) error {
 	}
 	for _, m := range members {
 		a := &ask{Step: how}
-		for i, st := range r.reports[m.node].Slots {
-			if st&want == want {
+		for i := range r.reports[m.node].Slots {
+			if r.skips(i) {
+				a.Without = append(a.Without, i)
+			} else if r.status(m.node, i)&want == want {
 				a.Slots = append(a.Slots, i)
 			}
 		}
@@ -35,7 +37,7 @@ func (r *round) collect(how step, want status) error {
 			if items, err = m.appendItems(items, i); err != nil {
 				return broken(m, err)
 			}
-			if s := r.reports[m.node]; i < len(s.Floors) && s.Slots[i]&want == want {
+			if s := r.reports[m.node]; i < len(s.Floors) && r.status(m.node, i)&want == want {
 				floor = max(floor, s.Floors[i])
 			}
 		}
@@ -78,6 +80,10 @@ func (m *member) appendItems(items []wire.Item, i int) ([]wire.Item, error) {
 // an old record from a replica that has applied it late: it has the log's entries up to floor already.
 func (r *round) emit(i int, items []wire.Item, floor uint64) (err error) {
 	svc, p := r.slot(i)
+	if len(items) > 0 && r.skips(i) { // the members forget what they have sent
+		r.needsReread(svc, 0)
+		return nil
+	}
 	order := make([]*wire.Item, len(items))
 	for j := range items {
 		order[j] = &items[j]
@@ -88,7 +94,7 @@ func (r *round) emit(i int, items []wire.Item, floor uint64) (err error) {
 		for order = order[1:]; len(order) > 0 && bytes.Equal(order[0].Key, it.Key); order = order[1:] {
 			if next := order[0]; next.Stamp != it.Stamp || next.Deleted != it.Deleted || !bytes.Equal(next.Value, it.Value) {
 				if *it, err = svc.Info.MergeFold(nil, it, next); err != nil {
-					return err
+					return r.readFailed(svc, err)
 				}
 			}
 		}

@@ -46,6 +46,7 @@ func (o *observer) note(writes []storage.Write, done func(error)) func(error) {
 			continue
 		}
 		if t := tails.own.Load(); t != nil && t.v == o.v {
+			t.appends.Store(o.v.Store.AppendCount() + 1)
 			t.add(rd, writes)
 			noted = true
 		}

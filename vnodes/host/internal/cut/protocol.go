@@ -23,12 +23,13 @@ const (
 )
 
 type ask struct {
-	Open  *opening   `json:"open,omitempty"` // in the first one
-	Step  step       `json:"step"`
-	Epoch ring.Epoch `json:"epoch"`           // the coordinator's
-	Begin bool       `json:"begin,omitempty"` // poll: from now on, a slot is current once it has applied what its log has now
-	Hold  bool       `json:"hold,omitempty"`  // poll: hold new spanning operations, or else release them
-	Slots []int      `json:"slots,omitempty"`
+	Open    *opening   `json:"open,omitempty"` // in the first one
+	Step    step       `json:"step"`
+	Epoch   ring.Epoch `json:"epoch"`           // the coordinator's
+	Begin   bool       `json:"begin,omitempty"` // poll: from now on, a slot is current once it has applied what its log has now
+	Hold    bool       `json:"hold,omitempty"`  // poll: hold new spanning operations, or else release them
+	Slots   []int      `json:"slots,omitempty"`
+	Without []int      `json:"without,omitempty"` // send: the slots that the round has left out
 }
 
 type opening struct {
@@ -46,6 +47,8 @@ type report struct {
 	LostHints []int `json:"lost_hints,omitempty"`
 	// Slow says that a timer or a message has been running for long. A cut may have to wait for its end.
 	Slow bool `json:"slow,omitempty"`
+	// Awaits has, by slot, the services to which it has batches of messages under way.
+	Awaits map[int][]uint32 `json:"awaits,omitempty"`
 }
 
 // status is what a node says of a slot. It is 0 for one that cannot be read there.
@@ -56,5 +59,7 @@ const (
 	trusted                     // the reader has, or will have, all that it wrote before that began
 	current                     // it has applied what its log had at the last Begin
 
-	steady status = 1 << 4 // it has no open record, and has taken no spanning step since the report before
+	steady   status = 1 << 4 // it has no open record, and has taken no spanning step since the report before
+	awaiting status = 1 << 5 // it would be steady but for the batches in report.Awaits
+	stuck    status = 1 << 6 // it is not steady, and its worker is busy with one call
 )

@@ -27,17 +27,36 @@ func (r *round) name(i int) string {
 // count returns how many replicas of slot i have reported all of want, how many it has, and how many make a read
 // quorum: as in a coverage query, those intersect every majority.
 func (r *round) count(i int, want status) (have, of, need int) {
-	svc, p := r.slot(i)
-	replicas := r.ring.Replicas(p, cmp.Or(r.ring.Policy.Services[svc.Name].Readable(), svc.Replicas(r.ring)))
+	replicas, need := r.replicas(i)
 	for j := range replicas {
-		if s := r.reports[replicas[j].Node]; s != nil && !replicas[j].CatchingUp && s.Slots[i]&want == want {
+		if !replicas[j].CatchingUp && r.status(replicas[j].Node, i)&want == want {
 			have++
 		}
 	}
-	return have, len(replicas), len(replicas) - ring.Majority(len(replicas)) + 1
+	return have, len(replicas), need
 }
 
-// lacking returns the slots that have no read quorum with all of want. None with lost hints has a trusted one.
+// replicas returns those of slot i, and the size of their read quorum.
+func (r *round) replicas(i int) (all []ring.Replica, need int) {
+	svc, p := r.slot(i)
+	all = r.ring.Replicas(p, cmp.Or(r.ring.Policy.Services[svc.Name].Readable(), svc.Replicas(r.ring)))
+	return all, len(all) - ring.Majority(len(all)) + 1
+}
+
+// status returns what a node has reported of slot i. A batch for a service outside the round does not count: the reader
+// has its messages in their outbox, and gets nothing of what they do.
+func (r *round) status(node ring.NodeID, i int) status {
+	s := r.reports[node]
+	if s == nil {
+		return 0
+	}
+	if s.Slots[i]&awaiting != 0 && len(r.included(s.Awaits[i])) == 0 {
+		return s.Slots[i] | steady
+	}
+	return s.Slots[i]
+}
+
+// lacking returns the round's slots that have no read quorum with all of want. None with lost hints has a trusted one.
 func (r *round) lacking(want status) (slots []int) {
 	for i := range len(r.services) * r.ring.Q() {
 		if have, _, need := r.count(i, want); have < need {
@@ -50,7 +69,7 @@ func (r *round) lacking(want status) (slots []int) {
 		}
 	}
 	slices.Sort(slots)
-	return slices.Compact(slots)
+	return slices.DeleteFunc(slices.Compact(slots), r.skips)
 }
 
 // step has all members take a step, and replaces the reports. A member that fails, or is late and not needed, takes
@@ -124,7 +143,7 @@ func (r *round) refresh(epoch ring.Epoch) error {
 	return nil
 }
 
-// unread returns an error if a slot may have acknowledged writes that are only with members outside the round.
+// unread leaves out the services that may have acknowledged writes that are only with members outside the round.
 func (r *round) unread(want status) error {
 	for _, node := range r.Transfers.Others() {
 		if r.reports[node] != nil {
@@ -132,8 +151,12 @@ func (r *round) unread(want status) error {
 		}
 		for i := range len(r.services) * r.ring.Q() {
 			svc, p := r.slot(i)
-			if have, of, _ := r.count(i, want); have < of && r.hints.Counted(node, svc, p) {
-				return wire.Errorf(wire.Unavailable, "%s: node %s may hold acknowledged sloppy writes, and does not answer: start it, or remove it from the cluster", r.name(i), node)
+			if have, of, _ := r.count(i, want); have == of || !r.hints.Counted(node, svc, p) || r.skips(i) {
+				continue
+			}
+			err := wire.Errorf(wire.Unavailable, "%s: node %s may hold acknowledged sloppy writes, and does not answer: start it, or remove it from the cluster if its data is lost", r.name(i), node)
+			if !r.leaveOut(svc, err.Message) {
+				return err
 			}
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/backup/lack"
 	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
@@ -31,7 +32,8 @@ type Follower struct {
 	Seq      uint64    `json:"seq,omitempty"`   // how many of its rounds have had records
 	Stored   time.Time `json:"stored,omitzero"` // when that round began
 
-	Every time.Duration `json:"every,omitempty"` // between its rounds, if that is long
+	Every time.Duration  `json:"every,omitempty"` // between its rounds, if that is long
+	Lacks []lack.LeftOut `json:"lacks,omitempty"` // the services that its last stored round has left out
 }
 
 // Logs is what rounds need of the replicated logs.
@@ -57,6 +59,7 @@ type Part struct {
 	hold  hold
 
 	archiveRoom, backupRoom atomic.Int64 // bytes that tails may still take
+	wholeRoom               int64        // of each
 
 	readers atomic.Pointer[[]*reader] // replaced under mu
 
@@ -67,7 +70,8 @@ type Part struct {
 // New returns the part, which observes the vnodes of slots. Package quiesce must be registered there already.
 func New(slots *slot.Table, logs Logs, hints Hints) *Part {
 	c := &Part{Env: slots.Env, slots: slots, logs: logs, hints: hints, hold: hold{slots: slots}}
-	c.archiveRoom.Store(min(maxTailBytes, memory.Allowed()/tailShare))
+	c.wholeRoom = min(maxTailBytes, memory.Allowed()/tailShare)
+	c.archiveRoom.Store(c.wholeRoom)
 	c.backupRoom.Store(c.archiveRoom.Load())
 	c.readers.Store(new([]*reader))
 	slots.Register(c.observe)
@@ -88,7 +92,7 @@ type reader struct {
 	names    []string
 	services []*service.Service // by names; nil where this node does not run one
 	first    []int              // by Service.Index: the number of its first slot, -1 if it is not read
-	slots    []slotTails
+	slots    []*slotTails
 	room     *atomic.Int64
 	heard    time.Time // its last round; under Part.mu
 	idle     *time.Timer
@@ -127,7 +131,7 @@ func (g *hintGap) stored(s *session) {
 // tailsOf returns the tails of v's slot; nil if its service is not read.
 func (rd *reader) tailsOf(v *slot.Vnode) *slotTails {
 	if first := rd.first[v.Service.Index]; first >= 0 {
-		return &rd.slots[first+int(v.ID.Partition)]
+		return rd.slots[first+int(v.ID.Partition)]
 	}
 	return nil
 }
@@ -156,18 +160,22 @@ func (c *Part) readerFor(o *opening) *reader {
 	}
 	others := slices.DeleteFunc(slices.Clone(*c.readers.Load()), func(rd *reader) bool { return rd.archive != archive })
 	i := slices.IndexFunc(others, func(rd *reader) bool { return rd.id == o.ID })
+	var before *reader
 	switch {
 	case i >= 0 && slices.Equal(others[i].names, o.Services):
 		others[i].heard = time.Now()
 		return others[i]
 	case i >= 0: // it reads other services now
-		c.drop(others[i])
+		before = others[i]
 	case len(others) == most:
 		c.drop(slices.MinFunc(others, func(a, b *reader) int { return a.heard.Compare(b.heard) }))
 	}
 	rd := &reader{
 		id: o.ID, archive: archive, names: o.Services, room: room, heard: time.Now(),
-		first: slices.Repeat([]int{-1}, len(c.Services)), slots: make([]slotTails, len(o.Services)*o.Partitions),
+		first: slices.Repeat([]int{-1}, len(c.Services)), slots: make([]*slotTails, len(o.Services)*o.Partitions),
+	}
+	for i := range rd.slots {
+		rd.slots[i] = new(slotTails)
 	}
 	for i, name := range o.Services {
 		svc := c.Services[wire.ServiceID(name)]
@@ -177,26 +185,77 @@ func (c *Part) readerFor(o *opening) *reader {
 		}
 	}
 	rd.idle = time.AfterFunc(readerIdle, func() { c.dropReaders(func(g *reader) bool { return g == rd }) })
-	c.readers.Store(new(append(slices.Clone(*c.readers.Load()), rd)))
+	var kept []string
+	if before != nil {
+		kept = rd.inherit(before, o)
+	}
+	// One step replaces the reader, so that the tails which both have get each write once.
+	c.readers.Store(new(append(c.readersBut(before), rd)))
+	if before != nil {
+		before.end(kept)
+	}
 	for _, v := range c.hints.All() { // later ones are noted from their first write
-		if s := rd.tailsOf(v); s != nil {
+		if s := rd.tailsOf(v); s != nil && !slices.Contains(kept, v.Service.Name) {
 			s.gap.open = archive
 		}
 	}
 	return rd
 }
 
+// inherit gives rd the tails of the services that before has read too, and returns their names. So a release that adds a
+// service does not have the records of all others read again.
+func (rd *reader) inherit(before *reader, o *opening) (kept []string) {
+	before.mu.Lock()
+	defer before.mu.Unlock()
+	before.settle(o)
+	before.last = nil
+	before.ended = true
+	q := o.Partitions
+	for i, name := range rd.names {
+		if j := slices.Index(before.names, name); j >= 0 {
+			copy(rd.slots[i*q:], before.slots[j*q:(j+1)*q])
+			kept = append(kept, name)
+		}
+	}
+	return kept
+}
+
+// settle acts on what o says of the last round: whether it was stored. mu is held.
+func (rd *reader) settle(o *opening) {
+	switch last := rd.last; {
+	case last == nil:
+	case last.token == o.After:
+		last.stored(o.Lacks)
+	case last.flushed, o.Seq < rd.seq: // the reader lacks writes that were dropped
+		for i := range rd.slots {
+			rd.endTail(i)
+			rd.slots[i].gap.open = rd.archive
+		}
+	}
+}
+
+func (c *Part) readersBut(rd *reader) []*reader {
+	return slices.DeleteFunc(slices.Clone(*c.readers.Load()), func(g *reader) bool { return g == rd })
+}
+
 // drop ends a reader, and frees its tails. mu is held.
 func (c *Part) drop(rd *reader) {
-	c.readers.Store(new(slices.DeleteFunc(slices.Clone(*c.readers.Load()), func(g *reader) bool { return g == rd })))
+	c.readers.Store(new(c.readersBut(rd)))
+	rd.end(nil)
+}
+
+// end frees the tails of all services but those in kept.
+func (rd *reader) end(kept []string) {
 	rd.mu.Lock()
 	defer rd.mu.Unlock()
 	rd.idle.Stop()
 	rd.last = nil
 	rd.ended = true
 	for i := range rd.slots {
-		rd.endTail(i)
-		rd.slots[i].hints.reset(rd, true)
+		if name := rd.names[i*len(rd.names)/len(rd.slots)]; !slices.Contains(kept, name) {
+			rd.endTail(i)
+			rd.slots[i].hints.reset(rd, true)
+		}
 	}
 }
 

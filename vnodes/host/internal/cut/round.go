@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/backup/lack"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/clock"
@@ -26,6 +27,8 @@ type Request struct {
 	Follower
 	// Cut makes the round a cut, or fail.
 	Cut bool
+	// Scope says what the round can do without.
+	Scope lack.Scope
 	// Reread reads the records of a partition whose tails are lost: at least those above the reader's position. If
 	// it is nil, the round lists such partitions, and the reader must read them before its last one.
 	Reread func(service string, p ring.Partition, emit func(*wire.Item) error) error
@@ -44,6 +47,7 @@ type Result struct {
 	// Position is a time of stamps. Once the round is stored, the reader lacks no record below it.
 	Position uint64
 	Lost     []Partition
+	LeftOut  []lack.LeftOut // by name; Begun and Position do not hold for these services
 }
 
 // Partition names a partition of a service.
@@ -64,6 +68,9 @@ type round struct {
 	members  []*member // that still take part
 	reports  map[ring.NodeID]*report
 	flushed  time.Time
+
+	out  map[*service.Service]*lack.LeftOut
+	owed map[*service.Service]bool // their records must be read, whatever their tails say
 }
 
 // Round runs a round.
@@ -72,12 +79,8 @@ func (c *Part) Round(ctx context.Context, req *Request) (Result, error) {
 		c.slots.Install()
 	}
 	r := &round{Part: c, Request: req, ctx: ctx, ring: c.slots.Ring(), Result: Result{Token: system.RequestIDs.Hex(16), Begun: c.Now()}}
-	for _, name := range req.Services {
-		svc, err := c.ServiceNamed(name)
-		if err != nil {
-			return Result{}, err
-		}
-		r.services = append(r.services, svc)
+	if err := r.findServices(); err != nil {
+		return Result{}, err
 	}
 	defer r.invite()()
 	o := &opening{Follower: req.Follower, Token: r.Token, Partitions: r.ring.Q()}
@@ -94,6 +97,11 @@ func (c *Part) Round(ctx context.Context, req *Request) (Result, error) {
 	}
 	if err == nil {
 		err = r.collect(stepSend, want)
+	}
+	for _, svc := range r.services {
+		if l := r.out[svc]; l != nil {
+			r.LeftOut = append(r.LeftOut, *l)
+		}
 	}
 	return r.Result, err
 }
@@ -151,32 +159,41 @@ func (r *round) position(o *opening) uint64 {
 // fix marks the tails, and returns the status of those that make up the round.
 func (r *round) fix() (want status, err error) {
 	const usable = readable | trusted | current
-	patience := time.Now().Add(slowTime)
+	var begun time.Time // of the first hold
 	for try := 1; ; try++ {
 		if err := r.awaitUsable(); err != nil {
 			return 0, err
 		}
+		if begun.IsZero() {
+			begun = time.Now()
+		}
+		patience := begun.Add(r.patience())
 		var lacking []int
+		var busy blame
 		want = usable
 		if r.Cut {
 			want |= steady
-			lacking, err = r.markQuiescent(want)
+			lacking, busy, err = r.markQuiescent(want)
 		} else {
 			lacking, err = r.mark(want)
 		}
 		if err != nil || len(lacking) == 0 {
 			return want, err
 		}
-		if r.slow() && time.Now().Before(patience) {
+		patient := time.Now().Before(patience)
+		progress := r.leaveOutBusy(busy, patient)
+		worthWaiting := r.slow() || r.canLeaveOut()
+		switch {
+		case progress, patient && worthWaiting:
 			try--
-		} else if try == cutTries {
+		case try == cutTries:
 			return 0, r.noCut(lacking[0], usable)
 		}
 		if err := r.step(ask{Step: stepPoll}); err != nil { // ends the hold
 			return 0, err
 		}
 		// The lull keeps the next slow call from beginning.
-		if err := r.poll(false, time.Until(patience), func() (bool, error) { return !r.slow(), nil }); err != nil {
+		if err := r.poll(false, time.Until(patience), func() (bool, error) { return !r.slow() || len(r.out) > 0, nil }); err != nil {
 			return 0, err
 		}
 		if !system.Sleep(r.ctx, holdTime) {
@@ -236,17 +253,24 @@ func (r *round) poll(hold bool, limit time.Duration, done func() (bool, error)) 
 // awaitUsable waits until every slot has a quorum of current replicas, and mends the tails that are lost.
 func (r *round) awaitUsable() error {
 	begun := time.Now()
-	err := r.poll(false, answerTime, func() (bool, error) {
+	err := r.poll(false, r.replicaTime(), func() (bool, error) {
+		if err := r.leaveOutHopeless(); err != nil {
+			return false, err
+		}
 		return len(r.lacking(readable|current)) == 0 && (time.Since(begun) > trustTime || !r.mayGainTrust()), nil
 	})
 	if err != nil {
 		return err
 	}
-	if short := r.lacking(readable | current); len(short) > 0 {
-		have, _, need := r.count(short[0], readable|current)
-		return wire.Errorf(wire.Unavailable, "%s has %d replicas that are up to date and can be read, and needs %d: see ringcore cluster status", r.name(short[0]), have, need)
+	for _, i := range r.lacking(readable | current) {
+		if svc, _ := r.slot(i); !r.skips(i) {
+			left := r.leaveOut(svc, r.whyUnreadable(i))
+			if !left {
+				return wire.Errorf(wire.Unavailable, "%s: see ringcore cluster status", r.whyUnreadable(i))
+			}
+		}
 	}
-	lost := r.lacking(readable | trusted | current)
+	lost := r.toReread()
 	if len(lost) == 0 {
 		return nil
 	}
@@ -285,12 +309,20 @@ func (r *round) reread(slots []int) error {
 			r.Lost = append(r.Lost, Partition{svc.Name, int(p)})
 			continue
 		}
+		if r.skips(i) {
+			continue
+		}
+		var failed error // not the fault of the service
 		err := r.Reread(svc.Name, p, func(it *wire.Item) error {
-			if err := r.Emit(svc.Name, p, it); err != nil {
-				return err
+			failed = r.Emit(svc.Name, p, it)
+			if failed == nil {
+				failed = r.flushIfDue()
 			}
-			return r.flushIfDue()
+			return failed
 		})
+		if err != nil && failed == nil {
+			err = r.readFailed(svc, err)
+		}
 		if err == nil {
 			err = r.flushIfDue()
 		}
@@ -298,6 +330,7 @@ func (r *round) reread(slots []int) error {
 			return err
 		}
 	}
+	clear(r.owed)
 	return nil
 }
 
@@ -312,19 +345,25 @@ func (r *round) flushIfDue() error {
 	return r.collect(stepFlush, readable)
 }
 
-// markQuiescent holds spanning operations, and marks the tails when all is quiet. It returns the slots that never were.
-func (r *round) markQuiescent(want status) (lacking []int, err error) {
+// markQuiescent holds spanning operations, and marks the tails when all is quiet. It returns the slots that never were,
+// and the services that were the cause throughout.
+func (r *round) markQuiescent(want status) (lacking []int, busy blame, err error) {
 	if err := r.step(ask{Step: stepPoll, Hold: true}); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
+	begun := time.Now()
 	err = r.poll(true, holdTime, func() (_ bool, err error) {
+		if time.Since(begun) > holdTime/4 { // by now, probes have shown which workers are stuck
+			busy = busy.narrowed(r.blame(want))
+			r.leaveOutStillBusy(busy)
+		}
 		lacking = r.lacking(want)
 		if len(lacking) == 0 {
 			lacking, err = r.mark(want)
 		}
 		return len(lacking) == 0, err
 	})
-	return lacking, err
+	return lacking, busy, err
 }
 
 // mark marks the tails, and returns the slots whose marks are not as wanted.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/backup/lack"
 	"github.com/ringcore/ringcore/internal/testkit/sim"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
@@ -192,6 +193,44 @@ func TestBackupGetsNoLateRecord(t *testing.T) {
 				r.write(1, "new", "v", 0)
 				r.want(true, map[string]string{"": "new=v", "archive": "late=v new=v"}[archive])
 			})
+		})
+	}
+}
+
+func TestTailsOutlastAChangeOfServices(t *testing.T) {
+	withReader(t, "archive", func(r *reader) {
+		room := r.Room()
+		r.req.Scope.Absent = map[string]lack.Absence{"added": {Replicas: 1, Never: []ring.NodeID{r.Node}}}
+		for _, services := range [][]string{{"added", "kv"}, {"kv"}} {
+			r.write(1, services[0], "v", 0)
+			r.req.Services = services
+			r.want(true, services[0]+"=v")
+		}
+		r.want(true, "")
+		r.wantReread()
+		if r.Room() != room {
+			t.Errorf("empty tails take %d bytes", room-r.Room())
+		}
+	})
+}
+
+// No other replica tells the reader what a service that is left out has written before a tail began.
+func TestTailOfALackingServiceGainsNoTrust(t *testing.T) {
+	for _, lacks := range [][]lack.LeftOut{nil, {{Lack: lack.Lack{Service: "kv"}}}} {
+		withReader(t, "archive", func(r *reader) {
+			r.req.ID = "with new tails"
+			r.req.Lacks = lacks
+			for _, token := range []string{"first", "second"} {
+				if err := r.PollOnly(r.t.Context(), r.req.Follower, token); err != nil {
+					r.t.Fatal(err)
+				}
+				r.req.After = token
+				time.Sleep(r.Config.SettleTime)
+			}
+			r.want(true, "")
+			if read := len(r.reread) > 0; read != (lacks != nil) {
+				r.t.Errorf("lacking %v, it reads the partitions %v", lacks, r.reread)
+			}
 		})
 	}
 }

@@ -2,9 +2,11 @@ package cut
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/backup/lack"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/quiesce"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
@@ -21,6 +23,8 @@ type session struct {
 	sent    bool // it has answered a send
 	held    bool // it has been asked to hold
 	flushed bool // it has dropped writes that are stored only if this round is
+
+	keepsLull bool // a service was left out during a slow call, and must not begin another before the next round
 }
 
 // slotView is what a session knows of a slot.
@@ -32,6 +36,27 @@ type slotView struct {
 	floor     uint64 // of the tail, once what is marked is stored
 	reread    bool   // the round reads the slot's records
 	sent      bool   // the marked part of the tail has been sent
+	leftOut   bool   // the round has no writes of the slot, from any replica
+
+	awaited  []uint32 // see report.Awaits
+	awaiting bool     // at the last report, only those kept it from being quiescent
+	probe    *probe   // the last one; nil before the first
+}
+
+// probe is a task that shows whether a worker gets to its inbox.
+type probe struct {
+	posted time.Time
+	done   atomic.Bool
+}
+
+// stuck reports whether the slot's worker has left a probe waiting. It posts one if none waits.
+func (w *slotView) stuck() bool {
+	if w.probe == nil || w.probe.done.Load() {
+		p := &probe{posted: time.Now()}
+		w.probe = p
+		w.tail.v.Post(func(*slot.Vnode) { p.done.Store(true) })
+	}
+	return time.Since(w.probe.posted) > slowCheck
 }
 
 // piece is a part of a slot's writes.
@@ -57,18 +82,10 @@ func (c *Part) open(o *opening) (*session, error) {
 	s := &session{Part: c, rd: rd, token: o.Token, opened: time.Now(), q: o.Partitions, views: make([]slotView, len(rd.slots))}
 	rd.mu.Lock()
 	defer rd.mu.Unlock()
-	switch last := rd.last; {
-	case rd.ended:
+	if rd.ended {
 		return nil, errSuperseded
-	case last == nil:
-	case last.token == o.After:
-		last.stored()
-	case last.flushed, o.Seq < rd.seq: // the reader lacks writes that were dropped
-		for i := range rd.slots {
-			rd.endTail(i)
-			rd.slots[i].gap.open = rd.archive
-		}
 	}
+	rd.settle(o)
 	rd.last = s
 	rd.seq = o.Seq
 	return s, nil
@@ -76,11 +93,11 @@ func (c *Part) open(o *opening) (*session, error) {
 
 // stored drops what the session has sent, which the reader now has. A tail is trusted if the reader has read the
 // records since it began, or if the other replicas have told of all that was under way then. reader.mu is held.
-func (s *session) stored() {
+func (s *session) stored(leftOut []lack.LeftOut) {
 	for i := range s.views {
 		w := &s.views[i]
 		if s.sent {
-			t := &s.rd.slots[i]
+			t := s.rd.slots[i]
 			t.hints.forgetMarked(s.rd)
 			t.gap.stored(s)
 		}
@@ -91,7 +108,9 @@ func (s *session) stored() {
 			w.tail.forgetMarked(s.rd)
 			w.tail.floor = w.floor
 		}
-		w.tail.trusted = w.tail.trusted || w.reread || s.opened.Sub(w.tail.begun) >= s.Config.SettleTime
+		_, lacking := lack.Find(leftOut, s.rd.names[i/s.q]) // a member that was late has had no send
+		toldByOthers := !lacking && !w.leftOut && s.opened.Sub(w.tail.begun) >= s.Config.SettleTime
+		w.tail.trusted = w.tail.trusted || w.reread || toldByOthers
 	}
 }
 
@@ -125,7 +144,7 @@ func (s *session) report(ctx context.Context, a *ask) (*report, error) {
 			s.rd.slots[i].gap.rereadBy = s
 		}
 	}
-	r := &report{Slots: make([]status, len(s.views))}
+	r := &report{Slots: make([]status, len(s.views)), Awaits: make(map[int][]uint32)}
 	for i, v := range vnodes {
 		lost := s.lookAtHints(i, a)
 		if lost {
@@ -137,6 +156,9 @@ func (s *session) report(ctx context.Context, a *ask) (*report, error) {
 		if v != nil {
 			r.Slots[i] = s.look(i, v, a)
 			r.Slow = r.Slow || v.InSlowTurn()
+		}
+		if awaited := s.views[i].awaited; len(awaited) > 0 {
+			r.Awaits[i] = awaited
 		}
 		if t := s.views[i].tail; a.Step == stepMark && !s.rd.archive && r.Slots[i]&trusted != 0 && t.floor > 0 {
 			if r.Floors == nil {
@@ -152,7 +174,7 @@ func (s *session) report(ctx context.Context, a *ask) (*report, error) {
 // lookAtHints takes a's step for the hints of slot i, and reports whether the round may lack some that a quorum has
 // counted. reader.mu is held.
 func (s *session) lookAtHints(i int, a *ask) (lost bool) {
-	t := &s.rd.slots[i]
+	t := s.rd.slots[i]
 	if a.Step == stepMark {
 		t.hints.mark()
 	}
@@ -208,6 +230,7 @@ func (s *session) look(i int, v *slot.Vnode, a *ask) (st status) {
 			return 0
 		}
 	}
+	awaited, only := quiesce.Of(v).Awaited()
 	// After the mark: if the count is still that of the last report, the marked tail has no spanning step since then.
 	quiescent, steps := quiesce.Of(v).Status()
 	st = readable
@@ -220,11 +243,19 @@ func (s *session) look(i int, v *slot.Vnode, a *ask) (st status) {
 	if quiescent && w.quiescent && steps == w.steps {
 		st |= steady
 	}
+	if len(awaited) > 0 && only && w.awaiting && steps == w.steps {
+		st |= awaiting
+	}
+	if a.Hold && !quiescent && w.stuck() {
+		st |= stuck
+	}
 	if a.Step == stepPoll && (st&current == 0 || a.Hold && st&steady == 0) {
 		s.logs.Hurry(v, a.Hold)
 	}
 	w.quiescent = quiescent
 	w.steps = steps
+	w.awaited = awaited
+	w.awaiting = only
 	return st
 }
 
@@ -239,10 +270,31 @@ func (s *session) send(ctx context.Context, a *ask) ([]piece, error) {
 	if err := awaitDurable(ctx, written); err != nil {
 		return nil, err
 	}
-	if a.Step == stepSend && s.rd.archive { // a backup needs a second cut
+	switch {
+	case s.keepsLull:
+		s.slots.AskForLull(s.rd, retryEvery+lullTime)
+	case a.Step == stepSend && s.rd.archive: // a backup needs a second cut
 		s.slots.EndLull(s.rd)
 	}
 	return pieces, nil
+}
+
+// leaveOut notes the slots that the round has left out. Their tails wait for a later round, unless the others need the
+// room. reader.mu is held.
+func (s *session) leaveOut(slots []int) {
+	for _, i := range slots {
+		if i < 0 || i >= len(s.views) {
+			continue
+		}
+		w := &s.views[i]
+		w.leftOut = true
+		if w.tail != nil && w.tail.v.InSlowTurn() {
+			s.keepsLull = true
+		}
+		if s.rd.room.Load() < s.wholeRoom/2 {
+			s.rd.endTail(i)
+		}
+	}
 }
 
 // take returns the pieces that a asks for, and the tails that have some.
@@ -252,6 +304,7 @@ func (s *session) take(a *ask) (pieces []piece, written []*tail, err error) {
 	if s.rd.last != s {
 		return nil, nil, errSuperseded
 	}
+	s.leaveOut(a.Without)
 	wanted := a.Slots
 	for i := range s.views {
 		all, whole := s.rd.slots[i].hints.taken()

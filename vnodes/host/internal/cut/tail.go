@@ -3,6 +3,7 @@ package cut
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -14,9 +15,10 @@ import (
 // cut needs them as they were at the mark.
 type tail struct {
 	writes
-	v      *slot.Vnode
-	breaks uint32 // breaksOf(v) when it began
-	begun  time.Time
+	v       *slot.Vnode
+	breaks  uint32 // breaksOf(v) when it began
+	begun   time.Time
+	appends atomic.Uint64 // the store has all of the tail once it counts so many appends
 
 	// reader.mu guards these.
 	trusted bool

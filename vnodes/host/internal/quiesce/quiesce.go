@@ -1,8 +1,11 @@
 package quiesce
 
 import (
+	"sync"
 	"sync/atomic"
 
+	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/messages"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 	"github.com/ringcore/ringcore/vnodes/storage"
@@ -46,7 +49,7 @@ func (t *Tracker) Status() (quiescent bool, steps uint64) {
 	for i := range t.records {
 		o := &t.records[i]
 		// A write goes from the log to the records, so asking in that order cannot miss it.
-		if l := t.v.Log(); l != nil && l.Unfinished() && l.Writes([]byte(o.key)) {
+		if t.inLog(o) {
 			quiescent = false
 		}
 		state, writes := o.load(t.v.Store)
@@ -56,6 +59,31 @@ func (t *Tracker) Status() (quiescent bool, steps uint64) {
 		steps += writes
 	}
 	return quiescent, steps
+}
+
+// Awaited returns the services to which the slot has batches of messages under way. only says that nothing else keeps it
+// from being quiescent. The answer is valid if Status counts the same steps before and after.
+func (t *Tracker) Awaited() (services []uint32, only bool) {
+	only = true
+	for i := range t.records {
+		o := &t.records[i]
+		if t.inLog(o) {
+			only = false
+		}
+		o.mu.Lock()
+		services = append(services, o.targets...)
+		if o.word.Load()%states != absent && len(o.targets) == 0 {
+			only = false
+		}
+		o.mu.Unlock()
+	}
+	return services, only
+}
+
+// inLog reports whether the unapplied part of the log writes o.
+func (t *Tracker) inLog(o *openRecord) bool {
+	l := t.v.Log()
+	return l != nil && l.Unfinished() && l.Writes([]byte(o.key))
 }
 
 // Failures counts the failed appends of open records. Status may have reported those as written.
@@ -68,7 +96,7 @@ func (t *Tracker) note(writes []storage.Write, done func(error)) func(error) {
 		o := &t.records[i]
 		for j := range writes {
 			if string(writes[j].Key) == o.key {
-				o.written(!writes[j].Record.Deleted())
+				o.written(!writes[j].Record.Deleted(), writes[j].Record)
 				noted = true
 			}
 		}
@@ -90,7 +118,7 @@ func (t *Tracker) reread(v *slot.Vnode) {
 	for i := range t.records {
 		o := &t.records[i]
 		r, ok, err := v.Store.Latest([]byte(o.key))
-		o.written(err != nil || ok && !r.Deleted())
+		o.written(err != nil || ok && !r.Deleted(), r)
 	}
 }
 
@@ -103,7 +131,7 @@ func (t *Tracker) noteCopy(copied storage.Store) error {
 			return err
 		}
 		if ok {
-			o.written(!r.Deleted())
+			o.written(!r.Deleted(), r)
 		}
 	}
 	return nil
@@ -113,6 +141,9 @@ func (t *Tracker) noteCopy(copied storage.Store) error {
 type openRecord struct {
 	key  string
 	word atomic.Uint64 // writes since the vnode's start * states + state, so that both are read at one moment
+
+	mu      sync.Mutex // held to write word, and to use targets
+	targets []uint32   // the services of the batches that it lists
 }
 
 // The states of an open record.
@@ -131,16 +162,35 @@ func stateOf(exists bool) uint64 {
 }
 
 // written counts a write, after which the record exists or not. Worker only.
-func (o *openRecord) written(exists bool) {
-	writes := o.word.Load()/states + 1
+func (o *openRecord) written(exists bool, r vnodes.Record) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.set(o.word.Load()/states+1, exists, r)
+}
+
+// found notes what the store has, unless a write has come in between.
+func (o *openRecord) found(exists bool, r vnodes.Record) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.word.Load() == unknown {
+		o.set(0, exists, r)
+	}
+}
+
+// set replaces what is known. mu is held.
+func (o *openRecord) set(writes uint64, exists bool, r vnodes.Record) {
 	o.word.Store(writes*states + stateOf(exists))
+	o.targets = o.targets[:0]
+	if exists && o.key == hidden.SendingKey {
+		o.targets = messages.AppendTargets(o.targets, r.Value)
+	}
 }
 
 // load returns the record's state and the count of its writes. It asks st while the state is unknown.
 func (o *openRecord) load(st *slot.Store) (state, writes uint64) {
 	if o.word.Load() == unknown {
 		if r, ok, err := st.Get([]byte(o.key)); err == nil { // the store reports its damage
-			o.word.CompareAndSwap(unknown, stateOf(ok && !r.Deleted())) // a write in between knows better
+			o.found(ok && !r.Deleted(), r)
 		}
 	}
 	word := o.word.Load()

@@ -58,6 +58,16 @@ func loadSending(store calls.Store) sending {
 	return s
 }
 
+// AppendTargets appends the services that the batches in a record under hidden.SendingKey are for, each once.
+func AppendTargets(services []uint32, value []byte) []uint32 {
+	for ; len(value) >= sentSize; value = value[sentSize:] {
+		if id := binary.BigEndian.Uint32(value); !slices.Contains(services, id) {
+			services = append(services, id)
+		}
+	}
+	return services
+}
+
 func (s *sending) save(store calls.Store) {
 	value := make([]byte, 0, len(s.all)*sentSize)
 	for _, e := range s.all {
