@@ -289,6 +289,9 @@ func (w *writer) addUsers(ctx context.Context, h *Head) error {
 // advance notes a segment of this session.
 func (w *writer) advance(h *Head) {
 	w.noteGap(h)
+	if !w.leading || h.Records > 0 || w.ready != nil {
+		w.noteActivity()
+	}
 	w.last = h
 	w.leading = true
 	w.wantsSegment = false

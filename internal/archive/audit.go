@@ -12,9 +12,7 @@ import (
 // What an audit may cost. It lists the newest base each time, and all files when a pause that grows with their number
 // is over: a store bills each request and each byte.
 const (
-	auditEvery   = Heartbeat
 	surveyPause  = 10 * time.Millisecond // for each file
-	scrubFiles   = 128                   // that one audit reads back
 	scrubBytes   = 2 << 20               // that one audit reads back, on average
 	scrubRepause = time.Hour             // after all files of the newest state have been read back
 )
@@ -22,7 +20,8 @@ const (
 // auditor checks that the files which a restore needs are still there, and undamaged. It belongs to the archiver's job
 // while that is an audit, and otherwise to the archiver.
 type auditor struct {
-	surveyAt time.Time // not before
+	surveyed time.Time // when the last survey began; zero if one is due
+	files    int       // that it has listed
 	lost     string    // the newest earlier moments that the last survey found lost
 
 	base    string    // the name of the base whose files the scrub reads
@@ -32,19 +31,19 @@ type auditor struct {
 }
 
 // audit returns an ErrDamaged or ErrExpired if the state at last, which has a base, cannot be restored.
-func (u *auditor) audit(ctx context.Context, a *Archive, last *Head) error {
+func (u *auditor) audit(ctx context.Context, a *Archive, last *Head, e effort) error {
 	if last.Base.Name != u.base {
 		*u = auditor{lost: u.lost, base: last.Base.Name}
 	}
 	check := u.checkBase
-	if !time.Now().Before(u.surveyAt) {
+	if time.Since(u.surveyed) >= max(e.surveyEvery, time.Duration(u.files)*surveyPause) {
 		check = u.survey
 	}
 	if err := check(ctx, a, last); err != nil {
-		u.surveyAt = time.Time{}
+		u.surveyed = time.Time{}
 		return err
 	}
-	return u.scrub(ctx, a, last)
+	return u.scrub(ctx, a, last, e.scrubFiles)
 }
 
 func (u *auditor) checkBase(ctx context.Context, a *Archive, last *Head) error {
@@ -61,7 +60,8 @@ func (u *auditor) survey(ctx context.Context, a *Archive, _ *Head) error {
 	if err != nil {
 		return err
 	}
-	u.surveyAt = began.Add(time.Duration(s.files) * surveyPause)
+	u.surveyed = began
+	u.files = s.files
 	u.lost = ""
 	for _, span := range s.Spans {
 		if span.Replaced {
@@ -77,13 +77,13 @@ func (u *auditor) survey(ctx context.Context, a *Archive, _ *Head) error {
 }
 
 // scrub reads the next files of the state at last.
-func (u *auditor) scrub(ctx context.Context, a *Archive, last *Head) error {
+func (u *auditor) scrub(ctx context.Context, a *Archive, last *Head, mostFiles int) error {
 	if time.Now().Before(u.scrubAt) {
 		return nil
 	}
 	u.credit = min(u.credit+scrubBytes, scrubBytes)
 	b := last.Base
-	for files := 0; files < scrubFiles && u.credit > 0; files++ {
+	for files := 0; files < mostFiles && u.credit > 0; files++ {
 		f := a.partFile(b, u.step+1)
 		if u.step >= b.Parts {
 			f = a.segmentFile(b.After + uint64(u.step-b.Parts))

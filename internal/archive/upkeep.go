@@ -20,6 +20,7 @@ type upkeep struct {
 	wantsSegment bool  // the next round is stored even if it is empty
 
 	baseAt, pruneAt, auditAt    time.Time // not before
+	activeAt                    time.Time // see idleAfter
 	baseFailures                int
 	baseErr, pruneErr, auditErr error // of the last job of each kind
 
@@ -63,16 +64,17 @@ func (w *writer) tend(ctx context.Context) {
 			return
 		}
 	}
+	e := w.effort()
 	switch now, last := time.Now(), w.last; {
 	case !w.leading || w.startOver || w.ready != nil:
 	case w.baseDue() && !now.Before(w.baseAt):
 		w.start(ctx, baseJob, func(ctx context.Context) (*Base, error) { return w.makeBase(ctx, last) })
 	case last.Base != nil && !last.End && !now.Before(w.auditAt) && !w.auditAt.After(w.pruneAt):
-		w.auditAt = now.Add(auditEvery)
-		w.start(ctx, auditJob, func(ctx context.Context) (*Base, error) { return nil, w.audit(ctx, last) })
+		w.auditAt = now.Add(e.auditEvery)
+		w.start(ctx, auditJob, func(ctx context.Context) (*Base, error) { return nil, w.audit(ctx, last, e) })
 	case !now.Before(w.pruneAt):
 		oldest := w.oldestKept()
-		w.pruneAt = now.Add(min(w.Keep/16, time.Hour))
+		w.pruneAt = now.Add(min(w.Keep/16, e.pruneEvery))
 		w.start(ctx, pruneJob, func(ctx context.Context) (*Base, error) { return nil, w.prune(ctx, last, oldest) })
 	}
 }
@@ -88,7 +90,7 @@ func (w *writer) prune(ctx context.Context, last *Head, oldest time.Time) error 
 }
 
 // audit runs in a job. It first writes again what the archiver has in memory.
-func (w *writer) audit(ctx context.Context, last *Head) error {
+func (w *writer) audit(ctx context.Context, last *Head, e effort) error {
 	err := w.restoreLabel(ctx, w.archive, last)
 	if err == nil {
 		_, err = w.archive.writeRoster(ctx)
@@ -96,7 +98,7 @@ func (w *writer) audit(ctx context.Context, last *Head) error {
 	if err != nil {
 		return errors.New(err.Error()) // without its cause: a new base would not mend it
 	}
-	return w.auditor.audit(ctx, w.archive, last)
+	return w.auditor.audit(ctx, w.archive, last, e)
 }
 
 func (w *writer) restoreLabel(ctx context.Context, a *Archive, last *Head) error {
@@ -144,6 +146,9 @@ func (w *writer) collect() {
 	j := w.job
 	w.job = nil
 	w.ready = j.base
+	if j.err != nil {
+		w.noteActivity()
+	}
 	switch j.kind {
 	case baseJob:
 		w.collectBase(j)
