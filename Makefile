@@ -75,9 +75,10 @@ race: ## run the tests of concurrent code, and a story for each feature, under t
 # Services are developed on Windows too, and arm has 32 bits. make dist builds the other systems.
 crossflags = -gcflags='all=-N -l -dwarf=false' -ldflags=-s
 
-release-check: ## run what .ci/run leaves for a release: cross-builds, all older releases, all stories under the race detector
+release-check: ## run what .ci/run leaves for a release: cross-builds, the newest dependencies, all older releases, all stories under the race detector
 	CGO_ENABLED=0 GOOS=windows GOARCH=amd64 $(GO) build $(crossflags) ./...
 	CGO_ENABLED=0 GOOS=linux GOARCH=arm $(GO) build $(crossflags) ./...
+	testdata/outside/newest.sh
 	$(MAKE) compat NAME=all
 	$(MAKE) race STORIES=all
 

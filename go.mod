@@ -11,7 +11,7 @@ require (
 	github.com/hashicorp/go-hclog v1.6.3
 	github.com/hashicorp/memberlist v0.6.0
 	github.com/hashicorp/raft v1.7.3
-	github.com/hashicorp/raft-boltdb/v2 v2.3.1 // needs go-metrics before 0.7, and with it raft before 1.8 and memberlist before 0.7
+	github.com/hashicorp/raft-boltdb/v2 v2.3.0 // v2.3.1 rules out the newest raft and memberlist: see "Dependencies" in docs/versions.md
 	github.com/klauspost/compress v1.20.3
 	github.com/netresearch/go-cron v0.15.1
 	github.com/prometheus/client_golang v1.25.0
