@@ -96,7 +96,7 @@ func need(r *http.Request, pattern string) auth.Need {
 		"POST /v1/cluster/commit", "DELETE /v1/cluster/plan", "POST /v1/node/drain", "POST /v1/node/resume",
 		"POST /v1/transfers/limits", "POST /v1/transfers/abort", "POST /v1/repair", "POST /v1/cluster/rotate-gossip-key",
 		"POST /v1/backup/{service}/{partition}", "GET /v1/restore/{service}/{partition}", "POST /v1/restore/{service}/{partition}",
-		"GET /v1/backup/users", "POST /v1/restore/users",
+		"GET /v1/capabilities/stored", "GET /v1/backup/users", "POST /v1/restore/users",
 		"POST /v1/restore/begin", "POST /v1/restore/end", "POST /v1/merge/{service}", "POST /v1/standby/demote", "POST /v1/standby/promote",
 		"POST /v1/standby/import/begin", "POST /v1/standby/import/records", "POST /v1/standby/import/end", "POST /v1/standby/supersede",
 		"GET /v1/rounds", "POST /v1/rounds", "POST /v1/rounds/end", "POST /v1/rounds/failed", "GET /v1/base/{service}/{partition}",

@@ -114,6 +114,7 @@ func (a *api) routes() []route {
 		{"GET", "/v1/members", "the cluster's members", answer(a.getMembers)},
 		{"GET", "/v1/services", "the services and their replica counts", answer(a.getServices)},
 		{"GET", "/v1/capabilities", "the capabilities in use, and which members hold them back", answer(a.getCapabilities)},
+		{"GET", "/v1/capabilities/stored", "counts the runs and calls that an older release cannot handle; it reads them all", answer(a.getStoredWork)},
 		{"GET", "/v1/transfers", "partitions on the move, what waits, what has ended", answer(a.getTransfers)},
 		{"GET", "/v1/transfers/limits", "concurrency and rate limits", answer(a.getLimits)},
 		{"POST", "/v1/transfers/limits", `{"in":4,"out":4,"pair":2,"bytes_in":-1,"bytes_out":20000000,"node":"n2"}: changes those that are named`, accept(a.postLimits)},

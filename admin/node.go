@@ -111,6 +111,7 @@ type MemberView struct {
 	Leader       bool   `json:"leader"`
 	Draining     bool   `json:"draining,omitempty"` // about to stop: others coordinate in its place
 	Version      string `json:"version"`            // the software version that it reports
+	Release      int    `json:"release,omitempty"`  // the number of its release of Ringcore
 
 	Capabilities []string `json:"capabilities"` // supported versions, as "name=newest" or "name=oldest-newest"
 
@@ -249,7 +250,7 @@ type CapabilityView struct {
 	Name       string         `json:"name"`
 	InUse      int            `json:"in_use"`                 // the version that the cluster uses
 	Common     int            `json:"common"`                 // the newest version that all members support
-	Lasting    bool           `json:"lasting"`                // cannot be rolled back once in use
+	Lasting    bool           `json:"lasting"`                // its use can prevent a rollback
 	Members    map[string]int `json:"members"`                // newest supported version, by member name
 	HeldBackBy []string       `json:"held_back_by,omitempty"` // members that have committed a lower version than another, or than this node supports
 }

@@ -280,6 +280,7 @@ func clusterOperations() []operation {
 		},
 		{route: "GET /v1/services", replies: gives([]ServiceView{})},
 		{route: "GET /v1/capabilities", replies: gives([]CapabilityView{})},
+		{route: "GET /v1/capabilities/stored", replies: gives(StoredWorkView{})},
 		{route: "GET /v1/cluster/plan", replies: gives(PlanView{})},
 		{route: "POST /v1/cluster/rotate-gossip-key", body: sends(rotateRequest{}), replies: gives(committed{})},
 		{route: "POST /v1/cluster/commit", body: sends(commitRequest{}), needs: []string{"plan"}, about: "A stale hash is a conflict.", replies: gives(committed{})},

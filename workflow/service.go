@@ -92,6 +92,7 @@ func (s *service) commonMethods() typed.Methods {
 		skipUndoCommand(s.name).By(s.onSkipUndo),
 		freeCommand(s.name).By(s.onFree),
 		typed.CoverEntry(List(s.name), listedHeaders, headerKey, onList),
+		formatsQuery(s.name),
 		plainOrigins.Check(s.check),
 		unreadSignals.Check(s.checkSignals),
 		typed.Capability(journalCapability),

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"encoding/json"
 	"fmt"
 	"os/exec"
 	"path/filepath"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/internal/release"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/metadata"
 )
@@ -92,18 +94,22 @@ func capabilitiesOf(t *testing.T, p *process) map[string]admin.CapabilityView {
 	return all
 }
 
-// holdAt returns the setting that holds each lasting capability of this version at what an older cluster supports.
-func holdAt(t *testing.T, older map[string]admin.CapabilityView) string {
+// advisedHolds returns the setting that rollback-check advises for the upgrade of an older cluster. It also compares the
+// table of releases with what that cluster supports.
+func advisedHolds(t *testing.T, p *process) string {
 	t.Helper()
-	p := startProcess(t, "present", "--log-level", "warn")
-	defer p.stop()
-	var holds []string
-	for name, k := range capabilitiesOf(t, p) {
-		if k.Lasting {
-			holds = append(holds, fmt.Sprint(name, "=", older[name].Common))
+	var advice release.Rollback
+	if err := json.Unmarshal([]byte(p.ok("cluster", "rollback-check", "-o", "json")), &advice); err != nil {
+		t.Fatal(err)
+	}
+	older := capabilitiesOf(t, p)
+	for _, f := range release.Features {
+		ofWorkflows := strings.HasPrefix(f.Name, "workflow-") // this binary has none
+		if listed := release.Supported(advice.To, f.Name); listed != older[f.Name].Common && !ofWorkflows {
+			t.Errorf("release %d supports %s=%d, and is listed with %d", advice.To, f.Name, older[f.Name].Common, listed)
 		}
 	}
-	return "RINGCORE_HOLD=" + strings.Join(holds, ",")
+	return "RINGCORE_HOLD=" + strings.Join(advice.Holds, ",")
 }
 
 // All releases are tried at once, since each mostly waits for restarts.
@@ -125,7 +131,7 @@ func upgradeFrom(t *testing.T, old string) {
 	t.Run("backups", func(t *testing.T) { restoreOlderBackups(t, old) })
 	nodes := mixedNodes(t, 3, old)
 	older := capabilitiesOf(t, nodes[0])
-	hold, exact := holdAt(t, older), older[metadata.ExactCapability].Common // where there are exact buckets, they are the default
+	hold, exact := advisedHolds(t, nodes[0]), older[metadata.ExactCapability].Common // where there are exact buckets, they are the default
 	loads := []*checkLoad{
 		startCheck(t, nodes, nil, "--callers", "16", "--rate", "400"),
 		startCheck(t, nodes, startAs(old), "--callers", "16", "--rate", "400"),

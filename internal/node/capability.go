@@ -12,6 +12,7 @@ import (
 	"github.com/ringcore/ringcore/internal/node/indexes"
 	"github.com/ringcore/ringcore/internal/node/view"
 	"github.com/ringcore/ringcore/internal/platform/clustertime"
+	"github.com/ringcore/ringcore/internal/release"
 	"github.com/ringcore/ringcore/internal/services/calltrace"
 	"github.com/ringcore/ringcore/internal/services/enduser"
 	"github.com/ringcore/ringcore/internal/services/header"
@@ -21,6 +22,7 @@ import (
 	"github.com/ringcore/ringcore/internal/services/schema"
 	"github.com/ringcore/ringcore/internal/services/taskcall"
 	"github.com/ringcore/ringcore/metadata"
+	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
@@ -109,9 +111,12 @@ func (c *Config) capabilities() ([]metadata.Capability, error) {
 		}
 	}
 	for name := range held {
+		if release.Supported(release.Current, name) > 0 { // one set of holds serves programs with and without workflows
+			continue
+		}
 		return nil, fmt.Errorf("hold %s: this version knows no such capability: check the name, or remove the hold if you have rolled back", name)
 	}
-	return all, nil
+	return append(all, metadata.Capability{Name: release.Capability, Newest: release.Current}), nil
 }
 
 // NewestVersions returns the version of each capability that a cluster uses if all its nodes have c.
@@ -134,17 +139,20 @@ func (c *Config) serviceCapabilities() []metadata.Capability {
 		if stored, _ := schema.Of(s); len(stored.Versions) > 0 {
 			all = append(all, metadata.Capability{Name: schema.Capability(s.Name, stored.Versions), Newest: 1})
 		}
-		vnode, ok := s.New(0).(interface{ DeclaredCapabilities() []string })
-		if !ok {
-			continue
-		}
-		for _, name := range vnode.DeclaredCapabilities() {
+		for _, name := range declaredCapabilities(s) {
 			if k := (metadata.Capability{Name: name, Newest: 1}); !slices.Contains(all, k) {
 				all = append(all, k)
 			}
 		}
 	}
 	return all
+}
+
+func declaredCapabilities(s vnodes.Service) []string {
+	if vnode, ok := s.New(0).(interface{ DeclaredCapabilities() []string }); ok {
+		return vnode.DeclaredCapabilities()
+	}
+	return nil
 }
 
 // downgradePending reports whether the metadata still lists newer capabilities for this node than

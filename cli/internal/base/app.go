@@ -20,6 +20,7 @@ import (
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/node"
+	"github.com/ringcore/ringcore/internal/release"
 )
 
 // Streams are the process's standard streams, or a test's.
@@ -224,11 +225,12 @@ type Build struct {
 	Go       string `json:"go"`
 	Platform string `json:"platform"`
 	Protocol int    `json:"protocol"` // of the wire
+	Release  int    `json:"release"`  // of Ringcore
 }
 
 // Build describes this binary.
 func (a *App) Build() Build {
-	b := Build{Version: cmp.Or(a.Program.Config.Version, "(devel)"), Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH, Protocol: wire.Version}
+	b := Build{Version: cmp.Or(a.Program.Config.Version, "(devel)"), Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH, Protocol: wire.Version, Release: release.Current}
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
 		return b
@@ -253,7 +255,7 @@ func (a *App) versionLine() string {
 	if a.Name() != stockName {
 		toolkit = ", Ringcore " + ringcore.Version()
 	}
-	return fmt.Sprintf("%s %s%s, %s %s, wire protocol %d", a.Name(), b.Version, toolkit, b.Go, b.Platform, b.Protocol)
+	return fmt.Sprintf("%s %s%s, release %d, %s %s, wire protocol %d", a.Name(), b.Version, toolkit, b.Release, b.Go, b.Platform, b.Protocol)
 }
 
 func (a *App) versionCommand() *cobra.Command {

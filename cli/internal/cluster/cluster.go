@@ -13,7 +13,7 @@ import (
 
 func (a *app) clusterCommand() *cobra.Command {
 	return base.Group("cluster", "Inspect and change the cluster's membership", append(a.memberChanges(),
-		a.Watchable(a.clusterStatus()), a.clusterMembers(), a.clusterCapabilities(),
+		a.Watchable(a.clusterStatus()), a.clusterMembers(), a.clusterCapabilities(), a.clusterRollbackCheck(),
 		a.clusterInit(), a.clusterJoin(), a.clusterSet(), a.clusterPlan(), a.clusterCommit(), a.clusterClear(), a.clusterRotateGossipKey(),
 	)...)
 }
@@ -23,9 +23,9 @@ func (a *app) clusterMembers() *cobra.Command {
 		var rows base.Rows
 		for _, m := range members {
 			rows.Add(m.Name, m.ID, base.StatusText(&m), m.Up, m.Addr, base.Dash(m.HTTP), base.Dash(m.RESP), base.Dash(m.Zone), m.Weight, m.Owned, m.Slots,
-				fmt.Sprintf("%d/%d", m.PendingOwned, m.PendingSlots), raftRole(&m))
+				fmt.Sprintf("%d/%d", m.PendingOwned, m.PendingSlots), raftRole(&m), releaseText(&m))
 		}
-		return base.PrintTable(a.Out, "NAME ID STATUS UP ADDR HTTP RESP ZONE WEIGHT OWNED SLOTS PENDING RAFT", rows,
+		return base.PrintTable(a.Out, "NAME ID STATUS UP ADDR HTTP RESP ZONE WEIGHT OWNED SLOTS PENDING RAFT RELEASE", rows,
 			"ID", "RESP", "PENDING", "WEIGHT", "HTTP", "ZONE", "SLOTS")
 	})
 }

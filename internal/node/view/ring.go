@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/internal/release"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
@@ -55,7 +56,7 @@ func (v *View) Members(context.Context) ([]admin.MemberView, error) {
 			Addr: m.Addr, HTTP: m.HTTPAddr, RESP: m.RESPAddr, Zone: m.Zone, Weight: m.Weight,
 			Owned: now[m.ID].Owned, Slots: now[m.ID].Slots, PendingOwned: then[m.ID].Owned, PendingSlots: then[m.ID].Slots,
 			Voter: m.Voter, Leader: m.ID == leader, Draining: m.Draining, Slow: slowView(&m),
-			Version: m.Version, Capabilities: append([]string{}, m.Capabilities()...),
+			Version: m.Version, Release: release.Of(&m), Capabilities: append([]string{}, m.Capabilities()...),
 		})
 	}
 	slices.SortFunc(all, func(a, b admin.MemberView) int { return cmp.Compare(a.Name, b.Name) })
@@ -113,7 +114,8 @@ func (v *View) Capabilities(context.Context) ([]admin.CapabilityView, error) {
 		if i := slices.IndexFunc(c.Offered, func(o metadata.Capability) bool { return o.Name == name }); i >= 0 {
 			k = c.Offered[i]
 		}
-		cv := admin.CapabilityView{Name: name, InUse: st.InUse(k), Common: st.Common(name), Lasting: k.Lasting, Members: make(map[string]int)}
+		cv := admin.CapabilityView{Name: name, InUse: st.InUse(k), Common: st.Common(name), Members: make(map[string]int)}
+		cv.Lasting = k.Lasting || release.LeavesData(name)
 		best := k.Newest // this node may not have committed its own versions yet
 		for i := range st.Members {
 			if m := &st.Members[i]; !m.Gone() {

@@ -151,7 +151,7 @@ func apiReads(n *node.Node) []apiCall {
 		"/", "/livez", "/readyz", "/metrics", "/v1/openapi.json", "/v1/ring", "/v1/members", "/v1/capabilities", "/v1/services", "/v1/transfers", "/v1/transfers/limits",
 		"/v1/cluster/status", "/v1/cluster/plan", "/v1/repairs", "/v1/preflist?key=k&n=1", "/v1/load", "/v1/vnodes", "/v1/vnodes?node=n1&partition=3", "/v1/explain?key=k",
 		"/v1/ping?key=k", "/v1/buckets/b", "/v1/buckets", "/v1/backup", "/debug/pprof/",
-		"/v1/cluster/events?since=1h", "/v1/history", "/v1/traffic", "/v1/usage", "/v1/nodes/n1/log",
+		"/v1/cluster/events?since=1h", "/v1/history", "/v1/traffic", "/v1/usage", "/v1/capabilities/stored", "/v1/nodes/n1/log",
 	} {
 		calls = append(calls, get(path))
 	}

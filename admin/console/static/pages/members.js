@@ -33,7 +33,8 @@ function members(app, s) {
       h("span", { class: "who" }, nodeTag(app, m.name), m.name === app.self && h("small", { class: "muted" }, "this node")),
       memberState(m), share(app, m, slots, s.members.length), m.owned === m.pending_owned ? count(m.owned) : `${m.owned} → ${m.pending_owned}`,
       m.zone || h("span", { class: "muted" }, "none"), String(m.weight), m.leader ? badge("info", "leader") : m.voter ? "voter" : h("span", { class: "muted" }, "non-voter"),
-      m.version || "–", disk(load?.nodes.find((n) => n.node === m.name)),
+      h("span", null, m.version || "–", m.release && h("small", { class: "muted" }, ` release ${m.release}`)),
+      disk(load?.nodes.find((n) => n.node === m.name)),
       adminButton(app, "Manage", () => manage(app, m), "small"),
     ] }))));
 }

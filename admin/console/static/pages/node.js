@@ -79,6 +79,7 @@ function details(app, s, m) {
     ["Zone", m.zone || "none"],
     ["Weight", m.weight],
     ["Version", m.version || "–"],
+    ["Ringcore release", String(m.release || "–")],
     ["Id", h("code", null, m.id)],
     ["Address", h("code", null, m.addr)],
     ["HTTP", m.http ? h("a", { class: "mono", href: `//${m.http}/` }, m.http) : "off"],

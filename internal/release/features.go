@@ -1,0 +1,67 @@
+package release
+
+// Effect is what the use of a feature means for a rollback to a release that lacks it.
+type Effect int
+
+// The effects. All but Harmless need a hold.
+const (
+	Harmless  Effect = iota + 1 // the older release handles whatever it has left
+	Permanent                   // the older release does not start once the cluster has committed its use
+	Stored                      // the older release cannot handle some runs or calls; GET /v1/capabilities/stored counts them
+	Passing                     // the older release treats some pending calls differently; nothing counts them
+)
+
+// Feature is the version of a capability that a release has brought.
+type Feature struct {
+	Release int
+	Name    string
+	Version int
+	Effect  Effect
+	Advice  string // what to do before such a rollback
+}
+
+const (
+	finishCalls = "let them finish, and retry or drop the parked ones"
+	removeRuns  = "wait until each has called Restart, or has ended and was removed by its Keep or by ringcore workflow free"
+)
+
+// Features has all of Ringcore's own capabilities, oldest first. A new capability, or a new version of one, needs a row.
+var Features = []Feature{
+	{1, "backup", 1, Harmless, ""},
+	{1, "metadata", 2, Permanent, ""},
+
+	{2, "browse", 1, Harmless, ""},
+	{2, "exact", 1, Permanent, ""},
+	{2, "kv-programs", 1, Harmless, ""},
+	{2, "metadata", 4, Permanent, ""},
+	{2, "observe", 1, Harmless, ""},
+	{2, "plan", 1, Harmless, ""},
+
+	{3, "backup", 2, Harmless, ""},
+	{3, "deferred", 2, Permanent, ""},
+	{3, "follow", 1, Harmless, ""},
+	{3, "kv-programs", 2, Harmless, ""},
+	{3, "metadata", 6, Permanent, ""},
+	{3, "slowness", 1, Harmless, ""},
+
+	{4, "call-traces", 1, Harmless, ""},
+	{4, "cluster-time", 1, Harmless, ""},
+	{4, "delivery", 1, Passing, "let the messages that wait for a missing method run, or park them: later ones would overtake them"},
+	{4, "end-users", 1, Harmless, ""},
+	{4, "json-calls", 1, Harmless, ""},
+	{4, "key-view", 1, Harmless, ""},
+	{4, "metadata", 7, Permanent, ""},
+	{4, "pause", 1, Harmless, "expect paused services to run: that release knows no pause"},
+	{4, "questions", 1, Stored, finishCalls},
+	{4, "restore", 1, Passing, "let the tasks that timers have started finish: they would get another run.ID"},
+	{4, "task-control", 1, Stored, finishCalls},
+
+	{5, "end-users", 2, Harmless, ""},
+	{5, "restore", 2, Harmless, "finish a restore that is under way"},
+	{5, "task-control", 2, Harmless, "pause services whose running tasks must not start over, and let those finish"},
+	{5, "workflow-journal", 1, Stored, removeRuns},
+	{5, "workflow-packed", 1, Stored, removeRuns},
+
+	{6, "metadata", 8, Permanent, ""},
+	{6, "task-control", 3, Harmless, ""},
+}
