@@ -67,6 +67,13 @@ groups:
         annotations:
           summary: "The {{ $labels.kind }} {{ $labels.method }} of service {{ $labels.service }} for key {{ $labels.key }} is {{ $labels.state }} on {{ $labels.instance }}"
           description: It runs for long, was abandoned, or has ended the process. ringcore cluster status says what to do, and docs/services/guide.md#handlers-that-hang-or-crash why.
+      - alert: RingcoreTwoClusters
+        expr: ringcore_foreign_cluster == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} shares addresses with another cluster"
+          description: Clients may get answers from the wrong one. Delete no data directory, and follow docs/operate/playbooks.md#two-clusters-share-addresses.
       - alert: RingcoreNoLeader
         expr: sum by (job) (ringcore_raft_leader) < 1
         for: 1m

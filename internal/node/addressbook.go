@@ -136,6 +136,9 @@ func (c *core) sawEpoch(from ring.NodeID, epoch uint64) {
 	}
 }
 
+// callEvery is the longest pause between two calls to the address of a missing member.
+const callEvery = 2 * time.Second
+
 // discoverMembers looks for other members at their last addresses and through the seeds, and
 // repeats that while any is down. It announces this node's address once to every member, even to
 // those already reached, which would otherwise dial the old address.
@@ -145,7 +148,7 @@ func (c *core) discoverMembers() {
 	defer c.book.former.close()
 	told := make(map[ring.NodeID]bool)
 	warned := ""
-	for wait := 100 * time.Millisecond; ; wait = min(2*wait, 5*time.Second) {
+	for wait := 100 * time.Millisecond; ; wait = min(2*wait, callEvery) {
 		if time.Since(c.book.former.begun) < formerFor { // others may just be starting
 			wait = min(wait, time.Second)
 		}
@@ -175,10 +178,7 @@ func (c *core) missing(told map[ring.NodeID]bool) []ring.NodeID {
 // contactMissing introduces this node at the seeds and at all known addresses of the missing
 // members. It adds the members that answer to told.
 func (c *core) contactMissing(missing []ring.NodeID, told map[ring.NodeID]bool) {
-	addrs := make(map[string]bool)
-	for _, seed := range c.n.cfg.Join {
-		addrs[seed] = true
-	}
+	addrs := c.seedSet()
 	st := c.meta.State()
 	for _, id := range missing {
 		if i, ok := c.book.get(id); ok {
@@ -204,6 +204,14 @@ func (c *core) contactMissing(missing []ring.NodeID, told map[ring.NodeID]bool) 
 			c.n.log.Debug("gossip not joined yet", "err", err)
 		}
 	}
+}
+
+func (c *core) seedSet() map[string]bool {
+	addrs := make(map[string]bool)
+	for _, seed := range c.n.cfg.Join {
+		addrs[seed] = true
+	}
+	return addrs
 }
 
 // gossipJoins is the number of members with which a node exchanges all that gossip knows. The others hear it from them.

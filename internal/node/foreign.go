@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	foreignMemory = 15 * time.Second // a node that misses a member calls its address every 5 s
+	foreignMemory = 15 * time.Second // several times callEvery
 	foreignCalls  = 3                // fewer calls in a row may come from an operator's attempt to join
 	maxForeign    = 64
 )
@@ -22,7 +22,7 @@ const (
 const twoClustersAdvice = "keep the data directories of both, and see docs/operate/playbooks.md#two-clusters-share-addresses"
 
 // foreignNodes remembers the members of other clusters that this node has met lately. Without TLS anybody can claim to
-// be one, so they never stop a node from serving.
+// be one, so a call alone never stops a node from serving.
 type foreignNodes struct {
 	mu    sync.Mutex
 	nodes map[string]foreignNode // by node id
@@ -113,13 +113,17 @@ func (c *core) foreignWarning() string {
 		"created a second cluster, which answers without the data of the first: %s", x.Name, x.Addr, sign, x.ClusterID, c.clusterID, twoClustersAdvice)
 }
 
-// watchForeign keeps the warning of a foreign seed alive while it is true, and logs the warning unless it equals
-// logged. It returns the warning.
+// isSplitOff reports whether one of this node's own seeds is in another cluster, and keeps calling it.
+func (c *core) isSplitOff() bool {
+	return slices.ContainsFunc(c.foreignNodes(), func(x foreignNode) bool { return x.answered && x.calls >= foreignCalls })
+}
+
+// watchForeign calls the seeds while there are foreign nodes, so that both clusters warn for as long as that is true.
+// It logs the warning unless it equals logged, and returns it.
 func (c *core) watchForeign(logged string) string {
-	isFading := func(x foreignNode) bool { return x.answered && time.Since(x.last) > foreignMemory/2 }
-	if slices.ContainsFunc(c.foreignNodes(), isFading) {
-		for _, s := range c.n.askSeeds(c.ctx, c.n.cfg.Join, time.Second) {
-			c.noteIfForeign(s.node.Introduction)
+	if len(c.foreignNodes()) > 0 {
+		for i := range c.introduceAll(c.seedSet()) {
+			c.noteIfForeign(i.Introduction)
 		}
 	}
 	warning := c.foreignWarning()

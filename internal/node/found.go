@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
@@ -25,6 +27,22 @@ const (
 	initAskTimeout  = 3 * time.Second // for the seeds' answers
 	initJoinTimeout = 4 * time.Second // for the joins that follow
 )
+
+// initListen is how long the first seed listens for the members of an existing cluster, before it creates one.
+const initListen = callEvery + time.Second
+
+// clusterShape holds the settings that count only when a cluster is created.
+type clusterShape struct {
+	Partitions int    `json:"partitions"`
+	Replicas   int    `json:"replicas"`
+	Buckets    string `json:"buckets,omitempty"`
+}
+
+func (c *Config) shape() clusterShape { return clusterShape{c.Partitions, c.Replicas, c.Buckets} }
+
+func (s clusterShape) String() string {
+	return fmt.Sprintf("--partitions %d --replicas %d --buckets %q", s.Partitions, s.Replicas, s.Buckets)
+}
 
 // InitCluster implements ringcore.Node.InitCluster.
 func (n *Node) InitCluster(ctx context.Context) (admin.InitView, error) {
@@ -76,6 +94,8 @@ func (n *Node) checkInit(seeds seedList) *wire.Error {
 		case !slices.Equal(s.node.Seeds, n.seeds):
 			return refuse("%s has --join %s, and %s has --join %s: start all nodes with the same list, which includes the seeds themselves",
 				n.cfg.Name, strings.Join(n.seeds, ","), s.node.Name, strings.Join(s.node.Seeds, ","))
+		case s.node.Shape != n.cfg.shape():
+			return refuse("%s has %v, and %s has %v: start all nodes with the same settings", n.cfg.Name, n.cfg.shape(), s.node.Name, s.node.Shape)
 		case taken && namesake.node.NodeID != s.node.NodeID:
 			return refuse("the nodes at %s and %s are both called %s: give each its own --name", namesake.addr, s.addr, s.node.Name)
 		}
@@ -158,10 +178,19 @@ func (n *Node) createCluster() error {
 }
 
 // initCommand is the command line that asks this node to create the cluster.
-func (n *Node) initCommand() string { return "ringcore cluster init" + n.endpoint() }
+func (n *Node) initCommand() string {
+	command := "ringcore cluster init" + n.endpoint()
+	if n.tls != nil {
+		command += " --certs-dir DIR, where DIR has an administrator's certificate"
+	}
+	return command
+}
 
 // preJoin answers other nodes while this one has no cluster.
-type preJoin struct{ n *Node }
+type preJoin struct {
+	n     *Node
+	begun time.Time
+}
 
 // Serve says who the node is, and creates the cluster if it is asked to.
 func (p preJoin) Serve(r *dataplane.Request) {
@@ -183,6 +212,7 @@ func (p preJoin) Serve(r *dataplane.Request) {
 }
 
 func (p preJoin) serveInit(r *dataplane.Request) {
+	system.Sleep(p.n.ctx, initListen-time.Since(p.begun))
 	cluster, err := p.n.initAsFirstSeed(p.n.ctx)
 	if err != nil {
 		e := asWireError(err)
@@ -194,7 +224,7 @@ func (p preJoin) serveInit(r *dataplane.Request) {
 
 func (p preJoin) introduce(r *dataplane.Request, cluster admin.InitView) {
 	self := p.n.self()
-	me := introduceReply{Introduction: introductionOf(&self), Incarnation: self.Incarnation, Seeds: p.n.seeds, Created: cluster.Created}
+	me := introduceReply{Introduction: introductionOf(&self), Incarnation: self.Incarnation, Seeds: p.n.seeds, Shape: p.n.cfg.shape(), Created: cluster.Created}
 	me.ClusterID = cluster.ClusterID
 	body, err := json.Marshal(me)
 	if err != nil {

@@ -47,6 +47,9 @@ func (n *Node) waitingFor() string {
 		return "its join was refused: " + (*refused).Error()
 	case n.core.Load() == nil && len(n.seeds) > 0:
 		why := "it is trying to join by " + strings.Join(n.seeds, ", ")
+		if len(n.cfg.Join) == 0 {
+			why += " (the --join of an earlier start, which holds until another is given)"
+		}
 		if last := n.notJoined.Load(); last != nil {
 			why += ": " + *last
 		}

@@ -25,6 +25,7 @@ type seed struct {
 
 func (s seed) isSilent() bool   { return s.err != nil }
 func (s seed) hasCluster() bool { return s.node.ClusterID != "" }
+func (s seed) refuses() bool    { return dataplane.IsUntrusted(s.err) || definitive(s.err, false) }
 
 // seedList holds the answers of seeds, in the order of their addresses.
 type seedList []seed
@@ -94,10 +95,9 @@ func (n *Node) seedsToJoin(ctx context.Context, addrs []string) ([]string, error
 		return members.addrs(), nil
 	}
 	silent := seeds.those(seed.isSilent)
-	for _, s := range silent {
-		if dataplane.IsUntrusted(s.err) || definitive(s.err, false) {
-			return nil, wire.Errorf(wire.Refused, "%v", s.err)
-		}
+	// If any node accepts this one, if only itself, the fault may be the other's.
+	if refusing := silent.those(seed.refuses); len(refusing) > 0 && len(silent) == len(seeds) {
+		return nil, wire.Errorf(wire.Refused, "%v", refusing[0].err)
 	}
 	if err := n.checkNotCalled(); err != nil {
 		return nil, errors.New(err.Message)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane"
@@ -89,7 +90,7 @@ func (n *Node) start(ctx context.Context) error {
 		self := n.self()
 		n.preJoin = dataplane.NewServer(dataplane.ServerConfig{
 			Identity:  dataplane.Identity{NodeID: self.ID, Addr: self.Addr, Trust: n.tls.trust()},
-			Strangers: preJoin{n},
+			Strangers: preJoin{n, time.Now()},
 			Auth:      n.guard,
 			Budget:    n.budget,
 			Logger:    n.log,

@@ -220,6 +220,9 @@ func (n *Node) enroll(ctx context.Context) error {
 	for wait := 50 * time.Millisecond; ; wait = min(2*wait, time.Second) {
 		var errs []error
 		for _, seed := range n.cfg.Join {
+			if seed == n.cfg.advertised(n.cfg.Addr) && len(n.cfg.Join) > 1 {
+				continue // this node does not listen yet, which would hide that all others refuse
+			}
 			reply, err := dataplane.Identity{Network: n.env.Network}.Enroll(ctx, seed, e.TLS, e.Request)
 			if err == nil {
 				return e.Complete(reply)

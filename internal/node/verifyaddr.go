@@ -78,8 +78,9 @@ type introduceReply struct {
 	wire.Introduction
 	Incarnation uint64 `json:"incarnation,omitempty"` // 0 from older versions
 
-	Seeds   []string `json:"seeds,omitempty"`   // of a node without a cluster, sorted; older versions name none
-	Created bool     `json:"created,omitempty"` // this request has created the cluster
+	Seeds   []string     `json:"seeds,omitempty"`   // of a node without a cluster, sorted; older versions name none
+	Shape   clusterShape `json:"shape,omitzero"`    // of the cluster that such a node would create
+	Created bool         `json:"created,omitempty"` // this request has created the cluster
 }
 
 // callBackTimeout bounds one probe of a node's advertised address.

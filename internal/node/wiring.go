@@ -368,6 +368,7 @@ func (c *core) openView() {
 
 		MissingContact: c.missingContact,
 		ForeignWarning: c.foreignWarning,
+		SplitOff:       c.isSplitOff,
 	})
 }
 

@@ -64,6 +64,7 @@ func (v *View) Metrics() []admin.Metric {
 		gauge("ring_epoch", "Version of the committed metadata that this node knows.", float64(st.Epoch)),
 		gauge("ring_owned_partitions", "Partitions that this node owns.", float64(share.Owned)),
 		gauge("ring_slots", "Replica slots that this node holds.", float64(share.Slots)),
+		gauge("foreign_cluster", "1 while a node of another cluster keeps calling this one, or answers for a seed or a member.", oneIf(c.ForeignWarning() != "")),
 		gauge("members", "Members of the cluster that have not left.", float64(len(c.others())+1)),
 		gauge("clock_offset_seconds", "How far this node's wall clock is ahead of the members' median.", c.Clocks.Offset().Seconds()),
 		gauge("peers_up", "Other members that this node can reach.", float64(up)),

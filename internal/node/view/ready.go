@@ -39,7 +39,10 @@ func (v *View) Ready() (bool, []admin.Check) {
 		checks = append(checks, c.storageChecks()...)
 		checks = append(checks, faultCheck(c.Vnodes.Faults()))
 		checks = append(checks, peers, slots)
-		checks = append(checks, c.foreignChecks()...)
+		if check := c.foreignCheck(); !check.OK {
+			ready = ready && !c.SplitOff()
+			checks = append(checks, check)
+		}
 	} else {
 		checks = append(checks, admin.Check{Name: "init", Detail: noCluster})
 	}
@@ -50,14 +53,11 @@ func (v *View) Ready() (bool, []admin.Check) {
 const noCluster = "this node is waiting to join the cluster of its seeds (--join), and its log has the details. " +
 	"If the cluster is new, start all seeds and run once: ringcore cluster init"
 
-// foreignChecks has a failing check if this node is alone and another cluster shares its addresses. It has then probably
+// foreignCheck fails if this node is alone and another cluster shares its addresses. It has then probably
 // lost its data, and must not look healthy. A cluster of several members only warns.
-func (c *Cluster) foreignChecks() []admin.Check {
+func (c *Cluster) foreignCheck() admin.Check {
 	warning := c.ForeignWarning()
-	if warning == "" || len(c.others()) > 0 {
-		return nil
-	}
-	return []admin.Check{{Name: "cluster", Detail: warning}}
+	return admin.Check{Name: "cluster", OK: warning == "" || len(c.others()) > 0, Detail: warning}
 }
 
 // startChecks fail from a restart until the node has found its cluster and has what it missed.

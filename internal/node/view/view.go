@@ -99,6 +99,7 @@ type Cluster struct {
 
 	MissingContact func() string // why the node has not been in contact with its cluster since its start; else empty
 	ForeignWarning func() string // of another cluster that shares addresses with this one; else empty
+	SplitOff       func() bool   // whether that is the cluster of one of this node's seeds
 
 	Pace   func() slowness.Pace        // of this node, lately
 	Resize func() resize.Progress      // this node's part of it

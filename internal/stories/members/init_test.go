@@ -101,6 +101,7 @@ func TestInitAtAllNodesAtOnceCreatesOneCluster(t *testing.T) {
 func TestInitCanBeRepeatedAfterAPowerFailure(t *testing.T) {
 	testcluster.Simulate(t, 3, fewPartitions, func(t *testing.T, c *testcluster.Cluster) {
 		nodes := restartEmpty(c, joinList(c.Nodes()...), c.Nodes()...)
+		time.Sleep(5 * time.Second) // the first seed has listened for long enough
 		after := testcluster.Between(testenv.Rand(t), 100*time.Microsecond, 3*time.Second)
 		testcluster.ForEach(t, 2, func(i int) error {
 			if i == 0 {
@@ -131,7 +132,11 @@ func TestInitNeedsAllSeedsWithOneList(t *testing.T) {
 			askInit(t, c, n, http.StatusConflict, "the same list")
 		}
 
-		_, err = c.TryRestart(nodes[2], all)
+		_, err = c.TryRestart(nodes[2], all, func(s *testcluster.Spec) { s.Partitions = 16 })
+		c.Must(err)
+		askInit(t, c, nodes[1], http.StatusConflict, "n3 has --partitions 16")
+
+		_, err = c.TryRestart(nodes[2], func(s *testcluster.Spec) { s.Partitions = 8 })
 		c.Must(err)
 		askInit(t, c, nodes[1], http.StatusOK, `"created":true`)
 		wantOneCluster(t, c)
@@ -194,9 +199,11 @@ func TestNodeThatHasLostItsVolumeCreatesNoCluster(t *testing.T) {
 func TestInitIsRefusedWhileOtherMembersLookForTheSeeds(t *testing.T) {
 	testcluster.Simulate(t, 3, fewPartitions, func(t *testing.T, c *testcluster.Cluster) {
 		n1, n2 := c.Node(0), c.Node(1)
+		c.Kill(n1)
+		time.Sleep(70 * time.Second) // the others now call at their slowest pace
 		empty := restartEmpty(c, joinList(n1), n1)[0]
+		askInit(t, c, empty, http.StatusConflict, "a member of cluster")
 		wantWaiting(t, c, empty, "add "+n2.Info().Addr+" to --join")
-		askInit(t, c, empty, http.StatusConflict, "n2, a member of cluster")
 	})
 }
 
@@ -224,6 +231,43 @@ func TestSecondClusterIsNamedOnBothSides(t *testing.T) {
 		c.Must(c.TryReady(joiner, nil))
 		c.AwaitStatus(n2, "no warning", func(s *admin.StatusView) bool { return !warns(s) })
 	})
+}
+
+func TestSecondClusterThatStartsBeforeItsSeedsStaysUnready(t *testing.T) {
+	testcluster.Simulate(t, 3, fewPartitions, func(t *testing.T, c *testcluster.Cluster) {
+		n1, n2, n3 := c.Node(0), c.Node(1), c.Node(2)
+		all := joinList(n1, n2, n3)
+		c.Stop(n2)
+		c.Stop(n3)
+		c.Wipe(n1)
+		n1 = c.Restart(c.Restart(n1, testcluster.Alone), all)
+		n2 = c.Restart(n2, all)
+		c.Restart(n3, all)
+		testcluster.Within(t, 5*time.Second, "n1 is unready", func() error { return testcluster.Mentions(readiness(n1), "another cluster") })
+
+		testcluster.Eventually(t, "the former n1 is removed", func() error {
+			_, err := n2.Admin().Change(t.Context(), admin.ChangeRequest{Kind: "force-remove", Node: "n1", Stopped: new(true), Commit: true})
+			return err
+		})
+		time.Sleep(30 * time.Second)
+		c.WantError(readiness(n1), "another cluster")
+		c.Must(readiness(n2))
+		_, metrics := c.Request(n2, "GET", "/metrics", "")
+		c.Must(testcluster.Mentions(metrics, "ringcore_foreign_cluster 1"))
+	})
+}
+
+func TestSeedOutwaitsAnotherSeedsWrongCertificate(t *testing.T) {
+	testcluster.Simulate(t, 2, fewPartitions, func(t *testing.T, c *testcluster.Cluster) {
+		nodes := restartEmpty(c, joinList(c.Nodes()...), c.Nodes()...)
+		other := testenv.TempDir(t)
+		host, _, _ := strings.Cut(nodes[1].Info().Addr, ":")
+		c.Must(certs.Init(other))
+		c.Must(certs.IssueNode(other, other, []string{host}, time.Hour))
+		_, err := c.TryRestart(nodes[1], func(s *testcluster.Spec) { s.CertsDir = other })
+		c.Must(err)
+		wantWaiting(t, c, nodes[0], "certificate")
+	}, testcluster.Secure)
 }
 
 func readiness(n *node.Node) error {
