@@ -2,6 +2,7 @@ package applications
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -71,6 +72,21 @@ func TestCommandOfATaskWithTwoReplicasObeysAPause(t *testing.T) {
 		_, err = brake.SetPaused(t.Context(), "jobs", false)
 		s.c.Must(err)
 		m.wantOnce("nearly, sent")
+	})
+}
+
+func TestTaskWithTwoReplicasGetsItsCommandsOwnError(t *testing.T) {
+	taskStory(t, 2, func(_ *testing.T, s *taskShop) {
+		s.start("sentinel", taskPlain, func(ctx context.Context, _ typed.Run) (string, error) {
+			_, err := taskNote.FromTask(ctx, "fail")
+			return fmt.Sprint(errors.Is(err, errTaskDown)), nil
+		})
+		s.start("permanent", taskPlain, func(ctx context.Context, _ typed.Run) (string, error) {
+			_, err := taskNote.FromTask(ctx, "park")
+			return "", err
+		})
+		s.want(5*time.Second, "sentinel", "true")
+		s.want(5*time.Second, "permanent", "failed 1")
 	})
 }
 

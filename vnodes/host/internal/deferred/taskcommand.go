@@ -42,24 +42,35 @@ func (t *taskTry) Command(ctx context.Context, service string, cmd []byte) ([]by
 
 // runCommand makes one request to run cmd. Unless that has begun, it may be repeated.
 func (t *taskTry) runCommand(ctx context.Context, cmd []byte) (reply []byte, began bool, err error) {
-	detached := t.isDetached() || t.r.Ctx.Err() != nil
-	needsNumber := detached || t.needsOtherReplica()
+	needsNumber := t.needsRelay() || t.needsOtherReplica()
 	switch {
 	case needsNumber && t.mayNumber():
-		return t.relayNumbered(ctx, cmd)
-	case detached:
+		return t.runNumbered(ctx, cmd)
+	case t.needsRelay():
 		return t.relayCommand(cmd)
 	}
+	receipt, doubt := t.runHere(tasks.Numbered{Command: cmd})
+	if doubt != nil {
+		return nil, true, errMayHaveRun(doubt)
+	}
+	return resultOf(receipt)
+}
+
+// needsRelay reports whether the lead under which the try has begun is over.
+func (t *taskTry) needsRelay() bool { return t.isDetached() || t.r.Ctx.Err() != nil }
+
+// runHere runs cmd under the try's own lead. It fails only if cmd may have run.
+func (t *taskTry) runHere(cmd tasks.Numbered) (_ tasks.Receipt, doubt error) {
 	f := &fencedCommand{try: t, cmd: cmd}
-	err = t.r.v.RunOwn(t.r.Ctx, false, f.do)
-	began = f.decided.Swap(true)
+	err := t.r.v.RunOwn(t.r.Ctx, false, f.do)
+	began := f.decided.Swap(true)
 	switch {
 	case !began:
-		return nil, false, nil
+		return tasks.Receipt{}, nil
 	case err != nil:
-		return nil, true, errMayHaveRun(err)
+		return tasks.Receipt{}, err
 	}
-	return f.reply, true, f.failed
+	return f.receipt, nil
 }
 
 // needsOtherReplica reports whether the partition has two voters. A restart of the other one then leaves the commands
@@ -82,8 +93,8 @@ func (t *taskTry) relayCommand(cmd []byte) (reply []byte, began bool, err error)
 	return resultOf(receipt)
 }
 
-// relayNumbered is runCommand through the router. Once cmd may have run, it sends it again until a leader tells its outcome.
-func (t *taskTry) relayNumbered(ctx context.Context, cmd []byte) (reply []byte, began bool, err error) {
+// runNumbered is runCommand with a number. Once cmd may have run, it sends it again until a leader tells its outcome.
+func (t *taskTry) runNumbered(ctx context.Context, cmd []byte) (reply []byte, began bool, err error) {
 	select {
 	case t.numbering <- struct{}{}:
 		defer func() { <-t.numbering }()
@@ -95,9 +106,9 @@ func (t *taskTry) relayNumbered(ctx context.Context, cmd []byte) (reply []byte, 
 	}
 	t.numbered++
 	request := tasks.Relay{Numbered: &tasks.Numbered{Number: t.numbered, Command: cmd}}
-	receipt, doubt := t.r.relay(t.r.Tries.Ctx, request, t)
+	receipt, doubt := t.sendFirst(request)
 	backoff := system.Backoff{First: 10 * time.Millisecond, Limit: recheck}
-	for mayRun(doubt) && !receipt.Ran {
+	for doubt != nil && !receipt.Ran {
 		backoff.Sleep(ctx)
 		if ctx.Err() != nil || t.over() != nil || !t.mayNumber() {
 			return nil, true, errMayHaveRun(doubt)
@@ -107,7 +118,23 @@ func (t *taskTry) relayNumbered(ctx context.Context, cmd []byte) (reply []byte, 
 	return resultOf(receipt)
 }
 
+// sendFirst makes the first request for a numbered command. It fails only if that may have run. It avoids a relay, which
+// keeps only the code and the text of the handler's error.
+func (t *taskTry) sendFirst(request tasks.Relay) (_ tasks.Receipt, doubt error) {
+	if !t.needsRelay() {
+		return t.runHere(*request.Numbered)
+	}
+	receipt, err := t.r.relay(t.r.Tries.Ctx, request, t)
+	if mayRun(err) {
+		return receipt, err
+	}
+	return receipt, nil
+}
+
 func resultOf(receipt tasks.Receipt) (reply []byte, began bool, err error) {
+	if receipt.Failed != nil {
+		return nil, true, receipt.Failed
+	}
 	if receipt.Code != wire.OK {
 		return nil, true, &wire.Error{Code: receipt.Code, Message: string(receipt.Reply)}
 	}
@@ -130,11 +157,10 @@ func (t *taskTry) over() error {
 // fencedCommand is one request to run a command of a task.
 type fencedCommand struct {
 	try     *taskTry
-	cmd     []byte
-	decided atomic.Bool // set by the vnode before it runs cmd, or by the task when it gives the request up
+	cmd     tasks.Numbered // with the number 0 if it is sent only once
+	decided atomic.Bool    // set by the vnode before it runs cmd, or by the task when it gives the request up
 
-	reply  []byte
-	failed error
+	receipt tasks.Receipt
 }
 
 // do checks that the try still counts, and runs the command in the same log entry.
@@ -153,7 +179,11 @@ func (f *fencedCommand) do(store calls.Store, r calls.Leader) (fatal error) {
 	if givenUp {
 		return nil
 	}
-	f.failed, fatal = r.Run(tasks.CommandOf(&t.call, f.cmd))
-	f.reply = r.Reply()
+	if f.cmd.Number > 0 {
+		f.receipt, fatal = tasks.RunClaimed(store, r, tasks.Try{Key: t.key, Token: t.entry.Token}, f.cmd)
+		return fatal
+	}
+	failed, fatal := r.Run(tasks.CommandOf(&t.call, f.cmd.Command))
+	f.receipt = tasks.Receipt{Ran: true, Reply: r.Reply(), Failed: failed}
 	return fatal
 }

@@ -64,6 +64,8 @@ type Receipt struct {
 	Ran   bool      `json:"ran,omitempty"` // the Command
 	Code  wire.Code `json:"code,omitempty"`
 	Reply []byte    `json:"reply,omitempty"` // or the text of the command's error
+
+	Failed error `json:"-"` // that error as the handler has returned it, if the receipt has not travelled
 }
 
 // Relayed returns o for a Relay.
@@ -98,9 +100,9 @@ func ServeRelay(store calls.Store, leader calls.Leader, body []byte) (reply []by
 	case r.Outcome != nil:
 		err = r.Outcome.store(store, r.Tries[0])
 	case r.Command != nil:
-		receipt, err = runRelayed(store, leader, r.Tries[0], Numbered{Command: r.Command})
+		receipt, err = RunClaimed(store, leader, r.Tries[0], Numbered{Command: r.Command})
 	case r.Numbered != nil:
-		receipt, err = runRelayed(store, leader, r.Tries[0], *r.Numbered)
+		receipt, err = RunClaimed(store, leader, r.Tries[0], *r.Numbered)
 	default:
 		receipt, err = claimAll(store, r.Tries)
 	}
@@ -143,9 +145,9 @@ func claimAll(store calls.Store, tries []Try) (receipt Receipt, err error) {
 	return receipt, store.Tx.Err()
 }
 
-// runRelayed runs a command only for a try that has claimed its task before. A request may arrive after its try has
+// RunClaimed runs a command only for a try that has claimed its task before. A request may arrive after its try has
 // ended, and a later try replaces a claim, but need not make one.
-func runRelayed(store calls.Store, leader calls.Leader, try Try, cmd Numbered) (Receipt, error) {
+func RunClaimed(store calls.Store, leader calls.Leader, try Try, cmd Numbered) (Receipt, error) {
 	value, _ := store.Tx.Get(try.Key)
 	if calls.ClaimOf(value).Token != try.Token {
 		return claimAll(store, []Try{try})
@@ -172,7 +174,7 @@ func runRelayed(store calls.Store, leader calls.Leader, try Try, cmd Numbered) (
 func runCommand(leader calls.Leader, task *calls.Call, cmd []byte) (Receipt, error) {
 	failed, fatal := leader.Run(CommandOf(task, cmd))
 	if e, ok := errors.AsType[*wire.Error](service.UserError(failed)); ok {
-		return Receipt{Ran: true, Code: e.Code, Reply: []byte(e.Message)}, fatal
+		return Receipt{Ran: true, Code: e.Code, Reply: []byte(e.Message), Failed: failed}, fatal
 	}
 	return Receipt{Ran: true, Reply: leader.Reply()}, fatal
 }
