@@ -2,6 +2,7 @@ package typed_test
 
 import (
 	"errors"
+	"strings"
 	"testing"
 
 	"github.com/ringcore/ringcore"
@@ -49,6 +50,13 @@ func TestWriteFailsOnlyForACertainLoss(t *testing.T) {
 	bill := func(u typed.Upgrader) [2]func(*ringcore.Tx) error {
 		return editing(typed.Versioned(2, u), func(b *newBill) { b.Total++ })
 	}
+	type euros struct{ Euros int }
+	fromEuros := typed.Upgrade(func(old euros) (newBill, error) { return newBill{Total: 100 * old.Euros}, nil })
+	forgetsTotal := typed.Upgrade(func(old newBill) (newBill, error) { return newBill{Note: old.Note}, nil })
+	twice := editing(typed.Versioned(3, fromEuros, forgetsTotal), func(b *newBill) { b.Total++ })
+	tidies := typed.Upgrade(func(old oldBill) (newBill, error) {
+		return newBill{Total: max(old.Total, 0) / 1000, Note: strings.TrimSpace(old.Note)}, nil
+	})
 	longer := editing(nil, func(g *guest) { g.Stays[0].Nights++ })
 	rotate := editing(nil, func(g *guest) {
 		g.Stays = append(g.Stays[1:], g.Stays[0])
@@ -66,6 +74,10 @@ func TestWriteFailsOnlyForACertainLoss(t *testing.T) {
 		"dropped on purpose":     {`{"Total":5,"Coupon":"x"}`, bill(forgetsNote), ""},
 		"not copied":             {`{"Total":5,"Note":"x"}`, bill(forgetsNote), "Note"},
 		"cleared on purpose":     {`{"Total":5,"Note":"x"}`, bill(forgetsNote.Clears("Note")), ""},
+		"not copied later":       {`{"Euros":5}`, twice, "Total"},
+		"rounded to zero":        {`{"Total":400}`, bill(tidies), ""},
+		"raised to zero":         {`{"Total":-1}`, bill(tidies), ""},
+		"trimmed to nothing":     {`{"Note":" "}`, bill(tidies), ""},
 		"moved":                  {`{"Total":5,"Note":"x"}`, bill(movesNote), ""},
 		"in an edited item":      {`{"Stays":[{"Nights":1,"Room":7}]}`, longer, "Stays[].Room"},
 		"zero in an edited item": {`{"Stays":[{"Nights":1,"Room":0}]}`, longer, ""},

@@ -163,7 +163,7 @@ func (s storing) carry(tx *ringcore.Tx, at location, next, stored []byte) ([]byt
 	whole, report := s.shape.Keep(s.codec, next, stored)
 	if len(report.Erased) > 0 {
 		return nil, s.refuseLoss(tx, at, "the write would lose the field "+strings.Join(report.Erased, " or ")+", which this program does not know. "+
-			"Run a release that has it on all nodes; to drop it, clear it in such a release, or delete the value before the Put")
+			"Run a release that has it on all nodes: if you have removed it from the type, put it back. To drop it, delete the value before the Put")
 	}
 	for _, field := range report.Lost {
 		at.warn(tx, "field_lost", field, "the stored field "+field+" was lost: this program does not know it, and cannot "+

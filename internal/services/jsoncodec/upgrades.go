@@ -86,22 +86,37 @@ func (c *Versioned) Emptied(stored *Shape, data []byte) (names []string) {
 	return names
 }
 
-// ignores reports whether the upgrades make the same of an old value without the field that Emptied has named. Its
-// content has then gone nowhere else.
+// ignores reports whether the upgrades make the same of an old value without the field that Emptied has named, and with
+// other values in it. They have then neither moved its content, nor converted it to zero.
 func (c *Versioned) ignores(stored *Shape, data []byte, name string) (same bool) {
 	defer func() { _ = recover() }() // an upgrade that needs the field
 	_, old := SplitVersion(data)
-	tree := parse(old)
-	set := make(setFields)
-	set.add(stored.typ, tree, "", "")
-	for _, m := range slices.Concat(set[name].members, set["."+name].members) {
-		m.withheld = true
+	mark := data[:len(data)-len(old)]
+	want, _ := c.current(data, stored.typ)
+	upgradedWith := func(change func(*member)) ([]byte, error) {
+		tree := parse(old)
+		set := make(setFields)
+		set.add(stored.typ, tree, "", "")
+		for _, m := range slices.Concat(set[name].members, set["."+name].members) {
+			change(m)
+		}
+		return c.current(tree.appendTo(bytes.Clone(mark)), stored.typ)
 	}
-	mark := bytes.Clone(data[:len(data)-len(old)])
-	with, _ := c.current(data, stored.typ)
-	without, err := c.current(tree.appendTo(mark), stored.typ)
-	return err == nil && bytes.Equal(with, without)
+	without, err := upgradedWith(func(m *member) { m.withheld = true })
+	if err != nil || !bytes.Equal(without, want) {
+		return false
+	}
+	for _, probe := range probes {
+		got, err := upgradedWith(func(m *member) { m.value = parse([]byte(probe)) })
+		if err == nil && !bytes.Equal(got, want) { // most probes are not of the field's type
+			return false
+		}
+	}
+	return true
 }
+
+// probes are the values that ignores tries. An upgrade may take a number for a size, so none is huge.
+var probes = []string{`100`, `100000`, `"7"`, `[100]`, `["7"]`}
 
 // setFields has the fields that are set somewhere in a value, by their paths.
 type setFields map[string]setField
@@ -173,13 +188,18 @@ func (c *Versioned) Check(stored *Shape, data []byte) (emptied []string, _ error
 	if err := c.checkSteps(stored, data); err != nil {
 		return nil, err
 	}
-	emptied = c.Emptied(stored, data)
-	for _, name := range emptied {
-		if c.ignores(stored, data, name) {
-			return nil, fmt.Errorf("%w data, since an Upgrade leaves the stored field %s empty: copy it there, or add Clears(%[2]q) to that Upgrade", ErrUpgradeLoses, name)
+	upgrades, text, _ := c.due(data)
+	for i, u := range upgrades { // a later upgrade may forget a field that an earlier one has made
+		value := (&Versioned{Version: c.Version - len(upgrades) + i}).mark(text)
+		for _, name := range c.Emptied(stored, value) {
+			if c.ignores(stored, value, name) {
+				return nil, fmt.Errorf("%w data, since an Upgrade leaves the stored field %s empty: copy it there, or add Clears(%[2]q) to that Upgrade", ErrUpgradeLoses, name)
+			}
+			emptied = addName(emptied, name)
 		}
+		_, text, _ = u.run(text) // checkSteps has seen it succeed
 	}
-	return emptied[:min(len(emptied), maxNamed)], nil
+	return emptied, nil
 }
 
 // checkSteps fails if an upgrade does not read a field that is set, the stored type lacks one that the upgrades make, or
