@@ -30,6 +30,8 @@ import (
 // Manager runs the vnodes of one node in one cluster. It wires the parts together and is their face to the rest of
 // the node. Its methods may be called from any goroutine.
 type Manager struct {
+	stateBuckets
+
 	env      *env.Env
 	slots    *slot.Table
 	jobs     *transfer.Jobs
@@ -65,6 +67,7 @@ func Open(cfg Config) (*Manager, error) {
 // newManager makes the parts, none of which runs yet. It closes e if it fails.
 func newManager(e *env.Env) (*Manager, error) {
 	m := &Manager{env: e, slots: slot.NewTable(e), jobs: transfer.NewJobs(e), idle: &idleFiles{make(map[service.VnodeID]storage.Digest)}}
+	m.stateBuckets = stateBucketsOf(e)
 	if err := m.compose(); err != nil {
 		e.Stop()
 		return nil, errors.Join(err, e.Close())

@@ -273,3 +273,28 @@ func TestCallersBucketThroughResizeAndRestore(t *testing.T) {
 		larger.wantAcmesFiles()
 	})
 }
+
+func TestSmallerStandbyGoesOnOnceTheBucketIsDeclared(t *testing.T) {
+	simulateRelease(t, 1, files(""), func(_ *testing.T, a *site) {
+		do(a, tenant("acme").command("put"), sharedKey("acme", ""), 5)
+		stopArchiver := a.start("backup URL --follow")
+		standby := a.anotherOf(1, 8)
+		stopImporter := standby.start("standby follow URL")
+		archived()
+		standby.ok("standby wait")
+		a.Resize(16)
+		for i := range fileCount {
+			do(a, tenant("acme").command("add"), testcluster.Key(i), 5)
+		}
+		archived()
+		archived()
+		a.Must(testcluster.Mentions(stopImporter(), "declare all its commands with that Bucket"))
+		standby.deploy(files("acme")[0], standby.Node(0))
+		stopImporter = standby.start("standby follow URL")
+		standby.ok("standby wait")
+		stopArchiver()
+		stopImporter()
+		standby.ok("standby promote --stopped --accept-loss")
+		standby.wantAcmesFiles()
+	})
+}

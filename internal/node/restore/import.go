@@ -54,7 +54,7 @@ func importing(st *metadata.State, archive string) bool {
 
 // importRecord gives x a record from a partition of a ring whose size is of.
 func importRecord(c *view.Cluster, x *batcher, st *metadata.State, service string, from ring.Partition, of int, it *wire.Item) error {
-	p, err := c.Vnodes.PlaceRecord(service, it, from, of, st.Ring.Q())
+	p, err := placeRecord(c, service, it, from, of, st.Ring.Q())
 	key := it.Key
 	if err == nil && host.IsHidden(key) && c.Vnodes.HasHidden(service) {
 		_, key = host.PlaceHidden(key, from, of, st.Ring, st.Ring.Q())
@@ -68,7 +68,7 @@ func importRecord(c *view.Cluster, x *batcher, st *metadata.State, service strin
 		r.Flags = vnodes.FlagTombstone
 	}
 	if statebucket.Named(it.Stamp) && c.Vnodes.HasHidden(service) {
-		b.last[host.NamedBucketKey] = b.last[host.NamedBucketKey].Newer(vnodes.Record{Stamp: vnodes.Stamp{Time: it.Stamp.Time}})
+		b.last[statebucket.NamedKey] = b.last[statebucket.NamedKey].Newer(vnodes.Record{Stamp: vnodes.Stamp{Time: it.Stamp.Time}})
 	}
 	// The record bypasses its bucket's change feed. Without the head, watchers from before a demotion learn of the gap.
 	if demoted := st.Standby.Base == ""; demoted && service == codec.Service {

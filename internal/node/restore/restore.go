@@ -176,7 +176,7 @@ func restoreRecord(c *view.Cluster, x *batcher, q int, service string, from ring
 	if it.Deleted {
 		return x.add(x.batchOf(service, from), it.Key, &vnodes.Record{Flags: vnodes.FlagTombstone})
 	}
-	p, err := c.Vnodes.PlaceRecord(service, it, from, of, q)
+	p, err := placeRecord(c, service, it, from, of, q)
 	if err != nil {
 		return err
 	}

@@ -52,7 +52,7 @@ func (v *View) ownStatus(c *Cluster) nodeStatus {
 	s.Parked, s.Overdue = c.ownDeferred()
 	s.PausedAtStart = c.PausedAtStart()
 	s.Raised = c.Vnodes.Warnings()
-	s.Buckets = c.Vnodes.BucketUses()
+	s.Buckets = statebucket.Uses(c.Vnodes)
 	s.archiveReport = c.ownArchive()
 	s.Handlers = c.Handlers.Troubles()
 	s.Work = c.Tally.Report()

@@ -82,6 +82,10 @@ func Carry(old, next wire.Stamp) wire.Stamp {
 	return next
 }
 
+// NamedKey is the key of an empty hidden record. A partition of an exact service must have it once a named bucket has
+// state there.
+const NamedKey = "\xff\xff\xff\xffringcoreb"
+
 // Named reports whether s has the mark of a named bucket.
 func Named(s wire.Stamp) bool { return uint32(s.Node) == namedTag }
 
