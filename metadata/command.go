@@ -194,7 +194,7 @@ func rebalanceCommand(basis ring.Epoch, target [][]ring.NodeID) Command {
 // version returns the oldest metadata version that understands c. An unlisted operation needs
 // the newest. A new field of an old operation must be handled here too.
 func (c *Command) version() int {
-	if c.Standby != nil && c.Standby.Lacks != nil {
+	if c.Standby != nil && lack.Get(c.Standby) != nil {
 		return lack.MetadataVersion
 	}
 	if c.Op == opAddress && c.Member != nil && c.Member.Draining {

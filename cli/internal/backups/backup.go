@@ -156,7 +156,7 @@ func (a *app) backup(ctx context.Context, api *base.APIClient, folder store.Fold
 	api = bestSource(ctx, api, &view)
 	f.leaveOutUnavailable(&view)
 	m := backupclient.NewManifest(&view)
-	m.Lacks = f.lacks
+	lack.Set(&m, f.lacks)
 	members, err := api.Members(ctx)
 	if err != nil {
 		return err

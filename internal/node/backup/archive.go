@@ -41,20 +41,23 @@ func (s *roundStream) archiveRound(ctx context.Context, req *rounds.Request, ask
 	if req.Begin {
 		err = beginArchive(ctx, s.c, next.Archive, req.Failing)
 	} else {
-		ask.Scope.Since = next.Time
+		scope := lack.Get(ask)
+		scope.Since = next.Time
 		if next.Time.IsZero() { // after a takeover
-			ask.Scope.Since = s.c.Archived().Stored
+			scope.Since = s.c.Archived().Stored
 		}
+		lack.Set(ask, scope)
 		err = continueArchive(s.c, next, req.Failing)
 	}
 	if err == nil {
 		done, err = s.c.Vnodes.Round(ctx, ask)
 	}
-	if len(done.LeftOut) == 0 {
+	leftOut := lack.Get(&done)
+	if len(leftOut) == 0 {
 		next.Position = max(next.Position, done.Position)
 	}
-	for i := range done.LeftOut {
-		l := &done.LeftOut[i]
+	for i := range leftOut {
+		l := &leftOut[i]
 		if req.Begin { // the base does without it
 			l.Reread = done.Begun.UTC()
 		}

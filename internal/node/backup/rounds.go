@@ -197,18 +197,19 @@ func (src *Source) Round(ctx context.Context, req *rounds.Request, to io.Writer)
 		s.c.Alarms.BeforeCopy(ctx)
 	}
 	ask := &host.RoundRequest{
-		Follower: host.RoundFollower{ID: next.Series, Archive: next.Archive, After: next.Token, Seq: next.Seq, Stored: next.Time, Lacks: next.LeftOut},
+		Follower: host.RoundFollower{ID: next.Series, Archive: next.Archive, After: next.Token, Seq: next.Seq, Stored: next.Time},
 		Cut:      req.Cut, Emit: s.emit,
-		// The last round of a demoted cluster promises that nothing is lacking.
-		Scope: lack.Scope{Partial: req.Partial && s.c.Partial() && !s.head.Demoted, Absent: absences(s.st, next.LeftOut)},
 	}
+	lack.Set(&ask.Follower, next.LeftOut)
+	// The last round of a demoted cluster promises that nothing is lacking.
+	lack.Set(ask, lack.Scope{Partial: req.Partial && s.c.Partial() && !s.head.Demoted, Absent: absences(s.st, next.LeftOut)})
 	ask.Every = time.Duration(min(max(req.Every, 0), metadata.ArchivePatience.Seconds()) * float64(time.Second))
 	run := s.backupRound
 	if next.Archive != "" {
 		run = s.archiveRound
 	}
 	done, err := run(ctx, req, ask, &next)
-	if err == nil && len(done.LeftOut) > 0 {
+	if err == nil && len(lack.Get(&done)) > 0 {
 		err = src.checkAsked(req) // a member may have started with the service meanwhile
 	}
 	if err != nil {
@@ -217,7 +218,7 @@ func (src *Source) Round(ctx context.Context, req *rounds.Request, to io.Writer)
 	if s.Records() > 0 {
 		next.Seq++
 	}
-	next.LeftOut = done.LeftOut
+	next.LeftOut = lack.Get(&done)
 	next.Token = done.Token
 	next.Time = done.Begun.UTC()
 	next.Epoch = uint64(s.c.Meta.Ring().Epoch)

@@ -28,14 +28,14 @@ func (r *round) findServices() error {
 	for _, name := range r.Request.Services {
 		svc, err := r.ServiceNamed(name)
 		if err != nil {
-			absence, known := r.Scope.Absent[name]
+			absence, known := r.scope.Absent[name]
 			if !known {
 				return err
 			}
 			svc = service.Bare(name, absence.Replicas)
 		}
 		r.services = append(r.services, svc)
-		before, _ := lack.Find(r.Lacks, name)
+		before, _ := lack.Find(r.lacks, name)
 		r.owed[svc] = !before.Reread.IsZero()
 	}
 	return nil
@@ -51,7 +51,7 @@ func (r *round) skips(i int) bool {
 // so the reader lacks nothing.
 func (r *round) unused(i int) bool {
 	svc, _ := r.slot(i)
-	never := r.Scope.Absent[svc.Name].Never
+	never := r.scope.Absent[svc.Name].Never
 	if len(never) == 0 {
 		return false
 	}
@@ -92,7 +92,7 @@ func (r *round) canLeaveOut() bool {
 			left++
 		}
 	}
-	return r.Scope.Partial && left > 1
+	return r.scope.Partial && left > 1
 }
 
 // leaveOut goes on without a service, and reports whether the round may.
@@ -103,9 +103,9 @@ func (r *round) leaveOut(svc *service.Service, cause string) bool {
 	if !r.canLeaveOut() {
 		return false
 	}
-	l, lacked := lack.Find(r.Lacks, svc.Name)
+	l, lacked := lack.Find(r.lacks, svc.Name)
 	if !lacked {
-		l.Lack = lack.Lack{Service: svc.Name, Since: r.Scope.Since}
+		l.Lack = lack.Lack{Service: svc.Name, Since: r.scope.Since}
 		r.Log.Warn("a backup or the archive goes on without a service", "service", svc.Name, "err", cause)
 	}
 	if !r.owed[svc] {
@@ -143,16 +143,16 @@ func (r *round) patience() time.Duration {
 func (r *round) leaveOutHopeless() error {
 	for _, i := range r.lacking(readable) {
 		svc, _ := r.slot(i)
-		if _, lacked := lack.Find(r.Lacks, svc.Name); lacked || svc.Proto == nil {
+		if _, lacked := lack.Find(r.lacks, svc.Name); lacked || svc.Proto == nil {
 			r.leaveOut(svc, r.whyUnreadable(i))
 		}
 	}
 	for n, svc := range r.services {
-		before, _ := lack.Find(r.Lacks, svc.Name)
+		before, _ := lack.Find(r.lacks, svc.Name)
 		switch wait := before.Reread.Sub(r.Now()); {
 		case !r.includes(n):
 		case svc.Proto == nil:
-			cause := r.Scope.Absent[svc.Name].Cause + ", and the node that is asked must run it"
+			cause := r.scope.Absent[svc.Name].Cause + ", and the node that is asked must run it"
 			if !r.leaveOut(svc, cause) {
 				return wire.Errorf(wire.Unavailable, "%s", cause)
 			}
@@ -167,7 +167,7 @@ func (r *round) whyUnreadable(i int) string {
 	svc, _ := r.slot(i)
 	have, _, need := r.count(i, readable|current)
 	why := fmt.Sprintf("%s has %d replicas that are up to date and can be read, and needs %d", r.name(i), have, need)
-	if absence, ok := r.Scope.Absent[svc.Name]; ok {
+	if absence, ok := r.scope.Absent[svc.Name]; ok {
 		return absence.Cause + ": " + why
 	}
 	return why
@@ -199,8 +199,8 @@ func (r *round) needsReread(svc *service.Service, pause time.Duration) {
 // readFailed leaves out a service whose records cannot be read or merged. It returns err while the archive is recent
 // enough to try the whole round again.
 func (r *round) readFailed(svc *service.Service, err error) error {
-	_, lacked := lack.Find(r.Lacks, svc.Name)
-	recent := !lacked && r.Now().Sub(r.Scope.Since) < r.Every+busyTime
+	_, lacked := lack.Find(r.lacks, svc.Name)
+	recent := !lacked && r.Now().Sub(r.scope.Since) < r.Every+busyTime
 	if recent || r.ctx.Err() != nil {
 		return err
 	}
@@ -251,7 +251,7 @@ func (r *round) blame(want status) blame {
 // leaveOutStillBusy ends a hold early for the services on which a whole one was spent lately: it delays all the others.
 func (r *round) leaveOutStillBusy(busy blame) {
 	for _, svc := range r.services {
-		before, _ := lack.Find(r.Lacks, svc.Name)
+		before, _ := lack.Find(r.lacks, svc.Name)
 		if busy[svc] != "" && r.Now().Sub(before.Held).Abs() < retryEvery {
 			r.leaveOut(svc, busy[svc])
 		}
@@ -262,7 +262,7 @@ func (r *round) leaveOutStillBusy(busy blame) {
 // leaves out only those that the last one has too, unless rounds are far apart.
 func (r *round) leaveOutBusy(busy blame, patient bool) (some bool) {
 	for _, svc := range r.services {
-		_, lacked := lack.Find(r.Lacks, svc.Name)
+		_, lacked := lack.Find(r.lacks, svc.Name)
 		justTried := lacked && r.Every == 0
 		waits := patient && !justTried
 		if busy[svc] == "" || r.out[svc] != nil || waits {

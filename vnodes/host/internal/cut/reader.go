@@ -32,8 +32,9 @@ type Follower struct {
 	Seq      uint64    `json:"seq,omitempty"`   // how many of its rounds have had records
 	Stored   time.Time `json:"stored,omitzero"` // when that round began
 
-	Every time.Duration  `json:"every,omitempty"` // between its rounds, if that is long
-	Lacks []lack.LeftOut `json:"lacks,omitempty"` // the services that its last stored round has left out
+	Every time.Duration `json:"every,omitempty"` // between its rounds, if that is long
+
+	leftOutField // the services that its last stored round has left out
 }
 
 // Logs is what rounds need of the replicated logs.
@@ -225,7 +226,7 @@ func (rd *reader) settle(o *opening) {
 	switch last := rd.last; {
 	case last == nil:
 	case last.token == o.After:
-		last.stored(o.Lacks)
+		last.stored(lack.Get(o))
 	case last.flushed, o.Seq < rd.seq: // the reader lacks writes that were dropped
 		for i := range rd.slots {
 			rd.endTail(i)

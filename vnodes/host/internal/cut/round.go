@@ -22,13 +22,19 @@ const (
 	settleEvery = 5 * time.Minute // the step by which the position rises where no GC watermark does
 )
 
+// Package host exports the structs that embed these.
+type (
+	scopeField   = lack.Field[lack.Scope]
+	leftOutField = lack.Field[[]lack.LeftOut]
+)
+
 // Request asks for a round.
 type Request struct {
 	Follower
 	// Cut makes the round a cut, or fail.
 	Cut bool
-	// Scope says what the round can do without.
-	Scope lack.Scope
+	// What the round can do without.
+	scopeField
 	// Reread reads the records of a partition whose tails are lost: at least those above the reader's position. If
 	// it is nil, the round lists such partitions, and the reader must read them before its last one.
 	Reread func(service string, p ring.Partition, emit func(*wire.Item) error) error
@@ -47,7 +53,8 @@ type Result struct {
 	// Position is a time of stamps. Once the round is stored, the reader lacks no record below it.
 	Position uint64
 	Lost     []Partition
-	LeftOut  []lack.LeftOut // by name; Begun and Position do not hold for these services
+
+	leftOutField // by name; Begun and Position do not hold for these services
 }
 
 // Partition names a partition of a service.
@@ -69,8 +76,10 @@ type round struct {
 	reports  map[ring.NodeID]*report
 	flushed  time.Time
 
-	out  map[*service.Service]*lack.LeftOut
-	owed map[*service.Service]bool // their records must be read, whatever their tails say
+	scope lack.Scope
+	lacks []lack.LeftOut // of the last stored round
+	out   map[*service.Service]*lack.LeftOut
+	owed  map[*service.Service]bool // their records must be read, whatever their tails say
 }
 
 // Round runs a round.
@@ -79,6 +88,8 @@ func (c *Part) Round(ctx context.Context, req *Request) (Result, error) {
 		c.slots.Install()
 	}
 	r := &round{Part: c, Request: req, ctx: ctx, ring: c.slots.Ring(), Result: Result{Token: system.RequestIDs.Hex(16), Begun: c.Now()}}
+	r.scope = lack.Get(req)
+	r.lacks = lack.Get(&req.Follower)
 	if err := r.findServices(); err != nil {
 		return Result{}, err
 	}
@@ -98,11 +109,13 @@ func (c *Part) Round(ctx context.Context, req *Request) (Result, error) {
 	if err == nil {
 		err = r.collect(stepSend, want)
 	}
+	var leftOut []lack.LeftOut
 	for _, svc := range r.services {
 		if l := r.out[svc]; l != nil {
-			r.LeftOut = append(r.LeftOut, *l)
+			leftOut = append(leftOut, *l)
 		}
 	}
+	lack.Set(&r.Result, leftOut)
 	return r.Result, err
 }
 
