@@ -187,6 +187,9 @@ func (a *app) backup(ctx context.Context, api *base.APIClient, folder store.Fold
 	client.Partial = view.Partial && f.services == nil
 	err = client.ReadPartitions(ctx, w, &m)
 	p.End()
+	if err == nil && f.services == nil {
+		err = checkNoneStarted(ctx, client, &view)
+	}
 	var set *backup.Set
 	if err == nil {
 		set, err = w.Finish()
@@ -196,6 +199,10 @@ func (a *app) backup(ctx context.Context, api *base.APIClient, folder store.Fold
 		aborted := w.Abort()
 		if aborted == nil && api.Get(ctx, "/v1/backup", nil, &now) == nil && now.Partitions > view.Partitions {
 			a.Note("the ring has been resized to %d partitions: the backup begins again", now.Partitions)
+			return a.backup(ctx, api, folder, f)
+		}
+		if aborted == nil && errors.Is(err, errServiceStarted) {
+			a.Note("%v: the backup begins again", err)
 			return a.backup(ctx, api, folder, f)
 		}
 		if e, ok := errors.AsType[*backupclient.LackError](err); ok && aborted == nil && len(e.Lacks) < len(m.Services) {

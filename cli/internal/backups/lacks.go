@@ -2,11 +2,13 @@ package backups
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/cli/internal/base"
 	"github.com/ringcore/ringcore/internal/archive"
+	"github.com/ringcore/ringcore/internal/backup/backupclient"
 	"github.com/ringcore/ringcore/internal/backup/lack"
 	"github.com/ringcore/ringcore/internal/backup/rounds"
 	"github.com/ringcore/ringcore/vnodes/backup"
@@ -62,6 +64,30 @@ func (f *backupFlags) leavesOut(s admin.BackupService) bool {
 		return false
 	}
 	return s.Unused || slices.ContainsFunc(f.lacks, func(l lack.Lack) bool { return l.Service == s.Name })
+}
+
+var errServiceStarted = errors.New("a new service has begun to take writes")
+
+// checkNoneStarted fails if a service that was unused at the start of a backup no longer is. The backup would have neither
+// the messages that it has received nor their effects.
+func checkNoneStarted(ctx context.Context, client *backupclient.Client, start *admin.BackupView) error {
+	for _, s := range start.Services {
+		if !s.Unused || !start.Whole {
+			continue
+		}
+		var head rounds.Head
+		err := client.Retry(ctx, func() (err error) {
+			head, err = client.RoundsHead(ctx)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		if now, known := head.Service(s.Name); known && !now.Unused {
+			return errServiceStarted
+		}
+	}
+	return nil
 }
 
 // incompleteBackup fails if a backup lacks a service, so that no script goes on to delete the one before.

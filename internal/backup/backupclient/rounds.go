@@ -147,6 +147,9 @@ func (s *source) Round(ctx context.Context, archiveID string, last *archive.Head
 		defer func() { s.oldNode = false }() // the next round may meet an upgraded one
 		return s.Round(ctx, archiveID, last, blocks)
 	}
+	if !req.Partial && len(req.After.LeftOut) > 0 { // an older node cannot read what is lacking
+		err = startOverAt(wire.BadRequest, err)
+	}
 	if err != nil {
 		return archive.Round{}, startOverAt(wire.PositionGone, err)
 	}
@@ -167,6 +170,10 @@ func (s *source) Round(ctx context.Context, archiveID string, last *archive.Head
 	}, errors.Join(errMeta, err)
 }
 
+// lackMarker is a service that no cluster has. It makes an older restore --merge, which checks no capability, refuse a
+// segment that lacks a service. Newer readers pass over it, since it is unused.
+const lackMarker = "(this moment lacks a service: use a newer ringcore)"
+
 // noteLeftOut adds to the head of a stream what is known only at its end.
 func noteLeftOut(head *rounds.Head, leftOut []lack.LeftOut) {
 	if len(leftOut) == 0 {
@@ -181,20 +188,21 @@ func noteLeftOut(head *rounds.Head, leftOut []lack.LeftOut) {
 			head.Services[i].Unused = false
 		}
 	}
+	head.Services = append(head.Services, rounds.Service{Name: lackMarker, Unused: true})
 }
 
 // stillLeftOut returns what the next round is told of the services that the last one has left out. A base waits for them, since
 // retention would otherwise delete their last copy. Only if the others need that base does the log get all their records instead.
 func (s *source) stillLeftOut(last []lack.LeftOut) []lack.LeftOut {
-	if !s.partial { // an older node refuses the field, and catches up from the position
-		return nil
-	}
 	all := slices.Clone(last)
 	for i := range all {
 		if l := &all[i]; s.needsBase && !l.Lack.Since.IsZero() {
 			l.Reread = l.Lack.Since
 			l.Lack.Since = time.Time{}
 		}
+	}
+	if !s.partial { // an older node refuses the field, and needs none to catch up from its tails or the position
+		all = slices.DeleteFunc(all, func(l lack.LeftOut) bool { return l.Reread.IsZero() })
 	}
 	return all
 }

@@ -96,10 +96,14 @@ func (x *collector) round(ctx context.Context, cut bool) (round rounds.Round, er
 		return round, err
 	}
 	err = x.c.Retry(ctx, func() error {
-		return x.c.Send(ctx, r, func(body io.Reader) (err error) {
+		err := x.c.Send(ctx, r, func(body io.Reader) (err error) {
 			round, err = rounds.Read(body, nil, x.w.Change)
 			return err
 		})
+		if left := round.Cursor.LeftOut; err == nil && slices.ContainsFunc(left, unreadable) { // its node may be restarting
+			return &LackError{lack.Services(left)}
+		}
+		return err
 	})
 	if err != nil {
 		return round, fmt.Errorf("follow the writes: %w", err)
@@ -114,6 +118,9 @@ func (x *collector) round(ctx context.Context, cut bool) (round rounds.Round, er
 	}
 	return round, nil
 }
+
+// unreadable reports whether a service was left out for another reason than being busy, for which a round waits long.
+func unreadable(l lack.LeftOut) bool { return l.Held.IsZero() }
 
 // end spares the nodes the minute after which they would drop the tails themselves.
 func (x *collector) end(ctx context.Context) {

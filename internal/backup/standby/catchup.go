@@ -10,6 +10,7 @@ import (
 	"github.com/ringcore/ringcore/internal/archive"
 	"github.com/ringcore/ringcore/internal/backup/lack"
 	"github.com/ringcore/ringcore/internal/backup/restore"
+	"github.com/ringcore/ringcore/internal/backup/rounds"
 	"github.com/ringcore/ringcore/internal/platform/system"
 )
 
@@ -52,6 +53,38 @@ func (im *Importer) tryCatchUp(ctx context.Context, view *admin.StandbyView) {
 	im.Logger.Warn("a service has not caught up; retrying", "err", err)
 	im.catchUpAt = time.Now().Add(system.Backoff{First: time.Second, Limit: 10 * time.Minute}.Delay(im.catchUpFailures))
 	im.catchUpFailures++
+}
+
+func lacksService(h *archive.Head) bool { return len(rounds.Described(h.Meta).Lacks) > 0 }
+
+// untilComplete is for a standby that cannot go on without a service. It returns the segments after first, up to one that
+// lacks nothing. If those do not fit into a batch it returns none, and the cluster refuses first with its advice.
+func (im *Importer) untilComplete(ctx context.Context, after *archive.Head, first *archive.Segment) (rest []*archive.Segment, err error) {
+	newest, err := im.Archive.Last(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if lacksService(newest) {
+		return nil, fmt.Errorf("the archive lacks %s: wait until it has caught up, or upgrade this cluster's nodes and start them without a --hold of metadata",
+			lack.Text(rounds.Described(newest.Meta).Lacks))
+	}
+	size := first.Bytes
+	for last := &first.Head; lacksService(last); {
+		if size >= batchBytes || len(rest) >= batchSegments {
+			return nil, nil
+		}
+		next, err := im.Archive.Next(ctx, last)
+		if err != nil {
+			return nil, err
+		}
+		rest = append(rest, next)
+		size += next.Bytes
+		last = &next.Head
+	}
+	if restore.RemovedServices(after.Meta, rest[len(rest)-1].Meta) != nil { // the batch may have void records
+		return nil, nil
+	}
+	return rest, nil
 }
 
 // reportLacks logs what the standby lacks when that changes.

@@ -297,7 +297,14 @@ var errBatchFull = errors.New("the batch is full")
 func (im *Importer) importFrom(ctx context.Context, after *archive.Head, first *archive.Segment, more bool) error {
 	batch := []*archive.Segment{first}
 	size := first.Bytes
-	if more && restore.RemovedServices(after.Meta, first.Meta) == nil { // the cluster checks a removal once for each end of a batch
+	switch {
+	case !im.partial && lacksService(&first.Head):
+		rest, err := im.untilComplete(ctx, after, first)
+		if err != nil {
+			return err
+		}
+		batch = append(batch, rest...)
+	case more && restore.RemovedServices(after.Meta, first.Meta) == nil: // the cluster checks a removal once for each end of a batch
 		limit := &archive.Head{Number: after.Number + batchSegments}
 		_ = im.Archive.Each(ctx, &first.Head, limit, func(s *archive.Segment) error { // the next batch meets an error again
 			if size >= batchBytes || !bytes.Equal(s.Meta, first.Meta) {

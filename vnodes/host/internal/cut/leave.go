@@ -17,8 +17,10 @@ import (
 const (
 	unreadableTime = 2500 * time.Millisecond // longer than a failover, and too short for a gap in the archive
 	busyTime       = 5 * time.Second         // for a service to become quiescent
-	backupTime     = 20 * time.Second        // in place of both for a backup, which cannot catch up later
 	retryEvery     = 10 * time.Second        // between two costly tries to include a service again
+
+	// A backup cannot catch up later, so it waits longer. Its command gives up on a node that is silent for a minute.
+	backupBusyTime = 50 * time.Second
 )
 
 // findServices looks the round's services up. One that this node does not run has no code.
@@ -116,13 +118,11 @@ func (r *round) leaveOut(svc *service.Service, cause string) bool {
 	return true
 }
 
-// replicaTime is how long the round waits for a quorum of current replicas.
+// replicaTime is how long the round waits for a quorum of current replicas. A node that returns takes part only in the
+// next round, so a backup asks again instead of waiting longer.
 func (r *round) replicaTime() time.Duration {
-	switch {
-	case !r.canLeaveOut():
+	if !r.canLeaveOut() || r.Archive == "" {
 		return answerTime
-	case r.Archive == "":
-		return backupTime
 	}
 	return unreadableTime
 }
@@ -133,7 +133,7 @@ func (r *round) patience() time.Duration {
 	case !r.canLeaveOut():
 		return slowTime
 	case r.Archive == "":
-		return backupTime
+		return backupBusyTime
 	}
 	return min(max(busyTime, r.Every), slowTime)
 }
