@@ -187,7 +187,7 @@ func (a *app) backup(ctx context.Context, api *base.APIClient, folder store.Fold
 	client.Partial = view.Partial && f.services == nil
 	err = client.ReadPartitions(ctx, w, &m)
 	p.End()
-	if err == nil && f.services == nil {
+	if err == nil && view.Whole && f.services == nil {
 		err = checkNoneStarted(ctx, client, &view)
 	}
 	var set *backup.Set

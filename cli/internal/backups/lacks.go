@@ -2,7 +2,10 @@ package backups
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
+	"io"
+	"net/http"
 	"slices"
 
 	"github.com/ringcore/ringcore/admin"
@@ -68,22 +71,20 @@ func (f *backupFlags) leavesOut(s admin.BackupService) bool {
 
 var errServiceStarted = errors.New("a new service has begun to take writes")
 
-// checkNoneStarted fails if a service that was unused at the start of a backup no longer is. The backup would have neither
-// the messages that it has received nor their effects.
+// checkNoneStarted fails if a service has come into use since the start of a backup. The backup would have neither the
+// messages that the service has received nor their effects.
 func checkNoneStarted(ctx context.Context, client *backupclient.Client, start *admin.BackupView) error {
-	for _, s := range start.Services {
-		if !s.Unused || !start.Whole {
-			continue
-		}
-		var head rounds.Head
-		err := client.Retry(ctx, func() (err error) {
-			head, err = client.RoundsHead(ctx)
-			return err
-		})
-		if err != nil {
-			return err
-		}
-		if now, known := head.Service(s.Name); known && !now.Unused {
+	var now admin.BackupView
+	read := func(body io.Reader) error { return json.NewDecoder(body).Decode(&now) }
+	err := client.Retry(ctx, func() error {
+		return client.Send(ctx, backupclient.Request{Method: http.MethodGet, Path: "/v1/backup"}, read)
+	})
+	if err != nil {
+		return err
+	}
+	for _, s := range now.Services {
+		wasUsed := slices.ContainsFunc(start.Services, func(old admin.BackupService) bool { return old.Name == s.Name && !old.Unused })
+		if !s.Unused && !wasUsed {
 			return errServiceStarted
 		}
 	}

@@ -58,6 +58,7 @@ func TestBackupHasAServiceThatStartsMeanwhile(t *testing.T) {
 	simulateThree(t, func(_ *testing.T, a *site) {
 		added := pointsService(0, nil)
 		a.rollTo(a.Named("n3"), sales, added)
+		time.Sleep(5 * time.Second) // for the election that the restart may cause
 		next := a.Named("n2")
 		a.Kill(next)
 		stop := a.start("backup URL")
