@@ -24,7 +24,7 @@ import (
 // TestDeployNamesWhatThereIs: the files of deploy/ set environment variables that are settings,
 // and call commands with flags that there are.
 func TestDeployNamesWhatThereIs(t *testing.T) {
-	variables := []string{"RINGCORE_ENDPOINT", "RINGCORE_CONFIG", "RINGCORE_LISTEN"} // the last is a setting of programs that listen
+	variables := []string{"RINGCORE_ENDPOINT", "RINGCORE_CONFIG", "RINGCORE_PING_READY", "RINGCORE_LISTEN"} // the last is a setting of programs that listen
 	for _, name := range serve.StartNames {
 		variables = append(variables, base.EnvOf(name))
 	}

@@ -104,8 +104,11 @@ func TestStoppingNodesOutlastALoadBalancer(t *testing.T) {
 
 func TestComposeHealthIsReadiness(t *testing.T) {
 	for _, node := range composeNodes(t) {
-		if !slices.Contains(node.Healthcheck.Test, "--ready") {
-			t.Errorf("up --wait would not wait for a node to catch up: the check is %q", node.Healthcheck.Test)
+		if node.Environment["RINGCORE_PING_READY"] != "true" {
+			t.Error("up --wait would not wait for a node to catch up")
+		}
+		if !slices.Equal(node.Healthcheck.Test, []string{"CMD", "/usr/bin/ringcore", "ping"}) {
+			t.Errorf("the image of an older release may not know the check %q", node.Healthcheck.Test)
 		}
 	}
 }

@@ -11,6 +11,12 @@ import (
 	"github.com/ringcore/ringcore/cli/internal/base"
 )
 
+// readyByDefault reports whether the environment asks for --ready. An older release ignores the variable, but would
+// refuse the flag, so a health check that uses the variable survives a rollback of the image.
+func (a *app) readyByDefault(args []string) bool {
+	return len(args) == 0 && a.Getenv("RINGCORE_PING_READY") == "true"
+}
+
 // pingReady asks /readyz, as the health check of a container that has no other HTTP client.
 func (a *app) pingReady(ctx context.Context, api *base.APIClient, args []string) error {
 	if len(args) > 0 || len(api.Endpoints) > 1 {

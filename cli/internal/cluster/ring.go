@@ -99,7 +99,7 @@ func (a *app) pingCommand() *cobra.Command {
 		Short:   "Ping the vnode of KEY, or of a random key",
 		Example: "  ringcore ping\n  ringcore ping k1",
 		RunE: a.Connected(func(ctx context.Context, api *base.APIClient, args []string) error {
-			if ready {
+			if ready || a.readyByDefault(args) {
 				return a.pingReady(ctx, api, args)
 			}
 			query := url.Values{"timeout": {api.Share()}}
@@ -113,6 +113,6 @@ func (a *app) pingCommand() *cobra.Command {
 			return a.Done(fmt.Sprintf("pong %s %s", p.Index, p.Node), p)
 		}),
 	}
-	cmd.Flags().BoolVar(&ready, "ready", false, "ask the node's /readyz instead, as a container's health check")
+	cmd.Flags().BoolVar(&ready, "ready", false, "ask the node's /readyz instead, as a container's health check (RINGCORE_PING_READY=true)")
 	return cmd
 }

@@ -21,7 +21,14 @@ func (c *compose) follow(lines []string) {
 		switch args := words(line); {
 		case line == "docker compose up -d":
 			c.Up()
-		case strings.HasPrefix(line, "docker compose run --rm "):
+		case strings.HasPrefix(line, "docker compose stop "):
+			c.Stop(args[3])
+		case strings.HasPrefix(line, "docker compose start "):
+			c.Start(args[3])
+		case strings.HasPrefix(line, "docker compose run --rm --no-deps "):
+			_, err := c.Run(args[5], args[6:]...)
+			must(c.s.t, err)
+		case strings.HasSuffix(line, " cluster init"):
 			c.s.found(c, func() (string, error) { return c.Run(args[4], args[5:]...) })
 		case strings.HasPrefix(line, "docker compose up --no-deps --wait "):
 			c.Start(args[5])
@@ -55,3 +62,7 @@ func (c *compose) admin(line string) (string, error) { return c.Run("admin", wor
 func (c *compose) credentials() (dir, serverName string) { return c.Volume("authority"), "localhost" }
 
 func (c *compose) scrapeConfig() string { return listings(c.s.t, metricsPage, "Metrics", "yaml")[0] }
+
+func (c *compose) recoverThirdNode() {
+	c.follow(commands(listings(c.s.t, deployPage, recoveryHeading, "sh")[0]))
+}

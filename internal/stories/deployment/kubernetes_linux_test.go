@@ -109,3 +109,9 @@ func (k *kubernetes) credentials() (dir, serverName string) {
 func (k *kubernetes) scrapeConfig() string {
 	return listings(k.s.t, metricsPage, "Metrics", "yaml")[1]
 }
+
+func (k *kubernetes) recoverThirdNode() {
+	k.Scale(0)
+	k.Apply(listings(k.s.t, deployPage, recoveryHeading, "yaml")[0])
+	k.Scale(3)
+}

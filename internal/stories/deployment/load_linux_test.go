@@ -148,6 +148,7 @@ func (l *load) stop() {
 
 // verify checks that a cluster has the counter, and has completed each confirmed run.
 func (l *load) verify(c *client) {
+	c.trusted.CloseIdleConnections() // they may lead to a machine that was lost
 	if got, err := c.counter(); err != nil || got != l.counter {
 		l.errorf("the counter is %d, want %d: %v", got, l.counter, err)
 	}

@@ -33,6 +33,7 @@ type platform interface {
 	admin(line string) (string, error)
 	credentials() (dir, serverName string)
 	scrapeConfig() string
+	recoverThirdNode()
 }
 
 // site is the deployment of one scenario.

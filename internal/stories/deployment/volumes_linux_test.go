@@ -42,6 +42,29 @@ func loseVolumesWithOthersDown(s *site) {
 	s.end()
 }
 
+const recoveryHeading = "Work on a stopped node's volume"
+
+// loseMostVolumes stops the load first: a write that only the two lost nodes had could not survive.
+func loseMostVolumes(s *site) {
+	s.begin()
+	s.load.stop()
+	s.awaitStandby()
+	lost := s.Nodes()[:2]
+	for _, node := range lost {
+		s.loseVolume(node)
+	}
+	s.recoverThirdNode()
+	for _, node := range lost {
+		s.Await("the survivor to lead", func() error {
+			_, err := s.admin("ringcore cluster force-remove " + node + " --stopped")
+			return err
+		})
+	}
+	s.Logf("%s", s.do("ringcore cluster plan"))
+	s.do("ringcore cluster commit --wait")
+	s.end()
+}
+
 // loseVolume kills a node, and starts it on an empty volume.
 func (s *site) loseVolume(node string) {
 	s.Logf("%s loses its volume", node)

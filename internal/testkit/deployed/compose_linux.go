@@ -161,6 +161,12 @@ func (p *Project) duration(text string) time.Duration {
 // Instance returns a service's container; nil while it has none.
 func (p *Project) Instance(name string) *Instance { return p.containers[name] }
 
+// Stop is docker compose stop.
+func (p *Project) Stop(name string) {
+	p.containers[name].stop()
+	delete(p.containers, name)
+}
+
 // Kill removes a service's container by force.
 func (p *Project) Kill(name string) {
 	p.containers[name].remove()

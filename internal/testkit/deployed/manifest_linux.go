@@ -95,6 +95,7 @@ type podTemplate struct {
 }
 
 type podSpec struct {
+	RestartPolicy                 notPlayed // a Pod runs once, and the pods of a workload are restarted
 	TerminationGracePeriodSeconds int
 	TopologySpreadConstraints     notPlayed
 	InitContainers, Containers    []containerSpec
@@ -105,6 +106,7 @@ type podSpec struct {
 	Volumes []struct {
 		Name     string
 		EmptyDir *struct{}
+		Claim    *struct{ ClaimName string } `json:"persistentVolumeClaim"`
 		Secret   *struct {
 			SecretName  string
 			DefaultMode os.FileMode

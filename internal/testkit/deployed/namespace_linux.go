@@ -55,6 +55,8 @@ func (ns *Namespace) Apply(manifest string) {
 			ns.applySet(name, decode[*workloadSpec](ns.w, o.Spec))
 		case "Deployment":
 			ns.applyDeployment(name, decode[*workloadSpec](ns.w, o.Spec))
+		case "Pod":
+			ns.completePod(name, decode[podSpec](ns.w, o.Spec))
 		default:
 			ns.w.t.Fatalf("a %s is not played", o.Kind)
 		}

@@ -48,6 +48,14 @@ func (ns *Namespace) startPod(name string, owner *workloadSpec) *Instance {
 	return in
 }
 
+// completePod runs a pod to its end, which must be a success.
+func (ns *Namespace) completePod(name string, spec podSpec) {
+	volumes := ns.volumes(name, &workloadSpec{Template: podTemplate{Spec: spec}})
+	c := ns.container(ns.newPod(name, nil), &spec, &spec.Containers[0], volumes)
+	_, err := c.run(ns.w.t.Context(), c.command)
+	ns.w.must(err)
+}
+
 // dnsEntry returns the names that a headless Service gives a pod.
 func (ns *Namespace) dnsEntry(in *Instance, service string) dnsEntry {
 	s, ok := ns.headless[service]
@@ -76,6 +84,9 @@ func (ns *Namespace) volumes(pod string, owner *workloadSpec) map[string]string 
 	}
 	for _, v := range spec.Volumes {
 		dir := w.NewDir(v.Name)
+		if v.Claim != nil {
+			dir = ns.claims[strings.TrimPrefix(v.Claim.ClaimName, ns.set.VolumeClaimTemplates[0].Metadata.Name+"-")]
+		}
 		dirs[v.Name] = dir
 		if v.Secret == nil {
 			w.must(giveToGroup(dir, group, 0o660))

@@ -21,6 +21,7 @@ x-settings: &settings
   RINGCORE_JOIN: "n1:7400,n2:7400,n3:7400" # on n1 too, or it would found a second cluster if it lost its volume
   RINGCORE_CERTS_DIR: /certs
   RINGCORE_LISTEN: "0.0.0.0:7404"
+  RINGCORE_PING_READY: "true" # the health check asks /readyz
   RINGCORE_DRAIN_TIMEOUT: 15s
   RINGCORE_SHUTDOWN_DELAY: 10s # a stopping node serves on until a load balancer has seen its /readyz fail
 
@@ -31,7 +32,7 @@ x-node: &node
   # Keep this at least 20 s above RINGCORE_TASK_GRACE, which is 25 s by default.
   stop_grace_period: 60s
   healthcheck:
-    test: ["CMD", "/usr/bin/ringcore", "ping", "--ready"]
+    test: ["CMD", "/usr/bin/ringcore", "ping"]
     interval: 2s
     timeout: 3s
     retries: 3
