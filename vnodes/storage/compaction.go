@@ -34,6 +34,8 @@ type fileUse struct {
 	since     time.Time // of the last rewrite, or when the file was first opened
 	watermark uint64    // the tombstone watermark of the last rewrite
 	damaged   bool      // the file is damaged, and can be rewritten from its copy in memory
+	wasted    int64     // bytes that appending has left unused since the last rewrite or the start
+	metDamage bool      // a flush has met damage, so a rewrite would fail
 }
 
 // needsCompaction reports whether the store's file is due for compaction.

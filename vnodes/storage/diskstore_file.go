@@ -98,6 +98,19 @@ func (f *storeFile) replace(s *diskStore, b *bolt.File) (old *bolt.File, err err
 	return old, nil
 }
 
+// reopen waits for readers and opens the file again, so that they see what was appended to it.
+func (f *storeFile) reopen(s *diskStore) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if err := f.release(s); err != nil || f.closed {
+		return err
+	}
+	if b, err := bolt.OpenStore(s.disk.fsys, s.path()); err == nil { // else the next use tries again, and reports it
+		f.put(s, b)
+	}
+	return nil
+}
+
 // evict closes the file, unless it is in use, pinned or broken, and reports whether it did.
 func (f *storeFile) evict(s *diskStore) (bool, error) {
 	if !f.mu.TryLock() {

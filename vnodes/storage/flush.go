@@ -46,6 +46,7 @@ func (s *diskStore) runFlush(w *flushJob) error {
 	case w.t == nil && errors.Is(err, ErrCorrupt):
 		// Only a compaction failed. Keep serving the intact records, and do not try again.
 		s.mu.Lock()
+		s.use.metDamage = true
 		s.use.rewritten = s.use.size
 		s.use.since = time.Now()
 		s.use.watermark = w.watermark
@@ -108,19 +109,23 @@ func (s *diskStore) write(w *flushJob) error {
 	if err != nil {
 		return err
 	}
-	if rewrite {
-		err := s.rewrite(w)
-		if !errors.Is(err, ErrCorrupt) || w.t == nil {
-			return err
-		}
-		// Report the damage and fall back to an update, which may not touch it.
-		s.mu.RLock()
-		s.disk.damaged(s, s.name, err)
-		s.mu.RUnlock()
+	switch {
+	case rewrite:
+		err = s.rewrite(w)
+	case s.canAppend(w):
+		err = s.appendPages(w)
+	default:
+		return s.update(w)
 	}
-	if w.t == nil {
-		return nil
+	if !errors.Is(err, ErrCorrupt) || w.t == nil {
+		return err
 	}
+	// Report the damage and fall back to an update in place, which may not touch it.
+	s.mu.Lock()
+	s.use.metDamage = true
+	s.use.rewritten = s.use.size // the waste so far causes no further attempt
+	s.disk.damaged(s, s.name, err)
+	s.mu.Unlock()
 	return s.update(w)
 }
 
@@ -184,9 +189,9 @@ func (s *diskStore) fail(err error) error {
 	return err
 }
 
-// A flush either rewrites the file sequentially or updates it in place; both are in
-// flush_write.go. A rewrite costs in proportion to the file, and also compacts it. An update
-// costs in proportion to the pages it touches, but more for each, and leaves free and half-full
+// A flush either rewrites the file sequentially or updates it: in place (flush_write.go), or by appending to a large one
+// (flush_append.go). A rewrite costs in proportion to the file, and also compacts it. An update
+// costs in proportion to the pages it touches, but more for each, and leaves unused and half-full
 // pages. worthRewriting chooses between them.
 
 const (
@@ -207,7 +212,7 @@ func packedSize(d *Digest) int64 {
 
 // worthRewriting decides how w is written.
 func (s *diskStore) worthRewriting(w *flushJob) (rewrite bool, err error) {
-	if w.compact || s.copy != nil || w.pages() < rewritePages {
+	if w.compact || s.copy != nil || w.pages() < rewritePages || s.hasAged() {
 		return true, nil
 	}
 	// A sample of a file that is not in the page cache reads far more than so few keys touch.

@@ -283,14 +283,9 @@ func (w *flushJob) put(tx *bolt.Tx, numbers []uint32, state *fileState) error {
 		if err != nil {
 			return err
 		}
-		if old != nil {
-			d, err := verifiedDigest(v.Key, old)
-			if err != nil {
-				return err
-			}
-			count.remove(v.Key, d)
+		if err := count.replace(v.Key, old, v.Stored); err != nil {
+			return err
 		}
-		count.add(v.Key, digestOf(v.Key, v.Stored))
 		y.yield(len(v.Stored))
 	}
 	return errors.Join(tx.SetValue(bolt.Meta, bolt.StateKey, state.encode()), tx.SetValue(bolt.Meta, bolt.TreeKey, tree.Append(nil)))

@@ -74,6 +74,19 @@ func (t tally) add(key []byte, one Digest) {
 	t.tree.add(key, one)
 }
 
+// replace counts that stored takes the place of old, a record of the file or nil.
+func (t tally) replace(key, old, stored []byte) error {
+	if old != nil {
+		d, err := verifiedDigest(key, old)
+		if err != nil {
+			return err
+		}
+		t.remove(key, d)
+	}
+	t.add(key, digestOf(key, stored))
+	return nil
+}
+
 func (t tally) remove(key []byte, one Digest) {
 	t.digest.subtract(one)
 	t.tree.remove(key, one)

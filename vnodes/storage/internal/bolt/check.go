@@ -22,7 +22,7 @@ import (
 // it is called for each record. Otherwise long values are not read.
 func Check(r io.ReaderAt, size int64, verified func()) error {
 	c := checker{verified: verified}
-	if err := c.file(&readAhead{r: r}, size); err != nil || c.state == nil {
+	if err := c.file(r, size); err != nil || c.state == nil {
 		return err
 	}
 	state, err := verifyChecksum(StateKey, c.state)
@@ -57,6 +57,7 @@ func checkAllButRecords(r io.ReaderAt, size int64) error {
 type checker struct {
 	shallow  bool // skips the records
 	pages    *pager
+	reader   readAhead
 	verified func()
 	used     []bool // by page id
 	records  uint64
@@ -70,54 +71,107 @@ type bucketScope struct {
 }
 
 func (c *checker) file(r io.ReaderAt, size int64) (err error) {
-	if c.pages, err = readPages(r, size); err != nil {
+	c.reader.r = r
+	if c.pages, err = readPages(&c.reader, size); err != nil {
 		return err
 	}
 	c.used = make([]bool, c.pages.count)
 	root, err := c.pages.node(c.pages.root)
 	if err == nil {
-		err = c.tree(root, bucketScope{}, nil, nil, 0)
+		err = c.tree(root, bucketScope{}, 0)
 	}
 	return cmp.Or(c.pages.readErr, err)
 }
 
-// tree checks n and its subtree, whose keys must be in [low, high); nil is no bound.
-func (c *checker) tree(n node, in bucketScope, low, high []byte, depth int) error {
-	if depth > maxDepth {
-		return Corrupt("page %d lies too deep", n.id)
+// tree checks the tree of a bucket.
+func (c *checker) tree(root node, in bucketScope, depth int) error {
+	children, err := c.page(&root, pageRef{}, in, depth)
+	if err != nil {
+		return err
 	}
-	for id := n.id; id != 0 && id <= n.id+n.overflow(); id++ {
-		if c.used[id] {
-			return Corrupt("page %d is used twice", id)
+	return c.subtrees(children, in, depth+1)
+}
+
+// checkedBranches is how many branches are held in memory while the pages below them are checked.
+const checkedBranches = 512
+
+// subtrees checks pages of one level, which are in key order, and all below them.
+func (c *checker) subtrees(refs []pageRef, in bucketScope, depth int) error {
+	together := checkedBranches
+	if len(refs) > together {
+		first, err := c.pages.node(refs[0].id)
+		if err != nil {
+			return err
 		}
-		c.used[id] = true
+		if first.leaf {
+			together = len(refs)
+		}
 	}
-	for i := range n.n {
-		key := n.key(i)
-		if len(key) == 0 || !ordered(low, key, high, i > 0) {
-			return Corrupt("element %d of page %d is out of order", i, n.id)
-		}
-		low = key
-		if n.leaf {
-			if err := c.element(&n, i, key, in, depth); err != nil {
-				return err
-			}
-			continue
-		}
-		next := high
-		if i+1 < n.n {
-			next = n.key(i + 1)
-		}
-		child, err := c.pages.node(n.child(i))
+	for some := range slices.Chunk(refs, together) {
+		children, err := c.level(some, in, depth)
 		if err == nil {
-			err = c.tree(child, in, key, next, depth+1)
-			c.pages.recycle(&child)
+			err = c.subtrees(children, in, depth+1)
 		}
 		if err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// level checks some pages and returns their children, in key order. It reads them in the order in which they lie in the
+// file, so that one which updates have shuffled takes few more reads than a new one.
+func (c *checker) level(refs []pageRef, in bucketScope, depth int) ([]pageRef, error) {
+	children := make([][]pageRef, len(refs))
+	indexes, ids := fileOrder(len(refs), func(i int) uint64 { return refs[i].id })
+	for done, i := range indexes {
+		if !c.reader.holds(int64(ids[done])*c.pages.pageSize, c.pages.pageSize) {
+			if n, at, size := c.pages.run(ids[done:]); n > 1 {
+				c.reader.load(at, int(size))
+			}
+		}
+		n, err := c.pages.node(ids[done])
+		if err == nil {
+			children[i], err = c.page(&n, refs[i], in, depth)
+		}
+		if err != nil {
+			return nil, err
+		}
+		if n.leaf {
+			c.pages.recycle(&n)
+		}
+	}
+	return slices.Concat(children...), nil
+}
+
+// page checks n. It returns the children of a branch, which share its memory.
+func (c *checker) page(n *node, ref pageRef, in bucketScope, depth int) (children []pageRef, err error) {
+	if depth > maxDepth {
+		return nil, Corrupt("page %d lies too deep", n.id)
+	}
+	for id := n.id; id != 0 && id <= n.id+n.overflow(); id++ {
+		if c.used[id] {
+			return nil, Corrupt("page %d is used twice", id)
+		}
+		c.used[id] = true
+	}
+	if !n.leaf {
+		children = make([]pageRef, n.n)
+	}
+	low := ref.low
+	for i := range n.n {
+		key := n.key(i)
+		if len(key) == 0 || !ordered(low, key, ref.high, i > 0) {
+			return nil, Corrupt("element %d of page %d is out of order", i, n.id)
+		}
+		low = key
+		if !n.leaf {
+			children[i] = n.ref(i, ref.high)
+		} else if err := c.element(n, i, key, in, depth); err != nil {
+			return nil, err
+		}
+	}
+	return children, nil
 }
 
 // element checks element i of a leaf.
@@ -136,7 +190,7 @@ func (c *checker) element(n *node, i int, key []byte, in bucketScope, depth int)
 		} else {
 			in.prefix = fullKey(in.prefix, key)
 		}
-		return c.tree(root, in, nil, nil, depth+1)
+		return c.tree(root, in, depth+1)
 	case in.top == Records:
 		c.records++
 		if c.verified == nil {
@@ -161,7 +215,7 @@ func ordered(low, key, high []byte, strict bool) bool {
 	return (cmp < 0 || cmp == 0 && !strict) && (high == nil || bytes.Compare(key, high) < 0)
 }
 
-// readAhead serves consecutive short reads from one long one. Most leaves of a file lie in key order.
+// readAhead serves consecutive short reads from one long one.
 type readAhead struct {
 	r       io.ReaderAt
 	window  []byte
@@ -177,21 +231,30 @@ func (a *readAhead) ReadAt(b []byte, at int64) (int, error) {
 	}
 	a.end = at + int64(len(b))
 	a.run += len(b)
-	if at >= a.at && a.end <= a.at+int64(len(a.window)) {
+	if a.holds(at, int64(len(b))) {
 		return copy(b, a.window[at-a.at:]), nil
 	}
 	size := min(a.run, readAheadBytes) // little is wasted where the pages are scattered
 	if size <= len(b) {
 		return a.r.ReadAt(b, at)
 	}
-	a.window = slices.Grow(a.window[:0], size)[:size]
-	n, _ := a.r.ReadAt(a.window, at) // an error may concern what follows b
-	a.window = a.window[:n]
-	a.at = at
-	if n < len(b) {
+	a.load(at, size)
+	if len(a.window) < len(b) {
 		return a.r.ReadAt(b, at)
 	}
 	return copy(b, a.window), nil
+}
+
+func (a *readAhead) holds(at, size int64) bool {
+	return at >= a.at && at+size <= a.at+int64(len(a.window))
+}
+
+// load reads a span into the window, as far as it can. An error may concern bytes that nobody will ask for.
+func (a *readAhead) load(at int64, size int) {
+	a.window = slices.Grow(a.window[:0], size)[:size]
+	n, _ := a.r.ReadAt(a.window, at)
+	a.window = a.window[:n]
+	a.at = at
 }
 
 // maxSalvaged is the length of the longest value that is taken from a damaged

@@ -4,7 +4,7 @@
 // A store's file has two buckets, [Records] and [Meta]. The journal's has one bucket of values.
 //
 // A [Writer] makes a new file from sorted records. A [File] is an open one: a [Reader] finds and walks records, and a
-// [Tx] updates them in place. [Check], [PeekMeta] and [Salvage] need no open File.
+// [Tx] updates them in place, or an [Appender] after the file's end. [Check], [PeekMeta] and [Salvage] need no open File.
 //
 // The package has no goroutine that outlives a call. It knows nothing of the log or of what the values mean, except
 // that the state begins with the number of records.
@@ -18,5 +18,7 @@
 //	lookup.go               lookups without the mapping
 //	update.go               what keeps bbolt's own update safe
 //	writer.go               sequential writing
+//	append.go               updates that are written sequentially
+//	runs.go                 reading nearby pages together
 //	check.go                finding damage and rescuing records
 package bolt

@@ -138,8 +138,8 @@ type node struct {
 
 // page returns page id without validating its header.
 func (p *pager) page(id uint64) (node, error) {
-	if id < 2 || id >= p.count {
-		return node{}, Corrupt("page %d is beyond the file's %d pages", id, p.count)
+	if err := p.checkID(id); err != nil {
+		return node{}, err
 	}
 	n := node{id: id}
 	at := int64(id) * p.pageSize
@@ -155,6 +155,13 @@ func (p *pager) page(id uint64) (node, error) {
 	}
 	n.decodeHeader()
 	return n, nil
+}
+
+func (p *pager) checkID(id uint64) error {
+	if id < 2 || id >= p.count {
+		return Corrupt("page %d is beyond the file's %d pages", id, p.count)
+	}
+	return nil
 }
 
 func (p *pager) buffer() (b []byte) {

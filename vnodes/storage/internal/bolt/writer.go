@@ -2,6 +2,7 @@ package bolt
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"hash/fnv"
@@ -33,6 +34,7 @@ type tree struct {
 	name   []byte    // its key in the parent bucket
 	leaf   elements  // the current leaf
 	levels [][]child // finished pages by level, from the leaves up, with their first keys
+	room   int       // bytes to which its pages are filled; by Fill if 0
 }
 
 type child struct {
@@ -54,6 +56,8 @@ const (
 	// The buffer is written once it holds bufferBytes bytes. A write has maxWrite at most.
 	bufferBytes = 256 << 10
 	maxWrite    = bufferBytes * 9 / 8
+	// A write waits while more than maxInFlight bytes are on their way to the disk: the log's syncs queue behind them.
+	maxInFlight = 4 << 20
 	// longValue is the size from which a value is written directly, bypassing the buffer.
 	longValue    = 32 << 10
 	freeListFlag = 0x10
@@ -68,11 +72,21 @@ var writeBuffers = sync.Pool{New: func() any { b := make([]byte, 0, maxWrite); r
 func NewWriter(f vfs.File, bucket string) *Writer { return newWriter(f, bucket, PageSize()) }
 
 func newWriter(f vfs.File, bucket string, pageSize int64) *Writer {
-	w := &Writer{f: f, pageSize: int(pageSize), buf: *writeBuffers.Get().(*[]byte)}
-	w.at = int64(3 * w.pageSize) // meta pages and the list of free pages come last
-	w.pushed = w.at
+	w := newWriterAt(f, pageSize, freeListID+1) // meta pages and the list of free pages come last
 	w.begin(bucket)
 	return w
+}
+
+// newWriterAt returns a writer whose first page gets an id.
+func newWriterAt(f vfs.File, pageSize int64, id uint64) *Writer {
+	at := int64(id) * pageSize
+	return &Writer{f: f, pageSize: int(pageSize), buf: *writeBuffers.Get().(*[]byte), at: at, pushed: at}
+}
+
+// release gives up the buffer.
+func (w *Writer) release() {
+	writeBuffers.Put(new(w.buf[:0]))
+	w.buf = nil
 }
 
 // Err is the first failure to write.
@@ -133,7 +147,7 @@ func (w *Writer) addBucket(t *tree, name []byte, root uint64) {
 // add adds an element to the current leaf of t.
 func (w *Writer) add(t *tree, flags uint32, key, value []byte) {
 	long := len(value) >= longValue
-	if t.leaf.full(w.pageSize, len(key)+len(value)) || long && len(t.leaf.sizes) > 0 {
+	if t.leaf.full(w.room(t), len(key)+len(value)) || long && len(t.leaf.sizes) > 0 {
 		w.endLeaf(t)
 	}
 	if long {
@@ -164,10 +178,12 @@ func (w *Writer) addLong(t *tree, flags uint32, key, value []byte) {
 	t.child(0, key, id)
 }
 
+func (w *Writer) room(t *tree) int { return cmp.Or(t.room, w.pageSize*Fill/16) }
+
 // full reports whether an element of n bytes would make the page too long.
-func (e *elements) full(pageSize, n int) bool {
+func (e *elements) full(room, n int) bool {
 	size := pageHeader + len(e.heads) + len(e.data) + ElementSize + n
-	return len(e.sizes) > 0 && size > pageSize*Fill/16
+	return len(e.sizes) > 0 && size > room
 }
 
 func (e *elements) add(head func([]byte) []byte, key, value []byte) {
@@ -209,22 +225,28 @@ func (w *Writer) finish(t *tree) uint64 {
 		if len(children) == 1 {
 			return children[0].id
 		}
-		var page elements
-		for i, c := range children {
-			// A branch holds two children at least.
-			if len(page.sizes) > 1 && i < len(children)-1 && page.full(w.pageSize, len(c.key)) {
-				t.child(level+1, page.first, w.page(branchFlag, &page, 0))
-				page.reset()
-			}
-			page.add(func(b []byte) []byte {
-				ne := binary.NativeEndian
-				b = ne.AppendUint32(b, 0)
-				b = ne.AppendUint32(b, uint32(len(c.key)))
-				return ne.AppendUint64(b, c.id)
-			}, c.key, nil)
-		}
-		t.child(level+1, page.first, w.page(branchFlag, &page, 0))
+		w.branches(t, level+1, children)
 	}
+}
+
+// branches writes the pages that lead to children, and adds them to a level of t.
+func (w *Writer) branches(t *tree, level int, children []child) {
+	page := &t.leaf // empty by now
+	for i, c := range children {
+		// A branch holds two children at least.
+		if len(page.sizes) > 1 && i < len(children)-1 && page.full(w.room(t), len(c.key)) {
+			t.child(level, page.first, w.page(branchFlag, page, 0))
+			page.reset()
+		}
+		page.add(func(b []byte) []byte {
+			ne := binary.NativeEndian
+			b = ne.AppendUint32(b, 0)
+			b = ne.AppendUint32(b, uint32(len(c.key)))
+			return ne.AppendUint64(b, c.id)
+		}, c.key, nil)
+	}
+	t.child(level, page.first, w.page(branchFlag, page, 0))
+	page.reset()
 }
 
 // page writes a page and returns its id. offset locates the pos field within an element.
@@ -292,13 +314,16 @@ func (w *Writer) push(least int64) {
 	}
 	w.f.WriteBack(w.pushed, n)
 	w.pushed += n
+	if w.pushed > maxInFlight {
+		w.err = vfs.AwaitWriteBack(w.f, w.pushed-maxInFlight)
+	}
 	if w.Pace != nil {
 		w.Pace(int(n))
 	}
 }
 
-// Finish adds the bucket Meta, unless meta is nil, writes what is left and makes the file durable.
-func (w *Writer) Finish(meta map[string][]byte) error {
+// finishBuckets adds the bucket Meta, unless meta is nil, and returns the root of the tree that lists all buckets.
+func (w *Writer) finishBuckets(meta map[string][]byte) uint64 {
 	if meta != nil {
 		w.begin(Meta)
 	}
@@ -311,7 +336,12 @@ func (w *Writer) Finish(meta map[string][]byte) error {
 	for _, b := range w.buckets {
 		w.addBucket(&top, b.key, b.id)
 	}
-	root := w.finish(&top)
+	return w.finish(&top)
+}
+
+// Finish adds the bucket Meta, unless meta is nil, writes what is left and makes the file durable.
+func (w *Writer) Finish(meta map[string][]byte) error {
+	root := w.finishBuckets(meta)
 	w.flush()
 	w.push(1)
 	pages := uint64(w.at) / uint64(w.pageSize)
@@ -321,9 +351,7 @@ func (w *Writer) Finish(meta map[string][]byte) error {
 	}
 	w.alloc(freeListFlag, 0, pageHeader)
 	w.flush()
-	buf := w.buf
-	writeBuffers.Put(&buf)
-	w.buf = nil
+	w.release()
 	if w.err == nil {
 		w.err = w.f.Sync()
 	}
@@ -346,10 +374,15 @@ func commitEmptyFreeList(f vfs.File, m metaPage) error {
 	}
 	m.count++
 	m.txid++
-	w.buf = nil
-	w.at = int64(m.txid%2) * m.pageSize
+	return w.replaceMeta(m)
+}
+
+// replaceMeta writes m over the older meta page. All pages that it leads to must be durable.
+func (w *Writer) replaceMeta(m metaPage) error {
+	w.buf = w.buf[:0]
+	w.at = int64(m.txid%2) * int64(w.pageSize)
 	w.meta(m)
-	_, err := f.WriteAt(w.buf, w.at)
+	_, err := w.f.WriteAt(w.buf, w.at)
 	return err
 }
 
