@@ -14,6 +14,32 @@ job-peers() { ## the speed goals, against Redis, bbolt, etcd and others; ROWS=pu
 	testdata/bench/peers.sh
 }
 
+job-sustained() { ## large nodes on throttled volumes; needs Linux, root and PostgreSQL; ONLY=put-4,put-25,ascending,update,run,overload,faults,aged,background,rollback BUILDS='9e350f8 this postgres pebble' LENGTH=1m
+	local name binary folder flags=() builds=() source=testdata/bench/sustained
+	for name in ${BUILDS:-${releases[${#releases[@]} - 1]} this postgres pebble}; do
+		binary=$RINGCORE_TEST_PROGRAMS/$name
+		case $name in
+		*/*) binary=$name ;;
+		this) "$GO" build -trimpath -o "$binary" ./$source/node ;;
+		postgres | pebble) GOWORK=off "$GO" build -C testdata/bench/stores -o "$binary" ;;
+		*)
+			checkout "$name"
+			cp -R $source "$work/$name/testdata/bench/"
+			"$GO" build -C "$work/$name" -trimpath -o "$binary" ./$source/node
+			;;
+		esac
+		builds+=("${name##*/}=$binary")
+	done
+	for name in ONLY LENGTH SCALE SIZE AGE NODES CALLERS IOPS MBPS CGROUP LOGS SOFT; do
+		[ -z "${!name:-}" ] || flags+=("-${name,,}=${!name}")
+	done
+	for folder in /usr/lib/postgresql/*/bin; do
+		PATH=$folder:$PATH
+	done
+	"$GO" build -o "$work/sustained" ./$source
+	on-loopback unshare --mount "$work/sustained" "${flags[@]}" "${builds[@]}"
+}
+
 job-fastpaths() { ## each fast path on against off, in paired turns; FASTPATHS='cork=get-64,put-64' ROUNDS=40 DURATION=100ms
 	FASTPATHS=${FASTPATHS:-all} ROUNDS=${ROUNDS:-40} DURATION=${DURATION:-100ms} RECORDS=${RECORDS:-4000000} testdata/bench/peers.sh
 }
