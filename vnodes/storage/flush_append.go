@@ -50,6 +50,7 @@ func (s *diskStore) appendPages(w *flushJob) error {
 	defer out.Close() //nolint:errcheck // what counts has been synced
 	state := w.state
 	var tree Tree
+	var branches bolt.Branches
 	a := s.newAppender(tally{&state.digest, &tree})
 	err = s.file.use(s, func(f *bolt.File) error {
 		return f.Append(out, a, func(r *bolt.Reader) (map[string][]byte, error) {
@@ -59,20 +60,33 @@ func (s *diskStore) appendPages(w *flushJob) error {
 			if err := w.appendTo(a); err != nil {
 				return nil, err
 			}
+			branches = r.Branches()
 			return metaValues(s.id, &state, &tree), nil
 		})
 	})
 	if err != nil {
 		return err
 	}
+	if err := s.installAppended(w, &state); err != nil {
+		return err
+	}
+	_ = s.view(func(r *bolt.Reader) error { // the next read reports an error
+		r.Inherit(branches)
+		return nil
+	})
+	return nil
+}
+
+// installAppended makes readers use the new version of the file.
+func (s *diskStore) installAppended(w *flushJob, state *fileState) error {
 	use := s.use // only flushes change it
 	use.size = fileSize(s.path())
 	added := packedSize(&state.digest) - packedSize(&w.state.digest)
 	use.wasted += max(use.size-s.use.size-added, 0)
 	s.installMu.Lock()
 	defer s.installMu.Unlock()
-	err = s.file.reopen(s)
-	s.install(w, &state, use)
+	err := s.file.reopen(s)
+	s.install(w, state, use)
 	return err
 }
 

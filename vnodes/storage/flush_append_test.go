@@ -18,6 +18,9 @@ import (
 	"github.com/ringcore/ringcore/vnodes/storage/internal/bolt"
 )
 
+// scattered is the distance between keys that change about a twentieth of the pages.
+var scattered = int(15 * bolt.PageSize() >> 10)
+
 // appendedStore is a store whose file is large enough to be appended to, with what it must hold.
 type appendedStore struct {
 	*diskStore
@@ -57,7 +60,7 @@ func (s *appendedStore) writeEvery(n int) {
 // flushSome flushes scattered records, and returns the size of the file.
 func (s *appendedStore) flushSome() int64 {
 	s.t.Helper()
-	s.writeEvery(60)
+	s.writeEvery(scattered)
 	if err := s.flush(); err != nil {
 		s.t.Fatal(err)
 	}
@@ -115,7 +118,7 @@ func TestReadsDuringAppends(t *testing.T) {
 	for name, read := range map[string]func() (bool, error){
 		"get": func() (bool, error) {
 			time := flushed.Load()
-			r, ok, err := s.Get([]byte(numberedKey(int(time) * 7 % 60)))
+			r, ok, err := s.Get([]byte(numberedKey(int(time) * 7 % scattered)))
 			return ok && r.Stamp.Time >= time, err
 		},
 		"scan": func() (bool, error) {
@@ -155,7 +158,7 @@ func TestCrashWhileAppending(t *testing.T) {
 		sim := newSimDisk(dir)
 		s := newAppendedStore(t, dir, Options{FS: sim})
 		s.flushSome()
-		s.writeEvery(60)
+		s.writeEvery(scattered)
 		steps := 0
 		sim.setHook(func(_ int, what string) error {
 			if strings.HasSuffix(what, ".bolt") {
@@ -169,7 +172,7 @@ func TestCrashWhileAppending(t *testing.T) {
 		})
 		done = s.flush() == nil
 		if done {
-			s.writeEvery(61) // into another segment
+			s.writeEvery(59) // into another segment
 			if err := s.disk.trim(); err != nil || steps == 0 {
 				t.Fatalf("after %d steps: %v", steps, err)
 			}
@@ -210,7 +213,7 @@ func TestAppendOnFullDisk(t *testing.T) {
 		err = s.flush()
 		return syncs, err
 	}
-	s.writeEvery(60)
+	s.writeEvery(scattered)
 	step := 1
 	for syncs := 0; syncs == 0; step++ { // up to the write of the meta page
 		var err error

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 )
 
@@ -190,31 +191,45 @@ func (a *Appender) read(batch []*changedPage) error {
 		}
 		p.node = node{id: p.id, b: a.pages.buffer(), rest: &a.pages}
 	}
-	var readers errgroup.Group
-	readers.SetLimit(1)
-	if a.Hurried() {
-		readers.SetLimit(updateReads)
-	}
 	indexes, ids := fileOrder(len(batch), func(i int) uint64 { return batch[i].id })
+	var runs []pageRun
 	for done := 0; done < len(ids); {
 		n, at, size := a.pages.run(ids[done:])
-		run := indexes[done : done+n]
+		runs = append(runs, pageRun{at, size, indexes[done : done+n]})
 		done += n
-		readers.Go(func() error {
-			buf := runBuffers.Get().(*[maxRunBytes]byte)
-			defer runBuffers.Put(buf)
-			if _, err := a.pages.file.ReadAt(buf[:size], at); err != nil {
-				return Corrupt("%d bytes at %d: %w", size, at, err)
-			}
-			for _, i := range run {
-				page := &batch[i].node
-				copy(page.b, buf[int64(page.id)*a.pages.pageSize-at:])
-				page.decodeHeader()
-			}
-			return nil
-		})
+	}
+	if !a.Hurried() {
+		return a.readRuns(batch, runs)
+	}
+	var readers errgroup.Group
+	for some := range slices.Chunk(runs, len(runs)/updateReads+1) {
+		readers.Go(func() error { return a.readRuns(batch, some) })
 	}
 	return readers.Wait()
+}
+
+// pageRun is one read.
+type pageRun struct {
+	at, size int64
+	pages    []int // indexes in the batch
+}
+
+func (a *Appender) readRuns(batch []*changedPage, runs []pageRun) error {
+	buf := runBuffers.Get().(*[maxRunBytes]byte)
+	defer runBuffers.Put(buf)
+	var y system.Yielder
+	for _, run := range runs {
+		if _, err := a.pages.file.ReadAt(buf[:run.size], run.at); err != nil {
+			return Corrupt("%d bytes at %d: %w", run.size, run.at, err)
+		}
+		for _, i := range run.pages {
+			n := &batch[i].node
+			copy(n.b, buf[int64(n.id)*a.pages.pageSize-run.at:])
+			n.decodeHeader()
+		}
+		y.After(int(run.size))
+	}
+	return nil
 }
 
 // visitChild is visit for a page that has just been read.

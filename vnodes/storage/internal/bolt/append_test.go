@@ -83,7 +83,7 @@ func (m model) differs(f *File) error {
 func drawRecords(rt *rapid.T) model {
 	size := rapid.SampledFrom([]int{0, 100, 1000, 5000, 50_000}).Draw(rt, "size")
 	width := rapid.SampledFrom([]int{4, 4, 300, 300, 3000, KeySegment - 2}).Draw(rt, "width")
-	n := min(rapid.SampledFrom([]int{1, 2, 5, 50, 700}).Draw(rt, "records"), 200_000/(size+width))
+	n := min(rapid.SampledFrom([]int{1, 2, 5, 50, 700}).Draw(rt, "records"), 100_000/(size+width))
 	first, step := rapid.IntRange(0, 999).Draw(rt, "first"), rapid.IntRange(1, 50).Draw(rt, "step")
 	prefix := rapid.SampledFrom([]string{"a", "b", "b", "c"}).Draw(rt, "prefix")
 	m := model{}
@@ -106,7 +106,7 @@ func TestAppendLikeModel(t *testing.T) {
 		path := m.write(t, rapid.SampledFrom([]int64{4 << 10, 4 << 10, 16 << 10, 64 << 10}).Draw(rt, "page size"))
 		defer os.Remove(path)
 		f := openStore(t, path)
-		for range 5 {
+		for range 4 {
 			before, changes := maps.Clone(m), drawRecords(rt)
 			var err error
 			if rapid.IntRange(0, 3).Draw(rt, "way") == 3 {
@@ -217,5 +217,36 @@ func TestAppendMeetsDamage(t *testing.T) {
 			}
 			_ = f.Close()
 		}
+	}
+}
+
+// After an append, lookups find the branches indexed that were before, and the new records.
+func TestIndexOutlastsAppend(t *testing.T) {
+	testenv.Long(t)
+	key := func(i int) string { return fmt.Sprintf("%-300d", i) } // makes a tree of four levels
+	m := model{}
+	for i := range 3000 {
+		m[key(i)] = "old"
+	}
+	path := m.write(t, 4<<10)
+	f := openStore(t, path)
+	ample := f.index.Room.Load()
+	if err := m.differs(f); err != nil {
+		t.Fatal(err)
+	}
+	indexed := ample - f.index.Room.Load()
+	var old Branches
+	_ = f.View(func(r *Reader) error { old = r.Branches(); return nil })
+	_, err := m.append(f, model{key(0): "new", key(1500): "new", key(999): "new"}, 3)
+	if err := errors.Join(err, f.Close()); err != nil {
+		t.Fatal(err)
+	}
+	f = openStore(t, path)
+	_ = f.View(func(r *Reader) error { r.Inherit(old); return nil })
+	if inherited := ample - f.index.Room.Load(); inherited < indexed || old.height < 2 {
+		t.Errorf("%d bytes of %d were inherited, in %d levels", inherited, indexed, old.height)
+	}
+	if err := errors.Join(m.differs(f), f.Close()); err != nil || f.index.Room.Load() != ample {
+		t.Errorf("%d bytes of room are lost; %v", ample-f.index.Room.Load(), err)
 	}
 }

@@ -15,7 +15,7 @@
 //	open.go, file.go        opening and closing, the meta values; the transaction that readers share
 //	tx.go                   what transactions do
 //	search.go               searching and walking the mapped file
-//	lookup.go               lookups without the mapping
+//	lookup.go, inherit.go   lookups without the mapping, and their index
 //	update.go               what keeps bbolt's own update safe
 //	writer.go               sequential writing
 //	append.go               updates that are written sequentially

@@ -162,15 +162,20 @@ func (r *pointReader) leaf(key []byte, buf *pageBuffer, wait bool) (n node, pare
 			if next == nil {
 				break
 			}
-			if r.index.Room.Load() > 0 && b.adopt(i, next) {
-				r.index.Room.Add(-next.size())
-				r.indexed.Add(next.size())
-			}
+			r.keep(b, i, next)
 		}
 		b = next
 		id = entry.page
 	}
 	return n, 0, errUndecided
+}
+
+// keep makes c, unless it is nil, the index of child i of parent, if there is room for it.
+func (r *pointReader) keep(parent *branchIndex, i int, c *branchIndex) {
+	if c != nil && r.index.Room.Load() > 0 && parent.adopt(i, c) {
+		r.index.Room.Add(-c.size())
+		r.indexed.Add(c.size())
+	}
 }
 
 // read is pager.node, through buf.
