@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -151,7 +152,7 @@ func TestReadsDuringAppends(t *testing.T) {
 	s.model.mustMatch(t, s.diskStore)
 }
 
-// The power fails at each step of an append, and after it when the log is trimmed. The last write may overtake the others.
+// The power fails at each step of an append, and after it. The last write may overtake the others.
 func TestCrashWhileAppending(t *testing.T) {
 	for failAt, done := 1, false; !done; failAt++ {
 		dir := testenv.TempDir(t)
@@ -171,16 +172,17 @@ func TestCrashWhileAppending(t *testing.T) {
 			return nil
 		})
 		done = s.flush() == nil
-		if done {
-			s.writeEvery(59) // into another segment
-			if err := s.disk.trim(); err != nil || steps == 0 {
-				t.Fatalf("after %d steps: %v", steps, err)
-			}
+		if done && steps == 0 {
+			t.Fatal("the flush has not appended")
 		}
 		for _, torn := range []int{0, 512} {
 			again := testenv.TempDir(t)
 			opts := s.disk.opts
 			opts.FS = sim.image(t, again, torn, true)
+			state, err := peekState(filepath.Join(again, testName))
+			if err != nil || done && state != s.state {
+				t.Fatalf("step %d: the file covers %v, and the log may be trimmed to %v; %v", failAt, state.covered, s.state.covered, err)
+			}
 			next := appendedStore{openStore(t, openDisk(t, again, opts)).(*diskStore), t, maps.Clone(s.model), s.time}
 			next.flushSome()
 			next.model.mustMatch(t, next.diskStore)
