@@ -77,6 +77,11 @@ type Config struct {
 	// Tombstones use space until all replicas have been compared twice.
 	CompareEvery time.Duration
 
+	// BackgroundIOPS limits the disk operations per second, of up to 64 KiB each, that the check for damage, expiry,
+	// anti-entropy and compaction use together; 300 if 0. A tenth of the volume's IOPS is a good value.
+	// Reads from the page cache are free. The limit needs Linux.
+	BackgroundIOPS int
+
 	// VoterPatience is how long a raft voter may be unreachable before another member replaces it
 	// as a voter; 30 s if 0, forever if negative. It remains a member and keeps its data.
 	VoterPatience time.Duration

@@ -78,9 +78,9 @@ type Merger interface {
 }
 
 // Expirer is a Merger whose records expire, wholly or in part, such as values with a time to
-// live. The toolkit removes expired data some minutes late, or hours after a large node has started;
-// until then the vnode must hide it. The methods must be pure functions and may be called from any
-// goroutine.
+// live. The toolkit removes expired data some minutes late, or hours on a large node; until then the vnode
+// must hide it. A changed Expires may take a week to apply to stored records. The methods must be
+// pure functions and may be called from any goroutine.
 type Expirer interface {
 	// Expires returns when the first part of r expires; zero for never.
 	Expires(r Record) time.Time

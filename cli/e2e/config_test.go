@@ -70,8 +70,8 @@ func TestPauseSetting(t *testing.T) {
 // The stories set these fields themselves.
 func TestFlagsReachTheNode(t *testing.T) {
 	cfg, got := startWith(t, map[string]string{"RINGCORE_HOLD": "likes=1,metadata=2"},
-		"--data-dir", t.TempDir(), "--hint-rate", "256KiB", "--insecure", "--zone", "a", "--buckets", "quorum", "--storage", "memory")
-	if cfg.Hold["likes"] != 1 || cfg.Hold["metadata"] != 2 || cfg.HintBytes != 256<<10 || !cfg.Insecure || cfg.Zone != "a" || cfg.Buckets != "quorum" || cfg.Storage != "memory" {
+		"--data-dir", t.TempDir(), "--hint-rate", "256KiB", "--background-iops", "50", "--insecure", "--zone", "a", "--buckets", "quorum", "--storage", "memory")
+	if cfg.Hold["likes"] != 1 || cfg.Hold["metadata"] != 2 || cfg.HintBytes != 256<<10 || cfg.BackgroundIOPS != 50 || !cfg.Insecure || cfg.Zone != "a" || cfg.Buckets != "quorum" || cfg.Storage != "memory" {
 		t.Errorf("%+v: %+v", cfg, got)
 	}
 }
@@ -120,6 +120,7 @@ func TestConfigIsChecked(t *testing.T) {
 		"storage = 'tape'":                   "unknown storage",
 		"disk_low = 'lots'":                  "--disk-low",
 		"disk_critical = '-1%'":              "--disk-critical",
+		"background_iops = -1":               "--background-iops",
 		"hint_rate = '10%'":                  "--hint-rate",
 		"addr = '0.0.0.0:7400'":              "reachable from other machines",
 		"http_addr = 'nonsense'":             "--http-addr",

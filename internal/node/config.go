@@ -49,6 +49,7 @@ type Config struct {
 	HintBytes       int64
 	NoLeases        bool
 	CompareEvery    time.Duration
+	BackgroundIOPS  int
 	VoterPatience   time.Duration
 	HandlerLimit    time.Duration
 	TaskLimit       time.Duration
@@ -131,6 +132,8 @@ func (c *Config) check() error {
 		return fmt.Errorf("%d partitions: must be a power of two from %d to %d", c.Partitions, ring.MinPartitions, ring.MaxPartitions)
 	case c.Replicas < 1 || c.Replicas > ring.MaxReplicas:
 		return fmt.Errorf("%d replicas: must be 1 to %d", c.Replicas, ring.MaxReplicas)
+	case c.BackgroundIOPS != 0 && c.BackgroundIOPS < 10:
+		return fmt.Errorf("--background-iops is %d: it must be at least 10 so that repair and expiry make progress, or 0 for 300", c.BackgroundIOPS)
 	case c.HintBytes < 0:
 		return fmt.Errorf("%d bytes of hints a second: must be more than 0, or 0 for 64 MiB", c.HintBytes)
 	case c.HandlerLimit > 0 && c.HandlerLimit < time.Second, c.TaskLimit > 0 && c.TaskLimit < time.Second:

@@ -17,6 +17,9 @@ var (
 	_ tally.Owner = (*registry)(nil)
 )
 
+// BackgroundIOPS is the operator's setting, which the host also finds by assertion.
+func (r *registry) BackgroundIOPS() int { return r.c.n.cfg.BackgroundIOPS }
+
 // Tally implements tally.Owner.
 func (r *registry) Tally() *tally.Board { return &r.c.tally }
 

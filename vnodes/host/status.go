@@ -143,7 +143,7 @@ func (m *Manager) Condition() Condition {
 			h.For = node
 			h.Slots++
 			if v.Check() == nil {
-				h.Records += v.Store.Digest().Records
+				h.Records += v.Store.Glance().Records
 			}
 			hints[node] = h
 		}

@@ -44,14 +44,12 @@ type Load struct {
 }
 
 // Vnodes lists this node's vnodes: the slots of the ring, and what else is open. It opens
-// no file for that.
-func (m *Manager) Vnodes() []VnodeInfo { return m.list((*slot.Store).Digest) }
-
-func (m *Manager) list(digest func(*slot.Store) storage.Digest) []VnodeInfo {
+// no file for that, and reads no records from the disk. So a digest may be an estimate, whose Sum is 0.
+func (m *Manager) Vnodes() []VnodeInfo {
 	r := m.slots.Ring()
 	var all []VnodeInfo
 	for _, v := range m.slots.WithFallbacks() {
-		all = append(all, m.info(v, r, digest))
+		all = append(all, m.info(v, r))
 	}
 	for _, svc := range m.env.Services {
 		for p := range r.Assignments {
@@ -75,10 +73,10 @@ func (m *Manager) unused(svc *service.Service, p ring.Partition) *storage.Digest
 	return &storage.Digest{}
 }
 
-// Load sums up this node's vnodes. Sizes are as storage.Estimate gives them, here and in Sizes.
+// Load sums up this node's vnodes.
 func (m *Manager) Load() Load {
 	var sum Load
-	for _, v := range m.list((*slot.Store).Estimate) {
+	for _, v := range m.Vnodes() {
 		sum.Queue += v.Queue
 		sum.Deepest = max(sum.Deepest, v.Queue)
 		if v.State != "idle" {
@@ -129,7 +127,7 @@ func (m *Manager) CommitTimes() wal.CommitTimes {
 }
 
 // info looks at v from outside its worker.
-func (m *Manager) info(v *slot.Vnode, r *ring.Ring, digest func(*slot.Store) storage.Digest) VnodeInfo {
+func (m *Manager) info(v *slot.Vnode, r *ring.Ring) VnodeInfo {
 	g := v.Gate()
 	i := VnodeInfo{
 		Service: v.Service.Name, Partition: v.ID.Partition, Slot: -1, For: v.ID.Fallback, State: stateOf(g.Phase), Reason: g.Reason,
@@ -140,7 +138,7 @@ func (m *Manager) info(v *slot.Vnode, r *ring.Ring, digest func(*slot.Store) sto
 		i.Slot = r.Place(v.ID.Partition, m.env.Node)
 	}
 	if v.Store.Opened() && v.Check() == nil {
-		i.Digest = new(digest(v.Store))
+		i.Digest = new(v.Store.Glance())
 	}
 	return i
 }
@@ -236,7 +234,7 @@ func (m *Manager) Sizes() map[string]map[ring.Partition]SlotSize {
 			if werr != nil || v.Gate().TakesCopy() || v.Check() != nil {
 				continue
 			}
-			d := v.Store.Estimate()
+			d := v.Store.Glance()
 			sizes[p] = SlotSize{Records: d.Records, Bytes: d.Bytes}
 		}
 	}

@@ -25,6 +25,11 @@ const (
 	// A file that keeps being written would be swept for ever. It goes by writtenSweepRate, up to a pause of a day.
 	writtenSweepRate = 512
 	writtenFor       = 5 * time.Minute // after a flush
+
+	// A file of over sparseBytes in which under 1/sparseShare of the records are tombstones is swept each sparseEvery.
+	sparseBytes = 16 << 20
+	sparseShare = 32
+	sparseEvery = 14 * 24 * time.Hour
 )
 
 // fileUse is the in-memory state for deciding when to compact a file.
@@ -86,6 +91,9 @@ func (u *fileUse) isSweepDue(d *Digest, written bool) bool {
 	pause := max(sweepEvery, time.Duration(u.size/sweepRate)*time.Second)
 	if written {
 		pause = max(pause, min(time.Duration(u.size/writtenSweepRate)*time.Second, 24*time.Hour))
+	}
+	if u.size > sparseBytes && d.Records-d.Live < d.Records/sparseShare {
+		pause = max(pause, sparseEvery)
 	}
 	return d.Records-d.Live >= sweepTombstones && time.Since(u.since) > pause
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/vnodes/internal/background"
 	"github.com/ringcore/ringcore/vnodes/storage/internal/bolt"
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 	"github.com/ringcore/ringcore/vnodes/storage/wal"
@@ -99,6 +100,13 @@ func (d *Disk) scrubFile(name string, pace *scrubLimiter) (found, err error) {
 		if err != nil || !again {
 			return found, err
 		}
+		// A large file would change again, and the last attempt would take the whole disk. That is left for damage.
+		if s := d.storeNamed(name); s != nil && pace != nil && s.IsLarge() {
+			if err := s.scrubInSteps(pace); !errors.Is(err, ErrCorrupt) {
+				return nil, nil
+			}
+			try = scrubTries - 1
+		}
 	}
 }
 
@@ -183,15 +191,19 @@ func (p *scrubLimiter) wait(n int) error {
 	return nil
 }
 
-// pacedReader limits reads by pace, unless that is nil.
+// pacedReader limits reads by pace and by the budget, unless pace is nil.
 type pacedReader struct {
 	r    io.ReaderAt
 	pace *scrubLimiter
 }
 
-func (p *pacedReader) ReadAt(b []byte, at int64) (int, error) {
-	n, err := p.r.ReadAt(b, at)
-	if p.pace != nil && err == nil {
+func (p *pacedReader) ReadAt(b []byte, at int64) (n int, err error) {
+	if p.pace == nil {
+		return p.r.ReadAt(b, at)
+	}
+	cost := background.Measure(func() { n, err = p.r.ReadAt(b, at) })
+	p.pace.disk.budget().Spend(p.pace.disk.ctx, cost)
+	if err == nil {
 		if err := p.pace.wait(n); err != nil {
 			return 0, err // bolt.Check ignores the error of a read that brought enough
 		}
@@ -202,7 +214,13 @@ func (p *pacedReader) ReadAt(b []byte, at int64) (int, error) {
 // scrubLog verifies the log. Its records are also in the memtables, so a flush makes a
 // damaged segment unnecessary.
 func (d *Disk) scrubLog(pace *scrubLimiter) error {
-	bad, path, err := d.log.Scrub(pace.wait)
+	unpaid := 0
+	bad, path, err := d.log.Scrub(func(n int) error {
+		unpaid += n // all of it counts, since the log is written past the page cache
+		d.budget().Spend(d.ctx, background.Cost{Operations: int64(unpaid / background.OperationBytes)})
+		unpaid %= background.OperationBytes
+		return pace.wait(n)
+	})
 	if bad == 0 {
 		return err
 	}
@@ -264,6 +282,7 @@ func (d *Disk) Quarantine(name string) (*Quarantined, error) {
 		defer s.flushMu.Unlock()
 		_ = s.file.close(s) // it is damaged
 		a.file = s.ID()
+		d.removeSchedule(a.file)
 		a.from, a.kept = s.oldestUnflushed()
 	} else if state, err := peekState(d.path(name)); err == nil {
 		a.file = state.file

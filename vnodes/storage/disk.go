@@ -18,6 +18,7 @@ import (
 
 	"github.com/ringcore/ringcore/internal/fastpath"
 	"github.com/ringcore/ringcore/internal/memory"
+	"github.com/ringcore/ringcore/vnodes/internal/background"
 	"github.com/ringcore/ringcore/vnodes/storage/internal/bolt"
 	"github.com/ringcore/ringcore/vnodes/storage/internal/cache"
 	"github.com/ringcore/ringcore/vnodes/storage/internal/memtable"
@@ -49,6 +50,8 @@ type Options struct {
 
 	FS  vfs.FS       // the operating system's if nil
 	Off fastpath.Off // set by tests
+
+	hooks background.Hooks // set by background.Attach
 }
 
 // Cork batches the replies that follow a sync of the log.
@@ -183,6 +186,7 @@ func (o Options) withDefaults() Options {
 	o.FlushAge = cmp.Or(o.FlushAge, 30*time.Second)
 	o.ScrubBytes = cmp.Or(o.ScrubBytes, 16<<20)
 	o.ScrubPause = cmp.Or(o.ScrubPause, 20*time.Second)
+	o.hooks.Budget = cmp.Or(o.hooks.Budget, background.NewBudget(0))
 	o.Logger = cmp.Or(o.Logger, slog.Default())
 	if o.FS == nil {
 		o.FS = vfs.OS{Off: o.Off}

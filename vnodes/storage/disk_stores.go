@@ -30,6 +30,7 @@ func (d *Disk) Create(id Identity, name string) (Store, error) {
 	}
 	s := d.newStore(name)
 	s.id = id
+	s.expiries = newExpiries(d.opts.hooks, id)
 	// Durable, not End: after a crash, positions that were not durable are used again.
 	s.state = fileState{file: newFileID(), covered: d.log.Durable(), log: d.log.ID()}
 	f, err := createFile(d.fsys, d.path(name), bolt.Records, metaValues(id, &s.state, nil))
@@ -138,6 +139,7 @@ func (d *Disk) release(s *diskStore) error {
 
 // forget forgets a store whose file was deleted.
 func (d *Disk) forget(s *diskStore) {
+	d.removeSchedule(s.ID())
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	delete(d.stores, s.name)
@@ -269,6 +271,9 @@ func (d *Disk) remove(name string) error {
 			return err
 		}
 		return s.discard()
+	}
+	if state, err := peekState(d.path(name)); err == nil {
+		d.removeSchedule(state.file)
 	}
 	if err := vfs.RemoveDurably(d.fsys, d.path(name)); err != nil {
 		return err

@@ -35,12 +35,14 @@ type diskStore struct {
 	mirror    Mirror       // nil unless the store is Mirrored; set under flushMu, before any append
 	cached    uint64       // the version of its records in the disk's cache
 	state     fileState
+	expiries  expiries // set before loaded
 
 	id         Identity
 	name       string
 	open       bool // held by a caller of Open or Create; guarded by Disk.mu
 	use        fileUse
 	flushed    time.Time // when a memtable last was
+	growth     growth    // by that flush
 	generation uint64    // rises when a memtable is rotated or flushed; scans and digests then retry, and reads are not cached
 
 	tombstonesScanned atomic.Int64 // since the file's last rewrite
@@ -112,6 +114,7 @@ func (s *diskStore) prepare(writes []Write, buf *[]byte) ([]byte, error) {
 
 // enter appends writes to the log and puts them into the active memtable, in one step.
 func (s *diskStore) enter(writes []Write, payload []byte, sum uint32, done func(error)) error {
+	found := s.expiries.find(make([]expiring, 0, 4), writes)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err := s.usableLocked(); err != nil {
@@ -124,6 +127,7 @@ func (s *diskStore) enter(writes []Write, payload []byte, sum uint32, done func(
 	if !s.disk.appended.Load() {
 		s.disk.appended.Store(true)
 	}
+	s.expiries.note(found, writes)
 	if s.mirror != nil {
 		s.active.Cover(at)
 		writes = nil

@@ -2,9 +2,12 @@ package storage
 
 import (
 	"bytes"
+	"cmp"
+	"context"
 	"math"
 	"slices"
 
+	"github.com/ringcore/ringcore/internal/platform/parallel"
 	"github.com/ringcore/ringcore/vnodes/storage/internal/bolt"
 	"github.com/ringcore/ringcore/vnodes/storage/internal/memtable"
 	"github.com/ringcore/ringcore/vnodes/storage/wal"
@@ -69,8 +72,9 @@ func (t *table) uncount() {
 }
 
 const (
-	countBatch = 256            // lookups per acquisition of the lock
-	countStep  = 8 * countBatch // some milliseconds of work
+	countBatch   = 256            // lookups per acquisition of the lock
+	countStep    = 8 * countBatch // some milliseconds of work
+	countReaders = 8              // lookups at a time in a large file; on a busy disk, one alone is slower than the writers
 )
 
 // Digest first counts the uncounted records. If the file is damaged the store fails.
@@ -85,7 +89,7 @@ func (s *diskStore) Digest() Digest {
 // countedBytes is the size of file up to which Estimate is exact: its lookups are cheap.
 const countedBytes = 8 << 20
 
-// Estimate is st.Digest for reports, without the sum. In a large file it looks up only some more of
+// Estimate is st.Digest for plans and transfers, without the sum. In a large file it looks up only some more of
 // the unflushed records, since each may cost a read of the disk, and assumes that the rest are alike.
 func Estimate(st Store) (d Digest) {
 	s, ok := st.(*diskStore)
@@ -138,43 +142,81 @@ func (s *diskStore) Tree() (t Tree, err error) {
 	return t, err
 }
 
-// sums returns the digest and, if tree is not nil, the hash tree of the same snapshot.
+// sums returns the digest and, if tree is not nil, the hash tree of the same snapshot. It ends however fast the store
+// is written, because it looks up only the keys that are uncounted at one moment.
 func (s *diskStore) sums(tree *Tree) (Digest, error) {
-	for {
-		generation, err := s.fileTree(tree)
-		if err != nil {
-			return Digest{}, err
-		}
-		s.mu.RLock()
-		d := s.state.digest
-		uncounted := 0
-		tables := [...]*table{s.immutable, s.active}
-		for _, t := range tables {
-			if t != nil {
-				d.sum(t.delta)
-				uncounted += t.uncounted()
-			}
-		}
-		if uncounted == 0 && s.generation == generation {
-			for _, t := range tables {
-				if t != nil && tree != nil {
-					tree.sum(t.tree)
-				}
-			}
-			s.mu.RUnlock()
-			return d, nil
-		}
-		s.mu.RUnlock()
-		for _, immutable := range []bool{true, false} {
-			s.awaitInstall()
-			_, err := s.count(immutable, generation, math.MaxInt)
-			s.installMu.RUnlock()
-			if err != nil {
-				d.Records += int64(uncounted) // the store must not look empty
-				return d, err
-			}
+	s.mu.RLock()
+	d := s.countedLocked(nil)
+	left := s.uncountedLocked()
+	s.mu.RUnlock()
+	if left == 0 && tree == nil {
+		return d, nil
+	}
+	d.Records += int64(left) // after an error the store must not look empty
+	s.awaitInstall()
+	defer s.installMu.RUnlock()
+	if err := s.fileTree(tree); err != nil {
+		return d, err
+	}
+	if left > countStep { // writers would wait too long for a snapshot of so many
+		if _, err := s.countUpTo(left); err != nil {
+			return d, err
 		}
 	}
+	exact, err := s.snapshotSums(tree)
+	if err != nil {
+		return d, err
+	}
+	return exact, nil
+}
+
+// snapshotSums adds the memtables to the file's tree, which may be nil, and returns the digest. The caller read-locks
+// installMu, so the file stays as it is.
+func (s *diskStore) snapshotSums(tree *Tree) (Digest, error) {
+	s.mu.RLock()
+	generation := s.generation
+	d := s.countedLocked(tree)
+	older, _ := s.listUncounted(s.immutable, 0, math.MaxInt, true)
+	newer, _ := s.listUncounted(s.active, 0, math.MaxInt, true)
+	s.mu.RUnlock()
+	if err := cmp.Or(s.lookUp(older), s.lookUp(newer)); err != nil {
+		return d, err
+	}
+	if tree == nil {
+		tree = new(Tree)
+	}
+	count := tally{&d, tree}
+	for _, u := range slices.Concat(older, newer) {
+		count.remove(u.key, u.old)
+		count.add(u.key, u.now)
+	}
+	s.mark(true, generation, older)
+	s.mark(false, generation, newer)
+	return d, nil
+}
+
+// countedLocked returns the digest of the file and the counted records, and adds these records to tree unless that is
+// nil. The caller holds mu.
+func (s *diskStore) countedLocked(tree *Tree) Digest {
+	d := s.state.digest
+	for _, t := range [...]*table{s.immutable, s.active} {
+		if t == nil {
+			continue
+		}
+		d.sum(t.delta)
+		if tree != nil {
+			tree.sum(t.tree)
+		}
+	}
+	return d
+}
+
+// uncountedLocked is the number of keys that countedLocked leaves out. The caller holds mu.
+func (s *diskStore) uncountedLocked() int {
+	if s.immutable == nil {
+		return s.active.uncounted()
+	}
+	return s.active.uncounted() + s.immutable.uncounted()
 }
 
 // awaitInstall read-locks installMu. An update that holds it is hurried meanwhile.
@@ -190,52 +232,44 @@ func (s *diskStore) CountSome() (more bool) {
 		return false
 	}
 	defer s.installMu.RUnlock()
+	n, err := s.countUpTo(countStep)
+	if err != nil {
+		_ = s.fail(err)
+	}
+	return err == nil && n >= countStep
+}
+
+// countUpTo counts about limit records of both memtables. The caller read-locks installMu.
+func (s *diskStore) countUpTo(limit int) (counted int, err error) {
 	s.mu.RLock()
 	generation := s.generation
 	s.mu.RUnlock()
-	left := countStep
-	for _, immutable := range []bool{true, false} {
-		n, err := s.count(immutable, generation, left)
-		if err != nil {
-			_ = s.fail(err)
-			return false
-		}
-		left -= n
-		if left <= 0 {
-			return true
-		}
+	older, err := s.count(true, generation, limit)
+	if err != nil {
+		return older, err
 	}
-	return false
+	newer, err := s.count(false, generation, limit-older)
+	return older + newer, err
 }
 
-// fileTree reads the file's hash tree, if tree is not nil, and returns the generation for which
-// it is valid.
-func (s *diskStore) fileTree(tree *Tree) (generation uint64, err error) {
-	if tree != nil {
-		s.awaitInstall()
-		defer s.installMu.RUnlock()
-	}
+// fileTree reads the file's hash tree into an empty tree, unless that is nil. The caller read-locks installMu.
+func (s *diskStore) fileTree(tree *Tree) error {
 	s.mu.RLock()
-	generation = s.generation
 	empty := s.emptyFileLocked()
 	s.mu.RUnlock()
-	switch {
-	case tree == nil:
-		return generation, nil
-	case empty:
-		*tree = Tree{}
-		return generation, nil
+	if tree == nil || empty {
+		return nil
 	}
-	err = s.view(func(r *bolt.Reader) error { return readTree(r, tree) })
-	return generation, s.nameError("read", err)
+	return s.nameError("read", s.view(func(r *bolt.Reader) error { return readTree(r, tree) }))
 }
 
 // uncounted is a key whose newest version is not in its memtable's delta yet.
 type uncounted struct {
 	number uint32
 	key    []byte
+	now    Digest // of that version; only in a snapshot
 	old    Digest
-	known  bool // old, the replaced record, was found in the immutable memtable
+	known  bool // old, the replaced record, needs no lookup in the file
 }
 
 // count counts about limit records of one memtable. It stops if the generation has changed. The
@@ -244,39 +278,55 @@ func (s *diskStore) count(immutable bool, generation uint64, limit int) (counted
 	for from, more := 0, true; more && counted < limit; {
 		var batch []uncounted
 		batch, from, more = s.uncounted(immutable, generation, from)
-		if len(batch) == 0 {
-			continue
-		}
-		err := s.view(func(r *bolt.Reader) error {
-			for i := range batch {
-				if b := &batch[i]; !b.known {
-					var err error
-					if b.old, err = fileDigest(r, b.key); err != nil {
-						return err
-					}
-				}
-			}
-			return nil
-		})
-		if err != nil {
-			return counted, s.nameError("read", err)
+		if err := s.lookUp(batch); err != nil {
+			return counted, err
 		}
 		counted += len(batch)
-		s.mu.Lock()
-		if t := s.memtable(immutable); s.generation == generation && t != nil {
-			for i := range batch {
-				b := &batch[i]
-				// The key may have a newer version by now, which replaces the same record.
-				if t.Mark(b.number) {
-					t.count(b.key, b.old, t.Newest(b.number).Stored)
-				}
-			}
-		} else {
-			more = false
-		}
-		s.mu.Unlock()
+		s.mark(immutable, generation, batch)
 	}
 	return counted, nil
+}
+
+// lookUp finds the records that batch replaces in the file. The caller read-locks installMu.
+func (s *diskStore) lookUp(batch []uncounted) error {
+	if !slices.ContainsFunc(batch, func(u uncounted) bool { return !u.known }) {
+		return nil
+	}
+	lookUpEvery := func(first, step int) error {
+		return s.nameError("read", s.view(func(r *bolt.Reader) (err error) {
+			for i := first; i < len(batch) && err == nil; i += step {
+				if b := &batch[i]; !b.known {
+					b.old, err = fileDigest(r, b.key)
+				}
+			}
+			return err
+		}))
+	}
+	if !s.IsLarge() {
+		return lookUpEvery(0, 1)
+	}
+	readers := min(len(batch), countReaders)
+	return parallel.For(context.Background(), readers, readers, func(_ context.Context, i int) error { return lookUpEvery(i, readers) })
+}
+
+// mark adds keys that were looked up to their memtable's delta, unless the generation has changed.
+func (s *diskStore) mark(immutable bool, generation uint64, batch []uncounted) {
+	if len(batch) == 0 {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	t := s.memtable(immutable)
+	if s.generation != generation || t == nil {
+		return
+	}
+	for i := range batch {
+		b := &batch[i]
+		// The key may have a newer version by now, which replaces the same record.
+		if t.Mark(b.number) {
+			t.count(b.key, b.old, t.Newest(b.number).Stored)
+		}
+	}
 }
 
 // memtable is the immutable memtable or the active one. The caller holds mu.
@@ -292,16 +342,28 @@ func (s *diskStore) uncounted(immutable bool, generation uint64, from int) (batc
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	t := s.memtable(immutable)
-	if t == nil || s.generation != generation || t.uncounted() == 0 {
+	if t == nil || s.generation != generation {
 		return nil, 0, false
 	}
-	for next = from; next < t.Len() && len(batch) < countBatch; next++ {
+	batch, next = s.listUncounted(t, from, countBatch, false)
+	return batch, next, len(batch) == countBatch
+}
+
+// listUncounted returns up to most uncounted keys of t, which may be nil. The caller holds mu.
+func (s *diskStore) listUncounted(t *table, from, most int, snapshot bool) (batch []uncounted, next int) {
+	if t == nil || t.uncounted() == 0 {
+		return nil, 0
+	}
+	for next = from; next < t.Len() && len(batch) < most; next++ {
 		v := t.Newest(uint32(next))
 		if v.Marked {
 			continue
 		}
-		u := uncounted{number: uint32(next), key: bytes.Clone(v.Key)}
-		if !immutable && s.immutable != nil {
+		u := uncounted{number: uint32(next), key: bytes.Clone(v.Key), known: s.emptyFileLocked()}
+		if snapshot {
+			u.now = digestOf(v.Key, v.Stored)
+		}
+		if t == s.active && s.immutable != nil {
 			if v, ok := s.immutable.Latest(u.key); ok {
 				u.old = digestOf(u.key, v.Stored)
 				u.known = true
@@ -309,7 +371,7 @@ func (s *diskStore) uncounted(immutable bool, generation uint64, from int) (batc
 		}
 		batch = append(batch, u)
 	}
-	return batch, next, next < t.Len()
+	return batch, next
 }
 
 // fileDigest returns the digest of the file's record under key, zero if there is none.

@@ -28,6 +28,8 @@ type filler struct {
 	id   Identity
 	name string
 
+	expiries expiries
+
 	mu       sync.Mutex
 	out      vfs.File
 	w        *bolt.Writer
@@ -59,7 +61,7 @@ func (d *Disk) newFiller(id Identity, name string) (*filler, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &filler{disk: d, id: id, name: name, out: out, w: bolt.NewWriter(out, bolt.Records)}, nil
+	return &filler{disk: d, id: id, name: name, expiries: newExpiries(d.opts.hooks, id), out: out, w: bolt.NewWriter(out, bolt.Records)}, nil
 }
 
 // count adds w to the file's digest and hash tree.
@@ -106,6 +108,7 @@ func (f *filler) ascending(writes []Write) bool {
 // keeps the disk's queue short for the log.
 func (f *filler) put(writes []Write) error {
 	earlier := f.w.Pushed()
+	f.expiries.note(f.expiries.find(nil, writes), writes)
 	for i := range writes {
 		w := &writes[i]
 		f.stored = record.Append(f.stored[:0], w.Key, &w.Record)
@@ -156,6 +159,7 @@ func (f *filler) finishFile() (Store, error) {
 	d := f.disk
 	s := d.newStore(f.name)
 	s.id = f.id
+	s.expiries = f.expiries
 	s.maxTime = f.maxTime
 	// The log has no entries for this file yet.
 	s.state = fileState{digest: f.digest, maxTime: f.maxTime, file: newFileID(), covered: d.log.Durable(), log: d.log.ID()}
@@ -173,6 +177,7 @@ func (f *filler) finishFile() (Store, error) {
 	s.use.size = fileSize(d.path(f.name))
 	s.use.rewritten = s.use.size
 	s.use.since = time.Now()
+	s.saveSchedule()
 	return d.adopt(s, b)
 }
 

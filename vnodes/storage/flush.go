@@ -38,10 +38,11 @@ func (s *diskStore) flush() error {
 
 // runFlush writes w and decides whether an error fails the store.
 func (s *diskStore) runFlush(w *flushJob) error {
-	err := s.nameError("checkpoint", s.write(w))
+	err := s.nameError("checkpoint", s.writeOnBudget(w))
 	s.disk.space.noteWritten(s.path())
 	switch {
 	case err == nil:
+		s.saveSchedule()
 		return nil
 	case w.t == nil && errors.Is(err, ErrCorrupt):
 		// Only a compaction failed. Keep serving the intact records, and do not try again.
@@ -73,6 +74,7 @@ type flushJob struct {
 // job; nil if there is nothing to do.
 func (s *diskStore) rotate() (*flushJob, error) {
 	watermark := s.disk.watermark(s.id) // read first: later tombstones are above it
+	affordable := s.affordsCompaction()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.failed != nil {
@@ -87,7 +89,9 @@ func (s *diskStore) rotate() (*flushJob, error) {
 		s.since.Store(0)
 	}
 	w := &flushJob{t: s.immutable, state: s.state, watermark: watermark}
-	w.compact = s.use.needsCompaction(&s.state.digest, s.isWrittenLocked(), s.tombstonesScanned.Load(), func() uint64 { return watermark })
+	// Unused pages are part of the cost of writes. If they waited for the budget, the file would grow without a bound.
+	affordable = affordable || w.t != nil && s.use.wastesPages(&s.state.digest)
+	w.compact = affordable && s.use.needsCompaction(&s.state.digest, s.isWrittenLocked(), s.tombstonesScanned.Load(), func() uint64 { return watermark })
 	if w.t != nil {
 		w.state.maxTime = w.t.maxTime
 		w.state.covered = w.t.Last() + 1
@@ -141,6 +145,7 @@ func (s *diskStore) install(w *flushJob, state *fileState, use fileUse) {
 	s.use = use
 	if w.t != nil {
 		s.flushed = time.Now()
+		s.growth = growth{keys: int64(w.t.Len()), before: w.state.digest, after: state.digest}
 	}
 	s.generation++
 	if w.collected {

@@ -72,6 +72,7 @@ func (d *Disk) tick() {
 				lastAppend = time.Now()
 			}
 			d.inUse.Store(time.Since(lastAppend) < d.opts.FlushAge)
+			d.budget().SetBusy(d.inUse.Load() || d.ReadsWait())
 			d.clock.Add(1)
 			d.blocks.Shrink()
 			d.index.Misses.Forget()
@@ -122,9 +123,9 @@ func (d *Disk) nextFlush(now time.Time) *diskStore {
 			continue
 		}
 		if !needs {
-			if s.needsCompaction() {
+			if due := s.needsCompaction(); due && s.affordsCompaction() {
 				compact = s
-			} else if !s.hasTombstones() {
+			} else if !due && !s.hasTombstones() {
 				delete(watched, s)
 			}
 			continue

@@ -108,6 +108,7 @@ func (s *diskStore) load() error {
 		return s.nameError("open", err)
 	}
 	size := fileSize(s.path())
+	s.expiries = s.loadExpiries(id, &state)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.id = id

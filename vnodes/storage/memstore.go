@@ -12,14 +12,16 @@ import (
 	"github.com/tidwall/btree"
 
 	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/internal/background"
 	"github.com/ringcore/ringcore/vnodes/storage/internal/record"
 )
 
 // memFile is what a MemoryStorage keeps under a name; it outlives the stores
 // that are opened on it. Records in it are never changed, only replaced.
 type memFile struct {
-	id     Identity
-	number uint64 // Store.ID
+	id       Identity
+	number   uint64 // Store.ID
+	expiries expiries
 
 	mu      sync.RWMutex // held for one batch, record or chunk, and by CollectTombstones
 	records btree.Map[string, vnodes.Record]
@@ -49,8 +51,10 @@ func (s *memStore) Append(writes []Write, done func(error)) {
 }
 
 func (f *memFile) enter(writes []Write) {
+	found := f.expiries.find(make([]expiring, 0, 4), writes)
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	f.expiries.note(found, writes)
 	count := tally{&f.digest, &f.tree}
 	for i := range writes {
 		key := writes[i].Key
@@ -173,6 +177,8 @@ func (s *memStore) Drop() error {
 
 // memoryStorage is MemoryStorage.
 type memoryStorage struct {
+	hooks background.Hooks
+
 	mu    sync.Mutex // held for map operations only
 	files map[string]*memFile
 	open  map[*memFile]bool
@@ -192,7 +198,7 @@ func (m *memoryStorage) Create(id Identity, name string) (Store, error) {
 	if m.files[name] != nil {
 		return nil, fmt.Errorf("create %s: %w", name, fs.ErrExist)
 	}
-	f := &memFile{id: id, number: newFileID()}
+	f := &memFile{id: id, number: newFileID(), expiries: newExpiries(m.hooks, id)}
 	m.files[name] = f
 	m.open[f] = true
 	return &memStore{file: f, storage: m}, nil

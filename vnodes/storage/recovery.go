@@ -134,6 +134,7 @@ func (r *recovery) replay(file uint64, at wal.Position, payload []byte) {
 // finish registers the stores with replayed records, and blocks those that lost entries.
 func (r *recovery) finish(damages []wal.Damage) {
 	d := r.disk
+	r.removeStraySchedules()
 	for file, s := range r.byFile {
 		d.newest = max(d.newest, s.maxTime, s.state.maxTime)
 		err := s.failed

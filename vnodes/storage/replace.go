@@ -40,6 +40,7 @@ func (d *Disk) replace(old, s *diskStore) error {
 		}
 		_ = old.markClosed()    // Sync has found it open
 		_ = old.file.close(old) // it is deleted
+		d.removeSchedule(old.ID())
 		d.freed(old.freeMemtables())
 		return nil
 	})

@@ -37,7 +37,7 @@ type startSettings struct {
 // StartNames are the flags of start that the file and the environment can set.
 var StartNames = []string{
 	"data-dir", "name", "addr", "gossip-addr", "http-addr", "http-hosts", "http-origins", "resp-addr", "join", "advertise", "insecure", "certs-dir",
-	"join-token", "zone", "weight", "partitions", "replicas", "buckets", "storage", "disk-low", "disk-critical", "hint-rate", "accept-loss", "no-leases", "compare-every", "voter-patience", "hold",
+	"join-token", "zone", "weight", "partitions", "replicas", "buckets", "storage", "disk-low", "disk-critical", "hint-rate", "accept-loss", "no-leases", "compare-every", "background-iops", "voter-patience", "hold",
 	"handler-limit", "task-limit", "task-grace", "drain-timeout", "shutdown-delay", "trace-endpoint", "trace-ratio", "log-level", "log-format", "pause",
 }
 
@@ -66,6 +66,7 @@ func (a *app) newSettings(cmd *cobra.Command) *startSettings {
 	f.StringVar(&s.hintRate, "hint-rate", "", "bytes per second for hinted handoff (64MiB)")
 	f.BoolVar(&cfg.NoLeases, "no-leases", cfg.NoLeases, "confirm each exact read with a majority instead of relying on clocks")
 	f.BoolVar(&cfg.AcceptLoss, "accept-loss", cfg.AcceptLoss, "with one replica, serve even if a fallback that may hold newer writes is unreachable")
+	f.IntVar(&cfg.BackgroundIOPS, "background-iops", cfg.BackgroundIOPS, "disk operations per second for the check for damage, expiry, anti-entropy and compaction together (0 means 300)")
 	f.DurationVar(&cfg.CompareEvery, "compare-every", cmp.Or(cfg.CompareEvery, 10*time.Minute), "how often replicas are compared and repaired (anti-entropy); negative disables it")
 	f.StringSliceVar(&s.hold, "hold", nil, "NAME=VERSION: cap a capability (a versioned feature), to keep rollback possible")
 	f.DurationVar(&cfg.VoterPatience, "voter-patience", cmp.Or(cfg.VoterPatience, 30*time.Second), "how long a raft voter may be down before it is replaced; negative for never")

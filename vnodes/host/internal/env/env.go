@@ -21,6 +21,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/clock"
 	"github.com/ringcore/ringcore/vnodes/host/internal/journal"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
+	"github.com/ringcore/ringcore/vnodes/internal/background"
 	"github.com/ringcore/ringcore/vnodes/storage"
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 )
@@ -47,6 +48,7 @@ type Env struct {
 	Stamps  *clock.Stamper
 	Faults  *Faults
 	Pacer   *Pacer
+	Budget  *background.Budget
 
 	Warnings    *Warnings
 	Handlers    *contain.Pool
@@ -75,7 +77,7 @@ func open(cfg Config, r *ring.Ring) (*Env, error) {
 	e := &Env{
 		Config: cfg, Log: cfg.Logger, Now: cfg.Now, Node: cfg.Node, Rings: rings, Transfers: sizedTransfers{cfg.Transfers, cfg.Rings, r.Q()}, base: base,
 		Services: make(map[uint32]*service.Service), Faults: newFaults(), Pacer: newPacer(cfg.Rates, cfg.HintBytes),
-		Warnings: newWarnings(cfg.Logger),
+		Warnings: newWarnings(cfg.Logger), Budget: newBudget(cfg.Registry),
 	}
 	if err := e.register(cfg.Services); err != nil {
 		return nil, err

@@ -14,6 +14,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/clock"
 	"github.com/ringcore/ringcore/vnodes/host/internal/journal"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
+	"github.com/ringcore/ringcore/vnodes/internal/background"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
@@ -74,6 +75,7 @@ func (e *Env) openFiles() (err error) {
 	e.Stamps.AwaitWallClock()
 	if e.Config.Memory {
 		e.Storage = storage.MemoryStorage()
+		background.Attach(e.Storage, e.storageHooks())
 		return nil
 	}
 	if missing && !e.Transfers.Alone() {
@@ -81,7 +83,9 @@ func (e *Env) openFiles() (err error) {
 			return errors.Join(err, e.Journal.Close())
 		}
 	}
-	if e.Disk, err = storage.OpenDisk(e.Config.Dir, e.diskOptions()); err != nil {
+	opts := e.diskOptions()
+	background.Attach(&opts, e.storageHooks())
+	if e.Disk, err = storage.OpenDisk(e.Config.Dir, opts); err != nil {
 		return errors.Join(err, e.Journal.Close())
 	}
 	e.Storage = e.Disk

@@ -8,8 +8,8 @@
 // and never by a node that reaches no other member: its clock may be far ahead. Nor is it swept just after the
 // clocks were set, since they may be set back.
 //
-// A vnode notes when the records expire that it writes. Those that it opens with are unknown, so it surveys
-// them once. That is a sweep which is slow, since it mostly finds nothing, and which makes way for the others.
+// A store keeps a schedule of where its records expire, and a sweep reads only there. A store that has lost its
+// schedule is surveyed once. That is a sweep which is slow, since it mostly finds nothing, and which makes way for the others.
 //
 // One goroutine, which runs [Sweep], does this for all vnodes of a node.
 package expiry

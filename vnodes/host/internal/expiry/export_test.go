@@ -14,5 +14,6 @@ func Survey(ctx context.Context, v *slot.Vnode, end time.Time) error {
 }
 
 func SurveyTurn(ctx context.Context, v *slot.Vnode) error {
-	return slot.StateOf[sweeper](v).sweepTurn(ctx, time.Now(), surveyRest)
+	_, err := slot.StateOf[sweeper](v).surveyTurn(ctx, v.Store.Schedule(), time.Now())
+	return err
 }

@@ -1,28 +1,43 @@
 package expiry
 
 import (
-	"bytes"
 	"context"
+	"errors"
 	"slices"
 	"time"
 
-	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
-	"github.com/ringcore/ringcore/vnodes"
-	"github.com/ringcore/ringcore/vnodes/host/internal/scan"
+	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
-	"github.com/ringcore/ringcore/vnodes/storage"
+	"github.com/ringcore/ringcore/vnodes/internal/background"
 )
 
 const (
-	sweepChunk = 1000    // records that are looked at in a turn of bulk work
-	sweepBytes = 1 << 20 // of their keys and values
-	sweepShare = 20      // after a sweep a vnode rests this many times as long
+	// After a sweep a vnode rests sweepShare times as long, up to longestRest.
+	sweepShare  = 20
+	longestRest = 10 * time.Minute
 
 	// While requests arrive, a turn is followed by a rest this many times as long.
 	sweepRest  = 4
 	surveyRest = 100 // if it has found nothing
 )
+
+// Register gives a sweeper to each vnode of the table whose records can expire.
+func Register(slots *slot.Table) {
+	slots.Register(func(v *slot.Vnode) slot.Observer {
+		if v.Service.Expirer == nil {
+			return slot.Observer{}
+		}
+		return slot.Observer{State: &sweeper{env: slots.Env, v: v}}
+	})
+}
+
+// sweeper sweeps one vnode. Only Sweep uses it.
+type sweeper struct {
+	env        *env.Env
+	v          *slot.Vnode
+	restsUntil time.Time
+}
 
 // Sweep periodically sweeps the vnodes that have expired records, until the host stops. It also sweeps when
 // a simulation has skipped time.
@@ -49,9 +64,7 @@ func Sweep(t *slot.Table, skipped <-chan struct{}) {
 		before := t.Now().Truncate(every).Add(-every)
 		all := sweepers(t)
 		for _, s := range all {
-			if s.due(before) {
-				s.logFailure(s.sweep(t.Ctx, before))
-			}
+			s.logFailure(s.sweep(t.Ctx, before))
 		}
 		end := time.Now().Add(untilNext() * 9 / 10)
 		for _, s := range all {
@@ -84,64 +97,60 @@ func openOneIdle(t *slot.Table) {
 	}
 }
 
-// logFailure takes the outcome of a sweep or survey. After a failure the next survey continues it.
+// logFailure takes the outcome of a sweep or survey. After a failure the next one continues it.
 func (s *sweeper) logFailure(err error) {
 	if err != nil {
 		s.env.Log.Debug("not swept", "service", s.v.Service.Name, "partition", s.v.ID.Partition, "err", err)
 	}
 }
 
-// sweep replaces the records that had expired at before.
+// sweep replaces the records that are known to have expired at before, unless the vnode rests.
 func (s *sweeper) sweep(ctx context.Context, before time.Time) error {
 	began := time.Now()
-	s.surveyed = false
-	s.next = nil
-	// No record is missed: one that is appended after the reset is noted, and the sync shows the others to the scan.
-	s.stored.ms.Store(0)
-	err := s.v.Store.Sync()
-	for err == nil && !s.surveyed {
-		err = s.sweepTurn(ctx, before, sweepRest)
+	schedule := s.v.Store.Schedule()
+	if schedule == nil || began.Before(s.restsUntil) {
+		return nil
 	}
-	s.rest = time.Now().Add(sweepShare * time.Since(began))
+	err := errors.Join(s.sweepDueKeys(ctx, schedule, before), s.sweepDueRanges(ctx, schedule, before))
+	s.restsUntil = time.Now().Add(min(sweepShare*time.Since(began), longestRest))
 	return err
 }
 
-// survey continues the vnode's first sweep, until end.
+func (s *sweeper) sweepDueKeys(ctx context.Context, schedule *background.Schedule, before time.Time) (err error) {
+	for keys := schedule.DueKeys(background.DueAt(before)); len(keys) > 0; {
+		t := turn{sweeper: s, schedule: schedule, before: before, rest: sweepRest}
+		keys, err = t.sweepKeys(ctx, keys)
+	}
+	return err
+}
+
+func (s *sweeper) sweepDueRanges(ctx context.Context, schedule *background.Schedule, before time.Time) (err error) {
+	due := func(from string) (background.Range, bool) { return schedule.NextDue(from, background.DueAt(before)) }
+	for from, more := "", true; more; more = from != "" {
+		t := turn{sweeper: s, schedule: schedule, before: before, rest: sweepRest}
+		from, err = t.sweepRanges(ctx, due, from)
+	}
+	return err
+}
+
+// survey sweeps the records that the schedule does not know, until end.
 func (s *sweeper) survey(ctx context.Context, before, end time.Time) (err error) {
-	for err == nil && !s.surveyed && time.Now().Before(end) {
-		err = s.sweepTurn(ctx, before, surveyRest)
+	schedule := s.v.Store.Schedule()
+	if schedule == nil {
+		return nil
+	}
+	schedule.Recheck()
+	for more := true; more && time.Now().Before(end); {
+		more, err = s.surveyTurn(ctx, schedule, before)
+	}
+	if schedule.Unsaved() {
+		s.v.Store.SaveSchedule()
 	}
 	return err
 }
 
-// sweepTurn sweeps the next records. If none has expired, it rests for rest times as long as that took.
-func (s *sweeper) sweepTurn(ctx context.Context, before time.Time, rest time.Duration) error {
-	var left []storage.Write
-	var n, size int
-	take := func(key []byte, r vnodes.Record) bool {
-		at := s.v.Service.Expires(r)
-		if !at.IsZero() && !at.After(before) {
-			r = s.v.Service.Expire(r, before)
-			r.Value = bytes.Clone(r.Value) // r itself comes back if that has failed
-			left = append(left, storage.Write{Key: bytes.Clone(key), Record: r})
-			at = s.v.Service.Expires(r)
-		}
-		s.stored.note(at)
-		n++
-		size += len(key) + len(r.Value)
-		return n < sweepChunk && size < sweepBytes
-	}
-	next, took, err := scan.Turn{Pacer: s.env.Pacer, From: s.next, Take: take}.Run(ctx, s.v.Store)
-	if err == nil && len(left) > 0 {
-		err = s.v.MergeFrom(slot.FromHints, left)
-		rest = sweepRest
-	}
-	if err == nil {
-		s.surveyed = next == nil
-		s.next = next
-	}
-	if s.env.Pacer.Busy.Load() { // outside the turn, which transfers need
-		system.Sleep(ctx, min(rest*took, s.env.Config.SweepEvery/100))
-	}
-	return err
+func (s *sweeper) surveyTurn(ctx context.Context, schedule *background.Schedule, before time.Time) (more bool, err error) {
+	t := turn{sweeper: s, schedule: schedule, before: before, rest: surveyRest}
+	next, err := t.sweepRanges(ctx, schedule.NextUnknown, "")
+	return next != "", err
 }

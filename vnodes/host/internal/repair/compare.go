@@ -106,7 +106,7 @@ func (cp *comparer) records(r *ring.Ring, p ring.Partition) (n int64) {
 			continue
 		}
 		if v, werr := cp.Slots.Open(svc, p, 0); werr == nil {
-			n += v.Store.Digest().Records
+			n += v.Store.Glance().Records
 		}
 	}
 	return n
@@ -148,6 +148,9 @@ func (cp *comparer) compareOnce(d *transfer.Job, r *ring.Ring, p ring.Partition,
 			if i < svc.Replicas(r) && svc.PlacedOn(r, p, cp.Node) {
 				services = append(services, svc)
 			}
+		}
+		if !full {
+			err = errors.Join(err, cp.settleWith(services, p, x.Node))
 		}
 		if !full && len(services) > 1 {
 			var failed error

@@ -39,6 +39,7 @@ const (
 	headsAtOnce = 4096                  // heads in a page
 	headBytes   = 1 << 20               // about the longest page
 	scanAtOnce  = 1 << 16               // records looked at for one page
+	pageTime    = 5 * time.Second       // after which a slow listing sends something, so that its stream does not time out
 	fetchAtOnce = 512                   // records asked for at once
 )
 
@@ -48,7 +49,8 @@ type compareOpen struct {
 	From    ring.NodeID `json:"from"`           // the driver
 	Pull    bool        `json:"pull,omitempty"` // for a conversion: the driver only reads
 
-	Sums map[string]uint64 `json:"sums,omitempty"` // in place of Service: see compare_sums.go
+	Sums   map[string]uint64 `json:"sums,omitempty"`   // in place of Service: see compare_sums.go
+	Settle []string          `json:"settle,omitempty"` // likewise: see compare_settle.go
 }
 
 // head is a record without its value: enough to tell whether another one is the same.
@@ -120,6 +122,7 @@ func pageOfHeads(scan scanFunc, leaves *storage.Leaves, from []byte) ([]byte, er
 	scanned := 0
 	size := 0
 	full := false
+	began := time.Now()
 	err := scan(keyAfter(from), func(key []byte, r vnodes.Record) bool {
 		if full {
 			return false // there is more behind next
@@ -131,7 +134,7 @@ func pageOfHeads(scan scanFunc, leaves *storage.Leaves, from []byte) ([]byte, er
 			heads = h.append(heads)
 			count++
 		}
-		full = count == headsAtOnce || scanned == scanAtOnce || size >= scanBytes || len(heads) >= headBytes
+		full = count == headsAtOnce || scanned == scanAtOnce || size >= scanBytes || len(heads) >= headBytes || time.Since(began) >= pageTime
 		if full {
 			next = append(next[:0], key...)
 		}

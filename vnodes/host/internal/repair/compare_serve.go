@@ -33,6 +33,9 @@ func (cp *comparer) serve(ctx context.Context, in *transfer.Inbound) error {
 	if len(open.Sums) > 0 {
 		return cp.serveSums(ctx, in, open)
 	}
+	if len(open.Settle) > 0 {
+		return cp.serveSettle(ctx, in, open)
+	}
 	side, err := cp.admit(ctx, in, open)
 	if err == nil {
 		err = in.Accept(nil)
@@ -239,7 +242,7 @@ func (s *comparedSlot) tree() (storage.Tree, error) {
 	if err != nil {
 		return storage.Tree{}, err
 	}
-	return v.Store.Tree()
+	return v.Store.BackgroundTree()
 }
 
 // scanTime is a guess at how long it takes to read the slot's records; 0 if it is idle, or requests wait.
@@ -247,7 +250,7 @@ func (s *comparedSlot) scanTime() time.Duration {
 	if s.v == nil || s.pull {
 		return 0
 	}
-	return scanTime(s.v.Store.Estimate())
+	return scanTime(s.v.Store.Glance())
 }
 
 // scanTime is a guess at how long it takes to read the records of d.

@@ -29,6 +29,7 @@ type exchange struct {
 	young    uint64 // records stamped from here on may be on their way to the other side
 	d        *transfer.Job
 	tally    CompareTally
+	asked    time.Time             // when the last question was answered
 	want     [][]byte              // keys of records to be fetched
 	out      transfer.Chunker      // records to be sent
 	full     bool                  // ignore the trees
@@ -149,8 +150,18 @@ func (c *exchange) ask(body []byte) ([]byte, error) {
 		return nil, err
 	}
 	f, err := c.pipe.Ask(0, body, env.StreamTimeout)
+	c.asked = time.Now()
 	c.comparer.rate.Pass(c.comparer.Ctx, len(body)+len(f.Body))
 	return f.Body, err
+}
+
+// keepAlive asks for no records, if this side reads so slowly that the other would give up.
+func (c *exchange) keepAlive() error {
+	if time.Since(c.asked) < pageTime {
+		return nil
+	}
+	_, err := c.ask([]byte{askRecords})
+	return err
 }
 
 // compareTrees narrows c.leaves to those that differ in every round.
@@ -198,8 +209,9 @@ func (c *exchange) comparePage(from []byte, page *headPage) error {
 		if len(page.next) > 0 && bytes.Compare(key, page.next) > 0 {
 			return false
 		}
+		failed = c.keepAlive()
 		if !c.leaves.Holds(key) {
-			return true
+			return failed == nil
 		}
 		for len(heads) > 0 && bytes.Compare(heads[0].key, key) < 0 && failed == nil {
 			failed = c.theirs(&heads[0])
@@ -317,8 +329,18 @@ func (cp *comparer) scan(v *slot.Vnode, urgent bool) scanFunc {
 	}
 	return func(from []byte, fn scan.Visit) error {
 		s := scan.Scan{Pacer: cp.Pacer, From: from, Take: fn, Blocks: true}
-		return s.Run(cp.Ctx, v.Store)
+		return s.Run(cp.Ctx, budgeted{cp.Ctx, v.Store})
 	}
+}
+
+// budgeted is the records of a store, at the pace of the background budget.
+type budgeted struct {
+	ctx   context.Context
+	store *slot.Store
+}
+
+func (b budgeted) Ascend(from []byte, fn scan.Visit) error {
+	return b.store.BackgroundAscend(b.ctx, from, fn)
 }
 
 func (c *exchange) wants(key []byte) error {

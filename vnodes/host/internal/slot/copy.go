@@ -46,7 +46,6 @@ func (c *Copy) Append(writes []storage.Write) (err error) {
 			return err
 		}
 	}
-	v.observers.staged(writes)
 	return c.append(writes)
 }
 

@@ -10,7 +10,7 @@ import (
 //		return slot.Observer{AfterAppend: func(w []storage.Write) { count.Add(int64(len(w))) }}
 //	})
 //
-// Observers are called in the order of their registration. Except for Staged, they are called with the vnode's turn
+// Observers are called in the order of their registration. They are called with the vnode's turn
 // held, so they must not wait for its worker. Writes may be empty, and are valid only during the call.
 type Observer struct {
 	// State is what the feature keeps for the vnode. [StateOf] finds it by its type.
@@ -28,9 +28,8 @@ type Observer struct {
 	// Store.Sync that begins now waits for them.
 	AfterAppend func(writes []storage.Write)
 
-	// Staged is told of the records that enter a [Copy], on the copy's goroutine. These are never appended.
-	Staged func(writes []storage.Write)
-	// BeforeInstall is shown a copy that is about to become the vnode's file. An error prevents that.
+	// BeforeInstall is shown a [Copy] that is about to become the vnode's file. Its records are never appended.
+	// An error prevents that.
 	BeforeInstall func(copied storage.Store) error
 
 	// GateChanged is told of each new gate, before held requests meet it.
@@ -79,14 +78,6 @@ func (s *observers) add(o Observer) {
 	}
 	if o.AfterAppend != nil {
 		s.afterAppend = append(s.afterAppend, o.AfterAppend)
-	}
-}
-
-func (s *observers) staged(writes []storage.Write) {
-	for _, o := range s.all {
-		if o.Staged != nil {
-			o.Staged(writes)
-		}
 	}
 }
 

@@ -1,0 +1,92 @@
+package slot
+
+import (
+	"context"
+
+	"github.com/ringcore/ringcore/vnodes/internal/background"
+	"github.com/ringcore/ringcore/vnodes/storage"
+)
+
+// onDisk is what a store on disk offers to background work. A store in memory needs none of it.
+type onDisk interface {
+	FileSize() int64
+	IsLarge() bool
+	Glance() storage.Digest
+	Settle(ctx context.Context) error
+	BackgroundTree() (storage.Tree, error)
+	BackgroundAscend(ctx context.Context, from []byte, fn visit) error
+	SaveSchedule()
+}
+
+func (s *Store) onDisk() (onDisk, bool) {
+	st, _ := s.get() // the next read reports an error
+	d, ok := st.(onDisk)
+	return d, ok
+}
+
+// FileSize is 0 for a store in memory.
+func (s *Store) FileSize() int64 {
+	if d, ok := s.onDisk(); ok {
+		return d.FileSize()
+	}
+	return 0
+}
+
+// IsLarge reports whether Tree could take long, unless Settle precedes it.
+func (s *Store) IsLarge() bool {
+	d, ok := s.onDisk()
+	return ok && d.IsLarge()
+}
+
+// Glance is Digest without a read of the disk. If that makes it an estimate, its Sum is 0.
+func (s *Store) Glance() storage.Digest {
+	if d, ok := s.onDisk(); ok {
+		return d.Glance()
+	}
+	return s.Digest()
+}
+
+// Settle makes the next Tree cheap, if necessary by a flush.
+func (s *Store) Settle(ctx context.Context) error {
+	if d, ok := s.onDisk(); ok {
+		return s.notice(d.Settle(ctx))
+	}
+	return nil
+}
+
+// BackgroundTree is Tree at the expense of the background budget.
+func (s *Store) BackgroundTree() (storage.Tree, error) {
+	if d, ok := s.onDisk(); ok {
+		t, err := d.BackgroundTree()
+		return t, s.notice(err)
+	}
+	return s.Tree()
+}
+
+// BackgroundAscend is Ascend at the pace of the background budget.
+func (s *Store) BackgroundAscend(ctx context.Context, from []byte, fn visit) error {
+	if d, ok := s.onDisk(); ok {
+		return s.notice(d.BackgroundAscend(ctx, from, fn))
+	}
+	return s.Ascend(from, fn)
+}
+
+// AscendFew is Ascend for a caller that may stop after a few records.
+func (s *Store) AscendFew(from []byte, fn visit) error { return s.ascendShort(from, fn) }
+
+// Schedule tells where records may have expired. It is nil if there is no file, or the service is no Expirer. It
+// belongs to the present file: one that replaces that brings its own.
+func (s *Store) Schedule() *background.Schedule {
+	st, _ := s.get() // Vnode.Check reports an error
+	if st, ok := st.(interface{ Schedule() *background.Schedule }); ok {
+		return st.Schedule()
+	}
+	return nil
+}
+
+// SaveSchedule keeps the Schedule for the next start. Every flush does that too.
+func (s *Store) SaveSchedule() {
+	if d, ok := s.onDisk(); ok {
+		d.SaveSchedule()
+	}
+}
