@@ -146,7 +146,7 @@ func (a *api) postBackup(w http.ResponseWriter, r *http.Request) {
 	}
 	setReadDeadline(w, time.Time{})
 	streamRecords(w, r, func(begin func([]byte) error, emit func(*wire.Item) error) error {
-		return a.backups().FoldOf(r.Context(), r.PathValue("service"), p, of, known, begin, emit)
+		return a.foldFor(r)(r.Context(), r.PathValue("service"), p, of, known, begin, emit)
 	})
 }
 

@@ -84,7 +84,11 @@ type Part struct {
 // Size sums up what m itself holds, without what it builds on.
 func (m *Manifest) Size() (records, bytes int64) {
 	for _, s := range m.Services {
-		for _, p := range s.Parts {
+		counted := s.Parts
+		if !s.Full { // its changes may be all that it has
+			counted = slices.Concat(s.Parts, s.Changes)
+		}
+		for _, p := range counted {
 			records += p.Records
 			bytes += p.Bytes
 		}

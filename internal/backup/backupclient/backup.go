@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net/http"
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -26,10 +27,16 @@ func (c *Client) ReadPartitions(ctx context.Context, w *backup.Writer, m *backup
 	for _, s := range m.Services {
 		services = append(services, s.Name)
 	}
+	own := *c
+	own.recent = newRecentChanges()
+	read := own.readParts
 	if m.Whole {
-		return c.readWhole(ctx, w, m, allParts(services, m.Partitions))
+		read = own.readWhole
 	}
-	return c.readParts(ctx, w, m, allParts(services, m.Partitions))
+	if err := read(ctx, w, m, allParts(services, m.Partitions)); err != nil {
+		return err
+	}
+	return own.recent.addTo(w)
 }
 
 func (c *Client) readParts(ctx context.Context, w *backup.Writer, m *backup.Manifest, parts []rounds.Part) error {
@@ -44,13 +51,19 @@ func (c *Client) readParts(ctx context.Context, w *backup.Writer, m *backup.Mani
 
 func (c *Client) readPartition(ctx context.Context, w *backup.Writer, service string, p, of int) error {
 	r := FoldRequest(service, p, of, w.Known(service, p))
+	r.Header = http.Header{"Prefer": {"changes"}}
 	var records, bytes int64
+	count := func(n int) {
+		records++
+		bytes += int64(n)
+		c.Report(0, 1, int64(n))
+	}
 	err := c.Send(ctx, r, func(body io.Reader) error {
-		return w.Part(service, p, body, func(n int) {
-			records++
-			bytes += int64(n)
-			c.Report(0, 1, int64(n))
-		})
+		rest, err := c.recent.take(rounds.Part{Service: service, Partition: p}, body, count)
+		if err != nil {
+			return err
+		}
+		return w.Part(service, p, rest, count)
 	})
 	if err != nil {
 		c.Report(0, -records, -bytes)

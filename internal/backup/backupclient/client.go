@@ -33,6 +33,8 @@ type Client struct {
 	Parallel int
 	// Partial has a backup end with a *LackError if only some services are in trouble. It needs admin.BackupView.Partial.
 	Partial bool
+
+	recent *recentChanges // of the backup that this copy of the client makes
 }
 
 // Report tells Progress of a further amount.

@@ -19,9 +19,20 @@ import (
 // Register makes it possible to fold the table's vnodes.
 func Register(slots *slot.Table) {
 	kept := new(atomic.Int64)
+	recentBytes := new(atomic.Int64)
 	slots.Register(func(v *slot.Vnode) slot.Observer {
-		f := &folds{env: slots.Env, v: v, kept: kept}
-		return slot.Observer{State: f, BeforeAppend: f.saveReplaced}
+		f := &folds{env: slots.Env, v: v, kept: kept, recentBytes: recentBytes}
+		return slot.Observer{
+			State: f,
+			BeforeAppend: func(writes []storage.Write, done func(error)) func(error) {
+				return f.noteRecent(writes, f.saveReplaced(writes, done))
+			},
+			BeforeInstall: func(storage.Store) error {
+				f.forget()
+				return nil
+			},
+			Stopped: f.forget,
+		}
 	})
 }
 
@@ -31,6 +42,9 @@ type folds struct {
 	v         *slot.Vnode
 	kept      *atomic.Int64 // bytes in all snapshots of the node
 	snapshots []*snapshot   // worker only
+
+	recentBytes *atomic.Int64 // of the node
+	recent      *recent       // worker only; may be nil
 }
 
 // Serve answers the fold c from v's store.
@@ -57,6 +71,8 @@ func (f *folds) answer(ctx context.Context, c *wire.CoverCall, emit func(*wire.I
 		return f.emitSnapshot(ctx, c, want, emit)
 	case service.FoldPrefix:
 		return f.emitSnapshot(ctx, c, selection{leaves: storage.AllLeaves(), prefix: body}, emit)
+	case service.FoldRecent:
+		return f.emitRecent(ctx, body, emit)
 	case service.FoldSince:
 		if len(body) == 8 {
 			return f.emitSince(ctx, binary.BigEndian.Uint64(body), emit)
@@ -74,6 +90,11 @@ type selection struct {
 
 func (s *selection) holds(key []byte) bool {
 	return bytes.HasPrefix(key, s.prefix) && s.leaves.Holds(key)
+}
+
+// coversAll reports whether the fold learns the store's whole hash tree.
+func (s *selection) coversAll() bool {
+	return len(s.prefix) == 0 && (s.rest != nil || s.leaves == storage.AllLeaves())
 }
 
 // parseSelection parses the body of service.FoldRecords.
@@ -122,6 +143,9 @@ func (f *folds) emitSnapshot(ctx context.Context, c *wire.CoverCall, want select
 	}
 	snap := &snapshot{selection: want, of: f, had: make(map[string]*vnodes.Record)}
 	defer snap.end()
+	if want.coversAll() && c.For == "" {
+		snap.since = &recent{total: f.recentBytes, items: make(map[string][]byte)}
+	}
 	if err := f.v.Await(ctx, snap.begin); err != nil {
 		return err
 	}
@@ -137,6 +161,7 @@ func (f *folds) emitSnapshot(ctx context.Context, c *wire.CoverCall, want select
 		if !bytes.HasPrefix(key, want.prefix) {
 			return false
 		}
+		snap.scanned += len(key) + len(now.Value)
 		if !want.leaves.Holds(key) {
 			return true
 		}
@@ -144,13 +169,18 @@ func (f *folds) emitSnapshot(ctx context.Context, c *wire.CoverCall, want select
 		if !existed {
 			return true
 		}
+		snap.tree.Note(key, &then)
 		return out.send(ctx, key, then)
 	}
 	err := s.Run(ctx, f.v.Store)
 	if err := cmp.Or(out.err, err); err != nil {
 		return err
 	}
-	return snap.whole()
+	if err := snap.whole(); err != nil {
+		return err
+	}
+	snap.complete = true
+	return nil
 }
 
 // emitSince emits the records that are stamped at since or later, with tombstones.

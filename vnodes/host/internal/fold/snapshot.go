@@ -18,7 +18,13 @@ const maxSnapshotBytes = 64 << 20
 // here.
 type snapshot struct {
 	selection
-	of *folds
+	of    *folds
+	since *recent // what is written after it; nil if the fold reads only a part
+
+	// Of the fold's goroutine.
+	tree     storage.Tree // of the emitted records
+	scanned  int          // bytes
+	complete bool
 
 	mu    sync.Mutex                // held for a few instructions, and while a record is read that is about to be replaced
 	ended bool                      // nobody looks any more
@@ -31,6 +37,9 @@ type snapshot struct {
 // begin takes the snapshot. Worker only.
 func (snap *snapshot) begin(v *slot.Vnode) {
 	snap.of.snapshots = append(snap.of.snapshots, snap)
+	if snap.since != nil {
+		snap.of.remember(snap.since)
+	}
 	if snap.rest == nil {
 		return
 	}
@@ -51,11 +60,29 @@ func (snap *snapshot) begin(v *slot.Vnode) {
 
 // end lets go of what was kept. It may be called without begin.
 func (snap *snapshot) end() {
+	snap.endRecent()
 	snap.mu.Lock()
 	defer snap.mu.Unlock()
 	snap.ended = true
 	snap.had = nil
 	snap.of.kept.Add(-snap.bytes)
+}
+
+// endRecent gives the later writes the snapshot's hash tree, if they are worth keeping.
+func (snap *snapshot) endRecent() {
+	if snap.since == nil {
+		return
+	}
+	if !snap.complete || snap.scanned < leastScanBytes {
+		snap.since.drop()
+		return
+	}
+	var tree storage.Tree
+	if snap.rest != nil {
+		tree = *snap.rest
+	}
+	tree.Take(&snap.tree, &snap.leaves)
+	snap.since.setTree(&tree)
 }
 
 // saveReplaced has all snapshots keep what writes are about to replace, and forgets those that have ended. Worker only.

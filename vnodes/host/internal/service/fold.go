@@ -1,6 +1,7 @@
 package service
 
 import (
+	"bytes"
 	"fmt"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -17,13 +18,16 @@ import (
 //	'R' leaves | tree   the same, if in all others it equals a copy with that tree, at the same moment; else CONFLICT
 //	'K' prefix          the records whose keys begin with it
 //	'S' time u64        those stamped then or later, and maybe others; not of one moment, since a round follows it
+//	'C' tree            one item: 'C' and the records written since this copy had that tree; empty if it does not know them
 //
-// Replicas' answers merge to the union of the leaves, or to the merged records.
+// Replicas' answers merge to the union of the leaves, or to the merged records. Answers to 'C' must be equal, or
+// merge to the empty one: a write that only one copy has may be older than a tombstone of the other.
 const (
 	FoldDiffer  = 'T'
 	FoldRecords = 'R'
 	FoldPrefix  = 'K'
 	FoldSince   = 'S'
+	FoldRecent  = 'C'
 )
 
 // mergeFold merges what two copies have answered to a fold.
@@ -41,6 +45,12 @@ func (s *Service) mergeFold(body []byte, a, b *vnodes.Item) (merged vnodes.Item,
 		}
 		x.Add(&y)
 		return vnodes.Item{Key: a.Key, Value: x[:]}, nil
+	}
+	if len(body) > 0 && body[0] == FoldRecent {
+		if !bytes.Equal(a.Value, b.Value) {
+			return vnodes.Item{Key: a.Key}, nil
+		}
+		return *a, nil
 	}
 	r, err := s.mergeAnswers(a.Key, recordOfItem(a), recordOfItem(b))
 	if err != nil {
