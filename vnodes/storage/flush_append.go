@@ -26,11 +26,15 @@ func (s *Space) neededToAppend(size int64) int64 { return s.clearAt(s.Low) + flu
 
 // hasAged reports whether appending has wasted so much of the file that its next flush should rewrite it: from a quarter
 // to a half of the rest. The limit differs between files, or all would be rewritten at the same time. On a disk that is
-// filling up it is an eighth.
+// filling up it is an eighth. Without room for a copy there is none, and the file is updated in place.
 func (s *diskStore) hasAged() bool {
+	space := s.disk.Space()
+	if space.Known && space.Free < s.use.size+s.disk.memtableBytes.Load() {
+		return false
+	}
 	used := s.use.size - s.use.wasted
 	limit := used/4 + used/4*int64(s.state.file%256)/256
-	if space := s.disk.Space(); space.Known && space.Free < 2*space.neededToAppend(s.use.size) {
+	if space.Known && space.Free < 2*space.neededToAppend(s.use.size) {
 		limit = used / 8
 	}
 	return s.use.wasted > limit && !s.use.metDamage

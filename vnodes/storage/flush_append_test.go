@@ -253,3 +253,29 @@ func TestDamagedFileIsUpdatedInPlace(t *testing.T) {
 		holds(t, s, key, string(want.Value))
 	}
 }
+
+// Another program fills the disk, so that an aged file cannot be copied. Its flushes must go on, or the log is never trimmed.
+func TestAgedFileIsFlushedWithoutRoomForACopy(t *testing.T) {
+	files := storagetest.NewFaultFS()
+	s := newAppendedStore(t, testenv.TempDir(t), Options{FS: files})
+	compact := fileSize(s.path())
+	s.disk.space.now.Store(&Space{Known: true, Free: 100 * compact})
+	for size := compact; size < compact*6/5; {
+		size = s.flushSome()
+	}
+	s.disk.space.now.Store(&Space{Known: true, Free: compact / 2, Level: Critical})
+	copyPath := s.path() + tempSuffix
+	files.Set(func(op, path string) error {
+		if op == "write" && path == copyPath {
+			return &os.PathError{Op: op, Path: path, Err: syscall.ENOSPC}
+		}
+		return nil
+	})
+	aged := s.flushSome()
+	files.Set(nil)
+	s.disk.space.now.Store(&Space{Known: true, Free: 2 * compact})
+	if size := s.flushSome(); size >= aged {
+		t.Errorf("with room for a copy, the file has gone from %d to %d bytes", aged, size)
+	}
+	s.model.mustMatch(t, s.diskStore)
+}
