@@ -21,6 +21,8 @@ const (
 	busyShare = 5
 	// longestRead bounds the time that one piece of work is charged for, since the whole machine may have paused.
 	longestRead = 2 * time.Second
+	// longestDebt bounds what is unpaid. Work that cannot wait could otherwise stop all other work for hours.
+	longestDebt = 30 * time.Second
 )
 
 // Cost is what a piece of work has asked of the disk.
@@ -68,6 +70,9 @@ func (b *Budget) Charge(c Cost) {
 		price *= 2
 	}
 	b.paid = later(b.paid, began).Add(price)
+	if time.Until(b.paid) > longestDebt {
+		b.paid = time.Now().Add(longestDebt)
+	}
 }
 
 // Await waits until all that was charged before the call is paid for, or ctx ends.

@@ -43,3 +43,19 @@ func TestBudget(t *testing.T) {
 		})
 	}
 }
+
+// Other nodes' comparisons cost ten times the budget for an hour. Expiry must not wait nine hours for that.
+func TestDebtIsBounded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := NewBudget(100)
+		for range 3600 {
+			b.Charge(Cost{Operations: 1000})
+			time.Sleep(time.Second)
+		}
+		began := time.Now()
+		b.Spend(t.Context(), Cost{Operations: 1})
+		if waited := time.Since(began); waited < 10*time.Second || waited > time.Minute {
+			t.Errorf("one read has waited for %v", waited)
+		}
+	})
+}

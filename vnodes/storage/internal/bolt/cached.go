@@ -5,6 +5,9 @@ import "github.com/ringcore/ringcore/vnodes/storage/internal/mmap"
 // Uncached returns the share of the file that is not in the page cache, from 0 to 1. It reads no page, and so begins no
 // transaction.
 func (f *File) Uncached() float64 {
+	if !mmap.Live { // mmap.File would copy the file
+		return 0
+	}
 	info, err := f.file.Stat()
 	if err != nil {
 		return 1
