@@ -51,6 +51,8 @@ var (
 	errGoAway = errors.New("the node shuts down") // the node has run no request that it has not answered
 	errLate   = errors.New("no answer in time")
 	errSlow   = errors.New("no answer yet") // time for a hedge; the answer follows
+
+	errCrowded = fmt.Errorf("%w: %w", errUnsent, &Error{Code: wire.Overload, Message: "too many are under way"})
 )
 
 func newCall() *call { return &call{done: make(chan answer, 2)} }
@@ -74,7 +76,7 @@ func (l *link) roundTrip(ctx context.Context, h *wire.Header, body *wire.Call, n
 	if body != nil {
 		c.body = wire.AppendCall(slices.Grow(c.body, body.Size()), body)
 	}
-	if err := l.takeSlot(ctx, c); err != nil {
+	if err := l.takeSlot(ctx, h, c); err != nil {
 		return answer{err: err}
 	}
 	defer func() { <-l.slots }()
@@ -94,8 +96,9 @@ func (l *link) roundTrip(ctx context.Context, h *wire.Header, body *wire.Call, n
 	}
 }
 
-// takeSlot waits until the link has room for c.
-func (l *link) takeSlot(ctx context.Context, c *call) error {
+// takeSlot waits until the link has room for c, for up to a third of its time. Under a lasting overload a longer wait
+// would have every request sent just before its limit, and end with "maybe".
+func (l *link) takeSlot(ctx context.Context, h *wire.Header, c *call) error {
 	select {
 	case l.slots <- struct{}{}:
 		return nil
@@ -105,9 +108,12 @@ func (l *link) takeSlot(ctx context.Context, c *call) error {
 	case l.slots <- struct{}{}:
 		now := time.Since(l.client.born)
 		c.schedule(now, c.limit-now, c.due < c.limit)
+		if h.TimeoutMS > 0 {
+			h.SetTimeout(max(c.limit-now, time.Millisecond))
+		}
 		return nil
-	case <-time.After(c.limit - c.sent):
-		return fmt.Errorf("%w: too many are under way", errUnsent)
+	case <-time.After((c.limit - c.sent) / 3):
+		return errCrowded
 	case <-ctx.Done():
 		return fmt.Errorf("%w: %w", errUnsent, ctx.Err())
 	}

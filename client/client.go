@@ -40,6 +40,8 @@ type Client struct {
 	links map[*link]struct{} // nil once closed
 
 	goroutines system.Group // learn, tend, two for each link, one for each probe or hedge
+
+	backingOff atomic.Int32 // calls in backoffOverload
 }
 
 // Open connects to the cluster and fetches its ring. It tries all addresses until one answers or ctx ends;

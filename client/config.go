@@ -27,8 +27,8 @@ type Config struct {
 	Timeout     time.Duration // default timeout of a request; 5 s if zero
 	DialTimeout time.Duration // for connecting and the handshake; 1 s if zero
 	Logger      *slog.Logger  // slog.Default() if nil
-	// NoBackoff returns ErrOverload at once. By default an overloaded request is retried until its deadline,
-	// with exponential backoff and jitter.
+	// NoBackoff returns ErrOverload at once. By default an overloaded request is retried with exponential backoff
+	// and jitter, until 2 s or half of its time are left. While 1,024 requests back off, further ones fail at once.
 	NoBackoff bool
 
 	// Trace returns the parent span of a request, given its context. A request is not traced if the result is

@@ -17,6 +17,10 @@ const (
 	backoffFirst = 2 * time.Millisecond // doubles with each round in which nobody served
 	backoffMost  = 250 * time.Millisecond
 	attemptLeast = 250 * time.Millisecond // a try that another may follow gets a third of what is left, and at least this
+
+	overloadCalls   = 1024 // that pause after overload at a time; further ones fail at once
+	overloadMost    = time.Second
+	overloadReserve = 2 * time.Second // of a request's time, in which overload is not retried
 )
 
 // request is a command or query on its way to the node that will coordinate it.
@@ -50,6 +54,9 @@ type route struct {
 	late     bool  // a coordinator used up its time in waiting for a replica
 	last     error
 	denied   error // a node has refused the credentials
+
+	overloads  int       // answers of that kind
+	retryUntil time.Time // set at the first of them
 }
 
 // try is one attempt at one node.
@@ -172,7 +179,8 @@ func (c *Client) judge(ctx context.Context, r *request, to *route, t *try, a *an
 		}
 	}
 	to.last = err
-	if a.code == wire.Overload && !c.backoff(ctx, to, r.deadline) || ctx.Err() != nil || c.ctx.Err() != nil || !time.Now().Before(r.deadline) {
+	overloaded := a.code == wire.Overload || errors.Is(err, errCrowded)
+	if overloaded && !c.backoffOverload(ctx, to, r.deadline) || ctx.Err() != nil || c.ctx.Err() != nil || !time.Now().Before(r.deadline) {
 		return true, c.finalError(ctx, r, to)
 	}
 	return false, nil
@@ -189,6 +197,9 @@ func turnedAway(code wire.Code, r *request) bool {
 func (c *Client) attempt(ctx context.Context, r *request, to *route, t *try) answer {
 	now := t.begun
 	left := r.attemptTimeout(t.begun)
+	if to != nil && to.overloads > 0 && r.op == wire.OpCommand { // a try that is cut short may have run
+		left = max(left, r.deadline.Sub(now)*2/3)
+	}
 	line := t.peer.line(c.long(r))
 	l := line.open()
 	if l == nil {
@@ -247,6 +258,7 @@ func (c *Client) note(ctx context.Context, p *peer, a *answer, left time.Duratio
 		p.failed() // too slow: the others are asked before it until it has answered a probe
 	case a.err == nil:
 		p.answered()
+	case errors.Is(a.err, errCrowded): // if the node hangs, the requests under way will show it
 	case left >= attemptLeast || errors.Is(a.err, errLost): // missing a very short timeout is not the node's fault
 		c.blame(ctx, p)
 	}
@@ -296,6 +308,30 @@ func (c *Client) backoff(ctx context.Context, to *route, deadline time.Time) boo
 	d := backoffDelay(to.rounds)
 	to.rounds++
 	to.tried = to.tried[:0]
+	if time.Until(deadline) <= d || c.ctx.Err() != nil {
+		return false
+	}
+	return system.Sleep(ctx, d)
+}
+
+// backoffOverload is backoff after overload. Its pauses grow faster, since retries add to the load. It also gives up
+// earlier: a try just before the deadline would end with "maybe", when the caller could know that nothing has run.
+func (c *Client) backoffOverload(ctx context.Context, to *route, deadline time.Time) bool {
+	if to.overloads == 0 {
+		to.retryUntil = deadline.Add(-min(time.Until(deadline)/2, overloadReserve))
+	}
+	d := system.Jitter(system.Backoff{First: 2 * backoffFirst, Limit: overloadMost}.Delay(2 * to.overloads))
+	to.overloads++
+	to.rounds++
+	to.tried = to.tried[:0]
+	waiting := c.backingOff.Add(1)
+	defer c.backingOff.Add(-1)
+	if to.ran == nil { // otherwise only another try can tell
+		if waiting > overloadCalls {
+			return false
+		}
+		deadline = to.retryUntil
+	}
 	if time.Until(deadline) <= d || c.ctx.Err() != nil {
 		return false
 	}

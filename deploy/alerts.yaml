@@ -241,6 +241,13 @@ groups:
         annotations:
           summary: "Service {{ $labels.service }} has runs that should have ended by now"
           description: ringcore workflow list marks them, and ringcore workflow show says what one waits for.
+      - alert: RingcoreDiskCannotKeepUp
+        expr: avg_over_time(ringcore_disk_pressure[5m]) > 0.5
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} cannot keep up with the writes"
+          description: Writes are slowed down, and the excess fails with overload. Write less, give the disk more IOPS or throughput, or add nodes.
       - alert: RingcoreDiskLow
         expr: ringcore_disk_level == 1
         for: 10m

@@ -105,6 +105,18 @@ func (c *Cluster) SlowDisk(n *ringcore.Node, delay time.Duration) {
 	c.nodes.Logf("a commit of %s takes %v", n.Info().Name, delay)
 }
 
+// LimitDisk lets a node's disk do only so many operations and bytes a second, as a cloud volume does, until Heal. 0 leaves
+// one of them unlimited. Commits and flushes share that capacity; the reads of requests are free. When the node's memory
+// for unflushed writes runs out, it slows writers down, and then fails them with [ringcore.ErrOverload].
+func (c *Cluster) LimitDisk(n *ringcore.Node, operations int, bytes int64) {
+	c.t.Helper()
+	capacity := sim.Capacity{Operations: operations, Bytes: bytes}
+	if operations < 0 || bytes < 0 || capacity == (sim.Capacity{}) {
+		c.t.Fatalf("LimitDisk needs a limit above 0 and none below, not %d operations and %d bytes; Heal ends it", operations, bytes)
+	}
+	c.machines("LimitDisk").LimitDisk(inner(n), capacity)
+}
+
 // Heal mends all links and disks, and ends all pauses and clock skews. It restarts no node, and does not
 // wait; see Settle.
 func (c *Cluster) Heal() {
@@ -131,7 +143,7 @@ const (
 	Crashes   = Faults(testcluster.Crashes)   // power failures, kill -9, stops and restarts
 	Pauses    = Faults(testcluster.Pauses)    // processes that stand still or stall
 	BadLinks  = Faults(testcluster.BadLinks)  // broken, one-way, slow and lossy links
-	BadDisks  = Faults(testcluster.BadDisks)  // slow, hung, full and failing disks
+	BadDisks  = Faults(testcluster.BadDisks)  // slow, throttled, hung, full and failing disks
 	BadClocks = Faults(testcluster.BadClocks) // clocks that are off by up to a day
 )
 

@@ -184,8 +184,9 @@ func TestTimersOutlastOperationsAndFaults(t *testing.T) {
 
 		const delay = 40 * time.Millisecond
 		for name, slow := range map[string]func(){
-			"SlowDisk": func() { c.SlowDisk(c.Node(0), delay) },
-			"SlowLink": func() { c.SlowLink(c.Node(0), c.Node(1), delay) },
+			"SlowDisk":  func() { c.SlowDisk(c.Node(0), delay) },
+			"LimitDisk": func() { c.LimitDisk(c.Node(0), int(time.Second/delay), 0) },
+			"SlowLink":  func() { c.SlowLink(c.Node(0), c.Node(1), delay) },
 		} {
 			slow()
 			began := time.Now()

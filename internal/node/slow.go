@@ -8,6 +8,7 @@ import (
 	"github.com/ringcore/ringcore/internal/node/slowness"
 	"github.com/ringcore/ringcore/internal/node/view"
 	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/internal/pressure"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
@@ -26,6 +27,8 @@ func (c *core) watchPace() {
 			wait(c.ctx)
 		}
 		pace := gauge.Add(c.measure())
+		pace.Pressed = pressure.Of(c.vnodes()).Pressed()
+		c.logPressure(c.ownPace().Pressed, pace.Pressed)
 		c.pace.Store(&pace)
 		if !judges {
 			continue
@@ -33,6 +36,17 @@ func (c *core) watchPace() {
 		before := found
 		found = judge.Step(pace, func() []slowness.Pace { return c.n.operator.PeerPaces(c.ctx) })
 		c.announceSlowness(before, found)
+	}
+}
+
+// logPressure logs when the disk begins or ends to limit writes.
+func (c *core) logPressure(before, pressed bool) {
+	switch {
+	case pressed == before:
+	case pressed:
+		c.n.log.Warn("the disk cannot keep up, so writes are slowed down")
+	default:
+		c.n.log.Info("the disk keeps up again")
 	}
 }
 

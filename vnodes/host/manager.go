@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/pressure"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/cut"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred"
@@ -32,6 +33,7 @@ import (
 type Manager struct {
 	stateBuckets
 
+	valveHolder
 	env      *env.Env
 	slots    *slot.Table
 	jobs     *transfer.Jobs
@@ -64,10 +66,14 @@ func Open(cfg Config) (*Manager, error) {
 	return m, nil
 }
 
+// valveHolder makes pressure.Of work on a Manager.
+type valveHolder = pressure.Holder
+
 // newManager makes the parts, none of which runs yet. It closes e if it fails.
 func newManager(e *env.Env) (*Manager, error) {
 	m := &Manager{env: e, slots: slot.NewTable(e), jobs: transfer.NewJobs(e), idle: &idleFiles{make(map[service.VnodeID]storage.Digest)}}
 	m.stateBuckets = stateBucketsOf(e)
+	m.valveHolder = pressure.Hold(e.Valve)
 	if err := m.compose(); err != nil {
 		e.Stop()
 		return nil, errors.Join(err, e.Close())

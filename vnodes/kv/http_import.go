@@ -15,6 +15,8 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/kv/kvcall"
 	"github.com/ringcore/ringcore/internal/kv/kvline"
+	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/internal/pressure"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 	"github.com/ringcore/ringcore/vnodes/kv/internal/caller"
@@ -24,8 +26,9 @@ const (
 	// importBatch bounds the puts that run as one command. A leader refuses a batch that writes over 256 KiB,
 	// and in a watched bucket a put writes its value twice.
 	importBatch    = 96 << 10
-	importOverhead = 96 // bytes that a put writes besides its bucket, key and value
-	importParallel = 16 // keys at a time in a bucket with siblings
+	importOverhead = 96                     // bytes that a put writes besides its bucket, key and value
+	importParallel = 16                     // keys at a time in a bucket with siblings
+	importPause    = 200 * time.Millisecond // after overload
 )
 
 // importLine is a key and its values that have not expired.
@@ -156,10 +159,10 @@ func (k *KV) importBatches(ctx context.Context, bucket string, lines []importLin
 			put = codec.AppendCommand(put[:0], new(l.put(&l.values[0])))
 			body = (&wire.BatchedCall{Partition: p, Key: l.key, Body: put}).Append(body)
 		}
-		calls[i] = wire.Call{Bucket: bucket, Key: first, Quorum: o.W, Primary: o.PW, Flags: wire.CallBatch, Body: body}
+		calls[i] = wire.Call{Bucket: bucket, Key: first, Quorum: o.W, Primary: o.PW, Flags: pressure.BulkBatch, Body: body}
 	}
 	var refused []importLine
-	k.cluster.Commands(ctx, codec.Service, calls, func(i int, _ []byte, err error) {
+	k.patientCommands(ctx, codec.Service, calls, func(i int, _ []byte, err error) {
 		if err == nil || caller.Code(err) != wire.Refused {
 			failed = cmp.Or(failed, err)
 			return
@@ -174,6 +177,31 @@ func (k *KV) importBatches(ctx context.Context, bucket string, lines []importLin
 	return k.importEach(ctx, bucket, refused, o)
 }
 
+// patientCommands is Commands for an import: those that meet overload are sent again after a pause, until ctx ends.
+// Results come in no order.
+func (k *KV) patientCommands(ctx context.Context, service string, calls []wire.Call, each func(i int, reply []byte, err error)) {
+	numbers := make([]int, len(calls))
+	for i := range numbers {
+		numbers[i] = i
+	}
+	for len(calls) > 0 {
+		var again []wire.Call
+		var theirNumbers []int
+		k.cluster.Commands(ctx, service, calls, func(i int, reply []byte, err error) {
+			if err == nil || caller.Code(err) != wire.Overload || ctx.Err() != nil {
+				each(numbers[i], reply, err)
+				return
+			}
+			again = append(again, calls[i])
+			theirNumbers = append(theirNumbers, numbers[i])
+		})
+		calls, numbers = again, theirNumbers
+		if len(calls) > 0 {
+			system.Sleep(ctx, importPause)
+		}
+	}
+}
+
 // importEach puts the newest value of each line.
 func (k *KV) importEach(ctx context.Context, bucket string, lines []importLine, o Options) (failed error) {
 	ctx, stop := context.WithCancel(ctx)
@@ -182,7 +210,7 @@ func (k *KV) importEach(ctx context.Context, bucket string, lines []importLine, 
 		l := &lines[i]
 		return o.request().Command(bucket, l.key, kvcall.Encode(new(l.put(&l.values[0])))), nil
 	}
-	together(ctx, &o, k.cluster.Commands, len(lines), call, func(_ int, _ []byte, err error) {
+	together(ctx, &o, k.patientCommands, len(lines), call, func(_ int, _ []byte, err error) {
 		failed = cmp.Or(failed, err)
 		if failed != nil {
 			stop()

@@ -18,6 +18,7 @@ import (
 
 	"github.com/ringcore/ringcore/internal/fastpath"
 	"github.com/ringcore/ringcore/internal/memory"
+	"github.com/ringcore/ringcore/internal/pressure"
 	"github.com/ringcore/ringcore/vnodes/internal/background"
 	"github.com/ringcore/ringcore/vnodes/storage/internal/bolt"
 	"github.com/ringcore/ringcore/vnodes/storage/internal/cache"
@@ -80,6 +81,8 @@ type Disk struct {
 	newest        uint64       // the newest time in a store when the disk was opened
 	space         diskSpace
 	counts        flushCounts
+	ticks         atomic.Int64 // of the valve
+	valveHolder
 
 	flushWaiters atomic.Int32  // callers of Flush
 	pinnedLog    atomic.Uint64 // position from which failed or blocked stores pin the log; set by nextFlush
@@ -106,6 +109,9 @@ type Disk struct {
 	blocked map[string]*blocked   // what cannot be opened, by name
 	closed  bool
 }
+
+// valveHolder makes pressure.Of work on a Disk.
+type valveHolder = pressure.Holder
 
 // blocked is a store that cannot be opened because acknowledged writes would be missing.
 type blocked struct {
@@ -138,6 +144,9 @@ func OpenDisk(dir string, opts Options) (*Disk, error) {
 
 // recoverDisk is OpenDisk without the background work: only the log runs.
 func recoverDisk(dir string, opts Options) (*Disk, error) {
+	if fsys, ok := opts.FS.(simulatedFS); ok {
+		opts.MemtableBytes = cmp.Or(opts.MemtableBytes, fsys.MemtableBytes())
+	}
 	d := &Disk{
 		dir: dir, opts: opts.withDefaults(), kick: make(chan struct{}, 1), tooManyOpen: make(chan struct{}, 1),
 		stores: make(map[string]*diskStore), busy: make(map[*diskStore]bool), blocked: make(map[string]*blocked),
@@ -158,6 +167,7 @@ func recoverDisk(dir string, opts Options) (*Disk, error) {
 		return nil, fmt.Errorf("open storage: %w", err)
 	}
 	d.opts.fitDisk(dir)
+	d.valveHolder = pressure.Hold(pressure.NewValve(d.opts.MemtableBytes, &d.memtableBytes))
 	r, err := d.newRecovery()
 	if err != nil {
 		return nil, fmt.Errorf("open storage: %w", err)

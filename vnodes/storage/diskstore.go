@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/internal/pressure"
 	"github.com/ringcore/ringcore/vnodes/storage/internal/bolt"
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 	"github.com/ringcore/ringcore/vnodes/storage/wal"
@@ -32,6 +33,7 @@ type diskStore struct {
 	pending   atomic.Int64 // size of active, for nextFlush
 	since     atomic.Int64 // when active got its first record, in ns; 0 if it is empty
 	maxTime   uint64       // newest stamp time appended
+	writtenAt int64        // Disk.ticks when the valve was last told of a write
 	mirror    Mirror       // nil unless the store is Mirrored; set under flushMu, before any append
 	cached    uint64       // the version of its records in the disk's cache
 	state     fileState
@@ -151,6 +153,10 @@ func (s *diskStore) grown(before int64) {
 	if s.since.Load() == 0 {
 		s.since.Store(time.Now().UnixNano())
 		s.disk.watched.add(s)
+	}
+	if now := s.disk.ticks.Load(); now != s.writtenAt && s.mirror == nil {
+		s.writtenAt = now
+		pressure.Of(s.disk).Written()
 	}
 	s.pending.Store(s.active.Bytes())
 	s.disk.grown(s, s.active.Bytes()-before)

@@ -38,6 +38,7 @@ func (s *diskStore) flush() error {
 
 // runFlush writes w and decides whether an error fails the store.
 func (s *diskStore) runFlush(w *flushJob) error {
+	s.awaitDevice(w)
 	err := s.nameError("checkpoint", s.writeOnBudget(w))
 	s.disk.space.noteWritten(s.path())
 	switch {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/internal/pressure"
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 	"github.com/ringcore/ringcore/vnodes/storage/wal"
 )
@@ -38,7 +39,9 @@ func (d *Disk) runFlusher() {
 		for s := d.nextFlush(time.Now()); s != nil; s = d.nextFlush(time.Now()) {
 			d.wake() // another one may be due too
 			begun := time.Now()
+			ended := pressure.Of(d).Flushing()
 			err := s.flush()
+			ended()
 			known := d.flushDone(s, err)
 			d.counts.add(begun, err)
 			if err == nil {
@@ -74,6 +77,8 @@ func (d *Disk) tick() {
 			d.inUse.Store(time.Since(lastAppend) < d.opts.FlushAge)
 			d.budget().SetBusy(d.inUse.Load() || d.ReadsWait())
 			d.clock.Add(1)
+			pressure.Of(d).Tick()
+			d.ticks.Add(1)
 			d.blocks.Shrink()
 			d.index.Misses.Forget()
 			d.wake()
@@ -192,6 +197,7 @@ func (d *Disk) flushDone(s *diskStore, err error) (known bool) {
 	if err == nil || vfs.IsExhausted(err) {
 		known = err != nil && d.flushErr != nil
 		d.flushErr = err
+		pressure.Of(d).SetFailing(err != nil)
 	}
 	d.stall.Broadcast()
 	return known
@@ -245,7 +251,7 @@ func (d *Disk) freed(n int64) {
 
 // urgent reports whether flushes should run unthrottled.
 func (d *Disk) urgent() bool {
-	return d.flushWaiters.Load() > 0 || d.stopping() || d.Full() ||
+	return d.flushWaiters.Load() > 0 || d.stopping() || d.Full() || pressure.Of(d).Pressed() ||
 		d.memtableBytes.Load() > d.opts.MemtableBytes*9/8 || d.logLength() > d.opts.LogBytes*5/4
 }
 
@@ -257,7 +263,8 @@ func (d *Disk) logLength() int64 {
 // stallBytes is the total memtable size at which Append blocks.
 func (o *Options) stallBytes() int64 { return o.MemtableBytes * 3 / 2 }
 
-// awaitMemory blocks while the memtables exceed stallBytes. It fails if they cannot be flushed.
+// awaitMemory blocks while the memtables exceed stallBytes. It fails if they cannot be flushed. It is the last resort:
+// writers slow down earlier, as package pressure tells them.
 func (d *Disk) awaitMemory() error {
 	if d.memtableBytes.Load() <= d.opts.stallBytes() {
 		return nil

@@ -3,10 +3,12 @@ package routing
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -132,18 +134,30 @@ func notStarted(why error) error {
 // Its error is a *wire.Error; it may be called again after any. The records are written in the mode of bucket.
 func (r *Router) Restore(ctx context.Context, service, bucket string, p ring.Partition, records []byte) error {
 	call := wire.Call{Bucket: bucket, Quorum: wire.QuorumMajority, Primary: 1, Flags: wire.CallRestore | wire.CallBlind | wire.CallStrict, Body: records}
-	_, err := r.single(ctx, wire.OpCommand, service, call, p)
-	return err
+	return r.bulk(ctx, service, call, p)
 }
 
 // RestoreMissing is Restore for the records whose keys do not exist.
 func (r *Router) RestoreMissing(ctx context.Context, service, bucket string, p ring.Partition, records []byte) error {
-	_, err := r.single(ctx, wire.OpCommand, service, wire.RestoreMissingCall(bucket, records), p)
-	return err
+	return r.bulk(ctx, service, wire.RestoreMissingCall(bucket, records), p)
 }
 
 // Import has the replicas of partition p merge records of an archive, as wire.ImportCall says. Its errors are as Restore's.
 func (r *Router) Import(ctx context.Context, service string, p ring.Partition, records []byte) error {
-	_, err := r.single(ctx, wire.OpCommand, service, wire.ImportCall(records), p)
-	return err
+	return r.bulk(ctx, service, wire.ImportCall(records), p)
+}
+
+// bulk runs a command that yields to callers. It waits out overload, for up to batchTimeout.
+func (r *Router) bulk(ctx context.Context, service string, call wire.Call, p ring.Partition) error {
+	began := time.Now()
+	for {
+		_, err := r.single(ctx, wire.OpCommand, service, call, p)
+		coded, ok := errors.AsType[*wire.Error](err)
+		if !ok || coded.Code != wire.Overload || time.Since(began) > batchTimeout {
+			return err
+		}
+		if !system.Sleep(ctx, 50*time.Millisecond) {
+			return err
+		}
+	}
 }

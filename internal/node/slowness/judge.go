@@ -144,6 +144,9 @@ func (j *Judge) examine(own Pace, ask func() []Pace) Finding {
 
 // compare returns the first symptom in which own is far behind j.peers.
 func (j *Judge) compare(own Pace) Finding {
+	if own.Pressed && j.found.Cause == "" && slices.ContainsFunc(j.peers, func(p Pace) bool { return p.Pressed }) {
+		return Finding{} // the cluster is overloaded, and other leaders would not change that
+	}
 	allowance := time.Duration(1)
 	if j.found.Cause == "" && own.Load >= max(hotLoad, hotTimes*median(j.peers, func(p Pace) float64 { return p.Load })) {
 		allowance = hotAllowance

@@ -20,6 +20,8 @@ type Pace struct {
 	Usual  time.Duration `json:"-"`      // what Trip would be if each link were as fast as it has been
 	Load   float64       `json:"load"`   // requests per second
 	Zone   string        `json:"zone,omitempty"`
+
+	Pressed bool `json:"pressed,omitempty"` // its flushes are behind
 }
 
 // Reading is what a node has measured. All but At, Trips and Zone are sums since some start.

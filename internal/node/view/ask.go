@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/internal/pressure"
 	"github.com/ringcore/ringcore/internal/services/tries"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -30,7 +31,8 @@ type Question struct {
 	Events  *eventLog  `json:"events,omitempty"`  // record
 	Epoch   ring.Epoch `json:"epoch,omitempty"`   // used, pause
 
-	Tries tries.Question `json:"tries,omitzero"`
+	Tries    tries.Question  `json:"tries,omitzero"`
+	Pressure pressure.Report `json:"pressure,omitzero"`
 }
 
 // Responder gives this node's answer to a Question.

@@ -96,6 +96,7 @@ func (c *Cluster) storageMetrics() []admin.Metric {
 		counter("checkpoint_seconds_total", "Time spent in checkpoints.", st.CheckpointTime.Seconds()),
 		gauge("stores_failed", "Stores that take no more writes.", float64(len(st.FailedStores))),
 	}
+	all = append(all, c.pressureMetrics()...)
 	const named = 16 // limits the number of series
 	for _, f := range st.FailedStores[:min(len(st.FailedStores), named)] {
 		all = append(all, admin.Metric{

@@ -5,6 +5,7 @@ import (
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/pressure"
 )
 
 // ObserveCapability marks the members that answer OpObserve and keep the event log.
@@ -17,11 +18,12 @@ func (v *View) Observe(c *Cluster, dir string) {
 	c.history.open(dir)
 	c.openEvents(dir)
 	c.Spawn(c.keepHistory)
+	c.Spawn(c.reportPressure)
 	c.Spawn(func(ctx context.Context) { v.keepEvents(ctx, c) })
 	c.Spawn(func(ctx context.Context) { v.publishProgress(ctx, c) })
 }
 
-// Report answers a Question that changes nothing but the event log. It is a Responder.
+// Report answers a Question that changes nothing but the event log and what is known of peers. It is a Responder.
 func (v *View) Report(_ context.Context, c *Cluster, q *Question) (any, error) {
 	switch q.What {
 	case "history":
@@ -30,6 +32,9 @@ func (v *View) Report(_ context.Context, c *Cluster, q *Question) (any, error) {
 		return c.ownTraffic(), nil
 	case "resize":
 		return c.ownResize(), nil
+	case "pressure":
+		pressure.Of(c.Vnodes).Hear(q.Pressure)
+		return struct{}{}, nil
 	case "pace":
 		return c.Pace(), nil
 	case "activity":

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/pressure"
 	"github.com/ringcore/ringcore/internal/services/contain"
 	"github.com/ringcore/ringcore/internal/services/statebucket"
 	"github.com/ringcore/ringcore/internal/services/tally"
@@ -40,6 +41,8 @@ type nodeStatus struct {
 	Tasks         int                      `json:"tasks,omitempty"` // that run
 	Work          tally.Report             `json:"work,omitzero"`
 
+	DiskPressed bool `json:"disk_pressed,omitempty"`
+
 	Clock *clockReport `json:"clock,omitempty"`
 
 	OnlyFrom []ring.NodeID `json:"only_from,omitempty"` // as dataplane.Liveness.OneWay
@@ -59,6 +62,7 @@ func (v *View) ownStatus(c *Cluster) nodeStatus {
 	s.Tasks = c.Tries.Running()
 	s.OnlyFrom, s.OnlyTo = c.Live.OneWay()
 	s.Clock = c.ownClock()
+	s.DiskPressed = pressure.Of(c.Vnodes).Pressed()
 	if c.TLS != nil {
 		s.Warnings = append(c.TLS().Warnings(), c.userWarnings()...)
 	}
@@ -107,6 +111,7 @@ func (v *View) Status(ctx context.Context) (admin.StatusView, error) {
 	s.Warnings = append(s.Warnings, workWarnings(nodes, s.Paused)...)
 	s.Warnings = append(s.Warnings, c.tombstoneWarnings()...)
 	c.addNodes(&s, nodes)
+	c.addPressure(&s, nodes)
 	c.addHandlers(&s, nodes)
 	addFinishing(&s, nodes)
 	c.addClock(&s, nodes)

@@ -84,7 +84,8 @@ func runSeed(t *testing.T, seed uint64) {
 	}
 	nodes := max(cfg.Replicas, testcluster.Pick(random, []int{3, 3, 3, 4, 5}))
 	off, secure := fastpath.Random(random), random.IntN(8) == 0
-	surroundings := func(s *testcluster.Spec) { s.Off, s.Secure = off, secure }
+	memtables := []int64{0, 0, 512 << 10}[seed%3] // small ones fill up on a throttled disk
+	surroundings := func(s *testcluster.Spec) { s.Off, s.Secure, s.MemtableBytes = off, secure, memtables }
 	testcluster.Simulation{Seed: seed, Limit: runLimit}.Run(t, nodes, cfg, func(t *testing.T, c *testcluster.Cluster) {
 		c.Logf("%d nodes, %d partitions, %d replicas, %s buckets, no leases: %v, anti-entropy every %v, TLS: %v, fast paths off: %v",
 			nodes, cfg.Partitions, cfg.Replicas, cfg.Buckets, cfg.NoLeases, cfg.CompareEvery, secure, off)

@@ -26,6 +26,7 @@ const defaultCommitTime = 300 * time.Microsecond
 type Disk struct {
 	Free       int64         // what the disk reports; at 0, no file can be created or grow, and AwaitWrite fails
 	CommitTime time.Duration // mean time of a commit of the log; 300 µs if zero
+	Capacity   Capacity      // shared by commits, flushes and all other writes
 	Hung       bool          // no commit ends
 	// Fault, if not nil, is called before each create, open, read, write, sync, rename and remove, and may
 	// fail it. It must not wait, because the caller may hold a mutex.
@@ -38,7 +39,11 @@ var soundDisk = Disk{Free: DiskSize / 2}
 func (m *Machine) SetDisk(change func(*Disk)) {
 	m.world.mu.Lock()
 	defer m.world.mu.Unlock()
+	before := m.disk.Capacity
 	change(&m.disk)
+	if m.disk.Capacity != before {
+		m.device = device{}
+	}
 	m.notify()
 }
 
@@ -58,7 +63,8 @@ var errPowerOff = errors.New("the simulated process has ended")
 // those that are not synced.
 type files struct {
 	vfs.OS
-	machine *Machine
+	machine       *Machine
+	memtableBytes int64
 
 	mu      sync.Mutex // held over real I/O, never over a wait
 	frozen  bool
@@ -220,6 +226,7 @@ func (f *file) ReadAt(b []byte, at int64) (n int, err error) {
 }
 
 func (f *file) WriteAt(b []byte, at int64) (n int, err error) {
+	f.files.machine.cacheWrite(len(b))
 	err = f.files.do("write", f.real.Name(), func(disk Disk) error {
 		size, err := f.Size()
 		if err != nil {
@@ -246,7 +253,7 @@ func (f *file) Sync() error {
 	})
 }
 
-// Commit is the only operation that takes time.
+// Commit is the only operation of a file that takes time.
 func (f *file) Commit(_ *vfs.Ring, b []byte, at int64) error {
 	err := f.files.do("write", f.real.Name(), func(Disk) error {
 		f.state.commit = &write{at, bytes.Clone(b)}
@@ -255,7 +262,7 @@ func (f *file) Commit(_ *vfs.Ring, b []byte, at int64) error {
 	if err != nil {
 		return err
 	}
-	f.files.awaitCommit()
+	f.files.awaitCommit(len(b))
 	return f.files.do("sync", f.real.Name(), func(Disk) error {
 		*f.state = unsynced{}
 		_, err := f.real.WriteAt(b, at)
@@ -266,7 +273,7 @@ func (f *file) Commit(_ *vfs.Ring, b []byte, at int64) error {
 // AwaitWrite stands for a synced write that bypasses Files, and is called before it. It takes as long as a commit,
 // and returns the error that the write would get.
 func (p *Process) AwaitWrite(path string) error {
-	p.files.awaitCommit()
+	p.files.awaitCommit(pageBytes)
 	return p.files.do("write", path, func(disk Disk) error {
 		if disk.Free <= 0 {
 			return &fs.PathError{Op: "write", Path: path, Err: syscall.ENOSPC}
@@ -276,10 +283,11 @@ func (p *Process) AwaitWrite(path string) error {
 }
 
 // awaitCommit waits for as long as the disk takes, and then while it hangs or the machine is paused.
-func (d *files) awaitCommit() {
+func (d *files) awaitCommit(bytes int) {
 	m := d.machine
 	m.world.mu.Lock()
 	took := m.world.between(cmp.Or(m.disk.CommitTime, defaultCommitTime))
+	took += m.device.enqueue(m.disk.Capacity.timeToWrite(bytes))
 	m.world.mu.Unlock()
 	time.Sleep(took)
 	for {

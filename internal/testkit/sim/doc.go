@@ -10,10 +10,12 @@
 //     exponential backoff. UDP: delay, reordering and loss.
 //   - Disks: the files are real, since bbolt maps them. What is written or renamed through the Process
 //     is lost at a power failure unless it was synced. Commits of the log take time, and may be torn.
+//   - A disk's [Capacity]: commits, flushes and other writes share one queue. A flush also costs an operation for each
+//     record, as in a file far larger than memory. Other reads are free.
 //
 // What is not:
 //
-//   - Writes that bypass the Process (bbolt's, and small files that are replaced whole) take no time, do
+//   - Writes that bypass the Process (bbolt's, and small files that are replaced whole) take no other time, do
 //     not fail, and count as synced. So a power failure never falls into one. Raft's log is an exception: it
 //     calls [Process.AwaitWrite], so its writes take time and may hang or fail.
 //   - A paused machine neither sends, receives nor commits, but its timers still fire. Code that measures

@@ -24,6 +24,7 @@ type Machine struct {
 	// The rest is guarded by world.mu.
 	dir      string
 	disk     Disk
+	device   device
 	process  *Process // nil if none runs
 	off      bool     // it has no power, so it does not even refuse connections
 	paused   bool

@@ -155,6 +155,7 @@ func (w *World) Heal() {
 	clear(w.links)
 	for _, m := range w.machines {
 		m.disk = soundDisk
+		m.device = device{}
 		m.paused = false
 		m.endStutter()
 		m.SetClock(0)

@@ -25,6 +25,9 @@ type Spec struct {
 	node.Env
 	Secure bool // see the option of that name
 
+	// MemtableBytes, if not 0, is the size of a simulated node's memtables.
+	MemtableBytes int64
+
 	// Tap, if not nil, wraps the network of the node's simulated machine.
 	Tap func(network.Network) network.Network
 	// WitnessOf, if not nil, makes the Witness of the named node.

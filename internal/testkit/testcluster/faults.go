@@ -121,6 +121,13 @@ func (c *Cluster) FillDisk(n *node.Node) {
 	c.Machine(n).SetDisk(func(d *sim.Disk) { d.Free = sim.DiskSize / 100 })
 }
 
+// LimitDisk gives a node's disk a capacity.
+func (c *Cluster) LimitDisk(n *node.Node, capacity sim.Capacity) {
+	c.t.Helper()
+	c.Logf("the disk of %s does %d operations and %d bytes a second", n.Name(), capacity.Operations, capacity.Bytes)
+	c.Machine(n).SetDisk(func(d *sim.Disk) { d.Capacity = capacity })
+}
+
 // Heal ends all faults of links, disks and clocks, and all pauses. It restarts no node.
 func (c *Cluster) Heal() {
 	c.t.Helper()
@@ -190,6 +197,7 @@ var Faults = []Fault{
 		linksOf(l, l)(c, r, v)
 	}},
 	{"slow disk", BadDisks, Slows, false, onDisk(func(d *sim.Disk, r *rand.Rand) { d.CommitTime = Between(r, 10*time.Millisecond, 500*time.Millisecond) })},
+	{"throttled disk", BadDisks, Slows, false, func(c *Cluster, r *rand.Rand, v *node.Node) { c.LimitDisk(v, lowCapacity(r)) }},
 	{"hung disk", BadDisks, Slows, false, onDisk(func(d *sim.Disk, _ *rand.Rand) { d.Hung = true })},
 	{"full disk", BadDisks, Hinders, false, func(c *Cluster, _ *rand.Rand, v *node.Node) { c.FillDisk(v) }},
 	{"disk without a free byte", BadDisks, Hinders, false, onDisk(func(d *sim.Disk, _ *rand.Rand) { d.Free = 0 })},
@@ -222,6 +230,17 @@ var Faults = []Fault{
 	}},
 	{"power failure of all", Crashes, Disrupts, false, onAll((*Cluster).Kill)},
 	{"all disks full", BadDisks, Disrupts, false, onAll((*Cluster).FillDisk)},
+	{"all disks throttled", BadDisks, Disrupts, false, func(c *Cluster, r *rand.Rand, _ *node.Node) {
+		capacity := lowCapacity(r)
+		for _, n := range c.Nodes() {
+			c.LimitDisk(n, capacity)
+		}
+	}},
+}
+
+// lowCapacity returns one that the light load of a test may exceed.
+func lowCapacity(r *rand.Rand) sim.Capacity {
+	return sim.Capacity{Operations: 20 << r.IntN(5), Bytes: 64 << 10 << r.IntN(6)}
 }
 
 // linksOf is a fault of all links to the victim, and of all from it.

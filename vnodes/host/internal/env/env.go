@@ -13,6 +13,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/internal/pressure"
 	"github.com/ringcore/ringcore/internal/services/contain"
 	"github.com/ringcore/ringcore/internal/services/tally"
 	"github.com/ringcore/ringcore/internal/services/tries"
@@ -49,6 +50,7 @@ type Env struct {
 	Faults  *Faults
 	Pacer   *Pacer
 	Budget  *background.Budget
+	Valve   *pressure.Valve // of Disk; with memory storage it knows only the disks of peers
 
 	Warnings    *Warnings
 	Handlers    *contain.Pool
@@ -77,7 +79,7 @@ func open(cfg Config, r *ring.Ring) (*Env, error) {
 	e := &Env{
 		Config: cfg, Log: cfg.Logger, Now: cfg.Now, Node: cfg.Node, Rings: rings, Transfers: sizedTransfers{cfg.Transfers, cfg.Rings, r.Q()}, base: base,
 		Services: make(map[uint32]*service.Service), Faults: newFaults(), Pacer: newPacer(cfg.Rates, cfg.HintBytes),
-		Warnings: newWarnings(cfg.Logger), Budget: newBudget(cfg.Registry),
+		Warnings: newWarnings(cfg.Logger), Budget: newBudget(cfg.Registry), Valve: new(pressure.Valve),
 	}
 	if err := e.register(cfg.Services); err != nil {
 		return nil, err

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/pressure"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/clock"
 	"github.com/ringcore/ringcore/vnodes/host/internal/journal"
@@ -89,6 +90,7 @@ func (e *Env) openFiles() (err error) {
 		return errors.Join(err, e.Journal.Close())
 	}
 	e.Storage = e.Disk
+	e.Valve = pressure.Of(e.Disk)
 	e.hold(e.Disk.MaxTimeAtOpen())
 	e.Stamps.ObserveSole(e.Disk.MaxTimeAtOpen())
 	if missing && !e.Config.Fresh {

@@ -97,7 +97,7 @@ func (g *group) wakeFollowers(view coreView) {
 	}
 }
 
-var errDown = errors.New("the node is down")
+var errUnsent = errors.New("the node is down, or its disk is behind")
 
 // send sends a request to another replica, and has the core take its response.
 func (g *group) send(to ring.NodeID, e consensus.Envelope, flags wire.Flags) {
@@ -109,6 +109,9 @@ func (g *group) send(to ring.NodeID, e consensus.Envelope, flags wire.Flags) {
 			if err == nil && f.Code == wire.DiskFull {
 				g.refused(e.To, string(f.Body))
 			}
+			if err == nil && f.Code == wire.Overload && len(e.Entries) > 0 {
+				g.noteLag(to)
+			}
 			if answered {
 				g.received(to, &e, &a)
 			} else {
@@ -119,11 +122,15 @@ func (g *group) send(to ring.NodeID, e consensus.Envelope, flags wire.Flags) {
 			}
 		})
 	}
-	if !g.Config.Up(to) {
-		done(wire.Frame{}, errDown)
+	q := e.Request
+	how := g.deliveryOf(to, &q)
+	if how == withheld || !g.Config.Up(to) {
+		done(wire.Frame{}, errUnsent)
 		return
 	}
-	q := e.Request
+	if how == asBulk {
+		flags |= wire.FlagBusy
+	}
 	h := wire.Header{Op: wire.OpConsensus, Service: g.v.ID.Service, Partition: uint16(g.v.ID.Partition), Gen: q.Gen, Flags: flags}
 	g.Config.Sender.Send(to, h, q.Encode(), time.Now().Add(peerTimeout), done)
 }
@@ -132,6 +139,9 @@ func (g *group) send(to ring.NodeID, e consensus.Envelope, flags wire.Flags) {
 func (g *group) received(from ring.NodeID, e *consensus.Envelope, a *consensus.Response) {
 	if a.Fitness != consensus.Unfit {
 		delete(g.noRoom, e.To)
+	}
+	if e.Kind == consensus.Append && a.OK && a.Commit >= e.Commit {
+		delete(g.lagging, from)
 	}
 	g.core.Receive(e, a)
 	if len(e.Entries) > 1 || len(e.Entries) == 1 && e.Index%4 == 0 { // a sample will do
@@ -157,6 +167,11 @@ func (g *group) Handle(r *wire.Request) {
 	if hasData && q.Flags&consensus.Ready != 0 && r.Flags&wire.FlagReserve == 0 {
 		if err := g.Writable("the write was not taken"); err != nil {
 			g.FailErr(r, err)
+			return
+		}
+		taken := g.takeEntries(r)
+		if !taken {
+			g.Fail(r, wire.Overload, "this replica's disk is behind")
 			return
 		}
 	}

@@ -81,6 +81,9 @@ func (g *group) applyIfMany() {
 
 // apply puts the committed writes into the records, in one batch. Worker only.
 func (g *group) apply() {
+	if g.Valve.Full() {
+		return // the append might block the worker; a later tick tries again
+	}
 	g.mu.Lock()
 	commit := g.core.Commit()
 	if g.applying != 0 || commit.Index == g.core.Applied().Index || g.core.Self() == consensus.None || g.uptime() < g.applyAfter {

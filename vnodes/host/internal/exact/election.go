@@ -35,7 +35,11 @@ func (g *group) fitness(now time.Duration) consensus.Fitness {
 
 // diskFails reports whether the slot's disk is damaged, full or hung, or has just failed a write. mu is held.
 func (g *group) diskFails(now time.Duration) bool {
-	hung := g.saving > 0 && now > g.savedAt+slowSave
+	patience := slowSave
+	if g.Valve.Pressed() {
+		patience = pressedSave
+	}
+	hung := g.saving > 0 && now > g.savedAt+patience
 	nextTry := max(g.saveAfter, g.applyAfter) // 0 if no write has failed
 	justFailed := nextTry > 0 && now < nextTry+slowSave
 	return hung || justFailed || g.Faults.Has(g.v.Store.Name) || g.DiskFull()
@@ -107,7 +111,7 @@ func (g *group) doubtLeader(now time.Duration) {
 // mayCampaign reports whether it is time to ask for votes. mu is held.
 func (g *group) mayCampaign(now time.Duration) bool {
 	switch {
-	case now < g.campaignAfter, g.saving > 0:
+	case now < g.campaignAfter, g.saving > 0, g.answersLate(now):
 		return false
 	case g.core.Campaigning() && now < g.campaignAfter+electionTime, g.core.Candidate() && now < g.savedAt+leaderSilence:
 		return false // answers to the last campaign may still come
@@ -185,6 +189,7 @@ func (g *group) leadershipChanged(due []waiter, now time.Duration) []waiter {
 	}
 	g.waiters = nil
 	g.heard = now
+	g.lagging = nil
 	g.forgetMissed()
 	g.term.end()
 	switch handingOver := g.handOverAt > 0 && now < g.handOverAt+successorWait; {

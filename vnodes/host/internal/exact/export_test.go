@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/internal/admission"
+	"github.com/ringcore/ringcore/internal/pressure"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/consensus"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
@@ -27,7 +28,7 @@ func SendRecords(e *env.Env, v *slot.Vnode, in *transfer.Inbound, after uint64) 
 
 // newTestGroup returns the group of a serving slot that nodes a, b and c replicate, without a vnode behind it.
 func newTestGroup(self ring.NodeID, up, mutual []ring.NodeID) *group {
-	e := &env.Env{Node: self, Now: time.Now, Faults: new(env.Faults), Config: env.Config{
+	e := &env.Env{Node: self, Now: time.Now, Faults: new(env.Faults), Valve: new(pressure.Valve), Config: env.Config{
 		Up:       func(id ring.NodeID) bool { return slices.Contains(up, id) },
 		Mutual:   func(id ring.NodeID) bool { return slices.Contains(mutual, id) },
 		OneWay:   func(ring.NodeID) bool { return false },

@@ -46,6 +46,7 @@ type group struct {
 	waiters   []waiter            // by index
 	changed   chan struct{}       // closed when view changes; nil unless somebody waits
 	noRoom    map[int]diskRefusal // by member; usually nil
+	lagging   laggards            // usually nil
 	saving    int                 // saves that are not durable yet
 	holds     bool                // requests wait in the vnode for view to change
 	gathering bool                // new entries wait for save; see proposals

@@ -29,6 +29,7 @@ func (v *Vnode) command(r *wire.Request) {
 		v.refuse(r, err)
 		return
 	}
+	v.chargeDisk(r, x.tx.writes)
 	if len(x.tx.writes) == 0 || r.Spreader == nil {
 		v.Append(x.tx.writes, x.durable)
 		return

@@ -161,7 +161,10 @@ func (n *nested) Term() uint64 {
 	return 0
 }
 
-func (n *nested) Full() bool { return n.spoiled || n.written > maxBatchWrites || n.x.v.Paused() }
+func (n *nested) Full() bool {
+	paced := n.written > pacedStep && !n.x.v.env.Valve.Open()
+	return paced || n.spoiled || n.written > maxBatchWrites || n.x.v.Paused()
+}
 
 func (n *nested) Run(c *calls.Call) (failed, fatal error) {
 	try := n.x.v.BeginTry(c)

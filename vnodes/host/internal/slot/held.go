@@ -74,7 +74,5 @@ func (v *Vnode) answerHeld() {
 func (v *Vnode) RetryHeld() {
 	held := v.held.requests
 	v.held.requests = nil
-	for _, r := range held {
-		v.handle(r)
-	}
+	v.handleFirst(held)
 }

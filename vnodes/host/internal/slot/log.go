@@ -33,6 +33,7 @@ type Log interface {
 	Serve(*wire.Request)            // answers an exact request
 	HoldUntilApplied(*wire.Request) // keeps a request until the records have all writes of the log
 	UserReplaced()                  // notes that a new value of the user's type serves from here on
+	Replication() Replication       // for pacing commands
 	Stop()
 
 	// Unfinished reports whether the log has writes that the records lack.
@@ -109,6 +110,7 @@ func (v *Vnode) RunLogged(r *wire.Request, view *View) *Result {
 	c.Code, c.Reply = v.result(x.reply, err)
 	if err == nil {
 		c.Writes = x.tx.writes
+		v.chargeDisk(r, c.Writes)
 	}
 	c.NoRoom = err != nil && x.tx.room == roomRefused
 	c.Latest = c.view.time

@@ -67,7 +67,12 @@ func Unwritten(err error) error {
 }
 
 // MergeFrom merges writes of any origin but an effect through the worker, and waits until they are durable.
+// They are bulk work for the disk.
 func (v *Vnode) MergeFrom(from Origin, writes []storage.Write) error {
+	admitted := v.env.Valve.AwaitBulk(v.env.Ctx, costOf(writes))
+	if !admitted {
+		return storage.ErrClosed
+	}
 	done := make(chan error, 1)
 	ok := v.Post(func(v *Vnode) {
 		if err := v.Decide(admission.Merge).Err(); err != nil {

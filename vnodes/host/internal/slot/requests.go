@@ -14,7 +14,10 @@ func (v *Vnode) handle(r *wire.Request) {
 	v.applyDoubts()
 	switch verdict := v.decide(r); verdict.Action {
 	case admission.Run:
-		v.serve(r)
+		runs := v.paceWrite(r)
+		if runs {
+			v.serve(r)
+		}
 	case admission.Refuse:
 		v.env.Fail(r, verdict.Code, verdict.Message)
 	case admission.FetchRing:

@@ -50,6 +50,7 @@ type Vnode struct {
 	inbox *inbox
 
 	held heldRequests
+	disk diskQueues
 }
 
 // open is the first thing that the worker does.
@@ -89,6 +90,7 @@ func (v *Vnode) end() {
 		l.Stop()
 	}
 	v.answerHeld()
+	v.answerWaitingWrites()
 	v.observers.stopped()
 	v.closeUser()
 	v.turn.Unlock()
@@ -203,14 +205,20 @@ func (v *Vnode) enqueue(r *wire.Request) {
 	if ok {
 		return
 	}
-	switch {
-	case !stopped:
-		v.env.Fail(r, wire.Overload, full)
-	case v.env.Ctx.Err() != nil:
-		v.env.Fail(r, wire.ShuttingDown, "the node is stopping")
-	default:
-		v.env.Fail(r, wire.Moved, "the vnode has stopped here")
+	if stopped {
+		v.refuseStopped(r)
+		return
 	}
+	v.env.Fail(r, wire.Overload, full)
+}
+
+// refuseStopped answers a request that the worker will not run, because it ends.
+func (v *Vnode) refuseStopped(r *wire.Request) {
+	if v.env.Ctx.Err() != nil {
+		v.env.Fail(r, wire.ShuttingDown, "the node is stopping")
+		return
+	}
+	v.env.Fail(r, wire.Moved, "the vnode has stopped here")
 }
 
 // Do runs fn in the worker and waits for it; false if the vnode has stopped.

@@ -149,7 +149,8 @@ func (t *Table) Close(fallbacks []*Vnode) error {
 const (
 	watchTick    = 100 * time.Millisecond
 	stuckAfter   = time.Second
-	dismissAfter = time.Second // a goroutine without messages ends
+	pressedAfter = 5 * time.Second // stuckAfter while the disk is behind: the worker's reads queue behind the flushes
+	dismissAfter = time.Second     // a goroutine without messages ends
 )
 
 // watch detects stuck workers and dismisses idle ones, until Close.
@@ -180,10 +181,14 @@ func (s *shift) watch() {
 		return
 	}
 	s.stalled++
-	if s.stalled < int(stuckAfter/watchTick) || v.stuck.Load() {
+	limit, warning := stuckAfter, "vnode is stuck"
+	if v.env.Valve.Pressed() {
+		limit, warning = pressedAfter, "vnode is slow while the disk cannot keep up"
+	}
+	if s.stalled < int(limit/watchTick) || v.stuck.Load() {
 		return
 	}
-	v.env.Log.Warn("vnode is stuck", "service", v.Service.Name, "partition", v.ID.Partition, "items", v.inbox.len())
+	v.env.Log.Warn(warning, "service", v.Service.Name, "partition", v.ID.Partition, "items", v.inbox.len())
 	v.stuck.Store(true)
 	if v.turns.Load() != turns {
 		v.stuck.Store(false) // it has moved meanwhile

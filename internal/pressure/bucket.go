@@ -1,0 +1,51 @@
+package pressure
+
+import (
+	"math"
+	"time"
+)
+
+// Rate is bytes of writes a second.
+type Rate float64
+
+// Unlimited is the rate without pressure. It is finite, so that JSON can carry it.
+const Unlimited Rate = math.MaxInt64
+
+// Cost is about the memory that some records take in a memtable, given the bytes of their keys and values.
+func Cost(records, bytes int) int { return bytes + 64*records }
+
+const (
+	// Recheck is how long a writer that waits goes by a rate that may have changed.
+	Recheck = 20 * time.Millisecond
+	// burst is the unused time that a bucket keeps.
+	burst = 50 * time.Millisecond
+)
+
+// Bucket is a token bucket that is charged afterwards, because the size of a command's writes is unknown until it has
+// run. The zero value admits at once. It is not safe for concurrent use.
+type Bucket struct {
+	debt float64 // in bytes, at the time at
+	at   time.Time
+}
+
+// Wait returns 0 if a writer may go now. Otherwise it returns when to ask again.
+func (b *Bucket) Wait(rate Rate, now time.Time) time.Duration {
+	elapsed := now.Sub(b.at)
+	b.at = now
+	if rate >= Unlimited {
+		b.debt = 0
+		return 0
+	}
+	if rate <= 0 {
+		return Recheck
+	}
+	b.debt = max(b.debt-float64(rate)*elapsed.Seconds(), -float64(rate)*burst.Seconds())
+	if b.debt <= 0 {
+		return 0
+	}
+	seconds := min(b.debt/float64(rate), Recheck.Seconds())
+	return max(time.Duration(seconds*float64(time.Second)), time.Millisecond)
+}
+
+// Charge adds the cost of a write.
+func (b *Bucket) Charge(cost int) { b.debt += float64(cost) }

@@ -1,0 +1,67 @@
+package pressure
+
+import (
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/ringcore/ringcore/internal/testkit/testenv/bubble"
+)
+
+const limit = 16 << 20
+
+// filled returns a valve whose memtables have that multiple of their limit.
+func filled(size float64) *Valve {
+	used := new(atomic.Int64)
+	used.Store(int64(size * limit))
+	return NewValve(limit, used)
+}
+
+// A flush takes a minute without warning. A writer that takes all it can never stops, and never fills the memory.
+func TestTheRoomOutlastsAFlush(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		v := filled(1)
+		defer v.Flushing()()
+		time.Sleep(time.Second)
+		var b Bucket
+		last := time.Now()
+		for end := last.Add(time.Minute); time.Now().Before(end); {
+			if time.Since(last) > time.Second || v.Level() == 1 {
+				t.Fatalf("level %.2f, and the last write was %v ago", v.Level(), time.Since(last))
+			}
+			wait := b.Wait(v.Share(), time.Now())
+			if wait == 0 {
+				b.Charge(1000)
+				v.used.Add(1000)
+				last = time.Now()
+			}
+			time.Sleep(wait)
+		}
+	})
+}
+
+func TestFailingFlushesOpenTheValve(t *testing.T) {
+	v := filled(1.5)
+	if v.Open() || !v.Full() || v.Share() != 0 {
+		t.Error("full memtables take writes")
+	}
+	v.SetFailing(true)
+	if !v.Open() || v.Full() || v.Share() != Unlimited {
+		t.Error("overload hides the storage's error")
+	}
+}
+
+func TestASilentPeerLimitsNothing(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		v := filled(0)
+		v.Hear(Report{Node: "a", Share: 5})
+		if v.Open() || v.ShareOf("a") != 5 || v.ShareOf("b") != Unlimited {
+			t.Error("the report was not taken")
+		}
+		time.Sleep(reportLasts)
+		v.Tick()
+		if !v.Open() || v.ShareOf("a") != Unlimited {
+			t.Error("the report still counts")
+		}
+	})
+}

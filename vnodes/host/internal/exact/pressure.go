@@ -1,0 +1,122 @@
+package exact
+
+import (
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/pressure"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/consensus"
+	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
+)
+
+// A leader paces its commands to the disks of a majority; see slot.Vnode.allowedRate. A follower with a slower disk gets
+// more entries than it can flush. The leader marks those with FlagBusy, and the follower takes them as bulk work. When
+// it refuses some, it gets only heartbeats for a while.
+
+const (
+	spareLevel   = 0.5 // of a follower's valve, above which marked entries are bulk work
+	withholdTime = 500 * time.Millisecond
+	slowCommit   = time.Second     // under pressure, no further command is logged behind one that takes longer
+	pressedSave  = 5 * time.Second // slowSave of a disk that is busy with flushes
+)
+
+// laggards are the followers that have refused entries and have not caught up since, with the time of their last refusal.
+type laggards map[ring.NodeID]time.Duration
+
+// Replication implements slot.Log. It also keeps the followers from missing a leader whose commands all wait.
+func (g *group) Replication() (r slot.Replication) {
+	g.advanceIf(func() bool {
+		r.Leads = g.core.Leads()
+		if !r.Leads || g.Valve.Open() {
+			return false
+		}
+		now := g.uptime()
+		r.Stalled = len(g.waiters) > 0 && g.waiters[0].index > g.view.commit && now > g.waiters[0].at+slowCommit
+		c := g.core.Config()
+		for i, m := range c.Members[:c.Voters()] {
+			_, r.Lagging[i] = g.lagging[m.Node]
+		}
+		recently := now - consensus.LeaseTime/2
+		g.core.Confirm(recently)
+		return g.core.Confirmed() < recently
+	})
+	return r
+}
+
+// delivery is how a leader sends an envelope.
+type delivery uint8
+
+const (
+	asUsual delivery = iota
+	asBulk
+	withheld
+)
+
+// deliveryOf decides how e is sent to a node.
+func (g *group) deliveryOf(to ring.NodeID, e *consensus.Request) delivery {
+	if len(e.Entries) == 0 || g.Valve.Open() {
+		return asUsual
+	}
+	share := g.Valve.ShareOf(string(to))
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	refusedAt, lags := g.lagging[to]
+	switch {
+	case share >= pressure.Unlimited, !g.commitsWithout(to, share):
+		return asUsual
+	case lags && g.uptime() < refusedAt+withholdTime:
+		return withheld
+	case lags, e.Index+uint64(len(e.Entries)) < e.Commit, !g.Valve.Pressed(), g.Config.Avoided(to):
+		return asBulk
+	}
+	return asUsual
+}
+
+// commitsWithout reports whether enough voters keep up better than node, whose disk allows share. mu is held.
+func (g *group) commitsWithout(node ring.NodeID, share pressure.Rate) bool {
+	if !g.core.Ready() || g.core.HandingOver() || g.uptime() < g.spare.after {
+		return false
+	}
+	_, nodeLags := g.lagging[node]
+	c, better := g.core.Config(), 1
+	for i, m := range c.Members[:c.Voters()] {
+		_, lags := g.lagging[m.Node]
+		if i == g.core.Self() || m.Node == node || lags || g.core.Follower(i).Failing || !g.Config.Up(m.Node) {
+			continue
+		}
+		if nodeLags || g.Valve.ShareOf(string(m.Node)) > share {
+			better++
+		}
+	}
+	stalled := g.uptime()-slowCommit > g.stallsAt()
+	return better >= ring.Majority(c.Voters()) && !stalled
+}
+
+// noteLag notes that a follower has refused entries with overload. mu is held.
+func (g *group) noteLag(node ring.NodeID) {
+	if g.lagging == nil {
+		g.lagging = make(laggards)
+	}
+	g.lagging[node] = g.uptime()
+}
+
+// takeEntries reports whether this follower's disk can take the entries in r. Worker only.
+func (g *group) takeEntries(r *wire.Request) bool {
+	if r.Flags&wire.FlagBusy != 0 && g.Valve.Level() > spareLevel {
+		return g.Valve.TakeBulk(g.Valve.Share(), len(r.Effect))
+	}
+	if !g.Valve.Full() {
+		return true
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.backlog < maxUncommitted // an older leader does not slow down by itself
+}
+
+// answersLate reports whether the leader may be silent only because this follower's busy disk has delayed its answer.
+// mu is held.
+func (g *group) answersLate(now time.Duration) bool {
+	leader := g.core.Leader()
+	return g.Valve.Pressed() && now < g.savedAt+electionTime && leader != consensus.None && g.Config.Up(g.core.Config().Members[leader].Node)
+}
