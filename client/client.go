@@ -42,6 +42,7 @@ type Client struct {
 	goroutines system.Group // learn, tend, two for each link, one for each probe or hedge
 
 	backingOff atomic.Int32 // calls in backoffOverload
+	shedUntil  atomic.Int64 // as a duration since born; see backoffOverload
 }
 
 // Open connects to the cluster and fetches its ring. It tries all addresses until one answers or ctx ends;

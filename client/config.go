@@ -28,7 +28,8 @@ type Config struct {
 	DialTimeout time.Duration // for connecting and the handshake; 1 s if zero
 	Logger      *slog.Logger  // slog.Default() if nil
 	// NoBackoff returns ErrOverload at once. By default an overloaded request is retried with exponential backoff
-	// and jitter, until 2 s or half of its time are left. While 1,024 requests back off, further ones fail at once.
+	// and jitter, until 2 s or half of its time are left. While requests run out of time in that way, only 1,024
+	// back off at a time, and further ones fail at once.
 	NoBackoff bool
 
 	// Trace returns the parent span of a request, given its context. A request is not traced if the result is

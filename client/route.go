@@ -18,7 +18,8 @@ const (
 	backoffMost  = 250 * time.Millisecond
 	attemptLeast = 250 * time.Millisecond // a try that another may follow gets a third of what is left, and at least this
 
-	overloadCalls   = 1024 // that pause after overload at a time; further ones fail at once
+	overloadCalls   = 1024            // that pause at a time under a lasting overload; further ones fail at once
+	overloadMemory  = 5 * time.Second // for how long overload counts as lasting
 	overloadMost    = time.Second
 	overloadReserve = 2 * time.Second // of a request's time, in which overload is not retried
 )
@@ -316,6 +317,7 @@ func (c *Client) backoff(ctx context.Context, to *route, deadline time.Time) boo
 
 // backoffOverload is backoff after overload. Its pauses grow faster, since retries add to the load. It also gives up
 // earlier: a try just before the deadline would end with "maybe", when the caller could know that nothing has run.
+// A burst is retried whatever its size. Overload counts as lasting once it has outlasted the retries of a call.
 func (c *Client) backoffOverload(ctx context.Context, to *route, deadline time.Time) bool {
 	if to.overloads == 0 {
 		to.retryUntil = deadline.Add(-min(time.Until(deadline)/2, overloadReserve))
@@ -327,12 +329,14 @@ func (c *Client) backoffOverload(ctx context.Context, to *route, deadline time.T
 	waiting := c.backingOff.Add(1)
 	defer c.backingOff.Add(-1)
 	if to.ran == nil { // otherwise only another try can tell
-		if waiting > overloadCalls {
+		lasting := time.Since(c.born) < time.Duration(c.shedUntil.Load())
+		if lasting && waiting > overloadCalls {
 			return false
 		}
 		deadline = to.retryUntil
 	}
 	if time.Until(deadline) <= d || c.ctx.Err() != nil {
+		c.shedUntil.Store(int64(time.Since(c.born) + overloadMemory))
 		return false
 	}
 	return system.Sleep(ctx, d)

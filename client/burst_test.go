@@ -1,0 +1,34 @@
+package client
+
+import (
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testkit/testenv/bubble"
+)
+
+func TestBurstOutlastsAShortOverload(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		f := newCluster(t, 1, 1)
+		c := f.client()
+		f.setRefuse(func(*node, *wire.Frame) (wire.Code, string) { return wire.Overload, "full" })
+		var failed atomic.Int32
+		var puts sync.WaitGroup
+		for range 2 * overloadCalls {
+			puts.Go(func() {
+				if c.Put(t.Context(), "b", []byte("a"), nil, WriteOptions{}) != nil {
+					failed.Add(1)
+				}
+			})
+		}
+		time.Sleep(10 * time.Millisecond)
+		f.setRefuse(nil)
+		puts.Wait()
+		if n := failed.Load(); n > 0 {
+			t.Errorf("%d puts have failed", n)
+		}
+	})
+}
