@@ -39,7 +39,7 @@ func (t *trial) newOverload(ctx context.Context) (*overloaded, error) {
 		return err
 	})
 	t.stopOnCleanUp(o.gets)
-	if o.sustained, _, err = t.sustain(ctx, c.nodes, warmUp(), min(*length, 3*warmUp()), s.writeAny); err != nil {
+	if o.sustained, _, err = t.sustain(ctx, c.nodes, warmUp(), min(*length, 5*warmUp()), s.writeAny); err != nil {
 		return nil, err
 	}
 	if o.elections, err = c.metric(ctx, "exact_elections_total"); err != nil {
@@ -101,6 +101,9 @@ func (t *trial) faults(ctx context.Context) error {
 }
 
 func (o *overloaded) during(ctx context.Context, name string, work func(context.Context) error) {
+	if ctx.Err() != nil {
+		return
+	}
 	o.puts.take()
 	o.gets.take()
 	err := work(ctx)
