@@ -189,7 +189,10 @@ func (c *Versioned) Check(stored *Shape, data []byte) (emptied []string, _ error
 		return nil, err
 	}
 	upgrades, text, _ := c.due(data)
-	for i, u := range upgrades { // a later upgrade may forget a field that an earlier one has made
+	for i := range upgrades { // a later upgrade may forget a field that an earlier one has made
+		if i > 0 {
+			_, text, _ = upgrades[i-1].run(text) // checkSteps has seen it succeed
+		}
 		value := (&Versioned{Version: c.Version - len(upgrades) + i}).mark(text)
 		for _, name := range c.Emptied(stored, value) {
 			if c.ignores(stored, value, name) {
@@ -197,7 +200,6 @@ func (c *Versioned) Check(stored *Shape, data []byte) (emptied []string, _ error
 			}
 			emptied = addName(emptied, name)
 		}
-		_, text, _ = u.run(text) // checkSteps has seen it succeed
 	}
 	return emptied, nil
 }
