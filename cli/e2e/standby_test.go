@@ -54,7 +54,7 @@ func TestStandbyCommands(t *testing.T) {
 		restored := a.newCluster(8)
 		restored.ok("restore", dir)
 		restored.wantBucket("default", map[string]string{"k": "b"})
-		if _, said, code := restored.run("standby", "follow", dir); code != base.ExitRefused || !strings.Contains(said, "hint: start a cluster") {
+		if _, said, code := restored.run("standby", "follow", dir); code != base.ExitRefused || !strings.Contains(said, "hint: keep this cluster's data") {
 			t.Errorf("the importer of a used cluster ends with %d, and says: %s", code, said)
 		}
 	})

@@ -108,6 +108,7 @@ func TestFilesAreDescribed(t *testing.T) {
 			})
 		}
 		c.Fill(20, strings.Repeat("v", 40_000))
+		c.Put("large", strings.Repeat("v", 5<<20)) // only a large file has a schedule of expiry
 		awaitFile("")
 		c.Stop(n3)
 		c.Fill(4, strings.Repeat("w", 40_000))
