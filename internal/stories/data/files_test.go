@@ -46,7 +46,7 @@ func (p *filePage) matches(path, file string) bool {
 	form := regexp.QuoteMeta(path)
 	for place, digits := range map[string]string{
 		"<cluster>": "[0-9a-f]{32}", "<node>": "[0-9a-f]{16}", "<service>": "[a-z]+", "<n>": "[0-9]+", "<segment>": "[0-9a-f]{16}",
-		"<session>": "[0-9a-f-]+", "<snapshot>": "[0-9-]+", "…": ".+",
+		"<file>": "[0-9a-f]+", "<session>": "[0-9a-f-]+", "<snapshot>": "[0-9-]+", "…": ".+",
 	} {
 		form = strings.ReplaceAll(form, place, digits)
 	}
