@@ -31,9 +31,9 @@ import (
 // Manager runs the vnodes of one node in one cluster. It wires the parts together and is their face to the rest of
 // the node. Its methods may be called from any goroutine.
 type Manager struct {
-	stateBuckets
-
+	*stateBuckets
 	valveHolder
+
 	env      *env.Env
 	slots    *slot.Table
 	jobs     *transfer.Jobs
