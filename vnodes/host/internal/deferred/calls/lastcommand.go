@@ -34,12 +34,13 @@ func (l LastCommand) encode(token uint64) string {
 }
 
 // cutLastCommand removes the LastCommand that b may begin with, and returns it if it is of the try with that token.
-func cutLastCommand(b []byte, token uint64) (l LastCommand, rest []byte) {
+func cutLastCommand(b []byte, token uint64) (_ LastCommand, rest []byte) {
 	text, found := bytes.CutPrefix(b, []byte(lastCommandMarker))
 	if !found {
-		return l, b
+		return LastCommand{}, b
 	}
 	text, rest, _ = bytes.Cut(text, []byte(";"))
+	var l LastCommand // declared late, since Fscanf moves it to the heap
 	var owner uint64
 	_, badNumbers := fmt.Fscanf(bytes.NewReader(text), "%x %x %x", &owner, &l.Number, &l.Code)
 	reply, badReply := base64.StdEncoding.AppendDecode(nil, text[bytes.LastIndexByte(text, ' ')+1:])
