@@ -134,7 +134,6 @@ func totalOf(t *testing.T, c *testcluster.Cluster, name string) (sum int) {
 
 // onVolumes runs a story when all partitions have their leaders, and the first nodes have a volume for a disk.
 func onVolumes(t *testing.T, cfg node.Config, limited int, story func(*testing.T, *testcluster.Cluster), opts ...testcluster.Option) {
-	testenv.Slow(t)
 	testenv.SlowUnderRace(t)
 	cfg.Partitions = 8
 	testcluster.Simulate(t, 3, cfg, func(t *testing.T, c *testcluster.Cluster) {
@@ -148,6 +147,7 @@ func onVolumes(t *testing.T, cfg node.Config, limited int, story func(*testing.T
 }
 
 func TestOverloadedDisksOnlySlowWritesDown(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	for name, x := range map[string]struct {
 		cfg     node.Config
@@ -190,6 +190,7 @@ func TestOverloadedDisksOnlySlowWritesDown(t *testing.T) {
 
 // Calls wait inside the client when its connections are full. None may be sent when it has no time left.
 func TestAClientWithTooManyCallsGetsOnlyOverload(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	onVolumes(t, node.Config{}, 0, func(t *testing.T, c *testcluster.Cluster) {
 		cl, f := c.Client(client.Config{Timeout: 1500 * time.Millisecond}), &flood{lastPut: time.Now()}
@@ -209,6 +210,7 @@ func TestAClientWithTooManyCallsGetsOnlyOverload(t *testing.T) {
 
 // The majority does not wait for it, and it catches up on the same disk.
 func TestAFollowerWithASlowDiskLagsAndCatchesUp(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	onVolumes(t, node.Config{}, 1, func(t *testing.T, c *testcluster.Cluster) {
 		f := startFlood(t, c, 3*sustainable, c.Nodes()...)
@@ -224,6 +226,7 @@ func TestAFollowerWithASlowDiskLagsAndCatchesUp(t *testing.T) {
 }
 
 func TestAKillAJoinAndABackupDuringOverload(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	onVolumes(t, node.Config{}, 3, func(t *testing.T, c *testcluster.Cluster) {
 		first, victim := c.Node(0), c.Node(1)
@@ -242,6 +245,7 @@ func TestAKillAJoinAndABackupDuringOverload(t *testing.T) {
 
 // An import and a restore take what callers leave of the disks.
 func TestBulkWritesYieldToCallers(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	onVolumes(t, node.Config{}, 3, func(t *testing.T, c *testcluster.Cluster) {
 		f := startFlood(t, c, sustainable/4, c.Nodes()...)
