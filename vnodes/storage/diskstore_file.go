@@ -40,6 +40,15 @@ func (f *storeFile) use(s *diskStore, fn func(*bolt.File) error) error {
 	return fn(f.bolt)
 }
 
+// isLocked reports whether use would wait: the file is being opened, or is about to be when its readers are done.
+func (f *storeFile) isLocked() bool {
+	if !f.mu.TryRLock() {
+		return true
+	}
+	f.mu.RUnlock()
+	return false
+}
+
 // usable reports whether the file is open and mapped. The caller holds mu.
 func (f *storeFile) usable() bool { return f.bolt != nil && !f.bolt.Unmapped() }
 

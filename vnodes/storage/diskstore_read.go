@@ -144,6 +144,9 @@ func (s *diskStore) inFileAndUnlock(key []byte, wait bool) (r vnodes.Record, ok 
 	stored := s.disk.cache.Get(id)
 	ok = stored != nil
 	worthCaching := false
+	if !ok && !wait && s.file.isLocked() {
+		return r, false, ErrWouldBlock
+	}
 	if !ok {
 		err = s.lookup(func(b *bolt.Reader) error {
 			return b.Find(key, wait, func(found []byte) error {

@@ -80,7 +80,7 @@ func (d *Disk) tick() {
 			pressure.Of(d).Tick()
 			d.ticks.Add(1)
 			d.blocks.Shrink()
-			d.index.Misses.Forget()
+			d.index.Tick()
 			d.wake()
 			d.stall.Broadcast() // the log may have failed
 		}

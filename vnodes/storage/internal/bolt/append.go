@@ -55,7 +55,9 @@ func (f *File) Append(out vfs.File, a *Appender, fn func(r *Reader) (meta map[st
 		a.w.Pace = a.Pace
 		defer a.w.release()
 		a.pages = pager{file: f.file, pageSize: r.pages.pageSize, count: r.pages.count}
+		r.pages.loadHead(&r.pages.records)
 		a.root = r.pages.records
+		a.root.b = bytes.Clone(a.root.b) // it is used last, when it may have been evicted
 		m, err := a.writePages(r, fn)
 		if vfs.IsExhausted(err) {
 			_ = f.file.Truncate(size)             // it only returns the space
@@ -202,10 +204,20 @@ func (a *Appender) read(batch []*changedPage) error {
 		return a.readRuns(batch, runs)
 	}
 	var readers errgroup.Group
-	for some := range slices.Chunk(runs, len(runs)/updateReads+1) {
+	for some := range slices.Chunk(runs, len(runs)/readersFor(runs)+1) {
 		readers.Go(func() error { return a.readRuns(batch, some) })
 	}
 	return readers.Wait()
+}
+
+// readersFor is how many of the runs are read at a time. The reads of callers queue behind them, so together they are no
+// longer than one full run.
+func readersFor(runs []pageRun) int {
+	var total int64
+	for _, run := range runs {
+		total += run.size
+	}
+	return int(min(maxRunBytes*int64(len(runs))/total, updateReads))
 }
 
 // pageRun is one read.

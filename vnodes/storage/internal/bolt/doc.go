@@ -15,6 +15,7 @@
 //	open.go, file.go        opening and closing, the meta values; the transaction that readers share
 //	tx.go                   what transactions do
 //	search.go               searching and walking the mapped file
+//	loader.go               what keeps its page faults from stopping the process
 //	lookup.go, inherit.go   lookups without the mapping, and their index
 //	update.go               what keeps bbolt's own update safe
 //	writer.go               sequential writing

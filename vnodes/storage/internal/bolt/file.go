@@ -98,7 +98,7 @@ func (f *File) viewAlone(fn func(r *Reader) error) error {
 		}
 		defer mmap.Free(data)
 	}
-	if err := r.read(data); err != nil {
+	if err := r.read(data, f.index); err != nil {
 		return err
 	}
 	return fn(r)
@@ -116,7 +116,7 @@ func (f *File) share() error {
 		return err
 	}
 	if err = f.mapData(r.tx.Size()); err == nil {
-		err = r.read(f.data)
+		err = r.read(f.data, f.index)
 	}
 	if err != nil {
 		return errors.Join(err, r.tx.Rollback())

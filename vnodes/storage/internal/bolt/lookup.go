@@ -17,14 +17,21 @@ type Index struct {
 	Room   atomic.Int64 // bytes left for the indexes of branch pages
 	Misses vfs.Misses   // of the page cache
 	Off    bool         // all lookups search the files' mappings
+
+	ticks atomic.Uint32
+}
+
+// Tick forgets what is known about the page cache. It is called once a second.
+func (ix *Index) Tick() {
+	ix.Misses.Forget()
+	ix.ticks.Add(1)
 }
 
 // pointReader looks up single records in one version of a file:
 //
 //	index of the branch pages → one read of a leaf
 //
-// It avoids the file's mapping. A page fault stops one of Go's processors until the disk answers,
-// cannot be declined, and reads far more than the page.
+// It avoids the file's mapping, where a read cannot be declined, and takes far more than the page.
 //
 // It decides the common cases only. Long keys, long values, gaps between branches and all signs of
 // damage are left to pager.find.
@@ -141,10 +148,9 @@ func (r *pointReader) leaf(key []byte, buf *pageBuffer, wait bool) (n node, pare
 	for range maxDepth {
 		i, ok := b.search(key)
 		if !ok {
-			if n, err = r.read(id, buf, wait); err != nil {
+			if i, err = r.breakTie(key, b, id, i, buf, wait); err != nil {
 				return n, 0, err
 			}
-			i = min(n.childFor(key), i)
 		}
 		entry := b.children[i]
 		next := b.child(i)
@@ -168,6 +174,25 @@ func (r *pointReader) leaf(key []byte, buf *pageBuffer, wait bool) (n node, pare
 		id = entry.page
 	}
 	return n, 0, errUndecided
+}
+
+// breakTie returns the child in which key belongs, if it has the same head as child i of b, which indexes page id.
+// Usually key is the first of that child, so reading the child saves the read of the branch.
+func (r *pointReader) breakTie(key []byte, b *branchIndex, id uint64, i int, buf *pageBuffer, wait bool) (int, error) {
+	if b.children[i-1].head < b.children[i].head {
+		child, err := r.read(b.children[i].page, buf, wait)
+		if errors.Is(err, vfs.ErrWouldBlock) {
+			return 0, err
+		}
+		if err == nil && child.n > 0 && bytes.Compare(child.key(0), key) <= 0 {
+			return i, nil
+		}
+	}
+	branch, err := r.read(id, buf, wait)
+	if err != nil {
+		return 0, err
+	}
+	return min(branch.childFor(key), i), nil
 }
 
 // keep makes c, unless it is nil, the index of child i of parent, if there is room for it.

@@ -59,6 +59,7 @@ func PageSize() int64 { return int64(os.Getpagesize()) }
 // All other uses read from a file, page by page, on one goroutine.
 type pager struct {
 	data    []byte      // the mapped file, or nil
+	loader  *loader     // of data
 	file    io.ReaderAt // used if data is nil
 	readErr error       // the first failure to read overflow pages from file
 	spare   [][]byte    // buffers for pages from file
@@ -144,8 +145,10 @@ func (p *pager) page(id uint64) (node, error) {
 	n := node{id: id}
 	at := int64(id) * p.pageSize
 	if p.data != nil {
+		p.loader.load(at, pageHeader)
 		n.b = p.data[at:]
 		n.b = n.b[:p.length(&n)]
+		p.loadHead(&n)
 	} else {
 		n.b = p.buffer()
 		n.rest = p

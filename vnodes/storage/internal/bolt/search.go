@@ -23,6 +23,7 @@ type treePath struct {
 // seek finds the leaf under root in which key belongs, and its index there.
 func (p *pager) seek(path *treePath, root node, key []byte) (i int, equal bool, err error) {
 	path.depth = 0
+	p.loadHead(&root)
 	for n := root; ; {
 		if n.leaf {
 			i, equal := n.search(key)
@@ -114,7 +115,7 @@ func (p *pager) find(key []byte) (record []byte, ok bool, err error) {
 		if !equal {
 			return nil, false, p.confirmAbsent(&path, i, prefix)
 		}
-		value, nested := path.leaf.value(i)
+		value, nested := p.value(&path.leaf, i)
 		if !nested || len(segment) < KeySegment {
 			return value, true, nil
 		}
@@ -146,7 +147,7 @@ func (p *pager) lookup(root node, key string) ([]byte, error) {
 	if !ok {
 		return nil, cmp.Or(p.readErr, err, Corrupt("%q is missing", key))
 	}
-	value, _ := path.leaf.value(i)
+	value, _ := p.value(&path.leaf, i)
 	return value, p.readErr
 }
 
@@ -183,6 +184,7 @@ func (w *walker) tree(n node, high, prefix []byte, from []byte, depth int) (err 
 		segment = from[:KeySegment]
 		rest = append([]byte{0}, from[KeySegment:]...)
 	}
+	w.pages.loadHead(&n)
 	i, equal := n.search(segment)
 	step := 1
 	if w.direction == record.Descending {
@@ -202,6 +204,7 @@ func (w *walker) tree(n node, high, prefix []byte, from []byte, depth int) (err 
 			err = w.element(&n, i, prefix, rest, depth)
 			continue
 		}
+		w.pages.loadHead(&n) // the last child may have taken long
 		next := high
 		if i+1 < n.n {
 			next = n.key(i + 1)
@@ -221,7 +224,7 @@ func (w *walker) tree(n node, high, prefix []byte, from []byte, depth int) (err 
 // element visits element i of a leaf: a record, or a nested bucket starting at the key from.
 func (w *walker) element(n *node, i int, prefix []byte, from []byte, depth int) error {
 	k := n.key(i)
-	value, nested := n.value(i)
+	value, nested := w.pages.value(n, i)
 	key := fullKey(prefix, k)
 	if !nested || len(k) != KeySegment {
 		w.done = !w.fn(key, value)

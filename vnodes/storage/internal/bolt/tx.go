@@ -55,7 +55,7 @@ type Reader struct {
 }
 
 // read sets up r.pages on the mapping data, if the file has a records bucket.
-func (r *Reader) read(data []byte) (err error) {
+func (r *Reader) read(data []byte, index *Index) (err error) {
 	if r.tx.Bucket([]byte(Records)) == nil {
 		return nil
 	}
@@ -63,8 +63,19 @@ func (r *Reader) read(data []byte) (err error) {
 	r.pages = pager{
 		data: data, pageSize: int64(size), count: uint64(len(data) / size), root: uint64(r.tx.Cursor().Bucket().RootPage()),
 	}
+	r.pages.loader = newLoader(data, index)
 	r.pages.records, err = r.pages.topBucket(Records)
 	return err
+}
+
+// Value returns the verified value under key, nil if there is none.
+func (r *Reader) Value(bucket, key string) ([]byte, error) {
+	if r.pages.loader != nil { // bbolt would wait for these pages in a fault
+		if root, err := r.pages.topBucket(bucket); err == nil {
+			_, _ = r.pages.lookup(root, key)
+		}
+	}
+	return r.values.Value(bucket, key)
 }
 
 // Find calls fn with the stored form of the record under key, if there is one. That is not verified, and valid only

@@ -52,6 +52,7 @@ type pathChecker struct {
 // meta checks the paths to the records bucket and to what an update writes besides records.
 func (c *pathChecker) meta() error {
 	p := &c.r.pages
+	p.loader.load(0, 2*p.pageSize) // the meta pages
 	top, err := p.node(p.root)
 	if err != nil {
 		return err
@@ -90,6 +91,7 @@ func (c *pathChecker) records(keys [][]byte) error {
 // path checks the pages from n to key, through the nested buckets of a long one. loaded, if not
 // nil, is a copy of a page that may be among them.
 func (c *pathChecker) path(n node, key []byte, loaded *node) (err error) {
+	c.r.pages.loadHead(&n)
 	for depth := range maxDepth {
 		segment := key[:min(len(key), KeySegment)]
 		nests := len(segment) == KeySegment
