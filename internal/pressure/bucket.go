@@ -14,6 +14,9 @@ const Unlimited Rate = math.MaxInt64
 // Cost is about the memory that some records take in a memtable, given the bytes of their keys and values.
 func Cost(records, bytes int) int { return bytes + 64*records }
 
+// FileCost is the Cost of bytes that go straight into a new file. A flush that is behind moves about 32 for each of its own.
+func FileCost(bytes int) int { return bytes / 32 }
+
 const (
 	// Recheck is how long a writer that waits goes by a rate that may have changed.
 	Recheck = 20 * time.Millisecond

@@ -18,8 +18,9 @@ const (
 	// An import can fill the memtables before any flush has shown how slow the disk is. It assumes this horizon at least.
 	bulkHorizon = 2 * time.Second
 	// Logged commands reach the memtables late, and from several leaders at once. So even without pressure one node's
-	// bulk commands take this long to fill them.
+	// bulk commands begin at a rate that takes bulkFill to fill them. It rises to bulkGain times what the flushes achieve.
 	bulkFill = 4 * time.Second
+	bulkGain = 2
 	// A chunk waits for the time of at most bulkQueue others of its size, and never so long that its stream times out.
 	bulkQueue = 8
 	bulkWait  = 5 * time.Second
@@ -45,7 +46,8 @@ func (v *Valve) TakeBulkCommand(share Rate, cost int, logged bool) bool {
 	}
 	rate := v.bulkRate(share)
 	if logged && v.limit > 0 {
-		rate = min(rate/2, Rate(float64(v.limit)/bulkFill.Seconds())) // other leaders write here too
+		proven := max(Rate(float64(v.limit)/bulkFill.Seconds()), Rate(bulkGain*v.flushRate.Load()))
+		rate = min(rate/2, proven) // other leaders write here too
 	}
 	return v.take(rate, cost)
 }

@@ -35,6 +35,9 @@ type Valve struct {
 	writers atomic.Int64 // stores that were written lately
 	peers   peers
 
+	flushed   atomic.Int64 // bytes of memtables, since the last tick
+	flushRate atomic.Int64 // their recent average for a tick
+
 	mu       sync.Mutex    // held for arithmetic
 	flushing []time.Time   // when the running flushes began, oldest first
 	longest  time.Duration // of the recent flushes
@@ -59,6 +62,9 @@ func (v *Valve) Flushing() (ended func()) {
 	}
 }
 
+// Flushed notes that a flush has freed n bytes.
+func (v *Valve) Flushed(n int64) { v.flushed.Add(n) }
+
 // SetFailing says whether flushes fail. Then the valve is open, so that writers get the storage's own error.
 func (v *Valve) SetFailing(failing bool) { v.failing.Store(failing) }
 
@@ -68,6 +74,7 @@ func (v *Valve) Written() { v.written.Add(1) }
 // Tick is called once a second.
 func (v *Valve) Tick() {
 	v.writers.Store(max(v.written.Swap(0), v.writers.Load()*7/8))
+	v.flushRate.Store((v.flushRate.Load() + v.flushed.Swap(0)) / 2)
 	v.peers.expire()
 	level := v.Level()
 	delays := level > 0 && v.Waiting.Load() > 0

@@ -7,6 +7,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/pressure"
 	"github.com/ringcore/ringcore/vnodes/storage/internal/bolt"
 	"github.com/ringcore/ringcore/vnodes/storage/internal/record"
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
@@ -158,6 +159,7 @@ func (s *diskStore) install(w *flushJob, state *fileState, use fileUse) {
 		freed := w.t.Bytes()
 		w.t.free() // readers hold mu, so none is left
 		s.disk.freed(freed)
+		pressure.Of(s.disk).Flushed(freed)
 	}
 }
 
@@ -205,6 +207,8 @@ const (
 	rewritePages = 64
 	// A flush that touches over 1/rewriteShare of the pages rewrites the file.
 	rewriteShare = 4
+	// One that can append does so if it surely touches under 1/appendShare of them.
+	appendShare = 2
 	// recordOverhead is what a record costs in a file besides key and value.
 	recordOverhead = record.Header + bolt.ElementSize
 	// sampleKeys is the sample size of estimate.
@@ -221,8 +225,10 @@ func (s *diskStore) worthRewriting(w *flushJob) (rewrite bool, err error) {
 	if w.compact || s.copy != nil || w.pages() < rewritePages || s.hasAged() {
 		return true, nil
 	}
-	// A sample of a file that is not in the page cache reads far more than so few keys touch.
-	if most := int64(len(w.order)) + w.t.Bytes()/bolt.PageSize(); most*rewriteShare < packedSize(&w.state.digest)/bolt.PageSize() {
+	// A sample of a file that is not in the page cache reads more than a better choice would save.
+	most, pages := int64(len(w.order))+w.t.Bytes()/bolt.PageSize(), packedSize(&w.state.digest)/bolt.PageSize()
+	cheapAppend := most*appendShare < pages && s.canAppend(w)
+	if most*rewriteShare < pages || cheapAppend {
 		return false, nil
 	}
 	err = s.view(func(r *bolt.Reader) error {

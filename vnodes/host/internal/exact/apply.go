@@ -121,6 +121,9 @@ var writeBuffers = sync.Pool{New: func() any { return new([]storage.Write) }}
 // bucket that has turned quorum may have taken further.
 func (g *group) missing(writes []storage.Write) (kept []storage.Write, err error) {
 	newest := g.v.Store.MaxTime()
+	if len(writes) > 0 && writes[0].Record.Stamp.Time <= newest {
+		g.v.Store.PrefetchReplaced(writes)
+	}
 	kept = slices.DeleteFunc(writes, func(w storage.Write) bool {
 		if err != nil || w.Record.Stamp.Time > newest {
 			return false

@@ -6,6 +6,7 @@ import (
 	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/consensus"
+	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
@@ -133,7 +134,7 @@ func (g *group) missedBy(o *logOffer) *missedKeys {
 // missedRecords are the records of a store under some keys.
 type missedRecords struct {
 	*missedKeys
-	store storage.Store
+	store *slot.Store
 }
 
 // Ascend is a scan of all of them.
@@ -144,11 +145,5 @@ func (m missedRecords) Ascend(_ []byte, fn func(key []byte, r vnodes.Record) boo
 		add(key)
 	}
 	eachKey(m.kept, add)
-	slices.Sort(keys)
-	for _, key := range slices.Compact(keys) {
-		if r, ok, err := m.store.Get([]byte(key)); err != nil || ok && !fn([]byte(key), r) {
-			return err
-		}
-	}
-	return nil
+	return m.store.VisitSorted(keys, fn)
 }

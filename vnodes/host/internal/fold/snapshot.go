@@ -99,8 +99,28 @@ func (f *folds) saveReplaced(writes []storage.Write, done func(error)) func(erro
 	return done
 }
 
+// needs reports whether the record under key must be saved before it is replaced. mu is held.
+func (snap *snapshot) needs(key []byte) bool {
+	_, kept := snap.had[string(key)]
+	return !snap.ended && !kept && bytes.Compare(key, snap.at) > 0 && snap.holds(key)
+}
+
+// affectedBy returns the writes whose records must be saved.
+func (snap *snapshot) affectedBy(writes []storage.Write) (some []storage.Write) {
+	snap.mu.Lock()
+	defer snap.mu.Unlock()
+	for i := range writes {
+		if snap.needs(writes[i].Key) {
+			some = append(some, writes[i])
+		}
+	}
+	return some
+}
+
 // keep saves the records that writes replace; false if the snapshot has ended. Worker only.
 func (snap *snapshot) keep(writes []storage.Write) bool {
+	writes = snap.affectedBy(writes)
+	snap.of.v.Store.PrefetchReplaced(writes) // the fold goes on meanwhile
 	snap.mu.Lock()
 	defer snap.mu.Unlock()
 	if snap.ended || snap.err != nil {
@@ -108,7 +128,7 @@ func (snap *snapshot) keep(writes []storage.Write) bool {
 	}
 	for i := range writes {
 		key := writes[i].Key
-		if _, kept := snap.had[string(key)]; kept || bytes.Compare(key, snap.at) <= 0 || !snap.holds(key) {
+		if !snap.needs(key) {
 			continue
 		}
 		old, ok, err := snap.of.v.Store.Latest(key)

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/pressure"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
@@ -154,6 +155,10 @@ func (ht *target) installCommitted(from ring.NodeID, epoch ring.Epoch) error {
 func (rc *receiver) inTurn(ctx context.Context, f *wire.Frame, many bool) (done <-chan error) {
 	if !many || rc.open.Mode != transfer.ModeStage { // merging waits for the disk
 		return rc.take(f)
+	}
+	admitted := rc.target.Valve.AwaitBulk(ctx, pressure.FileCost(len(f.Body)))
+	if !admitted {
+		return settled(ctx.Err())
 	}
 	if !transfer.InTurn(ctx, rc.target.Env, f, func() { done = rc.take(f) }) {
 		return settled(ctx.Err())

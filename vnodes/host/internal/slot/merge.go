@@ -73,6 +73,7 @@ func (v *Vnode) MergeFrom(from Origin, writes []storage.Write) error {
 	if !admitted {
 		return storage.ErrClosed
 	}
+	v.Store.PrefetchReplaced(writes) // or the worker would wait for each
 	done := make(chan error, 1)
 	ok := v.Post(func(v *Vnode) {
 		if err := v.Decide(admission.Merge).Err(); err != nil {

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -198,23 +200,13 @@ func (s *Store) Ascend(from []byte, fn func(key []byte, r vnodes.Record) bool) e
 	return s.notice(st.Ascend(from, fn))
 }
 
-// VisitKeys calls fn with the records under keys, in no order, until it reports false. It syncs first, so it sees all
+// VisitKeys calls fn with the records under keys, until it reports false. It syncs first, so it sees all
 // that was appended before the call.
 func (s *Store) VisitKeys(keys map[string]struct{}, fn func(key []byte, r vnodes.Record) bool) error {
 	if err := s.Sync(); err != nil {
 		return err
 	}
-	for k := range keys {
-		key := []byte(k)
-		r, ok, err := s.Get(key)
-		if err != nil {
-			return err
-		}
-		if ok && !fn(key, r) {
-			break
-		}
-	}
-	return nil
+	return s.VisitSorted(slices.Collect(maps.Keys(keys)), fn)
 }
 
 // ascendShort is storage.AscendShort.

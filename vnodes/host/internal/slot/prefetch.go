@@ -1,0 +1,48 @@
+package slot
+
+import (
+	"slices"
+
+	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/storage"
+)
+
+// prefetcher is a store on a disk.
+type prefetcher interface {
+	Prefetch(n int, key func(i int) []byte)
+}
+
+// prefetchKeys is how many records VisitSorted reads ahead.
+const prefetchKeys = 256
+
+func (s *Store) prefetch(n int, key func(i int) []byte) {
+	st, _ := s.get() // the reads report an error
+	if p, ok := st.(prefetcher); ok {
+		p.Prefetch(n, key)
+	}
+}
+
+// PrefetchReplaced reads the records that writes replace side by side, so that their lookups need not wait for the
+// disk one after another. Any goroutine may call it.
+func (s *Store) PrefetchReplaced(writes []storage.Write) {
+	s.prefetch(len(writes), func(i int) []byte { return writes[i].Key })
+}
+
+// VisitSorted calls fn with the durable records under keys, in key order, until it reports false. It changes keys.
+func (s *Store) VisitSorted(keys []string, fn func(key []byte, r vnodes.Record) bool) error {
+	slices.Sort(keys)
+	for some := range slices.Chunk(slices.Compact(keys), prefetchKeys) {
+		s.prefetch(len(some), func(i int) []byte { return []byte(some[i]) })
+		for _, k := range some {
+			key := []byte(k)
+			r, ok, err := s.Get(key)
+			if err != nil {
+				return err
+			}
+			if ok && !fn(key, r) {
+				return nil
+			}
+		}
+	}
+	return nil
+}
