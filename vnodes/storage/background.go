@@ -113,8 +113,12 @@ func (s *diskStore) Settle(ctx context.Context) error {
 // BackgroundTree is Tree at the expense of the budget. It does not wait for that, because trees that are taken far
 // apart differ.
 func (s *diskStore) BackgroundTree() (Tree, error) {
-	s.disk.budget().Charge(background.Cost{Operations: int64(s.countingReads())})
-	return s.Tree()
+	reads, began := int64(s.countingReads()), time.Now()
+	tree, err := s.Tree()
+	if reads > 0 {
+		s.disk.budget().Charge(background.Cost{Operations: reads, Took: time.Since(began)})
+	}
+	return tree, err
 }
 
 // BackgroundAscend is Ascend at the pace of the budget, until ctx ends.

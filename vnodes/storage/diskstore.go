@@ -45,6 +45,7 @@ type diskStore struct {
 	use        fileUse
 	flushed    time.Time // when a memtable last was
 	growth     growth    // by that flush
+	postponed  []func()  // see PostponeLatest
 	generation uint64    // rises when a memtable is rotated or flushed; scans and digests then retry, and reads are not cached
 
 	tombstonesScanned atomic.Int64 // since the file's last rewrite

@@ -105,6 +105,7 @@ func (s *diskStore) rotate() (*flushJob, error) {
 
 // write puts the records of w into the file.
 func (s *diskStore) write(w *flushJob) error {
+	s.readPostponed()
 	if w.t != nil {
 		w.order = w.t.Sorted()
 		s.mu.Lock()

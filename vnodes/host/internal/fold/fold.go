@@ -141,7 +141,7 @@ func (f *folds) emitSnapshot(ctx context.Context, c *wire.CoverCall, want select
 	if len(c.After) > 0 {
 		return wire.Errorf(wire.BadRequest, "records of one moment are not read in pieces")
 	}
-	snap := &snapshot{selection: want, of: f, had: make(map[string]*vnodes.Record)}
+	snap := &snapshot{selection: want, of: f, had: make(map[string]*replaced)}
 	defer snap.end()
 	if want.coversAll() && c.For == "" {
 		snap.since = &recent{total: f.recentBytes, items: make(map[string][]byte)}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/testkit/sim"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host"
@@ -20,7 +21,15 @@ import (
 
 // A fold sees all records as they were when it began, whatever commands do meanwhile
 // before and behind it, and the commands do not wait for it.
-func TestFoldReadsASnapshot(t *testing.T) {
+func TestFoldReadsASnapshot(t *testing.T) { readSnapshot(t, "1", false) }
+
+// In a large file, the replaced records are read later: by the fold, or before a flush overwrites them.
+func TestFoldReadsASnapshotOfALargeFile(t *testing.T) {
+	testenv.Long(t)
+	readSnapshot(t, strings.Repeat("1", 9000), true)
+}
+
+func readSnapshot(t *testing.T, value string, flushes bool) {
 	sim.Bubble(t, func(t *testing.T) {
 		_, n := hosttest.OneNode(t, 0, func(ring.Partition) vnodes.Vnode { return hosttest.Pairs{} })
 		const p = 3
@@ -31,19 +40,31 @@ func TestFoldReadsASnapshot(t *testing.T) {
 				t.Fatal(got)
 			}
 		}
+		flush := func() {
+			if !flushes {
+				return
+			}
+			if err := n.Host.Load().Env.Disk.Flush(); err != nil {
+				t.Fatal(err)
+			}
+		}
 		all := func() (keys string, want map[string]string) {
 			want = make(map[string]string)
 			for i := range 1000 { // several chunks
 				key := fmt.Sprintf("r%04d", i)
 				keys += " " + key
-				want[key] = "1"
+				want[key] = value
 			}
 			return keys, want
 		}
 		keys, want := all()
-		do("set 1%s", keys)
+		do("set %s%s", value, keys)
 		do("del r0999")
 		delete(want, "r0999")
+		flush()
+		if large := hosttest.VnodeOf(n.Host.Load(), p).Store.IsLarge(); large != flushes {
+			t.Fatalf("the file is large: %v", large)
+		}
 		leaves := storage.AllLeaves()
 		seen := 0
 		got, err := n.Fold(p, host.FoldRecords(&leaves, nil), func(*wire.Item) {
@@ -53,6 +74,7 @@ func TestFoldReadsASnapshot(t *testing.T) {
 			case 300:
 				do("set 3 r0000 r0299 r0301 r0700 r0999 zz")
 				do("del r0002 r0701")
+				flush()
 			}
 		})
 		if err != nil || !maps.Equal(got, want) {

@@ -2,6 +2,9 @@ package fold
 
 import (
 	"bytes"
+	"cmp"
+	"maps"
+	"slices"
 	"sync"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -26,12 +29,30 @@ type snapshot struct {
 	scanned  int          // bytes
 	complete bool
 
-	mu    sync.Mutex                // held for a few instructions, and while a record is read that is about to be replaced
-	ended bool                      // nobody looks any more
-	at    []byte                    // the last key that the fold has read
-	had   map[string]*vnodes.Record // old records of keys after at; nil if there was none
+	mu    sync.Mutex           // held for a few instructions, and while a record is read that is about to be replaced
+	ended bool                 // nobody looks any more
+	at    []byte               // the last key that the fold has read
+	had   map[string]*replaced // of keys after at
 	bytes int64
 	err   error // why the snapshot is invalid
+}
+
+// replaced is what a key had when the snapshot began.
+type replaced struct {
+	read    func() // if not nil, the other fields are set once it has returned
+	record  vnodes.Record
+	existed bool
+}
+
+// replacedBytes is about its memory, besides key and value.
+const replacedBytes = 128
+
+// get must be called without the snapshot's mu. If the read fails, the snapshot becomes invalid.
+func (old *replaced) get() (r vnodes.Record, existed bool) {
+	if old.read != nil {
+		old.read()
+	}
+	return old.record, old.existed
 }
 
 // begin takes the snapshot. Worker only.
@@ -99,73 +120,65 @@ func (f *folds) saveReplaced(writes []storage.Write, done func(error)) func(erro
 	return done
 }
 
-// needs reports whether the record under key must be saved before it is replaced. mu is held.
-func (snap *snapshot) needs(key []byte) bool {
-	_, kept := snap.had[string(key)]
-	return !snap.ended && !kept && bytes.Compare(key, snap.at) > 0 && snap.holds(key)
-}
-
-// affectedBy returns the writes whose records must be saved.
-func (snap *snapshot) affectedBy(writes []storage.Write) (some []storage.Write) {
-	snap.mu.Lock()
-	defer snap.mu.Unlock()
-	for i := range writes {
-		if snap.needs(writes[i].Key) {
-			some = append(some, writes[i])
-		}
-	}
-	return some
-}
-
 // keep saves the records that writes replace; false if the snapshot has ended. Worker only.
 func (snap *snapshot) keep(writes []storage.Write) bool {
-	writes = snap.affectedBy(writes)
-	snap.of.v.Store.PrefetchReplaced(writes) // the fold goes on meanwhile
 	snap.mu.Lock()
 	defer snap.mu.Unlock()
-	if snap.ended || snap.err != nil {
-		return false
-	}
-	for i := range writes {
+	for i := 0; i < len(writes) && snap.valid(); i++ {
 		key := writes[i].Key
-		if !snap.needs(key) {
-			continue
-		}
-		old, ok, err := snap.of.v.Store.Latest(key)
-		if err != nil {
-			snap.err = err
-			return false
-		}
-		n := int64(len(key) + len(old.Value) + 128)
-		snap.bytes += n
-		total := snap.of.kept.Add(n)
-		if total > maxSnapshotBytes {
-			snap.err = wire.Errorf(wire.Overload, "over %d MiB were overwritten while the records of partition %d were read: read fewer partitions at a time, or when less is written",
-				maxSnapshotBytes>>20, snap.of.v.ID.Partition)
-			return false
-		}
-		snap.had[string(key)] = nil
-		if ok {
-			snap.had[string(key)] = &old
+		if snap.had[string(key)] == nil && bytes.Compare(key, snap.at) > 0 && snap.holds(key) {
+			snap.save(key)
 		}
 	}
-	return true
+	return snap.valid()
+}
+
+// valid reports whether anybody still needs old records. mu is held.
+func (snap *snapshot) valid() bool { return !snap.ended && snap.err == nil }
+
+// save saves the record under key, now or later. mu is held.
+func (snap *snapshot) save(key []byte) {
+	store, old := snap.of.v.Store, new(replaced)
+	snap.had[string(key)] = old
+	snap.charge(len(key) + replacedBytes)
+	set := func(r vnodes.Record, existed bool, err error) {
+		snap.err = cmp.Or(snap.err, err)
+		if snap.valid() {
+			old.record, old.existed = r, existed
+			snap.charge(len(r.Value))
+		}
+	}
+	old.read = store.PostponeLatest(key, func(r vnodes.Record, existed bool, err error) {
+		snap.mu.Lock()
+		defer snap.mu.Unlock()
+		set(r, existed, err)
+	})
+	if old.read == nil {
+		set(store.Latest(key))
+	}
+}
+
+// charge accounts for n more bytes, and makes the snapshot invalid if they are too many. mu is held.
+func (snap *snapshot) charge(n int) {
+	snap.bytes += int64(n)
+	total := snap.of.kept.Add(int64(n))
+	if total > maxSnapshotBytes {
+		snap.err = wire.Errorf(wire.Overload, "over %d MiB were overwritten while the records of partition %d were read: read fewer partitions at a time, or when less is written",
+			maxSnapshotBytes>>20, snap.of.v.ID.Partition)
+	}
 }
 
 // pass advances to key, whose current record is r, and returns the snapshot's record.
 func (snap *snapshot) pass(key []byte, r vnodes.Record) (then vnodes.Record, there bool) {
 	snap.mu.Lock()
-	defer snap.mu.Unlock()
 	snap.at = append(snap.at[:0], key...)
-	old, kept := snap.had[string(key)]
-	if !kept {
+	old := snap.had[string(key)]
+	delete(snap.had, string(key))
+	snap.mu.Unlock()
+	if old == nil {
 		return r, true
 	}
-	delete(snap.had, string(key))
-	if old == nil {
-		return r, false
-	}
-	return *old, true
+	return old.get()
 }
 
 // broken reports why the snapshot is invalid.
@@ -178,14 +191,13 @@ func (snap *snapshot) broken() error {
 // whole returns nil if the finished fold has seen the entire snapshot.
 func (snap *snapshot) whole() error {
 	snap.mu.Lock()
-	defer snap.mu.Unlock()
-	if snap.err != nil {
-		return snap.err
-	}
-	for _, old := range snap.had {
-		if old != nil && !old.Deleted() {
-			return wire.Errorf(wire.Unavailable, "a record of partition %d was deleted while the others were read, and is gone for good already", snap.of.v.ID.Partition)
+	unseen := slices.Collect(maps.Values(snap.had))
+	snap.mu.Unlock()
+	for _, old := range unseen {
+		if r, existed := old.get(); existed && !r.Deleted() {
+			return cmp.Or[error](snap.broken(),
+				wire.Errorf(wire.Unavailable, "a record of partition %d was deleted while the others were read, and is gone for good already", snap.of.v.ID.Partition))
 		}
 	}
-	return nil
+	return snap.broken()
 }

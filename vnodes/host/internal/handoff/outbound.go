@@ -109,10 +109,10 @@ func (h *outbound) attempt(ctx context.Context) error {
 		return err
 	}
 	d.Enter("tail")
-	for _, x := range h.shares {
-		hs.Pacer.Count(ctx, x.v.Store) // its lookups find the file in the page cache now
-	}
 	for round := 0; round < tailRounds; round++ {
+		for _, x := range h.shares {
+			hs.Pacer.Count(ctx, x.v.Store) // on a busy disk that takes as long as a round, and must not be left to the seal
+		}
 		n, err := h.sendTails(ctx)
 		if err = errors.Join(err, hs.Failpoint(wire.SourceTail)); err != nil {
 			return fmt.Errorf("send changes: %w", err)

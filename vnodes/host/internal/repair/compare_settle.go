@@ -62,6 +62,7 @@ func (cp *comparer) serveSettle(ctx context.Context, in *transfer.Inbound, open 
 	if err := cp.admitDriver(ctx, in, open); err != nil {
 		return err
 	}
+	cp.Budget.Await(ctx)
 	if err := cp.settle(ctx, open.Settle, in.Partition(), in.First.Gen); err != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 // prefetcher is a store on a disk.
 type prefetcher interface {
 	Prefetch(n int, key func(i int) []byte)
+	PostponeLatest(key []byte, got func(vnodes.Record, bool, error)) (read func())
 }
 
 // prefetchKeys is how many records VisitSorted reads ahead.
@@ -26,6 +27,16 @@ func (s *Store) prefetch(n int, key func(i int) []byte) {
 // disk one after another. Any goroutine may call it.
 func (s *Store) PrefetchReplaced(writes []storage.Write) {
 	s.prefetch(len(writes), func(i int) []byte { return writes[i].Key })
+}
+
+// PostponeLatest has got called with what Latest returns now, but later: on any goroutine, and at the latest when read is
+// called. If read is nil, it has done nothing, because Latest is cheap. Worker only.
+func (s *Store) PostponeLatest(key []byte, got func(vnodes.Record, bool, error)) (read func()) {
+	st, _ := s.get() // Latest reports an error
+	if p, ok := st.(prefetcher); ok {
+		return p.PostponeLatest(key, func(r vnodes.Record, ok bool, err error) { got(r, ok, s.notice(err)) })
+	}
+	return nil
 }
 
 // VisitSorted calls fn with the durable records under keys, in key order, until it reports false. It changes keys.

@@ -126,3 +126,27 @@ func TestLookupsDuringAnUpdate(t *testing.T) {
 		}
 	}
 }
+
+// Once the branches are indexed a lookup reads its leaf alone, also for the leaf's first key.
+func TestALookupReadsOnePage(t *testing.T) {
+	const keys = 300
+	f := openStore(t, numbered(0, keys, strings.Repeat("v", 1000)).write(t, PageSize()))
+	pages := 0
+	for range 2 {
+		pages = 0
+		for i := range keys {
+			buf := new(pageBuffer)
+			if err := f.View(func(r *Reader) error { _, err := r.points.find([]byte(numberedKey(i)), buf, true); return err }); err != nil {
+				t.Fatal(err)
+			}
+			for _, page := range buf {
+				if page.version != 0 {
+					pages++
+				}
+			}
+		}
+	}
+	if pages > keys*21/20 {
+		t.Errorf("%d lookups have read %d pages", keys, pages)
+	}
+}
