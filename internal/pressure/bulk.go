@@ -17,10 +17,6 @@ const (
 	bulkDivisor = 4
 	// An import can fill the memtables before any flush has shown how slow the disk is. It assumes this horizon at least.
 	bulkHorizon = 2 * time.Second
-	// Logged commands reach the memtables late, and from several leaders at once. So even without pressure one node's
-	// bulk commands begin at a rate that takes bulkFill to fill them. It rises to bulkGain times what the flushes achieve.
-	bulkFill = 4 * time.Second
-	bulkGain = 2
 	// A chunk waits for the time of at most bulkQueue others of its size, and never so long that its stream times out.
 	bulkQueue = 8
 	bulkWait  = 5 * time.Second
@@ -34,6 +30,14 @@ func (v *Valve) bulkRate(share Rate) Rate {
 	return share * v.stores() / bulkDivisor
 }
 
+// WhileCatchingUp is the rate of writes to a store at which a replica gains on them by bulk work, if its disk allows share.
+func WhileCatchingUp(share Rate) Rate {
+	if share >= Unlimited {
+		return Unlimited
+	}
+	return share / bulkDivisor / 2
+}
+
 // TakeBulk reports whether bulk work of some cost may go now, and if so charges it.
 func (v *Valve) TakeBulk(share Rate, cost int) bool {
 	return v.take(v.bulkRate(share), cost)
@@ -42,12 +46,12 @@ func (v *Valve) TakeBulk(share Rate, cost int) bool {
 // TakeBulkCommand is TakeBulk for a command of an import or a restore, which may be logged by consensus.
 func (v *Valve) TakeBulkCommand(share Rate, cost int, logged bool) bool {
 	if level := v.Level(); level > 0 {
-		share = min(share, v.shareAt(level, bulkHorizon))
+		left := Rate(1 - level)
+		share = min(share, v.shareAt(level, bulkHorizon)) * left * left // the last of the room is for callers
 	}
 	rate := v.bulkRate(share)
-	if logged && v.limit > 0 {
-		proven := max(Rate(float64(v.limit)/bulkFill.Seconds()), Rate(bulkGain*v.flushRate.Load()))
-		rate = min(rate/2, proven) // other leaders write here too
+	if logged && v.limit > 0 && !v.HasRoomFor(cost) {
+		rate = min(rate/2, v.floodRate()) // other leaders write here too
 	}
 	return v.take(rate, cost)
 }

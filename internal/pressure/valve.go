@@ -17,6 +17,7 @@ const (
 const (
 	pressedLevel = 0.25 // a fast disk at full load touches the levels below
 	pressedTicks = 20   // for how long a disk stays Pressed
+	leastDivisor = 16
 	leastHorizon = 10 * time.Millisecond
 )
 
@@ -37,11 +38,14 @@ type Valve struct {
 
 	flushed   atomic.Int64 // bytes of memtables, since the last tick
 	flushRate atomic.Int64 // their recent average for a tick
+	bestRate  atomic.Int64 // the highest flushRate of the last minutes
 
 	mu       sync.Mutex    // held for arithmetic
 	flushing []time.Time   // when the running flushes began, oldest first
 	longest  time.Duration // of the recent flushes
 	bulk     Bucket
+	ticks    int64
+	logged   [2]atomic.Int64 // the reports of even and of odd ticks; read without mu
 }
 
 // NewValve returns the valve of memtables whose size is used, and which are flushed when that exceeds limit.
@@ -75,7 +79,9 @@ func (v *Valve) Written() { v.written.Add(1) }
 func (v *Valve) Tick() {
 	v.writers.Store(max(v.written.Swap(0), v.writers.Load()*7/8))
 	v.flushRate.Store((v.flushRate.Load() + v.flushed.Swap(0)) / 2)
+	v.bestRate.Store(max(v.flushRate.Load(), v.bestRate.Load()*63/64))
 	v.peers.expire()
+	v.expireLogged()
 	level := v.Level()
 	delays := level > 0 && v.Waiting.Load() > 0
 	if delays || level > pressedLevel {
@@ -115,6 +121,11 @@ func (v *Valve) Share() Rate {
 		return Unlimited
 	}
 	return v.shareAt(level, v.horizon())
+}
+
+// LeastShare is the rate below which this node does not slow down for a replica that no majority needs.
+func (v *Valve) LeastShare() Rate {
+	return Rate(max(v.bestRate.Load(), v.limit/leastDivisor)) / leastDivisor / v.stores()
 }
 
 func (v *Valve) shareAt(level float64, horizon time.Duration) Rate {

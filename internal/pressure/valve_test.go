@@ -65,3 +65,32 @@ func TestASilentPeerLimitsNothing(t *testing.T) {
 		}
 	})
 }
+
+// An import goes as fast as its writes are applied. A log that is stuck slows it down for two ticks.
+func TestBulkCommandsWaitOnlyForWhatIsLogged(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		const chunk = 256 << 10
+		v := filled(1)
+		var log, stuck Logged
+		wantAtOnce := func(want bool) {
+			t.Helper()
+			all := true
+			for range 100 {
+				all = v.TakeBulkCommand(Unlimited, chunk, true) && all
+				v.SetLogged(&log, chunk)
+				v.SetLogged(&log, 0)
+			}
+			if all != want {
+				t.Errorf("all chunks have gone at once: %v", all)
+			}
+		}
+		wantAtOnce(true)
+		v.SetLogged(&stuck, limit)
+		v.Tick()
+		wantAtOnce(false)
+		v.Tick()
+		wantAtOnce(true)
+		v.SetLogged(&stuck, limit/2)
+		wantAtOnce(false)
+	})
+}

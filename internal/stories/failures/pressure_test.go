@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -18,6 +19,8 @@ import (
 	"github.com/ringcore/ringcore/internal/testkit/sim"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
+	"github.com/ringcore/ringcore/typed"
+	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/kv"
 )
 
@@ -234,12 +237,67 @@ func TestAKillAJoinAndABackupDuringOverload(t *testing.T) {
 		time.Sleep(20 * time.Second)
 		c.Must(c.TryBackup(first, filepath.Join(t.TempDir(), "backup"), ""))
 		c.Kill(victim)
+		time.Sleep(40 * time.Second) // the leaders drop the entries that it lacks
+		back := c.Restart(victim)
 		time.Sleep(10 * time.Second)
-		c.Restart(victim)
-		time.Sleep(10 * time.Second)
+		for began := time.Now(); metric(t, back, "exact_replicas_behind") > 0; time.Sleep(time.Second) {
+			if time.Since(began) > 2*time.Minute {
+				t.Fatal("the node does not catch up while the overload lasts")
+			}
+		}
 		c.LimitDisk(c.Join(), volume)
 		c.Settle()
 		f.check(t, c, 2*time.Second)
+	})
+}
+
+// Each accepted command causes ten times its own writes later. Those all run, once, and callers get only overload.
+func TestMessagesAndTimersDuringOverload(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	const fanOut = 10
+	spread := typed.Command[int, int]{Service: "fan", Name: "spread"}
+	add := typed.Command[int, int]{Service: "fan", Name: "add"}
+	service := typed.Service("fan",
+		spread.By(func(tx *vnodes.Tx, _ int) (_ int, err error) {
+			for i := range fanOut {
+				err = errors.Join(err, add.Send(tx, fmt.Sprintf("%s-%d", tx.Key(), i), 1))
+			}
+			return 0, errors.Join(err, add.At(tx, "later", tx.Now().Add(time.Second), 1))
+		}),
+		add.By(typed.Update(func(_ *vnodes.Tx, state *[]string, n int) (int, error) {
+			*state = append(*state, slices.Repeat([]string{floodValue}, n)...)
+			return len(*state), nil
+		})))
+	onVolumes(t, node.Config{Services: []vnodes.Service{service}}, 3, func(t *testing.T, c *testcluster.Cluster) {
+		on, spreads := typed.Client(c.Client(client.Config{})), &flood{lastPut: time.Now()}
+		var calls sync.WaitGroup
+		stop := repeat(t, time.Second*fanOut/(3*sustainable), func(i int) error {
+			calls.Go(func() {
+				_, err := spread.Do(t.Context(), on, fmt.Sprint(i), 0)
+				spreads.put(fmt.Sprint(i), err)
+			})
+			return nil
+		})
+		f := startFlood(t, c, sustainable/2, c.Nodes()...)
+		time.Sleep(30 * time.Second)
+		stop()
+		calls.Wait()
+		if metric(t, c.Node(0), "disk_pressure") != 1 || len(spreads.failures) > 0 || len(spreads.stored) == 0 {
+			t.Errorf("no pressure, or of %d commands some have failed: %.300v", len(spreads.stored), errors.Join(spreads.failures...))
+		}
+		if spreads.gap > time.Second {
+			t.Errorf("no command succeeded for %v", spreads.gap)
+		}
+		f.check(t, c, 2*time.Second) // late in a flush of 15 s, a partition's rate is less than one of these values a second
+		time.Sleep(10 * time.Second)
+		for i := 0; i < len(spreads.stored); i += 10 {
+			for _, key := range []string{spreads.stored[i], spreads.stored[i] + "-9"} {
+				if runs, err := add.Do(t.Context(), on, key, 0); runs != 1 {
+					t.Fatalf("the call for %s has run %d times: %v", key, runs, err)
+				}
+			}
+		}
 	})
 }
 

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/pressure"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/consensus"
@@ -19,11 +20,12 @@ const applyAt = 96
 // unapplied holds the writes of the entries that the records do not hold durably yet.
 type unapplied struct {
 	overlay  slot.Overlay
-	backlog  int            // bytes in overlay
-	applying uint64         // the index up to which a batch is on its way into the records; 0 for none
-	retryAt  uint64         // the index of the newest entry that was a retry
-	indexed  consensus.Mark // the last entry that overlay has followed, if known
-	newest   uint64         // no write of the overlay has a later stamp
+	backlog  int             // bytes in overlay
+	reported pressure.Logged // of backlog
+	applying uint64          // the index up to which a batch is on its way into the records; 0 for none
+	retryAt  uint64          // the index of the newest entry that was a retry
+	indexed  consensus.Mark  // the last entry that overlay has followed, if known
+	newest   uint64          // no write of the overlay has a later stamp
 }
 
 // index makes the overlay follow the log, in which entries have replaced all from an index on. mu is held.
@@ -55,6 +57,7 @@ func (g *group) index(from uint64, entries []consensus.Entry) {
 		}
 	}
 	g.backlog += g.overlay[before:].Size()
+	g.Valve.SetLogged(&g.reported, g.backlog)
 	g.logged.Store(int32(len(g.overlay) + g.backlog/(maxUncommitted/applyAt)))
 }
 
@@ -63,6 +66,7 @@ func (g *group) trimOverlay() {
 	applied := g.overlay.UpTo(g.core.Applied().Index)
 	g.overlay = g.overlay[len(applied):]
 	g.backlog -= applied.Size()
+	g.Valve.SetLogged(&g.reported, g.backlog)
 	if len(g.overlay) == 0 {
 		g.overlay = nil
 	}
@@ -75,8 +79,26 @@ func (g *group) Unfinished() bool { return g.logged.Load() > 0 }
 // applyIfMany is apply if the overlay has grown long. Worker only.
 func (g *group) applyIfMany() {
 	if g.logged.Load() >= applyAt && g.v.Store.IsOpen() {
-		g.apply()
+		g.applyPromptly()
 	}
+}
+
+// applyPromptly is apply in a turn that may run on the goroutine of a connection or of the ticks. Other partitions wait
+// for those, so a batch that needs reads of the disk is left to the worker's own.
+func (g *group) applyPromptly() {
+	if g.v.Store.IsLarge() && g.recordsAreAhead() {
+		g.workSoon()
+		return
+	}
+	g.apply()
+}
+
+// recordsAreAhead reports whether missing may have to look up the next batch.
+func (g *group) recordsAreAhead() bool {
+	newest := g.v.Store.MaxTime()
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.applying == 0 && newest > g.core.Applied().Time
 }
 
 // apply puts the committed writes into the records, in one batch. Worker only.

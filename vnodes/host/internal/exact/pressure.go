@@ -35,13 +35,20 @@ func (g *group) Replication() (r slot.Replication) {
 		r.Stalled = len(g.waiters) > 0 && g.waiters[0].index > g.view.commit && now > g.waiters[0].at+slowCommit
 		c := g.core.Config()
 		for i, m := range c.Members[:c.Voters()] {
-			_, r.Lagging[i] = g.lagging[m.Node]
+			_, refused := g.lagging[m.Node]
+			r.Lagging[i] = refused || g.needsSnapshot(i)
 		}
 		recently := now - consensus.LeaseTime/2
 		g.core.Confirm(recently)
 		return g.core.Confirmed() < recently
 	})
 	return r
+}
+
+// needsSnapshot reports whether this leader has dropped entries that member i lacks. mu is held.
+func (g *group) needsSnapshot(i int) bool {
+	kept := g.core.Last().Index - g.core.Base().Index
+	return i != g.core.Self() && g.core.Outran() && g.core.Follower(i).Lag > kept
 }
 
 // delivery is how a leader sends an envelope.

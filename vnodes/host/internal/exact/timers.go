@@ -70,7 +70,7 @@ func (g *group) tick() {
 	for _, w := range late {
 		g.Fail(w.r, w.unanswered(wire.Deadline), "no majority of the replicas answered in time")
 	}
-	if holds || unapplied && !(short && g.v.WritesPromptly() && g.v.TryTurn(g.apply)) {
+	if holds || unapplied && !(short && g.v.WritesPromptly() && g.v.TryTurn(g.applyPromptly)) {
 		g.workSoon()
 	}
 }

@@ -91,7 +91,7 @@ func (v *Vnode) paceWrite(r *wire.Request) bool {
 		return true
 	}
 	scarce := r.Op == wire.OpCommand && v.readsAreScarce()
-	unpaced := d.waiting == 0 && !scarce && !isBulk(r) && v.env.Valve.Open()
+	unpaced := d.waiting == 0 && !scarce && !isBulk(r) && v.isOpenFor(r)
 	if unpaced || r == d.dequeued {
 		return true
 	}

@@ -15,11 +15,19 @@ import (
 type Replication struct {
 	Leads   bool
 	Stalled bool                   // a command has waited long for its commit
-	Lagging [ring.MaxReplicas]bool // by member: it has refused entries, and has not caught up since
+	Lagging [ring.MaxReplicas]bool // by member: it is catching up, as bulk work
 }
 
 // wouldBlock reports whether r might block the worker until a flush ends. An exact command writes only to the log.
 func (v *Vnode) wouldBlock(r *wire.Request) bool { return !r.Exact && v.env.Valve.Full() }
+
+// isOpenFor reports whether no rate limits r at present.
+func (v *Vnode) isOpenFor(r *wire.Request) bool {
+	if forCalls(r) {
+		return v.env.Valve.HasRoomFor(0)
+	}
+	return v.env.Valve.Open()
+}
 
 // claimDisk returns 0 if r may run now. Otherwise it returns when to ask again. Worker only.
 func (v *Vnode) claimDisk(class writeClass, r *wire.Request, now time.Time) time.Duration {
@@ -36,6 +44,8 @@ func (v *Vnode) claimDisk(class writeClass, r *wire.Request, now time.Time) time
 		return 0
 	case class == finishingWrite && !v.May(admission.Backlog): // a backup waits for these, and lets no others begin
 		return 0
+	case forCalls(r):
+		return v.disk.buckets[class].Wait(min(v.allowedRate(r, &log), v.env.Valve.BacklogShare()), now)
 	case class != bulkWrite:
 		return v.disk.buckets[class].Wait(v.allowedRate(r, &log), now)
 	}
@@ -48,7 +58,7 @@ func (v *Vnode) claimDisk(class writeClass, r *wire.Request, now time.Time) time
 
 // chargeDisk accounts for what a command has written. Worker only.
 func (v *Vnode) chargeDisk(r *wire.Request, writes []storage.Write) {
-	if v.env.Valve.Open() {
+	if v.isOpenFor(r) {
 		return
 	}
 	if class := v.classOf(r); class < bulkWrite {
@@ -67,8 +77,8 @@ func costOf(writes []storage.Write) int {
 // allowedRate is how fast this vnode may run commands like r: no faster than its own disk allows, nor than the disks of
 // as many replicas as must store r.
 //
-// While its own disk is at its limit too, it also waits for the other replicas that have kept up so far. Their disks are
-// about as fast, so that costs little, and one that fell behind could not catch up before the overload ends.
+// While its own disk is at its limit too, it also waits for the other replicas. Their disks are about as fast, so one
+// that is behind would otherwise stay so for as long as the overload lasts, and the next failure would stop the partition.
 func (v *Vnode) allowedRate(r *wire.Request, log *Replication) pressure.Rate {
 	valve, voting := v.env.Valve, v.Gate().Voting
 	rate := valve.Share()
@@ -86,11 +96,13 @@ func (v *Vnode) allowedRate(r *wire.Request, log *Replication) pressure.Rate {
 		}
 		share := valve.ShareOf(string(m.Node))
 		if log.Lagging[i] {
-			share = 0
+			others = append(others, 0)
+			share = pressure.WhileCatchingUp(share)
+		} else {
+			others = append(others, share)
 		}
-		others = append(others, share)
 		if valve.Pressed() && share > 0 && !v.env.Config.Avoided(m.Node) {
-			rate = min(rate, share)
+			rate = min(rate, max(share, valve.LeastShare()))
 		}
 	}
 	needed := min(max(r.Call.Copies(voters), ring.Majority(voters))-1, len(others))
