@@ -23,6 +23,9 @@ const shortChunk = 4
 // shortChunkBytes is a guess at the size of those records.
 const shortChunkBytes = 512
 
+// A chunk of up to fewRecords reads only the pages that it needs.
+const fewRecords = 4 * shortChunk
+
 // chunk is a copy of consecutive records, so that a scan's callback runs without locks.
 type chunk struct {
 	direction record.Direction

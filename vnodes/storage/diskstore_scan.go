@@ -77,6 +77,9 @@ func (s *diskStore) order() {
 func (s *diskStore) fillFrom(c *chunk, from []byte, newer memtable.Excerpt) error {
 	m := chunkMerge{c: c, newer: newer}
 	err := s.view(func(r *bolt.Reader) error {
+		if c.most <= fewRecords {
+			return cmp.Or(r.ScanFew(from, c.direction, m.older), m.err)
+		}
 		return cmp.Or(r.Scan(from, c.direction, m.older), m.err)
 	})
 	if err != nil {

@@ -270,7 +270,7 @@ func (w *flushJob) estimate(r *bolt.Reader) (touched, fresh float64, err error) 
 		next := w.t.Key(w.order[at+1])
 		between := 0
 		there := false
-		err := r.Walk(key, func(k, _ []byte) bool {
+		err := r.ScanFew(key, record.Ascending, func(k, _ []byte) bool {
 			there = there || bytes.Equal(k, key)
 			if between == perPage || bytes.Compare(k, next) >= 0 {
 				return false

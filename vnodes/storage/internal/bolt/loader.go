@@ -10,15 +10,18 @@ import (
 // fault: the goroutine keeps its processor, and the next garbage collection stops the whole process until the disk
 // answers. On a busy volume that looks like a dead node.
 //
-// A block counts as loaded until the next Index.Tick, because the kernel may evict it. A nil loader does nothing.
+// A page counts as loaded until the next Index.Tick, because the kernel may evict it. A nil loader does nothing.
 type loader struct {
 	data   []byte
 	ticks  *atomic.Uint32
-	loaded []atomic.Uint32 // by block: one more than ticks was at its last load
+	loaded []atomic.Uint32 // by block: the tick of its last load, above a bit for each loaded part
 }
 
-// blockBytes is what Linux maps at one fault. It is a multiple of every page size.
-const blockBytes = 64 << 10
+const (
+	blockBytes = 64 << 10 // what Linux maps at one fault; a multiple of every page size
+	blockParts = 16
+	partBytes  = blockBytes / blockParts
+)
 
 func newLoader(data []byte, index *Index) *loader {
 	if index == nil {
@@ -27,17 +30,33 @@ func newLoader(data []byte, index *Index) *loader {
 	return &loader{data: data, ticks: &index.ticks, loaded: make([]atomic.Uint32, len(data)/blockBytes+1)}
 }
 
-// load makes a span of the file present.
-func (l *loader) load(at, size int64) {
+// load makes a span of the file present, and reads nothing else.
+func (l *loader) load(at, size int64) { l.loadUnits(at, size, PageSize(), mmap.LoadOnly) }
+
+// loadAhead is load for a reader that will need what follows too.
+func (l *loader) loadAhead(at, size int64) { l.loadUnits(at, size, blockBytes, mmap.Load) }
+
+// loadUnits widens a span to whole units, which are a power of two, and calls load with the parts that may be missing.
+func (l *loader) loadUnits(at, size, unit int64, load func([]byte)) {
 	if l == nil {
 		return
 	}
-	now, length := l.ticks.Load()+1, int64(len(l.data))
-	for block := at / blockBytes; block*blockBytes < min(at+size, length); block++ {
-		if l.loaded[block].Load() != now {
-			mmap.Load(l.data[block*blockBytes : min((block+1)*blockBytes, length)])
-			l.loaded[block].Store(now)
+	tick := l.ticks.Load() << blockParts
+	end := min((at+size+unit-1)&^(unit-1), int64(len(l.data)))
+	for from := at &^ (unit - 1); from < end; {
+		block := from / blockBytes
+		to := min((block+1)*blockBytes, end)
+		parts := uint32(1)<<((to-from+partBytes-1)/partBytes) - 1
+		wanted := parts << (from % blockBytes / partBytes)
+		state := l.loaded[block].Load()
+		if state>>blockParts != tick>>blockParts {
+			state = tick
 		}
+		if state&wanted != wanted {
+			load(l.data[from:to])
+			l.loaded[block].Store(state | wanted) // a lost update costs one more call
+		}
+		from = to
 	}
 }
 
@@ -51,7 +70,7 @@ func (p *pager) value(n *node, i int) (value []byte, nested bool) {
 	value, nested = n.value(i)
 	if len(n.b) > blockBytes {
 		at, _, _ := n.valueSpan(i)
-		p.loader.load(int64(n.id)*p.pageSize+at, int64(len(value)))
+		p.loader.loadAhead(int64(n.id)*p.pageSize+at, int64(len(value)))
 	}
 	return value, nested
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ringcore/ringcore/vnodes/internal/storagetest"
 	"github.com/ringcore/ringcore/vnodes/storage/internal/mmap"
+	"github.com/ringcore/ringcore/vnodes/storage/internal/record"
 )
 
 // A record is in memory before its reader touches it, also if it was evicted since the last read.
@@ -30,5 +31,29 @@ func TestReadersMeetNoPageFault(t *testing.T) {
 		if err := f.View(read); err != nil {
 			t.Fatal(err)
 		}
+	}
+}
+
+// A command that looks for a key's timers or maps reads their page, and not all that surrounds it.
+func TestAShortScanReadsNothingAhead(t *testing.T) {
+	storagetest.UseRealDisk(t)
+	const scans = 20
+	path := numbered(0, 1000*scans, strings.Repeat("v", 1000)).write(t, PageSize())
+	f := openStore(t, path)
+	f.ReleasePages()
+	storagetest.Evict(t, path)
+	f.index.Tick()
+	read := storagetest.DiskReads(func() {
+		for i := range scans {
+			err := f.View(func(r *Reader) error {
+				return r.ScanFew([]byte(numberedKey(1000*i)), record.Ascending, func(_, _ []byte) bool { return false })
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+	})
+	if pages := int64(read) / PageSize(); pages > 3*scans {
+		t.Errorf("%d scans have read %d pages", scans, pages)
 	}
 }

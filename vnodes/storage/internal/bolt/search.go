@@ -169,6 +169,7 @@ type walker struct {
 	pages     *pager
 	direction record.Direction
 	fn        func(key, value []byte) bool
+	few       bool // nothing is read ahead
 	done      bool
 }
 
@@ -208,6 +209,9 @@ func (w *walker) tree(n node, high, prefix []byte, from []byte, depth int) (err 
 		next := high
 		if i+1 < n.n {
 			next = n.key(i + 1)
+		}
+		if !w.few {
+			w.pages.loader.loadAhead(int64(min(n.child(i), w.pages.count))*w.pages.pageSize, w.pages.pageSize)
 		}
 		var child node
 		if child, err = w.pages.node(n.child(i)); err == nil {

@@ -114,6 +114,12 @@ func (r *Reader) Scan(from []byte, d record.Direction, fn func(key, stored []byt
 	return w.tree(r.pages.records, nil, nil, from, 0)
 }
 
+// ScanFew is Scan for a caller that needs a page or two. It reads nothing ahead.
+func (r *Reader) ScanFew(from []byte, d record.Direction, fn func(key, stored []byte) bool) error {
+	w := walker{pages: &r.pages, direction: d, fn: fn, few: true}
+	return w.tree(r.pages.records, nil, nil, from, 0)
+}
+
 // PageSize is the size of the pages that hold the records.
 func (r *Reader) PageSize() int64 { return r.pages.pageSize }
 

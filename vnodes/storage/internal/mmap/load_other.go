@@ -4,3 +4,6 @@ package mmap
 
 // Load does nothing on this system.
 func Load([]byte) {}
+
+// LoadOnly does nothing on this system.
+func LoadOnly([]byte) {}
