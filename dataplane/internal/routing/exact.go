@@ -129,6 +129,8 @@ func (o *operation) exactAnswered(node ring.NodeID, code wire.Code, epoch uint64
 		o.finishOpen(code, body)
 	case forwarded, v == final:
 		o.finish(code, body)
+	case code == wire.Overload && o.ran: // giving up would leave the caller with "maybe"
+		o.endRound()
 	case code == wire.Overload, v == unsure && o.ran && o.maybes == maxMaybes:
 		o.expire()
 	case code == wire.Deadline && !time.Now().Before(o.deadline): // another try would only hide the cause

@@ -253,3 +253,30 @@ func TestFirstAnswerAloneIsNotTaken(t *testing.T) {
 		time.Sleep(time.Second)
 	})
 }
+
+// After a change of leader, all that has waited reaches the new one at once. A command that may have run outlasts that.
+func TestARetryOutlastsAFullQueue(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		c := newFakeCluster(t, 3, abc("a", "b", "c"), "a", "b", "c", "x")
+		c.info.Exact = func(string) bool { return true }
+		for _, at := range []ring.NodeID{"a", "x"} {
+			try := func(first wire.Code, fullFor time.Duration) error {
+				began := time.Now()
+				c.gate([]ring.NodeID{"a", "b", "c"}, func(r *wire.Request) wire.Code {
+					switch {
+					case r.Call.Age == 0:
+						return first
+					case time.Since(began) < fullFor:
+						return wire.Overload
+					}
+					return wire.ServiceError // the command's own outcome
+				})
+				_, err := c.command(at, "add")
+				return err
+			}
+			wantCode(t, try(wire.Maybe, 300*time.Millisecond), wire.ServiceError, "")
+			wantCode(t, try(wire.Maybe, time.Hour), wire.Maybe, "")
+			wantCode(t, try(wire.Overload, 0), wire.Overload, "")
+		}
+	})
+}
