@@ -40,13 +40,13 @@ func (f *storeFile) use(s *diskStore, fn func(*bolt.File) error) error {
 	return fn(f.bolt)
 }
 
-// isLocked reports whether use would wait: the file is being opened, or is about to be when its readers are done.
-func (f *storeFile) isLocked() bool {
+// wouldWait reports whether use would wait: the file is not open, or is opened again when its readers are done.
+func (f *storeFile) wouldWait() bool {
 	if !f.mu.TryRLock() {
 		return true
 	}
-	f.mu.RUnlock()
-	return false
+	defer f.mu.RUnlock()
+	return !f.usable()
 }
 
 // usable reports whether the file is open and mapped. The caller holds mu.

@@ -64,7 +64,7 @@ func (s *diskStore) LatestStamp(key []byte) (vnodes.Stamp, error) {
 	}
 	var stamp vnodes.Stamp
 	err := s.lookup(func(b *bolt.Reader) error {
-		return b.Find(key, true, func(stored []byte) (err error) {
+		return b.FindStart(key, record.Header+maxScratch, true, func(stored []byte) (err error) {
 			stamp, err = stampOf(key, stored, newest)
 			return err
 		})
@@ -144,7 +144,7 @@ func (s *diskStore) inFileAndUnlock(key []byte, wait bool) (r vnodes.Record, ok 
 	stored := s.disk.cache.Get(id)
 	ok = stored != nil
 	worthCaching := false
-	if !ok && !wait && s.file.isLocked() {
+	if !ok && !wait && s.file.wouldWait() {
 		return r, false, ErrWouldBlock
 	}
 	if !ok {

@@ -286,5 +286,7 @@ func (d *Disk) awaitMemory() error {
 	return nil
 }
 
-// HasHeadroom reports whether the memtables are well below the size at which Append blocks.
-func (d *Disk) HasHeadroom() bool { return d.memtableBytes.Load() <= d.opts.MemtableBytes*5/4 }
+// HasHeadroom reports whether the memtables and the log's segment are well below the sizes at which Append blocks.
+func (d *Disk) HasHeadroom() bool {
+	return d.memtableBytes.Load() <= d.opts.MemtableBytes*5/4 && !pressure.ShortOfSegments(d.log).Load()
+}

@@ -20,11 +20,17 @@ type RandomReader struct {
 }
 
 // Misses tells whether most recent reads of a disk's files have missed the page cache. Its updates may be lost.
-type Misses struct{ score atomic.Int32 }
+type Misses struct {
+	score  atomic.Int32
+	lately atomic.Bool // a read has missed since the last Forget
+}
 
 const missesRemembered = 16
 
 func (m *Misses) note(missed bool) {
+	if missed {
+		m.lately.Store(true)
+	}
 	if score := m.score.Load(); missed && score < missesRemembered {
 		m.score.Store(score + 1)
 	} else if !missed && score > 0 {
@@ -32,8 +38,13 @@ func (m *Misses) note(missed bool) {
 	}
 }
 
-// Forget must be called periodically, since reads may cease.
-func (m *Misses) Forget() { m.score.Store(0) }
+// Forget must be called periodically, since reads may cease. It does nothing if one has missed since the last call.
+func (m *Misses) Forget() {
+	missed := m.lately.Swap(false)
+	if !missed {
+		m.score.Store(0)
+	}
+}
 
 // Likely reports whether the next read will probably miss.
 func (m *Misses) Likely() bool { return m.score.Load() > missesRemembered/2 }

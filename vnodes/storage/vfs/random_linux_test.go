@@ -35,3 +35,17 @@ func TestReadsAreDeclinedWhileMostMiss(t *testing.T) {
 		t.Errorf("after hits: %v", err)
 	}
 }
+
+// To learn it again, a connection's goroutine would wait for many reads in a row.
+func TestMissesAreForgottenOnlyWhenTheyCease(t *testing.T) {
+	var misses Misses
+	for range missesRemembered {
+		misses.note(true)
+	}
+	for _, want := range []bool{true, false} {
+		misses.Forget()
+		if misses.Likely() != want {
+			t.Errorf("a miss is likely: %v", !want)
+		}
+	}
+}

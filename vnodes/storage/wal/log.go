@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/pressure"
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 )
 
@@ -20,6 +21,8 @@ import (
 // Entries get their positions when they are appended, in preallocated segments. A failed write or
 // sync is never retried: all pending and later appends fail with its error.
 type Log struct {
+	segmentSupply
+
 	fsys                     vfs.FS
 	dir                      string
 	id                       ID
@@ -55,6 +58,11 @@ type Log struct {
 	broken chan struct{}  // closed when failed is set
 	wg     sync.WaitGroup // the writer and prepareSegment
 }
+
+type segmentSupply = pressure.Segments
+
+// lastBytes is the end of a segment that a burst of short appends can fill.
+const lastBytes = 256 << 10
 
 // segment is a file of the log.
 type segment struct {
@@ -125,6 +133,9 @@ func (l *Log) Append(stream uint64, payload []byte, sum uint32, done func(error)
 	l.offset += size
 	if l.next == nil && l.offset > l.active.length/2 {
 		l.prepareSegment(0)
+	}
+	if l.preparing && l.active.length-l.offset < lastBytes {
+		pressure.ShortOfSegments(l).Store(true)
 	}
 	return at, nil
 }

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/pressure"
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 )
 
@@ -38,6 +39,7 @@ func (l *Log) AwaitSegment(n int) error {
 		}
 		l.prepareSegment(size)
 		for l.preparing && l.usable() == nil {
+			pressure.ShortOfSegments(l).Store(true)
 			l.segmentReady.Wait()
 		}
 	}
@@ -55,6 +57,7 @@ func (l *Log) prepareSegment(size int64) {
 		s, err := l.newSegment(number, length)
 		l.mu.Lock()
 		l.preparing = false
+		pressure.ShortOfSegments(l).Store(false)
 		l.next = s
 		l.prepareErr = nil
 		if err != nil && vfs.IsExhausted(err) {

@@ -183,7 +183,8 @@ func (gs *Groups) sendGathered() {
 	gs.Config.Cork.Hold()
 	defer gs.Config.Cork.Release()
 	for _, g := range batch {
-		if !g.v.TryTurn(g.save) {
+		saved := g.v.WritesPromptly() && g.v.TryTurn(g.save)
+		if !saved {
 			g.workSoon()
 		}
 	}

@@ -1,6 +1,7 @@
 package bolt
 
 import (
+	"math"
 	"sync/atomic"
 
 	"github.com/ringcore/ringcore/vnodes/storage/internal/mmap"
@@ -65,12 +66,21 @@ func (p *pager) loadHead(n *node) {
 	p.loader.load(int64(n.id)*p.pageSize, min(int64(len(n.b)), blockBytes))
 }
 
-// value is node.value for a caller that will read it. loadHead has been called.
-func (p *pager) value(n *node, i int) (value []byte, nested bool) {
+// wholeValue is more bytes than any value has.
+const wholeValue = math.MaxInt
+
+// value is node.value for a caller that will read its first bytes. loadHead has been called.
+func (p *pager) value(n *node, i, first int) (value []byte, nested bool) {
 	value, nested = n.value(i)
-	if len(n.b) > blockBytes {
-		at, _, _ := n.valueSpan(i)
-		p.loader.loadAhead(int64(n.id)*p.pageSize+at, int64(len(value)))
+	if len(n.b) <= blockBytes {
+		return value, nested
+	}
+	at, _, _ := n.valueSpan(i)
+	at += int64(n.id) * p.pageSize
+	if first < len(value) {
+		p.loader.load(at, int64(first))
+	} else {
+		p.loader.loadAhead(at, int64(len(value)))
 	}
 	return value, nested
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/ringcore/ringcore/vnodes/storage/internal/mmap"
 	"github.com/ringcore/ringcore/vnodes/storage/internal/record"
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 )
@@ -227,6 +228,9 @@ func (r *pointReader) readFile(id uint64, reuse []byte, wait bool) (node, error)
 	err := r.file.Read(n.b, at, wait)
 	if length := p.length(&n); err == nil && length > p.pageSize {
 		if length > longPage {
+			if !wait && mmap.Uncached(p.data[at:at+length]) > 0 {
+				return n, vfs.ErrWouldBlock
+			}
 			return n, errUndecided
 		}
 		n.b = slices.Grow(n.b, int(length-p.pageSize))[:length]

@@ -100,8 +100,8 @@ func (n *node) verifyNeighbour(i int, prefix []byte) error {
 	return err
 }
 
-// find returns the stored form of the record under key, unverified and not copied.
-func (p *pager) find(key []byte) (record []byte, ok bool, err error) {
+// find returns the stored form of the record under key, unverified and not copied. Its first bytes are loaded.
+func (p *pager) find(key []byte, first int) (record []byte, ok bool, err error) {
 	stored := key
 	var prefix []byte
 	root := p.records
@@ -115,7 +115,7 @@ func (p *pager) find(key []byte) (record []byte, ok bool, err error) {
 		if !equal {
 			return nil, false, p.confirmAbsent(&path, i, prefix)
 		}
-		value, nested := p.value(&path.leaf, i)
+		value, nested := p.value(&path.leaf, i, first)
 		if !nested || len(segment) < KeySegment {
 			return value, true, nil
 		}
@@ -147,7 +147,7 @@ func (p *pager) lookup(root node, key string) ([]byte, error) {
 	if !ok {
 		return nil, cmp.Or(p.readErr, err, Corrupt("%q is missing", key))
 	}
-	value, _ := p.value(&path.leaf, i)
+	value, _ := p.value(&path.leaf, i, wholeValue)
 	return value, p.readErr
 }
 
@@ -228,7 +228,7 @@ func (w *walker) tree(n node, high, prefix []byte, from []byte, depth int) (err 
 // element visits element i of a leaf: a record, or a nested bucket starting at the key from.
 func (w *walker) element(n *node, i int, prefix []byte, from []byte, depth int) error {
 	k := n.key(i)
-	value, nested := w.pages.value(n, i)
+	value, nested := w.pages.value(n, i, wholeValue)
 	key := fullKey(prefix, k)
 	if !nested || len(k) != KeySegment {
 		w.done = !w.fn(key, value)

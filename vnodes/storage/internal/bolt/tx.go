@@ -81,6 +81,11 @@ func (r *Reader) Value(bucket, key string) ([]byte, error) {
 // Find calls fn with the stored form of the record under key, if there is one. That is not verified, and valid only
 // during the call. Unless wait is set, Find may fail with vfs.ErrWouldBlock.
 func (r *Reader) Find(key []byte, wait bool, fn func(stored []byte) error) error {
+	return r.FindStart(key, wholeValue, wait, fn)
+}
+
+// FindStart is Find for an fn that seldom uses more than the first bytes of the stored form. The rest may stay on the disk.
+func (r *Reader) FindStart(key []byte, first int, wait bool, fn func(stored []byte) error) error {
 	var stored []byte
 	found := false
 	err := errUndecided
@@ -91,7 +96,7 @@ func (r *Reader) Find(key []byte, wait bool, fn func(stored []byte) error) error
 		found = stored != nil
 	}
 	if errors.Is(err, errUndecided) {
-		stored, found, err = r.pages.find(key)
+		stored, found, err = r.pages.find(key, first)
 	}
 	if !found {
 		return err
