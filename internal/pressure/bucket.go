@@ -28,6 +28,7 @@ const (
 // run. The zero value admits at once. It is not safe for concurrent use.
 type Bucket struct {
 	debt float64 // in bytes, at the time at
+	loan float64 // see Lend
 	at   time.Time
 }
 
@@ -37,17 +38,34 @@ func (b *Bucket) Wait(rate Rate, now time.Time) time.Duration {
 	b.at = now
 	if rate >= Unlimited {
 		b.debt = 0
+		b.loan = 0
 		return 0
 	}
 	if rate <= 0 {
 		return Recheck
 	}
-	b.debt = max(b.debt-float64(rate)*elapsed.Seconds(), -float64(rate)*burst.Seconds())
+	earned := float64(rate) * elapsed.Seconds()
+	repaid := min(b.loan, earned/2)
+	b.loan -= repaid
+	b.debt = max(b.debt-(earned-repaid), -float64(rate)*burst.Seconds())
 	if b.debt <= 0 {
 		return 0
 	}
 	seconds := min(b.debt/float64(rate), Recheck.Seconds())
 	return max(time.Duration(seconds*float64(time.Second)), time.Millisecond)
+}
+
+// largeWrite is the cost from which one write could use up seconds of a rate.
+const largeWrite = 64 << 10
+
+// Lend is Charge, but lets others go on at half the rate while a large write is paid for. It does so for one at a time,
+// or large writes would not be paced.
+func (b *Bucket) Lend(cost int) {
+	if cost >= largeWrite && b.loan == 0 {
+		b.loan = float64(cost)
+		return
+	}
+	b.Charge(cost)
 }
 
 // Charge adds the cost of a write.

@@ -94,3 +94,28 @@ func TestBulkCommandsWaitOnlyForWhatIsLogged(t *testing.T) {
 		wantAtOnce(false)
 	})
 }
+
+// A write that is worth ten seconds of the rate stops no other, and is paid for all the same.
+func TestALargeWriteStopsNoOther(t *testing.T) {
+	const rate, small, seconds = 50_000, 1000, 30
+	var b Bucket
+	now := time.Now()
+	b.Wait(rate, now)
+	written := 10 * rate
+	b.Lend(written)
+	for last, end := now, now.Add(seconds*time.Second); now.Before(end); {
+		wait := b.Wait(rate, now)
+		if wait == 0 {
+			b.Lend(small)
+			written += small
+			last = now
+		}
+		now = now.Add(wait)
+		if now.Sub(last) > time.Second {
+			t.Fatal("no write for a second")
+		}
+	}
+	if written > (seconds+1)*rate {
+		t.Errorf("%d bytes in %d s", written, seconds)
+	}
+}

@@ -61,7 +61,10 @@ func (v *Vnode) chargeDisk(r *wire.Request, writes []storage.Write) {
 	if v.isOpenFor(r) {
 		return
 	}
-	if class := v.classOf(r); class < bulkWrite {
+	switch class := v.classOf(r); {
+	case class == callerWrite:
+		v.disk.buckets[class].Lend(costOf(writes))
+	case class < bulkWrite:
 		v.disk.buckets[class].Charge(costOf(writes))
 	}
 }
