@@ -63,9 +63,27 @@ func (c *Cluster) SlowLink(a, b *ringcore.Node, delay time.Duration) {
 	if delay <= 0 {
 		c.t.Fatalf("SlowLink needs a delay above 0, not %v; Heal ends it", delay)
 	}
-	nodes := c.machines("SlowLink")
-	nodes.SetLink(inner(a), inner(b), sim.Link{Delay: delay})
-	nodes.SetLink(inner(b), inner(a), sim.Link{Delay: delay})
+	changeLink(c.machines("SlowLink"), a, b, func(old sim.Link) sim.Link { return sim.Link{Delay: delay, Bandwidth: old.Bandwidth} })
+}
+
+// LimitLink lets only so many bytes a second pass between two nodes, in each direction, until Heal. All their
+// connections share that bandwidth. It replaces a Cut, and can be combined with SlowLink.
+func (c *Cluster) LimitLink(a, b *ringcore.Node, bytes int64) {
+	c.t.Helper()
+	if bytes <= 0 {
+		c.t.Fatalf("LimitLink needs more than 0 bytes a second, not %d; Heal ends it, and Cut drops all packets", bytes)
+	}
+	changeLink(c.machines("LimitLink"), a, b, func(old sim.Link) sim.Link { return sim.Link{Delay: old.Delay, Bandwidth: bytes} })
+}
+
+// changeLink changes both directions between two nodes.
+func changeLink(nodes *testcluster.Cluster, a, b *ringcore.Node, change func(old sim.Link) sim.Link) {
+	set := func(from, to *node.Node) {
+		old := nodes.World().Link(nodes.Machine(from), nodes.Machine(to))
+		nodes.SetLink(from, to, change(old))
+	}
+	set(inner(a), inner(b))
+	set(inner(b), inner(a))
 }
 
 // Isolate disconnects the given nodes from all others that run, until Heal. They reach each other, and clients reach all.

@@ -15,6 +15,7 @@ import (
 	"github.com/ringcore/ringcore/internal/node/resize"
 	"github.com/ringcore/ringcore/internal/node/slowness"
 	"github.com/ringcore/ringcore/internal/node/view"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/internal/services/alarm"
 	"github.com/ringcore/ringcore/internal/services/tally"
@@ -36,6 +37,7 @@ type core struct {
 	// while the core is open.
 	generation wire.Generation
 
+	trips    *roundtrip.Table
 	live     *dataplane.Liveness
 	server   *dataplane.Server
 	peers    *dataplane.Peers

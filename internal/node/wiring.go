@@ -17,6 +17,7 @@ import (
 	"github.com/ringcore/ringcore/internal/node/resize"
 	"github.com/ringcore/ringcore/internal/node/view"
 	"github.com/ringcore/ringcore/internal/platform/clustertime"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
@@ -31,6 +32,7 @@ func (n *Node) openCore(clusterID string, first *metadata.State) error {
 	c := &core{n: n, clusterID: clusterID, self: n.self(), staged: n.id.Home != "", caps: capabilities{own: n.caps}}
 	c.registry = &registry{c: c, heard: make(map[ring.NodeID]metadata.Inventory)}
 	c.brake.c = c
+	c.trips = new(roundtrip.Table)
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	if err := c.open(first); err != nil {
 		return errors.Join(err, c.close())
@@ -50,7 +52,7 @@ func (n *Node) closeCore(c *core) {
 
 func (c *core) open(first *metadata.State) error {
 	dir := c.n.dir.cluster(c.clusterID)
-	who := dataplane.Identity{ClusterID: c.clusterID, NodeID: c.self.ID, Addr: c.self.Addr, Network: c.n.env.Network}
+	who := dataplane.Identity{ClusterID: c.clusterID, NodeID: c.self.ID, Addr: c.self.Addr, Network: measuredNetwork{c.n.env.Network, c.trips}}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("make the cluster's folder: %w", err)
 	}

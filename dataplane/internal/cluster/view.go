@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
@@ -34,10 +35,13 @@ type View struct {
 	Unpaused func(context.Context) error
 	Log      *slog.Logger
 	Timeout  time.Duration // of requests without a deadline
+
+	Trips *roundtrip.Table // those of Local, if it has any
 }
 
 // WithDefaults returns a copy of v in which the optional fields are set.
 func (v View) WithDefaults() *View {
+	v.Trips = cmp.Or(v.Trips, roundtrip.Of(v.Local))
 	v.Log = cmp.Or(v.Log, slog.Default())
 	if v.Timeout <= 0 {
 		v.Timeout = 5 * time.Second

@@ -99,7 +99,9 @@ func (p *Peers) adjustClocks(wrong bool) bool {
 
 // probe probes every member that is not up, and redials those that came up during a pending dial.
 func (p *Peers) probe() {
-	for _, node := range p.cfg.Members() {
+	members := p.cfg.Members()
+	p.trips.Forget(func(node ring.NodeID) bool { return !p.liveness.Up(node) && !slices.Contains(members, node) })
+	for _, node := range members {
 		if p.liveness.Up(node) {
 			p.peer(node).redial()
 			continue

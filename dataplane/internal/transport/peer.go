@@ -96,6 +96,7 @@ func (p *peer) connect(needed bool) {
 	}
 	l := newLink(p, c, theirs.Caps)
 	l.latency.Note(time.Since(began))
+	p.own.trips.Note(p.node, time.Since(began))
 	unsent, first := p.linkUp(l)
 	if first && p.own.cfg.Clocks != nil {
 		l.ping(false) // a node that starts waits for the time

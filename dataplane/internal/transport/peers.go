@@ -15,6 +15,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/fastpath"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
@@ -76,6 +77,7 @@ func (c PeersConfig) withDefaults() PeersConfig {
 type Peers struct {
 	cfg      PeersConfig
 	liveness *Liveness
+	trips    *roundtrip.Table
 	check    uint32
 	born     time.Time // now counts from here
 	ctx      context.Context
@@ -93,6 +95,7 @@ func NewPeers(cfg PeersConfig) *Peers {
 	cfg = cfg.withDefaults()
 	p := &Peers{
 		cfg: cfg, liveness: cfg.Liveness,
+		trips: cmp.Or(roundtrip.Of(cfg.Identity.Network), new(roundtrip.Table)),
 		check: wire.ClusterCheck(cfg.Identity.ClusterID), born: time.Now(),
 		peers: make(map[ring.NodeID]*peer),
 	}

@@ -43,6 +43,7 @@ func hasAge(call []byte) bool {
 
 func (l *link) noteTrip(took time.Duration) {
 	l.latency.Note(took)
+	l.peer.own.trips.Note(l.peer.node, took)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.trips.last[l.trips.n%len(l.trips.last)] = took

@@ -265,16 +265,23 @@ func (c *conn) transmit() {
 			c.lostSince = time.Now()
 		}
 	case from.paused || to.paused:
+	case len(c.out) > 0 && !c.peer.closed && w.bandwidth(from, to) > 0:
+		w.line(from, to).join(c)
 	case len(c.out) > 0:
-		sent := time.Now()
-		if !c.lostSince.IsZero() {
-			sent = nextRetry(c.lostSince)
-			c.lostSince = time.Time{}
-		}
-		c.deliver(sent.Add(w.streamDelay(from, to)))
+		c.deliver(c.nextSend().Add(w.streamDelay(from, to)))
 	case c.peer.gone:
 		c.reset(time.Now().Add(keepAlive))
 	}
+}
+
+// nextSend returns when c.out is sent: now, or with the next retransmission if the link has dropped it.
+func (c *conn) nextSend() time.Time {
+	if c.lostSince.IsZero() {
+		return time.Now()
+	}
+	at := nextRetry(c.lostSince)
+	c.lostSince = time.Time{}
+	return at
 }
 
 // deliver lets c.out arrive at a time. A peer that has closed answers with an RST.

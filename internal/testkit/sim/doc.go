@@ -8,6 +8,7 @@
 //
 //   - TCP: ordered streams with delay, bounded buffers, half-close, resets, and retransmission with
 //     exponential backoff. UDP: delay, reordering and loss.
+//   - Distance, as a [Geography], and the bandwidth of a [Link], which its connections share equally. A dial takes a round trip.
 //   - Disks: the files are real, since bbolt maps them. What is written or renamed through the Process
 //     is lost at a power failure unless it was synced. Commits of the log take time, and may be torn.
 //   - A disk's [Capacity]: commits, flushes and other writes share one queue. A flush also costs an operation for each
@@ -20,6 +21,7 @@
 //     calls [Process.AwaitWrite], so its writes take time and may hang or fail.
 //   - A paused machine neither sends, receives nor commits, but its timers still fire. Code that measures
 //     pauses calls [Process.AwaitRunning].
+//   - TCP's slow start and congestion control: a connection has its share of the bandwidth at once.
 //   - Monotonic clocks run at one rate, and computing takes no time.
 //
 // The seed fixes the delays, and Ringcore's own jitter and IDs. It fixes neither the order of goroutines nor the jitter

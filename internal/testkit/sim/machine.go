@@ -22,6 +22,7 @@ type Machine struct {
 	skew  atomic.Int64 // of the wall clock, in nanoseconds
 
 	// The rest is guarded by world.mu.
+	place    int
 	dir      string
 	disk     Disk
 	device   device

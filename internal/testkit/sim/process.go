@@ -292,7 +292,7 @@ func (c *packetConn) WriteTo(p []byte, addr net.Addr) (int, error) {
 		return len(p), nil
 	}
 	if peer := to.process.udp[dest.Port()]; peer != nil && len(peer.in) < packetQueue {
-		at := time.Now().Add(w.delay(from, to))
+		at := w.occupy(from, to, len(p)).Add(w.delay(from, to))
 		i, _ := slices.BinarySearchFunc(peer.in, at, func(p packet, at time.Time) int { return p.at.Compare(at) })
 		peer.in = slices.Insert(peer.in, i, packet{bytes.Clone(p), c.addr, at})
 		peer.signal.wakeAt(at)

@@ -27,6 +27,9 @@ type World struct {
 	rand     *rand.Rand
 	machines map[netip.Addr]*Machine
 	links    map[[2]*Machine]Link // those that are not the default
+
+	lines     map[[2]*Machine]*line
+	geography Geography
 }
 
 // Run calls f with a new World, inside a Bubble.
@@ -63,7 +66,7 @@ func NewWorld(t testing.TB, seed uint64) *World {
 	seedStreams(t, seed)
 	return &World{
 		t: t, dir: testenv.MemoryDir(t), rand: rand.New(rand.NewPCG(seed, 0)),
-		machines: make(map[netip.Addr]*Machine), links: make(map[[2]*Machine]Link),
+		machines: make(map[netip.Addr]*Machine), links: make(map[[2]*Machine]Link), lines: make(map[[2]*Machine]*line),
 	}
 }
 
@@ -117,6 +120,8 @@ type Link struct {
 	Delay    time.Duration // mean time in transit; 100 µs if zero
 	Steady   bool          // every packet takes exactly Delay
 	Loss     float64       // share of packets lost, below 1; TCP sends them again
+	// Bandwidth is the bytes a second that all connections share. If it is 0, that of the Geography applies, if any.
+	Bandwidth int64
 }
 
 // String describes the link, for timelines.
@@ -128,6 +133,8 @@ func (l Link) String() string {
 		return "firewall"
 	case l == Link{}:
 		return "healthy"
+	case l.Bandwidth > 0:
+		return fmt.Sprintf("delay %v, loss %.0f %%, %g Mbit/s", cmp.Or(l.Delay, defaultDelay), 100*l.Loss, float64(l.Bandwidth)/Mbit)
 	}
 	return fmt.Sprintf("delay %v, loss %.0f %%", cmp.Or(l.Delay, defaultDelay), 100*l.Loss)
 }
@@ -188,10 +195,11 @@ func (w *World) drops(from, to, dialler *Machine) bool {
 // delay draws the transit time of a packet.
 func (w *World) delay(from, to *Machine) time.Duration {
 	l := w.link(from, to)
+	distance := w.geography.between(from, to).Delay
 	if l.Steady {
-		return l.Delay
+		return distance + l.Delay
 	}
-	return w.between(cmp.Or(l.Delay, defaultDelay))
+	return distance + w.between(cmp.Or(l.Delay, defaultDelay))
 }
 
 // loses draws whether a packet is lost by chance.

@@ -32,6 +32,8 @@ type Spec struct {
 	Tap func(network.Network) network.Network
 	// WitnessOf, if not nil, makes the Witness of the named node.
 	WitnessOf func(node string) contain.Witness
+
+	geography sim.Geography // see In
 }
 
 // An Option changes the Spec of a node, also for its later restarts.
@@ -125,6 +127,9 @@ func (c *Cluster) start(t testing.TB, n int, cfg node.Config, opts []Option) {
 	} else {
 		c.spec.Skips = &c.calendar.skips
 		c.calendar.add(c)
+	}
+	if c.spec.geography != sim.OneRoom && !c.other {
+		c.SetGeography(c.spec.geography)
 	}
 	t.Cleanup(c.close)
 	for range n {

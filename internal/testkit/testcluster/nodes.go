@@ -68,10 +68,12 @@ func (c *Cluster) openNew(opts []Option) (*node.Node, error) {
 		c.mu.Unlock()
 		return nil, fmt.Errorf("the test has a node %s already: Restart it, or Forget it first", h.spec.Name)
 	}
+	place := len(c.hosts) % sim.Places
 	c.hosts[h.spec.Name] = h
 	c.mu.Unlock()
 	if c.world != nil {
 		h.machine = c.world.NewMachine(h.spec.Name)
+		h.machine.MoveTo(place)
 		h.spec.Addr = cmp.Or(h.spec.Addr, h.machine.Addr(7400))
 	} else if h.spec.Dir == "" {
 		h.spec.Dir = testenv.TempDir(c.t)

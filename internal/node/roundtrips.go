@@ -1,0 +1,22 @@
+package node
+
+import (
+	"github.com/ringcore/ringcore/internal/network"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
+)
+
+// Each part finds the node's round trips on a value of its configuration; see roundtrip.Source.
+
+// measuredNetwork is the network of the transport and of gossip.
+type measuredNetwork struct {
+	network.Network
+	trips *roundtrip.Table
+}
+
+func (n measuredNetwork) RoundTrips() *roundtrip.Table { return n.trips }
+
+func (d dialer) RoundTrips() *roundtrip.Table { return d.c.trips }
+
+func (k caller) RoundTrips() *roundtrip.Table { return k.c.trips }
+
+func (h currentHost) RoundTrips() *roundtrip.Table { return h.c.trips }

@@ -1,0 +1,14 @@
+package testcluster
+
+import "github.com/ringcore/ringcore/internal/testkit/sim"
+
+// In is the option for a simulated cluster that has a geography from its start; see SetGeography.
+func In(g sim.Geography) Option { return func(s *Spec) { s.geography = g } }
+
+// SetGeography puts distance between the nodes, also those of other sites. The nodes of each site take the places in
+// turn, so n3 is the far one; clients are with n1. Nodes need up to 5 s to measure a longer round trip.
+func (c *Cluster) SetGeography(g sim.Geography) {
+	c.t.Helper()
+	c.Logf("geography: %v", g)
+	c.World().SetGeography(g)
+}
