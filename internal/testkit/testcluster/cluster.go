@@ -34,6 +34,7 @@ type Spec struct {
 	WitnessOf func(node string) contain.Witness
 
 	geography sim.Geography // see In
+	zoned     bool          // see Zoned
 }
 
 // An Option changes the Spec of a node, also for its later restarts.

@@ -12,3 +12,9 @@ func (c *Cluster) SetGeography(g sim.Geography) {
 	c.Logf("geography: %v", g)
 	c.World().SetGeography(g)
 }
+
+// Zoned is the option for a simulated node whose zone is that of its place.
+func Zoned(s *Spec) { s.zoned = true }
+
+// ZoneOf returns the zone of a place: a, b or c.
+func ZoneOf(place int) string { return string(rune('a' + place)) }

@@ -74,6 +74,9 @@ func (c *Cluster) openNew(opts []Option) (*node.Node, error) {
 	if c.world != nil {
 		h.machine = c.world.NewMachine(h.spec.Name)
 		h.machine.MoveTo(place)
+		if h.spec.zoned {
+			h.spec.Zone = cmp.Or(h.spec.Zone, ZoneOf(place))
+		}
 		h.spec.Addr = cmp.Or(h.spec.Addr, h.machine.Addr(7400))
 	} else if h.spec.Dir == "" {
 		h.spec.Dir = testenv.TempDir(c.t)
