@@ -40,6 +40,30 @@ job-sustained() { ## large nodes on throttled volumes; needs Linux, root and Pos
 	on-loopback unshare --mount "$work/sustained" "${flags[@]}" "${builds[@]}"
 }
 
+job-links() { ## large values, congestion and catching up between regions; needs Linux, root and etcd; ONLY=1mb,8mib,congested,catch-up BUILDS='etcd 9e350f8 this' LOSS=0.001
+	local name server tree flags=() source=testdata/bench/links
+	for name in ONLY LOSS COUNT SOFT; do
+		[ -z "${!name:-}" ] || flags+=("-${name,,}=${!name}")
+	done
+	mkdir -p "${LOGS:-$work}"
+	for name in ${BUILDS:-etcd ${releases[${#releases[@]} - 1]} this}; do
+		tree=.
+		server=$work/ringcore
+		case $name in
+		etcd) server=$(command -v etcd) || { echo "put etcd on the PATH, or leave it out with BUILDS=this" >&2 && exit 1; } ;;
+		this) ;;
+		*)
+			checkout "$name"
+			tree=$work/$name
+			cp -R $source "$tree/testdata/bench/"
+			;;
+		esac
+		[ "$name" = etcd ] || "$GO" build -C "$tree" -trimpath -o "$server" ./cmd/ringcore
+		"$GO" build -C "$tree" -trimpath -o "$work/links" ./$source
+		on-loopback "$work/links" -name "$name" -binary "$server" -results "${LOGS:-$work}" "${flags[@]}"
+	done
+}
+
 job-fastpaths() { ## each fast path on against off, in paired turns; FASTPATHS='cork=get-64,put-64' ROUNDS=40 DURATION=100ms
 	FASTPATHS=${FASTPATHS:-all} ROUNDS=${ROUNDS:-40} DURATION=${DURATION:-100ms} RECORDS=${RECORDS:-4000000} testdata/bench/peers.sh
 }
