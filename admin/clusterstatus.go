@@ -56,6 +56,8 @@ type StatusView struct {
 	Standby *StandbyView `json:"standby,omitempty"` // unless the cluster is a primary without an archive
 
 	Archiver *ArchiverFailure `json:"archiver,omitempty"` // while an archiver stores nothing, and can say why
+
+	LeaderZones []string `json:"leader_zones,omitempty"` // the zones whose nodes lead while they can
 }
 
 // MovingView adds up the transfers under way.
@@ -347,7 +349,7 @@ type LeaderView struct {
 	Node       string `json:"node"`
 	Partitions int    `json:"partitions"`  // that it leads
 	Leased     int    `json:"leased"`      // those with a lease; idle ones have none
-	FailedOver int    `json:"failed_over"` // those that it leads in place of their first replica
+	FailedOver int    `json:"failed_over"` // those that it leads in place of their preferred leader
 	Term       uint64 `json:"term"`        // the highest of their terms
 	Elections  int64  `json:"elections"`   // won since its start
 	HandOvers  int64  `json:"hand_overs"`  // begun since its start

@@ -11,12 +11,14 @@ import (
 )
 
 // pick returns the next node to try for partition p, or nil if all were tried. Readable replicas
-// come first, in slot order: near ones, then distant, then avoided or disconnected. Other nodes follow, and
+// come first, in the order of leaders: near ones, then distant, then avoided or disconnected. Other nodes follow, and
 // last those that failed recently.
 func (v *view) pick(p ring.Partition, tried []*peer) *peer {
 	replicas := v.ring.Assignments[p].Replicas
 	var far, stopping *peer
-	for _, x := range replicas {
+	preferred := v.leaders.Slots(p, replicas)
+	for _, slot := range preferred[:len(replicas)] {
+		x := replicas[slot]
 		q := v.peers[x.Node]
 		switch {
 		case q == nil || x.CatchingUp || slices.Contains(tried, q) || !q.usable():

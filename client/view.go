@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/leaders"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -17,6 +18,7 @@ type view struct {
 	clusterID string
 	check     uint32 // short form of clusterID
 	ring      *ring.Ring
+	leaders   *leaders.Order
 	peers     map[ring.NodeID]*peer
 	order     []*peer                     // all peers, sorted by id
 	avoided   map[*peer]bool              // the peers that are about to stop, or slow
@@ -33,6 +35,7 @@ type clusterState struct {
 		ID       ring.NodeID `json:"id"`
 		Name     string      `json:"name"`
 		Addr     string      `json:"addr"`
+		Zone     string      `json:"zone"`
 		Status   string      `json:"status"`
 		Draining bool        `json:"draining"`
 		Caps     []string    `json:"caps"`
@@ -71,10 +74,12 @@ func parseState(body []byte) (*clusterState, error) {
 func newView(c *Client, s *clusterState, old *view) *view {
 	v := &view{clusterID: s.ClusterID, check: check(s.ClusterID), ring: s.Ring, peers: map[ring.NodeID]*peer{}, avoided: map[*peer]bool{}, quorums: s.Buckets}
 	v.upgraded = s.Format >= exactFormat
+	var members []leaders.Member
 	for _, m := range s.Members {
 		if m.Status == statusLeft || m.Addr == "" {
 			continue
 		}
+		members = append(members, leaders.Member{ID: m.ID, Zone: m.Zone, Caps: m.Caps})
 		p := newPeer(c, m.ID, m.Name, m.Addr)
 		if old != nil {
 			if q := old.peers[m.ID]; q != nil && q.name == m.Name && q.addr == m.Addr {
@@ -87,6 +92,7 @@ func newView(c *Client, s *clusterState, old *view) *view {
 			v.avoided[p] = true
 		}
 	}
+	v.leaders = leaders.NewOrder(s.Ring, members)
 	return v
 }
 

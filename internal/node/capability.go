@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/leaders"
 	"github.com/ringcore/ringcore/internal/node/backup"
 	"github.com/ringcore/ringcore/internal/node/indexes"
 	"github.com/ringcore/ringcore/internal/node/view"
@@ -91,6 +92,7 @@ func (c *Config) capabilities() ([]metadata.Capability, error) {
 		{Name: calltrace.Capability, Newest: 1},
 		{Name: taskcall.Capability, Newest: taskcall.NumberedVersion},
 		{Name: metadata.PauseCapability, Newest: 1},
+		{Name: leaders.Capability, Newest: 1},
 	}, c.Capabilities...)
 	all = append(all, c.serviceCapabilities()...)
 	held := maps.Clone(c.Hold)

@@ -12,6 +12,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/node/indexes"
+	"github.com/ringcore/ringcore/internal/node/leaderzones"
 	"github.com/ringcore/ringcore/internal/node/resize"
 	"github.com/ringcore/ringcore/internal/node/slowness"
 	"github.com/ringcore/ringcore/internal/node/view"
@@ -55,6 +56,7 @@ type core struct {
 	tries    *tries.Table
 	tally    tally.Board
 	indexes  *indexes.Keeper
+	zones    leaderzones.Keeper
 	alarms   alarm.Set
 	trust    ringTrust
 	book     *addressBook

@@ -32,6 +32,7 @@ func (n *Node) openCore(clusterID string, first *metadata.State) error {
 	c := &core{n: n, clusterID: clusterID, self: n.self(), staged: n.id.Home != "", caps: capabilities{own: n.caps}}
 	c.registry = &registry{c: c, heard: make(map[ring.NodeID]metadata.Inventory)}
 	c.brake.c = c
+	c.zones.Publish = c.publishNotes
 	c.trips = new(roundtrip.Table)
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	if err := c.open(first); err != nil {
@@ -190,7 +191,7 @@ func (c *core) openMetadata(dir string, who dataplane.Identity, first *metadata.
 		Logger:        c.n.log,
 		Capabilities:  c.caps.own,
 		Deaths:        c.n.handlers.Deaths(),
-		Notes:         c.indexes.Notes,
+		Notes:         c.notes,
 		Now:           func() (time.Time, bool) { return c.clocks.Now(), !c.clocks.Timeline().Doubted(time.Hour) },
 		Publishing:    c.useGossipKeys,
 		Failpoint:     c.n.cfg.Failpoint,
@@ -363,6 +364,7 @@ func (c *core) openView() {
 		HTTP:       c.n.listeners.guard.Load,
 
 		CompareEvery:  c.n.cfg.CompareEvery,
+		LeaderZones:   &c.zones,
 		IndexWarnings: c.indexes.Warnings,
 		DamageIndexes: c.damageIndexes,
 		PausedAtStart: c.n.pausedAtStart,

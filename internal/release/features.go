@@ -62,6 +62,7 @@ var Features = []Feature{
 	{5, "workflow-journal", 1, Stored, removeRuns},
 	{5, "workflow-packed", 1, Stored, removeRuns},
 
+	{6, "leader-zones", 1, Harmless, "expect leaders in all zones: that release knows no leader zones"},
 	{6, "metadata", 8, Permanent, ""},
 	{6, "task-control", 3, Harmless, ""},
 }

@@ -308,24 +308,6 @@ func reachedByMajority[T cmp.Ordered](r *Replica, value func(*progress) T) T {
 	return values[len(values)-ring.Majority(len(values))]
 }
 
-// Successor returns the voter that should lead instead of this leader, or None: the first of the
-// fittest among those that keep up and were heard from since.
-func (r *Replica) Successor(since time.Duration) int {
-	best := None
-	fitness := Unfit
-	for i := range r.config.Voters() {
-		switch p := &r.lead.members[i]; {
-		case i == r.me && r.Fitness > fitness:
-			best = None
-			fitness = r.Fitness
-		case i != r.me && p.fitness > fitness && p.flow == streaming && p.heard >= since && p.match >= r.applied:
-			best = i
-			fitness = p.fitness
-		}
-	}
-	return best
-}
-
 // HandOver makes this leader step down in favour of member to, once all entries are committed and
 // that member has them. The host should stop proposing. None cancels it.
 func (r *Replica) HandOver(to int) { r.lead.successor = to }

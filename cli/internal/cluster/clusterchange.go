@@ -145,7 +145,24 @@ func (a *app) clusterSet() *cobra.Command {
 			return "the cluster is to have " + args[0] + " partitions; ringcore cluster status shows how it goes", err
 		})
 	partitions.Example = "  ringcore cluster set partitions 256\n  ringcore cluster plan\n  ringcore cluster commit --wait"
-	return base.Group("set", "Change the cluster's settings", replicas, weight, zone, partitions)
+	return base.Group("set", "Change the cluster's settings", replicas, weight, zone, partitions, a.setLeaderZones(path))
+}
+
+func (a *app) setLeaderZones(path string) *cobra.Command {
+	cmd, _ := a.changing("leader-zones ZONES", "Keep the leaders of exact partitions in some zones",
+		"ZONES is a comma-separated list, or \"\" for none. Nodes in other zones lead only while those in these zones\n"+
+			"are down, drained or slow. No data moves.", path,
+		func(req *admin.ChangeRequest, args []string) (string, error) {
+			if args[0] == "" {
+				req.LeaderZones = &[]string{}
+				return "nodes of all zones lead", nil
+			}
+			zones := strings.Split(args[0], ",")
+			req.LeaderZones = &zones
+			return "leaders are kept in the zones " + strings.Join(zones, ", "), nil
+		})
+	cmd.Example = "  ringcore cluster set leader-zones east-a,east-b --commit\n  ringcore cluster set leader-zones \"\" --commit"
+	return cmd
 }
 
 func number(what, s string) (int, error) {

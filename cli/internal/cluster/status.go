@@ -31,7 +31,7 @@ The second table counts exact (strongly consistent) partitions, for each service
 An idle partition needs no leader.
 
   LEADS        partitions that it leads
-  FAILED-OVER  those that it leads in place of their owner
+  FAILED-OVER  those that it leads in place of their owner, or of the preferred replica in the leader zones
   LEASED       those that were used just now, so that it answers reads without asking a majority
   MAX-TERM     the highest term among them; each election raises a partition's term
   ELECTIONS    elections that it has won since its start
@@ -123,6 +123,9 @@ func statusLines(s *admin.StatusView) []string {
 				add("           %s", clause)
 			}
 		}
+	}
+	if len(s.LeaderZones) > 0 {
+		add("leaders    are kept in the zones %s", strings.Join(s.LeaderZones, ", "))
 	}
 	if r := s.Transfers.Resize; r != nil {
 		add("resize     %s", r.About)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/internal/cluster"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/leaders"
 	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
@@ -82,12 +83,13 @@ func (w *wait) first() ring.NodeID {
 // ask has node wait if that is worth a try, else the first replica that is.
 func (w *wait) ask(node ring.NodeID) {
 	i := cluster.SlotIndex(w.slots, node)
+	preferred := leaders.Of(w.r.Local).Slots(w.part, w.slots)
 	for next := 0; i < 0 || !w.worthAsking(i); next++ {
-		i = next
-		if i == len(w.slots) {
+		if next == len(w.slots) {
 			w.finish(wire.Unavailable, message("no leader of partition %d could be reached", w.part))
 			return
 		}
+		i = preferred[next]
 	}
 	w.tried |= 1 << i
 	h := requestHeader(wire.OpAwait, 0, w.service, w.ring, w.part)

@@ -10,7 +10,7 @@ import (
 
 // An exact operation is served by the partition's leader. A replica asks its own vnode first, which
 // leads, holds the request for an election, or names a better node. Other nodes ask the replicas in
-// their order, which is also the order of preference for leadership. A forwarded operation may be
+// the order of preference for leadership. A forwarded operation may be
 // forwarded once more, around a broken link. Only the node that the caller has asked retries.
 
 // maxMaybes is more than failovers explain: the leader cannot tell whether the command has run.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/internal/cluster"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/leaders"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -51,7 +52,7 @@ func (o *operation) pass(i int) {
 }
 
 // candidate returns a readable slot whose node is up and untried, or -1. Queries rotate among equal slots.
-// Commands always go to the first, because two coordinators of one key would supersede each other.
+// Commands always go to the preferred leader, because two coordinators of one key would supersede each other.
 // Avoided nodes come last.
 func (o *operation) candidate() int {
 	last := -1
@@ -60,8 +61,9 @@ func (o *operation) candidate() int {
 	if k > 1 && o.op == wire.OpQuery && !o.exact {
 		start = int(o.r.turn.Add(1) % uint32(k))
 	}
+	preferred := leaders.Of(o.r.Local).Slots(o.part, o.slots)
 	for j := range k {
-		i := (start + j) % k
+		i := preferred[(start+j)%k]
 		node := o.slots[i].Node
 		if o.tried&(1<<i) == 0 && !o.slots[i].CatchingUp && node != o.r.Self && (o.ownerUp || o.r.Up(node)) {
 			if !o.r.Avoided(node) {

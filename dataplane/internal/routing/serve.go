@@ -34,8 +34,8 @@ type Origin interface {
 	Recycle(now time.Time)
 }
 
-// Serve answers OpCommand and OpQuery of clients and peers, and OpEffect, OpConsensus, OpRead and OpHintStores of
-// peers. It does not block.
+// Serve answers OpCommand and OpQuery of clients and peers, and OpEffect, OpConsensus, OpBarrier, OpRead and
+// OpHintStores of peers. It does not block.
 func (r *Router) Serve(in Inbound) {
 	if in.From != "" && r.fromOtherSize(&in) {
 		return
@@ -43,7 +43,7 @@ func (r *Router) Serve(in Inbound) {
 	switch in.Op {
 	case wire.OpCommand, wire.OpQuery:
 		r.serveCall(in)
-	case wire.OpEffect, wire.OpConsensus, wire.OpRead, wire.OpHintStores:
+	case wire.OpEffect, wire.OpConsensus, wire.OpBarrier, wire.OpRead, wire.OpHintStores:
 		r.serveReplica(in)
 	default:
 		r.refuse(in.To, fmt.Errorf("operation %d is not for the router", in.Op))

@@ -9,6 +9,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/internal/cluster"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/fastpath"
+	"github.com/ringcore/ringcore/internal/leaders"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -65,10 +66,11 @@ func (t *route) remoteLeader(p ring.Partition, c *wire.Call) ring.NodeID {
 	slots := t.ring.Replicas(p, t.info.N)
 	switch {
 	case len(slots) > 0 && cluster.SlotIndex(slots, t.r.Self) < 0:
-		if len(slots) > 1 && t.r.Avoided(slots[0].Node) {
-			return slots[1].Node
+		preferred := leaders.Of(t.r.Local).Slots(p, slots)
+		if len(slots) > 1 && t.r.Avoided(slots[preferred[0]].Node) {
+			return slots[preferred[1]].Node
 		}
-		return slots[0].Node // it normally leads
+		return slots[preferred[0]].Node // it normally leads
 	case t.call.Stale() || t.r.Follows == nil:
 		return ""
 	}

@@ -34,6 +34,12 @@ func (ctl *Control) Change(ctx context.Context, req admin.ChangeRequest) (string
 	if err != nil {
 		return "", err
 	}
+	if req.LeaderZones != nil {
+		if err := setLeaderZones(ctx, c, *req.LeaderZones, req.Commit); err != nil {
+			return "", err
+		}
+		return c.PlanHash(c.Meta.State()), nil
+	}
 	change, err := changeOf(ctx, c, &req)
 	if err != nil {
 		return "", err

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/node/leaderzones"
 	"github.com/ringcore/ringcore/internal/node/view"
 	"github.com/ringcore/ringcore/metadata"
 )
@@ -38,7 +39,9 @@ func (ctl *Control) CommitPlan(ctx context.Context, hash string) error {
 				return err
 			}
 		}
-		err = damaging(c, "", mayLoseWrites(st, st.Plan, accepted), func() error { return c.Meta.Propose(ctx, metadata.CommitPlan(st.PlanHash())) })
+		err = commitWithLeaderZones(ctx, c, st, func() error {
+			return damaging(c, "", mayLoseWrites(st, st.Plan, accepted), func() error { return c.Meta.Propose(ctx, metadata.CommitPlan(st.PlanHash())) })
+		})
 		if !errors.Is(err, &wire.Error{Code: wire.Conflict}) || ctx.Err() != nil {
 			return err
 		} // retry: the state has changed, perhaps only by a finished transfer
@@ -47,9 +50,14 @@ func (ctl *Control) CommitPlan(ctx context.Context, hash string) error {
 
 // stateWithPlan returns the latest State if its plan matches hash.
 func stateWithPlan(ctx context.Context, c *view.Cluster, hash string) (*metadata.State, error) {
-	is := func(st *metadata.State) bool { return hash != "" && (hash == st.PlanBasis() || hash == st.PlanHash()) }
+	is := func(st *metadata.State) bool {
+		if leaderzones.Staged(st).Given() {
+			return hash == c.PlanHash(st)
+		}
+		return hash != "" && (hash == st.PlanBasis() || hash == st.PlanHash())
+	}
 	st := c.Meta.State()
-	if is(st) {
+	if is(st) && !leaderzones.Staged(st).Given() { // raft does not compare leader zones, so those need the latest State
 		return st, nil
 	}
 	// This node may be behind. An empty hash is always refused, and the refusal brings the latest
@@ -58,6 +66,9 @@ func stateWithPlan(ctx context.Context, c *view.Cluster, hash string) (*metadata
 	st = c.Meta.State()
 	if is(st) {
 		return st, nil
+	}
+	if errors.Is(err, &wire.Error{Code: wire.Refused}) && leaderzones.Staged(st).Given() { // they are all that is staged
+		return nil, wire.Errorf(wire.Conflict, "the plan or the members have changed since that plan was shown: look at the plan again, and commit that")
 	}
 	return nil, err
 }
@@ -68,5 +79,8 @@ func (ctl *Control) ClearPlan(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return c.Meta.Propose(ctx, metadata.ClearPlan())
+	if err := c.Meta.Propose(ctx, metadata.ClearPlan()); err != nil {
+		return err
+	}
+	return clearLeaderZones(ctx, c)
 }

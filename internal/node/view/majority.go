@@ -124,7 +124,7 @@ func (c *Cluster) oneWayLinks(nodes map[ring.NodeID]nodeStatus) (all []admin.Cut
 // ownLeads sums up the groups that this node leads.
 func (c *Cluster) ownLeads(groups []host.GroupStatus, counts host.GroupCounts) admin.LeaderView {
 	l := admin.LeaderView{Elections: counts.Elections, HandOvers: counts.HandOvers}
-	r := c.Meta.Ring()
+	st, replicas := c.Meta.State(), c.replicas()
 	for _, g := range groups {
 		if !g.Leads {
 			continue
@@ -134,7 +134,7 @@ func (c *Cluster) ownLeads(groups []host.GroupStatus, counts host.GroupCounts) a
 		if g.Lease > 0 {
 			l.Leased++
 		}
-		if r.Place(g.Partition, c.Self.ID) != 0 {
+		if !c.isPreferredLeader(st, g.Partition, cmp.Or(replicas[g.Service], st.Ring.N)) {
 			l.FailedOver++
 		}
 	}

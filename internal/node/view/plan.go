@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/node/leaderzones"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host"
@@ -19,6 +20,9 @@ const PlanCapability = "plan"
 
 // PlanHash is the hash by which people and programs commit the plan of st.
 func (c *Cluster) PlanHash(st *metadata.State) string {
+	if staged := leaderzones.Staged(st); staged.Given() {
+		return hashWithLeaderZones(st, staged.Zones)
+	}
 	if c.Capability(PlanCapability) < 1 {
 		return st.PlanHash()
 	}
@@ -58,6 +62,7 @@ func (v *View) Plan(ctx context.Context) (admin.PlanView, error) {
 	if o.Partitions != st.Ring.Q() && len(st.Plan) > 0 {
 		pv.Resize = c.plannedResize(ctx, st, o.Partitions, s.of)
 	}
+	planLeaderZones(&pv, st)
 	pv.Plan = c.PlanHash(st)
 	if pv.LosesData {
 		pv.Plan += LossSuffix

@@ -91,6 +91,7 @@ func (v *View) Status(ctx context.Context) (admin.StatusView, error) {
 	for i := range st.Plan {
 		s.Staged = append(s.Staged, st.Plan[i].Words(c.Name))
 	}
+	addLeaderZones(&s, st)
 	var nodes map[ring.NodeID]nodeStatus
 	var asking sync.WaitGroup // concurrent, since both calls may wait a second for silent nodes
 	asking.Go(func() { nodes = askOthers[nodeStatus](ctx, c, wire.OpStatus) })

@@ -15,6 +15,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/auth"
 	"github.com/ringcore/ringcore/internal/httpguard"
+	"github.com/ringcore/ringcore/internal/node/leaderzones"
 	"github.com/ringcore/ringcore/internal/node/resize"
 	"github.com/ringcore/ringcore/internal/node/slowness"
 	"github.com/ringcore/ringcore/internal/services/alarm"
@@ -76,6 +77,8 @@ type Cluster struct {
 	Tally    *tally.Board
 	Log      *slog.Logger
 	Dir      string // the data directory
+
+	LeaderZones *leaderzones.Keeper
 
 	CompareEvery time.Duration // as in the node's Config
 

@@ -58,7 +58,7 @@ func (g *group) reachable() (up, before int) {
 	for i, m := range c.Members[:c.Voters()] {
 		if i == g.core.Self() || g.Config.Up(m.Node) {
 			up++
-			if i < g.core.Self() && !g.Config.Avoided(m.Node) {
+			if g.precedes(i) && !g.Config.Avoided(m.Node) {
 				before++
 			}
 		}
@@ -148,7 +148,7 @@ func (g *group) handled(q *consensus.Request, a *consensus.Response, now time.Du
 			g.relay, g.relayUntil = leader, now+consensus.LeaseTime // the router tries it through the other replicas
 		}
 		g.caughtUp = g.caughtUp || a.OK && q.Flags&consensus.Ready != 0 && a.Commit >= q.Commit
-		g.campaignAfter = now + consensus.LeaseTime + time.Duration(g.core.Self())*campaignStep
+		g.campaignAfter = now + consensus.LeaseTime + time.Duration(g.place(g.core.Self()))*campaignStep
 	case q.Kind == consensus.TakeOver:
 		g.wantedUntil = now + leaderSilence
 		g.campaignAfter = now + campaignStep
@@ -156,7 +156,7 @@ func (g *group) handled(q *consensus.Request, a *consensus.Response, now time.Du
 	case q.Kind != consensus.PreVote && q.Kind != consensus.Vote:
 	case a.OK && q.Kind == consensus.Vote:
 		g.campaignAfter = now + electionTime
-	case a.OK && q.From < g.core.Self() && q.Term > g.yieldedIn && !g.core.Candidate():
+	case a.OK && g.precedes(q.From) && q.Term > g.yieldedIn && !g.core.Candidate():
 		// Two candidates would split the vote. It yields only once a term, since the other may be unable to win.
 		g.core.StepDown()
 		g.yieldedIn = q.Term

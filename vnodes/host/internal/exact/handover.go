@@ -101,5 +101,5 @@ func (g *group) handedOver(since time.Duration) bool {
 			return false
 		}
 	}
-	return g.core.Ready() && !g.core.HandingOver() && g.core.Successor(since) == consensus.None
+	return g.core.Ready() && !g.core.HandingOver() && g.successor(since) == consensus.None
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/leaders"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/consensus"
@@ -141,12 +142,12 @@ func (g *group) awaitsMember() bool {
 	if !g.core.Leads() {
 		return false
 	}
-	for i := 1; i < len(g.core.Config().Members); i++ {
-		if f := g.core.Follower(i); f.Failing || f.Lag > 0 {
+	for i := range g.core.Config().Members {
+		if f := g.core.Follower(i); i != g.core.Self() && (f.Failing || f.Lag > 0) {
 			return true
 		}
 	}
-	return g.core.Self() > 0
+	return g.place(g.core.Self()) > 0
 }
 
 // conditions is what ticks read outside their groups.
@@ -162,6 +163,7 @@ func (c conditions) anyDown() bool {
 type ownCondition struct {
 	draining, stopping, diskFull bool
 	faultsFound                  int64
+	order                        *leaders.Order
 }
 
 type nodeCondition struct {
@@ -170,7 +172,7 @@ type nodeCondition struct {
 }
 
 func (gs *Groups) readConditions(nodes []ring.NodeID) (c conditions) {
-	c.own = ownCondition{gs.Config.Draining(), gs.stopping.Load(), gs.DiskFull(), gs.Faults.Found.Load()}
+	c.own = ownCondition{gs.Config.Draining(), gs.stopping.Load(), gs.DiskFull(), gs.Faults.Found.Load(), leaders.Of(gs.Config.Dialer)}
 	for _, node := range nodes {
 		n := nodeCondition{node: node, avoided: gs.Config.Avoided(node)}
 		if node != gs.Node {

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/internal/fastpath"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/consensus"
 )
@@ -30,6 +31,8 @@ func (g *group) pickSpare(now time.Duration) int {
 	if !busy || stalled || now < s.after || c.Voters() < 3 || g.Config.Off.Has(fastpath.SpareFollower) {
 		return consensus.None
 	}
+	// A distant follower may not have answered an append yet, and commits must not come to depend on it.
+	trip := func(i int) time.Duration { return max(s.trips[i], roundtrip.Of(g.Config.Dialer).To(c.Members[i].Node)) }
 	// By default it is the node whose id precedes this one's, in a circle. Then a node's groups agree,
 	// which saves system calls, and no node is everybody's spare.
 	spare, slowest, avoided := consensus.None, consensus.None, consensus.None
@@ -46,14 +49,14 @@ func (g *group) pickSpare(now time.Duration) int {
 		if spare == consensus.None || between(c.Members[spare].Node, m.Node, g.Node) {
 			spare = i
 		}
-		if slowest == consensus.None || s.trips[i] > s.trips[slowest] {
+		if slowest == consensus.None || trip(i) > trip(slowest) {
 			slowest = i
 		}
 	}
 	switch {
 	case avoided != consensus.None:
 		return avoided
-	case s.trips[slowest] > s.trips[spare]*3/2:
+	case trip(slowest) > trip(spare)*3/2:
 		return slowest
 	}
 	return spare

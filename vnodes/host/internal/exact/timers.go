@@ -165,7 +165,7 @@ func (g *group) tickLeader(now time.Duration) {
 	case g.core.Fitness == consensus.Fit && g.failedOver && now < g.heard+leastTenure:
 	default:
 		g.core.Confirm(now - successorAge/2)
-		if to := g.core.Successor(now - successorAge - g.slack()); to != consensus.None {
+		if to := g.successor(now - successorAge - g.slack()); to != consensus.None {
 			g.handOverAt = now
 			g.core.HandOver(to)
 			g.set.counts.handOvers.Add(1)
