@@ -184,10 +184,10 @@ func (b *batch) send(it *item, now time.Time) bool {
 		return false
 	}
 	it.try = try{v, partition, p, now}
-	it.left = r.attemptTimeout(now)
+	it.left = c.attemptTimeout(v, r, now)
 	h := c.header(b.ctx, v, l, partition, r, it.left)
 	b.scratch = wire.AppendCall(b.scratch[:0], &r.call)
-	it.call = call{done: b.answers, item: it, body: b.scratch}
+	it.call = call{done: b.answers, item: it, body: b.scratch, last: r.deadline.Sub(c.born)}
 	it.call.schedule(now.Sub(c.born), it.left, c.hedged(v, r))
 	err := l.send(&h, &it.call)
 	if it.call.body == nil {

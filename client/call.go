@@ -23,6 +23,7 @@ type call struct {
 	sent  time.Duration
 	limit time.Duration // when it gets errLate
 	due   time.Duration // limit, or the earlier time at which it gets errSlow
+	last  time.Duration // the latest to which limit may be postponed; 0 if it may not
 }
 
 type answer struct {
@@ -69,12 +70,14 @@ func (c *call) schedule(now, timeout time.Duration, hedged bool) {
 
 // roundTrip sends a request at the time now and waits for its answer. An error wraps errUnsent,
 // errLost or errLate, the latter also if ctx ends. hedge, if not nil, is called if the answer is slow.
-func (l *link) roundTrip(ctx context.Context, h *wire.Header, body *wire.Call, now time.Time, timeout time.Duration, hedge func(id uint64)) answer {
+func (l *link) roundTrip(ctx context.Context, h *wire.Header, r *request, now time.Time, timeout time.Duration, hedge func(id uint64)) answer {
 	c := l.client.calls.Get().(*call)
 	defer l.release(c)
 	c.schedule(now.Sub(l.client.born), timeout, hedge != nil)
-	if body != nil {
-		c.body = wire.AppendCall(slices.Grow(c.body, body.Size()), body)
+	c.last = 0
+	if r != nil {
+		c.last = r.deadline.Sub(l.client.born)
+		c.body = wire.AppendCall(slices.Grow(c.body, r.call.Size()), &r.call)
 	}
 	if err := l.takeSlot(ctx, h, c); err != nil {
 		return answer{err: err}
@@ -162,6 +165,7 @@ func (l *link) deliver(id uint64, a answer) {
 	if pinged {
 		l.peer.measured(trip)
 		l.latency.Note(trip)
+		l.noteDistance(trip)
 	}
 	if c != nil {
 		a.item = c.item
@@ -198,6 +202,9 @@ func (l *link) expire() {
 	now := time.Since(l.client.born)
 	next := never
 	for id, c := range l.calls {
+		if c.due <= now {
+			l.postpone(c, now)
+		}
 		if c.limit <= now {
 			late = append(late, id)
 			continue

@@ -14,6 +14,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/internal/fastpath"
 	"github.com/ringcore/ringcore/internal/kv/kvcall"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/vnodes/kv/feed"
 )
@@ -27,6 +28,8 @@ type Client struct {
 	ctx    context.Context // done when the Client closes
 	cancel context.CancelFunc
 
+	ownTimeout bool // the user has set Config.Timeout
+
 	view     atomic.Pointer[view] // what is known of the cluster; written by the learner only
 	epoch    atomic.Uint64        // the newest that any answer named
 	wake     chan struct{}        // of size 1: the learner has something to do
@@ -34,6 +37,7 @@ type Client struct {
 	batches  sync.Pool            // of *batch
 	cork     socket.Cork
 	lengths  lengths
+	trips    roundtrip.Table
 	watchers feed.Pool
 
 	mu    sync.Mutex         // held to add or remove a link, and to close
@@ -48,11 +52,13 @@ type Client struct {
 // Open connects to the cluster and fetches its ring. It tries all addresses until one answers or ctx ends;
 // if ctx has no deadline, Config.Timeout applies. The caller must Close the Client.
 func Open(ctx context.Context, cfg Config) (*Client, error) {
+	ownTimeout := cfg.Timeout > 0
 	cfg, err := cfg.withDefaults()
 	if err != nil {
 		return nil, err
 	}
 	c := &Client{cfg: cfg, log: cfg.Logger, born: time.Now(), wake: make(chan struct{}, 1), links: map[*link]struct{}{}}
+	c.ownTimeout = ownTimeout
 	c.off = fastpath.From(ctx)
 	c.cork.Off = c.off.Has(fastpath.Cork)
 	c.lengths.seed = maphash.MakeSeed()

@@ -24,8 +24,8 @@ func ParseTrace(traceparent string) *Trace { return wire.ParseTrace(traceparent)
 type Config struct {
 	Addrs       []string      // host:port of the --addr of any members, one is enough
 	ClusterID   string        // refuse any other cluster; that of the first node reached if empty
-	Timeout     time.Duration // default timeout of a request; 5 s if zero
-	DialTimeout time.Duration // for connecting and the handshake; 1 s if zero
+	Timeout     time.Duration // default timeout of a request; if zero, 5 s or 64 round trips to the farthest node, whichever is longer
+	DialTimeout time.Duration // for connecting and the handshake, which gets longer if the node is far away; 1 s if zero
 	Logger      *slog.Logger  // slog.Default() if nil
 	// NoBackoff returns ErrOverload at once. By default an overloaded request is retried with exponential backoff
 	// and jitter, until 2 s or half of its time are left. While requests run out of time in that way, only 1,024

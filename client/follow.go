@@ -16,7 +16,7 @@ import (
 // when the Client closes. call.Timeout applies to each read, not to the waiting between them.
 func (c *Client) Follow(ctx context.Context, service string, call Call) iter.Seq2[[]byte, error] {
 	id := wire.ServiceID(service)
-	timeout := cmp.Or(call.Timeout, c.cfg.Timeout)
+	timeout := cmp.Or(call.Timeout, c.timeout())
 	return follow.Replies(ctx, follow.Source{
 		Query: func(ctx context.Context, call wire.Call) ([]byte, error) {
 			return c.do(ctx, &request{op: wire.OpQuery, service: id, call: call, safe: true}, timeout)

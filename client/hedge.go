@@ -11,7 +11,10 @@ import (
 
 // hedgeAfter is how long a node may take over a query before another one is asked too:
 // longer than the node itself waits before it asks another replica.
-const hedgeAfter = 100 * time.Millisecond
+const (
+	hedgeAfter = 100 * time.Millisecond
+	hedgeTrips = 3 // if those take longer
+)
 
 // hedge sends the query of the slow try t to the next node, if that is connected, on a new goroutine. A
 // conclusive reply is delivered to request id of l. Any other is dropped, since l's node may still succeed.

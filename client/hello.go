@@ -9,6 +9,8 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/outbox"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -18,14 +20,25 @@ const maxHello = 4 << 10
 // dial connects to addr and greets, within the dial timeout. expect is the node
 // that must answer, "" for any. cluster may be empty.
 func (c *Client) dial(ctx context.Context, addr, cluster string, expect ring.NodeID) (net.Conn, wire.Hello, error) {
-	ctx, cancel := context.WithTimeout(ctx, c.cfg.DialTimeout)
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(c.ctx, cancel)()
 	say := wire.Hello{
 		ClusterID: cluster, Expect: string(expect), Versions: [2]int{wire.Version, wire.Version},
-		Sent: wire.SentAt(time.Since(c.born)), Caps: []string{wire.CapBatch},
+		Sent: wire.SentAt(time.Since(c.born)), Caps: []string{wire.CapBatch, outbox.CapReceipts},
 	}
-	nc, err := c.cfg.connect(ctx, addr)
+	began := time.Now()
+	connecting, stop := context.WithTimeout(ctx, c.cfg.DialTimeout)
+	defer stop()
+	nc, err := c.cfg.Dial(connecting, addr)
+	if err != nil {
+		return nil, wire.Hello{}, fmt.Errorf("connect to %s: %w", addr, err)
+	}
+	connect := time.Since(began)
+	c.noteConnect(expect, connect) // if the caller gives up now, the next one waits longer
+	ctx, stop = context.WithDeadline(ctx, began.Add(roundtrip.Handshake(c.cfg.DialTimeout, connect)))
+	defer stop()
+	nc, err = c.cfg.secure(ctx, nc, addr)
 	if err != nil {
 		return nil, wire.Hello{}, fmt.Errorf("connect to %s: %w", addr, err)
 	}
@@ -42,6 +55,7 @@ func (c *Client) dial(ctx context.Context, addr, cluster string, expect ring.Nod
 	if err != nil {
 		return nil, hello, fmt.Errorf("greet %s: %w", addr, errors.Join(err, nc.Close()))
 	}
+	c.noteConnect(ring.NodeID(hello.NodeID), connect)
 	return nc, hello, nil
 }
 
@@ -65,6 +79,9 @@ func (c *Client) exchange(ctx context.Context, nc net.Conn, node string, h wire.
 			return nil, fmt.Errorf("read from %s: %w", node, err)
 		}
 		c.noteEpoch(f.Epoch)
+		if f.ID == outbox.ReceiptID {
+			continue
+		}
 		if f.Kind == wire.KindReply {
 			return (&answer{code: f.Code, epoch: f.Epoch, body: f.Body}).result()
 		}

@@ -8,13 +8,15 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/metadata/ring"
 )
 
 const (
 	learnPause     = 50 * time.Millisecond // between two attempts to learn; doubles when they fail
 	learnPauseMost = time.Second
-	learnTimeout   = 2 * time.Second // for one node's answer
+	learnTimeout   = 2 * time.Second // for one node's answer, or longer for a far one
 )
 
 var (
@@ -85,7 +87,7 @@ func (c *Client) learnOnce() error {
 // learnFrom asks one node over its shared connection.
 func (c *Client) learnFrom(p *peer) error {
 	v := c.view.Load()
-	a := p.ask(wire.Header{Op: wire.OpRing, Cluster: v.check, Epoch: uint64(v.ring.Epoch)}, learnTimeout)
+	a := p.ask(wire.Header{Op: wire.OpRing, Cluster: v.check, Epoch: uint64(v.ring.Epoch)}, p.wait(learnTimeout, 2*roundtrip.Stream))
 	return c.adopt(a.result())
 }
 
@@ -108,7 +110,7 @@ func (c *Client) learnAt(ctx context.Context, addr string) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, learnTimeout)
+	ctx, cancel := context.WithTimeout(ctx, c.trips.Wait(learnTimeout, 2*roundtrip.Stream))
 	defer cancel()
 	h := wire.Header{Op: wire.OpRing, Cluster: check(hello.ClusterID)}
 	if v := c.view.Load(); v != nil {
@@ -135,6 +137,7 @@ func (c *Client) adopt(reply []byte, err error) error {
 	}
 	v := newView(c, s, old)
 	c.view.Store(v)
+	c.trips.Forget(func(node ring.NodeID) bool { return v.peers[node] == nil })
 	c.noteEpoch(uint64(s.Epoch))
 	if old != nil {
 		for id, p := range old.peers {

@@ -42,6 +42,9 @@ type link struct {
 
 	woken sync.WaitGroup // callers that have an answer and have not run since
 
+	frames      *wire.Reader // reader only
+	movingUntil atomic.Int64 // since Client.born; see noteProgress
+
 	out      *outbox.Outbox
 	latency  outbox.Latency
 	traces   bool // the node reads traces
@@ -77,6 +80,7 @@ func newLink(c *Client, p *peer, nc net.Conn, caps ...string) *link {
 		expiry:   never,
 	}
 	l.out = outbox.New(nc, outbox.Config{Cork: &c.cork, Caps: caps, Off: c.off, Progress: &l.heard, Overdue: l.ignoreSlowCalls})
+	l.frames = wire.NewReader(l, wire.MaxBody)
 	l.timer = time.AfterFunc(time.Hour, l.expire)
 	l.timer.Stop()
 	return l
@@ -174,6 +178,9 @@ func (l *link) Read(p []byte) (int, error) {
 	if n > 0 {
 		l.heard.Store(true)
 	}
+	if n > 0 && l.frames.Long() {
+		l.noteProgress()
+	}
 	return n, err
 }
 
@@ -186,7 +193,7 @@ func (l *link) write() {
 
 // read is the reader's goroutine.
 func (l *link) read() {
-	batch := outbox.Batch{Frames: wire.NewReader(l, wire.MaxBody), Out: l.out, Ending: l.woken.Wait}
+	batch := outbox.Batch{Frames: l.frames, Out: l.out, Ending: l.woken.Wait}
 	defer batch.End()
 	for {
 		f, err := batch.Next()

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/platform/system"
 )
 
@@ -90,7 +91,7 @@ func (l *Lock) readFence(ctx context.Context) error {
 // abandon releases a lock that its caller does not get. The write that takes it may still be on its way. That
 // write requires the version of the key that it has read, so a free key is given a new one.
 func (l *Lock) abandon(ctx context.Context) {
-	released, done := context.WithTimeout(context.Background(), abandonWait)
+	released, done := context.WithTimeout(context.Background(), l.client.trips.Wait(abandonWait, roundtrip.Stream))
 	defer done()
 	started := l.client.goroutines.Go(func() {
 		defer done()

@@ -93,7 +93,7 @@ func (c *Client) bound(ctx context.Context, timeout time.Duration) (context.Cont
 // deadline is when a call that begins now must be over.
 func (c *Client) deadline(ctx context.Context, now time.Time, timeout time.Duration) time.Time {
 	if timeout <= 0 {
-		timeout = c.cfg.Timeout
+		timeout = c.timeout()
 	}
 	d := now.Add(timeout)
 	if limit, ok := ctx.Deadline(); ok && limit.Before(d) {

@@ -9,10 +9,12 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
+// attemptLeast and overloadReserve grow with the round trip. The other times pace retries, and wait for no node.
 const (
 	backoffFirst = 2 * time.Millisecond // doubles with each round in which nobody served
 	backoffMost  = 250 * time.Millisecond
@@ -197,7 +199,7 @@ func turnedAway(code wire.Code, r *request) bool {
 // unreachable or does not answer is avoided for a while.
 func (c *Client) attempt(ctx context.Context, r *request, to *route, t *try) answer {
 	now := t.begun
-	left := r.attemptTimeout(t.begun)
+	left := c.attemptTimeout(t.view, r, t.begun)
 	if to != nil && to.overloads > 0 && r.op == wire.OpCommand { // a try that is cut short may have run
 		left = max(left, r.deadline.Sub(now)*2/3)
 	}
@@ -206,7 +208,7 @@ func (c *Client) attempt(ctx context.Context, r *request, to *route, t *try) ans
 	if l == nil {
 		var err error
 		if l, err = line.connect(ctx, now.Add(left)); err != nil {
-			if left >= attemptLeast || !errors.Is(err, context.DeadlineExceeded) {
+			if left >= t.peer.wait(attemptLeast, roundtrip.Call) || !errors.Is(err, context.DeadlineExceeded) {
 				c.blame(ctx, t.peer)
 			}
 			return answer{err: err}
@@ -222,19 +224,10 @@ func (c *Client) attempt(ctx context.Context, r *request, to *route, t *try) ans
 	if to != nil && c.hedged(t.view, r) {
 		hedge = func(id uint64) { l.hedge(ctx, id, *r, to, *t) }
 	}
-	a := l.roundTrip(ctx, &h, &r.call, now, rest, hedge)
+	a := l.roundTrip(ctx, &h, r, now, rest, hedge)
 	c.note(ctx, t.peer, &a, left)
 	c.noteReplySize(r, &a)
 	return a
-}
-
-// attemptTimeout is how long one node may take from now.
-func (r *request) attemptTimeout(now time.Time) time.Duration {
-	left := r.deadline.Sub(now)
-	if r.safe {
-		left = min(left, max(left/3, attemptLeast))
-	}
-	return left
 }
 
 // header returns the header for sending r over l, with the timeout left.
@@ -260,7 +253,7 @@ func (c *Client) note(ctx context.Context, p *peer, a *answer, left time.Duratio
 	case a.err == nil:
 		p.answered()
 	case errors.Is(a.err, errCrowded): // if the node hangs, the requests under way will show it
-	case left >= attemptLeast || errors.Is(a.err, errLost): // missing a very short timeout is not the node's fault
+	case left >= p.wait(attemptLeast, roundtrip.Call) || errors.Is(a.err, errLost): // missing a very short timeout is not the node's fault
 		c.blame(ctx, p)
 	}
 }
@@ -320,7 +313,7 @@ func (c *Client) backoff(ctx context.Context, to *route, deadline time.Time) boo
 // A burst is retried whatever its size. Overload counts as lasting once it has outlasted the retries of a call.
 func (c *Client) backoffOverload(ctx context.Context, to *route, deadline time.Time) bool {
 	if to.overloads == 0 {
-		to.retryUntil = deadline.Add(-min(time.Until(deadline)/2, overloadReserve))
+		to.retryUntil = deadline.Add(-min(time.Until(deadline)/2, c.trips.Wait(overloadReserve, roundtrip.Stream)))
 	}
 	d := system.Jitter(system.Backoff{First: 2 * backoffFirst, Limit: overloadMost}.Delay(2 * to.overloads))
 	to.overloads++

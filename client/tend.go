@@ -5,8 +5,10 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 )
 
+// hungAfter and probeTimeout grow with the round trip. The other times are intervals and thresholds, and wait for no node.
 const (
 	tendEvery = 50 * time.Millisecond
 	pingAfter = 250 * time.Millisecond // silence of either side, while a caller waits, after which a node is pinged
@@ -108,7 +110,7 @@ func (l *link) tick(waits bool) {
 	switch silence := time.Duration(l.quiet) * tendEvery; {
 	case silence == pingAfter:
 		l.ping(false)
-	case silence >= hungAfter:
+	case silence >= l.peer.wait(hungAfter, roundtrip.Silence):
 		l.peer.failed() // before its callers hear of it and look for another
 		l.fail(fmt.Errorf("not a byte came from %s for %v, although it was asked for a sign of life", l.peer.name, silence))
 	}
@@ -154,7 +156,7 @@ func (c *Client) probeDown(now time.Time) {
 
 func (c *Client) probe(p *peer) {
 	defer p.probed()
-	if p.ask(wire.Header{Op: wire.OpPing}, probeTimeout).err != nil {
+	if p.ask(wire.Header{Op: wire.OpPing}, p.wait(probeTimeout, roundtrip.Stream)).err != nil {
 		p.failed()
 	} else {
 		p.answered()

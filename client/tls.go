@@ -14,12 +14,8 @@ import (
 // automatically; ca.crt is read only once.
 func LoadTLS(certsDir string) (*tls.Config, error) { return certs.ClientConfig(certsDir) }
 
-// connect opens a connection to addr, with TLS if c asks for it.
-func (c *Config) connect(ctx context.Context, addr string) (net.Conn, error) {
-	nc, err := c.Dial(ctx, addr)
-	if err != nil {
-		return nil, err
-	}
+// secure adds TLS to a connection to addr, if c asks for it.
+func (c *Config) secure(ctx context.Context, nc net.Conn, addr string) (net.Conn, error) {
 	if c.TLS == nil {
 		return socket.Direct(nc), nil
 	}

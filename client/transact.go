@@ -25,7 +25,7 @@ type Tx = txn.Tx
 // A transaction that writes needs the write role in all its buckets. It is cheapest if its keys share a
 // bucket and a {tag}.
 func (c *Client) Transact(ctx context.Context, fn func(tx *Tx) error) error {
-	ctx, cancel := kvcall.Bound(ctx, 0, c.cfg.Timeout)
+	ctx, cancel := kvcall.Bound(ctx, 0, c.timeout())
 	defer cancel()
 	coordinator := txn.Coordinator{
 		Ring:     func() *ring.Ring { return c.view.Load().ring },

@@ -11,7 +11,8 @@ import (
 	"github.com/ringcore/ringcore/internal/platform/system"
 )
 
-// How long an idle connection is safe from eviction.
+// How long an idle connection is safe from eviction. These matter only while the Limiter is full, and do not follow the
+// round trip, which a caller could fake.
 const (
 	HandshakeGrace = 200 * time.Millisecond // while others wait to be accepted
 	UnusedGrace    = time.Second            // a client that has not sent a request yet

@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	handshakeTimeout = 5 * time.Second
-	maxHandshakes    = 1024 // under way on one listener; one more ends the oldest
+	handshakeTimeout = 5 * time.Second // for one round trip of an unknown caller, however far away
+	maxHandshakes    = 1024            // under way on one listener; one more ends the oldest
 	lingerTimeout    = 500 * time.Millisecond
 	tlsHandshakeByte = 0x16 // the first of every TLS connection, and of no other protocol served
 )

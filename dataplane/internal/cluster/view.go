@@ -22,6 +22,8 @@ func Backoff(tries int) time.Duration {
 // Grace is how long to retry when too few nodes are up. It exceeds the time to detect a node's return.
 const Grace = 600 * time.Millisecond
 
+const defaultTimeout = 5 * time.Second
+
 // View is the cluster as one node sees it. dataplane.RouterConfig documents the fields.
 type View struct {
 	Self     ring.NodeID
@@ -34,7 +36,7 @@ type View struct {
 	Missing  func(service uint32, p ring.Partition) (why string, unserved bool)
 	Unpaused func(context.Context) error
 	Log      *slog.Logger
-	Timeout  time.Duration // of requests without a deadline
+	Timeout  time.Duration // of requests without a deadline; see RequestTimeout
 
 	Trips *roundtrip.Table // those of Local, if it has any
 }
@@ -44,7 +46,7 @@ func (v View) WithDefaults() *View {
 	v.Trips = cmp.Or(v.Trips, roundtrip.Of(v.Local))
 	v.Log = cmp.Or(v.Log, slog.Default())
 	if v.Timeout <= 0 {
-		v.Timeout = 5 * time.Second
+		v.Timeout = defaultTimeout
 	}
 	if v.Avoided == nil {
 		v.Avoided = func(ring.NodeID) bool { return false }
@@ -61,6 +63,17 @@ func (v View) WithDefaults() *View {
 	return &v
 }
 
+// RequestTimeout is the time of a request without a deadline: Timeout, or a default that follows the round trip.
+func (v *View) RequestTimeout() time.Duration {
+	if v.Timeout != defaultTimeout {
+		return v.Timeout
+	}
+	return v.Trips.Wait(defaultTimeout, roundtrip.Request)
+}
+
+// GraceTime is Grace, or the time to dial the farthest node.
+func (v *View) GraceTime() time.Duration { return v.Trips.Wait(Grace, roundtrip.Stream) }
+
 // Epoch is that of this node's ring.
 func (v *View) Epoch() uint64 { return uint64(v.Rings.Ring().Epoch) }
 
@@ -72,7 +85,7 @@ func (v *View) Deadline(ctx context.Context) time.Time {
 	if end, ok := ctx.Deadline(); ok {
 		return end
 	}
-	return time.Now().Add(v.Timeout)
+	return time.Now().Add(v.RequestTimeout())
 }
 
 // CatchUp fetches the ring of epoch from a node that has it, if it is newer than this node's. It blocks, at most

@@ -147,7 +147,8 @@ func Open(cfg GossipConfig) (*Gossip, error) {
 	return g, nil
 }
 
-// memberlistConfig is cfg in memberlist's terms.
+// memberlistConfig is cfg in memberlist's terms. Its timing cannot change while it runs, and need not: a probe has a
+// second for its round trip, and a node whose bytes arrive is up whatever gossip says.
 func memberlistConfig(cfg *GossipConfig, d *delegate) (*memberlist.Config, error) {
 	c := memberlist.DefaultLANConfig()
 	c.TCPTimeout = 3 * time.Second // bounds Close

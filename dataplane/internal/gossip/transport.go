@@ -272,7 +272,7 @@ func (c *versionCheckedConn) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Timeouts for finding the address to advertise.
+// Timeouts for finding the address to advertise. They wait for the resolver and for this machine, not for a peer.
 const (
 	lookupTimeout = 2 * time.Second
 	reachTimeout  = 500 * time.Millisecond

@@ -107,7 +107,7 @@ func (o *operation) endRound() {
 		o.lastCode, o.lastText = wire.QuorumNotMet, cluster.NotMet(o.quorumName(), up, need, voters)
 	}
 	// A client that has waited for the links to break is better off with another node.
-	if up < need && o.origin != nil && time.Since(o.began) > cluster.Grace || !o.retryBriefly() {
+	if up < need && o.origin != nil && time.Since(o.began) > o.r.GraceTime() || !o.retryBriefly() {
 		o.expire()
 	}
 }

@@ -177,4 +177,4 @@ func (w *write) hintEnds(i int, s slotState, hintNode ring.NodeID) {
 }
 
 // hintDeadline is independent of the caller's deadline: the replica needs the hint in any case.
-func (w *write) hintDeadline() time.Time { return time.Now().Add(w.r.Timeout) }
+func (w *write) hintDeadline() time.Time { return time.Now().Add(w.r.RequestTimeout()) }

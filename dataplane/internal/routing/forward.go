@@ -8,6 +8,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/internal/cluster"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/leaders"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -94,9 +95,10 @@ func (o *operation) send(node ring.NodeID, flags wire.Flags, body []byte, answer
 	})
 }
 
-// tryDeadline leaves time for another node if there is one and the operation may run twice.
+// tryDeadline leaves time for another node if there is one and the operation may run twice. A long value would only
+// be sent again beside itself.
 func (o *operation) tryDeadline() time.Time {
-	if o.exact || !o.repeatable() || len(o.slots) == 1 && o.info.N > 1 {
+	if o.exact || !o.repeatable() || len(o.call.Body) > wire.LongBody || len(o.slots) == 1 && o.info.N > 1 {
 		return o.deadline
 	}
 	return time.Now().Add(time.Until(o.deadline) / 2)
@@ -145,7 +147,9 @@ func (o *operation) full() bool { return o.lastCode == wire.DiskFull || o.lastCo
 const longAbsence = time.Second
 
 // longAbsent reports whether waiting for node is pointless.
-func (r *Router) longAbsent(node ring.NodeID) bool { return r.Absent(node) >= longAbsence }
+func (r *Router) longAbsent(node ring.NodeID) bool {
+	return r.Absent(node) >= r.Trips.WaitFor(node, longAbsence, roundtrip.Stream)
+}
 
 // allReplicasDown reports whether every node that has a slot is long absent.
 func (o *operation) allReplicasDown() bool {
@@ -183,7 +187,7 @@ type relay struct {
 func (o *operation) relay(i int) {
 	y := &relay{o: o, first: o.slots[i].Node, open: 1}
 	y.mu.Lock() // the hedge's answer reads the timer
-	y.timer = time.AfterFunc(relayHedge, y.hedge)
+	y.timer = time.AfterFunc(o.r.Trips.WaitMajority(relayHedge, roundtrip.Call), y.hedge)
 	y.mu.Unlock()
 	y.ask(i)
 }

@@ -3,6 +3,9 @@ package routing
 import (
 	"sync"
 	"time"
+
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
+	"github.com/ringcore/ringcore/metadata/ring"
 )
 
 // hedgeAfter is how long a replica may take before another one is asked too, and hedgeSlack how much longer.
@@ -14,6 +17,8 @@ const (
 // hedges schedules hedged reads. All share one timer, since nearly all are answered long before they are due. A read
 // stays queued until then, answered or not.
 type hedges struct {
+	trips *roundtrip.Table
+
 	mu    sync.Mutex // held for a few instructions
 	reads []hedged   // in the order of their times
 	armed bool
@@ -24,15 +29,23 @@ type hedged struct {
 	due time.Time
 }
 
-// add has one more replica asked for q after hedgeAfter, if the read is still open then.
+// delay is hedgeAfter, unless the nearest majority is too far away to answer by then.
+func (h *hedges) delay() time.Duration { return h.trips.WaitMajority(hedgeAfter, 2) }
+
+// tooFar reports whether every read that asks node first would be hedged.
+func (h *hedges) tooFar(node ring.NodeID) bool {
+	return h.trips.Farthest() > hedgeAfter && h.trips.To(node) > h.delay()
+}
+
+// add has one more replica asked for q after the delay, if the read is still open then.
 func (h *hedges) add(q *read) {
-	due := time.Now().Add(hedgeAfter)
+	due := time.Now().Add(h.delay())
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.reads = append(h.reads, hedged{q, due})
 	if !h.armed {
 		h.armed = true
-		time.AfterFunc(hedgeAfter, h.fire)
+		time.AfterFunc(h.delay(), h.fire)
 	}
 }
 

@@ -235,7 +235,7 @@ func (o *operation) decline(me int) {
 func (o *operation) retryBriefly() bool {
 	now := time.Now()
 	if o.graceEnds.IsZero() {
-		o.graceEnds = now.Add(min(cluster.Grace, time.Until(o.deadline)/2))
+		o.graceEnds = now.Add(min(o.r.GraceTime(), time.Until(o.deadline)/2))
 	}
 	if !now.Before(o.graceEnds) {
 		return false

@@ -91,7 +91,7 @@ func (q *read) start() {
 }
 
 // choose fills order with this node and the other readable slots that are up,
-// which take turns; avoided ones come last. It returns how many slots are readable, up or not.
+// which take turns; avoided and far ones come last. It returns how many slots are readable, up or not.
 func (q *read) choose() (readable int) {
 	k := len(q.slots)
 	q.order[0] = uint8(q.me)
@@ -109,7 +109,7 @@ func (q *read) choose() (readable int) {
 		readable++
 		switch node := q.slots[i].Node; {
 		case i == q.me || !q.o.r.Up(node):
-		case q.o.r.Avoided(node):
+		case q.o.r.Avoided(node), q.o.r.hedges.tooFar(node):
 			avoided = append(avoided, uint8(i))
 		default:
 			q.order[q.n] = uint8(i)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/internal/cluster"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
@@ -230,7 +231,7 @@ func (o *operation) repairLater() {
 	call.Body = bytes.Clone(call.Body)
 	r.goroutines.Go(func() {
 		defer x.remove(key)
-		if system.Sleep(r.stop, repairAfter) {
+		if system.Sleep(r.stop, r.Trips.Wait(repairAfter, 1)) {
 			x.running <- struct{}{}
 			r.repair(key.service, &info, &call)
 			<-x.running
@@ -274,7 +275,7 @@ func (r *Router) repair(service uint32, info *wire.ServiceInfo, call *wire.Call)
 		}
 	}
 	h := requestHeader(wire.OpRead, wire.FlagRecords, service, g, part)
-	replicas := slices.Collect(r.AskAll(r.stop, h, call, requests, time.Now().Add(repairTimeout)))
+	replicas := slices.Collect(r.AskAll(r.stop, h, call, requests, time.Now().Add(r.Trips.Wait(repairTimeout, roundtrip.Request))))
 	if len(replicas) < 2 {
 		return
 	}
@@ -292,7 +293,7 @@ func (r *Router) repair(service uint32, info *wire.ServiceInfo, call *wire.Call)
 		replicas[i].Body = effects[i]
 	}
 	behind := slices.DeleteFunc(replicas, func(x cluster.Exchange) bool { return x.Body == nil })
-	for range r.AskAll(r.stop, requestHeader(wire.OpEffect, 0, service, g, part), call, behind, time.Now().Add(repairTimeout)) {
+	for range r.AskAll(r.stop, requestHeader(wire.OpEffect, 0, service, g, part), call, behind, time.Now().Add(r.Trips.Wait(repairTimeout, roundtrip.Request))) {
 		r.repairs.brought.Add(1)
 	}
 }

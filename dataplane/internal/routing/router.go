@@ -68,6 +68,7 @@ func New(c Config) *Router {
 	}
 	c.Cork = cmp.Or(c.Cork, new(socket.Cork))
 	r := &Router{Config: c, ids: system.RequestIDs.Rand()}
+	r.hedges.trips = c.Trips
 	r.repairs.keys = map[repairKey]struct{}{}
 	r.repairs.running = make(chan struct{}, repairsAtOnce)
 	r.writes.queues = map[writeQueueID]*writeQueue{}
@@ -143,7 +144,7 @@ func (r *Router) do(o *operation) {
 		}
 	}
 	if o.deadline.IsZero() {
-		o.deadline = time.Now().Add(r.Timeout)
+		o.deadline = time.Now().Add(r.RequestTimeout())
 	}
 	g := r.Rings.Ring()
 	if o.partitions == 0 && o.from == "" && o.batch() && g.Resized() != 0 && !locatedBy(g, &o.call) {
@@ -157,11 +158,13 @@ func (r *Router) do(o *operation) {
 	o.plan()
 }
 
-// answerTime is the most of a caller's timeout that is reserved for the reply's transit.
+// answerTime is the most of a caller's timeout that is reserved for the reply's transit, unless nodes are far apart.
 const answerTime = 100 * time.Millisecond
 
 // early returns a time shortly before end, so that a reply sent then arrives before the deadline.
-func early(end time.Time) time.Time { return end.Add(-min(time.Until(end)/10, answerTime)) }
+func (r *Router) early(end time.Time) time.Time {
+	return end.Add(-min(time.Until(end)/10, r.Trips.Wait(answerTime, 2)))
+}
 
 // Bounds of what a node does for all its callers together.
 const (

@@ -94,7 +94,7 @@ func (r *Router) serveCall(in Inbound) {
 		origin: in.Origin, to: in.To, from: in.From, epoch: ring.Epoch(in.Epoch), gen: ring.Gen(in.Gen), span: span,
 	}
 	if !in.Deadline.IsZero() {
-		o.deadline = early(in.Deadline)
+		o.deadline = r.early(in.Deadline)
 	}
 	if in.Origin != nil {
 		o.began, o.transit, o.delayed = in.Origin.Arrival()

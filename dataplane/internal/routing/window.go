@@ -49,7 +49,7 @@ func (r *Router) newWindow(ctx context.Context, op wire.Op, service string, call
 		r: r, op: op, service: wire.ServiceID(service), name: service, began: time.Now(), end: r.Deadline(ctx), parent: r.traceOf(ctx),
 		calls: calls, answers: make([]result, len(calls)), left: len(calls),
 	}
-	w.deadline = early(w.end)
+	w.deadline = w.r.early(w.end)
 	if op == wire.OpQuery {
 		w.account = memory.AccountOf(ctx)
 		w.budget = w.account.Budget()

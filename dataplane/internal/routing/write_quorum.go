@@ -5,6 +5,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/internal/cluster"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -72,7 +73,7 @@ func (w *write) decide() (d decision) {
 		w.phase = writeClosed
 	case open > 0 && !w.counted:
 		if w.counting == nil {
-			w.counting = time.AfterFunc(countFor, w.countEnds)
+			w.counting = time.AfterFunc(w.r.Trips.Wait(countFor, 2), w.countEnds)
 		}
 	default:
 		w.await(got, spare)
@@ -166,6 +167,9 @@ func (w *write) quorumFailed(d decision) {
 // noticeWithin bounds the time it takes to detect that a node is back: a redial and two ticks of the transport.
 const noticeWithin = 350 * time.Millisecond
 
+// noticeTime is noticeWithin, or the time to dial the farthest node.
+func (w *write) noticeTime() time.Duration { return w.r.Trips.Wait(noticeWithin, roundtrip.Call) }
+
 // A write can miss its quorum because a replica was down when the effect was sent, and that replica may be
 // back by the time the failure is known. So before the write fails, its effect is resent to the replicas
 // that are up now or come up shortly. It keeps its stamp, so it cannot replace later writes.
@@ -178,7 +182,7 @@ func (w *write) await(got, spare int) {
 		return
 	}
 	maybe := 0
-	hopeful := time.Now().Before(w.o.began.Add(noticeWithin)) && w.r.reachesMajority()
+	hopeful := time.Now().Before(w.o.began.Add(w.noticeTime())) && w.r.reachesMajority()
 	for i := range w.k {
 		if w.unreachable[i] && (w.r.Up(w.nodes[i]) || hopeful && !w.r.longAbsent(w.nodes[i])) {
 			maybe++
@@ -209,7 +213,7 @@ func (r *Router) reachesMajority() bool {
 // retry resends the effect to unreachable slots as their nodes come up, until the write ends or
 // a returned node would have been detected.
 func (w *write) retry() {
-	until := w.o.began.Add(min(noticeWithin, w.until.Sub(w.o.began)/2))
+	until := w.o.began.Add(min(w.noticeTime(), w.until.Sub(w.o.began)/2))
 	for tries := 0; w.sendAgain(); tries++ {
 		if !time.Now().Before(until) || !w.r.backOff(tries, until) {
 			break

@@ -13,6 +13,7 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
+// Of these only clockWait waits for a peer; Peers.AwaitTime extends it. A sample carries its own error of half a round trip.
 const (
 	clockEvery  = 500 * time.Millisecond // interval between samples of a peer's clock
 	clockFresh  = 4 * clockEvery         // how long a peer's reported cluster time stays valid

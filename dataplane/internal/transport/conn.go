@@ -32,12 +32,13 @@ type conn struct {
 	ctx     context.Context // done when the connection is gone
 
 	// Only the reading goroutine uses this group.
-	frames  *wire.Reader
-	timed   bool // reading has a deadline
-	transit transit
-	spare   []Request // for short requests
-	free    *Request  // for the next request; see Origin.Recycle. May be nil
-	now     time.Time // a reading of the clock that is fresh enough for the next request; else zero
+	frames   *wire.Reader
+	timed    bool // reading has a deadline
+	transit  transit
+	receipts receipts
+	spare    []Request // for short requests
+	free     *Request  // for the next request; see Origin.Recycle. May be nil
+	now      time.Time // a reading of the clock that is fresh enough for the next request; else zero
 
 	silence     silence
 	budget      *memory.Budget
@@ -86,6 +87,7 @@ func (c *conn) Read(p []byte) (int, error) {
 	if n > 0 {
 		c.now = time.Now()
 		c.silence.note(c.now)
+		c.confirmArrival(c.now)
 	}
 	return n, err
 }
@@ -132,9 +134,12 @@ func (c *conn) handle(f wire.Frame) error {
 	if c.firstEpoch.Load() == 0 {
 		c.firstEpoch.Store(f.Epoch)
 	}
+	if timedFromArrival(f.Op) {
+		age = 0
+	}
 	late := f.TimeoutMS > 0 && age >= f.Timeout()
-	if late && age > longTransit {
-		return fmt.Errorf("request dropped: %v in transit exceed its timeout", age)
+	if late && age > longTransit && c.silence.overlaps(now, age-longTransit) {
+		return fmt.Errorf("request dropped: %v in transit on a silent connection exceed its timeout", age)
 	}
 	if f.TimeoutMS > 0 {
 		r.Deadline = now.Add(f.Timeout() - age)

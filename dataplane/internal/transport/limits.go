@@ -14,8 +14,9 @@ const (
 	maxRequestBytes     = 64 << 20  // bytes of the requests under way on an accepted connection
 	maxPeerRequestBytes = 256 << 20 // maxRequestBytes for a peer
 
-	streamBuffer = 64 << 10 // bytes that a Stream gathers before it writes
-	keepBuffer   = 1 << 20  // a Stream frees a larger buffer after use
+	streamBuffer = 64 << 10  // bytes that a Stream gathers before it writes
+	streamPiece  = 256 << 10 // bytes that a Stream writes at a time
+	keepBuffer   = 1 << 20   // a Stream frees a larger buffer after use
 
 	defaultMaxConns        = 4096
 	defaultMaxInFlight     = 1024
@@ -23,16 +24,20 @@ const (
 )
 
 // Times. They count from the monotonic clock only.
+//
+// The dial timeout, overdueAfter and hungAfter are floors, and grow with the round trip. The other timeouts limit callers
+// that are not known yet, and cover several of the longest round trips. The rest are intervals, and wait for nobody.
 const (
 	defaultHelloTimeout = 5 * time.Second
 	defaultDialTimeout  = time.Second
 	nonMemberTimeout    = 10 * time.Second // of CallStranger, unless its context says less
 	readTimeout         = 30 * time.Second // for the next bytes of a long request that has begun
 
-	tickEvery  = 50 * time.Millisecond  // how late a deadline or a hung peer may be noticed
-	redialWait = 250 * time.Millisecond // between two attempts to reach a peer that is not up
-	pingAfter  = 250 * time.Millisecond // silence after which a peer is pinged
-	hungAfter  = 900 * time.Millisecond // silence, despite a ping, after which the connection is closed
+	tickEvery    = 50 * time.Millisecond  // how late a deadline or a hung peer may be noticed
+	redialWait   = 250 * time.Millisecond // between two attempts to reach a peer that is not up
+	pingAfter    = 250 * time.Millisecond // silence after which a peer is pinged
+	overdueAfter = 500 * time.Millisecond // silence after which an election does not wait for the peer
+	hungAfter    = 900 * time.Millisecond // silence, despite a ping, after which the connection is closed
 )
 
 // Rate limits on pings to idle peers, so that idle traffic does not grow with the square of the

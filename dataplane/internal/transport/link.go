@@ -12,6 +12,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/fastpath"
 	"github.com/ringcore/ringcore/internal/platform/outbox"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 )
 
 // call is one request that this node has sent, or will send when it is connected.
@@ -20,7 +21,13 @@ type call struct {
 	deadline time.Duration // on the Peers' clock; 0 for none
 	writes   uint64        // Outbox.Writes when the call was queued
 	read     bool          // an OpRead or OpQuery
+	end      int64         // its position in the link's flow
+	patient  bool          // see timedFromArrival
 }
+
+// timedFromArrival reports whether the timeout of a request leaves out its time in transit. The messages of a log are valid
+// however late they come, and one that has timed out would be sent again behind itself.
+func timedFromArrival(op wire.Op) bool { return op == wire.OpConsensus }
 
 // lingerFrom is the number of reads in flight to a peer from which further reads stay queued
 // until a reply arrives. They then share one system call and one wakeup, in each direction.
@@ -38,6 +45,8 @@ type link struct {
 	heard     atomic.Bool // the peer has sent or read something since the last tick
 	ticks     linkTicks
 	latency   outbox.Latency
+	flow      roundtrip.Flow
+	received  atomic.Int64 // bytes
 
 	mu      sync.Mutex // held for a few instructions, never while done is called
 	id      uint64     // the last request's
@@ -70,6 +79,14 @@ func (l *link) send(h *wire.Header, body []byte, c call) *wire.Error {
 	if h.Op == wire.OpCommand {
 		body = l.withLatency(body)
 	}
+	if h.Op == wire.OpEffect && h.TimeoutMS > 0 && l.flow.Delay() > h.Timeout() { // it becomes a hint, and the queue stays short
+		return wire.Errorf(wire.Overload, "the link to node %s is too full for the write to arrive in time", l.peer.node)
+	}
+	if l.out.Full() {
+		return l.queueFull()
+	}
+	c.end = l.flow.Queue(wire.HeaderSize + len(body))
+	c.patient = timedFromArrival(h.Op)
 	linger, refusal := l.add(h, c)
 	if refusal != nil {
 		return refusal
@@ -82,9 +99,13 @@ func (l *link) send(h *wire.Header, body []byte, c call) *wire.Error {
 		return nil // already removed, and done was called
 	}
 	if err == outbox.ErrFull {
-		return wire.Errorf(wire.Overload, "%d bytes wait to be written to node %s", maxPeerQueued, l.peer.node)
+		return l.queueFull()
 	}
 	return wire.Errorf(wire.Unavailable, "the connection to node %s broke", l.peer.node)
+}
+
+func (l *link) queueFull() *wire.Error {
+	return wire.Errorf(wire.Overload, "%d bytes wait to be written to node %s", maxPeerQueued, l.peer.node)
 }
 
 // add makes c pending under a new id, which it puts into h.
@@ -152,6 +173,8 @@ func (l *link) Read(p []byte) (int, error) {
 	n, err := l.c.Read(p)
 	if n > 0 {
 		l.heard.Store(true)
+		l.received.Add(int64(n))
+		l.peer.own.liveness.Worked(l.peer.node)
 	}
 	return n, err
 }
@@ -174,6 +197,7 @@ func (l *link) read() error {
 		l.peer.own.cfg.SawEpoch(l.peer.node, f.Epoch)
 		l.noteUnreached(f.Flags&wire.FlagUnreached != 0)
 		if c, ok := l.remove(f.ID); ok { // else its deadline has passed
+			l.flow.Arrive(c.end)
 			c.done(f, nil)
 		} else if done := l.takeAwait(f.ID); done != nil {
 			done(f, nil)
@@ -203,12 +227,17 @@ func (l *link) fail(cause error) {
 	}
 }
 
-// expire ends the calls whose deadline has passed.
+// expire ends the calls whose deadline has passed. It is called once a tick.
 func (l *link) expire(now time.Duration) {
 	l.mu.Lock()
 	var late []call
 	for id, c := range l.pending {
-		if c.deadline != 0 && c.deadline <= now {
+		switch {
+		case c.deadline == 0:
+		case c.patient && !l.flow.HasArrived(c.end):
+			c.deadline = max(c.deadline, now) + tickEvery
+			l.pending[id] = c
+		case c.deadline <= now:
 			late = append(late, c)
 			delete(l.pending, id)
 			if c.read {

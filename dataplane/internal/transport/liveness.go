@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -174,6 +175,7 @@ func (l *Liveness) update(node ring.NodeID, note func(*evidence)) {
 // Each node sends its requests over connections of its own, so a firewall can block one direction alone. Both
 // ends notice: one gets requests from a node that it cannot reach, and says so in its replies.
 
+// These begin after the time to dial back, which follows the round trip; see callerUnreachable.
 const (
 	oneWayLikely = 100 * time.Millisecond // enough to choose leaders by: a mistake costs a hand-over
 	oneWayAfter  = time.Second            // a shorter outage is not reported: a node has started or resumed
@@ -240,7 +242,11 @@ func (l *Liveness) setUnreached(node ring.NodeID, unreached bool) {
 // time to dial back.
 func (c *conn) callerUnreachable() bool {
 	live := c.server.cfg.Liveness
-	if c.kind != wire.ConnPeer || live == nil || live.MaybeUp(c.from) || time.Since(c.opened) < redialWait {
+	if c.kind != wire.ConnPeer || live == nil || live.MaybeUp(c.from) {
+		return false
+	}
+	dialBack := roundtrip.Of(c.server.cfg.Identity.Network).WaitFor(c.from, redialWait, roundtrip.Call)
+	if time.Since(c.opened) < dialBack {
 		return false
 	}
 	live.calledWhileDown(c.from)

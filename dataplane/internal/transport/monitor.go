@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
@@ -51,10 +52,14 @@ func (p *Peers) monitor() {
 }
 
 // AwaitTime returns when this node has learned the cluster time, when no peer is up, or after a
-// second. In the last two cases the node keeps its own estimate.
+// second or the time of a dial. In the last two cases the node keeps its own estimate.
 func (p *Peers) AwaitTime(ctx context.Context) {
 	p.probe()
-	p.cfg.Clocks.await(ctx, func() bool { return slices.ContainsFunc(p.cfg.Members(), p.liveness.MaybeUp) })
+	anybodyUp := func() bool { return slices.ContainsFunc(p.cfg.Members(), p.liveness.MaybeUp) }
+	p.cfg.Clocks.await(ctx, anybodyUp)
+	for waited := clockWait; waited < p.trips.Wait(clockWait, roundtrip.Stream); waited += clockWait {
+		p.cfg.Clocks.await(ctx, anybodyUp)
+	}
 }
 
 // sampleClocks asks members what time it is: all of them until this node is sure of it or if a clock was set, else some.
@@ -127,10 +132,16 @@ func (p *peer) tick(now time.Duration, idle bool) (asked bool) {
 	}
 	l.expire(now)
 	busy := l.countTick()
+	trips := p.own.trips
+	hung := trips.WaitFor(p.node, hungAfter, roundtrip.Silence)
+	l.flow.Tick(trips.To(p.node), l.ticks.silent >= trips.WaitFor(p.node, overdueAfter, roundtrip.Silence))
 	switch t := &l.ticks; {
-	case t.silent >= hungAfter && t.pinged >= hungAfter-pingAfter:
+	case t.silent >= hung && t.pinged >= hung-pingAfter:
 		l.close(fmt.Errorf("nothing received for %v, not even the reply to a ping", t.silent))
 	case t.mute >= pingAfter: // the peer may soon consider us gone; see silence
+		l.ping(true)
+	case l.flow.Backlog() > roundtrip.SmallBacklog && t.unpinged >= pingAfter: // its reply shows how much has arrived
+		t.unpinged = 0
 		l.ping(true)
 	case t.silent >= pingAfter && (busy || idle):
 		l.ping(false)
@@ -142,10 +153,11 @@ func (p *peer) tick(now time.Duration, idle bool) (asked bool) {
 // linkTicks are a link's timers, used only by the monitor. They advance by ticks, so that a node that was itself
 // suspended, and has unread input, does not consider all its peers dead.
 type linkTicks struct {
-	silent time.Duration // since the last sign of the peer
-	pinged time.Duration // the part of silent with a ping outstanding or the queue full
-	mute   time.Duration // since the last request was sent, while any is unanswered
-	lastID uint64        // the id of the last request sent
+	silent   time.Duration // since the last sign of the peer
+	pinged   time.Duration // the part of silent with a ping outstanding or the queue full
+	mute     time.Duration // since the last request was sent, while any is unanswered
+	unpinged time.Duration // since the last ping behind a backlog
+	lastID   uint64        // the id of the last request sent
 }
 
 // countTick advances l.ticks, and reports whether a request is waiting for its reply.
@@ -154,6 +166,7 @@ func (l *link) countTick() (busy bool) {
 	t := &l.ticks
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	t.unpinged += tickEvery
 	t.mute += tickEvery
 	if len(l.pending) <= l.pings || l.id != t.lastID {
 		t.mute = 0
@@ -179,13 +192,13 @@ func (l *link) ping(keepalive bool) {
 	p := l.peer.own
 	node := l.peer.node
 	sent := time.Now()
+	backlog, received := l.flow.Backlog(), l.received.Load()
 	done := func(f wire.Frame, err error) {
 		l.countPing(-1)
 		if err != nil {
 			return
 		}
-		l.noteTrip(time.Since(sent))
-		p.liveness.Worked(node)
+		l.noteTrip(time.Since(sent), backlog+l.received.Load()-received)
 		if p.cfg.Clocks != nil {
 			p.cfg.Clocks.record(node, f.Body, sent)
 		}

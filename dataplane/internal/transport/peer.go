@@ -134,6 +134,7 @@ func (p *peer) linkUp(l *link) (unsent []waitingCall, first bool) {
 	p.waiting = nil
 	p.bytes = 0
 	p.link = l
+	p.own.trips.SetFlow(p.node, &l.flow)
 	return unsent, true
 }
 
@@ -165,6 +166,7 @@ func (p *peer) unlink(cause error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.link = nil
+	p.own.trips.SetFlow(p.node, nil)
 	p.lost = cause
 	p.own.broke(p.node, cause)
 }

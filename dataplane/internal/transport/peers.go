@@ -41,7 +41,7 @@ type PeersConfig struct {
 	Off    fastpath.Off // set by tests
 	Logger *slog.Logger // slog.Default() if nil
 
-	DialTimeout time.Duration // for connecting and the hello together; 1s if 0
+	DialTimeout time.Duration // for connecting and the hello together, or longer for a far node; 1s if 0
 	MaxInFlight int           // requests under way to one peer; 16384 if 0
 	// Connect opens a connection; through Identity.Network if nil.
 	Connect func(ctx context.Context, addr string) (net.Conn, error)
@@ -261,7 +261,9 @@ func (p *Peers) Dial(ctx context.Context, node ring.NodeID, conn byte) (net.Conn
 		return nil, fmt.Errorf("reach node %s: %w", node, errors.Join(context.Cause(ctx), err))
 	}
 	if err != nil {
-		p.broke(node, err)
+		if p.trips.Flow(node) == nil { // else the connection for requests knows better: this one may only have lost a packet
+			p.broke(node, err)
+		}
 		return nil, wire.Errorf(wire.Unavailable, "node %s cannot be reached: %v", node, err)
 	}
 	t, ok := p.conns.add(c)
@@ -282,16 +284,28 @@ func (p *Peers) dial(ctx context.Context, node ring.NodeID, conn byte, accepted 
 	if !ok {
 		return nil, wire.Hello{}, fmt.Errorf("no address is known for node %s", node)
 	}
-	ctx, cancel := context.WithTimeout(ctx, p.cfg.DialTimeout)
-	defer cancel()
 	say := p.cfg.Identity.hello(node)
 	say.Sent = wire.SentAt(p.now())
+	began, limit := time.Now(), p.trips.WaitFor(node, p.cfg.DialTimeout, 2*roundtrip.Stream) // far away, time for a second SYN
+	connecting, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	first, err := p.cfg.Connect(connecting, addr)
+	if err != nil {
+		return nil, wire.Hello{}, fmt.Errorf("connect to %s: %w", addr, err)
+	}
+	accepted()
+	if p.trips.To(node) == 0 {
+		p.trips.Note(node, time.Since(began))
+	}
+	ctx, cancel = context.WithDeadline(ctx, began.Add(roundtrip.Handshake(limit, time.Since(began))))
+	defer cancel()
 	connect := func(ctx context.Context, addr string) (net.Conn, error) {
-		c, err := p.cfg.Connect(ctx, addr)
-		if err == nil {
-			accepted()
+		c := first
+		first = nil
+		if c == nil { // once more, without TLS
+			return p.cfg.Connect(ctx, addr)
 		}
-		return c, err
+		return c, nil
 	}
 	c, theirs, err := p.cfg.Identity.Trust.dialHello(ctx, connect, addr, conn, say)
 	if err != nil {

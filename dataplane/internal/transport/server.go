@@ -204,6 +204,7 @@ func (s *Server) serveRequests(nc *tracked, kind byte, hello *wire.Hello) error 
 		maxBody = min(maxBody, maxNonMemberBody)
 	}
 	c.out = outbox.New(nc.Conn, outbox.Config{Cork: s.cfg.Cork, Caps: hello.Caps, Off: s.cfg.Off, Limit: queued, Budget: c.budget})
+	c.receipts.wanted = kind == wire.ConnPeer || slices.Contains(hello.Caps, outbox.CapReceipts)
 	c.frames = wire.NewReader(c, maxBody)
 	c.frames.Limit(c.budget)
 	if hello.Sent > 0 {

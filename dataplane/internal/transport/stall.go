@@ -7,7 +7,8 @@ import (
 	"github.com/ringcore/ringcore/internal/platform/system"
 )
 
-// longTransit is a delay after which the sender has given up on the connection.
+// longTransit is how long a request lies in a silent connection until its sender has probably given that up. A request
+// that has only queued behind others fails alone.
 const longTransit = time.Second
 
 // transit estimates how long a connection's requests spent in queues, buffers and the network. A paused
@@ -44,6 +45,7 @@ func (t *transit) age(now time.Time, sent uint32) time.Duration {
 	return late
 }
 
+// These decide whether a write is safe, so they follow no measurement. Distance delays bytes, and makes no gaps.
 const (
 	longSilence  = 500 * time.Millisecond // shorter than any silence for which a sender gives a connection up (hungAfter)
 	silenceSlack = 20 * time.Millisecond  // delay after a silence that is still considered normal

@@ -29,10 +29,46 @@ type Stream struct {
 	check  uint32
 	frames *wire.Reader
 	out    []byte // written, not yet flushed
+
+	mu       sync.Mutex    // held to move the deadline
+	patience time.Duration // how far away the deadline was when it was set; not above 0 if it cannot move
 }
 
 func newStream(c net.Conn, peer ring.NodeID, check uint32, maxBody int) *Stream {
-	return &Stream{c: c, peer: peer, check: check, frames: wire.NewReader(c, maxBody)}
+	s := &Stream{c: c, peer: peer, check: check}
+	s.frames = wire.NewReader(streamReader{s}, maxBody)
+	return s
+}
+
+// streamReader notes the progress of long frames.
+type streamReader struct{ *Stream }
+
+func (r streamReader) Read(p []byte) (int, error) {
+	n, err := r.c.Read(p)
+	if n > 0 && r.frames.Long() {
+		r.renewDeadline()
+	}
+	return n, err
+}
+
+func (s *Stream) renewDeadline() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.patience > 0 {
+		_ = s.c.SetDeadline(time.Now().Add(s.patience)) // the next read or write fails too
+	}
+}
+
+// write writes b in pieces, to notice progress.
+func (s *Stream) write(b []byte) error {
+	for {
+		n, err := s.c.Write(b[:min(len(b), streamPiece)])
+		b = b[n:]
+		if err != nil || len(b) == 0 {
+			return err
+		}
+		s.renewDeadline()
+	}
 }
 
 // Peer is the node at the other end.
@@ -71,7 +107,7 @@ func (s *Stream) Flush() error {
 	if len(s.out) == 0 {
 		return nil
 	}
-	_, err := s.c.Write(s.out)
+	err := s.write(s.out)
 	s.out = s.out[:0]
 	if cap(s.out) > keepBuffer {
 		s.out = nil
@@ -79,8 +115,14 @@ func (s *Stream) Flush() error {
 	return err
 }
 
-// SetDeadline bounds all reads and writes, also those under way; zero lifts it.
-func (s *Stream) SetDeadline(t time.Time) error { return s.c.SetDeadline(t) }
+// SetDeadline bounds all reads and writes, also those under way; zero lifts it. Whenever a part of a long frame
+// moves, the time begins anew.
+func (s *Stream) SetDeadline(t time.Time) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.patience = time.Until(t)
+	return s.c.SetDeadline(t)
+}
 
 // Close closes the connection and discards unflushed frames. It unblocks readers and writers, and is
 // idempotent.

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -41,9 +42,19 @@ func hasAge(call []byte) bool {
 	return len(afterKey) > flagsAt && afterKey[flagsAt]&aged != 0
 }
 
-func (l *link) noteTrip(took time.Duration) {
+// farTrip is the round trip from which TCP itself makes large values queue, so that a queue shows no fault of the link.
+const farTrip = 20 * time.Millisecond
+
+// noteTrip records a ping that had so many bytes before it, in both directions. One that may have queued lengthens no wait.
+func (l *link) noteTrip(took time.Duration, before int64) {
 	l.latency.Note(took)
-	l.peer.own.trips.Note(l.peer.node, took)
+	table, node := l.peer.own.trips, l.peer.node
+	queued := before > roundtrip.SmallBacklog && took > table.To(node)
+	if !queued {
+		table.Note(node, took)
+	} else if table.To(node) >= farTrip {
+		return
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.trips.last[l.trips.n%len(l.trips.last)] = took

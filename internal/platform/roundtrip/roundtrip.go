@@ -14,6 +14,15 @@ import (
 // Longest caps a measured round trip, so that every wait stays bounded.
 const Longest = time.Second
 
+// Silence is how many round trips a connection may be silent: a ping's, and TCP's retransmission of it in a queue.
+const Silence = 5
+
+// Handshake returns the time for all of a dial whose TCP connect has taken so long, and at least floor. The remote kernel
+// answers a connect, so that measures the distance even to an unknown or busy node.
+func Handshake(floor, connect time.Duration) time.Duration {
+	return max(floor, Stream*min(connect, Longest))
+}
+
 // Estimate is the round trip to one peer: the least of its last samples. So it measures distance, and a peer that
 // hangs, or is busy for a few seconds, does not raise it. The zero value is ready, and safe for concurrent use.
 type Estimate struct {

@@ -2,6 +2,7 @@ package roundtrip
 
 import (
 	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -12,10 +13,11 @@ import (
 // Table holds a node's round trips to its peers; the transport feeds it. The zero value is ready, and safe for
 // concurrent use. A nil Table can be read, and gives every wait its floor.
 type Table struct {
-	farthest atomic.Int64
+	farthest, median atomic.Int64
 
 	mu    sync.RWMutex
 	peers map[ring.NodeID]*Estimate
+	flows map[ring.NodeID]*Flow
 }
 
 // Source is an optional interface of the values by which a part reaches other nodes, such as its dialer.
@@ -40,7 +42,7 @@ func (t *Table) Note(node ring.NodeID, took time.Duration) {
 		t.peers[node] = new(Estimate)
 	}
 	t.peers[node].Note(took)
-	t.findFarthest()
+	t.summarize()
 }
 
 // Forget drops the nodes that are gone from the cluster.
@@ -48,16 +50,18 @@ func (t *Table) Forget(gone func(ring.NodeID) bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	maps.DeleteFunc(t.peers, func(node ring.NodeID, _ *Estimate) bool { return gone(node) })
-	t.findFarthest()
+	t.summarize()
 }
 
-// findFarthest needs mu.
-func (t *Table) findFarthest() {
-	var farthest time.Duration
+// summarize needs mu.
+func (t *Table) summarize() {
+	trips := make([]time.Duration, 1, 16) // this node's own is 0
 	for _, e := range t.peers {
-		farthest = max(farthest, e.Get())
+		trips = append(trips, e.Get())
 	}
-	t.farthest.Store(int64(farthest))
+	slices.Sort(trips)
+	t.farthest.Store(int64(trips[len(trips)-1]))
+	t.median.Store(int64(trips[len(trips)/2]))
 }
 
 // To returns the round trip to node; 0 if it has never answered, or is this node.
@@ -90,4 +94,36 @@ func (t *Table) Wait(floor time.Duration, trips int) time.Duration {
 // WaitFor is Wait for work that involves only node.
 func (t *Table) WaitFor(node ring.NodeID, floor time.Duration, trips int) time.Duration {
 	return max(floor, time.Duration(trips)*t.To(node))
+}
+
+// WaitMajority is Wait for work that the nearer half of the peers can finish.
+func (t *Table) WaitMajority(floor time.Duration, trips int) time.Duration {
+	if t == nil {
+		return floor
+	}
+	return max(floor, time.Duration(int64(trips)*t.median.Load()))
+}
+
+// SetFlow notes the Flow of a new connection to node, or nil when that has ended.
+func (t *Table) SetFlow(node ring.NodeID, f *Flow) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if f == nil {
+		delete(t.flows, node)
+		return
+	}
+	if t.flows == nil {
+		t.flows = make(map[ring.NodeID]*Flow)
+	}
+	t.flows[node] = f
+}
+
+// Flow returns that of the connection to node; nil if there is none.
+func (t *Table) Flow(node ring.NodeID) *Flow {
+	if t == nil {
+		return nil
+	}
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	return t.flows[node]
 }
