@@ -9,6 +9,7 @@ import (
 
 // LeaseTime is how long a follower refuses to vote for others after it has heard from its leader.
 // The leader relies on that for [SafeLease], which allows for clocks that run at different rates.
+// All replicas must agree on it, so it follows no measurement. A read that finds no lease takes a round trip.
 const (
 	LeaseTime = 600 * time.Millisecond
 	SafeLease = LeaseTime - 30*time.Millisecond

@@ -34,6 +34,9 @@ func (g *group) advanceIf(change func() bool) {
 	for i := range out.envelopes {
 		g.send(out.members[out.envelopes[i].To].Node, out.envelopes[i], out.flags)
 	}
+	if out.inquiry != nil {
+		g.sendInquiry(out.members[out.inquiry.To].Node, out.inquiry)
+	}
 	for i := range out.replies {
 		w := &out.replies[i]
 		w.r.Reply(w.code, g.Epoch(), w.reply)
@@ -49,6 +52,7 @@ func (g *group) advanceIf(change func() bool) {
 // output is what a change of the replica calls for.
 type output struct {
 	envelopes  []consensus.Envelope
+	inquiry    *consensus.Envelope
 	members    []ring.Replica // whom they are for
 	flags      wire.Flags
 	replies    []waiter
@@ -60,6 +64,7 @@ func (g *group) takeOutput(envelopes []consensus.Envelope, replies []waiter) (ou
 	now := g.uptime()
 	out.replies = g.takeDue(replies) // first: Outbox may complete a hand-over
 	out.envelopes = g.core.Outbox(envelopes, now)
+	out.inquiry = g.takeInquiry()
 	out.members = g.core.Config().Members
 	view := coreView{leader: g.core.Leader(), commit: g.core.Commit().Index, applied: g.core.Applied().Index, gone: g.gone}
 	if g.core.Leads() {
@@ -97,7 +102,7 @@ func (g *group) wakeFollowers(view coreView) {
 	}
 }
 
-var errUnsent = errors.New("the node is down, or its disk is behind")
+var errUnsent = errors.New("the node is down, or its disk or link is behind")
 
 // send sends a request to another replica, and has the core take its response.
 func (g *group) send(to ring.NodeID, e consensus.Envelope, flags wire.Flags) {
@@ -124,15 +129,18 @@ func (g *group) send(to ring.NodeID, e consensus.Envelope, flags wire.Flags) {
 	}
 	q := e.Request
 	how := g.deliveryOf(to, &q)
-	if how == withheld || !g.Config.Up(to) {
+	if how == withheld || !g.Config.Up(to) || g.waitsForLink(to, &q) {
 		done(wire.Frame{}, errUnsent)
 		return
 	}
 	if how == asBulk {
 		flags |= wire.FlagBusy
 	}
-	h := wire.Header{Op: wire.OpConsensus, Service: g.v.ID.Service, Partition: uint16(g.v.ID.Partition), Gen: q.Gen, Flags: flags}
-	g.Config.Sender.Send(to, h, q.Encode(), time.Now().Add(peerTimeout), done)
+	g.Config.Sender.Send(to, g.header(q.Gen, flags), q.Encode(), time.Now().Add(peerTimeout), done)
+}
+
+func (g *group) header(gen uint64, flags wire.Flags) wire.Header {
+	return wire.Header{Op: wire.OpConsensus, Service: g.v.ID.Service, Partition: uint16(g.v.ID.Partition), Gen: gen, Flags: flags}
 }
 
 // received takes a node's response to e. mu is held.

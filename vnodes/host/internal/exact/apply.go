@@ -187,7 +187,7 @@ func AwaitLogged(ctx context.Context, v *slot.Vnode) error {
 	if g == nil || !g.Unfinished() {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, 3*leaderSilence)
+	ctx, cancel := context.WithTimeout(ctx, 3*g.set.leaderSilence())
 	defer cancel()
 	g.mu.Lock()
 	last := g.core.Last().Index

@@ -92,18 +92,18 @@ func (g *group) wantLeader(now time.Duration) {
 		_, before := g.reachable()
 		g.campaignAfter = max(g.campaignAfter, now+time.Duration(before)*campaignStep)
 	}
-	g.wantedUntil = now + leaderSilence
+	g.wantedUntil = now + g.set.leaderSilence()
 	g.campaign(now)
 }
 
 // doubtLeader notes that a request was sent on to a leader that this replica cannot ask. If such requests keep
 // coming and the leader stays silent, it has stepped down, and a new one is wanted. mu is held.
 func (g *group) doubtLeader(now time.Duration) {
-	if g.namedFirst <= g.heard || now > g.namedLast+electionTime {
+	if g.namedFirst <= g.heard || now > g.namedLast+g.set.electionTime() {
 		g.namedFirst = now
 	}
 	g.namedLast = now
-	if now > g.namedFirst+electionTime {
+	if now > g.namedFirst+g.set.electionTime() {
 		g.wantLeader(now)
 	}
 }
@@ -113,8 +113,10 @@ func (g *group) mayCampaign(now time.Duration) bool {
 	switch {
 	case now < g.campaignAfter, g.saving > 0, g.answersLate(now):
 		return false
-	case g.core.Campaigning() && now < g.campaignAfter+electionTime, g.core.Candidate() && now < g.savedAt+leaderSilence:
+	case g.core.Campaigning() && now < g.campaignAfter+g.set.electionTime(), g.core.Candidate() && now < g.savedAt+g.set.leaderSilence():
 		return false // answers to the last campaign may still come
+	case g.core.Campaigning() && !g.hasClearMajority():
+		return false // its requests may still be on their way
 	case !g.mayLead() && g.core.Hard().Memory != consensus.Lost:
 		return false
 	case now < g.relayUntil-relayTime/2: // another member has just named a leader
@@ -126,6 +128,10 @@ func (g *group) mayCampaign(now time.Duration) bool {
 
 func (g *group) campaign(now time.Duration) {
 	if !g.mayCampaign(now) {
+		return
+	}
+	free := g.inquire(now)
+	if !free {
 		return
 	}
 	g.campaignAfter = now + campaignStep/2 + system.Below(campaignStep)
@@ -150,17 +156,19 @@ func (g *group) handled(q *consensus.Request, a *consensus.Response, now time.Du
 		g.caughtUp = g.caughtUp || a.OK && q.Flags&consensus.Ready != 0 && a.Commit >= q.Commit
 		g.campaignAfter = now + consensus.LeaseTime + time.Duration(g.place(g.core.Self()))*campaignStep
 	case q.Kind == consensus.TakeOver:
-		g.wantedUntil = now + leaderSilence
+		g.wantedUntil = now + g.set.leaderSilence()
 		g.campaignAfter = now + campaignStep
 		g.failedOver = false
 	case q.Kind != consensus.PreVote && q.Kind != consensus.Vote:
 	case a.OK && q.Kind == consensus.Vote:
-		g.campaignAfter = now + electionTime
+		g.campaignAfter = now + g.set.electionTime()
+	case a.OK && g.leadsRather(q, now):
+		g.refuseAvoided(a, now)
 	case a.OK && g.precedes(q.From) && q.Term > g.yieldedIn && !g.core.Candidate():
 		// Two candidates would split the vote. It yields only once a term, since the other may be unable to win.
 		g.core.StepDown()
 		g.yieldedIn = q.Term
-		g.campaignAfter = max(g.campaignAfter, now+electionTime/2)
+		g.campaignAfter = max(g.campaignAfter, now+g.set.electionTime()/2)
 	case a.Leader == consensus.None:
 		if g.core.AheadOf(q) {
 			g.wantLeader(now) // that candidate may be unable to win
@@ -175,7 +183,7 @@ func (g *group) handled(q *consensus.Request, a *consensus.Response, now time.Du
 func (g *group) takeOverRefused(term uint64, now time.Duration) {
 	if g.core.Hard().Term == term && g.core.Fitness != consensus.Unfit && !g.core.Campaigning() {
 		g.campaignAfter = now
-		g.wantedUntil = now + leaderSilence
+		g.wantedUntil = now + g.set.leaderSilence()
 		g.campaign(now)
 	}
 }
@@ -192,7 +200,7 @@ func (g *group) leadershipChanged(due []waiter, now time.Duration) []waiter {
 	g.lagging = nil
 	g.forgetMissed()
 	g.term.end()
-	switch handingOver := g.handOverAt > 0 && now < g.handOverAt+successorWait; {
+	switch handingOver := g.handOverAt > 0 && now < g.handOverAt+g.set.successorWait(); {
 	case g.core.Leads():
 		g.wantedUntil = 0
 		g.set.counts.elections.Add(1)
@@ -200,7 +208,7 @@ func (g *group) leadershipChanged(due []waiter, now time.Duration) []waiter {
 			g.handOverAt = now
 		}
 	case handingOver:
-		g.campaignAfter = now + electionTime
+		g.campaignAfter = now + g.set.electionTime()
 	}
 	return due
 }

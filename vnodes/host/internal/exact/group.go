@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	peerTimeout    = 5 * time.Second
-	maxUncommitted = 2 << 20  // bytes of entries; a leader holds further commands
-	maxUnapplied   = 32 << 20 // bytes of entries; a replica takes no more
+	peerTimeout    = 5 * time.Second // for an answer, from when the request has arrived
+	maxUncommitted = 2 << 20         // bytes of entries; a leader holds further commands
+	maxUnapplied   = 32 << 20        // bytes of entries; a replica takes no more
 )
 
 // group runs a slot's consensus.Replica: it sends its requests, stores its state and applies its
@@ -56,6 +56,7 @@ type group struct {
 	unapplied
 	timers
 	inherited consensus.Mark // the last entry when the user's vnode was replaced
+	inquiry   inquiry
 	calls     recentCalls
 	fetch     snapshotFetch
 	missed    missed

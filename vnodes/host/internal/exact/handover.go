@@ -40,7 +40,7 @@ func (gs *Groups) AwaitHandOver(ctx context.Context, eligible func(ring.NodeID) 
 func (g *group) awaitedSuccessors() (others []ring.NodeID) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	electing := g.view.leader == consensus.None && g.handOverAt > 0 && g.uptime() < g.handOverAt+successorWait
+	electing := g.view.leader == consensus.None && g.handOverAt > 0 && g.uptime() < g.handOverAt+g.set.successorWait()
 	if !g.core.Leads() && !electing {
 		return nil
 	}
@@ -56,7 +56,7 @@ func (g *group) awaitedSuccessors() (others []ring.NodeID) {
 // handOver waits until other replicas lead the groups, which have become unfit. It gives up on
 // those without a successor, and after successorWait.
 func (gs *Groups) handOver(ctx context.Context, leaving []*group) {
-	ctx, cancel := context.WithTimeout(ctx, successorWait)
+	ctx, cancel := context.WithTimeout(ctx, gs.successorWait())
 	defer cancel()
 	since := gs.uptime()
 	leaving = slices.DeleteFunc(leaving, func(g *group) bool { return !g.seekSuccessor(since) })
@@ -94,7 +94,7 @@ func (g *group) handedOver(since time.Duration) bool {
 	defer g.mu.Unlock()
 	c := g.core.Config()
 	if !g.core.Leads() {
-		return g.view.leader != consensus.None || g.uptime() > g.handOverAt+electionTime
+		return g.view.leader != consensus.None || g.uptime() > g.handOverAt+g.set.electionTime()
 	}
 	for i, m := range c.Members[:c.Voters()] {
 		if f := g.core.Follower(i); i != g.core.Self() && f.Heard < since && !f.Failing && g.Config.Up(m.Node) {

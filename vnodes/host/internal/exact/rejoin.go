@@ -69,7 +69,7 @@ func (gs *Groups) rejoin(r *ring.Ring, id service.VnodeID) (done bool) {
 		case g.core.Hard().Memory != consensus.Intact && g.core.Self() != consensus.None: // it campaigns by itself
 		case g.caughtUp, g.core.Ready(), now > max(g.heard, g.sawOneWay)+env.DiscoveryTime:
 			done = true
-		case g.view.leader == consensus.None, now > g.heard+leaderSilence:
+		case g.view.leader == consensus.None, now > g.heard+gs.leaderSilence():
 			g.wantLeader(now)
 		}
 	})
@@ -112,7 +112,7 @@ func (gs *Groups) CatchesUp(id service.VnodeID) bool {
 func (g *group) catchesUp(rejoins bool) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return rejoins && g.core.Hard().Memory == consensus.Intact || g.core.NeedsSnapshot() && (g.fetch.running || g.uptime() < g.heard+leaderSilence)
+	return rejoins && g.core.Hard().Memory == consensus.Intact || g.core.NeedsSnapshot() && (g.fetch.running || g.uptime() < g.heard+g.set.leaderSilence())
 }
 
 // FollowsLeader reports whether the slot's group has a leader that is up.

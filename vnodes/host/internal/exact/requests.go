@@ -176,7 +176,7 @@ func (g *group) checkRepeat(r *wire.Request) readiness {
 		return readiness{do: repeatIt}
 	case r.Call.Age == 0, g.wouldRemember(time.Since(r.FirstSent)) && !g.v.MayHaveBypassedLog(r):
 		return readiness{}
-	case g.core.Fitness != consensus.Fit && g.uptime() < min(warmUp, g.heard+successorAge) && g.core.Config().Voters() > 1:
+	case g.core.Fitness != consensus.Fit && g.uptime() < min(warmUp, g.heard+g.set.successorAge()) && g.core.Config().Voters() > 1:
 		return readiness{do: holdIt} // a replica that remembers may be about to take over; later commands wait too
 	}
 	return readiness{refuseIt, wire.Maybe, "the leader does not remember whether the command has run"}
@@ -256,7 +256,7 @@ func (g *group) readView(view *slot.View, arrived time.Time) (ok, renews bool) {
 		return view.Stale, false
 	}
 	now, confirmed := g.set.leaseClock(arrived), g.core.Confirmed()
-	renews = now-consensus.SafeLease/2 > max(confirmed, g.renewedAt)
+	renews = now-g.set.renewAfter() > max(confirmed, g.renewedAt)
 	if renews {
 		g.renewedAt = now
 	}

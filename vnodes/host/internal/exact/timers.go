@@ -10,20 +10,15 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/follow"
 )
 
+// These times pace a replica or concern its own node, so distance does not change them. The others are in waits.go.
 const (
-	campaignStep  = 40 * time.Millisecond  // between tries, and between replicas in their order
-	electionTime  = 300 * time.Millisecond // a voter leaves a candidate this long to win
-	leaderSilence = time.Second            // a follower with uncommitted entries then campaigns
-	relayTime     = 300 * time.Millisecond
-	handOverTime  = 300 * time.Millisecond // how long a leader pauses for its successor
-	successorWait = time.Second
-	successorAge  = 500 * time.Millisecond // of what a leader knows about a successor
-	leastTenure   = 800 * time.Millisecond // after a failover: the leader serves what has waited, and the last one learns if it is isolated
-	slowTrip      = 700 * time.Millisecond // a slow leader allows for this round trip in a hand-over
-	slowSave      = time.Second            // a disk that takes longer makes its replica unfit
-	warmUp        = 3 * time.Second        // after a start, other replicas know recent calls better
-	applyTicks    = 5                      // from one batch to the next
-	tidyAfter     = time.Second
+	campaignStep = 40 * time.Millisecond  // between tries, and between replicas in their order
+	relayTime    = 300 * time.Millisecond // how long an answer that names a leader is used
+	slowTrip     = 700 * time.Millisecond // a slow leader allows for this round trip in a hand-over
+	slowSave     = time.Second            // a disk that takes longer makes its replica unfit
+	warmUp       = 3 * time.Second        // after a start, other replicas know recent calls better
+	applyTicks   = 5                      // from one batch to the next
+	tidyAfter    = time.Second
 
 	// Applied entries are kept for followers that lag. keepTime is well below the lag of GC
 	// watermarks, so that no write is replayed after the tombstone that deleted it is gone.
@@ -145,7 +140,7 @@ func (g *group) tickLeader(now time.Duration) {
 		}
 	}
 	if follow.Any(g.v) && (up < c.Voters() || g.hasOneWayLink()) { // a successor could not tell this leader of its writes
-		g.core.Confirm(now - leaderSilence)
+		g.core.Confirm(now - g.set.leaderSilence())
 	}
 	slow := g.v.InSlowTurn()
 	if slow { // see keepLead
@@ -154,18 +149,18 @@ func (g *group) tickLeader(now time.Duration) {
 	g.core.SetSpare(consensus.None)
 	switch {
 	case g.core.HandingOver():
-		if now > g.handOverAt+handOverTime+g.slack() {
+		if now > g.handOverAt+g.set.handOverTime()+g.slack() {
 			g.core.HandOver(consensus.None)
 		}
 	case !g.core.Ready():
 	case before == 0 && g.core.Fitness == consensus.Fit:
 		g.core.SetSpare(g.pickSpare(now))
 	case slow && g.core.Fitness == consensus.Fit:
-	case g.handOverAt > 0 && now < g.handOverAt+successorWait+g.slack():
-	case g.core.Fitness == consensus.Fit && g.failedOver && now < g.heard+leastTenure:
+	case g.handOverAt > 0 && now < g.handOverAt+g.set.successorWait()+g.slack():
+	case g.core.Fitness == consensus.Fit && g.failedOver && now < g.heard+g.set.leastTenure():
 	default:
-		g.core.Confirm(now - successorAge/2)
-		if to := g.successor(now - successorAge - g.slack()); to != consensus.None {
+		g.core.Confirm(now - g.set.successorAge()/2)
+		if to := g.successor(now - g.set.successorAge() - g.slack()); to != consensus.None {
 			g.handOverAt = now
 			g.core.HandOver(to)
 			g.set.counts.handOvers.Add(1)
@@ -190,12 +185,12 @@ func (g *group) needsLeader() bool {
 
 // tickFollower campaigns if a leader is needed, and fetches a snapshot if one is. mu is held.
 func (g *group) tickFollower(now time.Duration) {
-	leaderless := g.view.leader == consensus.None || now > g.heard+leaderSilence
+	leaderless := g.view.leader == consensus.None || now > g.heard+g.set.leaderSilence()
 	if now < g.wantedUntil || g.core.Hard().Memory == consensus.Lost || g.needsLeader() && leaderless {
 		g.campaign(now)
 	}
 	if g.core.NeedsSnapshot() {
-		if !g.fetch.running && now > g.heard+leaderSilence { // its leader may have stepped down
+		if !g.fetch.running && now > g.heard+g.set.leaderSilence() { // its leader may have stepped down
 			g.wantLeader(now)
 		}
 		g.fetchSnapshot(now)

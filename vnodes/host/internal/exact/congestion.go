@@ -1,0 +1,144 @@
+package exact
+
+import (
+	"slices"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/consensus"
+)
+
+// Behind a full link, a follower hears nothing from a leader that is well. The other followers of an idle group have no
+// lease left, and would vote for it. So:
+//
+//   - a follower asks its leader before it campaigns, unless that node is silent;
+//   - a voter that could lead as well does not support an avoided candidate;
+//   - a leader keeps back the entries for a full link while the other voters commit them.
+
+// inquiry is a follower's question whether its last leader still leads. It is a pre-vote that goes to that leader
+// alone, and belongs to no election.
+type inquiry struct {
+	state  inquiryState
+	leader int
+	term   uint64
+	at     time.Duration // when it was answered
+}
+
+type inquiryState uint8
+
+const (
+	noInquiry inquiryState = iota
+	inquiryDue
+	inquirySent
+	leaderStays
+	leaderGone // it has denied that it leads, is unfit, or has got the question and not answered
+)
+
+// lastLeader returns the other member that has led this term, or may have; else consensus.None. mu is held.
+func (g *group) lastLeader() int {
+	if vote := g.core.Hard().Vote; vote != g.Node { // it outlasts a restart
+		return g.core.Config().Index(vote)
+	}
+	return consensus.None
+}
+
+// inquire reports whether the way is free for a campaign, and asks the last leader if that is unknown. mu is held.
+func (g *group) inquire(now time.Duration) (free bool) {
+	leader, hard, q := g.lastLeader(), g.core.Hard(), &g.inquiry
+	if leader == consensus.None || g.core.Self() == consensus.None || hard.Memory == consensus.Lost {
+		return true
+	}
+	node := g.core.Config().Members[leader].Node
+	current := q.term == hard.Term && q.at >= g.heard
+	switch {
+	case !g.Config.Mutual(node), !g.set.trips().Flow(node).Live():
+		return true
+	case q.state == leaderGone && current && now < q.at+g.set.leaderSilence():
+		return true
+	case q.state != inquirySent:
+		*q = inquiry{state: inquiryDue, leader: leader, term: hard.Term}
+	}
+	return false
+}
+
+// takeInquiry returns the question that is due, and whom it is for; nil if there is none. mu is held.
+func (g *group) takeInquiry() *consensus.Envelope {
+	if g.inquiry.state != inquiryDue {
+		return nil
+	}
+	if g.core.Self() == consensus.None || g.lastLeader() != g.inquiry.leader {
+		g.inquiry = inquiry{}
+		return nil
+	}
+	g.inquiry.state = inquirySent
+	last := g.core.Last()
+	return &consensus.Envelope{To: g.inquiry.leader, Request: consensus.Request{
+		Kind: consensus.PreVote, From: g.core.Self(), Gen: g.core.Config().Gen, Term: g.inquiry.term + 1, Index: last.Index, LogTerm: last.Term,
+	}}
+}
+
+// sendInquiry asks the leader, which also makes that send a heartbeat. The timeout counts from the question's arrival.
+func (g *group) sendInquiry(to ring.NodeID, e *consensus.Envelope) {
+	g.Config.Sender.Send(to, g.header(e.Gen, 0), e.Encode(), time.Now().Add(g.set.electionTime()), func(f wire.Frame, err error) {
+		var a consensus.Response
+		answered := err == nil && f.Code == wire.OK && a.Parse(f.Body) == nil
+		g.advance(func() {
+			now := g.uptime()
+			g.inquiry.at = now
+			if answered && a.Leader == e.To && a.Fitness != consensus.Unfit {
+				g.inquiry.state = leaderStays
+				g.received(to, e, &a)
+				return
+			}
+			g.inquiry.state = leaderGone
+			if now < g.wantedUntil {
+				g.campaign(now)
+			}
+		})
+	})
+}
+
+// leadsRather reports whether this replica should lead rather than the sender of a pre-vote. mu is held.
+func (g *group) leadsRather(q *consensus.Request, now time.Duration) bool {
+	c, hard, last := g.core.Config(), g.core.Hard(), g.core.Last()
+	sameLog := last.Index == q.Index && last.Term == q.LogTerm
+	canWin := sameLog && g.core.Self() < c.Voters() && hard.Memory == consensus.Intact && hard.Settled >= c.Forced
+	return canWin && g.Config.Avoided(c.Members[q.From].Node) && !g.Config.Avoided(g.Node) && g.fitness(now) == consensus.Fit
+}
+
+// refuseAvoided refuses that pre-vote. It names the leader if that is well, and else campaigns. mu is held.
+func (g *group) refuseAvoided(a *consensus.Response, now time.Duration) {
+	a.OK = false
+	if g.inquiry.state == leaderStays && now < g.relayUntil {
+		a.Leader = g.core.Leader()
+	}
+	g.wantLeader(now)
+}
+
+// hasClearMajority reports whether a majority of the voters is up, and not behind a full link. Of a leader's followers,
+// only those count that take its entries. mu is held.
+func (g *group) hasClearMajority() bool {
+	c, voters := g.core.Config(), 0
+	for i, m := range c.Members[:c.Voters()] {
+		failing := g.core.Leads() && g.core.Follower(i).Failing
+		if i == g.core.Self() || g.Config.Up(m.Node) && !failing && !g.set.trips().Flow(m.Node).Full() {
+			voters++
+		}
+	}
+	return voters >= ring.Majority(c.Voters())
+}
+
+// waitsForLink reports whether the entries of q are better sent later. The follower gets heartbeats meanwhile, and other
+// requests to its node do not queue behind all that it lacks.
+func (g *group) waitsForLink(to ring.NodeID, q *consensus.Request) bool {
+	if len(q.Entries) == 0 || !g.set.trips().Flow(to).Full() {
+		return false
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	voters := g.core.Config().Voters()
+	needsAll := slices.ContainsFunc(g.waiters, func(w waiter) bool { return w.logged && w.r.Call.Copies(voters) > ring.Majority(voters) })
+	stalled := g.uptime()-g.set.leaderSilence() > g.stallsAt()
+	return g.core.Ready() && !g.core.HandingOver() && !needsAll && !stalled && g.hasClearMajority()
+}
