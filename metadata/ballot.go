@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
@@ -30,8 +31,10 @@ const (
 	// A ballot is abandoned after firstPatience. The later ones of a resize get more, up to LongestTry, which is below the
 	// default timeout of requests.
 	firstPatience = 1500 * time.Millisecond
-	// LongestTry bounds a ballot, unless all members that can be reached have promised and raft has no majority.
+	// LongestTry bounds a ballot within one region, unless all members that can be reached have promised and raft has no majority.
 	LongestTry = 4 * time.Second
+	// firstTrips is firstPatience in round trips: transactions and requests end, and raft commits four times.
+	firstTrips = 36
 
 	voteFile = "vote.json"
 )
@@ -84,12 +87,15 @@ func (s *State) fitBallot(old *State) {
 	}
 }
 
-// patience is how long the ballot of s may take.
-func (s *State) patience() time.Duration {
-	if s.Resize == nil {
-		return firstPatience
+// patience is how long the ballot of st may take. Members need not agree on it: any may abandon a ballot at any time.
+func (s *Store) patience(st *State) time.Duration {
+	trips := roundtrip.Of(s.cfg.Caller)
+	if st.Resize == nil {
+		return trips.Wait(firstPatience, 2*roundtrip.Commit)
 	}
-	return min(firstPatience+time.Duration(s.Resize.Tries)*firstPatience/3, LongestTry)
+	tries := st.Resize.Tries
+	floor := min(firstPatience+time.Duration(tries)*firstPatience/3, LongestTry)
+	return trips.Wait(floor, min(firstTrips+tries*roundtrip.Call, roundtrip.Ballot))
 }
 
 // Promise binds this node to the outcome of the ballot of st, also across a restart, which begins with st or a newer State.
@@ -148,7 +154,7 @@ func (s *Store) endBallots() {
 		var ways sync.WaitGroup // one needs a member that has not promised, the other raft; either may wait for long
 		for _, end := range []func(context.Context, *State) error{s.abandon, s.retrySwitch} {
 			ways.Go(func() {
-				for wait := st.patience(); system.Sleep(ctx, wait); wait = s.waits.tick {
+				for wait := s.patience(st); system.Sleep(ctx, wait); wait = s.waits.tick {
 					if err := end(ctx, st); err != nil {
 						s.log.Debug("ballot not ended", "err", err)
 					}

@@ -29,7 +29,8 @@ const (
 	snapshotThreshold = 1024 // log entries; a State is small, replaying is not free
 	trailingLogs      = 1024
 	poolSize          = 3
-	cachedLogs        = 8 // cached entries: a leader rereads the last one constantly
+	appendsInFlight   = 16 // to one follower; with fewer, an entry waits behind empty appends on a long link
+	cachedLogs        = 8  // cached entries: a leader rereads the last one constantly
 )
 
 // raftHome is the state that survives a restart of raft within this process.
@@ -140,6 +141,7 @@ func (h *raftHome) run(f *fsm) (_ *raftNode, err error) {
 	n.wire = &raftWire{ctx: ctx, contacts: h.contacts, tick: h.waits.tick, log: h.log}
 	n.wire.NetworkTransport = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream: newStreamLayer(h.cfg, h.acceptor), MaxPool: poolSize, Timeout: h.waits.rpc, Logger: hlog, MsgpackUseNewTimeFormat: true,
+		MaxRPCsInFlight: appendsInFlight,
 	})
 	defer func() {
 		if err != nil {

@@ -134,7 +134,10 @@ type pipeline struct {
 
 	committed uint64 // the commit index last sent, at the time told
 	told      time.Time
-	wrote     time.Time // when entries were last sent; raft may poll for their outcome
+
+	// unanswered counts the requests with entries that are under way. In a leadership transfer raft polls for their
+	// outcome in a loop, which only a full pipeline slows down.
+	unanswered atomic.Int32
 }
 
 // AppendEntries implements raft.AppendPipeline. It drops the repeats of an unchanged commit
@@ -144,8 +147,8 @@ func (p *pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.Appe
 	now := time.Now()
 	switch {
 	case len(req.Entries) > 0:
-		p.wrote = now
-	case req.LeaderCommitIndex == p.committed && now.Sub(p.told) < quietFor && now.Sub(p.wrote) >= quietFor:
+		p.unanswered.Add(1)
+	case req.LeaderCommitIndex == p.committed && now.Sub(p.told) < quietFor && p.unanswered.Load() == 0:
 		return nil, nil //nolint:nilnil // raft does not look at it
 	}
 	p.committed = req.LeaderCommitIndex
@@ -161,6 +164,9 @@ func (p *pipeline) relay(answered func()) {
 			refused := !f.Response().Success || f.Response().Term > f.Request().Term // or not answered
 			if !refused {
 				answered()
+			}
+			if len(f.Request().Entries) > 0 {
+				p.unanswered.Add(-1)
 			}
 			select {
 			case p.answers <- f:

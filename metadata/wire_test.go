@@ -43,6 +43,10 @@ func TestQuietPipeline(t *testing.T) {
 			}
 		}
 		time.Sleep(quietFor)
+		if say(8)+say(8) != 2 {
+			t.Error("a poll for a far follower's answer is dropped, so a leadership transfer spins")
+		}
+		p.unanswered.Add(-1)
 		said := 0
 		for range 100 {
 			time.Sleep(20 * time.Millisecond)
