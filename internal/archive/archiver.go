@@ -59,7 +59,7 @@ type RoleChanger interface {
 type Archiver struct {
 	Folder    store.Folder
 	Source    Source
-	Every     time.Duration // between the beginnings of two rounds; DefaultEvery if zero
+	Every     time.Duration // between the beginnings of two rounds, at least; DefaultEvery if zero
 	Keep      time.Duration // how far back any moment can be restored; DefaultKeep if zero
 	BaseEvery time.Duration // between two bases; a day, or Keep if that is shorter, if zero
 	Logger    *slog.Logger  // nothing is logged if nil
@@ -94,6 +94,7 @@ type writer struct {
 	readers      Readers   // of this session's segments
 	readersAfter *Head     // the segment whose readers those continue
 	quiet        time.Time // of the newest round that was not stored
+	nextRound    time.Time // not before; see Round.spacing
 	overflows    bool      // see overflowed
 	failing      time.Time // since when all steps have failed; zero if the last has not
 
@@ -142,6 +143,7 @@ func (c Archiver) Run(ctx context.Context) error {
 		if !system.Sleep(ctx, pause-time.Since(began)) {
 			return ctx.Err()
 		}
+		w.awaitSpacing(ctx)
 	}
 }
 
@@ -203,6 +205,7 @@ func (w *writer) round(ctx context.Context) error {
 	}
 	defer free()
 	w.Source.Upkeep(w.condition())
+	began := time.Now()
 	err = room.Create(ctx, name, store.Compressed(func(blocks io.Writer) (err error) {
 		r, err = w.Source.Round(ctx, w.archive.ID, last, blocks)
 		return err
@@ -225,6 +228,7 @@ func (w *writer) round(ctx context.Context) error {
 	}
 	if err == nil && !w.last.End {
 		w.working = true
+		w.nextRound = began.Add(r.spacing())
 		w.report(slog.LevelInfo, "archiving", "to", w.archive.String())
 	}
 	return err
@@ -258,7 +262,7 @@ func (w *writer) store(ctx context.Context, r Round, body func(io.Writer) error)
 		h.Changed = h.Number
 	}
 	h.Readers = w.readers
-	h.setPace(w.last, w.Every, w.quiet)
+	h.setPace(w.last, r.longestInterval(w.Every), w.quiet)
 	if err := w.archive.append(ctx, w.last, h, body); err != nil {
 		return err
 	}
@@ -269,7 +273,7 @@ func (w *writer) store(ctx context.Context, r Round, body func(io.Writer) error)
 // repeats reports whether h says nothing that last does not, and is not due as a heartbeat. The first empty round
 // says that the cluster is idle.
 func (h *Head) repeats(last *Head) bool {
-	return h.Records+last.Records == 0 && h.Users == nil && h.End == last.End && bytes.Equal(h.Meta, last.Meta) && h.Fixed.Sub(last.Fixed).Abs() < Heartbeat
+	return h.Records+last.Records == 0 && h.Users == nil && h.End == last.End && bytes.Equal(h.Meta, last.Meta) && h.Fixed.Sub(last.Fixed).Abs() < h.heartbeat()
 }
 
 // addUsers gives h the users if they have changed, and with each base, so that they expire no earlier than that.

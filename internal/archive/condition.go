@@ -48,7 +48,7 @@ func (w *writer) noteGap(h *Head) {
 	}
 	from := h.unchangedUntil(w.last)
 	w.Logger.Warn("the archive has a gap, whose moments cannot be restored", "from", from, "to", h.Fixed)
-	if h.Fixed.Sub(from) >= w.Every+gapWorthTelling {
+	if h.Fixed.Sub(from) >= h.every()+gapWorthTelling {
 		w.gap = describeGap(w.last, h)
 		w.gapAt = time.Now()
 	}

@@ -25,7 +25,8 @@ type Round struct {
 	Records  int64           `json:"records,omitempty"`
 	Bytes    int64           `json:"bytes,omitempty"` // of keys and values
 
-	Stamped time.Time `json:"-"` // the time of stamps at Fixed, if that is later; see storedHead
+	Stamped   time.Time     `json:"-"` // the time of stamps at Fixed, if that is later; see storedHead
+	RoundTrip time.Duration `json:"-"` // the longest between the nodes; 0 if they do not say
 }
 
 // Head begins a segment.

@@ -166,7 +166,7 @@ func (s *source) Round(ctx context.Context, archiveID string, last *archive.Head
 	position, err := json.Marshal(round.Cursor)
 	return archive.Round{
 		Cluster: head.ClusterID, Begun: round.Begun, Fixed: round.Fixed, End: head.Demoted, Meta: meta, Position: position,
-		Records: round.Records, Bytes: round.Bytes, Stamped: round.Stamped,
+		Records: round.Records, Bytes: round.Bytes, Stamped: round.Stamped, RoundTrip: time.Duration(round.RoundTripMS) * time.Millisecond,
 	}, errors.Join(errMeta, err)
 }
 

@@ -94,6 +94,8 @@ type Round struct {
 	Newest  uint64    `json:"newest,omitempty"` // the time of the latest stamp
 	// Stamped is the time of stamps at Fixed, if they had a lead.
 	Stamped time.Time `json:"stamped,omitzero"`
+	// RoundTripMS is the round trip from the coordinator to the farthest member.
+	RoundTripMS int64 `json:"round_trip_ms,omitempty"`
 	// Lost are the partitions whose changes are not known, in a round of a backup. It must read them, and then ask
 	// for another round.
 	Lost []Part `json:"lost,omitempty"`

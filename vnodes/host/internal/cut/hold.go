@@ -4,10 +4,11 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 )
 
-// holdTime is the longest that a node holds spanning operations for rounds.
+// holdTime is the longest that a node holds spanning operations for rounds, within one room.
 const holdTime = 400 * time.Millisecond
 
 // lullTime is how long a lull outlasts the last step of a round, for the reader's next one.
@@ -26,6 +27,9 @@ type hold struct {
 	rest    time.Time // no hold before this
 }
 
+// limit is the longest that a hold lasts.
+func (h *hold) limit() time.Duration { return h.slots.Wait(holdTime, roundtrip.Hold) }
+
 // want says whether s wants operations held.
 func (h *hold) want(s *session, held bool) {
 	h.mu.Lock()
@@ -42,7 +46,7 @@ func (h *hold) want(s *session, held bool) {
 		h.users = map[*session]struct{}{s: {}}
 		h.release = h.slots.HoldSpanning()
 		h.begun = now
-		h.timer = time.AfterFunc(holdTime, func() {
+		h.timer = time.AfterFunc(h.limit(), func() {
 			h.mu.Lock()
 			defer h.mu.Unlock()
 			if h.users != nil && h.begun.Equal(now) {
@@ -57,5 +61,7 @@ func (h *hold) end() {
 	h.timer.Stop()
 	h.release()
 	h.users = nil
-	h.rest = time.Now().Add(min(time.Since(h.begun), holdTime))
+	held := time.Since(h.begun)
+	h.rest = time.Now().Add(min(held, h.limit()))
+	h.slots.Log.Debug("hold for a cut ended", "elapsed", held)
 }

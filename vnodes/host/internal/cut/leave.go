@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/backup/lack"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 )
 
@@ -21,6 +22,8 @@ const (
 
 	// A backup cannot catch up later, so it waits longer. Its command gives up on a node that is silent for a minute.
 	backupBusyTime = 50 * time.Second
+
+	failoverTrips = 16 // round trips in which a partition gets a new leader, and its replicas are current
 )
 
 // findServices looks the round's services up. One that this node does not run has no code.
@@ -122,9 +125,9 @@ func (r *round) leaveOut(svc *service.Service, cause string) bool {
 // next round, so a backup asks again instead of waiting longer.
 func (r *round) replicaTime() time.Duration {
 	if !r.canLeaveOut() || r.Archive == "" {
-		return answerTime
+		return r.Wait(answerTime, failoverTrips)
 	}
-	return unreadableTime
+	return r.Wait(unreadableTime, failoverTrips)
 }
 
 // patience is how long the round waits for services to become quiescent.
@@ -133,9 +136,9 @@ func (r *round) patience() time.Duration {
 	case !r.canLeaveOut():
 		return slowTime
 	case r.Archive == "":
-		return backupBusyTime
+		return backupBusyTime - 2*(r.hold.limit()-holdTime) // the last hold and its rest must fit too
 	}
-	return min(max(busyTime, r.Every), slowTime)
+	return min(max(r.Wait(busyTime, cutTries*roundtrip.Hold), r.Every), slowTime)
 }
 
 // leaveOutHopeless leaves out the services that are not worth a wait: those that this node has no code to merge, and
@@ -200,7 +203,7 @@ func (r *round) needsReread(svc *service.Service, pause time.Duration) {
 // enough to try the whole round again.
 func (r *round) readFailed(svc *service.Service, err error) error {
 	_, lacked := lack.Find(r.lacks, svc.Name)
-	recent := !lacked && r.Now().Sub(r.scope.Since) < r.Every+busyTime
+	recent := !lacked && r.Now().Sub(r.scope.Since) < r.Every+r.Wait(busyTime, 2*cutTries*roundtrip.Hold)
 	if recent || r.ctx.Err() != nil {
 		return err
 	}
@@ -274,4 +277,23 @@ func (r *round) leaveOutBusy(busy blame, patient bool) (some bool) {
 		}
 	}
 	return some
+}
+
+// noCut says why slot i has kept a round from being a cut.
+func (r *round) noCut(i int, usable status) error {
+	if slices.Contains(r.lacking(usable), i) {
+		return wire.Errorf(wire.Unavailable, "the replicas of %s keep changing: try again", r.name(i))
+	}
+	return wire.Errorf(wire.Busy, "a transaction or a delivery of messages in %s does not end within %v, although enough of its replicas answer: %s, and try again",
+		r.name(i), r.hold.limit().Round(time.Millisecond), r.busyAdvice())
+}
+
+// busyAdvice names what may keep a slot from becoming quiescent.
+func (r *round) busyAdvice() string {
+	for _, node := range r.Transfers.Others() {
+		if r.reports[node] == nil {
+			return "node " + string(node) + " is down or has answered too late; see ringcore cluster status"
+		}
+	}
+	return "see ringcore cluster status for a slow handler or node, look for a client that stalls in a transaction"
 }

@@ -21,9 +21,10 @@ type member struct {
 	ctx    context.Context
 	cancel context.CancelFunc // breaks the session off
 
-	own    *session   // of the coordinator's node; nil for the others
-	stream env.Stream // to any other node
-	asked  uint64
+	own      *session   // of the coordinator's node; nil for the others
+	stream   env.Stream // to any other node
+	asked    uint64
+	patience time.Duration // for each answer
 
 	pieces []piece // received, and not merged yet
 	more   bool    // chunks follow
@@ -74,7 +75,7 @@ func (m *member) tell(c *Part, a *ask) error {
 		return err
 	}
 	m.asked++
-	if err := m.stream.SetDeadline(time.Now().Add(answerTime)); err != nil {
+	if err := m.stream.SetDeadline(time.Now().Add(m.patience)); err != nil {
 		return err
 	}
 	if err := m.stream.WriteFrame(&wire.Header{Kind: wire.KindRequest, Op: wire.OpRound, ID: m.asked, Epoch: c.Epoch()}, body); err != nil {
@@ -84,7 +85,7 @@ func (m *member) tell(c *Part, a *ask) error {
 }
 
 func (m *member) read() (wire.Frame, error) {
-	if err := m.stream.SetDeadline(time.Now().Add(answerTime)); err != nil {
+	if err := m.stream.SetDeadline(time.Now().Add(m.patience)); err != nil {
 		return wire.Frame{}, err
 	}
 	f, err := m.stream.ReadFrame()

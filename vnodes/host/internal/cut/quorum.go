@@ -7,11 +7,12 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 )
 
-// stragglerTime is how long a step waits for a member that the round can do without.
+// stragglerTime is how long a step waits for a member that the round can do without, within one room.
 const stragglerTime = 100 * time.Millisecond
 
 // slot returns the service and partition of slot i.
@@ -93,7 +94,7 @@ func (r *round) step(a ask) error {
 	var failed error
 	r.members = nil
 	r.reports = make(map[ring.NodeID]*report, len(asked))
-	patience := time.NewTicker(stragglerTime)
+	patience := time.NewTicker(r.stragglerWait(&a))
 	defer patience.Stop()
 	left := len(asked)
 	late := false
@@ -126,6 +127,15 @@ func (r *round) step(a ask) error {
 		return failed
 	}
 	return r.refresh(newest)
+}
+
+// stragglerWait is long enough for the farthest member. Its replicas may not be needed, but its hold is: the partitions
+// that it leads would never become quiescent.
+func (r *round) stragglerWait(a *ask) time.Duration {
+	if a.Open != nil {
+		return r.Wait(stragglerTime, roundtrip.Stream)
+	}
+	return r.Wait(stragglerTime, roundtrip.Call)
 }
 
 // canDoWithout reports whether the members that have answered are enough, without a reading of records.

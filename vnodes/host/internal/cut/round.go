@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/backup/lack"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/clock"
@@ -122,7 +123,7 @@ func (c *Part) Round(ctx context.Context, req *Request) (Result, error) {
 // End has the members that are up drop a reader's tails. The others do so after a while.
 func (c *Part) End(ctx context.Context, id string) {
 	c.dropReaders(func(rd *reader) bool { return rd.id == id })
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	ctx, cancel := context.WithTimeout(ctx, c.Wait(time.Second, roundtrip.Stream))
 	defer cancel()
 	r := &round{Part: c, ctx: ctx}
 	defer r.invite()()
@@ -136,7 +137,7 @@ func (c *Part) End(ctx context.Context, id string) {
 func (r *round) invite() (dismiss func()) {
 	for _, node := range slices.Concat([]ring.NodeID{r.Node}, r.Transfers.Others()) {
 		if node == r.Node || r.Config.Up(node) {
-			m := &member{node: node}
+			m := &member{node: node, patience: r.Wait(answerTime, roundtrip.Stream)}
 			m.ctx, m.cancel = context.WithCancel(r.ctx)
 			r.members = append(r.members, m)
 		}
@@ -209,7 +210,7 @@ func (r *round) fix() (want status, err error) {
 		if err := r.poll(false, time.Until(patience), func() (bool, error) { return !r.slow() || len(r.out) > 0, nil }); err != nil {
 			return 0, err
 		}
-		if !system.Sleep(r.ctx, holdTime) {
+		if !system.Sleep(r.ctx, r.hold.limit()) {
 			return 0, r.ctx.Err()
 		}
 		if err := r.begin(); err != nil {
@@ -232,15 +233,6 @@ func (r *round) slow() bool {
 func (r *round) begin() error {
 	r.Begun = r.Now()
 	return r.step(ask{Step: stepPoll, Begin: true})
-}
-
-// noCut says why slot i has kept a round from being a cut.
-func (r *round) noCut(i int, usable status) error {
-	if slices.Contains(r.lacking(usable), i) {
-		return wire.Errorf(wire.Unavailable, "the replicas of %s keep changing: try again", r.name(i))
-	}
-	return wire.Errorf(wire.Busy, "a transaction or a delivery of messages in %s does not end: "+
-		"see ringcore cluster status for partitions that are unavailable, and try again", r.name(i))
 }
 
 // poll polls until done, or until limit has passed.
@@ -270,7 +262,7 @@ func (r *round) awaitUsable() error {
 		if err := r.leaveOutHopeless(); err != nil {
 			return false, err
 		}
-		return len(r.lacking(readable|current)) == 0 && (time.Since(begun) > trustTime || !r.mayGainTrust()), nil
+		return len(r.lacking(readable|current)) == 0 && (time.Since(begun) > r.Wait(trustTime, roundtrip.Call) || !r.mayGainTrust()), nil
 	})
 	if err != nil {
 		return err
@@ -296,7 +288,7 @@ func (r *round) awaitUsable() error {
 	if err := r.begin(); err != nil {
 		return err
 	}
-	return r.poll(false, answerTime, func() (bool, error) { return len(r.lacking(readable|trusted|current)) == 0, nil })
+	return r.poll(false, r.Wait(answerTime, failoverTrips), func() (bool, error) { return len(r.lacking(readable|trusted|current)) == 0, nil })
 }
 
 // mayGainTrust reports whether a slot without a trusted quorum has a replica that is only late.
@@ -365,8 +357,8 @@ func (r *round) markQuiescent(want status) (lacking []int, busy blame, err error
 		return nil, nil, err
 	}
 	begun := time.Now()
-	err = r.poll(true, holdTime, func() (_ bool, err error) {
-		if time.Since(begun) > holdTime/4 { // by now, probes have shown which workers are stuck
+	err = r.poll(true, r.hold.limit(), func() (_ bool, err error) {
+		if time.Since(begun) > r.Wait(holdTime/4, roundtrip.Transaction) { // by now, ordinary work has ended, and probes have shown which workers are stuck
 			busy = busy.narrowed(r.blame(want))
 			r.leaveOutStillBusy(busy)
 		}

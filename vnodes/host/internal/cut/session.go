@@ -7,6 +7,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/backup/lack"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/quiesce"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
@@ -128,7 +129,7 @@ func (s *session) report(ctx context.Context, a *ask) (*report, error) {
 	}
 	s.held = s.held || a.Hold
 	if s.held {
-		s.slots.AskForLull(s.rd, lullTime)
+		s.slots.AskForLull(s.rd, s.Wait(lullTime, roundtrip.Hold+roundtrip.Stream))
 	}
 	s.hints.CheckPause()
 	vnodes := s.readable()

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/internal/pressure"
 	"github.com/ringcore/ringcore/internal/services/contain"
@@ -169,6 +170,16 @@ func (e *Env) Observe(svc *service.Service, t uint64) {
 
 // DiscoveryTime is how long after the start a member that is not up may just not have been reached yet.
 const DiscoveryTime = 5 * time.Second
+
+// Wait returns the time of so many round trips to the farthest member, or floor if that is longer.
+func (e *Env) Wait(floor time.Duration, trips int) time.Duration {
+	return roundtrip.Of(e.Config.Dialer).Wait(floor, trips)
+}
+
+// WaitFor is Wait for work that involves only node.
+func (e *Env) WaitFor(node ring.NodeID, floor time.Duration, trips int) time.Duration {
+	return roundtrip.Of(e.Config.Dialer).WaitFor(node, floor, trips)
+}
 
 // Epoch is that of the ring in force.
 func (e *Env) Epoch() uint64 { return uint64(e.Rings.Ring().Epoch) }
