@@ -7,6 +7,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host"
@@ -29,7 +30,7 @@ func (k caller) Call(ctx context.Context, node ring.NodeID, op wire.Op, epoch ui
 type dialer struct{ c *core }
 
 func (d dialer) Dial(ctx context.Context, node ring.NodeID) (host.Stream, error) {
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, d.c.trips.WaitFor(node, 2*time.Second, roundtrip.Stream))
 	defer cancel()
 	s, err := d.c.peers.Stream(ctx, node)
 	if err != nil {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -125,7 +126,7 @@ func (c *core) sawEpoch(from ring.NodeID, epoch uint64) {
 	}
 	started := c.tasks.Go(func() {
 		defer c.fetching.Store(false)
-		ctx, cancel := context.WithTimeout(c.ctx, 2*time.Second)
+		ctx, cancel := context.WithTimeout(c.ctx, c.trips.Wait(2*time.Second, roundtrip.Stream))
 		defer cancel()
 		if err := c.meta.Fetch(ctx, ring.Epoch(epoch), from); err != nil {
 			c.n.log.Debug("newer metadata not fetched", "peer", from, "epoch", epoch, "err", err)
@@ -248,9 +249,7 @@ func (c *core) identity() dataplane.Identity {
 
 // introduce asks the node at addr who it is.
 func (c *core) introduce(addr string) (introduceReply, error) {
-	ctx, cancel := context.WithTimeout(c.ctx, time.Second)
-	defer cancel()
-	return introduceTo(ctx, addr, c.identity(), c.introduction())
+	return introduceWithin(c.ctx, time.Second, addr, c.identity(), c.introduction())
 }
 
 // introduceTo sends me, which may be empty, to the node at addr and returns that node's

@@ -119,10 +119,10 @@ func (c *core) close() error {
 		c.vnodes().LastCommands()
 	}
 	if c.router != nil {
-		c.router.Idle(time.Second) // let writes in flight finish with a definite result
+		c.router.Idle(c.trips.Wait(time.Second, 2*roundtrip.Call)) // let writes in flight finish with a definite result
 	}
 	if c.server != nil {
-		c.server.GoAway(500 * time.Millisecond)
+		c.server.GoAway(c.trips.Wait(500*time.Millisecond, roundtrip.Call))
 		errs = append(errs, c.server.Close())
 	}
 	if c.router != nil {

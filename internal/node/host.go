@@ -5,6 +5,7 @@ import (
 	"context"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/services/contain"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -60,7 +61,7 @@ func (h currentHost) await(ctx context.Context, done func(*ring.Ring) bool) erro
 // have switched first.
 func (h currentHost) admitsStream(ctx context.Context, from ring.NodeID, epoch ring.Epoch) bool {
 	if r := h.Ring(); epoch > r.Epoch && r.Splitting() {
-		ctx, cancel := context.WithTimeout(ctx, metadata.LongestTry)
+		ctx, cancel := context.WithTimeout(ctx, h.c.trips.Wait(metadata.LongestTry, roundtrip.Ballot))
 		defer cancel()
 		if h.Fetch(ctx, epoch, from) != nil {
 			return false

@@ -61,9 +61,7 @@ func (n *Node) mayJoin(ctx context.Context, seed string) error {
 	if c == nil || n.joining.Load() {
 		return wire.Errorf(wire.Refused, "this node is already joining a cluster")
 	}
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
-	defer cancel()
-	i, err := introduceTo(ctx, seed, c.identity(), c.introduction())
+	i, err := introduceWithin(ctx, 2*time.Second, seed, c.identity(), c.introduction())
 	switch {
 	case dataplane.IsUntrusted(err):
 		return wire.Errorf(wire.Refused, "%v", err)

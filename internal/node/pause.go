@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
@@ -110,7 +111,7 @@ func (b *brake) endStartPause(service string) {
 // follow tells the vnodes when a service is paused or resumed, until the core closes.
 func (b *brake) follow() {
 	c := b.c
-	ctx, cancel := context.WithTimeout(c.ctx, missedPauseTime)
+	ctx, cancel := context.WithTimeout(c.ctx, c.trips.Wait(missedPauseTime, roundtrip.Stream+roundtrip.Commit))
 	err := c.meta.WaitEpoch(ctx, ring.Epoch(b.heardEpoch.Load()))
 	cancel()
 	if err != nil {

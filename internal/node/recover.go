@@ -126,8 +126,8 @@ func (d *dataDir) recover(ctx context.Context, env Env, commit, acceptLoss bool)
 // askMembers probes the other members of st concurrently. The error names a member whose probe
 // failed on a certificate, and which may therefore still be running.
 func askMembers(ctx context.Context, who dataplane.Identity, st *metadata.State, self ring.NodeID, book *addressBook) (found map[ring.NodeID]wire.Introduction, untrusted error) {
-	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
-	defer cancel()
+	ctx, limit := withPatience(ctx, &who, surveyTimeout)
+	defer limit.stop()
 	var mu sync.Mutex
 	var asked sync.WaitGroup
 	found = make(map[ring.NodeID]wire.Introduction)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host"
@@ -193,7 +194,7 @@ func (r *registry) refuseRequest(req *dataplane.Request) bool {
 // refuseClient sends a client on to the other replicas, unless too few of them run the service. It says that only
 // after declarationLag, since one may just have started with it.
 func (r *registry) refuseClient(req *dataplane.Request) {
-	ctx, cancel := context.WithTimeout(req.Context(), declarationLag)
+	ctx, cancel := context.WithTimeout(req.Context(), r.c.trips.Wait(declarationLag, roundtrip.Commit))
 	defer cancel()
 	var why string
 	_, err := r.c.meta.Await(ctx, func(*metadata.State) bool {

@@ -20,3 +20,10 @@ func (d dialer) RoundTrips() *roundtrip.Table { return d.c.trips }
 func (k caller) RoundTrips() *roundtrip.Table { return k.c.trips }
 
 func (h currentHost) RoundTrips() *roundtrip.Table { return h.c.trips }
+
+func (k kvCluster) RoundTrips() *roundtrip.Table {
+	if c := k.n.core.Load(); c != nil {
+		return c.trips
+	}
+	return nil
+}

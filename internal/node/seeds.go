@@ -34,18 +34,17 @@ func sortedSet(addrs []string) []string { return slices.Compact(slices.Sorted(sl
 
 // askSeeds asks the nodes at all addresses at once who they are.
 func (n *Node) askSeeds(ctx context.Context, addrs []string, timeout time.Duration) seedList {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	limit := time.AfterFunc(timeout, cancel)
-	defer limit.Stop()
-	hurry := sync.OnceFunc(func() { limit.Reset(min(timeout, stragglerWait)) })
+	who := n.stranger()
+	ctx, limit := withPatience(ctx, &who, timeout)
+	defer limit.stop()
+	hurry := sync.OnceFunc(func() { limit.setFloor(min(timeout, stragglerWait)) })
 
 	addrs = sortedSet(addrs)
 	seeds := make(seedList, len(addrs))
 	var asking sync.WaitGroup
 	for i, addr := range addrs {
 		asking.Go(func() {
-			node, err := introduceTo(ctx, addr, n.stranger(), wire.Introduction{})
+			node, err := introduceTo(ctx, addr, who, wire.Introduction{})
 			if err != nil && ctx.Err() != nil {
 				err = errors.New("no answer in time")
 			}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ringcore/ringcore/internal/node/slowness"
 	"github.com/ringcore/ringcore/internal/node/view"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/internal/pressure"
 	"github.com/ringcore/ringcore/metadata"
@@ -84,7 +85,7 @@ func (c *core) announceSlowness(before, found slowness.Finding) {
 	default:
 		c.n.log.Warn("this node is much slower than its peers", "kind", found.Cause, "err", found.String())
 	}
-	ctx, cancel := context.WithTimeout(c.ctx, announceTimeout)
+	ctx, cancel := context.WithTimeout(c.ctx, c.trips.Wait(announceTimeout, roundtrip.Commit))
 	defer cancel()
 	if err := c.meta.AnnounceSlowness(ctx, metadata.Slowness{Cause: found.Cause, Own: found.Own, Peers: found.Peers}); err != nil {
 		c.n.log.Debug("slowness not announced", "err", err) // the next interval tries again

@@ -36,9 +36,7 @@ func (c *core) addrAnnounced(id ring.NodeID, addr string) {
 func (c *core) verifyAddr(id ring.NodeID) {
 	for begun := time.Now(); ; {
 		addr, _ := c.book.pendingAddr(id, "")
-		ctx, cancel := context.WithTimeout(c.ctx, callBackTimeout)
-		i, err := introduceTo(ctx, addr, c.identity(), wire.Introduction{})
-		cancel()
+		i, err := introduceWithin(c.ctx, callBackTimeout, addr, c.identity(), wire.Introduction{})
 		if err == nil && i.NodeID == string(id) && i.ClusterID == c.clusterID {
 			c.book.put(i.Introduction)
 			c.verifiedGeneration(id, i.Generation)
@@ -89,11 +87,9 @@ const callBackTimeout = 2 * time.Second
 // callBack checks that a joining node is reachable at its advertised address. Older versions do not
 // reply before they have a cluster, so an accepted connection that times out passes too.
 func (c *core) callBack(ctx context.Context, m *metadata.Member) error {
-	ctx, cancel := context.WithTimeout(ctx, callBackTimeout)
-	defer cancel()
 	who := c.identity()
 	who.Trust = c.n.tls.trust() // checkJoiner has asked the ring, which may know m as a former member
-	i, err := introduceTo(ctx, m.Addr, who, wire.Introduction{})
+	i, err := introduceWithin(ctx, callBackTimeout, m.Addr, who, wire.Introduction{})
 	const see = "see its --advertise, the host that others dial, and its --addr"
 	switch {
 	case err == nil && i.NodeID != string(m.ID):

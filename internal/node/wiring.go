@@ -332,6 +332,7 @@ func (c *core) openResizer() {
 		Meta:      c.meta,
 		Router:    c.router,
 		Live:      c.live,
+		Trips:     c.trips,
 		Log:       c.n.log,
 		Failpoint: c.n.cfg.Failpoint,
 	})
@@ -347,6 +348,7 @@ func (c *core) openView() {
 		Router:     c.router,
 		Peers:      c.peers,
 		Live:       c.live,
+		Trips:      c.trips,
 		Gossip:     c.gossip,
 		Handlers:   c.n.handlers,
 		Tries:      c.tries,

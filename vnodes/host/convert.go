@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
@@ -125,7 +126,7 @@ func (m *Manager) convert(ctx context.Context, c *conversion, p ring.Partition) 
 		return errors.New("hints for the slot have not arrived yet")
 	}
 	if c.catchUp && exact.UsesLog(m.env, c.svc) {
-		limited, cancel := context.WithTimeout(ctx, slot.FetchTimeout)
+		limited, cancel := context.WithTimeout(ctx, m.env.Wait(slot.FetchTimeout, 3*roundtrip.Stream))
 		defer cancel()
 		if err := m.groups.CatchUp(limited, c.svc, p); err != nil {
 			return err

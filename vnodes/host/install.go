@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/handoff"
@@ -42,7 +43,7 @@ func (m *Manager) followRing() {
 func (m *Manager) awaitRing(changed <-chan struct{}) bool {
 	e := m.env
 	for wait := (system.Backoff{First: 20 * time.Millisecond, Limit: time.Second}); ; {
-		ctx, cancel := context.WithTimeout(e.Ctx, slot.FetchTimeout)
+		ctx, cancel := context.WithTimeout(e.Ctx, e.Wait(slot.FetchTimeout, roundtrip.Stream))
 		err := e.Rings.Fetch(ctx, e.Journal.Epoch(), "")
 		cancel()
 		if err == nil {

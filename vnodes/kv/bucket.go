@@ -10,7 +10,6 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
-	"github.com/ringcore/ringcore/vnodes/kv/internal/caller"
 )
 
 // Entry is one item of a listing. Its slices are valid only during the call to emit.
@@ -89,7 +88,7 @@ func (k *KV) Clear(ctx context.Context, bucket string, o Options) (Cleared, erro
 	}
 	ctx, cancel := o.bound(ctx, defaultCoverTimeout)
 	defer cancel()
-	one := Options{W: o.W, PW: o.PW, Sloppy: o.Sloppy, Strict: o.Strict, Timeout: caller.DefaultTimeout}
+	one := Options{W: o.W, PW: o.PW, Sloppy: o.Sloppy, Strict: o.Strict, Timeout: k.call.Timeout()}
 	body := kvcall.Encode(&codec.Command{Op: codec.OpDelete})
 	x := kvcall.Clearer{Delete: func(keys [][]byte, done func(int, error)) {
 		call := func(i int) (wire.Call, error) { return one.request().Command(bucket, keys[i], body), nil }

@@ -9,6 +9,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/kv/kvcall"
 	"github.com/ringcore/ringcore/internal/memory"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 	"github.com/ringcore/ringcore/vnodes/kv/feed"
@@ -137,7 +138,7 @@ func (k *KV) Put(ctx context.Context, bucket string, key, value []byte, o Option
 	if err := kvcall.CheckPut(bucket, key, value); err != nil {
 		return err
 	}
-	ctx, cancel := o.bound(ctx, caller.DefaultTimeout)
+	ctx, cancel := o.bound(ctx, k.call.Timeout())
 	defer cancel()
 	_, err := k.call.Command(ctx, bucket, key, &codec.Command{Op: codec.OpPut, Context: o.Context, Expires: codec.Expiry(o.Expires), Value: value, Hash: o.hash}, o.request())
 	return err
@@ -149,7 +150,7 @@ func (k *KV) Replace(ctx context.Context, bucket string, key, value []byte, o Op
 	if !k.call.Siblings(bucket) {
 		return k.Put(ctx, bucket, key, value, o)
 	}
-	ctx, cancel := o.bound(ctx, caller.DefaultTimeout)
+	ctx, cancel := o.bound(ctx, k.call.Timeout())
 	defer cancel()
 	now, err := k.call.Result(ctx, bucket, key, codec.QueryStat, o.request())
 	if err != nil {
@@ -166,7 +167,7 @@ func (k *KV) Delete(ctx context.Context, bucket string, key []byte, o Options) (
 	if err := codec.CheckKey(bucket, key); err != nil {
 		return Object{}, err
 	}
-	ctx, cancel := o.bound(ctx, caller.DefaultTimeout)
+	ctx, cancel := o.bound(ctx, k.call.Timeout())
 	defer cancel()
 	all := o.Context.IsZero() || !k.call.Siblings(bucket)
 	if all && k.call.Exact(bucket) {
@@ -226,7 +227,7 @@ func (k *KV) PutIf(ctx context.Context, bucket string, key, value []byte, cond c
 	if err := kvcall.CheckPut(bucket, key, value); err != nil {
 		return Outcome{}, err
 	}
-	ctx, cancel := o.bound(ctx, caller.DefaultTimeout)
+	ctx, cancel := o.bound(ctx, k.call.Timeout())
 	defer cancel()
 	c := codec.Command{Op: codec.OpPutIf, Cond: cond, Context: o.Context, Expires: codec.Expiry(o.Expires), Value: value, Hash: o.hash}
 	return outcome(k.call.Key(ctx, bucket, key, o.request()).PutIf(&c, codec.QueryGet))
@@ -238,7 +239,7 @@ func (k *KV) Expire(ctx context.Context, bucket string, key []byte, at time.Time
 	if err := codec.CheckKey(bucket, key); err != nil {
 		return Outcome{}, err
 	}
-	ctx, cancel := o.bound(ctx, caller.DefaultTimeout)
+	ctx, cancel := o.bound(ctx, k.call.Timeout())
 	defer cancel()
 	return outcome(k.call.Key(ctx, bucket, key, o.request()).Expire(codec.Expiry(at)))
 }
@@ -264,7 +265,7 @@ type Tx = txn.Tx
 // Retries end with ctx, or after 5 s if ctx has no deadline.
 func (k *KV) Transact(ctx context.Context, fn func(tx *Tx) error) error {
 	var o Options
-	ctx, cancel := o.bound(ctx, caller.DefaultTimeout)
+	ctx, cancel := o.bound(ctx, k.call.Timeout())
 	defer cancel()
 	return k.call.Coordinator(o.request()).Transact(ctx, fn)
 }
@@ -287,7 +288,7 @@ func (k *KV) Increment(ctx context.Context, bucket string, key []byte, by int64,
 func Resolve(ctx context.Context, k *KV, local func() [][]byte, log *slog.Logger) {
 	locks := func() []codec.Lock { return parseLockTables(local()) }
 	resolver := txn.Resolver{Coordinator: k.call.Coordinator(kvcall.Options{}), Locks: locks, Log: log}
-	resolver.Run(ctx)
+	resolver.Run(roundtrip.With(ctx, k.cluster))
 }
 
 // Cluster is what the key/value service needs of the node that it runs on. All

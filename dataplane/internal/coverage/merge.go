@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/internal/cluster"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
@@ -295,7 +296,7 @@ func (s *remoteSource) watch() (stop func()) {
 
 // ping reports whether the peer answers in time.
 func (s *remoteSource) ping(ctx context.Context) bool {
-	for range s.view.AskAll(ctx, wire.Header{Op: wire.OpPing}, nil, []cluster.Exchange{{Node: s.node}}, time.Now().Add(probeAfter)) {
+	for range s.view.AskAll(ctx, wire.Header{Op: wire.OpPing}, nil, []cluster.Exchange{{Node: s.node}}, time.Now().Add(s.view.Trips.WaitFor(s.node, probeAfter, roundtrip.Call))) {
 		return true
 	}
 	return false

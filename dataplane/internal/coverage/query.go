@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/internal/cluster"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
@@ -205,7 +206,7 @@ func (c *Coverage) hintStores(ctx context.Context, service uint32) (found map[ri
 		}
 	}
 	found = make(map[ring.Partition][]origin)
-	for x := range c.AskAll(ctx, wire.Header{Op: wire.OpHintStores, Service: service}, new(wire.Call), requests, time.Now().Add(hintsWait)) {
+	for x := range c.AskAll(ctx, wire.Header{Op: wire.OpHintStores, Service: service}, new(wire.Call), requests, time.Now().Add(c.Trips.Wait(hintsWait, roundtrip.Call))) {
 		silent = slices.DeleteFunc(silent, func(node ring.NodeID) bool { return node == x.Node })
 		stores, err := wire.ParseHintStores(x.Body)
 		if err != nil {

@@ -9,6 +9,7 @@ import (
 	"github.com/ringcore/ringcore/internal/backup/lack"
 	"github.com/ringcore/ringcore/internal/backup/rounds"
 	"github.com/ringcore/ringcore/internal/node/view"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host"
@@ -110,7 +111,7 @@ func continueArchive(c *view.Cluster, stored *rounds.Cursor, failing *string) er
 	}
 	if age := now.Stored.Sub(a.Stored); setBack || age > commitAnyway || age > commitRisen && now.Position > a.Position || now.Failing != a.Failing {
 		c.Spawn(func(ctx context.Context) { // rounds go on without the metadata's majority
-			ctx, cancel := context.WithTimeout(ctx, time.Second)
+			ctx, cancel := context.WithTimeout(ctx, c.Trips.Wait(time.Second, roundtrip.Commit))
 			defer cancel()
 			if err := c.Meta.Propose(ctx, commit); err != nil {
 				c.Log.Debug("progress of the archive not committed", "err", err)

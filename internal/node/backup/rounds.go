@@ -17,6 +17,7 @@ import (
 	"github.com/ringcore/ringcore/internal/backup/lack"
 	"github.com/ringcore/ringcore/internal/backup/rounds"
 	"github.com/ringcore/ringcore/internal/node/view"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host"
@@ -93,7 +94,7 @@ func (src *Source) beginStream(ctx context.Context, epoch ring.Epoch, to io.Writ
 		return nil, err
 	}
 	if c.Meta.State().Epoch < epoch {
-		ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+		ctx, cancel := context.WithTimeout(ctx, c.Trips.Wait(2*time.Second, roundtrip.Call))
 		defer cancel()
 		if err := c.Meta.Fetch(ctx, epoch, ""); err != nil {
 			return nil, wire.Errorf(wire.Behind, "the last round is of epoch %d, which this node cannot fetch: %v", epoch, err)
@@ -223,6 +224,7 @@ func (src *Source) Round(ctx context.Context, req *rounds.Request, to io.Writer)
 	next.Time = done.Begun.UTC()
 	next.Epoch = uint64(s.c.Meta.Ring().Epoch)
 	r := rounds.Round{Cursor: next, Begun: next.Time, Fixed: done.Fixed.UTC(), Stamped: done.Stamped.UTC()}
+	r.RoundTripMS = s.c.Trips.Farthest().Milliseconds()
 	for _, p := range done.Lost {
 		r.Lost = append(r.Lost, rounds.Part(p))
 	}

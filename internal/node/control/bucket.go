@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/node/view"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/metadata"
 )
 
@@ -40,7 +41,7 @@ func (ctl *Control) SetBucket(ctx context.Context, name string, change wire.Buck
 
 // awaitConversion waits briefly until all live members have converted their slots.
 func awaitConversion(ctx context.Context, c *view.Cluster) {
-	ctx, cancel := context.WithTimeout(ctx, conversionWait)
+	ctx, cancel := context.WithTimeout(ctx, c.Trips.Wait(conversionWait, 3*roundtrip.Stream))
 	defer cancel()
 	_, _ = c.Meta.Await(ctx, func(st *metadata.State) bool { // the others may take longer
 		return !slices.ContainsFunc(slices.Collect(maps.Keys(st.Ring.Policy.Pending)), c.Live.Up)

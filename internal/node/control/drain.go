@@ -7,6 +7,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/node/view"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -58,7 +59,7 @@ func (ctl *Control) FinishTasks(ctx context.Context) error {
 // tasksNeedThisNode reports whether tasks run here, or run elsewhere and may have no leader without this node.
 func (ctl *Control) tasksNeedThisNode(ctx context.Context, c *view.Cluster) bool {
 	const patience = 150 * time.Millisecond // members that stop at the same time give no answer
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, c.Trips.Wait(patience, roundtrip.Call))
 	defer cancel()
 	return c.Tries.Running() > 0 || needsAllReplicas(c) && ctl.anyRunsTasks(ctx, c, othersUp(c))
 }
@@ -116,7 +117,7 @@ func (ctl *Control) DrainNode(ctx context.Context, node string, on bool) error {
 
 // awaitHandOver waits until other replicas lead this draining node's partitions.
 func awaitHandOver(ctx context.Context, c *view.Cluster) error {
-	ctx, cancel := context.WithTimeout(ctx, handOverTimeout)
+	ctx, cancel := context.WithTimeout(ctx, c.Trips.Wait(handOverTimeout, 4*roundtrip.Commit))
 	defer cancel()
 	err := c.Vnodes.AwaitHandOver(ctx, func(id ring.NodeID) bool { return c.Live.Up(id) && !c.Meta.State().Draining(id) })
 	if err != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/node/view"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
@@ -103,7 +104,7 @@ func askRepair(ctx context.Context, c *view.Cluster, node ring.NodeID, ask repai
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, c.Trips.Wait(2*time.Second, roundtrip.Call))
 	defer cancel()
 	_, err = c.Peers.Call(ctx, node, wire.Header{Op: wire.OpRepair}, body)
 	return err

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -63,7 +64,7 @@ func (z *Resizer) finishPhase(ctx context.Context, st *metadata.State) (err erro
 		err = z.copy(ctx, st)
 		point = wire.ResizeCopied
 	case ring.Draining:
-		err = cmp.Or(z.job.Drain(ctx), z.awaitQueries(ctx, longQuery))
+		err = cmp.Or(z.job.Drain(ctx), z.awaitQueries(ctx, z.longQuery()))
 		point = wire.ResizeDrained
 	case ring.Paused:
 		err = z.pause(ctx)
@@ -132,7 +133,7 @@ func (z *Resizer) copy(ctx context.Context, st *metadata.State) (err error) {
 	z.stage = copied
 	for ctx.Err() == nil && err == nil {
 		waiting := ""
-		if z.cfg.Router.Narrowed(longQuery) {
+		if z.cfg.Router.Narrowed(z.longQuery()) {
 			waiting = errNarrowed.Error()
 		}
 		for _, id := range z.cfg.Meta.State().Others(z.cfg.Self.ID) {
@@ -162,6 +163,8 @@ func (z *Resizer) pause(ctx context.Context) error {
 	}
 	return z.awaitQueries(ctx, 0)
 }
+
+func (z *Resizer) longQuery() time.Duration { return z.cfg.Trips.Wait(longQuery, roundtrip.Stream) }
 
 // awaitQueries returns when no narrowed coverage query has run for d or longer.
 func (z *Resizer) awaitQueries(ctx context.Context, d time.Duration) error {

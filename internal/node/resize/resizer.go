@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host"
@@ -37,13 +38,14 @@ type Node interface {
 	Fail(err error)
 }
 
-// Config is the parts of a node that a resize involves. Only Failpoint may be nil.
+// Config is the parts of a node that a resize involves. Only Trips and Failpoint may be nil.
 type Config struct {
 	Node      Node
 	Self      metadata.Member
 	Meta      *metadata.Store
 	Router    *dataplane.Router
 	Live      *dataplane.Liveness
+	Trips     *roundtrip.Table
 	Log       *slog.Logger
 	Failpoint func(wire.Failpoint) error
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/ringcore/ringcore/internal/node/standby"
 	"github.com/ringcore/ringcore/internal/node/view"
 	"github.com/ringcore/ringcore/internal/platform/parallel"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -33,7 +34,7 @@ func beginMerge(ctx context.Context, c *view.Cluster, req *admin.RestoreRequest)
 	if !backup.WholeKeys(c) {
 		return admin.StandbyView{}, errNoWholeKeys
 	}
-	giveUp := time.Now().Add(quiesceTime)
+	giveUp := time.Now().Add(c.Trips.Wait(quiesceTime, roundtrip.Request))
 	for time.Now().Before(giveUp) && ctx.Err() == nil {
 		closed, err := closeIfQuiescent(ctx, c, req)
 		if closed || err != nil {

@@ -25,7 +25,7 @@ func (site *Site) Demote(ctx context.Context) (admin.StandbyView, error) {
 	if err := site.stopWrites(ctx, c); err != nil {
 		return admin.StandbyView{}, err
 	}
-	awaitState(ctx, c, roleTimeout, func(*metadata.State) bool { return c.Role().Role != admin.IsDemoting })
+	awaitState(ctx, c, roleTimeout(c), func(*metadata.State) bool { return c.Role().Role != admin.IsDemoting })
 	switch s := c.Role(); s.Role {
 	case admin.IsDemoting:
 		return s, wire.Errorf(wire.Unavailable, "the cluster takes no writes any more, but %s", s.Advice)

@@ -173,7 +173,7 @@ func beginBase(ctx context.Context, c *view.Cluster, req *admin.ImportRequest) e
 		return wire.Errorf(wire.Refused, "an unfinished restore has brought records up to segment %d, and this one ends at %d: use a new cluster", at.Begun, req.To)
 	case at.Begun > 0:
 		return nil
-	case !awaitState(ctx, c, roleTimeout, func(st *metadata.State) bool { return st.Ring.Policy.Changed == 0 }):
+	case !awaitState(ctx, c, roleTimeout(c), func(st *metadata.State) bool { return st.Ring.Policy.Changed == 0 }):
 		return wire.Errorf(wire.Unavailable, "some members have not stopped taking writes yet: see ringcore cluster status")
 	}
 	err := checkNew(ctx, c)

@@ -8,6 +8,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/backup/rounds"
 	"github.com/ringcore/ringcore/internal/node/view"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
@@ -42,15 +43,15 @@ func (site *Site) promote(ctx context.Context, c *view.Cluster, req admin.Promot
 		return s, wire.Errorf(wire.Refused, "%s", s.Advice)
 	}
 	if !lossy { // the importer may be about to import the last segment
-		awaitState(ctx, c, time.Second, func(*metadata.State) bool { s = c.Role(); return s.Loss() == "" })
+		awaitState(ctx, c, c.Trips.Wait(time.Second, 3*roundtrip.Commit), func(*metadata.State) bool { s = c.Role(); return s.Loss() == "" })
 		if s.Loss() != "" {
 			return s, refuseLoss(&s)
 		}
 	}
-	if err := c.Meta.Propose(ctx, metadata.AskPromotion(s.Time.Add(roleTimeout), lossy)); err != nil {
+	if err := c.Meta.Propose(ctx, metadata.AskPromotion(s.Time.Add(roleTimeout(c)), lossy)); err != nil {
 		return s, err
 	}
-	if !awaitState(ctx, c, roleTimeout+time.Second, func(st *metadata.State) bool { return st.Ring.Policy.Role == ring.Primary }) {
+	if !awaitState(ctx, c, roleTimeout(c)+time.Second, func(st *metadata.State) bool { return st.Ring.Policy.Role == ring.Primary }) {
 		return s, wire.Errorf(wire.Unavailable, "no importer has promoted the cluster in time: run ringcore standby promote, which reads the archive itself")
 	}
 	awaitMembers(ctx, c)

@@ -69,7 +69,7 @@ func (site *Site) pauseAll(ctx context.Context, c *view.Cluster) (paused []strin
 // leaveArchive commits the rehearsed promotion, between two imports of the importer.
 func leaveArchive(ctx context.Context, c *view.Cluster, source string) (s admin.StandbyView, _ error) {
 	whole := func(st *metadata.State) bool { return st.Ring.Policy.Role != ring.Standby || st.Standby.Whole() }
-	for deadline := time.Now().Add(roleTimeout); time.Now().Before(deadline) && awaitState(ctx, c, time.Until(deadline), whole); {
+	for deadline := time.Now().Add(roleTimeout(c)); time.Now().Before(deadline) && awaitState(ctx, c, time.Until(deadline), whole); {
 		if err := rounds.AwaitClock(ctx, c.Clocks.Now(), c.StampTime(), c.Meta.State().Standby.Fixed); err != nil {
 			return s, err
 		}

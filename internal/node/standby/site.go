@@ -6,11 +6,14 @@ import (
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/internal/node/view"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/metadata"
 )
 
 // roleTimeout limits the wait for the members, the archiver or the importer to act on a change of role.
-const roleTimeout = 10 * time.Second
+func roleTimeout(c *view.Cluster) time.Duration {
+	return c.Trips.Wait(10*time.Second, 2*roundtrip.Request)
+}
 
 // Pauser pauses deferred calls in the whole cluster.
 type Pauser interface {
@@ -61,7 +64,7 @@ func Commit(ctx context.Context, c *view.Cluster, cmd metadata.Command) (admin.S
 }
 
 func awaitMembers(ctx context.Context, c *view.Cluster) {
-	awaitState(ctx, c, roleTimeout, func(st *metadata.State) bool {
+	awaitState(ctx, c, roleTimeout(c), func(st *metadata.State) bool {
 		for id := range st.Ring.Policy.Pending {
 			if c.Live.Up(id) {
 				return false

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/internal/pressure"
 	"github.com/ringcore/ringcore/internal/services/tries"
@@ -80,7 +81,7 @@ func AskMembers[T any](ctx context.Context, self Responder, c *Cluster, members 
 		byName[members[i].Name] = &members[i]
 	}
 	names := slices.Sorted(maps.Keys(byName))
-	answers = askEach(ctx, reportTimeout, names, func(ctx context.Context, name string) (T, error) { return askMember[T](ctx, self, c, byName[name], q) })
+	answers = askEach(ctx, c.Trips.Wait(reportTimeout, roundtrip.Call+roundtrip.Commit), names, func(ctx context.Context, name string) (T, error) { return askMember[T](ctx, self, c, byName[name], q) })
 	return answers, slices.DeleteFunc(names, func(name string) bool {
 		_, said := answers[name]
 		return said
@@ -120,7 +121,7 @@ func AskNamed[T any](ctx context.Context, self Responder, n Node, node string, t
 // second.
 func askOthers[T any](ctx context.Context, c *Cluster, op wire.Op, body ...byte) map[ring.NodeID]T {
 	live := slices.DeleteFunc(c.others(), func(id ring.NodeID) bool { return !c.Live.Up(id) })
-	return askEach(ctx, time.Second, live, func(ctx context.Context, id ring.NodeID) (answer T, err error) {
+	return askEach(ctx, c.Trips.Wait(time.Second, roundtrip.Call), live, func(ctx context.Context, id ring.NodeID) (answer T, err error) {
 		f, err := c.Peers.Call(ctx, id, wire.Header{Op: op}, body)
 		if err == nil {
 			err = json.Unmarshal(f.Body, &answer)
@@ -168,7 +169,7 @@ const (
 // Answers reports whether a member can be reached. It probes twice if the first probe fails early, since that one may
 // have met a connection or a dial from before the member came back.
 func (c *Cluster) Answers(ctx context.Context, id ring.NodeID) bool {
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, c.Trips.Wait(probeTimeout, roundtrip.Stream))
 	defer cancel()
 	if c.Probe(ctx, id) {
 		return true
@@ -184,7 +185,7 @@ func (c *Cluster) Probe(ctx context.Context, id ring.NodeID) bool {
 	if id == c.Self.ID {
 		return true
 	}
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, c.Trips.Wait(probeTimeout, roundtrip.Stream))
 	defer cancel()
 	_, err := c.Peers.Call(ctx, id, wire.Header{Op: wire.OpProgress}, nil)
 	return err == nil
@@ -208,7 +209,7 @@ func (c *Cluster) Confirm(ctx context.Context) error {
 // catches up when it returns.
 func (c *Cluster) AwaitEpoch(ctx context.Context) {
 	epoch := c.epoch()
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, c.Trips.Wait(2*time.Second, roundtrip.Call*len(c.others())))
 	defer cancel()
 	for _, id := range c.others() {
 		for c.Live.Up(id) && c.EpochOf(ctx, id, wire.OpRing) < epoch {

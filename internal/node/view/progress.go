@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -60,7 +61,7 @@ func (c *Cluster) refreshSizes(ctx context.Context, st *metadata.State) {
 	if due {
 		t.asked = time.Now()
 	}
-	deadline := t.asked.Add(time.Second)
+	deadline := t.asked.Add(c.Trips.Wait(time.Second, roundtrip.Call))
 	t.mu.Unlock()
 	if due {
 		c.Spawn(func(ctx context.Context) {

@@ -13,6 +13,7 @@ import (
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/node/resize"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host"
@@ -110,7 +111,7 @@ func (c *Cluster) plannedResize(ctx context.Context, st *metadata.State, q int, 
 	}
 	return &admin.PlannedResize{
 		From: st.Ring.Q(), To: q, Members: c.resizeSpace(st, sizes, c.askResize(ctx)),
-		PauseMS: (pauseOfCommits + time.Duration(most)*pausePerSlot).Round(100 * time.Millisecond).Milliseconds(),
+		PauseMS: (c.Trips.Wait(pauseOfCommits, 2*roundtrip.Commit) + time.Duration(most)*pausePerSlot).Round(100 * time.Millisecond).Milliseconds(),
 	}
 }
 
@@ -201,7 +202,7 @@ func (s *survey) resizes(st *metadata.State) {
 
 // AwaitSwitch returns the newest Cluster when no switch is imminent or under way.
 func (c *Cluster) AwaitSwitch(ctx context.Context) (*Cluster, error) {
-	ctx, cancel := context.WithTimeout(ctx, 2*metadata.LongestTry)
+	ctx, cancel := context.WithTimeout(ctx, 2*c.Trips.Wait(metadata.LongestTry, roundtrip.Ballot))
 	defer cancel()
 	if c.Unpaused(ctx) != nil {
 		return nil, wire.Errorf(wire.Unavailable, "the ring is being resized, and the switch has not come in time")

@@ -18,6 +18,7 @@ import (
 	"github.com/ringcore/ringcore/internal/node/leaderzones"
 	"github.com/ringcore/ringcore/internal/node/resize"
 	"github.com/ringcore/ringcore/internal/node/slowness"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/services/alarm"
 	"github.com/ringcore/ringcore/internal/services/contain"
 	"github.com/ringcore/ringcore/internal/services/tally"
@@ -69,6 +70,7 @@ type Cluster struct {
 	Router   *dataplane.Router
 	Peers    *dataplane.Peers
 	Live     *dataplane.Liveness
+	Trips    *roundtrip.Table
 	Gossip   *dataplane.Gossip
 	Clocks   *dataplane.Clocks
 	Handlers *contain.Pool

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
@@ -46,6 +47,7 @@ func (r *Resolver) Run(ctx context.Context) {
 			return
 		case <-tick.C:
 		}
+		due.distance = roundtrip.In(ctx).Wait(lockTTL, roundtrip.Transaction) - lockTTL
 		for id, locks := range due.overdue(r.Locks(), r.Coordinator.Ring().Policy.Changed, time.Now()) {
 			if _, running := busy.LoadOrStore(id, true); !running {
 				workers.Go(func() {
@@ -60,7 +62,8 @@ func (r *Resolver) Run(ctx context.Context) {
 // schedule says when each lock is due.
 type schedule struct {
 	due        map[codec.LockID]time.Time
-	conversion ring.Epoch // the latest one seen
+	conversion ring.Epoch    // the latest one seen
+	distance   time.Duration // what each lock gets beyond its TTL, since the commits of a live coordinator take that much longer
 }
 
 // overdue returns the locks that are to be resolved now. A conversion waits for the locks that precede it,
@@ -72,14 +75,14 @@ func (s *schedule) overdue(locks []codec.Lock, conversion ring.Epoch, now time.T
 	for _, l := range locks {
 		at, seen := s.due[l.ID]
 		if !seen {
-			at = now.Add(l.TTL)
+			at = now.Add(l.TTL + s.distance)
 		} else if !now.Before(at) {
 			id := lane{l.ID.Partition(), l.Primary.Partition(), l.Committed}
 			lanes[id] = append(lanes[id], l)
 			at = now.Add(lockTTL)
 		}
-		if hurry && at.Sub(now) > lockTTL {
-			at = now.Add(lockTTL)
+		if hurry && at.Sub(now) > lockTTL+s.distance {
+			at = now.Add(lockTTL + s.distance)
 		}
 		due[l.ID] = at
 	}
@@ -104,7 +107,7 @@ func (r *Resolver) resolveAll(ctx context.Context, locks []codec.Lock) {
 
 // Resolve ends l. It completes l's transaction if that is committed, and aborts it otherwise.
 func (c *Coordinator) Resolve(ctx context.Context, l codec.Lock) error {
-	ctx, cancel := context.WithTimeout(ctx, cleanupTimeout)
+	ctx, cancel := context.WithTimeout(ctx, roundtrip.In(ctx).Wait(cleanupTimeout, roundtrip.Transaction))
 	defer cancel()
 	d, err := c.decide(ctx, codec.TxnCommand{Op: codec.OpAbort}, c.holder(l.Primary))
 	switch {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/operator"
 )
 
@@ -20,14 +21,14 @@ const (
 func (r *runner) probeLeader() {
 	now := time.Now()
 	if r.probeAt.IsZero() {
-		r.probeAt = now.Add(probeAfter)
+		r.probeAt = now.Add(r.Wait(probeAfter, 2*roundtrip.Call))
 	}
 	if now.Before(r.probeAt) {
 		return
 	}
 	r.probeAt = now.Add(probeEvery)
 	r.Tasks.Go(func() {
-		ctx, cancel := context.WithTimeout(r.Ctx, probeTimeout)
+		ctx, cancel := context.WithTimeout(r.Ctx, r.Wait(probeTimeout, 2*roundtrip.Call))
 		defer cancel()
 		if _, err := r.Config.Command(ctx, r.v.Service.Name, operator.Probe(r.part.slots.Ring(), r.v.ID.Partition)); err != nil {
 			r.Log.Debug("leader of deferred calls not reached", "service", r.v.Service.Name, "partition", r.v.ID.Partition, "err", err)

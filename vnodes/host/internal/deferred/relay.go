@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/internal/services/tries"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/operator"
@@ -64,7 +65,7 @@ func (r *runner) relay(ctx context.Context, request tasks.Relay, of ...*taskTry)
 	if call.Body, err = request.Encode(); err != nil {
 		return receipt, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, relayTimeout)
+	ctx, cancel := context.WithTimeout(ctx, r.Wait(relayTimeout, roundtrip.Hold))
 	defer cancel()
 	reply, err := r.Config.Command(ctx, r.v.Service.Name, call)
 	if err == nil {
@@ -140,7 +141,7 @@ func (r *runner) claim(left []*taskTry) {
 
 func (t *taskTry) confirm() {
 	t.confirmed = time.Now()
-	t.patience = claimPatience
+	t.patience = t.r.Wait(claimPatience, roundtrip.Request)
 }
 
 // awaitsRestart reports whether the try's partition needs a draining replica for its majority, as with one or two
@@ -184,7 +185,7 @@ func (t *taskTry) awaitStored(o *tasks.Outcome) {
 func (t *taskTry) outlastStop() (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(context.Background())
 	release := context.AfterFunc(t.r.Tries.Ctx, func() {
-		system.Sleep(ctx, stopPatience)
+		system.Sleep(ctx, t.r.Wait(stopPatience, 2*roundtrip.Call))
 		cancel()
 	})
 	return ctx, func() {

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/internal/admission"
+	"github.com/ringcore/ringcore/internal/platform/parallel"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/consensus"
@@ -29,7 +31,7 @@ const maxMovedLog = 3 << 20
 // returns when their groups are ready to vote.
 func (gs *Groups) AddVoters(ctx context.Context, services []*service.Service, p ring.Partition, fill func() error) error {
 	gs.slots.Install()
-	filled := make(map[*group]consensus.Mark)
+	var added []*group
 	for _, svc := range services {
 		if !UsesLog(gs.Env, svc) {
 			continue
@@ -38,25 +40,40 @@ func (gs *Groups) AddVoters(ctx context.Context, services []*service.Service, p 
 		if err != nil {
 			return err
 		}
-		b, err := g.barrier(ctx)
-		if err != nil {
-			return err
-		}
-		filled[g] = b.Mark
+		added = append(added, g)
+	}
+	filled, err := barriers(ctx, added)
+	if err != nil {
+		return err
 	}
 	if err := fill(); err != nil {
 		return err
 	}
-	for g, m := range filled {
+	return parallel.For(ctx, len(added), servicesAtOnce, func(ctx context.Context, i int) error {
+		g, m := added[i], filled[i]
 		g.continueFrom(m)
 		if m.Time == 0 && g.trivial() {
-			continue
+			return nil
 		}
 		if err := gs.CatchUp(ctx, g.v.Service, p); err != nil {
 			return fmt.Errorf("catch up with the leader: %w", err)
 		}
-	}
-	return nil
+		return nil
+	})
+}
+
+// servicesAtOnce is how many groups of one partition wait for their leaders together.
+const servicesAtOnce = 16
+
+// barriers returns the mark of a barrier for each group.
+func barriers(ctx context.Context, groups []*group) ([]consensus.Mark, error) {
+	marks := make([]consensus.Mark, len(groups))
+	err := parallel.For(ctx, len(groups), servicesAtOnce, func(ctx context.Context, i int) error {
+		b, err := groups[i].barrier(ctx)
+		marks[i] = b.Mark
+		return err
+	})
+	return marks, err
 }
 
 // applyPatience is how long Applied waits for the entries that the slot has in its log.
@@ -73,7 +90,7 @@ func (gs *Groups) Applied(ctx context.Context, v *slot.Vnode) (m consensus.Mark)
 	}
 	// The leader may have dropped the entries that this replica has yet to apply. To continue a copy from before
 	// those, it would have to scan its partition.
-	ctx, cancel := context.WithTimeout(ctx, applyPatience)
+	ctx, cancel := context.WithTimeout(ctx, gs.Wait(applyPatience, roundtrip.Call))
 	defer cancel()
 	var last uint64
 	_ = g.await(ctx, func() bool {
@@ -95,7 +112,7 @@ func (gs *Groups) Copied(ctx context.Context, svc *service.Service, p ring.Parti
 	if !UsesLog(gs.Env, svc) || m.Index == 0 && !voter {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, slot.FetchTimeout)
+	ctx, cancel := context.WithTimeout(ctx, gs.Wait(slot.FetchTimeout, 3*roundtrip.Stream))
 	defer cancel()
 	g, err := gs.openGroup(ctx, svc, p)
 	if err != nil {
@@ -135,13 +152,15 @@ func (gs *Groups) PrepareLeave(ctx context.Context, s *journal.Session, vs []*sl
 			continue
 		}
 		g, err := gs.openGroup(ctx, v.Service, s.Partition)
-		if err == nil && s.Kind == ring.StepDrop {
-			_, err = g.barrier(ctx)
-		}
 		if err != nil {
 			return nil, err
 		}
 		leaving = append(leaving, g)
+	}
+	if s.Kind == ring.StepDrop {
+		if _, err := barriers(ctx, leaving); err != nil {
+			return nil, err
+		}
 	}
 	mark := func(to bool) {
 		for _, g := range leaving {

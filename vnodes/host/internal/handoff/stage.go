@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"io/fs"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/journal"
@@ -157,14 +159,13 @@ func (rc *receiver) stage(svc *service.Service, writes []storage.Write) (done <-
 
 // catchUp gets the logs of the merged slots ready for the loss of the source.
 func (rc *receiver) catchUp() error {
-	ctx, cancel := context.WithTimeout(rc.target.Ctx, rc.target.Config.SealTimeout)
+	ctx, cancel := context.WithTimeout(rc.target.Ctx, sealTimeout(rc.target.Env))
 	defer cancel()
+	var services errgroup.Group // each takes several round trips, while the source is sealed
 	for _, v := range rc.merging {
-		if err := rc.target.Logs.PrepareDrop(ctx, v); err != nil {
-			return err
-		}
+		services.Go(func() error { return rc.target.Logs.PrepareDrop(ctx, v) })
 	}
-	return nil
+	return services.Wait()
 }
 
 // end verifies that everything is here and makes it survive a crash.
@@ -205,7 +206,7 @@ func (rc *receiver) end(f *wire.Frame) error {
 		return fmt.Errorf("note that the session is ready: %w", err)
 	}
 	rc.staging.note = &note
-	rc.staging.unseal = rc.target.Pacer.Seal(rc.target.Config.SealTimeout)
+	rc.staging.unseal = rc.target.Pacer.Seal(sealTimeout(rc.target.Env))
 	verified := rc.staging
 	rc.target.staging.put(verified)
 	rc.staging = newStaged(note.Session)

@@ -7,10 +7,14 @@ import (
 	"fmt"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/admission"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/journal"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 	"github.com/ringcore/ringcore/vnodes/storage"
@@ -53,19 +57,29 @@ func (h *outbound) switchOver(ctx context.Context) error {
 	return hs.settle(ctx, h)
 }
 
+// sealTimeout is how long writers may be paused: the last changes of each service are sent, and the target verifies them.
+func sealTimeout(e *env.Env) time.Duration {
+	return e.Wait(e.Config.SealTimeout, 2*roundtrip.Stream+len(e.Services))
+}
+
+// hearsLeader reports whether raft is likely to commit a switch at once.
+func (h *outbound) hearsLeader() bool {
+	return h.source.Transfers.LeaderContact() <= h.source.Wait(leaderContact, roundtrip.Call)
+}
+
 // awaitSeal waits until there is a leader, and few enough slots of this node are sealed.
 func (h *outbound) awaitSeal(ctx context.Context) error {
 	for {
-		for h.source.Transfers.LeaderContact() > leaderContact {
+		for !h.hearsLeader() {
 			if !system.Sleep(ctx, 50*time.Millisecond) {
 				return ctx.Err()
 			}
 		}
-		unseal, ok := h.source.Pacer.SealInTurn(ctx, h.source.Config.SealTimeout)
+		unseal, ok := h.source.Pacer.SealInTurn(ctx, sealTimeout(h.source.Env))
 		if !ok {
 			return ctx.Err()
 		}
-		if h.source.Transfers.LeaderContact() <= leaderContact {
+		if h.hearsLeader() {
 			h.unseal = unseal
 			return nil
 		}
@@ -74,12 +88,12 @@ func (h *outbound) awaitSeal(ctx context.Context) error {
 }
 
 // seal pauses writes, sends the remaining changes and waits until every target has verified
-// its copy, for SealTimeout at most.
+// its copy, for sealTimeout at most.
 func (h *outbound) seal(ctx context.Context) error {
 	h.d.Enter("sealed")
 	h.progress = sealed
 	pipes := h.pipes // the timer's goroutine may outlast this attempt
-	late := time.AfterFunc(h.source.Config.SealTimeout, func() { closeStreams(pipes) })
+	late := time.AfterFunc(sealTimeout(h.source.Env), func() { closeStreams(pipes) })
 	defer late.Stop()
 	if err := errors.Join(h.pauseWrites(ctx), h.source.Failpoint(wire.SourceSealed)); err != nil {
 		return err
@@ -105,10 +119,15 @@ func (h *outbound) seal(ctx context.Context) error {
 	if err = errors.Join(err, h.source.Failpoint(wire.SourceEnded)); err != nil {
 		return err
 	}
+	var targets errgroup.Group
 	for _, p := range h.pipes {
-		if _, err := p.Ask(wire.FlagLast, body, h.source.Config.SealTimeout); err != nil {
+		targets.Go(func() error {
+			_, err := p.Ask(wire.FlagLast, body, sealTimeout(h.source.Env))
 			return err
-		}
+		})
+	}
+	if err := targets.Wait(); err != nil {
+		return err
 	}
 	return h.source.Failpoint(wire.SourceReady)
 }
@@ -116,7 +135,7 @@ func (h *outbound) seal(ctx context.Context) error {
 // pauseWrites seals all vnodes.
 func (h *outbound) pauseWrites(ctx context.Context) error {
 	if h.d.Session.Kind != ring.StepDrop { // a drop takes no log along
-		ctx, cancel := context.WithTimeout(ctx, h.source.Config.SealTimeout/2)
+		ctx, cancel := context.WithTimeout(ctx, sealTimeout(h.source.Env)/2)
 		defer cancel()
 		for _, x := range h.shares {
 			if err := h.source.Logs.SealWhenMovable(ctx, x.v); err != nil {

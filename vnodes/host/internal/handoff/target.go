@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/pressure"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
@@ -144,7 +145,7 @@ func (rc *receiver) checkServices() error {
 // installCommitted fetches the ring that commits a session straight from its source. The ring
 // would arrive anyway, but writers are waiting.
 func (ht *target) installCommitted(from ring.NodeID, epoch ring.Epoch) error {
-	ctx, cancel := context.WithTimeout(ht.Ctx, slot.FetchTimeout)
+	ctx, cancel := context.WithTimeout(ht.Ctx, ht.Wait(slot.FetchTimeout, roundtrip.Call))
 	defer cancel()
 	err := ht.Rings.Fetch(ctx, epoch, from)
 	ht.Slots.Install()

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/admission"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
@@ -147,7 +148,7 @@ func (hd *delivery) handOver(ctx context.Context, open *leaseMessage) error {
 	if !begun {
 		return wire.Errorf(wire.Unavailable, "node %s is busy with its writes for partition %d; try again", hd.Node, id.Partition)
 	}
-	ctx, cancel := context.WithTimeout(ctx, handOverWait)
+	ctx, cancel := context.WithTimeout(ctx, hd.Wait(handOverWait, 2*roundtrip.Stream))
 	defer cancel()
 	select {
 	case err := <-done:

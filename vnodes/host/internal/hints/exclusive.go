@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
@@ -125,7 +126,7 @@ func (fb *fallbacks) askToHandOver(id service.VnodeID, holder ring.NodeID) error
 	if !fb.Config.Up(holder) {
 		return wire.Errorf(wire.Unavailable, "%s", unreachable(holder, id.Partition))
 	}
-	ctx, cancel := context.WithTimeout(fb.Ctx, 2*handOverWait)
+	ctx, cancel := context.WithTimeout(fb.Ctx, 2*fb.Wait(handOverWait, 2*roundtrip.Stream))
 	defer cancel()
 	slot := &slotName{Service: fb.Services[id.Service].Name, Partition: id.Partition}
 	_, err := transfer.Ask(ctx, fb.Env, holder, wire.OpHolds, &leaseMessage{Owner: id.Fallback, Holder: fb.Node, HandOver: slot}, nil)
@@ -144,7 +145,7 @@ func (fb *fallbacks) yield(id service.VnodeID, successor ring.NodeID) (*slot.Vno
 	fb.mu.Lock()
 	c := fb.leaseOf(id.Fallback)
 	since, sole := c.sole[id]
-	if sole && time.Since(since) < minExclusive || c.gathering[id] != nil && fb.Node < successor {
+	if sole && time.Since(since) < fb.Wait(minExclusive, roundtrip.Call) || c.gathering[id] != nil && fb.Node < successor {
 		fb.mu.Unlock()
 		return nil, wire.Errorf(wire.Unavailable, "node %s has just begun to stand in for node %s; try again", fb.Node, id.Fallback)
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
@@ -264,7 +265,7 @@ func (fb *fallbacks) publish(owner ring.NodeID, c *lease, slots map[service.Vnod
 		said.noted = 1
 	}
 	open := &leaseMessage{Owner: owner, Holder: fb.Node, Note: n, Sole: sole}
-	ctx, cancel := context.WithTimeout(fb.Ctx, 2*leaseTimeout)
+	ctx, cancel := context.WithTimeout(fb.Ctx, 2*fb.Wait(leaseTimeout, roundtrip.Stream))
 	defer cancel()
 	var mu sync.Mutex
 	var asked sync.WaitGroup
@@ -377,7 +378,7 @@ func (fb *fallbacks) maintainLease(owner ring.NodeID) {
 		if node == owner || told[node] >= n.ID || !fb.Config.Up(node) {
 			continue
 		}
-		ctx, cancel := context.WithTimeout(fb.Ctx, leaseTimeout)
+		ctx, cancel := context.WithTimeout(fb.Ctx, fb.Wait(leaseTimeout, roundtrip.Stream))
 		if _, err := announceLease(ctx, fb.Env, node, &leaseMessage{Owner: owner, Holder: fb.Node, Note: n}); err == nil {
 			fb.noteTold(c, node, n.ID)
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/transfer"
@@ -64,7 +65,7 @@ func (k *holdings) holds(service string, p ring.Partition) (held, damaged bool) 
 func announceLease(ctx context.Context, e *env.Env, node ring.NodeID, open *leaseMessage) (notes map[ring.NodeID]*holderNote, err error) {
 	if node == open.Owner {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, leaseTimeout)
+		ctx, cancel = context.WithTimeout(ctx, e.WaitFor(node, leaseTimeout, roundtrip.Stream))
 		defer cancel()
 	}
 	var answer any

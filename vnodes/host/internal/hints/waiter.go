@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/clock"
@@ -196,7 +197,7 @@ func (hw *waiter) poll(c *census) (more bool) {
 		return false
 	}
 	epoch := hw.ask(c)
-	ctx, cancel := context.WithTimeout(hw.Ctx, time.Second)
+	ctx, cancel := context.WithTimeout(hw.Ctx, hw.Wait(time.Second, roundtrip.Call))
 	if err := hw.slots.Fetch(ctx, epoch); err != nil { // a slot may have gone to another node meanwhile
 		hw.Log.Debug("the others' ring not fetched", "epoch", epoch, "err", err)
 	}
@@ -217,7 +218,7 @@ func (hw *waiter) ask(c *census) (newest ring.Epoch) {
 			limit /= 4 // do not delay the poll for a silent member
 		}
 		asked.Go(func() {
-			ctx, cancel := context.WithTimeout(hw.Ctx, limit)
+			ctx, cancel := context.WithTimeout(hw.Ctx, hw.WaitFor(node, limit, roundtrip.Stream))
 			defer cancel()
 			known, epoch, err := askHoldings(ctx, hw.Env, node, hw.Node)
 			mu.Lock()
@@ -274,8 +275,8 @@ func (hw *waiter) hintsToCome(id service.VnodeID, w wait, c *census) (why string
 	case !svc.ReadsOneSlot(hw.slots.Ring()):
 		return "", stale
 	case hw.Config.AcceptLoss: // an unreachable holder may keep raising doubts
-		return "", (stale || former != "") && waited < waitGrace
-	case former != "" && waited < waitGrace:
+		return "", (stale || former != "") && waited < hw.Wait(waitGrace, 2*roundtrip.Stream)
+	case former != "" && waited < hw.Wait(waitGrace, 2*roundtrip.Stream):
 		return "", true
 	case former != "":
 		return fmt.Sprintf("node %s has taken writes for partition %d, and they are not here yet%s", former, id.Partition, lossHint), true
@@ -284,7 +285,7 @@ func (hw *waiter) hintsToCome(id service.VnodeID, w wait, c *census) (why string
 	if why == "" {
 		return "", stale || hw.Stamps.SoleLead() > clock.MaxAhead && waited < 2*clock.FallbackLead // see clock.Stamper
 	}
-	if waited < waitGrace {
+	if waited < hw.Wait(waitGrace, 2*roundtrip.Stream) {
 		why = ""
 	}
 	return why, true

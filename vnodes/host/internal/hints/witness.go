@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
@@ -83,7 +84,7 @@ func (lw *witness) reaches(ctx context.Context, node ring.NodeID) bool {
 	if !lw.Config.Up(node) {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, leaseTimeout)
+	ctx, cancel := context.WithTimeout(ctx, lw.WaitFor(node, leaseTimeout, roundtrip.Stream))
 	defer cancel()
 	_, _, err := askHoldings(ctx, lw.Env, node, lw.Node)
 	return err == nil
@@ -126,7 +127,7 @@ func (lw *witness) run() {
 // left. Otherwise it reminds the owner. The note outlives an owner that has left, because its successors
 // wait for the hints.
 func (lw *witness) maintainNote(owner, holder ring.NodeID, n *holderNote, poll bool) {
-	ctx, cancel := context.WithTimeout(lw.Ctx, time.Second)
+	ctx, cancel := context.WithTimeout(lw.Ctx, lw.Wait(time.Second, 2*roundtrip.Stream))
 	defer cancel()
 	over := holder != lw.Node && lw.slots.Ring().Epoch >= n.Epoch && !lw.IsMember(holder)
 	if poll && holder != lw.Node && !over && lw.Config.Up(holder) {
@@ -176,7 +177,7 @@ func (lw *witness) learnOnce() bool {
 	old := 0
 	told := 0
 	for _, node := range lw.Transfers.Others() {
-		ctx, cancel := context.WithTimeout(lw.Ctx, leaseTimeout)
+		ctx, cancel := context.WithTimeout(lw.Ctx, lw.WaitFor(node, leaseTimeout, roundtrip.Stream))
 		known, _, err := askHoldings(ctx, lw.Env, node, "")
 		cancel()
 		if err == nil {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 	"github.com/ringcore/ringcore/vnodes/host/internal/maps"
@@ -108,7 +109,7 @@ func (v *Vnode) ReadTracked(bucket string, key, query []byte) *TrackedRead {
 	r := &wire.Request{
 		Op: wire.OpRead, Service: v.ID.Service, Partition: uint16(v.ID.Partition), Gen: g.Gen, Epoch: v.env.Epoch(),
 		Call:  wire.Call{Bucket: bucket, Key: key, Body: query},
-		Exact: v.exact(g, bucket), Hasty: true, Arrived: now, Deadline: now.Add(trackedTimeout), Replier: x,
+		Exact: v.exact(g, bucket), Hasty: true, Arrived: now, Deadline: now.Add(v.env.Wait(trackedTimeout, roundtrip.Call)), Replier: x,
 	}
 	if !r.Exact && !v.sole() {
 		return &TrackedRead{Code: wire.Stale, Body: []byte("the bucket or the service has changed")}

@@ -34,7 +34,7 @@ func (x *running) restore() (err error) {
 		return x.checkQuiescent()
 	}
 	hasMessages := slices.ContainsFunc(writes, func(w storage.Write) bool { return hidden.InOutbox(w.Key) })
-	x.v.table.spanHold.restoring.note(x.v.ID.Service, hasMessages)
+	x.v.table.noteRestore(x.v.ID.Service, hasMessages)
 	latest := clock.Time(x.v.env.StampTime()) + clock.Span(clock.MaxAhead)
 	for i := range writes {
 		switch t := writes[i].Record.Stamp.Time; {
@@ -53,7 +53,7 @@ func (x *running) restore() (err error) {
 
 // checkQuiescent holds new deliveries back, and fails with Unmet while one of the partition's is under way.
 func (x *running) checkQuiescent() error {
-	x.v.table.spanHold.restoring.note(x.v.ID.Service, true)
+	x.v.table.noteRestore(x.v.ID.Service, true)
 	sending, found, err := x.tx.stored([]byte(hidden.SendingKey))
 	if found && !sending.Deleted() {
 		return wire.Errorf(wire.Unmet, "messages of the partition are under way")

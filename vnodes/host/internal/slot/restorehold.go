@@ -4,6 +4,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 )
 
 // A restore into a running cluster brings the records first, and the messages after them. Until it has ended, a message
@@ -23,8 +25,9 @@ type restoring struct {
 	messages bool // it has brought some
 }
 
-// note precedes a command that restores records of a service.
-func (s *restoring) note(service uint32, messages bool) {
+// noteRestore precedes a command that restores records of a service.
+func (t *Table) noteRestore(service uint32, messages bool) {
+	s := &t.spanHold.restoring
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if timeUntil(&s.until) == 0 {
@@ -33,7 +36,7 @@ func (s *restoring) note(service uint32, messages bool) {
 	}
 	s.services[service] = true
 	s.messages = s.messages || messages
-	s.until.Store(new(time.Now().Add(restoreHold)))
+	s.until.Store(new(time.Now().Add(t.Wait(restoreHold, 4*roundtrip.Call))))
 }
 
 // left returns how much longer the restore is taken to last; 0 unless it matters. matters is called with mu held.

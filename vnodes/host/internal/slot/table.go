@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
@@ -104,7 +105,7 @@ const FetchTimeout = 2 * time.Second
 
 // Fetch installs a ring of epoch or newer.
 func (t *Table) Fetch(ctx context.Context, epoch ring.Epoch) error {
-	ctx, cancel := context.WithTimeout(ctx, FetchTimeout)
+	ctx, cancel := context.WithTimeout(ctx, t.Wait(FetchTimeout, roundtrip.Stream))
 	defer cancel()
 	err := t.Rings.Fetch(ctx, max(epoch, t.Journal.Epoch()), "")
 	t.Install()
@@ -245,7 +246,7 @@ func (t *Table) Leftovers(p ring.Partition) (left []*service.Service, decided bo
 // FetchAndRetry fetches the ring that r was planned with, then dispatches r again.
 func (t *Table) FetchAndRetry(r *wire.Request) {
 	started := t.Tasks.Go(func() {
-		ctx, cancel := context.WithTimeout(t.Ctx, 500*time.Millisecond)
+		ctx, cancel := context.WithTimeout(t.Ctx, t.Wait(500*time.Millisecond, roundtrip.Call))
 		defer cancel()
 		err := t.Fetch(ctx, ring.Epoch(r.Epoch))
 		if have := t.Ring().Gen(ring.Partition(r.Partition)); err != nil || uint64(have) < r.Gen {

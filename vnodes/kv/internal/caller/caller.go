@@ -8,6 +8,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/kv/kvcall"
 	"github.com/ringcore/ringcore/internal/memory"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
@@ -29,8 +30,13 @@ type Caller struct {
 	Siblings func(bucket string) bool // whether concurrent values are kept
 }
 
-// DefaultTimeout applies if neither the context nor the options set one.
+// DefaultTimeout is Timeout within one region.
 const DefaultTimeout = 5 * time.Second
+
+// Timeout applies if neither the context nor the options set one.
+func (k *Caller) Timeout() time.Duration {
+	return roundtrip.Of(k.Cluster).Wait(DefaultTimeout, roundtrip.Request)
+}
 
 // Result is Query, decoded.
 func (k *Caller) Result(ctx context.Context, bucket string, key []byte, q codec.QueryOp, o kvcall.Options) (codec.Result, error) {
@@ -46,7 +52,7 @@ func (k *Caller) Query(ctx context.Context, bucket string, key []byte, q codec.Q
 	if err := codec.CheckKey(bucket, key); err != nil {
 		return nil, err
 	}
-	ctx, cancel := kvcall.Bound(ctx, o.Timeout, DefaultTimeout)
+	ctx, cancel := kvcall.Bound(ctx, o.Timeout, k.Timeout())
 	defer cancel()
 	reply, err := k.Cluster.Query(ctx, codec.Service, o.Query(bucket, key, codec.AppendQuery(nil, q)))
 	if err == nil && q == codec.QueryGet {

@@ -75,7 +75,7 @@ func (k *Caller) NotExact(bucket string, err error) bool {
 
 // Run runs a program in its partition: as a query, unless it may write or is a script, which may take long.
 func (k *Caller) Run(ctx context.Context, part codec.Part, o kvcall.Options) ([]codec.Reply, error) {
-	ctx, cancel := kvcall.Bound(ctx, o.Timeout, DefaultTimeout)
+	ctx, cancel := kvcall.Bound(ctx, o.Timeout, k.Timeout())
 	defer cancel()
 	p := &part.Program
 	call := wire.Call{Bucket: part.Bucket, Key: part.Key}
@@ -166,7 +166,7 @@ func (k *Caller) Transact(ctx context.Context, parts []codec.Part, o kvcall.Opti
 		replies, err := k.Run(ctx, parts[0], o)
 		return [][]codec.Reply{replies}, err
 	}
-	ctx, cancel := kvcall.Bound(ctx, o.Timeout, DefaultTimeout)
+	ctx, cancel := kvcall.Bound(ctx, o.Timeout, k.Timeout())
 	defer cancel()
 	return k.Coordinator(o).Run(ctx, parts)
 }

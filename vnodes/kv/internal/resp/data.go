@@ -192,7 +192,7 @@ func (c *request) timeout() time.Duration {
 	if cmd := c.cmd.data; cmd.Is(engine.Writes) && !cmd.Is(engine.PerKey) {
 		return updateTimeout
 	}
-	return caller.DefaultTimeout
+	return c.conn.srv.kv.Timeout()
 }
 
 func (c *request) runAtVnode(ctx context.Context, step codec.Step) (codec.Reply, error) {

@@ -10,6 +10,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/fastpath"
 	"github.com/ringcore/ringcore/internal/kv/kvcall"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 	"github.com/ringcore/ringcore/vnodes/kv/internal/caller"
@@ -215,7 +216,9 @@ func (t *plan) commit(ctx context.Context) error {
 // transact is commit for a caller that has one of the server's slots.
 func (t *plan) transact(ctx context.Context) (err error) {
 	const perPart, longest = 200 * time.Millisecond, 20 * time.Second
-	o := kvcall.Options{Timeout: min(updateTimeout+time.Duration(len(t.parts)+len(t.stages)-2)*perPart, longest)}
+	// Twice the round trips of its commits. Up to 150 ms that is still before go-redis resends; see updateTimeout.
+	least := roundtrip.Of(t.conn.srv.kv.Cluster).Wait(updateTimeout, roundtrip.Call*(3+len(t.stages)))
+	o := kvcall.Options{Timeout: min(least+time.Duration(len(t.parts)+len(t.stages)-2)*perPart, longest)}
 	if len(t.stages) > 1 {
 		return t.runStages(ctx, o)
 	}
