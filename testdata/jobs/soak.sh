@@ -27,6 +27,10 @@ job-sites() { ## two simulated sites through switch-overs and a disaster, under 
 	seeds "${ROUNDS:-200}" ./internal/stories/sites TestRandomSites
 }
 
+job-distance() { ## backup, standby, join, resize and more at round trips of 70 to 300 ms, with no failed call; ONLY=resize/300
+	"$GO" test -vet=off -count=1 -v -timeout 30m -run "^TestAcrossRegions\$/${ONLY:-}" ./internal/stories/sites
+}
+
 job-site-steps() { ## kill the archiver, the importer, a promotion and a restore at each of their steps; ten minutes
 	tests TestKilledAtEachStep ./internal/stories/sites
 }

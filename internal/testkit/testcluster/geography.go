@@ -1,6 +1,10 @@
 package testcluster
 
-import "github.com/ringcore/ringcore/internal/testkit/sim"
+import (
+	"time"
+
+	"github.com/ringcore/ringcore/internal/testkit/sim"
+)
 
 // In is the option for a simulated cluster that has a geography from its start; see SetGeography.
 func In(g sim.Geography) Option { return func(s *Spec) { s.geography = g } }
@@ -18,3 +22,11 @@ func Zoned(s *Spec) { s.zoned = true }
 
 // ZoneOf returns the zone of a place: a, b or c.
 func ZoneOf(place int) string { return string(rune('a' + place)) }
+
+// RoundTrip is that between the farthest places; 0 in real time.
+func (c *Cluster) RoundTrip() time.Duration {
+	if c.world == nil {
+		return 0
+	}
+	return c.world.Geography().Far
+}

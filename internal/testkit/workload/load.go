@@ -16,6 +16,7 @@ import (
 
 	"github.com/ringcore/ringcore/client"
 	"github.com/ringcore/ringcore/internal/node"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 )
 
@@ -27,6 +28,8 @@ const (
 
 // Options say what load to run.
 type Options struct {
+	roundTrip time.Duration // between the farthest nodes
+
 	Seed  uint64        // chooses modes, keys, calls and doors
 	Kinds []Kind        // all if nil
 	Pause time.Duration // mean time between two turns of a kind, each of two or three calls; 200 ms if zero
@@ -38,6 +41,7 @@ type Load struct {
 	target    Target
 	seed      uint64
 	began     time.Time
+	timeout   time.Duration // of a call
 	workloads []*workload
 	clients   [2]*client.Client
 	sessions  [2]*client.Session
@@ -77,7 +81,7 @@ type object struct {
 func StartOn(t *testing.T, target Target, o Options) *Load {
 	t.Helper()
 	l := &Load{
-		t: t, target: target, seed: o.Seed, began: time.Now(),
+		t: t, target: target, seed: o.Seed, began: time.Now(), timeout: callTimeout + roundtrip.Request*o.roundTrip,
 		repaced: make(chan struct{}), endpoints: map[Server]*endpoint{},
 	}
 	for i := range specs {
@@ -224,12 +228,20 @@ func Start(t *testing.T, c *testcluster.Cluster, o Options) *Load {
 	if o.Seed == 0 {
 		o.Seed = c.Seed
 	}
+	o.roundTrip = c.RoundTrip()
+	var known sync.Map // of Server by node: Info is too costly for each call
 	servers := func() (all []Server) {
 		for _, n := range c.Nodes() {
-			if n.Parts() != nil {
-				info := n.Info()
-				all = append(all, Server{Name: info.Name, RESPAddr: info.RESPAddr, HTTPAddr: info.HTTPAddr, Node: n})
+			if n.Parts() == nil {
+				continue
 			}
+			s, ok := known.Load(n)
+			if !ok {
+				info := n.Info()
+				s = Server{Name: info.Name, RESPAddr: info.RESPAddr, HTTPAddr: info.HTTPAddr, Node: n}
+				known.Store(n, s)
+			}
+			all = append(all, s.(Server))
 		}
 		return all
 	}

@@ -65,7 +65,7 @@ func (l *Load) readFeed(w *workload, resume *client.Client, quiet time.Duration)
 	defer l.watcher.busy.Store(false)
 	var err error
 	if resume != nil {
-		ctx, cancel := context.WithTimeout(l.t.Context(), callTimeout)
+		ctx, cancel := context.WithTimeout(l.t.Context(), l.timeout)
 		defer cancel()
 		var feed *client.Watcher
 		if feed, err = resume.Watch(ctx, watchedBucket, nil, l.watcher.feed.Position()); err == nil {
