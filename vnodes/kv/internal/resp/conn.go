@@ -203,11 +203,7 @@ func (c *conn) answer() error {
 		case c.tx != nil && rest[0].access()&accessNow == 0:
 			c.queue(rest[0])
 		default:
-			n = c.coalesce(rest)
-			if n == 0 {
-				n = runnable(rest)
-				c.run(rest[:n])
-			}
+			n = c.runLeading(rest)
 			c.flushIfLong()
 		}
 		rest = rest[n:]
@@ -285,50 +281,27 @@ func runnable(calls []*request) int {
 
 var keySeed = maphash.MakeSeed()
 
-// run runs calls at once, waits for them and collects their answers. Plain reads and writes,
-// which a pipeline mostly has, go together; each of the others has a goroutine of its own.
-func (c *conn) run(calls []*request) {
+// admit counts calls, and notes in each whether the client may run it.
+func (c *conn) admit(calls []*request) {
 	c.srv.served.Add(int64(len(calls)))
 	for _, call := range calls {
 		call.authorize(c.bucket)
 	}
+}
+
+// run runs calls at once, waits for them and collects their answers.
+func (c *conn) run(calls []*request) {
+	c.admit(calls)
 	switch {
 	case alike(calls, (*request).isGet):
 		c.getAll(calls, true)
-		return
 	case alike(calls, (*request).isSet):
 		c.setAll(calls, true)
-		return
 	case len(calls) == 1:
 		c.tell(calls[0], true, (*request).do)
-		return
-	}
-	var gets, sets []*request
-	var wg sync.WaitGroup
-	for _, call := range calls {
-		switch {
-		case call.isGet():
-			gets = append(gets, call)
-		case call.isSet():
-			sets = append(sets, call)
-		default:
-			call.proto = c.proto
-			wg.Go(call.do)
-		}
-	}
-	if len(sets) > 0 {
-		wg.Go(func() { c.setAll(sets, false) })
-	}
-	c.getAll(gets, false)
-	wg.Wait()
-	for _, call := range calls {
-		if !call.starved {
-			c.out = append(c.out, call.b...)
-			call.b = nil
-			continue
-		}
-		_ = c.write() // which frees what the others held; if it fails, so does the next one
-		c.tell(call, true, (*request).do)
+	default:
+		c.runTogether(calls)
+		c.collect(calls)
 	}
 }
 

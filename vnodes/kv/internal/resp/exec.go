@@ -1,14 +1,12 @@
 package resp
 
 import (
-	"bytes"
 	"context"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/fastpath"
 	"github.com/ringcore/ringcore/internal/kv/kvcall"
 	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -63,35 +61,6 @@ func (c *conn) commitNext(ctx context.Context, calls []*request, watched []watch
 			return t, rest, err
 		}
 	}
-}
-
-// coalesce runs the leading calls as one write if they are several updates of one counter or hash, which
-// would otherwise wait for each other's commit. It returns how many it has answered.
-func (c *conn) coalesce(calls []*request) (n int) {
-	for n < len(calls) && calls[n].isShortUpdate() && bytes.Equal(calls[n].args[1], calls[0].args[1]) {
-		n++
-	}
-	if n < 2 || c.srv.cfg.Off.Has(fastpath.RESPCoalescing) || !c.srv.kv.RunsPrograms(c.bucket) || c.srv.kv.CheckRecent() != nil {
-		return 0
-	}
-	t, _ := c.plan(calls[:n], nil)
-	for i := range t.parts {
-		t.parts[i].Program.Separate = true
-	}
-	if err := t.commit(c.writes); t.err == nil && caller.Code(err) != wire.TooLarge && !c.srv.kv.NotExact(c.bucket, err) {
-		t.answer(err)
-		return n
-	}
-	for i := range n { // nothing was written, and the refusal may concern only some
-		c.run(calls[i : i+1])
-		c.flushIfLong()
-	}
-	return n
-}
-
-func (c *request) isShortUpdate() bool {
-	return c.cmd != nil && c.cmd.data.Is(engine.Exact) && !c.cmd.data.Is(engine.Spans) && c.cmd.data.Every == 0 &&
-		c.cmd.takes(len(c.args)) && c.size <= shortCommand
 }
 
 // plan is a transaction, divided by bucket and partition.
