@@ -176,10 +176,12 @@ func (r *Router) FoldAll(ctx context.Context, service string, p ring.Partition, 
 // Serve answers a request that came over the network; the Router is a [Handler]. It does not block. It must run on the
 // connection's reader, and req must not be used afterwards.
 func (r *Router) Serve(req *Request) {
-	switch req.Op {
-	case wire.OpCover:
+	switch {
+	case req.Op == wire.OpCover:
 		r.ServeCover(req)
-	case wire.OpAwait:
+	case req.Op == wire.OpFold && req.From != "":
+		r.coverage.ServeParts(req, req.Service, req.Body)
+	case req.Op == wire.OpAwait:
 		r.serveAwait(req)
 	default:
 		r.routing.Serve(routing.Inbound{Header: req.Header, Body: req.Body, From: req.From, Deadline: req.Deadline, Origin: transport.Origin{Request: req}, To: req})

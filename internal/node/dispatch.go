@@ -20,8 +20,13 @@ func (h requests) Serve(r *dataplane.Request) {
 	if c.refuseRemoved(r) {
 		return
 	}
+	if r.From == "" && (r.Op == wire.OpFold || r.Op == wire.OpBarrier) { // only nodes know these
+		r.Reply(wire.NotSupported, c.epoch(), unknownOp(r.Op))
+		return
+	}
 	switch r.Op {
-	case wire.OpCommand, wire.OpQuery, wire.OpAwait, wire.OpCover, wire.OpEffect, wire.OpConsensus, wire.OpRead, wire.OpHintStores:
+	case wire.OpCommand, wire.OpQuery, wire.OpAwait, wire.OpCover, wire.OpEffect, wire.OpConsensus, wire.OpRead, wire.OpHintStores,
+		wire.OpFold, wire.OpBarrier:
 		why := c.n.whyNotServing()
 		gone := r.From != "" && !c.isCurrent(r.From)
 		if gone && (r.Op == wire.OpCommand || r.Op == wire.OpQuery) && !ofEndUser(r) {

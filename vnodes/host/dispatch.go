@@ -6,6 +6,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/admission"
+	"github.com/ringcore/ringcore/internal/platform/parallel"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
@@ -31,6 +32,9 @@ func (m *Manager) Dispatch(r *wire.Request) {
 		return
 	case r.Op == wire.OpHintStores:
 		m.env.Reply(r, m.hints.ListStores(svc), nil)
+		return
+	case r.Op == wire.OpBarrier && !r.Exact: // from another node
+		m.groups.ServeShortBarrier(r)
 		return
 	}
 	if m.frozen.Load() { // asked before the slot is opened, which may make a file
@@ -118,7 +122,7 @@ func cover(ctx context.Context, v *slot.Vnode, c *wire.CoverCall, current bool, 
 	if c.Fold {
 		return fold.Serve(ctx, v, c, emit)
 	}
-	return v.Cover(ctx, c, current, emit)
+	return parallel.Gated(ctx, func(ctx context.Context) error { return v.Cover(ctx, c, current, emit) })
 }
 
 // ServeStream answers a stream that another node has opened with the request first. It returns

@@ -56,6 +56,7 @@ func (k *KV) Page(ctx context.Context, bucket string, q PageQuery, o Options) (P
 		}
 		found.trim(stop)
 		query.From = stop
+		query.Limit = max(query.Limit, uint32(min(2*limit/max(found.partitions(), 1)+8, limit+1))) // a {tag} puts keys into few partitions
 		missing = append(missing, lacks...)
 	}
 	slices.Sort(missing)
@@ -110,6 +111,15 @@ func (l *lowestKeys) add(e Entry) error {
 	reused := min(l.spare, len(e.Key))
 	l.spare -= reused
 	return l.grow(len(e.Key) - reused)
+}
+
+// partitions counts the partitions of the entries.
+func (l *lowestKeys) partitions() int {
+	seen := make(map[ring.Partition]bool)
+	for _, e := range l.entries {
+		seen[e.Partition] = true
+	}
+	return len(seen)
 }
 
 // trim sorts the entries. It drops the surplus and, unless stop is nil, all from stop on.

@@ -124,8 +124,11 @@ func (k *KV) Scan(ctx context.Context, bucket string, cursor uint64, count int, 
 		switch {
 		case w.end < full:
 			s.exp = max(s.exp, 1) - 1
+		case len(w.keys) == 0 && w.from == 0: // the bucket is almost empty, and each step costs round trips
+			s.exp = scanBits
 		case len(w.keys) < count:
-			s.exp = min(s.exp+2, scanBits)
+			doublings := bits.Len(uint(count / max(len(w.keys), 1))) // until a step is likely to have count keys
+			s.exp = min(s.exp+uint64(max(doublings, 2)), scanBits)
 		}
 		s.position = w.end
 	}

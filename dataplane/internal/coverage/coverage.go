@@ -24,7 +24,7 @@ const (
 // CoverOptions say how a coverage query runs.
 type CoverOptions struct {
 	R        wire.Quorum // slots of each partition to read; by default n-W+1 with the W of a majority
-	Parallel int         // partitions at a time; 8 if zero
+	Parallel int         // partitions at a time; if zero, 8 of the long ones and all short ones
 }
 
 // CoverItem is one item of a coverage query and where it was found. Its slices
@@ -63,6 +63,7 @@ type Config struct {
 type Coverage struct {
 	Config
 	queries, parts atomic.Int32 // under way
+	prefetching    atomic.Int32 // parts that are being read ahead
 	narrowed       sync.Map     // the running queries that single out partitions: *query to the time when it began
 
 	stop       context.Context // ends with Close
@@ -171,7 +172,12 @@ func (c *Coverage) cover(ctx context.Context, id uint32, info wire.ServiceInfo, 
 	}
 	run, end := q.begin(ctx)
 	defer end()
+	reads := make([]*partitionReader, len(asked))
+	for i, p := range asked {
+		reads[i] = q.newReader(p)
+	}
 	if opts.Parallel <= 0 {
+		q.prefetch(run, reads)
 		opts.Parallel = defaultParallel
 	}
 	var next atomic.Int32
@@ -179,7 +185,7 @@ func (c *Coverage) cover(ctx context.Context, id uint32, info wire.ServiceInfo, 
 	for range min(opts.Parallel, partitions) {
 		readers.Go(func() {
 			for i := next.Add(1) - 1; int(i) < len(asked); i = next.Add(1) - 1 {
-				q.partition(run, q.newReader(asked[i]))
+				q.partition(run, reads[i])
 			}
 		})
 	}

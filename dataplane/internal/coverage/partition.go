@@ -31,7 +31,8 @@ type partitionReader struct {
 	ring  *ring.Ring // of the last attempt
 	parts []origin   // of the last attempt, hints first
 	hints []origin
-	at    position // what was read, tombstones too
+	ahead prefetched // for the first attempt only
+	at    position   // what was read, tombstones too
 	items int
 	bad   []origin // failed since the ring last changed
 
@@ -49,7 +50,10 @@ var errTooManyFailed = errors.New("too many slots have failed")
 // attempt resumes reading with the newest ring. If too few slots are available it returns an
 // error, after reading those that are if partly is set.
 func (r *partitionReader) attempt(ctx context.Context, partly bool) (err error) {
-	defer func() { r.noteFailure(err) }()
+	defer func() {
+		r.ahead = prefetched{}
+		r.noteFailure(err)
+	}()
 	g, unconfirmed := r.confirmedRing(ctx)
 	if g.Q() != r.of {
 		if r.q.divisible {
@@ -61,8 +65,7 @@ func (r *partitionReader) attempt(ctx context.Context, partly bool) (err error) 
 		r.bad = nil
 	}
 	r.ring = g
-	slots := g.Replicas(r.p, cmp.Or(g.Policy.Services[r.q.info.Name].Readable(), r.q.info.N))
-	err = cmp.Or(r.choose(slots, cluster.CoverQuorum(r.q.r, len(slots))), unconfirmed)
+	err = cmp.Or(r.chooseIn(g), unconfirmed)
 	if err != nil && !partly {
 		return err
 	}
@@ -145,6 +148,9 @@ func (r *partitionReader) read(ctx context.Context) error {
 
 // open begins to read one part.
 func (r *partitionReader) open(ctx context.Context, part origin, call wire.CoverCall) (source, error) {
+	if items, ok := r.ahead.items[part]; ok && r.ahead.gen == r.ring.Gen(r.p) {
+		return &bufferedSource{rest: items}, nil
+	}
 	call.For = string(part.hintsFor)
 	if part.node == r.q.c.Self {
 		return newLocalSource(ctx, r.q.c.Local, &call), nil

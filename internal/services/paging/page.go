@@ -63,8 +63,9 @@ func Read(q Query, cursor string, limit int) (_ []Item, next string, _ error) {
 		return nil, "", err
 	}
 	p := page{from: from, limit: limit}
-	// Keys are spread evenly, so each partition has a small share of the page. If that was too small, it doubles.
-	for share := limit/16 + 4; ; share = min(2*share, maxLimit) {
+	// Keys are spread evenly, so each partition has a small share of the page. If that was too small, it doubles
+	// at least, and is enough if the other items are in the same partitions as the first.
+	for share := limit/16 + 4; ; share = min(max(2*share, p.share()), maxLimit) {
 		if err := p.extend(&q, share); err != nil {
 			return nil, "", err
 		}
@@ -85,6 +86,15 @@ type page struct {
 	from, end string // the range that is being read; end is empty while nothing was left out
 	items     []Item
 	added     int // bytes, since the last trim
+}
+
+// share is twice the page's items for each partition that has had some, but no more than the page needs.
+func (p *page) share() int {
+	seen := make(map[ring.Partition]bool)
+	for _, it := range p.items {
+		seen[it.Partition] = true
+	}
+	return min(2*p.limit/max(len(seen), 1), p.limit)
 }
 
 // extend reads up to share items of each partition.

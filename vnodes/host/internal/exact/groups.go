@@ -5,6 +5,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/consensus"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
@@ -21,7 +23,8 @@ type Groups struct {
 	*env.Env
 	slots    *slot.Table
 	store    *logStore
-	restores chan struct{} // a token for each snapshot being fetched
+	restores chan struct{}       // a token for each snapshot being fetched
+	streams  *semaphore.Weighted // of those snapshots; see streamWeight
 
 	born        time.Time
 	wallLead    atomic.Int64 // of the wall clock over the monotonic one, at the last reading
@@ -60,8 +63,8 @@ func Open(slots *slot.Table) (*Groups, error) {
 
 func newGroups(e *env.Env) *Groups {
 	return &Groups{
-		Env: e, born: time.Now(), restores: make(chan struct{}, 4), woken: make(chan struct{}, 1),
-		ticked: make(map[*group]struct{}),
+		Env: e, born: time.Now(), restores: make(chan struct{}, maxFetches), woken: make(chan struct{}, 1),
+		ticked: make(map[*group]struct{}), streams: semaphore.NewWeighted(streamRoom),
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/leaders"
 	"github.com/ringcore/ringcore/internal/testkit/sim"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -21,9 +22,18 @@ import (
 // trio is three hosts that replicate the partition of the key "a". Its faults concern one of them.
 type trio struct {
 	*hosttest.World
+	order                    atomic.Pointer[leaders.Order]
 	replicas                 []*hosttest.Node // the preferred leader is the first
 	avoided, draining, apart atomic.Pointer[hosttest.Node]
 }
+
+// ordered is a Dialer with the order of leaders.
+type ordered struct {
+	env.Dialer
+	x *trio
+}
+
+func (o ordered) LeaderOrder() *leaders.Order { return o.x.order.Load() }
 
 // link is the Sender of one host.
 type link struct {
@@ -56,6 +66,7 @@ func newTrio(t *testing.T) *trio {
 		n.Services = []vnodes.Service{{Name: "kv", New: func(ring.Partition) vnodes.Vnode { return new(ledTally) }}}
 		n.TunedBy(func(c *env.Config) {
 			c.Sender, c.Up = link{x, n}, link{x, n}.up
+			c.Dialer = ordered{c.Dialer, x}
 			c.Draining = func() bool { return x.draining.Load() == n }
 			c.Avoided = func(id ring.NodeID) bool {
 				avoided := x.avoided.Load()
@@ -111,6 +122,13 @@ func TestSleepingLeaderGivesWayWithoutARequest(t *testing.T) {
 		"draining": func(x *trio) func() {
 			x.draining.Store(x.replicas[0])
 			return func() { x.draining.Store(nil) }
+		},
+		"outside the leader zones": func(x *trio) func() {
+			zones := leaders.Setting{Committed: leaders.Choice{Epoch: 1, Zones: []string{"near"}}}
+			last := leaders.Member{ID: x.replicas[2].ID, Zone: "near", Caps: []string{"leader-zones=1", "note:" + zones.Notes()[0]}}
+			x.order.Store(leaders.NewOrder(x.Ring(), []leaders.Member{last}))
+			x.wantSleep()
+			return func() { x.order.Store(nil) }
 		},
 		"stuck": func(x *trio) func() {
 			free := make(chan struct{})

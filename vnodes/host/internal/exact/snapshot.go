@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/admission"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
@@ -38,7 +39,12 @@ type barrier struct {
 	Calls   journal.Calls `json:"calls"`   // with records only
 }
 
-const barrierTimeout = 5 * time.Second
+const (
+	barrierTimeout = 5 * time.Second
+	afterSnapshot  = 2 * time.Second // a leader keeps its entries this long, for the follower to continue with
+	maxFetches     = 64              // snapshots that a node fetches at a time, or that wait for a stream
+	streamRoom     = 1200            // see streamWeight
+)
 
 // snapshotFetch is the state of a follower's catch-up from the leader's records. An entry's writes
 // are stamped later than the time of the entry before, so it needs only the records after a time.
@@ -103,7 +109,7 @@ func (g *group) snapshotPoint(gen uint64, o *logOffer) (barrier, *missedKeys, er
 	return barrier{Mark: g.core.Applied(), Leading: g.core.Hard().Term, Calls: g.calls.clone()}, g.missedBy(o), nil
 }
 
-// ServeBarrier answers OpBarrier.
+// ServeBarrier answers OpBarrier on a stream.
 func (gs *Groups) ServeBarrier(ctx context.Context, in *transfer.Inbound) error {
 	var ask barrierAsk
 	if err := in.Decode(&ask); err != nil {
@@ -126,7 +132,7 @@ func (gs *Groups) ServeBarrier(ctx context.Context, in *transfer.Inbound) error 
 	var keys *missedKeys
 	if ask.Records {
 		g.keepFor(keepTime)
-		defer g.keepFor(2 * time.Second)
+		defer g.keepFor(afterSnapshot)
 		b, keys, err = g.snapshotPoint(in.First.Gen, ask.Log)
 	} else {
 		b, err = g.ownBarrier(ctx, in.First.Gen, false)
@@ -140,31 +146,50 @@ func (gs *Groups) ServeBarrier(ctx context.Context, in *transfer.Inbound) error 
 	return g.sendRecords(in, ask.After, keys)
 }
 
-// sendRecords sends the records that are stamped after a time: those under keys, or all if keys is nil.
+// sendRecords sends what readRecords finds on a stream.
 func (g *group) sendRecords(in *transfer.Inbound, after uint64, keys *missedKeys) error {
+	if g.needsScan(after, keys) {
+		g.set.counts.scans.Add(1)
+	}
+	err := g.readRecords(g.Ctx, after, keys, func(o *transfer.Chunker) error {
+		g.keepFor(keepTime) // the follower continues with the entries since the barrier
+		if err := g.paceOut(g.Ctx, o.Bytes); err != nil {
+			return err
+		}
+		return in.Chunk(0, transfer.BusyFlag(g.Env), o.Body())
+	})
+	if err != nil {
+		return err
+	}
+	return in.Chunk(0, wire.FlagLast, nil)
+}
+
+// needsScan reports whether readRecords reads the whole partition.
+func (g *group) needsScan(after uint64, keys *missedKeys) bool {
+	return keys == nil && g.v.Store.MaxTime() > after
+}
+
+// readRecords reads the records that are stamped after a time: those under keys, or all if keys is nil.
+func (g *group) readRecords(ctx context.Context, after uint64, keys *missedKeys, send func(*transfer.Chunker) error) error {
 	if g.v.Store.MaxTime() > after {
 		var records scan.Records = g.v.Store
 		if keys != nil {
 			records = missedRecords{keys, g.v.Store}
-		} else {
-			g.set.counts.scans.Add(1)
 		}
 		newer := func(_ []byte, r *vnodes.Record) bool { return r.Stamp.Time > after }
-		err := transfer.Scan(g.Ctx, g.Env, records, nil, newer, func(o *transfer.Chunker) error {
-			g.keepFor(keepTime) // the follower continues with the entries since the barrier
-			if g.canSpareOne() && !g.Pacer.Out.Pass(g.Ctx, o.Bytes) {
-				return g.Ctx.Err()
-			}
-			return in.Chunk(0, transfer.BusyFlag(g.Env), o.Body())
-		})
-		if err != nil {
+		if err := transfer.Scan(ctx, g.Env, records, nil, newer, send); err != nil {
 			return err
 		}
 	}
-	if err := g.v.Check(); err != nil {
-		return err
+	return g.v.Check()
+}
+
+// paceOut waits until the operator's limit lets a leader send size bytes of a snapshot.
+func (g *group) paceOut(ctx context.Context, size int) error {
+	if g.canSpareOne() && !g.Pacer.Out.Pass(ctx, size) {
+		return ctx.Err()
 	}
-	return in.Chunk(0, wire.FlagLast, nil)
+	return nil
 }
 
 // canSpareOne reports whether a majority is up without the replica that catches up. Otherwise requests wait for that,
@@ -176,9 +201,16 @@ func (g *group) canSpareOne() bool {
 	return up > ring.Majority(g.core.Config().Voters())
 }
 
-// askBarrier asks node for a barrier, and merges the records that come with it.
-func (g *group) askBarrier(ctx context.Context, node ring.NodeID, gen uint64, ask barrierAsk) (b barrier, err error) {
-	ask.Service = g.v.Service.Name
+// streamWeight is the part of streamRoom that a snapshot from node takes. A stream carries little in its first round
+// trips, so a long link needs more of them to stay full. Still more would only take bandwidth from callers.
+func (g *group) streamWeight(node ring.NodeID) int64 {
+	const fewest, most, tripPerStream = 4, 12, 10 * time.Millisecond
+	streams := fewest + int64(roundtrip.Of(g.Config.Dialer).To(node)/tripPerStream)
+	return streamRoom / min(streams, most)
+}
+
+// askOnStream is askBarrier on a connection of its own.
+func (g *group) askOnStream(ctx context.Context, node ring.NodeID, gen uint64, ask barrierAsk) (b barrier, err error) {
 	p, err := transfer.Dial(ctx, g.Env, node, wire.OpBarrier, g.v.ID.Partition, ring.Gen(gen))
 	if err != nil {
 		return b, err
@@ -186,10 +218,7 @@ func (g *group) askBarrier(ctx context.Context, node ring.NodeID, gen uint64, as
 	defer p.Close()
 	if _, err = p.AskJSON(ask, &b, barrierTimeout); err == nil && ask.Records {
 		_, err = p.Receive(func(chunk *wire.Frame, writes []storage.Write) error {
-			if g.canSpareOne() && !g.Pacer.In.Pass(ctx, len(chunk.Body)) {
-				return ctx.Err()
-			}
-			return g.v.MergeFrom(slot.FromReplica, writes)
+			return g.mergeChunk(ctx, len(chunk.Body), writes)
 		})
 	}
 	return b, err
