@@ -6,6 +6,7 @@ import (
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/internal/node"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 )
 
 // requestLife is how long a command of an operator's request that has failed may still arrive.
@@ -17,13 +18,13 @@ func (r *run) brake() {
 	paused, before := r.rand.IntN(2) == 0, 0
 	if paused {
 		r.insist("pause", r.setPaused(true))
-		time.Sleep(time.Second) // what had begun is committed
+		time.Sleep(time.Second + r.trips(roundtrip.Call)) // what had begun is committed
 		before = r.relayRuns()
 	}
 	r.kickSoon()
 	r.sleep(time.Millisecond, 2*time.Second)
 	r.underFaults("park", r.parkRelay)
-	time.Sleep(requestLife)
+	time.Sleep(r.promised(requestLife))
 	if paused {
 		if runs := r.relayRuns() - before; runs != 0 {
 			r.t.Errorf("%d deferred commands have run during the pause", runs)

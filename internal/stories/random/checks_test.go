@@ -37,7 +37,7 @@ func (r *run) probe(when string, at *node.Node, i int) (ok bool) {
 	} else {
 		err = at.KV().Put(r.t.Context(), probeBucket, key, key, kv.Options{})
 	}
-	if took := time.Since(began); err != nil && !errors.Is(err, kv.ErrNotFound) || took >= stallLimit {
+	if took := time.Since(began); err != nil && !errors.Is(err, kv.ErrNotFound) || took >= r.promised(stallLimit) {
 		r.c.Logf("PROBE FAILED at %s", at.Name())
 		r.t.Errorf("%s: %s of key %s (partition %d) at %s took %v: %v", when, op, key, at.Locate(probeBucket, key), at.Name(), took, err)
 		return false

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 	"github.com/ringcore/ringcore/internal/testkit/workload"
 )
@@ -47,9 +48,9 @@ func (r *run) setClocks(skew time.Duration) {
 	}
 	r.hold(2 * time.Second)
 	r.load.SetPause(quiet)
-	testcluster.Within(r.t, 70*time.Second, "the cluster's time follows the clocks", func() error {
+	testcluster.Within(r.t, r.promised(70*time.Second), "the cluster's time follows the clocks", func() error {
 		s, err := r.running().Admin().Status(r.ctx())
-		if err != nil || s.Healthy && (time.Until(s.Clock.Time)-skew).Abs() < 2*time.Second {
+		if err != nil || s.Healthy && (time.Until(s.Clock.Time)-skew).Abs() < 2*time.Second+r.trips(2) {
 			return err
 		}
 		if s.Healthy && len(s.Clock.Doubts) == 0 && skew.Abs() > time.Minute {
@@ -63,7 +64,8 @@ func (r *run) setClocks(skew time.Duration) {
 
 // wantPunctual sets a timer, which must fire neither early nor late.
 func (r *run) wantPunctual() {
-	const after, key = 3 * time.Second, "0"
+	const key = "0"
+	after := 3*time.Second + r.trips(2*roundtrip.Call)
 	fired := func() bool {
 		s, err := look.Do(r.t.Context(), r.running(), key, none{})
 		r.c.Must(err)

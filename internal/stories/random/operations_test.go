@@ -24,7 +24,7 @@ var errNoNode = errors.New("no member runs")
 
 // ctx bounds one request of the operator.
 func (r *run) ctx() context.Context {
-	ctx, cancel := context.WithTimeout(r.t.Context(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(r.t.Context(), r.promised(10*time.Second))
 	r.t.Cleanup(cancel)
 	return ctx
 }
@@ -193,7 +193,7 @@ func (r *run) weightOrZone() {
 	if r.rand.IntN(2) == 0 {
 		req.Weight = new(r.otherThan(m.Weight, 3))
 	} else {
-		req.Zone = new(testcluster.Pick(r.rand, slices.DeleteFunc([]string{"a", "b", "c"}, func(z string) bool { return z == m.Zone })))
+		req.Zone = new(testcluster.Pick(r.rand, slices.DeleteFunc(r.zonesFor(r.c.Named(req.Node)), func(z string) bool { return z == m.Zone })))
 	}
 	r.change(req)
 }

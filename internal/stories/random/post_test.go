@@ -10,6 +10,7 @@ import (
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/internal/backup/restore"
 	"github.com/ringcore/ringcore/internal/node"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/typed"
@@ -90,7 +91,7 @@ func (r *run) backlog(box string) (left int, err error) {
 
 func (r *run) wantNoBacklog(box string) {
 	r.load.SetPause(quiet)
-	testcluster.Eventually(r.t, "the letters reach "+box, func() error {
+	testcluster.Within(r.t, r.c.Patience(), "the letters reach "+box, func() error {
 		time.Sleep(time.Second)
 		left, err := r.backlog(box)
 		if err == nil && left != 0 {
@@ -100,10 +101,13 @@ func (r *run) wantNoBacklog(box string) {
 	})
 }
 
+// backupTrips is what distance adds to a backup and to the calls around it. A backlog must outlast that.
+func (r *run) backupTrips() time.Duration { return r.trips(120 + 2*len(services())*r.partitions()) }
+
 // hotReceiver checks that a backlog delays neither its receiver's callers nor a backup. Then it meets a fault or a resize.
 func (r *run) hotReceiver() {
 	box, at := r.newBox(), r.running()
-	r.flood(box, 60)
+	r.flood(box, 60+int(r.backupTrips()/(postSenders*letterTime)))
 	var times []time.Duration
 	for range 10 {
 		began := time.Now()
@@ -113,7 +117,7 @@ func (r *run) hotReceiver() {
 		r.sleep(time.Millisecond, 50*time.Millisecond)
 	}
 	slices.Sort(times)
-	if times[len(times)-2] > turnLimit { // one may wait for an election
+	if times[len(times)-2] > turnLimit+r.trips(roundtrip.Call) { // one may wait for an election
 		r.t.Errorf("the callers of %s have waited for %v", box, times)
 	}
 	r.c.Must(r.c.TryBackup(at, filepath.Join(testenv.MemoryDir(r.t), "backup"), ""))

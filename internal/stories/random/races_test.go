@@ -116,11 +116,11 @@ func (r *run) fullDisksAmidTransactions() {
 	}
 	time.Sleep(time.Second) // until the nodes have noticed
 	r.load.SetPause(quiet)
-	time.Sleep(10 * time.Second)
+	time.Sleep(r.promised(10 * time.Second))
 	full := r.load.Mark()
 	r.hold(2 * time.Second)
 	r.load.SetPause(quiet)
-	time.Sleep(10 * time.Second)
+	time.Sleep(r.promised(10 * time.Second))
 	for kind, s := range r.load.Since(full, workload.Reads) {
 		if len(s.Errors) > 0 {
 			r.t.Errorf("%s cannot be read while all disks are full: %s", kind, s.FirstError)
@@ -135,7 +135,7 @@ func (r *run) outagesAmidTransactions() {
 		r.converge()
 		commit := r.slowDownDisks()
 		r.load.SetPause(intense, workload.Lists, workload.SwitchingTransactions)
-		r.sleep(6*commit, 16*commit)
+		r.sleep(6*commit, 16*commit+r.trips(12))
 		r.load.SetPause(quiet)
 		for _, n := range r.c.Nodes() {
 			r.c.Kill(n)

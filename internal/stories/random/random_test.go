@@ -85,10 +85,14 @@ func runSeed(t *testing.T, seed uint64) {
 	nodes := max(cfg.Replicas, testcluster.Pick(random, []int{3, 3, 3, 4, 5}))
 	off, secure := fastpath.Random(random), random.IntN(8) == 0
 	memtables := []int64{0, 0, 512 << 10}[seed%3] // small ones fill up on a throttled disk
-	surroundings := func(s *testcluster.Spec) { s.Off, s.Secure, s.MemtableBytes = off, secure, memtables }
+	surroundings := []testcluster.Option{func(s *testcluster.Spec) { s.Off, s.Secure, s.MemtableBytes = off, secure, memtables }}
+	if g := drawGeography(seed); g.Far > 0 {
+		surroundings = append(surroundings, testcluster.In(g), testcluster.Zoned)
+	}
 	testcluster.Simulation{Seed: seed, Limit: runLimit}.Run(t, nodes, cfg, func(t *testing.T, c *testcluster.Cluster) {
 		c.Logf("%d nodes, %d partitions, %d replicas, %s buckets, no leases: %v, anti-entropy every %v, TLS: %v, fast paths off: %v",
 			nodes, cfg.Partitions, cfg.Replicas, cfg.Buckets, cfg.NoLeases, cfg.CompareEvery, secure, off)
+		formed := time.Now()
 		r := &run{t: t, c: c, rand: random, members: c.Nodes(), replicas: cfg.Replicas, services: map[string]int{}}
 		for _, i := range random.Perm(len(workload.Kinds))[:kindsPerRun] {
 			r.kinds = append(r.kinds, workload.Kinds[i])
@@ -99,7 +103,7 @@ func runSeed(t *testing.T, seed uint64) {
 		defer r.load.Stop()
 		defer r.library.stopReading()
 		r.converge()
-		for n := 0; n < most && c.World().Elapsed() < runLength && !t.Failed() && r.episode(); n++ {
+		for n := 0; n < most && time.Since(formed) < runLength && !t.Failed() && r.episode(); n++ {
 			r.converge()
 		}
 		r.load.Check()
@@ -113,7 +117,7 @@ func runSeed(t *testing.T, seed uint64) {
 		r.wantNothingPending()
 		r.wantRestored()
 		t.Logf("simulated %.0f s", c.World().Elapsed().Seconds())
-	}, surroundings)
+	}, surroundings...)
 }
 
 // episode runs a random episode on a healthy cluster, and reports whether one was possible.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/internal/node"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 	"github.com/ringcore/ringcore/internal/testkit/workload"
 	"github.com/ringcore/ringcore/metadata"
@@ -29,7 +30,7 @@ func (r *run) resize() {
 	}
 	meets, pause := r.rand.IntN(8), 4*intense
 	if meets < 2 { // else transactions queue for their locks on a slow disk, and need most of their time without a resize
-		pause = max(pause, 6*commit)
+		pause = max(pause, 6*(commit+r.trips(2)))
 	}
 	r.stage(admin.ChangeRequest{Kind: "set", Partitions: &to})
 	began := r.load.Mark()
@@ -42,7 +43,7 @@ func (r *run) resize() {
 	switch meets {
 	case 0, 1:
 		r.awaitResize()
-		time.Sleep(stallLimit)
+		time.Sleep(r.promised(stallLimit))
 		r.wantNoErrors(began)
 	case 2:
 		r.backUp()
@@ -71,7 +72,7 @@ func (r *run) faultInResize() {
 	f, victim := testcluster.Pick(r.rand, r.faults()), r.running()
 	r.c.InjectAt(r.rand, f, victim)
 	d := testcluster.Between(r.rand, 100*time.Millisecond, 15*time.Second)
-	pause := min(d, metadata.LongestTry)
+	pause := min(d, max(metadata.LongestTry, r.trips(roundtrip.Ballot)))
 	if r.hold(pause); d > pause && f.Reach == testcluster.Fails && min(r.replicas, len(r.members)) >= 3 {
 		defer r.startProbes("in a resize, through "+f.Name+" at "+victim.Name(), r.c.Others(victim))()
 	}
@@ -80,7 +81,7 @@ func (r *run) faultInResize() {
 
 // awaitPhase waits until n sees the resize of a ring of q in a phase, or later. The phase after the last is the switch.
 func (r *run) awaitPhase(n *node.Node, q int, phase ring.Phase) {
-	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(r.c.Patience()); time.Now().Before(end); time.Sleep(time.Millisecond) {
 		if now := n.Parts().Meta.Ring(); now.Policy.Split.Phase >= phase || now.Q() > q {
 			r.c.Logf("%s has %d partitions, and the resize is %+v", n.Name(), now.Q(), now.Policy.Split)
 			return
@@ -91,7 +92,7 @@ func (r *run) awaitPhase(n *node.Node, q int, phase ring.Phase) {
 
 // awaitResize waits until all nodes have the same ring size, without a resize, and returns the state of one.
 func (r *run) awaitResize() (st *metadata.State) {
-	testcluster.Eventually(r.t, "the resize ends", func() error {
+	testcluster.Within(r.t, r.c.Patience(), "the resize ends", func() error {
 		sizes := map[int]bool{}
 		for _, n := range r.c.Nodes() {
 			parts := n.Parts()
@@ -114,7 +115,9 @@ func (r *run) awaitResize() (st *metadata.State) {
 
 // wantNoErrors checks the calls since a mark. A quorum bucket refuses transactions at any time.
 func (r *run) wantNoErrors(since workload.Mark) {
-	for kind, s := range r.load.Since(since) {
+	const redisLimit = 2500 * time.Millisecond // for an update, at any distance
+	outlastsPause := func(c *workload.Call) bool { return workload.NotRedis(c) || r.trips(roundtrip.Ballot) < redisLimit }
+	for kind, s := range r.load.Since(since, outlastsPause) {
 		if len(s.Errors) > 0 && kind != workload.SwitchingTransactions {
 			r.t.Errorf("%s: an error in a resize without faults: %s", kind, s.FirstError)
 		}

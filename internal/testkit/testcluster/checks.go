@@ -164,7 +164,7 @@ func (c *Cluster) Settle(nodes ...*node.Node) {
 		}
 	}
 	for _, n := range nodes {
-		Eventually(c.t, n.Name()+" is at rest", func() error { return atRest(c.t.Context(), n, nodes, newest) })
+		Within(c.t, c.Patience(), n.Name()+" is at rest", func() error { return atRest(c.t.Context(), n, nodes, newest) })
 	}
 }
 

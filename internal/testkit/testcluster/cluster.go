@@ -229,5 +229,5 @@ func (c *Cluster) Logf(format string, args ...any) { c.timeline.event(fmt.Sprint
 
 // patient returns a context for one of the cluster's waits.
 func (c *Cluster) patient() (context.Context, context.CancelFunc) {
-	return context.WithTimeout(c.t.Context(), patience)
+	return context.WithTimeout(c.t.Context(), c.Patience())
 }

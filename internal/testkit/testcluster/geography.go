@@ -30,3 +30,8 @@ func (c *Cluster) RoundTrip() time.Duration {
 	}
 	return c.world.Geography().Far
 }
+
+// Patience is how long the cluster waits for partitions to move. Each takes dozens of round trips for each service.
+func (c *Cluster) Patience() time.Duration {
+	return patience + (1000 * c.RoundTrip()).Truncate(10*time.Second)
+}

@@ -244,7 +244,7 @@ func (c *Cluster) AwaitStop(n *node.Node) {
 	select {
 	case <-n.Done():
 	case <-ctx.Done():
-		c.t.Fatalf("%s has not stopped in %v", n.Name(), patience)
+		c.t.Fatalf("%s has not stopped in %v", n.Name(), c.Patience())
 	}
 }
 

@@ -266,7 +266,7 @@ type request struct {
 }
 
 func (r *request) send(d *door) []reply {
-	ctx, cancel := context.WithTimeout(r.load.t.Context(), r.load.timeout)
+	ctx, cancel := context.WithTimeout(r.load.t.Context(), r.load.timeout())
 	defer cancel()
 	return d.run(ctx, r)
 }

@@ -235,3 +235,6 @@ func codeName(err error) string {
 	}
 	return "connection"
 }
+
+// NotRedis selects the calls of other protocols than RESP.
+func NotRedis(c *Call) bool { return !strings.HasPrefix(c.door.name, "RESP") }

@@ -281,7 +281,7 @@ func (l *Load) admin(method, path string, in, out any) (err error) {
 			return err
 		}
 	}
-	ctx, cancel := context.WithTimeout(l.t.Context(), l.timeout)
+	ctx, cancel := context.WithTimeout(l.t.Context(), l.timeout())
 	defer cancel()
 	r := &request{Server: servers[0], load: l}
 	answer, _, err := r.http(ctx, method, path, string(body), http.Header{"Content-Type": {"application/json"}})

@@ -41,7 +41,7 @@ type Load struct {
 	target    Target
 	seed      uint64
 	began     time.Time
-	timeout   time.Duration // of a call
+	roundTrip time.Duration // see Options
 	workloads []*workload
 	clients   [2]*client.Client
 	sessions  [2]*client.Session
@@ -81,7 +81,7 @@ type object struct {
 func StartOn(t *testing.T, target Target, o Options) *Load {
 	t.Helper()
 	l := &Load{
-		t: t, target: target, seed: o.Seed, began: time.Now(), timeout: callTimeout + roundtrip.Request*o.roundTrip,
+		t: t, target: target, seed: o.Seed, began: time.Now(), roundTrip: o.roundTrip,
 		repaced: make(chan struct{}), endpoints: map[Server]*endpoint{},
 	}
 	for i := range specs {
@@ -111,6 +111,9 @@ func StartOn(t *testing.T, target Target, o Options) *Load {
 	}
 	return l
 }
+
+// timeout is callTimeout at the cluster's distance.
+func (l *Load) timeout() time.Duration { return callTimeout + roundtrip.Request*l.roundTrip }
 
 // SetPause changes Options.Pause with immediate effect, for the given kinds or else for all.
 func (l *Load) SetPause(d time.Duration, kinds ...Kind) {

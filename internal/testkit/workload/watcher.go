@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/client"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 )
 
@@ -65,7 +66,7 @@ func (l *Load) readFeed(w *workload, resume *client.Client, quiet time.Duration)
 	defer l.watcher.busy.Store(false)
 	var err error
 	if resume != nil {
-		ctx, cancel := context.WithTimeout(l.t.Context(), l.timeout)
+		ctx, cancel := context.WithTimeout(l.t.Context(), l.timeout())
 		defer cancel()
 		var feed *client.Watcher
 		if feed, err = resume.Watch(ctx, watchedBucket, nil, l.watcher.feed.Position()); err == nil {
@@ -73,7 +74,7 @@ func (l *Load) readFeed(w *workload, resume *client.Client, quiet time.Duration)
 		}
 	}
 	for err == nil {
-		ctx, cancel := context.WithTimeout(l.t.Context(), quiet)
+		ctx, cancel := context.WithTimeout(l.t.Context(), quiet+roundtrip.Call*l.roundTrip)
 		var c client.Change
 		if c, err = l.watcher.feed.Next(ctx); err == nil {
 			l.noteChange(w, string(c.Key), change{c.Event, string(c.Value)})
