@@ -229,7 +229,7 @@ func (c *Coverage) FoldAll(ctx context.Context, service string, p ring.Partition
 func (c *Coverage) missingAfterGrace(ctx context.Context, service uint32, p ring.Partition) (why string, unserved bool) {
 	const tries = 30
 	why, unserved = c.Missing(service, p)
-	for i := 0; unserved && i < tries && system.Sleep(ctx, cluster.Grace/tries); i++ {
+	for i := 0; unserved && i < tries && system.Sleep(ctx, c.GraceTime()/tries); i++ {
 		why, unserved = c.Missing(service, p)
 	}
 	return why, unserved

@@ -283,8 +283,9 @@ func (s *remoteSource) close() {
 // watch closes the stream if the peer hangs or stalls before stop is called.
 func (s *remoteSource) watch() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
+	timed := s.setDeadline(time.Now().Add(stallAfter))
 	timer := time.AfterFunc(probeAfter, func() {
-		for waited := probeAfter; waited < stallAfter && s.ping(ctx) && system.Sleep(ctx, probeAfter); {
+		for waited := probeAfter; (timed || waited < stallAfter) && s.ping(ctx) && system.Sleep(ctx, probeAfter); {
 			waited += probeAfter
 		}
 		if ctx.Err() == nil {
@@ -294,12 +295,18 @@ func (s *remoteSource) watch() (stop func()) {
 	return func() { timer.Stop(); cancel() }
 }
 
-// ping reports whether the peer answers in time.
+// setDeadline reports whether the stream takes one. That of a connection moves on while a long frame arrives.
+func (s *remoteSource) setDeadline(t time.Time) bool {
+	stream, ok := s.stream.(interface{ SetDeadline(time.Time) error })
+	return ok && stream.SetDeadline(t) == nil
+}
+
+// ping reports whether the peer answers in time, or shows life while the ping queues.
 func (s *remoteSource) ping(ctx context.Context) bool {
 	for range s.view.AskAll(ctx, wire.Header{Op: wire.OpPing}, nil, []cluster.Exchange{{Node: s.node}}, time.Now().Add(s.view.Trips.WaitFor(s.node, probeAfter, roundtrip.Call))) {
 		return true
 	}
-	return false
+	return s.view.Trips.Flow(s.node).Live()
 }
 
 // noEOF keeps the end of a broken stream apart from the end of its items.

@@ -144,7 +144,7 @@ func (q *query) inGrace() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.graceEnds.IsZero() {
-		q.graceEnds = time.Now().Add(cluster.Grace)
+		q.graceEnds = time.Now().Add(q.c.GraceTime())
 	}
 	return time.Now().Before(q.graceEnds)
 }
