@@ -77,11 +77,15 @@ func (c *cluster) fill(ctx context.Context, keys, size int) error {
 	return nil
 }
 
-// prepare has every partition elect its leader, and then moves the servers apart.
+// prepare moves the servers apart, and has every partition elect its leader. They restart for the move, since Ringcore
+// avoids a node whose link has become slower.
 func (c *cluster) prepare(ctx context.Context, near, distant shape) error {
-	err := c.fill(ctx, 1000, 10)
-	time.Sleep(2 * time.Second)
+	c.close()
 	c.net.reshape(near, distant)
+	if err := c.open(ctx); err != nil {
+		return err
+	}
+	err := c.fill(ctx, 400, 10)
 	time.Sleep(4 * time.Second)
 	return err
 }
@@ -129,10 +133,10 @@ func (c *cluster) awaitQuiet(ctx context.Context) {
 
 // congested writes 5 MB a second for 10 s. That is twice what the line of the drained far server carries.
 func congested(ctx context.Context, c *cluster) (result, error) {
-	if err := c.drain(ctx, far); err != nil {
+	if err := c.prepare(ctx, nearLink, shape{150 * ms, 20 * mbit}); err != nil {
 		return result{}, err
 	}
-	if err := c.prepare(ctx, nearLink, shape{150 * ms, 20 * mbit}); err != nil {
+	if err := c.drain(ctx, far); err != nil {
 		return result{}, err
 	}
 	before, err := c.elections(ctx, far)
