@@ -31,6 +31,11 @@ type keyUse struct {
 
 // runLeading runs the calls up to the first that must run alone, or else that one. It returns how many it has answered.
 func (c *conn) runLeading(calls []*request) int {
+	if len(calls) > 1 && isChain(calls) && c.coalesces() { // as for a busy counter; it needs no waves
+		c.admit(calls)
+		c.runChain(calls, true)
+		return len(calls)
+	}
 	independent := runnable(calls)
 	n := independent
 	for n < len(calls) && (calls[0].access()|calls[n].access())&accessAlone == 0 {
@@ -42,6 +47,16 @@ func (c *conn) runLeading(calls []*request) int {
 		c.runInWaves(calls[:n])
 	}
 	return n
+}
+
+// isChain reports whether all calls are short updates of one key.
+func isChain(calls []*request) bool {
+	return alike(calls, func(call *request) bool { return call.isShortUpdate() && slices.Equal(call.args[1], calls[0].args[1]) })
+}
+
+// coalesces reports whether a chain may have several calls.
+func (c *conn) coalesces() bool {
+	return !c.srv.cfg.Off.Has(fastpath.RESPCoalescing) && c.srv.kv.RunsPrograms(c.bucket) && c.srv.kv.CheckRecent() == nil
 }
 
 // chainsOf divides calls into chains, which it sorts by their waves.
@@ -92,8 +107,7 @@ func (c *request) isShortUpdate() bool {
 // the remaining calls one by one.
 func (c *conn) runInWaves(calls []*request) {
 	c.admit(calls)
-	coalesce := !c.srv.cfg.Off.Has(fastpath.RESPCoalescing) && c.srv.kv.RunsPrograms(c.bucket) && c.srv.kv.CheckRecent() == nil
-	chains := chainsOf(calls, coalesce)
+	chains := chainsOf(calls, c.coalesces())
 	for len(chains) > 0 && !needMemory(calls) {
 		n := 1
 		for n < len(chains) && chains[n].wave == chains[0].wave {
@@ -125,7 +139,7 @@ func needMemory(calls []*request) bool {
 // runWave runs chains at once, and leaves the replies in their calls.
 func (c *conn) runWave(chains []chain) {
 	if len(chains) == 1 && len(chains[0].calls) > 1 {
-		c.runChain(chains[0].calls)
+		c.runChain(chains[0].calls, false)
 		return
 	}
 	var running sync.WaitGroup
@@ -134,15 +148,16 @@ func (c *conn) runWave(chains []chain) {
 		if len(ch.calls) == 1 {
 			singles = append(singles, ch.calls[0])
 		} else {
-			running.Go(func() { c.runChain(ch.calls) })
+			running.Go(func() { c.runChain(ch.calls, false) })
 		}
 	}
 	c.runTogether(singles)
 	running.Wait()
 }
 
-// runChain runs several updates of one key as one write. It changes nothing in c, so chains may run concurrently.
-func (c *conn) runChain(calls []*request) {
+// runChain runs several updates of one key as one write. Unless the replies go directly to the output, it changes nothing
+// in c, so chains may run concurrently.
+func (c *conn) runChain(calls []*request, direct bool) {
 	t, _ := c.plan(calls, nil)
 	for i := range t.parts {
 		t.parts[i].Program.Separate = true
@@ -154,15 +169,16 @@ func (c *conn) runChain(calls []*request) {
 		refused = caller.Code(err) == wire.TooLarge || c.srv.kv.NotExact(c.bucket, err)
 	}
 	for i, call := range calls {
-		call.proto = c.proto
-		switch {
-		case refused: // nothing was written, and the refusal may concern only some
-			call.do()
-		case err != nil:
-			call.fail(err)
-		default:
-			call.encode(engine.Join(t.replies(t.steps[i])))
-		}
+		c.tell(call, direct, func(call *request) {
+			switch {
+			case refused: // nothing was written, and the refusal may concern only some
+				call.do()
+			case err != nil:
+				call.fail(err)
+			default:
+				call.encode(engine.Join(t.replies(t.steps[i])))
+			}
+		})
 	}
 }
 
