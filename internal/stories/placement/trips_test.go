@@ -157,3 +157,19 @@ func TestTrafficBetweenZones(t *testing.T) {
 		}
 	})
 }
+
+// Some parts of such a listing are read ahead, and the others on streams.
+func TestListingBeyondOneRequestHasEachValueOnce(t *testing.T) {
+	story(t, small, func(c cluster) {
+		c.Fill(keys, strings.Repeat("v", 15_000))
+		listed, distinct := 0, make(map[string]bool)
+		cover, err := c.Node(0).KV().Values(c.t.Context(), "default", kv.Options{}, func(e *kv.Entry) error {
+			listed++
+			distinct[string(e.Value)] = true
+			return nil
+		})
+		if err != nil || !cover.Complete || listed != keys || len(distinct) != keys {
+			c.t.Errorf("%d values, %d distinct: %+v, %v", listed, len(distinct), cover, err)
+		}
+	})
+}

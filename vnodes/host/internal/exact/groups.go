@@ -24,7 +24,8 @@ type Groups struct {
 	slots    *slot.Table
 	store    *logStore
 	restores chan struct{}       // a token for each snapshot being fetched
-	streams  *semaphore.Weighted // of those snapshots; see streamWeight
+	streams  *semaphore.Weighted // of those snapshots; see streamSnapshot
+	pools    streamPools
 
 	born        time.Time
 	wallLead    atomic.Int64 // of the wall clock over the monotonic one, at the last reading
@@ -64,7 +65,7 @@ func Open(slots *slot.Table) (*Groups, error) {
 func newGroups(e *env.Env) *Groups {
 	return &Groups{
 		Env: e, born: time.Now(), restores: make(chan struct{}, maxFetches), woken: make(chan struct{}, 1),
-		ticked: make(map[*group]struct{}), streams: semaphore.NewWeighted(streamRoom),
+		ticked: make(map[*group]struct{}), streams: semaphore.NewWeighted(maxStreams),
 	}
 }
 

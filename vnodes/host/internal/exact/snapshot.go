@@ -8,7 +8,6 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/admission"
-	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
@@ -19,7 +18,6 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 	"github.com/ringcore/ringcore/vnodes/host/internal/transfer"
-	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
 // barrierAsk is the body of OpBarrier. The leader of the header's gen answers with a barrier, then
@@ -37,13 +35,14 @@ type barrier struct {
 	consensus.Mark
 	Leading uint64        `json:"leading"` // the leader's term
 	Calls   journal.Calls `json:"calls"`   // with records only
+
+	Reusable bool `json:"reusable,omitempty"` // the stream takes a further request; an older leader closes it
 }
 
 const (
 	barrierTimeout = 5 * time.Second
 	afterSnapshot  = 2 * time.Second // a leader keeps its entries this long, for the follower to continue with
 	maxFetches     = 64              // snapshots that a node fetches at a time, or that wait for a stream
-	streamRoom     = 1200            // see streamWeight
 )
 
 // snapshotFetch is the state of a follower's catch-up from the leader's records. An entry's writes
@@ -109,8 +108,8 @@ func (g *group) snapshotPoint(gen uint64, o *logOffer) (barrier, *missedKeys, er
 	return barrier{Mark: g.core.Applied(), Leading: g.core.Hard().Term, Calls: g.calls.clone()}, g.missedBy(o), nil
 }
 
-// ServeBarrier answers OpBarrier on a stream.
-func (gs *Groups) ServeBarrier(ctx context.Context, in *transfer.Inbound) error {
+// serveBarrier answers one OpBarrier on a stream.
+func (gs *Groups) serveBarrier(ctx context.Context, in *transfer.Inbound) error {
 	var ask barrierAsk
 	if err := in.Decode(&ask); err != nil {
 		return err
@@ -138,6 +137,7 @@ func (gs *Groups) ServeBarrier(ctx context.Context, in *transfer.Inbound) error 
 		b, err = g.ownBarrier(ctx, in.First.Gen, false)
 	}
 	if err == nil {
+		b.Reusable = true
 		err = in.Accept(b)
 	}
 	if err != nil || !ask.Records {
@@ -199,29 +199,6 @@ func (g *group) canSpareOne() bool {
 	defer g.mu.Unlock()
 	up, _ := g.reachable()
 	return up > ring.Majority(g.core.Config().Voters())
-}
-
-// streamWeight is the part of streamRoom that a snapshot from node takes. A stream carries little in its first round
-// trips, so a long link needs more of them to stay full. Still more would only take bandwidth from callers.
-func (g *group) streamWeight(node ring.NodeID) int64 {
-	const fewest, most, tripPerStream = 4, 12, 10 * time.Millisecond
-	streams := fewest + int64(roundtrip.Of(g.Config.Dialer).To(node)/tripPerStream)
-	return streamRoom / min(streams, most)
-}
-
-// askOnStream is askBarrier on a connection of its own.
-func (g *group) askOnStream(ctx context.Context, node ring.NodeID, gen uint64, ask barrierAsk) (b barrier, err error) {
-	p, err := transfer.Dial(ctx, g.Env, node, wire.OpBarrier, g.v.ID.Partition, ring.Gen(gen))
-	if err != nil {
-		return b, err
-	}
-	defer p.Close()
-	if _, err = p.AskJSON(ask, &b, barrierTimeout); err == nil && ask.Records {
-		_, err = p.Receive(func(chunk *wire.Frame, writes []storage.Write) error {
-			return g.mergeChunk(ctx, len(chunk.Body), writes)
-		})
-	}
-	return b, err
 }
 
 // barrier gets a barrier from whichever replica leads in the installed gen.

@@ -82,7 +82,7 @@ func (g *group) shortSnapshot(ctx context.Context, gen uint64, ask barrierAsk) (
 		return a, err
 	}
 	scans := g.needsScan(ask.After, keys)
-	if scans && g.v.Store.Digest().Records > shortRecords {
+	if scans && g.v.Store.Glance().Records > shortRecords {
 		return a, errNeedsStream
 	}
 	size := 0
@@ -147,13 +147,14 @@ func (g *group) askBarrier(ctx context.Context, node ring.NodeID, gen uint64, as
 		return b, err
 	}
 	if ask.Records {
-		weight := g.streamWeight(node)
-		if err := g.set.streams.Acquire(ctx, weight); err != nil {
-			return b, err
-		}
-		defer g.set.streams.Release(weight)
+		return g.streamSnapshot(ctx, node, gen, ask)
 	}
-	return g.askOnStream(ctx, node, gen, ask)
+	p, err := transfer.Dial(ctx, g.Env, node, wire.OpBarrier, g.v.ID.Partition, ring.Gen(gen))
+	if err != nil {
+		return b, err
+	}
+	defer p.Close()
+	return g.askOn(ctx, p, ask)
 }
 
 // mergeChunk stores records of a snapshot, within the operator's limit.
