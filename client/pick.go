@@ -26,6 +26,7 @@ func (v *view) pick(p ring.Partition, tried []*peer) *peer {
 			stopping = cmp.Or(stopping, q)
 		case v.far(q, replicas, farTrip):
 			far = cmp.Or(far, q)
+		case far != nil && q.trip.Load() == 0: // it may be as far, and another is known to be near
 		default:
 			return q
 		}

@@ -205,3 +205,17 @@ func TestWhoWaitsSaysSo(t *testing.T) {
 		}
 	})
 }
+
+// Through a replica that is as far as the first, a value would cross the long link once more.
+func TestFarNodeGivesWayOnlyToANearOne(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		f, c := bubbleClient(t, Config{})
+		v := c.view.Load()
+		far, near := v.peers[f.owner("a", 0).id], v.peers[f.owner("a", 2).id]
+		far.measured(150 * time.Millisecond)
+		near.measured(time.Millisecond)
+		if got := v.pick(v.ring.Locate("b", []byte("a")), nil); got != near {
+			t.Errorf("%s is asked, want %s", got.name, near.name)
+		}
+	})
+}

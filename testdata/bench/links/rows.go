@@ -102,6 +102,7 @@ func largeValues(size int, timeout time.Duration) row {
 		if err != nil {
 			return result{}, err
 		}
+		c.awaitQuiet(ctx) // replicas are compared after a restart
 		var p puts
 		var most int64
 		for i := range values {
@@ -120,12 +121,12 @@ func largeValues(size int, timeout time.Duration) row {
 	}
 }
 
-// awaitQuiet waits until the last copy of a value has arrived, for up to 20 s.
+// awaitQuiet waits until the last copy of a value has arrived, for up to a minute.
 func (c *cluster) awaitQuiet(ctx context.Context) {
-	for range 20 {
+	for range 60 {
 		before := c.net.received(0, 1, far)
 		time.Sleep(time.Second)
-		if c.net.received(0, 1, far)-before < 100e3 || ctx.Err() != nil {
+		if c.net.received(0, 1, far)-before < 30e3 || ctx.Err() != nil {
 			return
 		}
 	}
