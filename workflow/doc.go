@@ -33,6 +33,5 @@
 // turn, so use [Run.Undo] to compensate. If the function panics, or no longer matches the journal, the run is held
 // (suspended). It loses nothing, and resumes once the code is fixed. See [Change] for changing the steps.
 //
-// The package is built only on the public API of packages ringcore and typed. Each turn calls the function on a
-// separate goroutine, and waits for it.
+// Each turn calls the function on a separate goroutine, and waits for it.
 package workflow

@@ -3,7 +3,6 @@ package workflow
 import (
 	"bytes"
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -11,12 +10,16 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/typed"
+	"github.com/ringcore/ringcore/workflow/internal/batch"
+	"github.com/ringcore/ringcore/workflow/internal/decode"
+	"github.com/ringcore/ringcore/workflow/internal/record"
+	"github.com/ringcore/ringcore/workflow/internal/replay"
 )
 
 // The limits of all batches of a run together. The cluster's status warns at half of the limits on items.
 const (
-	MaxItems      = 200_000
-	MaxBatchBytes = 32 << 20 // limits the encoded items and, separately, their results
+	MaxItems      = record.MaxItems      // 200,000
+	MaxBatchBytes = record.MaxBatchBytes // 32 MiB; limits the encoded items and, separately, their results
 )
 
 // ErrResultDropped is the outcome of an item whose task has succeeded, but whose result would exceed MaxBatchBytes.
@@ -69,41 +72,41 @@ type Outcome[R any] struct {
 // Every replay must pass the same items in the same order, or the run is held.
 func Each[A, R any](w *Run, task typed.Task[A, R], items []A, pace Pace) ([]Outcome[R], error) {
 	list := itemList[A]{run: w, codec: task.Codec, items: items}
-	s := w.take(target{kind: eachStep, name: task.Name}, nil, func(s *step) error {
+	s := w.replay.Take(record.Target{Kind: record.EachStep, Name: task.Name}, nil, func(s *record.Step) error {
 		if task.Service != w.service.name {
 			return fmt.Errorf("%s belongs to service %q: run the batch in a child workflow of that service", task.Name, task.Service)
 		}
-		if !task.In(w.service.methods) {
+		if !task.In(w.service.code.Methods) {
 			return w.service.unregistered("task")
 		}
-		return w.beginBatch(s, pace, task.AtOnce, func() batchRecord {
-			id := w.idOfBatch(s, task.FirstName(w.service.methods))
-			return batchRecord{ID: id, IDsByValue: true, Items: len(items), ItemBytes: list.size(), Room: MaxBatchBytes - w.batches.resultBytes}
+		return w.beginBatch(s, pace, task.AtOnce, func() record.BatchRecord {
+			id := w.idOfBatch(s, task.FirstName(w.service.code.Methods))
+			return record.BatchRecord{ID: id, IDsByValue: true, Items: len(items), ItemBytes: list.size(), Room: MaxBatchBytes - w.batches.resultBytes}
 		})
 	})
 	if s == nil {
-		return nil, errOtherGoroutine
+		return nil, replay.ErrOtherGoroutine
 	}
-	b := s.loadBatch(w.tx)
-	w.checkNotStopped()
+	b := s.LoadBatch(w.replay.Tx)
+	w.replay.CheckNotStopped()
 	list.compare(b)
 	w.countItems(b)
-	if w.mode == inspected && !s.done() {
+	if w.replay.Mode == replay.Inspected && !s.Done() {
 		inspectResults[R](w, b, answersOf(task.Codec))
 	}
-	err := w.await(s, func() { list.launch(b) }, s)
+	err := w.replay.Await(s, func() { list.launch(b) }, s)
 	if err != nil {
-		w.stoppingBatch = true
-		w.cancel(s)
-		if w.mode == live {
-			w.cancelTriesNow([]*step{s})
+		w.replay.StoppingBatch = true
+		w.replay.Cancel(s)
+		if w.replay.Mode == replay.Live {
+			w.pump().CancelTriesNow([]*record.Step{s})
 		}
-		w.finish([]*step{s})
-		w.stoppingBatch = false
+		w.replay.Finish([]*record.Step{s})
+		w.replay.StoppingBatch = false
 	}
-	_, _ = w.read(s) // the step fails if an item does, which lets a retry find it
+	_, _ = w.replay.Read(s) // the step fails if an item does, which lets a retry find it
 	w.batches.resultBytes += b.ResultBytes
-	if b.unfinished() > 0 {
+	if b.Unfinished() > 0 {
 		err = ErrCanceled
 	}
 	return outcomesOf[R](w, b, answersOf(task.Codec)), err
@@ -113,45 +116,45 @@ func Each[A, R any](w *Run, task typed.Task[A, R], items []A, pace Pace) ([]Outc
 type batchTotals struct{ items, itemBytes, resultBytes int }
 
 // idOfBatch is idOf with the place among the task's batches. A restored run may need more steps to fetch the same list.
-func (w *Run) idOfBatch(s *step, task string) string {
+func (w *Run) idOfBatch(s *record.Step, task string) string {
 	place := 0
-	for _, earlier := range w.steps[:s.index] {
-		if earlier.kind == eachStep && w.service.methods.Same(earlier.name, task) {
+	for _, earlier := range w.replay.Steps[:s.Index] {
+		if earlier.Kind == record.EachStep && w.service.code.Methods.Same(earlier.Name, task) {
 			place++
 		}
 	}
-	return derive(w.header.Course.Seed, "batch", place, task, w.undoing)
+	return record.Derive(w.replay.Header.Course.Seed, "batch", place, task, w.replay.Undoing)
 }
 
-func (w *Run) countItems(b *batch) {
-	w.checkLimit(w.batches.items+b.Items, MaxItems)
-	w.checkLimit(w.batches.itemBytes+b.ItemBytes, MaxBatchBytes)
+func (w *Run) countItems(b *record.Batch) {
+	w.replay.CheckLimit(w.batches.items+b.Items, MaxItems)
+	w.replay.CheckLimit(w.batches.itemBytes+b.ItemBytes, MaxBatchBytes)
 	w.batches.items += b.Items
 	w.batches.itemBytes += b.ItemBytes
 }
 
 // beginBatch stores the record of a new batch, or rewinds that of one which is retried.
-func (w *Run) beginBatch(s *step, pace Pace, taskAtOnce int, describe func() batchRecord) error {
+func (w *Run) beginBatch(s *record.Step, pace Pace, taskAtOnce int, describe func() record.BatchRecord) error {
 	if err := pace.check(); err != nil {
 		return err
 	}
-	if w.tx.Capability(journalCapability) == 0 {
-		return fmt.Errorf("a batch needs the capability %s: upgrade all members, or restart them without --hold", journalCapability)
+	if w.replay.Tx.Capability(record.JournalCapability) == 0 {
+		return fmt.Errorf("a batch needs the capability %s: upgrade all members, or restart them without --hold", record.JournalCapability)
 	}
-	if s.retaken {
-		s.loadBatch(w.tx).Pass = pass{Repeats: true}
+	if s.Retaken {
+		s.LoadBatch(w.replay.Tx).Pass = record.Pass{Repeats: true}
 	} else {
-		s.batch = &batch{step: s, batchRecord: describe()}
+		s.Batch = &record.Batch{Step: s, BatchRecord: describe()}
 	}
-	s.ticket = 1 + rand.Uint32N(math.MaxInt32) // also in a run that has begun in format 1
-	w.header.Course.Format = format2
-	s.batch.AtOnce = cmp.Or(pace.AtOnce, defaultAtOnce)
+	s.Ticket = 1 + rand.Uint32N(math.MaxInt32) // also in a run that has begun in format 1
+	w.replay.Header.Course.Format = record.Format2
+	s.Batch.AtOnce = cmp.Or(pace.AtOnce, defaultAtOnce)
 	if taskAtOnce > 0 { // further tries would wait in the node, where no RetryAfter stops them
-		s.batch.AtOnce = min(s.batch.AtOnce, taskAtOnce)
+		s.Batch.AtOnce = min(s.Batch.AtOnce, taskAtOnce)
 	}
-	s.batch.Gap = pace.gap()
-	w.willHave(longValues)
-	s.batch.store(w.tx)
+	s.Batch.Gap = pace.gap()
+	w.replay.Store.WillHave(record.LongValues)
+	s.Batch.Store(w.replay.Tx)
 	return nil
 }
 
@@ -165,15 +168,15 @@ type itemList[A any] struct {
 func (l itemList[A]) encode(i int) (encoded []byte) {
 	var err error
 	if l.codec == nil {
-		encoded, err = typed.EncodeArguments(l.run.tx, l.items[i])
+		encoded, err = typed.EncodeArguments(l.run.replay.Tx, l.items[i])
 	} else {
-		encoded, err = typed.Encode(l.run.tx, l.codec, l.items[i], nil)
+		encoded, err = typed.Encode(l.run.replay.Tx, l.codec, l.items[i], nil)
 	}
 	if err != nil {
-		l.run.misfit("items[%d] of step %d cannot be stored: %v", i, l.run.taken, err)
+		l.run.replay.Misfit("items[%d] of step %d cannot be stored: %v", i, l.run.replay.Taken, err)
 	}
-	if len(encoded) > maxValue {
-		l.run.checkSize(encoded, fmt.Sprintf("items[%d] of step %d", i, l.run.taken))
+	if len(encoded) > record.MaxValue {
+		l.run.replay.CheckSize(encoded, fmt.Sprintf("items[%d] of step %d", i, l.run.replay.Taken))
 	}
 	return encoded
 }
@@ -187,36 +190,36 @@ func (l itemList[A]) size() (total int) {
 }
 
 // launch stores the items, over as many turns as that takes, and then starts the first tasks.
-func (l itemList[A]) launch(b *batch) {
-	if b.Pass.Launched || b.step.progress == canceling {
+func (l itemList[A]) launch(b *record.Batch) {
+	if b.Pass.Launched || b.Step.Progress == record.StepCanceling {
 		return
 	}
 	w := l.run
-	w.beforeWrite()
-	for b.Stored < b.Items && w.bytesWritten < itemBytesPerTurn {
-		w.bytesWritten += b.storeChunk(w.tx, l.encode)
+	w.replay.BeforeWrite()
+	for b.Stored < b.Items && w.replay.Store.BytesWritten < record.ItemBytesPerTurn {
+		w.replay.Store.BytesWritten += b.StoreChunk(w.replay.Tx, l.encode)
 	}
-	b.store(w.tx)
+	b.Store(w.replay.Tx)
 	if b.Stored < b.Items {
-		w.interrupt(yields)
+		w.replay.Interrupt(replay.Yields)
 	}
 	l.compare(b)
 	b.Pass.Launched = true
-	w.pump(b)
+	w.pump().Advance(b)
 }
 
 // compare holds the run unless the items are those of the batch. While they are being stored it only counts them,
 // which keeps the cost of those turns linear.
-func (l itemList[A]) compare(b *batch) {
+func (l itemList[A]) compare(b *record.Batch) {
 	w := l.run
 	if len(l.items) != b.Items {
-		w.misfit("%v has %d items, and the code gives it %d: a release has changed them, or %s", b.step, b.Items, len(l.items), notDeterministic)
+		w.replay.Misfit("%v has %d items, and the code gives it %d: a release has changed them, or %s", b.Step, b.Items, len(l.items), replay.NotDeterministic)
 	}
 	if b.Stored < b.Items {
 		return
 	}
-	stored := b.loadItems(w.tx)
-	w.checkNotStopped()
+	stored := b.LoadItems(w.replay.Tx)
+	w.replay.CheckNotStopped()
 	encodingVaries := false
 	for i := range stored {
 		given := l.encode(i)
@@ -224,13 +227,13 @@ func (l itemList[A]) compare(b *batch) {
 			continue
 		}
 		if !l.sameValue(stored[i], given) {
-			w.misfit("items[%d] of %v differs in a replay: a release has changed the items, or %s", i, b.step, notDeterministic)
+			w.replay.Misfit("items[%d] of %v differs in a replay: a release has changed the items, or %s", i, b.Step, replay.NotDeterministic)
 		}
 		encodingVaries = true
 	}
 	if encodingVaries && b.IDsByValue {
-		w.notice(doubtfulRun, "item IDs", "encodes the items of %v differently in a replay, so they would get another run.ID after a restore. "+
-			"Use a codec that writes maps in a fixed order, such as JSON, and tag new fields omitzero", b.step)
+		w.replay.Store.Notice(record.DoubtfulRun, "item IDs", "encodes the items of %v differently in a replay, so they would get another run.ID after a restore. "+
+			"Use a codec that writes maps in a fixed order, such as JSON, and tag new fields omitzero", b.Step)
 	}
 }
 
@@ -241,18 +244,18 @@ func (l itemList[A]) sameValue(stored, given []byte) bool {
 	return errX == nil && errY == nil && reflect.DeepEqual(x, y)
 }
 
-func outcomesOf[R any](w *Run, b *batch, codec typed.Codec) []Outcome[R] {
-	entries := b.loadEntries(w.tx)
-	w.checkNotStopped()
+func outcomesOf[R any](w *Run, b *record.Batch, codec typed.Codec) []Outcome[R] {
+	entries := b.LoadEntries(w.replay.Tx)
+	w.replay.CheckNotStopped()
 	all := make([]Outcome[R], len(entries))
 	for i, e := range entries {
-		switch e.state {
-		case itemSucceeded:
-			all[i].Value = mustDecode[R](w, codec, e.value, b.step)
-		case itemDropped:
+		switch e.State {
+		case record.ItemSucceeded:
+			all[i].Value = mustDecode[R](w, codec, e.Value, b.Step)
+		case record.ItemDropped:
 			all[i].Err = ErrResultDropped
-		case itemRefused, itemExhausted:
-			all[i].Err = b.problemOf(e).MatchingText()
+		case record.ItemRefused, record.ItemExhausted:
+			all[i].Err = b.ProblemOf(e).MatchingText()
 		default:
 			all[i].Err = ErrCanceled
 		}
@@ -260,20 +263,12 @@ func outcomesOf[R any](w *Run, b *batch, codec typed.Codec) []Outcome[R] {
 	return all
 }
 
-func inspectResults[R any](w *Run, b *batch, codec typed.Codec) {
-	for _, e := range b.entriesFrom(w.tx, 0) {
-		if e.state == itemSucceeded {
-			inspect[R](w.tx, w.origin.Workflow, b.step, codec, e.value)
+func inspectResults[R any](w *Run, b *record.Batch, codec typed.Codec) {
+	for _, e := range b.EntriesFrom(w.replay.Tx, 0) {
+		if e.State == record.ItemSucceeded {
+			decode.Inspect[R](w.replay.Tx, w.replay.Origin.Workflow, b.Step, codec, e.Value)
 		}
 	}
-}
-
-func (b *batch) problemOf(e entry) *typed.Problem {
-	p := new(typed.Problem)
-	if err := json.Unmarshal(e.value, p); err != nil {
-		return typed.ProblemOf(unreadable(b.step.index))
-	}
-	return p
 }
 
 // BatchStatus is the progress of a step of [Each].
@@ -287,3 +282,5 @@ type BatchStatus struct {
 	LastError   string    `json:"last_error,omitempty"`  // of any try; its first 300 characters
 	PausedUntil time.Time `json:"paused_until,omitzero"` // by a RetryAfter
 }
+
+func (w *Run) pump() batch.Pump { return batch.Pump{Run: w.replay.Run} }

@@ -8,6 +8,8 @@ import (
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/typed"
+	"github.com/ringcore/ringcore/workflow/internal/event"
+	"github.com/ringcore/ringcore/workflow/internal/record"
 )
 
 // This file keeps a run that has ended, and removes it.
@@ -23,56 +25,39 @@ func (f Workflow[A, R]) keepExhausted() time.Duration {
 
 // keep returns how long the run stays after its end.
 func (t *turn) keep() time.Duration {
-	switch d := t.service.workflows[t.header.Workflow]; {
+	switch d := t.service.workflows[t.Header.Workflow]; {
 	case d == nil:
 		return defaultKeep
-	case t.header.Exhausted, t.neededByParent():
+	case t.Header.Exhausted, t.neededByParent():
 		return d.keepExhausted
-	case t.header.failedAgain():
+	case t.Header.FailedAgain():
 		return max(d.keep, d.keepExhausted)
 	default:
 		return d.keep
 	}
 }
 
-// failedAgain reports whether the run has failed after a retry. Even a business refusal may then be due to the outage.
-func (h *header) failedAgain() bool { return h.State == Failed && h.Retries > 0 }
-
 // neededByParent reports whether the run is a child that a retry of its parent may come back to.
 func (t *turn) neededByParent() bool {
-	if t.header.Child && t.header.State == Failed && t.failedUnexpectedly() { // its parent runs out of tries
+	if t.Header.Child && t.Header.State == record.Failed && t.Store.FailedUnexpectedly() { // its parent runs out of tries
 		return true
 	}
-	if t.header.Retries == 0 {
-		return t.header.CanceledByParent
+	if t.Header.Retries == 0 {
+		return t.Header.CanceledByParent
 	}
-	o := t.loadOrigin()
-	return o.Parent != "" || t.header.CanceledByParent
-}
-
-func (t *turn) failedUnexpectedly() bool {
-	p := t.problem()
-	return p != nil && p.Status >= 500
-}
-
-// problem returns the error with which the run has ended; nil if there is none.
-func (t *turn) problem() *typed.Problem {
-	if t.stored.newEnding {
-		return t.stored.ending.Problem
-	}
-	run, _ := loadSummary(t.tx)
-	return run.Problem
+	o := t.Store.LoadOrigin()
+	return o.Parent != "" || t.Header.CanceledByParent
 }
 
 // onForget frees the key of a run that has been kept for long enough.
 func (s *service) onForget(tx *ringcore.Tx, _ none) (none, error) {
 	switch t := s.open(tx); {
 	case t == nil:
-	case t.header.Closing:
-		setTimer(tx, resumeCommand(s.name), 0) // release 4 may have taken the last one
-		setTimer(tx, forgetCommand(s.name), time.Second)
-	case !t.header.State.ended(): // a restore has set the run back
-	case (t.header.State != Completed || t.neededByParent()) && !tx.Passed(t.keptUntil().Add(-timerSlack)):
+	case t.Header.Closing:
+		event.SetTimer(tx, event.Resume(s.name), 0) // release 4 may have taken the last one
+		event.SetTimer(tx, event.Forget(s.name), time.Second)
+	case !t.Header.State.Ended(): // a restore has set the run back
+	case (t.Header.State != record.Completed || t.neededByParent()) && !tx.Passed(t.keptUntil().Add(-record.TimerSlack)):
 		t.keepLonger()
 	default:
 		t.forget()
@@ -80,28 +65,28 @@ func (s *service) onForget(tx *ringcore.Tx, _ none) (none, error) {
 	return none{}, tx.Err()
 }
 
-func (t *turn) keptUntil() time.Time { return timeOf(t.header.Ended).Add(t.keep()) }
+func (t *turn) keptUntil() time.Time { return record.TimeOf(t.Header.Ended).Add(t.keep()) }
 
 // keepLonger is for a run whose time a release has raised, as during a long outage.
 func (t *turn) keepLonger() {
-	setTimer(t.tx, forgetCommand(t.service.name), t.keptUntil().Sub(t.tx.Now()))
-	if !t.header.Exhausted {
+	event.SetTimer(t.Tx, event.Forget(t.service.name), t.keptUntil().Sub(t.Tx.Now()))
+	if !t.Header.Exhausted {
 		return
 	}
-	w := t.load()
-	for _, s := range slices.Backward(w.steps) {
-		if w.unexpected(s) {
-			t.tx.MarkRun(t.header.Workflow, string(Failed), s.methodName(), t.keptUntil())
+	r := t.load()
+	for _, s := range slices.Backward(r.Steps) {
+		if r.Store.Unexpected(s) {
+			t.Tx.MarkRun(t.Header.Workflow, string(record.Failed), s.MethodName(), t.keptUntil())
 			return
 		}
 	}
 }
 
 func (t *turn) forget() {
-	t.tx.UnmarkRun()
-	t.remove()
-	if t.mayHave(storedSignals) {
-		clearMap(t.tx, signalsMap)
+	t.Tx.UnmarkRun()
+	t.Store.Remove()
+	if t.Store.MayHave(record.StoredSignals) {
+		record.ClearMap(t.Tx, record.SignalsMap)
 	}
 }
 
@@ -122,13 +107,13 @@ func (s *service) onFree(tx *ringcore.Tx, of runFilter) (none, error) {
 	switch {
 	case t == nil:
 		return none{}, noRun(tx)
-	case !t.header.State.ended():
+	case !t.Header.State.Ended():
 		return none{}, t.conflict("has not ended: cancel or kill it first")
-	case t.header.Closing:
+	case t.Header.Closing:
 		return none{}, t.conflict("is still cancelling its steps: try again in a moment")
 	}
-	t.warnFormerParents()
-	tx.Cancel(forgetCommand(s.name).Name)
+	t.retrier().warnFormerParents()
+	tx.Cancel(event.Forget(s.name).Name)
 	t.forget()
 	return none{}, tx.Err()
 }

@@ -12,6 +12,8 @@ import (
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/typed"
+	"github.com/ringcore/ringcore/workflow/internal/calendar"
+	"github.com/ringcore/ringcore/workflow/internal/record"
 )
 
 // Schedule declares the times at which a workflow runs, like a line of a crontab. Pass it to [Workflow.On].
@@ -69,18 +71,18 @@ type schedule struct {
 
 	// Set by register.
 	service  *service
-	calendar calendar
+	calendar calendar.Calendar
 }
 
 func (d schedule) register(s *service) typed.Methods {
 	d.service = s
 	d.Zone = cmp.Or(d.Zone, "UTC")
 	var err error
-	d.calendar, err = parseCalendar(d.Cron, d.Zone)
+	d.calendar, err = calendar.Parse(d.Cron, d.Zone)
 	if err := cmp.Or(d.check(), err); err != nil {
 		return typed.Methods{typed.Invalid(fmt.Errorf("the schedule %q: %w", d.Name, err))}
 	}
-	put(&s.schedules, d.Name, &d)
+	record.Put(&s.schedules, d.Name, &d)
 	alarm := typed.Alarm{
 		Name: "workflow.schedule." + d.Name, Key: schedulesKey, Needs: d.capability(),
 		Version: d.version(), VersionCapability: d.timesCapability(), CopyWhilePaused: true,
@@ -106,26 +108,26 @@ func (d *schedule) check() error {
 
 // capability says that all members declare a schedule of this name.
 func (d *schedule) capability() string {
-	return fmt.Sprintf("schedule.%s.%.6s", d.Name, derive(d.service.name))
+	return fmt.Sprintf("schedule.%s.%.6s", d.Name, record.Derive(d.service.name))
 }
 
 // timesCapability says that all members declare it with this expression and zone.
 func (d *schedule) timesCapability() string {
-	return fmt.Sprintf("%s.%.6s", d.capability(), derive(d.Cron, d.Zone))
+	return fmt.Sprintf("%s.%.6s", d.capability(), record.Derive(d.Cron, d.Zone))
 }
 
 // scheduleMethods is called when all parts are registered. A release without schedules has the commands too, so that it
 // takes the messages which an earlier one has sent.
-func (s *service) scheduleMethods() typed.Methods {
+func (sc scheduler) scheduleMethods() typed.Methods {
 	methods := typed.Methods{
-		isOpenCommand(s.name).By(s.onIsOpen),
-		wasOpenCommand(s.name).By(s.onWasOpen),
-		startDueCommand(s.name).By(s.onStartDue),
-		startedDueCommand(s.name).By(s.onStartedDue),
-		schedulesQuery(s.name).By(s.onSchedules),
+		isOpenCommand(sc.service.name).By(sc.onIsOpen),
+		wasOpenCommand(sc.service.name).By(sc.onWasOpen),
+		startDueCommand(sc.service.name).By(sc.onStartDue),
+		startedDueCommand(sc.service.name).By(sc.onStartedDue),
+		schedulesQuery(sc.service.name).By(sc.onSchedules),
 	}
-	for _, d := range s.schedules {
-		if s.workflows[d.workflow] == nil {
+	for _, d := range sc.service.schedules {
+		if sc.service.workflows[d.workflow] == nil {
 			err := fmt.Errorf("the schedule %q starts the workflow %q, which the service lacks: pass the result of its By to workflow.Service too", d.Name, d.workflow)
 			methods = append(methods, typed.Invalid(err))
 		}
@@ -134,9 +136,9 @@ func (s *service) scheduleMethods() typed.Methods {
 }
 
 // belongsToSchedule reports whether a schedule may need the key for one of its runs.
-func (s *service) belongsToSchedule(key string) bool {
+func (sc scheduler) belongsToSchedule(key string) bool {
 	name, due := parseRunKey(key)
-	return s.schedules[name] != nil && !due.IsZero()
+	return sc.service.schedules[name] != nil && !due.IsZero()
 }
 
 // ScheduleStatus describes a schedule. Its times have the offset of the schedule's zone.
@@ -174,14 +176,14 @@ func schedulesQuery(service string) typed.Query[scheduleFilter, []ScheduleStatus
 	return typed.Query[scheduleFilter, []ScheduleStatus]{Service: service, Name: "workflow.schedules"}
 }
 
-func (s *service) onSchedules(tx *ringcore.Tx, f scheduleFilter) ([]ScheduleStatus, error) {
+func (sc scheduler) onSchedules(tx *ringcore.Tx, f scheduleFilter) ([]ScheduleStatus, error) {
 	if string(tx.Key()) != schedulesKey {
 		return nil, ringcore.Errorf(ringcore.CodeBadRequest, "the schedules are under the key %q: ask that one", schedulesKey)
 	}
 	all := []ScheduleStatus{}
-	for _, name := range slices.Sorted(maps.Keys(s.schedules)) {
+	for _, name := range slices.Sorted(maps.Keys(sc.service.schedules)) {
 		if f.Name == "" || f.Name == name {
-			all = append(all, s.schedules[name].status(tx))
+			all = append(all, sc.service.schedules[name].status(tx))
 		}
 	}
 	return all, tx.Err()
@@ -195,7 +197,7 @@ func (d *schedule) status(tx *ringcore.Tx) ScheduleStatus {
 	times := d.calendarOf(&r)
 	status := ScheduleStatus{
 		Name: d.Name, Workflow: d.workflow, Cron: r.Cron, Zone: r.Zone,
-		Next: times.next(timeOf(r.Through)).In(times.zone), Last: timeOf(r.Last).In(times.zone), LastSkip: timeOf(r.LastSkip).In(times.zone),
+		Next: times.Next(record.TimeOf(r.Through)).In(times.Zone), Last: record.TimeOf(r.Last).In(times.Zone), LastSkip: record.TimeOf(r.LastSkip).In(times.Zone),
 		Started: r.Started, Skipped: r.Skipped, Missed: r.Missed, Refused: r.Refused, SkipReason: r.SkipReason,
 	}
 	if r.Last != 0 {

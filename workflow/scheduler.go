@@ -9,6 +9,9 @@ import (
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/typed"
+	"github.com/ringcore/ringcore/workflow/internal/calendar"
+	"github.com/ringcore/ringcore/workflow/internal/event"
+	"github.com/ringcore/ringcore/workflow/internal/record"
 )
 
 // This file starts the runs of schedules. One key of the service decides about each due time, once:
@@ -16,6 +19,11 @@ import (
 //	onAlarm ─→ onIsOpen, at the last run ─→ onWasOpen ─→ onStartDue, at the new run ─→ onStartedDue
 //
 // The first question is left out if there is no last run, or runs may overlap. The tag of both is the new run's key.
+
+// scheduler has the commands of a service's schedules.
+type scheduler struct{ service *service }
+
+func (s *service) scheduler() scheduler { return scheduler{s} }
 
 // schedulesKey is the key that has the records of all schedules of a service.
 const schedulesKey = "workflow.schedules"
@@ -34,7 +42,7 @@ func isOpenCommand(service string) typed.Command[none, bool] {
 }
 
 func wasOpenCommand(service string) typed.Command[typed.Answer[bool], none] {
-	return internal[typed.Answer[bool]](service, "workflow.was-open")
+	return event.Internal[typed.Answer[bool]](service, "workflow.was-open")
 }
 
 // dueStart names the zone in which a time was due. The release that starts its run may declare another.
@@ -43,11 +51,11 @@ type dueStart struct {
 }
 
 func startDueCommand(service string) typed.Command[dueStart, none] {
-	return internal[dueStart](service, "workflow.start-due")
+	return event.Internal[dueStart](service, "workflow.start-due")
 }
 
 func startedDueCommand(service string) typed.Command[typed.Answer[none], none] {
-	return internal[typed.Answer[none]](service, "workflow.started-due")
+	return event.Internal[typed.Answer[none]](service, "workflow.started-due")
 }
 
 // onAlarm takes up the due times that have passed, and a change on which all members agree.
@@ -58,15 +66,15 @@ func (d *schedule) onAlarm(tx *ringcore.Tx, h typed.AlarmHistory) (time.Time, er
 	now := tx.Now()
 	before, stored := d.load(tx, h)
 	r := before
-	if timeOf(r.Through).Sub(now) > maxClockLead {
+	if record.TimeOf(r.Through).Sub(now) > maxClockLead {
 		text := fmt.Sprintf("the schedule %s had reached %s, and the clock has gone back by over a day. "+
-			"Due times until then may run again, or count as missed: check the clocks", d.Name, timeOf(r.Through).Format(time.RFC3339))
-		tx.Warn(ringcore.Warning{Kind: doubtfulRun, Subject: d.Name, Text: text})
+			"Due times until then may run again, or count as missed: check the clocks", d.Name, record.TimeOf(r.Through).Format(time.RFC3339))
+		tx.Warn(ringcore.Warning{Kind: record.DoubtfulRun, Subject: d.Name, Text: text})
 		r.Through = now.UnixMicro()
 	}
 	times := d.timetableOf(tx, &r, h)
 	next := d.catchUp(tx, &r, times)
-	if own := d.calendar.next(now); own.Before(next) { // the caller may have learnt of an agreement before this node
+	if own := d.calendar.Next(now); own.Before(next) { // the caller may have learnt of an agreement before this node
 		next = own
 	}
 	tookUp := !r.equals(&before)
@@ -87,41 +95,41 @@ func (d *schedule) onAlarm(tx *ringcore.Tx, h typed.AlarmHistory) (time.Time, er
 
 // countDrops judges the changes that have just come into force. One may have moved the next due time into the past, as
 // from 05:00 to 02:00 at 03:00.
-func (d *schedule) countDrops(tx *ringcore.Tx, r *scheduleRecord, times timetable) {
-	changes := times.changes()
+func (d *schedule) countDrops(tx *ringcore.Tx, r *scheduleRecord, times calendar.Timetable) {
+	changes := times.Changes()
 	if len(changes) == 0 {
 		return
 	}
 	all := r.withPast(times)
 	for _, change := range changes {
-		if change.from.UnixMicro() > r.Through { // a later call comes to it
+		if change.From.UnixMicro() > r.Through { // a later call comes to it
 			break
 		}
-		for _, dropped := range all.dropsOf(change) {
+		for _, dropped := range all.DropsOf(change) {
 			d.countDrop(tx, r, dropped)
 		}
 	}
 	r.setPast(all)
 }
 
-func (d *schedule) countDrop(tx *ringcore.Tx, r *scheduleRecord, dropped drop) {
-	latest := timeOf(r.Dropped).In(dropped.due.Location())
-	counted := r.Dropped != 0 && (latest.After(dropped.due) || dropped.span.contains(latest)) // as before a rollback
+func (d *schedule) countDrop(tx *ringcore.Tx, r *scheduleRecord, dropped calendar.Drop) {
+	latest := record.TimeOf(r.Dropped).In(dropped.Due.Location())
+	counted := r.Dropped != 0 && (latest.After(dropped.Due) || dropped.Span.Contains(latest)) // as before a rollback
 	if !counted {
 		r.Missed++
 	}
-	r.Dropped = max(r.Dropped, dropped.due.UnixMicro())
-	r.noteSkip(dropped.due, "it had already passed when a change of the schedule came into force")
+	r.Dropped = max(r.Dropped, dropped.Due.UnixMicro())
+	r.noteSkip(dropped.Due, "it had already passed when a change of the schedule came into force")
 	text := fmt.Sprintf("a change of the schedule %s has moved a due time to one that had already passed. "+
-		"Unless that work has been done, as it may have been before a restore, start %s by hand", d.Name, d.Key(dropped.due))
-	tx.Warn(ringcore.Warning{Kind: doubtfulRun, Subject: d.Key(dropped.due), Text: text, Lasts: 24 * time.Hour})
+		"Unless that work has been done, as it may have been before a restore, start %s by hand", d.Name, d.Key(dropped.Due))
+	tx.Warn(ringcore.Warning{Kind: record.DoubtfulRun, Subject: d.Key(dropped.Due), Text: text, Lasts: 24 * time.Hour})
 }
 
 // catchUp takes up the due times until now, and returns the next. That has passed too if there were too many.
-func (d *schedule) catchUp(tx *ringcore.Tx, r *scheduleRecord, times timetable) (next time.Time) {
+func (d *schedule) catchUp(tx *ringcore.Tx, r *scheduleRecord, times calendar.Timetable) (next time.Time) {
 	now := tx.Now()
 	var latest []time.Time
-	next = times.next(timeOf(r.Through))
+	next = times.Next(record.TimeOf(r.Through))
 	for n := 0; !next.After(now); n++ {
 		if n == dueTimesPerTurn {
 			return next
@@ -132,14 +140,14 @@ func (d *schedule) catchUp(tx *ringcore.Tx, r *scheduleRecord, times timetable) 
 			r.Through = latest[0].UnixMicro()
 			latest = latest[1:]
 		}
-		next = times.next(next)
+		next = times.Next(next)
 	}
 	for _, due := range latest {
 		r.DueZone = due.Location().String()
-		if d.agreed(tx) && now.Sub(due) > lateAfter && !d.calendar.has(due) {
+		if d.agreed(tx) && now.Sub(due) > lateAfter && !d.calendar.Has(due) {
 			text := fmt.Sprintf("the schedule %s makes up %s, a due time of its earlier Cron or Zone. "+
 				"Check whether that work had already been done at the new time", d.Name, d.Key(due))
-			tx.Warn(ringcore.Warning{Kind: doubtfulRun, Subject: d.Name, Text: text})
+			tx.Warn(ringcore.Warning{Kind: record.DoubtfulRun, Subject: d.Name, Text: text})
 		}
 		d.takeUp(tx, r, due)
 	}
@@ -150,15 +158,15 @@ func (d *schedule) takeUp(tx *ringcore.Tx, r *scheduleRecord, due time.Time) {
 	tx.UseReserve() // else one partition with a full backlog would stop all schedules
 	r.Through = due.UnixMicro()
 	if r.Deciding != 0 { // the last run's key has not answered in time
-		r.miss(timeOf(r.Deciding))
+		r.miss(record.TimeOf(r.Deciding))
 		r.Deciding = 0
 	}
 	if d.Overlap || r.Last == 0 {
-		d.service.askToStart(tx, r, d.Key(due))
+		d.service.scheduler().askToStart(tx, r, d.Key(due))
 		return
 	}
 	r.Deciding = due.UnixMicro()
-	tx.Fail(isOpenCommand(d.service.name).Ask(tx, d.Key(timeOf(r.Last)), none{}, wasOpenCommand(d.service.name), d.Key(due)))
+	tx.Fail(isOpenCommand(d.service.name).Ask(tx, d.Key(record.TimeOf(r.Last)), none{}, wasOpenCommand(d.service.name), d.Key(due)))
 }
 
 func (r *scheduleRecord) miss(due time.Time) {
@@ -181,20 +189,20 @@ func parseRunKey(key string) (name string, due time.Time) {
 }
 
 // onIsOpen ignores another run that has taken the key.
-func (s *service) onIsOpen(tx *ringcore.Tx, _ none) (bool, error) {
-	t := s.openRunning(tx)
+func (sc scheduler) onIsOpen(tx *ringcore.Tx, _ none) (bool, error) {
+	t := sc.service.openRunning(tx)
 	if t == nil {
 		return false, tx.Err()
 	}
-	o := t.loadOrigin()
+	o := t.Store.LoadOrigin()
 	name, _ := parseRunKey(string(tx.Key()))
-	d := s.schedules[name]
-	ofSchedule := o.Seed == s.seedOfDueRun(tx) || d != nil && o.Workflow == d.workflow
+	d := sc.service.schedules[name]
+	ofSchedule := o.Seed == sc.seedOfDueRun(tx) || d != nil && o.Workflow == d.workflow
 	return ofSchedule, tx.Err()
 }
 
 // onWasOpen starts the run also if the question has failed, so that one damaged key does not end the schedule.
-func (s *service) onWasOpen(tx *ringcore.Tx, a typed.Answer[bool]) (none, error) {
+func (sc scheduler) onWasOpen(tx *ringcore.Tx, a typed.Answer[bool]) (none, error) {
 	name, due := parseRunKey(a.Tag)
 	r, _, err := scheduleRecords.Get(tx, name)
 	if err != nil || r.Deciding != due.UnixMicro() {
@@ -203,48 +211,50 @@ func (s *service) onWasOpen(tx *ringcore.Tx, a typed.Answer[bool]) (none, error)
 	r.Deciding = 0
 	if a.Value {
 		r.Skipped++
-		r.noteSkip(due, fmt.Sprintf("the run %s had not ended", Schedule{Name: name}.Key(timeOf(r.Last))))
+		r.noteSkip(due, fmt.Sprintf("the run %s had not ended", Schedule{Name: name}.Key(record.TimeOf(r.Last))))
 	} else {
-		s.askToStart(tx, &r, a.Tag)
+		sc.askToStart(tx, &r, a.Tag)
 	}
 	return none{}, scheduleRecords.Put(tx, name, r)
 }
 
-func (s *service) askToStart(tx *ringcore.Tx, r *scheduleRecord, key string) {
+func (sc scheduler) askToStart(tx *ringcore.Tx, r *scheduleRecord, key string) {
 	_, due := parseRunKey(key)
 	r.Last = due.UnixMicro()
-	tx.Fail(startDueCommand(s.name).Ask(tx, key, dueStart{Zone: r.DueZone}, startedDueCommand(s.name), key))
+	tx.Fail(startDueCommand(sc.service.name).Ask(tx, key, dueStart{Zone: r.DueZone}, startedDueCommand(sc.service.name), key))
 }
 
 var errScheduleRemoved = errors.New("a release has removed the schedule")
 
 // seedOfDueRun follows from the key, so a run that is started again after a restore has the same IDs.
-func (s *service) seedOfDueRun(tx *ringcore.Tx) string { return derive(s.name, string(tx.Key())) }
+func (sc scheduler) seedOfDueRun(tx *ringcore.Tx) string {
+	return record.Derive(sc.service.name, string(tx.Key()))
+}
 
-func (s *service) onStartDue(tx *ringcore.Tx, start dueStart) (none, error) {
+func (sc scheduler) onStartDue(tx *ringcore.Tx, start dueStart) (none, error) {
 	name, due := parseRunKey(string(tx.Key()))
-	d := s.schedules[name]
+	d := sc.service.schedules[name]
 	if d == nil {
 		return none{}, typed.Permanent(errScheduleRemoved)
 	}
-	if run, _ := loadSummary(tx); run.workflow == d.workflow && run.caller == "" {
+	if run, _ := record.LoadSummary(tx); run.Workflow == d.workflow && run.Caller == "" {
 		return none{}, tx.Err() // it was started by hand, or a restore has set only the schedule back
 	}
 	zone, err := time.LoadLocation(cmp.Or(start.Zone, d.Zone))
 	if err != nil {
-		zone = d.calendar.zone // as in calendarOf
+		zone = d.calendar.Zone // as in calendarOf
 	}
 	args, err := d.args(tx, due.In(zone))
 	if err != nil {
 		return none{}, typed.Permanent(err)
 	}
-	if s.open(tx) != nil {
+	if sc.service.open(tx) != nil {
 		return none{}, typed.Permanent(ringcore.Errorf(ringcore.CodeConflict, "its key has another run"))
 	}
-	return none{}, s.start(tx, origin{Workflow: d.workflow, Args: args, Seed: s.seedOfDueRun(tx)}, nil)
+	return none{}, sc.service.start(tx, record.Origin{Workflow: d.workflow, Args: args, Seed: sc.seedOfDueRun(tx)}, nil)
 }
 
-func (s *service) onStartedDue(tx *ringcore.Tx, a typed.Answer[none]) (none, error) {
+func (sc scheduler) onStartedDue(tx *ringcore.Tx, a typed.Answer[none]) (none, error) {
 	name, due := parseRunKey(a.Tag)
 	r, found, err := scheduleRecords.Get(tx, name)
 	if !found {
@@ -259,4 +269,20 @@ func (s *service) onStartedDue(tx *ringcore.Tx, a typed.Answer[none]) (none, err
 		tx.Warn(ringcore.Warning{Kind: scheduleFailed, Subject: name, Text: text})
 	}
 	return none{}, scheduleRecords.Put(tx, name, r)
+}
+
+// warnOfFailedDueRun is for a run that has failed. If a schedule has started it, no caller waits for its error.
+// A run that has run out of tries has an alert of its own.
+func (t *turn) warnOfFailedDueRun(failure error) {
+	key := string(t.Tx.Key())
+	name, due := parseRunKey(key)
+	if t.Header.Exhausted || due.IsZero() {
+		return
+	}
+	if !t.service.scheduler().belongsToSchedule(key) && t.Store.LoadOrigin().Seed != t.service.scheduler().seedOfDueRun(t.Tx) { // a release may have removed it
+		return
+	}
+	text := fmt.Sprintf("the run %s of the schedule %s has failed: %.300s. "+
+		"If its work is needed, see ringcore workflow show %s %s", key, name, typed.ProblemOf(failure).Error(), t.service.name, key)
+	t.Tx.Warn(ringcore.Warning{Kind: scheduleFailed, Subject: name + " run", Text: text, Lasts: 24 * time.Hour})
 }

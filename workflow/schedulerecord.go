@@ -7,6 +7,8 @@ import (
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/typed"
+	"github.com/ringcore/ringcore/workflow/internal/calendar"
+	"github.com/ringcore/ringcore/workflow/internal/record"
 )
 
 // This file has the stored record of a schedule, and joins it with the history that a node remembers.
@@ -75,9 +77,9 @@ func (d *schedule) storeHistory(tx *ringcore.Tx, h typed.AlarmHistory) error {
 	before, stored := d.load(tx, h)
 	r := before
 	r.Tentative = r.Tentative || !stored
-	var agreed timetable
-	for _, change := range d.timetableOf(tx, &r, h).changes() {
-		agreed = append(agreed, change.calendarFrom)
+	var agreed calendar.Timetable
+	for _, change := range d.timetableOf(tx, &r, h).Changes() {
+		agreed = append(agreed, change.Era)
 	}
 	r.Changes = storeChanges(agreed)
 	if stored && r.equals(&before) {
@@ -86,37 +88,37 @@ func (d *schedule) storeHistory(tx *ringcore.Tx, h typed.AlarmHistory) error {
 	return scheduleRecords.Put(tx, d.Name, r)
 }
 
-func storeChanges(times timetable) (stored []storedChange) {
+func storeChanges(times calendar.Timetable) (stored []storedChange) {
 	for _, c := range times[max(len(times)-maxStoredChanges, 0):] {
-		stored = append(stored, storedChange{Cron: c.cron, Zone: c.zone.String(), From: c.from.UnixMicro()})
+		stored = append(stored, storedChange{Cron: c.Cron, Zone: c.Zone.String(), From: c.From.UnixMicro()})
 	}
 	return stored
 }
 
 // parseChanges leaves out what this release cannot read.
-func parseChanges(stored []storedChange) (times timetable) {
+func parseChanges(stored []storedChange) (times calendar.Timetable) {
 	for _, change := range stored {
-		if c, err := parseCalendar(change.Cron, change.Zone); err == nil {
-			times = append(times, calendarFrom{c, time.UnixMicro(change.From)})
+		if c, err := calendar.Parse(change.Cron, change.Zone); err == nil {
+			times = append(times, calendar.Era{c, time.UnixMicro(change.From)})
 		}
 	}
 	return times
 }
 
 // adopt puts the calendar of Through in force. If no due time is left until now, it moves Through past all changes.
-func (r *scheduleRecord) adopt(times timetable, now time.Time, caughtUp bool) {
-	r.follow(times.at(timeOf(r.Through)))
+func (r *scheduleRecord) adopt(times calendar.Timetable, now time.Time, caughtUp bool) {
+	r.follow(times.At(record.TimeOf(r.Through)))
 	latest := times[len(times)-1]
-	changes := times.changes()
-	changedSince := len(changes) > 0 && changes[len(changes)-1].from.UnixMicro() > r.Through // also there and back
-	if caughtUp && (changedSince || !r.follows(latest.calendar)) {
+	changes := times.Changes()
+	changedSince := len(changes) > 0 && changes[len(changes)-1].From.UnixMicro() > r.Through // also there and back
+	if caughtUp && (changedSince || !r.follows(latest.Calendar)) {
 		r.Through = max(r.Through, now.UnixMicro())
-		r.follow(latest.calendar)
+		r.follow(latest.Calendar)
 	}
 }
 
 // withPast returns times, preceded by the calendars that were in force before the record's.
-func (r *scheduleRecord) withPast(times timetable) timetable {
+func (r *scheduleRecord) withPast(times calendar.Timetable) calendar.Timetable {
 	past := parseChanges(r.Past)
 	if len(past) == 0 {
 		return times
@@ -125,11 +127,11 @@ func (r *scheduleRecord) withPast(times timetable) timetable {
 }
 
 // setPast keeps the latest calendars of all that have come into force. One alone needs no record.
-func (r *scheduleRecord) setPast(all timetable) {
-	past := timetable{all[0]}
-	for _, change := range all.changes() {
-		if change.from.UnixMicro() <= r.Through {
-			past = append(past, change.calendarFrom)
+func (r *scheduleRecord) setPast(all calendar.Timetable) {
+	past := calendar.Timetable{all[0]}
+	for _, change := range all.Changes() {
+		if change.From.UnixMicro() <= r.Through {
+			past = append(past, change.Era)
 		}
 	}
 	if len(past) > 1 {
@@ -158,40 +160,40 @@ func (d *schedule) agreed(tx *ringcore.Tx) bool { return tx.Capability(d.timesCa
 
 // timetableOf returns the record's calendar, and those on which the members have agreed since. The record lacks those if
 // the service was paused, or the schedule has never been due.
-func (d *schedule) timetableOf(tx *ringcore.Tx, r *scheduleRecord, h typed.AlarmHistory) timetable {
-	times := timetable{{calendar: d.calendarOf(r)}}
+func (d *schedule) timetableOf(tx *ringcore.Tx, r *scheduleRecord, h typed.AlarmHistory) calendar.Timetable {
+	times := calendar.Timetable{{Calendar: d.calendarOf(r)}}
 	times = append(times, parseChanges(r.Changes)...)
-	known := max(r.Through, times[len(times)-1].from.UnixMicro())
+	known := max(r.Through, times[len(times)-1].From.UnixMicro())
 	for _, earlier := range h.Earlier {
 		if earlier.Agreed.UnixMicro() <= known {
 			continue
 		}
-		if c, err := parseCalendar(parseVersion(earlier.Version)); err == nil {
-			times = append(times, calendarFrom{c, earlier.Agreed})
+		if c, err := calendar.Parse(parseVersion(earlier.Version)); err == nil {
+			times = append(times, calendar.Era{c, earlier.Agreed})
 		}
 	}
 	switch {
 	case !h.Agreed.IsZero() && h.Agreed.Before(tx.Now()) && (d.agreed(tx) || h.Agreed.UnixMicro() > known):
-		return append(times, calendarFrom{d.calendar, h.Agreed})
+		return append(times, calendar.Era{d.calendar, h.Agreed})
 	case d.agreed(tx):
-		return append(times, calendarFrom{d.calendar, tx.Now()})
+		return append(times, calendar.Era{d.calendar, tx.Now()})
 	}
 	return times
 }
 
-func (r *scheduleRecord) follows(c calendar) bool {
-	return r.Cron == c.cron && r.Zone == c.zone.String()
+func (r *scheduleRecord) follows(c calendar.Calendar) bool {
+	return r.Cron == c.Cron && r.Zone == c.Zone.String()
 }
 
-func (r *scheduleRecord) follow(c calendar) {
-	r.Cron = c.cron
-	r.Zone = c.zone.String()
+func (r *scheduleRecord) follow(c calendar.Calendar) {
+	r.Cron = c.Cron
+	r.Zone = c.Zone.String()
 }
 
 // calendarOf returns the calendar in force, or this release's if it cannot read that.
-func (d *schedule) calendarOf(r *scheduleRecord) calendar {
+func (d *schedule) calendarOf(r *scheduleRecord) calendar.Calendar {
 	if !r.follows(d.calendar) {
-		if stored, err := parseCalendar(r.Cron, r.Zone); err == nil {
+		if stored, err := calendar.Parse(r.Cron, r.Zone); err == nil {
 			return stored
 		}
 	}

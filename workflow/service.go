@@ -3,11 +3,15 @@ package workflow
 import (
 	"encoding/json"
 	"fmt"
-	"sync/atomic"
 	"time"
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/typed"
+	"github.com/ringcore/ringcore/workflow/internal/decode"
+	"github.com/ringcore/ringcore/workflow/internal/event"
+	"github.com/ringcore/ringcore/workflow/internal/record"
+	"github.com/ringcore/ringcore/workflow/internal/recovery"
+	"github.com/ringcore/ringcore/workflow/internal/replay"
 )
 
 // Part is what a service of workflows is made of: the result of [Workflow.By] or [Workflow.On], a [Signal], a [Change],
@@ -32,17 +36,15 @@ type definition struct {
 type service struct {
 	name      string
 	workflows map[string]*definition
-	signals   map[string]inspector
-	changes   map[string]bool
+	signals   map[string]decode.Inspector
 	schedules map[string]*schedule
-	methods   typed.Methods
-
-	lateGoroutine atomic.Pointer[string] // a workflow to warn of; see warnOfLateGoroutine
+	code      replay.Code
 }
 
 // Service is typed.Service for a service with workflows. It panics on a value that is no [Part].
 func Service(name string, parts ...Part) ringcore.Service {
-	s := &service{name: name, workflows: make(map[string]*definition), signals: make(map[string]inspector), changes: make(map[string]bool)}
+	s := &service{name: name, workflows: make(map[string]*definition), signals: make(map[string]decode.Inspector)}
+	s.code = replay.Code{Service: name, Functions: make(map[string]replay.Function), Changes: make(map[string]bool)}
 	methods := s.commonMethods()
 	for i, part := range parts {
 		switch p := part.(type) {
@@ -56,8 +58,8 @@ func Service(name string, parts ...Part) ringcore.Service {
 			panic(fmt.Sprintf("workflow.Service(%q): part %d is a %T: pass a signal, a change, or the result of a declaration's By", name, i+1, part))
 		}
 	}
-	methods = append(methods, s.scheduleMethods()...)
-	s.methods = methods
+	methods = append(methods, s.scheduler().scheduleMethods()...)
+	s.code.Methods = methods
 	return typed.Service(name, methods...)
 }
 
@@ -68,71 +70,39 @@ func (s *service) unregistered(part string) error {
 
 func (d *definition) register(s *service) typed.Methods {
 	s.workflows[d.name] = d
+	s.code.Functions[d.name] = func(r *replay.Replay, args json.RawMessage) (json.RawMessage, error) {
+		return d.call(&Run{replay: r, service: s}, args)
+	}
 	return d.methods(s)
 }
 
 // commonMethods are those of every service of workflows. Their names are stored in pending calls.
 func (s *service) commonMethods() typed.Methods {
 	return typed.Methods{
-		answerCommand[json.RawMessage](s.name).By(s.onAnswer),
-		childCommand(s.name).By(s.onChild),
-		cancelChildCommand(s.name).By(s.onCancelChild),
-		resumeCommand(s.name).By(s.onResume),
-		overdueCommand(s.name).By(s.onOverdue),
-		forgetCommand(s.name).By(s.onForget),
-		triedCommand(s.name).By(s.onTried),
-		pumpCommand(s.name).By(s.onPump),
+		event.Answer[json.RawMessage](s.name).By(s.onAnswer),
+		event.Child(s.name).By(s.onChild),
+		event.CancelChild(s.name).By(s.onCancelChild),
+		event.Resume(s.name).By(s.onResume),
+		event.Overdue(s.name).By(s.onOverdue),
+		event.Forget(s.name).By(s.onForget),
+		event.Tried(s.name).By(s.onTried),
+		event.Pump(s.name).By(s.onPump),
 
 		// For operators, who do not know which workflow a key runs.
 		typed.Query[none, details]{Service: s.name, Name: "workflow.status"}.By(s.onDetails),
 		typed.Command[none, none]{Service: s.name, Name: "workflow.cancel"}.By(s.onCancel),
 		killCommand(s.name).By(s.onKill),
 		retryCommand(s.name).By(s.onRetry),
-		typed.Query[retryOptions, retryReply]{Service: s.name, Name: "workflow.retry-plan"}.By(s.onRetryPlan),
+		typed.Query[event.RetryOptions, recovery.Reply]{Service: s.name, Name: "workflow.retry-plan"}.By(s.onRetryPlan),
 		skipUndoCommand(s.name).By(s.onSkipUndo),
 		freeCommand(s.name).By(s.onFree),
-		typed.CoverEntry(List(s.name), listedHeaders, headerKey, onList),
-		formatsQuery(s.name),
-		plainOrigins.Check(s.check),
-		unreadSignals.Check(s.checkSignals),
-		typed.Capability(journalCapability),
-		typed.Capability(packedCapability),
+		typed.CoverEntry(List(s.name), record.ListedHeaders, record.HeaderKey, onList),
+		record.FormatsQuery(s.name),
+		record.PlainOrigins.Check(s.check),
+		record.UnreadSignals.Check(s.checkSignals),
+		typed.Capability(record.JournalCapability),
+		typed.Capability(record.PackedCapability),
 	}
-}
-
-func internal[A any](service, name string) typed.Command[A, none] {
-	return typed.Command[A, none]{Service: service, Name: name, Internal: true}
-}
-
-// answerCommand brings the outcome of any step to its run.
-func answerCommand[R any](service string) typed.Command[typed.Answer[R], none] {
-	return internal[typed.Answer[R]](service, "workflow.answer")
-}
-
-func childCommand(service string) typed.Command[childStart, none] {
-	return internal[childStart](service, "workflow.child")
-}
-
-func cancelChildCommand(service string) typed.Command[parent, none] {
-	return internal[parent](service, "workflow.cancel-child")
-}
-
-// These three are timers, each under the name of its command.
-
-func resumeCommand(service string) typed.Command[none, none] {
-	return internal[none](service, "workflow.resume")
-}
-
-func overdueCommand(service string) typed.Command[none, none] {
-	return internal[none](service, "workflow.overdue")
-}
-
-func forgetCommand(service string) typed.Command[none, none] {
-	return internal[none](service, "workflow.forget") // the ending of the name exempts it from the backlog
-}
-
-func setTimer(tx *ringcore.Tx, c typed.Command[none, none], after time.Duration) {
-	tx.Fail(c.At(tx, c.Name, tx.Now().Add(after), none{}))
 }
 
 func killCommand(service string) typed.Command[none, none] {

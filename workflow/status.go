@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/typed"
+	"github.com/ringcore/ringcore/workflow/internal/record"
 )
 
 // State is the stage of a run's life cycle.
@@ -30,8 +31,6 @@ const (
 	Canceled  State = "canceled"
 	Killed    State = "killed"
 )
-
-func (s State) ended() bool { return s == Completed || s == Failed || s == Canceled || s == Killed }
 
 // Status describes a run.
 type Status struct {
@@ -82,20 +81,21 @@ func List(service string) typed.Cover[Filter, Status] {
 	return typed.Cover[Filter, Status]{Service: service, Name: "workflow.list"}
 }
 
-func onList(f Filter, _ string, listed listedHeader) (Status, bool, error) {
-	h := header(listed)
-	if !f.State.ended() && !slices.Contains([]State{"", Running, Undoing, Held}, f.State) {
+func onList(f Filter, _ string, listed record.ListedHeader) (Status, bool, error) {
+	h := record.Header(listed)
+	state := record.State(f.State)
+	if !state.Ended() && !slices.Contains([]record.State{"", record.Running, record.Undoing, record.Held}, state) {
 		return Status{}, false, ringcore.Errorf(ringcore.CodeBadRequest, "there is no state %q: a run is running, undoing, held, completed, failed, canceled or killed", f.State)
 	}
-	selected := (f.Workflow == "" || f.Workflow == h.Workflow) && (f.State == "" || f.State == h.State)
-	return h.status(), selected, nil
+	selected := (f.Workflow == "" || f.Workflow == h.Workflow) && (state == "" || state == h.State)
+	return statusOf(&h), selected, nil
 }
 
-func (h *header) status() Status {
-	status := Status{Workflow: h.Workflow, State: h.State, Started: timeOf(h.Started), Ended: timeOf(h.Ended), Overdue: h.Overdue}
+func statusOf(h *record.Header) Status {
+	status := Status{Workflow: h.Workflow, State: State(h.State), Started: record.TimeOf(h.Started), Ended: record.TimeOf(h.Ended), Overdue: h.Overdue}
 	status.Exhausted = h.Exhausted
 	status.Retries = h.Retries
-	status.Child = h.isChild()
+	status.Child = h.IsChild()
 	status.Cancels = h.Cancels
 	if h.Canceled != 0 { // release 4 does not count
 		status.Cancels = max(h.Cancels, 1)
@@ -106,27 +106,27 @@ func (h *header) status() Status {
 	return status
 }
 
-func (s *service) onStatus(tx *ringcore.Tx, _ summary) (Status, error) {
+func (s *service) onStatus(tx *ringcore.Tx, _ record.Summary) (Status, error) {
 	t := s.open(tx)
 	if t == nil {
 		return Status{}, noRun(tx)
 	}
-	run, _ := loadSummary(tx) // after the header, which may be newer than an earlier read
-	return t.status(run.ending)
+	run, _ := record.LoadSummary(tx) // after the header, which may be newer than an earlier read
+	return t.status(run.Ending)
 }
 
 // status is as the caller may see it.
-func (t *turn) status(ended ending) (Status, error) {
-	tx := t.tx
-	status := t.header.status()
-	status.Problem = ended.problemFor(tx.Caller())
+func (t *turn) status(ended record.Ending) (Status, error) {
+	tx := t.Tx
+	status := statusOf(t.Header)
+	status.Problem = ended.ProblemFor(tx.Caller())
 	if tx.Caller() != "" { // reason and steps have the keys and errors of other systems
 		status.Reason = ""
 		return status, tx.Err()
 	}
-	status.Unread = t.unreadCounts()
-	for _, s := range t.loadSteps() {
-		status.Steps = append(status.Steps, s.status(tx, &t.header))
+	status.Unread = t.Store.UnreadCounts()
+	for _, s := range t.Store.LoadSteps() {
+		status.Steps = append(status.Steps, statusOfStep(tx, t.Header, s))
 	}
 	return status, tx.Err()
 }
@@ -148,23 +148,23 @@ func (s *service) onDetails(tx *ringcore.Tx, _ none) (details, error) {
 	if t == nil {
 		return details{}, noRun(tx)
 	}
-	run, _ := loadSummary(tx)
-	status, err := t.status(run.ending)
+	run, _ := record.LoadSummary(tx)
+	status, err := t.status(run.Ending)
 	if err != nil {
 		return details{}, err
 	}
-	o := t.loadOrigin()
-	steps := t.loadSteps()
-	d := details{Status: status, Args: o.arguments(), Result: run.Value, StepResults: make([]string, len(steps))}
-	for _, skip := range t.header.Course.SkippedUndos {
+	o := t.Store.LoadOrigin()
+	steps := t.Store.LoadSteps()
+	d := details{Status: status, Args: o.Arguments(), Result: run.Value, StepResults: make([]string, len(steps))}
+	for _, skip := range t.Header.Course.SkippedUndos {
 		d.SkippedUndos = append(d.SkippedUndos, skip.Number)
 	}
 	read := 0
 	for i, s := range slices.Backward(steps) {
-		hasResult := s.progress == succeeded && s.kind != timerStep && s.kind != firstStep && s.kind != eachStep
-		affordable := len(s.value) > 0 || read < maxDetailBytes
+		hasResult := s.Progress == record.StepSucceeded && s.Kind != record.TimerStep && s.Kind != record.FirstStep && s.Kind != record.EachStep
+		affordable := len(s.Value) > 0 || read < maxDetailBytes
 		if hasResult && affordable {
-			value := s.outcome(tx)
+			value := s.Outcome(tx)
 			read += len(value)
 			d.StepResults[i] = fmt.Sprintf("%.300s", value)
 		}
@@ -172,26 +172,27 @@ func (s *service) onDetails(tx *ringcore.Tx, _ none) (details, error) {
 	return d, tx.Err()
 }
 
-func (s *step) status(tx *ringcore.Tx, h *header) StepStatus {
+func statusOfStep(tx *ringcore.Tx, h *record.Header, s *record.Step) StepStatus {
 	status := StepStatus{
-		Kind: s.kind.String(), Name: s.name, Key: s.key, Awaited: slices.Contains(h.Waiting, s.index),
-		Began: timeOf(s.began), Due: timeOf(s.due), Ended: timeOf(s.ended),
-		Undoes: h.Course.undoes(s), Changes: strings.Join(h.changesOf(s), ","),
+		Kind: s.Kind.String(), Name: s.Name, Key: s.Key, Awaited: slices.Contains(h.Waiting, s.Index),
+		Began: record.TimeOf(s.Began), Due: record.TimeOf(s.Due), Ended: record.TimeOf(s.Ended),
+		Undoes: h.Course.Undoes(s), Changes: strings.Join(h.ChangesOf(s), ","),
 	}
-	if s.kind == eachStep {
-		status.Batch = s.loadBatch(tx).status(tx)
+	if s.Kind == record.EachStep {
+		status.Batch = statusOfBatch(tx, s.LoadBatch(tx))
 	}
-	if problem := s.problem(tx); problem != nil {
+	if problem := s.Problem(tx); problem != nil {
 		status.Canceled = errors.Is(problem, ErrCanceled)
 		status.Error = fmt.Sprintf("%.300s", problem.Error())
 	}
 	return status
 }
 
-// timeOf is the zero time for 0.
-func timeOf(micros int64) time.Time {
-	if micros == 0 {
-		return time.Time{}
+func statusOfBatch(tx *ringcore.Tx, b *record.Batch) *BatchStatus {
+	p := &b.Pass
+	status := &BatchStatus{Items: b.Items, Succeeded: b.Succeeded, Failed: b.Failed, Running: p.Running, Retrying: p.Waiting, LastError: p.LastError}
+	if p.PausedUntil != 0 && b.Step.Progress == record.StepOpen && !tx.Passed(record.TimeOf(p.PausedUntil)) {
+		status.PausedUntil = record.TimeOf(p.PausedUntil)
 	}
-	return time.UnixMicro(micros).UTC()
+	return status
 }

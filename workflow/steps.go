@@ -7,6 +7,9 @@ import (
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/typed"
+	"github.com/ringcore/ringcore/workflow/internal/event"
+	"github.com/ringcore/ringcore/workflow/internal/record"
+	"github.com/ringcore/ringcore/workflow/internal/replay"
 )
 
 // Do is a step that runs a task (activity) of the workflow's service, with the task's own timeout and retries. The
@@ -14,41 +17,41 @@ import (
 // That ID is derived from the run and the step's position, so it stays the same if the step is repeated after a
 // restore.
 func Do[A, R any](w *Run, task typed.Task[A, R], args A) *Future[R] {
-	s := w.take(target{kind: taskStep, name: task.Name}, argumentsOf(task.Codec, args), func(s *step) error {
-		if !task.In(w.service.methods) {
+	s := w.replay.Take(record.Target{Kind: record.TaskStep, Name: task.Name}, replay.ArgumentsOf(task.Codec, args), func(s *record.Step) error {
+		if !task.In(w.service.code.Methods) {
 			return w.service.unregistered("task")
 		}
-		tag := w.header.tag(s)
-		idName := cmp.Or(s.idName, task.FirstName(w.service.methods))
-		if idName != s.name {
-			s.idName = idName
+		tag := w.replay.Header.Tag(s)
+		idName := cmp.Or(s.IDName, task.FirstName(w.service.code.Methods))
+		if idName != s.Name {
+			s.IDName = idName
 		}
 		id := w.idOf(s, idName)
-		return task.Named(tag).WithID(id).Ask(w.tx, args, answerTaker[R](w, task.Codec), tag)
+		return task.Named(tag).WithID(id).Ask(w.replay.Tx, args, answerTaker[R](w, task.Codec), tag)
 	})
 	return newFuture[R](w, s, answersOf(task.Codec))
 }
 
 // Call is a step that runs a command of any key, exactly once. An error means that the command has done nothing.
 func Call[A, R any](w *Run, command typed.Command[A, R], key string, args A) *Future[R] {
-	to := target{kind: callStep, name: command.Service + "/" + command.Name, bucket: command.Bucket, key: key}
-	s := w.take(to, argumentsOf(command.Codec, args), func(s *step) error {
+	to := record.Target{Kind: record.CallStep, Name: command.Service + "/" + command.Name, Bucket: command.Bucket, Key: key}
+	s := w.replay.Take(to, replay.ArgumentsOf(command.Codec, args), func(s *record.Step) error {
 		if key == "" {
-			w.settle(s, nil, errNoKey)
+			w.replay.Store.Settle(s, nil, errNoKey)
 			return nil
 		}
-		if err := w.tx.CheckSend(command.Service); err != nil {
+		if err := w.replay.Tx.CheckSend(command.Service); err != nil {
 			return err
 		}
-		return command.Ask(w.tx, key, args, answerTaker[R](w, command.Codec), w.header.tag(s))
+		return command.Ask(w.replay.Tx, key, args, answerTaker[R](w, command.Codec), w.replay.Header.Tag(s))
 	})
 	return newFuture[R](w, s, answersOf(command.Codec))
 }
 
-// answerTaker is the answerCommand for a method with a codec.
+// answerTaker is the Answer for a method with a codec.
 func answerTaker[R any](w *Run, codec typed.Codec) typed.Taker[typed.Answer[R]] {
-	taker := answerCommand[R](w.service.name)
-	if codec == nil || w.header.Course.Format >= format2 { // release 4 reads no value in another codec
+	taker := event.Answer[R](w.service.name)
+	if codec == nil || w.replay.Header.Course.Format >= record.Format2 { // release 4 reads no value in another codec
 		taker.Codec = answersOf(codec)
 	}
 	return taker
@@ -74,28 +77,28 @@ var (
 // the step waits for that run instead of starting one. If that run has already ended, the step returns its old
 // outcome, and the cluster's status warns.
 func Child[A, R any](w *Run, child Workflow[A, R], key string, args A) *Future[R] {
-	s := w.take(target{kind: childStep, name: child.Service + "/" + child.Name, key: key}, argumentsOf(nil, args), func(s *step) error {
+	s := w.replay.Take(record.Target{Kind: record.ChildStep, Name: child.Service + "/" + child.Name, Key: key}, replay.ArgumentsOf(nil, args), func(s *record.Step) error {
 		switch {
 		case child.Service == w.service.name && w.service.workflows[child.Name] == nil:
 			return w.service.unregistered("workflow")
 		case key == "":
-			w.settle(s, nil, errNoKey)
+			w.replay.Store.Settle(s, nil, errNoKey)
 		case key == w.Key() && child.Service == w.service.name:
-			w.settle(s, nil, errOwnKey)
+			w.replay.Store.Settle(s, nil, errOwnKey)
 		default:
-			if err := w.tx.CheckSend(child.Service); err != nil {
+			if err := w.replay.Tx.CheckSend(child.Service); err != nil {
 				return err
 			}
-			start := childStart{Workflow: child.Name, Args: childArguments(w, args), Caller: w.Caller(), Parent: w.asParent(s)}
-			if w.tx.Capability(journalCapability) > 0 { // release 4 would warn of an unknown argument
+			start := event.ChildStart{Workflow: child.Name, Args: childArguments(w, args), Caller: w.Caller(), Parent: w.replay.AsParent(s)}
+			if w.replay.Tx.Capability(record.JournalCapability) > 0 { // release 4 would warn of an unknown argument
 				start.Seed = w.seedOfChild(s)
-				start.Afresh = w.origin.Afresh
-				start.Bulk = w.origin.Bulk
+				start.Afresh = w.replay.Origin.Afresh
+				start.Bulk = w.replay.Origin.Bulk
 			}
-			if s.retaken {
-				start.Retry = &retryOptions{Afresh: w.header.Course.AgainAfresh, Bulk: w.header.Course.AgainBulk}
+			if s.Retaken {
+				start.Retry = &event.RetryOptions{Afresh: w.replay.Header.Course.AgainAfresh, Bulk: w.replay.Header.Course.AgainBulk}
 			}
-			return childCommand(child.Service).Send(w.tx, key, start)
+			return event.Child(child.Service).Send(w.replay.Tx, key, start)
 		}
 		return nil
 	})
@@ -104,17 +107,17 @@ func Child[A, R any](w *Run, child Workflow[A, R], key string, args A) *Future[R
 
 // After is a step that ends when d has passed.
 func (w *Run) After(d time.Duration) *Future[struct{}] {
-	s := w.take(target{kind: timerStep}, argumentsOf(nil, d), func(s *step) error {
-		due := w.tx.Now().Add(max(d, 0))
-		if s.retaken {
-			due = time.UnixMicro(s.due)
+	s := w.replay.Take(record.Target{Kind: record.TimerStep}, replay.ArgumentsOf(nil, d), func(s *record.Step) error {
+		due := w.replay.Tx.Now().Add(max(d, 0))
+		if s.Retaken {
+			due = time.UnixMicro(s.Due)
 		}
-		s.due = due.UnixMicro()
-		tag := w.header.tag(s)
-		return answerCommand[none](w.service.name).At(w.tx, tag, due, typed.Answer[none]{Tag: tag})
+		s.Due = due.UnixMicro()
+		tag := w.replay.Header.Tag(s)
+		return event.Answer[none](w.service.name).At(w.replay.Tx, tag, due, typed.Answer[none]{Tag: tag})
 	})
-	if s != nil && w.header.Retries > 0 {
-		s.shortened = timeOf(s.due).Sub(timeOf(s.began)) < d/2
+	if s != nil && w.replay.Header.Retries > 0 {
+		s.Seen.Shortened = record.TimeOf(s.Due).Sub(record.TimeOf(s.Began)) < d/2
 	}
 	return newFuture[none](w, s, nil)
 }
@@ -123,23 +126,23 @@ func (w *Run) After(d time.Duration) *Future[struct{}] {
 // without calling fn. So fn need not be deterministic, but must communicate only through its result. It must be
 // quick and free of side effects, because it is called again if the outcome is not committed.
 func Local[R any](w *Run, name string, fn func() (R, error)) (R, error) {
-	s := w.take(target{kind: localStep, name: name}, nil, func(s *step) error {
-		w.inLocal = true
+	s := w.replay.Take(record.Target{Kind: record.LocalStep, Name: name}, nil, func(s *record.Step) error {
+		w.replay.InLocal = true
 		value, err := fn()
-		w.inLocal = false
-		w.checkNotStopped()
+		w.replay.InLocal = false
+		w.replay.CheckNotStopped()
 		if err != nil {
-			w.settle(s, nil, err)
+			w.replay.Store.Settle(s, nil, err)
 			return nil
 		}
-		encoded := storable(w, value, nil)
-		w.spend(encoded, s)
-		w.settle(s, encoded, nil)
+		encoded := replay.Storable(w.replay, value, nil)
+		w.replay.Spend(encoded, s)
+		w.replay.Store.Settle(s, encoded, nil)
 		return nil
 	})
 	if s == nil {
 		var zero R
-		return zero, errOtherGoroutine
+		return zero, replay.ErrOtherGoroutine
 	}
 	return resultOf[R](w, s, nil)
 }
@@ -155,49 +158,65 @@ func Update[S, R any](w *Run, name string, fn func(state *S) (R, error)) (R, err
 			return value, failure
 		}
 		// Whatever can hold the run comes before the state is stored, since holding does not undo that.
-		w.checkNotStopped()
-		encoded := storable(w, value, nil)
-		w.checkSize(encoded, name)
+		w.replay.CheckNotStopped()
+		encoded := replay.Storable(w.replay, value, nil)
+		w.replay.CheckSize(encoded, name)
 		valueSize = len(encoded)
 		return value, nil
 	})
 	value, err := Local(w, name, func() (R, error) {
-		before, existed := w.tx.Get(w.tx.Key())
-		value, err := update(w.tx, none{})
+		before, existed := w.replay.Tx.Get(w.replay.Tx.Key())
+		value, err := update(w.replay.Tx, none{})
 		if err != nil && failure == nil {
-			w.misfit("local step %d (%s) cannot use the key's state: %v", w.taken, name, err)
+			w.replay.Misfit("local step %d (%s) cannot use the key's state: %v", w.replay.Taken, name, err)
 		}
 		w.spendState(before, existed, valueSize)
-		if w.checking != nil {
-			w.noteEffect(before, effectOf(fn))
+		if w.replay.Checking != nil {
+			w.replay.Checker().NoteEffect(before, replay.EffectOf(fn))
 		}
 		return value, err
 	})
-	if w.checking != nil && err != errOtherGoroutine {
-		w.compareEffect(effectOf(fn))
+	if w.replay.Checking != nil && err != replay.ErrOtherGoroutine {
+		w.replay.Checker().CompareEffect(replay.EffectOf(fn))
 	}
 	return value, err
 }
 
 // spendState counts the state that an Update has just written. If the turn has no room for it, the write is taken back.
 func (w *Run) spendState(before []byte, existed bool, valueSize int) {
-	key := w.tx.Key()
-	after, _ := w.tx.Get(key)
+	key := w.replay.Tx.Key()
+	after, _ := w.replay.Tx.Get(key)
 	if bytes.Equal(before, after) {
 		return
 	}
 	size := len(after) + valueSize
-	if w.bytesWritten+size <= maxTurn || !w.tx.Deferred() {
-		w.bytesWritten += len(after)
+	if w.replay.Store.BytesWritten+size <= record.MaxTurn || !w.replay.Tx.Deferred() {
+		w.replay.Store.BytesWritten += len(after)
 		return
 	}
 	if existed {
-		w.tx.Put(key, before)
+		w.replay.Tx.Put(key, before)
 	} else {
-		w.tx.Delete(key)
+		w.replay.Tx.Delete(key)
 	}
-	if w.bytesWritten > 0 {
-		w.interrupt(yields)
+	if w.replay.Store.BytesWritten > 0 {
+		w.replay.Interrupt(replay.Yields)
 	}
-	w.misfit("local step %d would write %d bytes with the key's state, and a turn may write %d: keep the data under several keys", w.taken, size, maxTurn)
+	w.replay.Misfit("local step %d would write %d bytes with the key's state, and a turn may write %d: keep the data under several keys", w.replay.Taken, size, record.MaxTurn)
+}
+
+// idOf returns the ID of a new step. After a restore the run may go another way, so the place alone is not enough.
+func (w *Run) idOf(s *record.Step, name string) string {
+	return record.Derive(w.replay.Header.Course.Seed, s.Index, name, w.replay.Undoing)
+}
+
+// seedOfChild is idOf with the child's key in place of the step's index, since a restored run may reach it after other steps.
+func (w *Run) seedOfChild(s *record.Step) string {
+	earlier := 0
+	for _, other := range w.replay.Steps[:s.Index] {
+		if other.Kind == record.ChildStep && other.Key == s.Key && other.Name == s.Name {
+			earlier++
+		}
+	}
+	return record.Derive(w.replay.Header.Course.Seed, "child", earlier, s.Name, s.Key, w.replay.Undoing)
 }

@@ -3,85 +3,102 @@ package workflow
 import (
 	"encoding/json"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/typed"
+	"github.com/ringcore/ringcore/workflow/internal/event"
+	"github.com/ringcore/ringcore/workflow/internal/record"
+	"github.com/ringcore/ringcore/workflow/internal/replay"
 )
 
-// turn is one command of a run. A failure of its Tx undoes all of it, so its methods leave their errors there, and
-// save returns them.
+// turn is one command of a run. It stores an event, replays the function, and acts on how that has stopped.
 type turn struct {
+	record.Run
 	service *service
-	tx      *ringcore.Tx
-	header  header
-	stored  stored
+	memory  record.Store // what Run refers to, which saves an allocation
+}
 
-	bytesWritten int // roughly
+func (s *service) newTurn(store record.Store) *turn {
+	t := &turn{service: s, memory: store}
+	t.Run = t.memory.Run(s.name)
+	return t
+}
+
+// open returns the turn of the key's run; nil if it has none, or tx has failed.
+func (s *service) open(tx *ringcore.Tx) *turn {
+	store, found := record.Open(tx)
+	if !found {
+		return nil
+	}
+	return s.newTurn(store)
 }
 
 // openRunning is open for a run that has not ended.
 func (s *service) openRunning(tx *ringcore.Tx) *turn {
 	t := s.open(tx)
-	if t == nil || t.header.State.ended() {
+	if t == nil || t.Header.State.Ended() {
 		return nil
 	}
 	return t
 }
 
 // load returns a call of the function on the stored journal.
-func (t *turn) load() *Run { return t.newRun(t.loadOrigin(), t.loadSteps()) }
+func (t *turn) load() *replay.Replay { return t.newReplay(t.Store.LoadOrigin(), t.Store.LoadSteps()) }
+
+func (t *turn) newReplay(o record.Origin, steps []*record.Step) *replay.Replay {
+	return replay.New(t.Run, &t.service.code, o, steps)
+}
 
 // advance calls the function, and saves how far it has come.
 func (t *turn) advance() error { return t.play(t.load()) }
 
-func (t *turn) play(w *Run) error {
-	if err := t.tx.Err(); err != nil {
+func (t *turn) play(r *replay.Replay) error {
+	if err := t.Tx.Err(); err != nil {
 		return err
 	}
-	if t.tx.Capability(replayChecks) > 0 {
-		w.checking = new(checks)
+	if t.Tx.Capability(replay.ChecksCapability) > 0 {
+		r.Checking = new(replay.Checks)
 	}
-	value, failure := w.execute()
-	if err := t.tx.Err(); err != nil {
+	value, failure := r.Execute()
+	if err := t.Tx.Err(); err != nil {
 		return err
 	}
-	if w.checking != nil && w.stopped != misfits {
-		w.checkDeterminism(value, failure)
+	if r.Checking != nil && r.Stopped != replay.Misfits {
+		r.Checker().CheckDeterminism(value, failure)
 	}
-	if w.long {
-		t.warn("run_long", 24*time.Hour, "has used over half of its journal, or of its limit on items of batches. "+
+	if r.Long {
+		t.Store.Warn("run_long", 24*time.Hour, "has used over half of its journal, or of its limit on items of batches. "+
 			"It fails at the limit: use Restart or child workflows")
 	}
-	w.noteLogged()
-	w.noteGathering()
-	w.warnOfIgnoredCancel(failure)
+	r.NoteLogged()
+	r.NoteGathering()
+	t.review(r).warnOfIgnoredCancel(failure)
 	t.warnOfLateGoroutine()
-	if !w.behind { // else the run is still at its old wait
-		t.header.Waiting = w.waiting
+	if !r.Behind { // else the run is still at its old wait
+		t.Header.Waiting = r.Waiting
 	}
-	if w.stopped == misfits {
-		w.stopBatchIfCanceled()
-		t.hold(w)
-		return t.save()
+	if r.Stopped == replay.Misfits {
+		t.review(r).stopBatchIfCanceled()
+		t.hold(r)
+		return t.Store.Save()
 	}
 	t.endHold()
-	t.header.State = Running
-	if w.undoing {
-		w.noteUndoing()
-		t.header.State = Undoing
+	t.Header.State = record.Running
+	if r.Undoing {
+		r.NoteUndoing()
+		t.Header.State = record.Undoing
 	}
-	switch w.stopped {
-	case waits:
-		w.warnOfUnnoticedFailures()
-	case yields:
-		setTimer(t.tx, resumeCommand(t.service.name), 0)
-	case notStopped:
-		t.conclude(w, value, failure)
+	switch r.Stopped {
+	case replay.Waits:
+		t.review(r).warnOfUnnoticedFailures()
+	case replay.Yields:
+		event.SetTimer(t.Tx, event.Resume(t.service.name), 0)
+	case replay.NotStopped:
+		t.conclude(r, value, failure)
 	}
-	return t.save()
+	return t.Store.Save()
 }
 
 // A held run is tried again after a tenth of the time that it has been held, within these bounds.
@@ -91,162 +108,106 @@ const (
 )
 
 // hold keeps a run until other code can go on with it, or an operator helps it.
-func (t *turn) hold(w *Run) {
-	reason := strings.ToValidUTF8(fmt.Sprintf("%.4000s", w.reason), "?")
-	if t.header.Held == nil {
-		t.header.Held = &hold{Since: t.tx.Now().UnixMicro(), Known: true}
-		if w.stack != nil {
-			t.tx.Logger().Warn("a workflow has panicked", "err", reason, "stack", string(w.stack))
+func (t *turn) hold(r *replay.Replay) {
+	reason := strings.ToValidUTF8(fmt.Sprintf("%.4000s", r.Reason), "?")
+	if t.Header.Held == nil {
+		t.Header.Held = &record.Hold{Since: t.Tx.Now().UnixMicro(), Known: true}
+		if r.Stack != nil {
+			t.Tx.Logger().Warn("a workflow has panicked", "err", reason, "stack", string(r.Stack))
 		}
 	}
-	t.header.Held.Reason = reason
-	t.header.State = Held
-	heldFor := t.tx.Now().Sub(time.UnixMicro(t.header.Held.Since))
+	t.Header.Held.Reason = reason
+	t.Header.State = record.Held
+	heldFor := t.Tx.Now().Sub(time.UnixMicro(t.Header.Held.Since))
 	pause := min(max(heldFor/10, leastHeldPause), mostHeldPause)
-	if w.exhaustedInUndo() != "" { // an outage holds thousands, and they wait for an operator
+	if r.Diagnosis().ExhaustedInUndo() != "" { // an outage holds thousands, and they wait for an operator
 		pause = mostHeldPause
 	}
-	w.reportHeld(pause)
-	setTimer(t.tx, resumeCommand(t.service.name), pause)
+	t.review(r).reportHeld(pause)
+	event.SetTimer(t.Tx, event.Resume(t.service.name), pause)
 }
 
 // conclude acts on what the function has returned. Tasks, calls and children that it has not waited for go on.
-func (t *turn) conclude(w *Run, value json.RawMessage, failure error) {
-	t.cancelSteps(w.steps, timerStep, signalStep, firstStep)
-	if t.full() {
-		setTimer(t.tx, resumeCommand(t.service.name), 0)
+func (t *turn) conclude(r *replay.Replay, value json.RawMessage, failure error) {
+	replay.Canceler{Run: t.Run}.CancelAll(r.Steps, record.TimerStep, record.SignalStep, record.FirstStep)
+	if t.Store.Full() {
+		event.SetTimer(t.Tx, event.Resume(t.service.name), 0)
 		return
 	}
-	w.warnOfUnreadFailures()
-	w.warnOfFailedCleanUp()
-	w.warnOfDormantSteps()
-	w.warnOfExhaustedItems()
-	w.warnOfMissedChild()
+	t.review(r).warnOfUnreadFailures()
+	t.review(r).warnOfFailedCleanUp()
+	t.review(r).warnOfDormantSteps()
+	t.review(r).warnOfExhaustedItems()
+	t.review(r).warnOfMissedChild()
 	switch {
-	case isRestart(failure):
-		t.restart(w.origin, value)
+	case replay.IsRestart(failure):
+		t.restart(r.Origin, value)
 	case failure == nil:
-		t.end(Completed, value, nil)
-	case w.endsByCancel(failure) && w.exhausted == nil:
-		t.end(Canceled, nil, failure)
+		t.end(record.Completed, value, nil)
+	case r.EndsByCancel(failure) && r.Exhausted == nil:
+		t.end(record.Canceled, nil, failure)
 	default:
-		w.noteExhausted()
+		t.review(r).noteExhausted()
 		t.warnOfFailedDueRun(failure)
-		t.end(Failed, nil, failure)
+		t.end(record.Failed, nil, failure)
 	}
 }
 
-func (t *turn) restart(o origin, args json.RawMessage) {
+func (t *turn) restart(o record.Origin, args json.RawMessage) {
 	o.Latest = args
-	t.setOrigin(o)
-	t.emptyJournal("restart")
-	t.header.Course.Carried = t.service.workflows[o.Workflow].unread(args)
-	if t.header.CanceledAt != nil { // one that no wait has returned yet is for the next call
-		t.header.Canceled = 0
-		t.header.CanceledAt = nil
+	t.Store.SetOrigin(o)
+	t.Store.EmptyJournal("restart")
+	t.Header.Course.Carried = t.service.workflows[o.Workflow].unread(args)
+	if t.Header.CanceledAt != nil { // one that no wait has returned yet is for the next call
+		t.Header.Canceled = 0
+		t.Header.CanceledAt = nil
 	}
-	setTimer(t.tx, resumeCommand(t.service.name), 0)
-}
-
-// emptyJournal gives the run a new journal, whose seed follows from the old one and the occasion.
-func (t *turn) emptyJournal(occasion string) {
-	t.clearJournal()
-	t.header.ID = newID()
-	t.header.Changes = nil
-	t.header.Waiting = nil
-	t.beginCourse(derive(t.header.Course.Seed, occasion))
+	event.SetTimer(t.Tx, event.Resume(t.service.name), 0)
 }
 
 // end stores the run's outcome, and tells its parents.
-func (t *turn) end(state State, value json.RawMessage, failure error) {
-	ended := endingOf(value, failure)
-	t.setEnding(ended)
-	t.header.State = state
-	for _, p := range t.header.Parents {
-		t.answerParent(&p, ended)
+func (t *turn) end(state record.State, value json.RawMessage, failure error) {
+	ended := record.EndingOf(value, failure)
+	t.Store.SetEnding(ended)
+	t.Header.State = state
+	for _, p := range t.Header.Parents {
+		t.retrier().answerParent(&p, ended)
 	}
 	t.warnOfUnreadSignals()
-	t.header.Ended = t.header.nextTime(t.tx)
-	if state != Completed {
-		t.header.FormerParents = t.header.Parents
+	t.Header.Ended = t.Header.NextTime(t.Tx)
+	if state != record.Completed {
+		t.Header.FormerParents = t.Header.Parents
 	}
-	t.header.Parents = nil
-	t.header.Waiting = nil
-	t.header.Gathering = gathering{}
+	t.Header.Parents = nil
+	t.Header.Waiting = nil
+	t.Header.Gathering = record.Gathering{}
 	t.endHold()
-	t.header.Overdue = false
+	t.Header.Overdue = false
 	t.countEnd()
-	if t.mayHave(overdueTimer) {
-		t.tx.Cancel(overdueCommand(t.service.name).Name)
+	if t.Store.MayHave(record.OverdueTimer) {
+		t.Tx.Cancel(event.Overdue(t.service.name).Name)
 	}
-	setTimer(t.tx, forgetCommand(t.service.name), t.keep())
+	event.SetTimer(t.Tx, event.Forget(t.service.name), t.keep())
 }
 
-// settle gives a step its outcome now.
-func (t *turn) settle(s *step, value json.RawMessage, failure error) {
-	problem := typed.ProblemOf(failure)
-	if problem != nil {
-		t.bytesWritten += len(problem.Detail)
-	}
-	s.settle(t, t.header.nextTime(t.tx), value, problem)
-}
-
-// full reports whether the turn has written enough, and must leave the rest to the next.
-func (t *turn) full() bool { return t.bytesWritten > bytesPerTurn }
-
-// cancelSteps cancels the steps of some kinds, until the turn is full.
-func (t *turn) cancelSteps(steps []*step, of ...kind) {
-	for _, s := range steps {
-		if slices.Contains(of, s.kind) && !t.full() {
-			t.cancelStep(s)
-		}
+// endHold is for a run that goes on or ends.
+func (t *turn) endHold() {
+	if t.Header.Held != nil {
+		t.Header.Held = nil
+		t.Tx.UnmarkRun()
 	}
 }
 
-// cancelStep ends an open step, or asks it to end. A call cannot be taken back.
-func (t *turn) cancelStep(s *step) {
-	if s.progress != open || t.unreachable(s) {
-		return
+// countEnd is for a run that has just ended.
+func (t *turn) countEnd() {
+	outcome := string(t.Header.State)
+	if t.Header.Exhausted {
+		outcome = "exhausted"
 	}
-	t.bytesWritten += s.cost(t.tx.Key())
-	switch s.kind {
-	case taskStep:
-		t.bytesWritten += t.costOfCancel(s)
-		t.tx.Cancel(t.header.tag(s))
-		s.progress = canceling
-		t.storeStep(s)
-	case childStep:
-		service, _, _ := strings.Cut(s.name, "/")
-		t.tx.Fail(cancelChildCommand(service).Send(t.tx, s.key, t.asParent(s)))
-		s.progress = canceling
-		t.storeStep(s)
-	case eachStep:
-		t.setPumpTimer(s, t.tx.Now())
-		s.progress = canceling
-		t.storeStep(s)
-	case timerStep:
-		t.tx.Cancel(t.header.tag(s))
-		t.settle(s, nil, ErrCanceled)
-	case signalStep, firstStep:
-		t.settle(s, nil, ErrCanceled)
-	}
+	t.Tx.CountRun(t.Header.Workflow, outcome)
 }
 
-// unreachable reports whether s is a child in a service that this node lacks.
-func (t *turn) unreachable(s *step) bool {
-	service, _, _ := strings.Cut(s.name, "/")
-	return s.kind == childStep && t.tx.CheckSend(service) != nil
-}
-
-// costOfCancel estimates the size of a task, which a cancel stores again. Format 1 does not tell it, so a turn with
-// little room cancels only as many as would fit with arguments of maxValue.
-func (t *turn) costOfCancel(s *step) int {
-	if s.argsSize == 0 && t.tx.Deferred() {
-		return bytesPerTurn / 4
-	}
-	return s.argsSize
-}
-
-func (t *turn) asParent(s *step) parent {
-	return parent{Service: t.service.name, Key: string(t.tx.Key()), Tag: t.header.tag(s)}
+// conflict is the error of a command that does not fit the state of the run.
+func (t *turn) conflict(text string) error {
+	return typed.Permanent(ringcore.Errorf(ringcore.CodeConflict, "the run %q %s", t.Tx.Key(), text))
 }

@@ -12,6 +12,9 @@ import (
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/typed"
+	"github.com/ringcore/ringcore/workflow/internal/decode"
+	"github.com/ringcore/ringcore/workflow/internal/record"
+	"github.com/ringcore/ringcore/workflow/internal/replay"
 )
 
 // Workflow declares a workflow with arguments A and result R, both stored as JSON. Each run is identified by a key.
@@ -38,17 +41,10 @@ var (
 	// ErrKilled ends a run that was stopped without running any more of its code.
 	ErrKilled = typed.NewError("killed", 409)
 	// ErrTooLong ends a run that has reached a limit such as MaxSteps, after its Undo functions. See Workflow.Restart.
-	ErrTooLong = typed.NewError("journal_full", 500)
+	ErrTooLong = replay.ErrTooLong
 )
 
 type none = struct{}
-
-// outcome is how a run has ended, if it has.
-type outcome[R any] struct {
-	Ended   bool           `json:"ended"`
-	Value   R              `json:"value,omitzero"`
-	Problem *typed.Problem `json:"problem,omitempty"`
-}
 
 // wholeOutcome is an outcome for an R with a method IsZero. omitzero would ask that, and leave out 0 EUR with its currency.
 type wholeOutcome[R any] struct {
@@ -63,8 +59,8 @@ func (f Workflow[A, R]) Command() typed.Command[A, struct{}] {
 	return typed.Command[A, none]{Service: f.Service, Name: f.Name, Public: f.Public}
 }
 
-func (f Workflow[A, R]) result() typed.Query[none, outcome[R]] {
-	return typed.Query[none, outcome[R]]{Service: f.Service, Name: f.Name + ".result", Public: f.Public}
+func (f Workflow[A, R]) result() typed.Query[none, record.Outcome[R]] {
+	return typed.Query[none, record.Outcome[R]]{Service: f.Service, Name: f.Name + ".result", Public: f.Public}
 }
 
 // Status is the query for the state and the steps of a run. It can be followed. End users are not shown the steps.
@@ -90,7 +86,7 @@ func (f Workflow[A, R]) Start(ctx context.Context, on typed.Caller, key string, 
 func (f Workflow[A, R]) Result(ctx context.Context, on typed.Caller, key string) (R, error) {
 	var zero R
 	var last error
-	for o, err := range f.result().FollowFrom(ctx, on, key, none{}, outcome[R]{}) {
+	for o, err := range f.result().FollowFrom(ctx, on, key, none{}, record.Outcome[R]{}) {
 		if err == nil && o.Ended {
 			return typed.Answer[R]{Value: o.Value, Problem: o.Problem}.Result()
 		}
@@ -134,20 +130,7 @@ func (f Workflow[A, R]) Kill(ctx context.Context, on typed.Caller, key string) e
 //	return renew.Restart(next)
 func (f Workflow[A, R]) Restart(args A) (R, error) {
 	var zero R
-	return zero, &restart{workflow: f.Name, encode: func(w *Run, former []byte) json.RawMessage { return storable(w, args, former) }}
-}
-
-// restart is the error by which a function asks to begin afresh.
-type restart struct {
-	workflow string
-	encode   func(w *Run, former []byte) json.RawMessage // its arguments
-}
-
-func (*restart) Error() string { return "the run begins afresh" }
-
-func isRestart(err error) bool {
-	_, restarts := errors.AsType[*restart](err)
-	return restarts
+	return zero, &replay.Restart{Workflow: f.Name, Encode: func(r *replay.Replay, former []byte) json.RawMessage { return replay.Storable(r, args, former) }}
 }
 
 // By sets the workflow's function, which must be deterministic: see the package documentation.
@@ -155,14 +138,14 @@ func (f Workflow[A, R]) By(fn func(w *Run, args A) (R, error)) Part {
 	d := &definition{name: f.Name, keep: cmp.Or(f.Keep, defaultKeep), overdue: f.Overdue, sameArgs: sameJSON[A], unread: unreadBy[A]}
 	d.keepExhausted = f.keepExhausted()
 	d.call = func(w *Run, args json.RawMessage) (json.RawMessage, error) {
-		result, err := fn(w, mustDecode[A](w, nil, args, "the run's arguments", w.header.Course.Carried...))
+		result, err := fn(w, mustDecode[A](w, nil, args, "the run's arguments", w.replay.Header.Course.Carried...))
 		if err != nil {
 			return nil, err
 		}
-		return storable(w, result, nil), nil
+		return replay.Storable(w.replay, result, nil), nil
 	}
 	d.checkResult = func(tx *ringcore.Tx) error {
-		run, _ := loadSummary(tx)
+		run, _ := record.LoadSummary(tx)
 		_, err := f.onResult(tx, run)
 		return err
 	}
@@ -177,9 +160,9 @@ func (f Workflow[A, R]) methods(s *service) typed.Methods {
 		if err != nil {
 			return none{}, err
 		}
-		return none{}, s.start(tx, origin{Workflow: f.Name, Args: encoded, Caller: tx.Caller()}, nil)
+		return none{}, s.start(tx, record.Origin{Workflow: f.Name, Args: encoded, Caller: tx.Caller()}, nil)
 	}
-	onCancel := func(tx *ringcore.Tx, _ summary) (none, error) { return s.onCancel(tx, none{}) }
+	onCancel := func(tx *ringcore.Tx, _ record.Summary) (none, error) { return s.onCancel(tx, none{}) }
 	return typed.Methods{
 		f.Command().By(onStart),
 		f.resultMethod(),
@@ -198,7 +181,7 @@ func (f Workflow[A, R]) resultMethod() typed.Method {
 	return f.result().By(onlyRunsOf(f.Name, f.onResult))
 }
 
-func (f Workflow[A, R]) onWholeResult(tx *ringcore.Tx, run summary) (wholeOutcome[R], error) {
+func (f Workflow[A, R]) onWholeResult(tx *ringcore.Tx, run record.Summary) (wholeOutcome[R], error) {
 	o, err := f.onResult(tx, run)
 	whole := wholeOutcome[R]{Ended: o.Ended, Problem: o.Problem}
 	if !reflect.ValueOf(&o.Value).Elem().IsZero() {
@@ -208,27 +191,27 @@ func (f Workflow[A, R]) onWholeResult(tx *ringcore.Tx, run summary) (wholeOutcom
 }
 
 // onResult reads nothing that a turn changes, so those who follow it sleep until the run ends.
-func (f Workflow[A, R]) onResult(tx *ringcore.Tx, run summary) (outcome[R], error) {
+func (f Workflow[A, R]) onResult(tx *ringcore.Tx, run record.Summary) (record.Outcome[R], error) {
 	if run.Value == nil {
-		return outcome[R]{Ended: run.Ended, Problem: run.problemFor(tx.Caller())}, nil
+		return record.Outcome[R]{Ended: run.Ended, Problem: run.ProblemFor(tx.Caller())}, nil
 	}
-	value, unread, err := decode[R](nil, run.Value)
-	warnOfMisread[R](tx, f.Name, "its result", unread)
+	value, unread, err := decode.Value[R](nil, run.Value)
+	decode.WarnOfMisread[R](tx, f.Name, "its result", unread)
 	if err != nil {
 		// The first operand gives the code. The second is wrapped too, which keeps its text from end users.
-		return outcome[R]{}, fmt.Errorf("the run has completed, and this release cannot read its result: %[2]w: %[1]w", ringcore.ErrService, err)
+		return record.Outcome[R]{}, fmt.Errorf("the run has completed, and this release cannot read its result: %[2]w: %[1]w", ringcore.ErrService, err)
 	}
-	return outcome[R]{Ended: true, Value: value}, nil
+	return record.Outcome[R]{Ended: true, Value: value}, nil
 }
 
 // onlyRunsOf returns handler for the keys that have a run of the workflow, which the caller may see.
-func onlyRunsOf[R any](workflow string, handler func(*ringcore.Tx, summary) (R, error)) func(*ringcore.Tx, none) (R, error) {
+func onlyRunsOf[R any](workflow string, handler func(*ringcore.Tx, record.Summary) (R, error)) func(*ringcore.Tx, none) (R, error) {
 	return func(tx *ringcore.Tx, _ none) (reply R, _ error) {
-		run, found := loadSummary(tx)
+		run, found := record.LoadSummary(tx)
 		if err := tx.Err(); err != nil {
 			return reply, err
 		}
-		if !found || run.workflow != workflow || !run.visibleTo(tx.Caller()) {
+		if !found || run.Workflow != workflow || !run.VisibleTo(tx.Caller()) {
 			return reply, noRun(tx)
 		}
 		return handler(tx, run)

@@ -52,7 +52,7 @@ never 'ringcore/vnodes/storage/(wal|vfs)' 'ringcore/vnodes(/storage)?' 'the log 
 never 'ringcore/internal/node/view' 'ringcore/internal/node/(backup|control|restore|standby)' 'the view shows, and does not act'
 never 'ringcore/admin' 'ringcore|ringcore/(client|cmd|dataplane|metadata|vnodes)' 'admin sees a node as an interface'
 never 'ringcore' 'ringcore/(client|cmd|cli)[^ ]*' 'a node is no client and no command'
-report 'workflows use only what every author has' < <(grep -E '^ringcore/workflow ringcore/' <<<"$direct" | grep -v ' ringcore/typed$')
+never 'ringcore/workflow/internal/replay' 'ringcore/workflow/internal/(recovery|calendar|schedule)' 'the replay can be read without retries and schedules'
 never 'ringcore' 'ringcore/workflow' 'a node knows no workflows'
 report 'the subjects of the command line do not know each other' < <(
 	grep -E '^ringcore/cli/internal/[^ ]* ringcore/cli/internal/' <<<"$direct" | grep -vE '/commands |/base$|/serve .*/otlp$')
@@ -64,7 +64,7 @@ door 'github.com/hashicorp/memberlist' 'ringcore/dataplane/internal/gossip' 'mem
 door 'go.etcd.io/bbolt' 'ringcore/(vnodes/storage/internal/bolt|metadata)' 'bbolt is for vnodes/storage, and for the options of the raft log'
 door 'github.com/tidwall/[^ /]+' 'ringcore/vnodes[^ ]*' 'btree and redcon have one door, vnodes'
 door 'github.com/yuin/gopher-lua' 'ringcore/vnodes/kv/internal/lua' 'Lua runs only in the sandbox'
-door 'github.com/netresearch/go-cron' 'ringcore/workflow' 'cron expressions have one door, workflow'
+door 'github.com/netresearch/go-cron' 'ringcore/workflow/internal/calendar' 'cron expressions have one door, calendar'
 door 'github.com/prometheus/[^ /]+' 'ringcore/(admin/internal/scrape|cli/internal/[^ ]*)' 'Prometheus is for admin and the command line'
 door 'github.com/(spf13|BurntSushi)/[^ /]+' 'ringcore/cli/internal/[^ ]*' 'cobra and toml are for the command line'
 door 'github.com/aws/[^ /]+' 'ringcore/internal/archive/s3' 'the AWS SDK has one door, s3'

@@ -1,0 +1,298 @@
+package batch
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"strconv"
+	"time"
+
+	"github.com/ringcore/ringcore/typed"
+	"github.com/ringcore/ringcore/workflow/internal/event"
+	"github.com/ringcore/ringcore/workflow/internal/record"
+)
+
+// Pump moves the batches of a run on.
+type Pump struct {
+	record.Run
+	Methods typed.Methods // of the service; needed only to take the outcome of a try
+}
+
+const (
+	// A batch's timer is due at most once in pumpInterval. It then starts the tries of up to paceCredit together, and
+	// the node spaces them out.
+	pumpInterval = 20 * time.Millisecond
+	paceCredit   = 100 * time.Millisecond
+
+	maxRetryAfter = 24 * time.Hour // as in typed.RetryAfter
+	newAfterPause = 100            // see orderAfterPause
+
+	failingPatience = time.Minute
+	busyPatience    = time.Hour       // replaces it for a RetryAfter
+	failingReminder = 5 * time.Minute // the default of Retry.MaxPause
+
+	// costOfSkip counts against a turn for each item that a retry passes over.
+	costOfSkip = 64
+	// smallResult is the size up to which a result or an error's text is kept even without room.
+	smallResult = 64
+	maxItemText = 1000
+
+	noTime = math.MaxInt64
+)
+
+func (pump Pump) itemTag(b *record.Batch, item int) string {
+	return pump.Header.Tag(b.Step) + "/" + strconv.Itoa(item)
+}
+
+// TakeOutcome counts the outcome of a try, and returns the new entry of its item.
+func (pump Pump) TakeOutcome(b *record.Batch, item int, tried *typed.Tried) record.Entry {
+	if tried.Problem == nil {
+		return pump.takeResult(b, tried.Value)
+	}
+	now := pump.Tx.Now()
+	next, pause := tried.Next(pump.Methods, now)
+	undecided := next != nil || errors.Is(tried.Problem, typed.ErrCanceled)
+	if b.Step.Progress == record.StepCanceling && undecided {
+		return record.Entry{State: record.ItemPending}
+	}
+	p := &b.Pass
+	if tried.RetryAfter != nil && p.PausedUntil <= now.UnixMicro() {
+		orderAfterPause(p, tried.Try.First)
+	}
+	if !tried.Crowded {
+		pump.noteFailure(b, tried)
+	}
+	if tried.RetryAfter != nil {
+		wish := min(*tried.RetryAfter, maxRetryAfter)
+		if wish <= 0 {
+			wish = pause
+		}
+		p.PausedUntil = max(p.PausedUntil, now.Add(wish).UnixMicro())
+	}
+	if next == nil {
+		return takeFailure(b, *tried.Problem)
+	}
+	due := now.Add(pause).UnixMicro()
+	pump.Tx.Map(record.ValuesMap).Put(b.Key(record.WaitingSection, due, int64(item)), record.MustEncode(next))
+	if p.Waiting == 0 || due < p.FirstDue {
+		p.FirstDue = due
+	}
+	p.Waiting++
+	return record.Entry{State: record.ItemPending}
+}
+
+// orderAfterPause is called when an item begins a pause, with the time of its first try. Due retries go first after it, unless
+// they have made no progress since the last pause. Else an item that always asks for one would stop all others.
+func orderAfterPause(p *record.Pass, firstTry time.Time) {
+	p.NewFirst = 0
+	retried := firstTry.UnixMicro() < p.PausedUntil
+	stuck := p.FailingFrom != 0 && p.FailingFrom < p.PausedUntil
+	if retried && stuck {
+		p.NewFirst = newAfterPause
+	}
+}
+
+// noteFailure warns of an outage. The node cannot, since it does not see the tries that wait in a batch.
+func (pump Pump) noteFailure(b *record.Batch, tried *typed.Tried) {
+	p := &b.Pass
+	p.LastError = fmt.Sprintf("%.300s", tried.Problem.Error())
+	patience := failingPatience
+	switch {
+	case tried.RetryAfter != nil:
+		patience = busyPatience
+	case record.IsRefusal(tried.Problem):
+		return
+	}
+	p.FailingFrom = cmp.Or(p.FailingFrom, pump.Tx.Now().UnixMicro())
+	if d := pump.Tx.Now().Sub(record.TimeOf(p.FailingFrom)); d >= patience {
+		pump.Store.Warn("batch_failing", failingReminder, fmt.Sprintf("has had only failures in %v for %v: %s", b.Step, d.Round(time.Second), p.LastError))
+	}
+}
+
+func (pump Pump) takeResult(b *record.Batch, value []byte) record.Entry {
+	b.Succeeded++
+	b.Pass.FailingFrom = 0
+	if len(value) > max(b.Room-b.ResultBytes, smallResult) {
+		pump.Store.Notice(record.DoubtfulRun, "results", "has dropped results of %v, since its batches have returned %d MiB: store them elsewhere, and return their names", b.Step, record.MaxBatchBytes>>20)
+		return record.Entry{State: record.ItemDropped}
+	}
+	return record.Entry{State: record.ItemSucceeded, Value: value}
+}
+
+func takeFailure(b *record.Batch, p typed.Problem) record.Entry {
+	b.Failed++
+	length := maxItemText
+	if b.ResultBytes > b.Room/2 { // an outage must leave room for the results after it
+		length = smallResult
+	}
+	p.Detail = fmt.Sprintf("%.*s", length, p.Detail)
+	if record.IsRefusal(&p) {
+		return record.Entry{State: record.ItemRefused, Value: record.MustEncode(p)}
+	}
+	return record.Entry{State: record.ItemExhausted, Value: record.MustEncode(p)}
+}
+
+// Advance starts or cancels what it can, and stores the batch. If nothing is left to do, the step gets its outcome.
+func (pump Pump) Advance(b *record.Batch) {
+	var again int64
+	if b.Step.Progress == record.StepCanceling {
+		again = pump.cancelTries(b)
+	} else {
+		again = pump.startTries(b)
+	}
+	switch p := &b.Pass; {
+	case again == noTime && p.Running == 0:
+		pump.Tx.Cancel(pump.Header.Tag(b.Step))
+		pump.endBatch(b)
+	case again == noTime: // the next outcome moves it on
+	case p.Timer == 0, again < p.Timer:
+		p.Timer = again
+		pump.SetPumpTimer(b.Step, record.TimeOf(again))
+	}
+	b.Store(pump.Tx)
+}
+
+// SetPumpTimer sets the timer that moves the batch of s on.
+func (pump Pump) SetPumpTimer(s *record.Step, at time.Time) {
+	tag := pump.Header.Tag(s)
+	pump.Tx.Fail(event.Pump(pump.Service).At(pump.Tx, tag, at, tag))
+}
+
+// startTries returns when it can start more; noTime if it has none left, or must wait for an outcome.
+func (pump Pump) startTries(b *record.Batch) (again int64) {
+	p := &b.Pass
+	now := pump.Tx.Now().UnixMicro()
+	for p.Running < b.AtOnce && pump.Tx.Err() == nil {
+		ready := max(p.NextStart, p.PausedUntil)
+		if p.Next == b.Items {
+			ready = max(ready, p.FirstDue)
+		}
+		switch {
+		case p.Next == b.Items && p.Waiting == 0:
+			return noTime
+		case ready > now:
+			return max(ready, now+pumpInterval.Microseconds())
+		case pump.Store.Full():
+			return now
+		case p.NewFirst > 0 && p.Next < b.Items:
+			p.NewFirst--
+			pump.startNext(b, now)
+		case p.Waiting > 0 && p.FirstDue <= now:
+			pump.startWaiting(b, now)
+		default:
+			pump.startNext(b, now)
+		}
+	}
+	return noTime
+}
+
+// startWaiting starts the first try that waits, or notes when that is due.
+func (pump Pump) startWaiting(b *record.Batch, now int64) {
+	p := &b.Pass
+	var try typed.Try
+	item := int64(-1)
+	for key, stored := range pump.Tx.Map(record.ValuesMap).Ascend(b.Key(record.WaitingSection, p.FirstDue), b.Key(record.WaitingSection+1)) {
+		p.FirstDue = record.NumberAt(key, 0)
+		item = record.NumberAt(key, 1)
+		pump.Tx.Fail(json.Unmarshal(stored, &try))
+		break
+	}
+	switch {
+	case item < 0:
+		pump.Tx.Fail(record.Unreadable(b.Step.Index))
+	case p.FirstDue <= now:
+		pump.Tx.Map(record.ValuesMap).Delete(b.Key(record.WaitingSection, p.FirstDue, item))
+		p.Waiting--
+		pump.startTry(b, int(item), try, now)
+	}
+}
+
+// startNext starts the next item, unless its outcome from an earlier pass stands.
+func (pump Pump) startNext(b *record.Batch, now int64) {
+	item := b.Pass.Next
+	b.Pass.Next++
+	if b.Pass.Repeats {
+		switch e := b.LoadEntry(pump.Tx, item); {
+		case e.State == record.ItemExhausted, e.State == record.ItemRefused && b.OnlyRefused:
+			b.Failed--
+			b.ResultBytes -= len(e.Value)
+		case e.State != record.ItemPending:
+			pump.Store.BytesWritten += costOfSkip
+			return
+		}
+	}
+	pump.startTry(b, item, typed.Try{Task: b.Step.Name, Attempt: 1, First: record.TimeOf(now)}, now)
+}
+
+func (pump Pump) startTry(b *record.Batch, item int, try typed.Try, now int64) {
+	if b.Gap > 0 {
+		try.Group = pump.Header.Tag(b.Step)
+		try.Gap = b.Gap
+		earliest := now
+		if b.Gap < paceCredit {
+			earliest -= paceCredit.Microseconds()
+		}
+		b.Pass.NextStart = max(b.Pass.NextStart, earliest) + b.Gap.Microseconds()
+	}
+	args := b.LoadItem(pump.Tx, item)
+	if try.ID == "" { // the item's first try in this pass
+		try.ID = b.ItemID(pump.Tx, item, args)
+		pump.Store.BytesWritten += b.Step.Cost(pump.Tx.Key())
+	}
+	pump.Tx.Fail(try.Ask(pump.Tx, args, event.Tried(pump.Service), pump.itemTag(b, item)))
+	b.StoreEntry(pump.Tx, item, record.Entry{State: record.ItemRunning})
+	b.Pass.Running++
+	pump.Store.BytesWritten += len(args) + 2*b.Step.Cost(pump.Tx.Key())
+}
+
+// CancelTriesNow does not leave the tries of a cancelled batch to its timer. They might start before that runs, and
+// a run that was killed might be freed.
+func (pump Pump) CancelTriesNow(steps []*record.Step) {
+	for _, s := range steps {
+		if s.Kind == record.EachStep && s.Progress == record.StepCanceling {
+			b := s.LoadBatch(pump.Tx)
+			pump.cancelTries(b)
+			b.Store(pump.Tx)
+		}
+	}
+}
+
+// cancelTries returns the present time if it has left some to the next turn, and else noTime.
+func (pump Pump) cancelTries(b *record.Batch) (again int64) {
+	p := &b.Pass
+	if p.Waiting > 0 {
+		pump.Tx.Map(record.ValuesMap).DeleteRange(b.Key(record.WaitingSection), b.Key(record.WaitingSection+1))
+		p.Waiting = 0
+	}
+	for item, e := range b.EntriesFrom(pump.Tx, p.Swept) {
+		if e.State != record.ItemRunning {
+			continue
+		}
+		if pump.Store.Full() {
+			p.Swept = item
+			return pump.Tx.Now().UnixMicro()
+		}
+		pump.Tx.Cancel(pump.itemTag(b, item))
+		pump.Store.BytesWritten += b.Largest + 2*b.Step.Cost(pump.Tx.Key()) // a cancel stores the task again
+	}
+	p.Swept = b.Items
+	return noTime
+}
+
+// endBatch gives the step the outcome that tells a retry of the run whether to begin it again.
+func (pump Pump) endBatch(b *record.Batch) {
+	exhausted := b.FirstFailure(pump.Tx, record.ItemExhausted)
+	b.OnlyRefused = exhausted == nil && b.Unfinished() == 0
+	var problem *typed.Problem
+	switch {
+	case b.Unfinished() > 0:
+		problem = typed.ProblemOf(typed.ErrCanceled)
+	case exhausted != nil:
+		problem = exhausted
+	default:
+		problem = b.FirstFailure(pump.Tx, record.ItemRefused)
+	}
+	pump.Store.SettleAt(b.Step, pump.Header.NextTime(pump.Tx), nil, problem)
+}

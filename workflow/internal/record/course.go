@@ -1,0 +1,135 @@
+package record
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"slices"
+
+	"github.com/ringcore/ringcore"
+)
+
+// Course says what the steps of one journal mean, by their places. It is part of the header, whose unknown fields
+// release 4 keeps. So it also protects runs whose steps are of format 1.
+type Course struct {
+	Of     string `json:"of"`     // the header's ID. It is another if release 4 has restarted the run since
+	Format int    `json:"format"` // of new steps
+	Seed   string `json:"seed"`   // from which the IDs of the steps follow
+
+	ChangedFrom    map[string]int `json:"changed_from,omitempty"`    // the first step under each change that the run has
+	UndoFrom       *int           `json:"undo_from,omitempty"`       // the first step that undoes, or UnknownStep; nil until the run has failed
+	CanceledBefore []WaitPoint    `json:"canceled_before,omitempty"` // the waits that cancels have ended, before header.CanceledAt
+
+	// Unordered has the names of the steps whose arguments have differed in a replay: true if they vary like the keys of a map.
+	Unordered map[string]bool `json:"unordered,omitempty"`
+	// Carried has the fields of the arguments that the release which restarted the run did not read.
+	Carried []string `json:"carried,omitempty"`
+	// Undos is how many Undo functions the last replay has registered before it failed.
+	Undos int `json:"undos,omitzero"`
+	// LostUndo says that this number has fallen since the run began to undo its steps.
+	LostUndo bool `json:"lost_undo,omitzero"`
+	// RiskyChild says that a child has told the run that it is not safe to repeat; see riskychild.go.
+	RiskyChild bool `json:"risky_child,omitzero"`
+	// FailedChild is the key of the last child that had failed before the run started afresh.
+	FailedChild string `json:"failed_child,omitempty"`
+
+	Again        []int      `json:"again,omitempty"`         // the failed steps that a retry has yet to begin again, in order
+	AgainAfresh  bool       `json:"again_afresh,omitzero"`   // the children among them may start afresh
+	AgainBulk    bool       `json:"again_bulk,omitzero"`     // see RetryOptions.Bulk
+	Dormant      []int      `json:"dormant,omitempty"`       // the failed steps that begin again at a wait; see dormant.go
+	LateChildren []int      `json:"late_children,omitempty"` // the children that have completed after their cancel, since the last retry
+	SkippedUndos []UndoCall `json:"skipped_undos,omitempty"`
+	Logged       int        `json:"logged,omitzero"` // the first Replay.Position whose lines are not logged yet
+}
+
+// UnknownStep is the UndoFrom of a run that has failed under release 4, until a replay finds the place.
+const UnknownStep = -1
+
+// BeginCourse is for an empty journal.
+func (st *Store) BeginCourse(seed string) {
+	st.header.Course = Course{Of: st.header.ID, Format: Format1, Seed: seed}
+	if st.tx.Capability(JournalCapability) > 0 {
+		st.header.Course.Format = Format2
+	}
+}
+
+// adoptCourse adds what release 4 has not recorded.
+func (h *Header) adoptCourse() {
+	if h.Course.Of != h.ID {
+		h.Course = Course{Of: h.ID, Format: Format1, Seed: h.ID}
+	}
+	if h.State == Undoing && h.Course.UndoFrom == nil {
+		h.Course.UndoFrom = new(UnknownStep)
+	}
+}
+
+// NewSeed is for a run that is no child. If a restore brings back the timer or message that has started it, it gets the
+// same seed again.
+func NewSeed(tx *ringcore.Tx) string {
+	if cause := tx.Memo().Cause; cause != 0 {
+		return Derive(tx.Service(), string(tx.Key()), cause)
+	}
+	return NewID()
+}
+
+// Derive returns an ID that follows from the parts. Its results must never change.
+func Derive(parts ...any) string {
+	sum := sha256.Sum256(fmt.Appendln(nil, parts...))
+	return hex.EncodeToString(sum[:12])
+}
+
+// Undoes reports whether an Undo function has taken s.
+func (c *Course) Undoes(s *Step) bool {
+	return c.UndoFrom != nil && *c.UndoFrom != UnknownStep && s.Index >= *c.UndoFrom
+}
+
+// NoteChange records where the function has first asked for a change.
+func (c *Course) NoteChange(name string, has bool, taken int) {
+	if _, noted := c.ChangedFrom[name]; has && !noted {
+		Put(&c.ChangedFrom, name, taken)
+	}
+}
+
+// ChangesOf returns the changes under which s was taken. Those that release 4 has answered count from the first step.
+func (h *Header) ChangesOf(s *Step) (names []string) {
+	if len(h.Changes) == 0 {
+		return nil
+	}
+	for name, has := range h.Changes {
+		if has && s.Index >= h.Course.ChangedFrom[name] {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// Put adds to a map that may be nil.
+func Put[K comparable, V any](m *map[K]V, key K, value V) {
+	if *m == nil {
+		*m = make(map[K]V)
+	}
+	(*m)[key] = value
+}
+
+// UndoCall is the call of an Undo function.
+type UndoCall struct {
+	Number   int `json:"number"`   // from 1, in the order of registration
+	From     int `json:"from"`     // its first step
+	To       int `json:"to"`       // the step after its last, once it is skipped
+	Position int `json:"position"` // Replay.Position, once it is skipped
+}
+
+// EmptyJournal gives the run a new journal, whose seed follows from the old one and the occasion.
+func (st *Store) EmptyJournal(occasion string) {
+	st.clearJournal()
+	st.header.ID = NewID()
+	st.header.Changes = nil
+	st.header.Waiting = nil
+	st.BeginCourse(Derive(st.header.Course.Seed, occasion))
+}
+
+// Without returns a copy of all that lacks some.
+func Without(all, some []int) []int {
+	return slices.DeleteFunc(slices.Clone(all), func(i int) bool { return slices.Contains(some, i) })
+}

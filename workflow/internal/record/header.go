@@ -1,0 +1,248 @@
+package record
+
+import (
+	"encoding/json"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/typed"
+)
+
+// Origin is what a run was started with.
+type Origin struct {
+	Workflow string          `json:"workflow"`
+	Args     json.RawMessage `json:"args"`
+	Latest   json.RawMessage `json:"latest,omitempty"` // the arguments of the last Restart
+	Caller   string          `json:"caller,omitempty"` // the end user who has started it
+	Seed     string          `json:"seed,omitempty"`   // its first course.Seed; see seedOfChild
+	Parent   string          `json:"parent,omitempty"` // a hash of the service and key of the run that has started it
+	Afresh   int64           `json:"afresh,omitzero"`  // when it, or a run above it, was last started afresh
+	Bulk     bool            `json:"bulk,omitzero"`    // a retry of many runs has done that
+}
+
+// Arguments returns those of the present journal.
+func (o *Origin) Arguments() json.RawMessage {
+	if o.Latest != nil {
+		return o.Latest
+	}
+	return o.Args
+}
+
+// VisibleTo reports whether a caller may see and steer the run. The empty one is trusted code.
+func (o *Origin) VisibleTo(caller string) bool { return caller == "" || caller == o.Caller }
+
+// Summary is what the query for a run's result needs.
+type Summary struct {
+	Workflow, Caller string // as in the origin
+	Ending
+}
+
+// VisibleTo is as for an Origin.
+func (run *Summary) VisibleTo(caller string) bool { return caller == "" || caller == run.Caller }
+
+// Ending is the stored outcome of a run.
+type Ending struct {
+	Outcome[json.RawMessage]
+	// Private says that the problem is a step's unexpected failure, whose text may quote the data of other keys.
+	Private bool `json:"private,omitzero"`
+}
+
+// EndingOf returns the ending for what a function has returned.
+func EndingOf(value json.RawMessage, failure error) Ending {
+	e := Ending{Outcome: Outcome[json.RawMessage]{Ended: true, Value: value, Problem: typed.ProblemOf(failure)}}
+	e.Private = slices.ContainsFunc(ProblemsIn(failure), func(p *typed.Problem) bool { return !p.Declared && p.Status >= 500 })
+	return e
+}
+
+// ProblemFor returns the problem as a caller may see it. The empty one is trusted code.
+func (e *Ending) ProblemFor(caller string) *typed.Problem {
+	if caller == "" || !e.Private {
+		return e.Problem
+	}
+	shown := *e.Problem
+	shown.Detail = "a step of the run has failed: an operator finds the cause under the run's key"
+	return &shown
+}
+
+// Header is the state of a run beside its journal. Times count microseconds since 1970.
+type Header struct {
+	ID       string          `json:"id"` // random, and another after a Restart
+	Workflow string          `json:"workflow"`
+	State    State           `json:"state"`
+	Started  int64           `json:"started"`
+	Ended    int64           `json:"ended,omitzero"`
+	Latest   int64           `json:"latest,omitzero"`   // the time of the last outcome or signal; see NextTime
+	Waiting  []int           `json:"waiting,omitempty"` // the steps whose outcome lets the function go on
+	Changes  map[string]bool `json:"changes,omitempty"` // what Run.Has has answered
+	Parents  []Parent        `json:"parents,omitempty"`
+	Child    bool            `json:"child,omitzero"` // only parents have started it
+	Overdue  bool            `json:"overdue,omitzero"`
+	Held     *Hold           `json:"held,omitempty"`
+
+	Canceled   int64      `json:"canceled,omitzero"`     // when the last cancel was asked for
+	CanceledAt *WaitPoint `json:"canceled_at,omitempty"` // the wait that it has ended
+	Cancels    int        `json:"cancels,omitzero"`      // all so far, also before a Restart
+
+	CanceledByParent bool `json:"canceled_by_parent,omitzero"` // only its parent has cancelled it
+	Withdrawn        bool `json:"withdrawn,omitzero"`          // a cancel or a kill has come after its failure
+	Exhausted        bool `json:"exhausted,omitzero"`          // it has failed because a step ran out of tries
+	RetriedAlone     bool `json:"retried_alone,omitzero"`      // it is no Child until its parent comes back to it
+	Retries          int  `json:"retries,omitzero"`
+
+	FormerParents []Parent `json:"former_parents,omitempty"` // those that have got its last failure
+
+	Course  Course `json:"course,omitzero"`
+	Closing bool   `json:"closing,omitzero"` // it was killed, and has open steps left to cancel
+
+	Gathering Gathering `json:"-"` // only the packed layout stores it
+}
+
+// IsChild reports whether only other runs have started the run.
+func (h *Header) IsChild() bool { return h.Child || h.RetriedAlone }
+
+// Hold says why a run is held.
+type Hold struct {
+	Since  int64  `json:"since"`
+	Reason string `json:"reason"`
+	// Known says that the course tells whether the run was undoing. It does not if release 4 has held the run.
+	Known bool `json:"known,omitzero"`
+}
+
+// WaitPoint names a wait: the function had taken Taken steps, and waited for Step.
+type WaitPoint struct {
+	Taken int `json:"taken"`
+	Step  int `json:"step"`
+}
+
+// Parent is a step of another run that waits for this one.
+type Parent struct {
+	Service string `json:"service"`
+	Key     string `json:"key"`
+	Tag     string `json:"tag"`
+}
+
+// Replaces reports whether earlier is a step of p's key that is gone: by a Restart, with its run, or by a restore.
+func (p *Parent) Replaces(earlier Parent) bool {
+	now, then := ParseTag(p.Tag), ParseTag(earlier.Tag)
+	return p.SameKey(earlier) && (now.Run != then.Run || now.Index == then.Index)
+}
+
+// SameKey reports whether two steps belong to runs of one key.
+func (p *Parent) SameKey(other Parent) bool { return other.Service == p.Service && other.Key == p.Key }
+
+// NewID returns a random ID.
+func NewID() string { return strconv.FormatUint(rand.Uint64(), 36) }
+
+// NextTime returns the time of something that happens to the run now. These times rise strictly, so they order
+// the outcomes for Run.First whatever the clocks do.
+func (h *Header) NextTime(tx *ringcore.Tx) int64 {
+	h.Latest = max(h.Latest+1, tx.Now().UnixMicro())
+	return h.Latest
+}
+
+// Tag names a step: in its answer, and as its timer or task. It has the run's ID and the step's ticket, so that no
+// answer reaches another step in the same place.
+//
+// Ticket and index are one number. Release 4 looks the step up by the lower 32 bits, and fails on its format. So it
+// keeps an answer that it cannot take, where it would drop one with a tag of another form.
+func (h *Header) Tag(s *Step) string {
+	digits := strconv.AppendUint(make([]byte, 0, 20), uint64(s.Ticket)<<32|uint64(s.Index), 10)
+	return "workflow." + h.ID + "." + string(digits)
+}
+
+// Place is where the step of a tag is, if it still exists.
+type Place struct {
+	Run   string // header.ID
+	Index int
+}
+
+// ParseTag undoes Header.Tag.
+func ParseTag(tag string) Place {
+	run, digits, _ := strings.Cut(strings.TrimPrefix(tag, "workflow."), ".")
+	number, _ := strconv.ParseUint(digits, 10, 64) // else no step has this tag
+	return Place{Run: run, Index: int(uint32(number))}
+}
+
+// State is workflow.State.
+type State string
+
+// The states.
+const (
+	Running   State = "running"
+	Undoing   State = "undoing" // compensating, because its function has returned an error
+	Held      State = "held"    // suspended until its code is fixed, or a failed Undo function is retried
+	Completed State = "completed"
+	Failed    State = "failed"
+	Canceled  State = "canceled"
+	Killed    State = "killed"
+)
+
+// Ended reports whether a run in this state has its outcome.
+func (s State) Ended() bool { return s == Completed || s == Failed || s == Canceled || s == Killed }
+
+// Outcome is how a run has ended, if it has.
+type Outcome[R any] struct {
+	Ended   bool           `json:"ended"`
+	Value   R              `json:"value,omitzero"`
+	Problem *typed.Problem `json:"problem,omitempty"`
+}
+
+// TimeOf is the zero time for 0.
+func TimeOf(micros int64) time.Time {
+	if micros == 0 {
+		return time.Time{}
+	}
+	return time.UnixMicro(micros).UTC()
+}
+
+// CancelPending reports whether the run has a cancel that no wait has returned yet.
+func (h *Header) CancelPending() bool { return h.Canceled != 0 && h.CanceledAt == nil }
+
+// PrecedesCancel reports whether s began before the wait that the latest cancel has ended.
+func (h *Header) PrecedesCancel(s *Step) bool {
+	return h.CanceledAt != nil && s.Index < h.CanceledAt.Taken
+}
+
+// NeedsNoCancel reports whether the run takes no further step forward, and has not completed in spite of a cancel.
+func (h *Header) NeedsNoCancel() bool {
+	if h.State == Completed {
+		return h.Cancels == 0 && h.Canceled == 0
+	}
+	return h.State.Ended() || h.Course.UndoFrom != nil
+}
+
+// MissedCancel reports whether somebody has cancelled the run, and no wait has seen that, since its step had already failed.
+func (h *Header) MissedCancel() bool { return h.CancelPending() && !h.CanceledByParent }
+
+// StoppedByUser reports whether somebody other than its parent has cancelled or killed the run.
+func (h *Header) StoppedByUser() bool {
+	return h.State == Killed || h.State == Canceled && !h.CanceledByParent
+}
+
+// FailedAgain reports whether the run has failed after a retry. Even a business refusal may then be due to the outage.
+func (h *Header) FailedAgain() bool { return h.State == Failed && h.Retries > 0 }
+
+// HasParentOf reports whether the same key has made both starts.
+func (o *Origin) HasParentOf(other Origin) bool {
+	return o.Parent == other.Parent || o.Parent == "" // release 4 does not record it
+}
+
+// Gathering is the state of a run whose function gathers results. It is zero for any other.
+type Gathering struct {
+	Open      int           // steps with the method of the awaited one, whose results are still to come
+	Pause     time.Duration // by which a replay may be postponed
+	Postponed bool          // the function could go on, and the timer for that is set
+}
+
+// Count notes the outcome of a step. That of another method only brings the next replay forward.
+func (g *Gathering) Count(s *Step) {
+	if g.Open > 0 && s.Progress == StepSucceeded && s.Kind.ActsOutside() {
+		g.Open--
+	} else {
+		g.Open = 0
+	}
+}

@@ -1,0 +1,271 @@
+package replay
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"runtime/debug"
+	"slices"
+	"time"
+
+	"github.com/ringcore/ringcore/typed"
+	"github.com/ringcore/ringcore/workflow/internal/record"
+)
+
+// BeforeWrite precedes each change of the journal. It ends a dry replay, and a turn that has written enough.
+func (r *Replay) BeforeWrite() {
+	r.matcher().checkAllTaken("goes another way")
+	if panicking() {
+		r.Stack = debug.Stack()
+		r.Misfit("the function has panicked after %d steps, and a deferred function takes another: see the node's log", r.Taken)
+	}
+	if r.Mode != Live || r.Store.Full() {
+		r.Interrupt(Yields)
+	}
+	r.Behind = false
+	r.NoteUndoing()
+	r.forgetUnaskedChanges()
+}
+
+// Execute calls the function from the top, and then the Undo functions if it has failed. The results count only if
+// w.stopped is NotStopped. After a Restart, value is its arguments.
+func (r *Replay) Execute() (value json.RawMessage, failure error) {
+	r.isolate(func() { value, failure = r.callAndUndo() })
+	return value, failure
+}
+
+// call calls the function from the top.
+func (r *Replay) call() (value json.RawMessage, failure error) {
+	r.guard(func() {
+		function := r.Code.Functions[r.Origin.Workflow]
+		if function == nil {
+			r.Misfit("this release has no workflow %q", r.Origin.Workflow)
+		}
+		result, err := function(r, r.Origin.Arguments())
+		_ = typed.ProblemOf(err) // it panics on a nil pointer in an error, which must hold the run
+		value, failure = result, err
+		r.Exhausted = r.Diagnosis().exhaustedStep(err)
+	})
+	if r.Stopped == full {
+		r.Stopped = NotStopped
+		failure = fmt.Errorf("%w: a run may take %d steps and read %d MiB, and its batches may have %d items of %d MiB in all: use Restart or child workflows",
+			ErrTooLong, record.MaxSteps, record.MaxBytes>>20, record.MaxItems, record.MaxBatchBytes>>20)
+	}
+	return value, failure
+}
+
+func (r *Replay) callAndUndo() (value json.RawMessage, failure error) {
+	value, failure = r.call()
+	if r.Stopped != NotStopped {
+		return value, failure
+	}
+	r.guard(func() {
+		r.proceed()
+		again, restarts := errors.AsType[*Restart](failure)
+		switch {
+		case restarts && again.Workflow != r.Origin.Workflow:
+			r.Misfit("the function returns the Restart of another workflow, %q", again.Workflow)
+		case restarts:
+			value = again.Encode(r, r.Origin.Arguments())
+			r.CheckSize(value, "the arguments of Restart")
+		case failure == nil:
+			r.CheckSize(value, "the function's result")
+		default:
+			r.undoAll()
+		}
+		r.matcher().checkAllTaken("ends")
+	})
+	return value, failure
+}
+
+// Take returns the function's next step; nil to another goroutine. If the journal lacks the step, begin starts it, and
+// may give it its outcome.
+func (r *Replay) Take(to record.Target, args Arguments, begin func(*record.Step) error) *record.Step {
+	if r.Enter() != nil {
+		return nil
+	}
+	r.CheckLimit(r.Taken+1, record.MaxSteps)
+	if r.Taken < len(r.Steps) {
+		s := r.Steps[r.Taken]
+		r.matcher().compare(s, to, args)
+		if again := r.Header.Course.Again; len(again) > 0 && again[0] == s.Index {
+			return r.retake(s.Successor(to), args, begin)
+		}
+		r.Taken++
+		r.pass()
+		return s
+	}
+	r.BeforeWrite()
+	s := &record.Step{Index: r.Taken, Target: to}
+	r.begin(s, args, begin)
+	r.Steps = append(r.Steps, s)
+	return s
+}
+
+// pass notes that the function has got past something that the run has recorded.
+func (r *Replay) pass() {
+	r.Position++
+	r.gathered = 0
+	r.Sightings.makeFinal()
+}
+
+// begin starts the function's next step, and stores it.
+func (r *Replay) begin(s *record.Step, args Arguments, start func(*record.Step) error) {
+	if r.Begun == record.StepsPerTurn {
+		r.Interrupt(Yields)
+	}
+	s.Began = r.Tx.Now().UnixMicro()
+	if r.Header.Course.Format >= record.Format2 {
+		s.Ticket = 1 + rand.Uint32N(math.MaxInt32)
+	}
+	r.Taken++
+	var err error
+	r.guard(func() { // the function must not recover from a panic here, since the journal would have a gap
+		encoded := args.encode()
+		s.Digest = digestOf(s.Target, encoded)
+		s.ArgsSize = len(encoded)
+		r.matcher().checkNotMoved(s, s.Digest, args)
+		r.Spend(encoded, s)
+		err = start(s)
+	})
+	r.CheckNotStopped()
+	if err != nil {
+		r.Misfit("%v cannot begin: %v", s, err)
+	}
+	if !s.Done() {
+		r.Store.StoreStep(s)
+	}
+	r.Store.BytesWritten += s.Cost(r.Tx.Key())
+	r.Begun++
+	r.pass()
+}
+
+// Await returns when s has its outcome, or ErrCanceled if a cancel of the run ends this wait. try gives s its outcome,
+// if that needs no answer. Otherwise the turn ends, until something happens to one of on.
+func (r *Replay) Await(s *record.Step, try func(), on ...*record.Step) error {
+	here := record.WaitPoint{Taken: r.Taken, Step: s.Index}
+	// Before looking at the outcome, which may have come after the cancel.
+	if at := r.nextCanceledWait(); at != nil && *at == here {
+		r.CancelsSeen++
+		r.pass()
+		return typed.ErrCanceled
+	}
+	r.reach(on...)
+	if r.cancelEnds(s) {
+		r.BeforeWrite()
+		r.warnOfRepeatedCancel(s)
+		r.Header.CanceledAt = new(here)
+		r.CancelsSeen++
+		r.pass()
+		return typed.ErrCanceled
+	}
+	if s.Kind != record.FirstStep || !s.Done() {
+		r.wake(on)
+	}
+	if !s.Done() && r.Mode != detached {
+		try()
+	}
+	if !s.Done() {
+		r.block(on...)
+	}
+	r.Position++
+	r.gather(s)
+	return nil
+}
+
+// reach notes that the function has come to a wait for the steps.
+func (r *Replay) reach(steps ...*record.Step) {
+	awaited := func(s *record.Step) bool { return slices.Contains(r.Header.Waiting, s.Index) }
+	if r.Behind && r.Taken == len(r.Steps) && slices.ContainsFunc(steps, awaited) {
+		r.Behind = false
+	}
+}
+
+// block ends the turn, until something happens to one of the steps.
+func (r *Replay) block(on ...*record.Step) {
+	r.matcher().checkAllTaken("waits")
+	r.Behind = false
+	r.NoteUndoing()
+	for _, s := range on {
+		r.Waiting = append(r.Waiting, s.Index)
+	}
+	r.Interrupt(Waits)
+}
+
+// retake begins s in the place of a step that has failed. Only a replay knows its arguments.
+func (r *Replay) retake(s *record.Step, args Arguments, begin func(*record.Step) error) *record.Step {
+	if r.Mode != Live || r.Store.Full() {
+		r.Interrupt(Yields)
+	}
+	r.begin(s, args, begin)
+	if old := r.Steps[s.Index]; s.Kind.ActsOutside() && old.Digest != 0 && !args.canBeThoseOf(old) {
+		r.Store.Notice(record.DoubtfulRun, "arguments", "has retried %v with other arguments than it had at first. A task keeps its run.ID, "+
+			"and a child its first arguments: check that this release means the same step", s)
+	}
+	r.Steps[s.Index] = s
+	r.Header.Course.Again = r.Header.Course.Again[1:]
+	return s
+}
+
+// Read returns the stored value or the error of a step that is done.
+func (r *Replay) Read(s *record.Step) ([]byte, error) {
+	value := s.Outcome(r.Tx)
+	if !s.Seen.Read {
+		s.Seen.Read = true
+		r.bytesRead += len(value)
+	}
+	r.CheckLimit(r.bytesRead, record.MaxBytes)
+	if s.Progress == record.StepFailed {
+		r.Sight(s, true)
+	}
+	switch problem := s.Problem(r.Tx); {
+	case problem == nil:
+		return value, nil
+	case s.Format() == record.Format1: // a replay must decide as release 4 has
+		return nil, problem
+	default:
+		return nil, problem.MatchingText()
+	}
+}
+
+// Receive gives s the oldest unread signal, if s waits for one.
+func (r *Replay) Receive(s *record.Step) {
+	if s.Kind != record.SignalStep || s.Done() {
+		return
+	}
+	key, unread, found := record.OldestSignal(r.Tx, s.Name)
+	if found {
+		r.BeforeWrite()
+		r.Tx.Map(record.SignalsMap).Delete([]byte(key))
+		r.Spend(unread.Value, s)
+		r.Store.BytesWritten += s.Cost(r.Tx.Key())
+		if early := record.TimeOf(r.Header.Started).Sub(record.TimeOf(unread.At)); early >= record.SignalPatience {
+			r.Store.Notice(record.StraySignal, s.Name+" old", "has read a signal %q that was sent %v before its start, perhaps to an earlier run: use each key once", s.Name, early.Round(time.Hour))
+		}
+		r.Store.SettleAt(s, unread.At, unread.Value, nil)
+	}
+}
+
+// ReplayEnded calls the function of a run that has ended, without its Undo functions. UndoFrom is that of its course.
+func (r *Replay) ReplayEnded() (undoFrom *int, failure error) {
+	undoFrom = r.Header.Course.UndoFrom
+	r.Header.Course.UndoFrom = nil // a later release need not fail there
+	r.isolate(func() { _, failure = r.call() })
+	return undoFrom, failure
+}
+
+// Restart is the error by which a function asks to begin afresh.
+type Restart struct {
+	Workflow string
+	Encode   func(r *Replay, former []byte) json.RawMessage // its arguments
+}
+
+func (*Restart) Error() string { return "the run begins afresh" }
+
+// IsRestart reports whether a function has returned a Restart.
+func IsRestart(err error) bool {
+	_, restarts := errors.AsType[*Restart](err)
+	return restarts
+}

@@ -1,0 +1,93 @@
+package replay
+
+import (
+	"encoding/json"
+	"log/slog"
+	"sync/atomic"
+
+	"github.com/ringcore/ringcore/typed"
+	"github.com/ringcore/ringcore/workflow/internal/record"
+)
+
+// Code is what a release declares in one service. Only LateGoroutine changes once the service is built.
+type Code struct {
+	Service   string
+	Functions map[string]Function // by workflow
+	Changes   map[string]bool
+	Methods   typed.Methods
+
+	LateGoroutine atomic.Pointer[string] // a workflow whose Run was used after its turn
+}
+
+// Function is that of a workflow, with its arguments and its result as JSON.
+type Function func(r *Replay, args json.RawMessage) (json.RawMessage, error)
+
+// Replay is one call of a workflow's function against the journal.
+type Replay struct {
+	record.Run
+	Code     *Code
+	Key      string
+	Origin   record.Origin
+	Steps    []*record.Step // the journal
+	Mode     Mode
+	Checking *Checks // nil unless a test looks for nondeterminism
+
+	// How far this call has come.
+	Taken       int // steps, old and new
+	Begun       int // new steps
+	bytesRead   int
+	Long        bool // it is past half of a limit
+	InLocal     bool
+	Behind      bool     // it has not yet come to the wait at which the last turn ended
+	asked       []string // the changes for which it has called Has
+	CancelsSeen int
+	HeedsCancel bool // Canceled has returned true
+	Undoing     bool
+	UndoFrom    int // the steps that it had taken by then
+	Undos       []func() error
+	InUndo      record.UndoCall // the present one
+	order       order
+	Position    int // counts the steps, waits and Undo functions that it has passed
+	gathered    int // results that it has first waited for since its last step
+	Sightings   Sightings
+	logger      *slog.Logger // nil until the function asks for it
+
+	// How it has ended.
+	Stopped  Stop
+	Waiting  []int
+	Reason   string
+	Stack    []byte // of a panic
+	escapes  escapes
+	returned bool // its goroutine has not exited early
+
+	StoppingBatch bool // it waits for the tasks of a cancelled batch, and the function has yet to see the cancel
+
+	Exhausted *record.Step // see exhaustedStep
+}
+
+// New returns a live replay of a run's journal.
+func New(run record.Run, code *Code, o record.Origin, steps []*record.Step) *Replay {
+	return &Replay{Run: run, Code: code, Key: string(run.Tx.Key()), Origin: o, Steps: steps, Behind: len(run.Header.Waiting) > 0}
+}
+
+// DryRun returns another replay of r's journal, which changes neither that nor r.
+func (r *Replay) DryRun() *Replay {
+	again := &Replay{Run: r.Scratch(r.Tx), Code: r.Code, Key: r.Key, Origin: r.Origin, Mode: max(Dry, r.Mode), Checking: r.Checking}
+	for _, s := range r.Steps {
+		unseen := *s
+		unseen.Seen = record.Seen{}
+		again.Steps = append(again.Steps, &unseen)
+	}
+	return again
+}
+
+// Mode is what a call of the function is for.
+type Mode uint8
+
+// The modes.
+const (
+	Live      Mode = iota
+	Inspected      // by "service check": it changes nothing, but warns
+	Dry            // it changes nothing
+	detached       // it is dry, and has no Tx
+)

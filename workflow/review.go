@@ -1,0 +1,131 @@
+package workflow
+
+import (
+	"slices"
+	"time"
+
+	"github.com/ringcore/ringcore/workflow/internal/record"
+	"github.com/ringcore/ringcore/workflow/internal/recovery"
+	"github.com/ringcore/ringcore/workflow/internal/replay"
+)
+
+// review looks at a replay that has stopped, and tells the cluster's status what an operator should know.
+type review struct {
+	record.Run
+	turn   *turn
+	replay *replay.Replay
+}
+
+func (t *turn) review(r *replay.Replay) review { return review{Run: t.Run, turn: t, replay: r} }
+
+// heldMarkLasts returns how long the mark of a held run counts. The run renews it, but not while its service is paused.
+// So it expires only if release 4 can end the run, which would leave the mark behind.
+func (v review) heldMarkLasts() time.Duration {
+	const day = 24 * time.Hour
+	if slices.ContainsFunc(v.replay.Steps, func(s *record.Step) bool { return s.Format() >= record.Format2 }) {
+		return 10 * 365 * day
+	}
+	return day
+}
+
+// reportHeld is for a run that is held, and will be tried again after pause.
+func (v review) reportHeld(pause time.Duration) {
+	method := v.replay.Diagnosis().ExhaustedInUndo()
+	v.Tx.MarkRun(v.Header.Workflow, string(record.Held), method, v.Tx.Now().Add(v.heldMarkLasts()))
+	if method != "" && v.replay.Checking == nil { // the mark says all, but CrashAtEachStep looks for the warning
+		return
+	}
+	advice := "It goes on under a release that fits it"
+	if v.replay.InUndo.Number > 0 {
+		advice += ", or by ringcore workflow retry or skip-undo"
+	}
+	v.Store.Warn("run_held", pause, "is held: "+v.Header.Held.Reason+". "+advice)
+}
+
+// noteExhausted precedes the end of a run as failed.
+func (v review) noteExhausted() {
+	if v.replay.Exhausted != nil {
+		v.Header.Exhausted = true
+		v.Tx.MarkRun(v.Header.Workflow, string(record.Failed), v.replay.Exhausted.MethodName(), v.Tx.Now().Add(v.turn.keep()))
+	}
+}
+
+// warnOfUnreadFailures is for a function that has ended. If it has failed, a step forward counts only if that has run out
+// of tries, and the run raises no alert.
+func (v review) warnOfUnreadFailures() {
+	for _, s := range v.replay.Steps {
+		if s.Progress != record.StepFailed || s.Seen.Read {
+			continue
+		}
+		if s.Index >= v.replay.UndoFrom || v.replay.Exhausted == nil && v.Store.Unexpected(s) {
+			v.turn.warnOfDropped(s.Problem(v.Tx))
+		}
+	}
+}
+
+// warnOfFailedCleanUp is for a function that has ended. It looks at the steps that undo, or follow a cancel.
+func (v review) warnOfFailedCleanUp() {
+	for _, g := range v.replay.Sightings.All {
+		followsCancel := v.replay.CancelsSeen > 0 && !v.Header.PrecedesCancel(g.Step) && v.replay.Exhausted == nil
+		if g.Read && (v.Header.Course.Undoes(g.Step) || followsCancel) && v.Store.Unexpected(g.Step) {
+			v.Store.Notice(record.DoubtfulRun, "failed clean-up", "has ignored that %v ran out of tries during its clean-up: check whether that work is still needed", g.Step)
+		}
+	}
+}
+
+// warnOfUnnoticedFailures follows a call of the function that has stopped at a wait.
+func (v review) warnOfUnnoticedFailures() {
+	for _, s := range v.replay.Steps {
+		if s.Progress == record.StepFailed && !s.Seen.Sighted {
+			v.turn.warnIfUnnoticed(s)
+		}
+	}
+}
+
+// warnOfExhaustedItems is for a function that has ended. Each returns no error for those, so it may not have seen them.
+// If the run itself has run out of tries, only the steps that undo count.
+func (v review) warnOfExhaustedItems() {
+	steps := v.replay.Steps
+	if v.replay.Exhausted != nil {
+		steps = steps[v.replay.UndoFrom:]
+	}
+	for _, s := range steps {
+		if s.Kind == record.EachStep && v.Store.Unexpected(s) {
+			v.Store.Notice(record.DoubtfulRun, "items", "has gone on after items of %v ran out of tries, so they cannot be retried: check that it has dealt with them", s)
+		}
+	}
+}
+
+// warnOfIgnoredCancel follows a call of the function.
+func (v review) warnOfIgnoredCancel(failure error) {
+	completes := v.replay.Stopped == replay.NotStopped && failure == nil
+	goesOn := completes || replay.IsRestart(failure) || v.replay.Stopped == replay.Waits
+	ignored := v.replay.CancelsSeen > 0 && !v.replay.HeedsCancel && !v.replay.Undoing && !v.replay.StoppingBatch && goesOn
+	tooLate := completes && v.Header.CancelPending()
+	if ignored || tooLate {
+		v.Store.Notice(record.DoubtfulRun, "cancel", "has gone on after a cancel: if it still runs, cancel it again or kill it. Its function should return the errors of its waits, or ask w.Canceled() after each wait")
+	}
+}
+
+// warnOfDormantSteps is for a function that has ended. It may have relied on a step for which it never waits.
+func (v review) warnOfDormantSteps() {
+	if i := slices.IndexFunc(v.replay.Steps, v.replay.IsDormant); i >= 0 {
+		v.Store.Notice(record.DoubtfulRun, "dormant", "has not repeated %v in its retry, since it had stopped waiting for that step: check whether its work is still needed", v.replay.Steps[i])
+	}
+}
+
+// warnOfMissedChild is for a function that has ended. A child whose key has changed could not be asked again.
+func (v review) warnOfMissedChild() {
+	if doubt := recovery.Of(v.replay).DoubtOfMissedChild(); doubt != "" && v.replay.Exhausted == nil {
+		v.Store.Notice(record.DoubtfulRun, "missed child", "%s: check that its work was not done twice or in vain, and free it", doubt)
+	}
+}
+
+// stopBatchIfCanceled is for a run that is held, and whose function therefore cannot see its cancel.
+func (v review) stopBatchIfCanceled() {
+	if !v.Header.CancelPending() || v.Header.Course.UndoFrom != nil {
+		return
+	}
+	replay.Canceler{Run: v.Run}.CancelAll(v.replay.Steps, record.EachStep)
+	v.turn.pump().CancelTriesNow(v.replay.Steps)
+}
