@@ -38,6 +38,13 @@ type Aggregate[A, R any] struct {
 // depend only on its arguments, and may be called concurrently. It is not called for deleted records. key and r are
 // valid only during the call, so the result must not share their memory.
 func (g Aggregate[A, R]) By(fn func(args A, key []byte, r ringcore.Record) (R, bool, error)) Method {
+	ofMaps := fn == nil && readsKeys[A, R]()
+	read := func(tx *ringcore.Tx, args A, key []byte, r ringcore.Record) (R, bool, error) {
+		if ofMaps {
+			return readKey[A, R](tx, args, key)
+		}
+		return fn(args, key, r)
+	}
 	return Method{kind: aggregate, name: g.Name, service: g.Service, takes: parameterOf[A](g.Codec), endpoint: g.endpoint, accumulate: func(body []byte) (accumulator, error) {
 		args, err := arguments[A](g.Codec, body)
 		if err != nil {
@@ -45,8 +52,9 @@ func (g Aggregate[A, R]) By(fn func(args A, key []byte, r ringcore.Record) (R, b
 		}
 		sum, err := g.begin(args)
 		return accumulator{
-			add: func(key []byte, r ringcore.Record) error {
-				v, ok, err := fn(args, key, r)
+			ofMaps: ofMaps,
+			add: func(tx *ringcore.Tx, key []byte, r ringcore.Record) error {
+				v, ok, err := read(tx, args, key, r)
 				if ok && err == nil {
 					sum.add(v)
 				}

@@ -7,8 +7,8 @@ import (
 	"github.com/ringcore/ringcore/internal/services/alarm"
 )
 
-// Alarm declares a command that the nodes call by themselves, for work that no caller starts. It is a building block:
-// for a job that runs at fixed times, use workflow.Schedule.
+// Alarm declares a command that the nodes call by themselves, for work that no caller starts. It is for package
+// workflow, not for authors: for a job that runs at fixed times, use workflow.Schedule.
 //
 // Every node calls the command when it starts, when a [Capability] of the service changes, and at the time that the
 // command last returned to it. A failed call is repeated. So the command runs more often than it has work, and must
@@ -28,7 +28,8 @@ type Alarm struct {
 	CopyWhilePaused bool
 }
 
-// AlarmHistory is what the node that calls an alarm remembers of it, also from before a restart.
+// AlarmHistory is what the node that calls an alarm remembers of it, also from before a restart. Like [Alarm], it is
+// not for authors.
 type AlarmHistory struct {
 	Version string    // the handler's. If the node has another, Since is the time of the call, and only a copy has Earlier
 	Since   time.Time // when the node first ran with that Version
@@ -41,10 +42,17 @@ type AlarmHistory struct {
 	Copied bool
 	// Paused says that the service is paused: do none of the alarm's work. See Alarm.CopyWhilePaused.
 	Paused bool
+
+	// Unbroken is the time since which the node has had the alarm at every start, in any version. It is zero while a
+	// member runs a release of Ringcore before 6. PutBack says that a release had removed the alarm until then.
+	Unbroken time.Time
+	PutBack  bool
 }
 
 func historyOf(args alarm.Args) AlarmHistory {
 	h := AlarmHistory{Version: args.Version, Since: args.Since, Agreed: args.Agreed, Copied: args.Copied, Paused: args.Paused}
+	h.Unbroken = args.Unbroken
+	h.PutBack = args.PutBack
 	for _, earlier := range args.Earlier {
 		h.Earlier = append(h.Earlier, historyOf(earlier))
 	}

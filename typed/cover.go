@@ -28,6 +28,9 @@ type Item[T any] struct {
 // depend only on its arguments, and may be called concurrently. It is not called for deleted records. key and r are
 // valid only during the call.
 func (c Cover[A, T]) By(fn func(args A, key []byte, r ringcore.Record) (T, bool, error)) Method {
+	if fn == nil && readsKeys[A, T]() {
+		return c.eachKey("", readKey[A, T])
+	}
 	return c.each(func(tx *ringcore.Tx, args A, it ringcore.Item, r ringcore.Record) (ringcore.Item, error) {
 		v, ok, err := fn(args, it.Key, r)
 		if err != nil || !ok {

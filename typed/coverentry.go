@@ -13,14 +13,23 @@ var errBehind = ringcore.Errorf(ringcore.CodeUnavailable, "this replica has no l
 //
 // The scan covers the bucket with the empty name; for another bucket, pass m.Of(bucket, ""). A partition without a
 // leader is reported as missing.
+//
+// It was exported for package workflow, and is not for authors.
 func CoverEntry[A, T, V any](c Cover[A, T], m Map[V], entry string, fn func(args A, key string, v V) (T, bool, error)) Method {
-	item := func(tx *ringcore.Tx, args A, key []byte) (ringcore.Item, error) {
-		leftOut := ringcore.Item{Key: key, Deleted: true} // it shows that the scan makes progress
+	return c.eachKey(m.bucket, func(tx *ringcore.Tx, args A, key []byte) (value T, wanted bool, _ error) {
 		v, found, err := m.Of(m.bucket, string(key)).Get(tx, entry)
 		if !found || err != nil {
-			return leftOut, err
+			return value, false, err
 		}
-		value, wanted, err := fn(args, string(key), v)
+		return fn(args, string(key), v)
+	})
+}
+
+// eachKey emits an item for every key of a bucket that has maps.
+func (c Cover[A, T]) eachKey(scanned string, read func(tx *ringcore.Tx, args A, key []byte) (T, bool, error)) Method {
+	item := func(tx *ringcore.Tx, args A, key []byte) (ringcore.Item, error) {
+		leftOut := ringcore.Item{Key: key, Deleted: true} // it shows that the scan makes progress
+		value, wanted, err := read(tx, args, key)
 		if !wanted || err != nil {
 			return leftOut, err
 		}
@@ -36,8 +45,8 @@ func CoverEntry[A, T, V any](c Cover[A, T], m Map[V], entry string, fn func(args
 		if !tx.Exact() { // entries show no stamps, so each replica's answer must be right on its own
 			return errBehind
 		}
-		for bucket, key := range tx.MapOwners(m.bucket, coverStart(tx)) {
-			if bucket != m.bucket {
+		for bucket, key := range tx.MapOwners(scanned, coverStart(tx)) {
+			if bucket != scanned {
 				break
 			}
 			it, err := item(tx, args, key)

@@ -33,7 +33,9 @@ var errInexact = ringcore.Errorf(wire.NotReadable, "this replica may lack acknow
 
 // accumulator is one run of an Aggregate at a vnode, without its types.
 type accumulator struct {
-	add  func(key []byte, r ringcore.Record) error
+	ofMaps bool // see keyReader
+
+	add  func(tx *ringcore.Tx, key []byte, r ringcore.Record) error
 	take func(*ringcore.Tx) (result []byte, ok bool, err error) // of the records since the last take; false if none counts
 }
 
@@ -85,7 +87,11 @@ func (acc accumulator) addRange(tx *ringcore.Tx, from []byte) (last []byte, more
 	records := 0
 	size := 0
 	last = bytes.Clone(from)
-	tx.Ascend(from, func(key []byte, r ringcore.Record) bool {
+	ascend := (*ringcore.Tx).Ascend
+	if acc.ofMaps {
+		ascend = ascendMapOwners
+	}
+	ascend(tx, from, func(key []byte, r ringcore.Record) bool {
 		size += len(key) + len(r.Value)
 		more = records == rangeRecords || records > 0 && size > rangeBytes
 		if more {
@@ -94,7 +100,7 @@ func (acc accumulator) addRange(tx *ringcore.Tx, from []byte) (last []byte, more
 		records++
 		last = append(last[:0], key...)
 		if !r.Deleted() {
-			err = acc.add(key, r)
+			err = acc.add(tx, key, r)
 		}
 		return err == nil
 	})
@@ -106,6 +112,9 @@ func (r *request) aggregateRecords(tx *ringcore.Tx, emit func(ringcore.Item) err
 	acc, err := r.accumulator()
 	if err != nil {
 		return err
+	}
+	if acc.ofMaps { // entries show no stamps, so the answers of replicas cannot be merged
+		return errBehind
 	}
 	tx.Ascend(tx.After(), func(key []byte, record ringcore.Record) bool {
 		err = emit(acc.item(tx, key, record))
@@ -119,7 +128,7 @@ func (r *request) aggregateRecords(tx *ringcore.Tx, emit func(ringcore.Item) err
 func (acc accumulator) item(tx *ringcore.Tx, key []byte, r ringcore.Record) ringcore.Item {
 	var failed error
 	if !r.Deleted() {
-		failed = acc.add(key, r)
+		failed = acc.add(tx, key, r)
 	}
 	result, ok, err := acc.take(tx)
 	value := append(partial(result, errors.Join(failed, err)), byte(r.Flags))

@@ -28,12 +28,12 @@ func (s *service) start(tx *ringcore.Tx, o record.Origin, waiter *record.Parent)
 		return refuseStart(tx, waiter, ringcore.Errorf(ringcore.CodeBadRequest, "a run needs a key, such as an order's number"))
 	case !utf8.Valid(tx.Key()): // children and listings get it as JSON
 		return refuseStart(tx, waiter, ringcore.Errorf(ringcore.CodeBadRequest, "the key %q is not UTF-8, as that of a run must be: write it in hex", tx.Key()))
-	case o.Caller != "" && s.scheduler().belongsToSchedule(string(tx.Key())):
+	case o.Caller != "" && s.schedules.Reserves(tx):
 		return refuseStart(tx, waiter, ringcore.Errorf(ringcore.CodeConflict, "the key %q is reserved for a schedule: choose another", tx.Key()))
 	case len(o.Args) > record.MaxValue:
 		return refuseStart(tx, waiter, ringcore.Errorf(ringcore.CodeTooLarge, "the arguments of %s have %d bytes, over %d: store them elsewhere", d.name, len(o.Args), record.MaxValue))
 	}
-	o.Seed = cmp.Or(o.Seed, record.NewSeed(tx))
+	o.Seed = cmp.Or(o.Seed, s.schedules.Seed(tx, o.Workflow), record.NewSeed(tx))
 	var failedChild string
 	if t := s.open(tx); t != nil {
 		if !t.retrier().outdatedBy(o) {
@@ -68,6 +68,7 @@ func (s *service) start(tx *ringcore.Tx, o record.Origin, waiter *record.Parent)
 	if d.overdue > 0 {
 		t.setOverdueTimer(d.overdue)
 	}
+	s.schedules.Report(t.Run, nil)
 	return t.play(t.newReplay(o, nil))
 }
 

@@ -66,6 +66,10 @@ func (s *service) prepareRetry(tx *ringcore.Tx, options event.RetryOptions) (*tu
 	if err != nil {
 		return nil, recovery.Plan{}, err
 	}
+	if options.Bulk && s.schedules.IsStale(t.Run) {
+		const why = "its schedule has moved on, and has no Overlap. Retry it by its key if its work is still needed, or else free it"
+		return t, recovery.PlanTo(recovery.Skipped, why), tx.Err()
+	}
 	plan := t.retrier().planRetry(options)
 	if plan.Action == recovery.Refused {
 		return nil, recovery.Plan{}, t.conflict("cannot go on: " + plan.Reason)
@@ -177,6 +181,8 @@ func (rt retrier) revive() {
 	rt.Header.Withdrawn = false
 	rt.Header.Course.UndoFrom = nil
 	rt.Header.Course.Again = nil
+	rt.Header.Superseded = false
+	rt.turn.service.schedules.Report(rt.Run, nil)
 }
 
 // startAfresh gives the run an empty journal. After a Restart it has that one's arguments.

@@ -11,16 +11,19 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/internal/services/schedulewatch"
 	"github.com/ringcore/ringcore/typed"
 	"github.com/ringcore/ringcore/workflow/internal/calendar"
 	"github.com/ringcore/ringcore/workflow/internal/record"
+	"github.com/ringcore/ringcore/workflow/internal/schedule"
 )
 
 // Schedule declares the times at which a workflow runs, like a line of a crontab. Pass it to [Workflow.On].
 //
 // The cluster starts one run for each due time, under [Schedule.Key]. By default it skips a due time while the previous
 // run has not ended, and after downtime it makes up only the latest due time. [Schedules] counts both kinds of skips.
-// A run that fails or is cancelled does not affect later ones.
+// A run that fails or is cancelled does not affect later ones. The cluster's status warns while the latest due time has
+// no completed run: after an hour, or after a longer Workflow.Overdue while a run is in progress.
 //
 // When daylight saving time repeats a time of day, only its first occurrence is due. When it skips a time of day,
 // that run is due at the moment when the clocks jump. An expression that matches every hour keeps its usual
@@ -45,7 +48,21 @@ const maxCatchUp = 100
 var scheduleName = regexp.MustCompile(`^[a-z0-9._-]{1,40}$`)
 
 // Key returns the key of the run for a due time, such as "nightly@2027-01-05T01:30:00Z". The time is in UTC.
-func (s Schedule) Key(due time.Time) string { return s.Name + "@" + due.UTC().Format(time.RFC3339) }
+func (s Schedule) Key(due time.Time) string { return schedule.RunKey(s.Name, due) }
+
+// Next returns the first due time after a time, in the schedule's zone. It reads only Cron and Zone, and fails with
+// ringcore.ErrBadRequest if either is invalid. Use it to set timers for calendars that are data, such as one for each customer.
+func (s Schedule) Next(after time.Time) (time.Time, error) {
+	times, err := s.calendar()
+	if err != nil {
+		return time.Time{}, ringcore.Errorf(ringcore.CodeBadRequest, "%v", err)
+	}
+	return times.Next(after).In(times.Zone), nil
+}
+
+func (s Schedule) calendar() (calendar.Calendar, error) {
+	return calendar.Parse(s.Cron, cmp.Or(s.Zone, "UTC"))
+}
 
 // On makes the cluster start f at each due time of s. Pass the result to [Service], in addition to the result of
 // [Workflow.By]. A node does not start if s is invalid.
@@ -53,7 +70,7 @@ func (s Schedule) Key(due time.Time) string { return s.Name + "@" + due.UTC().Fo
 // args makes the arguments of a run from its due time, which is in the schedule's zone. It must be quick, and change
 // nothing. If it is nil, the arguments are the zero A.
 func (f Workflow[A, R]) On(s Schedule, args func(due time.Time) A) Part {
-	return schedule{Schedule: s, workflow: f.Name, owner: f.Service, args: func(tx *ringcore.Tx, due time.Time) ([]byte, error) {
+	return schedulePart{Schedule: s, workflow: f.Name, owner: f.Service, args: func(tx *ringcore.Tx, due time.Time) ([]byte, error) {
 		var value A
 		if args != nil {
 			value = args(due)
@@ -62,83 +79,50 @@ func (f Workflow[A, R]) On(s Schedule, args func(due time.Time) A) Part {
 	}}
 }
 
-// schedule is a Schedule as this release declares it.
-type schedule struct {
+// schedulePart is the result of On.
+type schedulePart struct {
 	Schedule
 	workflow string
 	owner    string // the workflow's service
 	args     func(tx *ringcore.Tx, due time.Time) ([]byte, error)
-
-	// Set by register.
-	service  *service
-	calendar calendar.Calendar
 }
 
-func (d schedule) register(s *service) typed.Methods {
-	d.service = s
-	d.Zone = cmp.Or(d.Zone, "UTC")
-	var err error
-	d.calendar, err = calendar.Parse(d.Cron, d.Zone)
-	if err := cmp.Or(d.check(), err); err != nil {
-		return typed.Methods{typed.Invalid(fmt.Errorf("the schedule %q: %w", d.Name, err))}
+func (p schedulePart) register(s *service) typed.Methods {
+	times, err := p.calendar()
+	if err := cmp.Or(p.check(s), err); err != nil {
+		return typed.Methods{typed.Invalid(fmt.Errorf("the schedule %q: %w", p.Name, err))}
 	}
-	record.Put(&s.schedules, d.Name, &d)
-	alarm := typed.Alarm{
-		Name: "workflow.schedule." + d.Name, Key: schedulesKey, Needs: d.capability(),
-		Version: d.version(), VersionCapability: d.timesCapability(), CopyWhilePaused: true,
-	}
-	return typed.Methods{alarm.By(d.onAlarm), typed.Capability(d.capability()), typed.Capability(d.timesCapability())}
+	return s.schedules.Add(&schedule.Schedule{Name: p.Name, Workflow: p.workflow, Calendar: times, Overlap: p.Overlap, CatchUp: p.CatchUp, Args: p.args})
 }
 
-func (d *schedule) check() error {
+func (p schedulePart) check(s *service) error {
 	switch {
-	case !scheduleName.MatchString(d.Name):
+	case !scheduleName.MatchString(p.Name):
 		return errors.New("its Name must have 1 to 40 of a-z, 0-9, '.', '_' and '-'")
-	case d.owner != d.service.name:
-		return fmt.Errorf("its workflow belongs to service %q: declare the schedule there", d.owner)
-	case d.service.schedules[d.Name] != nil:
+	case p.owner != s.name:
+		return fmt.Errorf("its workflow belongs to service %q: declare the schedule there", p.owner)
+	case s.schedules.ByName[p.Name] != nil:
 		return errors.New("it is declared twice: give each schedule its own Name")
-	case d.CatchUp < 0 || d.CatchUp > maxCatchUp:
-		return fmt.Errorf("its CatchUp is %d: choose 1 to %d", d.CatchUp, maxCatchUp)
-	case d.CatchUp > 1 && !d.Overlap:
+	case p.CatchUp < 0 || p.CatchUp > maxCatchUp:
+		return fmt.Errorf("its CatchUp is %d: choose 1 to %d", p.CatchUp, maxCatchUp)
+	case p.CatchUp > 1 && !p.Overlap:
 		return errors.New("the runs that CatchUp makes up start together: set Overlap too")
 	}
 	return nil
 }
 
-// capability says that all members declare a schedule of this name.
-func (d *schedule) capability() string {
-	return fmt.Sprintf("schedule.%s.%.6s", d.Name, record.Derive(d.service.name))
-}
-
-// timesCapability says that all members declare it with this expression and zone.
-func (d *schedule) timesCapability() string {
-	return fmt.Sprintf("%s.%.6s", d.capability(), record.Derive(d.Cron, d.Zone))
-}
-
-// scheduleMethods is called when all parts are registered. A release without schedules has the commands too, so that it
-// takes the messages which an earlier one has sent.
-func (sc scheduler) scheduleMethods() typed.Methods {
-	methods := typed.Methods{
-		isOpenCommand(sc.service.name).By(sc.onIsOpen),
-		wasOpenCommand(sc.service.name).By(sc.onWasOpen),
-		startDueCommand(sc.service.name).By(sc.onStartDue),
-		startedDueCommand(sc.service.name).By(sc.onStartedDue),
-		schedulesQuery(sc.service.name).By(sc.onSchedules),
-	}
-	for _, d := range sc.service.schedules {
-		if sc.service.workflows[d.workflow] == nil {
-			err := fmt.Errorf("the schedule %q starts the workflow %q, which the service lacks: pass the result of its By to workflow.Service too", d.Name, d.workflow)
-			methods = append(methods, typed.Invalid(err))
+// scheduleMethods is called when all parts are registered.
+func (s *service) scheduleMethods() typed.Methods {
+	methods := append(s.schedules.Methods(), schedulesQuery[scheduleDetails](s.name).By(s.onSchedules))
+	for _, d := range s.schedules.ByName {
+		started := s.workflows[d.Workflow]
+		if started == nil {
+			err := fmt.Errorf("the schedule %q starts the workflow %q, which the service lacks: pass the result of its By to workflow.Service too", d.Name, d.Workflow)
+			return append(methods, typed.Invalid(err))
 		}
+		d.Overdue = started.overdue
 	}
 	return methods
-}
-
-// belongsToSchedule reports whether a schedule may need the key for one of its runs.
-func (sc scheduler) belongsToSchedule(key string) bool {
-	name, due := parseRunKey(key)
-	return sc.service.schedules[name] != nil && !due.IsZero()
 }
 
 // ScheduleStatus describes a schedule. Its times have the offset of the schedule's zone.
@@ -160,11 +144,14 @@ type ScheduleStatus struct {
 
 	LastSkip   time.Time `json:"last_skip,omitzero"`    // the latest due time without a run
 	SkipReason string    `json:"skip_reason,omitempty"` // why it has none
+
+	LastSuccess time.Time `json:"last_success,omitzero"` // when the latest completed run has ended
+	Warning     string    `json:"warning,omitempty"`     // why the latest due time has no completed run, after a grace period
 }
 
 // Schedules returns the schedules of a service, by name.
 func Schedules(ctx context.Context, on typed.Caller, service string) ([]ScheduleStatus, error) {
-	return schedulesQuery(service).Do(ctx, on, schedulesKey, scheduleFilter{})
+	return schedulesQuery[ScheduleStatus](service).Do(ctx, on, schedulewatch.Key, scheduleFilter{})
 }
 
 // scheduleFilter selects one schedule, or all if it is empty.
@@ -172,46 +159,53 @@ type scheduleFilter struct {
 	Name string `json:"name"`
 }
 
-func schedulesQuery(service string) typed.Query[scheduleFilter, []ScheduleStatus] {
-	return typed.Query[scheduleFilter, []ScheduleStatus]{Service: service, Name: "workflow.schedules"}
+func schedulesQuery[T any](service string) typed.Query[scheduleFilter, []T] {
+	return typed.Query[scheduleFilter, []T]{Service: service, Name: "workflow.schedules"}
 }
 
-func (sc scheduler) onSchedules(tx *ringcore.Tx, f scheduleFilter) ([]ScheduleStatus, error) {
-	if string(tx.Key()) != schedulesKey {
-		return nil, ringcore.Errorf(ringcore.CodeBadRequest, "the schedules are under the key %q: ask that one", schedulesKey)
+// scheduleDetails is the status for operators. ScheduleStatus has no list, so that it stays comparable.
+type scheduleDetails struct {
+	ScheduleStatus
+	Recent   []dueTime `json:"recent,omitempty"`   // the latest first
+	Deciding string    `json:"deciding,omitempty"` // the key of a run that starts unless another is open
+}
+
+type dueTime struct {
+	Due     time.Time        `json:"due"`
+	Key     string           `json:"key"`
+	Outcome schedule.Outcome `json:"outcome"`
+	Reason  string           `json:"reason,omitempty"`
+}
+
+func (s *service) onSchedules(tx *ringcore.Tx, f scheduleFilter) ([]scheduleDetails, error) {
+	if err := schedule.CheckKey(tx); err != nil {
+		return nil, err
 	}
-	all := []ScheduleStatus{}
-	for _, name := range slices.Sorted(maps.Keys(sc.service.schedules)) {
-		if f.Name == "" || f.Name == name {
-			all = append(all, sc.service.schedules[name].status(tx))
+	all := []scheduleDetails{}
+	for _, name := range slices.Sorted(maps.Keys(s.schedules.ByName)) {
+		if selects(f.Name, name) {
+			all = append(all, detailsOfSchedule(tx, s.schedules.ByName[name]))
 		}
 	}
 	return all, tx.Err()
 }
 
-// lateAfter is the delay from which the status of a schedule explains it.
-const lateAfter = 10 * time.Second
-
-func (d *schedule) status(tx *ringcore.Tx) ScheduleStatus {
-	r, _ := d.load(tx, typed.AlarmHistory{Version: d.version(), Since: tx.Now()})
-	times := d.calendarOf(&r)
-	status := ScheduleStatus{
-		Name: d.Name, Workflow: d.workflow, Cron: r.Cron, Zone: r.Zone,
-		Next: times.Next(record.TimeOf(r.Through)).In(times.Zone), Last: record.TimeOf(r.Last).In(times.Zone), LastSkip: record.TimeOf(r.LastSkip).In(times.Zone),
-		Started: r.Started, Skipped: r.Skipped, Missed: r.Missed, Refused: r.Refused, SkipReason: r.SkipReason,
+func detailsOfSchedule(tx *ringcore.Tx, d *schedule.Schedule) scheduleDetails {
+	v := d.View(tx)
+	zoned := func(micros int64) time.Time { return record.TimeOf(micros).In(v.Next.Location()) }
+	keyOf := func(due int64) string {
+		if due == 0 {
+			return ""
+		}
+		return schedule.RunKey(d.Name, zoned(due))
 	}
-	if r.Last != 0 {
-		status.LastKey = d.Key(status.Last)
-	}
-	switch {
-	case tx.Capability(d.capability()) == 0:
-		status.Note = "it starts nothing until all members declare it: ringcore cluster capabilities shows which lack " + d.capability()
-	case tx.Now().Sub(status.Next) > lateAfter:
-		status.Note = "it is late: the service may be paused or overloaded, or this cluster may be a standby"
-	case !d.agreed(tx):
-		status.Note = "the members declare different times for it: these stay in force until all agree"
-	case !r.follows(d.calendar):
-		status.Note = "a release has changed these times: the new ones apply, and show here once the service is not paused"
+	status := scheduleDetails{Deciding: keyOf(v.Deciding), ScheduleStatus: ScheduleStatus{
+		Name: d.Name, Workflow: d.Workflow, Cron: v.Cron, Zone: v.Zone, Note: v.Note,
+		Next: v.Next, Last: zoned(v.Last), LastKey: keyOf(v.Last), LastSuccess: zoned(v.LastSuccess), Warning: v.Warning,
+		Started: v.Started, Skipped: v.Skipped, Missed: v.Missed, Refused: v.Refused, LastSkip: zoned(v.LastSkip), SkipReason: v.SkipReason,
+	}}
+	for _, e := range slices.Backward(v.Recent) {
+		status.Recent = append(status.Recent, dueTime{Due: zoned(e.Due), Key: keyOf(e.Due), Outcome: e.Outcome, Reason: e.Reason})
 	}
 	return status
 }

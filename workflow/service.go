@@ -12,6 +12,7 @@ import (
 	"github.com/ringcore/ringcore/workflow/internal/record"
 	"github.com/ringcore/ringcore/workflow/internal/recovery"
 	"github.com/ringcore/ringcore/workflow/internal/replay"
+	"github.com/ringcore/ringcore/workflow/internal/schedule"
 )
 
 // Part is what a service of workflows is made of: the result of [Workflow.By] or [Workflow.On], a [Signal], a [Change],
@@ -37,7 +38,7 @@ type service struct {
 	name      string
 	workflows map[string]*definition
 	signals   map[string]decode.Inspector
-	schedules map[string]*schedule
+	schedules *schedule.Set
 	code      replay.Code
 }
 
@@ -45,7 +46,8 @@ type service struct {
 func Service(name string, parts ...Part) ringcore.Service {
 	s := &service{name: name, workflows: make(map[string]*definition), signals: make(map[string]decode.Inspector)}
 	s.code = replay.Code{Service: name, Functions: make(map[string]replay.Function), Changes: make(map[string]bool)}
-	methods := s.commonMethods()
+	s.schedules = schedule.NewSet(name, func(tx *ringcore.Tx, o record.Origin) error { return s.start(tx, o, nil) })
+	methods := append(s.commonMethods(), listMethods(name)...)
 	for i, part := range parts {
 		switch p := part.(type) {
 		case typed.Method:
@@ -58,7 +60,7 @@ func Service(name string, parts ...Part) ringcore.Service {
 			panic(fmt.Sprintf("workflow.Service(%q): part %d is a %T: pass a signal, a change, or the result of a declaration's By", name, i+1, part))
 		}
 	}
-	methods = append(methods, s.scheduler().scheduleMethods()...)
+	methods = append(methods, s.scheduleMethods()...)
 	s.code.Methods = methods
 	return typed.Service(name, methods...)
 }
@@ -96,7 +98,6 @@ func (s *service) commonMethods() typed.Methods {
 		typed.Query[event.RetryOptions, recovery.Reply]{Service: s.name, Name: "workflow.retry-plan"}.By(s.onRetryPlan),
 		skipUndoCommand(s.name).By(s.onSkipUndo),
 		freeCommand(s.name).By(s.onFree),
-		typed.CoverEntry(List(s.name), record.ListedHeaders, record.HeaderKey, onList),
 		record.FormatsQuery(s.name),
 		record.PlainOrigins.Check(s.check),
 		record.UnreadSignals.Check(s.checkSignals),

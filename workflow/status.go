@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -40,7 +41,7 @@ type Status struct {
 	Ended    time.Time      `json:"ended,omitzero"`
 	Overdue  bool           `json:"overdue,omitzero"`
 	Problem  *typed.Problem `json:"problem,omitempty"` // the error with which the run ended
-	Reason   string         `json:"reason,omitempty"`  // why it is held
+	Reason   string         `json:"reason,omitempty"`  // why it is held; in a List, also why it has failed
 	Steps    []StepStatus   `json:"steps,omitempty"`
 
 	Cancels int            `json:"cancels,omitzero"` // accepted cancels; a running or completed run has continued despite them
@@ -67,28 +68,6 @@ type StepStatus struct {
 	Changes  string `json:"changes,omitempty"` // the comma-separated names of the Changes in force for this step
 
 	Batch *BatchStatus `json:"batch,omitempty"` // the progress of an Each
-}
-
-// Filter selects runs. An empty field selects all.
-type Filter struct {
-	Workflow string `json:"workflow,omitempty"`
-	State    State  `json:"state,omitempty"`
-}
-
-// List returns the query that lists a service's runs, by scanning all partitions. It omits their steps, signals and
-// errors.
-func List(service string) typed.Cover[Filter, Status] {
-	return typed.Cover[Filter, Status]{Service: service, Name: "workflow.list"}
-}
-
-func onList(f Filter, _ string, listed record.ListedHeader) (Status, bool, error) {
-	h := record.Header(listed)
-	state := record.State(f.State)
-	if !state.Ended() && !slices.Contains([]record.State{"", record.Running, record.Undoing, record.Held}, state) {
-		return Status{}, false, ringcore.Errorf(ringcore.CodeBadRequest, "there is no state %q: a run is running, undoing, held, completed, failed, canceled or killed", f.State)
-	}
-	selected := (f.Workflow == "" || f.Workflow == h.Workflow) && (state == "" || state == h.State)
-	return statusOf(&h), selected, nil
 }
 
 func statusOf(h *record.Header) Status {
@@ -137,6 +116,7 @@ type details struct {
 	Args         json.RawMessage `json:"args,omitempty"`
 	Result       json.RawMessage `json:"result,omitempty"`
 	StepResults  []string        `json:"step_results,omitempty"`  // by step: the first 300 characters of the JSON
+	Signals      []string        `json:"signals,omitempty"`       // those of the service
 	SkippedUndos []int           `json:"skipped_undos,omitempty"` // their numbers
 }
 
@@ -159,6 +139,7 @@ func (s *service) onDetails(tx *ringcore.Tx, _ none) (details, error) {
 	for _, skip := range t.Header.Course.SkippedUndos {
 		d.SkippedUndos = append(d.SkippedUndos, skip.Number)
 	}
+	d.Signals = slices.Sorted(maps.Keys(s.signals))
 	read := 0
 	for i, s := range slices.Backward(steps) {
 		hasResult := s.Progress == record.StepSucceeded && s.Kind != record.TimerStep && s.Kind != record.FirstStep && s.Kind != record.EachStep

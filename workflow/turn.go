@@ -148,7 +148,6 @@ func (t *turn) conclude(r *replay.Replay, value json.RawMessage, failure error) 
 		t.end(record.Canceled, nil, failure)
 	default:
 		t.review(r).noteExhausted()
-		t.warnOfFailedDueRun(failure)
 		t.end(record.Failed, nil, failure)
 	}
 }
@@ -184,6 +183,7 @@ func (t *turn) end(state record.State, value json.RawMessage, failure error) {
 	t.endHold()
 	t.Header.Overdue = false
 	t.countEnd()
+	t.service.schedules.Report(t.Run, ended.Problem)
 	if t.Store.MayHave(record.OverdueTimer) {
 		t.Tx.Cancel(event.Overdue(t.service.name).Name)
 	}

@@ -65,4 +65,5 @@ var Features = []Feature{
 	{6, "leader-zones", 1, Harmless, "expect leaders in all zones: that release knows no leader zones"},
 	{6, "metadata", 8, Permanent, ""},
 	{6, "task-control", 3, Harmless, ""},
+	{6, "workflow-watch", 1, Harmless, ""},
 }

@@ -2,6 +2,7 @@ package data
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"time"
@@ -23,12 +24,34 @@ type scheduleStatus struct {
 	LastKey                           string    `json:"last_key"`
 	LastSkip                          time.Time `json:"last_skip"`
 	SkipReason                        string    `json:"skip_reason"`
+	LastSuccess                       time.Time `json:"last_success"`
+	Warning, Deciding                 string
+	Recent                            []dueTime
+}
+
+type dueTime struct {
+	Due                  time.Time
+	Key, Outcome, Reason string
+}
+
+// dueTime has no outcome if the key is not listed.
+func (s *scheduleStatus) dueTime(key string) dueTime {
+	for _, due := range s.Recent {
+		if due.Key == key {
+			return due
+		}
+	}
+	return dueTime{}
+}
+
+func (w workflows) schedules(ctx context.Context) (all []scheduleStatus, reply json.RawMessage, err error) {
+	reply, err = w.read(ctx, w.request(http.MethodGet, "schedules", schedulesKey), &all)
+	return all, reply, err
 }
 
 func (a *app) workflowSchedules() *cobra.Command {
-	return base.Command("schedules SERVICE", "Show the schedules of a service, with their last and next runs", a.withWorkflows(func(ctx context.Context, w workflows, _ string) error {
-		var schedules []scheduleStatus
-		reply, err := w.read(ctx, w.request(http.MethodGet, "schedules", schedulesKey), &schedules)
+	return base.Command("schedules SERVICE", "Show the schedules of a service, with their recent due times and outcomes", a.withWorkflows(func(ctx context.Context, w workflows, _ string) error {
+		schedules, reply, err := w.schedules(ctx)
 		if err != nil {
 			return err
 		}
@@ -41,6 +64,9 @@ func (a *app) workflowSchedules() *cobra.Command {
 					fmt.Fprintln(a.Out)
 				}
 				a.printSchedule(&schedules[i], w.describeLastRun(ctx, schedules[i].LastKey))
+				if err := a.printDueTimes(schedules[i].Recent); err != nil {
+					return err
+				}
 			}
 			return nil
 		})
@@ -70,7 +96,25 @@ func (a *app) printSchedule(s *scheduleStatus, lastRun string) {
 	if !s.LastSkip.IsZero() {
 		fmt.Fprintf(a.Out, "last skip  %s %q\n", s.LastSkip.Format(dueTimeLayout), s.SkipReason)
 	}
+	if !s.LastSuccess.IsZero() {
+		fmt.Fprintf(a.Out, "succeeded  %s\n", s.LastSuccess.Format(dueTimeLayout))
+	}
+	if s.Warning != "" {
+		fmt.Fprintf(a.Out, "warning    %q\n", s.Warning)
+	}
 	if s.Note != "" {
 		fmt.Fprintf(a.Out, "note       %s\n", s.Note)
 	}
+}
+
+func (a *app) printDueTimes(recent []dueTime) error {
+	if len(recent) == 0 {
+		return nil
+	}
+	var rows base.Rows
+	for _, d := range recent {
+		rows.Add(d.Due.Format(time.RFC3339), d.Outcome, base.Dash(d.Reason))
+	}
+	fmt.Fprintln(a.Out)
+	return base.PrintTable(a.Out, "DUE OUTCOME REASON", rows)
 }

@@ -48,6 +48,7 @@ func (a *app) workflowCommand() *cobra.Command {
 		a.Watchable(a.workflowList()), a.Watchable(a.workflowShow()), a.Watchable(a.workflowSchedules()), a.workflowRetry(),
 		a.workflowSteer("cancel", "Cancel a run: interrupt its current wait, so that it can undo its steps"),
 		a.workflowSteer("kill", "End a run at once, even a held (suspended) one, without undoing its steps"),
+		a.workflowTrigger(),
 		a.workflowSteer("skip-undo", "Skip a run's current Undo function (compensation), so that the remaining ones run"),
 		a.workflowSteer("free", "Delete a finished run, so that its key can be used again"))
 }
@@ -297,7 +298,7 @@ func (s *runStep) outcome() string {
 	case !s.Ended.IsZero():
 		return "done"
 	case !s.Due.IsZero():
-		return "due " + base.LocalTime(s.Due)
+		return "due " + s.Due.Local().Format(dueTimeLayout)
 	case s.Awaited:
 		return "awaited"
 	}
@@ -323,7 +324,7 @@ func (s *runStep) progress() string {
 	}
 	text += fmt.Sprintf(", %d running, %d retrying", b.Running, b.Retrying)
 	if !b.PausedUntil.IsZero() {
-		text += "; paused until " + base.LocalTime(b.PausedUntil)
+		text += "; paused until " + b.PausedUntil.Local().Format(dueTimeLayout)
 	}
 	if b.LastError != "" {
 		text += "; last error: " + b.LastError

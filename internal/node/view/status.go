@@ -40,6 +40,7 @@ type nodeStatus struct {
 	Handlers      []contain.Trouble        `json:"handlers,omitempty"`
 	Tasks         int                      `json:"tasks,omitempty"` // that run
 	Work          tally.Report             `json:"work,omitzero"`
+	Schedules     declaredSchedules        `json:"schedules,omitempty"`
 
 	DiskPressed bool `json:"disk_pressed,omitempty"`
 
@@ -59,6 +60,7 @@ func (v *View) ownStatus(c *Cluster) nodeStatus {
 	s.archiveReport = c.ownArchive()
 	s.Handlers = c.Handlers.Troubles()
 	s.Work = c.Tally.Report()
+	s.Schedules = c.ownSchedules()
 	s.Tasks = c.Tries.Running()
 	s.OnlyFrom, s.OnlyTo = c.Live.OneWay()
 	s.Clock = c.ownClock()
@@ -110,6 +112,7 @@ func (v *View) Status(ctx context.Context) (admin.StatusView, error) {
 	s.Warnings = append(s.Warnings, parkedWarnings(nodes)...)
 	c.addDeferred(&s, nodes)
 	s.Warnings = append(s.Warnings, workWarnings(nodes, s.Paused)...)
+	s.Warnings = append(s.Warnings, c.scheduleWarnings(ctx, nodes)...)
 	s.Warnings = append(s.Warnings, c.tombstoneWarnings()...)
 	c.addNodes(&s, nodes)
 	c.addPressure(&s, nodes)

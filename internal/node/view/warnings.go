@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/internal/services/schedulewatch"
 	"github.com/ringcore/ringcore/internal/services/statebucket"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host"
@@ -58,14 +59,25 @@ func bucketWarnings(nodes map[ring.NodeID]nodeStatus) map[string]*host.Warning {
 	return all
 }
 
-// warningMetrics count the warnings of this node's vnodes.
-func (c *Cluster) warningMetrics() (all []admin.Metric) {
+// warningMetrics count the warnings of this node's vnodes and schedules.
+func (c *Cluster) warningMetrics() []admin.Metric {
+	type series struct{ service, kind string }
+	current := make(map[series]float64)
+	total := make(map[series]float64)
 	for _, kind := range c.Vnodes.WarningKinds() {
+		current[series{kind.Service, kind.Kind}] = float64(len(kind.Current))
+		total[series{kind.Service, kind.Kind}] = float64(kind.Total)
+	}
+	all, behind := c.scheduleMetrics()
+	for service, n := range behind {
+		current[series{service, schedulewatch.WarningKind}] += n
+	}
+	for s := range current {
 		for _, m := range []admin.Metric{
-			gauge("service_warnings", "Different warnings of a service that status shows.", float64(len(kind.Current))),
-			counter("service_warnings_total", "Times that a service's vnodes have raised a warning.", float64(kind.Total)),
+			gauge("service_warnings", "Different warnings of a service that status shows.", current[s]),
+			counter("service_warnings_total", "Times that a service's vnodes have raised a warning.", total[s]),
 		} {
-			m.Labels = map[string]string{"service": kind.Service, "kind": kind.Kind}
+			m.Labels = map[string]string{"service": s.service, "kind": s.kind}
 			all = append(all, m)
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/platform/clustertime"
 	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/internal/release"
 	"github.com/ringcore/ringcore/vnodes"
 )
 
@@ -42,7 +43,17 @@ type Args struct {
 	Earlier []Args    `json:"earlier,omitempty"`
 	Copied  bool      `json:"copied,omitempty"`
 	Paused  bool      `json:"paused,omitempty"`
+	Presence
 }
+
+// Presence says since when a node has had an alarm without a break, in any version.
+type Presence struct {
+	Unbroken time.Time `json:"unbroken,omitzero"`
+	PutBack  bool      `json:"put_back,omitempty"`
+}
+
+// presenceRelease is the first release that knows a Presence. An older one would warn of its fields.
+const presenceRelease = 6
 
 // declarer is a vnode with alarms.
 type declarer interface {
@@ -128,6 +139,20 @@ func (set Set) BeforeCopy(ctx context.Context) {
 	for _, a := range set {
 		a.announceCopy(ctx)
 	}
+}
+
+// History is what the node remembers of one alarm.
+type History struct {
+	Service, Name string
+	Args          Args
+}
+
+// Histories returns that of each alarm.
+func (set Set) Histories() (all []History) {
+	for _, a := range set {
+		all = append(all, History{Service: a.service, Name: a.Name, Args: a.file.argsOf(a)})
+	}
+	return all
 }
 
 // Due returns the next calls, for a simulation that skips idle time.
@@ -252,6 +277,9 @@ func (a *alarm) call(ctx context.Context, args Args) error {
 }
 
 func (a *alarm) command(ctx context.Context, args Args) (next time.Time, err error) {
+	if a.node.Capability(release.Capability) < presenceRelease {
+		args.Presence = Presence{}
+	}
 	encoded, err := json.Marshal(args)
 	if err != nil {
 		return next, err

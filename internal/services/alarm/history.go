@@ -31,14 +31,23 @@ func (f *historyFile) recall(set Set, now time.Time) {
 	stored := f.load()
 	f.args = maps.Clone(stored)
 	maps.DeleteFunc(f.args, func(_ string, args Args) bool { return len(args.agreedVersions()) == 0 })
+	for id, args := range f.args {
+		args.Presence = Presence{PutBack: true} // if it ever returns; the next loop replaces those that are here
+		f.args[id] = args
+	}
 	for _, a := range set {
 		args, known := stored[a.id()]
+		presence := args.Presence
+		if presence.Unbroken.IsZero() || presence.Unbroken.After(now) {
+			presence.Unbroken = now.UTC()
+		}
 		switch {
 		case !known, args.Since.After(now):
 			args = Args{Version: a.Version, Since: now.UTC()}
 		case args.Version != a.Version:
 			args = Args{Version: a.Version, Since: now.UTC(), Earlier: args.agreedVersions()}
 		}
+		args.Presence = presence
 		f.args[a.id()] = args
 	}
 	if len(stored)+len(set) > 0 {
@@ -52,6 +61,7 @@ func (args Args) agreedVersions() []Args {
 	all := args.Earlier
 	if !args.Agreed.IsZero() {
 		args.Earlier = nil
+		args.Presence = Presence{}
 		all = append(all, args)
 	}
 	return all[max(len(all)-kept, 0):]
@@ -63,7 +73,7 @@ func (args Args) ForHandler(version string, now time.Time) Args {
 	if args.Version == version {
 		return args
 	}
-	seen := Args{Version: version, Since: now, Paused: args.Paused}
+	seen := Args{Version: version, Since: now, Paused: args.Paused, Presence: args.Presence}
 	if args.Copied {
 		seen.Earlier = args.agreedVersions()
 		seen.Copied = len(seen.Earlier) > 0
@@ -97,7 +107,7 @@ func (f *historyFile) argsOf(a *alarm) Args {
 	args := f.args[a.id()]
 	switch {
 	case !a.node.Primary(a.service): // the releases of another cluster count
-		args = Args{Version: args.Version, Since: args.Since}
+		args = Args{Version: args.Version, Since: args.Since, Presence: args.Presence}
 	case args.Agreed.IsZero() && a.VersionCapability != "" && a.node.Capability(a.VersionCapability) > 0:
 		args.Agreed = a.node.Now().UTC()
 	default:

@@ -132,6 +132,21 @@ func (c Calendar) Next(t time.Time) time.Time {
 	}
 }
 
+// Latest returns the last due time that is not after t, in UTC.
+func (c Calendar) Latest(t time.Time) time.Time {
+	back := time.Minute
+	for c.Next(t.Add(-back)).After(t) {
+		back *= 2
+	}
+	due := c.Next(t.Add(-back))
+	for step := back; step >= time.Second/2; step /= 2 {
+		if later := c.Next(due.Add(step - time.Second/2)); !later.After(t) {
+			due = later
+		}
+	}
+	return due
+}
+
 // period returns a stretch of time around t in which the zone has one offset. A bound is zero if there is none.
 func (c Calendar) period(t time.Time) (start, end time.Time) {
 	start, end = t.In(c.Zone).ZoneBounds()

@@ -52,3 +52,18 @@ func TestDailyJobIsDueOnceEachDay(t *testing.T) {
 		}
 	}
 }
+
+func TestLatestUndoesNext(t *testing.T) {
+	for _, cron := range []string{"* * * * *", "30 2 * * *", "*/7 1-3 L * *", "0 0 29 2 *", "* * * 3 *"} {
+		c, err := Parse(cron, "Europe/Berlin")
+		if err != nil {
+			t.Fatal(err)
+		}
+		for at := time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC); at.Year() == 2027; at = at.Add(201*time.Hour + 470*time.Second) {
+			due := c.Latest(at)
+			if !c.Has(due) || due.After(at) || !c.Next(due).After(at) {
+				t.Fatalf("the latest of %q at %v is %v", cron, at, due)
+			}
+		}
+	}
+}

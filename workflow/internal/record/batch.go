@@ -107,10 +107,15 @@ type Entry struct {
 }
 
 // LoadBatch returns the batch of an EachStep. It is empty if tx fails.
-func (s *Step) LoadBatch(tx *ringcore.Tx) *Batch {
+func (s *Step) LoadBatch(tx *ringcore.Tx) *Batch { return s.loadBatch(tx, tx.Map(ValuesMap)) }
+
+// LoadBatchOf is LoadBatch for a store of OpenOf.
+func (s *Step) LoadBatchOf(st *Store) *Batch { return s.loadBatch(st.tx, st.entries(ValuesMap)) }
+
+func (s *Step) loadBatch(tx *ringcore.Tx, values ringcore.Map) *Batch {
 	if s.Batch == nil {
 		s.Batch = &Batch{Step: s}
-		stored, _ := tx.Map(ValuesMap).Get(s.Batch.Key(recordSection))
+		stored, _ := values.Get(s.Batch.Key(recordSection))
 		if err := json.Unmarshal(stored, &s.Batch.BatchRecord); err != nil {
 			tx.Fail(Unreadable(s.Index))
 		}

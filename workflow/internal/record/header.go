@@ -88,6 +88,7 @@ type Header struct {
 	Cancels    int        `json:"cancels,omitzero"`      // all so far, also before a Restart
 
 	CanceledByParent bool `json:"canceled_by_parent,omitzero"` // only its parent has cancelled it
+	Superseded       bool `json:"superseded,omitzero"`         // another run of its schedule has come after its failure
 	Withdrawn        bool `json:"withdrawn,omitzero"`          // a cancel or a kill has come after its failure
 	Exhausted        bool `json:"exhausted,omitzero"`          // it has failed because a step ran out of tries
 	RetriedAlone     bool `json:"retried_alone,omitzero"`      // it is no Child until its parent comes back to it

@@ -41,8 +41,7 @@ var (
 	plainEndings = typed.Map[Ending]{Name: runMap}
 	plainHeaders = typed.Map[Header]{Name: headerMap}
 
-	ListedHeaders = typed.Map[ListedHeader]{Name: headerMap, Codec: listingCodec{}}
-	EarlyCancels  = typed.Map[struct{}]{Name: EarlyCancelsMap}
+	EarlyCancels = typed.Map[struct{}]{Name: EarlyCancelsMap}
 )
 
 // PackedCapability says that all members read the packed layout. A run keeps its layout as long as its journal.
@@ -72,8 +71,9 @@ const (
 // Store reads and writes the records of one run, in one command. A failure of its Tx undoes the whole command, so its
 // methods leave their errors there, and Save returns them.
 type Store struct {
-	tx     *ringcore.Tx
-	header Header
+	scanned []byte // the run's key, if tx has none
+	tx      *ringcore.Tx
+	header  Header
 	stored
 
 	BytesWritten int // by the command so far, roughly
@@ -104,20 +104,32 @@ func (st *Store) WillHave(e Extras) { st.extras |= e }
 func NewStore(tx *ringcore.Tx, h Header) Store { return Store{tx: tx, header: h} }
 
 // Open reads the header of the key's run. It reports false if the key has none, or tx has failed.
-func Open(tx *ringcore.Tx) (st Store, found bool) {
-	b, found := tx.Map(headerMap).Get([]byte(HeaderKey))
+func Open(tx *ringcore.Tx) (st Store, found bool) { return OpenOf(tx, nil) }
+
+// OpenOf is Open for a scan, whose tx has no key. Such a store reads the header, the summary and the open steps.
+func OpenOf(tx *ringcore.Tx, key []byte) (st Store, found bool) {
+	st.tx = tx
+	st.scanned = key
+	b, found := st.entries(headerMap).Get([]byte(HeaderKey))
 	if !found {
 		return st, false
 	}
-	st.tx = tx
 	if isPacked(b) {
 		tx.Fail(unpackRun(b, &st.header, &st.stored))
 	} else {
-		st.header, _, _ = plainHeaders.Get(tx, HeaderKey)
+		st.header, _, _ = plainHeaders.Of("", string(key)).Get(tx, HeaderKey)
 		st.header.adoptCourse()
 		st.extras = allExtras
 	}
 	return st, tx.Err() == nil
+}
+
+// entries returns a map of the run's key.
+func (st *Store) entries(name string) ringcore.Map {
+	if st.scanned != nil {
+		return st.tx.Map(name).Of("", st.scanned)
+	}
+	return st.tx.Map(name)
 }
 
 // Create gives a key without a run the entries of one, at the next save.
@@ -207,14 +219,21 @@ func (st *Store) SetEnding(e Ending) {
 // LoadSummary reads nothing that changes between a run's start and its end. It reports false if the key has no run, or
 // tx has failed.
 func LoadSummary(tx *ringcore.Tx) (run Summary, found bool) {
-	b, found := tx.Map(runMap).Get([]byte(originKey))
+	st := Store{tx: tx}
+	return st.Summary()
+}
+
+// Summary is LoadSummary for the store's key.
+func (st *Store) Summary() (run Summary, found bool) {
+	tx := st.tx
+	b, found := st.entries(runMap).Get([]byte(originKey))
 	switch {
 	case !found:
 	case isPacked(b):
 		tx.Fail(unpackSummary(b, &run))
 	default:
-		o, _, _ := PlainOrigins.Get(tx, originKey)
-		ended, _, _ := plainEndings.Get(tx, outcomeKey)
+		o, _, _ := PlainOrigins.Of("", string(st.scanned)).Get(tx, originKey)
+		ended, _, _ := plainEndings.Of("", string(st.scanned)).Get(tx, outcomeKey)
 		run = Summary{Workflow: o.Workflow, Caller: o.Caller, Ending: ended}
 	}
 	return run, found && tx.Err() == nil
@@ -280,7 +299,7 @@ func (st *Store) LoadSteps() []*Step {
 }
 
 func (st *Store) loadStepsApart() (steps []*Step) {
-	for key, b := range st.tx.Map(stepsMap).Ascend(nil, nil) {
+	for key, b := range st.entries(stepsMap).Ascend(nil, nil) {
 		if len(key) != 4 || int(binary.BigEndian.Uint32(key)) != len(steps) {
 			st.tx.Fail(Unreadable(len(steps)))
 		}
@@ -336,18 +355,3 @@ func (st *Store) Remove() {
 
 // ClearMap deletes all entries of one of the key's maps.
 func ClearMap(tx *ringcore.Tx, name string) { tx.Map(name).DeleteRange(nil, nil) }
-
-// ListedHeader is a header that is only read, from either layout.
-type ListedHeader Header
-
-// listingCodec reads a ListedHeader.
-type listingCodec struct{ typed.JSON }
-
-func (listingCodec) Unmarshal(b []byte, v any) (err error) {
-	h := (*Header)(v.(*ListedHeader))
-	if isPacked(b) {
-		return unpackRun(b, h, new(stored))
-	}
-	*h, _, err = typed.Decode[Header](nil, b)
-	return err
-}

@@ -1,7 +1,8 @@
-package workflow
+package schedule
 
 import (
 	"reflect"
+	"slices"
 	"strings"
 	"time"
 
@@ -13,10 +14,10 @@ import (
 
 // This file has the stored record of a schedule, and joins it with the history that a node remembers.
 
-var scheduleRecords = typed.Map[scheduleRecord]{Name: "workflow.schedules"}
+var records = typed.Map[Record]{Name: "workflow.schedules"}
 
-// scheduleRecord is the state of a schedule from its first due time or backup on. Times count microseconds since 1970.
-type scheduleRecord struct {
+// Record is the state of a schedule from its first due time or backup on. Times count microseconds since 1970.
+type Record struct {
 	Cron     string `json:"cron"` // in force, like Zone
 	Zone     string `json:"zone"`
 	Through  int64  `json:"through"`           // all due times up to this one have been taken up
@@ -33,13 +34,21 @@ type scheduleRecord struct {
 	Changes   []storedChange `json:"changes,omitempty"`  // those after Through, the oldest first
 	Tentative bool           `json:"tentative,omitzero"` // Through is from one node's history, and another's may begin earlier
 
-	// As in ScheduleStatus.
+	// As in workflow.ScheduleStatus.
 	Started    int    `json:"started,omitzero"`
 	Skipped    int    `json:"skipped,omitzero"`
 	Missed     int    `json:"missed,omitzero"`
 	Refused    int    `json:"refused,omitzero"`
 	LastSkip   int64  `json:"last_skip,omitzero"`
 	SkipReason string `json:"skip_reason,omitempty"`
+
+	// Release 5 keeps these as they are.
+	Recent      []Entry `json:"recent,omitempty"`      // the oldest first
+	Began       int64   `json:"began,omitzero"`        // the first Through
+	Completed   int64   `json:"completed,omitzero"`    // the latest due time whose run has completed
+	LastSuccess int64   `json:"last_success,omitzero"` // when that run has ended
+	Asked       int64   `json:"asked,omitzero"`        // the due time whose key is to answer for Deciding
+	Triggered   int64   `json:"triggered,omitzero"`    // Deciding, if an operator has asked for that
 }
 
 // storedChange is a Cron and Zone on which all members have agreed.
@@ -52,25 +61,47 @@ type storedChange struct {
 // maxStoredChanges bounds a record. Beyond it the oldest changes are dropped, which can only alter the count of missed times.
 const maxStoredChanges = 16
 
-func (r *scheduleRecord) equals(other *scheduleRecord) bool { return reflect.DeepEqual(r, other) }
+func (r *Record) equals(other *Record) bool { return reflect.DeepEqual(r, other) }
+
+// clone returns a record whose changes leave r as it is.
+func (r *Record) clone() Record {
+	c := *r
+	c.Recent = slices.Clone(r.Recent)
+	return c
+}
+
+// read reports false if the schedule has no record, or tx has failed.
+func read(tx *ringcore.Tx, name string) (r Record, found bool) {
+	r, found, _ = records.Get(tx, name)
+	r.adoptOldFields()
+	return r, found
+}
+
+// loadNow is load for a call that brings no history.
+func (d *Schedule) loadNow(tx *ringcore.Tx) (r Record, stored bool) {
+	return d.load(tx, typed.AlarmHistory{Version: d.version(), Since: tx.Now()})
+}
 
 // load returns the schedule's record, or a new one that begins with its history.
-func (d *schedule) load(tx *ringcore.Tx, h typed.AlarmHistory) (r scheduleRecord, stored bool) {
+func (d *Schedule) load(tx *ringcore.Tx, h typed.AlarmHistory) (r Record, stored bool) {
 	if len(h.Earlier) > 0 {
 		h = h.Earlier[0]
 	}
-	r, stored, _ = scheduleRecords.Get(tx, d.Name)
+	r, stored = read(tx, d.Name)
 	knowsMore := r.Tentative && h.Since.UnixMicro() < r.Through
 	if stored && !knowsMore {
 		return r, true
 	}
-	r = scheduleRecord{Through: h.Since.UnixMicro()}
+	r.Through = h.Since.UnixMicro()
+	r.Began = r.Through
+	r.Changes = nil
+	r.Tentative = false
 	r.Cron, r.Zone = parseVersion(h.Version)
 	return r, false
 }
 
 // storeHistory is the alarm's command during a pause. It takes no due time up.
-func (d *schedule) storeHistory(tx *ringcore.Tx, h typed.AlarmHistory) error {
+func (d *Schedule) storeHistory(tx *ringcore.Tx, h typed.AlarmHistory) error {
 	if !h.Copied { // the caller has another release, and no history that all members have had
 		return nil
 	}
@@ -85,7 +116,7 @@ func (d *schedule) storeHistory(tx *ringcore.Tx, h typed.AlarmHistory) error {
 	if stored && r.equals(&before) {
 		return tx.Err()
 	}
-	return scheduleRecords.Put(tx, d.Name, r)
+	return records.Put(tx, d.Name, r)
 }
 
 func storeChanges(times calendar.Timetable) (stored []storedChange) {
@@ -99,14 +130,14 @@ func storeChanges(times calendar.Timetable) (stored []storedChange) {
 func parseChanges(stored []storedChange) (times calendar.Timetable) {
 	for _, change := range stored {
 		if c, err := calendar.Parse(change.Cron, change.Zone); err == nil {
-			times = append(times, calendar.Era{c, time.UnixMicro(change.From)})
+			times = append(times, calendar.Era{Calendar: c, From: time.UnixMicro(change.From)})
 		}
 	}
 	return times
 }
 
 // adopt puts the calendar of Through in force. If no due time is left until now, it moves Through past all changes.
-func (r *scheduleRecord) adopt(times calendar.Timetable, now time.Time, caughtUp bool) {
+func (r *Record) adopt(times calendar.Timetable, now time.Time, caughtUp bool) {
 	r.follow(times.At(record.TimeOf(r.Through)))
 	latest := times[len(times)-1]
 	changes := times.Changes()
@@ -118,7 +149,7 @@ func (r *scheduleRecord) adopt(times calendar.Timetable, now time.Time, caughtUp
 }
 
 // withPast returns times, preceded by the calendars that were in force before the record's.
-func (r *scheduleRecord) withPast(times calendar.Timetable) calendar.Timetable {
+func (r *Record) withPast(times calendar.Timetable) calendar.Timetable {
 	past := parseChanges(r.Past)
 	if len(past) == 0 {
 		return times
@@ -127,7 +158,7 @@ func (r *scheduleRecord) withPast(times calendar.Timetable) calendar.Timetable {
 }
 
 // setPast keeps the latest calendars of all that have come into force. One alone needs no record.
-func (r *scheduleRecord) setPast(all calendar.Timetable) {
+func (r *Record) setPast(all calendar.Timetable) {
 	past := calendar.Timetable{all[0]}
 	for _, change := range all.Changes() {
 		if change.From.UnixMicro() <= r.Through {
@@ -140,7 +171,7 @@ func (r *scheduleRecord) setPast(all calendar.Timetable) {
 }
 
 // advanced follows a rise of Through.
-func (r *scheduleRecord) advanced() {
+func (r *Record) advanced() {
 	r.Tentative = false
 	for len(r.Changes) > 0 && r.Changes[0].From <= r.Through {
 		r.Changes = r.Changes[1:]
@@ -148,7 +179,7 @@ func (r *scheduleRecord) advanced() {
 }
 
 // version is that of the schedule's alarm.
-func (d *schedule) version() string { return d.Cron + " " + d.Zone }
+func (d *Schedule) version() string { return d.Calendar.Cron + " " + d.Calendar.Zone.String() }
 
 func parseVersion(version string) (cron, zone string) {
 	i := strings.LastIndex(version, " ")
@@ -156,11 +187,11 @@ func parseVersion(version string) (cron, zone string) {
 }
 
 // agreed reports whether all members declare this release's times.
-func (d *schedule) agreed(tx *ringcore.Tx) bool { return tx.Capability(d.timesCapability()) > 0 }
+func (d *Schedule) agreed(tx *ringcore.Tx) bool { return tx.Capability(d.timesCapability()) > 0 }
 
 // timetableOf returns the record's calendar, and those on which the members have agreed since. The record lacks those if
 // the service was paused, or the schedule has never been due.
-func (d *schedule) timetableOf(tx *ringcore.Tx, r *scheduleRecord, h typed.AlarmHistory) calendar.Timetable {
+func (d *Schedule) timetableOf(tx *ringcore.Tx, r *Record, h typed.AlarmHistory) calendar.Timetable {
 	times := calendar.Timetable{{Calendar: d.calendarOf(r)}}
 	times = append(times, parseChanges(r.Changes)...)
 	known := max(r.Through, times[len(times)-1].From.UnixMicro())
@@ -169,33 +200,33 @@ func (d *schedule) timetableOf(tx *ringcore.Tx, r *scheduleRecord, h typed.Alarm
 			continue
 		}
 		if c, err := calendar.Parse(parseVersion(earlier.Version)); err == nil {
-			times = append(times, calendar.Era{c, earlier.Agreed})
+			times = append(times, calendar.Era{Calendar: c, From: earlier.Agreed})
 		}
 	}
 	switch {
 	case !h.Agreed.IsZero() && h.Agreed.Before(tx.Now()) && (d.agreed(tx) || h.Agreed.UnixMicro() > known):
-		return append(times, calendar.Era{d.calendar, h.Agreed})
+		return append(times, calendar.Era{Calendar: d.Calendar, From: h.Agreed})
 	case d.agreed(tx):
-		return append(times, calendar.Era{d.calendar, tx.Now()})
+		return append(times, calendar.Era{Calendar: d.Calendar, From: tx.Now()})
 	}
 	return times
 }
 
-func (r *scheduleRecord) follows(c calendar.Calendar) bool {
+func (r *Record) follows(c calendar.Calendar) bool {
 	return r.Cron == c.Cron && r.Zone == c.Zone.String()
 }
 
-func (r *scheduleRecord) follow(c calendar.Calendar) {
+func (r *Record) follow(c calendar.Calendar) {
 	r.Cron = c.Cron
 	r.Zone = c.Zone.String()
 }
 
 // calendarOf returns the calendar in force, or this release's if it cannot read that.
-func (d *schedule) calendarOf(r *scheduleRecord) calendar.Calendar {
-	if !r.follows(d.calendar) {
+func (d *Schedule) calendarOf(r *Record) calendar.Calendar {
+	if !r.follows(d.Calendar) {
 		if stored, err := calendar.Parse(r.Cron, r.Zone); err == nil {
 			return stored
 		}
 	}
-	return d.calendar
+	return d.Calendar
 }
