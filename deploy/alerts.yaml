@@ -195,13 +195,13 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The {{ $labels.kind }} {{ $labels.method }} of service {{ $labels.service }} keeps failing"
-          description: ringcore cluster status quotes the error. Fix its cause before the calls run out of tries.
+          description: ringcore cluster status quotes the error. Fix its cause, and the calls that have tries left go on by themselves.
       - alert: RingcoreRunsOutOfTries
         expr: max by (job, service, workflow, method) (max_over_time(ringcore_workflow_runs_stuck{state="failed"}[1m])) > 0
         labels: {severity: critical}
         annotations:
           summary: "Runs of {{ $labels.workflow }} in service {{ $labels.service }} have failed because {{ $labels.method }} ran out of tries"
-          description: Fix the cause, then retry the runs before they expire, as in docs/operate/playbooks.md#another-system-was-down.
+          description: A task with typed.Forever would have waited. Fix the cause, then retry the runs before they expire, as in docs/operate/playbooks.md#another-system-was-down.
       - alert: RingcoreRunsHeld
         expr: >- # nodes of older releases only warn
           max by (job, service, workflow, method) (max_over_time(ringcore_workflow_runs_stuck{state="held"}[1m])) > 0

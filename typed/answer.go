@@ -79,6 +79,8 @@ func (p *Problem) Is(target error) bool {
 // unless p is Declared. Only the text of such an error can be stored, so the match is by text. That text must be a
 // complete segment of Detail, as it is after wrapping with ": %w" or errors.Join. The errors of workflow steps
 // already match in this way.
+//
+// It is for package workflow, and not for authors of services.
 func (p *Problem) MatchingText() *Problem {
 	matching := *p
 	matching.byText = !p.Declared

@@ -42,7 +42,7 @@ type Task[A, R any] struct {
 	Else    Taker[Failure] // optional; receives a permanent failure, such as a result over 1 MiB. If nil, the task is parked (dead-lettered)
 
 	// Timeout is the time after which the context of one try is cancelled; none if zero. The node's TaskLimit also
-	// applies.
+	// applies. That costs one try if Timeout or Retry.For is set, and otherwise ends the task.
 	Timeout time.Duration
 	Retry   Retry
 	// AtOnce gives this task its own concurrency limit on each node, at most 65,536. It then neither waits for other
@@ -58,9 +58,14 @@ type Task[A, R any] struct {
 // each. The zero value is ten tries, in about eight minutes.
 type Retry struct {
 	Tries    int           // in all, at most 255; if zero, ten, or any number if For is set
-	For      time.Duration // total time from the task's start; it fails permanently if its next try would be due later
+	For      time.Duration // total time from the task's start, or Forever; it fails permanently if its next try would be due later
 	MaxPause time.Duration // five minutes if zero
 }
+
+// Forever, as Retry.For, is for work that must happen. The task then never runs out of tries, and waits out any outage.
+// It ends by success, a business refusal (an error of [NewError] with a status below 500), a [Permanent] error or a
+// cancel. While it keeps failing, the cluster's status and alerts name it. Retry.Tries must be zero.
+const Forever time.Duration = taskcall.Forever
 
 // RetryAfter wraps a task's error to ask for the next try after d, as when another system answers with HTTP
 // status 429. The failed try does not count against Retry.Tries until the task is older than Retry.For, or than 24
@@ -85,6 +90,7 @@ func (t Task[A, R]) By(fn func(ctx context.Context, run Run, args A) (R, error))
 	m := Method{kind: task, name: t.Name, service: t.Service, takes: parameterOf[A](t.Codec)}
 	m.result = new(storingOf[R](or(t.Codec)))
 	m.policy = taskcall.Policy{Name: t.Name, Timeout: t.Timeout, Retry: taskcall.Retry(t.Retry), AtOnce: t.AtOnce}
+	m.policy.RetriesAtLimit = t.Timeout > 0 || t.Retry.For > 0
 	m.spacing = &spacing{free: make(map[string]time.Time)}
 	m.task = func(ctx context.Context, run Run, e header.Envelope, body []byte) ([]byte, error) {
 		args, err := arguments[A](t.Codec, body)
@@ -146,6 +152,8 @@ func (t Task[A, R]) answer(head []byte, result R) ([]byte, error) {
 }
 
 // In reports whether the methods include a handler for the task.
+//
+// It is for package workflow, and not for authors of services.
 func (t Task[A, R]) In(m Methods) bool { return m.named(task, []byte(t.Name)) != nil }
 
 // Args decodes the task's original arguments from a [Failure].

@@ -25,6 +25,8 @@ import (
 //
 // A Try bypasses the concurrency limit that a partition's tasks share, so the caller must limit how many it starts.
 // The task's own AtOnce still applies.
+//
+// It is for package workflow, and not for authors of services.
 type Try struct {
 	Task    string    `json:"task"`    // its name, in the service of the command that starts it
 	ID      string    `json:"id"`      // as in Task.WithID
@@ -38,6 +40,8 @@ type Try struct {
 }
 
 // Tried is the outcome of a [Try]. Tag, Value and Problem are as in an [Answer]; read Value with [Decode] and an [AnswerCodec].
+//
+// It is for package workflow, and not for authors of services.
 type Tried struct {
 	Tag     string          `json:"tag"`
 	Try     Try             `json:"try"`

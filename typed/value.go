@@ -27,6 +27,8 @@ import (
 //
 // replaces is the encoded value from which v was derived, or nil. The fields in it that T lacks are carried over,
 // and Encode fails if it would erase one. tx takes the warnings, and may be nil.
+//
+// It is for package workflow, and not for authors of services.
 func Encode[T any](tx *ringcore.Tx, c Codec, v T, replaces []byte) ([]byte, error) {
 	values := storingOf[T](or(c))
 	values.strict = true
@@ -48,6 +50,8 @@ func Encode[T any](tx *ringcore.Tx, c Codec, v T, replaces []byte) ([]byte, erro
 
 // EncodeArguments is [Encode] in JSON, by the rule for a message's arguments: an unexported field beside exported ones
 // may be a cache, so it is left out with a warning.
+//
+// It is for package workflow, and not for authors of services.
 func EncodeArguments[T any](tx *ringcore.Tx, v T) ([]byte, error) {
 	return storingOf[T](JSON{}).outcome(tx, v)
 }
@@ -55,6 +59,8 @@ func EncodeArguments[T any](tx *ringcore.Tx, v T) ([]byte, error) {
 // Decode decodes what [Encode] has written, perhaps in another release. unread lists the paths of up to eight parts
 // of data that were lost: fields that are set but missing from T, and numbers that were rounded in an interface
 // value.
+//
+// It is for package workflow, and not for authors of services.
 func Decode[T any](c Codec, data []byte) (v T, unread []string, err error) {
 	if answers, ok := c.(answerCodec); ok {
 		c, data = answers.unwrap(data)

@@ -3,7 +3,9 @@ package vnodes
 import "time"
 
 // CountRun counts a run of a workflow that ends in this command, for the metric ringcore_workflow_runs_total. It takes
-// effect when the command is committed, and only on the node that has run it. Package workflow calls it.
+// effect when the command is committed, and only on the node that has run it.
+//
+// It is for package workflow, and not for authors of services.
 func (t *Tx) CountRun(workflow, outcome string) {
 	if t.writable() {
 		t.call().Host.CountRun(workflow, outcome)
@@ -12,9 +14,11 @@ func (t *Tx) CountRun(workflow, outcome string) {
 
 // MarkRun records that the run under t's key needs an operator, and replaces the key's earlier mark. Status and the metric
 // ringcore_workflow_runs_stuck show it until [Tx.UnmarkRun], a purge, or the time until. Unlike a warning, a mark is
-// stored with the command's writes, so it outlasts restarts. It needs an exact service. Package workflow calls it.
+// stored with the command's writes, so it outlasts restarts. It needs an exact service.
 //
 // state is "failed" or "held". method names the step that ran out of tries, and is empty if none did.
+//
+// It is for package workflow, and not for authors of services.
 func (t *Tx) MarkRun(workflow, state, method string, until time.Time) {
 	if c := t.call(); t.writable() {
 		c.Err = c.Host.MarkRun(workflow, state, method, until)
@@ -22,6 +26,8 @@ func (t *Tx) MarkRun(workflow, state, method string, until time.Time) {
 }
 
 // UnmarkRun removes the mark of [Tx.MarkRun]. It writes nothing if the key has none.
+//
+// It is for package workflow, and not for authors of services.
 func (t *Tx) UnmarkRun() {
 	if c := t.call(); t.writable() {
 		c.Err = c.Host.UnmarkRun()

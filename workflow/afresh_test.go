@@ -2,6 +2,7 @@ package workflow_test
 
 import (
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -42,6 +43,9 @@ func TestBulkRetryOverturnsNoDecision(t *testing.T) {
 			outage(t, fn, workflow.Failed, func(_ *testing.T, s story, _ *provider) {
 				s.wantConflict(retryInBulk, "a", why)
 				s.deploy(s.Nodes(), flow.By(notesAndPays))
+				if strings.HasSuffix(why, "of its own") { // only a replay tells that
+					why = unfit
+				}
 				s.wantConflict(retryInBulk, "a", why)
 			})
 			child := func(w *workflow.Run, _ int) (int, error) { return 0, decide(w) }

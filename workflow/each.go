@@ -254,7 +254,9 @@ func outcomesOf[R any](w *Run, b *record.Batch, codec typed.Codec) []Outcome[R] 
 			all[i].Value = mustDecode[R](w, codec, e.Value, b.Step)
 		case record.ItemDropped:
 			all[i].Err = ErrResultDropped
-		case record.ItemRefused, record.ItemExhausted:
+		case record.ItemExhausted:
+			all[i].Err = w.replay.Diagnosis().Track(b.ProblemOf(e).MatchingText(), b.Step)
+		case record.ItemRefused:
 			all[i].Err = b.ProblemOf(e).MatchingText()
 		default:
 			all[i].Err = ErrCanceled

@@ -40,12 +40,11 @@ func (s *service) start(tx *ringcore.Tx, o record.Origin, waiter *record.Parent)
 			return t.join(o, waiter)
 		}
 		if risk := t.retrier().riskOfReplacing(o); risk != "" {
-			return refuseRetry(tx, waiter, "was not started afresh. "+risk+": check it, retry or free it by its key, and then retry its parent afresh by its key")
+			return refuseRetry(tx, waiter, "was not started afresh. "+risk+": check it, and retry or free it by its key")
 		}
 		replaced := t.load()
 		failedChild = recovery.Of(replaced).LastFailedChild()
 		if o.Bulk {
-			recovery.Of(replaced).WarnOfRefusedUndo()
 			recovery.Of(replaced).WarnOfUnusedUndos()
 		}
 		tx.Cancel(event.Forget(s.name).Name)
@@ -80,7 +79,7 @@ func (t *turn) join(o record.Origin, waiter *record.Parent) error {
 		return t.Tx.Err()
 	case o.Afresh != 0 && t.Header.IsChild() && first.HasParentOf(o) && !t.service.sameRun(first, o):
 		return refuseRetry(t.Tx, waiter, "was not started afresh. It has gone on with other arguments than its parent gives it now: "+
-			"undo its work by hand, free it, and retry its parent afresh by its key")
+			"check it, and finish its parent's work by hand")
 	case !t.service.sameRun(first, o):
 		return refuseStart(t.Tx, waiter, ringcore.Errorf(ringcore.CodeConflict, "the key %q has another run, and nothing was started: each run needs a key of its own", t.Tx.Key()))
 	case waiter == nil && t.Header.Exhausted && !t.Tx.Deferred():
@@ -201,6 +200,7 @@ func (s *service) onAnswer(tx *ringcore.Tx, a typed.Answer[json.RawMessage]) (no
 	if answered.Kind == record.ChildStep && answered.Progress == record.StepCanceling && a.Problem == nil {
 		t.Header.Course.LateChildren = append(t.Header.Course.LateChildren, at.Index)
 	}
+	answered.CountTries(t.Tasks().FailedTries(), a.Problem)
 	t.Store.SettleAt(answered, t.Header.NextTime(tx), a.Value, a.Problem)
 	tx.UseReserve()
 	t.Header.Gathering.Count(answered)

@@ -83,6 +83,9 @@ func (t *turn) keepLonger() {
 }
 
 func (t *turn) forget() {
+	if t.Header.Exhausted {
+		t.warnOfUnreadSignals()
+	}
 	t.Tx.UnmarkRun()
 	t.Store.Remove()
 	if t.Store.MayHave(record.StoredSignals) {

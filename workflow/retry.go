@@ -2,6 +2,7 @@ package workflow
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/typed"
@@ -14,7 +15,9 @@ import (
 // begins again, with a fresh set of tries and the same run.ID. So do parallel steps that failed, or that the
 // failure cancelled. No successful step is repeated. If the step is a child workflow, the child is retried.
 //
-// Retry does nothing to a run that is running, undoing or completed, so it may be repeated after any error. It fails with
+// A completed run is resumed only if its last step is a batch with items that have run out of tries, and it is no child.
+//
+// Retry does nothing to any other run, so it may be repeated after any error. It fails with
 // ringcore.ErrConflict, and says why, if the run cannot go on: for example, because it has been undone.
 func (f Workflow[A, R]) Retry(ctx context.Context, on typed.Caller, key string) error {
 	_, err := retryCommand(f.Service).Do(ctx, on, key, event.RetryOptions{Workflow: f.Name})
@@ -23,7 +26,7 @@ func (f Workflow[A, R]) Retry(ctx context.Context, on typed.Caller, key string) 
 
 // RetryAfresh is like Retry, but if a finished run or child cannot be resumed, it starts again from the beginning
 // with its stored arguments. It then takes all steps again, with new values of run.ID, and its signals must be sent
-// again. It also overrides a Cancel.
+// again. It also overrides a Cancel. So each effect that no Undo function has reversed happens twice.
 func (f Workflow[A, R]) RetryAfresh(ctx context.Context, on typed.Caller, key string) error {
 	_, err := retryCommand(f.Service).Do(ctx, on, key, event.RetryOptions{Workflow: f.Name, Afresh: true})
 	return err
@@ -115,8 +118,10 @@ func (t *turn) retrier() retrier { return retrier{Run: t.Run, turn: t} }
 // planRetry changes nothing.
 func (rt retrier) planRetry(options event.RetryOptions) recovery.Plan {
 	switch rt.Header.State {
-	case record.Running, record.Undoing, record.Completed:
+	case record.Running, record.Undoing:
 		return recovery.PlanTo(recovery.Skipped, "it is "+string(rt.Header.State))
+	case record.Completed:
+		return recovery.Of(rt.turn.load().DryRun()).PlanCompleted(options)
 	case record.Held:
 		return recovery.Of(rt.turn.load().DryRun()).PlanHeld(options)
 	default:
@@ -134,10 +139,9 @@ func (rt retrier) retry(plan recovery.Plan, options event.RetryOptions) error {
 		rt.Tx.UseReserve()
 	}
 	if options.Bulk && plan.Action == recovery.StartedAfresh {
-		r := rt.turn.load()
-		recovery.Of(r).WarnOfRefusedUndo()
-		recovery.Of(r).WarnOfUndoWithoutWork()
+		recovery.Of(rt.turn.load()).WarnOfUndoWithoutWork()
 	}
+	rt.keepError(plan)
 	h := rt.Header
 	if h.State.Ended() {
 		rt.revive()
@@ -165,6 +169,25 @@ func (rt retrier) retry(plan recovery.Plan, options event.RetryOptions) error {
 		h.Course.Logged = min(h.Course.Logged, plan.Cause.Position)
 	}
 	return rt.turn.advance()
+}
+
+const maxEarlierErrors = 5
+
+// keepError notes the error that a retry is about to take back.
+func (rt retrier) keepError(plan recovery.Plan) {
+	e := record.EarlierError{At: rt.Header.Ended}
+	problem := rt.Store.Problem()
+	if plan.Cause != nil {
+		s := plan.Cause.Step
+		e = record.EarlierError{At: s.Ended, Step: s.Index + 1, Name: s.Name}
+		problem = s.Problem(rt.Tx)
+	}
+	if problem == nil {
+		return
+	}
+	e.Error = fmt.Sprintf("%.300s", problem.Error())
+	all := append(rt.Header.EarlierErrors, e)
+	rt.Header.EarlierErrors = all[max(len(all)-maxEarlierErrors, 0):]
 }
 
 // revive takes back the end of a run.

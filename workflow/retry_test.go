@@ -124,7 +124,15 @@ func notesAndPays(w *workflow.Run, n int) (int, error) {
 
 func undoesItsNote(w *workflow.Run, n int) (int, error) {
 	w.Undo(func() error { return book(w, w.Key(), -1) })
-	return notesAndPays(w, n)
+	if err := book(w, w.Key(), 1); err != nil {
+		return 0, err
+	}
+	return voidsItsPayment(w, n)
+}
+
+func voidsItsPayment(w *workflow.Run, n int) (int, error) {
+	w.Undo(func() error { return book(w, "voided", 1) })
+	return workflow.Do(w, pay, n).Wait()
 }
 
 func TestRetryGoesOnAtTheStepThatFailed(t *testing.T) {

@@ -20,6 +20,8 @@ func retryInBulk(ctx context.Context, on typed.Caller, key string) error {
 	return err
 }
 
+const unfit = "This release does not fail and undo it"
+
 func apologizes(w *workflow.Run, n int) (int, error) {
 	if _, err := notesAndPays(w, n); err != nil {
 		return 0, errors.Join(err, book(w, "apologies", 1))
@@ -49,7 +51,7 @@ func TestBulkRetryRepeatsNothingThatWasNotUndone(t *testing.T) {
 		why             string
 	}{
 		"apology":       {apologizes, apologizes, "has not been undone"},
-		"other release": {notesAndPays, readsOne, "has not been undone"},
+		"other release": {notesAndPays, readsOne, unfit},
 		"failed undo":   {ignoresFailedUndo, ignoresFailedUndo, "has failed in an Undo"},
 		"undo timeout":  {givesUpItsUndo, givesUpItsUndo, "has failed in an Undo"},
 	} {
@@ -198,10 +200,11 @@ func TestBulkRetryOfAnUndoneParentRepeatsOnlyUndoneChildren(t *testing.T) {
 		s.wantNotes("child", 1)
 	})
 	onlyPays := func(w *workflow.Run, n int) (int, error) { return workflow.Do(w, pay, n).Wait() }
+	outage(t, undoneParentOf(onlyPays), workflow.Failed, func(_ *testing.T, s story, _ *provider) { s.wantConflict(retryInBulk, "a", riskyChild) })
 	for _, c := range []struct {
 		child function
 		retry repair
-	}{{undoesItsNote, retryInBulk}, {onlyPays, retryInBulk}, {notesAndPays, flow.RetryAfresh}} {
+	}{{undoesItsNote, retryInBulk}, {voidsItsPayment, retryInBulk}, {notesAndPays, flow.RetryAfresh}} {
 		outage(t, undoneParentOf(c.child), workflow.Failed, func(_ *testing.T, s story, p *provider) {
 			p.recover()
 			s.do(c.retry, "a")
@@ -234,7 +237,7 @@ func TestUndoWithoutEffectUndoesNothing(t *testing.T) {
 		return notesAndPays(w, n)
 	}
 	outage(t, fn, workflow.Failed, func(_ *testing.T, s story, _ *provider) {
-		s.wantConflict(retryInBulk, "a", "have changed nothing")
+		s.wantConflict(retryInBulk, "a", "has not been undone")
 	})
 }
 
@@ -349,7 +352,7 @@ func TestRunThatCompletesWithExhaustedItemsWarns(t *testing.T) {
 		_, err := workflow.Each(w, pay, []int{declined, n}, workflow.Pace{})
 		return n, err
 	}
-	outage(t, fn, workflow.Completed, func(_ *testing.T, s story, _ *provider) { s.wantWarning("cannot be retried") })
+	outage(t, fn, workflow.Completed, func(_ *testing.T, s story, _ *provider) { s.wantWarning("repeats those items") })
 }
 
 func TestBulkRetryTakesNoSignalFromBeforeAnUndo(t *testing.T) {
@@ -398,7 +401,7 @@ func TestUndoThatIgnoresExhaustedItemsWarns(t *testing.T) {
 	outage(t, fn, workflow.Failed, func(_ *testing.T, s story, _ *provider) { s.wantWarning("cannot be retried") })
 }
 
-func TestBulkRetryWarnsOfARefusedCompensation(t *testing.T) {
+func TestRefusedCompensationUndoesNothing(t *testing.T) {
 	fn := func(w *workflow.Run, n int) (int, error) {
 		w.Undo(func() error {
 			_ = workflow.Do(w, pay, declined).Err()
@@ -407,8 +410,7 @@ func TestBulkRetryWarnsOfARefusedCompensation(t *testing.T) {
 		return notesAndPays(w, n)
 	}
 	outage(t, fn, workflow.Failed, func(_ *testing.T, s story, _ *provider) {
-		s.do(retryInBulk, "a")
-		s.wantWarning("was refused in an Undo function")
+		s.wantConflict(retryInBulk, "a", "Its step 1 ")
 	})
 }
 

@@ -13,7 +13,7 @@ import (
 // answerParent sends the outcome of a run that has ended.
 func (rt retrier) answerParent(p *record.Parent, ended record.Ending) {
 	value := ended.Value
-	repeatable := rt.riskOfRepeating() == ""
+	repeatable := recovery.Of(rt.turn.load()).RiskOfRepeating() == ""
 	switch {
 	case ended.Problem != nil:
 		failedByCancel := rt.Header.State == record.Failed && rt.Header.CanceledByParent
@@ -33,7 +33,7 @@ func (s *service) retryChild(tx *ringcore.Tx, c *event.ChildStart) error {
 			c.Afresh = tx.Now().UnixMicro()
 			return s.start(tx, c.Origin(), &c.Parent)
 		}
-		return refuseRetry(tx, &c.Parent, "cannot go on: it is no longer kept. Retry the parent afresh by its key to take all the child's steps again")
+		return refuseRetry(tx, &c.Parent, "cannot go on: it is no longer kept. Check what it has done, and finish its work by hand")
 	}
 	first := t.Store.LoadOrigin()
 	if first.Seed != c.Seed && !s.sameRun(first, c.Origin()) {
@@ -78,9 +78,8 @@ func (s *service) retryChild(tx *ringcore.Tx, c *event.ChildStart) error {
 
 // Why a child that has gone on after its parent's cancel does not take part in a retry.
 const (
-	completedAfterCancel = "has acted on its parent's cancel, and may have stopped early. Check it, and retry the parent afresh by its key. " +
-		"To run the child again, free it first"
-	failedAfterCancel = "has acted on its parent's cancel, and has failed in that. Retry it by its own key, so that it finishes, and then retry the parent again"
+	completedAfterCancel = "has acted on its parent's cancel, and may have stopped early. Check it, and finish its work by hand"
+	failedAfterCancel    = "has acted on its parent's cancel, and has failed in that. Retry it by its own key, so that it finishes, and then retry the parent again"
 )
 
 // endedByDecision reports whether a business refusal or a user has ended the run.

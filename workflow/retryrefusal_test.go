@@ -168,10 +168,10 @@ func TestBulkRetryRepeatsNoRefusalThatAChildHasDisguised(t *testing.T) {
 	outage(t, fn, workflow.Failed, func(_ *testing.T, s story, _ *provider) { s.wantConflict(retryInBulk, "a", riskyChild) })
 }
 
-func TestRefusalThatQuotesAnOutageRaisesTheAlert(t *testing.T) {
+func TestRefusalThatWrapsAnOutageRaisesTheAlert(t *testing.T) {
 	fn := func(w *workflow.Run, n int) (int, error) {
 		_, err := apologizes(w, n)
-		return 0, fmt.Errorf("%w: %s", errGivenUp, err.Error())
+		return 0, fmt.Errorf("%w: %w", errGivenUp, err)
 	}
 	outage(t, fn, workflow.Failed, func(_ *testing.T, s story, _ *provider) { s.wantReported("failed") })
 }

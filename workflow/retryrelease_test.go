@@ -109,7 +109,7 @@ func TestRetryWarnsOfOtherArgumentsUnderAnOldID(t *testing.T) {
 func TestBulkRetryStartsNoRunThatThisReleaseRefuses(t *testing.T) {
 	outage(t, undoesItsNote, workflow.Failed, func(_ *testing.T, s story, p *provider) {
 		s.deploy(s.Nodes(), flow.By(func(*workflow.Run, int) (int, error) { return 0, errGivenUp }), pay.By(p.onPay))
-		s.wantConflict(retryInBulk, "a", "ends it earlier")
+		s.wantConflict(retryInBulk, "a", unfit)
 	})
 }
 
@@ -171,6 +171,6 @@ func TestBulkRetryKnowsThatANewUndoHasNotRun(t *testing.T) {
 	}
 	outage(t, undoesItsNote, workflow.Failed, func(_ *testing.T, s story, p *provider) {
 		s.deploy(s.Nodes(), flow.By(withRefund), pay.By(p.onPay))
-		s.wantConflict(retryInBulk, "a", "have not run")
+		s.wantConflict(retryInBulk, "a", unfit)
 	})
 }

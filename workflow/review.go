@@ -84,14 +84,19 @@ func (v review) warnOfUnnoticedFailures() {
 
 // warnOfExhaustedItems is for a function that has ended. Each returns no error for those, so it may not have seen them.
 // If the run itself has run out of tries, only the steps that undo count.
-func (v review) warnOfExhaustedItems() {
+func (v review) warnOfExhaustedItems(failure error) {
+	const remedy = "A task with Retry: typed.Retry{For: typed.Forever} waits out an outage instead"
 	steps := v.replay.Steps
 	if v.replay.Exhausted != nil {
 		steps = steps[v.replay.UndoFrom:]
 	}
 	for _, s := range steps {
-		if s.Kind == record.EachStep && v.Store.Unexpected(s) {
-			v.Store.Notice(record.DoubtfulRun, "items", "has gone on after items of %v ran out of tries, so they cannot be retried: check that it has dealt with them", s)
+		switch {
+		case s.Kind != record.EachStep, !v.Store.Unexpected(s):
+		case failure == nil && s == recovery.Of(v.replay).UnfinishedBatch():
+			v.Store.Notice(record.DoubtfulRun, "last items", "has completed although items of %v ran out of tries. While it is kept, a retry by its key repeats those items. %s", s, remedy)
+		default:
+			v.Store.Notice(record.DoubtfulRun, "items", "has gone on after items of %v ran out of tries, so they cannot be retried: check that it has dealt with them. %s", s, remedy)
 		}
 	}
 }

@@ -1,8 +1,6 @@
 package workflow
 
 import (
-	"slices"
-
 	"github.com/ringcore/ringcore/workflow/internal/event"
 	"github.com/ringcore/ringcore/workflow/internal/record"
 	"github.com/ringcore/ringcore/workflow/internal/recovery"
@@ -16,33 +14,12 @@ import (
 // or after its failure. Older releases find no step with such a tag, and drop the answer.
 const riskySuffix = ".risky"
 
-// riskOfRepeating is RiskOfAfresh for a child that has ended. One that has completed, or has achieved nothing, is
-// repeated like any other step of its parent, unless somebody has had a part in it.
-func (rt retrier) riskOfRepeating() string {
-	r := rt.turn.load()
-	hasTakenEffect := func(s *record.Step) bool {
-		return s.Kind == record.EachStep || s.Kind == record.ChildStep || recovery.Of(r).MayHaveEffect(s) && s.Progress == record.StepSucceeded
-	}
-	switch risk := recovery.Of(r).RiskBeyondSteps(); {
-	case risk != "":
-		return risk
-	case recovery.Of(r).HasOpenSteps():
-		return "Some of its steps are still open"
-	case r.Origin.Latest != nil:
-		return "Its steps before its last Restart are unknown, and would happen twice"
-	case rt.Header.State == record.Completed, !slices.ContainsFunc(r.Steps, hasTakenEffect):
-		return recovery.Of(r).RiskOfDecidingAgain(r.Steps)
-	}
-	r = r.DryRun()
-	return recovery.Of(r).RiskOfAfresh(r.ReplayEnded())
-}
-
 // riskOfReplacing is for a child that is outdated by o.
 func (rt retrier) riskOfReplacing(o record.Origin) string {
 	if !o.Bulk && !recovery.Of(rt.turn.load()).HasOpenSteps() {
 		return ""
 	}
-	return rt.riskOfRepeating()
+	return recovery.Of(rt.turn.load()).RiskOfRepeating()
 }
 
 // endOverride has the children asked again that the run has yet to repeat, although it was started afresh by its key.

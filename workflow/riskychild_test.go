@@ -22,7 +22,7 @@ func toleratesChild(child function) function {
 		}
 		w.Undo(func() error { return book(w, "a", -1) })
 		_ = workflow.Child(w, flow, "child", n).Err()
-		return workflow.Do(w, pay, n).Wait()
+		return voidsItsPayment(w, n)
 	}
 }
 
@@ -267,6 +267,7 @@ func TestParentThatHasLeftItsFailedChildBehindWarns(t *testing.T) {
 		"a child of its earlier start":   readsOne,
 	} {
 		fn := func(w *workflow.Run, n int) (int, error) {
+			w.Undo(func() error { return book(w, "starts", -1) })
 			if w.Key() == "a" && countStarts(w) == 2 {
 				return secondStart(w, n)
 			}

@@ -23,7 +23,7 @@ type Signal[T any] struct {
 }
 
 // Command returns the typed command that delivers the signal. Use that command's Send method to signal from inside
-// a handler, or its Once method to add an idempotency key.
+// a handler, or its Once method to add an idempotency key. A failed run keeps a handler's signal for its retry.
 func (g Signal[T]) Command() typed.Command[T, struct{}] {
 	return typed.Command[T, none]{Service: g.Service, Name: g.Name, Public: g.Public}
 }
@@ -73,6 +73,8 @@ func (s *service) signal(tx *ringcore.Tx, name string, value json.RawMessage) er
 			event.SetTimer(tx, event.Resume(s.name), record.SignalPatience)
 		}
 		return record.StoreSignal(tx, name, tx.Now().UnixMicro(), value)
+	case t.Header.MayResume() && tx.Deferred() && !tx.Memo().Asked:
+		return t.keepForRetry(name, value)
 	case t.Header.Exhausted:
 		return t.conflict("has ended since a step ran out of tries, and " + record.SendAgainAfterRetry)
 	case t.Header.CanceledByParent && (t.Header.State == record.Canceled || t.Header.State == record.Failed): // the parent may have run out of tries
@@ -96,4 +98,17 @@ func (s *service) remindOfSignals(tx *ringcore.Tx) {
 		tx.Warn(ringcore.Warning{Kind: record.StraySignal, Subject: name, Text: text})
 		event.SetTimer(tx, event.Resume(s.name), record.SignalPatience)
 	}
+}
+
+// keepForRetry stores a signal for a run that has failed. Its sender would hear of no error, so it could not send it again.
+func (t *turn) keepForRetry(name string, value json.RawMessage) error {
+	if err := record.StoreSignal(t.Tx, name, t.Header.NextTime(t.Tx), value); err != nil {
+		return err
+	}
+	t.Store.WillHave(record.StoredSignals)
+	if !t.Header.Exhausted {
+		t.warnOfUnreadSignals()
+	}
+	t.retrier().warnFormerParents()
+	return t.Store.Save()
 }

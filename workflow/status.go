@@ -68,6 +68,11 @@ type StepStatus struct {
 	Changes  string `json:"changes,omitempty"` // the comma-separated names of the Changes in force for this step
 
 	Batch *BatchStatus `json:"batch,omitempty"` // the progress of an Each
+
+	// These are set once a task has ended, unless its first try has succeeded. A retry of the run keeps them. They may
+	// lack the tries of a task that has ended during a pause or a change of leader.
+	Tries     int    `json:"tries,omitzero"`       // without those that returned typed.RetryAfter
+	LastError string `json:"last_error,omitempty"` // of the last try that failed; its first 300 characters
 }
 
 func statusOf(h *record.Header) Status {
@@ -118,6 +123,16 @@ type details struct {
 	StepResults  []string        `json:"step_results,omitempty"`  // by step: the first 300 characters of the JSON
 	Signals      []string        `json:"signals,omitempty"`       // those of the service
 	SkippedUndos []int           `json:"skipped_undos,omitempty"` // their numbers
+
+	EarlierErrors []earlierError `json:"earlier_errors,omitempty"`
+}
+
+// earlierError is a record.EarlierError as operators see it.
+type earlierError struct {
+	At    time.Time `json:"at"`
+	Step  int       `json:"step,omitzero"`
+	Name  string    `json:"name,omitempty"`
+	Error string    `json:"error"`
 }
 
 // maxDetailBytes bounds the long results that onDetails reads. It begins with the latest.
@@ -140,6 +155,9 @@ func (s *service) onDetails(tx *ringcore.Tx, _ none) (details, error) {
 		d.SkippedUndos = append(d.SkippedUndos, skip.Number)
 	}
 	d.Signals = slices.Sorted(maps.Keys(s.signals))
+	for _, e := range t.Header.EarlierErrors {
+		d.EarlierErrors = append(d.EarlierErrors, earlierError{At: record.TimeOf(e.At), Step: e.Step, Name: e.Name, Error: e.Error})
+	}
 	read := 0
 	for i, s := range slices.Backward(steps) {
 		hasResult := s.Progress == record.StepSucceeded && s.Kind != record.TimerStep && s.Kind != record.FirstStep && s.Kind != record.EachStep
@@ -157,6 +175,7 @@ func statusOfStep(tx *ringcore.Tx, h *record.Header, s *record.Step) StepStatus 
 	status := StepStatus{
 		Kind: s.Kind.String(), Name: s.Name, Key: s.Key, Awaited: slices.Contains(h.Waiting, s.Index),
 		Began: record.TimeOf(s.Began), Due: record.TimeOf(s.Due), Ended: record.TimeOf(s.Ended),
+		Tries: s.Tries.Count, LastError: s.Tries.LastError,
 		Undoes: h.Course.Undoes(s), Changes: strings.Join(h.ChangesOf(s), ","),
 	}
 	if s.Kind == record.EachStep {

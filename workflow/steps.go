@@ -176,7 +176,11 @@ func Update[S, R any](w *Run, name string, fn func(state *S) (R, error)) (R, err
 		}
 		return value, err
 	})
-	if w.replay.Checking != nil && err != replay.ErrOtherGoroutine {
+	if err == replay.ErrOtherGoroutine {
+		return value, err
+	}
+	w.replay.Steps[w.replay.Taken-1].Seen.Updates = true
+	if w.replay.Checking != nil {
 		w.replay.Checker().CompareEffect(replay.EffectOf(fn))
 	}
 	return value, err

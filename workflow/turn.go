@@ -137,7 +137,7 @@ func (t *turn) conclude(r *replay.Replay, value json.RawMessage, failure error) 
 	t.review(r).warnOfUnreadFailures()
 	t.review(r).warnOfFailedCleanUp()
 	t.review(r).warnOfDormantSteps()
-	t.review(r).warnOfExhaustedItems()
+	t.review(r).warnOfExhaustedItems(failure)
 	t.review(r).warnOfMissedChild()
 	switch {
 	case replay.IsRestart(failure):
@@ -172,7 +172,9 @@ func (t *turn) end(state record.State, value json.RawMessage, failure error) {
 	for _, p := range t.Header.Parents {
 		t.retrier().answerParent(&p, ended)
 	}
-	t.warnOfUnreadSignals()
+	if !t.Header.Exhausted { // else a retry reads them
+		t.warnOfUnreadSignals()
+	}
 	t.Header.Ended = t.Header.NextTime(t.Tx)
 	if state != record.Completed {
 		t.Header.FormerParents = t.Header.Parents

@@ -26,9 +26,6 @@ func (t *turn) warnIfUnnoticed(s *record.Step) {
 
 // warnOfUnreadSignals is for a run that has ended.
 func (t *turn) warnOfUnreadSignals() {
-	if t.Header.Exhausted { // a retry reads them
-		return
-	}
 	var advice string
 	if t.Header.CanceledByParent && t.Header.State != record.Completed {
 		advice = ". If a retry of its parent resumes the run, it reads the signal: do not send it again"

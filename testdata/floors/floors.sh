@@ -39,7 +39,7 @@ never 'ringcore/dataplane' 'ringcore|ringcore/(admin|client|cmd|metadata|vnodes)
 never 'ringcore/vnodes(/[^ ]*)?' 'ringcore|ringcore/(admin|client|cmd|dataplane|metadata)' 'metadata, dataplane and vnodes do not know each other'
 never 'ringcore/dataplane/internal/(routing|coverage)' 'ringcore/dataplane/internal/(routing|coverage|transport|gossip)' 'routing and coverage know neither each other nor a connection'
 never 'ringcore/dataplane/internal/(transport|gossip)' 'ringcore/dataplane/internal/(routing|coverage|cluster)' 'connections know no routes'
-only 'ringcore/vnodes' "$pure|ringcore/vnodes/internal/bridge" 'what users write does not depend on what runs it'
+only 'ringcore/vnodes' "$pure|ringcore/vnodes/internal/bridge|ringcore/internal/services/txstate" 'what users write does not depend on what runs it'
 never 'ringcore/vnodes/(host|storage)[^ ]*' 'ringcore/vnodes/(kv|backup|vnodetest)[^ ]*' 'the toolkit knows none of its services'
 parts='ringcore/vnodes/host/internal/(exact|handoff|hints|repair|resize|cut|deferred)'
 never "$parts" "$parts" 'the parts of the host do not know each other'

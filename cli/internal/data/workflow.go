@@ -45,7 +45,7 @@ var runStates = []string{"running", "undoing", "held", "completed", "failed", "c
 
 func (a *app) workflowCommand() *cobra.Command {
 	return base.Group("workflow", "Inspect, retry, cancel or kill the runs of workflows",
-		a.Watchable(a.workflowList()), a.Watchable(a.workflowShow()), a.Watchable(a.workflowSchedules()), a.workflowRetry(),
+		a.Watchable(a.workflowList()), a.Watchable(a.workflowShow()), a.Watchable(a.workflowSchedules()), a.workflowRetry(), a.workflowWake(),
 		a.workflowSteer("cancel", "Cancel a run: interrupt its current wait, so that it can undo its steps"),
 		a.workflowSteer("kill", "End a run at once, even a held (suspended) one, without undoing its steps"),
 		a.workflowTrigger(),

@@ -30,8 +30,9 @@ type retryOptions struct {
 
 // retryOutcome is their reply, or stands for their error.
 type retryOutcome struct {
-	Action string `json:"action"` // resumed, afresh or skipped; for an error, refused or unanswered
-	Reason string `json:"reason,omitempty"`
+	Action  string `json:"action"` // resumed, afresh or skipped; for an error, refused or unanswered
+	Reason  string `json:"reason,omitempty"`
+	Repeats string `json:"repeats,omitempty"`
 }
 
 const (
@@ -63,7 +64,9 @@ If one run cannot be resumed, the others are still retried.
 
 A run that has been undone cannot go on. --afresh starts it from the top, with its
 stored arguments: it takes all steps again, with new IDs, and needs its signals again.
-That is safe only if its steps redo exactly what its Undo functions have reversed.`
+So a card may be charged twice. With a key, --dry-run lists the steps that it repeats.
+With --state, it refuses a run unless each step that may have taken effect was
+reversed by an Undo of its own.`
 	cmd.Example = "  ringcore workflow retry orders order-17\n  ringcore workflow retry orders --state failed --dry-run"
 	cmd.Flags().StringVar(&state, "state", "", "all runs in this state: failed or held")
 	cmd.Flags().StringVar(&options.Workflow, "workflow", "", "only runs of this workflow")
@@ -90,7 +93,7 @@ func (w workflows) retry(ctx context.Context, key string, options retryOptions) 
 func (a *app) retryOne(ctx context.Context, w workflows, key string, options retryOptions) error {
 	outcome, err := w.retry(ctx, key, options)
 	if err != nil {
-		return base.Hinted(err, wire.Conflict, "ringcore workflow show prints the run's steps, and ringcore workflow retry --help explains --afresh")
+		return base.Hinted(err, wire.Conflict, "ringcore workflow show prints the run's steps")
 	}
 	text := "the run was "
 	if options.dryRun {
@@ -99,6 +102,9 @@ func (a *app) retryOne(ctx context.Context, w workflows, key string, options ret
 	text += outcome.actionText()
 	if outcome.Reason != "" {
 		text += ": " + outcome.Reason
+	}
+	if outcome.Repeats != "" {
+		text += ". That repeats these steps, under new IDs: " + outcome.Repeats
 	}
 	return a.Done(text, outcome)
 }
@@ -114,7 +120,7 @@ func (a *app) retryAll(ctx context.Context, w workflows, state string, options r
 	defer w.api.KeepConnections(retriesAtOnce)()
 	options.Bulk = true
 	report := &retryReport{DryRun: options.dryRun, Counts: make(map[string]int), byOutcome: make(map[retryOutcome]*retryGroup)}
-	stopped := a.retryPages(ctx, w, state, options, report)
+	stopped := a.visitRuns(ctx, w, state, options.Workflow, func(runs []listedRun) error { return w.retryTogether(ctx, runs, options, report) })
 	if stopped != nil && len(report.Groups) == 0 {
 		return stopped
 	}
@@ -126,22 +132,22 @@ func (a *app) retryAll(ctx context.Context, w workflows, state string, options r
 	return cmp.Or(stopped, printing, report.failure())
 }
 
-// retryPages goes through the listing in the order of keys, so it does not come back to a run that fails again.
-func (a *app) retryPages(ctx context.Context, w workflows, state string, options retryOptions, report *retryReport) error {
+// visitRuns goes through the listing in the order of keys, so it does not come back to a run that fails again.
+func (a *app) visitRuns(ctx context.Context, w workflows, state, workflow string, visit func([]listedRun) error) error {
 	const progressEvery = 5 * time.Second
 	told := time.Now()
 	after := ""
 	for done := 0; ; {
 		var runs []listedRun
 		err := base.Retry(ctx, func() (err error) {
-			runs, _, err = w.list(ctx, state, options.Workflow, after, retryPage)
+			runs, _, err = w.list(ctx, state, workflow, after, retryPage)
 			return err
 		})
 		if err != nil || len(runs) == 0 {
 			return err
 		}
 		for some := range slices.Chunk(runs, retriesAtOnce) {
-			if err := w.retryTogether(ctx, some, options, report); err != nil {
+			if err := visit(some); err != nil {
 				return err
 			}
 			done += len(some)
@@ -178,7 +184,7 @@ func (w workflows) retryListed(ctx context.Context, key string, options retryOpt
 	err = base.Retry(ctx, func() (err error) {
 		outcome, err = w.retry(ctx, key, options)
 		if base.IsProblem(err, wire.NotFound) {
-			outcome = retryOutcome{"skipped", "it is no longer kept"}
+			outcome = retryOutcome{Action: "skipped", Reason: "it is no longer kept"}
 			return nil
 		}
 		return err
@@ -189,11 +195,11 @@ func (w workflows) retryListed(ctx context.Context, key string, options retryOpt
 		return outcome, err
 	case base.IsProblem(err, wire.Conflict):
 		reason := strings.TrimPrefix(p.Error(), fmt.Sprintf("the run %q cannot go on: ", key)) // so that equal reasons form a group
-		return retryOutcome{"refused", strings.TrimSuffix(reason, " (conflict)")}, nil
+		return retryOutcome{Action: "refused", Reason: strings.TrimSuffix(reason, " (conflict)")}, nil
 	case slices.Contains([]int{http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound}, p.Status):
 		return outcome, err
 	}
-	return retryOutcome{"unanswered", p.Error()}, nil
+	return retryOutcome{Action: "unanswered", Reason: p.Error()}, nil
 }
 
 // retryReport is what has happened to the runs of a listing.
@@ -227,7 +233,7 @@ func (r *retryReport) failure() error {
 	case r.Counts["unanswered"] > 0:
 		return base.Failf(base.ExitFailed, "run the command again when ringcore cluster status is healthy", "runs that may not have been retried: %d", r.Counts["unanswered"])
 	case r.Counts["refused"] > 0 && !r.DryRun:
-		return base.Failf(base.ExitRefused, "-o json lists their keys, and ringcore workflow retry --help explains --afresh", "runs that cannot go on: %d", r.Counts["refused"])
+		return base.Failf(base.ExitRefused, "-o json lists their keys", "runs that cannot go on: %d", r.Counts["refused"])
 	}
 	return nil
 }

@@ -88,7 +88,8 @@ func TestWorkflowRetryCommands(t *testing.T) {
 		s.ok("workflow retry kiosk --state failed --dry-run", "1011", "it is a child", "nothing was changed")
 		wantCharged(0)
 		s.ok("workflow retry kiosk plain/0", "was resumed")
-		s.exits(base.ExitRefused, "workflow retry kiosk held", "has been undone", "--afresh")
+		s.exits(base.ExitRefused, "workflow retry kiosk held", "has been undone")
+		s.ok("workflow retry kiosk held --afresh --dry-run", "would be started afresh", "step 1 (task pay), undone")
 		s.exits(base.ExitRefused, "workflow retry kiosk --state failed", "1010", "  it has been undone", "cannot go on: 1")
 		wantCharged(plain + 1)
 		s.ok("workflow retry kiosk --state failed --afresh", "started afresh", "no step of it has run out of tries", "Undo functions was skipped")
@@ -104,5 +105,23 @@ func TestWorkflowRetryCommands(t *testing.T) {
 		for _, wrong := range []string{"", " --state completed", " held --state held"} {
 			s.exits(base.ExitUsage, "workflow retry kiosk"+wrong, "either a key")
 		}
+	})
+}
+
+func TestWorkflowWakeCommand(t *testing.T) {
+	p := new(kiosk)
+	cfg := node.Config{Partitions: 8, Storage: "memory", Services: []ringcore.Service{p.service()}}
+	testcluster.Simulate(t, 3, cfg, func(t *testing.T, c *testcluster.Cluster) {
+		s := &site{Cluster: c, t: t, endpoint: c.Node(0).Info().HTTPAddr, cfg: cfg}
+		c.Must(sale.Start(t.Context(), c.Node(0), "patient", 25))
+		c.Skip(9 * time.Minute)
+		s.ok("workflow wake kiosk patient", "steps and items: 1")
+		time.Sleep(time.Second)
+		p.up.Store(true)
+		s.ok("workflow wake kiosk", "steps and items: 1, in runs: 1")
+		time.Sleep(time.Second)
+		s.ok("workflow show kiosk patient", "completed")
+		s.ok("workflow wake kiosk", "no step or item")
+		s.exits(base.ExitFailed, "workflow wake kiosk nobody", "no such run")
 	})
 }

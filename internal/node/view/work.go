@@ -64,7 +64,8 @@ func workWarnings(nodes map[ring.NodeID]nodeStatus, paused []admin.PauseView) (w
 func kindAndName(id tally.MethodID) string { return strings.TrimSpace(id.Kind + " " + id.Name) }
 
 func failingWarning(id tally.MethodID, m *tally.MethodReport) string {
-	return fmt.Sprintf("service %s: the %s keeps failing, for %v now: %s. Fix the cause before the calls run out of tries; ringcore service pending %[1]s lists those that have some left (%[5]d)",
+	return fmt.Sprintf("service %s: the %s keeps failing, for %v now: %s. Fix the cause, and the calls that have tries left go on by themselves. "+
+		"ringcore service pending %[1]s lists those outside batches (%[5]d)",
 		id.Service, kindAndName(id), m.Failing.Round(time.Second), m.Error, m.Retrying)
 }
 
@@ -84,6 +85,7 @@ func stuckWarning(c tally.Cause, runs int64) string {
 	if c.Method == "" {
 		return fmt.Sprintf("service %s: runs of %s %s (%d). See why with ringcore workflow list %[1]s --state %[5]s", c.Service, c.Workflow, what, runs, c.State)
 	}
-	return fmt.Sprintf("service %s: runs of %s %s because %s ran out of tries (%d). Fix the cause, then run ringcore workflow retry %[1]s --state %[6]s",
+	return fmt.Sprintf("service %s: runs of %s %s because %s ran out of tries (%d). Fix the cause, then run ringcore workflow retry %[1]s --state %[6]s. "+
+		"A task with Retry: typed.Retry{For: typed.Forever} waits out an outage instead",
 		c.Service, c.Workflow, what, c.Method, runs, c.State)
 }

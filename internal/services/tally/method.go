@@ -75,10 +75,12 @@ func (m *Method) CountTry(result Result, began time.Time, err error) {
 }
 
 // A method keeps failing if one stored call has failed failingTries times and is failingTime old, or if its streak has
-// such a lead and length. The streak is for calls that give up early, and so leave no record.
+// such a lead and length. The streak is for calls that give up early, and so leave no record. From failingAge on, one
+// failure of any kind is enough: a try may take long, or ask for a long pause.
 const (
 	failingTries = 3
 	failingTime  = time.Minute
+	failingAge   = 10 * time.Minute
 
 	longestLead  = 20               // so this many successes end any streak
 	streakLife   = 3 * time.Minute  // after the last failure

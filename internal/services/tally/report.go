@@ -101,8 +101,8 @@ func (q *queue) report(now time.Time) *MethodReport {
 	if q.waiting > 0 {
 		r.Oldest = now.Sub(q.firstDue)
 	}
-	if age := now.Sub(q.failingSince); !q.failingSince.IsZero() && age >= failingTime {
-		r.Failing = age
+	if !q.failingAt.IsZero() && !now.Before(q.failingAt) {
+		r.Failing = now.Sub(q.failingSince)
 		r.Error = printable(q.text, maxError)
 	}
 	return r

@@ -19,7 +19,8 @@ type queue struct {
 	firstDue time.Time
 
 	retrying     int64
-	failingSince time.Time // of the oldest call that has had failingTries; zero if none has
+	failingAt    time.Time // when the first of them counts as one that keeps failing; zero if there is none
+	failingSince time.Time // when that call began
 	text         string    // its last error
 }
 
@@ -44,8 +45,19 @@ func (s *Stock) AddWaiting(m *Method, due time.Time) {
 func (s *Stock) AddRetrying(m *Method, since time.Time, tries int, lastError string) {
 	q := s.queues[m]
 	q.retrying++
-	isOldest := q.failingSince.IsZero() || since.Before(q.failingSince)
-	if tries >= failingTries && isOldest {
+	s.set(m, q)
+	s.AddFailing(m, since, tries, lastError)
+}
+
+// AddFailing is AddRetrying for a call that is not to be counted, or has been.
+func (s *Stock) AddFailing(m *Method, since time.Time, tries int, lastError string) {
+	at := since.Add(failingAge)
+	if tries >= failingTries {
+		at = since.Add(failingTime)
+	}
+	q := s.queues[m]
+	if q.failingAt.IsZero() || at.Before(q.failingAt) {
+		q.failingAt = at
 		q.failingSince = since
 		q.text = lastError
 	}

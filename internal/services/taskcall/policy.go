@@ -26,6 +26,9 @@ const (
 	maxBusyJitter = 10 * time.Second
 )
 
+// Forever is typed.Forever: 146 years, which can be added to any age without an overflow.
+const Forever time.Duration = 1 << 62
+
 // Policy is how the tasks of one declaration run. It is not stored, so a new one also holds for those that wait. The
 // zero value is the default.
 type Policy struct {
@@ -33,6 +36,8 @@ type Policy struct {
 	Timeout time.Duration
 	Retry   Retry
 	AtOnce  int
+	// RetriesAtLimit says that the node's task limit costs one try. Otherwise it ends the task.
+	RetriesAtLimit bool
 }
 
 // Declarer is a vnode whose tasks have policies.
@@ -48,6 +53,8 @@ func (p *Policy) Check() error {
 		return fmt.Errorf("the task %q has a negative Timeout, Retry.For or Retry.MaxPause: leave it zero for the default", p.Name)
 	case p.Retry.Tries < 0 || p.Retry.Tries > maxTries:
 		return fmt.Errorf("the task %q has Retry.Tries %d: choose 1 to %d, or set only Retry.For", p.Name, p.Retry.Tries, maxTries)
+	case p.Retry.For == Forever && p.Retry.Tries > 0:
+		return fmt.Errorf("the task %q has both Retry.Tries and Retry.For: typed.Forever, which never runs out of tries: remove one of them", p.Name)
 	case p.AtOnce < 0 || p.AtOnce > maxAtOnce:
 		return fmt.Errorf("the task %q has AtOnce %d: choose 1 to %d", p.Name, p.AtOnce, maxAtOnce)
 	}

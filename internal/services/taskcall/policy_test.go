@@ -1,7 +1,10 @@
 package taskcall
 
 import (
+	"errors"
 	"io"
+	"maps"
+	"slices"
 	"testing"
 	"time"
 )
@@ -16,5 +19,35 @@ func TestBusyWithoutAPauseBacksOff(t *testing.T) {
 	}
 	if tries > 60 || age < r.For-time.Second || age > r.For {
 		t.Errorf("%d tries in %v", tries, age)
+	}
+}
+
+func TestForeverNeverRunsOut(t *testing.T) {
+	const year = 365 * 24 * time.Hour
+	down := errors.New("down")
+	for _, failure := range []error{down, &BusyError{Err: down}, &BusyError{Err: down, Pause: year}} {
+		for _, age := range []time.Duration{-year, 0, 100 * year} {
+			if next := (Retry{For: Forever}).After(failure, 256, age); next == nil || next.Pause < time.Minute || next.Pause > patience+maxBusyJitter {
+				t.Errorf("at the age of %v, %#v is followed by %+v", age, failure, next)
+			}
+		}
+	}
+	if p := (Policy{Retry: Retry{For: Forever, Tries: 3}}); p.Check() == nil {
+		t.Error("Forever passes with a limit of tries")
+	}
+}
+
+func TestTasksThatFailedTogetherComeBackApart(t *testing.T) {
+	const tasks = 10_000
+	perSecond := make(map[time.Duration]int)
+	for range tasks {
+		var age time.Duration
+		for attempt := 1; age < 15*time.Minute; attempt++ {
+			age += Retry{For: Forever}.After(errors.New("down"), attempt, age).Pause
+		}
+		perSecond[age.Truncate(time.Second)]++
+	}
+	if most := slices.Max(slices.Collect(maps.Values(perSecond))); most > tasks/50 {
+		t.Errorf("%d of %d tasks come back in one second", most, tasks)
 	}
 }

@@ -6,15 +6,13 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/services/txstate"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
 // Tx is the underlying type of vnodes.Tx. The host fills in its Call and converts the
 // pointer, which allocates nothing.
-type Tx[R any] struct{ call Call[R] }
-
-// Call returns the state of t. vnodes.Tx does not inherit this method.
-func (t *Tx[R]) Call() *Call[R] { return &t.call }
+type Tx[R any] = txstate.Tx[Call[R]]
 
 // Call is the state of one call to a user's vnode. Each query allocates one, so the small fields stand together.
 type Call[R any] struct {
@@ -83,6 +81,7 @@ type Host[R any] interface {
 	CountRun(workflow, outcome string)
 	MarkRun(workflow, state, method string, until time.Time) error
 	UnmarkRun() error
+	txstate.Tasks
 }
 
 // Map implements one call of a method of vnodes.Map.

@@ -1,7 +1,6 @@
 package batch
 
 import (
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -29,10 +28,6 @@ const (
 	maxRetryAfter = 24 * time.Hour // as in typed.RetryAfter
 	newAfterPause = 100            // see orderAfterPause
 
-	failingPatience = time.Minute
-	busyPatience    = time.Hour       // replaces it for a RetryAfter
-	failingReminder = 5 * time.Minute // the default of Retry.MaxPause
-
 	// costOfSkip counts against a turn for each item that a retry passes over.
 	costOfSkip = 64
 	// smallResult is the size up to which a result or an error's text is kept even without room.
@@ -48,6 +43,12 @@ func (pump Pump) itemTag(b *record.Batch, item int) string {
 
 // TakeOutcome counts the outcome of a try, and returns the new entry of its item.
 func (pump Pump) TakeOutcome(b *record.Batch, item int, tried *typed.Tried) record.Entry {
+	e := pump.entryAfter(b, item, tried)
+	pump.trackOutage(b, tried, e.State)
+	return e
+}
+
+func (pump Pump) entryAfter(b *record.Batch, item int, tried *typed.Tried) record.Entry {
 	if tried.Problem == nil {
 		return pump.takeResult(b, tried.Value)
 	}
@@ -94,23 +95,6 @@ func orderAfterPause(p *record.Pass, firstTry time.Time) {
 	}
 }
 
-// noteFailure warns of an outage. The node cannot, since it does not see the tries that wait in a batch.
-func (pump Pump) noteFailure(b *record.Batch, tried *typed.Tried) {
-	p := &b.Pass
-	p.LastError = fmt.Sprintf("%.300s", tried.Problem.Error())
-	patience := failingPatience
-	switch {
-	case tried.RetryAfter != nil:
-		patience = busyPatience
-	case record.IsRefusal(tried.Problem):
-		return
-	}
-	p.FailingFrom = cmp.Or(p.FailingFrom, pump.Tx.Now().UnixMicro())
-	if d := pump.Tx.Now().Sub(record.TimeOf(p.FailingFrom)); d >= patience {
-		pump.Store.Warn("batch_failing", failingReminder, fmt.Sprintf("has had only failures in %v for %v: %s", b.Step, d.Round(time.Second), p.LastError))
-	}
-}
-
 func (pump Pump) takeResult(b *record.Batch, value []byte) record.Entry {
 	b.Succeeded++
 	b.Pass.FailingFrom = 0
@@ -136,17 +120,22 @@ func takeFailure(b *record.Batch, p typed.Problem) record.Entry {
 
 // Advance starts or cancels what it can, and stores the batch. If nothing is left to do, the step gets its outcome.
 func (pump Pump) Advance(b *record.Batch) {
+	p := &b.Pass
 	var again int64
-	if b.Step.Progress == record.StepCanceling {
+	switch {
+	case b.Step.Progress == record.StepCanceling:
 		again = pump.cancelTries(b)
-	} else {
+	case p.Waking != 0:
+		again = pump.bringForward(b)
+	default:
 		again = pump.startTries(b)
 	}
-	switch p := &b.Pass; {
-	case again == noTime && p.Running == 0:
+	if again == noTime && p.Running == 0 {
 		pump.Tx.Cancel(pump.Header.Tag(b.Step))
 		pump.endBatch(b)
-	case again == noTime: // the next outcome moves it on
+	}
+	switch again := min(again, pump.reportOutage(b)); {
+	case again == noTime: // it has ended, or the next outcome moves it on
 	case p.Timer == 0, again < p.Timer:
 		p.Timer = again
 		pump.SetPumpTimer(b.Step, record.TimeOf(again))
@@ -262,6 +251,7 @@ func (pump Pump) CancelTriesNow(steps []*record.Step) {
 // cancelTries returns the present time if it has left some to the next turn, and else noTime.
 func (pump Pump) cancelTries(b *record.Batch) (again int64) {
 	p := &b.Pass
+	pump.endOutage(b)
 	if p.Waiting > 0 {
 		pump.Tx.Map(record.ValuesMap).DeleteRange(b.Key(record.WaitingSection), b.Key(record.WaitingSection+1))
 		p.Waiting = 0
@@ -283,6 +273,7 @@ func (pump Pump) cancelTries(b *record.Batch) (again int64) {
 
 // endBatch gives the step the outcome that tells a retry of the run whether to begin it again.
 func (pump Pump) endBatch(b *record.Batch) {
+	pump.endOutage(b)
 	exhausted := b.FirstFailure(pump.Tx, record.ItemExhausted)
 	b.OnlyRefused = exhausted == nil && b.Unfinished() == 0
 	var problem *typed.Problem

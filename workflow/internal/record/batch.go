@@ -76,6 +76,16 @@ type Pass struct {
 	NewFirst    int    `json:"new_first,omitzero"`    // how many more new items start before the waiting tries
 	FailingFrom int64  `json:"failing_from,omitzero"` // the first unexpected failure or RetryAfter since the last success
 	LastError   string `json:"last_error,omitempty"`
+
+	Waking int64  `json:"waking,omitzero"` // during a wake: the first due time that it has yet to bring forward
+	Outage Outage `json:"outage,omitzero"`
+}
+
+// Outage describes the oldest item that is known to wait for another try. It is zero if none does.
+type Outage struct {
+	Since    int64 `json:"since"`              // its first try
+	Tries    int   `json:"tries"`              // that have failed
+	ReportAt int64 `json:"report_at,omitzero"` // when the node is told again
 }
 
 // Batch is a BatchRecord with what one turn has read of it.

@@ -28,7 +28,7 @@ type ChildFailure struct {
 	// Undecided says that the child has run out of tries, or has failed by its parent's cancel. Its function may have made
 	// that look like a refusal.
 	Undecided bool `json:"undecided,omitzero"`
-	// Repeatable says that riskOfRepeating has found nothing.
+	// Repeatable says that Planner.RiskOfRepeating has found nothing.
 	Repeatable bool `json:"repeatable,omitzero"`
 	// Stopped says that somebody other than its parent has cancelled or killed it.
 	Stopped bool `json:"stopped,omitzero"`
@@ -44,8 +44,11 @@ func parseChildFailure(value []byte) (f ChildFailure) {
 	return f
 }
 
-// SendAgainAfterRetry ends the text of a conflict. Journals store it, and Store.Unexpected reads it, so it must not change.
+// SendAgainAfterRetry ends the text of a conflict. Journals store it, so it must not change.
 const SendAgainAfterRetry = "the signal was not stored: send it again if the run is retried"
+
+// isRejectedSignal is the only function that decides by the text of an error. Nodes of all releases send that text.
+func isRejectedSignal(p *typed.Problem) bool { return strings.HasSuffix(p.Detail, SendAgainAfterRetry) }
 
 // Unexpected reports whether a step has ended without a decision of the other side: it was not refused or cancelled.
 func (st *Store) Unexpected(s *Step) bool {
@@ -54,7 +57,7 @@ func (st *Store) Unexpected(s *Step) bool {
 		return false
 	}
 	undeclaredOfTask := s.Kind.RunsTasks() && !p.Declared // those are tried again whatever their status
-	signalMetOutage := s.Kind == CallStep && strings.HasSuffix(p.Detail, SendAgainAfterRetry)
+	signalMetOutage := s.Kind == CallStep && isRejectedSignal(p)
 	return p.Status >= 500 || undeclaredOfTask || signalMetOutage || s.ChildFailure(st.tx).Undecided
 }
 

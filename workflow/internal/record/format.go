@@ -8,7 +8,8 @@ import "encoding/binary"
 //	1:    … len(name) u32 | len(key) u32 | name | key | rest: value
 //	2:    … ticket u32 | argsSize u32 | texts: name, bucket, key, value, additions
 //
-// The additions are usually empty. Else they are the text IDName, and then the fields of later releases.
+// The additions are usually empty. Else they are the text IDName, perhaps followed by the tries (a uvarint, and the last
+// error as a text), and then by the fields of later releases.
 // A step of format 2 says where it ends, so several can share a record.
 const (
 	Format1  = 1
@@ -51,11 +52,18 @@ func (s *Step) encode() []byte {
 }
 
 func (s *Step) additions() []byte {
-	if s.IDName == "" && len(s.more) == 0 {
+	onlyName := s.Tries == Tries{} && len(s.more) == 0
+	if s.IDName == "" && onlyName {
 		return nil
 	}
 	b := binary.AppendUvarint(nil, uint64(len(s.IDName)))
 	b = append(b, s.IDName...)
+	if onlyName {
+		return b
+	}
+	b = binary.AppendUvarint(b, uint64(s.Tries.Count))
+	b = binary.AppendUvarint(b, uint64(len(s.Tries.LastError)))
+	b = append(b, s.Tries.LastError...)
 	return append(b, s.more...)
 }
 
@@ -121,13 +129,27 @@ func parseFormat2(s *Step, b []byte) *Step {
 	s.Bucket = string(texts[1])
 	s.Key = string(texts[2])
 	s.Value = texts[3]
-	if additions := texts[4]; len(additions) > 0 {
-		idName, more, ok := cutText(additions)
-		if !ok {
-			return nil
-		}
-		s.IDName = string(idName)
-		s.more = append(s.more, more...)
+	return parseAdditions(s, texts[4])
+}
+
+func parseAdditions(s *Step, b []byte) *Step {
+	if len(b) == 0 {
+		return s
 	}
+	idName, rest, ok := cutText(b)
+	if !ok {
+		return nil
+	}
+	s.IDName = string(idName)
+	if len(rest) == 0 {
+		return s
+	}
+	count, n := binary.Uvarint(rest)
+	lastError, more, ok := cutText(rest[max(n, 0):])
+	if n <= 0 || !ok {
+		return nil
+	}
+	s.Tries = Tries{Count: int(count), LastError: string(lastError)}
+	s.more = append(s.more, more...)
 	return s
 }

@@ -8,7 +8,7 @@ import (
 
 func FuzzStep(f *testing.F) {
 	for _, ticket := range []uint32{0, 7} {
-		s := Step{Target: Target{CallStep, "bank/pay", "b", "ann"}, Ticket: ticket, Value: []byte("1"), IDName: "bill", more: []byte("later")}
+		s := Step{Target: Target{CallStep, "bank/pay", "b", "ann"}, Ticket: ticket, Value: []byte("1"), IDName: "bill", Tries: Tries{3, "down"}, more: []byte("later")}
 		f.Add(s.encode())
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {

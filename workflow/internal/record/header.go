@@ -94,6 +94,8 @@ type Header struct {
 	RetriedAlone     bool `json:"retried_alone,omitzero"`      // it is no Child until its parent comes back to it
 	Retries          int  `json:"retries,omitzero"`
 
+	EarlierErrors []EarlierError `json:"earlier_errors,omitempty"` // the latest that retries have taken back
+
 	FormerParents []Parent `json:"former_parents,omitempty"` // those that have got its last failure
 
 	Course  Course `json:"course,omitzero"`
@@ -104,6 +106,14 @@ type Header struct {
 
 // IsChild reports whether only other runs have started the run.
 func (h *Header) IsChild() bool { return h.Child || h.RetriedAlone }
+
+// EarlierError is why a run had failed or was held, before a retry.
+type EarlierError struct {
+	At    int64  `json:"at"`
+	Step  int    `json:"step,omitzero"` // from 1; 0 if it is the run's own error
+	Name  string `json:"name,omitempty"`
+	Error string `json:"error"`
+}
 
 // Hold says why a run is held.
 type Hold struct {
@@ -246,4 +256,10 @@ func (g *Gathering) Count(s *Step) {
 	} else {
 		g.Open = 0
 	}
+}
+
+// MayResume reports whether the run has ended in a way that a retry, of it or of its parent, may take back.
+func (h *Header) MayResume() bool {
+	canceledByParent := h.State == Canceled && h.CanceledByParent
+	return h.State == Failed || canceledByParent
 }

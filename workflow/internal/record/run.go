@@ -4,6 +4,7 @@ import (
 	"maps"
 
 	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/internal/services/txstate"
 )
 
 // Run is the records of a run, as one command sees them. It holds only references, so its copies share them.
@@ -32,3 +33,6 @@ func (r Run) Scratch(tx *ringcore.Tx) Run {
 func (r Run) AsParent(s *Step) Parent {
 	return Parent{Service: r.Service, Key: string(r.Tx.Key()), Tag: r.Header.Tag(s)}
 }
+
+// Tasks returns what the node can do about the run's tasks, in a command.
+func (r Run) Tasks() txstate.Tasks { return txstate.Of(r.Tx).Host }

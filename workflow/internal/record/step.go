@@ -3,10 +3,12 @@ package record
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
 
 	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/internal/services/txstate"
 	"github.com/ringcore/ringcore/typed"
 )
 
@@ -63,6 +65,7 @@ type Step struct {
 	Ticket   uint32 // random; tells its answer from that of a step which a restore has removed. 0 in format 1
 	Value    []byte // JSON: its result or its storedProblem; empty if that is in ValuesMap
 	IDName   string // the name of its task from which its ID follows, unless that is name; not stored in format 1
+	Tries    Tries  // of a task that has failed at least once; not stored in format 1
 	more     []byte // fields of later releases, which this one keeps
 
 	// These are not stored.
@@ -71,9 +74,33 @@ type Step struct {
 	Batch   *Batch // see LoadBatch
 }
 
+// Tries is the tries of a step that have ended, also before a retry of its run.
+type Tries struct {
+	Count     int
+	LastError string
+}
+
+// CountTries adds the tries of a task that has ended. problem is nil if its last try has succeeded.
+func (s *Step) CountTries(earlier txstate.FailedTries, problem *typed.Problem) {
+	canceled := problem != nil && errors.Is(problem, typed.ErrCanceled)
+	text := cmp.Or(earlier.LastError, s.Tries.LastError)
+	if problem != nil && !canceled {
+		text = problem.Error()
+	}
+	if s.Kind != TaskStep || text == "" {
+		return
+	}
+	s.Tries.LastError = fmt.Sprintf("%.300s", text)
+	s.Tries.Count += earlier.Count
+	if !canceled {
+		s.Tries.Count++
+	}
+}
+
 // Seen is what one replay has done with a step. Each replay has its own copy of the steps.
 type Seen struct {
 	Read      bool // it has counted the value against its limit
+	Updates   bool // the local step is an Update
 	Sighted   bool // it has read the step's error, or cancelled the step
 	Gathered  bool // it has passed a wait for the step
 	Won       bool // the step has won a First
@@ -100,7 +127,7 @@ func (s *Step) String() string { return fmt.Sprintf("step %d (%s)", s.Index+1, s
 
 // Successor returns the step that a retry begins in place of s. It has the same due time, and the same ID.
 func (s *Step) Successor(to Target) *Step {
-	next := &Step{Index: s.Index, Target: to, Due: s.Due, Retaken: true}
+	next := &Step{Index: s.Index, Target: to, Due: s.Due, Tries: s.Tries, Retaken: true}
 	if s.Kind == TaskStep && s.Format() >= Format2 {
 		next.IDName = cmp.Or(s.IDName, s.Name)
 	}

@@ -9,6 +9,22 @@ import (
 	"github.com/ringcore/ringcore/workflow/internal/replay"
 )
 
+// RiskOfRepeating returns why a parent that starts afresh should not repeat this child, which has ended; "" if it may.
+// One that has completed is like any other step of its parent, unless somebody has had a part in it.
+func (p Planner) RiskOfRepeating() string {
+	switch risk := p.riskBeyondSteps(); {
+	case risk != "":
+		return risk
+	case p.HasOpenSteps():
+		return "Some of its steps are still open"
+	case p.replay.Origin.Latest != nil:
+		return "Its steps before its last Restart are unknown, and would happen twice"
+	case p.Header.State == record.Completed:
+		return p.riskOfOverturning(p.replay.Steps)
+	}
+	return p.riskOfAfresh(p.audit())
+}
+
 // doubtOfChildren follows a replay. It names a child that the failure has cancelled, and whose result a retry would
 // take for that of its whole work; "" if there is none.
 func (p Planner) doubtOfChildren(cause *replay.Sighting) string {
@@ -33,9 +49,9 @@ func (p Planner) WarnOfUnusedUndos() {
 	if p.Header.State != record.Completed {
 		return
 	}
-	replay := p.replay.DryRun()
-	_, _ = replay.ReplayEnded() // only what it registers matters
-	if len(replay.Undos) > 0 {
+	dry := p.replay.DryRun()
+	_, _ = dry.ReplayEnded() // only what it registers matters
+	if len(dry.Undos) > 0 {
 		p.Store.Notice(record.DoubtfulRun, "unused undos", "is repeated for a parent that has started afresh. It had completed, so its own Undo functions never ran: "+
 			"check that those of its parent have reversed its work")
 	}

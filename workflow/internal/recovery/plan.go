@@ -24,6 +24,8 @@ func Of(r *replay.Replay) Planner { return Planner{Run: r.Run, replay: r} }
 type Reply struct {
 	Action string `json:"action"`           // one of the next three
 	Reason string `json:"reason,omitempty"` // why the run was not resumed
+	// Repeats lists the steps that a start afresh by key takes again, although they may have taken effect.
+	Repeats string `json:"repeats,omitempty"`
 }
 
 // The actions of a retry.
@@ -75,34 +77,67 @@ func (p Planner) PlanHeld(options event.RetryOptions) Plan {
 // PlanEnded plans the retry of a run that has ended without completing.
 func (p Planner) PlanEnded(options event.RetryOptions) Plan {
 	h := p.Header
+	past := p.audit() // first, since ReplayEnded forgets where the run has failed
 	undoFrom, failure := p.replay.ReplayEnded()
 	if why := p.whySkipped(options); why != "" {
 		return PlanTo(Skipped, why)
 	}
 	steps, cause := p.repeatable(0, p.refusalsStand(options))
 	why := p.whyNotResumable(undoFrom, failure, cause != nil || options.Uncanceled)
-	risk := p.RiskOfAfresh(undoFrom, failure)
 	switch {
 	case (h.Withdrawn || h.MissedCancel()) && h.State == record.Failed && !options.Forced():
-		return PlanTo(Refused, "it was cancelled or killed after its failure. Free it, or retry it afresh by its key to override that")
+		return PlanTo(Refused, "it was cancelled or killed after its failure. Check it, and free it")
 	case p.replay.Code.Functions[h.Workflow] == nil:
 		return PlanTo(Refused, NeedsRelease(p.replay.Reason))
 	case why == "":
 		return p.planResume(steps, cause, options)
-	case options.Bulk && risk != "" && why == p.replay.Reason:
-		return PlanTo(Refused, NeedsRelease(why)+". "+risk+": check the run before you retry it afresh by its key")
-	case options.Bulk && risk != "":
-		return PlanTo(Refused, why+". "+risk+": check the run, and then free it or retry it afresh by its key")
-	case !options.Afresh && why == p.replay.Reason:
-		return PlanTo(Refused, NeedsRelease(why)+", or retry it afresh to take all its steps again")
-	case !options.Afresh && risk != "":
-		return PlanTo(Refused, why+". "+risk+". Retry it afresh to take all its steps again in spite of that")
+	}
+	return p.planAfresh(why, past, options)
+}
+
+// planAfresh is for a run that cannot be resumed.
+func (p Planner) planAfresh(why string, past audit, options event.RetryOptions) Plan {
+	const advice = ". Check the run, do by hand what is still needed, and free it"
+	switch risk := p.riskOfAfresh(past); {
+	case risk != "" && !options.Forced():
+		return PlanTo(Refused, why+". "+risk+advice)
 	case !options.Afresh:
-		return PlanTo(Refused, why+". Retry it afresh to take all its steps again")
-	case h.Closing || p.HasOpenSteps():
+		return PlanTo(Refused, why+advice)
+	case p.Header.Closing || p.HasOpenSteps():
 		return PlanTo(Refused, "some of its steps are still open. Wait until they have ended")
 	}
-	return PlanTo(StartedAfresh, why)
+	plan := PlanTo(StartedAfresh, why)
+	if !options.Bulk {
+		plan.Repeats = past.String()
+	}
+	return plan
+}
+
+// PlanCompleted plans the retry of a completed run. Each returns no error for items that have run out of tries.
+func (p Planner) PlanCompleted(options event.RetryOptions) Plan {
+	last := p.UnfinishedBatch()
+	if last == nil || options.Bulk {
+		return PlanTo(Skipped, "it is completed")
+	}
+	_, _ = p.replay.ReplayEnded() // only whether it fits matters
+	if p.replay.Stopped == replay.Misfits || p.replay.Taken < len(p.replay.Steps) {
+		return PlanTo(Refused, NeedsRelease("the code no longer takes the steps of its journal"))
+	}
+	steps, cause := p.repeatable(last.Index, true)
+	return p.planResume(steps, cause, options)
+}
+
+// UnfinishedBatch returns the last step of a run that completes, if that is a batch with items that have run out of
+// tries, and neither a parent nor a cancel stands against a retry; else nil.
+func (p Planner) UnfinishedBatch() *record.Step {
+	steps := p.replay.Steps
+	if len(steps) == 0 || p.Header.IsChild() || p.Header.Cancels > 0 {
+		return nil
+	}
+	if last := steps[len(steps)-1]; last.Kind == record.EachStep && p.Store.Unexpected(last) {
+		return last
+	}
+	return nil
 }
 
 // refusalsStand follows the replay of a run that has ended. A refused step is repeated only if nothing else has made the
@@ -158,7 +193,7 @@ func (p Planner) whyNotResumable(undoFrom *int, failure error, mayEndOtherwise b
 	case forward < len(p.replay.Steps), len(p.Header.Course.SkippedUndos) > 0:
 		return "it has been undone"
 	case p.replay.Stopped == replay.Misfits:
-		return p.replay.Reason
+		return NeedsRelease(p.replay.Reason)
 	case p.replay.Taken < len(p.replay.Steps):
 		return fmt.Sprintf("the journal has %v, and the code ends before that", p.replay.Steps[p.replay.Taken])
 	case mayEndOtherwise, failure == nil, replay.IsRestart(failure):
@@ -184,11 +219,11 @@ func (p Planner) planResume(steps []int, cause *replay.Sighting, options event.R
 		case p.leftBehind(s, cause):
 			dormant = append(dormant, i)
 		case s.Kind.ActsOutside() && p.Header.PrecedesCancel(s) && !p.Header.CanceledByParent && !options.Forced():
-			return PlanTo(Refused, fmt.Sprintf("it was cancelled after it had begun %v. Free it, or retry it afresh by its key to repeat that step", s))
+			return PlanTo(Refused, fmt.Sprintf("it was cancelled after it had begun %v. Check it, and free it", s))
 		}
-		if s.Kind == record.TaskStep && s.Format() == record.Format1 && !options.Afresh {
+		if s.Kind == record.TaskStep && s.Format() == record.Format1 && !options.Forced() {
 			return PlanTo(Refused, fmt.Sprintf("it began under an older version of Ringcore, which has not kept the run.ID of %v. "+
-				"Retry it afresh to go on at that step with a new ID", s))
+				"Under a new ID it could happen twice: check whether it has taken effect", s))
 		}
 	}
 	return Plan{Reply: Reply{Action: Resumed}, Steps: steps, Dormant: dormant, Cause: cause, Doubt: doubt}

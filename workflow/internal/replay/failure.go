@@ -1,9 +1,7 @@
 package replay
 
 import (
-	"errors"
 	"slices"
-	"strings"
 
 	"github.com/ringcore/ringcore/typed"
 	"github.com/ringcore/ringcore/workflow/internal/record"
@@ -25,7 +23,7 @@ type Sighting struct {
 // Sightings are those of one call, in their order.
 type Sightings struct {
 	All []Sighting
-	// final counts those on which the journal may depend, since the function has taken a step after them, or a cancel
+	// Final counts those on which the journal may depend, since the function has taken a step after them, or a cancel
 	// has ended a later wait.
 	Final int
 }
@@ -40,9 +38,15 @@ func (r *Replay) Sight(s *record.Step, read bool) {
 	}
 }
 
-// carries reports whether a function's failure includes the error of s, which has failed.
-func (d Diagnosis) carries(failure error, s *record.Step) bool {
-	return strings.Contains(failure.Error(), s.Problem(d.replay.Tx).Error()) || d.batchExplains(s, failure)
+// Track notes that the function gets p as the error of s. The step is later found by that pointer, whatever the texts say.
+func (d Diagnosis) Track(p *typed.Problem, s *record.Step) *typed.Problem {
+	record.Put(&d.replay.sources, p, s)
+	return p
+}
+
+// Carries reports whether a function's failure wraps or joins the error of s.
+func (d Diagnosis) Carries(failure error, s *record.Step) bool {
+	return slices.ContainsFunc(record.ProblemsIn(failure), func(p *typed.Problem) bool { return d.replay.sources[p] == s })
 }
 
 // exhaustedStep returns the step that has run out of tries, and so made the function return failure; nil if there is none.
@@ -53,12 +57,14 @@ func (d Diagnosis) exhaustedStep(failure error) *record.Step {
 	if d.replay.EndsByCancel(failure) {
 		return d.exhaustedCleanUp(failure)
 	}
+	// The function may have put an unexpected error of its own in the place of the step's.
+	replaced := len(record.ProblemsIn(failure)) == 0 && typed.ProblemOf(failure).Status >= 500
 	for i, g := range slices.Backward(d.replay.Sightings.All) {
 		if !g.Read || !d.replay.Store.Unexpected(g.Step) {
 			continue
 		}
 		last := i >= d.replay.Sightings.Final // the function has taken no step since, so it has not dealt with the error
-		if last || explains(g.Step.Problem(d.replay.Tx), failure) || d.batchExplains(g.Step, failure) {
+		if last || replaced || d.Carries(failure, g.Step) {
 			return g.Step
 		}
 	}
@@ -72,46 +78,11 @@ func (d Diagnosis) exhaustedCleanUp(failure error) *record.Step {
 		if !g.Read || d.replay.Header.PrecedesCancel(g.Step) || !d.replay.Store.Unexpected(g.Step) {
 			continue
 		}
-		if d.carries(failure, g.Step) {
+		if d.Carries(failure, g.Step) {
 			return g.Step
 		}
 	}
 	return nil
-}
-
-// explains reports whether the unexpected problem of a step is the likely cause of a function's failure.
-func explains(p *typed.Problem, failure error) bool {
-	wrapped := record.ProblemsIn(failure)
-	if len(wrapped) == 0 { // the function has put an error of its own in the place of the step's
-		return typed.ProblemOf(failure).Status >= 500 || strings.Contains(failure.Error(), p.Error())
-	}
-	onlyRefusals := true
-	for _, ofStep := range wrapped {
-		refusal := ofStep.Declared && ofStep.Status < 500 && !errors.Is(ofStep, typed.ErrCanceled)
-		if ofStep.Detail == p.Detail && (!refusal || ofStep.Code == p.Code) { // only an undecided child's problem is a refusal
-			return true
-		}
-		onlyRefusals = onlyRefusals && refusal
-	}
-	return !onlyRefusals && strings.Contains(failure.Error(), p.Error())
-}
-
-// batchExplains is explains for a batch with items that have run out of tries. The function may return any item's error.
-func (d Diagnosis) batchExplains(s *record.Step, failure error) bool {
-	if s.Kind != record.EachStep {
-		return false
-	}
-	details := make(map[string]bool)
-	for _, ofItem := range record.ProblemsIn(failure) {
-		details[ofItem.Detail] = true
-	}
-	if len(details) == 0 {
-		return false
-	}
-	b := s.LoadBatch(d.replay.Tx)
-	return slices.ContainsFunc(b.LoadEntries(d.replay.Tx), func(e record.Entry) bool {
-		return e.State == record.ItemExhausted && details[b.ProblemOf(e).Detail]
-	})
 }
 
 // ExhaustedInUndo returns the method that holds the run, since it ran out of tries in an Undo function; "" if none does.

@@ -66,7 +66,7 @@ func (j Judge) warnOfLateDeadline(winner *record.Step, rivals []*record.Step) {
 	case i < 0:
 	case winner.Seen.Shortened:
 		j.replay.Store.Notice(record.DoubtfulRun, "retried deadline", "has timed out by a timer, most of whose time had passed before its retry, so %v did not get its full time. "+
-			"Check the retried runs, and retry them afresh by their keys if that work is still wanted", rivals[i])
+			"Check the retried runs, and whether that work is still wanted", rivals[i])
 	case late >= lateDeadline:
 		j.replay.Store.Notice(record.DoubtfulRun, "deadline", "has timed out by a timer that came %v late, as after an outage or a rollback. "+
 			"Its rival, %v, may have been in time: check the run", late.Round(time.Second), rivals[i])

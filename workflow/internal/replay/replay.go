@@ -224,9 +224,9 @@ func (r *Replay) Read(s *record.Step) ([]byte, error) {
 	case problem == nil:
 		return value, nil
 	case s.Format() == record.Format1: // a replay must decide as release 4 has
-		return nil, problem
+		return nil, r.Diagnosis().Track(problem, s)
 	default:
-		return nil, problem.MatchingText()
+		return nil, r.Diagnosis().Track(problem.MatchingText(), s)
 	}
 }
 

@@ -44,13 +44,14 @@ type Replay struct {
 	HeedsCancel bool // Canceled has returned true
 	Undoing     bool
 	UndoFrom    int // the steps that it had taken by then
-	Undos       []func() error
+	Undos       []Undo
 	InUndo      record.UndoCall // the present one
 	order       order
 	Position    int // counts the steps, waits and Undo functions that it has passed
 	gathered    int // results that it has first waited for since its last step
 	Sightings   Sightings
-	logger      *slog.Logger // nil until the function asks for it
+	sources     map[*typed.Problem]*record.Step // see Diagnosis.Track
+	logger      *slog.Logger                    // nil until the function asks for it
 
 	// How it has ended.
 	Stopped  Stop

@@ -6,6 +6,13 @@ import (
 	"github.com/ringcore/ringcore/workflow/internal/record"
 )
 
+// Undo is an Undo function that the workflow's function has registered.
+type Undo struct {
+	fn     func() error
+	Before int            // the index of the next step at that time
+	Steps  []*record.Step // that it has taken, once it has returned
+}
+
 // AddUndo is workflow.Run.Undo.
 func (r *Replay) AddUndo(fn func() error) {
 	if r.Enter() != nil {
@@ -14,7 +21,7 @@ func (r *Replay) AddUndo(fn func() error) {
 	if r.Undoing {
 		r.Misfit("an Undo function calls Undo")
 	}
-	r.Undos = append(r.Undos, fn)
+	r.Undos = append(r.Undos, Undo{fn: fn, Before: r.Taken})
 }
 
 // undoAll lets the open steps end, so that nothing happens after its compensation, and calls the Undo functions.
@@ -30,8 +37,9 @@ func (r *Replay) undoAll() {
 			r.passOver(skip)
 			continue
 		}
-		err := undo()
+		err := undo.fn()
 		r.proceed()
+		r.Undos[i].Steps = r.Steps[r.InUndo.From:r.Taken]
 		if err != nil {
 			r.Misfit("Undo function %d has failed after %d steps: %v", i+1, r.Taken, err)
 		}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/internal/services/tally"
+	"github.com/ringcore/ringcore/internal/services/txstate"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
@@ -161,17 +162,28 @@ func (n *count) addCall(c *calls.Call) error {
 	} else if !running {
 		n.AddWaiting(n.r.v.TallyOf(svc, c), time.UnixMicro(int64(c.Time)))
 	}
-	if c.Tries > 0 && !c.Lane.IsOutbox() { // there they are tries to deliver it
+	if c.HasFailed() && !c.Lane.IsOutbox() { // there they are tries to deliver it
 		n.AddRetrying(n.r.v.TallyOf(svc, c), time.UnixMicro(int64(c.ID)), c.Tries, c.Error)
 	}
 	return nil
 }
 
 func (n *count) addMark(c *calls.Call) error {
+	if f, isNote := c.Failing(); isNote {
+		n.addNote(&f)
+		return nil
+	}
 	m, err := c.Mark()
 	if err == nil && m.Until > n.now {
 		n.validUntil = min(n.validUntil, m.Until)
 		n.AddStuck(n.r.Tally.Cause(tally.Cause{Service: n.r.v.Service.Name, Workflow: m.Workflow, State: m.State, Method: m.Method}))
 	}
 	return err
+}
+
+func (n *count) addNote(f *txstate.Failing) {
+	if until := hidden.Time(f.Until); until > n.now {
+		n.validUntil = min(n.validUntil, until)
+		n.AddFailing(n.r.v.TallyOfTask(f.Task), f.Since, f.Count, f.LastError)
+	}
 }

@@ -106,17 +106,37 @@ func (t *taskTry) interrupted() tasks.Outcome {
 	return tasks.Outcome{Task: t.call, Interrupted: true, Err: errors.New(calls.InterruptedText), Again: &taskcall.Again{Pause: recheck, Free: true}}
 }
 
-// hung is the outcome of a try that has reached the task limit. It gets as long again to return, before its Else runs.
+// hung is the outcome of a try that has reached the task limit. It gets as long again to return, before the next try or
+// its Else runs.
 func (t *taskTry) hung(why error) tasks.Outcome {
 	t.end()
-	cmd, _ := t.otherwise(vnodes.Permanent(wire.Errorf(wire.Maybe, "%v", why)))
-	if cmd == nil {
-		return tasks.Outcome{Task: t.call, Err: vnodes.Permanent(why)}
+	o := tasks.Outcome{Task: t.call, Err: why}
+	var failure error = wire.Errorf(wire.Maybe, "%v", why)
+	if t.policy.RetriesAtLimit {
+		o.Again = t.nextTry(why)
+	} else {
+		failure = vnodes.Permanent(failure)
+	}
+	if o.Again == nil {
+		cmd, _ := t.otherwise(failure)
+		if cmd == nil {
+			return tasks.Outcome{Task: t.call, Err: vnodes.Permanent(why)}
+		}
+		o = tasks.Outcome{Task: t.call, Then: cmd}
 	}
 	if late := t.awaitStragglers(min(t.r.Handlers.TaskLimit(), stragglerPatience)); late != nil {
 		return *late
 	}
-	return tasks.Outcome{Task: t.call, Then: cmd}
+	if o.Again != nil {
+		t.retried.Store(true)
+	}
+	return o
+}
+
+// nextTry returns what the task's policy makes of a failure; nil if it has run out of tries.
+func (t *taskTry) nextTry(why error) *taskcall.Again {
+	age := t.r.Now().Sub(time.UnixMicro(int64(t.call.ID)))
+	return t.policy.Retry.After(why, t.call.Tries+1, age)
 }
 
 // execute is runTask, noted in the node's table.
@@ -160,11 +180,10 @@ func (t *taskTry) describe() vnodes.Run { return tasks.Describe(&t.call, t.r.v.S
 // failed is the outcome of a try that has returned an error.
 func (t *taskTry) failed(why error) tasks.Outcome {
 	c := &t.call
-	now := t.r.Now()
-	if calls.AwaitsUpgrade(why, c.ID, now) {
+	if calls.AwaitsUpgrade(why, c.ID, t.r.Now()) {
 		return tasks.Outcome{Task: *c, Err: why, Again: &taskcall.Again{Pause: calls.LackingPause - system.Below(calls.LackingPause/4), Free: true}}
 	}
-	again := t.policy.Retry.After(why, c.Tries+1, now.Sub(time.UnixMicro(int64(c.ID))))
+	again := t.nextTry(why)
 	if again != nil && !t.isFinal(why) {
 		t.retried.Store(true)
 		return tasks.Outcome{Task: *c, Err: why, Again: again}
@@ -180,10 +199,11 @@ func (t *taskTry) failed(why error) tasks.Outcome {
 	return tasks.Outcome{Task: *c, Err: vnodes.Permanent(why)}
 }
 
-// isFinal reports whether an error ends the task, whatever its policy.
+// isFinal reports whether an error ends the task, however many tries it has left.
 func (t *taskTry) isFinal(why error) bool {
 	_, busy := errors.AsType[*taskcall.BusyError](why)
-	refused := !busy && t.call.Envelope().Asked() && question.IsRefusal(why)
+	heedsRefusals := t.call.Envelope().Asked() || t.policy.Retry.For == taskcall.Forever
+	refused := !busy && heedsRefusals && question.IsRefusal(why)
 	return refused || errors.Is(why, bridge.ErrPermanent)
 }
 

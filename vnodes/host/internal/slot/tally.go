@@ -78,6 +78,14 @@ func (v *Vnode) TallyOf(svc *service.Service, c *calls.Call) *tally.Method {
 	return v.env.Tally.Method(svc.Name, c.Kind.String(), name)
 }
 
+// TallyOfTask is TallyOf for a task of the vnode's own service.
+func (v *Vnode) TallyOfTask(name string) *tally.Method {
+	if _, typed := v.Service.Proto.(vnodes.Describer); !typed {
+		name = ""
+	}
+	return v.env.Tally.Method(v.Service.Name, calls.Task.String(), []byte(name))
+}
+
 // Count adds the try to the node's figures. interrupted says that the node or a cancel has ended it.
 func (t Try) Count(err error, interrupted bool) {
 	if t.call.Kind != calls.Chore {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/services/calltrace"
+	"github.com/ringcore/ringcore/internal/services/txstate"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 )
 
@@ -53,6 +54,8 @@ type Call struct {
 	Claim Claim       // of a task
 	Last  LastCommand // of a claimed task
 	OfTry bool        // it is a command that a running task makes, and has no record
+
+	TaskTries *txstate.FailedTries // of a result whose task had failed before; not stored
 }
 
 // Parked reports whether c has failed for good.

@@ -92,6 +92,7 @@ func (store Store) Purge(o hidden.Owner) error {
 	for _, key := range pointers { // an older version leaves some that lead nowhere
 		store.Tx.Delete(key)
 	}
+	store.deleteNote(o, ownNoteID)
 	return store.DeleteMark(o)
 }
 

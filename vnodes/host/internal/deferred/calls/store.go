@@ -81,6 +81,9 @@ func (store Store) Put(c *Call) (err error) {
 		store.PutRecord(c.catalogKey(), nil)
 	}
 	store.nameTask(c)
+	if c.hasNote() {
+		store.putNote(c.Owner, c.ID, c.note())
+	}
 	store.save(s)
 	if c.Kind == Timer && c.Lane == hidden.Queue {
 		store.PutRecord(c.nameKey(), c.place())
@@ -110,6 +113,9 @@ func (store Store) Take(key []byte) (Call, bool, error) {
 		store.save(s)
 	}
 	store.unnameTask(&c)
+	if c.hasNote() {
+		store.deleteNote(c.Owner, c.ID)
+	}
 	store.Tx.Delete(key) // a copy, since the call's handler gets a part of key
 	store.free(&c, len(key)+len(value))
 	if c.Kind == Timer && (c.Lane == hidden.Queue || store.isNamed(&c)) {

@@ -59,6 +59,15 @@ func (store Store) TakeTask(o hidden.Owner, name string) (Call, bool, error) {
 	return store.takeNamedTask(o, hidden.NameKey(o, taskName+name))
 }
 
+// NamedTaskKey returns the key of the record of the owner's task of that name; nil if there is none.
+func (store Store) NamedTaskKey(o hidden.Owner, name string) []byte {
+	address, named := store.Tx.Get(hidden.NameKey(o, taskName+name))
+	if !named {
+		return nil
+	}
+	return keyAt(o, address)
+}
+
 // TakeCanceled is Take for what a cancel has made of the task c.
 func (store Store) TakeCanceled(c *Call) (Call, bool, error) {
 	return store.takeNamedTask(c.Owner, c.canceledKey())

@@ -2,6 +2,7 @@ package tasks
 
 import (
 	"github.com/ringcore/ringcore/internal/services/taskcall"
+	"github.com/ringcore/ringcore/internal/services/txstate"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 )
@@ -54,7 +55,11 @@ func (o *Outcome) take(store calls.Store) (*calls.Call, error) {
 
 // resultOf returns the call of the command that takes a task's result or failure.
 func resultOf(task *calls.Call, cmd []byte) *calls.Call {
-	return &calls.Call{ID: task.ID, Owner: task.Owner, Kind: calls.Result, Name: task.Name, Body: cmd, Trace: task.Trace, Chain: task.NextChain().AfterTask()}
+	result := &calls.Call{ID: task.ID, Owner: task.Owner, Kind: calls.Result, Name: task.Name, Body: cmd, Trace: task.Trace, Chain: task.NextChain().AfterTask()}
+	if task.HasFailed() {
+		result.TaskTries = &txstate.FailedTries{Count: task.Tries, LastError: task.Error}
+	}
+	return result
 }
 
 // enqueue leaves a result to a later step.

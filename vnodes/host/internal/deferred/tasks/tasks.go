@@ -108,3 +108,18 @@ func Wake(store calls.Store, c *calls.Call) error {
 	c.Time = hidden.Time(store.Tx.Now())
 	return store.Put(c)
 }
+
+// WakeNamed implements txstate.Tasks. It leaves a task alone that is due, since moving its record would fence a running try.
+func WakeNamed(store calls.Store, o hidden.Owner, name string) (written int, err error) {
+	store.Limit = calls.Unlimited // as in Cancel
+	store.Freed = nil
+	key := store.NamedTaskKey(o, name)
+	if key == nil || hidden.Parked.Has(key) || hidden.CallTime(key) <= hidden.Time(store.Tx.Now()) {
+		return 0, store.Tx.Err()
+	}
+	c, there, err := store.Take(key)
+	if !there || err != nil {
+		return 0, err
+	}
+	return ClaimSize(&c), Wake(store, &c)
+}

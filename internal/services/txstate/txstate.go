@@ -1,0 +1,40 @@
+// Package txstate lets package workflow reach the host of a vnodes.Tx, so that package vnodes exports nothing for its
+// sake. It does no I/O.
+package txstate
+
+import "time"
+
+// Tx is the underlying type of vnodes.Tx. C is the state of its call.
+type Tx[C any] struct{ call C }
+
+// Call returns the state of t. vnodes.Tx does not inherit this method.
+func (t *Tx[C]) Call() *C { return &t.call }
+
+// Of returns a copy of the state of a vnodes.Tx, whose field Host implements Tasks. The caller need not name the type C.
+func Of[T ~struct{ call C }, C any](tx *T) C { return Tx[C](*tx).call }
+
+// Tasks is what a command can do about the tasks of its key, beyond the methods of vnodes.Tx.
+type Tasks interface {
+	// WakeTask makes the task of that name due, if it waits for its next try. It returns about how many bytes that has
+	// written; 0 if the task was not waiting.
+	WakeTask(name string) (written int, err error)
+	// FailedTries returns the earlier tries of the task whose outcome the command takes. They are zero if that outcome
+	// had to be stored first, as during a pause or a change of leader.
+	FailedTries() FailedTries
+	// NoteFailing replaces the key's note of a task whose tries it schedules itself. nil removes the note.
+	NoteFailing(*Failing) error
+}
+
+// FailedTries is what a task has been through.
+type FailedTries struct {
+	Count     int // without those that have asked for a later try
+	LastError string
+}
+
+// Failing tells status and metrics of a task that waits for another try.
+type Failing struct {
+	FailedTries
+	Task  string
+	Since time.Time // when the task was started
+	Until time.Time // the note does not count from then on: an older release ends the task and leaves its note
+}
