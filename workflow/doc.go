@@ -18,6 +18,8 @@
 // commands of any key ([Call]), other workflows ([Child]), functions ([Local], [Update]), timers ([Run.After]) and
 // signals ([Signal.Next]). Those that take time begin at once and return a [Future]. [Service] registers it all.
 //
+// Give each task that must happen Retry: typed.Retry{For: typed.Forever}. Its step then waits out an outage.
+//
 // [Each] runs a task for each item of a list, as one step. A [Schedule] starts runs at fixed times.
 //
 // # Turns

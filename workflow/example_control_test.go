@@ -39,7 +39,7 @@ func ExampleWorkflow_Cancel() {
 func ExampleWorkflow_Retry() {
 	var bankIsUp atomic.Bool
 	checkout := workflow.Workflow[string, string]{Service: "orders", Name: "checkout"}
-	reserve := typed.Task[string, struct{}]{Service: "orders", Name: "reserve"}
+	reserve := typed.Task[string, struct{}]{Service: "orders", Name: "reserve", Retry: typed.Retry{For: typed.Forever}}
 	charge := typed.Task[string, string]{Service: "orders", Name: "charge", Retry: typed.Retry{Tries: 1}}
 	onCheckout := func(w *workflow.Run, item string) (string, error) {
 		if err := workflow.Do(w, reserve, item).Err(); err != nil {
@@ -144,7 +144,7 @@ func ExampleWorkflow_Restart() {
 func ExampleChange() {
 	screening := workflow.Change{Name: "screening"}
 	signup := workflow.Workflow[string, string]{Service: "users", Name: "signup"}
-	screen := typed.Task[string, struct{}]{Service: "users", Name: "screen"}
+	screen := typed.Task[string, struct{}]{Service: "users", Name: "screen", Retry: typed.Retry{For: typed.Forever}}
 	onSignup := func(w *workflow.Run, name string) (string, error) {
 		if w.Has(screening) {
 			if err := workflow.Do(w, screen, name).Err(); err != nil {
@@ -172,7 +172,7 @@ func ExampleChange() {
 func ExampleWorkflow_RetryAfresh() {
 	var bankIsUp atomic.Bool
 	checkout := workflow.Workflow[string, string]{Service: "orders", Name: "checkout"}
-	stock := typed.Task[string, struct{}]{Service: "orders", Name: "stock"}
+	stock := typed.Task[string, struct{}]{Service: "orders", Name: "stock", Retry: typed.Retry{For: typed.Forever}}
 	charge := typed.Task[string, string]{Service: "orders", Name: "charge", Retry: typed.Retry{Tries: 1}}
 	onCheckout := func(w *workflow.Run, item string) (string, error) {
 		w.Undo(func() error { return workflow.Do(w, stock, "release the "+item).Err() })
@@ -213,7 +213,7 @@ func ExampleWorkflow_RetryAfresh() {
 // A compensation that can never succeed holds its run. SkipUndo gives it up, so that the others run.
 func ExampleWorkflow_SkipUndo() {
 	trip := workflow.Workflow[[]string, struct{}]{Service: "trips", Name: "trip"}
-	release := typed.Task[string, struct{}]{Service: "trips", Name: "release"}
+	release := typed.Task[string, struct{}]{Service: "trips", Name: "release", Retry: typed.Retry{For: typed.Forever}}
 	onTrip := func(w *workflow.Run, parts []string) (struct{}, error) {
 		for _, part := range parts {
 			w.Undo(func() error { return workflow.Do(w, release, part).Err() })

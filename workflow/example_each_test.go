@@ -12,7 +12,7 @@ import (
 // A newsletter goes to each address, at a pace that the mail server accepts. One bad address stops no other.
 func ExampleEach() {
 	newsletter := workflow.Workflow[[]string, []string]{Service: "mail", Name: "newsletter"}
-	send := typed.Task[string, string]{Service: "mail", Name: "send"}
+	send := typed.Task[string, string]{Service: "mail", Name: "send", Retry: typed.Retry{For: typed.Forever}}
 	errBadAddress := typed.NewError("bad_address", 422)
 	onNewsletter := func(w *workflow.Run, addresses []string) (failed []string, _ error) {
 		outcomes, err := workflow.Each(w, send, addresses, workflow.Pace{AtOnce: 20, PerSecond: 100})

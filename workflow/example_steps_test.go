@@ -15,7 +15,7 @@ import (
 // To run tasks in parallel, begin them all and then wait for each.
 func ExampleDo() {
 	trip := workflow.Workflow[string, []string]{Service: "trips", Name: "trip"}
-	book := typed.Task[string, string]{Service: "trips", Name: "book", Timeout: 30 * time.Second}
+	book := typed.Task[string, string]{Service: "trips", Name: "book", Timeout: 30 * time.Second, Retry: typed.Retry{For: typed.Forever}}
 	onTrip := func(w *workflow.Run, city string) ([]string, error) {
 		flight := workflow.Do(w, book, "a flight to "+city)
 		hotel := workflow.Do(w, book, "a hotel in "+city)
@@ -159,8 +159,8 @@ func ExampleUpdate() {
 func ExampleRun_Undo() {
 	errFull := typed.NewError("fully_booked", 409)
 	trip := workflow.Workflow[[]string, struct{}]{Service: "trips", Name: "trip"}
-	book := typed.Task[string, struct{}]{Service: "trips", Name: "book"}
-	release := typed.Task[string, struct{}]{Service: "trips", Name: "release"}
+	book := typed.Task[string, struct{}]{Service: "trips", Name: "book", Retry: typed.Retry{For: typed.Forever}}
+	release := typed.Task[string, struct{}]{Service: "trips", Name: "release", Retry: typed.Retry{For: typed.Forever}}
 	onTrip := func(w *workflow.Run, parts []string) (struct{}, error) {
 		for _, part := range parts {
 			w.Undo(func() error { return workflow.Do(w, release, part).Err() })

@@ -36,7 +36,7 @@ func exitOn(err error) {
 func Example() {
 	checkout := workflow.Workflow[int, string]{Service: "orders", Name: "checkout"}
 	approved := workflow.Signal[string]{Service: "orders", Name: "approved"}
-	charge := typed.Task[int, string]{Service: "orders", Name: "charge"}
+	charge := typed.Task[int, string]{Service: "orders", Name: "charge", Retry: typed.Retry{For: typed.Forever}}
 	onCheckout := func(w *workflow.Run, cents int) (string, error) {
 		approver, err := approved.Next(w).Wait()
 		if err != nil {

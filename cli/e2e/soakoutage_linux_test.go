@@ -128,6 +128,9 @@ func followPlaybook(c *lotsCluster, line string) {
 		said, err := runAsOperator(c, line)
 		unfinished := err != nil && (strings.Contains(said, "Try again") || strings.Contains(said, "the command again"))
 		undoing := err == nil && strings.Contains(line, "--state undoing") && !strings.Contains(said, "no such runs")
+		if !unfinished && strings.Contains(said, "runs that cannot go on") && !strings.Contains(line, "--afresh") {
+			return // the playbook leaves undone runs to their author
+		}
 		if !unfinished && !undoing {
 			c.must(err)
 			return
@@ -197,6 +200,7 @@ func TestSoakOutage(t *testing.T) {
 	for _, line := range commands {
 		followPlaybook(c, line)
 	}
+	followPlaybook(c, "ringcore workflow retry orders --state failed --afresh")
 	c.all(cards, func(ctx context.Context, on typed.Caller, card int) error {
 		_, err := lots.Buy.Result(ctx, on, strconv.Itoa(card))
 		return err

@@ -31,7 +31,7 @@ var (
 	bid      = typed.Command[Bid, Lot]{Service: "auction", Name: "bid"}
 	get      = typed.Query[none, Lot]{Service: "auction", Name: "get"}
 	closing  = typed.Command[none, none]{Service: "auction", Name: "close", Internal: true}
-	charge   = typed.Task[Bid, none]{Service: "auction", Name: "charge", Then: paid, Else: declined}
+	charge   = typed.Task[Bid, none]{Service: "auction", Name: "charge", Then: paid, Else: declined, Retry: typed.Retry{For: typed.Forever}}
 	paid     = typed.Command[none, none]{Service: "auction", Name: "paid", Internal: true}
 	declined = typed.Command[typed.Failure, none]{Service: "auction", Name: "declined", Internal: true}
 	credit   = typed.Command[int64, none]{Service: "wallet", Name: "credit", Internal: true}

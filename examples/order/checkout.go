@@ -20,10 +20,13 @@ type Order struct {
 var (
 	checkout = workflow.Workflow[Order, string]{Service: "orders", Name: "checkout"} // returns the payment's id
 	approve  = workflow.Signal[none]{Service: "orders", Name: "approve"}
-	charge   = typed.Task[uint32, string]{Service: "orders", Name: "charge", Timeout: 30 * time.Second}
-	refund   = typed.Task[none, none]{Service: "orders", Name: "refund", Retry: typed.Retry{For: 7 * 24 * time.Hour}}
 
 	errNotApproved = typed.NewError("not_approved", 409)
+)
+
+var (
+	charge = typed.Task[uint32, string]{Service: "orders", Name: "charge", Timeout: 30 * time.Second, Retry: typed.Retry{For: typed.Forever}}
+	refund = typed.Task[none, none]{Service: "orders", Name: "refund", Timeout: 30 * time.Second, Retry: typed.Retry{For: typed.Forever}}
 )
 
 func onCheckout(w *workflow.Run, o Order) (string, error) {

@@ -68,7 +68,8 @@ func TestFailedOrdersAreUndone(t *testing.T) {
 
 		must(t, checkout.Start(ctx, on, "unanswered", two))
 		must(t, approve.Send(ctx, on, "unanswered", none{}))
-		c.Skip(10 * time.Second)
+		c.Skip(time.Hour) // the order waits out the outage
+		wantLamps(t, on, 3)
 		bank.wantCents(t, 900)
 		must(t, checkout.Cancel(ctx, on, "unanswered"))
 		wantUndone("unanswered", workflow.ErrCanceled)

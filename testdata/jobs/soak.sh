@@ -137,6 +137,12 @@ job-deploys() { ## real processes: no task runs twice through rolling restarts, 
 	tests TestSoakDeploys ./cli/e2e
 }
 
+job-forever() { ## the manual's programs wait out outages of 15 minutes and three days; then real processes, for LENGTH=15m; needs Linux
+	testdata/forever/build.sh "$work/forever"
+	"$work/forever" -test.v -test.run Simulated
+	unshare -rn sh -c 'ip link set lo up && "$0" -test.v -test.run Processes' "$work/forever"
+}
+
 job-outage() { ## real processes and Prometheus: a provider is down, alerts name the method, and the playbook finishes all runs; needs Linux; COUNT=10000
 	export PATH=$PATH:${XDG_CACHE_HOME:-$HOME/.cache}/ringcore-ci/prometheus/usr/bin
 	command -v prometheus >/dev/null || { echo "install prometheus: it evaluates the alerts" >&2 && exit 1; }

@@ -50,10 +50,13 @@ func onBuy(w *workflow.Run, p Purchase) (None, error) {
 		}
 	}
 	if p.Authorizes {
+		w.Undo(func() error { return workflow.Do(w, void, None{}).Err() })
 		if err := workflow.Do(w, authorize, None{}).Err(); err != nil {
 			return None{}, err
 		}
-		w.Undo(func() error { return workflow.Do(w, void, None{}).Err() })
+	}
+	if p.Reserves { // stands for the reversal of the charge, without which no bulk retry starts the run afresh
+		w.Undo(func() error { return workflow.Call(w, Restock, CardItem, 0).Err() })
 	}
 	return workflow.Do(w, charge, None{}).Wait()
 }
