@@ -39,6 +39,8 @@ type runStep struct {
 	Awaited, Canceled, Undoes bool
 	Began, Due, Ended         time.Time
 	Batch                     *batchStatus
+	Tries                     int
+	LastError                 string `json:"last_error"`
 }
 
 var runStates = []string{"running", "undoing", "held", "completed", "failed", "canceled", "killed"}
@@ -190,6 +192,11 @@ func (a *app) stepDetails(ctx context.Context, w workflows, key string, run *run
 	for i, result := range run.StepResults {
 		if !slices.Contains([]string{"", "null", "{}"}, result) {
 			details[i] = ": " + result
+		}
+	}
+	for i := range run.Steps {
+		if s := &run.Steps[i]; s.Error == "" && s.LastError != "" {
+			details[i] += fmt.Sprintf("; tries: %d, last error: %s", s.Tries, s.LastError)
 		}
 	}
 	if !slices.ContainsFunc(run.Steps, func(s runStep) bool { return s.Kind == "task" && s.Ended.IsZero() }) {

@@ -120,7 +120,7 @@ func TestWorkflowWakeCommand(t *testing.T) {
 		p.up.Store(true)
 		s.ok("workflow wake kiosk", "steps and items: 1, in runs: 1")
 		time.Sleep(time.Second)
-		s.ok("workflow show kiosk patient", "completed")
+		s.ok("workflow show kiosk patient", "completed", "last error: no connection")
 		s.ok("workflow wake kiosk", "no step or item")
 		s.exits(base.ExitFailed, "workflow wake kiosk nobody", "no such run")
 	})
