@@ -30,10 +30,10 @@ func (r *Replay) BeforeWrite() {
 }
 
 // Execute calls the function from the top, and then the Undo functions if it has failed. The results count only if
-// w.stopped is NotStopped. After a Restart, value is its arguments.
+// r.Stopped is NotStopped. After a Restart, value is its arguments.
 func (r *Replay) Execute() (value json.RawMessage, failure error) {
-	r.isolate(func() { value, failure = r.callAndUndo() })
-	return value, failure
+	r.isolate(func() { r.value, r.failure = r.callAndUndo() })
+	return r.value, r.failure
 }
 
 // call calls the function from the top.

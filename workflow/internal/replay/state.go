@@ -59,7 +59,9 @@ type Replay struct {
 	Reason   string
 	Stack    []byte // of a panic
 	escapes  escapes
-	returned bool // its goroutine has not exited early
+	returned bool            // its goroutine has not exited early
+	value    json.RawMessage // the results of Execute, which as variables would be allocated
+	failure  error
 
 	StoppingBatch bool // it waits for the tasks of a cancelled batch, and the function has yet to see the cancel
 
