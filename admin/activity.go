@@ -50,6 +50,8 @@ type DeferredQuery struct {
 	Parked bool   // else those that are pending
 	Key    string // only the calls that are addressed to it; all if empty
 	Limit  int
+
+	Retrying bool // only the calls whose last try has failed
 }
 
 // DeferredView is the answer to GET /v1/pending/{service} and /v1/parked/{service}.
@@ -119,7 +121,9 @@ func (a *api) getDeferred(parked bool) http.HandlerFunc {
 		if err != nil {
 			return nil, err
 		}
-		view, err := a.Services.DeferredCalls(r.Context(), r.PathValue("service"), DeferredQuery{Parked: parked, Key: r.URL.Query().Get("key"), Limit: limit})
+		q := DeferredQuery{Parked: parked, Key: r.URL.Query().Get("key"), Limit: limit}
+		q.Retrying = r.URL.Query().Get("retrying") == "true"
+		view, err := a.Services.DeferredCalls(r.Context(), r.PathValue("service"), q)
 		view.Calls = orEmpty(view.Calls)
 		return view, err
 	})

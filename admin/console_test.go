@@ -48,10 +48,10 @@ func TestMissing(t *testing.T) {
 }
 
 // asked are the API's paths that the console's modules name: by their method, where it is said.
-var asked = regexp.MustCompile("(post|put|del|get|Stream|path:)[^\"`\\n]*[\"`](/(?:v1/|readyz|metrics|livez)[^\"`?]*)")
+var asked = regexp.MustCompile("(post|put|del|get|Stream|path:)[^\"`\\n]*[\"`]((?:/?v1/|/readyz|/metrics|/livez)[^\"`?]*)")
 
 // named are all of them.
-var named = regexp.MustCompile("[\"`](/v1/[^\"`?]+)")
+var named = regexp.MustCompile("[\"`](/?v1/[^\"`?]+)")
 
 // TestConsoleAsksForWhatThereIs: each path that the console asks for is in the routing table, under its method.
 func TestConsoleAsksForWhatThereIs(t *testing.T) {
@@ -61,6 +61,7 @@ func TestConsoleAsksForWhatThereIs(t *testing.T) {
 	for _, name := range console.New().Names() {
 		text := strings.ReplaceAll(do(t, "GET", base+console.Prefix+name, "").body, "${", "{") // variables are named as in the routes
 		for _, m := range asked.FindAllStringSubmatch(text, -1) {
+			m[2] = "/" + strings.TrimPrefix(m[2], "/")
 			method := map[string]string{"post": "POST", "put": "PUT", "del": "DELETE"}[m[1]]
 			if method == "" {
 				method = "GET"
@@ -71,6 +72,7 @@ func TestConsoleAsksForWhatThereIs(t *testing.T) {
 			}
 		}
 		for _, m := range named.FindAllStringSubmatch(text, -1) {
+			m[1] = "/" + strings.TrimPrefix(m[1], "/")
 			if !strings.Contains(index, " "+m[1]+" ") && !(strings.HasSuffix(m[1], "/") && strings.Contains(index, " "+m[1]+"{")) {
 				t.Errorf("%s names %s, which there is not", name, m[1])
 			}

@@ -176,14 +176,14 @@ func (l *listedRun) findStep(run record.Run) {
 	}
 }
 
-func (l *listedRun) isStuck() bool { return l.State == Held || l.State == Failed && !l.Refused }
+func (l *listedRun) failedUnexpectedly() bool { return l.State == Failed && !l.Refused }
 
 func (l *listedRun) groups() map[State]int {
 	groups := map[State]int{allRuns: 1, l.State: 1}
 	if l.Retrying {
 		groups[retrying] = 1
 	}
-	if l.isStuck() || l.Retrying || l.Overdue {
+	if l.State == Held || l.failedUnexpectedly() || l.Retrying || l.Overdue {
 		groups[needsAttention] = 1
 	}
 	return groups
@@ -191,5 +191,5 @@ func (l *listedRun) groups() map[State]int {
 
 // rank is lower for a run that an operator should see sooner.
 func (l *listedRun) rank(q runSearch) int {
-	return slices.Index([]bool{l.Key == q.Key, l.isStuck(), l.Retrying, l.Overdue, l.Refused, true}, true)
+	return slices.Index([]bool{l.Key == q.Key, l.State == Held, l.failedUnexpectedly(), l.Retrying, l.Overdue, l.Refused, true}, true)
 }

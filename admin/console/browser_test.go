@@ -20,6 +20,7 @@ var pages = []struct{ path, title string }{
 	{"traffic", "Traffic"},
 	{"events", "Events"},
 	{"services", "Services"},
+	{"runs", "Runs"},
 	{"data", "Data"},
 	{"buckets", "Buckets"},
 	{"explain", "Explain a key"},

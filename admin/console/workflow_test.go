@@ -64,7 +64,7 @@ func TestConsoleWorkflow(t *testing.T) {
 	for i := range 26 {
 		ask(t, n, fmt.Sprintf("v1/services/orders/order/o/%02d", i), "{}")
 	}
-	p := openBrowser(t).open(t, url(n)+"#/service?name=orders")
+	p := openBrowser(t).open(t, url(n)+"#/runs")
 	usable := func(where string) {
 		p.accessible(where)
 		p.size(390, 844)
@@ -77,15 +77,16 @@ func TestConsoleWorkflow(t *testing.T) {
 	p.count(runs, 2)
 	usable("runs")
 
-	p.click(find("a", "o/25"))
+	p.click(find("a", "o/00"))
 	p.has(steps, "awaited")
-	ask(t, n, "v1/services/orders/approve/o/25", "{}")
+	ask(t, n, "v1/services/orders/approve/o/00", "{}")
 	p.has(steps+":nth-child(2)", "overdrawn")
 	p.has(steps+":nth-child(3)", "tries failed")
 	p.has(steps+":nth-child(3)", "no van")
 	usable("run")
 	canShip.Store(true)
 	p.has(steps+":nth-child(3)", "done")
+	p.has(steps+":nth-child(3)", "an earlier try: no van")
 	p.has(steps+":nth-child(4)", "due ")
 	p.click(find("button", "Cancel…"))
 	p.confirm("Cancel the run")
@@ -93,7 +94,7 @@ func TestConsoleWorkflow(t *testing.T) {
 	p.has(summary, "canceled")
 
 	p.click(find("a", "orders"))
-	p.click(find("button", "held"))
+	p.click(tile("held"))
 	p.count(runs, 1)
 	p.click(find("a", "broken"))
 	p.has(".notice-bad", "no such article")
@@ -126,14 +127,16 @@ func TestConsoleWorkflow(t *testing.T) {
 	p.has(summary, "out of tries")
 	p.has(summary, "Berlin")
 	p.click(find("button", "Retry…"))
-	p.confirm("Go on at the failed step")
+	p.confirm("Retry the run")
 	p.has(summary, "sent to Berlin")
 	p.has(steps, "sent to Berlin")
+	p.has(`[aria-label="Earlier errors"]`, "no van")
 	p.click(find("a", "orders"))
-	p.click(find("button", "failed"))
+	p.click(tile("failed"))
 	p.count(runs, 2)
-	p.click(find("button", "Retry all…"))
-	p.confirm("Go on at the failed step")
+	p.click(one("input[name=page]"))
+	p.click(find("button", "Retry selected…"))
+	p.confirm("Retry 2 runs")
 	p.shows("1 resumed")
 	p.count(runs, 1)
 	p.quiet("workflows")
@@ -141,7 +144,7 @@ func TestConsoleWorkflow(t *testing.T) {
 	p.click(find("a", "undoes"))
 	p.click(find("button", "Free the key…"))
 	p.confirm("Remove the run")
-	p.click(find("button", "failed"))
+	p.click(tile("failed"))
 	p.has(`[aria-label="Runs"]`, "There are none.")
 }
 
@@ -164,7 +167,7 @@ func TestConsoleSchedule(t *testing.T) {
 		}))
 	n := openNode(t, ringcore.Config{Name: "n1", Partitions: 8, WithoutKV: true, Services: []ringcore.Service{mail}})
 	p := openBrowser(t).open(t, url(n)+"#/service?name=mail")
-	const schedules, steps = `[aria-label="Schedules"] tbody tr`, `[aria-label="Steps"] tbody tr`
+	const schedules, steps = `[aria-label="Schedule often"]`, `[aria-label="Steps"] tbody tr`
 	p.has(schedules, "Asia/Tokyo")
 	// The schedule learns that it is a minute old, and makes up a due time at once.
 	wake := typed.Command[alarm.Args, time.Time]{Service: "mail", Name: "workflow.schedule.often"}
@@ -178,6 +181,9 @@ func TestConsoleSchedule(t *testing.T) {
 		}
 	}
 	p.count(schedules+" a", 1)
+	p.has(schedules+" a", "UTC+09:00")
+	p.has(schedules+" tbody", "running")
+	p.has(".tile-warn", "1 retrying")
 	p.accessible("schedules")
 	p.size(390, 844)
 	p.until("the schedules fit on a phone", "document.documentElement.scrollWidth <= 390")

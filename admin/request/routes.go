@@ -48,7 +48,11 @@ var (
 	ringSize = Param{Name: "of", About: "the partitions of the ring, from GET /v1/backup; if it has been resized since, an export goes on and a backup gets conflict", Of: 0}
 	since    = Param{Name: "since", About: "only what is newer: a time such as 2027-01-01T00:00:00Z, or an age such as 15m", Own: true}
 
-	deferredParams = []Param{{Name: "key", About: "only the calls that are addressed to it"}, {Name: "limit", About: "1 to 10000; 100 by default", Of: 0, Own: true}}
+	deferredParams = []Param{
+		{Name: "key", About: "only the calls that are addressed to it"},
+		{Name: "limit", About: "1 to 10000; 100 by default", Of: 0, Own: true},
+		{Name: "retrying", About: "true: only the calls whose last try has failed", OneOf: []string{"true", "false"}, Own: true},
+	}
 )
 
 // routes lists the routes with parameters or a larger body limit. A parameter known to any route is

@@ -68,6 +68,9 @@ const documents = {
   metrics: { path: "/metrics", every: 2000 },
 };
 
+// A document that scans a service's data is read again only after this many times as long as that took.
+const scanPause = 10;
+
 /** A Source keeps the documents that are needed fresh, and says when something is new. */
 export class Source {
   constructor(changed) {
@@ -86,7 +89,7 @@ export class Source {
     return this.docs[name]?.data;
   }
 
-  /** need sets the documents to keep fresh: names, or {name, path, every, read(path)}. It skips falsy entries. */
+  /** need sets the documents to keep fresh: names, or {name, path, every, scans, read(path)}. It skips falsy entries. */
   need(list) {
     const before = this.needed;
     this.needed = new Set();
@@ -120,7 +123,8 @@ export class Source {
 
   async fetch(name) {
     const asked = this.known[name];
-    const { path, every = Number.POSITIVE_INFINITY, read = get } = asked;
+    const { path, every = Number.POSITIVE_INFINITY, scans, read = get } = asked;
+    const began = Date.now();
     this.asking.add(name);
     this.due[name] = Number.POSITIVE_INFINITY; // refresh, meanwhile, makes it due again
     const doc = await read(path).then((data) => ({ data, error: null, at: Date.now() }), (error) => ({ ...this.docs[name], error }));
@@ -129,7 +133,7 @@ export class Source {
       if (!doc.error) this.onDocument?.(name, doc.data);
     }
     this.asking.delete(name);
-    this.due[name] = Math.min(this.due[name], Date.now() + every);
+    this.due[name] = Math.min(this.due[name], Date.now() + Math.max(every, scans ? scanPause * (Date.now() - began) : 0));
     this.changed();
   }
 }

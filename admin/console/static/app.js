@@ -22,6 +22,7 @@ import node from "./pages/node.js";
 import overview from "./pages/overview.js";
 import ring from "./pages/ring.js";
 import run from "./pages/run.js";
+import runs from "./pages/runs.js";
 import service from "./pages/service.js";
 import services from "./pages/services.js";
 import traffic from "./pages/traffic.js";
@@ -30,7 +31,7 @@ import vnodes from "./pages/vnodes.js";
 
 // A page is {title, view(app)}, and optionally: about, nav (a shorter title), shortcut, parent (its
 // entry in the menu), kv (it needs that service), and the functions heading, needs, tools, count, entered and left.
-const menu = [{ overview, ring, members, transfers, vnodes }, { metrics, traffic, events, logs }, { services, data, buckets, explain }];
+const menu = [{ overview, ring, members, transfers, vnodes }, { metrics, traffic, events, logs }, { services, runs, data, buckets, explain }];
 const pages = Object.assign({ node, service, run }, ...menu);
 
 const app = {

@@ -1,6 +1,6 @@
 // Facts that pages derive from the cluster's status and the user's session.
 
-import { natural } from "./format.js";
+import { natural, plural } from "./format.js";
 
 const palette = 8; // --n0 to --n7 in style.css
 
@@ -39,6 +39,15 @@ export function outage(status) {
   const unread = new Set(status?.slots.filter((s) => !s.added).flatMap((s) => s.partitions.map((p) => `${p} ${s.node}`)));
   return (node, p) => down.has(node) || unread.has(`${p} ${node}`);
 }
+
+/** replicasKept is how many of the wanted replicas there are, which too few nodes cannot all hold: "1 of 3". */
+export function replicasKept(app, wanted) {
+  const nodes = members(app).filter((m) => m.slots > 0).length;
+  return nodes > 0 && nodes < wanted ? `${nodes} of ${wanted}` : String(wanted);
+}
+
+/** replicasEach says how many replicas the partitions of a ring have now. */
+export const replicasEach = (ring) => plural(Math.min(...ring.owners.map((list) => list.length)), "replica") + " each";
 
 /** hasKV reports whether the cluster runs the key/value service; true while that is not known. */
 export const hasKV = (app) => app.source.data("services")?.some((s) => s.name === "kv") ?? true;

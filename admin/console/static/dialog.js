@@ -5,8 +5,8 @@ import { button, field, icon } from "./parts.js";
 
 /**
  * confirmDialog shows app.dialog: {title, body (descriptions), fields ([{name, label, value,
- * options, help, type, required}]), actions ([{text, kind, run(values)}])}. An action that
- * does not return false closes it.
+ * options, help, type, required}]), actions ([{text, kind, run(values)}]), dismiss (the text of
+ * the button that closes it)}. An action that does not return false closes it.
  */
 export function confirmDialog(app) {
   const d = app.dialog;
@@ -36,7 +36,7 @@ export function confirmDialog(app) {
       h("div", { class: "dialog-body" }, d.body, (d.fields ?? []).map((f) => input(app, d, f))),
       d.error && h("p", { class: "notice notice-bad", role: "alert" }, icon("bad"), d.error),
       h("div", { key: "foot", class: "dialog-foot" },
-        button(main ? "Cancel" : "Close", close),
+        button(main ? d.dismiss ?? "Cancel" : "Close", close),
         others.map((a) => h("button", { type: "button", class: "button " + (a.kind ?? ""), "aria-disabled": d.busy && "true", onClick: () => run(a) }, a.text)),
         main && h("button", { type: "submit", class: "button " + (main.kind ?? "primary"), "aria-disabled": d.busy && "true" }, main.text))));
 }

@@ -67,6 +67,17 @@ export function dateTime(at) {
   return `${dayFormat.format(d)}${d.getFullYear() === new Date().getFullYear() ? "" : " " + d.getFullYear()}, ${time(d)}`;
 }
 
+/** zonedTime writes an RFC 3339 time by the clock of its own offset, and names that offset. */
+export function zonedTime(at) {
+  const [, day, timeOfDay, offset] = at.match(/^(.+)T([\d:]{8})[.\d]*(.+)$/);
+  return `${dateTime(day + "T12:00").split(",")[0]}, ${timeOfDay.replace(/:00$/, "")} UTC${offset === "Z" ? "" : offset}`;
+}
+
+const zoneFormat = new Intl.DateTimeFormat("en-GB", { timeZoneName: "short" });
+
+/** dueTime is dateTime with the name of this computer's zone. */
+export const dueTime = (at) => dateTime(at) + " " + zoneFormat.formatToParts(new Date(at)).find((part) => part.type === "timeZoneName").value;
+
 /** ago writes how long it is since at. */
 export function ago(at) {
   const s = (Date.now() - new Date(at).getTime()) / 1000;

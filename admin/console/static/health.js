@@ -2,7 +2,7 @@
 
 import { bar } from "./chart.js";
 import { h } from "./dom.js";
-import { bytes, capital, count, percent, seconds } from "./format.js";
+import { bytes, capital, count, percent, plural, seconds } from "./format.js";
 import { button, card, icon, link, nodeLink, notice } from "./parts.js";
 
 /** level is the health in a word, and its colour. */
@@ -13,6 +13,7 @@ export function level(app) {
   if (s.healthy && s.failing) return { kind: "warn", text: "Requests fail" };
   if (s.healthy && s.paused) return { kind: "warn", text: "Calls paused" };
   if (s.healthy && (s.clock?.doubts || otherTime(app, s))) return { kind: "warn", text: "Check the clocks" };
+  if (s.healthy && s.warnings) return { kind: "warn", text: plural(s.warnings.length, "warning") };
   return { kind: { healthy: "ok", degraded: "warn" }[s.level] ?? "bad", text: capital(s.level) };
 }
 
@@ -29,11 +30,13 @@ export function hero(kind, sentence, ...more) {
     h("div", null, h("p", { class: "hero-sentence", role: "status" }, sentence), more));
 }
 
-export function clusterHealth(app, s) {
+/** clusterHealth takes the [{service, counts}] of runs, which are missing while they are not known. */
+export function clusterHealth(app, s, runs) {
   const { kind } = level(app);
   if (kind === "none") return hero(kind, `The current health is unknown. When ${app.self || "this node"} last answered, the cluster was ${s.level}.`);
   const time = otherTime(app, s);
-  return hero(kind, s.healthy && !s.failing && (s.clock?.doubts || time) ? "All nodes are healthy, but their time may be wrong." : summary(s), reasons([
+  const needy = runs?.some((r) => r.counts?.attention > 0);
+  return hero(kind === "ok" && needy ? "warn" : kind, s.healthy && !s.failing && (s.clock?.doubts || time) ? "All nodes are healthy, but their time may be wrong." : summary(s, runs), reasons([
     ...(time ? [time] : []),
     ...s.causes.map((c) => [causeText(s, c), " ", causeLink(c)]),
     ...(s.failing ?? []).map((b) => [failure(b), " ", h("a", { href: link("traffic") }, "See the traffic")]),
@@ -42,14 +45,23 @@ export function clusterHealth(app, s) {
   ]), advice(app, s));
 }
 
-function summary(s) {
+function summary(s, runs) {
   if (s.level === "unavailable") return "Unavailable: some data cannot be read or written.";
   if (s.level === "degraded" && s.causes.every((c) => c.kind === "archive")) return "Degraded: all data is served, but a disaster would lose more than it should.";
   if (s.level === "degraded") return `Degraded: ${s.failing ? "some requests fail" : "all data is served"}. Do not stop another node.`;
   if (s.failing) return "All nodes are healthy, but some requests fail.";
   if (s.paused) return "All nodes are healthy, but some timers, messages and tasks are paused.";
   const n = s.members.length, writes = (s.standby?.role ?? "primary") === "primary";
-  return `${s.standby?.advice ? "Healthy, but see the advice below" : s.archiver || s.standby?.archive?.gap ? "Healthy, but see the warning" : "All is well"}: ${n === 1 ? "the node is" : `all ${n} nodes are`} up, and every partition can be read${writes ? " and written" : ""}.`;
+  return `${verdict(s, runs)}. ${n === 1 ? "The node is" : `All ${n} nodes are`} up, and every partition can be read${writes ? " and written" : ""}.`;
+}
+
+function verdict(s, runs) {
+  const sum = (name) => (runs ?? []).reduce((n, r) => n + (r.counts?.[name] ?? 0), 0);
+  if (s.standby?.advice) return "Healthy, but see the advice below";
+  if (sum("attention") > 0) return `Healthy, but ${plural(sum("attention"), "run needs", "runs need")} attention`;
+  if (s.warnings || s.archiver || s.standby?.archive?.gap) return "Healthy, but see the warning" + (s.warnings?.length > 1 ? "s" : "");
+  if (sum("failed") > 0) return `Healthy, but ${plural(sum("failed"), "run has", "runs have")} failed`;
+  return runs?.every((r) => r.counts) ? "All is well" : "Healthy";
 }
 
 function failure(b) {

@@ -19,6 +19,7 @@ const shapes = {
   traffic: "M2 10h3.5L8 4l4 12 2.5-6H18",
   data: "M3 4h14v12H3zM3 8h14M3 12h14M8 4v12",
   services: "M10 2.5 17 6v8l-7 3.5L3 14V6zM3 6l7 3.5L17 6M10 9.5v8",
+  runs: "M3 5h7M7 10h7M11 15h6M3 3v14",
   keyboard: "M2 5h16v10H2zM5.5 8h.01M8.5 8h.01M11.5 8h.01M14.5 8h.01M6.5 12h7",
   close: "M5 5l10 10M15 5 5 15",
   info: "M10 3a7 7 0 1 0 0 14 7 7 0 0 0 0-14zM10 9.5v4M10 6.5h.01",

@@ -255,6 +255,23 @@ func TestListGivesTheErrorOfAFailedRun(t *testing.T) {
 	})
 }
 
+func TestRunsAreCountedAndWatchedAfterAFailover(t *testing.T) {
+	priceStory(t, 3, everyNight, func(_ *testing.T, s *site, p *priceList) {
+		p.set("down")
+		s.Skip(4 * wholeDay)
+		p.set("")
+		s.ok(`call prices job newest "by-hand"`)
+		time.Sleep(time.Second)
+		s.Kill(s.Node(2))
+		time.Sleep(5 * time.Second)
+		s.wantBehind(nightKey(4), "the shop is down")
+		_, page := s.Request(s.Node(0), http.MethodPost, "/v1/services/prices/workflow.runs", `{"limit":0}`)
+		s.Must(testcluster.Mentions(page, `"counts":{"all":5,"attention":4,"completed":1,"failed":4}`, `"key":"`+nightKey(4)))
+		_, refusal := s.Request(s.Node(0), http.MethodPost, "/v1/services/prices/workflow.runs", `{"state":"stuck"}`)
+		s.Must(testcluster.Mentions(refusal, "bad_request", "no state"))
+	})
+}
+
 func TestDueTimeThatIsStartedByHandHasTheSchedulesIDs(t *testing.T) {
 	priceStory(t, 1, everyNight, func(t *testing.T, s *site, p *priceList) {
 		p.set("down")
@@ -275,6 +292,8 @@ func TestTriggerStartsADueTimeOnce(t *testing.T) {
 		s.exits(base.ExitUsage, trigger+" --due 2026-01-01T01:00:00Z", "has not passed")
 		s.exits(base.ExitUsage, trigger+" --due 2025-12-30T02:00:00Z", "does not match", "2025-12-31T02:00:00+01:00")
 
+		s.ok(trigger + " --due 2025-12-24T01:00:00Z")
+		p.want(t, "Dec24/02:00")
 		p.set("asks")
 		s.ok(trigger, "started the run "+nightKey(0))
 		s.ok(trigger, "already running")
@@ -291,7 +310,7 @@ func TestTriggerStartsADueTimeOnce(t *testing.T) {
 		s.exits(base.ExitTimeout, trigger+" --timeout 1s", nightKey(2), "is stored")
 		s.ok("service resume prices")
 		s.Skip(time.Minute)
-		p.want(t, "Dec31/02:00", "Jan2/02:00")
+		p.want(t, "Dec24/02:00", "Dec31/02:00", "Jan2/02:00")
 		s.ok("workflow schedules prices", "1 started, 1 skipped, 0 missed")
 		s.wantBehind()
 	})

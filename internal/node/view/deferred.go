@@ -122,6 +122,9 @@ func (v *View) DeferredCalls(ctx context.Context, service string, q admin.Deferr
 		view.Calls = view.Calls[:min(len(view.Calls), q.Limit)]
 	}
 	view.Complete, err = c.EachDeferred(ctx, service, q, func(call *host.DeferredCall) {
+		if q.Retrying && call.Error == "" {
+			return
+		}
 		view.Total++
 		view.Calls = append(view.Calls, c.DescribeCall(service, call))
 		if len(view.Calls) >= 2*q.Limit {

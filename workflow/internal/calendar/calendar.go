@@ -139,9 +139,9 @@ func (c Calendar) Latest(t time.Time) time.Time {
 		back *= 2
 	}
 	due := c.Next(t.Add(-back))
-	for step := back; step >= time.Second/2; step /= 2 {
-		if later := c.Next(due.Add(step - time.Second/2)); !later.After(t) {
-			due = later
+	for step := back; step >= time.Second/2; step /= 2 { // a binary search, since there may be a month of minutes
+		if next := c.Next(due.Add(step - time.Second/2)); !next.After(t) {
+			due = next
 		}
 	}
 	return due

@@ -93,6 +93,7 @@ func (r *Record) last(matches func(Entry) bool) Entry {
 
 func (r *Record) latest() Entry    { return r.last(func(Entry) bool { return true }) }
 func (r *Record) firstOpen() Entry { return r.first(func(e Entry) bool { return e.Outcome.isOpen() }) }
+
 func (r *Record) lastFailure() Entry {
 	return r.last(func(e Entry) bool { return e.Outcome.isFailure() })
 }

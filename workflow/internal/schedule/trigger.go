@@ -73,7 +73,7 @@ func (set *Set) triggerable(tx *ringcore.Tx, name string) (*Schedule, error) {
 func (d *Schedule) dueToTrigger(tx *ringcore.Tx, r *Record, wanted time.Time) (time.Time, error) {
 	times := d.calendarOf(r)
 	latest := times.Latest(tx.Now())
-	if listed := r.latest().Due; listed != 0 && latest.UnixMicro() <= r.Through { // the times may have changed since
+	if listed := r.latest().Due; listed > r.Began && latest.UnixMicro() <= r.Through { // the times may have changed since
 		latest = record.TimeOf(listed)
 	}
 	if wanted.IsZero() {

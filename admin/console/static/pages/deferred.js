@@ -3,7 +3,7 @@
 import { post, query } from "../api.js";
 import { mayUse } from "../cluster.js";
 import { h } from "../dom.js";
-import { count, dateTime, listed, plural } from "../format.js";
+import { count, dateTime, dueTime, listed, plural } from "../format.js";
 import { keyLabel } from "../kv.js";
 import { button, card, empty, link, loaded, notice, table } from "../parts.js";
 
@@ -19,7 +19,7 @@ export function callTable(label, service, view, { short, actions } = {}) {
   const row = (c) => ({ key: c.id, cells: [
     h("span", { class: "call", title: c.id }, h("code", null, c.service !== service && c.service + ".", c.method, c.args !== undefined && " " + JSON.stringify(c.args).slice(0, 80)),
       h("small", { class: "muted" }, c.kind, c.name && " " + c.name)),
-    !short && key(c), dateTime(c.time),
+    !short && key(c), dueTime(c.time),
     c.error ? h("span", { class: "call" }, c.error, h("small", { class: "muted" }, "after " + plural(c.tries, "try", "tries"))) : "–", actions?.(c),
   ].filter(Boolean) });
   return [

@@ -2,7 +2,7 @@
 
 import { bar } from "../chart.js";
 import { del, get, post } from "../api.js";
-import { may } from "../cluster.js";
+import { may, replicasKept } from "../cluster.js";
 import { h } from "../dom.js";
 import { bytes, count, natural, plural } from "../format.js";
 import { progress } from "../health.js";
@@ -111,7 +111,7 @@ function clear(app, p) {
 
 function replicas(app, s) {
   return h("section", { class: "card" }, h("h2", null, "Replicas"),
-    h("p", null, `Each partition is kept ${s.replicas === 1 ? "once" : s.replicas + " times"}, on distinct nodes.`),
+    h("p", null, s.replicas === 1 ? "Each partition is kept once." : `Each partition has ${replicasKept(app, s.replicas)} replicas, on distinct nodes.`),
     h("form", { class: "row-form", onSubmit: (e) => {
       e.preventDefault();
       const n = +new FormData(e.target).get("replicas");

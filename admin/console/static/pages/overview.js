@@ -1,12 +1,13 @@
 // Overview: the cluster's health, what is going on, and where to look next.
 
 import { bar, sparkline, valueAt } from "../chart.js";
-import { crowded, hasKV, worstFirst } from "../cluster.js";
+import { crowded, hasKV, replicasEach, worstFirst } from "../cluster.js";
 import { h } from "../dom.js";
 import { bytes, count, listed, micros, plural, rate } from "../format.js";
 import { clusterHealth, progress, role } from "../health.js";
 import { card, link, loaded, memberState, nodeTag, notice, swatch, wait } from "../parts.js";
 import { highlighted, ringLegend, ringView } from "../ringview.js";
+import { countsSource, servicesSource, stateTiles } from "../workflows.js";
 import { eventList, eventSource } from "./events.js";
 
 let counted = null; // the number of records, and the time, when the keys were last counted
@@ -15,7 +16,8 @@ export default {
   title: "Overview",
   shortcut: "o",
   about: "The cluster as this node sees it.",
-  needs: (app) => ["ring", "load", app.source.data("services") && hasKV(app) && "usage", app.history.source, eventSource({ limit: 6 })],
+  needs: (app) => ["ring", "load", app.source.data("services") && hasKV(app) && "usage", app.history.source, eventSource({ limit: 6 }),
+    servicesSource(app), countsSource(app.source.data("workflow services"))],
 
   tools(app) {
     const s = app.source.data("status");
@@ -27,14 +29,18 @@ export default {
   view(app) {
     const s = app.source.data("status");
     if (!s) return wait(app, "status", "The cluster's health");
+    const services = app.source.data("workflow services");
     return [
-      clusterHealth(app, s), role(s), progress(app), figures(app, s),
+      clusterHealth(app, s, services?.length === 0 ? [] : app.source.data("run counts")), role(s), progress(app), figures(app, s), services?.length > 0 && runs(app),
       h("div", { key: "columns", class: "columns" },
         card("Ring", h("a", { href: link("ring") }, "Open the ring"), loaded(app, "ring", "The ring", (ring) => smallRing(app, s, ring))),
         h("div", { class: "stack" }, nodes(app, s), card("Recent events", h("a", { href: link("events") }, "All events"), eventList(app)))),
     ];
   },
 };
+
+const runs = (app) => card("Runs", null, loaded(app, "run counts", "The runs", (all) =>
+  all.map(({ service, counts }) => [h("h3", null, h("a", { href: link("runs", { service }) }, service)), stateTiles(counts, { service })])));
 
 function figures(app, s) {
   const { history, span } = app;
@@ -68,7 +74,7 @@ function keys(app, records) {
 function smallRing(app, s, ring) {
   const node = highlighted(app);
   const pending = Object.keys(ring.pending ?? {}).length;
-  const note = s.live.short > 0 ? `${s.live.short} lack a replica` : pending > 0 ? `${pending} to change` : plural(ring.replicas, "replica") + " each";
+  const note = s.live.short > 0 ? `${s.live.short} lack a replica` : pending > 0 ? `${pending} to change` : replicasEach(ring);
   return [
     h("a", { href: link("ring"), class: "ring-link" }, ringView(app, ring, { node, center: [String(ring.partitions), "partitions", note] })),
     ringLegend(app, ring, node),

@@ -1,7 +1,7 @@
 // Ring: who holds what, and what is on its way.
 
 import { bar } from "../chart.js";
-import { members } from "../cluster.js";
+import { members, replicasEach } from "../cluster.js";
 import { h } from "../dom.js";
 import { bytes, count, listed, plural } from "../format.js";
 import { lanes } from "../lanes.js";
@@ -50,7 +50,7 @@ export default {
       current: () => chosen(app), onSelect: (p) => app.go({ p: p === chosen(app) ? null : p }),
       onHover: (p) => { if (p !== hover) { app.local.hover = p; app.update(); } },
       center: hover !== null ? ["P" + hover, ...ring.owners[hover].slice(0, 4)]
-        : [String(kept.size), "partitions", show === "all" ? plural(ring.replicas, "replica") + " each" : title.toLowerCase()],
+        : [String(kept.size), "partitions", show === "all" ? replicasEach(ring) : title.toLowerCase()],
     };
     return [
       h("div", { class: "ring-page" },

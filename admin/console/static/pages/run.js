@@ -3,45 +3,52 @@
 import { post } from "../api.js";
 import { mayUse } from "../cluster.js";
 import { h } from "../dom.js";
-import { clock, dateTime, plural } from "../format.js";
+import { clock, dateTime, dueTime, plural } from "../format.js";
 import { badge, button, card, empty, link, loaded, notice, pairs, table } from "../parts.js";
+import { isOfStep, lasted, pathOf, runState } from "../workflows.js";
 import { callsSource, parkedOfKey, paused } from "./deferred.js";
-import { canRetry, retryOne } from "./retry.js";
-import { lasted, runState } from "./runs.js";
+import { signalForm } from "./signal.js";
+import { steerOne, verbs } from "./steer.js";
 
 const maxSteps = 200; // the latest, unless all are asked for
-const maxPolled = 10_000; // a listing reads all calls of the service, so beyond this many it is repeated only on request
 
 const serviceOf = (app) => app.params.get("service") ?? "";
 const keyOf = (app) => app.params.get("key") ?? "";
 const inUndo = (run) => !run.ended && (run.steps?.at(-1)?.undoes || run.reason?.startsWith("Undo function"));
 
-function pathOf(app, verb) {
-  const [service, method, key] = [serviceOf(app), "workflow." + verb, keyOf(app)].map(encodeURIComponent);
-  return `/v1/services/${service}/${method}/${key}`;
-}
+const methodPath = (app, verb) => pathOf(serviceOf(app), "workflow." + verb, keyOf(app));
+const isRetrying = (s) => !s.ended && (s.next_try || s.batch?.retrying > 0 || s.batch?.paused_until);
 
 /** triesSource is the document of the key's pending calls, while the run has an open task. */
 function triesSource(app) {
-  const a = app.source.data("activity");
   const run = app.source.data("run");
-  if (!a || run?.ended || !run?.steps?.some((s) => s.kind === "task" && !s.ended)) return null;
-  const source = callsSource("pending", encodeURIComponent(serviceOf(app)), keyOf(app), 1000);
-  return a.timers + a.messages + a.tasks > maxPolled ? { ...source, name: "tries on request" } : { ...source, name: "tries", every: 2000 };
+  if (run?.ended || !run?.steps?.some((s) => s.kind === "task" && !s.ended)) return null;
+  return { ...callsSource("pending", encodeURIComponent(serviceOf(app)), keyOf(app), 1000), name: "tries", every: 2000, scans: true };
+}
+
+/** stepsOf adds the tries of open tasks to the steps. The lower 32 bits of the number in a task's name are its step's index. */
+function stepsOf(app, run) {
+  const calls = (triesSource(app) && app.source.data("tries")?.calls) ?? [];
+  const tasks = new Map(calls.filter(isOfStep).map((c) => [Number(BigInt.asUintN(32, BigInt(c.name.split(".").at(-1)))), c]));
+  return (run.steps ?? []).map((s, i) => {
+    const task = tasks.get(i);
+    return !s.ended && task?.error && task.method === s.name ? { ...s, tries: task.tries, last_error: task.error, next_try: task.time } : s;
+  });
 }
 
 export default {
   title: "Run",
-  parent: "services",
+  parent: "runs",
   heading: (app) => "Run " + keyOf(app),
   about: "The steps of one run of a workflow, as it takes them.",
 
   tools(app) {
     const run = app.source.data("run");
     return run && mayUse(app, "write", serviceOf(app)) && [
-      canRetry(run.state) && retryOne(app, serviceOf(app), keyOf(app)),
+      !run.ended && stepsOf(app, run).some(isRetrying) && steerOne(app, serviceOf(app), "wake", keyOf(app)),
+      verbs.retry.fits(run) && steerOne(app, serviceOf(app), "retry", keyOf(app)),
       inUndo(run) && steer(app, "Skip an Undo", "It gives up the Undo function that it is in, and runs the others. That compensation is left to you.", "skip-undo", "Skip an Undo of"),
-      !run.ended && run.state !== "undoing" && steer(app, "Cancel", "Its present wait fails. Unless the workflow handles that, it undoes its steps and ends."),
+      verbs.cancel.fits(run) && steerOne(app, serviceOf(app), "cancel", keyOf(app)),
       !run.ended && steer(app, "Kill", "It ends at once. No more of its code runs, so nothing is undone."),
       run.ended && steer(app, "Free the key", "The run and its result are removed for good, and the key can start another.", "free", "Remove"),
     ];
@@ -50,26 +57,39 @@ export default {
   needs(app) {
     const service = encodeURIComponent(serviceOf(app));
     return [
-      { name: "run", path: pathOf(app, "status"), every: 1000 },
-      { name: "activity", path: `/v1/activity/${service}`, every: 2000 },
+      { name: "run", path: methodPath(app, "status"), every: 1000 },
+      { name: "activity", path: `v1/activity/${service}`, every: 2000 },
       triesSource(app),
+      { name: "api", path: `v1/services/${service}` },
       parkedOfKey.source(app, service, keyOf(app)),
     ];
   },
 
   view: (app) => loaded(app, "run", "The run", (run) => [
-    run.reason && notice("bad", `The run is held: ${run.reason}. It goes on under a release that fits it, or by a retry if a step has failed.`),
+    run.state === "failed" && notice("bad", "The run has failed: ", run.problem?.detail),
+    run.state === "held" && notice("bad", `The run is held: ${run.reason}. It goes on under a release that fits it, or by a retry if a step has failed.`),
+    !run.ended && retryingNotice(stepsOf(app, run).find(isRetrying)),
     app.source.data("activity")?.pause && paused(app.source.data("activity").pause),
-    summary(app, run), parkedOfKey.view(app, serviceOf(app)), timeline(app, run),
+    h("div", { key: "top", class: "run-top" },
+      summary(app, run), !run.ended && mayUse(app, "write", serviceOf(app)) && signalForm(app, serviceOf(app), keyOf(app), run)),
+    parkedOfKey.view(app, serviceOf(app)), timeline(app, run), earlierErrors(run),
   ]),
 };
 
+const retryingNotice = (s) => s && notice("warn", "The step ", h("code", null, s.name), " has failed, and is tried again by itself: ", (s.batch ?? s).last_error);
+
+/** json indents a value that is too long for a line. */
+function json(value) {
+  const line = JSON.stringify(value);
+  return line.length <= 60 ? h("code", null, line) : h("pre", { tabindex: 0 }, JSON.stringify(value, null, 2));
+}
+
 function steer(app, label, effect, method = label.toLowerCase(), verb = label) {
-  const path = pathOf(app, method);
-  const service = link("service", { name: serviceOf(app) });
+  const path = methodPath(app, method);
+  const runs = link("runs", { service: serviceOf(app) });
   const send = async () => {
     await post(path, {});
-    if (method === "free") location.assign(service); // this page has nothing left to show
+    if (method === "free") location.assign(runs); // this page has nothing left to show
   };
   return button(label + "…", () => app.confirm({
     title: `${verb} the run ${keyOf(app)}`, body: h("p", null, effect),
@@ -80,10 +100,12 @@ function steer(app, label, effect, method = label.toLowerCase(), verb = label) {
 function summary(app, run) {
   const name = serviceOf(app);
   return card("Summary", h("a", { href: link("service", { name, key: keyOf(app) }) }, "Look at its key"), pairs([
-    ["Service", h("a", { href: link("service", { name }) }, name)], ["Workflow", run.workflow], ["State", runState(run)],
-    ["Started", dateTime(run.started)], run.ended && ["Ended", dateTime(run.ended)], ["Time", lasted(run.started, run.ended)],
-    "args" in run && ["Arguments", h("code", null, JSON.stringify(run.args))],
-    "result" in run && ["Result", h("code", null, JSON.stringify(run.result))],
+    ["Service", h("a", { href: link("runs", { service: name }) }, name)],
+    ["Workflow", h("a", { href: link("runs", { service: name, workflow: run.workflow }) }, run.workflow)],
+    ["State", runState({ ...run, retrying: !run.ended && stepsOf(app, run).some(isRetrying) })],
+    ["Started", dueTime(run.started)], run.ended && ["Ended", dueTime(run.ended)], ["Time", lasted(run.started, run.ended)],
+    "args" in run && ["Arguments", json(run.args)],
+    "result" in run && ["Result", json(run.result)],
     run.retries > 0 && ["Retries", run.retries], run.skipped_undos && ["Skipped Undo functions", run.skipped_undos.join(", ")],
     run.unread && ["Unread signals", Object.entries(run.unread).map(([signal, count]) => `${signal}: ${count}`).join(", ")],
     run.problem && ["Error", [h("code", null, run.problem.code), " ", run.problem.detail]],
@@ -91,37 +113,32 @@ function summary(app, run) {
 }
 
 function timeline(app, run) {
-  const steps = run.steps ?? [];
+  const steps = stepsOf(app, run);
   const first = app.params.has("all") ? 0 : Math.max(0, steps.length - maxSteps);
-  const source = triesSource(app);
-  const tasks = tasksByStep(app.source.data(source?.name)?.calls ?? []);
-  const columns = [{ title: "#", num: true }, { title: "Step" }, { title: "Began" }, { title: "Time", num: true }, { title: "Timeline" }, { title: "Outcome" }];
+  const columns = [{ title: "#", num: true }, { title: "Step" }, { title: "Began" }, { title: "Time", num: true }, { title: "Tries", num: true }, { title: "Timeline" }, { title: "Outcome" }];
   const row = (s, i) => {
     const [kind, word] = progress(run, s);
     return { key: String(i), cells: [
       i + 1, stepName(s), h("span", { title: dateTime(s.began) }, clock(s.began)), lasted(s.began, s.ended ?? run.ended),
-      bar(s, kind, steps[first].began, run.ended),
-      h("span", { class: "call" }, h("span", null, badge(kind, word)), h("small", null, detail(s, tasks.get(i), run.step_results?.[i]))),
+      s.tries ?? "–", bar(s, kind, steps[first].began, run.ended),
+      h("span", { class: "call" }, h("span", null, badge(kind, word)), h("small", null, detail(s, run.step_results?.[i])), failedTries(s)),
     ] };
   };
-  return card("Steps",
-    h("span", { class: "toolbar" },
-      first > 0 && button("Show " + plural(first, "earlier step"), () => app.go({ all: 1 }), "small"),
-      source && !source.every && button("Reload tries", () => app.source.refresh(source.name), "small")),
+  return card("Steps", first > 0 && button("Show " + plural(first, "earlier step"), () => app.go({ all: 1 }), "small"),
     steps.length === 0 ? empty("It has taken none.") : table("Steps", columns, steps.slice(first).map((s, i) => row(s, first + i)), { cards: true }));
 }
 
-/** tasksByStep finds the steps' tasks by their names, which are workflow.RUN.NUMBER. The number's lower 32 bits are the index. */
-function tasksByStep(calls) {
-  const ofSteps = calls.filter((c) => c.kind === "task" && /^workflow\..*\.\d+$/.test(c.name));
-  return new Map(ofSteps.map((c) => [Number(BigInt.asUintN(32, BigInt(c.name.split(".").at(-1)))), c]));
+function earlierErrors(run) {
+  const row = (e) => ({ cells: [h("time", null, dateTime(e.at)), e.step ? [e.step + " ", h("code", null, e.name)] : "the run", h("span", { class: "call" }, e.error)] });
+  return run.earlier_errors && card("Errors before a retry", null,
+    table("Earlier errors", [{ title: "Time" }, { title: "Step" }, { title: "Error" }], run.earlier_errors.map(row), { cards: true }));
 }
 
 /** stepName links a call or a child, whose name is SERVICE/METHOD, to its key. */
 function stepName(s) {
   const service = s.name?.split("/")[0];
   const href = s.kind === "child" ? link("run", { service, key: s.key }) : link("service", { name: service, key: s.key });
-  return h("span", { class: "tags" }, h("span", { class: "muted" }, s.kind), s.name && h("code", null, s.name), s.key && h("a", { class: "mono", href }, s.key));
+  return h("span", { class: "tags" }, h("span", { class: "muted" }, s.undoes ? s.kind + " (undo)" : s.kind), s.name && h("code", null, s.name), s.key && h("a", { class: "mono", href }, s.key));
 }
 
 /** progress is a step's colour and word. */
@@ -130,6 +147,7 @@ function progress(run, s) {
   if (s.error) return ["bad", "failed"];
   if (s.ended) return ["ok", "done"];
   if (run.ended) return ["none", "left open"];
+  if (isRetrying(s)) return ["warn", "retrying"];
   return ["info", s.awaited ? "awaited" : "open"];
 }
 
@@ -137,17 +155,23 @@ function batchDetail({ batch: b, ...s }) {
   const outcomes = `${b.succeeded} of ${plural(b.items, "item")} succeeded, ${b.failed} failed`;
   const parts = s.ended ? [outcomes, !s.canceled && s.error] : [
     `${outcomes}, ${b.running} running, ${b.retrying} retrying`,
-    b.paused_until && "paused until " + dateTime(b.paused_until), b.last_error && "last error: " + b.last_error,
+    b.paused_until && "paused until " + dueTime(b.paused_until), b.last_error && "last error: " + b.last_error,
   ];
   return parts.filter(Boolean).join("; ");
 }
 
-function detail(s, task, result) {
+function detail(s, result) {
   if (s.batch) return batchDetail(s);
   if (s.error) return !s.canceled && s.error;
   if (s.ended) return result !== "null" && result !== "{}" && result;
-  if (task?.tries > 0 && task.method === s.name) return `${plural(task.tries, "try", "tries")} failed: ${task.error}`;
-  return s.due && "due " + dateTime(s.due);
+  if (s.next_try) return "next try " + dueTime(s.next_try);
+  return s.due && "due " + dueTime(s.due);
+}
+
+/** failedTries also tells of those before a success. */
+function failedTries(s) {
+  const label = s.ended ? "an earlier try" : s.tries > 0 ? plural(s.tries, "try", "tries") + " failed" : "put off";
+  return s.last_error && s.last_error !== s.error && h("small", { class: "tries" }, label, ": ", s.last_error);
 }
 
 /** bar draws a step on an axis that ends at until, or now. */

@@ -1,30 +1,33 @@
-// The schedules of a service's workflows, with their last and next runs.
+// The schedules of a service's workflows, with their recent due times.
 
 import { h } from "../dom.js";
-import { count, dateTime } from "../format.js";
-import { badge, card, link, loaded, table } from "../parts.js";
+import { capital, count, zonedTime } from "../format.js";
+import { badge, card, link, loaded, notice, pairs, table, truncated } from "../parts.js";
+import { pathOf } from "../workflows.js";
 
-const method = "workflow.schedules";
-const key = "workflow.schedules";
+const colours = { starting: "info", running: "info", completed: "ok", failed: "bad", refused: "bad", skipped: "warn", missed: "warn" };
+const withoutRun = ["skipped", "missed", "refused"];
 
-export const listsSchedules = (api) => api?.methods.some((m) => m.name === method);
+export const schedulesSource = (service) => ({ name: "schedules", path: pathOf(service, "workflow.schedules", "workflow.schedules"), every: 5000 });
 
-export const schedulesSource = (service) => ({ name: "schedules", path: `/v1/services/${service}/${method}/${key}`, every: 5000 });
+export const scheduleWarnings = (app) => app.source.data("schedules")?.map((s) => s.warning && notice("warn", capital(s.warning)));
 
-export function schedules(app, service) {
-  const columns = [{ title: "Schedule" }, { title: "Cron" }, { title: "Last run" }, { title: "Next run" }, { title: "Started", num: true }, { title: "Without a run" }];
-  const row = (s) => ({ key: s.name, cells: [
-    withNote(s.name, s.workflow), withNote(h("code", null, s.cron), s.zone),
-    s.last_key ? h("a", { href: link("run", { service, key: s.last_key }) }, dateTime(s.last)) : "none yet",
-    withNote(dateTime(s.next), s.note), count(s.started), skips(s),
+export const schedules = (app, service) => loaded(app, "schedules", "The schedules", (all) => all.map((s) => schedule(app, service, s)));
+
+function schedule(app, service, s) {
+  const recent = s.recent ?? (s.last_key ? [{ due: s.last, key: s.last_key, outcome: "unknown" }] : []); // an older node lists none
+  const row = (d) => ({ key: d.key, cells: [
+    h("time", null, withoutRun.includes(d.outcome) ? zonedTime(d.due) : h("a", { href: link("run", { service, key: d.key }) }, zonedTime(d.due))),
+    badge(colours[d.outcome] ?? "none", d.outcome), h("span", { class: "call" }, d.reason ?? "–"),
   ] });
-  return loaded(app, "schedules", "The schedules", (all) => all.length > 0 && card("Schedules", null, table("Schedules", columns, all.map(row), { cards: true })));
-}
-
-const withNote = (content, note) => h("span", { class: "call" }, h("span", null, content), h("small", { class: "muted" }, note));
-
-function skips(s) {
-  if (!s.last_skip) return "–";
-  const badges = ["skipped", "missed", "refused"].filter((kind) => s[kind] > 0).map((kind) => badge("warn", `${count(s[kind])} ${kind}`));
-  return withNote(h("span", { class: "tags" }, badges), `${dateTime(s.last_skip)}: ${s.skip_reason}`);
+  const dueTimes = (list) => table("Due times of " + s.name, [{ title: "Due time" }, { title: "Outcome" }, { title: "Reason" }], list.map(row), { cards: true });
+  return card("Schedule " + s.name, s.warning && badge("warn", "behind"),
+    s.note && notice("info", capital(s.note)),
+    h("div", { class: "halves halves-wide schedule" },
+      pairs([
+        ["Workflow", s.workflow], ["Cron", [h("code", null, s.cron), " in ", s.zone]], ["Next run", zonedTime(s.next)],
+        ["Last success", s.last_success ? zonedTime(s.last_success) : "none recorded"],
+        ["Due times", ["started", ...withoutRun.filter((kind) => s[kind] > 0)].map((kind) => `${count(s[kind])} ${kind}`).join(", ")],
+      ]),
+      h("div", null, recent.length > 0 && truncated(app, `schedule ${service} ${s.name}`, recent, 5, dueTimes))));
 }

@@ -3,13 +3,13 @@
 import { send } from "../api.js";
 import { mayUse } from "../cluster.js";
 import { h } from "../dom.js";
-import { count, listed, micros, rate, seconds } from "../format.js";
+import { count, listed, micros, plural, rate, seconds } from "../format.js";
 import { segment } from "../kv.js";
-import { badge, card, empty, failed, field, link, loaded, notice, table } from "../parts.js";
+import { badge, card, empty, failed, field, link, loaded, notice, table, truncated } from "../parts.js";
 import { show, utf8 } from "../value.js";
+import { countsSource, hasWorkflows, stateTiles } from "../workflows.js";
 import { callsSource, callTable, parked, parkedOfKey, paused, pending } from "./deferred.js";
-import { hasWorkflows, runs, runsSource } from "./runs.js";
-import { listsSchedules, schedules, schedulesSource } from "./schedules.js";
+import { schedules, schedulesSource, scheduleWarnings } from "./schedules.js";
 import { stored, storedSource } from "./stored.js";
 
 const maxShown = 32_000; // bytes of a reply
@@ -43,15 +43,15 @@ export default {
   needs(app) {
     const service = encodeURIComponent(name(app));
     const key = app.params.get("key");
-    const queries = app.source.data("api")?.methods.filter((m) => m.kind === "query" && JSON.stringify(m.args) === "{}");
+    const queries = app.source.data("api")?.methods.filter((m) => m.kind === "query" && JSON.stringify(m.args) === "{}" && m.name !== "workflow.watch");
     const read = () => Promise.all(queries.map(async (m) => ({ name: m.name, ...await outcome(call(service, m, key)) })));
     return [
       { name: "api", path: `/v1/services/${service}` },
       { name: "activity", path: `/v1/activity/${service}`, every: 2000 },
       app.source.data("activity")?.parked > 0 && { ...callsSource("parked", service), every: 5000 },
       app.params.has("pending") && callsSource("pending", service),
-      hasWorkflows(app.source.data("api")) && app.source.data("api").name === name(app) && runsSource(app, service),
-      listsSchedules(app.source.data("api")) && app.source.data("api").name === name(app) && schedulesSource(service),
+      hasWorkflows(app.source.data("api")) && app.source.data("api").name === name(app) && countsSource([name(app)]),
+      hasWorkflows(app.source.data("api")) && app.source.data("api").name === name(app) && schedulesSource(name(app)),
       key && storedSource(app, service),
       key && parkedOfKey.source(app, service, key),
       key && queries && { name: "key", path: link("service", { service, key, queries: queries.map(id) }), every: 3000, read },
@@ -62,13 +62,26 @@ export default {
   view: (app) => loaded(app, "api", "The service", (api) => [
     loaded(app, "activity", "Its activity", (a) => [
       a.silent.length > 0 && notice("warn", `No figures from ${listed(a.silent)}.`), a.pause && paused(a.pause),
-      figures(a), a.parked > 0 && parked(app, api.name), listsSchedules(api) && schedules(app, api.name), hasWorkflows(api) && runs(app, api.name), methods(app, api, a),
+      hasWorkflows(api) && runs(app, api.name), figures(a), a.parked > 0 && parked(app, api.name),
     ]),
     h("div", { key: "forms", class: "halves" }, lookUp(app, api), caller(app, api)),
     app.params.get("key") && [parkedOfKey.view(app, api.name), stored(app)],
+    hasWorkflows(api) && schedules(app, api.name),
+    app.source.data("activity") && methods(app, api, app.source.data("activity")),
     pending(app, api.name),
   ]),
 };
+
+function runs(app, service) {
+  return card("Runs", h("a", { href: link("runs", { service }) }, "Open the runs"), scheduleWarnings(app), loaded(app, "run counts", "The runs", ([{ counts }]) => [
+    counts?.attention > 0 && notice("bad", plural(counts.attention, "run needs", "runs need"), " attention."), stateTiles(counts, { service }),
+  ]));
+}
+
+/** isBuiltIn reports whether package workflow has added a method, and not the service's author. */
+const isBuiltIn = (api, m) => hasWorkflows(api) && m.name.startsWith("workflow.");
+
+const ownFirst = (api) => api.methods.toSorted((a, b) => isBuiltIn(api, a) - isBuiltIn(api, b));
 
 function figures(a) {
   const figure = (title, n, note) => h("div", { class: "card figure" }, h("h2", null, title), h("p", { class: "figure-value" }, count(n)), h("p", { class: "muted" }, note));
@@ -77,7 +90,7 @@ function figures(a) {
     figure("Timers", a.timers, a.pause ? badge("warn", "paused") : late(a.overdue_ms, "overdue by", "none overdue")),
     figure("Messages", a.messages, late(a.backlog_ms, "the oldest waits", "on their way")),
     figure("Tasks", a.tasks, "running or waiting"),
-    figure("Parked", a.parked, a.parked > 0 ? badge("bad", "need you") : "calls that failed for good"));
+    figure("Parked", a.parked, a.parked > 0 ? badge("bad", "need you") : "timers, messages or tasks"));
 }
 
 function methods(app, api, activity) {
@@ -90,8 +103,9 @@ function methods(app, api, activity) {
       rate(a?.per_s), micros(a?.p50_us), micros(a?.p99_us), errors.length > 0 ? h("span", { class: "tags" }, errors) : "–",
     ] };
   };
+  const own = api.methods.filter((m) => !isBuiltIn(api, m));
   return card("Methods", null, api.methods.length === 0 ? empty("This service lists no methods: it is not written with package typed.")
-    : table("Methods", columns, api.methods.map(row), { cards: true }));
+    : truncated(app, "methods", ownFirst(api), own.length, (list) => table("Methods", columns, list.map(row), { cards: true })));
 }
 
 function result({ reply, error }) {
@@ -119,7 +133,7 @@ function lookUp(app, api) {
 }
 
 function caller(app, api) {
-  const callable = api.methods.filter((m) => !m.internal && (m.kind !== "command" || mayUse(app, "write", api.name)));
+  const callable = ownFirst(api).filter((m) => !m.internal && (m.kind !== "command" || mayUse(app, "write", api.name)));
   if (callable.length === 0) return card("Call a method", null, empty("There is none that you may call."));
   const state = (app.local["call " + api.name] ??= {});
   const m = callable.find((x) => id(x) === state.method) ?? callable[0];
@@ -130,7 +144,7 @@ function caller(app, api) {
     Object.assign(state, { busy: true, result: null });
     app.update();
     Object.assign(state, { result: await outcome(call(api.name, m, target?.value, args.value)), busy: false });
-    app.source.refresh("key", "stored", "runs", "calls of key", "activity");
+    app.source.refresh("key", "stored", "run counts", "calls of key", "activity");
     app.update();
   };
   const choose = (e) => {

@@ -1,5 +1,6 @@
 // Services: those of the cluster, each with a link to its own page.
 
+import { replicasKept } from "../cluster.js";
 import { h } from "../dom.js";
 import { listed } from "../format.js";
 import { badge, card, link, loaded, table } from "../parts.js";
@@ -11,7 +12,7 @@ export default {
 
   view: (app) => loaded(app, "services", "The services", (all) => card("Services", null,
     table("Services", [{ title: "Service" }, { title: "Replicas", num: true }, { title: "State" }], all.map((s) => ({ key: s.name, cells: [
-      s.removed ? s.name : h("a", { href: s.name === "kv" ? link("data") : link("service", { name: s.name }) }, s.name), s.removed ? "–" : s.replicas, state(s),
+      s.removed ? s.name : h("a", { href: s.name === "kv" ? link("data") : link("service", { name: s.name }) }, s.name), s.removed ? "–" : replicasKept(app, s.replicas), state(s),
     ] })), { cards: true }))),
 };
 
