@@ -176,7 +176,9 @@ groups:
           summary: "{{ $value }} calls of service {{ $labels.service }} have failed for good"
           description: ringcore service parked shows their errors. Mend the cause, then ringcore service retry, or drop.
       - alert: RingcoreServiceWarns
-        expr: sum by (job, service, kind) (ringcore_service_warnings{kind!~"run_held|run_overdue"}) > 0
+        expr: >-
+          sum by (job, service, kind) (ringcore_service_warnings{kind!~"run_held|run_overdue"}) > 0
+          unless on (job, service, kind) label_replace(ringcore_schedule_behind > 0, "kind", "schedule_failed", "", "")
         labels: {severity: warning}
         annotations:
           summary: "Service {{ $labels.service }} warns of {{ $labels.kind }}"
@@ -210,6 +212,12 @@ groups:
         annotations:
           summary: "Service {{ $labels.service }} has held runs{{ with $labels.method }}, because {{ . }} ran out of tries{{ end }}"
           description: ringcore workflow list SERVICE --state held says why. Retry them after an outage; otherwise roll back or fix the workflow, and they go on.
+      - alert: RingcoreScheduleBehind
+        expr: max by (job, service, schedule) (max_over_time(ringcore_schedule_behind[1m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The latest due time of the schedule {{ $labels.schedule }} in service {{ $labels.service }} has no completed run"
+          description: ringcore cluster status names the cause. See docs/operate/playbooks.md#a-schedule-is-behind.
       - alert: RingcoreQueueGrows
         expr: >-
           (max by (job, service, kind, method) (ringcore_deferred_oldest_seconds) > 120

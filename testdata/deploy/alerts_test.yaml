@@ -182,6 +182,18 @@ tests:
         expr: count by (alertname) (ALERTS{alertstate="firing"})
         exp_samples:
           - {labels: '{alertname="RingcoreNotScraped"}', value: 1}
+  # A schedule falls behind, which raises one alert, and catches up.
+  - interval: 1m
+    input_series:
+      - {series: 'ringcore_members{job="a", instance="n1"}', values: 1x20}
+      - {series: 'ringcore_schedule_behind{job="a", instance="n1", service="reports", schedule="nightly"}', values: 0x4 1x4 0x10}
+      - {series: 'ringcore_service_warnings{job="a", instance="n1", service="reports", kind="schedule_failed"}', values: 0x4 1x4 0x10}
+    promql_expr_test:
+      - eval_time: 6m
+        expr: count by (alertname, schedule) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="RingcoreScheduleBehind", schedule="nightly"}', value: 1}
+      - {eval_time: 13m, expr: 'ALERTS{alertstate="firing"}'}
   # A member gets a new address, which raises nothing. Later its target vanishes.
   - interval: 1m
     input_series:

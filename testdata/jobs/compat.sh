@@ -9,7 +9,7 @@
 
 job-all() { ## all that follow
 	local name status=0
-	for name in api cli data redis services workflows jobs upgrade; do
+	for name in api cli data redis services workflows jobs schedules upgrade; do
 		"$script" "$name" || status=1
 	done
 	return $status
@@ -41,6 +41,10 @@ job-workflows() { ## runs in flight, an index and versioned states, through an u
 
 job-jobs() { ## a schedule, half of a batch and failed runs; it waits for the clock for two minutes
 	check jobs
+}
+
+job-schedules() { ## a schedule among old and new nodes, and through a rollback; it waits for the clock for five minutes
+	check schedules
 }
 
 job-upgrade() { ## a rolling upgrade, a rollback and another upgrade, under load
