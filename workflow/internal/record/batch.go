@@ -117,7 +117,12 @@ type Entry struct {
 }
 
 // LoadBatch returns the batch of an EachStep. It is empty if tx fails.
-func (s *Step) LoadBatch(tx *ringcore.Tx) *Batch { return s.loadBatch(tx, tx.Map(ValuesMap)) }
+func (s *Step) LoadBatch(tx *ringcore.Tx) *Batch {
+	if s.Batch != nil { // a detached replay has no tx
+		return s.Batch
+	}
+	return s.loadBatch(tx, tx.Map(ValuesMap))
+}
 
 // LoadBatchOf is LoadBatch for a store of OpenOf.
 func (s *Step) LoadBatchOf(st *Store) *Batch { return s.loadBatch(st.tx, st.entries(ValuesMap)) }
