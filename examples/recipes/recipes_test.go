@@ -25,7 +25,7 @@ var (
 func TestEachCustomerGetsOneDigestWhenTheClocksGoBack(t *testing.T) {
 	var mailed calls[string]
 	mail := func(_ context.Context, run typed.Run, _ string) (none, error) {
-		mailed.add(string(run.Key))
+		mailed.add(run.Key)
 		return none{}, nil
 	}
 	ringcoretest.Simulate(t, 1, only(digests(mail)), func(t *testing.T, c *ringcoretest.Cluster) {
