@@ -17,7 +17,6 @@ import (
 const (
 	spareLevel   = 0.5 // of a follower's valve, above which marked entries are bulk work
 	withholdTime = 500 * time.Millisecond
-	slowCommit   = time.Second     // under pressure, no further command is logged behind one that takes longer
 	pressedSave  = 5 * time.Second // slowSave of a disk that is busy with flushes
 )
 
@@ -32,7 +31,7 @@ func (g *group) Replication() (r slot.Replication) {
 			return false
 		}
 		now := g.uptime()
-		r.Stalled = len(g.waiters) > 0 && g.waiters[0].index > g.view.commit && now > g.waiters[0].at+slowCommit
+		r.Stalled = len(g.waiters) > 0 && g.waiters[0].index > g.view.commit && now > g.waiters[0].at+g.set.slowCommit()
 		c := g.core.Config()
 		for i, m := range c.Members[:c.Voters()] {
 			_, refused := g.lagging[m.Node]
@@ -96,7 +95,7 @@ func (g *group) commitsWithout(node ring.NodeID, share pressure.Rate) bool {
 			better++
 		}
 	}
-	stalled := g.uptime()-slowCommit > g.stallsAt()
+	stalled := g.uptime()-g.set.slowCommit() > g.stallsAt()
 	return better >= ring.Majority(c.Voters()) && !stalled
 }
 
@@ -125,5 +124,5 @@ func (g *group) takeEntries(r *wire.Request) bool {
 // mu is held.
 func (g *group) answersLate(now time.Duration) bool {
 	leader := g.core.Leader()
-	return g.Valve.Pressed() && now < g.savedAt+electionTime && leader != consensus.None && g.Config.Up(g.core.Config().Members[leader].Node)
+	return g.Valve.Pressed() && now < g.savedAt+g.set.electionTime() && leader != consensus.None && g.Config.Up(g.core.Config().Members[leader].Node)
 }

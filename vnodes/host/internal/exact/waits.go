@@ -9,13 +9,10 @@ import (
 
 // These waits are for other replicas, so they grow with the round trip. None of them decides what is safe.
 
-// electionTime is the floor of the wait of that name.
-const electionTime = 300 * time.Millisecond
-
 func (gs *Groups) trips() *roundtrip.Table { return roundtrip.Of(gs.Config.Dialer) }
 
 // electionTime is how long a voter leaves a candidate to win.
-func (gs *Groups) electionTime() time.Duration { return gs.trips().Wait(electionTime, 3) }
+func (gs *Groups) electionTime() time.Duration { return gs.trips().Wait(300*time.Millisecond, 3) }
 
 // leaderSilence is the time after which a follower with uncommitted entries looks for a leader.
 func (gs *Groups) leaderSilence() time.Duration { return gs.trips().Wait(time.Second, 4) }
@@ -31,6 +28,9 @@ func (gs *Groups) successorAge() time.Duration { return gs.trips().Wait(500*time
 
 // leastTenure follows a failover: the leader serves what has waited, and the last one learns if it is isolated.
 func (gs *Groups) leastTenure() time.Duration { return gs.trips().Wait(800*time.Millisecond, 4) }
+
+// slowCommit is the age of a commit behind which no further command is logged, while a disk is behind.
+func (gs *Groups) slowCommit() time.Duration { return gs.trips().WaitMajority(time.Second, 4) }
 
 // renewAfter is the age of a lease at which a read renews it, early enough for a majority's answer to come in time.
 func (gs *Groups) renewAfter() time.Duration {
