@@ -8,8 +8,10 @@ import (
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/internal/node"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/testkit/sim"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
+	"github.com/ringcore/ringcore/internal/testkit/workload"
 )
 
 // drawGeography gives the seeds each kind of geography in turn. The order shifts now and then, since other choices go
@@ -49,4 +51,11 @@ func (r *run) setLeaderZones() {
 		_, err := at.Admin().Change(r.ctx(), admin.ChangeRequest{Kind: "set", LeaderZones: &zones, Commit: true})
 		return err
 	})
+}
+
+// hasTimeToWait selects the calls whose limit outlasts a pause or a queue for locks. That of a Redis update does not grow
+// with distance, since its client would send it again.
+func (r *run) hasTimeToWait(c *workload.Call) bool {
+	const redisLimit = 2500 * time.Millisecond
+	return workload.NotRedis(c) || r.trips(roundtrip.Ballot) < redisLimit
 }

@@ -121,7 +121,7 @@ func (r *run) fullDisksAmidTransactions() {
 	r.hold(2 * time.Second)
 	r.load.SetPause(quiet)
 	time.Sleep(r.promised(10 * time.Second))
-	for kind, s := range r.load.Since(full, workload.Reads) {
+	for kind, s := range r.load.Since(full, workload.Reads, r.hasTimeToWait) {
 		if len(s.Errors) > 0 {
 			r.t.Errorf("%s cannot be read while all disks are full: %s", kind, s.FirstError)
 		}

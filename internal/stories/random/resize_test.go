@@ -115,9 +115,7 @@ func (r *run) awaitResize() (st *metadata.State) {
 
 // wantNoErrors checks the calls since a mark. A quorum bucket refuses transactions at any time.
 func (r *run) wantNoErrors(since workload.Mark) {
-	const redisLimit = 2500 * time.Millisecond // for an update, at any distance
-	outlastsPause := func(c *workload.Call) bool { return workload.NotRedis(c) || r.trips(roundtrip.Ballot) < redisLimit }
-	for kind, s := range r.load.Since(since, outlastsPause) {
+	for kind, s := range r.load.Since(since, r.hasTimeToWait) {
 		if len(s.Errors) > 0 && kind != workload.SwitchingTransactions {
 			r.t.Errorf("%s: an error in a resize without faults: %s", kind, s.FirstError)
 		}

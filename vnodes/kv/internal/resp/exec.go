@@ -185,8 +185,12 @@ func (t *plan) commit(ctx context.Context) error {
 // transact is commit for a caller that has one of the server's slots.
 func (t *plan) transact(ctx context.Context) (err error) {
 	const perPart, longest = 200 * time.Millisecond, 20 * time.Second
-	// Twice the round trips of its commits. Up to 150 ms that is still before go-redis resends; see updateTimeout.
-	least := roundtrip.Of(t.conn.srv.kv.Cluster).Wait(updateTimeout, roundtrip.Call*(3+len(t.stages)))
+	kv := t.conn.srv.kv
+	least := updateTimeout
+	commits := roundtrip.Of(kv.Cluster).Wait(0, roundtrip.Call*(3+len(t.stages)))
+	if commits > least { // the nodes are too far apart to answer before go-redis resends, so a short limit gains nothing
+		least = kv.Timeout()
+	}
 	o := kvcall.Options{Timeout: min(least+time.Duration(len(t.parts)+len(t.stages)-2)*perPart, longest)}
 	if len(t.stages) > 1 {
 		return t.runStages(ctx, o)
