@@ -155,18 +155,21 @@ func checkNumbers(t *testing.T, on typed.Caller) {
 	}
 }
 
-// interrupted is a vnode whose scan fails once, before its second item, and then calls between.
+// interrupted is a vnode whose scan fails twice before its second item: when it is read ahead, which is thrown away,
+// and on its stream. The second time it calls between.
 type interrupted struct {
 	typed.Methods
-	failed  atomic.Bool
+	scans   atomic.Int32
 	between func()
 }
 
 func (v *interrupted) Cover(tx *ringcore.Tx, req []byte, emit func(ringcore.Item) error) error {
-	items := 0
+	items, scan := 0, v.scans.Add(1)
 	return v.Methods.Cover(tx, req, func(it ringcore.Item) error {
-		if items++; items == 2 && !v.failed.Swap(true) {
-			v.between()
+		if items++; items == 2 && scan <= 2 {
+			if scan == 2 {
+				v.between()
+			}
 			return errors.New("interrupted")
 		}
 		return emit(it)
@@ -182,8 +185,8 @@ func TestResumedAggregateCountsEachRecordOnce(t *testing.T) {
 		node := c.Node(0)
 		v.between = func() { must(drop.Do(t.Context(), node, "k", 1)) }
 		must(fill.Do(t.Context(), node, "k", span{1, 9, 300 << 10}))
-		if got, err := sumByRest.Do(t.Context(), node, 1); got[0] != 45 || err != nil || !v.failed.Load() {
-			t.Errorf("sum: %v, %v, want 45; interrupted: %v", got, err, v.failed.Load())
+		if got, err := sumByRest.Do(t.Context(), node, 1); got[0] != 45 || err != nil || v.scans.Load() < 3 {
+			t.Errorf("sum: %v, %v, want 45; %d scans", got, err, v.scans.Load())
 		}
 	})
 }

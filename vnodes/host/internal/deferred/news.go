@@ -69,7 +69,7 @@ func (r *runner) takeNews() (n news, ended bool) {
 	defer r.part.mu.Unlock()
 	n = r.news
 	r.news = news{}
-	r.firstTimer = r.lanes[hidden.Queue]
+	r.firstTimer = r.firstSureTimer()
 	r.sender.awaitsRecount.Store(n.recount || r.needsRecount)
 	idle := !n.any && !r.needsSearch && !r.needsRecount && len(r.lanes) == 0 && r.sender.idle()
 	ended = r.Ctx.Err() != nil || r.stopped() || r.v.Passive() || idle

@@ -10,6 +10,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/internal/platform/clustertime"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/places"
@@ -25,6 +26,8 @@ const (
 	recheck = 250 * time.Millisecond
 	// deliveryTime is how old a message is before a follower looks whether it has been delivered.
 	deliveryTime = time.Second
+	// catchUpTime is how long a follower takes its due timers for ones that the leader has run.
+	catchUpTime = time.Second
 	// restCheck is how often a runner whose vnode rests looks whether the lull has ended.
 	restCheck = 20 * time.Millisecond
 	// lingerTime is how long a runner without calls may wait for another, before it ends.
@@ -50,6 +53,7 @@ type runner struct {
 	paused    bool           // an operator has paused the service's calls
 	notBefore time.Time      // of the next step, after one has failed
 	backoff   system.Backoff // between steps that fail
+	leftAt    time.Time      // when it began to leave due calls to another leader; zero if it does not
 	probeAt   time.Time      // see probeLeader; zero unless due calls are left to another leader
 
 	lanes        calls.Cursors // the queue and the tasks
@@ -162,6 +166,7 @@ func (r *runner) advance() {
 	}
 	if err == nil {
 		r.backoff = system.Backoff{}
+		r.leftAt = time.Time{}
 		r.probeAt = time.Time{}
 		return
 	}
@@ -182,6 +187,9 @@ func (r *runner) advance() {
 // that leader sends the batches again, which their targets know for repeats, and asks which tasks still run.
 func (r *runner) stepDown(leader string) {
 	r.notBefore = time.Now().Add(recheck)
+	if r.leftAt.IsZero() {
+		r.leftAt = time.Now()
+	}
 	r.sender.stepDown()
 	r.detachTasks()
 	if leader == "" {
@@ -191,6 +199,15 @@ func (r *runner) stepDown(leader string) {
 	r.standing = following
 	r.needsRecount = false // the leader counts by itself
 	r.probeLeader()
+}
+
+// firstSureTimer is the time of the first timer; 0 while that may have run elsewhere. A replica that was away still has
+// such timers until it has caught up.
+func (r *runner) firstSureTimer() uint64 {
+	if time.Since(r.leftAt) < r.Wait(catchUpTime, roundtrip.Stream) {
+		return 0
+	}
+	return r.lanes[hidden.Queue]
 }
 
 // settle waits until the store has all that was noticed so far, and shows it in scans.

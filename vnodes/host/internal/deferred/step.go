@@ -64,7 +64,7 @@ func (s *step) skipTimersAndTasks() calls.Cursors {
 // step runs a step, and starts the tasks that it has picked.
 func (r *runner) step() error {
 	r.part.mu.Lock()
-	r.firstTimer = r.lanes[hidden.Queue] // the step may take long
+	r.firstTimer = r.firstSureTimer() // the step may take long
 	r.part.mu.Unlock()
 	if voting := r.v.Gate().Voting; voting != nil && voting.Sole { // a handler's Tx.Ascend sees only durable records
 		if err := r.settle(); err != nil {

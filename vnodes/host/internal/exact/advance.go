@@ -35,7 +35,7 @@ func (g *group) advanceIf(change func() bool) {
 		g.send(out.members[out.envelopes[i].To].Node, out.envelopes[i], out.flags)
 	}
 	if out.inquiry != nil {
-		g.sendInquiry(out.members[out.inquiry.To].Node, out.inquiry)
+		g.sendInquiry(out.members[out.inquiry.To].Node, *out.inquiry) // the pointer would move the buffers to the heap
 	}
 	for i := range out.replies {
 		w := &out.replies[i]

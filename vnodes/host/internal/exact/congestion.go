@@ -79,7 +79,7 @@ func (g *group) takeInquiry() *consensus.Envelope {
 }
 
 // sendInquiry asks the leader, which also makes that send a heartbeat. The timeout counts from the question's arrival.
-func (g *group) sendInquiry(to ring.NodeID, e *consensus.Envelope) {
+func (g *group) sendInquiry(to ring.NodeID, e consensus.Envelope) {
 	g.Config.Sender.Send(to, g.header(e.Gen, 0), e.Encode(), time.Now().Add(g.set.electionTime()), func(f wire.Frame, err error) {
 		var a consensus.Response
 		answered := err == nil && f.Code == wire.OK && a.Parse(f.Body) == nil
@@ -88,7 +88,7 @@ func (g *group) sendInquiry(to ring.NodeID, e *consensus.Envelope) {
 			g.inquiry.at = now
 			if answered && a.Leader == e.To && a.Fitness != consensus.Unfit {
 				g.inquiry.state = leaderStays
-				g.received(to, e, &a)
+				g.received(to, &e, &a)
 				return
 			}
 			g.inquiry.state = leaderGone
