@@ -62,7 +62,7 @@ type Retry struct {
 	MaxPause time.Duration // five minutes if zero
 }
 
-// Forever, as Retry.For, is for work that must happen. The task then never runs out of tries, and waits out any outage.
+// Forever is the Retry.For of work that must happen. The task then never runs out of tries, and waits out any outage.
 // It ends by success, a business refusal (an error of [NewError] with a status below 500), a [Permanent] error or a
 // cancel. While it keeps failing, the cluster's status and alerts name it. Retry.Tries must be zero.
 const Forever time.Duration = taskcall.Forever

@@ -21,7 +21,7 @@ import (
 // Entries get their positions when they are appended, in preallocated segments. A failed write or
 // sync is never retried: all pending and later appends fail with its error.
 type Log struct {
-	segmentSupply
+	segmentSupply //nolint:unused // pressure.ShortOfSegments calls its method
 
 	fsys                     vfs.FS
 	dir                      string
@@ -59,7 +59,7 @@ type Log struct {
 	wg     sync.WaitGroup // the writer and prepareSegment
 }
 
-type segmentSupply = pressure.Segments
+type segmentSupply = pressure.Segments //nolint:unused // see Log
 
 // lastBytes is the end of a segment that a burst of short appends can fill.
 const lastBytes = 256 << 10
