@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringcore/ringcore/internal/testkit/sim"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
 )
@@ -34,6 +35,29 @@ func TestPipelineAnswersAsSingleCommandsDo(t *testing.T) {
 			if alone := redis.Do(args...); alone != replies[i] {
 				c.t.Fatalf("command %d, %s: %q in the pipeline, %q alone", i, command, replies[i], alone)
 			}
+		}
+	})
+}
+
+// The replies of the first wave are more than a connection fetches at a time.
+func TestWritesAfterLongRepliesTravelTogether(t *testing.T) {
+	story(t, small, func(c cluster) {
+		const pairs = 50
+		value := strings.Repeat("v", 100_000)
+		c.Fill(pairs, value)
+		c.spread(sim.ThreeZones)
+		var commands []string
+		for i := range pairs {
+			commands = append(commands, "GET "+testcluster.Key(i), "DEL "+testcluster.Key(i))
+		}
+		replies, took := c.pipeline(commands)
+		for i := range pairs {
+			if got, deleted := replies[2*i], replies[2*i+1]; got != fmt.Sprint(value, i) || deleted != "1" {
+				c.t.Errorf("pair %d: %.50q and %q", i, got, deleted)
+			}
+		}
+		if trips := int(took / c.RoundTrip()); trips > pairs/2 {
+			c.t.Errorf("%d pairs took %d round trips", pairs, trips)
 		}
 	})
 }

@@ -108,10 +108,13 @@ func (c *request) isShortUpdate() bool {
 func (c *conn) runInWaves(calls []*request) {
 	c.admit(calls)
 	chains := chainsOf(calls, c.coalesces())
-	for len(chains) > 0 && !needMemory(calls) {
+	for len(chains) > 0 {
 		n := 1
 		for n < len(chains) && chains[n].wave == chains[0].wave {
 			n++
+		}
+		if needMemory(calls, chains[:n]) {
+			break
 		}
 		c.runWave(chains[:n])
 		chains = chains[n:]
@@ -124,16 +127,23 @@ func (c *conn) runInWaves(calls []*request) {
 	c.collect(calls)
 }
 
-// needMemory reports whether the replies of calls must be written before more are fetched.
-func needMemory(calls []*request) bool {
+// needMemory reports whether the replies of calls must be written before a wave fetches more.
+func needMemory(calls []*request, wave []chain) bool {
 	held := 0
 	for _, call := range calls {
 		held += len(call.b)
-		if call.starved || held > accessValues {
+		if call.starved {
 			return true
 		}
 	}
-	return false
+	return held > accessValues && slices.ContainsFunc(wave, chain.fetchesValues)
+}
+
+// fetchesValues reports whether a reply of the chain may be long.
+func (ch chain) fetchesValues() bool {
+	return !alike(ch.calls, func(call *request) bool {
+		return call.cmd != nil && call.cmd.data.Is(engine.Writes) && call.cmd.data.RepliesBriefly(call.args)
+	})
 }
 
 // runWave runs chains at once, and leaves the replies in their calls.
