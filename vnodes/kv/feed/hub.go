@@ -52,6 +52,7 @@ type partition struct {
 
 	confirmedAt           time.Time // of the last reply, unless a failure has followed
 	failingSince, retryAt time.Time
+	pageTimeout           time.Duration // of the next large page, if that is over requestTimeout
 
 	inherited inheritance // guarded by the hub's opening
 }

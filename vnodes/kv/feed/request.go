@@ -19,6 +19,7 @@ const (
 	largePage  = codec.MaxFeedValue + 2*codec.MaxKey // holds any entry
 
 	requestTimeout = 5 * time.Second
+	maxPageTimeout = 45 * time.Second
 	maxOutage      = time.Minute
 )
 
@@ -75,6 +76,9 @@ func (h *hub) read(ctx context.Context, group []request, at []cursor) error {
 		defer mu.Unlock()
 		p := r.partition
 		part := h.parts[p]
+		if r.large {
+			part.pageTimeout = nextPageTimeout(time.Since(began), err)
+		}
 		if err == nil && reply.ID != part.id {
 			err = codec.ErrPositionGone
 		}
@@ -98,6 +102,15 @@ func (h *hub) read(ctx context.Context, group []request, at []cursor) error {
 		h.announce(common)
 	}
 	return err
+}
+
+// nextPageTimeout follows the time of the last large page, since a narrow link may need longer than requestTimeout for
+// one value. It also allows for an abandoned reply that is still on the link. An outage earns no time.
+func nextPageTimeout(took time.Duration, err error) time.Duration {
+	if err != nil && !errors.Is(err, &wire.Error{Code: wire.Deadline}) {
+		return 0
+	}
+	return min(3*took, maxPageTimeout)
 }
 
 // failed notes a failed query, and returns the error if Next should. The partition rests for as long as the
@@ -129,13 +142,20 @@ type request struct {
 	partition int
 	from      uint64 // of a query
 	body      []byte
+	large     bool          // it asks for a largePage
+	timeout   time.Duration // if that is over requestTimeout
 }
 
 func renewal(p int) request { return request{partition: p, body: []byte{byte(codec.OpFeed)}} }
 
 // query returns a request for up to limit bytes of changes. pool.mu is held.
 func (h *hub) query(p int, from uint64, limit int) request {
-	return request{p, from, codec.AppendFeedQuery(nil, &codec.FeedQuery{From: from, Limit: uint64(limit), Prefix: h.prefix})}
+	r := request{partition: p, from: from, large: limit == largePage}
+	r.body = codec.AppendFeedQuery(nil, &codec.FeedQuery{From: from, Limit: uint64(limit), Prefix: h.prefix})
+	if r.large {
+		r.timeout = h.parts[p].pageTimeout
+	}
+	return r
 }
 
 // call returns r as it is sent. Its quorums override the bucket's.
@@ -170,10 +190,12 @@ func (r *request) parse(b []byte, failed error) (reply codec.FeedPage, pg *page,
 func (h *hub) ask(ctx context.Context, send Sender, requests []request, each func(*request, *codec.FeedPage, *page, error) error) (failed error) {
 	for group := range slices.Chunk(requests, groupWidth) {
 		calls := make([]wire.Call, len(group))
+		timeout := requestTimeout
 		for i := range group {
 			calls[i] = h.call(&group[i])
+			timeout = max(timeout, group[i].timeout)
 		}
-		ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+		ctx, cancel := context.WithTimeout(ctx, timeout)
 		send(ctx, calls, func(i int, b []byte, err error) {
 			reply, pg, err := group[i].parse(b, err)
 			failed = cmp.Or(failed, each(&group[i], &reply, pg, err))

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	lockTTL        = time.Second // of a first attempt; it doubles with each that turns out too slow
+	lockTTL        = time.Second // of a first attempt; it at least doubles with each that turns out too slow
 	cleanupTimeout = 2 * time.Second
 )
 
@@ -60,7 +60,8 @@ func (c *Coordinator) twoPhase(ctx context.Context, parts []codec.Part, next Sta
 	slices.SortFunc(all, func(a, b participant) int {
 		return cmp.Or(cmp.Compare(a.partition, b.partition), cmp.Compare(a.Bucket, b.Bucket))
 	})
-	for ttl := lockTTL; ; ttl *= 2 {
+	for ttl := lockTTL; ; {
+		began := time.Now()
 		a := attempt{c, slices.Clone(all), ttl, next, make([][]codec.Reply, len(parts))}
 		err := a.run(ctx)
 		if err == nil {
@@ -69,6 +70,7 @@ func (c *Coordinator) twoPhase(ctx context.Context, parts []codec.Part, next Sta
 		if err != errExpired || ttl >= codec.MaxLockTTL { // not errors.Is, which compares codes
 			return nil, err
 		}
+		ttl = min(max(2*ttl, time.Since(began)), codec.MaxLockTTL) // the same bytes will take as long again
 	}
 }
 
