@@ -2,10 +2,17 @@ package pressure
 
 import "sync/atomic"
 
-// Segments is embedded, under an unexported name, by the commit log, which must export no further names.
-type Segments struct{ short atomic.Bool }
+// Segments is how far the commit log is behind in making its next segment. The log embeds it under an unexported name,
+// because it must export no further names.
+type Segments struct{ supply Supply }
 
-func (s *Segments) shortFlag() *atomic.Bool { return &s.short }
+// Supply is the content of Segments.
+type Supply struct {
+	Late  atomic.Bool // the segment is slow to come, so flushes leave the disk to it
+	Short atomic.Bool // an append may have to wait for it
+}
 
-// ShortOfSegments is set while an append to a wal.Log may have to wait until its next segment is made.
-func ShortOfSegments(log interface{ shortFlag() *atomic.Bool }) *atomic.Bool { return log.shortFlag() }
+func (s *Segments) heldSupply() *Supply { return &s.supply }
+
+// SupplyOf returns the supply of a wal.Log.
+func SupplyOf(log interface{ heldSupply() *Supply }) *Supply { return log.heldSupply() }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/internal/pressure"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/storage/internal/bolt"
 	"github.com/ringcore/ringcore/vnodes/storage/internal/record"
@@ -188,8 +189,20 @@ const flushRate = 64 << 20
 
 // throttle sleeps for n bytes at flushRate, unless the flush is hurried.
 func (s *diskStore) throttle(n int) {
+	s.disk.yieldToLog()
 	if !s.hurried() {
 		system.Sleep(s.disk.ctx, time.Second*time.Duration(n)/flushRate)
+	}
+}
+
+// yieldToLog waits while the log's next segment is late. That is written in short steps, each of which would queue
+// behind the flushes, and all writers stop if it is not ready in time.
+func (d *Disk) yieldToLog() {
+	const recheck = 2 * time.Millisecond
+	for pressure.SupplyOf(d.log).Late.Load() {
+		if !system.Sleep(d.ctx, recheck) {
+			return
+		}
 	}
 }
 

@@ -288,5 +288,5 @@ func (d *Disk) awaitMemory() error {
 
 // HasHeadroom reports whether the memtables and the log's segment are well below the sizes at which Append blocks.
 func (d *Disk) HasHeadroom() bool {
-	return d.memtableBytes.Load() <= d.opts.MemtableBytes*5/4 && !pressure.ShortOfSegments(d.log).Load()
+	return d.memtableBytes.Load() <= d.opts.MemtableBytes*5/4 && !pressure.SupplyOf(d.log).Short.Load()
 }

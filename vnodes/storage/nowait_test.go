@@ -61,3 +61,19 @@ func TestTryGetOpensNoFile(t *testing.T) {
 		t.Errorf("in an open file: %v", errors.Join(opened, err))
 	}
 }
+
+// On a busy disk the flush's writes would keep the segment from being ready before the log needs it.
+func TestAFlushYieldsToALateSegment(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const segment = 1 << 20
+		d := openDisk(t, testenv.TempDir(t), Options{FS: slowCreateFS{}, SegmentBytes: segment})
+		st := createStore(t, d).(*diskStore)
+		began := time.Now()
+		if err := errors.Join(appendSync(st, write("k", strings.Repeat("v", segment*2/3), 1)), st.flush()); err != nil {
+			t.Fatal(err)
+		}
+		if took := time.Since(began); took < time.Second || took > 2*time.Second {
+			t.Errorf("the flush has ended after %v, and the segment takes a second", took)
+		}
+	})
+}

@@ -21,7 +21,7 @@ import (
 // Entries get their positions when they are appended, in preallocated segments. A failed write or
 // sync is never retried: all pending and later appends fail with its error.
 type Log struct {
-	segmentSupply //nolint:unused // pressure.ShortOfSegments calls its method
+	segmentSupply //nolint:unused // pressure.SupplyOf calls its method
 
 	fsys                     vfs.FS
 	dir                      string
@@ -134,8 +134,11 @@ func (l *Log) Append(stream uint64, payload []byte, sum uint32, done func(error)
 	if l.next == nil && l.offset > l.active.length/2 {
 		l.prepareSegment(0)
 	}
+	if l.preparing && l.offset > l.active.length*5/8 {
+		pressure.SupplyOf(l).Late.Store(true)
+	}
 	if l.preparing && l.active.length-l.offset < lastBytes {
-		pressure.ShortOfSegments(l).Store(true)
+		pressure.SupplyOf(l).Short.Store(true)
 	}
 	return at, nil
 }

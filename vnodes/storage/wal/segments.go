@@ -39,7 +39,8 @@ func (l *Log) AwaitSegment(n int) error {
 		}
 		l.prepareSegment(size)
 		for l.preparing && l.usable() == nil {
-			pressure.ShortOfSegments(l).Store(true)
+			pressure.SupplyOf(l).Late.Store(true)
+			pressure.SupplyOf(l).Short.Store(true)
 			l.segmentReady.Wait()
 		}
 	}
@@ -57,7 +58,8 @@ func (l *Log) prepareSegment(size int64) {
 		s, err := l.newSegment(number, length)
 		l.mu.Lock()
 		l.preparing = false
-		pressure.ShortOfSegments(l).Store(false)
+		pressure.SupplyOf(l).Late.Store(false)
+		pressure.SupplyOf(l).Short.Store(false)
 		l.next = s
 		l.prepareErr = nil
 		if err != nil && vfs.IsExhausted(err) {

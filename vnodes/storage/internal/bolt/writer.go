@@ -57,7 +57,7 @@ const (
 	bufferBytes = 256 << 10
 	maxWrite    = bufferBytes * 9 / 8
 	// A write waits while more than maxInFlight bytes are on their way to the disk: the log's syncs queue behind them.
-	maxInFlight = 4 << 20
+	maxInFlight = 1 << 20
 	// longValue is the size from which a value is written directly, bypassing the buffer.
 	longValue    = 32 << 10
 	freeListFlag = 0x10
