@@ -257,12 +257,22 @@ func Logger(ctx context.Context) *slog.Logger {
 func (m Methods) TaskPolicy(body []byte) (taskcall.Policy, error) {
 	f, err := m.lookUp(task, body)
 	if err != nil {
-		return taskcall.Policy{}, err
+		return policyOfMissing(f.header.Envelope), err
 	}
 	if isTry(f.header.Envelope) {
 		return policyOfTry(f.policy), nil
 	}
 	return f.policy, nil
+}
+
+// policyOfMissing is for a task that this release lacks, and whose Retry is therefore unknown. A workflow's step or item
+// waits for a release that has it, as a held run does. Else a short rollback would undo the runs that wait out an outage.
+func policyOfMissing(e header.Envelope) taskcall.Policy {
+	const stepPrefix = "workflow." // of the tags of package workflow
+	if e.Asked() && strings.HasPrefix(string(e.Name), stepPrefix) {
+		return taskcall.Policy{Retry: taskcall.Retry{For: Forever}}
+	}
+	return taskcall.Policy{}
 }
 
 // RunTask runs the task that body names.

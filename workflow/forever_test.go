@@ -176,3 +176,23 @@ func TestRefusalEndsATaskThatNobodyHasAsked(t *testing.T) {
 		}
 	}, insist.By(refuse), begin.By(onBegin))
 }
+
+func TestWaitingStepOutlastsAReleaseWithoutItsTask(t *testing.T) {
+	down := func(context.Context, typed.Run, int) (int, error) { return 0, errors.New("the provider is down") }
+	up := func(context.Context, typed.Run, int) (int, error) { return 1, nil }
+	tell(t, 1, insists, func(_ *testing.T, s story) {
+		for _, key := range []string{"step", "batch", "canceled"} {
+			s.start(key, 1)
+		}
+		s.Skip(time.Hour)
+		s.deploy(s.Nodes(), flow.By(insists))
+		s.Skip(90 * time.Minute)
+		s.wantFailing(true)
+		s.do(flow.Cancel, "canceled")
+		s.awaitState("canceled", workflow.Canceled, "")
+		s.deploy(s.Nodes(), flow.By(insists), insist.By(up))
+		s.Skip(5 * time.Minute)
+		s.wantResult("step", 1, nil)
+		s.wantResult("batch", 1, nil)
+	}, insist.By(down))
+}
