@@ -166,6 +166,7 @@ func schedulesQuery[T any](service string) typed.Query[scheduleFilter, []T] {
 // scheduleDetails is the status for operators. ScheduleStatus has no list, so that it stays comparable.
 type scheduleDetails struct {
 	ScheduleStatus
+	Overlap  bool      `json:"overlap,omitzero"`
 	Recent   []dueTime `json:"recent,omitempty"`   // the latest first
 	Deciding string    `json:"deciding,omitempty"` // the key of a run that starts unless another is open
 }
@@ -199,7 +200,7 @@ func detailsOfSchedule(tx *ringcore.Tx, d *schedule.Schedule) scheduleDetails {
 		}
 		return schedule.RunKey(d.Name, zoned(due))
 	}
-	status := scheduleDetails{Deciding: keyOf(v.Deciding), ScheduleStatus: ScheduleStatus{
+	status := scheduleDetails{Overlap: d.Overlap, Deciding: keyOf(v.Deciding), ScheduleStatus: ScheduleStatus{
 		Name: d.Name, Workflow: d.Workflow, Cron: v.Cron, Zone: v.Zone, Note: v.Note,
 		Next: v.Next, Last: zoned(v.Last), LastKey: keyOf(v.Last), LastSuccess: zoned(v.LastSuccess), Warning: v.Warning,
 		Started: v.Started, Skipped: v.Skipped, Missed: v.Missed, Refused: v.Refused, LastSkip: zoned(v.LastSkip), SkipReason: v.SkipReason,

@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -26,6 +28,7 @@ type scheduleStatus struct {
 	SkipReason                        string    `json:"skip_reason"`
 	LastSuccess                       time.Time `json:"last_success"`
 	Warning, Deciding                 string
+	Overlap                           bool
 	Recent                            []dueTime
 }
 
@@ -33,6 +36,8 @@ type dueTime struct {
 	Due                  time.Time
 	Key, Outcome, Reason string
 }
+
+func (d dueTime) isOpen() bool { return d.Outcome == "starting" || d.Outcome == "running" }
 
 // dueTime has no outcome if the key is not listed.
 func (s *scheduleStatus) dueTime(key string) dueTime {
@@ -47,6 +52,28 @@ func (s *scheduleStatus) dueTime(key string) dueTime {
 func (w workflows) schedules(ctx context.Context) (all []scheduleStatus, reply json.RawMessage, err error) {
 	reply, err = w.read(ctx, w.request(http.MethodGet, "schedules", schedulesKey), &all)
 	return all, reply, err
+}
+
+// checkOverlap fails if a retry would resume the run of a key beside another run of its schedule. The run's own key
+// cannot see the others.
+func (w workflows) checkOverlap(ctx context.Context, key string) error {
+	name, due, _ := strings.Cut(key, "@")
+	if at, _ := time.Parse(time.RFC3339, due); at.IsZero() {
+		return nil
+	}
+	all, _, err := w.schedules(ctx)
+	if err != nil {
+		return err
+	}
+	for i := range all {
+		s := &all[i]
+		open := slices.IndexFunc(s.Recent, dueTime.isOpen)
+		if s.Name != name || s.Overlap || open < 0 || s.dueTime(key).isOpen() {
+			continue
+		}
+		return base.Failf(base.ExitRefused, "wait for that run, or cancel it", "nothing was retried: the run %s has not ended, and the schedule has no Overlap", s.Recent[open].Key)
+	}
+	return nil
 }
 
 func (a *app) workflowSchedules() *cobra.Command {

@@ -91,6 +91,9 @@ func (w workflows) retry(ctx context.Context, key string, options retryOptions) 
 }
 
 func (a *app) retryOne(ctx context.Context, w workflows, key string, options retryOptions) error {
+	if err := w.checkOverlap(ctx, key); err != nil {
+		return err
+	}
 	outcome, err := w.retry(ctx, key, options)
 	if err != nil {
 		return base.Hinted(err, wire.Conflict, "ringcore workflow show prints the run's steps")

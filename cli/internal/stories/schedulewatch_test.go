@@ -328,3 +328,54 @@ func TestScheduleLearnsTheOutcomesOfAnUpgrade(t *testing.T) {
 		}
 	})
 }
+
+func TestDueTimeThatIsAskedForTwiceOverlapsWithNoRetriedRun(t *testing.T) {
+	for name, triggers := range map[string]int{"trigger and schedule": 1, "repeated trigger": 3} {
+		t.Run(name, func(t *testing.T) {
+			priceStory(t, 1, everyNight, func(t *testing.T, s *site, p *priceList) {
+				p.set("down")
+				s.Skip(2 * wholeDay)
+				p.set("asks")
+				s.ok("workflow retry prices " + nightKey(1))
+				p.want(t, "Jan1/02:00")
+				s.ok("service pause prices")
+				s.Skip(wholeDay)
+				for range triggers {
+					s.exits(base.ExitTimeout, "workflow trigger prices nightly --timeout 1s", "is stored")
+				}
+				s.ok("service resume prices")
+				s.Skip(time.Minute)
+				p.want(t, "Jan1/02:00")
+				s.ok("workflow schedules prices", "2 started, 1 skipped, 0 missed")
+			})
+		})
+	}
+}
+
+func TestRetryByKeyIsRefusedBesideAnotherRunOfItsSchedule(t *testing.T) {
+	priceStory(t, 1, everyNight, func(t *testing.T, s *site, p *priceList) {
+		p.set("down")
+		s.Skip(wholeDay)
+		p.set("asks")
+		s.Skip(wholeDay)
+		retry := "workflow retry prices " + nightKey(1)
+		s.exits(base.ExitRefused, retry, nightKey(2)+" has not ended", "no Overlap")
+		s.ok("workflow retry prices "+nightKey(2), "it is running")
+		p.want(t, "Jan2/02:00")
+
+		overlapping := everyNight
+		overlapping.Overlap = true
+		s.deploy(p.release(overlapping), s.Nodes()...)
+		s.ok(retry, "resumed")
+	})
+}
+
+func TestWarningNamesTheRunThatWaitsAfterAFailure(t *testing.T) {
+	priceStory(t, 1, everyNight, func(_ *testing.T, s *site, p *priceList) {
+		p.set("refuses")
+		s.Skip(wholeDay)
+		p.set("asks")
+		s.Skip(wholeDay)
+		s.wantBehind(nightKey(1), "bad prices", nightKey(2)+" has not ended")
+	})
+}

@@ -132,6 +132,10 @@ func (d *Schedule) catchUp(tx *ringcore.Tx, r *Record, times calendar.Timetable,
 func (d *Schedule) takeUp(tx *ringcore.Tx, r *Record, due int64) {
 	tx.UseReserve() // else one partition with a full backlog would stop all schedules
 	r.Through = due
+	if r.Deciding == due { // an operator was quicker, and that decision now counts as the schedule's
+		r.Triggered = 0
+		return
+	}
 	if r.Deciding != 0 && r.Deciding != r.Triggered { // the last run's key has not answered in time
 		r.miss(r.Deciding, overtaken)
 	}

@@ -40,12 +40,13 @@ func (set *Set) onTrigger(tx *ringcore.Tx, args triggerArgs) (triggerReply, erro
 	case e.Outcome == completed, e.Outcome.isOpen():
 		d.askForReports(tx, &r)
 		return reply, tx.Err()
-	case r.Deciding == 0:
-		r.Triggered = e.Due
-	case r.Deciding != e.Due:
+	case r.Deciding == e.Due: // an answer does not name its run, so only one question may be under way
+		return reply, tx.Err()
+	case r.Deciding != 0:
 		return reply, ringcore.Errorf(ringcore.CodeConflict, "the schedule %s is about to start %s, and has no Overlap: try again when that run has ended", d.Name, keyAt(d.Name, r.Deciding))
 	}
 	tx.UseReserve()
+	r.Triggered = e.Due
 	r.DueZone = due.Location().String()
 	if r.Last == e.Due && r.firstOpen().Due == 0 { // a run does not supersede itself
 		d.service.askToStart(tx, d.Name, &r, e.Due)

@@ -53,7 +53,7 @@ func (d *Schedule) cause(tx *ringcore.Tx, r *Record, next time.Time) string {
 	case latest.Outcome == skipped && open.Due != 0:
 		return d.service.explain(d.Name, open)
 	case latest.Outcome.isOpen() && failure.Due > r.settled():
-		return d.service.explain(d.Name, failure)
+		return fmt.Sprintf("the run %s has not ended. Before it, %s", keyAt(d.Name, latest.Due), d.service.explain(d.Name, failure))
 	}
 	return d.service.explain(d.Name, latest)
 }
