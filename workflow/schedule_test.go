@@ -78,7 +78,7 @@ func (p *outsider) want(t *testing.T, want ...string) {
 	}
 }
 
-// nightlyJob is the program of docs/services/schedules.md.
+// nightlyJob is the program of docs/services/schedules.md, with the default Retry and Overlap.
 func nightlyJob(files *outsider) ringcore.Config {
 	report := workflow.Workflow[string, none]{Service: "reports", Name: "report"}
 	export := typed.Task[string, none]{Service: "reports", Name: "export"}

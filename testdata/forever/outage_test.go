@@ -48,7 +48,7 @@ func simulate(t *testing.T, task string, outage time.Duration, addresses int) {
 		w := map[string]work{
 			"charge": order("paid", nil), "refund": order("declined", errDeclined), "mail": newUser(),
 			"readers": issue(50*addresses, 2), "send": issue(addresses, addresses),
-			"export": {awaitNight, endsWith(report, nightly.Key(due), none{}, nil), 1},
+			"export": {awaitNight, endsWith(report, nightly.Key(due), none{}, nil), 1 + int(outage/(24*time.Hour))},
 		}[task]
 		wantAlert := func(want bool) {
 			t.Helper()
