@@ -18,7 +18,8 @@ const (
 	maxPause   = 500 * time.Millisecond
 
 	defaultTimeout = 5 * time.Second
-	maxOutage      = time.Minute // after which the reader is told
+	maxTimeout     = 45 * time.Second // that slow queries can earn
+	maxOutage      = time.Minute      // after which the reader is told
 )
 
 // Await sends a wire.OpAwait without blocking. It calls done once, from any goroutine, and at the latest soon after ctx ends. done must
@@ -30,6 +31,8 @@ type Source struct {
 	Query   func(ctx context.Context, call wire.Call) ([]byte, error)
 	Await   Await         // nil to poll
 	Timeout time.Duration // of a query; 5 s if zero
+	// FixedTimeout says that a user has chosen Timeout. Otherwise it grows after a slow query.
+	FixedTimeout bool
 	// ReadOnly promises that the reader changes no reply. It then shares them with other subscribers.
 	ReadOnly bool
 
@@ -92,8 +95,9 @@ type subscriber struct {
 
 	seen    uint64 // the digest of what the reader got last, or expects at first; 0 for an outage
 	state   state
-	pauses  int       // since the last news
-	failing time.Time // when the outage began, or was last reported; zero without one
+	pauses  int           // since the last news
+	failing time.Time     // when the outage began, or was last reported; zero without one
+	earned  time.Duration // the next query's timeout, if that is over the usual one
 }
 
 // next returns the query's next result, which may be the same as before.
@@ -112,7 +116,22 @@ func (sub *subscriber) next(ctx context.Context) ([]byte, error) {
 		system.Sleep(ctx, system.Jitter(system.Backoff{First: firstPause, Limit: maxPause}.Delay(sub.pauses)))
 		sub.pauses++
 	}
-	return sub.query(ctx)
+	began := time.Now()
+	reply, err := sub.query(ctx)
+	if !sub.FixedTimeout {
+		sub.earned = earnedTimeout(time.Since(began), err)
+	}
+	return reply, err
+}
+
+// earnedTimeout follows the time of the last query, since a long reply may need more than the usual timeout on a narrow
+// link. It also allows for an abandoned reply that is still on the link.
+func earnedTimeout(took time.Duration, err error) time.Duration {
+	timedOut := codeOf(err) == wire.Deadline || errors.Is(err, context.DeadlineExceeded)
+	if err != nil && !timedOut {
+		return 0
+	}
+	return min(3*took, maxTimeout)
 }
 
 func (sub *subscriber) await(ctx context.Context) (reply []byte, err error) {
@@ -131,7 +150,7 @@ func (sub *subscriber) await(ctx context.Context) (reply []byte, err error) {
 }
 
 func (sub *subscriber) query(ctx context.Context) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, cmp.Or(sub.Timeout, defaultTimeout))
+	ctx, cancel := context.WithTimeout(ctx, max(cmp.Or(sub.Timeout, defaultTimeout), sub.earned))
 	defer cancel()
 	reply, err := sub.Query(ctx, sub.call)
 	if sub.raised && codeOf(err) == wire.BadRequest { // a leaderless service that cannot combine replies reads one replica

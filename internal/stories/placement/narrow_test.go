@@ -2,12 +2,16 @@ package placement
 
 import (
 	"context"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/client"
+	"github.com/ringcore/ringcore/internal/node"
 	"github.com/ringcore/ringcore/internal/testkit/sim"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
+	"github.com/ringcore/ringcore/typed"
 )
 
 const largeValue = 900_000
@@ -58,6 +62,74 @@ func TestSlowTransactionIsRepeatedOnlyOnce(t *testing.T) {
 		}))
 		if copies := (c.ClientMachine().Sent().Bytes - before) / largeValue; copies > 2 {
 			c.t.Errorf("the client has sent its value %d times", copies)
+		}
+	})
+}
+
+var (
+	sendText   = typed.Command[string, bool]{Service: "texts", Name: "send"}
+	addLength  = typed.Command[string, int]{Service: "texts", Name: "add"}
+	getLongest = typed.Query[bool, string]{Service: "texts", Name: "longest"}
+
+	texts = node.Config{Partitions: 8, Services: []ringcore.Service{typed.Service("texts",
+		sendText.By(func(tx *ringcore.Tx, to string) (bool, error) {
+			return true, addLength.Send(tx, to, strings.Repeat("v", largeValue))
+		}),
+		addLength.By(typed.Update(func(_ *ringcore.Tx, sum *int, text string) (int, error) {
+			*sum += len(text)
+			return *sum, nil
+		})),
+		getLongest.By(func(*ringcore.Tx, bool) (string, error) { return strings.Repeat("v", largeValue), nil }),
+	)}}
+)
+
+// textAt returns a key of texts whose partition n owns.
+func (c cluster) textAt(n *node.Node) string {
+	r := n.Parts().Meta.Ring()
+	for i := 0; ; i++ {
+		call, err := addLength.Call(testcluster.Key(i), "")
+		c.Must(err)
+		if r.Replicas(r.Locate(call.Bucket, call.Key), 1)[0].Node == n.Info().ID {
+			return testcluster.Key(i)
+		}
+	}
+}
+
+func TestLargeMessageCrossesANarrowLink(t *testing.T) {
+	story(t, texts, func(c cluster) {
+		ctx, cancel := context.WithTimeout(c.t.Context(), 3*time.Minute)
+		defer cancel()
+		from, to := c.textAt(c.Node(0)), c.textAt(c.Node(2))
+		c.spread(sim.ThreeRegions(far).Limited(largeValue / 12))
+		before := c.sent().Bytes
+		_, err := sendText.Do(ctx, c.Node(0), from, to)
+		c.Must(err)
+		time.Sleep(time.Minute)
+		sum, err := addLength.Do(ctx, c.Node(2), to, "")
+		copies := (c.sent().Bytes - before) / largeValue
+		if sum != largeValue || copies > 4 {
+			c.t.Errorf("%d bytes have arrived, after %d copies were sent: %v", sum, copies, err)
+		}
+	})
+}
+
+func TestFollowerGetsALargeReplyOverANarrowLink(t *testing.T) {
+	story(t, texts, func(c cluster) {
+		key := c.textAt(c.Node(2))
+		c.spread(sim.ThreeRegions(far).Limited(largeValue / 12))
+		for name, on := range map[string]typed.Caller{"node": c.Node(1), "client": typed.Client(c.Client(client.Config{}))} {
+			ctx, cancel := context.WithTimeout(c.t.Context(), 90*time.Second)
+			var text string
+			var err error
+			for text, err = range getLongest.Follow(ctx, on, key, true) {
+				if err == nil {
+					break
+				}
+			}
+			cancel()
+			if len(text) != largeValue {
+				c.t.Errorf("the %s got %d bytes: %v", name, len(text), err)
+			}
 		}
 	})
 }

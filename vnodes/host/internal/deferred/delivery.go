@@ -5,7 +5,6 @@ import (
 	"errors"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/messages"
 )
 
@@ -69,7 +68,7 @@ func (r *runner) deliver(d *delivery) {
 // exchange delivers d's batch to a service, and fills in how that has ended.
 func (r *runner) exchange(service uint32, d *delivery) {
 	send := func(call wire.Call) (*messages.Receipt, error) {
-		ctx, cancel := context.WithTimeout(r.Ctx, r.Wait(messages.DeliveryTimeout, roundtrip.Hold))
+		ctx, cancel := context.WithTimeout(r.Ctx, d.batch.Timeout())
 		defer cancel()
 		reply, err := r.Config.Command(ctx, r.Services[service].Name, call)
 		if err != nil {

@@ -2,6 +2,7 @@ package messages
 
 import (
 	"slices"
+	"time"
 
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
@@ -10,6 +11,8 @@ import (
 const (
 	batchCalls = 256
 	batchBytes = 64 << 10
+	// bytesPerTimeout is what the narrowest link is taken to carry in a DeliveryTimeout.
+	bytesPerTimeout = 128 << 10
 )
 
 // Batch is one try to deliver the oldest messages of an outbox.
@@ -26,6 +29,15 @@ type Batch struct {
 	traced   bool   // its messages are sent with their traces
 	chained  bool   // and with their chains
 	ceiling  uint64 // above every number that the outbox has given
+	began    uint64 // the leader's time at the pick; Picked may be ahead of it
+}
+
+// Timeout is how long the try may take.
+func (b *Batch) Timeout() time.Duration { return DeliveryTimeout + b.extraTime() }
+
+// extraTime lets a large message cross a narrow link.
+func (b *Batch) extraTime() time.Duration {
+	return time.Duration(b.Bytes/bytesPerTimeout) * DeliveryTimeout
 }
 
 // Pace is what a runner has learnt from the target of an outbox. The zero value is a full batch.
@@ -44,11 +56,12 @@ type Answer struct {
 	Stuck   *calls.Call  // the outbox's first message, if it is to show another Error
 
 	greeting bool
+	began    uint64
 }
 
 // Answered returns how the try has ended. receipt may be nil.
 func (b *Batch) Answered(ended bool, receipt *Receipt) Answer {
-	a := Answer{Lane: b.Calls[0].Lane, Picked: b.Picked, Ended: ended, Receipt: receipt, greeting: b.greeting}
+	a := Answer{Lane: b.Calls[0].Lane, Picked: b.Picked, Ended: ended, Receipt: receipt, greeting: b.greeting, began: b.began}
 	if receipt == nil || b.Moot(receipt) {
 		return a
 	}

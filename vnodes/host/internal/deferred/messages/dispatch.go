@@ -135,9 +135,7 @@ func (d *Dispatch) Pick(l hidden.Lane, pace Pace, holding bool) (Batch, error) {
 		d.open.close(l)
 	case noted && !b.greeting:
 		// The entry is committed before the batch is sent. So every later leader knows that it may have run.
-		e := d.open.add(l, b.Calls[len(b.Calls)-1].Number, max(hidden.Time(store.Tx.Now()), pace.Fence))
-		b.Picked = e.picked
-		b.Doubted = e.doubted != 0
+		e := d.open.begin(&b, store.Tx.Now(), pace.Fence)
 		b.ceiling = ceiling(store, h, e)
 	}
 	return b, nil

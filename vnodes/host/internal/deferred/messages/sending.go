@@ -30,7 +30,7 @@ type sent struct {
 const sentSize = 6 + 3*8
 
 const (
-	// DeliveryTimeout is the deadline of a try.
+	// DeliveryTimeout is how long a try may run after its time. doubtTime rests on it, so it follows no measurement.
 	DeliveryTimeout = 5 * time.Second
 	// After doubtTime, a batch without an answer has run or never will. That is relied on only for cuts, and only if the
 	// target cannot set a fence.
@@ -129,6 +129,17 @@ func (s *sending) add(l hidden.Lane, last, now uint64) *sent {
 	return e
 }
 
+// begin notes a try of b, and returns the outbox's entry. A try with extra time is dated ahead by that, so that leaders
+// of every release doubt it until long past its deadline.
+func (s *sending) begin(b *Batch, now time.Time, fence uint64) *sent {
+	last := &b.Calls[len(b.Calls)-1]
+	e := s.add(last.Lane, last.Number, max(hidden.Time(now.Add(b.extraTime())), fence))
+	b.began = hidden.Time(now)
+	b.Picked = e.picked
+	b.Doubted = e.doubted != 0
+	return e
+}
+
 // answered removes an outbox after a try that has ended, unless an earlier one may have run more or may yet. What the
 // receipt lists has been deleted.
 func (s *sending) answered(a *Answer) {
@@ -150,7 +161,7 @@ func (a *Answer) endsDoubt(doubted uint64) bool {
 	if a.Receipt == nil {
 		return false
 	}
-	return a.Receipt.Fence >= a.Picked || a.Picked > doubted+uint64(doubtTime.Microseconds())
+	return a.Receipt.Fence >= a.Picked || a.began > doubted+uint64(doubtTime.Microseconds())
 }
 
 // MayHaveRun reports whether a message with that ID could be in a batch of the outbox l that has had no answer, or lie
