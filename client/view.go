@@ -38,6 +38,7 @@ type clusterState struct {
 		Zone     string      `json:"zone"`
 		Status   string      `json:"status"`
 		Draining bool        `json:"draining"`
+		Staged   bool        `json:"staged"`
 		Caps     []string    `json:"caps"`
 	} `json:"members"`
 	Buckets map[string]wire.BucketProps `json:"buckets"`
@@ -79,7 +80,7 @@ func newView(c *Client, s *clusterState, old *view) *view {
 		if m.Status == statusLeft || m.Addr == "" {
 			continue
 		}
-		members = append(members, leaders.Member{ID: m.ID, Zone: m.Zone, Caps: m.Caps})
+		members = append(members, leaders.Member{ID: m.ID, Zone: m.Zone, Caps: m.Caps, Staged: m.Staged})
 		p := newPeer(c, m.ID, m.Name, m.Addr)
 		if old != nil {
 			if q := old.peers[m.ID]; q != nil && q.name == m.Name && q.addr == m.Addr {

@@ -24,9 +24,10 @@ const (
 
 // Member is a member that has not left.
 type Member struct {
-	ID   ring.NodeID
-	Zone string
-	Caps []string // as in the metadata
+	ID     ring.NodeID
+	Zone   string
+	Caps   []string // as in the metadata
+	Staged bool     // its join is only staged, so it has no replica and cannot lead
 }
 
 // Obeys reports whether m has the Capability.
@@ -79,9 +80,9 @@ func Read(members []Member) (s Setting) {
 	return s
 }
 
-// InForce is Read if all members obey the setting, and else the zero Setting.
+// InForce is Read if all members that can lead obey the setting, and else the zero Setting.
 func InForce(members []Member) Setting {
-	if slices.ContainsFunc(members, func(m Member) bool { return !m.Obeys() }) {
+	if slices.ContainsFunc(members, func(m Member) bool { return !m.Staged && !m.Obeys() }) {
 		return Setting{}
 	}
 	return Read(members)

@@ -15,7 +15,7 @@ import (
 // Leader zones are no metadata.Change, which an older release could not read from raft's log. They are staged beside
 // State.Plan, and operators see both as one plan.
 
-// setLeaderZones stages leader zones, or commits them at once.
+// setLeaderZones stages leader zones, or commits them at once in place of any staged ones.
 func setLeaderZones(ctx context.Context, c *view.Cluster, zones []string, commit bool) error {
 	if err := c.Confirm(ctx); err != nil {
 		return err
@@ -24,7 +24,7 @@ func setLeaderZones(ctx context.Context, c *view.Cluster, zones []string, commit
 	choice := leaders.Choice{Epoch: st.Epoch, Zones: slices.Compact(slices.Sorted(slices.Values(zones)))}
 	setting, before := leaders.Setting{Staged: choice}, st.Plan
 	if commit {
-		setting = leaders.Setting{Committed: choice}
+		setting = leaders.Setting{Committed: choice, Staged: leaders.Choice{Epoch: st.Epoch, Cleared: true}}
 		before = nil
 	}
 	if err := leaderzones.Check(st, before, choice.Zones); err != nil {

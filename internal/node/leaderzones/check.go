@@ -21,7 +21,7 @@ func Words(zones []string) string {
 
 // Check refuses zones that cannot lead once some changes are made to st.
 func Check(st *metadata.State, changes []metadata.Change, zones []string) error {
-	if older := olderMembers(st); older != "" {
+	if older := olderMembers(st, changes); older != "" {
 		return wire.Errorf(wire.NotSupported, "leader zones need the capability %s, which is missing on %s: finish the upgrade, and remove any --hold of it",
 			leaders.Capability, older)
 	}
@@ -43,7 +43,7 @@ func Warnings(st *metadata.State, changes []metadata.Change, zones []string) (wa
 	if len(zones) == 0 {
 		return nil
 	}
-	if older := olderMembers(st); older != "" {
+	if older := olderMembers(st, changes); older != "" {
 		return []string{fmt.Sprintf("the leader zones have no effect while the capability %s is missing on %s", leaders.Capability, older)}
 	}
 	known := zonesAfter(st, changes)
@@ -62,11 +62,13 @@ func Warnings(st *metadata.State, changes []metadata.Change, zones []string) (wa
 	return nil
 }
 
-// olderMembers names the members that lack the capability; it is empty if none does.
-func olderMembers(st *metadata.State) string {
+// olderMembers names the members that lack the capability once some changes are made; it is empty if none does.
+func olderMembers(st *metadata.State, changes []metadata.Change) string {
 	var names []string
 	for _, m := range membersOf(st) {
-		if !m.Obeys() {
+		joins := func(c metadata.Change) bool { return c.Kind == metadata.ChangeJoin && c.Node == m.ID }
+		canLead := !m.Staged || slices.ContainsFunc(changes, joins)
+		if canLead && !m.Obeys() {
 			names = append(names, st.NameOf(m.ID))
 		}
 	}

@@ -30,7 +30,7 @@ type cachedOrder struct {
 func membersOf(st *metadata.State) (members []leaders.Member) {
 	for i := range st.Members {
 		if m := &st.Members[i]; !m.Gone() {
-			members = append(members, leaders.Member{ID: m.ID, Zone: m.Zone, Caps: m.Caps})
+			members = append(members, leaders.Member{ID: m.ID, Zone: m.Zone, Caps: m.Caps, Staged: m.Staged})
 		}
 	}
 	return members

@@ -262,3 +262,27 @@ func TestLeaderZonesWaitForAnOlderMember(t *testing.T) {
 		c.awaitLeads(leads{"n1": 4, "n2": 4})
 	})
 }
+
+func TestLeaderZonesIgnoreAStagedOlderJoiner(t *testing.T) {
+	story(t, small, func(c cluster) {
+		c.Fill(keys, "v")
+		c.leadNear()
+		c.StageJoin(c.Node(0), func(s *testcluster.Spec) { s.Hold = map[string]int{"leader-zones": 0} })
+		time.Sleep(5 * time.Second)
+		c.awaitLeads(leads{"n1": 4, "n2": 4})
+		c.Must(testcluster.Mentions(c.plan().Warnings, "no effect", "n4"))
+		c.post("set", `{"leader_zones":["a"]}`, 501, "n4")
+		c.post("set", `{"leader_zones":["a"],"commit":true}`, 200)
+		c.awaitLeads(leads{"n1": 8})
+	})
+}
+
+func TestCommittedLeaderZonesReplaceStagedOnes(t *testing.T) {
+	story(t, small, func(c cluster) {
+		c.post("set", `{"leader_zones":["c"]}`, 200)
+		c.leadNear()
+		if p := c.plan(); len(p.Changes) > 0 {
+			c.t.Errorf("still staged: %+v", p.Changes)
+		}
+	})
+}
