@@ -1,6 +1,7 @@
 package placement
 
 import (
+	"crypto/sha1"
 	"fmt"
 	"strings"
 	"testing"
@@ -15,15 +16,58 @@ func TestPipelineAnswersAsSingleCommandsDo(t *testing.T) {
 		"INCR #", "INCR #", "INCR #", "APPEND # 1", "HINCRBY # f 1", "HGET # f", "GET #", "GET #", "SET # 5", "DEL #", "GETDEL #",
 		"EXPIRE # 1000", "PERSIST #", "MGET # #", "MSET # 1 # 2", "RENAME # #", "PING", "INCR", "NOSUCH #",
 	}
+	wantRepliesAsAlone(t, forms)
+}
+
+// Scripts without spaces and quotes, which can be sent inline. The second uses a key that it does not name.
+const (
+	callScript   = "return(redis.call(ARGV[1],KEYS[1]))"
+	taggedScript = "return(redis.call(ARGV[1],ARGV[2]))"
+)
+
+func TestPipelineOfTransactionsAndScriptsAnswersAsSingleCommandsDo(t *testing.T) {
+	eval := "EVAL " + callScript + " 1 # INCR"
+	evalSHA := fmt.Sprintf("EVALSHA %x 1 # INCR", sha1.Sum([]byte(callScript)))
+	wantRepliesAsAlone(t, []string{
+		"INCR #", "GET #", "DEL #", eval, eval, evalSHA, "SCRIPT FLUSH;" + evalSHA + ";" + eval + ";" + evalSHA,
+		"INCR k0;EVAL " + taggedScript + " 1 k0 INCR {k0}x;GET {k0}x",
+		"MULTI;INCR #;INCR #;EXEC", "MULTI;INCR #;GET #;EXEC", "MULTI;GET #;MGET # #;EXEC", "MULTI;HINCRBY # f 1;PING;EXEC",
+		"MULTI;" + eval + ";" + evalSHA + ";EXEC", "MULTI;RENAME # #;EXEC", "MULTI;EXEC", "EXEC",
+		"MULTI;INCR #;NOSUCH;EXEC", "MULTI;INCR #;INCR;EXEC", "MULTI;INCR #;DISCARD", "MULTI;INCR #;MULTI;INCR #;EXEC",
+		"MULTI;INCR #;EXEC now", "WATCH k1;SET k1 1;MULTI;INCR #;EXEC",
+	})
+}
+
+func TestTransactionsAndScriptsTravelTogether(t *testing.T) {
+	story(t, small, func(c cluster) {
+		c.Fill(keys, "v")
+		c.spread(sim.ThreeZones)
+		for form, last := range map[string]string{"MULTI;HSET h# f v;EXPIRE h# 100;EXEC": "[1 1]", "EVAL " + callScript + " 1 n# INCR": "1"} {
+			var commands []string
+			for i := range 100 {
+				commands = append(commands, strings.Split(strings.ReplaceAll(form, "#", fmt.Sprint(i)), ";")...)
+			}
+			replies, took := c.pipeline(commands)
+			c.t.Logf("%s: %v", form, took)
+			if got := replies[len(replies)-1]; got != last || took > 20*c.RoundTrip() {
+				c.t.Errorf("%s took %v, and ended with %q", form, took, got)
+			}
+		}
+	})
+}
+
+// wantRepliesAsAlone draws a pipeline from forms, in which # is a key and ; separates commands.
+func wantRepliesAsAlone(t *testing.T, forms []string) {
+	t.Helper()
 	story(t, small, func(c cluster) {
 		r := testenv.Rand(c.t)
-		commands := []string{"FLUSHDB"}
+		commands := []string{"FLUSHDB", "SCRIPT FLUSH"}
 		for range 500 {
 			command := testcluster.Pick(r, forms)
 			for strings.Contains(command, "#") {
 				command = strings.Replace(command, "#", fmt.Sprint("k", r.IntN(8)), 1)
 			}
-			commands = append(commands, command)
+			commands = append(commands, strings.Split(command, ";")...)
 		}
 		replies, _ := c.pipeline(commands)
 		redis := c.RESP(c.Node(0))

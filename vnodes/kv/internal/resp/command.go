@@ -138,6 +138,9 @@ func (c *request) access() access {
 
 // keys is the keys that the call names.
 func (c *request) keys() [][]byte {
+	if c.block != nil {
+		return c.args
+	}
 	if c.cmd == nil || c.cmd.data == nil {
 		return nil
 	}
@@ -164,6 +167,10 @@ func (c *request) problem() string {
 // do runs the call and leaves its answer in c.b. One that names keys runs when the server has room for it: a
 // flood of pipelines waits here, in its clients, instead of in the vnodes' queues.
 func (c *request) do() {
+	if c.block != nil {
+		c.runBlock()
+		return
+	}
 	switch problem := c.problem(); {
 	case problem != "":
 		c.refuse(problem)

@@ -86,6 +86,8 @@ type request struct {
 	put     codec.Envelope // what a blind write stores; set by isSet
 	blind   bool           // it writes without reading; set by isSet
 	starved bool           // it is a read that has failed for lack of memory
+	cached  bool           // it is an EVAL of a script that the node has; set by nextUnit
+	block   []*request     // the commands between MULTI and EXEC, if it stands for all of those; see blocks.go
 
 	buffer   buffer // holds a short command
 	reusable bool   // it is answered, and nothing refers to its arguments

@@ -225,11 +225,14 @@ func (c *request) step() (step codec.Step, problem string) {
 }
 
 // confined reports whether a script can affect other calls only through the keys that it names. EVAL
-// loads a script for later calls, and a {tag} gives access to further keys.
+// may load a script for later calls, and a {tag} gives access to further keys.
 func (c *request) confined() bool {
 	keys := c.keys()
-	return strings.HasPrefix(c.cmd.name, "evalsha") && len(keys) > 0 && !bytes.Contains(keys[0], []byte("{"))
+	loadsNothing := c.cached || strings.HasPrefix(c.cmd.name, "evalsha")
+	return loadsNothing && len(keys) > 0 && !invalidKey(keys[0]) && !mayHaveTag(keys[0])
 }
+
+func mayHaveTag(key []byte) bool { return bytes.Contains(key, []byte("{")) }
 
 func (c *request) loadScript(source []byte) (sha, problem string) {
 	s, err := script.Compile(&script.Budget{}, source)

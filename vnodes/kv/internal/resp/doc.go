@@ -4,7 +4,7 @@
 //	server.go                  accepting connections, and ending them without losing a request
 //	reader.go, reply.go        the protocol's encoding
 //	conn.go, pipeline.go       a connection: reads a batch, runs it concurrently, answers in order
-//	waves.go                   which commands of a batch wait for which
+//	waves.go, blocks.go        which commands of a batch wait for which
 //	limits.go, auth.go         what a connection may hold, and may do
 //	command.go                 the table of commands
 //	session.go                 commands about the connection and the server

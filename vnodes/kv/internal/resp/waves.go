@@ -36,15 +36,11 @@ func (c *conn) runLeading(calls []*request) int {
 		c.runChain(calls, true)
 		return len(calls)
 	}
-	independent := runnable(calls)
-	n := independent
-	for n < len(calls) && (calls[0].access()|calls[n].access())&accessAlone == 0 {
-		n++
-	}
-	if n == independent {
-		c.run(calls[:n])
+	units, n := c.leadingUnits(calls)
+	if runnable(units) == len(units) {
+		c.run(units)
 	} else {
-		c.runInWaves(calls[:n])
+		c.runInWaves(units)
 	}
 	return n
 }
