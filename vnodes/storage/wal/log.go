@@ -131,10 +131,10 @@ func (l *Log) Append(stream uint64, payload []byte, sum uint32, done func(error)
 	g.acks = append(g.acks, ack{done: done})
 	at := positionOf(l.active.number, l.offset)
 	l.offset += size
-	if l.next == nil && l.offset > l.active.length/2 {
+	if l.next == nil && l.offset > l.prepareAt() {
 		l.prepareSegment(0)
 	}
-	if l.preparing && l.offset > l.active.length*5/8 {
+	if l.preparing && l.offset > l.prepareAt()+l.active.length/8 {
 		pressure.SupplyOf(l).Late.Store(true)
 	}
 	if l.preparing && l.active.length-l.offset < lastBytes {

@@ -46,6 +46,10 @@ func (l *Log) AwaitSegment(n int) error {
 	}
 }
 
+// prepareAt is the offset in the active segment from which the next one is made. On a busy disk a long one takes
+// seconds. The caller holds mu.
+func (l *Log) prepareAt() int64 { return min(l.active.length/2, 1<<20) }
+
 // prepareSegment starts creating the next segment, of at least size bytes. The caller holds mu.
 func (l *Log) prepareSegment(size int64) {
 	if l.preparing || l.next != nil || l.usable() != nil || l.prepareErr != nil && time.Since(l.prepareErrAt) < retryPause {
