@@ -73,7 +73,11 @@ func (v *Valve) take(rate Rate, cost int) bool {
 	return true
 }
 
-// AwaitBulk waits until a stream may write a chunk to this disk; false if ctx has ended first.
+// EndWaits makes AwaitBulk give up instead of waiting, from now on. A node that stops waits for its streams, and a disk
+// that has failed never makes room for them.
+func (v *Valve) EndWaits() { v.closing.Store(true) }
+
+// AwaitBulk waits until a stream may write a chunk to this disk; false if ctx has ended first, or after EndWaits.
 func (v *Valve) AwaitBulk(ctx context.Context, cost int) bool {
 	for waited := time.Duration(0); ; waited += Recheck {
 		share := v.Share()
@@ -81,6 +85,9 @@ func (v *Valve) AwaitBulk(ctx context.Context, cost int) bool {
 		overdue := waited >= bulkWait || float64(v.bulkRate(share))*waited.Seconds() >= float64(bulkQueue*cost)
 		if taken || overdue && share > 0 {
 			return true
+		}
+		if v.closing.Load() {
+			return false
 		}
 		if !system.Sleep(ctx, Recheck) {
 			return false

@@ -31,6 +31,7 @@ type Valve struct {
 	Waiting, Delayed, Refused atomic.Int64
 
 	failing atomic.Bool
+	closing atomic.Bool
 	pressed atomic.Int32 // ticks left
 	written atomic.Int64 // stores, since the last tick
 	writers atomic.Int64 // stores that were written lately

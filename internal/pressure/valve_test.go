@@ -51,6 +51,19 @@ func TestFailingFlushesOpenTheValve(t *testing.T) {
 	}
 }
 
+func TestAStopEndsTheWaitForADiskThatNeverFlushes(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		v := filled(1.45)
+		began := time.Now()
+		time.AfterFunc(time.Minute, v.EndWaits)
+		admitted := v.AwaitBulk(t.Context(), 1000)
+		took := time.Since(began)
+		if admitted || took < time.Minute || took > time.Minute+Recheck {
+			t.Errorf("admitted: %v, after %v", admitted, took)
+		}
+	})
+}
+
 func TestASilentPeerLimitsNothing(t *testing.T) {
 	bubble.Run(t, func(t *testing.T) {
 		v := filled(0)

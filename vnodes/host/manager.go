@@ -196,7 +196,10 @@ func (m *Manager) AwaitHandOver(ctx context.Context, eligible func(ring.NodeID) 
 // commands are refused with ShuttingDown, so their callers ask another node. Call it before
 // closing connections: a client that loses its connection retries elsewhere, and a command
 // that ran here later would overwrite what it wrote there.
-func (m *Manager) LastCommands() { m.slots.LastCommands() }
+func (m *Manager) LastCommands() {
+	m.env.Valve.EndWaits()
+	m.slots.LastCommands()
+}
 
 // Close stops all transfers and vnodes; everything acknowledged stays on disk.
 func (m *Manager) Close() error {

@@ -159,7 +159,7 @@ func (rc *receiver) inTurn(ctx context.Context, f *wire.Frame, many bool) (done 
 	}
 	admitted := rc.target.Valve.AwaitBulk(ctx, pressure.FileCost(len(f.Body)))
 	if !admitted {
-		return settled(ctx.Err())
+		return settled(storage.ErrClosed)
 	}
 	if !transfer.InTurn(ctx, rc.target.Env, f, func() { done = rc.take(f) }) {
 		return settled(ctx.Err())
