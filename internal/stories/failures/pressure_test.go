@@ -269,7 +269,10 @@ func TestMessagesAndTimersDuringOverload(t *testing.T) {
 			*state = append(*state, slices.Repeat([]string{floodValue}, n)...)
 			return len(*state), nil
 		})))
-	onVolumes(t, node.Config{Services: []vnodes.Service{service}}, 3, func(t *testing.T, c *testcluster.Cluster) {
+	onVolumes(t, node.Config{Services: []vnodes.Service{service}}, 0, func(t *testing.T, c *testcluster.Cluster) {
+		for _, n := range c.Nodes() { // a message writes two or three records, so flushes take as long as in the other stories
+			c.LimitDisk(n, sim.Capacity{Operations: volume.Operations * 5 / 2})
+		}
 		on, spreads := typed.Client(c.Client(client.Config{})), &flood{lastPut: time.Now()}
 		var calls sync.WaitGroup
 		stop := repeat(t, time.Second*fanOut/(3*sustainable), func(i int) error {
@@ -286,10 +289,11 @@ func TestMessagesAndTimersDuringOverload(t *testing.T) {
 		if metric(t, c.Node(0), "disk_pressure") != 1 || len(spreads.failures) > 0 || len(spreads.stored) == 0 {
 			t.Errorf("no pressure, or of %d commands some have failed: %.300v", len(spreads.stored), errors.Join(spreads.failures...))
 		}
+		t.Logf("%d commands, longest gap %v", len(spreads.stored), spreads.gap)
 		if spreads.gap > time.Second {
 			t.Errorf("no command succeeded for %v", spreads.gap)
 		}
-		f.check(t, c, 2*time.Second) // late in a flush of 15 s, a partition's rate is less than one of these values a second
+		f.check(t, c, 2*time.Second) // late in a flush, a partition's rate is about one of these values a second
 		time.Sleep(10 * time.Second)
 		for i := 0; i < len(spreads.stored); i += 10 {
 			for _, key := range []string{spreads.stored[i], spreads.stored[i] + "-9"} {

@@ -162,7 +162,7 @@ func (n *nested) Term() uint64 {
 }
 
 func (n *nested) Full() bool {
-	paced := n.written > pacedStep && !n.x.v.env.Valve.HasRoomFor(n.written)
+	paced := float64(n.written) > pacedStep*n.x.v.roomLeft() && !n.x.v.env.Valve.HasRoomFor(n.written)
 	return paced || n.spoiled || n.written > maxBatchWrites || n.x.v.Paused()
 }
 

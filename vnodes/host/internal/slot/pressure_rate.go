@@ -29,6 +29,10 @@ func (v *Vnode) isOpenFor(r *wire.Request) bool {
 	return v.env.Valve.Open()
 }
 
+// roomLeft falls from 1 to 0 as the memtables fill. It scales the rate and the steps of deferred calls, which would
+// otherwise use up the room early in a long flush.
+func (v *Vnode) roomLeft() float64 { return 1 - v.env.Valve.Level() }
+
 // claimDisk returns 0 if r may run now. Otherwise it returns when to ask again. Worker only.
 func (v *Vnode) claimDisk(class writeClass, r *wire.Request, now time.Time) time.Duration {
 	var log Replication
@@ -45,7 +49,8 @@ func (v *Vnode) claimDisk(class writeClass, r *wire.Request, now time.Time) time
 	case class == finishingWrite && !v.May(admission.Backlog): // a backup waits for these, and lets no others begin
 		return 0
 	case forCalls(r):
-		return v.disk.buckets[class].Wait(min(v.allowedRate(r, &log), v.env.Valve.BacklogShare()), now)
+		rate := min(v.allowedRate(r, &log), v.env.Valve.BacklogShare())
+		return v.disk.buckets[class].Wait(rate*pressure.Rate(v.roomLeft()), now)
 	case class != bulkWrite:
 		return v.disk.buckets[class].Wait(v.allowedRate(r, &log), now)
 	}
