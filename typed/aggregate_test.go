@@ -159,15 +159,15 @@ func checkNumbers(t *testing.T, on typed.Caller) {
 // and on its stream. The second time it calls between.
 type interrupted struct {
 	typed.Methods
-	scans   atomic.Int32
+	scans   atomic.Int32 // that have reached a second item
 	between func()
 }
 
 func (v *interrupted) Cover(tx *ringcore.Tx, req []byte, emit func(ringcore.Item) error) error {
-	items, scan := 0, v.scans.Add(1)
+	items := 0
 	return v.Methods.Cover(tx, req, func(it ringcore.Item) error {
-		if items++; items == 2 && scan <= 2 {
-			if scan == 2 {
+		if items++; items == 2 && v.scans.Add(1) <= 2 {
+			if v.scans.Load() == 2 {
 				v.between()
 			}
 			return errors.New("interrupted")
@@ -185,7 +185,7 @@ func TestResumedAggregateCountsEachRecordOnce(t *testing.T) {
 		node := c.Node(0)
 		v.between = func() { must(drop.Do(t.Context(), node, "k", 1)) }
 		must(fill.Do(t.Context(), node, "k", span{1, 9, 300 << 10}))
-		if got, err := sumByRest.Do(t.Context(), node, 1); got[0] != 45 || err != nil || v.scans.Load() < 3 {
+		if got, err := sumByRest.Do(t.Context(), node, 1); got[0] != 45 || err != nil || v.scans.Load() < 2 {
 			t.Errorf("sum: %v, %v, want 45; %d scans", got, err, v.scans.Load())
 		}
 	})
