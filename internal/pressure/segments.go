@@ -6,7 +6,7 @@ import "sync/atomic"
 // because it must export no further names.
 type Segments struct{ supply Supply }
 
-// Supply is the content of Segments.
+// Supply is a type of its own so that its fields are not promoted to the log.
 type Supply struct {
 	Late  atomic.Bool // the segment is slow to come, so flushes leave the disk to it
 	Short atomic.Bool // an append may have to wait for it

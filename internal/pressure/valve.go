@@ -17,7 +17,7 @@ const (
 const (
 	pressedLevel = 0.25 // a fast disk at full load touches the levels below
 	pressedTicks = 20   // for how long a disk stays Pressed
-	leastDivisor = 16
+	leastDivisor = 16   // see LeastShare
 	leastHorizon = 10 * time.Millisecond
 )
 
@@ -31,7 +31,7 @@ type Valve struct {
 	Waiting, Delayed, Refused atomic.Int64
 
 	failing atomic.Bool
-	closing atomic.Bool
+	closing atomic.Bool  // see EndWaits
 	pressed atomic.Int32 // ticks left
 	written atomic.Int64 // stores, since the last tick
 	writers atomic.Int64 // stores that were written lately

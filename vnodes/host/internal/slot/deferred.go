@@ -162,8 +162,7 @@ func (n *nested) Term() uint64 {
 }
 
 func (n *nested) Full() bool {
-	paced := float64(n.written) > pacedStep*n.x.v.roomLeft() && !n.x.v.env.Valve.HasRoomFor(n.written)
-	return paced || n.spoiled || n.written > maxBatchWrites || n.x.v.Paused()
+	return n.x.v.endsStep(n.written) || n.spoiled || n.written > maxBatchWrites || n.x.v.Paused()
 }
 
 func (n *nested) Run(c *calls.Call) (failed, fatal error) {

@@ -7,19 +7,12 @@ import (
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
-// prefetcher is a store on a disk.
-type prefetcher interface {
-	Prefetch(n int, key func(i int) []byte)
-	PostponeLatest(key []byte, got func(vnodes.Record, bool, error)) (read func())
-}
-
 // prefetchKeys is how many records VisitSorted reads ahead.
 const prefetchKeys = 256
 
 func (s *Store) prefetch(n int, key func(i int) []byte) {
-	st, _ := s.get() // the reads report an error
-	if p, ok := st.(prefetcher); ok {
-		p.Prefetch(n, key)
+	if d, ok := s.onDisk(); ok {
+		d.Prefetch(n, key)
 	}
 }
 
@@ -32,9 +25,8 @@ func (s *Store) PrefetchReplaced(writes []storage.Write) {
 // PostponeLatest has got called with what Latest returns now, but later: on any goroutine, and at the latest when read is
 // called. If read is nil, it has done nothing, because Latest is cheap. Worker only.
 func (s *Store) PostponeLatest(key []byte, got func(vnodes.Record, bool, error)) (read func()) {
-	st, _ := s.get() // Latest reports an error
-	if p, ok := st.(prefetcher); ok {
-		return p.PostponeLatest(key, func(r vnodes.Record, ok bool, err error) { got(r, ok, s.notice(err)) })
+	if d, ok := s.onDisk(); ok {
+		return d.PostponeLatest(key, func(r vnodes.Record, ok bool, err error) { got(r, ok, s.notice(err)) })
 	}
 	return nil
 }

@@ -33,6 +33,11 @@ func (v *Vnode) isOpenFor(r *wire.Request) bool {
 // otherwise use up the room early in a long flush.
 func (v *Vnode) roomLeft() float64 { return 1 - v.env.Valve.Level() }
 
+// endsStep reports whether a step or a delivery that has written so many bytes must leave its other calls for later.
+func (v *Vnode) endsStep(written int) bool {
+	return float64(written) > pacedStep*v.roomLeft() && !v.env.Valve.HasRoomFor(written)
+}
+
 // claimDisk returns 0 if r may run now. Otherwise it returns when to ask again. Worker only.
 func (v *Vnode) claimDisk(class writeClass, r *wire.Request, now time.Time) time.Duration {
 	var log Replication

@@ -3,6 +3,7 @@ package slot
 import (
 	"context"
 
+	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/internal/background"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
@@ -16,6 +17,8 @@ type onDisk interface {
 	BackgroundTree() (storage.Tree, error)
 	BackgroundAscend(ctx context.Context, from []byte, fn visit) error
 	SaveSchedule()
+	Prefetch(n int, key func(i int) []byte)
+	PostponeLatest(key []byte, got func(vnodes.Record, bool, error)) (read func())
 }
 
 func (s *Store) onDisk() (onDisk, bool) {
