@@ -4,7 +4,8 @@ import (
 	"crypto/sha256"
 	"embed"
 	"encoding/hex"
-	"html/template"
+	"fmt"
+	"html"
 	"io/fs"
 	"maps"
 	"mime"
@@ -128,7 +129,8 @@ func protect(h http.Header) {
 	h.Set("X-Frame-Options", "DENY")
 }
 
-var missing = template.Must(template.New("missing").Parse(`<!doctype html>
+// missing is the 404 page. It is no template, because package template keeps the linker from dropping unused methods.
+const missing = `<!doctype html>
 <html lang="en">
 <meta charset="utf-8">
 <meta name="viewport" content="width=device-width, initial-scale=1">
@@ -136,10 +138,10 @@ var missing = template.Must(template.New("missing").Parse(`<!doctype html>
 <link rel="stylesheet" href="/console/style.css">
 <main class="missing">
 <h1>There is no page here</h1>
-<p>This node has nothing at <code>{{.}}</code>.</p>
-<p><a href="/">Open the console</a>, or ask <code>curl http://{{"{"}}this node{{"}"}}/</code> for a list of the API's paths.</p>
+<p>This node has nothing at <code>%s</code>.</p>
+<p><a href="/">Open the console</a>, or ask <code>curl http://{this node}/</code> for a list of the API's paths.</p>
 </main>
-`))
+`
 
 // ServeMissing serves the HTML 404 page.
 func (c *Console) ServeMissing(w http.ResponseWriter, r *http.Request) {
@@ -148,6 +150,6 @@ func (c *Console) ServeMissing(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Cache-Control", "no-store")
 	w.WriteHeader(http.StatusNotFound)
 	if r.Method != http.MethodHead {
-		_ = missing.Execute(w, r.URL.Path) // the caller has gone: nothing to do about it
+		fmt.Fprintf(w, missing, html.EscapeString(r.URL.Path))
 	}
 }
