@@ -35,8 +35,8 @@ slowest = ./cli/e2e/ ./cli/internal/stories/ ./internal/stories/% ./workflow/ ./
 directory-if-tested = {{if or .TestGoFiles .XTestGoFiles .Error}}.{{slice .ImportPath (len .Module.Path)}}/{{end}}
 test-packages = $(eval test-packages := $(sort $(shell $(GO) list -e -find -f '$(directory-if-tested)' ./...)))$(test-packages)
 
-# The packages of the short suite. Those left out run nothing under -short, and would only be compiled and linked.
-long-packages = ./cli/e2e/ $(dir $(shell grep -rl --include=main_test.go 'testenv.RunSimulations' .))
+# The packages of the short suite. It leaves out the maintainers' tools, and the packages that run nothing under -short.
+long-packages = ./cli/e2e/ ./internal/tools/% $(dir $(shell grep -rl --include=main_test.go 'testenv.RunSimulations' .))
 short-packages = $(filter-out $(long-packages),$(test-packages))
 
 # These set no compiler flag, so they use what go install has compiled. The compiler and the linker are faster with more
@@ -70,7 +70,7 @@ test-slow: ## run the tests of real processes, the tutorials, long stories, and 
 	@$(call run-tests,-timeout 10m -run '^($(slow-tests))$$',$(sort $(dir $(slow-files))))
 
 race: ## run the tests of concurrent code, and a story for each feature, under the race detector; STORIES=all LONG=1
-	@GOGC=400 testdata/jobs/race.sh $(default-heap) $(testflags)
+	@GOGC=400 internal/tools/jobs/race.sh $(default-heap) $(testflags)
 
 # Services are developed on Windows too, and arm has 32 bits. make dist builds the other systems.
 crossflags = -gcflags='all=-N -l -dwarf=false' -ldflags=-s
@@ -78,25 +78,25 @@ crossflags = -gcflags='all=-N -l -dwarf=false' -ldflags=-s
 release-check: ## run what .ci/run leaves for a release: cross-builds, the newest dependencies, all older releases, all stories under the race detector
 	CGO_ENABLED=0 GOOS=windows GOARCH=amd64 $(GO) build $(crossflags) ./...
 	CGO_ENABLED=0 GOOS=linux GOARCH=arm $(GO) build $(crossflags) ./...
-	testdata/outside/newest.sh
+	internal/tools/outside/newest.sh
 	$(MAKE) compat NAME=all
 	$(MAKE) race STORIES=all
 
 browser: ## test the web console and the chat with headless Chromium and axe-core; SHOTS=1 saves every page in dist/screenshots
-	SHOTS=$(SHOTS) admin/console/testdata/browser.sh
+	SHOTS=$(SHOTS) internal/tools/jobs/browser.sh
 
 compat: ## check that programs and data of the releases work with this commit; NAME=… (alone, it lists the names)
-	@testdata/jobs/compat.sh $(NAME)
+	@internal/tools/jobs/compat.sh $(NAME)
 
 shake: ## run each test many times on a busy machine, and list failures by rate; ROUNDS=40 SEED= CPU= JOBS= PACKAGES= ONLY= SHORT=1 SLOW=1
-	@RINGCORE_TEST_JOB=$(if $(SLOW),slow) $(GO) run ./testdata/shake $(if $(SHORT),-short) $(if $(ROUNDS),-rounds $(ROUNDS)) $(if $(SEED),-seed $(SEED)) \
+	@RINGCORE_TEST_JOB=$(if $(SLOW),slow) $(GO) run ./internal/tools/shake $(if $(SHORT),-short) $(if $(ROUNDS),-rounds $(ROUNDS)) $(if $(SEED),-seed $(SEED)) \
 		$(if $(CPU),-cpu $(CPU)) $(if $(JOBS),-jobs $(JOBS)) $(if $(ONLY),-run '$(value ONLY)') $(or $(PACKAGES),$(if $(SHORT),$(short-packages),./...))
 
 soak: ## search for faults, with fresh seeds and for long; NAME=… (alone, it lists the names)
-	@testdata/jobs/soak.sh $(NAME)
+	@internal/tools/jobs/soak.sh $(NAME)
 
 mutants: ## put known faults into the product, and check that the random run finds each; ONLY=<patch> ROUNDS=100 SEED= JOBS= QUICK=1
-	@testdata/mutants/run.sh $(ONLY)
+	@internal/tools/mutants/run.sh $(ONLY)
 
 fuzz: ## run each fuzz test; FUZZTIME=10s
 	@set -e; for pkg in $$($(GO) list ./...); do \
@@ -107,7 +107,7 @@ fuzz: ## run each fuzz test; FUZZTIME=10s
 	done
 
 bench: ## measure; NAME=… (alone, it lists the names)
-	@testdata/jobs/bench.sh $(NAME)
+	@internal/tools/jobs/bench.sh $(NAME)
 
 cover: ## write test coverage by function to dist/cover.txt
 	@mkdir -p dist
@@ -116,11 +116,11 @@ cover: ## write test coverage by function to dist/cover.txt
 	@tail -1 dist/cover.txt
 
 lint: ## run golangci-lint, check imports and exported names, and that an external module builds and the mutants apply
-	testdata/mutants/run.sh --check
-	testdata/floors/floors.sh
-	$(GO) run ./testdata/machinery
-	testdata/outside/build.sh
-	$(GOLANGCI_LINT) run ./... ./testdata/gate ./testdata/machinery ./testdata/shake
+	internal/tools/mutants/run.sh --check
+	internal/tools/floors/floors.sh
+	$(GO) run ./internal/tools/machinery
+	internal/tools/outside/build.sh
+	$(GOLANGCI_LINT) run ./...
 
 fmt: ## format the code
 	$(GOLANGCI_LINT) fmt ./...

@@ -15,7 +15,7 @@ func isUsersPage(page string) bool {
 	if page == "CONTRIBUTING.md" || page == filepath.Join("docs", "design.md") {
 		return false
 	}
-	return !isBelow("maintainers", page) && !isBelow("testdata", page)
+	return !isBelow("maintainers", page) && !isBelow("testdata", page) && !isBelow("tools", page)
 }
 
 // isBelow reports whether path leads through a folder of that name.

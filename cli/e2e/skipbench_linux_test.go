@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/internal/tools/bench/lots"
 	"github.com/ringcore/ringcore/ringcoretest"
-	"github.com/ringcore/ringcore/testdata/bench/lots"
 )
 
 // benchSkip times a whole test in the simulator: three nodes, and a month in which a lot closes each day.

@@ -14,7 +14,7 @@ import (
 	"github.com/ringcore/ringcore/internal/services/contain"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
-	"github.com/ringcore/ringcore/testdata/bench/cost/units"
+	"github.com/ringcore/ringcore/internal/tools/bench/cost/units"
 )
 
 // counts are those of one unit of work.

@@ -9,7 +9,7 @@ import (
 	"github.com/ringcore/ringcore/client"
 	"github.com/ringcore/ringcore/internal/node"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
-	"github.com/ringcore/ringcore/testdata/bench/cost/units"
+	"github.com/ringcore/ringcore/internal/tools/bench/cost/units"
 )
 
 // Each order is a run that calls the same key three times. That key must answer all 64 partitions in one round.

@@ -1,0 +1,19 @@
+#!/usr/bin/env bash
+# build.sh FILE builds the tests of this folder together with the four programs, taken from where they are printed.
+set -euo pipefail
+cd "$(dirname "$0")/../../.."
+dir=$(mktemp -d internal/tools/forever/_build-XXXXXX)
+trap 'rm -rf "$dir"' EXIT
+
+# listing PAGE IMPORT... prints the first Go block of a page as a file.
+listing() {
+	echo 'package main'
+	printf 'import "%s"\n' "${@:2}" time github.com/ringcore/ringcore/{typed,workflow}
+	sed -n '/^```go$/,/^```$/{/^```$/q;/^```/!p}' "$1"
+}
+listing docs/services/batches.md cmp errors >"$dir/newsletter.go"
+listing docs/services/schedules.md >"$dir/nightly.go"
+cp examples/order/{checkout,stock}.go internal/tools/forever/*_test.go "$dir" # a test keeps the README equal to checkout.go
+sed -e 's/{{.Name}}/signups/' -e '/^type none/d' -e 's/^func sendMail/func _/' \
+	cli/internal/scaffold/template/workflow/workflow.go.tmpl >"$dir/signup.go"
+"${GO:-go}" test -vet=off -ldflags=-s -tags forever -c -o "$1" "./$dir"
