@@ -111,7 +111,7 @@ func cell(v Verdict) string {
 
 type place struct{ row, column string }
 
-// readTables returns the cells of the page's tables of verdicts.
+// readTables returns the cells of the page's tables of verdicts. Requests with the same verdicts share a line.
 func readTables(t *testing.T) map[place]string {
 	text, err := os.ReadFile(page)
 	if err != nil {
@@ -130,8 +130,10 @@ func readTables(t *testing.T) map[place]string {
 		case cells[1] == "request":
 			header = cells
 		case header != nil && cells[1] != "---":
-			for i := 2; i < len(cells)-1; i++ {
-				verdicts[place{cells[1], header[i]}] = cells[i]
+			for name := range strings.SplitSeq(cells[1], "<br>") {
+				for i := 2; i < len(cells)-1; i++ {
+					verdicts[place{name, header[i]}] = cells[i]
+				}
 			}
 		}
 	}
