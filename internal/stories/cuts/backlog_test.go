@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/backup/rounds"
+	"github.com/ringcore/ringcore/internal/testkit/sim"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
 )
@@ -155,4 +156,29 @@ func TestSlowMessages(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Between two batches pass three round trips. A receiver works through a backlog in spite of that, and of its callers.
+func TestBacklogAcrossRegions(t *testing.T) {
+	const letters, each, trip = 200, 20 * time.Millisecond, 300 * time.Millisecond
+	p := new(post)
+	testcluster.Simulate(t, 3, p.config(8, 3), func(t *testing.T, c *testcluster.Cluster) {
+		c.AwaitHealthy()
+		n := c.LeaderOf(boxes, "", "hot")
+		p.delay.Store(int64(each))
+		stopCaller := repeat(10*time.Millisecond, func() {
+			if _, err := touch.Do(t.Context(), n, "hot", none{}); err != nil {
+				t.Error(err)
+			}
+		})
+		send(t, n, "from", mailing{To: "hot", Count: letters})
+		time.Sleep(3 * letters * each)
+		if ran := p.runs.Load(); ran != letters {
+			t.Errorf("%d of %d messages have run in three times their own time", ran, letters)
+		}
+		if calls := stopCaller(); calls[len(calls)*9/10] > trip+5*each {
+			t.Errorf("the calls took %v", calls)
+		}
+		wantTaken(t, n, "hot", "from", letters)
+	}, testcluster.In(sim.ThreeRegions(trip)), testcluster.Zoned)
 }

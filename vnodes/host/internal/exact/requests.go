@@ -208,6 +208,9 @@ func (g *group) command(w waiter, term uint64, view *slot.View) {
 	w.reply = c.Reply
 	// The final outcome of a retry is logged even without writes: its original may still arrive.
 	o := outcome{id: r.Call.ID, retry: r.Call.Age > 0, code: w.code, reply: w.reply}
+	if c.Partial {
+		o.id = 0
+	}
 	if len(c.Writes) == 0 && (!o.retry || w.code.Transient()) {
 		g.finish(w, term, c.Expired, nil)
 		return

@@ -75,6 +75,7 @@ type running struct {
 	replaced [1]vnodes.Stamp
 	origin   *calls.Origin // in a step of the deferred calls
 	ended    *endedRun     // the last run that it has ended
+	split    bool          // it is a turn of a delivery, and not the last
 
 	openMaps openMaps
 }

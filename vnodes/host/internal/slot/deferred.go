@@ -126,7 +126,9 @@ func serveCalls(store calls.Store, r *nested, call *wire.Call) ([]byte, error) {
 		return nil, r.purge(hidden.Owner{Bucket: call.Bucket, Key: call.Key})
 	}
 	if from, ok := messages.SourceOf(body); ok {
-		return messages.Deliver(store, r, from, body)
+		receipt, left, err := messages.Deliver(store, r, from, body)
+		r.x.v.pace.messagesLeft = left
+		return receipt, err
 	}
 	if tasks.IsRelay(body) {
 		return r.serveRelay(store, body)

@@ -86,6 +86,7 @@ type Result struct {
 	Reply   []byte
 	Writes  []storage.Write // none if it has failed
 	NoRoom  bool            // a full disk has failed it
+	Partial bool            // the request goes on in another command, so a retry must not get this reply
 	Latest  uint64          // the time of its latest stamp
 	Expired uint64          // as in View
 
@@ -113,6 +114,7 @@ func (v *Vnode) RunLogged(r *wire.Request, view *View) *Result {
 		v.chargeDisk(r, c.Writes)
 	}
 	c.NoRoom = err != nil && x.tx.room == roomRefused
+	c.Partial = x.split
 	c.Latest = c.view.time
 	c.Expired = c.view.Expired
 	return c

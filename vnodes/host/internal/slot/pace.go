@@ -15,7 +15,7 @@ import (
 //
 //   - A step or a delivery begins no further call after shortTurn, if anything else waits for the worker.
 //   - Every partition may have a delivery here. When those have used up a turn, the others leave the inbox for a line
-//     of their own, which goes on behind all that the inbox has by then.
+//     of their own, which goes on behind all that the inbox has by then. So does what is left of the batch: see pace_split.go.
 //   - A delivery that cannot have a turn soon is skipped: it runs nothing, and gets its receipt. A sender that waits for
 //     one is not quiescent, so during a hold that goes for the whole line.
 //
@@ -35,13 +35,14 @@ type pace struct {
 	restUntil atomic.Pointer[time.Time] // see Rest
 
 	// The rest is worker only.
-	skipping bool          // the step or delivery that is running begins no call
-	overdue  bool          // the delivery that is being handled has waited for lineTime
-	spent    time.Duration // on deliveries, since they last yielded
-	yielding bool          // deliveries wait until the worker gets to resumeDeliveries
-	yielded  time.Time     // when that last began
-	line     []inLine
-	served   map[messages.Source]time.Time // when each sender last had a turn, during this backlog
+	skipping     bool          // the step or delivery that is running begins no call
+	overdue      bool          // the delivery that is being handled has waited for lineTime
+	messagesLeft bool          // the turn of the last delivery has ended before its batch
+	spent        time.Duration // on deliveries, since they last yielded
+	yielding     bool          // deliveries wait until the worker gets to resumeDeliveries
+	yielded      time.Time     // when that last began
+	line         []inLine
+	served       map[messages.Source]time.Time // when each sender last had a turn, during this backlog
 }
 
 // inLine is a delivery that waits for a turn.
@@ -87,6 +88,8 @@ func (x *running) runInTurn() error {
 	p := &x.v.pace
 	from, delivers := sourceOf(x.r)
 	began := time.Now()
+	firstTurn := firstTurnOf(x.r, began)
+	p.messagesLeft = false
 	p.skipping = v.Rest() > 0 || delivers && v.skipsDelivery()
 	p.began.Store(&began)
 	defer p.began.Store(nil)
@@ -98,6 +101,11 @@ func (x *running) runInTurn() error {
 	p.noteTurn(took)
 	if delivers {
 		v.charge(from, took)
+	}
+	interrupted := err == nil && p.messagesLeft && p.yielding
+	if interrupted && maySplit(x.r, firstTurn) {
+		x.split = true
+		v.lineUp(splitOff(x.r, firstTurn))
 	}
 	return err
 }

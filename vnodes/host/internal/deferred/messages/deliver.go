@@ -10,8 +10,8 @@ import (
 )
 
 // Deliver runs those messages of a delivery that are newer than the inbox says, and returns the receipt. from is
-// SourceOf(body).
-func Deliver(store calls.Store, r calls.Runner, from Source, body []byte) ([]byte, error) {
+// SourceOf(body). left says that the turn was over before the batch.
+func Deliver(store calls.Store, r calls.Runner, from Source, body []byte) (reply []byte, left bool, err error) {
 	messages := body[1+len(from):]
 	inbox := from.key(hidden.TagInbox)
 	receipt := &Receipt{Last: readNumber(store, inbox), Fence: readNumber(store, from.key(hidden.TagFence)), Bare: body[0] == opDeliver}
@@ -19,7 +19,7 @@ func Deliver(store calls.Store, r calls.Runner, from Source, body []byte) ([]byt
 	late := receipt.Fence != 0 && store.Tx.Capability(calls.DeliveryCapability) > 0
 	if !receipt.Bare {
 		if len(messages) < 9 {
-			return nil, wire.ErrBody
+			return nil, false, wire.ErrBody
 		}
 		picked := binary.BigEndian.Uint64(messages)
 		if messages[8] == 1 && picked > receipt.Fence {
@@ -31,8 +31,9 @@ func Deliver(store calls.Store, r calls.Runner, from Source, body []byte) ([]byt
 	}
 	before := receipt.Last
 	if !late {
-		if err := receiveAll(store, r, messages, receipt); err != nil {
-			return nil, err
+		left, err = receiveAll(store, r, messages, receipt)
+		if err != nil {
+			return nil, false, err
 		}
 	}
 	if receipt.Last > before {
@@ -40,7 +41,7 @@ func Deliver(store calls.Store, r calls.Runner, from Source, body []byte) ([]byt
 		store.PutRecord(inbox, hidden.AppendNumbers(nil, receipt.Last))
 		touchSending(store) // that tells a cut that messages have run here
 	}
-	return receipt.encode(), store.Tx.Err()
+	return receipt.encode(), left, store.Tx.Err()
 }
 
 // readNumber reads the record of an inbox or a fence; 0 if there is none.
@@ -53,12 +54,12 @@ func readNumber(store calls.Store, key []byte) uint64 {
 }
 
 // receiveAll takes messages until one must keep its place or the turn is over, and notes that in receipt.
-func receiveAll(store calls.Store, r calls.Runner, messages []byte, receipt *Receipt) error {
+func receiveAll(store calls.Store, r calls.Runner, messages []byte, receipt *Receipt) (turnOver bool, err error) {
 	over := calls.Turn(r)
 	for len(messages) > 0 {
 		c, rest, ok := parseMessage(messages, !receipt.Bare)
 		if !ok {
-			return wire.ErrBody
+			return false, wire.ErrBody
 		}
 		messages = rest
 		// A message has the same number in every batch, and no batch leaves an earlier message out. So exactly those up
@@ -67,19 +68,19 @@ func receiveAll(store calls.Store, r calls.Runner, messages []byte, receipt *Rec
 			continue
 		}
 		if over() {
-			return nil
+			return true, nil
 		}
 		refusal, err := receive(store, r, &c)
 		if err != nil {
-			return err
+			return false, err
 		}
 		if refusal != nil { // as an error, it would not tell the sender what has run
 			receipt.Cause = refusal.Error()
-			return nil
+			return false, nil
 		}
 		receipt.Last = c.Number
 	}
-	return nil
+	return false, nil
 }
 
 // receive runs a message, or stores it to run later. After a refusal it stays with its sender.
