@@ -31,6 +31,7 @@ func TestReleaseBench(t *testing.T) {
 	compare("Updates of a struct of 1 kB", current.visits(), released.visits())
 	compare("puts", current.puts(benchBucket), released.puts(benchBucket))
 	compare("gets", current.gets(benchBucket), released.gets(benchBucket))
+	compare("watched puts", current.watchedPuts(), released.watchedPuts())
 }
 
 // visits creates the profiles that its turn updates.

@@ -34,7 +34,7 @@ var serviceRows = map[string]func(*lotsCluster){
 
 const (
 	serviceCallers = 256
-	servicePairs   = 5
+	servicePairs   = 21 // on a shared machine, the median of five varies by a quarter
 	serviceTurn    = 500 * time.Millisecond
 )
 
@@ -277,12 +277,17 @@ func benchWake(c *lotsCluster) {
 		median(ratios), median(toEvent), median(toReply), slices.Max(toEvent))
 }
 
-// benchWatched ends a turn of the watched bucket when the watcher has seen all its puts.
 func benchWatched(c *lotsCluster) {
+	ratio, rates := c.compare(c.watchedPuts(), c.puts(benchBucket))
+	bar(c.t, ratio >= 0.8, "puts of a watched bucket, to others: %s; goal 0.8", rates)
+}
+
+// watchedPuts is a turn that ends when a watcher has seen all its puts.
+func (c *lotsCluster) watchedPuts() turn {
 	var seen atomic.Int64
 	c.watch("watched", func() { seen.Add(1) })
 	puts, total := c.puts("watched"), 0
-	ratio, rates := c.compare(func() int {
+	return func() int {
 		n := puts()
 		total += n
 		for limit := time.Now().Add(time.Minute); seen.Load() != int64(total); time.Sleep(time.Millisecond) {
@@ -291,6 +296,5 @@ func benchWatched(c *lotsCluster) {
 			}
 		}
 		return n
-	}, c.puts(benchBucket))
-	bar(c.t, ratio >= 0.8, "puts of a watched bucket, to others: %s; goal 0.8", rates)
+	}
 }
