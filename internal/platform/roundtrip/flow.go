@@ -96,6 +96,10 @@ func (f *Flow) Full() bool {
 // Live reports whether there is a connection, and no sign of life is overdue.
 func (f *Flow) Live() bool { return f != nil && !f.silent.Load() }
 
+// TooFullFor reports whether a command that has so much time left is better refused than queued. It may have to queue
+// three times: on the way to its leader, to a follower, and back.
+func (f *Flow) TooFullFor(left time.Duration) bool { return 3*f.Delay() > max(left, 0) }
+
 // Delay estimates how long a new request would queue. It is 0 unless the link has been late for a while.
 func (f *Flow) Delay() time.Duration {
 	if !f.Full() {

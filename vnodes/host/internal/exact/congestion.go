@@ -1,6 +1,7 @@
 package exact
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
@@ -14,7 +15,8 @@ import (
 //
 //   - a follower asks its leader before it campaigns, unless that node is silent;
 //   - a voter that could lead as well does not support an avoided candidate;
-//   - a leader keeps back the entries for a full link while the other voters commit them.
+//   - a leader keeps back the entries for a full link while the other voters commit them;
+//   - if it needs that link, it refuses the commands that would not be committed in time.
 
 // inquiry is a follower's question whether its last leader still leads. It is a pre-vote that goes to that leader
 // alone, and belongs to no election.
@@ -127,6 +129,36 @@ func (g *group) hasClearMajority() bool {
 		}
 	}
 	return voters >= ring.Majority(c.Voters())
+}
+
+// checkLinks is admit for a command that may need a full link. Logged, it would end as "maybe", and delay all that
+// follow it until they do too. mu is held.
+func (g *group) checkLinks(r *wire.Request) readiness {
+	c := g.core.Config()
+	voters := c.Members[:c.Voters()]
+	behindFullLink := func(m ring.Replica) bool {
+		if m.Node == g.Node || r.Deadline.IsZero() {
+			return false
+		}
+		flow := g.set.trips().Flow(m.Node)
+		return flow.Full() && flow.TooFullFor(time.Until(r.Deadline))
+	}
+	first := slices.IndexFunc(voters, behindFullLink)
+	if first < 0 {
+		return readiness{}
+	}
+	inTime := 0
+	for _, m := range voters {
+		if m.Node == g.Node || g.Config.Up(m.Node) && !behindFullLink(m) {
+			inTime++
+		}
+	}
+	needed := max(r.Call.Copies(len(voters)), ring.Majority(len(voters)))
+	if inTime >= needed || !g.v.BeginsWork(r) {
+		return readiness{}
+	}
+	const text = "the link to node %s cannot keep up with the writes, so this one was not run: try again later, and write more slowly"
+	return readiness{refuseIt, wire.Overload, fmt.Sprintf(text, voters[first].Node)}
 }
 
 // waitsForLink reports whether the entries of q are better sent later. The follower gets heartbeats meanwhile, and other

@@ -78,7 +78,10 @@ func (g *group) admit(r *wire.Request, view *slot.View) readiness {
 		return readiness{}
 	}
 	*view = slot.View{Overlay: g.overlay, Mark: g.core.Last(), Newest: g.newest, NoRoom: g.majorityLacksRoom()}
-	return g.checkRepeat(r)
+	if a := g.checkRepeat(r); a.do != runIt {
+		return a
+	}
+	return g.checkLinks(r)
 }
 
 // logFull reports whether too many entries wait to be committed or applied. mu is held.

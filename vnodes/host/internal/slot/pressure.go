@@ -79,6 +79,9 @@ func (v *Vnode) endsTransaction(r *wire.Request) bool {
 // transaction's end leaves keys locked.
 func (v *Vnode) mustRun(r *wire.Request) bool { return r.Call.Age > 0 || v.endsTransaction(r) }
 
+// BeginsWork reports whether the command r is new work, which may be refused without harm.
+func (v *Vnode) BeginsWork(r *wire.Request) bool { return !v.mustRun(r) && !forCalls(r) }
+
 // readsAreScarce reports whether the inbox grows because commands wait for reads of the disk.
 func (v *Vnode) readsAreScarce() bool {
 	return v.queued.Load() > coldInbox && v.env.Disk != nil && v.env.Disk.ReadsWait()
