@@ -119,9 +119,9 @@ type Config struct {
 	WithoutKV bool         // disables the key/value service, its HTTP routes and RESP
 	Logger    *slog.Logger // slog.Default() if nil
 
-	// Tracer receives the spans of traced requests and of handoffs. A trace enters through the HTTP
-	// traceparent header, a Go client's request or WithTrace, and propagates to every node
-	// involved. If Tracer is nil, tracing is off and costs nothing.
+	// Tracer receives the spans of requests, deferred calls, workflows and handoffs. For OpenTelemetry, set it to
+	// ringcoreotel.Tracer(provider). A trace enters through a call's context, the HTTP traceparent header or a Go
+	// client's request, and propagates to every node involved. If Tracer is nil, tracing is off and costs nothing.
 	Tracer Tracer
 
 	// Now is the wall clock used for stamps; time.Now if nil. Tests set it to simulate clock skew.

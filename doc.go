@@ -44,7 +44,8 @@
 // # What is public
 //
 // Programs are meant to import this package, cli, client, typed, workflow and ringcoretest; vnodes with its packages kv
-// and vnodetest; admin for its views, with admin/problem; and client/history and client/load. The other packages are
+// and vnodetest; admin for its views, with admin/problem; admin/ringcoreprom and admin/ringcoreotel, for the
+// program's own Prometheus and OpenTelemetry; and client/history and client/load. The other packages are
 // the node's machinery. Their exported names keep compiling in later versions, but they are not designed for
 // callers, and new machinery goes below internal.
 //

@@ -6,7 +6,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 )
 
-// Types for connecting a tracing system. The toolkit does not include one.
+// Types for connecting a tracing system. For OpenTelemetry, use package admin/ringcoreotel instead.
 type (
 	// Tracer receives the spans of traced requests; see Config.Tracer.
 	Tracer = wire.Tracer
@@ -27,7 +27,8 @@ const (
 	SpanClient = wire.SpanClient
 )
 
-// WithTrace returns a context whose calls are traced as part of t.
+// WithTrace returns a context whose calls are traced as part of t. With the Tracer of package ringcoreotel it is
+// not needed, and takes precedence over the context's span.
 func WithTrace(ctx context.Context, t *Trace) context.Context {
 	return context.WithValue(ctx, wire.TraceKey{}, t)
 }

@@ -50,18 +50,19 @@ func (m *metrics) handler(log *slog.Logger) http.Handler {
 			http.Error(w, "too many scrapes at once: try again", http.StatusServiceUnavailable)
 			return
 		}
-		s := m.collect()
-		if err := s.Err(); err != nil {
-			log.Warn("metrics left out", "err", err)
-		}
+		s := new(scrape.Scrape)
+		s.Runtime()
+		s.Process()
+		m.collect(s, log)
 		s.ServeHTTP(w, r)
 	})
 }
 
-func (m *metrics) collect() *scrape.Scrape {
-	s := new(scrape.Scrape)
-	s.Runtime()
-	s.Process()
+// Collect implements scrape.Source.
+func (h nodeHandler) Collect(s *scrape.Scrape) { h.api.metrics.collect(s, h.api.log) }
+
+// collect adds the node's own metrics to s.
+func (m *metrics) collect(s *scrape.Scrape, log *slog.Logger) {
 	for route, counts := range m.routes.Range {
 		counts.(*routeCounts).addTo(s, route.(string))
 	}
@@ -76,7 +77,9 @@ func (m *metrics) collect() *scrape.Scrape {
 			s.Gauge(series, x.Value)
 		}
 	}
-	return s
+	if err := s.Err(); err != nil {
+		log.Warn("metrics left out", "err", err)
+	}
 }
 
 // withPrefix returns metrics that count for the same scrapes, under routes of their own.

@@ -1,29 +1,32 @@
 package admin
 
 import (
-	"context"
+	"cmp"
 	"net/http"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/tracing"
 )
 
-// trace starts a span if r has a traceparent header, or is a request for data that the tracer
-// samples. The node's work for the request joins that trace. Call end with the response status.
+// trace starts a span if r has a parent in its context or its traceparent header, or is a request for data that the
+// tracer samples. The node's work for the request joins that trace. Call end with the response status.
 func (a *api) trace(r *http.Request, pattern string) (traced *http.Request, end func(status int)) {
-	parent := wire.ParseTrace(r.Header.Get("Traceparent"))
+	kind := wire.SpanInside // the program's middleware has the server's span
+	parent := tracing.Parent(r.Context(), a.Tracer)
+	if parent == nil {
+		kind = wire.SpanServer
+		parent = wire.ParseTrace(r.Header.Get("Traceparent"))
+	}
 	if parent == nil && !isData(pattern) {
 		return r, func(int) {}
 	}
-	span := a.Tracer.Start(parent, "HTTP "+r.Method+" "+pattern, wire.SpanInfo{Kind: wire.SpanServer, Partition: -1})
+	span := a.Tracer.Start(parent, "HTTP "+r.Method+" "+pattern, wire.SpanInfo{Kind: kind, Partition: -1})
 	end = func(int) {}
 	if span != nil {
-		parent = span.Trace()
 		end = func(status int) { span.End(codeOf(status)) }
 	}
-	if parent == nil {
-		parent = &wire.Trace{} // not sampled: keep lower layers from sampling again
-	}
-	return r.WithContext(context.WithValue(r.Context(), wire.TraceKey{}, parent)), end
+	parent = cmp.Or(parent, tracing.Unsampled) // keep lower layers from sampling again
+	return r.WithContext(tracing.Within(r.Context(), a.Tracer, parent, span)), end
 }
 
 // codeOf maps an HTTP status to a span's result. Client errors do not count as failures.

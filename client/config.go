@@ -35,6 +35,9 @@ type Config struct {
 	// Trace returns the parent span of a request, given its context. A request is not traced if the result is
 	// nil or not sampled.
 	Trace func(ctx context.Context) *Trace
+	// Tracer, such as ringcoreotel.Tracer(provider), finds the parent span in a request's context if Trace is nil. The
+	// nodes record the request under that span, or not at all if it is not sampled. The client has no spans of its own.
+	Tracer wire.Tracer
 
 	// TLS secures every connection; see LoadTLS. Without a ServerName each node's certificate
 	// must be valid for the host at which it is dialled. Plain text if nil.

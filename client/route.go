@@ -11,6 +11,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/internal/tracing"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -237,10 +238,14 @@ func (c *Client) header(ctx context.Context, v *view, l *link, partition ring.Pa
 		Gen: uint64(v.ring.Gen(partition)), Epoch: uint64(v.ring.Epoch),
 	}
 	h.SetTimeout(left)
-	if c.cfg.Trace != nil && l.traces {
+	switch {
+	case !l.traces:
+	case c.cfg.Trace != nil:
 		if t := c.cfg.Trace(ctx); t.Sampled() {
 			h.Trace = t
 		}
+	case c.cfg.Tracer != nil:
+		h.Trace = tracing.Parent(ctx, c.cfg.Tracer) // also one that is not sampled, or the node might begin a trace
 	}
 	return h
 }

@@ -64,6 +64,7 @@ func (s *service) start(tx *ringcore.Tx, o record.Origin, waiter *record.Parent)
 		t.Header.Parents = []record.Parent{*waiter}
 		t.Header.Child = true
 	}
+	t.StartTrace(tx.Deferred() && s.schedules.Reserves(tx)) // else the runs of a schedule could share a trace
 	if d.overdue > 0 {
 		t.setOverdueTimer(d.overdue)
 	}

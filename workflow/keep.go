@@ -51,7 +51,7 @@ func (t *turn) neededByParent() bool {
 
 // onForget frees the key of a run that has been kept for long enough.
 func (s *service) onForget(tx *ringcore.Tx, _ none) (none, error) {
-	switch t := s.open(tx); {
+	switch t := s.openUntraced(tx); {
 	case t == nil:
 	case t.Header.Closing:
 		event.SetTimer(tx, event.Resume(s.name), 0) // release 4 may have taken the last one

@@ -72,7 +72,7 @@ func (s *service) signal(tx *ringcore.Tx, name string, value json.RawMessage) er
 		if !record.HasSignals(tx) {
 			event.SetTimer(tx, event.Resume(s.name), record.SignalPatience)
 		}
-		return record.StoreSignal(tx, name, tx.Now().UnixMicro(), value)
+		return record.StoreEarlySignal(tx, name, value)
 	case t.Header.MayResume() && tx.Deferred() && !tx.Memo().Asked:
 		return t.keepForRetry(name, value)
 	case t.Header.Exhausted:

@@ -26,8 +26,17 @@ func (s *service) newTurn(store record.Store) *turn {
 	return t
 }
 
-// open returns the turn of the key's run; nil if it has none, or tx has failed.
+// open returns the turn of the key's run; nil if it has none, or tx has failed. The command joins the run's trace.
 func (s *service) open(tx *ringcore.Tx) *turn {
+	t := s.openUntraced(tx)
+	if t != nil {
+		t.JoinTrace()
+	}
+	return t
+}
+
+// openUntraced is open for housekeeping, which would stretch the trace by days.
+func (s *service) openUntraced(tx *ringcore.Tx) *turn {
 	store, found := record.Open(tx)
 	if !found {
 		return nil
@@ -110,14 +119,15 @@ const (
 // hold keeps a run until other code can go on with it, or an operator helps it.
 func (t *turn) hold(r *replay.Replay) {
 	reason := strings.ToValidUTF8(fmt.Sprintf("%.4000s", r.Reason), "?")
+	t.Header.State = record.Held
 	if t.Header.Held == nil {
 		t.Header.Held = &record.Hold{Since: t.Tx.Now().UnixMicro(), Known: true}
 		if r.Stack != nil {
 			t.Tx.Logger().Warn("a workflow has panicked", "err", reason, "stack", string(r.Stack))
 		}
+		t.TraceStop(&typed.Problem{Code: string(record.Held), Detail: reason})
 	}
 	t.Header.Held.Reason = reason
-	t.Header.State = record.Held
 	heldFor := t.Tx.Now().Sub(time.UnixMicro(t.Header.Held.Since))
 	pause := min(max(heldFor/10, leastHeldPause), mostHeldPause)
 	if r.Diagnosis().ExhaustedInUndo() != "" { // an outage holds thousands, and they wait for an operator
@@ -185,6 +195,7 @@ func (t *turn) end(state record.State, value json.RawMessage, failure error) {
 	t.endHold()
 	t.Header.Overdue = false
 	t.countEnd()
+	t.TraceStop(ended.Problem)
 	t.service.schedules.Report(t.Run, ended.Problem)
 	if t.Store.MayHave(record.OverdueTimer) {
 		t.Tx.Cancel(event.Overdue(t.service.name).Name)

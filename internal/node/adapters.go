@@ -8,6 +8,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/platform/roundtrip"
+	"github.com/ringcore/ringcore/internal/tracing"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host"
@@ -247,7 +248,7 @@ func (n *Node) resolveTransactions() {
 		return nil
 	}
 	if store := n.KV(); store != nil {
-		kv.Resolve(n.ctx, store, local, n.log)
+		kv.Resolve(tracing.Suppress(n.ctx), store, local, n.log)
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/ringcore/ringcore/internal/services/migrate"
 	"github.com/ringcore/ringcore/internal/services/schema"
 	"github.com/ringcore/ringcore/internal/services/walk"
+	"github.com/ringcore/ringcore/internal/tracing"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 )
@@ -49,7 +50,7 @@ func (m *migrations) Migrate(service string, req admin.MigrateRequest) (admin.Mi
 	run := migrate.New(service, s)
 	m.last[service] = run
 	m.node.tasks.Go(func() {
-		run.Do(m.node.ctx, cluster)
+		run.Do(tracing.Suppress(m.node.ctx), cluster)
 		view := run.View()
 		m.node.log.Info("migration ended", "service", service, "state", view.State, "records", view.Rewritten, "err", view.Error)
 	})

@@ -18,6 +18,7 @@ import (
 	"github.com/ringcore/ringcore/internal/node/view"
 	"github.com/ringcore/ringcore/internal/platform/clustertime"
 	"github.com/ringcore/ringcore/internal/platform/roundtrip"
+	"github.com/ringcore/ringcore/internal/tracing"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
@@ -34,7 +35,7 @@ func (n *Node) openCore(clusterID string, first *metadata.State) error {
 	c.brake.c = c
 	c.zones.Publish = c.publishNotes
 	c.trips = new(roundtrip.Table)
-	c.ctx, c.cancel = context.WithCancel(context.Background())
+	c.ctx, c.cancel = context.WithCancel(tracing.Suppress(context.Background()))
 	if err := c.open(first); err != nil {
 		return errors.Join(err, c.close())
 	}

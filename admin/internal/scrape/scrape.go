@@ -25,6 +25,12 @@ type Scrape struct {
 	errs     []error
 }
 
+// Source is the HTTP handler of a node.
+type Source interface {
+	// Collect adds the node's metrics, without those of the runtime and the process.
+	Collect(*Scrape)
+}
+
 // family holds the samples of one name.
 type family struct {
 	help    string
@@ -86,7 +92,20 @@ func (s *Scrape) add(of Series, kind dto.MetricType, sample *dto.Metric) {
 // Err names the samples that were left out.
 func (s *Scrape) Err() error { return errors.Join(s.errs...) }
 
-// ServeHTTP writes the samples in the order of their names and labels.
+// Families returns the samples in the order of their names and labels.
+func (s *Scrape) Families() (all []*dto.MetricFamily) {
+	for _, name := range slices.Sorted(maps.Keys(s.families)) {
+		f := s.families[name]
+		sorted := &dto.MetricFamily{Name: &name, Help: &f.help, Type: &f.kind}
+		for _, labels := range slices.Sorted(maps.Keys(f.samples)) {
+			sorted.Metric = append(sorted.Metric, f.samples[labels])
+		}
+		all = append(all, sorted)
+	}
+	return all
+}
+
+// ServeHTTP writes the samples.
 func (s *Scrape) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	format := expfmt.NegotiateAccept(r.Header, expfmt.DefaultAcceptedFormats()...)
 	w.Header().Set("Content-Type", string(format))
@@ -98,13 +117,8 @@ func (s *Scrape) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		out = compressed
 	}
 	encoder := expfmt.NewEncoder(out, format)
-	for _, name := range slices.Sorted(maps.Keys(s.families)) {
-		f := s.families[name]
-		all := &dto.MetricFamily{Name: &name, Help: &f.help, Type: &f.kind}
-		for _, labels := range slices.Sorted(maps.Keys(f.samples)) {
-			all.Metric = append(all.Metric, f.samples[labels])
-		}
-		if encoder.Encode(all) != nil {
+	for _, f := range s.Families() {
+		if encoder.Encode(f) != nil {
 			return // the client has gone
 		}
 	}

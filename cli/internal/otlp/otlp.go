@@ -19,6 +19,7 @@ import (
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/internal/tracing"
 )
 
 // Bounds of an exporter.
@@ -89,20 +90,24 @@ func (e *exporter) Close() {
 // span is one that is recorded. After End it is run's.
 type span struct {
 	of         *exporter
-	name       string
-	about      ringcore.SpanInfo
+	info       tracing.Info
 	trace      ringcore.Trace
 	parent     [8]byte // zero for none
 	begun, end time.Time
-	code       wire.Code
+	outcome    tracing.Outcome
 }
 
 // Start implements ringcore.Tracer.
 func (e *exporter) Start(parent *ringcore.Trace, name string, about ringcore.SpanInfo) ringcore.Span {
+	return e.Begin(parent, tracing.Info{SpanInfo: about, Operation: name})
+}
+
+// Begin implements tracing.Tracer.
+func (e *exporter) Begin(parent *ringcore.Trace, info tracing.Info) ringcore.Span {
 	if parent == nil && (e.ratio <= 0 || rand.Float64() >= e.ratio) || parent != nil && !parent.Sampled() {
 		return nil
 	}
-	s := &span{of: e, name: name, about: about, begun: time.Now()}
+	s := &span{of: e, info: info, begun: time.Now()}
 	if parent != nil {
 		s.trace = *parent
 		s.parent = parent.Span
@@ -119,9 +124,12 @@ func (e *exporter) Start(parent *ringcore.Trace, name string, about ringcore.Spa
 func (s *span) Trace() *ringcore.Trace { return &s.trace }
 
 // End implements ringcore.Span.
-func (s *span) End(code wire.Code) {
+func (s *span) End(code wire.Code) { s.Finish(tracing.OutcomeOf(code, nil)) }
+
+// Finish implements tracing.Span.
+func (s *span) Finish(o tracing.Outcome) {
 	s.end = time.Now()
-	s.code = code
+	s.outcome = o
 	select {
 	case s.of.queue <- s:
 	default:

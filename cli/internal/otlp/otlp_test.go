@@ -19,6 +19,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/certs"
 	"github.com/ringcore/ringcore/internal/testkit/testenv/bubble"
+	"github.com/ringcore/ringcore/internal/tracing"
 )
 
 // collector is an OpenTelemetry collector that keeps what it is sent.
@@ -268,10 +269,31 @@ func environment(all string) func(string) string {
 	}
 }
 
+func TestSpanNamesMethodErrorAndLinks(t *testing.T) {
+	e := &exporter{ratio: 1, queue: make(chan *span, 1)}
+	link := ringcore.Trace{ID: [16]byte{7}, Span: [8]byte{8}}
+	info := tracing.Info{SpanInfo: ringcore.SpanInfo{Service: "orders"}, Operation: "event", Method: "pay", Links: []ringcore.Trace{link}}
+	tracing.End(tracing.Start(e, nil, info), wire.ServiceError, []byte("bank_down (503): no \xffanswer"))
+	encoded := (<-e.queue).encode()
+	text, _ := json.Marshal(encoded)
+	for _, part := range []string{
+		`"name":"event orders/pay"`, `{"key":"error.type","value":{"stringValue":"bank_down"}}`, `"status":{"code":2,"message":"no answer"}`,
+		`"links":[{"traceId":"07000000000000000000000000000000","spanId":"0800000000000000"}]`,
+	} {
+		if !strings.Contains(string(text), part) {
+			t.Errorf("%s lacks %s", text, part)
+		}
+	}
+	if got := hex.EncodeToString(encoded.proto()); !strings.Contains(got, "6a1c0a100700000000000000000000000000000012080800000000000000") {
+		t.Errorf("no link in %s", got)
+	}
+}
+
 func TestSpanInProtobuf(t *testing.T) {
 	s := &span{
-		name: "replicate", about: ringcore.SpanInfo{Kind: ringcore.SpanClient, Partition: 300}, code: wire.Unavailable,
-		trace: ringcore.Trace{ID: [16]byte{1}, Span: [8]byte{2}, Flags: 1}, parent: [8]byte{3}, begun: time.Unix(0, 4), end: time.Unix(0, 5),
+		info:    tracing.Info{Operation: "replicate", SpanInfo: ringcore.SpanInfo{Kind: ringcore.SpanClient, Partition: 300}},
+		outcome: tracing.OutcomeOf(wire.Unavailable, nil),
+		trace:   ringcore.Trace{ID: [16]byte{1}, Span: [8]byte{2}, Flags: 1}, parent: [8]byte{3}, begun: time.Unix(0, 4), end: time.Unix(0, 5),
 	}
 	request := otlpRequest{[]otlpResourceSpans{{
 		otlpResource{[]otlpAttribute{textAttribute("a", "b")}}, []otlpScopeSpans{{otlpScope{"s", "v"}, []otlpSpan{s.encode()}}},

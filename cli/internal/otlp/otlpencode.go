@@ -4,12 +4,11 @@ import (
 	"encoding/binary"
 	"encoding/hex"
 	"maps"
-	"net/http"
 	"slices"
 	"strconv"
 
 	"github.com/ringcore/ringcore"
-	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/tracing"
 )
 
 // The JSON form of OTLP's ExportTraceServiceRequest, of version 1: ids in hexadecimal, 64-bit
@@ -44,6 +43,11 @@ type (
 		Ended      string          `json:"endTimeUnixNano"`
 		Attributes []otlpAttribute `json:"attributes"`
 		Status     otlpStatus      `json:"status"`
+		Links      []otlpLink      `json:"links,omitempty"`
+	}
+	otlpLink struct {
+		TraceID string `json:"traceId"`
+		SpanID  string `json:"spanId"`
 	}
 	otlpStatus struct {
 		Code    int    `json:"code,omitempty"` // 2: it failed
@@ -78,31 +82,33 @@ func (e *exporter) encode(batch []*span) otlpRequest {
 	}
 	return otlpRequest{[]otlpResourceSpans{{
 		Resource:   otlpResource{attributes},
-		ScopeSpans: []otlpScopeSpans{{otlpScope{"github.com/ringcore/ringcore", version}, spans}},
+		ScopeSpans: []otlpScopeSpans{{otlpScope{tracing.Scope, version}, spans}},
 	}}}
 }
 
 func (s *span) encode() otlpSpan {
 	x := otlpSpan{
-		TraceID: hex.EncodeToString(s.trace.ID[:]), SpanID: hex.EncodeToString(s.trace.Span[:]), Flags: uint32(s.trace.Flags), Name: s.name,
-		Kind:  map[ringcore.SpanKind]int{ringcore.SpanInside: 1, ringcore.SpanServer: 2, ringcore.SpanClient: 3}[s.about.Kind],
+		TraceID: hex.EncodeToString(s.trace.ID[:]), SpanID: hex.EncodeToString(s.trace.Span[:]), Flags: uint32(s.trace.Flags), Name: s.info.Name(),
+		Kind:  map[ringcore.SpanKind]int{ringcore.SpanInside: 1, ringcore.SpanServer: 2, ringcore.SpanClient: 3}[s.info.Kind],
 		Begun: strconv.FormatInt(s.begun.UnixNano(), 10), Ended: strconv.FormatInt(s.end.UnixNano(), 10),
-		Attributes: []otlpAttribute{textAttribute("ringcore.code", s.code.String())},
 	}
 	if s.parent != [8]byte{} {
 		x.Parent = hex.EncodeToString(s.parent[:])
 	}
-	if s.about.Service != "" {
-		x.Attributes = append(x.Attributes, textAttribute("ringcore.service", s.about.Service))
+	for key, value := range s.outcome.Attributes {
+		x.Attributes = append(x.Attributes, textAttribute(key, value))
 	}
-	if s.about.Partition >= 0 {
-		x.Attributes = append(x.Attributes, otlpAttribute{"ringcore.partition", otlpValue{Number: new(strconv.Itoa(s.about.Partition))}})
+	for key, value := range s.info.Attributes {
+		x.Attributes = append(x.Attributes, textAttribute(key, value))
 	}
-	if s.about.Peer != "" {
-		x.Attributes = append(x.Attributes, textAttribute("ringcore.peer", s.about.Peer))
+	if s.info.Partition >= 0 {
+		x.Attributes = append(x.Attributes, otlpAttribute{tracing.PartitionKey, otlpValue{Number: new(strconv.Itoa(s.info.Partition))}})
 	}
-	if s.code != wire.OK && s.code.HTTPStatus() >= http.StatusInternalServerError { // the others are answers
-		x.Status = otlpStatus{2, s.code.String()}
+	for _, link := range s.info.Links {
+		x.Links = append(x.Links, otlpLink{hex.EncodeToString(link.ID[:]), hex.EncodeToString(link.Span[:])})
+	}
+	if s.outcome.Failed {
+		x.Status = otlpStatus{2, s.outcome.Description()}
 	}
 	return x
 }
@@ -150,9 +156,13 @@ func (r otlpRequest) proto() (m protoMessage) {
 
 func (s *otlpSpan) proto() protoMessage {
 	status := protoMessage{}.text(2, s.Status.Message).varint(3, uint64(s.Status.Code))
-	return protoMessage{}.bytes(1, otlpID(s.TraceID)).bytes(2, otlpID(s.SpanID)).bytes(4, otlpID(s.Parent)).
+	m := protoMessage{}.bytes(1, otlpID(s.TraceID)).bytes(2, otlpID(s.SpanID)).bytes(4, otlpID(s.Parent)).
 		text(5, s.Name).varint(6, uint64(s.Kind)).fixed64(7, otlpNumber(s.Begun)).fixed64(8, otlpNumber(s.Ended)).
-		attributes(9, s.Attributes).bytes(15, status).fixed32(16, s.Flags)
+		attributes(9, s.Attributes)
+	for _, link := range s.Links {
+		m = m.bytes(13, protoMessage{}.bytes(1, otlpID(link.TraceID)).bytes(2, otlpID(link.SpanID)))
+	}
+	return m.bytes(15, status).fixed32(16, s.Flags)
 }
 
 func (m protoMessage) attributes(field uint64, list []otlpAttribute) protoMessage {

@@ -50,6 +50,22 @@ func (m *Meter) Split(service string, methods []Method) {
 	}
 }
 
+// MethodName returns which of the methods given to Split a request calls; "" if none.
+func (m *Meter) MethodName(service uint32, op wire.Op, body []byte) string {
+	known := m.of.Load()
+	if known == nil {
+		return ""
+	}
+	k := (*known)[kind{service, op}]
+	if k == nil {
+		return ""
+	}
+	if method := k.method(body); method != nil {
+		return method.Name
+	}
+	return ""
+}
+
 // method returns the meter for a request's body; nil if there is none.
 func (k *kindMeter) method(body []byte) *methodMeter {
 	meters := k.methods.Load()

@@ -10,6 +10,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/internal/meter"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/memory"
+	"github.com/ringcore/ringcore/internal/tracing"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -94,7 +95,7 @@ func (o *operation) finish(code wire.Code, body []byte) {
 // reply answers the caller, also of an operation that was not admitted.
 func (o *operation) reply(code wire.Code, body []byte) {
 	if o.span != nil {
-		o.span.End(code)
+		tracing.End(o.span, code, body)
 	}
 	o.to.Reply(code, o.r.Epoch(), body)
 }

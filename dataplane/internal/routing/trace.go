@@ -6,6 +6,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/internal/cluster"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/tracing"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -23,8 +24,7 @@ func (r *Router) traceOf(ctx context.Context) *wire.Trace {
 	if r.Tracer == nil {
 		return nil
 	}
-	t, _ := ctx.Value(wire.TraceKey{}).(*wire.Trace)
-	return t
+	return tracing.Parent(ctx, r.Tracer)
 }
 
 // traceName is the name of the span of a request to another node.
@@ -53,9 +53,13 @@ func vnodeName(op wire.Op) string {
 
 // startSpan offers a call to the tracer, and returns its span; nil if it is not sampled. Each call is
 // offered once, before its path is chosen: only a sampled one gives up the fast paths. from is the
-// node that forwarded it, if any; such a call never starts a new trace.
+// node that forwarded it, if any; such a call never starts a new trace. Nor does a delivery, whose calls have their own.
 func (r *Router) startSpan(parent *wire.Trace, kind wire.SpanKind, op wire.Op, service uint32, call *wire.Call, from ring.NodeID) wire.Span {
-	if r.Tracer == nil || !parent.Sampled() && (parent != nil || from != "") {
+	if r.Tracer == nil {
+		return nil
+	}
+	mayBegin := parent == nil && from == "" && call.Flags&wire.CallDeliver == 0
+	if !mayBegin && !parent.Sampled() {
 		return nil
 	}
 	name := "command"
@@ -67,7 +71,8 @@ func (r *Router) startSpan(parent *wire.Trace, kind wire.SpanKind, op wire.Op, s
 		partition = int(r.Rings.Ring().Locate(call.Bucket, call.Key))
 	}
 	info, _ := r.Local.Service(service)
-	return r.Tracer.Start(parent, name, wire.SpanInfo{Kind: kind, Service: info.Name, Partition: partition, Peer: string(from)})
+	about := wire.SpanInfo{Kind: kind, Service: info.Name, Partition: partition, Peer: string(from)}
+	return tracing.Start(r.Tracer, parent, tracing.Info{SpanInfo: about, Operation: name, Method: r.Meter.MethodName(service, op, call.Body)})
 }
 
 // ask sends a request of o to a peer, in a child span if o is traced.
@@ -78,8 +83,8 @@ func (o *operation) ask(node ring.NodeID, h wire.Header, body []byte, until time
 			to := done
 			h.Trace = s.Trace()
 			done = func(f wire.Frame, err error) {
-				code, _, _ := cluster.Outcome(f, err)
-				s.End(code)
+				code, _, reply := cluster.Outcome(f, err)
+				tracing.End(s, code, reply)
 				to(f, err)
 			}
 		}
@@ -104,7 +109,7 @@ func (r *Router) dispatch(q *wire.Request, parent *wire.Trace, kind wire.SpanKin
 		if to := q.Replier; s != nil {
 			q.Trace = s.Trace()
 			q.Replier = wire.ReplyFunc(func(code wire.Code, epoch uint64, body []byte) {
-				s.End(code)
+				tracing.End(s, code, body)
 				to.Reply(code, epoch, body)
 			})
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/internal/services/schedulewatch"
+	"github.com/ringcore/ringcore/internal/tracing"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -68,6 +69,7 @@ func (c *Cluster) askSchedules(ctx context.Context, service string, histories sc
 	if err != nil {
 		return nil, err
 	}
+	ctx = tracing.Suppress(ctx) // else each scrape would begin a trace
 	reply, err := c.Router.Query(ctx, service, wire.Call{Key: []byte(schedulewatch.Key), Body: header.Header{}.Call(schedulewatch.Query, args)})
 	if err != nil {
 		return nil, err

@@ -30,14 +30,20 @@ type Link struct {
 	depth  uint8 // 1 if a caller's command has made the call
 }
 
+// First returns the link for the calls that a caller's command or a run makes in span.
+func First(span *wire.Trace) *Link { return (*Link)(nil).Next(span) }
+
+// Last reports whether the trace ends with l's call.
+func (l *Link) Last() bool { return l.depth == maxDepth }
+
 // Next returns the link for the calls that a handler makes in span. l is that of the handler's own call.
 func (l *Link) Next(span *wire.Trace) *Link {
 	switch {
 	case !span.Sampled():
 		return nil
-	case l == nil:
+	case l == nil, l.Parent.ID != span.ID:
 		return &Link{Parent: *span, depth: 1}
-	case l.depth == maxDepth:
+	case l.Last():
 		return nil
 	}
 	return &Link{Parent: *span, depth: l.depth + 1}

@@ -26,7 +26,7 @@ never() { report "$3" < <(grep -E "^$1 ($2)$" <<<"$deps"); }
 door() { report "$3" < <(grep -E " ($1)(/[^ ]*)?$" <<<"$direct" | grep -vE "^($2) "); }
 
 pure='ringcore/(metadata/ring|internal/admission|dataplane/wire|vnodes/kv/codec)'
-floor1="$pure|ringcore/admin/problem|ringcore/dataplane/socket|ringcore/internal/(fastpath|leaders|memory|network|platform/(fact|outbox|roundtrip|system)|services/follow|kv/kvcall)|golang.org/x/sys/.*|ringcore/vnodes/kv/(txn|feed)"
+floor1="$pure|ringcore/admin/problem|ringcore/dataplane/socket|ringcore/internal/(fastpath|leaders|memory|network|tracing|platform/(fact|outbox|roundtrip|system)|services/follow|kv/kvcall)|golang.org/x/sys/.*|ringcore/vnodes/kv/(txn|feed)"
 only "($floor1)" "$floor1" 'floor 1 stands on the standard library alone'
 report 'the pure floor does no I/O, starts nothing and draws nothing' < <(
 	grep -E "^$pure (os|net|log|sync|syscall|context|math/rand|crypto/rand)(/[^ ]*)?$" <<<"$direct" | grep -v ' net/netip$') # which only parses
@@ -57,7 +57,11 @@ never 'ringcore' 'ringcore/workflow' 'a node knows no workflows'
 report 'the subjects of the command line do not know each other' < <(
 	grep -E '^ringcore/cli/internal/[^ ]* ringcore/cli/internal/' <<<"$direct" | grep -vE '/commands |/base$|/serve .*/otlp$')
 
-never 'ringcore[^ ]*' 'net/http/pprof|expvar|golang.org/x/net/trace' 'an import publishes nothing on http.DefaultServeMux'
+# Prometheus' client imports expvar, and who imports ringcoreprom has that client already.
+report 'an import publishes nothing on http.DefaultServeMux' < <(
+	grep -E ' (net/http/pprof|expvar|golang.org/x/net/trace)$' <<<"$deps" | grep -vx 'ringcore/admin/ringcoreprom expvar')
+never 'ringcore[^ ]*' 'ringcore/admin/ringcore(otel|prom)' 'only their users compile the adapters'
+never 'ringcore/admin/ringcoreotel' 'ringcore|go.opentelemetry.io/otel(/sdk[^ ]*)?' 'the adapter links no node, no SDK and no global provider'
 
 door 'github.com/hashicorp/(raft|raft-boltdb|go-hclog)' 'ringcore/metadata' 'raft has one door, metadata'
 door 'github.com/hashicorp/memberlist' 'ringcore/dataplane/internal/gossip' 'memberlist has one door, gossip'
@@ -65,7 +69,8 @@ door 'go.etcd.io/bbolt' 'ringcore/(vnodes/storage/internal/bolt|metadata)' 'bbol
 door 'github.com/tidwall/[^ /]+' 'ringcore/vnodes[^ ]*' 'btree and redcon have one door, vnodes'
 door 'github.com/yuin/gopher-lua' 'ringcore/vnodes/kv/internal/lua' 'Lua runs only in the sandbox'
 door 'github.com/netresearch/go-cron' 'ringcore/workflow/internal/calendar' 'cron expressions have one door, calendar'
-door 'github.com/prometheus/[^ /]+' 'ringcore/(admin/internal/scrape|cli/internal/[^ ]*)' 'Prometheus is for admin and the command line'
+door 'go.opentelemetry.io' 'ringcore/admin/ringcoreotel' 'OpenTelemetry has one door, ringcoreotel'
+door 'github.com/prometheus/[^ /]+' 'ringcore/(admin/internal/scrape|admin/ringcoreprom|cli/internal/[^ ]*)' 'Prometheus is for admin and the command line'
 door 'github.com/(spf13|BurntSushi)/[^ /]+' 'ringcore/cli/internal/[^ ]*' 'cobra and toml are for the command line'
 door 'github.com/aws/[^ /]+' 'ringcore/internal/archive/s3' 'the AWS SDK has one door, s3'
 door 'filippo.io/[^ /]+' 'ringcore/internal/archive/agekey' 'age has one door, agekey'

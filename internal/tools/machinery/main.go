@@ -21,8 +21,8 @@ const module = "github.com/ringcore/ringcore/"
 
 // public are the packages below the root that doc.go offers to programs.
 var public = []string{
-	"admin", "admin/problem", "cli", "client", "client/history", "client/load", "ringcoretest", "typed",
-	"vnodes", "vnodes/kv", "vnodes/vnodetest", "workflow",
+	"admin", "admin/problem", "admin/ringcoreotel", "admin/ringcoreprom", "cli", "client", "client/history", "client/load",
+	"ringcoretest", "typed", "vnodes", "vnodes/kv", "vnodes/vnodetest", "workflow",
 }
 
 func main() {

@@ -82,6 +82,7 @@ type Host[R any] interface {
 	MarkRun(workflow, state, method string, until time.Time) error
 	UnmarkRun() error
 	txstate.Tasks
+	txstate.Traces
 }
 
 // Map implements one call of a method of vnodes.Map.

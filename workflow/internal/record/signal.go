@@ -20,6 +20,8 @@ type unreadSignal struct {
 	Value  json.RawMessage `json:"value"`
 	// Ahead is by how much At was in the future, in microseconds, because the clocks had been set back.
 	Ahead int64 `json:"ahead,omitzero"`
+	// Trace is the span of a sampled signal that has come before its run, as a traceparent header.
+	Trace string `json:"trace,omitempty"`
 }
 
 // UnreadSignals is the signals of a key that no step has taken.
@@ -43,6 +45,15 @@ func HasSignals(tx *ringcore.Tx) bool {
 
 // StoreSignal adds an unread signal.
 func StoreSignal(tx *ringcore.Tx, name string, at int64, value json.RawMessage) error {
+	return storeSignal(tx, name, at, value, "")
+}
+
+// StoreEarlySignal is StoreSignal for a key without a run.
+func StoreEarlySignal(tx *ringcore.Tx, name string, value json.RawMessage) error {
+	return storeSignal(tx, name, tx.Now().UnixMicro(), value, tracesOf(tx).Traceparent())
+}
+
+func storeSignal(tx *ringcore.Tx, name string, at int64, value json.RawMessage, trace string) error {
 	if len(value) > MaxValue {
 		return typed.Permanent(ringcore.Errorf(ringcore.CodeTooLarge, "the signal %q has %d bytes, over %d: store its value elsewhere", name, len(value), MaxValue))
 	}
@@ -54,7 +65,7 @@ func StoreSignal(tx *ringcore.Tx, name string, at int64, value json.RawMessage) 
 	if _, oldest, _ := OldestSignal(tx, name); number-oldest.Number >= maxUnread {
 		return ringcore.Errorf(ringcore.CodeRefused, "the key %q has %d unread signals %q: send this one when its run has read some", tx.Key(), maxUnread, name)
 	}
-	unread := unreadSignal{Number: number, At: at, Value: value}
+	unread := unreadSignal{Number: number, At: at, Value: value, Trace: trace}
 	if ahead := TimeOf(at).Sub(tx.Now()); ahead > SignalGrace {
 		unread.Ahead = ahead.Microseconds()
 	}

@@ -148,9 +148,7 @@ func (t *taskTry) execute(user vnodes.Tasker) ([]byte, error) {
 func (t *taskTry) runTask(user vnodes.Tasker) ([]byte, error) {
 	ctx := taskcall.WithTry(t.ctx, t)
 	ctx = bridge.WithWarn(ctx, func(w bridge.Warning) { t.r.Warnings.Raise(t.r.v.Service.Name, t.call.Key, vnodes.Warning(w)) })
-	if trace := t.Trace(); trace != nil {
-		ctx = context.WithValue(ctx, wire.TraceKey{}, trace)
-	}
+	ctx = t.Try.Context(ctx)
 	if t.policy.Timeout > 0 {
 		limited, release := context.WithTimeout(ctx, t.policy.Timeout)
 		defer release()

@@ -67,6 +67,7 @@ func (t *txn) contain(call contain.Call, user vnodes.Vnode, fn handlerFunc) ([]b
 	call.Bucket = t.handle.Call().Bucket
 	call.Key = t.handle.Call().Key
 	result := t.v.runHandler(&call, (*handling)(t))
+	t.leaveRunTrace(result.Err)
 	t.handler.failure = result.Failure
 	if result.Failure == nil {
 		t.handler.host.runner = nil // it goes on to other calls
@@ -83,6 +84,7 @@ func (t *txn) trust(body []byte, user vnodes.Vnode, fn handlerFunc) ([]byte, err
 	t.handler.user = user
 	t.handler.body = body
 	reply, err := (*handling)(t).Handle(nil)
+	t.leaveRunTrace(err)
 	if t.v.env.Handlers.Witnessed() {
 		t.tellWitness(contain.Command)
 	}

@@ -1,14 +1,15 @@
 package slot
 
 import (
+	"context"
 	"encoding/hex"
 	"log/slog"
-	"strings"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/services/calltrace"
 	"github.com/ringcore/ringcore/internal/services/contain"
+	"github.com/ringcore/ringcore/internal/tracing"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
@@ -22,9 +23,17 @@ const maxLoggedKey = 256
 // Logger implements bridge.Host.
 func (t *txn) Logger() *slog.Logger {
 	if t.deferred != nil {
-		return t.v.deferredLogger(t.deferred, t.trace)
+		return t.v.deferredLogger(t.deferred, t.currentTrace())
 	}
-	return t.v.callLogger(t.owner(), t.handler.body, t.trace)
+	return t.v.callLogger(t.owner(), t.handler.body, t.currentTrace())
+}
+
+// currentTrace is the parent of what t's handler does now; nil unless that is traced.
+func (t *txn) currentTrace() *wire.Trace {
+	if t.run != nil {
+		return t.run.parent
+	}
+	return t.trace
 }
 
 // callLogger returns a logger that names a call. It leaves out what the call does not have.
@@ -59,14 +68,14 @@ func (v *Vnode) methodOf(body []byte) string {
 
 // traceOfCalls returns the trace of the timers, messages and tasks that t's command makes.
 func (t *txn) traceOfCalls() *calltrace.Link {
-	if t.trace == nil || t.Capability(calltrace.Capability) == 0 {
+	trace := t.currentTrace()
+	if trace == nil || t.Capability(calltrace.Capability) == 0 {
 		return nil
 	}
-	var own *calltrace.Link
-	if t.deferred != nil {
-		own = t.deferred.Trace
+	if t.deferred == nil || t.run != nil {
+		return calltrace.First(trace)
 	}
-	return own.Next(t.trace)
+	return t.deferred.Trace.Next(trace)
 }
 
 // Try is one try of a deferred call, as logs, traces and metrics show it.
@@ -80,11 +89,26 @@ type Try struct {
 // BeginTry begins a try of c. End must follow.
 func (v *Vnode) BeginTry(c *calls.Call) Try {
 	try := Try{v: v, call: c, began: time.Now()}
-	if tracer := v.env.Config.Tracer; tracer != nil && c.Trace != nil {
-		name := strings.TrimSpace(c.Kind.String() + " " + v.methodOf(c.Body))
-		try.span = tracer.Start(&c.Trace.Parent, name, wire.SpanInfo{Service: v.Service.Name, Partition: int(v.ID.Partition)})
+	tracer := v.env.Config.Tracer
+	if tracer == nil || c.Trace == nil {
+		return try
+	}
+	info := v.spanInfo(c.Kind.String(), v.methodOf(c.Body))
+	if c.Trace.Last() && c.Kind != calls.Task { // the chain may go on in a new trace
+		linked := info
+		linked.Links = []wire.Trace{c.Trace.Parent}
+		try.span = tracing.Start(tracer, nil, linked)
+	}
+	if try.span == nil {
+		try.span = tracing.Start(tracer, &c.Trace.Parent, info)
 	}
 	return try
+}
+
+// spanInfo describes a span of a deferred call or a run.
+func (v *Vnode) spanInfo(operation, method string) tracing.Info {
+	about := wire.SpanInfo{Service: v.Service.Name, Partition: int(v.ID.Partition)}
+	return tracing.Info{SpanInfo: about, Operation: operation, Method: method, Deferred: true}
 }
 
 // Trace is the parent of what the try does; nil unless the call is traced. A node that records nothing passes it on.
@@ -96,6 +120,11 @@ func (t Try) Trace() *wire.Trace {
 		return &t.call.Trace.Parent
 	}
 	return nil
+}
+
+// Context returns ctx with the try's span.
+func (t Try) Context(ctx context.Context) context.Context {
+	return tracing.Within(ctx, t.v.env.Config.Tracer, t.Trace(), t.span)
 }
 
 // Logger returns a logger that names the try.
@@ -119,13 +148,16 @@ func (t Try) LogFailure(err error) {
 }
 
 // End ends the try with what its handler has returned.
-func (t Try) End(err error) {
-	if t.span == nil {
-		return
+func (t Try) End(err error) { endSpan(t.span, err) }
+
+// endSpan ends a span, which may be nil, with what a handler has returned.
+func endSpan(span wire.Span, err error) {
+	switch {
+	case span == nil:
+	case err == nil:
+		tracing.End(span, wire.OK, nil)
+	default:
+		e := env.AsError(service.UserError(err))
+		tracing.End(span, e.Code, []byte(e.Message))
 	}
-	code := wire.OK
-	if err != nil {
-		code = env.AsError(service.UserError(err)).Code
-	}
-	t.span.End(code)
 }

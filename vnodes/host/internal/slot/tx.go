@@ -44,6 +44,7 @@ type txn struct {
 	handler  handler
 	deferred *calls.Call // nil unless it is a deferred command
 	trace    *wire.Trace // the span that it runs in; nil unless it is traced
+	run      *runTrace   // nil unless its handler has entered the trace of a run
 
 	freedCalls int // see calls.Store.Freed
 }

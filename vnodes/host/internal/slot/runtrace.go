@@ -1,0 +1,119 @@
+package slot
+
+import (
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/services/txstate"
+	"github.com/ringcore/ringcore/internal/tracing"
+)
+
+// This file implements txstate.Traces. The spans of a run:
+//
+//	run                        the command that starts it
+//	├ task, timer, message     its steps, and the commands that take their results
+//	├ event                    a command from outside, such as a signal; it links to that command's own span
+//	└ run completed            or failed, canceled, killed, held
+
+// runTrace is the trace of a handler that belongs to a run.
+type runTrace struct {
+	parent *wire.Trace // of the calls that the handler makes; nil if they are not traced
+	span   wire.Span   // ends with the handler; may be nil
+}
+
+func (t *txn) Traceparent() string { return traceparent(t.trace) }
+
+func traceparent(trace *wire.Trace) string {
+	if !trace.Sampled() {
+		return ""
+	}
+	return trace.String()
+}
+
+func (t *txn) StartRunTrace(start txstate.RunStart) string {
+	t.leaveRunTrace(nil) // that of a run which this one replaces
+	if t.trace == nil && !start.OwnTrace {
+		return ""
+	}
+	parent := t.trace
+	var links []wire.Trace
+	if start.OwnTrace {
+		parent = nil
+		links = appendLink(links, t.trace)
+	}
+	for _, signal := range start.Signals {
+		links = appendLink(links, wire.ParseTrace(signal))
+	}
+	span := t.startRunSpan(parent, "run", start.Workflow, links)
+	if span != nil {
+		parent = span.Trace()
+	}
+	t.run = &runTrace{parent: parent, span: span}
+	return traceparent(parent)
+}
+
+func (t *txn) JoinRunTrace(stored string) {
+	parent := wire.ParseTrace(stored)
+	if parent == nil || t.command == nil || t.run != nil {
+		return
+	}
+	t.run = &runTrace{parent: parent}
+	hasSpanThere := t.deferred != nil && t.trace != nil && t.trace.ID == parent.ID
+	if !hasSpanThere {
+		t.run.span = t.startRunSpan(parent, "event", t.v.methodOf(t.handler.body), appendLink(nil, t.trace))
+	}
+}
+
+func (t *txn) TraceRunStop(stop txstate.RunStop) {
+	if t.run == nil || t.run.parent == nil {
+		return
+	}
+	outcome := tracing.Outcome{Type: stop.Code, Message: stop.Error, Failed: stop.Failed}
+	if stop.Code != "" {
+		outcome.Code = wire.ServiceError
+	}
+	if span := t.startRunSpan(t.run.parent, "run "+stop.State, stop.Workflow, nil); span != nil {
+		tracing.Finish(span, outcome)
+	}
+	t.run.parent = nil
+}
+
+// leaveRunTrace follows each handler, with its error.
+func (t *txn) leaveRunTrace(err error) {
+	if t.run != nil {
+		endSpan(t.run.span, err)
+		t.run = nil
+	}
+}
+
+func (t *txn) startRunSpan(parent *wire.Trace, operation, method string, links []wire.Trace) wire.Span {
+	info := t.v.spanInfo(operation, method)
+	info.Run = string(t.owner().Key)
+	info.Links = links
+	return tracing.Start(t.v.env.Config.Tracer, parent, info)
+}
+
+func appendLink(links []wire.Trace, to *wire.Trace) []wire.Trace {
+	if to == nil {
+		return links
+	}
+	return append(links, *to)
+}
+
+func (w *watchedHost) Traceparent() string {
+	defer w.runner.Leave(w.runner.Enter())
+	return w.host.Traceparent()
+}
+
+func (w *watchedHost) StartRunTrace(start txstate.RunStart) string {
+	defer w.runner.Leave(w.runner.Enter())
+	return w.host.StartRunTrace(start)
+}
+
+func (w *watchedHost) JoinRunTrace(stored string) {
+	defer w.runner.Leave(w.runner.Enter())
+	w.host.JoinRunTrace(stored)
+}
+
+func (w *watchedHost) TraceRunStop(stop txstate.RunStop) {
+	defer w.runner.Leave(w.runner.Enter())
+	w.host.TraceRunStop(stop)
+}

@@ -1,0 +1,53 @@
+package record
+
+import (
+	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/internal/services/txstate"
+	"github.com/ringcore/ringcore/typed"
+)
+
+// maxSignalLinks is how many of the signals that have come before a run its first span links to.
+const maxSignalLinks = 32
+
+func tracesOf(tx *ringcore.Tx) txstate.Traces { return txstate.Of(tx).Host }
+
+// StartTrace precedes the first call that a new run makes. With own the run is no part of its command's trace.
+func (r Run) StartTrace(own bool) {
+	start := txstate.RunStart{Workflow: r.Header.Workflow, OwnTrace: own}
+	mayBeTraced := own || tracesOf(r.Tx).Traceparent() != ""
+	if mayBeTraced && r.Store.MayHave(StoredSignals) {
+		start.Signals = tracesOfSignals(r.Tx)
+	}
+	r.Header.Trace = tracesOf(r.Tx).StartRunTrace(start)
+}
+
+func tracesOfSignals(tx *ringcore.Tx) (traces []string) {
+	for _, unread := range UnreadSignals.Ascend(tx, "", "") {
+		traces = append(traces, unread.Trace)
+		if len(traces) == maxSignalLinks {
+			break
+		}
+	}
+	return traces
+}
+
+// JoinTrace moves the rest of the command into the run's trace, if it has one.
+func (r Run) JoinTrace() {
+	if r.Header.Trace != "" {
+		tracesOf(r.Tx).JoinRunTrace(r.Header.Trace)
+	}
+}
+
+// TraceStop records the state in which the run has just ended or been held. problem is nil if it has completed.
+func (r Run) TraceStop(problem *typed.Problem) {
+	h := r.Header
+	if h.Trace == "" {
+		return
+	}
+	stop := txstate.RunStop{Workflow: h.Workflow, State: string(h.State), Failed: h.State == Failed || h.State == Held}
+	if problem != nil {
+		stop.Code = problem.Code
+		stop.Error = problem.Error()
+	}
+	tracesOf(r.Tx).TraceRunStop(stop)
+}
