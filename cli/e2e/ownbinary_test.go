@@ -32,7 +32,7 @@ func TestOwnBinary(t *testing.T) {
 	if err := os.Symlink("/bin/false", filepath.Join(m.dir, "ringcore")); err != nil {
 		t.Fatal(err)
 	}
-	for _, page := range []string{"services/guide", "learn/quickstart", "operate/security"} {
+	for _, page := range []string{"services/binary", "learn/quickstart", "operate/security"} {
 		t.Run(page, func(t *testing.T) {
 			if _, err := exec.LookPath("redis-cli"); err != nil && page == "operate/security" {
 				t.Skip(err)
