@@ -7,7 +7,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -21,6 +20,7 @@ import (
 //	// FILE                    it is the file
 //	// FILE, at the end:       it is added to it
 //	// FILE, after TEXT:       it is put behind the line with TEXT, or the block that begins there
+//	// FILE, instead of TEXT:  it replaces the line with TEXT
 type docModule struct {
 	t     *testing.T
 	dir   string
@@ -30,7 +30,7 @@ type docModule struct {
 
 var (
 	docBlock = regexp.MustCompile("(?ms)^```(go|console)\n(.*?)^```$")
-	docPlace = regexp.MustCompile(`^// (\S+\.go)(?:, (at the end|after (.+)):)?$`)
+	docPlace = regexp.MustCompile(`^// (\S+\.go)(?:, (at the end|(?:after|instead of) (.+)):)?$`)
 )
 
 func newDocModule(t *testing.T) *docModule {
@@ -64,7 +64,7 @@ func (m *docModule) add(listing string) {
 	if place == nil {
 		m.t.Fatalf("%q does not say where the listing goes", first)
 	}
-	name, where, after := place[1], place[2], place[3]
+	name, where, mark := place[1], place[2], place[3]
 	if where == "" {
 		m.write(name, text)
 		return
@@ -74,13 +74,17 @@ func (m *docModule) add(listing string) {
 		m.t.Fatal(err)
 	}
 	have := string(b)
-	if after != "" {
-		i := strings.Index(have, after)
-		if i < 0 || strings.Count(have, after) > 1 {
-			m.t.Fatalf("%s has %q %d times", name, after, strings.Count(have, after))
+	if mark != "" {
+		if n := strings.Count(have, mark); n != 1 {
+			m.t.Fatalf("%s has %q %d times", name, mark, n)
 		}
-		i += strings.Index(have[i:], "\n") + 1
-		have, text = have[:i]+text, have[i:]
+		i := strings.Index(have, mark)
+		end := i + strings.Index(have[i:], "\n") + 1
+		kept := end
+		if strings.HasPrefix(where, "instead of") {
+			kept = strings.LastIndex(have[:i], "\n") + 1
+		}
+		have, text = have[:kept]+text, have[end:]
 	}
 	m.write(name, have+text)
 }
@@ -176,7 +180,7 @@ func TestOwnVnodePage(t *testing.T) {
 		t.Fatal(err)
 	}
 	ports, m := docPorts(freePorts(t, 100)), newDocModule(t)
-	sh := newShell(t, t.TempDir())
+	sh := newShell(t, t.TempDir(), "RINGCORE_ENDPOINT="+ports.apply("http://127.0.0.1:7402"))
 	sessions := make(map[string]*session)
 	for _, block := range docBlock.FindAllStringSubmatch(string(page), -1) {
 		if block[1] == "go" {
@@ -188,6 +192,24 @@ func TestOwnVnodePage(t *testing.T) {
 	b, err := os.ReadFile(filepath.Join(m.dir, "store.go"))
 	if lines := strings.Count(string(b), "\n"); err != nil || lines > 75 {
 		t.Errorf("the store has %d lines: %v", lines, err)
+	}
+}
+
+// The page that TestOwnVnodePage runs has each step of the riak_core tutorial, and the README's first screen links it.
+func TestDocOwnVnodeSteps(t *testing.T) {
+	pages := docPages(t)
+	page := pages[filepath.Join("docs", "learn", "own-vnode.md")]
+	for _, step := range []string{
+		"> ping", "> join", "> leave", "> put", "> get", "> delete", "> keys", "> values", "> clear", "> crash",
+		"$ go test", "$ ringcore ring status", "$ ringcore ring preflist", "node=n2", "fallback  n2",
+	} {
+		if !strings.Contains(page, step) {
+			t.Errorf("own-vnode.md does not show %q", step)
+		}
+	}
+	opening, _, _ := strings.Cut(pages["README.md"], "```")
+	if !strings.Contains(opening, "(docs/learn/own-vnode.md)") {
+		t.Error("the README does not link own-vnode.md before its first listing")
 	}
 }
 
@@ -258,24 +280,23 @@ func runBlock(t *testing.T, block string, m *docModule, sh *shell, sessions map[
 			if got := s.answer(); !matchesAnswer(want, got) {
 				t.Fatalf("%s> %s answers\n%s\nand not\n%s", p[2], cmd, got, strings.Join(want, "\n"))
 			}
+			if leaver, ok := strings.CutPrefix(cmd, "leave "); ok {
+				sessions[leaver].answer() // waits until it has exited
+			}
 		}
 	}
 }
 
-// matchesAnswer is matches, but for the order in a list of items.
+var docPong = regexp.MustCompile(`^\{\d+ n\d\}$`)
+
+// matchesAnswer compares exactly, numbers too, unless the page shows a "…", or the random vnode of a ping.
 func matchesAnswer(want []string, got string) bool {
-	if len(want) == 0 {
-		return got == ""
+	shown := strings.Join(want, "\n")
+	switch {
+	case docPong.MatchString(shown):
+		return docPong.MatchString(got)
+	case strings.Contains(shown, "…"):
+		return matches(want, strings.Split(got, "\n"))
 	}
-	lines := strings.Split(got, "\n")
-	for _, side := range [][]string{want, lines} {
-		for i, line := range side {
-			if list, ok := strings.CutPrefix(line, "[{"); ok {
-				items := strings.Split(strings.TrimSuffix(list, "}]"), "} {")
-				slices.Sort(items)
-				side[i] = strings.Join(items, ", ")
-			}
-		}
-	}
-	return matches(want, lines)
+	return got == shown
 }
