@@ -15,20 +15,24 @@ import (
 	"github.com/ringcore/ringcore/vnodes/kv/internal/script"
 )
 
-// docs/kv/resp.md has each command once, as many arguments as it takes, and the limits that there are.
+// docs/reference/redis.md has each command once, with as many arguments as it takes. It and docs/kv/resp.md have the limits.
 func TestRESPPage(t *testing.T) {
-	b, err := os.ReadFile(filepath.Join("..", "..", "..", "..", "docs", "kv", "resp.md"))
-	if err != nil {
-		t.Fatal(err)
+	var page string
+	for _, name := range []string{"docs/kv/resp.md", "docs/reference/redis.md"} {
+		b, err := os.ReadFile(filepath.Join("..", "..", "..", "..", name))
+		if err != nil {
+			t.Fatal(err)
+		}
+		page += string(b)
 	}
-	page, table := string(b), commandTable()
+	table := commandTable()
 	var named []string
 	for _, m := range regexp.MustCompile("(?m)^\\| `([A-Z_]+)([^`]*)` \\|").FindAllStringSubmatch(page, -1) {
 		name := strings.ToLower(m[1])
 		named = append(named, name)
 		c := table[name]
 		if c == nil {
-			t.Errorf("resp.md has %s, which is no command", m[1])
+			t.Errorf("redis.md has %s, which is no command", m[1])
 			continue
 		}
 		least, more := 1, false // arguments, with the name
@@ -41,12 +45,12 @@ func TestRESPPage(t *testing.T) {
 			continue // subcommands, or forms, of which each takes others
 		}
 		if c.arity != least && c.arity != -least && !(name == "expire" && c.arity == -least) {
-			t.Errorf("resp.md has %s with at least %d arguments; the arity is %d", m[0], least, c.arity)
+			t.Errorf("redis.md has %s with at least %d arguments; the arity is %d", m[0], least, c.arity)
 		}
 	}
 	slices.Sort(named)
 	if want := slices.Sorted(maps.Keys(table)); !slices.Equal(named, want) {
-		t.Errorf("resp.md has the commands\n%v, and there are\n%v", named, want)
+		t.Errorf("redis.md has the commands\n%v, and there are\n%v", named, want)
 	}
 	for _, want := range []string{
 		fmt.Sprintf("up to %d at a time", MaxBatch), fmt.Sprintf("at most %d keys at a time", MaxInFlight), fmt.Sprintf("%d clients may", socket.LimitsFor(1<<20, 1<<40).RESP),
@@ -58,7 +62,7 @@ func TestRESPPage(t *testing.T) {
 		fmt.Sprintf("one record of at most %d MiB", codec.MaxHash>>20),
 	} {
 		if !strings.Contains(strings.ToLower(strings.Join(strings.Fields(page), " ")), strings.ToLower(want)) {
-			t.Errorf("resp.md does not say %q", want)
+			t.Errorf("neither page says %q", want)
 		}
 	}
 }
