@@ -3,6 +3,7 @@ package admin
 import (
 	"fmt"
 	"maps"
+	"net/http"
 	"reflect"
 	"slices"
 	"strings"
@@ -25,13 +26,17 @@ the type and meaning of every response field.
   body, a minute for a body to arrive. See also [resource limits](../operate/deploy.md#resource-limits).
 - **Tracing**: a request with a W3C ~traceparent~ header joins that trace.
 - **Browsers**: cross-site writes are rejected (~cross_origin~). On loopback, so are foreign host names (~host~).
+
+Parameters belong in the query string, unless they are marked as headers. One that is only named means the same as in its
+last description above. A route takes its body as a [request object](#request-objects) or a media type, and *returns* a
+[response](#response-objects) with status 200. ~T[]~ is a list of T.
 `
 
 // page returns docs/reference/http.md. Call document first: it collects the named schemas.
 func (r *reference) page() string {
 	b := &strings.Builder{}
 	b.WriteString(strings.ReplaceAll(httpPage, "~", "`"))
-	described := make(map[string]bool)
+	described := make(map[string]string)
 	for _, c := range r.chapters {
 		fmt.Fprintf(b, "\n## %s\n\n%s\n\n", c.name, c.about)
 		for i := range c.operations {
@@ -50,66 +55,108 @@ func (r *reference) writeObjects(b *strings.Builder) {
 		case x.plain != nil:
 			fmt.Fprintf(&requests, "- **%s**: %s\n", name, typeName(x.plain))
 		case x.body:
-			fmt.Fprintf(&requests, "- **%s**\n", name)
-			for _, f := range x.fields {
-				fmt.Fprintln(&requests, strings.TrimSuffix("  - `"+f.name+"` ("+typeName(f.of)+"): "+f.about, ": "))
-			}
+			writeRequest(&requests, name, x.fields)
 		default:
-			var fields []string
-			for _, f := range x.fields {
-				field := f.name
-				if f.optional {
-					field += "?"
-				}
-				if of := typeName(f.of); of != strings.ToLower(of) { // another object
-					field += " (" + of + ")"
-				}
-				fields = append(fields, field)
-			}
-			fmt.Fprintf(&responses, "| %s | %s |\n", name, tableCell(strings.Join(fields, ", ")))
+			writeResponse(&responses, name, x.fields)
 		}
 	}
-	fmt.Fprintf(b, "\n## Request objects\n\n%s\n## Response objects\n\n", &requests)
-	fmt.Fprintf(b, "| object | fields (? marks an optional one) |\n|---|---|\n%s", &responses)
+	fmt.Fprintf(b, "\n## Request objects\n\nA field without a type is text.\n\n%s", &requests)
+	fmt.Fprintf(b, "\n## Response objects\n\nA question mark follows an optional field.\n\n%s", &responses)
 }
 
-// writeOperation describes one route. Parameters that are already in described are only named.
-func (r *reference) writeOperation(b *strings.Builder, o *operation, described map[string]bool) {
+// writeRequest gives a line only to the fields that have a description.
+func writeRequest(b *strings.Builder, name string, fields []field) {
+	var bare []string
+	var lines strings.Builder
+	for _, f := range fields {
+		label := strings.TrimSuffix("`"+f.name+"` ("+typeName(f.of)+")", " (text)")
+		if f.about == "" {
+			bare = append(bare, label)
+			continue
+		}
+		fmt.Fprintf(&lines, "  - %s: %s\n", label, f.about)
+	}
+	fmt.Fprintln(b, strings.TrimSuffix("- **"+name+"**: "+strings.Join(bare, ", "), ": "))
+	b.WriteString(lines.String())
+}
+
+func writeResponse(b *strings.Builder, name string, fields []field) {
+	var labels []string
+	for _, f := range fields {
+		label := f.name
+		if f.optional {
+			label += "?"
+		}
+		if of := typeName(f.of); of != strings.ToLower(of) { // another object
+			label += " (" + of + ")"
+		}
+		labels = append(labels, label)
+	}
+	fmt.Fprintf(b, "- **%s**: %s\n", name, strings.Join(labels, ", "))
+}
+
+// writeOperation describes one route. Its first line has all that needs no explanation.
+func (r *reference) writeOperation(b *strings.Builder, o *operation, described map[string]string) {
 	example, about := r.split(o.route)
-	fmt.Fprintf(b, "- **`%s`**: %s\n", o.route, strings.TrimSpace(strings.TrimSuffix(about, ".")+". "+o.about))
-	var repeated []string
-	for _, p := range o.given() {
-		line := p.in + " `" + p.name + "`"
+	summary := strings.TrimSpace(strings.TrimSuffix(about, ".") + ". " + o.about)
+	takes, lines := sortParams(o.given(), described)
+	if o.body != nil {
+		takes = append(takes, r.bodyName(o, example))
+	}
+	if len(takes) > 0 {
+		summary += " Takes " + strings.Join(takes, ", ") + "."
+	}
+	for _, x := range o.replies {
+		if len(o.replies) == 1 && x.status == http.StatusOK {
+			summary += " Returns " + r.replyText(x)
+			continue
+		}
+		lines = append(lines, fmt.Sprintf("%d: %s", x.status, r.replyText(x)))
+	}
+	fmt.Fprintf(b, "- **`%s`**: %s\n", o.route, summary)
+	for _, line := range lines {
+		fmt.Fprintf(b, "  - %s\n", line)
+	}
+}
+
+// sortParams returns the names of the parameters whose last description still applies, and a line for each other one.
+// It notes those lines in described, by name.
+func sortParams(params []param, described map[string]string) (repeated, lines []string) {
+	for _, p := range params {
+		line := strings.TrimPrefix(p.in+" `"+p.name+"`", "query ")
 		if p.must {
 			line += " (required)"
 		}
-		if line = strings.TrimSuffix(line+": "+p.about, ": "); described[line] {
+		line = strings.TrimSuffix(line+": "+p.about, ": ")
+		if described[p.name] == line {
 			repeated = append(repeated, "`"+p.name+"`")
 			continue
 		}
-		described[line] = true
-		fmt.Fprintf(b, "  - %s\n", line)
+		described[p.name] = line
+		lines = append(lines, line)
 	}
-	if len(repeated) > 0 {
-		fmt.Fprintf(b, "  - as above: %s\n", strings.Join(repeated, ", "))
+	return repeated, lines
+}
+
+// bodyName is the body of a request, with the fields that it needs and an example.
+func (r *reference) bodyName(o *operation, example string) string {
+	name := r.contentName(o.body, true)
+	if len(o.needs) > 0 {
+		name += " with `" + strings.Join(o.needs, "`, `") + "`"
 	}
-	if o.body != nil {
-		fmt.Fprintf(b, "  - body: %s", r.contentName(o.body, true))
-		if len(o.needs) > 0 {
-			fmt.Fprintf(b, " with `%s`", strings.Join(o.needs, "`, `"))
-		}
-		if strings.HasPrefix(example, "{") {
-			fmt.Fprintf(b, ", as in `%s`", example)
-		}
-		b.WriteString("\n")
+	if strings.HasPrefix(example, "{") {
+		name += ": `" + example + "`"
 	}
-	for _, x := range o.replies {
-		fmt.Fprintf(b, "  - %d: %s", x.status, r.contentName(x.content, false))
-		for _, h := range x.headers {
-			fmt.Fprintf(b, ", `%s`", h.name)
-		}
-		fmt.Fprintln(b, strings.TrimSuffix(". "+x.about, ". Done."))
+	return name
+}
+
+// replyText is the body and the headers of a reply, and what it means.
+func (r *reference) replyText(x reply) string {
+	parts := []string{r.contentName(x.content, false)}
+	for _, h := range x.headers {
+		parts = append(parts, "`"+h.name+"`")
 	}
+	return strings.TrimSuffix(strings.Join(parts, ", ")+". "+x.about, " Done.")
 }
 
 // contentName is a body in a word: its type, or its media type.
@@ -155,7 +202,7 @@ func typeName(of jsonObject) string {
 	case string:
 		switch kind {
 		case "array":
-			return "list of " + typeName(of["items"].(jsonObject))
+			return typeName(of["items"].(jsonObject)) + "[]"
 		case "object":
 			return "object of " + typeName(of["additionalProperties"].(jsonObject))
 		case "string":
@@ -163,7 +210,7 @@ func typeName(of jsonObject) string {
 		}
 		return kind
 	}
-	return fmt.Sprint(of)
+	return "any JSON"
 }
 
 func textName(of jsonObject) string {
@@ -175,6 +222,3 @@ func textName(of jsonObject) string {
 	}
 	return "text"
 }
-
-// tableCell keeps text from ending its cell.
-func tableCell(s string) string { return strings.ReplaceAll(s, "|", `\|`) }

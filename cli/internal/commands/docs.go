@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -68,24 +69,34 @@ a key in the TOML file of '--config' ('data_dir'), in that order of precedence. 
 |---|---|---|---|
 `
 
-// cliWriter writes docs/reference/cli.md. A flag that several commands share is described only once.
+const commandsIntro = `
+## Commands
+
+A flag in brackets that has no line of its own means the same as in its last description above.
+`
+
+// cliWriter writes docs/reference/cli.md. It describes a flag again only where its meaning changes.
 type cliWriter struct {
 	bytes.Buffer
-	described map[string]bool // by flagLine
+	settings  map[string]string // the flagLine of each setting, by its flag's name
+	described map[string]string // the latest flagLine that was written, by its flag's name
 }
 
 // ReferencePage returns the reference of the node's settings and of all commands below root.
 func ReferencePage(root *cobra.Command) []byte {
-	w := &cliWriter{described: make(map[string]bool)}
+	w := &cliWriter{settings: make(map[string]string), described: make(map[string]string)}
 	fmt.Fprintf(w, strings.ReplaceAll(cliIntro, "'", "`"), base.ContextsHelp)
 	start, _, _ := root.Find([]string{"start"})
 	for _, s := range serve.SettingsOf(start) {
 		fmt.Fprintf(w, "| `%s` | %s | %s | %s |\n", s.Key, s.Type, code(s.Default), cell(s.Help))
-		w.described[flagLine(start.Flags().Lookup(strings.TrimPrefix(s.Flag, "--")))] = true
+		f := start.Flags().Lookup(strings.TrimPrefix(s.Flag, "--"))
+		w.settings[f.Name] = flagLine(f)
 	}
 	w.WriteString("\n## Global flags\n\n")
-	w.flags(root.PersistentFlags(), "")
-	w.WriteString("\n## Commands\n")
+	for _, line := range w.sortFlags(root.PersistentFlags()).lines {
+		fmt.Fprintf(w, "- %s\n", line)
+	}
+	w.WriteString(commandsIntro)
 	for _, cmd := range root.Commands() {
 		if cmd.IsAvailableCommand() && cmd.Name() != "completion" {
 			fmt.Fprintf(w, "\n### %s\n\n", cmd.Name())
@@ -97,8 +108,24 @@ func ReferencePage(root *cobra.Command) []byte {
 
 // command lists cmd and its subcommands.
 func (w *cliWriter) command(cmd *cobra.Command) {
-	fmt.Fprintf(w, "- **`%s %s`**: %s.\n", cmd.Parent().CommandPath(), cmd.Use, cmd.Short)
-	w.flags(cmd.LocalFlags(), "  ")
+	flags := w.sortFlags(cmd.LocalFlags())
+	usage := []string{cmd.Parent().CommandPath(), cmd.Use}
+	for _, name := range flags.repeated {
+		if !slices.Contains(strings.Fields(cmd.Use), name) {
+			usage = append(usage, "["+name+"]")
+		}
+	}
+	fmt.Fprintf(w, "- **`%s`**: %s.\n", strings.Join(usage, " "), cmd.Short)
+	for _, line := range flags.lines {
+		fmt.Fprintf(w, "  - %s\n", line)
+	}
+	switch len(flags.settings) {
+	case 0:
+	case len(w.settings):
+		w.WriteString("  - all [settings](#settings)\n")
+	default:
+		fmt.Fprintf(w, "  - the [settings](#settings) `%s`\n", strings.Join(flags.settings, "`, `"))
+	}
 	for _, sub := range cmd.Commands() {
 		if sub.IsAvailableCommand() {
 			w.command(sub)
@@ -106,21 +133,30 @@ func (w *cliWriter) command(cmd *cobra.Command) {
 	}
 }
 
-func (w *cliWriter) flags(flags *pflag.FlagSet, indent string) {
-	var repeated []string
+// sortedFlags are the flags of one command, by how the page shows them.
+type sortedFlags struct {
+	settings []string // the names of those in the table of settings
+	repeated []string // the names of those whose last description still applies
+	lines    []string // the descriptions of the others
+}
+
+// sortFlags decides how each flag is shown. The caller must write the lines, since they count as described from now on.
+func (w *cliWriter) sortFlags(flags *pflag.FlagSet) (sorted sortedFlags) {
 	flags.VisitAll(func(f *pflag.Flag) {
-		switch line := flagLine(f); {
-		case f.Name == "help" || f.Hidden:
-		case w.described[line]:
-			repeated = append(repeated, "`--"+f.Name+"`")
+		if f.Name == "help" || f.Hidden {
+			return
+		}
+		switch line := flagLine(f); line {
+		case w.settings[f.Name]:
+			sorted.settings = append(sorted.settings, "--"+f.Name)
+		case w.described[f.Name]:
+			sorted.repeated = append(sorted.repeated, "--"+f.Name)
 		default:
-			w.described[line] = true
-			fmt.Fprintf(w, "%s- %s\n", indent, line)
+			w.described[f.Name] = line
+			sorted.lines = append(sorted.lines, line)
 		}
 	})
-	if len(repeated) > 0 {
-		fmt.Fprintf(w, "%s- as above: %s\n", indent, strings.Join(repeated, ", "))
-	}
+	return sorted
 }
 
 // flagLine describes a flag, with its default unless that is the zero value.
