@@ -23,7 +23,7 @@ the type and meaning of every response field.
   has an ~ETag~. Date conditions and ~Range~ are ignored. A body with ~Content-Range~ is rejected.
 - **Methods**: every ~GET~ route accepts ~HEAD~. An unsupported method gets 405 and ~Allow~.
 - **Limits**: 203 KiB for the request line (a percent-encoded 64 KiB key fits), 32 KiB for headers, 64 KiB for a JSON
-  body, a minute for a body to arrive. See also [resource limits](../operate/deploy.md#resource-limits).
+  body, a minute for a body to arrive. See also [resource limits](node-limits.md).
 - **Tracing**: a request with a W3C ~traceparent~ header joins that trace.
 - **Browsers**: cross-site writes are rejected (~cross_origin~). On loopback, so are foreign host names (~host~).
 
