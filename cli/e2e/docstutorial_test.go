@@ -213,10 +213,10 @@ func TestDocOwnVnodeSteps(t *testing.T) {
 	}
 }
 
-// guideListing returns the first listing under a heading of docs/services/guide.md.
+// guideListing returns the first listing under a heading of docs/services/binary.md.
 func guideListing(t *testing.T, heading string) string {
 	t.Helper()
-	_, section, _ := strings.Cut(docPages(t)[filepath.Join("docs", "services", "guide.md")], "# "+heading+"\n")
+	_, section, _ := strings.Cut(docPages(t)[filepath.Join("docs", "services", "binary.md")], "# "+heading+"\n")
 	block := docBlock.FindStringSubmatch(section)
 	if block == nil {
 		t.Fatalf("the guide has no listing under %q", heading)
