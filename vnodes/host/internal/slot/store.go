@@ -6,9 +6,9 @@ import (
 	"io/fs"
 	"maps"
 	"slices"
-	"sync"
 	"sync/atomic"
 
+	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/storage"
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
@@ -28,8 +28,8 @@ type Store struct {
 
 	appends atomic.Uint64 // completed calls of Append
 
-	mu  sync.Mutex // held while opening, making or closing the file
-	err error      // a permanent failure to open
+	mu  system.LongLock // held while opening, making or closing the file
+	err error           // a permanent failure to open
 }
 
 // notice reports err if it is damage, and returns it.

@@ -3,9 +3,12 @@ package slot
 import (
 	"errors"
 	"os"
+	"sync"
 	"syscall"
 	"testing"
+	"time"
 
+	"github.com/ringcore/ringcore/internal/testkit/testenv/bubble"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
@@ -30,4 +33,24 @@ func TestSlotOpensLater(t *testing.T) {
 	if _, err := slot.get(); err != nil {
 		t.Errorf("with a descriptor: %v", err)
 	}
+}
+
+// An open may wait for a flush. Others wait for it in a way that lets virtual time pass.
+func TestTwoWaitForASlowOpen(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		opens := 0
+		slot := &Store{open: func() (storage.Store, error) {
+			opens++
+			time.Sleep(time.Second)
+			return nil, os.ErrNotExist
+		}}
+		var readers sync.WaitGroup
+		for range 2 {
+			readers.Go(func() { _, _ = slot.get() })
+		}
+		readers.Wait()
+		if opens != 1 {
+			t.Errorf("%d opens", opens)
+		}
+	})
 }
