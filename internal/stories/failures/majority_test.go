@@ -122,3 +122,26 @@ func TestExactBucketWithAFullDisk(t *testing.T) {
 		c.Fill(keys, "w")
 	})
 }
+
+// An idle leader learns that its followers have room again, and does not wait for a write to ask them.
+func TestIdleLeaderForgetsFullDisks(t *testing.T) {
+	t.Parallel()
+	testcluster.Simulate(t, 3, node.Config{Partitions: 8}, func(t *testing.T, c *testcluster.Cluster) {
+		c.Put("k", "1")
+		time.Sleep(3 * time.Second)
+		leader := c.Leader("k")
+		followers := slices.DeleteFunc(c.Nodes(), func(n *node.Node) bool { return n == leader })
+		for _, n := range followers {
+			c.FillDisk(n)
+			awaitCheck(t, n, "disk", false)
+		}
+		c.Put("k", "2") // goes into their reserve
+		time.Sleep(5 * time.Second)
+		c.Heal()
+		time.Sleep(5 * time.Second)
+		for _, n := range followers {
+			c.World().SetLink(c.Machine(leader), c.Machine(n), sim.Link{Firewall: true})
+		}
+		c.Must(followers[0].KV().Put(t.Context(), bucket, []byte("k"), []byte("3"), kv.Options{}))
+	})
+}

@@ -27,6 +27,17 @@ func (g *group) refused(member int, text string) {
 	g.noRoom[member] = diskRefusal{g.uptime(), text}
 }
 
+// awaitsRoom reports whether a refusal still counts. The leader then sends a heartbeat each second, whose answer may
+// end that. mu is held.
+func (g *group) awaitsRoom() bool {
+	for _, x := range g.noRoom {
+		if g.uptime() < x.at+refusalLasts {
+			return true
+		}
+	}
+	return false
+}
+
 // lacksRoom returns the end of an error message if the followers that have refused entries within that time
 // leave fewer than need voters to store one. mu is held.
 func (g *group) lacksRoom(need int, within time.Duration) (why string) {

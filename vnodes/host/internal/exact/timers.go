@@ -124,6 +124,9 @@ func (g *group) applyDue(now time.Duration) bool {
 
 // tickLeader retries followers and hands over to a better leader. mu is held.
 func (g *group) tickLeader(now time.Duration) {
+	if g.awaitsRoom() {
+		g.core.Confirm(now - time.Second)
+	}
 	c := g.core.Config()
 	up, before := g.reachable()
 	if up < ring.Majority(c.Voters()) || !g.mayLead() {
