@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/smallsort"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -178,7 +179,7 @@ func transfersOf(steps []ring.Step, size func(ring.Step) (Size, bool)) []Transfe
 	for _, t := range sums {
 		list = append(list, *t)
 	}
-	slices.SortFunc(list, func(a, b TransferOutlook) int {
+	smallsort.SortFunc(list, func(a, b TransferOutlook) int {
 		return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.To, b.To), cmp.Compare(a.Kind, b.Kind))
 	})
 	return list

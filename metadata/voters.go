@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/ringcore/ringcore/internal/platform/smallsort"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -66,7 +67,7 @@ func nextElectorate(e electorate) action {
 	}
 	if len(surplus) > 0 {
 		// Demote unreachable voters first; demoting a live one before them could lose the majority.
-		slices.SortStableFunc(surplus, func(a, b ring.NodeID) int { return cmp.Compare(e.usable(a), e.usable(b)) })
+		smallsort.SortStableFunc(surplus, func(a, b ring.NodeID) int { return cmp.Compare(e.usable(a), e.usable(b)) })
 		if !slices.Contains(surplus, e.self) {
 			return action{kind: demote, nodes: surplus}
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/smallsort"
 	"github.com/ringcore/ringcore/internal/services/schema"
 	"github.com/ringcore/ringcore/internal/services/walk"
 	"github.com/ringcore/ringcore/vnodes"
@@ -44,7 +45,7 @@ func (m Methods) versionedMaps() []*Method {
 			all = append(all, &m[i])
 		}
 	}
-	slices.SortFunc(all, func(a, b *Method) int { return strings.Compare(a.name, b.name) })
+	smallsort.SortFunc(all, func(a, b *Method) int { return strings.Compare(a.name, b.name) })
 	return all
 }
 

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/platform/smallsort"
 	"github.com/ringcore/ringcore/internal/platform/system"
 )
 
@@ -175,7 +176,7 @@ func (p *Pool) Learn(others []string) {
 		}
 	}
 	all = slices.DeleteFunc(all, death.expired)
-	slices.SortFunc(all, func(a, b death) int { return b.At.Compare(a.At) })
+	smallsort.SortFunc(all, func(a, b death) int { return b.At.Compare(a.At) })
 	byCall := make(map[uint64][]death)
 	for _, d := range all {
 		byCall[d.Call] = append(byCall[d.Call], d)
@@ -266,7 +267,7 @@ func addDeaths(path string, more []death) (all []death, err error) {
 		}
 		return 0
 	}
-	slices.SortFunc(all, func(a, b death) int {
+	smallsort.SortFunc(all, func(a, b death) int {
 		return cmp.Or(cmp.Compare(weight(b), weight(a)), b.At.Compare(a.At), cmp.Compare(a.Age, b.Age))
 	})
 	all = all[:min(len(all), maxOwnDeaths)]

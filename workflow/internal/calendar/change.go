@@ -4,6 +4,8 @@ import (
 	"iter"
 	"slices"
 	"time"
+
+	"github.com/ringcore/ringcore/internal/platform/smallsort"
 )
 
 // This file finds the runs that a change of a schedule's times drops.
@@ -44,7 +46,7 @@ func (all Timetable) DropsOf(change Change) (drops []Drop) {
 			}
 		}
 	}
-	slices.SortFunc(drops, func(a, b Drop) int { return a.Due.Compare(b.Due) })
+	smallsort.SortFunc(drops, func(a, b Drop) int { return a.Due.Compare(b.Due) })
 	return drops
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/smallsort"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/journal"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
@@ -38,7 +39,7 @@ func (rb *rebuilder) ListFaults() []env.Fault {
 			Reason: r.Err.Error(), Since: rb.Now(),
 		})
 	}
-	slices.SortFunc(all, func(a, b env.Fault) int { return cmp.Compare(a.File, b.File) })
+	smallsort.SortFunc(all, func(a, b env.Fault) int { return cmp.Compare(a.File, b.File) })
 	return all
 }
 

@@ -1,0 +1,26 @@
+// Package smallsort sorts like package slices, more slowly and with little machine code. Use it for reports and other
+// work off the path of requests: slices.SortFunc adds about 50 KB to every importer's binary for each type of struct.
+package smallsort
+
+import (
+	"iter"
+	"slices"
+	"sort"
+)
+
+// SortFunc is slices.SortFunc.
+func SortFunc[E any](s []E, compare func(a, b E) int) {
+	sort.Slice(s, func(i, j int) bool { return compare(s[i], s[j]) < 0 })
+}
+
+// SortStableFunc is slices.SortStableFunc.
+func SortStableFunc[E any](s []E, compare func(a, b E) int) {
+	sort.SliceStable(s, func(i, j int) bool { return compare(s[i], s[j]) < 0 })
+}
+
+// SortedFunc is slices.SortedFunc.
+func SortedFunc[E any](seq iter.Seq[E], compare func(a, b E) int) []E {
+	s := slices.Collect(seq)
+	SortFunc(s, compare)
+	return s
+}
