@@ -2,6 +2,7 @@ package ringcore
 
 import (
 	"context"
+	"net/http"
 
 	"github.com/ringcore/ringcore/internal/node"
 	"github.com/ringcore/ringcore/vnodes/kv"
@@ -18,6 +19,10 @@ type Info = node.Info
 
 // Open starts a node in cfg.Dir. The node resumes the cluster that it belongs to. A new node
 // creates a cluster of its own or, with cfg.Join, joins one in the background; see [Node.Ready].
+//
+// By default it listens on four ports of 127.0.0.1: 7400 for nodes and Go clients, 7401 for gossip, 7402 for the HTTP API and
+// 7403 for Redis clients. Set Config.HTTPAddr and Config.RESPAddr to "off" to close the last two. Open handles no signals: call
+// [Node.Shutdown] when the program stops. docs/services/embed.md shows a whole program.
 func Open(ctx context.Context, cfg Config) (*Node, error) {
 	n, err := node.Open(ctx, node.Config(cfg))
 	if err != nil {
@@ -39,7 +44,21 @@ func (n *Node) Done() <-chan struct{} { return n.inner().Done() }
 // Err tells why the node stopped by itself; nil after Close or a leave.
 func (n *Node) Err() error { return n.inner().Err() }
 
+// Shutdown stops the node gracefully, together with the program's HTTP servers that use it. In this order, it
+//
+//   - reports that the node is not ready, and hands its leadership over to other nodes if they can take it;
+//   - waits for running tasks, up to Config.TaskGrace, and for the rest of Config.ShutdownDelay;
+//   - shuts the servers down, which lets their requests finish;
+//   - closes the node.
+//
+// If ctx ends, it stops waiting and closes everything, so do not pass the context that a stop signal has cancelled. It returns an
+// error if that has interrupted tasks or requests, and the error of a node that has stopped by itself.
+func (n *Node) Shutdown(ctx context.Context, servers ...*http.Server) error {
+	return n.inner().Shutdown(ctx, servers)
+}
+
 // Close stops the node, after Config.ShutdownDelay, and waits for its goroutines. Its data stays.
+// It interrupts running tasks, which are then tried again; [Node.Shutdown] lets them finish.
 func (n *Node) Close() error {
 	n.inner().AwaitWithdrawal()
 	return n.inner().Close()

@@ -153,14 +153,24 @@ func markRoutine(ctx context.Context, routine bool) {
 	}
 }
 
-// authenticate finds r's credentials: a bearer token, else the console's cookie, else a
-// client certificate.
-func (a *api) authenticate(r *http.Request) *auth.Session {
-	token := bearerToken(r)
-	if s := a.logins.find(r); s != nil && token == "" {
+// authenticate returns who has sent r. An error refuses even the routes that need no credentials.
+func (a *api) authenticate(r *http.Request) (*auth.Session, error) {
+	if a.mount != nil {
+		return a.mountedSession(r)
+	}
+	return a.clusterSession(r, auth.Credentials{TLS: r.TLS}), nil
+}
+
+// clusterSession finds r's credentials: a bearer token, else the console's cookie, else the
+// client certificate in c.
+func (a *api) clusterSession(r *http.Request, c auth.Credentials) *auth.Session {
+	c.Listener = "http"
+	c.Remote = r.RemoteAddr
+	c.Token = bearerToken(r)
+	if s := a.logins.find(r); s != nil && c.Token == "" {
 		return s.From(r.RemoteAddr)
 	}
-	return a.Auth.Session(auth.Credentials{Listener: "http", Remote: r.RemoteAddr, Token: token, TLS: r.TLS})
+	return a.Auth.Session(c)
 }
 
 func bearerToken(r *http.Request) string {
@@ -179,7 +189,11 @@ func (a *api) authorize(rec *recorder, r *http.Request, pattern string, next htt
 	if a.Auth == nil {
 		return next, nil
 	}
-	c := &caller{session: a.authenticate(r)}
+	session, err := a.authenticate(r)
+	if err != nil {
+		return nil, err
+	}
+	c := &caller{session: session}
 	needed := need(r, pattern)
 	op := cmp.Or(pattern, "no route")
 	if pattern == callMount {

@@ -33,7 +33,7 @@ type Options struct {
 	Hosts      []string
 	Advertised string
 
-	Gateway  Gateway         // calls the methods of services; nil without any
+	Gateway  Gateway         // calls the methods of services
 	Services ServiceOperator // reports on services; may be nil
 	Watch    WatchFunc       // serves /v1/watch; nil without the key/value service
 	Tracer   wire.Tracer     // traces requests; none if nil
@@ -54,6 +54,7 @@ type api struct {
 	kv      http.Handler // nil if there is no key/value service
 
 	door    *publicDoor // nil unless this api is for end users
+	mount   *mount      // nil unless this api is for operators, in a program's server
 	origins *http.CrossOriginProtection
 	logins  logins
 	told    toldSizes
@@ -68,24 +69,35 @@ type route struct {
 
 // Handler makes the HTTP API of n, with kv, if not nil, mounted at /v1/kv/ and
 // /v1/ping. It checks origins for all and caps the bodies of its own routes; kv
-// caps its own.
+// caps its own. If n comes from ringcore.Node.Admin, the services, logger, tracer and
+// budget that opts leaves nil are those of that node. The handler works behind [http.StripPrefix].
+//
+// It admits everybody as an administrator unless opts.Auth is set. For your own server, prefer
+// ringcore.Node.AdminHandler, which requires a login.
 func Handler(n Node, kv http.Handler, opts Options) http.Handler {
+	opts = opts.completedBy(n, kv != nil)
 	a := &api{
 		node: n, log: cmp.Or(opts.Logger, slog.Default()), kv: kv, metrics: newMetrics(n), streams: newStreamSet(), console: console.New(),
 		origins: http.NewCrossOriginProtection(), Options: opts,
 	}
 	a.limits = httpguard.New(httpguard.ProcessSizes(), a.Budget, a.log)
 	a.streams.limits = a.limits
+	return nodeHandler{a.limits.Node.Handler(rooted(a.guard(a.newMux()))), a}
+}
+
+// newMux returns all routes, and lists them in a.index.
+func (a *api) newMux() *http.ServeMux {
 	routes := a.routes()
 	for i := range routes {
 		if r := &routes[i]; r.path != console.Prefix && r.handle != nil {
 			r.handle = checked(r.method+" "+r.path, r.handle)
 		}
 	}
-	if kv != nil {
-		routes = append(routes, kvRoutes(kv)...)
+	if a.kv != nil {
+		routes = append(routes, kvRoutes(a.kv)...)
 	}
-	if opts.Pprof || opts.Auth != nil {
+	hasProfiles := a.Pprof || a.Auth != nil
+	if hasProfiles && a.mount == nil { // a program decides itself whether its server shows its memory
 		for _, r := range pprofRoutes() {
 			r.handle = a.localOrUser(r.handle)
 			routes = append(routes, r)
@@ -97,8 +109,8 @@ func Handler(n Node, kv http.Handler, opts Options) http.Handler {
 			mux.HandleFunc(strings.TrimSpace(r.method+" "+r.path), r.handle)
 		}
 	}
-	a.index = indexPage(n.Name(), routes)
-	return nodeHandler{a.limits.Node.Handler(a.guard(mux)), a}
+	a.index = indexPage(a.node.Name(), routes)
+	return mux
 }
 
 // routes is the table of everything that does not depend on an option.

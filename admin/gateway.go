@@ -132,5 +132,8 @@ func (a *api) getServiceSpec(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		spec, err = a.Gateway.OpenAPI(s.Name)
 	}
+	if err == nil {
+		spec, err = a.withServer(spec, r)
+	}
 	writeReply(w, r, spec, err)
 }

@@ -163,6 +163,9 @@ func newRecorder(w http.ResponseWriter, r *http.Request, b *memory.Budget) *reco
 func (r *recorder) WriteHeader(status int) {
 	r.status = status
 	r.begun = true
+	if status/100 == 3 {
+		prefixLocation(r.Header(), r.request)
+	}
 	r.ResponseWriter.WriteHeader(status)
 }
 

@@ -10,7 +10,6 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/ringcore/ringcore/admin/problem"
@@ -45,7 +44,7 @@ func (h nodeHandler) Guard() *httpguard.Guard { return h.api.limits }
 // ForEndUsers returns a handler that serves the methods of g, and nothing else, to those whom authenticate knows. It shares
 // the memory, the limit of streams and the metrics of h. Pages of the given origins may call it.
 func (h nodeHandler) ForEndUsers(g Gateway, authenticate func(*http.Request) (string, error), origins []string) http.Handler {
-	door := &publicDoor{authenticate: authenticate, limits: h.api.limits, servers: make(map[*http.Server]context.Context)}
+	door := &publicDoor{authenticate: authenticate, limits: h.api.limits}
 	a := &api{
 		Options: Options{Gateway: g, Tracer: h.api.Tracer, Budget: h.api.Budget},
 		log:     h.api.log,
@@ -62,7 +61,7 @@ func (h nodeHandler) ForEndUsers(g Gateway, authenticate func(*http.Request) (st
 		problem.Write(w, r, wire.Errorf(wire.NotFound, "there is nothing at %.200s: methods are at %sSERVICE/METHOD/KEY", r.URL.EscapedPath(), callMount))
 	})
 	door.next = &crossOrigin{next: a.guard(mux), origins: origins, keepCookies: true}
-	return a.limits.Public.Handler(door)
+	return a.limits.Public.Handler(rooted(door))
 }
 
 // publicDoor admits end users. It runs in a server of the program, not in a Server.
@@ -70,16 +69,24 @@ type publicDoor struct {
 	authenticate func(*http.Request) (string, error)
 	limits       *httpguard.Guard
 	next         http.Handler
-
-	mu      sync.Mutex                       // held only to look up or add a server
-	servers map[*http.Server]context.Context // each ends when its server begins to shut down
 }
 
 func (d *publicDoor) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	d.next.ServeHTTP(w, withKnownBody(r))
+}
+
+// withKnownBody restores http.NoBody, which a middleware may have wrapped.
+func withKnownBody(r *http.Request) *http.Request {
 	if r.Body == nil || r.ContentLength == 0 {
-		r = withoutBody(r) // a middleware may have wrapped http.NoBody
+		return withoutBody(r)
 	}
-	d.next.ServeHTTP(w, r)
+	return r
+}
+
+// limitStreams returns a context for r under which an event stream ends after longestStream at most.
+func limitStreams(ctx context.Context, r *http.Request) (context.Context, context.CancelFunc) {
+	end, stop := context.WithTimeout(closing(r), shortestStream+system.Below(longestStream-shortestStream))
+	return context.WithValue(ctx, closingKey{}, end), stop
 }
 
 func withoutBody(r *http.Request) *http.Request {
@@ -93,7 +100,7 @@ func withoutBody(r *http.Request) *http.Request {
 func (d *publicDoor) admit(rec *recorder, r *http.Request, next http.Handler) (http.Handler, error) {
 	name, err := d.authenticate(withoutBody(r)) // FormValue would use up the arguments
 	if err != nil {
-		return nil, d.refusal(err)
+		return nil, loginRefusal(err, d.limits)
 	}
 	if name == "" {
 		return nil, fmt.Errorf("%w: log in first", errNobody)
@@ -106,16 +113,16 @@ func (d *publicDoor) admit(rec *recorder, r *http.Request, next http.Handler) (h
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		ctx := enduser.Vouch(rec.visit.Context(r.Context()), name)
 		if wantsEvents(r) {
-			end, stop := context.WithTimeout(d.shutdownOf(r), shortestStream+system.Below(longestStream-shortestStream))
+			limited, stop := limitStreams(ctx, r)
 			defer stop()
-			ctx = context.WithValue(ctx, closingKey{}, end)
+			ctx = limited
 		}
 		next.ServeHTTP(w, r.WithContext(ctx))
 	}), nil
 }
 
-// refusal is the answer to a request for which authenticate has returned err.
-func (d *publicDoor) refusal(err error) error {
+// loginRefusal is the answer to a request for which authenticate has returned err.
+func loginRefusal(err error, limits *httpguard.Guard) error {
 	if wire.EncodeDeclared(err) != nil {
 		return err
 	}
@@ -128,7 +135,7 @@ func (d *publicDoor) refusal(err error) error {
 	case declared, e.Code.Transient() && e.Message == "": // an outage must not log users out
 		return err
 	case e.Code.Transient(): // the text is that of a failed call
-		return d.limits.Conceal(err, "method", "Authenticate")
+		return limits.Conceal(err, "method", "Authenticate")
 	case e.Code == wire.Forbidden:
 		return errForbidden
 	}
@@ -159,21 +166,4 @@ func (a *api) withoutCredentials(r *http.Request, p *callPath, query string) str
 		return isRead(r) && !isArgument && !lacksArguments
 	})
 	return params.Encode()
-}
-
-// shutdownOf returns a context that ends when the server of r begins to shut down. That waits for all requests, and
-// streams would make it wait for minutes.
-func (d *publicDoor) shutdownOf(r *http.Request) context.Context {
-	srv, ok := r.Context().Value(http.ServerContextKey).(*http.Server)
-	if !ok {
-		return context.Background()
-	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.servers[srv] == nil {
-		ctx, cancel := context.WithCancel(closing(r))
-		srv.RegisterOnShutdown(cancel)
-		d.servers[srv] = ctx
-	}
-	return d.servers[srv]
 }

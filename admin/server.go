@@ -232,6 +232,9 @@ func (a *api) checkHost(r *http.Request) error {
 	if r.TLS != nil || a.door != nil { // an end user needs credentials, which another site lacks
 		return nil
 	}
+	if a.mount != nil && len(a.Hosts) == 0 { // so does an operator there, and the program's names are unknown
+		return nil
+	}
 	name := hostName(r.Host)
 	is := func(host string) bool { return hostName(host) == name }
 	switch {

@@ -39,11 +39,12 @@ func (a *api) missing(w http.ResponseWriter, r *http.Request) {
 		a.console.ServeMissing(w, r)
 		return
 	}
-	hint := "GET / lists what there is"
+	prefix := linkPrefix(r)
+	hint := fmt.Sprintf("GET %.200s/ lists what there is", prefix)
 	if short := strings.TrimRight(r.URL.Path, "/"); short != r.URL.Path && short != "" {
-		hint = fmt.Sprintf("no path of the API ends in a slash: ask for %.200s", short)
+		hint = fmt.Sprintf("no path of the API ends in a slash: ask for %.200s", prefix+short)
 	}
-	problem.Write(w, r, wire.Errorf(wire.NotFound, "there is no %.200s; %s", r.URL.Path, hint))
+	problem.Write(w, r, wire.Errorf(wire.NotFound, "there is no %.200s; %s", prefix+r.URL.Path, hint))
 }
 
 func (a *api) getLive(w http.ResponseWriter, _ *http.Request) {
@@ -138,9 +139,14 @@ func (a *api) getCapabilities(r *http.Request) (any, error) {
 //go:embed openapi.json
 var openAPI []byte
 
-func (a *api) getOpenAPI(w http.ResponseWriter, _ *http.Request) {
+func (a *api) getOpenAPI(w http.ResponseWriter, r *http.Request) {
+	spec, err := a.withServer(openAPI, r)
+	if err != nil {
+		problem.Write(w, r, err)
+		return
+	}
 	w.Header().Set("Content-Type", "application/json")
-	_, _ = w.Write(openAPI) // an error means that the client has gone
+	_, _ = w.Write(spec) // an error means that the client has gone
 }
 
 func (a *api) getBuckets(r *http.Request) (any, error) {

@@ -36,6 +36,8 @@ type streamSet struct {
 	limit   int
 	running atomic.Int64
 
+	shutdowns shutdowns
+
 	medium, large, huge *room
 	requests            *memory.Budget // of as many bytes as the room huge
 	requestLimit        int
@@ -45,6 +47,7 @@ func newStreamSet() *streamSet {
 	size := int(min(max(memory.Allowed()/16, 16<<20), 128<<20))
 	return &streamSet{
 		limit:        socket.ProcessLimits().Streams,
+		shutdowns:    shutdowns{servers: make(map[*http.Server]context.Context)},
 		medium:       newRoom(allChanges),
 		large:        newRoom(allChanges),
 		huge:         newRoom(size),
@@ -97,15 +100,20 @@ func (all *streamSet) open(w http.ResponseWriter, r *http.Request, limit int) (s
 	}
 	httpguard.BecomeStream(r)
 	conn, _ := r.Context().Value(connKey{}).(*limitedConn)
+	shutdown := context.Background() // a Server ends its streams through closing
 	if conn != nil {
 		conn.leaveLimit()
+	} else {
+		shutdown = all.shutdowns.of(r)
 	}
 	w.Header().Set("Cache-Control", "no-store")
 	unbuffered(w)
 	ctx, cancel := context.WithCancel(r.Context())
 	stop := context.AfterFunc(closing(r), cancel)
+	stopShutdown := context.AfterFunc(shutdown, cancel)
 	return stream{w: w, rc: http.NewResponseController(w), ctx: ctx, cancel: cancel, conn: conn, close: func() {
 		stop()
+		stopShutdown()
 		cancel()
 		all.running.Add(-1)
 	}}, true

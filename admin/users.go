@@ -98,6 +98,8 @@ type SessionView struct {
 	Role     string   `json:"role"`     // read, write or admin
 	Buckets  []string `json:"buckets"`  // the role holds for these and the services; everywhere if both are empty
 	Services []string `json:"services"` // whole services
+
+	External bool `json:"external,omitempty"` // the user has logged in to the program that serves this API, and logs out there
 }
 
 // logins are the browsers that have logged in at this node. A browser cannot send a header
@@ -113,11 +115,11 @@ type login struct {
 }
 
 // loginCookie is the cookie for r's host, without a value. Browsers share cookies between
-// ports, so each node of one machine needs its own name. SameSite and the check of origins
+// ports and paths, so each node of one host needs its own name. SameSite and the check of origins
 // in admit keep other sites from using it.
 func loginCookie(r *http.Request) *http.Cookie {
 	return &http.Cookie{
-		Name: fmt.Sprintf("__Host-ringcore-%.4x", sha256.Sum256([]byte(r.Host))),
+		Name: fmt.Sprintf("__Host-ringcore-%.4x", sha256.Sum256([]byte(r.Host+linkPrefix(r)))),
 		Path: "/", Secure: true, HttpOnly: true, SameSite: http.SameSiteStrictMode,
 	}
 }
@@ -191,12 +193,12 @@ func (a *api) getSession(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return SessionView{s.Name(), string(grant.Role), orEmpty(grant.Buckets), orEmpty(grant.Services)}, nil
+	return SessionView{s.Name(), string(grant.Role), orEmpty(grant.Buckets), orEmpty(grant.Services), s.Vouched()}, nil
 }
 
 // postSession sets a cookie for a token. A cookie cannot get another one: it would never expire.
 func (a *api) postSession(w http.ResponseWriter, r *http.Request) {
-	if s := callerOf(r).session; !s.Anonymous() && bearerToken(r) != "" {
+	if s := callerOf(r).session; !s.Anonymous() && !s.Vouched() && bearerToken(r) != "" {
 		c := loginCookie(r)
 		c.Value = a.logins.add(s)
 		c.MaxAge = int(loginLifetime.Seconds())

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"embed"
 	"encoding/hex"
@@ -42,9 +43,15 @@ type file struct {
 	tag  string // ETag
 }
 
+func newFile(body []byte, kind string) file {
+	sum := sha256.Sum256(body)
+	return file{body, kind, `"` + hex.EncodeToString(sum[:12]) + `"`}
+}
+
 // Console serves the console's files. It does not change.
 type Console struct {
 	files map[string]file // by their path under static
+	page  file            // index.html with relative links, so that it works under any path prefix
 }
 
 // New reads the files that are built in.
@@ -55,17 +62,18 @@ func New() *Console {
 			return err
 		}
 		body, err := static.ReadFile(name)
-		sum := sha256.Sum256(body)
 		kind := types[path.Ext(name)]
 		if kind == "" {
 			kind = mime.TypeByExtension(path.Ext(name))
 		}
-		c.files[strings.TrimPrefix(name, "static/")] = file{body, kind, `"` + hex.EncodeToString(sum[:12]) + `"`}
+		c.files[strings.TrimPrefix(name, "static/")] = newFile(body, kind)
 		return err
 	})
 	if err != nil {
 		panic("console: the files that are built in cannot be read: " + err.Error())
 	}
+	index := c.files["index.html"]
+	c.page = newFile(bytes.ReplaceAll(index.body, []byte(Prefix), []byte("."+Prefix)), index.kind)
 	return c
 }
 
@@ -80,20 +88,19 @@ func WantsPage(r *http.Request) bool {
 }
 
 // ServePage answers with the console.
-func (c *Console) ServePage(w http.ResponseWriter, r *http.Request) { c.serve(w, r, "index.html") }
+func (c *Console) ServePage(w http.ResponseWriter, r *http.Request) { c.page.serve(w, r) }
 
 // Serve serves the file at r's path. If there is none, it writes nothing and returns false.
 func (c *Console) Serve(w http.ResponseWriter, r *http.Request) bool {
-	name := strings.TrimPrefix(r.URL.Path, Prefix)
-	if _, ok := c.files[name]; !ok {
+	f, ok := c.files[strings.TrimPrefix(r.URL.Path, Prefix)]
+	if !ok {
 		return false
 	}
-	c.serve(w, r, name)
+	f.serve(w, r)
 	return true
 }
 
-func (c *Console) serve(w http.ResponseWriter, r *http.Request, name string) {
-	f := c.files[name]
+func (f file) serve(w http.ResponseWriter, r *http.Request) {
 	protect(w.Header())
 	h := w.Header()
 	h.Set("Content-Type", f.kind)
@@ -135,11 +142,11 @@ const missing = `<!doctype html>
 <meta charset="utf-8">
 <meta name="viewport" content="width=device-width, initial-scale=1">
 <title>Not here · Ringcore</title>
-<link rel="stylesheet" href="/console/style.css">
+<link rel="stylesheet" href="%[1]sconsole/style.css">
 <main class="missing">
 <h1>There is no page here</h1>
-<p>This node has nothing at <code>%s</code>.</p>
-<p><a href="/">Open the console</a>, or ask <code>curl http://{this node}/</code> for a list of the API's paths.</p>
+<p>This node has nothing at <code>%[2]s</code>.</p>
+<p><a href="%[1]s">Open the console</a>, or ask its address with <code>curl</code> for a list of the API's paths.</p>
 </main>
 `
 
@@ -150,6 +157,7 @@ func (c *Console) ServeMissing(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Cache-Control", "no-store")
 	w.WriteHeader(http.StatusNotFound)
 	if r.Method != http.MethodHead {
-		fmt.Fprintf(w, missing, html.EscapeString(r.URL.Path))
+		depth := strings.Count(strings.TrimPrefix(r.URL.EscapedPath(), "/"), "/")
+		fmt.Fprintf(w, missing, "./"+strings.Repeat("../", depth), html.EscapeString(r.URL.Path))
 	}
 }

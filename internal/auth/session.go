@@ -34,6 +34,7 @@ type Credentials struct {
 	Token    string
 	Name     string               // if set, the user that Token must belong to
 	TLS      *tls.ConnectionState // nil on a plain connection
+	Required bool                 // Guard.AllowPlain does not apply
 }
 
 // Session is a caller. It never changes, so any goroutine may use it.
@@ -47,6 +48,8 @@ type Session struct {
 
 	cert     *x509.Certificate // verified by TLS; nil if there is a token
 	certRole Role
+
+	vouched Role // given by the program that embeds the node; empty for the cluster's own users
 }
 
 // Session returns the caller that presents c. Wrong credentials make a Session that
@@ -55,7 +58,7 @@ func (g *Guard) Session(c Credentials) *Session {
 	if g == nil {
 		return nil
 	}
-	s := &Session{guard: g, listener: c.Listener, remote: c.Remote, optional: g.AllowPlain && c.TLS == nil}
+	s := &Session{guard: g, listener: c.Listener, remote: c.Remote, optional: g.AllowPlain && c.TLS == nil && !c.Required}
 	owner := tokenUser(c.Token)
 	if s.optional && owner == "" && c.Name == "" {
 		c.Token = "" // a password meant for something else, which was ignored before the change-over
@@ -72,6 +75,15 @@ func (g *Guard) Session(c Credentials) *Session {
 	}
 	return s
 }
+
+// Vouch returns an HTTP caller whom the embedding program has authenticated. The cluster's user of that name, if any,
+// plays no part.
+func (g *Guard) Vouch(name string, role Role, remote string) *Session {
+	return &Session{guard: g, listener: "program", remote: remote, name: name, vouched: role}
+}
+
+// Vouched reports whether s comes from [Guard.Vouch].
+func (s *Session) Vouched() bool { return s != nil && s.vouched != "" }
 
 // certUser reads the user from the subject's common name and the role from its
 // organizational unit. Both are empty if either is missing.
@@ -92,7 +104,7 @@ func (s *Session) From(remote string) *Session {
 }
 
 // Anonymous reports whether the caller has presented no credentials that count.
-func (s *Session) Anonymous() bool { return s == nil || s.hash == nil && s.cert == nil }
+func (s *Session) Anonymous() bool { return s == nil || s.hash == nil && s.cert == nil && !s.Vouched() }
 
 // Expired reports whether the caller's certificate has expired since the handshake.
 func (s *Session) Expired() bool { return s.cert != nil && time.Now().After(s.cert.NotAfter) }
@@ -127,6 +139,9 @@ func (s *Session) Grant() (Grant, *wire.Error) {
 			return Grant{Role: Admin}, nil
 		}
 		return Grant{}, errNoCredentials
+	}
+	if s.Vouched() {
+		return Grant{Role: s.vouched}, nil
 	}
 	users, known := s.guard.Users()
 	if !known {
@@ -205,7 +220,7 @@ const recheck = 250 * time.Millisecond
 // Watch calls revoked if the caller loses the right n before stop is called. It is for
 // operations that outlast a call of Allow, such as streams. stop waits for revoked.
 func (s *Session) Watch(op string, n Need, revoked func()) (stop func()) {
-	if s.Anonymous() {
+	if s.Anonymous() || s.Vouched() {
 		return func() {}
 	}
 	ctx, cancel := context.WithCancel(context.Background())

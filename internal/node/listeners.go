@@ -17,7 +17,7 @@ import (
 type listeners struct {
 	httpLn, respLn net.Listener
 	gossipLn       net.Listener                    // keeps gossip's port until gossip listens itself
-	api            func() httpAPI                  // also without an HTTP port, for end users
+	api            func() httpAPI                  // also without an HTTP port, for a program's server
 	guard          atomic.Pointer[httpguard.Guard] // of api; nil until that is used
 	http           *admin.Server
 	respDone       chan struct{} // closed when the RESP server has stopped; nil if there is none
@@ -78,26 +78,28 @@ func (l *listeners) serve(n *Node) {
 
 func (n *Node) newAPI() httpAPI {
 	var kvHandler http.Handler
-	var watch admin.WatchFunc
 	if store := n.KV(); store != nil {
 		kvHandler = store.HTTPHandler()
-		watch = store.Watch
 	}
 	h := admin.Handler(n.operator, kvHandler, admin.Options{
-		Gateway:    n.gateway,
-		Services:   n.operator,
-		Watch:      watch,
 		Pprof:      loopback(n.cfg.HTTPAddr),
 		Loopback:   loopback(n.cfg.HTTPAddr),
-		Logger:     n.log,
-		Tracer:     n.cfg.Tracer,
-		Budget:     n.budget,
 		Auth:       n.guard,
 		Hosts:      n.cfg.HTTPHosts,
 		Advertised: n.cfg.advertised(n.cfg.HTTPAddr),
 	}).(httpAPI)
 	n.listeners.guard.Store(h.Guard())
 	return h
+}
+
+// HandlerOptions gives admin.Handler the parts of the node, also where a program calls that itself.
+func (o *operator) HandlerOptions() admin.Options {
+	n := o.owner
+	opts := admin.Options{Gateway: n.gateway, Services: o, Logger: n.log, Tracer: n.cfg.Tracer, Budget: n.budget}
+	if store := n.KV(); store != nil {
+		opts.Watch = store.Watch
+	}
+	return opts
 }
 
 // close stops the listeners and waits for their servers.

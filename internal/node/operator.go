@@ -22,6 +22,7 @@ type operator struct {
 	*standby.Site
 	*migrations
 
+	owner      *Node
 	withdrawal withdrawal
 }
 
@@ -47,6 +48,7 @@ func newOperator(n *Node, tail *admin.LogTail) *operator {
 		Site:    standby.NewSite(node, ctl),
 
 		migrations: newMigrations(n),
+		owner:      n,
 	}
 }
 

@@ -17,6 +17,12 @@ type httpAPI interface {
 	http.Handler
 	Guard() *httpguard.Guard
 	ForEndUsers(g admin.Gateway, authenticate func(*http.Request) (string, error), origins []string) http.Handler
+	ForOperators(prefix string, authenticate func(*http.Request) (user, role string, err error)) http.Handler
+}
+
+// AdminHandler implements ringcore.Node.AdminHandler.
+func (n *Node) AdminHandler(prefix string, authenticate func(*http.Request) (user, role string, err error)) http.Handler {
+	return n.listeners.api().ForOperators(prefix, authenticate)
 }
 
 // PublicHandler implements ringcore.Node.PublicHandler.

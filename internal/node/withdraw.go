@@ -1,6 +1,10 @@
 package node
 
 import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
 	"sync/atomic"
 	"time"
 
@@ -30,7 +34,9 @@ func (n *Node) Withdraw() (left time.Duration) {
 }
 
 // AwaitWithdrawal calls Withdraw, and waits until the delay is over or the node has stopped by itself.
-func (n *Node) AwaitWithdrawal() {
+func (n *Node) AwaitWithdrawal() { n.awaitWithdrawal(context.Background()) }
+
+func (n *Node) awaitWithdrawal(ctx context.Context) {
 	left := n.Withdraw()
 	if left == 0 {
 		return
@@ -38,12 +44,44 @@ func (n *Node) AwaitWithdrawal() {
 	select {
 	case <-time.After(left):
 	case <-n.done:
+	case <-ctx.Done():
 	}
 }
 
-// Ready adds the withdrawal to the checks of the view.
+// Shutdown implements ringcore.Node.Shutdown.
+func (n *Node) Shutdown(ctx context.Context, servers []*http.Server) error {
+	n.Withdraw() // the delay passes during the drain
+	errs := []error{n.finishWork(ctx)}
+	n.awaitWithdrawal(ctx)
+	for _, srv := range servers {
+		if err := srv.Shutdown(ctx); err != nil {
+			errs = append(errs, fmt.Errorf("wait for HTTP requests: %w", err), srv.Close())
+		}
+	}
+	_ = n.Close() // Err returns its error, or the failure that has preceded it
+	return errors.Join(append(errs, n.Err())...)
+}
+
+// finishWork hands over what other nodes can take, and waits for the running tasks. A drain fails when the whole cluster stops,
+// so that is no error.
+func (n *Node) finishWork(ctx context.Context) error {
+	if n.closing.Load() || n.core.Load() == nil {
+		return nil
+	}
+	err := n.operator.Drain(ctx, true)
+	if err == nil {
+		return nil
+	}
+	n.log.Warn("drain not complete", "err", err)
+	return n.operator.FinishTasks(ctx)
+}
+
+// Ready adds the withdrawal and the stop to the checks of the view. A program's own server may outlive its node.
 func (o *operator) Ready() (bool, []admin.Check) {
 	ready, checks := o.View.Ready()
+	if o.owner.closing.Load() {
+		return false, append(checks, admin.Check{Name: "stopping", Detail: "this node is closing, or has stopped"})
+	}
 	if o.withdrawal.end.Load() == nil {
 		return ready, checks
 	}

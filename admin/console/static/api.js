@@ -1,6 +1,9 @@
 // What the console knows of the node, and how it asks. Everything goes through the HTTP
 // API that others use too.
 
+/** root is the URL of the API, without a trailing slash. A program may serve it under a path prefix. */
+export const root = new URL("..", import.meta.url).href.slice(0, -1);
+
 /** Problem is an answer that says no, with the API's code and hint. */
 export class Problem extends Error {
   constructor(doc, status) {
@@ -22,8 +25,10 @@ export class Unreached extends Error {
 
 /** send returns the response if it is a success or its status is in accept, and throws otherwise. */
 export async function send(method, path, { headers, body, accept = [] } = {}) {
-  const res = await fetch(path, { method, headers, body, signal: AbortSignal.timeout(30_000), cache: "no-store" }).catch(unreached);
-  if (res.status === 401 && path !== "/v1/session") location.reload(); // the session has ended: to the log-in form
+  const redirect = path === documents.status.path ? "manual" : "follow"; // only a program's log-in redirects that
+  const res = await fetch(root + path, { method, headers, body, redirect, signal: AbortSignal.timeout(30_000), cache: "no-store" }).catch(unreached);
+  const loggedOut = res.status === 401 || res.type === "opaqueredirect";
+  if (loggedOut && path !== "/v1/session") location.reload(); // the session has ended: to the log-in form
   if (res.ok || accept.includes(res.status)) return res;
   throw new Problem(await res.json().catch(() => ({})), res.status);
 }
@@ -154,7 +159,7 @@ export class Stream {
 
   connect() {
     this.disconnect();
-    const es = new EventSource(this.path);
+    const es = new EventSource(root + this.path);
     this.es = es;
     es.onopen = () => this.on.open?.();
     es.onerror = () => {

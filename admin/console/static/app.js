@@ -1,6 +1,6 @@
 // The console: which page is shown, what all pages share, and the frame around them.
 
-import { get, Source, Stream } from "./api.js";
+import { get, root, Source, Stream } from "./api.js";
 import { colorsOf, hasKV } from "./cluster.js";
 import { h, render } from "./dom.js";
 import { confirmDialog } from "./dialog.js";
@@ -169,7 +169,7 @@ function sidebar(current) {
     icon(name), h("span", null, p.nav ?? p.title), p.count?.(app) ? h("b", { class: "bubble" }, p.count(app)) : null));
   return h("header", { class: "side" },
     h("a", { class: "brand", href: "#/overview" },
-      h("img", { src: "/console/icon.svg", alt: "", width: 28, height: 28 }), h("span", null, "Ringcore"), h("small", null, app.self)),
+      h("img", { src: root + "/console/icon.svg", alt: "", width: 28, height: 28 }), h("span", null, "Ringcore"), h("small", null, app.self)),
     h("a", { class: "health badge-" + health.kind, href: "#/overview" }, h("span", { class: "dot" }), health.text),
     h("nav", { "aria-label": "Pages" }, menu.map((group) => h("ul", null, Object.entries(group).filter(([, p]) => usable(p)).map(entry)))),
     account(app),

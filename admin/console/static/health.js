@@ -1,5 +1,6 @@
 // The cluster's health with its causes and advice, and the progress of a ring change.
 
+import { root } from "./api.js";
 import { bar } from "./chart.js";
 import { h } from "./dom.js";
 import { bytes, capital, count, percent, plural, seconds } from "./format.js";
@@ -104,7 +105,7 @@ export function advice(app, s, node) {
 function step(app, clause) {
   const [text, words] = clause.split(/(?<=: )(?=ringcore )/);
   if (!words) return h("li", null, capital(text) + ".");
-  const command = words + (words.startsWith("ringcore cluster ") ? " --endpoint " + location.origin : "");
+  const command = words + (words.startsWith("ringcore cluster ") ? " --endpoint " + root : "");
   return h("li", null, capital(text), h("code", { class: "command" }, command),
     navigator.clipboard && button("Copy", () => app.act("Copied.", () => navigator.clipboard.writeText(command)), "small quiet"));
 }

@@ -1,7 +1,7 @@
 // The log-in form of a secure cluster. The token is sent once and not kept: the node answers
 // with a cookie that scripts cannot read.
 
-import { del, logIn } from "./api.js";
+import { del, logIn, root } from "./api.js";
 import { h, render } from "./dom.js";
 import { field, icon } from "./parts.js";
 
@@ -21,7 +21,7 @@ export function showLogin(error) {
   document.title = "Log in · Ringcore";
   render(document.getElementById("app"), h("main", { class: "login" },
     h("form", { class: "card stack", onSubmit: submit },
-      h("h1", null, h("img", { src: "/console/icon.svg", alt: "", width: 28, height: 28 }), "Log in to Ringcore"),
+      h("h1", null, h("img", { src: root + "/console/icon.svg", alt: "", width: 28, height: 28 }), "Log in to Ringcore"),
       field("Token", h("input", { name: "token", type: "password", autocomplete: "current-password", required: true, autofocus: true })),
       error && h("p", { class: "notice notice-bad", role: "alert" }, icon("bad"), error),
       h("button", { type: "submit", class: "button primary" }, "Log in"),
@@ -37,5 +37,5 @@ export function account(app) {
   };
   return s && s.user !== "anonymous" && h("div", { class: "account" },
     h("span", { title: s.user }, s.user, " ", h("small", { class: "muted" }, s.role)),
-    h("button", { type: "button", class: "button quiet", onClick: logOut }, "Log out"));
+    !s.external && h("button", { type: "button", class: "button quiet", onClick: logOut }, "Log out"));
 }

@@ -2,8 +2,6 @@ package cluster
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -12,19 +10,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/cli/internal/base"
-	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/backup/backupclient"
 	"github.com/ringcore/ringcore/internal/services/check"
-	"github.com/ringcore/ringcore/internal/services/schema"
-	"github.com/ringcore/ringcore/metadata/ring"
-	"github.com/ringcore/ringcore/vnodes/host"
-	"github.com/ringcore/ringcore/vnodes/kv/codec"
+	"github.com/ringcore/ringcore/internal/services/releasecheck"
 )
-
-const unreadableHint = "give a changed type an Upgrade with typed.Versioned, and a renamed method its former name with Formerly. " +
-	"Put changed steps of a workflow behind a workflow.Change; before a rollback, let the runs that would be held end"
 
 func (a *app) serviceCheck() *cobra.Command {
 	return &cobra.Command{
@@ -39,14 +29,14 @@ It warns of stored fields that this binary no longer reads, as after a rename.`,
 			if err != nil {
 				return err
 			}
-			if err := checkCluster(ctx, api, c); err != nil {
+			if err := releasecheck.Service(ctx, checkedCluster{api}, c); err != nil {
 				return err
 			}
 			if err := a.Print(c.Report, func() error { return a.printCheck(&c.Report) }); err != nil {
 				return err
 			}
 			if c.Report.Unreadable > 0 {
-				return base.Failf(base.ExitFailed, unreadableHint, "this binary cannot read all that service %s has stored", c.Service)
+				return base.Failf(base.ExitFailed, releasecheck.Advice, "this binary cannot read all that service %s has stored", c.Service)
 			}
 			return nil
 		}),
@@ -55,71 +45,28 @@ It warns of stored fields that this binary no longer reads, as after a rename.`,
 
 func (a *app) newChecker(service string) (*check.Checker, error) {
 	for _, s := range a.Program.Config.Services {
-		declared, typed := schema.Of(s)
-		if s.Name != service || !typed {
+		if s.Name != service {
 			continue
 		}
-		if declared.Invalid != nil {
-			return nil, fmt.Errorf("a node of this binary would not start: service %s: %w", service, declared.Invalid)
+		c, err := releasecheck.NewChecker(s)
+		if c != nil || err != nil {
+			return c, err
 		}
-		return check.New(service, declared), nil
 	}
 	return nil, base.Usagef("run the command with the new binary of the program that has the service", "this binary has no typed service %q", service)
 }
 
-// checkCluster reads the checker's service, and the others that may hold messages for it.
-func checkCluster(ctx context.Context, api *base.APIClient, c *check.Checker) error {
-	var cluster admin.BackupView
-	if err := api.Get(ctx, "/v1/backup", nil, &cluster); err != nil {
-		return err
-	}
-	var services []string
-	for _, s := range cluster.Services {
-		if s.Name != c.Service && s.Unavailable == "" && mayHoldMessages(ctx, api, s.Name) {
-			services = append(services, s.Name)
-		}
-	}
-	// The senders come first, so that a message which is delivered meanwhile is not missed.
-	for _, service := range append(services, c.Service) {
-		for p := 0; p < cluster.Partitions && !c.Hung; p++ {
-			if err := checkPartition(ctx, api, c, service, p, cluster.Partitions); err != nil {
-				return fmt.Errorf("the check is incomplete: read partition %d of service %s: %w", p, service, err)
-			}
-		}
-	}
-	return nil
+// checkedCluster implements releasecheck.Cluster.
+type checkedCluster struct{ api *base.APIClient }
+
+func (c checkedCluster) Get(ctx context.Context, path string, v any) error {
+	return c.api.Get(ctx, path, nil, v)
 }
 
-func mayHoldMessages(ctx context.Context, api *base.APIClient, service string) bool {
-	if service == codec.Service {
-		return false
-	}
-	var activity admin.ActivityView
-	err := api.Get(ctx, "/v1/activity/"+base.Segment(service), nil, &activity)
-	return err != nil || len(activity.Silent) > 0 || activity.Messages+activity.Parked > 0
-}
-
-func checkPartition(ctx context.Context, api *base.APIClient, c *check.Checker, service string, p, of int) error {
-	before := c.Report
+func (c checkedCluster) Fold(ctx context.Context, service string, p, of int, read func(io.Reader) error) error {
 	return base.Retry(ctx, func() error {
-		c.Report = before.Clone() // a try that has failed counts nothing
-		return api.Follow(ctx, base.Request(backupclient.FoldRequest(service, p, of, nil)), func(body io.Reader) error {
-			blocks := wire.NewBlockReader(body)
-			return host.Inspect(c, service, ring.Partition(p), func() (wire.Item, error) { return blocks.Item(blockError) })
-		})
+		return c.api.Follow(ctx, base.Request(backupclient.FoldRequest(service, p, of, nil)), read)
 	})
-}
-
-// blockError returns the error with which a node has ended a stream of records; nil for any other block.
-func blockError(kind wire.BlockKind, body []byte) error {
-	if kind != wire.BlockError {
-		return nil
-	}
-	var why struct{ Detail string }
-	if err := json.Unmarshal(body, &why); err != nil {
-		return err
-	}
-	return errors.New(why.Detail)
 }
 
 func (a *app) printCheck(r *check.Report) error {

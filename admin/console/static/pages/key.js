@@ -1,5 +1,6 @@
 // One key of the data browser: its value or siblings, and the dialogs that change it.
 
+import { root } from "../api.js";
 import { may } from "../cluster.js";
 import { h } from "../dom.js";
 import { bytes, dateTime, plural } from "../format.js";
@@ -20,7 +21,7 @@ export function valueCard(app) {
     k.hash ? hash(app, k, k.values[0].data) : k.values.map((v, i) => value(app, k, v, k.values.length > 1 && `Sibling ${i + 1}`)),
     h("div", { key: "foot", class: "toolbar" },
       !k.encoding && h("a", { href: link("explain", { bucket: k.bucket, key: k.key }) }, "Explain its replicas"),
-      k.values.length === 1 && h("a", { href: k.path, download: keyLabel(k) }, "Download"),
+      k.values.length === 1 && h("a", { href: root + k.path, download: keyLabel(k) }, "Download"),
       h("span", { class: "spacer" }),
       !may(app, "write", k.bucket) ? h("span", { class: "muted" }, "Read only: changes need the write role.")
         : k.values.length > 0 && button("Delete", () => remove(app, k), "small danger")),

@@ -1,5 +1,6 @@
 // Metrics: the history of all nodes, and this node's Prometheus metrics.
 
+import { root } from "../api.js";
 import { chart, spanPicker, sparkline, within } from "../chart.js";
 import { crowded } from "../cluster.js";
 import { h } from "../dom.js";
@@ -80,7 +81,7 @@ function own(app) {
   const every = parse(doc.data).map((s) => ({ ...s, points: remember(s.name + s.labels, s.value, doc.at) }));
   const shown = every.filter((s) => (find ? (s.name + s.labels + s.help).toLowerCase().includes(find) : s.name.startsWith("ringcore_") && !s.name.startsWith("ringcore_http_")));
   return h("section", { key: "own", class: "card", "aria-label": "This node's metrics" },
-    h("div", { class: "card-head" }, h("h2", null, "This node"), h("a", { href: "/metrics" }, "/metrics")),
+    h("div", { class: "card-head" }, h("h2", null, "This node"), h("a", { href: root + "/metrics" }, "/metrics")),
     field("Find", h("input", { type: "search", value: app.params.get("find") ?? "", placeholder: "name, label or help", onInput: (e) => app.go({ find: e.target.value }) })),
     shown.length === 0 ? empty("No metric matches.")
       : truncated(app, "metrics", shown, 8, (list) => h("ul", { class: "metric-list" }, list.map((s) => h("li", { key: s.name + s.labels },

@@ -1,6 +1,6 @@
 // One service: its methods and their figures, its runs, all about one key, and a form to call a method.
 
-import { send } from "../api.js";
+import { root, send } from "../api.js";
 import { mayUse } from "../cluster.js";
 import { h } from "../dom.js";
 import { count, listed, micros, plural, rate, seconds } from "../format.js";
@@ -37,7 +37,7 @@ export default {
 
   tools(app) {
     const service = encodeURIComponent(name(app));
-    return h("a", { href: `/v1/services/${service}/openapi.json` }, "OpenAPI");
+    return h("a", { href: root + `/v1/services/${service}/openapi.json` }, "OpenAPI");
   },
 
   needs(app) {
