@@ -135,7 +135,7 @@ type Config struct {
 }
 
 // Capability is a versioned feature whose support differs between releases; see
-// Config.Capabilities.
+// Config.Capabilities. See [metadata.Capability].
 type Capability = metadata.Capability
 
 // ErrExposed reports an address that other machines can reach, without CertsDir or Insecure.

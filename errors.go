@@ -3,7 +3,7 @@ package ringcore
 import "github.com/ringcore/ringcore/dataplane/wire"
 
 // Code is the result of a request. The wire protocol, HTTP problem documents and [Error] use the
-// same codes. docs/reference/errors.md explains each code and how to handle it.
+// same codes. docs/reference/errors.md explains each code and how to handle it. See [wire.Code].
 type Code = wire.Code
 
 // Codes that a vnode may return; see [Errorf]. The other codes are reserved for the toolkit.

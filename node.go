@@ -14,7 +14,7 @@ type Node node.Handle
 func (n *Node) inner() *node.Node { return (*node.Handle)(n).Node() }
 
 // Info is a node's Name, ID and addresses: Addr, GossipAddr, HTTPAddr and RESPAddr. The last
-// two are empty if they are off.
+// two are empty if they are off. See [node.Info].
 type Info = node.Info
 
 // Open starts a node in cfg.Dir. The node resumes the cluster that it belongs to. A new node

@@ -7,10 +7,11 @@ import (
 )
 
 type (
-	// Survey is what [Recover] found: the cluster, the generation and epoch that it would
-	// continue with, and its members.
+	// Survey is what [Recover] found: the node's Name and Dir, the ClusterID, the Generation and Epoch that it would
+	// continue with, and the Members. See [node.Survey].
 	Survey = node.Survey
-	// Survivor is a member in a [Survey]: whether it votes, whether it answers, and its epoch.
+	// Survivor is a member in a [Survey]: its Name and Addr, whether it is a Voter, whether it is this node (Self),
+	// whether it Answers, and its Epoch. See [node.Survivor].
 	Survivor = node.Survivor
 )
 

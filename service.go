@@ -9,33 +9,63 @@ import (
 
 // Aliases of the types needed to write a service, so that one import is enough.
 type (
-	// Service registers your code under a name. Each partition of the service is served by a [Vnode].
+	// Service registers your code under a name. Each partition of the service is served by a [Vnode]. See
+	// [vnodes.Service].
 	Service = vnodes.Service
 	// Vnode handles the commands of one partition. Package vnodes documents its optional
 	// interfaces.
 	Vnode = vnodes.Vnode
-	// Tx is a vnode's access to its records during one call.
+	// Tx is a vnode's access to its records during one call. Its main methods are:
+	//
+	//   - for records: [vnodes.Tx.Get], [vnodes.Tx.Put], [vnodes.Tx.Delete], [vnodes.Tx.Ascend], [vnodes.Tx.Map]
+	//   - about the call: [vnodes.Tx.Key], [vnodes.Tx.Bucket], [vnodes.Tx.Caller], [vnodes.Tx.Now]
+	//   - for timers, messages and tasks: [vnodes.Tx.At], [vnodes.Tx.Cancel], [vnodes.Tx.Send], [vnodes.Tx.Start]
+	//
+	// [vnodes.Tx] documents all of them. In a terminal:
+	//
+	//	go doc ringcore/vnodes.Tx
+	//	go doc ringcore/vnodes.Tx.Put
 	Tx = vnodes.Tx
-	// Record is one version of what a vnode holds under a key.
+	// Record is one version of what a vnode holds under a key. See [vnodes.Record].
 	Record = vnodes.Record
-	// Item is one result of a coverage query, which scans all partitions.
-	Item = vnodes.Item
+	// Item is one result of a coverage query, which scans all partitions. See [wire.Item].
+	Item = wire.Item
 
-	// Call is a command or query and the key that it is addressed to.
+	// Call is a command or query and the key that it is addressed to. See [wire.Call].
 	Call = wire.Call
-	// Error is a refusal or failure with a code that a caller can act on.
+	// Error is a refusal or failure with a code that a caller can act on. See [wire.Error].
 	Error = wire.Error
 
-	// Partition identifies a shard: one of the equal ranges into which the hashes of keys are divided.
+	// Partition identifies a shard: one of the equal ranges into which the hashes of keys are divided. See
+	// [ring.Partition].
 	Partition = ring.Partition
 	// NodeID is a node's permanent identifier.
 	NodeID = ring.NodeID
 
-	// CoverItem is one item of a coverage answer and where it was found.
+	// CoverItem is one item of a coverage answer and where it was found. Its slices are valid only during the call that
+	// hands it over. Its fields are:
+	//
+	//	Partition Partition
+	//	Node      NodeID
+	//	Item      Item
+	//
+	// It is defined as [github.com/ringcore/ringcore/dataplane/internal/coverage.CoverItem].
 	CoverItem = dataplane.CoverItem
-	// CoverOptions say how a coverage query runs.
+	// CoverOptions say how a coverage query runs. The fields are:
+	//
+	//	R        Quorum // replicas to read of each partition; by default enough to see what a majority has written
+	//	Parallel int    // partitions at a time; by default 8 with long answers, and all with short ones
+	//
+	// It is defined as [github.com/ringcore/ringcore/dataplane/internal/coverage.CoverOptions].
 	CoverOptions = dataplane.CoverOptions
-	// CoverResult says whether a coverage query has seen everything.
+	// CoverResult says whether a coverage query has seen everything. Its fields are:
+	//
+	//	Complete bool        // every partition was read to its end
+	//	Missing  []Partition // the others, in order; some of their items may have been emitted
+	//	Reduced  bool        // too few replicas were read to see every acknowledged write
+	//	Cause    string      // why one of the missing partitions could not be read
+	//
+	// It is defined as [github.com/ringcore/ringcore/dataplane/internal/coverage.CoverResult].
 	CoverResult = dataplane.CoverResult
 )
 
@@ -77,7 +107,8 @@ type (
 	// Warning is what Tx.Warn shows in the cluster's status.
 	Warning = vnodes.Warning
 
-	// Map is a stored, ordered collection that belongs to the key of a call; see Tx.Map.
+	// Map is a stored, ordered collection that belongs to the key of a call; see Tx.Map. [vnodes.Map] documents Get, Put,
+	// Ascend and its other methods.
 	Map = vnodes.Map
 
 	// Opener is called when the vnode starts serving.
@@ -97,14 +128,14 @@ type (
 )
 
 type (
-	// Stamp is the timestamp that orders the versions of a record.
-	Stamp = vnodes.Stamp
+	// Stamp is the timestamp that orders the versions of a record. See [wire.Stamp].
+	Stamp = wire.Stamp
 	// Quorum is how many replicas must answer: a number, One, Majority or All. Zero selects the
-	// bucket's default, or else the service's.
+	// bucket's default, or else the service's. See [wire.Quorum].
 	Quorum = wire.Quorum
 	// CallFlags modify a Call.
 	CallFlags = wire.CallFlags
-	// BucketProps are the properties of a bucket, which are the defaults for calls to it.
+	// BucketProps are the properties of a bucket, which are the defaults for calls to it. See [wire.BucketProps].
 	BucketProps = wire.BucketProps
 	// BucketChange is a partial update of BucketProps.
 	BucketChange = wire.BucketChange

@@ -16,7 +16,7 @@ type (
 	SpanInfo = wire.SpanInfo
 	// SpanKind distinguishes client, server and internal spans.
 	SpanKind = wire.SpanKind
-	// Trace identifies a span, as in W3C Trace Context.
+	// Trace identifies a span, as in W3C Trace Context. See [wire.Trace].
 	Trace = wire.Trace
 )
 

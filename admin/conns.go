@@ -20,28 +20,37 @@ import (
 	"github.com/ringcore/ringcore/internal/memory"
 )
 
-// conns is a listener that limits open connections. At the limit, a new connection replaces the
-// longest-idle one, or else the next one to finish a request.
+// conns is the listener of a Server. It gives each connection a slot of the limiter, and ends them in order at shutdown.
 type conns struct {
 	net.Listener
 	limit       int
 	limits      *httpguard.Guard
-	limiter     *socket.Limiter
+	limiter     *httpguard.Limiter
 	heads       *semaphore.Weighted     // see heads.go
 	running     atomic.Int64            // requests in their handlers
-	stopped     <-chan struct{}         // closed to stop accepting
-	closing     <-chan struct{}         // closed after stopped, to end open connections
+	accepting   context.Context         // ends when shutdown begins
+	closing     <-chan struct{}         // closed after that, to end open connections
 	nextBacklog func() (net.Conn, bool) // returns the connections still queued at shutdown
 	stopBacklog func()                  // releases the nextBacklog iterator
-	crowded     atomic.Bool             // a new connection is waiting for a slot
 
 	mu   sync.Mutex       // guards open
 	open map[net.Conn]int // how often closeIdle has found each idle; -1 if a request is under way
 }
 
-func newConns(ln net.Listener, most int, stopped, closing <-chan struct{}) *conns {
+func newConns(accepting context.Context, ln net.Listener, limits *httpguard.Guard, most int, closing <-chan struct{}) *conns {
 	last, noMore := iter.Pull(socket.Last(ln))
-	return &conns{Listener: ln, limit: most, limiter: socket.NewLimiter(most), heads: newHeadMemory(), stopped: stopped, closing: closing, nextBacklog: last, stopBacklog: noMore, open: map[net.Conn]int{}}
+	return &conns{
+		Listener:    ln,
+		limit:       most,
+		limits:      limits,
+		limiter:     limits.NewLimiter(httpguard.Connections, most),
+		heads:       newHeadMemory(),
+		accepting:   accepting,
+		closing:     closing,
+		nextBacklog: last,
+		stopBacklog: noMore,
+		open:        map[net.Conn]int{},
+	}
 }
 
 // Accept waits for a connection and a free slot. At shutdown it returns the connections in the
@@ -49,7 +58,7 @@ func newConns(ln net.Listener, most int, stopped, closing <-chan struct{}) *conn
 func (l *conns) Accept() (net.Conn, error) {
 	c, err := l.Listener.Accept()
 	switch {
-	case err != nil && closed(l.stopped):
+	case err != nil && l.accepting.Err() != nil:
 		var ok bool
 		if c, ok = l.nextBacklog(); !ok {
 			return nil, net.ErrClosed
@@ -58,17 +67,7 @@ func (l *conns) Accept() (net.Conn, error) {
 	case err != nil:
 		return nil, err
 	}
-	evict := func() {
-		socket.Abort(c)
-		l.limits.Reached(httpguard.Connections, "peer", c.RemoteAddr())
-	}
-	slot := l.limiter.Admit(socket.HandshakeGrace, evict)
-	if slot == nil {
-		l.limits.Reached(httpguard.Connections, "peer", c.RemoteAddr())
-		l.crowded.Store(true)
-		slot = l.limiter.Wait(l.stopped, socket.HandshakeGrace, evict)
-		l.crowded.Store(false)
-	}
+	slot := l.limiter.Wait(l.accepting, c)
 	return &limitedConn{Conn: c, limits: l.limits, slot: slot, head: head{memory: l.heads}}, nil
 }
 
@@ -146,7 +145,7 @@ func closed(ch <-chan struct{}) bool {
 // wait for a slot, so that clients do not reuse the connection.
 func (l *conns) limitKeepAlive(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if l.crowded.Load() || closed(l.closing) {
+		if l.limiter.Crowded() || closed(l.closing) {
 			w.Header().Set("Connection", "close")
 		}
 		h.ServeHTTP(w, r)

@@ -44,14 +44,15 @@ func TestRequestsLeaveRoomForProbes(t *testing.T) {
 func TestUnauthenticatedRequestsYield(t *testing.T) {
 	bubble.Run(t, func(t *testing.T) {
 		a := &api{Options: Options{Auth: &auth.Guard{Log: slog.New(slog.DiscardHandler)}}, metrics: newMetrics(nil), origins: http.NewCrossOriginProtection()}
-		l := &conns{limit: 1, limiter: socket.NewLimiter(1)}
+		l := &conns{limit: 1}
+		slots := socket.NewLimiter(1)
 		body, sender := io.Pipe()
 		defer sender.Close()
-		conn := &limitedConn{slot: l.limiter.Admit(0, func() { _ = sender.Close() })}
+		conn := &limitedConn{slot: slots.Admit(0, func() { _ = sender.Close() })}
 		r := httptest.NewRequestWithContext(context.WithValue(t.Context(), connKey{}, conn), http.MethodPut, "/v1/kv/b/k", body)
 		go testLimits().Node.Handler(l.limitRequests(a.guard(http.NewServeMux()))).ServeHTTP(httptest.NewRecorder(), r)
 		time.Sleep(time.Second)
-		if n := l.running.Load(); n != 0 || l.limiter.Admit(0, nil) == nil {
+		if n := l.running.Load(); n != 0 || slots.Admit(0, nil) == nil {
 			t.Errorf("the connection keeps its place; %d requests count", n)
 		}
 		if synctest.Wait(); l.running.Load() != 0 {

@@ -58,7 +58,7 @@ func (l *conns) countAgain(c *limitedConn) {
 		return
 	}
 	c.uncounted.Store(false)
-	slot := l.limiter.Admit(socket.HandshakeGrace, func() { socket.Abort(c) })
+	slot := l.limiter.Admit(c)
 	if slot == nil {
 		_ = c.Close()
 		return

@@ -54,8 +54,8 @@ func Serve(ln net.Listener, h http.Handler, log *slog.Logger) *Server {
 	closing, cancel := context.WithCancel(context.Background())
 	base := context.WithValue(context.Background(), closingKey{}, closing)
 	accepting, stop := context.WithCancel(context.Background())
-	s := &Server{conns: newConns(ln, socket.ProcessLimits().HTTP, accepting.Done(), closing.Done()), stop: stop, closing: cancel, done: make(chan struct{}), log: log}
-	s.conns.limits = limitsOf(h, log)
+	s := &Server{stop: stop, closing: cancel, done: make(chan struct{}), log: log}
+	s.conns = newConns(accepting, ln, limitsOf(h, log), socket.ProcessLimits().HTTP, closing.Done())
 	s.http = &http.Server{
 		Handler:           s.conns.limits.Node.Handler(s.conns.limitKeepAlive(s.conns.limitRequests(h))),
 		ReadHeaderTimeout: readHeaderTimeout,

@@ -69,10 +69,12 @@ type StandbyView struct {
 	Due     []string         `json:"due,omitempty"`     // those of them that it can catch up with now
 }
 
-// LackingService names a service of which an archive or a standby lacks writes: its Service, Since when, and the Cause.
+// LackingService names a service of which an archive or a standby lacks writes: its Service, Since when, and the
+// Cause. String puts them into words. See [lack.Lack].
 type LackingService = lack.Lack
 
-// SkippedService tells an importer where in the archive a standby has stopped importing a service.
+// SkippedService tells an importer where in the archive a standby has stopped importing a service. [lack.Skip]
+// documents its fields Service, Needs, After, Since, Position, BaseOf and Removed, and its method Obsolete.
 type SkippedService = lack.Skip
 
 // CaughtUpService is a SkippedService, as an importer gives it back when it has sent the skipped records.

@@ -14,7 +14,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 )
 
-// Trace names a span as W3C trace context does; ParseTrace reads it from a traceparent header.
+// Trace names a span as W3C trace context does; ParseTrace reads it from a traceparent header. See [wire.Trace].
 type Trace = wire.Trace
 
 // ParseTrace reads the HTTP header traceparent; nil if it is not well-formed.

@@ -14,7 +14,8 @@ import (
 
 // The names that package ringcore uses for the same things.
 type (
-	// Partition identifies a shard: one of the equal ranges into which the hashes of keys are divided.
+	// Partition identifies a shard: one of the equal ranges into which the hashes of keys are divided. See
+	// [ring.Partition].
 	Partition = ring.Partition
 	// CoverItem is one item of a coverage answer and where it was found.
 	CoverItem = Item

@@ -3,10 +3,10 @@ package client
 import "github.com/ringcore/ringcore/dataplane/wire"
 
 // Error is a failure with a code; use errors.As to get it. errors.Is compares codes, so the variables
-// below match the errors that the cluster returns.
+// below match the errors that the cluster returns. See [wire.Error].
 type Error = wire.Error
 
-// Code is the result of a request; see docs/reference/errors.md.
+// Code is the result of a request; see docs/reference/errors.md. See [wire.Code].
 type Code = wire.Code
 
 // Codes that a vnode may return, as in package ringcore.

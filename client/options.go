@@ -10,7 +10,7 @@ import (
 )
 
 // Quorum says how many replicas must answer: a number, One, Majority or All. The
-// zero value is the service's default.
+// zero value is the service's default. See [wire.Quorum].
 type Quorum = wire.Quorum
 
 // The symbolic quorums.

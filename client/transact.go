@@ -12,7 +12,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/kv/txn"
 )
 
-// Tx reads and writes keys within [Client.Transact], with the methods Get, Put, PutTTL and Delete.
+// Tx reads and writes keys within [Client.Transact], with the methods Get, Put, PutTTL and Delete. See [txn.Tx].
 type Tx = txn.Tx
 
 // Transact runs fn as a strictly serializable transaction on any keys of exact buckets. If fn returns

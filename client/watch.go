@@ -8,7 +8,7 @@ import (
 )
 
 type (
-	// Watcher follows a bucket's changes, with the methods Next and Position. It needs no closing.
+	// Watcher follows a bucket's changes, with the methods Next and Position. It needs no closing. See [feed.Watcher].
 	Watcher = feed.Watcher
 	// Change is the new state of a key.
 	Change = feed.Change

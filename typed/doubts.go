@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/internal/platform/document"
 	"github.com/ringcore/ringcore/internal/services/jsoncodec"
 )
 
@@ -89,7 +90,7 @@ func nestedVersions(root, t reflect.Type, seen map[reflect.Type]bool) (all []jso
 		visit(t.String(), t.Elem(), false)
 	case reflect.Struct:
 		for f := range t.Fields() {
-			if (f.IsExported() || f.Anonymous) && f.Tag.Get("json") != "-" {
+			if (f.IsExported() || f.Anonymous) && !document.TagOf(f).Skipped {
 				visit(t.String()+"."+f.Name, f.Type, f.Anonymous && hasVersions(t))
 			}
 		}

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"reflect"
 	"sync"
+
+	"github.com/ringcore/ringcore/internal/platform/document"
 )
 
 // knownVersioned maps a reflect.Type to the result of VersionedIn.
@@ -35,7 +37,7 @@ func findVersioned(t reflect.Type, seen map[reflect.Type]bool) (name string) {
 		return findVersioned(t.Elem(), seen)
 	case reflect.Struct:
 		for f := range t.Fields() {
-			if (f.IsExported() || f.Anonymous) && f.Tag.Get("json") != "-" {
+			if (f.IsExported() || f.Anonymous) && !document.TagOf(f).Skipped {
 				name = cmp.Or(name, findVersioned(f.Type, seen))
 			}
 		}

@@ -8,7 +8,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/internal/bridge"
 )
 
-// Stamp orders the versions of one record.
+// Stamp orders the versions of one record. See [wire.Stamp].
 type Stamp = wire.Stamp
 
 // RecordFlags say what a record is.

@@ -2,7 +2,8 @@
 // own port, its PublicHandler and a program's own handler.
 //
 //	Port      bounds the requests under way, and puts deadlines on their bodies and responses
-//	Listen    bounds the connections of a program's server
+//	Limiter   bounds the connections of a server
+//	Listen    puts both on a program's server
 //	Visit     holds what one request takes of its end user's share
 //	Limit     names a bound in log, metrics and status
 //	Conceal   moves the text of an error from the response to the log

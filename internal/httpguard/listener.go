@@ -29,8 +29,8 @@ func (g *Guard) Listen(srv *http.Server, ln net.Listener) net.Listener {
 	return &listener{
 		Listener:  ln,
 		guard:     g,
-		conns:     socket.NewLimiter(g.sizes.Connections),
-		longHeads: socket.NewLimiter(max(g.sizes.Memory/4/(headCopies*srv.MaxHeaderBytes), 1)),
+		conns:     g.NewLimiter(Connections, g.sizes.Connections),
+		longHeads: g.NewLimiter(Memory, max(g.sizes.Memory/4/(headCopies*srv.MaxHeaderBytes), 1)),
 		hijacked:  openSockets{limit: g.sizes.Hijacked},
 		open:      open,
 		stop:      stop,
@@ -40,10 +40,9 @@ func (g *Guard) Listen(srv *http.Server, ln net.Listener) net.Listener {
 type listener struct {
 	net.Listener
 	guard     *Guard
-	conns     *socket.Limiter
-	longHeads *socket.Limiter
+	conns     *Limiter
+	longHeads *Limiter
 	hijacked  openSockets
-	crowded   atomic.Bool     // a new connection waits
 	open      context.Context // ends with Close
 	stop      func()
 }
@@ -54,37 +53,12 @@ func (l *listener) Accept() (net.Conn, error) {
 		return nil, err
 	}
 	c := &conn{Conn: accepted, listener: l}
-	c.slot = l.admit(l.open, l.conns, c, Connections)
+	c.slot = l.conns.Wait(l.open, c)
 	if c.slot == nil {
 		accepted.Close()
 		return nil, net.ErrClosed
 	}
 	return c, nil
-}
-
-// admit waits for a slot for c; nil if ctx ends first.
-func (l *listener) admit(ctx context.Context, among *socket.Limiter, c *conn, limit Limit) *socket.Slot {
-	evict := func() {
-		socket.Abort(c)
-		l.guard.Reached(limit, "peer", c.RemoteAddr())
-	}
-	if slot := among.Admit(socket.HandshakeGrace, evict); slot != nil {
-		return slot
-	}
-	if limit == Connections {
-		l.crowded.Store(true)
-		defer l.crowded.Store(false)
-	}
-	for ctx.Err() == nil { // nothing else is accepted meanwhile, so only this wait can keep the limit in log and status
-		l.guard.Reached(limit, "peer", c.RemoteAddr())
-		round, cancel := context.WithTimeout(ctx, logEvery)
-		slot := among.Wait(round.Done(), socket.HandshakeGrace, evict)
-		cancel()
-		if slot != nil {
-			return slot
-		}
-	}
-	return nil
 }
 
 func (l *listener) Close() error {
@@ -109,7 +83,7 @@ type conn struct {
 // shouldGiveWay reports whether c is to close after its requests, for a connection that waits. With an event stream it would
 // stay open, and its client would need a second place for the next request. c may be nil.
 func (c *conn) shouldGiveWay() bool {
-	return c != nil && c.listener.crowded.Load() && c.eventStreams.Load() == 0
+	return c != nil && c.listener.conns.Crowded() && c.eventStreams.Load() == 0
 }
 
 func (c *conn) Read(b []byte) (int, error) {
@@ -119,7 +93,7 @@ func (c *conn) Read(b []byte) (int, error) {
 	if c.requests.Load() == 0 && c.headRead.Load() > shortHead && c.longHead.Load() == nil {
 		ctx, cancel := context.WithTimeout(context.Background(), closeTime)
 		defer cancel()
-		slot := c.listener.admit(ctx, c.listener.longHeads, c, Memory)
+		slot := c.listener.longHeads.Wait(ctx, c)
 		if slot == nil {
 			socket.Abort(c)
 		}

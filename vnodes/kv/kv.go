@@ -33,7 +33,7 @@ type Object struct {
 	Fields map[string][]byte
 }
 
-// Sibling is one of several values of a key, with the fields Value and Expires.
+// Sibling is one of several values of a key, with the fields Value and Expires. See [kvcall.Sibling].
 type Sibling = kvcall.Sibling
 
 func object(o kvcall.Object, err error) (Object, error) { return Object(o), err }
@@ -255,7 +255,7 @@ func outcome(r codec.Outcome, err error) (Outcome, error) {
 	return out, nil
 }
 
-// Tx reads and writes keys within [KV.Transact], with the methods Get, Put, PutTTL and Delete.
+// Tx reads and writes keys within [KV.Transact], with the methods Get, Put, PutTTL and Delete. See [txn.Tx].
 type Tx = txn.Tx
 
 // Transact runs fn as a strictly serializable transaction on any keys of exact buckets. If fn returns

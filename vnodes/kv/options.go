@@ -42,9 +42,9 @@ func ParseTimeout(s string) (time.Duration, error) { return request.ParseTimeout
 
 // Aliases, so that callers need not import package codec.
 type (
-	// Cond says when PutIf stores, and how.
+	// Cond says when PutIf stores, and how. See [codec.Cond].
 	Cond = codec.Cond
-	// Context is the causal context of a read.
+	// Context is the causal context of a read. See [codec.Context].
 	Context = codec.Context
 )
 

@@ -29,7 +29,7 @@ type RESPConfig struct {
 	stallTimeout time.Duration // set by tests
 }
 
-// InfoField is a line of INFO: a Name and a Value.
+// InfoField is a line of INFO: a Name and a Value. See [resp.InfoField].
 type InfoField = resp.InfoField
 
 // ServeRESP serves the Redis protocol on ln until ctx ends. It then closes ln, answers the pending

@@ -84,29 +84,27 @@ type collector struct {
 }
 
 func (c *collector) add(parent Field, declared reflect.StructField) {
-	tag := declared.Tag.Get("json")
-	if tag == "-" {
+	tag := TagOf(declared)
+	if tag.Skipped {
 		return
 	}
 	target := declared.Type
 	if target.Kind() == reflect.Pointer && target.Name() == "" {
 		target = target.Elem()
 	}
-	name, rest, _ := strings.Cut(tag, ",")
-	options := strings.Split(rest, ",")
 	f := Field{
 		Name:     declared.Name,
 		Type:     declared.Type,
 		Index:    slices.Concat(parent.Index, declared.Index),
-		Quoted:   slices.Contains(options, "string") && Scalar(target),
-		Omitted:  slices.Contains(options, "omitempty") || slices.Contains(options, "omitzero"),
+		Quoted:   tag.Quoted && Scalar(target),
+		Omitted:  tag.Omitted,
 		Indirect: parent.Indirect,
-		tagged:   usableName(name),
+		tagged:   usableName(tag.Name),
 	}
 	if f.tagged {
-		f.Name = name
+		f.Name = tag.Name
 	} else {
-		f.BadName = name
+		f.BadName = tag.Name
 	}
 	embedded := declared.Anonymous && target.Kind() == reflect.Struct
 	switch {

@@ -15,6 +15,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/ringcore/ringcore/internal/platform/document"
 )
 
 // Hash is the first bytes of a SHA-256.
@@ -188,9 +190,9 @@ func appendSet(set []namedValue, v reflect.Value) []namedValue {
 			continue
 		}
 		f := v.Type().Field(i)
-		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
+		name := document.TagOf(f).Name // a skipped field counts too: other codecs send it
 		if name == "-" {
-			name = "" // other codecs send it
+			name = "" // as in the stored fingerprints
 		}
 		if f.Anonymous && name == "" && f.Type.Kind() == reflect.Struct && !hasPrivateState(f.Type) {
 			set = appendSet(set, value)

@@ -347,7 +347,7 @@ func newTraits(t reflect.Type) *traits {
 	}
 	for f := range t.Fields() {
 		isCache := !f.IsExported() && isProtobuf(t)
-		skippable := f.IsExported() && hasSkipTag(f) && f.Tag.Get("json") != "-"
+		skippable := f.IsExported() && hasSkipTag(f) && !document.TagOf(f).Skipped
 		if isCache || !holdsData(f) && !skippable {
 			continue
 		}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ringcore/ringcore/internal/platform/document"
 	"github.com/ringcore/ringcore/typed"
 )
 
@@ -91,7 +92,7 @@ func omittedField(v reflect.Value, dropped []reflect.Kind) (name string) {
 		}
 	case reflect.Struct:
 		for field, value := range v.Fields() {
-			if value.IsZero() && strings.Contains(field.Tag.Get("json"), ",omit") && couldTake(field.Type, dropped) {
+			if value.IsZero() && document.TagOf(field).Omitted && couldTake(field.Type, dropped) {
 				return field.Name
 			}
 			if field.IsExported() || field.Anonymous {
