@@ -14,7 +14,7 @@ export const hasWorkflows = (api) => api?.methods.some((m) => m.name === "workfl
 /** pathOf is the address of a method, and of its key if it takes one. */
 export function pathOf(name, methodName, key) {
   const [service, method] = [name, methodName].map(encodeURIComponent);
-  return `v1/services/${service}/${method}` + (key === undefined ? "" : "/" + encodeURIComponent(key));
+  return `/v1/services/${service}/${method}` + (key === undefined ? "" : "/" + encodeURIComponent(key));
 }
 
 /** isOfStep reports whether a pending call is the task of a step. Its name is then workflow.RUN.NUMBER. */
@@ -23,7 +23,7 @@ export const isOfStep = (call) => call.kind === "task" && /^workflow\..*\.\d+$/.
 /** failingTasks returns a task that is retrying for each key, and whether those are all. */
 async function failingTasks(name) {
   const service = encodeURIComponent(name);
-  const { calls, total, complete } = await get(`v1/pending/${service}` + query({ retrying: true, limit: 2000 }));
+  const { calls, total, complete } = await get(`/v1/pending/${service}` + query({ retrying: true, limit: 2000 }));
   return { byKey: new Map(calls.filter(isOfStep).map((c) => [c.key, c])), all: complete && total === calls.length };
 }
 
@@ -48,7 +48,7 @@ export async function readRuns(service, { state, workflow, key, after, limit }) 
 export function servicesSource(app) {
   const names = app.source.data("services")?.filter((s) => !s.removed && s.name !== "kv" && !s.missing_on?.includes(app.self)).map((s) => s.name);
   const readable = names?.filter((name) => mayUse(app, "read", name));
-  const describe = (service) => get(`v1/services/${service}`);
+  const describe = (service) => get(`/v1/services/${service}`);
   const read = async () => (await Promise.all(readable.map(encodeURIComponent).map(describe))).filter(hasWorkflows).map((api) => api.name);
   return names && { name: "workflow services", path: link("runs", { readable }), every: 60_000, read };
 }

@@ -58,9 +58,9 @@ export default {
     const service = encodeURIComponent(serviceOf(app));
     return [
       { name: "run", path: methodPath(app, "status"), every: 1000 },
-      { name: "activity", path: `v1/activity/${service}`, every: 2000 },
+      { name: "activity", path: `/v1/activity/${service}`, every: 2000 },
       triesSource(app),
-      { name: "api", path: `v1/services/${service}` },
+      { name: "api", path: `/v1/services/${service}` },
       parkedOfKey.source(app, service, keyOf(app)),
     ];
   },

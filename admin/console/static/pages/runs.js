@@ -47,7 +47,7 @@ export default {
     const service = encodeURIComponent(name);
     const asked = { ...filterOf(app), after: app.params.get("after") ?? undefined, limit: pageSize };
     return [
-      servicesSource(app), schedulesSource(name), { name: "activity", path: `v1/activity/${service}`, every: 5000 },
+      servicesSource(app), schedulesSource(name), { name: "activity", path: `/v1/activity/${service}`, every: 5000 },
       { name: "runs", path: link("runs", asked), every: 3000, scans: true, read: () => readRuns(name, asked) },
     ];
   },
