@@ -14,7 +14,7 @@ import (
 
 // check fails if this release would hold the key's run, or cannot read its result.
 func (s *service) check(tx *ringcore.Tx) error {
-	t := s.open(tx)
+	t := s.openUntraced(tx) // a check runs outside any node
 	if t == nil {
 		return tx.Err()
 	}
