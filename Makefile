@@ -8,7 +8,7 @@ export GO
 GOLANGCI_LINT ?= golangci-lint
 FUZZTIME ?= 10s
 
-.PHONY: help build test test-all test-slow race browser release-check compat shake soak mutants fuzz bench cover lint fmt vuln docs dist deb clean
+.PHONY: help build test test-all test-slow race browser webapp release-check compat shake soak mutants fuzz bench cover lint fmt vuln docs dist deb clean
 
 help: ## print this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -84,6 +84,9 @@ release-check: ## run what .ci/run leaves for a release: cross-builds, the newes
 
 browser: ## test the web console and the chat with headless Chromium and axe-core; SHOTS=1 saves every page in dist/screenshots
 	SHOTS=$(SHOTS) internal/tools/jobs/browser.sh
+
+webapp: ## test examples/webapp, a module of its own, with PostgreSQL and Chromium
+	$(GO) -C examples/webapp test -vet=off -ldflags=-s -count=1 $(TESTFLAGS) .
 
 compat: ## check that programs and data of the releases work with this commit; NAME=… (alone, it lists the names)
 	@internal/tools/jobs/compat.sh $(NAME)

@@ -61,7 +61,6 @@ func TestConsoleAsksForWhatThereIs(t *testing.T) {
 	for _, name := range console.New().Names() {
 		text := strings.ReplaceAll(do(t, "GET", base+console.Prefix+name, "").body, "${", "{") // variables are named as in the routes
 		for _, m := range asked.FindAllStringSubmatch(text, -1) {
-			m[2] = "/" + strings.TrimPrefix(m[2], "/")
 			method := map[string]string{"post": "POST", "put": "PUT", "del": "DELETE"}[m[1]]
 			if method == "" {
 				method = "GET"
@@ -72,7 +71,6 @@ func TestConsoleAsksForWhatThereIs(t *testing.T) {
 			}
 		}
 		for _, m := range named.FindAllStringSubmatch(text, -1) {
-			m[1] = "/" + strings.TrimPrefix(m[1], "/")
 			if !strings.Contains(index, " "+m[1]+" ") && !(strings.HasSuffix(m[1], "/") && strings.Contains(index, " "+m[1]+"{")) {
 				t.Errorf("%s names %s, which there is not", name, m[1])
 			}
