@@ -1,14 +1,19 @@
 package cuts
 
 import (
+	"encoding/binary"
 	"fmt"
 	"path/filepath"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/backup/rounds"
+	"github.com/ringcore/ringcore/internal/node"
 	"github.com/ringcore/ringcore/internal/testkit/sim"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
@@ -181,4 +186,43 @@ func TestBacklogAcrossRegions(t *testing.T) {
 		}
 		wantTaken(t, n, "hot", "from", letters)
 	}, testcluster.In(sim.ThreeRegions(trip)), testcluster.Zoned)
+}
+
+// slowRegister counts its commands, each of which takes 20 ms.
+type slowRegister struct {
+	testcluster.Register
+	runs *atomic.Uint64
+}
+
+func (r slowRegister) Command(tx *ringcore.Tx, value []byte) ([]byte, error) {
+	r.runs.Add(1)
+	time.Sleep(20 * time.Millisecond)
+	return r.Register.Command(tx, value)
+}
+
+// A router retries a delivery that is between two turns. A cut relies on the receipt: no further message may run.
+func TestRetryOfASplitDeliveryGetsItsLastReceipt(t *testing.T) {
+	box := slowRegister{runs: new(atomic.Uint64)}
+	testcluster.Simulate(t, 3, node.Config{Partitions: 8}, func(t *testing.T, c *testcluster.Cluster) {
+		c.AwaitHealthy()
+		n := c.LeaderOf(boxes, "", "k")
+		const head, ownerAndCommand = "D\x00\x00\x00\x00\x00\x00", "\x00\x01k\x01x"
+		body := []byte(head)
+		for i := range uint64(30) {
+			body = append(binary.BigEndian.AppendUint64(body, i+1), ownerAndCommand...)
+		}
+		deliver := func(age time.Duration) ([]byte, error) {
+			return n.Parts().Router.Command(t.Context(), boxes, wire.Call{ID: 1, Age: age, Key: []byte("k"), Flags: wire.CallDeliver, Body: body})
+		}
+		var original sync.WaitGroup
+		original.Go(func() { _, _ = deliver(0) }) // its reply is lost
+		const age = 150 * time.Millisecond
+		time.Sleep(age)
+		receipt, err := deliver(age)
+		original.Wait()
+		c.Must(err)
+		if last := binary.BigEndian.Uint64(receipt); last != box.runs.Load() {
+			t.Errorf("the receipt is for %d messages, and %d have run", last, box.runs.Load())
+		}
+	}, testcluster.Services(testcluster.Service(boxes, 3, box)))
 }

@@ -286,3 +286,28 @@ func TestCommittedLeaderZonesReplaceStagedOnes(t *testing.T) {
 		}
 	})
 }
+
+func TestLeaderZonesStayStagedWhenTheirCommitFails(t *testing.T) {
+	story(t, small, func(c cluster) {
+		c.Fill(keys, "v")
+		c.spread(sim.ThreeRegions(100 * time.Millisecond))
+		c.post("set", `{"node":"n2","zone":"x"}`, 200)
+		c.post("set", `{"leader_zones":["x"]}`, 200)
+		asked, hash := c.Node(2), c.plan().Plan
+		result := make(chan error, 1)
+		go func() { result <- asked.Admin().CommitPlan(c.t.Context(), hash) }()
+		for len(c.Node(0).Parts().Meta.State().Plan) > 0 {
+			time.Sleep(time.Millisecond)
+		}
+		c.CutOneWay(asked, c.Node(0))
+		c.CutOneWay(asked, c.Node(1))
+		c.WantError(<-result, "the other changes are committed")
+		c.Kill(asked)
+		if s := c.status(); len(s.LeaderZones) > 0 || fmt.Sprint(s.Staged) != "[leader zones: x]" {
+			c.t.Fatalf("in force %v, staged %v", s.LeaderZones, s.Staged)
+		}
+		c.Must(c.Node(0).Admin().CommitPlan(c.t.Context(), c.plan().Plan))
+		c.Fill(keys, "w") // the idle partitions of the dead node have no leader
+		c.awaitLeads(leads{"n2": 8})
+	})
+}
