@@ -6,6 +6,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/platform/roundtrip"
+	"github.com/ringcore/ringcore/internal/pressure"
 	"github.com/ringcore/ringcore/internal/services/contain"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -121,6 +122,10 @@ func (h currentHost) Held(owner ring.NodeID, service uint32, p ring.Partition) b
 
 func (h currentHost) Counted(holder ring.NodeID, service uint32, p ring.Partition) bool {
 	return h.c.vnodes().Counted(holder, service, p)
+}
+
+func (h currentHost) EndsTransaction(service uint32, cmd []byte) bool {
+	return pressure.EndsTransaction(h.c.vnodes(), service, cmd)
 }
 
 func (h currentHost) Follows(service uint32, p ring.Partition) ring.NodeID {

@@ -32,6 +32,7 @@ import (
 // the node. Its methods may be called from any goroutine.
 type Manager struct {
 	*stateBuckets
+	*transactionEnders
 	valveHolder
 
 	env      *env.Env
@@ -69,10 +70,22 @@ func Open(cfg Config) (*Manager, error) {
 // valveHolder makes pressure.Of work on a Manager.
 type valveHolder = pressure.Holder
 
+// transactionEnders makes pressure.EndsTransaction work on a Manager.
+type transactionEnders = pressure.Enders
+
+func endersOf(e *env.Env) *transactionEnders {
+	all := make(transactionEnders)
+	for id, svc := range e.Services {
+		all[id] = svc.Ends
+	}
+	return &all
+}
+
 // newManager makes the parts, none of which runs yet. It closes e if it fails.
 func newManager(e *env.Env) (*Manager, error) {
 	m := &Manager{env: e, slots: slot.NewTable(e), jobs: transfer.NewJobs(e), idle: &idleFiles{make(map[service.VnodeID]storage.Digest)}}
 	m.stateBuckets = stateBucketsOf(e)
+	m.transactionEnders = endersOf(e)
 	m.valveHolder = pressure.Hold(e.Valve)
 	if err := m.compose(); err != nil {
 		e.Stop()

@@ -86,6 +86,10 @@ func (o *operation) send(node ring.NodeID, flags wire.Flags, body []byte, answer
 	}
 	begun := time.Now()
 	until := o.tryDeadline()
+	if o.op == wire.OpCommand && o.r.Trips.Flow(node).TooFullFor(until) && o.beginsWork() {
+		answered(node, wire.Overload, 0, []byte(o.r.Trips.Refuse(node)))
+		return
+	}
 	o.ask(node, o.header(o.op, flags), body, until, func(f wire.Frame, err error) {
 		code, epoch, body := cluster.Outcome(f, err)
 		if code != wire.OK && o.repeatable() && time.Since(begun) >= until.Sub(begun)*3/4 && o.r.Up(node) {

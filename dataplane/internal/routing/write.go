@@ -98,6 +98,10 @@ func (o *operation) write(me int) {
 	if w == nil {
 		return
 	}
+	if node := w.neededFullLink(); node != "" && o.beginsWork() {
+		o.answered(o.r.Self, wire.Overload, 0, []byte(o.r.Trips.Refuse(node)))
+		return
+	}
 	w.req = wire.Request{
 		Op: wire.OpCommand, Service: o.service, Partition: uint16(o.part), Gen: w.fresh.Gen, Epoch: w.fresh.Epoch,
 		Flags: o.flags & wire.FlagHeld, Call: o.call, Deadline: o.deadline, Caller: o, Above: o.above, Replier: w,

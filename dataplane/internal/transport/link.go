@@ -59,17 +59,6 @@ type link struct {
 	why     error // why this side ended the connection, if it did
 }
 
-// tooFullFor reports whether a write would queue for too long. Refusing it keeps the queue short.
-func (l *link) tooFullFor(h *wire.Header) bool {
-	switch {
-	case h.TimeoutMS == 0:
-		return false
-	case h.Op == wire.OpEffect: // it becomes a hint
-		return l.flow.Delay() > h.Timeout()
-	}
-	return h.Op == wire.OpCommand && l.flow.TooFullFor(h.Timeout())
-}
-
 func newLink(p *peer, c net.Conn, caps []string) *link {
 	cfg := &p.own.cfg
 	l := &link{peer: p, c: c, pending: make(map[uint64]call), traces: slices.Contains(caps, wire.CapTrace), digests: slices.Contains(caps, wire.CapDigest)}
@@ -90,7 +79,7 @@ func (l *link) send(h *wire.Header, body []byte, c call) *wire.Error {
 	if h.Op == wire.OpCommand {
 		body = l.withLatency(body)
 	}
-	if l.tooFullFor(h) {
+	if h.Op == wire.OpEffect && h.TimeoutMS > 0 && l.flow.Delay() > h.Timeout() { // it becomes a hint, and the queue stays short
 		return wire.Errorf(wire.Overload, "the link to node %s is too full for the write to arrive in time", l.peer.node)
 	}
 	if l.out.Full() {

@@ -50,6 +50,18 @@ func (c *Cluster) addPressure(s *admin.StatusView, nodes map[ring.NodeID]nodeSta
 	}
 }
 
+// linkWarningTime is how long a link is reported after it has had a write refused.
+const linkWarningTime = 20 * time.Second
+
+// linkWarnings name the links of this node that limit writes.
+func (c *Cluster) linkWarnings() (warnings []string) {
+	for _, id := range c.Trips.Refusing(linkWarningTime) {
+		warnings = append(warnings, "its link to "+c.Name(id)+" cannot keep up with the writes, and the excess fails with overload: "+
+			"write less, or give the link more bandwidth")
+	}
+	return warnings
+}
+
 // pressureMetrics describe the back-pressure of this node's disk.
 func (c *Cluster) pressureMetrics() []admin.Metric {
 	valve := pressure.Of(c.Vnodes)

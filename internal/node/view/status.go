@@ -71,6 +71,7 @@ func (v *View) ownStatus(c *Cluster) nodeStatus {
 	}
 	s.Warnings = append(s.Warnings, c.IndexWarnings(c.Meta.State())...)
 	s.Warnings = append(s.Warnings, c.HTTP().Warnings()...)
+	s.Warnings = append(s.Warnings, c.linkWarnings()...)
 	if warning := c.ForeignWarning(); warning != "" {
 		s.Warnings = append(s.Warnings, warning)
 	}

@@ -22,12 +22,14 @@ type Flow struct {
 	limit           atomic.Int64 // of the backlog; 0 while the link keeps up
 	wasFull         atomic.Bool  // in this period
 	silent          atomic.Bool
+	refused         atomic.Pointer[time.Time] // see Table.Refuse
 
 	mu          sync.Mutex
 	periodBegan flowMark
 	lateSince   flowMark
-	latePeriods int // in a row
-	calmPeriods int // in a row
+	lastArrival flowMark // at the last tick that saw more bytes arrived
+	latePeriods int      // in a row
+	calmPeriods int      // in a row
 }
 
 // flowMark is the state of a Flow at some time.
@@ -59,6 +61,9 @@ func (f *Flow) Tick(trip time.Duration, silent bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	began, now := f.periodBegan, flowMark{time.Now(), f.queued.Load(), f.arrived.Load()}
+	if now.arrived > f.lastArrival.arrived {
+		f.lastArrival = now
+	}
 	if now.at.Sub(began.at) < max(flowPeriod, 2*trip) {
 		return
 	}
@@ -96,9 +101,12 @@ func (f *Flow) Full() bool {
 // Live reports whether there is a connection, and no sign of life is overdue.
 func (f *Flow) Live() bool { return f != nil && !f.silent.Load() }
 
-// TooFullFor reports whether a command that has so much time left is better refused than queued. It may have to queue
+// TooFullFor reports whether a command with that deadline is better refused than queued. It may have to queue
 // three times: on the way to its leader, to a follower, and back.
-func (f *Flow) TooFullFor(left time.Duration) bool { return 3*f.Delay() > max(left, 0) }
+func (f *Flow) TooFullFor(deadline time.Time) bool {
+	delay := f.Delay()
+	return delay > 0 && !deadline.IsZero() && 3*delay > time.Until(deadline)
+}
 
 // Delay estimates how long a new request would queue. It is 0 unless the link has been late for a while.
 func (f *Flow) Delay() time.Duration {
@@ -107,9 +115,12 @@ func (f *Flow) Delay() time.Duration {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	carried := f.arrived.Load() - f.lateSince.arrived
+	last := f.lastArrival // the link has been carrying the next request since then, which may be a long one
+	carried := last.arrived - f.lateSince.arrived
 	if f.latePeriods < rateAfter || carried < SmallBacklog { // one long request shows no rate
 		return 0
 	}
-	return time.Duration(float64(time.Since(f.lateSince.at)) * float64(f.Backlog()) / float64(carried))
+	perByte := float64(last.at.Sub(f.lateSince.at)) / float64(carried)
+	drained := last.at.Add(time.Duration(perByte * float64(f.queued.Load()-last.arrived)))
+	return max(time.Until(drained), 0)
 }

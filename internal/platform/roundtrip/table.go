@@ -127,3 +127,26 @@ func (t *Table) Flow(node ring.NodeID) *Flow {
 	defer t.mu.RUnlock()
 	return t.flows[node]
 }
+
+// Refuse notes that a write is refused because the link to node is too full, and returns the message for its caller.
+func (t *Table) Refuse(node ring.NodeID) string {
+	if f := t.Flow(node); f != nil {
+		f.refused.Store(new(time.Now()))
+	}
+	return "the link to node " + string(node) + " cannot keep up with the writes, so this one was not run: try again later, and write more slowly"
+}
+
+// Refusing returns the nodes whose links have had a write refused within that time.
+func (t *Table) Refusing(within time.Duration) (nodes []ring.NodeID) {
+	if t == nil {
+		return nil
+	}
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	for node, f := range t.flows {
+		if at := f.refused.Load(); at != nil && time.Since(*at) < within {
+			nodes = append(nodes, node)
+		}
+	}
+	return nodes
+}

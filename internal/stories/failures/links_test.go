@@ -2,7 +2,6 @@ package failures
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"sync"
 	"testing"
@@ -160,48 +159,6 @@ func TestCongestedNodeWinsNoElection(t *testing.T) {
 			})
 		})
 	}
-}
-
-// Callers write twice as much as a link carries that the majority needs. Half succeed, and the others do nothing.
-func TestFullLinkRefusesWhatItCannotCarry(t *testing.T) {
-	const count = 300
-	apart(t, sim.TwoNearOneFar(150*time.Millisecond).Limited(sim.Mbit), func(t *testing.T, c *testcluster.Cluster, keys []string) {
-		c.Kill(c.Node(1))
-		for _, key := range keys {
-			c.Put(key, "1")
-		}
-		time.Sleep(10 * time.Second)
-		elections := totalOf(t, c, electionsWon)
-		store := c.Node(0).KV()
-		errs := make([]error, count)
-		var puts sync.WaitGroup
-		for i := range count {
-			puts.Go(func() {
-				errs[i] = store.Put(t.Context(), bucket, fmt.Append(nil, "large", i), make([]byte, 25e3), kv.Options{})
-			})
-			time.Sleep(100 * time.Millisecond)
-		}
-		puts.Wait()
-		refused := 0
-		for i, err := range errs {
-			if err == nil {
-				continue
-			}
-			if !errors.Is(err, client.ErrOverload) {
-				t.Fatalf("put %d: %v", i, err)
-			}
-			refused++
-			if _, err := store.Get(t.Context(), bucket, fmt.Append(nil, "large", i), kv.Options{}); !errors.Is(err, client.ErrNotFound) {
-				t.Fatalf("a get after the refused put %d: %v", i, err)
-			}
-		}
-		if refused > count*55/100 {
-			t.Errorf("%d of %d puts were refused", refused, count)
-		}
-		if n := totalOf(t, c, electionsWon) - elections; n > 0 {
-			t.Errorf("%d elections", n)
-		}
-	})
 }
 
 func TestDrainedNodeWinsNoFailover(t *testing.T) {

@@ -1,7 +1,6 @@
 package exact
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
@@ -137,11 +136,7 @@ func (g *group) checkLinks(r *wire.Request) readiness {
 	c := g.core.Config()
 	voters := c.Members[:c.Voters()]
 	behindFullLink := func(m ring.Replica) bool {
-		if m.Node == g.Node || r.Deadline.IsZero() {
-			return false
-		}
-		flow := g.set.trips().Flow(m.Node)
-		return flow.Full() && flow.TooFullFor(time.Until(r.Deadline))
+		return m.Node != g.Node && g.set.trips().Flow(m.Node).TooFullFor(r.Deadline)
 	}
 	first := slices.IndexFunc(voters, behindFullLink)
 	if first < 0 {
@@ -157,8 +152,7 @@ func (g *group) checkLinks(r *wire.Request) readiness {
 	if inTime >= needed || !g.v.BeginsWork(r) {
 		return readiness{}
 	}
-	const text = "the link to node %s cannot keep up with the writes, so this one was not run: try again later, and write more slowly"
-	return readiness{refuseIt, wire.Overload, fmt.Sprintf(text, voters[first].Node)}
+	return readiness{refuseIt, wire.Overload, g.set.trips().Refuse(voters[first].Node)}
 }
 
 // waitsForLink reports whether the entries of q are better sent later. The follower gets heartbeats meanwhile, and other
