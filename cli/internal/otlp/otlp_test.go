@@ -209,7 +209,7 @@ func exportOne(t *testing.T, env string) {
 	}
 	e := newExporter(target, "n1", 1, slog.New(slog.DiscardHandler))
 	defer e.Close()
-	if _, err := e.post(t.Context(), []*span{{name: "query"}}); err != nil {
+	if _, err := e.post(t.Context(), []*span{{info: tracing.Info{Operation: "query"}}}); err != nil {
 		t.Log(err)
 	}
 }
