@@ -42,7 +42,7 @@ linters:
             - pkg: github.com/tidwall
               desc: btree and redcon are imported in vnodes only
         metrics:
-          files: ["$all", "!**/admin/internal/scrape/*.go", "!**/cli/**/*.go"]
+          files: ["$all", "!**/admin/internal/scrape/*.go", "!**/admin/ringcoreprom/*.go", "!**/stories/embedded/*_test.go", "!**/cli/**/*.go"]
           deny:
             - pkg: github.com/prometheus
               desc: Prometheus is imported in admin and the command line only

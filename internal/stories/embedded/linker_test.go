@@ -22,7 +22,7 @@ func (canary) NeverCalled() {}
 func TestLinkerDropsUnusedMethods(t *testing.T) {
 	canary{}.Called()
 	// The other tests of this package reach nodes, clients, workflows and the adapters.
-	runtime.KeepAlive((*ringcore.Node).Admin)
+	runtime.KeepAlive([]any{(*ringcore.Node).Admin, (*ringcore.Node).Shutdown})
 
 	path, err := os.Executable()
 	if err != nil {

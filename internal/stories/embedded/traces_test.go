@@ -159,6 +159,12 @@ func TestCallsAreChildrenOfTheirContexts(t *testing.T) {
 		span := s.want(1, "web", "web", "HTTP POST /v1/services/", command)[0]
 		s.wantAttributes(span, "status=Error", "ringcore.error=the till is stuck")
 
+		s.recorder.Reset()
+		mounted := n.AdminHandler("/ops/", func(*http.Request) (string, string, error) { return "ann", "admin", nil })
+		r := httptest.NewRequestWithContext(s.request("console"), "POST", "/ops/v1/services/shop/buy/k", strings.NewReader("1"))
+		mounted.ServeHTTP(httptest.NewRecorder(), r)
+		s.want(1, "console", "console", "HTTP POST /v1/services/", command)
+
 		s.Must(parcel.Start(t.Context(), n, "p", 0))
 		s.AwaitIdle()
 		s.want(1, "command shop/parcel", "task shop/work", "pack", "query shop/stock")
