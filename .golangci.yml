@@ -103,6 +103,12 @@ linters:
       - path: vnodes/host/(aliases\.go|internal/hosttest/)
         linters: [revive]
         text: exported
+      # This program stays as it was written for a release. A Tx remembers the errors that it drops.
+      - path: internal/tools/compat/acting/
+        linters: [errcheck]
+      # The manual's listings, pasted together for the tests of internal/tools/forever.
+      - path: _forever-\w+/(newsletter|nightly|signup|checkout|stock)\.go
+        linters: [gci, gofumpt, revive, unused]
       # vnodetest and ringcoretest are imported by tests.
       - path: (vnodes/vnodetest|vnodes/internal/storagetest|vnodes/host/internal/hosttest|internal/testkit|ringcoretest)/
         linters: [depguard]
@@ -120,7 +126,7 @@ formatters:
     - gofumpt
   settings:
     gci:
-      sections: [standard, default, localmodule]
+      sections: [standard, default, prefix(github.com/ringcore/ringcore)]
     gofumpt:
       module-path: github.com/ringcore/ringcore
       extra-rules: false

@@ -4,8 +4,9 @@ SHELL := bash
 GO ?= go
 export GO
 
-# Only these need more than Go: lint and fmt (golangci-lint), race (a C compiler), compat (python3), browser (Chromium).
+# Only these need more than Go: lint, fmt and release-check (golangci-lint), race (a C compiler), compat (python3), browser (Chromium).
 GOLANGCI_LINT ?= golangci-lint
+export GOLANGCI_LINT
 FUZZTIME ?= 10s
 
 .PHONY: help build test test-all test-slow race browser webapp release-check compat shake soak mutants fuzz bench cover lint fmt vuln docs dist deb clean
@@ -72,15 +73,8 @@ test-slow: ## run the tests of real processes, the tutorials, long stories, and 
 race: ## run the tests of concurrent code, and a story for each feature, under the race detector; STORIES=all LONG=1
 	@GOGC=400 internal/tools/jobs/race.sh $(default-heap) $(testflags)
 
-# Services are developed on Windows too, and arm has 32 bits. make dist builds the other systems.
-crossflags = -gcflags='all=-N -l -dwarf=false' -ldflags=-s
-
 release-check: ## run what .ci/run leaves for a release: cross-builds, the newest dependencies, all older releases, all stories under the race detector
-	CGO_ENABLED=0 GOOS=windows GOARCH=amd64 $(GO) build $(crossflags) ./...
-	CGO_ENABLED=0 GOOS=linux GOARCH=arm $(GO) build $(crossflags) ./...
-	internal/tools/outside/newest.sh
-	$(MAKE) compat NAME=all
-	$(MAKE) race STORIES=all
+	@internal/tools/jobs/release.sh
 
 browser: ## test the web console and the chat with headless Chromium and axe-core; SHOTS=1 saves every page in dist/screenshots
 	SHOTS=$(SHOTS) internal/tools/jobs/browser.sh
@@ -118,15 +112,15 @@ cover: ## write test coverage by function to dist/cover.txt
 	$(GO) tool cover -func=dist/cover.out >dist/cover.txt
 	@tail -1 dist/cover.txt
 
-lint: ## run golangci-lint, check imports and exported names, and that an external module builds and the mutants apply
+lint: ## run golangci-lint on all modules, check imports and exported names, and that an external module builds and the mutants apply
 	internal/tools/mutants/run.sh --check
 	internal/tools/floors/floors.sh
 	$(GO) run ./internal/tools/machinery
 	internal/tools/outside/build.sh
-	$(GOLANGCI_LINT) run ./...
+	internal/tools/jobs/lint.sh
 
 fmt: ## format the code
-	$(GOLANGCI_LINT) fmt ./...
+	internal/tools/jobs/lint.sh fmt
 
 vuln: ## look for known vulnerabilities; needs to reach vuln.go.dev, or VULNDB=<url>
 	$(GO) run golang.org/x/vuln/cmd/govulncheck@v1.11.0 $(if $(VULNDB),-db $(VULNDB)) ./...

@@ -62,6 +62,6 @@ func use(ctx context.Context, n *ringcore.Node) error {
 	if err != nil {
 		return err
 	}
-	defer c.Close()
+	defer func() { _ = c.Close() }()
 	return c.Put(ctx, "default", []byte("key"), []byte("value"), client.WriteOptions{})
 }

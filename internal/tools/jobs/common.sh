@@ -80,7 +80,7 @@ copy-into() {
 }
 
 # build-older COMMIT PROGRAM builds cmd/PROGRAM of a checkout as PROGRAM-COMMIT, for the tests.
-build-older() { "$GO" build -C "$work/$1" -trimpath -o "$RINGCORE_TEST_PROGRAMS/$2-$1" "./cmd/$2"; }
+build-older() { "$GO" build -C "$work/$1" -trimpath -ldflags=-s -o "$RINGCORE_TEST_PROGRAMS/$2-$1" "./cmd/$2"; }
 
 # build-lots builds the node with the services of internal/tools/bench/lots, for the tests.
 build-lots() { "$GO" build -o "$RINGCORE_TEST_PROGRAMS/lots" ./internal/tools/bench/lots/node; }

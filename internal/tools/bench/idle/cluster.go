@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && (amd64 || arm64)
 
 package main
 
@@ -94,7 +94,7 @@ func (c *cluster) stopNode(i int) {
 }
 
 func (c *cluster) stop() {
-	c.client.Close()
+	must("close the client", c.client.Close())
 	for i := range c.nodes {
 		c.stopNode(i)
 	}
@@ -167,9 +167,11 @@ func end(exit int, text string) {
 	processesMu.Lock() // for good: the first cause counts
 	fmt.Print(text)
 	for _, p := range processes {
-		p.Kill()
-		p.Wait()
+		_ = p.Kill() // it may have ended
+		_, _ = p.Wait()
 	}
-	os.RemoveAll(dir)
+	if err := os.RemoveAll(dir); err != nil {
+		fmt.Println(err)
+	}
 	os.Exit(exit)
 }

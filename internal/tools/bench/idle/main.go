@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && (amd64 || arm64)
 
 // Idle prints what services and partitions cost while they have little or nothing to do. It starts clusters of its own
 // binary on loopback, with default settings, and uses only API that release 7569c43 has. It needs Linux.

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && (amd64 || arm64)
 
 package main
 
@@ -85,13 +85,13 @@ func (u usage) plus(o usage) usage {
 func serve() {
 	http.HandleFunc("/usage", func(w http.ResponseWriter, _ *http.Request) {
 		var r syscall.Rusage
-		syscall.Getrusage(syscall.RUSAGE_SELF, &r)
+		must("read the usage", syscall.Getrusage(syscall.RUSAGE_SELF, &r))
 		u := usageOf(&r)
 		u.Goroutines = runtime.NumGoroutine()
-		json.NewEncoder(w).Encode(u)
+		_ = json.NewEncoder(w).Encode(u) // the caller notices
 	})
 	go func() { // ends with the program that has started it
-		io.Copy(io.Discard, os.Stdin)
+		_, _ = io.Copy(io.Discard, os.Stdin)
 		os.Exit(0)
 	}()
 	cli.Program{

@@ -62,7 +62,7 @@ func (c *cluster) start(place int) error {
 	if err != nil {
 		return err
 	}
-	defer log.Close()
+	defer func() { _ = log.Close() }()
 	server := fmt.Sprint("n", place+1)
 	cmd := exec.Command(*program, append(c.arguments(place), "--name", server, "--data-dir", c.dir+"/"+server)...)
 	cmd.Env = []string{} // no proxy, and no settings

@@ -72,7 +72,7 @@ func measure(ctx context.Context, title string) (result, error) {
 	if err != nil {
 		return result{}, err
 	}
-	defer os.RemoveAll(dir)
+	defer func() { _ = os.RemoveAll(dir) }()
 	c := &cluster{system: new(ringcore), dir: dir, logs: filepath.Join(*results, *name+"-"+title)}
 	if *name == "etcd" {
 		c.system = newEtcd()

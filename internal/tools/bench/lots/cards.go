@@ -11,7 +11,7 @@ import (
 	"github.com/ringcore/ringcore/workflow"
 )
 
-// ProviderEnv, if it is set, has a node run Cards in place of a Shop. It is the URL of the payment provider.
+// ProviderEnv is a variable that, if set, has a node run Cards in place of a Shop. It is the URL of the payment provider.
 const ProviderEnv = "LOTS_PROVIDER"
 
 // Purchase says what a run of Buy does before it charges the card.

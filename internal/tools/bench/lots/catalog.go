@@ -5,7 +5,7 @@ import (
 	"github.com/ringcore/ringcore/typed"
 )
 
-// CatalogsEnv, if it is set, has a node run the two catalogs.
+// CatalogsEnv is a variable that, if set, has a node run the two catalogs.
 const CatalogsEnv = "LOTS_CATALOGS"
 
 // Catalog names a service whose keys are indexed by their state, the name of a shelf.

@@ -9,7 +9,7 @@ import (
 	"github.com/ringcore/ringcore/workflow"
 )
 
-// FlowsEnv, if it is set, has a node run the service of Flows.
+// FlowsEnv is a variable that, if set, has a node run the service of Flows.
 const FlowsEnv = "LOTS_FLOWS"
 
 // Job is the argument and the result of a run and of each of its steps. Its JSON has about 150 bytes.

@@ -11,7 +11,7 @@ import (
 	"github.com/ringcore/ringcore/typed"
 )
 
-// MailEnv, if it is set, has a node run Mails. It is the URL that takes them.
+// MailEnv is a variable that, if set, has a node run Mails. It is the URL that takes them.
 const MailEnv = "LOTS_MAIL"
 
 // Post sends the mail of its key, for which the server needs the given time.

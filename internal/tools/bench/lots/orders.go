@@ -14,9 +14,9 @@ import (
 )
 
 const (
-	// BankEnv, if it is set, has a node run a Shop. It is the URL that takes the payments.
+	// BankEnv is a variable that, if set, has a node run a Shop. It is the URL that takes the payments.
 	BankEnv = "LOTS_BANK"
-	// GiftsEnv, if it is set, makes that the shop's second release.
+	// GiftsEnv is a variable that, if set, makes that the shop's second release.
 	GiftsEnv = "LOTS_GIFTS"
 )
 

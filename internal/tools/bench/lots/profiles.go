@@ -8,7 +8,7 @@ import (
 	"github.com/ringcore/ringcore/typed"
 )
 
-// ProfilesEnv, if it is set, has a node run the service of Profiles.
+// ProfilesEnv is a variable that, if set, has a node run the service of Profiles.
 const ProfilesEnv = "LOTS_PROFILES"
 
 // Visit adds to the visits of a profile, and returns their number.

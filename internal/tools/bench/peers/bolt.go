@@ -86,7 +86,7 @@ func writeBolt(path string, records int) (size int64, err error) {
 	if err != nil {
 		return 0, err
 	}
-	defer db.Close()
+	defer func() { _ = db.Close() }()
 	value := make([]byte, valueSize)
 	rand.Read(value)
 	for batch := range slices.Chunk(inKeyOrder(records), 10_000) {
@@ -110,7 +110,7 @@ func serveBolt(ctx context.Context, n *node) error {
 	if err != nil {
 		return err
 	}
-	defer db.Close()
+	defer func() { _ = db.Close() }()
 	get := func(key []byte) (value []byte, err error) {
 		err = db.View(func(tx *bbolt.Tx) error {
 			if value = bytes.Clone(tx.Bucket([]byte(bucket)).Get(key)); value == nil {

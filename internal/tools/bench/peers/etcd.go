@@ -68,3 +68,6 @@ func connectEtcd(ctx context.Context, c *cluster, ports []int) error {
 	c.target = t
 	return until(ctx, "etcd takes a put", func(ctx context.Context) bool { return t.Put(ctx, 0, []byte("k"), []byte("v")) == nil })
 }
+
+// port is the i-th port of node n.
+func (n *node) port(i, node int) int { return n.ports[i*3+node] }

@@ -102,7 +102,7 @@ func eachFile(dir string, do func(*os.File) error) error {
 		} else if err != nil {
 			return err
 		}
-		defer f.Close()
+		defer func() { _ = f.Close() }()
 		return do(f)
 	})
 }

@@ -32,7 +32,7 @@ func startProc(dir string, command []string) (*proc, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer log.Close()
+	defer func() { _ = log.Close() }()
 	out, err := p.cmd.StdoutPipe()
 	if err != nil {
 		return nil, err
@@ -114,7 +114,7 @@ func freePorts(n int) ([]int, error) {
 		if err != nil {
 			return nil, err
 		}
-		defer l.Close() // at the end, so that they are different ones
+		defer func() { _ = l.Close() }() // at the end, so that they are different ones
 		ports = append(ports, l.Addr().(*net.TCPAddr).Port)
 	}
 	return ports, nil

@@ -30,7 +30,7 @@ func (b *bench) redisWith(ctx context.Context, replicas, records int, syncs bool
 			return err
 		}
 		client := redis.NewClient(&redis.Options{Addr: c.addr, PoolSize: 512}) // a connection for each caller
-		c.target, c.close = redisTarget(client), func() { client.Close() }
+		c.target, c.close = redisTarget(client), func() { _ = client.Close() }
 		if err := until(ctx, "Redis has its replicas", func(ctx context.Context) bool {
 			return strings.Count(client.Info(ctx, "replication").Val(), "state=online") == replicas
 		}); err != nil {

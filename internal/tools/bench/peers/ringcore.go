@@ -133,7 +133,7 @@ func (c *cluster) connect(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	c.client, c.target, c.close = cl, bucketTarget(cl, bucket), func() { cl.Close() }
+	c.client, c.target, c.close = cl, bucketTarget(cl, bucket), func() { _ = cl.Close() }
 	return nil
 }
 

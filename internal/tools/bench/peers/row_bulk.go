@@ -72,7 +72,7 @@ func (c *cluster) program(records int, input string, command ...string) side {
 			if err != nil {
 				return sample{}, err
 			}
-			defer in.Close()
+			defer func() { _ = in.Close() }()
 			cmd.Stdin = in
 		}
 		began := time.Now()

@@ -30,7 +30,7 @@ func (b *bench) settle(ctx context.Context) error {
 
 func (b *bench) settleOnce(ctx context.Context, partitions int) (s sample, err error) {
 	c := &cluster{dir: filepath.Join(b.work, "settle")}
-	defer os.RemoveAll(c.dir)
+	defer func() { _ = os.RemoveAll(c.dir) }()
 	defer c.stop(os.Kill)
 	began := time.Now()
 	if err := b.startNode(ctx, c, "n1", "--partitions", strconv.Itoa(partitions)); err != nil {

@@ -28,9 +28,6 @@ type node struct {
 	dir    string
 }
 
-// port is the i-th port of node n.
-func (n *node) port(i, node int) int { return n.ports[i*3+node] }
-
 // serve runs one node until ctx ends.
 func serve(ctx context.Context, args []string) error {
 	if len(args) == 0 {

@@ -14,7 +14,7 @@ func openPebble() (Store, error) {
 	}
 	return func(values map[string][]byte) error {
 		batch := db.NewBatch()
-		defer batch.Close()
+		defer func() { _ = batch.Close() }()
 		for key, value := range values {
 			if err := batch.Set([]byte(key), value, nil); err != nil {
 				return err

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && (amd64 || arm64)
 
 // Command sustained is make bench NAME=sustained. It measures nodes whose data exceed their memory, each on a throttled
 // loop device. docs/maintainers/benchmarks.md describes the rows and the scale.
