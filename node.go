@@ -51,6 +51,7 @@ func (n *Node) Err() error { return n.inner().Err() }
 //   - shuts the servers down, which lets their requests finish;
 //   - closes the node.
 //
+// If ctx has a deadline, tasks delay the servers for at most three quarters of the time, and then finish beside the last requests.
 // If ctx ends, it stops waiting and closes everything, so do not pass the context that a stop signal has cancelled. It returns an
 // error if that has interrupted tasks or requests, and the error of a node that has stopped by itself.
 func (n *Node) Shutdown(ctx context.Context, servers ...*http.Server) error {

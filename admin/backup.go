@@ -260,7 +260,7 @@ func (a *api) getExport(w http.ResponseWriter, r *http.Request) {
 		if err := out.Flush(); err != nil {
 			return err
 		}
-		return http.NewResponseController(w).Flush()
+		return flushIfAble(w)
 	})
 	if err != nil && sent.IsZero() {
 		problem.Write(w, r, err)

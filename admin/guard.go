@@ -211,6 +211,14 @@ func (r *recorder) refuse(size int) error {
 // Unwrap lets http.ResponseController reach the connection.
 func (r *recorder) Unwrap() http.ResponseWriter { return r.ResponseWriter }
 
+// flushIfAble shows a download's reader that it goes on. A middleware's writer may be unable to, which must not end the download.
+func flushIfAble(w http.ResponseWriter) error {
+	if !httpguard.CanFlush(w) {
+		return nil
+	}
+	return http.NewResponseController(w).Flush()
+}
+
 // setReadDeadline sets the connection's read deadline; the zero time clears it. It does nothing for
 // writers without a connection.
 func setReadDeadline(w http.ResponseWriter, t time.Time) {

@@ -12,7 +12,7 @@ type migrator interface {
 
 // MigrateRequest begins a migration on the node that is asked, unless one runs there.
 type MigrateRequest struct {
-	Since time.Time `json:"since,omitzero"` // nor if one has ended there since then: to poll, pass the first answer's started
+	Since time.Time `json:"since,omitzero"` // if the node's last migration ended at or after this time, it is shown and no new one begins. To poll, pass the field started of the first answer
 }
 
 // MigrationView says how far the rewriting of a service's old values has come.

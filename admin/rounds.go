@@ -129,7 +129,7 @@ func (b *blockResponse) Write(p []byte) (int, error) {
 	n, err := b.w.Write(p)
 	if err == nil && time.Since(b.flushed) > time.Second {
 		b.flushed = time.Now()
-		err = http.NewResponseController(b.w).Flush()
+		err = flushIfAble(b.w)
 	}
 	return n, err
 }

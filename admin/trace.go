@@ -3,6 +3,7 @@ package admin
 import (
 	"cmp"
 	"net/http"
+	"strings"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/tracing"
@@ -20,7 +21,8 @@ func (a *api) trace(r *http.Request, pattern string) (traced *http.Request, end 
 	if parent == nil && !isData(pattern) {
 		return r, func(int) {}
 	}
-	span := a.Tracer.Start(parent, "HTTP "+r.Method+" "+pattern, wire.SpanInfo{Kind: kind, Partition: -1})
+	route := pattern[strings.Index(pattern, " ")+1:] // most patterns begin with a method
+	span := a.Tracer.Start(parent, "HTTP "+r.Method+" "+route, wire.SpanInfo{Kind: kind, Partition: -1})
 	end = func(int) {}
 	if span != nil {
 		end = func(status int) { span.End(codeOf(status)) }

@@ -244,6 +244,7 @@ func (s *service) onOverdue(tx *ringcore.Tx, _ none) (none, error) {
 	age := tx.Now().Sub(time.UnixMicro(t.Header.Started)).Round(time.Second)
 	t.Store.Warn("run_overdue", overdueReminder, fmt.Sprintf("has not ended after %v", age))
 	t.Header.Overdue = true
+	t.MuteTrace()
 	t.setOverdueTimer(overdueReminder)
 	return none{}, t.Store.Save()
 }

@@ -127,6 +127,7 @@ func (t *turn) hold(r *replay.Replay) {
 		}
 		t.TraceStop(&typed.Problem{Code: string(record.Held), Detail: reason})
 	}
+	t.MuteTrace()
 	t.Header.Held.Reason = reason
 	heldFor := t.Tx.Now().Sub(time.UnixMicro(t.Header.Held.Since))
 	pause := min(max(heldFor/10, leastHeldPause), mostHeldPause)
@@ -171,6 +172,7 @@ func (t *turn) restart(o record.Origin, args json.RawMessage) {
 		t.Header.Canceled = 0
 		t.Header.CanceledAt = nil
 	}
+	t.TraceRestart()
 	event.SetTimer(t.Tx, event.Resume(t.service.name), 0)
 }
 
@@ -196,6 +198,7 @@ func (t *turn) end(state record.State, value json.RawMessage, failure error) {
 	t.Header.Overdue = false
 	t.countEnd()
 	t.TraceStop(ended.Problem)
+	t.MuteTrace()
 	t.service.schedules.Report(t.Run, ended.Problem)
 	if t.Store.MayHave(record.OverdueTimer) {
 		t.Tx.Cancel(event.Overdue(t.service.name).Name)

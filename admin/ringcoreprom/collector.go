@@ -22,6 +22,9 @@ import (
 //	labelled := prometheus.WrapRegistererWith(prometheus.Labels{"node": n.Info().Name}, registry)
 //	labelled.MustRegister(ringcoreprom.Collector(n))
 //
+// Register each node once, and add no label that its metrics have, such as service, method or role; see
+// docs/reference/metrics.md. A registry notices either mistake only when it is scraped, and then reports an error.
+//
 // A node's metrics come and go, so this is an unchecked collector, which a registry cannot unregister. It collects nothing
 // once n is closed, so a node that is opened again can register in its place.
 func Collector(n *ringcore.Node) prometheus.Collector {

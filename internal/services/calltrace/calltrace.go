@@ -18,6 +18,8 @@ const (
 	Capability = "call-traces"
 	// Size is the length of an encoded Link.
 	Size = 1 + 55 + 2
+	// MaxRunDepth is where a run that starts or restarts begins another trace. It leaves room below maxDepth for the steps.
+	MaxRunDepth = 200
 
 	marker = 0xff
 	// maxDepth ends the trace of calls that go on for ever, such as a timer that sets itself again.
@@ -30,7 +32,20 @@ type Link struct {
 	depth  uint8 // 1 if a caller's command has made the call
 }
 
-// First returns the link for the calls that a caller's command or a run makes in span.
+// OfRun returns the link for the calls of a run, whose span is at that depth of its trace.
+func OfRun(span *wire.Trace, depth uint8) *Link {
+	return (&Link{Parent: *span, depth: depth}).Next(span)
+}
+
+// DepthIn returns the depth of l's call in the trace of span; 0 if it is no part of that trace. Either may be nil.
+func (l *Link) DepthIn(span *wire.Trace) uint8 {
+	if l == nil || span == nil || l.Parent.ID != span.ID {
+		return 0
+	}
+	return l.depth
+}
+
+// First returns the link for the calls that a caller's command makes in span.
 func First(span *wire.Trace) *Link { return (*Link)(nil).Next(span) }
 
 // Last reports whether the trace ends with l's call.

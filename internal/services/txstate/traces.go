@@ -5,12 +5,20 @@ package txstate
 type Traces interface {
 	// Traceparent returns the span of the command; "" unless it is traced.
 	Traceparent() string
-	// StartRunTrace returns the span for a new run to store; "" unless the run is traced.
-	StartRunTrace(RunStart) string
+	// StartRunTrace returns what a new run stores; zero unless the run is traced.
+	StartRunTrace(RunStart) RunTrace
 	// JoinRunTrace moves the rest of a command into the trace that its run has stored. It does nothing in a query.
-	JoinRunTrace(traceparent string)
-	// TraceRunStop records that the command's run has ended or is held. The command's further calls are not traced.
+	JoinRunTrace(RunTrace)
+	// TraceRunStop records that the command's run has ended or is held.
 	TraceRunStop(RunStop)
+	// MuteRunTrace keeps the command's further calls out of its run's trace.
+	MuteRunTrace()
+}
+
+// RunTrace is the place of a run in its trace.
+type RunTrace struct {
+	Span  string // as a traceparent header
+	Depth uint8  // the deferred calls that have led to the run, and its restarts
 }
 
 // RunStart describes a new run.

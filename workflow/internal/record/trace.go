@@ -2,6 +2,7 @@ package record
 
 import (
 	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/internal/services/calltrace"
 	"github.com/ringcore/ringcore/internal/services/txstate"
 	"github.com/ringcore/ringcore/typed"
 )
@@ -18,7 +19,20 @@ func (r Run) StartTrace(own bool) {
 	if mayBeTraced && r.Store.MayHave(StoredSignals) {
 		start.Signals = tracesOfSignals(r.Tx)
 	}
-	r.Header.Trace = tracesOf(r.Tx).StartRunTrace(start)
+	started := tracesOf(r.Tx).StartRunTrace(start)
+	r.Header.Trace = started.Span
+	r.Header.TraceDepth = started.Depth
+}
+
+// TraceRestart counts a Restart, so that a run which never ends does not extend one trace for ever.
+func (r Run) TraceRestart() {
+	if r.Header.Trace == "" {
+		return
+	}
+	r.Header.TraceDepth++
+	if r.Header.TraceDepth >= calltrace.MaxRunDepth {
+		r.StartTrace(true)
+	}
 }
 
 func tracesOfSignals(tx *ringcore.Tx) (traces []string) {
@@ -34,7 +48,14 @@ func tracesOfSignals(tx *ringcore.Tx) (traces []string) {
 // JoinTrace moves the rest of the command into the run's trace, if it has one.
 func (r Run) JoinTrace() {
 	if r.Header.Trace != "" {
-		tracesOf(r.Tx).JoinRunTrace(r.Header.Trace)
+		tracesOf(r.Tx).JoinRunTrace(txstate.RunTrace{Span: r.Header.Trace, Depth: r.Header.TraceDepth})
+	}
+}
+
+// MuteTrace precedes a timer for housekeeping, which would stretch the run's trace by days or for ever.
+func (r Run) MuteTrace() {
+	if r.Header.Trace != "" {
+		tracesOf(r.Tx).MuteRunTrace()
 	}
 }
 

@@ -72,7 +72,10 @@ func (t *txn) traceOfCalls() *calltrace.Link {
 	if trace == nil || t.Capability(calltrace.Capability) == 0 {
 		return nil
 	}
-	if t.deferred == nil || t.run != nil {
+	if t.run != nil {
+		return calltrace.OfRun(trace, t.run.depth)
+	}
+	if t.deferred == nil {
 		return calltrace.First(trace)
 	}
 	return t.deferred.Trace.Next(trace)

@@ -2,8 +2,10 @@ package slot
 
 import (
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/services/calltrace"
 	"github.com/ringcore/ringcore/internal/services/txstate"
 	"github.com/ringcore/ringcore/internal/tracing"
+	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
 )
 
 // This file implements txstate.Traces. The spans of a run:
@@ -17,6 +19,7 @@ import (
 type runTrace struct {
 	parent *wire.Trace // of the calls that the handler makes; nil if they are not traced
 	span   wire.Span   // ends with the handler; may be nil
+	depth  uint8       // see txstate.RunTrace
 }
 
 func (t *txn) Traceparent() string { return traceparent(t.trace) }
@@ -28,16 +31,22 @@ func traceparent(trace *wire.Trace) string {
 	return trace.String()
 }
 
-func (t *txn) StartRunTrace(start txstate.RunStart) string {
+func (t *txn) StartRunTrace(start txstate.RunStart) txstate.RunTrace {
+	cause := t.currentTrace()
 	t.leaveRunTrace(nil) // that of a run which this one replaces
 	if t.trace == nil && !start.OwnTrace {
-		return ""
+		return txstate.RunTrace{}
 	}
 	parent := t.trace
+	var depth uint8
+	if t.deferred != nil {
+		depth = t.deferred.Trace.DepthIn(parent)
+	}
 	var links []wire.Trace
-	if start.OwnTrace {
+	if start.OwnTrace || depth >= calltrace.MaxRunDepth {
 		parent = nil
-		links = appendLink(links, t.trace)
+		depth = 0
+		links = appendLink(links, cause)
 	}
 	for _, signal := range start.Signals {
 		links = appendLink(links, wire.ParseTrace(signal))
@@ -46,18 +55,19 @@ func (t *txn) StartRunTrace(start txstate.RunStart) string {
 	if span != nil {
 		parent = span.Trace()
 	}
-	t.run = &runTrace{parent: parent, span: span}
-	return traceparent(parent)
+	t.run = &runTrace{parent: parent, span: span, depth: depth}
+	return txstate.RunTrace{Span: traceparent(parent), Depth: depth}
 }
 
-func (t *txn) JoinRunTrace(stored string) {
-	parent := wire.ParseTrace(stored)
+func (t *txn) JoinRunTrace(stored txstate.RunTrace) {
+	parent := wire.ParseTrace(stored.Span)
 	if parent == nil || t.command == nil || t.run != nil {
 		return
 	}
-	t.run = &runTrace{parent: parent}
+	t.run = &runTrace{parent: parent, depth: stored.Depth}
 	hasSpanThere := t.deferred != nil && t.trace != nil && t.trace.ID == parent.ID
-	if !hasSpanThere {
+	isMutedTimer := t.deferred != nil && t.deferred.Kind == calls.Timer && t.trace == nil
+	if !hasSpanThere && !isMutedTimer {
 		t.run.span = t.startRunSpan(parent, "event", t.v.methodOf(t.handler.body), appendLink(nil, t.trace))
 	}
 }
@@ -73,7 +83,12 @@ func (t *txn) TraceRunStop(stop txstate.RunStop) {
 	if span := t.startRunSpan(t.run.parent, "run "+stop.State, stop.Workflow, nil); span != nil {
 		tracing.Finish(span, outcome)
 	}
-	t.run.parent = nil
+}
+
+func (t *txn) MuteRunTrace() {
+	if t.run != nil {
+		t.run.parent = nil
+	}
 }
 
 // leaveRunTrace follows each handler, with its error.
@@ -103,12 +118,12 @@ func (w *watchedHost) Traceparent() string {
 	return w.host.Traceparent()
 }
 
-func (w *watchedHost) StartRunTrace(start txstate.RunStart) string {
+func (w *watchedHost) StartRunTrace(start txstate.RunStart) txstate.RunTrace {
 	defer w.runner.Leave(w.runner.Enter())
 	return w.host.StartRunTrace(start)
 }
 
-func (w *watchedHost) JoinRunTrace(stored string) {
+func (w *watchedHost) JoinRunTrace(stored txstate.RunTrace) {
 	defer w.runner.Leave(w.runner.Enter())
 	w.host.JoinRunTrace(stored)
 }
@@ -116,4 +131,9 @@ func (w *watchedHost) JoinRunTrace(stored string) {
 func (w *watchedHost) TraceRunStop(stop txstate.RunStop) {
 	defer w.runner.Leave(w.runner.Enter())
 	w.host.TraceRunStop(stop)
+}
+
+func (w *watchedHost) MuteRunTrace() {
+	defer w.runner.Leave(w.runner.Enter())
+	w.host.MuteRunTrace()
 }

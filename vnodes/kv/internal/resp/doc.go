@@ -1,5 +1,5 @@
 // Package resp serves the Redis protocol. It turns commands into requests of a caller.Caller, and reaches whole
-// buckets through a [Store]. docs/kv/resp.md lists the commands.
+// buckets through a [Store]. docs/reference/redis.md lists the commands.
 //
 //	server.go                  accepting connections, and ending them without losing a request
 //	reader.go, reply.go        the protocol's encoding
