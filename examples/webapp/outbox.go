@@ -36,18 +36,17 @@ func (a *app) placeOrder(ctx context.Context, id string, order Order) error {
 
 // relay starts the runs in the outbox until ctx ends. Every instance of the shop runs one.
 func (a *app) relay(ctx context.Context) {
-	for {
-		err := a.relayNext(ctx)
+	for ctx.Err() == nil {
+		err := a.relayNext(context.WithoutCancel(ctx)) // a stop lets the row finish
 		if err == nil {
 			continue
 		}
-		if !errors.Is(err, pgx.ErrNoRows) && ctx.Err() == nil {
+		if !errors.Is(err, pgx.ErrNoRows) {
 			a.log.Warn("outbox not relayed", "err", err)
 		}
 		select {
 		case <-time.After(pollEvery):
 		case <-ctx.Done():
-			return
 		}
 	}
 }
