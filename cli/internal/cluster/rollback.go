@@ -122,15 +122,15 @@ func rollbackText(r *release.Rollback) string {
 	case len(r.Holds) > 0 && r.Held:
 		lines = append(lines, "the cluster uses nothing new that would prevent it, as with "+flag)
 	case len(r.Holds) > 0:
-		lines = append(lines, fmt.Sprintf("so that nothing new prevents it, start the nodes of release %d with %s", release.Current, flag))
+		lines = append(lines, fmt.Sprintf("to keep new features from preventing it, start the nodes of release %d with %s", release.Current, flag))
 	case r.Possible:
 		lines = append(lines, "no --hold is needed")
 	}
 	for _, advice := range r.Advice {
-		lines = append(lines, "before the rollback, "+advice)
+		lines = append(lines, "if you are going to roll back, "+advice)
 	}
 	if len(r.Holds) > 0 {
-		lines = append(lines, "start the old binary without those holds")
+		lines = append(lines, "when you roll back, start the old binary without --hold")
 	}
 	return strings.Join(lines, "\n")
 }

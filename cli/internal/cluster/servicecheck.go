@@ -53,7 +53,7 @@ func (a *app) newChecker(service string) (*check.Checker, error) {
 			return c, err
 		}
 	}
-	return nil, base.Usagef("run the command with the new binary of the program that has the service", "this binary has no typed service %q", service)
+	return nil, base.Usagef("run the command with a binary of the program that has the service", "this binary has no typed service %q", service)
 }
 
 // checkedCluster implements releasecheck.Cluster.
