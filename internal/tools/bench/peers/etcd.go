@@ -51,7 +51,7 @@ func connectEtcd(ctx context.Context, c *cluster, ports []int) error {
 	if err != nil {
 		return err
 	}
-	c.close = func() { client.Close() }
+	c.close = func() { _ = client.Close() }
 	t := load.Target{
 		Put: func(ctx context.Context, _ int, key, value []byte) error {
 			_, err := client.Put(ctx, string(key), string(value))
