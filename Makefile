@@ -4,7 +4,7 @@ SHELL := bash
 GO ?= go
 export GO
 
-# Only these need more than Go: lint, fmt and release-check (golangci-lint), race (a C compiler), compat (python3), browser (Chromium).
+# Only these need more than Go: lint and fmt (golangci-lint), race (a C compiler), compat (python3), browser (Chromium).
 GOLANGCI_LINT ?= golangci-lint
 export GOLANGCI_LINT
 FUZZTIME ?= 10s

@@ -3,9 +3,6 @@
 #
 #   lint.sh         lint, and check that each go.mod and go.sum is tidy
 #   lint.sh fmt     format
-#
-# The libraries that benchmarks compare with take minutes to compile. LINTED=<commit> saves that for the modules that have not
-# changed since a commit at which they passed. Those that import Ringcore are still checked against it, without the tag raft.
 set -euo pipefail
 cd "$(dirname "$0")/../../.."
 GO=${GO:-go}
@@ -17,21 +14,13 @@ inputs=(./testdata/outside ./testdata/older/*/)
 # other-modules lists the folders with a go.mod of their own. One at the top is a user's, from ringcore new.
 other-modules() { find examples internal -name go.mod -exec dirname {} \; | sort; }
 
-# These three work on the module of the current folder.
-is-unchanged() { [ -n "${LINTED:-}" ] && git diff --quiet "$LINTED" -- . 2>/dev/null && [ -z "$(git status --porcelain .)" ]; }
-imports-ringcore() { grep -q 'github.com/ringcore/ringcore v' go.mod; }
 check-tidy() { "$GO" mod tidy -diff || { echo "lint: run go mod tidy in $PWD" >&2 && return 1; }; }
 
 # lint-module FOLDER. The rules of depguard are about what Ringcore itself imports. The benchmarks need Linux.
 lint-module() (
 	cd "$1" || return
-	local tags=raft
-	if is-unchanged; then
-		imports-ringcore || { echo "$1: unchanged since $LINTED" && return; }
-		tags=
-	fi
 	printf '%s: ' "$1"
-	check-tidy && GOOS=linux "$GOLANGCI_LINT" run --disable depguard --build-tags "$tags" ./...
+	check-tidy && GOOS=linux "$GOLANGCI_LINT" run --disable depguard --build-tags raft ./...
 )
 
 if [ "${1:-}" = fmt ]; then

@@ -7,7 +7,6 @@ GO=${GO:-go}
 # The flags are those of .ci/run, so that both use the same compiled packages.
 GOFLAGS="$("$GO" env GOFLAGS) -trimpath"
 export GOFLAGS CGO_ENABLED=0
-PATH=$PATH:${XDG_CACHE_HOME:-$HOME/.cache}/ringcore-ci/golangci-lint-$(sed -n 's/^lint_version=//p' .ci/run)
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
@@ -42,7 +41,6 @@ in-idle-time() {
 	step cross-build windows amd64
 	step cross-build linux arm
 	step internal/tools/outside/newest.sh
-	step internal/tools/jobs/lint.sh
 }
 
 wait_for_the_clock=(jobs schedules)
