@@ -48,8 +48,11 @@ func encode[A any](c Codec, name string, args A) ([]byte, error) {
 // encodeIn is encode in a command. A failure is also a warning, since the handler may ignore it and commit.
 func encodeIn[A any](tx *ringcore.Tx, c Codec, name string, args A) ([]byte, error) {
 	var v any = args
-	values := storingOfArguments[A](c, v)
-	b, err := values.exact(tx, v, jsoncodec.MaxStoredDepth)
+	return encodeDeferred(tx, storingOfArguments[A](c, v), name, v)
+}
+
+func encodeDeferred(tx *ringcore.Tx, values storing, name string, args any) ([]byte, error) {
+	b, err := values.exact(tx, args, jsoncodec.MaxStoredDepth)
 	if err != nil {
 		location{}.warn(tx, notStored, name, "a deferred call of "+name+" was refused: "+err.Error())
 		return nil, unencodable(name, err)

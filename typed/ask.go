@@ -63,13 +63,17 @@ func (c Command[A, R]) takeAnswers(service, tag string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	switch or(c.Codec).(type) {
+	return headOfAnswer(c.Codec, c.Name, method, tag)
+}
+
+func headOfAnswer(c Codec, name string, method []byte, tag string) ([]byte, error) {
+	switch or(c).(type) {
 	case JSON:
 		return question.Head(method, tag), nil
 	case answerCodec:
 		return question.WithAnyCodec(question.Head(method, tag)), nil
 	}
-	return nil, badQuestion("%s has a Codec, and an answer travels as JSON: declare it without one, or with typed.AnswerCodec", c.Name)
+	return nil, badQuestion("%s has a Codec, and an answer travels as JSON: declare it without one, or with typed.AnswerCodec", name)
 }
 
 func badQuestion(format string, args ...any) error {

@@ -39,8 +39,12 @@ func (m Methods) Endpoints() []vnodes.Endpoint {
 }
 
 func newEndpoint[A, R any](kind vnodes.EndpointKind, name string, c Codec, o Options) vnodes.Endpoint {
+	return endpointFor(reflect.TypeFor[A](), reflect.TypeFor[R](), kind, name, c, o)
+}
+
+func endpointFor(args, reply reflect.Type, kind vnodes.EndpointKind, name string, c Codec, o Options) vnodes.Endpoint {
 	e := vnodes.Endpoint{
-		Name: name, Kind: kind, Args: reflect.TypeFor[A](), Reply: reflect.TypeFor[R](),
+		Name: name, Kind: kind, Args: args, Reply: reply,
 		Call: o.call("", wire.AppendBytes(nil, []byte(name))),
 	}
 	e.JSONBody = header.Header{Marks: header.JSON}.Wrap(e.Call.Body)

@@ -33,8 +33,10 @@ type parameter struct {
 	doubtsIfStored func() []jsoncodec.Doubt // those that hold only for a deferred call
 }
 
-func parameterOf[A any](c Codec) parameter {
-	t := reflect.TypeFor[A]()
+func parameterOf[A any](c Codec) parameter { return newParameter(reflect.TypeFor[A](), c) }
+
+// newParameter is not generic, or a binary would have a copy of it for each method.
+func newParameter(t reflect.Type, c Codec) parameter {
 	_, isJSON := or(c).(JSON)
 	zero := sync.OnceValue(func() []byte { return jsoncodec.ShapeFor(t).Zero(or(c)) })
 	doubts := sync.OnceValue(func() []jsoncodec.Doubt { return versionedArguments(t, c) })

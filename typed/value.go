@@ -30,7 +30,10 @@ import (
 //
 // It is for package workflow, and not for authors of services.
 func Encode[T any](tx *ringcore.Tx, c Codec, v T, replaces []byte) ([]byte, error) {
-	values := storingOf[T](or(c))
+	return encodeReplacing(tx, storingOf[T](or(c)), v, replaces)
+}
+
+func encodeReplacing(tx *ringcore.Tx, values storing, v any, replaces []byte) ([]byte, error) {
 	values.strict = true
 	b, err := values.exact(tx, v, jsoncodec.MaxDepth)
 	if err != nil {

@@ -4,6 +4,7 @@ package profiles
 
 import (
 	"bytes"
+	"compress/gzip"
 	"context"
 	"fmt"
 	"html"
@@ -99,7 +100,15 @@ func parsed(p *pprof.Profile) (*profile.Profile, error) {
 	if err := p.WriteTo(&b, 0); err != nil {
 		return nil, err
 	}
-	return profile.Parse(&b)
+	unzipped, err := gzip.NewReader(&b)
+	if err != nil {
+		return nil, err
+	}
+	data, err := io.ReadAll(unzipped)
+	if err != nil {
+		return nil, err
+	}
+	return profile.ParseUncompressed(data) // profile.Parse would link the parsers of other languages' formats
 }
 
 // CPU records a CPU profile, for 30 s by default.

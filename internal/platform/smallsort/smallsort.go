@@ -1,5 +1,5 @@
 // Package smallsort sorts like package slices, more slowly and with little machine code. Use it for reports and other
-// work off the path of requests: slices.SortFunc adds about 50 KB to every importer's binary for each type of struct.
+// work off the path of requests: slices.SortFunc adds about 30 KB to every importer's binary for each type of struct.
 package smallsort
 
 import (
