@@ -240,7 +240,7 @@ func TestMigrationRefusesRecordsThatAreNoState(t *testing.T) {
 		do(s, scatter, "ann", none{})
 		s.exits(base.ExitFailed, "service migrate till", "no key's state", "rewritten: 0")
 		s.exits(base.ExitFailed, "service migrate kv", "no typed service")
-		s.exits(base.ExitUsage, "service check shop", "new binary")
+		s.exits(base.ExitUsage, "service check shop", "binary of the program that has the service")
 	})
 }
 
