@@ -185,7 +185,7 @@ func (n *nested) Run(c *calls.Call) (failed, fatal error) {
 func (n *nested) run(c *calls.Call, trace *wire.Trace) (failed, fatal error) {
 	v := n.x.v
 	parent := &n.x.tx
-	t := &txn{v: v, command: n.x, log: parent.log, parent: parent, room: parent.room, deferred: c, trace: trace}
+	t := &txn{v: v, command: n.x, log: parent.log, room: parent.room, deferred: c, trace: trace}
 	t.writes, t.replaced = n.writes[:0], n.replaced[:0]
 	if c.Replaceable() {
 		t.freedCalls = 1 // enough for one call of any size

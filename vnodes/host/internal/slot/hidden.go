@@ -153,7 +153,7 @@ func (t *txn) Start(task []byte) error {
 		return wire.Errorf(wire.Refused, "service %s starts a task, and its vnode is no Tasker", t.v.Service.Name)
 	}
 	return t.withCalls(func(store calls.Store) error {
-		if t.parent != nil {
+		if t.deferred != nil {
 			store.Origin = t.command.origin
 		}
 		return tasks.Start(store, t.owner(), task)

@@ -21,8 +21,8 @@ func (t *txn) Scan(from []byte, descending bool, fn func(key []byte, r vnodes.Re
 		t.v.scansMaps.Store(true)
 		return storage.ErrWouldBlock
 	}
-	if t.parent != nil {
-		above.later = append(above.later, t.parent.writes...)
+	if t.deferred != nil {
+		above.later = append(above.later, t.parent().writes...)
 	}
 	records := func(from []byte, fn func(key []byte, r vnodes.Record) bool) error {
 		st, err := t.v.Store.get()

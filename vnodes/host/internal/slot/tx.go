@@ -25,7 +25,6 @@ type txn struct {
 	handle    bridge.Tx[vnodes.Record]
 	v         *Vnode
 	command   *running     // nil in a query or coverage call
-	parent    *txn         // of a deferred command: the command that it is a part of
 	stop      func() error // in a coverage call: reports that the caller has gone
 	writes    []storage.Write
 	replaced  []vnodes.Stamp   // replaced[i] is the stamp that writes[i] replaces
@@ -48,6 +47,9 @@ type txn struct {
 
 	freedCalls int // see calls.Store.Freed
 }
+
+// parent returns the txn of the command that a deferred command is a part of.
+func (t *txn) parent() *txn { return &t.command.tx }
 
 // room says whether a command's writes need free space, and have it.
 type room uint8
@@ -128,8 +130,8 @@ func (t *txn) Held(key []byte) (vnodes.Record, bool, error) {
 
 // stored is Held without t's own writes.
 func (t *txn) stored(key []byte) (vnodes.Record, bool, error) {
-	if t.parent != nil {
-		if w := t.parent.written(key); w != nil {
+	if t.deferred != nil {
+		if w := t.parent().written(key); w != nil {
 			return vnodes.Record{Stamp: w.Record.Stamp, Flags: w.Record.Flags, Value: bytes.Clone(w.Record.Value)}, true, nil
 		}
 	}
@@ -184,12 +186,12 @@ func (t *txn) indexed(key []byte) *storage.Write {
 const stopEvery = 256
 
 func (t *txn) Ascend(from []byte, fn func(key []byte, r vnodes.Record) bool) error {
-	if t.parent != nil { // the commands before it in the batch count as stored
+	if t.deferred != nil { // the commands before it in the batch count as stored
 		var before Overlay
-		if _, err := before.Add(0, storage.AppendWrites(nil, t.parent.writes)); err != nil {
+		if _, err := before.Add(0, storage.AppendWrites(nil, t.parent().writes)); err != nil {
 			return err
 		}
-		return before.ascend(t.parent.Ascend, from, fn)
+		return before.ascend(t.parent().Ascend, from, fn)
 	}
 	if t.command != nil {
 		t.v.awaitEarlierWrites() // it may be rebuilding its fields
