@@ -27,7 +27,7 @@ type testDatabase struct {
 func startPostgres(t *testing.T) *testDatabase {
 	t.Helper()
 	bin := postgresPrograms(t)
-	dir, err := os.MkdirTemp("/tmp", "webapp") // the path of a socket must be short
+	dir, err := os.MkdirTemp("/tmp", "webapp") //nolint:usetesting // the path of a socket must be short
 	must(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	command := func(name string, args ...string) *exec.Cmd {
