@@ -83,8 +83,10 @@ func TestConsoleRuns(t *testing.T) {
 
 	p.visit("runs")
 	p.click(one("input[name=page]"))
+	p.until("can cancel", "Boolean(window.cancelButton = "+find("button", "Cancel selected…")+")")
 	p.click(find("button", "Select all 34 that match"))
-	p.click(find("button", "Cancel selected…"))
+	p.has(".selection", "All 34 selected")
+	p.click("cancelButton") // it must not have become another button
 	p.confirm("Cancel 27 runs")
 	p.has(".tiles", "27 canceled")
 	p.accessible("outcomes")

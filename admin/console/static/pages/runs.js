@@ -134,12 +134,14 @@ function selectionBar(app, service, page, chosen, choose) {
   const done = (report) => change(app, { report, all: false, keys: new Set() });
   const ask = (name) => app.act(null, async () => confirmMany(app, service, name, all ? await readAll(filter) : chosen, done));
   const offered = Object.entries(verbs).filter(([, verb]) => (all && !filter.state) || chosen.some(verb.fits));
+  // Without its key, a button could turn into another one under the pointer or the focus.
+  const verbButton = ([name, verb]) => ({ ...button(verb.label + " selected…", () => ask(name), verb.kind === "danger" ? "small danger" : "small"), key: name });
   return h("div", { key: "selection", class: "toolbar selection" },
     h("label", { class: "run-key" },
       h("input", { type: "checkbox", name: "page", checked: wholePage, indeterminate: chosen.length > 0 && !wholePage, onChange: (e) => choose(e.target.checked ? page.runs : []) }),
       all ? `All ${total}selected` : chosen.length > 0 ? `${chosen.length} selected` : "Select runs to wake, retry or cancel"),
     wholePage && !all && (page.next || app.params.has("after")) && button(`Select all ${total}that match`, () => change(app, { all: true }), "small quiet"),
-    offered.map(([name, verb]) => button(verb.label + " selected…", () => ask(name), verb.kind === "danger" ? "small danger" : "small")));
+    offered.map(verbButton));
 }
 
 /** readAll comes before the first change, since a run that changes moves to another page. */
