@@ -113,7 +113,8 @@ func serveBolt(ctx context.Context, n *node) error {
 	defer func() { _ = db.Close() }()
 	get := func(key []byte) (value []byte, err error) {
 		err = db.View(func(tx *bbolt.Tx) error {
-			if value = bytes.Clone(tx.Bucket([]byte(bucket)).Get(key)); value == nil {
+			value = bytes.Clone(tx.Bucket([]byte(bucket)).Get(key))
+			if value == nil {
 				return errMissing
 			}
 			return nil

@@ -116,6 +116,8 @@ func (c *cluster) awaitIdle(ctx context.Context) error {
 
 // side is a load on the cluster's records.
 func (c *cluster) side(l load.Load) side {
-	l.Target, l.Keys, l.Sizes = c.target, c.records, load.Size(c.size)
+	l.Target = c.target
+	l.Keys = c.records
+	l.Sizes = load.Size(c.size)
 	return side{c, func(ctx context.Context, d time.Duration) (sample, error) { return runLoad(ctx, l, d) }}
 }

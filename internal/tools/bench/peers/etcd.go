@@ -20,7 +20,9 @@ func init() { peers["etcd"] = peer{serveEtcd, connectEtcd} }
 
 func serveEtcd(ctx context.Context, n *node) error {
 	cfg := embed.NewConfig()
-	cfg.Name, cfg.Dir, cfg.LogLevel = fmt.Sprint("n", n.number), n.dir, "error"
+	cfg.Name = fmt.Sprint("n", n.number)
+	cfg.Dir = n.dir
+	cfg.LogLevel = "error"
 	peer := func(node int) url.URL { return url.URL{Scheme: "http", Host: at(n.port(0, node))} }
 	cfg.ListenPeerUrls = []url.URL{peer(n.number)}
 	cfg.AdvertisePeerUrls = cfg.ListenPeerUrls

@@ -140,7 +140,9 @@ func (b *bench) release() {
 	if err := os.RemoveAll(b.work); err != nil {
 		note("%v", err)
 	}
-	b.work, b.cleanups, b.clusters = "", nil, map[string]*cluster{}
+	b.work = ""
+	b.cleanups = nil
+	b.clusters = map[string]*cluster{}
 }
 
 func parse(args []string) (b *bench, err error) {

@@ -133,7 +133,9 @@ func (c *cluster) connect(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	c.client, c.target, c.close = cl, bucketTarget(cl, bucket), func() { _ = cl.Close() }
+	c.client = cl
+	c.target = bucketTarget(cl, bucket)
+	c.close = func() { _ = cl.Close() }
 	return nil
 }
 

@@ -67,7 +67,8 @@ func (c *cluster) program(records int, input string, command ...string) side {
 	return side{c, func(ctx context.Context, _ time.Duration) (_ sample, err error) {
 		var said bytes.Buffer
 		cmd := exec.CommandContext(ctx, command[0], command[1:]...)
-		if cmd.Stderr = &said; input != "" {
+		cmd.Stderr = &said
+		if input != "" {
 			in, err := os.Open(input)
 			if err != nil {
 				return sample{}, err

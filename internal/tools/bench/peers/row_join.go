@@ -102,7 +102,9 @@ func (b *bench) moves(ctx context.Context, prepare, stage func(*cluster) error) 
 		if err := errors.Join(err, os.RemoveAll(copies)); err != nil {
 			return err
 		}
-		before, during, copying = append(before, quiet), append(during, moved), append(copying, copied)
+		before = append(before, quiet)
+		during = append(during, moved)
+		copying = append(copying, copied)
 	}
 	seconds := func(s sample) float64 { return s.elapsed.Seconds() }
 	b.report.compare("seconds until healthy, to a cold copy of the files", goal{Most: 1.5}, seconds, during, copying)

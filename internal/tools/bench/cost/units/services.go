@@ -70,7 +70,9 @@ func onEdit(tx *ringcore.Tx, c *cart, e change) (count, error) {
 	for i := len(c.Lines); i < e.Lines; i++ { // 100 bytes each
 		c.Lines = append(c.Lines, line{SKU: fmt.Sprintf("SKU-%08d", i), Title: "Stoneware mug, blue, 350 ml", Quantity: 1, Cents: 1299})
 	}
-	c.Owner, c.Status, c.Changed = string(tx.Key()), e.Status, tx.Now()
+	c.Owner = string(tx.Key())
+	c.Status = e.Status
+	c.Changed = tx.Now()
 	c.Version++
 	c.Lines[c.Version%len(c.Lines)].Quantity = e.Quantity
 	return count{c.Version}, nil
