@@ -131,6 +131,7 @@ type Config struct {
 	Failpoint func(wire.Failpoint) error
 
 	// OneMachine shortens timeouts for nodes that share a machine, as in tests and dev clusters.
+	// It also makes "0" the default of DiskLow.
 	OneMachine bool
 }
 

@@ -234,7 +234,11 @@ func (c *Config) checkAddrs() error {
 
 // diskThresholds parses DiskLow and DiskCritical.
 func (c *Config) diskThresholds() (low, critical storage.Mark, err error) {
-	low, err = storage.ParseMark(c.DiskLow)
+	lowText := c.DiskLow
+	if c.OneMachine {
+		lowText = cmp.Or(lowText, "0") // the nodes share a disk, so no other has more room
+	}
+	low, err = storage.ParseMark(lowText)
 	if err == nil {
 		critical, err = storage.ParseMark(c.DiskCritical)
 	}

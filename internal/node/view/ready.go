@@ -125,7 +125,7 @@ func spaceDetail(s *storage.Space) string {
 	text := fmt.Sprintf("%d of %d MiB free; low below %d, critical below %d", mib(s.Free), mib(s.Total), mib(s.Low), mib(s.Critical))
 	switch s.Level {
 	case storage.Low:
-		return text + ": partitions that would move here are refused; make room"
+		return text + ": partitions that would move here are refused; make room, or restart with a smaller --disk-low"
 	case storage.Critical:
 		return text + ": writes and partitions that would move here are refused, reads go on; make room, or let another node join and take partitions"
 	}

@@ -152,3 +152,20 @@ func TestConversionWithAFullDisk(t *testing.T) {
 		})
 	}
 }
+
+// A developer's disk is often nearly full, and dev clusters and tests must still get their replicas.
+func TestOneMachineIsHealthyOnALowDisk(t *testing.T) {
+	simulate(t, 1, node.Config{OneMachine: true}, func(t *testing.T, c *cluster) {
+		c.Fill(32, "v")
+		n2 := c.Join()
+		c.Settle()
+		c.Machine(n2).SetDisk(func(d *sim.Disk) { d.Free = sim.DiskSize / 12 })
+		await(t, "n2 measures its disk", func() (any, bool) {
+			st, _ := n2.Parts().Vnodes.Stats()
+			return st.Space, st.Space.Free == sim.DiskSize/12
+		})
+		c.Join()
+		c.Settle()
+		c.AwaitHealthy()
+	})
+}
