@@ -13,9 +13,9 @@ func withName(name string, args []byte) []byte { return header.Header{}.Call(nam
 
 // storingOfArguments returns the storing of args. A caller that declares them as any says nothing about the type that
 // the method reads, so the type of the value counts.
-func storingOfArguments[A any](c Codec, args any) storing {
-	values := storingOf[A](or(c))
-	if values.codec == nil && args != nil && values.shape.Type() == reflect.TypeFor[any]() {
+func storingOfArguments(declared reflect.Type, c Codec, args any) storing {
+	values := newStoring(jsoncodec.ShapeFor(declared), or(c))
+	if values.codec == nil && args != nil && declared == reflect.TypeFor[any]() {
 		values.shape = jsoncodec.ShapeFor(reflect.TypeOf(args))
 	}
 	return values
@@ -25,7 +25,10 @@ func storingOfArguments[A any](c Codec, args any) storing {
 // The nodes have warned of unexported fields. Only a command fails for a struct of nothing else: the other kinds write nothing.
 func callBody[A any](kind string, c Codec, name string, args A) ([]byte, error) {
 	var v any = args
-	values := storingOfArguments[A](c, v)
+	return encodeSent(kind, storingOfArguments(reflect.TypeFor[A](), c, v), name, v)
+}
+
+func encodeSent(kind string, values storing, name string, v any) ([]byte, error) {
 	b, err := values.marshal(v)
 	if err != nil {
 		return nil, unencodable(name, err)
@@ -48,7 +51,7 @@ func encode[A any](c Codec, name string, args A) ([]byte, error) {
 // encodeIn is encode in a command. A failure is also a warning, since the handler may ignore it and commit.
 func encodeIn[A any](tx *ringcore.Tx, c Codec, name string, args A) ([]byte, error) {
 	var v any = args
-	return encodeDeferred(tx, storingOfArguments[A](c, v), name, v)
+	return encodeDeferred(tx, storingOfArguments(reflect.TypeFor[A](), c, v), name, v)
 }
 
 func encodeDeferred(tx *ringcore.Tx, values storing, name string, args any) ([]byte, error) {

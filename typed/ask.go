@@ -28,7 +28,7 @@ func (c Command[A, R]) Ask(tx *ringcore.Tx, key string, args A, answered Taker[A
 	if err != nil {
 		return err
 	}
-	cmd, err := c.withOnce(encodeIn(tx, c.Codec, c.Name, args))
+	cmd, err := c.untyped().withOnce(encodeIn(tx, c.Codec, c.Name, args))
 	if err != nil {
 		return err
 	}
@@ -56,6 +56,10 @@ func answerHead[A any](tx *ringcore.Tx, answered Taker[A], tag string) ([]byte, 
 
 // takeAnswers returns the head of an answer, if c can take the answers to the questions of a service.
 func (c Command[A, R]) takeAnswers(service, tag string) ([]byte, error) {
+	return c.untyped().takeAnswers(service, tag)
+}
+
+func (c *untypedCommand) takeAnswers(service, tag string) ([]byte, error) {
 	if c.Service != service {
 		return nil, badQuestion("%s belongs to service %q, and an answer goes to the key that asks: pass a command of service %q", c.Name, c.Service, service)
 	}
@@ -82,18 +86,17 @@ func badQuestion(format string, args ...any) error {
 
 // encodeAsked encodes the reply of a command that was asked. It goes without what may be a cache, unless the asker has
 // an AnswerCodec, as a workflow has: that gets the whole value, or learns what is missing.
-func encodeAsked[R any](tx *ringcore.Tx, c Codec, reply R) ([]byte, error) {
-	whole, lost := Encode(tx, c, reply, nil)
+func encodeAsked(tx *ringcore.Tx, values storing, reply any) ([]byte, error) {
+	whole, lost := encodeReplacing(tx, values, reply, nil)
 	if lost == nil {
 		return whole, nil
 	}
-	values := storingOf[R](or(c))
 	remains, err := values.outcome(tx, reply)
 	switch {
 	case err != nil, !tx.Memo().AnyCodec:
 		return remains, err
 	case values.codec == nil:
-		return wrapDamaged(reply, lost)
+		return wrapDamaged(values.shape.Type(), reply, lost)
 	}
 	return nil, lost
 }

@@ -22,13 +22,13 @@ type damaged struct {
 // damagedPrefix is of the same form as encodedPrefix.
 const damagedPrefix = `[0,"typed.damaged",`
 
-// wrapDamaged returns the value of an answer for result, unless that has no JSON at all.
-func wrapDamaged[R any](result R, why error) ([]byte, error) {
+// wrapDamaged returns the value of an answer for a result of type t, unless that has no JSON at all.
+func wrapDamaged(t reflect.Type, result any, why error) ([]byte, error) {
 	remains, err := JSON{}.Marshal(result)
 	if err != nil {
 		return nil, err
 	}
-	text, err := json.Marshal(damaged{Why: why.Error(), Remains: remains, Doubted: doubtful(reflect.TypeFor[R]())})
+	text, err := json.Marshal(damaged{Why: why.Error(), Remains: remains, Doubted: doubtful(t)})
 	return slices.Concat([]byte(damagedPrefix), text, []byte("]")), err
 }
 

@@ -1,6 +1,7 @@
 package typed
 
 import (
+	"reflect"
 	"time"
 
 	"github.com/ringcore/ringcore"
@@ -15,7 +16,7 @@ import (
 // After the last try, or at once after a [Permanent] error, the message is parked (dead-lettered) until an operator
 // retries or drops it.
 func (c Command[A, R]) Send(tx *ringcore.Tx, key string, args A) error {
-	body, err := c.withOnce(encodeIn(tx, c.Codec, c.Name, args))
+	body, err := c.untyped().withOnce(encodeIn(tx, c.Codec, c.Name, args))
 	if err != nil {
 		return err
 	}
@@ -26,7 +27,7 @@ func (c Command[A, R]) Send(tx *ringcore.Tx, key string, args A) error {
 // At sets a timer: the command runs for the key of tx, exactly once and not before when. It replaces that key's timer
 // of the same name, and tx.Cancel(name) deletes it. Failures are as with Send.
 func (c Command[A, R]) At(tx *ringcore.Tx, name string, when time.Time, args A) error {
-	body, err := c.withOnce(own(tx, c.Service, c.Codec, c.Name, args))
+	body, err := c.untyped().withOnce(own(tx, c.Service, c.Codec, c.Name, args))
 	if err != nil {
 		return err
 	}
@@ -59,8 +60,12 @@ type commandName struct{ service, name string }
 func (c Command[A, R]) fullName() commandName { return commandName{c.Service, c.Name} }
 
 func (c Command[A, R]) take(service string, args A) ([]byte, error) {
+	return c.untyped().take(service, reflect.TypeFor[A](), args)
+}
+
+func (c *untypedCommand) take(service string, declared reflect.Type, args any) ([]byte, error) {
 	if c.Service != service {
 		return nil, ringcore.Errorf(ringcore.CodeBadRequest, "%s belongs to service %q, and must belong to that of its task, %q", c.Name, c.Service, service)
 	}
-	return c.withOnce(encode(c.Codec, c.Name, args))
+	return c.withOnce(encodeDeferred(nil, storingOfArguments(declared, c.Codec, args), c.Name, args))
 }

@@ -55,8 +55,8 @@ func endpointFor(args, reply reflect.Type, kind vnodes.EndpointKind, name string
 	return e
 }
 
-func (c Command[A, R]) endpoint() vnodes.Endpoint {
-	e := newEndpoint[A, R](vnodes.CommandEndpoint, c.Name, c.Codec, c.Options)
+func (c *untypedCommand) endpoint(args, reply reflect.Type) vnodes.Endpoint {
+	e := endpointFor(args, reply, vnodes.CommandEndpoint, c.Name, c.Codec, c.Options)
 	e.Internal = c.Internal
 	e.Public = c.Public
 	e.Once = header.WithOnce
@@ -66,8 +66,8 @@ func (c Command[A, R]) endpoint() vnodes.Endpoint {
 	return e
 }
 
-func (q Query[A, R]) endpoint() vnodes.Endpoint {
-	e := newEndpoint[A, R](vnodes.QueryEndpoint, q.Name, q.Codec, q.Options)
+func (q *untypedQuery) endpoint(args, reply reflect.Type) vnodes.Endpoint {
+	e := endpointFor(args, reply, vnodes.QueryEndpoint, q.Name, q.Codec, q.Options)
 	e.Public = q.Public
 	return e
 }

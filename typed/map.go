@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"reflect"
 	"time"
 
 	"github.com/ringcore/ringcore"
@@ -38,23 +39,28 @@ func (m Map[V]) Of(bucket, key string) Map[V] {
 	return m
 }
 
-func (m Map[V]) in(tx *ringcore.Tx) ringcore.Map {
+// untypedMap has the methods of a Map that need no type parameter, like untypedCommand.
+type untypedMap Map[struct{}]
+
+func (m untypedMap) in(tx *ringcore.Tx) ringcore.Map {
 	if m.owner != "" {
 		return tx.Map(m.Name).Of(m.bucket, []byte(m.owner))
 	}
 	return tx.Map(m.Name)
 }
 
-func (m Map[V]) at(key string) location { return location{inMap: true, mapName: m.Name, key: key} }
+func (m untypedMap) at(key string) location { return location{inMap: true, mapName: m.Name, key: key} }
 
 // Get returns the value under key; false if there is none.
 func (m Map[V]) Get(tx *ringcore.Tx, key string) (v V, ok bool, err error) {
-	b, ok := m.in(tx).Get([]byte(key))
+	b, ok := untypedMap(m).get(tx, key)
 	if ok {
 		v, ok = m.decode(tx, key, b)
 	}
 	return v, ok, tx.Err()
 }
+
+func (m untypedMap) get(tx *ringcore.Tx, key string) ([]byte, bool) { return m.in(tx).Get([]byte(key)) }
 
 // Put stores v under key, without an expiry.
 func (m Map[V]) Put(tx *ringcore.Tx, key string, v V) error {
@@ -63,7 +69,11 @@ func (m Map[V]) Put(tx *ringcore.Tx, key string, v V) error {
 
 // PutUntil stores v under key until a time, such as tx.Now().Add(time.Hour). The zero time stands for never.
 func (m Map[V]) PutUntil(tx *ringcore.Tx, key string, v V, expires time.Time) error {
-	b, err := storingOf[V](m.Codec).encode(tx, m.at(key), v)
+	return untypedMap(m).put(tx, storingOf[V](m.Codec), key, v, expires)
+}
+
+func (m untypedMap) put(tx *ringcore.Tx, values storing, key string, v any, expires time.Time) error {
+	b, err := values.encode(tx, m.at(key), v)
 	if errors.Is(err, errWouldLose) {
 		tx.Fail(err)
 	} else if err != nil {
@@ -75,24 +85,24 @@ func (m Map[V]) PutUntil(tx *ringcore.Tx, key string, v V, expires time.Time) er
 
 // Delete deletes the value under key, if there is one.
 func (m Map[V]) Delete(tx *ringcore.Tx, key string) error {
-	m.in(tx).Delete([]byte(key))
+	untypedMap(m).in(tx).Delete([]byte(key))
 	return tx.Err()
 }
 
 // DeleteRange deletes a range of any size, at once for all readers.
 func (m Map[V]) DeleteRange(tx *ringcore.Tx, from, to string) error {
-	m.in(tx).DeleteRange([]byte(from), []byte(to))
+	untypedMap(m).in(tx).DeleteRange([]byte(from), []byte(to))
 	return tx.Err()
 }
 
 // Ascend returns the entries of a range, the lowest key first. A failure ends the loop; see Tx.Err.
 func (m Map[V]) Ascend(tx *ringcore.Tx, from, to string) iter.Seq2[string, V] {
-	return m.decodeAll(tx, m.in(tx).Ascend([]byte(from), []byte(to)))
+	return m.decodeAll(tx, untypedMap(m).in(tx).Ascend([]byte(from), []byte(to)))
 }
 
 // Descend is like Ascend, but returns the highest key first.
 func (m Map[V]) Descend(tx *ringcore.Tx, from, to string) iter.Seq2[string, V] {
-	return m.decodeAll(tx, m.in(tx).Descend([]byte(from), []byte(to)))
+	return m.decodeAll(tx, untypedMap(m).in(tx).Descend([]byte(from), []byte(to)))
 }
 
 func (m Map[V]) decodeAll(tx *ringcore.Tx, entries iter.Seq2[[]byte, []byte]) iter.Seq2[string, V] {
@@ -107,8 +117,12 @@ func (m Map[V]) decodeAll(tx *ringcore.Tx, entries iter.Seq2[[]byte, []byte]) it
 }
 
 func (m Map[V]) decode(tx *ringcore.Tx, key string, b []byte) (v V, ok bool) {
-	values := storingOf[V](m.Codec)
-	suspect, err := values.shape.Unmarshal(values.codec, b, &v)
+	ok = untypedMap(m).decode(tx, storingOf[V](m.Codec), key, b, &v)
+	return v, ok
+}
+
+func (m untypedMap) decode(tx *ringcore.Tx, values storing, key string, b []byte, into any) bool {
+	suspect, err := values.shape.Unmarshal(values.codec, b, into)
 	if err == nil && values.isOld(b) {
 		values.noteUpgraded(tx, m.at(key), b)
 	}
@@ -118,8 +132,9 @@ func (m Map[V]) decode(tx *ringcore.Tx, key string, b []byte) (v V, ok bool) {
 	if errors.Is(err, jsoncodec.ErrNewer) {
 		tx.Fail(err)
 	} else if err != nil {
+		v := reflect.ValueOf(into).Elem().Interface()
 		m.at(key).warn(tx, jsoncodec.UndecodableKind, "", fmt.Sprintf("a stored %T: %v%s", v, err, jsoncodec.UndecodableAdvice))
 		tx.Fail(ringcore.Errorf(wire.ServiceError, "the value under %q in the map %q is no %T: %v", key, m.Name, v, err))
 	}
-	return v, err == nil
+	return err == nil
 }

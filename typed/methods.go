@@ -179,6 +179,8 @@ func (m BlindMethods) Blind(cmd []byte) bool {
 }
 
 // by makes a function of bytes of fn.
+//
+//go:noinline // for a smaller binary
 func by[A, R any](c Codec, fn func(*ringcore.Tx, A) (R, error)) func(*ringcore.Tx, []byte) ([]byte, error) {
 	replies := storingOf[R](or(c))
 	return func(tx *ringcore.Tx, body []byte) ([]byte, error) {
@@ -190,12 +192,17 @@ func by[A, R any](c Codec, fn func(*ringcore.Tx, A) (R, error)) func(*ringcore.T
 		if err != nil {
 			return nil, err
 		}
-		warnOfCopies(tx)
-		if tx != nil && tx.Memo().Asked { // the answer is stored
-			return encodeAsked(tx, c, reply)
-		}
-		return replies.reply(tx, reply)
+		return encodeReply(tx, replies, reply)
 	}
+}
+
+// encodeReply encodes what a handler has returned.
+func encodeReply(tx *ringcore.Tx, replies storing, reply any) ([]byte, error) {
+	warnOfCopies(tx)
+	if tx != nil && tx.Memo().Asked { // the answer is stored
+		return encodeAsked(tx, replies, reply)
+	}
+	return replies.reply(tx, reply)
 }
 
 // arguments decodes the arguments of a method.

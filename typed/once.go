@@ -36,7 +36,7 @@ func (c Command[A, R]) Once(idempotencyKey string) Command[A, R] {
 }
 
 // withOnce adds the idempotency key, if c has one, to the result of encode.
-func (c Command[A, R]) withOnce(body []byte, err error) ([]byte, error) {
+func (c *untypedCommand) withOnce(body []byte, err error) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}

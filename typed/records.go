@@ -3,6 +3,7 @@ package typed
 import (
 	"errors"
 	"fmt"
+	"reflect"
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/internal/platform/fact"
@@ -33,15 +34,19 @@ func (s Records[T]) Get(tx *ringcore.Tx, key []byte) (v T, ok bool, err error) {
 
 // decode reads b, the value under key.
 func (s Records[T]) decode(tx *ringcore.Tx, key, b []byte) (v T, err error) {
-	values := storingOf[T](s.Codec)
-	suspect, err := values.shape.Unmarshal(values.codec, b, &v)
+	err = decodeRecord(tx, storingOf[T](s.Codec), key, b, &v)
+	return v, err
+}
+
+func decodeRecord(tx *ringcore.Tx, values storing, key, b []byte, into any) error {
+	suspect, err := values.shape.Unmarshal(values.codec, b, into)
 	if errors.Is(err, jsoncodec.ErrNewer) {
-		return v, err
+		return err
 	}
 	if err != nil {
-		failure := newUndecodable(v, err)
+		failure := newUndecodable(reflect.ValueOf(into).Elem().Interface(), err)
 		location{key: string(key)}.warn(tx, jsoncodec.UndecodableKind, "", failure.coded.Message+jsoncodec.UndecodableAdvice)
-		return v, inRecord(key, failure)
+		return inRecord(key, failure)
 	}
 	if values.isOld(b) {
 		values.noteUpgraded(tx, location{key: string(key)}, b)
@@ -49,7 +54,7 @@ func (s Records[T]) decode(tx *ringcore.Tx, key, b []byte) (v T, err error) {
 	if suspect {
 		values.noteRead(tx, location{key: string(key)}, b)
 	}
-	return v, nil
+	return nil
 }
 
 // Put stores v under key, which should be tx.Key(). It fails if v would not survive encoding and decoding. An error

@@ -61,7 +61,7 @@ func (s Stream[V]) By(fn func(tx *ringcore.Tx, from string) (iter.Seq2[string, V
 		return s.batch(tx, entries, after)
 	})
 	m.state = stateOf(fn)
-	m.endpoint = streamQuery[V](s).endpoint
+	m.endpoint = streamQuery[V](s).By(nil).endpoint // callers see entries of V
 	return m
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"reflect"
 	"strings"
 	"time"
 
@@ -141,7 +142,7 @@ func (t Task[A, R]) answer(head []byte, result R) ([]byte, error) {
 		}
 	}
 	if err != nil && question.TakesAnyCodec(head) {
-		value, err = wrapDamaged(result, err)
+		value, err = wrapDamaged(reflect.TypeFor[R](), result, err)
 	} else if err != nil && t.Codec == nil { // it may only lack a cache
 		value, err = storingOf[R](JSON{}).outcome(nil, result)
 	}
@@ -237,7 +238,7 @@ func (c Command[A, R]) FromTask(ctx context.Context, args A) (r R, err error) {
 	if !ok {
 		return r, Permanent(ringcore.Errorf(ringcore.CodeBadRequest, "%s.FromTask has a context of no running task: pass the one that the task was given, or use Do", c.Name))
 	}
-	cmd, err := c.withOnce(encode(c.Codec, c.Name, args))
+	cmd, err := c.untyped().withOnce(encode(c.Codec, c.Name, args))
 	if err != nil {
 		return r, err
 	}

@@ -2,10 +2,12 @@ package typed
 
 import (
 	"context"
+	"reflect"
 	"time"
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/vnodes"
 )
 
 // Caller sends calls to a cluster. A *ringcore.Node is a Caller, and [Client] turns a Go client into one.
@@ -61,27 +63,38 @@ type Command[A, R any] struct {
 	hasOnce bool   // Once was called
 }
 
+// untypedCommand has the methods of a Command that need no type parameters. They are compiled once, and not for each
+// command of a program.
+type untypedCommand Command[struct{}, struct{}]
+
+func (c *Command[A, R]) untyped() *untypedCommand { return (*untypedCommand)(c) }
+
 // By sets the command's handler. A partition runs one command at a time. The handler's writes are durable before
 // the reply is sent, and are rolled back if it returns an error.
 func (c Command[A, R]) By(fn func(tx *ringcore.Tx, args A) (R, error)) Method {
+	return c.untyped().method(reflect.TypeFor[A](), reflect.TypeFor[R](), stateOf(fn), by(c.Codec, fn))
+}
+
+//go:noinline // for a smaller binary
+func (c *untypedCommand) method(args, reply reflect.Type, state *storing, run func(*ringcore.Tx, []byte) ([]byte, error)) Method {
 	return Method{
 		kind:      command,
 		name:      c.Name,
 		service:   c.Service,
-		state:     stateOf(fn),
-		takes:     parameterOf[A](c.Codec),
+		state:     state,
+		takes:     newParameter(args, c.Codec),
 		blind:     c.Blind,
 		internal:  c.Internal,
 		public:    c.Public,
 		keepReply: c.KeepReply,
-		endpoint:  c.endpoint,
-		run:       by(c.Codec, fn),
+		endpoint:  func() vnodes.Endpoint { return c.endpoint(args, reply) },
+		run:       run,
 	}
 }
 
 // Call returns the encoded call that Do would send, for example to pass to vnodetest.
 func (c Command[A, R]) Call(key string, args A) (ringcore.Call, error) {
-	body, err := c.withOnce(callBody(command, c.Codec, c.Name, args))
+	body, err := c.untyped().withOnce(callBody(command, c.Codec, c.Name, args))
 	if err != nil {
 		return ringcore.Call{}, err
 	}
@@ -114,15 +127,23 @@ type Query[A, R any] struct {
 
 // By sets the query's handler, which may be called concurrently.
 func (q Query[A, R]) By(fn func(tx *ringcore.Tx, args A) (R, error)) Method {
+	return (*untypedQuery)(&q).method(reflect.TypeFor[A](), reflect.TypeFor[R](), stateOf(fn), by(q.Codec, fn))
+}
+
+// untypedQuery has the methods of a Query that need no type parameters, like untypedCommand.
+type untypedQuery Query[struct{}, struct{}]
+
+//go:noinline // for a smaller binary
+func (q *untypedQuery) method(args, reply reflect.Type, state *storing, run func(*ringcore.Tx, []byte) ([]byte, error)) Method {
 	return Method{
 		kind:     query,
 		name:     q.Name,
 		service:  q.Service,
-		state:    stateOf(fn),
-		takes:    parameterOf[A](q.Codec),
+		state:    state,
+		takes:    newParameter(args, q.Codec),
 		public:   q.Public,
-		endpoint: q.endpoint,
-		run:      by(q.Codec, fn),
+		endpoint: func() vnodes.Endpoint { return q.endpoint(args, reply) },
+		run:      run,
 	}
 }
 
