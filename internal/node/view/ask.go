@@ -49,43 +49,72 @@ func (respond Responder) Serve(ctx context.Context, c *Cluster, body []byte) (an
 }
 
 // askMember puts q to a member, which may be this node.
-func askMember[T any](ctx context.Context, self Responder, c *Cluster, m *metadata.Member, q Question) (answer T, err error) {
+func askMember(ctx context.Context, self Responder, c *Cluster, m *metadata.Member, q Question) (reply, error) {
 	body, err := json.Marshal(q)
 	switch {
 	case err != nil:
-		return answer, err
+		return reply{}, err
 	case m.ID == c.Self.ID:
 		own, err := self.Serve(ctx, c, body)
-		answer, _ = own.(T) // nil after an error
-		return answer, err
+		return reply{local: true, value: own}, err
 	case !c.Live.Up(m.ID):
-		return answer, wire.Errorf(wire.Unavailable, "%s cannot be reached", m.Name)
+		return reply{}, wire.Errorf(wire.Unavailable, "%s cannot be reached", m.Name)
 	case m.Can(ObserveCapability) < 1:
-		return answer, wire.Errorf(wire.NotSupported, "%s runs an older version: ask it directly, at %s", m.Name, m.HTTPAddr)
+		return reply{}, wire.Errorf(wire.NotSupported, "%s runs an older version: ask it directly, at %s", m.Name, m.HTTPAddr)
 	}
 	f, err := c.Peers.Call(ctx, m.ID, wire.Header{Op: wire.OpObserve}, body)
 	if err != nil {
 		if _, coded := errors.AsType[*wire.Error](err); !coded {
 			err = wire.Errorf(wire.Unavailable, "%s did not answer: %v", m.Name, err)
 		}
-		return answer, err
+		return reply{}, err
 	}
-	err = json.Unmarshal(f.Body, &answer)
+	return reply{body: f.Body}, nil
+}
+
+// reply is an answer that is not yet decoded. Only the decoding is generic, so that the asking is compiled once.
+type reply struct {
+	local bool   // it is this node's
+	value any    // if local
+	body  []byte // otherwise, in JSON
+}
+
+func decodeReply[T any](r reply) (answer T, err error) {
+	if r.local {
+		answer, _ = r.value.(T)
+		return answer, nil
+	}
+	err = json.Unmarshal(r.body, &answer)
 	return answer, err
+}
+
+// keepIn returns a function that decodes a reply into answers, and reports whether it could.
+//
+//go:noinline // for a smaller binary
+func keepIn[K comparable, T any](answers map[K]T) func(K, reply) bool {
+	return func(who K, r reply) bool {
+		answer, err := decodeReply[T](r)
+		if err == nil {
+			answers[who] = answer
+		}
+		return err == nil
+	}
 }
 
 // AskMembers puts q to several members at once. It returns their answers by name, and who gave none.
 func AskMembers[T any](ctx context.Context, self Responder, c *Cluster, members []metadata.Member, q Question) (answers map[string]T, silent []string) {
+	answers = make(map[string]T)
+	return answers, askByName(ctx, self, c, members, q, keepIn(answers))
+}
+
+func askByName(ctx context.Context, self Responder, c *Cluster, members []metadata.Member, q Question, keep func(string, reply) bool) (silent []string) {
 	byName := make(map[string]*metadata.Member)
 	for i := range members {
 		byName[members[i].Name] = &members[i]
 	}
-	names := slices.Sorted(maps.Keys(byName))
-	answers = askEach(ctx, c.Trips.Wait(reportTimeout, roundtrip.Call+roundtrip.Commit), names, func(ctx context.Context, name string) (T, error) { return askMember[T](ctx, self, c, byName[name], q) })
-	return answers, slices.DeleteFunc(names, func(name string) bool {
-		_, said := answers[name]
-		return said
-	})
+	ask := func(ctx context.Context, name string) (reply, error) { return askMember(ctx, self, c, byName[name], q) }
+	timeout := c.Trips.Wait(reportTimeout, roundtrip.Call+roundtrip.Commit)
+	return askEach(ctx, timeout, slices.Sorted(maps.Keys(byName)), ask, keep)
 }
 
 // SelectMembers returns the current member with that name or id, or all if node is empty.
@@ -114,40 +143,53 @@ func AskNamed[T any](ctx context.Context, self Responder, n Node, node string, t
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	return askMember[T](ctx, self, c, &members[0], q)
+	r, err := askMember(ctx, self, c, &members[0], q)
+	if err != nil {
+		return answer, err
+	}
+	return decodeReply[T](r)
 }
 
 // askOthers sends op to all other live members, and returns the replies that arrive within a
 // second.
 func askOthers[T any](ctx context.Context, c *Cluster, op wire.Op, body ...byte) map[ring.NodeID]T {
-	live := slices.DeleteFunc(c.others(), func(id ring.NodeID) bool { return !c.Live.Up(id) })
-	return askEach(ctx, c.Trips.Wait(time.Second, roundtrip.Call), live, func(ctx context.Context, id ring.NodeID) (answer T, err error) {
-		f, err := c.Peers.Call(ctx, id, wire.Header{Op: op}, body)
-		if err == nil {
-			err = json.Unmarshal(f.Body, &answer)
-		}
-		return answer, err
-	})
+	answers := make(map[ring.NodeID]T)
+	askLive(ctx, c, op, body, keepIn(answers))
+	return answers
 }
 
-// askEach calls ask for all of whom at once, and returns the answers of the calls that succeed.
-func askEach[K comparable, T any](ctx context.Context, timeout time.Duration, whom []K, ask func(context.Context, K) (T, error)) map[K]T {
+func askLive(ctx context.Context, c *Cluster, op wire.Op, body []byte, keep func(ring.NodeID, reply) bool) {
+	live := slices.DeleteFunc(c.others(), func(id ring.NodeID) bool { return !c.Live.Up(id) })
+	ask := func(ctx context.Context, id ring.NodeID) (reply, error) {
+		f, err := c.Peers.Call(ctx, id, wire.Header{Op: op}, body)
+		if err != nil {
+			return reply{}, err
+		}
+		return reply{body: f.Body}, nil
+	}
+	askEach(ctx, c.Trips.Wait(time.Second, roundtrip.Call), live, ask, keep)
+}
+
+// askEach calls ask for all of whom at once, and then passes each reply to keep. It returns those whose call has failed,
+// or whose reply was not kept.
+func askEach[K any](ctx context.Context, timeout time.Duration, whom []K, ask func(context.Context, K) (reply, error), keep func(K, reply) bool) []K {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	var mu sync.Mutex
+	replies := make([]reply, len(whom))
+	errs := make([]error, len(whom))
 	var asked sync.WaitGroup
-	answers := make(map[K]T)
-	for _, who := range whom {
-		asked.Go(func() {
-			if answer, err := ask(ctx, who); err == nil {
-				mu.Lock()
-				defer mu.Unlock()
-				answers[who] = answer
-			}
-		})
+	for i, who := range whom {
+		asked.Go(func() { replies[i], errs[i] = ask(ctx, who) })
 	}
 	asked.Wait()
-	return answers
+	silent := []K{}
+	for i, who := range whom {
+		kept := errs[i] == nil && keep(who, replies[i])
+		if !kept {
+			silent = append(silent, who)
+		}
+	}
+	return silent
 }
 
 // unanswered names the live members that answers lacks, sorted.
