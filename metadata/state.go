@@ -250,10 +250,12 @@ func (s *State) NameOf(id ring.NodeID) string {
 }
 
 // Others returns the members besides self that have not left; never nil.
+//
+//go:noinline // for a smaller binary
 func (s *State) Others(self ring.NodeID) []ring.NodeID {
 	ids := []ring.NodeID{}
-	for _, m := range s.Members {
-		if m.ID != self && !m.Gone() {
+	for i := range s.Members {
+		if m := &s.Members[i]; m.ID != self && !m.Gone() {
 			ids = append(ids, m.ID)
 		}
 	}

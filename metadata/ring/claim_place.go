@@ -3,6 +3,8 @@ package ring
 import (
 	"cmp"
 	"slices"
+
+	"github.com/ringcore/ringcore/internal/platform/smallsort"
 )
 
 // fill gives empty places to nodes that want more.
@@ -237,7 +239,7 @@ func (b *board) keepRow(p int, row []int, above func(i int) int) {
 			slots = append(slots, s)
 		}
 	}
-	slices.SortStableFunc(slots, func(s, t int) int {
+	smallsort.SortStableFunc(slots, func(s, t int) int {
 		if s == 0 || t == 0 {
 			return cmp.Compare(s, t)
 		}

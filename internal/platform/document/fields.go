@@ -6,6 +6,8 @@ import (
 	"strings"
 	"sync"
 	"unicode"
+
+	"github.com/ringcore/ringcore/internal/platform/smallsort"
 )
 
 // Field is a field of a struct as encoding/json sees it.
@@ -64,7 +66,7 @@ func newTable(t reflect.Type) *table {
 			all.add(all.structs[i], f)
 		}
 	}
-	slices.SortFunc(all.named, func(a, b Field) int { return slices.Compare(a.Index, b.Index) })
+	smallsort.SortFunc(all.named, func(a, b Field) int { return slices.Compare(a.Index, b.Index) })
 	result := &table{dropped: all.dropped}
 	for i, f := range all.named {
 		if hidden(i, all.named) {

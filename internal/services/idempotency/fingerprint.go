@@ -17,6 +17,7 @@ import (
 	"strings"
 
 	"github.com/ringcore/ringcore/internal/platform/document"
+	"github.com/ringcore/ringcore/internal/platform/smallsort"
 )
 
 // Hash is the first bytes of a SHA-256.
@@ -173,7 +174,7 @@ type namedValue struct {
 
 func (p *printer) fields(v reflect.Value, depth int) {
 	set := appendSet(make([]namedValue, 0, 8), v)
-	slices.SortStableFunc(set, func(a, b namedValue) int { return strings.Compare(a.name, b.name) })
+	smallsort.SortStableFunc(set, func(a, b namedValue) int { return strings.Compare(a.name, b.name) })
 	p.tag('{', len(set))
 	for _, f := range set {
 		p.text('f', f.name)

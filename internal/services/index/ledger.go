@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/smallsort"
 )
 
 // Listing is one entry of a key in an index.
@@ -24,7 +25,7 @@ type Ledger []Listing
 
 // NewLedger sorts listings in place.
 func NewLedger(listings []Listing) Ledger {
-	slices.SortFunc(listings, Listing.compare)
+	smallsort.SortFunc(listings, Listing.compare)
 	return slices.Compact(listings)
 }
 

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/ringcore/ringcore/internal/platform/smallsort"
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 )
 
@@ -331,7 +332,7 @@ func (w *Writer) finishBuckets(meta map[string][]byte) uint64 {
 		w.Put([]byte(key), addChecksum(key, meta[key]))
 	}
 	w.close(0)
-	slices.SortFunc(w.buckets, func(a, b child) int { return bytes.Compare(a.key, b.key) })
+	smallsort.SortFunc(w.buckets, func(a, b child) int { return bytes.Compare(a.key, b.key) })
 	var top tree
 	for _, b := range w.buckets {
 		w.addBucket(&top, b.key, b.id)
