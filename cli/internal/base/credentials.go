@@ -92,6 +92,14 @@ const (
 	CredentialsHint = "set RINGCORE_TOKEN or RINGCORE_TOKEN_FILE to a valid token, or pass a --certs-dir with a client.crt; a token counts first"
 )
 
+// loginHint is what to do when req, which may be nil, was refused for lack of a login.
+func loginHint(req *http.Request) string {
+	if req != nil && req.URL.Scheme == "http" {
+		return "use an https:// endpoint, since credentials are never sent over plain HTTP. Then " + CredentialsHint
+	}
+	return CredentialsHint
+}
+
 // UserToken is the token of --token, else of RINGCORE_TOKEN, else of the file that
 // RINGCORE_TOKEN_FILE or the context names; empty if there is none. Errors never repeat it.
 func (a *App) UserToken() (string, error) {

@@ -129,6 +129,9 @@ func Refusal(res *http.Response, body []byte) error {
 	p := &ProblemError{Status: res.StatusCode, Body: body}
 	if json.Unmarshal(body, &doc) != nil || doc.Code == "" {
 		p.detail = "the node answered " + res.Status
+		if res.StatusCode == http.StatusUnauthorized { // from a program's middleware, or a proxy
+			return &Failure{Code: ExitFailed, Err: p, Hint: loginHint(res.Request)}
+		}
 		return &Failure{Code: ExitFailed, Err: p, Hint: "is that endpoint the HTTP address of a Ringcore node?"}
 	}
 	if doc.Code == wire.NotFound.String() && missingKVRoute.MatchString(doc.Detail) {
@@ -140,7 +143,10 @@ func Refusal(res *http.Response, body []byte) error {
 		p.detail = doc.Title
 	}
 	hint := doc.Hint
-	if hint == "" || doc.Code == wire.Unauthenticated.String() { // the node's hint is about HTTP headers
+	switch {
+	case doc.Code == wire.Unauthenticated.String(): // the node's hint is about HTTP headers
+		hint = loginHint(res.Request)
+	case hint == "":
 		hint = hintFor(doc.Code)
 	}
 	return &Failure{Code: exitCodeOf(doc.Code), Err: p, Hint: hint}
@@ -166,8 +172,6 @@ func exitCodeOf(code string) int {
 // hintFor is what to do about a code when the node gave no hint of its own.
 func hintFor(code string) string {
 	switch code {
-	case wire.Unauthenticated.String():
-		return CredentialsHint
 	case wire.NotSupported.String():
 		return "ringcore version says what runs here; ringcore --help says what there is"
 	case wire.NotLeader.String():

@@ -259,7 +259,12 @@ func (c *APIClient) sendTo(ctx context.Context, endpoint string, r Request) (*ht
 	if len(r.Body) > 0 && r.Method == http.MethodPost && req.Header.Get("Content-Type") == "" {
 		req.Header.Set("Content-Type", "application/json")
 	}
-	res, err := c.HTTP.Do(req)
+	client := *c.HTTP
+	client.CheckRedirect = r.checkRedirect
+	res, err := client.Do(req)
+	if redirected, ok := errors.AsType[*Failure](err); ok {
+		return nil, redirected
+	}
 	if err != nil {
 		if inner, ok := errors.AsType[*url.Error](err); ok {
 			err = inner.Err
