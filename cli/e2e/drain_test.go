@@ -47,3 +47,15 @@ func TestDrain(t *testing.T) {
 		other.exits(base.ExitFailed, "no member is called nobody", "node", "drain", "nobody")
 	})
 }
+
+func TestDrainOfANodeWithoutHTTP(t *testing.T) {
+	simulate(t, 3, node.Config{Partitions: 8}, func(_ *testing.T, c *testcluster.Cluster, rc operator) {
+		n, err := c.TryRestart(c.Nodes()[2], func(s *testcluster.Spec) { s.HTTPAddr = "off" })
+		c.Must(c.TryReady(n, err))
+		rc.awaitMember(n.Name(), "has no HTTP port", func(m admin.MemberView) bool { return m.Up && m.HTTP == "" })
+		rc.ok("node", "drain", n.Name())
+		rc.awaitMember(n.Name(), "drains", func(m admin.MemberView) bool { return m.Draining })
+		rc.ok("node", "resume", n.Name())
+		rc.awaitMember(n.Name(), "takes part", func(m admin.MemberView) bool { return !m.Draining })
+	})
+}

@@ -25,7 +25,8 @@ func (a *app) nodeCommand() *cobra.Command {
 	)
 }
 
-// nodeChange asks NODE itself, or the node at --endpoint if none is named.
+// nodeChange asks NODE itself, or the node at --endpoint if none is named. A NODE without an HTTP port is asked through
+// --endpoint.
 func (a *app) nodeChange(verb, short, said string) *cobra.Command {
 	return &cobra.Command{
 		Use:   verb + " [NODE]",
@@ -33,13 +34,18 @@ func (a *app) nodeChange(verb, short, said string) *cobra.Command {
 		Long:  short + ".\n\nWithout NODE it is the node at --endpoint, the first one if there are several.",
 		RunE: a.Connected(func(ctx context.Context, asked *base.APIClient, args []string) error {
 			var req admin.DrainRequest
+			path := "/v1/node/" + verb
 			if len(args) == 1 {
-				name, endpoint, err := httpOf(ctx, asked, args[0])
+				m, err := memberNamed(ctx, asked, args[0])
 				if err != nil {
 					return err
 				}
-				req.Node = name
-				a.Endpoint = endpoint
+				req.Node = m.Name
+				if m.HTTP == "" {
+					path = "/v1/nodes/" + base.Segment(m.Name) + "/" + verb
+				} else {
+					a.Endpoint = asked.Secured("http://" + m.HTTP)
+				}
 			}
 			api, err := a.API()
 			if err != nil {
@@ -47,8 +53,8 @@ func (a *app) nodeChange(verb, short, said string) *cobra.Command {
 			}
 			api.Endpoints = api.Endpoints[:1] // the next one is another node
 			var answer struct{ Node, Warning string }
-			post := func() error { return api.Post(ctx, "/v1/node/"+verb, req, &answer) }
-			if err := a.whileFinishing(ctx, api, post); err != nil {
+			post := func() error { return api.Post(ctx, path, req, &answer) }
+			if err := a.whileFinishing(ctx, api, req.Node, post); err != nil {
 				return err
 			}
 			name := cmp.Or(answer.Node, req.Node) // older versions do not send theirs
@@ -68,7 +74,7 @@ func (a *app) nodeChange(verb, short, said string) *cobra.Command {
 
 // whileFinishing repeats a drain that times out because the node waits for its tasks, and says how many are left. The
 // node ends that wait at its --task-grace.
-func (a *app) whileFinishing(ctx context.Context, api *base.APIClient, post func() error) error {
+func (a *app) whileFinishing(ctx context.Context, api *base.APIClient, named string, post func() error) error {
 	for {
 		err := post()
 		if f, ok := errors.AsType[*base.Failure](err); !ok || f.Code != base.ExitTimeout {
@@ -78,11 +84,12 @@ func (a *app) whileFinishing(ctx context.Context, api *base.APIClient, post func
 		if unknown := api.Get(ctx, "/v1/cluster/status", nil, &s); unknown != nil {
 			return err
 		}
-		i := slices.IndexFunc(s.Members, func(m admin.MemberView) bool { return m.Name == s.Node && m.FinishingTasks > 0 })
+		node := cmp.Or(named, s.Node)
+		i := slices.IndexFunc(s.Members, func(m admin.MemberView) bool { return m.Name == node && m.FinishingTasks > 0 })
 		if i < 0 {
 			return post() // the last task may just have finished
 		}
-		a.Note("%s is finishing its tasks: %d left", s.Node, s.Members[i].FinishingTasks)
+		a.Note("%s is finishing its tasks: %d left", node, s.Members[i].FinishingTasks)
 	}
 }
 
@@ -100,22 +107,18 @@ func stopWarning(ctx context.Context, api *base.APIClient, node string) string {
 	return ""
 }
 
-// httpOf is where the member of that name or id answers HTTP.
-func httpOf(ctx context.Context, api *base.APIClient, node string) (name, endpoint string, err error) {
+// memberNamed returns the member of that name or id.
+func memberNamed(ctx context.Context, api *base.APIClient, node string) (admin.MemberView, error) {
 	members, err := api.Members(ctx)
 	if err != nil {
-		return "", "", err
+		return admin.MemberView{}, err
 	}
 	for _, m := range members {
-		switch {
-		case m.Name != node && m.ID != node:
-		case m.HTTP == "":
-			return "", "", base.Failf(base.ExitRefused, "", "%s has no HTTP address: it cannot be asked", m.Name)
-		default:
-			return m.Name, api.Secured("http://" + m.HTTP), nil
+		if m.Name == node || m.ID == node {
+			return m, nil
 		}
 	}
-	return "", "", base.Failf(base.ExitFailed, "ringcore cluster members shows who there is", "no member is called %s", node)
+	return admin.MemberView{}, base.Failf(base.ExitFailed, "ringcore cluster members shows who there is", "no member is called %s", node)
 }
 
 // logEntriesKept is how much of its log a node keeps for the API.
