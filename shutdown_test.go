@@ -89,3 +89,9 @@ func TestShutdownServesTheLastRequests(t *testing.T) {
 	noError(t, n.Shutdown(t.Context(), srv.Config))
 	<-n.Done()
 }
+
+func TestShutdownSkipsAServerThatWasNeverMade(t *testing.T) {
+	t.Parallel()
+	var optional *http.Server
+	noError(t, openEmbedded(t, ringcore.Config{}).Shutdown(t.Context(), optional))
+}

@@ -97,6 +97,9 @@ func stopServers(ctx context.Context, servers []*http.Server) error {
 	errs := make([]error, len(servers))
 	var stopping sync.WaitGroup
 	for i, srv := range servers {
+		if srv == nil {
+			continue
+		}
 		stopping.Go(func() {
 			if err := srv.Shutdown(ctx); err != nil {
 				errs[i] = errors.Join(fmt.Errorf("wait for HTTP requests: %w", err), srv.Close())
