@@ -177,9 +177,12 @@ func (n *Node) createCluster() error {
 	return nil
 }
 
-// initCommand is the command line that asks this node to create the cluster.
-func (n *Node) initCommand() string {
-	command := "ringcore cluster init" + n.endpoint()
+// initAdvice says how to ask this node to create the cluster.
+func (n *Node) initAdvice() string {
+	if n.cfg.HTTPAddr == off {
+		return "call Node.InitCluster once, or restart this node with an HTTP port (Config.HTTPAddr, --http-addr) and run the command that it then logs"
+	}
+	command := "run: ringcore cluster init" + n.endpoint()
 	if n.tls != nil {
 		command += " --certs-dir DIR, where DIR has an administrator's certificate"
 	}

@@ -301,11 +301,8 @@ func (n *Node) giveUpJoin() error {
 	return nil
 }
 
-// endpoint returns the --endpoint flag for this node, for use in error messages.
+// endpoint returns the --endpoint flag for this node, for use in error messages. The node must have an HTTP port.
 func (n *Node) endpoint() string {
-	if n.cfg.HTTPAddr == off {
-		return ""
-	}
 	return " --endpoint " + n.cfg.scheme() + n.cfg.advertised(n.cfg.HTTPAddr)
 }
 

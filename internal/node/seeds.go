@@ -102,9 +102,9 @@ func (n *Node) seedsToJoin(ctx context.Context, addrs []string) ([]string, error
 		return nil, errors.New(err.Message)
 	}
 	if len(silent) > 0 {
-		return nil, fmt.Errorf("waiting for the seeds that do not answer: %v. Start them, and if the cluster is new, then run: %s", silent, n.initCommand())
+		return nil, fmt.Errorf("waiting for the seeds that do not answer: %v. Start them, and if the cluster is new, then %s", silent, n.initAdvice())
 	}
-	return nil, fmt.Errorf("no seed has a cluster. If they had one, start them with their former data directories. To create a new cluster, run: %s", n.initCommand())
+	return nil, fmt.Errorf("no seed has a cluster. If they had one, start them with their former data directories. To create a new cluster, %s", n.initAdvice())
 }
 
 // withoutSelf returns the addresses at which this node does not answer. Its own refusal would end its join.
@@ -128,6 +128,14 @@ func (n *Node) checkSeeds(ctx context.Context) error {
 	}
 	return fmt.Errorf("the data directory %s belongs to cluster %s, of which this node is the only member, and --join names %v. "+
 		"Keep the directory: no other node has its data. To serve that data, start without --join. To join the other cluster, "+
-		"start with another, empty data directory; a running node without data can also be told to: ringcore cluster join %s --commit%s",
-		n.dir.path, n.id.ClusterID, members, members[0].addr, n.endpoint())
+		"start with another, empty data directory%s",
+		n.dir.path, n.id.ClusterID, members, n.joinAdvice(members[0].addr))
+}
+
+// joinAdvice is the clause on joining seed by a command. It is empty if no command can reach this node.
+func (n *Node) joinAdvice(seed string) string {
+	if n.cfg.HTTPAddr == off {
+		return ""
+	}
+	return "; a running node without data can also be told to: ringcore cluster join " + seed + " --commit" + n.endpoint()
 }

@@ -320,3 +320,20 @@ func TestOneMembersBrokenLinksDelayReadinessOnly(t *testing.T) {
 		testcluster.Within(t, 70*time.Second, "n1 is ready", func() error { return readiness(n1) })
 	})
 }
+
+// A command without --endpoint would reach nothing, or another node.
+func TestAdviceOfANodeWithoutHTTP(t *testing.T) {
+	testcluster.Simulate(t, 1, fewPartitions, func(t *testing.T, c *testcluster.Cluster) {
+		n := restartEmpty(c, joinList(c.Nodes()...), c.Nodes()...)[0]
+		list := joinList(n)
+		addr := n.Info().HTTPAddr
+		n, err := c.TryRestart(n, list, func(s *testcluster.Spec) { s.HTTPAddr = "off" })
+		c.Must(err)
+		wantWaiting(t, c, n, "restart this node with an HTTP port", "Node.InitCluster")
+
+		n, err = c.TryRestart(n, list, func(s *testcluster.Spec) { s.HTTPAddr = addr })
+		c.Must(err)
+		wantWaiting(t, c, n, "ringcore cluster init --endpoint http://"+addr)
+		askInit(t, c, n, http.StatusOK, `"created":true`)
+	})
+}
