@@ -36,7 +36,10 @@ func services(t tasks) []ringcore.Service {
 }
 
 func onFulfil(w *workflow.Run, order Order) (none, error) {
-	if err := workflow.Do(w, clearOutbox, none{}).Err(); err != nil { // must be the first step
+	deleteRow := func() error { return workflow.Do(w, clearOutbox, none{}).Err() }
+	w.Undo(deleteRow) // a cancel can interrupt a step, but not an Undo
+
+	if err := deleteRow(); err != nil { // must be the first step
 		return none{}, err
 	}
 	if err := approve.Next(w).Err(); err != nil {

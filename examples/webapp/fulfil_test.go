@@ -2,13 +2,17 @@ package main
 
 import (
 	"context"
+	"errors"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/client"
 	"github.com/ringcore/ringcore/ringcoretest"
 	"github.com/ringcore/ringcore/typed"
+	"github.com/ringcore/ringcore/workflow"
 )
 
 // fakeTasks replaces the database, which a simulated cluster cannot wait for.
@@ -37,6 +41,39 @@ func TestOrderShipsOnceWhereverANodeDies(t *testing.T) {
 		}
 		if shipments != 1 {
 			t.Errorf("%d shipments", shipments)
+		}
+	})
+}
+
+// lateDatabase cannot clear the outbox until it is up.
+type lateDatabase struct {
+	fakeTasks
+	up, cleared atomic.Bool
+}
+
+func (db *lateDatabase) ClearOutbox(context.Context, typed.Run, none) (none, error) {
+	if !db.up.Load() {
+		return none{}, errors.New("the database is down")
+	}
+	db.cleared.Store(true)
+	return none{}, nil
+}
+
+func TestCancelledRunLeavesNoRowInTheOutbox(t *testing.T) {
+	db := new(lateDatabase)
+	cfg := ringcore.Config{Services: services(db), Partitions: 8, WithoutKV: true}
+	ringcoretest.Simulate(t, 1, cfg, func(t *testing.T, c *ringcoretest.Cluster) {
+		must(t, fulfil.Start(t.Context(), c.Node(0), "order-1", Order{Item: "lamp"}))
+		for range 2 {
+			must(t, fulfil.Cancel(t.Context(), c.Node(0), "order-1"))
+			time.Sleep(5 * time.Second)
+		}
+		db.up.Store(true)
+		if _, err := fulfil.Result(t.Context(), c.Node(0), "order-1"); !errors.Is(err, workflow.ErrCanceled) {
+			t.Errorf("the run has ended with %v", err)
+		}
+		if !db.cleared.Load() {
+			t.Error("the run has ended and left its row, which starts it again after Keep")
 		}
 	})
 }
