@@ -49,7 +49,7 @@ func (n *Node) Err() error { return n.inner().Err() }
 //   - reports that the node is not ready, and hands its leadership over to other nodes if they can take it;
 //   - waits for running tasks, up to Config.TaskGrace, and for the rest of Config.ShutdownDelay;
 //   - shuts the servers down, which lets their requests finish, and skips those that are nil;
-//   - closes the node. A task that ignores its own context delays that by up to ten seconds, even after ctx has ended.
+//   - closes the node.
 //
 // If ctx has a deadline, tasks delay the servers for at most three quarters of the time, and then finish beside the last requests.
 // If ctx ends, it stops waiting and closes everything, so do not pass the context that a stop signal has cancelled. It returns an

@@ -67,6 +67,35 @@ func TestShutdownLetsTasksFinish(t *testing.T) {
 	}
 }
 
+func TestShutdownKeepsItsDeadlineWhenATaskIgnoresIt(t *testing.T) {
+	t.Parallel()
+	var returns chan struct{}
+	read := typed.Task[int, int]{Service: "reviews", Name: "read"}
+	service := workflow.Service("reviews",
+		review.By(func(w *workflow.Run, _ string) (int, error) { return workflow.Do(w, read, 0).Wait() }),
+		read.By(func(context.Context, typed.Run, int) (int, error) {
+			<-returns
+			return 0, nil
+		}))
+	cfg := ringcore.Config{Services: []ringcore.Service{service}, Partitions: 8, WithoutKV: true}
+	ringcoretest.Simulate(t, 1, cfg, func(t *testing.T, c *ringcoretest.Cluster) {
+		returns = make(chan struct{})
+		n := c.Node(0)
+		noError(t, review.Start(t.Context(), n, "r1", ""))
+		time.Sleep(time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), 4*time.Second)
+		defer cancel()
+		signalled := time.Now()
+		err := n.Shutdown(ctx)
+		if took := time.Since(signalled); err == nil || took > 5*time.Second {
+			t.Errorf("it took %s of 4 s: %v", took, err)
+		}
+		close(returns)
+		_, err = review.Result(t.Context(), c.Restart(n), "r1")
+		noError(t, err)
+	})
+}
+
 func TestShutdownServesTheLastRequests(t *testing.T) {
 	t.Parallel()
 	n := openEmbedded(t, ringcore.Config{})

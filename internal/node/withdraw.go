@@ -58,6 +58,8 @@ func (n *Node) Shutdown(ctx context.Context, servers []*http.Server) error {
 	n.awaitWithdrawal(ctx)
 	requestsErr := stopServers(ctx, servers)
 	tasksErr := n.awaitLastTasks(ctx)
+	stop := context.AfterFunc(ctx, n.handlers.ShortenGrace)
+	defer stop()
 	_ = n.Close() // Err returns its error, or the failure that has preceded it
 	return errors.Join(requestsErr, tasksErr, n.Err())
 }

@@ -29,12 +29,13 @@ type Config struct {
 
 // Pool runs the handlers of one node.
 type Pool struct {
-	cfg      Config
-	deaths   deaths
-	stopping atomic.Bool                         // see Hurry
-	hung     atomic.Pointer[map[uint64]*Failure] // calls to refuse, by identity; nil if there are none
-	watchdog system.Group
-	closed   chan struct{} // tells the watchdog
+	cfg          Config
+	deaths       deaths
+	stopping     atomic.Bool // see Hurry
+	graceIsShort atomic.Bool
+	hung         atomic.Pointer[map[uint64]*Failure] // calls to refuse, by identity; nil if there are none
+	watchdog     system.Group
+	closed       chan struct{} // tells the watchdog
 
 	mu        sync.Mutex // held for a few instructions, and never to take a Runner's
 	runners   map[*Runner]struct{}

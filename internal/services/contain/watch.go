@@ -20,6 +20,7 @@ const (
 	hangTime    = 5 * time.Second  // after which a handler is reported
 	longTask    = time.Minute      // after which a task is reported; earlier if it crowds out others
 	graceTime   = 10 * time.Second // for a handler to return after its context has ended
+	shortGrace  = 5 * tick         // graceTime after ShortenGrace
 	refusalTime = 10 * time.Minute // for which a call is refused while an abandoned run of it goes on
 )
 
@@ -184,6 +185,16 @@ func (r *Runner) inspect() (s sighting, ok bool, failure *Failure) {
 	return r.sighting(), true, failure
 }
 
+// ShortenGrace shortens the wait for handlers whose context has ended. It is for a node whose time to stop is over.
+func (p *Pool) ShortenGrace() { p.graceIsShort.Store(true) }
+
+func (p *Pool) grace() time.Duration {
+	if p.graceIsShort.Load() {
+		return shortGrace
+	}
+	return graceTime
+}
+
 // overrun returns why r's call is to be abandoned; nil if it is not. mu is held.
 func (r *Runner) overrun() *Failure {
 	reached := func(t, limit time.Duration) bool { return limit > 0 && t >= limit }
@@ -194,8 +205,8 @@ func (r *Runner) overrun() *Failure {
 		return fail(Abandoned, "%s has not returned in %s (--handler-limit), and was abandoned: nothing was written", r.call.name(), cfg.HandlerLimit)
 	case (kind == Task || kind == Hook) && reached(r.ticks.age, cfg.TaskLimit):
 		return fail(Abandoned, "%s has not returned in %s (--task-limit), and was abandoned: it may still be running", r.call.name(), cfg.TaskLimit)
-	case r.ticks.overdue >= graceTime:
-		return fail(Interrupted, "%s has not returned %s after it was to stop, and was abandoned: nothing was written", r.call.name(), graceTime)
+	case r.ticks.overdue >= r.pool.grace():
+		return fail(Interrupted, "%s has not returned %s after it was to stop, and was abandoned: nothing was written", r.call.name(), r.pool.grace())
 	}
 	return nil
 }
