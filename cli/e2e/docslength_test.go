@@ -11,7 +11,7 @@ import (
 const (
 	maxPageWords   = 2500
 	maxListWords   = 6000
-	maxManualWords = 120_000
+	maxManualWords = 117_000
 )
 
 // listPages are lists in which a reader looks up one entry, as are the pages of docs/reference.
