@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"reflect"
 	"runtime"
 	"strings"
@@ -38,7 +39,7 @@ func TestProfilesAreServedOnTheNodesPort(t *testing.T) {
 	for path, want := range map[string]string{
 		"":                    "goroutine?debug=1",
 		"goroutine?debug=2":   t.Name(),
-		"cmdline":             "admin.test",
+		"cmdline":             strings.Join(os.Args, "\x00"),
 		"trace?seconds=0.001": " trace\x00",
 		"heap?seconds=soon":   "positive number",
 		"nothing":             "no such profile",
