@@ -50,6 +50,15 @@ type Call struct {
 	ID, Due   uint64 // of a deferred call: they tell it from an equal one, and change when it is retried
 
 	OwnPlace bool // a task that is not among the TasksAtOnce of its partition
+
+	Observer Observer // may be nil
+}
+
+// Observer is told of a call that is slow.
+type Observer interface {
+	// StillWorking is called at each tick of the watchdog after the call's first, unless the handler has only waited
+	// for the node. Run does not return meanwhile, so it must not block.
+	StillWorking()
 }
 
 // Only so many bytes of a call are noted, compared and shown. The body's include an idempotency key and a method's name.

@@ -75,6 +75,34 @@ func TestWhatIsAbandoned(t *testing.T) {
 	}
 }
 
+// reports counts the calls of StillWorking.
+type reports int
+
+func (n *reports) StillWorking() { *n++ }
+
+func TestObserverHearsOnlyOfSlowCode(t *testing.T) {
+	const slow = 10*tick + tick/2
+	for name, c := range map[string]struct {
+		fn   func(*Runner)
+		want reports
+	}{
+		"a call that meets one tick": {func(*Runner) { time.Sleep(tick + tick/2) }, 0},
+		"slow code":                  {func(*Runner) { time.Sleep(slow) }, 9},
+		"a wait for the disk":        {func(r *Runner) { defer r.Leave(r.Enter()); time.Sleep(slow) }, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Run(t, func(t *testing.T) {
+				var got reports
+				run(newPool(t), Call{Kind: Command, Observer: &got}, c.fn)
+				time.Sleep(time.Second)
+				if got != c.want {
+					t.Errorf("%d reports, want %d", got, c.want)
+				}
+			})
+		})
+	}
+}
+
 func TestBrieflyLeavesASlowFunctionRunning(t *testing.T) {
 	bubble.Run(t, func(t *testing.T) {
 		p, began, done := newPool(t), time.Now(), make(chan Result, 1)

@@ -146,7 +146,7 @@ func (g *group) tickLeader(now time.Duration) {
 		g.core.Confirm(now - g.set.leaderSilence())
 	}
 	slow := g.v.InSlowTurn()
-	if slow { // see keepLead
+	if slow || g.v.InSlowCommand() { // see keepLead
 		g.core.Confirm(now - consensus.LeaseTime/4)
 	}
 	g.core.SetSpare(consensus.None)

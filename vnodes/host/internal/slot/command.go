@@ -163,7 +163,7 @@ func (x *running) call(key, cmd []byte) ([]byte, error) {
 	if v.borrowed || v.Service.Prompt != nil && v.Service.Promptly(cmd) {
 		return x.tx.trust(cmd, v.User(), callCommand)
 	}
-	return x.tx.contain(contain.Call{Kind: contain.Command, Body: cmd}, v.User(), callCommand)
+	return x.tx.contain(contain.Call{Kind: contain.Command, Body: cmd, Observer: x}, v.User(), callCommand)
 }
 
 // durable answers the command.

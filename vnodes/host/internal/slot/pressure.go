@@ -255,6 +255,7 @@ func (v *Vnode) handleFirst(requests []*wire.Request) {
 	later := v.disk.queues
 	clear(v.disk.queues[:])
 	for _, r := range requests {
+		v.noteProgress() // together they may take longer than stuckAfter
 		v.handle(r)
 	}
 	for class, queue := range later {

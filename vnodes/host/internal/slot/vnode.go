@@ -43,7 +43,8 @@ type Vnode struct {
 
 	actorWrites atomic.Int32 // commands that have used Tx.Actor and are not durable yet
 
-	pace pace
+	pace      pace
+	slowUntil atomic.Pointer[time.Time] // see InSlowCommand
 
 	done chan struct{} // closed when the worker has ended
 
@@ -102,9 +103,9 @@ func (v *Vnode) Gate() *Gate { return v.gate.Load() }
 // Busy reports whether the worker has been with one message for long while others wait.
 func (v *Vnode) Busy() bool { return v.stuck.Load() }
 
-// Stuck is Busy, unless that message is Lead or a deferred command: the next leader would begin it again.
+// Stuck is Busy, unless that message is Lead, a deferred command or a slow one: the next leader would begin it again.
 // It reads the flags in the opposite order to that in which endOwn clears them.
-func (v *Vnode) Stuck() bool { return !v.inOwn.Load() && v.stuck.Load() }
+func (v *Vnode) Stuck() bool { return !v.inOwn.Load() && v.stuck.Load() && !v.InSlowCommand() }
 
 // endOwn notes that Lead or a deferred command has ended. That counts as progress: if the vnode were Stuck now, its
 // leader could hand over before it has proposed the outcome. Worker only.

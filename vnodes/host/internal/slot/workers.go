@@ -81,10 +81,10 @@ func (t *Table) allShifts() []*shift {
 	return slices.Collect(maps.Keys(t.shifts))
 }
 
-// Stalled lists the vnodes that are Busy or InSlowTurn.
+// Stalled lists the vnodes that are Busy, InSlowTurn or InSlowCommand.
 func (t *Table) Stalled() (all []*Vnode) {
 	for _, s := range t.allShifts() {
-		if s.v.Busy() || s.v.InSlowTurn() {
+		if s.v.Busy() || s.v.InSlowTurn() || s.v.InSlowCommand() {
 			all = append(all, s.v)
 		}
 	}
