@@ -120,5 +120,5 @@ func (m *migrations) cluster(service string, versions []string) (walk.Cluster, e
 			return walk.Cluster{}, wire.Errorf(wire.Refused, "%s does not store service %s in the versions of this node's release: finish the upgrade first", other.Name, service)
 		}
 	}
-	return walk.Cluster{Router: c.Router, Ring: c.Meta.Ring}, nil
+	return walk.Cluster{Router: c.Router, Ring: c.Meta.Ring, Trips: c.Trips}, nil
 }

@@ -137,6 +137,36 @@ func (s *site) wantListed(keys, sum int) {
 	}
 }
 
+func TestSlowMigrationLeavesTimeForCallers(t *testing.T) {
+	simulateRelease(t, 3, []ringcore.Service{till[euros]()}, func(t *testing.T, s *site) {
+		r := s.Node(0).Parts().Meta.Ring()
+		for i := range 100 {
+			if key := testcluster.Key(i); r.Locate("", []byte(key)) == r.Locate("", []byte("busy")) {
+				do(s, tillSet, key, 1)
+			}
+		}
+		s.deploy(till[cents](), s.Nodes()...)
+		upgradeTime.Store(int64(200 * time.Millisecond))
+		defer upgradeTime.Store(0)
+		said := make(chan string, 1)
+		go func() {
+			text, _ := s.run(t.Context(), "service", "migrate", "till")
+			said <- text
+		}()
+		var longest time.Duration
+		for len(said) == 0 {
+			time.Sleep(100 * time.Millisecond)
+			began := time.Now()
+			do(s, tillSet, "busy", 7)
+			longest = max(longest, time.Since(began))
+		}
+		if longest > 2*time.Second {
+			t.Errorf("a caller has waited for %v", longest)
+		}
+		s.Must(testcluster.Mentions(<-said, "no old value is left"))
+	})
+}
+
 func TestMigrationOutlastsItsNodeAndAResize(t *testing.T) {
 	const keys = 30
 	simulateRelease(t, 3, []ringcore.Service{till[euros]()}, func(t *testing.T, s *site) {

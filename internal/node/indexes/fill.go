@@ -107,7 +107,7 @@ func (f *filler) fill(ctx context.Context) error {
 func (f *filler) visit(ctx context.Context, being string, listing []byte) error {
 	var first error
 	visited := 0
-	cluster := walk.Cluster{Router: f.c.Router, Ring: f.c.Meta.Ring, SkipStrays: true}
+	cluster := walk.Cluster{Router: f.c.Router, Ring: f.c.Meta.Ring, Trips: f.c.Trips, SkipStrays: true}
 	err := walk.Pass(ctx, cluster, f.id.Service, listing, func(key []byte, failure error) error {
 		switch {
 		case follow.Transient(failure):

@@ -15,6 +15,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/internal/services/follow"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -40,6 +41,7 @@ func (v Visit) Encode() []byte {
 type Cluster struct {
 	Router *dataplane.Router
 	Ring   func() *ring.Ring
+	Trips  *roundtrip.Table
 	// SkipStrays leaves out the records that no call of their key reaches. Otherwise the first ends the walk.
 	SkipStrays bool
 }
@@ -85,19 +87,35 @@ func callOf(r *ring.Ring, p ring.Partition, visit []byte) (wire.Call, error) {
 		"declare a command with its Bucket, or keep such records in a Map", key)
 }
 
-// atOnce is how many commands are under way, and so how many a caller's own may have to wait for.
-const atOnce = 16
+// The commands of a batch mostly go to one partition, whose callers wait behind all of them. They run an author's
+// code, which may be slow. So batches begin with one command, and grow only while they are quick.
+const (
+	maxBatch   = 16
+	quickBatch = 500 * time.Millisecond
+)
+
+// nextSize returns the size of the batch after one that has taken so long.
+func (c Cluster) nextSize(size int, took time.Duration) int {
+	if took > c.Trips.Wait(quickBatch, roundtrip.Call) {
+		return max(size/2, 1)
+	}
+	return min(2*size, maxBatch)
+}
 
 // Pass is List, and runs the calls. It gives the outcome of each to done, and stops if that returns an error.
 func Pass(ctx context.Context, c Cluster, service string, listing []byte, done func(key []byte, failure error) error) error {
 	var batch []wire.Call
+	size := 1
 	flush := func() error {
-		defer func() { batch = nil }()
-		return run(ctx, c, service, batch, done)
+		began := time.Now()
+		err := run(ctx, c, service, batch, done)
+		size = c.nextSize(size, time.Since(began))
+		batch = nil
+		return err
 	}
 	err := List(ctx, c, service, listing, func(call wire.Call) error {
 		batch = append(batch, call)
-		if len(batch) < atOnce {
+		if len(batch) < size {
 			return nil
 		}
 		return flush()
