@@ -87,35 +87,20 @@ func callOf(r *ring.Ring, p ring.Partition, visit []byte) (wire.Call, error) {
 		"declare a command with its Bucket, or keep such records in a Map", key)
 }
 
-// The commands of a batch mostly go to one partition, whose callers wait behind all of them. They run an author's
-// code, which may be slow. So batches begin with one command, and grow only while they are quick.
-const (
-	maxBatch   = 16
-	quickBatch = 500 * time.Millisecond
-)
-
-// nextSize returns the size of the batch after one that has taken so long.
-func (c Cluster) nextSize(size int, took time.Duration) int {
-	if took > c.Trips.Wait(quickBatch, roundtrip.Call) {
-		return max(size/2, 1)
-	}
-	return min(2*size, maxBatch)
-}
-
 // Pass is List, and runs the calls. It gives the outcome of each to done, and stops if that returns an error.
 func Pass(ctx context.Context, c Cluster, service string, listing []byte, done func(key []byte, failure error) error) error {
 	var batch []wire.Call
-	size := 1
+	batches := newSizer(c.Trips)
 	flush := func() error {
 		began := time.Now()
 		err := run(ctx, c, service, batch, done)
-		size = c.nextSize(size, time.Since(began))
+		batches.note(time.Since(began))
 		batch = nil
 		return err
 	}
 	err := List(ctx, c, service, listing, func(call wire.Call) error {
 		batch = append(batch, call)
-		if len(batch) < size {
+		if len(batch) < batches.size {
 			return nil
 		}
 		return flush()
