@@ -56,8 +56,8 @@ type Call struct {
 
 // Observer is told of a call that is slow.
 type Observer interface {
-	// StillWorking is called at each tick of the watchdog after the call's first, unless the handler has only waited
-	// for the node. Run does not return meanwhile, so it must not block.
+	// StillWorking is called at each tick of the watchdog after the call's first, until the call counts as Hanging.
+	// Ticks in which it has only waited for the node are left out. Run does not return meanwhile, so it must not block.
 	StillWorking()
 }
 

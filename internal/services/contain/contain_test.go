@@ -88,6 +88,7 @@ func TestObserverHearsOnlyOfSlowCode(t *testing.T) {
 	}{
 		"a call that meets one tick": {func(*Runner) { time.Sleep(tick + tick/2) }, 0},
 		"slow code":                  {func(*Runner) { time.Sleep(slow) }, 9},
+		"a hang":                     {func(*Runner) { time.Sleep(2 * hangTime) }, reports(hangTime/tick) - 2},
 		"a wait for the disk":        {func(r *Runner) { defer r.Leave(r.Enter()); time.Sleep(slow) }, 0},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -171,7 +171,7 @@ func (r *Runner) inspect() (s sighting, ok bool, failure *Failure) {
 		return s, false, nil
 	}
 	r.note.setAge(r.ticks.age)
-	if r.call.Observer != nil && r.ticks.age > tick {
+	if r.call.Observer != nil && r.ticks.age > tick && r.ticks.age < hangTime {
 		r.call.Observer.StillWorking()
 	}
 	if r.pool.stopping.Load() || r.call.Ctx.Err() != nil {

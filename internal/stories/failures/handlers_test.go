@@ -1,6 +1,7 @@
 package failures
 
 import (
+	"context"
 	"errors"
 	"sync"
 	"sync/atomic"
@@ -91,16 +92,17 @@ func TestSlowCommandCommitsOnABusyPartition(t *testing.T) {
 	})
 }
 
-func TestLeaderGivesWayAtTheDeadlineOfAHungCommand(t *testing.T) {
+func TestLeaderGivesWayToOthersIfACommandHangs(t *testing.T) {
 	const hangTime = 20 * time.Second
 	withSlowCount(t, 3, func(t *testing.T, c *testcluster.Cluster, _ *atomic.Int32) {
 		other := c.Others(c.LeaderOf(slowCount.Service, "", "k"))[0]
-		var callers sync.WaitGroup
-		for _, d := range []time.Duration{hangTime, 0} {
-			callers.Go(func() { _, _ = slowCount.Do(t.Context(), other, "k", d) })
-			time.Sleep(100 * time.Millisecond)
-		}
-		callers.Wait()
+		patient, cancel := context.WithTimeout(t.Context(), hangTime-time.Second)
+		defer cancel()
+		var hung sync.WaitGroup
+		defer hung.Wait()
+		hung.Go(func() { _, _ = slowCount.Do(patient, other, "k", hangTime) })
+		time.Sleep(100 * time.Millisecond)
+		_, _ = slowCount.Do(t.Context(), other, "k", 0) // it waits for all of its 5 s
 		testcluster.Within(t, time.Second, "another replica leads", func() error {
 			_, err := slowCount.Do(t.Context(), other, "k", 0)
 			return err
