@@ -100,6 +100,11 @@ func newView(c *Client, s *clusterState, old *view) *view {
 // exact reports whether one vnode sees all writes to a key of bucket, so that it can judge conditions.
 func (v *view) exact(bucket string) bool { return v.ring.N == 1 || v.ring.Exact(bucket) }
 
+// mayNeedLeader is toLeader, and true for the queries of other services, whose mode the client does not know.
+func (v *view) mayNeedLeader(r *request) bool {
+	return v.toLeader(r) || r.service != kvService && r.op == wire.OpQuery
+}
+
 // toLeader reports whether r is for a replicated exact bucket.
 func (v *view) toLeader(r *request) bool {
 	return r.service == kvService && v.ring.N > 1 && v.ring.Exact(r.call.Bucket)

@@ -22,7 +22,7 @@ func (c *Client) timeout() time.Duration {
 // A node that hangs is found by its silence in any case.
 func (c *Client) attemptTimeout(v *view, r *request, now time.Time) time.Duration {
 	left := r.deadline.Sub(now)
-	crossesRegions := c.trips.Farthest() >= farTrip && v.toLeader(r)
+	crossesRegions := c.trips.Farthest() >= farTrip && v.mayNeedLeader(r)
 	if !r.safe || len(r.call.Body) >= longBytes || crossesRegions {
 		return left
 	}

@@ -113,6 +113,30 @@ func TestLargeMessageCrossesANarrowLink(t *testing.T) {
 	})
 }
 
+// usedClient returns a client that has called texts at each node, and so knows their distances.
+func (c cluster) usedClient(cfg client.Config) *client.Client {
+	cl := c.Client(cfg)
+	for _, n := range c.Nodes() {
+		_, err := addLength.Do(c.t.Context(), typed.Client(cl), c.textAt(n), "")
+		c.Must(err)
+	}
+	return cl
+}
+
+// The client reaches the leader only through other nodes, which can send nothing until they have the whole reply.
+func TestRelayedQueryOfAServiceGetsAllOfItsTime(t *testing.T) {
+	story(t, texts, func(c cluster) {
+		key := c.textAt(c.Node(2))
+		c.spread(sim.ThreeRegions(far).Limited(largeValue / 12))
+		c.World().SetLink(c.ClientMachine(), c.Machine(c.Node(2)), sim.Link{Broken: true})
+		cl := c.usedClient(client.Config{Timeout: 30 * time.Second})
+		text, err := getLongest.Do(c.t.Context(), typed.Client(cl), key, true)
+		if len(text) != largeValue {
+			c.t.Errorf("got %d bytes: %v", len(text), err)
+		}
+	})
+}
+
 func TestFollowerGetsALargeReplyOverANarrowLink(t *testing.T) {
 	story(t, texts, func(c cluster) {
 		key := c.textAt(c.Node(2))
