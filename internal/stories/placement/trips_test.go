@@ -140,6 +140,7 @@ func TestPipelineTakesAsLongAsItsSortedCommands(t *testing.T) {
 func TestTrafficBetweenZones(t *testing.T) {
 	story(t, small, func(c cluster) {
 		value := strings.Repeat("v", 100_000)
+		time.Sleep(5 * time.Second) // after the joins, the replicas exchange their hash trees
 		leader := c.Leader("k")
 		other := c.Others(leader)[0]
 		crossings := func(call func()) int {
