@@ -233,6 +233,9 @@ func startTask(tx *ringcore.Tx, e header.Envelope, id string, body []byte) error
 //
 // Once the task was cancelled, its key was purged, or a later try has started, FromTask runs nothing and returns
 // [ErrCanceled]. A command that fails is not retried. After ringcore.ErrMaybe, the command may have run.
+//
+// If the partition's leader has changed since the try began, the command's error comes over the network, as that of Do
+// does. So declare the errors that a task tests for with [NewError].
 func (c Command[A, R]) FromTask(ctx context.Context, args A) (r R, err error) {
 	try, ok := taskcall.TryOf(ctx)
 	if !ok {

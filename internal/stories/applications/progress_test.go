@@ -75,8 +75,25 @@ func TestCommandOfATaskWithTwoReplicasObeysAPause(t *testing.T) {
 	})
 }
 
+func TestDeclaredErrorReachesATaskAfterAChangeOfLeader(t *testing.T) {
+	taskStory(t, 2, func(t *testing.T, s *taskShop) {
+		leader := s.c.SettledLeaderOf(taskPlain.Service, "", "k")
+		s.start("k", taskPlain, func(ctx context.Context, _ typed.Run) (string, error) {
+			time.Sleep(3 * time.Second)
+			_, err := taskNote.FromTask(ctx, "refuse")
+			return fmt.Sprint(errors.Is(err, errTaskRefused)), nil
+		})
+		time.Sleep(time.Second)
+		s.c.Must(leader.Admin().Drain(t.Context(), true))
+		s.want(5*time.Second, "k", "true")
+	})
+}
+
 func TestTaskWithTwoReplicasGetsItsCommandsOwnError(t *testing.T) {
 	taskStory(t, 2, func(_ *testing.T, s *taskShop) {
+		for _, key := range []string{"sentinel", "permanent"} { // a Go error cannot follow a task to another node
+			s.c.SettledLeaderOf(taskPlain.Service, "", key)
+		}
 		s.start("sentinel", taskPlain, func(ctx context.Context, _ typed.Run) (string, error) {
 			_, err := taskNote.FromTask(ctx, "fail")
 			return fmt.Sprint(errors.Is(err, errTaskDown)), nil

@@ -34,6 +34,7 @@ var (
 
 	errTaskDeclined = typed.NewError("declined", 402)
 	errTaskDown     = errors.New("down")
+	errTaskRefused  = typed.NewError("refused_note", 409)
 )
 
 type (
@@ -67,6 +68,8 @@ func (s *taskShop) service() ringcore.Service {
 		switch text {
 		case "fail":
 			return 0, errTaskDown
+		case "refuse":
+			return 0, errTaskRefused
 		case "park":
 			return 0, typed.Permanent(errTaskDown)
 		}

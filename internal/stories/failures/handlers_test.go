@@ -31,8 +31,7 @@ func withSlowCount(t *testing.T, nodes int, story func(t *testing.T, c *testclus
 	})))
 	cfg := node.Config{Partitions: 8, Services: []ringcore.Service{counter}}
 	testcluster.Simulate(t, nodes, cfg, func(t *testing.T, c *testcluster.Cluster) {
-		c.LeaderOf(slowCount.Service, "", "k")
-		time.Sleep(5 * time.Second) // the preferred replica takes over
+		c.SettledLeaderOf(slowCount.Service, "", "k")
 		story(t, c, &slowRuns)
 	})
 }

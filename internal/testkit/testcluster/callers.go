@@ -205,6 +205,21 @@ func (c *Cluster) LeaderOf(service, bucket, key string) (leader *node.Node) {
 	return leader
 }
 
+// SettledLeaderOf is LeaderOf once the partition's first replica leads. Just after a change of the ring another may, and
+// is then about to hand over. It is not for clusters with leader zones.
+func (c *Cluster) SettledLeaderOf(service, bucket, key string) (leader *node.Node) {
+	c.t.Helper()
+	Eventually(c.t, fmt.Sprintf("the first replica leads the key %q of %s", key, service), func() error {
+		leader = c.LeaderOf(service, bucket, key)
+		first := leader.Parts().Meta.Ring().Replicas(leader.Locate(bucket, []byte(key)), 1)[0]
+		if first.Node != leader.Info().ID {
+			return fmt.Errorf("%s does", leader.Name())
+		}
+		return nil
+	})
+	return leader
+}
+
 // elect sends an empty batch of commands through a node. That needs a confirmed leader and runs nothing. It returns
 // the leader of the newest term.
 func (c *Cluster) elect(through *node.Node, service string, call wire.Call) (leader *node.Node, err error) {
