@@ -113,6 +113,16 @@ func (s *site) deploy(release ringcore.Service, nodes ...*node.Node) {
 	s.Settle()
 }
 
+// beginMigration runs "service migrate till" in the background. The channel gets its output when it has ended.
+func (s *site) beginMigration() <-chan string {
+	said := make(chan string, 1)
+	go func() {
+		text, _ := s.run(s.t.Context(), "service", "migrate", "till")
+		said <- text
+	}()
+	return said
+}
+
 func do[A any](s *site, c typed.Command[A, none], key string, args A) {
 	s.t.Helper()
 	_, err := c.Do(s.t.Context(), s.Node(0), key, args)
@@ -148,11 +158,7 @@ func TestSlowMigrationLeavesTimeForCallers(t *testing.T) {
 		s.deploy(till[cents](), s.Nodes()...)
 		upgradeTime.Store(int64(200 * time.Millisecond))
 		defer upgradeTime.Store(0)
-		said := make(chan string, 1)
-		go func() {
-			text, _ := s.run(t.Context(), "service", "migrate", "till")
-			said <- text
-		}()
+		said := s.beginMigration()
 		var longest time.Duration
 		for len(said) == 0 {
 			time.Sleep(100 * time.Millisecond)
@@ -187,11 +193,7 @@ func TestMigrationOutlastsItsNodeAndAResize(t *testing.T) {
 
 		upgradeTime.Store(int64(150 * time.Millisecond))
 		defer upgradeTime.Store(0)
-		said := make(chan string, 1)
-		go func() {
-			text, _ := s.run(t.Context(), "service", "migrate", "till")
-			said <- text
-		}()
+		said := s.beginMigration()
 		time.Sleep(time.Second)
 		do(s, tillSet, "key2", 7)
 		asked := s.Named(nodes[0].Info().Name)
