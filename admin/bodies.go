@@ -49,8 +49,6 @@ func (b *body) Read(p []byte) (int, error) {
 func (b *body) release() { b.account.Release() }
 
 // answer returns a handler that sends what fn returns: a JSON document, or the error as a problem document.
-//
-//go:noinline // for a smaller binary
 func answer(fn func(r *http.Request) (any, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		v, err := fn(r)
@@ -63,8 +61,6 @@ func answer(fn func(r *http.Request) (any, error)) http.HandlerFunc {
 }
 
 // accept is answer for a request whose body is a JSON document.
-//
-//go:noinline // for a smaller binary
 func accept[Body any](fn func(r *http.Request, body Body) (any, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		answer(func(r *http.Request) (any, error) {

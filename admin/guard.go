@@ -28,8 +28,6 @@ const (
 // guard wraps mux. It records metrics, checks access, rejects cross-origin writes and oversized
 // bodies, sets the body deadline, and answers unknown paths and methods with problem documents.
 // It must run in a httpguard.Port, which closes a connection whose body is left unread.
-//
-//go:noinline // for a smaller binary
 func (a *api) guard(mux *http.ServeMux) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		began := time.Now()

@@ -2,9 +2,7 @@ package admin
 
 import (
 	"bytes"
-	"compress/gzip"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
@@ -46,27 +44,6 @@ func TestOpenAPIIsCurrent(t *testing.T) {
 		if diff := cmp.Diff(strings.Split(string(have), "\n"), strings.Split(want, "\n")); diff != "" {
 			t.Errorf("%s is not what the routes say (run make docs):\n%s", file, diff)
 		}
-	}
-	wantEmbedded(t, spec.Bytes())
-}
-
-// wantEmbedded compares the unpacked text, since versions of Go compress differently.
-func wantEmbedded(t *testing.T, spec []byte) {
-	have, err := unpackOpenAPI()
-	if err == nil && bytes.Equal(have, spec) {
-		return
-	}
-	if !testenv.Update() {
-		t.Fatal("openapi.json.gz is not what the routes say (run make docs)")
-	}
-	var packed bytes.Buffer
-	w := gzip.NewWriter(&packed)
-	_, err = w.Write(spec)
-	if err := errors.Join(err, w.Close()); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile("openapi.json.gz", packed.Bytes(), 0o644); err != nil {
-		t.Fatal(err)
 	}
 }
 

@@ -134,7 +134,6 @@ func (a *api) planRoutes() []route {
 	}
 }
 
-//go:noinline // for a smaller binary
 func (a *api) postChange(kind string) http.HandlerFunc {
 	return accept(func(r *http.Request, req ChangeRequest) (any, error) {
 		req.Kind = kind

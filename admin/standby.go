@@ -225,7 +225,6 @@ func (a *api) getStandby(r *http.Request) (any, error) {
 	return s.Standby(r.Context())
 }
 
-//go:noinline // for a smaller binary
 func changeRole[Body any](a *api, change func(Standbys, context.Context, Body) (StandbyView, error)) http.HandlerFunc {
 	return accept(func(r *http.Request, body Body) (any, error) {
 		s, err := a.standbys()

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	_ "embed"
 	"fmt"
 	"io"
 	"net/http"
@@ -130,6 +131,22 @@ func (a *api) getServices(r *http.Request) (any, error) {
 func (a *api) getCapabilities(r *http.Request) (any, error) {
 	list, err := a.node.Capabilities(r.Context())
 	return orEmpty(list), err
+}
+
+// openAPI is the OpenAPI document. `make docs` generates it from the routing table and the types;
+// see openapitable_test.go.
+//
+//go:embed openapi.json
+var openAPI []byte
+
+func (a *api) getOpenAPI(w http.ResponseWriter, r *http.Request) {
+	spec, err := a.withServer(openAPI, r)
+	if err != nil {
+		problem.Write(w, r, err)
+		return
+	}
+	w.Header().Set("Content-Type", "application/json")
+	_, _ = w.Write(spec) // an error means that the client has gone
 }
 
 func (a *api) getBuckets(r *http.Request) (any, error) {

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/platform/smallsort"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
@@ -81,7 +80,7 @@ func (s *Store) others() []ring.NodeID {
 	if own, ok := st.find(s.self); ok && len(ids) > 0 {
 		ids = slices.Concat(ids[own%len(ids):], ids[:own%len(ids)])
 	}
-	smallsort.SortStableFunc(ids, func(a, b ring.NodeID) int { return cmp.Compare(rank[a], rank[b]) })
+	slices.SortStableFunc(ids, func(a, b ring.NodeID) int { return cmp.Compare(rank[a], rank[b]) })
 	return ids
 }
 

@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/platform/smallsort"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -179,7 +178,7 @@ func transfersOf(steps []ring.Step, size func(ring.Step) (Size, bool)) []Transfe
 	for _, t := range sums {
 		list = append(list, *t)
 	}
-	smallsort.SortFunc(list, func(a, b TransferOutlook) int {
+	slices.SortFunc(list, func(a, b TransferOutlook) int {
 		return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.To, b.To), cmp.Compare(a.Kind, b.Kind))
 	})
 	return list

@@ -250,8 +250,6 @@ func (s *State) NameOf(id ring.NodeID) string {
 }
 
 // Others returns the members besides self that have not left; never nil.
-//
-//go:noinline // for a smaller binary
 func (s *State) Others(self ring.NodeID) []ring.NodeID {
 	ids := []ring.NodeID{}
 	for i := range s.Members {

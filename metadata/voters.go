@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/ringcore/ringcore/internal/platform/smallsort"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -67,7 +66,7 @@ func nextElectorate(e electorate) action {
 	}
 	if len(surplus) > 0 {
 		// Demote unreachable voters first; demoting a live one before them could lose the majority.
-		smallsort.SortStableFunc(surplus, func(a, b ring.NodeID) int { return cmp.Compare(e.usable(a), e.usable(b)) })
+		slices.SortStableFunc(surplus, func(a, b ring.NodeID) int { return cmp.Compare(e.usable(a), e.usable(b)) })
 		if !slices.Contains(surplus, e.self) {
 			return action{kind: demote, nodes: surplus}
 		}

@@ -179,8 +179,6 @@ func (m BlindMethods) Blind(cmd []byte) bool {
 }
 
 // by makes a function of bytes of fn.
-//
-//go:noinline // for a smaller binary
 func by[A, R any](c Codec, fn func(*ringcore.Tx, A) (R, error)) func(*ringcore.Tx, []byte) ([]byte, error) {
 	replies := storingOf[R](or(c))
 	return func(tx *ringcore.Tx, body []byte) ([]byte, error) {

@@ -9,7 +9,6 @@ import (
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/platform/smallsort"
 	"github.com/ringcore/ringcore/internal/services/schema"
 	"github.com/ringcore/ringcore/internal/services/walk"
 	"github.com/ringcore/ringcore/vnodes"
@@ -45,7 +44,7 @@ func (m Methods) versionedMaps() []*Method {
 			all = append(all, &m[i])
 		}
 	}
-	smallsort.SortFunc(all, func(a, b *Method) int { return strings.Compare(a.name, b.name) })
+	slices.SortFunc(all, func(a, b *Method) int { return strings.Compare(a.name, b.name) })
 	return all
 }
 

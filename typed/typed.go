@@ -75,7 +75,6 @@ func (c Command[A, R]) By(fn func(tx *ringcore.Tx, args A) (R, error)) Method {
 	return c.untyped().method(reflect.TypeFor[A](), reflect.TypeFor[R](), stateOf(fn), by(c.Codec, fn))
 }
 
-//go:noinline // for a smaller binary
 func (c *untypedCommand) method(args, reply reflect.Type, state *storing, run func(*ringcore.Tx, []byte) ([]byte, error)) Method {
 	return Method{
 		kind:      command,
@@ -133,7 +132,6 @@ func (q Query[A, R]) By(fn func(tx *ringcore.Tx, args A) (R, error)) Method {
 // untypedQuery has the methods of a Query that need no type parameters, like untypedCommand.
 type untypedQuery Query[struct{}, struct{}]
 
-//go:noinline // for a smaller binary
 func (q *untypedQuery) method(args, reply reflect.Type, state *storing, run func(*ringcore.Tx, []byte) ([]byte, error)) Method {
 	return Method{
 		kind:     query,

@@ -186,15 +186,11 @@ func ParseCall(b []byte) (Call, error) {
 }
 
 // AppendBytes appends b with its length before it, as an unsigned varint.
-//
-//go:noinline // for a smaller binary
 func AppendBytes(dst, b []byte) []byte {
 	return append(binary.AppendUvarint(dst, uint64(len(b))), b...)
 }
 
 // AppendString is AppendBytes for a string.
-//
-//go:noinline // for a smaller binary
 func AppendString(dst []byte, s string) []byte {
 	return append(binary.AppendUvarint(dst, uint64(len(s))), s...)
 }

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/platform/smallsort"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -76,7 +75,7 @@ func (f *foreignNodes) recent() []foreignNode {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.expire()
-	return smallsort.SortedFunc(maps.Values(f.nodes), func(a, b foreignNode) int { return cmp.Compare(a.Name, b.Name) })
+	return slices.SortedFunc(maps.Values(f.nodes), func(a, b foreignNode) int { return cmp.Compare(a.Name, b.Name) })
 }
 
 // checkNotCalled fails if a cluster is looking for a member at the address of this node, which has no cluster. That

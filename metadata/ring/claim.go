@@ -5,8 +5,6 @@ import (
 	"hash/fnv"
 	"math/bits"
 	"slices"
-
-	"github.com/ringcore/ringcore/internal/platform/smallsort"
 )
 
 // MaxWeight bounds a Claimant's weight.
@@ -92,7 +90,7 @@ type claimZone struct {
 
 func newBoard(members []Claimant, q, n int) *board {
 	members = slices.Clone(members)
-	smallsort.SortStableFunc(members, func(a, b Claimant) int { return cmp.Compare(a.Node, b.Node) })
+	slices.SortStableFunc(members, func(a, b Claimant) int { return cmp.Compare(a.Node, b.Node) })
 	members = slices.CompactFunc(members, func(a, b Claimant) bool { return a.Node == b.Node })
 
 	b := &board{q: q, k: max(0, min(n, len(members))), nodes: make([]claimNode, len(members))}

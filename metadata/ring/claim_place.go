@@ -3,8 +3,6 @@ package ring
 import (
 	"cmp"
 	"slices"
-
-	"github.com/ringcore/ringcore/internal/platform/smallsort"
 )
 
 // fill gives empty places to nodes that want more.
@@ -239,7 +237,7 @@ func (b *board) keepRow(p int, row []int, above func(i int) int) {
 			slots = append(slots, s)
 		}
 	}
-	smallsort.SortStableFunc(slots, func(s, t int) int {
+	slices.SortStableFunc(slots, func(s, t int) int {
 		if s == 0 || t == 0 {
 			return cmp.Compare(s, t)
 		}

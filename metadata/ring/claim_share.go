@@ -3,8 +3,6 @@ package ring
 import (
 	"cmp"
 	"slices"
-
-	"github.com/ringcore/ringcore/internal/platform/smallsort"
 )
 
 // share sets every node's exact share of the q*k places: in proportion to
@@ -65,7 +63,7 @@ func (b *board) tightZones(free []int) map[int]int64 {
 // proportion shares places out among nodes by weight, at most q to each.
 func (b *board) proportion(nodes []int, places int64) {
 	nodes = slices.Clone(nodes)
-	smallsort.SortStableFunc(nodes, func(i, j int) int { return cmp.Compare(b.nodes[j].weight, b.nodes[i].weight) })
+	slices.SortStableFunc(nodes, func(i, j int) int { return cmp.Compare(b.nodes[j].weight, b.nodes[i].weight) })
 	var weight int64
 	for _, i := range nodes {
 		weight += b.nodes[i].weight
@@ -134,7 +132,7 @@ func apportion(parts []portion, total int) []int {
 			broken = append(broken, i)
 		}
 	}
-	smallsort.SortStableFunc(broken, func(i, j int) int {
+	slices.SortStableFunc(broken, func(i, j int) int {
 		x, y := parts[i], parts[j]
 		if x.full() != y.full() {
 			if x.full() {

@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-
-	"github.com/ringcore/ringcore/internal/platform/smallsort"
 )
 
 // Share is what one node holds.
@@ -89,7 +87,7 @@ func DiffOf(r *Ring, target [][]NodeID) Diff {
 		t.Partitions = n
 		d.Transfers = append(d.Transfers, t)
 	}
-	smallsort.SortFunc(d.Transfers, func(a, b Transfer) int {
+	slices.SortFunc(d.Transfers, func(a, b Transfer) int {
 		return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.To, b.To), cmp.Compare(a.Kind, b.Kind))
 	})
 	return d

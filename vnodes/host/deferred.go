@@ -4,11 +4,11 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/platform/smallsort"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
@@ -25,7 +25,7 @@ func (m *Manager) Deferred() (all []DeferredStatus) {
 			all = append(all, m.deferred.Status(svc))
 		}
 	}
-	smallsort.SortFunc(all, func(a, b DeferredStatus) int { return cmp.Compare(a.Service, b.Service) })
+	slices.SortFunc(all, func(a, b DeferredStatus) int { return cmp.Compare(a.Service, b.Service) })
 	return all
 }
 

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/internal/admission"
-	"github.com/ringcore/ringcore/internal/platform/smallsort"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
@@ -189,7 +188,7 @@ func (m *Manager) silent() (all []SilentSlots) {
 	for at, partitions := range silent {
 		all = append(all, SilentSlots{at.service, at.state, at.reason, partitions, at.added})
 	}
-	smallsort.SortFunc(all, func(a, b SilentSlots) int {
+	slices.SortFunc(all, func(a, b SilentSlots) int {
 		return cmp.Or(cmp.Compare(a.Service, b.Service), cmp.Compare(a.State, b.State), cmp.Compare(a.Partitions[0], b.Partitions[0]))
 	})
 	return all

@@ -2,10 +2,10 @@ package host
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/ringcore/ringcore/internal/admission"
-	"github.com/ringcore/ringcore/internal/platform/smallsort"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/exact"
@@ -59,7 +59,7 @@ func (m *Manager) Vnodes() []VnodeInfo {
 			}
 		}
 	}
-	smallsort.SortFunc(all, func(a, b VnodeInfo) int {
+	slices.SortFunc(all, func(a, b VnodeInfo) int {
 		return cmp.Or(cmp.Compare(a.Service, b.Service), cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.For, b.For))
 	})
 	return all

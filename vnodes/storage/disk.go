@@ -18,7 +18,6 @@ import (
 
 	"github.com/ringcore/ringcore/internal/fastpath"
 	"github.com/ringcore/ringcore/internal/memory"
-	"github.com/ringcore/ringcore/internal/platform/smallsort"
 	"github.com/ringcore/ringcore/internal/pressure"
 	"github.com/ringcore/ringcore/vnodes/internal/background"
 	"github.com/ringcore/ringcore/vnodes/storage/internal/bolt"
@@ -341,7 +340,7 @@ func (d *Disk) failedStores() []FailedStore {
 		}
 		s.mu.RUnlock()
 	}
-	smallsort.SortFunc(failed, func(a, b FailedStore) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(failed, func(a, b FailedStore) int { return strings.Compare(a.Name, b.Name) })
 	return failed
 }
 

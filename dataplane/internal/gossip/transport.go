@@ -18,7 +18,6 @@ import (
 	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/internal/network"
-	"github.com/ringcore/ringcore/internal/platform/smallsort"
 	"github.com/ringcore/ringcore/internal/platform/system"
 )
 
@@ -330,7 +329,7 @@ func ownAddrs() []netip.Addr {
 		}
 		return 0
 	}
-	smallsort.SortStableFunc(ips, func(a, b netip.Addr) int { return rank(a) - rank(b) })
+	slices.SortStableFunc(ips, func(a, b netip.Addr) int { return rank(a) - rank(b) })
 	return ips
 }
 

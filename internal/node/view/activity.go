@@ -10,7 +10,6 @@ import (
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/platform/smallsort"
 	"github.com/ringcore/ringcore/vnodes/host"
 )
 
@@ -150,7 +149,7 @@ func (v *View) Activity(ctx context.Context, service string) (view admin.Activit
 		sum.P99US = percentile(new(counters), &sum.all, 0.99).Microseconds()
 		view.Methods = append(view.Methods, sum.MethodActivity)
 	}
-	smallsort.SortFunc(view.Methods, func(a, b admin.MethodActivity) int {
+	slices.SortFunc(view.Methods, func(a, b admin.MethodActivity) int {
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Kind, b.Kind))
 	})
 	return view, nil

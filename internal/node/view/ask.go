@@ -89,8 +89,6 @@ func decodeReply[T any](r reply) (answer T, err error) {
 }
 
 // keepIn returns a function that decodes a reply into answers, and reports whether it could.
-//
-//go:noinline // for a smaller binary
 func keepIn[K comparable, T any](answers map[K]T) func(K, reply) bool {
 	return func(who K, r reply) bool {
 		answer, err := decodeReply[T](r)

@@ -13,7 +13,6 @@ import (
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/platform/smallsort"
 	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -119,7 +118,7 @@ func (v *View) DeferredCalls(ctx context.Context, service string, q admin.Deferr
 		return view, err
 	}
 	trim := func() {
-		smallsort.SortFunc(view.Calls, func(a, b admin.DeferredCall) int { return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.ID, b.ID)) })
+		slices.SortFunc(view.Calls, func(a, b admin.DeferredCall) int { return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.ID, b.ID)) })
 		view.Calls = view.Calls[:min(len(view.Calls), q.Limit)]
 	}
 	view.Complete, err = c.EachDeferred(ctx, service, q, func(call *host.DeferredCall) {

@@ -75,7 +75,6 @@ func findChanges(log eventLog, st *metadata.State, up map[ring.NodeID]bool, lead
 // begun reports whether the cluster was ever compared with l.
 func (l eventLog) begun() bool { return l.Facts["replicas"].Value != "" }
 
-//go:noinline // for a smaller binary
 func info(kind, node, format string, args ...any) admin.ClusterEvent {
 	return admin.ClusterEvent{Kind: kind, Severity: "info", Node: node, Message: fmt.Sprintf(format, args...)}
 }
@@ -87,8 +86,6 @@ func warning(kind, node, format string, args ...any) admin.ClusterEvent {
 }
 
 // note reports e if subject has another value in the log.
-//
-//go:noinline // for a smaller binary
 func (s *survey) note(subject, value string, e admin.ClusterEvent) {
 	if s.facts[subject].Value != value {
 		s.found = append(s.found, finding{subject, value, e})

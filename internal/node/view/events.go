@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/admin"
-	"github.com/ringcore/ringcore/internal/platform/smallsort"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -197,7 +196,7 @@ type fact struct {
 // merged returns the union of two logs, without the oldest events if they are too many.
 func (l eventLog) merged(other eventLog) eventLog {
 	events := slices.Concat(l.Events, other.Events)
-	smallsort.SortFunc(events, func(a, b admin.ClusterEvent) int {
+	slices.SortFunc(events, func(a, b admin.ClusterEvent) int {
 		return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.ID, b.ID), cmp.Compare(a.By, b.By))
 	})
 	sum := eventLog{Epoch: max(l.Epoch, other.Epoch), Facts: make(map[string]fact)}

@@ -16,7 +16,6 @@ import (
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/platform/smallsort"
 	"github.com/ringcore/ringcore/internal/services/statebucket"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
@@ -241,7 +240,7 @@ func (c *Cluster) copyViews(slots []ring.Replica, held map[ring.NodeID][]admin.C
 			all = append(all, cv)
 		}
 	}
-	smallsort.SortStableFunc(all, func(a, b admin.CopyView) int { return cmp.Compare(uint(a.Slot), uint(b.Slot)) })
+	slices.SortStableFunc(all, func(a, b admin.CopyView) int { return cmp.Compare(uint(a.Slot), uint(b.Slot)) })
 	return all
 }
 

@@ -11,7 +11,6 @@ import (
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/platform/smallsort"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host"
@@ -101,7 +100,7 @@ func (v *View) Load(ctx context.Context) (admin.LoadView, error) {
 			CPUSeconds: l.CPUSeconds, Memory: l.Memory,
 		})
 	}
-	smallsort.SortFunc(lv.Nodes, func(a, b admin.NodeLoad) int { return cmp.Compare(a.Node, b.Node) })
+	slices.SortFunc(lv.Nodes, func(a, b admin.NodeLoad) int { return cmp.Compare(a.Node, b.Node) })
 	return lv, nil
 }
 
@@ -134,7 +133,7 @@ func (v *View) Vnodes(ctx context.Context, q admin.VnodesQuery) (admin.VnodesVie
 			vv.Vnodes = append(vv.Vnodes, c.vnodeView(name, &i, names.Replace(i.Reason)))
 		}
 	}
-	smallsort.SortStableFunc(vv.Vnodes, func(a, b admin.VnodeView) int {
+	slices.SortStableFunc(vv.Vnodes, func(a, b admin.VnodeView) int {
 		return cmp.Or(cmp.Compare(a.Service, b.Service), cmp.Compare(a.Partition, b.Partition),
 			cmp.Compare(uint(a.Slot), uint(b.Slot))) // those without a slot last
 	})

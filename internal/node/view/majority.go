@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/ringcore/ringcore/admin"
-	"github.com/ringcore/ringcore/internal/platform/smallsort"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host"
@@ -51,7 +50,7 @@ func (c *Cluster) needed(st *metadata.State, nodes map[ring.NodeID]nodeStatus) [
 	for _, v := range views {
 		all = append(all, *v)
 	}
-	smallsort.SortFunc(all, func(a, b admin.NeededView) int { return cmp.Compare(a.Node, b.Node) })
+	slices.SortFunc(all, func(a, b admin.NeededView) int { return cmp.Compare(a.Node, b.Node) })
 	return all
 }
 
@@ -118,7 +117,7 @@ func (c *Cluster) oneWayLinks(nodes map[ring.NodeID]nodeStatus) (all []admin.Cut
 			all = append(all, admin.CutView{From: c.Name(other), To: c.Name(id)})
 		}
 	}
-	smallsort.SortFunc(all, func(a, b admin.CutView) int { return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.To, b.To)) })
+	slices.SortFunc(all, func(a, b admin.CutView) int { return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.To, b.To)) })
 	return slices.Compact(all)
 }
 

@@ -3,10 +3,10 @@ package view
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/platform/smallsort"
 	"github.com/ringcore/ringcore/vnodes/host"
 )
 
@@ -31,10 +31,10 @@ func (v *View) Repairs(ctx context.Context) (admin.RepairsView, error) {
 			all.Compared = append(all.Compared, cv)
 		}
 	}
-	smallsort.SortStableFunc(all.Repairs, func(a, b admin.RepairView) int {
+	slices.SortStableFunc(all.Repairs, func(a, b admin.RepairView) int {
 		return cmp.Or(b.Started.Compare(a.Started), cmp.Compare(a.Node, b.Node))
 	})
-	smallsort.SortFunc(all.Compared, func(a, b admin.ComparedView) int {
+	slices.SortFunc(all.Compared, func(a, b admin.ComparedView) int {
 		return cmp.Or(cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Node, b.Node))
 	})
 	return all, nil

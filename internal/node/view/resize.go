@@ -14,7 +14,6 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/node/resize"
 	"github.com/ringcore/ringcore/internal/platform/roundtrip"
-	"github.com/ringcore/ringcore/internal/platform/smallsort"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host"
@@ -94,7 +93,7 @@ func (c *Cluster) resizeSpace(st *metadata.State, sizes map[ring.NodeID]nodeSize
 		}
 		all = append(all, space)
 	}
-	smallsort.SortFunc(all, func(a, b admin.ResizeSpace) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(all, func(a, b admin.ResizeSpace) int { return strings.Compare(a.Name, b.Name) })
 	return all
 }
 

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/ringcore/ringcore/admin"
-	"github.com/ringcore/ringcore/internal/platform/smallsort"
 	"github.com/ringcore/ringcore/internal/release"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -60,7 +59,7 @@ func (v *View) Members(context.Context) ([]admin.MemberView, error) {
 			Version: m.Version, Release: release.Of(&m), Capabilities: append([]string{}, m.Capabilities()...),
 		})
 	}
-	smallsort.SortFunc(all, func(a, b admin.MemberView) int { return cmp.Compare(a.Name, b.Name) })
+	slices.SortFunc(all, func(a, b admin.MemberView) int { return cmp.Compare(a.Name, b.Name) })
 	return all, nil
 }
 

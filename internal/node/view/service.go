@@ -8,7 +8,6 @@ import (
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/platform/smallsort"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/kv"
@@ -31,7 +30,7 @@ func (v *View) Services(context.Context) ([]admin.ServiceView, error) {
 			list = append(list, admin.ServiceView{Name: name, Removed: true, Waiting: st.NamesOf(st.Removing(name))})
 		}
 	}
-	smallsort.SortFunc(list, func(a, b admin.ServiceView) int { return cmp.Compare(a.Name, b.Name) })
+	slices.SortFunc(list, func(a, b admin.ServiceView) int { return cmp.Compare(a.Name, b.Name) })
 	return list, nil
 }
 

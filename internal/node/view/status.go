@@ -12,7 +12,6 @@ import (
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/platform/smallsort"
 	"github.com/ringcore/ringcore/internal/pressure"
 	"github.com/ringcore/ringcore/internal/services/contain"
 	"github.com/ringcore/ringcore/internal/services/statebucket"
@@ -251,10 +250,10 @@ func (c *Cluster) addNodes(s *admin.StatusView, nodes map[ring.NodeID]nodeStatus
 		slices.Sort(x.Holders)
 		s.Hints = append(s.Hints, *x)
 	}
-	smallsort.SortFunc(s.Leaders, func(a, b admin.LeaderView) int { return cmp.Compare(a.Node, b.Node) })
-	smallsort.SortFunc(s.Hints, func(a, b admin.HintsView) int { return cmp.Compare(a.For, b.For) })
-	smallsort.SortStableFunc(s.Slots, func(a, b admin.SlotsView) int { return cmp.Compare(a.Node, b.Node) })
-	smallsort.SortStableFunc(s.Checks, func(a, b admin.NodeCheck) int { return cmp.Compare(a.Node, b.Node) })
+	slices.SortFunc(s.Leaders, func(a, b admin.LeaderView) int { return cmp.Compare(a.Node, b.Node) })
+	slices.SortFunc(s.Hints, func(a, b admin.HintsView) int { return cmp.Compare(a.For, b.For) })
+	slices.SortStableFunc(s.Slots, func(a, b admin.SlotsView) int { return cmp.Compare(a.Node, b.Node) })
+	slices.SortStableFunc(s.Checks, func(a, b admin.NodeCheck) int { return cmp.Compare(a.Node, b.Node) })
 	s.Silent = unanswered(c, nodes)
 	slices.Sort(s.Warnings)
 }

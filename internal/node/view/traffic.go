@@ -12,7 +12,6 @@ import (
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane"
-	"github.com/ringcore/ringcore/internal/platform/smallsort"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -105,7 +104,7 @@ func sumBuckets(parts []admin.BucketTraffic) []admin.BucketTraffic {
 		b.Errors += sum.Errors
 		sums[id] = b
 	}
-	return smallsort.SortedFunc(maps.Values(sums), func(a, b admin.BucketTraffic) int {
+	return slices.SortedFunc(maps.Values(sums), func(a, b admin.BucketTraffic) int {
 		return cmp.Or(cmp.Compare(b.Requests, a.Requests), cmp.Compare(a.Service, b.Service), cmp.Compare(a.Bucket, b.Bucket))
 	})
 }
@@ -181,8 +180,8 @@ func (v *View) Traffic(ctx context.Context, node string) (admin.TrafficView, err
 		view.HotKeys = append(view.HotKeys, admin.HotKey{KeyName: name, PerS: rate})
 	}
 	view.Buckets = sumBuckets(view.Buckets)
-	smallsort.SortFunc(view.HotKeys, func(a, b admin.HotKey) int { return cmp.Compare(b.PerS, a.PerS) })
-	smallsort.SortFunc(view.Slow, func(a, b admin.SlowRequest) int { return b.At.Compare(a.At) })
+	slices.SortFunc(view.HotKeys, func(a, b admin.HotKey) int { return cmp.Compare(b.PerS, a.PerS) })
+	slices.SortFunc(view.Slow, func(a, b admin.SlowRequest) int { return b.At.Compare(a.At) })
 	return view, nil
 }
 

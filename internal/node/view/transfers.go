@@ -9,7 +9,6 @@ import (
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/platform/smallsort"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host"
@@ -87,7 +86,7 @@ func (c *Cluster) transfers(ctx context.Context) admin.TransfersView {
 		}
 		tv.Active = append(tv.Active, c.transferView(&all[i]))
 	}
-	smallsort.SortFunc(tv.Active, func(a, b admin.TransferView) int {
+	slices.SortFunc(tv.Active, func(a, b admin.TransferView) int {
 		return cmp.Or(cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Session, b.Session))
 	})
 	return tv

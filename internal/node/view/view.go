@@ -182,8 +182,6 @@ func (c *Cluster) NoMember(code wire.Code, name string) error {
 }
 
 // namer puts the names of members in place of their ids.
-//
-//go:noinline // for a smaller binary
 func (c *Cluster) namer() *strings.Replacer {
 	var pairs []string
 	for _, m := range c.Meta.State().Members {

@@ -6,8 +6,6 @@ import (
 	"strings"
 	"sync"
 	"unicode"
-
-	"github.com/ringcore/ringcore/internal/platform/smallsort"
 )
 
 // Field is a field of a struct as encoding/json sees it.
@@ -66,7 +64,7 @@ func newTable(t reflect.Type) *table {
 			all.add(all.structs[i], f)
 		}
 	}
-	smallsort.SortFunc(all.named, func(a, b Field) int { return slices.Compare(a.Index, b.Index) })
+	slices.SortFunc(all.named, func(a, b Field) int { return slices.Compare(a.Index, b.Index) })
 	result := &table{dropped: all.dropped}
 	for i, f := range all.named {
 		if hidden(i, all.named) {

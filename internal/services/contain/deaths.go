@@ -12,7 +12,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ringcore/ringcore/internal/platform/smallsort"
 	"github.com/ringcore/ringcore/internal/platform/system"
 )
 
@@ -176,7 +175,7 @@ func (p *Pool) Learn(others []string) {
 		}
 	}
 	all = slices.DeleteFunc(all, death.expired)
-	smallsort.SortFunc(all, func(a, b death) int { return b.At.Compare(a.At) })
+	slices.SortFunc(all, func(a, b death) int { return b.At.Compare(a.At) })
 	byCall := make(map[uint64][]death)
 	for _, d := range all {
 		byCall[d.Call] = append(byCall[d.Call], d)
@@ -267,7 +266,7 @@ func addDeaths(path string, more []death) (all []death, err error) {
 		}
 		return 0
 	}
-	smallsort.SortFunc(all, func(a, b death) int {
+	slices.SortFunc(all, func(a, b death) int {
 		return cmp.Or(cmp.Compare(weight(b), weight(a)), b.At.Compare(a.At), cmp.Compare(a.Age, b.Age))
 	})
 	all = all[:min(len(all), maxOwnDeaths)]

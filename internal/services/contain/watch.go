@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ringcore/ringcore/internal/platform/smallsort"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/internal/services/header"
 )
@@ -321,7 +320,7 @@ func pressing(seen []sighting) []sighting {
 		return s.State == LongRunning && s.Age < longTask && (s.ownPlace || tasks[partition{s.Service, s.Partition}] < TasksAtOnce)
 	})
 	rank := func(s sighting) int { return slices.Index([]string{Hanging, StillRuns, LongRunning}, s.State) }
-	smallsort.SortFunc(seen, func(a, b sighting) int {
+	slices.SortFunc(seen, func(a, b sighting) int {
 		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(b.Age, a.Age), cmp.Compare(a.identity, b.identity))
 	})
 	return seen[:min(len(seen), maxTroubles)]

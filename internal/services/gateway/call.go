@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"iter"
 	"reflect"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -14,7 +15,6 @@ import (
 	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/memory"
-	"github.com/ringcore/ringcore/internal/platform/smallsort"
 	"github.com/ringcore/ringcore/internal/services/jsoncodec"
 	"github.com/ringcore/ringcore/vnodes"
 )
@@ -203,7 +203,7 @@ func (g *Gateway) list(ctx context.Context, service string, e *vnodes.Endpoint, 
 	if err != nil {
 		return nil, err
 	}
-	smallsort.SortFunc(items, func(a, b admin.MethodItem) int { return strings.Compare(a.Key, b.Key) })
+	slices.SortFunc(items, func(a, b admin.MethodItem) int { return strings.Compare(a.Key, b.Key) })
 	return encodeItems(items)
 }
 

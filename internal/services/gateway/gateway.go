@@ -17,7 +17,6 @@ import (
 	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/memory"
-	"github.com/ringcore/ringcore/internal/platform/smallsort"
 	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/internal/services/stream"
 	"github.com/ringcore/ringcore/vnodes"
@@ -113,7 +112,7 @@ func (g *Gateway) Meter(r *dataplane.Router) {
 				methods = append(methods, dataplane.Method{Name: e.Name, Query: e.Kind == vnodes.QueryEndpoint, Prefix: e.Call.Body})
 			}
 		}
-		smallsort.SortStableFunc(methods, func(a, b dataplane.Method) int { return len(b.Prefix) - len(a.Prefix) }) // the longest match counts
+		slices.SortStableFunc(methods, func(a, b dataplane.Method) int { return len(b.Prefix) - len(a.Prefix) }) // the longest match counts
 		r.CountMethods(name, methods)
 	}
 }

@@ -17,7 +17,6 @@ import (
 	"strings"
 
 	"github.com/ringcore/ringcore/internal/platform/document"
-	"github.com/ringcore/ringcore/internal/platform/smallsort"
 )
 
 // Hash is the first bytes of a SHA-256.
@@ -174,7 +173,7 @@ type namedValue struct {
 
 func (p *printer) fields(v reflect.Value, depth int) {
 	set := appendSet(make([]namedValue, 0, 8), v)
-	smallsort.SortStableFunc(set, func(a, b namedValue) int { return strings.Compare(a.name, b.name) })
+	slices.SortStableFunc(set, func(a, b namedValue) int { return strings.Compare(a.name, b.name) })
 	p.tag('{', len(set))
 	for _, f := range set {
 		p.text('f', f.name)

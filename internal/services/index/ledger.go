@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/platform/smallsort"
 )
 
 // Listing is one entry of a key in an index.
@@ -25,7 +24,7 @@ type Ledger []Listing
 
 // NewLedger sorts listings in place.
 func NewLedger(listings []Listing) Ledger {
-	smallsort.SortFunc(listings, Listing.compare)
+	slices.SortFunc(listings, Listing.compare)
 	return slices.Compact(listings)
 }
 

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/platform/smallsort"
 	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
@@ -138,7 +137,7 @@ func (p *page) beyond(it Item) bool { return p.end != "" && it.Key >= p.end }
 func (p *page) trim() {
 	p.added = 0
 	p.items = slices.DeleteFunc(p.items, p.beyond)
-	smallsort.SortFunc(p.items, func(a, b Item) int { return cmp.Or(cmp.Compare(a.Key, b.Key), cmp.Compare(a.Partition, b.Partition)) })
+	slices.SortFunc(p.items, func(a, b Item) int { return cmp.Or(cmp.Compare(a.Key, b.Key), cmp.Compare(a.Partition, b.Partition)) })
 	last, full := p.last()
 	if full && p.items[len(p.items)-1].Key > last {
 		p.end = last + "\x00"

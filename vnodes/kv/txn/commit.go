@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/platform/smallsort"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
@@ -58,7 +57,7 @@ func (c *Coordinator) twoPhase(ctx context.Context, parts []codec.Part, next Sta
 	for i := range parts {
 		all[i] = participant{Part: &parts[i], partition: r.Locate(parts[i].Bucket, parts[i].Key), index: i}
 	}
-	smallsort.SortFunc(all, func(a, b participant) int {
+	slices.SortFunc(all, func(a, b participant) int {
 		return cmp.Or(cmp.Compare(a.partition, b.partition), cmp.Compare(a.Bucket, b.Bucket))
 	})
 	for ttl := lockTTL; ; {

@@ -16,7 +16,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/ringcore/ringcore/internal/platform/smallsort"
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 )
 
@@ -110,7 +109,7 @@ func findSegments(fsys vfs.FS, dir string) ([]foundSegment, error) {
 		}
 		found = append(found, s)
 	}
-	smallsort.SortFunc(found, func(a, b foundSegment) int { return cmp.Compare(a.number, b.number) })
+	slices.SortFunc(found, func(a, b foundSegment) int { return cmp.Compare(a.number, b.number) })
 	for i := range found[:max(len(found)-1, 0)] {
 		if next := &found[i+1]; next.begun && next.number == found[i].number+1 {
 			found[i].end = next.info.previousEnd

@@ -4,8 +4,6 @@ import (
 	"iter"
 	"slices"
 	"time"
-
-	"github.com/ringcore/ringcore/internal/platform/smallsort"
 )
 
 // This file finds the runs that a change of a schedule's times drops.
@@ -46,7 +44,7 @@ func (all Timetable) DropsOf(change Change) (drops []Drop) {
 			}
 		}
 	}
-	smallsort.SortFunc(drops, func(a, b Drop) int { return a.Due.Compare(b.Due) })
+	slices.SortFunc(drops, func(a, b Drop) int { return a.Due.Compare(b.Due) })
 	return drops
 }
 

@@ -75,8 +75,6 @@ type Owner struct {
 }
 
 // Append appends o as keys have it.
-//
-//go:noinline // for a smaller binary
 func (o Owner) Append(b []byte) []byte {
 	return wire.AppendBytes(wire.AppendString(b, o.Bucket), o.Key)
 }

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/platform/smallsort"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 )
 
@@ -212,9 +211,9 @@ func (h *header) fill(at string) bool {
 // setGaps keeps those of the gaps that are worth it.
 func (h *header) setGaps(gaps []span) {
 	gaps = slices.DeleteFunc(gaps, func(g span) bool { return g.from >= g.to || g.n < minGap })
-	smallsort.SortStableFunc(gaps, func(a, b span) int { return cmp.Compare(b.n, a.n) })
+	slices.SortStableFunc(gaps, func(a, b span) int { return cmp.Compare(b.n, a.n) })
 	h.gaps = gaps[:min(len(gaps), maxGaps)]
-	smallsort.SortFunc(h.gaps, func(a, b span) int { return strings.Compare(a.from, b.from) })
+	slices.SortFunc(h.gaps, func(a, b span) int { return strings.Compare(a.from, b.from) })
 }
 
 // IsHeader reports whether key is that of a map's header. Deletions write that too, so a full disk must take it.

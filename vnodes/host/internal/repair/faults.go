@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/platform/smallsort"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/journal"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
@@ -39,7 +38,7 @@ func (rb *rebuilder) ListFaults() []env.Fault {
 			Reason: r.Err.Error(), Since: rb.Now(),
 		})
 	}
-	smallsort.SortFunc(all, func(a, b env.Fault) int { return cmp.Compare(a.File, b.File) })
+	slices.SortFunc(all, func(a, b env.Fault) int { return cmp.Compare(a.File, b.File) })
 	return all
 }
 

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/internal/platform/roundtrip"
-	"github.com/ringcore/ringcore/internal/platform/smallsort"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
@@ -139,7 +138,7 @@ func (ae *antiEntropy) Report() RepairReport {
 		}
 		report.Compared = append(report.Compared, place)
 	}
-	smallsort.SortFunc(report.Compared, func(a, b ComparedPlace) int { return cmp.Compare(a.Partition, b.Partition) })
+	slices.SortFunc(report.Compared, func(a, b ComparedPlace) int { return cmp.Compare(a.Partition, b.Partition) })
 	ae.mu.Lock()
 	defer ae.mu.Unlock()
 	for _, run := range slices.Backward(ae.runs) {

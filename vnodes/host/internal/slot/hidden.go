@@ -135,12 +135,10 @@ func (t *txn) withReserve(fn func() error) error {
 	return fn()
 }
 
-//go:noinline // for a smaller binary
 func (t *txn) At(name string, when time.Time, cmd []byte) error {
 	return t.withCalls(func(store calls.Store) error { return timers.Set(store, t.owner(), name, t.v.env.Translate(when), cmd) })
 }
 
-//go:noinline // for a smaller binary
 func (t *txn) Cancel(name string) error {
 	return t.withCalls(func(store calls.Store) error {
 		if err := timers.Cancel(store, t.owner(), name); err != nil {

@@ -2,9 +2,9 @@ package slot
 
 import (
 	"bytes"
+	"slices"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/platform/smallsort"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
@@ -54,7 +54,7 @@ func (v *Vnode) toImport(body []byte) (kept []storage.Write, err error) {
 	if err != nil {
 		return nil, wire.Errorf(wire.BadRequest, "records to import: %v", err)
 	}
-	smallsort.SortFunc(writes, func(a, b storage.Write) int { return bytes.Compare(a.Key, b.Key) })
+	slices.SortFunc(writes, func(a, b storage.Write) int { return bytes.Compare(a.Key, b.Key) })
 	kept = writes[:0]
 	watermark := v.tooOld(effect)
 	if len(v.env.Transfers.Others()) == 0 { // a lone node collects tombstones without a watermark

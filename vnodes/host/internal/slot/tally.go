@@ -43,8 +43,6 @@ func (x *running) countAtCommit() {
 }
 
 // MarkRun implements bridge.Host.
-//
-//go:noinline // for a smaller binary
 func (t *txn) MarkRun(workflow, state, method string, until time.Time) error {
 	return t.withCalls(func(store calls.Store) error {
 		return store.SetMark(t.owner(), calls.Mark{Workflow: workflow, State: state, Method: method, Until: hidden.Time(until)})

@@ -8,7 +8,6 @@ import (
 
 // This file implements txstate.Tasks.
 
-//go:noinline // for a smaller binary
 func (t *txn) WakeTask(name string) (written int, err error) {
 	err = t.withCalls(func(store calls.Store) error {
 		written, err = tasks.WakeNamed(store, t.owner(), name)

@@ -166,7 +166,6 @@ func (r *rdbReader) require(ok bool) bool {
 	return !r.failed
 }
 
-//go:noinline // for a smaller binary
 func (r *rdbReader) bytes(n uint64) (b []byte) {
 	if r.require(n <= uint64(len(r.rest))) {
 		b, r.rest = r.rest[:n:n], r.rest[n:]

@@ -105,7 +105,6 @@ type entry struct {
 	last       int // position in the history
 }
 
-//go:noinline // for a smaller binary
 func (s *state) abort(err error) { s.err = cmp.Or(s.err, err) }
 
 func (s *state) now() int64 {

@@ -51,7 +51,6 @@ func withNaN(result, x, y, undefined float64) float64 {
 	return undefined
 }
 
-//go:noinline // for a smaller binary
 func unaryMath(fn func(float64) float64, undefined float64) Native {
 	return func(c Call) []Value {
 		x := c.Number(1)

@@ -10,7 +10,6 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/ringcore/ringcore/internal/platform/smallsort"
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 )
 
@@ -332,7 +331,7 @@ func (w *Writer) finishBuckets(meta map[string][]byte) uint64 {
 		w.Put([]byte(key), addChecksum(key, meta[key]))
 	}
 	w.close(0)
-	smallsort.SortFunc(w.buckets, func(a, b child) int { return bytes.Compare(a.key, b.key) })
+	slices.SortFunc(w.buckets, func(a, b child) int { return bytes.Compare(a.key, b.key) })
 	var top tree
 	for _, b := range w.buckets {
 		w.addBucket(&top, b.key, b.id)
