@@ -1,7 +1,7 @@
 // Command machinery refuses new exported names in the packages that can be imported, but that doc.go does not call
 // public. Such a name can never be taken back. make lint runs it in the module's root.
 //
-// testdata/machinery/released.txt lists the names that releases have exported, with the fields and methods of types.
+// testdata/machinery/released.txt lists the names that releases have exported. Their types may gain fields and methods.
 package main
 
 import (
@@ -83,59 +83,18 @@ func isMachinery(path string) bool {
 	return belowRoot && !slices.Contains(public, dir) && !slices.Contains(strings.Split(dir, "/"), "internal")
 }
 
-// exported returns p's names as "folder.Name" and "folder.Type.Member".
+// exported returns p's names as "folder.Name".
 func exported(p *types.Package) (names []string) {
 	for _, name := range p.Scope().Names() {
-		object := p.Scope().Lookup(name)
-		if !object.Exported() {
-			continue
-		}
-		full := strings.TrimPrefix(p.Path(), module) + "." + name
-		names = append(names, full)
-		if _, isType := object.(*types.TypeName); !isType {
-			continue
-		}
-		for _, member := range members(object.Type()) {
-			if member.Exported() && strings.HasPrefix(packagePath(member), module) {
-				names = append(names, full+"."+member.Name())
-			}
+		if token.IsExported(name) {
+			names = append(names, strings.TrimPrefix(p.Path(), module)+"."+name)
 		}
 	}
 	return names
 }
 
-func packagePath(object types.Object) string {
-	if object.Pkg() == nil { // the method of error
-		return ""
-	}
-	return object.Pkg().Path()
-}
-
-// members returns the fields and methods of t, also if t is an alias of an internal type.
-func members(t types.Type) (all []types.Object) {
-	if s, ok := t.Underlying().(*types.Struct); ok {
-		for field := range s.Fields() {
-			all = append(all, field)
-		}
-	}
-	if !types.IsInterface(t) {
-		t = types.NewPointer(t)
-	}
-	for method := range types.NewMethodSet(t).Methods() {
-		all = append(all, method.Obj())
-	}
-	return all
-}
-
-// missingFrom returns the names that a list lacks. A line of the list is a name, followed by its members.
+// missingFrom returns the names that a list lacks.
 func missingFrom(list string, names []string) []string {
-	listed := make(map[string]bool)
-	for line := range strings.Lines(list) {
-		name, members, _ := strings.Cut(strings.TrimSpace(line), " ")
-		listed[name] = true
-		for member := range strings.FieldsSeq(members) {
-			listed[name+"."+member] = true
-		}
-	}
-	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return listed[name] })
+	listed := strings.Fields(list)
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return slices.Contains(listed, name) })
 }

@@ -9,12 +9,12 @@ import (
 	"testing"
 )
 
-func TestNewNamesAreFound(t *testing.T) {
+func TestNewNamesAreFoundButTypesMayGrow(t *testing.T) {
 	const source = `package wire
 		type Old = inner
 		type inner struct{ Kept, Field, hidden int }
 		func (*inner) Method() {}
-		type Face interface{ error; Grown() }
+		type New struct{}
 		func Function() {}`
 	files := token.NewFileSet()
 	file, err := parser.ParseFile(files, "", source, 0)
@@ -25,8 +25,8 @@ func TestNewNamesAreFound(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	got := missingFrom("wire.Face\r\nwire.Old Kept\r\n", exported(p))
-	want := []string{"wire.Face.Grown", "wire.Function", "wire.Old.Field", "wire.Old.Method"}
+	got := missingFrom("wire.Old\r\n", exported(p))
+	want := []string{"wire.Function", "wire.New"}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
