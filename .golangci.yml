@@ -42,7 +42,7 @@ linters:
             - pkg: github.com/tidwall
               desc: btree and redcon are imported in vnodes only
         metrics:
-          files: ["$all", "!**/admin/internal/scrape/*.go", "!**/admin/ringcoreprom/*.go", "!**/stories/embedded/*_test.go", "!**/cli/**/*.go"]
+          files: ["$all", "!**/admin/internal/scrape/*.go", "!**/admin/ringcoreprom/*.go", "!**/tests/embedded/*_test.go", "!**/cli/**/*.go"]
           deny:
             - pkg: github.com/prometheus
               desc: Prometheus is imported in admin and the command line only
@@ -104,9 +104,9 @@ linters:
         linters: [revive]
         text: exported
       # This program stays as it was written for a release. A Tx remembers the errors that it drops.
-      - path: internal/tools/compat/acting/
+      - path: tools/compat/acting/
         linters: [errcheck]
-      # The manual's listings, pasted together for the tests of internal/tools/forever.
+      # The manual's listings, pasted together for the tests of tools/forever.
       - path: _forever-\w+/(newsletter|nightly|signup|checkout|stock)\.go
         linters: [gci, gofumpt, revive, unused]
       # vnodetest and ringcoretest are imported by tests.

@@ -30,14 +30,14 @@ test test-all test-slow race cover shake: export RINGCORE_SIM_LIMIT = 10m
 # One more package runs at a time than there are cores, since some wait. The slowest start first. Lint runs go vet.
 # TESTFLAGS=-json, for example, adds flags to go test.
 testflags = -count=1 -vet=off -p $$(($$(getconf _NPROCESSORS_ONLN) + 1)) $(TESTFLAGS)
-slowest = ./cli/e2e/ ./cli/internal/stories/ ./internal/stories/% ./workflow/ ./vnodes/storage/ ./vnodes/kv/ ./vnodes/vnodetest/ ./vnodes/host/%
+slowest = ./cli/e2e/ ./cli/internal/stories/ ./tests/% ./workflow/ ./vnodes/storage/ ./vnodes/kv/ ./vnodes/vnodetest/ ./vnodes/host/%
 
 # The directories of this module's packages that have tests. They are listed once, when a job first needs them.
 directory-if-tested = {{if or .TestGoFiles .XTestGoFiles .Error}}.{{slice .ImportPath (len .Module.Path)}}/{{end}}
 test-packages = $(eval test-packages := $(sort $(shell $(GO) list -e -find -f '$(directory-if-tested)' ./...)))$(test-packages)
 
 # The packages of the short suite. It leaves out the maintainers' tools, and the packages that run nothing under -short.
-long-packages = ./cli/e2e/ ./internal/tools/% $(dir $(shell grep -rl --include=main_test.go 'testenv.RunSimulations' .))
+long-packages = ./cli/e2e/ ./tools/% $(dir $(shell grep -rl --include=main_test.go 'testenv.RunSimulations' .))
 short-packages = $(filter-out $(long-packages),$(test-packages))
 
 # These set no compiler flag, so they use what go install has compiled. The compiler and the linker are faster with more
@@ -71,29 +71,29 @@ test-slow: ## run the tests of real processes, the tutorials, long stories, and 
 	@$(call run-tests,-timeout 10m -run '^($(slow-tests))$$',$(sort $(dir $(slow-files))))
 
 race: ## run the tests of concurrent code, and a story for each feature, under the race detector; STORIES=all LONG=1
-	@GOGC=400 internal/tools/jobs/race.sh $(default-heap) $(testflags)
+	@GOGC=400 tools/jobs/race.sh $(default-heap) $(testflags)
 
 release-check: ## run what .ci/run leaves for a release: cross-builds, the newest dependencies, all older releases, all stories under the race detector
-	@internal/tools/jobs/release.sh
+	@tools/jobs/release.sh
 
 browser: ## test the web console and the chat with headless Chromium and axe-core; SHOTS=1 saves every page in dist/screenshots
-	SHOTS=$(SHOTS) internal/tools/jobs/browser.sh
+	SHOTS=$(SHOTS) tools/jobs/browser.sh
 
 webapp: ## test examples/webapp, a module of its own, with PostgreSQL and Chromium
 	$(GO) -C examples/webapp test -vet=off -ldflags=-s -count=1 $(TESTFLAGS) .
 
 compat: ## check that programs and data of the releases work with this commit; NAME=… (alone, it lists the names)
-	@internal/tools/jobs/compat.sh $(NAME)
+	@tools/jobs/compat.sh $(NAME)
 
 shake: ## run each test many times on a busy machine, and list failures by rate; ROUNDS=40 SEED= CPU= JOBS= PACKAGES= ONLY= SHORT=1 SLOW=1
-	@RINGCORE_TEST_JOB=$(if $(SLOW),slow) $(GO) run ./internal/tools/shake $(if $(SHORT),-short) $(if $(ROUNDS),-rounds $(ROUNDS)) $(if $(SEED),-seed $(SEED)) \
+	@RINGCORE_TEST_JOB=$(if $(SLOW),slow) $(GO) run ./tools/shake $(if $(SHORT),-short) $(if $(ROUNDS),-rounds $(ROUNDS)) $(if $(SEED),-seed $(SEED)) \
 		$(if $(CPU),-cpu $(CPU)) $(if $(JOBS),-jobs $(JOBS)) $(if $(ONLY),-run '$(value ONLY)') $(or $(PACKAGES),$(if $(SHORT),$(short-packages),./...))
 
 soak: ## search for faults, with fresh seeds and for long; NAME=… (alone, it lists the names)
-	@internal/tools/jobs/soak.sh $(NAME)
+	@tools/jobs/soak.sh $(NAME)
 
 mutants: ## put known faults into the product, and check that the random run finds each; ONLY=<patch> ROUNDS=100 SEED= JOBS= QUICK=1
-	@internal/tools/mutants/run.sh $(ONLY)
+	@tools/mutants/run.sh $(ONLY)
 
 fuzz: ## run each fuzz test; FUZZTIME=10s
 	@set -e; for pkg in $$($(GO) list ./...); do \
@@ -104,7 +104,7 @@ fuzz: ## run each fuzz test; FUZZTIME=10s
 	done
 
 bench: ## measure; NAME=… (alone, it lists the names)
-	@internal/tools/jobs/bench.sh $(NAME)
+	@tools/jobs/bench.sh $(NAME)
 
 cover: ## write test coverage by function to dist/cover.txt
 	@mkdir -p dist
@@ -113,14 +113,14 @@ cover: ## write test coverage by function to dist/cover.txt
 	@tail -1 dist/cover.txt
 
 lint: ## run golangci-lint on all modules, check imports and exported names, and that an external module builds and the mutants apply
-	internal/tools/mutants/run.sh --check
-	internal/tools/floors/floors.sh
-	$(GO) run ./internal/tools/machinery
-	internal/tools/outside/build.sh
-	internal/tools/jobs/lint.sh
+	tools/mutants/run.sh --check
+	tools/floors/floors.sh
+	$(GO) run ./tools/machinery
+	tools/outside/build.sh
+	tools/jobs/lint.sh
 
 fmt: ## format the code
-	internal/tools/jobs/lint.sh fmt
+	tools/jobs/lint.sh fmt
 
 vuln: ## look for known vulnerabilities; needs to reach vuln.go.dev, or VULNDB=<url>
 	$(GO) run golang.org/x/vuln/cmd/govulncheck@v1.11.0 $(if $(VULNDB),-db $(VULNDB)) ./...

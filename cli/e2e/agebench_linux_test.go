@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/testkit/lots"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
-	"github.com/ringcore/ringcore/internal/tools/bench/lots"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/typed"
 )

@@ -57,7 +57,7 @@ func isIgnoredFolder(name string) bool {
 // isUsersModule reports whether a folder holds a module that is not the project's, such as one from ringcore new.
 func isUsersModule(checkout fs.FS, folder string) bool {
 	top, _, _ := strings.Cut(folder, "/")
-	if slices.Contains([]string{".", "examples", "internal", "testdata"}, top) {
+	if slices.Contains([]string{".", "examples", "internal", "testdata", "tests", "tools"}, top) {
 		return false
 	}
 	_, err := fs.Stat(checkout, folder+"/go.mod")
@@ -175,7 +175,7 @@ func TestDocMakeJobs(t *testing.T) {
 			n++
 			target := strings.ToLower(m[1] + m[2])
 			job := m[3]
-			script, err := os.ReadFile(filepath.Join("..", "..", "internal", "tools", "jobs", target+".sh"))
+			script, err := os.ReadFile(filepath.Join("..", "..", "tools", "jobs", target+".sh"))
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -105,7 +105,7 @@ func sectionOf(page, heading string) string {
 	return section
 }
 
-// The tree of docs/design.md has a line for each folder with Go files, and for none that is gone.
+// The tree of docs/design.md has a line for each folder of the first two levels that leads to Go files, and for none that is gone.
 func TestDocTree(t *testing.T) {
 	listed := foldersOfTree(sectionOf(docPages(t)[filepath.Join("docs", "design.md")], "The tree"))
 	for _, folder := range listed {
@@ -115,7 +115,11 @@ func TestDocTree(t *testing.T) {
 	}
 	packages := make(map[string]bool)
 	for file := range checkoutFiles(t, ".go") {
-		packages[filepath.Dir(file)] = true
+		levels := strings.Split(filepath.Dir(file), string(filepath.Separator))
+		packages[levels[0]] = true
+		if len(levels) > 1 && levels[1] != "internal" {
+			packages[filepath.Join(levels[:2]...)] = true
+		}
 	}
 	for folder := range packages {
 		if folder != "." && !isBelow("testdata", folder) && !slices.Contains(listed, folder) {

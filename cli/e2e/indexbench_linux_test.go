@@ -6,7 +6,7 @@ import (
 	"math/rand/v2"
 	"strconv"
 
-	"github.com/ringcore/ringcore/internal/tools/bench/lots"
+	"github.com/ringcore/ringcore/internal/testkit/lots"
 	"github.com/ringcore/ringcore/typed"
 )
 

@@ -14,14 +14,14 @@ import (
 	"github.com/ringcore/ringcore/cli/internal/base"
 	"github.com/ringcore/ringcore/cli/internal/serve"
 	"github.com/ringcore/ringcore/client"
+	"github.com/ringcore/ringcore/internal/testkit/lots"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
-	"github.com/ringcore/ringcore/internal/tools/bench/lots"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/typed"
 	"github.com/ringcore/ringcore/vnodes/host"
 )
 
-// lotsCluster is processes of internal/tools/bench/lots/node with default settings, and clients of theirs.
+// lotsCluster is processes of tools/bench/lots with default settings, and clients of theirs.
 type lotsCluster struct {
 	*benchNode
 	program string
@@ -32,7 +32,7 @@ type lotsCluster struct {
 	turnLength time.Duration // of callers
 }
 
-// startLots starts three nodes with the services of internal/tools/bench/lots.
+// startLots starts three nodes with the services of internal/testkit/lots.
 func startLots(t *testing.T) *lotsCluster {
 	t.Helper()
 	return startLotsWithFailpoints(t, "")

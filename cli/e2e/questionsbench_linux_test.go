@@ -3,7 +3,7 @@ package e2e
 import (
 	"strconv"
 
-	"github.com/ringcore/ringcore/internal/tools/bench/lots"
+	"github.com/ringcore/ringcore/internal/testkit/lots"
 	"github.com/ringcore/ringcore/typed"
 )
 

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ringcore/ringcore/internal/tools/bench/lots"
+	"github.com/ringcore/ringcore/internal/testkit/lots"
 	"github.com/ringcore/ringcore/typed"
 )
 

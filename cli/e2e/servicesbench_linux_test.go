@@ -20,8 +20,8 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/client"
+	"github.com/ringcore/ringcore/internal/testkit/lots"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
-	"github.com/ringcore/ringcore/internal/tools/bench/lots"
 	"github.com/ringcore/ringcore/typed"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore"
-	"github.com/ringcore/ringcore/internal/tools/bench/lots"
+	"github.com/ringcore/ringcore/internal/testkit/lots"
 	"github.com/ringcore/ringcore/ringcoretest"
 )
 

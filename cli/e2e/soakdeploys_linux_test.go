@@ -18,8 +18,8 @@ import (
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/internal/testkit/lots"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
-	"github.com/ringcore/ringcore/internal/tools/bench/lots"
 	"github.com/ringcore/ringcore/typed"
 )
 

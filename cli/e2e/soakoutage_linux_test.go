@@ -18,9 +18,9 @@ import (
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/internal/testkit/lots"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
-	"github.com/ringcore/ringcore/internal/tools/bench/lots"
 	"github.com/ringcore/ringcore/typed"
 )
 

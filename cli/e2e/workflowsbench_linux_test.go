@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/testkit/lots"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
-	"github.com/ringcore/ringcore/internal/tools/bench/lots"
 	"github.com/ringcore/ringcore/typed"
 )
 
@@ -51,7 +51,7 @@ func (c *lotsCluster) runs(callers int) turn {
 	})
 }
 
-// startRival starts internal/tools/bench/rivals, and returns what runs is for Ringcore.
+// startRival starts tools/bench/rivals, and returns what runs is for Ringcore.
 func (c *lotsCluster) startRival(name string) (runs func(callers int) turn) {
 	cmd := exec.Command(testenv.Program(c.t, "rivals", "make bench NAME=workflows"), name)
 	cmd.Stderr = os.Stderr

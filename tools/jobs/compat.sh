@@ -1,0 +1,69 @@
+#!/usr/bin/env bash
+# make compat: what was written for a release, or stored by it, works with this commit. Lines that begin with "#>" end
+# the list of jobs.
+#>
+#> Each runs once for each release; FROM=<commit> picks one. All but upgrade need python3.
+# shellcheck source=tools/jobs/common.sh
+. "$(dirname "$0")/common.sh"
+[ -z "${FROM:-}" ] || releases=("$FROM")
+
+job-all() { ## all that follow
+	local name status=0
+	for name in api cli data redis services workflows jobs schedules upgrade; do
+		"$script" "$name" || status=1
+	done
+	return $status
+}
+
+job-api() { ## Go programs compile, and find their records
+	check api
+}
+
+job-cli() { ## commands, flags, settings, and HTTP routes and fields
+	check cli
+}
+
+job-data() { ## data directories, backups and exports
+	check data
+}
+
+job-redis() { ## Redis commands, hashes, tags, and a watcher's position
+	check redis
+}
+
+job-services() { ## timers, tasks, parked calls, maps, stored replies, a resized ring, an archive, and the names of metrics
+	check services
+}
+
+job-workflows() { ## runs in flight, an index and versioned states, through an upgrade and a rollback
+	check workflows
+}
+
+job-jobs() { ## a schedule, half of a batch and failed runs; it waits for the clock for two minutes
+	check jobs
+}
+
+job-schedules() { ## a schedule among old and new nodes, and through a rollback; it waits for the clock for five minutes
+	check schedules
+}
+
+job-upgrade() { ## a rolling upgrade, a rollback and another upgrade, under load
+	local release
+	for release in "${releases[@]}"; do
+		checkout "$release" || continue
+		build-older "$release" ringcore
+	done
+	RINGCORE_TEST_JOB=slow tests TestUpgradeFrom -parallel ${#releases[@]} ./cli/e2e
+}
+
+check() {
+	local release status=0
+	command -v python3 >/dev/null || { echo "install python3: the checks are written in it" >&2 && exit 1; }
+	for release in "${releases[@]}"; do
+		echo "from $release:"
+		FROM=$release tools/compat/check "$1" || status=1
+	done
+	return $status
+}
+
+choose compat "$@"
