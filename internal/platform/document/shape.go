@@ -2,7 +2,6 @@ package document
 
 import (
 	"bytes"
-	"encoding"
 	"encoding/json"
 	"reflect"
 	"sync"
@@ -62,10 +61,9 @@ func (set shapeSet) of(t reflect.Type) *Shape {
 	if s := set[t]; s != nil {
 		return s
 	}
-	pointer := reflect.PointerTo(t)
 	s := &Shape{
 		of:        t,
-		own:       pointer.Implements(reflect.TypeFor[json.Unmarshaler]()) || pointer.Implements(reflect.TypeFor[encoding.TextUnmarshaler]()),
+		own:       Unmarshaler(reflect.PointerTo(t)) != NoMethod,
 		size:      int(t.Size()) + encodedWeight*encodedZero(t),
 		takesNull: sync.OnceValue(func() bool { return takesNull(t) }),
 	}
@@ -147,13 +145,13 @@ func takesNull(t reflect.Type) (takes bool) {
 		return true
 	}
 	value := reflect.New(t)
-	reader, reads := value.Interface().(json.Unmarshaler)
-	_, writes := value.Interface().(json.Marshaler)
+	reads := Unmarshaler(value.Type()) == JSONMethod
+	writes := Marshaler(value.Type()) == JSONMethod
 	if !reads || !writes {
 		return reads
 	}
 	defer func() { _ = recover() }() // it does not, then
-	if reader.UnmarshalJSON([]byte("null")) != nil {
+	if json.Unmarshal([]byte("null"), value.Interface()) != nil {
 		return false
 	}
 	return !value.Elem().IsZero() || string(Zero(t)) == "null"

@@ -3,7 +3,6 @@ package gateway
 import (
 	"bytes"
 	"cmp"
-	"encoding"
 	"encoding/json"
 	"fmt"
 	"reflect"
@@ -93,11 +92,9 @@ func (s *schemas) of(t reflect.Type, input bool) *schema {
 
 // scalar is the schema of a type without parts; nil for others.
 func scalar(t reflect.Type, input bool) *schema {
-	custom := reflect.TypeFor[json.Marshaler]()
-	text := reflect.TypeFor[encoding.TextMarshaler]()
+	method := document.Marshaler(reflect.PointerTo(t))
 	if input {
-		custom = reflect.TypeFor[json.Unmarshaler]()
-		text = reflect.TypeFor[encoding.TextUnmarshaler]()
+		method = document.Unmarshaler(reflect.PointerTo(t))
 	}
 	switch zero := reflect.Zero(t); {
 	case t == reflect.TypeFor[time.Time]():
@@ -106,9 +103,9 @@ func scalar(t reflect.Type, input bool) *schema {
 		return &schema{kind: "integer", format: "int64", about: "nanoseconds"}
 	case t == reflect.TypeFor[json.Number]():
 		return &schema{kind: "number"}
-	case reflect.PointerTo(t).Implements(custom):
+	case method == document.JSONMethod:
 		return &schema{sample: sampleOf(t)}
-	case reflect.PointerTo(t).Implements(text):
+	case method == document.TextMethod:
 		return &schema{kind: "string", sample: sampleOf(t)}
 	case t.Kind() == reflect.String:
 		return &schema{kind: "string"}

@@ -1,7 +1,6 @@
 package jsoncodec
 
 import (
-	"encoding"
 	"encoding/json"
 	"reflect"
 	"sync"
@@ -130,10 +129,6 @@ func paired(t reflect.Type) bool {
 	return !marshals(t) && marshals(pointer) && unmarshals(pointer)
 }
 
-func marshals(t reflect.Type) bool {
-	return t.Implements(reflect.TypeFor[json.Marshaler]()) || t.Implements(reflect.TypeFor[encoding.TextMarshaler]())
-}
+func marshals(t reflect.Type) bool { return document.Marshaler(t) != document.NoMethod }
 
-func unmarshals(t reflect.Type) bool {
-	return t.Implements(reflect.TypeFor[json.Unmarshaler]()) || t.Implements(reflect.TypeFor[encoding.TextUnmarshaler]())
-}
+func unmarshals(t reflect.Type) bool { return document.Unmarshaler(t) != document.NoMethod }

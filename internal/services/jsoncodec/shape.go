@@ -2,7 +2,6 @@ package jsoncodec
 
 import (
 	"bytes"
-	"encoding"
 	"encoding/json"
 	"reflect"
 	"sync"
@@ -60,7 +59,7 @@ func newShape(root reflect.Type) *Shape {
 			return true
 		}
 		switch t.PkgPath() {
-		case "time", "math/big", "encoding/json", "net", "net/netip":
+		case "time", "math/big", "encoding/json", "encoding/json/jsontext", "net", "net/netip":
 		default:
 			s.custom = true
 			s.opaque = s.opaque || mayReadObjects(t)
@@ -78,7 +77,7 @@ func (s *Shape) MayComputeFields() bool { return s.computes }
 func mayReadObjects(t reflect.Type) bool {
 	switch t.Kind() {
 	case reflect.Struct, reflect.Map, reflect.Slice, reflect.Array:
-		return !reflect.PointerTo(t).Implements(reflect.TypeFor[encoding.TextUnmarshaler]())
+		return !document.ReadsText(reflect.PointerTo(t))
 	}
 	return false
 }

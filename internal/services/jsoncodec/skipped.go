@@ -1,10 +1,8 @@
 package jsoncodec
 
 import (
-	"encoding"
 	"encoding/json"
 	"reflect"
-	"strconv"
 
 	"github.com/ringcore/ringcore/internal/platform/document"
 )
@@ -112,11 +110,10 @@ func (m *mender) rename(key reflect.Value, written *member) {
 	if written == nil || !key.CanInterface() {
 		return
 	}
-	marshaler, ok := addressOf(key).(encoding.TextMarshaler)
+	name, ok, err := document.MarshalText(addressOf(key))
 	if !ok {
 		return
 	}
-	name, err := marshaler.MarshalText()
 	if err != nil {
 		m.err = err
 		return
@@ -129,17 +126,14 @@ func keyName(key reflect.Value) string {
 	if key.Kind() == reflect.String {
 		return string([]rune(key.String())) // it replaces each byte that is not UTF-8
 	}
-	if key.CanInterface() && (key.Kind() != reflect.Pointer || !key.IsNil()) {
-		if marshaler, ok := key.Interface().(encoding.TextMarshaler); ok {
-			name, _ := marshaler.MarshalText() // it has just succeeded
-			return string(name)
-		}
+	if !key.CanInterface() {
+		return ""
 	}
-	switch {
-	case key.CanInt():
-		return strconv.FormatInt(key.Int(), 10)
-	case key.CanUint():
-		return strconv.FormatUint(key.Uint(), 10)
+	alone := reflect.MakeMap(reflect.MapOf(key.Type(), reflect.TypeFor[bool]()))
+	alone.SetMapIndex(key, reflect.ValueOf(true))
+	text, err := json.Marshal(alone.Interface())
+	if err != nil {
+		return ""
 	}
-	return ""
+	return parse(text).members[0].name
 }

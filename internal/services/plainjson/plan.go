@@ -1,7 +1,6 @@
 package plainjson
 
 import (
-	"encoding"
 	"encoding/json"
 	"reflect"
 	"sync"
@@ -87,7 +86,7 @@ func formOf(t reflect.Type) form {
 		return timeForm
 	case t == reflect.TypeFor[json.RawMessage]():
 		return rawForm
-	case t == reflect.TypeFor[json.Number](), hasUnmarshaler(t):
+	case t == reflect.TypeFor[json.Number](), document.MayUnmarshal(reflect.PointerTo(t)):
 		return notPlain
 	case kind == reflect.Bool:
 		return boolForm
@@ -107,9 +106,4 @@ func formOf(t reflect.Type) form {
 		return structForm
 	}
 	return notPlain
-}
-
-func hasUnmarshaler(t reflect.Type) bool {
-	pointer := reflect.PointerTo(t)
-	return pointer.Implements(reflect.TypeFor[json.Unmarshaler]()) || pointer.Implements(reflect.TypeFor[encoding.TextUnmarshaler]())
 }

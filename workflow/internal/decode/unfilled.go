@@ -80,7 +80,7 @@ func member(object map[string]any, name string) (any, bool) {
 // omittedField returns a field within v that is zero, and that omitempty or omitzero therefore hides from addedName.
 // Such a field may always have been there, so it counts only if it could take one of the dropped kinds of values.
 func omittedField(v reflect.Value, dropped []reflect.Kind) (name string) {
-	if v.IsValid() && reflect.PointerTo(v.Type()).Implements(reflect.TypeFor[json.Unmarshaler]()) {
+	if v.IsValid() && document.Unmarshaler(reflect.PointerTo(v.Type())) == document.JSONMethod {
 		return ""
 	}
 	switch v.Kind() {
