@@ -83,6 +83,9 @@ func openRaft(ctx context.Context, cfg *Config, w waits, st *State, log *slog.Lo
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("make raft's folder: %w", err)
 	}
+	if err := checkSnapshots(dir); err != nil {
+		return nil, err
+	}
 	h := &raftHome{path: filepath.Join(dir, "log.bolt"), cfg: cfg, waits: w, log: log, ctx: ctx, contacts: newContacts(), tally: new(tally)}
 	if err := h.openLog(); err != nil {
 		return nil, err
@@ -109,9 +112,14 @@ func openRaft(ctx context.Context, cfg *Config, w waits, st *State, log *slog.Lo
 
 // openLog opens the file of raft's log. No run may be active.
 func (h *raftHome) openLog() error {
+	if err := createLog(h.path); err != nil {
+		return fmt.Errorf("create raft log: %w", err)
+	}
+	scratch := system.IsScratch(h.path)
 	bolt, err := raftboltdb.New(raftboltdb.Options{
 		Path:                    h.path,
-		BoltOptions:             &bbolt.Options{Timeout: closeLimit},
+		BoltOptions:             &bbolt.Options{Timeout: closeLimit, NoGrowSync: scratch},
+		NoSync:                  scratch,
 		MsgpackUseNewTimeFormat: true,
 	})
 	if err != nil {

@@ -1,11 +1,16 @@
 package metadata
 
 import (
+	"bytes"
 	"errors"
 	"os"
+	"path/filepath"
 	"testing"
 
 	"go.etcd.io/bbolt"
+
+	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 )
 
 // A raft log written on a machine with another page size is read and appended to.
@@ -29,6 +34,34 @@ func TestRaftLogOfOtherPageSizes(t *testing.T) {
 			}
 			n = c.start("n1", nil)
 			c.eventually("the new leader appends to the old log", func() bool { return n.store.raft().CommitIndex() > last })
+		}
+	})
+}
+
+func TestNewRaftLogIsWhatBboltWouldCreate(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "log.bolt")
+	db, err := bbolt.Open(path, 0o600, &bbolt.Options{PageSize: 4 << 10})
+	if err != nil {
+		t.Fatal(err)
+	}
+	want, err := os.ReadFile(path)
+	if err := errors.Join(err, db.Close()); err != nil || !bytes.Equal(emptyBoltFile(), want) {
+		t.Errorf("the files differ: %v", err)
+	}
+}
+
+func TestLinkedSnapshotIsRefused(t *testing.T) {
+	simulate(t, func(t *testing.T, c *cluster) {
+		s := c.grow(16, 1)[0].store
+		dir := filepath.Dir(s.home.path)
+		c.eventually("a snapshot is taken", func() bool { return s.raft().Snapshot().Error() == nil })
+		if err := checkSnapshots(dir); err != nil {
+			t.Fatal(err)
+		}
+		snapshots, _ := filepath.Glob(filepath.Join(dir, "snapshots", "*"))
+		testenv.MoveAndLink(t, snapshots[0], testenv.MemoryDir(t))
+		if _, err := openRaft(t.Context(), s.home.cfg, s.home.waits, s.State(), s.home.log); !errors.Is(err, system.ErrBadLink) {
+			t.Error(err)
 		}
 	})
 }

@@ -63,12 +63,13 @@ func (b *addressBook) put(i wire.Introduction) {
 		return
 	}
 	b.entries[id] = i
+	path := system.RealPath(b.path)
 	raw, err := json.MarshalIndent(b.entries, "", "  ")
 	if err == nil {
-		err = os.WriteFile(b.path+".tmp", raw, 0o600)
+		err = os.WriteFile(path+".tmp", raw, 0o600)
 	}
 	if err == nil {
-		err = os.Rename(b.path+".tmp", b.path)
+		err = os.Rename(path+".tmp", path)
 	}
 	if err != nil {
 		b.log.Warn("address book not saved", "err", err)

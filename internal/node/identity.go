@@ -10,6 +10,7 @@ import (
 	"syscall"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/datadir"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
@@ -50,6 +51,11 @@ type dataDir struct {
 
 // openDir makes the directory if need be and locks it.
 func openDir(path string) (*dataDir, error) {
+	for _, name := range []string{"node.json", "clusters"} {
+		if err := datadir.CheckLinks(filepath.Join(path, name)); err != nil {
+			return nil, fmt.Errorf("data directory: %w", err)
+		}
+	}
 	if err := os.MkdirAll(path, 0o700); err != nil {
 		return nil, unusableDirError(err)
 	}

@@ -2,12 +2,14 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"time"
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/internal/node/view"
+	"github.com/ringcore/ringcore/internal/platform/datadir"
 	"github.com/ringcore/ringcore/metadata"
 )
 
@@ -180,7 +182,10 @@ func (n *Node) finishStagedJoin(c *core) {
 
 // removeCluster deletes the folder of a cluster that the node no longer belongs to.
 func (n *Node) removeCluster(id string) {
-	if err := os.RemoveAll(n.dir.cluster(id)); err != nil {
+	dir := n.dir.cluster(id)
+	err := datadir.Remove(dir, os.Remove)
+	err = errors.Join(err, os.RemoveAll(dir)) // the links too
+	if err != nil {
 		n.log.Warn("former cluster's folder not removed", "cluster", id, "err", err)
 	}
 }

@@ -69,7 +69,7 @@ func harm(t *testing.T, dir, pattern string, fn func(string) error) {
 // garble damages a bbolt file behind its two meta pages.
 func garble(file string) error {
 	b, err := os.ReadFile(file)
-	for i := 2 * os.Getpagesize(); i < len(b); i += 61 {
+	for i := 2 * testenv.PageSize; i < len(b); i += 61 {
 		b[i] ^= 0x55
 	}
 	return errors.Join(err, os.WriteFile(file, b, 0o600))

@@ -234,9 +234,11 @@ func OpenChain(dir string) (Chain, error) { return OpenFolder(context.Background
 
 // OpenFolder is OpenChain for any store. The chain can be read until ctx ends.
 func OpenFolder(ctx context.Context, f store.Folder) (Chain, error) {
-	f = f.Resolved() // what it builds on lies beside it, and not beside its name
 	var chain Chain
+	var names []store.Folder
 	for {
+		names = append(names, f)
+		f = f.Resolved() // a link called "latest" may change while the backup is read
 		dir := f.String()
 		s, err := open(ctx, f)
 		if err != nil && len(chain) > 0 {
@@ -261,8 +263,26 @@ func OpenFolder(ctx context.Context, f store.Folder) (Chain, error) {
 		if s.Base == nil {
 			return chain, nil
 		}
-		f = f.At(s.Base.Dir)
+		f = s.findBase(ctx, f, names)
 	}
+}
+
+// findBase returns the folder of the backup that s builds on, whose path is relative to where s was written. That is
+// f, where s lies, unless it was moved and has left a symbolic link. So the names that have led to s are tried too.
+func (s *Set) findBase(ctx context.Context, f store.Folder, names []store.Folder) store.Folder {
+	usual := f.At(s.Base.Dir)
+	for _, name := range names {
+		other := name.At(s.Base.Dir)
+		if other.String() != usual.String() && !s.buildsOn(ctx, usual) && s.buildsOn(ctx, other) {
+			return other
+		}
+	}
+	return usual
+}
+
+func (s *Set) buildsOn(ctx context.Context, f store.Folder) bool {
+	base, err := open(ctx, f)
+	return err == nil && base.ID == s.Base.ID
 }
 
 // Newest is the backup itself.

@@ -4,12 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/journal"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
@@ -105,7 +105,7 @@ func (m *Manager) deleteFiles(service string) error {
 		m.env.Faults.Clear(name)
 	}
 	for _, dir := range []string{service + "/hints", service} {
-		_ = os.Remove(filepath.Join(m.env.Config.Dir, dir)) // an empty folder does no harm
+		system.RemoveEmptyDir(filepath.Join(m.env.Config.Dir, dir)) // an empty folder does no harm
 	}
 	return nil
 }

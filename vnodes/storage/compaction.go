@@ -72,18 +72,18 @@ func (u *fileUse) needsCompaction(d *Digest, written bool, tombstonesScanned int
 	if u.damaged || u.wastesPages(d) {
 		return true
 	}
-	slowsScans := tombstonesScanned*tombstoneCost > max(u.size, rewritePages*bolt.PageSize())
+	slowsScans := tombstonesScanned*tombstoneCost > max(u.size, rewritePages*bolt.PageSize)
 	worthCollecting := hasManyTombstones(d) || slowsScans || u.isSweepDue(d, written)
 	return worthCollecting && watermark() > u.watermark
 }
 
 func (u *fileUse) wastesPages(d *Digest) bool {
-	return u.size > rewritePages*bolt.PageSize() && u.size > rewriteWaste*d.Bytes && u.size > 3*max(packedSize(d), u.rewritten)/2
+	return u.size > rewritePages*bolt.PageSize && u.size > rewriteWaste*d.Bytes && u.size > 3*max(packedSize(d), u.rewritten)/2
 }
 
 func hasManyTombstones(d *Digest) bool {
 	tombstones := d.Records - d.Live
-	small := packedSize(d) < rewritePages*bolt.PageSize()
+	small := packedSize(d) < rewritePages*bolt.PageSize
 	return tombstones > d.Live/2 && (small || tombstones > gcTombstones)
 }
 

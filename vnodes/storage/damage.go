@@ -301,6 +301,7 @@ func (d *Disk) Quarantine(name string) (*Quarantined, error) {
 	}
 	d.mu.Lock()
 	delete(d.blocked, name)
+	delete(d.listed, name)
 	if d.stores[name] == s {
 		delete(d.stores, name)
 	}

@@ -105,6 +105,7 @@ type Disk struct {
 
 	mu      sync.Mutex            // held for map operations, never over I/O
 	stores  map[string]*diskStore // by name: open stores, and those with unflushed records
+	listed  map[string]bool       // the names that recovery has found, or that stores have got since
 	busy    map[*diskStore]bool   // being written by a flusher
 	blocked map[string]*blocked   // what cannot be opened, by name
 	closed  bool
@@ -150,6 +151,7 @@ func recoverDisk(dir string, opts Options) (*Disk, error) {
 	d := &Disk{
 		dir: dir, opts: opts.withDefaults(), kick: make(chan struct{}, 1), tooManyOpen: make(chan struct{}, 1),
 		stores: make(map[string]*diskStore), busy: make(map[*diskStore]bool), blocked: make(map[string]*blocked),
+		listed: make(map[string]bool),
 	}
 	d.ctx, d.stop = context.WithCancel(context.Background())
 	shares := memory.Share(memory.Allowed())
@@ -167,6 +169,7 @@ func recoverDisk(dir string, opts Options) (*Disk, error) {
 		return nil, fmt.Errorf("open storage: %w", err)
 	}
 	d.opts.fitDisk(dir)
+	d.opts.fitDisk(filepath.Join(dir, logDir)) // it may be a link to a smaller volume
 	d.valveHolder = pressure.Hold(pressure.NewValve(d.opts.MemtableBytes, &d.memtableBytes))
 	r, err := d.newRecovery()
 	if err != nil {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"sync"
@@ -40,6 +41,7 @@ type diskSpace struct {
 	check   chan struct{}
 	refused atomic.Int64 // commands, effects, chunks and sessions
 
+	linked  []string // the folders that links lead to; set by recovery
 	written sync.Map // paths of the files that may have grown since largest was measured
 
 	// Used by checkSpace only.
@@ -143,13 +145,7 @@ func (d *Disk) requestSpaceCheck() { system.Wake(d.space.check) }
 func (d *Disk) checkSpace() {
 	before := d.Space()
 	d.space.seen.Store(d.memtableBytes.Load())
-	now := Space{}
-	if free, total, err := d.fsys.Space(d.dir); err == nil {
-		now = Space{Known: true, Free: free, Total: total, Reserve: d.reserve()}
-		now.Critical = max(d.opts.Critical.of(total, criticalDefault), now.Reserve)
-		now.Low = max(d.opts.Low.of(total, lowDefault), now.Critical)
-	}
-	now.Level = now.next(before.Level)
+	now := d.tightestSpace(before.Level)
 	d.space.now.Store(&now)
 	d.log.SetSpace(now.Free-now.Reserve, now.Known, now.Level > Roomy)
 	if now.Level == before.Level {
@@ -159,6 +155,39 @@ func (d *Disk) checkSpace() {
 	if now.Level == Critical || before.Level == Critical {
 		d.retryFlushes()
 	}
+}
+
+// tightestSpace measures the volume of the largest file, which needs room for a rewrite of that. If links lead to
+// further volumes, and one of them is at a worse level, it returns that one.
+func (d *Disk) tightestSpace(before Level) Space {
+	largest := d.space.largestFile(d)
+	if len(d.space.linked) == 0 {
+		return d.spaceAt(d.dir, largest, before)
+	}
+	home := d.dir
+	if largest > 0 {
+		home = filepath.Dir(system.RealPath(d.space.largestPath))
+	}
+	tightest := d.spaceAt(home, largest, before)
+	for _, dir := range append([]string{d.dir}, d.space.linked...) {
+		if other := d.spaceAt(dir, 0, before); other.Level > tightest.Level {
+			tightest = other
+		}
+	}
+	return tightest
+}
+
+// spaceAt measures the volume of dir, which must keep room for a rewrite of so many bytes.
+func (d *Disk) spaceAt(dir string, rewrite int64, before Level) Space {
+	free, total, err := d.fsys.Space(dir)
+	if err != nil {
+		return Space{}
+	}
+	now := Space{Known: true, Free: free, Total: total, Reserve: d.reserve() + rewrite}
+	now.Critical = max(d.opts.Critical.of(total, criticalDefault), now.Reserve)
+	now.Low = max(d.opts.Low.of(total, lowDefault), now.Critical)
+	now.Level = now.next(before)
+	return now
 }
 
 // logLevel logs a change of the level, once.
@@ -191,11 +220,11 @@ func (d *Disk) retryFlushes() {
 }
 
 // reserve is the free space needed to flush all acknowledged writes and trim the log: the
-// memtables, a rewrite of the largest file, and a segment for the trim entry. It assumes full
+// memtables and a segment for the trim entry. It assumes full
 // memtables, so that the level does not fluctuate with them.
 func (d *Disk) reserve() int64 {
 	tables := max(d.memtableBytes.Load(), d.opts.stallBytes())
-	return spaceSlack + 2*tables + d.log.MinSegment() + d.space.largestFile(d)
+	return spaceSlack + 2*tables + d.log.MinSegment()
 }
 
 // noteWritten has the file at path measured again.

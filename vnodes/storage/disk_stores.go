@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"io/fs"
 	"math/rand/v2"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
+	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/vnodes/storage/internal/bolt"
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 )
@@ -50,6 +50,7 @@ func (d *Disk) adopt(s *diskStore, f *bolt.File) (Store, error) {
 	if !closed {
 		delete(d.blocked, s.name) // it referred to a deleted file
 		d.stores[s.name] = s
+		d.listed[s.name] = true
 		d.watched.add(s)
 		d.space.noteWritten(d.path(s.name))
 	}
@@ -82,6 +83,9 @@ func (d *Disk) Open(id Identity, name string) (Store, error) {
 	return s, nil
 }
 
+// errUnlisted refuses a store whose entries in the log were taken for those of a dropped store, and were not replayed.
+var errUnlisted = fmt.Errorf("%w: the file was not there when the node started, so it may lack its newest records", ErrCorrupt)
+
 // acquire marks the store under name as open.
 func (d *Disk) acquire(name string) (*diskStore, error) {
 	d.mu.Lock()
@@ -94,8 +98,11 @@ func (d *Disk) acquire(name string) (*diskStore, error) {
 	}
 	s := d.stores[name]
 	if s == nil {
-		if _, err := os.Stat(d.path(name)); err != nil {
+		if _, err := system.Stat(d.path(name)); err != nil {
 			return nil, err
+		}
+		if !d.listed[name] {
+			return nil, errUnlisted
 		}
 		s = d.newStore(name)
 		d.stores[name] = s
@@ -143,6 +150,7 @@ func (d *Disk) forget(s *diskStore) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	delete(d.stores, s.name)
+	delete(d.listed, s.name)
 }
 
 // Rename implements Storage.
@@ -190,8 +198,10 @@ func (d *Disk) move(s *diskStore, name string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	delete(d.stores, s.name)
+	delete(d.listed, s.name)
 	delete(d.blocked, name)
 	d.stores[name] = s
+	d.listed[name] = true
 	d.space.noteWritten(path)
 	s.mu.Lock()
 	s.name = name
@@ -213,13 +223,7 @@ func (d *Disk) List() ([]string, error) {
 // files maps the names of all files through pick and returns those it accepts, sorted.
 func (d *Disk) files(pick func(name string) (string, bool)) ([]string, error) {
 	var names []string
-	err := filepath.WalkDir(d.dir, func(path string, e fs.DirEntry, err error) error {
-		if path == d.dir && errors.Is(err, fs.ErrNotExist) {
-			return nil
-		}
-		if err != nil {
-			return err
-		}
+	err := system.Walk(d.dir, func(path string, e fs.DirEntry) error {
 		rel, err := filepath.Rel(d.dir, path)
 		if err != nil || !e.Type().IsRegular() {
 			return err
@@ -281,15 +285,16 @@ func (d *Disk) remove(name string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	delete(d.blocked, name)
+	delete(d.listed, name)
 	return nil
 }
 
 // IdleTree reads the hash tree of a closed, fully flushed store without opening it.
 func (d *Disk) IdleTree(name string) (t Tree, ok bool) {
 	d.mu.Lock()
-	used := d.stores[name] != nil || d.blocked[name] != nil
+	idle := d.listed[name] && d.stores[name] == nil && d.blocked[name] == nil
 	d.mu.Unlock()
-	if used {
+	if !idle {
 		return t, false
 	}
 	b, err := bolt.PeekMeta(d.path(name), bolt.TreeKey)

@@ -227,7 +227,7 @@ func (s *diskStore) worthRewriting(w *flushJob) (rewrite bool, err error) {
 		return true, nil
 	}
 	// A sample of a file that is not in the page cache reads more than a better choice would save.
-	most, pages := int64(len(w.order))+w.t.Bytes()/bolt.PageSize(), packedSize(&w.state.digest)/bolt.PageSize()
+	most, pages := int64(len(w.order))+w.t.Bytes()/bolt.PageSize, packedSize(&w.state.digest)/bolt.PageSize
 	cheapAppend := most*appendShare < pages && s.canAppend(w)
 	if most*rewriteShare < pages || cheapAppend {
 		return false, nil
@@ -245,7 +245,7 @@ func (s *diskStore) worthRewriting(w *flushJob) (rewrite bool, err error) {
 
 // pages is how many pages the file will have, at most.
 func (w *flushJob) pages() int64 {
-	return (packedSize(&w.state.digest) + w.t.Bytes()) / bolt.PageSize()
+	return (packedSize(&w.state.digest) + w.t.Bytes()) / bolt.PageSize
 }
 
 // estimate returns how many existing pages an update would touch, and how many it would add. It

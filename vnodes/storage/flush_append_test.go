@@ -20,7 +20,7 @@ import (
 )
 
 // scattered is the distance between keys that change about a twentieth of the pages.
-var scattered = int(15 * bolt.PageSize() >> 10)
+var scattered = int(15 * bolt.PageSize >> 10)
 
 // appendedStore is a store whose file is large enough to be appended to, with what it must hold.
 type appendedStore struct {
@@ -72,9 +72,9 @@ func (s *appendedStore) flushSome() int64 {
 func TestFlushAppends(t *testing.T) {
 	s := newAppendedStore(t, testenv.TempDir(t), Options{})
 	for round := range 3 {
-		pages, commit := storagetest.ReadFile(t, s.path())[2*bolt.PageSize():], commitOf(t, s.path())
+		pages, commit := storagetest.ReadFile(t, s.path())[2*bolt.PageSize:], commitOf(t, s.path())
 		s.flushSome()
-		if !bytes.HasPrefix(storagetest.ReadFile(t, s.path())[2*bolt.PageSize():], pages) || commitOf(t, s.path()) != commit+1 {
+		if !bytes.HasPrefix(storagetest.ReadFile(t, s.path())[2*bolt.PageSize:], pages) || commitOf(t, s.path()) != commit+1 {
 			t.Fatalf("round %d has overwritten pages, or made several commits", round)
 		}
 	}

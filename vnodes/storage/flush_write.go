@@ -22,7 +22,10 @@ func (s *diskStore) rewrite(w *flushJob) error {
 		return err
 	}
 	defer s.file.unpin()
-	path := s.path()
+	path, err := system.Target(s.path())
+	if err != nil {
+		return err
+	}
 	part := path + tempSuffix
 	state, err := s.copyTo(part, w)
 	var f *bolt.File

@@ -69,7 +69,7 @@ const (
 // pagesWith returns the pages in content that have some flags and contain key. Some may be free ones.
 func pagesWith(t *testing.T, content []byte, flags uint16, key string) (pages [][]byte) {
 	t.Helper()
-	size, ne := int(bolt.PageSize()), binary.NativeEndian
+	size, ne := int(bolt.PageSize), binary.NativeEndian
 	for at := 2 * size; at < len(content); at += size {
 		if page := content[at:]; ne.Uint64(page) == uint64(at/size) && ne.Uint16(page[8:]) == flags {
 			if page = page[:size*int(1+ne.Uint32(page[overflowAt:]))]; bytes.Contains(page, []byte(key)) {
@@ -171,7 +171,7 @@ func TestDamagedFreeListIsReplaced(t *testing.T) {
 	for name, at := range map[string]int64{"id": 0, "flags": 8, "count": 10, "overflow": 12} {
 		t.Run(name, func(t *testing.T) {
 			content := storagetest.ReadFile(t, origin.path())
-			content[2*bolt.PageSize()+at] ^= 1 // a rewritten file has the list in page 2
+			content[2*bolt.PageSize+at] ^= 1 // a rewritten file has the list in page 2
 			st, err := openCopy(t, origin, content)
 			if err != nil {
 				t.Fatal(err)

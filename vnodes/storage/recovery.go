@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/vnodes/storage/internal/bolt"
 	"github.com/ringcore/ringcore/vnodes/storage/wal"
 )
@@ -26,11 +28,14 @@ func (d *Disk) newRecovery() (*recovery, error) {
 	if err := d.removeTempFiles(); err != nil {
 		return nil, err
 	}
-	if err := d.syncDirs(); err != nil {
+	if err := system.Walk(d.dir, d.prepare); err != nil {
 		return nil, err
 	}
 	names, err := d.List()
 	if err != nil {
+		return nil, err
+	}
+	if err := d.checkDistinct(names); err != nil {
 		return nil, err
 	}
 	r := &recovery{disk: d, byFile: make(map[uint64]*diskStore)}
@@ -45,14 +50,40 @@ func (d *Disk) newRecovery() (*recovery, error) {
 	return r, readers.Wait()
 }
 
-// syncDirs syncs all directories.
-func (d *Disk) syncDirs() error {
-	return filepath.WalkDir(d.dir, func(path string, e fs.DirEntry, err error) error {
-		if err == nil && e.IsDir() {
-			err = d.fsys.SyncDir(path)
+// prepare is called for each folder and file before the log is replayed. It syncs the folders, and notes those that
+// links lead to: they may be on other volumes.
+func (d *Disk) prepare(path string, e fs.DirEntry) error {
+	linked := system.IsLink(path)
+	if !linked && !e.IsDir() {
+		return nil
+	}
+	folder := path
+	if !e.IsDir() {
+		target := system.RealPath(path)
+		_ = d.fsys.Remove(target + tempSuffix) // a rewrite may have left it, and the next one would overwrite it
+		folder = filepath.Dir(target)
+	}
+	if linked && !slices.Contains(d.space.linked, folder) {
+		d.space.linked = append(d.space.linked, folder)
+	}
+	return d.fsys.SyncDir(folder)
+}
+
+// checkDistinct refuses links that give one file two names. It would look like two copies of a store, which is damage.
+func (d *Disk) checkDistinct(names []string) error {
+	if len(d.space.linked) == 0 {
+		return nil
+	}
+	byTarget := make(map[string]string)
+	for _, name := range names {
+		target := system.RealPath(d.path(name))
+		if other, twice := byTarget[target]; twice {
+			return fmt.Errorf("%w: %s and %s are the same file: let a single link lead to it, and keep its target outside %s",
+				system.ErrBadLink, other, name, d.dir)
 		}
-		return err
-	})
+		byTarget[target] = name
+	}
+	return nil
 }
 
 // syncedState syncs a file and reads its state. A killed process may have left unsynced writes,
@@ -78,10 +109,11 @@ func (r *recovery) add(name string) {
 	state, err := r.disk.syncedState(name)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
+	if errors.Is(err, fs.ErrNotExist) {
 		return
-	case err != nil:
+	}
+	r.disk.listed[name] = true
+	if err != nil {
 		// Block it: it may become readable later, but will have missed the replay.
 		b := &blocked{err: fmt.Errorf("read its state: %w", err)}
 		if errors.Is(err, ErrCorrupt) && !isIOError(err) {

@@ -112,8 +112,14 @@ func (a *app) restorableBelow(ctx context.Context, folder store.Folder) (all []R
 // nextFolder returns the first subfolder that has a file after the name after; "" if there is none.
 func nextFolder(ctx context.Context, folder store.Folder, after string) (string, error) {
 	for file, err := range folder.List(ctx, after) {
-		if name, _, ok := strings.Cut(file.Name, "/"); ok || err != nil {
-			return name, err
+		name, _, inFolder := strings.Cut(file.Name, "/")
+		switch {
+		case err != nil && name == "":
+			return "", err
+		case err != nil && name+"/" > after: // a broken link: opening it reports that, and the list goes on
+			return name, nil
+		case err == nil && inFolder:
+			return name, nil
 		}
 	}
 	return "", nil

@@ -34,8 +34,11 @@ func (d disk) URL(name string) string { return filepath.Join(d.root, filepath.Fr
 
 func (d disk) Create(_ context.Context, name string, write func(io.Writer) error) error {
 	name = d.URL(name)
-	if _, err := os.Lstat(name); err == nil {
+	switch _, err := system.Stat(name); {
+	case err == nil:
 		return fs.ErrExist
+	case errors.Is(err, system.ErrBadLink):
+		return err
 	}
 	var tmp *os.File // opened by the first write, so that a writer who gives up before it costs nothing
 	open := func() (err error) {
@@ -57,7 +60,7 @@ func (d disk) Create(_ context.Context, name string, write func(io.Writer) error
 	if err == nil {
 		err = open()
 		if err == nil {
-			err = tmp.Sync()
+			err = system.Sync(tmp)
 		}
 		err = diskError(err)
 	}
@@ -91,7 +94,7 @@ func (d disk) install(tmp, name string) error {
 
 // makeDir creates dir and its parents, durably.
 func (d disk) makeDir(dir string) error {
-	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) || filepath.Dir(dir) == dir {
+	if _, err := system.Stat(dir); !errors.Is(err, fs.ErrNotExist) || filepath.Dir(dir) == dir {
 		return err
 	}
 	if err := d.makeDir(filepath.Dir(dir)); err != nil {
@@ -124,7 +127,11 @@ func diskError(err error) error {
 }
 
 func (d disk) Open(_ context.Context, name string) (io.ReadCloser, error) {
-	if info, err := os.Stat(d.URL(name)); err == nil && !info.Mode().IsRegular() { // a pipe or device might never end
+	info, err := system.Stat(d.URL(name))
+	if err != nil {
+		return nil, diskError(err)
+	}
+	if !info.Mode().IsRegular() { // a pipe or device might never end
 		return nil, fmt.Errorf("%w: it is not a regular file", ErrCorrupt)
 	}
 	f, err := os.Open(d.URL(name))
@@ -138,10 +145,11 @@ func (d disk) List(_ context.Context, dir, after string) iter.Seq2[File, error] 
 	return func(yield func(File, error) bool) { d.walk(dir, after, yield) }
 }
 
-// walk lists dir, and reports whether to go on. It skips what is deleted meanwhile.
+// walk lists dir, and reports whether to go on. It skips what is deleted meanwhile. A link that cannot be followed is
+// listed with its error.
 func (d disk) walk(dir, after string, yield func(File, error) bool) bool {
-	entries, err := os.ReadDir(d.URL(dir))
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	entries, err := system.ReadDir(d.URL(dir))
+	if err != nil && len(entries) == 0 && !errors.Is(err, fs.ErrNotExist) {
 		yield(File{}, diskError(err))
 		return false
 	}
@@ -154,30 +162,47 @@ func (d disk) walk(dir, after string, yield func(File, error) bool) bool {
 	slices.SortFunc(entries, func(a, b fs.DirEntry) int { return strings.Compare(sortKey(a), sortKey(b)) })
 	for _, e := range entries {
 		name := path.Join(dir, e.Name())
+		leadsOn := name+"/" > after || strings.HasPrefix(after, name+"/")
 		if e.IsDir() {
-			if (name+"/" > after || strings.HasPrefix(after, name+"/")) && !d.walk(name, after, yield) {
+			if leadsOn && !d.walk(name, after, yield) {
 				return false
 			}
-		} else if name > after {
-			switch info, err := e.Info(); {
-			case errors.Is(err, fs.ErrNotExist):
-			case err != nil:
-				yield(File{}, diskError(err))
-				return false
-			case !yield(File{Name: name, Size: info.Size()}, nil):
-				return false
-			}
+			continue
+		}
+		brokenLink := e.Type()&fs.ModeSymlink != 0 && leadsOn // it may stand for a folder
+		if name <= after && !brokenLink {
+			continue
+		}
+		file := File{Name: name}
+		info, err := system.Follow(d.URL(name))
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		if err == nil {
+			file.Size = info.Size()
+		}
+		if !yield(file, diskError(err)) {
+			return false
 		}
 	}
 	return true
 }
 
-// Delete also removes the directories that become empty.
+// Delete also removes the directories that become empty. With a link it removes the target, if that has the same name:
+// then the file was moved there, while any other file may not be ours.
 func (d disk) Delete(_ context.Context, name string) error {
-	if err := os.Remove(d.URL(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	file := d.URL(name)
+	target, err := system.Target(file)
+	if err == nil {
+		err = os.Remove(file)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return diskError(err)
 	}
-	for dir := path.Dir(name); dir != "." && os.Remove(d.URL(dir)) == nil; {
+	if target != file && filepath.Base(target) == filepath.Base(file) {
+		_ = os.Remove(target) // nothing leads to it any more
+	}
+	for dir := path.Dir(name); dir != "." && system.RemoveEmptyDir(d.URL(dir)); {
 		dir = path.Dir(dir)
 	}
 	return nil

@@ -10,6 +10,8 @@ import (
 	"iter"
 	"path"
 	"strings"
+
+	"github.com/ringcore/ringcore/internal/platform/system"
 )
 
 // Folder is a path in a store. Its methods are those of Store, with names relative to that path. They return the
@@ -171,7 +173,8 @@ func (f Folder) List(ctx context.Context, after string) iter.Seq2[File, error] {
 	return func(yield func(File, error) bool) {
 		for file, err := range f.Store.List(ctx, f.Path, after) {
 			file.Name = strings.TrimPrefix(file.Name, f.Path+"/")
-			if !yield(file, f.failed("list", "", err)) || err != nil {
+			ended := err != nil && !errors.Is(err, system.ErrBadLink)
+			if !yield(file, f.failed("list", "", err)) || ended {
 				return
 			}
 		}

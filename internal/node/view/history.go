@@ -88,6 +88,10 @@ func appendJSON(path string, line any) error {
 
 // replaceJSON replaces a file atomically.
 func replaceJSON[T any](path string, lines ...T) error {
+	path, err := system.Target(path)
+	if err != nil {
+		return err
+	}
 	f, err := os.OpenFile(path+".tmp", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return err

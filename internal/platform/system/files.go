@@ -11,6 +11,10 @@ import (
 // ReplaceFile atomically and durably makes b the content of path, which only its owner may read. It writes path.tmp
 // first, so only one writer may use path at a time.
 func ReplaceFile(path string, b []byte) error {
+	path, err := Target(path)
+	if err != nil {
+		return err
+	}
 	tmp, err := os.OpenFile(path+".tmp", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return err
@@ -27,7 +31,7 @@ func ReplaceFile(path string, b []byte) error {
 func Install(tmp *os.File, path string, writeErr error) error {
 	err := writeErr
 	if err == nil {
-		err = tmp.Sync()
+		err = Sync(tmp)
 	}
 	if err = errors.Join(err, tmp.Close()); err == nil {
 		err = os.Rename(tmp.Name(), path)

@@ -17,7 +17,7 @@ func OpenFile(name string, flag int, perm os.FileMode) (*os.File, error) {
 // Rename is [os.Rename], and works while either file is open through OpenFile.
 func Rename(from, to string) error { return os.Rename(from, to) }
 
-func syncOpenDir(d *os.File) error { return d.Sync() }
+func syncOpenDir(d *os.File) error { return Sync(d) }
 
 // Lock locks f exclusively until Unlock. The error wraps [syscall.EWOULDBLOCK] if the lock is
 // held.

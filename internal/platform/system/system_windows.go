@@ -15,6 +15,10 @@ import (
 // OpenFile is [os.OpenFile] for files that are renamed, replaced or removed while open. [os.Root]
 // uses a sharing mode that allows this; [os.OpenFile] does not.
 func OpenFile(name string, flag int, perm os.FileMode) (*os.File, error) {
+	name, err := Target(name) // a Root follows no link out of it
+	if err != nil {
+		return nil, err
+	}
 	dir, err := os.OpenRoot(filepath.Dir(name))
 	if err != nil {
 		return nil, err

@@ -9,8 +9,8 @@
 //   - TCP: ordered streams with delay, bounded buffers, half-close, resets, and retransmission with
 //     exponential backoff. UDP: delay, reordering and loss.
 //   - Distance, as a [Geography], and the bandwidth of a [Link], which its connections share equally. A dial takes a round trip.
-//   - Disks: the files are real, since bbolt maps them. What is written or renamed through the Process
-//     is lost at a power failure unless it was synced. Commits of the log take time, and may be torn.
+//   - Disks: the files are real, since bbolt maps them, but their syncs are not. What is written or renamed through
+//     the Process is lost at a power failure unless it was synced. Commits of the log take time, and may be torn.
 //   - A disk's [Capacity]: commits, flushes and other writes share one queue. A flush also costs an operation for each
 //     record, as in a file far larger than memory. Other reads are free.
 //

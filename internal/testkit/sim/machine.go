@@ -12,6 +12,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"time"
+
+	"github.com/ringcore/ringcore/internal/platform/system"
 )
 
 // Machine is a host with an address, a disk and a wall clock.
@@ -302,15 +304,11 @@ func (w *World) upTo(n int) int {
 	return w.rand.IntN(n + 1)
 }
 
-// copyDir copies a directory with the permissions that a node gives its files. It need not exist.
+// copyDir copies a directory with the permissions that a node gives its files. It need not exist. In place of a symbolic
+// link, the copy has what that leads to.
 func copyDir(from, to string) error {
-	return filepath.WalkDir(from, func(path string, e fs.DirEntry, err error) error {
-		switch {
-		case errors.Is(err, fs.ErrNotExist):
-			return nil
-		case err != nil:
-			return err
-		case e.IsDir():
+	return system.Walk(from, func(path string, e fs.DirEntry) error {
+		if e.IsDir() {
 			return os.MkdirAll(to+strings.TrimPrefix(path, from), 0o700)
 		}
 		return copyFile(path, to+strings.TrimPrefix(path, from))

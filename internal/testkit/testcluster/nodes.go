@@ -302,7 +302,7 @@ func (c *Cluster) Authority() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.authority == "" {
-		c.authority = testenv.TempDir(c.t)
+		c.authority = testenv.MemoryDir(c.t)
 		c.Must(certs.Init(c.authority))
 	}
 	return c.authority

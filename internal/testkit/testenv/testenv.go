@@ -8,6 +8,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 )
 
@@ -58,14 +59,17 @@ func TempDir(t testing.TB) string {
 	return tempDirIn(t, os.Getenv("RINGCORE_TEST_TMPFS"))
 }
 
-// MemoryDir is TempDir, but takes /dev/shm by itself if the variable is unset and 2 GB are free there.
+// MemoryDir is TempDir for simulations: nothing in it is synced. It takes /dev/shm by itself if the variable is unset and
+// 2 GB are free there.
 func MemoryDir(t testing.TB) string {
 	t.Helper()
 	tmpfs, set := os.LookupEnv("RINGCORE_TEST_TMPFS")
 	if free, _, err := (vfs.OS{}).Space("/dev/shm"); !set && err == nil && free > 2e9 {
 		tmpfs = "/dev/shm"
 	}
-	return tempDirIn(t, tmpfs)
+	dir := tempDirIn(t, tmpfs)
+	t.Cleanup(system.MarkScratch(dir))
+	return dir
 }
 
 func tempDirIn(t testing.TB, tmpfs string) string {

@@ -70,8 +70,18 @@ func (f *osFile) Size() (int64, error) {
 	return info.Size(), nil
 }
 
-func (f *osFile) Sync() error           { return datasync(f.File) }
-func (f *osFile) WriteBack(at, n int64) { writeBack(f.File, at, n) }
+func (f *osFile) Sync() error {
+	if system.IsScratch(f.Name()) {
+		return nil
+	}
+	return datasync(f.File)
+}
+
+func (f *osFile) WriteBack(at, n int64) {
+	if !system.IsScratch(f.Name()) {
+		writeBack(f.File, at, n)
+	}
+}
 
 // AwaitWriteBack waits for what WriteBack has started in the first n bytes. It makes nothing durable.
 // A later Sync may not report its error again.
@@ -122,7 +132,7 @@ func (o OS) Open(path string) (File, error) {
 
 // List implements FS.
 func (OS) List(dir string) ([]string, error) {
-	entries, err := os.ReadDir(dir)
+	entries, err := system.ReadDir(dir)
 	if err != nil {
 		return nil, err
 	}
@@ -137,7 +147,10 @@ func (OS) List(dir string) ([]string, error) {
 
 // MakeDir implements FS.
 func (o OS) MakeDir(dir string) error {
-	if info, err := os.Stat(dir); err == nil && info.IsDir() {
+	switch info, err := system.Stat(dir); {
+	case errors.Is(err, system.ErrBadLink):
+		return err
+	case err == nil && info.IsDir():
 		return nil
 	}
 	parent := filepath.Dir(dir)
@@ -161,13 +174,20 @@ func (OS) Remove(path string) error { return os.Remove(path) }
 // SyncDir implements FS.
 func (OS) SyncDir(dir string) error { return system.SyncDir(dir) }
 
-// RenameDurably renames a file durably.
+// RenameDurably renames a file durably. If it replaces a symbolic link, the link's target is deleted.
 func RenameDurably(fsys FS, from, to string) error {
+	replaced, err := system.Target(to)
+	if err != nil {
+		return err
+	}
 	if err := fsys.Rename(from, to); err != nil {
 		return err
 	}
 	if err := fsys.SyncDir(filepath.Dir(to)); err != nil {
 		return err
+	}
+	if replaced != to {
+		_ = fsys.Remove(replaced) // nothing leads to it any more
 	}
 	if filepath.Dir(from) == filepath.Dir(to) {
 		return nil
@@ -175,16 +195,26 @@ func RenameDurably(fsys FS, from, to string) error {
 	return fsys.SyncDir(filepath.Dir(from))
 }
 
-// RemoveDurably deletes a file durably; it is no error if there is none.
+// RemoveDurably deletes a file durably; it is no error if there is none. The target of a symbolic link is deleted after
+// the link, so that a crash leaves no broken link.
 func RemoveDurably(fsys FS, path string) error {
-	err := fsys.Remove(path)
+	target, err := system.Target(path)
+	if err == nil {
+		err = fsys.Remove(path)
+	}
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	return fsys.SyncDir(filepath.Dir(path))
+	if err := fsys.SyncDir(filepath.Dir(path)); err != nil {
+		return err
+	}
+	if target != path {
+		_ = fsys.Remove(target) // nothing leads to it any more
+	}
+	return nil
 }
 
 // Reserve allocates the first size bytes of the file at path, so that writes there succeed on a

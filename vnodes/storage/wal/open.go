@@ -253,7 +253,7 @@ func (l *Log) resume(found []foundSegment) error {
 			previousEnd = s.end
 			continue
 		}
-		if err := l.fsys.Remove(s.path); err != nil { // never begun
+		if err := vfs.RemoveDurably(l.fsys, s.path); err != nil { // never begun
 			return err
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/internal/pressure"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/clock"
@@ -68,6 +69,9 @@ func (e *Env) openFiles() (err error) {
 		}
 	}
 	e.filesAtStart = e.Journal.Files()
+	if err := e.checkMounted(); err != nil {
+		return errors.Join(err, e.Journal.Close())
+	}
 	e.hold(max(e.Journal.Ceiling(), e.Journal.Passed()))
 	if e.Clock, err = clock.New(e.Node, e.StampTime, e.Journal); err != nil {
 		return errors.Join(err, e.Journal.Close())
@@ -96,6 +100,28 @@ func (e *Env) openFiles() (err error) {
 	if missing && !e.Config.Fresh {
 		if err := e.markFilesMissing(); err != nil {
 			return errors.Join(err, e.closeFiles())
+		}
+	}
+	return nil
+}
+
+// checkMounted refuses a link to an empty folder in which the journal expects files. That is how a mount point looks
+// without its volume. A start would trim the commit log, and the files would then come back without their last writes.
+func (e *Env) checkMounted() error {
+	folders := make(map[string]bool)
+	for _, name := range e.filesAtStart {
+		folders[filepath.Dir(name)] = true
+		folders["log"] = true
+	}
+	for folder := range folders {
+		link := filepath.Join(e.Config.Dir, folder)
+		target, err := os.Readlink(link)
+		if err != nil {
+			continue
+		}
+		if entries, err := os.ReadDir(link); err == nil && len(entries) == 0 {
+			return fmt.Errorf("%w: %s leads to %s, which is empty: mount its volume, or remove the link if the data is lost for good",
+				system.ErrBadLink, link, target)
 		}
 	}
 	return nil

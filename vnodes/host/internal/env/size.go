@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/platform/datadir"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/journal"
@@ -157,11 +158,8 @@ func (e *Env) removeDir(dir string) error {
 	if files == nil {
 		files = vfs.OS{}
 	}
-	err := filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
-		if err != nil || entry.IsDir() {
-			return err
-		}
-		if info, err := entry.Info(); err == nil {
+	err := datadir.Remove(dir, func(path string) error {
+		if info, err := os.Stat(path); err == nil {
 			for size := info.Size() - freeStep; size > 0; size -= freeStep {
 				if err := os.Truncate(path, size); err != nil {
 					break // the rest is freed at once
@@ -174,7 +172,7 @@ func (e *Env) removeDir(dir string) error {
 		return files.Remove(path)
 	})
 	if err == nil {
-		err = errors.Join(os.RemoveAll(dir), files.SyncDir(filepath.Dir(dir)))
+		err = files.SyncDir(filepath.Dir(dir))
 	}
 	if err != nil {
 		return fmt.Errorf("delete %s: %w", dir, err)

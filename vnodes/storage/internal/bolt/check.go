@@ -313,7 +313,7 @@ func salvagePages(r io.ReaderAt, size int64) *pager {
 			}
 		}
 	}
-	return sized(PageSize())
+	return sized(PageSize)
 }
 
 // salvage returns the records of a leaf whose checksums match.

@@ -2,6 +2,7 @@ package bolt
 
 import (
 	"math"
+	"os"
 	"sync/atomic"
 
 	"github.com/ringcore/ringcore/vnodes/storage/internal/mmap"
@@ -31,8 +32,8 @@ func newLoader(data []byte, index *Index) *loader {
 	return &loader{data: data, ticks: &index.ticks, loaded: make([]atomic.Uint32, len(data)/blockBytes+1)}
 }
 
-// load makes a span of the file present, and reads nothing else.
-func (l *loader) load(at, size int64) { l.loadUnits(at, size, PageSize(), mmap.LoadOnly) }
+// load makes a span of the file present, and reads nothing else. The kernel takes only whole pages of memory.
+func (l *loader) load(at, size int64) { l.loadUnits(at, size, int64(os.Getpagesize()), mmap.LoadOnly) }
 
 // loadAhead is load for a reader that will need what follows too.
 func (l *loader) loadAhead(at, size int64) { l.loadUnits(at, size, blockBytes, mmap.Load) }

@@ -1,6 +1,7 @@
 package bolt
 
 import (
+	"os"
 	"strings"
 	"testing"
 
@@ -12,7 +13,7 @@ import (
 // A record is in memory before its reader touches it, also if it was evicted since the last read.
 func TestReadersMeetNoPageFault(t *testing.T) {
 	storagetest.UseRealDisk(t)
-	path := model{"long": strings.Repeat("v", 24<<20)}.write(t, PageSize()) // longer than any readahead
+	path := model{"long": strings.Repeat("v", 24<<20)}.write(t, PageSize) // longer than any readahead
 	f := openStore(t, path)
 	check := func(r *Reader) {
 		if missing := mmap.Uncached(r.pages.data); missing > 0.01 {
@@ -38,7 +39,7 @@ func TestReadersMeetNoPageFault(t *testing.T) {
 func TestAShortScanReadsNothingAhead(t *testing.T) {
 	storagetest.UseRealDisk(t)
 	const scans = 20
-	path := numbered(0, 1000*scans, strings.Repeat("v", 1000)).write(t, PageSize())
+	path := numbered(0, 1000*scans, strings.Repeat("v", 1000)).write(t, PageSize)
 	f := openStore(t, path)
 	f.ReleasePages()
 	storagetest.Evict(t, path)
@@ -53,7 +54,7 @@ func TestAShortScanReadsNothingAhead(t *testing.T) {
 			}
 		}
 	})
-	if pages := int64(read) / PageSize(); pages > 3*scans {
+	if pages := int64(read) / int64(os.Getpagesize()); pages > 3*scans {
 		t.Errorf("%d scans have read %d pages", scans, pages)
 	}
 }

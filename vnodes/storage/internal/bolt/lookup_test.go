@@ -50,7 +50,7 @@ func TestLookupsAvoidTheMapping(t *testing.T) {
 				}
 			}
 			m := some()
-			f := openStore(t, m.write(t, PageSize()))
+			f := openStore(t, m.write(t, PageSize))
 			check("written", f, m)
 			if err := m.update(f, some()); err != nil {
 				t.Fatal(err)
@@ -64,7 +64,7 @@ func TestLookupsAvoidTheMapping(t *testing.T) {
 func TestLookupsBeyondTheLastKey(t *testing.T) {
 	value := strings.Repeat("v", 100)
 	m := numbered(0, 2000, value)
-	f := openStore(t, m.write(t, PageSize()))
+	f := openStore(t, m.write(t, PageSize))
 	for range 2 {
 		if _, ok, err := get(f, numberedKey(len(m))); ok || err != nil {
 			t.Fatalf("a key beyond the last of %d: %v, %v", len(m), ok, err)
@@ -89,14 +89,14 @@ func TestLookupsShareALeaf(t *testing.T) {
 	buf := new(pageBuffer)
 	for _, letter := range []string{"a", "b"} {
 		value := strings.Repeat(letter, 100)
-		path := numbered(0, 2000, value).write(t, PageSize())
+		path := numbered(0, 2000, value).write(t, PageSize)
 		err := openStore(t, path).View(func(r *Reader) error {
 			for _, i := range []int{1, 1000, 2} {
 				stored, err := r.points.find([]byte(numberedKey(i)), buf, true)
 				if err != nil || !strings.HasSuffix(string(stored), value) {
 					return fmt.Errorf("key %d is %q: %w", i, stored, err)
 				}
-				overwrite(t, path, int(buf[0].node.id)*int(PageSize()), make([]byte, PageSize()))
+				overwrite(t, path, int(buf[0].node.id)*int(PageSize), make([]byte, PageSize))
 			}
 			return nil
 		})
@@ -109,7 +109,7 @@ func TestLookupsShareALeaf(t *testing.T) {
 // During an update, lookups keep their index and stay away from the mapping, where they could not be declined.
 func TestLookupsDuringAnUpdate(t *testing.T) {
 	value := strings.Repeat("v", 100)
-	f := openStore(t, numbered(0, 2000, value).write(t, PageSize()))
+	f := openStore(t, numbered(0, 2000, value).write(t, PageSize))
 	room := f.index.Room.Load()
 	for round := range 3 { // later ones reuse the pages that earlier ones have freed
 		err := f.Update(func(tx *Tx) error {
@@ -130,7 +130,7 @@ func TestLookupsDuringAnUpdate(t *testing.T) {
 // Once the branches are indexed a lookup reads its leaf alone, also for the leaf's first key.
 func TestALookupReadsOnePage(t *testing.T) {
 	const keys = 300
-	f := openStore(t, numbered(0, keys, strings.Repeat("v", 1000)).write(t, PageSize()))
+	f := openStore(t, numbered(0, keys, strings.Repeat("v", 1000)).write(t, PageSize))
 	pages := 0
 	for range 2 {
 		pages = 0

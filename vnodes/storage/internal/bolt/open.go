@@ -136,6 +136,8 @@ func (f *File) open(path string, readOnly bool) (err error) {
 		Timeout:        lockTimeout,
 		FreelistType:   bbolt.FreelistMapType,
 		NoFreelistSync: true,
+		NoSync:         system.IsScratch(path),
+		NoGrowSync:     system.IsScratch(path),
 		NoStatistics:   true,
 		ReadOnly:       readOnly,
 		Logger:         f.guard,

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"hash/fnv"
 	"io"
-	"os"
 	"slices"
 
 	"github.com/ringcore/ringcore/vnodes/storage/internal/record"
@@ -47,9 +46,9 @@ const (
 	maxPageSize = 64 << 10
 )
 
-// PageSize is the page size of new files. Readers take it from the file, which may
-// come from another machine.
-func PageSize() int64 { return int64(os.Getpagesize()) }
+// PageSize is the page size of new files, whatever that of the machine's memory. Readers take it from the file,
+// because earlier releases used the machine's.
+const PageSize int64 = 4 << 10
 
 // pager is the one reader of bbolt pages: lookups, scans, the check at open, the scrub
 // and salvage all decode pages through it. bbolt's own reader trusts its pages, so that one

@@ -84,7 +84,7 @@ func TestUpdateMeetsDamageBesideItsPath(t *testing.T) {
 		}, record.ErrCorrupt},
 	} {
 		t.Run(name, func(t *testing.T) {
-			path := m.write(t, PageSize())
+			path := m.write(t, PageSize)
 			f, content := openStore(t, path), readFile(t, path)
 			if got, _, err := get(f, numberedKey(0)); got != value || err != nil {
 				t.Fatalf("before the damage: %.20q, %v", got, err)

@@ -23,7 +23,7 @@ func TestFlippedWhileOpen(t *testing.T) {
 	for i := range 6000 {
 		m[numberedKey(i*3)] = strings.Repeat(fmt.Sprint(i), 1+i%40)
 	}
-	path := m.write(t, PageSize())
+	path := m.write(t, PageSize)
 	f, content := openStore(t, path), readFile(t, path)
 	if got, err := walk(f); err != nil || len(got) != len(m) {
 		t.Fatalf("%d records: %v", len(got), err)
@@ -32,7 +32,7 @@ func TestFlippedWhileOpen(t *testing.T) {
 	if testenv.Soaking() {
 		flips = 150
 	}
-	page := int(PageSize())
+	page := int(PageSize)
 	var branches []int
 	for at := 2 * page; at < len(content); at += page {
 		if binary.NativeEndian.Uint16(content[at+8:]) == branchFlag {

@@ -69,7 +69,7 @@ const (
 var writeBuffers = sync.Pool{New: func() any { b := make([]byte, 0, maxWrite); return &b }}
 
 // NewWriter returns a writer for the empty file f, which begins with a bucket.
-func NewWriter(f vfs.File, bucket string) *Writer { return newWriter(f, bucket, PageSize()) }
+func NewWriter(f vfs.File, bucket string) *Writer { return newWriter(f, bucket, PageSize) }
 
 func newWriter(f vfs.File, bucket string, pageSize int64) *Writer {
 	w := newWriterAt(f, pageSize, freeListID+1) // meta pages and the list of free pages come last
