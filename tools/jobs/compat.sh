@@ -2,14 +2,14 @@
 # make compat: what was written for a release, or stored by it, works with this commit. Lines that begin with "#>" end
 # the list of jobs.
 #>
-#> Each runs once for each release; FROM=<commit> picks one. All but upgrade need python3.
+#> All but tests run once for each release; FROM=<commit> picks one. All but tests and upgrade need python3.
 # shellcheck source=tools/jobs/common.sh
 . "$(dirname "$0")/common.sh"
 [ -z "${FROM:-}" ] || releases=("$FROM")
 
 job-all() { ## all that follow
 	local name status=0
-	for name in api cli data redis services workflows jobs schedules upgrade; do
+	for name in api tests cli data redis services workflows jobs schedules upgrade; do
 		"$script" "$name" || status=1
 	done
 	return $status
@@ -17,6 +17,10 @@ job-all() { ## all that follow
 
 job-api() { ## Go programs compile, and find their records
 	check api
+}
+
+job-tests() { ## the newest release's own tests of public packages, and its examples, pass unchanged
+	tools/compat/tests "${releases[${#releases[@]} - 1]}"
 }
 
 job-cli() { ## commands, flags, settings, and HTTP routes and fields
