@@ -37,7 +37,7 @@ directory-if-tested = {{if or .TestGoFiles .XTestGoFiles .Error}}.{{slice .Impor
 test-packages = $(eval test-packages := $(sort $(shell $(GO) list -e -find -f '$(directory-if-tested)' ./...)))$(test-packages)
 
 # The packages of the short suite. It leaves out the maintainers' tools, and the packages that run nothing under -short.
-long-packages = ./cli/e2e/ ./tools/% $(dir $(shell grep -rl --include=main_test.go 'testenv.RunSimulations' .))
+long-packages = ./cli/e2e/ ./tests/deployment/ ./tests/redisclients/ ./tools/% $(dir $(shell grep -rl --include=main_test.go 'testenv.RunSimulations' .))
 short-packages = $(filter-out $(long-packages),$(test-packages))
 
 # These set no compiler flag, so they use what go install has compiled. The compiler and the linker are faster with more

@@ -15,7 +15,7 @@ sequential='examples/.*|metadata/ring|dataplane/wire|vnodes/(consensus|vnodetest
 # Packages whose tests run whole clusters.
 stories='tests/.*|cli/internal/stories|cli/e2e|workflow|ringcoretest|internal/testkit/(testcluster|workload)'
 # Slow tests in concurrent packages that are about answers or damaged files. They run with STORIES=all.
-for_release='RedisClients|.*Answers?AsRedis|RESPBoundsAnswers|EditsAreBounded|FlippedBitInFileHeals|DamagedStartHeals|ScanLikeModel|TextsThatDifferInOneByte'
+for_release='.*Answers?AsRedis|RESPBoundsAnswers|EditsAreBounded|FlippedBitInFileHeals|DamagedStartHeals|ScanLikeModel|TextsThatDifferInOneByte'
 
 # Without debug information, compiling takes a quarter less time.
 race() { "$GO" test -race -gcflags=all=-dwarf=false -timeout 60m "${flags[@]}" "$@"; }

@@ -1,4 +1,5 @@
-package transfer_test
+// Package redisclients tries other people's Redis clients on three nodes.
+package redisclients
 
 import (
 	"testing"

@@ -1,4 +1,4 @@
-package transfer_test
+package handoff_test
 
 import (
 	"sync/atomic"
