@@ -10,23 +10,32 @@ import (
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
 )
 
-var shellBlock = regexp.MustCompile("(?ms)^```sh\n(.*?)^```$")
+// shellBlock matches commands to paste, and the sentence that says what they print.
+var shellBlock = regexp.MustCompile("(?ms)^```sh\n(.*?)^```$(\n\nThat prints [^\n]*)?")
 
 // TestReadmeCommands pastes the README's blocks into one shell, and repeats none of them. Each command must succeed,
-// and the comments must be printed in their order. Only ports and the place of binaries differ. The first block is
+// and print what the README says. Only ports and the place of binaries differ. The first block is
 // left out: it installs ringcore, which this test has, and runs the tests.
 func TestReadmeCommands(t *testing.T) {
 	testenv.Slow(t)
 	testenv.SlowUnderRace(t)
 	t.Parallel()
+	for _, d := range []dialect{bash, zsh} {
+		t.Run(d.program, func(t *testing.T) { pasteReadme(t, d) })
+	}
+}
+
+func pasteReadme(t *testing.T, d dialect) {
 	blocks := shellBlock.FindAllStringSubmatch(docPages(t)["README.md"], -1)
-	install := regexp.MustCompile(`^go install \./cmd/ringcore .*\nmake test .*\n$`)
-	if len(blocks) < 2 || !install.MatchString(blocks[0][1]) {
+	if len(blocks) < 2 || blocks[0][1] != "go install ./cmd/ringcore\nmake test\n" {
 		t.Fatal("the README does not begin with go install and make test")
+	}
+	if blocks[1][2] == "" {
+		t.Fatal(`the counter's commands are not followed by "That prints"`)
 	}
 	dir := t.TempDir()
 	ports := docPorts(freePorts(t, 100))
-	sh := newShell(t, checkoutDir(t), "TMPDIR="+dir,
+	sh := d.start(t, checkoutDir(t), "TMPDIR="+dir,
 		"RINGCORE_ENDPOINT="+ports.apply("http://127.0.0.1:7402"), fmt.Sprint("RINGCORE_BASE_PORT=", ports))
 	sh.patience *= 5 // some blocks compile
 	sh.send(`export GOFLAGS="$GOFLAGS -vet=off -ldflags=-s"; exec 2>&1; trap 'echo "FAILED: $BASH_COMMAND"' ERR`)
@@ -35,7 +44,7 @@ func TestReadmeCommands(t *testing.T) {
 	for _, block := range blocks[1:] {
 		out := sh.run(adapt.Replace(ports.apply(block[1])))
 		printed := strings.Join(out, "\n")
-		if strings.Contains(printed, "FAILED: ") || !printsComments(block[1], out) {
+		if strings.Contains(printed, "FAILED: ") || !printsQuoted(block[2], out) {
 			t.Fatalf("%sprints\n%s", block[1], printed)
 		}
 	}
@@ -44,14 +53,10 @@ func TestReadmeCommands(t *testing.T) {
 	}
 }
 
-// printsComments reports whether out has the text of each comment line of block, in their order.
-func printsComments(block string, out []string) bool {
-	for line := range strings.SplitSeq(block, "\n") {
-		want, isComment := strings.CutPrefix(line, "# ")
-		if !isComment {
-			continue
-		}
-		i := slices.Index(out, want)
+// printsQuoted reports whether out has a line for each text that the sentence quotes, in their order.
+func printsQuoted(sentence string, out []string) bool {
+	for _, quoted := range regexp.MustCompile("`(.*?)`").FindAllStringSubmatch(sentence, -1) {
+		i := slices.Index(out, quoted[1])
 		if i < 0 {
 			return false
 		}
@@ -69,4 +74,23 @@ func TestReadmeListings(t *testing.T) {
 	}
 	wantParagraphs(t, "examples/counter", exampleFile(t, "counter/main.go"), service)
 	wantParagraphs(t, "examples/hello", exampleFile(t, "hello/main.go"), listings[1][2])
+}
+
+// Interactive zsh passes a comment on as arguments, and refuses a word with "?" that matches no file. Readers paste
+// a block of sh whole, and of a console block what follows each "$".
+func TestDocCommandsCanBePastedIntoZsh(t *testing.T) {
+	block := regexp.MustCompile("(?ms)^ *```(sh|bash|console)\n(.*?)^ *```")
+	quoted := regexp.MustCompile(`'[^']*'|"[^"]*"`)
+	trap := regexp.MustCompile(`(^|\s)#|\w\?`)
+	for page, text := range docPages(t) {
+		for _, m := range block.FindAllStringSubmatch(text, -1) {
+			for line := range strings.Lines(m[2]) {
+				line = strings.TrimSpace(line)
+				isCommand := m[1] != "console" || strings.HasPrefix(line, "$ ")
+				if isCommand && trap.MatchString(quoted.ReplaceAllString(line, "")) {
+					t.Errorf("%s: move the comment out of the command, or quote the URL: %s", page, line)
+				}
+			}
+		}
+	}
 }

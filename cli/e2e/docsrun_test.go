@@ -94,7 +94,25 @@ func matchesLines(want, got []string) bool {
 	return true
 }
 
-// shell is one bash that runs a page's commands, as its reader would.
+// dialect says how to start a shell that reads a command, runs it, reads the next, and kills its jobs at the end.
+type dialect struct {
+	program string
+	args    []string
+	setup   string
+}
+
+var (
+	bash = dialect{"bash", []string{"-s"}, `set -m; trap 'kill -9 $(jobs -p) 2>/dev/null' EXIT`}
+
+	// zsh is interactive, as in a Mac's terminal: "#" begins no comment there, and "!" refers to the history.
+	zsh = dialect{
+		"zsh",
+		[]string{"-i", "-s", "--no-rcs", "--no-zle", "--no-monitor", "--no-bg-nice", "--no-prompt-cr"},
+		`PS1= PS2=; trap 'for job in ${(k)jobstates}; do kill -9 %$job; done' EXIT`,
+	}
+)
+
+// shell is one process that runs a page's commands, as its reader would.
 type shell struct {
 	t     *testing.T
 	in    io.WriteCloser
@@ -105,7 +123,15 @@ type shell struct {
 
 func newShell(t *testing.T, dir string, env ...string) *shell {
 	t.Helper()
-	cmd := exec.Command("bash", "-s") // reads a command, runs it, reads the next
+	return bash.start(t, dir, env...)
+}
+
+func (d dialect) start(t *testing.T, dir string, env ...string) *shell {
+	t.Helper()
+	if _, err := exec.LookPath(d.program); err != nil {
+		t.Skipf("there is no %s", d.program)
+	}
+	cmd := exec.Command(d.program, d.args...)
 	cmd.Dir, cmd.Env = dir, append(os.Environ(), env...)
 	in, err := cmd.StdinPipe()
 	if err != nil {
@@ -119,7 +145,7 @@ func newShell(t *testing.T, dir string, env ...string) *shell {
 		t.Fatal(err)
 	}
 	s := &shell{t: t, in: in, lines: make(chan string, 1000), patience: time.Minute}
-	s.send("set -m; trap 'kill -9 $(jobs -p) 2>/dev/null' EXIT")
+	s.send(d.setup)
 	read := make(chan struct{})
 	go func() {
 		defer close(read)

@@ -78,12 +78,14 @@ func create(a *base.App, dir string, o options) error {
 		return err
 	}
 	m.Files = slices.Sorted(maps.Keys(files))
-	m.Next = m.nextCommands()
+	start, calls := m.startCommands(), m.callCommands()
+	m.Next = slices.Concat(start, calls)
 	if err := write(dir, files); err != nil {
 		return base.Failf(base.ExitFailed, "choose a directory that you can write to", "write the module: %w", err)
 	}
 	return a.Print(m, func() error {
-		_, err := fmt.Fprintf(a.Out, "made the service %s in %s, with %s\n\nnext:\n  %s\n", name, dir, m.Ringcore, strings.Join(m.Next, "\n  "))
+		_, err := fmt.Fprintf(a.Out, "made the service %s in %s, with %s\n\nnext:\n  %s\n\nthen, in another terminal:\n  %s\n",
+			name, dir, m.Ringcore, strings.Join(start, "\n  "), strings.Join(calls, "\n  "))
 		return err
 	})
 }
@@ -176,7 +178,7 @@ func write(dir string, files map[string][]byte) (err error) {
 	return nil
 }
 
-func (m module) nextCommands() (next []string) {
+func (m module) startCommands() (next []string) {
 	if dir := filepath.Clean(m.Dir); strings.HasPrefix(dir, "-") {
 		next = append(next, "cd "+base.ShellWord("./"+dir))
 	} else if dir != "." {
@@ -185,13 +187,18 @@ func (m module) nextCommands() (next []string) {
 	if m.Ringcore.Checkout == "" {
 		next = append(next, "go mod tidy")
 	}
-	binary := "./" + m.Name
-	next = append(next, "go test .", "go build", binary+" dev --temp")
-	if m.workflow {
-		return append(next,
-			binary+" call "+m.Name+` signup ann '{"email":"ann@example.com"}'    # in another terminal`,
-			binary+" call "+m.Name+" confirm ann",
-			binary+" workflow show "+m.Name+" ann")
+	return append(next, "go test .", "go build", "./"+m.Name+" dev --temp")
+}
+
+// callCommands returns the first calls of the running service.
+func (m module) callCommands() []string {
+	if !m.workflow {
+		return []string{"curl -d 5 http://127.0.0.1:7402/v1/services/" + m.Name + "/add/apples"}
 	}
-	return append(next, "curl -d 5 http://127.0.0.1:7402/v1/services/"+m.Name+"/add/apples    # in another terminal")
+	binary := "./" + m.Name
+	return []string{
+		binary + " call " + m.Name + ` signup ann '{"email":"ann@example.com"}'`,
+		binary + " call " + m.Name + " confirm ann",
+		binary + " workflow show " + m.Name + " ann",
+	}
 }

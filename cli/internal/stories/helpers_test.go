@@ -110,9 +110,8 @@ func documented(t *testing.T, file, heading string) (lines []string) {
 		t.Fatal(err)
 	}
 	_, section, _ := strings.Cut(string(page), "# "+heading+"\n")
-	section, _, _ = strings.Cut(section, "\n#")
+	section, _, _ = strings.Cut(section, "\n##")
 	for line := range strings.Lines(section) {
-		line, _, _ = strings.Cut(line, " #")
 		if command, ok := strings.CutPrefix(line, "$ "); ok {
 			lines = append(lines, strings.TrimSpace(command))
 		}
