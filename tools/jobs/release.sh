@@ -12,12 +12,13 @@ trap 'rm -rf "$work"' EXIT
 
 # step COMMAND... prints the output of a command in one piece, and notes a failure.
 step() {
-	local began=$SECONDS result=ok output
+	local began=$SECONDS result=ok output name
+	name="$* ($("$GO" env GOVERSION))"
 	if ! output=$("$@" 2>&1); then
 		result=FAILED
-		echo "$*" >>"$work/failed"
+		echo "$name" >>"$work/failed"
 	fi
-	printf '=== %s: %s, %d s\n%s\n\n' "$*" $result $((SECONDS - began)) "$output"
+	printf '=== %s: %s, %d s\n%s\n\n' "$name" $result $((SECONDS - began)) "$output"
 }
 
 compat() {
@@ -54,6 +55,14 @@ compat "${others[@]}"
 step make -s race STORIES=all
 wait
 compat "${have_real_deadlines[@]}"
+
+# Everything again with the newest Go. The releases' binaries that the checks have kept were built with the older one, so
+# this also shows that each version reads what the other has stored.
+export GOTOOLCHAIN=${NEWEST_GO:?run this as make release-check}
+for job in test-all test-slow browser webapp race; do
+	step make -s $job
+done
+compat "${others[@]}" "${wait_for_the_clock[@]}" "${have_real_deadlines[@]}"
 
 if [ -s "$work/failed" ]; then
 	sed 's/^/FAILED: /' "$work/failed"
