@@ -29,13 +29,13 @@ func (n *Node) PublicHandler(authenticate func(r *http.Request) (caller string, 
 //	mux.Handle("/ringcore/", node.AdminHandler("/ringcore/", authenticate))
 //
 // authenticate returns the user of a request, and one of the roles "read" (sees all data), "write" (also calls commands) and
-// "admin" (also changes the cluster, and reads its log). An empty user gets status 401, and any other role 403. The user's name
-// goes to the audit log. What [Node.PublicHandler] says of errors, event streams and middleware holds here too.
+// "admin" (also changes the cluster, and reads its log). An empty user gets status 401, and any other role 403. Every write goes
+// to the audit log, with its user. What [Node.PublicHandler] says of errors, event streams and middleware holds here too.
 //
 // If authenticate is nil, users log in with the cluster's tokens. That needs Config.CertsDir, or else every request is refused.
 // Browsers then need HTTPS, and must keep reaching the node at which they have logged in. Client certificates never count.
 //
-// Writes from pages of other origins are refused, so a reverse proxy must pass the Host header on. Any host name is accepted,
+// Writes from pages of other origins are refused, so a reverse proxy must pass the host's name on. Any host name is accepted,
 // unless Config.HTTPHosts is set: set it if authenticate admits requests without a credential. /debug/pprof is not served.
 func (n *Node) AdminHandler(prefix string, authenticate func(r *http.Request) (user, role string, err error)) http.Handler {
 	return n.inner().AdminHandler(prefix, authenticate)

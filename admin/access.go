@@ -121,13 +121,27 @@ var runCommands = []string{"workflow.retry", "workflow.skip-undo", "workflow.fre
 // operations on single keys other than runCommands. Logging in and out changes nothing in the cluster.
 func audited(r *http.Request, pattern string) bool {
 	if pattern == callMount {
-		return !isRead(r) && slices.Contains(runCommands, parseCallPath(r).method)
+		method := parseCallPath(r).method
+		changesRun := slices.Contains(runCommands, method) || strings.HasSuffix(method, ".cancel") // each workflow has its own too
+		return !isRead(r) && changesRun
 	}
 	if pattern == kvMount && r.Method == http.MethodDelete {
 		p, err := request.ParseKVPath(r)
 		return err == nil && !p.HasKey
 	}
 	return !isRead(r) && pattern != "" && !isData(pattern) && !strings.HasSuffix(pattern, " /v1/session")
+}
+
+// isOperatorsWrite reports whether r changes data through a mounted handler, or under a login to the console. Only operators
+// use those, so their writes are audited, unlike an application's.
+func (a *api) isOperatorsWrite(r *http.Request, pattern string) bool {
+	if isRead(r) || !isData(pattern) {
+		return false
+	}
+	if a.mount == nil && a.logins.find(r) == nil {
+		return false
+	}
+	return pattern == kvMount || a.callsCommand(r)
 }
 
 // caller is who sent a request, in its context.
@@ -218,7 +232,7 @@ func (a *api) authorize(rec *recorder, r *http.Request, pattern string, next htt
 		if r.Body != http.NoBody {
 			r.Body = revocableBody{r.Body, func() *wire.Error { return c.session.Allow(op, needed) }}
 		}
-		if audited(r, pattern) {
+		if audited(r, pattern) || a.isOperatorsWrite(r, pattern) {
 			defer func() { c.audit(r, op, rec.status) }()
 		}
 		next.ServeHTTP(w, r)

@@ -55,11 +55,17 @@ func isCall(r *http.Request) bool {
 
 // needToCall is the right that a call requires: write for a command, else read.
 func (a *api) needToCall(r *http.Request) auth.Need {
-	p := parseCallPath(r)
-	if m, err := a.method(r, &p); err == nil && m.Kind == kindCommand {
-		return auth.Service(auth.Write, p.service)
+	service := parseCallPath(r).service
+	if a.callsCommand(r) {
+		return auth.Service(auth.Write, service)
 	}
-	return auth.Service(auth.Read, p.service)
+	return auth.Service(auth.Read, service)
+}
+
+func (a *api) callsCommand(r *http.Request) bool {
+	p := parseCallPath(r)
+	m, err := a.method(r, &p)
+	return err == nil && m.Kind == kindCommand
 }
 
 // method finds the method that r calls.

@@ -97,8 +97,8 @@ func (a *api) admit(r *http.Request, pattern string) error {
 		return err
 	}
 	switch {
-	case a.origins.Check(r) != nil:
-		return &problem.Refusal{Code: problem.CrossOrigin, Detail: "the request comes from a page of another site"}
+	case a.origins.Check(r) != nil && !ownPageBehindProxy(r):
+		return &problem.Refusal{Code: problem.CrossOrigin, Detail: "the request comes from a page of another site, or a proxy has changed its Host header"}
 	case request.FieldsTooLong(r):
 		return errFields()
 	case pattern == "":

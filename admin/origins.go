@@ -2,7 +2,9 @@ package admin
 
 import (
 	"cmp"
+	"mime"
 	"net/http"
+	"net/url"
 	"slices"
 )
 
@@ -53,4 +55,29 @@ func (c *crossOrigin) share(w http.ResponseWriter, r *http.Request) bool {
 	answer.Set("Access-Control-Allow-Credentials", "true") // a client certificate, or the cookie of a proxy
 	answer.Set("Access-Control-Expose-Headers", "Retry-After")
 	return true
+}
+
+// ownPageBehindProxy reports whether r comes from a page of this server, although a reverse proxy has changed its Host header.
+//
+// Over plain HTTP a browser sends no Sec-Fetch-Site, so Origin is compared with Host. Some proxies move that to
+// X-Forwarded-Host, and some drop its port. Without the port, a page on another port of the same host looks alike. So r must also
+// be a request that such a page cannot send without a CORS preflight, which it is not granted.
+func ownPageBehindProxy(r *http.Request) bool {
+	if r.Header.Get("X-Forwarded-For") == "" || r.Header.Get("Sec-Fetch-Site") != "" || !needsPreflight(r) {
+		return false
+	}
+	origin, err := url.Parse(r.Header.Get("Origin"))
+	if err != nil || origin.Host == "" {
+		return false
+	}
+	host := cmp.Or(r.Header.Get("X-Forwarded-Host"), r.Host)
+	return origin.Host == host || origin.Host == host+":"+origin.Port()
+}
+
+func needsPreflight(r *http.Request) bool {
+	if r.Method == http.MethodPost {
+		kind, _, err := mime.ParseMediaType(r.Header.Get("Content-Type"))
+		return err == nil && kind == "application/json"
+	}
+	return r.Method == http.MethodPut || r.Method == http.MethodDelete
 }

@@ -47,8 +47,9 @@ func under(prefix string, next http.Handler) http.Handler {
 	}))
 }
 
-// rooted restores a leading slash that was stripped with the prefix. It redirects a request for the bare prefix to the prefix
-// with a slash, which the console's relative links need.
+// rooted restores a leading slash that was stripped with the prefix. The bare prefix is served like the one with a slash: a
+// redirect would loop in a router that removes trailing slashes. Only a request without Accept, which no browser sends, is
+// redirected, as programs may expect.
 func rooted(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if strings.HasPrefix(r.URL.Path, "/") {
@@ -56,13 +57,14 @@ func rooted(next http.Handler) http.Handler {
 			return
 		}
 		prefix := strippedPrefix(r)
+		bare := prefix != "" && r.URL.Path == ""
 		switch {
-		case strings.HasSuffix(prefix, "/"):
+		case strings.HasSuffix(prefix, "/"), bare && r.Header.Get("Accept") != "":
 			r = r.Clone(r.Context())
 			r.URL.RawPath = "/" + r.URL.EscapedPath()
 			r.URL.Path = "/" + r.URL.Path
 			next.ServeHTTP(w, r)
-		case prefix != "" && r.URL.Path == "":
+		case bare:
 			to := url.URL{Path: "./" + path.Base(prefix) + "/", RawQuery: r.URL.RawQuery}
 			w.Header().Set("Location", to.String())
 			w.WriteHeader(http.StatusTemporaryRedirect)

@@ -11,6 +11,7 @@ import (
 	"maps"
 	"mime"
 	"net/http"
+	"net/url"
 	"path"
 	"slices"
 	"strconv"
@@ -51,7 +52,6 @@ func newFile(body []byte, kind string) file {
 // Console serves the console's files. It does not change.
 type Console struct {
 	files map[string]file // by their path under static
-	page  file            // index.html with relative links, so that it works under any path prefix
 }
 
 // New reads the files that are built in.
@@ -72,8 +72,6 @@ func New() *Console {
 	if err != nil {
 		panic("console: the files that are built in cannot be read: " + err.Error())
 	}
-	index := c.files["index.html"]
-	c.page = newFile(bytes.ReplaceAll(index.body, []byte(Prefix), []byte("."+Prefix)), index.kind)
 	return c
 }
 
@@ -87,8 +85,17 @@ func WantsPage(r *http.Request) bool {
 	return (r.Method == http.MethodGet || r.Method == http.MethodHead) && strings.Contains(r.Header.Get("Accept"), "text/html")
 }
 
-// ServePage answers with the console.
-func (c *Console) ServePage(w http.ResponseWriter, r *http.Request) { c.page.serve(w, r) }
+// ServePage answers with the console. Its links are relative, so that it works under any path prefix. A browser resolves them
+// against the last slash, so they repeat what follows that in the page's address.
+func (c *Console) ServePage(w http.ResponseWriter, r *http.Request) {
+	var last string
+	if sent, err := url.ParseRequestURI(r.RequestURI); err == nil && r.URL.Path == "/" {
+		_, last = path.Split(sent.EscapedPath())
+	}
+	files := "." + path.Join("/", html.EscapeString(last), Prefix) + "/"
+	index := c.files["index.html"]
+	newFile(bytes.ReplaceAll(index.body, []byte(Prefix), []byte(files)), index.kind).serve(w, r)
+}
 
 // Serve serves the file at r's path. If there is none, it writes nothing and returns false.
 func (c *Console) Serve(w http.ResponseWriter, r *http.Request) bool {

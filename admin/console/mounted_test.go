@@ -4,6 +4,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -49,4 +50,27 @@ func TestConsoleMounted(t *testing.T) {
 
 	loggedOut.Store(true)
 	p.shows("Log in to the shop")
+}
+
+func TestConsoleMountedInARouterThatRemovesSlashes(t *testing.T) {
+	needBrowser(t)
+	t.Parallel()
+	n := openNode(t, ringcore.Config{Name: "n1", Partitions: 8, HTTPAddr: "off"})
+	put(t, n, "carts", "c1", "milk")
+	mounted := n.AdminHandler("/ops/", func(*http.Request) (string, string, error) { return "ann", "admin", nil })
+	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if short, cut := strings.CutSuffix(r.URL.Path, "/"); cut {
+			http.Redirect(w, r, short, http.StatusMovedPermanently)
+			return
+		}
+		mounted.ServeHTTP(w, r)
+	}))
+	t.Cleanup(srv.Close)
+
+	p := openBrowser(t).open(t, srv.URL+"/ops/")
+	p.has(".account", "ann")
+	p.visit("data?bucket=carts&key=c1")
+	edit(p, "bread")
+	stored(t, n, "carts", "c1", "bread")
+	p.quiet("data")
 }

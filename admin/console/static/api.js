@@ -26,6 +26,7 @@ export class Unreached extends Error {
 /** send returns the response if it is a success or its status is in accept, and throws otherwise. */
 export async function send(method, path, { headers, body, accept = [] } = {}) {
   const redirect = path === documents.status.path ? "manual" : "follow"; // only a program's log-in redirects that
+  if (method === "POST") headers = { "Content-Type": "application/json", ...headers }; // behind a proxy, this tells it from a forged form
   const res = await fetch(root + path, { method, headers, body, redirect, signal: AbortSignal.timeout(30_000), cache: "no-store" }).catch(unreached);
   const loggedOut = res.status === 401 || res.type === "opaqueredirect";
   if (loggedOut && path !== "/v1/session") location.reload(); // the session has ended: to the log-in form
