@@ -1,5 +1,7 @@
 # Alert rules for Prometheus; what to do is in each one's description, and in docs/operate/playbooks.md.
 # Give each cluster a job of its own whose name begins with "ringcore", as in docs/reference/metrics.md.
+# Targets often have a label "service" or "role", and Prometheus then renames Ringcore's to exported_service or exported_role.
+# The rules read either name. If a target has another of Ringcore's labels, scrape it with honor_labels: true.
 groups:
   - name: ringcore
     rules:
@@ -56,13 +58,15 @@ groups:
           summary: "The {{ $labels.cause }} of {{ $labels.instance }} is much slower than those of its peers"
           description: Other nodes lead in its place, if not too many are slow. ringcore cluster status has the figures, and says where to look.
       - alert: RingcoreHandlerHangs
-        expr: ringcore_handler_trouble_seconds{state="hanging"}
+        expr: label_replace(ringcore_handler_trouble_seconds{state="hanging"}, "service", "$1", "exported_service", "(.+)")
         labels: {severity: critical}
         annotations:
           summary: "The {{ $labels.kind }} {{ $labels.method }} of service {{ $labels.service }} for key {{ $labels.key }} hangs on {{ $labels.instance }}"
           description: Unless it is a query or a task, its partition waits until --handler-limit. ringcore cluster status names the key, also in a cluster with users.
       - alert: RingcoreHandlerFailed
-        expr: ringcore_handler_trouble_seconds{state=~"abandoned|crashed"} or ringcore_handler_trouble_seconds{state="long"} > 600
+        expr: >-
+          label_replace(ringcore_handler_trouble_seconds{state=~"abandoned|crashed"}, "service", "$1", "exported_service", "(.+)")
+          or label_replace(ringcore_handler_trouble_seconds{state="long"}, "service", "$1", "exported_service", "(.+)") > 600
         labels: {severity: warning}
         annotations:
           summary: "The {{ $labels.kind }} {{ $labels.method }} of service {{ $labels.service }} for key {{ $labels.key }} is {{ $labels.state }} on {{ $labels.instance }}"
@@ -125,15 +129,15 @@ groups:
           description: It, or its network, is overloaded. Others may take it for dead; look at its processors.
       - alert: RingcoreRequestsFail
         expr: >-
-          sum by (job, service) (rate(ringcore_requests_total{code=~"unavailable|quorum_not_met|maybe|deadline|overload|disk_full|internal"}[5m]))
-          / sum by (job, service) (rate(ringcore_requests_total[5m])) > 0.01
+          sum by (job, service) (label_replace(rate(ringcore_requests_total{code=~"unavailable|quorum_not_met|maybe|deadline|overload|disk_full|internal"}[5m]), "service", "$1", "exported_service", "(.+)"))
+          / sum by (job, service) (label_replace(rate(ringcore_requests_total[5m]), "service", "$1", "exported_service", "(.+)")) > 0.01
         for: 5m
         labels: {severity: critical}
         annotations:
           summary: "More than 1 % of the requests of service {{ $labels.service }} fail"
           description: ringcore cluster status says what is wrong; by code, ringcore_requests_total.
       - alert: RingcoreSlow
-        expr: histogram_quantile(0.99, sum by (job, service, kind, le) (rate(ringcore_request_seconds_bucket[5m]))) > 0.5
+        expr: histogram_quantile(0.99, sum by (job, service, kind, le) (label_replace(rate(ringcore_request_seconds_bucket[5m]), "service", "$1", "exported_service", "(.+)"))) > 0.5
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -141,44 +145,44 @@ groups:
           description: Look at the disk (fdatasync) and the processors of the nodes, and at transfers under way.
       - alert: RingcoreMethodFails
         expr: >-
-          sum by (job, service, method) (rate(ringcore_method_calls_total{code=~"service_error|internal|corrupt"}[5m]))
-          / sum by (job, service, method) (rate(ringcore_method_calls_total[5m])) > 0.01
+          sum by (job, service, method) (label_replace(rate(ringcore_method_calls_total{code=~"service_error|internal|corrupt"}[5m]), "service", "$1", "exported_service", "(.+)"))
+          / sum by (job, service, method) (label_replace(rate(ringcore_method_calls_total[5m]), "service", "$1", "exported_service", "(.+)")) > 0.01
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "More than 1 % of the calls of {{ $labels.service }}.{{ $labels.method }} panic or return an undeclared error"
           description: ringcore service describe shows the codes, and the node's log the panics. Errors made with typed.NewError do not count.
       - alert: RingcoreTimersOverdue
-        expr: max by (job, service) (ringcore_timers_overdue_seconds) > 30
+        expr: max by (job, service) (label_replace(ringcore_timers_overdue_seconds, "service", "$1", "exported_service", "(.+)")) > 30
         for: 2m
         labels: {severity: warning}
         annotations:
           summary: "Timers of service {{ $labels.service }} are {{ $value }} s late"
           description: A partition has no leader, or more timers are due than it can run. See ringcore cluster status and ringcore service pending.
       - alert: RingcoreCallsPaused
-        expr: max by (job, service) (ringcore_calls_paused) > 0
+        expr: max by (job, service) (label_replace(ringcore_calls_paused, "service", "$1", "exported_service", "(.+)")) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: "The timers, tasks and incoming messages of service {{ $labels.service }} are paused"
           description: They pile up until ringcore service resume. ringcore cluster status says since when, or on which nodes.
       - alert: RingcoreMessagesWait
-        expr: max by (job, service) (ringcore_messages_oldest_seconds) > 60
+        expr: max by (job, service) (label_replace(ringcore_messages_oldest_seconds, "service", "$1", "exported_service", "(.+)")) > 60
         for: 2m
         labels: {severity: warning}
         annotations:
           summary: "A message of service {{ $labels.service }} has waited for {{ $value }} s"
           description: Its target is unavailable, overloaded or paused. ringcore service pending names the target and the cause.
       - alert: RingcoreCallsParked
-        expr: sum by (job, service) (ringcore_calls_parked) > 0
+        expr: sum by (job, service) (label_replace(ringcore_calls_parked, "service", "$1", "exported_service", "(.+)")) > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} calls of service {{ $labels.service }} have failed for good"
           description: ringcore service parked shows their errors. Mend the cause, then ringcore service retry, or drop.
       - alert: RingcoreServiceWarns
         expr: >-
-          sum by (job, service, kind) (ringcore_service_warnings{kind!~"run_held|run_overdue"}) > 0
-          unless on (job, service, kind) label_replace(ringcore_schedule_behind > 0, "kind", "schedule_failed", "", "")
+          sum by (job, service, kind) (label_replace(ringcore_service_warnings{kind!~"run_held|run_overdue"}, "service", "$1", "exported_service", "(.+)")) > 0
+          unless on (job, service, kind) label_replace(label_replace(ringcore_schedule_behind, "service", "$1", "exported_service", "(.+)") > 0, "kind", "schedule_failed", "", "")
         labels: {severity: warning}
         annotations:
           summary: "Service {{ $labels.service }} warns of {{ $labels.kind }}"
@@ -193,45 +197,48 @@ groups:
       # The next rules use gauges, which show the very first failure. max_over_time bridges the seconds in which another
       # replica takes a partition's figures over.
       - alert: RingcoreCallsKeepFailing
-        expr: max by (job, service, kind, method) (max_over_time(ringcore_deferred_failing_seconds[1m])) > 0
+        expr: max by (job, service, kind, method) (label_replace(max_over_time(ringcore_deferred_failing_seconds[1m]), "service", "$1", "exported_service", "(.+)")) > 0
         labels: {severity: warning}
         annotations:
           summary: "The {{ $labels.kind }} {{ $labels.method }} of service {{ $labels.service }} keeps failing"
           description: ringcore cluster status quotes the error. Fix its cause, and the calls that have tries left go on by themselves.
       - alert: RingcoreRunsOutOfTries
-        expr: max by (job, service, workflow, method) (max_over_time(ringcore_workflow_runs_stuck{state="failed"}[1m])) > 0
+        expr: max by (job, service, workflow, method) (label_replace(max_over_time(ringcore_workflow_runs_stuck{state="failed"}[1m]), "service", "$1", "exported_service", "(.+)")) > 0
         labels: {severity: critical}
         annotations:
           summary: "Runs of {{ $labels.workflow }} in service {{ $labels.service }} have failed because {{ $labels.method }} ran out of tries"
           description: A task with typed.Forever would have waited. Fix the cause, then retry the runs before they expire, as in docs/operate/playbooks.md#another-system-was-down.
       - alert: RingcoreRunsHeld
         expr: >- # nodes of older releases only warn
-          max by (job, service, workflow, method) (max_over_time(ringcore_workflow_runs_stuck{state="held"}[1m])) > 0
-          or max by (job, service) (ringcore_service_warnings{kind="run_held"} unless on (job, service) ringcore_workflow_runs_stuck{state="held"}) > 0
+          max by (job, service, workflow, method) (label_replace(max_over_time(ringcore_workflow_runs_stuck{state="held"}[1m]), "service", "$1", "exported_service", "(.+)")) > 0
+          or max by (job, service) (label_replace(ringcore_service_warnings{kind="run_held"}, "service", "$1", "exported_service", "(.+)")
+          unless on (job, service) label_replace(ringcore_workflow_runs_stuck{state="held"}, "service", "$1", "exported_service", "(.+)")) > 0
         labels: {severity: warning}
         annotations:
           summary: "Service {{ $labels.service }} has held runs{{ with $labels.method }}, because {{ . }} ran out of tries{{ end }}"
           description: ringcore workflow list SERVICE --state held says why. Retry them after an outage; otherwise roll back or fix the workflow, and they go on.
       - alert: RingcoreScheduleBehind
-        expr: max by (job, service, schedule) (max_over_time(ringcore_schedule_behind[1m])) > 0
+        expr: max by (job, service, schedule) (label_replace(max_over_time(ringcore_schedule_behind[1m]), "service", "$1", "exported_service", "(.+)")) > 0
         labels: {severity: warning}
         annotations:
           summary: "The latest due time of the schedule {{ $labels.schedule }} in service {{ $labels.service }} has no completed run"
           description: ringcore cluster status names the cause. See docs/operate/playbooks.md#a-schedule-is-behind.
       - alert: RingcoreQueueGrows
         expr: >-
-          (max by (job, service, kind, method) (ringcore_deferred_oldest_seconds) > 120
-          and sum by (job, service, kind, method) (ringcore_deferred_waiting) > sum by (job, service, kind, method) (ringcore_deferred_waiting offset 2m)
-          or max by (job, service, kind, method) (ringcore_deferred_oldest_seconds) > 900
-          and sum by (job, service, kind, method) (ringcore_deferred_waiting) > sum by (job, service, kind, method) (ringcore_deferred_waiting offset 15m))
-          unless on (job, service) ringcore_calls_paused == 1
+          (max by (job, service, kind, method) (label_replace(ringcore_deferred_oldest_seconds, "service", "$1", "exported_service", "(.+)")) > 120
+          and sum by (job, service, kind, method) (label_replace(ringcore_deferred_waiting, "service", "$1", "exported_service", "(.+)"))
+          > sum by (job, service, kind, method) (label_replace(ringcore_deferred_waiting offset 2m, "service", "$1", "exported_service", "(.+)"))
+          or max by (job, service, kind, method) (label_replace(ringcore_deferred_oldest_seconds, "service", "$1", "exported_service", "(.+)")) > 900
+          and sum by (job, service, kind, method) (label_replace(ringcore_deferred_waiting, "service", "$1", "exported_service", "(.+)"))
+          > sum by (job, service, kind, method) (label_replace(ringcore_deferred_waiting offset 15m, "service", "$1", "exported_service", "(.+)")))
+          unless on (job, service) label_replace(ringcore_calls_paused, "service", "$1", "exported_service", "(.+)") == 1
         for: 3m
         labels: {severity: warning}
         annotations:
           summary: "The queue of the {{ $labels.kind }} {{ $labels.method }} of service {{ $labels.service }} grows"
           description: Calls arrive faster than they finish. Start less work, raise the task's AtOnce, or add nodes.
       - alert: RingcoreBacklogHalfFull
-        expr: max by (job, service) (max_over_time(ringcore_deferred_backlog_ratio[1m])) >= 0.5
+        expr: max by (job, service) (label_replace(max_over_time(ringcore_deferred_backlog_ratio[1m]), "service", "$1", "exported_service", "(.+)")) >= 0.5
         labels: {severity: warning}
         annotations:
           summary: "The backlog of a partition of service {{ $labels.service }} is {{ $value | humanizePercentage }} full"
@@ -244,7 +251,7 @@ groups:
           summary: "Tombstones cannot be collected{{ with $labels.down }} without {{ . }}{{ end }}"
           description: Deleted records use disk space and slow down listings. Start all members, or remove those that are lost. ringcore cluster status says how.
       - alert: RingcoreRunsOverdue
-        expr: sum by (job, service) (ringcore_service_warnings{kind="run_overdue"}) > 0
+        expr: sum by (job, service) (label_replace(ringcore_service_warnings{kind="run_overdue"}, "service", "$1", "exported_service", "(.+)")) > 0
         labels: {severity: warning}
         annotations:
           summary: "Service {{ $labels.service }} has runs that should have ended by now"
@@ -366,7 +373,7 @@ groups:
       - alert: RingcoreArchiveEnded
         expr: >- # by job, since the nodes may have had other addresses
           ringcore_archive_expected == 0 and on (job) max_over_time(ringcore_archive_expected[1h]) == 1
-          and on (job, instance) ringcore_cluster_role{role="primary"}
+          and on (job, instance) (ringcore_cluster_role{role="primary", exported_role=""} or ringcore_cluster_role{exported_role="primary"})
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -380,15 +387,15 @@ groups:
           summary: "The standby {{ $labels.instance }} is {{ $value | humanizeDuration }} behind its primary"
           description: See the logs of ringcore standby follow here, and of ringcore backup --follow at the primary.
       - alert: RingcoreSuperseded
-        expr: ringcore_cluster_role{role="superseded"} == 1
+        expr: (ringcore_cluster_role{role="superseded", exported_role=""} or ringcore_cluster_role{exported_role="superseded"}) == 1
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} takes no writes: a standby was promoted in its place"
           description: Send its clients to the new primary. ringcore standby status says what to do.
       - alert: RingcoreRoleUnfinished
-        expr: ringcore_cluster_role{role=~"demoting|restoring"} == 1
+        expr: (ringcore_cluster_role{role=~"demoting|restoring", exported_role=""} or ringcore_cluster_role{exported_role=~"demoting|restoring"}) == 1
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has been {{ $labels.role }} for an hour"
+          summary: "{{ $labels.instance }} has been {{ or $labels.exported_role $labels.role }} for an hour"
           description: ringcore standby status says what to do.

@@ -84,3 +84,15 @@ func TestCollectorsOfTwoNodesThroughARestart(t *testing.T) {
 		s.Must(testcluster.Mentions(gather(t, registry), both...))
 	})
 }
+
+func TestCollectorGivesWayToTheLabelsOfItsRegistry(t *testing.T) {
+	simulateShop(t, 1, func(t *testing.T, s *shop) {
+		registry := prometheus.NewPedanticRegistry()
+		outer := prometheus.WrapRegistererWith(prometheus.Labels{"service": "web"}, registry)
+		prometheus.WrapRegistererWith(prometheus.Labels{"role": "api"}, outer).MustRegister(collectorOf(s.Node(0)))
+		s.Must(parcel.Start(t.Context(), s.Node(0), "p", 0))
+		s.AwaitIdle()
+		s.Must(testcluster.Mentions(gather(t, registry), `ringcore_members{role="api",service="web"} 1`,
+			`ringcore_requests_total{code="ok",exported_service="shop",kind="command",role="api",service="web"}`, `exported_role="primary"`))
+	})
+}

@@ -220,3 +220,15 @@ tests:
         exp_samples:
           - {labels: '{alertname="RingcoreArchiveEnded"}', value: 1}
           - {labels: '{alertname="RingcoreDamage"}', value: 1}
+  # Beside the target's labels service and role, Ringcore's own have the prefix exported_.
+  - interval: 1m
+    input_series:
+      - {series: 'ringcore_calls_parked{job="a", instance="n1", service="web", exported_service="orders"}', values: 2x9}
+      - {series: 'ringcore_calls_parked{job="a", instance="n1", service="web", exported_service="mail"}', values: 0x9}
+      - {series: 'ringcore_cluster_role{job="a", instance="n1", role="api", exported_role="superseded"}', values: 1x9}
+    promql_expr_test:
+      - expr: count by (service, exported_role) (ALERTS{job="a"})
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{service="orders"}', value: 1}
+          - {labels: '{exported_role="superseded"}', value: 1}
