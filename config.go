@@ -150,6 +150,10 @@ func (c Config) Check() error { return node.Config(c).Check() }
 // start`: --data-dir, --name, --addr, --join, --advertise, --insecure, --zone, --weight, --storage,
 // --partitions, --replicas, --accept-loss, --certs-dir, --join-token and --hold. The current values
 // of c are the defaults. A --hold that fs has already is left alone.
+//
+// The list does not grow, since package flag panics if a program defines a name again. Bind any other field yourself:
+//
+//	fs.StringVar(&cfg.HTTPAddr, "http-addr", cfg.HTTPAddr, "address for the ringcore command, or off")
 func (c *Config) Flags(fs *flag.FlagSet) {
 	fs.StringVar(&c.Dir, "data-dir", c.Dir, "folder for what the node keeps (required)")
 	fs.StringVar(&c.Name, "name", c.Name, "name of the node, unique in the cluster; the host name if empty")

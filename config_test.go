@@ -47,3 +47,14 @@ func TestHoldFlag(t *testing.T) {
 		t.Errorf("the program's own flag is %q: %v", *own, err)
 	}
 }
+
+// Programs define these after Flags, which would panic if it had them too.
+func TestFlagsLeaveOtherNamesToTheProgram(t *testing.T) {
+	fs := flag.NewFlagSet("", flag.ContinueOnError)
+	new(Config).Flags(fs)
+	for _, name := range []string{"http-addr", "shutdown-delay", "listen"} {
+		if fs.Lookup(name) != nil {
+			t.Errorf("Flags defines -%s", name)
+		}
+	}
+}

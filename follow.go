@@ -14,7 +14,7 @@ import (
 //
 // If the query returns an error, such as [ErrNotFound], Follow yields it and continues. It does the same if the
 // cluster cannot answer the first read, or any later read for a minute. The sequence ends with the error of ctx,
-// with [ErrClosed] once the node is closed, or with an error saying that the request is malformed, unknown or not
+// with [ErrClosed] when the node shuts down, or with an error saying that the request is malformed, unknown or not
 // allowed.
 func (n *Node) Follow(ctx context.Context, service string, call Call) iter.Seq2[[]byte, error] {
 	return n.inner().Follow(ctx, service, call)

@@ -34,9 +34,9 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 // Info tells how to reach the node.
 func (n *Node) Info() Info { return n.inner().Info() }
 
-// Ready waits until the node serves; if it is joining a cluster, until the join is committed.
-// It fails when ctx ends, the join is refused, or the node stops.
-func (n *Node) Ready(ctx context.Context) error { return n.inner().Ready(ctx) }
+// Ready waits until the node serves: it has joined its cluster, and reaches a majority of it. To restart a whole cluster, open
+// the nodes without waiting for each other. Ready fails when ctx ends, the join is refused, or the node stops.
+func (n *Node) Ready(ctx context.Context) error { return n.inner().AwaitServing(ctx) }
 
 // Done is closed when the node has stopped: after Close, a leave, or a failure.
 func (n *Node) Done() <-chan struct{} { return n.inner().Done() }
@@ -49,7 +49,11 @@ func (n *Node) Err() error { return n.inner().Err() }
 //   - reports that the node is not ready, and hands its leadership over to other nodes if they can take it;
 //   - waits for running tasks, up to Config.TaskGrace, and for the rest of Config.ShutdownDelay;
 //   - shuts the servers down, which lets their requests finish, and skips those that are nil;
+//   - ends the subscriptions after three seconds: [Node.Follow], a workflow's Result and a watcher of keys return [ErrClosed];
 //   - closes the node.
+//
+// If no other node can take over, the servers shut down before the wait for tasks, and new tasks start for up to two more
+// seconds, since the last requests may need them. The log says what Shutdown is waiting for.
 //
 // If ctx has a deadline, tasks delay the servers for at most three quarters of the time, and then finish beside the last requests.
 // If ctx ends, it stops waiting and closes everything, so do not pass the context that a stop signal has cancelled. It returns an

@@ -39,8 +39,8 @@ type Program struct {
 
 	// Handler returns the program's own HTTP handler, for a node that is ready. It is served at --listen, by
 	// default 127.0.0.1 with the port of --addr + 4, without authentication, and with TLS if --listen-cert
-	// is set. When the node stops, running requests get five seconds. Its connections, requests and bodies have the
-	// limits and deadlines in docs/reference/node-limits.md.
+	// is set. When the node stops, running requests get seven seconds, and their subscriptions three; see
+	// [ringcore.Node.Shutdown]. Its connections, requests and bodies have the limits and deadlines in docs/reference/node-limits.md.
 	Handler func(n *ringcore.Node) http.Handler
 
 	// Run is called once the node is ready, and does background work until ctx ends. The node is closed only after Run

@@ -42,9 +42,9 @@ func main() {
 }
 
 func run(log *slog.Logger) error {
-	cfg := ringcore.Config{Dir: "data", HTTPAddr: "off", WithoutKV: true, Logger: log}
+	cfg := ringcore.Config{Dir: "data", WithoutKV: true, Logger: log}
 	cfg.Flags(flag.CommandLine) // -data-dir, -addr, -join, -certs-dir and more
-	flag.StringVar(&cfg.HTTPAddr, "http-addr", cfg.HTTPAddr, "address of the node's own HTTP port, for the ringcore command and -check")
+	flag.StringVar(&cfg.HTTPAddr, "http-addr", cfg.HTTPAddr, "address for the ringcore command, or off")
 	flag.DurationVar(&cfg.ShutdownDelay, "shutdown-delay", 0, "how long the load balancer needs to drop this instance")
 	listen := flag.String("listen", "127.0.0.1:8080", "address of the shop")
 	check := flag.String("check", "", "check this release against the cluster at this `URL`, and exit")

@@ -10,16 +10,41 @@ import (
 )
 
 var (
-	errStopped    = wire.Errorf(wire.ShuttingDown, "the node has stopped")
+	errStopped    = wire.Errorf(wire.ShuttingDown, "the node has stopped, or is about to: ask another node, or this one after its restart")
 	errNoAwaiting = wire.Errorf(wire.NotSupported, "not all members have the capability %s", wire.FollowCapability)
 )
 
 // Follow implements ringcore.Node.Follow.
 func (n *Node) Follow(ctx context.Context, service string, call wire.Call) iter.Seq2[[]byte, error] {
-	return follow.Replies(ctx, n.source(service), call)
+	source := n.source(service)
+	source.Closed = n.subscriptions.Done()
+	source.Query = func(ctx context.Context, call wire.Call) ([]byte, error) {
+		ctx, release := n.whileSubscribed(ctx)
+		defer release()
+		return n.Query(ctx, service, call)
+	}
+	source.Await = func(ctx context.Context, call wire.Call, done func([]byte, error)) {
+		ctx, release := n.whileSubscribed(ctx)
+		n.Await(ctx, service, call, func(reply []byte, err error) {
+			release()
+			done(reply, err)
+		})
+	}
+	return follow.Replies(ctx, source, call)
 }
 
-// FollowReadOnly is Follow for a reader that changes no reply, and so needs no copies.
+// whileSubscribed returns a context that also ends with the node's subscriptions.
+func (n *Node) whileSubscribed(ctx context.Context) (_ context.Context, release func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	stop := context.AfterFunc(n.subscriptions, cancel)
+	return ctx, func() {
+		stop()
+		cancel()
+	}
+}
+
+// FollowReadOnly is Follow for a reader that changes no reply, and so needs no copies. It serves the HTTP API, whose
+// streams end with their server.
 func (n *Node) FollowReadOnly(ctx context.Context, service string, call wire.Call) iter.Seq2[[]byte, error] {
 	source := n.source(service)
 	source.ReadOnly = true
@@ -49,6 +74,8 @@ func (n *Node) Await(ctx context.Context, service string, call wire.Call, done f
 func (k kvCluster) Await(ctx context.Context, service string, call wire.Call, done func([]byte, error)) {
 	k.n.Await(ctx, service, call, done)
 }
+
+func (k kvCluster) Closed() <-chan struct{} { return k.n.subscriptions.Done() }
 
 // refuseAwait answers a wire.OpAwait that some member would not know, and reports whether it has.
 func (c *core) refuseAwait(r *dataplane.Request) bool {

@@ -180,7 +180,7 @@ func (n *Node) createCluster() error {
 // initAdvice says how to ask this node to create the cluster.
 func (n *Node) initAdvice() string {
 	if n.cfg.HTTPAddr == off {
-		return "call Node.InitCluster once, or restart this node with an HTTP port (Config.HTTPAddr, --http-addr) and run the command that it then logs"
+		return "call Node.InitCluster once, or restart this node with an HTTP port (its Config.HTTPAddr is off) and run the command that it then logs"
 	}
 	command := "run: ringcore cluster init" + n.endpoint()
 	if n.tls != nil {

@@ -52,6 +52,10 @@ type Node struct {
 	tasks  system.Group
 	mu     sync.Mutex // held to replace changed
 
+	// subscriptions ends the program's calls that could wait for ever, so that its servers can stop before the node does.
+	subscriptions    context.Context
+	endSubscriptions context.CancelFunc
+
 	foreign foreignNodes
 
 	// entering is held, before lifecycle, to ask for admission or to create a cluster, so that only one of them succeeds.

@@ -4,13 +4,84 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
+	"time"
 
+	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata"
+	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// Ready waits until the node serves; if it joins a cluster, until the join has
-// been committed. It fails when ctx ends, the join is refused, or the node stops.
+// majorityPoll is how often AwaitServing looks at which members are up.
+const majorityPoll = 20 * time.Millisecond
+
+// AwaitServing implements ringcore.Node.Ready.
+func (n *Node) AwaitServing(ctx context.Context) error {
+	logAt := time.Now().Add(waitLogEvery)
+	for !n.closing.Load() {
+		if err := n.Ready(ctx); err != nil {
+			return err
+		}
+		c := n.core.Load()
+		if c == nil { // it is changing its cluster
+			continue
+		}
+		if c.canServe() {
+			return nil
+		}
+		down := strings.Join(c.meta.State().NamesOf(slices.DeleteFunc(c.others(), c.live.Up)), ", ")
+		if time.Now().After(logAt) {
+			n.log.Warn("not ready: waiting for a majority of the cluster", "down", down)
+			logAt = time.Now().Add(time.Minute)
+		}
+		if !system.Sleep(ctx, majorityPoll) {
+			return fmt.Errorf("node %s is not ready: %w: it reaches no majority of its cluster: start %s", n.cfg.Name, ctx.Err(), down)
+		}
+	}
+	<-n.done
+	return n.whyStopped()
+}
+
+// canServe reports whether the node reaches a majority of its cluster, or at least one of each partition that it holds. The
+// latter suffices because data is served without raft, for example with a single replica.
+func (c *core) canServe() bool {
+	if c.reachesMajority(c.raftVoters()) {
+		return true
+	}
+	st := c.meta.State()
+	for p := range ring.Partition(st.Ring.Q()) {
+		replicas := st.Ring.Voters(p, st.Ring.N)
+		if slices.Contains(replicas, c.self.ID) && !c.reachesMajority(replicas) {
+			return false
+		}
+	}
+	return st.Holds(c.self.ID) > 0
+}
+
+func (c *core) raftVoters() (ids []ring.NodeID) {
+	for _, m := range c.meta.State().Members {
+		if m.Voter {
+			ids = append(ids, m.ID)
+		}
+	}
+	return ids
+}
+
+func (c *core) reachesMajority(of []ring.NodeID) bool {
+	down := slices.DeleteFunc(slices.Clone(of), c.live.Up)
+	return len(of)-len(down) >= ring.Majority(len(of))
+}
+
+func (n *Node) whyStopped() error {
+	if why := n.Err(); why != nil {
+		return fmt.Errorf("the node has stopped: %w", why)
+	}
+	return errors.New("the node has stopped")
+}
+
+// Ready waits until the node is a member and accepts requests, whether or not the other members run. It fails when ctx
+// ends, the join is refused, or the node stops.
 func (n *Node) Ready(ctx context.Context) error {
 	for {
 		changed := n.nextChange()
@@ -29,10 +100,7 @@ func (n *Node) Ready(ctx context.Context) error {
 		case <-changed:
 		case <-state:
 		case <-n.done:
-			if why := n.Err(); why != nil {
-				return fmt.Errorf("the node has stopped: %w", why)
-			}
-			return errors.New("the node has stopped")
+			return n.whyStopped()
 		case <-ctx.Done():
 			return fmt.Errorf("node %s is not ready: %w: %s", n.cfg.Name, ctx.Err(), n.waitingFor())
 		}

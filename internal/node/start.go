@@ -55,6 +55,7 @@ func OpenIn(ctx context.Context, cfg Config, env Env) (*Node, error) {
 	n.guard = n.newGuard()
 	n.operator = newOperator(n, tail)
 	n.ctx, n.cancel = context.WithCancel(context.Background())
+	n.subscriptions, n.endSubscriptions = context.WithCancel(context.Background())
 	err = n.start(ctx)
 	close(n.started)
 	if err != nil {

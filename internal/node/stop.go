@@ -47,6 +47,7 @@ func (n *Node) Close() error {
 		n.lifecycle.Unlock()
 		n.cancel()
 		errs := []error{n.listeners.close()} // first: requests in flight need the other components
+		n.endSubscriptions()
 		if n.listener != nil {
 			errs = append(errs, ignoreClosed(n.listener.Close()))
 		}

@@ -2,10 +2,6 @@ package node
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"net/http"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -49,69 +45,6 @@ func (n *Node) awaitWithdrawal(ctx context.Context) {
 	}
 }
 
-// Shutdown implements ringcore.Node.Shutdown.
-func (n *Node) Shutdown(ctx context.Context, servers []*http.Server) error {
-	n.Withdraw() // the delay passes during the drain
-	draining, cancel := leaveTimeFor(ctx, servers)
-	defer cancel()
-	n.drain(draining)
-	n.awaitWithdrawal(ctx)
-	requestsErr := stopServers(ctx, servers)
-	tasksErr := n.awaitLastTasks(ctx)
-	stop := context.AfterFunc(ctx, n.handlers.ShortenGrace)
-	defer stop()
-	_ = n.Close() // Err returns its error, or the failure that has preceded it
-	return errors.Join(requestsErr, tasksErr, n.Err())
-}
-
-// leaveTimeFor returns a context that leaves the last quarter of ctx's time to the servers, if there are any. They accept
-// requests during the drain, so a long task would otherwise have those cut off.
-func leaveTimeFor(ctx context.Context, servers []*http.Server) (context.Context, context.CancelFunc) {
-	deadline, limited := ctx.Deadline()
-	if !limited || len(servers) == 0 {
-		return context.WithCancel(ctx)
-	}
-	return context.WithDeadline(ctx, deadline.Add(-time.Until(deadline)/4))
-}
-
-// drain hands over what other nodes can take, and waits for the running tasks. It fails when the whole cluster stops, so that
-// is no error.
-func (n *Node) drain(ctx context.Context) {
-	if n.closing.Load() || n.core.Load() == nil {
-		return
-	}
-	if err := n.operator.Drain(ctx, true); err != nil {
-		n.log.Warn("drain not complete", "err", err)
-		_ = n.operator.FinishTasks(ctx) // awaitLastTasks reports those that remain
-	}
-}
-
-// awaitLastTasks waits for the tasks that have outlasted the drain, within their grace.
-func (n *Node) awaitLastTasks(ctx context.Context) error {
-	if n.closing.Load() || n.operator.FinishTasks(ctx) == nil {
-		return nil
-	}
-	return fmt.Errorf("running tasks were interrupted, and will be tried again: %w", ctx.Err())
-}
-
-// stopServers shuts all servers down at once, and closes those whose requests outlast ctx.
-func stopServers(ctx context.Context, servers []*http.Server) error {
-	errs := make([]error, len(servers))
-	var stopping sync.WaitGroup
-	for i, srv := range servers {
-		if srv == nil {
-			continue
-		}
-		stopping.Go(func() {
-			if err := srv.Shutdown(ctx); err != nil {
-				errs[i] = errors.Join(fmt.Errorf("wait for HTTP requests: %w", err), srv.Close())
-			}
-		})
-	}
-	stopping.Wait()
-	return errors.Join(errs...)
-}
-
 // Ready adds the withdrawal and the stop to the checks of the view. A program's own server may outlive its node.
 func (o *operator) Ready() (bool, []admin.Check) {
 	ready, checks := o.View.Ready()
@@ -121,5 +54,5 @@ func (o *operator) Ready() (bool, []admin.Check) {
 	if o.withdrawal.end.Load() == nil {
 		return ready, checks
 	}
-	return false, append(checks, admin.Check{Name: "stopping", Detail: "this node stops when its --shutdown-delay is over"})
+	return false, append(checks, admin.Check{Name: "stopping", Detail: "this node stops after its --shutdown-delay, and its last requests and tasks"})
 }

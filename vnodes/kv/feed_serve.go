@@ -31,6 +31,9 @@ func (k *KV) Watch(ctx context.Context, bucket string, prefix []byte, from feed.
 			node.Await(ctx, codec.Service, call, done)
 		}
 	}
+	if node, ok := k.cluster.(closable); ok {
+		cluster.Closed = node.Closed()
+	}
 	return k.watchers.Open(ctx, cluster, bucket, prefix, from)
 }
 
@@ -38,6 +41,9 @@ func (k *KV) Watch(ctx context.Context, bucket string, prefix []byte, from feed.
 type awaiter interface {
 	Await(ctx context.Context, service string, call wire.Call, done func([]byte, error))
 }
+
+// closable is a Cluster that ends its watchers when it stops.
+type closable interface{ Closed() <-chan struct{} }
 
 // feedWork bounds the records that one request of a watcher reads, since writes may wait for it.
 type feedWork struct{ records, bytes int }

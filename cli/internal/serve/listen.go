@@ -21,7 +21,7 @@ import (
 const (
 	headerTimeout = 10 * time.Second
 	idleTimeout   = 2 * time.Minute
-	stopTimeout   = 5 * time.Second // for the requests that run when the node stops
+	stopTimeout   = 5 * time.Second // for the requests that outlast the last tasks
 
 	maxPublicHeader = 64 << 10
 	rereadPair      = time.Minute // how soon a renewed certificate is used

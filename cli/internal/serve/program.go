@@ -12,13 +12,13 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/cli/internal/base"
-	"github.com/ringcore/ringcore/internal/node"
 )
 
 // ownAnnotation marks the flags that an author's program adds to the settings.
@@ -60,8 +60,9 @@ type ownParts struct {
 	program  *base.Program
 	log      *slog.Logger
 	listen   Listen
-	listener net.Listener // nil unless the program listens
-	failed   chan error   // has room for both
+	listener net.Listener   // nil unless the program listens
+	servers  []*http.Server // that of the listener, once it has started
+	failed   chan error     // has room for both
 
 	ctx     context.Context
 	cancel  context.CancelFunc
@@ -101,7 +102,7 @@ func (p *ownParts) start(running base.RunningNode) {
 	n, _ := running.(*ringcore.Node) // only tests open others, and their programs have no parts
 	if p.listener != nil {
 		srv := newServer(p.program, n, p.listen, p.log)
-		p.serveHTTP(srv, (*node.Handle)(n).Node().HTTPGuard().Listen(srv, p.listener))
+		p.serveHTTP(srv, inner(n).HTTPGuard().Listen(srv, p.listener))
 	}
 	if p.program.Run != nil {
 		p.running.Go(func() {
@@ -113,6 +114,7 @@ func (p *ownParts) start(running base.RunningNode) {
 }
 
 func (p *ownParts) serveHTTP(srv *http.Server, ln net.Listener) {
+	p.servers = append(p.servers, srv)
 	serve := srv.Serve
 	if srv.TLSConfig != nil {
 		serve = func(ln net.Listener) error { return srv.ServeTLS(ln, "", "") }
@@ -122,20 +124,14 @@ func (p *ownParts) serveHTTP(srv *http.Server, ln net.Listener) {
 			p.failed <- err
 		}
 	})
-	p.running.Go(func() {
-		<-p.ctx.Done()
-		ctx, cancel := context.WithTimeout(context.Background(), stopTimeout)
-		defer cancel()
-		if srv.Shutdown(ctx) != nil {
-			_ = srv.Close() // ends the requests that are left
-		}
-	})
 }
 
-// stop ends the parts and waits for them. It may be called twice.
+// stop ends the parts and waits for them. After start, windDown must precede it. It may be called twice.
 func (p *ownParts) stop() {
 	p.cancel()
+	slow := time.AfterFunc(time.Second, func() { p.log.Info("waiting for Program.Run to return") })
 	p.running.Wait()
+	slow.Stop()
 	if p.listener != nil {
 		_ = p.listener.Close() // the server has closed it, if it was started
 	}

@@ -111,28 +111,30 @@ func (a *app) serve(ctx context.Context, node Node, serving func(ready)) (left b
 	if err != nil {
 		return false, openFailure(ctx, &node.Config, err)
 	}
-	if err := n.Ready(ctx); err == nil {
+	if err := awaitMembership(ctx, n); err == nil {
 		own.start(n)
 		serving(ready{n.Info(), own.addr()})
 	} else if !ended(n) {
 		return false, openFailure(ctx, &node.Config, errors.Join(err, n.Close()))
 	}
+	drain := func() {}
 	select {
 	case <-ctx.Done():
 		node.Logger.Info("stopping", "node", n.Info().Name)
-		withdraw(n)
-		if node.DrainTimeout > 0 {
-			drainBeforeStop(n, node.DrainTimeout, node.Logger)
-		}
-		if node.alone {
-			finishTasks(n)
+		drain = func() {
+			if node.DrainTimeout > 0 {
+				drainBeforeStop(n, node.DrainTimeout, node.Logger)
+			}
+			if node.alone {
+				finishTasks(n)
+			}
 		}
 	case <-n.Done():
 		err = n.Err()
 		left = err == nil
 	case err = <-own.failed:
 	}
-	awaitWithdrawal(n)
+	own.windDown(n, drain)
 	own.stop() // first: they use the node
 	switch closeErr := n.Close(); {
 	case err != nil: // what fails after that is its consequence, and logged
@@ -141,6 +143,14 @@ func (a *app) serve(ctx context.Context, node Node, serving func(ready)) (left b
 		return left, fmt.Errorf("close node %s: %w", n.Info().Name, closeErr)
 	}
 	return left, nil
+}
+
+// awaitMembership does not wait for a majority, since scripts start the next node after this one's "ready" line.
+func awaitMembership(ctx context.Context, running base.RunningNode) error {
+	if n, ok := running.(*ringcore.Node); ok {
+		return inner(n).Ready(ctx)
+	}
+	return running.Ready(ctx)
 }
 
 // drainBeforeStop hands over leadership and coordination. The node stops even if that fails.

@@ -1,21 +1,27 @@
 package serve
 
 import (
+	"context"
+
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/cli/internal/base"
 	"github.com/ringcore/ringcore/internal/node"
 )
 
-// withdraw begins the --shutdown-delay, so that it passes during the drain and adds nothing to a long one.
-func withdraw(running base.RunningNode) {
-	if n, ok := running.(*ringcore.Node); ok {
-		(*node.Handle)(n).Node().Withdraw()
-	}
-}
+func inner(n *ringcore.Node) *node.Node { return (*node.Handle)(n).Node() }
 
-// awaitWithdrawal waits for the rest of the --shutdown-delay, in which the program's own server must serve too.
-func awaitWithdrawal(running base.RunningNode) {
-	if n, ok := running.(*ringcore.Node); ok {
-		(*node.Handle)(n).Node().AwaitWithdrawal()
+// windDown calls drain and stops the program's server, in the order of ringcore.Node.Shutdown.
+func (p *ownParts) windDown(running base.RunningNode, drain func()) {
+	n, ok := running.(*ringcore.Node)
+	if !ok {
+		drain()
+		return
+	}
+	last := inner(n).WindDown(context.Background(), p.servers, drain)
+	p.cancel() // Run learns of the stop before its subscriptions end
+	ctx, cancel := context.WithTimeout(context.Background(), stopTimeout)
+	defer cancel()
+	if err := last.Finish(ctx); err != nil {
+		p.log.Warn("requests cut off", "err", err)
 	}
 }

@@ -2,6 +2,7 @@ package serve
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"net/http"
 	"sync"
@@ -64,5 +65,36 @@ func TestBothHTTPPortsServeDuringTheShutdownDelay(t *testing.T) {
 		if !get(r.listen).Close {
 			t.Fatal("the end users' port keeps its connections")
 		}
+	}
+}
+
+func TestStopEndsTheSubscriptionsOfTheProgramsHandler(t *testing.T) {
+	testenv.Long(t)
+	ctx, signal := context.WithCancel(t.Context())
+	defer signal()
+	a := &app{&base.App{Program: base.Program{Handler: func(n *ringcore.Node) http.Handler {
+		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			watcher, err := n.KV().Watch(r.Context(), "b", nil, "")
+			signal()
+			if err == nil {
+				_, err = watcher.Next(r.Context())
+			}
+			if errors.Is(err, ringcore.ErrClosed) {
+				w.WriteHeader(http.StatusServiceUnavailable)
+			}
+		})
+	}}}}
+	cfg := ringcore.Config{Dir: t.TempDir(), Name: "n1", Addr: "127.0.0.1:0", Partitions: 8, OneMachine: true, Logger: slog.New(slog.DiscardHandler)}
+	var visitor sync.WaitGroup
+	var res *http.Response
+	var cutOff error
+	_, err := a.serve(ctx, Node{Config: cfg, alone: true}, func(r ready) {
+		visitor.Go(func() { res, cutOff = http.Get("http://" + r.listen) })
+	})
+	visitor.Wait()
+	noError(t, errors.Join(err, cutOff))
+	defer res.Body.Close()
+	if res.StatusCode != http.StatusServiceUnavailable {
+		t.Errorf("the handler has answered %s", res.Status)
 	}
 }

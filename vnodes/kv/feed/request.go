@@ -134,7 +134,10 @@ func (part *partition) failed(err error, began time.Time) error {
 // Transient reports whether a Watcher may succeed again after err.
 func Transient(err error) bool {
 	e, ok := errors.AsType[*wire.Error](err)
-	return !ok || e.Code.Transient()
+	if !ok {
+		return true
+	}
+	return e != errClosed && e.Code.Transient()
 }
 
 // request is a query or a renewal of one partition's feed.

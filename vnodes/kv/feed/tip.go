@@ -42,7 +42,7 @@ const (
 )
 
 var (
-	errClosed  = wire.Errorf(wire.ShuttingDown, "the client is closed")
+	errClosed  = wire.Errorf(wire.ShuttingDown, "the node stops, or the client is closed")
 	errNoAwait = wire.Errorf(wire.NotSupported, "the cluster cannot wait for a change")
 )
 
