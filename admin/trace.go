@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"cmp"
 	"net/http"
 	"strings"
 
@@ -16,19 +15,22 @@ func (a *api) trace(r *http.Request, pattern string) (traced *http.Request, end 
 	parent := tracing.Parent(r.Context(), a.Tracer)
 	if parent == nil {
 		kind = wire.SpanServer
-		parent = wire.ParseTrace(r.Header.Get("Traceparent"))
+		parent = wire.ParseTrace(r.Header.Get("Traceparent")).WithState(strings.Join(r.Header.Values("Tracestate"), ","))
 	}
 	if parent == nil && !isData(pattern) {
 		return r, func(int) {}
 	}
 	route := pattern[strings.Index(pattern, " ")+1:] // most patterns begin with a method
-	span := a.Tracer.Start(parent, "HTTP "+r.Method+" "+route, wire.SpanInfo{Kind: kind, Partition: -1})
+	info := tracing.Info{SpanInfo: wire.SpanInfo{Kind: kind, Partition: -1}, Operation: "HTTP " + r.Method + " " + route}
+	work := tracing.Begin(a.Tracer, parent, info)
 	end = func(int) {}
-	if span != nil {
-		end = func(status int) { span.End(codeOf(status)) }
+	if work.Span != nil {
+		end = func(status int) { work.Span.End(codeOf(status)) }
 	}
-	parent = cmp.Or(parent, tracing.Unsampled) // keep lower layers from sampling again
-	return r.WithContext(tracing.Within(r.Context(), a.Tracer, parent, span)), end
+	if work.Trace == nil { // keep lower layers from sampling again
+		return r.WithContext(tracing.Suppress(r.Context())), end
+	}
+	return r.WithContext(tracing.Within(r.Context(), a.Tracer, work)), end
 }
 
 // codeOf maps an HTTP status to a span's result. Client errors do not count as failures.

@@ -80,6 +80,8 @@ func newBatch() *batch {
 func (c *Client) batch(ctx context.Context, n int, timeout time.Duration, ask func(*item) error, end func(*item, []byte, error)) {
 	ctx, cancel := kvcall.Bound(ctx, 0, batchTimeout)
 	defer cancel()
+	ctx, span := c.startSpan(ctx, "batch", "")
+	defer func() { endSpan(span, ctx.Err()) }() // each request has its own outcome, in the span of its node
 	b := c.batches.Get().(*batch)
 	b.batchJob = batchJob{client: c, ctx: ctx, timeout: timeout, ask: ask, end: end}
 	b.run(n)

@@ -35,8 +35,8 @@ type Config struct {
 	// Trace returns the parent span of a request, given its context. A request is not traced if the result is
 	// nil or not sampled.
 	Trace func(ctx context.Context) *Trace
-	// Tracer, such as ringcoreotel.Tracer(provider), finds the parent span in a request's context if Trace is nil. The
-	// nodes record the request under that span, or not at all if it is not sampled. The client has no spans of its own.
+	// Tracer, such as ringcoreotel.Tracer(provider), is used if Trace is nil. Each call or batch gets a client span under
+	// the span of its context, and the nodes continue that trace.
 	Tracer wire.Tracer
 
 	// TLS secures every connection; see LoadTLS. Without a ServerName each node's certificate

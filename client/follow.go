@@ -20,7 +20,7 @@ func (c *Client) Follow(ctx context.Context, service string, call Call) iter.Seq
 	return follow.Replies(ctx, follow.Source{
 		Query: func(ctx context.Context, call wire.Call) ([]byte, error) {
 			deadline, _ := ctx.Deadline() // each query has one
-			return c.do(ctx, &request{op: wire.OpQuery, service: id, call: call, safe: true}, time.Until(deadline))
+			return c.do(ctx, &request{op: wire.OpQuery, service: id, name: service, call: call, safe: true}, time.Until(deadline))
 		},
 		Await: c.awaiter(id), Timeout: timeout, Closed: c.ctx.Done(), ErrClosed: ErrClosed,
 		FixedTimeout: call.Timeout != 0 || c.ownTimeout,

@@ -13,6 +13,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/fastpath"
 	"github.com/ringcore/ringcore/internal/platform/outbox"
+	"github.com/ringcore/ringcore/internal/tracing"
 )
 
 // Bounds of one connection.
@@ -47,7 +48,7 @@ type link struct {
 
 	out      *outbox.Outbox
 	latency  outbox.Latency
-	traces   bool // the node reads traces
+	traces   tracing.Peer
 	canAwait bool // it knows wire.OpAwait
 
 	mu      sync.Mutex // held to queue a frame or look up a call, never across I/O
@@ -75,7 +76,7 @@ func newLink(c *Client, p *peer, nc net.Conn, caps ...string) *link {
 		slots:    make(chan struct{}, linkInFlight),
 		calls:    map[uint64]*call{},
 		awaits:   map[uint64]func(answer){},
-		traces:   slices.Contains(caps, wire.CapTrace),
+		traces:   tracing.PeerOf(caps),
 		canAwait: slices.Contains(caps, wire.CapAwait),
 		expiry:   never,
 	}

@@ -11,7 +11,6 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/platform/system"
-	"github.com/ringcore/ringcore/internal/tracing"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -31,6 +30,7 @@ const (
 type request struct {
 	op       wire.Op
 	service  uint32
+	name     string // of the service; empty for the key/value store
 	call     wire.Call
 	safe     bool      // running it twice does no harm
 	once     bool      // the cluster recognizes a retry by its id and age, and runs it at most once
@@ -77,7 +77,10 @@ func (c *Client) do(ctx context.Context, r *request, timeout time.Duration) ([]b
 	now := time.Now()
 	r.deadline = c.deadline(ctx, now, timeout)
 	c.view.Load().identify(r)
-	return c.carry(ctx, r, &route{}, now)
+	ctx, span := c.startSpan(ctx, "call", r.name)
+	reply, err := c.carry(ctx, r, &route{}, now)
+	endSpan(span, err)
+	return reply, err
 }
 
 // carry is do, starting from the retry state to. It takes the present time from its caller, because
@@ -238,15 +241,7 @@ func (c *Client) header(ctx context.Context, v *view, l *link, partition ring.Pa
 		Gen: uint64(v.ring.Gen(partition)), Epoch: uint64(v.ring.Epoch),
 	}
 	h.SetTimeout(left)
-	switch {
-	case !l.traces:
-	case c.cfg.Trace != nil:
-		if t := c.cfg.Trace(ctx); t.Sampled() {
-			h.Trace = t
-		}
-	case c.cfg.Tracer != nil:
-		h.Trace = tracing.Parent(ctx, c.cfg.Tracer) // also one that is not sampled, or the node might begin a trace
-	}
+	h.Trace = l.traces.Readable(c.traceOf(ctx))
 	return h
 }
 

@@ -26,7 +26,7 @@ type Call struct {
 // may not have run.
 func (c *Client) Command(ctx context.Context, service string, call Call) ([]byte, error) {
 	r := request{
-		op: wire.OpCommand, service: wire.ServiceID(service), call: call.encode(),
+		op: wire.OpCommand, service: wire.ServiceID(service), name: service, call: call.encode(),
 		safe: call.Blind,
 	}
 	if call.Blind {
@@ -39,7 +39,7 @@ func (c *Client) Command(ctx context.Context, service string, call Call) ([]byte
 // Query runs a query of a service and returns the service's reply.
 func (c *Client) Query(ctx context.Context, service string, call Call) ([]byte, error) {
 	r := request{
-		op: wire.OpQuery, service: wire.ServiceID(service), call: call.encode(),
+		op: wire.OpQuery, service: wire.ServiceID(service), name: service, call: call.encode(),
 		safe: true,
 	}
 	return c.do(ctx, &r, call.Timeout)

@@ -8,8 +8,6 @@ package ringcoreotel
 
 import (
 	"context"
-	"encoding/binary"
-	"math/rand/v2"
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/codes"
@@ -21,9 +19,8 @@ import (
 
 // Tracer returns a ringcore.Tracer that starts its spans with provider. Pass otel.GetTracerProvider() for the global one.
 //
-// The provider's sampler decides whether a call without a span begins a trace. Nothing is recorded below a span that is
-// not sampled, and a task that belongs to no sampled trace gets a context that is not sampled. A trace's tracestate and
-// baggage are not passed on.
+// The provider's sampler decides what is recorded. A caller's trace ID, flags and tracestate reach its tasks even if it is not
+// sampled; baggage does not. A call or a task that belongs to no trace begins one.
 //
 // Spans end on the path of requests, so export them with a batching processor. Close the node before the provider.
 func Tracer(provider trace.TracerProvider) wire.Tracer {
@@ -36,7 +33,6 @@ func Tracer(provider trace.TracerProvider) wire.Tracer {
 type tracer struct{ otel trace.Tracer }
 
 var (
-	_ tracing.Tracer  = (*tracer)(nil)
 	_ tracing.Carrier = (*tracer)(nil)
 	_ tracing.Span    = (*span)(nil)
 )
@@ -48,25 +44,26 @@ var kinds = map[wire.SpanKind]trace.SpanKind{
 }
 
 func (t *tracer) Start(parent *wire.Trace, name string, about wire.SpanInfo) wire.Span {
-	return t.Begin(parent, tracing.Info{SpanInfo: about, Operation: name})
+	return tracing.Begin(t, parent, tracing.Info{SpanInfo: about, Operation: name}).Span
 }
 
-func (t *tracer) Begin(parent *wire.Trace, info tracing.Info) wire.Span {
+func (t *tracer) Offer(parent *wire.Trace, info tracing.Info) tracing.Work {
 	ctx := context.Background()
 	if parent != nil {
-		if !parent.Sampled() {
-			return nil
-		}
 		// A sampler may distrust remote parents. It must not break a trace between two members.
 		fromOutside := info.Kind == wire.SpanServer && info.Peer == ""
 		ctx = trace.ContextWithSpanContext(ctx, contextOf(parent).WithRemote(fromOutside))
 	}
 	_, started := t.otel.Start(ctx, info.Name(), optionsOf(&info)...)
-	if !started.SpanContext().IsSampled() {
-		started.End()
-		return nil
+	own := traceOf(started.SpanContext())
+	if own != nil && started.IsRecording() {
+		return tracing.Work{Span: &span{otel: started, trace: own}, Trace: own}
 	}
-	return &span{otel: started, trace: traceOf(started.SpanContext())}
+	started.End()
+	if own != nil && parent != nil {
+		own.Span = parent.Span // what the sampler keeps below a dropped span is no orphan then
+	}
+	return tracing.Work{Trace: own}
 }
 
 func optionsOf(info *tracing.Info) []trace.SpanStartOption {
@@ -77,7 +74,11 @@ func optionsOf(info *tracing.Info) []trace.SpanStartOption {
 	if info.Partition >= 0 {
 		attributes = append(attributes, attribute.Int(tracing.PartitionKey, info.Partition))
 	}
-	options := []trace.SpanStartOption{trace.WithSpanKind(kinds[info.Kind]), trace.WithAttributes(attributes...)}
+	kind := kinds[info.Kind]
+	if info.Consumer {
+		kind = trace.SpanKindConsumer
+	}
+	options := []trace.SpanStartOption{trace.WithSpanKind(kind), trace.WithAttributes(attributes...)}
 	for _, link := range info.Links {
 		options = append(options, trace.WithLinks(trace.Link{SpanContext: contextOf(&link)}))
 	}
@@ -85,45 +86,35 @@ func optionsOf(info *tracing.Info) []trace.SpanStartOption {
 }
 
 func (t *tracer) Extract(ctx context.Context) *wire.Trace {
-	c := trace.SpanContextFromContext(ctx)
-	switch {
-	case !c.IsValid():
-		return nil
-	case !c.IsSampled():
-		return tracing.Unsampled
-	}
-	return new(traceOf(c))
+	return traceOf(trace.SpanContextFromContext(ctx))
 }
 
-func (t *tracer) Inject(ctx context.Context, s wire.Span) context.Context {
-	if own, ok := s.(*span); ok {
+func (t *tracer) Inject(ctx context.Context, work tracing.Work) context.Context {
+	if own, ok := work.Span.(*span); ok {
 		return trace.ContextWithSpan(ctx, own.otel)
 	}
-	if c := trace.SpanContextFromContext(ctx); c.IsValid() {
-		return trace.ContextWithSpanContext(ctx, c.WithTraceFlags(c.TraceFlags().WithSampled(false)))
-	}
-	// The IDs of a trace that is not sampled are not stored, and a sampler heeds only a parent that has some.
-	var unsampled wire.Trace
-	for _, part := range [][]byte{unsampled.ID[:8], unsampled.ID[8:], unsampled.Span[:]} {
-		binary.BigEndian.PutUint64(part, max(rand.Uint64(), 1))
-	}
-	return trace.ContextWithSpanContext(ctx, contextOf(&unsampled))
+	return trace.ContextWithSpanContext(ctx, contextOf(work.Trace))
 }
 
 func contextOf(t *wire.Trace) trace.SpanContext {
-	return trace.NewSpanContext(trace.SpanContextConfig{TraceID: t.ID, SpanID: t.Span, TraceFlags: trace.TraceFlags(t.Flags)})
+	state, _ := trace.ParseTraceState(t.State) // a malformed one is dropped, and the trace goes on
+	return trace.NewSpanContext(trace.SpanContextConfig{TraceID: t.ID, SpanID: t.Span, TraceFlags: trace.TraceFlags(t.Flags), TraceState: state})
 }
 
-func traceOf(c trace.SpanContext) wire.Trace {
-	return wire.Trace{ID: c.TraceID(), Span: c.SpanID(), Flags: byte(c.TraceFlags())}
+// traceOf returns nil unless c is valid.
+func traceOf(c trace.SpanContext) *wire.Trace {
+	if !c.IsValid() {
+		return nil
+	}
+	return &wire.Trace{ID: c.TraceID(), Span: c.SpanID(), Flags: byte(c.TraceFlags()), State: c.TraceState().String()}
 }
 
 type span struct {
 	otel  trace.Span
-	trace wire.Trace
+	trace *wire.Trace
 }
 
-func (s *span) Trace() *wire.Trace { return &s.trace }
+func (s *span) Trace() *wire.Trace { return s.trace }
 
 func (s *span) End(code wire.Code) { s.Finish(tracing.OutcomeOf(code, nil)) }
 

@@ -72,11 +72,12 @@ const (
 //	24 partition u16 | 26 slot u8 | 27 flags u8 | 28 timeout ms u32   (32 bytes)
 //	32 gen u64
 //	40 epoch u64
-//	48 sent ms u32 | 52 trailer u8 | 53 reserved, zero (7 bytes)
+//	48 sent ms u32 | 52 trailer u8 | 53 state u16 | 55 reserved, zero (5 bytes)
 //	60 CRC-32C of bytes 0 to 59 and the body
 //
 // trailer is the number of bytes at the end of the body that hold a Trace. It is 0 unless the
-// receiver announced CapTrace. Receivers skip any bytes after the Trace.
+// receiver announced CapTrace. Receivers skip any bytes after the Trace. state is the length of the
+// trace's State, which precedes the trailer. It is 0 unless the receiver announced "trace-state".
 type Header struct {
 	Kind      Kind
 	Op        Op
@@ -124,11 +125,11 @@ func AppendFrame(dst []byte, h *Header, body []byte) []byte {
 func appendHeader(dst []byte, h *Header, body []byte) []byte {
 	start := len(dst)
 	dst = append(dst, Version, byte(h.Kind), byte(h.Op), byte(h.Code))
-	trailer := 0
+	var sizes traceSizes
 	if h.Trace != nil {
-		trailer = TraceSize
+		sizes = traceSizes{state: len(fitState(h.Trace.State)), trailer: TraceSize}
 	}
-	dst = binary.BigEndian.AppendUint32(dst, uint32(len(body)+trailer))
+	dst = binary.BigEndian.AppendUint32(dst, uint32(len(body)+sizes.state+sizes.trailer))
 	dst = binary.BigEndian.AppendUint64(dst, h.ID)
 	dst = binary.BigEndian.AppendUint32(dst, h.Cluster)
 	dst = binary.BigEndian.AppendUint32(dst, h.Service)
@@ -138,7 +139,7 @@ func appendHeader(dst []byte, h *Header, body []byte) []byte {
 	dst = binary.BigEndian.AppendUint64(dst, h.Gen)
 	dst = binary.BigEndian.AppendUint64(dst, h.Epoch)
 	dst = binary.BigEndian.AppendUint32(dst, h.Sent)
-	dst = append(dst, byte(trailer), 0, 0, 0, 0, 0, 0, 0)
+	dst = append(dst, byte(sizes.trailer), byte(sizes.state>>8), byte(sizes.state), 0, 0, 0, 0, 0)
 	sum := crc32.Update(crc32.Checksum(dst[start:], castagnoli), castagnoli, body)
 	if h.Trace != nil {
 		var t [TraceSize]byte
@@ -169,7 +170,7 @@ func ReadFrame(r io.Reader, maxBody int) (Frame, error) {
 	if sum != binary.BigEndian.Uint32(buf[60:]) {
 		return Frame{}, ErrChecksum
 	}
-	return f, f.parseTrailer(int(buf[52]))
+	return f, f.parseTrace(traceSizesOf(buf[:]))
 }
 
 // parse reads the header's fields and returns the body's length.
@@ -178,7 +179,8 @@ func (h *Header) parse(b *[HeaderSize]byte, maxBody int) (int, error) {
 		return 0, fmt.Errorf("%w: %d", ErrVersion, b[0])
 	}
 	n := binary.BigEndian.Uint32(b[4:])
-	if int64(n) > int64(maxBody)+int64(b[52]) {
+	sizes := traceSizesOf(b[:])
+	if int64(n) > int64(maxBody)+int64(sizes.state+sizes.trailer) {
 		return 0, fmt.Errorf("%w: %d bytes of at most %d", ErrTooLong, n, maxBody)
 	}
 	h.Kind = Kind(b[1])

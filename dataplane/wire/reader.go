@@ -95,7 +95,7 @@ func (r *Reader) Read() (Frame, error) {
 	if err != nil {
 		return Frame{}, err
 	}
-	trailer := int(header[52])
+	sizes := traceSizesOf(header[:])
 	check := binary.BigEndian.Uint32(header[60:])
 	sum := crc32.Checksum(header[:60], castagnoli)
 	r.from += HeaderSize
@@ -116,7 +116,7 @@ func (r *Reader) Read() (Frame, error) {
 		r.batch = f
 		return r.short()
 	}
-	return f, f.parseTrailer(trailer)
+	return f, f.parseTrace(sizes)
 }
 
 // short hands out the next frame of the batch.

@@ -22,7 +22,7 @@ type Request struct {
 	Arrived   time.Time // OpRead: a time since its caller has made it; may be zero
 	FirstSent time.Time // of an exact command that has an Age
 	Caller    Caller    // OpCommand: may be nil
-	Trace     *Trace    // the vnode's span; nil unless the request is traced
+	Trace     *Trace    // the parent of the vnode's work; nil if the request belongs to no trace
 	Above     uint64    // OpCommand: what it writes is stamped above this time, which another replica holds
 	Hasty     bool      // fail instead of waiting for hints or an election, since another replica can serve it
 	Exact     bool      // OpCommand, OpRead: planned for the partition's leader

@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"encoding/binary"
 	"encoding/hex"
 	"fmt"
 	"strings"
@@ -13,7 +14,7 @@ const CapDigest = "digest"
 // requests. To others none is sent.
 const CapTrace = "trace"
 
-// TraceSize is the length of an encoded Trace in bytes.
+// TraceSize is the length of an encoded Trace in bytes, without its State.
 const TraceSize = 25
 
 // Trace names a span of a trace as W3C trace context does: it is the parent of the work done for
@@ -21,7 +22,33 @@ const TraceSize = 25
 type Trace struct {
 	ID    [16]byte
 	Span  [8]byte
-	Flags byte // bit 0: sampled; an unsampled trace is not propagated
+	Flags byte   // bit 0: sampled
+	State string // the header tracestate; see WithState
+}
+
+// maxTraceState is how many bytes of tracestate W3C Trace Context asks to pass on.
+const maxTraceState = 512
+
+// WithState returns t, or a copy, with that tracestate; nil if t is nil. It leaves out the entries beyond 512 bytes, and
+// all of them if one is not ASCII.
+func (t *Trace) WithState(state string) *Trace {
+	state = fitState(state)
+	if t == nil || t.State == state {
+		return t
+	}
+	changed := *t
+	changed.State = state
+	return &changed
+}
+
+func fitState(state string) string {
+	if len(state) > maxTraceState {
+		state = state[:max(strings.LastIndexByte(state[:maxTraceState+1], ','), 0)]
+	}
+	if strings.ContainsFunc(state, func(r rune) bool { return r > '~' }) {
+		return ""
+	}
+	return state
 }
 
 // TraceKey is the context key of a call's parent *Trace.
@@ -57,9 +84,31 @@ func ParseTrace(s string) *Trace {
 	return t
 }
 
-// appendTrace appends the encoding of t: its fields, in order.
+// appendTrace appends the encoding of t: its state, and then the other fields in order.
 func appendTrace(dst []byte, t *Trace) []byte {
+	dst = append(dst, fitState(t.State)...)
 	return append(append(append(dst, t.ID[:]...), t.Span[:]...), t.Flags)
+}
+
+// traceSizes are the lengths of the parts that follow a frame's body.
+type traceSizes struct{ state, trailer int }
+
+func traceSizesOf(header []byte) traceSizes {
+	return traceSizes{state: min(int(binary.BigEndian.Uint16(header[53:])), maxTraceState), trailer: int(header[52])}
+}
+
+// parseTrace takes those parts off the body's end.
+func (f *Frame) parseTrace(sizes traceSizes) error {
+	if err := f.parseTrailer(sizes.trailer); err != nil || f.Trace == nil {
+		return err
+	}
+	at := len(f.Body) - sizes.state
+	if at < 0 {
+		return ErrTrailer
+	}
+	f.Trace.State = fitState(string(f.Body[at:]))
+	f.Body = f.Body[:at:at]
+	return nil
 }
 
 // parseTrailer takes n bytes off the body's end: a Trace, and what later versions may have besides.

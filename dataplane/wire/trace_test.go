@@ -92,3 +92,20 @@ func TestUntracedFramesCostNothing(t *testing.T) {
 		t.Errorf("% x", got)
 	}
 }
+
+func TestTraceStateTravelsInWholeEntries(t *testing.T) {
+	full := "a=" + strings.Repeat("x", maxTraceState-2)
+	for state, want := range map[string]string{"a=1,b=2": "a=1,b=2", full + ",b=2": full, full + "x": "", "a=\xff": ""} {
+		traced := *sampled
+		traced.State = state
+		sent := AppendFrame(nil, &Header{Kind: KindRequest, Trace: &traced}, []byte("body"))
+		for _, read := range []func() (Frame, error){
+			NewReader(bytes.NewReader(sent), 4).Read,
+			func() (Frame, error) { return ReadFrame(bytes.NewReader(sent), 4) },
+		} {
+			if f, err := read(); err != nil || string(f.Body) != "body" || f.Trace.State != want || f.Trace.ID != sampled.ID {
+				t.Errorf("%.20q: %+v, %v", state, f, err)
+			}
+		}
+	}
+}

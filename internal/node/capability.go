@@ -89,7 +89,7 @@ func (c *Config) capabilities() ([]metadata.Capability, error) {
 		{Name: header.JSONCapability, Newest: 1},
 		{Name: keyview.Capability, Newest: 1},
 		{Name: question.Capability, Newest: 1},
-		{Name: calltrace.Capability, Newest: 1},
+		{Name: calltrace.Capability, Newest: calltrace.StateVersion},
 		{Name: taskcall.Capability, Newest: taskcall.NumberedVersion},
 		{Name: metadata.PauseCapability, Newest: 1},
 		{Name: leaders.Capability, Newest: 1},

@@ -66,4 +66,6 @@ var Features = []Feature{
 	{6, "metadata", 8, Permanent, ""},
 	{6, "task-control", 3, Harmless, ""},
 	{6, "workflow-watch", 1, Harmless, ""},
+
+	{7, "call-traces", 2, Harmless, ""},
 }

@@ -6,19 +6,27 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 )
 
-// Carrier is a wire.Tracer whose library keeps spans in contexts.
+// Carrier is a wire.Tracer whose library keeps spans in contexts, and makes all decisions of sampling.
 type Carrier interface {
+	// Offer implements Begin.
+	Offer(parent *wire.Trace, info Info) Work
 	// Extract returns the span of ctx; nil if it has none.
 	Extract(ctx context.Context) *wire.Trace
-	// Inject returns ctx with a span of this tracer. If span is nil, the children of ctx are not sampled.
-	Inject(ctx context.Context, span wire.Span) context.Context
+	// Inject returns ctx with work that this tracer has returned, and that has a trace.
+	Inject(ctx context.Context, work Work) context.Context
 }
 
-// Unsampled is the parent of work that is not recorded. Work without any parent may begin a trace. It must not change.
-var Unsampled = new(wire.Trace)
+// IsCarrier reports whether t, which may be nil, is a Carrier.
+func IsCarrier(t wire.Tracer) bool {
+	_, is := t.(Carrier)
+	return is
+}
 
-// Suppress returns a context whose calls begin no traces, as for a node's housekeeping.
-func Suppress(ctx context.Context) context.Context { return withTrace(ctx, Unsampled) }
+// Suppress returns a context whose calls begin no traces, as for a node's housekeeping. Their parent is the zero Trace.
+func Suppress(ctx context.Context) context.Context { return withTrace(ctx, new(wire.Trace)) }
+
+// Suppressed reports whether parent is that of Suppress, which older clients also send for a span that is not sampled.
+func Suppressed(parent *wire.Trace) bool { return parent != nil && *parent == wire.Trace{} }
 
 // Parent returns the parent of a call: that of ringcore.WithTrace, else the span of t's library, else nil.
 func Parent(ctx context.Context, t wire.Tracer) *wire.Trace {
@@ -31,18 +39,15 @@ func Parent(ctx context.Context, t wire.Tracer) *wire.Trace {
 	return nil
 }
 
-// Within returns the context for the work in a span that was offered to t under parent. Any of the three may be nil.
-func Within(ctx context.Context, t wire.Tracer, parent *wire.Trace, span wire.Span) context.Context {
-	carrier, carries := t.(Carrier)
-	switch {
-	case carries:
-		return carrier.Inject(withTrace(ctx, nil), span) // a trace of ours would hide the spans that the work starts
-	case span != nil:
-		return withTrace(ctx, span.Trace())
-	case parent != nil:
-		return withTrace(ctx, parent)
+// Within returns the context for work that was offered to t, which may be nil.
+func Within(ctx context.Context, t wire.Tracer, work Work) context.Context {
+	if work.Trace == nil {
+		return ctx
 	}
-	return ctx
+	if carrier, ok := t.(Carrier); ok {
+		return carrier.Inject(withTrace(ctx, nil), work) // a trace of ours would hide the spans that the work starts
+	}
+	return withTrace(ctx, work.Trace)
 }
 
 func withTrace(ctx context.Context, t *wire.Trace) context.Context {

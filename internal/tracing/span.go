@@ -23,6 +23,7 @@ type Info struct {
 	Operation string // such as "command" or "task"
 	Method    string // or the workflow; empty for a vnode on bytes
 	Deferred  bool   // no caller waits for it
+	Consumer  bool   // it is a try of a timer, a message or a task
 	Run       string // the key of a workflow's run
 	Links     []wire.Trace
 }
@@ -39,8 +40,32 @@ type Span interface {
 	Finish(Outcome)
 }
 
-// Start begins a span. It returns nil if t is nil, or does not record the span.
-func Start(t wire.Tracer, parent *wire.Trace, info Info) wire.Span {
+// Work is something that was offered to a tracer.
+//
+// Its trace context is passed on and stored even if nothing is recorded. "No trace" and "not sampled" are different facts: a
+// sampler may begin a trace in the first case, and needs the trace's ID to repeat its decision in the second.
+type Work struct {
+	Span  wire.Span   // nil unless it is recorded
+	Trace *wire.Trace // the parent of what the work causes; nil if it belongs to no trace
+}
+
+// Begin offers a span to t. Both t and parent may be nil. Only a Carrier is asked about a parent that is not sampled.
+func Begin(t wire.Tracer, parent *wire.Trace, info Info) Work {
+	if Suppressed(parent) {
+		return Work{}
+	}
+	if carrier, ok := t.(Carrier); ok {
+		return carrier.Offer(parent, info)
+	}
+	if parent == nil || parent.Sampled() {
+		if span := start(t, parent, info); span != nil {
+			return Work{Span: span, Trace: span.Trace()}
+		}
+	}
+	return Work{Trace: parent}
+}
+
+func start(t wire.Tracer, parent *wire.Trace, info Info) wire.Span {
 	switch t := t.(type) {
 	case nil:
 		return nil

@@ -149,9 +149,9 @@ func TestCallsAreChildrenOfTheirContexts(t *testing.T) {
 		}
 
 		const command = "command shop/buy"
-		for _, on := range []typed.Caller{n, remote} {
+		for parent, on := range map[string]typed.Caller{"web": n, "call shop": remote} {
 			buy.Do(s.request("web"), on, "k", 1)
-			span := s.want(1, "web", "web", command)[0]
+			span := s.want(1, "web", parent, command)[0]
 			s.wantAttributes(span, "ringcore.service=shop", "ringcore.method=buy", "error.type=sold_out", "status=Unset")
 			s.recorder.Reset()
 		}

@@ -273,7 +273,7 @@ func TestSpanNamesMethodErrorAndLinks(t *testing.T) {
 	e := &exporter{ratio: 1, queue: make(chan *span, 1)}
 	link := ringcore.Trace{ID: [16]byte{7}, Span: [8]byte{8}}
 	info := tracing.Info{SpanInfo: ringcore.SpanInfo{Service: "orders"}, Operation: "event", Method: "pay", Links: []ringcore.Trace{link}}
-	tracing.End(tracing.Start(e, nil, info), wire.ServiceError, []byte("bank_down (503): no \xffanswer"))
+	tracing.End(tracing.Begin(e, nil, info).Span, wire.ServiceError, []byte("bank_down (503): no \xffanswer"))
 	encoded := (<-e.queue).encode()
 	text, _ := json.Marshal(encoded)
 	for _, part := range []string{

@@ -35,6 +35,7 @@ type (
 	otlpSpan struct {
 		TraceID    string          `json:"traceId"`
 		SpanID     string          `json:"spanId"`
+		State      string          `json:"traceState,omitempty"`
 		Parent     string          `json:"parentSpanId,omitempty"`
 		Flags      uint32          `json:"flags"`
 		Name       string          `json:"name"`
@@ -90,7 +91,10 @@ func (s *span) encode() otlpSpan {
 	x := otlpSpan{
 		TraceID: hex.EncodeToString(s.trace.ID[:]), SpanID: hex.EncodeToString(s.trace.Span[:]), Flags: uint32(s.trace.Flags), Name: s.info.Name(),
 		Kind:  map[ringcore.SpanKind]int{ringcore.SpanInside: 1, ringcore.SpanServer: 2, ringcore.SpanClient: 3}[s.info.Kind],
-		Begun: strconv.FormatInt(s.begun.UnixNano(), 10), Ended: strconv.FormatInt(s.end.UnixNano(), 10),
+		Begun: strconv.FormatInt(s.begun.UnixNano(), 10), Ended: strconv.FormatInt(s.end.UnixNano(), 10), State: s.trace.State,
+	}
+	if s.info.Consumer {
+		x.Kind = 5
 	}
 	if s.parent != [8]byte{} {
 		x.Parent = hex.EncodeToString(s.parent[:])
@@ -159,6 +163,9 @@ func (s *otlpSpan) proto() protoMessage {
 	m := protoMessage{}.bytes(1, otlpID(s.TraceID)).bytes(2, otlpID(s.SpanID)).bytes(4, otlpID(s.Parent)).
 		text(5, s.Name).varint(6, uint64(s.Kind)).fixed64(7, otlpNumber(s.Begun)).fixed64(8, otlpNumber(s.Ended)).
 		attributes(9, s.Attributes)
+	if s.State != "" {
+		m = m.text(3, s.State)
+	}
 	for _, link := range s.Links {
 		m = m.bytes(13, protoMessage{}.bytes(1, otlpID(link.TraceID)).bytes(2, otlpID(link.SpanID)))
 	}

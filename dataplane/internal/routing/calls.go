@@ -18,8 +18,8 @@ import (
 // must not block. epoch is that of this node's ring; body is the reply if code is
 // OK, else a message for people. call must not change until then.
 func (r *Router) Do(op wire.Op, service uint32, call wire.Call, flags wire.Flags, deadline time.Time, done func(code wire.Code, epoch uint64, body []byte)) {
-	span := r.startSpan(nil, wire.SpanInside, op, service, &call, "")
-	r.do(&operation{r: r, op: op, service: service, call: call, flags: flags, deadline: deadline, to: wire.ReplyFunc(done), span: span})
+	work := r.startSpan(nil, wire.SpanInside, op, service, &call, "")
+	r.do(&operation{r: r, op: op, service: service, call: call, flags: flags, deadline: deadline, to: wire.ReplyFunc(done), work: work})
 }
 
 // Command runs a command and waits for its reply; ctx's deadline is the command's.
@@ -40,8 +40,8 @@ func (r *Router) single(ctx context.Context, op wire.Op, service string, call wi
 		return nil, notStarted(err)
 	}
 	id := wire.ServiceID(service)
-	span := r.startSpan(r.traceOf(ctx), wire.SpanInside, op, id, &call, "")
-	if span == nil && op == wire.OpQuery {
+	work := r.startSpan(r.traceOf(ctx), wire.SpanInside, op, id, &call, "")
+	if work.Span == nil && op == wire.OpQuery {
 		call.Key = bytes.Clone(call.Key) // the reply may refer to it
 		if a, _ := r.readNow(op, id, &call, 0, time.Now(), time.Time{}, 0, true, false); a.ended {
 			return a.reply()
@@ -50,7 +50,7 @@ func (r *Router) single(ctx context.Context, op wire.Op, service string, call wi
 	w := r.newWindow(ctx, op, service, []wire.Call{call})
 	w.restored = p
 	w.account = nil // the caller accounts for a single reply
-	w.run(0, span)
+	w.run(0, work)
 	w.wait(ctx)
 	return w.result(ctx, 0)
 }

@@ -43,7 +43,7 @@ type operation struct {
 	from       ring.NodeID // the forwarding node; empty for a client's request
 	epoch      ring.Epoch  // of the sender's ring
 	gen        ring.Gen    // of the partition in that ring
-	span       wire.Span   // nil unless it is traced
+	work       tracing.Work
 
 	// The present round: one ring, each of its nodes tried at most once.
 	planned       time.Time
@@ -94,8 +94,8 @@ func (o *operation) finish(code wire.Code, body []byte) {
 
 // reply answers the caller, also of an operation that was not admitted.
 func (o *operation) reply(code wire.Code, body []byte) {
-	if o.span != nil {
-		tracing.End(o.span, code, body)
+	if o.work.Span != nil {
+		tracing.End(o.work.Span, code, body)
 	}
 	o.to.Reply(code, o.r.Epoch(), body)
 }

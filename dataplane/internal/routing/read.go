@@ -232,7 +232,7 @@ func (q *read) askHere() {
 		Op: wire.OpRead, Service: q.head.Service, Partition: q.head.Partition, Gen: q.head.Gen, Epoch: q.head.Epoch,
 		Flags: q.o.flags & wire.FlagHeld, Call: q.o.call,
 	}
-	if q.o.span == nil {
+	if q.o.work.Span == nil {
 		if code, reply, ok := q.o.r.Local.ReadNow(req); ok {
 			q.Reply(code, req.Epoch, reply)
 			return

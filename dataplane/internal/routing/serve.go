@@ -80,8 +80,8 @@ func (r *Router) serveCall(in Inbound) {
 		r.serveReadBatch(in.Service, &c, in.To)
 		return
 	}
-	span := r.startSpan(in.Trace, wire.SpanServer, in.Op, in.Service, &c, in.From)
-	if in.Origin != nil && span == nil {
+	work := r.startSpan(in.Trace, wire.SpanServer, in.Op, in.Service, &c, in.From)
+	if in.Origin != nil && work.Span == nil {
 		arrived, transit, _ := in.Origin.Arrival()
 		if a, ended := r.readNow(in.Op, in.Service, &c, in.Flags, arrived, in.Deadline, transit, in.From == "", true); a.ended {
 			in.To.Reply(a.code, a.epoch, a.body)
@@ -91,7 +91,7 @@ func (r *Router) serveCall(in Inbound) {
 	}
 	o := &operation{
 		r: r, op: in.Op, service: in.Service, call: c, part: ring.Partition(in.Partition), flags: in.Flags,
-		origin: in.Origin, to: in.To, from: in.From, epoch: ring.Epoch(in.Epoch), gen: ring.Gen(in.Gen), span: span,
+		origin: in.Origin, to: in.To, from: in.From, epoch: ring.Epoch(in.Epoch), gen: ring.Gen(in.Gen), work: work,
 	}
 	if !in.Deadline.IsZero() {
 		o.deadline = r.early(in.Deadline)

@@ -51,16 +51,16 @@ func vnodeName(op wire.Op) string {
 	return "vnode read"
 }
 
-// startSpan offers a call to the tracer, and returns its span; nil if it is not sampled. Each call is
+// startSpan offers a call to the tracer. Each call is
 // offered once, before its path is chosen: only a sampled one gives up the fast paths. from is the
 // node that forwarded it, if any; such a call never starts a new trace. Nor does a delivery, whose calls have their own.
-func (r *Router) startSpan(parent *wire.Trace, kind wire.SpanKind, op wire.Op, service uint32, call *wire.Call, from ring.NodeID) wire.Span {
+func (r *Router) startSpan(parent *wire.Trace, kind wire.SpanKind, op wire.Op, service uint32, call *wire.Call, from ring.NodeID) tracing.Work {
 	if r.Tracer == nil {
-		return nil
+		return tracing.Work{}
 	}
-	mayBegin := parent == nil && from == "" && call.Flags&wire.CallDeliver == 0
-	if !mayBegin && !parent.Sampled() {
-		return nil
+	mayBegin := from == "" && call.Flags&wire.CallDeliver == 0
+	if parent == nil && !mayBegin {
+		return tracing.Work{}
 	}
 	name := "command"
 	partition := -1
@@ -72,14 +72,18 @@ func (r *Router) startSpan(parent *wire.Trace, kind wire.SpanKind, op wire.Op, s
 	}
 	info, _ := r.Local.Service(service)
 	about := wire.SpanInfo{Kind: kind, Service: info.Name, Partition: partition, Peer: string(from)}
-	return tracing.Start(r.Tracer, parent, tracing.Info{SpanInfo: about, Operation: name, Method: r.Meter.MethodName(service, op, call.Body)})
+	return tracing.Begin(r.Tracer, parent, tracing.Info{SpanInfo: about, Operation: name, Method: r.Meter.MethodName(service, op, call.Body)})
 }
 
-// ask sends a request of o to a peer, in a child span if o is traced.
+// ask sends a request of o to a peer, in a child span if o is recorded. A command takes its trace along in any case,
+// for the deferred calls that it makes.
 func (o *operation) ask(node ring.NodeID, h wire.Header, body []byte, until time.Time, done func(wire.Frame, error)) {
-	if o.span != nil {
+	if h.Op == wire.OpCommand {
+		h.Trace = o.work.Trace
+	}
+	if o.work.Span != nil {
 		about := wire.SpanInfo{Kind: wire.SpanClient, Service: o.info.Name, Partition: int(o.part), Peer: string(node)}
-		if s := o.r.Tracer.Start(o.span.Trace(), traceName(h.Op, h.Flags), about); s != nil {
+		if s := o.r.Tracer.Start(o.work.Trace, traceName(h.Op, h.Flags), about); s != nil {
 			to := done
 			h.Trace = s.Trace()
 			done = func(f wire.Frame, err error) {
@@ -94,9 +98,10 @@ func (o *operation) ask(node ring.NodeID, h wire.Header, body []byte, until time
 
 // dispatch passes a request of o to the local vnode.
 func (o *operation) dispatch(q *wire.Request) {
+	q.Trace = o.work.Trace
 	var parent *wire.Trace
-	if o.span != nil {
-		parent = o.span.Trace()
+	if o.work.Span != nil {
+		parent = o.work.Trace
 	}
 	o.r.dispatch(q, parent, wire.SpanInside, "")
 }

@@ -53,7 +53,7 @@ func TestWhatIsTraced(t *testing.T) {
 	node := &instant{g: abc("a")}
 	r := &Router{Config: Config{View: &cluster.View{Rings: node, Local: node}, Tracer: rec}}
 	sampled := func(parent *wire.Trace, from ring.NodeID) bool {
-		return r.startSpan(parent, wire.SpanServer, wire.OpQuery, 1, &wire.Call{}, from) != nil
+		return r.startSpan(parent, wire.SpanServer, wire.OpQuery, 1, &wire.Call{}, from).Span != nil
 	}
 	if !sampled(nil, "") || sampled(nil, "b") {
 		t.Errorf("begun: %v", rec.begun)

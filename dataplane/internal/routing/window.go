@@ -13,6 +13,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/fastpath"
 	"github.com/ringcore/ringcore/internal/memory"
+	"github.com/ringcore/ringcore/internal/tracing"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -98,10 +99,12 @@ func (w *window) start(from, to int) {
 	}
 	batched := make([]batchedCall, 0, corkedCalls)
 	for i := from; i < to; i++ {
-		if span := w.startSpan(i); span != nil {
-			w.run(i, span)
+		if work := w.startSpan(i); work.Span != nil {
+			w.run(i, work)
 		} else if c := &w.calls[i]; found && t.batchable(c) && !w.r.Off.Has(fastpath.WriteBatches) {
 			batched = append(batched, batchedCall{uint16(i), uint16(t.ring.Locate(c.Bucket, c.Key))})
+		} else if work.Trace != nil {
+			w.run(i, work)
 		} else {
 			w.runAlone(i)
 		}
@@ -116,10 +119,10 @@ func (t *route) batchable(c *wire.Call) bool {
 	return t.exact && c.Flags&wire.CallBatchable != 0 && len(c.Key)+len(c.Body) <= maxBatchable
 }
 
-// startSpan returns the span of call i, if the tracer samples it.
-func (w *window) startSpan(i int) wire.Span {
+// startSpan offers call i to the tracer.
+func (w *window) startSpan(i int) tracing.Work {
 	if w.refused.Load() {
-		return nil
+		return tracing.Work{}
 	}
 	return w.r.startSpan(w.parent, wire.SpanInside, w.op, w.service, &w.calls[i], "")
 }
@@ -130,11 +133,11 @@ func (w *window) runAlone(i int) {
 		w.answer(i, noMemory(), 0, "")
 		return
 	}
-	w.run(i, nil)
+	w.run(i, tracing.Work{})
 }
 
 // run starts an operation for call i. A call with a span is run before the caller waits.
-func (w *window) run(i int, span wire.Span) {
+func (w *window) run(i int, work tracing.Work) {
 	w.mu.Lock()
 	if w.calls == nil {
 		w.mu.Unlock()
@@ -145,7 +148,7 @@ func (w *window) run(i int, span wire.Span) {
 	w.mu.Unlock()
 	call.Flags &^= wire.CallBatchable
 	w.r.do(&operation{
-		r: w.r, op: w.op, service: w.service, call: call, deadline: w.deadline, budget: w.budget, part: w.restored, span: span,
+		r: w.r, op: w.op, service: w.service, call: call, deadline: w.deadline, budget: w.budget, part: w.restored, work: work,
 		to: wire.ReplyFunc(func(code wire.Code, epoch uint64, body []byte) { w.answer(i, result{code, epoch, body, true}, 0, "") }),
 	})
 }

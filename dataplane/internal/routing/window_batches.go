@@ -31,8 +31,8 @@ func (w *window) read(t *route, from, to int) {
 	for i := from; i < to; i++ {
 		c := &w.calls[i]
 		p := t.ring.Locate(c.Bucket, c.Key)
-		if span := w.startSpan(i); span != nil {
-			w.run(i, span)
+		if work := w.startSpan(i); work.Span != nil {
+			w.run(i, work)
 		} else if w.refused.Load() {
 			w.runAlone(i)
 		} else if node := t.remoteLeader(p, c); node != "" {

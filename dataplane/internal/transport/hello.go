@@ -11,6 +11,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/network"
+	"github.com/ringcore/ringcore/internal/tracing"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -33,7 +34,7 @@ func (id Identity) hello(expect ring.NodeID) wire.Hello {
 	return wire.Hello{
 		ClusterID: id.ClusterID, NodeID: string(id.NodeID), Addr: id.Addr,
 		Expect: string(expect), Versions: [2]int{wire.Version, wire.Version}, Generation: id.Generation,
-		Caps: []string{wire.CapTrace, wire.CapBatch, wire.CapDigest, wire.CapAwait, capRaftFrames},
+		Caps: []string{wire.CapTrace, tracing.CapState, wire.CapBatch, wire.CapDigest, wire.CapAwait, capRaftFrames},
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/ringcore/ringcore/internal/fastpath"
 	"github.com/ringcore/ringcore/internal/platform/outbox"
 	"github.com/ringcore/ringcore/internal/platform/roundtrip"
+	"github.com/ringcore/ringcore/internal/tracing"
 )
 
 // call is one request that this node has sent, or will send when it is connected.
@@ -39,7 +40,7 @@ type link struct {
 	peer      *peer
 	c         net.Conn
 	out       *outbox.Outbox
-	traces    bool        // the peer reads traces
+	traces    tracing.Peer
 	digests   bool        // the peer supports digest reads
 	unreached bool        // as the peer's last reply said; reader only
 	heard     atomic.Bool // the peer has sent or read something since the last tick
@@ -61,7 +62,7 @@ type link struct {
 
 func newLink(p *peer, c net.Conn, caps []string) *link {
 	cfg := &p.own.cfg
-	l := &link{peer: p, c: c, pending: make(map[uint64]call), traces: slices.Contains(caps, wire.CapTrace), digests: slices.Contains(caps, wire.CapDigest)}
+	l := &link{peer: p, c: c, pending: make(map[uint64]call), traces: tracing.PeerOf(caps), digests: slices.Contains(caps, wire.CapDigest)}
 	l.awaits = map[uint64]func(wire.Frame, error){}
 	l.out = outbox.New(c, outbox.Config{Cork: cfg.Cork, Caps: caps, Off: cfg.Off, Limit: maxPeerQueued, Progress: &l.heard})
 	return l
@@ -73,9 +74,7 @@ func (l *link) send(h *wire.Header, body []byte, c call) *wire.Error {
 	if h.Op == wire.OpRead && h.Flags&wire.FlagDigest != 0 && !l.digests {
 		return wire.Errorf(wire.Unavailable, "node %s is of another version now", l.peer.node)
 	}
-	if !l.traces {
-		h.Trace = nil
-	}
+	h.Trace = l.traces.Readable(h.Trace)
 	if h.Op == wire.OpCommand {
 		body = l.withLatency(body)
 	}

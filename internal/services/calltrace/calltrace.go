@@ -16,6 +16,8 @@ import (
 const (
 	// Capability says that all members read the traces of deferred calls.
 	Capability = "call-traces"
+	// StateVersion of Capability says that all members also read the state of a trace.
+	StateVersion = 2
 	// Size is the length of an encoded Link.
 	Size = 1 + 55 + 2
 	// MaxRunDepth is where a run that starts or restarts begins another trace. It leaves room below maxDepth for the steps.
@@ -26,7 +28,7 @@ const (
 	maxDepth = 255
 )
 
-// Link ties a deferred call to a trace. A call that is not traced has nil.
+// Link ties a deferred call to a trace. The trace need not be sampled. A call without one has nil.
 type Link struct {
 	Parent wire.Trace
 	depth  uint8 // 1 if a caller's command has made the call
@@ -54,7 +56,7 @@ func (l *Link) Last() bool { return l.depth == maxDepth }
 // Next returns the link for the calls that a handler makes in span. l is that of the handler's own call.
 func (l *Link) Next(span *wire.Trace) *Link {
 	switch {
-	case !span.Sampled():
+	case span == nil:
 		return nil
 	case l == nil, l.Parent.ID != span.ID:
 		return &Link{Parent: *span, depth: 1}

@@ -3,7 +3,7 @@ package txstate
 // Traces keeps the commands of a workflow's run in one trace. The run stores the span of its start, as a traceparent
 // header. The calls that its commands make are children of that span, so the trace is flat however long the run is.
 type Traces interface {
-	// Traceparent returns the span of the command; "" unless it is traced.
+	// Traceparent returns the span of the command; "" unless it is sampled.
 	Traceparent() string
 	// StartRunTrace returns what a new run stores; zero unless the run is traced.
 	StartRunTrace(RunStart) RunTrace
@@ -18,6 +18,7 @@ type Traces interface {
 // RunTrace is the place of a run in its trace.
 type RunTrace struct {
 	Span  string // as a traceparent header
+	State string // as a tracestate header
 	Depth uint8  // the deferred calls that have led to the run, and its restarts
 }
 

@@ -101,8 +101,9 @@ type Header struct {
 	Course  Course `json:"course,omitzero"`
 	Closing bool   `json:"closing,omitzero"` // it was killed, and has open steps left to cancel
 
-	Trace      string `json:"trace,omitempty"`      // the span of its start, as a traceparent header, if that was sampled
-	TraceDepth uint8  `json:"trace_depth,omitzero"` // see txstate.RunTrace
+	Trace      string `json:"trace,omitempty"`       // the span of its start, as a traceparent header
+	TraceState string `json:"trace_state,omitempty"` // its tracestate header
+	TraceDepth uint8  `json:"trace_depth,omitzero"`  // see txstate.RunTrace
 
 	Gathering Gathering `json:"-"` // only the packed layout stores it
 }

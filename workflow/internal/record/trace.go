@@ -21,6 +21,7 @@ func (r Run) StartTrace(own bool) {
 	}
 	started := tracesOf(r.Tx).StartRunTrace(start)
 	r.Header.Trace = started.Span
+	r.Header.TraceState = started.State
 	r.Header.TraceDepth = started.Depth
 }
 
@@ -48,7 +49,7 @@ func tracesOfSignals(tx *ringcore.Tx) (traces []string) {
 // JoinTrace moves the rest of the command into the run's trace, if it has one.
 func (r Run) JoinTrace() {
 	if r.Header.Trace != "" {
-		tracesOf(r.Tx).JoinRunTrace(txstate.RunTrace{Span: r.Header.Trace, Depth: r.Header.TraceDepth})
+		tracesOf(r.Tx).JoinRunTrace(txstate.RunTrace{Span: r.Header.Trace, State: r.Header.TraceState, Depth: r.Header.TraceDepth})
 	}
 }
 

@@ -72,6 +72,7 @@ func (t *txn) traceOfCalls() *calltrace.Link {
 	if trace == nil || t.Capability(calltrace.Capability) == 0 {
 		return nil
 	}
+	trace = t.storable(trace)
 	if t.run != nil {
 		return calltrace.OfRun(trace, t.run.depth)
 	}
@@ -81,31 +82,50 @@ func (t *txn) traceOfCalls() *calltrace.Link {
 	return t.deferred.Trace.Next(trace)
 }
 
+// storable returns trace with as much of its state as may be stored.
+func (t *txn) storable(trace *wire.Trace) *wire.Trace {
+	if t.Capability(calltrace.Capability) < calltrace.StateVersion {
+		return trace.WithState("")
+	}
+	return trace.WithState(trace.State)
+}
+
 // Try is one try of a deferred call, as logs, traces and metrics show it.
 type Try struct {
 	v     *Vnode
 	call  *calls.Call
 	began time.Time
-	span  wire.Span // nil unless it is recorded
+	work  tracing.Work
 }
 
 // BeginTry begins a try of c. End must follow.
 func (v *Vnode) BeginTry(c *calls.Call) Try {
-	try := Try{v: v, call: c, began: time.Now()}
+	return Try{v: v, call: c, began: time.Now(), work: v.offerTry(c)}
+}
+
+// offerTry offers a try of c to the tracer.
+//
+// Of the calls without a trace only a task may begin one, since the others include housekeeping. It does so only with a Carrier:
+// other tracers leave no trace on a request that they have not sampled, and would sample its tasks again.
+func (v *Vnode) offerTry(c *calls.Call) tracing.Work {
 	tracer := v.env.Config.Tracer
-	if tracer == nil || c.Trace == nil {
-		return try
+	mayBegin := c.Kind == calls.Task && tracing.IsCarrier(tracer)
+	if c.Trace == nil && !mayBegin {
+		return tracing.Work{}
 	}
 	info := v.spanInfo(c.Kind.String(), v.methodOf(c.Body))
+	info.Consumer = true
+	if c.Trace == nil {
+		return tracing.Begin(tracer, nil, info)
+	}
 	if c.Trace.Last() && c.Kind != calls.Task { // the chain may go on in a new trace
 		linked := info
-		linked.Links = []wire.Trace{c.Trace.Parent}
-		try.span = tracing.Start(tracer, nil, linked)
+		linked.Links = appendLink(nil, &c.Trace.Parent)
+		if work := tracing.Begin(tracer, nil, linked); work.Trace != nil {
+			return work
+		}
 	}
-	if try.span == nil {
-		try.span = tracing.Start(tracer, &c.Trace.Parent, info)
-	}
-	return try
+	return tracing.Begin(tracer, &c.Trace.Parent, info)
 }
 
 // spanInfo describes a span of a deferred call or a run.
@@ -115,19 +135,11 @@ func (v *Vnode) spanInfo(operation, method string) tracing.Info {
 }
 
 // Trace is the parent of what the try does; nil unless the call is traced. A node that records nothing passes it on.
-func (t Try) Trace() *wire.Trace {
-	switch {
-	case t.span != nil:
-		return t.span.Trace()
-	case t.call.Trace != nil:
-		return &t.call.Trace.Parent
-	}
-	return nil
-}
+func (t Try) Trace() *wire.Trace { return t.work.Trace }
 
 // Context returns ctx with the try's span.
 func (t Try) Context(ctx context.Context) context.Context {
-	return tracing.Within(ctx, t.v.env.Config.Tracer, t.Trace(), t.span)
+	return tracing.Within(ctx, t.v.env.Config.Tracer, t.work)
 }
 
 // Logger returns a logger that names the try.
@@ -151,7 +163,7 @@ func (t Try) LogFailure(err error) {
 }
 
 // End ends the try with what its handler has returned.
-func (t Try) End(err error) { endSpan(t.span, err) }
+func (t Try) End(err error) { endSpan(t.work.Span, err) }
 
 // endSpan ends a span, which may be nil, with what a handler has returned.
 func endSpan(span wire.Span, err error) {

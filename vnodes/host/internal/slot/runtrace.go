@@ -22,13 +22,11 @@ type runTrace struct {
 	depth  uint8       // see txstate.RunTrace
 }
 
-func (t *txn) Traceparent() string { return traceparent(t.trace) }
-
-func traceparent(trace *wire.Trace) string {
-	if !trace.Sampled() {
+func (t *txn) Traceparent() string {
+	if !t.trace.Sampled() {
 		return ""
 	}
-	return trace.String()
+	return t.trace.String()
 }
 
 func (t *txn) StartRunTrace(start txstate.RunStart) txstate.RunTrace {
@@ -51,16 +49,16 @@ func (t *txn) StartRunTrace(start txstate.RunStart) txstate.RunTrace {
 	for _, signal := range start.Signals {
 		links = appendLink(links, wire.ParseTrace(signal))
 	}
-	span := t.startRunSpan(parent, "run", start.Workflow, links)
-	if span != nil {
-		parent = span.Trace()
+	work := t.startRunSpan(parent, "run", start.Workflow, links)
+	t.run = &runTrace{parent: work.Trace, span: work.Span, depth: depth}
+	if work.Trace == nil {
+		return txstate.RunTrace{}
 	}
-	t.run = &runTrace{parent: parent, span: span, depth: depth}
-	return txstate.RunTrace{Span: traceparent(parent), Depth: depth}
+	return txstate.RunTrace{Span: work.Trace.String(), State: t.storable(work.Trace).State, Depth: depth}
 }
 
 func (t *txn) JoinRunTrace(stored txstate.RunTrace) {
-	parent := wire.ParseTrace(stored.Span)
+	parent := wire.ParseTrace(stored.Span).WithState(stored.State)
 	if parent == nil || t.command == nil || t.run != nil {
 		return
 	}
@@ -68,7 +66,7 @@ func (t *txn) JoinRunTrace(stored txstate.RunTrace) {
 	hasSpanThere := t.deferred != nil && t.trace != nil && t.trace.ID == parent.ID
 	isMutedTimer := t.deferred != nil && t.deferred.Kind == calls.Timer && t.trace == nil
 	if !hasSpanThere && !isMutedTimer {
-		t.run.span = t.startRunSpan(parent, "event", t.v.methodOf(t.handler.body), appendLink(nil, t.trace))
+		t.run.span = t.startRunSpan(parent, "event", t.v.methodOf(t.handler.body), appendLink(nil, t.trace)).Span
 	}
 }
 
@@ -80,7 +78,7 @@ func (t *txn) TraceRunStop(stop txstate.RunStop) {
 	if stop.Code != "" {
 		outcome.Code = wire.ServiceError
 	}
-	if span := t.startRunSpan(t.run.parent, "run "+stop.State, stop.Workflow, nil); span != nil {
+	if span := t.startRunSpan(t.run.parent, "run "+stop.State, stop.Workflow, nil).Span; span != nil {
 		tracing.Finish(span, outcome)
 	}
 }
@@ -99,15 +97,15 @@ func (t *txn) leaveRunTrace(err error) {
 	}
 }
 
-func (t *txn) startRunSpan(parent *wire.Trace, operation, method string, links []wire.Trace) wire.Span {
+func (t *txn) startRunSpan(parent *wire.Trace, operation, method string, links []wire.Trace) tracing.Work {
 	info := t.v.spanInfo(operation, method)
 	info.Run = string(t.owner().Key)
 	info.Links = links
-	return tracing.Start(t.v.env.Config.Tracer, parent, info)
+	return tracing.Begin(t.v.env.Config.Tracer, parent, info)
 }
 
 func appendLink(links []wire.Trace, to *wire.Trace) []wire.Trace {
-	if to == nil {
+	if !to.Sampled() {
 		return links
 	}
 	return append(links, *to)

@@ -80,10 +80,10 @@ func (c *Call) RecordKey() []byte {
 
 // Value is the value of c's record.
 //
-//	u8 kind | u8 tries | uvarint len, name | uvarint len, trace, chain, claim, last command and error | rest: body
+//	u8 kind | u8 tries | uvarint len, name | uvarint len, trace, chain, claim, last command, tracestate and error | rest: body
 func (c *Call) Value() []byte {
 	notes := c.Chain.Append(append(make([]byte, 0, 2*calltrace.Size), c.Trace.Encode()...))
-	notes = append(notes, c.Claim.encode()+c.Last.encode(c.Claim.Token)+c.Error...)
+	notes = append(notes, c.Claim.encode()+c.Last.encode(c.Claim.Token)+c.Trace.EncodeState()+c.Error...)
 	b := append(make([]byte, 0, 8+len(c.Name)+len(notes)+len(c.Body)), byte(c.Kind), byte(min(c.Tries, math.MaxUint8)))
 	return append(wire.AppendBytes(wire.AppendString(b, c.Name), notes), c.Body...)
 }
@@ -103,6 +103,7 @@ func Parse(key, value []byte) (c Call, err error) {
 	trace, chain, text := CutAncestry(text)
 	claim, text := parseClaim(text)
 	last, text := cutLastCommand(text, claim.Token)
+	text = trace.CutState(text)
 	return Call{
 		Lane: hidden.LaneOf(key), Time: binary.BigEndian.Uint64(key[n:]), ID: binary.BigEndian.Uint64(key[n+8:]), Owner: owner, From: from,
 		Kind: Kind(value[0]), Tries: int(value[1]), Name: string(name), Error: string(text), Body: rest, Trace: trace, Chain: chain, Claim: claim, Last: last,

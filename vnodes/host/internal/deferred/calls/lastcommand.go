@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/services/calltrace"
 )
 
 // LastCommand is the outcome of the latest numbered command of the try that has claimed a task. With it the try can send
@@ -36,7 +37,7 @@ func (l LastCommand) encode(token uint64) string {
 // cutLastCommand removes the LastCommand that b may begin with, and returns it if it is of the try with that token.
 func cutLastCommand(b []byte, token uint64) (_ LastCommand, rest []byte) {
 	text, found := bytes.CutPrefix(b, []byte(lastCommandMarker))
-	if !found {
+	if !found || calltrace.BeginsWithState(b) {
 		return LastCommand{}, b
 	}
 	text, rest, _ = bytes.Cut(text, []byte(";"))

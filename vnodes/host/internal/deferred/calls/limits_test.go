@@ -90,3 +90,14 @@ func TestChainReadsBackAndAnOlderReleaseSkipsIt(t *testing.T) {
 		}
 	}
 }
+
+func TestTraceStateIsStoredBesideTheOtherFields(t *testing.T) {
+	trace := &calltrace.Link{Parent: wire.Trace{ID: [16]byte{1}, Span: [8]byte{1}, State: "a=1;2"}}
+	for _, last := range []LastCommand{{}, {Number: 3, Reply: "done"}} {
+		c := Call{Lane: hidden.Tasks, Kind: Task, Trace: trace, Chain: Chain{Root: 1}, Claim: Claim{Token: 5}, Last: last, Error: "why"}
+		got, err := Parse(c.RecordKey(), c.Value())
+		if err != nil || *got.Trace != *trace || got.Last != last || got.Error != c.Error || ClaimOf(c.Value()) != c.Claim {
+			t.Errorf("%+v is read as %+v: %v", c, got, err)
+		}
+	}
+}

@@ -24,12 +24,12 @@ type Batch struct {
 	// Doubted says that an earlier try has had no answer. Only a receipt can end that doubt.
 	Doubted bool
 
-	greeting bool   // it only asks for a receipt
-	fenced   bool   // it is sent as opDeliverFenced
-	traced   bool   // its messages are sent with their traces
-	chained  bool   // and with their chains
-	ceiling  uint64 // above every number that the outbox has given
-	began    uint64 // the leader's time at the pick; Picked may be ahead of it
+	greeting     bool   // it only asks for a receipt
+	fenced       bool   // it is sent as opDeliverFenced
+	traceVersion int    // of calltrace.Capability
+	chained      bool   // and with their chains
+	ceiling      uint64 // above every number that the outbox has given
+	began        uint64 // the leader's time at the pick; Picked may be ahead of it
 }
 
 // Timeout is how long the try may take.

@@ -15,7 +15,7 @@ import (
 // The body of a command with wire.CallDeliver is an operator's (package operator), a tasks.Relay, or one of
 //
 //	'D' source | messages                          each: number u64 | owner | uvarint len, command
-//	'E' source | picked u64 | u8 fence | messages  each: number u64 | owner | uvarint len, trace, chain and from | uvarint len, command
+//	'E' source | picked u64 | u8 fence | messages  each: number u64 | owner | uvarint len, trace, chain, tracestate and from | uvarint len, command
 //
 // The reply to both is a Receipt.
 const (
@@ -73,11 +73,14 @@ func (b *Batch) Delivery(from Source) wire.Call {
 // taken for either.
 func (b *Batch) appendOrigin(body []byte, c *calls.Call) []byte {
 	origin := make([]byte, 0, 2*calltrace.Size+calls.SignedSize)
-	if b.traced {
+	if b.traceVersion > 0 {
 		origin = append(origin, c.Trace.Encode()...)
 	}
 	if b.chained {
 		origin = c.Chain.Append(origin)
+	}
+	if b.traceVersion >= calltrace.StateVersion {
+		origin = append(origin, c.Trace.EncodeState()...)
 	}
 	return wire.AppendBytes(body, append(origin, c.From...))
 }
@@ -97,6 +100,7 @@ func parseMessage(b []byte, hasFrom bool) (c calls.Call, rest []byte, ok bool) {
 	if ok && hasFrom {
 		c.From, rest, ok = wire.CutBytes(rest)
 		c.Trace, c.Chain, c.From = calls.CutAncestry(c.From)
+		c.From = c.Trace.CutState(c.From)
 	}
 	if ok {
 		c.Body, rest, ok = wire.CutBytes(rest)
