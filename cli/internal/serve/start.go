@@ -155,6 +155,7 @@ func awaitMembership(ctx context.Context, running base.RunningNode) error {
 
 // drainBeforeStop hands over leadership and coordination. The node stops even if that fails.
 func drainBeforeStop(n base.RunningNode, timeout time.Duration, log *slog.Logger) {
+	log.Info("draining before the stop", "node", n.Info().Name, "at_most", timeout)
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	if err := n.Drain(ctx, true); err != nil {
