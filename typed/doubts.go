@@ -8,6 +8,7 @@ import (
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/internal/platform/document"
 	"github.com/ringcore/ringcore/internal/services/jsoncodec"
+	"github.com/ringcore/ringcore/internal/services/optional"
 )
 
 // DoubtfulTypes returns a warning for each part of the methods' types that its codec cannot hold, such as a field that
@@ -103,3 +104,8 @@ func hasVersions(t reflect.Type) bool {
 	defer func() { _ = recover() }() // its StoredAs may be that of an embedded nil pointer
 	return storing{codec: storedAs(t)}.version() > 1
 }
+
+var (
+	_ optional.MethodChecker = Methods{}
+	_ optional.TypeDoubter   = Methods{}
+)

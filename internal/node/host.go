@@ -6,7 +6,6 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/platform/roundtrip"
-	"github.com/ringcore/ringcore/internal/pressure"
 	"github.com/ringcore/ringcore/internal/services/contain"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -125,7 +124,7 @@ func (h currentHost) Counted(holder ring.NodeID, service uint32, p ring.Partitio
 }
 
 func (h currentHost) EndsTransaction(service uint32, cmd []byte) bool {
-	return pressure.EndsTransaction(h.c.vnodes(), service, cmd)
+	return h.c.vnodes().EndsTransaction(service, cmd)
 }
 
 func (h currentHost) Follows(service uint32, p ring.Partition) ring.NodeID {

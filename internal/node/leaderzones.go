@@ -7,11 +7,10 @@ import (
 	"github.com/ringcore/ringcore/metadata"
 )
 
-// The host and the router find the order of leaders on a value of their configuration; see leaders.Source.
+func (c *core) leaderOrder() *leaders.Order { return c.zones.Order(c.meta.State()) }
 
-func (d dialer) LeaderOrder() *leaders.Order { return d.c.zones.Order(d.c.meta.State()) }
-
-func (h currentHost) LeaderOrder() *leaders.Order { return h.c.zones.Order(h.c.meta.State()) }
+// LeaderOrder implements leaders.Source, for the router.
+func (h currentHost) LeaderOrder() *leaders.Order { return h.c.leaderOrder() }
 
 // notes implements metadata.Config.Notes.
 func (c *core) notes(st *metadata.State) []string {

@@ -5,7 +5,7 @@ import (
 	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 )
 
-// Each part finds the node's round trips on a value of its configuration; see roundtrip.Source.
+// These parts find the node's round trips on a value of their configuration; see roundtrip.Source.
 
 // measuredNetwork is the network of the transport and of gossip.
 type measuredNetwork struct {
@@ -14,8 +14,6 @@ type measuredNetwork struct {
 }
 
 func (n measuredNetwork) RoundTrips() *roundtrip.Table { return n.trips }
-
-func (d dialer) RoundTrips() *roundtrip.Table { return d.c.trips }
 
 func (k caller) RoundTrips() *roundtrip.Table { return k.c.trips }
 

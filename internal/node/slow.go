@@ -9,7 +9,6 @@ import (
 	"github.com/ringcore/ringcore/internal/node/view"
 	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/platform/system"
-	"github.com/ringcore/ringcore/internal/pressure"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
@@ -28,7 +27,7 @@ func (c *core) watchPace() {
 			wait(c.ctx)
 		}
 		pace := gauge.Add(c.measure())
-		pace.Pressed = pressure.Of(c.vnodes()).Pressed()
+		pace.Pressed = c.vnodes().Valve().Pressed()
 		c.logPressure(c.ownPace().Pressed, pace.Pressed)
 		c.pace.Store(&pace)
 		if !judges {

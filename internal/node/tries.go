@@ -6,25 +6,9 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/node/view"
-	"github.com/ringcore/ringcore/internal/services/tally"
 	"github.com/ringcore/ringcore/internal/services/tries"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
-
-// The host finds the table and the board by assertion.
-var (
-	_ tries.Owner = (*registry)(nil)
-	_ tally.Owner = (*registry)(nil)
-)
-
-// BackgroundIOPS is the operator's setting, which the host also finds by assertion.
-func (r *registry) BackgroundIOPS() int { return r.c.n.cfg.BackgroundIOPS }
-
-// Tally implements tally.Owner.
-func (r *registry) Tally() *tally.Board { return &r.c.tally }
-
-// Tries implements tries.Owner.
-func (r *registry) Tries() *tries.Table { return r.c.tries }
 
 func (c *core) openTries() {
 	c.tries = tries.New(tries.Config{

@@ -294,6 +294,12 @@ func (c *core) openHost(fresh bool) (*host.Manager, error) {
 		Cork:          c.cork,
 		Off:           c.n.env.Off,
 		Tracer:        c.n.cfg.Tracer,
+
+		Tries:          c.tries,
+		Tally:          &c.tally,
+		RoundTrips:     c.trips,
+		LeaderOrder:    c.leaderOrder,
+		BackgroundIOPS: c.n.cfg.BackgroundIOPS,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("open the vnodes: %w", err)

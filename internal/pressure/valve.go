@@ -148,14 +148,3 @@ func (v *Valve) horizon() time.Duration {
 	}
 	return max(longest/2, leastHorizon)
 }
-
-// Holder is embedded, under an unexported name, by a type that has a valve and must export no further names.
-type Holder struct{ v *Valve }
-
-// Hold returns the Holder of v.
-func Hold(v *Valve) Holder { return Holder{v} }
-
-func (h Holder) heldValve() *Valve { return h.v }
-
-// Of returns the valve of a storage.Disk or a host.Manager.
-func Of(holder interface{ heldValve() *Valve }) *Valve { return holder.heldValve() }

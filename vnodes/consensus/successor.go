@@ -1,24 +1,16 @@
 package consensus
 
-import (
-	"time"
-
-	"github.com/ringcore/ringcore/vnodes/internal/succession"
-)
-
-func init() {
-	succession.InOrder = func(r any, since time.Duration, place func(int) int) int {
-		return r.(*Replica).successorInOrder(since, place)
-	}
-}
+import "time"
 
 // Successor returns the voter that should lead instead of this leader, or None: the first of the
 // fittest among those that keep up and were heard from since.
 func (r *Replica) Successor(since time.Duration) int {
-	return r.successorInOrder(since, func(member int) int { return member })
+	return r.SuccessorInOrder(since, func(member int) int { return member })
 }
 
-func (r *Replica) successorInOrder(since time.Duration, place func(member int) int) int {
+// SuccessorInOrder is Successor for another order than that of the members. place returns how many members are
+// preferred to the given one.
+func (r *Replica) SuccessorInOrder(since time.Duration, place func(member int) int) int {
 	best, fitness := r.me, r.Fitness
 	for i := range r.config.Voters() {
 		p := &r.lead.members[i]

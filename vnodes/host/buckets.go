@@ -1,19 +1,27 @@
 package host
 
-import (
-	"github.com/ringcore/ringcore/internal/services/statebucket"
-	"github.com/ringcore/ringcore/vnodes/host/internal/env"
-)
+import "github.com/ringcore/ringcore/internal/services/statebucket"
 
-// stateBuckets makes a Manager a statebucket.Host. It is embedded as a pointer, so that Manager stays comparable.
-type stateBuckets = statebucket.Services
-
-func stateBucketsOf(e *env.Env) *stateBuckets {
-	all := make(stateBuckets)
-	for _, svc := range e.Services {
-		if b := svc.Buckets; b != nil {
-			all[svc.Name] = statebucket.Service{Usage: &b.Usage, Declared: b.Declared, Placed: svc.PlacedByBucket()}
+// StateBucketUses returns, by service, the bucket that this node has seen use the service's state.
+func (m *Manager) StateBucketUses() map[string]*statebucket.Use {
+	all := make(map[string]*statebucket.Use)
+	for _, svc := range m.env.Services {
+		if svc.Buckets == nil {
+			continue
+		}
+		if use := svc.Buckets.Known(); use != nil {
+			all[svc.Name] = use
 		}
 	}
-	return &all
+	return all
+}
+
+// DeclaredBucket returns the bucket that a service's commands declare; false unless its records are placed by bucket.
+func (m *Manager) DeclaredBucket(service string) (string, bool) {
+	for _, svc := range m.env.Services {
+		if svc.Name == service && svc.PlacedByBucket() {
+			return svc.Buckets.Declared, true
+		}
+	}
+	return "", false
 }

@@ -31,10 +31,6 @@ import (
 // Manager runs the vnodes of one node in one cluster. It wires the parts together and is their face to the rest of
 // the node. Its methods may be called from any goroutine.
 type Manager struct {
-	*stateBuckets
-	*transactionEnders
-	valveHolder
-
 	env      *env.Env
 	slots    *slot.Table
 	jobs     *transfer.Jobs
@@ -67,26 +63,19 @@ func Open(cfg Config) (*Manager, error) {
 	return m, nil
 }
 
-// valveHolder makes pressure.Of work on a Manager.
-type valveHolder = pressure.Holder
+// Valve returns the back-pressure of this node's disk, which also knows the rates that its peers have reported.
+func (m *Manager) Valve() *pressure.Valve { return m.env.Valve }
 
-// transactionEnders makes pressure.EndsTransaction work on a Manager.
-type transactionEnders = pressure.Enders
-
-func endersOf(e *env.Env) *transactionEnders {
-	all := make(transactionEnders)
-	for id, svc := range e.Services {
-		all[id] = svc.Ends
-	}
-	return &all
+// EndsTransaction reports whether a command only ends a transaction. Such a command is not refused for overload, since
+// its keys would stay locked.
+func (m *Manager) EndsTransaction(serviceID uint32, cmd []byte) bool {
+	svc := m.env.Services[serviceID]
+	return svc != nil && svc.Ends(cmd)
 }
 
 // newManager makes the parts, none of which runs yet. It closes e if it fails.
 func newManager(e *env.Env) (*Manager, error) {
 	m := &Manager{env: e, slots: slot.NewTable(e), jobs: transfer.NewJobs(e), idle: &idleFiles{make(map[service.VnodeID]storage.Digest)}}
-	m.stateBuckets = stateBucketsOf(e)
-	m.transactionEnders = endersOf(e)
-	m.valveHolder = pressure.Hold(e.Valve)
 	if err := m.compose(); err != nil {
 		e.Stop()
 		return nil, errors.Join(err, e.Close())

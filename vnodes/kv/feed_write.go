@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/services/optional"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
@@ -155,6 +156,8 @@ func (f *feedWriter) save() error {
 	f.tx.Put(codec.FeedHeadKey(f.tx.Bucket()), codec.AppendFeedHead(nil, &f.FeedHead))
 	return f.tx.Err()
 }
+
+var _ optional.Importer = vnode{}
 
 // Importing records a write that no command of this vnode has made: a restored record, or one that a
 // fallback took for the only replica. The host calls it before it stores r.

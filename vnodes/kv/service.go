@@ -3,6 +3,7 @@ package kv
 import (
 	"time"
 
+	"github.com/ringcore/ringcore/internal/services/optional"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
@@ -184,6 +185,8 @@ func (v vnode) Restored(record []byte, r vnodes.Record) []byte {
 	}
 	return codec.AppendObject(nil, &o)
 }
+
+var _ optional.Reviver = vnode{}
 
 // Revived brings back siblings that were deleted since the backup. The host calls it in a restore.
 func (v vnode) Revived(deleted, restored vnodes.Record) vnodes.Record {

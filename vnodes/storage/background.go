@@ -8,21 +8,15 @@ import (
 	"github.com/ringcore/ringcore/vnodes/internal/background"
 )
 
-// This file is what a store offers to work that no caller waits for. The host finds the exported methods by type
-// assertions.
+// This file is what a store offers to work that no caller waits for.
 
-func init() {
-	background.Attach = func(target any, hooks background.Hooks) {
-		switch target := target.(type) {
-		case *Options:
-			target.hooks = hooks
-		case *memoryStorage:
-			target.hooks = hooks
-		}
-	}
-}
+var (
+	_ background.DiskStore[Digest, Tree] = (*diskStore)(nil)
+	_ background.Scheduled               = (*diskStore)(nil)
+	_ background.Scheduled               = (*memStore)(nil)
+)
 
-func (d *Disk) budget() *background.Budget { return d.opts.hooks.Budget }
+func (d *Disk) budget() *background.Budget { return d.opts.Budget }
 
 // FileSize is as of the last flush.
 func (s *diskStore) FileSize() int64 {

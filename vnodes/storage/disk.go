@@ -52,7 +52,8 @@ type Options struct {
 	FS  vfs.FS       // the operating system's if nil
 	Off fastpath.Off // set by tests
 
-	hooks background.Hooks // set by background.Attach
+	Budget  *background.Budget            // paces the reads that no caller waits for: background.DefaultIOPS
+	Expires map[string]background.Expires // by the name of the service; the records of other services never expire
 }
 
 // Cork batches the replies that follow a sync of the log.
@@ -82,7 +83,7 @@ type Disk struct {
 	space         diskSpace
 	counts        flushCounts
 	ticks         atomic.Int64 // of the valve
-	valveHolder
+	valve         *pressure.Valve
 
 	flushWaiters atomic.Int32  // callers of Flush
 	pinnedLog    atomic.Uint64 // position from which failed or blocked stores pin the log; set by nextFlush
@@ -111,8 +112,8 @@ type Disk struct {
 	closed  bool
 }
 
-// valveHolder makes pressure.Of work on a Disk.
-type valveHolder = pressure.Holder
+// Valve returns the back-pressure of this disk: how fast it may be written while its flushes are behind.
+func (d *Disk) Valve() *pressure.Valve { return d.valve }
 
 // blocked is a store that cannot be opened because acknowledged writes would be missing.
 type blocked struct {
@@ -170,7 +171,7 @@ func recoverDisk(dir string, opts Options) (*Disk, error) {
 	}
 	d.opts.fitDisk(dir)
 	d.opts.fitDisk(filepath.Join(dir, logDir)) // it may be a link to a smaller volume
-	d.valveHolder = pressure.Hold(pressure.NewValve(d.opts.MemtableBytes, &d.memtableBytes))
+	d.valve = pressure.NewValve(d.opts.MemtableBytes, &d.memtableBytes)
 	r, err := d.newRecovery()
 	if err != nil {
 		return nil, fmt.Errorf("open storage: %w", err)
@@ -199,7 +200,7 @@ func (o Options) withDefaults() Options {
 	o.FlushAge = cmp.Or(o.FlushAge, 30*time.Second)
 	o.ScrubBytes = cmp.Or(o.ScrubBytes, 16<<20)
 	o.ScrubPause = cmp.Or(o.ScrubPause, 20*time.Second)
-	o.hooks.Budget = cmp.Or(o.hooks.Budget, background.NewBudget(0))
+	o.Budget = cmp.Or(o.Budget, background.NewBudget(0))
 	o.Logger = cmp.Or(o.Logger, slog.Default())
 	if o.FS == nil {
 		o.FS = vfs.OS{Off: o.Off}

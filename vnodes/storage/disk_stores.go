@@ -30,7 +30,7 @@ func (d *Disk) Create(id Identity, name string) (Store, error) {
 	}
 	s := d.newStore(name)
 	s.id = id
-	s.expiries = newExpiries(d.opts.hooks, id)
+	s.expiries = newExpiries(d.opts.Expires, id)
 	// Durable, not End: after a crash, positions that were not durable are used again.
 	s.state = fileState{file: newFileID(), covered: d.log.Durable(), log: d.log.ID()}
 	f, err := createFile(d.fsys, d.path(name), bolt.Records, metaValues(id, &s.state, nil))

@@ -10,7 +10,6 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/platform/system"
-	"github.com/ringcore/ringcore/internal/pressure"
 	"github.com/ringcore/ringcore/vnodes/storage/internal/bolt"
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 	"github.com/ringcore/ringcore/vnodes/storage/wal"
@@ -157,7 +156,7 @@ func (s *diskStore) grown(before int64) {
 	}
 	if now := s.disk.ticks.Load(); now != s.writtenAt && s.mirror == nil {
 		s.writtenAt = now
-		pressure.Of(s.disk).Written()
+		s.disk.valve.Written()
 	}
 	s.pending.Store(s.active.Bytes())
 	s.disk.grown(s, s.active.Bytes()-before)

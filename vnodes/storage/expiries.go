@@ -27,8 +27,8 @@ type expiries struct {
 }
 
 // newExpiries returns the expiries of an empty store. Hints are delivered, and never swept.
-func newExpiries(hooks background.Hooks, id Identity) expiries {
-	expires := hooks.Expires[id.Service]
+func newExpiries(byService map[string]background.Expires, id Identity) expiries {
+	expires := byService[id.Service]
 	if expires == nil || id.For != "" {
 		return expiries{}
 	}
@@ -71,7 +71,7 @@ func (s *memStore) Schedule() *background.Schedule { return s.file.expiries.sche
 // loadExpiries returns the expiries of the file and of the replayed records. The caller holds flushMu, and nothing
 // has been appended yet.
 func (s *diskStore) loadExpiries(id Identity, state *fileState) expiries {
-	e := newExpiries(s.disk.opts.hooks, id)
+	e := newExpiries(s.disk.opts.Expires, id)
 	if e.expires == nil {
 		return e
 	}

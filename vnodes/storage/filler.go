@@ -61,7 +61,7 @@ func (d *Disk) newFiller(id Identity, name string) (*filler, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &filler{disk: d, id: id, name: name, expiries: newExpiries(d.opts.hooks, id), out: out, w: bolt.NewWriter(out, bolt.Records)}, nil
+	return &filler{disk: d, id: id, name: name, expiries: newExpiries(d.opts.Expires, id), out: out, w: bolt.NewWriter(out, bolt.Records)}, nil
 }
 
 // count adds w to the file's digest and hash tree.

@@ -7,7 +7,6 @@ import (
 	"os"
 	"time"
 
-	"github.com/ringcore/ringcore/internal/pressure"
 	"github.com/ringcore/ringcore/vnodes/storage/internal/bolt"
 	"github.com/ringcore/ringcore/vnodes/storage/internal/record"
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
@@ -160,7 +159,7 @@ func (s *diskStore) install(w *flushJob, state *fileState, use fileUse) {
 		freed := w.t.Bytes()
 		w.t.free() // readers hold mu, so none is left
 		s.disk.freed(freed)
-		pressure.Of(s.disk).Flushed(freed)
+		s.disk.valve.Flushed(freed)
 	}
 }
 

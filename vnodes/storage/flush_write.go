@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/internal/platform/system"
-	"github.com/ringcore/ringcore/internal/pressure"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/storage/internal/bolt"
 	"github.com/ringcore/ringcore/vnodes/storage/internal/record"
@@ -202,7 +201,7 @@ func (s *diskStore) throttle(n int) {
 // behind the flushes, and all writers stop if it is not ready in time.
 func (d *Disk) yieldToLog() {
 	const recheck = 2 * time.Millisecond
-	for pressure.SupplyOf(d.log).Late.Load() {
+	for d.log.SegmentLate() {
 		if !system.Sleep(d.ctx, recheck) {
 			return
 		}

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/internal/platform/system"
-	"github.com/ringcore/ringcore/internal/pressure"
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 	"github.com/ringcore/ringcore/vnodes/storage/wal"
 )
@@ -39,7 +38,7 @@ func (d *Disk) runFlusher() {
 		for s := d.nextFlush(time.Now()); s != nil; s = d.nextFlush(time.Now()) {
 			d.wake() // another one may be due too
 			begun := time.Now()
-			ended := pressure.Of(d).Flushing()
+			ended := d.valve.Flushing()
 			err := s.flush()
 			ended()
 			known := d.flushDone(s, err)
@@ -77,7 +76,7 @@ func (d *Disk) tick() {
 			d.inUse.Store(time.Since(lastAppend) < d.opts.FlushAge)
 			d.budget().SetBusy(d.inUse.Load() || d.ReadsWait())
 			d.clock.Add(1)
-			pressure.Of(d).Tick()
+			d.valve.Tick()
 			d.ticks.Add(1)
 			d.blocks.Shrink()
 			d.index.Tick()
@@ -197,7 +196,7 @@ func (d *Disk) flushDone(s *diskStore, err error) (known bool) {
 	if err == nil || vfs.IsExhausted(err) {
 		known = err != nil && d.flushErr != nil
 		d.flushErr = err
-		pressure.Of(d).SetFailing(err != nil)
+		d.valve.SetFailing(err != nil)
 	}
 	d.stall.Broadcast()
 	return known
@@ -251,7 +250,7 @@ func (d *Disk) freed(n int64) {
 
 // urgent reports whether flushes should run unthrottled.
 func (d *Disk) urgent() bool {
-	return d.flushWaiters.Load() > 0 || d.stopping() || d.Full() || pressure.Of(d).Pressed() ||
+	return d.flushWaiters.Load() > 0 || d.stopping() || d.Full() || d.valve.Pressed() ||
 		d.memtableBytes.Load() > d.opts.MemtableBytes*9/8 || d.logLength() > d.opts.LogBytes*5/4
 }
 
@@ -288,5 +287,5 @@ func (d *Disk) awaitMemory() error {
 
 // HasHeadroom reports whether the memtables and the log's segment are well below the sizes at which Append blocks.
 func (d *Disk) HasHeadroom() bool {
-	return d.memtableBytes.Load() <= d.opts.MemtableBytes*5/4 && !pressure.SupplyOf(d.log).Short.Load()
+	return d.memtableBytes.Load() <= d.opts.MemtableBytes*5/4 && !d.log.AppendMayWait()
 }

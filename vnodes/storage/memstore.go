@@ -177,7 +177,7 @@ func (s *memStore) Drop() error {
 
 // memoryStorage is MemoryStorage.
 type memoryStorage struct {
-	hooks background.Hooks
+	expires map[string]background.Expires // see Options
 
 	mu    sync.Mutex // held for map operations only
 	files map[string]*memFile
@@ -185,8 +185,11 @@ type memoryStorage struct {
 }
 
 // MemoryStorage keeps stores in memory. They can be reopened until the process ends.
-func MemoryStorage() Storage {
-	return &memoryStorage{files: make(map[string]*memFile), open: make(map[*memFile]bool)}
+func MemoryStorage() Storage { return Options{}.InMemory() }
+
+// InMemory is MemoryStorage with the one option that needs no disk, Expires.
+func (o Options) InMemory() Storage {
+	return &memoryStorage{expires: o.Expires, files: make(map[string]*memFile), open: make(map[*memFile]bool)}
 }
 
 func (m *memoryStorage) Create(id Identity, name string) (Store, error) {
@@ -198,7 +201,7 @@ func (m *memoryStorage) Create(id Identity, name string) (Store, error) {
 	if m.files[name] != nil {
 		return nil, fmt.Errorf("create %s: %w", name, fs.ErrExist)
 	}
-	f := &memFile{id: id, number: newFileID(), expiries: newExpiries(m.hooks, id)}
+	f := &memFile{id: id, number: newFileID(), expiries: newExpiries(m.expires, id)}
 	m.files[name] = f
 	m.open[f] = true
 	return &memStore{file: f, storage: m}, nil

@@ -14,7 +14,7 @@ import (
 // falls on the flush, which sets the pace of all writers.
 //
 // got is called once: before the next flush writes, or when read is called. If read is nil, Latest is cheap, and got is
-// never called. The host finds this method by a type assertion.
+// never called.
 func (s *diskStore) PostponeLatest(key []byte, got func(vnodes.Record, bool, error)) (read func()) {
 	if !s.IsLarge() {
 		return nil

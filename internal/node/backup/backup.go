@@ -11,7 +11,6 @@ import (
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/node/view"
-	"github.com/ringcore/ringcore/internal/services/statebucket"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host"
@@ -63,7 +62,7 @@ func (src *Source) Backup(context.Context) (admin.BackupView, error) {
 		if slices.Contains(svc.Missing, c.Self.ID) || c.FailingPartitions(st, svc) > 0 {
 			s.Unavailable = st.NotRunning(svc)
 		}
-		s.Bucket, s.PlacedByBucket = statebucket.Declared(c.Vnodes, svc.Name)
+		s.Bucket, s.PlacedByBucket = c.Vnodes.DeclaredBucket(svc.Name)
 		s.Unused = unused(st, svc)
 		s.Exact = c.Vnodes.HasHidden(svc.Name)
 		_, s.Paused = pauses[svc.Name]

@@ -10,7 +10,7 @@ import (
 
 // placeRecord is host.Manager.Place, and also places a key's state by its bucket.
 func placeRecord(c *view.Cluster, service string, it *wire.Item, from ring.Partition, fromQ, q int) (ring.Partition, error) {
-	declared, byBucket := statebucket.Declared(c.Vnodes, service)
+	declared, byBucket := c.Vnodes.DeclaredBucket(service)
 	if !byBucket || q == fromQ || host.IsHidden(it.Key) {
 		return c.Vnodes.Place(service, it.Key, from, fromQ, q)
 	}

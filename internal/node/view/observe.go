@@ -5,7 +5,6 @@ import (
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/pressure"
 )
 
 // ObserveCapability marks the members that answer OpObserve and keep the event log.
@@ -33,7 +32,7 @@ func (v *View) Report(_ context.Context, c *Cluster, q *Question) (any, error) {
 	case "resize":
 		return c.ownResize(), nil
 	case "pressure":
-		pressure.Of(c.Vnodes).Hear(q.Pressure)
+		c.Vnodes.Valve().Hear(q.Pressure)
 		return struct{}{}, nil
 	case "pace":
 		return c.Pace(), nil

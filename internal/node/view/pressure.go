@@ -17,7 +17,7 @@ import (
 func (c *Cluster) reportPressure(ctx context.Context) {
 	last := pressure.Unlimited
 	for system.Sleep(ctx, system.UntilTick(pressure.ReportEvery)) {
-		share := pressure.Of(c.Newest().Vnodes).Share()
+		share := c.Newest().Vnodes.Valve().Share()
 		if min(share, last) < pressure.Unlimited {
 			c.sendShare(share)
 		}
@@ -64,7 +64,7 @@ func (c *Cluster) linkWarnings() (warnings []string) {
 
 // pressureMetrics describe the back-pressure of this node's disk.
 func (c *Cluster) pressureMetrics() []admin.Metric {
-	valve := pressure.Of(c.Vnodes)
+	valve := c.Vnodes.Valve()
 	return []admin.Metric{
 		gauge("disk_pressure", "1 if this node's disk has limited writes in the last 20 s, because its flushes are behind.", oneIf(valve.Pressed())),
 		counter("disk_pressure_delayed_total", "Writes that waited for the disk of this node or of another replica.", float64(valve.Delayed.Load())),

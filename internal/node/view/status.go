@@ -12,7 +12,6 @@ import (
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/pressure"
 	"github.com/ringcore/ringcore/internal/services/contain"
 	"github.com/ringcore/ringcore/internal/services/statebucket"
 	"github.com/ringcore/ringcore/internal/services/tally"
@@ -56,7 +55,7 @@ func (v *View) ownStatus(c *Cluster) nodeStatus {
 	s.Parked, s.Overdue = c.ownDeferred()
 	s.PausedAtStart = c.PausedAtStart()
 	s.Raised = c.Vnodes.Warnings()
-	s.Buckets = statebucket.Uses(c.Vnodes)
+	s.Buckets = c.Vnodes.StateBucketUses()
 	s.archiveReport = c.ownArchive()
 	s.Handlers = c.Handlers.Troubles()
 	s.Work = c.Tally.Report()
@@ -64,7 +63,7 @@ func (v *View) ownStatus(c *Cluster) nodeStatus {
 	s.Tasks = c.Tries.Running()
 	s.OnlyFrom, s.OnlyTo = c.Live.OneWay()
 	s.Clock = c.ownClock()
-	s.DiskPressed = pressure.Of(c.Vnodes).Pressed()
+	s.DiskPressed = c.Vnodes.Valve().Pressed()
 	if c.TLS != nil {
 		s.Warnings = append(c.TLS().Warnings(), c.userWarnings()...)
 	}

@@ -16,9 +16,6 @@ const (
 	maxError = 200
 )
 
-// Owner is a node that has a Board, which outlasts a resize. The host finds it by this method of its Registry.
-type Owner interface{ Tally() *Board }
-
 // Board is the figures of one node. The zero value is ready, and safe for concurrent use.
 type Board struct {
 	mu      sync.RWMutex // held for a look-up or a copy

@@ -27,9 +27,6 @@ type Config struct {
 	Call func(context.Context, ring.NodeID, Question) (Answer, error)
 }
 
-// Owner is a node that has a Table. The host finds it by this method of its Registry.
-type Owner interface{ Tries() *Table }
-
 // Partition is a partition of a service, in a ring of Of partitions.
 type Partition struct {
 	Service uint32         `json:"service"`

@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ringcore/ringcore/internal/pressure"
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 )
 
@@ -21,8 +20,6 @@ import (
 // Entries get their positions when they are appended, in preallocated segments. A failed write or
 // sync is never retried: all pending and later appends fail with its error.
 type Log struct {
-	segmentSupply //nolint:unused // pressure.SupplyOf calls its method
-
 	fsys                     vfs.FS
 	dir                      string
 	id                       ID
@@ -30,6 +27,8 @@ type Log struct {
 	log                      *slog.Logger
 	cork                     Cork           // may be nil
 	reclaimer                *vfs.Reclaimer // may be nil
+
+	segmentLate, appendMayWait atomic.Bool // see SegmentLate and AppendMayWait
 
 	durable      atomic.Uint64 // see Durable
 	timer        commitTimer
@@ -59,7 +58,11 @@ type Log struct {
 	wg     sync.WaitGroup // the writer and prepareSegment
 }
 
-type segmentSupply = pressure.Segments //nolint:unused // see Log
+// SegmentLate reports whether the next segment is slow to be created. Flushes then leave the disk to it.
+func (l *Log) SegmentLate() bool { return l.segmentLate.Load() }
+
+// AppendMayWait reports whether an append may have to wait for the next segment.
+func (l *Log) AppendMayWait() bool { return l.appendMayWait.Load() }
 
 // lastBytes is the end of a segment that a burst of short appends can fill.
 const lastBytes = 256 << 10
@@ -135,10 +138,10 @@ func (l *Log) Append(stream uint64, payload []byte, sum uint32, done func(error)
 		l.prepareSegment(0)
 	}
 	if l.preparing && l.offset > l.prepareAt()+l.active.length/8 {
-		pressure.SupplyOf(l).Late.Store(true)
+		l.segmentLate.Store(true)
 	}
 	if l.preparing && l.active.length-l.offset < lastBytes {
-		pressure.SupplyOf(l).Short.Store(true)
+		l.appendMayWait.Store(true)
 	}
 	return at, nil
 }

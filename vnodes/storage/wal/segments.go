@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/ringcore/ringcore/internal/pressure"
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 )
 
@@ -39,8 +38,8 @@ func (l *Log) AwaitSegment(n int) error {
 		}
 		l.prepareSegment(size)
 		for l.preparing && l.usable() == nil {
-			pressure.SupplyOf(l).Late.Store(true)
-			pressure.SupplyOf(l).Short.Store(true)
+			l.segmentLate.Store(true)
+			l.appendMayWait.Store(true)
 			l.segmentReady.Wait()
 		}
 	}
@@ -62,8 +61,8 @@ func (l *Log) prepareSegment(size int64) {
 		s, err := l.newSegment(number, length)
 		l.mu.Lock()
 		l.preparing = false
-		pressure.SupplyOf(l).Late.Store(false)
-		pressure.SupplyOf(l).Short.Store(false)
+		l.segmentLate.Store(false)
+		l.appendMayWait.Store(false)
 		l.next = s
 		l.prepareErr = nil
 		if err != nil && vfs.IsExhausted(err) {

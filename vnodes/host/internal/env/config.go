@@ -9,8 +9,12 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/fastpath"
+	"github.com/ringcore/ringcore/internal/leaders"
 	"github.com/ringcore/ringcore/internal/platform/clustertime"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/services/contain"
+	"github.com/ringcore/ringcore/internal/services/tally"
+	"github.com/ringcore/ringcore/internal/services/tries"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/journal"
@@ -46,6 +50,11 @@ type Config struct {
 	Actor        func(id uint64) uint64 // maps Tx.Actor, for tests that compare nodes; optional
 
 	Handlers *contain.Pool // runs the services' code; the Manager has one of its own if nil
+	Tries    *tries.Table  // the tries of tasks, which outlast a resize; likewise
+	Tally    *tally.Board  // the figures of deferred calls and workflows; likewise
+
+	RoundTrips  *roundtrip.Table      // to the other members; if nil, no wait grows with distance
+	LeaderOrder func() *leaders.Order // which replicas should lead; if nil, those in the first slots
 
 	DiskLow      storage.Mark // free space below which partitions do not move here
 	DiskCritical storage.Mark // free room below which writes are refused
@@ -80,6 +89,8 @@ type Config struct {
 	ScrubBytes  int64         // scrubbed per second; 16 MiB if zero
 	OpenFiles   int           // how many stores keep their files open; 128 if zero
 
+	BackgroundIOPS int // disk operations per second for the scrub, expiry, comparisons and compaction; 300 if zero
+
 	CompareEvery   time.Duration // interval of anti-entropy; 10 min if zero, off if negative
 	CompareBytes   int64         // exchanged by comparisons per second; 16 MiB if zero
 	WatermarkLag   time.Duration // lag of GC watermarks, on top of clock skew; 1 min if zero
@@ -112,6 +123,9 @@ func (c Config) withDefaults() Config {
 	}
 	if c.OneWay == nil {
 		c.OneWay = func(ring.NodeID) bool { return false }
+	}
+	if c.LeaderOrder == nil {
+		c.LeaderOrder = func() *leaders.Order { return nil }
 	}
 	if c.Mutual == nil {
 		c.Mutual = c.Up

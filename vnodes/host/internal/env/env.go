@@ -1,6 +1,7 @@
 package env
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,10 +13,10 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/internal/pressure"
 	"github.com/ringcore/ringcore/internal/services/contain"
+	"github.com/ringcore/ringcore/internal/services/optional"
 	"github.com/ringcore/ringcore/internal/services/tally"
 	"github.com/ringcore/ringcore/internal/services/tries"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -80,7 +81,7 @@ func open(cfg Config, r *ring.Ring) (*Env, error) {
 	e := &Env{
 		Config: cfg, Log: cfg.Logger, Now: cfg.Now, Node: cfg.Node, Rings: rings, Transfers: sizedTransfers{cfg.Transfers, cfg.Rings, r.Q()}, base: base,
 		Services: make(map[uint32]*service.Service), Faults: newFaults(), Pacer: newPacer(cfg.Rates, cfg.HintBytes),
-		Warnings: newWarnings(cfg.Logger), Budget: newBudget(cfg.Registry), Valve: new(pressure.Valve),
+		Warnings: newWarnings(cfg.Logger), Budget: background.NewBudget(cfg.BackgroundIOPS), Valve: new(pressure.Valve),
 	}
 	if err := e.register(cfg.Services); err != nil {
 		return nil, err
@@ -95,16 +96,12 @@ func open(cfg Config, r *ring.Ring) (*Env, error) {
 	if e.Handlers == nil {
 		e.Handlers = contain.New(contain.Config{Logger: e.Log})
 	}
-	if node, ok := cfg.Registry.(tries.Owner); ok {
-		e.Tries = node.Tries()
-	} else {
+	e.Tries = cfg.Tries
+	if e.Tries == nil {
 		unreachable := func(ring.NodeID) bool { return false }
 		e.Tries = tries.New(tries.Config{Self: e.Node, Logger: e.Log, Ring: cfg.Rings.Ring, Up: unreachable, Seen: unreachable})
 	}
-	e.Tally = new(tally.Board)
-	if node, ok := cfg.Registry.(tally.Owner); ok {
-		e.Tally = node.Tally()
-	}
+	e.Tally = cmp.Or(cfg.Tally, new(tally.Board))
 	e.Ctx, e.cancel = context.WithCancel(context.Background())
 	return e, nil
 }
@@ -114,7 +111,7 @@ func (e *Env) Stop() {
 	e.Tasks.Stop()
 	e.cancel()
 	e.Tasks.Close()
-	if _, shared := e.Config.Registry.(tries.Owner); !shared {
+	if e.Config.Tries == nil {
 		e.Tries.Close()
 	}
 }
@@ -142,7 +139,7 @@ func (e *Env) register(services []vnodes.Service) error {
 			svc.Contain = e.containMerges(svc)
 		}
 		e.Services[svc.ID] = svc
-		if typed, ok := svc.Proto.(interface{ DoubtfulTypes() []vnodes.Warning }); ok {
+		if typed, ok := svc.Proto.(optional.TypeDoubter); ok {
 			for _, w := range typed.DoubtfulTypes() {
 				e.Warnings.Raise(s.Name, nil, w)
 			}
@@ -173,12 +170,12 @@ const DiscoveryTime = 5 * time.Second
 
 // Wait returns the time of so many round trips to the farthest member, or floor if that is longer.
 func (e *Env) Wait(floor time.Duration, trips int) time.Duration {
-	return roundtrip.Of(e.Config.Dialer).Wait(floor, trips)
+	return e.Config.RoundTrips.Wait(floor, trips)
 }
 
 // WaitFor is Wait for work that involves only node.
 func (e *Env) WaitFor(node ring.NodeID, floor time.Duration, trips int) time.Duration {
-	return roundtrip.Of(e.Config.Dialer).WaitFor(node, floor, trips)
+	return e.Config.RoundTrips.WaitFor(node, floor, trips)
 }
 
 // Epoch is that of the ring in force.

@@ -11,7 +11,6 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/platform/system"
-	"github.com/ringcore/ringcore/internal/pressure"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/clock"
 	"github.com/ringcore/ringcore/vnodes/host/internal/journal"
@@ -79,8 +78,7 @@ func (e *Env) openFiles() (err error) {
 	e.Stamps = clock.NewStamper(e.Clock)
 	e.Stamps.AwaitWallClock()
 	if e.Config.Memory {
-		e.Storage = storage.MemoryStorage()
-		background.Attach(e.Storage, e.storageHooks())
+		e.Storage = storage.Options{Expires: e.expirers()}.InMemory()
 		return nil
 	}
 	if missing && !e.Transfers.Alone() {
@@ -88,13 +86,11 @@ func (e *Env) openFiles() (err error) {
 			return errors.Join(err, e.Journal.Close())
 		}
 	}
-	opts := e.diskOptions()
-	background.Attach(&opts, e.storageHooks())
-	if e.Disk, err = storage.OpenDisk(e.Config.Dir, opts); err != nil {
+	if e.Disk, err = storage.OpenDisk(e.Config.Dir, e.diskOptions()); err != nil {
 		return errors.Join(err, e.Journal.Close())
 	}
 	e.Storage = e.Disk
-	e.Valve = pressure.Of(e.Disk)
+	e.Valve = e.Disk.Valve()
 	e.hold(e.Disk.MaxTimeAtOpen())
 	e.Stamps.ObserveSole(e.Disk.MaxTimeAtOpen())
 	if missing && !e.Config.Fresh {
@@ -137,6 +133,7 @@ func (e *Env) diskOptions() storage.Options {
 	return storage.Options{
 		Logger: e.Log, ScrubBytes: e.Config.ScrubBytes, OpenFiles: e.Config.OpenFiles, GCWatermark: e.CollectBelow,
 		Low: e.Config.DiskLow, Critical: e.Config.DiskCritical, FS: e.Config.Files, Cork: e.Config.Cork, Off: e.Config.Off,
+		Budget: e.Budget, Expires: e.expirers(),
 		Damaged: func(name string, still func() bool, err error) {
 			e.Faults.Report(Report{Name: name, Err: err, Still: still})
 		},
@@ -255,3 +252,14 @@ func (e *Env) TakesRecords() error {
 
 // DiskFull reports whether writes are refused for lack of room.
 func (e *Env) DiskFull() bool { return e.Disk != nil && e.Disk.Full() }
+
+// expirers tells the storage, by service, when a record expires.
+func (e *Env) expirers() map[string]background.Expires {
+	all := make(map[string]background.Expires)
+	for _, svc := range e.Services {
+		if svc.Expirer != nil {
+			all[svc.Name] = svc.Expires
+		}
+	}
+	return all
+}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/internal/admission"
+	"github.com/ringcore/ringcore/internal/leaders"
 	"github.com/ringcore/ringcore/internal/pressure"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/consensus"
@@ -34,6 +35,8 @@ func newTestGroup(self ring.NodeID, up, mutual []ring.NodeID) *group {
 		OneWay:   func(ring.NodeID) bool { return false },
 		Avoided:  func(ring.NodeID) bool { return false },
 		Draining: func() bool { return false },
+
+		LeaderOrder: func() *leaders.Order { return nil },
 	}}
 	g := &group{Env: e, set: newGroups(e), v: &slot.Vnode{Store: new(slot.Store)}, core: consensus.New(self, consensus.State{}, 0)}
 	g.v.SetGate(slot.Gate{Phase: admission.Serving})

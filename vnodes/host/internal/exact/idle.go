@@ -172,7 +172,7 @@ type nodeCondition struct {
 }
 
 func (gs *Groups) readConditions(nodes []ring.NodeID) (c conditions) {
-	c.own = ownCondition{gs.Config.Draining(), gs.stopping.Load(), gs.DiskFull(), gs.Faults.Found.Load(), leaders.Of(gs.Config.Dialer)}
+	c.own = ownCondition{gs.Config.Draining(), gs.stopping.Load(), gs.DiskFull(), gs.Faults.Found.Load(), gs.Config.LeaderOrder()}
 	for _, node := range nodes {
 		n := nodeCondition{node: node, avoided: gs.Config.Avoided(node)}
 		if node != gs.Node {

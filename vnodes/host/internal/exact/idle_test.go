@@ -27,14 +27,6 @@ type trio struct {
 	avoided, draining, apart atomic.Pointer[hosttest.Node]
 }
 
-// ordered is a Dialer with the order of leaders.
-type ordered struct {
-	env.Dialer
-	x *trio
-}
-
-func (o ordered) LeaderOrder() *leaders.Order { return o.x.order.Load() }
-
 // link is the Sender of one host.
 type link struct {
 	*trio
@@ -66,7 +58,7 @@ func newTrio(t *testing.T) *trio {
 		n.Services = []vnodes.Service{{Name: "kv", New: func(ring.Partition) vnodes.Vnode { return new(ledTally) }}}
 		n.TunedBy(func(c *env.Config) {
 			c.Sender, c.Up = link{x, n}, link{x, n}.up
-			c.Dialer = ordered{c.Dialer, x}
+			c.LeaderOrder = x.order.Load
 			c.Draining = func() bool { return x.draining.Load() == n }
 			c.Avoided = func(id ring.NodeID) bool {
 				avoided := x.avoided.Load()

@@ -1,19 +1,14 @@
 package exact
 
-import (
-	"time"
-
-	"github.com/ringcore/ringcore/internal/leaders"
-	"github.com/ringcore/ringcore/vnodes/internal/succession"
-)
+import "time"
 
 // place returns how many members are preferred to one as the leader. Without leader zones that is its index. mu is held.
 func (g *group) place(member int) int {
-	return leaders.Of(g.Config.Dialer).Place(g.v.ID.Partition, g.core.Config().Members, member)
+	return g.Config.LeaderOrder().Place(g.v.ID.Partition, g.core.Config().Members, member)
 }
 
 // precedes reports whether a member is preferred to this replica as the leader. mu is held.
 func (g *group) precedes(member int) bool { return g.place(member) < g.place(g.core.Self()) }
 
 // successor returns the voter that should lead instead of this leader, or consensus.None. mu is held.
-func (g *group) successor(since time.Duration) int { return succession.InOrder(g.core, since, g.place) }
+func (g *group) successor(since time.Duration) int { return g.core.SuccessorInOrder(since, g.place) }

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/transfer"
 	"github.com/ringcore/ringcore/vnodes/storage"
@@ -81,7 +80,7 @@ func (g *group) streamSnapshot(ctx context.Context, node ring.NodeID, gen uint64
 		return b, ctx.Err()
 	}
 	weight := int64(maxStreams / leaderStreams)
-	if roundtrip.Of(g.Config.Dialer).To(node) >= distantTrip {
+	if g.Config.RoundTrips.To(node) >= distantTrip {
 		weight = 1
 	}
 	if err := g.set.streams.Acquire(ctx, weight); err != nil {

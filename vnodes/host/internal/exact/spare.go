@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/internal/fastpath"
-	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/consensus"
 )
@@ -32,7 +31,7 @@ func (g *group) pickSpare(now time.Duration) int {
 		return consensus.None
 	}
 	// A distant follower may not have answered an append yet, and commits must not come to depend on it.
-	trip := func(i int) time.Duration { return max(s.trips[i], roundtrip.Of(g.Config.Dialer).To(c.Members[i].Node)) }
+	trip := func(i int) time.Duration { return max(s.trips[i], g.Config.RoundTrips.To(c.Members[i].Node)) }
 	// By default it is the node whose id precedes this one's, in a circle. Then a node's groups agree,
 	// which saves system calls, and no node is everybody's spare.
 	spare, slowest, avoided := consensus.None, consensus.None, consensus.None

@@ -9,7 +9,7 @@ import (
 
 // These waits are for other replicas, so they grow with the round trip. None of them decides what is safe.
 
-func (gs *Groups) trips() *roundtrip.Table { return roundtrip.Of(gs.Config.Dialer) }
+func (gs *Groups) trips() *roundtrip.Table { return gs.Config.RoundTrips }
 
 // electionTime is how long a voter leaves a candidate to win.
 func (gs *Groups) electionTime() time.Duration { return gs.trips().Wait(300*time.Millisecond, 3) }

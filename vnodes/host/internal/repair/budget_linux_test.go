@@ -9,7 +9,6 @@ import (
 
 	"github.com/ringcore/ringcore/internal/testkit/sim"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
-	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hosttest"
 	"github.com/ringcore/ringcore/vnodes/internal/storagetest"
@@ -22,23 +21,13 @@ const (
 	strayReads  = 256 << 10 // bytes that the process may read for other reasons
 )
 
-// tightBudget is the Registry of a node with a budget of coldIOPS.
-type tightBudget struct{}
-
-func (tightBudget) BackgroundIOPS() int            { return coldIOPS }
-func (tightBudget) Declared() env.Inventory        { return env.Inventory{} }
-func (tightBudget) Removed() map[string]ring.Epoch { return nil }
-func (tightBudget) Lacks(ring.NodeID, uint32) bool { return false }
-func (tightBudget) CheckStep(ring.Step) error      { return nil }
-func (tightBudget) CheckMembers() error            { return nil }
-
 // withLargeSlots runs a test on two equal replicas of 10 MB, whose files are on a real disk.
 func withLargeSlots(t *testing.T, scrubBytes int64, test func(t *testing.T, a, b *hosttest.Node)) {
 	testenv.Long(t)
 	storagetest.UseRealDisk(t)
 	sim.Bubble(t, func(t *testing.T) {
 		w := hosttest.NewWorld(t, 2, 2, quickCompares, func(n *hosttest.Node) {
-			n.TunedBy(func(c *env.Config) { c.ScrubBytes, c.Registry = scrubBytes, tightBudget{} })
+			n.TunedBy(func(c *env.Config) { c.ScrubBytes, c.BackgroundIOPS = scrubBytes, coldIOPS })
 		})
 		for _, n := range w.Nodes {
 			seedEvery(n, 1, 1)

@@ -3,6 +3,7 @@ package service
 import (
 	"sync/atomic"
 
+	"github.com/ringcore/ringcore/internal/services/optional"
 	"github.com/ringcore/ringcore/internal/services/statebucket"
 	"github.com/ringcore/ringcore/vnodes"
 )
@@ -19,7 +20,7 @@ type Buckets struct {
 func bucketsOf(s *Service) *Buckets {
 	methods, typed := s.Proto.(interface {
 		vnodes.Describer
-		CheckMethods() error
+		optional.MethodChecker
 	})
 	switch {
 	case typed:

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/services/header"
+	"github.com/ringcore/ringcore/internal/services/optional"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/storage"
@@ -65,7 +66,7 @@ func New(s vnodes.Service, index, partitions int) (*Service, error) {
 		return nil, fmt.Errorf("service %s: New is missing", s.Name)
 	}
 	svc := &Service{Service: s, ID: wire.ServiceID(s.Name), Proto: s.New(0), Index: index, Partitions: partitions}
-	if typed, ok := svc.Proto.(interface{ CheckMethods() error }); ok {
+	if typed, ok := svc.Proto.(optional.MethodChecker); ok {
 		if err := typed.CheckMethods(); err != nil {
 			return nil, fmt.Errorf("service %s: %w", s.Name, err)
 		}

@@ -4,23 +4,17 @@ import (
 	"cmp"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/internal/services/optional"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
-// importer is a vnode that derives records, such as a change feed, from all writes. It is shown those
-// that bypass its commands before they are stored, and what it writes is stored with them.
-type importer interface {
-	Importing(tx *vnodes.Tx, key []byte, r vnodes.Record) error
-}
-
-// derive shows x's writes to an importer, and adds those that it makes. Worker only.
+// derive shows x's writes to an optional.Importer, and adds those that it makes. Worker only.
 func (x *running) derive() error {
 	user := x.v.user.Load()
 	if user == nil {
 		return nil
 	}
-	im, ok := (*user).(importer)
+	im, ok := (*user).(optional.Importer)
 	if !ok {
 		return nil
 	}
@@ -39,7 +33,7 @@ func (x *running) derive() error {
 
 // withDerived is derive for hints, if v is the only replica. Worker only.
 func (v *Vnode) withDerived(hints []storage.Write) ([]storage.Write, error) {
-	if _, ok := v.Service.Proto.(importer); !ok || v.ID.Fallback != "" || v.Service.Replicas(v.env.Rings.Ring()) != 1 {
+	if _, ok := v.Service.Proto.(optional.Importer); !ok || v.ID.Fallback != "" || v.Service.Replicas(v.env.Rings.Ring()) != 1 {
 		return hints, nil
 	}
 	if err := v.refresh(false); err != nil {

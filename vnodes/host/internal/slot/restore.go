@@ -6,6 +6,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/platform/clustertime"
+	"github.com/ringcore/ringcore/internal/services/optional"
 	"github.com/ringcore/ringcore/internal/services/statebucket"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/clock"
@@ -61,12 +62,6 @@ func (x *running) checkQuiescent() error {
 	return err
 }
 
-// reviver is a Merger in which a deletion outweighs a restored value, although that has the newer stamp.
-type reviver interface {
-	// Revived returns deleted, the result of that merge, with the content of restored.
-	Revived(deleted, restored vnodes.Record) vnodes.Record
-}
-
 // restoreOne adds to the command's writes what w becomes here.
 func (x *running) restoreOne(w *storage.Write) error {
 	if w.Record.Deleted() {
@@ -105,7 +100,7 @@ func (x *running) restoreOne(w *storage.Write) error {
 		if r, _, err = x.v.mergeRecord(w.Key, have, restored, false); err != nil {
 			return err
 		}
-		if re, ok := x.v.Service.Proto.(reviver); ok && r.Deleted() {
+		if re, ok := x.v.Service.Proto.(optional.Reviver); ok && r.Deleted() {
 			r = re.Revived(r, restored)
 		}
 	}

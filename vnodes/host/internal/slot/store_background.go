@@ -3,27 +3,14 @@ package slot
 import (
 	"context"
 
-	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/internal/background"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
-// onDisk is what a store on disk offers to background work. A store in memory needs none of it.
-type onDisk interface {
-	FileSize() int64
-	IsLarge() bool
-	Glance() storage.Digest
-	Settle(ctx context.Context) error
-	BackgroundTree() (storage.Tree, error)
-	BackgroundAscend(ctx context.Context, from []byte, fn visit) error
-	SaveSchedule()
-	Prefetch(n int, key func(i int) []byte)
-	PostponeLatest(key []byte, got func(vnodes.Record, bool, error)) (read func())
-}
-
-func (s *Store) onDisk() (onDisk, bool) {
+// onDisk reports false for a store in memory, which has no disk to spare.
+func (s *Store) onDisk() (background.DiskStore[storage.Digest, storage.Tree], bool) {
 	st, _ := s.get() // the next read reports an error
-	d, ok := st.(onDisk)
+	d, ok := st.(background.DiskStore[storage.Digest, storage.Tree])
 	return d, ok
 }
 
@@ -81,7 +68,7 @@ func (s *Store) AscendFew(from []byte, fn visit) error { return s.ascendShort(fr
 // belongs to the present file: one that replaces that brings its own.
 func (s *Store) Schedule() *background.Schedule {
 	st, _ := s.get() // Vnode.Check reports an error
-	if st, ok := st.(interface{ Schedule() *background.Schedule }); ok {
+	if st, ok := st.(background.Scheduled); ok {
 		return st.Schedule()
 	}
 	return nil

@@ -1,0 +1,23 @@
+// Package optional names the optional methods that the host looks for in kv and in typed services, and that are not
+// for authors. Each implementation asserts its interface, so a changed method fails to compile instead of going unused.
+package optional
+
+import "github.com/ringcore/ringcore/vnodes"
+
+// Importer is a vnode that derives records, such as a change feed, from all writes. It is shown those
+// that bypass its commands before they are stored, and what it writes is stored with them.
+type Importer interface {
+	Importing(tx *vnodes.Tx, key []byte, r vnodes.Record) error
+}
+
+// Reviver is a Merger in which a deletion outweighs a restored value, although that has the newer stamp.
+type Reviver interface {
+	// Revived returns deleted, the result of that merge, with the content of restored.
+	Revived(deleted, restored vnodes.Record) vnodes.Record
+}
+
+// MethodChecker is a vnode whose declared methods are checked before the node starts.
+type MethodChecker interface{ CheckMethods() error }
+
+// TypeDoubter is a vnode that warns of the types whose values may not read back as they were written.
+type TypeDoubter interface{ DoubtfulTypes() []vnodes.Warning }
