@@ -27,8 +27,8 @@ const (
 // Bucket is a token bucket that is charged afterwards, because the size of a command's writes is unknown until it has
 // run. The zero value admits at once. It is not safe for concurrent use.
 type Bucket struct {
-	debt float64 // in bytes, at the time at
-	loan float64 // see Lend
+	debt Debt // at the time at
+	loan Debt // see Lend
 	at   time.Time
 }
 
@@ -44,15 +44,14 @@ func (b *Bucket) Wait(rate Rate, now time.Time) time.Duration {
 	if rate <= 0 {
 		return Recheck
 	}
-	earned := float64(rate) * elapsed.Seconds()
-	repaid := min(b.loan, earned/2)
-	b.loan -= repaid
-	b.debt = max(b.debt-(earned-repaid), -float64(rate)*burst.Seconds())
+	instalment := min(b.loan, rate.earns(elapsed)/2)
+	b.loan -= instalment
+	b.debt += instalment
+	b.debt.Repay(rate, elapsed, burst)
 	if b.debt <= 0 {
 		return 0
 	}
-	seconds := min(b.debt/float64(rate), Recheck.Seconds())
-	return max(time.Duration(seconds*float64(time.Second)), time.Millisecond)
+	return max(min(rate.TimeFor(b.debt), Recheck), time.Millisecond)
 }
 
 // largeWrite is the cost from which one write could use up seconds of a rate.
@@ -62,11 +61,11 @@ const largeWrite = 64 << 10
 // or large writes would not be paced.
 func (b *Bucket) Lend(cost int) {
 	if cost >= largeWrite && b.loan == 0 {
-		b.loan = float64(cost)
+		b.loan = Debt(cost)
 		return
 	}
 	b.Charge(cost)
 }
 
 // Charge adds the cost of a write.
-func (b *Bucket) Charge(cost int) { b.debt += float64(cost) }
+func (b *Bucket) Charge(cost int) { b.debt += Debt(cost) }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/internal/pressure"
 	"github.com/ringcore/ringcore/vnodes/internal/background"
 	"github.com/ringcore/ringcore/vnodes/storage/internal/bolt"
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
@@ -184,7 +185,7 @@ func (p *scrubLimiter) wait(n int) error {
 	p.done += int64(n)
 	p.disk.scrubs.bytes.Add(int64(n))
 	p.y.yield(n)
-	due := time.Duration(float64(p.done) / float64(p.disk.opts.ScrubBytes) * float64(time.Second))
+	due := pressure.Rate(p.disk.opts.ScrubBytes).TimeFor(pressure.Debt(p.done))
 	if ahead := due - time.Since(p.began); ahead > 10*time.Millisecond && !system.Sleep(p.disk.ctx, ahead) {
 		return errStopped
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/internal/pressure"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
@@ -149,8 +150,8 @@ func (b *Pacer) SealInTurn(ctx context.Context, most time.Duration) (unseal func
 type Throttle struct {
 	limit func() int64 // bytes per second; less than 1 for no limit
 
-	mu   sync.Mutex // held for arithmetic
-	debt float64    // bytes that have passed and are not paid for, at time at
+	mu   sync.Mutex    // held for arithmetic
+	debt pressure.Debt // at the time at
 	at   time.Time
 }
 
@@ -177,18 +178,18 @@ func (t *Throttle) Pass(ctx context.Context, n int) bool {
 
 // try lets n bytes pass at now, or says how long to wait.
 func (t *Throttle) try(n int, now time.Time) time.Duration {
-	limit := float64(t.limit())
+	limit := pressure.Rate(t.limit())
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if limit < 1 {
 		t.debt = 0
 		return 0
 	}
-	t.debt = max(0, t.debt-limit*now.Sub(t.at).Seconds())
+	t.debt.Repay(limit, now.Sub(t.at), 0)
 	t.at = now
 	if t.debt > 0 {
-		return max(time.Duration(t.debt/limit*float64(time.Second)), 1) // 0 would admit without charging
+		return max(limit.TimeFor(t.debt), 1) // 0 would admit without charging
 	}
-	t.debt = float64(n)
+	t.debt = pressure.Debt(n)
 	return 0
 }
