@@ -98,7 +98,7 @@ func (g *group) wakeFollowers(view coreView) {
 	case view.leading != g.view.leading:
 		follow.Of(g.v).WakeAll()
 	case view.commit > g.view.commit:
-		follow.Of(g.v).Committed(g.overlay.UpTo(view.commit)[len(g.overlay.UpTo(g.view.commit)):])
+		follow.Of(g.v).Committed(g.unapplied.overlay.UpTo(view.commit)[len(g.unapplied.overlay.UpTo(g.view.commit)):])
 	}
 }
 
@@ -112,10 +112,10 @@ func (g *group) send(to ring.NodeID, e consensus.Envelope, flags wire.Flags) {
 		answered := err == nil && f.Code == wire.OK && a.Parse(f.Body) == nil
 		g.advance(func() {
 			if err == nil && f.Code == wire.DiskFull {
-				g.refused(e.To, string(f.Body))
+				g.noRoom.note(e.To, string(f.Body), g.uptime())
 			}
 			if err == nil && f.Code == wire.Overload && len(e.Entries) > 0 {
-				g.noteLag(to)
+				g.lagging.note(to, g.uptime())
 			}
 			if answered {
 				g.received(to, &e, &a)
@@ -187,7 +187,7 @@ func (g *group) Handle(r *wire.Request) {
 	var change unsaved
 	now, ok := g.uptime(), false
 	g.advance(func() {
-		if hasData && g.backlog >= maxUnapplied && g.view.commit != g.view.applied {
+		if hasData && g.unapplied.backlog >= maxUnapplied && g.view.commit != g.view.applied {
 			return
 		}
 		if a, ok = g.core.Handle(q, now); ok {

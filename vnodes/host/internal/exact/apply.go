@@ -6,7 +6,6 @@ import (
 	"sync"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/pressure"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/consensus"
@@ -17,68 +16,19 @@ import (
 // applyAt is how many writes may wait for a tick before they are applied. Reads search them in turn.
 const applyAt = 96
 
-// unapplied holds the writes of the entries that the records do not hold durably yet.
-type unapplied struct {
-	overlay  slot.Overlay
-	backlog  int             // bytes in overlay
-	reported pressure.Logged // of backlog
-	applying uint64          // the index up to which a batch is on its way into the records; 0 for none
-	retryAt  uint64          // the index of the newest entry that was a retry
-	indexed  consensus.Mark  // the last entry that overlay has followed, if known
-	newest   uint64          // no write of the overlay has a later stamp
-}
-
 // index makes the overlay follow the log, in which entries have replaced all from an index on. mu is held.
 func (g *group) index(from uint64, entries []consensus.Entry) {
-	if i := g.indexed.Index - from; i < uint64(len(entries)) && entries[i].Term == g.indexed.Term {
-		from, entries = from+i+1, entries[i+1:] // the logs match up to there
+	if err := g.unapplied.follow(from, entries, g.Valve); err != nil {
+		g.Log.Error("log entry does not parse", "service", g.v.Service.Name, "partition", g.v.ID.Partition, "err", err)
 	}
-	g.indexed = consensus.Mark{}
-	if len(entries) > 0 {
-		g.indexed = consensus.Mark{Index: from + uint64(len(entries)) - 1, Term: entries[len(entries)-1].Term}
-	}
-	if kept := g.overlay.UpTo(from - 1); len(kept) < len(g.overlay) {
-		g.overlay = slices.Clip(kept)
-		g.backlog = kept.Size()
-	}
-	before := len(g.overlay)
-	for i := range entries {
-		o, writes, ok := parseOutcome(entries[i].Data)
-		if !ok {
-			continue
-		}
-		if o.retry {
-			g.retryAt = from + uint64(i)
-		}
-		newest, err := g.overlay.Add(from+uint64(i), writes)
-		g.newest = max(g.newest, newest)
-		if err != nil {
-			g.Log.Error("log entry does not parse", "service", g.v.Service.Name, "partition", g.v.ID.Partition, "err", err)
-		}
-	}
-	g.backlog += g.overlay[before:].Size()
-	g.Valve.SetLogged(&g.reported, g.backlog)
-	g.logged.Store(int32(len(g.overlay) + g.backlog/(maxUncommitted/applyAt)))
-}
-
-// trimOverlay drops the writes of applied entries. mu is held.
-func (g *group) trimOverlay() {
-	applied := g.overlay.UpTo(g.core.Applied().Index)
-	g.overlay = g.overlay[len(applied):]
-	g.backlog -= applied.Size()
-	g.Valve.SetLogged(&g.reported, g.backlog)
-	if len(g.overlay) == 0 {
-		g.overlay = nil
-	}
-	g.logged.Store(int32(len(g.overlay)))
 }
 
 // Unfinished reports whether the log has writes that the records lack.
-func (g *group) Unfinished() bool { return g.logged.Load() > 0 }
+func (g *group) Unfinished() bool { return g.unapplied.logged.Load() > 0 }
 
 // applyIfMany is apply if the overlay has grown long. Worker only.
 func (g *group) applyIfMany() {
-	if g.logged.Load() >= applyAt && g.v.Store.IsOpen() {
+	if g.unapplied.logged.Load() >= applyAt && g.v.Store.IsOpen() {
 		g.applyPromptly()
 	}
 }
@@ -112,7 +62,7 @@ func (g *group) apply() {
 		g.mu.Unlock()
 		return
 	}
-	batch := g.overlay.UpTo(commit.Index)
+	batch := g.unapplied.overlay.UpTo(commit.Index)
 	serves := g.view.leading != 0 && g.renewed.Load() == g.view.leading // the user's vnode has seen the log
 	g.applying = commit.Index
 	g.mu.Unlock()
@@ -176,7 +126,7 @@ func (g *group) endBatch(m consensus.Mark, err error) {
 			g.calls.add(&entries[i])
 		}
 		g.core.SetApplied(m.Index)
-		g.trimOverlay()
+		g.unapplied.trim(g.core.Applied().Index, g.Valve)
 	}
 }
 
@@ -193,7 +143,7 @@ func AwaitLogged(ctx context.Context, v *slot.Vnode) error {
 	last := g.core.Last().Index
 	g.mu.Unlock()
 	if err := g.await(ctx, func() bool {
-		return len(g.overlay) == 0 || g.overlay[0].Index > last || g.core.Self() == consensus.None
+		return len(g.unapplied.overlay) == 0 || g.unapplied.overlay[0].Index > last || g.core.Self() == consensus.None
 	}); err != nil {
 		return wire.Errorf(wire.Unavailable, "partition %d has undecided writes and no leader: %v", v.ID.Partition, err)
 	}
@@ -206,14 +156,14 @@ func AwaitLogged(ctx context.Context, v *slot.Vnode) error {
 func (g *group) keepsUpTo(index uint64) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return len(g.overlay.UpTo(index)) > 0
+	return len(g.unapplied.overlay.UpTo(index)) > 0
 }
 
 // UnappliedBefore lists the partitions whose logs have yet to apply an entry of time t or older.
 func (gs *Groups) UnappliedBefore(t uint64) (all []ring.Partition) {
 	for _, g := range gs.all() {
 		g.mu.Lock()
-		if len(g.overlay) > 0 && g.core.After(g.core.Applied().Index)[0].Time <= t {
+		if len(g.unapplied.overlay) > 0 && g.core.After(g.core.Applied().Index)[0].Time <= t {
 			all = append(all, g.v.ID.Partition)
 		}
 		g.mu.Unlock()
@@ -229,5 +179,5 @@ func LoggedRecord(v *slot.Vnode, key []byte) (vnodes.Record, bool) {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.overlay.Find(key)
+	return g.unapplied.overlay.Find(key)
 }

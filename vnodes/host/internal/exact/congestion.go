@@ -164,7 +164,7 @@ func (g *group) waitsForLink(to ring.NodeID, q *consensus.Request) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	voters := g.core.Config().Voters()
-	needsAll := slices.ContainsFunc(g.waiters, func(w waiter) bool { return w.logged && w.r.Call.Copies(voters) > ring.Majority(voters) })
-	stalled := g.uptime()-g.set.leaderSilence() > g.stallsAt()
+	needsAll := slices.ContainsFunc(g.waiters, func(w waiter) bool { return w.exceedsMajority(voters) })
+	stalled := g.uptime()-g.set.leaderSilence() > g.waiters.stallsAt()
 	return g.core.Ready() && !g.core.HandingOver() && !needsAll && !stalled && g.hasClearMajority()
 }

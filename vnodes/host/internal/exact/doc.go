@@ -4,9 +4,9 @@
 // A group is one slot's replica of the log, and implements slot.Log. [Groups] is what the groups of a node share.
 //
 //	requests.go   a leader runs a request on top of the log; another replica redirects it
-//	waiters.go    it proposes the writes, and holds the reply until they are committed
+//	waiters.go    it proposes the writes, and holds the reply until they are committed (waiterlist.go)
 //	advance.go    sends what the replica has to say, answers other replicas, and saves
-//	apply.go      committed writes go into the records in batches; until then they lie in an overlay
+//	apply.go      committed writes go into the records in batches; until then they lie in an overlay (unapplied.go)
 //	calls.go      the format of an entry, and the outcomes that are kept for retries
 //	logstore.go   one store for the logs of all groups
 //	ticks.go      when busy groups are ticked; idle.go lets the others sleep

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -190,15 +189,10 @@ func (g *group) takeOverRefused(term uint64, now time.Duration) {
 
 // leadershipChanged adds the waiters of a former leader to due. mu is held.
 func (g *group) leadershipChanged(due []waiter, now time.Duration) []waiter {
-	for _, w := range g.waiters {
-		w.code = w.unanswered(wire.NotLeader)
-		w.reply = nil
-		due = append(due, w)
-	}
-	g.waiters = nil
+	due = g.waiters.takeDeposed(due)
 	g.heard = now
 	g.lagging = nil
-	g.forgetMissed()
+	g.missed.forget(&g.set.missedBytes)
 	g.term.end()
 	switch handingOver := g.handOverAt > 0 && now < g.handOverAt+g.set.successorWait(); {
 	case g.core.Leads():

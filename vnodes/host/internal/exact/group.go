@@ -23,6 +23,11 @@ const (
 // group runs a slot's consensus.Replica: it sends its requests, stores its state and applies its
 // entries. Responses and timers enter on any goroutine. Whatever writes to a store runs in the
 // vnode's worker.
+//
+// What can be kept without the replica is a part of its own, which is given the indexes and times that it needs:
+// waiterList, unapplied, recentCalls, missed, diskRefusals and laggards. They have no locks, because they must
+// change in one step with the replica, under mu. Elections, hand-overs and ticks stay with the group: each of their
+// decisions reads the replica, the timers and the node's view of its peers together.
 type group struct {
 	// Fields that every entry needs come first, to share cache lines.
 	*env.Env
@@ -38,22 +43,22 @@ type group struct {
 	queued  atomic.Bool   // work is in the worker's inbox
 	leaving atomic.Bool   // the slot is about to move
 	inCalls atomic.Bool   // the worker runs deferred calls; see keepLead
-	logged  atomic.Int32  // about how many writes the log has and the records lack; 0 if none
 
 	mu        sync.Mutex // held for arithmetic only; core changes in advance
 	core      *consensus.Replica
-	view      coreView            // as of the last advance
-	waiters   []waiter            // by index
-	changed   chan struct{}       // closed when view changes; nil unless somebody waits
-	noRoom    map[int]diskRefusal // by member; usually nil
-	lagging   laggards            // usually nil
-	saving    int                 // saves that are not durable yet
-	holds     bool                // requests wait in the vnode for view to change
-	gathering bool                // new entries wait for save; see proposals
-	untidy    bool                // the log store has applied entries
-	gone      bool                // as the gate says
+	view      coreView // as of the last advance
+	waiters   waiterList
+	changed   chan struct{} // closed when view changes; nil unless somebody waits
+	noRoom    diskRefusals  // usually nil
+	lagging   laggards      // usually nil
+	saving    int           // saves that are not durable yet
+	holds     bool          // requests wait in the vnode for view to change
+	gathering bool          // new entries wait for save; see proposals
+	untidy    bool          // the log store has applied entries
+	gone      bool          // as the gate says
 	stopped   bool
-	unapplied
+	unapplied unapplied
+	applying  uint64 // the index up to which a batch is on its way into the records; 0 for none
 	timers
 	inherited consensus.Mark // the last entry when the user's vnode was replaced
 	inquiry   inquiry

@@ -147,7 +147,7 @@ func (g *group) awaitsMember() bool {
 			return true
 		}
 	}
-	return g.place(g.core.Self()) > 0 || g.awaitsRoom()
+	return g.place(g.core.Self()) > 0 || g.noRoom.inForce(g.uptime())
 }
 
 // conditions is what ticks read outside their groups.

@@ -2,6 +2,7 @@ package exact
 
 import (
 	"slices"
+	"sync/atomic"
 
 	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/vnodes"
@@ -30,31 +31,41 @@ func (g *group) compact(limit int, oldest uint64) {
 	base := g.core.Base()
 	entries := g.core.After(base.Index)
 	g.core.Compact(limit, oldest)
-	m := &g.missed
-	switch {
-	case !g.core.Outran():
-		g.forgetMissed()
+	if !g.core.Outran() {
+		g.missed.forget(&g.set.missedBytes)
 		return
-	case m.gaveUp:
+	}
+	g.missed.note(base, entries[:g.core.Base().Index-base.Index], &g.set.missedBytes)
+}
+
+// note adds the keys of the dropped entries, which follow base. total is the memory that all groups use for such keys.
+// If that grows too large it gives up all of its own, since only a complete list spares the scan.
+func (m *missed) note(base consensus.Mark, dropped []consensus.Entry, total *atomic.Int64) {
+	if m.gaveUp {
 		return
-	case m.keys == nil:
+	}
+	if m.keys == nil {
 		m.since = base
 		m.keys = &keySet{has: map[string]struct{}{}}
 	}
 	before := m.keys.bytes
-	eachKey(entries[:g.core.Base().Index-base.Index], m.keys.add)
-	if added := m.keys.bytes - before; added > 0 && g.set.missedBytes.Add(int64(added)) > min(maxMissedBytes, memory.Allowed()/missedShare) {
-		g.forgetMissed()
+	eachKey(dropped, m.keys.add)
+	if m.keys.bytes == before {
+		return
+	}
+	used := total.Add(int64(m.keys.bytes - before))
+	if used > min(maxMissedBytes, memory.Allowed()/missedShare) {
+		m.forget(total)
 		m.gaveUp = true
 	}
 }
 
-// forgetMissed frees the missed keys. mu is held.
-func (g *group) forgetMissed() {
-	if g.missed.keys != nil {
-		g.set.missedBytes.Add(-int64(g.missed.keys.bytes))
+// forget frees the keys, and takes their memory off total.
+func (m *missed) forget(total *atomic.Int64) {
+	if m.keys != nil {
+		total.Add(-int64(m.keys.bytes))
 	}
-	g.missed = missed{}
+	*m = missed{}
 }
 
 // keySet is distinct keys.
@@ -98,8 +109,8 @@ func (g *group) offerLog() *logOffer {
 		return nil
 	}
 	o, size := &logOffer{Last: g.core.Last()}, 0
-	for i := range g.overlay {
-		key := g.overlay[i].Key()
+	for i := range g.unapplied.overlay {
+		key := g.unapplied.overlay[i].Key()
 		size += missedKeyBytes + len(key)
 		if size > maxOfferBytes {
 			return nil

@@ -10,7 +10,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 )
 
-// A leader paces its commands to the disks of a majority; see slot.Vnode.allowedRate. A follower with a slower disk gets
+// A leader paces its commands to the disks of a majority; see writeRates in package slot. A follower with a slower disk gets
 // more entries than it can flush. The leader marks those with FlagBusy, and the follower takes them as bulk work. When
 // it refuses some, it gets only heartbeats for a while.
 
@@ -23,6 +23,14 @@ const (
 // laggards are the followers that have refused entries and have not caught up since, with the time of their last refusal.
 type laggards map[ring.NodeID]time.Duration
 
+// note records that a follower has refused entries with overload.
+func (l *laggards) note(node ring.NodeID, now time.Duration) {
+	if *l == nil {
+		*l = make(laggards)
+	}
+	(*l)[node] = now
+}
+
 // Replication implements slot.Log. It also keeps the followers from missing a leader whose commands all wait.
 func (g *group) Replication() (r slot.Replication) {
 	g.advanceIf(func() bool {
@@ -31,7 +39,7 @@ func (g *group) Replication() (r slot.Replication) {
 			return false
 		}
 		now := g.uptime()
-		r.Stalled = len(g.waiters) > 0 && g.waiters[0].index > g.view.commit && now > g.waiters[0].at+g.set.slowCommit()
+		r.Stalled = g.waiters.uncommittedSince(now-g.set.slowCommit(), g.view.commit)
 		c := g.core.Config()
 		for i, m := range c.Members[:c.Voters()] {
 			_, refused := g.lagging[m.Node]
@@ -95,16 +103,8 @@ func (g *group) commitsWithout(node ring.NodeID, share pressure.Rate) bool {
 			better++
 		}
 	}
-	stalled := g.uptime()-g.set.slowCommit() > g.stallsAt()
+	stalled := g.uptime()-g.set.slowCommit() > g.waiters.stallsAt()
 	return better >= ring.Majority(c.Voters()) && !stalled
-}
-
-// noteLag notes that a follower has refused entries with overload. mu is held.
-func (g *group) noteLag(node ring.NodeID) {
-	if g.lagging == nil {
-		g.lagging = make(laggards)
-	}
-	g.lagging[node] = g.uptime()
 }
 
 // takeEntries reports whether this follower's disk can take the entries in r. Worker only.
@@ -117,7 +117,7 @@ func (g *group) takeEntries(r *wire.Request) bool {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.backlog < maxUncommitted // an older leader does not slow down by itself
+	return g.unapplied.backlog < maxUncommitted // an older leader does not slow down by itself
 }
 
 // answersLate reports whether the leader may be silent only because this follower's busy disk has delayed its answer.

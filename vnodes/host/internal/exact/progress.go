@@ -10,7 +10,7 @@ import (
 func (g *group) Writes(key []byte) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	_, ok := g.overlay.Find(key)
+	_, ok := g.unapplied.overlay.Find(key)
 	return ok
 }
 
@@ -24,8 +24,8 @@ func (*Groups) Progress(v *slot.Vnode) slot.LogProgress {
 	defer g.mu.Unlock()
 	p.Last = g.core.Last().Index
 	p.Time = g.core.Applied().Time
-	if len(g.overlay) > 0 {
-		p.Unapplied = g.overlay[0].Index
+	if len(g.unapplied.overlay) > 0 {
+		p.Unapplied = g.unapplied.overlay[0].Index
 	}
 	p.Partial = g.core.NeedsSnapshot() || g.fetch.running
 	return p

@@ -68,29 +68,20 @@ func (g *group) admit(r *wire.Request, view *slot.View) readiness {
 	switch {
 	case !g.core.Ready(), g.core.HandingOver():
 		return readiness{do: holdIt}
-	case r.Op == wire.OpCommand && (g.holds || g.logFull()): // it must not overtake a command that is held
+	case r.Op == wire.OpCommand && (g.holds || g.unapplied.full(g.core.Commit().Index)): // it must not overtake a command that is held
 		return readiness{do: holdIt}
 	case r.Op == wire.OpRead && g.inheritsUncommitted():
 		return readiness{do: holdIt}
 	}
 	if r.Op != wire.OpCommand {
-		*view = slot.View{Overlay: g.overlay.UpTo(commit.Index), Mark: commit}
+		*view = slot.View{Overlay: g.unapplied.overlay.UpTo(commit.Index), Mark: commit}
 		return readiness{}
 	}
-	*view = slot.View{Overlay: g.overlay, Mark: g.core.Last(), Newest: g.newest, NoRoom: g.majorityLacksRoom()}
+	*view = slot.View{Overlay: g.unapplied.overlay, Mark: g.core.Last(), Newest: g.unapplied.newest, NoRoom: g.majorityLacksRoom()}
 	if a := g.checkRepeat(r); a.do != runIt {
 		return a
 	}
 	return g.checkLinks(r)
-}
-
-// logFull reports whether too many entries wait to be committed or applied. mu is held.
-func (g *group) logFull() bool {
-	if g.backlog <= maxUncommitted {
-		return false
-	}
-	uncommitted := g.overlay[len(g.overlay.UpTo(g.core.Commit().Index)):]
-	return g.backlog > maxUnapplied/2 || uncommitted.Size() > maxUncommitted
 }
 
 // run runs a request that the leader of term has admitted. Worker only.
@@ -159,7 +150,7 @@ func (g *group) redirect(r *wire.Request) readiness {
 // checkRepeat is admit for a command that may have run before. mu is held.
 func (g *group) checkRepeat(r *wire.Request) readiness {
 	id, applied := r.Call.ID, g.core.Applied().Index
-	if id == 0 || r.Call.Age == 0 && g.retryAt <= applied && !g.calls.retried(id) {
+	if id == 0 || r.Call.Age == 0 && g.unapplied.retryAt <= applied && !g.calls.retried(id) {
 		return readiness{}
 	}
 	first, found := outcome{}, false
@@ -175,7 +166,7 @@ func (g *group) checkRepeat(r *wire.Request) readiness {
 	switch {
 	case found:
 		g.set.counts.repeated.Add(1)
-		g.waiters = append(g.waiters, waiter{r: r, code: first.code, reply: first.reply, index: g.core.Last().Index, logged: true})
+		g.waiters.add(&waiter{r: r, code: first.code, reply: first.reply, index: g.core.Last().Index, logged: true})
 		return readiness{do: repeatIt}
 	case r.Call.Age == 0, g.wouldRemember(time.Since(r.FirstSent)) && !g.v.MayHaveBypassedLog(r):
 		return readiness{}
@@ -254,9 +245,9 @@ func (g *group) readView(view *slot.View, arrived time.Time) (ok, renews bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	view.Mark = g.core.Commit()
-	view.Overlay = g.overlay.UpTo(view.Mark.Index)
+	view.Overlay = g.unapplied.overlay.UpTo(view.Mark.Index)
 	if !g.core.Ready() {
-		view.Uncommitted = g.overlay[len(view.Overlay):]
+		view.Uncommitted = g.unapplied.overlay[len(view.Overlay):]
 	}
 	if view.Stale || !g.core.Ready() || g.renewed.Load() != g.view.leading || g.inheritsUncommitted() {
 		return view.Stale, false

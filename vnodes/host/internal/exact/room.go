@@ -19,19 +19,20 @@ type diskRefusal struct {
 	text string
 }
 
-// refused notes a member's refusal. mu is held.
-func (g *group) refused(member int, text string) {
-	if g.noRoom == nil {
-		g.noRoom = make(map[int]diskRefusal)
+// diskRefusals is the last refusal of each follower, by member.
+type diskRefusals map[int]diskRefusal
+
+func (d *diskRefusals) note(member int, text string, now time.Duration) {
+	if *d == nil {
+		*d = make(diskRefusals)
 	}
-	g.noRoom[member] = diskRefusal{g.uptime(), text}
+	(*d)[member] = diskRefusal{now, text}
 }
 
-// awaitsRoom reports whether a refusal still counts. The leader then sends a heartbeat each second, whose answer may
-// end that. mu is held.
-func (g *group) awaitsRoom() bool {
-	for _, x := range g.noRoom {
-		if g.uptime() < x.at+refusalLasts {
+// inForce reports whether a refusal still counts. The leader then sends a heartbeat each second, whose answer may end that.
+func (d *diskRefusals) inForce(now time.Duration) bool {
+	for _, x := range *d {
+		if now < x.at+refusalLasts {
 			return true
 		}
 	}

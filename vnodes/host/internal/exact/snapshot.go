@@ -296,7 +296,7 @@ func (g *group) restore(b *barrier, err error) {
 		if restored {
 			g.calls = recentCalls(b.Calls)
 			g.fetch.filled = b.Mark
-			g.trimOverlay()
+			g.unapplied.trim(g.core.Applied().Index, g.Valve)
 			g.set.counts.snapshots.Add(1)
 		}
 		return restored

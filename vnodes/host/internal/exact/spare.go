@@ -25,7 +25,7 @@ func (s *spareChoice) measured(member int, trip time.Duration) {
 // pickSpare returns the spare follower until the next tick, or None. mu is held.
 func (g *group) pickSpare(now time.Duration) int {
 	c, s, last := g.core.Config(), &g.spare, g.core.Last().Index
-	busy, stalled := last > s.previous+1, now >= g.stallsAt()
+	busy, stalled := last > s.previous+1, now >= g.waiters.stallsAt()
 	s.previous = last
 	if !busy || stalled || now < s.after || c.Voters() < 3 || g.Config.Off.Has(fastpath.SpareFollower) {
 		return consensus.None

@@ -29,6 +29,6 @@ func (g *group) Leading(view *slot.View) context.Context {
 	if g.term.ctx == nil {
 		g.term.ctx, g.term.cancel = context.WithCancel(g.Ctx)
 	}
-	*view = slot.View{Overlay: g.overlay, Mark: g.core.Last(), Newest: g.newest}
+	*view = slot.View{Overlay: g.unapplied.overlay, Mark: g.core.Last(), Newest: g.unapplied.newest}
 	return g.term.ctx
 }

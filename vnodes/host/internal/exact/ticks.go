@@ -53,7 +53,7 @@ func (g *group) urgentAt(now time.Duration) time.Duration {
 			return 0
 		}
 	}
-	return g.stallsAt()
+	return g.waiters.stallsAt()
 }
 
 // period is the time between two turns of a busy group.

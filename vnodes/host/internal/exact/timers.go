@@ -57,10 +57,10 @@ func (g *group) tick() {
 	g.advance(func() {
 		now := g.uptime()
 		g.tickCore(now)
-		late = g.takeLate()
+		late = g.waiters.takeLate(g.view.commit)
 		holds = g.holds
 		unapplied = g.view.commit > g.view.applied && g.applyDue(now)
-		short = g.backlog <= tickBacklog
+		short = g.unapplied.backlog <= tickBacklog
 	})
 	for _, w := range late {
 		g.Fail(w.r, w.unanswered(wire.Deadline), "no majority of the replicas answered in time")
@@ -124,7 +124,7 @@ func (g *group) applyDue(now time.Duration) bool {
 
 // tickLeader retries followers and hands over to a better leader. mu is held.
 func (g *group) tickLeader(now time.Duration) {
-	if g.awaitsRoom() {
+	if g.noRoom.inForce(now) {
 		g.core.Confirm(now - time.Second)
 	}
 	c := g.core.Config()

@@ -2,7 +2,6 @@ package exact
 
 import (
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
@@ -11,25 +10,6 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 )
-
-// waiter is a leader's reply that may not be sent yet.
-type waiter struct {
-	r     *wire.Request
-	code  wire.Code
-	reply []byte
-
-	index  uint64        // it depends on the entries up to this one
-	logged bool          // one of those is its own; else it needs the leader to be confirmed
-	at     time.Duration // when it ran
-}
-
-// unanswered is the code for a waiter that is given up: Maybe if it may take effect, else code.
-func (w *waiter) unanswered(code wire.Code) wire.Code {
-	if w.logged {
-		return wire.Maybe
-	}
-	return code
-}
 
 // finish queues the reply to a request that has run in term. It first proposes an entry of time t,
 // if there is data or the log has not reached t. Worker only.
@@ -74,22 +54,10 @@ func (g *group) enqueue(w *waiter, t uint64, data []byte) {
 		g.set.counts.leaseMisses.Add(1)
 		g.core.Confirm(w.at)
 	}
-	if voters := g.core.Config().Voters(); w.logged && w.r.Call.Copies(voters) > ring.Majority(voters) {
+	if w.exceedsMajority(g.core.Config().Voters()) {
 		g.needAll()
 	}
-	at := len(g.waiters)
-	for at > 0 && g.waiters[at-1].index > w.index { // a read does not wait for later writes
-		at--
-	}
-	g.waiters = slices.Insert(g.waiters, at, *w)
-}
-
-// stallsAt returns when the first waiter has waited for a tick; inTurn if there is none. mu is held.
-func (g *group) stallsAt() time.Duration {
-	if len(g.waiters) == 0 {
-		return inTurn
-	}
-	return g.waiters[0].at + busyTick
+	g.waiters.add(w)
 }
 
 // takeDue moves the waiters that can be answered to due. mu is held.
@@ -97,17 +65,7 @@ func (g *group) takeDue(due []waiter) []waiter {
 	if len(g.waiters) == 0 || !g.core.Leads() || g.core.Hard().Term != g.view.leading {
 		return due
 	}
-	commit, kept, i := g.core.Commit().Index, 0, 0
-	for ; i < len(g.waiters) && g.waiters[i].index <= commit; i++ {
-		if w := &g.waiters[i]; g.answerable(w) {
-			due = append(due, *w)
-		} else {
-			g.waiters[kept] = *w
-			kept++
-		}
-	}
-	g.waiters = slices.Delete(g.waiters, kept, i)
-	return due
+	return g.waiters.takeCommitted(due, g.core.Commit().Index, g.answerable)
 }
 
 // answerable reports whether a waiter whose entries are committed can be answered. mu is held.
@@ -125,7 +83,7 @@ func (g *group) answerable(w *waiter) bool {
 		return true
 	}
 	stored, why := g.core.Copies(w.index), g.lacksRoom(need, idleTick)
-	if up, _ := g.reachable(); stored < need && up >= need && why == "" && !g.v.Late(w.r) {
+	if up, _ := g.reachable(); stored < need && up >= need && why == "" && !slot.Late(w.r) {
 		return false
 	}
 	if stored < need {
@@ -133,18 +91,6 @@ func (g *group) answerable(w *waiter) bool {
 		w.reply = fmt.Appendf(nil, "w=%d not met: reached %d of %d (%d slots)%s", need, stored, need, voters, why)
 	}
 	return true
-}
-
-// takeLate removes the waiters whose deadline has passed without a majority's answer. mu is held.
-func (g *group) takeLate() (late []waiter) {
-	g.waiters = slices.DeleteFunc(g.waiters, func(w waiter) bool {
-		if w.logged && w.index <= g.view.commit || !g.v.Late(w.r) {
-			return false
-		}
-		late = append(late, w)
-		return true
-	})
-	return late
 }
 
 // proposals holds back the new entries of leaders while a connection's requests are being read. The

@@ -127,7 +127,7 @@ func (x *running) givenUp() bool {
 	switch {
 	case forCalls(r): // deferred calls run once however often they are tried
 		return false
-	case x.v.Late(r):
+	case Late(r):
 		return true
 	case r.Caller == nil || !r.Caller.Forsaken():
 		return false
@@ -160,7 +160,7 @@ func (x *running) call(key, cmd []byte) ([]byte, error) {
 	if v.Service.Buckets != nil && schema.Migrates(cmd) {
 		x.tx.purpose = migrating
 	}
-	if v.borrowed || v.Service.Prompt != nil && v.Service.Promptly(cmd) {
+	if v.inbox.borrowed || v.Service.Prompt != nil && v.Service.Promptly(cmd) {
 		return x.tx.trust(cmd, v.User(), callCommand)
 	}
 	return x.tx.contain(contain.Call{Kind: contain.Command, Body: cmd, Observer: x}, v.User(), callCommand)

@@ -164,7 +164,7 @@ func (n *nested) Term() uint64 {
 }
 
 func (n *nested) Full() bool {
-	return n.x.v.endsStep(n.written) || n.spoiled || n.written > maxBatchWrites || n.x.v.Paused()
+	return n.x.v.rates.endsStep(n.written) || n.spoiled || n.written > maxBatchWrites || n.x.v.Paused()
 }
 
 func (n *nested) Run(c *calls.Call) (failed, fatal error) {
@@ -192,8 +192,8 @@ func (n *nested) run(c *calls.Call, trace *wire.Trace) (failed, fatal error) {
 	}
 	t.user(c.Bucket, c.Key)
 	t.handle.Call().Deferred = true
-	v.inOwn.Store(true)
-	defer v.endOwn()
+	v.inbox.progress.beginOwn()
+	defer v.inbox.progress.endOwn()
 	n.reply, failed = t.runDeferred(c)
 	parent.room = t.room
 	if f := t.handler.failure; f != nil {

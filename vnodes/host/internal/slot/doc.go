@@ -11,13 +11,15 @@
 // It starts at its first use, and opens its [Store] only when a record is needed. A request takes this way:
 //
 //	vnode.go      Dispatch: run it here and now (prompt.go, query.go), or queue it for the worker
+//	inbox.go      whether it may wait for the turn; queue.go has the order, and progress.go finds a stuck worker
 //	facts.go      the gate and the other facts go to admission.Decide
 //	requests.go   by its verdict the request is served, held (held.go) or refused
+//	pressure.go   a write waits while a disk is behind (pressure_queues.go, pressure_rate.go)
 //	log.go        an exact one goes to the slot's [Log], which has it run and stores its writes
 //	command.go    any other command runs, hands out its effect, and is appended
 //	merge.go      an effect is merged; Append is the only way in which the records of a serving slot change
 //	standby.go    an import is merged
-//	deferred.go   timers and messages run as parts of a command, in short turns (pace.go, lull.go)
+//	deferred.go   timers and messages run as parts of a command, in short turns (pace.go, pace_line.go, lull.go)
 //	tx.go         the user's code reads and writes through a txn, which hides the toolkit's records (hidden.go)
 //
 // # Features

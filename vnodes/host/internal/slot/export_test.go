@@ -29,8 +29,8 @@ func (t *Table) Mutex() *sync.Mutex { return &t.mu }
 func (t *Table) Stopping() bool     { return t.stopping.Load() }
 
 func (v *Vnode) InboxLen() int                 { return v.inbox.len() }
-func (v *Vnode) Turns() uint32                 { return v.turns.Load() }
-func (v *Vnode) Queued() int32                 { return v.queued.Load() }
+func (v *Vnode) Turns() uint32                 { return v.inbox.progress.turns.Load() }
+func (v *Vnode) Queued() int32                 { return v.inbox.outstanding() }
 func (v *Vnode) Outdated() bool                { return v.outdated() }
 func (v *Vnode) Promptly(r *wire.Request) bool { return v.promptly(r) }
 func (v *Vnode) RetractNothing()               { (&running{v: v}).Retract() }

@@ -8,71 +8,66 @@ import (
 
 const heldMax = 4096 // requests held while a switch lasts; more are answered OVERLOAD
 
-// heldRequests is the requests that wait for another verdict. Worker only.
+// heldRequests is the requests that wait for another verdict, in their order. That verdict may never come, so one timer
+// follows the earliest deadline. Worker only.
 type heldRequests struct {
+	wake func() // has the worker call dropLate; it runs on the timer's goroutine
+
 	requests []*wire.Request
-	timer    *time.Timer // wakes the worker at their first deadline
-	wakes    time.Time   // when the timer fires; zero if it is not set
+	timer    *time.Timer
+	wakes    time.Time // when the timer fires; zero if it is not set
 }
 
-// Hold keeps r until the gate changes or r's deadline passes. Worker only.
-func (v *Vnode) Hold(r *wire.Request) {
-	if len(v.held.requests) >= heldMax {
-		v.env.Fail(r, wire.Overload, "too many requests wait for the partition to move")
-		return
+// add keeps r; false if too many are held.
+func (h *heldRequests) add(r *wire.Request) bool {
+	if len(h.requests) >= heldMax {
+		return false
 	}
-	v.held.requests = append(v.held.requests, r)
-	v.wakeAt(r.Deadline)
+	h.requests = append(h.requests, r)
+	h.wakeBy(r.Deadline)
+	return true
 }
 
-// wakeAt has the worker look at what it holds at t, if that is not zero. Worker only.
-func (v *Vnode) wakeAt(t time.Time) {
-	if t.IsZero() || !v.held.wakes.IsZero() && !t.Before(v.held.wakes) {
+// wakeBy has the timer fire no later than t, if that is not zero.
+func (h *heldRequests) wakeBy(t time.Time) {
+	soonEnough := !h.wakes.IsZero() && !t.Before(h.wakes)
+	if t.IsZero() || soonEnough {
 		return
 	}
-	v.held.wakes = t
+	h.wakes = t
 	wait := max(time.Until(t), time.Millisecond)
-	if v.held.timer == nil {
-		v.held.timer = time.AfterFunc(wait, func() { v.Post((*Vnode).failOverdue) })
+	if h.timer == nil {
+		h.timer = time.AfterFunc(wait, h.wake)
 		return
 	}
-	v.held.timer.Reset(wait)
+	h.timer.Reset(wait)
 }
 
-// failOverdue answers the held requests whose deadline has passed. Worker only.
-func (v *Vnode) failOverdue() {
-	held := v.held.requests
-	v.held.requests = nil
-	v.held.wakes = time.Time{}
-	for _, r := range held {
-		if v.Late(r) {
-			v.env.Fail(r, wire.Deadline, "the partition was about to move or had no leader, and the deadline passed")
+func (h *heldRequests) takeAll() []*wire.Request {
+	all := h.requests
+	h.requests = nil
+	return all
+}
+
+// dropLate hands the requests whose deadline has passed to fail, and sets the timer for the others.
+func (h *heldRequests) dropLate(fail func(*wire.Request)) {
+	h.wakes = time.Time{}
+	for _, r := range h.takeAll() {
+		if Late(r) {
+			fail(r)
 			continue
 		}
-		v.held.requests = append(v.held.requests, r)
-		v.wakeAt(r.Deadline)
+		h.add(r)
 	}
+}
+
+// stop ends the timer, and returns what was held.
+func (h *heldRequests) stop() []*wire.Request {
+	if h.timer != nil {
+		h.timer.Stop()
+	}
+	return h.takeAll()
 }
 
 // Late reports whether r's deadline has passed, by the monotonic clock.
-func (v *Vnode) Late(r *wire.Request) bool {
-	return !r.Deadline.IsZero() && time.Until(r.Deadline) <= 0
-}
-
-// answerHeld refuses what is held: the worker ends.
-func (v *Vnode) answerHeld() {
-	if v.held.timer != nil {
-		v.held.timer.Stop()
-	}
-	for _, r := range v.held.requests {
-		v.env.Fail(r, wire.ShuttingDown, "the node is stopping")
-	}
-	v.held.requests = nil
-}
-
-// RetryHeld gives held requests another try. Worker only.
-func (v *Vnode) RetryHeld() {
-	held := v.held.requests
-	v.held.requests = nil
-	v.handleFirst(held)
-}
+func Late(r *wire.Request) bool { return !r.Deadline.IsZero() && time.Until(r.Deadline) <= 0 }

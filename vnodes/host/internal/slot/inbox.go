@@ -2,57 +2,136 @@ package slot
 
 import (
 	"sync"
+	"sync/atomic"
 
-	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/system"
 )
 
-const (
-	inboxSize = 1024 // messages that wait for one vnode; beyond that requests are answered OVERLOAD
-	inboxKept = 64   // capacity kept by an empty inbox
-)
+// inboxSize is how many messages may wait for one vnode before requests are refused.
+const inboxSize = 1024
 
-// message is a request, or something to do in the worker between requests.
-type message struct {
-	req *wire.Request
-	do  func(*Vnode)
-}
-
-// inbox is a worker's FIFO queue. Adding never blocks. Unlike a channel it grows on demand,
-// because most of a node's vnodes are idle.
+// inbox has a vnode's messages run one at a time, and decides which requests may wait for that. It does not know what a
+// message does.
+//
+// A message runs in the turn, which is a lock. Usually the worker's goroutine takes it, in run. Waking that goroutine
+// costs more than a short command does, so a caller may borrow the turn instead, but only while no message is
+// outstanding: otherwise it would overtake one.
+//
+// Adding never blocks, because the caller may be the reader of a connection that all partitions share. So a request that
+// would wait for long is refused, in admit. The vnode's own work is not, since nobody would send it again.
 type inbox struct {
-	mu     sync.Mutex // held for a few instructions
-	more   sync.Cond  // something has come, or it was closed
-	list   []message
-	next   int // of list, what is taken next
-	closed bool
+	progress progress
+	pending  atomic.Int32 // see outstanding
 
+	turn     system.LongLock
+	borrowed bool // the turn is held by another goroutine than the worker; under turn
+	ended    bool // the last turn has begun; under turn
+
+	mu        sync.Mutex // guards the rest; held for a few instructions
+	more      sync.Cond  // something has come, or it was closed
+	queue     messageQueue
+	closed    bool
 	attended  bool   // a goroutine takes the messages
 	dismissed bool   // it is to end if none has come
 	attend    func() // starts one
 }
 
-// newInbox returns an inbox whose first goroutine the caller starts.
-func newInbox(attend func()) *inbox {
-	b := &inbox{attended: true, attend: attend}
+// entry says whether an inbox has taken a message, or why not.
+type entry uint8
+
+const (
+	entered entry = iota
+	inboxFull
+	inboxStuck
+	inboxClosed
+)
+
+// init prepares an inbox, whose first goroutine the caller starts. attend starts the later ones. Each calls run.
+func (b *inbox) init(attend func()) {
+	b.attended = true
+	b.attend = attend
 	b.more.L = &b.mu
-	return b
 }
 
-// add adds m, unless there are most messages already; false also if the inbox is closed.
-func (b *inbox) add(m message, most int) (ok, closed bool) {
+// offer adds m unless admit refuses it.
+func (b *inbox) offer(m message) entry {
+	b.pending.Add(1) // first, so that no borrower overtakes it
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.closed || len(b.list)-b.next >= most {
-		return false, b.closed
+	if refusal := b.admit(m); refusal != entered {
+		b.pending.Add(-1)
+		return refusal
 	}
-	if len(b.list) == cap(b.list) && b.next > len(b.list)/2 {
-		b.list = append(b.list[:0], b.list[b.next:]...)
-		clear(b.list[len(b.list):cap(b.list)])
-		b.next = 0
-	}
-	b.list = append(b.list, m)
+	b.queue.push(m)
 	b.notify()
-	return true, false
+	return entered
+}
+
+// admit is the rule for what may wait. mu is held.
+func (b *inbox) admit(m message) entry {
+	switch {
+	case b.closed:
+		return inboxClosed
+	case m.do != nil:
+		return entered
+	case b.progress.busy():
+		return inboxStuck
+	case b.queue.len() >= inboxSize:
+		return inboxFull
+	}
+	return entered
+}
+
+// overloaded reports whether requests are refused for the load at present.
+func (b *inbox) overloaded() bool { return b.progress.busy() || b.len() >= inboxSize }
+
+// outstanding counts the messages that wait, and the one that the worker runs. Unlike len it takes no lock.
+func (b *inbox) outstanding() int32 { return b.pending.Load() }
+
+// run has each message handled in a turn, until the inbox is empty, and closed or its goroutine dismissed.
+func (b *inbox) run(handle func(message)) (closed bool) {
+	for {
+		m, ok, closed := b.take()
+		if !ok {
+			return closed
+		}
+		b.turn.Lock()
+		b.progress.note()
+		handle(m)
+		b.pending.Add(-1)
+		b.turn.Unlock()
+	}
+}
+
+// borrowTurn runs fn on the calling goroutine if the worker is idle, and reports whether it did.
+func (b *inbox) borrowTurn(fn func()) bool {
+	if !b.turn.TryLock() {
+		return false
+	}
+	defer b.turn.Unlock()
+	if b.outstanding() != 0 || b.ended {
+		return false
+	}
+	b.progress.note()
+	b.borrowed = true
+	fn()
+	b.borrowed = false
+	return true
+}
+
+// firstTurn runs fn in a turn. The worker calls it before it takes any message.
+func (b *inbox) firstTurn(fn func()) {
+	b.turn.Lock()
+	defer b.turn.Unlock()
+	fn()
+}
+
+// lastTurn runs fn in a turn, after which none can be borrowed.
+func (b *inbox) lastTurn(fn func()) {
+	b.turn.Lock()
+	defer b.turn.Unlock()
+	b.ended = true
+	fn()
 }
 
 // notify wakes the inbox's goroutine, or starts one. mu is held.
@@ -78,7 +157,7 @@ func (b *inbox) dismiss() {
 func (b *inbox) take() (m message, ok, closed bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for b.next == len(b.list) {
+	for b.queue.len() == 0 {
 		if b.closed {
 			return m, false, true
 		}
@@ -88,24 +167,14 @@ func (b *inbox) take() (m message, ok, closed bool) {
 		}
 		b.more.Wait()
 	}
-	m = b.list[b.next]
-	b.list[b.next] = message{}
-	b.next++
-	if b.next == len(b.list) {
-		b.list = b.list[:0]
-		b.next = 0
-		if cap(b.list) > inboxKept {
-			b.list = nil
-		}
-	}
-	return m, true, false
+	return b.queue.pop(), true, false
 }
 
 // len is how many messages wait.
 func (b *inbox) len() int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return len(b.list) - b.next
+	return b.queue.len()
 }
 
 // close lets nothing more come. It may be called twice.

@@ -47,8 +47,8 @@ func (v *Vnode) lead() error {
 	v.served = true
 	v.queries.lock()
 	defer v.queries.unlock()
-	v.inOwn.Store(true)
-	defer v.endOwn()
+	v.inbox.progress.beginOwn()
+	defer v.inbox.progress.endOwn()
 	tx.user("", nil)
 	_, err := tx.contain(contain.Call{Kind: contain.Hook, Body: []byte("Lead")}, v.User(), func(user vnodes.Vnode, tx *vnodes.Tx, _ []byte) ([]byte, error) {
 		return nil, user.(vnodes.Leader).Lead(ctx, tx)

@@ -28,7 +28,7 @@ type lull struct {
 
 // AskForLull has the vnodes with slow deferred calls rest for d from now, or until EndLull with the same asker.
 func (t *Table) AskForLull(asker any, d time.Duration) {
-	l := &t.spanHold.lull
+	l := &t.lull
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.asked == nil {
@@ -40,7 +40,7 @@ func (t *Table) AskForLull(asker any, d time.Duration) {
 
 // EndLull takes AskForLull back.
 func (t *Table) EndLull(asker any) {
-	l := &t.spanHold.lull
+	l := &t.lull
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	delete(l.asked, asker)
@@ -69,7 +69,7 @@ func (p *pace) noteTurn(took time.Duration) {
 // Rest returns for how much longer the vnode begins no deferred call, unless the lull ends before.
 func (v *Vnode) Rest() time.Duration {
 	left := timeUntil(&v.pace.restUntil)
-	if left == 0 || !v.table.spanHold.lull.lasts() {
+	if left == 0 || !v.table.lull.lasts() {
 		return 0
 	}
 	return left

@@ -1,8 +1,6 @@
 package slot
 
 import (
-	"cmp"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -29,27 +27,14 @@ const (
 	backlogTime = time.Second
 )
 
-// pace is the state of a vnode's turns.
+// pace is the state of the step or delivery that a vnode runs.
 type pace struct {
 	began     atomic.Pointer[time.Time] // of the step or delivery that is running; nil between them
 	restUntil atomic.Pointer[time.Time] // see Rest
 
 	// The rest is worker only.
-	skipping     bool          // the step or delivery that is running begins no call
-	overdue      bool          // the delivery that is being handled has waited for lineTime
-	messagesLeft bool          // the turn of the last delivery has ended before its batch
-	spent        time.Duration // on deliveries, since they last yielded
-	yielding     bool          // deliveries wait until the worker gets to resumeDeliveries
-	yielded      time.Time     // when that last began
-	line         []inLine
-	served       map[messages.Source]time.Time // when each sender last had a turn, during this backlog
-}
-
-// inLine is a delivery that waits for a turn.
-type inLine struct {
-	r     *wire.Request
-	from  messages.Source
-	since time.Time
+	skipping     bool // the step or delivery that is running begins no call
+	messagesLeft bool // the turn of the last delivery has ended before its batch
 }
 
 // sourceOf returns the sender of a delivery; false for any other request.
@@ -63,23 +48,13 @@ func sourceOf(r *wire.Request) (messages.Source, bool) {
 // RunsCalls reports whether r is a step, a delivery or another command for deferred calls.
 func RunsCalls(r *wire.Request) bool { return forCalls(r) }
 
-// waitsForTurn reports whether r must get in line. Worker only.
-func (v *Vnode) waitsForTurn(r *wire.Request) bool {
-	if !v.pace.yielding {
-		return false
-	}
-	_, delivers := sourceOf(r)
-	return delivers
-}
-
 // lineUp keeps a delivery for resumeDeliveries. Worker only.
 func (v *Vnode) lineUp(r *wire.Request) {
-	if len(v.pace.line) >= heldMax {
-		v.env.Fail(r, wire.Overload, "too many deliveries wait for the partition")
-		return
-	}
 	from, _ := sourceOf(r)
-	v.pace.line = append(v.pace.line, inLine{r, from, time.Now()})
+	added := v.deliveries.add(r, from)
+	if !added {
+		v.env.Fail(r, wire.Overload, "too many deliveries wait for the partition")
+	}
 }
 
 // runInTurn is runForCalls, and keeps account of its time.
@@ -100,9 +75,9 @@ func (x *running) runInTurn() error {
 	took := time.Since(began)
 	p.noteTurn(took)
 	if delivers {
-		v.charge(from, took)
+		v.deliveries.charge(from, took)
 	}
-	interrupted := err == nil && p.messagesLeft && p.yielding
+	interrupted := err == nil && p.messagesLeft && v.deliveries.yielding
 	if interrupted && maySplit(x.r, firstTurn) {
 		x.split = true
 		v.lineUp(splitOff(x.r, firstTurn))
@@ -112,8 +87,8 @@ func (x *running) runInTurn() error {
 
 // skipsDelivery reports whether the delivery that is about to run only gets its receipt. Worker only.
 func (v *Vnode) skipsDelivery() bool {
-	backlog := time.Since(v.pace.yielded) < backlogTime
-	return v.pace.overdue || backlog && !v.May(admission.Backlog) || v.beingRestored()
+	backlogHeld := v.deliveries.hasBacklog() && !v.May(admission.Backlog)
+	return v.deliveries.overdue || backlogHeld || v.beingRestored()
 }
 
 // Yields implements calls.Runner.
@@ -122,54 +97,8 @@ func (n *nested) Yields(spent time.Duration) bool {
 	if v.pace.skipping {
 		return true
 	}
-	return spent > shortTurn && (v.queued.Load() > 1 || len(v.pace.line) > 0 || !v.May(admission.Backlog))
+	return spent > shortTurn && (v.inbox.outstanding() > 1 || v.deliveries.len() > 0 || !v.May(admission.Backlog))
 }
 
-// charge adds a delivery to the present turn, and has the next ones yield if that is used up. Worker only.
-func (v *Vnode) charge(from messages.Source, took time.Duration) {
-	p := &v.pace
-	now := time.Now()
-	if now.Sub(p.yielded) > took+backlogTime {
-		p.served = nil
-	}
-	p.spent += took
-	if p.spent <= shortTurn && len(p.line) == 0 {
-		return
-	}
-	if p.served == nil {
-		p.served = make(map[messages.Source]time.Time)
-	}
-	p.served[from] = now
-	if p.spent > shortTurn {
-		p.spent = 0
-		p.yielded = now
-		p.yielding = v.Post((*Vnode).resumeDeliveries) // a vnode that stops gets to the end of its line
-	}
-}
-
-// resumeDeliveries gives the line a turn. The sender that has not had one for longest goes first, so that one whose
-// delivery was skipped loses nothing by it. Worker only.
-func (v *Vnode) resumeDeliveries() {
-	p := &v.pace
-	p.yielding = false
-	for len(p.line) > 0 && !p.yielding {
-		next := slices.MinFunc(p.line, func(a, b inLine) int {
-			return cmp.Or(p.served[a.from].Compare(p.served[b.from]), a.since.Compare(b.since))
-		})
-		p.line = slices.DeleteFunc(p.line, func(w inLine) bool { return w.r == next.r })
-		v.skipOverdue()
-		v.handle(next.r)
-	}
-}
-
-// skipOverdue answers the deliveries that have waited for lineTime. Worker only.
-func (v *Vnode) skipOverdue() {
-	p := &v.pace
-	p.overdue = true
-	for len(p.line) > 0 && time.Since(p.line[0].since) > lineTime {
-		r := p.line[0].r
-		p.line = slices.Delete(p.line, 0, 1)
-		v.handle(r)
-	}
-	p.overdue = false
-}
+// resumeDeliveries gives the line a turn. Worker only.
+func (v *Vnode) resumeDeliveries() { v.deliveries.resume(v.handle) }

@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/internal/pressure"
 	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
@@ -18,64 +18,58 @@ type Replication struct {
 	Lagging [ring.MaxReplicas]bool // by member: it is catching up, as bulk work
 }
 
+// writeRates says how fast a vnode may write while a disk is behind, and keeps account of what it has written. Callers
+// and finishing work have a bucket each, so that neither can use up the other's rate. Bulk work shares one with the
+// whole node, in the valve. Worker only.
+type writeRates struct {
+	env     *env.Env
+	buckets [bulkWrite]pressure.Bucket
+}
+
 // wouldBlock reports whether r might block the worker until a flush ends. An exact command writes only to the log.
-func (v *Vnode) wouldBlock(r *wire.Request) bool { return !r.Exact && v.env.Valve.Full() }
+func (w *writeRates) wouldBlock(r *wire.Request) bool { return !r.Exact && w.env.Valve.Full() }
 
 // isOpenFor reports whether no rate limits r at present.
-func (v *Vnode) isOpenFor(r *wire.Request) bool {
+func (w *writeRates) isOpenFor(r *wire.Request) bool {
 	if forCalls(r) {
-		return v.env.Valve.HasRoomFor(0)
+		return w.env.Valve.HasRoomFor(0)
 	}
-	return v.env.Valve.Open()
+	return w.env.Valve.Open()
 }
 
 // roomLeft falls from 1 to 0 as the memtables fill. It scales the rate and the steps of deferred calls, which would
 // otherwise use up the room early in a long flush.
-func (v *Vnode) roomLeft() float64 { return 1 - v.env.Valve.Level() }
+func (w *writeRates) roomLeft() float64 { return 1 - w.env.Valve.Level() }
 
 // endsStep reports whether a step or a delivery that has written so many bytes must leave its other calls for later.
-func (v *Vnode) endsStep(written int) bool {
-	return float64(written) > pacedStep*v.roomLeft() && !v.env.Valve.HasRoomFor(written)
+func (w *writeRates) endsStep(written int) bool {
+	return float64(written) > pacedStep*w.roomLeft() && !w.env.Valve.HasRoomFor(written)
 }
 
-// claimDisk returns 0 if r may run now. Otherwise it returns when to ask again. Worker only.
-func (v *Vnode) claimDisk(class writeClass, r *wire.Request, now time.Time) time.Duration {
-	var log Replication
-	if r.Exact {
-		log = v.JoinLog().Replication()
-	}
+// claim returns 0 if the rate of its class lets the command r run now. Otherwise it returns when to ask again.
+func (w *writeRates) claim(class writeClass, r *wire.Request, voting *voting, log *Replication, now time.Time) time.Duration {
+	rate := w.allowed(r, voting, log)
 	switch {
-	case r.Exact && !log.Leads: // r is only redirected
-		return 0
-	case v.wouldBlock(r):
-		return pressure.Recheck
-	case class == replicaWrite:
-		return 0
-	case class == finishingWrite && !v.May(admission.Backlog): // a backup waits for these, and lets no others begin
-		return 0
 	case forCalls(r):
-		rate := min(v.allowedRate(r, &log), v.env.Valve.BacklogShare())
-		return v.disk.buckets[class].Wait(rate*pressure.Rate(v.roomLeft()), now)
+		rate = min(rate, w.env.Valve.BacklogShare())
+		return w.buckets[class].Wait(rate*pressure.Rate(w.roomLeft()), now)
 	case class != bulkWrite:
-		return v.disk.buckets[class].Wait(v.allowedRate(r, &log), now)
+		return w.buckets[class].Wait(rate, now)
 	}
-	taken := v.env.Valve.TakeBulkCommand(v.allowedRate(r, &log), len(r.Call.Body), r.Exact)
+	taken := w.env.Valve.TakeBulkCommand(rate, len(r.Call.Body), r.Exact)
 	if !taken {
 		return pressure.Recheck
 	}
 	return 0
 }
 
-// chargeDisk accounts for what a command has written. Worker only.
-func (v *Vnode) chargeDisk(r *wire.Request, writes []storage.Write) {
-	if v.isOpenFor(r) {
-		return
-	}
-	switch class := v.classOf(r); {
+// charge accounts for a command that has run. Bulk work has paid in claim.
+func (w *writeRates) charge(class writeClass, cost int) {
+	switch {
 	case class == callerWrite:
-		v.disk.buckets[class].Lend(costOf(writes))
+		w.buckets[class].Lend(cost)
 	case class < bulkWrite:
-		v.disk.buckets[class].Charge(costOf(writes))
+		w.buckets[class].Charge(cost)
 	}
 }
 
@@ -87,13 +81,13 @@ func costOf(writes []storage.Write) int {
 	return pressure.Cost(len(writes), bytes)
 }
 
-// allowedRate is how fast this vnode may run commands like r: no faster than its own disk allows, nor than the disks of
+// allowed is how fast this vnode may run commands like r: no faster than its own disk allows, nor than the disks of
 // as many replicas as must store r.
 //
 // While its own disk is at its limit too, it also waits for the other replicas. Their disks are about as fast, so one
 // that is behind would otherwise stay so for as long as the overload lasts, and the next failure would stop the partition.
-func (v *Vnode) allowedRate(r *wire.Request, log *Replication) pressure.Rate {
-	valve, voting := v.env.Valve, v.Gate().Voting
+func (w *writeRates) allowed(r *wire.Request, voting *voting, log *Replication) pressure.Rate {
+	valve := w.env.Valve
 	rate := valve.Share()
 	if voting == nil || valve.Open() {
 		return rate
@@ -104,7 +98,7 @@ func (v *Vnode) allowedRate(r *wire.Request, log *Replication) pressure.Rate {
 	voters := voting.Voters()
 	others := make([]pressure.Rate, 0, ring.MaxReplicas)
 	for i, m := range voting.Members[:voters] {
-		if m.Node == v.env.Node || !v.env.Config.Up(m.Node) {
+		if m.Node == w.env.Node || !w.env.Config.Up(m.Node) {
 			continue
 		}
 		share := valve.ShareOf(string(m.Node))
@@ -114,7 +108,7 @@ func (v *Vnode) allowedRate(r *wire.Request, log *Replication) pressure.Rate {
 		} else {
 			others = append(others, share)
 		}
-		if valve.Pressed() && share > 0 && !v.env.Config.Avoided(m.Node) {
+		if valve.Pressed() && share > 0 && !w.env.Config.Avoided(m.Node) {
 			rate = min(rate, max(share, valve.LeastShare()))
 		}
 	}

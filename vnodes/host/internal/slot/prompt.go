@@ -15,23 +15,15 @@ const PromptSize = 32 << 10
 
 // runNow runs r here and now if it is prompt and nothing stands in its way.
 func (v *Vnode) runNow(r *wire.Request) bool {
-	return !v.env.Config.Off.Has(fastpath.PromptCommands) && v.queued.Load() == 0 && v.promptly(r) && v.TryTurn(func() { v.handle(r) })
+	return !v.env.Config.Off.Has(fastpath.PromptCommands) && v.inbox.outstanding() == 0 && v.promptly(r) && v.TryTurn(func() { v.handle(r) })
 }
 
 // TryTurn runs fn in the worker's place, if the worker is idle.
 func (v *Vnode) TryTurn(fn func()) bool {
-	if v.Service.Invalidates && !v.Service.Quick || !v.turn.TryLock() { // only the worker can abandon an Invalidate
+	if v.Service.Invalidates && !v.Service.Quick { // only the worker can abandon an Invalidate
 		return false
 	}
-	defer v.turn.Unlock()
-	if v.queued.Load() != 0 || v.ended {
-		return false
-	}
-	v.noteProgress()
-	v.borrowed = true
-	fn()
-	v.borrowed = false
-	return true
+	return v.inbox.borrowTurn(fn)
 }
 
 // WritesPromptly reports whether a write would wait neither for a file nor for memory.

@@ -42,7 +42,7 @@ func (v *Vnode) query(r *wire.Request) (code wire.Code, reply []byte, ok bool) {
 
 // readable reports whether r, an OpRead, can be answered beside the worker.
 func (v *Vnode) readable(r *wire.Request) bool {
-	if v.env.Config.Off.Has(fastpath.InlineReads) || !v.opened() || v.doubted() || v.Late(r) || v.outdated() && v.needsCurrent(r) {
+	if v.env.Config.Off.Has(fastpath.InlineReads) || !v.opened() || v.doubted() || Late(r) || v.outdated() && v.needsCurrent(r) {
 		return false
 	}
 	return v.decide(r).Runs() && (!r.Exact || v.Log() != nil)

@@ -7,7 +7,7 @@ import (
 
 // handle does with one request what its verdict says. Worker only.
 func (v *Vnode) handle(r *wire.Request) {
-	if v.Late(r) {
+	if Late(r) {
 		v.env.Fail(r, wire.Deadline, "the deadline passed before the work was done")
 		return
 	}
@@ -32,12 +32,42 @@ func (v *Vnode) handle(r *wire.Request) {
 	}
 }
 
+// Hold keeps r until the gate changes or r's deadline passes. Worker only.
+func (v *Vnode) Hold(r *wire.Request) {
+	held := v.held.add(r)
+	if !held {
+		v.env.Fail(r, wire.Overload, "too many requests wait for the partition to move")
+	}
+}
+
+// RetryHeld gives held requests another try. They are older than all that wait for the disk, and stay ahead of those.
+// Worker only.
+func (v *Vnode) RetryHeld() {
+	held := v.held.takeAll()
+	if len(held) == 0 {
+		return
+	}
+	v.waiting.addAhead(func() {
+		for _, r := range held {
+			v.inbox.progress.note() // together they may take longer than stuckAfter
+			v.handle(r)
+		}
+	})
+}
+
+// failOverdue answers the held requests whose deadline has passed. Worker only.
+func (v *Vnode) failOverdue() {
+	v.held.dropLate(func(r *wire.Request) {
+		v.env.Fail(r, wire.Deadline, "the partition was about to move or had no leader, and the deadline passed")
+	})
+}
+
 // serve runs a request that has been admitted. Worker only.
 func (v *Vnode) serve(r *wire.Request) {
 	switch {
 	case r.Call.Imports():
 		v.importRecords(r)
-	case v.waitsForTurn(r):
+	case v.deliveries.mustWait(r):
 		v.lineUp(r)
 	case r.Op == wire.OpConsensus && v.ID.Fallback == "":
 		v.JoinLog().Handle(r)

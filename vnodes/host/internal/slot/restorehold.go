@@ -27,7 +27,7 @@ type restoring struct {
 
 // noteRestore precedes a command that restores records of a service.
 func (t *Table) noteRestore(service uint32, messages bool) {
-	s := &t.spanHold.restoring
+	s := &t.restoring
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if timeUntil(&s.until) == 0 {
@@ -55,12 +55,12 @@ func (s *restoring) left(matters func() bool) time.Duration {
 
 // MessagesHeld returns for how much longer a restore makes new batches of messages wait.
 func (t *Table) MessagesHeld() time.Duration {
-	s := &t.spanHold.restoring
+	s := &t.restoring
 	return s.left(func() bool { return s.messages })
 }
 
 // beingRestored reports whether a restore keeps the vnode from taking messages.
 func (v *Vnode) beingRestored() bool {
-	s := &v.table.spanHold.restoring
+	s := &v.table.restoring
 	return s.left(func() bool { return s.services[v.ID.Service] }) > 0
 }

@@ -14,9 +14,9 @@ const reportLasts = 500 * time.Millisecond
 // StillWorking implements contain.Observer.
 func (x *running) StillWorking() {
 	if now := time.Now(); now.Before(x.r.Deadline) {
-		x.v.slowUntil.Store(new(now.Add(reportLasts)))
+		x.v.inbox.progress.noteSlowCommand(now.Add(reportLasts))
 	}
 }
 
 // InSlowCommand reports whether the worker is in a slow handler, for a command whose deadline has not passed.
-func (v *Vnode) InSlowCommand() bool { return timeUntil(&v.slowUntil) > 0 }
+func (v *Vnode) InSlowCommand() bool { return v.inbox.progress.inSlowCommand() }

@@ -14,9 +14,6 @@ type spanHold struct {
 	waiting map[*Vnode]struct{} // those that hold a request
 
 	began func() // see OnHold
-
-	lull      lull
-	restoring restoring
 }
 
 // OnHold has fn called whenever a hold has begun. It must be called before the first one, and fn must not block.

@@ -24,7 +24,6 @@ type instance struct {
 	begun     atomic.Bool                  // user is open
 	stale     atomic.Bool                  // user's fields may not match the records
 	unled     atomic.Bool                  // user is a vnodes.Leader whose Lead has not returned
-	inOwn     atomic.Bool                  // its Lead or a deferred command is running
 	scansMaps atomic.Bool                  // a query of the only replica has scanned a map
 	unsynced  atomic.Int32                 // not 0 while writes from before user was made are not durable
 
@@ -100,7 +99,7 @@ func (v *Vnode) refreshFor(r *wire.Request) bool {
 	if !v.outdated() || !v.needsCurrent(r) {
 		return true
 	}
-	if v.borrowed { // hooks may block, and the connection's cork would hold back a sync
+	if v.inbox.borrowed { // hooks may block, and the connection's cork would hold back a sync
 		v.enqueue(r)
 		return false
 	}

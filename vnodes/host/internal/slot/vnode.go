@@ -2,12 +2,10 @@ package slot
 
 import (
 	"context"
-	"math"
 	"sync/atomic"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 	"github.com/ringcore/ringcore/vnodes/storage"
@@ -15,7 +13,12 @@ import (
 
 // Vnode is one running vnode: a worker that runs commands, appends to the store and
 // swaps the gate. Prompt requests run on the caller's goroutine instead; see prompt.go.
-// "Worker only" means that the caller holds turn.
+// "Worker only" means that the caller holds the inbox's turn.
+//
+// A request can wait in four places. Each is a part that keeps its own order and bounds, and knows nothing of the
+// vnode: the inbox, for the turn; held, for another verdict; waiting, for the disk; and deliveries, behind the callers.
+// The Vnode moves requests between them and answers them. A request that leaves any of the four goes through handle
+// again, because the gate may have changed while it waited.
 type Vnode struct {
 	// Fields that every request reads come first, to share cache lines.
 	Service *service.Service
@@ -25,16 +28,11 @@ type Vnode struct {
 	gate    atomic.Pointer[Gate]
 	joined  atomic.Pointer[Log] // nil until the slot uses its log
 	instance
-	meter    meter
-	stuck    atomic.Bool     // it has been with one message for long while others wait
-	doubts   atomic.Uint32   // incremented when hints for the slot may exist; see Doubt
-	applied  atomic.Uint32   // doubts as of the current gate
-	queued   atomic.Int32    // messages that were sent and are not run yet
-	turns    atomic.Uint32   // calls of noteProgress
-	turn     system.LongLock // held to run one message
-	borrowed bool            // turn is held by another goroutine than the worker; under turn
-	ended    bool            // the worker has ended; under turn
-	ID       service.VnodeID
+	meter   meter
+	doubts  atomic.Uint32 // incremented when hints for the slot may exist; see Doubt
+	applied atomic.Uint32 // doubts as of the current gate
+	inbox   inbox
+	ID      service.VnodeID
 
 	scratch  []byte           // for the record that a merge looks at; worker only
 	incoming [1]storage.Write // room for the usual effect of one write
@@ -43,76 +41,53 @@ type Vnode struct {
 
 	actorWrites atomic.Int32 // commands that have used Tx.Actor and are not durable yet
 
-	pace      pace
-	slowUntil atomic.Pointer[time.Time] // see InSlowCommand
+	held       heldRequests
+	waiting    writeQueues
+	rates      writeRates
+	deliveries deliveryLine
+	pace       pace
 
 	done chan struct{} // closed when the worker has ended
-
-	inbox *inbox
-
-	held heldRequests
-	disk diskQueues
 }
 
 // open is the first thing that the worker does.
 func (v *Vnode) open() {
-	v.turn.Lock()
-	defer v.turn.Unlock()
 	if v.ID.Fallback == "" && v.table.Logs.Unfinished(v.Service, v.ID.Partition) {
 		v.JoinLog()
 	}
 	_ = v.openUser() // the gate tells requests of a failure
 }
 
-// runInbox runs messages until the inbox is empty, and closed or its goroutine dismissed.
-func (v *Vnode) runInbox() (closed bool) {
-	for {
-		msg, ok, closed := v.inbox.take()
-		if !ok {
-			return closed
-		}
-		v.turn.Lock()
-		v.noteProgress()
-		if msg.do != nil {
-			msg.do(v)
-		} else {
-			v.handle(msg.req)
-		}
-		v.queued.Add(-1)
-		v.turn.Unlock()
+// runMessage runs what the inbox has handed to the worker.
+func (v *Vnode) runMessage(m message) {
+	if m.do != nil {
+		m.do(v)
+		return
 	}
+	v.handle(m.req)
 }
 
 // end is the last thing that the worker does.
 func (v *Vnode) end() {
-	v.turn.Lock()
-	v.ended = true
 	if l := v.Log(); l != nil {
 		l.Stop()
 	}
-	v.answerHeld()
-	v.answerWaitingWrites()
+	for _, r := range v.held.stop() {
+		v.env.Fail(r, wire.ShuttingDown, "the node is stopping")
+	}
+	v.waiting.stop(v.refuseStopped)
 	v.observers.stopped()
 	v.closeUser()
-	v.turn.Unlock()
 }
 
 // Gate returns the gate, which nobody changes.
 func (v *Vnode) Gate() *Gate { return v.gate.Load() }
 
 // Busy reports whether the worker has been with one message for long while others wait.
-func (v *Vnode) Busy() bool { return v.stuck.Load() }
+func (v *Vnode) Busy() bool { return v.inbox.progress.busy() }
 
 // Stuck is Busy, unless that message is Lead, a deferred command or a slow one: the next leader would begin it again.
-// It reads the flags in the opposite order to that in which endOwn clears them.
-func (v *Vnode) Stuck() bool { return !v.inOwn.Load() && v.stuck.Load() && !v.InSlowCommand() }
-
-// endOwn notes that Lead or a deferred command has ended. That counts as progress: if the vnode were Stuck now, its
-// leader could hand over before it has proposed the outcome. Worker only.
-func (v *Vnode) endOwn() {
-	v.noteProgress()
-	v.inOwn.Store(false)
-}
+func (v *Vnode) Stuck() bool { return v.inbox.progress.stuck() }
 
 // Stopped is closed when the worker has ended.
 func (v *Vnode) Stopped() <-chan struct{} { return v.done }
@@ -129,24 +104,6 @@ func (v *Vnode) opened() bool { return v.begun.Load() && v.Store.Opened() }
 func (v *Vnode) Check() error {
 	_, err := v.Store.get()
 	return err
-}
-
-// noteProgress tells the watcher that the worker has moved on. Worker only.
-func (v *Vnode) noteProgress() {
-	v.turns.Add(1)
-	if v.stuck.Load() {
-		v.stuck.Store(false)
-	}
-}
-
-// add puts msg in the inbox and counts it.
-func (v *Vnode) add(msg message, most int) (ok, stopped bool) {
-	v.queued.Add(1) // first, so that no prompt request overtakes it
-	ok, stopped = v.inbox.add(msg, most)
-	if !ok {
-		v.queued.Add(-1)
-	}
-	return ok, stopped
 }
 
 // Dispatch runs r on the calling goroutine if it need not wait, and hands it to the worker otherwise.
@@ -196,21 +153,15 @@ func (v *Vnode) ReadNow(r *wire.Request) (code wire.Code, reply []byte, ok bool)
 
 // enqueue hands a request to the worker, or refuses it at once.
 func (v *Vnode) enqueue(r *wire.Request) {
-	most := inboxSize
-	full := "the vnode's queue is full"
-	if v.stuck.Load() {
-		most = 0
-		full = "the vnode has been busy with one request for too long"
-	}
-	ok, stopped := v.add(message{req: r}, most)
-	if ok {
-		return
-	}
-	if stopped {
+	switch v.inbox.offer(message{req: r}) {
+	case entered:
+	case inboxFull:
+		v.env.Fail(r, wire.Overload, "the vnode's queue is full")
+	case inboxStuck:
+		v.env.Fail(r, wire.Overload, "the vnode has been busy with one request for too long")
+	case inboxClosed:
 		v.refuseStopped(r)
-		return
 	}
-	v.env.Fail(r, wire.Overload, full)
 }
 
 // refuseStopped answers a request that the worker will not run, because it ends.
@@ -237,17 +188,14 @@ func (v *Vnode) Do(fn func(*Vnode)) bool {
 }
 
 // Post is Do without waiting for fn.
-func (v *Vnode) Post(fn func(*Vnode)) bool {
-	ok, _ := v.add(message{do: fn}, math.MaxInt)
-	return ok
-}
+func (v *Vnode) Post(fn func(*Vnode)) bool { return v.inbox.offer(message{do: fn}) == entered }
 
 // Idle waits until the worker has run what is queued now, unless it is overloaded or ctx ends.
 func (v *Vnode) Idle(ctx context.Context) error { return v.Await(ctx, func(*Vnode) {}) }
 
 // Await is Idle, and has the worker run fn then.
 func (v *Vnode) Await(ctx context.Context, fn func(*Vnode)) error {
-	if v.stuck.Load() || v.inbox.len() >= inboxSize {
+	if v.inbox.overloaded() {
 		return wire.Errorf(wire.Overload, "the vnode's queue is full")
 	}
 	ran := make(chan struct{})

@@ -21,7 +21,9 @@ type workers struct {
 	stopping   atomic.Bool  // no command may start; see LastCommands
 	refusedOld atomic.Int64 // see TooOldCount
 
-	spanHold spanHold
+	spanHold  spanHold
+	lull      lull
+	restoring restoring
 
 	liveMu sync.Mutex
 	live   map[*Vnode]struct{}
@@ -30,17 +32,18 @@ type workers struct {
 
 // shift is one goroutine of a worker.
 type shift struct {
-	v *Vnode
-
-	// Used by Table.watch only.
-	turns         uint32 // of v, at the last tick
-	idle, stalled int    // ticks since the last turn began: without and with messages in the inbox
+	v        *Vnode
+	watchdog watchdog // used by Table.watch only
 }
 
 // startWorker starts a vnode on st.
 func (t *Table) startWorker(svc *service.Service, id service.VnodeID, st *Store, g Gate) *Vnode {
 	v := &Vnode{ID: id, Service: svc, env: t.Env, table: t, Store: st, done: make(chan struct{})}
-	v.inbox = newInbox(func() { t.running.Go(func() { t.runShift(v, false) }) })
+	v.inbox.init(func() { t.running.Go(func() { t.runShift(v, false) }) })
+	v.held.wake = func() { v.Post((*Vnode).failOverdue) }
+	v.waiting = writeQueues{valve: t.Valve, wake: func() { v.Post((*Vnode).releaseWrites) }}
+	v.rates.env = t.Env
+	v.deliveries.wake = func() bool { return v.Post((*Vnode).resumeDeliveries) }
 	v.gate.Store(&g)
 	v.user.Store(new(vnodes.Vnode(unmade{})))
 	for _, observe := range t.registered {
@@ -60,11 +63,11 @@ func (t *Table) runShift(v *Vnode, first bool) {
 	t.shifts[s] = struct{}{}
 	t.liveMu.Unlock()
 	if first {
-		v.open()
+		v.inbox.firstTurn(v.open)
 	}
-	closed := v.runInbox()
+	closed := v.inbox.run(v.runMessage)
 	if closed {
-		v.end()
+		v.inbox.lastTurn(v.end)
 	}
 	t.liveMu.Lock()
 	defer t.liveMu.Unlock()
@@ -143,16 +146,6 @@ func (t *Table) Close(fallbacks []*Vnode) error {
 	return errors.Join(errs...)
 }
 
-// A worker is stuck if it spends stuckAfter on one message while others wait. New requests are
-// then refused at once. The table checks every watchTick, so that workers need not read the
-// clock.
-const (
-	watchTick    = 100 * time.Millisecond
-	stuckAfter   = time.Second
-	pressedAfter = 5 * time.Second // stuckAfter while the disk is behind: the worker's reads queue behind the flushes
-	dismissAfter = time.Second     // a goroutine without messages ends
-)
-
 // watch detects stuck workers and dismisses idle ones, until Close.
 func (t *Table) watch() {
 	for system.Sleep(t.Ctx, system.UntilTick(watchTick)) {
@@ -165,34 +158,13 @@ func (t *Table) watch() {
 // watch checks the worker once.
 func (s *shift) watch() {
 	v := s.v
-	turns := v.turns.Load()
-	if turns != s.turns {
-		s.turns = turns
-		s.idle = 0
-		s.stalled = 0
-		return
-	}
-	if v.inbox.len() == 0 {
-		s.stalled = 0
-		s.idle++
-		if s.idle >= int(dismissAfter/watchTick) {
-			v.inbox.dismiss()
-		}
-		return
-	}
-	s.stalled++
 	limit, warning := stuckAfter, "vnode is stuck"
 	if v.env.Valve.Pressed() {
 		limit, warning = pressedAfter, "vnode is slow while the disk cannot keep up"
 	}
-	if s.stalled < int(limit/watchTick) || v.stuck.Load() {
-		return
-	}
-	v.env.Log.Warn(warning, "service", v.Service.Name, "partition", v.ID.Partition, "items", v.inbox.len())
-	v.stuck.Store(true)
-	if v.turns.Load() != turns {
-		v.stuck.Store(false) // it has moved meanwhile
-	}
+	s.watchdog.tick(&v.inbox, limit, func() {
+		v.env.Log.Warn(warning, "service", v.Service.Name, "partition", v.ID.Partition, "items", v.inbox.len())
+	})
 }
 
 // DropAll deletes the stores of the slots' vnodes, which have stopped, and forgets those.

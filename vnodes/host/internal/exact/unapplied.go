@@ -1,0 +1,82 @@
+package exact
+
+import (
+	"errors"
+	"slices"
+	"sync/atomic"
+
+	"github.com/ringcore/ringcore/internal/pressure"
+	"github.com/ringcore/ringcore/vnodes/consensus"
+	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
+)
+
+// unapplied is the writes of the entries that the records do not hold durably yet. Entries are applied late and in
+// batches, but the next command must see their writes at once, so it reads the records through this overlay. The
+// writes will soon need room in the memtables, so every change of their size is reported to the disk's valve.
+//
+// The group's mutex guards it. logged may be read without that.
+type unapplied struct {
+	logged   atomic.Int32 // about how many writes the overlay has; 0 if none
+	overlay  slot.Overlay
+	backlog  int             // bytes in overlay
+	reported pressure.Logged // of backlog
+	retryAt  uint64          // the index of the newest entry that was a retry
+	indexed  consensus.Mark  // the last entry that overlay has followed, if known
+	newest   uint64          // no write of the overlay has a later stamp
+}
+
+// follow makes the overlay follow the log, in which entries have replaced all from an index on. It leaves out the
+// entries that do not parse, and returns their errors.
+func (u *unapplied) follow(from uint64, entries []consensus.Entry, valve *pressure.Valve) (failed error) {
+	if i := u.indexed.Index - from; i < uint64(len(entries)) && entries[i].Term == u.indexed.Term {
+		from, entries = from+i+1, entries[i+1:] // the logs match up to there
+	}
+	u.indexed = consensus.Mark{}
+	if len(entries) > 0 {
+		u.indexed = consensus.Mark{Index: from + uint64(len(entries)) - 1, Term: entries[len(entries)-1].Term}
+	}
+	if kept := u.overlay.UpTo(from - 1); len(kept) < len(u.overlay) {
+		u.overlay = slices.Clip(kept)
+		u.backlog = kept.Size()
+	}
+	before := len(u.overlay)
+	for i := range entries {
+		o, writes, ok := parseOutcome(entries[i].Data)
+		if !ok {
+			continue
+		}
+		if o.retry {
+			u.retryAt = from + uint64(i)
+		}
+		newest, err := u.overlay.Add(from+uint64(i), writes)
+		u.newest = max(u.newest, newest)
+		if err != nil {
+			failed = errors.Join(failed, err)
+		}
+	}
+	u.backlog += u.overlay[before:].Size()
+	valve.SetLogged(&u.reported, u.backlog)
+	u.logged.Store(int32(len(u.overlay) + u.backlog/(maxUncommitted/applyAt)))
+	return failed
+}
+
+// trim drops the writes of the entries up to index, which have been applied.
+func (u *unapplied) trim(index uint64, valve *pressure.Valve) {
+	applied := u.overlay.UpTo(index)
+	u.overlay = u.overlay[len(applied):]
+	u.backlog -= applied.Size()
+	valve.SetLogged(&u.reported, u.backlog)
+	if len(u.overlay) == 0 {
+		u.overlay = nil
+	}
+	u.logged.Store(int32(len(u.overlay)))
+}
+
+// full reports whether a leader that has committed up to an index must hold further commands.
+func (u *unapplied) full(commit uint64) bool {
+	if u.backlog <= maxUncommitted {
+		return false
+	}
+	uncommitted := u.overlay[len(u.overlay.UpTo(commit)):]
+	return u.backlog > maxUnapplied/2 || uncommitted.Size() > maxUncommitted
+}

@@ -1,0 +1,99 @@
+package exact
+
+import (
+	"slices"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
+)
+
+// waiter is a leader's reply that may not be sent yet.
+type waiter struct {
+	r     *wire.Request
+	code  wire.Code
+	reply []byte
+
+	index  uint64        // it depends on the entries up to this one
+	logged bool          // one of those is its own; else it needs the leader to be confirmed
+	at     time.Duration // when it ran
+}
+
+// unanswered is the code for a waiter that is given up: Maybe if it may take effect, else code.
+func (w *waiter) unanswered(code wire.Code) wire.Code {
+	if w.logged {
+		return wire.Maybe
+	}
+	return code
+}
+
+// exceedsMajority reports whether w is a write that asks for more copies than a commit needs.
+func (w *waiter) exceedsMajority(voters int) bool {
+	return w.logged && w.r.Call.Copies(voters) > ring.Majority(voters)
+}
+
+// waiterList is a leader's waiters, sorted by index, so that a commit looks only at those that it concerns. Each leaves
+// through one of the take methods, and so is answered once. These only return the waiters, since the group must release
+// its mutex before it replies.
+type waiterList []waiter
+
+func (l *waiterList) add(w *waiter) {
+	at := len(*l)
+	for at > 0 && (*l)[at-1].index > w.index { // a read does not wait for later writes
+		at--
+	}
+	*l = slices.Insert(*l, at, *w)
+}
+
+// stallsAt returns when the first waiter has waited for a tick; inTurn if there is none.
+func (l *waiterList) stallsAt() time.Duration {
+	if len(*l) == 0 {
+		return inTurn
+	}
+	return (*l)[0].at + busyTick
+}
+
+// uncommittedSince reports whether the first waiter ran before t, and still waits for its commit.
+func (l *waiterList) uncommittedSince(t time.Duration, commit uint64) bool {
+	return len(*l) > 0 && (*l)[0].index > commit && (*l)[0].at < t
+}
+
+// takeCommitted moves to due the waiters up to commit that are answerable.
+func (l *waiterList) takeCommitted(due []waiter, commit uint64, answerable func(*waiter) bool) []waiter {
+	all, kept, i := *l, 0, 0
+	for ; i < len(all) && all[i].index <= commit; i++ {
+		if w := &all[i]; answerable(w) {
+			due = append(due, *w)
+		} else {
+			all[kept] = *w
+			kept++
+		}
+	}
+	*l = slices.Delete(all, kept, i)
+	return due
+}
+
+// takeLate removes the waiters whose deadline has passed without a majority's answer.
+func (l *waiterList) takeLate(commit uint64) (late []waiter) {
+	*l = slices.DeleteFunc(*l, func(w waiter) bool {
+		committed := w.logged && w.index <= commit
+		if committed || !slot.Late(w.r) {
+			return false
+		}
+		late = append(late, w)
+		return true
+	})
+	return late
+}
+
+// takeDeposed moves all waiters to due, with the answers of a replica that no longer leads.
+func (l *waiterList) takeDeposed(due []waiter) []waiter {
+	for _, w := range *l {
+		w.code = w.unanswered(wire.NotLeader)
+		w.reply = nil
+		due = append(due, w)
+	}
+	*l = nil
+	return due
+}

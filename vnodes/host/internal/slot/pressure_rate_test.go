@@ -1,0 +1,39 @@
+package slot
+
+import (
+	"testing"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/pressure"
+	"github.com/ringcore/ringcore/internal/testkit/testenv/bubble"
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/host/internal/env"
+)
+
+func TestWriteRateFollowsTheMajorityForEachClass(t *testing.T) {
+	w := writeRates{env: &env.Env{Node: "a", Valve: new(pressure.Valve), Config: env.Config{Up: func(ring.NodeID) bool { return true }}}}
+	three := new(voting)
+	three.Members = []ring.Replica{{Node: "a"}, {Node: "b"}, {Node: "c"}}
+	bubble.Run(t, func(t *testing.T) {
+		w.env.Valve.Hear(pressure.Report{Node: "b", Share: 1000})
+		w.env.Valve.Hear(pressure.Report{Node: "c", Share: 10})
+		r := &wire.Request{Op: wire.OpCommand}
+		for want, log := range map[pressure.Rate]Replication{1000: {}, 10: {Lagging: [ring.MaxReplicas]bool{1: true}}, 0: {Stalled: true}} {
+			if got := w.allowed(r, three, &log); got != want {
+				t.Errorf("with %+v the rate is %v, want %v", log, got, want)
+			}
+		}
+		check := func(class writeClass, after time.Duration, runs bool) {
+			t.Helper()
+			if wait := w.claim(class, r, three, new(Replication), time.Now().Add(after)); (wait == 0) != runs {
+				t.Errorf("after %v class %d waits for %v", after, class, wait)
+			}
+		}
+		check(callerWrite, 0, true)
+		w.charge(callerWrite, 1000)
+		check(finishingWrite, 0, true)
+		check(callerWrite, time.Second/2, false)
+		check(callerWrite, time.Second, true)
+	})
+}
