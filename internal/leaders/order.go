@@ -13,8 +13,7 @@ type Order struct {
 	first  []ring.NodeID        // by partition; empty if it has no replica in those zones
 }
 
-// Source is a part of a node that knows the current Order. Released configurations get no new fields, so the Order
-// comes with a value that they already have.
+// Source is a part of a node that knows the current Order. The router asks its local host.
 type Source interface{ LeaderOrder() *Order }
 
 // Of returns the Order of x if that is a Source, and else nil.

@@ -8,6 +8,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/platform/roundtrip"
+	"github.com/ringcore/ringcore/internal/services/optional"
 	"github.com/ringcore/ringcore/internal/tracing"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -251,6 +252,8 @@ func (n *Node) resolveTransactions() {
 		kv.Resolve(tracing.Suppress(n.ctx), store, local, n.log)
 	}
 }
+
+var _ optional.Spawner = kvCluster{}
 
 // Go runs the cleanup of a transaction in the background, unless the node is stopping.
 func (k kvCluster) Go(f func()) {

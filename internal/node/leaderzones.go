@@ -9,6 +9,8 @@ import (
 
 func (c *core) leaderOrder() *leaders.Order { return c.zones.Order(c.meta.State()) }
 
+var _ leaders.Source = currentHost{}
+
 // LeaderOrder implements leaders.Source, for the router.
 func (h currentHost) LeaderOrder() *leaders.Order { return h.c.leaderOrder() }
 

@@ -5,7 +5,13 @@ import (
 	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 )
 
-// These parts find the node's round trips on a value of their configuration; see roundtrip.Source.
+// These parts find the node's round trips on a value of their configuration.
+var (
+	_ roundtrip.Source = measuredNetwork{}
+	_ roundtrip.Source = caller{}
+	_ roundtrip.Source = currentHost{}
+	_ roundtrip.Source = kvCluster{}
+)
 
 // measuredNetwork is the network of the transport and of gossip.
 type measuredNetwork struct {

@@ -1,5 +1,6 @@
-// Package optional names the optional methods that the host looks for in kv and in typed services, and that are not
-// for authors. Each implementation asserts its interface, so a changed method fails to compile instead of going unused.
+// Package optional names the optional methods that the node, the host, kv and typed services look for in each other,
+// and that are not for authors. Each implementation asserts its interface, so a changed method fails to compile instead
+// of going unused.
 package optional
 
 import "github.com/ringcore/ringcore/vnodes"
@@ -21,3 +22,6 @@ type MethodChecker interface{ CheckMethods() error }
 
 // TypeDoubter is a vnode that warns of the types whose values may not read back as they were written.
 type TypeDoubter interface{ DoubtfulTypes() []vnodes.Warning }
+
+// Spawner is a kv.Cluster that runs work in the background, and waits for it when it closes.
+type Spawner interface{ Go(func()) }

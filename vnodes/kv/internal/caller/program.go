@@ -11,6 +11,7 @@ import (
 	"github.com/ringcore/ringcore/internal/kv/kvcall"
 	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/internal/platform/fact"
+	"github.com/ringcore/ringcore/internal/services/optional"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 	"github.com/ringcore/ringcore/vnodes/kv/internal/engine"
@@ -187,7 +188,7 @@ func (k *Caller) Coordinator(o kvcall.Options) *txn.Coordinator {
 		},
 		Go: func(f func()) { f() },
 	}
-	if node, ok := k.Cluster.(interface{ Go(func()) }); ok {
+	if node, ok := k.Cluster.(optional.Spawner); ok {
 		c.Go = node.Go
 	}
 	return c
