@@ -6,6 +6,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/kv/feedera"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
@@ -24,7 +25,7 @@ func (f *feedWriter) setTimer(key []byte, expires uint64, stamp vnodes.Stamp) {
 func (f *feedWriter) expire() error {
 	// With one replica, Ascend misses the writes that are not durable yet. The head that it sees tells which.
 	seen, ok, err := loadFeedHead(f.tx, f.durable)
-	if !ok || seen.ID != f.ID || seen.Renewals != f.Renewals {
+	if !ok || seen.ID != f.ID || seen.Renewals != f.Renewals || feedera.Of(seen.Next) != feedera.Of(f.Next) {
 		return err // the watcher asks again
 	}
 	unseen := uint64(math.MaxUint64)

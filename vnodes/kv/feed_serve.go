@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/kv/feedera"
 	"github.com/ringcore/ringcore/internal/kv/kvcall"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
@@ -87,10 +88,16 @@ func (v vnode) renewFeed(tx records) ([]byte, error) {
 		return nil, err
 	}
 	*v.unwatched = unwatched{}
-	f := &feedWriter{head, tx}
+	if !ok {
+		head = codec.FeedHead{
+			ID: tx.NewStamp(wire.Stamp{}).Time, Next: feedera.First(v.feedEra(tx)),
+			Due: math.MaxUint64, Scan: codec.RecordKey(tx.Bucket(), nil),
+		}
+	}
+	f, err := v.continueFeed(tx, head)
 	switch {
+	case err != nil:
 	case !ok:
-		f.FeedHead = codec.FeedHead{ID: tx.NewStamp(wire.Stamp{}).Time, Due: math.MaxUint64, Scan: codec.RecordKey(tx.Bucket(), nil)}
 		err = f.renew()
 	case feedDue(tx, &head):
 		err = f.expire()
@@ -158,7 +165,18 @@ func (v vnode) readFeed(tx reader, body []byte, end uint64, page *codec.FeedPage
 	var work feedWork
 	for page.Next = q.From; page.Next < end; {
 		e, encoded, err := loadFeedEntry(tx, page.Next)
-		if errors.Is(err, codec.ErrPositionGone) && page.Next > q.From && v.ring().Resized() != 0 {
+		missing := errors.Is(err, codec.ErrPositionGone)
+		if missing {
+			to, jumps := loadFeedJump(tx, page.Next)
+			if jumps && page.Next > q.From { // the entries of a page are of one era
+				break
+			}
+			if jumps {
+				page.Next = to
+				continue
+			}
+		}
+		if missing && page.Next > q.From && v.ring().Resized() != 0 {
 			if next := nextFeedEntry(tx, page.Next, end); next > page.Next {
 				page.Next = next
 				continue
@@ -212,8 +230,13 @@ func loadFeedEntry(tx reader, seq uint64) (e codec.FeedEntry, encoded []byte, er
 		return e, nil, err
 	}
 	e, _, ok := codec.CutFeedEntry(encoded)
-	if !ok || int64(e.Time) < tx.Now().Add(-feedRetention).UnixMicro() {
+	if !ok || !retained(tx, e.Time) {
 		return e, nil, codec.ErrPositionGone
 	}
 	return e, encoded, nil
+}
+
+// retained reports whether the feed still has what was recorded at a time, in microseconds.
+func retained(tx reader, recorded uint64) bool {
+	return int64(recorded) >= tx.Now().Add(-feedRetention).UnixMicro()
 }

@@ -86,7 +86,7 @@ func (v vnode) feedFor(tx records) (*feedWriter, error) {
 	case !tx.Exact() || !v.exactBucket(bucket):
 		tx.Delete(codec.FeedHeadKey(bucket))
 	default:
-		return &feedWriter{head, tx}, nil
+		return v.continueFeed(tx, head)
 	}
 	return nil, err
 }
@@ -148,8 +148,12 @@ func (f *feedWriter) append(e *codec.FeedEntry) {
 	e.Seq = f.Next
 	e.Time = uint64(now.UnixMicro())
 	f.Next++
-	envelope := codec.AppendEnvelope(nil, &codec.Envelope{Expires: unixMS(now.Add(feedRetention))})
-	f.tx.Put(codec.FeedEntryKey(f.tx.Bucket(), e.Seq), codec.AppendFeedEntry(envelope, e))
+	f.tx.Put(codec.FeedEntryKey(f.tx.Bucket(), e.Seq), codec.AppendFeedEntry(entryEnvelope(now), e))
+}
+
+// entryEnvelope begins the value of an entry that is recorded now.
+func entryEnvelope(now time.Time) []byte {
+	return codec.AppendEnvelope(nil, &codec.Envelope{Expires: unixMS(now.Add(feedRetention))})
 }
 
 func (f *feedWriter) save() error {

@@ -12,6 +12,7 @@ import (
 	"weak"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/kv/feedera"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
@@ -141,8 +142,15 @@ func (part *partition) after(seq uint64) int {
 
 // find returns a page that covers seq, or nil.
 func (part *partition) find(seq uint64) *page {
-	if i := part.after(seq) - 1; i >= 0 && seq < part.pages[i].next {
+	if i := part.after(seq) - 1; i >= 0 && part.pages[i].covers(seq) {
 		return part.pages[i]
 	}
 	return nil
+}
+
+// covers reports whether a cursor from pg.from on lies in pg. A page may begin with a jump, and the numbers that this
+// passes over are those of lost changes.
+func (pg *page) covers(seq uint64) bool {
+	passedOver := seq != pg.from && feedera.Of(seq) != feedera.Of(pg.next)
+	return seq < pg.next && !passedOver
 }

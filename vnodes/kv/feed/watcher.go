@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/kv/feedera"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
@@ -71,7 +72,7 @@ func Open(ctx context.Context, c Cluster, bucket string, prefix []byte, from Pos
 // the order of their commits.
 //
 // It fails when ctx ends or a partition has been unreachable for a minute; a later call continues without
-// loss. The code position_gone is final: the watcher is over an hour behind, or the feed was lost.
+// loss. The code position_gone is final: the watcher is over an hour behind, or the cluster has lost its changes.
 func (w *Watcher) Next(ctx context.Context) (Change, error) {
 	var e codec.FeedEntry
 	for ok := false; !ok; e, ok = w.take() {
@@ -223,18 +224,32 @@ type Position string
 // A position is, in base64:
 //
 //	u32 CRC of the rest | u8 version | u64 identity | for each partition: uvarint next sequence number
+//
+// A number of a later era takes six bytes or more, which in a large ring is too much for an HTTP header. Only there,
+// splitVersion writes each as uvarint era | uvarint offset, so that older releases can read all other positions.
 const (
 	positionVersion = 1
+	splitVersion    = 2
+	splitAbove      = 256 // partitions
 	positionHead    = 13
 )
 
 // Position returns the place after the last change that Next has returned. It also advances over the
 // changes of keys without the prefix.
 func (w *Watcher) Position() Position {
-	b := append(make([]byte, crc32.Size, positionHead+3*len(w.at)), positionVersion)
+	version := byte(positionVersion)
+	if len(w.at) > splitAbove && slices.ContainsFunc(w.at, func(c cursor) bool { return feedera.Of(c.next) != 0 }) {
+		version = splitVersion
+	}
+	b := append(make([]byte, crc32.Size, positionHead+3*len(w.at)), version)
 	b = binary.BigEndian.AppendUint64(b, w.identity)
 	for _, c := range w.at {
-		b = binary.AppendUvarint(b, c.next)
+		var era uint64
+		if version == splitVersion {
+			era = feedera.Of(c.next)
+			b = binary.AppendUvarint(b, era)
+		}
+		b = binary.AppendUvarint(b, c.next-feedera.First(era))
 	}
 	binary.BigEndian.PutUint32(b, crc32.ChecksumIEEE(b[crc32.Size:]))
 	return Position(base64.RawURLEncoding.EncodeToString(b))
@@ -243,19 +258,22 @@ func (w *Watcher) Position() Position {
 // seek moves w to a position, and to its number of partitions.
 func (w *Watcher) seek(to Position) error {
 	b, err := base64.RawURLEncoding.DecodeString(string(to))
-	if err != nil || len(b) < positionHead || b[crc32.Size] != positionVersion ||
+	if err != nil || len(b) < positionHead || b[crc32.Size] < positionVersion || b[crc32.Size] > splitVersion ||
 		binary.BigEndian.Uint32(b) != crc32.ChecksumIEEE(b[crc32.Size:]) {
 		return wire.Errorf(wire.BadRequest, "%.40q is not a position: pass one from an earlier watch, whole and unchanged", to)
 	}
 	w.identity = binary.BigEndian.Uint64(b[crc32.Size+1:])
-	b = b[positionHead:]
-	for w.at = nil; len(b) > 0; {
-		next, n := binary.Uvarint(b)
-		if n <= 0 {
+	numbers := bytes.NewReader(b[positionHead:])
+	for w.at = nil; numbers.Len() > 0; {
+		var era uint64
+		if b[crc32.Size] == splitVersion {
+			era, err = binary.ReadUvarint(numbers)
+		}
+		offset, cut := binary.ReadUvarint(numbers)
+		if err != nil || cut != nil {
 			return codec.ErrPositionGone
 		}
-		w.at = append(w.at, cursor{next: next})
-		b = b[n:]
+		w.at = append(w.at, cursor{next: feedera.First(era) + offset})
 	}
 	if !ring.ValidPartitions(len(w.at)) || w.identity == 0 {
 		return codec.ErrPositionGone
