@@ -14,20 +14,19 @@ func resume(r *http.Request, c *MethodCall) (field string) {
 	if !c.Method.Stream || id == "" {
 		return ""
 	}
-	c.Args = entries.Args(id)
+	c.Args = entries.Position{After: id}.Args()
 	return "id: " + id + "\n"
 }
 
 // followFrom is followWithin for any query. For a stream it moves the position in c.Args past the entries that it has sent.
 func (a *api) followFrom(ctx context.Context, c *MethodCall, held share, send func(followed)) (lacking int) {
 	for ctx.Err() == nil {
-		var last string
+		var next entries.Position
 		moved := false
 		lacking = a.followWithin(ctx, c, held, func(f followed) (more bool) {
 			send(f)
 			if f.err == nil && c.Method.Stream {
-				events, _ := f.reply.line() // its error would be f.err
-				last, moved = entries.LastID(events)
+				next, moved = positionAfter(c, f)
 			}
 			return !moved
 		})
@@ -35,10 +34,21 @@ func (a *api) followFrom(ctx context.Context, c *MethodCall, held share, send fu
 			return lacking
 		}
 		held = share{}
-		c.Args = entries.Args(last)
+		c.Args = next.Args()
 	}
 	held.release()
 	return 0
+}
+
+// positionAfter returns where the stream of c goes on after a reply; false if that has told nothing new.
+func positionAfter(c *MethodCall, f followed) (next entries.Position, moved bool) {
+	events, _ := f.reply.line() // its error would be f.err
+	next.After, moved = entries.LastID(events)
+	if !moved {
+		next, _ = entries.ParseArgs(c.Args)
+	}
+	next.Seen = f.seen
+	return next, moved || f.seen != ""
 }
 
 // packReply is room.pack for the reply to c.

@@ -12,6 +12,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/internal/platform/system"
+	entries "github.com/ringcore/ringcore/internal/services/stream"
 )
 
 // wantsEvents reports whether r asks for an event stream, and would not take JSON as well.
@@ -23,6 +24,7 @@ func wantsEvents(r *http.Request) bool {
 // followed is one result of a followed query.
 type followed struct {
 	reply *parcel // nil with an error
+	seen  string  // with which the reply of a stream ends
 	err   error
 }
 
@@ -110,7 +112,9 @@ func (a *api) followWithin(ctx context.Context, c *MethodCall, held share, send 
 		if p == nil {
 			return len(reply)
 		}
-		more := send(result(c, p, err))
+		f := result(c, p, err)
+		f.seen = entries.SeenIn(reply)
+		more := send(f)
 		p.leave()
 		if !more || ctx.Err() != nil {
 			break
@@ -133,13 +137,15 @@ func result(c *MethodCall, p *parcel, err error) followed {
 // answersQuery reports whether err is what a query says of its key now, as opposed to a failure of the request.
 func answersQuery(err error) bool {
 	e, ok := errors.AsType[*wire.Error](err)
-	return ok && slices.Contains([]wire.Code{wire.NotFound, wire.Refused, wire.Conflict, wire.Unmet, wire.ServiceError}, e.Code)
+	return ok && slices.Contains([]wire.Code{wire.NotFound, wire.Refused, wire.Conflict, wire.Unmet, wire.ServiceError, wire.PositionGone}, e.Code)
 }
 
 func (f followed) send(s stream) error {
 	switch {
 	case s.ctx.Err() != nil:
 		return s.ctx.Err()
+	case entries.IsGone(f.err): // the empty id keeps a browser from reconnecting with that position
+		return s.event("id:\nevent: problem", problem.From(f.err))
 	case f.err != nil:
 		return s.event("event: problem", problem.From(f.err))
 	case f.reply.id.form == wholeEvents:

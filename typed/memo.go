@@ -4,6 +4,8 @@ import (
 	"bytes"
 
 	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/internal/services/stream"
+	"github.com/ringcore/ringcore/internal/services/txstate"
 )
 
 // callMemo is what this package remembers during one call, in its Memo.Value.
@@ -11,6 +13,8 @@ type callMemo struct {
 	trail *trail    // nil until the call has read a value that may have unknown fields
 	open  anyOpened // the key's state, while an Update runs
 	from  []byte    // the first key of the page that a coverage query is asked for
+
+	sources *stream.Sources // while the handler of a stream runs
 
 	upgraded bool // the call has read a value of an older version
 }
@@ -43,6 +47,13 @@ type anyOpened interface {
 func (m *callMemo) RecordWritten(value []byte, deleted bool) {
 	if m.open != nil {
 		m.open.recordWritten(value, deleted)
+	}
+}
+
+// MapScanned is called by the Tx when the handler begins an ascending scan.
+func (m *callMemo) MapScanned(scanned txstate.Map, from []byte) {
+	if m.sources != nil {
+		m.sources.Scanned(scanned, from)
 	}
 }
 

@@ -2,12 +2,12 @@ package typed
 
 import (
 	"context"
-	"encoding/json"
 	"iter"
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/services/follow"
+	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/internal/services/stream"
 )
 
@@ -35,9 +35,9 @@ type Entry[V any] struct {
 	Value V
 }
 
-// streamQuery is the query behind s, with values of type T.
-func streamQuery[T, V any](s Stream[V]) Query[stream.Position, []stream.Entry[T]] {
-	return Query[stream.Position, []stream.Entry[T]]{Service: s.Service, Name: s.Name, Options: Options{Bucket: s.Bucket}, Public: s.Public}
+// streamQuery is the query behind s, with entries of type T.
+func streamQuery[T, V any](s Stream[V]) Query[stream.Position, []T] {
+	return Query[stream.Position, []T]{Service: s.Service, Name: s.Name, Options: Options{Bucket: s.Bucket}, Public: s.Public}
 }
 
 // By sets the handler, which returns the entries whose keys are >= from. At the start of the stream, from is empty:
@@ -49,19 +49,33 @@ func streamQuery[T, V any](s Stream[V]) Query[stream.Position, []stream.Entry[T]
 // The handler is called again for each batch of entries, like a followed query, so it can refuse a subscriber at
 // any time. It may skip entries. The keys that it returns must be ascending and not empty.
 func (s Stream[V]) By(fn func(tx *ringcore.Tx, from string) (iter.Seq2[string, V], error)) Method {
-	m := streamQuery[json.RawMessage](s).By(func(tx *ringcore.Tx, at stream.Position) ([]stream.Entry[json.RawMessage], error) {
+	m := streamQuery[stream.Item](s).By(func(tx *ringcore.Tx, at stream.Position) ([]stream.Item, error) {
 		after, err := stream.Key(at.After)
 		if err != nil {
 			return nil, err
 		}
-		entries, err := fn(tx, keyAfter(after))
+		sources := &stream.Sources{From: keyAfter(after)}
+		memoOf(tx).sources = sources
+		entries, err := fn(tx, sources.From)
 		if err != nil {
 			return nil, err
 		}
-		return s.batch(tx, entries, after)
+		batch, last, err := s.batch(tx, entries, after)
+		if err != nil || at.Seen == "" || tx.Capability(stream.Capability) == 0 {
+			return batch, err
+		}
+		seen, err := sources.Check(after, at.Seen)
+		switch {
+		case err != nil:
+		case len(batch) > 0:
+			batch[len(batch)-1].Seen, err = sources.SeenAt(last)
+		case seen != at.Seen:
+			batch = append(batch, stream.Item{ID: at.After, Seen: seen})
+		}
+		return batch, err
 	})
 	m.state = stateOf(fn)
-	m.endpoint = streamQuery[V](s).By(nil).endpoint // callers see entries of V
+	m.endpoint = streamQuery[stream.Entry[V]](s).By(nil).endpoint // callers see entries of V
 	return m
 }
 
@@ -74,50 +88,81 @@ func keyAfter(position string) string {
 }
 
 // batch encodes as many of the entries as fit into one reply.
-func (s Stream[V]) batch(tx *ringcore.Tx, entries iter.Seq2[string, V], after string) ([]stream.Entry[json.RawMessage], error) {
-	batch := []stream.Entry[json.RawMessage]{}
+func (s Stream[V]) batch(tx *ringcore.Tx, entries iter.Seq2[string, V], after string) (_ []stream.Item, last string, _ error) {
+	batch := []stream.Item{}
 	if entries == nil {
-		return batch, nil
+		return batch, after, nil
 	}
 	size := 0
 	for key, v := range entries {
 		if key <= after {
-			return nil, ringcore.Errorf(wire.ServiceError, "the stream %q yields the key %.100q after %.100q, and keys must rise and not be empty: "+
+			return nil, "", ringcore.Errorf(wire.ServiceError, "the stream %q yields the key %.100q after %.100q, and keys must rise and not be empty: "+
 				`return Ascend(tx, from, "") of its map`, s.Name, key, after)
 		}
 		value, err := storingOf[V](JSON{}).reply(tx, v)
 		if err != nil {
-			return nil, ringcore.Errorf(wire.ServiceError, "encode the entry %.100q of the stream %q: %v", key, s.Name, err)
+			return nil, "", ringcore.Errorf(wire.ServiceError, "encode the entry %.100q of the stream %q: %v", key, s.Name, err)
 		}
-		batch = append(batch, stream.Entry[json.RawMessage]{ID: stream.ID(key), Value: value})
+		batch = append(batch, stream.Item{ID: stream.ID(key), Value: value})
 		after = key
 		size += len(key) + len(value)
 		if len(batch) == maxStreamEntries || size >= maxStreamBytes {
 			break
 		}
 	}
-	return batch, nil
+	return batch, after, nil
 }
 
 // Follow yields the entries whose keys are above after, and then each new one. With an empty after it starts at the
 // first. To resume, pass the Key of the last entry that was handled.
 //
-// Errors are as in [Query.Follow]. If the loop goes on after one, no entry is missed or repeated.
+// Errors are as in [Query.Follow]. If the loop goes on after one, no entry is missed or repeated. The loop ends with
+// ringcore.ErrPositionGone if keys that it has passed are used again, as after a purge: follow again from the start.
 func (s Stream[V]) Follow(ctx context.Context, on Caller, key, after string) iter.Seq2[Entry[V], error] {
 	return func(yield func(Entry[V], error) bool) {
 		at := stream.Position{After: stream.ID(after)}
 		for resumed := false; ; resumed = true {
-			batch := nextBatch(streamQuery[V](s).Follow(ctx, on, key, at), resumed, yield)
+			batch := nextBatch(s.batchesAfter(ctx, on, key, at), resumed, yield)
 			if len(batch) == 0 {
 				return
 			}
 			for _, e := range batch {
+				if e.ID == at.After { // it brings only Seen
+					continue
+				}
 				entryKey, err := stream.Key(e.ID)
 				if !yield(Entry[V]{Key: entryKey, Value: e.Value}, err) {
 					return
 				}
 			}
-			at.After = batch[len(batch)-1].ID
+			last := batch[len(batch)-1]
+			at = stream.Position{After: last.ID, Seen: last.Seen}
+		}
+	}
+}
+
+// streamItem is a stream.Item with its value decoded.
+type streamItem[V any] struct {
+	ID    string `json:"id"`
+	Value V      `json:"value"`
+	Seen  string `json:"seen"`
+}
+
+// batchesAfter follows the stream's query at one position.
+func (s Stream[V]) batchesAfter(ctx context.Context, on Caller, key string, at stream.Position) iter.Seq2[[]streamItem[V], error] {
+	send := func(at stream.Position) iter.Seq2[[]byte, error] {
+		var h header.Header
+		if at.Seen != "" {
+			h.Marks = header.JSON // see stream.Replies
+		}
+		options := Options{Bucket: s.Bucket}
+		return replies(ctx, on, s.Service, options.call(key, h.Call(s.Name, at.Args())))
+	}
+	return func(yield func([]streamItem[V], error) bool) {
+		for b, err := range stream.Replies(at, send) {
+			if !yield(reply[[]streamItem[V]](nil, s.Name, b, err, wire.Internal)) {
+				return
+			}
 		}
 	}
 }
@@ -126,7 +171,7 @@ func (s Stream[V]) Follow(ctx context.Context, on Caller, key, after string) ite
 //
 // A followed query reports an outage at once only at its start. To its reader a resumed stream has started long ago, so
 // that report is held back.
-func nextBatch[V any](replies iter.Seq2[[]stream.Entry[V], error], resumed bool, yield func(Entry[V], error) bool) []stream.Entry[V] {
+func nextBatch[V any](replies iter.Seq2[[]streamItem[V], error], resumed bool, yield func(Entry[V], error) bool) []streamItem[V] {
 	var heldBack error
 	for batch, err := range replies {
 		heldBack = nil

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/services/txstate"
 	"github.com/ringcore/ringcore/vnodes/internal/bridge"
 )
 
@@ -109,9 +110,17 @@ func (m Map) Ascend(from, to []byte) iter.Seq2[[]byte, []byte] { return m.scan(f
 // Descend is like Ascend, but returns the highest key first.
 func (m Map) Descend(from, to []byte) iter.Seq2[[]byte, []byte] { return m.scan(from, to, true) }
 
+// scanWatcher is a Memo.Value that learns of ascending scans, by which package typed finds the map behind a stream.
+type scanWatcher interface {
+	MapScanned(m txstate.Map, from []byte)
+}
+
 func (m Map) scan(from, to []byte, descending bool) iter.Seq2[[]byte, []byte] {
 	return func(yield func(key, value []byte) bool) {
 		m.do(func(r bridge.Map) error {
+			if w, ok := m.tx.Memo().Value.(scanWatcher); ok && !descending {
+				w.MapScanned(r, from)
+			}
 			return r.Scan(from, to, descending, func(key, value []byte) bool { return yield(key, value) && m.tx.Err() == nil })
 		})
 	}

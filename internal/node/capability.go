@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/kv/feedera"
 	"github.com/ringcore/ringcore/internal/leaders"
 	"github.com/ringcore/ringcore/internal/node/backup"
 	"github.com/ringcore/ringcore/internal/node/indexes"
@@ -21,6 +22,7 @@ import (
 	"github.com/ringcore/ringcore/internal/services/keyview"
 	"github.com/ringcore/ringcore/internal/services/question"
 	"github.com/ringcore/ringcore/internal/services/schema"
+	"github.com/ringcore/ringcore/internal/services/stream"
 	"github.com/ringcore/ringcore/internal/services/taskcall"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/vnodes"
@@ -80,6 +82,8 @@ func (c *Config) capabilities() ([]metadata.Capability, error) {
 		{Name: backup.Capability, Newest: 2},
 		{Name: codec.BrowseCapability, Newest: 1},
 		{Name: codec.ProgramCapability, Newest: 2},
+		{Name: feedera.Capability, Newest: 1},
+		{Name: stream.Capability, Newest: 1},
 		{Name: view.ObserveCapability, Newest: 1},
 		{Name: view.PlanCapability, Newest: 1},
 		{Name: enduser.Capability, Newest: enduser.MarksErrors},

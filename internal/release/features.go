@@ -68,4 +68,7 @@ var Features = []Feature{
 	{6, "workflow-watch", 1, Harmless, ""},
 
 	{7, "call-traces", 2, Harmless, ""},
+	{7, "feed-eras", 1, Harmless, "after a forced removal or a resize, expect watchers to lose their saved positions"},
+	{7, "stream-checks", 1, Harmless, ""},
+	{7, "workflow-queue", 1, Harmless, "let retried runs that wait for their schedule finish: they would go on at once"},
 }

@@ -182,7 +182,11 @@ func (c *methodCall) followQuery(ctx context.Context, api *base.APIClient, r bas
 		switch {
 		case e.data == "" || e.data == last:
 		case e.name == "problem":
-			c.Note("%v", base.Refusal(new(http.Response), []byte(e.data)))
+			refusal := base.Refusal(new(http.Response), []byte(e.data))
+			if base.IsProblem(refusal, wire.PositionGone) {
+				return true, refusal
+			}
+			c.Note("%v", refusal)
 		default:
 			printed++
 			_, err = fmt.Fprintln(c.Out, e.data)

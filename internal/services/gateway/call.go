@@ -16,6 +16,8 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/internal/services/jsoncodec"
+	"github.com/ringcore/ringcore/internal/services/schedulewatch"
+	"github.com/ringcore/ringcore/internal/services/stream"
 	"github.com/ringcore/ringcore/vnodes"
 )
 
@@ -32,6 +34,11 @@ func (g *Gateway) Call(ctx context.Context, c *admin.MethodCall) ([]byte, error)
 	}
 	if e.Kind == vnodes.AggregateEndpoint {
 		return g.aggregate(ctx, c, e)
+	}
+	if e.Name == schedulewatch.RetryCommand && c.Once == "" { // a repeat must get the first reply
+		if err := schedulewatch.CheckRetry(ctx, g.node, c.Service, c.Key, c.Args); err != nil {
+			return nil, err
+		}
 	}
 	var admission memory.Admission
 	defer admission.Leave()
@@ -62,6 +69,24 @@ func (g *Gateway) Call(ctx context.Context, c *admin.MethodCall) ([]byte, error)
 
 // Follow implements admin.Gateway.
 func (g *Gateway) Follow(ctx context.Context, c *admin.MethodCall) iter.Seq2[[]byte, error] {
+	if !c.Method.Stream {
+		return g.follow(ctx, c)
+	}
+	at, ok := stream.ParseArgs(c.Args)
+	if !ok {
+		return g.follow(ctx, c) // which says what is wrong
+	}
+	return stream.Replies(at, func(at stream.Position) iter.Seq2[[]byte, error] {
+		if g.node.Capability(stream.Capability) == 0 {
+			at.Seen = ""
+		}
+		from := *c
+		from.Args = at.Args()
+		return g.follow(ctx, &from)
+	})
+}
+
+func (g *Gateway) follow(ctx context.Context, c *admin.MethodCall) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
 		e := g.services[c.Service].endpoint(c.Method.Kind, c.Method.Name)
 		var admission memory.Admission

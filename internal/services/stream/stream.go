@@ -14,13 +14,22 @@ import (
 
 // Position says where a subscriber is. A query that takes one is a stream.
 type Position struct {
-	After string `json:"after"` // the ID of the last entry that it has; empty at the start
+	After string `json:"after"`          // the ID of the last entry that it has; empty at the start
+	Seen  string `json:"seen,omitempty"` // from the last reply, or Unseen; if empty, the position is not checked
 }
 
 // Entry is one item of a reply.
 type Entry[V any] struct {
 	ID    string `json:"id"`
 	Value V      `json:"value"`
+}
+
+// Item is an Entry as it is sent. If the position is checked, the last one has the next Seen. A reply that has only
+// that to tell is one Item without a value, under the ID of the position.
+type Item struct {
+	ID    string          `json:"id"`
+	Value json.RawMessage `json:"value,omitempty"`
+	Seen  string          `json:"seen,omitempty"`
 }
 
 // ID returns an entry's key as text that survives JSON, an event stream and an HTTP header. All bytes but visible
@@ -50,12 +59,15 @@ const idField = "\nid: "
 
 // Events returns a reply as server-sent events, one for each entry.
 func Events(reply []byte) ([]byte, error) {
-	var entries []Entry[json.RawMessage]
+	var entries []Item
 	if err := json.Unmarshal(reply, &entries); err != nil {
 		return nil, err
 	}
 	var events bytes.Buffer
 	for _, e := range entries {
+		if e.Value == nil {
+			continue
+		}
 		events.WriteString("data: ")
 		if err := json.Compact(&events, e.Value); err != nil {
 			return nil, err
@@ -74,8 +86,17 @@ func LastID(events []byte) (string, bool) {
 	return string(bytes.TrimSpace(events[at+len(idField):])), true
 }
 
-// Args returns the arguments that ask for the entries after id.
-func Args(id string) []byte {
-	args, _ := json.Marshal(Position{After: id}) // a string always encodes
+// Args returns the arguments that ask for the entries after p.
+func (p Position) Args() []byte {
+	args, _ := json.Marshal(p) // strings always encode
 	return args
+}
+
+// ParseArgs reports false for arguments that are no Position.
+func ParseArgs(args []byte) (p Position, ok bool) {
+	d := json.NewDecoder(bytes.NewReader(args))
+	d.DisallowUnknownFields()
+	err := d.Decode(&p)
+	valid := err == nil && json.Valid(args)
+	return p, valid || len(args) == 0
 }

@@ -1,4 +1,4 @@
-// Package txstate lets package workflow reach the host of a vnodes.Tx, so that package vnodes exports nothing for its
+// Package txstate lets workflows and streams reach the host of a vnodes.Tx, so that package vnodes exports nothing for their
 // sake. It does no I/O.
 package txstate
 
@@ -38,4 +38,17 @@ type Failing struct {
 	Task  string
 	Since time.Time // when the task was started
 	Until time.Time // the note does not count from then on: an older release ends the task and leaves its note
+}
+
+// Map is what a stream can ask of a map that its handler scans.
+type Map interface {
+	// BirthsAt describes the key prefix+key, among the keys with that prefix.
+	BirthsAt(prefix, key string) (Births, error)
+}
+
+// Births are the stamp times at which entries were created, however often they have been overwritten since.
+type Births struct {
+	Exists bool   // the key has an entry
+	Own    uint64 // of that entry; of a deleted one, a time up to its deletion; 0 if nothing is known of the key
+	Last   uint64 // of the last entry up to the key; 0 if there is none
 }

@@ -93,6 +93,7 @@ type Map interface {
 	Delete(key []byte) error
 	DeleteRange(from, to []byte) error
 	Replace(key, value []byte) error
+	txstate.Map
 	// Owners implements vnodes.Tx.MapOwners, from the owner of this map on.
 	Owners(fn func(bucket string, key []byte) bool) error
 }

@@ -149,7 +149,7 @@ func (m *Map) save(h *header) {
 // deleted reports whether e is a tombstone, or waits to become one.
 func (h *header) deleted(e *entry) bool {
 	return e.tombstone || slices.ContainsFunc(h.purges, func(c span) bool {
-		return c.has(e.at) && (e.generation < c.n || e.generation > h.generation)
+		return c.has(e.at) && (e.origin < c.n || e.origin > h.generation)
 	})
 }
 

@@ -14,7 +14,7 @@ import (
 // The records of a map begin with Prefix | TagMap | owner | uvarint len, name. What follows is a position:
 //
 //	0         its header, if it has one
-//	1 | key   an entry: uvarint generation | uvarint expiry, or 0 | rest: value
+//	1 | key   an entry: uvarint origin | uvarint expiry, or 0 | rest: value
 const (
 	atHeader = "\x00"
 	atFirst  = "\x01"
@@ -37,30 +37,32 @@ type Map struct {
 
 	// Exclusive says that the map's records change only through this Map. It then does not read again what it knows.
 	Exclusive bool
-	headless  bool   // the map has no header
-	lasting   string // a position that has no entry with an expiry
+	headless  bool  // the map has no header
+	lastRead  entry // by Get, unless the map has been written since
 
 	scratch []byte // see briefKey
 }
 
 // entry is a record of a map.
 type entry struct {
-	at         string // its position
-	generation uint64 // the header's when it was written, if a purge was pending; else 0
-	expires    uint64
-	value      []byte
-	tombstone  bool
+	at        string // its position
+	origin    uint64 // see birth.go
+	born      uint64 // its birth; of a tombstone, the stamp time of the deletion
+	expires   uint64
+	value     []byte
+	tombstone bool
 }
 
 var errDamaged = wire.Errorf(wire.Corrupt, "a record of a map does not parse")
 
 func parseEntry(at string, r *vnodes.Record) (entry, error) {
-	e := entry{at: at, tombstone: r.Deleted()}
+	e := entry{at: at, tombstone: r.Deleted(), born: r.Stamp.Time}
 	if e.tombstone {
 		return e, nil
 	}
 	f := fields{rest: r.Value}
-	e.generation = f.number()
+	e.origin = f.number()
+	e.born = birthOf(e.origin, r.Stamp.Time)
 	e.expires = f.number()
 	e.value = f.rest
 	return e, f.err
@@ -110,12 +112,12 @@ func (m *Map) Get(key []byte) ([]byte, bool, error) {
 	h := m.header() // first: beside commands, a later one may lack the purge of an entry that was read before its removal
 	e := m.entry(atFirst + string(key))
 	// A generation above the header's is that of a purge made meanwhile or, if it stays so, of an earlier header.
-	for n := 0; n < maxRereads && e.generation > h.generation && h.deleted(&e); n++ {
+	for n := 0; n < maxRereads && e.origin > h.generation && h.deleted(&e); n++ {
 		h = m.header()
 		e = m.entry(e.at)
 	}
-	if m.Exclusive && e.expires == 0 {
-		m.lasting = e.at
+	if m.Exclusive {
+		m.lastRead = e
 	}
 	if m.shows(h, &e) {
 		return e.value, true, m.Tx.Err()
@@ -142,9 +144,6 @@ func (m *Map) Put(key, value []byte, expires time.Time) error {
 	}
 	e := entry{at: atFirst + string(key)}
 	h := m.header()
-	if len(h.purges) > 0 {
-		e.generation = h.generation
-	}
 	wasInGap := h.fill(e.at)
 	if wasInGap {
 		m.save(h)
@@ -152,13 +151,14 @@ func (m *Map) Put(key, value []byte, expires time.Time) error {
 	if !expires.IsZero() {
 		e.expires = hidden.Time(expires)
 	}
-	var was uint64
-	if e.at != m.lasting {
-		was = m.entry(e.at).expires
+	old := m.lastRead
+	if old.at != e.at {
+		old = m.entry(e.at)
 	}
-	m.lasting = ""
-	m.moveChore(e.at, was, e.expires)
-	b := binary.AppendUvarint(binary.AppendUvarint(make([]byte, 0, 20+len(value)), e.generation), e.expires)
+	m.lastRead = entry{}
+	e.origin = h.originAfter(&old)
+	m.moveChore(e.at, old.expires, e.expires)
+	b := binary.AppendUvarint(binary.AppendUvarint(make([]byte, 0, 20+len(value)), e.origin), e.expires)
 	m.Tx.Put(m.briefKey(e.at), append(b, value...))
 	return m.Tx.Err()
 }
@@ -219,6 +219,7 @@ func (m *Map) DeleteRange(from, to []byte) error {
 
 // remove deletes e's record and its chore.
 func (m *Map) remove(e *entry) {
+	m.lastRead = entry{}
 	if !e.tombstone {
 		m.Tx.Delete(m.briefKey(e.at))
 		m.moveChore(e.at, e.expires, 0)

@@ -30,7 +30,7 @@ func (s *Sieve) Sift(key, value []byte) bool {
 	}
 	f := fields{rest: value}
 	h := s.headers[string(prefix)]
-	return h == nil || !h.deleted(&entry{at: at, generation: f.number()})
+	return h == nil || !h.deleted(&entry{at: at, origin: f.number()})
 }
 
 // Restore stores a map's record from a backup. tx and records are as in Map.
@@ -54,7 +54,7 @@ func (m *Map) restore(at string, value []byte) error {
 		return err
 	}
 	f := fields{rest: value}
-	f.number() // the generation, which means nothing to this cluster's header
+	f.number() // the origin, which means nothing to this cluster's header
 	var expires time.Time
 	if t := f.number(); t != 0 {
 		expires = time.UnixMicro(int64(t))

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/internal/services/contain"
+	"github.com/ringcore/ringcore/internal/services/txstate"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/internal/bridge"
 )
@@ -139,6 +140,11 @@ func (w watchedMap) Get(key []byte) ([]byte, bool, error) {
 func (w watchedMap) Scan(from, to []byte, descending bool, fn func(key, value []byte) bool) error {
 	defer w.runner.Leave(w.runner.Enter())
 	return w.inner.Scan(from, to, descending, visiting(w.runner, fn))
+}
+
+func (w watchedMap) BirthsAt(prefix, key string) (txstate.Births, error) {
+	defer w.runner.Leave(w.runner.Enter())
+	return w.inner.BirthsAt(prefix, key)
 }
 
 func (w watchedMap) Put(key, value []byte, expires time.Time) error {
