@@ -2,13 +2,16 @@ package workflow
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 
 	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/internal/services/schedulewatch"
 	"github.com/ringcore/ringcore/typed"
 	"github.com/ringcore/ringcore/workflow/internal/event"
 	"github.com/ringcore/ringcore/workflow/internal/record"
 	"github.com/ringcore/ringcore/workflow/internal/recovery"
+	"github.com/ringcore/ringcore/workflow/internal/schedule"
 )
 
 // Retry resumes a failed or held (suspended) run at the step that failed, even inside an Undo function. That step
@@ -18,22 +21,30 @@ import (
 // A completed run is resumed only if its last step is a batch with items that have run out of tries, and it is no child.
 //
 // Retry does nothing to any other run, so it may be repeated after any error. It fails with
-// ringcore.ErrConflict, and says why, if the run cannot go on: for example, because it has been undone.
+// ringcore.ErrConflict, and says why, if the run cannot go on: for example, because it has been undone, or because
+// another run of its schedule has not ended, and the schedule has no Overlap.
 func (f Workflow[A, R]) Retry(ctx context.Context, on typed.Caller, key string) error {
-	_, err := retryCommand(f.Service).Do(ctx, on, key, event.RetryOptions{Workflow: f.Name})
-	return err
+	return sendRetry(ctx, on, f.Service, key, event.RetryOptions{Workflow: f.Name})
 }
 
 // RetryAfresh is like Retry, but if a finished run or child cannot be resumed, it starts again from the beginning
 // with its stored arguments. It then takes all steps again, with new values of run.ID, and its signals must be sent
 // again. It also overrides a Cancel. So each effect that no Undo function has reversed happens twice.
 func (f Workflow[A, R]) RetryAfresh(ctx context.Context, on typed.Caller, key string) error {
-	_, err := retryCommand(f.Service).Do(ctx, on, key, event.RetryOptions{Workflow: f.Name, Afresh: true})
+	return sendRetry(ctx, on, f.Service, key, event.RetryOptions{Workflow: f.Name, Afresh: true})
+}
+
+func sendRetry(ctx context.Context, on typed.Caller, service, key string, options event.RetryOptions) error {
+	args, _ := json.Marshal(options) // strings and booleans always encode
+	if err := schedulewatch.CheckRetry(ctx, on, service, key, args); err != nil {
+		return err
+	}
+	_, err := retryCommand(service).Do(ctx, on, key, options)
 	return err
 }
 
 func retryCommand(service string) typed.Command[event.RetryOptions, recovery.Reply] {
-	return typed.Command[event.RetryOptions, recovery.Reply]{Service: service, Name: "workflow.retry"}
+	return typed.Command[event.RetryOptions, recovery.Reply]{Service: service, Name: schedulewatch.RetryCommand}
 }
 
 func (s *service) onRetry(tx *ringcore.Tx, options event.RetryOptions) (recovery.Reply, error) {
@@ -56,6 +67,18 @@ func (s *service) onRetry(tx *ringcore.Tx, options event.RetryOptions) (recovery
 		return recovery.Reply{}, t.conflict("cannot go on: " + recovery.NeedsRelease(t.Header.Held.Reason))
 	}
 	return plan.Reply, nil
+}
+
+// onAdmit lets a retried run go on, once no other run of its schedule is open.
+func (s *service) onAdmit(tx *ringcore.Tx, a schedule.Admission) (none, error) {
+	t := s.openRunning(tx)
+	if t == nil || t.Header.Queued != a.Queued {
+		return none{}, tx.Err()
+	}
+	tx.UseReserve()
+	tx.Cancel(event.Resume(s.name).Name)
+	t.Header.Queued = 0
+	return none{}, t.advance()
 }
 
 // onRetryPlan is onRetry as a query.
@@ -205,7 +228,7 @@ func (rt retrier) revive() {
 	rt.Header.Course.UndoFrom = nil
 	rt.Header.Course.Again = nil
 	rt.Header.Superseded = false
-	rt.turn.service.schedules.Report(rt.Run, nil)
+	rt.turn.service.schedules.Reopen(rt.Run)
 }
 
 // startAfresh gives the run an empty journal. After a Restart it has that one's arguments.

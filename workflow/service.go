@@ -96,6 +96,7 @@ func (s *service) commonMethods() typed.Methods {
 		killCommand(s.name).By(s.onKill),
 		retryCommand(s.name).By(s.onRetry),
 		typed.Query[event.RetryOptions, recovery.Reply]{Service: s.name, Name: "workflow.retry-plan"}.By(s.onRetryPlan),
+		s.schedules.Admit().By(s.onAdmit),
 		wakeCommand(s.name).By(s.onWake),
 		skipUndoCommand(s.name).By(s.onSkipUndo),
 		freeCommand(s.name).By(s.onFree),

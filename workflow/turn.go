@@ -67,6 +67,12 @@ func (t *turn) play(r *replay.Replay) error {
 	if err := t.Tx.Err(); err != nil {
 		return err
 	}
+	if t.Header.Queued != 0 {
+		t.service.schedules.AskToAdmit(t.Run)
+	}
+	if t.Header.Queued != 0 {
+		return t.Store.Save()
+	}
 	if t.Tx.Capability(replay.ChecksCapability) > 0 {
 		r.Checking = new(replay.Checks)
 	}
@@ -195,6 +201,7 @@ func (t *turn) end(state record.State, value json.RawMessage, failure error) {
 	t.Header.Waiting = nil
 	t.Header.Gathering = record.Gathering{}
 	t.endHold()
+	t.Header.Queued = 0
 	t.Header.Overdue = false
 	t.countEnd()
 	t.TraceStop(ended.Problem)

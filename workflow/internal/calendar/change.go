@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// This file finds the runs that a change of a schedule's times drops.
+// This file finds the runs that a change of a schedule's times drops or repeats.
 
 // Change is the moment at which a calendar takes over from a different one.
 type Change struct {
@@ -46,6 +46,48 @@ func (all Timetable) DropsOf(change Change) (drops []Drop) {
 	}
 	slices.SortFunc(drops, func(a, b Drop) int { return a.Due.Compare(b.Due) })
 	return drops
+}
+
+// Repeat is a due time of a new calendar whose counterpart in the old one, Of, has had its run.
+type Repeat struct{ Due, Of time.Time }
+
+// RepeatsOf mirrors DropsOf: it returns a repeat for each span that has more runs than either calendar has in it. started
+// has the latest due times with a run, in order, also those that an operator has asked for.
+func (all Timetable) RepeatsOf(change Change, started []time.Time) (repeats []Repeat) {
+	for _, c := range []cycle{dayCycle, max(change.cycle(), change.old.cycle())} {
+		for _, s := range change.spans(c) {
+			repeat, found := all.repeatedIn(s, change, started)
+			if found && !slices.ContainsFunc(repeats, func(r Repeat) bool { return s.Contains(r.Due) }) {
+				repeats = append(repeats, repeat)
+			}
+		}
+	}
+	return repeats
+}
+
+func (all Timetable) repeatedIn(s Span, change Change, started []time.Time) (repeat Repeat, found bool) {
+	runs := all.countIn(s)
+	for _, due := range started {
+		if due.After(change.From) || !s.Contains(due.In(all.At(due).Zone)) {
+			continue
+		}
+		repeat.Of = due
+		if !all.has(due) {
+			runs++
+		}
+	}
+	changed := Timetable{{Calendar: change.Calendar}}
+	unchanged := Timetable{{Calendar: change.old}}
+	if repeat.Of.IsZero() || runs <= max(changed.countIn(s), unchanged.countIn(s)) {
+		return repeat, false
+	}
+	for due := range changed.dueIn(s) {
+		if due.After(change.From) && all.has(due) && !unchanged.has(due) {
+			repeat.Due = due
+			return repeat, true
+		}
+	}
+	return repeat, false
 }
 
 // spans returns those that the change falls into, by the clock of either zone or of one between them. Any other span

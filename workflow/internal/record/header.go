@@ -94,6 +94,8 @@ type Header struct {
 	RetriedAlone     bool `json:"retried_alone,omitzero"`      // it is no Child until its parent comes back to it
 	Retries          int  `json:"retries,omitzero"`
 
+	Queued int64 `json:"queued,omitzero"` // since when a retried run waits for its schedule to admit it
+
 	EarlierErrors []EarlierError `json:"earlier_errors,omitempty"` // the latest that retries have taken back
 
 	FormerParents []Parent `json:"former_parents,omitempty"` // those that have got its last failure

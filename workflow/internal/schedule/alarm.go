@@ -46,7 +46,7 @@ func (d *Schedule) onAlarm(tx *ringcore.Tx, h typed.AlarmHistory) (time.Time, er
 	}
 	tookUp := !r.equals(&before)
 	r.adopt(times, now, next.After(now))
-	d.countDrops(tx, &r, times)
+	d.judgeChanges(tx, &r, times)
 	if r.Through > before.Through {
 		r.advanced()
 	}
@@ -60,9 +60,9 @@ func (d *Schedule) onAlarm(tx *ringcore.Tx, h typed.AlarmHistory) (time.Time, er
 	return next, records.Put(tx, d.Name, r)
 }
 
-// countDrops judges the changes that have just come into force. One may have moved the next due time into the past, as
-// from 05:00 to 02:00 at 03:00.
-func (d *Schedule) countDrops(tx *ringcore.Tx, r *Record, times calendar.Timetable) {
+// judgeChanges judges the changes that have just come into force. One may have moved the next due time into the past, as
+// from 05:00 to 02:00 at 03:00, or the last one into the future.
+func (d *Schedule) judgeChanges(tx *ringcore.Tx, r *Record, times calendar.Timetable) {
 	changes := times.Changes()
 	if len(changes) == 0 {
 		return
@@ -75,6 +75,7 @@ func (d *Schedule) countDrops(tx *ringcore.Tx, r *Record, times calendar.Timetab
 		for _, dropped := range all.DropsOf(change) {
 			d.countDrop(tx, r, dropped)
 		}
+		d.warnOfRepeats(tx, d.Name, r, all, change)
 	}
 	r.setPast(all)
 }

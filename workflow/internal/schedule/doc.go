@@ -8,6 +8,7 @@
 //	onWasOpen          ───────────────→ onStartDue, at the new run
 //	onStartedDue
 //	onReport           ←─────────────── the run starts, ends or is retried, or gets onAskReport
+//	onAskToAdmit       ←──────────────→ a retried run, which waits for the answer; not if runs may overlap
 //
 // watch.go has the one rule by which a schedule warns. The package starts no goroutine.
 package schedule

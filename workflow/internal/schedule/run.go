@@ -116,7 +116,11 @@ func (set *Set) Report(run record.Run, problem *typed.Problem) {
 
 func (set *Set) onAskReport(tx *ringcore.Tx, _ none) (none, error) {
 	r := report{Outcome: unknown}
-	if run, found := set.open(tx); found {
+	run, found := set.open(tx)
+	if found && run.Header.Queued != 0 { // two queued runs that were listed as open would wait for each other
+		return none{}, nil
+	}
+	if found {
 		summary, _ := record.LoadSummary(tx)
 		r = reportOf(run.Header, summary.Problem)
 	}

@@ -49,7 +49,11 @@ func (set *Set) Add(d *Schedule) typed.Methods {
 		Name: schedulewatch.AlarmPrefix + d.Name, Key: schedulewatch.Key, Needs: d.capability(),
 		Version: d.version(), VersionCapability: d.timesCapability(), CopyWhilePaused: true,
 	}
-	return typed.Methods{alarm.By(d.onAlarm), typed.Capability(d.capability()), typed.Capability(d.timesCapability())}
+	onAlarm := func(tx *ringcore.Tx, h typed.AlarmHistory) (time.Time, error) {
+		set.warnOfRename(tx, d, h)
+		return d.onAlarm(tx, h)
+	}
+	return typed.Methods{alarm.By(onAlarm), typed.Capability(d.capability()), typed.Capability(d.timesCapability())}
 }
 
 // Methods are those of any set. An empty one has them too, so that it takes the messages of an earlier release.
@@ -61,10 +65,12 @@ func (set *Set) Methods() typed.Methods {
 		s.startDue().By(set.onStartDue),
 		s.startedDue().By(set.onStartedDue),
 		s.askReport().By(set.onAskReport),
+		s.askToAdmit().By(set.onAskToAdmit),
 		s.report().By(set.onReport),
 		typed.Command[triggerArgs, triggerReply]{Service: string(s), Name: "workflow.trigger"}.By(set.onTrigger),
 		typed.Query[schedulewatch.Histories, []schedulewatch.Finding]{Service: string(s), Name: schedulewatch.Query}.By(set.onWatch),
 		typed.Capability(schedulewatch.Capability),
+		typed.Capability(queueCapability),
 	}
 }
 
