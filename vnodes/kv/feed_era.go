@@ -4,39 +4,42 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/internal/kv/feedera"
+	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
-// feedEra returns the era that the partition's feeds must have reached before they record a change; see package feedera.
-func (v vnode) feedEra(tx reader) uint64 {
-	r := v.ring()
-	if int(v.partition) >= r.Q() {
-		return 0
+// forcedEra is that of the partition's last forced change; see package feedera.
+func (v vnode) forcedEra() ring.Gen {
+	if r := v.ring(); int(v.partition) < r.Q() {
+		return r.Assignments[v.partition].Forced
 	}
-	list := &r.Assignments[v.partition]
-	gen := list.Forced
-	// A resized ring has forgotten the forced changes. A feed from before one ends within feedLifetime, unless it jumps.
-	if resizes := r.Policy.Resizes; gen == 0 && len(resizes) > 0 {
-		resized := time.UnixMilli(resizes[len(resizes)-1].Time)
-		if tx.Now().Sub(resized) < feedLifetime {
-			gen = list.Rebuilt
-		}
-	}
-	if gen == 0 || tx.Capability(feedera.Capability) == 0 {
-		return 0
-	}
-	return uint64(gen)
+	return 0
 }
 
-// continueFeed returns the writer of an existing feed, which it first moves to the present era.
-func (v vnode) continueFeed(tx records, head codec.FeedHead) (*feedWriter, error) {
+// eraOfChanges returns the era that a feed must have reached before it records a change. A resized ring has forgotten its
+// forced changes, so for a feed from before that, the resize counts as one.
+func (v vnode) eraOfChanges(tx reader, h *codec.FeedHead) ring.Gen {
+	r := v.ring()
+	if len(r.Policy.Resizes) == 0 || int(v.partition) >= r.Q() {
+		return v.forcedEra()
+	}
+	resized := r.Policy.Resizes[len(r.Policy.Resizes)-1].Time
+	began := int64(h.ID >> 16)
+	isRecent := tx.Now().Sub(time.UnixMilli(resized)) < feedRetention // began is a time of stamps, which may have a lead
+	if began <= resized || isRecent {
+		return r.Assignments[v.partition].Rebuilt
+	}
+	return v.forcedEra()
+}
+
+// continueFeed returns the writer of an existing feed, which it first moves to an era.
+func continueFeed(tx records, head codec.FeedHead, era ring.Gen) (*feedWriter, error) {
 	f := &feedWriter{head, tx}
-	era := v.feedEra(tx)
-	if era <= feedera.Of(f.Next) {
+	if uint64(era) <= feedera.Of(f.Next) || tx.Capability(feedera.Capability) == 0 {
 		return f, nil
 	}
 	now := tx.Now()
-	jump := feedera.Jump{To: feedera.First(era), Time: uint64(now.UnixMicro())}
+	jump := feedera.Jump{To: feedera.First(uint64(era)), Time: uint64(now.UnixMicro())}
 	tx.Put(codec.FeedEntryKey(tx.Bucket(), f.Next), jump.Append(entryEnvelope(now)))
 	f.Next = jump.To
 	return f, f.save()

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/kv/feedera"
 	"github.com/ringcore/ringcore/internal/kv/kvcall"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
@@ -88,21 +87,28 @@ func (v vnode) renewFeed(tx records) ([]byte, error) {
 		return nil, err
 	}
 	*v.unwatched = unwatched{}
-	if !ok {
-		head = codec.FeedHead{
-			ID: tx.NewStamp(wire.Stamp{}).Time, Next: feedera.First(v.feedEra(tx)),
-			Due: math.MaxUint64, Scan: codec.RecordKey(tx.Bucket(), nil),
-		}
-	}
-	f, err := v.continueFeed(tx, head)
-	switch {
-	case err != nil:
-	case !ok:
+	var f *feedWriter
+	if ok {
+		f, err = v.tendFeed(tx, head)
+	} else {
+		f = &feedWriter{codec.FeedHead{ID: tx.NewStamp(wire.Stamp{}).Time, Due: math.MaxUint64, Scan: codec.RecordKey(tx.Bucket(), nil)}, tx}
 		err = f.renew()
-	case feedDue(tx, &head):
-		err = f.expire()
 	}
 	return codec.AppendFeedPage(nil, &codec.FeedPage{ID: v.feedID(tx, &f.FeedHead), Next: f.Next}), err
+}
+
+// tendFeed is renewFeed for a feed that exists. After a forced change it jumps at once, since a new watcher begins at the
+// highest number that its pool has seen, which may be a lost one.
+func (v vnode) tendFeed(tx records, head codec.FeedHead) (*feedWriter, error) {
+	era := v.forcedEra()
+	if tx.Passed(codec.ExpiryTime(head.Due)) { // an expiry is a change
+		era = v.eraOfChanges(tx, &head)
+	}
+	f, err := continueFeed(tx, head, era)
+	if err == nil && feedDue(tx, &head) {
+		err = f.expire()
+	}
+	return f, err
 }
 
 func (f *feedWriter) renew() error {

@@ -86,7 +86,7 @@ func (v vnode) feedFor(tx records) (*feedWriter, error) {
 	case !tx.Exact() || !v.exactBucket(bucket):
 		tx.Delete(codec.FeedHeadKey(bucket))
 	default:
-		return v.continueFeed(tx, head)
+		return continueFeed(tx, head, v.eraOfChanges(tx, &head))
 	}
 	return nil, err
 }
