@@ -54,6 +54,8 @@ type BackupService struct {
 	PlacedByBucket bool   `json:"placed_by_bucket,omitempty"` // a state goes where its key belongs in the bucket that has written it
 	Bucket         string `json:"bucket,omitempty"`           // with that: the bucket that all its commands declare
 	Unused         bool   `json:"unused,omitempty"`           // too few members have ever run it for a write to be acknowledged
+
+	UnknownFields string `json:"unknown_fields,omitempty"` // its setting unknown-fields
 }
 
 // Restored is the answer to POST /v1/restore/{service}/{partition}.

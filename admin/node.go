@@ -242,6 +242,8 @@ type ServiceView struct {
 	Blocked   int      `json:"blocked,omitempty"`    // partitions that cannot move until it runs on all their nodes
 	Removable bool     `json:"removable,omitempty"`  // no live member runs it, and all members support its removal
 	Removed   bool     `json:"removed,omitempty"`    // it is listed only until all members have deleted its data
+
+	UnknownFields string `json:"unknown_fields,omitempty"` // refuse or warn, for a write that cannot keep a stored field; empty for kv
 }
 
 // CapabilityView is one entry of the answer to GET /v1/capabilities: a versioned feature. Version 0

@@ -26,10 +26,10 @@ type ChangeRequest struct {
 	Node     string  `json:"node,omitempty"`     // name or id, as are old and new
 	Old      string  `json:"old,omitempty"`      // replace, force-replace: the node that leaves
 	New      string  `json:"new,omitempty"`      // replace, force-replace: its successor
-	Weight   *int    `json:"weight,omitempty"`   // set: the node's weight; give only one of weight, zone, partitions, replicas and leader_zones
+	Weight   *int    `json:"weight,omitempty"`   // set: the node's weight; give only one of weight, zone, partitions, replicas, leader_zones and unknown_fields
 	Zone     *string `json:"zone,omitempty"`     // set: the node's zone
 	Replicas *int    `json:"replicas,omitempty"` // set: the replica count of the cluster, or of service
-	Service  string  `json:"service,omitempty"`  // remove-service; set: with replicas
+	Service  string  `json:"service,omitempty"`  // remove-service; set: with replicas or unknown_fields
 
 	Partitions *int `json:"partitions,omitempty"` // set: the number of partitions; the present one cancels a resize
 	Commit     bool `json:"commit"`               // at once, not staged; a staged plan stays as it is
@@ -38,6 +38,8 @@ type ChangeRequest struct {
 	AcceptLoss bool  `json:"accept_loss,omitempty"` // commit a forced change, or the removal of a service, even if it loses data permanently
 
 	LeaderZones *[]string `json:"leader_zones,omitempty"` // set: the zones whose nodes lead while they can; an empty list for none
+
+	UnknownFields string `json:"unknown_fields,omitempty"` // set: refuse or warn, for a write of service that cannot keep a stored field
 }
 
 // PlanView is the answer to GET /v1/cluster/plan.
@@ -64,6 +66,8 @@ type PlanChange struct {
 	About      string `json:"about"` // human-readable description
 
 	LeaderZones *[]string `json:"leader_zones,omitempty"` // of the kind leader-zones; an empty list for none
+
+	UnknownFields string `json:"unknown_fields,omitempty"` // of the kind unknown-fields
 }
 
 // PlanMember is a member now, and when all transfers of the plan are done.
@@ -125,7 +129,7 @@ func (a *api) planRoutes() []route {
 		{"POST", "/v1/cluster/replace", `{"old":"n2","new":"n4"}: hands off the slots of old to new, and removes old`, a.postChange("replace")},
 		{"POST", "/v1/cluster/force-remove", `{"node":"n2","stopped":true}: removes a lost member without handoff; "accept_loss":true if that loses data`, a.postChange("force-remove")},
 		{"POST", "/v1/cluster/force-replace", `{"old":"n2","new":"n4","stopped":true}: removes a lost member and gives its slots to new`, a.postChange("force-replace")},
-		{"POST", "/v1/cluster/set", `{"node":"n2","weight":2}, {"node":"n2","zone":"b"}, {"partitions":128}, {"leader_zones":["a","b"]}, {"replicas":3} or {"service":"counter","replicas":3}: changes one setting`, a.postChange("set")},
+		{"POST", "/v1/cluster/set", `{"node":"n2","weight":2}, {"node":"n2","zone":"b"}, {"partitions":128}, {"leader_zones":["a","b"]}, {"replicas":3}, {"service":"counter","replicas":3} or {"service":"counter","unknown_fields":"warn"}: changes one setting`, a.postChange("set")},
 		{"POST", "/v1/cluster/remove-service", `{"service":"counter"}: deletes a service that no live member runs, and its data on all members; "commit":true needs "accept_loss":true`, a.postChange("remove-service")},
 		{"GET", "/v1/cluster/plan", "what the staged changes would do", answer(a.getPlan)},
 		{"DELETE", "/v1/cluster/plan", "discards the staged changes", answer(a.deletePlan)},
@@ -177,13 +181,15 @@ func (c *ChangeRequest) check() error {
 
 func (c *ChangeRequest) checkSet() error {
 	given := 0
-	for _, is := range []bool{c.Weight != nil, c.Zone != nil, c.Replicas != nil, c.Partitions != nil, c.LeaderZones != nil} {
+	for _, is := range []bool{c.Weight != nil, c.Zone != nil, c.Replicas != nil, c.Partitions != nil, c.LeaderZones != nil, c.UnknownFields != ""} {
 		if is {
 			given++
 		}
 	}
-	if given != 1 || (c.Weight != nil || c.Zone != nil) != (c.Node != "") || c.Service != "" && c.Replicas == nil {
-		return wire.Errorf(wire.BadRequest, `set one thing: "node" with "weight" or "zone"; "partitions"; "leader_zones"; or "replicas", perhaps of a "service"`)
+	nodeFits := (c.Weight != nil || c.Zone != nil) == (c.Node != "")
+	serviceFits := c.Replicas != nil || (c.UnknownFields != "") == (c.Service != "")
+	if given != 1 || !nodeFits || !serviceFits {
+		return wire.Errorf(wire.BadRequest, `set one thing: "node" with "weight" or "zone"; "partitions"; "leader_zones"; "unknown_fields" of a "service"; or "replicas", perhaps of a "service"`)
 	}
 	return nil
 }

@@ -210,24 +210,24 @@ func apply(f *fsm, c Command) error {
 // instead of making something else of what follows. What nobody understands it skips.
 func TestLogOfNewerVersion(t *testing.T) {
 	var failure error
-	y := born1(t, able("a", "metadata=1-9"))
+	y := born1(t, able("a", "metadata=1-99"))
 	f := &fsm{tally: new(tally), publish: func(*State) {}, fail: func(err error) { failure = err }}
 	f.state.Store(y.s)
-	if err := apply(f, Command{Op: "of tomorrow", Version: 10}); !errors.Is(err, &wire.Error{Code: wire.NotSupported}) || failure != nil {
+	if err := apply(f, Command{Op: "of tomorrow", Version: 100}); !errors.Is(err, &wire.Error{Code: wire.NotSupported}) || failure != nil {
 		t.Fatal(err, failure)
 	}
 	if err := apply(f, Join(able("b")).stamped()); err != nil {
 		t.Fatal(err)
 	}
 	// b understands only the first: nobody applies this.
-	if err := apply(f, Command{Op: "of tomorrow", Version: 9}); err == nil || failure != nil {
+	if err := apply(f, Command{Op: "of tomorrow", Version: 99}); err == nil || failure != nil {
 		t.Fatal(err, failure)
 	}
-	if err := apply(f, Address(able("b", "metadata=1-9")).stamped()); err != nil {
+	if err := apply(f, Address(able("b", "metadata=1-99")).stamped()); err != nil {
 		t.Fatal(err)
 	}
 	epoch := f.state.Load().Epoch
-	if err := apply(f, Command{Op: "of tomorrow", Version: 9}); err == nil || !errors.Is(failure, ErrNewer) {
+	if err := apply(f, Command{Op: "of tomorrow", Version: 99}); err == nil || !errors.Is(failure, ErrNewer) {
 		t.Fatal(err, failure)
 	}
 	if err := apply(f, Join(able("c")).stamped()); err == nil || f.state.Load().Epoch != epoch {

@@ -3,6 +3,7 @@ package metadata
 import (
 	"fmt"
 
+	"github.com/ringcore/ringcore/internal/services/unknownfields"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -24,6 +25,8 @@ const (
 
 	ChangeRemoveService ChangeKind = "remove-service" // delete Service and its data on all members
 	ChangePartitions    ChangeKind = "partitions"     // raise the number of partitions to Number; the present one cancels that
+
+	changeUnknownFields ChangeKind = unknownfields.Name // give Service the setting UnknownFields
 )
 
 // Change is one topology change. State.applyChange applies it.
@@ -37,6 +40,8 @@ type Change struct {
 	// Stopped is the operator's assertion that Node is stopped for good. Forced changes require it, because a
 	// running node would keep serving its data.
 	Stopped bool `json:"stopped,omitempty"`
+
+	UnknownFields string `json:"unknown_fields,omitempty"` // refuse or warn
 }
 
 // String describes c, with node ids.
@@ -53,6 +58,8 @@ func (c *Change) Words(name func(ring.NodeID) string) string {
 		return fmt.Sprintf("zone of %s: %q", name(c.Node), c.Zone)
 	case ChangeService:
 		return fmt.Sprintf("replicas of service %s: %d", c.Service, c.Number)
+	case changeUnknownFields:
+		return fmt.Sprintf("%s of service %s: %s", c.Kind, c.Service, c.UnknownFields)
 	case ChangeRemoveService:
 		return "remove service " + c.Service
 	case ChangePartitions:
@@ -68,7 +75,11 @@ func (c *Change) sameSubject(o *Change) bool {
 	if c.Kind != o.Kind || c.Node != o.Node || c.Service != o.Service {
 		return false
 	}
-	return c.Kind == ChangeWeight || c.Kind == ChangeZone || c.Kind == ChangeReplicas || c.Kind == ChangeService || c.Kind == ChangePartitions
+	switch c.Kind {
+	case ChangeWeight, ChangeZone, ChangeReplicas, ChangeService, ChangePartitions, changeUnknownFields:
+		return true
+	}
+	return false
 }
 
 // Forces reports whether c removes a member without handoff.

@@ -7,6 +7,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/backup/lack"
 	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/internal/services/unknownfields"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -14,7 +15,7 @@ import (
 // identically: see the rules in docs/maintainers/compatibility.md.
 const (
 	CommandVersion = 1 // of the commands that every version understands
-	newestCommand  = 8 // of those that this version understands, and of State.Format
+	newestCommand  = 9 // of those that this version understands, and of State.Format
 )
 
 // ElasticVersion is the metadata version that brought resizes, archives and standbys.
@@ -194,6 +195,9 @@ func rebalanceCommand(basis ring.Epoch, target [][]ring.NodeID) Command {
 // version returns the oldest metadata version that understands c. An unlisted operation needs
 // the newest. A new field of an old operation must be handled here too.
 func (c *Command) version() int {
+	if slices.ContainsFunc(c.Changes, func(x Change) bool { return x.Kind == changeUnknownFields }) {
+		return unknownfields.MetadataVersion
+	}
 	if c.Standby != nil && lack.Get(c.Standby) != nil {
 		return lack.MetadataVersion
 	}

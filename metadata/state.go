@@ -47,6 +47,8 @@ type State struct {
 	Used       map[string]int         `json:"used,omitempty"`        // lasting capabilities in use, by name: their versions
 	Removed    map[string]ring.Epoch  `json:"removed,omitempty"`     // services that were removed, by name: the epoch of the latest removal
 
+	UnknownFields map[string]string `json:"unknown_fields,omitempty"` // by service: its setting unknown-fields, if that was chosen
+
 	Archive *Archive `json:"archive,omitempty"` // nil unless one is being written
 	Standby *Standby `json:"standby,omitempty"` // nil if the role has always been ring.Primary
 

@@ -73,6 +73,8 @@ func (s *State) applyChange(c *Change, u *ringImpact) error {
 		return s.setPartitions(c.Number)
 	case ChangeService:
 		return s.setServiceReplicas(c.Service, c.Number)
+	case changeUnknownFields:
+		return s.setUnknownFields(c.Service, c.UnknownFields)
 	case ChangeRemoveService:
 		return s.removeService(c.Service)
 	}

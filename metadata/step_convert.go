@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/services/unknownfields"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -140,6 +141,19 @@ func (s *State) removeService(name string) error {
 	}
 	delete(s.editPolicy().Services, name)
 	s.Removed = withEntry(s.Removed, name, s.Epoch)
+	s.UnknownFields = maps.Clone(s.UnknownFields)
+	delete(s.UnknownFields, name)
+	return nil
+}
+
+func (s *State) setUnknownFields(name, value string) error {
+	if !unknownfields.Valid(value) {
+		return wire.Errorf(wire.BadRequest, "unknown-fields is %.100q: give refuse or warn", value)
+	}
+	if _, known := s.Service(name); !known {
+		return notRegistered(name)
+	}
+	s.UnknownFields = withEntry(s.UnknownFields, name, value)
 	return nil
 }
 

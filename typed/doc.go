@@ -57,7 +57,7 @@
 //   - An HTTP call whose arguments have an unknown field is refused with status 400.
 //   - If Go code sends an unknown field, the method runs without it, and the cluster's status warns.
 //   - Unknown fields of a stored value are preserved when a program reads the value and stores it again. So a
-//     release can add a field and still be rolled back.
+//     release can add a field and still be rolled back. When you remove a field, retire it: see [Retiring].
 //
 // Use [Versioned] to change what a stored value means. See also docs/services/guide.md#release-a-change.
 //

@@ -44,6 +44,7 @@ func (f *Method) doubts() (all []jsoncodec.Doubt) {
 		if t != nil {
 			all = append(all, t.shape.Doubts(t.codec)...)
 			all = append(all, t.misfit()...)
+			all = append(all, t.shape.RetiredInVain()...)
 		}
 	}
 	for _, t := range []*storing{f.state, f.entries} {

@@ -126,12 +126,10 @@ func TestValueWithALosingUpgradeIsReadAndReplacedOnPurpose(t *testing.T) {
 	}
 }
 
-func TestMergeRefusesALosingUpgrade(t *testing.T) {
+func TestMergeAcceptsALosingUpgrade(t *testing.T) {
 	v := typed.Mergeable[newBill]{Merge: func(a, b newBill) newBill { return newBill{Total: max(a.Total, b.Total)} }}.Vnode()
-	defer func() {
-		if err, _ := recover().(error); err == nil || !hasAll(err.Error(), "Tip") {
-			t.Errorf("the merge has ended with %v", err)
-		}
-	}()
-	v.Merge(nil, ringcore.Record{Value: []byte(`{"Total":5,"Tip":1}`)}, ringcore.Record{Value: []byte(`v2:{"Total":6}`)})
+	merged := v.Merge(nil, ringcore.Record{Value: []byte(`{"Total":7,"Tip":1}`)}, ringcore.Record{Value: []byte(`v2:{"Total":6}`)})
+	if string(merged.Value) != `v2:{"Total":7}` {
+		t.Errorf("the merge has made %s", merged.Value)
+	}
 }

@@ -19,7 +19,7 @@ import (
 // value it deleted, so a merge would bring that value back.
 //
 // A merge keeps the fields that T lacks. If both versions have one, it is taken from the version that equals the result,
-// or else from the newer.
+// or else from the newer. A field that cannot be kept is dropped, since a refusal would keep the replicas apart.
 type Mergeable[T any] struct {
 	Records[T]
 	// Merge makes one value of two; it may change and return either. It must be idempotent,
@@ -51,11 +51,6 @@ func (s Mergeable[T]) mergeValues(a, b []byte) ([]byte, error) {
 		return nil, err
 	}
 	values := storingOf[T](s.Codec)
-	for _, value := range [][]byte{a, b} {
-		if _, err := values.dropped(value); err != nil {
-			return nil, err
-		}
-	}
 	merged, err := values.marshal(s.Merge(x, y))
 	if err == nil && values.shape.Suspected() {
 		merged = values.shape.KeepOfBoth(values.codec, merged, a, b)

@@ -36,11 +36,19 @@ func (m Methods) migrateMethod(kind string) *Method {
 	return nil
 }
 
-// versionedMaps returns the declarations of the maps with a version after the first, by name.
-func (m Methods) versionedMaps() []*Method {
+// migrates reports whether stored values of the type may be outdated.
+func (s storing) migrates() bool { return s.version() > 1 || s.shape.Retires() }
+
+// isOutdated reports whether a value is of another version, or has a retired field.
+func (s storing) isOutdated(value []byte) bool {
+	return !s.isCurrent(value) || s.shape.HasRetired(s.codec, value)
+}
+
+// migratedMaps returns the declarations of the maps whose entries may be outdated, by name.
+func (m Methods) migratedMaps() []*Method {
 	var all []*Method
 	for i := range m {
-		if m[i].kind == mapType && m[i].entries.version() > 1 {
+		if m[i].kind == mapType && m[i].entries.migrates() {
 			all = append(all, &m[i])
 		}
 	}
@@ -61,20 +69,40 @@ func (m Methods) versions() []string {
 			all = append(all, fmt.Sprintf("state v%d", x.state.version()))
 		}
 	}
-	for _, f := range m.versionedMaps() {
-		all = append(all, fmt.Sprintf("map %s v%d", f.name, f.entries.version()))
+	for _, f := range m.migratedMaps() {
+		if f.entries.version() > 1 {
+			all = append(all, fmt.Sprintf("map %s v%d", f.name, f.entries.version()))
+		}
 	}
 	return all
 }
 
-// migratedState fails unless values may be rewritten now. It returns how the state is stored; nil if without versions.
+// retired returns schema.Schema.Retired. Its text is hashed too.
+func (m Methods) retired() (all []string) {
+	add := func(what string, t *storing) {
+		if t.shape.Retires() {
+			all = append(all, what+" without "+strings.Join(t.shape.Retired(), " and "))
+		}
+	}
+	for _, t := range m.stateTypes() {
+		add("state", t)
+	}
+	for _, f := range m.migratedMaps() {
+		add("map "+f.name, f.entries)
+	}
+	return all
+}
+
+// migratedState fails unless values may be rewritten now. It returns how the state is stored; nil if none is outdated.
 func (m Methods) migratedState(tx *ringcore.Tx) (*storing, error) {
-	if tx.Capability(schema.Capability(tx.Service(), m.versions())) == 0 {
+	target := schema.Schema{Versions: m.versions(), Retired: m.retired()}
+	needed := target.Capabilities(tx.Service())
+	if len(needed) == 0 || slices.ContainsFunc(needed, func(name string) bool { return tx.Capability(name) == 0 }) {
 		return nil, ringcore.Errorf(wire.NotSupported, "the members do not all store service %s in the same versions", tx.Service())
 	}
 	types := m.stateTypes()
 	switch {
-	case !slices.ContainsFunc(types, func(t *storing) bool { return t.version() > 1 }):
+	case !slices.ContainsFunc(types, (*storing).migrates):
 		return nil, nil
 	case len(types) > 1:
 		return nil, ringcore.Errorf(wire.Refused, "service %s keeps its state as %v and as %v, and a record does not say which it is: "+
@@ -90,17 +118,17 @@ func (m Methods) rewrite(tx *ringcore.Tx, old oldValue) (none struct{}, _ error)
 		return none, err
 	}
 	if !old.InMap && state != nil {
-		if value, found := tx.Get(tx.Key()); found && !state.isCurrent(value) {
+		if value, found := tx.Get(tx.Key()); found && state.isOutdated(value) {
 			tx.Put(tx.Key(), state.upgraded(tx, "its state", value))
 			return none, cmp.Or(tx.Err(), m.updateIndexes(tx))
 		}
 	}
-	for _, f := range m.versionedMaps() {
+	for _, f := range m.migratedMaps() {
 		if !old.InMap || f.name != old.Map {
 			continue
 		}
 		entries := tx.Map(f.name)
-		if value, found := entries.Get(old.Entry); found && !f.entries.isCurrent(value) {
+		if value, found := entries.Get(old.Entry); found && f.entries.isOutdated(value) {
 			what := fmt.Sprintf("entry %.100q of the map %q", old.Entry, f.name)
 			entries.Replace(old.Entry, f.entries.upgraded(tx, what, value))
 		}
@@ -108,7 +136,7 @@ func (m Methods) rewrite(tx *ringcore.Tx, old oldValue) (none struct{}, _ error)
 	return none, tx.Err()
 }
 
-// upgraded returns a value in the current version, or fails tx.
+// upgraded returns a value in the current version and without retired fields, or fails tx.
 func (s storing) upgraded(tx *ringcore.Tx, what string, value []byte) []byte {
 	value, err := s.upgradeForGood(tx, value)
 	if err != nil {
@@ -117,7 +145,8 @@ func (s storing) upgraded(tx *ringcore.Tx, what string, value []byte) []byte {
 	return value
 }
 
-// upgradeForGood is upgrade for a result that replaces the value. It fails for a certain loss, and warns of a possible one.
+// upgradeForGood is upgrade for a result that replaces the value. It warns of a possible loss, and fails for a certain
+// one whatever the setting unknown-fields says: no caller needs this write.
 func (s storing) upgradeForGood(tx *ringcore.Tx, value []byte) ([]byte, error) {
 	v, err := s.unmarshal(value)
 	if err != nil {
@@ -130,7 +159,11 @@ func (s storing) upgradeForGood(tx *ringcore.Tx, value []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return next, s.verify(tx, location{}, v, next)
+	if err := s.verify(tx, location{}, v, next); err != nil {
+		return nil, err
+	}
+	whole, report := s.shape.Keep(s.codec, next, value)
+	return s.shorten(tx, whole), s.shape.WouldLose(report.Lost) // of a gob it is not certain which fields are set
 }
 
 // oldLister emits an item for each versioned value of a partition. That of a current value is deleted, and only shows
@@ -156,7 +189,7 @@ func (m Methods) listOld(tx *ringcore.Tx, _ []byte, emit func(ringcore.Item) err
 	if state != nil {
 		l.states(state, m.buckets())
 	}
-	if maps := m.versionedMaps(); len(maps) > 0 && l.err == nil {
+	if maps := m.migratedMaps(); len(maps) > 0 && l.err == nil {
 		l.entries(maps)
 	}
 	return l.err
@@ -176,7 +209,7 @@ func (m Methods) buckets() []string {
 func (l *oldLister) states(state *storing, buckets []string) {
 	l.tx.Ascend(nil, func(key []byte, r ringcore.Record) bool {
 		at := append([]byte{1}, key...)
-		if r.Deleted() || state.isCurrent(r.Value) {
+		if r.Deleted() || !state.isOutdated(r.Value) {
 			l.pass(at)
 		} else {
 			l.list(at, walk.Visit{Buckets: buckets, Key: key}, oldValue{})
@@ -205,7 +238,7 @@ func (l *oldLister) entriesOf(f *Method, owner []byte, bucket string, key []byte
 		switch {
 		case l.err != nil:
 			return
-		case f.entries.isCurrent(value):
+		case !f.entries.isOutdated(value):
 			l.pass(at)
 		default:
 			l.list(at, walk.Visit{Buckets: []string{bucket}, Key: key}, oldValue{InMap: true, Map: f.name, Entry: entry})

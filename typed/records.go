@@ -18,7 +18,7 @@ import (
 // status warns. To change another key, use [Command.Send]. For many values under one key, use a [Map].
 //
 // Fields of a stored value that T lacks, such as those of a newer release, stay when the value is read and put again
-// under its key. To drop them, delete the record before the Put. docs/services/rules.md#unknown-fields has the rules.
+// under its key. To erase them, see [Retiring]. docs/services/rules.md#unknown-fields has the rules.
 type Records[T any] struct{ Codec Codec }
 
 // Get reads the value under key; false if there is none or it was deleted.

@@ -215,6 +215,43 @@ func TestStatusNamesFieldsThatCannotBeKept(t *testing.T) {
 			t.Errorf("the metrics lack %s", want)
 		}
 	})
+	ringcoretest.Simulate(t, 1, hotel(hotelMethods(all)), func(t *testing.T, c *ringcoretest.Cluster) {
+		onlyWarn(t, c)
+		must(plant.Do(t.Context(), c.Node(0), "ann", `{"Stays":[{"Nights":1,"Room":7}]}`))
+		must(plant.Do(t.Context(), c.Node(0), "bob", `{"Credit":500}`))
+		for key := range all {
+			must(act.Do(t.Context(), c.Node(0), key, struct{}{}))
+		}
+		wantWarning(t, c, "service hotel", `"ann"`, "Stays[].Room", "lost")
+		wantWarning(t, c, "service hotel", `"bob"`, "Credit", "another key")
+		wantWarning(t, c, "service hotel", `"carl"`, "Points", "lost")
+		if want := `ringcore_service_warnings_total{kind="field_lost",service="hotel"} 3`; !hasAll(string(page(c, "/metrics")), want) {
+			t.Errorf("the metrics lack %s", want)
+		}
+	})
+}
+
+// onlyWarn gives the hotel the setting of a service that comes from release 5.
+func onlyWarn(t *testing.T, c *ringcoretest.Cluster) {
+	t.Helper()
+	change := strings.NewReader(`{"service":"hotel","unknown_fields":"warn","commit":true}`)
+	res := must(c.HTTPClient().Post("http://"+c.Node(0).Info().HTTPAddr+"/v1/cluster/set", "application/json", change))
+	defer res.Body.Close()
+	if answer := string(must(io.ReadAll(res.Body))); !hasAll(answer, "committed") {
+		t.Fatal(answer)
+	}
+}
+
+func TestShorterArrayWarns(t *testing.T) {
+	t.Parallel()
+	type podium struct{ Places [2]int }
+	all := actions{"ann": storing(podium{[2]int{2, 1}})}
+	ringcoretest.Simulate(t, 1, hotel(hotelMethods(all)), func(t *testing.T, c *ringcoretest.Cluster) {
+		onlyWarn(t, c)
+		must(plant.Do(t.Context(), c.Node(0), "ann", `{"Places":[1,2,3]}`))
+		must(act.Do(t.Context(), c.Node(0), "ann", struct{}{}))
+		wantWarning(t, c, "Places[2:]", "lost")
+	})
 }
 
 func TestMergeKeepsNewerFields(t *testing.T) {

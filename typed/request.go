@@ -44,9 +44,13 @@ func newParameter(t reflect.Type, c Codec) parameter {
 }
 
 // ignored returns the path of an argument that the method runs without, or "". unknown is the first for which the
-// type has no field. That one does not count if the type's own marshaler writes it.
+// type has no field. That one does not count if the type's own marshaler writes it, or if it is retired.
 func (p *parameter) ignored(args []byte, unknown string) (path string) {
-	if unknown == "" || !jsoncodec.ShapeFor(p.of).MayComputeFields() {
+	if unknown == "" {
+		return ""
+	}
+	shape := jsoncodec.ShapeFor(p.of)
+	if !shape.MayComputeFields() && !shape.Retires() {
 		return unknown
 	}
 	defer func() {
@@ -54,7 +58,7 @@ func (p *parameter) ignored(args []byte, unknown string) (path string) {
 			path = unknown
 		}
 	}()
-	if unread := jsoncodec.ShapeFor(p.of).Unread(nil, args); len(unread) > 0 {
+	if unread := shape.Unread(nil, args); len(unread) > 0 {
 		return unread[0]
 	}
 	return ""
@@ -159,7 +163,7 @@ func (r *request) admit(tx *ringcore.Tx) (err error) {
 		weight = survey.Weight
 		r.unknown = survey.Unknown
 	} else if gobtypes.Is(r.args) {
-		for _, field := range gobtypes.Dropped(r.args, r.takes.zero()) {
+		for _, field := range jsoncodec.ShapeFor(r.takes.of).DroppedFromGob(r.args, r.takes.zero()) {
 			tx.Warn(r.ignoring(field))
 		}
 	}

@@ -3,6 +3,7 @@ package typed
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"reflect"
 	"slices"
@@ -36,7 +37,7 @@ func (m Map[V]) Declare() Method {
 // capability at version 1.
 func (m Map[V]) Check(fn func(tx *ringcore.Tx) error) Method {
 	f := Method{kind: mapCheck, name: m.Name, checkKey: fn}
-	if values := storingOf[V](m.Codec); values.version() > 1 {
+	if values := storingOf[V](m.Codec); values.migrates() {
 		f.entries = &values
 	}
 	return f
@@ -50,6 +51,8 @@ func (m Methods) DeclaredSchema() schema.Schema {
 		Checks:     make(map[string]func(*ringcore.Tx) error),
 		Call:       m.checkCall,
 		Versions:   m.versions(),
+		Retired:    m.retired(),
+		Loss:       m.loss,
 		Unread:     m.unreadFields,
 		UnreadArgs: m.unreadArgs,
 		Declared:   m.declares,
@@ -118,12 +121,43 @@ func checkAny(types []*storing, value []byte) (first error) {
 	return first
 }
 
+// check fails if s cannot read a value. What a write would lose of it is left to loss.
 func (s storing) check(value []byte) error {
 	_, err := s.unmarshal(value)
 	if err == nil {
 		_, err = s.dropped(value)
 	}
+	if errors.Is(err, jsoncodec.ErrUpgradeLoses) {
+		return nil
+	}
 	return err
+}
+
+// loss implements schema.Schema.Loss. Of several types that read the value, one that loses nothing is enough.
+func (m Methods) loss(mapName *string, value []byte) (first error) {
+	for _, t := range m.typesOf(mapName) {
+		suspect, err := t.shape.Unmarshal(t.codec, value, reflect.New(t.shape.Type()).Interface())
+		if err != nil {
+			continue
+		}
+		_, err = t.dropped(value)
+		if err == nil && suspect {
+			err = t.shape.CheckChange(t.codec, value)
+		}
+		if err == nil {
+			return nil
+		}
+		first = cmp.Or(first, err)
+	}
+	return first
+}
+
+// typesOf returns the type of a declared map, or those of the state if mapName is nil.
+func (m Methods) typesOf(mapName *string) []*storing {
+	if mapName == nil {
+		return m.stateTypes()
+	}
+	return []*storing{m.named(mapType, []byte(*mapName)).entries}
 }
 
 // unmarshal decodes a value for code that does not know its type.
@@ -161,12 +195,8 @@ func (m Methods) checkCall(isTask bool, body []byte) error {
 
 // unreadFields implements schema.Schema.Unread. Of several types, a field is unread only if all ignore it.
 func (m Methods) unreadFields(mapName *string, value []byte) (shared []string) {
-	types := m.stateTypes()
-	if mapName != nil {
-		types = []*storing{m.named(mapType, []byte(*mapName)).entries}
-	}
 	first := true
-	for _, t := range types {
+	for _, t := range m.typesOf(mapName) {
 		warnings, readable := t.ignored("the stored field", value)
 		switch {
 		case !readable:
@@ -199,12 +229,13 @@ func (s storing) ignored(what string, value []byte) (warnings []string, readable
 	if err != nil {
 		return nil, false
 	}
-	warnings, _ = s.dropped(value) // check reports the error
+	warnings, _ = s.dropped(value) // loss reports the error
 	if !suspect {
 		return warnings, true
 	}
 	for _, field := range s.shape.Unread(s.codec, value) {
-		warnings = append(warnings, fmt.Sprintf("this release does not read %s %s: if it was renamed, keep the old name in a json tag", what, field))
+		warnings = append(warnings, fmt.Sprintf("this release does not read %s %s: if it was renamed, keep the old name in a json tag; "+
+			"if it was removed, list it in the type's RetiredFields", what, field))
 	}
 	return warnings, true
 }

@@ -137,7 +137,7 @@ func mayHaveRead(tx *ringcore.Tx, at location) bool {
 	return t.overflow
 }
 
-const upgradeAdvice = ". Unless the field is obsolete, run a release that has it on all nodes"
+const upgradeAdvice = ". If the field is obsolete, list it in the type's RetiredFields; otherwise run a release that has it on all nodes"
 
 // keep returns the encoded value next with the unknown fields of the value that it replaces.
 func (s storing) keep(tx *ringcore.Tx, at location, next []byte) ([]byte, error) {
@@ -157,21 +157,20 @@ func (s storing) keep(tx *ringcore.Tx, at location, next []byte) ([]byte, error)
 	return s.carry(tx, at, next, stored)
 }
 
-// carry returns the encoded value next with the unknown fields of stored. It fails if one would be erased, and warns
-// of those that may be empty, or removed on purpose.
+// carry returns the encoded value next with the unknown fields of stored. It fails if one would be erased, unless the
+// service's setting allows that. It warns of all others that are lost.
 func (s storing) carry(tx *ringcore.Tx, at location, next, stored []byte) ([]byte, error) {
 	whole, report := s.shape.Keep(s.codec, next, stored)
-	if len(report.Erased) > 0 {
-		return nil, s.refuseLoss(tx, at, "the write would lose the field "+strings.Join(report.Erased, " or ")+", which this program does not know. "+
-			"Run a release that has it on all nodes: if you have removed it from the type, put it back. To drop it, delete the value before the Put")
+	if loss := s.shape.WouldLose(report.Erased); loss != nil && !dropsUnknown(tx) {
+		return nil, s.refuseLoss(tx, at, loss.Error())
 	}
 	for _, field := range report.Lost {
 		at.warn(tx, "field_lost", field, "the stored field "+field+" was lost: this program does not know it, and cannot "+
 			"keep it in an item of a list that it changes or replaces, beyond the end of an array, or in a gob"+upgradeAdvice)
 	}
 	for _, field := range report.AtRisk {
-		at.warn(tx, fieldAtRisk, field, "this program does not know the stored field "+field+", and cannot change an item "+
-			"of the list in which it is set"+upgradeAdvice)
+		at.warn(tx, fieldAtRisk, field, "this program does not know the stored field "+field+", and cannot keep it in an item "+
+			"of the list that it changes"+upgradeAdvice)
 	}
 	return whole, nil
 }
@@ -189,7 +188,7 @@ func (s storing) warnOfReplaced(tx *ringcore.Tx, at location, next []byte) {
 	_, report := s.shape.Keep(s.codec, next, stored)
 	for _, field := range append(report.Kept, report.Lost...) {
 		at.warn(tx, "field_replaced", field, "a Put has replaced a value with the field "+field+", which this program does not know. "+
-			"To keep such fields, Get the value first; to drop them without this warning, delete it first")
+			"To keep such fields, Get the value first; to drop them without this warning, list them in the type's RetiredFields")
 	}
 }
 

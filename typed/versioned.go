@@ -63,8 +63,8 @@ type Upgrader struct{ step jsoncodec.Upgrade }
 // depend on nothing but its argument.
 //
 // An old value is not replaced if its upgrade loses data: the command or the migration fails, and "ringcore service
-// check" names the field. To drop a field on purpose, keep it in Old and leave it out of New. To empty one that New still
-// has, use [Upgrader.Clears].
+// check" names the field. With the setting unknown-fields=warn, only the migration fails. To drop a field on purpose,
+// retire it ([Retiring]), or keep it in Old and leave it out of New. To empty one that New still has, use [Upgrader.Clears].
 func Upgrade[Old, New any](fn func(Old) (New, error)) Upgrader {
 	return Upgrader{jsoncodec.Upgrade{From: jsoncodec.ShapeOf[Old](), To: jsoncodec.ShapeOf[New](), Make: func(text []byte) (any, error) {
 		var old Old
@@ -133,7 +133,8 @@ func (s storing) checkUpgrade(tx *ringcore.Tx, at location, old []byte) error {
 	return err
 }
 
-// checkReplaced is checkUpgrade for a handler's write. It only warns if the handler has not read the old value.
+// checkReplaced is checkUpgrade for a handler's write. It only warns if the handler has not read the old value, or the
+// service's setting says so.
 func (s storing) checkReplaced(tx *ringcore.Tx, at location) error {
 	c, ok := s.codec.(*jsoncodec.Versioned)
 	if !ok || !c.HasUpgraded() {
@@ -146,6 +147,8 @@ func (s storing) checkReplaced(tx *ringcore.Tx, at location) error {
 	err := s.checkUpgrade(tx, at, old)
 	switch {
 	case !errors.Is(err, jsoncodec.ErrUpgradeLoses):
+	case dropsUnknown(tx):
+		at.warn(tx, "field_lost", err.Error(), "a write has replaced a value of an older version: "+err.Error())
 	case mayHaveRead(tx, at) || memoOf(tx).upgraded:
 		return s.refuseLoss(tx, at, err.Error())
 	default:
@@ -161,7 +164,7 @@ func (s storing) noteUpgraded(tx *ringcore.Tx, at location, value []byte) {
 	}
 	memoOf(tx).upgraded = true
 	if _, err := s.dropped(value); err != nil {
-		at.warn(tx, fieldAtRisk, s.shape.Type().String(), "a value of an older version is not read whole, and cannot be changed: "+err.Error())
+		at.warn(tx, fieldAtRisk, s.shape.Type().String(), "a value of an older version is not read whole: "+err.Error())
 	}
 }
 

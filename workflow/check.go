@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/internal/services/txstate"
 	"github.com/ringcore/ringcore/workflow/internal/record"
 	"github.com/ringcore/ringcore/workflow/internal/replay"
 )
@@ -30,7 +31,20 @@ func (s *service) check(tx *ringcore.Tx) error {
 	if tx.Err() == nil && r.Stopped == replay.Misfits {
 		return fmt.Errorf("its run of %s would be held: %s", r.Origin.Workflow, r.Reason)
 	}
-	return tx.Err()
+	return cmp.Or(tx.Err(), s.checkRestart(tx, r.Origin.Workflow, r.Origin.Arguments()))
+}
+
+// checkRestart fails if a run could not restart with changed arguments. A replay ends where the run waits, so it does
+// not show whether the run will.
+func (s *service) checkRestart(tx *ringcore.Tx, workflow string, args []byte) error {
+	d := s.workflows[workflow]
+	if d == nil || txstate.Of(tx).Host.DropsUnknownFields() {
+		return nil
+	}
+	if err := d.args.CheckChange(nil, args); err != nil {
+		return fmt.Errorf("its run of %s would be held at a Restart that changes its arguments: %w", workflow, err)
+	}
+	return nil
 }
 
 // checkSignals inspects the signals that a run may still read, also one that has yet to start.

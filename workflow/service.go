@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/internal/services/jsoncodec"
 	"github.com/ringcore/ringcore/typed"
 	"github.com/ringcore/ringcore/workflow/internal/decode"
 	"github.com/ringcore/ringcore/workflow/internal/event"
@@ -25,6 +26,7 @@ type definition struct {
 	keep     time.Duration
 	overdue  time.Duration
 	call     func(w *Run, args json.RawMessage) (json.RawMessage, error)
+	args     *jsoncodec.Shape
 	sameArgs func(a, b json.RawMessage) bool
 	unread   func(args json.RawMessage) []string
 	methods  func(*service) typed.Methods

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/internal/services/jsoncodec"
 	"github.com/ringcore/ringcore/typed"
 	"github.com/ringcore/ringcore/workflow/internal/decode"
 	"github.com/ringcore/ringcore/workflow/internal/record"
@@ -125,7 +126,7 @@ func (f Workflow[A, R]) Kill(ctx context.Context, on typed.Caller, key string) e
 // The run then begins again with the given arguments
 // and an empty journal, and keeps its unread signals. Its Undo functions are discarded. A workflow that never ends must
 // restart before its journal is full. Stored fields of the current arguments that this release does not know are
-// carried over.
+// carried over, unless they are retired ([typed.Retiring]).
 //
 //	return renew.Restart(next)
 func (f Workflow[A, R]) Restart(args A) (R, error) {
@@ -136,6 +137,7 @@ func (f Workflow[A, R]) Restart(args A) (R, error) {
 // By sets the workflow's function, which must be deterministic: see the package documentation.
 func (f Workflow[A, R]) By(fn func(w *Run, args A) (R, error)) Part {
 	d := &definition{name: f.Name, keep: cmp.Or(f.Keep, defaultKeep), overdue: f.Overdue, sameArgs: sameJSON[A], unread: unreadBy[A]}
+	d.args = jsoncodec.ShapeOf[A]()
 	d.keepExhausted = f.keepExhausted()
 	d.call = func(w *Run, args json.RawMessage) (json.RawMessage, error) {
 		result, err := fn(w, mustDecode[A](w, nil, args, "the run's arguments", w.replay.Header.Course.Carried...))

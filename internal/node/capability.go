@@ -142,8 +142,9 @@ func (c *Config) serviceCapabilities() []metadata.Capability {
 		if s.New == nil {
 			continue // the host refuses it
 		}
-		if stored, _ := schema.Of(s); len(stored.Versions) > 0 {
-			all = append(all, metadata.Capability{Name: schema.Capability(s.Name, stored.Versions), Newest: 1})
+		stored, _ := schema.Of(s)
+		for _, name := range stored.Capabilities(s.Name) {
+			all = append(all, metadata.Capability{Name: name, Newest: 1})
 		}
 		for _, name := range declaredCapabilities(s) {
 			if k := (metadata.Capability{Name: name, Newest: 1}); !slices.Contains(all, k) {

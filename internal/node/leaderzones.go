@@ -2,8 +2,10 @@ package node
 
 import (
 	"context"
+	"slices"
 
 	"github.com/ringcore/ringcore/internal/leaders"
+	"github.com/ringcore/ringcore/internal/services/unknownfields/origin"
 	"github.com/ringcore/ringcore/metadata"
 )
 
@@ -16,7 +18,7 @@ func (h currentHost) LeaderOrder() *leaders.Order { return h.c.leaderOrder() }
 
 // notes implements metadata.Config.Notes.
 func (c *core) notes(st *metadata.State) []string {
-	return append(c.indexes.Notes(st), c.zones.Notes(st)...)
+	return slices.Concat(c.indexes.Notes(st), c.zones.Notes(st), origin.Notes(st, c.n.cfg.Services))
 }
 
 // publishNotes commits this node's notes. It stores the State, since a restart publishes the notes of the stored one.

@@ -43,7 +43,7 @@ func (m *migrations) Migrate(service string, req admin.MigrateRequest) (admin.Mi
 	if err != nil {
 		return admin.MigrationView{}, err
 	}
-	cluster := func() (walk.Cluster, error) { return m.cluster(service, s.Versions) }
+	cluster := func() (walk.Cluster, error) { return m.cluster(service, s.Capabilities(service)) }
 	if _, err := cluster(); err != nil {
 		return admin.MigrationView{}, err
 	}
@@ -100,9 +100,9 @@ func (m *migrations) schemaOf(name string) (schema.Schema, error) {
 	return s, nil
 }
 
-// cluster fails unless all members store the service in these versions. Another could not read what is rewritten,
+// cluster fails unless all members have this node's capabilities for the service. Another could not read what is rewritten,
 // and would write old values behind the walk.
-func (m *migrations) cluster(service string, versions []string) (walk.Cluster, error) {
+func (m *migrations) cluster(service string, own []string) (walk.Cluster, error) {
 	c, err := viewOf(m.node.serving())
 	if err != nil {
 		return walk.Cluster{}, err
@@ -110,14 +110,10 @@ func (m *migrations) cluster(service string, versions []string) (walk.Cluster, e
 	if role := c.Meta.Ring().Policy.RoleOf(service); role != ring.Primary {
 		return walk.Cluster{}, wire.Errorf(wire.Refused, "this cluster's role is %s, so it takes no writes: migrate the primary, or see ringcore standby status", role)
 	}
-	var own string
-	if len(versions) > 0 {
-		own = schema.Capability(service, versions)
-	}
 	members := c.Meta.State().Members
 	for i := range members {
-		if other := &members[i]; !other.Gone() && schema.CapabilityOf(other, service) != own {
-			return walk.Cluster{}, wire.Errorf(wire.Refused, "%s does not store service %s in the versions of this node's release: finish the upgrade first", other.Name, service)
+		if other := &members[i]; !other.Gone() && !slices.Equal(schema.CapabilitiesOf(other, service), own) {
+			return walk.Cluster{}, wire.Errorf(wire.Refused, "%s does not store service %s in the versions of this node's release, or retires other fields: finish the upgrade first", other.Name, service)
 		}
 	}
 	return walk.Cluster{Router: c.Router, Ring: c.Meta.Ring, Trips: c.Trips}, nil

@@ -18,6 +18,7 @@ import (
 	"github.com/ringcore/ringcore/internal/node/view"
 	"github.com/ringcore/ringcore/internal/platform/clustertime"
 	"github.com/ringcore/ringcore/internal/platform/roundtrip"
+	"github.com/ringcore/ringcore/internal/services/unknownfields/origin"
 	"github.com/ringcore/ringcore/internal/tracing"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -287,6 +288,7 @@ func (c *core) openHost(fresh bool) (*host.Manager, error) {
 		DiskCritical:  critical,
 		GCWatermarks:  watermarks{c},
 		Capability:    c.capability,
+		UnknownFields: func(service string) string { return origin.UnknownFields(c.meta.State(), service) },
 		CompareEvery:  c.n.cfg.CompareEvery,
 		Files:         c.n.env.Files,
 		Failpoint:     c.n.cfg.Failpoint,

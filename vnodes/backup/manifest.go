@@ -72,6 +72,8 @@ type Service struct {
 	// Changes are by partition too: what was written while the parts were read, with tombstones.
 	Changes []Part `json:"changes,omitempty"`
 	Paused  bool   `json:"paused,omitempty"` // its timers, messages and tasks were
+
+	UnknownFields string `json:"unknown_fields,omitempty"` // its setting unknown-fields; older commands do not say
 }
 
 // Part is what a backup holds of a partition of a service.

@@ -18,8 +18,10 @@ import (
 	"github.com/ringcore/ringcore/internal/backup/backupclient"
 	"github.com/ringcore/ringcore/internal/backup/lack"
 	"github.com/ringcore/ringcore/internal/backup/restore"
+	"github.com/ringcore/ringcore/internal/services/unknownfields/origin"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/vnodes/backup"
+	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
 // backupFlags are those of backup and restore.
@@ -311,7 +313,10 @@ func (f *backupFlags) backedUp(view *admin.BackupView, members []admin.MemberVie
 		if err := checkAvailable(s); err != nil {
 			return nil, err
 		}
-		chosen = append(chosen, backup.Service{Name: s.Name, Replicas: s.Replicas, Paused: s.Paused})
+		if s.UnknownFields == "" && s.Name != codec.Service {
+			s.UnknownFields = origin.AfterUpgrade(members)
+		}
+		chosen = append(chosen, backup.Service{Name: s.Name, Replicas: s.Replicas, Paused: s.Paused, UnknownFields: s.UnknownFields})
 	}
 	return chosen, nil
 }

@@ -26,7 +26,8 @@ type Intent struct {
 	Services []restore.Forecast `json:"services"`
 }
 
-// announce says what a restore will do, and pauses what it is to pause. With --dry-run the restore ends after that.
+// announce says what a restore will do, and prepares the services' settings and pauses.
+// With --dry-run the restore ends after that.
 func (a *app) announce(ctx context.Context, api *base.APIClient, f *backupFlags, dir string, at time.Time, services []restore.Forecast) error {
 	intent := Intent{Dir: dir, Time: at, Merge: f.merge, Paused: f.paused, Services: services}
 	if f.dryRun {
@@ -37,6 +38,9 @@ func (a *app) announce(ctx context.Context, api *base.APIClient, f *backupFlags,
 	}
 	f.announced = true
 	a.Note("%s", a.Addressed(intent.text(f.keys.Missing)))
+	if err := a.inheritUnknownFields(ctx, api, f, services); err != nil {
+		return err
+	}
 	if f.paused {
 		return a.pause(ctx, api, intent.withCalls())
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/cli/internal/base"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/services/unknownfields"
 )
 
 func (a *app) clusterJoin() *cobra.Command {
@@ -174,7 +175,7 @@ func number(what, s string) (int, error) {
 }
 
 func (a *app) serviceCommand() *cobra.Command {
-	return base.Group("service", "List, describe and remove services, change their replicas, steer their deferred calls",
+	return base.Group("service", "List, describe and remove services, change their settings, steer their deferred calls",
 		a.serviceList(), a.serviceDescribe(), a.serviceSet(), a.serviceRemove(), a.serviceCheck(), a.serviceMigrate(), a.servicePurge(),
 		a.serviceCalls("pending", "List the timers, messages and tasks that have yet to run"),
 		a.serviceCalls("parked", "List the parked (dead-lettered) timers, messages and tasks, with their errors"),
@@ -202,26 +203,37 @@ func (a *app) serviceList() *cobra.Command {
 					missing = "unknown"
 				}
 				rows.Add(s.Name, replicas, names(s.Waiting), running, missing)
+				if s.UnknownFields == unknownfields.Warn {
+					a.Note("service %s has unknown-fields=warn", s.Name)
+				}
 			}
 			return base.PrintTable(a.Out, "SERVICE REPLICAS WAITING-FOR RUNS-ON MISSING-ON", rows)
 		})
 }
 
 func (a *app) serviceSet() *cobra.Command {
-	cmd, _ := a.changing("set SERVICE replicas=N", "Change a service's number of replicas while it serves",
-		"All members must be up. N is at most the cluster's number of replicas. The N in the service's\n"+
-			"program counts only at its first registration.", "/v1/cluster/set",
+	cmd, _ := a.changing("set SERVICE SETTING=VALUE", "Change a service's replicas or unknown-fields while it serves",
+		"replicas=N needs all members up. N is at most the cluster's number of replicas. The N in the service's\n"+
+			"program counts only at its first registration.\n\n"+
+			"unknown-fields=refuse|warn is for a write that cannot keep a stored field which the program lacks: it fails,\n"+
+			"or drops the field with a warning. Setting it prevents a rollback to release 6.", "/v1/cluster/set",
 		func(req *admin.ChangeRequest, args []string) (string, error) {
-			value, ok := strings.CutPrefix(args[1], "replicas=")
-			if !ok || args[0] == "" {
-				return "", base.Usagef("write for example: ringcore service set counter replicas=3", "%q is not SERVICE replicas=N", strings.Join(args, " "))
-			}
-			n, err := number("replicas", value)
 			req.Service = args[0]
-			req.Replicas = &n
-			return "service " + args[0] + ": replicas=" + value + "; ringcore service list shows the progress", err
+			said := "service " + args[0] + ": " + args[1]
+			switch setting, value, _ := strings.Cut(args[1], "="); {
+			case req.Service == "":
+			case setting == "replicas":
+				n, err := number(setting, value)
+				req.Replicas = &n
+				return said + "; ringcore service list shows the progress", err
+			case setting == unknownfields.Name && unknownfields.Valid(value):
+				req.UnknownFields = value
+				return said, nil
+			}
+			return "", base.Usagef("write for example: ringcore service set counter replicas=3",
+				"%q is not SERVICE replicas=N, nor SERVICE unknown-fields=refuse or warn", strings.Join(args, " "))
 		})
-	cmd.Example = "  ringcore service set counter replicas=3 --commit"
+	cmd.Example = "  ringcore service set counter replicas=3 --commit\n  ringcore service set counter unknown-fields=warn --commit"
 	return cmd
 }
 

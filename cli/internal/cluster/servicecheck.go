@@ -22,7 +22,8 @@ func (a *app) serviceCheck() *cobra.Command {
 		Short: "Find the stored values and pending calls that this binary could not read",
 		Long: `Run it with the new binary, against the running cluster, before you deploy. It reads the whole service as a backup
 does, needs the admin role, and writes nothing. It exits with 1 if anything is unreadable, and names the first 100.
-It warns of stored fields that this binary no longer reads, as after a rename.`,
+A value counts as unreadable if a write would be refused for a field that this binary lacks.
+It warns of other stored fields that this binary no longer reads, as after a rename.`,
 		Example: "  ringcore service check auction",
 		RunE: a.Connected(func(ctx context.Context, api *base.APIClient, args []string) error {
 			c, err := a.newChecker(args[0])

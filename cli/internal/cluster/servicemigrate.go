@@ -18,9 +18,9 @@ import (
 func (a *app) serviceMigrate() *cobra.Command {
 	return &cobra.Command{
 		Use:   "migrate SERVICE",
-		Short: "Rewrite a service's stored values in their current versions",
-		Long: `Run this command once all nodes have the release with the new typed.Versioned. One node rewrites the states and the
-declared maps in the background, while the service stays online. The command shows the progress, and ends when no
+		Short: "Rewrite a service's stored values in their current versions, without retired fields",
+		Long: `Run this command once all nodes have the release with the new typed.Versioned or RetiredFields. One node rewrites
+the states and the declared maps in the background, while the service stays online. The command ends when no
 old value is left. If you interrupt it, the node continues, and it is safe to run the command again.
 The command fails if the service stores values of an undeclared type, because those may still be old.`,
 		Example: "  ringcore service migrate auction",
@@ -65,7 +65,7 @@ func migrationSummary(view *admin.MigrationView) string {
 	case view.State != migrate.Done:
 		return strings.Join(append(view.Failures, fmt.Sprintf("rewritten: %d", view.Rewritten)), "\n")
 	case len(view.Versions) == 0:
-		return "nothing to rewrite: neither the state nor a declared map has a version after the first"
+		return "nothing to rewrite: neither the state nor a declared map has a version after the first, or retired fields"
 	}
 	return fmt.Sprintf("rewritten: %d, and no old value is left (%s)", view.Rewritten, strings.Join(view.Versions, ", "))
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"net/http"
 
+	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
 )
 
@@ -30,4 +31,14 @@ func (c *Client) InheritPause(ctx context.Context, service string, paused bool) 
 		return nil
 	}
 	return err
+}
+
+// SetUnknownFields commits a service's setting unknown-fields.
+func (c *Client) SetUnknownFields(ctx context.Context, service, value string) error {
+	body, err := json.Marshal(admin.ChangeRequest{Service: service, UnknownFields: value, Commit: true})
+	if err != nil {
+		return err
+	}
+	r := Request{Method: http.MethodPost, Path: "/v1/cluster/set", Body: body}
+	return c.Retry(ctx, func() error { return c.Send(ctx, r, nil) })
 }

@@ -35,7 +35,7 @@ func (r *Restorer) Flatten(ctx context.Context, a *archive.Archive, p *archive.P
 			continue
 		}
 		if len(services) == 0 || slices.Contains(services, svc.Name) {
-			m.Services = append(m.Services, backup.Service{Name: svc.Name, Replicas: svc.Replicas, Paused: svc.Paused})
+			m.Services = append(m.Services, backup.Service{Name: svc.Name, Replicas: svc.Replicas, Paused: svc.Paused, UnknownFields: svc.UnknownFields})
 			s.services = append(s.services, svc.Name)
 		}
 	}

@@ -31,6 +31,8 @@ type Forecast struct {
 	Targets []string `json:"targets,omitempty"`
 	// Keys are those that will be stored, by bucket. They are counted only for kv, and if some are left out.
 	Keys map[string]int64 `json:"keys,omitempty"`
+
+	UnknownFields string `json:"unknown_fields,omitempty"` // its setting unknown-fields then, if the backup says
 }
 
 // ForecastBackup reads a backup, and returns a Forecast for each of the services.
@@ -44,7 +46,12 @@ func (r *Restorer) ForecastBackup(ctx context.Context, chain backup.Chain, servi
 	all := make([]Forecast, len(services))
 	for i, service := range services {
 		all[i].Service = service
-		all[i].WasPaused = slices.ContainsFunc(chain.Newest().Services, func(s backup.Service) bool { return s.Name == service && s.Paused })
+		for _, s := range chain.Newest().Services {
+			if s.Name == service {
+				all[i].WasPaused = s.Paused
+				all[i].UnknownFields = s.UnknownFields
+			}
+		}
 		if service == codec.Service && !r.Keys.Some() { // it has no calls
 			continue
 		}
@@ -123,7 +130,7 @@ func ForecastArchive(ctx context.Context, a *archive.Archive, p *archive.Plan, n
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, Forecast{Service: s.Name, CallCensus: census, WasPaused: s.Paused})
+		all = append(all, Forecast{Service: s.Name, CallCensus: census, WasPaused: s.Paused, UnknownFields: s.UnknownFields})
 	}
 	return all, nil
 }

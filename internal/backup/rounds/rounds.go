@@ -76,6 +76,8 @@ type Service struct {
 	Paused     bool   `json:"paused,omitempty"` // an operator has paused its deferred calls in the whole cluster
 	// Unused says that too few members have ever run it for a write to be acknowledged. A reader need not run it.
 	Unused bool `json:"unused,omitempty"`
+
+	UnknownFields string `json:"unknown_fields,omitempty"` // its setting unknown-fields; older releases do not say
 }
 
 // Part names a partition of a service.

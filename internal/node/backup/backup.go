@@ -11,6 +11,7 @@ import (
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/node/view"
+	"github.com/ringcore/ringcore/internal/services/unknownfields/origin"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host"
@@ -66,6 +67,7 @@ func (src *Source) Backup(context.Context) (admin.BackupView, error) {
 		s.Unused = unused(st, svc)
 		s.Exact = c.Vnodes.HasHidden(svc.Name)
 		_, s.Paused = pauses[svc.Name]
+		s.UnknownFields = origin.UnknownFields(st, svc.Name)
 		b.Services = append(b.Services, s)
 	}
 	return b, nil

@@ -18,6 +18,7 @@ import (
 	"github.com/ringcore/ringcore/internal/backup/rounds"
 	"github.com/ringcore/ringcore/internal/node/view"
 	"github.com/ringcore/ringcore/internal/platform/roundtrip"
+	"github.com/ringcore/ringcore/internal/services/unknownfields/origin"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host"
@@ -72,6 +73,7 @@ func roundsHead(st *metadata.State) *rounds.Head {
 		s.Unused = unused(st, svc)
 		if !s.Unused {
 			_, s.Paused = pauses[svc.Name]
+			s.UnknownFields = origin.UnknownFields(st, svc.Name)
 		}
 		h.Services = append(h.Services, s)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/node/view"
+	"github.com/ringcore/ringcore/internal/services/unknownfields"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
@@ -57,7 +58,18 @@ func (ctl *Control) Change(ctx context.Context, req admin.ChangeRequest) (string
 	if err != nil {
 		return "", err
 	}
+	if req.Commit {
+		awaitSettings(ctx, c, change)
+	}
 	return c.PlanHash(c.Meta.State()), nil
+}
+
+// awaitSettings waits briefly until the live members know of a committed setting, so that the operator's next write
+// follows it on any of them.
+func awaitSettings(ctx context.Context, c *view.Cluster, changes ...metadata.Change) {
+	if slices.ContainsFunc(changes, func(x metadata.Change) bool { return x.Kind == unknownfields.Name }) {
+		c.AwaitEpoch(ctx)
+	}
 }
 
 // force commits a forced change. Its losses are checked again if the members change meanwhile.
@@ -93,6 +105,9 @@ func changeOf(ctx context.Context, c *view.Cluster, req *admin.ChangeRequest) (m
 	if req.Kind == string(metadata.ChangeRemoveService) {
 		change := metadata.Change{Kind: metadata.ChangeRemoveService, Service: req.Service}
 		return change, checkService(ctx, c, change)
+	}
+	if req.UnknownFields != "" {
+		return unknownFieldsChange(c, req.Service, req.UnknownFields)
 	}
 	if req.Partitions != nil {
 		change := metadata.Change{Kind: metadata.ChangePartitions, Number: *req.Partitions}
@@ -173,6 +188,21 @@ func serviceChange(ctx context.Context, c *view.Cluster, name string, n int) (me
 		return change, err
 	}
 	return change, c.Meta.Propose(ctx, metadata.Register(map[string]int{name: svc.Replicas}))
+}
+
+// unknownFieldsChange returns the change that gives a service a value of the setting unknown-fields.
+func unknownFieldsChange(c *view.Cluster, name, value string) (metadata.Change, error) {
+	change := metadata.Change{Kind: unknownfields.Name, Service: name, UnknownFields: value}
+	_, known := c.Known().Service(name)
+	switch {
+	case !known:
+		return change, view.NoService(name)
+	case name == codec.Service:
+		return change, wire.Errorf(wire.Refused, "the values of service %s have no fields: name a service of your own", name)
+	case c.Meta.Ring().Policy.Role == ring.Standby:
+		return change, wire.Errorf(wire.Refused, "a standby takes unknown-fields from its primary: set it there")
+	}
+	return change, nil
 }
 
 // checkService checks what the metadata cannot about a change of a service, when it is staged and when it

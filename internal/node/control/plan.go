@@ -42,6 +42,9 @@ func (ctl *Control) CommitPlan(ctx context.Context, hash string) error {
 		err = commitWithLeaderZones(ctx, c, st, func() error {
 			return damaging(c, "", mayLoseWrites(st, st.Plan, accepted), func() error { return c.Meta.Propose(ctx, metadata.CommitPlan(st.PlanHash())) })
 		})
+		if err == nil {
+			awaitSettings(ctx, c, st.Plan...)
+		}
 		if !errors.Is(err, &wire.Error{Code: wire.Conflict}) || ctx.Err() != nil {
 			return err
 		} // retry: the state has changed, perhaps only by a finished transfer

@@ -52,6 +52,9 @@ func (site *Site) BeginImport(ctx context.Context, req admin.ImportRequest) (adm
 		buckets = changedBuckets(c.Meta.State(), &head)
 	}
 	s, err := Commit(ctx, c, metadata.BeginImport(req.Archive, req.URL, req.To, req.Fixed, buckets, head.Exact))
+	if err == nil {
+		err = inheritUnknownFields(ctx, c, &head)
+	}
 	if err != nil || !noted {
 		return s, err
 	}

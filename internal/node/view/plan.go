@@ -9,6 +9,7 @@ import (
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/node/leaderzones"
+	"github.com/ringcore/ringcore/internal/services/unknownfields"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host"
@@ -77,6 +78,9 @@ func (c *Cluster) planView(o *metadata.Outlook, up func(ring.NodeID) bool) admin
 		switch x.Kind {
 		case metadata.ChangePartitions:
 			pc.Partitions = x.Number
+		case unknownfields.Name:
+			pc.Service = x.Service
+			pc.UnknownFields = x.UnknownFields
 		case metadata.ChangeWeight:
 			pc.Weight = x.Number
 		case metadata.ChangeReplicas, metadata.ChangeService, metadata.ChangeRemoveService:

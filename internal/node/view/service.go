@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/services/unknownfields/origin"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/kv"
@@ -45,7 +46,7 @@ func (c *Cluster) serviceView(st *metadata.State, svc metadata.Service) admin.Se
 	return admin.ServiceView{
 		Name: svc.Name, Replicas: cmp.Or(count.Wanted(), svc.Replicas, st.Wanted()), Follows: svc.Replicas == 0,
 		Waiting: slices.Compact(st.NamesOf(waiting)), Nodes: st.NamesOf(svc.Running), Missing: st.NamesOf(svc.Missing),
-		Unserved: c.FailingPartitions(st, svc), Blocked: st.Blocked(svc),
+		Unserved: c.FailingPartitions(st, svc), Blocked: st.Blocked(svc), UnknownFields: origin.UnknownFields(st, svc.Name),
 		Removable: !slices.ContainsFunc(svc.Running, c.Live.Up) && st.Common(metadata.MetadataCapability) >= metadata.RemovalVersion,
 	}
 }

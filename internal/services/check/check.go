@@ -51,7 +51,7 @@ type Warning struct {
 	subject string // warnings of one subject count as one
 }
 
-// Problem is something that the release could not read.
+// Problem is something that the release could not read, or could not change.
 type Problem struct {
 	Key   string `json:"key"`
 	What  string `json:"what"`
@@ -64,6 +64,9 @@ type Checker struct {
 	Schema  schema.Schema
 	Report  Report
 	Hung    bool // the author's code has not returned, and no more of it is called
+
+	// DropsUnknownFields says that the service has unknown-fields=warn, so that a loss fails no write.
+	DropsUnknownFields bool
 
 	// Census has it read no value, and only count as Unchecked those that a migration cannot vouch for.
 	Census bool
@@ -121,7 +124,10 @@ func (c *Checker) Record(key, value []byte) {
 	c.Report.Records++
 	c.try(key, "state", func() error {
 		c.warnOf("state", c.Schema.Unread(nil, value))
-		return c.Schema.State(key, value)
+		if err := c.Schema.State(key, value); err != nil {
+			return err
+		}
+		return c.judgeLoss("state", c.Schema.Loss(nil, value))
 	})
 }
 
@@ -135,11 +141,23 @@ func (c *Checker) Entry(key []byte, mapName string, entry, value []byte) {
 		c.Report.Entries++
 		c.try(key, fmt.Sprintf("map %s, entry %.100q", mapName, entry), func() error {
 			c.warnOf("map "+mapName, c.Schema.Unread(&mapName, value))
-			return read(value)
+			if err := read(value); err != nil {
+				return err
+			}
+			return c.judgeLoss("map "+mapName, c.Schema.Loss(&mapName, value))
 		})
 	} else if !c.answeredFor(mapName) {
 		c.skip("map " + mapName)
 	}
+}
+
+// judgeLoss treats a loss as a write would: it returns it, or only warns.
+func (c *Checker) judgeLoss(where string, loss error) error {
+	if loss == nil || !c.DropsUnknownFields {
+		return loss
+	}
+	c.warnOf(where, []string{loss.Error()})
+	return nil
 }
 
 func (c *Checker) count(what string, mapName *string, value []byte) {

@@ -54,6 +54,7 @@ func (g *grafter) take(stored, known []byte) {
 	if g.next == nil || bytes.Equal(stored, known) {
 		return
 	}
+	stored, _ = g.shape.withoutRetired(stored)
 	p := place{stored: parse(stored), known: parse(known), next: g.next}
 	if g.codec == nil {
 		p.typ = g.shape.typ
@@ -144,7 +145,7 @@ func (g *grafter) walkList(p place) {
 	}
 	if p.typ != nil {
 		for _, extra := range p.stored.items[len(p.known.items):] { // of an array that is shorter here
-			g.lose(p.path+"["+strconv.Itoa(len(p.known.items))+":]", extra)
+			g.lose(p.path+beyond(len(p.known.items)), extra)
 		}
 	}
 	inner := place{typ: elemOf(p.typ), path: p.path + "[]"}
@@ -172,6 +173,9 @@ func (g *grafter) noteLost(p place, edited bool) {
 	var trial grafter
 	p.next = parse(p.known.text)
 	trial.walk(p)
+	for _, path := range trial.lost {
+		g.lost = addName(g.lost, path)
+	}
 	for _, added := range trial.grafts {
 		if edited && added.unread {
 			g.lose(added.path, added.value)
@@ -232,10 +236,15 @@ func (g *grafter) finish() ([]byte, Report) {
 			continue
 		}
 		report.Kept = addName(report.Kept, added.path)
-		if !document.LooksZero(added.value.text) {
+		isSet := !document.LooksZero(added.value.text)
+		inList := strings.Contains(added.path, "[]")
+		if isSet && inList && added.unread {
+			report.Pinned = addName(report.Pinned, added.path)
+		}
+		if isSet {
 			report.Set = addName(report.Set, added.path)
 		}
-		if strings.Contains(added.path, "[]") {
+		if inList {
 			report.AtRisk = addName(report.AtRisk, added.path)
 		}
 	}

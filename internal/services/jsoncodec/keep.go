@@ -2,7 +2,9 @@ package jsoncodec
 
 import (
 	"bytes"
+	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/ringcore/ringcore/internal/services/gobtypes"
 )
@@ -13,6 +15,7 @@ type Report struct {
 	Kept   []string
 	Set    []string // those of Kept that are not zero
 	AtRisk []string // those of Kept that are in items of lists
+	Pinned []string // those of AtRisk that would be Erased if their item were changed
 	Lost   []string
 	Erased []string // those of Lost that are set, in a part that the program has not removed
 }
@@ -34,7 +37,7 @@ func (s *Shape) Keep(c Codec, next, stored []byte) ([]byte, Report) {
 		return v.mark(whole), report
 	}
 	if c != nil && gobtypes.Is(stored) {
-		dropped := gobtypes.Dropped(stored, next)
+		dropped := s.DroppedFromGob(stored, next)
 		report := Report{Lost: dropped[:min(len(dropped), maxNamed)]}
 		if len(dropped) > 0 && gobtypes.ValueSize(s.known(c, stored)) < gobtypes.ValueSize(stored) {
 			report.Erased = report.Lost
@@ -69,6 +72,21 @@ func (s *Shape) Unread(c Codec, stored []byte) []string {
 	return names
 }
 
+// CheckChange fails if a stored value has a field that Keep would report as Erased after some change.
+func (s *Shape) CheckChange(c Codec, stored []byte) error {
+	_, report := s.Keep(c, s.known(c, stored), stored)
+	return s.WouldLose(append(report.Erased, report.Pinned...))
+}
+
+// WouldLose describes a write that cannot keep these fields, with its remedies; nil if there are none.
+func (s *Shape) WouldLose(fields []string) error {
+	if len(fields) == 0 {
+		return nil
+	}
+	return fmt.Errorf("a write would lose the field %s, which this program does not know. If it was removed on purpose, %s. "+
+		"Otherwise run a release that has it on all nodes", strings.Join(fields, " or "), s.HowToRetire(fields...))
+}
+
 // KeepOfBoth is Keep for a value that the program has merged from two. It cannot know the rule of a field that it
 // lacks. Where both have one, it goes with the version that has won the merge, or else with preferred.
 func (s *Shape) KeepOfBoth(c Codec, merged, preferred, other []byte) []byte {
@@ -88,6 +106,7 @@ func (s *Shape) KeepOfBoth(c Codec, merged, preferred, other []byte) []byte {
 	fromPreferred := len(g.grafts)
 	g.take(other, knownOther)
 	if fromPreferred > 0 && fromPreferred == len(g.grafts) && bytes.Equal(knownPreferred, merged) {
+		preferred, _ = s.withoutRetired(preferred)
 		return preferred // in the order of the release that wrote it, since replicas compare bytes
 	}
 	whole, _ := g.finish()

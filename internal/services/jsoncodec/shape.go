@@ -29,6 +29,7 @@ type Shape struct {
 	computes bool // see MayComputeFields
 
 	asJSON, asOther judgment
+	retired         retirements
 
 	suspected atomic.Bool
 	own       atomic.Pointer[Codec] // see OwnCodec
@@ -50,7 +51,7 @@ func ShapeFor(t reflect.Type) *Shape {
 }
 
 func newShape(root reflect.Type) *Shape {
-	s := &Shape{typ: root, asJSON: judgeJSON(root), asOther: judgeOther(root)}
+	s := &Shape{typ: root, asJSON: judgeJSON(root), asOther: judgeOther(root), retired: retirementsIn(root)}
 	eachType(root, func(t reflect.Type) bool {
 		if !unmarshals(reflect.PointerTo(t)) {
 			s.structs = s.structs || t.Kind() == reflect.Struct

@@ -222,10 +222,12 @@ func (c *Versioned) checkSteps(stored *Shape, data []byte) (err error) {
 		if path := u.From.Rounded(nil, text); path != "" {
 			return fmt.Errorf("%w data, since an Upgrade takes a %v, in which %s %s", ErrUpgradeLoses, u.From.typ, path, whyRounded)
 		}
-		for _, name := range u.From.Unread(nil, text) {
+		wanted, _ := stored.withoutRetired(text)
+		for _, name := range u.From.Unread(nil, wanted) {
 			if made == nil || !bypasses(upgrades, stored.typ, name) {
 				return fmt.Errorf("%w the field %s, since the Upgrade from version %d takes a %v, which lacks it: "+
-					"see that each version has its Upgrade, or add the field to that type, and copy or ignore it", ErrUpgradeLoses, name, c.Version-len(upgrades)+i, u.From.typ)
+					"see that each version has its Upgrade, or add the field to that type, and copy it. If it was removed on purpose, %s",
+					ErrUpgradeLoses, name, c.Version-len(upgrades)+i, u.From.typ, u.From.HowToRetire(name))
 			}
 		}
 		var next any

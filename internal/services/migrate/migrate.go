@@ -1,4 +1,5 @@
-// Package migrate rewrites a service's stored values in their current versions; see typed.Versioned.
+// Package migrate rewrites a service's stored values in their current versions, and without retired fields; see
+// typed.Versioned and typed.Retiring.
 //
 // A [Run] counts the old values, rewrites them, and counts again, until it finds none. It is done if the type of
 // every stored value is known then. It keeps its progress only in
@@ -45,7 +46,7 @@ type Run struct {
 
 // New returns a run that has not begun.
 func New(service string, s schema.Schema) *Run {
-	view := admin.MigrationView{State: Running, Versions: s.Versions, Started: time.Now().UTC()}
+	view := admin.MigrationView{State: Running, Versions: slices.Concat(s.Versions, s.Retired), Started: time.Now().UTC()}
 	return &Run{service: service, schema: s, view: view}
 }
 
@@ -95,7 +96,7 @@ func (r *Run) round(ctx context.Context, cluster func() (walk.Cluster, error)) e
 	if err != nil {
 		return err
 	}
-	if len(r.schema.Versions) == 0 {
+	if len(r.schema.Versions)+len(r.schema.Retired) == 0 {
 		return r.checkAllDeclared(ctx, c)
 	}
 	// Counting comes first, so that a record which is no key's state refuses the run before its like are rewritten.
@@ -118,7 +119,7 @@ func (r *Run) round(ctx context.Context, cluster func() (walk.Cluster, error)) e
 		return err
 	}
 	if len(r.View().Failures) > 0 {
-		return wire.Errorf(wire.Refused, "some values could not be upgraded, and are unchanged: mend the Upgrade, deploy it, and migrate again")
+		return wire.Errorf(wire.Refused, "some values could not be upgraded, and are unchanged: mend the Upgrade or the type, deploy it, and migrate again")
 	}
 	return errMore
 }

@@ -16,6 +16,8 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/services/check"
 	"github.com/ringcore/ringcore/internal/services/schema"
+	"github.com/ringcore/ringcore/internal/services/unknownfields"
+	"github.com/ringcore/ringcore/internal/services/unknownfields/origin"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host"
@@ -23,7 +25,8 @@ import (
 )
 
 // Advice says what to do about unreadable values.
-const Advice = "give a changed type an Upgrade with typed.Versioned, and a renamed method its former name with Formerly. " +
+const Advice = "list a removed field in its type's RetiredFields, " +
+	"give a changed type an Upgrade with typed.Versioned, and a renamed method its former name with Formerly. " +
 	"Put changed steps of a workflow behind a workflow.Change; before a rollback, let the runs that would be held end"
 
 // Cluster is the HTTP API of a running cluster.
@@ -52,6 +55,11 @@ func Service(ctx context.Context, api Cluster, c *check.Checker) error {
 	if err != nil {
 		return err
 	}
+	setting, err := unknownFields(ctx, api, &cluster, c.Service)
+	if err != nil {
+		return err
+	}
+	c.DropsUnknownFields = setting == unknownfields.Warn
 	var services []string
 	for _, s := range cluster.Services {
 		if s.Name != c.Service && s.Unavailable == "" && mayHoldMessages(ctx, api, s.Name) {
@@ -67,6 +75,18 @@ func Service(ctx context.Context, api Cluster, c *check.Checker) error {
 		}
 	}
 	return nil
+}
+
+// unknownFields returns the setting by which this release's writes will go.
+func unknownFields(ctx context.Context, api Cluster, cluster *admin.BackupView, service string) (string, error) {
+	for _, s := range cluster.Services {
+		if s.Name == service && s.UnknownFields != "" {
+			return s.UnknownFields, nil
+		}
+	}
+	var members []admin.MemberView
+	err := api.Get(ctx, "/v1/members", &members)
+	return origin.AfterUpgrade(members), err
 }
 
 func mayHoldMessages(ctx context.Context, api Cluster, service string) bool {

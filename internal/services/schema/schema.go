@@ -23,12 +23,16 @@ type Schema struct {
 	Unread     func(mapName *string, value []byte) []string
 	UnreadArgs func(isTask bool, body []byte) []string
 
+	// Loss says what a change of a readable value could not keep; nil if nothing. mapName is nil for a record.
+	Loss func(mapName *string, value []byte) error
+
 	Doubts []string // about the types, whatever is stored
 
 	Versions []string // what has a version after the first, such as "state v2", in a fixed order
+	Retired  []string // what has retired fields, such as "state without Note", in a fixed order
 	// Declared reports whether the type of a value is known, so that it is rewritten if it is old. mapName is nil for a record.
 	Declared func(mapName *string, value []byte) bool
-	Old      []byte // the coverage query that lists a walk.Visit for each value of another version
+	Old      []byte // the coverage query that lists a walk.Visit for each value of another version or with a retired field
 }
 
 // Of returns the schema of a service; false if it is not written with package typed.
@@ -55,6 +59,30 @@ func CapabilityPrefix(service string) string {
 func Capability(service string, versions []string) string {
 	sum := crc32.ChecksumIEEE([]byte(strings.Join(versions, "\n")))
 	return fmt.Sprintf("%s%08x", CapabilityPrefix(service), sum)
+}
+
+// retiredSuffix gives retired fields a Capability of their own, since a change of the other fills all indexes anew.
+const retiredSuffix = ".retired"
+
+// Capabilities returns those that all members must have before the service is migrated to s.
+func (s *Schema) Capabilities(service string) (names []string) {
+	if len(s.Versions) > 0 {
+		names = append(names, Capability(service, s.Versions))
+	}
+	if len(s.Retired) > 0 {
+		names = append(names, Capability(service+retiredSuffix, s.Retired))
+	}
+	return names
+}
+
+// CapabilitiesOf returns the Capabilities of a member's release.
+func CapabilitiesOf(m Member, service string) (names []string) {
+	for _, subject := range []string{service, service + retiredSuffix} {
+		if name := CapabilityOf(m, subject); name != "" {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 // Member is the capabilities of a metadata.Member.

@@ -1,4 +1,4 @@
-// Package txstate lets workflows and streams reach the host of a vnodes.Tx, so that package vnodes exports nothing for their
+// Package txstate lets typed and workflow reach the host of a vnodes.Tx, so that package vnodes exports nothing for their
 // sake. It does no I/O.
 package txstate
 
@@ -10,9 +10,15 @@ type Tx[C any] struct{ call C }
 // Call returns the state of t. vnodes.Tx does not inherit this method.
 func (t *Tx[C]) Call() *C { return &t.call }
 
-// Of returns a copy of the state of a vnodes.Tx, whose field Host implements Tasks and Traces. The caller need not name
-// the type C.
+// Of returns a copy of the state of a vnodes.Tx, whose field Host implements Settings, Tasks and Traces. The caller need
+// not name the type C.
 func Of[T ~struct{ call C }, C any](tx *T) C { return Tx[C](*tx).call }
+
+// Settings are those of the call's service.
+type Settings interface {
+	// DropsUnknownFields reports whether the service has the setting unknown-fields=warn.
+	DropsUnknownFields() bool
+}
 
 // Tasks is what a command can do about the tasks of its key, beyond the methods of vnodes.Tx.
 type Tasks interface {

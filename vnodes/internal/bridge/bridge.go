@@ -65,6 +65,7 @@ type Host[R any] interface {
 	Map(bucket string, key []byte, name string) (Map, error)
 	Warn(w Warning)
 	Logger() *slog.Logger
+	txstate.Settings
 
 	Actor() (uint64, error)
 	NewStamp(have wire.Stamp) (wire.Stamp, error)

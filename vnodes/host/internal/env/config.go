@@ -74,6 +74,8 @@ type Config struct {
 
 	Capability func(name string) int // what Tx.Capability says; always 0 if nil
 
+	UnknownFields func(service string) string // the setting unknown-fields; refuse if nil
+
 	AcceptLoss bool  // slots with one replica serve without unreachable hints
 	HintBytes  int64 // hint bytes sent per second; 64 MiB if zero
 

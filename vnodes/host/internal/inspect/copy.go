@@ -102,6 +102,8 @@ func (*keyCopy) Now() time.Time           { return time.Now() }
 func (*keyCopy) Passed(at time.Time) bool { return passed(at) }
 func (*keyCopy) Logger() *slog.Logger     { return slog.New(slog.DiscardHandler) }
 
+func (k *keyCopy) DropsUnknownFields() bool { return k.checker.DropsUnknownFields }
+
 func (k *keyCopy) Warn(w bridge.Warning) { k.checker.Warn(w.Kind+" "+w.Subject, w.Text) }
 
 func passed(at time.Time) bool { return !time.Now().Before(at) }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/platform/clustertime"
+	"github.com/ringcore/ringcore/internal/services/unknownfields"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/clock"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
@@ -224,6 +225,11 @@ func (t *txn) Capability(name string) int {
 		return 0
 	}
 	return t.v.env.Config.Capability(name)
+}
+
+func (t *txn) DropsUnknownFields() bool {
+	setting := t.v.env.Config.UnknownFields
+	return setting != nil && setting(t.v.Service.Name) == unknownfields.Warn
 }
 
 func (t *txn) Settled() uint64 {

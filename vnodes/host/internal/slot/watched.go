@@ -47,6 +47,11 @@ func (w *watchedHost) Capability(name string) int {
 	return w.host.Capability(name)
 }
 
+func (w *watchedHost) DropsUnknownFields() bool {
+	defer w.runner.Leave(w.runner.Enter())
+	return w.host.DropsUnknownFields()
+}
+
 func (w *watchedHost) Settled() uint64 {
 	defer w.runner.Leave(w.runner.Enter())
 	return w.host.Settled()
