@@ -9,7 +9,7 @@
 
 job-all() { ## all that follow
 	local name status=0
-	for name in api tests cli data redis services workflows jobs schedules upgrade; do
+	for name in api tests cli data redis services workflows fields jobs schedules upgrade; do
 		"$script" "$name" || status=1
 	done
 	return $status
@@ -41,6 +41,10 @@ job-services() { ## timers, tasks, parked calls, maps, stored replies, a resized
 
 job-workflows() { ## runs in flight, an index and versioned states, through an upgrade and a rollback
 	check workflows
+}
+
+job-fields() { ## a program that lacks a stored field goes on writing, or keeps its protection, as under its release
+	check fields
 }
 
 job-jobs() { ## a schedule, half of a batch and failed runs; it waits for the clock for two minutes
