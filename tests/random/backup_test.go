@@ -2,6 +2,7 @@ package random
 
 import (
 	"path/filepath"
+	"slices"
 
 	"github.com/ringcore/ringcore/internal/node"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
@@ -13,11 +14,12 @@ type backup struct {
 	dir          string
 	partitions   int
 	began, ended workload.Mark
+	ballast      []int // its versions
 }
 
 // backUp makes a full backup, and later incremental ones until the ring is resized.
 func (r *run) backUp() {
-	b := backup{dir: filepath.Join(testenv.MemoryDir(r.t), "backup")}
+	b := backup{dir: filepath.Join(testenv.MemoryDir(r.t), "backup"), ballast: slices.Clone(r.ballast.versions)}
 	r.underFaults("backup", func(at *node.Node) error {
 		parts, base := at.Parts(), ""
 		if parts == nil {
@@ -33,11 +35,20 @@ func (r *run) backUp() {
 	r.backups = append(r.backups, b)
 }
 
+// backUpTwice lets the nodes answer the second backup from the writes that they have remembered since the first.
+func (r *run) backUpTwice() {
+	r.backUp()
+	r.converge()
+	r.shiftBallast()
+	r.backUp()
+}
+
 // wantRestored restores the last backup into a new cluster. The load has stopped.
 func (r *run) wantRestored() {
 	if len(r.backups) > 0 {
 		b, n := r.backups[len(r.backups)-1], r.c.Join(testcluster.Alone)
 		r.c.Must(r.c.TryRestore(n, b.dir))
 		r.load.CheckRestored(b.began, b.ended, n)
+		r.wantBallast(n, b.ballast)
 	}
 }

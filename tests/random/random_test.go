@@ -61,6 +61,7 @@ type run struct {
 
 	credits credits
 	library library
+	ballast ballast
 
 	members  []*node.Node   // those that must run when there is no fault
 	leaving  []*node.Node   // those that must run until they have left
@@ -86,12 +87,15 @@ func runSeed(t *testing.T, seed uint64) {
 	off, secure := fastpath.Random(random), random.IntN(8) == 0
 	memtables := []int64{0, 0, 512 << 10}[seed%3] // small ones fill up on a throttled disk
 	surroundings := []testcluster.Option{func(s *testcluster.Spec) { s.Off, s.Secure, s.MemtableBytes = off, secure, memtables }}
+	thresholds := drawTuning(seed)
+	surroundings = append(surroundings, func(s *testcluster.Spec) { s.Tuning = thresholds })
 	if g := drawGeography(seed); g.Far > 0 {
 		surroundings = append(surroundings, testcluster.In(g), testcluster.Zoned)
 	}
 	testcluster.Simulation{Seed: seed, Limit: runLimit}.Run(t, nodes, cfg, func(t *testing.T, c *testcluster.Cluster) {
 		c.Logf("%d nodes, %d partitions, %d replicas, %s buckets, no leases: %v, anti-entropy every %v, TLS: %v, fast paths off: %v",
 			nodes, cfg.Partitions, cfg.Replicas, cfg.Buckets, cfg.NoLeases, cfg.CompareEvery, secure, off)
+		c.Logf("storage: %+v", thresholds)
 		formed := time.Now()
 		r := &run{t: t, c: c, rand: random, members: c.Nodes(), replicas: cfg.Replicas, services: map[string]int{}}
 		for _, i := range random.Perm(len(workload.Kinds))[:kindsPerRun] {
@@ -99,6 +103,7 @@ func runSeed(t *testing.T, seed uint64) {
 		}
 		c.Logf("load: %v", r.kinds)
 		r.setUpProbes()
+		r.loadBallast(seed)
 		r.load = workload.Start(t, c, workload.Options{Seed: seed, Kinds: r.kinds, Pause: busy})
 		defer r.load.Stop()
 		defer r.library.stopReading()
@@ -107,6 +112,7 @@ func runSeed(t *testing.T, seed uint64) {
 			r.converge()
 		}
 		r.load.Check()
+		r.wantBallast(r.running(), r.ballast.versions)
 		r.wantCreditsKept()
 		r.wantHauled(0)
 		r.wantRelayed()
@@ -136,6 +142,7 @@ func (r *run) episode() bool {
 	r.c.Logf("EPISODE %s", e.name)
 	r.single = r.leastReplicas() == 1
 	r.load.SetPause(busy)
+	r.shiftBallast()
 	r.bookSoon()
 	r.beginHauls(1)
 	r.shelveSoon()

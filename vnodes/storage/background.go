@@ -25,8 +25,8 @@ func (s *diskStore) FileSize() int64 {
 	return s.use.size
 }
 
-// IsLarge reports whether lookups of all unflushed keys could take long.
-func (s *diskStore) IsLarge() bool { return s.FileSize() > countedBytes }
+// IsLarge reports whether a read of the whole file, or lookups of all unflushed keys, could take long.
+func (s *diskStore) IsLarge() bool { return s.FileSize() > s.disk.tuning.LargeBytes }
 
 // countingReads estimates the reads of the disk that a Digest or Tree would take now.
 func (s *diskStore) countingReads() float64 {
@@ -55,7 +55,7 @@ func (s *diskStore) Glance() Digest {
 	defer s.mu.RUnlock()
 	d := s.countedLocked(nil)
 	if keys := s.uncountedLocked(); keys > 0 {
-		return s.growth.extend(d, int64(keys))
+		return s.growth.extend(d, int64(keys), s.unflushedBytesLocked())
 	}
 	return d
 }
@@ -67,15 +67,30 @@ type growth struct {
 }
 
 // extend guesses at d after a flush of more keys. Before the first flush they count as new, and of the average size.
-func (g growth) extend(d Digest, keys int64) Digest {
+func (g growth) extend(d Digest, keys, memtableBytes int64) Digest {
 	if g.keys == 0 {
 		g = growth{keys: max(d.Records, 1), after: d}
 	}
 	scale := func(n int64) int64 { return int64(float64(n) * float64(keys) / float64(g.keys)) }
 	records := max(d.Records+scale(g.after.Records-g.before.Records), keys)
 	live := max(d.Live+scale(g.after.Live-g.before.Live), 0)
-	size := max(d.Bytes+scale(g.after.Bytes-g.before.Bytes), 0)
+	size := max(d.Bytes+plausible(scale(g.after.Bytes-g.before.Bytes), memtableBytes), 0)
 	return Digest{Records: records, Live: min(live, records), Bytes: size}
+}
+
+// plausible limits a guess at how many bytes unflushed records add to a store. The guess comes from other records,
+// which may be thousands of times as long. The records cannot add more than their memtables hold. They can remove more,
+// but a size that stays too high until the flush is the safer error.
+func plausible(guess, memtableBytes int64) int64 {
+	return max(-memtableBytes, min(guess, memtableBytes))
+}
+
+// unflushedBytesLocked is the size of both memtables. The caller holds mu.
+func (s *diskStore) unflushedBytesLocked() int64 {
+	if s.immutable == nil {
+		return s.active.Bytes()
+	}
+	return s.active.Bytes() + s.immutable.Bytes()
 }
 
 // longestPause bounds one wait for the budget by work that another node waits for. The debt remains.

@@ -1,17 +1,13 @@
 package storage
 
-import (
-	"time"
-
-	"github.com/ringcore/ringcore/vnodes/storage/internal/bolt"
-)
+import "time"
 
 // This file decides when a store's file is compacted: rewritten to free its unused pages and its tombstones.
 
 const (
 	// A file over rewriteWaste times the size of its data is compacted.
 	rewriteWaste = 2
-	// A file of over rewritePages needs gcTombstones to be compacted for their share alone.
+	// A file that is not small needs gcTombstones to be compacted for their share alone.
 	gcTombstones = 1000
 	// A scan that reads a tombstone is charged as much as a rewrite of tombstoneCost bytes.
 	tombstoneCost = 32
@@ -39,8 +35,10 @@ type fileUse struct {
 	since     time.Time // of the last rewrite, or when the file was first opened
 	watermark uint64    // the tombstone watermark of the last rewrite
 	damaged   bool      // the file is damaged, and can be rewritten from its copy in memory
-	wasted    int64     // bytes that appending has left unused since the last rewrite or the start
+	wasted    int64     // bytes that appending has left unused since the last rewrite
 	metDamage bool      // a flush has met damage, so a rewrite would fail
+
+	wasteUnknown bool // the file was large when it was opened, and recallWaste has not run yet
 }
 
 // needsCompaction reports whether the store's file is due for compaction.
@@ -52,7 +50,7 @@ func (s *diskStore) needsCompaction() bool {
 	d := s.state.digest
 	written := s.isWrittenLocked()
 	s.mu.RUnlock()
-	return known && use.needsCompaction(&d, written, s.tombstonesScanned.Load(), func() uint64 { return s.disk.watermark(id) })
+	return known && use.needsCompaction(&d, s.disk.tuning.SmallBytes(), written, s.tombstonesScanned.Load(), func() uint64 { return s.disk.watermark(id) })
 }
 
 // isWrittenLocked reports whether the store has had writes lately. The caller holds mu.
@@ -68,22 +66,22 @@ func (s *diskStore) hasTombstones() bool {
 }
 
 // needsCompaction reports whether a rewrite would free enough pages or tombstones.
-func (u *fileUse) needsCompaction(d *Digest, written bool, tombstonesScanned int64, watermark func() uint64) bool {
-	if u.damaged || u.wastesPages(d) {
+func (u *fileUse) needsCompaction(d *Digest, smallBytes int64, written bool, tombstonesScanned int64, watermark func() uint64) bool {
+	if u.damaged || u.wastesPages(d, smallBytes) {
 		return true
 	}
-	slowsScans := tombstonesScanned*tombstoneCost > max(u.size, rewritePages*bolt.PageSize)
-	worthCollecting := hasManyTombstones(d) || slowsScans || u.isSweepDue(d, written)
+	slowsScans := tombstonesScanned*tombstoneCost > max(u.size, smallBytes)
+	worthCollecting := hasManyTombstones(d, smallBytes) || slowsScans || u.isSweepDue(d, written)
 	return worthCollecting && watermark() > u.watermark
 }
 
-func (u *fileUse) wastesPages(d *Digest) bool {
-	return u.size > rewritePages*bolt.PageSize && u.size > rewriteWaste*d.Bytes && u.size > 3*max(packedSize(d), u.rewritten)/2
+func (u *fileUse) wastesPages(d *Digest, smallBytes int64) bool {
+	return u.size > smallBytes && u.size > rewriteWaste*d.Bytes && u.size > 3*max(packedSize(d), u.rewritten)/2
 }
 
-func hasManyTombstones(d *Digest) bool {
+func hasManyTombstones(d *Digest, smallBytes int64) bool {
 	tombstones := d.Records - d.Live
-	small := packedSize(d) < rewritePages*bolt.PageSize
+	small := packedSize(d) < smallBytes
 	return tombstones > d.Live/2 && (small || tombstones > gcTombstones)
 }
 

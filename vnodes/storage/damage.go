@@ -97,16 +97,17 @@ func (d *Disk) scrubPass(turns *scrubTurns, withLog bool) error {
 // scrubFile verifies one file. It reports and returns damage as found; err ends the pass.
 func (d *Disk) scrubFile(name string, pace *scrubLimiter) (found, err error) {
 	for try := 1; ; try++ {
-		found, again, err := d.scrubOnce(name, pace, try == scrubTries)
-		if err != nil || !again {
-			return found, err
-		}
 		// A large file would change again, and the last attempt would take the whole disk. That is left for damage.
-		if s := d.storeNamed(name); s != nil && pace != nil && s.IsLarge() {
+		disturbed := try > 1 || d.tuning.ScrubInSteps
+		if s := d.storeNamed(name); disturbed && s != nil && pace != nil && s.IsLarge() {
 			if err := s.scrubInSteps(pace); !errors.Is(err, ErrCorrupt) {
 				return nil, nil
 			}
-			try = scrubTries - 1
+			try = scrubTries
+		}
+		found, again, err := d.scrubOnce(name, pace, try == scrubTries)
+		if err != nil || !again {
+			return found, err
 		}
 	}
 }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/ringcore/ringcore/internal/fastpath"
 	"github.com/ringcore/ringcore/internal/memory"
+	"github.com/ringcore/ringcore/internal/platform/tuning"
 	"github.com/ringcore/ringcore/internal/pressure"
 	"github.com/ringcore/ringcore/vnodes/internal/background"
 	"github.com/ringcore/ringcore/vnodes/storage/internal/bolt"
@@ -69,6 +70,7 @@ type Cork = wal.Cork
 type Disk struct {
 	dir           string
 	opts          Options
+	tuning        tuning.Storage
 	logger        *slog.Logger
 	fsys          vfs.FS
 	log           *wal.Log
@@ -149,10 +151,12 @@ func recoverDisk(dir string, opts Options) (*Disk, error) {
 	if fsys, ok := opts.FS.(simulatedFS); ok {
 		opts.MemtableBytes = cmp.Or(opts.MemtableBytes, fsys.MemtableBytes())
 	}
+	thresholds := tuning.Of(opts.FS)
+	opts.FlushAge = cmp.Or(opts.FlushAge, thresholds.FlushAge)
 	d := &Disk{
 		dir: dir, opts: opts.withDefaults(), kick: make(chan struct{}, 1), tooManyOpen: make(chan struct{}, 1),
 		stores: make(map[string]*diskStore), busy: make(map[*diskStore]bool), blocked: make(map[string]*blocked),
-		listed: make(map[string]bool),
+		listed: make(map[string]bool), tuning: thresholds,
 	}
 	d.ctx, d.stop = context.WithCancel(context.Background())
 	shares := memory.Share(memory.Allowed())

@@ -86,19 +86,11 @@ func (s *diskStore) Digest() Digest {
 	return d
 }
 
-// countedBytes is the size of file up to which Estimate is exact: its lookups are cheap.
-const countedBytes = 8 << 20
-
 // Estimate is st.Digest for plans and transfers, without the sum. In a large file it looks up only some more of
 // the unflushed records, since each may cost a read of the disk, and assumes that the rest are alike.
 func Estimate(st Store) (d Digest) {
 	s, ok := st.(*diskStore)
-	if ok {
-		s.mu.RLock()
-		ok = s.use.size > countedBytes
-		s.mu.RUnlock()
-	}
-	if !ok {
+	if !ok || !s.IsLarge() {
 		d = st.Digest()
 		d.Sum = 0
 		return d
@@ -112,7 +104,8 @@ func Estimate(st Store) (d Digest) {
 			scale := func(n int64) int64 {
 				return int64(float64(n) * (float64(t.Len()) / float64(t.Marked())))
 			}
-			d.sum(Digest{Records: scale(t.delta.Records), Live: scale(t.delta.Live), Bytes: min(scale(t.delta.Bytes), t.Bytes())})
+			added := t.delta.Bytes + plausible(scale(t.delta.Bytes)-t.delta.Bytes, t.Bytes())
+			d.sum(Digest{Records: scale(t.delta.Records), Live: scale(t.delta.Live), Bytes: min(added, t.Bytes())})
 		}
 	}
 	return Digest{Records: d.Records, Live: max(d.Live, 0), Bytes: max(d.Bytes, 0)}

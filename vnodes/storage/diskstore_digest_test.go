@@ -170,3 +170,44 @@ func TestEstimate(t *testing.T) {
 		t.Errorf("%+v, want about %+v", got, want)
 	}
 }
+
+// Many short values follow a few long ones, or their deletion.
+func TestEstimatesSurviveAChangeOfValueSizes(t *testing.T) {
+	testenv.Long(t)
+	testenv.SlowUnderRace(t)
+	st, _ := createDiskStore(t)
+	put := func(prefix string, keys, length int) {
+		t.Helper()
+		var writes []Write
+		for i := range keys {
+			writes = append(writes, write(fmt.Sprint(prefix, i), strings.Repeat("v", length), st.MaxTime()+1))
+		}
+		if err := appendSync(st, writes...); err != nil {
+			t.Fatal(err)
+		}
+	}
+	flush := func() {
+		t.Helper()
+		if err := st.disk.Flush(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	wantAbout := func(when string, got Digest) {
+		t.Helper()
+		if want := st.Digest().Bytes; got.Bytes < want*3/4 || got.Bytes > want*5/4 {
+			t.Errorf("%s: %d bytes are estimated as %d", when, want, got.Bytes)
+		}
+		flush()
+	}
+	put("long", 24, 500_000)
+	flush()
+	put("a", 10_000, 10)
+	wantAbout("after a flush that added much", st.Glance())
+	put("long", 2, 1)
+	flush()
+	put("b", 10_000, 10)
+	wantAbout("after a flush that removed much", st.Glance())
+	put("long", 4, 1)
+	put("c", 10_000, 10)
+	wantAbout("from a sample that removes much", Estimate(st))
+}

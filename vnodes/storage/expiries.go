@@ -7,7 +7,6 @@ import (
 	"strconv"
 
 	"github.com/ringcore/ringcore/vnodes/internal/background"
-	"github.com/ringcore/ringcore/vnodes/storage/internal/bolt"
 	"github.com/ringcore/ringcore/vnodes/storage/internal/record"
 )
 
@@ -95,7 +94,7 @@ func (s *fileState) version() []byte {
 
 // SaveSchedule saves what a survey has learned about a store that is not being written.
 func (s *diskStore) SaveSchedule() {
-	if _, unflushed := s.oldestUnflushed(); unflushed || !s.savesSchedule() {
+	if _, unflushed := s.oldestUnflushed(); unflushed || !s.IsLarge() {
 		return
 	}
 	s.flushMu.Lock()
@@ -105,15 +104,13 @@ func (s *diskStore) SaveSchedule() {
 	}
 }
 
-// savesSchedule is false for a file so small that it is read whole when it opens.
-func (s *diskStore) savesSchedule() bool { return s.FileSize() > bolt.CheckedBytes }
-
-// saveSchedule follows a change of the file. The caller holds flushMu.
+// saveSchedule follows a change of the file. One that is not large needs none: it is read whole when it opens.
+// The caller holds flushMu.
 func (s *diskStore) saveSchedule() {
 	if s.expiries.schedule == nil {
 		return
 	}
-	if !s.savesSchedule() {
+	if !s.IsLarge() {
 		s.disk.removeSchedule(s.state.file) // the file may have shrunk
 		return
 	}

@@ -90,9 +90,10 @@ func (s *diskStore) rotate() (*flushJob, error) {
 		s.since.Store(0)
 	}
 	w := &flushJob{t: s.immutable, state: s.state, watermark: watermark}
+	small := s.disk.tuning.SmallBytes()
 	// Unused pages are part of the cost of writes. If they waited for the budget, the file would grow without a bound.
-	affordable = affordable || w.t != nil && s.use.wastesPages(&s.state.digest)
-	w.compact = affordable && s.use.needsCompaction(&s.state.digest, s.isWrittenLocked(), s.tombstonesScanned.Load(), func() uint64 { return watermark })
+	affordable = affordable || w.t != nil && s.use.wastesPages(&s.state.digest, small)
+	w.compact = affordable && s.use.needsCompaction(&s.state.digest, small, s.isWrittenLocked(), s.tombstonesScanned.Load(), func() uint64 { return watermark })
 	if w.t != nil {
 		w.state.maxTime = w.t.maxTime
 		w.state.covered = w.t.Last() + 1
@@ -203,8 +204,6 @@ func (s *diskStore) fail(err error) error {
 // pages. worthRewriting chooses between them.
 
 const (
-	// Files with fewer than rewritePages pages are always rewritten.
-	rewritePages = 64
 	// A flush that touches over 1/rewriteShare of the pages rewrites the file.
 	rewriteShare = 4
 	// One that can append does so if it surely touches under 1/appendShare of them.
@@ -222,7 +221,11 @@ func packedSize(d *Digest) int64 {
 
 // worthRewriting decides how w is written.
 func (s *diskStore) worthRewriting(w *flushJob) (rewrite bool, err error) {
-	if w.compact || s.copy != nil || w.pages() < rewritePages || s.hasAged() {
+	if w.compact || s.copy != nil || packedSize(&w.state.digest)+w.t.Bytes() < s.disk.tuning.SmallBytes() {
+		return true, nil
+	}
+	s.recallWaste()
+	if s.hasAged() {
 		return true, nil
 	}
 	// A sample of a file that is not in the page cache reads more than a better choice would save.
@@ -240,11 +243,6 @@ func (s *diskStore) worthRewriting(w *flushJob) (rewrite bool, err error) {
 		return true, nil // the rewrite will locate the damage
 	}
 	return rewrite, err
-}
-
-// pages is how many pages the file will have, at most.
-func (w *flushJob) pages() int64 {
-	return (packedSize(&w.state.digest) + w.t.Bytes()) / bolt.PageSize
 }
 
 // estimate returns how many existing pages an update would touch, and how many it would add. It

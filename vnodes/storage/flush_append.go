@@ -6,13 +6,12 @@ import (
 	"github.com/ringcore/ringcore/vnodes/storage/internal/bolt"
 )
 
-// A file of over appendBytes is updated by appending the changed pages. A smaller one has few pages to scatter, and would be
+// A large file is updated by appending the changed pages. A smaller one has few pages to scatter, and would be
 // checked in full each time that it is opened again.
-const appendBytes = bolt.CheckedBytes
 
 // canAppend reports whether w may leave unused pages in the file. That needs the rewrite that frees them to be possible.
 func (s *diskStore) canAppend(w *flushJob) bool {
-	if s.use.size <= appendBytes || s.use.metDamage || len(w.order) == 0 {
+	if !s.IsLarge() || s.use.metDamage || len(w.order) == 0 {
 		return false
 	}
 	if space := s.disk.Space(); space.Known && space.Free < space.neededToAppend(s.use.size) {
@@ -38,6 +37,28 @@ func (s *diskStore) hasAged() bool {
 		limit = used / 8
 	}
 	return s.use.wasted > limit && !s.use.metDamage
+}
+
+// recallWaste estimates the waste from before the store was opened, which no file records. It is what exceeds the pages
+// that the records need, if those are as full as a sample. The caller holds flushMu.
+func (s *diskStore) recallWaste() {
+	if !s.use.wasteUnknown {
+		return
+	}
+	var fill float64
+	err := s.file.use(s, func(f *bolt.File) (err error) {
+		fill, err = f.SampleFill()
+		return err
+	})
+	if err != nil {
+		return // the next flush tries again
+	}
+	d := &s.state.digest
+	needed := int64(float64(d.Bytes+recordOverhead*d.Records) / fill)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.use.wasted = max(s.use.size-needed, 0)
+	s.use.wasteUnknown = false
 }
 
 // appendPages writes the records of w in one transaction, whose pages follow the file's end. Readers use the old version

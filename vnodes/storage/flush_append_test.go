@@ -260,7 +260,7 @@ func TestAgedFileIsFlushedWithoutRoomForACopy(t *testing.T) {
 	s := newAppendedStore(t, testenv.TempDir(t), Options{FS: files})
 	compact := fileSize(s.path())
 	s.disk.space.now.Store(&Space{Known: true, Free: 100 * compact})
-	for size := compact; size < compact*6/5; {
+	for size := compact; size < compact*9/8; {
 		size = s.flushSome()
 	}
 	s.disk.space.now.Store(&Space{Known: true, Free: compact / 2, Level: Critical})
@@ -278,4 +278,45 @@ func TestAgedFileIsFlushedWithoutRoomForACopy(t *testing.T) {
 		t.Errorf("with room for a copy, the file has gone from %d to %d bytes", aged, size)
 	}
 	s.model.mustMatch(t, s.diskStore)
+}
+
+// restart continues with what a killed process has left.
+func (s *appendedStore) restart() {
+	s.t.Helper()
+	d := openDisk(s.t, killedCopy(s.t, s.disk.dir), s.disk.opts)
+	s.diskStore = openStore(s.t, d).(*diskStore)
+	s.flushWaiters.Add(1)
+}
+
+func TestWasteOutlivesARestart(t *testing.T) {
+	s := newAppendedStore(t, testenv.TempDir(t), Options{})
+	compact := fileSize(s.path())
+	for fileSize(s.path()) < compact*6/5 {
+		s.flushSome()
+	}
+	s.restart()
+	want := s.flushSome() - compact
+	if s.use.rewritten != 0 || s.use.wasted < want*2/3 || s.use.wasted > want*4/3 {
+		t.Errorf("%d bytes count as wasted, want about %d", s.use.wasted, want)
+	}
+}
+
+// The unused rest of a page is no waste, since a rewrite would leave it too.
+func TestRestartDoesNotAgeAFile(t *testing.T) {
+	testenv.Long(t)
+	for _, length := range []int{100, 1300, 2100, 4200, 100_000} {
+		st, _ := createDiskStore(t)
+		var writes []Write
+		for i := range 5 << 20 / (length + 50) {
+			writes = append(writes, write(numberedKey(i), strings.Repeat("v", length), 1))
+		}
+		if err := errors.Join(appendSync(st, writes...), st.Close()); err != nil {
+			t.Fatal(err)
+		}
+		st = openStore(t, st.disk).(*diskStore)
+		put(t, st, "new", "v", 2)
+		if err := st.flush(); err != nil || st.use.rewritten != 0 || st.use.wasted > st.use.size/10 {
+			t.Errorf("values of %d bytes: %+v, %v", length, st.use, err)
+		}
+	}
 }

@@ -114,6 +114,7 @@ func (s *diskStore) load() error {
 	s.id = id
 	s.state = state
 	s.use.size = size
+	s.use.wasteUnknown = size > s.disk.tuning.LargeBytes
 	s.use.since = time.Now()
 	s.loaded = true
 	s.disk.watched.add(s)

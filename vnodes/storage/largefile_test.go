@@ -11,13 +11,14 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/ringcore/ringcore/internal/platform/tuning"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/internal/storagetest"
 	"github.com/ringcore/ringcore/vnodes/storage/internal/bolt"
 )
 
-const largeRecords = bolt.CheckedBytes / 1000 * 9 / 8
+const largeRecords = tuning.LargeBytes / 1000 * 9 / 8
 
 func numberedKey(i int) string { return fmt.Sprintf("k%05d", i) }
 

@@ -27,7 +27,7 @@ func (s *diskStore) scrubStep(from []byte) (next []byte, size int, err error) {
 	err = s.view(func(r *bolt.Reader) error {
 		return r.Walk(from, func(key, stored []byte) bool {
 			_, damage = record.Parse(key, stored)
-			if size >= chunkBytes {
+			if int64(size) >= s.disk.tuning.SmallBytes() {
 				next = bytes.Clone(key)
 				return false
 			}

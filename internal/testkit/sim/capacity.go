@@ -1,6 +1,10 @@
 package sim
 
-import "time"
+import (
+	"time"
+
+	"github.com/ringcore/ringcore/internal/platform/tuning"
+)
 
 // Capacity is what a disk can do in a second. Zero is no limit.
 type Capacity struct {
@@ -84,3 +88,11 @@ func (p *Process) SetMemtableBytes(n int64) { p.files.memtableBytes = n }
 
 // MemtableBytes is for the storage.
 func (d *files) MemtableBytes() int64 { return d.memtableBytes }
+
+// SetTuning gives the storage that the process opens other thresholds, so that little data makes its files large.
+func (p *Process) SetTuning(t tuning.Storage) { p.files.tuning = t }
+
+var _ tuning.Source = (*files)(nil)
+
+// Tuning is for the storage.
+func (d *files) Tuning() tuning.Storage { return d.tuning }

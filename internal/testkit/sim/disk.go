@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/internal/platform/tuning"
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 )
 
@@ -65,6 +66,7 @@ type files struct {
 	vfs.OS
 	machine       *Machine
 	memtableBytes int64
+	tuning        tuning.Storage
 
 	mu      sync.Mutex // held over real I/O, never over a wait
 	frozen  bool

@@ -13,6 +13,7 @@ import (
 	"github.com/ringcore/ringcore/internal/fastpath"
 	"github.com/ringcore/ringcore/internal/network"
 	"github.com/ringcore/ringcore/internal/node"
+	"github.com/ringcore/ringcore/internal/platform/tuning"
 	"github.com/ringcore/ringcore/internal/services/contain"
 	"github.com/ringcore/ringcore/internal/testkit/sim"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
@@ -27,6 +28,8 @@ type Spec struct {
 
 	// MemtableBytes, if not 0, is the size of a simulated node's memtables.
 	MemtableBytes int64
+	// Tuning has the thresholds of a simulated node's storage.
+	Tuning tuning.Storage
 
 	// Tap, if not nil, wraps the network of the node's simulated machine.
 	Tap func(network.Network) network.Network

@@ -127,6 +127,7 @@ func (c *Cluster) open(h *host) (*node.Node, error) {
 	if m := h.machine; m != nil {
 		p := m.Start()
 		p.SetMemtableBytes(s.MemtableBytes)
+		p.SetTuning(s.Tuning)
 		s.Dir = cmp.Or(s.Dir, m.Dir())
 		s.Network = p
 		if s.Tap != nil {

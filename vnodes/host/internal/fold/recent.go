@@ -16,7 +16,6 @@ import (
 // The keys of a leaf lie all over the file, so a fold of one leaf reads as much as a fold of all. A vnode therefore
 // remembers what is written after a fold, for as long as that is little. The next backup can then do without the file.
 const (
-	leastScanBytes     = 1 << 20  // a smaller store is simply read again
 	maxRecentBytes     = 1 << 20  // written to one vnode
 	maxNodeRecentBytes = 32 << 20 // written to all
 	recentOverhead     = 64       // for each write

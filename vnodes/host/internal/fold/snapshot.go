@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/tuning"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 	"github.com/ringcore/ringcore/vnodes/storage"
@@ -94,7 +95,7 @@ func (snap *snapshot) endRecent() {
 	if snap.since == nil {
 		return
 	}
-	if !snap.complete || snap.scanned < leastScanBytes {
+	if !snap.complete || int64(snap.scanned) < tuning.Of(snap.of.env.Config.Files).RereadBytes() {
 		snap.since.drop()
 		return
 	}

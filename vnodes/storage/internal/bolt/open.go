@@ -15,6 +15,7 @@ import (
 	bolterrors "go.etcd.io/bbolt/errors"
 
 	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/internal/platform/tuning"
 	"github.com/ringcore/ringcore/vnodes/storage/internal/record"
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 )
@@ -26,9 +27,6 @@ import (
 // ErrLocked reports that a file is open elsewhere.
 var ErrLocked = errors.New("it is open already")
 
-// CheckedBytes is the size up to which a store's file is checked in full when it is opened.
-const CheckedBytes = 4 << 20
-
 // Open opens the database at path after checking its structure. The error
 // wraps fs.ErrNotExist or record.ErrCorrupt.
 func Open(path string) (*File, error) {
@@ -39,7 +37,7 @@ func Open(path string) (*File, error) {
 // are left to the checks of reads, flushes and the scrub.
 func OpenStore(fsys vfs.FS, path string) (*File, error) {
 	return openAfter(path, func(f *os.File, size int64) error {
-		if size > CheckedBytes {
+		if size > tuning.Of(fsys).LargeBytes {
 			if err := checkAllButRecords(f, size); err != nil {
 				return err
 			}

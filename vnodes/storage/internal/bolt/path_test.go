@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringcore/ringcore/internal/platform/tuning"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/vnodes/storage/internal/record"
 )
@@ -41,7 +42,7 @@ func TestUpdateMeetsDamageBesideItsPath(t *testing.T) {
 	testenv.Long(t)
 	testenv.SlowUnderRace(t)
 	value, long := strings.Repeat("v", 1000), strings.Repeat("z", KeySegment)
-	m := numbered(0, CheckedBytes/1000*9/8, value)
+	m := numbered(0, tuning.LargeBytes/1000*9/8, value)
 	for i := range 20 {
 		m[long+numberedKey(i)] = value
 	}
