@@ -198,7 +198,7 @@ func (c *Command) version() int {
 	if slices.ContainsFunc(c.Changes, func(x Change) bool { return x.Kind == changeUnknownFields }) {
 		return unknownfields.MetadataVersion
 	}
-	if c.Standby != nil && lack.Get(c.Standby) != nil {
+	if c.Standby != nil && c.Standby.Ledger != nil {
 		return lack.MetadataVersion
 	}
 	if c.Op == opAddress && c.Member != nil && c.Member.Draining {

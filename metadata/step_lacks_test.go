@@ -24,7 +24,7 @@ func TestSkippedServiceHoldsTheWatermarks(t *testing.T) {
 		{"cleared", 9, lack.Ledger{Revision: 2}, 900},
 	} {
 		cmd := BeginImport("a", "", c.begun, time.Time{}, nil, false)
-		lack.Set(cmd.Standby, &c.ledger)
+		cmd.Standby.Ledger = &c.ledger
 		_, err := s.changeStandby(cmd.Op, cmd.Standby)
 		if s.KeepsFrom() != c.floor || cmd.version() != lack.MetadataVersion {
 			t.Errorf("%s: floor %d, version %d, %v", c.name, s.KeepsFrom(), cmd.version(), err)

@@ -28,10 +28,8 @@ type Standby struct {
 	SupersededBy string `json:"superseded_by,omitempty"`
 	Rehearsal    bool   `json:"rehearsal,omitempty"` // the promotion was only rehearsed
 
-	ledgerField // the services that are behind Applied; nil if none ever was
+	Ledger *lack.Ledger `json:"lacks,omitempty"` // the services that are behind Applied; nil if none ever was
 }
-
-type ledgerField = lack.Field[*lack.Ledger]
 
 // Segment is a point of an archive at which no transaction is half done.
 type Segment struct {
@@ -119,7 +117,7 @@ func (s *State) changeStandby(op string, c *StandbyChange) (bool, error) {
 		return true, nil
 	case c.Source != s.Standby.Source:
 		return false, wire.Errorf(wire.Refused, "this cluster has the records of %s, not of %s: use a new cluster", s.Standby.Source, c.Source)
-	case op == opImport && lack.Get(c) != nil:
+	case op == opImport && c.Ledger != nil:
 		return s.replaceLacks(c)
 	case op == opImport:
 		return s.beginImport(c)
@@ -187,10 +185,10 @@ func (s *State) beginImport(c *StandbyChange) (bool, error) {
 
 // replaceLacks fails if the ledger or the announced segments have changed since the proposer saw them.
 func (s *State) replaceLacks(c *StandbyChange) (bool, error) {
-	if c.Begun != s.Standby.Begun || lack.Get(c).Revision != lack.Get(s.Standby).Copy().Revision+1 {
+	if c.Begun != s.Standby.Begun || c.Ledger.Revision != s.Standby.Ledger.Copy().Revision+1 {
 		return false, wire.Errorf(wire.Conflict, "another importer has gone on meanwhile")
 	}
-	s.Standby.ledgerField = c.ledgerField
+	s.Standby.Ledger = c.Ledger
 	return true, nil
 }
 
@@ -280,7 +278,7 @@ func (s *State) importFloor(t uint64) uint64 {
 	if s.Ring.Policy.Role == ring.Primary {
 		return t
 	}
-	for _, skip := range lack.Get(s.Standby).Copy().Skipped {
+	for _, skip := range s.Standby.Ledger.Copy().Skipped {
 		t = min(t, skip.Position)
 	}
 	return min(t, s.Standby.Applied.Position)

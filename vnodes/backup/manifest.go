@@ -52,10 +52,8 @@ type Manifest struct {
 
 	Recipients []string `json:"recipients,omitempty"` // the public keys that it is encrypted to; older commands do not say
 
-	lacksField // the services that it was meant to have, and that could not be read
+	Lacks []lack.Lack `json:"lacks,omitempty"` // the services that it was meant to have, and that could not be read
 }
-
-type lacksField = lack.Field[[]lack.Lack]
 
 // Base names the backup that an incremental one builds on.
 type Base struct {
@@ -310,7 +308,7 @@ func (m *Manifest) check() error {
 		return fmt.Errorf("%d partitions: a ring has a power of two from %d to %d", m.Partitions, ring.MinPartitions, ring.MaxPartitions)
 	case len(m.Services) > maxServices:
 		return fmt.Errorf("%d services, at most %d are allowed", len(m.Services), maxServices)
-	case strings.ContainsFunc(lack.Text(lack.Get(m)), unicode.IsControl):
+	case strings.ContainsFunc(lack.Text(m.Lacks), unicode.IsControl):
 		return errors.New("what it lacks has control characters")
 	case m.Base != nil && strings.ContainsFunc(m.Base.ID+m.Base.Dir, unicode.IsControl):
 		return errors.New("the id or folder of its base has control characters")

@@ -17,7 +17,6 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/archive/store"
-	"github.com/ringcore/ringcore/internal/backup/lack"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
@@ -249,7 +248,7 @@ func (w *Writer) Finish() (*Set, error) {
 			return nil, err
 		}
 	}
-	if len(lack.Get(&w.m)) > 0 {
+	if len(w.m.Lacks) > 0 {
 		w.m.Format = partialFormat
 	}
 	w.m.Ended = time.Now().UTC()

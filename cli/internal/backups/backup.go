@@ -158,7 +158,7 @@ func (a *app) backup(ctx context.Context, api *base.APIClient, folder store.Fold
 	api = bestSource(ctx, api, &view)
 	f.leaveOutUnavailable(&view)
 	m := backupclient.NewManifest(&view)
-	lack.Set(&m, f.lacks)
+	m.Lacks = f.lacks
 	members, err := api.Members(ctx)
 	if err != nil {
 		return err

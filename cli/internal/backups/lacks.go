@@ -93,11 +93,11 @@ func checkNoneStarted(ctx context.Context, client *backupclient.Client, start *a
 
 // incompleteBackup fails if a backup lacks a service, so that no script goes on to delete the one before.
 func incompleteBackup(set *backup.Set) error {
-	if len(lack.Get(set)) == 0 {
+	if len(set.Lacks) == 0 {
 		return nil
 	}
 	return base.Failf(base.ExitFailed, "keep the earlier backups, and make another when ringcore cluster status is healthy",
-		"the backup has the other services, but lacks %s", lack.Text(lack.Get(set)))
+		"the backup has the other services, but lacks %s", lack.Text(set.Lacks))
 }
 
 func lacksAt(h *archive.Head) []lack.Lack { return rounds.Described(h.Meta).Lacks }

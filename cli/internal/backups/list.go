@@ -79,7 +79,7 @@ func (a *app) restorable(ctx context.Context, folder store.Folder) ([]Restorable
 			return nil, err
 		}
 		s := chain.Newest()
-		r := Restorable{URL: folder.String(), Kind: "full", Cluster: s.ClusterID, From: s.Begun, To: s.Begun, Whole: s.Whole, Lacks: lack.Get(s)}
+		r := Restorable{URL: folder.String(), Kind: "full", Cluster: s.ClusterID, From: s.Begun, To: s.Begun, Whole: s.Whole, Lacks: s.Lacks}
 		r.Records, r.Bytes = s.Size()
 		if s.Base != nil {
 			r.Kind = "incremental"

@@ -13,7 +13,6 @@ import (
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/cli/internal/base"
 	"github.com/ringcore/ringcore/internal/archive"
-	"github.com/ringcore/ringcore/internal/backup/lack"
 	"github.com/ringcore/ringcore/internal/backup/restore"
 	"github.com/ringcore/ringcore/vnodes/backup"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
@@ -100,7 +99,7 @@ func (a *app) restoreFrom(ctx context.Context, url string, at time.Time, f *back
 	case f.verify:
 		return a.verifyBackup(ctx, chain)
 	}
-	if err := a.checkLacks(f, chain.Newest().Dir, lack.Get(chain.Newest()), "use another backup"); err != nil {
+	if err := a.checkLacks(f, chain.Newest().Dir, chain.Newest().Lacks, "use another backup"); err != nil {
 		return err
 	}
 	return a.restore(ctx, chain, nil, f)
@@ -147,7 +146,7 @@ func (a *app) verifyBackup(ctx context.Context, chain backup.Chain) error {
 		rows.Add(s.Dir, base.LocalTime(s.Begun), kind, d.Records, base.Size(d.Bytes))
 	}
 	a.noteTorn(chain.Newest().Dir, chain.Newest().Whole) // it replaces all that differs in its bases
-	a.noteLacks(chain.Newest().Dir, lack.Get(chain.Newest()))
+	a.noteLacks(chain.Newest().Dir, chain.Newest().Lacks)
 	if a.JSON() {
 		return a.PrintJSON(done)
 	}
@@ -158,7 +157,7 @@ func (a *app) verifyBackup(ctx context.Context, chain backup.Chain) error {
 	if !chain.Newest().Whole {
 		verdict = "the files are whole and undamaged, but transactions may be torn"
 	}
-	if len(lack.Get(chain.Newest())) > 0 {
+	if len(chain.Newest().Lacks) > 0 {
 		verdict = lackingVerdict
 	}
 	_, err = fmt.Fprintf(a.Out, "%s: %d records, %s read in %s\n", verdict, p.Records.Load(), base.Size(p.Bytes.Load()), time.Since(p.Begun).Round(time.Millisecond))
@@ -273,5 +272,5 @@ func (a *app) inspect(ctx context.Context, restorer *restore.Restorer, chain bac
 }
 
 func doneOf(s *backup.Set) Done {
-	return Done{Dir: s.Dir, ID: s.ID, Base: s.Base, Begun: s.Begun, Whole: s.Whole, Lacks: lack.Get(s)}
+	return Done{Dir: s.Dir, ID: s.ID, Base: s.Base, Begun: s.Begun, Whole: s.Whole, Lacks: s.Lacks}
 }

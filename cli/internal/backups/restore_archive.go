@@ -12,7 +12,6 @@ import (
 	"github.com/ringcore/ringcore/internal/archive"
 	"github.com/ringcore/ringcore/internal/archive/store"
 	"github.com/ringcore/ringcore/internal/backup/backupclient"
-	"github.com/ringcore/ringcore/internal/backup/lack"
 	"github.com/ringcore/ringcore/internal/backup/restore"
 	"github.com/ringcore/ringcore/internal/backup/rounds"
 	"github.com/ringcore/ringcore/vnodes/backup"
@@ -171,7 +170,7 @@ func (a *app) restoreInPlace(ctx context.Context, api *base.APIClient, ar *archi
 	set.Dir = ar.String()
 	set.Users = users
 	set.Whole = true
-	lack.Set(set, f.lacks)
+	set.Lacks = f.lacks
 	set.Ended = plan.To.Fixed
 	return a.restore(ctx, chain, ar, f)
 }

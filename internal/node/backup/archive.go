@@ -42,18 +42,16 @@ func (s *roundStream) archiveRound(ctx context.Context, req *rounds.Request, ask
 	if req.Begin {
 		err = beginArchive(ctx, s.c, next.Archive, req.Failing)
 	} else {
-		scope := lack.Get(ask)
-		scope.Since = next.Time
+		ask.Scope.Since = next.Time
 		if next.Time.IsZero() { // after a takeover
-			scope.Since = s.c.Archived().Stored
+			ask.Scope.Since = s.c.Archived().Stored
 		}
-		lack.Set(ask, scope)
 		err = continueArchive(s.c, next, req.Failing)
 	}
 	if err == nil {
 		done, err = s.c.Vnodes.Round(ctx, ask)
 	}
-	leftOut := lack.Get(&done)
+	leftOut := done.LeftOut
 	if len(leftOut) == 0 {
 		next.Position = max(next.Position, done.Position)
 	}

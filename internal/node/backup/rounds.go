@@ -203,16 +203,16 @@ func (src *Source) Round(ctx context.Context, req *rounds.Request, to io.Writer)
 		Follower: host.RoundFollower{ID: next.Series, Archive: next.Archive, After: next.Token, Seq: next.Seq, Stored: next.Time},
 		Cut:      req.Cut, Emit: s.emit,
 	}
-	lack.Set(&ask.Follower, next.LeftOut)
+	ask.Lacks = next.LeftOut
 	// The last round of a demoted cluster promises that nothing is lacking.
-	lack.Set(ask, lack.Scope{Partial: req.Partial && s.c.Partial() && !s.head.Demoted, Absent: absences(s.st, next.LeftOut)})
+	ask.Scope = lack.Scope{Partial: req.Partial && s.c.Partial() && !s.head.Demoted, Absent: absences(s.st, next.LeftOut)}
 	ask.Every = time.Duration(min(max(req.Every, 0), metadata.ArchivePatience.Seconds()) * float64(time.Second))
 	run := s.backupRound
 	if next.Archive != "" {
 		run = s.archiveRound
 	}
 	done, err := run(ctx, req, ask, &next)
-	if err == nil && len(lack.Get(&done)) > 0 {
+	if err == nil && len(done.LeftOut) > 0 {
 		err = src.checkAsked(req) // a member may have started with the service meanwhile
 	}
 	if err != nil {
@@ -221,7 +221,7 @@ func (src *Source) Round(ctx context.Context, req *rounds.Request, to io.Writer)
 	if s.Records() > 0 {
 		next.Seq++
 	}
-	next.LeftOut = lack.Get(&done)
+	next.LeftOut = done.LeftOut
 	next.Token = done.Token
 	next.Time = done.Begun.UTC()
 	next.Epoch = uint64(s.c.Meta.Ring().Epoch)

@@ -87,12 +87,12 @@ func noteProgress(ctx context.Context, c *view.Cluster, req *admin.ImportRequest
 
 // commitLedger replaces the ledger of st, if that differs.
 func commitLedger(ctx context.Context, c *view.Cluster, req *admin.ImportRequest, st *metadata.State, ledger lack.Ledger) error {
-	old := lack.Get(st.Standby).Copy()
+	old := st.Standby.Ledger.Copy()
 	if old.MendedBy == ledger.MendedBy && slices.Equal(old.Archive, ledger.Archive) && slices.Equal(old.Skipped, ledger.Skipped) {
 		return nil
 	}
 	ledger.Revision++
 	cmd := metadata.BeginImport(req.Archive, "", st.Standby.Begun, time.Time{}, nil, false)
-	lack.Set(cmd.Standby, &ledger)
+	cmd.Standby.Ledger = &ledger
 	return c.Meta.Propose(ctx, cmd)
 }

@@ -17,14 +17,14 @@ func (c *Cluster) Partial() bool {
 // archiveLacks returns what the last stored round that this node knows of has left out.
 func (c *Cluster) archiveLacks() []lack.Lack {
 	if f := c.Vnodes.Archived(); f.Archive == c.Archived().ID {
-		return lack.Services(lack.Get(&f))
+		return lack.Services(f.Lacks)
 	}
 	return nil
 }
 
 // Ledger returns a copy of a standby's ledger, which accounts for the services that the standby has removed since.
 func Ledger(st *metadata.State) lack.Ledger {
-	l := lack.Get(st.Standby).Copy()
+	l := st.Standby.Ledger.Copy()
 	removed := func(s lack.Skip) bool { return uint64(st.Removed[s.Service]) != s.Removed }
 	l.Skipped = slices.DeleteFunc(l.Skipped, func(s lack.Skip) bool { return s.Needs == lack.NeedsRemoval && removed(s) })
 	for i := range l.Skipped {

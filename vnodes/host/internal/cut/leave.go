@@ -33,14 +33,14 @@ func (r *round) findServices() error {
 	for _, name := range r.Request.Services {
 		svc, err := r.ServiceNamed(name)
 		if err != nil {
-			absence, known := r.scope.Absent[name]
+			absence, known := r.Scope.Absent[name]
 			if !known {
 				return err
 			}
 			svc = service.Bare(name, absence.Replicas)
 		}
 		r.services = append(r.services, svc)
-		before, _ := lack.Find(r.lacks, name)
+		before, _ := lack.Find(r.Lacks, name)
 		r.owed[svc] = !before.Reread.IsZero()
 	}
 	return nil
@@ -56,7 +56,7 @@ func (r *round) skips(i int) bool {
 // so the reader lacks nothing.
 func (r *round) unused(i int) bool {
 	svc, _ := r.slot(i)
-	never := r.scope.Absent[svc.Name].Never
+	never := r.Scope.Absent[svc.Name].Never
 	if len(never) == 0 {
 		return false
 	}
@@ -97,7 +97,7 @@ func (r *round) canLeaveOut() bool {
 			left++
 		}
 	}
-	return r.scope.Partial && left > 1
+	return r.Scope.Partial && left > 1
 }
 
 // leaveOut goes on without a service, and reports whether the round may.
@@ -108,9 +108,9 @@ func (r *round) leaveOut(svc *service.Service, cause string) bool {
 	if !r.canLeaveOut() {
 		return false
 	}
-	l, lacked := lack.Find(r.lacks, svc.Name)
+	l, lacked := lack.Find(r.Lacks, svc.Name)
 	if !lacked {
-		l.Lack = lack.Lack{Service: svc.Name, Since: r.scope.Since}
+		l.Lack = lack.Lack{Service: svc.Name, Since: r.Scope.Since}
 		r.Log.Warn("a backup or the archive goes on without a service", "service", svc.Name, "err", cause)
 	}
 	if !r.owed[svc] {
@@ -146,16 +146,16 @@ func (r *round) patience() time.Duration {
 func (r *round) leaveOutHopeless() error {
 	for _, i := range r.lacking(readable) {
 		svc, _ := r.slot(i)
-		if _, lacked := lack.Find(r.lacks, svc.Name); lacked || svc.Proto == nil {
+		if _, lacked := lack.Find(r.Lacks, svc.Name); lacked || svc.Proto == nil {
 			r.leaveOut(svc, r.whyUnreadable(i))
 		}
 	}
 	for n, svc := range r.services {
-		before, _ := lack.Find(r.lacks, svc.Name)
+		before, _ := lack.Find(r.Lacks, svc.Name)
 		switch wait := before.Reread.Sub(r.Now()); {
 		case !r.includes(n):
 		case svc.Proto == nil:
-			cause := r.scope.Absent[svc.Name].Cause + ", and the node that is asked must run it"
+			cause := r.Scope.Absent[svc.Name].Cause + ", and the node that is asked must run it"
 			if !r.leaveOut(svc, cause) {
 				return wire.Errorf(wire.Unavailable, "%s", cause)
 			}
@@ -170,7 +170,7 @@ func (r *round) whyUnreadable(i int) string {
 	svc, _ := r.slot(i)
 	have, _, need := r.count(i, readable|current)
 	why := fmt.Sprintf("%s has %d replicas that are up to date and can be read, and needs %d", r.name(i), have, need)
-	if absence, ok := r.scope.Absent[svc.Name]; ok {
+	if absence, ok := r.Scope.Absent[svc.Name]; ok {
 		return absence.Cause + ": " + why
 	}
 	return why
@@ -202,8 +202,8 @@ func (r *round) needsReread(svc *service.Service, pause time.Duration) {
 // readFailed leaves out a service whose records cannot be read or merged. It returns err while the archive is recent
 // enough to try the whole round again.
 func (r *round) readFailed(svc *service.Service, err error) error {
-	_, lacked := lack.Find(r.lacks, svc.Name)
-	recent := !lacked && r.Now().Sub(r.scope.Since) < r.Every+r.Wait(busyTime, 2*cutTries*roundtrip.Hold)
+	_, lacked := lack.Find(r.Lacks, svc.Name)
+	recent := !lacked && r.Now().Sub(r.Scope.Since) < r.Every+r.Wait(busyTime, 2*cutTries*roundtrip.Hold)
 	if recent || r.ctx.Err() != nil {
 		return err
 	}
@@ -254,7 +254,7 @@ func (r *round) blame(want status) blame {
 // leaveOutStillBusy ends a hold early for the services on which a whole one was spent lately: it delays all the others.
 func (r *round) leaveOutStillBusy(busy blame) {
 	for _, svc := range r.services {
-		before, _ := lack.Find(r.lacks, svc.Name)
+		before, _ := lack.Find(r.Lacks, svc.Name)
 		if busy[svc] != "" && r.Now().Sub(before.Held).Abs() < retryEvery {
 			r.leaveOut(svc, busy[svc])
 		}
@@ -265,7 +265,7 @@ func (r *round) leaveOutStillBusy(busy blame) {
 // leaves out only those that the last one has too, unless rounds are far apart.
 func (r *round) leaveOutBusy(busy blame, patient bool) (some bool) {
 	for _, svc := range r.services {
-		_, lacked := lack.Find(r.lacks, svc.Name)
+		_, lacked := lack.Find(r.Lacks, svc.Name)
 		justTried := lacked && r.Every == 0
 		waits := patient && !justTried
 		if busy[svc] == "" || r.out[svc] != nil || waits {

@@ -34,7 +34,7 @@ type Follower struct {
 
 	Every time.Duration `json:"every,omitempty"` // between its rounds, if that is long
 
-	leftOutField // the services that its last stored round has left out
+	Lacks []lack.LeftOut `json:"lacks,omitempty"` // the services that its last stored round has left out
 }
 
 // Logs is what rounds need of the replicated logs.
@@ -226,7 +226,7 @@ func (rd *reader) settle(o *opening) {
 	switch last := rd.last; {
 	case last == nil:
 	case last.token == o.After:
-		last.stored(lack.Get(o))
+		last.stored(o.Lacks)
 	case last.flushed, o.Seq < rd.seq: // the reader lacks writes that were dropped
 		for i := range rd.slots {
 			rd.endTail(i)

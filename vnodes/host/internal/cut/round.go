@@ -23,19 +23,13 @@ const (
 	settleEvery = 5 * time.Minute // the step by which the position rises where no GC watermark does
 )
 
-// Package host exports the structs that embed these.
-type (
-	scopeField   = lack.Field[lack.Scope]
-	leftOutField = lack.Field[[]lack.LeftOut]
-)
-
 // Request asks for a round.
 type Request struct {
 	Follower
 	// Cut makes the round a cut, or fail.
 	Cut bool
-	// What the round can do without.
-	scopeField
+	// Scope says what the round can do without.
+	Scope lack.Scope
 	// Reread reads the records of a partition whose tails are lost: at least those above the reader's position. If
 	// it is nil, the round lists such partitions, and the reader must read them before its last one.
 	Reread func(service string, p ring.Partition, emit func(*wire.Item) error) error
@@ -55,7 +49,7 @@ type Result struct {
 	Position uint64
 	Lost     []Partition
 
-	leftOutField // by name; Begun and Position do not hold for these services
+	LeftOut []lack.LeftOut `json:"lacks,omitempty"` // by name; Begun and Position do not hold for these services
 }
 
 // Partition names a partition of a service.
@@ -77,10 +71,8 @@ type round struct {
 	reports  map[ring.NodeID]*report
 	flushed  time.Time
 
-	scope lack.Scope
-	lacks []lack.LeftOut // of the last stored round
-	out   map[*service.Service]*lack.LeftOut
-	owed  map[*service.Service]bool // their records must be read, whatever their tails say
+	out  map[*service.Service]*lack.LeftOut
+	owed map[*service.Service]bool // their records must be read, whatever their tails say
 }
 
 // Round runs a round.
@@ -89,8 +81,6 @@ func (c *Part) Round(ctx context.Context, req *Request) (Result, error) {
 		c.slots.Install()
 	}
 	r := &round{Part: c, Request: req, ctx: ctx, ring: c.slots.Ring(), Result: Result{Token: system.RequestIDs.Hex(16), Begun: c.Now()}}
-	r.scope = lack.Get(req)
-	r.lacks = lack.Get(&req.Follower)
 	if err := r.findServices(); err != nil {
 		return Result{}, err
 	}
@@ -110,13 +100,11 @@ func (c *Part) Round(ctx context.Context, req *Request) (Result, error) {
 	if err == nil {
 		err = r.collect(stepSend, want)
 	}
-	var leftOut []lack.LeftOut
 	for _, svc := range r.services {
 		if l := r.out[svc]; l != nil {
-			leftOut = append(leftOut, *l)
+			r.LeftOut = append(r.LeftOut, *l)
 		}
 	}
-	lack.Set(&r.Result, leftOut)
 	return r.Result, err
 }
 

@@ -200,7 +200,7 @@ func TestBackupGetsNoLateRecord(t *testing.T) {
 func TestTailsOutlastAChangeOfServices(t *testing.T) {
 	withReader(t, "archive", func(r *reader) {
 		room := r.Room()
-		lack.Set(&r.req, lack.Scope{Absent: map[string]lack.Absence{"added": {Replicas: 1, Never: []ring.NodeID{r.Node}}}})
+		r.req.Scope = lack.Scope{Absent: map[string]lack.Absence{"added": {Replicas: 1, Never: []ring.NodeID{r.Node}}}}
 		for _, services := range [][]string{{"added", "kv"}, {"kv"}} {
 			r.write(1, services[0], "v", 0)
 			r.req.Services = services
@@ -219,7 +219,7 @@ func TestTailOfALackingServiceGainsNoTrust(t *testing.T) {
 	for _, lacks := range [][]lack.LeftOut{nil, {{Lack: lack.Lack{Service: "kv"}}}} {
 		withReader(t, "archive", func(r *reader) {
 			r.req.ID = "with new tails"
-			lack.Set(&r.req.Follower, lacks)
+			r.req.Lacks = lacks
 			for _, token := range []string{"first", "second"} {
 				if err := r.PollOnly(r.t.Context(), r.req.Follower, token); err != nil {
 					r.t.Fatal(err)
