@@ -295,7 +295,7 @@ func (x *indexer) listOutdated(tx *ringcore.Tx, _ []byte, emit func(ringcore.Ite
 
 // covers reports whether r is a state that the index lists.
 func (x *indexer) covers(r ringcore.Record) bool {
-	return !r.Deleted() && !statebucket.Foreign(r.Stamp, x.bucket)
+	return !r.Deleted() && !statebucket.Foreign(statebucket.Stored(r.Stamp), x.bucket)
 }
 
 func (x *indexer) itemOf(tx *ringcore.Tx, part byte, key, state []byte) ringcore.Item {

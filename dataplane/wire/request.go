@@ -160,7 +160,8 @@ func ParseCoverCall(h *Header, b []byte) (CoverCall, error) {
 // left by 16, plus a counter (Kulkarni et al., "Logical Physical Clocks", 2014).
 //
 // In the stamp of a key's state in an exact or typed service, the lower half of Node says whether a named bucket has
-// written it. If one has, ID identifies that bucket instead of the write.
+// written it. If one has, the ID that the service sees differs for each write, but is not that of the call: a retry
+// that writes again gets another.
 type Stamp struct {
 	Time uint64
 	Node uint64 // the NodeID's 64 bits

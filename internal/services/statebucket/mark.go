@@ -82,6 +82,22 @@ func Carry(old, next wire.Stamp) wire.Stamp {
 	return next
 }
 
+// Shown returns a stored stamp as a service's code sees it.
+//
+// The mark of a named bucket fills the ID, which is thus the same in all writes of a key. But services tell writes
+// apart by their IDs, as with an ETag. So they see the mark mixed with the time and the node, which do identify the
+// write, and are the same on all replicas.
+func Shown(s wire.Stamp) wire.Stamp {
+	if Named(s) {
+		const odd = 0x9e3779b97f4a7c15 // the product differs for each time, and in many bits
+		s.ID ^= s.Time*odd ^ s.Node
+	}
+	return s
+}
+
+// Stored undoes Shown. The other functions of this package take stored stamps.
+func Stored(shown wire.Stamp) wire.Stamp { return Shown(shown) }
+
 // NamedKey is the key of an empty hidden record. A partition of an exact service must have it once a named bucket has
 // state there.
 const NamedKey = "\xff\xff\xff\xffringcoreb"

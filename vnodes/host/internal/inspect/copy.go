@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/services/check"
+	"github.com/ringcore/ringcore/internal/services/statebucket"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
@@ -78,6 +79,7 @@ func (k *keyCopy) Record(key []byte) (r vnodes.Record, found bool, err error) {
 		found = bytes.Equal(at, key)
 		if found {
 			r = first
+			r.Stamp = statebucket.Shown(r.Stamp)
 		}
 		return false
 	})
@@ -85,7 +87,10 @@ func (k *keyCopy) Record(key []byte) (r vnodes.Record, found bool, err error) {
 }
 
 func (k *keyCopy) Ascend(from []byte, fn func(key []byte, r vnodes.Record) bool) error {
-	return k.states.scan(from, false, fn)
+	return k.states.scan(from, false, func(key []byte, r vnodes.Record) bool {
+		r.Stamp = statebucket.Shown(r.Stamp)
+		return fn(key, r)
+	})
 }
 
 func (k *keyCopy) Map(bucket string, key []byte, name string) (bridge.Map, error) {

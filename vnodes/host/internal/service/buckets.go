@@ -48,3 +48,15 @@ func declaredBucket(endpoints []vnodes.Endpoint) (bucket string) {
 
 // PlacedByBucket reports whether statebucket.Position places the service's own records.
 func (s *Service) PlacedByBucket() bool { return s.Buckets != nil && !s.Places }
+
+// Shown returns a stored record as the service's hooks get it: with the stamp that a Tx shows.
+func Shown(r vnodes.Record) vnodes.Record {
+	r.Stamp = statebucket.Shown(r.Stamp)
+	return r
+}
+
+// stored undoes Shown, for the result of a hook.
+func stored(r vnodes.Record) vnodes.Record {
+	r.Stamp = statebucket.Stored(r.Stamp)
+	return r
+}

@@ -90,7 +90,7 @@ func (s *Service) Address(record []byte) (bucket string, key []byte, err error) 
 func (s *Service) Split(record []byte, r vnodes.Record) (bucket string, key []byte, share vnodes.Share, err error) {
 	defer s.placing(record, &err)
 	if splitter, ok := s.Proto.(vnodes.Splitter); ok {
-		bucket, key, share = splitter.Split(record, r)
+		bucket, key, share = splitter.Split(record, Shown(r))
 		return bucket, key, share, nil
 	}
 	bucket, key, err = s.Address(record)

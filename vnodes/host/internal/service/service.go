@@ -150,7 +150,7 @@ func (s *Service) Expires(r vnodes.Record) (at time.Time) {
 			at = time.Time{}
 		}
 	}()
-	return s.Expirer.Expires(r)
+	return s.Expirer.Expires(Shown(r))
 }
 
 // Expire is what is left of r at now; r itself if Expire panics.
@@ -160,13 +160,13 @@ func (s *Service) Expire(r vnodes.Record, now time.Time) (left vnodes.Record) {
 			left = r
 		}
 	}()
-	return s.Expirer.Expire(r, now)
+	return stored(s.Expirer.Expire(Shown(r), now))
 }
 
 // Merge makes one record of what is there and what comes in.
 func (s *Service) Merge(key []byte, have, incoming vnodes.Record) vnodes.Record {
 	if s.Merger != nil {
-		return s.Merger.Merge(key, have, incoming)
+		return stored(s.Merger.Merge(key, Shown(have), Shown(incoming)))
 	}
 	return have.Newer(incoming)
 }
@@ -175,7 +175,7 @@ func (s *Service) Merge(key []byte, have, incoming vnodes.Record) vnodes.Record 
 func (s *Service) Superseded(key []byte, have, fresh vnodes.Record) bool {
 	switch {
 	case s.judge != nil:
-		return s.judge.Superseded(key, have, fresh)
+		return s.judge.Superseded(key, Shown(have), Shown(fresh))
 	case s.Merger != nil:
 		return false
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/internal/bridge"
 )
 
-// visible is a txn as the user's code has it: without hidden records.
+// visible is a txn as the user's code has it: without hidden records, and with the stamps of service.Shown.
 type visible struct{ *txn }
 
 var errReserved = wire.Errorf(wire.BadRequest, "keys that begin with %q are reserved for the toolkit", hidden.Prefix)
@@ -34,7 +34,7 @@ func (t visible) Record(key []byte) (vnodes.Record, bool, error) {
 	if err != nil {
 		return vnodes.Record{}, false, err
 	}
-	return r, ok, nil
+	return service.Shown(r), ok, nil
 }
 
 func (t visible) Held(key []byte) (vnodes.Record, bool, error) {
@@ -45,7 +45,7 @@ func (t visible) Held(key []byte) (vnodes.Record, bool, error) {
 	if ok && t.foreign(&r) { // a write in its place fails
 		return vnodes.Record{}, false, nil
 	}
-	return r, ok, err
+	return service.Shown(r), ok, err
 }
 
 func (t visible) Write(key []byte, r vnodes.Record) error {
@@ -60,7 +60,7 @@ func (t visible) Write(key []byte, r vnodes.Record) error {
 }
 
 func (t visible) Ascend(from []byte, fn func(key []byte, r vnodes.Record) bool) error {
-	if !t.guarded() {
+	if t.v.Service.Buckets == nil {
 		return t.ascendShown(from, fn)
 	}
 	var refused error
@@ -68,7 +68,7 @@ func (t visible) Ascend(from []byte, fn func(key []byte, r vnodes.Record) bool) 
 		if t.isState(key) && t.foreign(&r) {
 			refused = t.refuseForeign(key, r.Stamp)
 		}
-		return refused == nil && fn(key, r)
+		return refused == nil && fn(key, service.Shown(r))
 	})
 	return cmp.Or(err, refused)
 }

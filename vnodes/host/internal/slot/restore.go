@@ -13,6 +13,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 	"github.com/ringcore/ringcore/vnodes/host/internal/restore"
+	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
@@ -89,7 +90,7 @@ func (x *running) restoreOne(w *storage.Write) error {
 	}
 	r := vnodes.Record{Value: w.Record.Value}
 	if re, ok := x.v.Service.Proto.(vnodes.Restorer); ok {
-		r.Value = re.Restored(w.Key, w.Record)
+		r.Value = re.Restored(w.Key, service.Shown(w.Record))
 	}
 	if r.Stamp, err = x.stamp(base); err != nil {
 		return err
