@@ -40,7 +40,7 @@ func (n *Node) Leave(ctx context.Context, node string) error { return n.inner().
 // Drain prepares this node to stop; with on false, it cancels the drain. Other nodes take over leadership and
 // request coordination, and the node reports that it is not ready. It keeps its data and still serves as a replica.
 // A restart ends the drain. If no other replica can lead one of its partitions, Drain returns an error that says
-// why, and the node keeps draining.
+// why, and the node keeps draining. Unlike the command "node drain", it proceeds even if a stop would end a majority.
 //
 // A draining node starts no tasks. Drain waits until the running ones have finished, or the drain has lasted for
 // Config.TaskGrace. Call it before Close, which interrupts them.

@@ -120,10 +120,14 @@ var routes = map[string]route{
 		{Name: "kind", About: "only events of this kind", Own: true},
 		{Name: "limit", About: "1 to 1000; 100 by default", Of: 0, Own: true},
 	}},
-	"GET /v1/history":          {params: []Param{member, since}},
-	"GET /v1/traffic":          {params: []Param{member}},
-	"GET /v1/nodes/{node}/log": {params: []Param{{Name: "limit", About: "1 to 1000; 200 by default", Of: 0, Own: true}}},
+	"POST /v1/node/drain":         {params: []Param{forceDrain}},
+	"POST /v1/nodes/{node}/drain": {params: []Param{forceDrain}},
+	"GET /v1/history":             {params: []Param{member, since}},
+	"GET /v1/traffic":             {params: []Param{member}},
+	"GET /v1/nodes/{node}/log":    {params: []Param{{Name: "limit", About: "1 to 1000; 200 by default", Of: 0, Own: true}}},
 }
+
+var forceDrain = Param{Name: "force", About: "even if another node is out, so that a stop would end a majority", Of: false, Own: true}
 
 // Params are the parameters of a route, written as in the routing table.
 func Params(route string) []Param { return routes[route].params }

@@ -5,6 +5,8 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+
+	"github.com/ringcore/ringcore/cli/internal/base"
 )
 
 // answering starts a server that has one JSON answer for each path.
@@ -26,6 +28,25 @@ func TestDrainOfAnOlderNodeNamesTheMajority(t *testing.T) {
 		})
 		if got := runCLI(t.Context(), nil, "node", "drain", "n1", "--endpoint", newer); got.code != 0 || !strings.Contains(got.stdout, want) {
 			t.Errorf("%s is needed: %+v, want %q", needed, got, want)
+		}
+	}
+}
+
+// An older node drains whatever else is down, and knows no force.
+func TestDrainOfAnOlderNodeIsRefused(t *testing.T) {
+	older := handle(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Query().Has("force") {
+			w.Header().Set("Content-Type", "application/problem+json")
+			w.WriteHeader(http.StatusBadRequest)
+			fmt.Fprint(w, `{"status":400,"code":"bad_request","detail":"unknown parameter"}`)
+			return
+		}
+		w.Header().Set("Content-Type", "application/json")
+		fmt.Fprint(w, `{"node":"n1","members":[{"name":"n3","voter":true}],"needed":[{"node":"n1","voter":true}]}`)
+	})
+	for force, want := range map[string]int{"--force=false": base.ExitRefused, "--force": 0} {
+		if got := runCLI(t.Context(), nil, "node", "drain", force, "--endpoint", older); got.code != want {
+			t.Errorf("%s: %+v", force, got)
 		}
 	}
 }

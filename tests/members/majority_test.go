@@ -134,7 +134,7 @@ func TestStatusNamesTheMajorityThatAStopWouldEnd(t *testing.T) {
 	story(t, 2, node.Config{}, func(t *testing.T, c *testcluster.Cluster) {
 		const warning = "stopping n2 would end the majority of 8 partitions of kv, whose requests would fail"
 		drain := func(n *node.Node) string {
-			_, answer := c.Request(n, "POST", "/v1/node/drain", "{}")
+			_, answer := c.Request(n, "POST", "/v1/node/drain?force=true", "{}")
 			return answer
 		}
 		n1, n2 := c.Node(0), c.Node(1)

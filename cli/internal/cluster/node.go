@@ -15,6 +15,7 @@ import (
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/cli/internal/base"
+	"github.com/ringcore/ringcore/dataplane/wire"
 )
 
 func (a *app) nodeCommand() *cobra.Command {
@@ -28,7 +29,8 @@ func (a *app) nodeCommand() *cobra.Command {
 // nodeChange asks NODE itself, or the node at --endpoint if none is named. A NODE without an HTTP port is asked through
 // --endpoint.
 func (a *app) nodeChange(verb, short, said string) *cobra.Command {
-	return &cobra.Command{
+	var force bool
+	cmd := &cobra.Command{
 		Use:   verb + " [NODE]",
 		Short: short,
 		Long:  short + ".\n\nWithout NODE it is the node at --endpoint, the first one if there are several.",
@@ -53,7 +55,12 @@ func (a *app) nodeChange(verb, short, said string) *cobra.Command {
 			}
 			api.Endpoints = api.Endpoints[:1] // the next one is another node
 			var answer struct{ Node, Warning string }
-			post := func() error { return api.Post(ctx, path, req, &answer) }
+			if verb == "drain" && !force {
+				if err := checkDrain(ctx, api, req.Node); err != nil {
+					return err
+				}
+			}
+			post := func() error { return postDrain(ctx, api, path, force, req, &answer) }
 			if err := a.whileFinishing(ctx, api, req.Node, post); err != nil {
 				return err
 			}
@@ -70,6 +77,31 @@ func (a *app) nodeChange(verb, short, said string) *cobra.Command {
 			return a.Done(who+" "+said, result)
 		}),
 	}
+	if verb == "drain" {
+		cmd.Flags().BoolVar(&force, "force", false, "even if another node is out, so that a stop would end a majority")
+	}
+	return cmd
+}
+
+// checkDrain makes the check that nodes up to release 6 lack: a rolling upgrade drains just those.
+func checkDrain(ctx context.Context, api *base.APIClient, node string) error {
+	var s admin.StatusView
+	_ = api.Get(ctx, "/v1/cluster/status", nil, &s) // the drain itself reports a node that fails
+	if err := s.CheckDrain(cmp.Or(node, s.Node)); err != nil {
+		return &base.Failure{Code: base.ExitRefused, Err: err}
+	}
+	return nil
+}
+
+// postDrain asks for a drain, or for its end. Nodes up to release 6 neither know force nor need it.
+func postDrain(ctx context.Context, api *base.APIClient, path string, force bool, req admin.DrainRequest, answer any) error {
+	if force {
+		err := api.Post(ctx, path+"?force=true", req, answer)
+		if !base.IsProblem(err, wire.BadRequest) {
+			return err
+		}
+	}
+	return api.Post(ctx, path, req, answer)
 }
 
 // whileFinishing repeats a drain that times out because the node waits for its tasks, and says how many are left. The

@@ -21,11 +21,17 @@ func (c *Cluster) needed(st *metadata.State, nodes map[ring.NodeID]nodeStatus) [
 		}
 		return views[id]
 	}
+	var silent []ring.NodeID // they may have died a moment ago
+	for _, id := range c.others() {
+		if _, reported := nodes[id]; !reported {
+			silent = append(silent, id)
+		}
+	}
 	counted := make(map[replica]bool)
 	for _, svc := range c.Known().Services() {
 		unfit := incomplete(nodes, svc.Name)
 		for p := range ring.Partition(st.Ring.Q()) {
-			for _, id := range c.decisive(st, st.Ring.Voters(p, svc.Replicas), svc.Missing, unfit[p]) {
+			for _, id := range c.decisive(st, st.Ring.Voters(p, svc.Replicas), svc.Missing, slices.Concat(unfit[p], silent)) {
 				v := of(id)
 				if !slices.Contains(v.Services, svc.Name) {
 					v.Services = append(v.Services, svc.Name)
@@ -43,7 +49,7 @@ func (c *Cluster) needed(st *metadata.State, nodes map[ring.NodeID]nodeStatus) [
 			raft = append(raft, m.ID)
 		}
 	}
-	for _, id := range c.decisive(st, raft, nil, nil) {
+	for _, id := range c.decisive(st, raft, nil, silent) {
 		of(id).Voter = true
 	}
 	var all []admin.NeededView
@@ -70,7 +76,7 @@ func incomplete(nodes map[ring.NodeID]nodeStatus, service string) map[ring.Parti
 }
 
 // decisive returns those of the voters without which their live majority would end. Those in missing do
-// not run the service, and count as down. Those in unfit lack data, and cannot stand in for another.
+// not run the service, and count as down. Those in unfit lack data or are silent, and cannot stand in for another.
 func (c *Cluster) decisive(st *metadata.State, voters, missing, unfit []ring.NodeID) []ring.NodeID {
 	need := ring.Majority(len(voters))
 	live := slices.DeleteFunc(voters, func(id ring.NodeID) bool { return !c.Live.Up(id) || slices.Contains(missing, id) })

@@ -66,6 +66,7 @@ function set(app, m) {
 
 export function drain(app, m, on) {
   const needed = app.source.data("status").needed?.some((x) => x.node === m.name);
+  const [text, path] = !on ? ["Resume", "/resume"] : needed ? ["Drain anyway", "/drain?force=true"] : ["Drain", "/drain"];
   app.confirm({
     title: on ? `Drain ${m.name}?` : `Resume ${m.name}?`,
     body: [
@@ -74,7 +75,7 @@ export function drain(app, m, on) {
       on && needed && notice("warn", `Stopping ${m.name} now would end a majority: requests or changes of the ring would fail until it is back.`),
       on && !needed && !app.source.data("status").healthy && notice("warn", "The cluster is not healthy. Stopping this node now may make data unavailable."),
     ],
-    actions: [{ text: on ? "Drain" : "Resume", run: () => app.act(`${m.name} is ${on ? "drained" : "resumed"}.`, () => post(nodePath(m) + (on ? "/drain" : "/resume"))) }],
+    actions: [{ text, run: () => app.act(`${m.name} is ${on ? "drained" : "resumed"}.`, () => post(nodePath(m) + path)) }],
   });
 }
 
