@@ -15,8 +15,9 @@
 # old files in /data/left-TIME, which you may delete.
 #
 # The ports 7400 to 7403 need TLS and credentials. In addition, the NetworkPolicy lets in only pods of any namespace
-# with the label ringcore-client: "true", and Prometheus to the port of its metrics. Port 7404 is open to all: there a
-# program of yours serves its end users, with its own authentication. The ringcore binary does not listen there.
+# with the label ringcore-client: "true", and Prometheus to the port of its metrics. Port 7404, where a program of yours
+# serves its own handler, is closed. If that handler authenticates its users, open the port: change RINGCORE_LISTEN, and
+# uncomment the NetworkPolicy's last rule.
 apiVersion: v1
 kind: Service
 metadata:
@@ -86,7 +87,7 @@ spec:
           podSelector:
             matchLabels: {app.kubernetes.io/name: prometheus}
       ports: [{port: 7402}]
-    - ports: [{port: 7404}]
+    # - ports: [{port: 7404}] # lets everybody reach your program's handler
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -153,7 +154,7 @@ spec:
             - {name: RINGCORE_ADVERTISE, value: $(RINGCORE_NAME).ringcore.$(NAMESPACE).svc}
             - name: RINGCORE_JOIN # cluster init needs all of these; further pods need not be listed
               value: ringcore-0.ringcore.$(NAMESPACE).svc:7400,ringcore-1.ringcore.$(NAMESPACE).svc:7400,ringcore-2.ringcore.$(NAMESPACE).svc:7400
-            - {name: RINGCORE_LISTEN, value: "0.0.0.0:7404"}
+            - {name: RINGCORE_LISTEN, value: "127.0.0.1:7404"} # write 0.0.0.0 to open your program's handler to end users
             - {name: RINGCORE_CERTS_DIR, value: /certs}
             - {name: RINGCORE_DRAIN_TIMEOUT, value: 15s}
             # A stopping node serves on until the Services have dropped it. Unlike a preStop hook, this covers a leave too.

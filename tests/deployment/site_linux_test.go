@@ -67,8 +67,11 @@ func (s *site) file(name string) string {
 	if s.released {
 		return read(s.t, provided(s.t, "released"), "deploy", name)
 	}
-	return read(s.t, s.Dir, "..", "shop", "deploy", name)
+	return openToEndUsers.Replace(read(s.t, s.Dir, "..", "shop", "deploy", name))
 }
+
+// openToEndUsers is the operator's step that the manual describes.
+var openToEndUsers = strings.NewReplacer(`"127.0.0.1:7404"`, `"0.0.0.0:7404"`, "# - ports: [{port: 7404}]", "- ports: [{port: 7404}]")
 
 // begin installs the cluster, its archiver and its standby, and starts the load.
 func (s *site) begin() {

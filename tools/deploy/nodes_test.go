@@ -113,10 +113,10 @@ func TestComposeHealthIsReadiness(t *testing.T) {
 	}
 }
 
-func TestEndUsersReachTheirPort(t *testing.T) {
+func TestOwnHandlerIsClosedUntilOpened(t *testing.T) {
 	for file, nodes := range environments(t) {
 		for _, env := range nodes {
-			if env["RINGCORE_LISTEN"] != "0.0.0.0:7404" {
+			if env["RINGCORE_LISTEN"] != "127.0.0.1:7404" {
 				t.Errorf("%s: a program listens at %q", file, env["RINGCORE_LISTEN"])
 			}
 		}
@@ -138,7 +138,7 @@ func TestEndUsersReachTheirPort(t *testing.T) {
 			}
 		}
 	}
-	if !slices.Equal(open, []int{7404}) {
+	if len(open) > 0 {
 		t.Errorf("the ports that are open to all are %v", open)
 	}
 }

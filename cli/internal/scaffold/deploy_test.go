@@ -30,7 +30,7 @@ func TestModuleDeploysItsOwnImage(t *testing.T) {
 		t.Fatal(out)
 	}
 	for file, wants := range map[string][]string{
-		"Dockerfile":                      {"-t my-shop:local", "#   go mod vendor", " /usr/bin/ringcore\n", "RINGCORE_LISTEN=0.0.0.0:7404"},
+		"Dockerfile":                      {"-t my-shop:local", "#   go mod vendor", " /usr/bin/ringcore\n", "ENV RINGCORE_DATA_DIR=/data RINGCORE_ADDR=0.0.0.0:7400\n"},
 		".dockerignore":                   {"**/*.key\n"},
 		".gitignore":                      {"*.key\n"},
 		"deploy/compose.yaml":             {"\nname: \"my-shop\"\n", "image: my-shop:local", "dockerfile: Dockerfile\n"},

@@ -6,7 +6,7 @@
 #   docker compose run --rm admin user add app --role write
 #   docker compose cp n1:/certs/ca.crt .
 #   curl --cacert ca.crt -H "Authorization: Bearer $TOKEN" https://localhost:7402/v1/kv/default/hello
-# A program of yours serves its end users at port 7404. docs/operate/deploy.md says how to update it without downtime.
+# docs/operate/deploy.md says how to open port 7404 for the end users of your program, and how to update it without downtime.
 # Every "up" renews the nodes' certificates for a year. The nodes never see the authority's key.
 x-image: &image
   image: ringcore:local # built once, by the service "authority"
@@ -20,7 +20,7 @@ x-admin: &admin
 x-settings: &settings
   RINGCORE_JOIN: "n1:7400,n2:7400,n3:7400" # on n1 too, or it would found a second cluster if it lost its volume
   RINGCORE_CERTS_DIR: /certs
-  RINGCORE_LISTEN: "0.0.0.0:7404"
+  RINGCORE_LISTEN: "127.0.0.1:7404" # write 0.0.0.0 to open your program's handler to end users
   RINGCORE_PING_READY: "true" # the health check asks /readyz
   RINGCORE_DRAIN_TIMEOUT: 15s
   RINGCORE_SHUTDOWN_DELAY: 10s # a stopping node serves on until a load balancer has seen its /readyz fail
