@@ -21,6 +21,7 @@ type Rollback struct {
 	Holds     []string   `json:"holds"` // values of --hold that prevent further obstacles; none if one is permanent
 	Held      bool       `json:"held"`  // all of those are in force
 	Advice    []string   `json:"advice"`
+	Costs     []string   `json:"costs,omitempty"` // what the cluster does without under Holds
 }
 
 // Obstacle is a reason why a rollback is not possible.
@@ -54,6 +55,9 @@ func Judge(to int, useOf func(capability string) Use) Rollback {
 			r.Advice = append(r.Advice, f.Advice)
 		}
 		hold := fmt.Sprintf("%s=%d", f.Name, Supported(to, f.Name))
+		if f.Effect != Harmless {
+			r.Costs = append(r.Costs, "under "+hold+", "+f.cost())
+		}
 		if f.Effect == Harmless || slices.Contains(r.Holds, hold) {
 			continue
 		}

@@ -126,6 +126,9 @@ func rollbackText(r *release.Rollback) string {
 	case r.Possible:
 		lines = append(lines, "no --hold is needed")
 	}
+	for _, cost := range r.Costs {
+		lines = append(lines, "  "+cost)
+	}
 	for _, advice := range r.Advice {
 		lines = append(lines, "if you are going to roll back, "+advice)
 	}

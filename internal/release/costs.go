@@ -1,0 +1,29 @@
+package release
+
+import "fmt"
+
+// costs says what a cluster does without while a feature is held back, by its name and version.
+var costs = map[string]string{
+	"exact=1":              "no bucket can be exact",
+	"metadata=4":           "there are no users, join tokens, hashes or change feeds, and modes and replicas of services cannot change",
+	"deferred=2":           "services have no timers, messages, tasks or maps",
+	"metadata=6":           "there is no resize, archive, standby or removal of a service",
+	"delivery=1":           "a message that waits for a missing method holds up those of other keys",
+	"metadata=7":           "a promotion cannot be rehearsed, and an old primary is demoted instead of superseded",
+	"questions=1":          "Ask fails",
+	"restore=1":            "restore refuses --missing, and tasks of restored timers get another run.ID",
+	"task-control=1":       "tasks have no Named or Ask, and start over at a change of leader",
+	"workflow-journal=1":   "runs keep their older format, and Each holds its run",
+	"workflow-packed=1":    "runs keep a format that needs more records",
+	"metadata=8":           "one service in trouble stops backups, the archive and a standby's import for all services",
+	"service-watermarks=1": "no service's tombstones are collected while one service is lacking",
+}
+
+// cost says what a hold that excludes f costs.
+func (f Feature) cost() string {
+	feature := fmt.Sprintf("%s=%d", f.Name, f.Version)
+	if text, ok := costs[feature]; ok {
+		return text
+	}
+	return "whatever needs " + feature + " fails with not_supported, or works as before"
+}
