@@ -41,6 +41,8 @@ var (
 	ErrConflict = errors.New("the archive has another writer")
 	// ErrFenced reports that the archive belongs to another cluster.
 	ErrFenced = errors.New("the archive belongs to another cluster")
+	// ErrClosed reports that the archive ends with a takeover by a cluster that does not continue it.
+	ErrClosed = errors.New("the archive is closed")
 )
 
 var damaged = store.Damage(ErrDamaged)
@@ -102,7 +104,7 @@ func (a *Archive) Expecting(n uint64) *Archive {
 
 // Final reports whether err is one that trying again cannot mend.
 func Final(err error) bool {
-	causes := []error{ErrConflict, ErrFenced, ErrDamaged, ErrExpired, ErrNoArchive, store.ErrKey, store.ErrUnsuitable}
+	causes := []error{ErrConflict, ErrFenced, ErrClosed, ErrDamaged, ErrExpired, ErrNoArchive, store.ErrKey, store.ErrUnsuitable}
 	return slices.ContainsFunc(causes, func(cause error) bool { return errors.Is(err, cause) })
 }
 
@@ -161,6 +163,27 @@ func (a *Archive) checkStore(ctx context.Context) error {
 // archiver of another cluster can append after that. ErrConflict says that another segment came first. A repeated
 // call returns the first one's head.
 func (a *Archive) TakeOver(ctx context.Context, last *Head, cluster string, meta, position json.RawMessage) (*Head, error) {
+	return a.appendTakeover(ctx, last, a.successor(last, Round{Cluster: cluster, Begun: last.Begun, Fixed: last.Fixed, Meta: meta, Position: position}))
+}
+
+// Fence is TakeOver for a cluster that does not continue the archive, whose state thus stays that of last. The segment
+// has no position, so an archiver that does not know Closed starts over with a new base.
+func (a *Archive) Fence(ctx context.Context, last *Head, cluster string) (*Head, error) {
+	h := a.successor(last, Round{Cluster: cluster, Begun: last.Begun, Fixed: last.Fixed, Meta: last.Meta})
+	h.Closed = true
+	return a.appendTakeover(ctx, last, h)
+}
+
+// CheckOpen fails with ErrClosed if h has closed the archive.
+func (a *Archive) CheckOpen(h *Head) error {
+	if !h.Closed {
+		return nil
+	}
+	return fmt.Errorf("%w: cluster %s was promoted while it lacked a service, and %s gets none of its writes", ErrClosed, h.Cluster, a)
+}
+
+func (a *Archive) appendTakeover(ctx context.Context, last, h *Head) (*Head, error) {
+	cluster := h.Cluster
 	writing, readers, err := a.forTakeover(ctx, last)
 	if err == nil {
 		err = writing.checkStore(ctx)
@@ -168,7 +191,6 @@ func (a *Archive) TakeOver(ctx context.Context, last *Head, cluster string, meta
 	if err != nil {
 		return nil, err
 	}
-	h := a.successor(last, Round{Cluster: cluster, Begun: last.Begun, Fixed: last.Fixed, Meta: meta, Position: position})
 	h.Takeover = true
 	h.setPace(last, last.every(), time.Time{})
 	h.Readers = readers

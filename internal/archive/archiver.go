@@ -178,6 +178,9 @@ func (w *writer) step(ctx context.Context) error {
 		}
 		w.reached = w.last.Number
 	}
+	if w.last != nil && w.last.Closed {
+		return w.archive.CheckOpen(w.last)
+	}
 	w.tend(ctx) // before the round: only one that begins after a base has ended may name it
 	if w.last != nil && w.last.End && w.syncState != revived {
 		w.report(slog.LevelInfo, "the cluster is demoted and the archive is complete; waiting for a promotion", "segment", w.last.Number)

@@ -40,6 +40,7 @@ type Head struct {
 	Readers
 	Start    bool   `json:"start,omitempty"`    // changes before this segment are missing from the log
 	Takeover bool   `json:"takeover,omitempty"` // it has no records, and gives the archive to Cluster
+	Closed   bool   `json:"closed,omitempty"`   // of a takeover: Cluster has other records than the archive, and does not continue it
 	Since    uint64 `json:"since"`              // the newest segment with Start
 	Changed  uint64 `json:"changed,omitempty"`  // the newest segment with records
 	MetaIn   uint64 `json:"meta_in,omitempty"`  // the newest segment whose Meta differs from that of the one before

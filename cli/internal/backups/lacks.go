@@ -7,12 +7,14 @@ import (
 	"io"
 	"net/http"
 	"slices"
+	"strings"
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/cli/internal/base"
 	"github.com/ringcore/ringcore/internal/archive"
 	"github.com/ringcore/ringcore/internal/backup/backupclient"
 	"github.com/ringcore/ringcore/internal/backup/lack"
+	"github.com/ringcore/ringcore/internal/backup/restore"
 	"github.com/ringcore/ringcore/internal/backup/rounds"
 	"github.com/ringcore/ringcore/vnodes/backup"
 )
@@ -135,4 +137,35 @@ func (f *backupFlags) lastComplete(ctx context.Context, ar *archive.Archive, h *
 		}
 	}
 	return "take all services back to the last complete moment: " + f.lineAt(ar.String(), h.Fixed)
+}
+
+// closedAdvice says what to do after a promotion that has closed the archive.
+func (f *backupFlags) closedAdvice(ctx context.Context, ar *archive.Archive, skipped []lack.Skip) string {
+	line := f.where.restoreLine(ar.String())
+	if last, err := ar.Last(ctx); err == nil && last.Closed { // an archiver of release 6 may yet start the archive over
+		line += " --at " + momentText(last.Fixed)
+	}
+	return "the archive is closed, since this cluster lacks a service: keep its files; " + strings.Join(lack.Remedy(skipped, line), "; ")
+}
+
+// noteOmissions warns of records that an operator may expect of a plan, and that it does not have: the writes since the
+// archive was closed, and those that a chosen service had before it was removed.
+func (a *app) noteOmissions(ctx context.Context, ar *archive.Archive, plan *archive.Plan, f *backupFlags) error {
+	if closed := ar.CheckOpen(plan.To); closed != nil {
+		a.Note("note: %v", closed)
+	}
+	if f.services == nil {
+		return nil
+	}
+	heads, err := ar.Metas(ctx, plan)
+	for i := 1; i < len(heads); i++ {
+		for _, name := range restore.RemovedServices(heads[i-1].Meta, heads[i].Meta) {
+			if slices.Contains(f.services, name) {
+				earlier := backupFlags{where: f.where, paused: f.paused, acceptLoss: len(lacksAt(heads[i-1])) > 0}
+				a.Note("warning: service %s was removed, so this moment has none of its earlier records; for those, run %s --service %s --merge",
+					name, earlier.lineAt(ar.String(), heads[i-1].Fixed), name)
+			}
+		}
+	}
+	return err
 }

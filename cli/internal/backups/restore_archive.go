@@ -81,6 +81,9 @@ func (a *app) restoreArchive(ctx context.Context, ar *archive.Archive, at time.T
 	if err := a.checkLacks(f, ar.String(), lacksAt(plan.To), f.lastComplete(ctx, ar, plan.To)); err != nil {
 		return err
 	}
+	if err := a.noteOmissions(ctx, ar, plan, f); err != nil {
+		return err
+	}
 	services, err := f.checkServices(plan.To, &view)
 	if err != nil {
 		return err

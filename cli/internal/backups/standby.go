@@ -105,6 +105,8 @@ func importFailed(err error) error {
 		return &base.Failure{Code: base.ExitFailed, Err: err, Hint: "this standby is further behind than the archiver's --keep, and cannot catch up: follow with a new cluster" + keepStandby}
 	case errors.Is(err, archive.ErrDamaged):
 		return &base.Failure{Code: base.ExitFailed, Err: err, Hint: "put the files back from a copy; or archive the primary to a new URL, and follow that with a new cluster" + keepStandby}
+	case errors.Is(err, archive.ErrClosed):
+		return &base.Failure{Code: base.ExitRefused, Err: err, Hint: "archive that cluster to a new URL, and follow that with a new cluster" + keepStandby}
 	case errors.Is(err, archive.ErrStartOver):
 		return &base.Failure{Code: base.ExitFailed, Err: err, Hint: "this standby cannot catch up: follow with a new cluster" + keepStandby}
 	}
@@ -214,6 +216,8 @@ primary, with its timers, messages and tasks paused. It cannot resume the import
 			said = "rehearsed: the cluster takes writes, and its timers, messages and tasks are paused; the archive is unchanged"
 		case view.Archive != nil:
 			said += "; its archiver goes on with the same archive"
+		case view.Advice != "":
+			said += "\n" + a.Addressed(strings.ReplaceAll(view.Advice, "; ", "\n"))
 		}
 		return a.Done(said, view)
 	})
@@ -249,6 +253,9 @@ func (a *app) promote(ctx context.Context, api *base.APIClient, view admin.Stand
 			promote = importer.Rehearse
 		}
 		view, err = promote(ctx, req)
+	}
+	if err == nil && !req.Rehearse && view.Archive == nil {
+		view.Advice = f.closedAdvice(ctx, importer.Archive, view.Skipped)
 	}
 	if errors.Is(err, standby.ErrLoss) && len(view.Skipped) > 0 {
 		return view, base.Failf(base.ExitRefused, view.Advice+"; to promote it as it is, make sure that the primary stays stopped and pass --stopped --accept-loss", "%w", err)

@@ -100,6 +100,8 @@ func storeAdvice(err error) (code int, hint string) {
 		return base.ExitFailed, "put the files back from a copy, or end this archive with --end and begin one at a new URL; keep its files: ringcore restore URL --list shows the earlier moments"
 	case errors.Is(err, archive.ErrNoArchive):
 		return base.ExitFailed, "pass the URL that the primary's archiver writes to; a new archive needs an empty one: choose another, and keep what is here"
+	case errors.Is(err, archive.ErrClosed):
+		return base.ExitRefused, "keep its files, and archive this cluster to a new URL; ringcore standby status says how to restore the service first"
 	case errors.Is(err, archive.ErrFenced): // no refusal for good: the cluster may be about to become a standby
 		return base.ExitFailed, "if a standby was promoted, stop this cluster's clients: its writes no longer count, and it may have the only copy of the last ones. Else archive this cluster to a new URL"
 	case errors.Is(err, archive.ErrConflict):

@@ -24,6 +24,30 @@ func (l *Ledger) Copy() Ledger {
 	return c
 }
 
+// Diverges reports whether the standby's records differ from those of its archive at the applied segment: it has
+// skipped some, or may have some of a service that the archive's base has done without.
+//
+// Such a cluster must not continue the archive once it is promoted. It would append only its changes, so readers would
+// get a mix of two histories that no cluster has ever had.
+func (l *Ledger) Diverges(applied uint64) bool {
+	skipped := func(s Skip) bool { return s.Needs != NeedsSegments || s.After < applied }
+	return slices.ContainsFunc(l.Skipped, skipped) || slices.ContainsFunc(l.Archive, func(x Lack) bool { return x.Since.IsZero() })
+}
+
+// Remedy lists what to do after the promotion of a standby that diverges. restore is the start of a command line that
+// restores the archive.
+func Remedy(skipped []Skip, restore string) (steps []string) {
+	for _, s := range skipped {
+		if s.Obsolete() {
+			steps = append(steps, "remove service "+s.Service+" as the old primary has, unless you need its earlier records")
+		}
+		if s.Needs != NeedsRemoval {
+			steps = append(steps, "run service "+s.Service+" on all nodes, and before its callers return, get its records (but not its deletes) with: "+restore+" --service "+s.Service+" --merge")
+		}
+	}
+	return append(steps, "archive this cluster to a new URL, and follow that with a new standby")
+}
+
 // Need says what it takes for a standby to have a skipped service again.
 type Need string
 

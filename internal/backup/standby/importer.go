@@ -267,6 +267,11 @@ func (im *Importer) importNext(ctx context.Context, view *admin.StandbyView) err
 		im.named = err == nil
 		return err
 	}
+	if after.Closed {
+		if _, err := im.Archive.Next(ctx, after); errors.Is(err, archive.ErrNotYet) { // else another standby has taken it over since
+			return im.Archive.CheckOpen(after)
+		}
+	}
 	waiting, stop := context.WithCancel(ctx)
 	var polling sync.WaitGroup
 	polling.Go(func() {

@@ -21,6 +21,7 @@ var ErrLoss = errors.New("not promoted")
 // Promote imports the rest of the archive, takes the archive over, which fences the primary's archiver, and makes the
 // cluster a primary. It logs what is lost before it acts. After an error it may be called again.
 func (im *Importer) Promote(ctx context.Context, req admin.PromoteRequest) (admin.StandbyView, error) {
+	var before admin.StandbyView // the last look at the standby
 	for {
 		view, err := im.Client.ConfirmedStandby(ctx)
 		switch {
@@ -29,12 +30,16 @@ func (im *Importer) Promote(ctx context.Context, req admin.PromoteRequest) (admi
 		case view.Role == admin.IsRestoring:
 			return view, wire.Errorf(wire.Refused, "%s", view.Advice)
 		case view.Role == admin.IsPrimary: // the cluster waits for its members, or refuses
-			return im.Client.AskPromotion(ctx, admin.PromoteRequest{})
+			view, err = im.Client.AskPromotion(ctx, admin.PromoteRequest{})
+			view.Lacks = before.Lacks
+			view.Skipped = before.Skipped
+			return view, err
 		}
 		err = im.checkSource(&view)
 		if err == nil {
 			err = im.towardsPromotion(ctx, &view, req.Stopped && req.AcceptLoss)
 		}
+		before = view
 		if errors.Is(err, archive.ErrConflict) {
 			im.warn("another cluster still writes the archive: " + err.Error())
 		} else if err != nil && !im.promoted(ctx) { // an importer may have seen the takeover first
@@ -106,6 +111,9 @@ func (im *Importer) checkLossless(ctx context.Context, view *admin.StandbyView) 
 
 // finishPromotion promotes a standby that has imported the archive's last segment.
 func (im *Importer) finishPromotion(ctx context.Context, view *admin.StandbyView, last *archive.Head, lossy bool) error {
+	if err := im.noteRemoved(ctx, view, last); err != nil {
+		return err
+	}
 	if loss := view.Loss(); loss != "" {
 		if !lossy {
 			return fmt.Errorf("%w: %s", ErrLoss, loss)
@@ -118,8 +126,41 @@ func (im *Importer) finishPromotion(ctx context.Context, view *admin.StandbyView
 	if err := rounds.AwaitClock(ctx, view.Time, view.StampTime, last.StampTime()); err != nil {
 		return err
 	}
+	ledger := lack.Ledger{Archive: rounds.Described(last.Meta).Lacks, Skipped: view.Skipped}
+	if ledger.Diverges(last.Number) {
+		return im.fence(ctx, view, last)
+	}
 	passed := max(wire.StampTime(view.Time.Add(-clockMargin)), wire.StampTime(last.StampTime().Add(-clockMargin)))
 	return im.takeOver(ctx, view, last, passed)
+}
+
+// noteRemoved has the standby enter a service in its ledger that it has removed since its last import, and adds that to view.
+func (im *Importer) noteRemoved(ctx context.Context, view *admin.StandbyView, last *archive.Head) error {
+	own, err := im.Client.RoundsHead(ctx)
+	removed := func(s rounds.Service) bool {
+		_, known := own.Service(s.Name)
+		return !known && !s.Unused && lack.Index(view.Skipped, s.Name) < 0
+	}
+	if err != nil || !view.Partial || !slices.ContainsFunc(rounds.Described(last.Meta).Services, removed) {
+		return err
+	}
+	now, err := im.Client.BeginImport(ctx, admin.ImportRequest{Archive: im.Archive.ID, To: last.Number, Meta: last.Meta, Partial: true})
+	view.Lacks = now.Lacks
+	view.Skipped = now.Skipped
+	return err
+}
+
+// fence locks the old primary out of the archive, and promotes the cluster without it.
+func (im *Importer) fence(ctx context.Context, view *admin.StandbyView, last *archive.Head) error {
+	h, err := im.Archive.Fence(ctx, last, view.ClusterID)
+	if err != nil {
+		return fmt.Errorf("close the archive: %w", err)
+	}
+	_, err = im.Client.EndImport(ctx, backupclient.Imported(im.Archive, view.Applied.Number, h))
+	if err != nil && !im.promoted(ctx) {
+		return err
+	}
+	return im.Client.EndRounds(ctx, rounds.Cursor{Archive: im.Archive.ID}) // nodes of release 6 adopt the archive at any takeover
 }
 
 // takeOver gives the archive to the cluster, whose archiver goes on with the records stamped after position.
@@ -196,7 +237,10 @@ func (im *Importer) takenOver(ctx context.Context, last *archive.Head) (json.Raw
 	}
 	h.ClusterID = own.ClusterID
 	for i := range h.Services {
-		s, _ := own.Service(h.Services[i].Name)
+		s, known := own.Service(h.Services[i].Name)
+		if !known && !h.Services[i].Unused { // the standby has removed it, so it can return only with a later generation
+			s.Generation = 1
+		}
 		h.Services[i].Generation = s.Generation
 	}
 	return json.Marshal(h)

@@ -199,8 +199,30 @@ func checkNew(ctx context.Context, c *view.Cluster) error {
 // EndImport commits that the announced records have arrived.
 func (site *Site) EndImport(ctx context.Context, req admin.ImportEnd) (admin.StandbyView, error) {
 	c, err := site.node.Serving()
+	if err == nil && req.To.Takeover {
+		err = c.Confirm(ctx)
+	}
 	if err != nil {
 		return admin.StandbyView{}, err
 	}
+	if st := c.Meta.State(); leavesArchive(st, &req) {
+		// Another importer may announce the takeover meanwhile, which would fail the promotion unless it is announced already.
+		if err := c.Meta.Propose(ctx, metadata.BeginImport(req.Archive, req.URL, req.To.Number, st.Standby.Fixed, nil, false)); err != nil {
+			return admin.StandbyView{}, err
+		}
+		return Commit(ctx, c, metadata.Promote(c.Meta.State().Standby))
+	}
 	return Commit(ctx, c, metadata.EndImport(req.Archive, req.URL, req.From, metadata.Segment(req.To), req.Serve))
+}
+
+// leavesArchive reports whether req is the takeover of a standby that diverges from its archive. That becomes a primary
+// without an archive, so no archiver of any release can go on from the takeover.
+func leavesArchive(st *metadata.State, req *admin.ImportEnd) bool {
+	ownTakeover := req.To.Takeover && req.To.Writer == st.ClusterID
+	if !ownTakeover || st.Ring.Policy.Role != ring.Standby {
+		return false
+	}
+	ledger := view.Ledger(st)
+	applied := st.Standby.Applied.Number
+	return req.To.Number == applied+1 && ledger.Diverges(applied)
 }

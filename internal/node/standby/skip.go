@@ -43,6 +43,8 @@ func skipTroubled(ctx context.Context, c *view.Cluster, req *admin.ImportRequest
 	for _, s := range head.Services {
 		svc, known := c.Known().Service(s.Name)
 		switch i := lack.Index(ledger.Skipped, s.Name); {
+		case !known && i < 0 && !s.Unused && req.To >= st.Standby.Begun: // also without a new segment
+			skip(s.Name, lack.NeedsBase)
 		case req.To <= st.Standby.Applied.Number: // head may be outdated
 		case i >= 0 && ledger.Skipped[i].Needs == lack.NeedsRemoval:
 			ledger.Skipped[i].Needs = lack.NeedsRenewal

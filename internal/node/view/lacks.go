@@ -3,6 +3,7 @@ package view
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/internal/backup/lack"
@@ -100,6 +101,19 @@ func lackAdvice(s *admin.StandbyView) string {
 	return "the other services are archived, and the archive catches up by itself: at the primary, start the nodes that are down, " +
 		"run the lacking service on all nodes, or fix its handler; a service that was dropped for good is lacking until it is removed, " +
 		"which deletes its records, and after --keep also their copy in the archive"
+}
+
+// promotedAdvice is for a primary that has skipped a service as a standby. It ends with a restore, or a new archive.
+func promotedAdvice(st *metadata.State) string {
+	if st.Standby == nil || st.Archive != nil || st.Standby.Applied.Writer == st.ClusterID {
+		return ""
+	}
+	skipped := Ledger(st).Skipped
+	if len(skipped) == 0 {
+		return ""
+	}
+	return "this cluster was promoted while it lacked a service, and does not continue the archive at " + st.Standby.URL + "; " +
+		strings.Join(lack.Remedy(skipped, "ringcore restore URL"), "; ")
 }
 
 // withLacks returns the age in seconds of the service that is furthest behind, but at least lag.

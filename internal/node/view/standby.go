@@ -1,6 +1,7 @@
 package view
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -34,7 +35,7 @@ func (c *Cluster) Role() admin.StandbyView {
 	if role == ring.Primary {
 		s.Role = admin.IsPrimary
 		s.Rehearsal = at != nil && LastPromotion(st).Rehearsal && s.Archive == nil
-		s.Advice = advice(&s)
+		s.Advice = cmp.Or(advice(&s), promotedAdvice(st))
 		return s
 	}
 	if age := now.Sub(at.Applied.Time); role == ring.Standby && (!at.Applied.Idle || at.Begun > at.Applied.Number || age > idleLimit) {
