@@ -148,6 +148,8 @@ type ImportEnd struct {
 	From    uint64          `json:"from"`
 	To      ImportedSegment `json:"to"`
 	Serve   bool            `json:"serve,omitempty"` // a cluster that has imported its base becomes a standby
+
+	Positions *lack.Positions `json:"positions,omitempty"` // To.Position by service, if those differ
 }
 
 // RestoreRequest is the body of POST /v1/restore/begin and /v1/restore/end.

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/backup/lack"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -231,5 +232,5 @@ func (s *State) Adopts(name string) bool {
 	case name == DeferredCapability:
 		return slices.ContainsFunc(s.Services(), func(svc Service) bool { return svc.Name != "kv" })
 	}
-	return name != MetadataCapability && name != ExactCapability // these wait for their first use
+	return name != MetadataCapability && name != ExactCapability && name != lack.WatermarksCapability // these wait for their first use
 }

@@ -127,6 +127,8 @@ type Command struct {
 	Standby    *StandbyChange   `json:"standby,omitempty"`    // restore, import, imported, demote, ask-promotion, promote, supersede, rehearse
 	Archive    *Archive         `json:"archive,omitempty"`    // begin-archive, archived, end-archive
 	Sum        uint64           `json:"sum,omitempty"`        // resize-done
+
+	Uncompared []string `json:"uncompared,omitempty"` // floor: services whose watermarks stay; needs State.WatermarksByService
 }
 
 // Join asks to admit m. Refused for a name in use and for the id of a member that

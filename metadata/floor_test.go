@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/backup/lack"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -73,5 +74,30 @@ func TestRaiseFloors(t *testing.T) {
 	p := y.s.Transfers[0].Partition
 	if err := rise(p, y.s.Ring.Gen(p), 20, append(all, nodeID("c"))); err == nil {
 		t.Error("a floor rose while its partition was moving")
+	}
+}
+
+// A service that is compared again collects nothing newer before its second round.
+func TestUncomparedServiceKeepsItsFloor(t *testing.T) {
+	s := &State{Ring: &ring.Ring{}, Used: map[string]int{lack.WatermarksCapability: 1}}
+	f := Floor{Time: 20, Reap: 10}
+	for _, round := range []struct {
+		time       uint64
+		uncompared []string
+		want       Floor
+	}{
+		{30, []string{"s"}, Floor{Time: 20, Reap: 10}},
+		{40, []string{"s"}, Floor{Time: 20, Reap: 10}},
+		{50, nil, Floor{Time: 50, Reap: 20}},
+		{60, nil, Floor{Time: 60, Reap: 50}},
+	} {
+		f, _ = s.raised(f, round.time, round.uncompared)
+		others := Floor{Time: round.time, Reap: round.time - 10}
+		if f.Of("s") != round.want || f.Lowest() != round.want || f.Of("kv") != others {
+			t.Errorf("after %d: %+v, and kv %+v", round.time, f.Of("s"), f.Of("kv"))
+		}
+	}
+	if f.Behind != nil {
+		t.Errorf("still behind: %v", *f.Behind)
 	}
 }

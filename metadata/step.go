@@ -93,7 +93,7 @@ func (s *State) apply(c *Command) (changed bool, err error) {
 	case opSettle:
 		return s.settle()
 	case opFloor:
-		return s.raiseFloors(c.Floors, c.Asked)
+		return s.raiseFloors(c.Floors, c.Asked, c.Uncompared)
 	case opLimits:
 		return s.limits(c.Node, c.Limits, c.Reset)
 	case opBucket:

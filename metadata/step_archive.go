@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/backup/lack"
 )
 
 // ArchivePatience is how long a cluster keeps tombstones for an archive that stores nothing.
@@ -19,6 +20,8 @@ type Archive struct {
 	Position uint64    `json:"position,omitempty"`
 	Stored   time.Time `json:"stored"`            // it has all that was acknowledged before
 	Failing  string    `json:"failing,omitempty"` // what its archiver has found wrong with it
+
+	Positions *lack.Positions `json:"positions,omitempty"` // they need State.WatermarksByService
 }
 
 // lapsedMark begins the ID of what is left of an archive that has stored nothing for ArchivePatience. No archiver can
@@ -52,7 +55,7 @@ func (s *State) changeArchive(op string, a *Archive) (bool, error) {
 	case a.Seq < old.Seq || !a.Stored.After(old.Stored):
 		return false, nil
 	default:
-		s.Archive = &Archive{ID: a.ID, Seq: a.Seq, Position: max(a.Position, old.Position), Stored: a.Stored, Failing: a.Failing}
+		s.Archive = &Archive{ID: a.ID, Seq: a.Seq, Position: max(a.Position, old.Position), Positions: a.Positions, Stored: a.Stored, Failing: a.Failing}
 	}
 	return true, nil
 }
@@ -64,6 +67,14 @@ func (s *State) KeepsFrom() uint64 {
 		return s.importFloor(math.MaxUint64)
 	}
 	return s.Archive.Position
+}
+
+// ServiceKeepsFrom is KeepsFrom for one service.
+func (s *State) ServiceKeepsFrom(service string) uint64 {
+	if s.Archive == nil {
+		return s.importFloorOf(service)
+	}
+	return s.Archive.Positions.Of(service, s.Archive.Position)
 }
 
 // endAbandonedArchive returns the command that lets an archive lapse which has stood still for too long, if it has.

@@ -1,9 +1,12 @@
 package metadata
 
 import (
+	"context"
+	"maps"
 	"slices"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/backup/lack"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -16,6 +19,67 @@ type Floor struct {
 	// Reap is the previous Time, which every replica knew before the latest comparison. Tombstones
 	// below it may be collected.
 	Reap uint64 `json:"reap,omitempty"`
+
+	// Behind has the watermarks of the services for which those above do not hold; nil if there are none. A service
+	// falls behind while its replicas cannot be compared, or an import may still bring its older records. Afterwards its
+	// watermarks rise by the usual two steps, and its entry is dropped. The pointer keeps Floor comparable.
+	Behind *map[string]Floor `json:"behind,omitempty"`
+}
+
+func (f Floor) behind() map[string]Floor {
+	if f.Behind == nil {
+		return nil
+	}
+	return *f.Behind
+}
+
+// Of returns the watermarks of one service.
+func (f Floor) Of(service string) Floor {
+	if own, ok := f.behind()[service]; ok {
+		return own
+	}
+	return Floor{Time: f.Time, Reap: f.Reap}
+}
+
+// Lowest returns the watermarks that all services have reached.
+func (f Floor) Lowest() Floor {
+	lowest := f.Of(lack.Others)
+	for _, own := range f.behind() {
+		lowest = Floor{Time: min(lowest.Time, own.Time), Reap: min(lowest.Reap, own.Reap)}
+	}
+	return lowest
+}
+
+// WatermarksByService reports whether services may have watermarks of their own.
+func (s *State) WatermarksByService() bool { return s.Used[lack.WatermarksCapability] > 0 }
+
+// UseWatermarksByService lets services have watermarks of their own, for good. It fails unless all members support that.
+func (s *Store) UseWatermarksByService(ctx context.Context) error {
+	return s.Propose(ctx, useCommand(lack.WatermarksCapability, 1))
+}
+
+// raised returns f after a comparison of all services but the uncompared, which was begun for time t.
+func (s *State) raised(f Floor, t uint64, uncompared []string) (next Floor, changed bool) {
+	raise := func(service string) Floor {
+		own := f.Of(service)
+		to := min(t, s.importFloorOf(service))
+		if to <= own.Time || slices.Contains(uncompared, service) {
+			return own
+		}
+		changed = true
+		return Floor{Time: to, Reap: own.Time}
+	}
+	next = raise(lack.Others)
+	behind := make(map[string]Floor)
+	for _, service := range slices.Concat(slices.Collect(maps.Keys(f.behind())), uncompared, s.importsLate()) {
+		if own := raise(service); own != next {
+			behind[service] = own
+		}
+	}
+	if len(behind) > 0 {
+		next.Behind = &behind
+	}
+	return next, changed
 }
 
 // FloorRise asks to raise one partition's floor.
@@ -35,7 +99,10 @@ func (s *State) Floor(p ring.Partition) Floor {
 
 // raiseFloors raises those floors whose replicas are still the ones that have
 // compared. It is a Conflict if the members are not the ones that were asked.
-func (s *State) raiseFloors(rises []FloorRise, asked []ring.NodeID) (bool, error) {
+func (s *State) raiseFloors(rises []FloorRise, asked []ring.NodeID, uncompared []string) (bool, error) {
+	if len(uncompared) > 0 && !s.WatermarksByService() {
+		return false, wire.Errorf(wire.Conflict, "service %s was not compared", uncompared[0])
+	}
 	if err := s.allAsked(asked); err != nil {
 		return false, err
 	}
@@ -48,9 +115,8 @@ func (s *State) raiseFloors(rises []FloorRise, asked []ring.NodeID) (bool, error
 		if !s.mayRise(&r) {
 			continue
 		}
-		r.Time = s.importFloor(r.Time)
-		if f := &floors[r.Partition]; r.Time > f.Time {
-			*f = Floor{Time: r.Time, Reap: s.Floor(r.Partition).Time}
+		if next, rose := s.raised(s.Floor(r.Partition), r.Time, uncompared); rose && next.Time >= floors[r.Partition].Time {
+			floors[r.Partition] = next
 			changed = true
 		}
 	}

@@ -3,6 +3,7 @@ package metadata
 import (
 	"cmp"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -28,7 +29,8 @@ type Standby struct {
 	SupersededBy string `json:"superseded_by,omitempty"`
 	Rehearsal    bool   `json:"rehearsal,omitempty"` // the promotion was only rehearsed
 
-	Ledger *lack.Ledger `json:"lacks,omitempty"` // the services that are behind Applied; nil if none ever was
+	Ledger    *lack.Ledger    `json:"lacks,omitempty"`     // the services that are behind Applied; nil if none ever was
+	Positions *lack.Positions `json:"positions,omitempty"` // of Applied; they need State.WatermarksByService
 }
 
 // Segment is a point of an archive at which no transaction is half done.
@@ -230,6 +232,7 @@ func (s *State) endImport(c *StandbyChange) (bool, error) {
 		return false, errTakenOver(c.Applied.Writer)
 	}
 	at.Applied = c.Applied
+	at.Positions = c.Positions
 	at.Begun = max(at.Begun, c.Applied.Number)
 	at.URL = cmp.Or(at.URL, c.URL)
 	switch {
@@ -282,4 +285,31 @@ func (s *State) importFloor(t uint64) uint64 {
 		t = min(t, skip.Position)
 	}
 	return min(t, s.Standby.Applied.Position)
+}
+
+// importFloorOf is the cap of importFloor for one service.
+func (s *State) importFloorOf(service string) uint64 {
+	if s.Ring.Policy.Role == ring.Primary || !s.WatermarksByService() {
+		return s.importFloor(math.MaxUint64)
+	}
+	t := s.Standby.Positions.Of(service, s.Standby.Applied.Position)
+	skipped := s.Standby.Ledger.Copy().Skipped
+	if i := lack.Index(skipped, service); i >= 0 {
+		return min(t, skipped[i].Position)
+	}
+	return t
+}
+
+// importsLate lists the services whose importFloorOf may be below that of the others.
+func (s *State) importsLate() (services []string) {
+	if s.Ring.Policy.Role == ring.Primary {
+		return nil
+	}
+	if p := s.Standby.Positions; p != nil {
+		services = slices.Collect(maps.Keys(p.Behind))
+	}
+	for _, skip := range s.Standby.Ledger.Copy().Skipped {
+		services = append(services, skip.Service)
+	}
+	return services
 }

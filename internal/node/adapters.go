@@ -102,23 +102,6 @@ func (t transfers) Keepers() []ring.NodeID {
 
 func (t transfers) Leaving() bool { return t.c.status() == metadata.StatusLeaving }
 
-// watermarks gives vnodes access to the tombstone GC watermarks in the metadata.
-type watermarks struct{ c *core }
-
-func (f watermarks) Watermark(p ring.Partition) (floor, reap uint64) {
-	st := f.c.meta.State()
-	x := st.Floor(p)
-	return x.Time, min(x.Reap, st.KeepsFrom())
-}
-
-func (f watermarks) Raise(ctx context.Context, rises []host.WatermarkRise, asked []ring.NodeID) error {
-	list := make([]metadata.FloorRise, len(rises))
-	for i, r := range rises {
-		list[i] = metadata.FloorRise{Partition: r.Partition, Gen: r.Gen, Time: r.Time}
-	}
-	return f.c.meta.Propose(ctx, metadata.RaiseFloors(list, asked))
-}
-
 // kvCluster adapts the node for the key/value service. That service allocates each call's body, so
 // unlike Node.Command and Node.Query it does not copy it.
 type kvCluster struct{ n *Node }

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/backup/lack"
 	"github.com/ringcore/ringcore/internal/kv/feedera"
 	"github.com/ringcore/ringcore/internal/leaders"
 	"github.com/ringcore/ringcore/internal/node/backup"
@@ -76,6 +77,7 @@ func (c *Config) capabilities() ([]metadata.Capability, error) {
 	all := append([]metadata.Capability{
 		metadata.Metadata(),
 		{Name: metadata.ExactCapability, Newest: 1, Lasting: true},
+		{Name: lack.WatermarksCapability, Newest: 1, Lasting: true},
 		{Name: metadata.DeferredCapability, Newest: 2, Lasting: true},
 		{Name: metadata.DeliveryCapability, Newest: 1},
 		{Name: clustertime.Capability, Newest: 1},

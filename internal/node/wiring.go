@@ -110,6 +110,7 @@ func (c *core) open(first *metadata.State) error {
 	c.tasks.Go(c.watchStorage)
 	c.tasks.Go(c.watchTransfers)
 	c.tasks.Go(c.watchPace)
+	c.tasks.Go(func() { watermarks{c}.watchLacks(c.ctx) })
 	c.tasks.Go(c.brake.follow)
 	c.tasks.Go(func() { c.indexes.Run(c.ctx, c.view, c.registry.declare) })
 	c.n.operator.Observe(c.view, dir)
@@ -272,7 +273,6 @@ func (c *core) openHost(fresh bool) (*host.Manager, error) {
 		Paused:        c.brake.paused,
 		Handlers:      c.n.handlers,
 		Draining:      c.meta.Draining,
-		KeepsFrom:     func() uint64 { return c.meta.State().KeepsFrom() },
 		Avoided:       c.isAvoided,
 		Up:            c.live.MaybeUp,
 		Mutual:        c.live.Mutual,
@@ -287,6 +287,7 @@ func (c *core) openHost(fresh bool) (*host.Manager, error) {
 		DiskLow:       low,
 		DiskCritical:  critical,
 		GCWatermarks:  watermarks{c},
+		ByService:     watermarks{c},
 		Capability:    c.capability,
 		UnknownFields: func(service string) string { return origin.UnknownFields(c.meta.State(), service) },
 		CompareEvery:  c.n.cfg.CompareEvery,

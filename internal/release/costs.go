@@ -16,6 +16,7 @@ var costs = map[string]string{
 	"workflow-journal=1":   "runs keep their older format, and Each holds its run",
 	"workflow-packed=1":    "runs keep a format that needs more records",
 	"metadata=8":           "one service in trouble stops backups, the archive and a standby's import for all services",
+	"metadata=9":           "unknown-fields cannot be set",
 	"service-watermarks=1": "no service's tombstones are collected while one service is lacking",
 }
 

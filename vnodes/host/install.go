@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/backup/lack"
 	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -84,7 +85,7 @@ func (m *Manager) switchRing() (arrivals []*handoff.Arrival) {
 	}
 	highest := uint64(0)
 	for p := range ring.Partition(r.Q()) {
-		watermark, _ := e.Config.GCWatermarks.Watermark(p)
+		watermark, _ := e.Config.ByService.Of(lack.Others, p)
 		highest = max(highest, watermark)
 	}
 	e.Accept(highest)

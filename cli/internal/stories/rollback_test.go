@@ -84,7 +84,7 @@ func TestRollbackCheckFollowsTheStoredRuns(t *testing.T) {
 
 		s.restartWithHolds(map[string]int{"workflow-packed": 0})
 		s.ok("call naps nap journaled")
-		s.restartWithHolds(map[string]int{"workflow-journal": 0, "workflow-packed": 0, "metadata": 7})
+		s.restartWithHolds(map[string]int{"workflow-journal": 0, "workflow-packed": 0, "metadata": 7, "service-watermarks": 0})
 		s.ok("call naps nap held")
 		s.exits(base.ExitRefused, check, "workflow-packed: release 4 cannot handle 1 of", "workflow-journal: release 4 cannot handle 1 of")
 		for _, key := range []string{"packed", "journaled"} {

@@ -50,21 +50,27 @@ func (c *Client) BeginImport(ctx context.Context, req admin.ImportRequest) (admi
 
 // EndImport says that the announced records have arrived. See Imported.
 func (c *Client) EndImport(ctx context.Context, req admin.ImportEnd) (admin.StandbyView, error) {
-	return c.changeStandby(ctx, "/v1/standby/import/end", req)
+	view, err := c.changeStandby(ctx, "/v1/standby/import/end", req)
+	if req.Positions != nil && HasCode(err, wire.BadRequest) { // a node of release 6
+		req.Positions = nil
+		return c.EndImport(ctx, req)
+	}
+	return view, err
 }
 
 // Imported says that the segments after from and up to h are imported.
 func Imported(a *archive.Archive, from uint64, h *archive.Head) admin.ImportEnd {
 	to := admin.ImportedSegment{Number: h.Number, Writer: h.Cluster, Time: h.Begun.UTC(), Position: PositionOf(h), End: h.End, Takeover: h.Takeover}
 	to.Idle = h.Records == 0 && !h.End && !h.Takeover
-	return admin.ImportEnd{Archive: a.ID, URL: a.String(), From: from, To: to}
+	return admin.ImportEnd{Archive: a.ID, URL: a.String(), From: from, To: to, Positions: cursorOf(h).Positions}
 }
 
 // PositionOf returns the Position of a segment's cursor. Without one it is 0, which keeps all tombstones.
-func PositionOf(h *archive.Head) uint64 {
-	var cursor rounds.Cursor
+func PositionOf(h *archive.Head) uint64 { return cursorOf(h).Position }
+
+func cursorOf(h *archive.Head) (cursor rounds.Cursor) {
 	_ = json.Unmarshal(h.Position, &cursor) // leaves 0 if there is none
-	return cursor.Position
+	return cursor
 }
 
 // BeginRestore has the cluster refuse requests to the services, and hold their deferred calls, until EndRestore.

@@ -22,6 +22,8 @@ type Cursor struct {
 	Modes    uint64    `json:"modes,omitempty"` // of a backup: a hash of the modes of buckets
 	// LeftOut are the services that the round lacks. Position stays where it was until there are none.
 	LeftOut []lack.LeftOut `json:"left_out,omitempty"`
+	// Positions go on for the other services, while some hold Position back.
+	Positions *lack.Positions `json:"positions,omitempty"`
 }
 
 // Request is the body of POST /v1/rounds.

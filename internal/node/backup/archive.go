@@ -37,7 +37,7 @@ func (s *roundStream) archiveRound(ctx context.Context, req *rounds.Request, ask
 		if l, _ := lack.Find(next.LeftOut, service); l.Unread() {
 			return s.readSince(ctx, service, p, 0, emit)
 		}
-		return s.readSince(ctx, service, p, next.Position, emit)
+		return s.readSince(ctx, service, p, next.Positions.Of(service, next.Position), emit)
 	}
 	if req.Begin {
 		err = beginArchive(ctx, s.c, next.Archive, req.Failing)
@@ -51,6 +51,7 @@ func (s *roundStream) archiveRound(ctx context.Context, req *rounds.Request, ask
 	if err == nil {
 		done, err = s.c.Vnodes.Round(ctx, ask)
 	}
+	before := *next
 	leftOut := done.LeftOut
 	if len(leftOut) == 0 {
 		next.Position = max(next.Position, done.Position)
@@ -64,7 +65,23 @@ func (s *roundStream) archiveRound(ctx context.Context, req *rounds.Request, ask
 			next.Position = 0
 		}
 	}
+	next.Positions = nil
+	if s.st.WatermarksByService() {
+		next.Positions = lack.NewPositions(ask.Services, func(service string) uint64 { return positionAfter(&before, &done, service) })
+	}
 	return done, cmp.Or(err, s.checkSize(s.head.Partitions))
+}
+
+// positionAfter returns a service's position once the round done, which follows before, is stored.
+func positionAfter(before *rounds.Cursor, done *host.RoundResult, service string) uint64 {
+	had := before.Positions.Of(service, before.Position)
+	switch l, leftOut := lack.Find(done.LeftOut, service); {
+	case l.Unread():
+		return 0
+	case leftOut:
+		return had
+	}
+	return max(had, done.Positions.Of(service, done.Position))
 }
 
 func beginArchive(ctx context.Context, c *view.Cluster, id string, failing *string) error {
@@ -98,7 +115,10 @@ func continueArchive(c *view.Cluster, stored *rounds.Cursor, failing *string) er
 		return wire.Errorf(wire.PositionGone, "archive %s lacks rounds that it has had: it was set back to an older copy", a.ID)
 	}
 	stored.Position = max(stored.Position, a.Position) // the rounds since may have been empty, and not stored
-	now := metadata.Archive{ID: a.ID, Seq: stored.Seq, Position: stored.Position, Stored: stored.Time, Failing: a.Failing}
+	now := metadata.Archive{ID: a.ID, Seq: stored.Seq, Position: stored.Position, Positions: stored.Positions, Stored: stored.Time, Failing: a.Failing}
+	if !c.Meta.State().WatermarksByService() { // older members would not store them
+		now.Positions = nil
+	}
 	if failing != nil {
 		now.Failing = rounds.OneLine(*failing, rounds.MaxTrouble)
 	}
@@ -107,7 +127,8 @@ func continueArchive(c *view.Cluster, stored *rounds.Cursor, failing *string) er
 	if setBack {
 		commit = metadata.BeginArchive(now) // the other command takes no earlier time
 	}
-	if age := now.Stored.Sub(a.Stored); setBack || age > commitAnyway || age > commitRisen && now.Position > a.Position || now.Failing != a.Failing {
+	risen := now.Position > a.Position || now.Positions.Of(lack.Others, 0) > a.Positions.Of(lack.Others, 0)
+	if age := now.Stored.Sub(a.Stored); setBack || age > commitAnyway || age > commitRisen && risen || now.Failing != a.Failing {
 		c.Spawn(func(ctx context.Context) { // rounds go on without the metadata's majority
 			ctx, cancel := context.WithTimeout(ctx, c.Trips.Wait(time.Second, roundtrip.Commit))
 			defer cancel()

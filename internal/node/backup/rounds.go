@@ -67,6 +67,7 @@ func roundsHead(st *metadata.State) *rounds.Head {
 	}
 	maps.Copy(h.Buckets, st.Buckets)
 	maps.Copy(h.Capabilities, st.Used)
+	delete(h.Capabilities, lack.WatermarksCapability) // it changes no record
 	pauses := st.Paused()
 	for _, svc := range st.Services() {
 		s := rounds.Service{Name: svc.Name, Replicas: cmp.Or(svc.Replicas, st.Ring.N), Generation: uint64(st.Removed[svc.Name]) + 1}

@@ -212,7 +212,16 @@ func (site *Site) EndImport(ctx context.Context, req admin.ImportEnd) (admin.Sta
 		}
 		return Commit(ctx, c, metadata.Promote(c.Meta.State().Standby))
 	}
-	return Commit(ctx, c, metadata.EndImport(req.Archive, req.URL, req.From, metadata.Segment(req.To), req.Serve))
+	cmd := metadata.EndImport(req.Archive, req.URL, req.From, metadata.Segment(req.To), req.Serve)
+	if req.Positions != nil && c.Meta.State().Common(lack.WatermarksCapability) > 0 { // as the primary does
+		if !c.Meta.State().WatermarksByService() {
+			if err := c.Meta.UseWatermarksByService(ctx); err != nil {
+				return admin.StandbyView{}, err
+			}
+		}
+		cmd.Standby.Positions = req.Positions
+	}
+	return Commit(ctx, c, cmd)
 }
 
 // leavesArchive reports whether req is the takeover of a standby that diverges from its archive. That becomes a primary

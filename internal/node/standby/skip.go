@@ -24,6 +24,10 @@ func skipTroubled(ctx context.Context, c *view.Cluster, req *admin.ImportRequest
 	ledger := view.Ledger(st)
 	skip := func(name string, need lack.Need) {
 		at := st.Standby.Applied
+		at.Position = st.Standby.Positions.Of(name, at.Position)
+		for _, f := range st.Floors { // they are higher if an older archiver or importer has dropped the positions since
+			at.Position = max(at.Position, f.Of(name).Time)
+		}
 		ledger.Skipped = append(ledger.Skipped, lack.Skip{
 			Service: name, Needs: need, After: at.Number, Since: at.Time, Position: at.Position, Removed: uint64(st.Removed[name]),
 		})

@@ -58,7 +58,7 @@ func (c *Cluster) tombstoneWarnings() []string {
 	if !gc.blocked {
 		return nil
 	}
-	advice := "All members are up, so collection resumes with the next round of anti-entropy, unless a node lacks a service, or a leave, a transfer or a repair is unfinished"
+	advice := "All members are up, so collection resumes with the next round of anti-entropy, unless a --hold makes it wait for a lacking service, or a leave, a transfer or a repair is unfinished"
 	if len(gc.down) > 0 {
 		advice = fmt.Sprintf("Collection needs every member: start %s again, or remove what is lost for good", strings.Join(gc.down, ", "))
 	}

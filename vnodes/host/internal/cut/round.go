@@ -46,8 +46,9 @@ type Result struct {
 	// Stamped is the time of stamps at Fixed, if that is later.
 	Stamped time.Time
 	// Position is a time of stamps. Once the round is stored, the reader lacks no record below it.
-	Position uint64
-	Lost     []Partition
+	Position  uint64
+	Positions *lack.Positions // by service, if their watermarks differ
+	Lost      []Partition
 
 	LeftOut []lack.LeftOut `json:"lacks,omitempty"` // by name; Begun and Position do not hold for these services
 }
@@ -86,12 +87,13 @@ func (c *Part) Round(ctx context.Context, req *Request) (Result, error) {
 	}
 	defer r.invite()()
 	o := &opening{Follower: req.Follower, Token: r.Token, Partitions: r.ring.Q()}
-	position := r.position(o)
+	position, positions := r.positions(o)
 	if err := r.step(ask{Open: o, Step: stepPoll, Begin: true}); err != nil {
 		return Result{}, err
 	}
 	if o.Settled == 0 || len(r.members) > len(c.Transfers.Others()) {
 		r.Position = position
+		r.Positions = positions
 	}
 	want, err := r.fix()
 	if err == nil {
@@ -142,14 +144,26 @@ func (r *round) invite() (dismiss func()) {
 	}
 }
 
-// position returns a time below which every write is on all its replicas: the lowest GC watermark. A partition with
-// one replica has none. There it is a time that all members promise to have passed, which it notes in o.
-func (r *round) position(o *opening) uint64 {
+// positions returns the position that holds for all services, and those of each if they differ.
+func (r *round) positions(o *opening) (uint64, *lack.Positions) {
 	settled := clock.Time(r.StampsAgo(clock.MaxAhead + r.Config.WatermarkLag).Truncate(settleEvery))
+	of := func(service string) uint64 {
+		return r.position(o, settled, func(p ring.Partition) (uint64, uint64) { return r.Config.ByService.Of(service, p) })
+	}
+	common := r.position(o, settled, r.Config.GCWatermarks.Watermark)
+	if of(lack.Others) == common {
+		return common, nil
+	}
+	return common, lack.NewPositions(r.Request.Services, of)
+}
+
+// position returns a time below which every write is on all its replicas: the lowest GC watermark. A partition with
+// one replica has none. There it is settled, a time that all members promise to have passed, which it notes in o.
+func (r *round) position(o *opening, settled uint64, watermarks func(ring.Partition) (watermark, reap uint64)) uint64 {
 	lowest := settled
 	for p := range ring.Partition(r.ring.Q()) {
 		if len(r.ring.Assignments[p].Replicas) > 1 {
-			watermark, _ := r.Config.GCWatermarks.Watermark(p)
+			watermark, _ := watermarks(p)
 			lowest = min(lowest, watermark)
 		} else if r.Archive != "" {
 			o.Settled = settled

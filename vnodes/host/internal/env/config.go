@@ -69,6 +69,8 @@ type Config struct {
 
 	// KeepsFrom returns the time from which on a lone node must keep tombstones; optional.
 	KeepsFrom func() uint64
+	// ByService refines KeepsFrom and GCWatermarks; optional.
+	ByService ServiceWatermarks
 
 	BucketService string // the service whose buckets have their modes in ring.Policy; none if empty
 
@@ -142,6 +144,9 @@ func (c Config) withDefaults() Config {
 	}
 	if c.GCWatermarks == nil {
 		c.GCWatermarks = noWatermarks{}
+	}
+	if c.ByService == nil {
+		c.ByService = sameForAll{c.GCWatermarks, c.KeepsFrom}
 	}
 	if c.Registry == nil {
 		c.Registry = noRegistry{}

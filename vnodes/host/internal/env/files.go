@@ -233,9 +233,9 @@ func (e *Env) CollectBelow(id storage.Identity) uint64 {
 	case e.Moving(ring.Partition(id.Partition)):
 		return 0 // a handoff's digests include tombstones
 	case e.Transfers.Alone():
-		return min(e.Clock.Latest()+1, e.Config.KeepsFrom())
+		return min(e.Clock.Latest()+1, e.Config.ByService.KeepsFrom(id.Service))
 	}
-	_, reap := e.Config.GCWatermarks.Watermark(ring.Partition(id.Partition))
+	_, reap := e.Config.ByService.Of(id.Service, ring.Partition(id.Partition))
 	return reap
 }
 

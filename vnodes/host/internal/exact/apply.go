@@ -159,9 +159,13 @@ func (g *group) keepsUpTo(index uint64) bool {
 	return len(g.unapplied.overlay.UpTo(index)) > 0
 }
 
-// UnappliedBefore lists the partitions whose logs have yet to apply an entry of time t or older.
-func (gs *Groups) UnappliedBefore(t uint64) (all []ring.Partition) {
+// UnappliedBefore lists the partitions whose logs have yet to apply an entry of time t or older. It passes over
+// the services in without.
+func (gs *Groups) UnappliedBefore(t uint64, without ...string) (all []ring.Partition) {
 	for _, g := range gs.all() {
+		if slices.Contains(without, g.v.Service.Name) {
+			continue
+		}
 		g.mu.Lock()
 		if len(g.unapplied.overlay) > 0 && g.core.After(g.core.Applied().Index)[0].Time <= t {
 			all = append(all, g.v.ID.Partition)

@@ -199,9 +199,13 @@ func (fb *fallbacks) ListStores(svc *service.Service) []byte {
 	return list
 }
 
-// KeptPartitions lists the partitions for which this node has hints, or cannot tell before ctx ends.
-func (fb *fallbacks) KeptPartitions(ctx context.Context) (all []ring.Partition) {
+// KeptPartitions lists the partitions for which this node has hints, or cannot tell before ctx ends. It passes over
+// the services in without.
+func (fb *fallbacks) KeptPartitions(ctx context.Context, without ...string) (all []ring.Partition) {
 	for _, v := range fb.All() {
+		if slices.Contains(without, v.Service.Name) {
+			continue
+		}
 		err := v.Idle(ctx) // behind what is queued
 		if err != nil || v.Check() != nil || fb.Faults.Has(v.Store.Name) || v.Store.Digest().Records > 0 {
 			all = append(all, v.ID.Partition)

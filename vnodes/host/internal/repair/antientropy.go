@@ -137,6 +137,9 @@ func (ae *antiEntropy) round(every time.Duration) {
 		if err != nil {
 			ae.Log.Debug("replicas not compared", "partition", p, "err", err)
 		}
+		if !o.whole() && len(watermarks.without) > 0 { // the first try has repaired what it could of those
+			o, _ = ae.comparer.compare(p, watermarks.without...) // after an error it is not whole
+		}
 		if o.whole() {
 			watermarks.add(p, o.gen)
 		}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -42,6 +43,7 @@ func (c *compareCounts) add(t CompareTally) {
 // compareOutcome is the result of comparing a partition.
 type compareOutcome struct {
 	gen     ring.Gen // of the replicas
+	without []string // the services that are left out
 	tally   CompareTally
 	young   int64         // differing records that were too recent to judge
 	missed  []ring.NodeID // replicas that are down or catching up
@@ -51,8 +53,8 @@ type compareOutcome struct {
 // whole reports whether all replicas were compared and found equal in the end.
 func (o *compareOutcome) whole() bool { return o.settled && len(o.missed) == 0 }
 
-// compare compares p by hash trees, for all services and with every replica that is up.
-func (cp *comparer) compare(p ring.Partition) (o compareOutcome, err error) {
+// compare compares p by hash trees, for all services but those in without, and with every replica that is up.
+func (cp *comparer) compare(p ring.Partition, without ...string) (o compareOutcome, err error) {
 	leave, err := cp.lock(p)
 	if err != nil {
 		return o, err
@@ -60,6 +62,7 @@ func (cp *comparer) compare(p ring.Partition) (o compareOutcome, err error) {
 	defer leave()
 	r := cp.Slots.Ring()
 	o.gen = r.Gen(p)
+	o.without = without
 	if r.Place(p, cp.Node) < 0 {
 		return o, nil
 	}
@@ -69,7 +72,9 @@ func (cp *comparer) compare(p ring.Partition) (o compareOutcome, err error) {
 		cp.counts.failed.Add(1)
 		return o, err
 	}
-	cp.compared(p)
+	if len(without) == 0 {
+		cp.compared(p)
+	}
 	o.settled = o.settled && cp.Slots.Ring().Gen(p) == o.gen
 	return o, nil
 }
@@ -116,7 +121,7 @@ func (cp *comparer) records(r *ring.Ring, p ring.Partition) (n int64) {
 // first pass reads every record.
 func (cp *comparer) converge(d *transfer.Job, r *ring.Ring, p ring.Partition, full bool, o *compareOutcome) error {
 	for round := range MergeRounds {
-		t, missed, err := cp.compareOnce(d, r, p, full && round == 0)
+		t, missed, err := cp.compareOnce(d, r, p, full && round == 0, o.without)
 		o.tally.add(t)
 		o.young = t.young
 		o.missed = missed
@@ -134,7 +139,7 @@ func (cp *comparer) converge(d *transfer.Job, r *ring.Ring, p ring.Partition, fu
 
 // compareOnce compares p with each other replica, once. missed are those that are
 // down or catching up.
-func (cp *comparer) compareOnce(d *transfer.Job, r *ring.Ring, p ring.Partition, full bool) (all CompareTally, missed []ring.NodeID, err error) {
+func (cp *comparer) compareOnce(d *transfer.Job, r *ring.Ring, p ring.Partition, full bool, without []string) (all CompareTally, missed []ring.NodeID, err error) {
 	for i, x := range r.Assignments[p].Replicas {
 		if x.Node == cp.Node {
 			continue
@@ -145,7 +150,7 @@ func (cp *comparer) compareOnce(d *transfer.Job, r *ring.Ring, p ring.Partition,
 		}
 		var services []*service.Service
 		for _, svc := range cp.Services {
-			if i < svc.Replicas(r) && svc.PlacedOn(r, p, cp.Node) {
+			if i < svc.Replicas(r) && svc.PlacedOn(r, p, cp.Node) && !slices.Contains(without, svc.Name) {
 				services = append(services, svc)
 			}
 		}

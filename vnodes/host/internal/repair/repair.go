@@ -18,7 +18,7 @@ type Logs interface {
 	// CatchesUp reports whether a slot is about to get what it has missed from a leader.
 	CatchesUp(service.VnodeID) bool
 	// UnappliedBefore lists the partitions whose logs have yet to apply an entry of time t or older.
-	UnappliedBefore(t uint64) []ring.Partition
+	UnappliedBefore(t uint64, without ...string) []ring.Partition
 	// At the source of a fill, and at the slot that is filled.
 	Applied(context.Context, *slot.Vnode) consensus.Mark
 	Copied(context.Context, *service.Service, ring.Partition, consensus.Mark)
@@ -39,7 +39,7 @@ type Needs struct {
 	Logs    Logs
 	Staging Staging
 	// Hinted lists the partitions for which this node keeps hints.
-	Hinted func(context.Context) []ring.Partition
+	Hinted func(ctx context.Context, without ...string) []ring.Partition
 	// Replaced is told of a vnode that has a new file, whose records have not passed its worker.
 	Replaced func(*slot.Vnode)
 }

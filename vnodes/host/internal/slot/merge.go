@@ -152,7 +152,7 @@ func (v *Vnode) tooOld(from Origin) uint64 {
 	if from == FromReplica || v.ID.Fallback != "" { // the owner judges hints
 		return 0
 	}
-	watermark, _ := v.env.Config.GCWatermarks.Watermark(v.ID.Partition)
+	watermark, _ := v.env.Config.ByService.Of(v.Service.Name, v.ID.Partition)
 	return watermark
 }
 

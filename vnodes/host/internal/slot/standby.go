@@ -58,7 +58,7 @@ func (v *Vnode) toImport(body []byte) (kept []storage.Write, err error) {
 	kept = writes[:0]
 	watermark := v.tooOld(effect)
 	if len(v.env.Transfers.Others()) == 0 { // a lone node collects tombstones without a watermark
-		watermark = max(watermark, v.env.Config.KeepsFrom())
+		watermark = max(watermark, v.env.Config.ByService.KeepsFrom(v.Service.Name))
 	}
 	for _, w := range writes {
 		switch last := len(kept) - 1; {

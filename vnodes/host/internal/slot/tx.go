@@ -236,7 +236,7 @@ func (t *txn) Settled() uint64 {
 	if t.partial() || t.v.env.Moving(t.v.ID.Partition) {
 		return 0
 	}
-	_, reap := t.v.env.Config.GCWatermarks.Watermark(t.v.ID.Partition)
+	_, reap := t.v.env.Config.ByService.Of(t.v.Service.Name, t.v.ID.Partition)
 	return reap
 }
 
