@@ -28,6 +28,7 @@ func wrapDamaged(t reflect.Type, result any, why error) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	remains = jsoncodec.ShapeFor(t).MarkReplaced(result, remains)
 	text, err := json.Marshal(damaged{Why: why.Error(), Remains: remains, Doubted: doubtful(t)})
 	return slices.Concat([]byte(damagedPrefix), text, []byte("]")), err
 }

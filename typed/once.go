@@ -139,8 +139,7 @@ func (r *request) repeats(sum idempotency.Hash, marks []byte) bool {
 		return false
 	}
 	if len(marks) == 2*hashSize {
-		fingerprint, ok := idempotency.Fingerprint(r.name, value)
-		return ok && bytes.HasSuffix(marks, fingerprint[:])
+		return idempotency.Matches(idempotency.Hash(marks[hashSize:]), r.name, value)
 	}
 	return r.wasEncodedAs(value, sum)
 }

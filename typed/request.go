@@ -244,7 +244,7 @@ func (r *request) encoded() ([]byte, error) {
 	if _, err := document.Valid(r.args); err != nil {
 		return nil, r.refusal(err)
 	}
-	if err := r.takes.shape.Check(r.args); err != nil {
+	if err := r.takes.shape.Check(jsoncodec.FromCaller(r.takes.of, r.args)); err != nil {
 		return nil, r.refusal(err)
 	}
 	return r.args, nil

@@ -2,7 +2,6 @@ package typed
 
 import (
 	"bytes"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"reflect"
@@ -68,7 +67,7 @@ type Upgrader struct{ step jsoncodec.Upgrade }
 func Upgrade[Old, New any](fn func(Old) (New, error)) Upgrader {
 	return Upgrader{jsoncodec.Upgrade{From: jsoncodec.ShapeOf[Old](), To: jsoncodec.ShapeOf[New](), Make: func(text []byte) (any, error) {
 		var old Old
-		if err := json.Unmarshal(text, &old); err != nil {
+		if err := jsoncodec.Unmarshal(text, &old); err != nil {
 			return nil, err
 		}
 		return fn(old)

@@ -9,6 +9,7 @@ import (
 	"reflect"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/services/jsoncodec"
 	"github.com/ringcore/ringcore/typed"
 	"github.com/ringcore/ringcore/workflow/internal/batch"
 	"github.com/ringcore/ringcore/workflow/internal/decode"
@@ -169,6 +170,7 @@ func (l itemList[A]) encode(i int) (encoded []byte) {
 	var err error
 	if l.codec == nil {
 		encoded, err = typed.EncodeArguments(l.run.replay.Tx, l.items[i])
+		encoded = jsoncodec.WithStableNames(reflect.TypeFor[A](), encoded) // the item's ID is made of it
 	} else {
 		encoded, err = typed.Encode(l.run.replay.Tx, l.codec, l.items[i], nil)
 	}

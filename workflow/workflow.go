@@ -236,5 +236,5 @@ func sameJSON[A any](a, b json.RawMessage) bool {
 		return true
 	}
 	var x, y A
-	return json.Unmarshal(a, &x) == nil && json.Unmarshal(b, &y) == nil && reflect.DeepEqual(x, y)
+	return typed.JSON{}.Unmarshal(a, &x) == nil && typed.JSON{}.Unmarshal(b, &y) == nil && reflect.DeepEqual(x, y)
 }

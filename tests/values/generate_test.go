@@ -1,11 +1,13 @@
 package values
 
 import (
+	"encoding/json"
 	"fmt"
 	"io"
 	"math/big"
 	"math/rand/v2"
 	"reflect"
+	"strings"
 	"testing"
 	"time"
 
@@ -27,9 +29,33 @@ type (
 	pointing struct{ *party }
 	// initial is written as its first letter.
 	initial struct{ Name string }
+	// label and tally have private texts, which their own methods write and read.
+	label struct{ text string }
+	tally struct{ counts map[string][]string }
 )
 
 func (i initial) MarshalText() ([]byte, error) { return fmt.Appendf(nil, "%.1s", i.Name), nil }
+
+func (l label) MarshalText() ([]byte, error) { return []byte(l.text), nil }
+
+func (l *label) UnmarshalText(text []byte) error {
+	l.text = string(text)
+	return nil
+}
+
+func (t tally) MarshalJSON() ([]byte, error)  { return json.Marshal(t.counts) }
+func (t *tally) UnmarshalJSON(b []byte) error { return json.Unmarshal(b, &t.counts) }
+
+func (l *label) generate(g *generator) { l.text = g.text() }
+func (t *tally) generate(g *generator) { t.counts = map[string][]string{g.text(): {g.text()}} }
+
+// The parts of tags. The usual ones mean the same in each version of Go.
+var (
+	usualNames   = []string{"", "A", "a", "B", "-", "é", "a b", "<", "\u212a"}
+	usualOptions = []string{"", "", ",", ",omitempty", ",omitzero", ",string"}
+	allNames     = append([]string{"", "", "°C", `a\b`, "'a'"}, usualNames...)
+	allOptions   = append([]string{",embed", ",embed", ",case:strict", ",inline", ",string "}, usualOptions...)
+)
 
 var (
 	plainLeaves = []reflect.Type{
@@ -38,7 +64,8 @@ var (
 	}
 	oddLeaves = []reflect.Type{
 		reflect.TypeFor[any](), reflect.TypeFor[error](), reflect.TypeFor[purse](), reflect.TypeFor[stamped](), reflect.TypeFor[shadow](),
-		reflect.TypeFor[pointing](), reflect.TypeFor[initial](),
+		reflect.TypeFor[pointing](), reflect.TypeFor[initial](), reflect.TypeFor[label](), reflect.TypeFor[tally](),
+		reflect.TypeFor[map[label]bool](),
 	}
 )
 
@@ -46,12 +73,15 @@ var (
 // may read as nil, and sets no field with the tag "-".
 type generator struct {
 	*rand.Rand
+	odd            []reflect.Type // the rare leaves
+	names, options []string       // of tags
+
 	leaf     reflect.Type   // if it is set, the type of all fields that are not embedded
 	embedded []reflect.Type // for embedding one type several times
 }
 
 func newGenerator(t *testing.T) *generator {
-	return &generator{Rand: rand.New(rand.NewPCG(testenv.SeedOr(t, 1), 0))}
+	return &generator{Rand: rand.New(rand.NewPCG(testenv.SeedOr(t, 1), 0)), odd: oddLeaves, names: allNames, options: allOptions}
 }
 
 func pick[T any](g *generator, from ...T) T { return from[g.IntN(len(from))] }
@@ -63,7 +93,7 @@ func (g *generator) anyType(depth int) reflect.Type {
 	case g.leaf != nil:
 		return g.leaf
 	case g.rarely():
-		return pick(g, oddLeaves...)
+		return pick(g, g.odd...)
 	case depth == 0:
 		return pick(g, plainLeaves...)
 	}
@@ -88,11 +118,11 @@ func (g *generator) structType(depth int) reflect.Type {
 	for _, i := range g.Perm(len(names))[:1+g.IntN(3)] {
 		f := reflect.StructField{Name: names[i], Type: g.anyType(depth - 1)}
 		if g.IntN(3) == 0 {
-			tag := pick(g, "", "A", "a", "B", "-", "°C", "é", "a b", `a\b`, "<", "\u212a") + pick(g, "", "", ",", ",omitempty", ",omitzero", ",string")
+			tag := pick(g, g.names...) + pick(g, g.options...)
 			f.Tag = reflect.StructTag(fmt.Sprintf("json:%q", tag))
 		}
 		if depth > 1 && g.IntN(2) == 0 {
-			f.Anonymous = true
+			f.Anonymous = !strings.Contains(string(f.Tag), "embed")
 			f.Type = g.embeddedType(depth - 1)
 		}
 		fields = append(fields, f)
@@ -159,6 +189,8 @@ func (g *generator) fill(v reflect.Value) {
 
 func (g *generator) fillLeaf(pointer any) bool {
 	switch p := pointer.(type) {
+	case interface{ generate(*generator) }:
+		p.generate(g)
 	case *bool:
 		*p = true
 	case *int64:

@@ -23,8 +23,9 @@ func equal(a, b any) bool {
 }
 
 // A value passes the check if and only if it reads back equal.
-func TestGeneratedTypesReadBackOrAreRefused(t *testing.T) {
-	g := newGenerator(t)
+func TestGeneratedTypesReadBackOrAreRefused(t *testing.T) { checkReadingBack(t, newGenerator(t)) }
+
+func checkReadingBack(t *testing.T, g *generator) {
 	var passed, refused int
 	for range 1500 {
 		typ := g.newStruct(1 + g.IntN(3)).Type()
@@ -52,8 +53,9 @@ func TestGeneratedTypesReadBackOrAreRefused(t *testing.T) {
 	}
 }
 
-func TestGeneratedTypesDecodeAsWithEncodingJSON(t *testing.T) {
-	g := newGenerator(t)
+func TestGeneratedTypesDecodeAsWithEncodingJSON(t *testing.T) { checkDecoding(t, newGenerator(t)) }
+
+func checkDecoding(t *testing.T, g *generator) {
 	accepted := 0
 	for range 1500 {
 		typ := g.newStruct(1 + g.IntN(3)).Type()
@@ -129,6 +131,9 @@ func TestTableOfFieldsAgreesWithEncodingJSON(t *testing.T) {
 func checkReading(t *testing.T, v reflect.Value, name string) {
 	t.Helper()
 	f := document.FieldNamed(v.Type(), name)
+	if f != nil && f.Alias == name {
+		return // package jsoncodec renames such a member first
+	}
 	text := fmt.Sprintf(`{"%s":null}`, name)
 	if f != nil {
 		text = "{" + member(name, f, v) + "}"

@@ -128,6 +128,7 @@ func (c *checker) list(s *Shape, name string) error {
 
 func (c *checker) members(s *Shape) error {
 	seen := make([]bool, len(s.fields))
+	seenInRest := map[string]bool{}
 	c.token()
 	for c.more() {
 		token := c.token()
@@ -136,10 +137,20 @@ func (c *checker) members(s *Shape) error {
 		if f == nil {
 			return c.fail(token, "%w %.100q", ErrNoField, name)
 		}
-		if seen[f.index] {
+		var twice bool
+		if f == s.rest {
+			if err := c.text(token); err != nil {
+				return err
+			}
+			twice = seenInRest[string(name)]
+			seenInRest[string(name)] = true
+		} else {
+			twice = seen[f.index]
+			seen[f.index] = true
+		}
+		if twice {
 			return c.fail(token, "the field %q is there twice", name)
 		}
-		seen[f.index] = true
 		if err := c.member(f); err != nil {
 			return err
 		}
@@ -185,6 +196,9 @@ func (s *Shape) key(name []byte) any {
 		if reader.UnmarshalText(name) == nil && key.Elem().Comparable() {
 			return key.Elem().Interface()
 		}
+	} else if key.Elem().CanFloat() { // Go 1.27 takes such keys
+		n, _ := strconv.ParseFloat(string(name), s.of.Key().Bits()) // the decoder refuses what is no number
+		return n
 	} else if n, err := strconv.ParseInt(string(name), 10, 64); err == nil && key.Elem().Kind() != reflect.String {
 		return n
 	}

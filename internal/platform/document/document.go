@@ -11,7 +11,6 @@ import (
 	"reflect"
 	"strconv"
 	"strings"
-	"time"
 	"unicode/utf16"
 	"unicode/utf8"
 )
@@ -153,21 +152,19 @@ func explain(b []byte, into reflect.Type, err error) (at int, cause error) {
 	}
 	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
 		at := max(int(syntax.Offset)-1, 0)
+		for at > 0 && at < len(b) && !utf8.RuneStart(b[at]) { // Go 1.27 counts all bytes of the character
+			at--
+		}
 		if cause := commonMistake(b, at); cause != "" {
 			return at, errors.New(cause)
 		}
 		return at, fmt.Errorf("it is no JSON: %w", err)
 	}
-	if kind, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
-		return int(kind.Offset), fmt.Errorf("%s is %s, and must be %s", subject(kind.Field), article(kind.Value), kindName(kind.Type)+rangeOf(kind))
+	found := ShapeOf(into).blame(b)
+	if found == nil {
+		found = &refusal{at: -1, into: into, err: err}
 	}
-	if _, ok := errors.AsType[*time.ParseError](err); ok || strings.HasPrefix(err.Error(), "Time.UnmarshalJSON") {
-		err = errors.New(`a time is written "2027-01-02T03:04:05Z"`)
-	}
-	if field, at := ShapeOf(into).blame(b); field != "" {
-		return at, fmt.Errorf("%.200q is not valid: %w", field, err)
-	}
-	return -1, err
+	return found.at, found.cause()
 }
 
 // commonMistake describes syntax at offset at that other languages allow and JSON does not, such as
@@ -213,6 +210,13 @@ func article(kind string) string {
 }
 
 func kindName(t reflect.Type) string {
+	t = targetOf(t)
+	switch {
+	case isNumber(t):
+		return "a number"
+	case Unmarshaler(reflect.PointerTo(t)) == TextMethod:
+		return `text, in "quotes"`
+	}
 	switch t.Kind() {
 	case reflect.String:
 		return `text, in "quotes"`
@@ -231,13 +235,20 @@ func kindName(t reflect.Type) string {
 // rangeOf gives the limits of an integer type that has refused a whole number; else it is empty.
 func rangeOf(e *json.UnmarshalTypeError) string {
 	digits, isNumber := strings.CutPrefix(e.Value, "number ")
-	switch zero := reflect.Zero(e.Type); {
-	case !isNumber || strings.ContainsAny(digits, ".eE"):
+	if !isNumber || strings.ContainsAny(digits, ".eE") {
+		return ""
+	}
+	return limitsOf(e.Type)
+}
+
+// limitsOf gives the limits of t; empty if it is no integer type.
+func limitsOf(t reflect.Type) string {
+	switch zero := reflect.Zero(t); {
 	case zero.CanInt():
-		most := int64(math.MaxInt64) >> (64 - e.Type.Bits())
+		most := int64(math.MaxInt64) >> (64 - t.Bits())
 		return fmt.Sprintf(" from %d to %d", -most-1, most)
 	case zero.CanUint():
-		return fmt.Sprintf(" from 0 to %d", uint64(math.MaxUint64)>>(64-e.Type.Bits()))
+		return fmt.Sprintf(" from 0 to %d", uint64(math.MaxUint64)>>(64-t.Bits()))
 	}
 	return ""
 }

@@ -1,11 +1,11 @@
 package document
 
 import (
+	"encoding/json"
 	"reflect"
 	"slices"
 	"strings"
 	"sync"
-	"unicode"
 )
 
 // Field is a field of a struct as encoding/json sees it.
@@ -17,13 +17,19 @@ type Field struct {
 	Omitted  bool   // when empty or zero
 	Indirect bool   // it lies behind an embedded pointer
 	BadName  string // the name in its tag, if encoding/json ignores that
+	Alias    string // its name in the other of Go 1.26 and 1.27, if they read its tag differently
 
-	tagged bool // its tag names it
-	twice  bool // its struct is embedded more than once at the same depth
+	exactCase bool // it is not read from a name in another case
+	tagged    bool // its tag names it
+	twice     bool // its struct is embedded more than once at the same depth
 }
 
 // table is what encoding/json makes of the fields of a struct type.
-type table struct{ visible, dropped []Field }
+type table struct {
+	visible, dropped []Field
+	rest             *Field
+	unusual          []reflect.StructField
+}
 
 // tables maps a reflect.Type to its *table.
 var tables sync.Map
@@ -36,17 +42,60 @@ func Fields(t reflect.Type) []Field { return tableOf(t).visible }
 // exported, and those that lose their name to another. The result is shared, and must not be changed.
 func Dropped(t reflect.Type) []Field { return tableOf(t).dropped }
 
-// FieldNamed returns the field of the struct t into which encoding/json reads a member; nil if there is none.
+// Rest returns the field of the struct t that holds all members for which there is no other; nil if it has none. It is a
+// map or a json.RawMessage with the option embed of Go 1.27, and is not among [Fields].
+func Rest(t reflect.Type) *Field { return tableOf(t).rest }
+
+// UnusualTags lists the fields of the struct t, and of those that it embeds, whose tags may mean something else in
+// another version of Go. The result is shared, and must not be changed.
+func UnusualTags(t reflect.Type) []reflect.StructField { return tableOf(t).unusual }
+
+// FieldNamed returns the field of the struct t to which a stored member belongs: that with this Alias, or that into which
+// encoding/json reads it. For an entry of [Rest] it makes up a field without an Index. It is nil if there is none.
 func FieldNamed(t reflect.Type, name string) *Field {
 	fields := Fields(t)
 	i := slices.IndexFunc(fields, func(f Field) bool { return f.Name == name })
 	if i < 0 {
-		i = slices.IndexFunc(fields, func(f Field) bool { return strings.EqualFold(f.Name, name) })
+		i = indexOfAlias(fields, name)
 	}
 	if i < 0 {
-		return nil
+		i = indexIgnoringCase(fields, name)
+	}
+	if i < 0 {
+		return entryOfRest(t, name)
 	}
 	return &fields[i]
+}
+
+// indexIgnoringCase finds the field that reads a member whose name differs in case; -1 if there is none. Of several,
+// Go 1.26 takes the first, and Go 1.27 the first of the least deeply embedded.
+func indexIgnoringCase(fields []Field, name string) int {
+	best := -1
+	for i := range fields {
+		switch f := &fields[i]; {
+		case f.exactCase, !strings.EqualFold(f.Name, name):
+		case best < 0, onV2 && len(f.Index) < len(fields[best].Index):
+			best = i
+		}
+	}
+	return best
+}
+
+func indexOfAlias(fields []Field, name string) int {
+	return slices.IndexFunc(fields, func(f Field) bool { return f.Alias == name && name != "" })
+}
+
+// entryOfRest describes a member that [Rest] holds as if it were a field; nil if t has no Rest.
+func entryOfRest(t reflect.Type, name string) *Field {
+	rest := Rest(t)
+	if rest == nil {
+		return nil
+	}
+	entry := &Field{Name: name, Type: targetOf(rest.Type), Omitted: true, Indirect: true}
+	if entry.Type.Kind() == reflect.Map {
+		entry.Type = entry.Type.Elem()
+	}
+	return entry
 }
 
 func tableOf(t reflect.Type) *table {
@@ -65,7 +114,14 @@ func newTable(t reflect.Type) *table {
 		}
 	}
 	slices.SortFunc(all.named, func(a, b Field) int { return slices.Compare(a.Index, b.Index) })
-	result := &table{dropped: all.dropped}
+	result := &table{dropped: all.dropped, unusual: all.unusual}
+	for i, f := range all.rests {
+		if hidden(i, all.rests) {
+			result.dropped = append(result.dropped, f)
+		} else {
+			result.rest = &f
+		}
+	}
 	for i, f := range all.named {
 		if hidden(i, all.named) {
 			result.dropped = append(result.dropped, f)
@@ -80,7 +136,9 @@ func newTable(t reflect.Type) *table {
 type collector struct {
 	structs []Field // those whose fields are promoted, the shallowest first, each type once
 	named   []Field // the candidates for a name in JSON
+	rests   []Field // the candidates for Rest, which have no names
 	dropped []Field
+	unusual []reflect.StructField
 }
 
 func (c *collector) add(parent Field, declared reflect.StructField) {
@@ -88,30 +146,39 @@ func (c *collector) add(parent Field, declared reflect.StructField) {
 	if tag.Skipped {
 		return
 	}
-	target := declared.Type
-	if target.Kind() == reflect.Pointer && target.Name() == "" {
-		target = target.Elem()
+	if !tag.usual() {
+		c.unusual = append(c.unusual, declared)
 	}
+	effect := effectOf(declared)
+	target := targetOf(declared.Type)
 	f := Field{
-		Name:     declared.Name,
-		Type:     declared.Type,
-		Index:    slices.Concat(parent.Index, declared.Index),
-		Quoted:   tag.Quoted && Scalar(target),
-		Omitted:  tag.Omitted,
-		Indirect: parent.Indirect,
-		tagged:   usableName(tag.Name),
+		Name:      declared.Name,
+		Type:      declared.Type,
+		Index:     slices.Concat(parent.Index, declared.Index),
+		Quoted:    effect.quoted && Scalar(target),
+		Omitted:   effect.omitted,
+		Indirect:  parent.Indirect,
+		tagged:    effect.name != "",
+		exactCase: effect.exactCase,
 	}
 	if f.tagged {
-		f.Name = tag.Name
-	} else {
+		f.Name = effect.name
+	}
+	if effect.name != tag.Name {
 		f.BadName = tag.Name
 	}
-	embedded := declared.Anonymous && target.Kind() == reflect.Struct
+	if alias := aliasOf(declared, tag.Name); alias != f.Name {
+		f.Alias = alias
+	}
+	embeddedByTag := effect.embedded && declared.IsExported()
+	embedded := (declared.Anonymous || embeddedByTag) && target.Kind() == reflect.Struct
 	switch {
 	case embedded && !f.tagged:
 		f.Type = target
 		f.Indirect = f.Indirect || target != declared.Type
 		c.embed(f)
+	case embeddedByTag && holdsMembers(target):
+		c.rests = append(c.rests, Field{Type: f.Type, Index: f.Index, twice: parent.twice})
 	case embedded, declared.IsExported():
 		f.twice = parent.twice
 		c.named = append(c.named, f)
@@ -132,14 +199,21 @@ func (c *collector) embed(f Field) {
 	}
 }
 
-// usableName reports whether encoding/json takes the name in a tag.
-func usableName(name string) bool {
-	return name != "" && !strings.ContainsFunc(name, func(r rune) bool {
-		if r > unicode.MaxASCII {
-			return !unicode.IsLetter(r) && !unicode.IsDigit(r)
-		}
-		return unicode.IsControl(r) || strings.ContainsRune("\\\"'`", r)
-	})
+// targetOf returns what t points to, or t if it is no pointer or has a name.
+func targetOf(t reflect.Type) reflect.Type {
+	if t.Kind() == reflect.Pointer && t.Name() == "" {
+		return t.Elem()
+	}
+	return t
+}
+
+// holdsMembers reports whether t can be the type of [Rest].
+func holdsMembers(t reflect.Type) bool {
+	if t.Kind() != reflect.Map {
+		return t == reflect.TypeFor[json.RawMessage]()
+	}
+	key := reflect.PointerTo(t.Key())
+	return t.Key().Kind() == reflect.String && Marshaler(key) == NoMethod && Unmarshaler(key) == NoMethod && !isNumber(key)
 }
 
 // hidden reports whether all[i] loses its name: to a field that is less deep or has it from a tag, or in a tie.

@@ -40,7 +40,7 @@ func FuzzCursor(f *testing.F) {
 	})
 }
 
-// No field is blamed in a text that decodes.
+// A value is blamed if and only if the text does not decode.
 func FuzzBlame(f *testing.F) {
 	for _, seed := range []string{`{"at":"x"}`, `{"by_addr":{"::1":true},"sum":1,"list":[null,{}],"quoted":"1"}`, `{"pair":{"a":[]}}`} {
 		f.Add([]byte(seed))
@@ -50,8 +50,9 @@ func FuzzBlame(f *testing.F) {
 		if !json.Valid(text) {
 			return
 		}
-		if field, _ := shape.blame(text); field != "" && json.Unmarshal(text, new(mixed)) == nil {
-			t.Errorf("%q decodes, and %s is blamed", text, field)
+		err := json.Unmarshal(text, new(mixed))
+		if found := shape.blame(text); (found == nil) != (err == nil) {
+			t.Errorf("%q gives %v, and %+v is blamed", text, err, found)
 		}
 	})
 }

@@ -1,7 +1,6 @@
 package document
 
 import (
-	"bytes"
 	"encoding/json"
 	"reflect"
 	"sync"
@@ -17,6 +16,7 @@ type Shape struct {
 	elem   *Shape // of a pointer, a list, an array or a map
 	fields []*shapeField
 	byName map[string]*shapeField
+	rest   *shapeField // stands for each entry of the struct's Rest; nil if it has none
 
 	size      int         // bytes of a zero value, decoded and encoded again; see Survey.Weight
 	takesNull func() bool // reports whether null is one of the type's values
@@ -103,20 +103,33 @@ func (set shapeSet) addFields(s *Shape) {
 			s.size += field.shape.size
 		}
 	}
+	if entry := entryOfRest(s.of, "*"); entry != nil {
+		s.rest = &shapeField{Field: *entry, shape: set.of(entry.Type), zero: func() []byte { return nil }}
+	}
 }
 
-// field returns the field that a name of a member sets: the one of that name, or else the first that differs only in
-// case. It is nil if there is none.
+// field returns the field that a name of a member sets: the one of that name, or else one that differs only in
+// case, or else s.rest. It is nil if there is none.
 func (s *Shape) field(name []byte) *shapeField {
 	if f := s.byName[string(name)]; f != nil {
 		return f
 	}
-	for _, f := range s.fields {
-		if bytes.EqualFold(name, []byte(f.Name)) {
-			return f
-		}
+	if i := indexIgnoringCase(Fields(s.of), string(name)); i >= 0 {
+		return s.fields[i]
 	}
-	return nil
+	return s.rest
+}
+
+// fieldOrAlias is field, and also knows the names that another version of Go writes.
+func (s *Shape) fieldOrAlias(name []byte) *shapeField {
+	f := s.field(name)
+	if f != s.rest {
+		return f
+	}
+	if i := indexOfAlias(Fields(s.of), string(name)); i >= 0 {
+		return s.fields[i]
+	}
+	return f
 }
 
 // encodedZero estimates the length of the JSON of t's zero value.

@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"runtime"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -99,9 +100,13 @@ func TestWeightFollowsTheDecodedValue(t *testing.T) {
 		{new([]struct{ *money }), `{}`},
 		{new([][]int), "[1]"},
 		{new(any), `{"a":0}`},
-		{new([]string), `"` + strings.Repeat("x", 100) + `"`},
+		{new([]string), `"` + strings.Repeat("x", 96) + `####"`},
 	} {
-		text := []byte("[" + strings.Repeat(c.item+",", n) + c.item + "]")
+		items := make([]string, n+1)
+		for i := range items { // Go 1.27 lets equal strings share their memory
+			items[i] = strings.Replace(c.item, "####", strconv.Itoa(1000+i), 1)
+		}
+		text := []byte("[" + strings.Join(items, ",") + "]")
 		weight := ShapeOf(reflect.TypeOf(c.into).Elem()).Survey(text).Weight
 		before := liveBytes()
 		if err := json.Unmarshal(text, c.into); err != nil {

@@ -142,7 +142,11 @@ func (v *surveyor) members(s *Shape) {
 	v.token()
 	for v.more() {
 		name := unquote(v.token())
-		if f := s.field(name); f != nil {
+		if f := s.fieldOrAlias(name); f != nil {
+			if f == s.rest {
+				v.Weight += mapWeight + entryWeight + f.shape.size + mapGroup*int(f.Type.Size()) // each may begin a map
+				v.text(name)
+			}
 			v.item(f.shape, ".", f.Name)
 			continue
 		}

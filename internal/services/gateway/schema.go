@@ -147,7 +147,7 @@ func (s *schemas) composite(t reflect.Type, input bool) *schema {
 	case reflect.Map:
 		return &schema{kind: "object", elem: s.of(t.Elem(), input), nullable: true}
 	}
-	x := &schema{kind: "object", closed: input}
+	x := &schema{kind: "object", closed: input && document.Rest(t) == nil}
 	for _, f := range document.Fields(t) {
 		p := property{f.Name, !input && !f.Omitted && !f.Indirect, s.of(f.Type, input)}
 		if f.Quoted {
@@ -174,7 +174,8 @@ func identifier(text string) (id string) {
 
 // freeName names a component after its type.
 func (s *schemas) freeName(t reflect.Type, input bool) string {
-	base := cmp.Or(identifier(packagePath.ReplaceAllString(t.Name(), "")), "Type")
+	goName := strings.ReplaceAll(t.Name(), "jsontext.Value", "json.RawMessage") // Go 1.27 has renamed it
+	base := cmp.Or(identifier(packagePath.ReplaceAllString(goName, "")), "Type")
 	if input && s.byName[base] != nil {
 		base += "Input"
 	}

@@ -99,6 +99,12 @@ func TestSchemasOfTypes(t *testing.T) {
 	}
 }
 
+func TestRawMessageHasOneNameInEachGo(t *testing.T) {
+	if got := newSchemas().of(reflect.TypeFor[page[json.RawMessage]](), false).ref.name; got != "PageRawMessage" {
+		t.Errorf("the component is called %s", got)
+	}
+}
+
 func TestExamplesAreValidArguments(t *testing.T) {
 	example := newSchemas().of(reflect.TypeFor[node](), true).example()
 	if err := document.Strict(example, new(node)); err != nil {

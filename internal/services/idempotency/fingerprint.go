@@ -36,7 +36,37 @@ func Sum(parts ...[]byte) Hash {
 //
 // ok is false if the arguments have parts that cannot be compared.
 func Fingerprint(method string, args reflect.Value) (_ Hash, ok bool) {
-	p := printer{Hash: sha256.New()}
+	return fingerprint(method, args, ownGo)
+}
+
+// Matches reports whether stored is the Fingerprint of the arguments, whichever version of Go has made it.
+func Matches(stored Hash, method string, args reflect.Value) bool {
+	other := asGo127
+	if document.OnV2() {
+		other = asGo126
+	}
+	return slices.ContainsFunc([]spelling{ownGo, other}, func(s spelling) bool {
+		sum, ok := fingerprint(method, args, s)
+		return ok && sum == stored
+	})
+}
+
+// spelling rewrites the two parts of a fingerprint that depend on the version of Go: the name of json.RawMessage, and
+// the JSON of a byte that is not UTF-8. Arguments have those only in a codec such as gob.
+type spelling struct{ typeName, json replacement }
+
+type replacement struct{ from, to string }
+
+func (r replacement) in(text string) string { return strings.ReplaceAll(text, r.from, r.to) }
+
+var (
+	ownGo   = spelling{}
+	asGo126 = spelling{replacement{"jsontext.Value", "json.RawMessage"}, replacement{"\ufffd", `\ufffd`}}
+	asGo127 = spelling{replacement{"json.RawMessage", "jsontext.Value"}, replacement{`\ufffd`, "\ufffd"}}
+)
+
+func fingerprint(method string, args reflect.Value, s spelling) (_ Hash, ok bool) {
+	p := printer{Hash: sha256.New(), spelling: s}
 	p.text('m', method)
 	p.value(args, 0)
 	return Hash(p.Sum(p.scratch[:0])), !p.failed
@@ -48,8 +78,9 @@ const deepest = 1000
 // printer writes a value to a hash. Each part has a tag and a length, so different values give different bytes.
 type printer struct {
 	hash.Hash
-	failed  bool
-	scratch [128]byte // spares an allocation for each part
+	spelling spelling
+	failed   bool
+	scratch  [128]byte // spares an allocation for each part
 }
 
 func (p *printer) tag(tag byte, n int) {
@@ -90,7 +121,7 @@ func (p *printer) value(v reflect.Value, depth int) {
 	case kind == reflect.Map:
 		p.entries(v, depth)
 	case kind == reflect.Interface:
-		p.text('t', v.Elem().Type().String())
+		p.text('t', p.spelling.typeName.in(v.Elem().Type().String()))
 		p.value(v.Elem(), depth+1)
 	case kind == reflect.Pointer:
 		p.value(v.Elem(), depth+1)
@@ -99,7 +130,8 @@ func (p *printer) value(v reflect.Value, depth int) {
 	}
 }
 
-// marshalled writes v as it marshals itself, if it does and its state is private, as with time.Time and big.Int.
+// marshalled writes v as it marshals itself, if it does and its state is private, as with time.Time and big.Int. Which
+// methods count is part of the stored format, so it does not follow document.Marshaler, which depends on the version of Go.
 func (p *printer) marshalled(v reflect.Value) bool {
 	if !v.CanInterface() || v.Type() != reflect.TypeFor[json.RawMessage]() && !hasPrivateState(v.Type()) {
 		return false
@@ -114,6 +146,9 @@ func (p *printer) marshalled(v reflect.Value) bool {
 	switch m := v.Addr().Interface().(type) {
 	case json.Marshaler, encoding.TextMarshaler:
 		b, err = json.Marshal(m)
+		if _, raw := m.(*json.RawMessage); !raw {
+			b = []byte(p.spelling.json.in(string(b)))
+		}
 	case encoding.BinaryMarshaler:
 		b, err = m.MarshalBinary()
 	case gob.GobEncoder:
@@ -151,7 +186,7 @@ func (p *printer) list(v reflect.Value, depth int) {
 
 func (p *printer) entries(v reflect.Value, depth int) {
 	sums := make([][]byte, 0, v.Len())
-	entry := printer{Hash: sha256.New()}
+	entry := printer{Hash: sha256.New(), spelling: p.spelling}
 	for key, value := range v.Seq2() {
 		entry.Reset()
 		entry.value(key, depth+1)

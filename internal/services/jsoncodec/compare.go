@@ -138,7 +138,7 @@ func (c *comparer) compareOpaque(written, read reflect.Value) {
 	before, _ := Marshal(written.Interface())
 	after, _ := Marshal(read.Interface())
 	switch {
-	case bytes.Count(before, replaced) > bytes.Count(after, replaced):
+	case replacedInside(written, read, before, after):
 		c.note(Changed, whyNotUTF8)
 	case vanished && !bytes.Equal(before, after) && !saysZero(written):
 		c.differs(read)

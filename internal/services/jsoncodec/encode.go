@@ -41,9 +41,6 @@ type Loss struct {
 // String says what is lost, and what to do.
 func (l Loss) String() string { return cmp.Or(l.Path, "the value") + " " + l.Why }
 
-// replaced is what encoding/json writes for a byte that is not UTF-8. It does not escape a real U+FFFD.
-var replaced = []byte(`\ufffd`)
-
 // isJSON reports whether c is one of this package's.
 func isJSON(c Codec) bool {
 	_, versioned := c.(*Versioned)
@@ -76,7 +73,7 @@ func (s *Shape) Lossy() bool { return s.asJSON.lossy || s.asOther.lossy }
 
 func (s *Shape) mayChange(c Codec, data []byte) bool {
 	switch {
-	case bytes.Contains(data, replaced):
+	case mayHaveReplaced(data):
 		return true
 	case isJSON(c):
 		return s.asJSON.lossy
@@ -87,7 +84,7 @@ func (s *Shape) mayChange(c Codec, data []byte) bool {
 }
 
 func (s *Shape) readBack(c Codec, v any, data []byte) Loss {
-	both := comparer{format: jsonFormat, ownCodec: !isJSON(c), replaced: bytes.Contains(data, replaced)}
+	both := comparer{format: jsonFormat, ownCodec: !isJSON(c), replaced: mayHaveReplaced(data)}
 	switch {
 	case isJSON(c), json.Valid(data):
 	case gobtypes.Is(data):

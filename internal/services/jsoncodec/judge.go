@@ -24,6 +24,8 @@ type Doubt struct {
 const (
 	whyUnexported = "is not exported, so it is not encoded: export it, or tag it `json:\"-\"` if it need not be kept"
 	whyHidden     = "has the same name in JSON as another field, so it is not encoded: give it a name of its own in a tag"
+	whyFormat     = "has the option format in its tag, which Go 1.26 ignores and Go 1.27 refuses: remove it"
+	whyEmbed      = "has the option embed in its tag, which Go 1.26 ignores, so that Go 1.27 stores it in another form: remove it, unless Go 1.27 has stored the values"
 )
 
 // judgment is what can be told from a type alone about encoding its values. It is zero for an ordinary type.
@@ -85,7 +87,7 @@ func judgeJSON(root reflect.Type) (j judgment) {
 		case reflect.Pointer: // one that points to nil is written as null
 			j.lossy = j.lossy || nillable(t.Elem())
 		case reflect.Map: // two keys may have the same text
-			j.lossy = j.lossy || marshals(reflect.PointerTo(t.Key()))
+			j.lossy = j.lossy || marshals(reflect.PointerTo(t.Key())) || !document.Scalar(t.Key())
 		case reflect.Struct:
 			j.checkStruct(t)
 		}
@@ -95,6 +97,7 @@ func judgeJSON(root reflect.Type) (j judgment) {
 }
 
 func (j *judgment) checkStruct(t reflect.Type) {
+	j.checkTags(t)
 	for _, f := range document.Dropped(t) {
 		declared := t.FieldByIndex(f.Index)
 		switch {
@@ -112,10 +115,29 @@ func (j *judgment) checkStruct(t reflect.Type) {
 		if f.BadName != "" {
 			why := fmt.Sprintf("has the name %q in its tag, which encoding/json ignores, so it is called %q: write that in the tag", f.BadName, f.Name)
 			j.doubts = append(j.doubts, Doubt{name, why})
+		} else if f.Alias != "" {
+			why := fmt.Sprintf("has the name %q in its tag, which encoding/json ignores in Go 1.26, so that replies call it %q there: "+
+				"use a name of letters and digits, with an Upgrade for stored values", f.Name, f.Alias)
+			j.doubts = append(j.doubts, Doubt{name, why})
 		}
 		for i := range f.Index {
 			if outer := t.FieldByIndex(f.Index[:i+1]); !outer.IsExported() && outer.Type.Kind() == reflect.Pointer {
 				j.doubt(nameOf(t, outer), "is an embedded pointer to a type that is not exported, which cannot be decoded: embed the struct itself")
+			}
+		}
+	}
+}
+
+// checkTags doubts the options of tags with which Go 1.27 could not read what Go 1.26 has stored.
+func (j *judgment) checkTags(t reflect.Type) {
+	for _, f := range document.UnusualTags(t) {
+		j.lossy = j.lossy || document.OnV2() // only encoding/json knows all that the tag does
+		for _, option := range document.TagOf(f).Others {
+			switch {
+			case strings.HasPrefix(option, "format:"):
+				j.doubts = append(j.doubts, Doubt{nameOf(t, f), whyFormat})
+			case option == "embed" && !f.Anonymous && !document.OnV2():
+				j.doubts = append(j.doubts, Doubt{nameOf(t, f), whyEmbed})
 			}
 		}
 	}

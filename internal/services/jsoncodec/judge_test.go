@@ -1,10 +1,17 @@
 package jsoncodec
 
 import (
+	"encoding/json"
 	"reflect"
 	"sync"
 	"testing"
 )
+
+func TestTypesOfEncodingJSONAreNotReadBack(t *testing.T) {
+	if s := ShapeOf[map[json.Number]json.RawMessage](); s.custom || s.opaque || s.Lossy() {
+		t.Errorf("custom: %v, opaque: %v, lossy: %v", s.custom, s.opaque, s.Lossy())
+	}
+}
 
 func TestLocksAreNotDoubted(t *testing.T) {
 	type guarded struct {

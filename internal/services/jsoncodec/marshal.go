@@ -22,12 +22,12 @@ func Marshal(v any) ([]byte, error) {
 	return text, err
 }
 
-// Unmarshal is json.Unmarshal.
+// Unmarshal is json.Unmarshal, but also reads the names that another version of Go gives to fields.
 func Unmarshal(data []byte, v any) error {
 	if plainjson.Read(data, v) {
 		return nil
 	}
-	return json.Unmarshal(data, v)
+	return json.Unmarshal(withOwnNames(reflect.TypeOf(v), data), v)
 }
 
 func marshal(v any) ([]byte, error) {
@@ -59,6 +59,7 @@ type writing struct {
 	searched  bool // it may have a paired value anywhere inside
 	byAddress bool // Marshal passes a pointer
 	maySkip   bool // json.Marshal may skip a marshaler even so
+	aliased   bool // another version of Go has another name for some field in it
 }
 
 // writings maps a reflect.Type to its writing.
@@ -77,6 +78,7 @@ func writingOf(t reflect.Type) writing {
 		if inner.Kind() == reflect.Interface || inner.Kind() == reflect.Map && mayHavePaired(inner) {
 			w.maySkip = true
 		}
+		w.aliased = w.aliased || hasAlias(inner)
 		return !marshals(inner)
 	})
 	writings.Store(t, w)

@@ -100,6 +100,7 @@ func (s *Shape) Unmarshal(c Codec, data []byte, v any) (suspect bool, err error)
 	case !s.structs:
 		err = Unmarshal(data, v)
 	default:
+		data = withOwnNames(s.typ, data)
 		suspect = !s.unmarshalStrictly(data, v)
 		if suspect {
 			reflect.ValueOf(v).Elem().SetZero()

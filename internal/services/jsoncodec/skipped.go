@@ -66,6 +66,10 @@ func (m *mender) walkInside(v reflect.Value, n *node) {
 			inner, _ := v.FieldByIndexErr(f.Index) // not valid behind a nil pointer
 			m.walk(inner, n.find(f.Name).node())
 		}
+		if rest := document.Rest(v.Type()); rest != nil {
+			inner, _ := v.FieldByIndexErr(rest.Index)
+			m.walk(inner, n)
+		}
 	case reflect.Slice, reflect.Array:
 		for i := range v.Len() {
 			m.walk(v.Index(i), n.item(i))

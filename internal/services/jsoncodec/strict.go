@@ -18,7 +18,16 @@ func DecodeStrictly(t reflect.Type, text []byte) (reflect.Value, error) {
 	if plainjson.Read(text, args.Interface()) {
 		return args.Elem(), document.ShapeOf(t).Check(text)
 	}
-	return args.Elem(), document.ShapeOf(t).Exact(text, args.Interface())
+	return args.Elem(), document.ShapeOf(t).Exact(FromCaller(t, text), args.Interface())
+}
+
+// FromCaller returns an HTTP caller's JSON of a t with the names that this version of Go reads. A caller may be older than
+// the program's move to Go 1.27, and use the names of 1.26.
+func FromCaller(t reflect.Type, text []byte) []byte {
+	if !document.OnV2() {
+		return text
+	}
+	return withOwnNames(t, text)
 }
 
 // NoArguments reports whether text stands for no arguments.

@@ -23,6 +23,9 @@ func eachType(t reflect.Type, visit func(reflect.Type) bool) {
 			for _, f := range document.Fields(t) {
 				queue = append(queue, f.Type)
 			}
+			if rest := document.Rest(t); rest != nil {
+				queue = append(queue, rest.Type)
+			}
 		case reflect.Map:
 			queue = append(queue, t.Key(), t.Elem())
 		case reflect.Pointer, reflect.Slice, reflect.Array:

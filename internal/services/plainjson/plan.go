@@ -102,7 +102,7 @@ func formOf(t reflect.Type) form {
 		return listForm
 	case kind == reflect.Map && formOf(t.Key()) == stringForm:
 		return mapForm
-	case kind == reflect.Struct:
+	case kind == reflect.Struct && len(document.UnusualTags(t)) == 0:
 		return structForm
 	}
 	return notPlain

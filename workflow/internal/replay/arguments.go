@@ -3,7 +3,9 @@ package replay
 import (
 	"bytes"
 	"encoding/json"
+	"reflect"
 
+	"github.com/ringcore/ringcore/internal/services/jsoncodec"
 	"github.com/ringcore/ringcore/typed"
 	"github.com/ringcore/ringcore/workflow/internal/record"
 )
@@ -19,10 +21,11 @@ func ArgumentsOf[A any](codec typed.Codec, args A) Arguments {
 		case err == nil:
 		case codec != nil:
 			b, _ = codec.Marshal(args) // else the step cannot begin, and says why
+			return b
 		default:
 			b, _ = typed.EncodeArguments(nil, args)
 		}
-		return b
+		return jsoncodec.WithStableNames(reflect.TypeFor[A](), b)
 	}
 }
 
