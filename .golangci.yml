@@ -99,6 +99,9 @@ linters:
       # A test's story may be long, and does not need to say what it does not check.
       - path: _test\.go
         linters: [funlen, errcheck]
+      # These names are deprecated only so that godoc folds them away. Ringcore's own packages use them.
+      - linters: [staticcheck]
+        text: "SA1019: .* Not for authors"
       # Aliases are documented where they point, and the host's harness is test code.
       - path: vnodes/host/(aliases\.go|internal/hosttest/)
         linters: [revive]

@@ -1,15 +1,30 @@
-// Package ringcore is a toolkit for building stateful, distributed services in Go, modelled on Erlang's riak_core.
-// It divides keys into partitions (shards), spreads those over a cluster, and runs your code for each partition in
-// a virtual node, or vnode.
+// Package ringcore is a library for stateful services and durable workflows. You write functions that change the
+// state of a key. Ringcore spreads the keys over a cluster, replicates them on disk, and keeps serving while machines
+// fail, join and leave. It all runs in your own binary, with no separate database or queue.
 //
-// Write a [Vnode], register it as a [Service] in a node's [Config], and [Open] the
-// node: commands are routed by key hash to the vnode that serves the key's
-// partition, records are kept durably and replicated, and they move along when
-// nodes join, leave, fail and return.
+// Apart from its imports, this is a whole service, with an HTTP API, a command line and a web console:
 //
-// A [Node] is one member of a cluster, with its own data directory. A [Service] is a named kind of
-// vnode. A [Vnode] handles the commands of one partition, and reads and writes its records through
-// a [Tx]. A [Call] is a command or query addressed to a key.
+//	var (
+//		add      = typed.Command[int, int]{Service: "counter", Name: "add"}
+//		services = []ringcore.Service{typed.Service("counter", add.By(typed.Update(onAdd)))}
+//	)
+//
+//	func onAdd(_ *ringcore.Tx, count *int, n int) (int, error) {
+//		*count += n
+//		return *count, nil
+//	}
+//
+//	func main() { cli.Main(ringcore.Config{Services: services}) }
+//
+// # Where to begin
+//
+//   - [github.com/ringcore/ringcore/typed] declares commands, queries, timers, messages and tasks.
+//   - [github.com/ringcore/ringcore/workflow] runs a process of several steps, written as one function.
+//   - [github.com/ringcore/ringcore/ringcoretest] tests them on a simulated cluster, through crashes and upgrades.
+//   - [github.com/ringcore/ringcore/cli] makes a binary of them, with all commands and settings of ringcore.
+//
+// Of this package, most programs need only [Config], [Service], [Tx] and [Errorf]. To run a [Node], one member of a
+// cluster, inside an existing program, call [Open].
 //
 // # Replication
 //
@@ -21,14 +36,16 @@
 //
 // # Writing a vnode
 //
-// Most services need three things: the Command method of [Vnode], a [Querier] for read-only queries, and a
+// The design follows Erlang's riak_core. Keys are divided into partitions (shards), and a virtual node, or [Vnode],
+// handles the commands of one partition, as bytes. A [Service] is a named kind of vnode, and a [Call] is a command or
+// query addressed to a key.
+//
+// Most vnodes need three things: the Command method of [Vnode], a [Querier] for read-only queries, and a
 // [Coverer] for queries over the whole ring. Package typed builds them from functions with typed arguments
 // and replies. Package vnodes lists the further interfaces that few services need: merges, writes without a
 // leader, lifecycle hooks.
 //
-// Package vnodetest checks that a vnode meets its contract. Package ringcoretest simulates a cluster with your
-// services in virtual time, through power failures, network faults and upgrades. Package cli makes a binary of
-// them, with all commands and settings of ringcore.
+// Package vnodetest checks that a vnode meets its contract.
 //
 // # Calling a service
 //

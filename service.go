@@ -12,7 +12,7 @@ type (
 	// Service registers your code under a name. Each partition of the service is served by a [Vnode]. See
 	// [vnodes.Service].
 	Service = vnodes.Service
-	// Vnode handles the commands of one partition. Package vnodes documents its optional
+	// Vnode handles the commands of one partition. See [vnodes.Vnode], whose package documents the optional
 	// interfaces.
 	Vnode = vnodes.Vnode
 	// Tx is a vnode's access to its records during one call. Its main methods are:
@@ -71,59 +71,60 @@ type (
 
 // Optional interfaces that a [Vnode] may implement.
 type (
-	// Querier answers read-only requests, concurrently with commands.
+	// Querier answers read-only requests, concurrently with commands. See [vnodes.Querier].
 	Querier = vnodes.Querier
-	// Coverer answers coverage queries, which scan all partitions.
+	// Coverer answers coverage queries, which scan all partitions. See [vnodes.Coverer].
 	Coverer = vnodes.Coverer
-	// Merger merges two versions of a record, replacing the default of last-write-wins.
+	// Merger merges two versions of a record, replacing the default of last-write-wins. See [vnodes.Merger].
 	Merger = vnodes.Merger
-	// Expirer is a Merger whose records expire.
+	// Expirer is a Merger whose records expire. See [vnodes.Expirer].
 	Expirer = vnodes.Expirer
-	// CoverMerger merges the coverage items of two replicas, for a vnode that is a Merger.
+	// CoverMerger merges the coverage items of two replicas, for a vnode that is a Merger. See [vnodes.CoverMerger].
 	CoverMerger = vnodes.CoverMerger
-	// CoverPruner keeps a coverage query away from the partitions that it does not concern.
+	// CoverPruner keeps a coverage query away from the partitions that it does not concern. See [vnodes.CoverPruner].
 	CoverPruner = vnodes.CoverPruner
-	// Resolver combines the replies of several replicas to a query.
+	// Resolver combines the replies of several replicas to a query. See [vnodes.Resolver].
 	Resolver = vnodes.Resolver
-	// BlindCommander tells which commands do not read what they replace.
+	// BlindCommander tells which commands do not read what they replace. See [vnodes.BlindCommander].
 	BlindCommander = vnodes.BlindCommander
-	// Exacter chooses for each bucket whether its requests are exact (strongly consistent).
+	// Exacter chooses for each bucket whether its requests are exact (strongly consistent). See [vnodes.Exacter].
 	Exacter = vnodes.Exacter
 	// Invalidator is a vnode with a cache. When records change from outside, it is told their keys instead of being
-	// replaced.
+	// replaced. See [vnodes.Invalidator].
 	Invalidator = vnodes.Invalidator
-	// Superseder is a Merger that reports when a stored record would hide a new write.
+	// Superseder is a Merger that reports when a stored record would hide a new write. See [vnodes.Superseder].
 	Superseder = vnodes.Superseder
 
-	// Placer locates a record whose key differs from its commands' key, for restoring backups.
+	// Placer locates a record whose key differs from its commands' key, for restoring backups. See [vnodes.Placer].
 	Placer = vnodes.Placer
-	// Splitter divides a partition's records when the ring gets more partitions.
+	// Splitter divides a partition's records when the ring gets more partitions. See [vnodes.Splitter].
 	Splitter = vnodes.Splitter
-	// Restorer rewrites a record restored from a backup to match its new stamp.
+	// Restorer rewrites a record restored from a backup to match its new stamp. See [vnodes.Restorer].
 	Restorer = vnodes.Restorer
-	// Spanner lets backups wait for a service's own operations over several partitions.
+	// Spanner lets backups wait for a service's own operations over several partitions. See [vnodes.Spanner].
 	Spanner = vnodes.Spanner
 
-	// Warning is what Tx.Warn shows in the cluster's status.
+	// Warning is what Tx.Warn shows in the cluster's status. See [vnodes.Warning].
 	Warning = vnodes.Warning
 
 	// Map is a stored, ordered collection that belongs to the key of a call; see Tx.Map. [vnodes.Map] documents Get, Put,
 	// Ascend and its other methods.
 	Map = vnodes.Map
 
-	// Opener is called when the vnode starts serving.
+	// Opener is called when the vnode starts serving. See [vnodes.Opener].
 	Opener = vnodes.Opener
 	// Leader is a vnode that builds in-memory state before it serves as its partition's leader or only replica.
+	// See [vnodes.Leader].
 	Leader = vnodes.Leader
-	// HandoffStarter is called before a handoff, and may postpone it.
+	// HandoffStarter is called before a handoff, and may postpone it. See [vnodes.HandoffStarter].
 	HandoffStarter = vnodes.HandoffStarter
-	// HandoffCanceller is called when a handoff is aborted.
+	// HandoffCanceller is called when a handoff is aborted. See [vnodes.HandoffCanceller].
 	HandoffCanceller = vnodes.HandoffCanceller
-	// HandoffFinisher is called when the receiving node has taken over.
+	// HandoffFinisher is called when the receiving node has taken over. See [vnodes.HandoffFinisher].
 	HandoffFinisher = vnodes.HandoffFinisher
-	// Dropper is called after the vnode's records on this node have been deleted.
+	// Dropper is called after the vnode's records on this node have been deleted. See [vnodes.Dropper].
 	Dropper = vnodes.Dropper
-	// Closer is called when the vnode stops on this node or is replaced. Its records stay.
+	// Closer is called when the vnode stops on this node or is replaced. Its records stay. See [vnodes.Closer].
 	Closer = vnodes.Closer
 )
 
@@ -137,7 +138,7 @@ type (
 	CallFlags = wire.CallFlags
 	// BucketProps are the properties of a bucket, which are the defaults for calls to it. See [wire.BucketProps].
 	BucketProps = wire.BucketProps
-	// BucketChange is a partial update of BucketProps.
+	// BucketChange is a partial update of BucketProps. See [wire.BucketChange].
 	BucketChange = wire.BucketChange
 )
 

@@ -8,11 +8,11 @@ import (
 
 // Types for connecting a tracing system. For OpenTelemetry, use package admin/ringcoreotel instead.
 type (
-	// Tracer receives the spans of traced requests; see Config.Tracer.
+	// Tracer receives the spans of traced requests; see Config.Tracer. See [wire.Tracer].
 	Tracer = wire.Tracer
-	// Span is one timed operation in a trace.
+	// Span is one timed operation in a trace. See [wire.Span].
 	Span = wire.Span
-	// SpanInfo holds the attributes of a span.
+	// SpanInfo holds the attributes of a span. See [wire.SpanInfo].
 	SpanInfo = wire.SpanInfo
 	// SpanKind distinguishes client, server and internal spans.
 	SpanKind = wire.SpanKind

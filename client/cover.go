@@ -17,9 +17,9 @@ type (
 	// Partition identifies a shard: one of the equal ranges into which the hashes of keys are divided. See
 	// [ring.Partition].
 	Partition = ring.Partition
-	// CoverItem is one item of a coverage answer and where it was found.
+	// CoverItem is one item of a coverage answer and where it was found. See [Item].
 	CoverItem = Item
-	// CoverResult says whether a coverage query has seen everything.
+	// CoverResult says whether a coverage query has seen everything. See [Coverage].
 	CoverResult = Coverage
 )
 

@@ -10,7 +10,7 @@ import (
 type (
 	// Watcher follows a bucket's changes, with the methods Next and Position. It needs no closing. See [feed.Watcher].
 	Watcher = feed.Watcher
-	// Change is the new state of a key.
+	// Change is the new state of a key. See [feed.Change].
 	Change = feed.Change
 	// Position is a place in a bucket's changes, as text that can be saved.
 	Position = feed.Position

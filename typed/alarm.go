@@ -7,13 +7,14 @@ import (
 	"github.com/ringcore/ringcore/internal/services/alarm"
 )
 
-// Alarm declares a command that the nodes call by themselves, for work that no caller starts. It is for package
-// workflow, not for authors: for a job that runs at fixed times, use workflow.Schedule.
+// Alarm declares a command that the nodes call by themselves, for work that no caller starts.
 //
 // Every node calls the command when it starts, when a [Capability] of the service changes, and at the time that the
 // command last returned to it. A failed call is repeated. So the command runs more often than it has work, and must
 // record what it has done. It is not called on a standby, or while the service is paused or being restored; it is
 // called when that ends. It has no HTTP route.
+//
+// Deprecated: Not for authors. It is exported for package workflow. For a job that runs at fixed times, use workflow.Schedule.
 type Alarm struct {
 	Name  string // unique among the service's commands
 	Key   string // the key for which the command runs
@@ -28,8 +29,9 @@ type Alarm struct {
 	CopyWhilePaused bool
 }
 
-// AlarmHistory is what the node that calls an alarm remembers of it, also from before a restart. Like [Alarm], it is
-// not for authors.
+// AlarmHistory is what the node that calls an alarm remembers of it, also from before a restart.
+//
+// Deprecated: Not for authors. It is exported for package workflow.
 type AlarmHistory struct {
 	Version string    // the handler's. If the node has another, Since is the time of the call, and only a copy has Earlier
 	Since   time.Time // when the node first ran with that Version
@@ -77,6 +79,8 @@ func (a Alarm) By(fn func(tx *ringcore.Tx, h AlarmHistory) (next time.Time, err 
 }
 
 // DeclaredAlarms returns the alarms among the methods. A node calls it at its start.
+//
+// Deprecated: Not for authors. It is exported for the node.
 func (m Methods) DeclaredAlarms() (all []alarm.Declaration) {
 	for i := range m {
 		if m[i].alarm != nil {

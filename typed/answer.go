@@ -80,7 +80,7 @@ func (p *Problem) Is(target error) bool {
 // complete segment of Detail, as it is after wrapping with ": %w" or errors.Join. The errors of workflow steps
 // already match in this way.
 //
-// It is for package workflow, and not for authors of services.
+// Deprecated: Not for authors. It is exported for package workflow.
 func (p *Problem) MatchingText() *Problem {
 	matching := *p
 	matching.byText = !p.Declared

@@ -14,7 +14,7 @@ var errBehind = ringcore.Errorf(ringcore.CodeUnavailable, "this replica has no l
 // The scan covers the bucket with the empty name; for another bucket, pass m.Of(bucket, ""). A partition without a
 // leader is reported as missing.
 //
-// It was exported for package workflow, and is not for authors.
+// Deprecated: Not for authors. It is exported for package workflow.
 func CoverEntry[A, T, V any](c Cover[A, T], m Map[V], entry string, fn func(args A, key string, v V) (T, bool, error)) Method {
 	return c.eachKey(m.bucket, func(tx *ringcore.Tx, args A, key []byte) (value T, wanted bool, _ error) {
 		v, found, err := m.Of(m.bucket, string(key)).Get(tx, entry)

@@ -13,6 +13,8 @@ import (
 
 // DoubtfulTypes returns a warning for each part of the methods' types that its codec cannot hold, such as a field that
 // is not exported. A node calls it at its start.
+//
+// Deprecated: Not for authors. It is exported for the node.
 func (m Methods) DoubtfulTypes() []ringcore.Warning {
 	var all []ringcore.Warning
 	for i := range m {

@@ -28,7 +28,7 @@ func (f Method) Formerly(names ...string) Method {
 
 // Same reports whether a and b are names of one of the methods, present or former.
 //
-// It is for package workflow, and not for authors of services.
+// Deprecated: Not for authors. It is exported for package workflow.
 func (m Methods) Same(a, b string) bool {
 	for i := range m {
 		if m[i].answersTo(a) && m[i].answersTo(b) {
@@ -40,7 +40,7 @@ func (m Methods) Same(a, b string) bool {
 
 // FirstName returns the oldest name that the task has among the methods; see [Method.Formerly].
 //
-// It is for package workflow, and not for authors of services.
+// Deprecated: Not for authors. It is exported for package workflow.
 func (t Task[A, R]) FirstName(m Methods) string {
 	for i := range m {
 		if f := &m[i]; f.kind == task && len(f.formerly) > 0 && f.answersTo(t.Name) {

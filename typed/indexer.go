@@ -30,6 +30,8 @@ type indexer struct {
 }
 
 // DeclaredIndexes calls each for the indexes among the methods. A node calls it at its start.
+//
+// Deprecated: Not for authors. It is exported for the node.
 func (m Methods) DeclaredIndexes(each func(name string, version uint)) {
 	for _, x := range m.indexers() {
 		each(x.Name, x.Version)

@@ -44,6 +44,8 @@ func (m Map[V]) Check(fn func(tx *ringcore.Tx) error) Method {
 }
 
 // DeclaredSchema describes what the methods store. The commands "service check" and "service migrate" call it.
+//
+// Deprecated: Not for authors. It is exported for the node.
 func (m Methods) DeclaredSchema() schema.Schema {
 	s := schema.Schema{
 		Invalid:    m.CheckMethods(),

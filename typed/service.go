@@ -52,10 +52,12 @@ func Capability(name string) Method { return Method{kind: capability, name: name
 // Invalid returns a method that keeps a node from starting, with err as the cause. It is for packages that turn
 // declarations of their own into methods, and find a mistake in one.
 //
-// It is for package workflow, and not for authors of services.
+// Deprecated: Not for authors. It is exported for package workflow.
 func Invalid(err error) Method { return Method{invalid: err} }
 
 // DeclaredCapabilities returns the names given to [Capability]. A node calls it at its start.
+//
+// Deprecated: Not for authors. It is exported for the node.
 func (m Methods) DeclaredCapabilities() []string {
 	var names []string
 	for i := range m {

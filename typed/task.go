@@ -17,6 +17,9 @@ import (
 )
 
 // Run describes one try (attempt) of a task. Pass its ID to other systems as an idempotency key.
+// [vnodes.Run] documents its fields: Bucket, Key, ID, Attempt and Interrupted. In a terminal:
+//
+//	go doc ringcore/vnodes.Run.ID
 type Run = vnodes.Run
 
 // Failure is the argument of a [Task]'s Else command. It says why the task has failed permanently.
@@ -154,7 +157,7 @@ func (t Task[A, R]) answer(head []byte, result R) ([]byte, error) {
 
 // In reports whether the methods include a handler for the task.
 //
-// It is for package workflow, and not for authors of services.
+// Deprecated: Not for authors. It is exported for package workflow.
 func (t Task[A, R]) In(m Methods) bool { return m.named(task, []byte(t.Name)) != nil }
 
 // Args decodes the task's original arguments from a [Failure].
@@ -258,6 +261,8 @@ func Logger(ctx context.Context) *slog.Logger {
 }
 
 // TaskPolicy tells a node how to run the task that body names.
+//
+// Deprecated: Not for authors. It is exported for the node.
 func (m Methods) TaskPolicy(body []byte) (taskcall.Policy, error) {
 	f, err := m.lookUp(task, body)
 	if err != nil {

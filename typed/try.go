@@ -26,7 +26,7 @@ import (
 // A Try bypasses the concurrency limit that a partition's tasks share, so the caller must limit how many it starts.
 // The task's own AtOnce still applies.
 //
-// It is for package workflow, and not for authors of services.
+// Deprecated: Not for authors. It is exported for package workflow.
 type Try struct {
 	Task    string    `json:"task"`    // its name, in the service of the command that starts it
 	ID      string    `json:"id"`      // as in Task.WithID
@@ -41,7 +41,7 @@ type Try struct {
 
 // Tried is the outcome of a [Try]. Tag, Value and Problem are as in an [Answer]; read Value with [Decode] and an [AnswerCodec].
 //
-// It is for package workflow, and not for authors of services.
+// Deprecated: Not for authors. It is exported for package workflow.
 type Tried struct {
 	Tag     string          `json:"tag"`
 	Try     Try             `json:"try"`

@@ -28,7 +28,7 @@ import (
 // replaces is the encoded value from which v was derived, or nil. The fields in it that T lacks are carried over,
 // and Encode fails if it would erase one. tx takes the warnings, and may be nil.
 //
-// It is for package workflow, and not for authors of services.
+// Deprecated: Not for authors. It is exported for package workflow.
 func Encode[T any](tx *ringcore.Tx, c Codec, v T, replaces []byte) ([]byte, error) {
 	return encodeReplacing(tx, storingOf[T](or(c)), v, replaces)
 }
@@ -54,7 +54,7 @@ func encodeReplacing(tx *ringcore.Tx, values storing, v any, replaces []byte) ([
 // EncodeArguments is [Encode] in JSON, by the rule for a message's arguments: an unexported field beside exported ones
 // may be a cache, so it is left out with a warning.
 //
-// It is for package workflow, and not for authors of services.
+// Deprecated: Not for authors. It is exported for package workflow.
 func EncodeArguments[T any](tx *ringcore.Tx, v T) ([]byte, error) {
 	return storingOf[T](JSON{}).outcome(tx, v)
 }
@@ -63,7 +63,7 @@ func EncodeArguments[T any](tx *ringcore.Tx, v T) ([]byte, error) {
 // of data that were lost: fields that are set but missing from T, and numbers that were rounded in an interface
 // value.
 //
-// It is for package workflow, and not for authors of services.
+// Deprecated: Not for authors. It is exported for package workflow.
 func Decode[T any](c Codec, data []byte) (v T, unread []string, err error) {
 	if answers, ok := c.(answerCodec); ok {
 		c, data = answers.unwrap(data)

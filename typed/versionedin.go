@@ -14,7 +14,7 @@ var knownVersioned sync.Map
 // VersionedIn names T, or a type inside it, that is [Versioned] and past its first version; "" if there is none.
 // [Encode] writes no version, so a package that stores such a type should warn that its upgrades will not run.
 //
-// It is for package workflow, and not for authors of services.
+// Deprecated: Not for authors. It is exported for package workflow.
 func VersionedIn[T any]() string {
 	t := reflect.TypeFor[T]()
 	name, ok := knownVersioned.Load(t)

@@ -41,7 +41,7 @@ func (t *Tx) Send(service, bucket string, key, cmd []byte) {
 // CheckSend returns an error if Send cannot reach the service, because this node lacks it or it is not exact
 // (strongly consistent). Unlike Send, it does not fail the current command.
 //
-// It is for package workflow, and not for authors of services.
+// Deprecated: Not for authors. It is exported for package workflow.
 func (t *Tx) CheckSend(service string) error {
 	if !t.writable() {
 		return t.Err()
@@ -62,7 +62,7 @@ func (t *Tx) Deferred() bool { return t.call().Deferred }
 
 // Retried reports whether the command is a deferred one whose last try failed. Later calls may have overtaken it.
 //
-// It is for package workflow, and not for authors of services.
+// Deprecated: Not for authors. It is exported for package workflow.
 func (t *Tx) Retried() bool { return t.call().Retried }
 
 // Service is the name of the vnode's service.

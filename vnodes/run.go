@@ -5,7 +5,7 @@ import "time"
 // CountRun counts a run of a workflow that ends in this command, for the metric ringcore_workflow_runs_total. It takes
 // effect when the command is committed, and only on the node that has run it.
 //
-// It is for package workflow, and not for authors of services.
+// Deprecated: Not for authors. It is exported for package workflow.
 func (t *Tx) CountRun(workflow, outcome string) {
 	if t.writable() {
 		t.call().Host.CountRun(workflow, outcome)
@@ -18,7 +18,7 @@ func (t *Tx) CountRun(workflow, outcome string) {
 //
 // state is "failed" or "held". method names the step that ran out of tries, and is empty if none did.
 //
-// It is for package workflow, and not for authors of services.
+// Deprecated: Not for authors. It is exported for package workflow.
 func (t *Tx) MarkRun(workflow, state, method string, until time.Time) {
 	if c := t.call(); t.writable() {
 		c.Err = c.Host.MarkRun(workflow, state, method, until)
@@ -27,7 +27,7 @@ func (t *Tx) MarkRun(workflow, state, method string, until time.Time) {
 
 // UnmarkRun removes the mark of [Tx.MarkRun]. It writes nothing if the key has none.
 //
-// It is for package workflow, and not for authors of services.
+// Deprecated: Not for authors. It is exported for package workflow.
 func (t *Tx) UnmarkRun() {
 	if c := t.call(); t.writable() {
 		c.Err = c.Host.UnmarkRun()

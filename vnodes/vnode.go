@@ -65,7 +65,7 @@ type CoverPruner interface {
 	Prune(req []byte, p ring.Partition) bool
 }
 
-// Item is one piece of a coverage answer.
+// Item is one piece of a coverage answer. See [wire.Item].
 type Item = wire.Item
 
 // Merger is a vnode that merges concurrent versions of a record. Its service is not exact: any

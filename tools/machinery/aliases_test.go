@@ -14,7 +14,7 @@ import (
 )
 
 // go doc shows neither the fields nor the methods of an alias. So the comment of a public alias links to the definition
-// if that has methods. If the definition is internal, or lies behind another alias, the comment also names all its members.
+// if that has any. If the definition is internal, or lies behind another alias, the comment also names all its members.
 func TestAliasesLeadToTheirMembers(t *testing.T) {
 	s := sources{t: t, packages: make(map[string]map[string]*declaration)}
 	checked := 0
@@ -38,7 +38,7 @@ func (s sources) checkAlias(alias, target *declaration) {
 	}
 	hidden := definition != target || slices.Contains(strings.Split(definition.dir, "/"), "internal")
 	link := definition.linkFrom(alias)
-	if (hidden || len(definition.Methods) > 0) && !strings.Contains(alias.Doc, link) {
+	if (hidden || len(definition.members()) > 0) && !strings.Contains(alias.Doc, link) {
 		s.t.Errorf("%s: the comment of %s lacks the link %s", alias.dir, alias.Name, link)
 	}
 	if !hidden {
