@@ -1,4 +1,4 @@
-package ringcore
+package ringcore_test
 
 import (
 	"flag"
@@ -7,10 +7,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/ringcore/ringcore"
 )
 
 func TestFlags(t *testing.T) {
-	parse := func(cfg Config, args ...string) Config {
+	parse := func(cfg ringcore.Config, args ...string) ringcore.Config {
 		fs := flag.NewFlagSet("", flag.ContinueOnError)
 		fs.SetOutput(io.Discard)
 		cfg.Flags(fs)
@@ -19,7 +21,7 @@ func TestFlags(t *testing.T) {
 		}
 		return cfg
 	}
-	own := Config{Join: []string{"seed:7400"}, Replicas: 5}
+	own := ringcore.Config{Join: []string{"seed:7400"}, Replicas: 5}
 	if got := parse(own); !slices.Equal(got.Join, own.Join) || got.Replicas != 5 || got.Addr != "127.0.0.1:7400" {
 		t.Errorf("the program's own: %+v", got)
 	}
@@ -36,13 +38,13 @@ func TestFlags(t *testing.T) {
 
 func TestHoldFlag(t *testing.T) {
 	fs := flag.NewFlagSet("", flag.ContinueOnError)
-	new(Config).Flags(fs)
+	new(ringcore.Config).Flags(fs)
 	if err := fs.Set("hold", "metadata"); err == nil || !strings.Contains(err.Error(), "NAME=VERSION") {
 		t.Errorf("a hold without a version: %v", err)
 	}
 	fs = flag.NewFlagSet("", flag.ContinueOnError)
 	own := fs.String("hold", "", "the program's own")
-	new(Config).Flags(fs)
+	new(ringcore.Config).Flags(fs)
 	if err := fs.Set("hold", "x"); err != nil || *own != "x" {
 		t.Errorf("the program's own flag is %q: %v", *own, err)
 	}
@@ -51,7 +53,7 @@ func TestHoldFlag(t *testing.T) {
 // Programs define these after Flags, which would panic if it had them too.
 func TestFlagsLeaveOtherNamesToTheProgram(t *testing.T) {
 	fs := flag.NewFlagSet("", flag.ContinueOnError)
-	new(Config).Flags(fs)
+	new(ringcore.Config).Flags(fs)
 	for _, name := range []string{"http-addr", "shutdown-delay", "listen"} {
 		if fs.Lookup(name) != nil {
 			t.Errorf("Flags defines -%s", name)
