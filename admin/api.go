@@ -45,6 +45,7 @@ type Options struct {
 type api struct {
 	Options
 	node    Node
+	can     abilities
 	log     *slog.Logger // Logger, or the default
 	metrics *metrics
 	limits  *httpguard.Guard
@@ -78,7 +79,7 @@ func Handler(n Node, kv http.Handler, opts Options) http.Handler {
 	opts = opts.completedBy(n, kv != nil)
 	a := &api{
 		node: n, log: cmp.Or(opts.Logger, slog.Default()), kv: kv, metrics: newMetrics(n), streams: newStreamSet(), console: console.New(),
-		origins: http.NewCrossOriginProtection(), Options: opts,
+		origins: http.NewCrossOriginProtection(), Options: opts, can: abilitiesOf(n, opts.Services),
 	}
 	a.limits = httpguard.New(httpguard.ProcessSizes(), a.Budget, a.log)
 	a.streams.limits = a.limits

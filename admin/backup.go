@@ -127,7 +127,7 @@ func (n unsized) ExportOf(ctx context.Context, p, _ int, bucket string, emit fun
 }
 
 func (a *api) backups() sizedBackups {
-	if node, ok := a.node.(sizedBackups); ok {
+	if node := a.can.sizedBackups; node != nil {
 		return node
 	}
 	return unsized{a.node}
@@ -163,8 +163,8 @@ func (a *api) getRestore(w http.ResponseWriter, r *http.Request) {
 		if err != nil {
 			return err
 		}
-		node, able := a.node.(closedFolder)
-		if !able {
+		node := a.can.closedFolder
+		if node == nil {
 			return wire.Errorf(wire.NotSupported, "this node cannot set keys back whole")
 		}
 		return node.FoldClosed(r.Context(), r.PathValue("service"), p, of, begin, emit)

@@ -17,7 +17,7 @@ type changeFolder interface {
 
 // foldFor chooses how r is answered. The caller's wish is a header, which older nodes ignore.
 func (a *api) foldFor(r *http.Request) foldFunc {
-	if node, able := a.node.(changeFolder); able && r.Header.Get("Prefer") == "changes" {
+	if node := a.can.changeFolder; node != nil && r.Header.Get("Prefer") == "changes" {
 		return node.FoldChanges
 	}
 	return a.backups().FoldOf

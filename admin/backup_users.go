@@ -51,7 +51,7 @@ type userReplacer interface {
 }
 
 func (a *api) userBackups() (userBackups, error) {
-	if node, ok := a.node.(userBackups); ok {
+	if node := a.can.userBackups; node != nil {
 		return node, nil
 	}
 	return nil, wire.Errorf(wire.NotSupported, "this node cannot back up or restore users")
@@ -77,8 +77,8 @@ func (a *api) postRestoreUsers(r *http.Request, body UsersToRestore) (any, error
 		return nil, err
 	}
 	if body.Replace {
-		replacer, ok := node.(userReplacer)
-		if !ok {
+		replacer := a.can.userReplacer
+		if replacer == nil {
 			return nil, wire.Errorf(wire.NotSupported, "this node cannot replace users")
 		}
 		kept, err := replacer.ReplaceUsers(r.Context(), body.Users, callerOf(r).session.Name())

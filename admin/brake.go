@@ -79,8 +79,8 @@ func (a *api) brakeRoutes() []route {
 
 func (a *api) postPause(paused bool) http.HandlerFunc {
 	return answer(func(r *http.Request) (any, error) {
-		brake, ok := a.Services.(ServiceBrake)
-		if !ok {
+		brake := a.can.serviceBrake
+		if brake == nil {
 			return nil, errNoOperator
 		}
 		return brake.SetPaused(r.Context(), r.PathValue("service"), paused)
@@ -89,9 +89,9 @@ func (a *api) postPause(paused bool) http.HandlerFunc {
 
 func (a *api) postWithdraw(drop bool) http.HandlerFunc {
 	return accept(func(r *http.Request, req WithdrawRequest) (any, error) {
-		brake, ok := a.Services.(ServiceBrake)
+		brake := a.can.serviceBrake
 		switch {
-		case !ok:
+		case brake == nil:
 			return nil, errNoOperator
 		case req.All == (len(req.IDs) > 0):
 			return nil, wire.Errorf(wire.BadRequest, `name the calls either by "ids", as GET /v1/pending/{service} lists them, or by "all":true`)

@@ -27,8 +27,8 @@ func (a *api) postInit(w http.ResponseWriter, r *http.Request) {
 }
 
 func (a *api) initCluster(r *http.Request) (any, error) {
-	node, ok := a.node.(founder)
-	if !ok {
+	node := a.can.founder
+	if node == nil {
 		return nil, wire.Errorf(wire.NotSupported, "this node cannot create a cluster")
 	}
 	return node.InitCluster(r.Context())

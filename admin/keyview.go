@@ -14,8 +14,8 @@ type keyViewer interface {
 }
 
 func (a *api) getState(r *http.Request) (any, error) {
-	node, ok := a.Services.(keyViewer)
-	if !ok {
+	node := a.can.keyViewer
+	if node == nil {
 		return nil, errNoOperator
 	}
 	params := r.URL.Query()

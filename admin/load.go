@@ -201,7 +201,7 @@ func addressOf(q url.Values) (service, bucket string) {
 func (a *api) explain(ctx context.Context, q url.Values) (ExplainView, error) {
 	service, bucket := addressOf(q)
 	key, record := q.Get("key"), q.Get("record")
-	node, ok := a.node.(serviceInsights)
+	node := a.can.serviceInsights
 	switch {
 	case key == "" && (service == "" || !q.Has("key")):
 		return ExplainView{}, wire.Errorf(wire.BadRequest, "which key? pass ?key=K")
@@ -209,7 +209,7 @@ func (a *api) explain(ctx context.Context, q url.Values) (ExplainView, error) {
 		return ExplainView{}, wire.Errorf(wire.BadRequest, "record needs a service other than kv, whose records are named by bucket and key")
 	case service == "":
 		return a.node.Explain(ctx, bucket, []byte(key))
-	case !ok:
+	case node == nil:
 		return ExplainView{}, errOnlyKV
 	}
 	return node.ExplainService(ctx, service, bucket, []byte(key), []byte(cmp.Or(record, key)))
@@ -217,11 +217,11 @@ func (a *api) explain(ctx context.Context, q url.Values) (ExplainView, error) {
 
 func (a *api) preflist(ctx context.Context, q url.Values, n int) ([]PreflistEntry, error) {
 	service, bucket := addressOf(q)
-	node, ok := a.node.(serviceInsights)
+	node := a.can.serviceInsights
 	switch {
 	case service == "":
 		return a.node.Preflist(ctx, bucket, []byte(q.Get("key")), n)
-	case !ok:
+	case node == nil:
 		return nil, errOnlyKV
 	}
 	list, err := node.ServicePreflist(ctx, service, bucket, []byte(q.Get("key")), n)

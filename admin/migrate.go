@@ -28,8 +28,8 @@ type MigrationView struct {
 }
 
 func (a *api) postMigrate(r *http.Request, req MigrateRequest) (any, error) {
-	node, ok := a.Services.(migrator)
-	if !ok {
+	node := a.can.migrator
+	if node == nil {
 		return nil, errNoOperator
 	}
 	return node.Migrate(r.PathValue("service"), req)

@@ -26,6 +26,7 @@ func (h nodeHandler) ForOperators(prefix string, authenticate func(*http.Request
 	a := &api{
 		Options: h.api.Options,
 		node:    h.api.node,
+		can:     h.api.can,
 		log:     h.api.log,
 		metrics: h.api.metrics,
 		limits:  h.api.limits,
@@ -85,8 +86,8 @@ type ownOptions interface{ HandlerOptions() Options }
 
 // completedBy fills in the parts of n that o does not name. Who is admitted remains the caller's choice.
 func (o Options) completedBy(n Node, withKV bool) Options {
-	node, ok := n.(ownOptions)
-	if !ok {
+	node := ability[ownOptions](n, FullNode(nil))
+	if node == nil {
 		return o
 	}
 	own := node.HandlerOptions()

@@ -233,8 +233,8 @@ type GossipKeys interface {
 type rotateRequest struct{}
 
 func (a *api) postRotateGossipKey(r *http.Request, _ rotateRequest) (any, error) {
-	keys, ok := a.node.(GossipKeys)
-	if !ok {
+	keys := a.can.gossipKeys
+	if keys == nil {
 		return nil, wire.Errorf(wire.NotSupported, "this node has no gossip key")
 	}
 	return committed{true}, keys.RotateGossipKey(r.Context())

@@ -18,8 +18,8 @@ type purged struct {
 }
 
 func (a *api) deleteState(r *http.Request) (any, error) {
-	node, ok := a.Services.(purger)
-	if !ok {
+	node := a.can.purger
+	if node == nil {
 		return nil, errNoOperator
 	}
 	params := r.URL.Query()

@@ -22,13 +22,13 @@ func (a *api) restorer(r *http.Request) (restoreFunc, error) {
 		return a.node.Restore, nil
 	}
 	missing, err := strconv.ParseBool(r.URL.Query().Get("missing"))
-	node, able := a.node.(missingRestorer)
+	node := a.can.missingRestorer
 	switch {
 	case err != nil:
 		return nil, wire.Errorf(wire.BadRequest, "?missing= is true or false")
 	case !missing:
 		return a.node.Restore, nil
-	case !able:
+	case node == nil:
 		return nil, wire.Errorf(wire.NotSupported, "this node cannot restore only the missing keys")
 	}
 	return node.RestoreMissing, nil

@@ -32,8 +32,8 @@ func (a *api) roundRoutes() []route {
 }
 
 func (a *api) rounds() (roundsNode, error) {
-	node, ok := a.node.(roundsNode)
-	if !ok {
+	node := a.can.roundsNode
+	if node == nil {
 		return nil, wire.Errorf(wire.NotSupported, "this node has no rounds")
 	}
 	return node, nil

@@ -200,8 +200,8 @@ func (a *api) standbyRoutes() []route {
 }
 
 func (a *api) standbys() (Standbys, error) {
-	s, ok := a.node.(Standbys)
-	if !ok {
+	s := a.can.standbys
+	if s == nil {
 		return nil, wire.Errorf(wire.NotSupported, "this node cannot be part of a standby")
 	}
 	return s, nil
@@ -217,7 +217,7 @@ func (a *api) getStandby(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, wire.Errorf(wire.BadRequest, "?confirm= is true or false")
 	}
-	if node, able := a.node.(roleConfirmer); able && confirm {
+	if node := a.can.roleConfirmer; node != nil && confirm {
 		return node.ConfirmedStandby(r.Context())
 	}
 	s, err := a.standbys()

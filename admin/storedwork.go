@@ -18,8 +18,8 @@ type storedWorkCounter interface {
 }
 
 func (a *api) getStoredWork(r *http.Request) (any, error) {
-	node, able := a.node.(storedWorkCounter)
-	if !able {
+	node := a.can.storedWorkCounter
+	if node == nil {
 		return nil, wire.Errorf(wire.NotSupported, "this node cannot count stored runs and calls")
 	}
 	return node.StoredWork(r.Context())

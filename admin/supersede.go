@@ -21,8 +21,8 @@ type superseder interface {
 }
 
 func (a *api) postSupersede(r *http.Request, req SupersedeRequest) (any, error) {
-	node, ok := a.node.(superseder)
-	if !ok {
+	node := a.can.superseder
+	if node == nil {
 		return nil, wire.Errorf(wire.NotSupported, "this node cannot be part of a standby")
 	}
 	return node.Supersede(r.Context(), req)

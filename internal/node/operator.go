@@ -10,11 +10,13 @@ import (
 	"github.com/ringcore/ringcore/internal/node/restore"
 	"github.com/ringcore/ringcore/internal/node/standby"
 	"github.com/ringcore/ringcore/internal/node/view"
+	"github.com/ringcore/ringcore/internal/platform/sealed"
 	"github.com/ringcore/ringcore/internal/services/tries"
 )
 
 // operator is the node as the HTTP API has it: one part that shows the cluster, and one for each kind of action.
 type operator struct {
+	sealed.Mark
 	*view.View
 	*control.Control
 	*backup.Source
@@ -26,15 +28,10 @@ type operator struct {
 	withdrawal withdrawal
 }
 
-// The API finds the optional interfaces by assertion, so a method that two parts had would vanish silently.
-var _ interface {
-	admin.Node
-	admin.GossipKeys
-	admin.ServiceBrake
-	admin.ServiceOperator
-	admin.Standbys
-	tries.Finisher
-} = (*operator)(nil)
+var (
+	_ admin.FullNode = (*operator)(nil)
+	_ tries.Finisher = (*operator)(nil)
+)
 
 func newOperator(n *Node, tail *admin.LogTail) *operator {
 	node := viewNode{n}
