@@ -24,6 +24,7 @@ type FullNode interface {
 	GossipKeys
 	serviceInsights
 	storedWorkCounter
+	findingsReporter
 	ServiceBrake
 	keyViewer
 	migrator
@@ -48,6 +49,7 @@ type abilities struct {
 	gossipKeys        GossipKeys
 	serviceInsights   serviceInsights
 	storedWorkCounter storedWorkCounter
+	findingsReporter  findingsReporter
 	serviceBrake      ServiceBrake
 	keyViewer         keyViewer
 	migrator          migrator
@@ -72,6 +74,7 @@ func abilitiesOf(n Node, services ServiceOperator) abilities {
 		ability[GossipKeys](n, full),
 		ability[serviceInsights](n, full),
 		ability[storedWorkCounter](n, full),
+		ability[findingsReporter](n, full),
 		ability[ServiceBrake](services, full),
 		ability[keyViewer](services, full),
 		ability[migrator](services, full),

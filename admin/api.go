@@ -83,6 +83,7 @@ func Handler(n Node, kv http.Handler, opts Options) http.Handler {
 	}
 	a.limits = httpguard.New(httpguard.ProcessSizes(), a.Budget, a.log)
 	a.streams.limits = a.limits
+	a.metrics.reporter = a.can.findingsReporter
 	return nodeHandler{a.limits.Node.Handler(rooted(a.guard(a.newMux()))), a}
 }
 

@@ -58,6 +58,8 @@ type StatusView struct {
 	Archiver *ArchiverFailure `json:"archiver,omitempty"` // while an archiver stores nothing, and can say why
 
 	LeaderZones []string `json:"leader_zones,omitempty"` // the zones whose nodes lead while they can
+
+	Findings []Finding `json:"findings,omitzero"` // all causes, warnings and advice in one form; older nodes leave it out
 }
 
 // MovingView adds up the transfers under way.
@@ -119,8 +121,8 @@ func (a *api) getStatus(r *http.Request) (any, error) {
 		return nil, err
 	}
 	s.hideHandlerKeys(r)
-	s.Assess()
 	s.Failing = readable(r, s.Failing)
+	s.Assess()
 	return s, nil
 }
 
@@ -154,6 +156,9 @@ func (s *StatusView) Assess() {
 		}
 	}
 	s.Healthy = s.Level == Healthy
+	if s.Findings != nil { // else its Node does not have the field
+		s.Findings = s.AllFindings()
+	}
 }
 
 func (s *StatusView) up(name string) bool {

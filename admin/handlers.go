@@ -3,7 +3,6 @@ package admin
 import (
 	"fmt"
 	"net/http"
-	"slices"
 )
 
 // HandlerView is a call of a service's code that hangs, was abandoned, or has ended a node's process.
@@ -59,11 +58,9 @@ func (s *StatusView) hideHandlerKeys(r *http.Request) {
 		if session.May(needToRead(h.Service, h.Bucket)) {
 			continue
 		}
-		warning := slices.Index(s.Warnings, h.About())
+		withKey := h.About()
 		h.Bucket = ""
 		h.Key = ""
-		if warning >= 0 {
-			s.Warnings[warning] = h.About()
-		}
+		s.reword(withKey, h.About())
 	}
 }

@@ -3,6 +3,7 @@ package admin
 import (
 	"log/slog"
 	"net/http"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -24,6 +25,8 @@ type metrics struct {
 	node   Node
 	routes *sync.Map // a *routeCounts for each value of the label route
 	prefix string    // of that label
+
+	reporter findingsReporter // may be nil
 }
 
 // routeCounts are the answered requests of one route.
@@ -66,7 +69,12 @@ func (m *metrics) collect(s *scrape.Scrape, log *slog.Logger) {
 	for route, counts := range m.routes.Range {
 		counts.(*routeCounts).addTo(s, route.(string))
 	}
-	for _, x := range m.node.Metrics() {
+	var findings []Metric
+	var asking sync.WaitGroup // concurrent, since both calls may wait for silent nodes
+	asking.Go(func() { findings = m.findings() })
+	own := m.node.Metrics()
+	asking.Wait()
+	for _, x := range slices.Concat(own, findings) {
 		series := scrape.Series{Name: namespace + x.Name, Help: x.Help, Labels: x.Labels}
 		switch {
 		case x.Steps != nil:

@@ -399,3 +399,11 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has been {{ or $labels.exported_role $labels.role }} for an hour"
           description: ringcore standby status says what to do.
+      # Whatever the status reports for long, also if no rule above knows of it.
+      - alert: RingcoreNeedsAttention
+        expr: max by (job, kind, subject) (max_over_time(ringcore_findings{severity!="advice"}[1m])) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The status of the cluster {{ $labels.job }} reports: {{ $labels.kind }} {{ $labels.subject }}"
+          description: ringcore cluster status says what is wrong, and what to do.

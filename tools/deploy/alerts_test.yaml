@@ -232,3 +232,16 @@ tests:
         exp_samples:
           - {labels: '{service="orders"}', value: 1}
           - {labels: '{exported_role="superseded"}', value: 1}
+  # A finding that lasts alerts once, whichever nodes report it. Advice does not.
+  - interval: 1m
+    input_series:
+      - *member
+      - {series: 'ringcore_findings{instance="n1", kind="tls", severity="warning", subject="n4"}', values: 1x10 stale}
+      - {series: 'ringcore_findings{instance="n2", kind="tls", severity="warning", subject="n4"}', values: _x5 1x15 stale}
+      - {series: 'ringcore_findings{instance="n1", kind="outgrown", severity="advice"}', values: 1x30}
+    promql_expr_test:
+      - eval_time: 16m
+        expr: count by (alertname, kind, subject) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="RingcoreNeedsAttention", kind="tls", subject="n4"}', value: 1}
+      - {eval_time: 23m, expr: ALERTS}

@@ -6,6 +6,19 @@ import { h } from "./dom.js";
 import { bytes, capital, count, percent, plural, seconds } from "./format.js";
 import { button, card, icon, link, nodeLink, notice } from "./parts.js";
 
+/** findings are those of a severity. A status without the field, as of an older node, has only their texts. */
+function findings(s, severity) {
+  if (s.findings) return s.findings.filter((f) => f.severity === severity);
+  const texts = severity === "warning" ? s.warnings : s.outgrown && [s.outgrown];
+  return (texts ?? []).map((text) => ({ text }));
+}
+
+/** notes are the texts of a severity's findings, except failing requests and the role's advice, which are shown in their own form. */
+function notes(s, severity) {
+  const shownApart = (f) => f.text === s.standby?.advice || (f.kind === "requests" && s.failing);
+  return findings(s, severity).filter((f) => !shownApart(f)).map((f) => f.text);
+}
+
 /** level is the health in a word, and its colour. */
 export function level(app) {
   const s = app.source.data("status");
@@ -14,7 +27,8 @@ export function level(app) {
   if (s.healthy && s.failing) return { kind: "warn", text: "Requests fail" };
   if (s.healthy && s.paused) return { kind: "warn", text: "Calls paused" };
   if (s.healthy && (s.clock?.doubts || otherTime(app, s))) return { kind: "warn", text: "Check the clocks" };
-  if (s.healthy && s.warnings) return { kind: "warn", text: plural(s.warnings.length, "warning") };
+  const warnings = findings(s, "warning").length;
+  if (s.healthy && warnings) return { kind: "warn", text: plural(warnings, "warning") };
   return { kind: { healthy: "ok", degraded: "warn" }[s.level] ?? "bad", text: capital(s.level) };
 }
 
@@ -41,8 +55,8 @@ export function clusterHealth(app, s, runs) {
     ...(time ? [time] : []),
     ...s.causes.map((c) => [causeText(s, c), " ", causeLink(c)]),
     ...(s.failing ?? []).map((b) => [failure(b), " ", h("a", { href: link("traffic") }, "See the traffic")]),
-    ...(s.warnings ?? []),
-    ...(s.outgrown ? [s.outgrown] : []),
+    ...notes(s, "warning"),
+    ...notes(s, "advice"),
   ]), advice(app, s));
 }
 
@@ -60,7 +74,8 @@ function verdict(s, runs) {
   const sum = (name) => (runs ?? []).reduce((n, r) => n + (r.counts?.[name] ?? 0), 0);
   if (s.standby?.advice) return "Healthy, but see the advice below";
   if (sum("attention") > 0) return `Healthy, but ${plural(sum("attention"), "run needs", "runs need")} attention`;
-  if (s.warnings || s.archiver || s.standby?.archive?.gap) return "Healthy, but see the warning" + (s.warnings?.length > 1 ? "s" : "");
+  const warnings = findings(s, "warning").length;
+  if (warnings) return "Healthy, but see the warning" + (warnings > 1 ? "s" : "");
   if (sum("failed") > 0) return `Healthy, but ${plural(sum("failed"), "run has", "runs have")} failed`;
   return runs?.every((r) => r.counts) ? "All is well" : "Healthy";
 }

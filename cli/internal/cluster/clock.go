@@ -19,7 +19,8 @@ func compareClock(s *admin.StatusView, now time.Time) {
 	doubt := fmt.Sprintf("the cluster's time is %s, and this machine's is %s: set the clocks that are wrong",
 		s.Clock.Time.UTC().Format(time.RFC3339), now.UTC().Format(time.RFC3339))
 	s.Clock.Doubts = append(s.Clock.Doubts, doubt)
-	s.Warnings = append(s.Warnings, doubt)
+	s.Findings = s.AllFindings() // an older node has sent none
+	s.Warn(admin.Finding{Kind: "clock", Severity: admin.Warning, Text: doubt})
 }
 
 // withClockDoubts makes a time that may be wrong a warning of h.

@@ -22,6 +22,8 @@ type health struct {
 	Up        int      `json:"up"`
 	Transfers int      `json:"transfers"` // active and waiting
 	Hints     int64    `json:"hints"`     // records on their way to their owners
+
+	Findings []admin.Finding `json:"findings,omitempty"` // also those that leave the state ok
 }
 
 // The exit codes of monitoring plug-ins, which are not ours.
@@ -36,7 +38,8 @@ func (a *app) checkCommand() *cobra.Command {
 			"written with a majority, or if there is no raft leader. It is a warning if a node or replicas are missing,\n" +
 			"if timers are overdue or paused, or if the archive is late or cannot be restored.\n\n" +
 			"The exit code is 0 if all is well, else 3, or 4 if no node can be reached. With --format nagios it is that of\n" +
-			"a monitoring plug-in: 0 ok, 1 warning, 2 critical, 3 unknown.",
+			"a monitoring plug-in: 0 ok, 1 warning, 2 critical, 3 unknown. That format also reports every warning of the\n" +
+			"status, such as an expiring certificate, parked calls or held runs.",
 		Example: "  ringcore check\n  ringcore check --format nagios --endpoint http://10.0.0.1:7402,http://10.0.0.2:7402",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if format != "text" && format != "nagios" {
@@ -46,6 +49,9 @@ func (a *app) checkCommand() *cobra.Command {
 			err := a.Get(cmd.Context(), "/v1/cluster/status", nil, &s)
 			compareClock(&s, time.Now())
 			h := withClockDoubts(healthOf(&s), &s)
+			if format == "nagios" {
+				h.addWarnings()
+			}
 			if err != nil && format == "nagios" {
 				h = health{State: "unknown", Reasons: []string{err.Error()}}
 				err = nil
@@ -69,7 +75,7 @@ func (a *app) checkCommand() *cobra.Command {
 
 // healthOf grades a status.
 func healthOf(s *admin.StatusView) health {
-	h := health{State: "ok", Reasons: s.Reasons, Transfers: s.Moving.Active + s.Moving.Waiting}
+	h := health{State: "ok", Reasons: s.Reasons, Transfers: s.Moving.Active + s.Moving.Waiting, Findings: s.AllFindings()}
 	for _, m := range s.Members {
 		if m.Status == "left" {
 			continue
@@ -93,7 +99,7 @@ func healthOf(s *admin.StatusView) health {
 		// Nothing mends the past, and who waits for ok must be able to go on.
 		h.Reasons = []string{"the newest state can be restored, but the archive has a gap: " + s.Standby.Archive.Gap}
 	case s.Healthy:
-	case slices.ContainsFunc(s.Causes, func(c admin.Cause) bool { return c.Severity == admin.Unavailable || c.Kind == "leader" }):
+	case slices.ContainsFunc(h.Findings, isCritical):
 		h.State = "critical"
 	default:
 		h.State = "warning"
@@ -104,12 +110,47 @@ func healthOf(s *admin.StatusView) health {
 	return h
 }
 
+func isCritical(f admin.Finding) bool {
+	leaderless := f.Severity == admin.Degraded && f.Kind == "leader"
+	return leaderless || f.Severity == admin.Unavailable
+}
+
+// warningsNamed is how many warnings the line of a plug-in has at most.
+const warningsNamed = 10
+
+// addWarnings makes all warnings count, as a monitor needs. Plain check passes most of them, because scripts wait for it
+// between the restarts of a deploy, which may be what ends the warning.
+func (h *health) addWarnings() {
+	var texts []string
+	for _, f := range h.Findings {
+		if f.Severity != admin.Warning {
+			continue
+		}
+		if h.State == "ok" {
+			h.State = "warning"
+		}
+		said := slices.ContainsFunc(h.Reasons, func(reason string) bool { return strings.Contains(reason, f.Text) })
+		if !said {
+			texts = append(texts, f.Text)
+		}
+	}
+	if more := len(texts) - warningsNamed; more > 0 {
+		texts = append(texts[:warningsNamed], fmt.Sprintf("and %d more: see ringcore cluster status", more))
+	}
+	h.Reasons = slices.Concat(h.Reasons, texts)
+}
+
+// pluginText replaces the characters that would end a plug-in's text. Warnings quote keys and errors, which may have any.
+func pluginText(text string) string {
+	return strings.NewReplacer("|", "/", "\n", " ", "\r", " ").Replace(text)
+}
+
 func (a *app) printHealth(h *health, format string) error {
 	reasons := cmp.Or(strings.Join(h.Reasons, "; "), fmt.Sprintf("%d of %d members are up", h.Up, h.Members))
 	if format != "nagios" {
 		return base.PrintStyled(a.Out, base.StateStyle(h.State), h.State, ": "+reasons)
 	}
 	_, err := fmt.Fprintf(a.Out, "RINGCORE %s: %s | members=%d up=%d transfers=%d hints=%d\n",
-		strings.ToUpper(h.State), reasons, h.Members, h.Up, h.Transfers, h.Hints)
+		strings.ToUpper(h.State), pluginText(reasons), h.Members, h.Up, h.Transfers, h.Hints)
 	return err
 }

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/ringcore/ringcore/admin"
@@ -27,6 +28,30 @@ func TestHealthOf(t *testing.T) {
 		}
 		if name == "hints and all" && (h.Hints != 7 || h.Members != 1 || h.Up != 1) {
 			t.Errorf("%+v", h)
+		}
+	}
+}
+
+// These statuses have no findings, like those of an older node.
+func TestOnlyThePluginCountsAllWarnings(t *testing.T) {
+	for _, c := range []struct {
+		s            admin.StatusView
+		state, words string
+	}{
+		{admin.StatusView{Warnings: []string{"a|b\nc"}}, "warning", "a/b c"},
+		{admin.StatusView{Warnings: strings.Fields("a b c d e f g h i j k l")}, "warning", "j; and 2 more"},
+		{admin.StatusView{Failing: []admin.BucketTraffic{{Service: "mail"}}}, "warning", "to service mail fail"},
+		{admin.StatusView{Standby: &admin.StandbyView{Advice: "promote it"}}, "warning", "promote it"},
+		{admin.StatusView{Outgrown: "resize it"}, "ok", ""},
+	} {
+		c.s.Healthy = true
+		h := healthOf(&c.s)
+		if h.State != "ok" {
+			t.Errorf("plain check says %+v", h)
+		}
+		h.addWarnings()
+		if line := pluginText(strings.Join(h.Reasons, "; ")); h.State != c.state || !strings.Contains(line, c.words) {
+			t.Errorf("%s: %q, want %s: %q", h.State, line, c.state, c.words)
 		}
 	}
 }

@@ -8,3 +8,10 @@ func TestBundleHasNoKeysOfWarnings(t *testing.T) {
 		t.Errorf("got %s", got)
 	}
 }
+
+func TestBundleHasNoKeysOfFindings(t *testing.T) {
+	const status = `{"warnings":["key \"ann\""],"findings":[{"text":"key \"ann\""},{"text":"\"bob\" hangs"}]}`
+	if got := string(withoutKeys([]byte(status))); got != `{"warnings":["key …"],"findings":[{"text":"key …"},{"text":"… hangs"}]}` {
+		t.Errorf("got %s", got)
+	}
+}

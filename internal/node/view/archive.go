@@ -134,10 +134,10 @@ func addArchive(s *admin.StatusView, nodes map[ring.NodeID]nodeStatus) {
 		s.Standby.Advice = advice(s.Standby)
 	}
 	if s.Archiver != nil {
-		s.Warnings = append(s.Warnings, "an archiver has failed: "+s.Archiver.Error)
+		s.Warn(warningOf("archive", wholeCluster, "an archiver has failed: "+s.Archiver.Error))
 	}
 	if s.Standby != nil && s.Standby.Archive != nil && s.Standby.Archive.Gap != "" {
-		s.Warnings = append(s.Warnings, "the archive has a gap: "+s.Standby.Archive.Gap)
+		s.Warn(warningOf("archive", wholeCluster, "the archive has a gap: "+s.Standby.Archive.Gap))
 	}
 }
 

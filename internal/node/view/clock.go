@@ -49,7 +49,7 @@ func (c *Cluster) addClock(s *admin.StatusView, nodes map[ring.NodeID]nodeStatus
 			continue
 		}
 		if r.Own.Abs() > clocksApart {
-			s.Warnings = append(s.Warnings, fmt.Sprintf("the clock of %s is %s the other members': let it keep time by NTP", c.Name(id), aheadOf(r.Own)))
+			s.Warn(warningOf("clock", c.Name(id), fmt.Sprintf("the clock of %s is %s the other members': let it keep time by NTP", c.Name(id), aheadOf(r.Own))))
 		}
 		if r.Step != 0 && (step.Step == 0 || r.StepAgo < step.StepAgo) {
 			step = *r
@@ -66,13 +66,13 @@ func (c *Cluster) addClock(s *admin.StatusView, nodes map[ring.NodeID]nodeStatus
 	case step.Step > clustertime.FarStep:
 		doubts = append(doubts, stepWarning(&step, now.Time))
 	case step.Step != 0:
-		s.Warnings = append(s.Warnings, stepWarning(&step, now.Time))
+		s.Warn(warningOf("clock", wholeCluster, stepWarning(&step, now.Time)))
 	}
 	if ahead := c.Clocks.Timeline().Needed(); ahead > clocksApart && !c.Clocks.Timeline().Enabled() {
 		doubts = append(doubts, fmt.Sprintf("records are stamped %s ahead, and their partitions' timers and expiries go by that: %s", spanText(ahead), upgradeForTime))
 	}
 	s.Clock.Doubts = slices.DeleteFunc(doubts, func(text string) bool { return text == "" })
-	s.Warnings = append(s.Warnings, s.Clock.Doubts...)
+	s.Warn(warningsOf("clock", wholeCluster, s.Clock.Doubts)...)
 }
 
 const upgradeForTime = "upgrade the members that ringcore cluster capabilities shows without " + clustertime.Capability + ", or end its --hold"

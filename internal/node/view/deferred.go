@@ -67,7 +67,7 @@ func (c *Cluster) ownDeferred() (parked map[string]int64, overdue map[string]tim
 }
 
 // parkedWarnings name the services that have parked calls.
-func parkedWarnings(nodes map[ring.NodeID]nodeStatus) (warnings []string) {
+func parkedWarnings(nodes map[ring.NodeID]nodeStatus) (warnings []admin.Finding) {
 	sums := make(map[string]int64)
 	for id := range nodes {
 		for service, n := range nodes[id].Parked {
@@ -75,7 +75,7 @@ func parkedWarnings(nodes map[ring.NodeID]nodeStatus) (warnings []string) {
 		}
 	}
 	for service, n := range sums {
-		warnings = append(warnings, fmt.Sprintf("service %s has parked calls (%d): see ringcore service parked %[1]s", service, n))
+		warnings = append(warnings, warningOf("parked", service, fmt.Sprintf("service %s has parked calls (%d): see ringcore service parked %[1]s", service, n)))
 	}
 	return warnings
 }

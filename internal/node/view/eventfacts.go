@@ -15,8 +15,8 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// finding is a new value of a subject of the event log. Without a message, only the fact is recorded.
-type finding struct {
+// observation is a new value of a subject of the event log. Without a message, only the fact is recorded.
+type observation struct {
 	subject, value string
 	event          admin.ClusterEvent
 }
@@ -24,12 +24,12 @@ type finding struct {
 // survey compares the cluster with the facts of the event log. It does no I/O.
 type survey struct {
 	facts map[string]fact
-	found []finding
+	found []observation
 }
 
 // findChanges lists what log does not say yet. up lacks the members whose liveness is uncertain, and
 // leader is empty if there is none.
-func findChanges(log eventLog, st *metadata.State, up map[ring.NodeID]bool, leader ring.NodeID) []finding {
+func findChanges(log eventLog, st *metadata.State, up map[ring.NodeID]bool, leader ring.NodeID) []observation {
 	s := survey{facts: log.Facts}
 	if st.Epoch >= log.Epoch {
 		for i := range st.Members {
@@ -88,7 +88,7 @@ func warning(kind, node, format string, args ...any) admin.ClusterEvent {
 // note reports e if subject has another value in the log.
 func (s *survey) note(subject, value string, e admin.ClusterEvent) {
 	if s.facts[subject].Value != value {
-		s.found = append(s.found, finding{subject, value, e})
+		s.found = append(s.found, observation{subject, value, e})
 	}
 }
 

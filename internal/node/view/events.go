@@ -26,7 +26,7 @@ const (
 	downTicks    = 4   // a member is unreachable for this long before that is recorded
 	standInTicks = 10  // a node waits this long for an election before it records in the leader's place
 	pullTicks    = 60  // between comparisons with a random member
-	repeatTicks  = 120 // before a node repeats a finding that another has overwritten
+	repeatTicks  = 120 // before a node repeats an observation that another has overwritten
 )
 
 // recorder writes the event log while this node is the leader. If there is no leader that keeps the
@@ -149,11 +149,11 @@ func (r *recorder) additions(leader ring.NodeID) eventLog {
 	}
 	log, _ := r.c.events.current()
 	st := r.c.Meta.State()
-	findings := slices.DeleteFunc(findChanges(log, st, up, leader), func(f finding) bool {
+	observations := slices.DeleteFunc(findChanges(log, st, up, leader), func(f observation) bool {
 		x, ok := r.said[f.subject]
 		return ok && x.value == f.value
 	})
-	return log.additions(findings, st.Epoch, r.c.Self.Name, r.c.Clocks.Now())
+	return log.additions(observations, st.Epoch, r.c.Self.Name, r.c.Clocks.Now())
 }
 
 // pullEvents merges the logs of some members into this node's. Only those that differ are sent.
@@ -220,11 +220,11 @@ func (l eventLog) merged(other eventLog) eventLog {
 	return sum
 }
 
-// additions returns what node by adds to l for these findings. Two nodes that record the same change
+// additions returns what node by adds to l for these observations. Two nodes that record the same change
 // give it the same id.
-func (l eventLog) additions(findings []finding, epoch ring.Epoch, by string, now time.Time) eventLog {
+func (l eventLog) additions(observations []observation, epoch ring.Epoch, by string, now time.Time) eventLog {
 	added := eventLog{Epoch: epoch, Facts: make(map[string]fact)}
-	for _, f := range findings {
+	for _, f := range observations {
 		now = now.Add(time.Microsecond).UTC() // keeps their order
 		previous := l.Facts[f.subject]
 		at := now

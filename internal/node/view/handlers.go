@@ -29,7 +29,7 @@ func (c *Cluster) addHandlers(s *admin.StatusView, nodes map[ring.NodeID]nodeSta
 			}
 			s.Handlers = append(s.Handlers, h)
 			if t.State != contain.Hanging {
-				s.Warnings = append(s.Warnings, h.About())
+				s.Warn(warningOf("handler", h.Node, h.About()))
 			}
 		}
 	}
@@ -42,7 +42,7 @@ func addFinishing(s *admin.StatusView, nodes map[ring.NodeID]nodeStatus) {
 		tasks := nodes[ring.NodeID(m.ID)].Tasks
 		if tasks > 0 && (m.Draining || m.Slots == 0) {
 			m.FinishingTasks = tasks
-			s.Warnings = append(s.Warnings, fmt.Sprintf("%s is finishing its tasks (%d): a leave waits for them, and a stop interrupts them", m.Name, tasks))
+			s.Warn(warningOf("tasks", m.Name, fmt.Sprintf("%s is finishing its tasks (%d): a leave waits for them, and a stop interrupts them", m.Name, tasks)))
 		}
 	}
 }

@@ -82,12 +82,12 @@ func TestChangesOfSettingsAreEvents(t *testing.T) {
 }
 
 func TestEventLogIsBounded(t *testing.T) {
-	var findings []finding
+	var observations []observation
 	for i := range admin.EventsKept + 50 {
-		findings = append(findings, finding{subject: fmt.Sprint(i), event: info("up", "", "%d", i)})
+		observations = append(observations, observation{subject: fmt.Sprint(i), event: info("up", "", "%d", i)})
 	}
 	var l eventLog
-	l = l.merged(l.additions(findings, 1, "n1", time.Now()))
+	l = l.merged(l.additions(observations, 1, "n1", time.Now()))
 	if len(l.Events) != admin.EventsKept || len(l.Facts) != admin.EventsKept || l.Events[0].Message != "50" {
 		t.Errorf("%d events from %q on, %d facts", len(l.Events), l.Events[0].Message, len(l.Facts))
 	}

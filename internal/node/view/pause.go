@@ -38,7 +38,7 @@ func (c *Cluster) addDeferred(s *admin.StatusView, nodes map[ring.NodeID]nodeSta
 		}
 		if pause := c.Pause(svc.Name, atStart); pause.Paused {
 			s.Paused = append(s.Paused, pause)
-			s.Warnings = append(s.Warnings, pause.Summary())
+			s.Warn(warningOf("paused", svc.Name, pause.Summary()))
 		} else if overdue > 0 {
 			s.Overdue = append(s.Overdue, admin.OverdueView{Service: svc.Name, Seconds: int64(overdue.Seconds())})
 		}

@@ -79,7 +79,7 @@ func (c *Cluster) askSchedules(ctx context.Context, service string, histories sc
 }
 
 // scheduleWarnings name the schedules that any node declares, and that are behind.
-func (c *Cluster) scheduleWarnings(ctx context.Context, nodes map[ring.NodeID]nodeStatus) (warnings []string) {
+func (c *Cluster) scheduleWarnings(ctx context.Context, nodes map[ring.NodeID]nodeStatus) (warnings []admin.Finding) {
 	declared := make(declaredSchedules)
 	for id := range nodes {
 		for service, histories := range nodes[id].Schedules {
@@ -90,11 +90,11 @@ func (c *Cluster) scheduleWarnings(ctx context.Context, nodes map[ring.NodeID]no
 	}
 	for _, r := range c.watchSchedules(ctx, declared) {
 		if r.err != nil {
-			warnings = append(warnings, fmt.Sprintf("service %s: its schedules could not be checked: %v", r.service, r.err))
+			warnings = append(warnings, warningOf("schedule", r.service, fmt.Sprintf("service %s: its schedules could not be checked: %v", r.service, r.err)))
 		}
 		for _, f := range r.findings {
 			if f.Warning != "" {
-				warnings = append(warnings, fmt.Sprintf("service %s: %s (%s)", r.service, f.Warning, schedulewatch.WarningKind))
+				warnings = append(warnings, warningOf("schedule", r.service, fmt.Sprintf("service %s: %s (%s)", r.service, f.Warning, schedulewatch.WarningKind)))
 			}
 		}
 	}

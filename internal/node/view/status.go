@@ -24,8 +24,9 @@ import (
 type nodeStatus struct {
 	host.Condition
 	archiveReport
-	Checks   []admin.Check `json:"checks,omitempty"` // those that fail
-	Warnings []string      `json:"warnings,omitempty"`
+	Checks   []admin.Check   `json:"checks,omitempty"`   // those that fail
+	Findings []admin.Finding `json:"findings,omitempty"` // its own warnings; absent before release 7
+	Warnings []string        `json:"warnings,omitempty"` // their texts, for older nodes
 
 	Raised  []host.Warning              `json:"raised,omitempty"`        // by vnodes
 	Buckets map[string]*statebucket.Use `json:"state_buckets,omitempty"` // by service
@@ -65,13 +66,14 @@ func (v *View) ownStatus(c *Cluster) nodeStatus {
 	s.Clock = c.ownClock()
 	s.DiskPressed = c.Vnodes.Valve().Pressed()
 	if c.TLS != nil {
-		s.Warnings = append(c.TLS().Warnings(), c.userWarnings()...)
+		s.warn("tls", c.TLS().Warnings()...)
+		s.warn("users", c.userWarnings()...)
 	}
-	s.Warnings = append(s.Warnings, c.IndexWarnings(c.Meta.State())...)
-	s.Warnings = append(s.Warnings, c.HTTP().Warnings()...)
-	s.Warnings = append(s.Warnings, c.linkWarnings()...)
+	s.warn("index", c.IndexWarnings(c.Meta.State())...)
+	s.warn("http", c.HTTP().Warnings()...)
+	s.warn("link", c.linkWarnings()...)
 	if warning := c.ForeignWarning(); warning != "" {
-		s.Warnings = append(s.Warnings, warning)
+		s.warn("foreign_cluster", warning)
 	}
 	_, checks := v.Ready()
 	for _, check := range checks {
@@ -90,6 +92,7 @@ func (v *View) Status(ctx context.Context) (admin.StatusView, error) {
 	}
 	st := c.Meta.State()
 	s := admin.StatusView{ClusterID: st.ClusterID, Epoch: uint64(st.Epoch), Partitions: st.Ring.Q(), Replicas: st.Ring.N, Node: v.name}
+	s.Findings = []admin.Finding{} // Assess completes them
 	for i := range st.Plan {
 		s.Staged = append(s.Staged, st.Plan[i].Words(c.Name))
 	}
@@ -107,13 +110,13 @@ func (v *View) Status(ctx context.Context) (admin.StatusView, error) {
 	for _, w := range waits {
 		s.Waiting = append(s.Waiting, admin.WaitView{For: c.Name(w.Node), Partitions: len(w.Partitions)})
 	}
-	s.Warnings = append(s.Warnings, serviceWarnings(nodes)...)
+	s.Warn(serviceWarnings(nodes)...)
 	s.Live = c.availability(st, waits, c.unreadable(st, nodes), c.unserved(st, nodes))
-	s.Warnings = append(s.Warnings, parkedWarnings(nodes)...)
+	s.Warn(parkedWarnings(nodes)...)
 	c.addDeferred(&s, nodes)
-	s.Warnings = append(s.Warnings, workWarnings(nodes, s.Paused)...)
-	s.Warnings = append(s.Warnings, c.scheduleWarnings(ctx, nodes)...)
-	s.Warnings = append(s.Warnings, c.tombstoneWarnings()...)
+	s.Warn(workWarnings(nodes, s.Paused)...)
+	s.Warn(c.scheduleWarnings(ctx, nodes)...)
+	s.Warn(warningsOf("tombstones", wholeCluster, c.tombstoneWarnings())...)
 	c.addNodes(&s, nodes)
 	c.addPressure(&s, nodes)
 	c.addHandlers(&s, nodes)
@@ -123,11 +126,11 @@ func (v *View) Status(ctx context.Context) (admin.StatusView, error) {
 	s.Cuts = c.oneWayLinks(nodes)
 	s.Needed = c.needed(st, nodes)
 	if st.Settled() && len(st.Ring.Assignments[0].Replicas) == 2 {
-		s.Warnings = append(s.Warnings, pairWarning)
+		s.Warn(warningOf("replicas", wholeCluster, pairWarning))
 	}
 	s.Outgrown = outgrown(st)
 	if st.ResizeCancelled != "" {
-		s.Warnings = append(s.Warnings, fmt.Sprintf("the last resize was cancelled: %s; ringcore cluster set partitions %d --commit dismisses this", st.ResizeCancelled, st.Ring.Q()))
+		s.Warn(warningOf("resize", wholeCluster, fmt.Sprintf("the last resize was cancelled: %s; ringcore cluster set partitions %d --commit dismisses this", st.ResizeCancelled, st.Ring.Q())))
 	}
 	s.Services = c.incompleteServices()
 	s.Failing = failingBuckets(nodes)
@@ -238,9 +241,7 @@ func (c *Cluster) addNodes(s *admin.StatusView, nodes map[ring.NodeID]nodeStatus
 			}
 			s.Slots = append(s.Slots, sv)
 		}
-		for _, w := range status.Warnings {
-			s.Warnings = append(s.Warnings, name+": "+w)
-		}
+		s.Warn(status.findings(name)...)
 		for _, check := range status.Checks {
 			s.Checks = append(s.Checks, admin.NodeCheck{Node: name, Check: check})
 		}

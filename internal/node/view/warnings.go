@@ -14,8 +14,8 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host"
 )
 
-// serviceWarnings has one line for each warning that the vnodes of any nodes have raised.
-func serviceWarnings(nodes map[ring.NodeID]nodeStatus) (lines []string) {
+// serviceWarnings has one finding for each warning that the vnodes of any nodes have raised.
+func serviceWarnings(nodes map[ring.NodeID]nodeStatus) (warnings []admin.Finding) {
 	type identity struct{ service, kind, subject string }
 	all := make(map[identity]*host.Warning)
 	for _, node := range slices.Sorted(maps.Keys(nodes)) {
@@ -37,9 +37,10 @@ func serviceWarnings(nodes map[ring.NodeID]nodeStatus) (lines []string) {
 		all[id] = cmp.Or(all[id], w)
 	}
 	for _, w := range all {
-		lines = append(lines, fmt.Sprintf("%s (%s: %d, last at %s)", w, w.Kind, w.Count, w.Last.UTC().Format(time.RFC3339)))
+		text := fmt.Sprintf("%s (%s: %d, last at %s)", w, w.Kind, w.Count, w.Last.UTC().Format(time.RFC3339))
+		warnings = append(warnings, warningOf(w.Kind, w.Service, text))
 	}
-	return lines
+	return warnings
 }
 
 // bucketWarnings finds the second buckets that no single node has seen beside the first.

@@ -20,7 +20,7 @@ const (
 
 // workWarnings name the runs that need an operator, the methods that keep failing or fall behind, and the backlogs that
 // fill up.
-func workWarnings(nodes map[ring.NodeID]nodeStatus, paused []admin.PauseView) (warnings []string) {
+func workWarnings(nodes map[ring.NodeID]nodeStatus, paused []admin.PauseView) (warnings []admin.Finding) {
 	methods := make(map[tally.MethodID]tally.MethodReport)
 	stuck := make(map[tally.Cause]int64)
 	backlog := make(map[string]float64)
@@ -40,22 +40,22 @@ func workWarnings(nodes map[ring.NodeID]nodeStatus, paused []admin.PauseView) (w
 	}
 	for id, m := range methods {
 		if m.Failing > 0 {
-			warnings = append(warnings, failingWarning(id, &m))
+			warnings = append(warnings, warningOf("failing", id.Service, failingWarning(id, &m)))
 		}
 		isPaused := slices.ContainsFunc(paused, func(p admin.PauseView) bool { return p.Service == id.Service })
 		if m.Growth > 0 && m.Oldest > longWait && !isPaused {
-			warnings = append(warnings, queueWarning(id, &m))
+			warnings = append(warnings, warningOf("queue", id.Service, queueWarning(id, &m)))
 		}
 	}
 	for cause, runs := range stuck {
 		if runs > 0 {
-			warnings = append(warnings, stuckWarning(cause, runs))
+			warnings = append(warnings, warningOf("runs", cause.Service, stuckWarning(cause, runs)))
 		}
 	}
 	for service, used := range backlog {
 		if used >= halfBacklog {
-			warnings = append(warnings, fmt.Sprintf("service %s: a partition's backlog of timers, messages and tasks is %.0f%% full, and new work is refused when it is full. "+
-				"See what fills it with ringcore service pending %[1]s and ringcore service parked %[1]s", service, 100*used))
+			warnings = append(warnings, warningOf("backlog", service, fmt.Sprintf("service %s: a partition's backlog of timers, messages and tasks is %.0f%% full, and new work is refused when it is full. "+
+				"See what fills it with ringcore service pending %[1]s and ringcore service parked %[1]s", service, 100*used)))
 		}
 	}
 	return warnings
