@@ -52,8 +52,8 @@ func kindOf(query bool) string {
 }
 
 // methodMetrics returns the counts and latencies of the methods that have been called.
-func (c *Cluster) methodMetrics() (all []admin.Metric) {
-	for id, counts := range readMethods(c.Router).counts {
+func methodMetrics(router *dataplane.Router) (all []admin.Metric) {
+	for id, counts := range readMethods(router).counts {
 		labels := map[string]string{"service": id.Service, "method": id.Name, "kind": id.Kind}
 		for code, n := range counts.Codes {
 			m := counter("method_calls_total", "Client calls of a service's method, by result code or the service's own error code.", float64(n))

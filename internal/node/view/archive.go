@@ -26,29 +26,33 @@ func (v *View) ArchiverFailed(why string) error {
 	if err != nil {
 		return err
 	}
-	stored := c.Archived().Stored
-	f := &c.archiver
+	c.archiver.note(why, c.Archived().Stored, c.Clocks.Now())
+	return nil
+}
+
+// note records a failure. stored is when the archive last grew: a failure after that begins a new series.
+func (f *archiverFailure) note(why string, stored, now time.Time) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	now := c.Clocks.Now()
 	if now.Sub(f.last) > failureKept || stored.After(f.last) || f.text == "" {
 		f.first = now
 	}
 	f.text = rounds.OneLine(why, 400)
 	f.last = now
-	return nil
 }
 
 // archiverFailure returns nil unless an archiver has told this node of a failure lately, and none has worked since.
 func (c *Cluster) archiverFailure() *admin.ArchiverFailure {
-	stored := c.Archived().Stored
-	f := &c.archiver
+	return c.archiver.current(c.Archived().Stored, c.Clocks.Now())
+}
+
+// current returns the series of failures, or nil if it has ended.
+func (f *archiverFailure) current(stored, now time.Time) *admin.ArchiverFailure {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if stored.After(f.last) {
 		f.text = ""
 	}
-	now := c.Clocks.Now()
 	if f.text == "" || now.Sub(f.last) > failureKept {
 		return nil
 	}
@@ -141,10 +145,10 @@ func addArchive(s *admin.StatusView, nodes map[ring.NodeID]nodeStatus) {
 	}
 }
 
-// archiveMetrics describe the archive a, which may be nil.
-func (c *Cluster) archiveMetrics(a *admin.ArchiveLag) []admin.Metric {
+// archiveMetrics describe an archiver's failure and the archive. Either may be nil.
+func archiveMetrics(failure *admin.ArchiverFailure, a *admin.ArchiveLag) []admin.Metric {
 	const expectedHelp = "1 if the cluster has an archive, or an archiver is trying to begin one."
-	if failure := c.archiverFailure(); a == nil && failure != nil {
+	if a == nil && failure != nil {
 		a = &admin.ArchiveLag{Lag: failure.Seconds, Failing: failure.Error, Unrestorable: failure.Error}
 	}
 	if a == nil {

@@ -191,10 +191,10 @@ func askEach[K any](ctx context.Context, timeout time.Duration, whom []K, ask fu
 }
 
 // unanswered names the live members that answers lacks, sorted.
-func unanswered[T any](c *Cluster, answers map[ring.NodeID]T) (names []string) {
-	for _, id := range c.others() {
-		if _, said := answers[id]; !said && c.Live.Up(id) {
-			names = append(names, c.Name(id))
+func unanswered[T any](st *metadata.State, self ring.NodeID, up func(ring.NodeID) bool, answers map[ring.NodeID]T) (names []string) {
+	for _, id := range st.Others(self) {
+		if _, said := answers[id]; !said && up(id) {
+			names = append(names, st.NameOf(id))
 		}
 	}
 	slices.Sort(names)

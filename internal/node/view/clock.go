@@ -7,7 +7,9 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/internal/platform/clustertime"
+	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -26,9 +28,9 @@ type clockReport struct {
 	Gap     time.Duration `json:"gap,omitempty"`      // as in clustertime.Timeline, within stepShown of its start
 }
 
-func (c *Cluster) ownClock() *clockReport {
-	line := c.Clocks.Timeline()
-	r := &clockReport{Own: c.Clocks.Offset()}
+func ownClock(clocks *dataplane.Clocks) *clockReport {
+	line := clocks.Timeline()
+	r := &clockReport{Own: clocks.Offset()}
 	if line.Doubted(stepShown) {
 		r.Step = line.LastStep().By
 		r.StepAgo = line.Steady()
@@ -38,13 +40,13 @@ func (c *Cluster) ownClock() *clockReport {
 }
 
 // addClock adds the cluster's time to s, and warns of what is wrong with it.
-func (c *Cluster) addClock(s *admin.StatusView, nodes map[ring.NodeID]nodeStatus) {
-	now := c.Clocks.Timeline().Read()
+func (c *census) addClock(s *admin.StatusView, clocks *dataplane.Clocks) {
+	now := clocks.Timeline().Read()
 	s.Clock = &admin.ClockView{Time: now.Time.UTC(), Lead: now.Lead().Seconds()}
 	var step clockReport
 	gaps := 0
-	for _, id := range slices.Sorted(maps.Keys(nodes)) {
-		r := nodes[id].Clock
+	for _, id := range slices.Sorted(maps.Keys(c.reports)) {
+		r := c.reports[id].Clock
 		if r == nil {
 			continue
 		}
@@ -58,17 +60,17 @@ func (c *Cluster) addClock(s *admin.StatusView, nodes map[ring.NodeID]nodeStatus
 			gaps++
 		}
 	}
-	doubts := []string{c.apartWarning(), c.importWarning(now.Time)}
+	doubts := []string{apartWarning(clocks), importWarning(c.state, now.Time)}
 	switch {
-	case gaps == len(nodes):
+	case gaps == len(c.reports):
 		doubts = append(doubts, fmt.Sprintf("the nodes have started at %s, %s after their last write. If that date is wrong, set their clocks now: "+
-			"timers fire and values expire by it", timeText(now.Time), spanText(nodes[c.Self.ID].Clock.Gap)))
+			"timers fire and values expire by it", timeText(now.Time), spanText(c.reports[c.self].Clock.Gap)))
 	case step.Step > clustertime.FarStep:
 		doubts = append(doubts, stepWarning(&step, now.Time))
 	case step.Step != 0:
 		s.Warn(warningOf("clock", wholeCluster, stepWarning(&step, now.Time)))
 	}
-	if ahead := c.Clocks.Timeline().Needed(); ahead > clocksApart && !c.Clocks.Timeline().Enabled() {
+	if ahead := clocks.Timeline().Needed(); ahead > clocksApart && !clocks.Timeline().Enabled() {
 		doubts = append(doubts, fmt.Sprintf("records are stamped %s ahead, and their partitions' timers and expiries go by that: %s", spanText(ahead), upgradeForTime))
 	}
 	s.Clock.Doubts = slices.DeleteFunc(doubts, func(text string) bool { return text == "" })
@@ -78,8 +80,8 @@ func (c *Cluster) addClock(s *admin.StatusView, nodes map[ring.NodeID]nodeStatus
 const upgradeForTime = "upgrade the members that ringcore cluster capabilities shows without " + clustertime.Capability + ", or end its --hold"
 
 // apartWarning says why the cluster's time is not that of the wall clocks; "" if it is.
-func (c *Cluster) apartWarning() string {
-	state := c.Clocks.State()
+func apartWarning(clocks *dataplane.Clocks) string {
+	state := clocks.State()
 	apart := "the members' clocks are " + aheadOf(state.Apart) + " the cluster's time, by which timers fire and values expire"
 	switch {
 	case state.Apart.Abs() <= clocksApart:
@@ -93,8 +95,7 @@ func (c *Cluster) apartWarning() string {
 }
 
 // importWarning tells of a standby whose primary has another time; "" if there is none.
-func (c *Cluster) importWarning(now time.Time) string {
-	st := c.Meta.State()
+func importWarning(st *metadata.State, now time.Time) string {
 	if st.Ring.Policy.Role != ring.Standby {
 		return ""
 	}
@@ -132,16 +133,16 @@ func aheadOf(d time.Duration) string {
 	return spanText(d) + " ahead of"
 }
 
-func (c *Cluster) clockMetrics() []admin.Metric {
-	now := c.Clocks.Timeline().Read()
-	own := c.ownClock()
+func clockMetrics(clocks *dataplane.Clocks) []admin.Metric {
+	now := clocks.Timeline().Read()
+	own := ownClock(clocks)
 	step := own.Step
 	if step == 0 {
 		step = own.Gap
 	}
 	return []admin.Metric{
 		gauge("cluster_time_seconds", "The cluster's time, by which timers fire and values expire, in seconds since 1970.", float64(now.Time.UnixMilli())/1000),
-		gauge("cluster_time_offset_seconds", "How far the cluster's time is ahead of the median of the members' wall clocks.", (-c.Clocks.State().Apart).Seconds()),
+		gauge("cluster_time_offset_seconds", "How far the cluster's time is ahead of the median of the members' wall clocks.", (-clocks.State().Apart).Seconds()),
 		gauge("cluster_time_step_seconds", "By how much the cluster's time has stepped, if it has in the last ten minutes.", step.Seconds()),
 		gauge("stamp_lead_seconds", "How far the stamps that order writes are ahead of the cluster's time.", now.Lead().Seconds()),
 	}

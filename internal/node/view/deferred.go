@@ -52,10 +52,10 @@ const overdueTime = 30 * time.Second
 
 // ownDeferred counts the parked calls in this node's share of the partitions, and says how overdue its timers are, by
 // service.
-func (c *Cluster) ownDeferred() (parked map[string]int64, overdue map[string]time.Duration) {
+func ownDeferred(vnodes *host.Manager) (parked map[string]int64, overdue map[string]time.Duration) {
 	parked = make(map[string]int64)
 	overdue = make(map[string]time.Duration)
-	for _, d := range c.Vnodes.Deferred() {
+	for _, d := range vnodes.Deferred() {
 		if d.Parked > 0 {
 			parked[d.Service] = d.Parked
 		}

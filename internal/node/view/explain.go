@@ -17,6 +17,7 @@ import (
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/services/statebucket"
+	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
@@ -55,7 +56,7 @@ func (c *Cluster) ownCopies(ask *copiesRequest) []admin.CopyView {
 		case x.Record != nil:
 			now := c.Clocks.Timeline().Read()
 			describe(&cv, x.Record, uint64(max(now.Time.UnixMilli(), 0)))
-			cv.By = c.writerOf(x.Record.Stamp)
+			cv.By = writerOf(c.Meta.State(), x.Record.Stamp)
 			cv.Written = new(now.Written(*cv.Written).Truncate(time.Millisecond).UTC())
 		}
 		views = append(views, cv)
@@ -64,10 +65,10 @@ func (c *Cluster) ownCopies(ask *copiesRequest) []admin.CopyView {
 }
 
 // writerOf returns the id of the node that has issued a stamp. One with a bucket's mark has only its first half.
-func (c *Cluster) writerOf(s vnodes.Stamp) string {
+func writerOf(st *metadata.State, s vnodes.Stamp) string {
 	id := fmt.Sprintf("%016x", s.Node)
 	_, marked := statebucket.MarkOf(s)
-	for _, m := range c.Meta.State().Members {
+	for _, m := range st.Members {
 		if marked && strings.HasPrefix(string(m.ID), id[:8]) {
 			return string(m.ID)
 		}
@@ -195,7 +196,7 @@ func (v *View) explain(ctx context.Context, c *Cluster, ask *copiesRequest, n in
 		slots = r.Replicas(p, n)
 		dropKVCopies(held, slots)
 	}
-	ev.Copies = c.copyViews(slots, held)
+	ev.Copies = copyViews(c.Meta.State(), c.Live.Up, slots, held)
 	ev.Agree, ev.Verdict = verdict(ev.Copies)
 	ev.Leader = leaderOf(ev.Copies)
 	return ev, nil
@@ -215,28 +216,28 @@ func dropKVCopies(held map[ring.NodeID][]admin.CopyView, slots []ring.Replica) {
 }
 
 // copyViews lists the copies in slot order, including unreachable ones, followed by hints.
-func (c *Cluster) copyViews(slots []ring.Replica, held map[ring.NodeID][]admin.CopyView) []admin.CopyView {
+func copyViews(st *metadata.State, up func(ring.NodeID) bool, slots []ring.Replica, held map[ring.NodeID][]admin.CopyView) []admin.CopyView {
 	all := []admin.CopyView{}
 	for i, x := range slots {
 		if slices.ContainsFunc(held[x.Node], func(cv admin.CopyView) bool { return cv.For == "" }) {
 			continue
 		}
 		why := "it did not answer"
-		if !c.Live.Up(x.Node) {
+		if !up(x.Node) {
 			why = "it cannot be reached"
 		} else if _, said := held[x.Node]; said {
 			why = "it does not run the service, or does not know yet that it has a slot"
 		}
-		all = append(all, admin.CopyView{Node: c.Name(x.Node), Slot: i, Error: why})
+		all = append(all, admin.CopyView{Node: st.NameOf(x.Node), Slot: i, Error: why})
 	}
 	for _, id := range slices.Sorted(maps.Keys(held)) {
 		for _, cv := range held[id] {
 			if cv.For != "" && !cv.Found && cv.Error == "" {
 				continue // hints of other keys
 			}
-			cv.Node = c.Name(id)
-			cv.For = c.Name(ring.NodeID(cv.For))
-			cv.By = c.Name(ring.NodeID(cv.By))
+			cv.Node = st.NameOf(id)
+			cv.For = st.NameOf(ring.NodeID(cv.For))
+			cv.By = st.NameOf(ring.NodeID(cv.By))
 			all = append(all, cv)
 		}
 	}

@@ -15,10 +15,10 @@ const handlersShown = 8
 
 // addHandlers adds the handlers that hang, are abandoned or have ended a process. Those that hang are causes; see
 // admin.StatusView.Assess.
-func (c *Cluster) addHandlers(s *admin.StatusView, nodes map[ring.NodeID]nodeStatus) {
-	for _, id := range slices.Sorted(maps.Keys(nodes)) {
+func (c *census) addHandlers(s *admin.StatusView) {
+	for _, id := range slices.Sorted(maps.Keys(c.reports)) {
 		shown := make(map[string]int) // by state, so that many of one hide no other
-		for _, t := range nodes[id].Handlers {
+		for _, t := range c.reports[id].Handlers {
 			shown[t.State]++
 			if shown[t.State] > handlersShown {
 				continue

@@ -104,14 +104,14 @@ func replaceJSON[T any](path string, lines ...T) error {
 
 // keepHistory takes a sample at each multiple of historyStep in cluster time, until ctx ends.
 func (c *Cluster) keepHistory(ctx context.Context) {
-	before := c.readCounters()
+	before := readCounters(c.Router)
 	for {
 		now := c.Clocks.Now()
 		next := now.Add(historyStep + historyStep/5).Truncate(historyStep) // cluster time slews, so a timer may fire early
 		if !system.Sleep(ctx, next.Sub(now)) {
 			return
 		}
-		after := c.readCounters()
+		after := readCounters(c.Router)
 		if err := c.history.add(c.Newest().sample(&before, &after)); err != nil {
 			c.Log.Debug("history not saved", "err", err)
 		}
@@ -126,9 +126,9 @@ type counters struct {
 	latencies [dataplane.MeterBuckets]uint64
 }
 
-func (c *Cluster) readCounters() (now counters) {
+func readCounters(router *dataplane.Router) (now counters) {
 	now.cpu, now.memory = usage()
-	for _, r := range c.Router.Requests() {
+	for _, r := range router.Requests() {
 		for i, n := range r.Buckets {
 			now.latencies[i] += n
 		}

@@ -1,9 +1,12 @@
 package view
 
-import "github.com/ringcore/ringcore/admin"
+import (
+	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/internal/httpguard"
+)
 
-func (c *Cluster) httpMetrics() (all []admin.Metric) {
-	for limit, n := range c.HTTP().Counts() {
+func httpMetrics(guard *httpguard.Guard) (all []admin.Metric) {
+	for limit, n := range guard.Counts() {
 		m := counter("http_limit_reached_total", "Times that an HTTP client was refused, delayed or disconnected at a limit.", float64(n))
 		m.Labels = map[string]string{"limit": limit}
 		all = append(all, m)

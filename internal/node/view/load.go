@@ -12,6 +12,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host"
 )
@@ -37,7 +38,7 @@ const askVnodes = "vnodes"
 // ownLoad returns this node's load; per vnode too if each is set.
 func (c *Cluster) ownLoad(each bool) nodeLoad {
 	l := nodeLoad{Load: c.Vnodes.Load()}
-	l.Commands, l.Queries = c.requests()
+	l.Commands, l.Queries = requestViews(c.Router)
 	l.CPUSeconds, l.Memory = usage()
 	if st, ok := c.Vnodes.Stats(); ok {
 		if st.Space.Known {
@@ -54,9 +55,9 @@ func (c *Cluster) ownLoad(each bool) nodeLoad {
 	return l
 }
 
-// requests sums the request statistics of all services.
-func (c *Cluster) requests() (commands, queries admin.RequestsView) {
-	for _, r := range c.Router.Requests() {
+// requestViews sums the request statistics of all services.
+func requestViews(router *dataplane.Router) (commands, queries admin.RequestsView) {
+	for _, r := range router.Requests() {
 		v := &commands
 		if r.Query {
 			v = &queries
@@ -78,7 +79,7 @@ func (c *Cluster) requests() (commands, queries admin.RequestsView) {
 func (c *Cluster) loads(ctx context.Context, body string) (loads map[ring.NodeID]nodeLoad, silent []string) {
 	loads = askOthers[nodeLoad](ctx, c, wire.OpLoad, []byte(body)...)
 	loads[c.Self.ID] = c.ownLoad(body == askVnodes)
-	return loads, unanswered(c, loads)
+	return loads, unanswered(c.Meta.State(), c.Self.ID, c.Live.Up, loads)
 }
 
 // Load returns the load of each node.
@@ -120,7 +121,7 @@ func (v *View) Vnodes(ctx context.Context, q admin.VnodesQuery) (admin.VnodesVie
 	}
 	loads, silent := c.loads(ctx, askVnodes)
 	vv := admin.VnodesView{Silent: silent}
-	names := c.namer()
+	names := namer(c.Meta.State())
 	for _, id := range slices.Sorted(maps.Keys(loads)) {
 		name := c.Name(id)
 		if q.Node != "" && q.Node != name && q.Node != string(id) {
@@ -130,7 +131,7 @@ func (v *View) Vnodes(ctx context.Context, q admin.VnodesQuery) (admin.VnodesVie
 			if q.Service != "" && q.Service != i.Service || q.Partition != nil && *q.Partition != int(i.Partition) {
 				continue
 			}
-			vv.Vnodes = append(vv.Vnodes, c.vnodeView(name, &i, names.Replace(i.Reason)))
+			vv.Vnodes = append(vv.Vnodes, vnodeView(c.Meta.State(), name, &i, names.Replace(i.Reason)))
 		}
 	}
 	slices.SortStableFunc(vv.Vnodes, func(a, b admin.VnodeView) int {
@@ -140,13 +141,13 @@ func (v *View) Vnodes(ctx context.Context, q admin.VnodesQuery) (admin.VnodesVie
 	return vv, nil
 }
 
-func (c *Cluster) vnodeView(node string, i *host.VnodeInfo, reason string) admin.VnodeView {
+func vnodeView(st *metadata.State, node string, i *host.VnodeInfo, reason string) admin.VnodeView {
 	x := admin.VnodeView{
 		Node: node, Service: i.Service, Partition: int(i.Partition), Slot: i.Slot, State: i.State, Reason: reason,
 		Queue: i.Queue, Busy: i.Busy, Requests: i.Requests, LatencyUS: i.Latency.Microseconds(), Consensus: consensusView(i.Group),
 	}
 	if i.For != "" {
-		x.For = c.Name(i.For)
+		x.For = st.NameOf(i.For)
 	}
 	if d := i.Digest; d != nil {
 		x.Records = &d.Records

@@ -19,7 +19,7 @@ func (c *Cluster) CheckLoss(ctx context.Context, st *metadata.State, changes []m
 	var forced []string
 	for i := range changes {
 		if changes[i].Kind == metadata.ChangeRemoveService {
-			return wire.Errorf(wire.DataLoss, "%s", strings.Join(c.removalLosses(c.Known(), changes, c.askSizes(ctx)), "; "))
+			return wire.Errorf(wire.DataLoss, "%s", strings.Join(removalLosses(c.Known(), changes, c.askSizes(ctx)), "; "))
 		}
 		if changes[i].Forces() {
 			forced = append(forced, changes[i].Words(c.Name))
@@ -28,7 +28,7 @@ func (c *Cluster) CheckLoss(ctx context.Context, st *metadata.State, changes []m
 	if len(forced) == 0 {
 		return nil
 	}
-	lost, _ := metadata.Losses(st, changes, metadata.Facts{Services: c.replicas(), Lacks: c.incompleteCopies(ctx)})
+	lost, _ := metadata.Losses(st, changes, metadata.Facts{Services: replicaCounts(c.Known().Services()), Lacks: c.incompleteCopies(ctx)})
 	if len(lost) == 0 {
 		return nil
 	}
@@ -67,7 +67,7 @@ const unfinishedWork = ". Any unfinished work goes with it, so keys and workflow
 	"To check, run the service again, and see ringcore service pending %[1]s and ringcore service parked %[1]s"
 
 // removalLosses describes what the removals of services among changes delete.
-func (c *Cluster) removalLosses(st *metadata.State, changes []metadata.Change, reports map[ring.NodeID]nodeSizes) (lost []string) {
+func removalLosses(st *metadata.State, changes []metadata.Change, reports map[ring.NodeID]nodeSizes) (lost []string) {
 	for _, change := range changes {
 		if change.Kind != metadata.ChangeRemoveService {
 			continue

@@ -6,14 +6,13 @@ import (
 	"slices"
 
 	"github.com/ringcore/ringcore/admin"
-	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
 // needed lists, by name, the nodes whose stop would end a majority.
-func (c *Cluster) needed(st *metadata.State, nodes map[ring.NodeID]nodeStatus) []admin.NeededView {
+func (c *census) needed() []admin.NeededView {
 	views := make(map[ring.NodeID]*admin.NeededView)
 	of := func(id ring.NodeID) *admin.NeededView {
 		if views[id] == nil {
@@ -22,16 +21,16 @@ func (c *Cluster) needed(st *metadata.State, nodes map[ring.NodeID]nodeStatus) [
 		return views[id]
 	}
 	var silent []ring.NodeID // they may have died a moment ago
-	for _, id := range c.others() {
-		if _, reported := nodes[id]; !reported {
+	for _, id := range c.state.Others(c.self) {
+		if _, reported := c.reports[id]; !reported {
 			silent = append(silent, id)
 		}
 	}
 	counted := make(map[replica]bool)
-	for _, svc := range c.Known().Services() {
-		unfit := incomplete(nodes, svc.Name)
-		for p := range ring.Partition(st.Ring.Q()) {
-			for _, id := range c.decisive(st, st.Ring.Voters(p, svc.Replicas), svc.Missing, slices.Concat(unfit[p], silent)) {
+	for _, svc := range c.services {
+		unfit := incomplete(c.reports, svc.Name)
+		for p := range ring.Partition(c.state.Ring.Q()) {
+			for _, id := range c.decisive(c.state.Ring.Voters(p, svc.Replicas), svc.Missing, slices.Concat(unfit[p], silent)) {
 				v := of(id)
 				if !slices.Contains(v.Services, svc.Name) {
 					v.Services = append(v.Services, svc.Name)
@@ -44,12 +43,12 @@ func (c *Cluster) needed(st *metadata.State, nodes map[ring.NodeID]nodeStatus) [
 		}
 	}
 	var raft []ring.NodeID
-	for _, m := range st.Members {
+	for _, m := range c.state.Members {
 		if m.Voter {
 			raft = append(raft, m.ID)
 		}
 	}
-	for _, id := range c.decisive(st, raft, nil, silent) {
+	for _, id := range c.decisive(raft, nil, silent) {
 		of(id).Voter = true
 	}
 	var all []admin.NeededView
@@ -77,13 +76,13 @@ func incomplete(nodes map[ring.NodeID]nodeStatus, service string) map[ring.Parti
 
 // decisive returns those of the voters without which their live majority would end. Those in missing do
 // not run the service, and count as down. Those in unfit lack data or are silent, and cannot stand in for another.
-func (c *Cluster) decisive(st *metadata.State, voters, missing, unfit []ring.NodeID) []ring.NodeID {
+func (c *census) decisive(voters, missing, unfit []ring.NodeID) []ring.NodeID {
 	need := ring.Majority(len(voters))
-	live := slices.DeleteFunc(voters, func(id ring.NodeID) bool { return !c.Live.Up(id) || slices.Contains(missing, id) })
+	live := slices.DeleteFunc(voters, func(id ring.NodeID) bool { return !c.up(id) || slices.Contains(missing, id) })
 	if len(live) < need {
 		return nil
 	}
-	staying := slices.DeleteFunc(slices.Clone(live), func(id ring.NodeID) bool { return st.Draining(id) || slices.Contains(unfit, id) })
+	staying := slices.DeleteFunc(slices.Clone(live), func(id ring.NodeID) bool { return c.state.Draining(id) || slices.Contains(unfit, id) })
 	return slices.DeleteFunc(live, func(id ring.NodeID) bool {
 		return len(staying) > need || len(staying) == need && !slices.Contains(staying, id)
 	})
@@ -91,18 +90,18 @@ func (c *Cluster) decisive(st *metadata.State, voters, missing, unfit []ring.Nod
 
 // unserved returns the partitions in which some service has no majority although the replica list may have one:
 // the service has fewer replicas, or its election after a forced change waits for a node that is down.
-func (c *Cluster) unserved(st *metadata.State, nodes map[ring.NodeID]nodeStatus) map[ring.Partition]bool {
+func (c *census) unserved() map[ring.Partition]bool {
 	all := make(map[ring.Partition]bool)
-	for _, status := range nodes {
+	for _, status := range c.reports {
 		for _, p := range status.Unelected {
 			all[p] = true
 		}
 	}
-	for _, n := range c.replicas() {
-		for p := range ring.Partition(st.Ring.Q()) {
-			nodes := st.Ring.Voters(p, n)
-			need := ring.Majority(len(nodes))
-			if len(slices.DeleteFunc(nodes, func(id ring.NodeID) bool { return !c.Live.Up(id) })) < need {
+	for _, n := range replicaCounts(c.services) {
+		for p := range ring.Partition(c.state.Ring.Q()) {
+			voters := c.state.Ring.Voters(p, n)
+			need := ring.Majority(len(voters))
+			if len(slices.DeleteFunc(voters, func(id ring.NodeID) bool { return !c.up(id) })) < need {
 				all[p] = true
 			}
 		}
@@ -114,8 +113,8 @@ func (c *Cluster) unserved(st *metadata.State, nodes map[ring.NodeID]nodeStatus)
 const pairWarning = "a majority of two replicas is both: stopping any node ends it, and requests fail; that is avoided with three replicas on three nodes"
 
 // oneWayLinks lists the links that either end reports as one-way.
-func (c *Cluster) oneWayLinks(nodes map[ring.NodeID]nodeStatus) (all []admin.CutView) {
-	for id, status := range nodes {
+func (c *census) oneWayLinks() (all []admin.CutView) {
+	for id, status := range c.reports {
 		for _, other := range status.OnlyFrom {
 			all = append(all, admin.CutView{From: c.Name(id), To: c.Name(other)})
 		}
@@ -130,7 +129,7 @@ func (c *Cluster) oneWayLinks(nodes map[ring.NodeID]nodeStatus) (all []admin.Cut
 // ownLeads sums up the groups that this node leads.
 func (c *Cluster) ownLeads(groups []host.GroupStatus, counts host.GroupCounts) admin.LeaderView {
 	l := admin.LeaderView{Elections: counts.Elections, HandOvers: counts.HandOvers}
-	st, replicas := c.Meta.State(), c.replicas()
+	st, replicas := c.Meta.State(), replicaCounts(c.Known().Services())
 	for _, g := range groups {
 		if !g.Leads {
 			continue

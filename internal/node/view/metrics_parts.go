@@ -74,8 +74,8 @@ func gossipMetrics(f *dataplane.GossipFigures) []admin.Metric {
 const longestProbe = 2 * time.Second
 
 // storageMetrics are the storage's gauges and counters.
-func (c *Cluster) storageMetrics() []admin.Metric {
-	st, ok := c.Vnodes.Stats()
+func storageMetrics(vnodes *host.Manager) []admin.Metric {
+	st, ok := vnodes.Stats()
 	if !ok {
 		return nil
 	}
@@ -88,7 +88,7 @@ func (c *Cluster) storageMetrics() []admin.Metric {
 		counter("disk_refused_total", "Commands, effects, chunks and sessions refused for lack of disk space.", float64(st.Refused)),
 		gauge("log_bytes", "Size of the commit log's segments.", float64(st.LogBytes)),
 		gauge("log_io_uring", "1 if the commit log is written by io_uring, 0 if by plain calls, which cost more CPU: many containers allow no other.", oneIf(st.LogByRing)),
-		gauge("log_failed", "1 if the commit log or the journal is lost.", oneIf(st.LogErr != nil || c.Vnodes.JournalErr() != nil)),
+		gauge("log_failed", "1 if the commit log or the journal is lost.", oneIf(st.LogErr != nil || vnodes.JournalErr() != nil)),
 		gauge("table_bytes", "Memory used by memtables.", float64(st.TableBytes)),
 		gauge("store_files_open", "Files of stores that are open.", float64(st.OpenFiles)),
 		counter("checkpoints_total", "Checkpoints that succeeded.", float64(st.Checkpoints)),
@@ -96,7 +96,7 @@ func (c *Cluster) storageMetrics() []admin.Metric {
 		counter("checkpoint_seconds_total", "Time spent in checkpoints.", st.CheckpointTime.Seconds()),
 		gauge("stores_failed", "Stores that take no more writes.", float64(len(st.FailedStores))),
 	}
-	all = append(all, c.pressureMetrics()...)
+	all = append(all, pressureMetrics(vnodes)...)
 	const named = 16 // limits the number of series
 	for _, f := range st.FailedStores[:min(len(st.FailedStores), named)] {
 		all = append(all, admin.Metric{

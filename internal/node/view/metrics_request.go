@@ -8,13 +8,13 @@ import (
 )
 
 // requestMetrics returns the counts and latencies of client requests, by service.
-func (c *Cluster) requestMetrics() []admin.Metric {
-	operations, bytes := c.Router.UnderWay()
+func requestMetrics(router *dataplane.Router) []admin.Metric {
+	operations, bytes := router.UnderWay()
 	all := []admin.Metric{
 		gauge("requests_active", "Commands and queries that this node coordinates now.", float64(operations)),
 		gauge("requests_active_bytes", "Bytes of the keys and bodies of active requests.", float64(bytes)),
 	}
-	for _, r := range c.Router.Requests() {
+	for _, r := range router.Requests() {
 		kind := kindOf(r.Query)
 		for code, n := range r.Codes {
 			m := counter("requests_total", "Client commands and queries answered, by result code.", float64(n))

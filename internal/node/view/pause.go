@@ -6,12 +6,14 @@ import (
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/metadata"
-	"github.com/ringcore/ringcore/metadata/ring"
 )
 
 // Pause describes the pause of a service. atStart names the members that have paused it since their start.
 func (c *Cluster) Pause(service string, atStart []string) admin.PauseView {
-	st := c.Meta.State()
+	return pauseView(c.Meta.State(), service, atStart)
+}
+
+func pauseView(st *metadata.State, service string, atStart []string) admin.PauseView {
 	since, everywhere := st.Paused()[service]
 	slices.Sort(atStart)
 	view := admin.PauseView{Service: service, Paused: everywhere || len(atStart) > 0, Since: since, AtStart: atStart}
@@ -26,17 +28,17 @@ func (c *Cluster) Pause(service string, atStart []string) admin.PauseView {
 }
 
 // addDeferred adds to s the services that are paused, and the others whose timers are overdue.
-func (c *Cluster) addDeferred(s *admin.StatusView, nodes map[ring.NodeID]nodeStatus) {
-	for _, svc := range c.Known().Services() {
+func (c *census) addDeferred(s *admin.StatusView) {
+	for _, svc := range c.services {
 		var atStart []string
 		var overdue time.Duration
-		for id := range nodes {
-			if slices.Contains(nodes[id].PausedAtStart, svc.Name) {
+		for id := range c.reports {
+			if slices.Contains(c.reports[id].PausedAtStart, svc.Name) {
 				atStart = append(atStart, c.Name(id))
 			}
-			overdue = max(overdue, nodes[id].Overdue[svc.Name])
+			overdue = max(overdue, c.reports[id].Overdue[svc.Name])
 		}
-		if pause := c.Pause(svc.Name, atStart); pause.Paused {
+		if pause := pauseView(c.state, svc.Name, atStart); pause.Paused {
 			s.Paused = append(s.Paused, pause)
 			s.Warn(warningOf("paused", svc.Name, pause.Summary()))
 		} else if overdue > 0 {

@@ -42,7 +42,7 @@ func (v *View) Plan(ctx context.Context) (admin.PlanView, error) {
 		return admin.PlanView{}, err
 	}
 	st := c.Known()
-	s := sizes{services: c.replicas(), ring: st.Ring, of: map[ring.NodeID]nodeSizes{}}
+	s := sizes{services: replicaCounts(c.Known().Services()), ring: st.Ring, of: map[ring.NodeID]nodeSizes{}}
 	if len(st.Plan) > 0 || !st.Settled() {
 		s.of = c.askSizes(ctx)
 	}
@@ -55,11 +55,11 @@ func (v *View) Plan(ctx context.Context) (admin.PlanView, error) {
 	if err != nil {
 		return admin.PlanView{}, err
 	}
-	removed := c.removalLosses(st, st.Plan, s.of)
+	removed := removalLosses(st, st.Plan, s.of)
 	o.Losses = slices.Concat(removed, o.Losses)
 	o.Warnings = slices.Concat(removed, o.Warnings)
 	o.Transfers = append(o.Transfers, s.refills(o.Ring)...)
-	pv := c.planView(o, up)
+	pv := planView(st, o, up)
 	if o.Partitions != st.Ring.Q() && len(st.Plan) > 0 {
 		pv.Resize = c.plannedResize(ctx, st, o.Partitions, s.of)
 	}
@@ -71,10 +71,10 @@ func (v *View) Plan(ctx context.Context) (admin.PlanView, error) {
 	return pv, nil
 }
 
-func (c *Cluster) planView(o *metadata.Outlook, up func(ring.NodeID) bool) admin.PlanView {
+func planView(st *metadata.State, o *metadata.Outlook, up func(ring.NodeID) bool) admin.PlanView {
 	pv := admin.PlanView{Warnings: o.Warnings, LosesData: len(o.Losses) > 0}
 	for _, x := range o.Changes {
-		pc := admin.PlanChange{Kind: string(x.Kind), Node: c.Name(x.Node), New: c.Name(x.New), Zone: x.Zone, About: x.Words(c.Name)}
+		pc := admin.PlanChange{Kind: string(x.Kind), Node: st.NameOf(x.Node), New: st.NameOf(x.New), Zone: x.Zone, About: x.Words(st.NameOf)}
 		switch x.Kind {
 		case metadata.ChangePartitions:
 			pc.Partitions = x.Number
@@ -97,7 +97,7 @@ func (c *Cluster) planView(o *metadata.Outlook, up func(ring.NodeID) bool) admin
 		})
 	}
 	for _, t := range o.Transfers {
-		pt := admin.PlannedTransfer{Kind: string(t.Kind), From: c.Name(t.From), To: c.Name(t.To), Partitions: t.Partitions}
+		pt := admin.PlannedTransfer{Kind: string(t.Kind), From: st.NameOf(t.From), To: st.NameOf(t.To), Partitions: t.Partitions}
 		if t.Size != nil {
 			pt.Records = &t.Size.Records
 			pt.Bytes = &t.Size.Bytes

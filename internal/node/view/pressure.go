@@ -11,6 +11,7 @@ import (
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/internal/pressure"
 	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/host"
 )
 
 // reportPressure tells the other members how fast this node's disk takes writes, while it limits them and once more.
@@ -36,10 +37,10 @@ func (c *Cluster) sendShare(share pressure.Rate) {
 }
 
 // addPressure marks the members whose disks limit writes as slow. That explains any other slowness that they show.
-func (c *Cluster) addPressure(s *admin.StatusView, nodes map[ring.NodeID]nodeStatus) {
+func (c *census) addPressure(s *admin.StatusView) {
 	for i := range s.Members {
 		m := &s.Members[i]
-		if !nodes[ring.NodeID(m.ID)].DiskPressed {
+		if !c.reports[ring.NodeID(m.ID)].DiskPressed {
 			continue
 		}
 		m.Slow = &admin.SlowView{
@@ -63,8 +64,8 @@ func (c *Cluster) linkWarnings() (warnings []string) {
 }
 
 // pressureMetrics describe the back-pressure of this node's disk.
-func (c *Cluster) pressureMetrics() []admin.Metric {
-	valve := c.Vnodes.Valve()
+func pressureMetrics(vnodes *host.Manager) []admin.Metric {
+	valve := vnodes.Valve()
 	return []admin.Metric{
 		gauge("disk_pressure", "1 if this node's disk has limited writes in the last 20 s, because its flushes are behind.", oneIf(valve.Pressed())),
 		counter("disk_pressure_delayed_total", "Writes that waited for the disk of this node or of another replica.", float64(valve.Delayed.Load())),

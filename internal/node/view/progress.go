@@ -46,36 +46,48 @@ type refillSpan struct{ from, until time.Time }
 // refreshSizes has the partitions measured in the background, so that a disk that hangs does not
 // block the caller. It waits briefly for the first result of each change.
 func (c *Cluster) refreshSizes(ctx context.Context, st *metadata.State) {
-	t := &c.change
-	t.mu.Lock()
-	first := t.measured == nil || t.roster < st.Roster
-	if first {
-		t.roster = st.Roster
-		t.replicas = c.replicas()
-		t.measured = make(chan struct{})
-		t.sizes = make(map[servicePartition]host.SlotSize)
-		t.refills = make(map[host.Session]refillSpan)
-	}
-	measured := t.measured
-	due := first || time.Since(t.asked) > sizesMaxAge
-	if due {
-		t.asked = time.Now()
-	}
-	deadline := t.asked.Add(c.Trips.Wait(time.Second, roundtrip.Call))
-	t.mu.Unlock()
-	if due {
+	m := c.change.nextMeasurement(st.Roster, replicaCounts(c.Known().Services()), time.Now())
+	deadline := m.asked.Add(c.Trips.Wait(time.Second, roundtrip.Call))
+	if m.due {
 		c.Spawn(func(ctx context.Context) {
-			t.setSizes(c.askSizes(ctx))
-			if first {
-				close(measured)
+			c.change.setSizes(c.askSizes(ctx))
+			if m.first {
+				close(m.measured)
 			}
 		})
 	}
 	select {
-	case <-measured:
+	case <-m.measured:
 	case <-time.After(time.Until(deadline)):
 	case <-ctx.Done():
 	}
+}
+
+// measurement tells a caller whether to measure the partitions, and what to wait for.
+type measurement struct {
+	due      bool // the caller measures
+	first    bool // for this change, so the caller then closes measured
+	asked    time.Time
+	measured chan struct{}
+}
+
+// nextMeasurement lets one caller measure when a change begins, and then one for each sizesMaxAge.
+func (t *changeTracker) nextMeasurement(roster ring.Epoch, replicas map[string]int, now time.Time) measurement {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	first := t.measured == nil || t.roster < roster
+	if first {
+		t.roster = roster
+		t.replicas = replicas
+		t.measured = make(chan struct{})
+		t.sizes = make(map[servicePartition]host.SlotSize)
+		t.refills = make(map[host.Session]refillSpan)
+	}
+	due := first || now.Sub(t.asked) > sizesMaxAge
+	if due {
+		t.asked = now
+	}
+	return measurement{due: due, first: first, asked: t.asked, measured: t.measured}
 }
 
 // setSizes keeps the size of each partition's largest replica.
@@ -229,7 +241,7 @@ func (c *Cluster) changeWaitsFor(st *metadata.State, active []host.Progress) str
 	}
 	flows := slices.ContainsFunc(active, func(p host.Progress) bool { return p.Bytes > 0 && p.Still < speedWindow })
 	if last := len(st.Ended) - 1; !flows && last >= 0 && !st.Ended[last].Committed && st.Ended[last].Epoch > st.Roster {
-		return "the retry of an aborted transfer: " + c.namer().Replace(st.Ended[last].Reason)
+		return "the retry of an aborted transfer: " + namer(c.Meta.State()).Replace(st.Ended[last].Reason)
 	}
 	return ""
 }

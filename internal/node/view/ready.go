@@ -36,7 +36,7 @@ func (v *View) Ready() (bool, []admin.Check) {
 	if c, err := v.node.Cluster(); err == nil {
 		peers, slots := c.startChecks()
 		ready = ready && peers.OK && slots.OK
-		checks = append(checks, c.storageChecks()...)
+		checks = append(checks, storageChecks(c.Vnodes)...)
 		checks = append(checks, faultCheck(c.Vnodes.Faults()))
 		checks = append(checks, peers, slots)
 		if check := c.foreignCheck(); !check.OK {
@@ -95,8 +95,8 @@ func (v *View) drainCheck() admin.Check {
 
 // storageChecks checks the disk, the commit log and the stores. A node with a full disk stays
 // ready: it serves reads, and refuses writes with an explanation.
-func (c *Cluster) storageChecks() []admin.Check {
-	st, ok := c.Vnodes.Stats()
+func storageChecks(vnodes *host.Manager) []admin.Check {
+	st, ok := vnodes.Stats()
 	if !ok {
 		return nil
 	}
@@ -105,7 +105,7 @@ func (c *Cluster) storageChecks() []admin.Check {
 	if st.LogErr != nil {
 		log.OK = false
 		log.Detail = "lost: nothing is acknowledged any more, the node stops: " + st.LogErr.Error()
-	} else if err := c.Vnodes.JournalErr(); err != nil {
+	} else if err := vnodes.JournalErr(); err != nil {
 		log.OK = false
 		log.Detail = "the journal is lost: nothing is acknowledged any more, the node stops: " + err.Error()
 	}

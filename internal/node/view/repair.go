@@ -7,6 +7,7 @@ import (
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/vnodes/host"
 )
 
@@ -21,7 +22,7 @@ func (v *View) Repairs(ctx context.Context) (admin.RepairsView, error) {
 	reports[c.Self.ID] = c.Vnodes.Repairs()
 	for _, report := range reports {
 		for _, run := range report.Runs {
-			all.Repairs = append(all.Repairs, c.repairView(&run))
+			all.Repairs = append(all.Repairs, repairView(c.Meta.State(), &run))
 		}
 		for _, x := range report.Compared {
 			cv := admin.ComparedView{Partition: int(x.Partition), Node: c.Name(x.Node), At: x.At}
@@ -40,16 +41,16 @@ func (v *View) Repairs(ctx context.Context) (admin.RepairsView, error) {
 	return all, nil
 }
 
-func (c *Cluster) repairView(run *host.RepairRun) admin.RepairView {
+func repairView(st *metadata.State, run *host.RepairRun) admin.RepairView {
 	rv := admin.RepairView{
-		ID: run.ID, Node: c.Name(run.Node), Partitions: len(run.Partitions), Done: run.Done, Failed: run.Failed, Started: run.Started,
+		ID: run.ID, Node: st.NameOf(run.Node), Partitions: len(run.Partitions), Done: run.Done, Failed: run.Failed, Started: run.Started,
 		Compared: run.Compared, Sent: run.Sent, Received: run.Received, Errors: run.Errors,
 	}
 	if !run.Ended.IsZero() {
 		rv.Ended = &run.Ended
 	}
 	for _, node := range run.Unreached {
-		rv.Unreached = append(rv.Unreached, c.Name(node))
+		rv.Unreached = append(rv.Unreached, st.NameOf(node))
 	}
 	return rv
 }

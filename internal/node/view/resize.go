@@ -71,7 +71,7 @@ func (c *Cluster) CheckResize(ctx context.Context, change metadata.Change) error
 			return wire.Errorf(wire.Refused, "%s needs intact files, and %s on %s is damaged: ringcore cluster status says what to do", action, file, c.Name(id))
 		}
 	}
-	for _, m := range c.resizeSpace(st, c.askSizes(ctx), reports) {
+	for _, m := range resizeSpace(st, c.askSizes(ctx), reports) {
 		if m.Bytes != nil && m.Room != nil && *m.Bytes >= *m.Room {
 			return wire.Errorf(wire.Refused, "%s needs %s on %s for a second copy of its records, and its disk has room for %s: make room, or add nodes first",
 				action, sizeText(*m.Bytes), m.Name, sizeText(*m.Room))
@@ -80,9 +80,9 @@ func (c *Cluster) CheckResize(ctx context.Context, change metadata.Change) error
 	return nil
 }
 
-func (c *Cluster) resizeSpace(st *metadata.State, sizes map[ring.NodeID]nodeSizes, reports map[ring.NodeID]resizeReport) (all []admin.ResizeSpace) {
+func resizeSpace(st *metadata.State, sizes map[ring.NodeID]nodeSizes, reports map[ring.NodeID]resizeReport) (all []admin.ResizeSpace) {
 	for _, id := range st.Ring.Nodes() {
-		space := admin.ResizeSpace{Name: c.Name(id), Room: reports[id].Room}
+		space := admin.ResizeSpace{Name: st.NameOf(id), Room: reports[id].Room}
 		if services, known := sizes[id]; known {
 			space.Bytes = new(int64)
 			for _, slots := range services {
@@ -107,10 +107,10 @@ const (
 func (c *Cluster) plannedResize(ctx context.Context, st *metadata.State, q int, sizes map[ring.NodeID]nodeSizes) *admin.PlannedResize {
 	most := 0
 	for _, share := range ring.Shares(st.Ring) {
-		most = max(most, share.Slots*len(c.replicas())*q/st.Ring.Q())
+		most = max(most, share.Slots*len(replicaCounts(c.Known().Services()))*q/st.Ring.Q())
 	}
 	return &admin.PlannedResize{
-		From: st.Ring.Q(), To: q, Members: c.resizeSpace(st, sizes, c.askResize(ctx)),
+		From: st.Ring.Q(), To: q, Members: resizeSpace(st, sizes, c.askResize(ctx)),
 		PauseMS: (c.Trips.Wait(pauseOfCommits, 2*roundtrip.Commit) + time.Duration(most)*pausePerSlot).Round(100 * time.Millisecond).Milliseconds(),
 	}
 }
@@ -140,7 +140,7 @@ func (c *Cluster) resizeView(ctx context.Context, st *metadata.State) *admin.Res
 			silent++
 			v.Waits = append(v.Waits, c.Name(id)+" does not answer")
 		case r.Waiting != "":
-			v.Waits = append(v.Waits, c.Name(id)+": "+c.namer().Replace(r.Waiting))
+			v.Waits = append(v.Waits, c.Name(id)+": "+namer(c.Meta.State()).Replace(r.Waiting))
 		}
 	}
 	slices.Sort(v.Waits)

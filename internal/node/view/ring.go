@@ -29,7 +29,7 @@ func (v *View) Ring(context.Context) (admin.RingView, error) {
 			rv.Owners[p] = append(rv.Owners[p], c.Name(x.Node))
 		}
 	}
-	rv.Pending = c.pendingLists(st)
+	rv.Pending = pendingLists(st)
 	return rv, nil
 }
 
@@ -85,7 +85,7 @@ func (v *View) Preflist(_ context.Context, bucket string, key []byte, n int) ([]
 }
 
 // pendingLists returns the target's replica lists that differ from the ring's, as node names.
-func (c *Cluster) pendingLists(st *metadata.State) map[int][]string {
+func pendingLists(st *metadata.State) map[int][]string {
 	if st.Target == nil {
 		return nil
 	}
@@ -95,7 +95,7 @@ func (c *Cluster) pendingLists(st *metadata.State) map[int][]string {
 			continue
 		}
 		for _, id := range target {
-			pending[p] = append(pending[p], c.Name(id))
+			pending[p] = append(pending[p], st.NameOf(id))
 		}
 	}
 	return pending

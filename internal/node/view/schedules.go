@@ -44,6 +44,11 @@ func (c *Cluster) ownSchedules() declaredSchedules {
 	return own
 }
 
+// scheduleWatcher asks services whether their schedules are behind.
+type scheduleWatcher struct {
+	query func(ctx context.Context, service string, call wire.Call) ([]byte, error)
+}
+
 // scheduleReport is one service's answer about its schedules.
 type scheduleReport struct {
 	service  string
@@ -51,26 +56,26 @@ type scheduleReport struct {
 	err      error
 }
 
-func (c *Cluster) watchSchedules(ctx context.Context, declared declaredSchedules) (reports []*scheduleReport) {
+func (w scheduleWatcher) watch(ctx context.Context, declared declaredSchedules) (reports []*scheduleReport) {
 	ctx, cancel := context.WithTimeout(ctx, scheduleTimeout)
 	defer cancel()
 	var asking sync.WaitGroup
 	for service, histories := range declared {
 		r := &scheduleReport{service: service}
 		reports = append(reports, r)
-		asking.Go(func() { r.findings, r.err = c.askSchedules(ctx, service, histories) })
+		asking.Go(func() { r.findings, r.err = w.ask(ctx, service, histories) })
 	}
 	asking.Wait()
 	return reports
 }
 
-func (c *Cluster) askSchedules(ctx context.Context, service string, histories schedulewatch.Histories) (findings []schedulewatch.Finding, _ error) {
+func (w scheduleWatcher) ask(ctx context.Context, service string, histories schedulewatch.Histories) (findings []schedulewatch.Finding, _ error) {
 	args, err := json.Marshal(histories)
 	if err != nil {
 		return nil, err
 	}
 	ctx = tracing.Suppress(ctx) // else each scrape would begin a trace
-	reply, err := c.Router.Query(ctx, service, wire.Call{Key: []byte(schedulewatch.Key), Body: header.Header{}.Call(schedulewatch.Query, args)})
+	reply, err := w.query(ctx, service, wire.Call{Key: []byte(schedulewatch.Key), Body: header.Header{}.Call(schedulewatch.Query, args)})
 	if err != nil {
 		return nil, err
 	}
@@ -78,8 +83,8 @@ func (c *Cluster) askSchedules(ctx context.Context, service string, histories sc
 	return findings, err
 }
 
-// scheduleWarnings name the schedules that any node declares, and that are behind.
-func (c *Cluster) scheduleWarnings(ctx context.Context, nodes map[ring.NodeID]nodeStatus) (warnings []admin.Finding) {
+// warnings name the schedules that any node declares, and that are behind.
+func (w scheduleWatcher) warnings(ctx context.Context, nodes map[ring.NodeID]nodeStatus) (warnings []admin.Finding) {
 	declared := make(declaredSchedules)
 	for id := range nodes {
 		for service, histories := range nodes[id].Schedules {
@@ -88,7 +93,7 @@ func (c *Cluster) scheduleWarnings(ctx context.Context, nodes map[ring.NodeID]no
 			}
 		}
 	}
-	for _, r := range c.watchSchedules(ctx, declared) {
+	for _, r := range w.watch(ctx, declared) {
 		if r.err != nil {
 			warnings = append(warnings, warningOf("schedule", r.service, fmt.Sprintf("service %s: its schedules could not be checked: %v", r.service, r.err)))
 		}
@@ -101,10 +106,10 @@ func (c *Cluster) scheduleWarnings(ctx context.Context, nodes map[ring.NodeID]no
 	return warnings
 }
 
-// scheduleMetrics also returns how many schedules of each service are behind. It leaves out those that cannot be read.
-func (c *Cluster) scheduleMetrics() (all []admin.Metric, behind map[string]float64) {
+// metrics also returns how many schedules of each service are behind. It leaves out those that cannot be read.
+func (w scheduleWatcher) metrics(own declaredSchedules) (all []admin.Metric, behind map[string]float64) {
 	behind = make(map[string]float64)
-	for _, r := range c.watchSchedules(context.Background(), c.ownSchedules()) {
+	for _, r := range w.watch(context.Background(), own) {
 		for _, f := range r.findings {
 			behind[r.service] += oneIf(f.Warning != "")
 			for _, m := range []admin.Metric{

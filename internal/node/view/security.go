@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/internal/auth"
 	"github.com/ringcore/ringcore/internal/certs"
 )
 
@@ -41,8 +42,8 @@ func (c *Cluster) userWarnings() []string {
 	return []string{"its users may be stale: it does not hear the leader, so credentials revoked since then still work there"}
 }
 
-func (c *Cluster) authMetrics() []admin.Metric {
-	unauthenticated, forbidden := c.Guard.Refused()
+func authMetrics(guard *auth.Guard) []admin.Metric {
+	unauthenticated, forbidden := guard.Refused()
 	return []admin.Metric{
 		counter("auth_forbidden_total", "Operations refused because of the user's role.", float64(forbidden)),
 		counter("auth_unauthenticated_total", "Operations refused for missing or invalid credentials.", float64(unauthenticated)),

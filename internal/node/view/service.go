@@ -73,10 +73,10 @@ func (c *Cluster) incompleteServices() (list []admin.ServiceView) {
 	return list
 }
 
-// replicas returns the replica count of each of the cluster's services; 0 follows the cluster.
-func (c *Cluster) replicas() map[string]int {
+// replicaCounts returns the replica count of each of the cluster's services; 0 follows the cluster.
+func replicaCounts(services []metadata.Service) map[string]int {
 	all := make(map[string]int)
-	for _, svc := range c.Known().Services() {
+	for _, svc := range services {
 		all[svc.Name] = svc.Replicas
 	}
 	return all

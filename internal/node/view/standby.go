@@ -113,7 +113,7 @@ func (c *Cluster) lagMetrics() (all []admin.Metric) {
 			}
 		}
 	}
-	all = c.archiveMetrics(s.Archive)
+	all = archiveMetrics(c.archiverFailure(), s.Archive)
 	if s.Role == admin.IsStandby {
 		all = append(all, gauge("standby_lag_seconds", "Age of the newest point of the archive that the standby has imported; 0 while the primary is idle.", withLacks(s.Lag, &s)))
 	}

@@ -53,8 +53,7 @@ func (c *Cluster) collection() (gc collection) {
 	return gc
 }
 
-func (c *Cluster) tombstoneWarnings() []string {
-	gc := c.collection()
+func (gc collection) warnings() []string {
 	if !gc.blocked {
 		return nil
 	}
@@ -65,8 +64,7 @@ func (c *Cluster) tombstoneWarnings() []string {
 	return []string{fmt.Sprintf("tombstones have not been collected for %v, so deleted records use disk space and slow down listings. %s", gc.lag.Round(time.Minute), advice)}
 }
 
-func (c *Cluster) tombstoneMetrics() []admin.Metric {
-	gc := c.collection()
+func (gc collection) metrics() []admin.Metric {
 	all := []admin.Metric{gauge("tombstones_lag_seconds", "Age of the oldest tombstone GC watermark.", gc.lag.Seconds())}
 	if gc.blocked {
 		m := gauge("tombstones_blocked", "1 if tombstones cannot be collected. The label names the members that are down.", 1)

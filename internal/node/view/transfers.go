@@ -33,12 +33,11 @@ func (c *Cluster) Limits() admin.LimitsView {
 }
 
 // endedTransfers are those that have ended last, the newest first.
-func (c *Cluster) endedTransfers() []admin.EndedView {
-	st := c.Meta.State()
+func endedTransfers(st *metadata.State) []admin.EndedView {
 	all := []admin.EndedView{}
 	for _, e := range slices.Backward(lastOf(st.Ended, endedShown)) {
 		v := admin.EndedView{
-			Session: e.ID, Kind: string(e.Kind), Partition: int(e.Partition), Slot: e.Slot, From: c.Name(e.From), To: c.Name(e.To),
+			Session: e.ID, Kind: string(e.Kind), Partition: int(e.Partition), Slot: e.Slot, From: st.NameOf(e.From), To: st.NameOf(e.To),
 			Outcome: "aborted", Reason: e.Reason, Records: e.Records, Bytes: e.Bytes,
 		}
 		if e.Committed {
@@ -67,7 +66,7 @@ func (c *Cluster) transfers(ctx context.Context) admin.TransfersView {
 	reports := c.Progress(ctx)
 	st := c.Meta.State() // after the reports: a transfer that ended in between counts as done
 	all := mergeProgress(st, reports)
-	tv := admin.TransfersView{Active: []admin.TransferView{}, Waiting: st.WaitingSteps(), Ended: c.endedTransfers(), Limits: c.Limits()}
+	tv := admin.TransfersView{Active: []admin.TransferView{}, Waiting: st.WaitingSteps(), Ended: endedTransfers(st), Limits: c.Limits()}
 	tv.ResizeCancelled = st.ResizeCancelled
 	if st.Resize != nil {
 		tv.Resize = c.resizeView(ctx, st)
@@ -84,7 +83,7 @@ func (c *Cluster) transfers(ctx context.Context) admin.TransfersView {
 			tv.Waiting++
 			continue
 		}
-		tv.Active = append(tv.Active, c.transferView(&all[i]))
+		tv.Active = append(tv.Active, transferView(st, &all[i]))
 	}
 	slices.SortFunc(tv.Active, func(a, b admin.TransferView) int {
 		return cmp.Or(cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Session, b.Session))
@@ -117,10 +116,10 @@ func mergeProgress(st *metadata.State, reports map[ring.NodeID][]host.Progress) 
 	return all
 }
 
-func (c *Cluster) transferView(p *host.Progress) admin.TransferView {
+func transferView(st *metadata.State, p *host.Progress) admin.TransferView {
 	s := p.Session
 	tv := admin.TransferView{
-		Session: s.ID, Kind: string(s.Kind), Service: s.Service, Partition: int(s.Partition), Slot: s.Slot, From: c.Name(s.From), To: c.Name(s.To),
+		Session: s.ID, Kind: string(s.Kind), Service: s.Service, Partition: int(s.Partition), Slot: s.Slot, From: st.NameOf(s.From), To: st.NameOf(s.To),
 		Phase: p.Phase, Records: p.Records, Bytes: p.Bytes, BytesPerS: p.Speed, StillS: int64(p.Still.Seconds()),
 	}
 	if p.Total > 0 && p.Records > 0 {

@@ -182,9 +182,9 @@ func (c *Cluster) NoMember(code wire.Code, name string) error {
 }
 
 // namer puts the names of members in place of their ids.
-func (c *Cluster) namer() *strings.Replacer {
+func namer(st *metadata.State) *strings.Replacer {
 	var pairs []string
-	for _, m := range c.Meta.State().Members {
+	for _, m := range st.Members {
 		pairs = append(pairs, string(m.ID), m.Name)
 	}
 	return strings.NewReplacer(pairs...)

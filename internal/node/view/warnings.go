@@ -69,7 +69,7 @@ func (c *Cluster) warningMetrics() []admin.Metric {
 		current[series{kind.Service, kind.Kind}] = float64(len(kind.Current))
 		total[series{kind.Service, kind.Kind}] = float64(kind.Total)
 	}
-	all, behind := c.scheduleMetrics()
+	all, behind := scheduleWatcher{c.Router.Query}.metrics(c.ownSchedules())
 	for service, n := range behind {
 		current[series{service, schedulewatch.WarningKind}] += n
 	}

@@ -1,0 +1,35 @@
+package admin
+
+import (
+	"context"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"testing"
+
+	"github.com/ringcore/ringcore/internal/auth"
+)
+
+func TestFindingsNameNoHiddenKey(t *testing.T) {
+	s := StatusView{
+		Members:  []MemberView{{Name: "n1", Up: true, Leader: true}},
+		Handlers: []HandlerView{{Node: "n1", Service: "s", Key: "ann", State: "hanging"}, {Node: "n1", Service: "s", Key: "bob", State: "crashed"}},
+	}
+	var want []Finding
+	for i, severity := range []string{Degraded, Warning} {
+		h := s.Handlers[i]
+		h.Key = ""
+		want = append(want, Finding{Kind: "handler", Severity: severity, Subject: "n1", Text: h.About()})
+	}
+	s.Warn(Finding{Kind: "handler", Severity: Warning, Subject: "n1", Text: s.Handlers[1].About()})
+	s.Assess()
+
+	guard := &auth.Guard{Log: slog.New(slog.DiscardHandler), Users: func() (auth.Users, bool) { return nil, true }}
+	ctx := context.WithValue(t.Context(), callerKey{}, &caller{session: guard.Session(auth.Credentials{Required: true})})
+	s.hideHandlerKeys(httptest.NewRequestWithContext(ctx, http.MethodGet, "/", nil))
+	s.Assess()
+	if !slices.Equal(s.Findings, want) {
+		t.Errorf("got %v", s.Findings)
+	}
+}
