@@ -3,6 +3,7 @@ package leaders
 import (
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"testing"
 
@@ -16,7 +17,7 @@ func TestLatestChoiceWinsInAnyOrder(t *testing.T) {
 		{Caps: publishing(Setting{Committed: Choice{Epoch: 3, Zones: []string{"z"}}, Staged: Choice{Epoch: 9, Cleared: true}})},
 		{Caps: publishing(Setting{Committed: Choice{Epoch: 5, Zones: []string{"a"}}, Staged: Choice{Epoch: 4}})},
 		{Caps: publishing(Setting{Committed: Choice{Epoch: 5, Zones: []string{"b=1,:"}}})},
-		{Caps: []string{entryPrefix + "{"}},
+		{Caps: []string{"note:leader-zones:{"}},
 	}
 	for range 2 {
 		if s := Read(members); !slices.Equal(s.Committed.Zones, []string{"b=1,:"}) || s.Staged.Given() {
@@ -52,6 +53,20 @@ func TestLeadersAreSpreadEvenly(t *testing.T) {
 		}
 		if counts := slices.Collect(maps.Values(leads)); len(counts) != nodes*2/3 || slices.Max(counts)-slices.Min(counts) > r.Q()/balanced {
 			t.Errorf("%d nodes lead %v", nodes, leads)
+		}
+	}
+}
+
+func TestSettingKeepsItsReleasedBytes(t *testing.T) {
+	const golden = `leader-zones:{"committed":{"epoch":7,"zones":["a","b"]},"staged":{"epoch":7,"cleared":true}}`
+	s := Setting{Committed: Choice{Epoch: 7, Zones: []string{"a", "b"}}, Staged: Choice{Epoch: 7, Cleared: true}}
+	if got := s.Notes(); !slices.Equal(got, []string{golden}) {
+		t.Errorf("wrote %q", got)
+	}
+	for claim, want := range map[string]Setting{"leader-zones=1": s, "leader-zones=0": {}, "other=1": {}} {
+		caps := []string{claim, "note:" + golden, `note:other:{"committed":{"epoch":8}}`}
+		if got := InForce([]Member{{Caps: caps}}); !reflect.DeepEqual(got, want) {
+			t.Errorf("with %s, read %+v", claim, got)
 		}
 	}
 }

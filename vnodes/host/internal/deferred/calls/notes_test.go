@@ -1,0 +1,72 @@
+package calls
+
+import (
+	"reflect"
+	"strings"
+	"testing"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/services/calltrace"
+	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
+)
+
+// These bytes are stored in released clusters, and must never change.
+const (
+	goldenParent = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
+	goldenTrace  = "\xff" + goldenParent + "01"
+	goldenChain  = "\xffchain fedcba983f                                         "
+	goldenClaim  = "\xfe00000000000000ab02"
+	goldenLast   = "\xfe#ab 12c 21 YTsgYg==;"
+	goldenState  = "\xfe#state YT0xOzI=;"
+)
+
+func taskRecord(notes string) []byte {
+	return append(wire.AppendString([]byte("\x03\x02\x01n"), notes), "body"...)
+}
+
+func TestNotesKeepTheirReleasedBytes(t *testing.T) {
+	trace := calltrace.First(wire.ParseTrace(goldenParent))
+	withState := *trace
+	withState.Parent.State = "a=1;2"
+	chain := Chain{Root: 0xfedcba98, Rank: 63}
+	claim := Claim{Token: 0xab, Interrupted: 2}
+	last := LastCommand{Number: 300, Code: wire.ServiceError, Reply: "a; b"}
+	for notes, c := range map[string]Call{
+		"":                                      {},
+		goldenTrace:                             {Trace: trace},
+		goldenChain:                             {Chain: chain},
+		goldenClaim:                             {Claim: claim},
+		goldenClaim + goldenLast:                {Claim: claim, Last: last},
+		goldenTrace + goldenState:               {Trace: &withState},
+		goldenTrace + goldenClaim + goldenState: {Trace: &withState, Claim: claim},
+
+		goldenTrace + goldenChain + goldenClaim + goldenLast + goldenState: {Trace: &withState, Chain: chain, Claim: claim, Last: last},
+	} {
+		for _, lastError := range []string{"", "down; up"} {
+			c.Lane, c.Owner, c.From = hidden.Tasks, hidden.Owner{Key: []byte("k")}, []byte("ab")
+			c.Kind, c.Tries, c.Name, c.Error, c.Body = Task, 2, "n", lastError, []byte("body")
+			want := taskRecord(notes + lastError)
+			if got := c.Value(); string(got) != string(want) {
+				t.Errorf("wrote %q, want %q", got, want)
+			}
+			got, err := Parse(c.RecordKey(), want)
+			if err != nil || !reflect.DeepEqual(got, c) || ClaimOf(want) != c.Claim {
+				t.Errorf("%q is read as %+v, want %+v: %v", want, got, c, err)
+			}
+		}
+	}
+}
+
+func TestUnusableNotesAreSkipped(t *testing.T) {
+	key := (&Call{Lane: hidden.Tasks}).RecordKey()
+	for _, notes := range []string{
+		strings.Replace(goldenTrace, "0af7", "zzzz", 1) + goldenState,
+		strings.Replace(goldenChain, "fedc", "zzzz", 1),
+		goldenLast, // without its claim
+	} {
+		c, err := Parse(key, taskRecord(notes+"down"))
+		if err != nil || string(c.Value()) != string(taskRecord("down")) {
+			t.Errorf("%q is read as %+v: %v", notes, c, err)
+		}
+	}
+}
