@@ -2,8 +2,7 @@
 //
 //	"\xff" | the header traceparent | depth, as two hexadecimal digits
 //
-// In a call's record that stands before the text of its last error, which is UTF-8 and so never begins alike. An older
-// release thus runs a traced call like any other, and only shows more text. The package does no I/O.
+// calls.Notes says where that stands in a call's record and in a delivery. The package does no I/O.
 package calltrace
 
 import (

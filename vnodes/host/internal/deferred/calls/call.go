@@ -80,10 +80,10 @@ func (c *Call) RecordKey() []byte {
 
 // Value is the value of c's record.
 //
-//	u8 kind | u8 tries | uvarint len, name | uvarint len, trace, chain, claim, last command, tracestate and error | rest: body
+//	u8 kind | u8 tries | uvarint len, name | uvarint len, Notes and error | rest: body
 func (c *Call) Value() []byte {
-	notes := c.Chain.Append(append(make([]byte, 0, 2*calltrace.Size), c.Trace.Encode()...))
-	notes = append(notes, c.Claim.encode()+c.Last.encode(c.Claim.Token)+c.Trace.EncodeState()+c.Error...)
+	notes := c.AppendNotes(make([]byte, 0, 2*calltrace.Size), recordNotes)
+	notes = append(notes, c.Error...)
 	b := append(make([]byte, 0, 8+len(c.Name)+len(notes)+len(c.Body)), byte(c.Kind), byte(min(c.Tries, math.MaxUint8)))
 	return append(wire.AppendBytes(wire.AppendString(b, c.Name), notes), c.Body...)
 }
@@ -91,23 +91,38 @@ func (c *Call) Value() []byte {
 // Parse reads the record of a call, whose memory the result shares.
 func Parse(key, value []byte) (c Call, err error) {
 	n := hidden.LaneSize(key)
-	if n == 0 || len(value) < 2 {
+	if n == 0 {
 		return c, errDamaged
 	}
-	owner, from, ok := hidden.ParseOwner(key[n+16:])
-	name, rest, ok1 := wire.CutBytes(value[2:])
-	text, rest, ok2 := wire.CutBytes(rest)
-	if !ok || !ok1 || !ok2 {
+	owner, from, ownerOK := hidden.ParseOwner(key[n+16:])
+	name, notes, body, valueOK := splitValue(value)
+	if !ownerOK || !valueOK {
 		return c, errDamaged
 	}
-	trace, chain, text := CutAncestry(text)
-	claim, text := parseClaim(text)
-	last, text := cutLastCommand(text, claim.Token)
-	text = trace.CutState(text)
-	return Call{
+	c = Call{
 		Lane: hidden.LaneOf(key), Time: binary.BigEndian.Uint64(key[n:]), ID: binary.BigEndian.Uint64(key[n+8:]), Owner: owner, From: from,
-		Kind: Kind(value[0]), Tries: int(value[1]), Name: string(name), Error: string(text), Body: rest, Trace: trace, Chain: chain, Claim: claim, Last: last,
-	}, nil
+		Kind: Kind(value[0]), Tries: int(value[1]), Name: string(name), Body: body,
+	}
+	c.Error = string(c.CutNotes(notes, recordNotes))
+	return c, nil
+}
+
+// ClaimOf returns the claim in the value of a call's record.
+func ClaimOf(value []byte) Claim {
+	_, notes, _, _ := splitValue(value) // Parse reports damage
+	var c Call
+	c.CutNotes(notes, TraceNote|ChainNote|claimNote) // the last command, which follows, can be large
+	return c.Claim
+}
+
+// splitValue returns the fields of a record's value that follow its kind and tries.
+func splitValue(value []byte) (name, notes, body []byte, ok bool) {
+	if len(value) < 2 {
+		return nil, nil, nil, false
+	}
+	name, rest, nameOK := wire.CutBytes(value[2:])
+	notes, body, notesOK := wire.CutBytes(rest)
+	return name, notes, body, nameOK && notesOK
 }
 
 // ParseCopy is Parse for a record whose memory must not be kept.

@@ -2,22 +2,14 @@ package calls
 
 import (
 	"cmp"
-	"encoding/binary"
-	"encoding/hex"
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/ringcore/ringcore/internal/services/calltrace"
 	"github.com/ringcore/ringcore/internal/services/taskcall"
 )
 
 // Chain ties a call to the caller's command that it descends from. The calls which that command makes itself have the
 // zero Chain, which is not stored.
-//
-//	"\xffchain " | root and rank, as 10 hexadecimal digits | spaces, up to calltrace.Size
-//
-// That follows the call's trace, in its record and in a delivery. It has the length of a trace, so an older release
-// skips it as one that is not valid. After a real trace, that release shows it as text.
 type Chain struct {
 	Root uint32 // tells chains apart
 	Rank uint8  // how many tasks of the chain have ended before this call, modulo ranks; higher ones go first
@@ -28,9 +20,6 @@ const (
 	ranks = 64
 	// resumedRank is that of work which a caller continues. How far it has come is unknown.
 	resumedRank = 16
-
-	chainMarker = "\xffchain "
-	chainDigits = 10
 )
 
 // KeepsChains reports whether all members read a Chain.
@@ -57,40 +46,6 @@ func (ch Chain) AfterTask() Chain { return Chain{Root: ch.Root, Rank: (ch.Rank +
 
 // Resumed returns ch as the continuation of work that has waited for a caller.
 func (ch Chain) Resumed() Chain { return Chain{Root: ch.Root, Rank: resumedRank} }
-
-// Append appends ch as it is stored and sent.
-func (ch Chain) Append(b []byte) []byte {
-	if ch == (Chain{}) {
-		return b
-	}
-	end := len(b) + calltrace.Size
-	fields := binary.BigEndian.AppendUint32(make([]byte, 0, chainDigits/2), ch.Root)
-	b = append(b, chainMarker...)
-	b = hex.AppendEncode(b, append(fields, ch.Rank))
-	for len(b) < end {
-		b = append(b, ' ')
-	}
-	return b
-}
-
-// CutAncestry reads the trace and the chain that b begins with. Either may be missing.
-func CutAncestry(b []byte) (trace *calltrace.Link, ch Chain, rest []byte) {
-	if !beginsWithChain(b) {
-		trace, b = calltrace.Parse(b)
-	}
-	if !beginsWithChain(b) {
-		return trace, Chain{}, b
-	}
-	var fields [chainDigits / 2]byte
-	if _, err := hex.Decode(fields[:], b[len(chainMarker):][:chainDigits]); err == nil {
-		ch = Chain{Root: binary.BigEndian.Uint32(fields[:]), Rank: fields[4]}
-	}
-	return trace, ch, b[calltrace.Size:]
-}
-
-func beginsWithChain(b []byte) bool {
-	return len(b) >= calltrace.Size && string(b[:len(chainMarker)]) == chainMarker
-}
 
 const (
 	// watchedFrom is the size of a partition's backlog from which it looks for large chains.

@@ -1,63 +1,19 @@
 package calls
 
-import (
-	"fmt"
-	"math"
-	"strconv"
-
-	"github.com/ringcore/ringcore/dataplane/wire"
-)
+import "math"
 
 // InterruptedText is the Error of a task whose last try was interrupted.
 const InterruptedText = "a try was interrupted, because its node stopped or was lost"
 
 // Claim is what the record of a task says about its tries. It is stored only if it is not zero, which it is for a short
 // task that meets no failure.
-//
-//	"\xfe" | token, as 16 hexadecimal digits | interrupted, as 2
-//
-// That stands before the text of the last error, which is UTF-8 and so never begins alike. An older release shows it as text.
 type Claim struct {
 	Token       uint64 // of the only try that counts; 0 if no try has claimed the task
 	Interrupted uint8  // tries
 }
 
-const (
-	claimMarker = 0xfe
-	claimSize   = 1 + 16 + 2
-)
-
 // Admits reports whether the try with that token still counts.
 func (c Claim) Admits(token uint64) bool { return c.Token == 0 || c.Token == token }
-
-func (c Claim) encode() string {
-	if c == (Claim{}) {
-		return ""
-	}
-	return string(fmt.Appendf([]byte{claimMarker}, "%016x%02x", c.Token, c.Interrupted))
-}
-
-// parseClaim reads the claim that b begins with. If there is none, it returns the zero one and b.
-func parseClaim(b []byte) (Claim, []byte) {
-	if len(b) < claimSize || b[0] != claimMarker {
-		return Claim{}, b
-	}
-	token, badToken := strconv.ParseUint(string(b[1:claimSize-2]), 16, 64)
-	count, badCount := strconv.ParseUint(string(b[claimSize-2:claimSize]), 16, 8)
-	if badToken != nil || badCount != nil {
-		return Claim{}, b
-	}
-	return Claim{Token: token, Interrupted: uint8(count)}, b[claimSize:]
-}
-
-// ClaimOf returns the claim in the value of a call's record.
-func ClaimOf(value []byte) Claim {
-	_, rest, _ := wire.CutBytes(value[min(2, len(value)):]) // Parse reports damage
-	text, _, _ := wire.CutBytes(rest)
-	_, _, text = CutAncestry(text)
-	claim, _ := parseClaim(text)
-	return claim
-}
 
 // NoteInterruption counts a try that has ended without an outcome of its own.
 func (c *Call) NoteInterruption() {

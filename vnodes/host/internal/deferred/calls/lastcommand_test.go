@@ -15,7 +15,7 @@ func TestLastCommandBelongsToOneTry(t *testing.T) {
 			t.Errorf("%+v is read as %+v: %v", last, read, err)
 		}
 
-		byRelease5 := Call{Lane: hidden.Tasks, Kind: Task, Error: last.encode(0xab) + c.Error, Claim: Claim{Token: 0xcd}}
+		byRelease5 := Call{Lane: hidden.Tasks, Kind: Task, Error: string(appendLastCommand(nil, last, 0xab)) + c.Error, Claim: Claim{Token: 0xcd}}
 		read, err = Parse(c.RecordKey(), byRelease5.Value())
 		if err != nil || read.Last.Number != 0 || read.Error != c.Error {
 			t.Errorf("under another claim, %+v is read as %+v: %v", last, read, err)

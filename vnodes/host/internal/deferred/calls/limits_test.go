@@ -78,7 +78,7 @@ func TestGrowingChainIsFoundAmongOthers(t *testing.T) {
 
 func TestChainReadsBackAndAnOlderReleaseSkipsIt(t *testing.T) {
 	chain := Chain{Root: 0xfedcba98, Rank: 63}
-	if trace, rest := calltrace.Parse(append(chain.Append(nil), "why"...)); trace != nil || string(rest) != "why" {
+	if trace, rest := calltrace.Parse(append(appendChain(nil, chain), "why"...)); trace != nil || string(rest) != "why" {
 		t.Errorf("an older release reads %v and %q", trace, rest)
 	}
 	traced := &calltrace.Link{Parent: wire.Trace{ID: [16]byte{1}, Span: [8]byte{1}, Flags: 1}}

@@ -15,7 +15,7 @@ import (
 // The body of a command with wire.CallDeliver is an operator's (package operator), a tasks.Relay, or one of
 //
 //	'D' source | messages                          each: number u64 | owner | uvarint len, command
-//	'E' source | picked u64 | u8 fence | messages  each: number u64 | owner | uvarint len, trace, chain, tracestate and from | uvarint len, command
+//	'E' source | picked u64 | u8 fence | messages  each: number u64 | owner | uvarint len, calls.Notes and from | uvarint len, command
 //
 // The reply to both is a Receipt.
 const (
@@ -69,20 +69,24 @@ func (b *Batch) Delivery(from Source) wire.Call {
 	return wire.Call{Bucket: b.Calls[0].Bucket, Key: b.Calls[0].Key, Flags: wire.CallDeliver, Body: body}
 }
 
-// appendOrigin appends the trace and the chain of a message, if they are sent, and its From, which is too short to be
-// taken for either.
+// appendOrigin appends the notes of a message, and its From.
 func (b *Batch) appendOrigin(body []byte, c *calls.Call) []byte {
-	origin := make([]byte, 0, 2*calltrace.Size+calls.SignedSize)
+	origin := c.AppendNotes(make([]byte, 0, 2*calltrace.Size+calls.SignedSize), b.notes())
+	return wire.AppendBytes(body, append(origin, c.From...))
+}
+
+// notes returns those that all members can read.
+func (b *Batch) notes() (set calls.Notes) {
 	if b.traceVersion > 0 {
-		origin = append(origin, c.Trace.Encode()...)
+		set |= calls.TraceNote
 	}
 	if b.chained {
-		origin = c.Chain.Append(origin)
+		set |= calls.ChainNote
 	}
 	if b.traceVersion >= calltrace.StateVersion {
-		origin = append(origin, c.Trace.EncodeState()...)
+		set |= calls.TraceStateNote
 	}
-	return wire.AppendBytes(body, append(origin, c.From...))
+	return set
 }
 
 // Inquiry returns a command that gets the same receipt as Delivery, and writes nothing: its only message has the number 0.
@@ -98,9 +102,9 @@ func parseMessage(b []byte, hasFrom bool) (c calls.Call, rest []byte, ok bool) {
 	c = calls.Call{Kind: calls.Message, Number: binary.BigEndian.Uint64(b)}
 	c.Owner, rest, ok = hidden.ParseOwner(b[8:])
 	if ok && hasFrom {
-		c.From, rest, ok = wire.CutBytes(rest)
-		c.Trace, c.Chain, c.From = calls.CutAncestry(c.From)
-		c.From = c.Trace.CutState(c.From)
+		var origin []byte
+		origin, rest, ok = wire.CutBytes(rest)
+		c.From = c.CutNotes(origin, calls.DeliveryNotes)
 	}
 	if ok {
 		c.Body, rest, ok = wire.CutBytes(rest)

@@ -1,0 +1,196 @@
+package calls
+
+import (
+	"bytes"
+	"encoding/base64"
+	"encoding/binary"
+	"encoding/hex"
+	"fmt"
+	"strconv"
+
+	"github.com/ringcore/ringcore/internal/services/calltrace"
+)
+
+// Notes is a set of the optional fields of a Call that share their place with another field.
+//
+// A call's record ends with its body, so no field could be added to it without breaking a rollback. Later fields
+// therefore stand before the text of the last error, and in a delivery before the sender. Each begins with a byte that
+// UTF-8 never has, and is longer than a sender. A release that does not know a note still runs the call, and at worst
+// shows the note as part of the error. In this order, each only if it is not zero, with numbers in hexadecimal:
+//
+//	trace         see package calltrace
+//	chain         "\xffchain " | root, 8 digits | rank, 2 digits | spaces, up to the size of a trace
+//	claim         "\xfe" | token, 16 digits | interrupted, 2 digits
+//	last command  "\xfe#" | token, number and code, each before a space | reply in base64 | ";"
+//	tracestate    "\xfe#state " | tracestate in base64 | ";"
+//
+// A chain looks like an invalid trace, and a tracestate like an invalid last command, because older releases skip those.
+// A last command repeats the token, because release 5 keeps it as text even when another try claims the task.
+//
+// [Call.AppendNotes] is the only writer of this form, and [Call.CutNotes] its only reader. Add no further note: a new
+// fact gets a plain field behind a capability.
+type Notes uint8
+
+// The notes.
+const (
+	TraceNote Notes = 1 << iota
+	ChainNote
+	claimNote
+	lastCommandNote
+	TraceStateNote
+
+	// DeliveryNotes are those that a delivery may have. A sender's bytes could be mistaken for a last command.
+	DeliveryNotes = TraceNote | ChainNote | TraceStateNote
+	recordNotes   = DeliveryNotes | claimNote | lastCommandNote
+)
+
+const (
+	chainMarker       = "\xffchain "
+	chainDigits       = 8 + 2
+	claimMarker       = 0xfe
+	claimSize         = 1 + 16 + 2
+	lastCommandMarker = "\xfe#"
+	traceStateMarker  = "\xfe#state "
+)
+
+func (set Notes) has(note Notes) bool { return set&note != 0 }
+
+// AppendNotes appends those of c's notes that are in the set.
+func (c *Call) AppendNotes(b []byte, set Notes) []byte {
+	if set.has(TraceNote) {
+		b = append(b, c.Trace.Encode()...)
+	}
+	if set.has(ChainNote) {
+		b = appendChain(b, c.Chain)
+	}
+	if set.has(claimNote) {
+		b = appendClaim(b, c.Claim)
+	}
+	if set.has(lastCommandNote) {
+		b = appendLastCommand(b, c.Last, c.Claim.Token)
+	}
+	if set.has(TraceStateNote) {
+		b = appendTraceState(b, c.Trace)
+	}
+	return b
+}
+
+// CutNotes reads the notes that b begins with into c, and returns what follows. It looks only for those in the set.
+func (c *Call) CutNotes(b []byte, set Notes) (rest []byte) {
+	if set.has(TraceNote) && !beginsWithChain(b) {
+		c.Trace, b = calltrace.Parse(b)
+	}
+	if set.has(ChainNote) {
+		c.Chain, b = cutChain(b)
+	}
+	if set.has(claimNote) {
+		c.Claim, b = cutClaim(b)
+	}
+	if set.has(lastCommandNote) && !beginsWithTraceState(b) {
+		c.Last, b = cutLastCommand(b, c.Claim.Token)
+	}
+	if set.has(TraceStateNote) {
+		b = cutTraceState(b, c.Trace)
+	}
+	return b
+}
+
+func appendChain(b []byte, ch Chain) []byte {
+	if ch == (Chain{}) {
+		return b
+	}
+	end := len(b) + calltrace.Size
+	fields := binary.BigEndian.AppendUint32(make([]byte, 0, chainDigits/2), ch.Root)
+	b = append(b, chainMarker...)
+	b = hex.AppendEncode(b, append(fields, ch.Rank))
+	for len(b) < end {
+		b = append(b, ' ')
+	}
+	return b
+}
+
+func beginsWithChain(b []byte) bool {
+	return len(b) >= calltrace.Size && string(b[:len(chainMarker)]) == chainMarker
+}
+
+func cutChain(b []byte) (ch Chain, rest []byte) {
+	if !beginsWithChain(b) {
+		return Chain{}, b
+	}
+	var fields [chainDigits / 2]byte
+	if _, err := hex.Decode(fields[:], b[len(chainMarker):][:chainDigits]); err == nil {
+		ch = Chain{Root: binary.BigEndian.Uint32(fields[:]), Rank: fields[4]}
+	}
+	return ch, b[calltrace.Size:]
+}
+
+func appendClaim(b []byte, c Claim) []byte {
+	if c == (Claim{}) {
+		return b
+	}
+	return fmt.Appendf(append(b, claimMarker), "%016x%02x", c.Token, c.Interrupted)
+}
+
+func cutClaim(b []byte) (_ Claim, rest []byte) {
+	if len(b) < claimSize || b[0] != claimMarker {
+		return Claim{}, b
+	}
+	token, badToken := strconv.ParseUint(string(b[1:claimSize-2]), 16, 64)
+	count, badCount := strconv.ParseUint(string(b[claimSize-2:claimSize]), 16, 8)
+	if badToken != nil || badCount != nil {
+		return Claim{}, b
+	}
+	return Claim{Token: token, Interrupted: uint8(count)}, b[claimSize:]
+}
+
+func appendLastCommand(b []byte, l LastCommand, token uint64) []byte {
+	if l.Number == 0 || token == 0 {
+		return b
+	}
+	reply := base64.StdEncoding.EncodeToString([]byte(l.Reply))
+	return fmt.Appendf(b, "%s%x %x %x %s;", lastCommandMarker, token, l.Number, uint64(l.Code), reply)
+}
+
+// cutLastCommand drops a last command that is not of the try with that token.
+func cutLastCommand(b []byte, token uint64) (_ LastCommand, rest []byte) {
+	text, found := bytes.CutPrefix(b, []byte(lastCommandMarker))
+	if !found {
+		return LastCommand{}, b
+	}
+	text, rest, _ = bytes.Cut(text, []byte(";"))
+	var l LastCommand // declared late, since Fscanf moves it to the heap
+	var owner uint64
+	_, badNumbers := fmt.Fscanf(bytes.NewReader(text), "%x %x %x", &owner, &l.Number, &l.Code)
+	reply, badReply := base64.StdEncoding.AppendDecode(nil, text[bytes.LastIndexByte(text, ' ')+1:])
+	if badNumbers != nil || badReply != nil || owner != token {
+		return LastCommand{}, rest
+	}
+	l.Reply = string(reply)
+	return l, rest
+}
+
+func appendTraceState(b []byte, trace *calltrace.Link) []byte {
+	if trace == nil || trace.Parent.State == "" {
+		return b
+	}
+	b = append(b, traceStateMarker...)
+	b = base64.StdEncoding.AppendEncode(b, []byte(trace.Parent.State))
+	return append(b, ';')
+}
+
+// beginsWithTraceState is false for the bare marker, which has the size of a sender.
+func beginsWithTraceState(b []byte) bool {
+	return len(b) > len(traceStateMarker) && bytes.HasPrefix(b, []byte(traceStateMarker))
+}
+
+// cutTraceState moves the tracestate into trace, or drops it if that is nil.
+func cutTraceState(b []byte, trace *calltrace.Link) (rest []byte) {
+	if !beginsWithTraceState(b) {
+		return b
+	}
+	text, rest, _ := bytes.Cut(b[len(traceStateMarker):], []byte(";"))
+	if state, err := base64.StdEncoding.AppendDecode(nil, text); err == nil && trace != nil {
+		trace.Parent.State = string(state)
+	}
+	return rest
+}
