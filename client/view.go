@@ -5,10 +5,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/leaders"
+	"github.com/ringcore/ringcore/internal/membercaps"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -48,9 +48,6 @@ type clusterState struct {
 // exactFormat is the metadata version that brought exact buckets and services.
 const exactFormat = 4
 
-// slowAvoided is among the caps of a member that is avoided because it is slow.
-const slowAvoided = "slow:avoided"
-
 // statusLeft is the status of a former member.
 const statusLeft = "left"
 
@@ -89,7 +86,7 @@ func newView(c *Client, s *clusterState, old *view) *view {
 		}
 		v.peers[m.ID] = p
 		v.order = append(v.order, p)
-		if m.Draining || slices.Contains(m.Caps, slowAvoided) {
+		if m.Draining || membercaps.Slow.Has(m.Caps, membercaps.Avoided) {
 			v.avoided[p] = true
 		}
 	}

@@ -106,24 +106,7 @@ func (s *Store) profile() Member {
 	if profile.Incarnation == 0 { // the caller does not track incarnations
 		profile.Incarnation = known.Incarnation
 	}
-	profile.Caps = profile.Capabilities()
-	if found := s.slowness.Load(); found != nil {
-		profile.Caps = append(profile.Caps, found.claims()...)
-	}
-	for _, death := range s.cfg.Deaths {
-		profile.Caps = append(profile.Caps, deathPrefix+death)
-	}
-	if s.cfg.Notes != nil {
-		for _, note := range s.cfg.Notes(s.State()) {
-			profile.Caps = append(profile.Caps, notePrefix+note)
-		}
-	}
-	if v := s.inventory.Load(); v != nil {
-		profile.SetInventory(*v)
-	} else if v, declared := known.Inventory(); declared { // kept until the vnodes are open
-		profile.SetInventory(v)
-	}
-	profile.setPauseOrders(s.State().pauseOrders())
+	profile.Caps = s.caps(&known)
 	return profile
 }
 

@@ -6,11 +6,10 @@ import (
 	"maps"
 	"regexp"
 	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/backup/lack"
+	"github.com/ringcore/ringcore/internal/membercaps"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -58,38 +57,16 @@ func (c *Capability) Check() error {
 func Claims(cs []Capability) []string {
 	var claims []string
 	for _, c := range cs {
-		claim := c.Name + "="
-		if c.Oldest > 0 {
-			claim += strconv.Itoa(c.Oldest) + "-"
-		}
-		claims = append(claims, claim+strconv.Itoa(c.Newest))
+		claims = append(claims, membercaps.Claim{Name: c.Name, Oldest: c.Oldest, Newest: c.Newest}.Entry())
 	}
 	slices.Sort(claims)
 	return claims
 }
 
-// parseClaim parses one of Claims. Callers ignore a claim that does not parse.
-func parseClaim(claim string) (name string, oldest, newest int, ok bool) {
-	name, versions, ok := strings.Cut(claim, "=")
-	if !ok {
-		return "", 0, 0, false
-	}
-	low, high, both := strings.Cut(versions, "-")
-	if !both {
-		low = "0"
-		high = versions
-	}
-	oldest, err1 := strconv.Atoi(low)
-	newest, err2 := strconv.Atoi(high)
-	return name, oldest, newest, err1 == nil && err2 == nil && oldest >= 0 && newest >= oldest
-}
-
 // Can is the newest version of a capability that m says it can do.
 func (m *Member) Can(name string) int {
-	for _, claim := range m.Caps {
-		if n, _, newest, ok := parseClaim(claim); ok && n == name {
-			return newest
-		}
+	if newest, claimed := membercaps.Newest(m.Caps, name); claimed {
+		return newest
 	}
 	if name == MetadataCapability {
 		return CommandVersion
@@ -100,9 +77,9 @@ func (m *Member) Can(name string) int {
 // Names returns the capabilities that m declares.
 func (m *Member) Names() []string {
 	var names []string
-	for _, claim := range m.Caps {
-		if name, _, _, ok := parseClaim(claim); ok {
-			names = append(names, name)
+	for _, entry := range m.Caps {
+		if c, ok := membercaps.ParseClaim(entry); ok {
+			names = append(names, c.Name)
 		}
 	}
 	return names
@@ -110,7 +87,7 @@ func (m *Member) Names() []string {
 
 // claiming returns m with the metadata capability added, if it declares none.
 func claiming(m Member) Member {
-	if !slices.ContainsFunc(m.Caps, func(c string) bool { return strings.HasPrefix(c, MetadataCapability+"=") }) {
+	if _, claimed := membercaps.Newest(m.Caps, MetadataCapability); !claimed {
 		m.Caps = append(Claims([]Capability{Metadata()}), m.Caps...)
 		slices.Sort(m.Caps)
 	}
@@ -190,14 +167,14 @@ func (s *State) fits(m *Member) string {
 	if can, _ := s.common(MetadataCapability, m.ID); can < 2 {
 		return ""
 	}
-	for _, claim := range m.Caps {
-		name, oldest, _, ok := parseClaim(claim)
-		if !ok || oldest == 0 {
+	for _, entry := range m.Caps {
+		c, ok := membercaps.ParseClaim(entry)
+		if !ok || c.Oldest == 0 {
 			continue
 		}
-		if can, least := s.common(name, m.ID); can < oldest {
+		if can, least := s.common(c.Name, m.ID); can < c.Oldest {
 			return fmt.Sprintf("%s (version %s) needs %s %d, and %s (version %s) can do %d: %s, or start this one with a version between",
-				m.Name, cmp.Or(m.Version, "unknown"), name, oldest, least.Name, cmp.Or(least.Version, "unknown"), can, least.remedy(name))
+				m.Name, cmp.Or(m.Version, "unknown"), c.Name, c.Oldest, least.Name, cmp.Or(least.Version, "unknown"), can, least.remedy(c.Name))
 		}
 	}
 	return ""

@@ -4,11 +4,11 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/membercaps"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -17,11 +17,8 @@ import (
 //	calls:paused:NAME:EPOCH:SINCE   EPOCH is that of the State in which it was given, SINCE in seconds since 1970
 //	calls:resumed:NAME:EPOCH:SINCE
 //
-// Every version stores such entries and older ones ignore them, so a pause does not prevent a rollback. A member can
-// only write its own entries, and loses them when it leaves or is downgraded. So each repeats the latest order for
-// every service, and that order is the one in force.
+// Each member repeats the latest order for every service: see membercaps.Orders.
 const (
-	orderPrefix  = "calls:"
 	orderPaused  = "paused"
 	orderResumed = "resumed"
 )
@@ -36,27 +33,31 @@ type pauseOrder struct {
 	since  int64
 }
 
-func isPauseOrder(claim string) bool { return strings.HasPrefix(claim, orderPrefix) }
-
-func (o pauseOrder) claim(service string) string {
+// Text implements membercaps.Order.
+func (o pauseOrder) Text(service string) string {
 	verb := orderResumed
 	if o.paused {
 		verb = orderPaused
 	}
-	return fmt.Sprintf("%s%s:%s:%d:%d", orderPrefix, verb, service, o.epoch, o.since)
+	return fmt.Sprintf("%s:%s:%d:%d", verb, service, o.epoch, o.since)
 }
 
-func parsePauseOrder(claim string) (service string, o pauseOrder, ok bool) {
-	if !isPauseOrder(claim) {
-		return "", o, false
-	}
-	fields := strings.Split(claim[len(orderPrefix):], ":")
+func parsePauseOrder(text string) (service string, o pauseOrder, ok bool) {
+	fields := strings.Split(text, ":")
 	if len(fields) != 4 || fields[0] != orderPaused && fields[0] != orderResumed {
 		return "", o, false
 	}
 	epoch, badEpoch := strconv.ParseUint(fields[2], 10, 64)
 	since, badSince := strconv.ParseInt(fields[3], 10, 64)
 	return fields[1], pauseOrder{fields[0] == orderPaused, ring.Epoch(epoch), since}, badEpoch == nil && badSince == nil
+}
+
+// Later implements membercaps.Order.
+func (o pauseOrder) Later(other pauseOrder) pauseOrder {
+	if other.overrides(o) {
+		return other
+	}
+	return o
 }
 
 // overrides reports whether o is the later order. Of two that were given at once, a pause wins.
@@ -71,28 +72,15 @@ func (o pauseOrder) overrides(other pauseOrder) bool {
 }
 
 // pauseOrders returns the orders in force, by service. Those for a service end with its removal.
-func (s *State) pauseOrders() map[string]pauseOrder {
-	orders := make(map[string]pauseOrder)
+func (s *State) pauseOrders() membercaps.Orders[pauseOrder] {
+	orders := make(membercaps.Orders[pauseOrder])
 	for i := range s.Members {
-		if s.Members[i].Gone() {
-			continue
-		}
-		for _, claim := range s.Members[i].Caps {
-			service, o, ok := parsePauseOrder(claim)
-			if ok && o.epoch >= s.Removed[service] && o.overrides(orders[service]) {
-				orders[service] = o
-			}
+		if m := &s.Members[i]; !m.Gone() {
+			orders.Read(m.Caps, membercaps.Pause, parsePauseOrder)
 		}
 	}
+	maps.DeleteFunc(orders, func(service string, o pauseOrder) bool { return o.epoch < s.Removed[service] })
 	return orders
-}
-
-// setPauseOrders replaces the orders that m repeats.
-func (m *Member) setPauseOrders(orders map[string]pauseOrder) {
-	m.Caps = slices.DeleteFunc(slices.Clone(m.Caps), isPauseOrder)
-	for _, service := range slices.Sorted(maps.Keys(orders)) {
-		m.Caps = append(m.Caps, orders[service].claim(service))
-	}
 }
 
 // Paused returns the services whose deferred calls an operator has paused, and since when.
@@ -124,7 +112,7 @@ func (s *Store) SetPaused(ctx context.Context, service string, paused bool, now 
 		}
 		orders[service] = order
 		profile := s.profile()
-		profile.setPauseOrders(orders)
+		profile.Caps = membercaps.Pause.Replace(profile.Caps, orders.Texts())
 		if err := s.Propose(ctx, Address(profile)); err != nil {
 			return err
 		}

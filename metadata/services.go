@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/ringcore/ringcore/internal/membercaps"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -16,9 +17,6 @@ import (
 //	services:EPOCH       the member declares its services, and has applied the removals up to EPOCH
 //	services:run:NAME:N  it runs the service, which asks for N replicas
 //	services:idle:NAME:N it ran the service earlier, and may hold its data
-//
-// Every version stores such entries and older ones ignore them, so they do not prevent a rollback.
-const inventoryPrefix = "services:"
 
 // Inventory is what a member declares about its services. The maps hold replica counts by name; 0 follows
 // the cluster.
@@ -28,34 +26,26 @@ type Inventory struct {
 	Removed ring.Epoch     // it has deleted the data of the services that were removed up to this epoch
 }
 
-func isInventory(claim string) bool { return strings.HasPrefix(claim, inventoryPrefix) }
-
-// Capabilities returns m's Caps without its Inventory, Slowness and Deaths, and the pauses that it repeats.
-func (m *Member) Capabilities() []string {
-	return slices.DeleteFunc(slices.Clone(m.Caps), func(claim string) bool {
-		return isInventory(claim) || isSlowness(claim) || isDeath(claim) || isPauseOrder(claim) || isNote(claim)
-	})
-}
-
 // SetInventory replaces m's Inventory.
-func (m *Member) SetInventory(v Inventory) {
-	caps := append(slices.DeleteFunc(slices.Clone(m.Caps), isInventory), fmt.Sprintf("%s%d", inventoryPrefix, v.Removed))
+func (m *Member) SetInventory(v Inventory) { m.Caps = withInventory(m.Caps, v) }
+
+// withInventory returns a sorted copy of caps that declares v.
+func withInventory(caps []string, v Inventory) []string {
+	texts := []string{strconv.FormatUint(uint64(v.Removed), 10)}
 	for kind, services := range map[string]map[string]int{"run": v.Running, "idle": v.Idle} {
 		for name, n := range services {
-			caps = append(caps, fmt.Sprintf("%s%s:%s:%d", inventoryPrefix, kind, name, n))
+			texts = append(texts, fmt.Sprintf("%s:%s:%d", kind, name, n))
 		}
 	}
+	caps = membercaps.Services.Replace(caps, texts)
 	slices.Sort(caps)
-	m.Caps = caps
+	return caps
 }
 
 // Inventory returns what m has declared. Members of older versions declare nothing.
 func (m *Member) Inventory() (v Inventory, declared bool) {
-	for _, claim := range m.Caps {
-		if !isInventory(claim) {
-			continue
-		}
-		fields := strings.Split(claim, ":")[1:]
+	for text := range membercaps.Services.Read(m.Caps) {
+		fields := strings.Split(text, ":")
 		n, err := strconv.ParseUint(fields[len(fields)-1], 10, 64)
 		switch {
 		case err != nil:

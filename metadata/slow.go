@@ -3,21 +3,17 @@ package metadata
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/membercaps"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// A member that is slow says so in Member.Caps, which every version stores and older ones ignore:
+// A member that is slow says so in Member.Caps:
 //
 //	slow:CAUSE:OWN:PEERS  its figure and that of its peers, in microseconds
 //	slow:avoided          others lead and coordinate in its place
-const (
-	slowPrefix  = "slow:"
-	slowAvoided = slowPrefix + "avoided" // the Go client looks for it too
-)
 
 // Slowness is what a member has found by comparing itself with its peers. The zero value is a member that is not slow.
 type Slowness struct {
@@ -26,28 +22,23 @@ type Slowness struct {
 	Avoided    bool
 }
 
-func isSlowness(claim string) bool { return strings.HasPrefix(claim, slowPrefix) }
-
 // claims returns s as entries of Member.Caps.
 func (s Slowness) claims() (claims []string) {
 	if s.Cause != "" {
-		claims = append(claims, fmt.Sprintf("%s%s:%d:%d", slowPrefix, s.Cause, s.Own.Microseconds(), s.Peers.Microseconds()))
+		claims = membercaps.Slow.Append(claims, fmt.Sprintf("%s:%d:%d", s.Cause, s.Own.Microseconds(), s.Peers.Microseconds()))
 	}
 	if s.Avoided {
-		claims = append(claims, slowAvoided)
+		claims = membercaps.Slow.Append(claims, membercaps.Avoided)
 	}
 	return claims
 }
 
 // Slowness returns what m has announced since its last start.
 func (m *Member) Slowness() (s Slowness) {
-	for _, claim := range m.Caps {
-		if !isSlowness(claim) {
-			continue
-		}
+	for text := range membercaps.Slow.Read(m.Caps) {
 		var own, peers time.Duration
-		cause, figures, _ := strings.Cut(claim[len(slowPrefix):], ":")
-		if claim == slowAvoided {
+		cause, figures, _ := strings.Cut(text, ":")
+		if text == membercaps.Avoided {
 			s.Avoided = true
 		} else if _, err := fmt.Sscanf(figures, "%d:%d", &own, &peers); err == nil {
 			s.Cause = cause
@@ -59,7 +50,7 @@ func (m *Member) Slowness() (s Slowness) {
 }
 
 // Avoided reports whether others lead and coordinate in m's place where they can: it drains, or is slow.
-func (m *Member) Avoided() bool { return m.Draining || slices.Contains(m.Caps, slowAvoided) }
+func (m *Member) Avoided() bool { return m.Draining || membercaps.Slow.Has(m.Caps, membercaps.Avoided) }
 
 // mayAvoid reports whether a slow member is to be avoided. At most about a third of the members are, those that drain
 // included, so that the others can bear their load. If two have taken the last place at once, the higher id gives way.

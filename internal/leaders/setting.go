@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ringcore/ringcore/internal/membercaps"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -13,14 +14,10 @@ import (
 // are in force only while all members have it.
 const Capability = "leader-zones"
 
-// The setting is stored in the members' notes, which every release keeps and older ones ignore. So it never prevents a
-// rollback. Each member repeats the latest choices, which thus outlast their author:
+// subject begins the setting among the members' notes. Each member repeats the latest choices: see membercaps.Orders.
 //
 //	note:leader-zones:{"committed":{"epoch":7,"zones":["a","b"]},"staged":{"epoch":7,"cleared":true}}
-const (
-	notePrefix  = "leader-zones:"
-	entryPrefix = "note:" + notePrefix
-)
+const subject = "leader-zones"
 
 // Member is a member that has not left.
 type Member struct {
@@ -32,10 +29,8 @@ type Member struct {
 
 // Obeys reports whether m has the Capability.
 func (m Member) Obeys() bool {
-	return slices.ContainsFunc(m.Caps, func(entry string) bool {
-		version, found := strings.CutPrefix(entry, Capability+"=")
-		return found && version != "0"
-	})
+	version, _ := membercaps.Newest(m.Caps, Capability)
+	return version > 0
 }
 
 // Choice is a list of zones that an operator has given.
@@ -64,20 +59,12 @@ type Setting struct {
 }
 
 // Read returns the latest choices that any member has published.
-func Read(members []Member) (s Setting) {
+func Read(members []Member) Setting {
+	orders := make(membercaps.Orders[Setting])
 	for _, m := range members {
-		for _, entry := range m.Caps {
-			text, found := strings.CutPrefix(entry, entryPrefix)
-			if !found {
-				continue
-			}
-			var published Setting
-			if err := json.Unmarshal([]byte(text), &published); err == nil {
-				s = s.Merge(published)
-			}
-		}
+		orders.Read(m.Caps, membercaps.Note, parseSetting)
 	}
-	return s
+	return orders[subject]
 }
 
 // InForce is Read if all members that can lead obey the setting, and else the zero Setting.
@@ -88,8 +75,8 @@ func InForce(members []Member) Setting {
 	return Read(members)
 }
 
-// Merge returns the later of each choice.
-func (s Setting) Merge(other Setting) Setting {
+// Later returns the later of each choice.
+func (s Setting) Later(other Setting) Setting {
 	return Setting{Committed: s.Committed.later(other.Committed), Staged: s.Staged.later(other.Staged)}
 }
 
@@ -98,6 +85,21 @@ func (s Setting) Notes() []string {
 	if s.Committed.Epoch == 0 && s.Staged.Epoch == 0 {
 		return nil
 	}
-	text, _ := json.Marshal(s) // strings and numbers never fail
-	return []string{notePrefix + string(text)}
+	return []string{s.Text(subject)}
+}
+
+// Text implements membercaps.Order.
+func (s Setting) Text(subject string) string {
+	encoded, _ := json.Marshal(s) // strings and numbers never fail
+	return subject + ":" + string(encoded)
+}
+
+func parseSetting(text string) (string, Setting, bool) {
+	encoded, found := strings.CutPrefix(text, subject+":")
+	if !found {
+		return "", Setting{}, false
+	}
+	var s Setting
+	err := json.Unmarshal([]byte(encoded), &s)
+	return subject, s, err == nil
 }

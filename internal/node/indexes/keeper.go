@@ -61,7 +61,7 @@ func (k *Keeper) Notes(st *metadata.State) (notes []string) {
 	defer k.mu.Unlock()
 	known, _ := st.Member(k.self)
 	for _, id := range k.All {
-		m := latestMark(st, id.Capability()).later(k.filled[id])
+		m := latestMark(st, id.Capability()).Later(k.filled[id])
 		// The others may have been down while this node ran another release.
 		upgraded := known.Can(id.Capability()) == 0 || schema.CapabilityOf(&known, id.Service) != k.versions[id.Service]
 		lapsed := m.complete && !maintained(st, id)
@@ -70,10 +70,10 @@ func (k *Keeper) Notes(st *metadata.State) (notes []string) {
 			m = mark{epoch: st.Epoch}
 		}
 		if m != (mark{}) {
-			notes = append(notes, m.note(id.Capability()))
+			notes = append(notes, m.Text(id.Capability()))
 		}
 		if m := k.entriesMark(st, id); m != (mark{}) {
-			notes = append(notes, m.note(entriesOf(id)))
+			notes = append(notes, m.Text(entriesOf(id)))
 		}
 	}
 	return notes
@@ -111,6 +111,6 @@ func (k *Keeper) noteFilled(id index.ID, st *metadata.State) {
 	k.filled[id] = mark{complete: true, epoch: st.Epoch}
 	if Repair(st, id) != 0 { // this mark overrides only that damage
 		repaired := mark{complete: true, epoch: latestMark(st, entriesOf(id)).epoch + 1}
-		k.entries[id] = k.entries[id].later(repaired)
+		k.entries[id] = k.entries[id].Later(repaired)
 	}
 }

@@ -5,58 +5,52 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/ringcore/ringcore/internal/membercaps"
 	"github.com/ringcore/ringcore/internal/services/index"
 	"github.com/ringcore/ringcore/internal/services/schema"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// mark says whether an index was complete in an epoch of the metadata. The latest mark of any member counts.
+// mark says whether an index was complete in an epoch of the metadata. It is a membercaps.Order.
 type mark struct {
 	complete bool
 	epoch    ring.Epoch
 }
 
-// later returns the mark that counts. Of two in the same epoch, that is the incomplete one.
-func (m mark) later(other mark) mark {
+// Later returns the mark that counts. Of two in the same epoch, that is the incomplete one.
+func (m mark) Later(other mark) mark {
 	if m.epoch > other.epoch || m.epoch == other.epoch && !m.complete {
 		return m
 	}
 	return other
 }
 
-// note returns m as a member publishes it, about a subject: an index's capability, or entriesOf it.
+// Text returns m as a member publishes it, about a subject: an index's capability, or entriesOf it.
 //
 //	SUBJECT:complete:EPOCH
 //	SUBJECT:incomplete:EPOCH
-func (m mark) note(subject string) string {
+func (m mark) Text(subject string) string {
 	if m.complete {
 		return fmt.Sprintf("%s:complete:%d", subject, m.epoch)
 	}
 	return fmt.Sprintf("%s:incomplete:%d", subject, m.epoch)
 }
 
-// parseMark is the inverse of note. It returns the zero mark for any other text.
-func parseMark(subject, note string) mark {
-	rest, ok := strings.CutPrefix(note, subject+":")
-	word, number, _ := strings.Cut(rest, ":")
-	epoch, err := strconv.ParseUint(number, 10, 64)
-	if !ok || err != nil {
-		return mark{}
+func latestMark(st *metadata.State, subject string) mark {
+	parse := func(text string) (string, mark, bool) {
+		rest, found := strings.CutPrefix(text, subject+":")
+		word, number, _ := strings.Cut(rest, ":")
+		epoch, err := strconv.ParseUint(number, 10, 64)
+		return subject, mark{complete: word == "complete", epoch: ring.Epoch(epoch)}, found && err == nil
 	}
-	return mark{complete: word == "complete", epoch: ring.Epoch(epoch)}
-}
-
-func latestMark(st *metadata.State, subject string) (latest mark) {
+	marks := make(membercaps.Orders[mark])
 	for i := range st.Members {
-		if st.Members[i].Gone() {
-			continue
-		}
-		for _, note := range st.Members[i].Notes() {
-			latest = latest.later(parseMark(subject, note))
+		if m := &st.Members[i]; !m.Gone() {
+			marks.Read(m.Caps, membercaps.Note, parse)
 		}
 	}
-	return latest
+	return marks[subject]
 }
 
 // maintained reports whether every write of a state updates the index. That of an older release does not, and a restore

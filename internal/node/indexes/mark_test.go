@@ -13,7 +13,7 @@ func TestMarksKeepTheirReleasedBytes(t *testing.T) {
 		{Caps: []string{"note:a:incomplete:8"}, Status: metadata.StatusLeft},
 	}}
 	for subject, want := range map[string]string{"a": "a:complete:7", "b": "b:incomplete:5", "c": "c:incomplete:0"} {
-		if got := latestMark(st, subject).note(subject); got != want {
+		if got := latestMark(st, subject).Text(subject); got != want {
 			t.Errorf("the latest mark is %q, want %q", got, want)
 		}
 	}

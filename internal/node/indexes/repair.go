@@ -33,7 +33,7 @@ func Repair(st *metadata.State, id index.ID) int {
 
 // entriesMark is the latest mark about entriesOf an index. mu is held.
 func (k *Keeper) entriesMark(st *metadata.State, id index.ID) mark {
-	return latestMark(st, entriesOf(id)).later(k.entries[id])
+	return latestMark(st, entriesOf(id)).Later(k.entries[id])
 }
 
 // NoteDamage has the indexes of a service repaired, or all if service is empty. It reports whether there are any, and
@@ -112,7 +112,7 @@ func (f *filler) repair(ctx context.Context, st *metadata.State) error {
 // absentMembers returns those that do not repeat a mark of damage, and whose posts would thus not confirm their entries.
 // It fails if one is up.
 func (f *filler) absentMembers(damage mark) (absent []ring.NodeID, _ error) {
-	note := damage.note(entriesOf(f.id))
+	note := damage.Text(entriesOf(f.id))
 	for _, m := range f.c.Meta.State().Members {
 		if !m.Gone() && !slices.Contains(m.Notes(), note) {
 			absent = append(absent, m.ID)

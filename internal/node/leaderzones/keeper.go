@@ -60,7 +60,7 @@ func (k *Keeper) Order(st *metadata.State) *leaders.Order {
 func (k *Keeper) Notes(st *metadata.State) []string {
 	s := Read(st)
 	if proposed := k.proposed.Load(); proposed != nil {
-		s = s.Merge(*proposed)
+		s = s.Later(*proposed)
 	}
 	return s.Notes()
 }
