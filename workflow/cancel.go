@@ -25,7 +25,7 @@ func (s *service) onCancel(tx *ringcore.Tx, _ none) (none, error) {
 	if err := t.refuseCancel(); err != nil {
 		return none{}, err
 	}
-	t.requestCancel()
+	t.Header.RequestCancel(t.Tx)
 	return none{}, t.advance()
 }
 
@@ -34,7 +34,7 @@ func (t *turn) withdraw() error {
 	if t.Header.State == record.Completed || t.Header.Withdrawn {
 		return nil
 	}
-	t.Header.Withdrawn = true
+	t.Header.Withdraw()
 	t.retrier().warnFormerParents()
 	return t.Store.Save()
 }
@@ -55,17 +55,6 @@ func (t *turn) refuseCancel() error {
 	return typed.Permanent(ringcore.Errorf(ringcore.CodeConflict, "the run %q takes no cancel: %s", t.Tx.Key(), why))
 }
 
-func (t *turn) requestCancel() {
-	h := t.Header
-	if h.CanceledAt != nil {
-		h.Course.CanceledBefore = append(h.Course.CanceledBefore, *h.CanceledAt)
-	}
-	h.Canceled = h.NextTime(t.Tx)
-	h.CanceledAt = nil
-	h.CanceledByParent = false
-	h.Cancels++
-}
-
 // onCancelChild cancels a run for a step that waits for it. If others wait too, or a caller has started it,
 // only that step ends.
 func (s *service) onCancelChild(tx *ringcore.Tx, p record.Parent) (none, error) {
@@ -82,7 +71,7 @@ func (s *service) onCancelChild(tx *ringcore.Tx, p record.Parent) (none, error) 
 		t.cancelForParent()
 		return none{}, t.advance()
 	}
-	t.Header.Parents = slices.DeleteFunc(t.Header.Parents, func(other record.Parent) bool { return other == p })
+	t.Header.RemoveParent(p)
 	event.AnswerStep(tx, &p, nil, typed.ProblemOf(ErrCanceled))
 	return none{}, t.Store.Save()
 }
@@ -96,9 +85,7 @@ func (t *turn) cancelForParent() {
 		t.Store.Notice(record.DoubtfulRun, "clean-up", "is acting on an earlier cancel, so its parent waits and has not cancelled it. If it does not end, cancel it again")
 		return
 	}
-	canceledByOther := t.Header.Canceled != 0 && !t.Header.CanceledByParent
-	t.requestCancel()
-	t.Header.CanceledByParent = !canceledByOther
+	t.Header.RequestParentsCancel(t.Tx)
 }
 
 // cleansUp reports whether the function has heeded a cancel, and waits for work that it has begun since.
@@ -108,8 +95,7 @@ func (t *turn) cleansUp() bool {
 	}
 	r := t.load().DryRun()
 	_, _ = r.Execute() // only where it stops matters
-	begunSince := func(i int) bool { return r.Steps[i].Kind.ActsOutside() && !t.Header.PrecedesCancel(r.Steps[i]) }
-	return r.HeedsCancel && slices.ContainsFunc(t.Header.Waiting, begunSince)
+	return r.CleansUp()
 }
 
 func (s *service) onKill(tx *ringcore.Tx, _ none) (none, error) {
@@ -134,9 +120,11 @@ func (t *turn) closeSteps() error {
 	steps := t.Store.LoadSteps()
 	replay.Canceler{Run: t.Run}.CancelAll(steps, record.TaskStep, record.EachStep, record.ChildStep, record.TimerStep, record.SignalStep, record.FirstStep)
 	t.pump().CancelTriesNow(steps)
-	t.Header.Closing = t.Store.Full()
-	if t.Header.Closing {
+	if t.Store.Full() {
+		t.Header.KeepClosing()
 		event.SetTimer(t.Tx, event.Resume(t.service.name), 0)
+	} else {
+		t.Header.FinishClosing()
 	}
 	return t.Store.Save()
 }

@@ -26,8 +26,7 @@ func (s *service) check(tx *ringcore.Tx) error {
 		return nil
 	}
 	r := t.load()
-	r.Mode = replay.Inspected
-	_, _ = r.Execute() // a run may fail; what matters is whether it fits
+	r.Inspect()
 	if tx.Err() == nil && r.Stopped == replay.Misfits {
 		return fmt.Errorf("its run of %s would be held: %s", r.Origin.Workflow, r.Reason)
 	}

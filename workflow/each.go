@@ -97,13 +97,7 @@ func Each[A, R any](w *Run, task typed.Task[A, R], items []A, pace Pace) ([]Outc
 	}
 	err := w.replay.Await(s, func() { list.launch(b) }, s)
 	if err != nil {
-		w.replay.StoppingBatch = true
-		w.replay.Cancel(s)
-		if w.replay.Mode == replay.Live {
-			w.pump().CancelTriesNow([]*record.Step{s})
-		}
-		w.replay.Finish([]*record.Step{s})
-		w.replay.StoppingBatch = false
+		w.replay.StopBatch(s, func() { w.pump().CancelTriesNow([]*record.Step{s}) })
 	}
 	_, _ = w.replay.Read(s) // the step fails if an item does, which lets a retry find it
 	w.batches.resultBytes += b.ResultBytes
@@ -148,7 +142,7 @@ func (w *Run) beginBatch(s *record.Step, pace Pace, taskAtOnce int, describe fun
 		s.Batch = &record.Batch{Step: s, BatchRecord: describe()}
 	}
 	s.Ticket = 1 + rand.Uint32N(math.MaxInt32) // also in a run that has begun in format 1
-	w.replay.Header.Course.Format = record.Format2
+	w.replay.Header.Course.UseFormat2()
 	s.Batch.AtOnce = cmp.Or(pace.AtOnce, defaultAtOnce)
 	if taskAtOnce > 0 { // further tries would wait in the node, where no RetryAfter stops them
 		s.Batch.AtOnce = min(s.Batch.AtOnce, taskAtOnce)

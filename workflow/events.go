@@ -55,14 +55,14 @@ func (s *service) start(tx *ringcore.Tx, o record.Origin, waiter *record.Parent)
 	t.Store.BytesWritten = len(o.Args)
 	t.Store.Create(o)
 	t.Store.BeginCourse(o.Seed)
-	t.Header.Course.FailedChild = failedChild
+	t.Header.Course.NoteFailedChild(failedChild)
 	if record.HasSignals(tx) {
 		t.Store.WillHave(record.StoredSignals)
 		tx.Cancel(event.Resume(s.name).Name) // see remindOfSignals
 	}
 	if waiter != nil {
-		t.Header.Parents = []record.Parent{*waiter}
-		t.Header.Child = true
+		t.Header.RunFor(*waiter)
+		t.Header.BecomeChild()
 	}
 	t.StartTrace(tx.Deferred() && s.schedules.Reserves(tx)) // else the runs of a schedule could share a trace
 	if d.overdue > 0 {
@@ -92,9 +92,8 @@ func (t *turn) join(o record.Origin, waiter *record.Parent) error {
 		t.warnOfRestoredParent(first, waiter)
 	}
 	switch {
-	case waiter == nil && (t.Header.Child || t.Header.RetriedAlone):
-		t.Header.Child = false
-		t.Header.RetriedAlone = false
+	case waiter == nil && t.Header.IsChild():
+		t.Header.BecomeIndependent()
 		return t.Store.Save()
 	case waiter == nil:
 		return nil
@@ -119,11 +118,9 @@ func (t *turn) addParent(waiter *record.Parent) error {
 		t.retrier().answerParent(waiter, run.Ending)
 		return t.Tx.Err()
 	}
-	t.Header.Parents = slices.DeleteFunc(t.Header.Parents, waiter.Replaces)
-	if len(t.Header.Parents) == record.MaxParents {
+	if added := t.Header.AddParent(*waiter); !added {
 		return refuseStart(t.Tx, waiter, ringcore.Errorf(ringcore.CodeRefused, "%d steps wait for the run %q already", record.MaxParents, t.Tx.Key()))
 	}
-	t.Header.Parents = append(t.Header.Parents, *waiter)
 	return t.Store.Save()
 }
 
@@ -199,7 +196,7 @@ func (s *service) onAnswer(tx *ringcore.Tx, a typed.Answer[json.RawMessage]) (no
 		return none{}, tx.Err()
 	}
 	if answered.Kind == record.ChildStep && answered.Progress == record.StepCanceling && a.Problem == nil {
-		t.Header.Course.LateChildren = append(t.Header.Course.LateChildren, at.Index)
+		t.Header.Course.NoteLateChild(at.Index)
 	}
 	answered.CountTries(t.Tasks().FailedTries(), a.Problem)
 	t.Store.SettleAt(answered, t.Header.NextTime(tx), a.Value, a.Problem)
@@ -243,7 +240,7 @@ func (s *service) onOverdue(tx *ringcore.Tx, _ none) (none, error) {
 	}
 	age := tx.Now().Sub(time.UnixMicro(t.Header.Started)).Round(time.Second)
 	t.Store.Warn("run_overdue", overdueReminder, fmt.Sprintf("has not ended after %v", age))
-	t.Header.Overdue = true
+	t.Header.MarkOverdue()
 	t.MuteTrace()
 	t.setOverdueTimer(overdueReminder)
 	return none{}, t.Store.Save()

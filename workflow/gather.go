@@ -15,7 +15,7 @@ func (t *turn) advanceSoon() error {
 		return t.advance()
 	}
 	if !g.Postponed {
-		g.Postponed = true
+		g.Postpone()
 		event.SetTimer(t.Tx, event.Resume(t.service.name), t.shortenForTimers(g.Pause))
 	}
 	return t.Store.Save()

@@ -56,8 +56,7 @@ func (s *service) onRetry(tx *ringcore.Tx, options event.RetryOptions) (recovery
 		tx.UseReserve() // also for the messages to former parents
 	}
 	if t.Header.State.Ended() && t.Header.Child {
-		t.Header.Child = false // a parent that starts afresh takes its outcome, and does not repeat it
-		t.Header.RetriedAlone = true
+		t.Header.RetryAlone()
 		t.retrier().warnFormerParents()
 	}
 	if err := t.retrier().retry(plan, options); err != nil {
@@ -77,7 +76,7 @@ func (s *service) onAdmit(tx *ringcore.Tx, a schedule.Admission) (none, error) {
 	}
 	tx.UseReserve()
 	tx.Cancel(event.Resume(s.name).Name)
-	t.Header.Queued = 0
+	t.Header.Admit()
 	return none{}, t.advance()
 }
 
@@ -155,8 +154,7 @@ func (rt retrier) planRetry(options event.RetryOptions) recovery.Plan {
 // retry carries out a plan. The options are passed on to children.
 func (rt retrier) retry(plan recovery.Plan, options event.RetryOptions) error {
 	if rt.Header.State == record.Failed && rt.Header.MissedCancel() { // the operator overrides it
-		rt.Header.Canceled = 0
-		rt.Header.Cancels--
+		rt.Header.TakeBackCancel()
 	}
 	if plan.Action == recovery.Resumed {
 		rt.Tx.UseReserve()
@@ -169,7 +167,7 @@ func (rt retrier) retry(plan recovery.Plan, options event.RetryOptions) error {
 	if h.State.Ended() {
 		rt.revive()
 	}
-	h.Retries++
+	h.CountRetry()
 	if plan.Action == recovery.StartedAfresh {
 		return rt.startAfresh(options)
 	}
@@ -180,21 +178,13 @@ func (rt retrier) retry(plan recovery.Plan, options event.RetryOptions) error {
 		rt.Store.Notice(record.DoubtfulRun, "child", "was retried, but %s: check whether that child has done its work", plan.Doubt)
 	}
 	if len(plan.Steps) > 0 {
-		h.Course.LateChildren = nil
-		h.Course.Format = record.Format2
-		h.Course.Again = record.Without(plan.Steps, plan.Dormant)
-		h.Course.Dormant = plan.Dormant
-		h.Course.AgainAfresh = options.Afresh
-		h.Course.AgainBulk = options.Bulk
-		h.Waiting = nil
+		h.Repeat(record.Repetition{Steps: plan.Steps, Dormant: plan.Dormant, Afresh: options.Afresh, Bulk: options.Bulk})
 	}
 	if plan.Cause != nil {
-		h.Course.Logged = min(h.Course.Logged, plan.Cause.Position)
+		h.Course.LogAgainFrom(plan.Cause.Position)
 	}
 	return rt.turn.advance()
 }
-
-const maxEarlierErrors = 5
 
 // keepError notes the error that a retry is about to take back.
 func (rt retrier) keepError(plan recovery.Plan) {
@@ -209,8 +199,7 @@ func (rt retrier) keepError(plan recovery.Plan) {
 		return
 	}
 	e.Error = fmt.Sprintf("%.300s", problem.Error())
-	all := append(rt.Header.EarlierErrors, e)
-	rt.Header.EarlierErrors = all[max(len(all)-maxEarlierErrors, 0):]
+	rt.Header.KeepError(e)
 }
 
 // revive takes back the end of a run.
@@ -221,13 +210,7 @@ func (rt retrier) revive() {
 	if d := rt.turn.service.workflows[rt.Header.Workflow]; d != nil && d.overdue > 0 {
 		rt.turn.setOverdueTimer(d.overdue)
 	}
-	rt.Header.State = record.Running
-	rt.Header.Ended = 0
-	rt.Header.Exhausted = false
-	rt.Header.Withdrawn = false
-	rt.Header.Course.UndoFrom = nil
-	rt.Header.Course.Again = nil
-	rt.Header.Superseded = false
+	rt.Header.Revive()
 	rt.turn.service.schedules.Reopen(rt.Run)
 }
 
@@ -238,14 +221,6 @@ func (rt retrier) startAfresh(options event.RetryOptions) error {
 	o.Bulk = options.Bulk
 	rt.Store.SetOrigin(o)
 	rt.Store.BytesWritten += len(o.Args) + len(o.Latest)
-	carried := rt.Header.Course.Carried
-	failedChild := recovery.Of(rt.turn.load()).LastFailedChild()
-	rt.Store.EmptyJournal("afresh")
-	rt.Header.Course.FailedChild = failedChild
-	rt.Header.Course.Carried = carried
-	rt.Header.Canceled = 0
-	rt.Header.CanceledAt = nil
-	rt.Header.CanceledByParent = false
-	rt.Header.Cancels = 0
+	rt.Store.StartAfresh(recovery.Of(rt.turn.load()).LastFailedChild())
 	return rt.turn.play(rt.turn.newReplay(o, nil))
 }

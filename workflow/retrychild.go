@@ -2,7 +2,6 @@ package workflow
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/workflow/internal/event"
@@ -67,12 +66,10 @@ func (s *service) retryChild(tx *ringcore.Tx, c *event.ChildStart) error {
 		return refuseRetry(tx, &c.Parent, failedAfterCancel)
 	}
 	if !first.HasParentOf(c.Origin()) { // for the parent that has started it, this is like a retry by its own key
-		t.Header.RetriedAlone = t.Header.IsChild()
-		t.Header.Child = false
+		t.Header.RetryAlone()
 	}
-	t.Header.FormerParents = slices.DeleteFunc(t.Header.FormerParents, c.Parent.SameKey)
+	t.Header.RunFor(c.Parent)
 	t.retrier().warnFormerParents()
-	t.Header.Parents = []record.Parent{c.Parent}
 	return t.retrier().retry(plan, *c.Retry)
 }
 
@@ -94,8 +91,7 @@ func (rt retrier) returnToParent(first, o record.Origin) {
 	if !rt.Header.RetriedAlone || !first.HasParentOf(o) {
 		return
 	}
-	rt.Header.RetriedAlone = false
-	rt.Header.Child = true
+	rt.Header.BecomeChild()
 	if first.Afresh < o.Afresh {
 		first.Afresh = o.Afresh
 		first.Bulk = o.Bulk
@@ -130,11 +126,7 @@ func (rt retrier) takeBackCancel() (done bool) {
 	if rt.Store.StepAfterCancel() != nil {
 		return false
 	}
-	h.State = record.Failed
-	h.Canceled = 0
-	h.CanceledAt = nil
-	h.CanceledByParent = false
-	h.Cancels--
+	h.TakeBackCancel()
 	return true
 }
 

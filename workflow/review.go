@@ -45,7 +45,7 @@ func (v review) reportHeld(pause time.Duration) {
 // noteExhausted precedes the end of a run as failed.
 func (v review) noteExhausted() {
 	if v.replay.Exhausted != nil {
-		v.Header.Exhausted = true
+		v.Header.MarkExhausted()
 		v.Tx.MarkRun(v.Header.Workflow, string(record.Failed), v.replay.Exhausted.MethodName(), v.Tx.Now().Add(v.turn.keep()))
 	}
 }
@@ -66,7 +66,7 @@ func (v review) warnOfUnreadFailures() {
 // warnOfFailedCleanUp is for a function that has ended. It looks at the steps that undo, or follow a cancel.
 func (v review) warnOfFailedCleanUp() {
 	for _, g := range v.replay.Sightings.All {
-		followsCancel := v.replay.CancelsSeen > 0 && !v.Header.PrecedesCancel(g.Step) && v.replay.Exhausted == nil
+		followsCancel := v.replay.FollowsCancel(g.Step) && v.replay.Exhausted == nil
 		if g.Read && (v.Header.Course.Undoes(g.Step) || followsCancel) && v.Store.Unexpected(g.Step) {
 			v.Store.Notice(record.DoubtfulRun, "failed clean-up", "has ignored that %v ran out of tries during its clean-up: check whether that work is still needed", g.Step)
 		}
@@ -98,17 +98,6 @@ func (v review) warnOfExhaustedItems(failure error) {
 		default:
 			v.Store.Notice(record.DoubtfulRun, "items", "has gone on after items of %v ran out of tries, so they cannot be retried: check that it has dealt with them. %s", s, remedy)
 		}
-	}
-}
-
-// warnOfIgnoredCancel follows a call of the function.
-func (v review) warnOfIgnoredCancel(failure error) {
-	completes := v.replay.Stopped == replay.NotStopped && failure == nil
-	goesOn := completes || replay.IsRestart(failure) || v.replay.Stopped == replay.Waits
-	ignored := v.replay.CancelsSeen > 0 && !v.replay.HeedsCancel && !v.replay.Undoing && !v.replay.StoppingBatch && goesOn
-	tooLate := completes && v.Header.CancelPending()
-	if ignored || tooLate {
-		v.Store.Notice(record.DoubtfulRun, "cancel", "has gone on after a cancel: if it still runs, cancel it again or kill it. Its function should return the errors of its waits, or ask w.Canceled() after each wait")
 	}
 }
 

@@ -43,7 +43,7 @@ func (rt retrier) warnFormerParents() {
 			rt.tellOfRisk(p)
 		}
 	}
-	rt.Header.FormerParents = nil
+	rt.Header.ForgetFormerParents()
 }
 
 // noteRiskyChild is the parent's turn for an answer with riskySuffix.
@@ -56,7 +56,7 @@ func (rt retrier) noteRiskyChild(at record.Place) error {
 		return rt.Tx.Err()
 	}
 	rt.Tx.UseReserve()
-	rt.Header.Course.RiskyChild = true
+	rt.Header.Course.NoteRiskyChild()
 	rt.warnFormerParents()
 	return rt.Store.Save()
 }

@@ -109,16 +109,7 @@ func (f *Future[R]) Err() error {
 
 // Cancel asks the step to end with ErrCanceled. A task or a child may still succeed, and a [Call] cannot be
 // cancelled.
-func (f *Future[R]) Cancel() {
-	if f.run.replay.Enter() != nil {
-		return
-	}
-	if !f.step.Seen.Won { // a winner had ended by now, even if a retry has begun it again
-		f.run.replay.Sight(f.step, false)
-		f.run.replay.Cancel(f.step)
-	}
-	f.run.replay.Position++
-}
+func (f *Future[R]) Cancel() { f.run.replay.Cancel(f.step) }
 
 // First waits until one of the steps has finished, and returns the one that finished first. The other steps
 // continue, and consume no signal. The only error is ErrCanceled.

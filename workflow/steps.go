@@ -127,10 +127,7 @@ func (w *Run) After(d time.Duration) *Future[struct{}] {
 // quick and free of side effects, because it is called again if the outcome is not committed.
 func Local[R any](w *Run, name string, fn func() (R, error)) (R, error) {
 	s := w.replay.Take(record.Target{Kind: record.LocalStep, Name: name}, nil, func(s *record.Step) error {
-		w.replay.InLocal = true
-		value, err := fn()
-		w.replay.InLocal = false
-		w.replay.CheckNotStopped()
+		value, err := replay.CallLocal(w.replay, fn)
 		if err != nil {
 			w.replay.Store.Settle(s, nil, err)
 			return nil

@@ -73,38 +73,18 @@ func (t *turn) play(r *replay.Replay) error {
 	if t.Header.Queued != 0 {
 		return t.Store.Save()
 	}
-	if t.Tx.Capability(replay.ChecksCapability) > 0 {
-		r.Checking = new(replay.Checks)
-	}
-	value, failure := r.Execute()
+	value, failure := r.Play()
 	if err := t.Tx.Err(); err != nil {
 		return err
 	}
-	if r.Checking != nil && r.Stopped != replay.Misfits {
-		r.Checker().CheckDeterminism(value, failure)
-	}
-	if r.Long {
-		t.Store.Warn("run_long", 24*time.Hour, "has used over half of its journal, or of its limit on items of batches. "+
-			"It fails at the limit: use Restart or child workflows")
-	}
-	r.NoteLogged()
-	r.NoteGathering()
-	t.review(r).warnOfIgnoredCancel(failure)
 	t.warnOfLateGoroutine()
-	if !r.Behind { // else the run is still at its old wait
-		t.Header.Waiting = r.Waiting
-	}
 	if r.Stopped == replay.Misfits {
 		t.review(r).stopBatchIfCanceled()
 		t.hold(r)
 		return t.Store.Save()
 	}
-	t.endHold()
-	t.Header.State = record.Running
-	if r.Undoing {
-		r.NoteUndoing()
-		t.Header.State = record.Undoing
-	}
+	t.unmarkIfHeld()
+	t.Header.GoOn(r.Undoing)
 	switch r.Stopped {
 	case replay.Waits:
 		t.review(r).warnOfUnnoticedFailures()
@@ -125,16 +105,15 @@ const (
 // hold keeps a run until other code can go on with it, or an operator helps it.
 func (t *turn) hold(r *replay.Replay) {
 	reason := strings.ToValidUTF8(fmt.Sprintf("%.4000s", r.Reason), "?")
-	t.Header.State = record.Held
-	if t.Header.Held == nil {
-		t.Header.Held = &record.Hold{Since: t.Tx.Now().UnixMicro(), Known: true}
+	wasHeld := t.Header.Held != nil
+	t.Header.Hold(t.Tx.Now(), reason)
+	if !wasHeld {
 		if r.Stack != nil {
 			t.Tx.Logger().Warn("a workflow has panicked", "err", reason, "stack", string(r.Stack))
 		}
 		t.TraceStop(&typed.Problem{Code: string(record.Held), Detail: reason})
 	}
 	t.MuteTrace()
-	t.Header.Held.Reason = reason
 	heldFor := t.Tx.Now().Sub(time.UnixMicro(t.Header.Held.Since))
 	pause := min(max(heldFor/10, leastHeldPause), mostHeldPause)
 	if r.Diagnosis().ExhaustedInUndo() != "" { // an outage holds thousands, and they wait for an operator
@@ -172,12 +151,7 @@ func (t *turn) conclude(r *replay.Replay, value json.RawMessage, failure error) 
 func (t *turn) restart(o record.Origin, args json.RawMessage) {
 	o.Latest = args
 	t.Store.SetOrigin(o)
-	t.Store.EmptyJournal("restart")
-	t.Header.Course.Carried = t.service.workflows[o.Workflow].unread(args)
-	if t.Header.CanceledAt != nil { // one that no wait has returned yet is for the next call
-		t.Header.Canceled = 0
-		t.Header.CanceledAt = nil
-	}
+	t.Store.Restart(t.service.workflows[o.Workflow].unread(args))
 	t.TraceRestart()
 	event.SetTimer(t.Tx, event.Resume(t.service.name), 0)
 }
@@ -186,23 +160,15 @@ func (t *turn) restart(o record.Origin, args json.RawMessage) {
 func (t *turn) end(state record.State, value json.RawMessage, failure error) {
 	ended := record.EndingOf(value, failure)
 	t.Store.SetEnding(ended)
-	t.Header.State = state
+	t.Header.Decide(state)
 	for _, p := range t.Header.Parents {
 		t.retrier().answerParent(&p, ended)
 	}
 	if !t.Header.Exhausted { // else a retry reads them
 		t.warnOfUnreadSignals()
 	}
-	t.Header.Ended = t.Header.NextTime(t.Tx)
-	if state != record.Completed {
-		t.Header.FormerParents = t.Header.Parents
-	}
-	t.Header.Parents = nil
-	t.Header.Waiting = nil
-	t.Header.Gathering = record.Gathering{}
-	t.endHold()
-	t.Header.Queued = 0
-	t.Header.Overdue = false
+	t.unmarkIfHeld()
+	t.Header.End(t.Tx)
 	t.countEnd()
 	t.TraceStop(ended.Problem)
 	t.MuteTrace()
@@ -213,10 +179,9 @@ func (t *turn) end(state record.State, value json.RawMessage, failure error) {
 	event.SetTimer(t.Tx, event.Forget(t.service.name), t.keep())
 }
 
-// endHold is for a run that goes on or ends.
-func (t *turn) endHold() {
+// unmarkIfHeld takes a run that is about to go on or end off the status's held runs.
+func (t *turn) unmarkIfHeld() {
 	if t.Header.Held != nil {
-		t.Header.Held = nil
 		t.Tx.UnmarkRun()
 	}
 }

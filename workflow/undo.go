@@ -6,7 +6,6 @@ import (
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/typed"
 	"github.com/ringcore/ringcore/workflow/internal/record"
-	"github.com/ringcore/ringcore/workflow/internal/replay"
 )
 
 // SkipUndo gives up the Undo function in which the run is held or waits, so that the others run. Its open steps are
@@ -38,18 +37,11 @@ func (s *service) onSkipUndo(tx *ringcore.Tx, of runFilter) (none, error) {
 	switch {
 	case r.InUndo.Number == 0, r.Taken < len(r.Steps):
 		return none{}, t.conflict("is not in an Undo function: ringcore workflow show tells what it waits for")
-	case t.Header.State != state, r.Stopped == replay.Yields, r.Begun > 0:
+	case t.Header.State != state, r.MakesProgress():
 		return none{}, t.conflict("can go on without skipping an Undo function: retry it")
 	case r.SkipOfUndo() != nil: // it waits for the steps that were cancelled
 		return none{}, nil
 	}
-	skip := r.InUndo
-	skip.To = len(r.Steps)
-	skip.Position = r.Position
-	r.NoteUndoing()
-	t.Header.Course.SkippedUndos = append(t.Header.Course.SkippedUndos, skip)
-	t.Header.Course.Format = record.Format2 // release 4 would give the next function's steps to this one
-	t.Header.Course.Again = nil
-	t.Header.Waiting = nil
+	r.SkipUndo()
 	return none{}, t.advance()
 }

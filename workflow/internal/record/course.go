@@ -39,7 +39,7 @@ type Course struct {
 	Dormant      []int      `json:"dormant,omitempty"`       // the failed steps that begin again at a wait; see dormant.go
 	LateChildren []int      `json:"late_children,omitempty"` // the children that have completed after their cancel, since the last retry
 	SkippedUndos []UndoCall `json:"skipped_undos,omitempty"`
-	Logged       int        `json:"logged,omitzero"` // the first Replay.Position whose lines are not logged yet
+	Logged       int        `json:"logged,omitzero"` // the first position of a replay whose lines are not logged yet
 }
 
 // UnknownStep is the UndoFrom of a run that has failed under release 4, until a replay finds the place.
@@ -83,6 +83,57 @@ func (c *Course) Undoes(s *Step) bool {
 	return c.UndoFrom != nil && *c.UndoFrom != UnknownStep && s.Index >= *c.UndoFrom
 }
 
+// UseFormat2 precedes a step or a decision that release 4 would misread.
+func (c *Course) UseFormat2() { c.Format = Format2 }
+
+// BeginUndoing records the first step that undoes. From then on, no release can let the run go forward without a retry.
+func (c *Course) BeginUndoing(from int) { c.UndoFrom = &from }
+
+// ForgetUndoing lets a replay go forward from where the run had failed.
+func (c *Course) ForgetUndoing() { c.UndoFrom = nil }
+
+// CountUndos records how many Undo functions a replay has registered.
+func (c *Course) CountUndos(n int) { c.Undos = n }
+
+// NoteLostUndo records that an Undo function is missing under this release.
+func (c *Course) NoteLostUndo() { c.LostUndo = true }
+
+// NoteRiskyChild records that a child is not safe to repeat.
+func (c *Course) NoteRiskyChild() { c.RiskyChild = true }
+
+// NoteFailedChild records the key of the last child that had failed in the journal which this one replaces.
+func (c *Course) NoteFailedChild(key string) { c.FailedChild = key }
+
+// NoteLateChild records that the child of a step has completed after its cancel.
+func (c *Course) NoteLateChild(step int) { c.LateChildren = append(c.LateChildren, step) }
+
+// NoteUnordered records whether the steps of that name, whose arguments have differed, vary like the keys of a map.
+func (c *Course) NoteUnordered(name string, unordered bool) { Put(&c.Unordered, name, unordered) }
+
+// Wake has the next replay begin dormant steps again.
+func (c *Course) Wake(steps []int) {
+	c.Dormant = without(c.Dormant, steps)
+	c.Again = slices.Compact(slices.Sorted(slices.Values(steps)))
+}
+
+// NoteRetaken records that the first step of Again has begun.
+func (c *Course) NoteRetaken() { c.Again = c.Again[1:] }
+
+// NoteLogged keeps later replays from logging the lines up to a position.
+func (c *Course) NoteLogged(position int) { c.Logged = max(c.Logged, position+1) }
+
+// LogAgainFrom lets a retried run log its lines from a position on.
+func (c *Course) LogAgainFrom(position int) { c.Logged = min(c.Logged, position) }
+
+// AnswerChange fixes what Run.Has returns for a change.
+func (h *Header) AnswerChange(name string, has bool) { Put(&h.Changes, name, has) }
+
+// ForgetChange undoes AnswerChange and NoteChange.
+func (h *Header) ForgetChange(name string) {
+	delete(h.Changes, name)
+	delete(h.Course.ChangedFrom, name)
+}
+
 // NoteChange records where the function has first asked for a change.
 func (c *Course) NoteChange(name string, has bool, taken int) {
 	if _, noted := c.ChangedFrom[name]; has && !noted {
@@ -117,11 +168,11 @@ type UndoCall struct {
 	Number   int `json:"number"`   // from 1, in the order of registration
 	From     int `json:"from"`     // its first step
 	To       int `json:"to"`       // the step after its last, once it is skipped
-	Position int `json:"position"` // Replay.Position, once it is skipped
+	Position int `json:"position"` // that of the replay, once it is skipped
 }
 
-// EmptyJournal gives the run a new journal, whose seed follows from the old one and the occasion.
-func (st *Store) EmptyJournal(occasion string) {
+// emptyJournal gives the run a new journal, whose seed follows from the old one and the occasion.
+func (st *Store) emptyJournal(occasion string) {
 	st.clearJournal()
 	st.header.ID = NewID()
 	st.header.Changes = nil
@@ -129,7 +180,7 @@ func (st *Store) EmptyJournal(occasion string) {
 	st.BeginCourse(Derive(st.header.Course.Seed, occasion))
 }
 
-// Without returns a copy of all that lacks some.
-func Without(all, some []int) []int {
+// without returns a copy of all that lacks some.
+func without(all, some []int) []int {
 	return slices.DeleteFunc(slices.Clone(all), func(i int) bool { return slices.Contains(some, i) })
 }

@@ -68,7 +68,8 @@ func (e *Ending) ProblemFor(caller string) *typed.Problem {
 	return &shown
 }
 
-// Header is the state of a run beside its journal. Times count microseconds since 1970.
+// Header is the state of a run beside its journal. Times count microseconds since 1970. Only its methods change it:
+// see transition.go.
 type Header struct {
 	ID       string          `json:"id"` // random, and another after a Restart
 	Workflow string          `json:"workflow"`
@@ -110,9 +111,6 @@ type Header struct {
 	Gathering Gathering `json:"-"` // only the packed layout stores it
 }
 
-// IsChild reports whether only other runs have started the run.
-func (h *Header) IsChild() bool { return h.Child || h.RetriedAlone }
-
 // EarlierError is why a run had failed or was held, before a retry.
 type EarlierError struct {
 	At    int64  `json:"at"`
@@ -134,22 +132,6 @@ type WaitPoint struct {
 	Taken int `json:"taken"`
 	Step  int `json:"step"`
 }
-
-// Parent is a step of another run that waits for this one.
-type Parent struct {
-	Service string `json:"service"`
-	Key     string `json:"key"`
-	Tag     string `json:"tag"`
-}
-
-// Replaces reports whether earlier is a step of p's key that is gone: by a Restart, with its run, or by a restore.
-func (p *Parent) Replaces(earlier Parent) bool {
-	now, then := ParseTag(p.Tag), ParseTag(earlier.Tag)
-	return p.SameKey(earlier) && (now.Run != then.Run || now.Index == then.Index)
-}
-
-// SameKey reports whether two steps belong to runs of one key.
-func (p *Parent) SameKey(other Parent) bool { return other.Service == p.Service && other.Key == p.Key }
 
 // NewID returns a random ID.
 func NewID() string { return strconv.FormatUint(rand.Uint64(), 36) }
@@ -216,30 +198,6 @@ func TimeOf(micros int64) time.Time {
 	return time.UnixMicro(micros).UTC()
 }
 
-// CancelPending reports whether the run has a cancel that no wait has returned yet.
-func (h *Header) CancelPending() bool { return h.Canceled != 0 && h.CanceledAt == nil }
-
-// PrecedesCancel reports whether s began before the wait that the latest cancel has ended.
-func (h *Header) PrecedesCancel(s *Step) bool {
-	return h.CanceledAt != nil && s.Index < h.CanceledAt.Taken
-}
-
-// NeedsNoCancel reports whether the run takes no further step forward, and has not completed in spite of a cancel.
-func (h *Header) NeedsNoCancel() bool {
-	if h.State == Completed {
-		return h.Cancels == 0 && h.Canceled == 0
-	}
-	return h.State.Ended() || h.Course.UndoFrom != nil
-}
-
-// MissedCancel reports whether somebody has cancelled the run, and no wait has seen that, since its step had already failed.
-func (h *Header) MissedCancel() bool { return h.CancelPending() && !h.CanceledByParent }
-
-// StoppedByUser reports whether somebody other than its parent has cancelled or killed the run.
-func (h *Header) StoppedByUser() bool {
-	return h.State == Killed || h.State == Canceled && !h.CanceledByParent
-}
-
 // FailedAgain reports whether the run has failed after a retry. Even a business refusal may then be due to the outage.
 func (h *Header) FailedAgain() bool { return h.State == Failed && h.Retries > 0 }
 
@@ -254,6 +212,15 @@ type Gathering struct {
 	Pause     time.Duration // by which a replay may be postponed
 	Postponed bool          // the function could go on, and the timer for that is set
 }
+
+// Begin lets the results of some open steps share a replay.
+func (g *Gathering) Begin(open int, pause time.Duration) { *g = Gathering{Open: open, Pause: pause} }
+
+// Postpone notes that the timer for the shared replay is set.
+func (g *Gathering) Postpone() { g.Postponed = true }
+
+// End follows each replay.
+func (g *Gathering) End() { *g = Gathering{} }
 
 // Count notes the outcome of a step. That of another method only brings the next replay forward.
 func (g *Gathering) Count(s *Step) {

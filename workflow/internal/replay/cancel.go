@@ -2,6 +2,7 @@ package replay
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/ringcore/ringcore/typed"
 	"github.com/ringcore/ringcore/workflow/internal/record"
@@ -12,12 +13,35 @@ func (r *Replay) Canceled() bool {
 	if r.Enter() != nil {
 		return false
 	}
-	r.HeedsCancel = r.CancelsSeen > 0
-	return r.HeedsCancel
+	r.heedsCancel = r.cancelsSeen > 0
+	return r.heedsCancel
 }
 
-// Cancel asks an open step to end.
+// Cancel is workflow.Future.Cancel.
 func (r *Replay) Cancel(s *record.Step) {
+	if r.Enter() != nil {
+		return
+	}
+	if !s.Seen.Won { // a winner had ended by now, even if a retry has begun it again
+		r.sight(s, false)
+		r.cancel(s)
+	}
+	r.position++
+}
+
+// StopBatch cancels a batch whose wait a cancel has ended, and waits for its tasks. Only a live replay calls cancelTries.
+func (r *Replay) StopBatch(s *record.Step, cancelTries func()) {
+	r.stoppingBatch = true
+	r.cancel(s)
+	if r.Mode == Live {
+		cancelTries()
+	}
+	r.finish([]*record.Step{s})
+	r.stoppingBatch = false
+}
+
+// cancel asks an open step to end.
+func (r *Replay) cancel(s *record.Step) {
 	if s.Progress == record.StepOpen && s.Kind != record.CallStep {
 		r.BeforeWrite()
 		if r.canceler().unreachable(s) {
@@ -30,9 +54,9 @@ func (r *Replay) Cancel(s *record.Step) {
 // nextCanceledWait returns the first wait that a cancel has ended and this call has yet to reach; nil if there is none.
 func (r *Replay) nextCanceledWait() *record.WaitPoint {
 	switch earlier := r.Header.Course.CanceledBefore; {
-	case r.CancelsSeen < len(earlier):
-		return &earlier[r.CancelsSeen]
-	case r.CancelsSeen == len(earlier):
+	case r.cancelsSeen < len(earlier):
+		return &earlier[r.cancelsSeen]
+	case r.cancelsSeen == len(earlier):
 		return r.Header.CanceledAt
 	}
 	return nil
@@ -47,15 +71,37 @@ func (r *Replay) cancelEnds(s *record.Step) bool {
 
 // warnOfRepeatedCancel precedes the end of the wait for s by a cancel.
 func (r *Replay) warnOfRepeatedCancel(s *record.Step) {
-	if r.CancelsSeen > 0 {
+	if r.cancelsSeen > 0 {
 		r.Store.Notice(record.DoubtfulRun, "repeated cancel", "was cancelled again while it waited for %v, which may be part of a clean-up: "+
 			"check that nothing is left to do. No cancel interrupts an Undo function", s)
 	}
 }
 
+// warnOfIgnoredCancel follows a call of the function.
+func (r *Replay) warnOfIgnoredCancel(failure error) {
+	completes := r.Stopped == NotStopped && failure == nil
+	goesOn := completes || IsRestart(failure) || r.Stopped == Waits
+	ignored := r.cancelsSeen > 0 && !r.heedsCancel && !r.Undoing && !r.stoppingBatch && goesOn
+	tooLate := completes && r.Header.CancelPending()
+	if ignored || tooLate {
+		r.Store.Notice(record.DoubtfulRun, "cancel", "has gone on after a cancel: if it still runs, cancel it again or kill it. Its function should return the errors of its waits, or ask w.Canceled() after each wait")
+	}
+}
+
+// FollowsCancel reports whether the function has taken s after it saw the latest cancel.
+func (r *Replay) FollowsCancel(s *record.Step) bool {
+	return r.cancelsSeen > 0 && !r.Header.PrecedesCancel(s)
+}
+
+// CleansUp reports whether the function has heeded a cancel, and waits for work that it has begun since.
+func (r *Replay) CleansUp() bool {
+	begunSince := func(i int) bool { return r.Steps[i].Kind.ActsOutside() && !r.Header.PrecedesCancel(r.Steps[i]) }
+	return r.heedsCancel && slices.ContainsFunc(r.Header.Waiting, begunSince)
+}
+
 // EndsByCancel reports whether the function has returned the cancel of its run.
 func (r *Replay) EndsByCancel(failure error) bool {
-	return r.CancelsSeen > 0 && errors.Is(failure, typed.ErrCanceled)
+	return r.cancelsSeen > 0 && errors.Is(failure, typed.ErrCanceled)
 }
 
 func (r *Replay) canceler() Canceler { return Canceler{r.Run} }

@@ -1,10 +1,6 @@
 package replay
 
-import (
-	"slices"
-
-	"github.com/ringcore/ringcore/workflow/internal/record"
-)
+import "slices"
 
 // Has is workflow.Run.Has.
 func (r *Replay) Has(change string) bool {
@@ -18,7 +14,7 @@ func (r *Replay) Has(change string) bool {
 		}
 		// The answer is no step, so code without the change fits every run that has not taken it.
 		has = !r.wentPast() && r.Tx.Capability(r.Code.CapabilityOf(change)) > 0
-		record.Put(&r.Header.Changes, change, has)
+		r.Header.AnswerChange(change, has)
 	}
 	if !slices.Contains(r.asked, change) {
 		r.asked = append(r.asked, change)
@@ -30,7 +26,7 @@ func (r *Replay) Has(change string) bool {
 // wentPast reports whether an earlier turn has come further than this call has so far.
 func (r *Replay) wentPast() bool {
 	undoesLater := r.Header.Course.UndoFrom != nil && !r.Undoing
-	return r.Taken < len(r.Steps) || r.Behind || undoesLater || r.nextCanceledWait() != nil || r.Mode == detached
+	return r.Taken < len(r.Steps) || r.behind || undoesLater || r.nextCanceledWait() != nil || r.Mode == detached
 }
 
 // forgetUnaskedChanges precedes each write. A release that was rolled back goes on without those changes, so Has must
@@ -38,8 +34,7 @@ func (r *Replay) wentPast() bool {
 func (r *Replay) forgetUnaskedChanges() {
 	for name := range r.Header.Changes {
 		if !slices.Contains(r.asked, name) {
-			delete(r.Header.Changes, name)
-			delete(r.Header.Course.ChangedFrom, name)
+			r.Header.ForgetChange(name)
 		}
 	}
 }

@@ -39,8 +39,8 @@ type effect struct {
 	result string
 }
 
-// CheckDeterminism has the run held unless replays end as the first has.
-func (c Checker) CheckDeterminism(value json.RawMessage, failure error) {
+// checkDeterminism has the run held unless replays end as the first has.
+func (c Checker) checkDeterminism(value json.RawMessage, failure error) {
 	stopped := c.replay.Stopped
 	compare := func(again *Replay) error {
 		valueAgain, failureAgain := again.Execute()

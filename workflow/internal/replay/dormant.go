@@ -23,9 +23,6 @@ func (r *Replay) wake(steps []*record.Step) {
 		return
 	}
 	r.BeforeWrite()
-	slices.Sort(woken)
-	c := &r.Header.Course
-	c.Dormant = record.Without(c.Dormant, woken)
-	c.Again = slices.Compact(woken)
+	r.Header.Course.Wake(woken)
 	r.Interrupt(Yields)
 }

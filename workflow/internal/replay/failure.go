@@ -16,7 +16,7 @@ func (r *Replay) Diagnosis() Diagnosis { return Diagnosis{r} }
 // Sighting is the first time that a call of the function reads the error of a step, or cancels the step.
 type Sighting struct {
 	Step     *record.Step
-	Position int  // see Replay.Position
+	Position int  // see Replay.position
 	Read     bool // else it has cancelled the step
 }
 
@@ -30,11 +30,11 @@ type Sightings struct {
 
 func (g *Sightings) makeFinal() { g.Final = len(g.All) }
 
-// Sight notes that the function has read the error of s, or has cancelled s.
-func (r *Replay) Sight(s *record.Step, read bool) {
+// sight notes that the function has read the error of s, or has cancelled s.
+func (r *Replay) sight(s *record.Step, read bool) {
 	if !s.Seen.Sighted {
 		s.Seen.Sighted = true
-		r.Sightings.All = append(r.Sightings.All, Sighting{Step: s, Position: r.Position, Read: read})
+		r.Sightings.All = append(r.Sightings.All, Sighting{Step: s, Position: r.position, Read: read})
 	}
 }
 

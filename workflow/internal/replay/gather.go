@@ -26,25 +26,25 @@ func (r *Replay) gather(s *record.Step) {
 	}
 }
 
-// NoteGathering follows a call of the function, and precedes setting the timer for the next.
-func (r *Replay) NoteGathering() {
+// noteGathering follows a call of the function, and precedes setting the timer for the next.
+func (r *Replay) noteGathering() {
 	if r.Header.Gathering.Postponed {
 		r.Tx.Cancel(event.Resume(r.Service).Name)
 	}
-	r.Header.Gathering = record.Gathering{}
+	r.Header.Gathering.End()
 	if r.Stopped != Waits || r.gathered < minGathered {
 		return
 	}
-	g := record.Gathering{Pause: min(time.Duration(r.gathered)*pausePerResult, maxGatherPause)}
-	awaited := r.Steps[r.Waiting[0]]
+	open := 0
+	awaited := r.Steps[r.waiting[0]]
 	for _, s := range r.Steps {
 		if s.Progress == record.StepFailed && !s.Seen.Sighted { // the next result may lead the function to it
 			return
 		}
 		sameMethod := s.Kind == awaited.Kind && s.Name == awaited.Name // any other may run in the background for long
 		if sameMethod && !s.Done() && s.Kind.ActsOutside() {
-			g.Open++
+			open++
 		}
 	}
-	r.Header.Gathering = g
+	r.Header.Gathering.Begin(open, min(time.Duration(r.gathered)*pausePerResult, maxGatherPause))
 }

@@ -20,7 +20,7 @@ type Stop uint8
 // The reasons to stop.
 const (
 	NotStopped Stop = iota
-	Waits           // for the steps in Replay.Waiting
+	Waits           // for the steps in Replay.waiting
 	Yields          // it goes on in the next turn
 	full            // it has reached a limit of the journal
 	Misfits         // see Replay.Reason
@@ -92,7 +92,7 @@ func (r *Replay) proceed() {
 	switch {
 	case r.escapes.foreign.Load() > 0:
 		r.Misfit("%v", ErrOtherGoroutine)
-	case r.InLocal:
+	case r.inLocal:
 		r.Misfit("the function of local step %d uses its Run: take other steps before or after it", r.Taken)
 	}
 }

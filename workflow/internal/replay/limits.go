@@ -27,7 +27,7 @@ func (r *Replay) CheckLimit(used, limit int) {
 	case used > 2*limit:
 		r.Misfit("the Undo functions have used up their part of the journal")
 	case used > limit/2:
-		r.Long = true
+		r.long = true
 	}
 }
 

@@ -19,10 +19,10 @@ func (r *Replay) Logger() *slog.Logger {
 // calling reports whether the caller is the function, during its turn.
 func (r *Replay) calling() bool { return !r.escapes.over.Load() && onOwnGoroutine() }
 
-// NoteLogged follows a call of the function.
-func (r *Replay) NoteLogged() {
+// noteLogged follows a call of the function.
+func (r *Replay) noteLogged() {
 	if r.logger != nil {
-		r.Header.Course.Logged = max(r.Header.Course.Logged, r.Position+1)
+		r.Header.Course.NoteLogged(r.position)
 	}
 }
 
@@ -37,7 +37,7 @@ func (h onceHandler) Enabled(ctx context.Context, level slog.Level) bool {
 	if !r.calling() || r.Stopped != NotStopped {
 		return false
 	}
-	isNew := r.InLocal || r.Position >= r.Header.Course.Logged
+	isNew := r.inLocal || r.position >= r.Header.Course.Logged
 	return isNew && h.Handler.Enabled(ctx, level)
 }
 

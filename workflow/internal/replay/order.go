@@ -60,7 +60,7 @@ func (m matcher) checkOrder(s *record.Step, digest uint32, args Arguments) {
 	}
 	unordered, examined := m.replay.Header.Course.Unordered[s.Name]
 	if unordered || !examined {
-		record.Put(&m.replay.Header.Course.Unordered, s.Name, unordered)
+		m.replay.Header.Course.NoteUnordered(s.Name, unordered)
 		if recurs(append([]uint32{s.Digest}, m.variants(s)...)) && !args.vary() {
 			m.misfitOrder(s, "gets other arguments from one replay to the next")
 		}
@@ -77,7 +77,7 @@ func (m matcher) warnOfVaryingTimer(s *record.Step) {
 	if _, examined := m.replay.Header.Course.Unordered[s.Name]; examined {
 		return
 	}
-	record.Put(&m.replay.Header.Course.Unordered, s.Name, false)
+	m.replay.Header.Course.NoteUnordered(s.Name, false)
 	if recurs(append([]uint32{s.Digest}, m.variants(s)...)) {
 		m.replay.Store.Notice(record.DoubtfulRun, "timer", "gives %v another duration from one replay to the next, and may take it for another timer: sort the keys of a map, and draw random delays from w.Rand", s)
 	}
@@ -104,7 +104,7 @@ func (m matcher) checkNotMoved(s *record.Step, digest uint32, args Arguments) {
 }
 
 func (m matcher) misfitOrder(s *record.Step, what string) {
-	record.Put(&m.replay.Header.Course.Unordered, s.Name, true)
+	m.replay.Header.Course.NoteUnordered(s.Name, true)
 	m.replay.Misfit("%v %s: %s, or did when the run took its steps", s, what, NotDeterministic)
 }
 

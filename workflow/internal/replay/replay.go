@@ -24,8 +24,8 @@ func (r *Replay) BeforeWrite() {
 	if r.Mode != Live || r.Store.Full() {
 		r.Interrupt(Yields)
 	}
-	r.Behind = false
-	r.NoteUndoing()
+	r.behind = false
+	r.noteUndoing()
 	r.forgetUnaskedChanges()
 }
 
@@ -35,6 +35,43 @@ func (r *Replay) Execute() (value json.RawMessage, failure error) {
 	r.isolate(func() { r.value, r.failure = r.callAndUndo() })
 	return r.value, r.failure
 }
+
+// Play is Execute for a turn of the run. It also notes in the header how far the function has come, unless the Tx has failed.
+func (r *Replay) Play() (value json.RawMessage, failure error) {
+	if r.Tx.Capability(ChecksCapability) > 0 {
+		r.Checking = new(Checks)
+	}
+	value, failure = r.Execute()
+	if r.Tx.Err() != nil {
+		return value, failure
+	}
+	if r.Checking != nil && r.Stopped != Misfits {
+		r.Checker().checkDeterminism(value, failure)
+	}
+	if r.long {
+		r.Store.Warn("run_long", 24*time.Hour, "has used over half of its journal, or of its limit on items of batches. "+
+			"It fails at the limit: use Restart or child workflows")
+	}
+	r.noteLogged()
+	r.noteGathering()
+	r.warnOfIgnoredCancel(failure)
+	if !r.behind { // else the run is still at its old wait
+		r.Header.WaitFor(r.waiting)
+	}
+	if r.Stopped != Misfits {
+		r.noteUndoing()
+	}
+	return value, failure
+}
+
+// Inspect is Execute for "service check". A run may fail; what matters is whether it fits, which r.Stopped tells.
+func (r *Replay) Inspect() {
+	r.Mode = Inspected
+	_, _ = r.Execute()
+}
+
+// MakesProgress reports whether the function has begun a step, or will go on in the next turn.
+func (r *Replay) MakesProgress() bool { return r.begun > 0 || r.Stopped == Yields }
 
 // call calls the function from the top.
 func (r *Replay) call() (value json.RawMessage, failure error) {
@@ -104,16 +141,25 @@ func (r *Replay) Take(to record.Target, args Arguments, begin func(*record.Step)
 	return s
 }
 
+// CallLocal calls the function of a local step. That must not use the Run, since replays do not call it.
+func CallLocal[R any](r *Replay, fn func() (R, error)) (R, error) {
+	r.inLocal = true
+	value, err := fn()
+	r.inLocal = false
+	r.CheckNotStopped()
+	return value, err
+}
+
 // pass notes that the function has got past something that the run has recorded.
 func (r *Replay) pass() {
-	r.Position++
+	r.position++
 	r.gathered = 0
 	r.Sightings.makeFinal()
 }
 
 // begin starts the function's next step, and stores it.
 func (r *Replay) begin(s *record.Step, args Arguments, start func(*record.Step) error) {
-	if r.Begun == record.StepsPerTurn {
+	if r.begun == record.StepsPerTurn {
 		r.Interrupt(Yields)
 	}
 	s.Began = r.Tx.Now().UnixMicro()
@@ -138,7 +184,7 @@ func (r *Replay) begin(s *record.Step, args Arguments, start func(*record.Step) 
 		r.Store.StoreStep(s)
 	}
 	r.Store.BytesWritten += s.Cost(r.Tx.Key())
-	r.Begun++
+	r.begun++
 	r.pass()
 }
 
@@ -148,7 +194,7 @@ func (r *Replay) Await(s *record.Step, try func(), on ...*record.Step) error {
 	here := record.WaitPoint{Taken: r.Taken, Step: s.Index}
 	// Before looking at the outcome, which may have come after the cancel.
 	if at := r.nextCanceledWait(); at != nil && *at == here {
-		r.CancelsSeen++
+		r.cancelsSeen++
 		r.pass()
 		return typed.ErrCanceled
 	}
@@ -156,8 +202,8 @@ func (r *Replay) Await(s *record.Step, try func(), on ...*record.Step) error {
 	if r.cancelEnds(s) {
 		r.BeforeWrite()
 		r.warnOfRepeatedCancel(s)
-		r.Header.CanceledAt = new(here)
-		r.CancelsSeen++
+		r.Header.DeliverCancel(here)
+		r.cancelsSeen++
 		r.pass()
 		return typed.ErrCanceled
 	}
@@ -170,7 +216,7 @@ func (r *Replay) Await(s *record.Step, try func(), on ...*record.Step) error {
 	if !s.Done() {
 		r.block(on...)
 	}
-	r.Position++
+	r.position++
 	r.gather(s)
 	return nil
 }
@@ -178,18 +224,18 @@ func (r *Replay) Await(s *record.Step, try func(), on ...*record.Step) error {
 // reach notes that the function has come to a wait for the steps.
 func (r *Replay) reach(steps ...*record.Step) {
 	awaited := func(s *record.Step) bool { return slices.Contains(r.Header.Waiting, s.Index) }
-	if r.Behind && r.Taken == len(r.Steps) && slices.ContainsFunc(steps, awaited) {
-		r.Behind = false
+	if r.behind && r.Taken == len(r.Steps) && slices.ContainsFunc(steps, awaited) {
+		r.behind = false
 	}
 }
 
 // block ends the turn, until something happens to one of the steps.
 func (r *Replay) block(on ...*record.Step) {
 	r.matcher().checkAllTaken("waits")
-	r.Behind = false
-	r.NoteUndoing()
+	r.behind = false
+	r.noteUndoing()
 	for _, s := range on {
-		r.Waiting = append(r.Waiting, s.Index)
+		r.waiting = append(r.waiting, s.Index)
 	}
 	r.Interrupt(Waits)
 }
@@ -205,7 +251,7 @@ func (r *Replay) retake(s *record.Step, args Arguments, begin func(*record.Step)
 			"and a child its first arguments: check that this release means the same step", s)
 	}
 	r.Steps[s.Index] = s
-	r.Header.Course.Again = r.Header.Course.Again[1:]
+	r.Header.Course.NoteRetaken()
 	return s
 }
 
@@ -218,7 +264,7 @@ func (r *Replay) Read(s *record.Step) ([]byte, error) {
 	}
 	r.CheckLimit(r.bytesRead, record.MaxBytes)
 	if s.Progress == record.StepFailed {
-		r.Sight(s, true)
+		r.sight(s, true)
 	}
 	switch problem := s.Problem(r.Tx); {
 	case problem == nil:
@@ -251,7 +297,7 @@ func (r *Replay) Receive(s *record.Step) {
 // ReplayEnded calls the function of a run that has ended, without its Undo functions. UndoFrom is that of its course.
 func (r *Replay) ReplayEnded() (undoFrom *int, failure error) {
 	undoFrom = r.Header.Course.UndoFrom
-	r.Header.Course.UndoFrom = nil // a later release need not fail there
+	r.Header.Course.ForgetUndoing() // a later release need not fail there
 	r.isolate(func() { _, failure = r.call() })
 	return undoFrom, failure
 }

@@ -23,6 +23,11 @@ type Code struct {
 type Function func(r *Replay, args json.RawMessage) (json.RawMessage, error)
 
 // Replay is one call of a workflow's function against the journal.
+//
+// A run keeps no goroutine between its turns. Each turn calls the function from the top, and a Replay hands it the
+// recorded outcomes until it has caught up. A call that took another path than the last would get the outcomes of other
+// steps, so only this package moves a Replay forward. Others read its exported fields: to name steps and word errors
+// during the call, and afterwards to end or hold the run, or to plan a retry.
 type Replay struct {
 	record.Run
 	Code     *Code
@@ -33,44 +38,46 @@ type Replay struct {
 	Checking *Checks // nil unless a test looks for nondeterminism
 
 	// How far this call has come.
-	Taken       int // steps, old and new
-	Begun       int // new steps
-	bytesRead   int
-	Long        bool // it is past half of a limit
-	InLocal     bool
-	Behind      bool     // it has not yet come to the wait at which the last turn ended
-	asked       []string // the changes for which it has called Has
-	CancelsSeen int
-	HeedsCancel bool // Canceled has returned true
-	Undoing     bool
-	UndoFrom    int // the steps that it had taken by then
-	Undos       []Undo
-	InUndo      record.UndoCall // the present one
-	order       order
-	Position    int // counts the steps, waits and Undo functions that it has passed
-	gathered    int // results that it has first waited for since its last step
-	Sightings   Sightings
-	sources     map[*typed.Problem]*record.Step // see Diagnosis.Track
-	logger      *slog.Logger                    // nil until the function asks for it
+	Taken     int // steps, old and new
+	Undoing   bool
+	UndoFrom  int // the steps that it had taken by then
+	Undos     []Undo
+	InUndo    record.UndoCall // the present one
+	Sightings Sightings
+
+	begun     int // new steps
+	position  int // counts the steps, waits and Undo functions that it has passed
+	gathered  int // results that it has first waited for since its last step
+	bytesRead int
+	long      bool // it is past half of a limit
+	inLocal   bool
+	behind    bool     // it has not yet come to the wait at which the last turn ended
+	asked     []string // the changes for which it has called Has
+	order     order
+	sources   map[*typed.Problem]*record.Step // see Diagnosis.Track
+	logger    *slog.Logger                    // nil until the function asks for it
+
+	// What it has seen of the run's cancels.
+	cancelsSeen   int
+	heedsCancel   bool // Canceled has returned true
+	stoppingBatch bool // it waits for the tasks of a cancelled batch, and the function has yet to see the cancel
 
 	// How it has ended.
-	Stopped  Stop
-	Waiting  []int
-	Reason   string
-	Stack    []byte // of a panic
+	Stopped   Stop
+	Reason    string
+	Stack     []byte       // of a panic
+	Exhausted *record.Step // see exhaustedStep
+
+	waiting  []int
 	escapes  escapes
 	returned bool            // its goroutine has not exited early
 	value    json.RawMessage // the results of Execute, which as variables would be allocated
 	failure  error
-
-	StoppingBatch bool // it waits for the tasks of a cancelled batch, and the function has yet to see the cancel
-
-	Exhausted *record.Step // see exhaustedStep
 }
 
 // New returns a live replay of a run's journal.
 func New(run record.Run, code *Code, o record.Origin, steps []*record.Step) *Replay {
-	return &Replay{Run: run, Code: code, Key: string(run.Tx.Key()), Origin: o, Steps: steps, Behind: len(run.Header.Waiting) > 0}
+	return &Replay{Run: run, Code: code, Key: string(run.Tx.Key()), Origin: o, Steps: steps, behind: len(run.Header.Waiting) > 0}
 }
 
 // DryRun returns another replay of r's journal, which changes neither that nor r.

@@ -29,7 +29,7 @@ func (r *Replay) undoAll() {
 	r.matcher().beginUndoing()
 	r.countUndos()
 	r.gathered = 0
-	r.Finish(r.Steps[:r.Taken])
+	r.finish(r.Steps[:r.Taken])
 	for i, undo := range slices.Backward(r.Undos) {
 		r.pass()
 		r.InUndo = record.UndoCall{Number: i + 1, From: r.Taken}
@@ -50,16 +50,16 @@ func (r *Replay) undoAll() {
 func (r *Replay) countUndos() {
 	c := &r.Header.Course
 	if r.Mode < Dry && c.UndoFrom != nil && len(r.Undos) < c.Undos {
-		c.LostUndo = true
+		c.NoteLostUndo()
 		r.Store.Notice(record.DoubtfulRun, "undos", "has fewer Undo functions under this release than when it failed, as after a rollback: do the missing ones' work by hand")
 	}
-	c.Undos = len(r.Undos)
+	c.CountUndos(len(r.Undos))
 }
 
-// Finish cancels steps, and waits for their outcomes.
-func (r *Replay) Finish(steps []*record.Step) {
+// finish cancels steps, and waits for their outcomes.
+func (r *Replay) finish(steps []*record.Step) {
 	for _, s := range steps {
-		r.Cancel(s)
+		r.cancel(s)
 	}
 	for _, s := range slices.Backward(steps) { // they mostly end in order, so one replay is enough
 		if !s.Done() {
@@ -67,6 +67,15 @@ func (r *Replay) Finish(steps []*record.Step) {
 		}
 		r.reach(s)
 	}
+}
+
+// SkipUndo has later replays pass over the Undo function in which this one has stopped.
+func (r *Replay) SkipUndo() {
+	skip := r.InUndo
+	skip.To = len(r.Steps)
+	skip.Position = r.position
+	r.noteUndoing()
+	r.Header.SkipUndo(skip)
 }
 
 // SkipOfUndo returns the record that the present Undo function is skipped; nil if it is not.
@@ -82,17 +91,17 @@ func (r *Replay) SkipOfUndo() *record.UndoCall {
 // passOver takes the place of an Undo function that is skipped.
 func (r *Replay) passOver(skip *record.UndoCall) {
 	r.Taken = skip.To
-	r.Position = skip.Position
+	r.position = skip.Position
 	steps := r.Steps[skip.From:skip.To]
-	r.Finish(steps)
+	r.finish(steps)
 	for _, s := range steps {
 		s.Seen.Read = true // the operator knows of their failures
 	}
 }
 
-// NoteUndoing is called once undoing has an effect, or shows. Until then a release may still let the run go forward.
-func (r *Replay) NoteUndoing() {
+// noteUndoing is called once undoing has an effect, or shows. Until then a release may still let the run go forward.
+func (r *Replay) noteUndoing() {
 	if r.Undoing {
-		r.Header.Course.UndoFrom = new(r.UndoFrom)
+		r.Header.Course.BeginUndoing(r.UndoFrom)
 	}
 }

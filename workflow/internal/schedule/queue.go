@@ -43,7 +43,7 @@ func (set *Set) Admit() typed.Command[Admission, none] {
 // Reopen is called when a retry has taken back the end of a run.
 func (set *Set) Reopen(run record.Run) {
 	if set.mustQueue(run) {
-		run.Header.Queued = run.Header.NextTime(run.Tx)
+		run.Header.Queue(run.Tx)
 		return
 	}
 	set.Report(run, nil)
@@ -59,7 +59,7 @@ func (set *Set) mustQueue(run record.Run) bool {
 func (set *Set) AskToAdmit(run record.Run) {
 	tx, h := run.Tx, run.Header
 	if !set.mustQueue(run) {
-		h.Queued = 0
+		h.Admit()
 		set.Report(run, nil)
 		return
 	}

@@ -64,7 +64,7 @@ func (set *Set) open(tx *ringcore.Tx) (run record.Run, found bool) {
 func (set *Set) onIsOpen(tx *ringcore.Tx, _ none) (bool, error) {
 	run, found := set.open(tx)
 	if found && run.Header.State == record.Failed && !run.Header.Superseded {
-		run.Header.Superseded = true
+		run.Header.Supersede()
 		return false, run.Store.Save()
 	}
 	return found && !run.Header.State.Ended(), tx.Err()
