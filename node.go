@@ -34,8 +34,9 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 // Info tells how to reach the node.
 func (n *Node) Info() Info { return n.inner().Info() }
 
-// Ready waits until the node serves: it has joined its cluster, and reaches a majority of it. To restart a whole cluster, open
-// the nodes without waiting for each other. Ready fails when ctx ends, the join is refused, or the node stops.
+// Ready waits until the node serves: it has joined its cluster, and reaches a majority of it. A program whose own services are
+// all leaderless needs no majority. To restart a whole cluster, open the nodes without waiting for each other. Ready fails when
+// ctx ends, the join is refused, or the node stops.
 func (n *Node) Ready(ctx context.Context) error { return n.inner().AwaitServing(ctx) }
 
 // Done is closed when the node has stopped: after Close, a leave, or a failure.

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -43,10 +44,10 @@ func (n *Node) AwaitServing(ctx context.Context) error {
 	return n.whyStopped()
 }
 
-// canServe reports whether the node reaches a majority of its cluster, or at least one of each partition that it holds. The
-// latter suffices because data is served without raft, for example with a single replica.
+// canServe reports whether the node reaches a majority of the members, or at least one of each partition that it holds, as
+// with a single replica. Raft's voters do not count, because data is served without them.
 func (c *core) canServe() bool {
-	if c.reachesMajority(c.raftVoters()) {
+	if c.isLeaderless() || c.reachesMajority(append(c.others(), c.self.ID)) {
 		return true
 	}
 	st := c.meta.State()
@@ -57,6 +58,16 @@ func (c *core) canServe() bool {
 		}
 	}
 	return st.Holds(c.self.ID) > 0
+}
+
+// isLeaderless reports whether all of the program's own services are leaderless. Those serve a low quorum without a majority.
+func (c *core) isLeaderless() bool {
+	for _, s := range c.n.cfg.Services {
+		if info, _ := c.vnodes().Service(wire.ServiceID(s.Name)); info.Exact != nil {
+			return false
+		}
+	}
+	return len(c.n.cfg.Services) > 0
 }
 
 func (c *core) raftVoters() (ids []ring.NodeID) {

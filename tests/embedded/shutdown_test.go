@@ -160,3 +160,38 @@ func TestReadyNeedsNoOtherNodeWithOneReplica(t *testing.T) {
 		c.Must((*ringcore.Node)(c.Restart(c.Node(0)).Handle()).Ready(t.Context()))
 	})
 }
+
+// Of two nodes only one is a raft voter, but the data needs both.
+func TestReadyWaitsForTheOtherOfTwoNodes(t *testing.T) {
+	simulateShop(t, 2, func(t *testing.T, s *shop) {
+		first, second := s.Node(0), s.Node(1)
+		s.Stop(second)
+		n := (*ringcore.Node)(s.Restart(first).Handle())
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		defer cancel()
+		if n.Ready(ctx) == nil {
+			t.Fatalf("the node is ready, and a call returns: %v", order.Start(ctx, n, "o", 0))
+		}
+		s.Restart(second)
+		s.Must(n.Ready(t.Context()))
+		s.Must(order.Start(t.Context(), n, "o", 0))
+	})
+}
+
+func TestReadyNeedsNoMajorityForALeaderlessProgram(t *testing.T) {
+	set := ringcore.Service{Name: "set", New: func(ringcore.Partition) ringcore.Vnode { return testcluster.Set{} }}
+	testcluster.Simulate(t, 3, node.Config{Partitions: 8, Services: []ringcore.Service{set}}, func(t *testing.T, c *testcluster.Cluster) {
+		first := c.Node(0)
+		for _, other := range c.Others(first) {
+			c.Stop(other)
+		}
+		n := (*ringcore.Node)(c.Restart(first).Handle())
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		defer cancel()
+		ready := n.Ready(ctx)
+		_, err := n.Command(t.Context(), "set", ringcore.Call{Key: []byte("k"), Body: []byte("a"), Quorum: 1})
+		if ready != nil || err != nil {
+			t.Fatalf("Ready: %v; a write to one replica: %v", ready, err)
+		}
+	})
+}
