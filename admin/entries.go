@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"net/http"
+	"strings"
 
 	entries "github.com/ringcore/ringcore/internal/services/stream"
 )
@@ -14,8 +15,18 @@ func resume(r *http.Request, c *MethodCall) (field string) {
 	if !c.Method.Stream || id == "" {
 		return ""
 	}
-	c.Args = entries.Position{After: id}.Args()
+	c.Args = entries.ParseEventID(id).Args()
 	return "id: " + id + "\n"
+}
+
+// bookmark returns an event without data, whose id has the whole position, so that a reconnect is checked too. Only a
+// browser's EventSource gets it, which hides it from the page. Other readers may take every id for the key of an entry.
+func bookmark(r *http.Request, at entries.Position) string {
+	isEventSource := strings.HasPrefix(r.UserAgent(), "Mozilla/") && r.Header.Get("Cache-Control") != ""
+	if !isEventSource || at.Seen == "" {
+		return ""
+	}
+	return "id: " + at.EventID() + "\n\n"
 }
 
 // followFrom is followWithin for any query. For a stream it moves the position in c.Args past the entries that it has sent.
@@ -24,10 +35,11 @@ func (a *api) followFrom(ctx context.Context, c *MethodCall, held share, send fu
 		var next entries.Position
 		moved := false
 		lacking = a.followWithin(ctx, c, held, func(f followed) (more bool) {
-			send(f)
 			if f.err == nil && c.Method.Stream {
 				next, moved = positionAfter(c, f)
+				f.next = next
 			}
+			send(f)
 			return !moved
 		})
 		if !moved {

@@ -23,8 +23,9 @@ func wantsEvents(r *http.Request) bool {
 
 // followed is one result of a followed query.
 type followed struct {
-	reply *parcel // nil with an error
-	seen  string  // with which the reply of a stream ends
+	reply *parcel          // nil with an error
+	seen  string           // with which the reply of a stream ends
+	next  entries.Position // of a stream, after the reply
 	err   error
 }
 
@@ -74,7 +75,7 @@ func (a *api) serveFollow(w http.ResponseWriter, r *http.Request, c *MethodCall)
 		_ = s.write([]byte(position), func() {}) // a first event without an id may clear the reader's position
 
 		_ = relay(s, []followed{first}, results, func(f followed) error { // an error says that the client has gone
-			err := f.send(s)
+			err := f.send(s, r)
 			system.Wake(sent)
 			if err != nil {
 				return err
@@ -140,7 +141,7 @@ func answersQuery(err error) bool {
 	return ok && slices.Contains([]wire.Code{wire.NotFound, wire.Refused, wire.Conflict, wire.Unmet, wire.ServiceError, wire.PositionGone}, e.Code)
 }
 
-func (f followed) send(s stream) error {
+func (f followed) send(s stream, r *http.Request) error {
 	switch {
 	case s.ctx.Err() != nil:
 		return s.ctx.Err()
@@ -149,7 +150,7 @@ func (f followed) send(s stream) error {
 	case f.err != nil:
 		return s.event("event: problem", problem.From(f.err))
 	case f.reply.id.form == wholeEvents:
-		return s.deliver("", f.reply, "")
+		return s.deliver("", f.reply, bookmark(r, f.next))
 	}
 	return s.deliver("data: ", f.reply, "\n\n")
 }

@@ -1,11 +1,15 @@
 package applications
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
 	"iter"
+	"maps"
+	"net/http"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -267,6 +271,79 @@ func TestStreamOutlastsEditsAndTrims(t *testing.T) {
 		s.Resize(16)
 		s.edit(logEdit{From: 705, To: 705})
 		wantLines(705, 705)
+	})
+}
+
+func TestStreamOutlastsAPutInAJoinedMap(t *testing.T) {
+	hidden := typed.Map[bool]{Name: "hidden"}
+	hide := typed.Command[int, bool]{Service: "log", Name: "hide"}
+	onHide := func(tx *ringcore.Tx, line int) (bool, error) { return true, hidden.Put(tx, lineKey(line), true) }
+	shown := func(tx *ringcore.Tx, from string) (iter.Seq2[string, int], error) {
+		isHidden := maps.Collect(hidden.Ascend(tx, from, ""))
+		return func(yield func(string, int) bool) {
+			for key, line := range streamMap.Ascend(tx, from, "") {
+				if !isHidden[key] && !yield(key, line) {
+					return
+				}
+			}
+		}, nil
+	}
+	service := typed.Service("log", editLog.By(onEditLog), hide.By(onHide), streamLines.By(shown))
+	cfg := node.Config{Partitions: 8, WithoutKV: true, Services: []ringcore.Service{service}}
+	testcluster.Simulate(t, 1, cfg, func(t *testing.T, c *testcluster.Cluster) {
+		s := logStory{c, t}
+		s.edit(logEdit{To: 2})
+		wantLines, _ := s.follow("")
+		wantLines(1, 2)
+		_, err := hide.Do(t.Context(), c.Node(0), "k", 2)
+		s.Must(err)
+		s.edit(logEdit{From: 3, To: 3})
+		wantLines(3, 3)
+	})
+}
+
+// browse reads the stream for a second, as an EventSource does. It returns the events' data, and the id to reconnect with.
+func (s logStory) browse(lastID string) (data, nextID string) {
+	ctx, cancel := context.WithTimeout(s.t.Context(), time.Second)
+	defer cancel()
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+s.Node(0).Info().HTTPAddr+"/v1/services/log/lines/k", nil)
+	s.Must(err)
+	req.Header.Set("Accept", "text/event-stream")
+	req.Header.Set("Cache-Control", "no-cache")
+	req.Header.Set("User-Agent", "Mozilla/5.0")
+	req.Header.Set("Last-Event-ID", lastID)
+	res, err := s.HTTP().Do(req)
+	s.Must(err)
+	defer res.Body.Close()
+	for lines := bufio.NewScanner(res.Body); lines.Scan(); {
+		switch field, value, _ := strings.Cut(lines.Text(), ":"); field {
+		case "data":
+			data += value
+		case "id":
+			lastID = strings.TrimSpace(value)
+		}
+	}
+	return strings.TrimSpace(data), lastID
+}
+
+func TestBrowserLearnsOfAPurgeWhileItWasAway(t *testing.T) {
+	tellOfLog(t, "lines", 1, func(s logStory) {
+		var data, id string
+		for _, visit := range []struct {
+			after logEdit
+			want  string
+		}{
+			{logEdit{To: 2}, "1 2"},
+			{logEdit{To: 3}, "3"},
+			{logEdit{Purge: true, To: 6}, `{"code":"position_gone"`},
+			{logEdit{}, "1 2 3 4 5 6"},
+		} {
+			s.edit(visit.after)
+			data, id = s.browse(id)
+			if !strings.HasPrefix(data, visit.want) {
+				s.t.Fatalf("after %+v the browser gets %q, want %q", visit.after, data, visit.want)
+			}
+		}
 	})
 }
 

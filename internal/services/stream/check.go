@@ -49,18 +49,20 @@ func (s *Sources) Scanned(m txstate.Map, from []byte) {
 	}
 }
 
-// birthsAt asks the map that has the key, or else the first.
-func (s *Sources) birthsAt(key string) (first txstate.Births, _ error) {
+// birthsAt asks the map that has had the key longest, or else the first. A handler may join further maps, which get the
+// same key later.
+func (s *Sources) birthsAt(key string) (oldest txstate.Births, _ error) {
 	for i, m := range s.found {
 		births, err := m.BirthsAt(m.prefix, key)
-		if err != nil || births.Exists {
+		if err != nil {
 			return births, err
 		}
-		if i == 0 {
-			first = births
+		isOlder := births.Exists && (!oldest.Exists || births.Own < oldest.Own)
+		if i == 0 || isOlder {
+			oldest = births
 		}
 	}
-	return first, nil
+	return oldest, nil
 }
 
 // Check fails if the position at a key is gone. Otherwise it returns seen, or what replaces Unseen.

@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/url"
+	"strings"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 )
@@ -84,6 +85,19 @@ func LastID(events []byte) (string, bool) {
 		return "", false
 	}
 	return string(bytes.TrimSpace(events[at+len(idField):])), true
+}
+
+// seenSeparator cannot occur in an ID, which has no spaces. An older release takes a whole EventID for a key, and the zero
+// byte puts that directly after the entry's.
+const seenSeparator = "%00 "
+
+// EventID returns p as a value for Last-Event-ID.
+func (p Position) EventID() string { return p.After + seenSeparator + p.Seen }
+
+// ParseEventID reads an EventID, or the ID of an entry.
+func ParseEventID(id string) (p Position) {
+	p.After, p.Seen, _ = strings.Cut(id, seenSeparator)
+	return p
 }
 
 // Args returns the arguments that ask for the entries after p.
