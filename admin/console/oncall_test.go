@@ -165,3 +165,19 @@ func fullDisk(t *testing.T, p *page, cfg ringcore.Config) {
 	p.has(`[aria-label="Disk"]`, "critical")
 	p.has(".advice", "disk")
 }
+
+func TestConsoleDrainsANeededNodeAnyway(t *testing.T) {
+	needBrowser(t)
+	t.Parallel()
+	n1 := openNode(t, ringcore.Config{Name: "n1", Partitions: 8})
+	openNode(t, ringcore.Config{Name: "n2", Join: []string{n1.Info().Addr}})
+	n3 := openNode(t, ringcore.Config{Name: "n3", Join: []string{n1.Info().Addr}})
+	settle(t, n1)
+	must(t, n3.Drain(t.Context(), true))
+	must(t, n3.Close())
+	p := openBrowser(t).open(t, url(n1)+"#/node?name=n2")
+	p.click(find("button", "Drain"))
+	p.shows("would end a majority")
+	p.confirm("Drain anyway")
+	p.has(".hero", "n2 is drained")
+}
