@@ -46,7 +46,7 @@ func (f *Method) doubts() (all []jsoncodec.Doubt) {
 		if t != nil {
 			all = append(all, t.shape.Doubts(t.codec)...)
 			all = append(all, t.misfit()...)
-			all = append(all, t.shape.RetiredInVain()...)
+			all = append(all, t.shape.RetiredInVain(t.codec)...)
 		}
 	}
 	for _, t := range []*storing{f.state, f.entries} {
@@ -110,5 +110,6 @@ func hasVersions(t reflect.Type) bool {
 
 var (
 	_ optional.MethodChecker = Methods{}
+	_ optional.LossyMerger   = Merged{}
 	_ optional.TypeDoubter   = Methods{}
 )

@@ -3,10 +3,12 @@ package typed
 import (
 	"bytes"
 	"cmp"
+	"errors"
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/services/header"
+	"github.com/ringcore/ringcore/internal/services/jsoncodec"
 	"github.com/ringcore/ringcore/internal/services/paging"
 )
 
@@ -19,7 +21,8 @@ import (
 // value it deleted, so a merge would bring that value back.
 //
 // A merge keeps the fields that T lacks. If both versions have one, it is taken from the version that equals the result,
-// or else from the newer. A field that cannot be kept is dropped, since a refusal would keep the replicas apart.
+// or else from the newer. A field that cannot be kept is dropped with a warning, since a refusal would keep the
+// replicas apart.
 type Mergeable[T any] struct {
 	Records[T]
 	// Merge makes one value of two; it may change and return either. It must be idempotent,
@@ -30,7 +33,7 @@ type Mergeable[T any] struct {
 
 // Vnode is a vnode with these methods whose records merge by s.Merge.
 func (s Mergeable[T]) Vnode(methods ...Method) Merged {
-	return Merged{Methods: methods, values: s.mergeValues}
+	return Merged{Methods: methods, values: s.mergeValues, losses: s.losses}
 }
 
 // mergeValues merges two encoded values; an empty one is a tombstone's. Of a field that T lacks, the version in a
@@ -56,6 +59,26 @@ func (s Mergeable[T]) mergeValues(a, b []byte) ([]byte, error) {
 		merged = values.shape.KeepOfBoth(values.codec, merged, a, b)
 	}
 	return merged, err
+}
+
+// losses implements Merged.MergeLosses.
+func (s Mergeable[T]) losses(merged, version []byte) (all []ringcore.Warning) {
+	if len(version) == 0 || bytes.Equal(merged, version) {
+		return nil
+	}
+	warn := func(subject, text string) {
+		all = append(all, ringcore.Warning{Kind: "field_lost", Subject: subject, Text: text})
+	}
+	values := storingOf[T](s.Codec)
+	if _, err := values.dropped(version); errors.Is(err, jsoncodec.ErrUpgradeLoses) {
+		warn(err.Error(), "a merge has replaced a value of an older version: "+err.Error())
+	}
+	if values.shape.Suspected() {
+		for _, field := range values.shape.LostInMerge(values.codec, merged, version) {
+			warn(field, "a merge could not keep the stored field "+field+", which this program does not know"+upgradeAdvice)
+		}
+	}
+	return all
 }
 
 // Of implements the query as a read of the record under its key, merged over the replicas
@@ -103,6 +126,7 @@ func (c Cover[A, T]) Of(s Mergeable[T], keep func(args A, key []byte, v T) bool)
 type Merged struct {
 	Methods
 	values func(a, b []byte) ([]byte, error)
+	losses func(merged, version []byte) []ringcore.Warning
 }
 
 // Merge implements ringcore.Merger. It panics if a value cannot be decoded. That fails only the current call,
@@ -120,6 +144,16 @@ func (m Merged) Merge(key []byte, have, incoming ringcore.Record) ringcore.Recor
 	r := have.Newer(incoming)
 	r.Value = value
 	return r
+}
+
+// MergeLosses warns of the stored fields of version that a merge has dropped.
+//
+// Deprecated: Not for authors. It is exported for the node.
+func (m Merged) MergeLosses(merged, version []byte) []ringcore.Warning {
+	if m.losses == nil { // a literal, in a vnode with a Merge of its own
+		return nil
+	}
+	return m.losses(merged, version)
 }
 
 // Resolve implements ringcore.Resolver.

@@ -119,6 +119,9 @@ func (m Methods) rewrite(tx *ringcore.Tx, old oldValue) (none struct{}, _ error)
 	}
 	if !old.InMap && state != nil {
 		if value, found := tx.Get(tx.Key()); found && state.isOutdated(value) {
+			if err := state.shape.CheckType(state.codec, value); err != nil {
+				return none, ringcore.Errorf(wire.ServiceError, "its state: %v", err)
+			}
 			tx.Put(tx.Key(), state.upgraded(tx, "its state", value))
 			return none, cmp.Or(tx.Err(), m.updateIndexes(tx))
 		}

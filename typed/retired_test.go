@@ -1,6 +1,7 @@
 package typed_test
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/ringcore/ringcore"
@@ -22,6 +23,10 @@ type (
 	landlord struct {
 		resident
 		Flats int
+	}
+	// tenancy inherits the method of resident, whose fields are not among its own.
+	tenancy struct {
+		resident `json:"tenant"`
 	}
 	// ownJSON hides from package typed that it writes JSON.
 	ownJSON struct{ typed.JSON }
@@ -53,6 +58,7 @@ func TestWriteErasesRetiredFields(t *testing.T) {
 		"in a Go map":      {`{"SSN":{"Name":"Cy"},"a.b":{"Name":"Ann","SSN":"1"}}`, nextPerson, `{"SSN":{"Name":"Cy"},"a.b":{"Name":"Bob"}}`},
 		"in a tree":        {`{"Owner":{"Name":"","Heirs":[{"Name":"","SSN":"1"}],"Age":9}}`, editing(nil, same), `{"Owner":{"Name":"","Heirs":[{"Name":""}],"Age":9}}`},
 		"embedded":         {`{"Name":"","SSN":"1","Rent":5}`, editing(nil, func(*landlord) {}), `{"Name":"","Flats":0}`},
+		"under a tag":      {`{"tenant":{"Name":"","SSN":"1"},"SSN":"2"}`, editing(nil, func(*tenancy) {}), `{"tenant":{"Name":""},"SSN":"2"}`},
 		"beyond an array":  {`{"Places":[1,2]}`, editing(nil, same), `{"Places":[1]}`},
 		"in unknown field": {`{"Agent":{"Phone":1,"Fee":2}}`, editing(nil, same), `{"Agent":{"Fee":2}}`},
 		"in an own codec":  {`{"Prices":{"a.b":{"Net":1,"Tax":2}}}`, editing(ownJSON{}, same), `{"Prices":{"a.b":{"Net":1}}}`},
@@ -112,5 +118,23 @@ func TestMergeErasesRetiredFields(t *testing.T) {
 	merged := v.Merge(nil, ringcore.Record{Value: []byte(`{"Name":"b","SSN":"1","Age":9}`)}, ringcore.Record{Value: []byte(`{"Name":"a","SSN":"2"}`)})
 	if string(merged.Value) != `{"Name":"b","Age":9}` {
 		t.Errorf("the merge has made %s", merged.Value)
+	}
+}
+
+type misdeclared struct {
+	Lines     []struct{ Qty int }
+	Prices    map[string]struct{ Net int }
+	LineItems []struct{ Qty int } `json:"line_items"`
+}
+
+func (misdeclared) RetiredFields() []string {
+	return []string{"Lines.Note", "Lines[0].Note", "Lines[*].Note", "Prices.EUR.Tax", "Prices.Tax", "LineItems[].Note", "line_items[].Note", "LineItems"}
+}
+
+func TestRetiringByAWrongPathWarns(t *testing.T) {
+	t.Parallel()
+	doubts := typed.Methods{typed.Records[misdeclared]{}.Declare()}.DoubtfulTypes()
+	if text := fmt.Sprint(doubts); len(doubts) != 6 || !hasAll(text, `"line_items"`, "Lines[].Note", "Prices.*.Tax") || hasAll(text, "still has") {
+		t.Errorf("the warnings are %s", text)
 	}
 }

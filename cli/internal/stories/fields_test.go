@@ -223,3 +223,67 @@ func TestHeldRestartGoesOnByEitherRemedy(t *testing.T) {
 		})
 	}
 }
+
+func TestMigrationSparesARecordOfAnUndeclaredType(t *testing.T) {
+	const memo = `{"Author":"ann","Note":"still in use"}`
+	release := rawCards(typed.Records[tidyLine]{}.Declare(), cardGet.By(func(tx *ringcore.Tx, _ none) (string, error) {
+		state, _ := tx.Get(tx.Key())
+		return string(state), nil
+	}))
+	simulateRelease(t, 1, []ringcore.Service{release}, func(_ *testing.T, s *site) {
+		do(s, cardPut, "memo", memo)
+		do(s, cardPut, "older", `{"Note":"x"}`)
+		do(s, cardPut, "newer", `{"Qty":1,"Note":"x","Color":"red"}`)
+		s.exits(base.ExitFailed, "service migrate cards", "memo", "another type", "Author", "rewritten: 2")
+		s.wantStoredCard("memo", memo)
+		s.wantStoredCard("newer", `{"Qty":1,"Color":"red"}`)
+	})
+}
+
+// mergedBaskets is a leaderless release of "cards", whose put stores bytes as another release would.
+func mergedBaskets(c typed.Codec) ringcore.Service {
+	values := typed.Mergeable[basket[bareLine]]{Records: typed.Records[basket[bareLine]]{Codec: c}}
+	values.Merge = func(a, b basket[bareLine]) basket[bareLine] {
+		a.Lines[0].Qty = max(a.Lines[0].Qty, b.Lines[0].Qty)
+		return a
+	}
+	put := cardMerge.By(func(tx *ringcore.Tx, value []byte) (none, error) {
+		tx.Put(tx.Key(), value)
+		return none{}, nil
+	})
+	return ringcore.Service{Name: "cards", New: func(ringcore.Partition) ringcore.Vnode { return values.Vnode(put) }}
+}
+
+var cardMerge = typed.Command[[]byte, none]{Service: "cards", Name: "merge"}
+
+func TestMergeWarnsOfTheFieldsThatItDrops(t *testing.T) {
+	upgrade := typed.Versioned(2, typed.Upgrade(func(b basket[bareLine]) (basket[bareLine], error) { return b, nil }))
+	gobOf := func(qty int) string {
+		value, _ := inGob{}.Marshal(basket[notedLine]{[]notedLine{{qty, "x"}}})
+		return string(value)
+	}
+	for name, tt := range map[string]struct {
+		codec         typed.Codec
+		first, second string
+		drops         bool
+	}{
+		"list item":       {nil, notedBasket, `{"Lines":[{"Qty":2}]}`, true},
+		"one of two":      {nil, `{"Lines":[{"Qty":1,"Note":"x"},{"Qty":9,"Note":"y"}]}`, `{"Lines":[{"Qty":2},{"Qty":9,"Note":"y"}]}`, true},
+		"current version": {upgrade, "v2:" + notedBasket, `v2:{"Lines":[{"Qty":2}]}`, true},
+		"upgrade":         {upgrade, notedBasket, `v2:{"Lines":[{"Qty":2}]}`, true},
+		"gob":             {inGob{}, gobOf(1), gobOf(2), true},
+		"newer write":     {nil, notedBasket, `{"Lines":[{"Qty":2,"Note":"y"}]}`, false},
+		"kept":            {nil, `{"Lines":[{"Qty":1}],"Note":"x"}`, `{"Lines":[{"Qty":2}]}`, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulateRelease(t, 2, []ringcore.Service{mergedBaskets(tt.codec)}, func(t *testing.T, s *site) {
+				do(s, cardMerge, "ann", []byte(tt.first))
+				do(s, cardMerge, "ann", []byte(tt.second))
+				warnings := s.Warnings()
+				if warned := testcluster.Mentions(warnings, "a merge", "Note", "ann") == nil; warned != tt.drops {
+					t.Errorf("the warnings are %q", warnings)
+				}
+			})
+		})
+	}
+}

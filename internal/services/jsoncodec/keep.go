@@ -112,3 +112,35 @@ func (s *Shape) KeepOfBoth(c Codec, merged, preferred, other []byte) []byte {
 	whole, _ := g.finish()
 	return whole
 }
+
+// LostInMerge names the unknown fields of a version that the result of KeepOfBoth lacks.
+func (s *Shape) LostInMerge(c Codec, merged, version []byte) []string {
+	if v, ok := c.(*Versioned); ok {
+		return s.LostInMerge(nil, v.ifCurrent(merged), v.ifCurrent(version))
+	}
+	if c != nil && gobtypes.Is(version) {
+		return s.DroppedFromGob(version, merged)
+	}
+	if sameOutline(merged, version) && !s.cuts(version) {
+		return nil
+	}
+	_, report := s.Keep(c, s.known(c, merged), version)
+	// A release that knows a field may have changed its item, which the other version then brings whole.
+	return slices.DeleteFunc(report.Lost, func(path string) bool {
+		left := s.countUnknown(c, merged, path)
+		return left > 0 && left >= s.countUnknown(c, version, path)
+	})
+}
+
+// countUnknown returns in how many places a value has the unknown field of that path.
+func (s *Shape) countUnknown(c Codec, value []byte, path string) (n int) {
+	known := s.known(c, value)
+	g := s.newGrafter(c, known)
+	g.take(value, known)
+	for _, added := range g.grafts {
+		if added.path == path {
+			n++
+		}
+	}
+	return n
+}

@@ -1,7 +1,9 @@
 package jsoncodec
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 	"strconv"
@@ -23,11 +25,7 @@ type retirements map[reflect.Type][]string
 func retirementsIn(root reflect.Type) retirements {
 	all := make(retirements)
 	eachType(root, func(t reflect.Type) bool {
-		var paths []string
-		for _, part := range withEmbedded(t) {
-			paths = append(paths, declaredRetired(part)...)
-		}
-		if len(paths) > 0 {
+		if paths := retiredBy(t); len(paths) > 0 {
 			slices.Sort(paths)
 			all[t] = slices.Compact(paths)
 		}
@@ -36,17 +34,27 @@ func retirementsIn(root reflect.Type) retirements {
 	return all
 }
 
-// withEmbedded returns t and the types whose fields JSON stores among its own. A method of t hides theirs.
-func withEmbedded(t reflect.Type) []reflect.Type {
-	all := []reflect.Type{t}
-	if t.Kind() == reflect.Struct {
-		for _, f := range reflect.VisibleFields(t) {
-			if f.Anonymous && document.TagOf(f).Name == "" {
-				all = append(all, pointedTo(f.Type))
-			}
+// retiredBy returns the paths of t, and of the embedded structs whose fields JSON stores among its own. Go's promotion of
+// methods is no guide to that: a method of t hides theirs, and t also inherits that of a struct which is stored under
+// a name. outer are the types in which t is embedded.
+func retiredBy(t reflect.Type, outer ...reflect.Type) (paths []string) {
+	own := declaredRetired(t)
+	if t.Kind() != reflect.Struct {
+		return slices.Clone(own)
+	}
+	for f := range t.Fields() {
+		inner := pointedTo(f.Type)
+		if !f.Anonymous || inner == t || slices.Contains(outer, inner) {
+			continue
+		}
+		if slices.Equal(own, declaredRetired(inner)) {
+			own = nil
+		}
+		if inner.Kind() == reflect.Struct && document.TagOf(f).Name == "" {
+			paths = append(paths, retiredBy(inner, append(outer, t)...)...)
 		}
 	}
-	return all
+	return append(paths, own...)
 }
 
 func declaredRetired(t reflect.Type) []string {
@@ -217,18 +225,73 @@ func (s *Shape) HasRetired(c Codec, stored []byte) bool {
 	return found > 0 && found > count(s.known(c, stored)) // a marshaler of the program's may still write some
 }
 
-// RetiredInVain doubts the retired fields that their types still have.
-func (s *Shape) RetiredInVain() (doubts []Doubt) {
+// RetiredInVain doubts the retired paths that erase nothing.
+func (s *Shape) RetiredInVain(c Codec) (doubts []Doubt) {
+	_, versioned := c.(*Versioned)
+	isJSON := c == nil || versioned
 	eachType(s.typ, func(t reflect.Type) bool {
 		for _, path := range s.retired[t] {
-			if s.retired.scopeOf(t).follow(path, scope.member).typ != nil {
-				why := "is in RetiredFields, and is not erased since the type still has it: remove it from one of the two"
-				doubts = append(doubts, Doubt{t.String() + "." + path, why})
+			if why := s.retired.scopeOf(t).whyInVain(path, isJSON); why != "" {
+				doubts = append(doubts, Doubt{t.String() + "." + path, "is in RetiredFields, and is not erased since " + why})
 			}
 		}
 		return true
 	})
 	return doubts
+}
+
+// whyInVain says why a path leads to no removed field; "" if it may. Another codec than JSON has other names.
+func (sc scope) whyInVain(path string, isJSON bool) (why string) {
+	end := sc.follow(path, func(at scope, name string) scope {
+		isLast := strings.HasSuffix("."+path, "."+name)
+		if isJSON {
+			why = cmp.Or(why, at.wrongStep(name, isLast))
+		}
+		return at.member(name)
+	})
+	if why == "" && end.typ != nil {
+		return "the type still has it: remove it from one of the two"
+	}
+	return why
+}
+
+// wrongStep says why a path cannot go on from here by that name; "" if it may.
+func (sc scope) wrongStep(name string, isLast bool) string {
+	indexed := strings.Contains(name, "[") && !isLast
+	switch {
+	case transparent(sc.typ) == nil:
+	case sc.is(reflect.Slice), indexed:
+		return "a path enters a list by [], as in Lines[].Note"
+	case sc.is(reflect.Map) && name != "*":
+		return "a path enters a map by *, as in Prices.*.Tax"
+	case sc.is(reflect.Struct) && !isLast && sc.member(name).typ == nil:
+		if f, _ := sc.typ.FieldByName(name); document.TagOf(f).Name != "" {
+			return fmt.Sprintf("JSON stores %s as %q: write that in the path", name, document.TagOf(f).Name)
+		}
+	}
+	return ""
+}
+
+// CheckType fails if a value both lacks a field of the type and has one that the type lacks. A value of an older or a
+// newer release shows only one of the two, so this may be of another type, which still uses what this one has retired.
+func (s *Shape) CheckType(c Codec, stored []byte) error {
+	tidy, erased := s.withoutRetired(stored)
+	if erased == 0 {
+		return nil
+	}
+	has, writes := topMembers(tidy), topMembers(s.known(c, stored))
+	isMissing := func(name string) bool { return has[name] == nil }
+	if !slices.ContainsFunc(slices.Collect(maps.Keys(writes)), isMissing) {
+		return nil
+	}
+	_, unknown := s.Unknown(c, stored)
+	for _, name := range unknown {
+		if has[name] != nil {
+			return fmt.Errorf("it has the field %s and lacks others, so it may be of another type than %v. If so, rewrite the keys "+
+				"with a command of your own. If that field was removed, %s", name, s.typ, s.HowToRetire(name))
+		}
+	}
+	return nil
 }
 
 // HowToRetire is the advice for fields that the program has removed on purpose.

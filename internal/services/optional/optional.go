@@ -17,6 +17,12 @@ type Reviver interface {
 	Revived(deleted, restored vnodes.Record) vnodes.Record
 }
 
+// LossyMerger is a Merger that knows when it has dropped a part of a value. Merge has no Tx through which to warn.
+type LossyMerger interface {
+	// MergeLosses warns of what merged lacks of one of the two values that it was made of.
+	MergeLosses(merged, version []byte) []vnodes.Warning
+}
+
 // MethodChecker is a vnode whose declared methods are checked before the node starts.
 type MethodChecker interface{ CheckMethods() error }
 

@@ -138,6 +138,7 @@ func (e *Env) register(services []vnodes.Service) error {
 		if svc.MergeMayHang() {
 			svc.Contain = e.containMerges(svc)
 		}
+		svc.Warn = func(key []byte, w vnodes.Warning) { e.Warnings.Raise(s.Name, key, w) }
 		e.Services[svc.ID] = svc
 		if typed, ok := svc.Proto.(optional.TypeDoubter); ok {
 			for _, w := range typed.DoubtfulTypes() {

@@ -55,8 +55,20 @@ func Shown(r vnodes.Record) vnodes.Record {
 	return r
 }
 
-// stored undoes Shown, for the result of a hook.
-func stored(r vnodes.Record) vnodes.Record {
-	r.Stamp = statebucket.Stored(r.Stamp)
+// stored undoes Shown, for what a hook has made of the given records. The mark is copied and not computed, since a hook
+// that has changed the stamp's time would otherwise give the record to a bucket that does not exist.
+func stored(r vnodes.Record, given ...vnodes.Record) vnodes.Record {
+	if !statebucket.Named(r.Stamp) {
+		return r
+	}
+	returned := r.Stamp
+	for _, g := range given {
+		if statebucket.Named(g.Stamp) {
+			r.Stamp.ID = g.Stamp.ID
+		}
+		if Shown(g).Stamp.ID == returned.ID {
+			break
+		}
+	}
 	return r
 }

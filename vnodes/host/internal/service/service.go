@@ -50,6 +50,8 @@ type Service struct {
 
 	// Contain runs a merge outside a vnode, and fails if that hangs. It is nil unless MergeMayHang.
 	Contain func(hook string, key []byte, merge func() error) error
+	// Warn raises a warning outside a call. It may be nil.
+	Warn func(key []byte, w vnodes.Warning)
 
 	Index      int // among the services of the node, from 0
 	Partitions int
@@ -160,15 +162,21 @@ func (s *Service) Expire(r vnodes.Record, now time.Time) (left vnodes.Record) {
 			left = r
 		}
 	}()
-	return stored(s.Expirer.Expire(Shown(r), now))
+	return stored(s.Expirer.Expire(Shown(r), now), r)
 }
 
 // Merge makes one record of what is there and what comes in.
 func (s *Service) Merge(key []byte, have, incoming vnodes.Record) vnodes.Record {
-	if s.Merger != nil {
-		return stored(s.Merger.Merge(key, Shown(have), Shown(incoming)))
+	if s.Merger == nil {
+		return have.Newer(incoming)
 	}
-	return have.Newer(incoming)
+	merged := stored(s.Merger.Merge(key, Shown(have), Shown(incoming)), have, incoming)
+	if lossy, ok := s.Merger.(optional.LossyMerger); ok && s.Warn != nil {
+		for _, w := range append(lossy.MergeLosses(merged.Value, have.Value), lossy.MergeLosses(merged.Value, incoming.Value)...) {
+			s.Warn(key, w)
+		}
+	}
+	return merged
 }
 
 // Superseded reports whether have would hide what the new write fresh brings.

@@ -26,3 +26,21 @@ func TestMergeTellsWritesOfANamedBucketApart(t *testing.T) {
 		t.Errorf("the merged record is stored under %v, want %v", got.Stamp, second.Stamp)
 	}
 }
+
+// laterTime makes the stamp of its result from parts of both.
+type laterTime struct{}
+
+func (laterTime) Merge(_ []byte, have, incoming vnodes.Record) vnodes.Record {
+	have.Stamp.Time = max(have.Stamp.Time, incoming.Stamp.Time)
+	return have
+}
+
+func TestMergeThatEditsTheStampKeepsTheBucket(t *testing.T) {
+	mark := statebucket.Mark{Bucket: statebucket.IDOf("acme")}
+	first := vnodes.Record{Stamp: mark.Into(vnodes.Stamp{Time: 1})}
+	second := vnodes.Record{Stamp: mark.Into(vnodes.Stamp{Time: 2})}
+	s := &Service{Merger: laterTime{}}
+	if got := s.Merge(nil, first, second); got.Stamp != second.Stamp {
+		t.Errorf("the merged record is stored under %v, want %v", got.Stamp, second.Stamp)
+	}
+}
