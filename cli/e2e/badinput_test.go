@@ -145,7 +145,7 @@ func TestGarbageOnEveryPort(t *testing.T) {
 		t.Errorf("afterwards: %q", got)
 	}
 	select {
-	case <-n1.exited:
+	case <-n1.proc.Exited():
 		t.Fatalf("n1 has died:\n%s", n1.said())
 	default:
 	}

@@ -108,7 +108,7 @@ func (b *benchNode) bigGets(n int) {
 			return err
 		},
 	}}
-	run, err := bench.Measure(b.t.Context(), l, []int{b.node.cmd.Process.Pid})
+	run, err := bench.Measure(b.t.Context(), l, []int{b.node.proc.PID()})
 	if err != nil {
 		b.t.Fatal(err)
 	}

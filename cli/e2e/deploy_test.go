@@ -103,7 +103,7 @@ func TestStopSignalMayComeTwice(t *testing.T) {
 	testenv.Slow(t)
 	p := startProcess(t, "n1", "--partitions", "8")
 	for range 2 {
-		if err := p.cmd.Process.Signal(syscall.SIGTERM); err != nil {
+		if err := p.proc.Signal(syscall.SIGTERM); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -173,13 +173,13 @@ func TestSupervisorsRestartACrashedNode(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	p := startProcess(t, "n1", "--partitions", "8")
-	if err := p.cmd.Process.Signal(syscall.SIGQUIT); err != nil {
+	if err := p.proc.Signal(syscall.SIGQUIT); err != nil {
 		t.Fatal(err)
 	}
-	<-p.exited
+	<-p.proc.Exited()
 	unit := deployFile(t, "ringcore.service")
 	final := strings.Fields(regexp.MustCompile(`(?m)^RestartPreventExitStatus=(.*)`).FindStringSubmatch(unit)[1])
-	if crashed := strconv.Itoa(p.cmd.ProcessState.ExitCode()); slices.Contains(final, crashed) || !slices.Contains(final, strconv.Itoa(base.ExitRefused)) {
+	if crashed := strconv.Itoa(p.proc.Cmd.ProcessState.ExitCode()); slices.Contains(final, crashed) || !slices.Contains(final, strconv.Itoa(base.ExitRefused)) {
 		t.Errorf("systemd gives up after the statuses %v; a crash has %s, a refusal %d", final, crashed, base.ExitRefused)
 	}
 	if !strings.Contains(unit, "\nStartLimitIntervalSec=0\n") {

@@ -1,12 +1,11 @@
 package e2e
 
 import (
-	"bufio"
 	"context"
 	"fmt"
 	"os/exec"
 	"strconv"
-	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/ringcore/ringcore/cli/internal/serve"
 	"github.com/ringcore/ringcore/client"
+	"github.com/ringcore/ringcore/internal/testkit/launch"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
 )
 
@@ -23,42 +23,18 @@ func runDev(t *testing.T, dir string, base int, flags ...string) (stop func()) {
 	t.Helper()
 	cmd := exec.Command("ringcore", "dev", "--data-dir", dir, "--base-port", strconv.Itoa(base))
 	cmd.Args = append(cmd.Args, flags...)
-	out, err := cmd.StdoutPipe()
+	dev, err := launch.Start(cmd, launch.Options{Ready: "ready cluster nodes=3"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	var log strings.Builder
-	cmd.Stderr = &log
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	ready, done := make(chan struct{}), make(chan error, 1)
-	go func() {
-		lines := bufio.NewScanner(out)
-		for lines.Scan() {
-			if lines.Text() == "ready cluster nodes=3" {
-				close(ready)
-			}
+	stop = sync.OnceFunc(func() {
+		if err := dev.Stop(syscall.SIGINT); err != nil {
+			t.Errorf("dev after SIGINT: %v\n%s", err, dev.Log)
 		}
-		done <- cmd.Wait()
-	}()
-	stopped := false
-	stop = func() {
-		t.Helper()
-		if stopped {
-			return
-		}
-		stopped = true
-		_ = cmd.Process.Signal(syscall.SIGINT)
-		if err := <-done; err != nil {
-			t.Errorf("dev after SIGINT: %v\n%s", err, log.String())
-		}
-	}
+	})
 	t.Cleanup(stop)
-	select {
-	case <-ready:
-	case <-time.After(30 * time.Second):
-		t.Fatalf("dev is not ready\n%s", log.String())
+	if err := dev.AwaitReadyWithin(30 * time.Second); err != nil {
+		t.Fatal(err)
 	}
 	return stop
 }

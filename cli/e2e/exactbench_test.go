@@ -18,7 +18,7 @@ func TestExactBench(t *testing.T) {
 	length := testenv.Length(t, time.Second).String()
 	n := startThree(t, "", "--buckets", "exact")
 	n[0].ok("bucket", "set", "quorum", "exact=false")
-	pids := fmt.Sprintf("%d,%d,%d", n[0].cmd.Process.Pid, n[1].cmd.Process.Pid, n[2].cmd.Process.Pid)
+	pids := fmt.Sprintf("%d,%d,%d", n[0].proc.PID(), n[1].proc.PID(), n[2].proc.PID())
 	measure := func(bucket, op, callers string) bench.Run {
 		args := []string{"bench", "--json", "--addr", n[0].addr, "--pids", pids, "--bucket", bucket, "--op", op, "--callers", callers, "--duration", length, "--keys", "10000"}
 		if bucket == "quorum" {

@@ -68,12 +68,12 @@ func TestFullDisk(t *testing.T) {
 
 	// It can be stopped while the disk is full: what is not in the files is in the log.
 	free = ballast(t, disk, 0)
-	if err := p.cmd.Process.Signal(syscall.SIGTERM); err != nil {
+	if err := p.proc.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
 	select {
-	case <-p.exited:
-		t.Logf("stopped on a full disk: exit %d", p.cmd.ProcessState.ExitCode())
+	case <-p.proc.Exited():
+		t.Logf("stopped on a full disk: exit %d", p.proc.Cmd.ProcessState.ExitCode())
 	case <-time.After(30 * time.Second):
 		t.Fatalf("it does not stop:\n%s", p.said())
 	}
@@ -96,12 +96,12 @@ func TestFullDisk(t *testing.T) {
 	free = ballast(t, disk, 0)
 	p.start(p.places()...)
 	select {
-	case <-p.ready:
+	case <-p.proc.Ready():
 		f.check(t.Context())
 		t.Log("a start on a full disk serves reads")
 		p.kill()
-	case <-p.exited:
-		if code := p.cmd.ProcessState.ExitCode(); code != base.ExitFailed || !strings.Contains(p.said(), "no space left on device") ||
+	case <-p.proc.Exited():
+		if code := p.proc.Cmd.ProcessState.ExitCode(); code != base.ExitFailed || !strings.Contains(p.said(), "no space left on device") ||
 			!strings.Contains(p.said(), "make room on it and start again") {
 			t.Errorf("exit %d:\n%s", code, p.said())
 		}

@@ -216,7 +216,7 @@ func guardCost(t *testing.T, binary string, nodes []*process, op string, filled 
 	t.Helper()
 	var pids []string
 	for _, p := range nodes {
-		pids = append(pids, strconv.Itoa(p.cmd.Process.Pid))
+		pids = append(pids, strconv.Itoa(p.proc.PID()))
 	}
 	out, err := exec.Command(binary, "bench", "--json", "--addr", nodes[0].addr, "--pids", strings.Join(pids, ","),
 		"--callers=64", "--duration=500ms", "--keys=20000", "--op", op, fmt.Sprint("--no-fill=", filled)).Output()

@@ -53,7 +53,7 @@ func (p *process) whileRunning() context.Context {
 		case <-exited:
 		case <-ctx.Done():
 		}
-	}(p.exited)
+	}(p.proc.Exited())
 	return ctx
 }
 

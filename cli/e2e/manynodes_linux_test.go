@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"bufio"
 	"bytes"
 	"fmt"
 	"os"
@@ -9,10 +8,10 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/testkit/launch"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
 )
 
@@ -57,33 +56,13 @@ func idleCost(t *testing.T, nodes int) (u usage) {
 	const host = 10
 	l := newLAN(t, host)
 	cmd := exec.Command("ringcore", "dev", "--nodes", strconv.Itoa(nodes), "--data-dir", filepath.Join(t.TempDir(), "dev"), "--log-level", "error")
-	out, err := cmd.StdoutPipe()
+	dev, err := launch.Start(cmd, launch.Options{Ready: "ready cluster", Spawn: l.spawn(host)})
 	if err != nil {
 		t.Fatal(err)
 	}
-	var said bytes.Buffer
-	cmd.Stderr = &said
-	if err := l.spawn(host)(cmd); err != nil {
+	defer dev.Kill()
+	if err := dev.AwaitReadyWithin(3 * time.Minute); err != nil {
 		t.Fatal(err)
-	}
-	ready, read := make(chan struct{}), make(chan struct{})
-	go func() {
-		defer close(read)
-		for lines := bufio.NewScanner(out); lines.Scan(); {
-			if strings.HasPrefix(lines.Text(), "ready cluster") {
-				close(ready)
-			}
-		}
-	}()
-	defer func() {
-		_ = cmd.Process.Signal(syscall.SIGKILL)
-		<-read
-		_ = cmd.Wait()
-	}()
-	select {
-	case <-ready:
-	case <-time.After(3 * time.Minute):
-		t.Fatalf("%d nodes are not ready\n%s", nodes, &said)
 	}
 	until(t, fmt.Sprintf("%d nodes are at rest", nodes), func() error {
 		status := exec.Command("ringcore", "cluster", "status")
@@ -99,9 +78,9 @@ func idleCost(t *testing.T, nodes int) (u usage) {
 		return nil
 	})
 	const length = 10 * time.Second
-	before, begun := usageOf(t, cmd.Process.Pid), time.Now()
+	before, begun := usageOf(t, dev.PID()), time.Now()
 	<-time.After(length)
-	after, took := usageOf(t, cmd.Process.Pid), time.Since(begun).Seconds()
+	after, took := usageOf(t, dev.PID()), time.Since(begun).Seconds()
 	per := took * float64(nodes)
 	return usage{
 		time.Duration(float64(after.cpu-before.cpu) / per), (after.packets - before.packets) / per, (after.bytes - before.bytes) / per,

@@ -195,7 +195,7 @@ func (b *benchNode) anonymous() (int64, error) {
 }
 
 func (b *benchNode) proc(name string) string {
-	return filepath.Join("/proc", strconv.Itoa(b.node.cmd.Process.Pid), name)
+	return filepath.Join("/proc", strconv.Itoa(b.node.proc.PID()), name)
 }
 
 func mb(n int64) string { return fmt.Sprintf("%.0f MB", float64(n)/1e6) }

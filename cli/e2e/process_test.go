@@ -1,8 +1,6 @@
 package e2e
 
 import (
-	"bufio"
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -13,11 +11,11 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/testkit/launch"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -31,13 +29,8 @@ type process struct {
 	spawn            func(*exec.Cmd) error // starts it; nil: here
 	addr, http, resp string                // as its ready line says
 
-	cmd    *exec.Cmd
-	ready  chan struct{} // closed at the ready line
-	exited chan struct{} // closed when the process has ended
-	err    error         // of Wait; set before exited is closed
-
-	mu  sync.Mutex
-	log bytes.Buffer // its standard error
+	proc *launch.Process // its latest run
+	log  launch.Log      // of all its runs
 }
 
 // startProcess starts a node and waits until it serves. Empty addresses are free ports.
@@ -52,78 +45,38 @@ func startProcess(t *testing.T, name string, args ...string) *process {
 
 func (p *process) start(args ...string) {
 	p.t.Helper()
-	p.cmd = exec.Command("ringcore", append(append([]string{"start"}, p.args...), args...)...)
-	p.ready, p.exited = make(chan struct{}), make(chan struct{})
-	out, err := p.cmd.StdoutPipe()
+	cmd := exec.Command("ringcore", append(append([]string{"start"}, p.args...), args...)...)
+	cmd.Env = append(os.Environ(), p.env...)
+	p.launch(cmd)
+}
+
+func (p *process) launch(cmd *exec.Cmd) {
+	p.t.Helper()
+	p.log.Echo = os.Getenv("RINGCORE_TEST_LOG") != ""
+	proc, err := launch.Start(cmd, launch.Options{Log: &p.log, Spawn: p.spawn})
 	if err != nil {
 		p.t.Fatal(err)
 	}
-	p.cmd.Stderr = p
-	p.cmd.Env = append(os.Environ(), p.env...)
-	spawn := p.spawn
-	if spawn == nil {
-		spawn = (*exec.Cmd).Start
-	}
-	if err := spawn(p.cmd); err != nil {
+	p.proc = proc
+}
+
+func (p *process) said() string { return p.log.String() }
+
+// awaitReady waits for the ready line, and takes the node's addresses from it.
+func (p *process) awaitReady() {
+	p.t.Helper()
+	if err := p.proc.AwaitReadyWithin(time.Minute); err != nil {
 		p.t.Fatal(err)
 	}
-	go func(ready, exited chan struct{}) {
-		lines := bufio.NewScanner(out)
-		for lines.Scan() {
-			p.readyLine(lines.Text(), ready)
-		}
-		p.err = p.cmd.Wait()
-		close(exited)
-	}(p.ready, p.exited)
-}
-
-// Write keeps what the process says on its standard error.
-func (p *process) Write(b []byte) (int, error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if os.Getenv("RINGCORE_TEST_LOG") != "" {
-		_, _ = os.Stderr.Write(b)
-	}
-	return p.log.Write(b)
-}
-
-func (p *process) said() string {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.log.String()
-}
-
-func (p *process) readyLine(line string, ready chan struct{}) {
-	fields := strings.Fields(line)
-	if len(fields) == 0 || fields[0] != "ready" {
-		return
-	}
-	addrs := map[string]*string{"addr": &p.addr, "http": &p.http, "resp": &p.resp}
-	for _, f := range fields[1:] {
-		key, value, _ := strings.Cut(f, "=")
-		if addr := addrs[key]; addr != nil && *addr != value { // a load may read it during a restart in place
+	for name, addr := range map[string]*string{"addr": &p.addr, "http": &p.http, "resp": &p.resp} {
+		if value := p.proc.Field(name); *addr != value { // a load may read it during a restart in place
 			*addr = value
 		}
 	}
-	close(ready)
 }
 
-func (p *process) awaitReady() {
-	p.t.Helper()
-	select {
-	case <-p.ready:
-	case <-p.exited:
-		p.t.Fatalf("%s ended: %v\n%s", p.name, p.err, p.said())
-	case <-time.After(time.Minute):
-		p.t.Fatalf("%s is not ready\n%s", p.name, p.said())
-	}
-}
-
-// kill ends the process with SIGKILL, as a crash would, and waits for it.
-func (p *process) kill() {
-	_ = p.cmd.Process.Kill()
-	<-p.exited
-}
+// kill ends the latest run with SIGKILL, as a crash would, and waits for it.
+func (p *process) kill() { p.proc.Kill() }
 
 // stop ends the process with SIGTERM; it must exit with 0.
 func (p *process) stop() {
@@ -134,7 +87,7 @@ func (p *process) stop() {
 
 func (p *process) signal(s syscall.Signal) {
 	p.t.Helper()
-	if err := p.cmd.Process.Signal(s); err != nil {
+	if err := p.proc.Signal(s); err != nil {
 		p.t.Fatal(err)
 	}
 }
@@ -146,7 +99,7 @@ func freeze(p *process) {
 	var status syscall.WaitStatus
 	err := error(syscall.EINTR)
 	for errors.Is(err, syscall.EINTR) {
-		_, err = syscall.Wait4(p.cmd.Process.Pid, &status, syscall.WUNTRACED, nil)
+		_, err = syscall.Wait4(p.proc.PID(), &status, syscall.WUNTRACED, nil)
 	}
 	if err != nil || !status.Stopped() {
 		p.t.Fatalf("%s has not stopped: %#x, %v", p.name, status, err)
@@ -158,11 +111,11 @@ func thaw(p *process) { p.signal(syscall.SIGCONT) }
 func (p *process) awaitExit(code int) {
 	p.t.Helper()
 	select {
-	case <-p.exited:
+	case <-p.proc.Exited():
 	case <-time.After(time.Minute):
 		p.t.Fatalf("%s has not ended\n%s", p.name, p.said())
 	}
-	if got := p.cmd.ProcessState.ExitCode(); got != code {
+	if got := p.proc.Cmd.ProcessState.ExitCode(); got != code {
 		p.t.Fatalf("%s exited with %d, want %d\n%s", p.name, got, code, p.said())
 	}
 }

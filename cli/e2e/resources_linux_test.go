@@ -210,7 +210,7 @@ func gossipHeader(t *testing.T, p *process, size uint32) string {
 // peakResidentMiB is the most memory that p has had.
 func peakResidentMiB(t *testing.T, p *process) int {
 	t.Helper()
-	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.cmd.Process.Pid)) // Sscan fails then
+	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.proc.PID())) // Sscan fails then
 	_, peak, _ := strings.Cut(string(status), "VmHWM:")
 	kib := 0
 	if _, err := fmt.Sscan(peak, &kib); err != nil {

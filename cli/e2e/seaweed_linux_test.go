@@ -64,19 +64,13 @@ func startSeaweed(t *testing.T, weed string) {
 // startCommand runs a program that is no node until the test ends. A failed test shows its last words.
 func startCommand(t *testing.T, name string, cmd *exec.Cmd) *process {
 	t.Helper()
-	p := &process{t: t, name: name, cmd: cmd, exited: make(chan struct{})}
-	cmd.Stdout, cmd.Stderr = p, p
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	go func() {
-		p.err = cmd.Wait()
-		close(p.exited)
-	}()
+	p := &process{t: t, name: name}
+	cmd.Stdout = &p.log
+	p.launch(cmd)
 	t.Cleanup(func() {
-		if p.kill(); t.Failed() {
-			said := p.said()
-			t.Logf("%s said:\n%s", name, said[max(0, len(said)-1500):])
+		p.kill()
+		if t.Failed() {
+			t.Logf("%s said:\n%s", name, p.log.Tail(1500))
 		}
 	})
 	return p

@@ -35,7 +35,7 @@ func TestNodeOutlivesReaderAndSignals(t *testing.T) {
 	_ = r.Close()
 	<-read
 	for _, s := range []syscall.Signal{syscall.SIGUSR1, syscall.SIGHUP, syscall.SIGUSR2, syscall.SIGPIPE} {
-		if err := p.cmd.Process.Signal(s); err != nil {
+		if err := p.proc.Signal(s); err != nil {
 			t.Fatal(err)
 		}
 		p.ok("kv", "put", "after", s.String())

@@ -75,7 +75,7 @@ func (f fault) judge(t *testing.T, stats workload.Stats, stalled time.Duration) 
 
 func (b *testbed) servers() (all []workload.Server) {
 	for _, p := range b.nodes() {
-		all = append(all, workload.Server{Name: p.name, RESPAddr: p.resp, HTTPAddr: p.http, PID: p.cmd.Process.Pid})
+		all = append(all, workload.Server{Name: p.name, RESPAddr: p.resp, HTTPAddr: p.http, PID: p.proc.PID()})
 	}
 	return all
 }

@@ -93,7 +93,7 @@ func (s *mailServer) awaitEndless(c *lotsCluster, interruptions int) (host *proc
 		if len(tries) != interruptions+1 || tries[interruptions].interrupted != interruptions {
 			return fmt.Errorf("after %d stops of its node: %+v", interruptions, tries)
 		}
-		host = c.nodes[slices.IndexFunc(c.nodes, func(p *process) bool { return p.cmd.Process.Pid == tries[interruptions].pid })]
+		host = c.nodes[slices.IndexFunc(c.nodes, func(p *process) bool { return p.proc.PID() == tries[interruptions].pid })]
 		return nil
 	})
 	return host
@@ -180,10 +180,10 @@ func TestSoakDeploys(t *testing.T) {
 func endBySecondSignal(t *testing.T, p *process) {
 	until(t, "a repeated signal ends the node", func() error {
 		select {
-		case <-p.exited:
+		case <-p.proc.Exited():
 			return nil
 		default:
-			return fmt.Errorf("it still runs: %v", p.cmd.Process.Signal(syscall.SIGTERM))
+			return fmt.Errorf("it still runs: %v", p.proc.Signal(syscall.SIGTERM))
 		}
 	})
 	p.awaitExit(-1) // by the signal, and not after the grace

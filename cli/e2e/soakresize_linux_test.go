@@ -126,7 +126,7 @@ func (c *lotsCluster) crashAt(point wire.Failpoint, who string) {
 	c.setFailpoints(slices.DeleteFunc(slices.Clone(c.nodes), func(p *process) bool { return slices.Contains(victims, p) }), "")
 	first := make(chan string, len(victims))
 	for _, p := range victims {
-		go func(exited <-chan struct{}) { <-exited; first <- p.name }(p.exited)
+		go func(exited <-chan struct{}) { <-exited; first <- p.name }(p.proc.Exited())
 	}
 	select {
 	case name := <-first:

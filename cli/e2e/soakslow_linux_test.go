@@ -103,7 +103,7 @@ func (d *loopDisk) throttle(p *process) (heal func()) {
 	}
 	group, err := os.MkdirTemp(root, "ringcore-test")
 	write := func(dir, file, text string) error { return os.WriteFile(filepath.Join(dir, file), []byte(text), 0) }
-	pid := strconv.Itoa(p.cmd.Process.Pid)
+	pid := strconv.Itoa(p.proc.PID())
 	if err != nil {
 		d.t.Skipf("no cgroup can be made here: %v", err)
 	}

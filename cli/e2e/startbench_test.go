@@ -162,7 +162,7 @@ func (b *benchNode) start(probes []int, get, put benchCall) (times startTimes) {
 	b.node.restart()
 	times.ready = time.Since(begin)
 	var err error
-	if times.cpu, err = load.CPUTime(b.node.cmd.Process.Pid); err != nil {
+	if times.cpu, err = load.CPUTime(b.node.proc.PID()); err != nil {
 		b.t.Fatal(err)
 	}
 	b.connect()

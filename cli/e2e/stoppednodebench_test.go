@@ -86,7 +86,7 @@ func TestStoppedNodeBench(t *testing.T) {
 func cpuOf(t *testing.T, nodes ...*process) (sum time.Duration) {
 	t.Helper()
 	for _, p := range nodes {
-		used, err := load.CPUTime(p.cmd.Process.Pid)
+		used, err := load.CPUTime(p.proc.PID())
 		if err != nil {
 			t.Fatal(err)
 		}

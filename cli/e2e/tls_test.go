@@ -166,7 +166,7 @@ func TestTLSBench(t *testing.T) {
 	cpu := func(certsDir, op, callers string) float64 {
 		n := clusters[certsDir]
 		out := n[0].ok("bench", "--json", "--certs-dir", certsDir, "--addr", n[0].addr, "--op", op, "--callers", callers, "--duration", length,
-			"--keys", "10000", "--value-size", "100", "--pids", fmt.Sprintf("%d,%d,%d", n[0].cmd.Process.Pid, n[1].cmd.Process.Pid, n[2].cmd.Process.Pid))
+			"--keys", "10000", "--value-size", "100", "--pids", fmt.Sprintf("%d,%d,%d", n[0].proc.PID(), n[1].proc.PID(), n[2].proc.PID()))
 		var r struct{ Runs []bench.Run }
 		if err := json.Unmarshal([]byte(out), &r); err != nil || r.Runs[0].Errors > 0 || r.Runs[0].ServerCPU == 0 {
 			t.Fatalf("%s: %v", out, err)

@@ -5,18 +5,17 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/ringcore/ringcore/cli"
 	"github.com/ringcore/ringcore/client"
+	"github.com/ringcore/ringcore/internal/testkit/launch"
 	"github.com/ringcore/ringcore/ringcoretest"
 	"github.com/ringcore/ringcore/typed"
 )
@@ -120,15 +119,11 @@ func startNode(t *testing.T, i int) (stop func()) {
 	if i > 0 {
 		cmd.Args = append(cmd.Args, "--join", "127.0.0.1:7400")
 	}
-	out, err := cmd.StdoutPipe()
-	must(t, errors.Join(err, cmd.Start()))
-	stop = sync.OnceFunc(func() {
-		cmd.Process.Signal(syscall.SIGTERM)
-		cmd.Wait()
-	})
-	t.Cleanup(stop)
-	_, err = out.Read(make([]byte, 1)) // of the line "ready"
+	node, err := launch.Start(cmd, launch.Options{})
 	must(t, err)
+	stop = func() { node.Stop(syscall.SIGTERM) }
+	t.Cleanup(stop)
+	must(t, node.AwaitReadyWithin(3*time.Minute))
 	return stop
 }
 

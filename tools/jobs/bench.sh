@@ -56,6 +56,7 @@ job-links() { ## large values, congestion and catching up between regions; needs
 			checkout "$name"
 			tree=$work/$name
 			copy-into "$name" $source
+			copy-into "$name" internal/testkit/launch
 			;;
 		esac
 		[ "$name" = etcd ] || "$GO" build -C "$tree" -trimpath -o "$server" ./cmd/ringcore

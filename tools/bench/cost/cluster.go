@@ -19,6 +19,7 @@ import (
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/cli"
 	"github.com/ringcore/ringcore/client"
+	"github.com/ringcore/ringcore/internal/testkit/launch"
 	"github.com/ringcore/ringcore/internal/testkit/units"
 )
 
@@ -68,7 +69,7 @@ func addr(node, port int) string { return fmt.Sprint("127.0.0.1:", port+10*node)
 
 type cluster struct {
 	dir    string
-	nodes  []*exec.Cmd
+	nodes  []*launch.Process
 	driver units.Driver
 }
 
@@ -95,20 +96,20 @@ func (c *cluster) startNode(i int) error {
 		return err
 	}
 	name := fmt.Sprint("n", i+1)
-	node := exec.Command(self, "start", "--name", name, "--data-dir", filepath.Join(c.dir, name), "--addr", addr(i, dataPort), "--log-level", "error")
+	cmd := exec.Command(self, "start", "--name", name, "--data-dir", filepath.Join(c.dir, name), "--addr", addr(i, dataPort), "--log-level", "error")
 	if i > 0 {
-		node.Args = append(node.Args, "--join", addr(0, dataPort))
+		cmd.Args = append(cmd.Args, "--join", addr(0, dataPort))
 	}
-	node.Stderr = os.Stderr
-	if _, err := node.StdinPipe(); err != nil {
+	if _, err := cmd.StdinPipe(); err != nil {
 		return err
 	}
-	if err := node.Start(); err != nil {
+	node, err := launch.Start(cmd, launch.Options{Log: &launch.Log{Echo: true}})
+	if err != nil {
 		return err
 	}
 	c.nodes = append(c.nodes, node)
 	c.driver.URLs = append(c.driver.URLs, "http://"+addr(i, adminPort))
-	return eventually(name, func() error { return c.get(addr(i, usagePort), new(usage)) })
+	return node.AwaitReadyWithin(time.Minute)
 }
 
 func (c *cluster) settled() error {
@@ -128,12 +129,11 @@ func (c *cluster) settled() error {
 	return nil
 }
 
-func (c *cluster) stop() (err error) {
+func (c *cluster) stop() error {
 	for _, node := range c.nodes {
-		err = errors.Join(err, node.Process.Kill())
-		_ = node.Wait() // it was killed
+		node.Kill()
 	}
-	return errors.Join(err, os.RemoveAll(c.dir))
+	return os.RemoveAll(c.dir)
 }
 
 func (c *cluster) used() (sum usage, _ error) {

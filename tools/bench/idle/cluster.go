@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/client"
+	"github.com/ringcore/ringcore/internal/testkit/launch"
 	"github.com/ringcore/ringcore/typed"
 )
 
@@ -30,19 +31,19 @@ var (
 	web = &http.Client{Timeout: time.Minute}
 
 	processesMu sync.Mutex
-	processes   []*os.Process
+	processes   []*launch.Process
 )
 
 type cluster struct {
 	port, services int
-	nodes          map[int]*exec.Cmd // those that run
-	ended          usage             // of the processes that have stopped
+	nodes          map[int]*launch.Process // those that run
+	ended          usage                   // of the processes that have stopped
 	client         *client.Client
 	caller         typed.Caller
 }
 
 func startCluster(port, services int) *cluster {
-	c := &cluster{port: port, services: services, nodes: make(map[int]*exec.Cmd)}
+	c := &cluster{port: port, services: services, nodes: make(map[int]*launch.Process)}
 	for i := range 3 {
 		c.startNode(i)
 	}
@@ -67,29 +68,28 @@ func (c *cluster) startNode(i int) {
 	must("own binary", err)
 	name := fmt.Sprint("n", i+1)
 	data := filepath.Join(dir, strconv.Itoa(c.port), name)
-	node := exec.Command(self, "start", "--name", name, "--data-dir", data, "--addr", c.addr(i, dataPort), "--log-level", "error")
+	cmd := exec.Command(self, "start", "--name", name, "--data-dir", data, "--addr", c.addr(i, dataPort), "--log-level", "error")
 	if i == 0 {
-		node.Args = append(node.Args, "--partitions", strconv.Itoa(*partitions))
+		cmd.Args = append(cmd.Args, "--partitions", strconv.Itoa(*partitions))
 	} else {
-		node.Args = append(node.Args, "--join", c.addr(0, dataPort))
+		cmd.Args = append(cmd.Args, "--join", c.addr(0, dataPort))
 	}
-	node.Env = append(os.Environ(), fmt.Sprint(servicesVariable, "=", c.services))
-	node.Stderr = os.Stderr
-	_, err = node.StdinPipe()
+	cmd.Env = append(os.Environ(), fmt.Sprint(servicesVariable, "=", c.services))
+	_, err = cmd.StdinPipe()
 	must("pipe", err)
-	must("start", node.Start())
+	node, err := launch.Start(cmd, launch.Options{Log: &launch.Log{Echo: true}})
+	must("start", err)
 	processesMu.Lock()
-	processes = append(processes, node.Process)
+	processes = append(processes, node)
 	processesMu.Unlock()
 	c.nodes[i] = node
-	eventually(name, func() error { return get(c.url(i, usagePort, "/usage"), nil) })
+	must(name, node.AwaitReadyWithin(patience))
 }
 
 func (c *cluster) stopNode(i int) {
 	node := c.nodes[i]
-	must("signal", node.Process.Signal(syscall.SIGTERM))
-	must("stop", node.Wait())
-	c.ended = c.ended.plus(usageOf(node.ProcessState.SysUsage().(*syscall.Rusage)))
+	must("stop", node.Stop(syscall.SIGTERM))
+	c.ended = c.ended.plus(usageOf(node.Cmd.ProcessState.SysUsage().(*syscall.Rusage)))
 	delete(c.nodes, i)
 }
 
@@ -167,8 +167,7 @@ func end(exit int, text string) {
 	processesMu.Lock() // for good: the first cause counts
 	fmt.Print(text)
 	for _, p := range processes {
-		_ = p.Kill() // it may have ended
-		_, _ = p.Wait()
+		p.Kill()
 	}
 	if err := os.RemoveAll(dir); err != nil {
 		fmt.Println(err)

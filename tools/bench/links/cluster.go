@@ -14,6 +14,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/ringcore/ringcore/internal/testkit/launch"
 )
 
 // system is Ringcore or etcd. Both serve HTTP on httpPort.
@@ -40,7 +42,7 @@ type cluster struct {
 	system
 	net       network
 	dir, logs string
-	servers   [places]*exec.Cmd
+	servers   [places]*launch.Process
 }
 
 // open starts the far server last, so that a near one leads.
@@ -57,28 +59,21 @@ func (c *cluster) open(ctx context.Context) error {
 	return until(ctx, func() error { return c.connect(ctx) })
 }
 
-func (c *cluster) start(place int) error {
-	log, err := os.OpenFile(fmt.Sprintf("%s-n%d.log", c.logs, place+1), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = log.Close() }()
+func (c *cluster) start(place int) (err error) {
 	server := fmt.Sprint("n", place+1)
 	cmd := exec.Command(*program, append(c.arguments(place), "--name", server, "--data-dir", c.dir+"/"+server)...)
 	cmd.Env = []string{} // no proxy, and no settings
-	cmd.Stderr = log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	if err := c.net.spaces[place].do(cmd.Start); err != nil {
-		return err
-	}
-	c.servers[place] = cmd
-	return nil
+	c.servers[place], err = launch.Start(cmd, launch.Options{
+		Log:   &launch.Log{Path: c.logs + "-" + server + ".log"},
+		Spawn: func(cmd *exec.Cmd) error { return c.net.spaces[place].do(cmd.Start) },
+	})
+	return err
 }
 
 func (c *cluster) stop(place int, signal os.Signal) {
-	if cmd := c.servers[place]; cmd != nil {
-		_ = cmd.Process.Signal(signal)
-		_ = cmd.Wait() // reports the signal
+	if server := c.servers[place]; server != nil {
+		_ = server.Stop(signal) // reports the signal
 	}
 	c.servers[place] = nil
 }

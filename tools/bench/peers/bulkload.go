@@ -46,10 +46,10 @@ func bulkLoad(ctx context.Context, nodes []*proc, records int) error {
 		l.keys[p] = append(l.keys[p], i)
 	}
 	for _, n := range nodes {
-		if err := l.node(ctx, filepath.Join(n.cmd.Dir, "data")); err != nil {
+		if err := l.node(ctx, filepath.Join(n.Cmd.Dir, "data")); err != nil {
 			return fmt.Errorf("bulk load: %w", err)
 		}
-		note("%s has its files", filepath.Base(n.cmd.Dir))
+		note("%s has its files", filepath.Base(n.Cmd.Dir))
 	}
 	return nil
 }

@@ -65,10 +65,10 @@ func (c *cluster) stop(signal os.Signal) {
 		c.close()
 	}
 	for _, p := range c.procs {
-		_ = p.cmd.Process.Signal(signal) // it may have ended
+		_ = p.Signal(signal) // it may have ended
 	}
 	for _, p := range c.procs {
-		<-p.ended
+		<-p.Exited()
 	}
 	c.close, c.procs = nil, nil
 }

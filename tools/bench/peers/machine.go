@@ -36,8 +36,8 @@ func usage(servers []*proc) (u cpuUsage, err error) {
 	}
 	for _, p := range servers {
 		var t unix.Timespec
-		if err := unix.ClockGettime(cpuClock(p.pid()), &t); err != nil {
-			return u, fmt.Errorf("CPU time of process %d: %w", p.pid(), err)
+		if err := unix.ClockGettime(cpuClock(p.PID()), &t); err != nil {
+			return u, fmt.Errorf("CPU time of process %d: %w", p.PID(), err)
 		}
 		u.servers += time.Duration(t.Nano())
 	}

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"fmt"
 	"net"
@@ -11,71 +10,32 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/ringcore/ringcore/internal/testkit/launch"
 )
 
 // proc is a server that runs as a process of its own.
-type proc struct {
-	cmd     *exec.Cmd
-	log     string        // file with what it says on standard error
-	ready   string        // the line with which it said that it serves
-	readied chan string   // delivers that line
-	ended   chan struct{} // closed when the process has ended
-}
+type proc struct{ *launch.Process }
 
 // startProc starts a command in a folder.
 func startProc(dir string, command []string) (*proc, error) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return nil, err
 	}
-	p := &proc{cmd: exec.Command(command[0], command[1:]...), log: filepath.Join(dir, "log"), readied: make(chan string, 1), ended: make(chan struct{})}
-	log, err := os.Create(p.log)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = log.Close() }()
-	out, err := p.cmd.StdoutPipe()
-	if err != nil {
-		return nil, err
-	}
-	p.cmd.Dir, p.cmd.Stderr = dir, log
+	cmd := exec.Command(command[0], command[1:]...)
+	cmd.Dir = dir
 	// Ctrl-C is for us alone: we stop the servers.
-	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
-	if err := p.cmd.Start(); err != nil {
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
+	p, err := launch.Start(cmd, launch.Options{Log: &launch.Log{Path: filepath.Join(dir, "log")}})
+	if err != nil {
 		return nil, err
 	}
-	go func() {
-		lines := bufio.NewScanner(out)
-		for lines.Scan() {
-			if strings.HasPrefix(lines.Text(), "ready") && len(p.readied) == 0 {
-				p.readied <- lines.Text()
-			}
-		}
-		_ = p.cmd.Wait()
-		close(p.ended)
-	}()
-	return p, nil
-}
-
-// awaitReady waits for a line that begins with the word ready.
-func (p *proc) awaitReady(ctx context.Context) error {
-	select {
-	case p.ready = <-p.readied:
-		return nil
-	case <-p.ended:
-	case <-ctx.Done():
-	}
-	return fmt.Errorf("%s is not ready: %s", p.cmd.Dir, p.said())
-}
-
-// said is the end of what the process says.
-func (p *proc) said() string {
-	b, _ := os.ReadFile(p.log)
-	return string(b[max(0, len(b)-2000):])
+	return &proc{p}, nil
 }
 
 // megabytes reads a field of /proc/<pid>/status, such as VmRSS.
 func (p *proc) megabytes(field string) (float64, error) {
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.pid()))
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.PID()))
 	if err != nil {
 		return 0, err
 	}
@@ -84,8 +44,6 @@ func (p *proc) megabytes(field string) (float64, error) {
 	_, err = fmt.Sscan(rest, &kB)
 	return kB * 1024 / 1e6, err
 }
-
-func (p *proc) pid() int { return p.cmd.Process.Pid }
 
 // until waits for a condition. A try has five seconds.
 func until(ctx context.Context, what string, ok func(context.Context) bool) error {

@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"net/http"
 	"slices"
-	"strings"
 	"syscall"
 
 	"github.com/ringcore/ringcore/client"
@@ -17,16 +16,6 @@ import (
 )
 
 const bucket = "bench"
-
-// field is a field of the line with which a node of Ringcore says that it serves.
-func (p *proc) field(name string) string {
-	for f := range strings.FieldsSeq(p.ready) {
-		if v, ok := strings.CutPrefix(f, name+"="); ok {
-			return v
-		}
-	}
-	return ""
-}
 
 // ringcore is a cluster with default settings that holds records of a size.
 func (b *bench) ringcore(ctx context.Context, nodes, records, size int) (*cluster, error) {
@@ -59,7 +48,7 @@ func (b *bench) grow(ctx context.Context, c *cluster, nodes int) error {
 	for i := len(c.procs); i < nodes; i++ {
 		var flags []string
 		if i > 0 {
-			flags = []string{"--join", c.procs[0].field("addr")}
+			flags = []string{"--join", c.procs[0].Field("addr")}
 		} else if c.partitions > 0 {
 			flags = []string{"--partitions", fmt.Sprint(c.partitions)}
 		}
@@ -68,7 +57,7 @@ func (b *bench) grow(ctx context.Context, c *cluster, nodes int) error {
 		}
 	}
 	return until(ctx, "no partition moves", func(ctx context.Context) bool {
-		return !slices.ContainsFunc(c.procs, func(p *proc) bool { return !settled(ctx, p.field("http"), nodes) })
+		return !slices.ContainsFunc(c.procs, func(p *proc) bool { return !settled(ctx, p.Field("http"), nodes) })
 	})
 }
 
@@ -86,7 +75,7 @@ func (b *bench) startNode(ctx context.Context, c *cluster, name string, flags ..
 	if err := c.start(append(command, flags...)...); err != nil {
 		return err
 	}
-	return c.procs[len(c.procs)-1].awaitReady(ctx)
+	return c.procs[len(c.procs)-1].AwaitReady(ctx)
 }
 
 // restart stops all nodes, calls between, and starts them again behind a command prefix.
@@ -97,12 +86,12 @@ func (b *bench) restart(ctx context.Context, c *cluster, prefix []string, betwee
 		return err
 	}
 	for _, p := range nodes {
-		if err := c.start(slices.Concat(prefix, p.cmd.Args)...); err != nil {
+		if err := c.start(slices.Concat(prefix, p.Cmd.Args)...); err != nil {
 			return err
 		}
 	}
 	for _, p := range c.procs {
-		if err := p.awaitReady(ctx); err != nil {
+		if err := p.AwaitReady(ctx); err != nil {
 			return err
 		}
 	}
@@ -129,7 +118,7 @@ func (b *bench) restart(ctx context.Context, c *cluster, prefix []string, betwee
 
 // connect opens the client of a Ringcore cluster.
 func (c *cluster) connect(ctx context.Context) error {
-	cl, err := client.Open(fastpath.With(ctx, c.off), client.Config{Addrs: []string{c.procs[0].field("addr")}, Logger: slog.New(slog.DiscardHandler)})
+	cl, err := client.Open(fastpath.With(ctx, c.off), client.Config{Addrs: []string{c.procs[0].Field("addr")}, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		return err
 	}

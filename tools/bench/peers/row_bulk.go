@@ -29,9 +29,9 @@ func (b *bench) bulk(ctx context.Context) error {
 		return err
 	}
 	ringcore := func(args ...string) side {
-		return c.program(records, "", append([]string{b.binary, "--endpoint", c.procs[0].field("http")}, args...)...)
+		return c.program(records, "", append([]string{b.binary, "--endpoint", c.procs[0].Field("http")}, args...)...)
 	}
-	host, port, _ := strings.Cut(c.procs[0].field("resp"), ":")
+	host, port, _ := strings.Cut(c.procs[0].Field("resp"), ":")
 	pipe, imports := c.program(records, commands, "redis-cli", "-h", host, "-p", port, "--pipe"), ringcore("kv", "import", lines)
 	if err := warmUp(ctx, 0, imports, ringcore("backup", backup)); err != nil {
 		return err

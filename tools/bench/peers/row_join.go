@@ -27,7 +27,7 @@ func (b *bench) join(ctx context.Context) error {
 		if err := post(ctx, c.procs[0], "/v1/cluster/leave", map[string]any{"node": c.procs[3].name(), "commit": true}); err != nil {
 			return err
 		}
-		if err := until(ctx, "the node has left", func(ctx context.Context) bool { return settled(ctx, c.procs[0].field("http"), 3) }); err != nil {
+		if err := until(ctx, "the node has left", func(ctx context.Context) bool { return settled(ctx, c.procs[0].Field("http"), 3) }); err != nil {
 			return err
 		}
 		return c.destroyLast()
@@ -43,7 +43,7 @@ func (b *bench) replace(ctx context.Context) error {
 		if err := c.destroyLast(); err != nil {
 			return err
 		}
-		return until(ctx, "the node is missed", func(ctx context.Context) bool { return !settled(ctx, c.procs[0].field("http"), 3) })
+		return until(ctx, "the node is missed", func(ctx context.Context) bool { return !settled(ctx, c.procs[0].Field("http"), 3) })
 	}, func(c *cluster) error {
 		return post(ctx, c.procs[0], "/v1/cluster/force-replace", map[string]any{"old": lost, "new": c.procs[2].name(), "stopped": true})
 	})
@@ -75,7 +75,7 @@ func (b *bench) moves(ctx context.Context, prepare, stage func(*cluster) error) 
 		}
 		var staged struct{ Plan string }
 		if err == nil {
-			err = ask(ctx, c.procs[0].field("http"), "/v1/cluster/plan", &staged)
+			err = ask(ctx, c.procs[0].Field("http"), "/v1/cluster/plan", &staged)
 		}
 		if err != nil {
 			return err
@@ -96,7 +96,7 @@ func (b *bench) moves(ctx context.Context, prepare, stage func(*cluster) error) 
 		}
 		copies := filepath.Join(b.work, "copies")
 		copied, err := whileCold(ctx, c, l, func() (err error) {
-			size, err = copyFiles(c.procs[len(c.procs)-1].cmd.Dir, copies)
+			size, err = copyFiles(c.procs[len(c.procs)-1].Cmd.Dir, copies)
 			return err
 		})
 		if err := errors.Join(err, os.RemoveAll(copies)); err != nil {
@@ -155,27 +155,26 @@ func (b *bench) stageJoin(ctx context.Context, c *cluster, name string) error {
 	if err := b.startNode(ctx, c, name); err != nil {
 		return err
 	}
-	return post(ctx, c.procs[len(c.procs)-1], "/v1/cluster/join", map[string]any{"seed": c.procs[0].field("addr")})
+	return post(ctx, c.procs[len(c.procs)-1], "/v1/cluster/join", map[string]any{"seed": c.procs[0].Field("addr")})
 }
 
 // destroyLast kills the last node, and deletes its data.
 func (c *cluster) destroyLast() error {
 	p := c.procs[len(c.procs)-1]
-	_ = p.cmd.Process.Kill() // it may have ended
-	<-p.ended
+	p.Kill()
 	c.procs = c.procs[:len(c.procs)-1]
-	return os.RemoveAll(p.cmd.Dir)
+	return os.RemoveAll(p.Cmd.Dir)
 }
 
 // healthy reports whether all nodes have their slots, and all data is complete.
 func (c *cluster) healthy(ctx context.Context) bool {
 	var status struct{ Healthy bool }
-	return !slices.ContainsFunc(c.procs, func(p *proc) bool { return !settled(ctx, p.field("http"), len(c.procs)) }) &&
-		ask(ctx, c.procs[0].field("http"), "/v1/cluster/status", &status) == nil && status.Healthy
+	return !slices.ContainsFunc(c.procs, func(p *proc) bool { return !settled(ctx, p.Field("http"), len(c.procs)) }) &&
+		ask(ctx, c.procs[0].Field("http"), "/v1/cluster/status", &status) == nil && status.Healthy
 }
 
 // name is that of a node of Ringcore.
-func (p *proc) name() string { return p.cmd.Args[slices.Index(p.cmd.Args, "--name")+1] }
+func (p *proc) name() string { return p.Cmd.Args[slices.Index(p.Cmd.Args, "--name")+1] }
 
 // post sends JSON to a node.
 func post(ctx context.Context, p *proc, path string, v any) error {
@@ -183,7 +182,7 @@ func post(ctx context.Context, p *proc, path string, v any) error {
 	if err != nil {
 		return err
 	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+p.field("http")+path, bytes.NewReader(body))
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+p.Field("http")+path, bytes.NewReader(body))
 	if err != nil {
 		return err
 	}

@@ -26,10 +26,9 @@ func (b *bench) reboot(ctx context.Context) error {
 	stop := background(ctx, l)
 	time.Sleep(b.duration)
 	third := c.procs[2]
-	_ = third.cmd.Process.Kill() // it may have ended
-	<-third.ended
+	third.Kill()
 	stop()
-	reading, err := readCold(third.cmd.Dir)
+	reading, err := readCold(third.Cmd.Dir)
 	if err != nil {
 		return err
 	}
@@ -38,12 +37,12 @@ func (b *bench) reboot(ctx context.Context) error {
 		return err
 	}
 	c.procs, stop = c.procs[:2], background(ctx, l)
-	if err = c.start(third.cmd.Args...); err == nil {
-		err = c.procs[2].awaitReady(ctx)
+	if err = c.start(third.Cmd.Args...); err == nil {
+		err = c.procs[2].AwaitReady(ctx)
 	}
 	if err == nil {
 		err = until(ctx, "the node has caught up", func(ctx context.Context) bool {
-			return ask(ctx, c.procs[2].field("http"), "/readyz", new(any)) == nil
+			return ask(ctx, c.procs[2].Field("http"), "/readyz", new(any)) == nil
 		})
 	}
 	during := stop()

@@ -27,10 +27,10 @@ func (b *bench) resize(ctx context.Context) error {
 		return err
 	}
 	stop := background(ctx, l)
-	_, err = c.program(0, "", b.binary, "--endpoint", c.procs[0].field("http"), "cluster", "set", "partitions", strconv.Itoa(2*partitions), "--commit").run(ctx, 0)
+	_, err = c.program(0, "", b.binary, "--endpoint", c.procs[0].Field("http"), "cluster", "set", "partitions", strconv.Itoa(2*partitions), "--commit").run(ctx, 0)
 	if err == nil {
 		err = until(ctx, "the ring is resized", func(ctx context.Context) bool {
-			return !slices.ContainsFunc(c.procs, func(p *proc) bool { return !resized(ctx, p.field("http"), 2*partitions) })
+			return !slices.ContainsFunc(c.procs, func(p *proc) bool { return !resized(ctx, p.Field("http"), 2*partitions) })
 		})
 	}
 	time.Sleep(3 * b.duration) // the new partitions elect leaders, and the old files are deleted

@@ -32,7 +32,7 @@ func (b *bench) resp(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	addr := ours.procs[0].field("resp")
+	addr := ours.procs[0].Field("resp")
 	ourSets, err := b.respSets(ours, addr, false)
 	if err != nil {
 		return err

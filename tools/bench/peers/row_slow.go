@@ -38,7 +38,7 @@ func (b *bench) slow(ctx context.Context) error {
 		return err
 	}
 	var status struct{ Reasons []string }
-	if err := ask(ctx, c.procs[1].field("http"), "/v1/cluster/status", &status); err != nil {
+	if err := ask(ctx, c.procs[1].Field("http"), "/v1/cluster/status", &status); err != nil {
 		return err
 	}
 	b.report.compare("p99 ms with one slow node of five after 20 s, to without", goal{Most: 3}, p99, with[0], without[0])
@@ -56,9 +56,9 @@ func (p *proc) stutter(ctx context.Context, stopped, running time.Duration) (end
 	var turns sync.WaitGroup
 	turns.Go(func() {
 		for system.Sleep(ctx, running) {
-			_ = p.cmd.Process.Signal(syscall.SIGSTOP) // if it has ended, the load says so
+			_ = p.Signal(syscall.SIGSTOP) // if it has ended, the load says so
 			system.Sleep(ctx, stopped)
-			_ = p.cmd.Process.Signal(syscall.SIGCONT)
+			_ = p.Signal(syscall.SIGCONT)
 		}
 	})
 	return func() {

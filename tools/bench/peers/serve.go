@@ -104,7 +104,7 @@ func (c *cluster) startPeer(ctx context.Context, prefix []string, name string, n
 		}
 	}
 	for _, p := range c.procs {
-		if err := p.awaitReady(ctx); err != nil {
+		if err := p.AwaitReady(ctx); err != nil {
 			return err
 		}
 	}

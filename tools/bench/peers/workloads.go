@@ -96,7 +96,7 @@ func (c *cluster) sideOf(l load.Load, ops float64) side {
 // fill writes the keys of a bucket. One whose name begins with quorumBucket is made a quorum bucket.
 func (b *bench) fill(ctx context.Context, c *cluster, bucket string, keys, size int) error {
 	if strings.HasPrefix(bucket, quorumBucket) {
-		set := exec.CommandContext(ctx, b.binary, "--endpoint", "http://"+c.procs[0].field("http"), "bucket", "set", bucket, "exact=false")
+		set := exec.CommandContext(ctx, b.binary, "--endpoint", "http://"+c.procs[0].Field("http"), "bucket", "set", bucket, "exact=false")
 		if out, err := set.CombinedOutput(); err != nil {
 			return fmt.Errorf("bucket set: %w: %s", err, out)
 		}
@@ -129,7 +129,7 @@ func many(op string) preparer {
 // pipelined sends pipelines of a Redis command to one node, with a connection for each caller.
 func pipelined(command string, keys int) preparer {
 	return func(b *bench, _ context.Context, c *cluster, callers int) (side, error) {
-		conns, err := b.dialRESP(c.procs[0].field("resp"), callers, false)
+		conns, err := b.dialRESP(c.procs[0].Field("resp"), callers, false)
 		for next := 0; next < keys && err == nil; {
 			err = conns[0].set(min(1000, keys-next), func() int { next++; return next - 1 })
 		}
@@ -174,7 +174,7 @@ func (b *bench) besideLarge(ctx context.Context, c *cluster, callers int) (side,
 // delay of a hedge, so it has half a second at least.
 func (b *bench) silentNode(ctx context.Context, c *cluster, callers int) (side, error) {
 	l := load.Load{Target: bucketTarget(c.client, quorumBucket), Op: "get", Callers: callers, Keys: smallKeys, Rate: 1000}
-	node := c.procs[2].cmd.Process
+	node := c.procs[2].Cmd.Process
 	return side{c, func(ctx context.Context, d time.Duration) (sample, error) {
 		d = max(d, 500*time.Millisecond)
 		stopped, resumed := node.Signal(syscall.SIGSTOP), make(chan error)

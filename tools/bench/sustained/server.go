@@ -12,6 +12,8 @@ import (
 	"path/filepath"
 	"slices"
 	"syscall"
+
+	"github.com/ringcore/ringcore/internal/testkit/launch"
 )
 
 var errEnded = errors.New("the server has ended")
@@ -19,10 +21,9 @@ var errEnded = errors.New("the server has ended")
 // server is a process with a volume and a cgroup of its own.
 type server struct {
 	*volume
-	group cgroup
-	log   *os.File
-	cmd   *exec.Cmd // nil while it is stopped
-	ended chan struct{}
+	group   cgroup
+	log     launch.Log
+	process *launch.Process // nil while it is stopped
 }
 
 func (t *trial) newServer(ctx context.Context, name string) (_ *server, err error) {
@@ -37,54 +38,46 @@ func (t *trial) newServer(ctx context.Context, name string) (_ *server, err erro
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return nil, err
 	}
-	if s.log, err = os.Create(filepath.Join(dir, fmt.Sprintf("%s-%s-%s.log", t.row.name, t.build.name, name))); err != nil {
+	s.log.Path = filepath.Join(dir, fmt.Sprintf("%s-%s-%s.log", t.row.name, t.build.name, name))
+	if err := os.WriteFile(s.log.Path, nil, 0o644); err != nil { // drops the log of an earlier measurement
 		return nil, err
 	}
 	t.onCleanUp(func() error {
 		err := s.crash()
 		s.stop(syscall.SIGKILL)
-		return errors.Join(err, s.log.Close())
+		return err
 	})
 	return s, nil
 }
 
-func (s *server) start(command ...string) error {
+func (s *server) start(command ...string) (err error) {
 	command = slices.Concat(s.group.prefix(), command)
 	cmd := exec.Command(command[0], command[1:]...)
 	// A node gives an eighth of GOMEMLIMIT to its memtables.
 	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), fmt.Sprint("GOMEMLIMIT=", 8*scaled(fullMemtables))}
-	cmd.Stdout, cmd.Stderr = s.log, s.log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
-	if err := cmd.Start(); err != nil {
-		return err
-	}
-	s.cmd, s.ended = cmd, make(chan struct{})
-	go func() {
-		_ = cmd.Wait() // crash reports the state
-		close(s.ended)
-	}()
-	return nil
+	s.process, err = launch.Start(cmd, launch.Options{Log: &s.log})
+	return err
 }
 
 func (s *server) stop(signal syscall.Signal) {
-	if s.cmd == nil {
+	if s.process == nil {
 		return
 	}
-	_ = s.cmd.Process.Signal(signal) // it may have ended
-	<-s.ended
-	progress("the server has used %s of CPU", s.cmd.ProcessState.UserTime()+s.cmd.ProcessState.SystemTime())
-	s.cmd = nil
+	_ = s.process.Stop(signal) // reports the signal
+	state := s.process.Cmd.ProcessState
+	progress("the server has used %s of CPU", state.UserTime()+state.SystemTime())
+	s.process = nil
 }
 
 // crash returns an error if the process has ended without a call of stop.
 func (s *server) crash() error {
-	if s.cmd == nil {
+	if s.process == nil {
 		return nil
 	}
 	select {
-	case <-s.ended:
-		said, err := os.ReadFile(s.log.Name())
-		return errors.Join(err, fmt.Errorf("%w (%s): %s", errEnded, s.cmd.ProcessState, said[max(0, len(said)-500):]))
+	case <-s.process.Exited():
+		return fmt.Errorf("%w (%s): %s", errEnded, s.process.Cmd.ProcessState, s.log.Tail(500))
 	default:
 		return nil
 	}
