@@ -45,7 +45,7 @@ in-idle-time() {
 }
 
 wait_for_the_clock=(jobs schedules)
-have_real_deadlines=(upgrade data)
+have_real_deadlines=(upgrade data fields)
 mapfile -t others < <(sed -n 's/^job-\([a-z-]*\)().*/\1/p' tools/jobs/compat.sh |
 	grep -vxFf <(printf '%s\n' all "${wait_for_the_clock[@]}" "${have_real_deadlines[@]}"))
 
