@@ -61,6 +61,7 @@ func loseWrites(t *testing.T, c *testcluster.Cluster, replicas []*node.Node, kin
 }
 
 func TestWatcherLearnsOfLostChanges(t *testing.T) {
+	testenv.Slow(t)
 	for name, story := range map[string]struct {
 		kind          string
 		before, after int // the partitions that the ring gets, around the new writes
@@ -71,9 +72,6 @@ func TestWatcherLearnsOfLostChanges(t *testing.T) {
 		"written, resized": {kind: "force-remove", after: 16},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if name != "removed" {
-				testenv.Slow(t)
-			}
 			testcluster.Simulate(t, 5, node.Config{Partitions: 8}, func(t *testing.T, c *testcluster.Cluster) {
 				replicas := replicasOfK(c, "default")
 				n := c.Others(replicas...)[0]

@@ -53,7 +53,6 @@ func (s *site) awaitCollected(service string) {
 // withTombstones runs a story of a primary a and its standby b, which have one point for each key. outlast waits until
 // both have collected a new tombstone of kv.
 func withTombstones(t *testing.T, nodesA, nodesB int, story func(a, b *site, outlast func())) {
-	testenv.Slow(t)
 	simulate(t, false, func(_ *testing.T, first *site) {
 		first.Limit(2 * time.Hour)
 		first.cfg.Storage = ""
@@ -75,6 +74,7 @@ func withTombstones(t *testing.T, nodesA, nodesB int, story func(a, b *site, out
 }
 
 func TestSkippedServiceKeepsOnlyItsOwnTombstones(t *testing.T) {
+	testenv.Slow(t)
 	for _, nodes := range []int{1, 2} {
 		t.Run(fmt.Sprint(nodes), func(t *testing.T) {
 			withTombstones(t, 1, nodes, func(a, b *site, outlast func()) {
@@ -95,6 +95,7 @@ func TestSkippedServiceKeepsOnlyItsOwnTombstones(t *testing.T) {
 
 // The deletes are not archived when the service is dropped, and its tails are lost.
 func TestDroppedServiceKeepsOnlyItsOwnTombstones(t *testing.T) {
+	testenv.Slow(t)
 	withTombstones(t, 1, 1, func(a, b *site, outlast func()) {
 		a.countAll(a.Node(0), forfeit)
 		a.rollTo(a.Node(0))
@@ -108,6 +109,7 @@ func TestDroppedServiceKeepsOnlyItsOwnTombstones(t *testing.T) {
 
 // One replica misses the deletes, so the others must keep those tombstones until it runs the service again.
 func TestMissingServiceKeepsOnlyItsOwnTombstones(t *testing.T) {
+	testenv.Slow(t)
 	withTombstones(t, 3, 1, func(a, b *site, outlast func()) {
 		without := a.rollTo(a.Node(2))
 		a.countAll(a.Node(0), forfeit)
