@@ -36,6 +36,9 @@ type Request struct {
 	// Emit takes the records, with their tombstones. An item is valid during the call. Of a backup's records it gets
 	// only those that are exact: no others take part in spanning operations.
 	Emit func(service string, p ring.Partition, it *wire.Item) error
+
+	// Value is not used. In release 6 this selector was ambiguous, but apidiff counts it as a released field.
+	Value []lack.LeftOut
 }
 
 // Result describes a round.
