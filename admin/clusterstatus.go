@@ -46,7 +46,7 @@ type StatusView struct {
 	Paused  []PauseView   `json:"paused,omitempty"`  // the services whose deferred calls are paused; they do not affect the level
 	Overdue []OverdueView `json:"overdue,omitempty"` // the others whose timers are late by 30 s or more
 
-	Handlers []HandlerView `json:"handlers,omitempty"` // that hang, were abandoned, or have ended a process
+	Handlers []HandlerView `json:"handlers,omitempty"` // that hang, were abandoned, have ended a process, or overload a partition
 
 	Clock *ClockView `json:"clock,omitempty"` // older nodes leave it out
 

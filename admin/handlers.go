@@ -5,7 +5,7 @@ import (
 	"net/http"
 )
 
-// HandlerView is a call of a service's code that hangs, was abandoned, or has ended a node's process.
+// HandlerView is a call of a service's code that hangs, was abandoned, has ended a node's process, or overloads its partition.
 type HandlerView struct {
 	Node      string `json:"node"`
 	Service   string `json:"service"`
@@ -14,8 +14,8 @@ type HandlerView struct {
 	Key       string `json:"key,omitempty"`    // its beginning; empty for a user who may not read it
 	Kind      string `json:"kind"`             // command, query, coverage query, hook, timer, message, result or task
 	Method    string `json:"method,omitempty"` // of a typed service; the name of a hook
-	State     string `json:"state"`            // hanging, long (a task), abandoned (and still running) or crashed
-	AgeS      int64  `json:"age_s"`            // for how long it has run; if it has crashed, how long ago
+	State     string `json:"state"`            // hanging, long (a task), abandoned (and still running), crashed or overloaded
+	AgeS      int64  `json:"age_s"`            // for how long it has run or overloaded; if it has crashed, how long ago
 }
 
 // About says what is the matter, and what to do.
@@ -34,6 +34,9 @@ func (h *HandlerView) About() string {
 		return fmt.Sprintf("%s has been running on %s for %d s: it is ended at --task-limit, or by ringcore service park", call, h.Node, h.AgeS)
 	case "abandoned":
 		return fmt.Sprintf("%s was abandoned, and still runs on %s: restart that node to end it", call, h.Node)
+	case "overloaded":
+		return fmt.Sprintf("%s is the busiest call of a partition that has been overloaded on %s for %d s: "+
+			"call it less, move slow work into a task, or spread it over more keys", call, h.Node, h.AgeS)
 	case "crashed":
 		return fmt.Sprintf("%s has ended the process of %s: see that node's log, and ringcore service parked %s", call, h.Node, h.Service)
 	}

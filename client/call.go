@@ -79,6 +79,17 @@ func (l *link) roundTrip(ctx context.Context, h *wire.Header, r *request, now ti
 		c.last = r.deadline.Sub(l.client.born)
 		c.body = wire.AppendCall(slices.Grow(c.body, r.call.Size()), &r.call)
 	}
+	if r != nil && len(l.slots) >= sharesFrom {
+		key := shareOf(r)
+		waited, err := l.shares.take(ctx, key, l.freeSlots(), timeout/3)
+		if err != nil {
+			return answer{err: err}
+		}
+		defer func() { l.shares.give(key, l.freeSlots()) }()
+		if waited {
+			l.deductWait(h, c)
+		}
+	}
 	if err := l.takeSlot(ctx, h, c); err != nil {
 		return answer{err: err}
 	}
@@ -109,16 +120,23 @@ func (l *link) takeSlot(ctx context.Context, h *wire.Header, c *call) error {
 	}
 	select {
 	case l.slots <- struct{}{}:
-		now := time.Since(l.client.born)
-		c.schedule(now, c.limit-now, c.due < c.limit)
-		if h.TimeoutMS > 0 {
-			h.SetTimeout(max(c.limit-now, time.Millisecond))
-		}
+		l.deductWait(h, c)
 		return nil
 	case <-time.After((c.limit - c.sent) / 3):
 		return errCrowded
 	case <-ctx.Done():
 		return fmt.Errorf("%w: %w", errUnsent, ctx.Err())
+	}
+}
+
+func (l *link) freeSlots() int { return cap(l.slots) - len(l.slots) }
+
+// deductWait corrects the times of a call that is sent later than scheduled.
+func (l *link) deductWait(h *wire.Header, c *call) {
+	now := time.Since(l.client.born)
+	c.schedule(now, c.limit-now, c.due < c.limit)
+	if h.TimeoutMS > 0 {
+		h.SetTimeout(max(c.limit-now, time.Millisecond))
 	}
 }
 

@@ -41,6 +41,8 @@ type link struct {
 	mute   int           // consecutive ticks with waiting callers and no new request; used only by tend
 	told   uint64        // id of the newest request when mute was reset
 
+	shares keyShares // of slots
+
 	woken sync.WaitGroup // callers that have an answer and have not run since
 
 	frames      *wire.Reader // reader only
@@ -80,6 +82,7 @@ func newLink(c *Client, p *peer, nc net.Conn, caps ...string) *link {
 		canAwait: slices.Contains(caps, wire.CapAwait),
 		expiry:   never,
 	}
+	l.shares.byKey = map[uint64]keyShare{}
 	l.out = outbox.New(nc, outbox.Config{Cork: &c.cork, Caps: caps, Off: c.off, Progress: &l.heard, Overdue: l.ignoreSlowCalls})
 	l.frames = wire.NewReader(l, wire.MaxBody)
 	l.timer = time.AfterFunc(time.Hour, l.expire)

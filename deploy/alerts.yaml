@@ -256,6 +256,13 @@ groups:
         annotations:
           summary: "Service {{ $labels.service }} has runs that should have ended by now"
           description: ringcore workflow list marks them, and ringcore workflow show says what one waits for.
+      - alert: RingcorePartitionOverloaded
+        expr: max by (job, subject) (max_over_time(ringcore_findings{kind="overloaded"}[1m])) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "A partition of service {{ $labels.subject }} gets more calls than it can run"
+          description: ringcore cluster status names the method and the key. Move slow work into a task, or split the key.
       - alert: RingcoreDiskCannotKeepUp
         expr: avg_over_time(ringcore_disk_pressure[5m]) > 0.5
         for: 2m

@@ -93,6 +93,17 @@ tests:
         expr: count by (alertname, method) (ALERTS{alertstate="firing"})
         exp_samples: *outage
       - {eval_time: 32m, expr: ALERTS}
+  # A partition is overloaded from minute 10 to 15.
+  - interval: 30s
+    input_series:
+      - *member
+      - {series: 'ringcore_findings{instance="n1", kind="overloaded", severity="warning", subject="orders"}', values: _x20 1x10 stale}
+    promql_expr_test:
+      - eval_time: 13m
+        expr: count by (alertname, subject) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="RingcorePartitionOverloaded", subject="orders"}', value: 1}
+      - {eval_time: 18m, expr: ALERTS}
   # A queue grows for 10 minutes, and then shrinks. Neither a quick one nor business refusals alert.
   - interval: 1m
     input_series:

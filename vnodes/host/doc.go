@@ -19,6 +19,7 @@
 //	deferred/*, maps, restore       what commands do with timers, messages, tasks and maps
 //	hidden                          the keys of the toolkit's own records
 //	scan                            reading a whole slot without being in the way of requests
+//	fairqueue                       the order of a vnode's calls, and which are refused
 //	env                             configuration, files, goroutines
 //	service, journal, clock         a service's code; durable notes; stamps
 //

@@ -175,7 +175,7 @@ func (m *Manager) Freeze(on bool) {
 		return
 	}
 	for _, v := range m.slots.WithFallbacks() {
-		if v.Do(func(*slot.Vnode) {}) {
+		if v.Drain() {
 			_ = exact.AwaitLogged(m.env.Ctx, v) // without a leader nothing was acknowledged
 			_ = v.Store.Sync()                  // a failure reaches the writers
 		}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/internal/admission"
+	"github.com/ringcore/ringcore/internal/services/contain"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
@@ -43,6 +44,9 @@ func (m *Manager) Vacant() bool {
 	// Files are checked last: hints and staged records can still become slot files.
 	return m.env.CheckNoneIdle() == nil && m.hints.Idle() && m.handoffs.Empty() && len(m.slots.Proposed()) == 0 && len(m.env.Journal.Files()) == 0
 }
+
+// Overloaded names the busiest call of each vnode that gets more calls than it can run.
+func (m *Manager) Overloaded() []contain.Trouble { return m.slots.Overloaded() }
 
 // Repairs reports what this node has compared.
 func (m *Manager) Repairs() RepairReport { return m.repair.Report() }

@@ -27,5 +27,5 @@ func withoutKeys(status []byte) []byte {
 			status = bytes.ReplaceAll(status, encoded, redacted)
 		}
 	}
-	return status
+	return regexp.MustCompile(`"key":\s*"(\\.|[^"\\])*"`).ReplaceAll(status, []byte(`"key":"…"`)) // of handlers
 }

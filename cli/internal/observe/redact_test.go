@@ -15,3 +15,10 @@ func TestBundleHasNoKeysOfFindings(t *testing.T) {
 		t.Errorf("got %s", got)
 	}
 }
+
+func TestBundleHasNoKeysOfHandlers(t *testing.T) {
+	const status = `{"handlers":[{"key":"a\"nn","state":"overloaded"}]}`
+	if got := string(withoutKeys([]byte(status))); got != `{"handlers":[{"key":"…","state":"overloaded"}]}` {
+		t.Errorf("got %s", got)
+	}
+}

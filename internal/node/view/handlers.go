@@ -13,12 +13,12 @@ import (
 // handlersShown is how many handlers of a node status names.
 const handlersShown = 8
 
-// addHandlers adds the handlers that hang, are abandoned or have ended a process. Those that hang are causes; see
-// admin.StatusView.Assess.
+// addHandlers adds the handlers that hang, are abandoned, have ended a process or overload a partition. Those that hang
+// are causes; see admin.StatusView.Assess.
 func (c *census) addHandlers(s *admin.StatusView) {
 	for _, id := range slices.Sorted(maps.Keys(c.reports)) {
 		shown := make(map[string]int) // by state, so that many of one hide no other
-		for _, t := range c.reports[id].Handlers {
+		for _, t := range slices.Concat(c.reports[id].Handlers, c.reports[id].Overloaded) {
 			shown[t.State]++
 			if shown[t.State] > handlersShown {
 				continue
@@ -28,7 +28,11 @@ func (c *census) addHandlers(s *admin.StatusView) {
 				Kind: t.Kind, Method: t.Method, State: t.State, AgeS: int64(t.Age.Seconds()),
 			}
 			s.Handlers = append(s.Handlers, h)
-			if t.State != contain.Hanging {
+			switch t.State {
+			case contain.Hanging:
+			case contain.Overloaded:
+				s.Warn(warningOf(contain.Overloaded, h.Service, h.About()))
+			default:
 				s.Warn(warningOf("handler", h.Node, h.About()))
 			}
 		}

@@ -35,7 +35,8 @@ type nodeStatus struct {
 	Overdue       map[string]time.Duration `json:"overdue,omitempty"` // timers, by service
 	PausedAtStart []string                 `json:"paused_at_start,omitempty"`
 	Handlers      []contain.Trouble        `json:"handlers,omitempty"`
-	Tasks         int                      `json:"tasks,omitempty"` // that run
+	Overloaded    []contain.Trouble        `json:"overloaded,omitempty"` // not in Handlers, where older nodes would say that they hang
+	Tasks         int                      `json:"tasks,omitempty"`      // that run
 	Work          tally.Report             `json:"work,omitzero"`
 	Schedules     declaredSchedules        `json:"schedules,omitempty"`
 
@@ -56,6 +57,7 @@ func (v *View) ownStatus(c *Cluster) nodeStatus {
 	s.Buckets = c.Vnodes.StateBucketUses()
 	s.archiveReport = c.ownArchive()
 	s.Handlers = c.Handlers.Troubles()
+	s.Overloaded = c.Vnodes.Overloaded()
 	s.Work = c.Tally.Report()
 	s.Schedules = c.ownSchedules()
 	s.Tasks = c.Tries.Running()

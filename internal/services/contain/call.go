@@ -102,7 +102,8 @@ type Name struct {
 	Method    string `json:"method,omitempty"`
 }
 
-func (c *Call) name() Name {
+// Name says what c is, for the status.
+func (c *Call) Name() Name {
 	return Name{
 		Service:   c.Service,
 		Partition: int(c.Partition),

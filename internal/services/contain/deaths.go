@@ -127,9 +127,9 @@ func (d *deaths) admit(c *Call) *Failure {
 	case !ok || s.deaths[0].expired():
 		return nil
 	case s.verdict == convicted:
-		return fail(Refused, "%s was running at %d deaths of a node's process, and is taken for their cause: the nodes' logs say more", c.name(), len(s.deaths))
+		return fail(Refused, "%s was running at %d deaths of a node's process, and is taken for their cause: the nodes' logs say more", c.Name(), len(s.deaths))
 	case time.Now().Before(d.waitEnds(id)):
-		return fail(Postponed, "%s waits for a moment, because it was running at the death of a node's process", c.name())
+		return fail(Postponed, "%s waits for a moment, because it was running at the death of a node's process", c.Name())
 	}
 	return nil
 }
@@ -240,13 +240,13 @@ func (p *Pool) examine(last lastRun) (all []death) {
 	for _, c := range last.calls {
 		switch {
 		case blamed(c):
-			p.cfg.Logger.Error("handler has ended the last process", c.name().attrs("file", last.crashReport)...)
+			p.cfg.Logger.Error("handler has ended the last process", c.Name().attrs("file", last.crashReport)...)
 		case reported || !c.Kind.deferred():
 			continue
 		case len(all) < maxTroubles:
-			p.cfg.Logger.Info("handler was running when the last process ended", c.name().attrs("elapsed", c.age)...)
+			p.cfg.Logger.Info("handler was running when the last process ended", c.Name().attrs("elapsed", c.age)...)
 		}
-		all = append(all, death{Call: c.identity(last.program), At: time.Now(), Age: c.age, Reported: reported, Kind: c.Kind, Name: c.name()})
+		all = append(all, death{Call: c.identity(last.program), At: time.Now(), Age: c.age, Reported: reported, Kind: c.Kind, Name: c.Name()})
 	}
 	return all
 }

@@ -115,7 +115,7 @@ func (r *Runner) begin() {
 func (r *Runner) end(done Result, returned bool) (waits bool) {
 	r.mu.Lock()
 	if !returned && r.state != left {
-		r.release(failed(fail(Abandoned, "%s has called runtime.Goexit", r.call.name())))
+		r.release(failed(fail(Abandoned, "%s has called runtime.Goexit", r.call.Name())))
 	}
 	if r.state == left {
 		r.mu.Unlock()

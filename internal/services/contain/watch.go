@@ -51,6 +51,8 @@ const (
 	LongRunning = "long"      // a task that runs for long, which may be right
 	StillRuns   = "abandoned" // it was abandoned, and its goroutine goes on
 	Crashed     = "crashed"   // it has ended this node's process, or is suspected of that
+
+	Overloaded = "overloaded" // its vnode cannot keep up with such calls; reported by the host
 )
 
 // Trouble is a call that an operator should know of.
@@ -204,11 +206,11 @@ func (r *Runner) overrun() *Failure {
 	kind := r.call.Kind
 	switch {
 	case kind != Task && reached(r.ticks.still, cfg.HandlerLimit):
-		return fail(Abandoned, "%s has not returned in %s (--handler-limit), and was abandoned: nothing was written", r.call.name(), cfg.HandlerLimit)
+		return fail(Abandoned, "%s has not returned in %s (--handler-limit), and was abandoned: nothing was written", r.call.Name(), cfg.HandlerLimit)
 	case (kind == Task || kind == Hook) && reached(r.ticks.age, cfg.TaskLimit):
-		return fail(Abandoned, "%s has not returned in %s (--task-limit), and was abandoned: it may still be running", r.call.name(), cfg.TaskLimit)
+		return fail(Abandoned, "%s has not returned in %s (--task-limit), and was abandoned: it may still be running", r.call.Name(), cfg.TaskLimit)
 	case r.ticks.overdue >= r.pool.grace():
-		return fail(Interrupted, "%s has not returned %s after it was to stop, and was abandoned: nothing was written", r.call.name(), r.pool.grace())
+		return fail(Interrupted, "%s has not returned %s after it was to stop, and was abandoned: nothing was written", r.call.Name(), r.pool.grace())
 	}
 	return nil
 }
@@ -217,7 +219,7 @@ func (r *Runner) overrun() *Failure {
 func (r *Runner) sighting() sighting {
 	c := &r.call
 	s := sighting{
-		Trouble: Trouble{Name: c.name(), State: Hanging, Age: r.ticks.age},
+		Trouble: Trouble{Name: c.Name(), State: Hanging, Age: r.ticks.age},
 		runner:  r, kind: c.Kind, ownPlace: c.OwnPlace, identity: c.identity(0), abandoned: r.ticks.abandoned,
 		method: c.methodIdentity(), caller: c.callerIdentity(),
 	}

@@ -16,10 +16,10 @@ type Witness interface {
 func (p *Pool) Witnessed() bool { return p.cfg.Witness != nil }
 
 // CommandRan tells the pool's Witness of c.
-func (p *Pool) CommandRan(c *Call) (decided func()) { return p.cfg.Witness.CommandRan(c.name()) }
+func (p *Pool) CommandRan(c *Call) (decided func()) { return p.cfg.Witness.CommandRan(c.Name()) }
 
 // TaskRan tells the pool's Witness of c.
-func (p *Pool) TaskRan(c *Call) (again bool) { return p.cfg.Witness.TaskRan(c.name()) }
+func (p *Pool) TaskRan(c *Call) (again bool) { return p.cfg.Witness.TaskRan(c.Name()) }
 
 // Wrote tells the Witness, which must exist.
 func (p *Pool) Wrote(records int) { p.cfg.Witness.Wrote(records) }

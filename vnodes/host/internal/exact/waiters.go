@@ -22,7 +22,7 @@ func (g *group) finish(w waiter, term, t uint64, data []byte) {
 			return true
 		}
 		g.enqueue(&w, t, data)
-		if w.logged && len(data) <= slot.PromptSize && g.gather() {
+		if w.logged && len(data) <= slot.PromptSize && !g.v.RunsSlowCalls() && g.gather() {
 			g.index(w.index, g.core.After(w.index-1))
 			return false
 		}

@@ -206,8 +206,9 @@ func (fb *fallbacks) KeptPartitions(ctx context.Context, without ...string) (all
 		if slices.Contains(without, v.Service.Name) {
 			continue
 		}
-		err := v.Idle(ctx) // behind what is queued
-		if err != nil || v.Check() != nil || fb.Faults.Has(v.Store.Name) || v.Store.Digest().Records > 0 {
+		queued := v.HasCommands()
+		err := v.Idle(ctx) // behind all else that is queued
+		if queued || err != nil || v.Check() != nil || fb.Faults.Has(v.Store.Name) || v.Store.Digest().Records > 0 {
 			all = append(all, v.ID.Partition)
 		}
 	}

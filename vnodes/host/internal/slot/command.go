@@ -163,6 +163,7 @@ func (x *running) call(key, cmd []byte) ([]byte, error) {
 	if v.inbox.borrowed || v.Service.Prompt != nil && v.Service.Promptly(cmd) {
 		return x.tx.trust(cmd, v.User(), callCommand)
 	}
+	defer v.noteCommand(cmd, v.inbox.now())
 	return x.tx.contain(contain.Call{Kind: contain.Command, Body: cmd, Observer: x}, v.User(), callCommand)
 }
 

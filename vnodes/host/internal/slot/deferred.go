@@ -243,6 +243,7 @@ func (t *txn) runDeferred(c *calls.Call) ([]byte, error) {
 	memo.AnyCodec = question.TakesAnyCodec(asker.Head)
 	memo.Cause = c.Cause()
 	call := contain.Call{Kind: deferredKinds[c.Kind], Body: cmd, ID: cmp.Or(c.Number, c.ID), Due: c.Time}
+	defer t.v.noteCommand(cmd, t.v.inbox.now())
 	reply, err := t.contain(call, t.v.User(), func(user vnodes.Vnode, tx *vnodes.Tx, cmd []byte) ([]byte, error) { return user.Command(tx, cmd) })
 	if err == nil && asked {
 		err = t.answer(asker, reply)

@@ -11,7 +11,7 @@
 // It starts at its first use, and opens its [Store] only when a record is needed. A request takes this way:
 //
 //	vnode.go      Dispatch: run it here and now (prompt.go, query.go), or queue it for the worker
-//	inbox.go      whether it may wait for the turn; queue.go has the order, and progress.go finds a stuck worker
+//	inbox.go      it waits for the turn, by key (inbox_calls.go); progress.go and overload.go watch the worker
 //	facts.go      the gate and the other facts go to admission.Decide
 //	requests.go   by its verdict the request is served, held (held.go) or refused
 //	pressure.go   a write waits while a disk is behind (pressure_queues.go, pressure_rate.go)

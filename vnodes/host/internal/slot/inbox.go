@@ -3,12 +3,15 @@ package slot
 import (
 	"sync"
 	"sync/atomic"
+	"time"
 
+	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/vnodes/host/internal/fairqueue"
 )
 
-// inboxSize is how many messages may wait for one vnode before requests are refused.
-const inboxSize = 1024
+// inboxSize is how many calls may wait for one vnode, and how many other messages before requests are refused.
+const inboxSize = fairqueue.Size
 
 // inbox has a vnode's messages run one at a time, and decides which requests may wait for that. It does not know what a
 // message does.
@@ -18,14 +21,21 @@ const inboxSize = 1024
 // outstanding: otherwise it would overtake one.
 //
 // Adding never blocks, because the caller may be the reader of a connection that all partitions share. So a request that
-// would wait for long is refused, in admit. The vnode's own work is not, since nobody would send it again.
+// would wait too long is refused. The vnode's own work is not, since nobody would send it again.
+//
+// Callers' commands and queries wait in calls, where keys take turns; see inbox_calls.go. All other messages wait in queue,
+// in their order, and no later call overtakes them. They do overtake earlier calls, whenever calls have run for shortTurn:
+// commits, replicas and timers must not wait for a busy key's backlog.
 type inbox struct {
 	progress progress
 	pending  atomic.Int32 // see outstanding
+	born     time.Time
+	refuse   func(*wire.Request) // answers a call that has entered, and will not run
 
 	turn     system.LongLock
 	borrowed bool // the turn is held by another goroutine than the worker; under turn
 	ended    bool // the last turn has begun; under turn
+	slow     bool // see RunsSlowCalls; under turn
 
 	mu        sync.Mutex // guards the rest; held for a few instructions
 	more      sync.Cond  // something has come, or it was closed
@@ -34,6 +44,13 @@ type inbox struct {
 	attended  bool   // a goroutine takes the messages
 	dismissed bool   // it is to end if none has come
 	attend    func() // starts one
+
+	calls     fairqueue.Queue
+	arrivals  uint64        // numbers the messages and calls
+	overdue   uint64        // the messages up to this number go ahead of all calls
+	callTime  time.Duration // for how long calls have run since overdue was set
+	expiry    *time.Timer   // calls expire; nil before the first call
+	expiresAt time.Duration
 }
 
 // entry says whether an inbox has taken a message, or why not.
@@ -47,7 +64,10 @@ const (
 )
 
 // init prepares an inbox, whose first goroutine the caller starts. attend starts the later ones. Each calls run.
-func (b *inbox) init(attend func()) {
+func (b *inbox) init(attend func(), refuse func(*wire.Request)) {
+	b.born = time.Now()
+	b.refuse = refuse
+	b.expiresAt = fairqueue.Never
 	b.attended = true
 	b.attend = attend
 	b.more.L = &b.mu
@@ -62,12 +82,14 @@ func (b *inbox) offer(m message) entry {
 		b.pending.Add(-1)
 		return refusal
 	}
+	b.arrivals++
+	m.seq = b.arrivals
 	b.queue.push(m)
 	b.notify()
 	return entered
 }
 
-// admit is the rule for what may wait. mu is held.
+// admit refuses what may not wait, whatever its key and deadline. mu is held.
 func (b *inbox) admit(m message) entry {
 	switch {
 	case b.closed:
@@ -82,8 +104,12 @@ func (b *inbox) admit(m message) entry {
 	return entered
 }
 
-// overloaded reports whether requests are refused for the load at present.
-func (b *inbox) overloaded() bool { return b.progress.busy() || b.len() >= inboxSize }
+// overloaded reports whether all requests are refused for the load at present.
+func (b *inbox) overloaded() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.progress.busy() || b.queue.len() >= inboxSize
+}
 
 // outstanding counts the messages that wait, and the one that the worker runs. Unlike len it takes no lock.
 func (b *inbox) outstanding() int32 { return b.pending.Load() }
@@ -95,9 +121,17 @@ func (b *inbox) run(handle func(message)) (closed bool) {
 		if !ok {
 			return closed
 		}
+		if m.kind == refusedCall {
+			b.refuseAll(m.req)
+			continue
+		}
 		b.turn.Lock()
 		b.progress.note()
+		b.slow = m.kind == slowCall
 		handle(m)
+		if m.kind != otherMessage {
+			b.endCall()
+		}
 		b.pending.Add(-1)
 		b.turn.Unlock()
 	}
@@ -157,8 +191,9 @@ func (b *inbox) dismiss() {
 func (b *inbox) take() (m message, ok, closed bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for b.queue.len() == 0 {
+	for b.waiting() == 0 {
 		if b.closed {
+			b.stopExpiry()
 			return m, false, true
 		}
 		if b.dismissed {
@@ -167,14 +202,35 @@ func (b *inbox) take() (m message, ok, closed bool) {
 		}
 		b.more.Wait()
 	}
-	return b.queue.pop(), true, false
+	return b.next(), true, false
 }
+
+// next removes the message whose turn it is. mu is held, and something waits.
+func (b *inbox) next() message {
+	if b.calls.Len() == 0 {
+		return b.queue.pop()
+	}
+	if b.queue.len() > 0 && b.queue.first().seq <= max(b.overdue, b.calls.NextSeq()) {
+		return b.queue.pop()
+	}
+	r, runs := b.calls.Begin(b.now())
+	switch {
+	case !runs:
+		return message{req: r, kind: refusedCall}
+	case b.calls.Longest() > shortTurn:
+		return message{req: r, kind: slowCall}
+	}
+	return message{req: r, kind: quickCall}
+}
+
+// waiting is len while mu is held.
+func (b *inbox) waiting() int { return b.queue.len() + b.calls.Len() }
 
 // len is how many messages wait.
 func (b *inbox) len() int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.queue.len()
+	return b.waiting()
 }
 
 // close lets nothing more come. It may be called twice.

@@ -10,7 +10,7 @@ import (
 
 func newInbox(attend func()) *inbox {
 	b := new(inbox)
-	b.init(attend)
+	b.init(attend, nil)
 	return b
 }
 

@@ -7,11 +7,23 @@ const queueKept = 64
 
 // message is a request, or something to do in the worker between requests.
 type message struct {
-	req *wire.Request
-	do  func(*Vnode)
+	req  *wire.Request
+	do   func(*Vnode)
+	seq  uint64 // see inbox.arrivals
+	kind messageKind
 }
 
-// messageQueue decides the order of an inbox: first in, first out. Unlike a channel it grows on demand, because most of
+// messageKind says what the worker has taken from its inbox.
+type messageKind uint8
+
+const (
+	otherMessage messageKind = iota
+	quickCall
+	slowCall    // recent calls have been slow
+	refusedCall // it has no time left to run
+)
+
+// messageQueue is first in, first out. Unlike a channel it grows on demand, because most of
 // a node's vnodes are idle. It is not safe for concurrent use.
 type messageQueue struct {
 	list []message
@@ -19,6 +31,8 @@ type messageQueue struct {
 }
 
 func (q *messageQueue) len() int { return len(q.list) - q.next }
+
+func (q *messageQueue) first() *message { return &q.list[q.next] }
 
 func (q *messageQueue) push(m message) {
 	if len(q.list) == cap(q.list) && q.next > len(q.list)/2 {

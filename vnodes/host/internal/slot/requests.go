@@ -1,6 +1,9 @@
 package slot
 
 import (
+	"slices"
+	"time"
+
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/admission"
 )
@@ -41,18 +44,31 @@ func (v *Vnode) Hold(r *wire.Request) {
 }
 
 // RetryHeld gives held requests another try. They are older than all that wait for the disk, and stay ahead of those.
-// Worker only.
+// If calls turn out to be slow, the rest of them take turns in the inbox again. Worker only.
 func (v *Vnode) RetryHeld() {
 	held := v.held.takeAll()
 	if len(held) == 0 {
 		return
 	}
+	mayYield := v.waiting.empty()
+	began := time.Now()
+	var rest []*wire.Request
 	v.waiting.addAhead(func() {
 		for _, r := range held {
+			if mayYield && isCall(r) && time.Since(began) > shortTurn {
+				rest = append(rest, r)
+				continue
+			}
 			v.inbox.progress.note() // together they may take longer than stuckAfter
 			v.handle(r)
 		}
 	})
+	for _, r := range slices.Backward(rest) {
+		queued := v.inbox.putBack(r, v.mustRun(r))
+		if !queued {
+			v.refuseStopped(r)
+		}
+	}
 }
 
 // failOverdue answers the held requests whose deadline has passed. Worker only.

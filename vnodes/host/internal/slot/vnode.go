@@ -47,6 +47,9 @@ type Vnode struct {
 	deliveries deliveryLine
 	pace       pace
 
+	overload    atomic.Pointer[overload] // nil if it has never been overloaded
+	slowMethods slowMethods
+
 	done chan struct{} // closed when the worker has ended
 }
 
@@ -153,7 +156,7 @@ func (v *Vnode) ReadNow(r *wire.Request) (code wire.Code, reply []byte, ok bool)
 
 // enqueue hands a request to the worker, or refuses it at once.
 func (v *Vnode) enqueue(r *wire.Request) {
-	switch v.inbox.offer(message{req: r}) {
+	switch v.offer(r) {
 	case entered:
 	case inboxFull:
 		v.env.Fail(r, wire.Overload, "the vnode's queue is full")
@@ -162,6 +165,13 @@ func (v *Vnode) enqueue(r *wire.Request) {
 	case inboxClosed:
 		v.refuseStopped(r)
 	}
+}
+
+func (v *Vnode) offer(r *wire.Request) entry {
+	if isCall(r) {
+		return v.inbox.offerCall(r, v.mustRun(r))
+	}
+	return v.inbox.offer(message{req: r})
 }
 
 // refuseStopped answers a request that the worker will not run, because it ends.
@@ -190,7 +200,8 @@ func (v *Vnode) Do(fn func(*Vnode)) bool {
 // Post is Do without waiting for fn.
 func (v *Vnode) Post(fn func(*Vnode)) bool { return v.inbox.offer(message{do: fn}) == entered }
 
-// Idle waits until the worker has run what is queued now, unless it is overloaded or ctx ends.
+// Idle waits until the worker has run what is queued now, unless it is overloaded or ctx ends. Like Do, it does not wait
+// for a backlog of callers' requests.
 func (v *Vnode) Idle(ctx context.Context) error { return v.Await(ctx, func(*Vnode) {}) }
 
 // Await is Idle, and has the worker run fn then.

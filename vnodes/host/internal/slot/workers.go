@@ -33,13 +33,14 @@ type workers struct {
 // shift is one goroutine of a worker.
 type shift struct {
 	v        *Vnode
-	watchdog watchdog // used by Table.watch only
+	watchdog watchdog      // used by Table.watch only
+	strained time.Duration // likewise; see watchLoad
 }
 
 // startWorker starts a vnode on st.
 func (t *Table) startWorker(svc *service.Service, id service.VnodeID, st *Store, g Gate) *Vnode {
 	v := &Vnode{ID: id, Service: svc, env: t.Env, table: t, Store: st, done: make(chan struct{})}
-	v.inbox.init(func() { t.running.Go(func() { t.runShift(v, false) }) })
+	v.inbox.init(func() { t.running.Go(func() { t.runShift(v, false) }) }, v.refuseCall)
 	v.held.wake = func() { v.Post((*Vnode).failOverdue) }
 	v.waiting = writeQueues{valve: t.Valve, wake: func() { v.Post((*Vnode).releaseWrites) }}
 	v.rates.env = t.Env
@@ -151,6 +152,7 @@ func (t *Table) watch() {
 	for system.Sleep(t.Ctx, system.UntilTick(watchTick)) {
 		for _, s := range t.allShifts() {
 			s.watch()
+			s.watchLoad()
 		}
 	}
 }

@@ -1,0 +1,251 @@
+package fairqueue
+
+import (
+	"math"
+	"sync"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+)
+
+// Never is the limit of a call that may wait for ever.
+const Never = time.Duration(math.MaxInt64)
+
+// linesKept is for how many lines an empty queue keeps memory.
+const linesKept = 64
+
+// Call is a request in a Queue.
+type Call struct {
+	Request *wire.Request
+	Key     uint64        // identifies its line
+	User    uint64        // identifies its end user; 0 if it has none
+	Seq     uint64        // rises in the order of arrival
+	Limit   time.Duration // by when it must have run, on the clock of the arguments named now
+	MustRun bool          // it never gives way to another call
+}
+
+type waiter struct {
+	Call
+	line, user *flow // user may be nil
+	prev, next *waiter
+	alone      bool // no call waited or ran when it came
+}
+
+var (
+	waiters = sync.Pool{New: func() any { return new(waiter) }}
+	flows   = sync.Pool{New: func() any { return new(flow) }}
+)
+
+// Queue is the calls that wait for one worker. The zero value is empty.
+type Queue struct {
+	root         flow
+	lines, users map[uint64]*flow
+	calls        int
+
+	running *flow         // the line of the call between Begin and End, which keeps its place meanwhile
+	began   time.Duration // that call
+
+	newLines      costs         // of the calls of lines whose own costs were not known
+	longest       time.Duration // see Longest
+	sheddingUntil time.Duration // see Shedding
+}
+
+// Len is how many calls wait.
+func (q *Queue) Len() int { return q.calls }
+
+// Has reports whether some line begins with a request of that kind.
+func (q *Queue) Has(op wire.Op) bool {
+	for _, line := range q.lines {
+		if line.first != nil && line.first.Request.Op == op {
+			return true
+		}
+	}
+	return false
+}
+
+// Longest is about the time of the longest recent call.
+func (q *Queue) Longest() time.Duration { return q.longest }
+
+// NextSeq is the Seq of the call whose turn it is. The queue must not be empty.
+func (q *Queue) NextSeq() uint64 { return q.root.children[0].seq }
+
+// Begin removes that call. If it runs, End must follow. Otherwise it no longer has the time, and is to be refused.
+func (q *Queue) Begin(now time.Duration) (r *wire.Request, runs bool) {
+	w := q.root.nextLine().first
+	if !q.canFinish(w, now, 0) {
+		return q.refuse(w, now), false
+	}
+	q.running = w.line
+	q.began = now
+	return q.remove(w), true
+}
+
+// End notes that the running call has ended, and returns how long it took.
+func (q *Queue) End(now time.Duration) time.Duration {
+	line, took := q.running, now-q.began
+	q.running = nil
+	q.longest = max(took, q.longest-q.longest/16)
+	if !line.costs.known() {
+		q.newLines.add(took)
+	}
+	line.costs.add(took)
+	line.charge(took)
+	q.placeLine(line)
+	return took
+}
+
+// PutBack adds a call that was admitted before, at the front of its line.
+func (q *Queue) PutBack(c Call) {
+	w := q.newWaiter(c)
+	q.insert(w, nil, w.line.first)
+}
+
+// Drop removes the calls for which drop reports true.
+func (q *Queue) Drop(drop func(*Call) bool) {
+	for _, line := range q.lines {
+		for w := line.first; w != nil; {
+			next := w.next
+			if drop(&w.Call) {
+				q.remove(w)
+			}
+			w = next
+		}
+	}
+}
+
+func (q *Queue) newWaiter(c Call) *waiter {
+	w := waiters.Get().(*waiter)
+	w.Call = c
+	w.alone = len(q.lines) == 0
+	w.line = findOrAdd(&q.lines, c.Key)
+	if c.User != 0 {
+		w.user = findOrAdd(&q.users, c.User)
+	}
+	return w
+}
+
+// insert puts w between two neighbours in its line, which are nil at its ends.
+func (q *Queue) insert(w, prev, next *waiter) {
+	w.line.link(prev, w)
+	w.line.link(w, next)
+	q.count(w, 1)
+	if prev == nil || w.line.calls <= lookAhead {
+		q.placeLine(w.line)
+	}
+}
+
+// remove recycles w, and returns its request.
+func (q *Queue) remove(w *waiter) *wire.Request {
+	w.line.link(w.prev, w.next)
+	q.count(w, -1)
+	if w.user != nil {
+		q.placeUser(w.user)
+	}
+	q.placeLine(w.line)
+	r := w.Request
+	*w = waiter{}
+	waiters.Put(w)
+	return r
+}
+
+func (q *Queue) count(w *waiter, change int) {
+	q.calls += change
+	w.line.calls += change
+	if w.user != nil {
+		w.user.calls += change
+	}
+}
+
+// link makes next follow prev in the line f.
+func (f *flow) link(prev, next *waiter) {
+	if prev == nil {
+		f.first = next
+	} else {
+		prev.next = next
+	}
+	if next == nil {
+		f.last = prev
+	} else {
+		next.prev = prev
+	}
+}
+
+// placeLine has a line wait for its turn, or forgets it if it is empty.
+func (q *Queue) placeLine(line *flow) {
+	if line == q.running {
+		return
+	}
+	parent := q.parentFor(line)
+	if old := line.parent; old != nil && old != parent {
+		line.leave()
+		q.placeUser(old)
+	}
+	if parent == nil {
+		forget(q.lines, line)
+		q.shrink()
+		return
+	}
+	line.seq = line.first.Seq
+	line.join(parent)
+	q.placeUser(parent)
+}
+
+const lookAhead = 4
+
+// parentFor returns in whose turn a line goes on; nil if it is empty. Of the users of its first few calls, that is the one
+// with least waiting. Otherwise a user who floods many keys would hold up everybody who calls one of them.
+func (q *Queue) parentFor(line *flow) (parent *flow) {
+	for w, i := line.first, 0; w != nil && i < lookAhead; w, i = w.next, i+1 {
+		if w.user == nil {
+			return &q.root
+		}
+		if parent == nil || w.user.calls < parent.calls {
+			parent = w.user
+		}
+	}
+	return parent
+}
+
+// placeUser is placeLine for a user. It ignores the root.
+func (q *Queue) placeUser(user *flow) {
+	if user == &q.root {
+		return
+	}
+	if len(user.children) > 0 {
+		user.seq = user.children[0].seq
+		user.join(&q.root)
+		return
+	}
+	user.leave()
+	if user.calls == 0 {
+		forget(q.users, user)
+	}
+}
+
+// shrink frees the memory of a past burst, because most of a node's vnodes are idle.
+func (q *Queue) shrink() {
+	if len(q.lines) == 0 && cap(q.root.children) > linesKept {
+		q.root.children = nil
+		q.lines = nil
+		q.users = nil
+	}
+}
+
+func findOrAdd(all *map[uint64]*flow, id uint64) *flow {
+	if f := (*all)[id]; f != nil {
+		return f
+	}
+	if *all == nil {
+		*all = make(map[uint64]*flow)
+	}
+	f := flows.Get().(*flow)
+	f.id = id
+	(*all)[id] = f
+	return f
+}
+
+func forget(all map[uint64]*flow, f *flow) {
+	delete(all, f.id)
+	*f = flow{children: f.children}
+	flows.Put(f)
+}

@@ -1,0 +1,153 @@
+package slot
+
+import (
+	"hash/maphash"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/services/header"
+	"github.com/ringcore/ringcore/vnodes/host/internal/fairqueue"
+)
+
+// expiryGap is the least time between two searches for calls whose time is up.
+const expiryGap = 2 * time.Millisecond
+
+var lineSeed = maphash.MakeSeed()
+
+// isCall reports whether r is a caller's command or query. Only those take turns by key.
+func isCall(r *wire.Request) bool {
+	return r.Op == wire.OpRead || r.Op == wire.OpCommand && !forCalls(r) && !isBulk(r)
+}
+
+// now is the clock of the inbox's calls.
+func (b *inbox) now() time.Duration { return time.Since(b.born) }
+
+// describe returns r as a call of the fair queue. A tenth of its time is kept for the commit.
+func (b *inbox) describe(r *wire.Request, mustRun bool, now time.Duration) fairqueue.Call {
+	c := fairqueue.Call{Request: r, Limit: fairqueue.Never, MustRun: mustRun}
+	c.Key = maphash.Bytes(lineSeed, r.Call.Key) + uint64(r.Op) // a key's queries do not wait for its commands
+	if header.NamesUser(r.Call.Body) {
+		h, _ := header.Parse(r.Call.Body, header.EndUser)
+		c.User = maphash.Bytes(lineSeed, h.User)
+	}
+	if !mustRun && !r.Deadline.IsZero() {
+		deadline := r.Deadline.Sub(b.born)
+		c.Limit = deadline - (deadline-now)/10
+	}
+	return c
+}
+
+// offerCall is offer for a caller's request. One that has entered either runs or goes to refuse, possibly at once.
+func (b *inbox) offerCall(r *wire.Request, mustRun bool) entry {
+	b.pending.Add(1) // first, so that no borrower overtakes it
+	now := b.now()
+	c := b.describe(r, mustRun, now)
+	b.mu.Lock()
+	if refusal := b.admit(message{req: r}); refusal != entered {
+		b.mu.Unlock()
+		b.pending.Add(-1)
+		return refusal
+	}
+	b.arrivals++
+	c.Seq = b.arrivals
+	refused := b.calls.Add(c, now)
+	b.expireBy(c.Limit, now)
+	b.notify()
+	b.mu.Unlock()
+	b.refuseAll(refused...)
+	return entered
+}
+
+// putBack has a call that has left the inbox wait again, ahead of the others of its key; false if the inbox is closed.
+func (b *inbox) putBack(r *wire.Request, mustRun bool) bool {
+	now := b.now()
+	c := b.describe(r, mustRun, now)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.closed {
+		return false
+	}
+	b.pending.Add(1)
+	b.calls.PutBack(c)
+	b.expireBy(c.Limit, now)
+	b.notify()
+	return true
+}
+
+// refuseAll answers calls that have left the queue. mu must not be held, since a reply may lead to another request.
+func (b *inbox) refuseAll(calls ...*wire.Request) {
+	for _, r := range calls {
+		b.pending.Add(-1)
+		b.refuse(r)
+	}
+}
+
+// expireBy has expire run no later than at limit. mu is held.
+func (b *inbox) expireBy(limit, now time.Duration) {
+	if limit >= b.expiresAt {
+		return
+	}
+	b.expiresAt = limit
+	if b.expiry == nil {
+		b.expiry = time.AfterFunc(limit-now, b.expire)
+		return
+	}
+	b.expiry.Reset(limit - now)
+}
+
+// stopExpiry ends the timer. mu is held.
+func (b *inbox) stopExpiry() {
+	if b.expiry != nil {
+		b.expiry.Stop()
+	}
+}
+
+// expire refuses the calls whose time is up. The worker cannot do that: it may be in a slow handler until their callers
+// have given up, and those would not know that nothing has run.
+func (b *inbox) expire() {
+	b.mu.Lock()
+	now := b.now()
+	refused, next := b.calls.Expire(now)
+	b.expiresAt = fairqueue.Never
+	b.expireBy(max(next, now+expiryGap), now)
+	emptied := len(refused) > 0 && b.waiting() == 0
+	b.mu.Unlock()
+	if emptied {
+		b.offer(message{do: func(*Vnode) {}}) // the watchdog finds a stuck worker only while something waits for it
+	}
+	b.refuseAll(refused...)
+}
+
+// endCall charges the call that has run to its key.
+func (b *inbox) endCall() {
+	now := b.now()
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.callTime += b.calls.End(now)
+	if b.callTime >= shortTurn {
+		b.callTime = 0
+		b.overdue = b.arrivals
+	}
+}
+
+// HasCommands reports whether callers' commands wait for the worker. What is posted later may run before them.
+func (v *Vnode) HasCommands() bool {
+	v.inbox.mu.Lock()
+	defer v.inbox.mu.Unlock()
+	return v.inbox.calls.Has(wire.OpCommand)
+}
+
+// Drain waits until the worker has run all that is queued, commands included; false if the vnode has stopped. It is for a
+// vnode that gets no new commands.
+func (v *Vnode) Drain() bool {
+	for more := true; more; {
+		ran := v.Do(func(v *Vnode) { more = v.HasCommands() })
+		if !ran {
+			return false
+		}
+	}
+	return true
+}
+
+// RunsSlowCalls reports whether something posted now would probably wait for a slow handler. Worker only.
+func (v *Vnode) RunsSlowCalls() bool { return v.inbox.slow && !v.inbox.borrowed }
