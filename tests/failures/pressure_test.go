@@ -40,7 +40,8 @@ type flood struct {
 	refused  []string
 	failures []error // other than a put's overload
 	lastPut  time.Time
-	gap      time.Duration // the longest without a put
+	gap      time.Duration // the longest without a put, while puts were offered
+	ended    bool          // see endOffers
 }
 
 var floodValue = strings.Repeat("v", 2000)
@@ -62,10 +63,27 @@ func startFlood(t *testing.T, c *testcluster.Cluster, perSecond int, through ...
 	})
 	f.stop = func() {
 		stop()
+		f.endOffers()
 		calls.Wait()
 	}
 	t.Cleanup(f.stop)
 	return f
+}
+
+// endOffers ends the last gap. From now on only the Go client's retries arrive, between which it sleeps for up to 1.5 s.
+func (f *flood) endOffers() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.endGap()
+	f.ended = true
+}
+
+// endGap accounts for the time since the last put. mu is held.
+func (f *flood) endGap() {
+	if !f.ended {
+		f.gap = max(f.gap, time.Since(f.lastPut))
+		f.lastPut = time.Now()
+	}
 }
 
 func (f *flood) put(key string, err error) {
@@ -74,8 +92,7 @@ func (f *flood) put(key string, err error) {
 	switch coded, _ := errors.AsType[*wire.Error](err); {
 	case err == nil:
 		f.stored = append(f.stored, key)
-		f.gap = max(f.gap, time.Since(f.lastPut))
-		f.lastPut = time.Now()
+		f.endGap()
 	case coded != nil && coded.Code == wire.Overload:
 		f.refused = append(f.refused, key)
 	default:
@@ -285,6 +302,7 @@ func TestMessagesAndTimersDuringOverload(t *testing.T) {
 		f := startFlood(t, c, sustainable/2, c.Nodes()...)
 		time.Sleep(30 * time.Second)
 		stop()
+		spreads.endOffers()
 		calls.Wait()
 		if metric(t, c.Node(0), "disk_pressure") != 1 || len(spreads.failures) > 0 || len(spreads.stored) == 0 {
 			t.Errorf("no pressure, or of %d commands some have failed: %.300v", len(spreads.stored), errors.Join(spreads.failures...))
