@@ -45,7 +45,7 @@ func (v *Valve) TakeBulk(share Rate, cost int) bool {
 
 // TakeBulkCommand is TakeBulk for a command of an import or a restore, which may be logged by consensus.
 func (v *Valve) TakeBulkCommand(share Rate, cost int, logged bool) bool {
-	if level := v.Level(); level > 0 {
+	if level := v.comingLevel(); level > 0 {
 		left := Rate(1 - level)
 		share = min(share, v.shareAt(level, bulkHorizon)) * left * left // the last of the room is for callers
 	}

@@ -35,10 +35,22 @@ func (v *Valve) expireLogged() {
 	v.logged[v.ticks%2].Store(0)
 }
 
+func (v *Valve) loggedBytes() int64 { return v.logged[0].Load() + v.logged[1].Load() }
+
+// comingLevel is the Level once all that is logged has been applied. The logs alone raise it no further than
+// pressedLevel, because callers may be the ones who fill them.
+func (v *Valve) comingLevel() float64 {
+	if v.limit == 0 {
+		return 0
+	}
+	coming := levelAt(v.size() + float64(v.loggedBytes())/float64(v.limit))
+	return max(v.Level(), min(coming, pressedLevel))
+}
+
 // floods reports whether callers may be stopped if so many more bytes are logged.
 func (v *Valve) floods(bytes int) bool {
 	room := (closedAt - v.size()) * float64(v.limit) / loggedShares
-	coming := v.logged[0].Load() + v.logged[1].Load() + int64(bytes)
+	coming := v.loggedBytes() + int64(bytes)
 	return v.limit > 0 && float64(coming) > room
 }
 

@@ -101,7 +101,9 @@ func (v *Valve) size() float64 {
 }
 
 // Level rises from 0, where pacing begins, to 1, where no command runs.
-func (v *Valve) Level() float64 { return min(max((v.size()-paceFrom)/(closedAt-paceFrom), 0), 1) }
+func (v *Valve) Level() float64 { return levelAt(v.size()) }
+
+func levelAt(size float64) float64 { return min(max((size-paceFrom)/(closedAt-paceFrom), 0), 1) }
 
 // Open reports whether neither this disk nor that of a peer limits writes. It is cheap.
 func (v *Valve) Open() bool { return v.size() <= paceFrom && !v.peers.any.Load() }
@@ -129,9 +131,11 @@ func (v *Valve) LeastShare() Rate {
 	return Rate(max(v.bestRate.Load(), v.limit/leastDivisor)) / leastDivisor / v.stores()
 }
 
+// shareAt falls with the square of the room that is left. Only below pressedLevel is it higher, so that a fast disk is
+// hardly slowed. More at the start of a long flush would leave next to nothing for its end.
 func (v *Valve) shareAt(level float64, horizon time.Duration) Rate {
 	room := (closedAt - paceFrom) * float64(v.limit) * (1 - level)
-	total := room / horizon.Seconds() * (1 - level) / level
+	total := room / horizon.Seconds() * (1 - level) * max(pressedLevel/level, 1)
 	return min(Rate(total)/v.stores(), Unlimited)
 }
 

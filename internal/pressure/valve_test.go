@@ -132,3 +132,42 @@ func TestALargeWriteStopsNoOther(t *testing.T) {
 		t.Errorf("%d bytes in %d s", written, seconds)
 	}
 }
+
+// Writers that take all they can must not use up the room early in a flush of the usual length.
+func TestWritesGoOnUntilAFlushEnds(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		const seconds = 5
+		v := filled(paceFrom + 0.01)
+		ended := v.Flushing()
+		time.Sleep(seconds * time.Second)
+		ended()
+		defer v.Flushing()()
+		for range seconds * time.Second / Recheck {
+			v.used.Add(int64(v.Share().earns(Recheck)))
+			time.Sleep(Recheck)
+		}
+		even := Rate((closedAt - paceFrom) * limit / seconds)
+		if v.Share() < even/6 {
+			t.Errorf("the rate has fallen to %.2f of an even one", v.Share()/even)
+		}
+	})
+}
+
+func TestBulkCommandsSlowDownBeforeWhatIsLoggedTakesTheRoom(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		const chunk = 256 << 10
+		v := filled(paceFrom - 0.01)
+		var log Logged
+		logged := 0
+		for range time.Second / Recheck {
+			if v.TakeBulkCommand(v.Share(), chunk, true) {
+				logged += chunk
+				v.SetLogged(&log, logged)
+			}
+			time.Sleep(Recheck)
+		}
+		if part := float64(logged) / limit / (closedAt - paceFrom); part > 0.3 {
+			t.Errorf("an import has taken %.2f of the callers' room", part)
+		}
+	})
+}

@@ -49,7 +49,10 @@ func (w *writeRates) endsStep(written int) bool {
 // claim returns 0 if the rate of its class lets the command r run now. Otherwise it returns when to ask again.
 func (w *writeRates) claim(class writeClass, r *wire.Request, voting *voting, log *Replication, now time.Time) time.Duration {
 	rate := w.allowed(r, voting, log)
+	leaderless := !r.Exact && voting != nil && voting.Voters() > 1
 	switch {
+	case class == callerWrite && leaderless && rate < pressure.Unlimited:
+		return w.buckets[class].Wait(rate/2, now) // the other replicas coordinate writes to the same stores
 	case forCalls(r):
 		rate = min(rate, w.env.Valve.BacklogShare())
 		return w.buckets[class].Wait(rate*pressure.Rate(w.roomLeft()), now)
