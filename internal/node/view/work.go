@@ -64,9 +64,13 @@ func workWarnings(nodes map[ring.NodeID]nodeStatus, paused []admin.PauseView) (w
 func kindAndName(id tally.MethodID) string { return strings.TrimSpace(id.Kind + " " + id.Name) }
 
 func failingWarning(id tally.MethodID, m *tally.MethodReport) string {
+	cause := m.Error
+	if m.NewestError != "" && m.NewestError != m.Error {
+		cause += ". The newest failing call has another error: " + m.NewestError
+	}
 	return fmt.Sprintf("service %s: the %s keeps failing, for %v now: %s. Fix the cause, and the calls that have tries left go on by themselves. "+
-		"ringcore service pending %[1]s lists those outside batches (%[5]d)",
-		id.Service, kindAndName(id), m.Failing.Round(time.Second), m.Error, m.Retrying)
+		"ringcore service pending %[1]s lists them (%[5]d), and the waiting items of batches",
+		id.Service, kindAndName(id), m.Failing.Round(time.Second), cause, m.Retrying)
 }
 
 func queueWarning(id tally.MethodID, m *tally.MethodReport) string {

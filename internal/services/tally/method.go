@@ -125,6 +125,8 @@ func (m *Method) report(now time.Time) *MethodReport {
 	if s := &m.streak; !s.isOver(now) && s.lead >= failingTries && s.last.Sub(s.first) >= failingTime {
 		r.Failing = now.Sub(s.first)
 		r.Error = printable(s.text, maxError)
+		r.NewestError = r.Error
+		r.NewestAge = r.Failing
 	}
 	return r
 }

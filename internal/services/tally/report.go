@@ -30,6 +30,10 @@ type MethodReport struct {
 	Retrying int64         `json:"retrying,omitempty"`
 	Failing  time.Duration `json:"failing_ns,omitempty"` // for how long it has kept failing; 0 if it does not
 	Error    string        `json:"error,omitempty"`      // of a recent try, while it is Failing
+
+	// Error is that of the oldest failure, which may be one bad call. These describe the youngest, such as a new outage.
+	NewestError string        `json:"newest_error,omitempty"`
+	NewestAge   time.Duration `json:"newest_age_ns,omitempty"`
 }
 
 // Add adds the share of another slot or node, apart from its Tries.
@@ -41,6 +45,11 @@ func (r *MethodReport) Add(share *MethodReport) {
 	if share.Failing > r.Failing {
 		r.Failing = share.Failing
 		r.Error = share.Error
+	}
+	younger := r.NewestError == "" || share.NewestAge < r.NewestAge
+	if share.NewestError != "" && younger {
+		r.NewestError = share.NewestError
+		r.NewestAge = share.NewestAge
 	}
 }
 
@@ -100,6 +109,10 @@ func (q *queue) report(now time.Time) *MethodReport {
 	r := &MethodReport{Waiting: q.waiting, Growth: q.waiting, Retrying: q.retrying}
 	if q.waiting > 0 {
 		r.Oldest = now.Sub(q.firstDue)
+	}
+	if q.newestText != "" {
+		r.NewestError = printable(q.newestText, maxError)
+		r.NewestAge = now.Sub(q.newestSince)
 	}
 	if !q.failingAt.IsZero() && !now.Before(q.failingAt) {
 		r.Failing = now.Sub(q.failingSince)

@@ -22,6 +22,9 @@ type queue struct {
 	failingAt    time.Time // when the first of them counts as one that keeps failing; zero if there is none
 	failingSince time.Time // when that call began
 	text         string    // its last error
+
+	newestSince time.Time // when the youngest call that has failed began
+	newestText  string    // its last error
 }
 
 func (s *Stock) set(m *Method, q queue) {
@@ -60,6 +63,10 @@ func (s *Stock) AddFailing(m *Method, since time.Time, tries int, lastError stri
 		q.failingAt = at
 		q.failingSince = since
 		q.text = lastError
+	}
+	if since.After(q.newestSince) {
+		q.newestSince = since
+		q.newestText = lastError
 	}
 	s.set(m, q)
 }
