@@ -115,7 +115,7 @@ func isRead(r *http.Request) bool { return r.Method == http.MethodGet || r.Metho
 func isData(pattern string) bool { return pattern == kvMount || pattern == callMount }
 
 // runCommands are those by which operators change the run of a workflow.
-var runCommands = []string{"workflow.retry", "workflow.skip-undo", "workflow.free", "workflow.cancel", "workflow.kill", "workflow.wake", "workflow.trigger"}
+var runCommands = []string{"workflow.retry", "workflow.skip-undo", "workflow.free", "workflow.cancel", "workflow.kill", "workflow.wake", "workflow.trigger", "workflow.drop-item"}
 
 // audited reports whether a request belongs in the audit log: all but reads and
 // operations on single keys other than runCommands. Logging in and out changes nothing in the cluster.

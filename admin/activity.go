@@ -84,7 +84,8 @@ type UnparkRequest struct {
 
 // Unparked is the answer to a retry or a drop of parked calls.
 type Unparked struct {
-	Calls int `json:"calls"` // how many were retried or dropped
+	Calls int `json:"calls"`          // how many were retried or dropped
+	Kept  int `json:"kept,omitempty"` // with all: how many were not dropped, since runs of workflows need them
 }
 
 func (a *api) activityRoutes() []route {

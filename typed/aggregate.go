@@ -53,6 +53,13 @@ func (g Aggregate[A, R]) By(fn func(args A, key []byte, r ringcore.Record) (R, b
 		sum, err := g.begin(args)
 		return accumulator{
 			ofMaps: ofMaps,
+			narrow: func(tx *ringcore.Tx) ([]string, bool) {
+				keys, others, known := selectKeys[A, R](tx, args, nil)
+				if known {
+					sum.add(others)
+				}
+				return keys, known
+			},
 			add: func(tx *ringcore.Tx, key []byte, r ringcore.Record) error {
 				v, ok, err := read(tx, args, key, r)
 				if ok && err == nil {

@@ -1,7 +1,10 @@
 package typed
 
 import (
+	"iter"
+
 	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/internal/services/roster"
 )
 
 // errBehind has a coverage query ask another replica.
@@ -37,6 +40,7 @@ func (c Cover[A, T]) eachKey(scanned string, read func(tx *ringcore.Tx, args A, 
 		return ringcore.Item{Key: key, Value: b}, err
 	}
 	method := c.each(nil)
+	method.runs, _ = any(*new(A)).(roster.Declarer)
 	method.cover = func(tx *ringcore.Tx, body []byte, emit func(ringcore.Item) error) error {
 		args, err := arguments[A](c.Codec, body)
 		if err != nil {
@@ -45,10 +49,7 @@ func (c Cover[A, T]) eachKey(scanned string, read func(tx *ringcore.Tx, args A, 
 		if !tx.Exact() { // entries show no stamps, so each replica's answer must be right on its own
 			return errBehind
 		}
-		for bucket, key := range tx.MapOwners(scanned, coverStart(tx)) {
-			if bucket != scanned {
-				break
-			}
+		for key := range c.keysToRead(tx, scanned, args) {
 			it, err := item(tx, args, key)
 			if err != nil {
 				return err
@@ -60,4 +61,23 @@ func (c Cover[A, T]) eachKey(scanned string, read func(tx *ringcore.Tx, args A, 
 		return tx.Err()
 	}
 	return method
+}
+
+// keysToRead yields the keys that args select, or else all keys of the bucket that have maps.
+func (Cover[A, T]) keysToRead(tx *ringcore.Tx, scanned string, args A) iter.Seq[[]byte] {
+	return func(yield func([]byte) bool) {
+		if keys, _, known := selectKeys[A, T](tx, args, coverStart(tx)); known {
+			for _, key := range keys {
+				if !yield([]byte(key)) {
+					return
+				}
+			}
+			return
+		}
+		for bucket, key := range tx.MapOwners(scanned, coverStart(tx)) {
+			if bucket != scanned || !yield(key) {
+				return
+			}
+		}
+	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/services/alarm"
 	"github.com/ringcore/ringcore/internal/services/header"
+	"github.com/ringcore/ringcore/internal/services/roster"
 	"github.com/ringcore/ringcore/internal/services/taskcall"
 	"github.com/ringcore/ringcore/vnodes"
 )
@@ -40,6 +41,7 @@ type Method struct {
 
 	spacing *spacing           // of a task
 	alarm   *alarm.Declaration // of a command that the nodes call
+	runs    roster.Declarer    // of the query that lists the runs of workflows
 	invalid error              // stops the start
 
 	formerly []string                 // its other names

@@ -21,6 +21,11 @@ import (
 const (
 	rangeKey   = "\x01"
 	failureKey = "\xff" // after all ranges, so that a resumed query does not skip it
+
+	// The keys that a keyReader selects are a single range, which ends after all keys in UTF-8. The items that show its
+	// progress come before all ranges, so that the next replica begins anew.
+	selectedKey = rangeKey + "\xff"
+	progressKey = "\x00"
 )
 
 // The limits of a range keep its result within a frame, and show that a long scan makes progress.
@@ -34,6 +39,8 @@ var errInexact = ringcore.Errorf(wire.NotReadable, "this replica may lack acknow
 // accumulator is one run of an Aggregate at a vnode, without its types.
 type accumulator struct {
 	ofMaps bool // see keyReader
+	// narrow returns the keys that a keyReader selects, and adds the result of all others.
+	narrow func(*ringcore.Tx) (keys []string, known bool)
 
 	add  func(tx *ringcore.Tx, key []byte, r ringcore.Record) error
 	take func(*ringcore.Tx) (result []byte, ok bool, err error) // of the records since the last take; false if none counts
@@ -61,6 +68,12 @@ func (r *request) aggregateRanges(tx *ringcore.Tx, emit func(ringcore.Item) erro
 	if last, resumed := bytes.CutPrefix(tx.After(), []byte(rangeKey)); resumed {
 		from = append(bytes.Clone(last), 0)
 	}
+	if acc.ofMaps && from == nil {
+		keys, known := acc.narrow(tx)
+		if known {
+			return acc.aggregateKeys(tx, keys, emit)
+		}
+	}
 	for {
 		last, more, err := acc.addRange(tx, from)
 		switch {
@@ -76,6 +89,25 @@ func (r *request) aggregateRanges(tx *ringcore.Tx, emit func(ringcore.Item) erro
 		}
 		from = append(last, 0)
 	}
+}
+
+// aggregateKeys answers the form ByRange from the keys that narrow has returned.
+func (acc accumulator) aggregateKeys(tx *ringcore.Tx, keys []string, emit func(ringcore.Item) error) error {
+	for i, key := range keys {
+		err := acc.add(tx, []byte(key), ringcore.Record{})
+		switch {
+		case tx.Err() != nil:
+			return tx.Err()
+		case err != nil:
+			return emit(failedRange(err))
+		case (i+1)%rangeRecords == 0:
+			if err := emit(ringcore.Item{Key: []byte(progressKey + key), Deleted: true}); err != nil {
+				return err
+			}
+		}
+	}
+	result, _, err := acc.take(tx)
+	return emit(ringcore.Item{Key: []byte(selectedKey), Value: partial(result, err)})
 }
 
 func failedRange(err error) ringcore.Item {

@@ -50,14 +50,5 @@ func (s *service) onTried(tx *ringcore.Tx, tried typed.Tried) (none, error) {
 	if err != nil {
 		return none{}, typed.Permanent(err)
 	}
-	return none{}, s.batchTurn(tx, tag, func(t *turn, b *record.Batch) {
-		if b.LoadEntry(tx, item).State != record.ItemRunning {
-			return
-		}
-		b.Pass.Running--
-		e := t.pump().TakeOutcome(b, item, &tried)
-		b.StoreEntry(tx, item, e)
-		b.ResultBytes += len(e.Value)
-		t.Store.BytesWritten += len(e.Value)
-	})
+	return none{}, s.batchTurn(tx, tag, func(t *turn, b *record.Batch) { t.pump().TakeOutcome(b, item, &tried) })
 }

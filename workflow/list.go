@@ -5,9 +5,14 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strconv"
 	"strings"
+	"time"
 
 	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/internal/services/roster"
+	"github.com/ringcore/ringcore/internal/services/runcalls"
+	"github.com/ringcore/ringcore/internal/services/txstate"
 	"github.com/ringcore/ringcore/typed"
 	"github.com/ringcore/ringcore/workflow/internal/record"
 )
@@ -18,8 +23,8 @@ type Filter struct {
 	State    State  `json:"state,omitempty"`
 }
 
-// List returns the query that lists a service's runs, by scanning all partitions. It omits their steps, signals and
-// problems. The Reason of a failed run is the beginning of its error.
+// List returns the query that lists a service's runs, without their steps, signals and problems. The Reason of a failed
+// run is the beginning of its error. For a State other than Completed it reads only the runs in that state, and otherwise all.
 func List(service string) typed.Cover[Filter, Status] {
 	return typed.Cover[Filter, Status]{Service: service, Name: "workflow.list"}
 }
@@ -29,6 +34,7 @@ func listMethods(service string) typed.Methods {
 	return typed.Methods{
 		typed.Cover[listFilter, Status](List(service)).By(nil),
 		typed.Aggregate[runSearch, runPage]{Service: service, Name: "workflow.runs", ReduceFor: runSearch.reducer}.By(nil),
+		typed.Cover[itemFilter, runcalls.Items]{Service: service, Name: runcalls.ItemsQuery}.By(nil),
 	}
 }
 
@@ -39,7 +45,39 @@ func checkState(state State) error {
 	return nil
 }
 
+// selectRuns returns nil if the query must scan, or tx has failed.
+func selectRuns(tx *ringcore.Tx, q *roster.Query) *roster.Selection {
+	selection, err := txstate.Of(tx).Host.SelectRuns(q)
+	tx.Fail(err)
+	return selection
+}
+
+// keysOf returns the keys of all runs of some classes; false if the query must scan.
+func keysOf(tx *ringcore.Tx, wanted func(roster.Class) bool) (keys []string, known bool) {
+	selection := selectRuns(tx, &roster.Query{Need: func(c roster.Class) roster.Need {
+		if wanted(c) {
+			return roster.All
+		}
+		return roster.None
+	}})
+	if selection == nil {
+		return nil, false
+	}
+	return selection.Keys, true
+}
+
 type listFilter Filter
+
+// RunParser has each replica keep a roster of the service's runs.
+func (listFilter) RunParser() roster.Parser { return record.ParseHead }
+
+// SelectKeys returns the runs that f selects. It leaves a wrong filter to ReadKey.
+func (f listFilter) SelectKeys(tx *ringcore.Tx) (keys []string, _ Status, known bool) {
+	if f.State != "" && f.State != Completed && checkState(f.State) == nil {
+		keys, known = keysOf(tx, func(c roster.Class) bool { return State(c.State) == f.State && selects(f.Workflow, c.Workflow) })
+	}
+	return keys, Status{}, known
+}
 
 // ReadKey returns the status of the key's run, if f selects it.
 func (f listFilter) ReadKey(tx *ringcore.Tx, key []byte) (Status, bool, error) {
@@ -56,7 +94,7 @@ func (f listFilter) ReadKey(tx *ringcore.Tx, key []byte) (Status, bool, error) {
 
 func selects[T ~string](filter, value T) bool { return filter == "" || filter == value }
 
-// runSearch is the arguments of the console's listing, which counts and orders the runs in one scan.
+// runSearch is the arguments of the console's listing, which counts and orders the runs.
 type runSearch struct {
 	Workflow string `json:"workflow,omitempty"`
 	Key      string `json:"key,omitempty"`   // a part of it
@@ -64,7 +102,7 @@ type runSearch struct {
 	After    string `json:"after,omitempty"` // a listedRun.Position
 	Limit    int    `json:"limit"`
 
-	// Retrying has the keys with a task that waits for its next try. Only the pending calls tell that.
+	// Retrying has the keys with a task that waits for its next try. Only release 6 needs them.
 	Retrying map[string]bool `json:"retrying,omitempty"`
 }
 
@@ -82,15 +120,25 @@ type runPage struct {
 	Workflows map[string]int `json:"workflows"` // counts the runs that Key selects
 	Counts    map[State]int  `json:"counts"`    // those that Workflow selects too
 	Runs      []*listedRun   `json:"runs"`      // one beyond the Limit says that there are more
+	Checked   int            `json:"checked"`   // of the runs in Counts, those whose node needs no runSearch.Retrying
 }
 
 type listedRun struct {
 	Status
-	Key      string      `json:"key"`
-	Position string      `json:"position"`          // orders the runs
-	Retrying bool        `json:"retrying,omitzero"` // a task or an item has failed, and will be tried again
-	Refused  bool        `json:"refused,omitzero"`  // it has failed with a business refusal
-	Step     *StepStatus `json:"step,omitempty"`    // what it waits for
+	Key      string       `json:"key"`
+	Position string       `json:"position"`          // orders the runs
+	Retrying bool         `json:"retrying,omitzero"` // a task or an item has failed, and will be tried again
+	Refused  bool         `json:"refused,omitzero"`  // it has failed with a business refusal
+	Step     *StepStatus  `json:"step,omitempty"`    // what it waits for
+	Task     *failingTask `json:"task,omitempty"`    // the first that is retrying
+}
+
+// failingTask has the fields of a pending call.
+type failingTask struct {
+	Method string    `json:"method"`
+	Time   time.Time `json:"time"` // of its next try
+	Tries  int       `json:"tries"`
+	Error  string    `json:"error"`
 }
 
 func (q runSearch) reducer() func(a, b runPage) runPage {
@@ -98,7 +146,10 @@ func (q runSearch) reducer() func(a, b runPage) runPage {
 	byWorkflow := typed.GroupBy[string](typed.Sum[int])
 	byState := typed.GroupBy[State](typed.Sum[int])
 	return func(a, b runPage) runPage {
-		return runPage{Workflows: byWorkflow(a.Workflows, b.Workflows), Counts: byState(a.Counts, b.Counts), Runs: first(a.Runs, b.Runs)}
+		return runPage{
+			Workflows: byWorkflow(a.Workflows, b.Workflows), Counts: byState(a.Counts, b.Counts),
+			Runs: first(a.Runs, b.Runs), Checked: a.Checked + b.Checked,
+		}
 	}
 }
 
@@ -110,6 +161,56 @@ func (q runSearch) check() error {
 		return nil
 	}
 	return checkState(q.State)
+}
+
+// SelectKeys returns the runs that may need attention or be on the page, and counts the others. It leaves a search by
+// key and wrong arguments to ReadKey.
+func (q runSearch) SelectKeys(tx *ringcore.Tx) (keys []string, others runPage, known bool) {
+	after, valid := q.afterInLastRank()
+	if q.Key != "" || !valid || q.check() != nil {
+		return nil, others, false
+	}
+	selection := selectRuns(tx, &roster.Query{Need: q.need, Counts: true, Newest: q.Limit + 1, After: after})
+	if selection == nil {
+		return nil, others, false
+	}
+	others = runPage{Workflows: make(map[string]int), Counts: make(map[State]int)}
+	for c, n := range selection.Others {
+		others.Workflows[c.Workflow] += n
+		if selects(q.Workflow, c.Workflow) {
+			others.Counts[allRuns] += n
+			others.Counts[State(c.State)] += n
+			others.Checked += n
+		}
+	}
+	return selection.Keys, others, true
+}
+
+// need is roster.All for each class whose runs may have another rank than the last.
+func (q runSearch) need(c roster.Class) roster.Need {
+	switch state := State(c.State); {
+	case !selects(q.Workflow, c.Workflow):
+		return roster.None
+	case c.Busy, state == Held, state == Failed:
+		return roster.All
+	case selects(q.State, state) && q.Limit > 0:
+		return roster.Newest
+	}
+	return roster.None
+}
+
+// lastRank begins the Position of a run that needs no attention.
+const lastRank = "6."
+
+// afterInLastRank parses After. It returns nil if that comes before all runs of the last rank.
+func (q runSearch) afterInLastRank() (_ *roster.Position, valid bool) {
+	rest, found := strings.CutPrefix(q.After, lastRank)
+	if !found {
+		return nil, true
+	}
+	digits, key, _ := strings.Cut(rest, ".")
+	inverted, err := strconv.ParseInt(digits, 10, 64)
+	return &roster.Position{Started: math.MaxInt64 - inverted, Key: key}, err == nil
 }
 
 // ReadKey returns the page of one run.
@@ -129,10 +230,11 @@ func (q runSearch) ReadKey(tx *ringcore.Tx, key []byte) (page runPage, counts bo
 	listed := listedRunOf(run)
 	listed.Key = string(key)
 	listed.Reason = fmt.Sprintf("%.300s", listed.Reason)
-	listed.Retrying = q.Retrying[listed.Key] && !run.Header.State.Ended()
+	listed.Overdue = listed.Overdue && !run.Header.State.Ended()
 	listed.findStep(run)
 	listed.Position = fmt.Sprintf("%d.%019d.%s", listed.rank(q), math.MaxInt64-run.Header.Started, key)
 	page.Counts = listed.groups()
+	page.Checked = 1
 	if page.Counts[cmp.Or(q.State, allRuns)] > 0 && listed.Position > q.After {
 		page.Runs = []*listedRun{listed}
 	}
@@ -161,6 +263,9 @@ func (l *listedRun) findStep(run record.Run) {
 		if s.Done() || s.Kind == record.FirstStep {
 			continue
 		}
+		if s.Kind == record.TaskStep && l.Task == nil {
+			l.findTask(run, s)
+		}
 		if s.Kind == record.EachStep {
 			s.LoadBatchOf(run.Store)
 		}
@@ -173,6 +278,16 @@ func (l *listedRun) findStep(run record.Run) {
 		if status.Awaited && l.Step == nil {
 			l.Step = &status
 		}
+	}
+}
+
+// findTask takes the task of an open step, if that is retrying.
+func (l *listedRun) findTask(run record.Run, s *record.Step) {
+	task, err := txstate.Of(run.Tx).Host.FailingTask([]byte(l.Key), run.Header.Tag(s))
+	run.Tx.Fail(err)
+	if task != nil {
+		l.Retrying = true
+		l.Task = &failingTask{Method: task.Task, Time: task.Until.UTC(), Tries: task.Count, Error: fmt.Sprintf("%.300s", task.LastError)}
 	}
 }
 

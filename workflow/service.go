@@ -7,6 +7,7 @@ import (
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/internal/services/jsoncodec"
+	"github.com/ringcore/ringcore/internal/services/runcalls"
 	"github.com/ringcore/ringcore/typed"
 	"github.com/ringcore/ringcore/workflow/internal/decode"
 	"github.com/ringcore/ringcore/workflow/internal/event"
@@ -93,13 +94,14 @@ func (s *service) commonMethods() typed.Methods {
 		event.Pump(s.name).By(s.onPump),
 
 		// For operators, who do not know which workflow a key runs.
-		typed.Query[none, details]{Service: s.name, Name: "workflow.status"}.By(s.onDetails),
+		typed.Query[none, details]{Service: s.name, Name: runcalls.StatusQuery}.By(s.onDetails),
 		typed.Command[none, none]{Service: s.name, Name: "workflow.cancel"}.By(s.onCancel),
 		killCommand(s.name).By(s.onKill),
 		retryCommand(s.name).By(s.onRetry),
 		typed.Query[event.RetryOptions, recovery.Reply]{Service: s.name, Name: "workflow.retry-plan"}.By(s.onRetryPlan),
 		s.schedules.Admit().By(s.onAdmit),
 		wakeCommand(s.name).By(s.onWake),
+		typed.Command[runcalls.Address, none]{Service: s.name, Name: runcalls.DropCommand}.By(s.onDropItem),
 		skipUndoCommand(s.name).By(s.onSkipUndo),
 		freeCommand(s.name).By(s.onFree),
 		record.FormatsQuery(s.name),

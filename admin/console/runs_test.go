@@ -36,6 +36,9 @@ func TestConsoleRuns(t *testing.T) {
 				return 0, errors.New("no address")
 			case "charges":
 				return workflow.Do(w, charge, 900).Wait()
+			case "batch":
+				outcomes, _ := workflow.Each(w, charge, []int{900}, workflow.Pace{})
+				return 0, outcomes[0].Err
 			}
 			return discount.Next(w).Wait()
 		}))
@@ -90,5 +93,13 @@ func TestConsoleRuns(t *testing.T) {
 	p.confirm("Cancel 27 runs")
 	p.has(".tiles", "27 canceled")
 	p.accessible("outcomes")
+
+	bankIsUp.Store(false)
+	start("batch", 1)
+	p.has(".tiles", "1 retrying")
+	p.visit("service?name=billing&pending=1")
+	p.click(find("button", "Drop…"))
+	p.confirm("Drop")
+	p.has(".tile-bad", "4 failed")
 	p.quiet("runs")
 }

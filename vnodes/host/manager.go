@@ -114,6 +114,7 @@ func (m *Manager) compose() (err error) {
 	fold.Register(m.slots)
 	follow.Register(m.slots)
 	expiry.Register(m.slots)
+	m.slots.Register(slot.ObserveRuns)
 
 	if m.hints, err = hints.Open(m.slots, m.jobs, func() { m.repair.RingIsCurrent() }); err != nil {
 		return err

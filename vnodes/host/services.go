@@ -21,6 +21,12 @@ func (m *Manager) Service(id uint32) (wire.ServiceInfo, bool) {
 	return svc.InfoOn(m.env.Rings.Ring()), true
 }
 
+// HasWorkflows reports whether this node runs a service of that name with workflows.
+func (m *Manager) HasWorkflows(name string) bool {
+	svc := m.env.Services[wire.ServiceID(name)]
+	return svc != nil && svc.RunParser() != nil
+}
+
 // QueriesMayHang reports whether ReadNow runs a service's queries only for a request that is FromConnection.
 func (m *Manager) QueriesMayHang(service uint32) bool {
 	svc := m.env.Services[service]

@@ -31,10 +31,14 @@ async function failingTasks(name) {
 export async function readRuns(service, { state, workflow, key, after, limit }) {
   const timeout = "25s";
   try {
-    const failing = await failingTasks(service).catch(() => ({ byKey: new Map(), all: false }));
-    const retrying = Object.fromEntries([...failing.byKey.keys()].map((k) => [k, true]));
-    const page = await post(pathOf(service, "workflow.runs") + query({ timeout }), { state, workflow, key, after, limit, retrying });
-    const runs = (page.runs ?? []).map((run) => ({ ...run, task: run.retrying && failing.byKey.get(run.key) }));
+    const read = (retrying) => post(pathOf(service, "workflow.runs") + query({ timeout }), { state, workflow, key, after, limit, retrying });
+    let page = await read();
+    let failing = { byKey: new Map(), all: true };
+    if ((page.checked ?? 0) < (page.counts?.all ?? 0)) { // a node of release 6 must be told which runs are retrying
+      failing = await failingTasks(service).catch(() => ({ byKey: new Map(), all: false }));
+      page = await read(Object.fromEntries([...failing.byKey.keys()].map((k) => [k, true])));
+    }
+    const runs = (page.runs ?? []).map((run) => ({ task: run.retrying && failing.byKey.get(run.key), ...run }));
     const next = runs.length > limit ? runs[limit - 1]?.position : undefined;
     return { counts: { ...page.counts, moreRetrying: !failing.all }, workflows: Object.keys(page.workflows ?? {}), runs: runs.slice(0, limit), next };
   } catch (error) {

@@ -166,6 +166,9 @@ func (a *app) serviceUnpark(verb, done, short string) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if result.Kept > 0 {
+				a.Note("%d calls were kept, since their runs would wait for ever: retry them, or first kill those runs", result.Kept)
+			}
 			return a.Done(fmt.Sprintf("parked calls %s: %d", done, result.Calls), result)
 		},
 	}

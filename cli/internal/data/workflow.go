@@ -104,7 +104,7 @@ func (w workflows) status(ctx context.Context, key string) (run runStatus, reply
 	return run, reply, err
 }
 
-// listTimeout is so long because a page of runs in a rare state reads all runs that are kept.
+// listTimeout is so long because a page may need a scan of all runs that are kept, as after a restart.
 const listTimeout = 5 * time.Minute
 
 // allowForListing is the PreRun of a command that lists runs.

@@ -15,6 +15,7 @@ import (
 	"github.com/ringcore/ringcore/internal/platform/fact"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/internal/services/index"
+	"github.com/ringcore/ringcore/internal/services/runcalls"
 	"github.com/ringcore/ringcore/vnodes/host"
 )
 
@@ -29,6 +30,7 @@ const (
 // withdrawal is the commands that park or drop some calls.
 type withdrawal struct {
 	commands []wire.Call
+	guarded  []guardedDrop // not yet among the commands
 	result   admin.Withdrawn
 
 	hasPosts  bool // some of the calls belong to an index
@@ -53,6 +55,9 @@ func (ctl *Control) Withdraw(ctx context.Context, service string, req admin.With
 	} else {
 		err = w.selectIDs(ctx, c, service, req.IDs, drop)
 	}
+	if err == nil {
+		err = w.spareRuns(ctx, c, req.All)
+	}
 	if err != nil {
 		return admin.Withdrawn{}, err
 	}
@@ -72,16 +77,34 @@ func (w *withdrawal) selectAll(ctx context.Context, c *view.Cluster, service str
 	complete, err := c.EachDeferred(ctx, service, admin.DeferredQuery{Key: req.Key}, func(call *host.DeferredCall) {
 		switch {
 		case req.Method != "" && c.DescribeCall(service, call).Method != req.Method:
+		case drop && servesRun(c, service, call):
+			w.result.Kept++
 		case len(w.commands) == withdrawnAtOnce:
 			w.result.Left++
 		default:
 			w.add(call, call.Withdraw(drop, c.Meta.Ring()))
 		}
 	})
+	if err == nil && complete && drop {
+		complete, err = w.selectAllItems(ctx, c, service, req)
+	}
 	if err == nil && !complete {
 		return errUnread(service)
 	}
 	return err
+}
+
+func (w *withdrawal) selectAllItems(ctx context.Context, c *view.Cluster, service string, req *admin.WithdrawRequest) (complete bool, _ error) {
+	filter := runcalls.Filter{Key: req.Key, Task: req.Method, Limit: withdrawnAtOnce}
+	more, complete, err := c.EachItem(ctx, service, filter, func(key string, item *runcalls.Item) {
+		if len(w.commands) == withdrawnAtOnce {
+			w.result.Left++
+		} else {
+			w.addItem(key, item)
+		}
+	})
+	w.result.Left += more
+	return complete, err
 }
 
 // selectIDs looks among the parked calls too: a call may have failed for good since the operator has listed it.
@@ -95,10 +118,12 @@ func (w *withdrawal) selectIDs(ctx context.Context, c *view.Cluster, service str
 		complete, err := c.EachDeferred(ctx, service, admin.DeferredQuery{Parked: parked}, func(call *host.DeferredCall) {
 			switch {
 			case !missing[call.ID]:
+			case !parked && drop:
+				w.addDrop(c, service, call, call.Withdraw(drop, c.Meta.Ring()))
 			case !parked:
 				w.add(call, call.Withdraw(drop, c.Meta.Ring()))
 			case drop:
-				w.add(call, call.Unpark(drop))
+				w.addDrop(c, service, call, call.Unpark(drop))
 			default:
 				w.result.Calls++
 			}
@@ -109,7 +134,17 @@ func (w *withdrawal) selectIDs(ctx context.Context, c *view.Cluster, service str
 		}
 		allRead = allRead && complete
 	}
-	if !allRead {
+	before := len(missing)
+	_, complete, err := c.EachItem(ctx, service, runcalls.Filter{IDs: missing, Limit: len(missing)}, func(key string, item *runcalls.Item) {
+		w.addItem(key, item)
+		delete(missing, item.ID())
+	})
+	switch {
+	case len(missing) < before && !drop:
+		return wire.Errorf(wire.Conflict, "an item of a batch cannot be parked between its tries, so nothing was changed: drop it, or pause the service")
+	case err != nil, len(missing) == 0:
+		return err
+	case !allRead || !complete:
 		return errUnread(service)
 	}
 	return wire.Errorf(wire.NotFound, "service %s has no pending or parked call %.40q, so nothing was changed: it may have run, "+
@@ -156,10 +191,14 @@ func (ctl *Control) Unpark(ctx context.Context, service string, req admin.Unpark
 	}
 	var w withdrawal
 	complete, err := c.EachDeferred(ctx, service, admin.DeferredQuery{Parked: true}, func(call *host.DeferredCall) {
-		if req.All || missing[call.ID] {
-			delete(missing, call.ID)
+		switch {
+		case !req.All && !missing[call.ID]:
+		case drop:
+			w.addDrop(c, service, call, call.Unpark(drop))
+		default:
 			w.add(call, call.Unpark(drop))
 		}
+		delete(missing, call.ID)
 	})
 	switch {
 	case err != nil:
@@ -170,6 +209,10 @@ func (ctl *Control) Unpark(ctx context.Context, service string, req admin.Unpark
 		return done, wire.Errorf(wire.NotFound, "service %s has no parked call %.40q, so nothing was changed: ringcore service parked %[1]s lists them",
 			service, slices.Sorted(maps.Keys(missing))[0])
 	}
+	if err := w.spareRuns(ctx, c, req.All); err != nil {
+		return done, err
+	}
+	done.Kept = w.result.Kept
 	dropsPosts := drop && w.hasPosts
 	err = damaging(c, service, dropsPosts || w.needOrder, func() (err error) {
 		c.Router.Commands(ctx, service, w.commands, func(_ int, _ []byte, failed error) {

@@ -14,13 +14,11 @@ import (
 	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/services/header"
+	"github.com/ringcore/ringcore/internal/services/runcalls"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host"
 )
-
-// maxArgsShown limits the arguments in a listing of deferred calls, in bytes.
-const maxArgsShown = 4 << 10
 
 // deferredMetrics count the deferred calls in this node's share of the partitions.
 func (c *Cluster) deferredMetrics() (all []admin.Metric) {
@@ -104,6 +102,7 @@ func (c *Cluster) EachDeferred(ctx context.Context, service string, q admin.Defe
 	result, err := c.Router.Cover(ctx, service, host.ListDeferred(q.Parked, []byte(q.Key)), dataplane.CoverOptions{R: 1}, func(it dataplane.CoverItem) error {
 		call, err := host.ParseDeferred(it.Partition, &it.Item)
 		if err == nil {
+			identifyItem(&call)
 			fn(&call)
 		}
 		return err
@@ -121,16 +120,24 @@ func (v *View) DeferredCalls(ctx context.Context, service string, q admin.Deferr
 		slices.SortFunc(view.Calls, func(a, b admin.DeferredCall) int { return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.ID, b.ID)) })
 		view.Calls = view.Calls[:min(len(view.Calls), q.Limit)]
 	}
-	view.Complete, err = c.EachDeferred(ctx, service, q, func(call *host.DeferredCall) {
-		if q.Retrying && call.Error == "" {
-			return
-		}
+	add := func(call admin.DeferredCall) {
 		view.Total++
-		view.Calls = append(view.Calls, c.DescribeCall(service, call))
+		view.Calls = append(view.Calls, call)
 		if len(view.Calls) >= 2*q.Limit {
 			trim()
 		}
+	}
+	view.Complete, err = c.EachDeferred(ctx, service, q, func(call *host.DeferredCall) {
+		if !q.Retrying || call.Error != "" || call.Tries > 0 {
+			add(c.DescribeCall(service, call))
+		}
 	})
+	if err == nil && !q.Parked {
+		addItem := func(key string, item *runcalls.Item) { add(describeItem(service, key, item)) }
+		more, complete, failed := c.EachItem(ctx, service, runcalls.Filter{Key: q.Key, Limit: q.Limit}, addItem)
+		view.Total += more
+		view.Complete = view.Complete && complete && failed == nil // a run that cannot be read must not hide the calls
+	}
 	trim()
 	return view, err
 }
@@ -156,7 +163,7 @@ func (c *Cluster) DescribeCall(service string, call *host.DeferredCall) admin.De
 	}
 	if name, args, ok := header.Method(call.Body); ok && utf8.Valid(name) { // as package typed encodes a call
 		shown.Method = string(name)
-		if len(args) <= maxArgsShown && json.Valid(args) {
+		if len(args) <= runcalls.MaxArgs && json.Valid(args) {
 			shown.Args = args
 		}
 	}

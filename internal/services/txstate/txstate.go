@@ -2,7 +2,11 @@
 // sake. It does no I/O.
 package txstate
 
-import "time"
+import (
+	"time"
+
+	"github.com/ringcore/ringcore/internal/services/roster"
+)
 
 // Tx is the underlying type of vnodes.Tx. C is the state of its call.
 type Tx[C any] struct{ call C }
@@ -10,7 +14,7 @@ type Tx[C any] struct{ call C }
 // Call returns the state of t. vnodes.Tx does not inherit this method.
 func (t *Tx[C]) Call() *C { return &t.call }
 
-// Of returns a copy of the state of a vnodes.Tx, whose field Host implements Settings, Tasks and Traces. The caller need
+// Of returns a copy of the state of a vnodes.Tx, whose field Host implements Settings, Tasks, Runs and Traces. The caller need
 // not name the type C.
 func Of[T ~struct{ call C }, C any](tx *T) C { return Tx[C](*tx).call }
 
@@ -30,6 +34,14 @@ type Tasks interface {
 	FailedTries() FailedTries
 	// NoteFailing replaces the key's note of a task whose tries it schedules itself. nil removes the note.
 	NoteFailing(*Failing) error
+}
+
+// Runs is what a coverage query can ask about the workflow runs of its partition.
+type Runs interface {
+	// SelectRuns asks the replica's roster. It returns nil if the query must scan.
+	SelectRuns(*roster.Query) (*roster.Selection, error)
+	// FailingTask returns a key's task of that name, with its next try as Until; nil unless it has failed and has tries left.
+	FailingTask(key []byte, name string) (*Failing, error)
 }
 
 // FailedTries is what a task has been through.

@@ -66,6 +66,7 @@ type Host[R any] interface {
 	Warn(w Warning)
 	Logger() *slog.Logger
 	txstate.Settings
+	txstate.Runs
 
 	Actor() (uint64, error)
 	NewStamp(have wire.Stamp) (wire.Stamp, error)

@@ -26,7 +26,6 @@ const (
 	paceCredit   = 100 * time.Millisecond
 
 	maxRetryAfter = 24 * time.Hour // as in typed.RetryAfter
-	newAfterPause = 100            // see orderAfterPause
 
 	// costOfSkip counts against a turn for each item that a retry passes over.
 	costOfSkip = 64
@@ -41,11 +40,22 @@ func (pump Pump) itemTag(b *record.Batch, item int) string {
 	return pump.Header.Tag(b.Step) + "/" + strconv.Itoa(item)
 }
 
-// TakeOutcome counts the outcome of a try, and returns the new entry of its item.
-func (pump Pump) TakeOutcome(b *record.Batch, item int, tried *typed.Tried) record.Entry {
-	e := pump.entryAfter(b, item, tried)
+// TakeOutcome stores the outcome of a try, unless its item is not running.
+func (pump Pump) TakeOutcome(b *record.Batch, item int, tried *typed.Tried) {
+	running := b.LoadEntry(pump.Tx, item)
+	if running.State != record.ItemRunning {
+		return
+	}
+	b.Pass.Running--
+	chargeTry(b, running, tried, pump.Tx.Now())
+	pump.storeOutcome(b, item, tried, pump.entryAfter(b, item, tried))
+}
+
+func (pump Pump) storeOutcome(b *record.Batch, item int, tried *typed.Tried, e record.Entry) {
 	pump.trackOutage(b, tried, e.State)
-	return e
+	b.StoreEntry(pump.Tx, item, e)
+	b.ResultBytes += len(e.Value)
+	pump.Store.BytesWritten += len(e.Value)
 }
 
 func (pump Pump) entryAfter(b *record.Batch, item int, tried *typed.Tried) record.Entry {
@@ -76,23 +86,13 @@ func (pump Pump) entryAfter(b *record.Batch, item int, tried *typed.Tried) recor
 		return takeFailure(b, *tried.Problem)
 	}
 	due := now.Add(pause).UnixMicro()
-	pump.Tx.Map(record.ValuesMap).Put(b.Key(record.WaitingSection, due, int64(item)), record.MustEncode(next))
+	waiting := waitingTry{Try: *next, Error: fmt.Sprintf("%.300s", tried.Problem.Error())}
+	pump.Tx.Map(record.ValuesMap).Put(b.Key(record.WaitingSection, due, int64(item)), record.MustEncode(waiting))
 	if p.Waiting == 0 || due < p.FirstDue {
 		p.FirstDue = due
 	}
 	p.Waiting++
 	return record.Entry{State: record.ItemPending}
-}
-
-// orderAfterPause is called when an item begins a pause, with the time of its first try. Due retries go first after it, unless
-// they have made no progress since the last pause. Else an item that always asks for one would stop all others.
-func orderAfterPause(p *record.Pass, firstTry time.Time) {
-	p.NewFirst = 0
-	retried := firstTry.UnixMicro() < p.PausedUntil
-	stuck := p.FailingFrom != 0 && p.FailingFrom < p.PausedUntil
-	if retried && stuck {
-		p.NewFirst = newAfterPause
-	}
 }
 
 func (pump Pump) takeResult(b *record.Batch, value []byte) record.Entry {
@@ -165,8 +165,7 @@ func (pump Pump) startTries(b *record.Batch) (again int64) {
 			return max(ready, now+pumpInterval.Microseconds())
 		case pump.Store.Full():
 			return now
-		case p.NewFirst > 0 && p.Next < b.Items:
-			p.NewFirst--
+		case owesNewItems(b):
 			pump.startNext(b, now)
 		case p.Waiting > 0 && p.FirstDue <= now:
 			pump.startWaiting(b, now)
@@ -212,6 +211,7 @@ func (pump Pump) startNext(b *record.Batch, now int64) {
 			return
 		}
 	}
+	b.Pass.NewFirst = max(b.Pass.NewFirst-1, 0)
 	pump.startTry(b, item, typed.Try{Task: b.Step.Name, Attempt: 1, First: record.TimeOf(now)}, now)
 }
 
@@ -225,13 +225,13 @@ func (pump Pump) startTry(b *record.Batch, item int, try typed.Try, now int64) {
 		}
 		b.Pass.NextStart = max(b.Pass.NextStart, earliest) + b.Gap.Microseconds()
 	}
-	args := b.LoadItem(pump.Tx, item)
+	args := b.LoadItem(pump.Store, item)
 	if try.ID == "" { // the item's first try in this pass
 		try.ID = b.ItemID(pump.Tx, item, args)
 		pump.Store.BytesWritten += b.Step.Cost(pump.Tx.Key())
 	}
 	pump.Tx.Fail(try.Ask(pump.Tx, args, event.Tried(pump.Service), pump.itemTag(b, item)))
-	b.StoreEntry(pump.Tx, item, record.Entry{State: record.ItemRunning})
+	b.StoreEntry(pump.Tx, item, runningEntry(try, now))
 	b.Pass.Running++
 	pump.Store.BytesWritten += len(args) + 2*b.Step.Cost(pump.Tx.Key())
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/internal/services/runcalls"
 	"github.com/ringcore/ringcore/typed"
 	"github.com/ringcore/ringcore/workflow/internal/record"
 )
@@ -16,12 +17,12 @@ func Internal[A any](service, name string) typed.Command[A, struct{}] {
 
 // Answer brings the outcome of any step to its run.
 func Answer[R any](service string) typed.Command[typed.Answer[R], struct{}] {
-	return Internal[typed.Answer[R]](service, "workflow.answer")
+	return Internal[typed.Answer[R]](service, runcalls.Answer)
 }
 
 // Child starts or retries a child.
 func Child(service string) typed.Command[ChildStart, struct{}] {
-	return Internal[ChildStart](service, "workflow.child")
+	return Internal[ChildStart](service, runcalls.Child)
 }
 
 // CancelChild cancels a child for its parent.
@@ -33,7 +34,7 @@ func CancelChild(service string) typed.Command[record.Parent, struct{}] {
 
 // Resume has the function replayed.
 func Resume(service string) typed.Command[struct{}, struct{}] {
-	return Internal[struct{}](service, "workflow.resume")
+	return Internal[struct{}](service, runcalls.Resume)
 }
 
 // Overdue warns of a run that takes too long.
@@ -43,7 +44,7 @@ func Overdue(service string) typed.Command[struct{}, struct{}] {
 
 // Forget removes a run that has ended.
 func Forget(service string) typed.Command[struct{}, struct{}] {
-	return Internal[struct{}](service, "workflow.forget") // the ending of the name exempts it from the backlog
+	return Internal[struct{}](service, runcalls.Forget)
 }
 
 // SetTimer sets the timer of Resume, Overdue or Forget.
@@ -53,12 +54,12 @@ func SetTimer(tx *ringcore.Tx, c typed.Command[struct{}, struct{}], after time.D
 
 // Tried brings the outcome of a try to its batch.
 func Tried(service string) typed.Command[typed.Tried, struct{}] {
-	return Internal[typed.Tried](service, "workflow.tried")
+	return Internal[typed.Tried](service, runcalls.Tried)
 }
 
 // Pump is the timer of a batch. Its name and its argument are the tag of the step.
 func Pump(service string) typed.Command[string, struct{}] {
-	return Internal[string](service, "workflow.pump")
+	return Internal[string](service, runcalls.Pump)
 }
 
 // AnswerStep sends the outcome of a child to its parent.

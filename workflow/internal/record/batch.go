@@ -19,8 +19,8 @@ import (
 //	'd' digest              of the started items with that digest: the last u64, and how many came before it u64
 //	'e' item u64            how many equal items come before it u64; absent if none
 //	'i' first u64           a chunk of items, each a uvarint length and that many bytes
-//	'o' item u64            an entry: itemState u8 | the result or the typed.Problem, as JSON
-//	'w' due u64, item u64   the typed.Try that waits for that time, as JSON
+//	'o' item u64            an entry: itemState u8 | the result or the typed.Problem, as JSON; of a running retry, its start u64
+//	'w' due u64, item u64   the typed.Try that waits for that time and the last error, as JSON
 const (
 	recordSection  = 'b'
 	digestSection  = 'd'
@@ -77,6 +77,8 @@ type Pass struct {
 	FailingFrom int64  `json:"failing_from,omitzero"` // the first unexpected failure or RetryAfter since the last success
 	LastError   string `json:"last_error,omitempty"`
 
+	NewFor time.Duration `json:"new_for,omitzero"` // like NewFirst, as the time for which they hold places
+
 	Waking int64  `json:"waking,omitzero"` // during a wake: the first due time that it has yet to bring forward
 	Outage Outage `json:"outage,omitzero"`
 }
@@ -125,7 +127,7 @@ func (s *Step) LoadBatch(tx *ringcore.Tx) *Batch {
 }
 
 // LoadBatchOf is LoadBatch for a store of OpenOf.
-func (s *Step) LoadBatchOf(st *Store) *Batch { return s.loadBatch(st.tx, st.entries(ValuesMap)) }
+func (s *Step) LoadBatchOf(st *Store) *Batch { return s.loadBatch(st.tx, st.Values()) }
 
 func (s *Step) loadBatch(tx *ringcore.Tx, values ringcore.Map) *Batch {
 	if s.Batch == nil {
@@ -189,19 +191,19 @@ func itemsOf(key, chunk []byte) iter.Seq2[int, []byte] {
 }
 
 // LoadItem first looks into the latest chunk, since a search costs much more.
-func (b *Batch) LoadItem(tx *ringcore.Tx, index int) []byte {
+func (b *Batch) LoadItem(st *Store, index int) []byte {
 	key := b.Key(itemSection, b.Pass.Chunk)
-	chunk, _ := tx.Map(ValuesMap).Get(key)
+	chunk, _ := st.Values().Get(key)
 	if item, found := findItem(key, chunk, index); found {
 		return item
 	}
-	for key, chunk := range tx.Map(ValuesMap).Descend(b.Key(itemSection), b.Key(itemSection, int64(index)+1)) {
+	for key, chunk := range st.Values().Descend(b.Key(itemSection), b.Key(itemSection, int64(index)+1)) {
 		if item, found := findItem(key, chunk, index); found {
 			b.Pass.Chunk = max(b.Pass.Chunk, NumberAt(key, 0))
 			return item
 		}
 	}
-	tx.Fail(Unreadable(b.Step.Index))
+	st.tx.Fail(Unreadable(b.Step.Index))
 	return nil
 }
 

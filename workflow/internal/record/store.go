@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 
 	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/internal/services/roster"
 	"github.com/ringcore/ringcore/typed"
 )
 
@@ -23,7 +24,7 @@ import (
 // A run is entries of its key's maps, which leaves the key's own state to the author.
 const (
 	runMap     = "workflow"
-	headerMap  = "workflow.header"  // apart, since a write wakes all who follow a query of its map
+	headerMap  = roster.HeaderMap   // apart, since a write wakes all who follow a query of its map
 	stepsMap   = "workflow.steps"   // by stepKey
 	ValuesMap  = "workflow.values"  // the journal's long values, and its batches
 	SignalsMap = "workflow.signals" // those that are unread; see signal.go
@@ -32,7 +33,7 @@ const (
 
 	originKey  = "origin"
 	outcomeKey = "outcome"
-	HeaderKey  = "header"
+	HeaderKey  = roster.HeaderKey
 )
 
 // The typed views of those maps.
@@ -131,6 +132,9 @@ func (st *Store) entries(name string) ringcore.Map {
 	}
 	return st.tx.Map(name)
 }
+
+// Values returns the ValuesMap of the run's key.
+func (st *Store) Values() ringcore.Map { return st.entries(ValuesMap) }
 
 // Create gives a key without a run the entries of one, at the next save.
 func (st *Store) Create(o Origin) {

@@ -80,9 +80,14 @@ export function pending(app, service) {
   });
   const resume = () => app.act(() => "Resumed.", () => post(`/v1/pending/${service}/resume`, {}));
   const park = (c) => button("Park", () => app.act(() => "The call is parked.", () => post(`/v1/pending/${service}/park`, { ids: [c.id] })), "small");
+  const drop = (c) => button("Drop…", () => app.confirm({
+    title: `Drop ${c.name} of ${c.key}`, body: h("p", null, "The item fails, and its batch goes on."),
+    actions: [{ text: "Drop", kind: "danger", run: () => app.act(() => "The item is dropped.", () => post(`/v1/pending/${service}/drop`, { ids: [c.id] })) }],
+  }), "small danger");
+  const withdraw = (c) => (c.kind === "task" && c.name?.startsWith("items[") ? drop(c) : park(c)); // a batch's waiting item cannot be parked
   return card("Pending calls",
     h("span", { class: "toolbar" },
       button(shown ? "Reload" : "List them", () => (shown ? app.source.refresh("pending") : app.go({ pending: 1 })), "small"),
       admin && (isPaused ? button("Resume", resume, "small") : button("Pause…", pause, "small danger"))),
-    shown && loaded(app, "pending", "The pending calls", (view) => callTable("Pending calls", service, view, { actions: admin ? park : undefined })));
+    shown && loaded(app, "pending", "The pending calls", (view) => callTable("Pending calls", service, view, { actions: admin ? withdraw : undefined })));
 }

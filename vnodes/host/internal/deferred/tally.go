@@ -109,12 +109,15 @@ func (n *count) take() error {
 	}
 	n.Backlog = backlogShare(n.r.observer.counts.get(n.r.v).Counts)
 	for l, from := range n.lanes {
-		if err := n.scan(l, from, n.now+uint64(retryHorizon.Microseconds()), n.addCall); err != nil {
+		if err := n.scan(l, from, n.horizon(), n.addCall); err != nil {
 			return err
 		}
 	}
 	return n.scan(hidden.Queue, calls.MarkTime, math.MaxUint64, n.addMark)
 }
+
+// horizon is the time up to which a count reads all calls. It knows the later tasks in the queue by their notes.
+func (n *count) horizon() uint64 { return n.now + uint64(retryHorizon.Microseconds()) }
 
 // backlogShare is 1 when a partition begins to refuse new calls.
 func backlogShare(c calls.Counts) float64 { return float64(c.Backlog()) / calls.MaxPending }
@@ -162,7 +165,11 @@ func (n *count) addCall(c *calls.Call) error {
 	} else if !running {
 		n.AddWaiting(n.r.v.TallyOf(svc, c), time.UnixMicro(int64(c.Time)))
 	}
-	if c.HasFailed() && !c.Lane.IsOutbox() { // there they are tries to deliver it
+	switch {
+	case !c.HasFailed(), c.Lane.IsOutbox(): // there they are tries to deliver it
+	case c.Kind == calls.Task && c.Lane == hidden.Queue && c.Time > n.horizon():
+		n.AddFailing(n.r.v.TallyOf(svc, c), time.UnixMicro(int64(c.ID)), c.Tries, c.Error) // release 5 has left no note
+	default:
 		n.AddRetrying(n.r.v.TallyOf(svc, c), time.UnixMicro(int64(c.ID)), c.Tries, c.Error)
 	}
 	return nil
@@ -170,7 +177,7 @@ func (n *count) addCall(c *calls.Call) error {
 
 func (n *count) addMark(c *calls.Call) error {
 	if f, isNote := c.Failing(); isNote {
-		n.addNote(&f)
+		n.addNote(c, &f)
 		return nil
 	}
 	m, err := c.Mark()
@@ -181,9 +188,15 @@ func (n *count) addMark(c *calls.Call) error {
 	return err
 }
 
-func (n *count) addNote(f *txstate.Failing) {
-	if until := hidden.Time(f.Until); until > n.now {
-		n.validUntil = min(n.validUntil, until)
+func (n *count) addNote(c *calls.Call, f *txstate.Failing) {
+	until := hidden.Time(f.Until)
+	if until <= n.now {
+		return
+	}
+	n.validUntil = min(n.validUntil, until)
+	if until > n.horizon() && !c.IsOwnNote() {
+		n.AddRetrying(n.r.v.TallyOfTask(f.Task), f.Since, f.Count, f.LastError)
+	} else {
 		n.AddFailing(n.r.v.TallyOfTask(f.Task), f.Since, f.Count, f.LastError)
 	}
 }

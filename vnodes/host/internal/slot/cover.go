@@ -101,7 +101,7 @@ func (v *Vnode) EndCover(c *wire.CoverCall, err error) error {
 // runCover calls the user's Cover.
 func (v *Vnode) runCover(ctx context.Context, coverer vnodes.Vnode, tx *txn, c *wire.CoverCall, emit func(*wire.Item) error) (err error) {
 	tx.user("", nil)
-	scan := &scanning{visible: visible{tx}}
+	scan := &scanning{visible: visible{tx}, ctx: ctx}
 	tx.handle.Call().After = c.After
 	tx.handle.Call().Host = scan
 	cover := func(user vnodes.Vnode, _ *vnodes.Tx, _ []byte) ([]byte, error) {

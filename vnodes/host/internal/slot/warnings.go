@@ -2,6 +2,7 @@ package slot
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -56,7 +57,8 @@ func (t *txn) warnIfLacking(c *calls.Call, failed error) {
 // scanning is the txn of a coverage call. It knows at which record the user's code has stopped or panicked.
 type scanning struct {
 	visible
-	at []byte // empty if at none
+	ctx context.Context
+	at  []byte // empty if at none
 }
 
 func (s *scanning) Ascend(from []byte, fn func(key []byte, r vnodes.Record) bool) error {

@@ -30,6 +30,26 @@ func (store Store) NoteFailing(o hidden.Owner, f *txstate.Failing) error {
 	return store.Tx.Err()
 }
 
+// FailingTask implements txstate.Runs.
+func (store Store) FailingTask(o hidden.Owner, name string) (*txstate.Failing, error) {
+	key := store.NamedTaskKey(o, name)
+	if key == nil || hidden.Parked.Has(key) {
+		return nil, store.Tx.Err()
+	}
+	value, found := store.Tx.Get(key)
+	if !found {
+		return nil, store.Tx.Err()
+	}
+	c, err := Parse(key, value)
+	if err != nil || !c.HasFailed() {
+		return nil, err
+	}
+	return c.note(), nil
+}
+
+// IsOwnNote reports whether the note c is a key's own, and so stands for no task in the queue.
+func (c *Call) IsOwnNote() bool { return c.ID == ownNoteID }
+
 // hasNote reports whether c is a task in a long pause.
 func (c *Call) hasNote() bool { return c.Kind == Task && c.Lane == hidden.Queue }
 

@@ -1,0 +1,88 @@
+// Package runcalls is what a node knows of the deferred calls of workflow runs, so that operators can list and drop them.
+//
+// An item of a batch is a task only during a try. In between it waits in the records of its run, which package workflow
+// lists for [ItemsQuery] and changes for [DropCommand]. The package does no I/O.
+package runcalls
+
+import (
+	"encoding/json"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// Methods of every service with workflows.
+const (
+	ItemsQuery  = "workflow.items"     // a coverage query, from a Filter to the Items of each run
+	DropCommand = "workflow.drop-item" // takes an Address
+	StatusQuery = "workflow.status"
+
+	Answer = "workflow.answer"
+	Child  = "workflow.child"
+	Resume = "workflow.resume"
+	Tried  = "workflow.tried"
+	Pump   = "workflow.pump"
+	Forget = "workflow.forget" // the ending of the name exempts it from the backlog
+)
+
+// MovesRun reports whether a run would wait for ever without the call of that method. It is the run of the call's key,
+// or for a Child its parent. Tasks and questions are not among these, since dropping one fails its step.
+func MovesRun(method string) bool {
+	return method == Answer || method == Child || method == Resume || method == Tried || method == Pump
+}
+
+// Filter selects items. An empty field selects all.
+type Filter struct {
+	Key   string          `json:"key,omitempty"`
+	Task  string          `json:"task,omitempty"`
+	IDs   map[string]bool `json:"ids,omitempty"`
+	Limit int             `json:"limit"` // for each run
+}
+
+// Items are those of one run that wait for their next try.
+type Items struct {
+	Earliest []Item `json:"earliest"`
+	More     int    `json:"more,omitzero"`
+}
+
+// Item is an item that waits for its next try.
+type Item struct {
+	Address
+	Task  string    `json:"task"`
+	Args  []byte    `json:"args,omitempty"` // unless they are longer than MaxArgs
+	Next  time.Time `json:"next"`
+	Tries int       `json:"tries"`
+	Error string    `json:"error"`
+}
+
+// MaxArgs limits the arguments in a listing of calls, in bytes.
+const MaxArgs = 4 << 10
+
+// Address says where an item waits in its run. It changes with each try.
+type Address struct {
+	Batch string `json:"batch"` // the tag of its step: workflow.RUN.NUMBER, with the step's index in the lower 32 bits
+	Index int    `json:"index"`
+	Due   int64  `json:"due"`
+}
+
+// ID names the item for operators. It is the same during all tries, and between them.
+func (a Address) ID() string {
+	run, digits, _ := strings.Cut(strings.TrimPrefix(a.Batch, "workflow."), ".")
+	number, _ := strconv.ParseUint(digits, 10, 64) // a tag always has one
+	return fmt.Sprintf("%s-%d-%d", run, uint32(number)+1, a.Index)
+}
+
+// ParseTry returns the ID and the failed tries of the item whose running task will answer with that head of arguments.
+func ParseTry(head []byte) (id string, tries int, ok bool) {
+	var tried struct {
+		Tag string
+		Try struct{ Attempt int }
+	}
+	if json.Unmarshal([]byte(string(head)+"}"), &tried) != nil {
+		return "", 0, false
+	}
+	batch, digits, _ := strings.Cut(tried.Tag, "/")
+	index, err := strconv.Atoi(digits)
+	return Address{Batch: batch, Index: index}.ID(), tried.Try.Attempt - 1, err == nil
+}
