@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"sync"
@@ -29,7 +30,8 @@ const fewRecords = 4 * shortChunk
 // chunk is a copy of consecutive records, so that a scan's callback runs without locks.
 type chunk struct {
 	direction record.Direction
-	latest    bool // it takes records that are not durable yet
+	latest    bool   // it takes records that are not durable yet
+	prefix    []byte // of all keys that it takes
 
 	most  int    // records that it takes, up to chunkRecords
 	buf   []byte // what the items' slices point to
@@ -51,8 +53,11 @@ func (c *chunk) reset() {
 }
 
 // add copies r, the record under key, into c. It returns false, and takes
-// nothing, if c is full.
+// nothing, if c is full or key lies beyond its prefix.
 func (c *chunk) add(key []byte, r *vnodes.Record) bool {
+	if !bytes.HasPrefix(key, c.prefix) {
+		return false
+	}
 	if len(c.items) == c.most || len(c.buf) >= chunkBytes {
 		c.more = true
 		return false
@@ -94,6 +99,10 @@ func AscendShort(st Store, from []byte, fn func(key []byte, r vnodes.Record) boo
 type ScanOptions struct {
 	Descending bool // it visits the keys below from, the greatest first; all keys if from is empty
 	Latest     bool // it sees what Store.Latest sees, and has that method's rules for goroutines
+
+	// PrefixLen limits the scan to the keys that begin with so many bytes of from. Without it, a scan reads several
+	// records more than its caller takes, and their pages.
+	PrefixLen int
 }
 
 // Scan is AscendShort with options. It supports the stores of this package, and no others.
@@ -102,7 +111,7 @@ func Scan(st Store, from []byte, o ScanOptions, fn func(key []byte, r vnodes.Rec
 	if !ok {
 		return fmt.Errorf("scan a %T: %w", st, errors.ErrUnsupported)
 	}
-	return chunk{most: shortChunk, direction: record.Direction(o.Descending), latest: o.Latest}.scan(s, from, fn)
+	return chunk{most: shortChunk, direction: record.Direction(o.Descending), latest: o.Latest, prefix: from[:o.PrefixLen]}.scan(s, from, fn)
 }
 
 // chunks recycles what a scan needs, except buf: a callback that keeps a slice must not see another scan's records in it.
@@ -113,6 +122,7 @@ func (c chunk) scan(s chunkSource, from []byte, fn func(key []byte, r vnodes.Rec
 	reused := chunks.Get().(*chunk)
 	reused.direction = c.direction
 	reused.latest = c.latest
+	reused.prefix = append(reused.prefix[:0], c.prefix...)
 	reused.most = c.most
 	err := reused.visit(s, from, fn)
 	reused.reset()

@@ -57,8 +57,8 @@ func (s *diskStore) readMemtables(c *chunk, from []byte, most int) (memtable.Exc
 	if s.immutable != nil {
 		immutable = &s.immutable.Table
 	}
-	pages[0].Read(&s.active.Table, from, c.direction, durable, most, chunkBytes)
-	pages[1].Read(immutable, from, c.direction, durable, most, chunkBytes)
+	pages[0].Read(&s.active.Table, c.prefix, from, c.direction, durable, most, chunkBytes)
+	pages[1].Read(immutable, c.prefix, from, c.direction, durable, most, chunkBytes)
 	return memtable.Merge(&pages[0], &pages[1]), s.generation, nil
 }
 
@@ -138,16 +138,17 @@ func (m *chunkMerge) takeNewer() bool {
 	return m.take(k.Key, k.Stored)
 }
 
+// take also verifies the first record beyond the chunk's prefix, since damage to its key could have put it there.
 func (m *chunkMerge) take(key, stored []byte) bool {
 	r, err := record.Parse(key, stored)
 	m.err = err
 	if err != nil {
 		return false
 	}
-	if r.Deleted() {
+	m.full = !m.c.add(key, &r)
+	if !m.full && r.Deleted() {
 		m.tombstones++
 	}
-	m.full = !m.c.add(key, &r)
 	return !m.full
 }
 

@@ -41,6 +41,11 @@ func TestScanLikeModel(t *testing.T) {
 				}
 				slices.Reverse(all)
 				wantScan(t, st, from, ScanOptions{Latest: true, Descending: true}, all)
+
+				prefix := from[:min(len(from), 1+round%4)]
+				outside := func(w Write) bool { return !strings.HasPrefix(string(w.Key), prefix) }
+				wantScan(t, st, from, ScanOptions{Latest: true, PrefixLen: len(prefix)}, slices.DeleteFunc(rest, outside))
+				wantScan(t, st, from, ScanOptions{Latest: true, PrefixLen: len(prefix), Descending: true}, slices.DeleteFunc(all, outside))
 			}
 			if ds, ok := st.(*diskStore); ok && round%7 == 6 {
 				if err := errors.Join(ds.Sync(), ds.flush()); err != nil {
@@ -49,6 +54,21 @@ func TestScanLikeModel(t *testing.T) {
 			}
 		}
 	})
+}
+
+// A record whose damaged key has lost the prefix must not pass for the end of the scan.
+func TestScanOfAPrefixNoticesADamagedKey(t *testing.T) {
+	st, path := createDiskStore(t)
+	if err := errors.Join(appendSync(st, write("map-a/1", "v", 1), write("map-a/2", "v", 1)), st.flush()); err != nil {
+		t.Fatal(err)
+	}
+	put(t, st, "map-b/1", "unflushed", 2)
+	patch(t, path, []byte("map-a/2"), []byte("map-c/2"))
+	prefix := []byte("map-a/")
+	err := Scan(st, prefix, ScanOptions{PrefixLen: len(prefix)}, func([]byte, vnodes.Record) bool { return true })
+	if !errors.Is(err, ErrCorrupt) {
+		t.Errorf("the scan returns %v", err)
+	}
 }
 
 func wantScan(t *testing.T, st Store, from string, o ScanOptions, want []Write) {

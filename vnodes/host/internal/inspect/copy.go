@@ -39,7 +39,7 @@ func (r *records) add(key, value []byte) {
 }
 
 // scan is a maps.Records.
-func (r *records) scan(from []byte, descending bool, fn func(key []byte, r vnodes.Record) bool) error {
+func (r *records) scan(prefix, from []byte, descending bool, fn func(key []byte, r vnodes.Record) bool) error {
 	if r.size > maxKept {
 		return errTooLarge
 	}
@@ -49,7 +49,7 @@ func (r *records) scan(from []byte, descending bool, fn func(key []byte, r vnode
 		part = slices.Backward(r.all[:i])
 	}
 	for _, kept := range part {
-		if !fn(kept.key, vnodes.Record{Value: kept.value}) {
+		if !bytes.HasPrefix(kept.key, prefix) || !fn(kept.key, vnodes.Record{Value: kept.value}) {
 			break
 		}
 	}
@@ -75,7 +75,7 @@ func (k *keyCopy) Record(key []byte) (r vnodes.Record, found bool, err error) {
 	if hidden.Is(key) {
 		among = &k.maps
 	}
-	err = among.scan(key, false, func(at []byte, first vnodes.Record) bool {
+	err = among.scan(nil, key, false, func(at []byte, first vnodes.Record) bool {
 		found = bytes.Equal(at, key)
 		if found {
 			r = first
@@ -87,7 +87,7 @@ func (k *keyCopy) Record(key []byte) (r vnodes.Record, found bool, err error) {
 }
 
 func (k *keyCopy) Ascend(from []byte, fn func(key []byte, r vnodes.Record) bool) error {
-	return k.states.scan(from, false, func(key []byte, r vnodes.Record) bool {
+	return k.states.scan(nil, from, false, func(key []byte, r vnodes.Record) bool {
 		r.Stamp = statebucket.Shown(r.Stamp)
 		return fn(key, r)
 	})

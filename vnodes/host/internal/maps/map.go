@@ -24,8 +24,8 @@ const (
 // maxMapKey is the longest key of an entry, and the longest name.
 const maxMapKey = 4 << 10
 
-// Records scans what Tx.Get sees: from the key from on or, descending, below it.
-type Records = func(from []byte, descending bool, fn func(key []byte, r vnodes.Record) bool) error
+// Records scans what Tx.Get sees under a prefix: from the key from on or, descending, below it. from has the prefix too.
+type Records = func(prefix, from []byte, descending bool, fn func(key []byte, r vnodes.Record) bool) error
 
 // Map is an owner's ordered records under a name, as one call sees them. It implements bridge.Map.
 type Map struct {
@@ -257,9 +257,9 @@ func (m *Map) walk(gaps []span, s span, descending bool, fn func(*entry) bool) b
 		if descending {
 			start = part.to
 		}
-		m.Tx.Fail(m.Records(m.key(start), descending, func(key []byte, r vnodes.Record) bool {
-			at, ok := bytes.CutPrefix(key, prefix)
-			if !ok || !part.has(string(at)) {
+		m.Tx.Fail(m.Records(prefix, m.key(start), descending, func(key []byte, r vnodes.Record) bool {
+			at := key[len(prefix):]
+			if !part.has(string(at)) {
 				return false
 			}
 			var err error

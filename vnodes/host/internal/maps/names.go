@@ -1,7 +1,6 @@
 package maps
 
 import (
-	"bytes"
 	"math"
 
 	"github.com/ringcore/ringcore/vnodes"
@@ -20,8 +19,8 @@ func NamesFrom(records Records, o hidden.Owner, first string, limit int) (names 
 	for next != nil && err == nil && len(names) < limit {
 		from := next
 		next = nil
-		err = records(from, false, func(key []byte, _ vnodes.Record) bool {
-			if m, _, ok := parseKey(key); ok && bytes.HasPrefix(key, prefix) {
+		err = records(prefix, from, false, func(key []byte, _ vnodes.Record) bool {
+			if m, _, ok := parseKey(key); ok {
 				names = append(names, m.Name)
 				next = m.key(atEnd)
 			}

@@ -62,10 +62,10 @@ func (m *Map) ownersIn(bucket string, from []byte, fn func(bucket string, key []
 
 // firstOwner returns the owner of the first record from the key at on, if that record begins with prefix.
 func (m *Map) firstOwner(prefix, at []byte) (o hidden.Owner, found bool) {
-	m.Tx.Fail(m.Records(at, false, func(key []byte, _ vnodes.Record) bool {
-		if !bytes.HasPrefix(key, prefix) {
-			return false
-		}
+	if !bytes.HasPrefix(at, prefix) { // at lies behind them all
+		return o, false
+	}
+	m.Tx.Fail(m.Records(prefix, at, false, func(key []byte, _ vnodes.Record) bool {
 		o, _, found = hidden.ParseOwner(bytes.Clone(key[len(allMaps):]))
 		if !found {
 			m.Tx.Fail(errDamaged)

@@ -1,8 +1,6 @@
 package slot
 
 import (
-	"bytes"
-
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 )
@@ -39,5 +37,5 @@ func (t *txn) cacheCalls() {
 
 // ScanPrefix implements calls.Host.
 func (t *txn) ScanPrefix(prefix, from []byte, fn func(key []byte, r vnodes.Record) bool) error {
-	return t.Scan(from, false, func(key []byte, r vnodes.Record) bool { return bytes.HasPrefix(key, prefix) && fn(key, r) })
+	return t.Scan(prefix, from, false, fn)
 }

@@ -8,8 +8,8 @@ import (
 )
 
 // Scan calls fn with the records that Held would find, tombstones and t's own writes included, until fn returns
-// false. It visits the keys from the key from on, or, descending, those below it.
-func (t *txn) Scan(from []byte, descending bool, fn func(key []byte, r vnodes.Record) bool) error {
+// false. It visits the keys with a prefix, which from has too: those from that key on, or, descending, those below it.
+func (t *txn) Scan(prefix, from []byte, descending bool, fn func(key []byte, r vnodes.Record) bool) error {
 	above := scanOrders.Get().(*scanOrder)
 	defer scanOrders.Put(above)
 	defer above.reset()
@@ -29,9 +29,11 @@ func (t *txn) Scan(from []byte, descending bool, fn func(key []byte, r vnodes.Re
 		if st == nil {
 			return err
 		}
-		return t.v.Store.notice(storage.Scan(st, from, storage.ScanOptions{Descending: descending, Latest: t.command != nil || t.latest}, fn))
+		o := storage.ScanOptions{Descending: descending, Latest: t.command != nil || t.latest, PrefixLen: len(prefix)}
+		return t.v.Store.notice(storage.Scan(st, from, o, fn))
 	}
 	above.later = append(above.later, t.writes...)
+	above.prefix = append(above.prefix, prefix...)
 	return above.begin(from, descending).merge(0, records, from, fn)
 }
 

@@ -13,6 +13,7 @@ import (
 type scanOrder struct {
 	logged Overlay
 	later  []storage.Write // a copy, since a scan's callback may write
+	prefix []byte          // of the keys that the scan visits
 	sign   int             // -1 if descending
 
 	sorted []keyedWrite // the first ones
@@ -32,6 +33,9 @@ func (o *scanOrder) begin(from []byte, descending bool) *scanOrder {
 	}
 	o.heap = slices.Grow(o.heap, len(o.logged)+len(o.later))
 	add := func(key []byte, position int) {
+		if !bytes.HasPrefix(key, o.prefix) {
+			return
+		}
 		if len(from) == 0 || (bytes.Compare(key, from) < 0) == descending {
 			o.heap = append(o.heap, keyedWrite{key, position})
 		}
@@ -53,7 +57,7 @@ func (o *scanOrder) reset() {
 	clear(o.later)
 	clear(o.sorted)
 	clear(o.heap)
-	*o = scanOrder{later: o.later[:0], sorted: o.sorted[:0], heap: o.heap[:0]}
+	*o = scanOrder{later: o.later[:0], prefix: o.prefix[:0], sorted: o.sorted[:0], heap: o.heap[:0]}
 }
 
 func (o *scanOrder) precedes(a, b *keyedWrite) bool {

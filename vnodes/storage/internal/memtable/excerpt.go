@@ -19,9 +19,9 @@ type Excerpt struct {
 	direction record.Direction
 }
 
-// Read replaces p with t's durable versions from key on: about most of them, and about size bytes. t must
-// be ordered, or nil.
-func (p *Excerpt) Read(t *Table, key []byte, d record.Direction, durable wal.Position, most, size int) {
+// Read replaces p with t's durable versions from key on, while their keys have the prefix: about most of them, and
+// about size bytes. t must be ordered, or nil.
+func (p *Excerpt) Read(t *Table, prefix, key []byte, d record.Direction, durable wal.Position, most, size int) {
 	p.Items = p.Items[:0]
 	p.buf = p.buf[:0]
 	p.Truncated = false
@@ -43,7 +43,7 @@ func (p *Excerpt) Read(t *Table, key []byte, d record.Direction, durable wal.Pos
 	}
 	for {
 		number, ok := t.pop(heads, d)
-		if !ok {
+		if !ok || !bytes.HasPrefix(t.Key(number), prefix) {
 			return
 		}
 		v, durably := t.durableVersion(t.Newest(number), durable)

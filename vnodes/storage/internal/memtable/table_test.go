@@ -84,7 +84,7 @@ func TestTableLikeModel(t *testing.T) {
 						want = append(want, key)
 					}
 				}
-				p.Read(&tab, from, record.Ascending, durable, 256, 256<<10)
+				p.Read(&tab, nil, from, record.Ascending, durable, 256, 256<<10)
 				if !p.Truncated && len(p.Items) != len(want) || p.Truncated && len(p.Items) == 0 {
 					rt.Fatalf("%d of %d keys, truncated %v", len(p.Items), len(want), p.Truncated)
 				}

@@ -58,14 +58,17 @@ func (h *Partition) Write(key []byte, r vnodes.Record) error {
 
 // Ascend implements bridge.Host.
 func (h *Partition) Ascend(from []byte, fn func([]byte, vnodes.Record) bool) error {
-	return h.Scan(from, false, fn)
+	return h.Scan(nil, from, false, fn)
 }
 
 // Scan is a maps.Records.
-func (h *Partition) Scan(from []byte, descending bool, fn func([]byte, vnodes.Record) bool) error {
+func (h *Partition) Scan(prefix, from []byte, descending bool, fn func([]byte, vnodes.Record) bool) error {
 	visit := func(key string, r vnodes.Record) bool {
 		h.Scanned++
-		return descending && key == string(from) || fn([]byte(key), r)
+		if descending && key == string(from) {
+			return true
+		}
+		return bytes.HasPrefix([]byte(key), prefix) && fn([]byte(key), r)
 	}
 	if descending {
 		h.Records.Descend(string(from), visit)
@@ -77,7 +80,7 @@ func (h *Partition) Scan(from []byte, descending bool, fn func([]byte, vnodes.Re
 
 // ScanPrefix implements calls.Host.
 func (h *Partition) ScanPrefix(prefix, from []byte, fn func([]byte, vnodes.Record) bool) error {
-	return h.Ascend(from, func(key []byte, r vnodes.Record) bool { return bytes.HasPrefix(key, prefix) && fn(key, r) })
+	return h.Scan(prefix, from, false, fn)
 }
 
 // ScanLane implements calls.Host.
