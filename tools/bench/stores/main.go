@@ -1,5 +1,5 @@
-// Command stores serves durable puts into PostgreSQL or Pebble by net/rpc, for make bench NAME=sustained. Their
-// settings are those for 2 GiB of memory, divided by the scale. It runs until it is killed.
+// Command stores serves durable puts into PostgreSQL or Pebble, or runs of DBOS, by net/rpc, for make bench NAME=sustained.
+// Their settings are those for 2 GiB of memory, divided by the scale. It runs until it is killed.
 package main
 
 import (
@@ -10,10 +10,11 @@ import (
 )
 
 var (
-	name  = flag.String("store", "", "postgres or pebble")
+	name  = flag.String("store", "", "postgres, pebble or dbos")
 	dir   = flag.String("dir", "", "the folder for its data")
 	addr  = flag.String("addr", "", "where to listen")
 	scale = flag.Int("scale", 1, "divides caches and buffers")
+	keep  = flag.Duration("keep", 0, "how long DBOS keeps an ended run")
 )
 
 // Store writes values under their keys, and returns when they are synced.
@@ -26,9 +27,9 @@ func scaledMiB(n int) int { return n << 20 / *scale }
 
 func main() {
 	flag.Parse()
-	open := map[string]func() (Store, error){"postgres": openPostgres, "pebble": openPebble}[*name]
+	open := map[string]func() (Store, error){"postgres": openPostgres, "pebble": openPebble, "dbos": openDBOS}[*name]
 	if open == nil || *dir == "" || *addr == "" {
-		log.Fatal("usage: stores -store postgres|pebble -dir DIR -addr ADDR")
+		log.Fatal("usage: stores -store postgres|pebble|dbos -dir DIR -addr ADDR")
 	}
 	store, err := open()
 	if err != nil {

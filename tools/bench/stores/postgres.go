@@ -21,8 +21,9 @@ const (
 	upsert = `insert into kv select * from unnest($1::text[], $2::bytea[]) on conflict (k) do update set v = excluded.v`
 )
 
-func openPostgres() (Store, error) {
-	if err := startPostgres(); err != nil {
+// connectPostgres starts a server, and waits for it.
+func connectPostgres(settings ...string) (*pgxpool.Pool, error) {
+	if err := startPostgres(settings); err != nil {
 		return nil, err
 	}
 	ctx := context.Background()
@@ -33,6 +34,15 @@ func openPostgres() (Store, error) {
 	for began := time.Now(); pool.Ping(ctx) != nil && time.Since(began) < time.Minute; {
 		time.Sleep(100 * time.Millisecond)
 	}
+	return pool, pool.Ping(ctx)
+}
+
+func openPostgres() (Store, error) {
+	pool, err := connectPostgres()
+	if err != nil {
+		return nil, err
+	}
+	ctx := context.Background()
 	if _, err := pool.Exec(ctx, create); err != nil {
 		return nil, err
 	}
@@ -48,7 +58,7 @@ func openPostgres() (Store, error) {
 }
 
 // startPostgres starts a server that has only a Unix socket, and that ends with this program.
-func startPostgres() error {
+func startPostgres(settings []string) error {
 	command := func(name string, args ...string) *exec.Cmd {
 		cmd := exec.Command(name, args...)
 		cmd.Dir = *dir
@@ -62,9 +72,11 @@ func startPostgres() error {
 	if err := command("initdb", "--pgdata=data", "--username=bench", "--auth=trust").Run(); err != nil {
 		return fmt.Errorf("initdb: %w", err)
 	}
-	return command("postgres", "-D", "data", "-k", *dir, "--listen_addresses=",
+	server := command("postgres", "-D", "data", "-k", *dir, "--listen_addresses=",
 		fmt.Sprintf("--shared_buffers=%dB", scaledMiB(512)),
 		fmt.Sprintf("--max_wal_size=%dB", scaledMiB(4096)),
 		// The server then writes its pages back by itself: cgroup v1 does not throttle the kernel's writeback.
-		"--backend_flush_after=2MB").Start()
+		"--backend_flush_after=2MB")
+	server.Args = append(server.Args, settings...)
+	return server.Start()
 }

@@ -61,11 +61,11 @@ func (t *trial) childOf(parent string) (string, error) {
 func (g cgroup) isV2() bool { return g.io == g.memory }
 
 // limitMemory limits the sum of the server's own memory and its page cache.
-func (g cgroup) limitMemory() error {
+func (g cgroup) limitMemory(bytes int) error {
 	if g.isV2() {
-		return set(g.memory, "memory.max", scaled(fullMemory))
+		return set(g.memory, "memory.max", bytes)
 	}
-	return whileBusy(func() error { return set(g.memory, "memory.limit_in_bytes", scaled(fullMemory)) })
+	return whileBusy(func() error { return set(g.memory, "memory.limit_in_bytes", bytes) })
 }
 
 // throttle allows so many operations and bytes a second in each direction. Linux has no limit for their sum.

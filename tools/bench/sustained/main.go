@@ -5,7 +5,7 @@
 //
 //	sustained [flags] NAME=BINARY...
 //
-// It runs each row with each binary. The names postgres and pebble take the program of tools/bench/stores.
+// It runs each row with each binary. The names postgres, pebble and dbos take the program of tools/bench/stores.
 // It needs root, and a network namespace of its own because its ports are fixed.
 //
 // It exits with 1 if the last Ringcore binary misses a goal, and with 2 if it cannot measure.
@@ -49,28 +49,37 @@ const (
 
 type row struct {
 	name      string
-	gigabytes int  // of a node's data, before scaling
-	peers     bool // PostgreSQL and Pebble take part
+	gigabytes int      // of a node's data, before scaling
+	peers     []string // that take part
 	run       func(*trial, context.Context) error
 }
 
+// The peers.
+var (
+	stores  = []string{"postgres", "pebble"}
+	engines = []string{"dbos"}
+)
+
 var rows = []row{
-	{"put-4", 4, true, (*trial).randomPuts},
-	{"put-25", 25, true, (*trial).randomPuts},
-	{"ascending", 4, true, (*trial).ascendingPuts},
-	{"update", 4, false, (*trial).updates},
-	{"run", 4, false, (*trial).runs},
-	{"overload", 4, false, (*trial).overload},
-	{"faults", 4, false, (*trial).faults},
-	{"aged", 8, false, (*trial).agedReads}, // at 4 GB a fast writer has the files rewritten before they age
-	{"background", 8, false, (*trial).background},
-	{"rollback", 8, false, (*trial).rollback},
+	{"put-4", 4, stores, (*trial).randomPuts},
+	{"put-25", 25, stores, (*trial).randomPuts},
+	{"ascending", 4, stores, (*trial).ascendingPuts},
+	{"update", 4, nil, (*trial).updates},
+	{"run", 4, engines, (*trial).randomRuns},
+	{"run-asc", 4, engines, (*trial).ascendingRuns},
+	{"overload", 4, nil, (*trial).overload},
+	{"faults", 4, nil, (*trial).faults},
+	{"aged", 8, nil, (*trial).agedReads}, // at 4 GB a fast writer has the files rewritten before they age
+	{"background", 8, nil, (*trial).background},
+	{"rollback", 8, nil, (*trial).rollback},
 }
 
 // build is a program to measure.
 type build struct{ name, binary string }
 
-func (b build) isPeer() bool { return b.name == "postgres" || b.name == "pebble" }
+func (b build) isPeer() bool {
+	return slices.Contains(stores, b.name) || slices.Contains(engines, b.name)
+}
 
 func main() {
 	flag.Parse()
@@ -111,7 +120,7 @@ func run(ctx context.Context, r *report) error {
 	var failures []error
 	for _, row := range chosen {
 		for _, b := range builds {
-			if b.isPeer() && !row.peers {
+			if b.isPeer() && !slices.Contains(row.peers, b.name) {
 				continue
 			}
 			t := &trial{row: row, build: b, report: r}

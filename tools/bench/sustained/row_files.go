@@ -70,7 +70,7 @@ func (t *trial) readsOfScans(ctx context.Context, overwrites float64) (used []tr
 // restart restarts a lone node with an empty and limited page cache.
 func (c *cluster) restart(ctx context.Context, b build) error {
 	c.nodes[0].stop(syscall.SIGTERM)
-	if err := errors.Join(c.nodes[0].evict(), c.nodes[0].group.limitMemory()); err != nil {
+	if err := errors.Join(c.nodes[0].evict(), c.nodes[0].group.limitMemory(c.nodes[0].memory)); err != nil {
 		return err
 	}
 	return c.start(ctx, 0, b)

@@ -4,7 +4,6 @@ package main
 
 import (
 	"context"
-	"crypto/rand"
 	"encoding/base64"
 	"fmt"
 	"sync/atomic"
@@ -44,7 +43,7 @@ func (t *trial) sustain(ctx context.Context, on servers, warm, length time.Durat
 
 func (t *trial) agedStore(ctx context.Context) (store, error) {
 	if t.build.isPeer() {
-		s, err := t.newPeer(ctx)
+		s, _, err := t.newPeer(ctx)
 		if err != nil {
 			return store{}, err
 		}
@@ -108,39 +107,5 @@ func (t *trial) updates(ctx context.Context) error {
 		return err
 	}
 	_, _, err = t.sustain(ctx, c.nodes, warmUp(), *length, s.writeAny)
-	return err
-}
-
-// runs starts runs under random keys among ended runs. It measures once the first of them are being removed.
-func (t *trial) runs(ctx context.Context) error {
-	c, err := t.newCluster(ctx, *nodeCount)
-	if err != nil {
-		return err
-	}
-	on := typed.Client(c.client)
-	// A kept run stores its text twice, and ageing adds runs.
-	kept := int(float64(t.records()) / 2 / (1 + *age))
-	s := store{c.nodes, kept, 1, func(ctx context.Context, keys ...string) error {
-		return services.Kept.Start(ctx, on, keys[0]+rand.Text(), text())
-	}}
-	if err := t.prepare(ctx, s, *age); err != nil {
-		return err
-	}
-	_, _, err = t.sustain(ctx, c.nodes, warmUp()+services.Keep, max(*length, 2*services.Keep), func(ctx context.Context) error {
-		id := s.anyKey() + rand.Text()
-		if err := services.Brief.Start(ctx, on, id, 0); err != nil {
-			return err
-		}
-		steps, err := services.Brief.Result(ctx, on, id)
-		if err == nil && steps != 3 {
-			return fmt.Errorf("a run has counted %d of 3 steps", steps)
-		}
-		return err
-	})
-	if err != nil {
-		return err
-	}
-	late, err := c.metric(ctx, `timers_overdue_seconds{service="flows"}`)
-	t.printf("removals are %.0f s late", late/float64(len(c.nodes)))
 	return err
 }

@@ -22,12 +22,13 @@ var errEnded = errors.New("the server has ended")
 type server struct {
 	*volume
 	group   cgroup
+	memory  int // its limit, in bytes
 	log     launch.Log
 	process *launch.Process // nil while it is stopped
 }
 
 func (t *trial) newServer(ctx context.Context, name string) (_ *server, err error) {
-	s := new(server)
+	s := &server{memory: scaled(fullMemory)}
 	if s.volume, err = t.newVolume(ctx); err != nil {
 		return nil, err
 	}
@@ -84,7 +85,7 @@ func (s *server) crash() error {
 }
 
 func (s *server) throttle() error {
-	return errors.Join(s.group.limitMemory(), s.group.throttle(s.volume, *iops/2, *mbps*1e6/2))
+	return errors.Join(s.group.limitMemory(s.memory), s.group.throttle(s.volume, *iops/2, *mbps*1e6/2))
 }
 
 type servers []*server

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/ringcore/ringcore/client"
+	"github.com/ringcore/ringcore/tools/bench/sustained/internal/services"
 )
 
 // store is something that keeps a value under a key.
@@ -54,14 +55,15 @@ func (c *cluster) kv() store {
 	}}
 }
 
-// newPeer starts PostgreSQL or Pebble.
-func (t *trial) newPeer(ctx context.Context) (store, error) {
+// newPeer starts PostgreSQL, Pebble or DBOS.
+func (t *trial) newPeer(ctx context.Context) (store, *rpc.Client, error) {
 	s, err := t.newServer(ctx, "server")
 	if err != nil {
-		return store{}, err
+		return store{}, nil, err
 	}
-	if err := s.start(t.build.binary, "-store", t.build.name, "-dir", s.dir, "-addr", dataAddr(0), "-scale", fmt.Sprint(*scale)); err != nil {
-		return store{}, err
+	err = s.start(t.build.binary, "-store", t.build.name, "-dir", s.dir, "-addr", dataAddr(0), "-scale", fmt.Sprint(*scale), "-keep", services.Keep.String())
+	if err != nil {
+		return store{}, nil, err
 	}
 	var peer *rpc.Client
 	err = eventually(ctx, t.build.name, func() (err error) {
@@ -69,7 +71,7 @@ func (t *trial) newPeer(ctx context.Context) (store, error) {
 		return cmp.Or(s.crash(), err)
 	})
 	if err != nil {
-		return store{}, err
+		return store{}, nil, err
 	}
 	t.onCleanUp(peer.Close)
 	return store{servers{s}, t.records(), putBatch, func(_ context.Context, keys ...string) error {
@@ -78,7 +80,7 @@ func (t *trial) newPeer(ctx context.Context) (store, error) {
 			values[k] = value()
 		}
 		return peer.Call("Store.Put", values, new(bool))
-	}}, nil
+	}}, peer, nil
 }
 
 // prepare writes all records in the order of their keys, and then ages the files by so many random overwrites for each.
