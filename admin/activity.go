@@ -59,6 +59,18 @@ type DeferredView struct {
 	Calls    []DeferredCall `json:"calls"`    // earliest first
 	Total    int            `json:"total"`    // with those beyond the limit
 	Complete bool           `json:"complete"` // false if some partitions could not be read
+
+	Groups []WaitingGroup `json:"groups,omitempty"` // up to ten of the whole service, those with the most waiting tasks first
+}
+
+// WaitingGroup is the tasks that wait for the same Limit.
+type WaitingGroup struct {
+	Task        string    `json:"task"`
+	Group       string    `json:"group"` // empty without LimitPer
+	Limit       string    `json:"limit"` // in words
+	Waiting     int       `json:"waiting"`
+	Running     int       `json:"running"`
+	PausedUntil time.Time `json:"paused_until,omitzero"` // after a RetryAfter
 }
 
 // DeferredCall is a timer, a message or a task that has not run yet, or has failed.
@@ -74,6 +86,8 @@ type DeferredCall struct {
 	Time     time.Time       `json:"time"`               // when it is due; of a message or a call that has failed for good, since when it is one; in the year 9999 at the latest
 	Tries    int             `json:"tries"`              // that have failed
 	Error    string          `json:"error,omitempty"`    // of the last one
+
+	WaitsFor string `json:"waits_for,omitempty"` // the Limit that holds a task back, in words; it may stay for the first 2 s of a try
 }
 
 // UnparkRequest names parked calls.

@@ -31,7 +31,7 @@ func (h *HandlerView) About() string {
 	call += fmt.Sprintf(" in partition %d", h.Partition)
 	switch h.State {
 	case "long":
-		return fmt.Sprintf("%s has been running on %s for %d s: it is ended at --task-limit, or by ringcore service park", call, h.Node, h.AgeS)
+		return fmt.Sprintf("%s has been running on %s for %d s: it is ended at --task-limit or its Timeout, or by ringcore service park", call, h.Node, h.AgeS)
 	case "abandoned":
 		return fmt.Sprintf("%s was abandoned, and still runs on %s: restart that node to end it", call, h.Node)
 	case "overloaded":

@@ -36,8 +36,9 @@ type Method struct {
 	task   func(ctx context.Context, run Run, e header.Envelope, args []byte) (then []byte, err error)
 	result *storing
 	policy taskcall.Policy
-	failed func(Failure) (otherwise []byte, err error) // nil if the task has no Else
-	takers []commandName                               // its Then and its Else
+	group  func(key string, args []byte) (string, error) // nil if the task has no LimitPer
+	failed func(Failure) (otherwise []byte, err error)   // nil if the task has no Else
+	takers []commandName                                 // its Then and its Else
 
 	spacing *spacing           // of a task
 	alarm   *alarm.Declaration // of a command that the nodes call

@@ -45,13 +45,18 @@ type Task[A, R any] struct {
 	Then    Taker[R]       // optional; receives the result, exactly once, on the key that started the task
 	Else    Taker[Failure] // optional; receives a permanent failure, such as a result over 1 MiB. If nil, the task is parked (dead-lettered)
 
-	// Timeout is the time after which the context of one try is cancelled; none if zero. The node's TaskLimit also
-	// applies. That costs one try if Timeout or Retry.For is set, and otherwise ends the task.
+	// Timeout is the time after which the context of one try is cancelled; none if zero. It outranks the default of
+	// the node's TaskLimit, but no other value. Reaching TaskLimit costs one try if Timeout or Retry.For is set, and
+	// otherwise ends the task.
 	Timeout time.Duration
 	Retry   Retry
-	// AtOnce gives this task its own concurrency limit on each node, at most 65,536. It then neither waits for other
-	// tasks nor delays them. Tasks whose AtOnce is zero share a limit of 16 per partition.
+	// AtOnce is how many tries run on each node at a time, at most 65,536. If it is zero, 16 run in each partition. With a
+	// Limit, zero stands for 4,096, or for Limit.AtOnce if that is higher. Tasks of different names never wait for each other.
 	AtOnce int
+	// Limit bounds the tries in the whole cluster.
+	Limit Limit
+	// LimitPer gives each group of tasks, such as those of one tenant, a Limit of its own. See [GroupOf].
+	LimitPer Grouping[A]
 
 	cancelName string
 	named      bool // Named was called
@@ -77,6 +82,9 @@ const Forever time.Duration = taskcall.Forever
 //
 // d is capped at a day. If it is not positive, the pause grows with the task's age, up to Retry.MaxPause. Jitter adds
 // up to a quarter of d, but at most ten seconds. RetryAfter(nil, d) is nil.
+//
+// If the task has a [Limit], its whole group pauses for d, or for a second if d is not positive. A task that is refused
+// again does not pause its group again.
 func RetryAfter(err error, d time.Duration) error {
 	if err == nil {
 		return nil
@@ -95,6 +103,9 @@ func (t Task[A, R]) By(fn func(ctx context.Context, run Run, args A) (R, error))
 	m.result = new(storingOf[R](or(t.Codec)))
 	m.policy = taskcall.Policy{Name: t.Name, Timeout: t.Timeout, Retry: taskcall.Retry(t.Retry), AtOnce: t.AtOnce}
 	m.policy.RetriesAtLimit = t.Timeout > 0 || t.Retry.For > 0
+	m.policy.Limit = taskcall.Limit(t.Limit)
+	m.group = t.LimitPer.decoding(t.Codec)
+	m.policy.Grouped = m.group != nil
 	m.spacing = &spacing{free: make(map[string]time.Time)}
 	m.task = func(ctx context.Context, run Run, e header.Envelope, body []byte) ([]byte, error) {
 		args, err := arguments[A](t.Codec, body)
@@ -272,6 +283,18 @@ func (m Methods) TaskPolicy(body []byte) (taskcall.Policy, error) {
 		return policyOfTry(f.policy), nil
 	}
 	return f.policy, nil
+}
+
+// TaskPolicies returns the policies of all tasks.
+//
+// Deprecated: Not for authors. It is exported for the node.
+func (m Methods) TaskPolicies() (all []taskcall.Policy) {
+	for i := range m {
+		if m[i].kind == task {
+			all = append(all, m[i].policy)
+		}
+	}
+	return all
 }
 
 // policyOfMissing is for a task that this release lacks, and whose Retry is therefore unknown. A workflow's step or item

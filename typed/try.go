@@ -23,8 +23,8 @@ import (
 // Try is a single try of a [Task], which the node does not repeat after an error. It is a building block for code that
 // paces many tasks together with their retries: to run a task for each item of a list, use workflow.Each.
 //
-// A Try bypasses the concurrency limit that a partition's tasks share, so the caller must limit how many it starts.
-// The task's own AtOnce still applies.
+// A Try bypasses the default of 16 tries in a partition, so the caller must limit how many it starts.
+// The task's own AtOnce and Limit still apply.
 //
 // Deprecated: Not for authors. It is exported for package workflow.
 type Try struct {
@@ -112,7 +112,7 @@ func isTry(e header.Envelope) bool { return bytes.HasSuffix(e.Head, []byte(tryEn
 // policyOfTry has the node give up after any error. runTry applies the exact Timeout.
 func policyOfTry(p taskcall.Policy) taskcall.Policy {
 	p.Retry = taskcall.Retry{Tries: 1, For: time.Nanosecond}
-	if p.AtOnce == 0 {
+	if p.AtOnce == 0 && !p.Limit.Set() {
 		p.AtOnce = unlimitedTries
 	}
 	if p.Timeout > 0 {

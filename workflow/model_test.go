@@ -67,7 +67,10 @@ var (
 type none = struct{}
 
 // config has the ledger, and a service with the common tasks and signals beside the parts.
-func config(parts ...workflow.Part) ringcore.Config {
+func config(parts ...workflow.Part) ringcore.Config { return configWith(double, endless, parts...) }
+
+// configWith is config with other declarations of the common tasks.
+func configWith(double typed.Task[int, int], endless typed.Task[none, none], parts ...workflow.Part) ringcore.Config {
 	onNote := func(_ *ringcore.Tx, all *[]int, n int) (int, error) {
 		if n == 0 {
 			return 0, errRefused
@@ -90,6 +93,27 @@ func config(parts ...workflow.Part) ringcore.Config {
 		typed.Service("ledger", note.By(typed.Update(onNote)), notes.By(typed.Read(onNotes))),
 		workflow.Service("flows", append(parts, number, never, double.By(onDouble), endless.By(onEndless))...),
 	}}
+}
+
+// drawLimits gives the common tasks limits in three seeds of four. A task that never ends shares its limit only with its own
+// run, since it would else stop the others.
+func drawLimits(r *rand.Rand, parts ...workflow.Part) ringcore.Config {
+	if r.IntN(4) == 0 {
+		return config(parts...)
+	}
+	limits := []typed.Limit{{AtOnce: 1}, {AtOnce: 3}, {PerSecond: 3}, {AtOnce: 2, PerSecond: 20}}
+	groupings := []typed.Grouping[int]{
+		{},
+		typed.GroupOf(func(key string, _ int) string { return key }),
+		typed.GroupOf(func(_ string, n int) string { return fmt.Sprint(n % 3) }),
+	}
+	double, endless := double, endless
+	double.Limit = limits[r.IntN(len(limits))]
+	double.LimitPer = groupings[r.IntN(len(groupings))]
+	double.AtOnce = r.IntN(3)
+	endless.Limit = limits[r.IntN(len(limits))]
+	endless.LimitPer = typed.GroupOf(func(key string, _ none) string { return key })
+	return configWith(double, endless, parts...)
 }
 
 // flakyMethod fails the first time that it sees an ID. So a retry that changed the ID would never succeed.
@@ -347,7 +371,8 @@ func TestRandomProgramsEndAsTheModelSays(t *testing.T) {
 		}
 		return randomProgram(testenv.NewRand(seed, "scheduled"), 0, false)
 	}
-	ringcoretest.Simulate(t, 3, config(interpret.By(onInterpret), interpret.On(everyMinute, programAt), flakyMethod()), func(t *testing.T, c *ringcoretest.Cluster) {
+	cfg := drawLimits(testenv.NewRand(seed, "limits"), interpret.By(onInterpret), interpret.On(everyMinute, programAt), flakyMethod())
+	ringcoretest.Simulate(t, 3, cfg, func(t *testing.T, c *ringcoretest.Cluster) {
 		r := testenv.Rand(t)
 		began := c.Now().Truncate(time.Minute)
 		c.Skip(30*time.Second + testenv.Below(t, 30*time.Second)) // a due time falls among the events

@@ -39,13 +39,18 @@ func (s *service) onWake(tx *ringcore.Tx, options wakeOptions) (reply wakeReply,
 			rest := wakeCommand(s.name)
 			return reply, rest.At(tx, rest.Name, tx.Now(), wakeOptions{From: step.Index})
 		case step.Kind == record.EachStep:
-			reply.Woken += t.pump().Wake(step.LoadBatch(tx))
+			pauses := t.Tasks().LiftPauses(step.Name)
+			reply.Woken += max(t.pump().Wake(step.LoadBatch(tx)), pauses)
 		case step.Kind == record.TaskStep:
+			lifted, err := t.Tasks().LiftPause(t.Header.Tag(step))
+			if err != nil {
+				return reply, err
+			}
 			written, err := t.Tasks().WakeTask(t.Header.Tag(step))
 			if err != nil {
 				return reply, err
 			}
-			if written > 0 {
+			if written > 0 || lifted {
 				t.Store.BytesWritten += written + 2*step.Cost(tx.Key())
 				reply.Woken++
 			}

@@ -21,6 +21,7 @@ import (
 	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/internal/services/index"
 	"github.com/ringcore/ringcore/internal/services/keyview"
+	"github.com/ringcore/ringcore/internal/services/permits"
 	"github.com/ringcore/ringcore/internal/services/question"
 	"github.com/ringcore/ringcore/internal/services/schema"
 	"github.com/ringcore/ringcore/internal/services/stream"
@@ -97,6 +98,7 @@ func (c *Config) capabilities() ([]metadata.Capability, error) {
 		{Name: question.Capability, Newest: 1},
 		{Name: calltrace.Capability, Newest: calltrace.StateVersion},
 		{Name: taskcall.Capability, Newest: taskcall.NumberedVersion},
+		{Name: permits.Capability, Newest: 1},
 		{Name: metadata.PauseCapability, Newest: 1},
 		{Name: leaders.Capability, Newest: 1},
 	}, c.Capabilities...)

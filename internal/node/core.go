@@ -19,6 +19,7 @@ import (
 	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/internal/services/alarm"
+	"github.com/ringcore/ringcore/internal/services/permits"
 	"github.com/ringcore/ringcore/internal/services/tally"
 	"github.com/ringcore/ringcore/internal/services/tries"
 	"github.com/ringcore/ringcore/metadata"
@@ -54,6 +55,7 @@ type core struct {
 	registry *registry
 	brake    brake
 	tries    *tries.Table
+	permits  *permits.Broker
 	tally    tally.Board
 	indexes  *indexes.Keeper
 	zones    leaderzones.Keeper
@@ -102,6 +104,7 @@ func (c *core) close() error {
 	}
 	if c.tries != nil {
 		c.tries.Close() // while their outcomes can still be stored
+		c.permits.Close()
 	}
 	c.tasks.Stop()
 	c.cancel()

@@ -3,9 +3,12 @@ package node
 import (
 	"context"
 	"encoding/json"
+	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/node/view"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
+	"github.com/ringcore/ringcore/internal/services/permits"
 	"github.com/ringcore/ringcore/internal/services/tries"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
@@ -15,16 +18,38 @@ func (c *core) openTries() {
 		Self: c.self.ID, Logger: c.n.log, Grace: c.n.cfg.TaskGrace, Ring: c.meta.Ring,
 		Up: c.live.MaybeUp, Seen: c.live.Seen, Call: c.askForTries,
 	})
+	c.permits = permits.New(permits.Config{
+		Self: c.self.ID, Logger: c.n.log, Skips: c.n.env.Skips,
+		Others: c.othersWithLimits, Up: c.live.MaybeUp, Seen: c.live.Seen, Call: c.askForPermits,
+		Stretch: func(d time.Duration) time.Duration { return d + c.trips.Wait(0, roundtrip.Call) },
+	})
+}
+
+func (c *core) othersWithLimits() []ring.NodeID {
+	if c.capability(permits.Capability) == 0 {
+		return nil
+	}
+	return c.others()
 }
 
 func (c *core) askForTries(ctx context.Context, member ring.NodeID, q tries.Question) (a tries.Answer, err error) {
-	body, err := json.Marshal(view.Question{What: "tries", Tries: q})
+	err = c.askMember(ctx, member, &view.Question{What: "tries", Tries: q}, &a)
+	return a, err
+}
+
+func (c *core) askForPermits(ctx context.Context, member ring.NodeID, r *permits.Request) (reply permits.Reply, err error) {
+	err = c.askMember(ctx, member, &view.Question{What: "permits", Permits: *r}, &reply)
+	return reply, err
+}
+
+func (c *core) askMember(ctx context.Context, member ring.NodeID, q *view.Question, answer any) error {
+	body, err := json.Marshal(q)
 	if err != nil {
-		return a, err
+		return err
 	}
 	f, err := c.peers.Call(ctx, member, wire.Header{Op: wire.OpObserve}, body)
-	if err == nil {
-		err = json.Unmarshal(f.Body, &a)
+	if err != nil {
+		return err
 	}
-	return a, err
+	return json.Unmarshal(f.Body, answer)
 }

@@ -299,6 +299,7 @@ func (c *core) openHost(fresh bool) (*host.Manager, error) {
 		Tracer:        c.n.cfg.Tracer,
 
 		Tries:          c.tries,
+		Permits:        c.permits,
 		Tally:          &c.tally,
 		RoundTrips:     c.trips,
 		LeaderOrder:    c.leaderOrder,
@@ -362,6 +363,7 @@ func (c *core) openView() {
 		Gossip:     c.gossip,
 		Handlers:   c.n.handlers,
 		Tries:      c.tries,
+		Permits:    c.permits,
 		Alarms:     c.alarms,
 		Tally:      &c.tally,
 		Dir:        c.n.dir.path,

@@ -124,15 +124,7 @@ func TestAtOnceTakesTurnsAndHoldsUpNoOtherTask(t *testing.T) {
 			time.Sleep(100 * time.Millisecond)
 			return "ok", nil
 		}
-		flood := func(key string, task typed.Task[int, string], count int, work taskWork) {
-			s.do(key, func(tx *ringcore.Tx) (err error) {
-				for i := 0; i < count && err == nil; i++ {
-					err = task.Start(tx, s.number(work))
-				}
-				return err
-			})
-		}
-		flood("flooded", taskLimited, 5000, work) // more than a step reads
+		s.flood("flooded", taskLimited, 5000, work) // more than a step reads
 		began := make(chan bool, 1)
 		s.start("flooded", taskBare, func(context.Context, typed.Run) (string, error) {
 			began <- true
@@ -143,14 +135,14 @@ func TestAtOnceTakesTurnsAndHoldsUpNoOtherTask(t *testing.T) {
 			t.Error("another task waits behind those with AtOnce")
 		}
 
-		flood("other", taskBare, 20, taskWaits) // they take all shared places of another partition
-		flood("other", taskLimited, 3, work)
+		s.flood("other", taskBare, 20, taskWaits) // they take all their places in another partition
+		s.flood("other", taskLimited, 3, work)
 		s.want(time.Second, "other", "ok, ok, ok")
 
 		s.do("flooded", taskPurge)
 		s.do("other", taskPurge)
 		s.wantCalls(0, 0)
-		flood("other", taskLimited, 20, work)
+		s.flood("other", taskLimited, 20, work)
 		s.want(1800*time.Millisecond, "other", "ok"+strings.Repeat(", ok", 19)) // so no place was lost
 		s.want(time.Second, "flooded", "")
 	})

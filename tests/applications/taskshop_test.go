@@ -62,7 +62,12 @@ func taskStory(t *testing.T, nodes int, story func(*testing.T, *taskShop)) {
 	})
 }
 
-func (s *taskShop) service() ringcore.Service {
+func (s *taskShop) work(ctx context.Context, run typed.Run, n int) (string, error) {
+	fn, _ := s.funcs.Load(n)
+	return fn.(taskWork)(ctx, run)
+}
+
+func (s *taskShop) service(more ...typed.Method) ringcore.Service {
 	note := typed.Update(func(_ *ringcore.Tx, notes *[]string, text string) (int, error) {
 		*notes = append(*notes, text)
 		switch text {
@@ -75,12 +80,8 @@ func (s *taskShop) service() ringcore.Service {
 		}
 		return len(*notes), nil
 	})
-	work := func(ctx context.Context, run typed.Run, n int) (string, error) {
-		fn, _ := s.funcs.Load(n)
-		return fn.(taskWork)(ctx, run)
-	}
-	return typed.Service("jobs", taskNote.By(note),
-		taskPlain.By(work), taskBare.By(work), taskHasty.By(work), taskEager.By(work), taskLimited.By(work),
+	return typed.Service("jobs", append(more, taskNote.By(note),
+		taskPlain.By(s.work), taskBare.By(s.work), taskHasty.By(s.work), taskEager.By(s.work), taskLimited.By(s.work),
 		taskAct.By(func(tx *ringcore.Tx, n int) (bool, error) {
 			fn, _ := s.funcs.Load(n)
 			return true, fn.(taskAction)(tx)
@@ -96,7 +97,7 @@ func (s *taskShop) service() ringcore.Service {
 		taskNotes.By(func(tx *ringcore.Tx, _ bool) (string, error) {
 			notes, _, err := typed.Records[[]string]{}.Get(tx, tx.Key())
 			return strings.Join(notes, ", "), err
-		}))
+		}))...)
 }
 
 func taskAnswerText[R any](a typed.Answer[R]) string {

@@ -1,6 +1,8 @@
 package host
 
 import (
+	"slices"
+
 	"github.com/ringcore/ringcore/internal/platform/clustertime"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -39,5 +41,5 @@ func (m *Manager) dueCalls() []clustertime.Due {
 			}
 		}
 	}
-	return append(unknown, m.deferred.Due()...)
+	return slices.Concat(unknown, m.deferred.Due(), m.env.Permits.Due(m.env.Now()))
 }

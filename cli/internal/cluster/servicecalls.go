@@ -132,6 +132,9 @@ func (a *app) printCalls(service string, view *admin.DeferredView) error {
 		if c.Encoding != "" {
 			c.Key = c.Encoding + ":" + c.Key
 		}
+		if c.WaitsFor != "" {
+			c.Error = strings.TrimSpace("(waits for " + c.WaitsFor + ") " + c.Error)
+		}
 		rows = append(rows, []string{ // a call takes one line, also in a pipe
 			c.ID, base.Printable(strings.TrimSpace(c.Kind+" "+c.Name), ""), base.Printable(c.Key, ""), base.Dash(c.Method), base.Dash(string(c.Args)),
 			base.LocalTime(c.Time), strconv.Itoa(c.Tries), base.Dash(strings.ReplaceAll(c.Error, "\n", "; ")),
@@ -143,6 +146,28 @@ func (a *app) printCalls(service string, view *admin.DeferredView) error {
 	}
 	if !view.Complete {
 		a.Note("some partitions could not be read, so calls may be missing")
+	}
+	return cmp.Or(err, a.printWaitingGroups(service, view.Groups))
+}
+
+func (a *app) printWaitingGroups(service string, groups []admin.WaitingGroup) error {
+	if len(groups) == 0 {
+		return nil
+	}
+	var rows base.Rows
+	anyPaused := false
+	for _, g := range groups {
+		pause := ""
+		if !g.PausedUntil.IsZero() {
+			pause = "until " + base.LocalTime(g.PausedUntil)
+			anyPaused = true
+		}
+		rows.Add(g.Task, base.Dash(g.Group), g.Limit, g.Waiting, g.Running, base.Dash(pause))
+	}
+	fmt.Fprintln(a.Out)
+	err := base.PrintTable(a.Out, "TASK GROUP LIMIT WAITING RUNNING PAUSED", rows)
+	if anyPaused {
+		a.Note("to lift the pauses that a RetryAfter has asked for: ringcore service resume %s", base.ShellWord(service))
 	}
 	return err
 }

@@ -199,7 +199,7 @@ func (a *app) stepDetails(ctx context.Context, w workflows, key string, run *run
 			details[i] += fmt.Sprintf("; tries: %d, last error: %s", s.Tries, s.LastError)
 		}
 	}
-	if !slices.ContainsFunc(run.Steps, func(s runStep) bool { return s.Kind == "task" && s.Ended.IsZero() }) {
+	if !slices.ContainsFunc(run.Steps, func(s runStep) bool { return (s.Kind == "task" || s.Batch != nil) && s.Ended.IsZero() }) {
 		return details
 	}
 	var pending struct{ Calls []admin.DeferredCall }
@@ -212,7 +212,22 @@ func (a *app) stepDetails(ctx context.Context, w workflows, key string, run *run
 			details[i] = fmt.Sprintf(", %d of its tries have failed: %.300s", c.Tries, c.Error)
 		}
 	}
+	for i, limit := range awaitedLimits(pending.Calls) {
+		details[i] += "; waits for " + limit
+	}
 	return details
+}
+
+// awaitedLimits returns what the tasks of a run wait for, by step. The name of a batch's item ends with a slash and its number.
+func awaitedLimits(calls []admin.DeferredCall) map[int]string {
+	limits := make(map[int]string)
+	for i := range calls {
+		name, _, _ := strings.Cut(calls[i].Name, "/")
+		if step, ofStep := stepOfTask(name); ofStep && calls[i].WaitsFor != "" {
+			limits[step] = calls[i].WaitsFor
+		}
+	}
+	return limits
 }
 
 // stepOfTask reads a name of the form workflow.RUN.NUMBER. The number's lower 32 bits are the step's index.

@@ -33,6 +33,8 @@ func (ctl *Control) Respond(ctx context.Context, c *view.Cluster, q *view.Questi
 		return learnPause(ctx, c, q)
 	case "tries":
 		return c.Tries.Answer(q.Tries), nil
+	case "permits":
+		return c.Permits.Serve(ctx, &q.Permits)
 	case "running":
 		return c.Tries.Running(), nil
 	case "suspend":

@@ -8,6 +8,7 @@ import (
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/node/view"
+	"github.com/ringcore/ringcore/internal/services/permits"
 	"github.com/ringcore/ringcore/metadata"
 )
 
@@ -42,6 +43,7 @@ func learnPause(ctx context.Context, c *view.Cluster, q *view.Question) (atStart
 	}
 	if !q.On {
 		c.EndStartPause(q.Service)
+		c.Permits.LiftAll(permits.Name{Service: q.Service})
 	}
 	return slices.Contains(c.PausedAtStart(), q.Service), c.Meta.Persist()
 }

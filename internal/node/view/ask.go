@@ -13,6 +13,7 @@ import (
 	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/internal/pressure"
+	"github.com/ringcore/ringcore/internal/services/permits"
 	"github.com/ringcore/ringcore/internal/services/tries"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -33,6 +34,7 @@ type Question struct {
 	Epoch   ring.Epoch `json:"epoch,omitempty"`   // used, pause
 
 	Tries    tries.Question  `json:"tries,omitzero"`
+	Permits  permits.Request `json:"permits,omitzero"`
 	Pressure pressure.Report `json:"pressure,omitzero"`
 }
 

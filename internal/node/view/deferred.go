@@ -116,6 +116,8 @@ func (v *View) DeferredCalls(ctx context.Context, service string, q admin.Deferr
 	if err != nil {
 		return view, err
 	}
+	waits := v.askForWaits(ctx, c, service, q)
+	view.Groups = waits.groups()
 	trim := func() {
 		slices.SortFunc(view.Calls, func(a, b admin.DeferredCall) int { return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.ID, b.ID)) })
 		view.Calls = view.Calls[:min(len(view.Calls), q.Limit)]
@@ -129,7 +131,7 @@ func (v *View) DeferredCalls(ctx context.Context, service string, q admin.Deferr
 	}
 	view.Complete, err = c.EachDeferred(ctx, service, q, func(call *host.DeferredCall) {
 		if !q.Retrying || call.Error != "" || call.Tries > 0 {
-			add(c.DescribeCall(service, call))
+			add(waits.describe(ctx, call))
 		}
 	})
 	if err == nil && !q.Parked {

@@ -36,6 +36,8 @@ func (v *View) Report(_ context.Context, c *Cluster, q *Question) (any, error) {
 		return struct{}{}, nil
 	case "pace":
 		return c.Pace(), nil
+	case "backlogs":
+		return c.Permits.Backlogs(q.Service, groupsShown), nil
 	case "activity":
 		return c.ownActivity(q.Service), nil
 	case "log":

@@ -21,6 +21,7 @@ import (
 	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/services/alarm"
 	"github.com/ringcore/ringcore/internal/services/contain"
+	"github.com/ringcore/ringcore/internal/services/permits"
 	"github.com/ringcore/ringcore/internal/services/tally"
 	"github.com/ringcore/ringcore/internal/services/tries"
 	"github.com/ringcore/ringcore/metadata"
@@ -75,6 +76,7 @@ type Cluster struct {
 	Clocks   *dataplane.Clocks
 	Handlers *contain.Pool
 	Tries    *tries.Table
+	Permits  *permits.Broker
 	Alarms   alarm.Set
 	Tally    *tally.Board
 	Log      *slog.Logger

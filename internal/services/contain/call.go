@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"hash/fnv"
 	"strings"
+	"time"
 	"unicode"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -49,7 +50,8 @@ type Call struct {
 	Key, Body []byte
 	ID, Due   uint64 // of a deferred call: they tell it from an equal one, and change when it is retried
 
-	OwnPlace bool // a task that is not among the TasksAtOnce of its partition
+	OwnPlace bool          // a task that is not among the TasksAtOnce of its partition
+	Limit    time.Duration // replaces Config.TaskLimit, unless it is zero
 
 	Observer Observer // may be nil
 }

@@ -57,8 +57,14 @@ func New(cfg Config) *Pool {
 // HandlerLimit is that of the Config, or its default.
 func (p *Pool) HandlerLimit() time.Duration { return p.cfg.HandlerLimit }
 
-// TaskLimit is that of the Config, or its default.
-func (p *Pool) TaskLimit() time.Duration { return p.cfg.TaskLimit }
+// TaskLimit returns when a try with that timeout is abandoned; negative for never. The default yields to a longer timeout,
+// and leaves the try time to return after that.
+func (p *Pool) TaskLimit(timeout time.Duration) time.Duration {
+	if p.cfg.TaskLimit != DefaultTaskLimit {
+		return p.cfg.TaskLimit
+	}
+	return max(DefaultTaskLimit, timeout, timeout+2*graceTime) // the sum may overflow
+}
 
 // Handler is what a Pool runs. It recovers from its own panics.
 type Handler interface {

@@ -23,7 +23,7 @@ const (
 	refusalTime = 10 * time.Minute // for which a call is refused while an abandoned run of it goes on
 )
 
-// TasksAtOnce is how many tasks of a partition run at a time.
+// TasksAtOnce is how many tasks of one name run in a partition at a time, by default.
 const TasksAtOnce = 16
 
 // So many calls that hang have further ones refused, which bounds the goroutines that one mistake can leave behind.
@@ -204,10 +204,13 @@ func (r *Runner) overrun() *Failure {
 	reached := func(t, limit time.Duration) bool { return limit > 0 && t >= limit }
 	cfg := &r.pool.cfg
 	kind := r.call.Kind
+	taskLimit := cmp.Or(r.call.Limit, cfg.TaskLimit)
 	switch {
 	case kind != Task && reached(r.ticks.still, cfg.HandlerLimit):
 		return fail(Abandoned, "%s has not returned in %s (--handler-limit), and was abandoned: nothing was written", r.call.Name(), cfg.HandlerLimit)
-	case (kind == Task || kind == Hook) && reached(r.ticks.age, cfg.TaskLimit):
+	case taskLimit != cfg.TaskLimit && reached(r.ticks.age, taskLimit):
+		return fail(Abandoned, "%s has not returned in %s, and was abandoned: it may still be running", r.call.Name(), taskLimit)
+	case (kind == Task || kind == Hook) && reached(r.ticks.age, taskLimit):
 		return fail(Abandoned, "%s has not returned in %s (--task-limit), and was abandoned: it may still be running", r.call.Name(), cfg.TaskLimit)
 	case r.ticks.overdue >= r.pool.grace():
 		return fail(Interrupted, "%s has not returned %s after it was to stop, and was abandoned: nothing was written", r.call.Name(), r.pool.grace())
@@ -306,20 +309,20 @@ func (p *Pool) publish(seen []sighting, closed bool) bool {
 	return false
 }
 
-// pressing returns the sightings to report. A task is one if it runs for long, or its partition has no room for others.
+// pressing returns the sightings to report. A task is one if it runs for long, or its partition has no room for its name.
 func pressing(seen []sighting) []sighting {
-	type partition struct {
-		service string
-		number  int
+	type class struct {
+		method    uint64
+		partition int
 	}
-	tasks := make(map[partition]int)
+	tasks := make(map[class]int)
 	for i := range seen {
 		if s := &seen[i]; s.State == LongRunning && !s.ownPlace {
-			tasks[partition{s.Service, s.Partition}]++
+			tasks[class{s.method, s.Partition}]++
 		}
 	}
 	seen = slices.DeleteFunc(seen, func(s sighting) bool {
-		return s.State == LongRunning && s.Age < longTask && (s.ownPlace || tasks[partition{s.Service, s.Partition}] < TasksAtOnce)
+		return s.State == LongRunning && s.Age < longTask && (s.ownPlace || tasks[class{s.method, s.Partition}] < TasksAtOnce)
 	})
 	rank := func(s sighting) int { return slices.Index([]string{Hanging, StillRuns, LongRunning}, s.State) }
 	slices.SortFunc(seen, func(a, b sighting) int {

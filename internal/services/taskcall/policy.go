@@ -36,6 +36,8 @@ type Policy struct {
 	Timeout time.Duration
 	Retry   Retry
 	AtOnce  int
+	Limit   Limit
+	Grouped bool // the task has a LimitPer
 	// RetriesAtLimit says that the node's task limit costs one try. Otherwise it ends the task.
 	RetriesAtLimit bool
 }
@@ -44,6 +46,9 @@ type Policy struct {
 type Declarer interface {
 	// TaskPolicy fails if the vnode lacks the task. It runs none of an author's code.
 	TaskPolicy(task []byte) (Policy, error)
+	TaskPolicies() []Policy
+	// TaskGroup runs the function of the task's LimitPer, which is an author's code.
+	TaskGroup(key string, task []byte) (string, error)
 }
 
 // Check fails if a field is out of range.
@@ -58,7 +63,7 @@ func (p *Policy) Check() error {
 	case p.AtOnce < 0 || p.AtOnce > maxAtOnce:
 		return fmt.Errorf("the task %q has AtOnce %d: choose 1 to %d", p.Name, p.AtOnce, maxAtOnce)
 	}
-	return nil
+	return p.checkLimit()
 }
 
 // Retry is typed.Retry.

@@ -29,6 +29,11 @@ type Tasks interface {
 	// WakeTask makes the task of that name due, if it waits for its next try. It returns about how many bytes that has
 	// written; 0 if the task was not waiting.
 	WakeTask(name string) (written int, err error)
+	// LiftPause ends the pause of that task's group under a Limit, and reports whether there was one. Pauses are not
+	// stored, so this takes effect even if the command fails.
+	LiftPause(name string) (lifted bool, err error)
+	// LiftPauses is LiftPause for all groups of the task that is declared under a name. It counts the pauses.
+	LiftPauses(task string) int
 	// FailedTries returns the earlier tries of the task whose outcome the command takes. They are zero if that outcome
 	// had to be stored first, as during a pause or a change of leader.
 	FailedTries() FailedTries

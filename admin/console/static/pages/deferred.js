@@ -19,7 +19,8 @@ export function callTable(label, service, view, { short, actions } = {}) {
   const row = (c) => ({ key: c.id, cells: [
     h("span", { class: "call", title: c.id }, h("code", null, c.service !== service && c.service + ".", c.method, c.args !== undefined && " " + JSON.stringify(c.args).slice(0, 80)),
       h("small", { class: "muted" }, c.kind, c.name && " " + c.name)),
-    !short && key(c), dueTime(c.time),
+    !short && key(c),
+    c.waits_for ? h("span", { class: "call" }, dueTime(c.time), h("small", { class: "muted" }, "waits for " + c.waits_for)) : dueTime(c.time),
     c.error ? h("span", { class: "call" }, c.error, h("small", { class: "muted" }, "after " + plural(c.tries, "try", "tries"))) : "–", actions?.(c),
   ].filter(Boolean) });
   return [
@@ -69,6 +70,13 @@ export function paused(pause) {
   return notice("warn", `Timers, tasks and incoming messages are paused ${where}.${old}`);
 }
 
+/** waitingGroups shows the groups of a listing that wait most for a limit. */
+function waitingGroups({ groups }) {
+  const columns = [{ title: "Task" }, { title: "Group" }, { title: "Limit" }, { title: "Waiting", num: true }, { title: "Running", num: true }, { title: "Paused until" }];
+  const row = (g) => ({ cells: [h("code", null, g.task), g.group || "–", g.limit, count(g.waiting), count(g.running), g.paused_until ? dateTime(g.paused_until) : "–"] });
+  return groups && table("Groups that wait most", columns, groups.map(row), { cards: true });
+}
+
 /** pending lists only on request, since that reads them all. */
 export function pending(app, service) {
   const shown = app.params.has("pending");
@@ -89,5 +97,5 @@ export function pending(app, service) {
     h("span", { class: "toolbar" },
       button(shown ? "Reload" : "List them", () => (shown ? app.source.refresh("pending") : app.go({ pending: 1 })), "small"),
       admin && (isPaused ? button("Resume", resume, "small") : button("Pause…", pause, "small danger"))),
-    shown && loaded(app, "pending", "The pending calls", (view) => callTable("Pending calls", service, view, { actions: admin ? withdraw : undefined })));
+    shown && loaded(app, "pending", "The pending calls", (view) => [waitingGroups(view), ...callTable("Pending calls", service, view, { actions: admin ? withdraw : undefined })]));
 }

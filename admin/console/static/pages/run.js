@@ -19,18 +19,24 @@ const inUndo = (run) => !run.ended && (run.steps?.at(-1)?.undoes || run.reason?.
 const methodPath = (app, verb) => pathOf(serviceOf(app), "workflow." + verb, keyOf(app));
 const isRetrying = (s) => !s.ended && (s.next_try || s.batch?.retrying > 0 || s.batch?.paused_until);
 
-/** triesSource is the document of the key's pending calls, while the run has an open task. */
+/** triesSource is the document of the key's pending calls, while the run has an open task or batch. */
 function triesSource(app) {
   const run = app.source.data("run");
-  if (run?.ended || !run?.steps?.some((s) => s.kind === "task" && !s.ended)) return null;
+  if (run?.ended || !run?.steps?.some((s) => (s.kind === "task" || s.batch) && !s.ended)) return null;
   return { ...callsSource("pending", encodeURIComponent(serviceOf(app)), keyOf(app), 1000), name: "tries", every: 2000, scans: true };
 }
 
-/** stepsOf adds the tries of open tasks to the steps. The lower 32 bits of the number in a task's name are its step's index. */
+/** stepIndex is the lower 32 bits of the number in a task's name. */
+const stepIndex = (call) => Number(BigInt.asUintN(32, BigInt(call.name.split(".").at(-1))));
+
+/** stepsOf adds the tries of open tasks to the steps, and the limits that they or the items of a batch wait for. */
 function stepsOf(app, run) {
   const calls = (triesSource(app) && app.source.data("tries")?.calls) ?? [];
-  const tasks = new Map(calls.filter(isOfStep).map((c) => [Number(BigInt.asUintN(32, BigInt(c.name.split(".").at(-1)))), c]));
-  return (run.steps ?? []).map((s, i) => {
+  const tasks = new Map(calls.filter(isOfStep).map((c) => [stepIndex(c), c]));
+  const waiting = calls.filter((c) => c.waits_for).map((c) => ({ ...c, name: c.name?.replace(/\/\d+$/, "") }));
+  const limits = new Map(waiting.filter(isOfStep).map((c) => [stepIndex(c), c.waits_for]));
+  return (run.steps ?? []).map((step, i) => {
+    const s = { ...step, waits_for: !step.ended && limits.get(i) };
     const task = tasks.get(i);
     return !s.ended && task?.error && task.method === s.name ? { ...s, tries: task.tries, last_error: task.error, next_try: task.time } : s;
   });
@@ -45,7 +51,7 @@ export default {
   tools(app) {
     const run = app.source.data("run");
     return run && mayUse(app, "write", serviceOf(app)) && [
-      !run.ended && stepsOf(app, run).some(isRetrying) && steerOne(app, serviceOf(app), "wake", keyOf(app)),
+      !run.ended && stepsOf(app, run).some((s) => isRetrying(s) || s.waits_for) && steerOne(app, serviceOf(app), "wake", keyOf(app)),
       verbs.retry.fits(run) && steerOne(app, serviceOf(app), "retry", keyOf(app)),
       inUndo(run) && steer(app, "Skip an Undo", "It gives up the Undo function that it is in, and runs the others. That compensation is left to you.", "skip-undo", "Skip an Undo of"),
       verbs.cancel.fits(run) && steerOne(app, serviceOf(app), "cancel", keyOf(app)),
@@ -154,7 +160,7 @@ function progress(run, s) {
 function batchDetail({ batch: b, ...s }) {
   const outcomes = `${b.succeeded} of ${plural(b.items, "item")} succeeded, ${b.failed} failed`;
   const parts = s.ended ? [outcomes, !s.canceled && s.error] : [
-    `${outcomes}, ${b.running} running, ${b.retrying} retrying`,
+    `${outcomes}, ${b.running} running, ${b.retrying} retrying`, s.waits_for && "items wait for " + s.waits_for,
     b.paused_until && "paused until " + dueTime(b.paused_until), b.last_error && "last error: " + b.last_error,
   ];
   return parts.filter(Boolean).join("; ");
@@ -164,6 +170,7 @@ function detail(s, result) {
   if (s.batch) return batchDetail(s);
   if (s.error) return !s.canceled && s.error;
   if (s.ended) return result !== "null" && result !== "{}" && result;
+  if (s.waits_for) return "waits for " + s.waits_for;
   if (s.next_try) return "next try " + dueTime(s.next_try);
   return s.due && "due " + dueTime(s.due);
 }

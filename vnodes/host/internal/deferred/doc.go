@@ -8,7 +8,8 @@
 //	places     how many tasks with AtOnce run on the node
 //	operator   parking, retrying or dropping a call by hand
 //
-// This package decides when those commands run, sends the batches of messages, and runs the tasks.
+// This package decides when those commands run, sends the batches of messages, and runs the tasks. Those with a Limit
+// first wait for a permit: see limits.go.
 //
 // Every replica knows when its partition's next call is due, from the writes that pass its vnode. At that time it
 // asks its vnode for a step, which only a leader runs. So a follower does nothing, unless there is no leader: then

@@ -16,6 +16,7 @@ type news struct {
 	recount  bool // see runner.needsRecount
 	leads    bool // a command has written a call here
 	outcomes []outcome
+	sorted   []*sorting
 	survey   *survey
 
 	// The times of the first calls that were written; 0 if none was.
@@ -108,10 +109,13 @@ func (r *runner) learn(n *news) {
 		r.standing = r.standing.afterCommand()
 		r.notBefore = time.Time{}
 	}
+	for _, s := range n.sorted {
+		s.end()
+	}
 	for _, o := range n.outcomes {
 		if o.of == r.tasks {
 			r.tasks.outcomes = append(r.tasks.outcomes, o.Outcome)
-			delete(r.tasks.shared, o.Task.Identity())
+			r.tasks.tries[o.Task.Identity()].returned = true
 		}
 	}
 }

@@ -95,6 +95,9 @@ func (r *runner) run() {
 		}
 		holdEnds := r.part.slots.HoldEnds()
 		r.paused = r.v.Paused()
+		if r.tasks != nil && !r.mayStartTasks() {
+			r.tasks.askForPermits(false)
+		}
 		r.publishDue()
 		r.survey()
 		r.countIfDue()

@@ -5,6 +5,7 @@ import (
 
 	"github.com/ringcore/ringcore/internal/platform/clustertime"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
+	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/tasks"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 )
 
@@ -50,10 +51,24 @@ func (r *runner) publishDue() {
 		r.due = append(r.due, r.dueAt("", 0))
 	}
 	for l, first := range r.lanes {
-		if !r.paused {
+		if l == hidden.Tasks && r.tasks != nil && len(r.tasks.limited) > 0 {
+			first = r.tasks.firstWithoutPermits()
+		}
+		if !r.paused && first != tasks.End.Time {
 			r.due = append(r.due, r.dueAt(l, first))
 		}
 	}
+}
+
+// firstWithoutPermits leaves out the tasks that wait for a permit: the node's broker knows when that is due.
+func (ts *startedTasks) firstWithoutPermits() uint64 {
+	first := ts.firstUnqueued()
+	for _, l := range ts.limited {
+		if l.sort != nil || !l.asking {
+			first = min(first, l.first())
+		}
+	}
+	return first
 }
 
 func (r *runner) dueAt(l hidden.Lane, t uint64) clustertime.Due {

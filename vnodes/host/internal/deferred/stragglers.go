@@ -70,7 +70,7 @@ func (t *taskTry) stragglerQuestion() tries.Question {
 // before awaitStragglers asks for it.
 func (t *taskTry) relayLateSuccess() {
 	patience := stragglerPatience
-	if limit := t.r.Handlers.TaskLimit(); limit > 0 { // a leave waits no longer than for any other try
+	if limit := t.timeLimit(); limit > 0 { // a leave waits no longer than for any other try
 		patience = min(patience, limit-time.Since(t.began))
 	}
 	waiting, release := context.WithTimeout(t.r.Tries.Ctx, patience)

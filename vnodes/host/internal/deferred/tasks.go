@@ -5,25 +5,16 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ringcore/ringcore/internal/services/contain"
-	"github.com/ringcore/ringcore/internal/services/taskcall"
 	"github.com/ringcore/ringcore/internal/services/tries"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/tasks"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 )
 
-// tasksAtOnce is how many tasks without AtOnce run in a partition at a time.
-const tasksAtOnce = contain.TasksAtOnce
-
-// One that has run for as long as a command may gives up its place, so that tasks that hang do not keep others from
-// running. mostTasks bounds all of them.
-const mostTasks = 16 * tasksAtOnce
-
 // startedTasks is what a runner knows of its tasks since its replica last began to lead.
 type startedTasks struct {
-	tries    map[uint64]*taskTry  // by Identity, until a step has taken the outcome
-	shared   map[uint64]time.Time // when those of class tasks.Shared began, until they return
+	tries    map[uint64]*taskTry // by Identity, until a step has taken the outcome
+	limited  map[tasks.Class]*limitedClass
 	outcomes []tasks.Outcome
 	backlog  tasks.Backlog
 	checked  time.Time     // when a step has last shown that this replica leads, and which tries still count
@@ -37,42 +28,41 @@ type outcome struct {
 	of *startedTasks
 }
 
-// policyOf returns the policy of a task. It fails if this release is known to lack the task.
-func (r *runner) policyOf(c *calls.Call) (taskcall.Policy, error) {
-	if declarer, ok := r.v.Service.Proto.(taskcall.Declarer); ok {
-		return declarer.TaskPolicy(c.Body)
-	}
-	return taskcall.Policy{}, nil
-}
-
 func (r *runner) classOf(c *calls.Call) tasks.Class {
-	if c.Envelope().Canceled {
-		return tasks.Canceled
-	}
-	if policy, _ := r.policyOf(c); policy.AtOnce > 0 {
-		return tasks.Class{Name: policy.Name, AtOnce: policy.AtOnce}
-	}
-	return tasks.Shared
+	policy, _ := r.v.Service.TaskPolicy(c.Body) // the try reports a task that is lacking
+	return tasks.ClassOf(c, &policy)
 }
 
-// taskRoom is how many more tasks of class tasks.Shared may be started.
-func (r *runner) taskRoom() int {
-	room := tasksAtOnce
+// loads counts the running tries. One that has run for as long as a command may gives up its place, so that tasks that
+// hang do not keep others of their name from running.
+func (r *runner) loads() (all tasks.Loads) {
 	limit := r.Handlers.HandlerLimit()
-	for _, began := range r.tasks.shared {
-		if limit < 0 || time.Since(began) < limit {
-			room--
+	now := time.Now()
+	for _, t := range r.tasks.tries {
+		if t.returned {
+			continue
+		}
+		load := all.Of(t.class)
+		load.Add(&t.call)
+		if limit >= 0 && now.Sub(t.began) >= limit {
+			load.Long++
 		}
 	}
-	return min(room, mostTasks-len(r.tasks.shared))
+	return all
 }
 
 // mayHavePlace reports whether it is worth a step to ask for a place for a class.
 func (r *runner) mayHavePlace(class tasks.Class) bool {
-	if class == tasks.Shared {
-		return r.taskRoom() > 0
+	switch class.Scope {
+	case tasks.Partition:
+		loads := r.loads()
+		return loads.Of(class).Room() > 0
+	case tasks.Cluster:
+		l := r.tasks.limited[class]
+		return l == nil || l.sort == nil
+	default:
+		return !r.places.InLine(r.woken, class)
 	}
-	return !r.places.InLine(r.woken, class)
 }
 
 // mayStartTasks reports whether it is worth a step to pick tasks.
@@ -90,13 +80,18 @@ func (r *runner) untilTasks(now time.Time) time.Duration {
 	wait := longestSleep
 	mayStart := r.mayStartTasks()
 	if ts := r.tasks; ts != nil {
-		waiting := len(ts.backlog.Waiting) > 0 && !r.paused
+		waiting := len(ts.backlog.Waiting)+len(ts.limited) > 0 && !r.paused
 		if len(ts.tries) > 0 || waiting || ts.passed != tasks.End.Time {
 			wait = time.Until(ts.checked.Add(recheck))
 		}
 		next = ts.backlog.Unseen.Time
 		for class := range ts.backlog.Waiting {
 			if r.mayHavePlace(class) {
+				next = 0
+			}
+		}
+		for _, l := range ts.limited {
+			if l.needsStep() {
 				next = 0
 			}
 		}
@@ -120,7 +115,6 @@ func (r *runner) planTasks() taskStep {
 	if first, listed := r.lanes[hidden.Tasks]; listed && r.tasks == nil {
 		r.tasks = &startedTasks{
 			tries:    make(map[uint64]*taskTry),
-			shared:   make(map[uint64]time.Time),
 			backlog:  tasks.Backlog{Unseen: tasks.Position{Time: first}},
 			passed:   tasks.End.Time,
 			detached: make(chan struct{}),
@@ -133,7 +127,7 @@ func (r *runner) planTasks() taskStep {
 	s := taskStep{r: r, places: r.places.Claim(r.woken), batch: tries.Batch{Table: r.Tries}}
 	s.Step = tasks.Step{
 		Outcomes: ts.outcomes, Running: make(map[uint64]uint64, len(ts.tries)), Backlog: ts.backlog.Clone(),
-		ClassOf: r.classOf, Room: r.taskRoom(), Claim: s.places.Take, Passed: ts.passed,
+		ClassOf: r.classOf, Loads: r.loads(), Claim: s.places.Take, Passed: ts.passed,
 	}
 	if l := r.lead; l != nil && l.surveyed {
 		s.surveyed = &l.tenure
@@ -143,7 +137,9 @@ func (r *runner) planTasks() taskStep {
 	for id, t := range ts.tries {
 		s.Running[id] = t.call.Time
 	}
-	if time.Since(ts.checked) >= recheck {
+	rechecks := time.Since(ts.checked) >= recheck
+	ts.planLimited(&s, rechecks)
+	if rechecks {
 		s.check = slices.Collect(maps.Values(ts.tries))
 		ts.checked = time.Now()
 	}
@@ -166,15 +162,22 @@ func (r *runner) startTasks(s *taskStep) {
 		if !slices.ContainsFunc(ts.outcomes, storesTaskAgain) { // the step takes such a task for one that still runs
 			r.pickedAt = s.event
 		}
+		used := ts.settleTickets(s)
 		for i := range s.Start {
-			r.startTry(&s.Start[i], s.batch.Tries[i], s.tenure)
+			t := newTry(r, &s.Start[i], s.batch.Tries[i], s.tenure)
+			if i < len(used) {
+				t.permit = used[i]
+			}
+			r.startTry(t)
 		}
+		r.queueFound(s.Found)
 		ts.noteMoves(s.Moved)
 		r.places.Leave(r.woken, ts.backlog.Waiting)
 	} else {
 		s.revoke()
 	}
 	if r.lead == nil || r.lead.tenure != s.tenure {
+		ts.dropQueues()
 		r.beginLead(s.tenure, s.lastID)
 	}
 	ts.forgetTaken(s.Outcomes)
@@ -210,6 +213,15 @@ func (ts *startedTasks) forgetTaken(left []tasks.Outcome) {
 
 // first is a time that no task is before; tasks.End.Time if there is none.
 func (ts *startedTasks) first() uint64 {
+	first := ts.firstUnqueued()
+	for _, l := range ts.limited {
+		first = min(first, l.first())
+	}
+	return first
+}
+
+// firstUnqueued is first without the tasks of ts.limited.
+func (ts *startedTasks) firstUnqueued() uint64 {
 	first := min(ts.backlog.First(), ts.passed)
 	for _, t := range ts.tries {
 		first = min(first, t.call.Time, t.movedTo)
@@ -217,21 +229,16 @@ func (ts *startedTasks) first() uint64 {
 	return first
 }
 
-// startTry starts a try of c, which has its place.
-func (r *runner) startTry(c *calls.Call, entry *tries.Try, in tenure) {
+// startTry starts a try that has its place or its permit.
+func (r *runner) startTry(t *taskTry) {
 	ts := r.tasks
-	t := newTry(r, c, entry, in)
-	ts.tries[c.Identity()] = t
-	class := r.classOf(c)
-	if class == tasks.Shared {
-		ts.shared[c.Identity()] = t.began
-	}
+	ts.tries[t.call.Identity()] = t
 	started := r.Tries.Go(func() {
-		defer r.Tries.End(entry)
+		defer r.Tries.End(t.entry)
 		o := t.run()
-		o.Token = entry.Token
-		if class.AtOnce > 0 { // only now, even if the lead was lost long ago
-			r.places.Release(class)
+		o.Token = t.entry.Token
+		if t.class.Scope == tasks.Node { // only now, even if the lead was lost long ago
+			r.places.Release(t.class)
 		}
 		r.post(func(n *news) { n.outcomes = append(n.outcomes, outcome{o, ts}) })
 		t.awaitStored(&o)
@@ -240,7 +247,8 @@ func (r *runner) startTry(c *calls.Call, entry *tries.Try, in tenure) {
 		}
 	})
 	if !started {
-		r.Tries.End(entry)
+		t.releasePermit(nil)
+		r.Tries.End(t.entry)
 	}
 }
 
@@ -252,6 +260,7 @@ func (r *runner) detachTasks() {
 		return
 	}
 	close(ts.detached)
+	ts.dropQueues()
 	if len(ts.tries) > 0 {
 		r.Tries.Go(func() { r.keepClaims(slices.Collect(maps.Values(ts.tries))) })
 	}

@@ -21,6 +21,7 @@ type taskStep struct {
 	r        *runner // the step reads only its constant fields
 	places   *places.Claim
 	batch    tries.Batch // an entry for each of Start
+	tickets  []ticket    // one for each of Queued
 	check    []*taskTry  // the step leaves those that no longer count
 	surveyed *tenure     // for which Elsewhere and Doubted hold; nil if there is none
 
@@ -104,5 +105,6 @@ func (s *taskStep) revoke() {
 	if s.r != nil {
 		s.places.Revoke()
 		s.batch.Revoke()
+		s.r.tasks.returnTickets(s)
 	}
 }

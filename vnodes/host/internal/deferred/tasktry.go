@@ -10,7 +10,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/internal/services/contain"
-	"github.com/ringcore/ringcore/internal/services/header"
+	"github.com/ringcore/ringcore/internal/services/permits"
 	"github.com/ringcore/ringcore/internal/services/question"
 	"github.com/ringcore/ringcore/internal/services/taskcall"
 	"github.com/ringcore/ringcore/internal/services/tries"
@@ -18,6 +18,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/tasks"
+	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 	"github.com/ringcore/ringcore/vnodes/internal/bridge"
@@ -36,6 +37,8 @@ type taskTry struct {
 	hosts   []ring.NodeID // see lead
 	policy  taskcall.Policy
 	lacking error // why the task has no policy
+	class   tasks.Class
+	permit  *permits.Permit // nil unless the task has a Limit
 
 	abandoned bool        // run has stopped waiting for the task's function
 	retried   atomic.Bool // another try follows, because this one has failed or was taken for lost
@@ -49,6 +52,7 @@ type taskTry struct {
 	numbering chan struct{} // semaphore of one, held while a numbered command is under way
 	numbered  uint64        // how many there have been
 
+	returned  bool          // the runner has its outcome; the runner's
 	movedTo   uint64        // the earliest tasks.Move of it; the runner's
 	confirmed time.Time     // when a leader last said that the detached try counts; keepClaims owns it
 	patience  time.Duration // how long it may go on after that; likewise
@@ -59,7 +63,8 @@ func newTry(r *runner, c *calls.Call, entry *tries.Try, in tenure) *taskTry {
 		r: r, call: *c, entry: entry, user: r.v.User(), key: c.RecordKey(), began: time.Now(), tenure: in, hosts: r.lead.hosts,
 		numbering: make(chan struct{}, 1), taken: make(chan struct{}), detached: r.tasks.detached, movedTo: tasks.End.Time,
 	}
-	t.policy, t.lacking = r.policyOf(c)
+	t.policy, t.lacking = r.v.Service.TaskPolicy(c.Body)
+	t.class = tasks.ClassOf(c, &t.policy)
 	t.ctx, t.cancel = context.WithCancelCause(r.Tries.Ctx)
 	return t
 }
@@ -80,6 +85,7 @@ func (t *taskTry) run() tasks.Outcome {
 		t.r.Tries.CountInterrupted(t.r.v.Service.Name)
 	}
 	result := t.contain(t.ctx, t.execute)
+	t.releasePermit(result.Err)
 	t.abandoned = result.Failure != nil && result.Failure.MayRun()
 	if t.r.Handlers.Witnessed() {
 		result = t.tellWitness(result)
@@ -100,6 +106,14 @@ func (t *taskTry) run() tasks.Outcome {
 	t.LogFailure(result.Err)
 	return t.failed(result.Err)
 }
+
+func (t *taskTry) releasePermit(failure error) {
+	if t.permit != nil {
+		t.permit.Release(t.describe().ID, taskcall.GroupPause(failure))
+	}
+}
+
+func (t *taskTry) timeLimit() time.Duration { return t.r.Handlers.TaskLimit(t.policy.Timeout) }
 
 // interrupted is the outcome of a try that the node has ended. After a cancel it finds no record, and is ignored.
 func (t *taskTry) interrupted() tasks.Outcome {
@@ -124,7 +138,7 @@ func (t *taskTry) hung(why error) tasks.Outcome {
 		}
 		o = tasks.Outcome{Task: t.call, Then: cmd}
 	}
-	if late := t.awaitStragglers(min(t.r.Handlers.TaskLimit(), stragglerPatience)); late != nil {
+	if late := t.awaitStragglers(min(t.timeLimit(), stragglerPatience)); late != nil {
 		return *late
 	}
 	if o.Again != nil {
@@ -231,16 +245,14 @@ func (t *taskTry) otherwise(why error) ([]byte, error) {
 // contain runs code of the service, which may panic, hang, or have ended processes.
 func (t *taskTry) contain(ctx context.Context, fn func(vnodes.Tasker) ([]byte, error)) contain.Result {
 	r := t.r
-	c := &t.call
-	_, task := header.Parse(c.Body, header.Task)
-	call := contain.Call{
-		Ctx: ctx, Kind: contain.Task, Service: r.v.Service.Name, Partition: uint16(r.v.ID.Partition),
-		Bucket: c.Bucket, Key: c.Key, Body: task, ID: c.ID, Due: c.Time, OwnPlace: t.policy.AtOnce > 0,
-	}
+	call := env.TaskCall(ctx, r.v.Service, r.v.ID.Partition, &t.call)
+	call.OwnPlace = t.class.Scope != tasks.Partition
+	call.Limit = t.timeLimit()
+	key, task := call.Key, call.Body
 	run := contain.HandlerFunc(func(*contain.Runner) (reply []byte, err error) {
 		defer func() {
 			if why := recover(); why != nil {
-				err = r.Panicked(r.v.Service, r.v.ID.Partition, why, contain.LogAttrs(c.Key, task)...)
+				err = r.Panicked(r.v.Service, r.v.ID.Partition, why, contain.LogAttrs(key, task)...)
 			}
 		}()
 		user, ok := t.user.(vnodes.Tasker)

@@ -17,6 +17,7 @@ import (
 	"github.com/ringcore/ringcore/internal/pressure"
 	"github.com/ringcore/ringcore/internal/services/contain"
 	"github.com/ringcore/ringcore/internal/services/optional"
+	"github.com/ringcore/ringcore/internal/services/permits"
 	"github.com/ringcore/ringcore/internal/services/tally"
 	"github.com/ringcore/ringcore/internal/services/tries"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -56,9 +57,10 @@ type Env struct {
 
 	Warnings    *Warnings
 	Handlers    *contain.Pool
-	Tries       *tries.Table // the node's, which outlasts a resize; a host without a node has its own
-	Tally       *tally.Board // likewise
-	FailedTries LogLimit     // of deferred calls
+	Tries       *tries.Table    // the node's, which outlasts a resize; a host without a node has its own
+	Permits     *permits.Broker // likewise
+	Tally       *tally.Board    // likewise
+	FailedTries LogLimit        // of deferred calls
 
 	Ctx    context.Context // ends at Stop
 	cancel context.CancelFunc
@@ -101,6 +103,11 @@ func open(cfg Config, r *ring.Ring) (*Env, error) {
 		unreachable := func(ring.NodeID) bool { return false }
 		e.Tries = tries.New(tries.Config{Self: e.Node, Logger: e.Log, Ring: cfg.Rings.Ring, Up: unreachable, Seen: unreachable})
 	}
+	e.Permits = cfg.Permits
+	if e.Permits == nil {
+		e.Permits = permits.New(permits.Config{Self: e.Node, Logger: e.Log})
+	}
+	e.warnOfLongTimeouts()
 	e.Tally = cmp.Or(cfg.Tally, new(tally.Board))
 	e.Ctx, e.cancel = context.WithCancel(context.Background())
 	return e, nil
@@ -113,6 +120,9 @@ func (e *Env) Stop() {
 	e.Tasks.Close()
 	if e.Config.Tries == nil {
 		e.Tries.Close()
+	}
+	if e.Config.Permits == nil {
+		e.Permits.Close()
 	}
 }
 

@@ -1,6 +1,7 @@
 package slot
 
 import (
+	"github.com/ringcore/ringcore/internal/services/permits"
 	"github.com/ringcore/ringcore/internal/services/txstate"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/tasks"
@@ -14,6 +15,38 @@ func (t *txn) WakeTask(name string) (written int, err error) {
 		return err
 	})
 	return written, err
+}
+
+func (t *txn) LiftPause(name string) (lifted bool, err error) {
+	err = t.withCalls(func(store calls.Store) error {
+		key := store.NamedTaskKey(t.owner(), name)
+		if key == nil {
+			return store.Tx.Err()
+		}
+		value, there := store.Tx.Get(key)
+		if !there {
+			return store.Tx.Err()
+		}
+		c, err := calls.Parse(key, value)
+		if err == nil {
+			lifted = t.v.liftPause(&c)
+		}
+		return err
+	})
+	return lifted, err
+}
+
+func (v *Vnode) liftPause(task *calls.Call) bool {
+	policy, _ := v.Service.TaskPolicy(task.Body) // a task that this release lacks has no Limit
+	if !policy.Limit.Set() {
+		return false
+	}
+	group, known := v.env.GroupOf(v.Service, v.ID.Partition, *task)
+	return known && v.env.Permits.Lift(permits.Name{Service: v.Service.Name, Task: policy.Name}, group)
+}
+
+func (t *txn) LiftPauses(task string) int {
+	return t.v.env.Permits.LiftAll(permits.Name{Service: t.v.Service.Name, Task: task})
 }
 
 func (t *txn) FailedTries() txstate.FailedTries {
@@ -30,6 +63,16 @@ func (t *txn) NoteFailing(f *txstate.Failing) error {
 func (w *watchedHost) WakeTask(name string) (written int, err error) {
 	defer w.runner.Leave(w.runner.Enter())
 	return w.host.WakeTask(name)
+}
+
+func (w *watchedHost) LiftPause(name string) (lifted bool, err error) {
+	defer w.runner.Leave(w.runner.Enter())
+	return w.host.LiftPause(name)
+}
+
+func (w *watchedHost) LiftPauses(task string) int {
+	defer w.runner.Leave(w.runner.Enter())
+	return w.host.LiftPauses(task)
 }
 
 func (w *watchedHost) FailedTries() txstate.FailedTries {

@@ -13,21 +13,8 @@ import (
 const (
 	// maxRead is how many records one scan of a step reads.
 	maxRead = 4096
-	// maxStarts is how many tasks of a class one step starts.
-	maxStarts = 2 * calls.PerStep
-)
-
-// Class is the tasks that wait for the same places: those of one declaration with AtOnce, or one of the two below.
-type Class struct {
-	Name   string
-	AtOnce int
-}
-
-var (
-	// Shared is the tasks without AtOnce, which share the places of their partition.
-	Shared = Class{}
-	// Canceled tasks need no place.
-	Canceled = Class{Name: "canceled"}
+	// MaxStarts is how many tasks of a class one step starts.
+	MaxStarts = 2 * calls.PerStep
 )
 
 // Position is a place in hidden.Tasks.
@@ -39,7 +26,7 @@ var End = Position{Time: math.MaxUint64}
 func (p Position) before(q Position) bool { return p.Time < q.Time || p.Time == q.Time && p.ID < q.ID }
 
 // Backlog says where the tasks are that a leader has yet to start. Each lies at or after Unseen, or is in the
-// Line of its class. So all classes share one stored lane, and none waits for another.
+// Line or the Queue of its class. So all classes share one stored lane, and none waits for another.
 type Backlog struct {
 	Unseen  Position
 	Waiting map[Class]*Line // the classes that have lacked a place
@@ -56,8 +43,7 @@ func (b *Backlog) Notice(t uint64) {
 func (b *Backlog) First() uint64 {
 	first := b.Unseen.Time
 	for _, line := range b.Waiting {
-		_, p := line.oldest()
-		first = min(first, p.Time)
+		first = min(first, line.first())
 	}
 	return first
 }
@@ -80,22 +66,27 @@ func (b *Backlog) setLine(class Class, line *Line) {
 
 func (b *Backlog) wait(class Class, c *calls.Call) {
 	if b.Waiting[class] == nil {
-		b.setLine(class, &Line{heads: make(map[uint8]Position)})
+		b.setLine(class, new(Line))
 	}
-	b.Waiting[class].add(c.Chain.Rank, Position{c.Time, c.ID})
+	b.Waiting[class].parts[attemptOf(c)].add(c.Chain.Rank, Position{c.Time, c.ID})
 }
 
 // picker is the state of one Pick.
 type picker struct {
 	*Step
-	store   calls.Store
-	now     uint64
-	started map[Class]int
+	store calls.Store
+	now   uint64
 }
 
 // Pick finds the tasks to start. Those not seen yet join the lines first, since they may outrank all that wait.
 func (s *Step) Pick(store calls.Store) error {
-	p := picker{Step: s, store: store, now: hidden.Time(store.Tx.Now()), started: make(map[Class]int)}
+	p := picker{Step: s, store: store, now: hidden.Time(store.Tx.Now())}
+	for i := range s.Outcomes {
+		s.Loads.Of(s.ClassOf(&s.Outcomes[i].Task)).outcomes++
+	}
+	if err := p.pickQueued(); err != nil {
+		return err
+	}
 	if err := p.pickUnseen(); err != nil {
 		return err
 	}
@@ -108,7 +99,7 @@ func (s *Step) Pick(store calls.Store) error {
 }
 
 func (p *picker) pickWaiting(class Class, line *Line) error {
-	for len(line.heads) > 0 {
+	for line.has(firstTry) || line.has(retry) {
 		goesOn, err := p.pickTurn(class, line)
 		if !goesOn || err != nil {
 			return err
@@ -120,13 +111,14 @@ func (p *picker) pickWaiting(class Class, line *Line) error {
 
 // pickTurn starts the tasks whose turn it is. It returns false if one lacks a place, or the scan has read enough.
 func (p *picker) pickTurn(class Class, line *Line) (goesOn bool, err error) {
-	t := line.next()
-	stop, err := p.scan(line.heads[t.rank], p.Backlog.Unseen, func(c *calls.Call) bool {
+	t := line.next(p.Loads.Of(class))
+	heads := line.parts[t.attempt].heads
+	stop, err := p.scan(heads[t.rank], p.Backlog.Unseen, func(c *calls.Call) bool {
 		if Due(c.Time, p.now) > p.now {
 			p.Backlog.Notice(c.Time)
 			return false
 		}
-		if c.Chain.Rank != t.rank || p.ClassOf(c) != class {
+		if c.Chain.Rank != t.rank || attemptOf(c) != t.attempt || p.ClassOf(c) != class {
 			return true
 		}
 		if t.tasks == 0 {
@@ -139,10 +131,10 @@ func (p *picker) pickTurn(class Class, line *Line) (goesOn bool, err error) {
 		return started
 	})
 	if !stop.before(p.Backlog.Unseen) {
-		delete(line.heads, t.rank)
+		delete(heads, t.rank)
 		return true, err
 	}
-	line.heads[t.rank] = stop
+	heads[t.rank] = stop
 	return t.tasks == 0, err
 }
 
@@ -164,48 +156,66 @@ func (p *picker) pickUnseen() (err error) {
 	return err
 }
 
-// start adds c to Start. It returns false if c must wait for a place.
+// start adds c to Start, or to Found if it needs a permit. It returns false if c must wait.
 func (p *picker) start(c *calls.Call, class Class) bool {
-	if p.MustClaim(c) && p.ClaimBytes >= MaxClaimBytes {
+	load := p.Loads.Of(class)
+	if class.Scope == Cluster {
+		return p.find(c, load)
+	}
+	if !p.mayClaim(c) {
 		return false
 	}
-	placed := p.takePlace(class)
-	if !placed {
-		return false
+	placed := p.takePlace(load)
+	if placed {
+		load.Add(c)
+		load.started++
+		p.begin(c)
 	}
+	return placed
+}
+
+func (p *picker) mayClaim(c *calls.Call) bool { return !p.MustClaim(c) || p.ClaimBytes < MaxClaimBytes }
+
+func (p *picker) begin(c *calls.Call) {
 	if p.MustClaim(c) {
 		p.ClaimBytes += ClaimSize(c)
 	}
-	c.Key = bytes.Clone(c.Key)
-	c.Body = bytes.Clone(c.Body)
-	p.Start = append(p.Start, *c)
+	p.Start = append(p.Start, copyOf(c))
 	p.Running[c.Identity()] = c.Time
-	p.started[class]++
-	return true
+}
+
+func copyOf(c *calls.Call) calls.Call {
+	own := *c
+	own.Key = bytes.Clone(c.Key)
+	own.Body = bytes.Clone(c.Body)
+	return own
 }
 
 // takePlace reports whether another task of a class may start. Outcomes that are left take room away, so tasks are not
 // started faster than their results are taken.
-func (p *picker) takePlace(class Class) bool {
-	used := p.started[class] + len(p.Outcomes)
+func (p *picker) takePlace(load *Load) bool {
 	switch {
-	case class == Shared:
-		return p.started[class]+p.sharedOutcomes() < p.Room
-	case used >= maxStarts:
+	case load.Class.Scope == Partition:
+		return load.Room() > load.outcomes
+	case load.started+load.outcomes >= MaxStarts:
 		return false
-	case class == Canceled:
+	case load.Class.Scope == Nowhere:
 		return true
 	}
-	return p.Claim(class)
+	return p.Claim(load.Class)
 }
 
-func (p *picker) sharedOutcomes() (n int) {
-	for i := range p.Outcomes {
-		if p.ClassOf(&p.Outcomes[i].Task) == Shared {
-			n++
-		}
+// noteRunning reports whether a try of c runs. If so, it notes where to look for the task after that try.
+func (p *picker) noteRunning(c *calls.Call) bool {
+	began, runs := p.Running[c.Identity()]
+	if !runs && p.Elsewhere[c.Identity()] {
+		p.Passed = min(p.Passed, c.Time)
+		return true
 	}
-	return n
+	if runs && began != c.Time {
+		p.Moved = append(p.Moved, Move{c.Identity(), c.Time})
+	}
+	return runs
 }
 
 // scan calls fn with the tasks from from up to to that do not run, until it returns false. It returns the position of
@@ -222,18 +232,8 @@ func (p *picker) scan(from, to Position, fn func(*calls.Call) bool) (stop Positi
 		if err != nil {
 			return false
 		}
-		began, runs := p.Running[c.Identity()]
-		if !runs && p.Elsewhere[c.Identity()] {
-			p.Passed = min(p.Passed, c.Time)
-			return true
-		}
-		if !runs {
-			return fn(&c)
-		}
-		if began != c.Time {
-			p.Moved = append(p.Moved, Move{c.Identity(), c.Time})
-		}
-		return true
+		runs := p.noteRunning(&c)
+		return runs || fn(&c)
 	}
 	failed := p.store.ScanLane(hidden.Tasks, from.Time, from.ID, func(key []byte, r vnodes.Record) bool {
 		at := Position{hidden.CallTime(key), hidden.CallID(key)}

@@ -12,11 +12,13 @@ type Step struct {
 	Doubted   uint64          // tasks up to this ID may be running on a node that has not answered
 
 	ClassOf func(*calls.Call) Class
-	Room    int              // for more tasks of the Shared class, once all Outcomes are taken
+	Loads   Loads // Pick adds to them
+	Queued  []Queued
 	Claim   func(Class) bool // takes a place for a task of a class with AtOnce
 
 	// Pick sets these.
-	Start  []calls.Call // the tasks to run
+	Start  []calls.Call           // the tasks to run
+	Found  map[Class][]calls.Call // the tasks that are to wait in a Queue
 	Moved  []Move
 	Passed uint64 // Pick lowers it to the Time of the tasks that it leaves to a try Elsewhere
 

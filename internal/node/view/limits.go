@@ -1,0 +1,70 @@
+package view
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/internal/services/permits"
+	"github.com/ringcore/ringcore/vnodes/host"
+)
+
+// groupsShown is how many of the groups that wait for a Limit a listing of pending calls names.
+const groupsShown = 10
+
+// limitWaits says what the pending tasks of a service wait for.
+type limitWaits struct {
+	c        *Cluster
+	service  string
+	limited  bool // a task of the service has a Limit
+	backlogs []permits.Backlog
+	complete bool // no other group waits
+}
+
+// askForWaits asks all members, since any of them may keep the permits of a task.
+func (v *View) askForWaits(ctx context.Context, c *Cluster, service string, q admin.DeferredQuery) *limitWaits {
+	w := &limitWaits{c: c, service: service, limited: !q.Parked && c.Vnodes.HasLimits(service)}
+	if !w.limited {
+		return w
+	}
+	_, members, err := SelectMembers(v.node, "")
+	answers, silent := AskMembers[[]permits.Backlog](ctx, v.Report, c, members, Question{What: "backlogs", Service: service})
+	w.backlogs = permits.Longest(slices.Concat(slices.Collect(maps.Values(answers))...), groupsShown)
+	w.complete = err == nil && len(silent) == 0 && len(w.backlogs) < groupsShown
+	return w
+}
+
+func (w *limitWaits) groups() (all []admin.WaitingGroup) {
+	for _, b := range w.backlogs {
+		g := admin.WaitingGroup{Task: b.Task, Group: b.Group, Limit: b.Limit.String(), Waiting: b.Waiting, Running: b.Running}
+		if b.Pause > 0 {
+			g.PausedUntil = w.c.Clocks.Now().Add(b.Pause).UTC()
+		}
+		all = append(all, g)
+	}
+	return all
+}
+
+// describe is Cluster.DescribeCall with the limit that a task waits for.
+func (w *limitWaits) describe(ctx context.Context, call *host.DeferredCall) admin.DeferredCall {
+	shown := w.c.DescribeCall(w.service, call)
+	if !w.limited || ctx.Err() != nil {
+		return shown
+	}
+	policy, group, waits := w.c.Vnodes.AwaitedLimit(w.service, call)
+	listed := slices.ContainsFunc(w.backlogs, func(b permits.Backlog) bool { return b.Task == policy.Name && b.Group == group })
+	if !waits || w.complete && !listed {
+		return shown
+	}
+	shown.WaitsFor = "the limit of " + policy.Limit.String()
+	if pause := w.c.Permits.Pause(permits.Name{Service: w.service, Task: policy.Name}, group); pause > 0 {
+		shown.WaitsFor = fmt.Sprintf("the last %v of a RetryAfter", pause.Round(time.Second))
+	}
+	if policy.Grouped {
+		shown.WaitsFor += fmt.Sprintf(" in the group %q", group)
+	}
+	return shown
+}

@@ -1,0 +1,130 @@
+package permits
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/ringcore/ringcore/internal/services/taskcall"
+	"github.com/ringcore/ringcore/internal/testkit/testenv/bubble"
+	"github.com/ringcore/ringcore/metadata/ring"
+)
+
+var (
+	testName  = Name{"jobs", "call"}
+	testNodes = []ring.NodeID{"a", "b", "c"}
+)
+
+// network is three brokers, of which one may be cut off.
+type network struct {
+	t        *testing.T
+	brokers  sync.Map
+	isolated atomic.Value
+	calls    atomic.Int64
+}
+
+// onEachNode runs a story three times, so that its first node is the keeper once.
+func onEachNode(t *testing.T, story func(t *testing.T, n *network, node, other ring.NodeID)) {
+	for i, node := range testNodes {
+		bubble.Run(t, func(t *testing.T) {
+			n := &network{t: t}
+			for _, id := range testNodes {
+				n.restart(id)
+			}
+			story(t, n, node, testNodes[(i+1)%len(testNodes)])
+		})
+	}
+}
+
+func (n *network) broker(id ring.NodeID) *Broker {
+	b, _ := n.brokers.Load(id)
+	return b.(*Broker)
+}
+
+func (n *network) restart(self ring.NodeID) {
+	reaches := func(id ring.NodeID) bool { return n.isolated.Load() != id && n.isolated.Load() != self }
+	b := New(Config{
+		Self: self, Logger: slog.New(slog.DiscardHandler), Up: reaches, Seen: reaches,
+		Stretch: func(d time.Duration) time.Duration { return d },
+		Others: func() []ring.NodeID {
+			return slices.DeleteFunc(slices.Clone(testNodes), func(id ring.NodeID) bool { return id == self })
+		},
+		Call: func(ctx context.Context, to ring.NodeID, r *Request) (Reply, error) {
+			n.calls.Add(1)
+			time.Sleep(time.Millisecond)
+			if !reaches(to) {
+				return Reply{}, errors.New("unreachable")
+			}
+			return n.broker(to).Serve(ctx, r)
+		},
+	})
+	n.t.Cleanup(b.Close)
+	former, restarted := n.brokers.Swap(self, b)
+	if restarted {
+		former.(*Broker).Close()
+	}
+}
+
+// ask has a node ask for some of three permits, for a while.
+func (n *network) ask(id ring.NodeID, tasks, want int) []Permit {
+	n.t.Helper()
+	w := n.broker(id).NewWaiter(testName, Rule{taskcall.Limit{AtOnce: 3}, 10}, nil)
+	w.Want("", tasks)
+	defer w.Want("", 0)
+	var all []Permit
+	for range 100 {
+		time.Sleep(collectTime / 2)
+		all = append(all, w.Take(tasks)...)
+	}
+	if len(all) != want {
+		n.t.Fatalf("node %s has got %d permits, want %d", id, len(all), want)
+	}
+	return all
+}
+
+func TestRestartFreesOnlyTheNodesOwnPermits(t *testing.T) {
+	onEachNode(t, func(_ *testing.T, n *network, node, other ring.NodeID) {
+		n.ask(other, 1, 1)
+		n.ask(node, 5, 2)
+		n.restart(node)
+		n.ask(node, 5, 2)
+	})
+}
+
+func TestOnlyAMajorityGetsPermits(t *testing.T) {
+	onEachNode(t, func(_ *testing.T, n *network, node, other ring.NodeID) {
+		n.ask(node, 1, 1)
+		n.isolated.Store(node)
+		held := n.ask(other, 5, 3)
+		n.ask(node, 5, 0)
+		n.isolated.Store(ring.NodeID(""))
+		n.ask(node, 5, 0)
+		for _, p := range held {
+			p.Release("", 0)
+		}
+		n.ask(other, 5, 2)
+	})
+}
+
+func TestIdleBrokersSendNothing(t *testing.T) {
+	onEachNode(t, func(t *testing.T, n *network, node, other ring.NodeID) {
+		n.ask(node, 1, 1)[0].Release("task", time.Second)
+		time.Sleep(10 * time.Second)
+		n.calls.Store(0)
+		time.Sleep(time.Minute)
+		if calls := n.calls.Load(); calls > 0 {
+			t.Errorf("%d calls", calls)
+		}
+		for _, id := range testNodes {
+			if wait := n.broker(id).limiterOf(testName).tend(); wait != never {
+				t.Errorf("node %s wakes up every %v", id, wait)
+			}
+		}
+		n.ask(other, 5, 3)
+	})
+}

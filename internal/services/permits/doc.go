@@ -1,0 +1,19 @@
+// Package permits enforces the Limit of a task across the cluster. A try needs a [Permit] before it starts, and releases
+// that when it returns. Nothing here is stored.
+//
+//	partition ── Waiter ──┐                      nudge: "I have news"
+//	partition ── Waiter ──┼── desk (each node) ───────────────────────→ keeper (one node) ── ledger
+//	partition ── Waiter ──┘                    ←───────────────────────
+//	                                             update: grants; its reply is a report
+//
+// For each task name, every node has a desk, which counts by group how many permits its partitions want and hold. One
+// node also has the keeper, whose ledger adds up those counts and decides who is next. The desk and the ledger do no I/O
+// and read no clock.
+//
+// A keeper has a term, and a desk takes grants only from the highest term that it knows. A new keeper grants nothing until
+// each member has reported all its permits or is lost. By then no desk obeys the former keeper, so the count is complete.
+// A keeper also needs recent replies from a majority, so only one side of a split network starts tries.
+//
+// The [Broker] of a node owns the goroutines: one for each task name that has been used, and one for each call under way.
+// While no group has tasks or a pause, they sleep and send nothing.
+package permits

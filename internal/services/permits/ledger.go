@@ -1,0 +1,207 @@
+package permits
+
+import (
+	"container/heap"
+	"time"
+
+	"github.com/ringcore/ringcore/internal/services/taskcall"
+	"github.com/ringcore/ringcore/metadata/ring"
+)
+
+const (
+	// catchUp is how much of a late timer's delay a group may make up for. The rate leaves as much of each second unused,
+	// so that no second gets too many permits.
+	catchUp = 20 * time.Millisecond
+	// longGap is the time between two tries from which the desks are told of it. A new keeper waits out a shorter one.
+	longGap = 250 * time.Millisecond
+)
+
+// ledger decides which node gets the next permit of which group. The nodes that want permits of a group take turns, and
+// so do the groups that wait for room on a node. A group is listed only while it has tasks or a delay. The zero value is empty.
+type ledger struct {
+	limit    taskcall.Limit // the strictest one of the nodes that have tasks: they differ during a deploy
+	began    time.Time      // of the first call of grant
+	accounts map[ring.NodeID]*account
+	groups   map[string]*group
+	changed  line[*group] // grant has yet to look at these
+	timers   timers
+}
+
+// group is the tasks that share one limit.
+type group struct {
+	schedule
+	name         string
+	wanted, held int
+	turns        line[*share] // those that want a permit, unless they wait in account.crowded
+
+	due   time.Time // of its timer; zero if it has none
+	timer int       // its index in timers
+}
+
+// gap is the time between two permits of a group.
+func (l *ledger) gap() time.Duration {
+	if l.limit.PerSecond == 0 {
+		return 0
+	}
+	exact := time.Duration(float64(time.Second) / l.limit.PerSecond)
+	return exact + min(exact, time.Second)/(time.Second/catchUp)
+}
+
+func (l *ledger) full(g *group) bool { return l.limit.AtOnce > 0 && g.held >= l.limit.AtOnce }
+
+// opens returns the earliest time for g's next permit.
+func (l *ledger) opens(g *group) time.Time {
+	if gap := l.gap(); gap < longGap {
+		return later(g.opens(), l.began.Add(gap))
+	}
+	return g.opens()
+}
+
+// grant hands out all permits that the limit allows now.
+func (l *ledger) grant(now time.Time) {
+	if l.began.IsZero() {
+		l.began = now
+	}
+	l.chooseLimit()
+	for len(l.timers) > 0 && !l.timers[0].due.After(now) {
+		l.changed.join(heap.Pop(&l.timers).(*group))
+	}
+	for _, a := range l.accounts {
+		l.serveCrowded(a, now)
+	}
+	for !l.changed.empty() {
+		l.serve(l.changed.next(), now)
+	}
+}
+
+func (l *ledger) chooseLimit() {
+	var strictest taskcall.Limit
+	for _, a := range l.accounts {
+		if len(a.shares) > 0 {
+			strictest = strictest.And(a.rule.Limit)
+		}
+	}
+	if !strictest.Set() || strictest == l.limit {
+		return
+	}
+	l.limit = strictest
+	for _, g := range l.groups {
+		l.changed.join(g)
+	}
+}
+
+// serveCrowded gives the room on a node to the groups that have waited for it.
+func (l *ledger) serveCrowded(a *account, now time.Time) {
+	for a.hasRoom() && !a.crowded.empty() {
+		s := a.crowded.next()
+		if l.full(s.group) || l.opens(s.group).After(now) {
+			l.set(s, s.wanted, s.held)
+		} else {
+			l.permit(s, now)
+		}
+	}
+}
+
+// serve gives g one permit, or has it wait, or forgets it.
+func (l *ledger) serve(g *group, now time.Time) {
+	switch opens := l.opens(g); {
+	case opens.After(now):
+		l.timers.set(g, opens)
+	case g.wanted == 0 && g.held == 0:
+		l.timers.cancel(g)
+		remove(&l.groups, g.name)
+	case !l.full(g) && !g.turns.empty():
+		s := g.turns.next()
+		if s.account.hasRoom() {
+			l.permit(s, now)
+		} else {
+			s.account.crowded.join(s)
+			l.changed.join(g)
+		}
+	}
+}
+
+func (l *ledger) permit(s *share, now time.Time) {
+	g := s.group
+	g.nextTry = later(l.opens(g), now.Add(-catchUp)).Add(l.gap())
+	if l.gap() >= longGap {
+		l.announce(g)
+	}
+	s.unsent++
+	s.account.granted.join(s)
+	l.set(s, s.wanted-1, s.held+1)
+}
+
+// announce has all desks told of g's delay.
+func (l *ledger) announce(g *group) {
+	for _, a := range l.accounts {
+		if a.state != absent {
+			a.delayed.join(g.name)
+		}
+	}
+}
+
+// set changes the counts of a share, and with them its sums and its place in line.
+func (l *ledger) set(s *share, wanted, held int) {
+	g, a := s.group, s.account
+	g.wanted += wanted - s.wanted
+	g.held += held - s.held
+	a.held += held - s.held
+	s.wanted = wanted
+	s.held = held
+	switch {
+	case wanted == 0 || a.state != current:
+		g.turns.leave(s)
+		a.crowded.leave(s)
+	case !a.crowded.has(s):
+		g.turns.join(s)
+	}
+	if wanted == 0 && held == 0 {
+		remove(&a.shares, g.name)
+	}
+	l.changed.join(g)
+}
+
+// timers is a heap of the groups that have a delay.
+type timers []*group
+
+func (t *timers) set(g *group, due time.Time) {
+	t.cancel(g)
+	g.due = due
+	heap.Push(t, g)
+}
+
+func (t *timers) cancel(g *group) {
+	if !g.due.IsZero() {
+		heap.Remove(t, g.timer)
+	}
+}
+
+func (t *timers) Len() int { return len(*t) }
+
+func (t *timers) Less(i, j int) bool { return (*t)[i].due.Before((*t)[j].due) }
+
+func (t *timers) Swap(i, j int) {
+	all := *t
+	all[i], all[j] = all[j], all[i]
+	all[i].timer = i
+	all[j].timer = j
+}
+
+func (t *timers) Push(v any) {
+	g := v.(*group)
+	g.timer = len(*t)
+	*t = append(*t, g)
+}
+
+func (t *timers) Pop() any {
+	last := len(*t) - 1
+	g := (*t)[last]
+	g.due = time.Time{}
+	(*t)[last] = nil
+	*t = (*t)[:last]
+	if last == 0 {
+		*t = nil
+	}
+	return g
+}

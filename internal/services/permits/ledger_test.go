@@ -1,0 +1,210 @@
+package permits
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/ringcore/ringcore/internal/services/taskcall"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
+	"github.com/ringcore/ringcore/metadata/ring"
+)
+
+// model is a ledger and its desks, with a clock and messages that a test moves by hand.
+type model struct {
+	now    time.Time
+	ledger ledger
+	sites  []*site
+}
+
+// site is a node with one partition.
+type site struct {
+	desk
+	id        ring.NodeID
+	partition customer
+	running   []*deskGroup
+}
+
+func newModel(nodes int, rule Rule) *model {
+	m := &model{now: time.Unix(1e9, 0)}
+	for i := range nodes {
+		m.sites = append(m.sites, &site{desk: desk{rule: rule}, id: ring.NodeID(fmt.Sprint(i))})
+	}
+	return m
+}
+
+func (m *model) exchange() {
+	for _, s := range m.sites {
+		a := m.ledger.account(s.id)
+		for a.state != current || a.hasNews() || !s.changed.empty() {
+			m.ledger.takeReport(a, s.answer(m.ledger.nextUpdate(a, m.now), m.now), m.now)
+		}
+	}
+}
+
+func (m *model) grant() {
+	m.exchange()
+	m.ledger.grant(m.now)
+	m.exchange()
+}
+
+// round grants permits and starts their tries. It returns the node and the group of each.
+func (m *model) round() (started []string) {
+	m.grant()
+	for _, s := range m.sites {
+		started = append(started, s.start()...)
+	}
+	return started
+}
+
+func (s *site) start() (started []string) {
+	for !s.partition.served.empty() {
+		g := s.take(&s.partition)
+		s.running = append(s.running, g)
+		started = append(started, string(s.id)+g.name)
+	}
+	return started
+}
+
+func (s *site) finish() {
+	for _, g := range s.running {
+		s.release(g)
+	}
+	s.running = nil
+}
+
+func (s *site) wait(group string, tasks int) { s.want(&s.partition, group, tasks) }
+
+func (m *model) wantRounds(t *testing.T, want ...string) {
+	t.Helper()
+	var got []string
+	for range want {
+		got = append(got, m.round()...)
+		for _, s := range m.sites {
+			s.finish()
+		}
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("started %q, want %q", got, want)
+	}
+}
+
+func TestNodesTakeTurns(t *testing.T) {
+	m := newModel(2, Rule{taskcall.Limit{AtOnce: 1}, 10})
+	m.sites[0].wait("a", 1000)
+	m.sites[1].wait("a", 2)
+	m.wantRounds(t, "0a", "1a", "0a", "1a", "0a", "0a")
+}
+
+func TestGroupsTakeTurnsOnAFullNode(t *testing.T) {
+	m := newModel(1, Rule{taskcall.Limit{AtOnce: 5}, 1})
+	m.exchange()
+	m.sites[0].wait("a", 1000)
+	m.sites[0].wait("b", 2)
+	m.sites[0].wait("c", 1)
+	m.wantRounds(t, "0a", "0b", "0c", "0a", "0b", "0a", "0a")
+}
+
+func TestStricterLimitHoldsDuringADeploy(t *testing.T) {
+	m := newModel(2, Rule{taskcall.Limit{AtOnce: 9}, 10})
+	m.sites[1].rule.AtOnce = 1
+	m.sites[0].wait("a", 100)
+	m.sites[1].wait("a", 100)
+	m.wantRounds(t, "0a", "1a")
+}
+
+func TestLateTimersCostNoRateAndMakeNoBurst(t *testing.T) {
+	r := testenv.Rand(t)
+	m := newModel(1, Rule{taskcall.Limit{PerSecond: 100}, 1e6})
+	m.sites[0].wait("a", 1e6)
+	var starts []time.Time
+	for end := m.now.Add(10 * time.Second); m.now.Before(end); {
+		starts = append(starts, slices.Repeat([]time.Time{m.now}, len(m.round()))...)
+		m.now = m.now.Add(time.Duration(r.Int64N(int64(catchUp))))
+	}
+	if len(starts) < 970 {
+		t.Errorf("%d tries in ten seconds", len(starts))
+	}
+	for i := 100; i < len(starts); i++ {
+		if d := starts[i].Sub(starts[i-100]); d < time.Second {
+			t.Fatalf("101 tries in %v", d)
+		}
+	}
+}
+
+func TestStalledPartitionGathersFewPermits(t *testing.T) {
+	m := newModel(1, Rule{taskcall.Limit{PerSecond: 100}, 1e6})
+	m.sites[0].wait("a", 1000)
+	for range 500 {
+		m.now = m.now.Add(10 * time.Millisecond)
+		m.grant()
+	}
+	if n := len(m.round()); n > 12 {
+		t.Errorf("%d tries start at once", n)
+	}
+	m.wantRounds(t, "0a")
+}
+
+func TestLostMessagesNeitherExceedNorLeakPermits(t *testing.T) {
+	r := testenv.Rand(t)
+	m := newModel(3, Rule{taskcall.Limit{AtOnce: 3}, 10})
+	updates, reports := make(map[*site]*update), make(map[*site]*report)
+	for range 20000 {
+		s := m.sites[r.IntN(3)]
+		a := m.ledger.account(s.id)
+		switch action := r.IntN(12); {
+		case action == 0:
+			s.wait("a", r.IntN(6))
+		case action == 1:
+			s.start()
+		case action == 2:
+			s.finish()
+		case action == 3:
+			m.ledger.suspend(a)
+			updates[s], reports[s] = nil, nil
+		case reports[s] != nil:
+			m.ledger.takeReport(a, reports[s], m.now)
+			updates[s], reports[s] = nil, nil
+		case updates[s] != nil:
+			reports[s] = s.answer(updates[s], m.now)
+		default:
+			updates[s] = m.ledger.nextUpdate(a, m.now)
+		}
+		m.ledger.grant(m.now)
+		if held := m.sites[0].held + m.sites[1].held + m.sites[2].held; held > 3 {
+			t.Fatalf("%d permits are out", held)
+		}
+	}
+	for _, s := range m.sites {
+		m.ledger.suspend(m.ledger.account(s.id))
+		s.finish()
+		s.wait("a", 10)
+	}
+	if started := m.round(); len(started) != 3 {
+		t.Errorf("started %q", started)
+	}
+}
+
+func TestIdleGroupsAreForgotten(t *testing.T) {
+	groups := testenv.Count(t, 3*groupsPerMessage)
+	m := newModel(2, Rule{taskcall.Limit{AtOnce: 1, PerSecond: 1}, groups})
+	for i := range groups {
+		m.sites[0].wait(fmt.Sprint(i), 1)
+	}
+	if n := len(m.round()); n != groups {
+		t.Fatalf("%d of %d groups have started", n, groups)
+	}
+	m.sites[0].finish()
+	m.now = m.now.Add(2 * time.Second)
+	m.round()
+	for _, s := range m.sites {
+		s.sweep(m.now)
+		if s.groups != nil || s.partition.demands != nil || m.ledger.account(s.id).shares != nil {
+			t.Errorf("groups of node %s are left", s.id)
+		}
+	}
+	if m.ledger.groups != nil || m.ledger.timers != nil {
+		t.Errorf("the ledger has %d groups and %d timers", len(m.ledger.groups), len(m.ledger.timers))
+	}
+}

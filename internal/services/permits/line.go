@@ -1,0 +1,50 @@
+package permits
+
+import "container/list"
+
+// line is a queue in which each value stands at most once. The zero value is empty, and an empty line keeps no memory.
+type line[T comparable] struct {
+	order  list.List
+	places map[T]*list.Element
+}
+
+func (l *line[T]) empty() bool { return len(l.places) == 0 }
+
+func (l *line[T]) has(v T) bool { return l.places[v] != nil }
+
+// join puts v at the end, unless it is in line already.
+func (l *line[T]) join(v T) {
+	if !l.has(v) {
+		put(&l.places, v, l.order.PushBack(v))
+	}
+}
+
+func (l *line[T]) leave(v T) {
+	if !l.has(v) {
+		return
+	}
+	l.order.Remove(l.places[v])
+	remove(&l.places, v)
+}
+
+// next takes the first value out. l is not empty.
+func (l *line[T]) next() T {
+	v := l.order.Front().Value.(T)
+	l.leave(v)
+	return v
+}
+
+// put and remove work on a map that is nil while it is empty, because Go's maps do not shrink.
+func put[K comparable, V any](m *map[K]V, key K, value V) {
+	if *m == nil {
+		*m = make(map[K]V)
+	}
+	(*m)[key] = value
+}
+
+func remove[K comparable, V any](m *map[K]V, key K) {
+	delete(*m, key)
+	if len(*m) == 0 {
+		*m = nil
+	}
+}

@@ -1,0 +1,238 @@
+package deferred
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/internal/services/permits"
+	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
+	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/tasks"
+)
+
+// A task with a Limit takes two steps to start. The first finds it. It is then sorted into its group, and waits in a queue
+// until the node's broker has a permit for that. The second step starts it like any other task. Until then it is only a
+// record, so its wait holds up no cancel, drain or change of leader.
+
+// At each recheck, a step looks up a sample of the waiting tasks, to find those that were cancelled. While it finds many,
+// further steps follow at once, with larger samples.
+const (
+	smallestSample = 4
+	largestSample  = 1024
+)
+
+// limitedClass is the tasks of one name with a Limit that a leader has found and not started. Its runner owns it.
+type limitedClass struct {
+	queue  tasks.Queue
+	waiter *permits.Waiter
+	asking bool     // the waiter knows of the queue's tasks; false while the partition could not start them
+	sample int      // the size of the next one
+	sort   *sorting // nil unless one is under way
+}
+
+// sorting finds the groups of some tasks. That runs an author's code, so it has a goroutine of its own.
+type sorting struct {
+	class   *limitedClass
+	first   uint64 // the time of the earliest task
+	cancel  context.CancelFunc
+	entries []*tasks.Entry // the result
+}
+
+// ticket is the runner's side of a tasks.Queued.
+type ticket struct {
+	class  *limitedClass
+	entry  *tasks.Entry
+	permit *permits.Permit // nil in a sample
+}
+
+func (l *limitedClass) first() uint64 {
+	if l.sort != nil {
+		return min(l.queue.First(), l.sort.first)
+	}
+	return l.queue.First()
+}
+
+// tell brings the waiter up to date with a group of the queue.
+func (l *limitedClass) tell(group string) {
+	if l.asking {
+		l.waiter.Want(group, l.queue.Waiting(group))
+	}
+}
+
+func (l *limitedClass) needsStep() bool { return l.sample > smallestSample || l.waiter.Ready() }
+
+// askForPermits begins or ends that. A partition that cannot start tasks must leave the permits to others.
+func (ts *startedTasks) askForPermits(on bool) {
+	for _, l := range ts.limited {
+		if l.asking == on {
+			continue
+		}
+		l.asking = on
+		for group := range l.queue.Groups() {
+			if on {
+				l.tell(group)
+			} else {
+				l.waiter.Want(group, 0)
+			}
+		}
+	}
+}
+
+// dropQueues forgets the tasks that wait for permits, so that a scan finds them again.
+func (ts *startedTasks) dropQueues() {
+	ts.askForPermits(false)
+	for _, l := range ts.limited {
+		ts.backlog.Notice(l.first())
+		if l.sort != nil {
+			l.sort.cancel()
+		}
+	}
+	ts.limited = nil
+}
+
+// planLimited gives a step the tasks for which permits have come, and the samples.
+func (ts *startedTasks) planLimited(s *taskStep, rechecks bool) {
+	add := func(t ticket) {
+		s.tickets = append(s.tickets, t)
+		s.Queued = append(s.Queued, tasks.Queued{Key: t.entry.Key, Permitted: t.permit != nil})
+	}
+	for class, l := range ts.limited {
+		s.Loads.Of(class).Sorting = l.sort != nil
+		for _, permit := range l.waiter.Take(tasks.MaxStarts - ts.outcomesOf(class)) {
+			add(ticket{l, l.queue.Take(permit.Group()), &permit})
+		}
+		if rechecks || l.sample > smallestSample {
+			for _, e := range l.queue.Sample(l.sample) {
+				add(ticket{class: l, entry: e})
+			}
+		}
+	}
+}
+
+func (ts *startedTasks) outcomesOf(class tasks.Class) (n int) {
+	for i := range ts.outcomes {
+		if ts.tries[ts.outcomes[i].Task.Identity()].class == class {
+			n++
+		}
+	}
+	return n
+}
+
+// settleTickets follows a step that has picked. It returns the permits of the first tasks of s.Start.
+func (ts *startedTasks) settleTickets(s *taskStep) (used []*permits.Permit) {
+	for _, l := range ts.limited {
+		l.sample = 0
+	}
+	for i, t := range s.tickets {
+		fate := s.Queued[i].Fate
+		t.settle(fate)
+		if fate == tasks.Starts {
+			used = append(used, t.permit)
+		}
+		if fate == tasks.Gone {
+			t.class.sample += smallestSample
+		}
+	}
+	for _, l := range ts.limited {
+		l.sample = min(max(l.sample, smallestSample), largestSample)
+	}
+	return used
+}
+
+func (t ticket) settle(fate tasks.Fate) {
+	switch {
+	case fate != tasks.Waits:
+		t.class.queue.Remove(t.entry)
+	case t.permit != nil:
+		t.class.queue.PutBack(t.entry)
+	default:
+		return
+	}
+	t.class.tell(t.entry.Group)
+	if t.permit != nil && fate != tasks.Starts {
+		t.permit.GiveBack()
+	}
+}
+
+// returnTickets follows a step whose tasks do not start. It reads nothing that the step writes, since that may still run.
+func (ts *startedTasks) returnTickets(s *taskStep) {
+	ts.askForPermits(false)
+	for _, t := range slices.Backward(s.tickets) {
+		t.settle(tasks.Waits)
+	}
+}
+
+// queueFound has the tasks that a step has found put into their queues.
+func (r *runner) queueFound(found map[tasks.Class][]calls.Call) {
+	ts := r.tasks
+	for class, some := range found {
+		if ts.limited == nil {
+			ts.limited = make(map[tasks.Class]*limitedClass)
+		}
+		if ts.limited[class] == nil {
+			ts.limited[class] = r.newLimitedClass(&some[0])
+		}
+		r.beginSorting(ts.limited[class], some)
+	}
+	for class, l := range ts.limited {
+		r.warnIfLimitIsLocal(class.Name)
+		if l.first() == tasks.End.Time {
+			delete(ts.limited, class)
+		}
+	}
+	ts.askForPermits(true)
+}
+
+func (r *runner) newLimitedClass(of *calls.Call) *limitedClass {
+	policy, _ := r.v.Service.TaskPolicy(of.Body) // its class has come from there
+	name := permits.Name{Service: r.v.Service.Name, Task: policy.Name}
+	rule := permits.Rule{Limit: policy.Limit, OnNode: policy.OnNode()}
+	return &limitedClass{waiter: r.Permits.NewWaiter(name, rule, r.woken), sample: smallestSample}
+}
+
+func (r *runner) beginSorting(l *limitedClass, found []calls.Call) {
+	ctx, cancel := context.WithCancel(r.Ctx)
+	s := &sorting{class: l, first: tasks.End.Time, cancel: cancel}
+	for i := range found {
+		s.first = min(s.first, found[i].Time)
+	}
+	l.sort = s
+	r.Tasks.Go(func() {
+		defer cancel()
+		for len(found) > 0 && ctx.Err() == nil {
+			group, known := r.GroupOf(r.v.Service, r.v.ID.Partition, found[0])
+			if !known {
+				system.Sleep(ctx, recheck)
+				continue
+			}
+			s.entries = append(s.entries, tasks.NewEntry(&found[0], group))
+			found = found[1:]
+		}
+		r.post(func(n *news) { n.sorted = append(n.sorted, s) })
+	})
+}
+
+// end queues the sorted tasks. That has no effect after dropQueues.
+func (s *sorting) end() {
+	s.class.sort = nil
+	for _, e := range s.entries {
+		s.class.queue.Add(e)
+	}
+	for _, e := range s.entries {
+		s.class.tell(e.Group)
+	}
+}
+
+func (r *runner) warnIfLimitIsLocal(task string) {
+	shared := r.Config.Capability != nil && r.Config.Capability(permits.Capability) > 0
+	if shared || len(r.Transfers.Others()) == 0 {
+		return
+	}
+	r.Warnings.Raise(r.v.Service.Name, nil, vnodes.Warning{
+		Kind: "limit_per_node", Subject: task, Lasts: time.Minute,
+		Text: "the Limit of the task " + task + " holds for each node and not for the cluster, because a member lacks the capability " +
+			permits.Capability + ": upgrade all members, or restart them without --hold",
+	})
+}
