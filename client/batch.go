@@ -177,7 +177,7 @@ func (b *batch) send(it *item, now time.Time) bool {
 		return false
 	}
 	l := p.line(c.long(r)).link.Load()
-	if l == nil {
+	if l == nil || l.mayWait(r) {
 		return false
 	}
 	select {

@@ -17,6 +17,7 @@ import (
 type call struct {
 	done chan answer // has room for errSlow and the answer, so that no sender blocks
 	id   uint64
+	end  int64  // its position in the link's window
 	item *item  // set for a request of a batch, which does its own flushing
 	body []byte // the encoded request; nil once the link shares it
 
@@ -53,7 +54,7 @@ var (
 	errLate   = errors.New("no answer in time")
 	errSlow   = errors.New("no answer yet") // time for a hedge; the answer follows
 
-	errCrowded = fmt.Errorf("%w: %w", errUnsent, &Error{Code: wire.Overload, Message: "too many are under way"})
+	errCrowded = fmt.Errorf("%w: %w", errUnsent, &Error{Code: wire.Overload, Message: "too many are under way, or the link to the node cannot keep up with them: try again later, and call more slowly"})
 )
 
 func newCall() *call { return &call{done: make(chan answer, 2)} }
@@ -94,7 +95,13 @@ func (l *link) roundTrip(ctx context.Context, h *wire.Header, r *request, now ti
 		return answer{err: err}
 	}
 	defer func() { <-l.slots }()
-	if err := l.send(h, c); err != nil {
+	var err error
+	if l.mayWait(r) {
+		err = l.sendInTurn(ctx, *h, r, c)
+	} else {
+		err = l.send(h, c)
+	}
+	if err != nil {
 		return answer{err: err}
 	}
 	for {
@@ -166,8 +173,8 @@ func (l *link) release(c *call) {
 	l.client.calls.Put(c)
 }
 
-// deliver passes a to the caller waiting for request id, if there is one.
-func (l *link) deliver(id uint64, a answer) {
+// deliver passes a to the caller waiting for request id, if there is one. It returns where that request ends in the window.
+func (l *link) deliver(id uint64, a answer) (end int64) {
 	if a.code == wire.Unauthenticated {
 		l.replace(errCredentials)
 	}
@@ -177,6 +184,7 @@ func (l *link) deliver(id uint64, a answer) {
 	if c != nil && id > l.overdue {
 		l.recent--
 	}
+	end = arrivedBy(id, c)
 	trip, pinged := l.pinged(id)
 	spent := l.spent()
 	l.mu.Unlock()
@@ -197,6 +205,7 @@ func (l *link) deliver(id uint64, a answer) {
 	if spent != nil {
 		l.fail(spent)
 	}
+	return end
 }
 
 const (

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/fastpath"
+	"github.com/ringcore/ringcore/internal/platform/backlog"
 	"github.com/ringcore/ringcore/internal/platform/outbox"
 	"github.com/ringcore/ringcore/internal/tracing"
 )
@@ -49,6 +50,8 @@ type link struct {
 	movingUntil atomic.Int64 // since Client.born; see noteProgress
 
 	out      *outbox.Outbox
+	window   backlog.Window
+	waiting  backlog.Queue // commands, for room in window
 	latency  outbox.Latency
 	traces   tracing.Peer
 	canAwait bool // it knows wire.OpAwait
@@ -109,6 +112,7 @@ func (l *link) send(h *wire.Header, c *call) error {
 	h.ID = l.last
 	h.Sent = wire.SentAt(c.sent)
 	flush, shared := l.out.Push(h, c.body, c.item != nil || l.recent >= gatherFrom && !l.client.off.Has(fastpath.Linger))
+	l.count(c)
 	if shared {
 		c.body = nil
 	}
@@ -212,6 +216,7 @@ func (l *link) read() {
 			return
 		}
 		l.client.noteEpoch(f.Epoch)
-		l.deliver(f.ID, answer{code: f.Code, epoch: f.Epoch, body: f.Body, woken: &l.woken})
+		end := l.deliver(f.ID, answer{code: f.Code, epoch: f.Epoch, body: f.Body, woken: &l.woken})
+		l.window.Arrive(end)
 	}
 }

@@ -26,7 +26,7 @@ never() { report "$3" < <(grep -E "^$1 ($2)$" <<<"$deps"); }
 door() { report "$3" < <(grep -E " ($1)(/[^ ]*)?$" <<<"$direct" | grep -vE "^($2) "); }
 
 pure='ringcore/(metadata/ring|internal/admission|dataplane/wire|vnodes/kv/codec)'
-floor1="$pure|ringcore/admin/problem|ringcore/dataplane/socket|ringcore/internal/(fastpath|leaders|membercaps|memory|network|tracing|platform/(fact|outbox|roundtrip|system)|services/follow|kv/(kvcall|feedera))|golang.org/x/sys/.*|ringcore/vnodes/kv/(txn|feed)"
+floor1="$pure|ringcore/admin/problem|ringcore/dataplane/socket|ringcore/internal/(fastpath|leaders|membercaps|memory|network|tracing|platform/(backlog|fact|outbox|roundtrip|system)|services/follow|kv/(kvcall|feedera))|golang.org/x/sys/.*|ringcore/vnodes/kv/(txn|feed)"
 only "($floor1)" "$floor1" 'floor 1 stands on the standard library alone'
 report 'the pure floor does no I/O, starts nothing and draws nothing' < <(
 	grep -E "^$pure (os|net|log|sync|syscall|context|math/rand|crypto/rand)(/[^ ]*)?$" <<<"$direct" | grep -v ' net/netip$') # which only parses

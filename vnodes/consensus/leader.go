@@ -118,6 +118,9 @@ func (r *Replica) Follower(i int) Follower {
 	return Follower{Lag: r.log.last() - min(p.match, p.commit), Heard: p.heard, Failing: p.flow == failing}
 }
 
+// Streams reports whether member i is sent new entries without waiting for its answers. The replica must lead.
+func (r *Replica) Streams(i int) bool { return r.lead.members[i].flow == streaming }
+
 // Retry makes this leader contact member i if a request to it has failed or it does not know the
 // commit index, unless a request was sent to it after quiet.
 func (r *Replica) Retry(i int, quiet time.Duration) {

@@ -22,6 +22,7 @@ func (o *fakeOrigin) Arrival() (time.Time, time.Duration, bool) {
 	return time.Now(), o.transit, o.transit > 0
 }
 func (o *fakeOrigin) Gone(time.Time) bool  { return o.gone.Load() }
+func (*fakeOrigin) Connection() any        { return nil }
 func (*fakeOrigin) Recycle(time.Time)      {}
 func (*fakeOrigin) Budget() *memory.Budget { return nil }
 

@@ -1,12 +1,17 @@
 package routing
 
 import (
+	"time"
+
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/backlog"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
+	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// New work that needs a full link is refused before it runs. It would time out in the link's queue, and delay all that
-// follows it until that does too. The leader of an exact partition does the same for the links to its followers.
+// New work waits for room before it is forwarded over a full link; see package backlog. The vnode that runs it does the
+// same for the links to the other replicas.
 
 // transactionHost is an optional interface of the local host.
 type transactionHost interface {
@@ -26,31 +31,82 @@ func (o *operation) beginsWork() bool {
 	return !ok || !host.EndsTransaction(o.service, o.call.Body)
 }
 
-// neededFullLink returns a node that the quorum needs, and that the effect would not reach in time; else "".
-func (w *write) neededFullLink() (node ring.NodeID) {
-	full := 0
-	for _, replica := range w.nodes[:w.k] {
-		if replica != w.r.Self && w.r.Trips.Flow(replica).TooFullFor(w.until) {
-			node = replica
-			full++
+// Source implements backlog.Caller.
+func (o *operation) Source() any {
+	h, _ := header.Parse(o.call.Body, header.EndUser)
+	switch {
+	case h.Has(header.EndUser):
+		return string(h.User)
+	case o.origin != nil:
+		return o.origin.Connection()
+	}
+	return nil
+}
+
+// MayHaveRun implements backlog.Caller.
+func (o *operation) MayHaveRun() bool { return o.ran }
+
+// directPath is the link to one node.
+type directPath struct {
+	links *roundtrip.Table
+	node  ring.NodeID
+}
+
+// Bottleneck implements backlog.Path.
+func (p directPath) Bottleneck() *backlog.Window { return p.links.Window(p.node) }
+
+// mayWaitFor reports whether o is new work, and the link to node may be full.
+func (o *operation) mayWaitFor(node ring.NodeID) bool {
+	links := o.r.Trips
+	if o.op != wire.OpCommand || links == nil {
+		return false
+	}
+	free := links.Queue.Idle() && links.Window(node).HasRoom()
+	return !free && o.beginsWork()
+}
+
+// sendInTurn is sendNow, once the link has room.
+func (o *operation) sendInTurn(node ring.NodeID, flags wire.Flags, body []byte, answered answerFunc) {
+	c := &backlog.Command{
+		Path: directPath{o.r.Trips, node}, Key: backlog.KeyOf(o.service, o.call.Bucket, o.call.Key), Source: o.Source(),
+		Bytes: int64(wire.HeaderSize + len(body)), Onward: true, Deadline: o.deadline,
+	}
+	if o.lastCode == wire.Overload { // another coordinator is worth a try only over a free link
+		c.Deadline = time.Now()
+	}
+	obey := func(verdict backlog.Verdict) {
+		switch {
+		case verdict == backlog.Wait:
+		case verdict == backlog.Refuse:
+			answered(node, wire.Overload, 0, []byte(o.r.Trips.Refusal(c.Bottleneck())))
+		case o.Forsaken(), o.exact && o.stalled(): // its caller may have retried it during the wait
+			o.endAbandoned()
+		default:
+			o.sendNow(node, flags, body, answered)
 		}
 	}
-	if full == 0 {
-		return ""
-	}
-	down := 0
-	for _, replica := range w.nodes[:w.k] {
-		if !w.r.Reachable(replica) {
-			down++
+	c.Turn = func(verdict backlog.Verdict) {
+		obey(verdict)
+		if verdict == backlog.Go {
+			c.Done()
 		}
 	}
-	primaries := w.k - full - down
-	copies := primaries
-	if w.sloppy {
-		copies += down // fallbacks may stand in for them
+	obey(o.r.Trips.Queue.Ask(c))
+}
+
+// spares reports whether the effect for node should become a hint: its link is far behind, and the other nodes make the
+// quorum. The link then stays free for the calls that need it.
+func (w *write) spares(node ring.NodeID, nodes []ring.NodeID) bool {
+	if !w.r.Trips.Flow(node).Outrun() || w.readable > 0 {
+		return false
 	}
-	if primaries >= w.needPW && copies >= w.need {
-		return ""
+	others := 0
+	for _, other := range nodes {
+		flow := w.r.Trips.Flow(other)
+		keepsUp := flow.Live() && !flow.Outrun()
+		if other == w.r.Self || keepsUp {
+			others++
+		}
 	}
-	return node
+	return others >= max(w.need, w.needPW)
 }

@@ -76,8 +76,19 @@ func (o *operation) candidate() int {
 	return last
 }
 
-// send forwards the operation to node. answered receives the result.
-func (o *operation) send(node ring.NodeID, flags wire.Flags, body []byte, answered func(ring.NodeID, wire.Code, uint64, []byte)) {
+// answerFunc receives the result of a forwarded operation.
+type answerFunc func(node ring.NodeID, code wire.Code, epoch uint64, body []byte)
+
+// send forwards the operation to node.
+func (o *operation) send(node ring.NodeID, flags wire.Flags, body []byte, answered answerFunc) {
+	if o.mayWaitFor(node) {
+		o.sendInTurn(node, flags, body, answered)
+	} else {
+		o.sendNow(node, flags, body, answered)
+	}
+}
+
+func (o *operation) sendNow(node ring.NodeID, flags wire.Flags, body []byte, answered answerFunc) {
 	if !o.exact || o.from != "" {
 		flags |= wire.FlagNoHop
 	}
@@ -86,10 +97,6 @@ func (o *operation) send(node ring.NodeID, flags wire.Flags, body []byte, answer
 	}
 	begun := time.Now()
 	until := o.tryDeadline()
-	if o.op == wire.OpCommand && o.r.Trips.Flow(node).TooFullFor(until) && o.beginsWork() {
-		answered(node, wire.Overload, 0, []byte(o.r.Trips.Refuse(node)))
-		return
-	}
 	o.ask(node, o.header(o.op, flags), body, until, func(f wire.Frame, err error) {
 		code, epoch, body := cluster.Outcome(f, err)
 		if code != wire.OK && o.repeatable() && time.Since(begun) >= until.Sub(begun)*3/4 && o.r.Up(node) {

@@ -30,6 +30,8 @@ type Origin interface {
 	Gone(t time.Time) bool
 	// Budget is charged for long replies; nil for none.
 	Budget() *memory.Budget
+	// Connection returns a comparable value that stands for the connection.
+	Connection() any
 	// Recycle ends the use of a request that was answered within Serve, at about now.
 	Recycle(now time.Time)
 }

@@ -98,10 +98,6 @@ func (o *operation) write(me int) {
 	if w == nil {
 		return
 	}
-	if node := w.neededFullLink(); node != "" && o.beginsWork() {
-		o.answered(o.r.Self, wire.Overload, 0, []byte(o.r.Trips.Refuse(node)))
-		return
-	}
 	w.req = wire.Request{
 		Op: wire.OpCommand, Service: o.service, Partition: uint16(o.part), Gen: w.fresh.Gen, Epoch: w.fresh.Epoch,
 		Flags: o.flags & wire.FlagHeld, Call: o.call, Deadline: o.deadline, Caller: o, Above: o.above, Replier: w,
@@ -161,6 +157,8 @@ func (w *write) Spread(effect, reply []byte) {
 		case i == w.me:
 		case !w.r.Reachable(node):
 			w.missed(i, true)
+		case len(effect) > maxBatchable && w.spares(node, nodes[:w.k]):
+			w.missed(i, true) // it is sent after all if another node fails
 		default:
 			w.send(i, node, w.fresh, w.until)
 		}

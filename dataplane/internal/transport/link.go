@@ -78,7 +78,7 @@ func (l *link) send(h *wire.Header, body []byte, c call) *wire.Error {
 	if h.Op == wire.OpCommand {
 		body = l.withLatency(body)
 	}
-	if h.Op == wire.OpEffect && h.TimeoutMS > 0 && l.flow.Delay() > h.Timeout() { // it becomes a hint, and the queue stays short
+	if h.Op == wire.OpEffect && h.TimeoutMS > 0 && !l.flow.HasRoom() && l.flow.Delay(0) > h.Timeout() { // it becomes a hint, and the queue stays short
 		return wire.Errorf(wire.Overload, "the link to node %s is too full for the write to arrive in time", l.peer.node)
 	}
 	if l.out.Full() {
@@ -92,6 +92,7 @@ func (l *link) send(h *wire.Header, body []byte, c call) *wire.Error {
 	}
 	err := l.out.Offer(h, body, linger)
 	if err == nil {
+		l.probe()
 		return nil
 	}
 	if _, mine := l.remove(h.ID); !mine {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/backlog"
 	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -140,7 +141,7 @@ func (p *peer) tick(now time.Duration, idle bool) (asked bool) {
 		l.close(fmt.Errorf("nothing received for %v, not even the reply to a ping", t.silent))
 	case t.mute >= pingAfter: // the peer may soon consider us gone; see silence
 		l.ping(true)
-	case l.flow.Backlog() > roundtrip.SmallBacklog && t.unpinged >= pingAfter: // its reply shows how much has arrived
+	case l.flow.Backlog() > backlog.Small && t.unpinged >= pingAfter: // its reply shows how much has arrived
 		t.unpinged = 0
 		l.ping(true)
 	case t.silent >= pingAfter && (busy || idle):
@@ -192,21 +193,34 @@ func (l *link) ping(keepalive bool) {
 	p := l.peer.own
 	node := l.peer.node
 	sent := time.Now()
-	backlog, received := l.flow.Backlog(), l.received.Load()
+	ahead, received := l.flow.Backlog(), l.received.Load()
 	done := func(f wire.Frame, err error) {
 		l.countPing(-1)
 		if err != nil {
 			return
 		}
-		l.noteTrip(time.Since(sent), backlog+l.received.Load()-received)
+		l.noteTrip(time.Since(sent), ahead+l.received.Load()-received)
 		if p.cfg.Clocks != nil {
 			p.cfg.Clocks.record(node, f.Body, sent)
 		}
 	}
-	h := wire.Header{Kind: wire.KindRequest, Op: wire.OpPing, Cluster: p.check, Epoch: p.cfg.Epoch(), Sent: wire.SentAt(p.now())}
-	if l.send(&h, nil, call{done: done}) != nil {
+	if l.sendPing(done) != nil {
 		l.countPing(-1)
 	}
+}
+
+// probe sends a ping if the window needs to learn when the last request has arrived.
+func (l *link) probe() {
+	due := l.flow.TakeProbe()
+	if due {
+		_ = l.sendPing(func(wire.Frame, error) {}) // the monitor pings too
+	}
+}
+
+func (l *link) sendPing(done func(wire.Frame, error)) *wire.Error {
+	p := l.peer.own
+	h := wire.Header{Kind: wire.KindRequest, Op: wire.OpPing, Cluster: p.check, Epoch: p.cfg.Epoch(), Sent: wire.SentAt(p.now())}
+	return l.send(&h, nil, call{done: done})
 }
 
 // countPing adds n to the pending pings, and returns their number.

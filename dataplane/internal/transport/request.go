@@ -145,6 +145,9 @@ func (o Origin) Gone(t time.Time) bool {
 // Budget is the memory budget of the connection; nil for none.
 func (o Origin) Budget() *memory.Budget { return o.conn.budget }
 
+// Connection returns a comparable value that stands for the request's connection.
+func (o Origin) Connection() any { return o.conn }
+
 // Recycle passes the request's memory and the present time on to the connection's next request. A handler that has
 // replied within Serve may call it as its last step.
 func (o Origin) Recycle(now time.Time) {

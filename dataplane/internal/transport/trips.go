@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/backlog"
 	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
@@ -42,17 +43,14 @@ func hasAge(call []byte) bool {
 	return len(afterKey) > flagsAt && afterKey[flagsAt]&aged != 0
 }
 
-// farTrip is the round trip from which TCP itself makes large values queue, so that a queue shows no fault of the link.
-const farTrip = 20 * time.Millisecond
-
 // noteTrip records a ping that had so many bytes before it, in both directions. One that may have queued lengthens no wait.
 func (l *link) noteTrip(took time.Duration, before int64) {
 	l.latency.Note(took)
 	table, node := l.peer.own.trips, l.peer.node
-	queued := before > roundtrip.SmallBacklog && took > table.To(node)
+	queued := before > backlog.Small && took > table.To(node)
 	if !queued {
 		table.Note(node, took)
-	} else if table.To(node) >= farTrip {
+	} else if table.To(node) >= roundtrip.Far { // a queue shows no fault of such a link
 		return
 	}
 	l.mu.Lock()

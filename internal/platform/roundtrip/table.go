@@ -7,12 +7,16 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/platform/backlog"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
 // Table holds a node's round trips to its peers; the transport feeds it. The zero value is ready, and safe for
 // concurrent use. A nil Table can be read, and gives every wait its floor.
 type Table struct {
+	// Queue is the commands that wait for room on these links.
+	Queue backlog.Queue
+
 	farthest, median atomic.Int64
 
 	mu    sync.RWMutex
@@ -128,12 +132,25 @@ func (t *Table) Flow(node ring.NodeID) *Flow {
 	return t.flows[node]
 }
 
-// Refuse notes that a write is refused because the link to node is too full, and returns the message for its caller.
-func (t *Table) Refuse(node ring.NodeID) string {
+// Window returns that of the connection to node; nil if there is none.
+func (t *Table) Window(node ring.NodeID) *backlog.Window {
 	if f := t.Flow(node); f != nil {
-		f.refused.Store(new(time.Now()))
+		return &f.Window
 	}
-	return "the link to node " + string(node) + " cannot keep up with the writes, so this one was not run: try again later, and write more slowly"
+	return nil
+}
+
+// Refusal returns the message for the caller of a write that was refused because w is too full.
+func (t *Table) Refusal(w *backlog.Window) string {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	link := "a link"
+	for node, f := range t.flows {
+		if &f.Window == w {
+			link = "the link to node " + string(node)
+		}
+	}
+	return link + " cannot keep up with the writes, so this one was not run: try again later, and write more slowly"
 }
 
 // Refusing returns the nodes whose links have had a write refused within that time.
@@ -144,7 +161,7 @@ func (t *Table) Refusing(within time.Duration) (nodes []ring.NodeID) {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	for node, f := range t.flows {
-		if at := f.refused.Load(); at != nil && time.Since(*at) < within {
+		if f.RefusedWithin(within) {
 			nodes = append(nodes, node)
 		}
 	}

@@ -15,7 +15,7 @@ import (
 //   - a follower asks its leader before it campaigns, unless that node is silent;
 //   - a voter that could lead as well does not support an avoided candidate;
 //   - a leader keeps back the entries for a full link while the other voters commit them;
-//   - if it needs that link, it refuses the commands that would not be committed in time.
+//   - if it needs that link, commands wait for room on it; see links.go in package slot.
 
 // inquiry is a follower's question whether its last leader still leads. It is a pre-vote that goes to that leader
 // alone, and belongs to no election.
@@ -130,41 +130,61 @@ func (g *group) hasClearMajority() bool {
 	return voters >= ring.Majority(c.Voters())
 }
 
-// checkLinks is admit for a command that may need a full link. Logged, it would end as "maybe", and delay all that
-// follow it until they do too. mu is held.
-func (g *group) checkLinks(r *wire.Request) readiness {
+// Receivers implements slot.Log. A follower that is not being sent the entries has an empty link, and is no help.
+func (g *group) Receivers(needed int) []ring.NodeID {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if !g.core.Ready() {
+		return nil
+	}
+	var streaming, others []ring.NodeID
 	c := g.core.Config()
-	voters := c.Members[:c.Voters()]
-	behindFullLink := func(m ring.Replica) bool {
-		return m.Node != g.Node && g.set.trips().Flow(m.Node).TooFullFor(r.Deadline)
-	}
-	first := slices.IndexFunc(voters, behindFullLink)
-	if first < 0 {
-		return readiness{}
-	}
-	inTime := 0
-	for _, m := range voters {
-		if m.Node == g.Node || g.Config.Up(m.Node) && !behindFullLink(m) {
-			inTime++
+	for i, m := range c.Members[:c.Voters()] {
+		switch {
+		case i == g.core.Self(), !g.Config.Up(m.Node):
+		case g.core.Streams(i):
+			streaming = append(streaming, m.Node)
+		default:
+			others = append(others, m.Node)
 		}
 	}
-	needed := max(r.Call.Copies(len(voters)), ring.Majority(len(voters)))
-	if inTime >= needed || !g.v.BeginsWork(r) {
-		return readiness{}
+	if len(streaming) < needed {
+		return append(streaming, others...)
 	}
-	return readiness{refuseIt, wire.Overload, g.set.trips().Refuse(voters[first].Node)}
+	return streaming
+}
+
+// hasMajorityWithout reports whether this leader and the followers that take its entries are a majority, apart from
+// those that are left out. mu is held.
+func (g *group) hasMajorityWithout(leftOut func(ring.NodeID) bool) bool {
+	c, voters := g.core.Config(), 0
+	for i, m := range c.Members[:c.Voters()] {
+		if i == g.core.Self() || g.Config.Up(m.Node) && g.core.Streams(i) && !leftOut(m.Node) {
+			voters++
+		}
+	}
+	return voters >= ring.Majority(c.Voters())
 }
 
 // waitsForLink reports whether the entries of q are better sent later. The follower gets heartbeats meanwhile, and other
 // requests to its node do not queue behind all that it lacks.
 func (g *group) waitsForLink(to ring.NodeID, q *consensus.Request) bool {
-	if len(q.Entries) == 0 || !g.set.trips().Flow(to).Full() {
+	if len(q.Entries) == 0 {
 		return false
 	}
+	flow, committed := g.set.trips().Flow(to), q.Index < q.Commit
+	behind := flow.Outrun()
+	if committed {
+		behind = flow.Full()
+	}
+	if !behind {
+		return false
+	}
+	leftOut := func(node ring.NodeID) bool { return node == to || g.set.trips().Flow(node).Outrun() }
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	voters := g.core.Config().Voters()
 	needsAll := slices.ContainsFunc(g.waiters, func(w waiter) bool { return w.exceedsMajority(voters) })
 	stalled := g.uptime()-g.set.leaderSilence() > g.waiters.stallsAt()
-	return g.core.Ready() && !g.core.HandingOver() && !needsAll && !stalled && g.hasClearMajority()
+	return g.core.Ready() && !g.core.HandingOver() && !needsAll && !stalled && g.hasMajorityWithout(leftOut)
 }

@@ -78,10 +78,7 @@ func (g *group) admit(r *wire.Request, view *slot.View) readiness {
 		return readiness{}
 	}
 	*view = slot.View{Overlay: g.unapplied.overlay, Mark: g.core.Last(), Newest: g.unapplied.newest, NoRoom: g.majorityLacksRoom()}
-	if a := g.checkRepeat(r); a.do != runIt {
-		return a
-	}
-	return g.checkLinks(r)
+	return g.checkRepeat(r)
 }
 
 // run runs a request that the leader of term has admitted. Worker only.

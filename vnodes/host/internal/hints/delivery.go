@@ -54,12 +54,15 @@ func (hd *delivery) run() {
 }
 
 // schedule starts a job for each hint store that has a destination, up to deliveries at a
-// time.
+// time. Each takes as much of a link as all requests together, so a strained link gets only one, unless the hints are the
+// only copy.
 func (hd *delivery) schedule() {
 	free := deliveries
+	receiving := map[ring.NodeID]bool{}
 	for _, d := range hd.jobs.All() {
 		if d.Session.Kind == transfer.KindHinted {
 			free--
+			receiving[d.Session.To] = true
 		}
 	}
 	for _, v := range hd.fallbacks.All() {
@@ -67,7 +70,8 @@ func (hd *delivery) schedule() {
 			return // the next job that ends wakes the loop
 		}
 		to, mode := hd.destination(v)
-		if to == "" {
+		crowds := receiving[to] && hd.Config.RoundTrips.Flow(to).Strained() && v.Service.Replicas(hd.Rings.Ring()) > 1
+		if to == "" || crowds {
 			continue
 		}
 		step := ring.Step{Kind: transfer.KindHinted, Partition: v.ID.Partition, From: hd.Node, To: to}
@@ -88,6 +92,7 @@ func (hd *delivery) schedule() {
 		})
 		if begun {
 			free--
+			receiving[to] = true
 		}
 	}
 }

@@ -30,6 +30,7 @@ func (v *Vnode) command(r *wire.Request) {
 		return
 	}
 	v.chargeDisk(r, x.tx.writes)
+	v.links.sizes.note(r, x.tx.writes)
 	if len(x.tx.writes) == 0 || r.Spreader == nil {
 		v.Append(x.tx.writes, x.durable)
 		return

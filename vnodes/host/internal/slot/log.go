@@ -36,6 +36,9 @@ type Log interface {
 	Replication() Replication       // for pacing commands
 	Stop()
 
+	// Receivers returns the other voters that a command which needs so many of them would depend on; nil unless this
+	// replica is ready to run it.
+	Receivers(needed int) []ring.NodeID
 	// Unfinished reports whether the log has writes that the records lack.
 	Unfinished() bool
 	// Writes reports whether one of those is under key.
@@ -112,6 +115,7 @@ func (v *Vnode) RunLogged(r *wire.Request, view *View) *Result {
 	if err == nil {
 		c.Writes = x.tx.writes
 		v.chargeDisk(r, c.Writes)
+		v.links.sizes.note(r, c.Writes)
 	}
 	c.NoRoom = err != nil && x.tx.room == roomRefused
 	c.Partial = x.split

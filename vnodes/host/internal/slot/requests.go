@@ -50,9 +50,13 @@ func (v *Vnode) RetryHeld() {
 	if len(held) == 0 {
 		return
 	}
-	mayYield := v.waiting.empty()
+	mayYield := v.waiting.empty() && v.links.waiting == 0
 	began := time.Now()
 	var rest []*wire.Request
+	handle := v.handleNew
+	if v.links.waiting > 0 { // they must not queue behind later commands of their keys
+		handle = v.handle
+	}
 	v.waiting.addAhead(func() {
 		for _, r := range held {
 			if mayYield && isCall(r) && time.Since(began) > shortTurn {
@@ -60,7 +64,7 @@ func (v *Vnode) RetryHeld() {
 				continue
 			}
 			v.inbox.progress.note() // together they may take longer than stuckAfter
-			v.handle(r)
+			handle(r)
 		}
 	})
 	for _, r := range slices.Backward(rest) {

@@ -18,7 +18,7 @@ import (
 // A request can wait in four places. Each is a part that keeps its own order and bounds, and knows nothing of the
 // vnode: the inbox, for the turn; held, for another verdict; waiting, for the disk; and deliveries, behind the callers.
 // The Vnode moves requests between them and answers them. A request that leaves any of the four goes through handle
-// again, because the gate may have changed while it waited.
+// again, because the gate may have changed while it waited. A command may also wait outside the vnode; see links.go.
 type Vnode struct {
 	// Fields that every request reads come first, to share cache lines.
 	Service *service.Service
@@ -41,6 +41,7 @@ type Vnode struct {
 
 	actorWrites atomic.Int32 // commands that have used Tx.Actor and are not durable yet
 
+	links      linkState
 	held       heldRequests
 	waiting    writeQueues
 	rates      writeRates
@@ -67,7 +68,7 @@ func (v *Vnode) runMessage(m message) {
 		m.do(v)
 		return
 	}
-	v.handle(m.req)
+	v.handleNew(m.req)
 }
 
 // end is the last thing that the worker does.

@@ -1,0 +1,155 @@
+package backlog
+
+import (
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/ringcore/ringcore/internal/testkit/testenv/bubble"
+)
+
+const value = 100_000
+
+// testLink is a link that is full from the start.
+type testLink struct {
+	window Window
+	queue  Queue
+
+	mu            sync.Mutex
+	broken        bool
+	sent, refused []string
+}
+
+func onFullLink(t *testing.T, test func(*testing.T, *testLink)) {
+	bubble.Run(t, func(t *testing.T) {
+		l := new(testLink)
+		l.window.Queue(value)
+		l.window.Queue(value)
+		test(t, l)
+		l.carry(time.Minute)
+		if q := &l.queue; !q.Idle() || len(q.keys)+len(q.sources)+len(q.lanes) > 0 || l.window.promised.Load() != 0 {
+			t.Error("something is left in the queue")
+		}
+	})
+}
+
+func (l *testLink) Bottleneck() *Window {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.broken {
+		return nil
+	}
+	return &l.window
+}
+
+// ask makes a command. The first letter of its name is its source, and the second its key.
+func (l *testLink) ask(name string, bytes int, timeout time.Duration) *Command {
+	c := &Command{Path: l, Source: name[0], Key: Key(name[1]), Bytes: int64(bytes), Deadline: time.Now().Add(timeout)}
+	note := func(verdict Verdict) {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		switch verdict {
+		case Go:
+			l.window.Queue(bytes)
+			l.sent = append(l.sent, name)
+		case Refuse:
+			l.refused = append(l.refused, name)
+		}
+	}
+	c.Turn = func(verdict Verdict) {
+		note(verdict)
+		if verdict == Go {
+			c.Done()
+		}
+	}
+	note(l.queue.Ask(c))
+	return c
+}
+
+// carry has five values arrive each second. It returns all that has been sent and refused.
+func (l *testLink) carry(d time.Duration) (sent, refused string) {
+	const step = 200 * time.Millisecond
+	for range d / step {
+		time.Sleep(step - time.Millisecond)
+		queued, arrived := l.window.Positions()
+		l.window.Arrive(min(queued, arrived+value))
+		time.Sleep(time.Millisecond)
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return strings.Join(l.sent, " "), strings.Join(l.refused, " ")
+}
+
+func TestSourcesTakeTurnsAndKeysKeepTheirOrder(t *testing.T) {
+	onFullLink(t, func(t *testing.T, l *testLink) {
+		for _, name := range []string{"Aa", "Ab", "Ac", "Bd", "Be"} {
+			l.ask(name, value, time.Minute)
+		}
+		l.ask("Cc", 100, time.Minute)
+		l.ask("Af", 100, time.Minute)
+		if sent, _ := l.carry(3 * time.Second); sent != "Af Aa Bd Ab Be Ac Cc" {
+			t.Errorf("sent %s", sent)
+		}
+	})
+}
+
+func TestOnlyWhatCannotFinishIsRefused(t *testing.T) {
+	onFullLink(t, func(t *testing.T, l *testLink) {
+		for range 100 {
+			l.ask("Aa", value, 25*time.Second)
+		}
+		l.carry(3 * time.Second)
+		if backlog := l.window.Backlog(); backlog < 2*value || backlog > 3*value {
+			t.Errorf("%d bytes are under way", backlog)
+		}
+		l.ask("Aa-hasty", value, 10*time.Second)
+		l.ask("Bb", value, 3*time.Second)
+		for _, after := range []time.Duration{0, 20 * time.Second} {
+			if _, refused := l.carry(after); refused != "Aa-hasty" {
+				t.Errorf("after %v, refused %q", after, refused)
+			}
+		}
+	})
+}
+
+func TestWaitEndsWithoutArrivals(t *testing.T) {
+	onFullLink(t, func(t *testing.T, l *testLink) {
+		l.ask("Aa-hasty", value, time.Second)
+		l.ask("Aa-patient", value, time.Minute)
+		c := l.ask("Aa-canceled", value, time.Minute)
+		if got := []bool{l.queue.Cancel(c), l.queue.Cancel(c)}; !slices.Equal(got, []bool{true, false}) {
+			t.Errorf("canceled: %v", got)
+		}
+		time.Sleep(600 * time.Millisecond)
+		l.mu.Lock()
+		l.broken = true
+		l.mu.Unlock()
+		time.Sleep(2 * recheck)
+		if sent, refused := l.carry(0); sent != "Aa-patient" || refused != "Aa-hasty" {
+			t.Errorf("sent %q, refused %q", sent, refused)
+		}
+	})
+}
+
+func TestWindowGrowsOnAWideLink(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		const trip = 150 * time.Millisecond
+		var w Window
+		w.SetTrip(trip)
+		for range 8 {
+			var ends []int64
+			for w.HasRoom() {
+				ends = append(ends, w.Queue(value))
+			}
+			time.Sleep(trip)
+			for _, end := range ends {
+				w.Arrive(end)
+			}
+		}
+		if size := w.size(); size < 4e6 {
+			t.Errorf("after eight round trips it takes %d bytes", size)
+		}
+	})
+}

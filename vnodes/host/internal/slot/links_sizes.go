@@ -1,0 +1,54 @@
+package slot
+
+import (
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/backlog"
+	"github.com/ringcore/ringcore/internal/services/header"
+	"github.com/ringcore/ringcore/vnodes/storage"
+)
+
+const (
+	notableGrowth = 4 << 10 // bytes by which an effect is longer than its command
+	sizesKept     = 256
+)
+
+// effectSizes predicts how much a command will write. That is usually about its own length, but a short one may rewrite
+// a long record. From the first such command on, the growth is remembered for each key, and for the new keys of each
+// method and caller. Worker only.
+type effectSizes struct {
+	growth map[backlog.Key]int // nil while no command has grown notably
+}
+
+// sizeKeys returns where the growth of r is kept. Commands without a method share one place.
+func sizeKeys(r *wire.Request) (key, method backlog.Key) {
+	name, _, _ := header.Method(r.Call.Body)
+	return backlog.KeyOf(r.Service, r.Call.Bucket, r.Call.Key), backlog.KeyOf(callerOf(r), r.Call.Bucket, name)
+}
+
+func (s *effectSizes) expected(r *wire.Request) int64 {
+	key, method := sizeKeys(r)
+	growth, known := s.growth[key]
+	if !known {
+		growth = s.growth[method]
+	}
+	return int64(wire.HeaderSize + r.Call.Size() + growth)
+}
+
+// note learns from what r has written.
+func (s *effectSizes) note(r *wire.Request, writes []storage.Write) {
+	if len(s.growth) >= sizesKept {
+		s.growth = nil
+	}
+	growth := max(storage.MaxEncodedSize(writes)-len(r.Call.Body), 0)
+	if s.growth == nil {
+		if growth < notableGrowth || forCalls(r) {
+			return
+		}
+		s.growth = map[backlog.Key]int{}
+	}
+	key, method := sizeKeys(r)
+	if _, known := s.growth[key]; !known {
+		s.growth[method] = max(growth, s.growth[method]/2)
+	}
+	s.growth[key] = growth
+}
