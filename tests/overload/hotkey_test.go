@@ -33,6 +33,7 @@ func TestHotKeySlowsOnlyItself(t *testing.T) {
 		"ten times":              {door: (*desks).inProcess, times: 10},
 		"Go client":              {door: (*desks).goClient, times: 3},
 		"leaderless":             {door: (*desks).leaderless, times: 10},
+		"blind":                  {door: (*desks).blind, times: 3},
 		"three keys":             {door: (*desks).inProcess, times: 10, keys: 3, handlers: 15},
 		"short deadlines":        {door: (*desks).inProcess, times: 3, timeout: 300 * time.Millisecond},
 		"varying handler":        {door: (*desks).inProcess, times: 3, timeout: time.Second, varies: true},

@@ -3,6 +3,7 @@ package routing
 import (
 	"bytes"
 	"cmp"
+	"math"
 	"sync/atomic"
 	"time"
 
@@ -312,6 +313,14 @@ func (o *operation) giveUp() {
 // is safe for concurrent use.
 func (o *operation) Forsaken() bool {
 	return o.blind && (o.r.last.Load() || o.stalled() || o.nearlyLate())
+}
+
+// Shed is called by the local vnode just before it refuses the command for its key's load. No other node is asked to
+// coordinate a blind one then: they would supersede each other's writes, and together finish fewer than one does.
+func (o *operation) Shed() {
+	if o.blind && !o.exact {
+		o.tried = math.MaxUint8
+	}
 }
 
 // nearlyLate reports whether a remote caller's own deadline may have passed. The one here is later, by rounding
