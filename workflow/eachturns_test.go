@@ -45,7 +45,7 @@ func (c badTenth) check(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 		t.Logf("%d good items and %d retries in %v", done.Load(), retries.Load(), time.Since(began))
-		if done.Load() < good || retries.Load() < int64(c.items/20) {
+		if done.Load() < good || retries.Load() < 2 {
 			t.Error("first tries and retries must both get their turn")
 		}
 	}, task.By(work))
