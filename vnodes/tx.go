@@ -188,7 +188,7 @@ func (t *Tx) Now() time.Time {
 }
 
 // Passed reports whether the time at has been reached. Use it for expiry: once a call has seen true and replied,
-// all later leaders also see true, unless the clocks are set back.
+// all later leaders also see true, unless the clocks are set back. A query may be told how it was when the query began.
 func (t *Tx) Passed(at time.Time) bool {
 	if h := t.call().Host; h != nil {
 		return h.Passed(at)

@@ -147,6 +147,7 @@ type PromptCommander interface {
 // PureQuerier marks a Querier whose queries are safe to abort and repeat: they keep nothing from a run in which
 // Tx.Err is set. When such a query needs a record from disk, the node may fail that read at once, and rerun the
 // query on the vnode's goroutine. Other requests on the same connection then do not wait for the disk.
+// That applies only to a vnode that is a [PromptCommander] too: the queries of others never run on a connection's goroutine.
 type PureQuerier interface {
 	// PureQueries is never called.
 	PureQueries()

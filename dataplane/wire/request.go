@@ -27,8 +27,7 @@ type Request struct {
 	Hasty     bool      // fail instead of waiting for hints or an election, since another replica can serve it
 	Exact     bool      // OpCommand, OpRead: planned for the partition's leader
 
-	// FromConnection says of a read that is to be answered at once that it has come over a connection, whose reader goes
-	// on without a query that is slow. Other callers would have to wait for it.
+	// FromConnection has no effect.
 	FromConnection bool
 
 	// Ahead is set by the vnode before it calls Spread, if the effect's stamps are ahead of its

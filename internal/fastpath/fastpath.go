@@ -32,7 +32,7 @@ const (
 	Digests      // each replica sends its whole reply
 
 	// Vnodes and their replicated logs.
-	InlineReads     // queries run on the vnode's worker
+	InlineReads     // queries pass through the vnode's worker
 	PromptCommands  // commands, effects and log entries run on the vnode's worker
 	ProposalBatches // a leader sends each entry as soon as it is proposed
 	SpareFollower   // all followers get entries at once

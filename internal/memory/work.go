@@ -32,10 +32,14 @@ const (
 
 var (
 	decoded = sync.OnceValue(func() *Budget { return NewBudget(min(max(Allowed()/4, leastDecoded), fullDecoded)) })
-	turns   = sync.OnceValue(func() *turnSet {
-		return &turnSet{limit: uint32(min(max(Allowed()/turnMemory, leastTurns), 1<<20)), tight: heapIsTight}
-	})
+	turns   = sync.OnceValue(newTurns)
+
+	queryTurns = sync.OnceValue(newTurns) // apart, so that slow queries keep no command waiting
 )
+
+func newTurns() *turnSet {
+	return &turnSet{limit: uint32(min(max(Allowed()/turnMemory, leastTurns), 1<<20)), tight: heapIsTight}
+}
 
 func pauses() system.Backoff {
 	return system.Backoff{First: 100 * time.Microsecond, Limit: 20 * time.Millisecond}
@@ -108,17 +112,17 @@ var (
 	})
 )
 
-// TakeTurnFor is TakeTurn for an end user, who gets a quarter of the turns. The empty name has no such limit.
+// TakeTurnFor is TakeTurn for a query. An end user gets a quarter of the turns; the empty name has no such limit.
 func TakeTurnFor(user string) (Turn, error) {
 	if user == "" {
-		return TakeTurn()
+		return queryTurns().take()
 	}
 	sets := userTurns()
 	own, err := sets[maphash.String(userSeed, user)%uint64(len(sets))].take()
 	if err != nil {
 		return Turn{}, err
 	}
-	t, err := TakeTurn()
+	t, err := queryTurns().take()
 	if err != nil {
 		own.End()
 		return Turn{}, err

@@ -71,6 +71,21 @@ func TestUserLeavesTurnsToOthers(t *testing.T) {
 	})
 }
 
+func TestQueriesLeaveTurnsToCommands(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		for range turns().limit {
+			turn, _ := TakeTurnFor("")
+			t.Cleanup(turn.End)
+		}
+		began := time.Now()
+		turn, err := TakeTurn()
+		defer turn.End()
+		if err != nil || time.Since(began) > 0 {
+			t.Errorf("a command has waited for %v: %v", time.Since(began), err)
+		}
+	})
+}
+
 func TestAdmissionEndsWithItsCallOrLapses(t *testing.T) {
 	bubble.Run(t, func(t *testing.T) {
 		all := int(decoded().limit)

@@ -40,7 +40,7 @@ func (h requests) Serve(r *dataplane.Request) {
 		case gone:
 			r.Reply(wire.NotMember, c.epoch(), []byte("the calling node has left the cluster"))
 		case !c.refuseAwait(r) && !c.registry.refuseRequest(r) && !c.serveOldWatcher(r):
-			c.route(r)
+			c.router.Serve(r)
 		}
 	case wire.OpRing:
 		c.serveMeta(r)
@@ -51,15 +51,6 @@ func (h requests) Serve(r *dataplane.Request) {
 	default:
 		r.Reply(wire.NotSupported, c.epoch(), unknownOp(r.Op))
 	}
-}
-
-// route passes r to the router, which answers a query at once if it can. One that hangs must not stop the connection.
-func (c *core) route(r *dataplane.Request) {
-	if r.Op == wire.OpQuery && c.vnodes().QueriesMayHang(r.Service) {
-		c.n.handlers.Briefly(func() { c.router.Serve(r) })
-		return
-	}
-	c.router.Serve(r)
 }
 
 // unknownOp returns the error message for an operation that this version lacks.

@@ -18,7 +18,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/transfer"
 )
 
-// Dispatch hands r to its vnode without blocking; see wire.Request.Reply. Reads and prompt
+// Dispatch hands r to its vnode without blocking; see wire.Request.Reply. Quick reads and prompt
 // requests run on the calling goroutine when they can.
 func (m *Manager) Dispatch(r *wire.Request) {
 	svc := m.env.Services[r.Service]

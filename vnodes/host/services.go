@@ -27,7 +27,7 @@ func (m *Manager) HasWorkflows(name string) bool {
 	return svc != nil && svc.RunParser() != nil
 }
 
-// QueriesMayHang reports whether ReadNow runs a service's queries only for a request that is FromConnection.
+// QueriesMayHang reports whether a service's queries may take any time, so that ReadNow does not run them.
 func (m *Manager) QueriesMayHang(service uint32) bool {
 	svc := m.env.Services[service]
 	return svc != nil && !svc.Quick

@@ -43,7 +43,7 @@ func (r *Router) single(ctx context.Context, op wire.Op, service string, call wi
 	work := r.startSpan(r.traceOf(ctx), wire.SpanInside, op, id, &call, "")
 	if work.Span == nil && op == wire.OpQuery {
 		call.Key = bytes.Clone(call.Key) // the reply may refer to it
-		if a, _ := r.readNow(op, id, &call, 0, time.Now(), time.Time{}, 0, true, false); a.ended {
+		if a, _ := r.readNow(op, id, &call, 0, time.Now(), time.Time{}, 0, true); a.ended {
 			return a.reply()
 		}
 	}

@@ -16,8 +16,8 @@ import (
 // later. If it returns the zero result, as after a local failure that another replica may not share,
 // nothing was reported and the caller must start an operation. outside means that no other node
 // forwarded the query.
-func (r *Router) readNow(op wire.Op, service uint32, call *wire.Call, flags wire.Flags, began, deadline time.Time, transit time.Duration, outside, fromConnection bool) (a result, ended time.Time) {
-	t := route{fromConnection: fromConnection}
+func (r *Router) readNow(op wire.Op, service uint32, call *wire.Call, flags wire.Flags, began, deadline time.Time, transit time.Duration, outside bool) (a result, ended time.Time) {
+	var t route
 	switch {
 	case r.Off.Has(fastpath.ReadNow):
 	case flags&(wire.FlagFallback|wire.FlagHeld) != 0: // other nodes may hold hints for the slot
@@ -43,8 +43,6 @@ type route struct {
 	ring    *ring.Ring
 	exact   bool
 	began   time.Time
-
-	fromConnection bool // as in wire.Request
 }
 
 // find sets t to the route of call. It reports false if each such call needs its own operation.
@@ -87,7 +85,6 @@ func (t *route) read(p ring.Partition, key, body []byte, outside bool) result {
 	code, reply, ok := t.r.Local.ReadNow(wire.Request{
 		Op: wire.OpRead, Service: t.service, Partition: uint16(p), Gen: uint64(g.Gen(p)), Epoch: uint64(g.Epoch),
 		Exact: exact, Hasty: outside, Arrived: t.began, Call: *c, // no deadline: the read completes within this call
-		FromConnection: t.fromConnection,
 	})
 	if !ok || judge(code) != final || replicaFails(code) && len(slots) > 1 {
 		return result{}

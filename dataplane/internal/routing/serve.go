@@ -85,7 +85,7 @@ func (r *Router) serveCall(in Inbound) {
 	work := r.startSpan(in.Trace, wire.SpanServer, in.Op, in.Service, &c, in.From)
 	if in.Origin != nil && work.Span == nil {
 		arrived, transit, _ := in.Origin.Arrival()
-		if a, ended := r.readNow(in.Op, in.Service, &c, in.Flags, arrived, in.Deadline, transit, in.From == "", true); a.ended {
+		if a, ended := r.readNow(in.Op, in.Service, &c, in.Flags, arrived, in.Deadline, transit, in.From == ""); a.ended {
 			in.To.Reply(a.code, a.epoch, a.body)
 			in.Origin.Recycle(ended)
 			return

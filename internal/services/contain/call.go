@@ -27,7 +27,6 @@ const (
 	Message
 	TaskResult // the command that takes a task's result
 	Task
-	brief // see Pool.Briefly
 )
 
 var kindNames = map[Kind]string{

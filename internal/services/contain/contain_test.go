@@ -104,20 +104,6 @@ func TestObserverHearsOnlyOfSlowCode(t *testing.T) {
 	}
 }
 
-func TestBrieflyLeavesASlowFunctionRunning(t *testing.T) {
-	bubble.Run(t, func(t *testing.T) {
-		p, began, done := newPool(t), time.Now(), make(chan Result, 1)
-		p.Briefly(func() { done <- run(p, Call{Kind: Query}, func(*Runner) { time.Sleep(3 * time.Second) }) })
-		if took := time.Since(began); took > briefTime {
-			t.Errorf("it has returned after %s", took)
-		}
-		p.Close()
-		if result := <-done; string(result.Reply) != "reply" {
-			t.Errorf("its result: %+v", result)
-		}
-	})
-}
-
 // Deaths are written as their ages in ticks, the latest first, with ! if a report has blamed the call.
 func TestJudge(t *testing.T) {
 	for _, c := range []struct {

@@ -104,7 +104,7 @@ func (n note) setGoroutine() {
 }
 
 func (n note) write(c *Call) {
-	if n == nil || c.Kind == brief {
+	if n == nil {
 		return
 	}
 	defer ignoreFault(debug.SetPanicOnFault(true))
@@ -181,7 +181,7 @@ func (n note) read() (c lastCall, ok bool) {
 	key := int(n[3])
 	body := int(order.Uint16(n[4:]))
 	c.Kind = Kind(n[0])
-	if c.Kind == none || c.Kind >= brief || service > maxService || bucket > maxBucket || key > maxKey || body > maxBody {
+	if c.Kind == none || c.Kind > Task || service > maxService || bucket > maxBucket || key > maxKey || body > maxBody {
 		return c, false
 	}
 	text := bytes.NewBuffer(n[noteFields:])

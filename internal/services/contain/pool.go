@@ -104,23 +104,6 @@ func (p *Pool) Run(c *Call, h Handler) Result {
 	return r.run(c, h)
 }
 
-// Briefly runs fn, and returns when that has returned or has taken a moment. It lets the reader of a connection answer
-// a request itself, and still read on if that is slow. The calling goroutine must be as for Run.
-func (p *Pool) Briefly(fn func()) {
-	if r := p.take(); r != nil {
-		r.run(&Call{Kind: brief}, briefFunc(fn))
-		return
-	}
-	fn()
-}
-
-type briefFunc func()
-
-func (f briefFunc) Handle(*Runner) ([]byte, error) {
-	f()
-	return nil, nil
-}
-
 // admit returns why c may not run now; nil if it may.
 func (p *Pool) admit(c *Call) *Failure {
 	if hung := p.hung.Load(); hung != nil && !c.Kind.deferred() {

@@ -14,7 +14,6 @@ import (
 const (
 	tick = 100 * time.Millisecond
 
-	briefTime   = 2 * tick         // after which Briefly returns
 	idleTime    = time.Second      // after which an idle runner ends
 	hangTime    = 5 * time.Second  // after which a handler is reported
 	longTask    = time.Minute      // after which a task is reported; earlier if it crowds out others
@@ -153,7 +152,7 @@ func (r *Runner) inspect() (s sighting, ok bool, failure *Failure) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	switch {
-	case r.state == idle, r.state == left && r.call.Kind == brief:
+	case r.state == idle:
 		return s, false, nil
 	case r.state == left:
 		r.ticks.age += tick
@@ -165,12 +164,6 @@ func (r *Runner) inspect() (s sighting, ok bool, failure *Failure) {
 	r.active = false
 	r.ticks.age += tick
 	r.ticks.still += tick
-	if r.call.Kind == brief {
-		if r.ticks.age >= briefTime {
-			r.release(Result{})
-		}
-		return s, false, nil
-	}
 	r.note.setAge(r.ticks.age)
 	if r.call.Observer != nil && r.ticks.age > tick && r.ticks.age < hangTime {
 		r.call.Observer.StillWorking()

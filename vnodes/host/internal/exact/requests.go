@@ -95,6 +95,10 @@ func (g *group) run(r *wire.Request, term uint64, view *slot.View) {
 	case wire.OpCommand:
 		g.command(w, term, view)
 	case wire.OpRead:
+		if !g.v.Service.Quick {
+			g.v.SubmitQuery(r)
+			return
+		}
 		var expired uint64
 		w.code, w.reply, expired = g.v.QueryLogged(r, view)
 		g.finish(w, term, expired, nil)
@@ -254,7 +258,47 @@ func (g *group) readView(view *slot.View, arrived time.Time) (ok, renews bool) {
 	if renews {
 		g.renewedAt = now
 	}
-	return g.set.leased(confirmed, now), renews
+	view.Term = g.view.leading
+	view.Leased = g.set.leased(confirmed, now)
+	return view.Leased || !g.core.HandingOver(), renews
+}
+
+// EndRead implements slot.Log. A query that began without a lease holds if a majority confirms its term afterwards: this
+// replica was then the only leader when the query began, too.
+func (g *group) EndRead(r *wire.Request, view *slot.View, code wire.Code, reply []byte) {
+	w := waiter{r: r, index: view.Mark.Index, code: code, reply: reply}
+	switch {
+	case view.Stale && view.Unsure && r.Hasty:
+		g.referToLeader(r)
+	case view.Stale, view.Leased && view.Expired == 0:
+		r.Reply(code, g.Epoch(), reply)
+	case view.Expired != 0:
+		g.replyWhenLogged(w, view.Term, view.Expired)
+	default:
+		g.replyWhenConfirmed(w, view.Term)
+	}
+}
+
+// replyWhenLogged answers a query that has seen the time t pass, once the log has reached t. Only the worker may propose.
+func (g *group) replyWhenLogged(w waiter, term, t uint64) {
+	posted := g.v.Post(func(*slot.Vnode) { g.finish(w, term, t, nil) })
+	if !posted {
+		g.Fail(w.r, wire.NotLeader, "")
+	}
+}
+
+// replyWhenConfirmed is finish for a reply that needs no entry, and so no worker.
+func (g *group) replyWhenConfirmed(w waiter, term uint64) {
+	leads := false
+	g.advance(func() {
+		leads = g.core.Leads() && g.core.Hard().Term == term
+		if leads {
+			g.enqueue(&w, 0, nil)
+		}
+	})
+	if !leads {
+		g.Fail(w.r, wire.NotLeader, "")
+	}
 }
 
 // StillAt implements slot.Log.
@@ -268,10 +312,19 @@ func (g *group) StillAt(index uint64) bool {
 // it does not know, the leader is asked first, so that a write to all replicas is read from each.
 // Worker only.
 func (g *group) serveStale(r *wire.Request) {
+	if !g.v.Service.Quick {
+		g.v.SubmitQuery(r)
+		return
+	}
 	if code, reply, ok := g.v.QueryLeased(r, false); ok {
 		r.Reply(code, g.Epoch(), reply)
 		return
 	}
+	g.referToLeader(r)
+}
+
+// referToLeader refuses r, and names the leader if it is known.
+func (g *group) referToLeader(r *wire.Request) {
 	var leader ring.NodeID
 	g.mu.Lock()
 	if i := g.core.Leader(); i != consensus.None {

@@ -8,5 +8,6 @@
 // A write wakes a query when queries can see it. With a log that is at its commit, which the log reports with
 // Queries.Committed. Without one it is when the append is durable (wake.go).
 //
-// One task runs the due queries of a vnode in turn, as ordinary reads, and ends when none is left (run.go).
+// One task begins the due queries of a vnode, as ordinary reads, and ends when none is left (run.go). Different queries
+// run beside each other, and the runs of one query follow each other.
 package follow

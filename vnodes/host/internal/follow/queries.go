@@ -14,8 +14,9 @@ import (
 )
 
 const (
-	maxWait   = 5 * time.Minute // about; subscribers are then answered anyway, in case they have gone unnoticed
-	maxMissed = 1024            // keys written during one run; after more it is repeated
+	maxWait    = 5 * time.Minute // about; subscribers are then answered anyway, in case they have gone unnoticed
+	maxMissed  = 1024            // keys written during one run; after more it is repeated
+	maxRunning = 256             // queries of a vnode
 )
 
 // query is a followed query and its subscribers.
@@ -25,7 +26,8 @@ type query struct {
 	ends        time.Time
 	timer       *time.Timer // nil before its first run has ended
 
-	due    bool
+	due    bool         // it is in the queue, or joins that when its run has ended
+	missed [][]byte     // keys written since its run began
 	runs   int          // that have begun
 	digest uint64       // of the last reply
 	reads  slot.ReadSet // of that reply; indexed while the query is idle, and else empty
@@ -55,9 +57,8 @@ type Queries struct {
 	scanners map[*query]struct{}            // idle queries that have read more
 	queue    []*query                       // due ones
 	working  bool                           // the task runs
-	running  *query
-	missed   [][]byte // keys written since running began
-	closed   bool     // the worker has ended
+	running  map[*query]bool
+	closed   bool // the worker has ended
 }
 
 // Register makes it possible to follow queries at the table's vnodes.
@@ -104,6 +105,7 @@ func (f *Queries) join(ctx context.Context, id queryID, s *subscriber) bool {
 	if f.queries == nil {
 		f.queries = map[queryID]*query{}
 		f.byKey = map[uint64]map[*query]struct{}{}
+		f.running = map[*query]bool{}
 		f.scanners = map[*query]struct{}{}
 	}
 	q := f.queries[id]
@@ -119,7 +121,7 @@ func (f *Queries) join(ctx context.Context, id queryID, s *subscriber) bool {
 			s.to.Reply(wire.Deadline, f.env.Epoch(), []byte("the caller stopped waiting"))
 		}
 	})
-	if q != f.running && (q.runs == 0 || s.seen != q.digest) {
+	if !f.running[q] && (q.runs == 0 || s.seen != q.digest) {
 		f.wake(q)
 	}
 	return true

@@ -8,34 +8,37 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 )
 
-// runDue runs the due queries until none is left.
+// runDue begins the due queries until none is left, or enough run.
 func (f *Queries) runDue() {
-	for q := f.nextDue(); q != nil; q = f.nextDue() {
-		x := f.v.ReadTracked(q.id.bucket, []byte(q.id.key), []byte(q.id.body))
-		if x.Code.Transient() { // most likely this replica no longer serves, which concerns all queries
-			f.answer(f.takeAll(), x.Code, x.Body)
-		} else {
-			f.answer(f.settle(q, x), x.Code, x.Body)
+	for {
+		q := f.nextDue()
+		if q == nil {
+			return
 		}
+		f.v.ReadTracked(q.id.bucket, []byte(q.id.key), []byte(q.id.body), func(x *slot.TrackedRead) {
+			if x.Code.Transient() && x.Code != wire.Overload { // most likely this replica no longer serves, which concerns all queries
+				f.answer(f.takeAll(), x.Code, x.Body)
+			}
+			f.answer(f.settle(q, x), x.Code, x.Body)
+		})
 	}
 }
 
-// nextDue makes the first due query the running one; nil if there is none, which ends the task.
+// nextDue makes the first due query a running one; nil if none may begin, which ends the task.
 func (f *Queries) nextDue() *query {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.running = nil
-	f.missed = nil
-	if len(f.queue) == 0 {
+	if len(f.queue) == 0 || len(f.running) == maxRunning {
 		f.working = false
 		return nil
 	}
-	f.running = f.queue[0]
+	q := f.queue[0]
 	f.queue[0] = nil
 	f.queue = f.queue[1:]
-	f.running.due = false
-	f.running.runs++
-	return f.running
+	f.running[q] = true
+	q.due = false
+	q.runs++
+	return q
 }
 
 // settle ends the run x of q. It removes and returns the subscribers that get its reply.
@@ -43,13 +46,16 @@ func (f *Queries) settle(q *query, x *slot.TrackedRead) (answered []*subscriber)
 	digest := wire.ReplyDigest(x.Code, x.Body)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.running = nil
+	again := q.due || slices.ContainsFunc(q.missed, x.Reads.Covers)
+	q.due = false
+	q.missed = nil
+	delete(f.running, q)
+	f.work()
 	if len(q.subscribers) == 0 { // it has been removed
 		return nil
 	}
 	q.digest = digest
 	over := !time.Now().Before(q.ends)
-	again := slices.ContainsFunc(f.missed, x.Reads.Covers)
 	for s := range q.subscribers {
 		switch {
 		case s.seen == digest && !over: // it has this reply, and waits on
@@ -63,7 +69,7 @@ func (f *Queries) settle(q *query, x *slot.TrackedRead) (answered []*subscriber)
 	switch {
 	case len(q.subscribers) == 0:
 		f.remove(q)
-	case again || q.due:
+	case again:
 		f.wake(q)
 	default:
 		f.index(q, &x.Reads)

@@ -41,8 +41,15 @@ func (f *Queries) wake(q *query) {
 	}
 	f.unindex(q)
 	q.due = true
-	f.queue = append(f.queue, q)
-	if !f.working {
+	if !f.running[q] {
+		f.queue = append(f.queue, q)
+		f.work()
+	}
+}
+
+// work has the task begin the queries of the queue. mu is held.
+func (f *Queries) work() {
+	if !f.working && len(f.queue) > 0 && len(f.running) < maxRunning {
 		f.working = f.env.Tasks.Go(f.runDue) // fails only when the node stops, and stop then answers all
 	}
 }
@@ -94,12 +101,12 @@ func (f *Queries) written(key []byte) {
 			f.wake(q)
 		}
 	}
-	switch {
-	case f.running == nil:
-	case len(f.missed) < maxMissed:
-		f.missed = append(f.missed, key)
-	default:
-		f.wake(f.running)
+	for q := range f.running {
+		if len(q.missed) < maxMissed {
+			q.missed = append(q.missed, key)
+		} else {
+			f.wake(q)
+		}
 	}
 }
 

@@ -47,10 +47,12 @@ type pureColdVnode struct{ coldVnode }
 
 func (pureColdVnode) PureQueries() {}
 
+func (pureColdVnode) Prompt([]byte) bool { return false }
+
 // onDisk keeps the test's files out of tmpfs, where no read ever waits.
 func onDisk(t *testing.T) { t.Setenv("RINGCORE_TEST_TMPFS", "") }
 
-// Records that are not in the page cache are served. Only a pure query is interrupted for them.
+// Records that are not in the page cache are served. Only a pure query on the fast path is interrupted for them.
 func TestColdReads(t *testing.T) {
 	testenv.Long(t)
 	sim.Bubble(t, func(t *testing.T) {

@@ -115,6 +115,7 @@ func (c *Copy) replace(own storage.Store, changes Changes) error {
 	if err := v.observers.beforeInstall(c.store); err != nil {
 		return err
 	}
+	v.undo.LoseAll(errFileReplaced)
 	if err := storage.Replace(own, c.store); err != nil {
 		return err
 	}

@@ -34,6 +34,7 @@
 // # Concurrency
 //
 // A vnode's turn is held to run one request or function, by its worker or by a caller that finds it idle. A method
-// marked "Worker only" needs the turn: call it from Do, Post or Await. Queries run beside the turn. The table owns
+// marked "Worker only" needs the turn: call it from Do, Post or Await. Queries run beside the turn, most of them
+// in a pool (query_pooled.go) and on a snapshot (query_snapshot.go). The table owns that pool and
 // the workers, and Close waits for them. A worker has a goroutine only while it has had a message lately.
 package slot

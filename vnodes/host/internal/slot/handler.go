@@ -112,7 +112,7 @@ func (v *Vnode) callHook(ctx context.Context, name string, key []byte, fn func()
 	}))
 }
 
-// queryLock keeps the queries beside the worker from a user's vnode that is being closed, opened, or told that it leads.
+// queryLock keeps the queries beside the worker from a user's vnode that is closed, or is being told that it leads.
 // Unlike a sync.RWMutex it may be waited for while a query hangs; see system.LongLock.
 type queryLock struct {
 	mu      sync.Mutex
@@ -139,6 +139,19 @@ func (l *queryLock) leave() {
 		close(l.idle)
 		l.idle = nil
 	}
+}
+
+func (l *queryLock) inUse() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.queries > 0
+}
+
+// refuse is lock without the wait.
+func (l *queryLock) refuse() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.locked = true
 }
 
 // lock refuses further queries, and waits for those that run. Worker only.

@@ -45,8 +45,9 @@ func (v *Vnode) lead() error {
 	ctx, cancel := context.WithCancel(ctx)
 	v.term = term{cancel: cancel, sole: v.sole()}
 	v.served = true
-	v.queries.lock()
-	defer v.queries.unlock()
+	by := v.answerer.Load()
+	by.lock()
+	defer by.unlock()
 	v.inbox.progress.beginOwn()
 	defer v.inbox.progress.endOwn()
 	tx.user("", nil)

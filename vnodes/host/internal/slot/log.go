@@ -25,7 +25,7 @@ type Logs interface {
 }
 
 // Log is the replicated log of one slot. The vnode hands it the requests that concern it, and runs commands and
-// queries for it: see RunLogged and QueryLogged.
+// queries for it: see RunLogged, QueryLogged and SubmitQuery.
 type Log interface {
 	// Worker only.
 	Configure(*Gate)                // follows a new gate
@@ -43,9 +43,11 @@ type Log interface {
 	Unfinished() bool
 	// Writes reports whether one of those is under key.
 	Writes(key []byte) bool
-	// BeginRead fills in the view of a query that has arrived at some time; false if it needs a lease that this
-	// replica lacks.
+	// BeginRead fills in the view of a query that has arrived at some time; false if it needs a leader, and this
+	// replica is not ready to serve as one.
 	BeginRead(view *View, arrived time.Time) bool
+	// EndRead answers a query that has run in such a view, as soon as its reply is known to hold. It does not block.
+	EndRead(r *wire.Request, view *View, code wire.Code, reply []byte)
 	// Leading fills in the view of the next command, and returns a context that ends with this replica's term; nil
 	// if it does not lead.
 	Leading(view *View) context.Context
@@ -74,6 +76,9 @@ func (v *Vnode) JoinLog() Log {
 // Worker only.
 func (v *Vnode) Prepare(r *wire.Request, elected, behind bool) bool {
 	if elected && (v.served || behind) { // others may have led since, or the log has yet to tell it of its writes
+		v.MarkStale()
+	}
+	if v.unled.Load() && v.answerer.Load().inUse() { // Lead would wait for its queries with R=1
 		v.MarkStale()
 	}
 	if !v.refreshFor(r) {
@@ -154,7 +159,7 @@ func (t *txn) endQuery() {
 	queries.Put(t)
 }
 
-// QueryLogged runs a query in view. expired is as in View. Worker only.
+// QueryLogged runs a Quick service's query in view. expired is as in View. Worker only.
 func (v *Vnode) QueryLogged(r *wire.Request, view *View) (code wire.Code, reply []byte, expired uint64) {
 	tx := v.newQuery()
 	defer tx.endQuery()
@@ -163,7 +168,7 @@ func (v *Vnode) QueryLogged(r *wire.Request, view *View) (code wire.Code, reply 
 	return code, reply, tx.log.Expired
 }
 
-// QueryLeased answers an exact query on any goroutine, if this replica holds the lease or a stale answer will do;
+// QueryLeased answers such a query on any goroutine, if this replica holds the lease or a stale answer will do;
 // else it reports false. With noWait it also does so rather than wait for the disk.
 func (v *Vnode) QueryLeased(r *wire.Request, noWait bool) (code wire.Code, reply []byte, ok bool) {
 	tx := v.newQuery()
@@ -171,7 +176,9 @@ func (v *Vnode) QueryLeased(r *wire.Request, noWait bool) (code wire.Code, reply
 	l := v.Log()
 	view := tx.log
 	view.Stale = r.Call.Stale()
-	if !l.BeginRead(view, r.Arrived) {
+	begun := l.BeginRead(view, r.Arrived)
+	needsMajority := !view.Stale && !view.Leased
+	if !begun || needsMajority {
 		return 0, nil, false
 	}
 	tx.noWait = noWait
@@ -181,7 +188,7 @@ func (v *Vnode) QueryLeased(r *wire.Request, noWait bool) (code wire.Code, reply
 	}
 	code, reply = v.result(reply, err)
 	if view.Stale {
-		return code, reply, !view.unsure || !r.Hasty
+		return code, reply, !view.Unsure || !r.Hasty
 	}
 	// Several reads are of one moment unless later entries were applied meanwhile.
 	return code, reply, view.Expired == 0 && (view.reads <= 1 || l.StillAt(view.Mark.Index))

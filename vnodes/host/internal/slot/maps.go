@@ -79,9 +79,9 @@ func (t *txn) runChore(body []byte) error {
 	return err
 }
 
-// answerInTurn answers a query that is not exact on the worker.
+// answerInTurn answers a Quick service's query that is not exact on the worker.
 //
-// The only replica has no snapshots: beside the worker, its records change under a query. So one that scans a map is
+// Such a query has no snapshot: beside the worker, the records change under it. So one that scans a map is
 // interrupted and comes here. It reads the latest records, as a command does, and its reply waits until those are
 // durable.
 func (v *Vnode) answerInTurn(r *wire.Request) {

@@ -209,6 +209,9 @@ func (v *Vnode) Append(writes []storage.Write, done func(error)) {
 	for _, before := range v.observers.beforeAppend {
 		done = before(writes, done)
 	}
+	if len(writes) > 0 && v.needsUndo() {
+		done = v.keepReplaced(writes, done)
+	}
 	v.Store.Append(writes, done)
 	for _, after := range v.observers.afterAppend {
 		after(writes)

@@ -111,10 +111,12 @@ type View struct {
 	Newest      uint64 // of a command: no write of overlay has a later stamp
 	NoRoom      string // of a command: why a majority could not store more records
 	Stale       bool
+	Leased      bool   // of a query: no other leader can have acknowledged a write before it
+	Term        uint64 // of a query: the one that this replica leads
 
 	time    uint64 // of a command: its latest stamp
 	reads   int    // of the store
-	unsure  bool   // a stale read has touched an uncommitted write
+	Unsure  bool   // a stale read has touched an uncommitted write
 	Expired uint64 // a time after mark that the call has seen pass
 
 	finds    int

@@ -1,7 +1,6 @@
 package slot
 
 import (
-	"context"
 	"errors"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -15,19 +14,20 @@ import (
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
-// query answers a readable read beside the worker; false if the worker must decide after all.
+// query answers a readable read of a Quick service on the calling goroutine; false if the worker must decide after all.
 func (v *Vnode) query(r *wire.Request) (code wire.Code, reply []byte, ok bool) {
 	if v.Service.Hooks {
-		if !v.queries.enter() {
+		by := v.answerer.Load()
+		if !by.enter() {
 			return 0, nil, false
 		}
-		defer v.queries.leave()
+		defer by.leave()
 	}
 	if r.Exact {
-		code, reply, ok = v.QueryLeased(r, v.Service.Pure)
+		code, reply, ok = v.QueryLeased(r, true)
 		return code, reply, ok && v.servesStill()
 	}
-	tx := &txn{v: v, noWait: v.Service.Pure}
+	tx := &txn{v: v, noWait: true}
 	reply, err := v.answerIn(tx, r)
 	if tx.needsDisk() {
 		return 0, nil, false
@@ -40,9 +40,14 @@ func (v *Vnode) query(r *wire.Request) (code wire.Code, reply []byte, ok bool) {
 	return code, reply, v.servesStill()
 }
 
+// skipsWorker reports whether r is a read that need not pass through the inbox.
+func (v *Vnode) skipsWorker(r *wire.Request) bool {
+	return r.Op == wire.OpRead && !v.env.Config.Off.Has(fastpath.InlineReads) && v.readable(r)
+}
+
 // readable reports whether r, an OpRead, can be answered beside the worker.
 func (v *Vnode) readable(r *wire.Request) bool {
-	if v.env.Config.Off.Has(fastpath.InlineReads) || !v.opened() || v.doubted() || Late(r) || v.outdated() && v.needsCurrent(r) {
+	if !v.opened() || v.doubted() || Late(r) || v.outdated() && v.needsCurrent(r) {
 		return false
 	}
 	return v.decide(r).Runs() && (!r.Exact || v.Log() != nil)
@@ -61,6 +66,9 @@ func (v *Vnode) answerIn(tx *txn, r *wire.Request) ([]byte, error) {
 		return tx.viewKey(from)
 	}
 	user := v.User()
+	if tx.query != nil {
+		user = tx.query.by.user
+	}
 	if _, ok := user.(vnodes.Querier); !ok {
 		return nil, wire.Errorf(wire.BadRequest, "service %s answers no queries", v.Service.Name)
 	}
@@ -80,20 +88,12 @@ func (v *Vnode) runQuery(tx *txn, user vnodes.Vnode, q []byte) (reply []byte, er
 	if v.Service.Quick {
 		reply, err = tx.trust(q, user, callQuery)
 	} else {
-		reply, err = tx.contain(contain.Call{Ctx: v.queryContext(), Kind: contain.Query, Body: q}, user, callQuery)
+		reply, err = tx.contain(contain.Call{Ctx: tx.query.by.ctx, Kind: contain.Query, Body: q}, user, callQuery)
 	}
 	if tx.err() != nil {
 		return nil, tx.err()
 	}
 	return reply, err
-}
-
-// queryContext ends when the worker begins to wait for the queries that run.
-func (v *Vnode) queryContext() context.Context {
-	if v.Service.Hooks {
-		return v.life
-	}
-	return v.env.Ctx
 }
 
 // runTracked is runQuery, and tells x what the query has read.

@@ -85,46 +85,46 @@ func (s *ReadSet) Covers(key []byte) bool {
 // trackedTimeout bounds a tracked read that waits for the worker, the gate or a majority.
 const trackedTimeout = 2 * time.Second
 
+func (v *Vnode) trackedDeadline() time.Time {
+	return time.Now().Add(v.env.Wait(trackedTimeout, roundtrip.Call))
+}
+
 // TrackedRead is the reply to a query, and what it depends on. As the Replier of a request, it has the query's reads
 // tracked.
 type TrackedRead struct {
 	Code  wire.Code
 	Body  []byte
 	Reads ReadSet
-	done  chan struct{}
+
+	key  []byte
+	done func(*TrackedRead)
 }
 
 // Reply implements wire.Replier.
 func (x *TrackedRead) Reply(code wire.Code, _ uint64, body []byte) {
 	x.Code = code
 	x.Body = body
-	close(x.done)
-}
-
-// ReadTracked runs a query as a linearizable read, and waits for its reply.
-func (v *Vnode) ReadTracked(bucket string, key, query []byte) *TrackedRead {
-	g := v.Gate()
-	now := time.Now()
-	x := &TrackedRead{done: make(chan struct{})}
-	r := &wire.Request{
-		Op: wire.OpRead, Service: v.ID.Service, Partition: uint16(v.ID.Partition), Gen: g.Gen, Epoch: v.env.Epoch(),
-		Call:  wire.Call{Bucket: bucket, Key: key, Body: query},
-		Exact: v.exact(g, bucket), Hasty: true, Arrived: now, Deadline: now.Add(v.env.Wait(trackedTimeout, roundtrip.Call)), Replier: x,
-	}
-	if !r.Exact && !v.sole() {
-		return &TrackedRead{Code: wire.Stale, Body: []byte("the bucket or the service has changed")}
-	}
-	v.dispatch(r)
-	select {
-	case <-x.done:
-	case <-v.env.Ctx.Done():
-		return &TrackedRead{Code: wire.ShuttingDown, Body: []byte("the node is stopping")}
-	}
 	if len(x.Reads.Keys) == 0 && !x.Reads.Scans() { // it answers from fields, which any command may change
 		x.Reads.all = true
 	}
-	x.Reads.addKey(key)
-	return x
+	x.Reads.addKey(x.key)
+	x.done(x)
+}
+
+// ReadTracked runs a query as a linearizable read, and calls done with its reply, as a wire.Replier is called.
+func (v *Vnode) ReadTracked(bucket string, key, query []byte, done func(*TrackedRead)) {
+	g := v.Gate()
+	x := &TrackedRead{key: key, done: done}
+	r := &wire.Request{
+		Op: wire.OpRead, Service: v.ID.Service, Partition: uint16(v.ID.Partition), Gen: g.Gen, Epoch: v.env.Epoch(),
+		Call:  wire.Call{Bucket: bucket, Key: key, Body: query},
+		Exact: v.exact(g, bucket), Hasty: true, Arrived: time.Now(), Deadline: v.trackedDeadline(), Replier: x,
+	}
+	if !r.Exact && !v.sole() {
+		v.env.Fail(r, wire.Stale, "the bucket or the service has changed")
+		return
+	}
+	v.dispatch(r)
 }
 
 // BypassesLog reports whether the writes that exact queries see reach the store without a commit in the log.

@@ -108,10 +108,13 @@ func (v *Vnode) serveWithoutLog(r *wire.Request) {
 	if !ready {
 		return
 	}
-	if r.Op == wire.OpCommand {
+	switch {
+	case r.Op == wire.OpCommand:
 		v.command(r)
-	} else {
+	case v.Service.Quick:
 		v.answerInTurn(r)
+	default:
+		v.SubmitQuery(r)
 	}
 }
 

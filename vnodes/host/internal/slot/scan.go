@@ -15,9 +15,9 @@ func (t *txn) Scan(prefix, from []byte, descending bool, fn func(key []byte, r v
 	defer above.reset()
 	if view := t.log; view != nil {
 		view.reads += 2
-		view.unsure = len(view.Uncommitted) > 0
+		view.Unsure = len(view.Uncommitted) > 0
 		above.logged = view.Overlay
-	} else if t.command == nil && t.stop == nil && !t.latest { // see answerInTurn
+	} else if t.command == nil && t.query == nil && t.stop == nil && !t.latest { // see answerInTurn
 		t.v.scansMaps.Store(true)
 		return storage.ErrWouldBlock
 	}
@@ -34,6 +34,10 @@ func (t *txn) Scan(prefix, from []byte, descending bool, fn func(key []byte, r v
 	}
 	above.later = append(above.later, t.writes...)
 	above.prefix = append(above.prefix, prefix...)
+	if t.query != nil {
+		inSnapshot := func(from []byte, fn visit) error { return t.query.scan(records, from, fn) }
+		return above.begin(from, descending).merge(0, inSnapshot, from, fn)
+	}
 	return above.begin(from, descending).merge(0, records, from, fn)
 }
 

@@ -26,6 +26,7 @@ type txn struct {
 	handle    bridge.Tx[vnodes.Record]
 	v         *Vnode
 	command   *running     // nil in a query or coverage call
+	query     *pooledQuery // nil unless it reads a snapshot
 	stop      func() error // in a coverage call: reports that the caller has gone
 	writes    []storage.Write
 	replaced  []vnodes.Stamp   // replaced[i] is the stamp that writes[i] replaces
@@ -139,7 +140,7 @@ func (t *txn) stored(key []byte) (vnodes.Record, bool, error) {
 	if view := t.log; view != nil {
 		view.reads++
 		if _, ok := view.Uncommitted.Find(key); ok {
-			view.unsure = true
+			view.Unsure = true
 		}
 		if r, ok := view.find(key); ok {
 			return vnodes.Record{Stamp: r.Stamp, Flags: r.Flags, Value: bytes.Clone(r.Value)}, true, nil
@@ -147,6 +148,9 @@ func (t *txn) stored(key []byte) (vnodes.Record, bool, error) {
 	}
 	if t.command != nil || t.latest {
 		return t.v.Store.Latest(key)
+	}
+	if t.query != nil {
+		return t.query.get(key)
 	}
 	if t.noWait {
 		return t.v.Store.tryGet(key)
@@ -199,11 +203,17 @@ func (t *txn) Ascend(from []byte, fn func(key []byte, r vnodes.Record) bool) err
 	}
 	if view := t.log; view != nil {
 		view.reads += 2
-		view.unsure = len(view.Uncommitted) > 0
+		view.Unsure = len(view.Uncommitted) > 0
+		if t.query != nil {
+			return view.ascend(t.query.ascend, from, fn)
+		}
 		if view.Stale {
 			return view.ascend(t.v.Store.Ascend, from, fn)
 		}
 		return view.ascend(t.v.Store.ascendShort, from, fn) // the log makes it a snapshot
+	}
+	if t.query != nil {
+		return t.query.ascend(from, fn)
 	}
 	if t.stop == nil {
 		return t.v.Store.Ascend(from, fn)
@@ -268,9 +278,18 @@ func (t *txn) readTime() clustertime.Reading {
 	return now
 }
 
+// timeOfRecords is readTime, but stands still in a snapshot. A slow query would otherwise see an entry expire that a
+// command has renewed meanwhile.
+func (t *txn) timeOfRecords() clustertime.Reading {
+	if t.query != nil {
+		return t.query.time
+	}
+	return t.readTime()
+}
+
 func (t *txn) Passed(at time.Time) bool {
 	at = t.v.env.Translate(at)
-	now := t.readTime()
+	now := t.timeOfRecords()
 	if now.Time.Before(at) {
 		return false
 	}

@@ -27,11 +27,9 @@ type instance struct {
 	scansMaps atomic.Bool                  // a query of the only replica has scanned a map
 	unsynced  atomic.Int32                 // not 0 while writes from before user was made are not durable
 
-	// queries is locked from Close until the next Opened has returned, and during Lead. The queries beside the worker
-	// enter it, unless their service has none of these hooks.
-	queries queryLock
+	answerer atomic.Pointer[answerer] // user, for queries; nil until begun has been true
 
-	life context.Context // that of Opened: it ends before Close; set while no query has entered
+	life context.Context // that of Opened: it ends before Close; worker only
 
 	served bool               // user has served requests; worker only
 	cancel context.CancelFunc // ends life; worker only
@@ -147,7 +145,6 @@ func (v *Vnode) renew() error {
 	}
 	v.closeUser()
 	err := v.openUser()
-	v.queries.unlock()
 	v.Store.Append(nil, func(error) { v.unsynced.Add(-1) }) // last: until here, a query could meet the old one
 	return err
 }
@@ -165,6 +162,11 @@ func (v *Vnode) openUser() error {
 	v.user.Store(&user)
 	_, leads := user.(vnodes.Leader)
 	v.unled.Store(leads)
+	by := &answerer{user: user, ctx: v.env.Ctx}
+	if _, closes := user.(vnodes.Closer); closes {
+		by.ctx = life
+	}
+	v.answerer.Store(by)
 	defer v.begun.Store(true)
 	if err == nil {
 		return nil
@@ -194,14 +196,20 @@ func (v *Vnode) newUser() (vnodes.Vnode, error) {
 	return made, nil
 }
 
-// closeUser ends the context of the user's vnode, waits for its queries and closes it. It leaves queries
-// locked. Worker only.
+// closeUser ends the context of the user's vnode, and closes it. Its pooled queries run on, unless it is a Closer,
+// which is promised that they have ended. Worker only.
 func (v *Vnode) closeUser() {
 	v.begun.Store(false)
 	v.cancel()
 	v.term.end()
-	v.queries.lock()
-	if c, ok := (*v.user.Load()).(vnodes.Closer); ok {
+	by := v.answerer.Load()
+	c, closes := by.user.(vnodes.Closer)
+	if closes || v.Service.Quick {
+		by.lock()
+	} else {
+		by.refuse()
+	}
+	if closes {
 		v.hook(v.life, "Close", c.Close) // it may wait for a handler that was abandoned, so it gets little time
 	}
 }

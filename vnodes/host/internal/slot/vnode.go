@@ -8,6 +8,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
+	"github.com/ringcore/ringcore/vnodes/host/internal/undo"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
@@ -38,6 +39,7 @@ type Vnode struct {
 	incoming [1]storage.Write // room for the usual effect of one write
 
 	observers observers
+	undo      undo.Log
 
 	actorWrites atomic.Int32 // commands that have used Tx.Actor and are not durable yet
 
@@ -119,18 +121,15 @@ func (v *Vnode) Dispatch(r *wire.Request) {
 // dispatch is Dispatch without the meter.
 func (v *Vnode) dispatch(r *wire.Request) {
 	switch {
-	case r.Op != wire.OpRead || !v.readable(r):
+	case !v.skipsWorker(r):
 		ran := v.runNow(r)
 		if !ran {
 			v.enqueue(r)
 		}
 	case v.Service.Quick:
 		v.readBeside(r)
-	default: // the caller must not wait for a query that hangs
-		started := v.env.Tasks.Go(func() { v.readBeside(r) })
-		if !started {
-			v.enqueue(r)
-		}
+	default:
+		(&pooledQuery{v: v, r: r}).submit()
 	}
 }
 
@@ -145,7 +144,7 @@ func (v *Vnode) readBeside(r *wire.Request) {
 
 // ReadNow answers r, an OpRead, if it need not wait; else it reports false, and nothing has happened.
 func (v *Vnode) ReadNow(r *wire.Request) (code wire.Code, reply []byte, ok bool) {
-	if !v.Service.Quick && !r.FromConnection || !v.readable(r) {
+	if !v.Service.Quick || !v.skipsWorker(r) {
 		return 0, nil, false
 	}
 	v.env.Pacer.Note()

@@ -10,13 +10,18 @@ import (
 
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host/internal/querypool"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
+	"github.com/ringcore/ringcore/vnodes/host/internal/undo"
 )
 
 // workers is the goroutines of all vnodes, and what they share. A worker without messages gives up its goroutine, and
 // the next message starts another.
 type workers struct {
 	running sync.WaitGroup
+
+	queries    *querypool.Pool
+	undoBudget *undo.Budget
 
 	stopping   atomic.Bool  // no command may start; see LastCommands
 	refusedOld atomic.Int64 // see TooOldCount
@@ -45,6 +50,7 @@ func (t *Table) startWorker(svc *service.Service, id service.VnodeID, st *Store,
 	v.waiting = writeQueues{valve: t.Valve, wake: func() { v.Post((*Vnode).releaseWrites) }}
 	v.rates.env = t.Env
 	v.deliveries.wake = func() bool { return v.Post((*Vnode).resumeDeliveries) }
+	v.undo.Budget = t.undoBudget
 	v.gate.Store(&g)
 	v.user.Store(new(vnodes.Vnode(unmade{})))
 	for _, observe := range t.registered {
@@ -139,6 +145,7 @@ func (t *Table) Close(fallbacks []*Vnode) error {
 	if t.Disk != nil {
 		errs = append(errs, t.Disk.Flush()) // in parallel, which leaves little for each store's Close
 	}
+	t.queries.Close()
 	for _, v := range append(own, fallbacks...) {
 		v.Stop()
 		errs = append(errs, v.Store.Close())
