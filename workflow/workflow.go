@@ -77,6 +77,8 @@ func (f Workflow[A, R]) cancel() typed.Command[none, none] {
 // arguments, Start does nothing, so it is safe to repeat after any error. Start fails with ringcore.ErrConflict if
 // the key has a different run, or one that failed because a step ran out of tries; use [Workflow.Retry] for that
 // one.
+//
+// An ended run is deleted after Keep, and a repeat then starts a new one. examples/recipes/shop.go guards against that.
 func (f Workflow[A, R]) Start(ctx context.Context, on typed.Caller, key string, args A) error {
 	_, err := f.Command().Do(ctx, on, key, args)
 	return err

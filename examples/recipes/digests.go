@@ -8,7 +8,8 @@ import (
 	"github.com/ringcore/ringcore/workflow"
 )
 
-// A schedule for each customer: the customer's key has one timer, which starts a run and sets itself again.
+// A schedule for each customer: the customer's key has one timer, which starts a task and sets itself again.
+// The task belongs to the same key, so the command that unsubscribes also cancels a digest that waits for its next try.
 
 // Plan says when a customer gets a digest.
 type Plan struct {
@@ -26,15 +27,16 @@ var (
 	subscribe   = typed.Command[Plan, time.Time]{Service: "digests", Name: "subscribe"} // returns the first due time
 	unsubscribe = typed.Command[none, none]{Service: "digests", Name: "unsubscribe"}
 	digestDue   = typed.Command[Appointment, time.Time]{Service: "digests", Name: "due", Internal: true}
-	digest      = workflow.Workflow[string, none]{Service: "digests", Name: "digest"}
 	mailDigest  = typed.Task[string, none]{Service: "digests", Name: "mail", Timeout: time.Minute, Retry: forever}
 )
 
-const digestTimer = "digest"
+const (
+	digestTimer = "digest"
+	digestTask  = "mail"
+)
 
 func digests(mail outside) ringcore.Service {
-	return workflow.Service("digests", subscribe.By(setTimer), unsubscribe.By(onUnsubscribe), digestDue.By(onDigestDue),
-		digest.By(onDigest), mailDigest.By(mail))
+	return typed.Service("digests", subscribe.By(setTimer), unsubscribe.By(onUnsubscribe), digestDue.By(onDigestDue), mailDigest.By(mail))
 }
 
 // setTimer replaces the timer of an earlier plan. Next has each time of day once, also when the clocks change.
@@ -48,18 +50,14 @@ func setTimer(tx *ringcore.Tx, p Plan) (time.Time, error) {
 
 func onUnsubscribe(tx *ringcore.Tx, _ none) (none, error) {
 	tx.Cancel(digestTimer)
+	tx.Cancel(digestTask)
 	return none{}, nil
 }
 
-// onDigestDue starts one run after any downtime, since the next timer is counted from now.
+// onDigestDue sends one digest after any outage: the task replaces an unsent one, and the next timer is counted from now.
 func onDigestDue(tx *ringcore.Tx, a Appointment) (time.Time, error) {
-	customer := string(tx.Key())
-	if err := digest.Command().Send(tx, customer+"/"+a.Due.Format(time.RFC3339), customer); err != nil {
+	if err := mailDigest.Named(digestTask).Start(tx, a.Due.Format(time.RFC3339)); err != nil {
 		return time.Time{}, err
 	}
 	return setTimer(tx, a.Plan)
-}
-
-func onDigest(w *workflow.Run, customer string) (none, error) {
-	return workflow.Do(w, mailDigest, customer).Wait()
 }

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"context"
+	"fmt"
 	"time"
 
 	"github.com/ringcore/ringcore"
@@ -8,42 +10,40 @@ import (
 	"github.com/ringcore/ringcore/workflow"
 )
 
-// One export for each tenant at a time: the tenant's key has a run that never ends, whose unread signals are the queue.
-// No lock can be left behind, since that run sees each export end, even one that is killed.
+// One export for each tenant at a time: each request is a run of its own, and LimitPer has a tenant's runs take turns.
+
+// Export says what to write.
+type Export struct {
+	Tenant string `json:"tenant"`
+	Name   string `json:"name"`
+}
+
+// Tenant is the state of a tenant's key.
+type Tenant struct {
+	Requests int `json:"requests"`
+}
 
 var (
-	requestExport = typed.Command[string, none]{Service: "exports", Name: "request"} // takes the export's name
-	exportQueue   = workflow.Workflow[none, none]{Service: "exports", Name: "queue"}
-	requested     = workflow.Signal[string]{Service: "exports", Name: "requested"}
-	export        = workflow.Workflow[none, none]{Service: "exports", Name: "export"} // under the key TENANT/NAME
-	writeExport   = typed.Task[string, none]{Service: "exports", Name: "write", Timeout: 10 * time.Minute, Retry: forever}
+	requestExport = typed.Command[string, string]{Service: "exports", Name: "request"} // takes a name, and returns the run's key
+	export        = workflow.Workflow[Export, none]{Service: "exports", Name: "export"}
+	writeExport   = typed.Task[Export, none]{
+		Service: "exports", Name: "write", Timeout: 10 * time.Minute, Retry: forever,
+		Limit:    typed.Limit{AtOnce: 1},
+		LimitPer: typed.GroupOf(func(_ string, e Export) string { return e.Tenant }),
+	}
 )
 
-func exports(write outside) ringcore.Service {
-	return workflow.Service("exports", requestExport.By(onRequestExport), exportQueue.By(onExportQueue), requested,
-		export.By(onExport), writeExport.By(write))
+func exports(write func(context.Context, typed.Run, Export) (none, error)) ringcore.Service {
+	return workflow.Service("exports", requestExport.By(typed.Update(onRequestExport)), export.By(onExport), writeExport.By(write))
 }
 
-func onRequestExport(tx *ringcore.Tx, name string) (none, error) {
-	tenant := string(tx.Key())
-	if err := exportQueue.Command().Send(tx, tenant, none{}); err != nil { // does nothing if the queue runs
-		return none{}, err
-	}
-	return none{}, requested.Command().Send(tx, tenant, name)
+// onRequestExport numbers the runs. With the name as the key, a request would start nothing while an earlier run is kept.
+func onRequestExport(tx *ringcore.Tx, t *Tenant, name string) (string, error) {
+	t.Requests++
+	key := fmt.Sprintf("%s/%d", tx.Key(), t.Requests)
+	return key, export.Command().Send(tx, key, Export{Tenant: string(tx.Key()), Name: name})
 }
 
-func onExportQueue(w *workflow.Run, _ none) (none, error) {
-	name, err := requested.Next(w).Wait()
-	if err != nil {
-		return none{}, err
-	}
-	err = workflow.Child(w, export, w.Key()+"/"+name, none{}).Err()
-	if w.Canceled() { // any other error stays with its export
-		return none{}, err
-	}
-	return exportQueue.Restart(none{})
-}
-
-func onExport(w *workflow.Run, _ none) (none, error) {
-	return workflow.Do(w, writeExport, w.Key()).Wait()
+func onExport(w *workflow.Run, e Export) (none, error) {
+	return workflow.Do(w, writeExport, e).Wait()
 }

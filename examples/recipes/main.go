@@ -15,25 +15,20 @@ type none = struct{}
 // forever lets a task outlast any outage of the system that it calls.
 var forever = typed.Retry{For: typed.Forever}
 
-// outside is a call of another system. It must pass run.ID on as an idempotency key.
+// outside is a call of another system. It may be repeated, so it must pass on an idempotency key, usually run.ID.
 type outside = func(ctx context.Context, run typed.Run, what string) (none, error)
 
 func main() {
-	limit := new(limiter)
-	services := []ringcore.Service{digests(logOnly), texts(limit, logOnly), exports(logOnly), shop(logOnly, logOnly)}
+	standIn := partner{do: logOnly[string], undo: logOnly[string]}
+	services := []ringcore.Service{digests(logOnly), texts(logOnly), exports(logOnly), shop(standIn, standIn)}
 	cli.Program{
 		Config:  ringcore.Config{Services: services, WithoutKV: true},
 		Handler: func(n *ringcore.Node) http.Handler { return shopHandler(n) },
-		Run: func(ctx context.Context, n *ringcore.Node) error {
-			limit.node.Store(n)
-			<-ctx.Done()
-			return nil
-		},
 	}.Main()
 }
 
 // logOnly stands in for the other systems.
-func logOnly(ctx context.Context, _ typed.Run, what string) (none, error) {
+func logOnly[A any](ctx context.Context, _ typed.Run, what A) (none, error) {
 	typed.Logger(ctx).Info("calling another system", "with", what)
 	return none{}, nil
 }
