@@ -25,6 +25,8 @@ type call struct {
 	limit time.Duration // when it gets errLate
 	due   time.Duration // limit, or the earlier time at which it gets errSlow
 	last  time.Duration // the latest to which limit may be postponed; 0 if it may not
+
+	health healthCheck
 }
 
 type answer struct {
@@ -64,7 +66,10 @@ func (c *call) schedule(now, timeout time.Duration, hedged bool) {
 	c.sent = now
 	c.limit = now + min(timeout, never-now)
 	c.due = c.limit
-	if hedged {
+	switch {
+	case hedged && c.health.wanted:
+		c.due = min(c.limit, now+hedgeAfter/2)
+	case hedged:
 		c.due = min(c.limit, now+hedgeAfter)
 	}
 }
@@ -74,6 +79,7 @@ func (c *call) schedule(now, timeout time.Duration, hedged bool) {
 func (l *link) roundTrip(ctx context.Context, h *wire.Header, r *request, now time.Time, timeout time.Duration, hedge func(id uint64)) answer {
 	c := l.client.calls.Get().(*call)
 	defer l.release(c)
+	c.health = healthCheck{wanted: r != nil && r.mayBeSlow(), service: h.Service, partition: h.Partition}
 	c.schedule(now.Sub(l.client.born), timeout, hedge != nil)
 	c.last = 0
 	if r != nil {
@@ -235,6 +241,9 @@ func (l *link) expire() {
 		if c.limit <= now {
 			late = append(late, id)
 			continue
+		}
+		if c.due <= now && c.health.wanted {
+			l.checkHealth(c, now)
 		}
 		if c.due <= now {
 			c.due = c.limit

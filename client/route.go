@@ -11,6 +11,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/internal/services/slowcall"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -167,6 +168,11 @@ func (c *Client) judge(ctx context.Context, r *request, to *route, t *try, a *an
 			to.last = err
 			return false, nil
 		case e.Code == wire.Unavailable && late && t.view.toLeader(r): // it waited for a leader or a locked key
+		case e.Code == wire.Deadline && r.mayBeSlow() && slowcall.TimedOut(t.begun, r.deadline):
+			if r.op == wire.OpCommand && (to.ran != nil || to.unmet != nil) {
+				return true, fmt.Errorf("%w; its retry: %w", c.finalError(ctx, r, to), err)
+			}
+			return true, err
 		case e.Code == wire.Maybe && r.call.Age > 0 && !late: // the cluster cannot tell either
 			return true, cmp.Or(to.unmet, err)
 		case !c.again(e.Code, r.repeatable()):
@@ -365,9 +371,9 @@ func (c *Client) finalError(ctx context.Context, r *request, to *route) error {
 	case ctx.Err() != nil && errors.Is(why, errUnsent): // nobody could be reached in the time that there was
 		return fmt.Errorf("%w: %w", ErrUnavailable, errors.Join(ctx.Err(), why))
 	case ctx.Err() != nil:
-		return fmt.Errorf("%w: %w", ErrDeadline, errors.Join(ctx.Err(), why))
+		return r.advise(fmt.Errorf("%w: %w", ErrDeadline, errors.Join(ctx.Err(), why)))
 	case errors.Is(why, errLate):
-		return fmt.Errorf("%w: %w", ErrDeadline, why)
+		return r.advise(fmt.Errorf("%w: %w", ErrDeadline, why))
 	}
 	if _, ok := asError(why); ok {
 		return why

@@ -19,11 +19,11 @@ func (c *Client) timeout() time.Duration {
 
 // attemptTimeout is how long one node may take over r from now. If r may run twice, time is kept for other nodes, unless
 // they would only send the same bytes again: those of a long value, or those to and from a leader that may be far away.
-// A node that hangs is found by its silence in any case.
+// Nor is time kept if they would run a slow handler again. A node that hangs is found by its silence in any case.
 func (c *Client) attemptTimeout(v *view, r *request, now time.Time) time.Duration {
 	left := r.deadline.Sub(now)
 	crossesRegions := c.trips.Farthest() >= farTrip && v.mayNeedLeader(r)
-	if !r.safe || len(r.call.Body) >= longBytes || crossesRegions {
+	if !r.safe || r.mayBeSlow() || len(r.call.Body) >= longBytes || crossesRegions {
 		return left
 	}
 	return min(left, max(left/3, c.trips.Wait(attemptLeast, roundtrip.Stream)))
@@ -33,7 +33,7 @@ func (c *Client) attemptTimeout(v *view, r *request, now time.Time) time.Duratio
 // reply arrives, which is the call's own or comes before it, and until a majority can have answered. l.mu is held.
 func (l *link) postpone(c *call, now time.Duration) {
 	until := time.Duration(l.movingUntil.Load())
-	if hedged := c.due < c.limit; hedged {
+	if hedged := c.due < c.limit; hedged && !c.health.wanted {
 		until = max(until, c.sent+l.client.trips.WaitMajority(hedgeAfter, hedgeTrips))
 	}
 	if until > now {

@@ -26,7 +26,7 @@ func (h requests) Serve(r *dataplane.Request) {
 	}
 	switch r.Op {
 	case wire.OpCommand, wire.OpQuery, wire.OpAwait, wire.OpCover, wire.OpEffect, wire.OpConsensus, wire.OpRead, wire.OpHintStores,
-		wire.OpFold, wire.OpBarrier:
+		wire.OpFold, wire.OpBarrier, wire.OpPing:
 		why := c.n.whyNotServing()
 		gone := r.From != "" && !c.isCurrent(r.From)
 		if gone && (r.Op == wire.OpCommand || r.Op == wire.OpQuery) && !ofEndUser(r) {

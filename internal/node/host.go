@@ -96,7 +96,9 @@ func (h currentHost) Resolve(service uint32, p ring.Partition, q []byte, replies
 	return h.c.vnodes().Resolve(service, p, q, replies)
 }
 
-func (h currentHost) ResolveMayHang(service uint32) bool { return h.c.vnodes().QueriesMayHang(service) }
+func (h currentHost) HandlersMayHang(service uint32) bool {
+	return h.c.vnodes().QueriesMayHang(service)
+}
 
 // ResolveContained runs Resolve as a part of its query, by whose key and method the status names it if it hangs.
 func (h currentHost) ResolveContained(service uint32, p ring.Partition, query *wire.Call, replies [][]byte) ([]byte, error) {

@@ -10,7 +10,7 @@
 // Requests enter from the network in serve.go, and from this process in calls.go. Several calls of one caller run as a
 // window, whose exact ones share requests (window*.go). A query that the local replica answers at once needs no
 // operation (read_now.go), and neither does a subscriber's wait for a change (await.go). A resize makes
-// operations wait (resize.go).
+// operations wait (resize.go). An author's slow handler is not run again (slow.go).
 //
 // A request has no goroutine of its own: it lives in the callbacks of vnodes, peers and timers. Only fetching a ring,
 // backing off, sending a batch and read repair take one, which Close waits for.

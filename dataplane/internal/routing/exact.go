@@ -133,7 +133,7 @@ func (o *operation) exactAnswered(node ring.NodeID, code wire.Code, epoch uint64
 		o.endRound()
 	case code == wire.Overload, v == unsure && o.ran && o.maybes == maxMaybes:
 		o.expire()
-	case code == wire.Deadline && !time.Now().Before(o.deadline): // another try would only hide the cause
+	case code == wire.Deadline && !time.Now().Before(o.deadline), o.timedOut(code): // another try would only hide the cause
 		o.expire()
 	case v == unsure:
 		o.ran = o.op == wire.OpCommand

@@ -107,9 +107,9 @@ func (o *operation) sendNow(node ring.NodeID, flags wire.Flags, body []byte, ans
 }
 
 // tryDeadline leaves time for another node if there is one and the operation may run twice. A long value would only
-// be sent again beside itself.
+// be sent again beside itself, and a slow handler run again.
 func (o *operation) tryDeadline() time.Time {
-	if o.exact || !o.repeatable() || len(o.call.Body) > wire.LongBody || len(o.slots) == 1 && o.info.N > 1 {
+	if o.exact || !o.repeatable() || o.mayBeSlow() || len(o.call.Body) > wire.LongBody || len(o.slots) == 1 && o.info.N > 1 {
 		return o.deadline
 	}
 	return time.Now().Add(time.Until(o.deadline) / 2)
@@ -135,6 +135,8 @@ func (o *operation) answered(node ring.NodeID, code wire.Code, epoch uint64, bod
 		o.finishOpen(code, body)
 	case v == final, v == unsure && !o.repeatable(), o.noHop():
 		o.finish(code, body)
+	case o.timedOut(code):
+		o.expire()
 	default:
 		o.ran = o.ran || v == unsure
 		o.forward()
@@ -198,13 +200,30 @@ type relay struct {
 func (o *operation) relay(i int) {
 	y := &relay{o: o, first: o.slots[i].Node, open: 1}
 	y.mu.Lock() // the hedge's answer reads the timer
-	y.timer = time.AfterFunc(o.r.Trips.WaitMajority(relayHedge, roundtrip.Call), y.hedge)
+	if wait := o.r.Trips.WaitMajority(relayHedge, roundtrip.Call); o.mayBeSlow() {
+		y.timer = time.AfterFunc(wait-hedgeAfter, y.hedgeIfSilent)
+	} else {
+		y.timer = time.AfterFunc(wait, y.hedge)
+	}
 	y.mu.Unlock()
 	y.ask(i)
 }
 
 func (y *relay) ask(i int) {
 	y.o.send(y.o.slots[i].Node, 0, y.o.encoded, y.answered)
+}
+
+// hedgeIfSilent is hedge if the first node is late with a ping. Otherwise it looks again soon.
+func (y *relay) hedgeIfSilent() {
+	if silent := y.o.r.probe(y.first, time.Since(y.o.began)); silent {
+		y.hedge()
+		return
+	}
+	y.mu.Lock()
+	defer y.mu.Unlock()
+	if !y.done {
+		y.timer.Reset(hedgeAfter)
+	}
 }
 
 // hedge asks one more node, if there is one.

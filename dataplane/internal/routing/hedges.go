@@ -53,10 +53,22 @@ func (h *hedges) fire() {
 	due := h.takeDue()
 	defer clear(due)
 	for _, x := range due {
-		if wanted := x.q.wantAnother(); wanted {
-			x.q.askReplicas()
+		if x.q.canHedge() {
+			x.q.hedge()
 			h.add(x.q)
 		}
+	}
+}
+
+// hedge asks one more replica, unless the read only waits for slow handlers.
+func (q *read) hedge() {
+	if q.mayBeSlow {
+		if enough := q.probeReplicas(); enough {
+			return
+		}
+	}
+	if wanted := q.wantAnother(); wanted {
+		q.askReplicas()
 	}
 }
 

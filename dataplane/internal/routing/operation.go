@@ -11,6 +11,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/internal/meter"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/memory"
+	"github.com/ringcore/ringcore/internal/services/slowcall"
 	"github.com/ringcore/ringcore/internal/tracing"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
@@ -87,6 +88,9 @@ func (o *operation) heard(node ring.NodeID, code wire.Code) {
 // finish answers the caller and ends the operation.
 func (o *operation) finish(code wire.Code, body []byte) {
 	o.r.load.give(&o.call)
+	if code == wire.Deadline && o.op == wire.OpQuery && o.from == "" && o.mayBeSlow() {
+		body = message("%s; %s", body, slowcall.QueryAdvice)
+	}
 	if o.from == "" && o.info.N > 0 && !o.batch() { // from outside, and of a service of this node
 		o.r.Meter.Record(o.service, o.info.Name, o.op, &o.call, code, body, time.Since(o.began), meter.Wait{Transit: o.transit, For: o.waitedFor})
 	}

@@ -26,6 +26,7 @@ type read struct {
 	o         *operation
 	slots     []ring.Replica
 	me        int
+	mayBeSlow bool
 	need      int
 	needPR    int           // how many of them must be primaries
 	fallbacks []ring.NodeID // the fallback asked for each slot, or ""; nil if there are none
@@ -52,7 +53,7 @@ type read struct {
 
 // read coordinates a query from slot me.
 func (o *operation) read(me int) {
-	q := &read{o: o, slots: o.slots, me: me}
+	q := &read{o: o, slots: o.slots, me: me, mayBeSlow: o.mayBeSlow()}
 	readable := q.choose()
 	q.need = readQuorum(&o.info, &o.call, readable)
 	q.needPR = cluster.PrimaryQuorum(o.call.Primary, readable)

@@ -105,8 +105,8 @@ func (q *read) repairIfDifferent() {
 
 // containedResolver is a Local that can abandon a service's Resolve.
 type containedResolver interface {
-	// ResolveMayHang reports whether the service needs ResolveContained.
-	ResolveMayHang(service uint32) bool
+	// HandlersMayHang reports whether the service has not promised to be quick, and so needs ResolveContained.
+	HandlersMayHang(service uint32) bool
 	// ResolveContained is Resolve for the query call. It fails if that hangs, but only after a long time.
 	ResolveContained(service uint32, p ring.Partition, call *wire.Call, replies [][]byte) ([]byte, error)
 }
@@ -116,7 +116,7 @@ func (q *read) resolve() {
 	o := q.o
 	q.repairIfDifferent()
 	local, ok := o.r.Local.(containedResolver)
-	if !ok || !local.ResolveMayHang(o.service) {
+	if !ok || !local.HandlersMayHang(o.service) {
 		o.resolved(o.r.Local.Resolve(o.service, o.part, o.call.Body, q.replies))
 		return
 	}

@@ -40,6 +40,7 @@ type Router struct {
 
 	repairs readRepair
 	hedges  hedges
+	pings   pings
 	writes  writeBatcher
 	load    load
 	waits   waits
@@ -69,6 +70,7 @@ func New(c Config) *Router {
 	c.Cork = cmp.Or(c.Cork, new(socket.Cork))
 	r := &Router{Config: c, ids: system.RequestIDs.Rand()}
 	r.hedges.trips = c.Trips
+	r.pings.sent = map[ring.NodeID]time.Time{}
 	r.repairs.keys = map[repairKey]struct{}{}
 	r.repairs.running = make(chan struct{}, repairsAtOnce)
 	r.writes.queues = map[writeQueueID]*writeQueue{}

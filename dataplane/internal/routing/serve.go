@@ -37,7 +37,7 @@ type Origin interface {
 }
 
 // Serve answers OpCommand and OpQuery of clients and peers, and OpEffect, OpConsensus, OpBarrier, OpRead and
-// OpHintStores of peers. It does not block.
+// OpHintStores of peers, and the health checks of clients. It does not block.
 func (r *Router) Serve(in Inbound) {
 	if in.From != "" && r.fromOtherSize(&in) {
 		return
@@ -47,6 +47,8 @@ func (r *Router) Serve(in Inbound) {
 		r.serveCall(in)
 	case wire.OpEffect, wire.OpConsensus, wire.OpBarrier, wire.OpRead, wire.OpHintStores:
 		r.serveReplica(in)
+	case wire.OpPing:
+		r.serveHealthCheck(in)
 	default:
 		r.refuse(in.To, fmt.Errorf("operation %d is not for the router", in.Op))
 	}

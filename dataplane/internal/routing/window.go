@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -13,6 +14,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/fastpath"
 	"github.com/ringcore/ringcore/internal/memory"
+	"github.com/ringcore/ringcore/internal/services/slowcall"
 	"github.com/ringcore/ringcore/internal/tracing"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
@@ -77,7 +79,12 @@ func (w *window) result(ctx context.Context, i int) ([]byte, error) {
 	if w.op == wire.OpCommand {
 		code = wire.Maybe
 	}
-	return nil, fmt.Errorf("%w: %w", wire.Errorf(code, "the caller stopped waiting"), cmp.Or(ctx.Err(), context.DeadlineExceeded))
+	stopped := wire.Errorf(code, "the caller stopped waiting")
+	why := cmp.Or(ctx.Err(), context.DeadlineExceeded)
+	if w.op == wire.OpQuery && errors.Is(why, context.DeadlineExceeded) && w.r.mayBeSlow(w.service) {
+		stopped.Message += "; " + slowcall.QueryAdvice
+	}
+	return nil, fmt.Errorf("%w: %w", stopped, why)
 }
 
 func sameRoute(a, b *wire.Call) bool {

@@ -163,7 +163,7 @@ func (c *conn) handle(f wire.Frame) error {
 		r.Reply(wire.WrongCluster, cfg.Epoch(), []byte("the request is meant for another cluster"))
 	case f.Op == wire.OpPing && c.kind == wire.ConnPeer && cfg.Clocks != nil:
 		r.Reply(wire.OK, cfg.Epoch(), cfg.Clocks.report())
-	case f.Op == wire.OpPing && c.kind != wire.ConnStrange:
+	case f.Op == wire.OpPing && c.kind != wire.ConnStrange && f.Service == 0: // the router answers one for a service
 		r.Reply(wire.OK, cfg.Epoch(), nil)
 	case f.Op == wire.OpCancel && len(f.Body) == 8:
 		c.awaits.cancel(binary.BigEndian.Uint64(f.Body))

@@ -57,9 +57,9 @@ type Call struct {
 
 // Observer is told of a call that is slow.
 type Observer interface {
-	// StillWorking is called at each tick of the watchdog after the call's first, until the call counts as Hanging.
+	// StillWorking is called at each tick of the watchdog after the call's first, with the time that it has run.
 	// Ticks in which it has only waited for the node are left out. Run does not return meanwhile, so it must not block.
-	StillWorking()
+	StillWorking(name Name, age time.Duration)
 }
 
 // Only so many bytes of a call are noted, compared and shown. The body's include an idempotency key and a method's name.

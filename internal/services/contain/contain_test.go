@@ -78,7 +78,7 @@ func TestWhatIsAbandoned(t *testing.T) {
 // reports counts the calls of StillWorking.
 type reports int
 
-func (n *reports) StillWorking() { *n++ }
+func (n *reports) StillWorking(Name, time.Duration) { *n++ }
 
 func TestObserverHearsOnlyOfSlowCode(t *testing.T) {
 	const slow = 10*tick + tick/2
@@ -88,7 +88,7 @@ func TestObserverHearsOnlyOfSlowCode(t *testing.T) {
 	}{
 		"a call that meets one tick": {func(*Runner) { time.Sleep(tick + tick/2) }, 0},
 		"slow code":                  {func(*Runner) { time.Sleep(slow) }, 9},
-		"a hang":                     {func(*Runner) { time.Sleep(2 * hangTime) }, reports(hangTime/tick) - 2},
+		"a hang":                     {func(*Runner) { time.Sleep(hangTime + slow) }, reports(hangTime/tick) + 9},
 		"a wait for the disk":        {func(r *Runner) { defer r.Leave(r.Enter()); time.Sleep(slow) }, 0},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -165,8 +165,8 @@ func (r *Runner) inspect() (s sighting, ok bool, failure *Failure) {
 	r.ticks.age += tick
 	r.ticks.still += tick
 	r.note.setAge(r.ticks.age)
-	if r.call.Observer != nil && r.ticks.age > tick && r.ticks.age < hangTime {
-		r.call.Observer.StillWorking()
+	if r.call.Observer != nil && r.ticks.age > tick {
+		r.call.Observer.StillWorking(r.call.Name(), r.ticks.age)
 	}
 	if r.pool.stopping.Load() || r.call.Ctx.Err() != nil {
 		r.ticks.overdue += tick

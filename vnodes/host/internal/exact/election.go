@@ -191,6 +191,7 @@ func (g *group) takeOverRefused(term uint64, now time.Duration) {
 func (g *group) leadershipChanged(due []waiter, now time.Duration) []waiter {
 	due = g.waiters.takeDeposed(due)
 	g.heard = now
+	g.handOverDue = false
 	g.lagging = nil
 	g.missed.forget(&g.set.missedBytes)
 	g.term.end()

@@ -44,6 +44,8 @@ type group struct {
 	leaving atomic.Bool   // the slot is about to move
 	inCalls atomic.Bool   // the worker runs deferred calls; see keepLead
 
+	inCommand atomic.Bool // the worker runs a caller's command that may be slow; it is set under mu
+
 	mu        sync.Mutex // held for arithmetic only; core changes in advance
 	core      *consensus.Replica
 	view      coreView // as of the last advance

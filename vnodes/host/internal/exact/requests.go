@@ -47,11 +47,15 @@ func (g *group) Serve(r *wire.Request) {
 		a = g.admit(r, &view)
 		term = g.core.Hard().Term
 		g.holds = g.holds || a.do == holdIt
+		if a.do == runIt && r.Op == wire.OpCommand && !g.v.Service.Quick && !slot.RunsCalls(r) {
+			g.inCommand.Store(true)
+		}
 		return a.do != runIt
 	})
 	switch a.do {
 	case runIt:
 		g.run(r, term, &view)
+		g.inCommand.Store(false)
 	case holdIt:
 		g.v.Hold(r)
 	case refuseIt:
@@ -63,6 +67,9 @@ func (g *group) Serve(r *wire.Request) {
 func (g *group) admit(r *wire.Request, view *slot.View) readiness {
 	if !g.core.Leads() {
 		return g.redirect(r)
+	}
+	if g.handOverDue {
+		g.beginHandOver(g.uptime())
 	}
 	commit := g.core.Commit()
 	switch {

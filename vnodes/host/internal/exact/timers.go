@@ -42,6 +42,7 @@ type timers struct {
 	namedFirst, namedLast time.Duration // see doubtLeader
 	relay                 ring.NodeID   // a member that reaches a leader
 	yieldedIn             uint64        // the term in which it has let a preferred candidate go first
+	handOverDue           bool          // a hand-over waits for the end of a command
 	failedOver            bool          // its last candidacy began when its leader fell silent
 	sawOneWay             time.Duration // when a link with a voter last worked one way only, while it rejoined
 	caughtUp              bool          // it once had all that a ready leader had committed
@@ -163,11 +164,21 @@ func (g *group) tickLeader(now time.Duration) {
 	case g.core.Fitness == consensus.Fit && g.failedOver && now < g.heard+g.set.leastTenure():
 	default:
 		g.core.Confirm(now - g.set.successorAge()/2)
-		if to := g.successor(now - g.set.successorAge() - g.slack()); to != consensus.None {
-			g.handOverAt = now
-			g.core.HandOver(to)
-			g.set.counts.handOvers.Add(1)
+		// A hand-over would discard the command that is running, and the successor would run it again.
+		g.handOverDue = g.inCommand.Load() && g.core.Fitness != consensus.Unfit
+		if !g.handOverDue {
+			g.beginHandOver(now)
 		}
+	}
+}
+
+// beginHandOver hands over to a better leader, if there is one. mu is held.
+func (g *group) beginHandOver(now time.Duration) {
+	g.handOverDue = false
+	if to := g.successor(now - g.set.successorAge() - g.slack()); to != consensus.None {
+		g.handOverAt = now
+		g.core.HandOver(to)
+		g.set.counts.handOvers.Add(1)
 	}
 }
 

@@ -76,6 +76,7 @@ type running struct {
 	replaced [1]vnodes.Stamp
 	origin   *calls.Origin // in a step of the deferred calls
 	ended    *endedRun     // the last run that it has ended
+	slow     *slowCommand  // nil unless a slow handler is running
 	split    bool          // it is a turn of a delivery, and not the last
 
 	openMaps openMaps
@@ -165,7 +166,13 @@ func (x *running) call(key, cmd []byte) ([]byte, error) {
 		return x.tx.trust(cmd, v.User(), callCommand)
 	}
 	defer v.noteCommand(cmd, v.inbox.now())
-	return x.tx.contain(contain.Call{Kind: contain.Command, Body: cmd, Observer: x}, v.User(), callCommand)
+	v.pace.handler.start()
+	reply, err := x.tx.contain(contain.Call{Kind: contain.Command, Body: cmd, Observer: x}, v.User(), callCommand)
+	v.pace.handler.stop()
+	if x.slow != nil {
+		err = x.endSlow(err)
+	}
+	return reply, err
 }
 
 // durable answers the command.

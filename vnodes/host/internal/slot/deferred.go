@@ -194,7 +194,10 @@ func (n *nested) run(c *calls.Call, trace *wire.Trace) (failed, fatal error) {
 	t.handle.Call().Deferred = true
 	v.inbox.progress.beginOwn()
 	defer v.inbox.progress.endOwn()
+	v.pace.handler.start()
 	n.reply, failed = t.runDeferred(c)
+	v.table.methodScores.note(v.ID.Service, c.Body, v.HandlerTime())
+	v.pace.handler.stop()
 	parent.room = t.room
 	if f := t.handler.failure; f != nil {
 		return n.contained(f)

@@ -59,7 +59,6 @@ type entry uint8
 const (
 	entered entry = iota
 	inboxFull
-	inboxStuck
 	inboxClosed
 )
 
@@ -96,8 +95,6 @@ func (b *inbox) admit(m message) entry {
 		return inboxClosed
 	case m.do != nil:
 		return entered
-	case b.progress.busy():
-		return inboxStuck
 	case b.queue.len() >= inboxSize:
 		return inboxFull
 	}

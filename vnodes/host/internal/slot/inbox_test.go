@@ -74,19 +74,15 @@ func TestInbox(t *testing.T) {
 }
 
 func TestOverloadedInboxTakesOnlyOwnWork(t *testing.T) {
-	full, stuck := newInbox(nil), newInbox(nil)
+	b := newInbox(nil)
 	for range inboxSize {
-		full.offer(ownWork)
+		b.offer(ownWork)
 	}
-	stuck.progress.markBusy(0)
-	for want, b := range map[entry]*inbox{inboxFull: full, inboxStuck: stuck} {
-		before := b.outstanding()
-		if got := b.offer(message{req: numbered(1)}); got != want || !b.overloaded() {
-			t.Errorf("a request gets %d, want %d; overloaded: %v", got, want, b.overloaded())
-		}
-		if got := b.offer(ownWork); got != entered || b.outstanding() != before+1 {
-			t.Errorf("own work gets %d, and %d are outstanding after %d", got, b.outstanding(), before)
-		}
+	if got := b.offer(message{req: numbered(1)}); got != inboxFull || !b.overloaded() {
+		t.Errorf("a request gets %d; overloaded: %v", got, b.overloaded())
+	}
+	if got := b.offer(ownWork); got != entered || b.outstanding() != inboxSize+1 {
+		t.Errorf("own work gets %d, and %d are outstanding", got, b.outstanding())
 	}
 }
 

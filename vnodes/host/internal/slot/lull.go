@@ -27,8 +27,9 @@ type lull struct {
 }
 
 // AskForLull has the vnodes with slow deferred calls rest for d from now, or until EndLull with the same asker.
-func (t *Table) AskForLull(asker any, d time.Duration) {
-	l := &t.lull
+func (t *Table) AskForLull(asker any, d time.Duration) { t.lull.ask(asker, d) }
+
+func (l *lull) ask(asker any, d time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.asked == nil {

@@ -31,6 +31,7 @@ const (
 type pace struct {
 	began     atomic.Pointer[time.Time] // of the step or delivery that is running; nil between them
 	restUntil atomic.Pointer[time.Time] // see Rest
+	handler   handlerTimer
 
 	// The rest is worker only.
 	skipping     bool // the step or delivery that is running begins no call

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// A worker is busy if it spends stuckAfter on one message while others wait. New requests are
-// then refused at once. The table checks every watchTick, so that workers need not read the
+// A worker is busy if it spends stuckAfter on one message while others wait. busy.go says what then
+// becomes of requests. The table checks every watchTick, so that workers need not read the
 // clock.
 const (
 	watchTick    = 100 * time.Millisecond
@@ -17,7 +17,7 @@ const (
 
 // progress tells whether a worker moves on. The worker only counts its turns, and a watchdog compares the counts.
 //
-// Two decisions rest on it. A worker that is busy takes no more requests. One that is stuck also makes its replica hand
+// Two decisions rest on it. A worker that is busy takes fewer requests. One that is stuck also makes its replica hand
 // over the lead. They differ for work that the next leader would begin again, and be no faster with.
 type progress struct {
 	turns     atomic.Uint32             // calls of note

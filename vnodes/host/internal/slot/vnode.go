@@ -156,12 +156,16 @@ func (v *Vnode) ReadNow(r *wire.Request) (code wire.Code, reply []byte, ok bool)
 
 // enqueue hands a request to the worker, or refuses it at once.
 func (v *Vnode) enqueue(r *wire.Request) {
+	if v.Busy() {
+		if s := v.busyState(); !s.waits(r) && v.Busy() { // the handler may just have returned
+			v.refuseBusy(r, s)
+			return
+		}
+	}
 	switch v.offer(r) {
 	case entered:
 	case inboxFull:
 		v.env.Fail(r, wire.Overload, "the vnode's queue is full")
-	case inboxStuck:
-		v.env.Fail(r, wire.Overload, "the vnode has been busy with one request for too long")
 	case inboxClosed:
 		v.refuseStopped(r)
 	}

@@ -26,9 +26,11 @@ type workers struct {
 	stopping   atomic.Bool  // no command may start; see LastCommands
 	refusedOld atomic.Int64 // see TooOldCount
 
-	spanHold  spanHold
-	lull      lull
-	restoring restoring
+	spanHold spanHold
+	lull     lull
+
+	methodScores methodScores
+	restoring    restoring
 
 	liveMu sync.Mutex
 	live   map[*Vnode]struct{}
@@ -174,6 +176,9 @@ func (s *shift) watch() {
 	s.watchdog.tick(&v.inbox, limit, func() {
 		v.env.Log.Warn(warning, "service", v.Service.Name, "partition", v.ID.Partition, "items", v.inbox.len())
 	})
+	if v.Busy() {
+		v.reviewWaiting()
+	}
 }
 
 // DropAll deletes the stores of the slots' vnodes, which have stopped, and forgets those.

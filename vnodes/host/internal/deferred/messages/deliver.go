@@ -9,9 +9,16 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 )
 
+// Receiver runs the messages of a delivery.
+type Receiver interface {
+	calls.Runner
+	// Postpones reports whether c, and so the rest of its batch, must stay with its sender for a moment.
+	Postpones(c *calls.Call) bool
+}
+
 // Deliver runs those messages of a delivery that are newer than the inbox says, and returns the receipt. from is
 // SourceOf(body). left says that the turn was over before the batch.
-func Deliver(store calls.Store, r calls.Runner, from Source, body []byte) (reply []byte, left bool, err error) {
+func Deliver(store calls.Store, r Receiver, from Source, body []byte) (reply []byte, left bool, err error) {
 	messages := body[1+len(from):]
 	inbox := from.key(hidden.TagInbox)
 	receipt := &Receipt{Last: readNumber(store, inbox), Fence: readNumber(store, from.key(hidden.TagFence)), Bare: body[0] == opDeliver}
@@ -54,7 +61,7 @@ func readNumber(store calls.Store, key []byte) uint64 {
 }
 
 // receiveAll takes messages until one must keep its place or the turn is over, and notes that in receipt.
-func receiveAll(store calls.Store, r calls.Runner, messages []byte, receipt *Receipt) (turnOver bool, err error) {
+func receiveAll(store calls.Store, r Receiver, messages []byte, receipt *Receipt) (turnOver bool, err error) {
 	over := calls.Turn(r)
 	for len(messages) > 0 {
 		c, rest, ok := parseMessage(messages, !receipt.Bare)
@@ -69,6 +76,9 @@ func receiveAll(store calls.Store, r calls.Runner, messages []byte, receipt *Rec
 		}
 		if over() {
 			return true, nil
+		}
+		if r.Postpones(&c) {
+			return false, nil
 		}
 		refusal, err := receive(store, r, &c)
 		if err != nil {

@@ -1,0 +1,16 @@
+// Package slowcall has the rules by which the Go client and the routers avoid running an author's slow handler twice.
+package slowcall
+
+import "time"
+
+// QueryAdvice ends the error of a query that has timed out.
+const QueryAdvice = "if the query's handler is slow, allow more time, or move its work into a task"
+
+// TimedOut reports whether the answer "deadline" ends a call that began at some time. The call passes up to three
+// nodes, and each keeps up to a tenth of its time for the reply. So that answer comes before the caller's own deadline,
+// and another try would begin the handler again with even less time.
+func TimedOut(began, deadline time.Time) bool { return time.Until(deadline) < deadline.Sub(began)/3 }
+
+// PingTime is how long a node may take over a ping before a query of that age is hedged. It grows with the age, so
+// that a short stall does not repeat seconds of work.
+func PingTime(least, age time.Duration) time.Duration { return max(least, age/2) }
