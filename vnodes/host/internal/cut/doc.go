@@ -13,7 +13,8 @@
 //	send   the hold ends, and the coordinator merges those tails (merge.go)
 //
 // A backlog of messages does not delay quiescence, because a busy target answers the deliveries that wait for it during
-// a hold without running them. A round that finds a slow call running waits for its end, in a lull, and holds again.
+// a hold without running them. A round that finds a slow call running waits for its end, in a lull, and holds again
+// (slow.go).
 //
 // The round is a cut if a quorum of each partition has stayed quiescent (quorum.go). Nothing depends on the hold or on
 // who leads. A tail is kept until a later round says that this one was stored, and nothing here survives a restart:

@@ -1,6 +1,8 @@
 package cut
 
 import (
+	"time"
+
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -47,6 +49,8 @@ type report struct {
 	LostHints []int `json:"lost_hints,omitempty"`
 	// Slow says that a timer or a message has been running for long. A cut may have to wait for its end.
 	Slow bool `json:"slow,omitempty"`
+	// Handlers has, by service, the age of its oldest running handler, if that is at least slot.SlowHandler.
+	Handlers map[uint32]time.Duration `json:"handlers,omitempty"`
 	// Awaits has, by slot, the services to which it has batches of messages under way.
 	Awaits map[int][]uint32 `json:"awaits,omitempty"`
 }

@@ -192,7 +192,7 @@ func (r *round) fix() (want status, err error) {
 		want = usable
 		if r.Cut {
 			want |= steady
-			lacking, busy, err = r.markQuiescent(want)
+			lacking, busy, err = r.markBetweenSlowHandlers(want, begun.Add(shortHoldsTime))
 		} else {
 			lacking, err = r.mark(want)
 		}
@@ -356,8 +356,8 @@ func (r *round) flushIfDue() error {
 }
 
 // markQuiescent holds spanning operations, and marks the tails when all is quiet. It returns the slots that never were,
-// and the services that were the cause throughout.
-func (r *round) markQuiescent(want status) (lacking []int, busy blame, err error) {
+// and the services that were the cause throughout. It returns early if givesUp says so.
+func (r *round) markQuiescent(want status, givesUp func(lacking []int) bool) (lacking []int, busy blame, err error) {
 	if err := r.step(ask{Step: stepPoll, Hold: true}); err != nil {
 		return nil, nil, err
 	}
@@ -371,7 +371,7 @@ func (r *round) markQuiescent(want status) (lacking []int, busy blame, err error
 		if len(lacking) == 0 {
 			lacking, err = r.mark(want)
 		}
-		return len(lacking) == 0, err
+		return len(lacking) == 0 || givesUp(lacking), err
 	})
 	return lacking, busy, err
 }

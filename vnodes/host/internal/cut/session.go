@@ -33,6 +33,7 @@ type slotView struct {
 	tail      *tail  // nil if it cannot be read
 	wanted    uint64 // the index in its log that makes it current
 	quiescent bool   // at the last report
+	active    bool   // it was not steady at some report since the first hold
 	steps     uint64 // of spanning operations, as counted at the last report
 	floor     uint64 // of the tail, once what is marked is stored
 	reread    bool   // the round reads the slot's records
@@ -115,7 +116,10 @@ func (s *session) stored(leftOut []lack.LeftOut) {
 	}
 }
 
-func (s *session) close() { s.hold.want(s, false) }
+func (s *session) close() {
+	s.hold.want(s, false)
+	s.slots.PostponeSlowMessages(s.token, 0)
+}
 
 // report answers a poll, a reread or a mark.
 func (s *session) report(ctx context.Context, a *ask) (*report, error) {
@@ -126,6 +130,9 @@ func (s *session) report(ctx context.Context, a *ask) (*report, error) {
 	}
 	if a.Step == stepPoll {
 		s.hold.want(s, a.Hold)
+	}
+	if a.Hold && !s.held {
+		s.slots.PostponeSlowMessages(s.token, shortHoldsTime)
 	}
 	s.held = s.held || a.Hold
 	if s.held {
@@ -145,7 +152,7 @@ func (s *session) report(ctx context.Context, a *ask) (*report, error) {
 			s.rd.slots[i].gap.rereadBy = s
 		}
 	}
-	r := &report{Slots: make([]status, len(s.views)), Awaits: make(map[int][]uint32)}
+	r := &report{Slots: make([]status, len(s.views)), Awaits: make(map[int][]uint32), Handlers: make(map[uint32]time.Duration)}
 	for i, v := range vnodes {
 		lost := s.lookAtHints(i, a)
 		if lost {
@@ -156,7 +163,7 @@ func (s *session) report(ctx context.Context, a *ask) (*report, error) {
 		}
 		if v != nil {
 			r.Slots[i] = s.look(i, v, a)
-			r.Slow = r.Slow || v.InSlowTurn()
+			r.noteHandler(v)
 		}
 		if awaited := s.views[i].awaited; len(awaited) > 0 {
 			r.Awaits[i] = awaited
@@ -170,6 +177,14 @@ func (s *session) report(ctx context.Context, a *ask) (*report, error) {
 	}
 	r.Epoch = s.slots.Ring().Epoch // last: no gate is of a later one
 	return r, nil
+}
+
+// noteHandler adds what v's worker is running.
+func (r *report) noteHandler(v *slot.Vnode) {
+	r.Slow = r.Slow || v.InSlowTurn()
+	if age := v.HandlerTime(); age >= slot.SlowHandler {
+		r.Handlers[v.ID.Service] = max(r.Handlers[v.ID.Service], age)
+	}
 }
 
 // lookAtHints takes a's step for the hints of slot i, and reports whether the round may lack some that a quorum has
@@ -250,7 +265,9 @@ func (s *session) look(i int, v *slot.Vnode, a *ask) (st status) {
 	if a.Hold && !quiescent && w.stuck() {
 		st |= stuck
 	}
-	if a.Step == stepPoll && (st&current == 0 || a.Hold && st&steady == 0) {
+	// A leader that has just become steady may still owe its followers the commit that makes them so.
+	w.active = w.active || s.held && st&steady == 0
+	if a.Step == stepPoll && (st&current == 0 || a.Hold && w.active) {
 		s.logs.Hurry(v, a.Hold)
 	}
 	w.quiescent = quiescent
