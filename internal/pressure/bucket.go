@@ -69,3 +69,20 @@ func (b *Bucket) Lend(cost int) {
 
 // Charge adds the cost of a write.
 func (b *Bucket) Charge(cost int) { b.debt += Debt(cost) }
+
+// Allowance is a token bucket for writers that do not wait. It keeps a second of unused time. The zero value is full.
+type Allowance struct {
+	debt Debt // at the time at
+	at   time.Time
+}
+
+// Take reports whether the credit covers a cost, and if so charges it.
+func (a *Allowance) Take(cost int, rate Rate, now time.Time) bool {
+	a.debt.Repay(rate, now.Sub(a.at), time.Second)
+	a.at = now
+	if a.debt+Debt(cost) > 0 {
+		return false
+	}
+	a.debt += Debt(cost)
+	return true
+}

@@ -86,11 +86,14 @@ func (v *Valve) Tick() {
 	level := v.Level()
 	delays := level > 0 && v.Waiting.Load() > 0
 	if delays || level > pressedLevel {
-		v.pressed.Store(pressedTicks)
+		v.Press()
 	} else if v.Pressed() {
 		v.pressed.Add(-1)
 	}
 }
+
+// Press notes that this disk limits writes.
+func (v *Valve) Press() { v.pressed.Store(pressedTicks) }
 
 // size is that of the memtables, as a multiple of their limit.
 func (v *Valve) size() float64 {

@@ -77,6 +77,9 @@ func (d *Disk) tick() {
 			d.budget().SetBusy(d.inUse.Load() || d.ReadsWait())
 			d.clock.Add(1)
 			d.valve.Tick()
+			if saturated := d.log.TakeSaturated(); saturated {
+				d.valve.Press()
+			}
 			d.ticks.Add(1)
 			d.blocks.Shrink()
 			d.index.Tick()

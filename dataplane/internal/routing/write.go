@@ -178,8 +178,10 @@ func (w *write) send(i int, node ring.NodeID, h wire.Header, until time.Time) {
 		})
 		return
 	}
+	storing := w.r.Trips.Disk(node).Begin(len(w.effect))
 	w.o.ask(node, h, w.effect, until, func(f wire.Frame, err error) {
 		code, epoch, body := cluster.Outcome(f, err)
+		storing.End(code == wire.OK)
 		w.replicated(i, node, code, epoch, body)
 	})
 }

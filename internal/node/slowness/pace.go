@@ -21,7 +21,7 @@ type Pace struct {
 	Load   float64       `json:"load"`   // requests per second
 	Zone   string        `json:"zone,omitempty"`
 
-	Pressed bool `json:"pressed,omitempty"` // its flushes are behind
+	Pressed bool `json:"pressed,omitempty"` // its flushes or its commit log are behind
 }
 
 // Reading is what a node has measured. All but At, Trips and Zone are sums since some start.

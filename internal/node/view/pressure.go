@@ -67,7 +67,7 @@ func (c *Cluster) linkWarnings() (warnings []string) {
 func pressureMetrics(vnodes *host.Manager) []admin.Metric {
 	valve := vnodes.Valve()
 	return []admin.Metric{
-		gauge("disk_pressure", "1 if this node's disk has limited writes in the last 20 s, because its flushes are behind.", oneIf(valve.Pressed())),
+		gauge("disk_pressure", "1 if this node's disk has limited writes in the last 20 s, because its flushes or its commit log are behind.", oneIf(valve.Pressed())),
 		counter("disk_pressure_delayed_total", "Writes that waited for the disk of this node or of another replica.", float64(valve.Delayed.Load())),
 		counter("disk_pressure_refused_total", "Writes that were answered with overload because such a disk is behind.", float64(valve.Refused.Load())),
 	}

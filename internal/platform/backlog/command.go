@@ -103,7 +103,7 @@ func (c *Command) late(w *Window, now time.Time) bool {
 	if c.Onward {
 		needed += w.timeFor(c.Bytes)
 	}
-	return needed+w.Period() > c.Deadline.Sub(now)
+	return needed+w.slack() > c.Deadline.Sub(now)
 }
 
 // mayWait reports whether c can still finish if it waits until then. It keeps the time to cross three such links: to its
@@ -115,7 +115,7 @@ func (c *Command) mayWait(w *Window, until time.Time) bool {
 	}
 	kept := c.Deadline.Sub(c.since) / 2
 	if crossing := w.timeFor(Small + c.Bytes); crossing > 0 {
-		kept = min(kept, 3*(crossing+w.Period()))
+		kept = min(kept, 3*(crossing+w.slack()))
 	}
 	return c.Deadline.Sub(until) > kept
 }

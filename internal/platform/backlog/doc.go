@@ -1,4 +1,4 @@
-// Package backlog shares a full link between its users.
+// Package backlog shares a full link or commit log between its users.
 //
 // A connection is first in, first out, so whatever is queued on it delays all that follows, and can no longer be refused.
 // Its [Window] therefore admits only as much as keeps it busy. Further commands wait in a [Queue] before they run.

@@ -98,7 +98,9 @@ func (q *Queue) placeOf(c *Command) (place int, ahead int64) {
 
 func refuse(c *Command) Verdict {
 	c.window = c.lane.window
-	c.window.refused.Store(new(time.Now()))
+	if c.window.timeFor(Small) > 0 { // else it is full only for a moment, and the command has waited for another
+		c.window.refused.Store(new(time.Now()))
+	}
 	return Refuse
 }
 

@@ -35,6 +35,7 @@ type Window struct {
 	promised atomic.Int64 // bytes of the commands that a Queue has let go, and that are not queued yet
 	spent    atomic.Int64 // of spareBytes, since there last was room
 	trip     atomic.Int64
+	lag      atomic.Int64          // about the longest time of the last writes to a Disk
 	awaited  atomic.Pointer[Queue] // is told when there is room
 	refused  atomic.Pointer[time.Time]
 
@@ -52,6 +53,9 @@ func (w *Window) SetTrip(trip time.Duration) { w.trip.Store(int64(trip)) }
 
 // Period is how long bytes may take to arrive. It is at least two round trips, or a window could not grow.
 func (w *Window) Period() time.Duration { return max(leastPeriod, 2*time.Duration(w.trip.Load())) }
+
+// slack is by how much a crossing may exceed its estimate. A write may just miss a commit, and wait for the next.
+func (w *Window) slack() time.Duration { return w.Period() + time.Duration(w.lag.Load()) }
 
 // Queue counts a request, and returns the position of its end.
 func (w *Window) Queue(bytes int) (end int64) {
@@ -79,6 +83,11 @@ func (w *Window) TakeProbe() bool {
 // Arrive notes that the peer has answered the request with that end. So all earlier ones have arrived too. Only one
 // goroutine may call it, and with no lock held: waiting commands may get their turn.
 func (w *Window) Arrive(end int64) {
+	w.advance(end)
+	w.offerRoom()
+}
+
+func (w *Window) advance(end int64) {
 	if w.HasArrived(end) {
 		return
 	}
@@ -87,7 +96,6 @@ func (w *Window) Arrive(end int64) {
 		w.sampled = end
 	}
 	w.arrived.Store(end)
-	w.offerRoom()
 }
 
 // sample accounts for bytes that have just arrived. They are spread over the time that they took, or one long value
@@ -98,7 +106,7 @@ func (w *Window) sample(bytes int64) {
 	defer w.mu.Unlock()
 	now := time.Now()
 	took := max(min(now.Sub(w.sampledAt), now.Sub(w.busyAt)), 1)
-	periods := w.periods(took)
+	periods := w.periods(max(took, time.Duration(w.lag.Load()))) // the writes of one commit all end at once
 	w.carried = w.carriedAt(now) + float64(bytes)*-math.Expm1(-periods)/periods
 	w.sampledAt = now
 	if w.calmAt(now.Add(-took)) {

@@ -19,6 +19,7 @@ const (
 // feeds it. It is safe for concurrent use, and a nil Flow, which stands for no connection, can be asked by its own methods.
 type Flow struct {
 	backlog.Window
+	disk backlog.Disk // see Table.Disk
 
 	limit   atomic.Int64 // of the backlog; 0 while the link keeps up
 	wasFull atomic.Bool  // in this period
@@ -41,6 +42,7 @@ func (f *Flow) Tick(trip time.Duration, silent bool) {
 	f.silent.Store(silent)
 	f.far.Store(trip >= Far)
 	f.SetTrip(trip)
+	f.disk.SetTrip(trip)
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	queued, arrived := f.Positions()

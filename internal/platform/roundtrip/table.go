@@ -14,8 +14,9 @@ import (
 // Table holds a node's round trips to its peers; the transport feeds it. The zero value is ready, and safe for
 // concurrent use. A nil Table can be read, and gives every wait its floor.
 type Table struct {
-	// Queue is the commands that wait for room on these links.
+	// Queue is the commands that wait for room on these links, or in a commit log.
 	Queue backlog.Queue
+	disk  backlog.Disk // see OwnDisk
 
 	farthest, median atomic.Int64
 

@@ -32,6 +32,7 @@ type Log struct {
 
 	durable      atomic.Uint64 // see Durable
 	timer        commitTimer
+	streak       streak
 	uring        *vfs.Ring // nil if unavailable; this field and the next two belong to the writer
 	commits      uint
 	blockingTime time.Duration // duration of the last commit without the ring

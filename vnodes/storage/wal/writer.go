@@ -23,11 +23,13 @@ func (l *Log) write() {
 	var last *segment
 	for groups := l.take(); len(groups) > 0; groups = l.take() {
 		err := l.Err()
+		began, bytes := time.Now(), 0
 		for _, g := range groups {
 			if last != g.segment && last != nil && err == nil {
 				err = last.file.Close()
 			}
 			last = g.segment
+			bytes += len(g.buf)
 			if err == nil {
 				err = l.commit(g)
 			}
@@ -40,6 +42,7 @@ func (l *Log) write() {
 			l.acknowledge(g, err)
 			g.recycle()
 		}
+		l.streak.add(bytes, began, time.Now())
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/backlog"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/consensus"
 	"github.com/ringcore/ringcore/vnodes/host/internal/follow"
@@ -106,6 +107,13 @@ var errUnsent = errors.New("the node is down, or its disk or link is behind")
 
 // send sends a request to another replica, and has the core take its response.
 func (g *group) send(to ring.NodeID, e consensus.Envelope, flags wire.Flags) {
+	q := e.Request
+	how := g.deliveryOf(to, &q)
+	unsent := how == withheld || !g.Config.Up(to) || g.waitsForLink(to, &q)
+	var storing backlog.Write
+	if !unsent && len(q.Entries) > 0 {
+		storing = g.set.trips().Disk(to).Begin(consensus.Size(q.Entries))
+	}
 	done := func(f wire.Frame, err error) {
 		e := e // keeps the captured copy inside the closure
 		var a consensus.Response
@@ -126,10 +134,9 @@ func (g *group) send(to ring.NodeID, e consensus.Envelope, flags wire.Flags) {
 				g.takeOverRefused(e.Term, g.uptime())
 			}
 		})
+		storing.End(answered && a.OK)
 	}
-	q := e.Request
-	how := g.deliveryOf(to, &q)
-	if how == withheld || !g.Config.Up(to) || g.waitsForLink(to, &q) {
+	if unsent {
 		done(wire.Frame{}, errUnsent)
 		return
 	}
@@ -234,7 +241,12 @@ func (g *group) write(change *unsaved, r *wire.Request, reply []byte) {
 		return
 	}
 	receipt := change.Receipt()
+	var storing backlog.Write
+	if r == nil { // a follower's entries count at their leader
+		storing = g.set.trips().OwnDisk().Begin(consensus.Size(change.Entries))
+	}
 	done := func(err error) {
+		storing.End(err == nil)
 		g.advanceIf(func() bool {
 			g.saving--
 			g.savedAt = g.uptime()

@@ -130,6 +130,13 @@ func (g *group) hasClearMajority() bool {
 	return voters >= ring.Majority(c.Voters())
 }
 
+// Ready implements slot.Log.
+func (g *group) Ready() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.core.Ready()
+}
+
 // Receivers implements slot.Log. A follower that is not being sent the entries has an empty link, and is no help.
 func (g *group) Receivers(needed int) []ring.NodeID {
 	g.mu.Lock()

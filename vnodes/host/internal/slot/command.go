@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/backlog"
 	"github.com/ringcore/ringcore/internal/services/contain"
 	"github.com/ringcore/ringcore/internal/services/schema"
 	"github.com/ringcore/ringcore/vnodes"
@@ -31,6 +32,7 @@ func (v *Vnode) command(r *wire.Request) {
 	}
 	v.chargeDisk(r, x.tx.writes)
 	v.links.sizes.note(r, x.tx.writes)
+	x.storing = v.env.Config.RoundTrips.OwnDisk().Begin(costOf(x.tx.writes))
 	if len(x.tx.writes) == 0 || r.Spreader == nil {
 		v.Append(x.tx.writes, x.durable)
 		return
@@ -80,6 +82,7 @@ type running struct {
 	split    bool          // it is a turn of a delivery, and not the last
 
 	openMaps openMaps
+	storing  backlog.Write // of a command without a log
 }
 
 func (v *Vnode) newCommand(r *wire.Request) *running {
@@ -177,6 +180,7 @@ func (x *running) call(key, cmd []byte) ([]byte, error) {
 
 // durable answers the command.
 func (x *running) durable(err error) {
+	x.storing.End(err == nil)
 	if err != nil {
 		x.v.stale.Store(true)
 		failure := env.AsError(Unwritten(err))

@@ -13,9 +13,9 @@
 //	vnode.go      Dispatch: run it here and now (prompt.go, query.go), or queue it for the worker
 //	inbox.go      it waits for the turn, by key (inbox_calls.go); progress.go and overload.go watch the worker
 //	facts.go      the gate and the other facts go to admission.Decide
-//	links.go      a command waits while the links to the other replicas are full
+//	links.go      a command waits while its replicas' links or commit logs are full
 //	requests.go   by its verdict the request is served, held (held.go) or refused
-//	pressure.go   a write waits while a disk is behind (pressure_queues.go, pressure_rate.go)
+//	pressure.go   a write waits while a disk is behind (pressure_queues.go, pressure_rate.go, pressure_modest.go)
 //	log.go        an exact one goes to the slot's [Log], which has it run and stores its writes
 //	command.go    any other command runs, hands out its effect, and is appended
 //	merge.go      an effect is merged; Append is the only way in which the records of a serving slot change

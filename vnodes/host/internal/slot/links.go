@@ -9,8 +9,8 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// Once a command has run, its effect must cross the links to other replicas, however full they are. So a new command
-// waits for room before it runs, in the node's backlog.Queue. The worker goes on with other keys meanwhile.
+// Once a command has run, its effect must pass the links and commit logs of its replicas, however full they are. So a new
+// command waits for room before it runs, in the node's backlog.Queue. The worker goes on with other keys meanwhile.
 
 // linkState is what a vnode keeps for that wait. Worker only.
 type linkState struct {
@@ -47,15 +47,14 @@ func callerOf(r *wire.Request) any {
 	return nil
 }
 
-// mayWaitForLinks reports whether r is new work for other replicas, while some link is full.
+// mayWaitForLinks reports whether r is new work, while some link or commit log is full.
 func (v *Vnode) mayWaitForLinks(r *wire.Request) bool {
-	replicated := r.Op == wire.OpCommand && (r.Exact || r.Spreader != nil)
 	voting, links := v.Gate().Voting, v.env.Config.RoundTrips
-	if !replicated || voting == nil || links == nil {
+	if r.Op != wire.OpCommand || voting == nil || links == nil {
 		return false
 	}
-	full := func(m ring.Replica) bool { return m.Node != v.env.Node && !links.Window(m.Node).HasRoom() }
-	if links.Queue.Idle() && !slices.ContainsFunc(voting.Members, full) {
+	full := func(m ring.Replica) bool { return m.Node != v.env.Node && !links.StoreWindow(m.Node).HasRoom() }
+	if links.Queue.Idle() && links.OwnDisk().HasRoom() && !slices.ContainsFunc(voting.Members, full) {
 		return false
 	}
 	caller, ok := r.Caller.(backlog.Caller)
@@ -82,10 +81,14 @@ func (v *Vnode) endLinkWait(r *wire.Request, c *backlog.Command, verdict backlog
 }
 
 func (v *Vnode) refuseForLink(r *wire.Request, c *backlog.Command) {
+	if v.env.Config.RoundTrips.IsDisk(c.Bottleneck()) {
+		v.refuseForDisk(r)
+		return
+	}
 	v.env.Fail(r, wire.Overload, v.env.Config.RoundTrips.Refusal(c.Bottleneck()))
 }
 
-// replicaPath is the links from a vnode to the other replicas.
+// replicaPath is a vnode's commit log, and the links and logs of the other replicas.
 type replicaPath struct {
 	v      *Vnode
 	exact  bool
@@ -102,11 +105,23 @@ func (v *Vnode) pathOf(r *wire.Request) replicaPath {
 	return replicaPath{v, r.Exact, copies - 1}
 }
 
-// Bottleneck implements backlog.Path. It is the fullest link of the emptiest ones that make a quorum.
+// Bottleneck implements backlog.Path.
 func (p replicaPath) Bottleneck() *backlog.Window {
+	if log := p.v.Log(); p.exact && (log == nil || !log.Ready()) {
+		return nil // the command is only redirected or held
+	}
+	own, others := p.v.env.Config.RoundTrips.OwnDisk(), p.quorumWindow()
+	if others == nil || own.Limits(others) {
+		return &own.Window
+	}
+	return others
+}
+
+// quorumWindow returns the fullest window of the emptiest ones that make a quorum; nil if that needs no other node.
+func (p replicaPath) quorumWindow() *backlog.Window {
 	var windows []*backlog.Window
 	for _, node := range p.receivers() {
-		if w := p.v.env.Config.RoundTrips.Window(node); w != nil {
+		if w := p.v.env.Config.RoundTrips.StoreWindow(node); w != nil {
 			windows = append(windows, w)
 		}
 	}

@@ -36,6 +36,8 @@ type Log interface {
 	Replication() Replication       // for pacing commands
 	Stop()
 
+	// Ready reports whether this replica leads, and can run commands.
+	Ready() bool
 	// Receivers returns the other voters that a command which needs so many of them would depend on; nil unless this
 	// replica is ready to run it.
 	Receivers(needed int) []ring.NodeID

@@ -83,6 +83,12 @@ func (v *Vnode) paceWrite(r *wire.Request) bool {
 			return true
 		}
 	}
+	if class == callerWrite && !scarce {
+		passes := v.passQueue(r, now)
+		if passes {
+			return true
+		}
+	}
 	queued := v.waiting.add(class, r, v.mustRun(r), now)
 	if !queued {
 		v.refuseForDisk(r)
@@ -116,6 +122,9 @@ func (v *Vnode) releaseQueue(class writeClass) time.Duration {
 		}
 		overdue := now.After(w.until)
 		if !overdue {
+			if v.pathIsFull(w.r) {
+				return pressure.Recheck
+			}
 			wait := v.claimDisk(class, w.r, now)
 			if wait > 0 {
 				return wait
@@ -129,6 +138,12 @@ func (v *Vnode) releaseQueue(class writeClass) time.Duration {
 		}
 	}
 	return pressure.Recheck
+}
+
+// pathIsFull reports whether r has lost its room in a commit log or link while it waited here. The end of a flush would
+// otherwise release all queues into them at once.
+func (v *Vnode) pathIsFull(r *wire.Request) bool {
+	return v.mayWaitForLinks(r) && !v.pathOf(r).Bottleneck().HasRoom()
 }
 
 // claimDisk returns 0 if r may run now. Otherwise it returns when to ask again. Worker only.
@@ -152,7 +167,9 @@ func (v *Vnode) claimDisk(class writeClass, r *wire.Request, now time.Time) time
 
 // chargeDisk accounts for what a command has written. Worker only.
 func (v *Vnode) chargeDisk(r *wire.Request, writes []storage.Write) {
+	cost := costOf(writes)
+	v.rates.usualCost = max(cost, v.rates.usualCost-cost)
 	if !v.rates.isOpenFor(r) {
-		v.rates.charge(v.classOf(r), costOf(writes))
+		v.rates.charge(v.classOf(r), cost)
 	}
 }

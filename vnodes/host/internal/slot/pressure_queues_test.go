@@ -49,3 +49,19 @@ func TestWriteQueueKeepsItsOrder(t *testing.T) {
 		t.Errorf("%d wakes, and %d count as waiting", wakes, q.valve.Waiting.Load())
 	}
 }
+
+func TestOnlyWritesOfOtherKeysPassTheQueue(t *testing.T) {
+	queue := []waitingWrite{{r: &wire.Request{Call: wire.Call{Key: []byte("a")}}}}
+	for name, c := range map[string]struct {
+		call   wire.Call
+		passes bool
+	}{
+		"another key":  {wire.Call{Key: []byte("b")}, true},
+		"the same key": {wire.Call{Key: []byte("a")}, false},
+		"a batch":      {wire.Call{Key: []byte("b"), Flags: wire.CallBatch}, false},
+	} {
+		if mayShareKey(&wire.Request{Call: c.call}, queue) == c.passes {
+			t.Errorf("%s: passes is not %v", name, c.passes)
+		}
+	}
+}

@@ -24,6 +24,9 @@ type Replication struct {
 type writeRates struct {
 	env     *env.Env
 	buckets [bulkWrite]pressure.Bucket
+
+	modest    pressure.Allowance // see passQueue
+	usualCost int                // that of a long write, until as many bytes of shorter ones have followed
 }
 
 // wouldBlock reports whether r might block the worker until a flush ends. An exact command writes only to the log.
