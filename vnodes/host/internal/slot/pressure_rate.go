@@ -55,7 +55,7 @@ func (w *writeRates) claim(class writeClass, r *wire.Request, voting *voting, lo
 	leaderless := !r.Exact && voting != nil && voting.Voters() > 1
 	switch {
 	case class == callerWrite && leaderless && rate < pressure.Unlimited:
-		return w.buckets[class].Wait(rate/2, now) // the other replicas coordinate writes to the same stores
+		return w.buckets[class].Wait(rate/pressure.Rate(voting.Voters()), now) // each may coordinate writes to the same stores
 	case forCalls(r):
 		rate = min(rate, w.env.Valve.BacklogShare())
 		return w.buckets[class].Wait(rate*pressure.Rate(w.roomLeft()), now)

@@ -18,7 +18,7 @@ func TestWriteRateFollowsTheMajorityForEachClass(t *testing.T) {
 	bubble.Run(t, func(t *testing.T) {
 		w.env.Valve.Hear(pressure.Report{Node: "b", Share: 1000})
 		w.env.Valve.Hear(pressure.Report{Node: "c", Share: 10})
-		r := &wire.Request{Op: wire.OpCommand}
+		r := &wire.Request{Op: wire.OpCommand, Exact: true}
 		for want, log := range map[pressure.Rate]Replication{1000: {}, 10: {Lagging: [ring.MaxReplicas]bool{1: true}}, 0: {Stalled: true}} {
 			if got := w.allowed(r, three, &log); got != want {
 				t.Errorf("with %+v the rate is %v, want %v", log, got, want)
@@ -35,5 +35,9 @@ func TestWriteRateFollowsTheMajorityForEachClass(t *testing.T) {
 		check(finishingWrite, 0, true)
 		check(callerWrite, time.Second/2, false)
 		check(callerWrite, time.Second, true)
+		r.Exact = false // one of three coordinators
+		w.charge(callerWrite, 1000)
+		check(callerWrite, 3500*time.Millisecond, false)
+		check(callerWrite, 4*time.Second, true)
 	})
 }
