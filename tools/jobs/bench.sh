@@ -79,6 +79,23 @@ job-cost() { ## CPU and allocations of a command, a message, a run and more, aga
 	TMPDIR=$work on-loopback "$work/cost" -only "${ONLY:-}" -turns "${ROUNDS:-5}" ${SOFT:+-soft}
 }
 
+job-neighbours() { ## other callers beside a hot key or slow queries; needs Linux; ONLY=wait,compute,tenfold,http,three-keys,retries,queries,beside-queries LENGTH=20s FROM=<an older commit>
+	local folder tree=.
+	if [ -n "${FROM:-}" ]; then
+		checkout "$FROM"
+		tree=$work/$FROM
+		for folder in tools/bench/neighbours tools/bench/internal internal/testkit/launch; do
+			copy-into "$FROM" $folder
+		done
+	fi
+	"$GO" build -C "$tree" -trimpath -o "$work/neighbours" ./tools/bench/neighbours
+	TMPDIR=$work on-loopback "$work/neighbours" -only "${ONLY:-}" -length "${LENGTH:-20s}" ${SOFT:+-soft}
+}
+
+job-scale() { ## commits, frames and bytes of a put, a message and a run on 3, 12 and 48 simulated nodes
+	tests TestScaleBench ./tests/cost
+}
+
 job-workflows() { ## workflows against DBOS and Restate; needs Linux, root, PostgreSQL and npm; ONLY=dbos,restate,replay,waiting ROUNDS=11
 	local folder installed=${XDG_CACHE_HOME:-$HOME/.cache}/ringcore-ci/restate
 	if [[ ${ONLY:-restate} = *restate* && ! -d $installed/node_modules ]]; then

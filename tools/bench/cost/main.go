@@ -18,6 +18,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/ringcore/ringcore/tools/bench/internal/local"
 )
 
 // goal is the most that a unit of a load may cost. A busy machine shortens the batches of puts, and so flatters the
@@ -54,8 +56,8 @@ var (
 )
 
 func main() {
-	if len(os.Args) > 1 && os.Args[1] == "start" {
-		serve()
+	if local.IsNode() {
+		local.Serve(node)
 		return
 	}
 	flag.Parse()
@@ -89,8 +91,8 @@ func run() (missed bool, err error) {
 		return false, err
 	}
 	var m meter
-	defer func() { err = errors.Join(err, m.stop()) }()
-	if err := m.start(); err != nil {
+	defer func() { err = errors.Join(err, m.Stop()) }()
+	if err := m.setUp(); err != nil {
 		return false, err
 	}
 	if err := m.calibrate(); err != nil {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/internal/testkit/units"
+	"github.com/ringcore/ringcore/tools/bench/internal/local"
 )
 
 // settling lets the followers apply a turn's last writes.
@@ -74,7 +75,7 @@ func (m *meter) measure(g goal) (r row, _ error) {
 		r.rates = append(r.rates, unit.rate)
 		before = after
 	}
-	return r, eventually("the stored total", func() error { return m.driver.CheckTotal(m.added) })
+	return r, local.Eventually("the stored total", func() error { return m.driver.CheckTotal(m.added) })
 }
 
 func (m *meter) warmUp(load units.Load, callers int) error {
@@ -134,7 +135,7 @@ func (m *meter) drive(load units.Load, callers int, more func(done int) bool) (i
 		return 0, err
 	}
 	m.added += n * load.Adds
-	err = eventually("the end of a turn", func() error { return m.drained(load, before.Adds+int64(n*load.Adds)) })
+	err = local.Eventually("the end of a turn", func() error { return m.drained(load, before.Adds+int64(n*load.Adds)) })
 	time.Sleep(settling)
 	return n, err
 }
