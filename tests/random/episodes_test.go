@@ -54,6 +54,7 @@ var episodes = []episode{
 	{"held capability", 1, nil, (*run).holdCapability},
 	{"rollback", 2, func(r *run) bool { return len(r.members) < maxNodes }, (*run).rollBack},
 	{"stalled handler", 2, nil, (*run).stallHandler},
+	{"hot key", 5, nil, (*run).floodHotKey},
 	{"brake", 3, nil, (*run).brake},
 	{"added field", 3, nil, (*run).addField},
 	{"index rolled back", 1, nil, (*run).rollIndexBack},

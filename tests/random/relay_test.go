@@ -70,6 +70,7 @@ func services() []ringcore.Service {
 			postcard.By(atStation(onPostcard)), planStall.By(atStation(onPlanStall)), stalling.By(atStation(onStall)),
 			finished.By(atStation(func(_ *ringcore.Tx, s *station, name string) error { s.close(name); return nil })),
 			borrow.By(typed.Update(onBorrow)), lend.By(onLend), borrowed.By(typed.Update(onBorrowed)), openPurse.By(onOpenPurse),
+			addVisit.By(typed.Update(onAddVisit)), listVisits.By(onListVisits),
 			look.By(func(tx *ringcore.Tx, _ none) (station, error) { s, _, err := stations.Get(tx, tx.Key()); return s, err }),
 		)
 	}})
