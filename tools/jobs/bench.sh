@@ -92,6 +92,11 @@ job-neighbours() { ## other callers beside a hot key or slow queries; needs Linu
 	TMPDIR=$work on-loopback "$work/neighbours" -only "${ONLY:-}" -length "${LENGTH:-20s}" ${SOFT:+-soft}
 }
 
+job-limits() { ## tasks under a Limit, as an HTTP provider sees them; needs Linux; ONLY=rate,tenants COUNT=100000 tasks of a dead tenant
+	"$GO" build -o "$work/limits" ./tools/bench/limits
+	TMPDIR=$work on-loopback "$work/limits" -only "${ONLY:-}" ${COUNT:+-backlog "$COUNT"} ${SOFT:+-soft}
+}
+
 job-scale() { ## commits, frames and bytes of a put, a message and a run on 3, 12 and 48 simulated nodes
 	tests TestScaleBench ./tests/cost
 }
