@@ -26,7 +26,7 @@ never() { report "$3" < <(grep -E "^$1 ($2)$" <<<"$deps"); }
 door() { report "$3" < <(grep -E " ($1)(/[^ ]*)?$" <<<"$direct" | grep -vE "^($2) "); }
 
 pure='ringcore/(metadata/ring|internal/admission|dataplane/wire|vnodes/kv/codec)'
-floor1="$pure|ringcore/admin/problem|ringcore/dataplane/socket|ringcore/internal/(fastpath|leaders|membercaps|memory|network|tracing|platform/(backlog|fact|outbox|roundtrip|system)|services/follow|kv/(kvcall|feedera))|golang.org/x/sys/.*|ringcore/vnodes/kv/(txn|feed)"
+floor1="$pure|ringcore/admin/problem|ringcore/dataplane/socket|ringcore/internal/(fastpath|leaders|membercaps|memory|network|tracing|platform/(backlog|fact|outbox|roundtrip|system)|services/(follow|slowcall)|kv/(kvcall|feedera))|golang.org/x/sys/.*|ringcore/vnodes/kv/(txn|feed)"
 only "($floor1)" "$floor1" 'floor 1 stands on the standard library alone'
 report 'the pure floor does no I/O, starts nothing and draws nothing' < <(
 	grep -E "^$pure (os|net|log|sync|syscall|context|math/rand|crypto/rand)(/[^ ]*)?$" <<<"$direct" | grep -v ' net/netip$') # which only parses
@@ -39,7 +39,7 @@ never 'ringcore/dataplane' 'ringcore|ringcore/(admin|client|cmd|metadata|vnodes)
 never 'ringcore/vnodes(/[^ ]*)?' 'ringcore|ringcore/(admin|client|cmd|dataplane|metadata)' 'metadata, dataplane and vnodes do not know each other'
 never 'ringcore/dataplane/internal/(routing|coverage)' 'ringcore/dataplane/internal/(routing|coverage|transport|gossip)' 'routing and coverage know neither each other nor a connection'
 never 'ringcore/dataplane/internal/(transport|gossip)' 'ringcore/dataplane/internal/(routing|coverage|cluster)' 'connections know no routes'
-only 'ringcore/vnodes' "$pure|ringcore/vnodes/internal/bridge|ringcore/internal/services/txstate" 'what users write does not depend on what runs it'
+only 'ringcore/vnodes' "$pure|ringcore/vnodes/internal/bridge|ringcore/internal/services/(txstate|roster)" 'what users write does not depend on what runs it'
 never 'ringcore/vnodes/(host|storage)[^ ]*' 'ringcore/vnodes/(kv|backup|vnodetest)[^ ]*' 'the toolkit knows none of its services'
 parts='ringcore/vnodes/host/internal/(exact|handoff|hints|repair|resize|cut|deferred)'
 never "$parts" "$parts" 'the parts of the host do not know each other'
