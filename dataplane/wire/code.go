@@ -1,6 +1,9 @@
 package wire
 
-import "fmt"
+import (
+	"context"
+	"fmt"
+)
 
 // Code says how a request ended. The numbers travel between nodes of different
 // versions and to clients: append only, never reuse.
@@ -142,8 +145,12 @@ func (e *Error) Error() string {
 	return e.Code.String() + ": " + e.Message
 }
 
-// Is makes errors.Is compare by code, also by that of a [DeclaredError]. It also knows ErrKeyReused.
+// Is makes errors.Is compare by code, also by that of a [DeclaredError]. It also knows ErrKeyReused. The code Deadline matches
+// [context.DeadlineExceeded], since a node may report a timeout just before the caller's context ends.
 func (e *Error) Is(target error) bool {
+	if target == context.DeadlineExceeded {
+		return e.Code == Deadline
+	}
 	if target == ErrKeyReused {
 		return e.keyReused()
 	}
