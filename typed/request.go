@@ -208,7 +208,7 @@ func (r *request) admitInTurn(tx *ringcore.Tx) error {
 		return err
 	}
 	if r.kind == query {
-		r.turn, err = memory.TakeTurnFor(tx.Caller())
+		r.turn, err = memory.TakeTurnFor(tx.Caller(), r.name, tx.Key())
 	} else { // a command that waited for its user's share would hold up its whole partition
 		r.turn, err = memory.TakeTurn()
 	}

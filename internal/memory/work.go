@@ -92,7 +92,8 @@ func (r Reserved) Release() {
 type Turn struct {
 	set        *turnSet
 	generation uint32
-	ofUser     *Turn // see TakeTurnFor
+	ofUser     *Turn         // see TakeTurnFor
+	alike      *atomic.Int32 // see tryAmong
 }
 
 // TakeTurn waits until few enough others have a turn. Without turns, a thousand callers of a query with a long reply would
@@ -112,17 +113,26 @@ var (
 	})
 )
 
+// alikeTurns counts the turns of queries, by a hash of method and key.
+var alikeTurns [1 << 14]atomic.Int32
+
+func turnsOf(method string, key []byte) *atomic.Int32 {
+	hash := maphash.String(userSeed, method) + maphash.Bytes(userSeed, key)
+	return &alikeTurns[hash%uint64(len(alikeTurns))]
+}
+
 // TakeTurnFor is TakeTurn for a query. An end user gets a quarter of the turns; the empty name has no such limit.
-func TakeTurnFor(user string) (Turn, error) {
+func TakeTurnFor(user, method string, key []byte) (Turn, error) {
+	alike := turnsOf(method, key)
 	if user == "" {
-		return queryTurns().take()
+		return queryTurns().takeAmong(alike)
 	}
 	sets := userTurns()
 	own, err := sets[maphash.String(userSeed, user)%uint64(len(sets))].take()
 	if err != nil {
 		return Turn{}, err
 	}
-	t, err := queryTurns().take()
+	t, err := queryTurns().takeAmong(alike)
 	if err != nil {
 		own.End()
 		return Turn{}, err
@@ -139,8 +149,11 @@ type turnSet struct {
 	state atomic.Uint64 // generation<<32 | its turns that are taken
 }
 
-func (s *turnSet) take() (Turn, error) {
-	t, ok := s.try()
+func (s *turnSet) take() (Turn, error) { return s.takeAmong(nil) }
+
+// takeAmong waits until tryAmong succeeds.
+func (s *turnSet) takeAmong(alike *atomic.Int32) (Turn, error) {
+	t, ok := s.tryAmong(alike)
 	if ok {
 		return t, nil
 	}
@@ -150,7 +163,7 @@ func (s *turnSet) take() (Turn, error) {
 	generation := t.generation
 	since := began
 	for {
-		t, ok = s.try()
+		t, ok = s.tryAmong(alike)
 		switch {
 		case ok:
 			return t, nil
@@ -167,12 +180,31 @@ func (s *turnSet) take() (Turn, error) {
 	}
 }
 
-// try takes a turn if one is free. The result has the present generation in either case.
-func (s *turnSet) try() (Turn, bool) {
+// tryAmong is try for a call whose like have so many turns; nil if they are not counted. The first of them may exceed the
+// limit by half. So the slow queries of a few keys can use all regular turns, and still keep no other key waiting.
+func (s *turnSet) tryAmong(alike *atomic.Int32) (Turn, bool) {
+	if alike == nil {
+		return s.try(s.limit)
+	}
+	limit := s.limit
+	if count := alike.Add(1); count == 1 {
+		limit += s.limit / 2
+	}
+	t, ok := s.try(limit)
+	if !ok {
+		alike.Add(-1)
+		return t, false
+	}
+	t.alike = alike
+	return t, true
+}
+
+// try takes a turn if fewer than limit are taken. The result has the present generation in either case.
+func (s *turnSet) try(limit uint32) (Turn, bool) {
 	for {
 		state := s.state.Load()
 		t := Turn{set: s, generation: uint32(state >> 32)}
-		if uint32(state) >= s.limit {
+		if uint32(state) >= limit {
 			return t, false
 		}
 		if s.state.CompareAndSwap(state, state+1) {
@@ -195,6 +227,9 @@ func (s *turnSet) lapse(generation uint32) {
 func (t Turn) End() {
 	if t.ofUser != nil {
 		t.ofUser.End()
+	}
+	if t.alike != nil {
+		t.alike.Add(-1)
 	}
 	for t.set != nil {
 		state := t.set.state.Load()
