@@ -110,7 +110,7 @@ func (s *sleeper) begin(t *testing.T, c *testcluster.Cluster) {
 			s.other = key
 		}
 	}
-	s.ways = []slowWay{s.through(typed.Client(c.Client(client.Config{}))), s.overHTTP}
+	s.ways = []slowWay{s.through(typed.Client(c.Client(client.Config{Timeout: time.Minute}))), s.overHTTP}
 	for _, n := range c.Nodes() {
 		s.ways = append(s.ways, s.through(n))
 	}

@@ -70,6 +70,9 @@ func (v *Vnode) reviewWaiting() {
 	reserve := v.env.Wait(commitTime, roundtrip.Call)
 	var leaving []*wire.Request
 	b.mu.Lock()
+	if b.calls.Len() > 0 || b.queue.hasRequest() {
+		b.progress.noteRequest()
+	}
 	b.calls.Drop(func(c *fairqueue.Call) bool {
 		if s.leaves(c.Request) {
 			leaving = append(leaving, c.Request)

@@ -22,6 +22,7 @@ const (
 type progress struct {
 	turns     atomic.Uint32             // calls of note
 	stalled   atomic.Bool               // see busy
+	needed    atomic.Bool               // see blocks
 	inOwn     atomic.Bool               // Lead or a deferred command is running
 	slowUntil atomic.Pointer[time.Time] // see slowcommand.go
 }
@@ -34,6 +35,12 @@ func (p *progress) note() {
 	}
 }
 
+// noteRequest records that a request waits for the busy worker, or was refused because of it.
+func (p *progress) noteRequest() { p.needed.Store(true) }
+
+// blocks is busy, unless only the vnode's upkeep has waited, such as applying its log.
+func (p *progress) blocks() bool { return p.busy() && p.needed.Load() }
+
 // busy reports whether the worker has been with one message for long while others wait.
 func (p *progress) busy() bool { return p.stalled.Load() }
 
@@ -43,6 +50,7 @@ func (p *progress) stuck() bool { return !p.inOwn.Load() && p.busy() && !p.inSlo
 
 // markBusy makes the worker busy, unless it has moved on since it had so many turns.
 func (p *progress) markBusy(turns uint32) {
+	p.needed.Store(false)
 	p.stalled.Store(true)
 	if p.turns.Load() != turns {
 		p.stalled.Store(false)

@@ -1,6 +1,10 @@
 package slot
 
-import "github.com/ringcore/ringcore/dataplane/wire"
+import (
+	"slices"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+)
 
 // queueKept is the capacity that an empty queue keeps.
 const queueKept = 64
@@ -33,6 +37,10 @@ type messageQueue struct {
 func (q *messageQueue) len() int { return len(q.list) - q.next }
 
 func (q *messageQueue) first() *message { return &q.list[q.next] }
+
+func (q *messageQueue) hasRequest() bool {
+	return slices.ContainsFunc(q.list[q.next:], func(m message) bool { return m.req != nil })
+}
 
 func (q *messageQueue) push(m message) {
 	if len(q.list) == cap(q.list) && q.next > len(q.list)/2 {

@@ -11,7 +11,7 @@ import (
 
 // A caller's command may take so long that its vnode is Busy. If the leader gave way then, the outcome would be
 // discarded, and the next leader would run the command with the same result. So the leader stays for as long as the
-// command can commit. The command fails at its deadline, or once it has kept others waiting beyond slowLimit. Its caller
+// command can commit. The command fails at its deadline, or once it has kept requests waiting beyond slowLimit. Its caller
 // is told so while the handler still runs, with an error that no node or client retries.
 //
 // A handler that only waits for the disk does not count as slow: another replica's disk may be sound.
@@ -42,7 +42,7 @@ func (x *running) StillWorking(name contain.Name, age time.Duration) {
 	}
 	progress := &x.v.inbox.progress
 	replicated := x.r.Exact && x.v.hasOtherVoters()
-	blocks := age >= slowLimit && progress.busy()
+	blocks := age >= slowLimit && progress.blocks()
 	switch {
 	case x.slow.failed, replicated && Late(x.r):
 	case !blocks:

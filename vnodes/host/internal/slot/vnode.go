@@ -157,6 +157,7 @@ func (v *Vnode) ReadNow(r *wire.Request) (code wire.Code, reply []byte, ok bool)
 // enqueue hands a request to the worker, or refuses it at once.
 func (v *Vnode) enqueue(r *wire.Request) {
 	if v.Busy() {
+		v.inbox.progress.noteRequest()
 		if s := v.busyState(); !s.waits(r) && v.Busy() { // the handler may just have returned
 			v.refuseBusy(r, s)
 			return
