@@ -28,7 +28,7 @@ var ErrResultDropped = typed.NewError("result_dropped", 413)
 
 // Pace limits how fast [Each] runs its tasks. Retries count like first tries.
 type Pace struct {
-	AtOnce    int     // how many tasks run at the same time, at most 1,000; 16 if zero
+	AtOnce    int     // how many tasks run at the same time, at most 1,000; 16 if zero, or 1,000 if the task has LimitPer
 	PerSecond float64 // how many start in a second, evenly spaced; no limit if zero. 0.5 is one every two seconds
 }
 
@@ -44,6 +44,17 @@ func (p Pace) check() error {
 		return fmt.Errorf("its Pace is %+v: choose an AtOnce of 0 to %d, and a PerSecond of 0 or at least %f", p, maxAtOnce, minPerSecond)
 	}
 	return nil
+}
+
+// placesOf returns how many tries a batch hands to its node at a time.
+func placesOf[A, R any](task typed.Task[A, R], pace Pace) int {
+	switch {
+	case task.LimitPer != typed.Grouping[A]{}: // groups take turns only in the node, and a slow one would soon fill a few places
+		return cmp.Or(pace.AtOnce, maxAtOnce)
+	case task.AtOnce > 0: // further tries would wait in the node, where no RetryAfter stops them
+		return min(cmp.Or(pace.AtOnce, defaultAtOnce), task.AtOnce)
+	}
+	return cmp.Or(pace.AtOnce, defaultAtOnce)
 }
 
 // gap is the time between two starts.
@@ -65,7 +76,8 @@ type Outcome[R any] struct {
 //
 // Each item has the task's own timeout and retries, and a run.ID of its own that never changes. An item that fails
 // stops no other, and does not make Each fail: look at the outcomes. If a task returns typed.RetryAfter, the whole batch
-// waits that long.
+// waits that long; with LimitPer, only its group does. Items that wait for the task's Limit count against Pace.AtOnce, so
+// leave that zero with LimitPer.
 //
 // The only error is ErrCanceled. When the run is cancelled, Each starts no more tasks, cancels those that are running,
 // and waits for them. It still returns all outcomes; those of the unfinished items are ErrCanceled.
@@ -80,7 +92,7 @@ func Each[A, R any](w *Run, task typed.Task[A, R], items []A, pace Pace) ([]Outc
 		if !task.In(w.service.code.Methods) {
 			return w.service.unregistered("task")
 		}
-		return w.beginBatch(s, pace, task.AtOnce, func() record.BatchRecord {
+		return w.beginBatch(s, pace, placesOf(task, pace), func() record.BatchRecord {
 			id := w.idOfBatch(s, task.FirstName(w.service.code.Methods))
 			return record.BatchRecord{ID: id, IDsByValue: true, Items: len(items), ItemBytes: list.size(), Room: MaxBatchBytes - w.batches.resultBytes}
 		})
@@ -129,7 +141,7 @@ func (w *Run) countItems(b *record.Batch) {
 }
 
 // beginBatch stores the record of a new batch, or rewinds that of one which is retried.
-func (w *Run) beginBatch(s *record.Step, pace Pace, taskAtOnce int, describe func() record.BatchRecord) error {
+func (w *Run) beginBatch(s *record.Step, pace Pace, places int, describe func() record.BatchRecord) error {
 	if err := pace.check(); err != nil {
 		return err
 	}
@@ -143,10 +155,7 @@ func (w *Run) beginBatch(s *record.Step, pace Pace, taskAtOnce int, describe fun
 	}
 	s.Ticket = 1 + rand.Uint32N(math.MaxInt32) // also in a run that has begun in format 1
 	w.replay.Header.Course.UseFormat2()
-	s.Batch.AtOnce = cmp.Or(pace.AtOnce, defaultAtOnce)
-	if taskAtOnce > 0 { // further tries would wait in the node, where no RetryAfter stops them
-		s.Batch.AtOnce = min(s.Batch.AtOnce, taskAtOnce)
-	}
+	s.Batch.AtOnce = places
 	s.Batch.Gap = pace.gap()
 	w.replay.Store.WillHave(record.LongValues)
 	s.Batch.Store(w.replay.Tx)

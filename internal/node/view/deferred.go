@@ -118,29 +118,33 @@ func (v *View) DeferredCalls(ctx context.Context, service string, q admin.Deferr
 	}
 	waits := v.askForWaits(ctx, c, service, q)
 	view.Groups = waits.groups()
+	var earliest []listedCall
 	trim := func() {
-		slices.SortFunc(view.Calls, func(a, b admin.DeferredCall) int { return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.ID, b.ID)) })
-		view.Calls = view.Calls[:min(len(view.Calls), q.Limit)]
+		slices.SortFunc(earliest, func(a, b listedCall) int { return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.ID, b.ID)) })
+		earliest = earliest[:min(len(earliest), q.Limit)]
 	}
-	add := func(call admin.DeferredCall) {
+	add := func(call listedCall) {
 		view.Total++
-		view.Calls = append(view.Calls, call)
-		if len(view.Calls) >= 2*q.Limit {
+		earliest = append(earliest, call)
+		if len(earliest) >= 2*q.Limit {
 			trim()
 		}
 	}
 	view.Complete, err = c.EachDeferred(ctx, service, q, func(call *host.DeferredCall) {
 		if !q.Retrying || call.Error != "" || call.Tries > 0 {
-			add(waits.describe(ctx, call))
+			add(waits.list(call))
 		}
 	})
 	if err == nil && !q.Parked {
-		addItem := func(key string, item *runcalls.Item) { add(describeItem(service, key, item)) }
+		addItem := func(key string, item *runcalls.Item) { add(listedCall{DeferredCall: describeItem(service, key, item)}) }
 		more, complete, failed := c.EachItem(ctx, service, runcalls.Filter{Key: q.Key, Limit: q.Limit}, addItem)
 		view.Total += more
 		view.Complete = view.Complete && complete && failed == nil // a run that cannot be read must not hide the calls
 	}
 	trim()
+	for i := range earliest {
+		view.Calls = append(view.Calls, waits.describe(ctx, &earliest[i]))
+	}
 	return view, err
 }
 

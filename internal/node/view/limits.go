@@ -48,13 +48,27 @@ func (w *limitWaits) groups() (all []admin.WaitingGroup) {
 	return all
 }
 
-// describe is Cluster.DescribeCall with the limit that a task waits for.
-func (w *limitWaits) describe(ctx context.Context, call *host.DeferredCall) admin.DeferredCall {
-	shown := w.c.DescribeCall(w.service, call)
-	if !w.limited || ctx.Err() != nil {
+// listedCall is a call that a listing may show.
+type listedCall struct {
+	admin.DeferredCall
+	task *host.DeferredCall // nil unless it may wait for a Limit
+}
+
+func (w *limitWaits) list(call *host.DeferredCall) listedCall {
+	listed := listedCall{DeferredCall: w.c.DescribeCall(w.service, call)}
+	if w.limited && call.Kind == "task" {
+		listed.task = call
+	}
+	return listed
+}
+
+// describe adds the limit that a task waits for. That runs an author's code, so it is only for the calls that are shown.
+func (w *limitWaits) describe(ctx context.Context, call *listedCall) admin.DeferredCall {
+	shown := call.DeferredCall
+	if call.task == nil || ctx.Err() != nil {
 		return shown
 	}
-	policy, group, waits := w.c.Vnodes.AwaitedLimit(w.service, call)
+	policy, group, waits := w.c.Vnodes.AwaitedLimit(w.service, call.task)
 	listed := slices.ContainsFunc(w.backlogs, func(b permits.Backlog) bool { return b.Task == policy.Name && b.Group == group })
 	if !waits || w.complete && !listed {
 		return shown

@@ -39,7 +39,7 @@ func (w *Waiter) Take(most int) (all []Permit) {
 	return all
 }
 
-// Permit lets one try start. Either Release or GiveBack must be called, once.
+// Permit lets one try start. One of Release, GiveBack and Forfeit must be called, once.
 type Permit struct {
 	limiter *limiter
 	group   *deskGroup
@@ -61,3 +61,6 @@ func (p Permit) Release(task string, pause time.Duration) {
 
 // GiveBack returns a permit that no try has used.
 func (p Permit) GiveBack() { p.limiter.change(func() { p.limiter.desk.giveBack(p.group) }) }
+
+// Forfeit is GiveBack for an old permit. It still counts against the rate, since later ones may have been used.
+func (p Permit) Forfeit() { p.Release("", 0) }

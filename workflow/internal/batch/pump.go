@@ -69,13 +69,18 @@ func (pump Pump) entryAfter(b *record.Batch, item int, tried *typed.Tried) recor
 		return record.Entry{State: record.ItemPending}
 	}
 	p := &b.Pass
-	if tried.RetryAfter != nil && p.PausedUntil <= now.UnixMicro() {
+	pausesAll := tried.RetryAfter != nil && !pump.hasGroups(b)
+	switch {
+	case tried.RetryAfter == nil:
+	case !pausesAll: // the node pauses the item's group, whose retries must not use up the pace
+		p.NewFirst++
+	case p.PausedUntil <= now.UnixMicro():
 		orderAfterPause(p, tried.Try.First)
 	}
 	if !tried.Crowded {
 		pump.noteFailure(b, tried)
 	}
-	if tried.RetryAfter != nil {
+	if pausesAll {
 		wish := min(*tried.RetryAfter, maxRetryAfter)
 		if wish <= 0 {
 			wish = pause
@@ -93,6 +98,16 @@ func (pump Pump) entryAfter(b *record.Batch, item int, tried *typed.Tried) recor
 	}
 	p.Waiting++
 	return record.Entry{State: record.ItemPending}
+}
+
+// hasGroups reports whether the batch's task has a LimitPer.
+func (pump Pump) hasGroups(b *record.Batch) bool {
+	for _, policy := range pump.Methods.TaskPolicies() {
+		if pump.Methods.Same(b.Step.Name, policy.Name) {
+			return policy.Grouped
+		}
+	}
+	return false
 }
 
 func (pump Pump) takeResult(b *record.Batch, value []byte) record.Entry {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"maps"
+	"time"
 
 	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
@@ -63,11 +64,12 @@ func (s *step) skipTimersAndTasks() calls.Cursors {
 
 // step runs a step, and starts the tasks that it has picked.
 func (r *runner) step() error {
+	began := time.Now()
 	r.part.mu.Lock()
 	r.firstTimer = r.firstSureTimer() // the step may take long
 	r.part.mu.Unlock()
 	if voting := r.v.Gate().Voting; voting != nil && voting.Sole { // a handler's Tx.Ascend sees only durable records
-		if err := r.settle(); err != nil {
+		if err := r.tasks.watchForStall(new(taskStep), r.settle); err != nil {
 			return err
 		}
 	}
@@ -77,7 +79,7 @@ func (r *runner) step() error {
 		timers:  timers.Step{FromID: r.queueID},
 		tasks:   r.planTasks(),
 	}
-	if err := r.commit(s); err != nil {
+	if err := r.tasks.watchForStall(&s.tasks, func() error { return r.commit(s) }); err != nil {
 		s.tasks.revoke()
 		return err
 	}
@@ -86,6 +88,9 @@ func (r *runner) step() error {
 	r.lanes = s.cursors
 	r.queueID = s.timers.FromID
 	r.startTasks(&s.tasks)
+	if r.tasks != nil {
+		r.tasks.lastStep = time.Since(began)
+	}
 	return nil
 }
 

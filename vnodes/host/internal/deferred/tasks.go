@@ -18,6 +18,7 @@ type startedTasks struct {
 	outcomes []tasks.Outcome
 	backlog  tasks.Backlog
 	checked  time.Time     // when a step has last shown that this replica leads, and which tries still count
+	lastStep time.Duration // see stallTime
 	passed   uint64        // see tasks.Step.Passed
 	detached chan struct{} // closed when the runner takes no more outcomes of these tries
 }

@@ -2,6 +2,7 @@ package deferred
 
 import (
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/ringcore/ringcore/internal/services/tries"
@@ -24,6 +25,8 @@ type taskStep struct {
 	tickets  []ticket    // one for each of Queued
 	check    []*taskTry  // the step leaves those that no longer count
 	surveyed *tenure     // for which Elsewhere and Doubted hold; nil if there is none
+
+	decideTickets *sync.Once // whether the step keeps or forfeits them; nil unless it is watched for a stall
 
 	// The step sets these.
 	tenure tenure
@@ -76,6 +79,7 @@ func (s *taskStep) pick(store calls.Store, leader calls.Leader) error {
 		s.Backlog.Notice(first)
 	}
 	s.event = s.r.observer.events + 1
+	s.keepTickets()
 	if err := s.Pick(store); err != nil {
 		return err
 	}
