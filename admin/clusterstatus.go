@@ -123,6 +123,7 @@ func (a *api) getStatus(r *http.Request) (any, error) {
 	s.hideHandlerKeys(r)
 	s.Failing = readable(r, s.Failing)
 	s.Assess()
+	s.redactFindings()
 	return s, nil
 }
 

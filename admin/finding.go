@@ -2,6 +2,8 @@ package admin
 
 import (
 	"context"
+	"regexp"
+	"slices"
 	"time"
 )
 
@@ -38,17 +40,7 @@ func (s *StatusView) AllFindings() []Finding {
 	for _, b := range s.Failing {
 		all = append(all, Finding{Kind: "requests", Severity: Warning, Subject: b.Service, Text: b.Failure()})
 	}
-	byText := make(map[string]Finding)
-	for _, f := range s.Findings {
-		byText[f.Text] = f
-	}
-	for _, text := range s.Warnings {
-		f, typed := byText[text]
-		if !typed {
-			f = Finding{Kind: "other", Severity: Warning, Text: text}
-		}
-		all = append(all, f)
-	}
+	all = append(all, s.warningFindings()...)
 	if s.Standby != nil && s.Standby.Advice != "" {
 		all = append(all, Finding{Kind: "role", Severity: Warning, Text: s.Standby.Advice})
 	}
@@ -57,6 +49,36 @@ func (s *StatusView) AllFindings() []Finding {
 	}
 	return all
 }
+
+// warningFindings returns a finding for each warning, with its whole text.
+func (s *StatusView) warningFindings() (all []Finding) {
+	unused := slices.Clone(s.Findings)
+	for _, text := range s.Warnings {
+		found, redacted := Finding{Kind: "other", Severity: Warning}, withoutQuotes(text)
+		matches := func(f Finding) bool { return f.Severity == Warning && (f.Text == text || f.Text == redacted) }
+		if i := slices.IndexFunc(unused, matches); i >= 0 {
+			found = unused[i]
+			unused = slices.Delete(unused, i, i+1)
+		}
+		found.Text = text
+		all = append(all, found)
+	}
+	return all
+}
+
+// redactFindings leaves the keys that warnings quote in the field Warnings alone. The debug bundle of release 6 removes
+// them only there.
+func (s *StatusView) redactFindings() {
+	for i, f := range s.Findings {
+		if slices.Contains(s.Warnings, f.Text) {
+			s.Findings[i].Text = withoutQuotes(f.Text)
+		}
+	}
+}
+
+var quoted = regexp.MustCompile(`"(\\.|[^"\\])*("|$)`)
+
+func withoutQuotes(text string) string { return quoted.ReplaceAllString(text, "…") }
 
 // reword replaces the text of a warning.
 func (s *StatusView) reword(old, text string) {

@@ -33,3 +33,35 @@ func TestFindingsNameNoHiddenKey(t *testing.T) {
 		t.Errorf("got %v", s.Findings)
 	}
 }
+
+// statusNode has only a status.
+type statusNode struct {
+	Node
+	status StatusView
+}
+
+func (n statusNode) Status(context.Context) (StatusView, error) { return n.status, nil }
+
+func TestOnlyWarningsQuoteKeys(t *testing.T) {
+	want := []Finding{
+		{Kind: "lost", Severity: Warning, Subject: "a", Text: `key "ann" is lost`},
+		{Kind: "lost", Severity: Warning, Subject: "b", Text: `key "b\"ob" is lost`},
+	}
+	s := StatusView{Members: []MemberView{{Name: "n1", Up: true, Leader: true}}}
+	s.Warn(want...)
+	a := &api{node: statusNode{status: s}}
+	ctx := context.WithValue(t.Context(), callerKey{}, &caller{})
+	answer, err := a.getStatus(httptest.NewRequestWithContext(ctx, http.MethodGet, "/", nil))
+	if err != nil {
+		t.Fatal(err)
+	}
+	s = answer.(StatusView)
+	for _, f := range s.Findings {
+		if f.Text != "key … is lost" {
+			t.Errorf("a finding says %s", f.Text)
+		}
+	}
+	if got := s.AllFindings(); !slices.Equal(got, want) {
+		t.Errorf("got %v", got)
+	}
+}

@@ -6,17 +6,9 @@ import { h } from "./dom.js";
 import { bytes, capital, count, percent, plural, seconds } from "./format.js";
 import { button, card, icon, link, nodeLink, notice } from "./parts.js";
 
-/** findings are those of a severity. A status without the field, as of an older node, has only their texts. */
-function findings(s, severity) {
-  if (s.findings) return s.findings.filter((f) => f.severity === severity);
-  const texts = severity === "warning" ? s.warnings : s.outgrown && [s.outgrown];
-  return (texts ?? []).map((text) => ({ text }));
-}
-
-/** notes are the texts of a severity's findings, except failing requests and the role's advice, which are shown in their own form. */
-function notes(s, severity) {
-  const shownApart = (f) => f.text === s.standby?.advice || (f.kind === "requests" && s.failing);
-  return findings(s, severity).filter((f) => !shownApart(f)).map((f) => f.text);
+/** warningCount is how many findings are warnings. A status without that field, as of an older node, has only their texts. */
+function warningCount(s) {
+  return (s.findings?.filter((f) => f.severity === "warning") ?? s.warnings ?? []).length;
 }
 
 /** level is the health in a word, and its colour. */
@@ -27,7 +19,7 @@ export function level(app) {
   if (s.healthy && s.failing) return { kind: "warn", text: "Requests fail" };
   if (s.healthy && s.paused) return { kind: "warn", text: "Calls paused" };
   if (s.healthy && (s.clock?.doubts || otherTime(app, s))) return { kind: "warn", text: "Check the clocks" };
-  const warnings = findings(s, "warning").length;
+  const warnings = warningCount(s);
   if (s.healthy && warnings) return { kind: "warn", text: plural(warnings, "warning") };
   return { kind: { healthy: "ok", degraded: "warn" }[s.level] ?? "bad", text: capital(s.level) };
 }
@@ -55,8 +47,8 @@ export function clusterHealth(app, s, runs) {
     ...(time ? [time] : []),
     ...s.causes.map((c) => [causeText(s, c), " ", causeLink(c)]),
     ...(s.failing ?? []).map((b) => [failure(b), " ", h("a", { href: link("traffic") }, "See the traffic")]),
-    ...notes(s, "warning"),
-    ...notes(s, "advice"),
+    ...(s.warnings ?? []),
+    ...(s.outgrown ? [s.outgrown] : []),
   ]), advice(app, s));
 }
 
@@ -74,7 +66,7 @@ function verdict(s, runs) {
   const sum = (name) => (runs ?? []).reduce((n, r) => n + (r.counts?.[name] ?? 0), 0);
   if (s.standby?.advice) return "Healthy, but see the advice below";
   if (sum("attention") > 0) return `Healthy, but ${plural(sum("attention"), "run needs", "runs need")} attention`;
-  const warnings = findings(s, "warning").length;
+  const warnings = warningCount(s);
   if (warnings) return "Healthy, but see the warning" + (warnings > 1 ? "s" : "");
   if (sum("failed") > 0) return `Healthy, but ${plural(sum("failed"), "run has", "runs have")} failed`;
   return runs?.every((r) => r.counts) ? "All is well" : "Healthy";
