@@ -11,6 +11,10 @@ import (
 // recheck is how late a Queue may notice a deadline, or that a path has changed.
 const recheck = 50 * time.Millisecond
 
+// lasting is for how long commands must have been waiting before a new one is refused for its expected wait. Until then
+// a quick replica may only have paused, and left them to a slow one.
+const lasting = 2 * time.Second
+
 // Queue is the commands that wait for room on their links. It has no bound of its own: its users bound their requests.
 //
 // The order is that of fair queueing. A clock counts the bytes that each waiting source has been due so far. A command's
@@ -23,6 +27,7 @@ type Queue struct {
 
 	mu      sync.Mutex
 	waiting []*Command // by rank
+	since   time.Time  // when waiting was last empty
 	keys    map[Key]*keyState
 	sources map[any]int64 // waiting commands
 	lanes   map[Path]*lane
@@ -74,8 +79,15 @@ func (q *Queue) ask(c *Command) (_ Verdict, servable bool) {
 	w := c.lane.window
 	place, ahead := q.placeOf(c)
 	fits := ahead == 0 && w.takes(c)
+	if len(q.waiting) == 0 {
+		q.since = c.since
+	}
+	turn := c.since
+	if c.since.Sub(q.since) >= lasting {
+		turn = turn.Add(w.Delay(ahead))
+	}
 	switch {
-	case c.late(w, c.since), !fits && !c.mayWait(w, c.since.Add(w.Delay(ahead))):
+	case c.late(w, c.since), !fits && !c.mayWait(w, turn):
 		return refuse(c), false
 	case fits && c.key.commands == 0:
 		w.spend(c)

@@ -153,3 +153,18 @@ func TestWindowGrowsOnAWideLink(t *testing.T) {
 		}
 	})
 }
+
+func TestOnlyRepeatedGapsShowARate(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		const gap = 2 * time.Second
+		var w Window
+		for _, want := range []time.Duration{0, gap} {
+			end := w.Queue(value)
+			time.Sleep(gap)
+			w.Arrive(end)
+			if got := w.Delay(value); got != want {
+				t.Errorf("a value is expected to take %v, want %v", got, want)
+			}
+		}
+	})
+}

@@ -18,6 +18,8 @@ const (
 	leastPeriod = 250 * time.Millisecond
 	rateAfter   = 1500 * time.Millisecond // of being full, until a link has shown its rate; a hung peer is disconnected sooner
 	rateMemory  = 4 * time.Second
+
+	pausePeriods = 3 // without an arrival, from which the other end may have paused
 )
 
 // Window follows the bytes on one connection. It has room while its backlog is less than Small plus what it has carried
@@ -44,6 +46,7 @@ type Window struct {
 	sampledAt time.Time
 	busyAt    time.Time // when the backlog last grew beyond Small
 	fullAt    time.Time // of the last sample that found no room
+	gapAt     time.Time // of the last sample that took pausePeriods
 	fullTime  time.Duration
 	fullBytes int64 // carried in fullTime
 }
@@ -73,7 +76,7 @@ func (w *Window) Queue(bytes int) (end int64) {
 	return end
 }
 
-// TakeProbe follows Queue, and reports whether its caller must send a ping now. Only replies show what has arrived, and
+// TakeProbe reports whether its caller must send a ping now. Only replies show what has arrived, and
 // without the ping a slow handler or disk would look like a full link.
 func (w *Window) TakeProbe() bool {
 	queued, probed := w.queued.Load(), w.probed.Load()
@@ -115,7 +118,8 @@ func (w *Window) sample(bytes int64) {
 	if full {
 		w.fullAt = now
 	}
-	if w.calmAt(now) {
+	paused := w.noteGap(now, took)
+	if paused || w.calmAt(now) {
 		return
 	}
 	if w.fullTime > rateMemory {
@@ -124,6 +128,17 @@ func (w *Window) sample(bytes int64) {
 	}
 	w.fullTime += took
 	w.fullBytes += bytes
+}
+
+// noteGap takes the time that a sample took, and reports whether it was a pause, which says nothing about the rate. Long
+// values on a slow link leave long gaps too, but one after the other. mu is held.
+func (w *Window) noteGap(now time.Time, took time.Duration) (paused bool) {
+	if w.periods(took) < pausePeriods {
+		return false
+	}
+	between := now.Add(-took).Sub(w.gapAt)
+	w.gapAt = now
+	return between > w.Period()
 }
 
 func (w *Window) periods(d time.Duration) float64 { return float64(d) / float64(w.Period()) }
