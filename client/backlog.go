@@ -33,6 +33,7 @@ func (l *link) mayWait(r *request) bool {
 // sendInTurn is send, once the link has room for r.
 func (l *link) sendInTurn(ctx context.Context, h wire.Header, r *request, c *call) error {
 	l.window.SetTrip(l.client.trips.To(l.peer.id))
+	l.probe() // the window may have shrunk since the last request, whose answer is slow or no longer awaited
 	command := &backlog.Command{
 		Path: l, Key: backlog.KeyOf(r.service, r.call.Bucket, r.call.Key),
 		Bytes: int64(wire.HeaderSize + len(c.body)), Onward: true, Deadline: l.client.born.Add(c.limit),
@@ -65,14 +66,26 @@ func (l *link) sendInTurn(ctx context.Context, h wire.Header, r *request, c *cal
 	return <-sent
 }
 
-// count adds the request that was just pushed to the window, and sends a probe after it if one is due. l.mu is held.
+// count adds the request that was just pushed to the window. l.mu is held.
 func (l *link) count(c *call) {
 	c.end = l.window.Queue(wire.HeaderSize + len(c.body))
+	l.probeLocked()
+}
+
+// probe asks the node to confirm all that has been sent, if the window needs to know.
+func (l *link) probe() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.probeLocked()
+}
+
+func (l *link) probeLocked() {
 	due := l.window.TakeProbe()
 	if !due {
 		return
 	}
-	h := wire.Header{Kind: wire.KindRequest, Op: wire.OpPing, ID: probeIDs + uint64(c.end), Sent: wire.SentAt(time.Since(l.client.born))}
+	queued, _ := l.window.Positions()
+	h := wire.Header{Kind: wire.KindRequest, Op: wire.OpPing, ID: probeIDs + uint64(queued), Sent: wire.SentAt(time.Since(l.client.born))}
 	_ = l.out.Offer(&h, nil, false) // fails only if the link is breaking
 }
 
