@@ -59,12 +59,15 @@ func (w Write) End(durable bool) {
 }
 
 // Limits reports whether d limits a write that also needs another window. A slow disk does so even when a commit has
-// just emptied it, or it would be sent all that the other has room for.
+// just emptied it, or it would be sent all that the other has room for. So does one that has carried far less than the
+// other, such as a link that has just forwarded a burst.
 func (d *Disk) Limits(other *Window) bool {
 	if !other.HasRoom() {
 		return false
 	}
-	if slow := time.Duration(d.lag.Load()-d.trip.Load()) > slowWrite; slow {
+	slow := time.Duration(d.lag.Load()-d.trip.Load()) > slowWrite
+	untried := other.size() > 4*d.size()
+	if slow || untried {
 		return d.size()-d.Backlog() < other.size()-other.Backlog()
 	}
 	return d.Load() > other.Load()

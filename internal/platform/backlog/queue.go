@@ -75,10 +75,10 @@ func (q *Queue) ask(c *Command) (_ Verdict, servable bool) {
 	if c.key == nil {
 		c.key = new(keyState)
 	}
-	c.rank = max(c.key.rank, q.clock+c.Bytes*(1+c.key.commands+q.sources[c.Source]))
 	w := c.lane.window
+	c.rank = max(c.key.rank, q.clockFor(w)+c.Bytes*(1+c.key.commands+q.sources[c.Source]))
 	place, ahead := q.placeOf(c)
-	fits := ahead == 0 && w.takes(c)
+	fits := ahead == 0 && w.takes(c) || w.spares(c)
 	if len(q.waiting) == 0 {
 		q.since = c.since
 	}
@@ -95,6 +95,17 @@ func (q *Queue) ask(c *Command) (_ Verdict, servable bool) {
 	}
 	q.add(c, place)
 	return Wait, ahead == 0
+}
+
+// clockFor returns the clock, as far as w has kept up with it. Quicker links advance it too, which would put a new command
+// behind all that wait for a slow one. mu is held.
+func (q *Queue) clockFor(w *Window) int64 {
+	for _, first := range q.waiting {
+		if first.lane.window == w {
+			return min(q.clock, first.rank)
+		}
+	}
+	return q.clock
 }
 
 // placeOf returns where c belongs, and the bytes that wait before it for the same link. mu is held.
@@ -212,7 +223,7 @@ func (q *Queue) decide() (decided []*Command) {
 	now := time.Now()
 	q.waiting = slices.DeleteFunc(q.waiting, func(c *Command) bool {
 		w := c.lane.window
-		blocked := c.key.blockedIn == q.round || slices.Contains(full, w)
+		blocked := c.key.blockedIn == q.round || slices.Contains(full, w) && !w.spares(c)
 		if !blocked && !w.takes(c) {
 			full = append(full, w)
 			blocked = true

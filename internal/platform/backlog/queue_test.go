@@ -168,3 +168,29 @@ func TestOnlyRepeatedGapsShowARate(t *testing.T) {
 		}
 	})
 }
+
+// outrun has the burst of one source wait for l, while its later commands cross another link of the same Queue.
+func (l *testLink) outrun() {
+	for key := range 40 {
+		l.ask("A"+string(rune('0'+key)), value, time.Minute)
+	}
+	quick := new(testLink)
+	end := quick.window.Queue(value)
+	for range 40 {
+		c := &Command{Path: quick, Source: byte('A'), Bytes: value}
+		c.Turn = func(Verdict) { c.Done() }
+		l.queue.Ask(c)
+	}
+	quick.window.Arrive(end)
+}
+
+func TestAQuickLinkGivesABurstNoLeadOnASlowOne(t *testing.T) {
+	onFullLink(t, func(t *testing.T, l *testLink) {
+		l.outrun()
+		l.ask("Ba", 100, 5*time.Second)
+		l.ask("Cb", value/2, 5*time.Second)
+		if sent, refused := l.carry(3 * time.Second); !strings.HasPrefix(sent, "Ba A0 Cb") {
+			t.Errorf("sent %q, refused %q", sent, refused)
+		}
+	})
+}

@@ -186,6 +186,11 @@ func (w *Window) excess() int64 { return w.queued.Load() - w.fitted.Load() }
 
 // takes reports whether c may go now.
 func (w *Window) takes(c *Command) bool {
+	return w == nil || w.Backlog()+w.promised.Load() < w.size() || w.spares(c)
+}
+
+// spares reports whether c may go without room. It then need not wait for longer commands that rank before it.
+func (w *Window) spares(c *Command) bool {
 	if w == nil {
 		return true
 	}
@@ -193,7 +198,7 @@ func (w *Window) takes(c *Command) bool {
 	if c.Guessed { // what such commands have really sent
 		spent = w.excess() + promised
 	}
-	return w.Backlog()+promised < w.size() || spent+c.Bytes <= spareBytes
+	return spent+c.Bytes <= spareBytes
 }
 
 // spend accounts for a command that goes.
