@@ -193,7 +193,7 @@ func (c *Client) judge(ctx context.Context, r *request, to *route, t *try, a *an
 	}
 	to.last = err
 	overloaded := a.code == wire.Overload || errors.Is(err, errCrowded)
-	if overloaded && !c.backoffOverload(ctx, to, r.deadline) || ctx.Err() != nil || c.ctx.Err() != nil || !time.Now().Before(r.deadline) {
+	if overloaded && !c.backoffOverload(ctx, to, t.begun, r.deadline) || ctx.Err() != nil || c.ctx.Err() != nil || !time.Now().Before(r.deadline) {
 		return true, c.finalError(ctx, r, to)
 	}
 	return false, nil
@@ -316,10 +316,11 @@ func (c *Client) backoff(ctx context.Context, to *route, deadline time.Time) boo
 
 // backoffOverload is backoff after overload. Its pauses grow faster, since retries add to the load. It also gives up
 // earlier: a try just before the deadline would end with "maybe", when the caller could know that nothing has run.
+// The time that it keeps is counted from when the refused try has begun, since a node may hold a command before it refuses.
 // A burst is retried whatever its size. Overload counts as lasting once it has outlasted the retries of a call.
-func (c *Client) backoffOverload(ctx context.Context, to *route, deadline time.Time) bool {
+func (c *Client) backoffOverload(ctx context.Context, to *route, begun, deadline time.Time) bool {
 	if to.overloads == 0 {
-		to.retryUntil = deadline.Add(-min(time.Until(deadline)/2, c.trips.Wait(overloadReserve, roundtrip.Stream)))
+		to.retryUntil = deadline.Add(-min(deadline.Sub(begun)/2, c.trips.Wait(overloadReserve, roundtrip.Stream)))
 	}
 	d := system.Jitter(system.Backoff{First: 2 * backoffFirst, Limit: overloadMost}.Delay(2 * to.overloads))
 	to.overloads++
