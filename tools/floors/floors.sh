@@ -28,8 +28,9 @@ door() { report "$3" < <(grep -E " ($1)(/[^ ]*)?$" <<<"$direct" | grep -vE "^($2
 pure='ringcore/(metadata/ring|internal/admission|dataplane/wire|vnodes/kv/codec)'
 floor1="$pure|ringcore/admin/problem|ringcore/dataplane/socket|ringcore/internal/(fastpath|leaders|membercaps|memory|network|tracing|platform/(backlog|fact|outbox|roundtrip|system)|services/(follow|slowcall)|kv/(kvcall|feedera))|golang.org/x/sys/.*|ringcore/vnodes/kv/(txn|feed)"
 only "($floor1)" "$floor1" 'floor 1 stands on the standard library alone'
+# net/netip only parses, and wire only compares errors with context.DeadlineExceeded.
 report 'the pure floor does no I/O, starts nothing and draws nothing' < <(
-	grep -E "^$pure (os|net|log|sync|syscall|context|math/rand|crypto/rand)(/[^ ]*)?$" <<<"$direct" | grep -v ' net/netip$') # which only parses
+	grep -E "^$pure (os|net|log|sync|syscall|context|math/rand|crypto/rand)(/[^ ]*)?$" <<<"$direct" | grep -vE ' net/netip$|/wire context$')
 only 'ringcore/client' "$floor1|ringcore/internal/(certs|platform/document)|golang.org/x/sys/.*" 'the client stands on floor 1, and reads certificates'
 only 'ringcore/client/(history|load)' 'nothing' 'histories and loads stand on the standard library alone: any test may use them'
 
