@@ -26,29 +26,29 @@ type read struct {
 	o         *operation
 	slots     []ring.Replica
 	me        int
-	mayBeSlow bool
 	need      int
 	needPR    int           // how many of them must be primaries
 	fallbacks []ring.NodeID // the fallback asked for each slot, or ""; nil if there are none
 	head      wire.Header   // header template for an OpRead; Slot is set per replica
 
-	mu       sync.Mutex // held for arithmetic only, never across a call out
-	body     []byte     // the encoded call
-	own      own
-	order    [ring.MaxReplicas]uint8 // slots to ask, in this order
-	up       int                     // order[:up] are slots whose nodes are up; fallbacks follow
-	n, next  int                     // the length of order, and the next entry to ask
-	want     int                     // need, and one more for each hedge
-	open     int                     // asked and not answered
-	replies  [][]byte                // collected if need > 1; initially backed by room
-	room     [2][]byte
-	missing  int       // NotFound replies
-	slotted  int       // OK and NotFound replies from primaries
-	code     wire.Code // of the last replica that failed, or of one that is overloaded
-	outdated bool      // a replica knows another ring
-	closed   bool
-	held     int // bytes charged to the budget for the local reply
-	text     []byte
+	mu        sync.Mutex // held for arithmetic only, never across a call out
+	body      []byte     // the encoded call
+	own       own
+	order     [ring.MaxReplicas]uint8 // slots to ask, in this order
+	up        int                     // order[:up] are slots whose nodes are up; fallbacks follow
+	n, next   int                     // the length of order, and the next entry to ask
+	want      int                     // need, and one more for each hedge
+	open      int                     // asked and not answered
+	replies   [][]byte                // collected if need > 1; initially backed by room
+	room      [2][]byte
+	missing   uint8     // NotFound replies
+	slotted   uint8     // OK and NotFound replies from primaries
+	code      wire.Code // of the last replica that failed, or of one that is overloaded
+	outdated  bool      // a replica knows another ring
+	closed    bool
+	mayBeSlow bool // it never changes, and stands here so that the small fields share a word
+	held      int  // bytes charged to the budget for the local reply
+	text      []byte
 }
 
 // read coordinates a query from slot me.
@@ -146,7 +146,7 @@ func (q *read) addFallbacks() {
 func (q *read) askReplicas() {
 	for {
 		q.mu.Lock()
-		if q.closed || q.next == q.n || len(q.replies)+q.missing+q.open >= q.want {
+		if q.closed || q.next == q.n || len(q.replies)+int(q.missing)+q.open >= q.want {
 			q.mu.Unlock()
 			return
 		}

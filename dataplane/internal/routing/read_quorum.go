@@ -42,7 +42,7 @@ func (q *read) answered(i int, node ring.NodeID, code wire.Code, epoch uint64, b
 		q.repairIfDifferent()
 		q.o.finish(wire.NotFound, body)
 	case tooFew:
-		q.quorumFailed(q.notMet(len(q.replies), q.slotted))
+		q.quorumFailed(q.notMet(len(q.replies), int(q.slotted)))
 	}
 }
 
@@ -69,15 +69,15 @@ func (q *read) record(i int, node ring.NodeID, code wire.Code, epoch uint64, bod
 	}
 	switch {
 	case step == passOn:
-	case len(q.replies) >= q.need && q.slotted >= q.needPR:
+	case len(q.replies) >= q.need && int(q.slotted) >= q.needPR:
 		step = resolveAll
-	case q.missing >= q.need && q.slotted >= q.needPR:
+	case int(q.missing) >= q.need && int(q.slotted) >= q.needPR:
 		step = notFound
 	case q.next == q.n && q.open == 0:
 		step = tooFew
 	default:
 		// OK and NotFound replies do not add up: one kind must reach need.
-		q.want = max(q.want, q.need+min(q.missing, len(q.replies)))
+		q.want = max(q.want, q.need+min(int(q.missing), len(q.replies)))
 		return askMore
 	}
 	q.closed = true
