@@ -23,15 +23,23 @@ func TestReleaseBench(t *testing.T) {
 	released := startLotsOf(t, testenv.Program(t, "released-lots", "make bench NAME=release"), "")
 	current.turnLength = releaseTurn
 	released.turnLength = releaseTurn
-	compare := func(what string, a, b turn) {
+	compare := func(what string, goal float64, a, b turn) {
 		ratio, rates := current.compare(a, b)
-		bar(t, ratio >= 0.95, "%s, to those of the last release: %s; goal 0.95", what, rates)
+		bar(t, ratio >= goal, "%s, to those of the last release: %s; goal %g", what, rates, goal)
 	}
-	compare("calls of a typed counter", current.credits(), released.credits())
-	compare("Updates of a struct of 1 kB", current.visits(), released.visits())
-	compare("puts", current.puts(benchBucket), released.puts(benchBucket))
-	compare("gets", current.gets(benchBucket), released.gets(benchBucket))
-	compare("watched puts", current.watchedPuts(), released.watchedPuts())
+	compare("calls of a typed counter", 0.95, current.credits(), released.credits())
+	compare("queries of that counter", 0.8, current.balances(), released.balances()) // release 6 runs them on the connection's reader
+	compare("Updates of a struct of 1 kB", 0.95, current.visits(), released.visits())
+	compare("puts", 0.95, current.puts(benchBucket), released.puts(benchBucket))
+	compare("gets", 0.95, current.gets(benchBucket), released.gets(benchBucket))
+	compare("watched puts", 0.95, current.watchedPuts(), released.watchedPuts())
+}
+
+func (c *lotsCluster) balances() turn {
+	return c.callers(serviceCallers, func(_, i int) error {
+		_, err := lots.Balance.Do(c.t.Context(), typed.Client(c.clients[0]), strconv.Itoa(i%lots.Wallets), lots.None{})
+		return err
+	})
 }
 
 // visits creates the profiles that its turn updates.
