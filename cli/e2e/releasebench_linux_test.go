@@ -15,6 +15,19 @@ import (
 // releaseTurn is short, since a shared machine changes its speed within a second by more than the goal allows.
 const releaseTurn = 80 * time.Millisecond
 
+var releaseRows = map[string]struct {
+	what string
+	goal float64
+	load func(*lotsCluster) turn
+}{
+	"counter": {"calls of a typed counter", 0.95, (*lotsCluster).credits},
+	"query":   {"queries of that counter", 0.8, (*lotsCluster).balances}, // release 6 runs them on the connection's reader
+	"update":  {"Updates of a struct of 1 kB", 0.95, (*lotsCluster).visits},
+	"put":     {"puts", 0.95, func(c *lotsCluster) turn { return c.puts(benchBucket) }},
+	"get":     {"gets", 0.95, func(c *lotsCluster) turn { return c.gets(benchBucket) }},
+	"watched": {"watched puts", 0.95, (*lotsCluster).watchedPuts},
+}
+
 // TestReleaseBench is make bench NAME=release. One client's code loads both clusters.
 func TestReleaseBench(t *testing.T) {
 	testenv.Bench(t, "release")
@@ -23,19 +36,20 @@ func TestReleaseBench(t *testing.T) {
 	released := startLotsOf(t, testenv.Program(t, "released-lots", "make bench NAME=release"), "")
 	current.turnLength = releaseTurn
 	released.turnLength = releaseTurn
-	compare := func(what string, goal float64, a, b turn) {
-		ratio, rates := current.compare(a, b)
-		bar(t, ratio >= goal, "%s, to those of the last release: %s; goal %g", what, rates, goal)
+	for _, name := range chosenRows(t, releaseRows) {
+		row := releaseRows[name]
+		ratio, rates := current.compare(row.load(current), row.load(released))
+		bar(t, ratio >= row.goal, "%s, to those of the last release: %s; goal %g", row.what, rates, row.goal)
 	}
-	compare("calls of a typed counter", 0.95, current.credits(), released.credits())
-	compare("queries of that counter", 0.8, current.balances(), released.balances()) // release 6 runs them on the connection's reader
-	compare("Updates of a struct of 1 kB", 0.95, current.visits(), released.visits())
-	compare("puts", 0.95, current.puts(benchBucket), released.puts(benchBucket))
-	compare("gets", 0.95, current.gets(benchBucket), released.gets(benchBucket))
-	compare("watched puts", 0.95, current.watchedPuts(), released.watchedPuts())
 }
 
+// balances creates the counters that its turn queries.
 func (c *lotsCluster) balances() turn {
+	_, err := c.each(c.t.Context(), lots.Wallets, func(ctx context.Context, cl *client.Client, i int) error {
+		_, err := lots.Credit.Do(ctx, typed.Client(cl), strconv.Itoa(i), lots.PaymentOf(1))
+		return err
+	})
+	c.must(err)
 	return c.callers(serviceCallers, func(_, i int) error {
 		_, err := lots.Balance.Do(c.t.Context(), typed.Client(c.clients[0]), strconv.Itoa(i%lots.Wallets), lots.None{})
 		return err

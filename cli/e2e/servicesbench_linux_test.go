@@ -44,19 +44,26 @@ func TestServicesBench(t *testing.T) {
 	runRows(t, serviceRows)
 }
 
-// runRows runs the rows that ONLY names, or all. Each has a new cluster.
+// runRows runs the chosen rows. Each has a new cluster.
 func runRows(t *testing.T, all map[string]func(*lotsCluster)) {
+	for _, row := range chosenRows(t, all) {
+		t.Run(row, func(t *testing.T) { all[row](startLots(t)) })
+	}
+}
+
+// chosenRows returns the rows that ONLY names, or all.
+func chosenRows[R any](t *testing.T, all map[string]R) []string {
 	known := slices.Sorted(maps.Keys(all))
 	rows := testenv.Only()
 	if rows == nil {
-		rows = known
-	}
-	if i := slices.IndexFunc(rows, func(row string) bool { return all[row] == nil }); i >= 0 {
-		t.Fatalf("there is no row %q: choose from %s", rows[i], strings.Join(known, ","))
+		return known
 	}
 	for _, row := range rows {
-		t.Run(row, func(t *testing.T) { all[row](startLots(t)) })
+		if !slices.Contains(known, row) {
+			t.Fatalf("there is no row %q: choose from %s", row, strings.Join(known, ","))
+		}
 	}
+	return rows
 }
 
 // A turn is a short load. It returns how many operations it has done.
