@@ -29,6 +29,16 @@ func (t *Table) StoreWindow(node ring.NodeID) *backlog.Window {
 	return nil
 }
 
+// CanStore reports whether the StoreWindow of node has room. Every write asks, so it compares link and disk only if one
+// of them is full.
+func (t *Table) CanStore(node ring.NodeID) bool {
+	f := t.Flow(node)
+	if f == nil || f.HasRoom() && f.disk.HasRoom() {
+		return true
+	}
+	return f.disk.Behind(&f.Window).HasRoom()
+}
+
 // IsDisk reports whether w is the window of a commit log.
 func (t *Table) IsDisk(w *backlog.Window) bool {
 	t.mu.RLock()

@@ -168,10 +168,10 @@ func (x *running) call(key, cmd []byte) ([]byte, error) {
 	if v.inbox.borrowed || v.Service.Prompt != nil && v.Service.Promptly(cmd) {
 		return x.tx.trust(cmd, v.User(), callCommand)
 	}
-	defer v.noteCommand(cmd, v.inbox.now())
-	v.pace.handler.start()
+	v.beginHandler()
 	reply, err := x.tx.contain(contain.Call{Kind: contain.Command, Body: cmd, Observer: x}, v.User(), callCommand)
-	v.pace.handler.stop()
+	took := v.endHandler()
+	v.noteCommand(cmd, took)
 	if x.slow != nil {
 		err = x.endSlow(err)
 	}

@@ -194,10 +194,10 @@ func (n *nested) run(c *calls.Call, trace *wire.Trace) (failed, fatal error) {
 	t.handle.Call().Deferred = true
 	v.inbox.progress.beginOwn()
 	defer v.inbox.progress.endOwn()
-	v.pace.handler.start()
+	v.beginHandler()
 	n.reply, failed = t.runDeferred(c)
-	v.table.methodScores.note(v.ID.Service, c.Body, v.HandlerTime())
-	v.pace.handler.stop()
+	took := v.endHandler()
+	v.table.methodScores.note(v.ID.Service, c.Body, took)
 	parent.room = t.room
 	if f := t.handler.failure; f != nil {
 		return n.contained(f)
@@ -246,8 +246,8 @@ func (t *txn) runDeferred(c *calls.Call) ([]byte, error) {
 	memo.AnyCodec = question.TakesAnyCodec(asker.Head)
 	memo.Cause = c.Cause()
 	call := contain.Call{Kind: deferredKinds[c.Kind], Body: cmd, ID: cmp.Or(c.Number, c.ID), Due: c.Time}
-	defer t.v.noteCommand(cmd, t.v.inbox.now())
 	reply, err := t.contain(call, t.v.User(), func(user vnodes.Vnode, tx *vnodes.Tx, cmd []byte) ([]byte, error) { return user.Command(tx, cmd) })
+	t.v.noteCommand(cmd, t.v.HandlerTime())
 	if err == nil && asked {
 		err = t.answer(asker, reply)
 	}

@@ -53,7 +53,7 @@ func (v *Vnode) mayWaitForLinks(r *wire.Request) bool {
 	if r.Op != wire.OpCommand || voting == nil || links == nil {
 		return false
 	}
-	full := func(m ring.Replica) bool { return m.Node != v.env.Node && !links.StoreWindow(m.Node).HasRoom() }
+	full := func(m ring.Replica) bool { return m.Node != v.env.Node && !links.CanStore(m.Node) }
 	if links.Queue.Idle() && links.OwnDisk().HasRoom() && !slices.ContainsFunc(voting.Members, full) {
 		return false
 	}

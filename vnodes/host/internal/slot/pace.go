@@ -31,7 +31,8 @@ const (
 type pace struct {
 	began     atomic.Pointer[time.Time] // of the step or delivery that is running; nil between them
 	restUntil atomic.Pointer[time.Time] // see Rest
-	handler   handlerTimer
+
+	handlerBegan atomic.Int64 // by the inbox's clock; 0 between handlers
 
 	// The rest is worker only.
 	skipping     bool // the step or delivery that is running begins no call

@@ -76,19 +76,21 @@ func (n *nested) Postpones(c *calls.Call) bool {
 	return n.x.v.table.methodScores.postpones(n.x.v.ID.Service, c.Body)
 }
 
-// handlerTimer times the handler that a worker runs. It reads the wall clock, whose jumps can only shorten or prolong
-// a bounded wait.
-type handlerTimer struct{ began atomic.Int64 } // 0 between handlers
+// beginHandler notes that the worker enters a command, timer or message.
+func (v *Vnode) beginHandler() { v.pace.handlerBegan.Store(int64(max(v.inbox.now(), 1))) }
 
-func (h *handlerTimer) start() { h.began.Store(time.Now().UnixNano()) }
-
-func (h *handlerTimer) stop() { h.began.Store(0) }
+// endHandler returns how long that has taken.
+func (v *Vnode) endHandler() time.Duration {
+	took := v.HandlerTime()
+	v.pace.handlerBegan.Store(0)
+	return took
+}
 
 // HandlerTime returns for how long the worker has been in one command, timer or message; 0 if it is in none.
 func (v *Vnode) HandlerTime() time.Duration {
-	began := v.pace.handler.began.Load()
+	began := v.pace.handlerBegan.Load()
 	if began == 0 {
 		return 0
 	}
-	return time.Since(time.Unix(0, began))
+	return v.inbox.now() - time.Duration(began)
 }
