@@ -79,7 +79,7 @@ job-cost() { ## CPU and allocations of a command, a message, a run and more, aga
 	TMPDIR=$work on-loopback "$work/cost" -only "${ONLY:-}" -turns "${ROUNDS:-5}" ${SOFT:+-soft}
 }
 
-job-neighbours() { ## other callers beside a hot key or slow queries; needs Linux; ONLY=wait,compute,tenfold,http,three-keys,retries,queries,beside-queries LENGTH=20s FROM=<an older commit>
+job-neighbours() { ## other callers beside a hot key or slow queries; needs Linux; ONLY=wait,compute,tenfold,http,three-keys,retries,queries,beside-queries,busy-cores LENGTH=20s FROM=<an older commit>
 	local folder tree=.
 	if [ -n "${FROM:-}" ]; then
 		checkout "$FROM"

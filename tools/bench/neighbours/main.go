@@ -28,7 +28,8 @@ var rows = []local.Row{
 	{Name: "three-keys", Measure: hotKeys{keys: 3, load: 3}.measure},
 	{Name: "retries", Measure: measureRetries},
 	{Name: "queries", Measure: measureQueries},
-	{Name: "beside-queries", Measure: measurePutsBesideQueries},
+	{Name: "beside-queries", Measure: putsBesideQueries{}.measure},
+	{Name: "busy-cores", Measure: putsBesideQueries{computes: true}.measure},
 }
 
 func main() {

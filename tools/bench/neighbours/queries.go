@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"runtime"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -52,9 +53,18 @@ func measureQueries(c *local.Cluster) ([]local.Figure, error) {
 	return []local.Figure{local.AtLeast("queries a second", float64(answered.Load())/time.Since(began).Seconds(), 9000)}, nil
 }
 
-// measurePutsBesideQueries sends the queries over HTTP, so that they share the nodes' connections with consensus.
-func measurePutsBesideQueries(c *local.Cluster) ([]local.Figure, error) {
-	const putRate, queryRate = 100, 2000
+// putsBesideQueries sends the queries over HTTP, so that they share the nodes' connections with consensus.
+type putsBesideQueries struct {
+	computes bool // they then ask for three times what the cores can do, so some are refused, and puts wait for a core
+}
+
+func (p putsBesideQueries) measure(c *local.Cluster) ([]local.Figure, error) {
+	const putRate = 100
+	query := effort{Takes: slowQuery.Takes, Computes: p.computes}
+	queryRate := 2000.0
+	if p.computes {
+		queryRate = 3 * float64(runtime.NumCPU()) / query.Takes.Seconds()
+	}
 	if err := electLeaders(c); err != nil {
 		return nil, err
 	}
@@ -67,16 +77,22 @@ func measurePutsBesideQueries(c *local.Cluster) ([]local.Figure, error) {
 	var loads sync.WaitGroup
 	loads.Go(func() { puts = offer(putRate, *length, func(i int) error { return put(c, i) }) })
 	loads.Go(func() {
-		queries = offer(queryRate, *length, func(i int) error { return post(c, count.Name, strconv.Itoa(i%1000), slowQuery) })
+		queries = offer(queryRate, *length, func(i int) error { return post(c, count.Name, strconv.Itoa(i%1000), query) })
 	})
 	loads.Wait()
 	after, err := elections(c)
+	answered := local.Figure{Name: "answered queries, %", Value: queries.percent(outcome.succeeded)}
+	latency := local.Figure{Name: "p99 of puts, ms", Value: puts.p99()}
+	if !p.computes {
+		answered = local.AtLeast(answered.Name, answered.Value, 100)
+		latency = local.AtMost(latency.Name, latency.Value, 2*usual.p99())
+	}
 	return []local.Figure{
-		local.AtLeast("answered queries, %", queries.percent(outcome.succeeded), 100),
+		answered,
 		local.AtLeast("successful puts, %", puts.percent(outcome.succeeded), 100),
 		local.AtMost("elections", after-before, 0),
 		{Name: "p99 of puts alone, ms", Value: usual.p99()},
-		local.AtMost("p99 of puts, ms", puts.p99(), 2*usual.p99()),
+		latency,
 	}, err
 }
 
