@@ -21,7 +21,8 @@ func (r *Router) readNow(op wire.Op, service uint32, call *wire.Call, flags wire
 	switch {
 	case r.Off.Has(fastpath.ReadNow):
 	case flags&(wire.FlagFallback|wire.FlagHeld) != 0: // other nodes may hold hints for the slot
-	case op == wire.OpQuery && (deadline.IsZero() || began.Before(deadline)) && t.find(r, op, service, call, began):
+	case op != wire.OpQuery, r.mayBeSlow(service):
+	case (deadline.IsZero() || began.Before(deadline)) && t.find(r, op, service, call, began):
 		a = t.read(t.ring.Locate(call.Bucket, call.Key), call.Key, call.Body, outside)
 	}
 	if !a.ended {
