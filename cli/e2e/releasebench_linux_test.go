@@ -25,6 +25,7 @@ var releaseRows = map[string]struct {
 	"update":  {"Updates of a struct of 1 kB", 0.95, (*lotsCluster).visits},
 	"put":     {"puts", 0.95, func(c *lotsCluster) turn { return c.puts(benchBucket) }},
 	"get":     {"gets", 0.95, func(c *lotsCluster) turn { return c.gets(benchBucket) }},
+	"run":     {"runs of three tasks", 0.95, func(c *lotsCluster) turn { return c.runs(64) }},
 	"watched": {"watched puts", 0.95, (*lotsCluster).watchedPuts},
 }
 
@@ -32,6 +33,7 @@ var releaseRows = map[string]struct {
 func TestReleaseBench(t *testing.T) {
 	testenv.Bench(t, "release")
 	t.Setenv(lots.ProfilesEnv, "1")
+	t.Setenv(lots.FlowsEnv, "1")
 	current := startLots(t)
 	released := startLotsOf(t, testenv.Program(t, "released-lots", "make bench NAME=release"), "")
 	current.turnLength = releaseTurn

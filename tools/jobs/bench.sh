@@ -130,7 +130,7 @@ job-batches() { ## CPU of workflow.Each for 100,000 items against 10,000, and of
 	tests 'Test(Batch|FanOut)Bench' ./workflow
 }
 
-job-release() { ## a typed counter and its query, an Update of 1 kB, puts and gets against the last release, in paired turns; the goal is 0.95, for the query 0.8; ONLY=counter,query,update,put,get,watched ROUNDS=151
+job-release() { ## common work against the last release, in paired turns; the goal is 0.95, for the query 0.8; ONLY=counter,query,update,put,get,run,watched ROUNDS=151
 	local release=${releases[${#releases[@]} - 1]}
 	build-lots
 	checkout "$release"
