@@ -14,7 +14,7 @@ job-peers() { ## the speed goals, against Redis, bbolt, etcd and others; ROWS=pu
 	tools/bench/peers.sh
 }
 
-job-sustained() { ## large nodes on throttled volumes; needs Linux, root and PostgreSQL; ONLY=put-4,put-25,ascending,update,run,run-asc,overload,faults,aged,background,rollback BUILDS='50c76de this postgres pebble dbos' LENGTH=1m
+job-sustained() { ## large nodes on throttled volumes; needs Linux, root and PostgreSQL; ONLY=put-4,put-25,ascending,update,query,run,run-asc,overload,faults,aged,background,rollback BUILDS='50c76de this postgres pebble dbos' LENGTH=1m
 	local name binary folder flags=() builds=() source=tools/bench/sustained
 	for name in ${BUILDS:-${releases[${#releases[@]} - 1]} this postgres pebble dbos}; do
 		binary=$RINGCORE_TEST_PROGRAMS/$name

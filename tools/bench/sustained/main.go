@@ -65,6 +65,7 @@ var rows = []row{
 	{"put-25", 25, stores, (*trial).randomPuts},
 	{"ascending", 4, stores, (*trial).ascendingPuts},
 	{"update", 4, nil, (*trial).updates},
+	{"query", 4, nil, (*trial).coldQueries},
 	{"run", 4, engines, (*trial).randomRuns},
 	{"run-asc", 4, engines, (*trial).ascendingRuns},
 	{"overload", 4, nil, (*trial).overload},

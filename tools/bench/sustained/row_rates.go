@@ -93,19 +93,42 @@ func (t *trial) ascendingPuts(ctx context.Context) error {
 
 func text() string { return base64.StdEncoding.EncodeToString(value())[:*valueSize] }
 
-func (t *trial) updates(ctx context.Context) error {
+// agedNotes is agedStore for a typed service.
+func (t *trial) agedNotes(ctx context.Context) (store, typed.Caller, error) {
 	c, err := t.newCluster(ctx, *nodeCount)
 	if err != nil {
-		return err
+		return store{}, nil, err
 	}
 	on := typed.Client(c.client)
 	s := store{c.nodes, t.records(), 1, func(ctx context.Context, keys ...string) error {
 		_, err := services.Edit.Do(ctx, on, keys[0], text())
 		return err
 	}}
-	if err := t.prepare(ctx, s, *age); err != nil {
+	return s, on, t.prepare(ctx, s, *age)
+}
+
+func (t *trial) updates(ctx context.Context) error {
+	s, _, err := t.agedNotes(ctx)
+	if err != nil {
 		return err
 	}
-	_, _, err = t.sustain(ctx, c.nodes, warmUp(), *length, s.writeAny)
+	_, _, err = t.sustain(ctx, s.servers, warmUp(), *length, s.writeAny)
+	return err
+}
+
+// coldQueries reads random keys, of which the page cache holds few.
+func (t *trial) coldQueries(ctx context.Context) error {
+	s, on, err := t.agedNotes(ctx)
+	if err != nil {
+		return err
+	}
+	_, _, err = t.sustain(ctx, s.servers, warmUp(), *length, func(ctx context.Context) error {
+		name := s.anyKey()
+		version, err := services.Version.Do(ctx, on, name, struct{}{})
+		if err == nil && version == 0 {
+			return fmt.Errorf("the note %s is missing", name)
+		}
+		return err
+	})
 	return err
 }
