@@ -103,6 +103,10 @@ func (o *operation) write(me int) {
 		Flags: o.flags & wire.FlagHeld, Call: o.call, Deadline: o.deadline, Caller: o, Above: o.above, Replier: w,
 		Hasty: o.tries == 0 && w.k > 1 && o.candidate() >= 0, // first round only: later, the other nodes were not ready either
 	}
+	if o.blind && w.isolated() {
+		w.awaitOthersOrRefuse()
+		return
+	}
 	if w.k > 1 {
 		w.req.Spreader = w
 	}

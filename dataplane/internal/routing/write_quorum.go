@@ -170,6 +170,11 @@ const noticeWithin = 350 * time.Millisecond
 // noticeTime is noticeWithin, or the time to dial the farthest node.
 func (w *write) noticeTime() time.Duration { return w.r.Trips.Wait(noticeWithin, roundtrip.Call) }
 
+// noticeDeadline is when the write stops waiting for nodes to return.
+func (w *write) noticeDeadline() time.Time {
+	return w.o.began.Add(min(w.noticeTime(), w.until.Sub(w.o.began)/2))
+}
+
 // A write can miss its quorum because a replica was down when the effect was sent, and that replica may be
 // back by the time the failure is known. So before the write fails, its effect is resent to the replicas
 // that are up now or come up shortly. It keeps its stamp, so it cannot replace later writes.
@@ -213,7 +218,7 @@ func (r *Router) reachesMajority() bool {
 // retry resends the effect to unreachable slots as their nodes come up, until the write ends or
 // a returned node would have been detected.
 func (w *write) retry() {
-	until := w.o.began.Add(min(w.noticeTime(), w.until.Sub(w.o.began)/2))
+	until := w.noticeDeadline()
 	for tries := 0; w.sendAgain(); tries++ {
 		if !time.Now().Before(until) || !w.r.backOff(tries, until) {
 			break

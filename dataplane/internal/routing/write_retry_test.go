@@ -114,3 +114,35 @@ func TestReplicaThatDoesNotKnowTheRingYetIsWaitedFor(t *testing.T) {
 		wantOK(t, err)
 	})
 }
+
+func TestMinorityRunsOnlyBlindWritesThatCanSucceed(t *testing.T) {
+	for name, x := range map[string]struct {
+		w, pw wire.Quorum
+		flags wire.CallFlags
+		runs  int
+	}{
+		"majority":     {},
+		"w=1":          {w: 1, runs: 1},
+		"pw=2":         {w: 1, pw: 2},
+		"sloppy":       {flags: wire.CallSloppy, runs: 1},
+		"sloppy, w=3":  {w: 3, flags: wire.CallSloppy},
+		"sloppy, pw=2": {pw: 2, flags: wire.CallSloppy},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Run(t, func(t *testing.T) {
+				c := newFakeCluster(t, 3, withOwners(abc("a", "b", "c"), "d", "e"), "a", "b", "c", "d", "e")
+				c.fail("down", []ring.NodeID{"b", "c", "e"})
+				_, err := c.command("a", "put 1", want(x.w), wantPrimary(x.pw), flagged(x.flags))
+				if x.runs == 0 {
+					wantCode(t, err, wire.QuorumNotMet, "not met: reached")
+				} else {
+					wantOK(t, err)
+				}
+				time.Sleep(time.Minute)
+				if runs := c.nodes["a"].local.runs; runs != x.runs {
+					t.Errorf("it ran %d times, want %d", runs, x.runs)
+				}
+			})
+		})
+	}
+}

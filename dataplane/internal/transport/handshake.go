@@ -72,7 +72,9 @@ func (s *Server) answerHello(c net.Conn, refusal *wire.Error) error {
 		_, err := c.Write(wire.AppendFrame(nil, &h, []byte(refusal.Message)))
 		return errors.Join(refusal, err)
 	}
-	body, err := json.Marshal(id.hello(""))
+	hello := id.hello("")
+	hello.Sent = wire.SentAt(time.Since(s.born))
+	body, err := json.Marshal(hello)
 	if err != nil {
 		return fmt.Errorf("encode hello: %w", err)
 	}
