@@ -26,7 +26,7 @@ func (l *link) Bottleneck() *backlog.Window {
 
 // mayWait reports whether r is a new command, and l is full.
 func (l *link) mayWait(r *request) bool {
-	isNew := r != nil && r.op == wire.OpCommand && r.call.Age == 0
+	isNew := r != nil && r.op == wire.OpCommand && r.sent.IsZero()
 	return isNew && (!l.waiting.Idle() || !l.window.HasRoom())
 }
 

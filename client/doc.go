@@ -29,8 +29,7 @@
 //   - it is a command to a replicated exact bucket or service, whose leader recognizes a retry and repeats its
 //     first reply.
 //
-// Any other command that may have run fails with [ErrMaybe]. Without a leader, a write's retry waits for all replicas
-// if its node has restarted since the first try.
+// Any other command that may have run fails with [ErrMaybe].
 //
 // A slow query that needs no leader is hedged: it is also sent to another node, and the first reply wins.
 // A node that is silent for about a second is avoided until it answers a probe.

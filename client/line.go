@@ -61,9 +61,6 @@ func (n *line) connect(ctx context.Context, limit time.Time) (*link, error) {
 		return nil, fmt.Errorf("%w: %w", errUnsent, err)
 	}
 	l := newLink(p.client, p, nc, hello.Caps...)
-	if hello.Sent > 0 {
-		l.nodeStarted = n.dialed.Add(-time.Duration(hello.Sent) * time.Millisecond)
-	}
 	l.latency.Note(n.dialed.Sub(began))
 	if !p.client.start(l) {
 		_ = nc.Close()

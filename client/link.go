@@ -56,8 +56,6 @@ type link struct {
 	traces   tracing.Peer
 	canAwait bool // it knows wire.OpAwait
 
-	nodeStarted time.Time // at the latest; zero if the node has not said
-
 	mu      sync.Mutex // held to queue a frame or look up a call, never across I/O
 	calls   map[uint64]*call
 	awaits  map[uint64]func(answer) // see follow.go

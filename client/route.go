@@ -35,7 +35,7 @@ type request struct {
 	call     wire.Call
 	safe     bool      // running it twice does no harm
 	once     bool      // the cluster recognizes a retry by its id and age, and runs it at most once
-	sent     time.Time // of a command: the start of the first try that may have run
+	sent     time.Time // if once: the start of the first try that may have run
 	deadline time.Time
 }
 
@@ -44,20 +44,9 @@ func (r *request) repeatable() bool { return r.safe || r.once }
 
 // mayHaveRun records that the outcome of t is unknown.
 func (r *request) mayHaveRun(t *try) {
-	if r.op == wire.OpCommand && r.sent.IsZero() {
+	if r.once && r.sent.IsZero() {
 		r.sent = t.begun
 	}
-}
-
-// toAllReplicas returns the retry of a blind write for a node that has started since the first try.
-//
-// Each try gets its own stamp. If all nodes have restarted with earlier clocks, the first try's may be above those of
-// the retry and of later writes, which it would replace when its replica returns. Only that replica can tell, so the
-// retry waits for all of them, and is stamped above what they hold.
-func (r *request) toAllReplicas() *request {
-	retry := *r
-	retry.call.Primary = wire.QuorumAll
-	return &retry
 }
 
 // route is the retry state of a request.
@@ -67,7 +56,7 @@ type route struct {
 	ran      error // why it may have run already, though it is safe to try again
 	unmet    error // a coordinator that is up reached too few replicas
 	isolated *peer // the first coordinator of an exact request that reached too few replicas
-	late     bool  // a replica is late, so an unmet quorum is worth further rounds
+	late     bool  // a coordinator used up its time in waiting for a replica
 	last     error
 	denied   error // a node has refused the credentials
 
@@ -236,14 +225,8 @@ func (c *Client) attempt(ctx context.Context, r *request, to *route, t *try) ans
 		}
 		now = time.Now()
 	}
-	outgoing := r
-	switch {
-	case r.sent.IsZero():
-	case r.once:
+	if !r.sent.IsZero() {
 		r.call.Age = time.Since(r.sent) + l.latency.Bound()
-	case l.nodeStarted.After(r.sent):
-		outgoing = r.toAllReplicas()
-		to.late = true // the other replicas are probably starting too
 	}
 	rest := left - now.Sub(t.begun) // the node must not go on for longer than this caller waits
 	h := c.header(ctx, t.view, l, t.partition, r, rest)
@@ -251,7 +234,7 @@ func (c *Client) attempt(ctx context.Context, r *request, to *route, t *try) ans
 	if to != nil && c.hedged(t.view, r) {
 		hedge = func(id uint64) { l.hedge(ctx, id, *r, to, *t) }
 	}
-	a := l.roundTrip(ctx, &h, outgoing, now, rest, hedge)
+	a := l.roundTrip(ctx, &h, r, now, rest, hedge)
 	c.note(ctx, t.peer, &a, left)
 	c.noteReplySize(r, &a)
 	return a

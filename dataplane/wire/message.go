@@ -64,7 +64,7 @@ type Hello struct {
 	Addr      string   `json:"addr,omitempty"`       // the speaker's --addr as others dial it
 	Versions  [2]int   `json:"versions"`             // lowest and highest protocol version spoken
 	Caps      []string `json:"caps,omitempty"`
-	Sent      uint32   `json:"sent,omitempty"` // as in the headers of the requests that follow; in an answer, since the node began to serve
+	Sent      uint32   `json:"sent,omitempty"` // as in the headers of the requests that follow
 	// Generation is that of the speaking node's metadata.
 	Generation Generation `json:"generation,omitzero"`
 	// Token authenticates a client.

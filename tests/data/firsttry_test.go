@@ -1,7 +1,6 @@
 package data
 
 import (
-	"errors"
 	"testing"
 	"time"
 
@@ -31,52 +30,6 @@ func restartEarlier(c *cluster, nodes ...*node.Node) {
 		_, err := c.TryRestart(n)
 		c.Must(err)
 	}
-}
-
-// putThroughPowerFailure begins a put whose first try only n3 stores. Then n1 and n2 return, with earlier clocks.
-func putThroughPowerFailure(t *testing.T, c *cluster, key []byte) <-chan error {
-	n1, n2, n3 := three(c)
-	cl := c.Client(client.Config{Timeout: 15 * time.Second})
-	time.Sleep(30 * time.Second) // no disk has a recent stamp
-	c.Kill(n1)
-	c.Kill(n2)
-	done := make(chan error, 1)
-	go func() { done <- cl.Put(t.Context(), testcluster.Bucket, key, []byte("first"), client.WriteOptions{}) }()
-	time.Sleep(200 * time.Millisecond)
-	noError(t, hasValues(t.Context(), n3, testcluster.Bucket, string(key), ownCopy, "first"))
-	c.Kill(n3)
-	restartEarlier(c, n1, n2)
-	return done
-}
-
-func TestRetryIsAcknowledgedOnlyAboveItsFirstTry(t *testing.T) {
-	t.Parallel()
-	cfg := node.Config{Buckets: "quorum"}
-	subStory(t, "its replica returns", 3, cfg, func(t *testing.T, c *cluster) {
-		n3 := c.Named("n3")
-		key := keyOwnedBy(n3, testcluster.Bucket)
-		done := putThroughPowerFailure(t, c, key)
-		n1 := c.Named("n1")
-		later := make(chan error, 1)
-		go func() {
-			err := <-done
-			if err == nil {
-				err = n1.KV().Put(t.Context(), testcluster.Bucket, key, []byte("later"), kv.Options{})
-			}
-			later <- err
-		}()
-		time.Sleep(6 * time.Second)
-		restartEarlier(c, n3)
-		noError(t, <-later)
-		wantOnAll(t, c, key, "later")
-	})
-	subStory(t, "its replica stays down", 3, cfg, func(t *testing.T, c *cluster) {
-		key := keyOwnedBy(c.Named("n3"), testcluster.Bucket)
-		if err := <-putThroughPowerFailure(t, c, key); !errors.Is(err, client.ErrMaybe) {
-			wantErr(t, err, client.ErrQuorum)
-		}
-		noError(t, c.Client(client.Config{}).Put(t.Context(), testcluster.Bucket, key, []byte("new call"), client.WriteOptions{}))
-	})
 }
 
 // n3 is cut off, and its time is ahead of the others'. The Go client retries by itself, and other callers resend.

@@ -72,9 +72,7 @@ func (s *Server) answerHello(c net.Conn, refusal *wire.Error) error {
 		_, err := c.Write(wire.AppendFrame(nil, &h, []byte(refusal.Message)))
 		return errors.Join(refusal, err)
 	}
-	hello := id.hello("")
-	hello.Sent = wire.SentAt(time.Since(s.born))
-	body, err := json.Marshal(hello)
+	body, err := json.Marshal(id.hello(""))
 	if err != nil {
 		return fmt.Errorf("encode hello: %w", err)
 	}

@@ -89,7 +89,6 @@ func (c ServerConfig) withDefaults() ServerConfig {
 type Server struct {
 	cfg    ServerConfig
 	check  uint32 // short form of the cluster id
-	born   time.Time
 	conns  connSet
 	limits admission
 	raft   *raftListener
@@ -107,7 +106,7 @@ func NewServer(cfg ServerConfig) *Server {
 	cfg = cfg.withDefaults()
 	s := &Server{
 		cfg: cfg, check: wire.ClusterCheck(cfg.Identity.ClusterID), limits: newAdmission(cfg.MaxConns),
-		raft: newRaftListener(cfg.Identity.Addr), born: time.Now(),
+		raft: newRaftListener(cfg.Identity.Addr),
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.pauses.begin(time.Now())
