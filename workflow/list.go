@@ -270,7 +270,7 @@ func (l *listedRun) findStep(run record.Run) {
 			s.LoadBatchOf(run.Store)
 		}
 		status := statusOfStep(run.Tx, run.Header, s)
-		if status.Batch != nil && status.Batch.Retrying > 0 {
+		if status.Batch != nil && hasRetries(status.Batch, &s.Batch.Pass) {
 			l.Retrying = true
 			l.Step = &status
 			return
@@ -279,6 +279,11 @@ func (l *listedRun) findStep(run record.Run) {
 			l.Step = &status
 		}
 	}
+}
+
+// hasRetries also holds during a retry, which may hang or wait for a Limit.
+func hasRetries(status *BatchStatus, p *record.Pass) bool {
+	return status.Retrying > 0 || p.Outage.Since != 0
 }
 
 // findTask takes the task of an open step, if that is retrying.

@@ -1,6 +1,7 @@
 package workflow_test
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"reflect"
@@ -187,4 +188,20 @@ func TestListingsFollowChangesOfTheCluster(t *testing.T) {
 		s.Skip(61 * time.Minute)
 		s.wantListed(0, 0, 12)
 	})
+}
+
+func TestBatchIsRetryingAlsoDuringItsRetry(t *testing.T) {
+	failsThenHangs := func(ctx context.Context, run typed.Run, _ int) (int, error) {
+		if run.Attempt > 1 {
+			<-ctx.Done()
+		}
+		return 0, io.EOF
+	}
+	tell(t, 1, actsByKey, func(t *testing.T, s story) {
+		s.startMany("batch", 1)
+		time.Sleep(20 * time.Second)
+		if counts := s.page(search{}).Counts; counts["retrying"] != 1 || counts["attention"] != 1 {
+			t.Errorf("got %v", counts)
+		}
+	}, insist.By(failsThenHangs))
 }

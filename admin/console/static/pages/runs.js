@@ -113,11 +113,12 @@ function listing(app, service, page) {
   ];
 }
 
-function trouble({ reason, task, step: s }) {
+function trouble({ reason, retrying, task, step: s }) {
   const lines = (error, ...note) => h("span", { class: "call" }, error, h("small", { class: "muted" }, note));
   if (reason) return lines(reason);
   if (task) return lines(task.error.slice(0, 300), "task ", task.method, task.tries > 0 && `, ${plural(task.tries, "try", "tries")} failed`, ", next try ", dueTime(task.time));
   if (s?.batch?.retrying > 0) return lines(s.batch.last_error, `each ${s.name}, ${plural(s.batch.retrying, "item")} retrying`);
+  if (retrying && s?.batch?.last_error) return lines(s.batch.last_error, `each ${s.name}, retrying now`);
   return s ? lines(null, s.kind, " ", s.name, s.due && "due " + dueTime(s.due)) : "–";
 }
 
