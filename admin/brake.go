@@ -66,7 +66,7 @@ type WithdrawRequest struct {
 type Withdrawn struct {
 	Calls int `json:"calls"`          // how many were parked or dropped
 	Left  int `json:"left,omitempty"` // with all: how many more match; one request takes 10,000
-	Kept  int `json:"kept,omitempty"` // with all: how many were not dropped, since runs of workflows need them
+	Kept  int `json:"kept,omitempty"` // with all: how many were not dropped, since runs of workflows need them, or release 6 leads their batch
 }
 
 func (a *api) brakeRoutes() []route {

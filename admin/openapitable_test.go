@@ -254,7 +254,7 @@ func serviceOperations() []operation {
 		{route: "POST /v1/services/{service}/{method}", body: text("application/json"), replies: anyJSON},
 		{route: "GET /v1/activity/{service}", replies: gives(ActivityView{})},
 		{route: "GET /v1/state/{service}", about: "No code of the service runs.", replies: gives(keyview.StoredKey{})},
-		{route: "GET /v1/pending/{service}", about: "It reads all of them, so do not poll it.", replies: gives(DeferredView{})},
+		{route: "GET /v1/pending/{service}", about: "A limit over 100 may read them all.", replies: gives(DeferredView{})},
 		{route: "GET /v1/parked/{service}", replies: gives(DeferredView{})},
 		{route: "POST /v1/parked/{service}/retry", body: sends(UnparkRequest{}), replies: gives(Unparked{})},
 		{route: "POST /v1/parked/{service}/drop", body: sends(UnparkRequest{}), replies: gives(Unparked{})},

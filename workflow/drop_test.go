@@ -3,6 +3,7 @@ package workflow_test
 import (
 	"context"
 	"fmt"
+	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -142,4 +143,67 @@ func TestTaskBehindManyTimersCountsAsRetrying(t *testing.T) {
 		s.Skip(11 * time.Minute)
 		s.wantStatusToSay("(3)")
 	}, insist.By(busy))
+}
+
+func TestCallThatAnOpenRunCanDoWithoutIsDropped(t *testing.T) {
+	races := func(w *workflow.Run, _ int) (int, error) {
+		_, err := w.First(w.After(time.Minute), w.After(2*time.Minute))
+		return 1, err
+	}
+	damage := typed.Command[none, none]{Service: "flows", Name: "damage"}
+	tell(t, 1, races, func(t *testing.T, s story) {
+		drop := func(ids ...string) error { return s.withdraw(admin.WithdrawRequest{IDs: ids}, true) }
+		start := func(key string) (early, late string) {
+			s.start(key, 0)
+			timers := s.calls(admin.DeferredQuery{Key: key, Limit: 2}).Calls
+			return timers[0].ID, timers[1].ID
+		}
+		early, late := start("race")
+		must(t, matches(drop(early, late), ringcore.ErrConflict))
+		if err := drop(early); err != nil {
+			t.Errorf("one of two rivals: %v", err)
+		}
+		s.Skip(2 * time.Minute)
+		s.wantResult("race", 1, nil)
+
+		early, late = start("damaged")
+		_, err := damage.Do(t.Context(), s.Node(0), "damaged", none{})
+		must(t, err)
+		must(t, drop(early, late))
+	}, damage.By(func(tx *ringcore.Tx, _ none) (none, error) {
+		tx.Map("workflow.header").Put([]byte("header"), []byte("v2:"))
+		return none{}, nil
+	}))
+}
+
+func TestPendingCallsCostNoMoreWithMoreCompletedRuns(t *testing.T) {
+	tell(t, 1, actsByKey, func(t *testing.T, s story) {
+		queries := []admin.DeferredQuery{{Limit: 100}, {Key: "step-0", Limit: 1000}, {Key: "few-7", Limit: 1000}, {Retrying: true, Limit: 2000}}
+		list := func() {
+			for _, q := range queries {
+				s.calls(q)
+			}
+		}
+		s.startMany("step", 1)
+		s.startMany("few", 800)
+		few := testing.AllocsPerRun(1, list)
+		s.startMany("many", 2400)
+		many := testing.AllocsPerRun(1, list)
+		t.Logf("%.0f allocations with 800 completed runs, and %.0f with 3,200", few, many)
+		if many > 2*few {
+			t.Error("the listings read the timers of completed runs")
+		}
+		for i, want := range []int{3202, 2, 1, 1} { // an open run also has the timer of Overdue
+			if view := s.calls(queries[i]); view.Total != want || len(view.Calls) != min(want, 100) || !view.Complete {
+				t.Errorf("%+v lists %d of %d calls, want %d in all", queries[i], len(view.Calls), view.Total, want)
+			}
+		}
+		all := s.calls(admin.DeferredQuery{Limit: 10_000}).Calls
+		if !reflect.DeepEqual(s.calls(queries[0]).Calls, all[:100]) {
+			t.Error("a short listing is not the beginning of a long one")
+		}
+		must(t, s.withdraw(admin.WithdrawRequest{IDs: []string{all[3199].ID}}, true))
+	}, insist.By(func(context.Context, typed.Run, int) (int, error) {
+		return 0, typed.RetryAfter(errGivenUp, 90*time.Minute) // behind all timers of Keep
+	}))
 }

@@ -123,6 +123,7 @@ type details struct {
 	StepResults  []string        `json:"step_results,omitempty"`  // by step: the first 300 characters of the JSON
 	Signals      []string        `json:"signals,omitempty"`       // those of the service
 	SkippedUndos []int           `json:"skipped_undos,omitempty"` // their numbers
+	Awaits       []string        `json:"awaits,omitzero"`         // the tags of the awaited steps; any of them moves the run on
 
 	EarlierErrors []earlierError `json:"earlier_errors,omitempty"`
 }
@@ -153,6 +154,12 @@ func (s *service) onDetails(tx *ringcore.Tx, _ none) (details, error) {
 	d := details{Status: status, Args: o.Arguments(), Result: run.Value, StepResults: make([]string, len(steps))}
 	for _, skip := range t.Header.Course.SkippedUndos {
 		d.SkippedUndos = append(d.SkippedUndos, skip.Number)
+	}
+	d.Awaits = []string{} // release 6 lacks the field
+	for _, step := range steps {
+		if slices.Contains(t.Header.Waiting, step.Index) {
+			d.Awaits = append(d.Awaits, t.Header.Tag(step))
+		}
 	}
 	d.Signals = slices.Sorted(maps.Keys(s.signals))
 	for _, e := range t.Header.EarlierErrors {

@@ -53,6 +53,18 @@ type DeferredCall struct {
 // only for the calls that are addressed to it. One replica is enough. ParseDeferred reads the items.
 func ListDeferred(parked bool, key []byte) []byte { return calls.Listing(parked, key) }
 
+// ListEarliest is ListDeferred for pending calls. Without a key, partitions may omit the timers that have not failed and
+// are not among the earliest n calls. OmittedTimers reads the items that stand for those.
+func (*Manager) ListEarliest(n int, key []byte) []byte {
+	if n > calls.BriefCalls && len(key) == 0 {
+		return calls.Listing(false, nil)
+	}
+	return calls.BriefListing(key)
+}
+
+// OmittedTimers returns for how many timers an item stands; false if the item is for ParseDeferred.
+func (*Manager) OmittedTimers(it *wire.Item) (n int, ok bool) { return calls.Omitted(it) }
+
 // ParseDeferred reads an item that partition p has answered ListDeferred with.
 func ParseDeferred(p ring.Partition, it *wire.Item) (DeferredCall, error) {
 	c, err := calls.Parse(bytes.Clone(it.Key), bytes.Clone(it.Value))

@@ -53,7 +53,7 @@ func (ctl *Control) Withdraw(ctx context.Context, service string, req admin.With
 	if req.All {
 		err = w.selectAll(ctx, c, service, &req, drop)
 	} else {
-		err = w.selectIDs(ctx, c, service, req.IDs, drop)
+		err = (&idSearch{w: &w, c: c, service: service, drop: drop}).find(ctx, req.IDs)
 	}
 	if err == nil {
 		err = w.spareRuns(ctx, c, req.All)
@@ -107,50 +107,6 @@ func (w *withdrawal) selectAllItems(ctx context.Context, c *view.Cluster, servic
 	return complete, err
 }
 
-// selectIDs looks among the parked calls too: a call may have failed for good since the operator has listed it.
-func (w *withdrawal) selectIDs(ctx context.Context, c *view.Cluster, service string, ids []string, drop bool) error {
-	missing := make(map[string]bool)
-	for _, id := range ids {
-		missing[id] = true
-	}
-	allRead := true
-	for _, parked := range []bool{false, true} {
-		complete, err := c.EachDeferred(ctx, service, admin.DeferredQuery{Parked: parked}, func(call *host.DeferredCall) {
-			switch {
-			case !missing[call.ID]:
-			case !parked && drop:
-				w.addDrop(c, service, call, call.Withdraw(drop, c.Meta.Ring()))
-			case !parked:
-				w.add(call, call.Withdraw(drop, c.Meta.Ring()))
-			case drop:
-				w.addDrop(c, service, call, call.Unpark(drop))
-			default:
-				w.result.Calls++
-			}
-			delete(missing, call.ID)
-		})
-		if err != nil || len(missing) == 0 {
-			return err
-		}
-		allRead = allRead && complete
-	}
-	before := len(missing)
-	_, complete, err := c.EachItem(ctx, service, runcalls.Filter{IDs: missing, Limit: len(missing)}, func(key string, item *runcalls.Item) {
-		w.addItem(key, item)
-		delete(missing, item.ID())
-	})
-	switch {
-	case len(missing) < before && !drop:
-		return wire.Errorf(wire.Conflict, "an item of a batch cannot be parked between its tries, so nothing was changed: drop it, or pause the service")
-	case err != nil, len(missing) == 0:
-		return err
-	case !allRead || !complete:
-		return errUnread(service)
-	}
-	return wire.Errorf(wire.NotFound, "service %s has no pending or parked call %.40q, so nothing was changed: it may have run, "+
-		"or have got another id at its first failure; ringcore service pending %[1]s lists them", service, slices.Sorted(maps.Keys(missing))[0])
-}
-
 // run sends the commands, and again those for messages that are under way. With all, a call may have run meanwhile.
 func (w *withdrawal) run(ctx context.Context, c *view.Cluster, service string, all bool) (failed error) {
 	giveUp := time.Now().Add(underWayTime)
@@ -163,6 +119,10 @@ func (w *withdrawal) run(ctx context.Context, c *view.Cluster, service string, a
 				w.result.Calls++
 			case fact.UnderWay.In(err):
 				again = append(again, w.commands[i])
+			case all && cannotDropItem(&w.commands[i], err):
+				w.result.Kept++
+			case cannotDropItem(&w.commands[i], err):
+				failed = cmp.Or(failed, error(errItemUnderRelease6))
 			case errors.Is(err, &wire.Error{Code: wire.NotSupported}):
 				failed = cmp.Or(failed, fmt.Errorf("%w: a member of an older version may lead its partition", err))
 			case !all || !errors.Is(err, &wire.Error{Code: wire.NotFound}):

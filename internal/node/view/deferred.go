@@ -91,15 +91,37 @@ func (c *Cluster) isExact(service string) (bool, error) {
 
 // EachDeferred calls fn with the deferred calls of a service that q selects, and reports whether that was all.
 func (c *Cluster) EachDeferred(ctx context.Context, service string, q admin.DeferredQuery, fn func(*host.DeferredCall)) (complete bool, err error) {
+	_, complete, err = c.eachListed(ctx, service, host.ListDeferred(q.Parked, []byte(q.Key)), fn)
+	return complete, err
+}
+
+// EachEarliest is EachDeferred, but may only count the timers that are not among the first q.Limit calls which q selects.
+func (c *Cluster) EachEarliest(ctx context.Context, service string, q admin.DeferredQuery, fn func(*host.DeferredCall)) (omitted int, complete bool, err error) {
+	switch key := []byte(q.Key); {
+	case q.Parked:
+		return c.eachListed(ctx, service, host.ListDeferred(true, key), fn)
+	case q.Retrying: // it selects none of those timers
+		_, complete, err = c.eachListed(ctx, service, c.Vnodes.ListEarliest(0, key), fn)
+		return 0, complete, err
+	default:
+		return c.eachListed(ctx, service, c.Vnodes.ListEarliest(q.Limit, key), fn)
+	}
+}
+
+func (c *Cluster) eachListed(ctx context.Context, service string, listing []byte, fn func(*host.DeferredCall)) (omitted int, complete bool, err error) {
 	exact, err := c.isExact(service)
 	if err != nil {
-		return false, err
+		return 0, false, err
 	}
 	if !exact || c.Capability(metadata.DeferredCapability) < 1 {
-		return true, nil // it cannot have any
+		return 0, true, nil // it cannot have any
 	}
 	partitions := c.Vnodes.Ring().Q()
-	result, err := c.Router.Cover(ctx, service, host.ListDeferred(q.Parked, []byte(q.Key)), dataplane.CoverOptions{R: 1}, func(it dataplane.CoverItem) error {
+	result, err := c.Router.Cover(ctx, service, listing, dataplane.CoverOptions{R: 1}, func(it dataplane.CoverItem) error {
+		if n, ok := c.Vnodes.OmittedTimers(&it.Item); ok {
+			omitted += n
+			return nil
+		}
 		call, err := host.ParseDeferred(it.Partition, &it.Item)
 		if err == nil {
 			identifyItem(&call)
@@ -107,7 +129,7 @@ func (c *Cluster) EachDeferred(ctx context.Context, service string, q admin.Defe
 		}
 		return err
 	})
-	return result.Complete && c.Meta.Ring().Q() == partitions, err // a resize gives messages other keys
+	return omitted, result.Complete && c.Meta.Ring().Q() == partitions, err // a resize gives messages other keys
 }
 
 // DeferredCalls lists the earliest of a service's pending or parked calls.
@@ -130,11 +152,13 @@ func (v *View) DeferredCalls(ctx context.Context, service string, q admin.Deferr
 			trim()
 		}
 	}
-	view.Complete, err = c.EachDeferred(ctx, service, q, func(call *host.DeferredCall) {
+	omitted, allRead, err := c.EachEarliest(ctx, service, q, func(call *host.DeferredCall) {
 		if !q.Retrying || call.Error != "" || call.Tries > 0 {
 			add(waits.list(call))
 		}
 	})
+	view.Total += omitted
+	view.Complete = allRead
 	if err == nil && !q.Parked {
 		addItem := func(key string, item *runcalls.Item) { add(listedCall{DeferredCall: describeItem(service, key, item)}) }
 		more, complete, failed := c.EachItem(ctx, service, runcalls.Filter{Key: q.Key, Limit: q.Limit}, addItem)

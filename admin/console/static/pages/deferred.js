@@ -77,7 +77,7 @@ function waitingGroups({ groups }) {
   return groups && table("Groups that wait most", columns, groups.map(row), { cards: true });
 }
 
-/** pending lists only on request, since that reads them all. */
+/** pending lists only on request, since that reads all tasks and messages. */
 export function pending(app, service) {
   const shown = app.params.has("pending");
   const admin = mayUse(app, "admin", service);

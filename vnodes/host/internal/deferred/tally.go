@@ -22,9 +22,8 @@ const (
 	longestCountPause  = 2 * time.Minute
 	pausePerRecord     = 500 * time.Microsecond
 
-	// A count reads the queue as far as retries with the default pauses lie ahead, and laterRecords more. The rest may be
-	// millions of timers that are not due.
-	retryHorizon = 10 * time.Minute
+	// A count reads the queue as far as calls.RetryHorizon, and laterRecords more. The rest may be millions
+	// of timers that are not due.
 	laterRecords = 256
 )
 
@@ -117,7 +116,7 @@ func (n *count) take() error {
 }
 
 // horizon is the time up to which a count reads all calls. It knows the later tasks in the queue by their notes.
-func (n *count) horizon() uint64 { return n.now + uint64(retryHorizon.Microseconds()) }
+func (n *count) horizon() uint64 { return n.now + uint64(calls.RetryHorizon.Microseconds()) }
 
 // backlogShare is 1 when a partition begins to refuse new calls.
 func backlogShare(c calls.Counts) float64 { return float64(c.Backlog()) / calls.MaxPending }

@@ -68,7 +68,8 @@ func (v *Vnode) Cover(ctx context.Context, c *wire.CoverCall, current bool, emit
 	if verdict := v.DecideByRole(admission.Cover); !verdict.Runs() {
 		err = verdict.Err()
 	} else if calls.IsListing(c.Body) {
-		err = calls.List(tx.Ascend, c.Body, c.After, emit)
+		tx.user("", nil)
+		err = calls.Store{Tx: tx.whole(), Partitions: v.Service.Partitions}.List(tx.Ascend, c.Body, c.After, emit)
 	} else {
 		coverer := v.Service.Proto
 		if c.For == "" {
