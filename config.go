@@ -91,7 +91,7 @@ type Config struct {
 	// error; a timer or a message is parked (dead-lettered).
 	HandlerLimit time.Duration
 	// TaskLimit is how long one try of a task (background job) may run; 30 minutes if 0, unlimited if negative.
-	// At 30 minutes, a task with a longer Timeout may run until that.
+	// If it is 0, a task with a longer Timeout may run until that.
 	TaskLimit time.Duration
 	// TaskGrace is how long Node.Drain and a stop signal wait for running tasks: 25 seconds if 0, not at all if negative.
 	TaskGrace time.Duration

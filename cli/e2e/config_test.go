@@ -17,10 +17,16 @@ import (
 	"github.com/ringcore/ringcore/cli/internal/base"
 	"github.com/ringcore/ringcore/cli/internal/commands"
 	"github.com/ringcore/ringcore/cli/internal/serve"
+	"github.com/ringcore/ringcore/typed"
 )
 
 // startWith runs start with a node that records its configuration and has left at once.
 func startWith(t *testing.T, env map[string]string, args ...string) (ringcore.Config, outcome) {
+	t.Helper()
+	return startServicesWith(t, nil, env, args...)
+}
+
+func startServicesWith(t *testing.T, services []ringcore.Service, env map[string]string, args ...string) (ringcore.Config, outcome) {
 	t.Helper()
 	var out, errs bytes.Buffer
 	var seen ringcore.Config
@@ -34,6 +40,7 @@ func startWith(t *testing.T, env map[string]string, args ...string) (ringcore.Co
 			return n, nil
 		},
 	}
+	a.Program.Config.Services = services
 	code := commands.Run(t.Context(), a, append([]string{"start"}, args...))
 	return seen, outcome{code, out.String(), errs.String()}
 }
@@ -55,6 +62,15 @@ func TestNoLeasesSetting(t *testing.T) {
 	file, _ := startWith(t, nil, "--data-dir", dir, "--config", writeConfig(t, "no_leases = true"))
 	if unset.NoLeases || !flag.NoLeases || !env.NoLeases || !file.NoLeases {
 		t.Errorf("unset %v, flag %v, environment %v, file %v", unset.NoLeases, flag.NoLeases, env.NoLeases, file.NoLeases)
+	}
+}
+
+func TestTaskLimitCountsOnlyIfItIsSet(t *testing.T) {
+	for text, want := range map[string]time.Duration{"": 0, "30m": 30 * time.Minute} {
+		cfg, got := startServicesWith(t, []ringcore.Service{typed.Service("jobs")}, map[string]string{"RINGCORE_TASK_LIMIT": text}, "--data-dir", t.TempDir())
+		if got.code != base.ExitOK || cfg.TaskLimit != want {
+			t.Errorf("%q gives %v: %+v", text, cfg.TaskLimit, got)
+		}
 	}
 }
 

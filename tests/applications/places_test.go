@@ -132,7 +132,7 @@ func TestTimeoutOutranksTheDefaultTaskLimit(t *testing.T) {
 }
 
 func TestTaskLimitBelowATimeoutWarnsAtTheStart(t *testing.T) {
-	for limit, warns := range map[time.Duration]bool{0: false, -1: false, time.Hour: true, 2 * time.Hour: false} {
+	for limit, warns := range map[time.Duration]bool{0: false, -1: false, 30 * time.Minute: true, time.Hour: true, 2 * time.Hour: false} {
 		declaredStory(t, 1, node.Config{TaskLimit: limit}, job{Timeout: 2 * time.Hour}, func(t *testing.T, s *taskShop, _ job) {
 			if all := fmt.Sprint(s.c.Warnings()); strings.Contains(all, "--task-limit") != warns {
 				t.Errorf("with a limit of %v: %s", limit, all)

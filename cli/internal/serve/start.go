@@ -45,6 +45,9 @@ file.`,
 				return err
 			}
 			cfg := s.cfg
+			if len(cfg.Services) > 0 && !cmd.Flags().Changed("task-limit") {
+				cfg.TaskLimit = a.Program.Config.TaskLimit // the flag's default must not cut the Timeout of their tasks short
+			}
 			var err error
 			out := newLogWriter(a.Err)
 			defer out.Close()

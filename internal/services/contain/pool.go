@@ -50,7 +50,6 @@ type Pool struct {
 func New(cfg Config) *Pool {
 	cfg.Logger = cmp.Or(cfg.Logger, slog.Default())
 	cfg.HandlerLimit = cmp.Or(cfg.HandlerLimit, DefaultHandlerLimit)
-	cfg.TaskLimit = cmp.Or(cfg.TaskLimit, DefaultTaskLimit)
 	return &Pool{cfg: cfg, closed: make(chan struct{}, 1), runners: make(map[*Runner]struct{}), abandoned: make(map[string]int64)}
 }
 
@@ -60,7 +59,7 @@ func (p *Pool) HandlerLimit() time.Duration { return p.cfg.HandlerLimit }
 // TaskLimit returns when a try with that timeout is abandoned; negative for never. The default yields to a longer timeout,
 // and leaves the try time to return after that.
 func (p *Pool) TaskLimit(timeout time.Duration) time.Duration {
-	if p.cfg.TaskLimit != DefaultTaskLimit {
+	if p.cfg.TaskLimit != 0 {
 		return p.cfg.TaskLimit
 	}
 	return max(DefaultTaskLimit, timeout, timeout+2*graceTime) // the sum may overflow

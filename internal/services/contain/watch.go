@@ -197,14 +197,15 @@ func (r *Runner) overrun() *Failure {
 	reached := func(t, limit time.Duration) bool { return limit > 0 && t >= limit }
 	cfg := &r.pool.cfg
 	kind := r.call.Kind
-	taskLimit := cmp.Or(r.call.Limit, cfg.TaskLimit)
+	nodeLimit := r.pool.TaskLimit(0)
+	taskLimit := cmp.Or(r.call.Limit, nodeLimit)
 	switch {
 	case kind != Task && reached(r.ticks.still, cfg.HandlerLimit):
 		return fail(Abandoned, "%s has not returned in %s (--handler-limit), and was abandoned: nothing was written", r.call.Name(), cfg.HandlerLimit)
-	case taskLimit != cfg.TaskLimit && reached(r.ticks.age, taskLimit):
+	case taskLimit != nodeLimit && reached(r.ticks.age, taskLimit):
 		return fail(Abandoned, "%s has not returned in %s, and was abandoned: it may still be running", r.call.Name(), taskLimit)
 	case (kind == Task || kind == Hook) && reached(r.ticks.age, taskLimit):
-		return fail(Abandoned, "%s has not returned in %s (--task-limit), and was abandoned: it may still be running", r.call.Name(), cfg.TaskLimit)
+		return fail(Abandoned, "%s has not returned in %s (--task-limit), and was abandoned: it may still be running", r.call.Name(), nodeLimit)
 	case r.ticks.overdue >= r.pool.grace():
 		return fail(Interrupted, "%s has not returned %s after it was to stop, and was abandoned: nothing was written", r.call.Name(), r.pool.grace())
 	}
