@@ -3,7 +3,9 @@ package typed
 import "github.com/ringcore/ringcore/internal/services/taskcall"
 
 // Limit bounds the tries of a [Task] in the whole cluster, also when it runs as a workflow's step or as an item of a batch.
-// Retries count like first tries. A task that waits for its limit uses none of its Timeout, but Retry.For keeps counting.
+// Retries count like first tries. A task that waits for its limit uses none of its Timeout, and loses no tries: it goes
+// on past Retry.For until it has had as many as fit into that time, at most 255. A [RetryAfter] counts as one of those only
+// once Retry.For has passed.
 //
 // The limit holds through deploys, changes of members and resizes. The tries of a node that is lost stop counting after
 // some seconds, even if they still run.

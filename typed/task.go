@@ -67,7 +67,7 @@ type Task[A, R any] struct {
 // each. The zero value is ten tries, in about eight minutes.
 type Retry struct {
 	Tries    int           // in all, at most 255; if zero, ten, or any number if For is set
-	For      time.Duration // total time from the task's start, or Forever; it fails permanently if its next try would be due later
+	For      time.Duration // total time from the task's start, or Forever; it fails permanently if its next try would be due later, but see Limit
 	MaxPause time.Duration // five minutes if zero
 }
 

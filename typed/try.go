@@ -51,6 +51,7 @@ type Tried struct {
 	Temporary  bool           `json:"temporary,omitzero"`    // another try may succeed
 	RetryAfter *time.Duration `json:"retry_after,omitempty"` // what the task has passed to RetryAfter
 	Crowded    bool           `json:"crowded,omitzero"`      // the try has not run, since too many of its Group were waiting
+	Took       time.Duration  `json:"took,omitzero"`         // how long it has run, if it has failed under a Limit
 }
 
 // A try is an asked task with tryField in the head of its answer. Any other head ends with the quote of its tag.
@@ -89,15 +90,15 @@ func (t *Tried) Next(m Methods, now time.Time) (*Try, time.Duration) {
 	if !t.Temporary {
 		return nil, 0
 	}
-	var retry taskcall.Retry
+	var policy taskcall.Policy
 	if f := m.named(task, []byte(next.Task)); f != nil {
-		retry = f.policy.Retry
+		policy = f.policy
 	}
 	var failure error = t.Problem
 	if t.RetryAfter != nil {
 		failure = RetryAfter(failure, *t.RetryAfter)
 	}
-	again := retry.After(failure, max(next.Attempt, 1), now.Sub(next.First))
+	again := policy.After(failure, max(next.Attempt, 1), now.Sub(next.First), t.Took)
 	if again == nil {
 		return nil, 0
 	}
@@ -162,6 +163,9 @@ func failedTry(head []byte, failure error) []byte {
 	busy, isBusy := errors.AsType[*taskcall.BusyError](failure)
 	if isBusy {
 		head = fmt.Appendf(head, `,"retry_after":%d`, busy.Pause)
+	}
+	if timed, ok := errors.AsType[*taskcall.TimedError](failure); ok {
+		head = fmt.Appendf(head, `,"took":%d`, timed.Took)
 	}
 	refused := !isBusy && question.IsRefusal(failure)
 	lacking := errors.Is(failure, ringcore.ErrNotSupported) // the node has already waited for an upgrade

@@ -49,7 +49,7 @@ func (p Pace) check() error {
 // placesOf returns how many tries a batch hands to its node at a time.
 func placesOf[A, R any](task typed.Task[A, R], pace Pace) int {
 	switch {
-	case task.LimitPer != typed.Grouping[A]{}: // groups take turns only in the node, and a slow one would soon fill a few places
+	case task.LimitPer != typed.Grouping[A]{}: // each slow group keeps some places
 		return cmp.Or(pace.AtOnce, maxAtOnce)
 	case task.AtOnce > 0: // further tries would wait in the node, where no RetryAfter stops them
 		return min(cmp.Or(pace.AtOnce, defaultAtOnce), task.AtOnce)
@@ -76,8 +76,8 @@ type Outcome[R any] struct {
 //
 // Each item has the task's own timeout and retries, and a run.ID of its own that never changes. An item that fails
 // stops no other, and does not make Each fail: look at the outcomes. If a task returns typed.RetryAfter, the whole batch
-// waits that long; with LimitPer, only its group does. Items that wait for the task's Limit count against Pace.AtOnce, so
-// leave that zero with LimitPer.
+// waits that long; with LimitPer, only its group does. A group takes at most half of Pace.AtOnce while others have
+// items left, so a dead one does not stop them.
 //
 // The only error is ErrCanceled. When the run is cancelled, Each starts no more tasks, cancels those that are running,
 // and waits for them. It still returns all outcomes; those of the unfinished items are ErrCanceled.
@@ -290,4 +290,6 @@ type BatchStatus struct {
 	PausedUntil time.Time `json:"paused_until,omitzero"` // by a RetryAfter
 }
 
-func (w *Run) pump() batch.Pump { return batch.Pump{Run: w.replay.Run} }
+func (w *Run) pump() batch.Pump {
+	return batch.Pump{Run: w.replay.Run, Methods: w.service.code.Methods}
+}

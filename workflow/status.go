@@ -197,7 +197,7 @@ func statusOfStep(tx *ringcore.Tx, h *record.Header, s *record.Step) StepStatus 
 
 func statusOfBatch(tx *ringcore.Tx, b *record.Batch) *BatchStatus {
 	p := &b.Pass
-	status := &BatchStatus{Items: b.Items, Succeeded: b.Succeeded, Failed: b.Failed, Running: p.Running, Retrying: p.Waiting, LastError: p.LastError}
+	status := &BatchStatus{Items: b.Items, Succeeded: b.Succeeded, Failed: b.Failed, Running: p.Running, Retrying: p.Retrying(), LastError: p.LastError}
 	if p.PausedUntil != 0 && b.Step.Progress == record.StepOpen && !tx.Passed(record.TimeOf(p.PausedUntil)) {
 		status.PausedUntil = record.TimeOf(p.PausedUntil)
 	}

@@ -66,6 +66,8 @@ func TestDeadTenantInABatchDelaysNoOther(t *testing.T) {
 		"hangs under AtOnce": {fails: taskWaits, onNode: 4},
 		"asks for an hour":   {fails: refuses(time.Hour)},
 		"asks again, paced":  {fails: refuses(time.Millisecond), pace: workflow.Pace{PerSecond: 10}},
+		"hangs, few places":  {fails: taskWaits, pace: workflow.Pace{AtOnce: 2}},
+		"paused, few places": {fails: refuses(time.Hour), pace: workflow.Pace{AtOnce: 8, PerSecond: 10}},
 	} {
 		t.Run(name, d.check)
 	}

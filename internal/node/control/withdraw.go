@@ -95,7 +95,7 @@ func (w *withdrawal) selectAll(ctx context.Context, c *view.Cluster, service str
 }
 
 func (w *withdrawal) selectAllItems(ctx context.Context, c *view.Cluster, service string, req *admin.WithdrawRequest) (complete bool, _ error) {
-	filter := runcalls.Filter{Key: req.Key, Task: req.Method, Limit: withdrawnAtOnce}
+	filter := runcalls.Filter{Key: req.Key, Task: req.Method, Limit: withdrawnAtOnce, Retrying: true}
 	more, complete, err := c.EachItem(ctx, service, filter, func(key string, item *runcalls.Item) {
 		if len(w.commands) == withdrawnAtOnce {
 			w.result.Left++

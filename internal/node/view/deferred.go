@@ -161,7 +161,7 @@ func (v *View) DeferredCalls(ctx context.Context, service string, q admin.Deferr
 	view.Complete = allRead
 	if err == nil && !q.Parked {
 		addItem := func(key string, item *runcalls.Item) { add(listedCall{DeferredCall: describeItem(service, key, item)}) }
-		more, complete, failed := c.EachItem(ctx, service, runcalls.Filter{Key: q.Key, Limit: q.Limit}, addItem)
+		more, complete, failed := c.EachItem(ctx, service, runcalls.Filter{Key: q.Key, Limit: q.Limit, Retrying: q.Retrying}, addItem)
 		view.Total += more
 		view.Complete = view.Complete && complete && failed == nil // a run that cannot be read must not hide the calls
 	}

@@ -47,6 +47,9 @@ func describeItem(service, key string, item *runcalls.Item) admin.DeferredCall {
 		ID: item.ID(), Kind: "task", Service: service, Key: key, Name: fmt.Sprintf("items[%d]", item.Index),
 		Method: item.Task, Time: item.Next, Tries: item.Tries, Error: item.Error,
 	}
+	if item.Queued {
+		shown.WaitsFor = "earlier items of its group"
+	}
 	if json.Valid(item.Args) {
 		shown.Args = item.Args
 	}

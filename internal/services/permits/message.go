@@ -9,7 +9,7 @@ import (
 )
 
 // Capability says that all members answer a Request. Until then each node keeps its own permits.
-const Capability = "task-limits"
+const Capability = taskcall.LimitCapability
 
 // groupsPerMessage bounds the size of an update and of a report.
 const groupsPerMessage = 1024

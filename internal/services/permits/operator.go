@@ -53,6 +53,17 @@ func (b *Broker) Pause(name Name, group string) time.Duration {
 	return 0
 }
 
+// Waiting counts the tasks of a group that wait for a permit on this node.
+func (b *Broker) Waiting(name Name, group string) int {
+	l := b.limiterOf(name)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if g := l.desk.groups[group]; g != nil {
+		return g.wanted
+	}
+	return 0
+}
+
 // Lift ends the pause of a group on all nodes, and reports whether it had one.
 func (b *Broker) Lift(name Name, group string) (lifted bool) {
 	l := b.limiterOf(name)

@@ -38,6 +38,8 @@ type Filter struct {
 	Task  string          `json:"task,omitempty"`
 	IDs   map[string]bool `json:"ids,omitempty"`
 	Limit int             `json:"limit"` // for each run
+
+	Retrying bool `json:"retrying,omitzero"` // only the items that have been tried
 }
 
 // Items are those of one run that wait for their next try.
@@ -54,6 +56,8 @@ type Item struct {
 	Next  time.Time `json:"next"`
 	Tries int       `json:"tries"`
 	Error string    `json:"error"`
+
+	Queued bool `json:"queued,omitzero"` // it is due, and waits behind other items of its group
 }
 
 // MaxArgs limits the arguments in a listing of calls, in bytes.

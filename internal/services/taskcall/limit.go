@@ -21,6 +21,9 @@ const (
 	maxGroupName  = 128
 )
 
+// LimitCapability says that all members know limits and groups.
+const LimitCapability = "task-limits"
+
 // Limit is typed.Limit.
 type Limit struct {
 	AtOnce    int     `json:"at_once,omitempty"`

@@ -48,7 +48,7 @@ func (pump Pump) trackOutage(b *record.Batch, tried *typed.Tried, state record.I
 			p.Outage = record.Outage{Since: first, Tries: tried.Try.Attempt}
 		}
 	case p.Outage.Since == 0:
-	case p.Waiting == 0 && p.PausedUntil <= now:
+	case p.Retrying() == 0 && p.PausedUntil <= now:
 		pump.endOutage(b)
 	case isOldest: // the ages of the other items are unknown until they fail again
 		p.Outage = record.Outage{Since: now}

@@ -1,13 +1,13 @@
 package batch
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
 	"strconv"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/services/taskcall"
 	"github.com/ringcore/ringcore/typed"
 	"github.com/ringcore/ringcore/workflow/internal/event"
 	"github.com/ringcore/ringcore/workflow/internal/record"
@@ -16,7 +16,7 @@ import (
 // Pump moves the batches of a run on.
 type Pump struct {
 	record.Run
-	Methods typed.Methods // of the service; needed only to take the outcome of a try
+	Methods typed.Methods // of the service; not needed to list or cancel tries
 }
 
 const (
@@ -47,7 +47,9 @@ func (pump Pump) TakeOutcome(b *record.Batch, item int, tried *typed.Tried) {
 		return
 	}
 	b.Pass.Running--
-	chargeTry(b, running, tried, pump.Tx.Now())
+	try := parseRunning(running)
+	groups{pump, b}.release(try.groupID, 1)
+	chargeTry(b, try, tried, pump.Tx.Now())
 	pump.storeOutcome(b, item, tried, pump.entryAfter(b, item, tried))
 }
 
@@ -69,7 +71,7 @@ func (pump Pump) entryAfter(b *record.Batch, item int, tried *typed.Tried) recor
 		return record.Entry{State: record.ItemPending}
 	}
 	p := &b.Pass
-	pausesAll := tried.RetryAfter != nil && !pump.hasGroups(b)
+	pausesAll := tried.RetryAfter != nil && !pump.policy(b).Grouped
 	switch {
 	case tried.RetryAfter == nil:
 	case !pausesAll: // the node pauses the item's group, whose retries must not use up the pace
@@ -91,23 +93,18 @@ func (pump Pump) entryAfter(b *record.Batch, item int, tried *typed.Tried) recor
 		return takeFailure(b, *tried.Problem)
 	}
 	due := now.Add(pause).UnixMicro()
-	waiting := waitingTry{Try: *next, Error: fmt.Sprintf("%.300s", tried.Problem.Error())}
-	pump.Tx.Map(record.ValuesMap).Put(b.Key(record.WaitingSection, due, int64(item)), record.MustEncode(waiting))
-	if p.Waiting == 0 || due < p.FirstDue {
-		p.FirstDue = due
-	}
-	p.Waiting++
+	pump.putWaiting(b, due, item, &waitingTry{Try: *next, Error: fmt.Sprintf("%.300s", tried.Problem.Error())})
 	return record.Entry{State: record.ItemPending}
 }
 
-// hasGroups reports whether the batch's task has a LimitPer.
-func (pump Pump) hasGroups(b *record.Batch) bool {
+// policy returns that of the batch's task; the zero value if this release lacks the task.
+func (pump Pump) policy(b *record.Batch) taskcall.Policy {
 	for _, policy := range pump.Methods.TaskPolicies() {
 		if pump.Methods.Same(b.Step.Name, policy.Name) {
-			return policy.Grouped
+			return policy
 		}
 	}
-	return false
+	return taskcall.Policy{}
 }
 
 func (pump Pump) takeResult(b *record.Batch, value []byte) record.Entry {
@@ -136,6 +133,7 @@ func takeFailure(b *record.Batch, p typed.Problem) record.Entry {
 // Advance starts or cancels what it can, and stores the batch. If nothing is left to do, the step gets its outcome.
 func (pump Pump) Advance(b *record.Batch) {
 	p := &b.Pass
+	groups{pump, b}.followRelease()
 	var again int64
 	switch {
 	case b.Step.Progress == record.StepCanceling:
@@ -194,21 +192,19 @@ func (pump Pump) startTries(b *record.Batch) (again int64) {
 // startWaiting starts the first try that waits, or notes when that is due.
 func (pump Pump) startWaiting(b *record.Batch, now int64) {
 	p := &b.Pass
-	var try typed.Try
-	item := int64(-1)
-	for key, stored := range pump.Tx.Map(record.ValuesMap).Ascend(b.Key(record.WaitingSection, p.FirstDue), b.Key(record.WaitingSection+1)) {
+	item := -1
+	for key := range pump.Tx.Map(record.ValuesMap).Ascend(b.Key(record.WaitingSection, p.FirstDue), b.Key(record.WaitingSection+1)) {
 		p.FirstDue = record.NumberAt(key, 0)
-		item = record.NumberAt(key, 1)
-		pump.Tx.Fail(json.Unmarshal(stored, &try))
+		item = int(record.NumberAt(key, 1))
 		break
 	}
 	switch {
 	case item < 0:
 		pump.Tx.Fail(record.Unreadable(b.Step.Index))
 	case p.FirstDue <= now:
-		pump.Tx.Map(record.ValuesMap).Delete(b.Key(record.WaitingSection, p.FirstDue, item))
-		p.Waiting--
-		pump.startTry(b, int(item), try, now)
+		try, _ := pump.takeWaiting(b, p.FirstDue, item)
+		groups{pump, b}.unqueue(item, try)
+		pump.startTry(b, item, try, now)
 	}
 }
 
@@ -227,10 +223,23 @@ func (pump Pump) startNext(b *record.Batch, now int64) {
 		}
 	}
 	b.Pass.NewFirst = max(b.Pass.NewFirst-1, 0)
-	pump.startTry(b, item, typed.Try{Task: b.Step.Name, Attempt: 1, First: record.TimeOf(now)}, now)
+	pump.startTry(b, item, &waitingTry{Try: typed.Try{Task: b.Step.Name, Attempt: 1}, Untried: true}, now)
 }
 
-func (pump Pump) startTry(b *record.Batch, item int, try typed.Try, now int64) {
+// startTry hands a try to the node, unless it must wait for its group.
+func (pump Pump) startTry(b *record.Batch, item int, try *waitingTry, now int64) {
+	args := b.LoadItem(pump.Store, item)
+	if try.ID == "" { // the item's first try in this pass
+		try.ID = b.ItemID(pump.Tx, item, args)
+		pump.Store.BytesWritten += b.Step.Cost(pump.Tx.Key())
+	}
+	if try.Untried {
+		try.First = record.TimeOf(now)
+	}
+	admitted := groups{pump, b}.admit(item, try, args)
+	if !admitted {
+		return
+	}
 	if b.Gap > 0 {
 		try.Group = pump.Header.Tag(b.Step)
 		try.Gap = b.Gap
@@ -239,11 +248,6 @@ func (pump Pump) startTry(b *record.Batch, item int, try typed.Try, now int64) {
 			earliest -= paceCredit.Microseconds()
 		}
 		b.Pass.NextStart = max(b.Pass.NextStart, earliest) + b.Gap.Microseconds()
-	}
-	args := b.LoadItem(pump.Store, item)
-	if try.ID == "" { // the item's first try in this pass
-		try.ID = b.ItemID(pump.Tx, item, args)
-		pump.Store.BytesWritten += b.Step.Cost(pump.Tx.Key())
 	}
 	pump.Tx.Fail(try.Ask(pump.Tx, args, event.Tried(pump.Service), pump.itemTag(b, item)))
 	b.StoreEntry(pump.Tx, item, runningEntry(try, now))
@@ -270,6 +274,7 @@ func (pump Pump) cancelTries(b *record.Batch) (again int64) {
 	if p.Waiting > 0 {
 		pump.Tx.Map(record.ValuesMap).DeleteRange(b.Key(record.WaitingSection), b.Key(record.WaitingSection+1))
 		p.Waiting = 0
+		p.Untried = 0
 	}
 	for item, e := range b.EntriesFrom(pump.Tx, p.Swept) {
 		if e.State != record.ItemRunning {

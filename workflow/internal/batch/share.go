@@ -24,16 +24,28 @@ func owesNewItems(b *record.Batch) bool {
 }
 
 // runningEntry returns the entry of an item whose try starts now.
-func runningEntry(try typed.Try, now int64) record.Entry {
+func runningEntry(try *waitingTry, now int64) record.Entry {
 	e := record.Entry{State: record.ItemRunning}
-	if try.Attempt > 1 {
+	if try.Attempt > 1 || try.GroupID != 0 {
 		e.Value = binary.BigEndian.AppendUint64(nil, uint64(now))
+	}
+	if try.GroupID != 0 {
+		e.Value = binary.BigEndian.AppendUint64(e.Value, uint64(try.GroupID))
 	}
 	return e
 }
 
-// chargeTry accounts for a try that has ended. running is the entry that its item had meanwhile.
-func chargeTry(b *record.Batch, running record.Entry, tried *typed.Tried, now time.Time) {
+// runningTry is what runningEntry has stored. A field that it has left out is zero.
+type runningTry struct{ started, groupID int64 }
+
+func parseRunning(e record.Entry) runningTry {
+	var fields [16]byte
+	copy(fields[:], e.Value)
+	return runningTry{started: int64(binary.BigEndian.Uint64(fields[:])), groupID: int64(binary.BigEndian.Uint64(fields[8:]))}
+}
+
+// chargeTry accounts for a try that has ended.
+func chargeTry(b *record.Batch, running runningTry, tried *typed.Tried, now time.Time) {
 	p := &b.Pass
 	switch {
 	case tried.Crowded, tried.RetryAfter != nil, p.Next == b.Items:
@@ -42,8 +54,8 @@ func chargeTry(b *record.Batch, running record.Entry, tried *typed.Tried, now ti
 		p.NewFor = max(p.NewFor-max(now.Sub(tried.Try.First), paced), 0)
 	case tried.Problem != nil:
 		p.NewFirst++
-		if len(running.Value) == 8 { // else release 6 has started it
-			p.NewFor += now.Sub(record.TimeOf(int64(binary.BigEndian.Uint64(running.Value))))
+		if running.started != 0 { // else release 6 has started it
+			p.NewFor += now.Sub(record.TimeOf(running.started))
 		}
 	}
 }

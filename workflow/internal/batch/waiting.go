@@ -10,12 +10,54 @@ import (
 	"github.com/ringcore/ringcore/workflow/internal/record"
 )
 
-// This file lists and drops the items that wait for their next try.
+// This file stores, lists and drops the items that wait for their next try.
 
 // waitingTry is an entry of record.WaitingSection.
 type waitingTry struct {
 	typed.Try
 	Error string `json:"error,omitempty"` // of the try before; release 6 stores none
+
+	// The rest is for a task with LimitPer: see groups.
+	Untried     bool  `json:"untried,omitzero"`
+	GroupID     int64 `json:"group_id,omitzero"`
+	QueuedUntil int64 `json:"queued_until,omitzero"` // its time in the group's queue; 0 unless it is queued
+	Admitted    bool  `json:"admitted,omitzero"`     // it has left the queue, and has one of the group's places
+}
+
+func (try *waitingTry) queue() int {
+	if try.Untried {
+		return firstTries
+	}
+	return retries
+}
+
+func (pump Pump) putWaiting(b *record.Batch, due int64, item int, try *waitingTry) {
+	p := &b.Pass
+	pump.Store.Values().Put(b.Key(record.WaitingSection, due, int64(item)), record.MustEncode(try))
+	if p.Waiting == 0 || due < p.FirstDue {
+		p.FirstDue = due
+	}
+	p.Waiting++
+	if try.Untried {
+		p.Untried++
+	}
+}
+
+// takeWaiting undoes putWaiting.
+func (pump Pump) takeWaiting(b *record.Batch, due int64, item int) (_ *waitingTry, found bool) {
+	try := new(waitingTry)
+	key := b.Key(record.WaitingSection, due, int64(item))
+	stored, found := pump.Store.Values().Get(key)
+	if !found {
+		return try, false
+	}
+	pump.Tx.Fail(json.Unmarshal(stored, try))
+	pump.Store.Values().Delete(key)
+	b.Pass.Waiting--
+	if try.Untried {
+		b.Pass.Untried = max(b.Pass.Untried-1, 0) // release 6 drops the count
+	}
+	return try, true
 }
 
 // maxListedBytes keeps the items of a run within a frame.
@@ -25,23 +67,36 @@ const maxListedBytes = 1 << 20
 func (pump Pump) ListWaiting(b *record.Batch, f runcalls.Filter, list *runcalls.Items) {
 	tag := pump.Header.Tag(b.Step)
 	values := pump.Store.Values()
-	seen := 0
+	left := b.Pass.Waiting
+	if f.Retrying {
+		left = b.Pass.Retrying()
+	}
 	size := 0
 	for key, stored := range values.Ascend(b.Key(record.WaitingSection, b.Pass.FirstDue), b.Key(record.WaitingSection+1)) {
-		if len(list.Earliest) >= f.Limit || size > maxListedBytes {
-			list.More += max(b.Pass.Waiting-seen, 1)
+		if left == 0 || len(list.Earliest) >= f.Limit || size > maxListedBytes {
+			list.More += left
 			return
 		}
-		seen++
 		at := runcalls.Address{Batch: tag, Due: record.NumberAt(key, 0), Index: int(record.NumberAt(key, 1))}
 		if len(f.IDs) > 0 && !f.IDs[at.ID()] {
+			left--
 			continue
 		}
 		var try waitingTry
 		pump.Tx.Fail(json.Unmarshal(stored, &try))
+		if f.Retrying && try.Untried {
+			continue
+		}
+		left--
 		item := runcalls.Item{
 			Address: at, Task: b.Step.Name, Next: record.TimeOf(max(at.Due, b.Pass.PausedUntil)),
-			Tries: try.Attempt - 1, Error: cmp.Or(try.Error, b.Pass.LastError),
+			Tries: try.Attempt - 1, Queued: try.QueuedUntil != 0,
+		}
+		if item.Queued {
+			item.Next = record.TimeOf(try.QueuedUntil).Add(-queueTime[try.queue()])
+		}
+		if !try.Untried {
+			item.Error = cmp.Or(try.Error, b.Pass.LastError)
 		}
 		if args := b.LoadItem(pump.Store, at.Index); len(args) <= runcalls.MaxArgs {
 			item.Args = args
@@ -56,15 +111,16 @@ var errDropped = wire.Errorf(wire.Maybe, "an operator has dropped the task, whic
 
 // Drop fails a waiting item for good. It reports false if the item does not wait there any more.
 func (pump Pump) Drop(b *record.Batch, at runcalls.Address) bool {
-	key := b.Key(record.WaitingSection, at.Due, int64(at.Index))
-	stored, found := pump.Store.Values().Get(key)
+	try, found := pump.takeWaiting(b, at.Due, at.Index)
 	if !found {
 		return false
 	}
-	var tried typed.Tried
-	pump.Tx.Fail(json.Unmarshal(stored, &tried.Try))
-	pump.Store.Values().Delete(key)
-	b.Pass.Waiting--
-	pump.storeOutcome(b, at.Index, &tried, takeFailure(b, *typed.ProblemOf(errDropped)))
+	places := 0
+	if try.Admitted {
+		places = 1
+	}
+	groups{pump, b}.unqueue(at.Index, try)
+	groups{pump, b}.release(try.GroupID, places)
+	pump.storeOutcome(b, at.Index, &typed.Tried{Try: try.Try}, takeFailure(b, *typed.ProblemOf(errDropped)))
 	return true
 }

@@ -18,8 +18,10 @@ import (
 //	'b'                     the batchRecord, as JSON
 //	'd' digest              of the started items with that digest: the last u64, and how many came before it u64
 //	'e' item u64            how many equal items come before it u64; absent if none
+//	'g' group u64           with LimitPer: how many tries of the group have places and are queued, as JSON
 //	'i' first u64           a chunk of items, each a uvarint length and that many bytes
-//	'o' item u64            an entry: itemState u8 | the result or the typed.Problem, as JSON; of a running retry, its start u64
+//	'o' item u64            an entry: itemState u8 | the result or the typed.Problem, as JSON; of a running try, up to two u64: its start and group
+//	'q' four u64            group, queue, due and item of a waiting try that is queued; no value
 //	'w' due u64, item u64   the typed.Try that waits for that time and the last error, as JSON
 const (
 	recordSection  = 'b'
@@ -27,6 +29,8 @@ const (
 	equalsSection  = 'e'
 	itemSection    = 'i'
 	entrySection   = 'o'
+	GroupSection   = 'g'
+	QueueSection   = 'q'
 	WaitingSection = 'w'
 )
 
@@ -81,7 +85,13 @@ type Pass struct {
 
 	Waking int64  `json:"waking,omitzero"` // during a wake: the first due time that it has yet to bring forward
 	Outage Outage `json:"outage,omitzero"`
+
+	Grouped bool `json:"grouped,omitzero"` // GroupSection and QueueSection are kept up
+	Untried int  `json:"untried,omitzero"` // of Waiting: first tries that have had to wait for their group
 }
+
+// Retrying counts the items that have been tried, and wait for another try.
+func (p *Pass) Retrying() int { return p.Waiting - p.Untried }
 
 // Outage describes the oldest item that is known to wait for another try. It is zero if none does.
 type Outage struct {

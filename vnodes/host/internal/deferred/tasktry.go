@@ -150,7 +150,7 @@ func (t *taskTry) hung(why error) tasks.Outcome {
 // nextTry returns what the task's policy makes of a failure; nil if it has run out of tries.
 func (t *taskTry) nextTry(why error) *taskcall.Again {
 	age := t.r.Now().Sub(time.UnixMicro(int64(t.call.ID)))
-	return t.policy.Retry.After(why, t.call.Tries+1, age)
+	return t.policy.After(why, t.call.Tries+1, age, time.Since(t.began))
 }
 
 // execute is runTask, noted in the node's table.
@@ -233,6 +233,9 @@ func (t *taskTry) canceled() tasks.Outcome {
 
 // otherwise returns the command that takes the task's failure; nil if there is none.
 func (t *taskTry) otherwise(why error) ([]byte, error) {
+	if t.permit != nil {
+		why = &taskcall.TimedError{Err: why, Took: time.Since(t.began)}
+	}
 	result := t.contain(t.r.Tries.Ctx, func(user vnodes.Tasker) ([]byte, error) {
 		return user.TaskFailed(t.describe(), t.call.Body, why), nil
 	})

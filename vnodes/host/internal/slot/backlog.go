@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/services/permits"
 	"github.com/ringcore/ringcore/internal/services/schema"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
@@ -44,6 +45,16 @@ func (t *txn) chainOfCalls() calls.Chain {
 		return c.NextChain().Resumed()
 	}
 	return c.NextChain()
+}
+
+// QueueOf implements calls.Queues.
+func (t *txn) QueueOf(task []byte) (group string, waiting int) {
+	policy, _ := t.v.Service.TaskPolicy(task) // a task that this release lacks has no Limit
+	if !policy.Limit.Set() {
+		return "", 0
+	}
+	group = t.GroupOf(task)
+	return group, t.v.env.Permits.Waiting(permits.Name{Service: t.v.Service.Name, Task: policy.Name}, group)
 }
 
 // warnIfRunaway warns if a deferred call has failed because its chain may not grow.

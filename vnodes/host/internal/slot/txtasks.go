@@ -1,6 +1,8 @@
 package slot
 
 import (
+	"sync"
+
 	"github.com/ringcore/ringcore/internal/services/permits"
 	"github.com/ringcore/ringcore/internal/services/txstate"
 	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
@@ -49,6 +51,14 @@ func (t *txn) LiftPauses(task string) int {
 	return t.v.env.Permits.LiftAll(permits.Name{Service: t.v.Service.Name, Task: task})
 }
 
+func (t *txn) GroupOf(task []byte) (group string) {
+	c := calls.Call{Owner: t.owner(), Body: task}
+	var own sync.WaitGroup // the command may run on its caller's goroutine: see contain.Pool.Run
+	own.Go(func() { group, _ = t.v.env.GroupOf(t.v.Service, t.v.ID.Partition, c) })
+	own.Wait()
+	return group
+}
+
 func (t *txn) FailedTries() txstate.FailedTries {
 	if t.deferred == nil || t.deferred.TaskTries == nil {
 		return txstate.FailedTries{}
@@ -73,6 +83,11 @@ func (w *watchedHost) LiftPause(name string) (lifted bool, err error) {
 func (w *watchedHost) LiftPauses(task string) int {
 	defer w.runner.Leave(w.runner.Enter())
 	return w.host.LiftPauses(task)
+}
+
+func (w *watchedHost) GroupOf(task []byte) string {
+	defer w.runner.Leave(w.runner.Enter())
+	return w.host.GroupOf(task)
 }
 
 func (w *watchedHost) FailedTries() txstate.FailedTries {

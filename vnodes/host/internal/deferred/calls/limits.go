@@ -1,6 +1,7 @@
 package calls
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -12,6 +13,8 @@ import (
 // A partition that fills up turns new work away first, and what ends work last. Each limit leaves room for what the
 // one before it has let in.
 const (
+	// maxQueued is the backlog at which callers add no more tasks to a long queue behind a Limit. The rest is for other work.
+	maxQueued = MaxPending / 4 * 3
 	// MaxPending is the backlog at which callers add no more calls, and the size at which one chain stops growing.
 	MaxPending = 64 << 20
 	// maxArrived is the size of the calls outside the outboxes at which messages that would add to those stay with their
@@ -24,6 +27,15 @@ const (
 	// maxRetried is the size of all work, with the large chains, at which an operator's retry no longer lets a chain grow.
 	maxRetried = 16 * MaxPending
 )
+
+// longQueue is the size from which a group's waiting tasks count as a cause of the backlog.
+const longQueue = 1 << 20
+
+// Queues knows the tasks that wait for their Limit.
+type Queues interface {
+	// QueueOf returns the group of a task, and how many tasks of that wait on this node; 0 if it has no Limit.
+	QueueOf(task []byte) (group string, waiting int)
+}
 
 // Limit says which limit holds for the calls that a command adds.
 type Limit uint8
@@ -84,6 +96,8 @@ func (store Store) admit(s *state, c *Call, size int) error {
 		return s.admitCaller(maxReserve)
 	case store.Limit == ForCaller && freed > 0: // it replaces a smaller call
 		return s.admitCaller(2 * MaxPending)
+	case store.Limit == ForCaller && c.Kind == Task && s.Backlog() > maxQueued:
+		return cmp.Or(s.admitCaller(MaxPending), store.admitToQueue(s, c.Body, size))
 	case store.Limit == ForCaller:
 		return s.admitCaller(MaxPending)
 	case freed > 0, store.Limit == ForRetried && s.Bytes-s.retained <= maxRetried:
@@ -97,6 +111,19 @@ func (s *state) admitCaller(limit int64) error {
 		return nil
 	}
 	return wire.Errorf(wire.Overload, "%s: try again when some have run, and look for parked calls and paused services", s.overload(limit).Message)
+}
+
+// admitToQueue refuses a task if its group has a long queue. It assumes that the group's tasks have about the same size.
+func (store Store) admitToQueue(s *state, task []byte, size int) error {
+	if store.Queues == nil {
+		return nil
+	}
+	group, waiting := store.Queues.QueueOf(append([]byte(nil), task...)) // a copy, or the fields of every call would escape to the heap
+	if waiting <= longQueue/size {
+		return nil
+	}
+	return wire.Errorf(wire.Overload, "%s, and %d tasks of the group %q wait for their Limit: try again when some have run, and see ringcore service pending",
+		s.overload(maxQueued).Message, waiting, group)
 }
 
 // admitGrowth is for a deferred command that leaves more calls than it has found.

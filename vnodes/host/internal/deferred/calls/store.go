@@ -27,6 +27,7 @@ type Store struct {
 	Service uint32          // the id of the partition's; only for messages
 	Trace   *calltrace.Link // of the calls that are added
 	Chain   Chain           // of the calls that are added
+	Queues  Queues          // optional
 }
 
 func (store Store) call() *bridge.Call[vnodes.Record] {

@@ -1,0 +1,206 @@
+package batch
+
+import (
+	"cmp"
+	"encoding/json"
+	"math"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/ringcore/ringcore/internal/services/header"
+	"github.com/ringcore/ringcore/internal/services/taskcall"
+	"github.com/ringcore/ringcore/workflow/internal/record"
+)
+
+// This file shares a batch's places among the groups of a task with LimitPer.
+//
+// A try keeps its place while it waits in the node for a permit, so a dead group would soon have them all. A group therefore
+// gets only the places that its Limit can use. Its other tries are queued here, and each outcome admits the next.
+//
+// A queued try is a waiting try that is due much later, and the group's queue only points to it. So a cancel, a wake, a
+// listing and release 6 find it without knowing of groups.
+
+const (
+	// admittedPerOutcome is over one, so that a group can win places back.
+	admittedPerOutcome = 2
+	// groupingPerTurn is how long a turn may spend in the function of LimitPer.
+	groupingPerTurn = 50 * time.Millisecond
+	// longTry is assumed for a task without a Timeout.
+	longTry = 30 * time.Minute
+)
+
+// A group has two queues, which take turns.
+const (
+	firstTries = iota
+	retries
+	queues
+)
+
+// queueTime is when a queued try is due by itself. It is then queued again, if its group still has no room. Retries come
+// earlier, so that a listing shows them first.
+var queueTime = [queues]time.Duration{firstTries: 24 * time.Hour, retries: time.Hour}
+
+// group is an entry of record.GroupSection.
+type group struct {
+	ID       int64         `json:"-"`
+	Admitted int           `json:"admitted"` // tries that run, or are about to
+	Queued   [queues]int   `json:"queued"`
+	FirstDue [queues]int64 `json:"first_due"` // spares a search the deleted entries
+	Turn     int           `json:"turn"`
+}
+
+func (g *group) queued() int { return g.Queued[firstTries] + g.Queued[retries] }
+
+// groups is those of one batch.
+type groups struct {
+	Pump
+	b *record.Batch
+}
+
+// followRelease sorts all waiting tries again if the task has gained or lost its LimitPer. Release 6 drops Pass.Grouped, so
+// the counts that it has not kept up are discarded too.
+func (gs groups) followRelease() {
+	p := &gs.b.Pass
+	grouped := gs.policy(gs.b).Grouped && gs.Tx.Capability(taskcall.LimitCapability) > 0
+	if grouped == p.Grouped {
+		return
+	}
+	p.Grouped = grouped
+	for _, section := range []byte{record.GroupSection, record.QueueSection} {
+		gs.Store.Values().DeleteRange(gs.b.Key(section), gs.b.Key(section+1))
+	}
+	if p.Waiting > 0 {
+		p.Waking = gs.Tx.Now().UnixMicro()
+	}
+}
+
+// admit reports whether a due try may start, and otherwise queues it.
+func (gs groups) admit(item int, try *waitingTry, args []byte) bool {
+	if !gs.b.Pass.Grouped || try.Admitted {
+		return true
+	}
+	if try.GroupID == 0 {
+		try.GroupID = gs.idOf(args)
+	}
+	g := gs.load(try.GroupID)
+	defer gs.store(g)
+	if gs.hasRoom(g) {
+		g.Admitted++
+		return true
+	}
+	queue := try.queue()
+	try.QueuedUntil = gs.Tx.Now().Add(queueTime[queue]).UnixMicro()
+	if g.Queued[queue] == 0 || try.QueuedUntil < g.FirstDue[queue] {
+		g.FirstDue[queue] = try.QueuedUntil
+	}
+	g.Queued[queue]++
+	gs.Store.Values().Put(gs.queueKey(item, try), []byte{})
+	gs.putWaiting(gs.b, try.QueuedUntil, item, try)
+	gs.Store.BytesWritten += len(args) + gs.b.Step.Cost(gs.Tx.Key())
+	return false
+}
+
+// idOf returns a hash of an item's group, which is never zero.
+func (gs groups) idOf(args []byte) int64 {
+	began := time.Now()
+	name := gs.Tasks().GroupOf(header.Header{}.Call(gs.b.Step.Name, args))
+	gs.Store.BytesWritten += int(record.BytesPerTurn * time.Since(began) / groupingPerTurn)
+	return int64(xxhash.Sum64String(name) | 1)
+}
+
+// hasRoom reports whether g may take another place. It leaves as many free as it has, unless no other group has items left.
+func (gs groups) hasRoom(g *group) bool {
+	p := &gs.b.Pass
+	share := max(gs.b.AtOnce-p.Running, 1)
+	if p.Next == gs.b.Items && g.Admitted+g.queued() == p.Running+p.Waiting {
+		share = gs.b.AtOnce
+	}
+	// One try more than can run waits in the node, where it takes the next permit at once.
+	return g.Admitted < share && g.Admitted <= mostRunning(gs.policy(gs.b))
+}
+
+// mostRunning returns how many tries of a group its Limit lets run together.
+func mostRunning(p taskcall.Policy) int {
+	byRate := math.Ceil(p.Limit.PerSecond * cmp.Or(p.Timeout, longTry).Seconds())
+	return p.Limit.And(taskcall.Limit{AtOnce: int(min(byRate, math.MaxInt32))}).AtOnce
+}
+
+// release frees places of a group, and admits its next tries.
+func (gs groups) release(id int64, places int) {
+	if !gs.b.Pass.Grouped || id == 0 {
+		return
+	}
+	g := gs.load(id)
+	g.Admitted = max(g.Admitted-places, 0) // see followRelease
+	for range admittedPerOutcome {
+		if g.queued() > 0 && gs.hasRoom(g) {
+			gs.admitNext(g)
+		}
+	}
+	gs.store(g)
+}
+
+// admitNext makes the try due whose turn it is.
+func (gs groups) admitNext(g *group) {
+	queue := g.Turn
+	if g.Queued[queue] == 0 {
+		queue = (queue + 1) % queues
+	}
+	g.Turn = (queue + 1) % queues
+	item := -1
+	from := gs.b.Key(record.QueueSection, g.ID, int64(queue), g.FirstDue[queue])
+	for key := range gs.Store.Values().Ascend(from, gs.b.Key(record.QueueSection, g.ID, int64(queue)+1)) {
+		g.FirstDue[queue] = record.NumberAt(key, 2)
+		item = int(record.NumberAt(key, 3))
+		break
+	}
+	try, found := gs.takeWaiting(gs.b, g.FirstDue[queue], item)
+	if !found { // a wake has made it due
+		return
+	}
+	gs.removeFromQueue(g, item, try)
+	g.Admitted++
+	try.Admitted = true
+	gs.putWaiting(gs.b, gs.Tx.Now().UnixMicro(), item, try)
+}
+
+// unqueue is for a try that stops waiting, whether or not it is queued.
+func (gs groups) unqueue(item int, try *waitingTry) {
+	if try.QueuedUntil == 0 {
+		return
+	}
+	g := gs.load(try.GroupID)
+	gs.removeFromQueue(g, item, try)
+	gs.store(g)
+}
+
+func (gs groups) removeFromQueue(g *group, item int, try *waitingTry) {
+	key := gs.queueKey(item, try)
+	if _, found := gs.Store.Values().Get(key); found { // else followRelease has deleted the queue
+		gs.Store.Values().Delete(key)
+		g.Queued[try.queue()]--
+	}
+	try.QueuedUntil = 0
+}
+
+func (gs groups) queueKey(item int, try *waitingTry) []byte {
+	return gs.b.Key(record.QueueSection, try.GroupID, int64(try.queue()), try.QueuedUntil, int64(item))
+}
+
+func (gs groups) load(id int64) *group {
+	g := &group{ID: id}
+	if stored, found := gs.Store.Values().Get(gs.b.Key(record.GroupSection, id)); found {
+		gs.Tx.Fail(json.Unmarshal(stored, g))
+	}
+	return g
+}
+
+func (gs groups) store(g *group) {
+	key := gs.b.Key(record.GroupSection, g.ID)
+	if g.Admitted+g.queued() == 0 {
+		gs.Store.Values().Delete(key)
+	} else {
+		gs.Store.Values().Put(key, record.MustEncode(g))
+	}
+}
