@@ -11,7 +11,6 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/platform/system"
-	"github.com/ringcore/ringcore/internal/services/slowcall"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -168,7 +167,7 @@ func (c *Client) judge(ctx context.Context, r *request, to *route, t *try, a *an
 			to.last = err
 			return false, nil
 		case e.Code == wire.Unavailable && late && t.view.toLeader(r): // it waited for a leader or a locked key
-		case e.Code == wire.Deadline && r.mayBeSlow() && slowcall.TimedOut(t.begun, r.deadline):
+		case e.Code == wire.Deadline && c.handlerTimedOut(r, t):
 			if r.op == wire.OpCommand && (to.ran != nil || to.unmet != nil) {
 				return true, fmt.Errorf("%w; its retry: %w", c.finalError(ctx, r, to), err)
 			}

@@ -18,6 +18,16 @@ import (
 // mayBeSlow reports whether r runs an author's handler.
 func (r *request) mayBeSlow() bool { return r.service != kvService }
 
+// awaitsHandler reports whether one node gets all the time that r has left, because its handler may be slow.
+func (c *Client) awaitsHandler(r *request, left time.Duration) bool {
+	return r.mayBeSlow() && (r.op == wire.OpQuery || !slowcall.Urgent(left, &c.trips))
+}
+
+// handlerTimedOut reports whether the answer "deadline" means that a handler has had all the time of t.
+func (c *Client) handlerTimedOut(r *request, t *try) bool {
+	return r.mayBeSlow() && slowcall.TimedOut(t.begun, t.begun.Add(c.attemptTimeout(t.view, r, t.begun)))
+}
+
 // advise adds to the error of a query that has timed out what to do about it.
 func (r *request) advise(err error) error {
 	if r.op == wire.OpQuery && r.mayBeSlow() && !errors.Is(err, context.Canceled) {

@@ -23,7 +23,7 @@ func (c *Client) timeout() time.Duration {
 func (c *Client) attemptTimeout(v *view, r *request, now time.Time) time.Duration {
 	left := r.deadline.Sub(now)
 	crossesRegions := c.trips.Farthest() >= farTrip && v.mayNeedLeader(r)
-	if !r.safe || r.mayBeSlow() || len(r.call.Body) >= longBytes || crossesRegions {
+	if !r.safe || c.awaitsHandler(r, left) || len(r.call.Body) >= longBytes || crossesRegions {
 		return left
 	}
 	return min(left, max(left/3, c.trips.Wait(attemptLeast, roundtrip.Stream)))

@@ -327,3 +327,40 @@ func TestQueriesLeaveAFailedNode(t *testing.T) {
 		})
 	}
 }
+
+// callBlind is the command as one that a Go client may repeat.
+func (s *sleeper) callBlind(on typed.Caller, takes, timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(s.t.Context(), timeout)
+	defer cancel()
+	command := napCommand
+	command.Blind = true
+	_, err := command.Do(ctx, on, "k", takes.Milliseconds())
+	return err
+}
+
+// The shorter timeouts end before the node is found to be silent.
+func TestBlindCommandsLeaveAFrozenNode(t *testing.T) {
+	withSleeper(t, func(t *testing.T, s *sleeper) {
+		ways := []typed.Caller{typed.Client(s.Client(client.Config{}))}
+		s.wantAdvice("a slow one", s.callBlind(ways[0], 800*time.Millisecond, 600*time.Millisecond))
+		time.Sleep(time.Second)
+		s.wantRuns("a slow one", 1)
+		for _, n := range s.Others(s.first) {
+			ways = append(ways, n)
+		}
+		s.Pause(s.first)
+		var callers sync.WaitGroup
+		for i, on := range ways {
+			for _, ms := range []time.Duration{500, 900, 1500} {
+				callers.Go(func() {
+					if err := s.callBlind(on, 0, ms*time.Millisecond); err != nil {
+						t.Errorf("way %d, with %d ms: %v", i, ms, err)
+					}
+				})
+				time.Sleep(10 * time.Millisecond)
+			}
+		}
+		callers.Wait()
+		s.Recover()
+	}, napsBlind)
+}

@@ -9,6 +9,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/leaders"
 	"github.com/ringcore/ringcore/internal/platform/roundtrip"
+	"github.com/ringcore/ringcore/internal/services/slowcall"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -102,6 +103,9 @@ func (o *operation) sendNow(node ring.NodeID, flags wire.Flags, body []byte, ans
 		if code != wire.OK && o.repeatable() && time.Since(begun) >= until.Sub(begun)*3/4 && o.r.Up(node) {
 			o.late.Store(true)
 		}
+		if code == wire.Deadline && o.op == wire.OpCommand && until.Before(o.deadline) {
+			o.tryTimedOut = slowcall.TimedOut(begun, until)
+		}
 		answered(node, code, epoch, body)
 	})
 }
@@ -109,7 +113,7 @@ func (o *operation) sendNow(node ring.NodeID, flags wire.Flags, body []byte, ans
 // tryDeadline leaves time for another node if there is one and the operation may run twice. A long value would only
 // be sent again beside itself, and a slow handler run again.
 func (o *operation) tryDeadline() time.Time {
-	if o.exact || !o.repeatable() || o.mayBeSlow() || len(o.call.Body) > wire.LongBody || len(o.slots) == 1 && o.info.N > 1 {
+	if o.exact || !o.repeatable() || o.awaitsHandler() || len(o.call.Body) > wire.LongBody || len(o.slots) == 1 && o.info.N > 1 {
 		return o.deadline
 	}
 	return time.Now().Add(time.Until(o.deadline) / 2)

@@ -55,6 +55,7 @@ type operation struct {
 	once          bool      // it is for an exact bucket's only replica, which has no log by which to recognize a retry
 	tried         uint8     // bit i: the node in slot i
 	askedFallback bool      // the fallback was asked
+	tryTimedOut   bool      // a coordinator has used up the part of the time that it was given
 	lastCode      wire.Code // why the last attempt failed, for the caller
 	lastText      []byte
 	encoded       []byte

@@ -24,9 +24,14 @@ func (r *Router) mayBeSlow(service uint32) bool {
 	return ok && local.HandlersMayHang(service)
 }
 
-// timedOut reports whether code says that a handler has had all of the operation's time.
+// awaitsHandler reports whether one node gets all of the operation's time, because its handler may be slow.
+func (o *operation) awaitsHandler() bool {
+	return o.mayBeSlow() && (o.op == wire.OpQuery || !slowcall.Urgent(o.deadline.Sub(o.began), o.r.Trips))
+}
+
+// timedOut reports whether code says that a handler has had as much time as any try could give it.
 func (o *operation) timedOut(code wire.Code) bool {
-	return code == wire.Deadline && o.mayBeSlow() && slowcall.TimedOut(o.began, o.deadline)
+	return code == wire.Deadline && o.mayBeSlow() && (o.tryTimedOut || slowcall.TimedOut(o.began, o.deadline))
 }
 
 // pings has at most one ping under way to each node, however many queries wait for that.
