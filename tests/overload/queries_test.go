@@ -328,3 +328,20 @@ func TestSlowQueryOutlastsItsVnode(t *testing.T) {
 		})
 	}
 }
+
+func TestSlowQueryDoesNotProlongThePauseOfAResize(t *testing.T) {
+	withLedger(t, 3, func(t *testing.T, l *ledger) {
+		const slow = 10 * time.Second
+		var query sync.WaitGroup
+		query.Go(func() { l.slowAudit(l.Node(1), slow) })
+		time.Sleep(100 * time.Millisecond)
+		l.BeginResize(16)
+		longest := slices.Max(callInLoops(1, slow, 50*time.Millisecond, func(int) { l.book("other") }))
+		query.Wait()
+		l.AwaitResize(16)
+		t.Logf("the longest command took %v", longest)
+		if runs := l.audits.Load(); longest > 1500*time.Millisecond || runs != 1 {
+			t.Errorf("a command took %v, and the query has run %d times", longest, runs)
+		}
+	})
+}

@@ -220,6 +220,9 @@ func (z *Resize) Pause(ctx context.Context) error {
 	return z.m.groups.AwaitApplied(ctx)
 }
 
+// RunsQueries reports whether a query's handler runs that has not promised to be quick.
+func (z *Resize) RunsQueries() bool { return z.m.slots.RunsQueries() }
+
 // inWorkers runs fn in the workers of all vnodes, behind what they are doing.
 func (z *Resize) inWorkers(ctx context.Context, fn func(*slot.Vnode)) error {
 	var vs errgroup.Group

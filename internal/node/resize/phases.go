@@ -151,12 +151,19 @@ func (z *Resizer) copy(ctx context.Context, st *metadata.State) (err error) {
 	return errors.Join(err, ctx.Err())
 }
 
-// pause returns when all requests of this node wait for the switch.
+// yieldingBallots is how many ballots are given up for a slow query, which takes about two minutes. Later ones wait for it,
+// so that a steady stream of such queries does not cancel the resize.
+const yieldingBallots = 7
+
+// pause returns when all requests of this node wait for the switch. It fails rather than hold them for a slow query.
 func (z *Resizer) pause(ctx context.Context) error {
 	if err := z.job.Pause(ctx); err != nil {
 		return err
 	}
-	for !z.cfg.Router.Quiet() {
+	for began := time.Now(); !z.cfg.Router.Quiet(); {
+		if z.ballots < yieldingBallots && time.Since(began) > z.longQuery() && z.job.RunsQueries() {
+			return errors.New("a slow query is under way")
+		}
 		if !system.Sleep(ctx, 2*time.Millisecond) {
 			return errors.New("requests are still under way")
 		}

@@ -62,6 +62,13 @@ func (p *Pool) Submit(flow uint64, deadline time.Time, q Query) {
 	}
 }
 
+// Running reports whether some query runs.
+func (p *Pool) Running() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.flows.running > 0
+}
+
 // callNext sees to it that a goroutine comes for the next query. mu is held.
 func (p *Pool) callNext() {
 	if p.called || !p.flows.due() {

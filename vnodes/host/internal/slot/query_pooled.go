@@ -37,6 +37,9 @@ type answerer struct {
 	ctx  context.Context // ends when something begins to wait for the queries that run
 }
 
+// RunsQueries reports whether some pooled query runs.
+func (t *Table) RunsQueries() bool { return t.queries.Running() }
+
 // SubmitQuery has an admitted read of a service that is not Quick answered beside the worker. Worker only.
 func (v *Vnode) SubmitQuery(r *wire.Request) {
 	q := &pooledQuery{v: v, r: r}
