@@ -109,6 +109,7 @@ type linkCalls struct {
 	done, refused int
 	others        []error
 	longest       time.Duration
+	longestDone   time.Duration
 }
 
 func (l *linkCalls) start(t *testing.T, timeout time.Duration, call func(context.Context) error) {
@@ -123,6 +124,7 @@ func (l *linkCalls) start(t *testing.T, timeout time.Duration, call func(context
 		switch {
 		case err == nil:
 			l.done++
+			l.longestDone = max(l.longestDone, time.Since(began))
 		case errors.Is(err, client.ErrOverload) && !errors.Is(err, client.ErrMaybe):
 			l.refused++
 		default:
@@ -132,8 +134,8 @@ func (l *linkCalls) start(t *testing.T, timeout time.Duration, call func(context
 }
 
 func (l *linkCalls) String() string {
-	return fmt.Sprintf("%d done, %d refused, %d others %v, longest %v",
-		l.done, l.refused, len(l.others), l.others[:min(len(l.others), 1)], l.longest.Round(time.Millisecond))
+	return fmt.Sprintf("%d done within %v, %d refused, %d others %v, longest %v",
+		l.done, l.longestDone.Round(time.Millisecond), l.refused, len(l.others), l.others[:min(len(l.others), 1)], l.longest.Round(time.Millisecond))
 }
 
 // linkFlood is more writes than the links carry.

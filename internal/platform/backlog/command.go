@@ -94,7 +94,8 @@ func (c *Command) endPromise() {
 	}
 }
 
-// late reports whether c would miss its deadline if it went now.
+// late reports whether c would miss its deadline if it went now. While commands wait, the link has work without c, so
+// a refusal costs little and the estimate is cautious.
 func (c *Command) late(w *Window, now time.Time) bool {
 	needed := w.Delay(c.Bytes)
 	if needed == 0 || c.Deadline.IsZero() {
@@ -102,6 +103,9 @@ func (c *Command) late(w *Window, now time.Time) bool {
 	}
 	if c.Onward {
 		needed += w.timeFor(c.Bytes)
+	}
+	if !c.queue.Idle() {
+		needed += needed / 2
 	}
 	return needed+w.slack() > c.Deadline.Sub(now)
 }
