@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -22,7 +23,8 @@ import (
 // The commands of these services take as long as their argument says.
 var (
 	deskWork   = typed.Command[time.Duration, int]{Service: "desk", Name: "work", Public: true}
-	deskPass   = typed.Command[string, int]{Service: "desk", Name: "pass"} // sends a message to that key
+	deskPass   = typed.Command[string, int]{Service: "desk", Name: "pass"}  // sends a message to that key
+	deskStore  = typed.Command[string, int]{Service: "desk", Name: "store"} // writes that text
 	deskBeside = typed.Command[time.Duration, int]{Service: "beside", Name: "work"}
 )
 
@@ -60,24 +62,32 @@ type desks struct {
 	keys    []string // of one partition
 	timeout time.Duration
 	calls   sync.WaitGroup
+	stores  atomic.Int32 // runs of deskStore
 }
 
-func withDesks(t *testing.T, story func(t *testing.T, d *desks)) {
+func withDesks(t *testing.T, story func(t *testing.T, d *desks)) { withDesksOn(t, 3, story) }
+
+func withDesksOn(t *testing.T, nodes int, story func(t *testing.T, d *desks)) {
 	pass := func(tx *ringcore.Tx, to string) (int, error) { return 0, deskWork.Send(tx, to, 0) }
+	d := &desks{timeout: 5 * time.Second}
+	store := func(tx *ringcore.Tx, text string) (int, error) {
+		tx.Put(tx.Key(), []byte(text))
+		return int(d.stores.Add(1)), nil
+	}
 	services := testcluster.Services(
-		typed.Service("desk", deskWork.By(typed.Update(onDeskWork)), deskPass.By(pass)),
+		typed.Service("desk", deskWork.By(typed.Update(onDeskWork)), deskPass.By(pass), deskStore.By(store)),
 		typed.Service("beside", deskBeside.By(typed.Update(onDeskWork))),
 		testcluster.Service("leaderless", 3, mergingDesk{}),
 		testcluster.Service("blind", 3, blindDesk{}),
 	)
-	testcluster.Simulate(t, 3, node.Config{WithoutKV: true, Partitions: 8}, func(t *testing.T, c *testcluster.Cluster) {
-		d := &desks{Cluster: c, t: t, timeout: 5 * time.Second}
+	testcluster.Simulate(t, nodes, node.Config{WithoutKV: true, Partitions: 8}, func(t *testing.T, c *testcluster.Cluster) {
+		d.Cluster, d.t = c, t
 		for i := 0; len(d.keys) < 300; i++ {
 			if key := testcluster.Key(i); c.Node(0).Locate("", []byte(key)) == 0 {
 				d.keys = append(d.keys, key)
 			}
 		}
-		c.Must(d.inProcess()(t.Context(), "", d.keys[0], 0))
+		c.Must(deskDoorOf(c.Node(min(1, nodes-1)))(t.Context(), "", d.keys[0], 0))
 		story(t, d)
 	}, services)
 }
@@ -93,6 +103,7 @@ func deskDoorOf(c typed.Caller) deskDoor {
 }
 
 func (d *desks) inProcess() deskDoor { return deskDoorOf(d.Node(1)) }
+func (d *desks) atLeader() deskDoor  { return deskDoorOf(d.SettledLeaderOf("desk", "", d.keys[0])) }
 func (d *desks) goClient() deskDoor  { return deskDoorOf(typed.Client(d.Client(client.Config{}))) }
 
 func (d *desks) leaderless() deskDoor { return rawDeskDoor(d.Node(1), "leaderless") }

@@ -3,14 +3,18 @@ package overload
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/client"
+	"github.com/ringcore/ringcore/internal/node"
+	"github.com/ringcore/ringcore/internal/testkit/sim"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/typed"
@@ -19,6 +23,7 @@ import (
 // hotFlood is calls at several times a partition's capacity, beside a few to another of its keys.
 type hotFlood struct {
 	door        func(*desks) deskDoor
+	otherDoor   func(*desks) deskDoor // the neighbour's, if that has its own
 	times       int
 	keys, users int           // among which the flood is spread; 1 if 0
 	timeout     time.Duration // of each call; 5 s if 0
@@ -29,17 +34,19 @@ type hotFlood struct {
 
 func TestHotKeySlowsOnlyItself(t *testing.T) {
 	for name, f := range map[string]hotFlood{
-		"in process":             {door: (*desks).inProcess, times: 3},
-		"ten times":              {door: (*desks).inProcess, times: 10},
-		"Go client":              {door: (*desks).goClient, times: 3},
-		"leaderless":             {door: (*desks).leaderless, times: 10},
-		"blind":                  {door: (*desks).blind, times: 3},
-		"three keys":             {door: (*desks).inProcess, times: 10, keys: 3, handlers: 15},
-		"short deadlines":        {door: (*desks).inProcess, times: 3, timeout: 300 * time.Millisecond},
-		"varying handler":        {door: (*desks).inProcess, times: 3, timeout: time.Second, varies: true},
-		"a user with many keys":  {door: (*desks).public, times: 3, keys: 299},
-		"a key with many users":  {door: (*desks).public, times: 3, users: 1000},
-		"one name for all users": {door: (*desks).public, times: 3, neighbour: "user0"},
+		"in process":              {door: (*desks).inProcess, times: 3},
+		"ten times":               {door: (*desks).inProcess, times: 10},
+		"Go client":               {door: (*desks).goClient, times: 3},
+		"leaderless":              {door: (*desks).leaderless, times: 10},
+		"blind":                   {door: (*desks).blind, times: 3},
+		"three keys":              {door: (*desks).inProcess, times: 10, keys: 3, handlers: 15},
+		"short deadlines":         {door: (*desks).inProcess, times: 3, timeout: 300 * time.Millisecond},
+		"varying handler":         {door: (*desks).inProcess, times: 3, timeout: time.Second, varies: true},
+		"a user with many keys":   {door: (*desks).public, times: 3, keys: 299},
+		"a key with many users":   {door: (*desks).public, times: 3, users: 1000},
+		"one name for all users":  {door: (*desks).public, times: 3, neighbour: "user0"},
+		"a client with many keys": {door: (*desks).goClient, otherDoor: (*desks).goClient, times: 3, keys: 299},
+		"a node with many keys":   {door: (*desks).atLeader, otherDoor: (*desks).goClient, times: 3, keys: 299},
 	} {
 		t.Run(name, func(t *testing.T) { withDesks(t, f.run) })
 	}
@@ -48,9 +55,10 @@ func TestHotKeySlowsOnlyItself(t *testing.T) {
 func TestHotKeyAtTenTimesThroughEachDoor(t *testing.T) {
 	testenv.Slow(t)
 	for name, f := range map[string]hotFlood{
-		"Go client":             {door: (*desks).goClient, times: 10},
-		"HTTP":                  {door: (*desks).overHTTP, times: 10},
-		"a user with many keys": {door: (*desks).public, times: 10, keys: 299},
+		"Go client":               {door: (*desks).goClient, times: 10},
+		"HTTP":                    {door: (*desks).overHTTP, times: 10},
+		"a user with many keys":   {door: (*desks).public, times: 10, keys: 299},
+		"a client with many keys": {door: (*desks).goClient, otherDoor: (*desks).goClient, times: 10, keys: 299},
 	} {
 		t.Run(name, func(t *testing.T) { withDesks(t, f.run) })
 	}
@@ -60,8 +68,12 @@ func (f hotFlood) run(t *testing.T, d *desks) {
 	const length = 10 * time.Second
 	d.timeout = cmp.Or(f.timeout, d.timeout)
 	door := f.door(d)
+	otherDoor := door
+	if f.otherDoor != nil {
+		otherDoor = f.otherDoor(d)
+	}
 	var useful atomic.Int64
-	call := func(ctx context.Context, user, key string, takes time.Duration) error {
+	call := func(ctx context.Context, door deskDoor, user, key string, takes time.Duration) error {
 		err := door(ctx, user, key, takes)
 		if err == nil {
 			useful.Add(int64(takes))
@@ -76,10 +88,10 @@ func (f hotFlood) run(t *testing.T, d *desks) {
 		}
 	}
 	hot := d.send(len(takes), deskTime/time.Duration(f.times), func(ctx context.Context, i int) error {
-		return call(ctx, fmt.Sprint("user", i%max(f.users, 1)), d.keys[1+i%max(f.keys, 1)], takes[i])
+		return call(ctx, door, fmt.Sprint("user", i%max(f.users, 1)), d.keys[1+i%max(f.keys, 1)], takes[i])
 	})
 	neighbour := d.send(19, length/19, func(ctx context.Context, _ int) error {
-		return call(ctx, cmp.Or(f.neighbour, "ann"), d.keys[0], deskTime)
+		return call(ctx, otherDoor, cmp.Or(f.neighbour, "ann"), d.keys[0], deskTime)
 	})
 	time.Sleep(length)
 	percent := 100 * useful.Load() / int64(length)
@@ -139,6 +151,68 @@ func TestHotKeyTakesABurstInOrder(t *testing.T) {
 		})
 		d.calls.Wait()
 		burst.wantAll(t, "the burst", d.timeout)
+	})
+}
+
+func TestBurstDoesNotGiveWayToAClientWithLessTime(t *testing.T) {
+	withDesks(t, func(t *testing.T, d *desks) {
+		d.timeout = 30 * time.Second
+		door, other := d.inProcess(), d.goClient()
+		burst := d.send(200, time.Millisecond, func(ctx context.Context, _ int) error { return door(ctx, "", d.keys[1], deskTime) })
+		time.Sleep(time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
+		defer cancel()
+		if err := other(ctx, "", d.keys[1], deskTime); !errors.Is(err, client.ErrOverload) {
+			t.Errorf("the call behind the burst has ended with: %v", err)
+		}
+		d.calls.Wait()
+		burst.wantAll(t, "the burst", d.timeout)
+	})
+}
+
+// fillLog has the commit logs full for about two seconds.
+func (d *desks) fillLog(leader *node.Node) {
+	for _, n := range d.Nodes() {
+		d.LimitDisk(n, sim.Capacity{Operations: 3000, Bytes: 3e6})
+	}
+	d.send(30, 0, func(ctx context.Context, i int) error {
+		_, err := deskStore.Do(ctx, leader, d.keys[100+i], strings.Repeat("x", linkValue))
+		return err
+	})
+}
+
+// Commands that have waited for the log take turns too.
+func TestHotKeyAfterAFullLog(t *testing.T) {
+	withDesks(t, func(t *testing.T, d *desks) {
+		leader := d.SettledLeaderOf("desk", "", d.keys[0])
+		door := deskDoorOf(leader)
+		hot := d.flood(door, 16*time.Second)
+		time.Sleep(time.Second)
+		d.fillLog(leader)
+		time.Sleep(10 * time.Second)
+		neighbour := d.send(15, 311*time.Millisecond, func(ctx context.Context, _ int) error { return door(ctx, "", d.keys[0], deskTime) })
+		d.calls.Wait()
+		t.Log(hot)
+		if len(hot.unclear)*100 >= hot.sent {
+			t.Error("want under 1 % of unclear outcomes")
+		}
+		neighbour.wantAll(t, "the neighbour", 5*deskTime)
+	})
+}
+
+// A single node freezes before it joins a cluster, to be sure of what it would lose.
+func TestFreezeAwaitsCommandsThatWaitForTheLog(t *testing.T) {
+	withDesksOn(t, 1, func(t *testing.T, d *desks) {
+		d.timeout = 30 * time.Second
+		n := d.Node(0)
+		d.fillLog(n)
+		time.Sleep(deskTime)
+		n.Parts().Vnodes.Freeze(true)
+		before := d.stores.Load()
+		d.calls.Wait()
+		if later := d.stores.Load() - before; later > 0 {
+			t.Errorf("%d commands have run on the frozen node", later)
+		}
 	})
 }
 

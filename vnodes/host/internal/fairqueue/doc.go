@@ -9,6 +9,7 @@
 //	      └─ user ─┬─ line
 //	               └─ line
 //
-// So a user gains nothing by calling many keys, nor a key by having many users. queue.go has the lines, flow.go the
-// turns, and refusal.go the rule for what may wait. Nobody declares what a call costs: costs.go learns it.
+// So a user gains nothing by calling many keys, nor a key by having many users. For a call without an end user, its
+// connection may stand in. queue.go has the lines, flow.go the turns, and refusal.go the rule for what may wait. Nobody
+// declares what a call costs: costs.go learns it.
 package fairqueue

@@ -22,6 +22,8 @@ type Call struct {
 	Seq     uint64        // rises in the order of arrival
 	Limit   time.Duration // by when it must have run, on the clock of the arguments named now
 	MustRun bool          // it never gives way to another call
+
+	ByConnection bool // User identifies its connection
 }
 
 type waiter struct {
@@ -29,6 +31,7 @@ type waiter struct {
 	line, user *flow // user may be nil
 	prev, next *waiter
 	alone      bool // no call waited or ran when it came
+	resumed    bool // see Resume
 }
 
 var (
@@ -98,6 +101,19 @@ func (q *Queue) End(now time.Duration) time.Duration {
 func (q *Queue) PutBack(c Call) {
 	w := q.newWaiter(c)
 	q.insert(w, nil, w.line.first)
+}
+
+// Resume adds a call that has left its line to wait for something else. It goes behind the calls that were resumed before
+// it, and ahead of those that have not left the line yet.
+func (q *Queue) Resume(c Call) {
+	w := q.newWaiter(c)
+	w.resumed = true
+	var next *waiter
+	prev := w.line.last
+	for prev != nil && !prev.resumed {
+		next, prev = prev, prev.prev
+	}
+	q.insert(w, prev, next)
 }
 
 // Drop removes the calls for which drop reports true.

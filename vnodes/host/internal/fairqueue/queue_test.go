@@ -91,6 +91,15 @@ func TestFloodOfManyKeysHoldsUpNoOtherUserOfThem(t *testing.T) {
 	wantKeys(t, w.run(4), 11, 19, 12, 19)
 }
 
+func TestResumedCallsKeepTheirOrderAheadOfNewOnes(t *testing.T) {
+	var w worker
+	w.add(2, Call{Key: 9, Limit: time.Hour})
+	for i := range uint64(3) {
+		w.Resume(Call{Key: 9, Limit: time.Hour, Request: &wire.Request{Gen: 1 + i}})
+	}
+	wantKeys(t, w.run(5), 1, 2, 3, 9, 9)
+}
+
 func TestCallIsRefusedByItsOwnLimit(t *testing.T) {
 	var w worker
 	w.add(samples+20, Call{Key: 50, Limit: time.Hour})

@@ -157,6 +157,8 @@ func (w *waiter) givesWayTo(other *waiter) bool {
 		return w.weight() > other.weight()
 	case w.user == nil: // nothing tells how many callers the calls without a user have
 		return false
+	case w.ByConnection && w.Limit > other.Limit: // or one hasty call would fail most of a burst that has the time
+		return false
 	case other.user == nil:
 		return w.user.calls > w.line.calls/2+1
 	}

@@ -86,6 +86,7 @@ func (v *Vnode) reviewWaiting() {
 	b.mu.Unlock()
 	for _, r := range leaving {
 		b.pending.Add(-1)
+		v.links.dropGrant(r)
 		v.refuseBusy(r, s)
 	}
 }

@@ -2,6 +2,7 @@ package slot
 
 import (
 	"hash/maphash"
+	"slices"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -11,6 +12,9 @@ import (
 
 // expiryGap is the least time between two searches for calls whose time is up.
 const expiryGap = 2 * time.Millisecond
+
+// crowdedFrom is how many calls must wait before connections take turns, however quick the recent calls were.
+const crowdedFrom = 16
 
 var lineSeed = maphash.MakeSeed()
 
@@ -37,6 +41,17 @@ func (b *inbox) describe(r *wire.Request, mustRun bool, now time.Duration) fairq
 	return c
 }
 
+// groupByConnection has a call without an end user share a turn with the others of its connection. All callers in this
+// process count as one connection. While the wait is short, that is not worth its cost. mu is held.
+func (b *inbox) groupByConnection(c *fairqueue.Call) {
+	waiting := b.calls.Len()
+	crowded := waiting >= crowdedFrom || time.Duration(waiting)*b.calls.Longest() > shortTurn
+	if crowded && c.User == 0 {
+		c.User = maphash.Comparable(lineSeed, callerOf(c.Request))
+		c.ByConnection = true
+	}
+}
+
 // offerCall is offer for a caller's request. One that has entered either runs or goes to refuse, possibly at once.
 func (b *inbox) offerCall(r *wire.Request, mustRun bool) entry {
 	b.pending.Add(1) // first, so that no borrower overtakes it
@@ -50,6 +65,7 @@ func (b *inbox) offerCall(r *wire.Request, mustRun bool) entry {
 	}
 	b.arrivals++
 	c.Seq = b.arrivals
+	b.groupByConnection(&c)
 	refused := b.calls.Add(c, now)
 	b.expireBy(c.Limit, now)
 	b.notify()
@@ -60,6 +76,20 @@ func (b *inbox) offerCall(r *wire.Request, mustRun bool) entry {
 
 // putBack has a call that has left the inbox wait again, ahead of the others of its key; false if the inbox is closed.
 func (b *inbox) putBack(r *wire.Request, mustRun bool) bool {
+	return b.readmit(r, mustRun, b.calls.PutBack)
+}
+
+// resume is putBack for the commands that have waited for a link, which return oldest first.
+func (b *inbox) resume(r *wire.Request) bool {
+	return b.readmit(r, false, func(c fairqueue.Call) {
+		b.arrivals++
+		c.Seq = b.arrivals
+		b.calls.Resume(c)
+	})
+}
+
+// readmit calls add with mu held, unless the inbox is closed.
+func (b *inbox) readmit(r *wire.Request, mustRun bool, add func(fairqueue.Call)) bool {
 	now := b.now()
 	c := b.describe(r, mustRun, now)
 	b.mu.Lock()
@@ -68,7 +98,8 @@ func (b *inbox) putBack(r *wire.Request, mustRun bool) bool {
 		return false
 	}
 	b.pending.Add(1)
-	b.calls.PutBack(c)
+	b.groupByConnection(&c)
+	add(c)
 	b.expireBy(c.Limit, now)
 	b.notify()
 	return true
@@ -130,23 +161,32 @@ func (b *inbox) endCall() {
 	}
 }
 
-// HasCommands reports whether callers' commands wait for the worker. What is posted later may run before them.
+// HasCommands reports whether callers' commands wait for the worker or a link. What is posted later may run before them.
 func (v *Vnode) HasCommands() bool {
 	v.inbox.mu.Lock()
 	defer v.inbox.mu.Unlock()
-	return v.inbox.calls.Has(wire.OpCommand)
+	return v.inbox.calls.Has(wire.OpCommand) || v.links.hasWaiting()
 }
+
+// hasPacedCalls reports whether calls wait for a flush, or for this leader to apply its log. Worker only.
+func (v *Vnode) hasPacedCalls() bool {
+	leads := v.Log() != nil && v.Log().Ready()
+	return v.waiting.has(callerWrite) || leads && slices.ContainsFunc(v.held.requests, isCall)
+}
+
+const drainPoll = 2 * time.Millisecond
 
 // Drain waits until the worker has run all that is queued, commands included; false if the vnode has stopped. It is for a
 // vnode that gets no new commands.
 func (v *Vnode) Drain() bool {
-	for more := true; more; {
-		ran := v.Do(func(v *Vnode) { more = v.HasCommands() })
-		if !ran {
-			return false
+	for {
+		var more bool
+		ran := v.Do(func(v *Vnode) { more = v.HasCommands() || v.hasPacedCalls() })
+		if !ran || !more {
+			return ran
 		}
+		time.Sleep(drainPoll)
 	}
-	return true
 }
 
 // RunsSlowCalls reports whether something posted now would probably wait for a slow handler. Worker only.

@@ -3,6 +3,8 @@ package slot
 import (
 	"cmp"
 	"slices"
+	"sync"
+	"sync/atomic"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/platform/backlog"
@@ -11,15 +13,44 @@ import (
 
 // Once a command has run, its effect must pass the links and commit logs of its replicas, however full they are. So a new
 // command waits for room before it runs, in the node's backlog.Queue. The worker goes on with other keys meanwhile.
+// A call that is granted room returns to the inbox, since the worker's time may be scarce too.
 
-// linkState is what a vnode keeps for that wait. Worker only.
+// linkState is what a vnode keeps for that wait.
 type linkState struct {
-	waiting int // commands
+	waiting atomic.Int32 // commands, including the granted ones
+	granted sync.Map     // the *backlog.Command of each *wire.Request that has returned to the inbox
 	sizes   effectSizes
 }
 
-// handleNew is handle for a request that has not been paced to the links yet. Worker only.
+func (s *linkState) hasWaiting() bool { return s.waiting.Load() > 0 }
+
+// takeGrant must be called for each request that leaves the inbox. Unless it returns nil, Done must follow.
+func (s *linkState) takeGrant(r *wire.Request) *backlog.Command {
+	if !s.hasWaiting() {
+		return nil
+	}
+	c, found := s.granted.LoadAndDelete(r)
+	if !found {
+		return nil
+	}
+	s.waiting.Add(-1)
+	return c.(*backlog.Command)
+}
+
+// dropGrant is takeGrant for a request that will not run.
+func (s *linkState) dropGrant(r *wire.Request) {
+	if c := s.takeGrant(r); c != nil {
+		c.Done()
+	}
+}
+
+// handleNew is handle for a request that may have to wait for the links first. Worker only.
 func (v *Vnode) handleNew(r *wire.Request) {
+	if c := v.links.takeGrant(r); c != nil {
+		defer c.Done()
+		v.handle(r)
+		return
+	}
 	if !v.mayWaitForLinks(r) {
 		v.handle(r)
 		return
@@ -29,13 +60,14 @@ func (v *Vnode) handleNew(r *wire.Request) {
 		Bytes: v.links.sizes.expected(r), Guessed: v.Service.Prompt == nil, Deadline: r.Deadline,
 	}
 	c.Turn = func(verdict backlog.Verdict) { v.endLinkWait(r, c, verdict) }
+	v.links.waiting.Add(1) // first, since the wait may end before Ask returns
 	switch v.env.Config.RoundTrips.Queue.Ask(c) {
-	case backlog.Go:
-		v.handle(r)
 	case backlog.Wait:
-		v.links.waiting++
+	case backlog.Go:
+		v.links.waiting.Add(-1)
+		v.handle(r)
 	case backlog.Refuse:
-		v.refuseForLink(r, c)
+		v.endLinkWait(r, c, backlog.Refuse)
 	}
 }
 
@@ -65,17 +97,19 @@ func (v *Vnode) mayWaitForLinks(r *wire.Request) bool {
 // endLinkWait takes the verdict on a command that has waited, on any goroutine.
 func (v *Vnode) endLinkWait(r *wire.Request, c *backlog.Command, verdict backlog.Verdict) {
 	if verdict == backlog.Refuse {
-		v.Post(func(v *Vnode) { v.links.waiting-- })
+		v.links.waiting.Add(-1)
 		v.refuseForLink(r, c)
 		return
 	}
-	posted := v.Post(func(v *Vnode) {
-		defer c.Done()
-		v.links.waiting--
-		v.handle(r)
-	})
-	if !posted {
-		c.Done()
+	v.links.granted.Store(r, c)
+	var queued bool
+	if isCall(r) {
+		queued = v.inbox.resume(r)
+	} else {
+		queued = v.Post(func(v *Vnode) { v.handleNew(r) })
+	}
+	if !queued {
+		v.links.dropGrant(r)
 		v.refuseStopped(r)
 	}
 }

@@ -20,6 +20,7 @@ type shedCaller interface{ Shed() }
 
 // refuseCall answers a call for which the inbox has no time or no room.
 func (v *Vnode) refuseCall(r *wire.Request) {
+	v.links.dropGrant(r)
 	if Late(r) {
 		v.env.Fail(r, wire.Deadline, "the deadline passed before the work was done")
 		return

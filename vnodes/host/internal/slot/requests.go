@@ -50,11 +50,11 @@ func (v *Vnode) RetryHeld() {
 	if len(held) == 0 {
 		return
 	}
-	mayYield := v.waiting.empty() && v.links.waiting == 0
+	mayYield := v.waiting.empty() && !v.links.hasWaiting()
 	began := time.Now()
 	var rest []*wire.Request
 	handle := v.handleNew
-	if v.links.waiting > 0 { // they must not queue behind later commands of their keys
+	if v.links.hasWaiting() { // they must not queue behind later commands of their keys
 		handle = v.handle
 	}
 	v.waiting.addAhead(func() {
