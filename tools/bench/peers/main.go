@@ -1,9 +1,3 @@
-// Peers measures Ringcore against its speed goals, each a ratio within one run. `make bench NAME=peers` runs it.
-// It needs Linux.
-//
-//	peers --ringcore bin/ringcore --rows put,get
-//	peers --ringcore bin/ringcore --fastpaths all      each fast path on against off; `make bench NAME=fastpaths`
-//	peers serve etcd --node 1 --ports 4001,4002,…      a peer's server, started by the above
 package main
 
 import (
