@@ -70,7 +70,7 @@ var Features = []Feature{
 	{7, "call-traces", 2, Harmless, ""},
 	{7, "feed-eras", 1, Harmless, "after a forced removal or a resize, expect watchers to lose their saved positions"},
 	{7, "stream-checks", 1, Harmless, ""},
-	{7, "task-limits", 1, Harmless, "expect tasks to run without their Limit: that release knows none. Afterwards run ringcore workflow wake, or the items of a task with LimitPer may wait for a day"},
+	{7, "task-limits", 1, Harmless, "expect tasks to run without their Limit: that release knows none"},
 	{7, "workflow-queue", 1, Harmless, "let retried runs that wait for their schedule finish: they would go on at once"},
 	{7, "metadata", 9, Permanent, "expect all services to behave as with unknown-fields=refuse under release 6, and as with warn before it"},
 	{7, "service-watermarks", 1, Permanent, ""},

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -57,7 +58,22 @@ func (m *mailshot) services() []ringcore.Service {
 		}
 		return sent, err
 	}
-	return []ringcore.Service{workflow.Service("jobs", mailshotFlow.By(onFlow), send.By(onSend))}
+	return []ringcore.Service{workflow.Service("jobs", mailshotFlow.By(onFlow), send.By(onSend), asRelease6.By(onAsRelease6))}
+}
+
+// asRelease6 drops the fields of a batch that release 6 does not know, and reports whether that would wake the batch.
+var asRelease6 = typed.Command[struct{}, bool]{Service: "jobs", Name: "as-release-6"}
+
+func onAsRelease6(tx *ringcore.Tx, _ struct{}) (wakes bool, _ error) {
+	values := tx.Map("workflow.values")
+	key := []byte("\x00\x00\x00\x00b")
+	stored, found := values.Get(key)
+	if !found {
+		return false, errors.New("the first step is no batch")
+	}
+	wakes = strings.Contains(string(stored), `"waking":`)
+	values.Put(key, regexp.MustCompile(`,"(grouped|untried)":\w+`).ReplaceAll(stored, nil))
+	return wakes, nil
 }
 
 func (m *mailshot) run(t *testing.T, story func(*testing.T)) {
@@ -176,6 +192,29 @@ func TestTenantsQueuedItemCanBeDropped(t *testing.T) {
 		_, err = operator.(admin.ServiceBrake).Withdraw(t.Context(), "jobs", admin.WithdrawRequest{IDs: []string{view.Calls[i].ID}}, true)
 		m.c.Must(err)
 		m.wantResult(4)
+	})
+}
+
+func TestTenantsQueuedItemsOutlastARollback(t *testing.T) {
+	m := mailshot{send: job{Limit: typed.Limit{AtOnce: 1}, LimitPer: byItem}, items: itemsOfTenants(10), work: []taskWork{new(meter).takes(time.Second)}}
+	m.run(t, func(t *testing.T) {
+		if wakes, err := asRelease6.Do(t.Context(), m.c.Node(0), "all", struct{}{}); !wakes {
+			t.Errorf("release 6 would leave the items queued: %v", err)
+		}
+		if b := m.wantSucceeded(time.Minute, 2); b.Retrying != 0 {
+			t.Error("untried items count as retrying")
+		}
+		m.wantResult(10)
+	})
+}
+
+func TestTenantsQueueGoesOnAfterItsRunningItemsAreDropped(t *testing.T) {
+	m := mailshot{send: job{Limit: typed.Limit{AtOnce: 1}, LimitPer: byTenant}, items: itemsOfTenants(2, 5), work: []taskWork{taskWaits, taskReturns("ok", nil)}}
+	m.run(t, func(t *testing.T) {
+		time.Sleep(time.Second)
+		_, err := m.c.Node(0).Admin().(admin.ServiceBrake).Withdraw(t.Context(), "jobs", admin.WithdrawRequest{All: true, Method: "send"}, true)
+		m.c.Must(err)
+		m.wantResult(5)
 	})
 }
 

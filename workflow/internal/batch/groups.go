@@ -28,6 +28,9 @@ const (
 	groupingPerTurn = 50 * time.Millisecond
 	// longTry is assumed for a task without a Timeout.
 	longTry = 30 * time.Minute
+	// wakeAfterRollback is a value of Pass.Waking that this release ignores. Release 6 admits no queued tries, but takes it
+	// for a wake, which makes them due.
+	wakeAfterRollback = 1
 )
 
 // A group has two queues, which take turns.
@@ -72,6 +75,7 @@ func (gs groups) followRelease() {
 	}
 	if p.Waiting > 0 {
 		p.Waking = gs.Tx.Now().UnixMicro()
+		p.Untried = gs.countUntried(gs.b)
 	}
 }
 
@@ -95,6 +99,7 @@ func (gs groups) admit(item int, try *waitingTry, args []byte) bool {
 		g.FirstDue[queue] = try.QueuedUntil
 	}
 	g.Queued[queue]++
+	gs.b.Pass.Waking = wakeAfterRollback
 	gs.Store.Values().Put(gs.queueKey(item, try), []byte{})
 	gs.putWaiting(gs.b, try.QueuedUntil, item, try)
 	gs.Store.BytesWritten += len(args) + gs.b.Step.Cost(gs.Tx.Key())

@@ -138,7 +138,7 @@ func (pump Pump) Advance(b *record.Batch) {
 	switch {
 	case b.Step.Progress == record.StepCanceling:
 		again = pump.cancelTries(b)
-	case p.Waking != 0:
+	case p.Waking > wakeAfterRollback:
 		again = pump.bringForward(b)
 	default:
 		again = pump.startTries(b)

@@ -60,6 +60,18 @@ func (pump Pump) takeWaiting(b *record.Batch, due int64, item int) (_ *waitingTr
 	return try, true
 }
 
+// countUntried reads all waiting tries, to restore Pass.Untried.
+func (pump Pump) countUntried(b *record.Batch) (n int) {
+	for _, stored := range pump.Store.Values().Ascend(b.Key(record.WaitingSection, b.Pass.FirstDue), b.Key(record.WaitingSection+1)) {
+		var try struct{ Untried bool }
+		pump.Tx.Fail(json.Unmarshal(stored, &try))
+		if try.Untried {
+			n++
+		}
+	}
+	return n
+}
+
 // maxListedBytes keeps the items of a run within a frame.
 const maxListedBytes = 1 << 20
 

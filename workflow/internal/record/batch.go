@@ -83,7 +83,7 @@ type Pass struct {
 
 	NewFor time.Duration `json:"new_for,omitzero"` // like NewFirst, as the time for which they hold places
 
-	Waking int64  `json:"waking,omitzero"` // during a wake: the first due time that it has yet to bring forward
+	Waking int64  `json:"waking,omitzero"` // during a wake: the first due time that it has yet to bring forward; 1 wakes only release 6
 	Outage Outage `json:"outage,omitzero"`
 
 	Grouped bool `json:"grouped,omitzero"` // GroupSection and QueueSection are kept up
