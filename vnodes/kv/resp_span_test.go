@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
+	"github.com/ringcore/ringcore/internal/testkit/testenv/bubble"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
@@ -114,10 +115,16 @@ func TestSpanningCommandsFailWhole(t *testing.T) {
 	dialPeer(t, serveRESP(t, newFake(3))).want("rename a b", "-ERR not_supported")
 }
 
+// The time is virtual: on a busy machine, renaming the longest value can miss its deadline, and the fake cluster resolves
+// no locks.
 func TestEditsAreBounded(t *testing.T) {
 	testenv.Long(t)
 	t.Parallel()
-	p, last := dialPeer(t, serveRESP(t, newExactFake())), fmt.Sprint(codec.MaxValue-1)
+	bubble.Run(t, checkEditsAreBounded)
+}
+
+func checkEditsAreBounded(t *testing.T) {
+	p, last := pipePeer(t, newExactFake()), fmt.Sprint(codec.MaxValue-1)
 	p.want("setrange {t}a "+last+" x", fmt.Sprint(":", codec.MaxValue))
 	p.want("rename {t}a b;rename b {t}a;bitcount {t}a", ":4")
 	for _, command := range []string{

@@ -24,6 +24,11 @@ func serveRESP(t *testing.T, f *fakeCluster) string {
 	if err != nil {
 		t.Fatal(err)
 	}
+	serveRESPOn(t, f, ln)
+	return ln.Addr().String()
+}
+
+func serveRESPOn(t *testing.T, f *fakeCluster, ln net.Listener) {
 	ctx, stop := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	cfg := RESPConfig{Version: "test", now: f.now, Info: func() []InfoField { return []InfoField{{Name: "node", Value: "n1"}} }}
@@ -34,7 +39,6 @@ func serveRESP(t *testing.T, f *fakeCluster) string {
 			t.Errorf("serve: %v", err)
 		}
 	})
-	return ln.Addr().String()
 }
 
 func redisClient(t *testing.T, addr string, proto int) *redis.Client {
