@@ -46,7 +46,7 @@ parts='ringcore/vnodes/host/internal/(exact|handoff|hints|repair|resize|cut|defe
 never "$parts" "$parts" 'the parts of the host do not know each other'
 observers='ringcore/vnodes/host/internal/(follow|expiry|fold|tail|quiesce)'
 never "$observers" "($observers|$parts)" 'the observers of a vnode know neither each other nor the parts'
-kinds='ringcore/vnodes/host/internal/(deferred/(timers|messages|tasks)|maps)'
+kinds='ringcore/vnodes/host/internal/(pending/(timers|messages|tasks)|maps)'
 never "$kinds" "$kinds|ringcore/vnodes/host/internal/(slot|env)" 'timers, messages, tasks and maps know neither each other nor a vnode'
 report 'storage knows neither the host nor the ring' < <(grep -E '^ringcore/vnodes/storage[^ ]* ringcore/(vnodes/host|metadata/ring)$' <<<"$direct")
 never 'ringcore/vnodes/storage/(wal|vfs)' 'ringcore/vnodes(/storage)?' 'the log and the file system know no records'

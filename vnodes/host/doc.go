@@ -16,7 +16,7 @@
 //	follow, expiry, fold,           observers of a vnode: followed queries, expired records, snapshots for
 //	tail, quiesce                   backups, changed keys, unfinished transactions and deliveries
 //	slot                            the table of slots, and the vnodes with their workers
-//	deferred/*, maps, restore       what commands do with timers, messages, tasks and maps
+//	pending/*, maps, restore        what commands do with timers, messages, tasks and maps
 //	hidden                          the keys of the toolkit's own records
 //	scan                            reading a whole slot without being in the way of requests
 //	fairqueue                       the order of a vnode's calls, and which are refused

@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/messages"
+	"github.com/ringcore/ringcore/vnodes/host/internal/pending/messages"
 )
 
 var (

@@ -1,4 +1,4 @@
-// Package deferred makes timers, messages and tasks happen. The packages below it have their records, and what a command
+// Package deferred makes timers, messages and tasks happen. The packages in ../pending have their records, and what a command
 // does with those:
 //
 //	calls      what all three share: the record, the counts, retries and parking

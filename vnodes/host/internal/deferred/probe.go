@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/internal/platform/roundtrip"
-	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/operator"
+	"github.com/ringcore/ringcore/vnodes/host/internal/pending/operator"
 )
 
 // A follower with due calls leaves them to the leader that it knows. But that node may be up and no longer lead: it

@@ -12,8 +12,8 @@ import (
 	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/internal/services/tries"
-	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/operator"
-	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/tasks"
+	"github.com/ringcore/ringcore/vnodes/host/internal/pending/operator"
+	"github.com/ringcore/ringcore/vnodes/host/internal/pending/tasks"
 )
 
 // A try is detached once its runner has lost the lead or has ended. It goes on, and sends its claim, its commands and its

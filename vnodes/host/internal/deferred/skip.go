@@ -4,9 +4,9 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/internal/platform/clustertime"
-	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
-	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/tasks"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
+	"github.com/ringcore/ringcore/vnodes/host/internal/pending/calls"
+	"github.com/ringcore/ringcore/vnodes/host/internal/pending/tasks"
 )
 
 // Due returns when the next calls of this node's slots are to run, for a simulation that skips idle time. A follower's

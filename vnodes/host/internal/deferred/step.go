@@ -7,11 +7,11 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/internal/admission"
-	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
-	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/messages"
-	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/tasks"
-	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/timers"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
+	"github.com/ringcore/ringcore/vnodes/host/internal/pending/calls"
+	"github.com/ringcore/ringcore/vnodes/host/internal/pending/messages"
+	"github.com/ringcore/ringcore/vnodes/host/internal/pending/tasks"
+	"github.com/ringcore/ringcore/vnodes/host/internal/pending/timers"
 )
 
 // step is one command of a partition's leader that moves its deferred calls on. The runner plans it, the vnode's worker

@@ -9,7 +9,7 @@ import (
 	"github.com/ringcore/ringcore/internal/services/tries"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
-	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/tasks"
+	"github.com/ringcore/ringcore/vnodes/host/internal/pending/tasks"
 )
 
 // stragglerPatience is how long a task's failure waits for tries that were abandoned and still run.

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/internal/services/tries"
-	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
-	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/tasks"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
+	"github.com/ringcore/ringcore/vnodes/host/internal/pending/calls"
+	"github.com/ringcore/ringcore/vnodes/host/internal/pending/tasks"
 )
 
 // startedTasks is what a runner knows of its tasks since its replica last began to lead.

@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/internal/services/tries"
-	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
-	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/places"
-	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/tasks"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
+	"github.com/ringcore/ringcore/vnodes/host/internal/pending/calls"
+	"github.com/ringcore/ringcore/vnodes/host/internal/pending/places"
+	"github.com/ringcore/ringcore/vnodes/host/internal/pending/tasks"
 )
 
 // claimAfter is how long a try runs before it claims its task, so that the next one can tell if it was interrupted.

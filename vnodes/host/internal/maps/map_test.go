@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
-	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden/hiddentest"
+	"github.com/ringcore/ringcore/vnodes/host/internal/pending/calls"
 )
 
 // mapHost is a partition with maps.

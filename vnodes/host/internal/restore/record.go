@@ -1,11 +1,11 @@
 package restore
 
 import (
-	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
-	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/messages"
-	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/timers"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 	"github.com/ringcore/ringcore/vnodes/host/internal/maps"
+	"github.com/ringcore/ringcore/vnodes/host/internal/pending/calls"
+	"github.com/ringcore/ringcore/vnodes/host/internal/pending/messages"
+	"github.com/ringcore/ringcore/vnodes/host/internal/pending/timers"
 )
 
 // Record stores a hidden record of a backup, under the key that hidden.Place has given it. records is as in maps.Map.

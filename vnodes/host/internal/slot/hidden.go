@@ -7,10 +7,10 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/vnodes"
-	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
-	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/tasks"
-	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/timers"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
+	"github.com/ringcore/ringcore/vnodes/host/internal/pending/calls"
+	"github.com/ringcore/ringcore/vnodes/host/internal/pending/tasks"
+	"github.com/ringcore/ringcore/vnodes/host/internal/pending/timers"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 	"github.com/ringcore/ringcore/vnodes/internal/bridge"
 )

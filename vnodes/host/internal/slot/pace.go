@@ -6,7 +6,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/admission"
-	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/messages"
+	"github.com/ringcore/ringcore/vnodes/host/internal/pending/messages"
 )
 
 // Deferred calls share the worker with callers, and any number of them may be due. So they run in short turns:

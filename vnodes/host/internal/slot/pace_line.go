@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/messages"
+	"github.com/ringcore/ringcore/vnodes/host/internal/pending/messages"
 )
 
 // deliveryLine is the deliveries of messages that have stepped aside for a vnode's callers. In the inbox, a caller would

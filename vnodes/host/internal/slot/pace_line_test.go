@@ -6,7 +6,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/testkit/testenv/bubble"
-	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/messages"
+	"github.com/ringcore/ringcore/vnodes/host/internal/pending/messages"
 )
 
 func TestSendersTakeTurnsInTheLine(t *testing.T) {

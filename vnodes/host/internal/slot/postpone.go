@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/internal/services/contain"
-	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
+	"github.com/ringcore/ringcore/vnodes/host/internal/pending/calls"
 )
 
 // SlowHandler is the time from which a cut waits for a handler without holding other messages.

@@ -5,7 +5,7 @@ import (
 	"github.com/ringcore/ringcore/internal/services/calltrace"
 	"github.com/ringcore/ringcore/internal/services/txstate"
 	"github.com/ringcore/ringcore/internal/tracing"
-	"github.com/ringcore/ringcore/vnodes/host/internal/deferred/calls"
+	"github.com/ringcore/ringcore/vnodes/host/internal/pending/calls"
 )
 
 // This file implements txstate.Traces. The spans of a run:

@@ -1,0 +1,97 @@
+package tasks
+
+import (
+	"github.com/ringcore/ringcore/internal/services/contain"
+	"github.com/ringcore/ringcore/internal/services/taskcall"
+	"github.com/ringcore/ringcore/vnodes/host/internal/pending/calls"
+)
+
+const (
+	// partitionPlaces is how many tasks of a class with the scope Partition run there at a time.
+	partitionPlaces = contain.TasksAtOnce
+	// mostTries bounds those together with the ones that have run so long that they have given up their places.
+	mostTries = 16 * partitionPlaces
+)
+
+// Class is the tasks that wait for the same places: those of one name. No class takes anything from another.
+type Class struct {
+	Name   string // empty if the service does not declare the task
+	Scope  Scope
+	AtOnce int // with the scope Node
+}
+
+// Scope says where the running tasks of a class are counted.
+type Scope uint8
+
+// The scopes.
+const (
+	Partition Scope = iota
+	Node            // the task has AtOnce: see package places
+	Cluster         // it has a Limit: see Queue
+	Nowhere         // it was cancelled, and needs no place
+)
+
+// ClassOf returns the class of a task with that policy.
+func ClassOf(c *calls.Call, policy *taskcall.Policy) Class {
+	switch {
+	case c.Envelope().Canceled:
+		return Class{Scope: Nowhere}
+	case policy.Limit.Set():
+		return Class{Name: policy.Name, Scope: Cluster}
+	case policy.AtOnce > 0:
+		return Class{Name: policy.Name, Scope: Node, AtOnce: policy.AtOnce}
+	}
+	return Class{Name: policy.Name}
+}
+
+// attempt tells first tries from retries. The two take turns, so that neither a flood nor an outage starves the other.
+type attempt uint8
+
+const (
+	firstTry attempt = iota
+	retry
+	attempts
+)
+
+func attemptOf(c *calls.Call) attempt {
+	if c.HasFailed() {
+		return retry
+	}
+	return firstTry
+}
+
+func (a attempt) other() attempt { return retry - a }
+
+// Load is what the tasks of one class take up in a partition.
+type Load struct {
+	Class   Class
+	Long    int  // running tries that have given up their places
+	Sorting bool // tasks of the class are on their way into their Queue, and further ones must wait
+
+	running  [attempts]int
+	started  int // by this step
+	outcomes int // that this step has left
+	bytes    int // of the tasks that this step has found for their Queue
+}
+
+// Add counts a running try.
+func (l *Load) Add(c *calls.Call) { l.running[attemptOf(c)]++ }
+
+// Room is how many more tasks may start, if the scope is Partition.
+func (l *Load) Room() int {
+	return min(partitionPlaces+l.Long, mostTries) - l.running[firstTry] - l.running[retry]
+}
+
+// Loads is the loads of a partition. It has few classes, so a slice is cheaper than a map.
+type Loads []Load
+
+// Of returns the load of a class, which is valid until another class is asked for.
+func (ls *Loads) Of(class Class) *Load {
+	for i := range *ls {
+		if (*ls)[i].Class == class {
+			return &(*ls)[i]
+		}
+	}
+	*ls = append(*ls, Load{Class: class})
+	return &(*ls)[len(*ls)-1]
+}

@@ -1,0 +1,132 @@
+package tasks
+
+import (
+	"container/list"
+	"iter"
+	"maps"
+
+	"github.com/ringcore/ringcore/vnodes/host/internal/pending/calls"
+)
+
+// Queue is the due tasks of one class with a Limit, by group. A Line for each group would scan the lane once for each group.
+// So the leader reads each task once, and keeps the key of its record here. The bound on a partition's backlog also bounds
+// this memory. An entry may outlast its record, as after a cancel. The zero value is empty.
+type Queue struct {
+	entries map[string]*Entry // by Key, with those that are taken
+	groups  map[string]*group // those in which a task waits
+	first   uint64            // no entry has an earlier time
+	removed int               // entries, since first was exact
+}
+
+// Entry is a task in a Queue.
+type Entry struct {
+	Key   string // of its record
+	Group string
+
+	time    uint64
+	attempt attempt
+	place   *list.Element // nil while it is taken
+}
+
+// NewEntry returns the entry of c.
+func NewEntry(c *calls.Call, group string) *Entry {
+	return &Entry{Key: string(c.RecordKey()), Group: group, time: c.Time, attempt: attemptOf(c)}
+}
+
+type group struct {
+	waiting [attempts]list.List
+	turn    attempt
+}
+
+// Add puts e at the end of its group, unless the queue has that task already.
+func (q *Queue) Add(e *Entry) {
+	if q.entries[e.Key] != nil {
+		return
+	}
+	if q.entries == nil {
+		*q = Queue{entries: make(map[string]*Entry), groups: make(map[string]*group), first: e.time}
+	}
+	q.entries[e.Key] = e
+	q.first = min(q.first, e.time)
+	e.place = q.listOf(e).PushBack(e)
+}
+
+func (q *Queue) listOf(e *Entry) *list.List {
+	if q.groups[e.Group] == nil {
+		q.groups[e.Group] = new(group)
+	}
+	return &q.groups[e.Group].waiting[e.attempt]
+}
+
+// Waiting counts the tasks of a group, without those that are taken.
+func (q *Queue) Waiting(group string) int {
+	g := q.groups[group]
+	if g == nil {
+		return 0
+	}
+	return g.waiting[firstTry].Len() + g.waiting[retry].Len()
+}
+
+// Groups yields those in which a task waits.
+func (q *Queue) Groups() iter.Seq[string] { return maps.Keys(q.groups) }
+
+// Take returns the next task of a group in which one waits. PutBack or Remove must follow.
+func (q *Queue) Take(group string) *Entry {
+	g := q.groups[group]
+	if g.waiting[g.turn].Len() == 0 {
+		g.turn = g.turn.other()
+	}
+	e := g.waiting[g.turn].Front().Value.(*Entry)
+	g.turn = g.turn.other()
+	q.unlist(e)
+	return e
+}
+
+func (q *Queue) unlist(e *Entry) {
+	q.listOf(e).Remove(e.place)
+	e.place = nil
+	if q.Waiting(e.Group) == 0 {
+		delete(q.groups, e.Group)
+	}
+}
+
+// PutBack undoes Take.
+func (q *Queue) PutBack(e *Entry) { e.place = q.listOf(e).PushFront(e) }
+
+// Remove forgets a task that has started, or whose record is gone.
+func (q *Queue) Remove(e *Entry) {
+	if e.place != nil {
+		q.unlist(e)
+	}
+	delete(q.entries, e.Key)
+	q.removed++
+	if q.removed <= len(q.entries) {
+		return
+	}
+	// New maps give the memory of a past backlog back.
+	*q = Queue{entries: maps.Collect(maps.All(q.entries)), groups: maps.Collect(maps.All(q.groups)), first: End.Time}
+	for _, left := range q.entries {
+		q.first = min(q.first, left.time)
+	}
+}
+
+// First is a time that no task of q is before; End.Time if there is none.
+func (q *Queue) First() uint64 {
+	if len(q.entries) == 0 {
+		return End.Time
+	}
+	return q.first
+}
+
+// Sample returns up to n waiting tasks, chosen by chance.
+func (q *Queue) Sample(n int) (some []*Entry) {
+	for _, e := range q.entries {
+		if len(some) == n {
+			break
+		}
+		if e.place != nil {
+			some = append(some, e)
+		}
+	}
+	return some
+}
