@@ -24,15 +24,17 @@ const (
 	clockLatest = 1 << 58                // largest valid time, in microseconds
 
 	clockReportSize = 16 // size of the clock report in a ping reply, without the stamps' time
-	clockReportFull = 32 // size of a clock report that includes the stamps' time
+	clockReportLead = 32 // size of a clock report that includes the stamps' time
+	clockReportFull = 40 // size of one that includes the horizon too
 )
 
 // Clocks keeps the cluster time. It follows the median of the members' wall clocks, so one wrong clock
 // affects no node, not even its own. Every ping reply carries:
 //
-//	wall u64 | agreed u64, 0 while unsure | meet u64 | held u64
+//	wall u64 | agreed u64, 0 while unsure | meet u64 | held u64 | horizon u64
 //
-// All are microseconds since 1970. The last two are those of package clustertime; older versions lack them.
+// All are microseconds since 1970. Meet and held are those of package clustertime, and clocks_horizon.go explains
+// the horizon. Older versions lack the last field, or the last three.
 //
 // Cluster time runs on the monotonic clock and is adjusted twenty times a second:
 //
@@ -60,6 +62,7 @@ type Clocks struct {
 	farUntil time.Duration // when a far step is due, since born; 0 if none waits
 	news     bool          // see takeNews
 	state    ClockState
+	horizons horizons
 }
 
 // clockSample is a measurement of a peer's clock. Times are in microseconds.
@@ -71,7 +74,7 @@ type clockSample struct {
 	agreed   int64         // the peer's cluster time minus ours, moved towards 0 by the error bound
 	agreedAt time.Duration // when agreed was measured; 0 if the peer is not sure
 
-	meet, held int64 // as reported
+	meet, held, horizon int64 // as reported
 }
 
 // fresh reports whether the peer's cluster time is known.
@@ -85,6 +88,7 @@ func NewClocks(wall func() time.Time) *Clocks {
 		wall = time.Now
 	}
 	c := &Clocks{wall: wall, born: time.Now(), ok: make(chan struct{}), heard: make(map[ring.NodeID]clockSample)}
+	c.horizons.due = make(chan struct{}, 1)
 	c.lastOwn = c.own(0)
 	c.line = clustertime.New(time.UnixMicro(c.lastOwn))
 	return c
@@ -104,10 +108,14 @@ func (c *Clocks) base() int64 {
 // Offset is how far this node's wall clock is ahead of the members' median.
 func (c *Clocks) Offset() time.Duration { return time.Duration(c.off.Load()) * time.Microsecond }
 
-func (c *Clocks) isSure() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.sure
+// Sure reports whether this node has learned the cluster time. It takes no lock.
+func (c *Clocks) Sure() bool {
+	select {
+	case <-c.ok:
+		return true
+	default:
+		return false
+	}
 }
 
 // own returns this node's wall clock minus the time since born.
@@ -115,14 +123,16 @@ func (c *Clocks) own(passed time.Duration) int64 { return c.wall().UnixMicro() -
 
 // report encodes the clock report for a ping reply.
 func (c *Clocks) report() []byte {
-	sure := c.isSure()
+	c.mu.Lock()
+	sure, horizon := c.sure, c.horizons.highest
+	c.mu.Unlock()
 	r := c.line.Read()
 	var agreed int64
 	if sure {
 		agreed = max(c.line.Unskipped().UnixMicro(), 1)
 	}
 	b := make([]byte, 0, clockReportFull)
-	for _, t := range []int64{c.wall().UnixMicro(), agreed, r.Meet, heldMicros(c.line.Held())} {
+	for _, t := range []int64{c.wall().UnixMicro(), agreed, r.Meet, reportMicros(c.line.Held()), horizon} {
 		b = binary.BigEndian.AppendUint64(b, uint64(max(t, 0)))
 	}
 	return b
@@ -143,7 +153,7 @@ func (c *Clocks) record(node ring.NodeID, told []byte, sent time.Time) {
 	half := (took / 2).Microseconds()
 	middle := asked.Microseconds() + half
 	seen := clockSample{wall: wall - middle, within: half, at: asked + took}
-	if len(told) >= clockReportFull {
+	if len(told) >= clockReportLead {
 		meet := binary.BigEndian.Uint64(told[16:])
 		held := binary.BigEndian.Uint64(told[24:])
 		if meet > clockLatest || held > clockLatest {
@@ -151,6 +161,13 @@ func (c *Clocks) record(node ring.NodeID, told []byte, sent time.Time) {
 		}
 		seen.meet = int64(meet)
 		seen.held = int64(held)
+	}
+	if len(told) >= clockReportFull {
+		horizon := binary.BigEndian.Uint64(told[32:])
+		if horizon > clockLatest {
+			return
+		}
+		seen.horizon = int64(horizon)
 	}
 
 	c.mu.Lock()
@@ -203,6 +220,10 @@ func (c *Clocks) adjust(members []ring.NodeID) {
 	slices.Sort(group)
 	apart := median - c.base()
 	c.state = ClockState{Agreed: c.mostAgree(own, median, len(members)+1)}
+	wasSure := c.sure
+	if !wasSure {
+		c.compareHorizons(passed)
+	}
 	switch {
 	case !c.sure && len(group) > 0:
 		by := group[len(group)/2]
@@ -220,6 +241,10 @@ func (c *Clocks) adjust(members []ring.NodeID) {
 	c.state.Apart = time.UnixMicro(median).Sub(time.UnixMicro(c.base()))
 	if c.sure {
 		c.keepStampsAhead(len(members)+1, passed)
+	}
+	c.keepFloor(len(members))
+	if c.sure && !wasSure {
+		close(c.ok) // only now, since writes that wait for it need the floor
 	}
 }
 
@@ -259,7 +284,6 @@ func (c *Clocks) forgetAgreed() {
 func (c *Clocks) becomeSure() {
 	c.forgetAgreed()
 	c.sure = true
-	close(c.ok)
 }
 
 // await returns when this node is sure of the time, when no peer is up, or after clockWait.

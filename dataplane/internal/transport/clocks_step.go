@@ -74,7 +74,7 @@ func (c *Clocks) meetAt(ahead int64, passed time.Duration) (meet int64) {
 func (c *Clocks) keepStampsAhead(members int, passed time.Duration) {
 	c.line.Share(c.meetAt(0, passed))
 	own := c.line.Held()
-	held := []int64{heldMicros(own)}
+	held := []int64{reportMicros(own)}
 	for _, s := range c.heard {
 		held = append(held, s.held)
 	}
@@ -85,11 +85,14 @@ func (c *Clocks) keepStampsAhead(members int, passed time.Duration) {
 	if r := c.line.Read(); r.Lead() > clustertime.Tolerance && own.Sub(r.Stamps()) < farStep {
 		c.line.Accept(own) // of the same wrong time, and written after the others' last
 	}
+	if reportMicros(own) <= c.horizons.recalled {
+		c.line.Accept(own) // its horizon shows that the cluster time was that late, and not only its own clock
+	}
 	c.line.Resume()
 }
 
-// heldMicros returns a result of Timeline.Held as a report has it.
-func heldMicros(t time.Time) int64 { return min(max(t.UnixMicro(), 0), clockLatest) }
+// reportMicros returns t as a report has it; 0 for the zero time.
+func reportMicros(t time.Time) int64 { return min(max(t.UnixMicro(), 0), clockLatest) }
 
 // takeNews reports whether a wall clock was set since the last call, so that all should be read again.
 func (c *Clocks) takeNews() bool {

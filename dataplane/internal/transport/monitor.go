@@ -66,7 +66,7 @@ func (p *Peers) AwaitTime(ctx context.Context) {
 // sampleClocks asks members what time it is: all of them until this node is sure of it or if a clock was set, else some.
 func (p *Peers) sampleClocks(set bool) {
 	up := slices.DeleteFunc(slices.Clone(p.cfg.Members()), func(node ring.NodeID) bool { return !p.liveness.Up(node) }) // others are probed
-	if !set && p.cfg.Clocks.isSure() && len(up) > clocksAsked {
+	if !set && p.cfg.Clocks.Sure() && len(up) > clocksAsked {
 		system.Choices.Rand().Shuffle(len(up), func(i, j int) { up[i], up[j] = up[j], up[i] })
 		up = up[:clocksAsked]
 	}

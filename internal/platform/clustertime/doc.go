@@ -14,6 +14,7 @@
 //	         step        meet
 //
 // One number describes the lead, the time at which the two meet again. Nodes agree on it by taking the highest.
+// After a restart of all nodes, a [Floor] says which lead the stamps may need.
 //
 // The package has no goroutine and does no I/O. What the time is, the transport finds out.
 package clustertime

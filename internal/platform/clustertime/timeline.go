@@ -34,6 +34,8 @@ type Timeline struct {
 	scale    atomic.Pointer[scale] // replaced under mu
 	compared atomic.Bool           // AcceptHeld was called
 
+	floorPresent, floorAbsent atomic.Int64 // as in Floor
+
 	skips   *Skips // nil outside simulations
 	sleeper atomic.Pointer[Sleeper]
 
@@ -176,11 +178,16 @@ func (l *Timeline) Accept(stamp time.Time) bool {
 		return l.Enabled()
 	}
 	l.mu.Lock()
+	l.noteAccepted(stamp)
+	l.mu.Unlock()
+	return l.Resume()
+}
+
+// noteAccepted keeps the newest accepted stamp for Resume. mu is held.
+func (l *Timeline) noteAccepted(stamp time.Time) {
 	if stamp.After(l.accepted) {
 		l.accepted = stamp
 	}
-	l.mu.Unlock()
-	return l.Resume()
 }
 
 // Resume moves the stamps up to the newest that was accepted, and reports whether it may.
