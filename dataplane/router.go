@@ -44,6 +44,8 @@ type RouterConfig struct {
 	Local   Local
 	Peers   Sender
 	Repairs Reconciler // compares what reads find to differ; no read repair if nil
+	// Clocks delays leaderless writes after a start until this node has heard their replicas' time. It may be nil.
+	Clocks *Clocks
 	// OpenStream opens a stream to a node; ctx bounds the opening. It defaults to Peers.Stream if
 	// Peers is a *Peers.
 	OpenStream func(ctx context.Context, node ring.NodeID) (FrameStream, error)
@@ -91,6 +93,10 @@ type Router struct {
 
 // NewRouter makes a Router; its owner must Close it.
 func NewRouter(c RouterConfig) *Router {
+	var clocks routing.Clocks
+	if c.Clocks != nil {
+		clocks = c.Clocks
+	}
 	if p, ok := c.Peers.(*Peers); ok {
 		if c.OpenStream == nil {
 			c.OpenStream = func(ctx context.Context, node ring.NodeID) (FrameStream, error) { return p.Stream(ctx, node) }
@@ -111,7 +117,7 @@ func NewRouter(c RouterConfig) *Router {
 	}.WithDefaults()
 	return &Router{
 		routing: routing.New(routing.Config{
-			View: view, Reconciler: c.Repairs, Absent: c.Absent, Digests: c.Digests, Held: c.Held, Follows: c.Follows,
+			View: view, Reconciler: c.Repairs, Clocks: clocks, Absent: c.Absent, Digests: c.Digests, Held: c.Held, Follows: c.Follows,
 			Buckets: c.Buckets, Cork: c.Cork, Off: c.Off, Tracer: c.Tracer, AwaitHere: c.AwaitHere, AwaitAt: c.AwaitAt,
 		}),
 		coverage: coverage.New(coverage.Config{View: view, OpenStream: c.OpenStream, Counted: c.Counted}),

@@ -20,6 +20,7 @@ import (
 type Config struct {
 	*cluster.View
 	Reconciler Reconciler
+	Clocks     Clocks // no write waits for the time if nil
 	Absent     func(ring.NodeID) time.Duration
 	Digests    func(ring.NodeID) bool
 	Held       func(owner ring.NodeID, service uint32, p ring.Partition) bool

@@ -107,6 +107,12 @@ func (o *operation) write(me int) {
 		w.awaitOthersOrRefuse()
 		return
 	}
+	if w.lacksClocks() {
+		if started := w.r.goroutines.Go(w.awaitClocks); !started {
+			o.giveUp()
+		}
+		return
+	}
 	if w.k > 1 {
 		w.req.Spreader = w
 	}
