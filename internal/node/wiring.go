@@ -72,6 +72,7 @@ func (c *core) open(first *metadata.State) error {
 	}
 	who.Trust = c.trust.Trust
 	c.book = openBook(filepath.Join(dir, "peers.json"), c.n.log)
+	c.openClocks(dir)
 	c.openTransport(who)
 	if err := c.openMetadata(dir, who, first); err != nil {
 		return err
@@ -130,11 +131,17 @@ func newestState(dir string, first *metadata.State) (*metadata.State, error) {
 	return st, nil
 }
 
-func (c *core) openTransport(who dataplane.Identity) {
-	c.live = dataplane.NewLiveness(c.self.ID)
+func (c *core) openClocks(dir string) {
 	c.clocks = dataplane.NewClocks(c.n.cfg.Now)
 	c.clocks.Timeline().SkipWith(c.n.env.Skips)
 	c.clocks.Timeline().EnableIf(func() bool { return c.capability(clustertime.Capability) > 0 })
+	horizon := &horizonFile{path: filepath.Join(dir, "horizon"), log: c.n.log}
+	c.clocks.RecallHorizon(horizon.load())
+	c.tasks.Go(func() { c.clocks.KeepHorizon(c.ctx, horizon.store) })
+}
+
+func (c *core) openTransport(who dataplane.Identity) {
+	c.live = dataplane.NewLiveness(c.self.ID)
 	c.cork = &socket.Cork{Off: c.n.env.Off.Has(fastpath.Cork)}
 	c.peers = dataplane.NewPeers(dataplane.PeersConfig{
 		Identity: who,
@@ -319,6 +326,7 @@ func (c *core) openRouter() {
 		Unpaused:  local.unpaused,
 		Local:     local,
 		Peers:     c.peers,
+		Clocks:    c.clocks,
 		Up:        c.live.MaybeUp,
 		Held:      local.Held,
 		Counted:   local.Counted,

@@ -83,7 +83,8 @@ func removeWithTarget(path, target string, remove func(string) error) error {
 // ourFiles are patterns for the folder and name of the files in docs/maintainers/formats.md.
 var ourFiles = []string{
 	"*/p[0-9]*.bolt", "*/p[0-9]*.staging", "*/journal.bolt", "*/log.bolt", "*/*.bolt.aside", "log/*.segment", "@expiry/*",
-	"*/state.json", "*/vote.json", "*/peers.json", "*/events.json", "*/alarms.json", "*/history.jsonl", "*-*-*/meta.json", "*-*-*/state.bin",
+	"*/state.json", "*/vote.json", "*/peers.json", "*/events.json", "*/alarms.json", "*/history.jsonl", "*/horizon",
+	"*-*-*/meta.json", "*-*-*/state.bin",
 }
 
 func isOurs(path string) bool {

@@ -50,6 +50,19 @@ func (e *Env) AcceptImported(t uint64) {
 // MayLackLead reports whether the cluster's records may be newer than the stamps that this node would issue.
 func (e *Env) MayLackLead() bool { return e.Config.Timeline != nil && e.Config.Timeline.MayLackLead() }
 
+// Overtake moves the stamps above those that were issued before the members started, and returns the time that a
+// leaderless write must exceed for that; usually 0.
+func (e *Env) Overtake(asFallback bool) uint64 {
+	if e.Config.Timeline == nil {
+		return 0
+	}
+	floor := e.Config.Timeline.Overtake(asFallback)
+	if floor.IsZero() {
+		return 0
+	}
+	return clock.Time(floor)
+}
+
 // hold notes the time of a stamp that was on the disk at the start.
 func (e *Env) hold(t uint64) {
 	if e.Config.Timeline != nil && t > 0 {
