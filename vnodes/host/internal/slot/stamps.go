@@ -69,6 +69,7 @@ var errLeadUnknown = wire.Errorf(wire.Unavailable, "the owner is down, and its f
 
 // stamp issues a stamp newer than have.
 func (v *Vnode) stamp(have vnodes.Stamp, id uint64) (vnodes.Stamp, error) {
+	have.Time = max(have.Time, v.env.Overtake(v.ID.Fallback != ""))
 	switch {
 	case v.ID.Fallback != "" && v.env.MayLackLead(): // it cannot see the owner's record, which would hide this write
 		return vnodes.Stamp{}, errLeadUnknown
