@@ -89,7 +89,8 @@ func storeAdvice(err error) (code int, hint string) {
 	case errors.Is(err, store.ErrUnsuitable):
 		return base.ExitFailed, "check the URL, and for S3 that the bucket exists, AWS_REGION and AWS_ENDPOINT_URL; an archive needs conditional writes or hard links"
 	case store.Failed(err) && errors.Is(err, fs.ErrPermission):
-		return base.ExitFailed, "check the permissions and the AWS credentials: reading needs to get and list, writing also to put and delete"
+		return base.ExitFailed, "check the permissions and the AWS credentials: reading needs to get and list, writing also to put and delete; " +
+			"S3 also answers 403 if this machine's clock is wrong, or a proxy blocks requests or changes their host, path or signed headers"
 	case store.Failed(err):
 		return base.ExitFailed, "try again when the store works; for S3, check AWS_ENDPOINT_URL and AWS_REGION, and after a 500 whether the bucket is full or read-only"
 	case errors.Is(err, backup.ErrDamaged):

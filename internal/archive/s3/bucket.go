@@ -60,6 +60,7 @@ func newBucket(cfg aws.Config, name string) *bucket {
 		o.UsePathStyle = o.BaseEndpoint != nil // other servers seldom have a DNS name for each bucket
 		o.Retryer = aws.NopRetryer{}
 		o.RetryMaxAttempts = 0
+		o.HTTPSignerV4 = signer{o.HTTPSignerV4}
 		// Uploads carry Content-MD5, which all servers know, unlike the SDK's trailing checksums.
 		o.RequestChecksumCalculation = aws.RequestChecksumCalculationWhenRequired
 		o.ResponseChecksumValidation = aws.ResponseChecksumValidationWhenRequired

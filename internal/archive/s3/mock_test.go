@@ -47,14 +47,18 @@ type fault func(r *http.Request, serve func() *http.Response) (*http.Response, e
 
 func newMock() (*mock, store.Folder) {
 	m := &mock{objects: map[string]object{}, uploads: map[string]*object{}, faults: map[string][]fault{}, calls: map[string]int{}}
+	return m, mockFolder(m)
+}
+
+func mockFolder(client aws.HTTPClient) store.Folder {
 	b := newBucket(aws.Config{
-		BaseEndpoint: aws.String("http://127.0.0.1:1"), HTTPClient: m,
+		BaseEndpoint: aws.String("http://127.0.0.1:1"), HTTPClient: client,
 		Credentials: aws.CredentialsProviderFunc(func(context.Context) (aws.Credentials, error) {
-			return aws.Credentials{AccessKeyID: "test", SecretAccessKey: "test"}, nil
+			return testKeys, nil
 		}),
 	}, "b")
 	b.partSize = 1000
-	return m, store.Folder{Store: b, Path: "p"}
+	return store.Folder{Store: b, Path: "p"}
 }
 
 func operation(r *http.Request) string {
