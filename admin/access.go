@@ -160,7 +160,8 @@ func callerOf(r *http.Request) *caller {
 	return &caller{}
 }
 
-// markRoutine keeps a request out of the audit log if it succeeds. An importer sends several each second.
+// markRoutine keeps a request out of the audit log. Archivers and importers send several each second, also while
+// they fail, which would push all else out of the node's log. The request that begins their work is audited.
 func markRoutine(ctx context.Context, routine bool) {
 	if c, ok := ctx.Value(callerKey{}).(*caller); ok {
 		c.routine = routine
@@ -242,7 +243,7 @@ func (a *api) authorize(rec *recorder, r *http.Request, pattern string, next htt
 // audit records a change. Of a malformed request only the route is recorded: the rest may
 // be anything, also a token in the wrong place.
 func (c *caller) audit(r *http.Request, route string, status int) {
-	if c.routine && status == http.StatusOK {
+	if c.routine {
 		return
 	}
 	if status == http.StatusBadRequest {

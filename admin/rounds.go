@@ -80,6 +80,7 @@ func (a *api) postRound(w http.ResponseWriter, r *http.Request) {
 		problem.Write(w, r, err)
 		return
 	}
+	markRoutine(r.Context(), req.After.Archive != "" && !req.Begin)
 	a.streamRound(w, r, func(node roundsNode, to io.Writer) error { return node.Round(r.Context(), &req, to) })
 }
 
