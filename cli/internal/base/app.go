@@ -52,6 +52,7 @@ type App struct {
 	tokenFile   string // of that context
 
 	expiryNote sync.Once // see ClientTLS
+	atExit     func()    // see AtExit
 }
 
 // Execute runs the command line args, and returns the exit code.
@@ -64,8 +65,16 @@ func (a *App) Execute(ctx context.Context, root *cobra.Command, args []string) i
 	root.SetOut(a.Out)
 	root.SetErr(a.Err)
 	cmd, err := root.ExecuteContextC(ctx)
-	return a.Report(err, cmd)
+	code := a.Report(err, cmd)
+	if a.atExit != nil {
+		a.atExit()
+		a.atExit = nil
+	}
+	return code
 }
+
+// AtExit has Execute call f when the command has ended, and its error is printed. A command may call it once.
+func (a *App) AtExit(f func()) { a.atExit = f }
 
 // Root returns the top command, with the global flags and these commands.
 func (a *App) Root(commands ...*cobra.Command) *cobra.Command {

@@ -52,6 +52,7 @@ func (a *app) devCommand() *cobra.Command {
 			"Use --temp to start with an empty cluster each time, for example after each edit of a workflow.",
 		Example: "  ringcore dev\n  ringcore dev --temp\n  ringcore dev --nodes 5 --base-port 8400 --data-dir /tmp/five",
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			a.queueOutput()
 			if _, err := a.Layer(cmd, []string{"config"}, ""); err != nil {
 				return err
 			}
@@ -65,9 +66,7 @@ func (a *app) devCommand() *cobra.Command {
 				}
 				defer a.removeTempDir(o.dir)
 			}
-			out := newLogWriter(a.Err)
-			defer out.Close()
-			if o.node.Logger, err = logger(namedLog{out, a}, level, format, o.node.Logger); err != nil {
+			if o.node.Logger, err = logger(namedLog{a.Err, a}, level, format, o.node.Logger); err != nil {
 				return err
 			}
 			if level == "warn" {

@@ -53,6 +53,29 @@ const (
 	logFlush   = time.Second // for what waits when the node has ended
 )
 
+// queueOutput keeps the rest of the command from waiting for those who read its standard output and standard error.
+// A node whose "ready" line or last error blocked would not stop.
+func (a *app) queueOutput() {
+	endOut, endErr := queue(&a.Out), queue(&a.Err)
+	a.AtExit(func() {
+		endOut()
+		endErr()
+	})
+}
+
+// queue puts a logWriter before a stream, until end is called.
+func queue(stream *io.Writer) (end func()) {
+	if display, ok := (*stream).(*base.Display); ok { // it stays a terminal, with its colours
+		stream = &display.To
+	}
+	w := newLogWriter(*stream)
+	*stream = w
+	return func() {
+		w.Close()
+		*stream = w.to
+	}
+}
+
 // logWriter writes the lines of a log on a goroutine of its own: whoever reads them may stand
 // still or go away, and a node must not. What finds no room is lost, and counted.
 type logWriter struct {

@@ -38,6 +38,7 @@ Flags override the environment, which overrides the file. ringcore config descri
 file.`,
 		Example: "  ringcore start --data-dir n1\n  ringcore start --data-dir n2 --name n2 --addr 127.0.0.1:7410 --join 127.0.0.1:7400",
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			a.queueOutput()
 			if _, err := s.layer(a, cmd); err != nil {
 				return err
 			}
@@ -49,9 +50,7 @@ file.`,
 				cfg.TaskLimit = a.Program.Config.TaskLimit // the flag's default must not cut the Timeout of their tasks short
 			}
 			var err error
-			out := newLogWriter(a.Err)
-			defer out.Close()
-			if cfg.Logger, err = logger(namedLog{out, a}, s.level, s.format, cfg.Logger); err != nil {
+			if cfg.Logger, err = logger(namedLog{a.Err, a}, s.level, s.format, cfg.Logger); err != nil {
 				return err
 			}
 			cfg.Version = a.Build().MemberVersion()
