@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringcore/ringcore/cli/internal/base"
+	"github.com/ringcore/ringcore/internal/platform/system"
 )
 
 // logger writes text or JSON to w from the level on. own, the program's logger, takes its place.
@@ -54,9 +55,11 @@ const (
 )
 
 // queueOutput keeps the rest of the command from waiting for those who read its standard output and standard error.
-// A node whose "ready" line or last error blocked would not stop.
+// A node whose "ready" line or last error blocked would not stop. Standard output has only those few lines, and
+// waits a little for each, so that they keep their place among the notes.
 func (a *app) queueOutput() {
-	endOut, endErr := queue(&a.Out), queue(&a.Err)
+	endOut := queue(&a.Out, logFlush)
+	endErr := queue(&a.Err, 0)
 	a.AtExit(func() {
 		endOut()
 		endErr()
@@ -64,11 +67,12 @@ func (a *app) queueOutput() {
 }
 
 // queue puts a logWriter before a stream, until end is called.
-func queue(stream *io.Writer) (end func()) {
+func queue(stream *io.Writer, patience time.Duration) (end func()) {
 	if display, ok := (*stream).(*base.Display); ok { // it stays a terminal, with its colours
 		stream = &display.To
 	}
 	w := newLogWriter(*stream)
+	w.patience = patience
 	*stream = w
 	return func() {
 		w.Close()
@@ -84,10 +88,13 @@ type logWriter struct {
 	mu    sync.Mutex    // held to add a line
 	lines chan []byte   // nil when closed
 	lost  int
+
+	patience time.Duration // how long Write waits for its line; 0 once that was not enough
+	written  chan struct{} // signals that a line is out
 }
 
 func newLogWriter(to io.Writer) *logWriter {
-	w := &logWriter{to: to, done: make(chan struct{}), lines: make(chan []byte, logWaiting)}
+	w := &logWriter{to: to, done: make(chan struct{}), lines: make(chan []byte, logWaiting), written: make(chan struct{}, 1)}
 	go w.run(w.lines)
 	return w
 }
@@ -96,10 +103,11 @@ func (w *logWriter) run(lines <-chan []byte) {
 	defer close(w.done)
 	for line := range lines {
 		_, _ = w.to.Write(line) // there is nobody left to tell
+		system.Wake(w.written)
 	}
 }
 
-// Write takes one line. It neither blocks nor fails.
+// Write takes one line. It does not fail, and blocks only within its patience.
 func (w *logWriter) Write(line []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -110,10 +118,23 @@ func (w *logWriter) Write(line []byte) (int, error) {
 	select {
 	case w.lines <- next:
 		w.lost = 0
+		w.awaitLine()
 	default: // full, or closed
 		w.lost++
 	}
 	return len(line), nil
+}
+
+// awaitLine waits until the line that was just added is out. mu is held, so it is the only one.
+func (w *logWriter) awaitLine() {
+	if w.patience == 0 {
+		return
+	}
+	select {
+	case <-w.written:
+	case <-time.After(w.patience):
+		w.patience = 0
+	}
 }
 
 // Close waits until what was written has been read, but not for long.
