@@ -1,4 +1,4 @@
-// Package datadir checks and deletes folders of a node's data directory, any part of which may be a symbolic link.
+// Package datadir recognizes, checks and deletes folders of a node's data directory, any part of which may be a symbolic link.
 package datadir
 
 import (

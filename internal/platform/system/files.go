@@ -2,6 +2,7 @@ package system
 
 import (
 	"errors"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"syscall"
@@ -20,7 +21,12 @@ func ReplaceFile(path string, b []byte) error {
 		return err
 	}
 	_, err = tmp.Write(b)
-	if err = Install(tmp, path, err); err != nil {
+	return InstallDurably(tmp, path, err)
+}
+
+// InstallDurably is Install and SyncDir.
+func InstallDurably(tmp *os.File, path string, writeErr error) error {
+	if err := Install(tmp, path, writeErr); err != nil {
 		return err
 	}
 	return SyncDir(filepath.Dir(path))
@@ -58,4 +64,13 @@ func SyncDir(dir string) error {
 
 func noDescriptor(err error) bool {
 	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) || errors.Is(err, syscall.ENOMEM)
+}
+
+// Glob returns the paths below dir that match a valid pattern. Unlike [filepath.Glob], it takes dir itself literally.
+func Glob(dir, pattern string) []string {
+	paths, _ := fs.Glob(os.DirFS(dir), pattern) // fails only on a bad pattern
+	for i, path := range paths {
+		paths[i] = filepath.Join(dir, filepath.FromSlash(path))
+	}
+	return paths
 }

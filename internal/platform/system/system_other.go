@@ -51,3 +51,13 @@ func IsAddrInUse(err error) bool { return errors.Is(err, syscall.EADDRINUSE) }
 
 // IsRefused reports whether err means "connection refused".
 func IsRefused(err error) bool { return errors.Is(err, syscall.ECONNREFUSED) }
+
+// GiveToOwnerOf gives the file at path the owner and group of another, if this process is root's and both files exist.
+func GiveToOwnerOf(other, path string) error {
+	info, err := os.Stat(other)
+	if err != nil || os.Geteuid() != 0 {
+		return unless(os.ErrNotExist, err)
+	}
+	owner := info.Sys().(*syscall.Stat_t)
+	return unless(os.ErrNotExist, os.Chown(path, int(owner.Uid), int(owner.Gid)))
+}

@@ -97,3 +97,6 @@ func IsAddrInUse(err error) bool { return errors.Is(err, windows.WSAEADDRINUSE) 
 
 // IsRefused reports whether err means "connection refused".
 func IsRefused(err error) bool { return errors.Is(err, windows.WSAECONNREFUSED) }
+
+// GiveToOwnerOf does nothing: a new file inherits the rights of its folder.
+func GiveToOwnerOf(_, _ string) error { return nil }
