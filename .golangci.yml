@@ -20,7 +20,7 @@ linters:
       # each other is checked over the whole graph by `make lint`.
       rules:
         raft:
-          files: ["$all", "!**/metadata/*.go"]
+          files: ["$all", "!**/metadata/*.go", "!**/metadata/internal/**/*.go"]
           deny:
             - pkg: github.com/hashicorp/raft
               desc: raft is imported in metadata only
@@ -32,7 +32,7 @@ linters:
             - pkg: github.com/hashicorp/memberlist
               desc: memberlist is imported in gossip only
         bolt:
-          files: ["$all", "!**/vnodes/storage/internal/bolt/*.go", "!**/vnodes/storage/pagesize_test.go", "!**/metadata/raft*.go"]
+          files: ["$all", "!**/vnodes/storage/internal/bolt/*.go", "!**/vnodes/storage/pagesize_test.go", "!**/metadata/raft*.go", "!**/metadata/internal/**/*.go"]
           deny:
             - pkg: go.etcd.io/bbolt
               desc: bbolt is imported in vnodes/storage/internal/bolt only; raft's log is opened with its options

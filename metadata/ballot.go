@@ -2,12 +2,7 @@ package metadata
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
-	"io/fs"
-	"os"
-	"path/filepath"
 	"slices"
 	"sync"
 	"time"
@@ -35,8 +30,6 @@ const (
 	LongestTry = 4 * time.Second
 	// firstTrips is firstPatience in round trips: transactions and requests end, and raft commits four times.
 	firstTrips = 36
-
-	voteFile = "vote.json"
 )
 
 // vote is a node's word on the newest ballot that it has voted in.
@@ -49,19 +42,6 @@ type vote struct {
 // permits reports whether next may follow v. told says that another member has abandoned next's ballot.
 func (v vote) permits(next vote, told bool) bool {
 	return next == v || next.Ballot > v.Ballot || next.Ballot == v.Ballot && told
-}
-
-// loadVote reads the vote in dir. A node whose file is unreadable may have voted either way, so it can neither promise nor
-// abandon by itself any ballot up to that of st.
-func loadVote(dir string, st *State) (v vote) {
-	b, err := os.ReadFile(filepath.Join(dir, voteFile))
-	if errors.Is(err, fs.ErrNotExist) {
-		return vote{}
-	}
-	if err := json.Unmarshal(b, &v); err != nil {
-		return vote{Ballot: st.Epoch}
-	}
-	return v
 }
 
 // admitted returns the members that may hold slots.
@@ -129,9 +109,8 @@ func (s *Store) cast(st *State, next vote, told bool) error {
 	if err := s.save(st.Epoch); err != nil {
 		return err
 	}
-	b, _ := json.Marshal(next) // a number and flags
-	if err := system.ReplaceFile(filepath.Join(s.cfg.Dir, voteFile), b); err != nil {
-		return fmt.Errorf("write the vote: %w", err)
+	if err := s.saveVote(next); err != nil {
+		return err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

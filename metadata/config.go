@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/datadir"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -18,6 +19,9 @@ type Config struct {
 	Dir       string // the cluster's folder: raft/ and state.json lie in it; made if missing
 	ClusterID string // checked against what is found; "" for any
 	Self      Member // this node: id, name, addresses, incarnation
+
+	// Marks tells raft's folder from an older copy of it. Without it, only damage and loss are noticed.
+	Marks *datadir.Marks
 
 	Capabilities []Capability // of this node, besides Metadata; Self.Caps has their Claims
 	Deaths       []string     // what the other members read with Member.Deaths
@@ -53,6 +57,8 @@ type Config struct {
 	Failpoint func(wire.Failpoint) error // test hook; see wire.Failpoint
 	// BeforeWrite is a test hook, called before each write to raft's log file. It may delay the write or fail it.
 	BeforeWrite func(path string) error
+	// SnapshotAfter is a test hook. If it is not 0, raft takes a snapshot within seconds of so many entries, and keeps as many.
+	SnapshotAfter uint64
 
 	disk func(raftDisk) raftDisk // test hook that wraps the disk; may be nil
 }

@@ -12,7 +12,7 @@
 //   - follow polls other members when raft does not deliver the State;
 //   - announce commits this node's new addresses;
 //   - endBallots abandons a switch or a placing that raft does not end in time;
-//   - keepRaft restarts raft after its disk has failed;
+//   - keepRaft restarts raft after its disk has failed, or its log was lost;
 //   - lead and govern, on the leader only, manage the ring and the voters.
 //
 // The package does not detect failures (Config.Up tells it), move data, or import dataplane or vnodes.

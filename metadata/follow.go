@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/metadata/internal/raftfiles"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -19,6 +20,7 @@ type watchCall struct {
 	Delta bool `json:"delta,omitempty"` // prefer a delta to a whole State; also for OpRing
 
 	Abandon ring.Epoch `json:"abandon,omitempty"` // a ballot to give up, if the node still may
+	Remove  bool       `json:"remove,omitempty"`  // the caller has lost raft's log, and asks the leader to take it out of raft
 }
 
 // watchReply is the JSON reply of OpWatch. From its durations the caller computes the time of
@@ -31,6 +33,8 @@ type watchReply struct {
 	Applied uint64          `json:"applied"`    // raft's log index that the answering node has applied
 
 	Abandoned bool `json:"abandoned,omitempty"` // the ballot that the call names
+	Removed   bool `json:"removed,omitempty"`   // the removal that the call asks for is committed
+	LostLog   bool `json:"lost_log,omitempty"`  // the answering node takes no part in raft
 }
 
 // follow keeps State current by watching another member whenever raft does not deliver it. It
@@ -112,6 +116,9 @@ func (s *Store) learn(b []byte) error {
 func (s *Store) probe(id ring.NodeID) (uint64, error) {
 	var r watchReply
 	err := s.call(s.ctx, id, wire.OpWatch, watchCall{Probe: true}, &r)
+	if r.LostLog {
+		return 0, raftfiles.ErrLost
+	}
 	return r.Applied, err
 }
 
@@ -139,6 +146,9 @@ func (s *Store) serveWatch(ctx context.Context, from ring.NodeID, epoch ring.Epo
 	if c.Abandon != 0 {
 		r.Abandoned = s.serveAbandon(ctx, from, c.Abandon)
 	}
+	if c.Remove {
+		r.Removed = s.serveRemove(ctx, from)
+	}
 	if !c.Probe {
 		hold, cancel := context.WithTimeout(ctx, s.waits.hold)
 		defer cancel()
@@ -154,6 +164,7 @@ func (s *Store) serveWatch(ctx context.Context, from ring.NodeID, epoch ring.Epo
 	r.HeldMS = time.Since(arrived).Milliseconds() // rounded down, and Contact up, so contact never looks too recent
 	r.Contact = contactMS(s.LeaderContact())
 	r.Applied = s.raft().AppliedIndex()
+	r.LostLog = s.LostLog() != nil
 	return json.Marshal(r)
 }
 

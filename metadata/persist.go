@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/platform/datadir"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
@@ -102,10 +103,16 @@ func (s *Store) save(epoch ring.Epoch) error {
 	if s.saved >= epoch {
 		return nil
 	}
+	return s.saveNewest()
+}
+
+// saveNewest writes state.json. s.saving is held.
+func (s *Store) saveNewest() error {
 	e := s.encodings()
 	if err := saveState(s.cfg.Dir, e); err != nil {
 		return err
 	}
 	s.saved = e.state.Epoch
+	s.stateFile = datadir.Hold(filepath.Join(s.cfg.Dir, stateFile))
 	return nil
 }

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"log/slog"
 	"math"
-	"os"
 	"path/filepath"
 	"reflect"
 	"slices"
@@ -15,22 +14,18 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
-	"go.etcd.io/bbolt"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/metadata/internal/raftfiles"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
 const (
 	raftDir           = "raft"
-	snapshotsRetained = 3
 	snapshotThreshold = 1024 // log entries; a State is small, replaying is not free
 	trailingLogs      = 1024
 	poolSize          = 3
 	appendsInFlight   = 16 // to one follower; with fewer, an entry waits behind empty appends on a long link
-	cachedLogs        = 8  // cached entries: a leader rereads the last one constantly
 )
 
 // raftHome is the state that survives a restart of raft within this process.
@@ -40,10 +35,10 @@ type raftHome struct {
 	log   *slog.Logger
 	ctx   context.Context // outlives the runs
 
-	path     string // of bolt
-	bolt     *raftboltdb.BoltStore
-	disk     raftDisk // bolt, or a test's wrapper of it
-	snaps    raft.SnapshotStore
+	folder raftfiles.Config
+	files  atomic.Pointer[raftfiles.Folder] // nil while the log is lost
+	loss   error                            // why it was lost at the start; nil if it was not
+
 	acceptor *acceptor
 	contacts *contacts
 	tally    *tally
@@ -75,80 +70,59 @@ func raftFolder(dir string, generation uint64) string {
 	return filepath.Join(dir, fmt.Sprintf("%s-%d", raftDir, generation))
 }
 
+// raftFiles describes the folder of st's generation. joins says that st has just come from another node.
+func (c *Config) raftFiles(st *State, joins bool) raftfiles.Config {
+	self, _ := st.Member(c.Self.ID)
+	return raftfiles.Config{
+		Dir: raftFolder(c.Dir, st.Generation().N), Node: string(c.Self.ID), Marks: c.Marks,
+		New: st.founded(c.Self.ID) || joins && !self.Voter,
+	}
+}
+
 // openRaft opens the folder of st's generation. If st founds that generation this node
 // becomes the only voter of a new raft, unless one is there already.
-func openRaft(ctx context.Context, cfg *Config, w waits, st *State, log *slog.Logger) (_ *raftHome, err error) {
-	dir := raftFolder(cfg.Dir, st.Generation().N)
-	hlog := newHCLogger(log)
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, fmt.Errorf("make raft's folder: %w", err)
-	}
-	if err := checkSnapshots(dir); err != nil {
+func openRaft(ctx context.Context, cfg *Config, w waits, st *State, joins bool, log *slog.Logger) (*raftHome, error) {
+	h := &raftHome{folder: cfg.raftFiles(st, joins), cfg: cfg, waits: w, log: log, ctx: ctx, contacts: newContacts(), tally: new(tally)}
+	files, err := raftfiles.Open(h.folder)
+	switch {
+	case errors.Is(err, raftfiles.ErrLost):
+		h.loss = err
+	case err != nil:
 		return nil, err
-	}
-	h := &raftHome{path: filepath.Join(dir, "log.bolt"), cfg: cfg, waits: w, log: log, ctx: ctx, contacts: newContacts(), tally: new(tally)}
-	if err := h.openLog(); err != nil {
-		return nil, err
-	}
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, h.bolt.Close())
-		}
-	}()
-	if err := system.Reserve(h.path, raftRoom); err != nil && !system.IsDiskFull(err) {
-		return nil, fmt.Errorf("make room for the raft log: %w", err)
-	}
-	if h.snaps, err = raft.NewFileSnapshotStoreWithLogger(dir, snapshotsRetained, hlog); err != nil {
-		return nil, fmt.Errorf("open raft snapshots: %w", err)
-	}
-	if st.founded(cfg.Self.ID) {
-		if err := h.bootstrap(hlog); err != nil {
-			return nil, err
+	case st.founded(cfg.Self.ID):
+		if err := h.bootstrap(files); err != nil {
+			return nil, errors.Join(err, files.Close())
 		}
 	}
+	h.files.Store(files)
 	h.acceptor = newAcceptor(cfg.Listener)
 	return h, nil
 }
 
-// openLog opens the file of raft's log. No run may be active.
-func (h *raftHome) openLog() error {
-	if err := createLog(h.path); err != nil {
-		return fmt.Errorf("create raft log: %w", err)
+// stores returns where a run keeps its log and its snapshots. While the log is lost, those stay empty.
+func (h *raftHome) stores() (raftDisk, raft.SnapshotStore) {
+	files := h.files.Load()
+	switch {
+	case files == nil:
+		return raft.NewInmemStore(), raft.NewInmemSnapshotStore()
+	case h.cfg.disk != nil:
+		return h.cfg.disk(files), files
 	}
-	scratch := system.IsScratch(h.path)
-	bolt, err := raftboltdb.New(raftboltdb.Options{
-		Path:                    h.path,
-		BoltOptions:             &bbolt.Options{Timeout: closeLimit, NoGrowSync: scratch},
-		NoSync:                  scratch,
-		MsgpackUseNewTimeFormat: true,
-	})
-	if err != nil {
-		return fmt.Errorf("open raft log: %w", system.RecoverErrno(err))
-	}
-	h.bolt = bolt
-	h.disk = bolt
-	if h.cfg.disk != nil {
-		h.disk = h.cfg.disk(bolt)
-	}
-	return nil
+	return files, files
 }
 
 // run starts raft from what is on the disk.
 func (h *raftHome) run(f *fsm) (_ *raftNode, err error) {
-	if _, err := h.bolt.FirstIndex(); err != nil { // a commit that could not remap the file leaves bbolt unusable
-		if err := errors.Join(h.bolt.Close(), h.openLog()); err != nil {
-			return nil, err
-		}
-	}
+	disk, snapshots := h.stores()
 	ctx, stop := context.WithCancel(context.Background())
 	hlog := newHCLogger(h.log)
-	n := &raftNode{home: h, disk: newRunDisk(ctx, h.ctx, h.disk, h.waits.hung, h.log), fsm: f, stop: stop, ended: make(chan struct{})}
+	n := &raftNode{home: h, disk: newRunDisk(ctx, h.ctx, disk, h.waits.hung, h.log), fsm: f, stop: stop, ended: make(chan struct{})}
 	if hook := h.cfg.BeforeWrite; hook != nil {
-		n.disk.before = func() error { return hook(h.path) }
+		n.disk.before = func() error { return hook(filepath.Join(h.folder.Dir, raftfiles.LogFile)) }
 	}
 	n.wire = &raftWire{ctx: ctx, contacts: h.contacts, tick: h.waits.tick, log: h.log}
 	n.wire.NetworkTransport = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream: newStreamLayer(h.cfg, h.acceptor), MaxPool: poolSize, Timeout: h.waits.rpc, Logger: hlog, MsgpackUseNewTimeFormat: true,
+		Stream: newStreamLayer(h.cfg, h.acceptor, h.files.Load() == nil), MaxPool: poolSize, Timeout: h.waits.rpc, Logger: hlog, MsgpackUseNewTimeFormat: true,
 		MaxRPCsInFlight: appendsInFlight,
 	})
 	defer func() {
@@ -156,11 +130,8 @@ func (h *raftHome) run(f *fsm) (_ *raftNode, err error) {
 			err = errors.Join(err, n.close())
 		}
 	}()
-	cache, err := raft.NewLogCache(cachedLogs, &countedLogs{n.disk, h.tally})
-	if err != nil {
-		return nil, fmt.Errorf("start raft: %w", err)
-	}
-	if n.Raft, err = raft.NewRaft(raftConfig(raft.ServerID(h.cfg.Self.ID), h.waits, hlog), f, cache, n.disk, h.snaps, n.wire); err != nil {
+	logs := &countedLogs{n.disk, h.tally}
+	if n.Raft, err = raft.NewRaft(h.raftConfig(), f, logs, n.disk, snapshots, n.wire); err != nil {
 		return nil, fmt.Errorf("start raft: %w", err)
 	}
 	n.wire.raft.Store(n.Raft)
@@ -183,10 +154,11 @@ func (n *raftNode) electNow(self ring.NodeID) error {
 	return n.ReloadConfig(conf)
 }
 
-func raftConfig(id raft.ServerID, w waits, log hclogger) *raft.Config {
+func (h *raftHome) raftConfig() *raft.Config {
+	w := h.waits
 	c := raft.DefaultConfig()
-	c.LocalID = id
-	c.Logger = log
+	c.LocalID = raft.ServerID(h.cfg.Self.ID)
+	c.Logger = newHCLogger(h.log)
 	c.HeartbeatTimeout = w.heartbeat
 	c.ElectionTimeout = w.heartbeat
 	c.LeaderLeaseTimeout = w.lease
@@ -196,12 +168,17 @@ func raftConfig(id raft.ServerID, w waits, log hclogger) *raft.Config {
 	c.TrailingLogs = trailingLogs
 	c.ShutdownOnRemove = false // govern removes servers, and they go on learning the State by watching
 	c.NoLegacyTelemetry = true
+	if n := h.cfg.SnapshotAfter; n > 0 {
+		c.SnapshotInterval = 2 * w.heartbeat
+		c.SnapshotThreshold = n
+		c.TrailingLogs = n
+	}
 	return c
 }
 
 // bootstrap writes a configuration with one voter, unless raft has begun before.
-func (h *raftHome) bootstrap(hlog hclogger) error {
-	begun, err := raft.HasExistingState(h.bolt, h.bolt, h.snaps)
+func (h *raftHome) bootstrap(files *raftfiles.Folder) error {
+	begun, err := raft.HasExistingState(files, files, files)
 	if err != nil {
 		return fmt.Errorf("read raft log: %w", err)
 	}
@@ -210,7 +187,7 @@ func (h *raftHome) bootstrap(hlog hclogger) error {
 	}
 	self := raft.ServerID(h.cfg.Self.ID)
 	only := raft.Server{ID: self, Address: raft.ServerAddress(self)}
-	err = raft.BootstrapCluster(raftConfig(self, h.waits, hlog), h.bolt, h.bolt, h.snaps, nil, raft.Configuration{Servers: []raft.Server{only}})
+	err = raft.BootstrapCluster(h.raftConfig(), files, files, files, nil, raft.Configuration{Servers: []raft.Server{only}})
 	if err != nil {
 		return fmt.Errorf("bootstrap raft: %w", err)
 	}
@@ -234,7 +211,13 @@ func (n *raftNode) close() error {
 }
 
 // close releases what the runs share. No run may be active.
-func (h *raftHome) close() error { return errors.Join(h.acceptor.close(), h.bolt.Close()) }
+func (h *raftHome) close() error {
+	err := h.acceptor.close()
+	if files := h.files.Load(); files != nil {
+		err = errors.Join(err, files.Close())
+	}
+	return err
+}
 
 // leads reports whether this node believes to be the leader; it may learn up to a
 // lease later that it is not.

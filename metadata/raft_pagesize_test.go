@@ -11,13 +11,14 @@ import (
 
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
+	"github.com/ringcore/ringcore/metadata/internal/boltfile"
 )
 
 // A raft log written on a machine with another page size is read and appended to.
 func TestRaftLogOfOtherPageSizes(t *testing.T) {
 	simulate(t, func(t *testing.T, c *cluster) {
 		nodes := c.grow(16, 1)
-		n, path := nodes[0], nodes[0].store.home.path
+		n, path := nodes[0], nodes[0].store.home.files.Load().Path()
 		for _, size := range []int{64 << 10, 16 << 10, 4 << 10} {
 			last := n.store.raft().LastIndex()
 			n.kill()
@@ -45,7 +46,7 @@ func TestNewRaftLogIsWhatBboltWouldCreate(t *testing.T) {
 		t.Fatal(err)
 	}
 	want, err := os.ReadFile(path)
-	if err := errors.Join(err, db.Close()); err != nil || !bytes.Equal(emptyBoltFile(), want) {
+	if err := errors.Join(err, db.Close()); err != nil || !bytes.Equal(boltfile.Empty(), want) {
 		t.Errorf("the files differ: %v", err)
 	}
 }
@@ -53,14 +54,14 @@ func TestNewRaftLogIsWhatBboltWouldCreate(t *testing.T) {
 func TestLinkedSnapshotIsRefused(t *testing.T) {
 	simulate(t, func(t *testing.T, c *cluster) {
 		s := c.grow(16, 1)[0].store
-		dir := filepath.Dir(s.home.path)
+		dir := s.home.folder.Dir
 		c.eventually("a snapshot is taken", func() bool { return s.raft().Snapshot().Error() == nil })
-		if err := checkSnapshots(dir); err != nil {
+		if err := s.cfg.CheckLog(s.State()); err != nil {
 			t.Fatal(err)
 		}
 		snapshots, _ := filepath.Glob(filepath.Join(dir, "snapshots", "*"))
 		testenv.MoveAndLink(t, snapshots[0], testenv.MemoryDir(t))
-		if _, err := openRaft(t.Context(), s.home.cfg, s.home.waits, s.State(), s.home.log); !errors.Is(err, system.ErrBadLink) {
+		if _, err := openRaft(t.Context(), s.home.cfg, s.home.waits, s.State(), false, s.home.log); !errors.Is(err, system.ErrBadLink) {
 			t.Error(err)
 		}
 	})

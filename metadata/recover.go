@@ -1,11 +1,16 @@
 package metadata
 
 import (
+	"cmp"
 	"fmt"
+	"path/filepath"
 	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/metadata/internal/raftfiles"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -25,15 +30,21 @@ func (s *State) Generation() wire.Generation {
 	return wire.Generation{N: uint64(n), ID: s.Recoveries[n-1].ID}
 }
 
-// Recovered returns the first State of the next generation: s with self as the only voter. Open transfers
-// are aborted; their sources still have the data, and the leader restarts them.
+// Recovered is NextGeneration for a node that has raft's log. It refuses the only voter, which needs no recovery.
 func Recovered(s *State, self ring.NodeID) (*State, error) {
-	m, ok := s.Member(self)
-	switch {
-	case !ok || m.Gone() || m.Status == StatusExiting:
-		return nil, wire.Errorf(wire.Refused, "node %s is no member of the cluster any more: recover on another node", self)
-	case slices.Equal(voterFlags(s), []ring.NodeID{self}):
+	next, err := s.NextGeneration(self)
+	if err == nil && slices.Equal(voterFlags(s), []ring.NodeID{self}) {
 		return nil, wire.Errorf(wire.Refused, "this node is the only voter: there is no majority to lose; start it")
+	}
+	return next, err
+}
+
+// NextGeneration returns the first State of the next generation: s with self as the only voter. Open transfers
+// are aborted; their sources still have the data, and the leader restarts them.
+func (s *State) NextGeneration(self ring.NodeID) (*State, error) {
+	m, ok := s.Member(self)
+	if !ok || m.Gone() || m.Status == StatusExiting {
+		return nil, wire.Errorf(wire.Refused, "node %s is no member of the cluster any more: recover on another node", self)
 	}
 	r := s.Ring
 	ended := s.Ended
@@ -83,3 +94,29 @@ func (s *State) Follows(next *State, held ring.Epoch) error {
 // Found durably stores s, a result of Recovered, for the next Open of dir. Raft then starts with an empty
 // log in that generation's directory.
 func Found(dir string, s *State) error { return saveState(dir, encodingsOf(s)) }
+
+// CheckLog returns why the closed Store of c, whose State is st, cannot use raft's log. Of c it needs Dir, Self.ID and Marks.
+func (c Config) CheckLog(st *State) error { return raftfiles.Verify(c.raftFiles(st, false)) }
+
+// ReplayLog computes a State from raft's log, for a recovery without state.json. Of c it needs Dir, Self.ID and Marks.
+//
+// The log does not say how many of its entries are committed, so all are applied. That is right only for the State
+// that begins a new generation, which makes it the one history.
+func (c Config) ReplayLog() (*State, error) {
+	generation := uint64(0)
+	for _, folder := range system.Glob(c.Dir, raftDir+"-*") {
+		n, _ := strconv.ParseUint(strings.TrimPrefix(filepath.Base(folder), raftDir+"-"), 10, 64)
+		generation = max(generation, n)
+	}
+	dir := raftFolder(c.Dir, generation)
+	var failure error
+	f := &fsm{publish: func(*State) {}, fail: func(err error) { failure = err }, tally: new(tally)}
+	if err := raftfiles.Replay(raftfiles.Config{Dir: dir, Node: string(c.Self.ID), Marks: c.Marks}, f); err != nil || failure != nil {
+		return nil, cmp.Or(err, failure)
+	}
+	st := f.state.Load()
+	if st == nil {
+		return nil, fmt.Errorf("raft's log in %s is empty, since this node has not been a voter", dir)
+	}
+	return st, nil
+}

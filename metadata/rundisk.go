@@ -14,10 +14,6 @@ import (
 	"github.com/ringcore/ringcore/internal/platform/system"
 )
 
-// raftRoom is preallocated for raft's log, so that a full disk does not at once block the ring
-// changes that would free space.
-const raftRoom = 2 << 20
-
 // fullRetry is the wait between two tries to write on a full disk.
 const fullRetry = 250 * time.Millisecond
 
@@ -186,8 +182,12 @@ func (s *Store) beginRaft() error {
 // restartPause is between two runs when the disk refuses to write, or to be read.
 const restartPause = time.Second
 
-// keepRaft begins a new run when one could not write; see runDisk. It ends with the Store.
+// keepRaft begins a new run when a lost log has been replaced, and when a run could not write; see runDisk. It ends with
+// the Store.
 func (s *Store) keepRaft() {
+	if s.home.loss != nil {
+		s.replaceLostLog()
+	}
 	for {
 		old := s.raft()
 		select {
@@ -197,20 +197,32 @@ func (s *Store) keepRaft() {
 		}
 		cause := old.disk.cause
 		s.log.Warn("raft stops on this node until its disk takes the log again; data is served meanwhile", "err", cause)
-		if err := old.close(); err != nil {
-			s.log.Warn("raft not closed", "err", err)
-		}
+		s.endRun()
 		if !errors.Is(cause, errHungDisk) && !system.IsDiskFull(cause) {
 			system.Sleep(s.ctx, restartPause)
 		}
-		for s.ctx.Err() == nil {
-			err := s.beginRaft()
-			if err == nil {
-				s.log.Info("raft goes on from what is on the disk")
-				break
-			}
-			s.log.Error("raft cannot begin anew", "err", err)
-			system.Sleep(s.ctx, restartPause)
+		s.restartRaft()
+	}
+}
+
+func (s *Store) endRun() {
+	if err := s.raft().close(); err != nil {
+		s.log.Warn("raft not closed", "err", err)
+	}
+}
+
+// restartRaft returns when a new run has begun, or the Store ends. The last run may have failed on a damaged file.
+func (s *Store) restartRaft() {
+	for s.ctx.Err() == nil {
+		err := s.checkRaftFiles(true)
+		if err == nil {
+			err = s.beginRaft()
 		}
+		if err == nil {
+			s.log.Info("raft goes on from what is on the disk")
+			return
+		}
+		s.log.Error("raft cannot begin anew", "err", err)
+		system.Sleep(s.ctx, restartPause)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/datadir"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
@@ -29,14 +31,16 @@ type Store struct {
 	wake  chan struct{}            // one slot: there is a newer State to persist
 	failpoints
 
-	saving system.LongLock // held to write state.json
-	saved  ring.Epoch      // of that file
+	saving    system.LongLock // held to write state.json
+	saved     ring.Epoch      // of that file
+	stateFile datadir.Held    // as it was written
 
 	changing system.LongLock // held by applyChanges
 
-	voting  system.LongLock           // held to cast a vote
-	vote    atomic.Pointer[vote]      // as in vote.json; written under voting and mu
-	resumed atomic.Pointer[ring.Ring] // Resumed() of the newest ring whose ballot is abandoned; written under mu
+	voting   system.LongLock           // held to cast a vote
+	vote     atomic.Pointer[vote]      // as in vote.json; written under voting and mu
+	voteFile datadir.Held              // as it was written; guarded by voting
+	resumed  atomic.Pointer[ring.Ring] // Resumed() of the newest ring whose ballot is abandoned; written under mu
 
 	current   atomic.Pointer[State] // newest seen; written under mu
 	cache     atomic.Pointer[encodedState]
@@ -82,11 +86,15 @@ func Open(cfg Config, first *State) (*Store, error) {
 	}
 	s.announcing = make(chan struct{}, 1)
 	s.ctx, s.cancel = context.WithCancel(context.Background())
-	s.vote.Store(new(loadVote(cfg.Dir, st)))
+	s.stateFile = datadir.Hold(filepath.Join(cfg.Dir, stateFile))
+	if err := s.openVote(st); err != nil {
+		s.cancel()
+		return nil, err
+	}
 	s.setCurrent(st)
 	s.remember(st)
 	s.failpoints = failpoints{cfg.Failpoint}
-	if s.home, err = openRaft(s.ctx, &s.cfg, s.waits, st, s.log); err != nil {
+	if s.home, err = openRaft(s.ctx, &s.cfg, s.waits, st, first != nil, s.log); err != nil {
 		s.cancel()
 		return nil, err
 	}

@@ -64,6 +64,7 @@ type streamLayer struct {
 	acceptor *acceptor
 	dial     func(ctx context.Context, node ring.NodeID) (net.Conn, error)
 	self     nodeAddr
+	deaf     bool            // it closes the connections that it gets; see lostlog.go
 	ctx      context.Context // of all dialling; ended by Close
 	cancel   context.CancelFunc
 
@@ -94,24 +95,29 @@ func (c *raftConn) Close() error {
 	return c.Conn.Close()
 }
 
-func newStreamLayer(cfg *Config, d *acceptor) *streamLayer {
+func newStreamLayer(cfg *Config, d *acceptor, deaf bool) *streamLayer {
 	ctx, cancel := context.WithCancel(context.Background())
 	return &streamLayer{
-		acceptor: d, dial: cfg.Dial, self: nodeAddr(cfg.Self.ID),
+		acceptor: d, dial: cfg.Dial, self: nodeAddr(cfg.Self.ID), deaf: deaf,
 		ctx: ctx, cancel: cancel, conns: make(map[*raftConn]struct{}),
 	}
 }
 
 // Accept implements net.Listener.
 func (l *streamLayer) Accept() (net.Conn, error) {
-	select {
-	case a := <-l.acceptor.arrivals:
-		if a.err != nil {
-			return nil, a.err
+	for {
+		select {
+		case a := <-l.acceptor.arrivals:
+			if a.err != nil {
+				return nil, a.err
+			}
+			if !l.deaf {
+				return l.track(a.conn)
+			}
+			_ = a.conn.Close() // never used
+		case <-l.ctx.Done():
+			return nil, net.ErrClosed
 		}
-		return l.track(a.conn)
-	case <-l.ctx.Done():
-		return nil, net.ErrClosed
 	}
 }
 

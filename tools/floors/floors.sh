@@ -64,9 +64,9 @@ report 'an import publishes nothing on http.DefaultServeMux' < <(
 never 'ringcore[^ ]*' 'ringcore/admin/ringcore(otel|prom)' 'only their users compile the adapters'
 never 'ringcore/admin/ringcoreotel' 'ringcore|go.opentelemetry.io/otel(/sdk[^ ]*)?' 'the adapter links no node, no SDK and no global provider'
 
-door 'github.com/hashicorp/(raft|raft-boltdb|go-hclog)' 'ringcore/metadata' 'raft has one door, metadata'
+door 'github.com/hashicorp/(raft|raft-boltdb|go-hclog|go-msgpack)' 'ringcore/metadata(/internal/raftfiles)?' 'raft has one door, metadata'
 door 'github.com/hashicorp/memberlist' 'ringcore/dataplane/internal/gossip' 'memberlist has one door, gossip'
-door 'go.etcd.io/bbolt' 'ringcore/(vnodes/storage/internal/bolt|metadata)' 'bbolt is for vnodes/storage, and for the options of the raft log'
+door 'go.etcd.io/bbolt' 'ringcore/(vnodes/storage/internal/bolt|metadata/internal/raftfiles)' 'bbolt is for vnodes/storage, and for the options of the raft log'
 door 'github.com/tidwall/[^ /]+' 'ringcore/vnodes[^ ]*' 'btree and redcon have one door, vnodes'
 door 'github.com/yuin/gopher-lua' 'ringcore/vnodes/kv/internal/lua' 'Lua runs only in the sandbox'
 door 'github.com/netresearch/go-cron' 'ringcore/workflow/internal/calendar' 'cron expressions have one door, calendar'
