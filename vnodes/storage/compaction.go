@@ -34,7 +34,7 @@ type fileUse struct {
 	rewritten int64     // size after the last rewrite; 0 if there was none since the start
 	since     time.Time // of the last rewrite, or when the file was first opened
 	watermark uint64    // the tombstone watermark of the last rewrite
-	damaged   bool      // the file is damaged, and can be rewritten from its copy in memory
+	damaged   bool      // the file is damaged or gone, and can be rewritten from its copy in memory or from what is open
 	wasted    int64     // bytes that appending has left unused since the last rewrite
 	metDamage bool      // a flush has met damage, so a rewrite would fail
 

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -240,6 +241,17 @@ type Quarantined struct {
 	kept bool
 }
 
+// IsForeign reports whether the file is known to hold other data than the store id: that of another cluster, service or
+// partition. Such a file was copied there by mistake, and nothing of it may be salvaged.
+func (a *Quarantined) IsForeign(id Identity) bool {
+	text, err := bolt.PeekMeta(a.path, bolt.IdentityKey)
+	var found Identity
+	if err != nil || json.Unmarshal(text, &found) != nil {
+		return false
+	}
+	return found.ClusterID != id.ClusterID || found.Service != id.Service || found.Partition != id.Partition
+}
+
 // damaged reports s to Options.Damaged.
 func (d *Disk) damaged(s *diskStore, name string, err error) {
 	if d.opts.Damaged != nil {
@@ -344,6 +356,9 @@ func (d *Disk) RemoveQuarantined(name string) error {
 func (d *Disk) ListQuarantined() ([]string, error) {
 	return d.files(func(name string) (string, bool) { return strings.CutSuffix(name, quarantineSuffix) })
 }
+
+// HasQuarantined reports whether a file that was under name is quarantined.
+func (d *Disk) HasQuarantined(name string) bool { return d.Has(name + quarantineSuffix) }
 
 // Has reports whether there is a file under name.
 func (d *Disk) Has(name string) bool {

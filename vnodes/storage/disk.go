@@ -18,6 +18,7 @@ import (
 
 	"github.com/ringcore/ringcore/internal/fastpath"
 	"github.com/ringcore/ringcore/internal/memory"
+	"github.com/ringcore/ringcore/internal/platform/datadir"
 	"github.com/ringcore/ringcore/internal/platform/tuning"
 	"github.com/ringcore/ringcore/internal/pressure"
 	"github.com/ringcore/ringcore/vnodes/internal/background"
@@ -47,6 +48,11 @@ type Options struct {
 	// Damaged is called when a flush or the scrub finds a store damaged. still reports whether name
 	// still refers to that store. Damaged must not block or call the Disk.
 	Damaged func(name string, still func() bool, err error)
+
+	// Receipt is what Disk.Receipt has last returned, or nil. With it, a commit log that has lost its end counts as damaged.
+	Receipt []byte
+	// Creating, if not nil, is called before a store's file is created. An error fails that.
+	Creating func(name string) error
 
 	Cork Cork // may be nil
 
@@ -91,9 +97,10 @@ type Disk struct {
 	pinnedLog    atomic.Uint64 // position from which failed or blocked stores pin the log; set by nextFlush
 	scrubs       scrubCounts
 	watched      watchlist
-	appended     atomic.Bool // since the last tick
-	oversized    atomic.Bool // a memtable has grown beyond its share since the last nextFlush
-	inUse        atomic.Bool // there was an append within FlushAge
+	unswapped    map[string]datadir.Held // the stores' files as CheckStores has last seen them
+	appended     atomic.Bool             // since the last tick
+	oversized    atomic.Bool             // a memtable has grown beyond its share since the last nextFlush
+	inUse        atomic.Bool             // there was an append within FlushAge
 
 	kick        chan struct{}   // wakes a flusher
 	tooManyOpen chan struct{}   // wakes tick to evict files
@@ -106,11 +113,13 @@ type Disk struct {
 	flushErr    error     // the lack of disk space or descriptors that stops flushes
 	stallClosed bool
 
-	mu      sync.Mutex            // held for map operations, never over I/O
-	stores  map[string]*diskStore // by name: open stores, and those with unflushed records
-	listed  map[string]bool       // the names that recovery has found, or that stores have got since
-	busy    map[*diskStore]bool   // being written by a flusher
-	blocked map[string]*blocked   // what cannot be opened, by name
+	mu     sync.Mutex            // held for map operations, never over I/O
+	stores map[string]*diskStore // by name: open stores, and those with unflushed records
+	// listed has the names that recovery has found, or that stores have got since. With each is a position of the log that
+	// its file is known to cover.
+	listed  map[string]wal.Position
+	busy    map[*diskStore]bool // being written by a flusher
+	blocked map[string]*blocked // what cannot be opened, by name
 	closed  bool
 }
 
@@ -156,7 +165,7 @@ func recoverDisk(dir string, opts Options) (*Disk, error) {
 	d := &Disk{
 		dir: dir, opts: opts.withDefaults(), kick: make(chan struct{}, 1), tooManyOpen: make(chan struct{}, 1),
 		stores: make(map[string]*diskStore), busy: make(map[*diskStore]bool), blocked: make(map[string]*blocked),
-		listed: make(map[string]bool), tuning: thresholds,
+		listed: make(map[string]wal.Position), tuning: thresholds,
 	}
 	d.ctx, d.stop = context.WithCancel(context.Background())
 	shares := memory.Share(memory.Allowed())
@@ -182,7 +191,7 @@ func recoverDisk(dir string, opts Options) (*Disk, error) {
 	}
 	log, damages, err := wal.Open(filepath.Join(dir, logDir), wal.Options{
 		FS: d.fsys, Logger: d.logger, Cork: d.opts.Cork, Reclaimer: d.reclaimer,
-		SegmentBytes: d.opts.SegmentBytes, SpareBytes: d.opts.LogBytes / 4,
+		SegmentBytes: d.opts.SegmentBytes, SpareBytes: d.opts.LogBytes / 4, Receipt: d.opts.Receipt,
 	}, r.replay)
 	if err != nil {
 		return nil, fmt.Errorf("open storage: commit log: %w", err)
@@ -206,6 +215,9 @@ func (o Options) withDefaults() Options {
 	o.ScrubPause = cmp.Or(o.ScrubPause, 20*time.Second)
 	o.Budget = cmp.Or(o.Budget, background.NewBudget(0))
 	o.Logger = cmp.Or(o.Logger, slog.Default())
+	if o.Creating == nil {
+		o.Creating = func(string) error { return nil }
+	}
 	if o.FS == nil {
 		o.FS = vfs.OS{Off: o.Off}
 	}
@@ -271,6 +283,9 @@ func (d *Disk) Close() error {
 	d.stop()
 	d.wg.Wait()
 	errs := []error{d.Flush(), d.trim()} // before the memtables are freed: trim consults them
+	if err := d.log.Err(); errors.Is(err, datadir.ErrSwapped) {
+		errs = []error{err} // each store would repeat it
+	}
 	stores := d.allStores()
 	for _, s := range stores {
 		_ = s.markClosed() // its user may have done so

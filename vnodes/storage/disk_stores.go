@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -25,7 +26,7 @@ func (d *Disk) Create(id Identity, name string) (Store, error) {
 	if err := checkName(name); err != nil {
 		return nil, err
 	}
-	if err := d.log.Err(); err != nil {
+	if err := cmp.Or(d.log.Err(), d.opts.Creating(name)); err != nil {
 		return nil, fmt.Errorf("create %s: %w", name, err)
 	}
 	s := d.newStore(name)
@@ -50,7 +51,7 @@ func (d *Disk) adopt(s *diskStore, f *bolt.File) (Store, error) {
 	if !closed {
 		delete(d.blocked, s.name) // it referred to a deleted file
 		d.stores[s.name] = s
-		d.listed[s.name] = true
+		d.listed[s.name] = s.state.covered
 		d.watched.add(s)
 		d.space.noteWritten(d.path(s.name))
 	}
@@ -101,7 +102,7 @@ func (d *Disk) acquire(name string) (*diskStore, error) {
 		if _, err := system.Stat(d.path(name)); err != nil {
 			return nil, err
 		}
-		if !d.listed[name] {
+		if _, listed := d.listed[name]; !listed {
 			return nil, errUnlisted
 		}
 		s = d.newStore(name)
@@ -137,6 +138,9 @@ func (d *Disk) release(s *diskStore) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	delete(d.stores, s.name)
+	if _, listed := d.listed[s.name]; listed {
+		d.listed[s.name] = s.state.covered
+	}
 	if needs {
 		d.blocked[s.name] = &blocked{from: at, err: fmt.Errorf("its newest records are in the log, which is read at the next start: %w", ErrClosed)}
 		d.memtableBytes.Add(-s.freeMemtables())
@@ -201,7 +205,7 @@ func (d *Disk) move(s *diskStore, name string) error {
 	delete(d.listed, s.name)
 	delete(d.blocked, name)
 	d.stores[name] = s
-	d.listed[name] = true
+	d.listed[name] = 0
 	d.space.noteWritten(path)
 	s.mu.Lock()
 	s.name = name
@@ -292,7 +296,8 @@ func (d *Disk) remove(name string) error {
 // IdleTree reads the hash tree of a closed, fully flushed store without opening it.
 func (d *Disk) IdleTree(name string) (t Tree, ok bool) {
 	d.mu.Lock()
-	idle := d.listed[name] && d.stores[name] == nil && d.blocked[name] == nil
+	_, listed := d.listed[name]
+	idle := listed && d.stores[name] == nil && d.blocked[name] == nil
 	d.mu.Unlock()
 	if !idle {
 		return t, false

@@ -3,6 +3,7 @@ package storage
 import (
 	"cmp"
 	"errors"
+	"io/fs"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -17,9 +18,10 @@ type storeFile struct {
 	used   atomic.Int64 // the disk's clock at the last use
 	pinned atomic.Bool  // not to be evicted; see pin
 
-	mu     sync.RWMutex // read-held while the file is in use
-	bolt   *bolt.File   // nil: not open
-	closed bool
+	mu      sync.RWMutex // read-held while the file is in use
+	bolt    *bolt.File   // nil: not open
+	closed  bool
+	refusal error // why it is not opened again; see refuse
 }
 
 // use runs fn with the file of s open.
@@ -58,8 +60,8 @@ func (f *storeFile) open(s *diskStore) error {
 	if f.closed {
 		return ErrClosed
 	}
-	if f.usable() {
-		return nil
+	if f.usable() || f.refusal != nil {
+		return f.refusal
 	}
 	if err := f.release(s); err != nil {
 		return err
@@ -78,6 +80,21 @@ func (f *storeFile) put(s *diskStore, b *bolt.File) {
 	b.UseIndex(&s.disk.index)
 	f.used.Store(s.disk.clock.Add(1)) // most recently used
 	s.disk.fileOpened()
+}
+
+// isOpenElsewhere reports whether a file is open, and is another than that of info, which may be nil.
+func (f *storeFile) isOpenElsewhere(info fs.FileInfo) bool {
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	return f.usable() && !f.bolt.Is(info)
+}
+
+// refuse closes the file, whose content is not the store's, and has each later use fail with why.
+func (f *storeFile) refuse(s *diskStore, why error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.refusal = why
+	_ = f.release(s) // nothing in it counts
 }
 
 // pin keeps the file open until unpin. During a rewrite, reopening it by name could find its

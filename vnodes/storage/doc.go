@@ -21,6 +21,7 @@
 //	filler.go               bulk load of a slot's copy, bypassing log and memtable
 //	replace.go              one store takes the place of another
 //	damage.go               finding damage and rescuing records; scrub_turns.go picks the files to check
+//	swapped.go              files that are deleted or replaced under a running Disk
 //
 // # Parts
 //

@@ -54,7 +54,7 @@ func (d *Disk) Fill(id Identity, name string) (Store, error) {
 }
 
 func (d *Disk) newFiller(id Identity, name string) (*filler, error) {
-	if err := errors.Join(checkName(name), d.log.Err()); err != nil {
+	if err := errors.Join(checkName(name), d.log.Err(), d.opts.Creating(name)); err != nil {
 		return nil, err
 	}
 	out, err := createTemp(d.fsys, d.path(name))

@@ -92,7 +92,7 @@ func (s *diskStore) rotate() (*flushJob, error) {
 	w := &flushJob{t: s.immutable, state: s.state, watermark: watermark}
 	small := s.disk.tuning.SmallBytes()
 	// Unused pages are part of the cost of writes. If they waited for the budget, the file would grow without a bound.
-	affordable = affordable || w.t != nil && s.use.wastesPages(&s.state.digest, small)
+	affordable = affordable || s.use.damaged || w.t != nil && s.use.wastesPages(&s.state.digest, small)
 	w.compact = affordable && s.use.needsCompaction(&s.state.digest, small, s.isWrittenLocked(), s.tombstonesScanned.Load(), func() uint64 { return watermark })
 	if w.t != nil {
 		w.state.maxTime = w.t.maxTime

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/platform/datadir"
 	"github.com/ringcore/ringcore/vnodes/storage/internal/bolt"
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 	"github.com/ringcore/ringcore/vnodes/storage/wal"
@@ -104,7 +105,7 @@ func (s *diskStore) load() error {
 	if err != nil {
 		return s.nameError("read", err)
 	}
-	if err := s.disk.checkState(&state); err != nil {
+	if err := s.disk.checkState(s.name, &state); err != nil {
 		return s.nameError("open", err)
 	}
 	size := fileSize(s.path())
@@ -122,9 +123,14 @@ func (s *diskStore) load() error {
 	return nil
 }
 
-// checkState refuses a file that belongs to another log, or is ahead of this one.
-func (d *Disk) checkState(state *fileState) error {
+// checkState refuses a file that belongs to another log, is ahead of this one, or has been replaced by an older copy.
+func (d *Disk) checkState(name string, state *fileState) error {
+	d.mu.Lock()
+	covered := d.listed[name]
+	d.mu.Unlock()
 	switch {
+	case state.covered < covered:
+		return fmt.Errorf("%w: it %w", ErrCorrupt, datadir.ErrSwapped)
 	case state.log != d.log.ID():
 		return fmt.Errorf("%w: the log that its newest records are in is gone", ErrCorrupt)
 	case state.covered > d.log.End():

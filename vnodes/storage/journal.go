@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/vnodes/storage/internal/bolt"
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 )
@@ -73,6 +74,28 @@ func OpenJournal(path string) (*Journal, error) {
 	return j, nil
 }
 
+// ReplaceJournal atomically replaces a journal that is damaged, or is missing next to store files, by one that has only
+// key. The caller must no longer take those files for complete.
+func (Options) ReplaceJournal(path, key string) error {
+	path, err := system.Target(path)
+	if err != nil {
+		return err
+	}
+	part := path + ".new" + tempSuffix
+	if err := vfs.RemoveDurably(vfs.OS{}, part); err != nil {
+		return err
+	}
+	f, err := createFile(vfs.OS{}, part, journalBucket, nil)
+	if err != nil {
+		return err
+	}
+	err = f.Update(func(tx *bolt.Tx) error { return tx.SetValue(journalBucket, key, []byte{}) })
+	if err := errors.Join(err, f.Close()); err != nil {
+		return err
+	}
+	return vfs.RenameDurably(vfs.OS{}, part, path)
+}
+
 // ReadJournal returns an in-memory copy of the journal at path, empty if there is none.
 func ReadJournal(path string) (*Journal, error) {
 	j := MemoryJournal()
@@ -96,11 +119,7 @@ func MemoryJournal() *Journal {
 }
 
 func createJournal(path string) (*bolt.File, error) {
-	orphans, err := filepath.Glob(filepath.Join(filepath.Dir(path), "*", "*.bolt"))
-	if err != nil {
-		return nil, err
-	}
-	if len(orphans) > 0 {
+	if orphans := system.Glob(filepath.Dir(path), "*/*.bolt"); len(orphans) > 0 {
 		return nil, fmt.Errorf("%s is missing and %s is there: %w", filepath.Base(path), filepath.Base(orphans[0]), ErrCorrupt)
 	}
 	return createFile(vfs.OS{}, path, journalBucket, nil)

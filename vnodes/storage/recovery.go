@@ -112,7 +112,7 @@ func (r *recovery) add(name string) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return
 	}
-	r.disk.listed[name] = true
+	r.disk.listed[name] = state.covered
 	if err != nil {
 		// Block it: it may become readable later, but will have missed the replay.
 		b := &blocked{err: fmt.Errorf("read its state: %w", err)}

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/platform/datadir"
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 )
 
@@ -74,7 +75,8 @@ type segment struct {
 	path   string
 	length int64
 	seed   uint32
-	file   vfs.File // closed by the writer when the next segment's first write begins
+	held   datadir.Held // zero for one of an earlier run
+	file   vfs.File     // closed by the writer when the next segment's first write begins
 }
 
 // group is what becomes durable with one write.

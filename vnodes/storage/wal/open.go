@@ -19,19 +19,21 @@ import (
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 )
 
-// Options configure a Log. Only Cork, Reclaimer and SpareBytes may be zero.
+// Options configure a Log. Only Cork, Reclaimer, SpareBytes and Receipt may be zero.
 type Options struct {
 	FS           vfs.FS
 	Logger       *slog.Logger
 	Cork         Cork
 	Reclaimer    *vfs.Reclaimer
-	SegmentBytes int64 // segments double in size up to this; a longer entry gets a longer one
-	SpareBytes   int64 // total size of trimmed segments that an idle log keeps for reuse; if 0, a busy one keeps none either
+	SegmentBytes int64  // segments double in size up to this; a longer entry gets a longer one
+	SpareBytes   int64  // total size of trimmed segments that an idle log keeps for reuse; if 0, a busy one keeps none either
+	Receipt      []byte // what Log.Receipt has last returned
 }
 
 // replay is the state of reading the log in Open.
 type replay struct {
 	visit   func(stream uint64, at Position, payload []byte)
+	receipt receipt
 	buffers sync.Pool // of *[]byte, each for a whole segment
 
 	mu      sync.Mutex
@@ -72,12 +74,12 @@ func Open(dir string, opts Options, visit func(stream uint64, at Position, paylo
 	} else {
 		_, _ = rand.Read(l.id[:]) // never fails
 	}
-	r := &replay{visit: visit}
+	r := &replay{visit: visit, receipt: parseReceipt(opts.Receipt, l.id)}
 	if err := l.replay(found, r); err != nil {
 		return nil, nil, err
 	}
 	l.oldest = max(l.oldest, r.oldest)
-	if err := l.resume(found); err != nil {
+	if err := l.resume(found, r.receipt.durable.Segment()); err != nil {
 		return nil, nil, err
 	}
 	l.start()
@@ -170,6 +172,9 @@ func (l *Log) replay(found []foundSegment, r *replay) error {
 		})
 	}
 	err := readers.Wait()
+	if reached := r.receipt.durable.Segment(); last >= 0 && found[last].number < reached {
+		r.lost(Damage{From: positionOf(found[last].number, segmentHeader), To: positionOf(reached+1, 0)})
+	}
 	// Segments that a later entry declared trimmed are not missing.
 	r.damages = slices.DeleteFunc(r.damages, func(d Damage) bool { return d.To <= positionOf(r.oldest, 0) })
 	return err
@@ -214,6 +219,9 @@ func (l *Log) read(s *foundSegment, before uint64, followed bool, r *replay) (er
 	}
 	switch { // a segment without a valid header has not been begun, or its first write was torn, or it is damaged
 	case s.begun:
+	case s.length < segmentHeader && followed:
+		r.lost(Damage{From: positionOf(before, segmentHeader), To: positionOf(s.number+1, 0)})
+		return nil
 	case s.length < segmentHeader:
 		return nil
 	case !followed && scan.nextAfter(0) < 0:
@@ -222,8 +230,13 @@ func (l *Log) read(s *foundSegment, before uint64, followed bool, r *replay) (er
 	default: // the end of the previous segment is unknown now, so any stream may have lost entries there
 		r.lost(Damage{From: positionOf(before, segmentHeader), To: positionOf(s.number, segmentHeader)})
 	}
+	cutShort := s.end > s.length
 	s.end = scan.run()
 	r.lost(scan.damages...)
+	if cutShort || !followed && r.receipt.lacksEnd(s, b, scan.seed, s.end) {
+		r.lost(Damage{From: positionOf(s.number, s.end), To: positionOf(s.number+1, 0)})
+		s.end = s.length + 1 // the next segment's header says so, and later starts find the loss too
+	}
 	return nil
 }
 
@@ -240,8 +253,9 @@ func (r *replay) take(stream uint64, at Position, payload []byte) {
 	}
 }
 
-// resume begins a new segment after those that were found.
-func (l *Log) resume(found []foundSegment) error {
+// resume begins a new segment after those that were found, and after reached, which the log is known to have had. If
+// that one is missing, the gap shows the loss to later starts too.
+func (l *Log) resume(found []foundSegment, reached uint64) error {
 	number := uint64(1)
 	var previousEnd int64
 	last := lastBegun(found)
@@ -260,6 +274,7 @@ func (l *Log) resume(found []foundSegment) error {
 	if err := l.RemoveSpares(); err != nil {
 		return err
 	}
+	number = max(number, reached+1)
 	s, err := l.newSegment(number, l.MinSegment())
 	if err != nil {
 		return fmt.Errorf("make a segment of the commit log: %w", err)

@@ -4,9 +4,11 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"io/fs"
 	"path/filepath"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/platform/datadir"
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 )
 
@@ -106,16 +108,19 @@ func (l *Log) newSegment(number uint64, length int64) (*segment, error) {
 	path := l.segmentPath(number)
 	s := &segment{number: number, path: path, length: length, seed: entrySeed(l.id, number)}
 	if from := l.takeSpare(length); from != nil {
-		s.length = from.length
-		if err := vfs.RenameDurably(l.fsys, from.path, path); err != nil {
+		err := vfs.RenameDurably(l.fsys, from.path, path)
+		if err == nil {
+			s.length = from.length
+			s.held = datadir.Hold(path)
+			s.file, err = l.fsys.Open(path)
+		}
+		if err == nil {
+			return s, nil
+		}
+		if !errors.Is(err, fs.ErrNotExist) { // else somebody has deleted the spare
 			return nil, err
 		}
-		f, err := l.fsys.Open(path)
-		if err != nil {
-			return nil, err
-		}
-		s.file = f
-		return s, nil
+		s.length = length
 	}
 	f, err := l.fsys.Create(path+tempSuffix, length)
 	if err != nil {
@@ -125,6 +130,7 @@ func (l *Log) newSegment(number uint64, length int64) (*segment, error) {
 		return nil, errors.Join(err, f.Close())
 	}
 	s.file = f
+	s.held = datadir.Hold(path)
 	return s, nil
 }
 

@@ -208,3 +208,9 @@ func ReadMeta(r io.ReaderAt, size int64, key string) ([]byte, error) {
 	}
 	return verifyChecksum(key, stored)
 }
+
+// Is reports whether f is the file that info describes. It is false if info is nil, and true if that cannot be told.
+func (f *File) Is(info fs.FileInfo) bool {
+	own, err := f.file.Stat()
+	return info != nil && (err != nil || os.SameFile(own, info))
+}
