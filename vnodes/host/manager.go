@@ -103,6 +103,7 @@ func (m *Manager) start() error {
 	e.Tasks.Go(func() { expiry.Sweep(m.slots, skipped) })
 	m.hints.Start()
 	e.Tasks.Go(m.followRing)
+	e.Tasks.Go(e.WatchFiles)
 	return nil
 }
 
@@ -136,6 +137,7 @@ func (m *Manager) compose() (err error) {
 	})
 	m.repair = repair.New(repair.Needs{
 		Slots: m.slots, Jobs: m.jobs, Logs: m.groups, Staging: m.handoffs, Hinted: m.hints.KeptPartitions, Replaced: m.deferred.Search,
+		ReopenHints: m.hints.Reopen,
 	})
 	return nil
 }

@@ -133,6 +133,9 @@ type SilentSlots struct {
 // Behind is the state of a slot whose log is not up to date. It still answers quorum reads.
 const Behind = "behind"
 
+// IsLost reports whether the records of s are damaged or missing, and are not being brought back.
+func (s *SilentSlots) IsLost() bool { return s.State == silence(admission.Lost) }
+
 // Lacks reports whether records may be missing in s: elsewhere they are needed.
 func (s *SilentSlots) Lacks() bool {
 	return s.State == silence(admission.Catching) || s.State == silence(admission.Lost)
@@ -167,6 +170,10 @@ func (m *Manager) silent() (all []SilentSlots) {
 	}
 	silent := make(map[cause][]ring.Partition)
 	r, behind := m.slots.Ring(), m.groups.Behind()
+	corrupt := make(map[string]bool) // by file
+	for _, f := range m.Faults() {
+		corrupt[f.File] = f.State == env.FaultCorrupt
+	}
 	for _, svc := range m.env.Services {
 		for p := range ring.Partition(r.Q()) {
 			if !svc.PlacedOn(r, p, m.env.Node) {
@@ -175,6 +182,10 @@ func (m *Manager) silent() (all []SilentSlots) {
 			g := m.slots.Gate(svc, p)
 			if v := m.slots.Get(svc, p); v != nil && v.Gate().Phase == admission.Lost {
 				g = *v.Gate()
+			}
+			if g.Phase != admission.Lost && len(corrupt) > 0 && corrupt[svc.File(p)] {
+				g.Phase = admission.Lost
+				g.Reason = "its file is damaged or missing"
 			}
 			state := silence(g.Phase)
 			if g.Phase == admission.Recovering && m.hints.Checking(svc.Slot(p)) {

@@ -11,6 +11,7 @@ import (
 	"github.com/ringcore/ringcore/internal/fastpath"
 	"github.com/ringcore/ringcore/internal/leaders"
 	"github.com/ringcore/ringcore/internal/platform/clustertime"
+	"github.com/ringcore/ringcore/internal/platform/datadir"
 	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/services/contain"
 	"github.com/ringcore/ringcore/internal/services/permits"
@@ -27,9 +28,10 @@ import (
 type Config struct {
 	ClusterID    string
 	Node         ring.NodeID
-	Dir          string // folder of the vnodes' files; unused with Memory
-	Memory       bool   // records live in memory only
-	Fresh        bool   // the node is new or has just joined, so missing files are expected
+	Dir          string         // folder of the vnodes' files; unused with Memory
+	Memory       bool           // records live in memory only
+	Fresh        bool           // the node is new or has just joined, so missing files are expected
+	Marks        *datadir.Marks // tells Dir from an older copy of it; optional
 	Services     []vnodes.Service
 	Rings        Rings
 	Transfers    Transfers
@@ -80,7 +82,7 @@ type Config struct {
 
 	UnknownFields func(service string) string // the setting unknown-fields; refuse if nil
 
-	AcceptLoss bool  // slots with one replica serve without unreachable hints
+	AcceptLoss bool  // slots with one replica serve without unreachable hints, and from a stale folder
 	HintBytes  int64 // hint bytes sent per second; 64 MiB if zero
 
 	// Rates returns the current limits on transfers, in bytes per second. Nil, or less than 1,

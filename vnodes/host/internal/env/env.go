@@ -44,6 +44,7 @@ type Env struct {
 	Successor    bool     // it has come from OpenNext, so the node has not been away
 	base         string   // Config.Dir as it was given; see dirOf
 	filesAtStart []string // the slot files in the journal, sorted
+	folder       folder
 
 	Journal *journal.Journal
 	Storage storage.Storage

@@ -54,13 +54,11 @@ func (e *Env) Identity(svc *service.Service, p ring.Partition, fallback ring.Nod
 }
 
 func (e *Env) openFiles() (err error) {
-	path := filepath.Join(e.Config.Dir, journal.File)
-	_, statErr := os.Stat(path)
-	missing := statErr != nil
+	found := asLeft
 	if e.Config.Memory {
 		e.Journal = journal.Memory()
-	} else if e.Journal, err = journal.Open(path); err != nil {
-		return fmt.Errorf("open the vnodes' journal: %w", err)
+	} else if found, err = e.openJournal(); err != nil {
+		return err
 	}
 	if len(e.Journal.Keys(journal.ReplicasPrefix)) == 0 && e.Journal.Uint64(journal.RemovedKey) == 0 { // it is new
 		if err := e.restoreInventory(); err != nil {
@@ -81,22 +79,34 @@ func (e *Env) openFiles() (err error) {
 		e.Storage = storage.Options{Expires: e.expirers()}.InMemory()
 		return nil
 	}
-	if missing && !e.Transfers.Alone() {
+	if found == empty && !e.Transfers.Alone() {
 		if err := e.Journal.Set(journal.NewcomerKey, []byte{}); err != nil {
 			return errors.Join(err, e.Journal.Close())
 		}
 	}
-	if e.Disk, err = storage.OpenDisk(e.Config.Dir, e.diskOptions()); err != nil {
+	if err := e.noticeMissingHints(); err != nil {
+		return errors.Join(err, e.Journal.Close())
+	}
+	options := e.diskOptions()
+	options.Receipt, _ = e.Journal.Get(journal.ReceiptKey)
+	if e.Disk, err = storage.OpenDisk(e.Config.Dir, options); err != nil {
 		return errors.Join(err, e.Journal.Close())
 	}
 	e.Storage = e.Disk
 	e.Valve = e.Disk.Valve()
 	e.hold(e.Disk.MaxTimeAtOpen())
 	e.Stamps.ObserveSole(e.Disk.MaxTimeAtOpen())
-	if missing && !e.Config.Fresh {
-		if err := e.markFilesMissing(); err != nil {
-			return errors.Join(err, e.closeFiles())
-		}
+	switch {
+	case found == empty && !e.Config.Fresh:
+		err = e.markFilesMissing()
+	case found.isDistrusted():
+		err = e.distrust(found)
+	}
+	if err == nil {
+		err = e.adoptFolder(found)
+	}
+	if err != nil {
+		return errors.Join(err, e.closeFiles())
 	}
 	return nil
 }
@@ -133,7 +143,7 @@ func (e *Env) diskOptions() storage.Options {
 	return storage.Options{
 		Logger: e.Log, ScrubBytes: e.Config.ScrubBytes, OpenFiles: e.Config.OpenFiles, GCWatermark: e.CollectBelow,
 		Low: e.Config.DiskLow, Critical: e.Config.DiskCritical, FS: e.Config.Files, Cork: e.Config.Cork, Off: e.Config.Off,
-		Budget: e.Budget, Expires: e.expirers(),
+		Budget: e.Budget, Expires: e.expirers(), Creating: e.beforeCreate,
 		Damaged: func(name string, still func() bool, err error) {
 			e.Faults.Report(Report{Name: name, Err: err, Still: still})
 		},
@@ -188,7 +198,11 @@ func (e *Env) closeFiles() error {
 	if e.Disk == nil {
 		return e.Journal.Close()
 	}
-	return errors.Join(e.Disk.Close(), e.Journal.Close())
+	err := e.Disk.Close()
+	if err == nil {
+		e.markClosed()
+	}
+	return errors.Join(err, e.Journal.Close())
 }
 
 // LogFailed reports whether the commit log has failed, which stops the node.

@@ -28,7 +28,7 @@ import (
 //	service u32 | partition u16 | cell u32  an entry's data; its time, index and term are the stamp
 //
 // A group's cells form a ring: each is reused once its entry is applied, so the store stays small.
-const logFile = "_consensus/log.bolt"
+const logFile = env.ConsensusLog
 
 const (
 	groupKeySize = 6
@@ -46,6 +46,7 @@ type logStore struct {
 	store  storage.Store
 	writer *storage.Mirrored // of store
 	made   bool              // as journal.LogMadeKey
+	inUse  bool              // MarkInUse has succeeded
 	groups map[service.VnodeID]*storedLog
 	writes []storage.Write // reused, like keys
 	keys   []byte          // and headers
@@ -250,6 +251,10 @@ func (ls *logStore) save(s *storedLog, change *consensus.Save, whole bool, done 
 	used := s.used
 	ls.encode(s, change, whole || s.rewrite || change.Applied.Index < s.applied.Index || len(change.All) > int(s.cells))
 	err := ls.create()
+	if err == nil && !ls.inUse && slices.ContainsFunc(change.All, func(e consensus.Entry) bool { return len(e.Data) > 0 }) {
+		err = ls.MarkInUse()
+		ls.inUse = err == nil
+	}
 	if err == nil {
 		err = ls.writer.Append(ls.writes, done)
 	}

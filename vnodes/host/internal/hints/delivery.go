@@ -66,8 +66,9 @@ func (hd *delivery) schedule() {
 		}
 	}
 	for _, v := range hd.fallbacks.All() {
+		_ = hd.fallbacks.noteFile(v) // tried again at the next tick
 		if free <= 0 {
-			return // the next job that ends wakes the loop
+			continue // the next job that ends wakes the loop
 		}
 		to, mode := hd.destination(v)
 		crowds := receiving[to] && hd.Config.RoundTrips.Flow(to).Strained() && v.Service.Replicas(hd.Rings.Ring()) > 1
@@ -168,6 +169,12 @@ func (hd *delivery) handOver(ctx context.Context, open *leaseMessage) error {
 
 // deliver sends the hints of v until none has come since the last pass, then drops them.
 func (hd *delivery) deliver(ctx context.Context, d *transfer.Job, v *slot.Vnode, mode transfer.Mode) error {
+	if hd.fallbacks.needsSalvage(v) {
+		return hd.fallbacks.quarantine(v) // the next job goes on with its successor
+	}
+	if err := hd.fallbacks.salvage(v); err != nil {
+		return err
+	}
 	for dropped := false; !dropped; {
 		before := v.Store.Digest() // push syncs and sends at least this
 		if err := transfer.Push(ctx, hd.slots, d, v, mode); err != nil {

@@ -303,7 +303,7 @@ func (hw *waiter) missed(svc *service.Service, p ring.Partition, w wait, c *cens
 		case held && slices.Contains(known.Idle, svc.Name):
 			return fmt.Sprintf("node %s has taken writes for partition %d and does not run service %s now: restart it with the service", node, p, svc.Name)
 		case held && damaged:
-			return fmt.Sprintf("node %s has taken writes for partition %d and can no longer read them", node, p)
+			return fmt.Sprintf("node %s has taken writes for partition %d and can no longer read them all: start it with --accept-loss to do without those", node, p)
 		}
 		for holder, n := range known.Notes {
 			_, silent := c.silent[holder]

@@ -21,19 +21,24 @@ type Journal struct {
 
 // The keys of the journal, and their values. Those that are exported belong to a part of the host.
 const (
-	ceilingKey     = "ceiling"   // u64; see ceilingOf
-	passedKey      = "passed"    // u64: see Passed
-	epochKey       = "epoch"     // u64: the newest epoch that this node has acted on
-	sessionPrefix  = "session/"  // + session: a SessionNote as JSON
-	FilePrefix     = "file/"     // + file: empty
-	ReplicasPrefix = "replicas/" // + service: the N of its first registration here, in decimal
-	RemovedKey     = "removed"   // u64: the epoch up to which the data of removed services is deleted
-	LogMadeKey     = "log/made"  // empty: the consensus log must exist
-	LogLostKey     = "log/lost"  // empty: it was lost once, so a group that is not in it may have forgotten something
-	NewcomerKey    = "newcomer"  // empty: this node lacks the other members' notes of hint leases
-	HolderPrefix   = "holder/"   // + owner + "/" + holder: a hint lease as JSON
-	ForcedPrefix   = "forced/"   // + file: u64, the newest Forced gen up to which the slot is filled
-	RepairPrefix   = "repair/"   // + file: a rebuild that is under way, as JSON
+	ceilingKey     = "ceiling"     // u64; see ceilingOf
+	passedKey      = "passed"      // u64: see Passed
+	epochKey       = "epoch"       // u64: the newest epoch that this node has acted on
+	sessionPrefix  = "session/"    // + session: a SessionNote as JSON
+	FilePrefix     = "file/"       // + file: empty
+	ReplicasPrefix = "replicas/"   // + service: the N of its first registration here, in decimal
+	RemovedKey     = "removed"     // u64: the epoch up to which the data of removed services is deleted
+	LogMadeKey     = "log/made"    // empty: the consensus log must exist
+	LogLostKey     = "log/lost"    // empty: it was lost once, so a group that is not in it may have forgotten something
+	NewcomerKey    = "newcomer"    // empty: this node lacks the other members' notes of hint leases
+	HolderPrefix   = "holder/"     // + owner + "/" + holder: a hint lease as JSON
+	ForcedPrefix   = "forced/"     // + file: u64, the newest Forced gen up to which the slot is filled
+	MarkKey        = "mark"        // the folder's datadir.Mark, as JSON
+	ReplacedKey    = "replaced"    // empty: this journal replaces a lost one, and has not got a mark yet
+	ReceiptKey     = "log/receipt" // how far the commit log was durable; absent after a clean stop
+	StalePrefix    = "stale/"      // + file: empty; the slot is from a stale folder, and has not merged the other replicas yet
+	HintPrefix     = "hints/"      // + file: empty; these hints are the only copy, and must exist
+	RepairPrefix   = "repair/"     // + file: a rebuild that is under way, as JSON
 )
 
 // File is the journal's name in the directory of the vnodes.

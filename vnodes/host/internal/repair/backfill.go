@@ -18,10 +18,12 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 	"github.com/ringcore/ringcore/vnodes/host/internal/transfer"
+	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
 // backfill fills the slots that are added, were emptied by a restart with memory storage, or came here because a node
-// was forced out. run takes care of the last two.
+// was forced out. run takes care of the last two. A slot from a stale folder is filled like a forced one: it too may lack
+// any write, and so may the other replicas.
 type backfill struct {
 	*env.Env
 	Needs
@@ -83,7 +85,7 @@ func (bf *backfill) fillAll(fills map[service.VnodeID]*fill) bool {
 		}
 		emptied := fills[id]
 		slots.Go(func() (err error) {
-			if s.Forced {
+			if s.Forced && (bf.current.Load() || !isStale(bf.Journal, svc.File(id.Partition))) {
 				err = bf.fillForced(bf.Ctx, id)
 			}
 			if s.Emptied && bf.current.Load() {
@@ -131,7 +133,7 @@ func (bf *backfill) NoticeForced(svc *service.Service, old, r *ring.Ring, p ring
 	case bf.Slots.State(id).Forced:
 		return false, nil
 	case had, arrives:
-		return false, setFilled(bf.Journal, name, forced)
+		return false, <-bf.Journal.Apply(filled(name, forced))
 	}
 	if err := bf.Journal.PinEpoch(r.Epoch); err != nil {
 		return false, err
@@ -168,7 +170,8 @@ func (bf *backfill) fillForced(ctx context.Context, id service.VnodeID) error {
 	if bf.Slots.Ring().Gen(p) != r.Gen(p) {
 		return errors.New("the ring has changed meanwhile")
 	}
-	if err := setFilled(bf.Journal, svc.File(p), r.Assignments[p].Forced); err != nil {
+	name := svc.File(p)
+	if err := <-bf.Journal.Apply(filled(name, r.Assignments[p].Forced), storage.Change{Key: journal.StalePrefix + name}); err != nil {
 		return err
 	}
 	bf.Slots.Update(id, func(s *slot.State) { s.Forced = false })
@@ -198,6 +201,13 @@ func filledSince(j *journal.Journal, name string) ring.Gen {
 	return ring.Gen(j.Uint64(journal.ForcedPrefix + name))
 }
 
-func setFilled(j *journal.Journal, name string, g ring.Gen) error {
-	return j.Set(journal.ForcedPrefix+name, binary.BigEndian.AppendUint64(nil, uint64(g)))
+// filled is the change that sets filledSince.
+func filled(name string, g ring.Gen) storage.Change {
+	return storage.Change{Key: journal.ForcedPrefix + name, Value: binary.BigEndian.AppendUint64(nil, uint64(g))}
+}
+
+// isStale reports whether the slot under name is from a stale folder, and is not filled yet.
+func isStale(j *journal.Journal, name string) bool {
+	_, stale := j.Get(journal.StalePrefix + name)
+	return stale
 }

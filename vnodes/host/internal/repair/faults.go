@@ -187,6 +187,10 @@ func (rb *rebuilder) salvage(x *rebuild, d *transfer.Job) error {
 	if a == nil { // of an earlier run
 		a = rb.Disk.FindQuarantined(x.name)
 	}
+	if a.IsForeign(rb.Identity(x.svc, x.id.Partition, "")) {
+		rb.setStage(x, slot.Salvaged)
+		return rb.Disk.ReleaseLog(a)
+	}
 	var refused error
 	err := rb.Disk.Salvage(a, func(writes []storage.Write) error {
 		v, werr := rb.Slots.Open(x.svc, x.id.Partition, 0)

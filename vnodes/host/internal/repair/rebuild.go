@@ -88,7 +88,15 @@ func (rb *rebuilder) Resume() error {
 		return err
 	}
 	for _, name := range asides {
-		if _, noted := notes[name]; noted {
+		_, noted := notes[name]
+		svc, id, ok := rb.VnodeOfFile(name)
+		if ok && id.Fallback != "" { // hints, whose delivery salvages them
+			if err := rb.ReopenHints(svc, id.Partition, id.Fallback); err != nil {
+				return err
+			}
+			continue
+		}
+		if noted {
 			continue
 		}
 		if err := rb.Disk.RemoveQuarantined(name); err != nil {

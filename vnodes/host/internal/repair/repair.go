@@ -40,6 +40,8 @@ type Needs struct {
 	Staging Staging
 	// Hinted lists the partitions for which this node keeps hints.
 	Hinted func(ctx context.Context, without ...string) []ring.Partition
+	// ReopenHints starts the fallback for the slot of owner, unless it runs.
+	ReopenHints func(svc *service.Service, p ring.Partition, owner ring.NodeID) error
 	// Replaced is told of a vnode that has a new file, whose records have not passed its worker.
 	Replaced func(*slot.Vnode)
 }
@@ -98,6 +100,9 @@ func (rp *Part) AfterRestart(r *ring.Ring) {
 		for p := range ring.Partition(r.Q()) {
 			if e.Config.Memory && svc.Replicas(r) > 1 && svc.PlacedOn(r, p, e.Node) {
 				slots.Update(svc.Slot(p), func(s *slot.State) { s.Emptied = true })
+			}
+			if isStale(e.Journal, svc.File(p)) {
+				slots.Update(svc.Slot(p), func(s *slot.State) { s.Forced = true })
 			}
 		}
 	}
