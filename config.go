@@ -65,6 +65,7 @@ type Config struct {
 
 	// AcceptLoss lets partitions with a single replica answer even though a node that may have
 	// accepted writes for them is unreachable. Those writes are missing until that node returns.
+	// It also lets a node with such partitions start on files that are older than its last run.
 	AcceptLoss bool
 	HintBytes  int64 // rate limit of hinted handoff, in bytes per second; 64 MiB if 0
 

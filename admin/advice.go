@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -26,10 +26,50 @@ func (s *StatusView) waitForLeader() {
 		} else {
 			help = append(help, "if they run, check the network between them and "+self)
 		}
-		help = append(help, fmt.Sprintf("only if they are lost for good, stop %s and run on its machine: ringcore recover --data-dir %s --yes",
-			self, shellWord(cmp.Or(s.DataDir, "DIR"))))
+		help = append(help, "only if they are lost for good, "+s.recoverAdvice())
+	}
+	if lost := slices.DeleteFunc(slices.Clone(voters), s.hasRaftLog); 2*len(lost) >= len(voters) && len(lost) > 0 {
+		help = []string{
+			fmt.Sprintf("too few of the voters (%s) can vote: %s lost raft's log, and the check raft names the file", strings.Join(voters, ", "), strings.Join(lost, ", ")),
+			"if a volume is not mounted there, mount it and restart the node",
+		}
+		if len(down) > 0 {
+			help = append(help, "first start "+strings.Join(down, ", ")+", which may know later changes of the ring")
+		}
+		help = append(help, "otherwise "+s.recoverAdvice(), "then start it again: all records are kept")
 	}
 	s.Waiting = slices.Insert(s.Waiting, 0, WaitView{About: "every change of the ring waits for a leader", Help: strings.Join(help, "; ")})
+}
+
+func (s *StatusView) recoverAdvice() string {
+	return fmt.Sprintf("stop %s and run on its machine: ringcore recover --data-dir %s --yes",
+		cmp.Or(s.Node, "this node"), system.ShellWord(cmp.Or(s.DataDir, "DIR")))
+}
+
+// hasRaftLog is false for a node that runs, but cannot vote because it has lost raft's log.
+func (s *StatusView) hasRaftLog(name string) bool {
+	return !slices.ContainsFunc(s.Checks, func(c NodeCheck) bool { return c.Name == "raft" && c.Node == name })
+}
+
+// waitForFiles adds what to do about records that no replica can rebuild.
+func (s *StatusView) waitForFiles() {
+	partitions := make(map[string]int)
+	for _, x := range s.Slots {
+		for _, p := range x.Partitions {
+			if x.State == "lost" && slices.Contains(s.Live.Minority, p) {
+				partitions[x.Node]++
+			}
+		}
+	}
+	for _, node := range slices.Sorted(maps.Keys(partitions)) {
+		s.Waiting = append(s.Waiting, WaitView{
+			For:   node,
+			About: fmt.Sprintf("the records of %s are damaged or missing there", counted(partitions[node], "slot")),
+			Help: "they are rebuilt if another replica has them, so start the nodes that are down; " +
+				"if a volume is not mounted or files were moved, stop " + node + ", put them back and start it; " +
+				"otherwise those records are lost, and only a backup has them",
+		})
+	}
 }
 
 func (s *StatusView) voters() (all, down []string) {
@@ -46,7 +86,8 @@ func (s *StatusView) voters() (all, down []string) {
 
 func (s *StatusView) majorityLost() bool {
 	voters, down := s.voters()
-	return len(down) > 0 && 2*len(down) >= len(voters)
+	able := slices.DeleteFunc(slices.Clone(voters), func(name string) bool { return slices.Contains(down, name) || !s.hasRaftLog(name) })
+	return len(able) < len(voters) && 2*len(able) <= len(voters)
 }
 
 // waitForMembers adds what waits for each member that cannot be reached, and what to do.
@@ -124,16 +165,6 @@ func (s *StatusView) spares() (names []string) {
 		}
 	}
 	return names
-}
-
-var plainWord = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
-
-// shellWord quotes s if a shell would not pass it on unchanged.
-func shellWord(s string) string {
-	if plainWord.MatchString(s) {
-		return s
-	}
-	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
 }
 
 // waitForServices adds causes and advice for the services that some members do not run.

@@ -148,6 +148,7 @@ func (s *StatusView) Assess() {
 	s.waitForStuck()
 	s.waitForMembers()
 	s.waitForServices()
+	s.waitForFiles()
 	s.Level = Healthy
 	s.Reasons = []string{}
 	for _, c := range s.Causes {

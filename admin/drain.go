@@ -106,6 +106,8 @@ func (s *StatusView) whyOut(m *MemberView, services []string) string {
 		return "does not answer"
 	case len(s.Members) <= 2: // neither could stand in for the other
 		return ""
+	case !s.hasRaftLog(m.Name):
+		return "has lost raft's log"
 	case m.Draining:
 		return "is draining"
 	case slices.ContainsFunc(s.Slots, behind):

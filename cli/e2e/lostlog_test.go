@@ -31,13 +31,13 @@ func TestLostLog(t *testing.T) {
 	if err != nil || len(logs) != 1 {
 		t.Fatalf("%v, %v", logs, err)
 	}
-	// The folder goes away: no segment can be made any more.
-	if err := os.Rename(logs[0], logs[0]+".away"); err != nil {
+	// A file takes the place of the folder: no segment can be made any more.
+	if err := errors.Join(os.Rename(logs[0], logs[0]+".away"), os.WriteFile(logs[0], nil, 0o600)); err != nil {
 		t.Fatal(err)
 	}
 	f.run(p.whileRunning())
 	mustEndForLog(t, p)
-	if err := os.Rename(logs[0]+".away", logs[0]); err != nil {
+	if err := errors.Join(os.Remove(logs[0]), os.Rename(logs[0]+".away", logs[0])); err != nil {
 		t.Fatal(err)
 	}
 	p.restart()

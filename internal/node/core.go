@@ -16,6 +16,7 @@ import (
 	"github.com/ringcore/ringcore/internal/node/resize"
 	"github.com/ringcore/ringcore/internal/node/slowness"
 	"github.com/ringcore/ringcore/internal/node/view"
+	"github.com/ringcore/ringcore/internal/platform/datadir"
 	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/internal/services/alarm"
@@ -85,7 +86,7 @@ func (c *core) watchStorage() {
 		case <-replaced:
 			continue
 		case <-vnodes.StorageFailed():
-			c.n.fail(fmt.Errorf("the commit log failed, so this node stops; see to its disk and start it again: %w", vnodes.StorageErr()))
+			c.n.fail(storageError(vnodes.StorageErr()))
 		case <-vnodes.JournalFailed():
 			c.n.fail(fmt.Errorf("the vnodes' journal failed, so this node stops; see to its disk and start it again: %w", vnodes.JournalErr()))
 		case <-c.meta.Failed():
@@ -94,6 +95,13 @@ func (c *core) watchStorage() {
 		}
 		return
 	}
+}
+
+func storageError(err error) error {
+	if errors.Is(err, datadir.ErrSwapped) {
+		return swappedError(err)
+	}
+	return fmt.Errorf("the commit log failed, so this node stops; see to its disk and start it again: %w", err)
 }
 
 // close stops all components, each before those that it depends on.

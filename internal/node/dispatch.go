@@ -155,7 +155,7 @@ func (h nonMembers) Serve(r *dataplane.Request) {
 		} else {
 			c.n.foreign.noteCall(i)
 		}
-		me := introduceReply{Introduction: c.introduction(), Incarnation: c.self.Incarnation}
+		me := introduceReply{Introduction: c.introduction(), Incarnation: c.self.Incarnation, LostLog: c.meta.LostLog() != nil}
 		me.Epoch = max(c.epoch(), uint64(c.vnodes().HeldEpoch())) // Recover must not roll back past either epoch
 		body, err := json.Marshal(me)
 		c.answer(r, body, err)

@@ -20,6 +20,8 @@ type Env struct {
 	Files   vfs.FS // of the vnodes
 	// BeforeRaftWrite may delay or fail the writes to raft's log, which bypass Files.
 	BeforeRaftWrite func(path string) error
+	// RaftSnapshotAfter is metadata.Config.SnapshotAfter.
+	RaftSnapshotAfter uint64
 	// AwaitRunning blocks while a simulated process is paused, since its timers still fire.
 	AwaitRunning func(context.Context)
 	// Skips is the idle time that the simulation has left out.

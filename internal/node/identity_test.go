@@ -14,11 +14,13 @@ func TestDirIsUnlockedWhileAChildHasItsDescriptor(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	inherited, err := syscall.Dup(int(d.lock.Fd()))
-	if err != nil {
-		t.Fatal(err)
+	for _, f := range d.locks {
+		inherited, err := syscall.Dup(int(f.Fd()))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer syscall.Close(inherited) //nolint:errcheck // nothing was written
 	}
-	defer syscall.Close(inherited) //nolint:errcheck // nothing was written
 	if err = d.close(); err == nil {
 		d, err = openDir(path)
 	}

@@ -185,6 +185,7 @@ func (n *Node) removeCluster(id string) {
 	dir := n.dir.cluster(id)
 	err := datadir.Remove(dir, os.Remove)
 	err = errors.Join(err, os.RemoveAll(dir)) // the links too
+	err = errors.Join(err, n.dir.marks.Forget(dir))
 	if err != nil {
 		n.log.Warn("former cluster's folder not removed", "cluster", id, "err", err)
 	}

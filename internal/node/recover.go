@@ -47,11 +47,44 @@ func Recover(ctx context.Context, env Env, dir string, commit, acceptLoss bool) 
 		return Survey{}, err
 	}
 	survey, err := d.recover(ctx, env, commit, acceptLoss)
-	return survey, errors.Join(err, d.close())
+	return survey, errors.Join(err, d.keepOwner(survey.ClusterID), d.close())
+}
+
+// keepOwner gives the files that a recovery may create to the owner of the directory. An operator often runs it as root,
+// and the node's own user could not read them.
+func (d *dataDir) keepOwner(cluster string) error {
+	err := system.GiveToOwnerOf(filepath.Join(d.path, "clusters"), filepath.Join(d.path, lockFile))
+	if cluster != "" {
+		err = errors.Join(err, system.GiveToOwnerOf(d.cluster(cluster), filepath.Join(d.cluster(cluster), "state.json")))
+	}
+	return err
+}
+
+// nextGeneration returns the node's State, and the first of the generation that it would begin. votes says whether the
+// node could start and vote without a recovery.
+func (d *dataDir) nextGeneration(id *identity) (st, next *metadata.State, votes bool, err error) {
+	files := metadata.Config{Dir: d.cluster(id.ClusterID), Self: metadata.Member{ID: id.NodeID}, Marks: d.marks}
+	st, err = d.loadState(id.ClusterID)
+	if loss := err; errors.Is(loss, errLostState) {
+		if st, err = files.ReplayLog(); err != nil {
+			return nil, nil, false, wire.Errorf(wire.Refused, "%v, and %v: mount their volume, or recover on another node. "+
+				"If no node has either file, the cluster's metadata is lost: restore a backup into a new cluster", loss, err)
+		}
+	} else if err != nil {
+		return nil, nil, false, err
+	} else {
+		votes = files.CheckLog(st) == nil
+	}
+	if votes {
+		next, err = metadata.Recovered(st, id.NodeID)
+	} else {
+		next, err = st.NextGeneration(id.NodeID)
+	}
+	return st, next, votes, err
 }
 
 func (d *dataDir) recover(ctx context.Context, env Env, commit, acceptLoss bool) (Survey, error) {
-	id, err := d.load()
+	id, err := d.load("")
 	if err != nil {
 		return Survey{}, err
 	}
@@ -64,20 +97,13 @@ func (d *dataDir) recover(ctx context.Context, env Env, commit, acceptLoss bool)
 		return Survey{}, wire.Errorf(wire.Refused, "the cluster was recovered on another node already: %s", id.Outlived)
 	}
 	folder := d.cluster(id.ClusterID)
-	st, err := metadata.Load(folder)
+	st, next, votes, err := d.nextGeneration(id)
 	if err != nil {
 		return Survey{}, err
-	}
-	if st == nil {
-		return Survey{}, wire.Errorf(wire.Refused, "%s holds no metadata of cluster %s: recover on another node", d.path, id.ClusterID)
 	}
 	held, err := host.HeldEpoch(filepath.Join(folder, "vnodes"))
-	if err != nil {
-		return Survey{}, err
-	}
-	next, err := metadata.Recovered(st, id.NodeID)
-	if err != nil {
-		return Survey{}, err
+	if err != nil && !acceptLoss {
+		return Survey{}, wire.Errorf(wire.DataLoss, "the records here may be newer than the metadata (%v): recover on another node", err)
 	}
 	survey := Survey{Name: id.Name, Dir: d.path, ClusterID: id.ClusterID, Generation: next.Generation().N, Epoch: uint64(st.Epoch)}
 	trust, err := id.lastTrust()
@@ -96,7 +122,7 @@ func (d *dataDir) recover(ctx context.Context, env Env, commit, acceptLoss bool)
 		survey.Members = append(survey.Members, s)
 		if m.Voter {
 			voters++
-			if answers || s.Self {
+			if answers && !i.LostLog || s.Self && votes {
 				alive++
 			}
 		}
@@ -112,7 +138,7 @@ func (d *dataDir) recover(ctx context.Context, env Env, commit, acceptLoss bool)
 			"and the others that are left, until they have told each other what they know", held, st.Epoch)
 	}
 	if refusal == nil && alive > voters/2 {
-		refusal = wire.Errorf(wire.Refused, "%d of %d voters are there, this one counted: that is a majority, and nothing is lost; start this node", alive, voters)
+		refusal = wire.Errorf(wire.Refused, "%d of %d voters are there with raft's log: that is a majority, and nothing is lost; start this node", alive, voters)
 	}
 	if refusal == nil && !acceptLoss {
 		refusal = cmp.Or(behind, untrusted)
@@ -125,12 +151,12 @@ func (d *dataDir) recover(ctx context.Context, env Env, commit, acceptLoss bool)
 
 // askMembers probes the other members of st concurrently. The error names a member whose probe
 // failed on a certificate, and which may therefore still be running.
-func askMembers(ctx context.Context, who dataplane.Identity, st *metadata.State, self ring.NodeID, book *addressBook) (found map[ring.NodeID]wire.Introduction, untrusted error) {
+func askMembers(ctx context.Context, who dataplane.Identity, st *metadata.State, self ring.NodeID, book *addressBook) (found map[ring.NodeID]introduceReply, untrusted error) {
 	ctx, limit := withPatience(ctx, &who, surveyTimeout)
 	defer limit.stop()
 	var mu sync.Mutex
 	var asked sync.WaitGroup
-	found = make(map[ring.NodeID]wire.Introduction)
+	found = make(map[ring.NodeID]introduceReply)
 	for _, m := range st.Members {
 		if m.ID == self || m.Gone() {
 			continue
@@ -156,20 +182,20 @@ func askMembers(ctx context.Context, who dataplane.Identity, st *metadata.State,
 }
 
 // probeMember returns the introduction of member id from the first of addrs where it answers.
-func probeMember(ctx context.Context, who dataplane.Identity, addrs []string, cluster string, id ring.NodeID) (_ wire.Introduction, untrusted error) {
+func probeMember(ctx context.Context, who dataplane.Identity, addrs []string, cluster string, id ring.NodeID) (_ introduceReply, untrusted error) {
 	for _, addr := range addrs {
 		if _, _, err := net.SplitHostPort(addr); err != nil {
 			continue
 		}
 		i, err := introduceTo(ctx, addr, who, wire.Introduction{})
 		if err == nil && i.ClusterID == cluster && i.NodeID == string(id) {
-			return i.Introduction, nil
+			return i, nil
 		}
 		if dataplane.IsUntrusted(err) {
 			untrusted = err
 		}
 	}
-	return wire.Introduction{}, untrusted
+	return introduceReply{}, untrusted
 }
 
 // sawGeneration handles a member that has another generation. If that is newer, this node stops

@@ -97,6 +97,11 @@ func (n *Node) start(ctx context.Context) error {
 			Logger:    n.log,
 		})
 	}
+	if n.id.ClusterID != "" && n.id.Join == nil {
+		if err := n.replaceLostState(ctx); err != nil {
+			return err
+		}
+	}
 	if n.id.ClusterID != "" && n.id.Join == nil && len(n.cfg.Join) > 0 {
 		if err := n.checkSeeds(ctx); err != nil {
 			return err
@@ -114,7 +119,7 @@ func (n *Node) start(ctx context.Context) error {
 
 // loadIdentity loads and checks node.json, and increments the incarnation.
 func (n *Node) loadIdentity() error {
-	id, err := n.dir.load()
+	id, err := n.dir.load(n.cfg.Name)
 	if err != nil {
 		return err
 	}

@@ -75,6 +75,7 @@ type introduceRequest struct {
 type introduceReply struct {
 	wire.Introduction
 	Incarnation uint64 `json:"incarnation,omitempty"` // 0 from older versions
+	LostLog     bool   `json:"lost_log,omitempty"`    // it takes no part in raft
 
 	Seeds   []string     `json:"seeds,omitempty"`   // of a node without a cluster, sorted; older versions name none
 	Shape   clusterShape `json:"shape,omitzero"`    // of the cluster that such a node would create

@@ -17,6 +17,7 @@ import (
 	"github.com/ringcore/ringcore/internal/node/resize"
 	"github.com/ringcore/ringcore/internal/node/view"
 	"github.com/ringcore/ringcore/internal/platform/clustertime"
+	"github.com/ringcore/ringcore/internal/platform/datadir"
 	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/services/unknownfields/origin"
 	"github.com/ringcore/ringcore/internal/tracing"
@@ -56,9 +57,10 @@ func (n *Node) closeCore(c *core) {
 func (c *core) open(first *metadata.State) error {
 	dir := c.n.dir.cluster(c.clusterID)
 	who := dataplane.Identity{ClusterID: c.clusterID, NodeID: c.self.ID, Addr: c.self.Addr, Network: measuredNetwork{c.n.env.Network, c.trips}}
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return fmt.Errorf("make the cluster's folder: %w", err)
+	if err := makeClusterFolder(dir); err != nil {
+		return err
 	}
+	folder := datadir.Hold(dir)
 	st, err := newestState(dir, first)
 	if err != nil {
 		return err
@@ -109,6 +111,7 @@ func (c *core) open(first *metadata.State) error {
 	c.tasks.Go(c.watchState)
 	c.tasks.Go(c.followPolicy)
 	c.tasks.Go(c.watchStorage)
+	c.tasks.Go(func() { c.watchFiles(folder) })
 	c.tasks.Go(c.watchTransfers)
 	c.tasks.Go(c.watchPace)
 	c.tasks.Go(func() { watermarks{c}.watchLacks(c.ctx) })
@@ -116,6 +119,13 @@ func (c *core) open(first *metadata.State) error {
 	c.tasks.Go(func() { c.indexes.Run(c.ctx, c.view, c.registry.declare) })
 	c.n.operator.Observe(c.view, dir)
 	c.resizing.Go(func() { c.resizer.Run(c.ctx) })
+	return nil
+}
+
+func makeClusterFolder(dir string) error {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return fmt.Errorf("make the cluster's folder: %w", err)
+	}
 	return nil
 }
 
@@ -188,6 +198,7 @@ func (c *core) openMetadata(dir string, who dataplane.Identity, first *metadata.
 		Dir:       dir,
 		ClusterID: who.ClusterID,
 		Self:      c.self,
+		Marks:     c.n.dir.marks,
 		Listener:  c.server.RaftListener(),
 		Dial: func(ctx context.Context, node ring.NodeID) (net.Conn, error) {
 			return c.peers.Dial(ctx, node, wire.ConnRaft)
@@ -206,6 +217,7 @@ func (c *core) openMetadata(dir string, who dataplane.Identity, first *metadata.
 		Publishing:    c.useGossipKeys,
 		Failpoint:     c.n.cfg.Failpoint,
 		BeforeWrite:   c.n.env.BeforeRaftWrite,
+		SnapshotAfter: c.n.env.RaftSnapshotAfter,
 	}, first)
 	if err != nil {
 		return fmt.Errorf("open the cluster's metadata: %w", err)
@@ -268,6 +280,7 @@ func (c *core) openHost(fresh bool) (*host.Manager, error) {
 		Dir:           filepath.Join(c.n.dir.cluster(c.clusterID), "vnodes"),
 		Memory:        c.n.cfg.Storage == "memory",
 		Fresh:         fresh,
+		Marks:         c.n.dir.marks,
 		OpenFiles:     c.openFiles(c.meta.Ring().Q()),
 		Services:      services,
 		BucketService: codec.Service,

@@ -29,6 +29,7 @@ func editIdentity(c *testcluster.Cluster, n *node.Node, field string, value any)
 	var id map[string]any
 	c.Must(errors.Join(err, json.Unmarshal(b, &id)))
 	id[field] = value
+	delete(id, "crc32c")
 	b, err = json.Marshal(id)
 	c.Must(errors.Join(err, os.WriteFile(path, b, 0o600)))
 }

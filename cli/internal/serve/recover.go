@@ -19,10 +19,10 @@ func (a *app) recoverCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "recover --data-dir DIR [--yes]",
 		Short: "Recover the cluster from a stopped node after losing most raft voters",
-		Long: `When a majority of raft voters is lost for good, data is still served but the ring cannot change.
-Stop one surviving node and run this command on it. It becomes the only voter; members, ring and
-data are kept. Then start it: the other survivors follow automatically, and new voters are chosen.
-Finally remove or replace the lost nodes.
+		Long: `When most raft voters are lost for good, or have lost raft's log, data is still served
+but the ring cannot change. Stop one surviving node and run this command on it. It becomes the only
+voter; members, ring and data are kept. Then start it: the other survivors follow automatically, and
+new voters are chosen. Finally remove or replace the lost nodes.
 
 Do not start the lost nodes where they cannot reach a survivor. They would form their old majority
 and serve as a second cluster. On first contact they rejoin, or stop if their ring has changed.

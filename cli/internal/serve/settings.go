@@ -65,7 +65,7 @@ func (a *app) newSettings(cmd *cobra.Command) *startSettings {
 	f.StringVar(&cfg.DiskCritical, "disk-critical", cfg.DiskCritical, "free space below which writes are refused (3%, at most 2GiB)")
 	f.StringVar(&s.hintRate, "hint-rate", "", "bytes per second for hinted handoff (64MiB)")
 	f.BoolVar(&cfg.NoLeases, "no-leases", cfg.NoLeases, "confirm each exact read with a majority instead of relying on clocks")
-	f.BoolVar(&cfg.AcceptLoss, "accept-loss", cfg.AcceptLoss, "with one replica, serve even if a fallback that may hold newer writes is unreachable")
+	f.BoolVar(&cfg.AcceptLoss, "accept-loss", cfg.AcceptLoss, "with one replica, serve even if newer writes may be missing: a fallback is unreachable, or the files are older than the last run")
 	f.IntVar(&cfg.BackgroundIOPS, "background-iops", cfg.BackgroundIOPS, "disk operations per second for the check for damage, expiry, anti-entropy and compaction together (0 means 300)")
 	f.DurationVar(&cfg.CompareEvery, "compare-every", cmp.Or(cfg.CompareEvery, 10*time.Minute), "how often replicas are compared and repaired (anti-entropy); negative disables it")
 	f.StringSliceVar(&s.hold, "hold", nil, "NAME=VERSION: cap a capability (a versioned feature), to keep rollback possible")

@@ -48,7 +48,7 @@ func (c *census) needed() []admin.NeededView {
 			raft = append(raft, m.ID)
 		}
 	}
-	for _, id := range c.decisive(raft, nil, silent) {
+	for _, id := range c.decisive(raft, c.withoutRaftLog(), silent) {
 		of(id).Voter = true
 	}
 	var all []admin.NeededView
@@ -57,6 +57,16 @@ func (c *census) needed() []admin.NeededView {
 	}
 	slices.SortFunc(all, func(a, b admin.NeededView) int { return cmp.Compare(a.Node, b.Node) })
 	return all
+}
+
+// withoutRaftLog returns the nodes that run, but cannot vote in raft.
+func (c *census) withoutRaftLog() (ids []ring.NodeID) {
+	for id, status := range c.reports {
+		if slices.ContainsFunc(status.Checks, func(x admin.Check) bool { return x.Name == raftCheck }) {
+			ids = append(ids, id)
+		}
+	}
+	return ids
 }
 
 // incomplete returns, by partition, the nodes whose replica of a service lacks records or log entries.
@@ -89,7 +99,8 @@ func (c *census) decisive(voters, missing, unfit []ring.NodeID) []ring.NodeID {
 }
 
 // unserved returns the partitions in which some service has no majority although the replica list may have one:
-// the service has fewer replicas, or its election after a forced change waits for a node that is down.
+// the service has fewer replicas, whose nodes are down or have lost their records, or its election after a forced change
+// waits for a node that is down.
 func (c *census) unserved() map[ring.Partition]bool {
 	all := make(map[ring.Partition]bool)
 	for _, status := range c.reports {
@@ -97,12 +108,28 @@ func (c *census) unserved() map[ring.Partition]bool {
 			all[p] = true
 		}
 	}
-	for _, n := range replicaCounts(c.services) {
+	for service, n := range replicaCounts(c.services) {
+		lost := c.lost(service)
 		for p := range ring.Partition(c.state.Ring.Q()) {
 			voters := c.state.Ring.Voters(p, n)
 			need := ring.Majority(len(voters))
-			if len(slices.DeleteFunc(voters, func(id ring.NodeID) bool { return !c.up(id) })) < need {
+			if len(slices.DeleteFunc(voters, func(id ring.NodeID) bool { return !c.up(id) || lost[replica{id, p}] })) < need {
 				all[p] = true
+			}
+		}
+	}
+	return all
+}
+
+// lost returns the replicas of a service whose records are damaged or missing.
+func (c *census) lost(service string) map[replica]bool {
+	all := make(map[replica]bool)
+	for id, status := range c.reports {
+		for _, x := range status.Slots {
+			if x.Service == service && x.IsLost() {
+				for _, p := range x.Partitions {
+					all[replica{id, p}] = true
+				}
 			}
 		}
 	}

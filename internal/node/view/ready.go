@@ -39,6 +39,9 @@ func (v *View) Ready() (bool, []admin.Check) {
 		checks = append(checks, storageChecks(c.Vnodes)...)
 		checks = append(checks, faultCheck(c.Vnodes.Faults()))
 		checks = append(checks, peers, slots)
+		if loss := c.Meta.LostLog(); loss != nil { // the node serves its data all the same
+			checks = append(checks, admin.Check{Name: raftCheck, Detail: loss.Error() + "; " + lostLogDetail})
+		}
 		if check := c.foreignCheck(); !check.OK {
 			ready = ready && !c.SplitOff()
 			checks = append(checks, check)
@@ -48,6 +51,11 @@ func (v *View) Ready() (bool, []admin.Check) {
 	}
 	return ready, checks
 }
+
+// raftCheck is the name of the check that fails while a node has lost raft's log.
+const raftCheck = "raft"
+
+const lostLogDetail = "this node does not vote until a majority of the other voters has given it a new log, which needs a leader of release 8 or later"
 
 // noCluster is shown to callers without credentials too, since a node without a cluster knows no users.
 const noCluster = "this node is waiting to join the cluster of its seeds (--join), and its log has the details. " +
