@@ -94,6 +94,7 @@ func (r *run) converge() {
 	r.c.Settle()
 	r.c.AwaitHealthy()
 	r.c.Logf("healthy")
+	r.wantOneHistory()
 	for i := range probeKeys / 4 {
 		r.probe("in a healthy cluster", r.running(), r.rand.IntN(probeKeys)+i)
 	}

@@ -27,6 +27,8 @@ var episodes = []episode{
 	{"long absence", 1, nil, (*run).longAbsence},
 	{"wrong clocks", 2, nil, (*run).wrongClocks},
 	{"damage", 2, survivesALoss, (*run).damage},
+	{"damaged metadata", 2, hasThreeVoters, (*run).damageRaft},
+	{"swapped volume", 2, survivesALoss, (*run).swapVolume},
 	{"ageing file", 6, nil, (*run).ageFile},
 	{"rotten record", 2, survivesALoss, (*run).rotRecord},
 	{"expiry over a restart", 2, nil, (*run).expireOverARestart},
@@ -159,7 +161,7 @@ func (r *run) damage() {
 	vnodes, _ := filepath.Glob(filepath.Join(r.c.Dir(victim), "clusters", "*", "vnodes*"))
 	var files []string
 	r.c.Must(filepath.WalkDir(vnodes[0], func(path string, e fs.DirEntry, err error) error {
-		if err == nil && !e.IsDir() && e.Name() != "journal.bolt" { // a node without its journal does not start
+		if err == nil && !e.IsDir() {
 			files = append(files, path)
 		}
 		return err

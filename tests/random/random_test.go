@@ -89,6 +89,7 @@ func runSeed(t *testing.T, seed uint64) {
 	surroundings := []testcluster.Option{func(s *testcluster.Spec) { s.Off, s.Secure, s.MemtableBytes = off, secure, memtables }}
 	thresholds := drawTuning(seed)
 	surroundings = append(surroundings, func(s *testcluster.Spec) { s.Tuning = thresholds })
+	surroundings = append(surroundings, func(s *testcluster.Spec) { s.RaftSnapshotAfter = []uint64{0, 32}[testenv.Seed(t)%2] })
 	if g := drawGeography(seed); g.Far > 0 {
 		surroundings = append(surroundings, testcluster.In(g), testcluster.Zoned)
 	}

@@ -59,6 +59,10 @@ job-flips() { ## flip a bit in each page of a node's files, one page at a time
 	tests TestFlippedBits ./tests/failures
 }
 
+job-files() { ## each kind of file is missing, empty, cut short, flipped, another node's or deleted, on one node, on all and on a lone one; ONLY=log.bolt
+	"$GO" test -vet=off -count=1 -timeout 60m -run "^TestSweep\$/${ONLY:-}" ./tests/files
+}
+
 job-anti-entropy() { ## wiped and diverged replicas converge; COUNT=100000 records
 	RINGCORE_TEST_COUNT=${COUNT:-100000} tests 'Test(WipedReplicaComesBack|DivergedReplicasConverge)' \
 		./vnodes/host/internal/repair ./tests/failures

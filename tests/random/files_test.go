@@ -1,0 +1,113 @@
+package random
+
+import (
+	"bytes"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/node"
+	"github.com/ringcore/ringcore/internal/testkit/testcluster"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
+)
+
+// raftVoter returns a member that votes in raft.
+func (r *run) raftVoter() *node.Node {
+	st := r.running().Parts().Meta.State()
+	for {
+		n := r.member()
+		if m, _ := st.MemberByName(n.Name()); m.Voter {
+			return n
+		}
+	}
+}
+
+func hasThreeVoters(r *run) bool { return len(r.members) >= 3 }
+
+// damageRaft harms one of the files of a voter's metadata, while it runs or is stopped.
+func (r *run) damageRaft() {
+	const name = "orders"
+	siblings := !r.running().Parts().Meta.State().Buckets[name].Siblings
+	r.insist("change a bucket", func(at *node.Node) error {
+		_, err := at.Admin().SetBucket(r.ctx(), name, wire.BucketChange{Siblings: &siblings})
+		return err
+	})
+	r.hold(time.Second)
+	victim := r.raftVoter()
+	testcluster.Pick(r.rand, []func(*node.Node){r.c.Stop, r.c.Kill, func(*node.Node) {}})(victim)
+	folders, _ := filepath.Glob(filepath.Join(r.c.Dir(victim), "clusters", "*", "raft"))
+	raft := folders[0]
+	files := []string{filepath.Join(raft, "..", "state.json"), filepath.Join(raft, "..", "vote.json")}
+	r.c.Must(filepath.WalkDir(raft, func(path string, e fs.DirEntry, err error) error {
+		if err == nil && !e.IsDir() {
+			files = append(files, path)
+		}
+		return err
+	}))
+	switch path, how := testcluster.Pick(r.rand, files), r.rand.IntN(6); how {
+	case 0:
+		r.c.Logf("delete raft's folder of %s", victim.Name())
+		r.c.Must(os.RemoveAll(raft))
+	case 1:
+		r.c.Logf("truncate %s", path)
+		r.c.Must(os.Truncate(path, int64(r.rand.IntN(100))))
+	case 2:
+		r.c.Logf("flip a bit at %d in %s", r.flipBit(path), path)
+	default: // a command that stays well-formed, so that only a checksum shows the damage
+		r.c.Logf("flip a bit in a bucket's name in raft's log of %s", victim.Name())
+		path = filepath.Join(raft, "log.bolt")
+		content, err := os.ReadFile(path)
+		r.c.Must(err)
+		r.c.Must(os.WriteFile(path, bytes.ReplaceAll(content, []byte(`"`+name+`"`), []byte(`"n`+name[1:]+`"`)), 0o600))
+	}
+	r.holdBriefly()
+	r.recover()
+	r.insist("change the metadata", func(at *node.Node) error {
+		_, err := at.Admin().SetBucket(r.ctx(), "after-damage", wire.BucketChange{Siblings: &siblings})
+		return err
+	})
+	r.hold(10 * time.Second) // it votes again before another voter may be lost
+}
+
+// swapVolume runs a node on an empty folder for a while, as if a volume had not been mounted. Then the volume returns.
+func (r *run) swapVolume() {
+	victim := r.member()
+	end := func() { testcluster.Pick(r.rand, []func(*node.Node){r.c.Stop, r.c.Kill})(victim) }
+	pattern := testcluster.Pick(r.rand, []string{"vnodes*", "vnodes*", "raft"})
+	folder := func() string {
+		folders, _ := filepath.Glob(filepath.Join(r.c.Dir(victim), "clusters", "*", pattern))
+		return folders[len(folders)-1]
+	}
+	volume := filepath.Join(testenv.MemoryDir(r.t), "volume")
+	end()
+	r.c.Logf("unmount %s", folder())
+	mountPoint := folder()
+	r.c.Must(os.Rename(mountPoint, volume))
+	r.c.Must(os.Mkdir(mountPoint, 0o700))
+	r.recover()
+	r.hold(testcluster.Between(r.rand, 100*time.Millisecond, 20*time.Second))
+	end()
+	mountPoint = folder()
+	r.c.Logf("mount %s", mountPoint)
+	r.c.Must(os.RemoveAll(mountPoint))
+	r.c.Must(os.Rename(volume, mountPoint))
+	r.holdBriefly()
+	r.recover()
+	r.hold(20 * time.Second)
+}
+
+// wantOneHistory fails if two nodes have different metadata of one epoch.
+func (r *run) wantOneHistory() {
+	seen := make(map[uint64][]byte)
+	for _, n := range r.c.Nodes() {
+		st := n.Parts().Meta.State()
+		got, err := st.Encode()
+		r.c.Must(err)
+		if other, ok := seen[uint64(st.Epoch)]; ok && !bytes.Equal(got, other) {
+			r.t.Fatalf("the metadata has two histories: at epoch %d, %s has\n%s\nand another node has\n%s", st.Epoch, n.Name(), got, other)
+		}
+		seen[uint64(st.Epoch)] = got
+	}
+}
