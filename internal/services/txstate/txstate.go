@@ -34,6 +34,8 @@ type Tasks interface {
 	LiftPause(name string) (lifted bool, err error)
 	// LiftPauses is LiftPause for all groups of the task that is declared under a name. It counts the pauses.
 	LiftPauses(task string) int
+	// PauseOf returns what is left of the pause of a group, of the task that is declared under a name.
+	PauseOf(task, group string) time.Duration
 	// GroupOf returns the group that LimitPer would give a task of the key. That runs an author's code, for up to two seconds.
 	GroupOf(task []byte) string
 	// FailedTries returns the earlier tries of the task whose outcome the command takes. They are zero if that outcome

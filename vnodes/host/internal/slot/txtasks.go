@@ -2,6 +2,7 @@ package slot
 
 import (
 	"sync"
+	"time"
 
 	"github.com/ringcore/ringcore/internal/services/permits"
 	"github.com/ringcore/ringcore/internal/services/txstate"
@@ -51,6 +52,10 @@ func (t *txn) LiftPauses(task string) int {
 	return t.v.env.Permits.LiftAll(permits.Name{Service: t.v.Service.Name, Task: task})
 }
 
+func (t *txn) PauseOf(task, group string) time.Duration {
+	return t.v.env.Permits.Pause(permits.Name{Service: t.v.Service.Name, Task: task}, group)
+}
+
 func (t *txn) GroupOf(task []byte) (group string) {
 	c := calls.Call{Owner: t.owner(), Body: task}
 	var own sync.WaitGroup // the command may run on its caller's goroutine: see contain.Pool.Run
@@ -83,6 +88,11 @@ func (w *watchedHost) LiftPause(name string) (lifted bool, err error) {
 func (w *watchedHost) LiftPauses(task string) int {
 	defer w.runner.Leave(w.runner.Enter())
 	return w.host.LiftPauses(task)
+}
+
+func (w *watchedHost) PauseOf(task, group string) time.Duration {
+	defer w.runner.Leave(w.runner.Enter())
+	return w.host.PauseOf(task, group)
 }
 
 func (w *watchedHost) GroupOf(task []byte) string {
