@@ -106,7 +106,7 @@ func (n *count) take() error {
 	if err := n.r.v.Store.Sync(); err != nil { // scans see only durable records
 		return err
 	}
-	n.Backlog = backlogShare(n.r.observer.counts.get(n.r.v).Counts)
+	n.Backlog = n.r.observer.counts.get(n.r.v).Fullness()
 	for l, from := range n.lanes {
 		if err := n.scan(l, from, n.horizon(), n.addCall); err != nil {
 			return err
@@ -117,9 +117,6 @@ func (n *count) take() error {
 
 // horizon is the time up to which a count reads all calls. It knows the later tasks in the queue by their notes.
 func (n *count) horizon() uint64 { return n.now + uint64(calls.RetryHorizon.Microseconds()) }
-
-// backlogShare is 1 when a partition begins to refuse new calls.
-func backlogShare(c calls.Counts) float64 { return float64(c.Backlog()) / calls.MaxPending }
 
 // scan passes the calls of a lane from a time on to add, and stops laterRecords after the horizon.
 func (n *count) scan(l hidden.Lane, from, horizon uint64, add func(*calls.Call) error) (err error) {

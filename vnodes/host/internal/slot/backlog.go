@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/ringcore/ringcore/internal/services/permits"
 	"github.com/ringcore/ringcore/internal/services/schema"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 	"github.com/ringcore/ringcore/vnodes/host/internal/pending/calls"
@@ -47,14 +46,21 @@ func (t *txn) chainOfCalls() calls.Chain {
 	return c.NextChain()
 }
 
-// QueueOf implements calls.Queues.
-func (t *txn) QueueOf(task []byte) (group string, waiting int) {
+// LimitedGroup implements calls.Groups.
+func (t *txn) LimitedGroup(task []byte) (g calls.Group, limited bool) {
 	policy, _ := t.v.Service.TaskPolicy(task) // a task that this release lacks has no Limit
-	if !policy.Limit.Set() {
-		return "", 0
+	g.Task = policy.Name
+	if policy.Grouped {
+		g.Name = t.GroupOf(task)
 	}
-	group = t.GroupOf(task)
-	return group, t.v.env.Permits.Waiting(permits.Name{Service: t.v.Service.Name, Task: policy.Name}, group)
+	return g, policy.Limit.Set()
+}
+
+// WarnOfGroup implements calls.Groups.
+func (t *txn) WarnOfGroup(g calls.Group, bytes int64) {
+	text := fmt.Sprintf("%v has %d MiB of waiting and parked tasks in one partition, and its callers get overload when its room is full: "+
+		"see ringcore service pending %s, and mend what the tasks call, or drop them", g, bytes>>20, t.v.Service.Name)
+	t.Warn(bridge.Warning{Kind: "large_group", Subject: g.Task + " " + g.Name, Text: text, Lasts: time.Hour})
 }
 
 // warnIfRunaway warns if a deferred call has failed because its chain may not grow.

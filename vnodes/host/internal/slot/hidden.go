@@ -121,7 +121,7 @@ func (t *txn) withCalls(fn func(calls.Store) error) error {
 	}
 	return fn(calls.Store{
 		Tx: t.whole(), Partitions: t.v.Service.Partitions, Ring: t.v.env.Rings.Ring(), Service: t.v.ID.Service,
-		Limit: t.limitOfCalls(), Freed: &t.freedCalls, Trace: t.traceOfCalls(), Chain: t.chainOfCalls(), Queues: t,
+		Limit: t.limitOfCalls(), Freed: &t.freedCalls, Trace: t.traceOfCalls(), Chain: t.chainOfCalls(), Groups: t,
 	})
 }
 

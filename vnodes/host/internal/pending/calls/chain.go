@@ -13,6 +13,8 @@ import (
 type Chain struct {
 	Root uint32 // tells chains apart
 	Rank uint8  // how many tasks of the chain have ended before this call, modulo ranks; higher ones go first
+
+	OfGroup bool // the call is a task, and Root stands for its Group instead
 }
 
 const (
@@ -27,10 +29,11 @@ func (store Store) KeepsChains() bool {
 	return store.Tx.Capability(taskcall.Capability) >= taskcall.RelayVersion
 }
 
-// NextChain returns the chain of the calls that c's command makes. If c has none, a chain begins. It is shared by the calls
+// NextChain returns the chain of the calls that c's command makes. If c has none, or counts against a group, a chain begins.
+// It is shared by the calls
 // that one key has made in the same second, which usually covers those of one command.
 func (c *Call) NextChain() Chain {
-	if c.Chain != (Chain{}) {
+	if c.Chain != (Chain{}) && !c.Chain.OfGroup {
 		return c.Chain
 	}
 	maker := c.Key
@@ -38,7 +41,7 @@ func (c *Call) NextChain() Chain {
 		maker = c.From
 	}
 	second := cmp.Or(c.Number, c.ID) / 1e6
-	return Chain{Root: max(uint32(xxhash.Sum64(maker)+second), 1)}
+	return Chain{Root: max(uint32(xxhash.Sum64(maker)+second), 1), Rank: c.Chain.Rank}
 }
 
 // AfterTask returns ch with one more task ended.
@@ -54,13 +57,26 @@ const (
 	largeChain = MaxPending / 8
 )
 
-// chainSizes lists the chains that have the most bytes in a partition. A chain that is not listed wears the smallest
-// entry down and then takes its place, as in a majority vote. So a size may be too low, but never too high.
+// chainSizes is the largest chains of a partition.
 type chainSizes [4]chainSize
+
+// large is the bytes of the chains that have room of their own.
+func (cs *chainSizes) large() (bytes int64) {
+	for _, listed := range cs {
+		if listed.bytes >= largeChain {
+			bytes += listed.bytes
+		}
+	}
+	return bytes
+}
+
+// sizes lists the roots that have the most bytes in a partition. A root that is not listed wears the smallest entry down and
+// then takes its place, as in a majority vote. So a size may be too low, but never too high.
+type sizes []chainSize
 
 type chainSize struct{ root, bytes int64 }
 
-func (cs *chainSizes) find(ch Chain) *chainSize {
+func (cs sizes) find(ch Chain) *chainSize {
 	for i := range cs {
 		if cs[i].root == int64(ch.Root) {
 			return &cs[i]
@@ -69,7 +85,8 @@ func (cs *chainSizes) find(ch Chain) *chainSize {
 	return nil
 }
 
-func (cs *chainSizes) add(ch Chain, bytes int64) {
+// add wears down no entry that has reached the size large.
+func (cs sizes) add(ch Chain, bytes, large int64) {
 	if listed := cs.find(ch); listed != nil {
 		listed.bytes += bytes
 		return
@@ -83,12 +100,12 @@ func (cs *chainSizes) add(ch Chain, bytes int64) {
 	switch {
 	case smallest.bytes <= bytes:
 		*smallest = chainSize{int64(ch.Root), bytes}
-	case smallest.bytes < largeChain:
+	case smallest.bytes < large:
 		smallest.bytes -= bytes
 	}
 }
 
-func (cs *chainSizes) remove(ch Chain, bytes int64) {
+func (cs sizes) remove(ch Chain, bytes int64) {
 	listed := cs.find(ch)
 	if listed == nil {
 		return
@@ -99,19 +116,9 @@ func (cs *chainSizes) remove(ch Chain, bytes int64) {
 	}
 }
 
-func (cs *chainSizes) of(ch Chain) int64 {
+func (cs sizes) of(ch Chain) int64 {
 	if listed := cs.find(ch); listed != nil {
 		return listed.bytes
 	}
 	return 0
-}
-
-// large is the bytes of the chains that have room of their own.
-func (cs *chainSizes) large() (bytes int64) {
-	for _, listed := range cs {
-		if listed.bytes >= largeChain {
-			bytes += listed.bytes
-		}
-	}
-	return bytes
 }

@@ -21,6 +21,7 @@ type Counts struct {
 	retained int64 // of retention timers
 	outgoing int64 // of the messages in outboxes
 	chains   chainSizes
+	groups   groupSizes
 }
 
 // Itemized reports whether Backlog is right. If not, it is too high until the partition's next call is stored or deleted.
@@ -28,7 +29,8 @@ func (c Counts) Itemized() bool { return c.itemized == 1 }
 
 var stateKey = []byte(hidden.StateKey)
 
-// state is the record under hidden.StateKey: varints in the order of numbers.
+// state is the record under hidden.StateKey: varints in the order of numbers. If groups are listed, their number
+// follows, and then the root and the bytes of each.
 type state struct {
 	Counts
 	lastID                int64
@@ -47,11 +49,21 @@ func (s *state) numbers() [21]*int64 {
 }
 
 func (s *state) parse(b []byte) {
-	for _, n := range s.numbers() {
+	numbers := s.numbers()
+	var groups int64
+	b = parseNumbers(b, numbers[:]...)
+	b = parseNumbers(b, &groups)
+	s.groups = parseGroupSizes(b, groups)
+}
+
+// parseNumbers reads varints, and returns what follows. Those that b lacks are zero.
+func parseNumbers(b []byte, numbers ...*int64) (rest []byte) {
+	for _, n := range numbers {
 		v, size := binary.Varint(b)
 		*n = v
 		b = b[max(size, 0):]
 	}
+	return b
 }
 
 // ParseCounts reads the value under StateKey.
@@ -84,9 +96,12 @@ func (s *state) count(c *Call, n, size int) {
 	case c.Chain == Chain{}:
 		return
 	case n < 0:
-		s.chains.remove(c.Chain, -bytes)
+		s.groups.remove(c.Chain, -bytes)
+		sizes(s.chains[:]).remove(c.Chain, -bytes) // also of a group, which release 7 lists there
+	case c.Chain.OfGroup:
+		s.groups.add(c.Chain, bytes)
 	case s.Bytes-s.retained > watchedFrom:
-		s.chains.add(c.Chain, bytes)
+		sizes(s.chains[:]).add(c.Chain, bytes, largeChain)
 	}
 }
 
@@ -137,6 +152,10 @@ func (store Store) save(s state) {
 	value := make([]byte, 0, 64)
 	for _, n := range s.numbers() {
 		value = binary.AppendVarint(value, *n)
+	}
+	if len(s.groups) > 0 {
+		value = binary.AppendVarint(value, int64(len(s.groups)))
+		value = s.groups.append(value)
 	}
 	store.PutRecord(stateKey, value)
 }

@@ -1,7 +1,6 @@
 package calls
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -13,7 +12,7 @@ import (
 // A partition that fills up turns new work away first, and what ends work last. Each limit leaves room for what the
 // one before it has let in.
 const (
-	// maxQueued is the backlog at which callers add no more tasks to a long queue behind a Limit. The rest is for other work.
+	// maxQueued is the backlog at which callers add no more tasks to a large Group.
 	maxQueued = MaxPending / 4 * 3
 	// MaxPending is the backlog at which callers add no more calls, and the size at which one chain stops growing.
 	MaxPending = 64 << 20
@@ -27,15 +26,6 @@ const (
 	// maxRetried is the size of all work, with the large chains, at which an operator's retry no longer lets a chain grow.
 	maxRetried = 16 * MaxPending
 )
-
-// longQueue is the size from which a group's waiting tasks count as a cause of the backlog.
-const longQueue = 1 << 20
-
-// Queues knows the tasks that wait for their Limit.
-type Queues interface {
-	// QueueOf returns the group of a task, and how many tasks of that wait on this node; 0 if it has no Limit.
-	QueueOf(task []byte) (group string, waiting int)
-}
 
 // Limit says which limit holds for the calls that a command adds.
 type Limit uint8
@@ -69,24 +59,34 @@ func (c *Call) isRetention() bool {
 // isWork reports whether the limits apply to c.
 func (c *Call) isWork() bool { return c.Kind != Chore && !c.isRetention() }
 
-// Backlog is the bytes that count towards MaxPending: all but those of retention timers and of large chains.
-func (c Counts) Backlog() int64 { return max(c.Bytes-c.retained-c.chains.large(), 0) }
+// Backlog is the bytes that count towards MaxPending: all but those of retention timers, large chains and large groups.
+func (c Counts) Backlog() int64 {
+	return max(c.Bytes-c.retained-c.chains.large()-c.groups.upTo(c.Bytes), 0)
+}
+
+// Fullness is the used share of the room that callers have: in the partition, or in its largest group if that is less.
+func (c Counts) Fullness() float64 {
+	share := float64(c.Backlog()) / MaxPending
+	if largest := c.groups.largest(); largest >= largeGroup {
+		return max(share, float64(c.besideGroupsOf(largest).Backlog())/maxQueued)
+	}
+	return share
+}
 
 // TakesMessages reports whether the partition has room for the calls that messages leave there.
-func (c Counts) TakesMessages() bool { return c.Bytes-c.retained-c.outgoing <= maxArrived }
+func (c Counts) TakesMessages() bool {
+	return c.Bytes-c.retained-c.outgoing-c.groups.upTo(c.Bytes) <= maxArrived
+}
 
 // Replaceable reports whether c's command may always add one call in its place. The answer takes the place of a question.
 func (c *Call) Replaceable() bool { return !c.OfTry && !c.isQuestion() }
 
-// admit returns why the command may not add c, whose record has that size; nil if it may.
-func (store Store) admit(s *state, c *Call, size int) error {
+// admit returns why the command may not add c, which continues a chain and whose record has that size; nil if it may.
+func (store Store) admit(s *state, c *Call, ch Chain, size int) error {
 	if store.Limit == Unlimited || !c.isWork() {
 		return nil
 	}
-	freed := 0
-	if store.Freed != nil {
-		freed = *store.Freed
-	}
+	freed := store.freed()
 	switch {
 	case store.Limit == ForArrival && !c.Lane.IsOutbox() && !s.TakesMessages():
 		return fmt.Errorf("%w: %w", s.overload(maxArrived), ErrNoRoom)
@@ -96,14 +96,19 @@ func (store Store) admit(s *state, c *Call, size int) error {
 		return s.admitCaller(maxReserve)
 	case store.Limit == ForCaller && freed > 0: // it replaces a smaller call
 		return s.admitCaller(2 * MaxPending)
-	case store.Limit == ForCaller && c.Kind == Task && s.Backlog() > maxQueued:
-		return cmp.Or(s.admitCaller(MaxPending), store.admitToQueue(s, c.Body, size))
 	case store.Limit == ForCaller:
 		return s.admitCaller(MaxPending)
 	case freed > 0, store.Limit == ForRetried && s.Bytes-s.retained <= maxRetried:
 		return nil
 	}
-	return s.admitGrowth(c.Chain)
+	return s.admitGrowth(ch)
+}
+
+func (store Store) freed() int {
+	if store.Freed == nil {
+		return 0
+	}
+	return *store.Freed
 }
 
 func (s *state) admitCaller(limit int64) error {
@@ -113,23 +118,10 @@ func (s *state) admitCaller(limit int64) error {
 	return wire.Errorf(wire.Overload, "%s: try again when some have run, and look for parked calls and paused services", s.overload(limit).Message)
 }
 
-// admitToQueue refuses a task if its group has a long queue. It assumes that the group's tasks have about the same size.
-func (store Store) admitToQueue(s *state, task []byte, size int) error {
-	if store.Queues == nil {
-		return nil
-	}
-	group, waiting := store.Queues.QueueOf(append([]byte(nil), task...)) // a copy, or the fields of every call would escape to the heap
-	if waiting <= longQueue/size {
-		return nil
-	}
-	return wire.Errorf(wire.Overload, "%s, and %d tasks of the group %q wait for their Limit: try again when some have run, and see ringcore service pending",
-		s.overload(maxQueued).Message, waiting, group)
-}
-
 // admitGrowth is for a deferred command that leaves more calls than it has found.
 func (s *state) admitGrowth(ch Chain) error {
 	switch {
-	case s.chains.of(ch) > MaxPending:
+	case sizes(s.chains[:]).of(ch) > MaxPending:
 		return fmt.Errorf("%w that descend from one command: %w", s.overload(MaxPending), ErrRunaway)
 	case s.Backlog() > maxGrown:
 		return fmt.Errorf("%w: %w", s.overload(maxGrown), ErrRunaway)

@@ -38,7 +38,7 @@ func TestLimitsTurnNewWorkAwayFirst(t *testing.T) {
 		"a caller beside it":              {counts: withRunaway, limit: ForCaller},
 	} {
 		store := Store{Limit: tc.limit, Freed: &tc.freed}
-		err := store.admit(&state{Counts: tc.counts}, &Call{Lane: hidden.Tasks, Kind: Task, Chain: Chain{Root: tc.root}}, 100)
+		err := store.admit(&state{Counts: tc.counts}, &Call{Lane: hidden.Tasks, Kind: Task}, Chain{Root: tc.root}, 100)
 		if !errors.Is(err, tc.want) {
 			t.Errorf("%s: %v, want %v", name, err, tc.want)
 		}
@@ -61,15 +61,15 @@ func TestRetentionOfAnOlderReleaseIsNoBacklog(t *testing.T) {
 }
 
 func TestGrowingChainIsFoundAmongOthers(t *testing.T) {
-	var sizes chainSizes
+	sizes := make(sizes, len(chainSizes{}))
 	growing := Chain{Root: 1}
 	for i := range uint32(1000) {
 		for j := range uint32(10) {
-			sizes.add(Chain{Root: 2 + 10*i + j}, 100)
+			sizes.add(Chain{Root: 2 + 10*i + j}, 100, largeChain)
 		}
 		sizes.remove(growing, 100)
-		sizes.add(growing, 100)
-		sizes.add(growing, 100)
+		sizes.add(growing, 100, largeChain)
+		sizes.add(growing, 100, largeChain)
 	}
 	if size := sizes.of(growing); size < 90_000 || size > 100_100 {
 		t.Errorf("a chain of 100,100 bytes is listed with %d", size)
@@ -77,7 +77,7 @@ func TestGrowingChainIsFoundAmongOthers(t *testing.T) {
 }
 
 func TestChainReadsBackAndAnOlderReleaseSkipsIt(t *testing.T) {
-	chain := Chain{Root: 0xfedcba98, Rank: 63}
+	chain := Chain{Root: 0xfedcba98, Rank: 63, OfGroup: true}
 	if trace, rest := calltrace.Parse(append(appendChain(nil, chain), "why"...)); trace != nil || string(rest) != "why" {
 		t.Errorf("an older release reads %v and %q", trace, rest)
 	}

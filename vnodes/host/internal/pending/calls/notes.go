@@ -19,7 +19,7 @@ import (
 // shows the note as part of the error. In this order, each only if it is not zero, with numbers in hexadecimal:
 //
 //	trace         see package calltrace
-//	chain         "\xffchain " | root, 8 digits | rank, 2 digits | spaces, up to the size of a trace
+//	chain         "\xffchain " | root, 8 digits | rank and ofGroupBit, 2 digits | spaces, up to the size of a trace
 //	claim         "\xfe" | token, 16 digits | interrupted, 2 digits
 //	last command  "\xfe#" | token, number and code, each before a space | reply in base64 | ";"
 //	tracestate    "\xfe#state " | tracestate in base64 | ";"
@@ -47,6 +47,7 @@ const (
 const (
 	chainMarker       = "\xffchain "
 	chainDigits       = 8 + 2
+	ofGroupBit        = 0x80 // in the rank; release 7 takes such a group for a chain
 	claimMarker       = 0xfe
 	claimSize         = 1 + 16 + 2
 	lastCommandMarker = "\xfe#"
@@ -101,8 +102,12 @@ func appendChain(b []byte, ch Chain) []byte {
 	}
 	end := len(b) + calltrace.Size
 	fields := binary.BigEndian.AppendUint32(make([]byte, 0, chainDigits/2), ch.Root)
+	rank := ch.Rank
+	if ch.OfGroup {
+		rank |= ofGroupBit
+	}
 	b = append(b, chainMarker...)
-	b = hex.AppendEncode(b, append(fields, ch.Rank))
+	b = hex.AppendEncode(b, append(fields, rank))
 	for len(b) < end {
 		b = append(b, ' ')
 	}
@@ -119,7 +124,7 @@ func cutChain(b []byte) (ch Chain, rest []byte) {
 	}
 	var fields [chainDigits / 2]byte
 	if _, err := hex.Decode(fields[:], b[len(chainMarker):][:chainDigits]); err == nil {
-		ch = Chain{Root: binary.BigEndian.Uint32(fields[:]), Rank: fields[4]}
+		ch = Chain{Root: binary.BigEndian.Uint32(fields[:]), Rank: fields[4] &^ ofGroupBit, OfGroup: fields[4]&ofGroupBit != 0}
 	}
 	return ch, b[calltrace.Size:]
 }

@@ -27,7 +27,7 @@ type Store struct {
 	Service uint32          // the id of the partition's; only for messages
 	Trace   *calltrace.Link // of the calls that are added
 	Chain   Chain           // of the calls that are added
-	Queues  Queues          // optional
+	Groups  Groups          // optional
 }
 
 func (store Store) call() *bridge.Call[vnodes.Record] {
@@ -65,12 +65,21 @@ func (store Store) Put(c *Call) (err error) {
 		c.Chain = Chain{}
 	}
 	s := store.state()
+	chain := c.Chain
+	var group Group
+	var grouped bool
 	if c.ID == 0 {
 		c.ID = s.nextID(store.Tx.Now())
+		group, grouped = store.assignGroup(&s, c)
 	}
 	c.Time = cmp.Or(c.Time, c.ID)
 	key, value := c.RecordKey(), c.Value()
-	if err := store.admit(&s, c, len(key)+len(value)); err != nil {
+	if grouped {
+		err = store.admitToGroup(s, group, c, chain, len(key)+len(value))
+	} else {
+		err = store.admit(&s, c, chain, len(key)+len(value))
+	}
+	if err != nil {
 		return err
 	}
 	store.PutRecord(key, value)
