@@ -12,7 +12,7 @@ import (
 
 // Formerly returns a method that also accepts calls under its former names. Use it when you rename a method, so
 // that stored timers, messages and tasks still run, and older Go and HTTP callers still work. Idempotency keys are
-// shared by all the names. List the oldest name first, also if that is still the method's own.
+// shared by all the names, and so is a task's [Limit]. List the oldest name first, also if that is still the method's own.
 //
 //	closing.By(typed.Update(onClose)).Formerly("end")
 func (f Method) Formerly(names ...string) Method {
@@ -23,6 +23,7 @@ func (f Method) Formerly(names ...string) Method {
 		}
 	}
 	f.formerly = slices.Concat(f.formerly, names)
+	f.policy.Formerly = new(f.formerly)
 	return f
 }
 

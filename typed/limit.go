@@ -3,12 +3,11 @@ package typed
 import "github.com/ringcore/ringcore/internal/services/taskcall"
 
 // Limit bounds the tries of a [Task] in the whole cluster, also when it runs as a workflow's step or as an item of a batch.
-// Retries count like first tries. A task that waits for its limit uses none of its Timeout, and loses no tries: it goes
-// on past Retry.For until it has had as many as fit into that time, at most 255. A [RetryAfter] counts as one of those only
-// once Retry.For has passed.
+// Retries count like first tries. The wait for the limit uses none of a task's Timeout or Retry.Tries. It counts towards
+// Retry.For, but every task gets its first try.
 //
-// The limit holds through deploys, changes of members and resizes. The tries of a node that is lost stop counting after
-// some seconds, even if they still run.
+// The limit holds through deploys, renames with [Method.Formerly], changes of members and resizes. Under AtOnce, a node that
+// is cut off for ten seconds interrupts its tries, and only then do other nodes start tries in their place.
 type Limit struct {
 	AtOnce    int     // tries that run at the same time, at most 65,536; any number if zero
 	PerSecond float64 // tries that start in a second, evenly spaced, at least 1.0/60; any number if zero

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"reflect"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -37,6 +38,10 @@ type Try struct {
 	// over a second for that does not run: see Tried.Crowded.
 	Group string        `json:"group,omitempty"`
 	Gap   time.Duration `json:"gap,omitzero"`
+
+	// Patience is how long the try may wait for the task's Limit; any time if zero. It then does not run: see
+	// Tried.LackedPermit.
+	Patience time.Duration `json:"-"`
 }
 
 // Tried is the outcome of a [Try]. Tag, Value and Problem are as in an [Answer]; read Value with [Decode] and an [AnswerCodec].
@@ -50,14 +55,21 @@ type Tried struct {
 
 	Temporary  bool           `json:"temporary,omitzero"`    // another try may succeed
 	RetryAfter *time.Duration `json:"retry_after,omitempty"` // what the task has passed to RetryAfter
-	Crowded    bool           `json:"crowded,omitzero"`      // the try has not run, since too many of its Group were waiting
-	Took       time.Duration  `json:"took,omitzero"`         // how long it has run, if it has failed under a Limit
+	Crowded    bool           `json:"crowded,omitzero"`      // the try has not run, since too many of its Group were waiting, or its Patience has ended
+	Took       time.Duration  `json:"took,omitzero"`         // unused; release 7 has set it for a try that failed under a Limit
 }
+
+// LackedPermit reports whether the try has not run because its Patience has ended.
+func (t *Tried) LackedPermit() bool { return t.Crowded && errors.Is(t.Problem, taskcall.ErrNoPermit) }
 
 // A try is an asked task with tryField in the head of its answer. Any other head ends with the quote of its tag.
 const (
 	tryField = `,"try":`
 	tryEnd   = "} "
+
+	// patienceMark and Try.Patience follow Try.Group. Release 7 would warn of a field of its own.
+	patienceMark = " patience="
+	crowdedField = `,"crowded":true`
 
 	maxGapWait     = time.Second
 	unlimitedTries = 1 << 16 // as an AtOnce
@@ -72,6 +84,10 @@ func (t Try) Ask(tx *ringcore.Tx, args []byte, answered Taker[Tried], tag string
 	if err != nil {
 		return err
 	}
+	t.Group = t.group()
+	if t.Patience > 0 {
+		t.Group += patienceMark + t.Patience.Round(time.Millisecond).String()
+	}
 	described, err := json.Marshal(t)
 	if err != nil {
 		return err
@@ -80,10 +96,31 @@ func (t Try) Ask(tx *ringcore.Tx, args []byte, answered Taker[Tried], tag string
 	return startTask(tx, header.Envelope{Name: []byte(tag), Head: head}, t.ID, withName(t.Task, args))
 }
 
+// group returns Group as the caller of Ask has set it.
+func (t Try) group() string {
+	group, _, _ := strings.Cut(t.Group, patienceMark)
+	return group
+}
+
+// patienceOf returns the Patience of a try, without decoding all of it.
+func patienceOf(e header.Envelope) time.Duration {
+	_, rest, found := bytes.Cut(e.Head, []byte(patienceMark))
+	if !found {
+		return 0
+	}
+	text, _, _ := bytes.Cut(rest, []byte(`"`))
+	patience, _ := time.ParseDuration(string(text)) // else the mark is a part of a name
+	return patience
+}
+
 // Next returns the next try and the pause before it, according to the Retry policy that the task has in m. It
 // returns nil if the task has succeeded or has failed permanently.
 func (t *Tried) Next(m Methods, now time.Time) (*Try, time.Duration) {
 	next := t.Try
+	next.Group = next.group()
+	if t.LackedPermit() {
+		return &next, 0
+	}
 	if t.Crowded {
 		return &next, maxGapWait
 	}
@@ -98,7 +135,7 @@ func (t *Tried) Next(m Methods, now time.Time) (*Try, time.Duration) {
 	if t.RetryAfter != nil {
 		failure = RetryAfter(failure, *t.RetryAfter)
 	}
-	again := policy.After(failure, max(next.Attempt, 1), now.Sub(next.First), t.Took)
+	again := policy.Retry.After(failure, max(next.Attempt, 1), now.Sub(next.First))
 	if again == nil {
 		return nil, 0
 	}
@@ -111,7 +148,10 @@ func (t *Tried) Next(m Methods, now time.Time) (*Try, time.Duration) {
 func isTry(e header.Envelope) bool { return bytes.HasSuffix(e.Head, []byte(tryEnd)) }
 
 // policyOfTry has the node give up after any error. runTry applies the exact Timeout.
-func policyOfTry(p taskcall.Policy) taskcall.Policy {
+func policyOfTry(p taskcall.Policy, e header.Envelope) taskcall.Policy {
+	if p.Limit.Set() {
+		p.Patience = patienceOf(e)
+	}
 	p.Retry = taskcall.Retry{Tries: 1, For: time.Nanosecond}
 	if p.AtOnce == 0 && !p.Limit.Set() {
 		p.AtOnce = unlimitedTries
@@ -128,9 +168,12 @@ func (f *Method) runTry(ctx context.Context, run Run, e header.Envelope, args []
 	if err := jsoncodec.Unmarshal(bytes.TrimSpace(described), &try); err != nil {
 		return nil, Permanent(err)
 	}
-	wait := f.spacing.reserve(try.Group, try.Gap, time.Now().Add(skippedTime(ctx)))
+	wait := f.spacing.reserve(try.group(), try.Gap, time.Now().Add(skippedTime(ctx)))
 	if wait > maxGapWait {
-		return question.Failed(slices.Concat(e.Head, []byte(`,"crowded":true`)), errCrowded), nil
+		return question.Failed(slices.Concat(e.Head, []byte(crowdedField)), errCrowded), nil
+	}
+	if host, isTask := taskcall.TryOf(ctx); isTask && wait > 0 {
+		host.Postpone(wait)
 	}
 	if wait > 0 && !system.Sleep(ctx, wait) {
 		return nil, ctx.Err()
@@ -164,8 +207,8 @@ func failedTry(head []byte, failure error) []byte {
 	if isBusy {
 		head = fmt.Appendf(head, `,"retry_after":%d`, busy.Pause)
 	}
-	if timed, ok := errors.AsType[*taskcall.TimedError](failure); ok {
-		head = fmt.Appendf(head, `,"took":%d`, timed.Took)
+	if errors.Is(failure, taskcall.ErrNoPermit) {
+		return question.Failed(append(head, crowdedField...), failure)
 	}
 	refused := !isBusy && question.IsRefusal(failure)
 	lacking := errors.Is(failure, ringcore.ErrNotSupported) // the node has already waited for an upgrade

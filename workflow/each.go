@@ -77,7 +77,7 @@ type Outcome[R any] struct {
 // Each item has the task's own timeout and retries, and a run.ID of its own that never changes. An item that fails
 // stops no other, and does not make Each fail: look at the outcomes. If a task returns typed.RetryAfter, the whole batch
 // waits that long; with LimitPer, only its group does. A group takes at most half of Pace.AtOnce while others have
-// items left, so a dead one does not stop them.
+// items left, and none while it is paused, so a dead one does not stop them.
 //
 // The only error is ErrCanceled. When the run is cancelled, Each starts no more tasks, cancels those that are running,
 // and waits for them. It still returns all outcomes; those of the unfinished items are ErrCanceled.

@@ -20,7 +20,7 @@ func (c *core) openTries() {
 	})
 	c.permits = permits.New(permits.Config{
 		Self: c.self.ID, Logger: c.n.log, Skips: c.n.env.Skips,
-		Others: c.othersWithLimits, Up: c.live.MaybeUp, Seen: c.live.Seen, Call: c.askForPermits,
+		Others: c.othersWithLimits, Up: c.live.MaybeUp, Seen: c.live.Seen, Avoided: c.isAvoided, Call: c.askForPermits,
 		Stretch: func(d time.Duration) time.Duration { return d + c.trips.Wait(0, roundtrip.Call) },
 	})
 }

@@ -272,41 +272,6 @@ func TestTenantsBadItemsTakeTurnsWithItsOthers(t *testing.T) {
 	m.run(t, func(*testing.T) { m.wantSucceeded(time.Minute, 10) })
 }
 
-func TestWaitForAPermitCostsNoTries(t *testing.T) {
-	task := job{Limit: typed.Limit{AtOnce: 1}, Retry: typed.Retry{For: 5 * time.Second}}
-	for name, failure := range map[string]struct {
-		takes time.Duration
-		err   error
-		tries int64
-	}{
-		"fails":        {0, errTaskDown, 3},
-		"fails slowly": {2 * time.Second, errTaskDown, 2},
-		"is refused":   {0, typed.RetryAfter(errTaskDown, 1500*time.Millisecond), 4},
-	} {
-		t.Run(name, func(t *testing.T) {
-			var tries atomic.Int64
-			blocks := new(meter).takes(6 * time.Second)
-			fails := func(context.Context, typed.Run) (string, error) {
-				tries.Add(1)
-				time.Sleep(failure.takes)
-				return "", failure.err
-			}
-			declaredStory(t, 1, node.Config{}, task, func(_ *testing.T, s *taskShop, call job) {
-				s.start("k", call, blocks)
-				s.start("k", call, fails)
-				time.Sleep(12 * time.Second)
-				s.wantCalls(0, 1)
-			})
-			ofTask := tries.Swap(0)
-			m := mailshot{send: task, items: itemsOfTenants(1, 1), work: []taskWork{blocks, fails}}
-			m.run(t, func(*testing.T) { m.wantResult(1) })
-			if ofTask != failure.tries || tries.Load() != failure.tries {
-				t.Errorf("a task has had %d tries and an item %d, want %d", ofTask, tries.Load(), failure.tries)
-			}
-		})
-	}
-}
-
 func TestDeadTenantLeavesRoomInTheBacklog(t *testing.T) {
 	testenv.Slow(t)
 	hook := typed.Task[[]string, string]{

@@ -34,6 +34,19 @@ type share struct {
 	wanted, held int
 	unsent       int  // of held
 	doubted      bool // the desk has not listed it since it was absent
+
+	timings []timing // of the unsent ones, if the limit has a rate
+}
+
+// hasRoom reports whether the group may have another place on the node. Without Limit.AtOnce, nothing else bounds the tries
+// of a group that hangs. It then leaves as many places free as it has.
+func (s *share) hasRoom() bool {
+	rule := s.account.rule
+	free := rule.OnNode - s.account.held
+	if rule.Grouped && rule.AtOnce == 0 {
+		return s.held < free
+	}
+	return free > 0
 }
 
 func (a *account) hasRoom() bool { return a.held < a.rule.OnNode }
@@ -62,7 +75,12 @@ func (l *ledger) nextUpdate(a *account, now time.Time) *update {
 	u := &update{Survey: a.state == absent}
 	for !a.granted.empty() && len(u.Grants) < groupsPerMessage {
 		s := a.granted.next()
-		u.Grants = append(u.Grants, grant{s.group.name, s.unsent})
+		granted := grant{Group: s.group.name, Permits: s.unsent, Lag: s.group.lag}
+		for _, t := range s.timings {
+			granted.Timings = append(granted.Timings, sentTiming{Age: now.Sub(t.granted), Lag: t.lag})
+		}
+		u.Grants = append(u.Grants, granted)
+		s.timings = nil
 		s.unsent = 0
 	}
 	for !a.delayed.empty() && len(u.Delays) < groupsPerMessage {
@@ -113,7 +131,10 @@ func (l *ledger) reschedule(g *group, u usage, now time.Time) {
 	if u.Pause > 0 {
 		g.pausedUntil = later(g.pausedUntil, now.Add(u.Pause))
 	}
-	if u.Unused > 0 { // else cancelled tasks would use up the rate
+	g.takeLag(u.Lag, now)
+	// Cancelled tasks must not use up a slow rate. Under a fast one, later permits are already on their way, and one more
+	// among them would exceed it.
+	if u.Unused > 0 && l.gap() >= longGap {
 		g.nextTry = now
 	}
 	if u.Gap > 0 || g.turns.empty() || l.full(g) { // only a group that has waited for its timer may catch up
@@ -132,6 +153,7 @@ func (l *ledger) suspend(a *account) {
 	for _, s := range a.shares {
 		l.set(s, 0, s.held-s.unsent)
 		s.unsent = 0
+		s.timings = nil
 		s.doubted = true
 	}
 }

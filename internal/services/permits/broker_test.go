@@ -25,6 +25,7 @@ type network struct {
 	t        *testing.T
 	brokers  sync.Map
 	isolated atomic.Value
+	deaf     atomic.Value // it seems up, and takes no calls
 	calls    atomic.Int64
 }
 
@@ -50,6 +51,7 @@ func (n *network) restart(self ring.NodeID) {
 	reaches := func(id ring.NodeID) bool { return n.isolated.Load() != id && n.isolated.Load() != self }
 	b := New(Config{
 		Self: self, Logger: slog.New(slog.DiscardHandler), Up: reaches, Seen: reaches,
+		Avoided: func(ring.NodeID) bool { return false },
 		Stretch: func(d time.Duration) time.Duration { return d },
 		Others: func() []ring.NodeID {
 			return slices.DeleteFunc(slices.Clone(testNodes), func(id ring.NodeID) bool { return id == self })
@@ -57,7 +59,7 @@ func (n *network) restart(self ring.NodeID) {
 		Call: func(ctx context.Context, to ring.NodeID, r *Request) (Reply, error) {
 			n.calls.Add(1)
 			time.Sleep(time.Millisecond)
-			if !reaches(to) {
+			if !reaches(to) || n.deaf.Load() == to {
 				return Reply{}, errors.New("unreachable")
 			}
 			return n.broker(to).Serve(ctx, r)
@@ -70,17 +72,21 @@ func (n *network) restart(self ring.NodeID) {
 	}
 }
 
-// ask has a node ask for some of three permits, for a while.
-func (n *network) ask(id ring.NodeID, tasks, want int) []Permit {
-	n.t.Helper()
-	w := n.broker(id).NewWaiter(testName, Rule{taskcall.Limit{AtOnce: 3}, 10}, nil)
+// collect has a node ask for some of three permits, for five seconds.
+func (n *network) collect(id ring.NodeID, tasks int) (all []Permit) {
+	w := n.broker(id).NewWaiter(testName, Rule{Limit: taskcall.Limit{AtOnce: 3}, OnNode: 10}, nil)
 	w.Want("", tasks)
 	defer w.Want("", 0)
-	var all []Permit
 	for range 100 {
 		time.Sleep(collectTime / 2)
 		all = append(all, w.Take(tasks)...)
 	}
+	return all
+}
+
+func (n *network) ask(id ring.NodeID, tasks, want int) []Permit {
+	n.t.Helper()
+	all := n.collect(id, tasks)
 	if len(all) != want {
 		n.t.Fatalf("node %s has got %d permits, want %d", id, len(all), want)
 	}
@@ -97,11 +103,19 @@ func TestRestartFreesOnlyTheNodesOwnPermits(t *testing.T) {
 }
 
 func TestOnlyAMajorityGetsPermits(t *testing.T) {
-	onEachNode(t, func(_ *testing.T, n *network, node, other ring.NodeID) {
-		n.ask(node, 1, 1)
+	onEachNode(t, func(t *testing.T, n *network, node, other ring.NodeID) {
+		lease := n.ask(node, 1, 1)[0].Lease()
 		n.isolated.Store(node)
-		held := n.ask(other, 5, 3)
+		held := n.collect(other, 5)
+		if len(held) > 2 || lease.Err() != nil {
+			t.Fatalf("%d permits beside one whose lease has the state %v", len(held), lease.Err())
+		}
 		n.ask(node, 5, 0)
+		time.Sleep(time.Second)
+		if lease.Err() == nil {
+			t.Fatal("the lease outlasts the cut")
+		}
+		held = append(held, n.ask(other, 5, 3-len(held))...)
 		n.isolated.Store(ring.NodeID(""))
 		n.ask(node, 5, 0)
 		for _, p := range held {
@@ -126,5 +140,16 @@ func TestIdleBrokersSendNothing(t *testing.T) {
 			}
 		}
 		n.ask(other, 5, 3)
+	})
+}
+
+func TestIdleKeeperThatCannotBeCalledIsReplaced(t *testing.T) {
+	onEachNode(t, func(_ *testing.T, n *network, node, other ring.NodeID) {
+		n.ask(other, 1, 1)[0].Release("", 0)
+		time.Sleep(time.Minute)
+		n.deaf.Store(node)
+		held := n.collect(other, 5)
+		time.Sleep(lossTime)
+		n.ask(other, 5, 3-len(held))
 	})
 }

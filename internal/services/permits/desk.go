@@ -8,7 +8,7 @@ import (
 
 const (
 	// collectTime is how long a partition may leave a permit lying before it gets no more of that group. Otherwise one that
-	// stalls would gather permits, and then start their tries all at once.
+	// stalls would gather the permits that others could use.
 	collectTime = 100 * time.Millisecond
 	// samePause is by how much a RetryAfter must prolong a pause to count as another one.
 	samePause = time.Second
@@ -21,6 +21,7 @@ const (
 type desk struct {
 	rule    Rule
 	held    int
+	clock   termClock
 	groups  map[string]*deskGroup
 	changed line[*deskGroup] // for the next report
 	pausers line[string]     // the run.ID of the tasks that have paused their group, the most recently refused last
@@ -32,9 +33,11 @@ type deskGroup struct {
 	wanted, held int
 	demands      int
 	turns        line[*demand] // those that want a permit
+	lag          time.Duration // see lag.go
 
 	// For the next report.
 	unused    int
+	raisedLag time.Duration
 	lifted    bool
 	tellDelay bool
 }
@@ -51,7 +54,7 @@ type demand struct {
 	customer *customer
 	group    *deskGroup
 	tasks    int
-	kept     int // permits that the partition has yet to take
+	kept     []timing // the permits that the partition has yet to take
 	keptAt   time.Time
 	wanted   int // tasks less kept; 0 after collectTime
 }
@@ -72,12 +75,12 @@ func (d *desk) want(c *customer, group string, tasks int) {
 		put(&c.demands, group, m)
 	}
 	m.tasks = tasks
-	for m.kept > tasks {
-		m.kept--
+	for len(m.kept) > tasks {
+		m.kept = m.kept[1:]
 		d.giveBack(m.group)
 	}
-	d.setWanted(m, tasks-m.kept)
-	if m.kept == 0 {
+	d.setWanted(m, tasks-len(m.kept))
+	if len(m.kept) == 0 {
 		c.served.leave(m)
 	}
 	if tasks == 0 {
@@ -101,28 +104,29 @@ func (d *desk) setWanted(m *demand, wanted int) {
 }
 
 // take hands out a permit that is kept for c, for one of its tasks. c.served is not empty.
-func (d *desk) take(c *customer) *deskGroup {
+func (d *desk) take(c *customer) (*deskGroup, timing) {
 	m := c.served.next()
-	m.kept--
+	permit := m.kept[0]
+	m.kept = m.kept[1:]
 	c.served.join(m)
 	d.want(c, m.group.name, m.tasks-1)
-	return m.group
+	return m.group, permit
 }
 
 // receive keeps a permit for the partition whose turn it is.
-func (d *desk) receive(g *deskGroup, now time.Time) {
+func (d *desk) receive(g *deskGroup, permit timing, now time.Time) {
 	g.held++
 	d.held++
 	for !g.turns.empty() {
 		m := g.turns.next()
-		if m.kept == 0 {
+		if len(m.kept) == 0 {
 			m.keptAt = now
 		}
 		if now.Sub(m.keptAt) > collectTime {
 			d.setWanted(m, 0)
 			continue
 		}
-		m.kept++
+		m.kept = append(m.kept, permit)
 		d.setWanted(m, m.wanted-1)
 		m.customer.served.join(m)
 		system.Wake(m.customer.woken)
@@ -162,6 +166,13 @@ func (d *desk) pause(g *deskGroup, task string, length time.Duration, now time.T
 	d.changed.join(g)
 }
 
+// delay has the keeper grant g's next permit no earlier than at a time.
+func (d *desk) delay(g *deskGroup, until time.Time) {
+	g.nextTry = later(g.nextTry, until)
+	g.tellDelay = true
+	d.changed.join(g)
+}
+
 // lift ends the pause of g, and reports whether it had one.
 func (d *desk) lift(g *deskGroup, now time.Time) bool {
 	if !g.pausedUntil.After(now) {
@@ -179,6 +190,7 @@ func (d *desk) answer(u *update, now time.Time) *report {
 		for _, g := range d.groups {
 			g.tellDelay = g.opens().After(now)
 			g.unused = 0 // others may have had permits since
+			g.raisedLag = g.lag
 			d.changed.join(g)
 		}
 	}
@@ -187,9 +199,12 @@ func (d *desk) answer(u *update, now time.Time) *report {
 			g.schedule = schedule{pausedUntil: now.Add(told.Pause), nextTry: now.Add(told.Gap)}
 		}
 	}
+	sent := d.clock.sent(u, now)
 	for _, granted := range u.Grants {
-		for range granted.Permits {
-			d.receive(d.group(granted.Group), now)
+		g := d.group(granted.Group)
+		g.lag = max(granted.Lag, g.raisedLag)
+		for i := range granted.Permits {
+			d.receive(g, granted.timingOf(i, sent), now)
 		}
 	}
 	r := &report{Rule: d.rule, Survey: u.Survey}
@@ -203,11 +218,12 @@ func (d *desk) answer(u *update, now time.Time) *report {
 }
 
 func (g *deskGroup) report(now time.Time) usage {
-	u := usage{delay: delay{Group: g.name}, Wanted: g.wanted, Held: g.held, Unused: g.unused, Lifted: g.lifted}
+	u := usage{delay: delay{Group: g.name}, Wanted: g.wanted, Held: g.held, Unused: g.unused, Lifted: g.lifted, Lag: g.raisedLag}
 	if g.tellDelay {
 		u.delay = g.delay(g.name, now)
 	}
 	g.unused = 0
+	g.raisedLag = 0
 	g.lifted = false
 	g.tellDelay = false
 	return u

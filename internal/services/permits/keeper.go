@@ -10,9 +10,9 @@ import (
 const (
 	// heartbeat is the longest time between two updates of a desk, while any group is listed.
 	heartbeat = time.Second
-	// lease is for how long an answered update counts towards the keeper's majority.
-	lease = 3 * heartbeat
-	// lossTime is how long a member that seems alive may fail to answer, before its permits go to others.
+	// followTime is for how long an answered update counts towards the keeper's majority.
+	followTime = 3 * heartbeat
+	// lossTime is how long a member that seems alive may fail to answer, before it counts as lost.
 	lossTime = 10 * time.Second
 )
 
@@ -21,6 +21,10 @@ type keeper struct {
 	*limiter
 	ledger ledger
 	links  map[ring.NodeID]*link
+
+	began           time.Time
+	followed        time.Time // a majority has answered updates that were sent then or later; zero until one has
+	formerLeasesEnd time.Time // those of earlier terms
 }
 
 // link is a keeper's exchange with one desk.
@@ -33,6 +37,9 @@ type link struct {
 	sent     time.Time
 	answered time.Time // when the last update was sent that got a report
 	failing  time.Time // since when updates fail; zero if the last one has not
+
+	leaseEnds time.Time
+	trip      time.Duration // the shortest of an update and its report
 }
 
 func (k *keeper) link(node ring.NodeID) *link {
@@ -44,6 +51,10 @@ func (k *keeper) link(node ring.NodeID) *link {
 
 // tend grants permits and sends updates. It returns when it is to be called again.
 func (k *keeper) tend(members []ring.NodeID) time.Duration {
+	for _, node := range members {
+		k.link(node)
+	}
+	k.noteFollowers(members)
 	k.noteLosses(members)
 	wait := never
 	now := k.now()
@@ -82,11 +93,15 @@ func (to *link) pause(urgent bool) time.Duration {
 func (k *keeper) noteLosses(members []ring.NodeID) {
 	for _, node := range members {
 		to := k.link(node)
-		silent := !to.failing.IsZero() && time.Since(to.failing) >= lossTime
+		lost := hasLasted(to.failing, lossTime) || !k.alive(node)
 		switch {
 		case k.wasCutOff():
 			to.counted = to.account.state == current
-		case silent, !k.alive(node):
+		case lost && k.mayRunTries(node):
+			if to.account.state != absent {
+				k.ledger.suspend(to.account)
+			}
+		case lost:
 			k.ledger.writeOff(to.account)
 			to.counted = true
 		}
@@ -102,23 +117,8 @@ func (k *keeper) noteLosses(members []ring.NodeID) {
 
 // mayGrant reports whether all permits are counted, and a majority follows this keeper.
 func (k *keeper) mayGrant(members []ring.NodeID) bool {
-	follows := func(node ring.NodeID) bool { return time.Since(k.links[node].answered) < k.cfg.Stretch(lease) }
 	uncounted := func(node ring.NodeID) bool { return !k.links[node].counted }
-	return !slices.ContainsFunc(members, uncounted) && majority(members, follows)
-}
-
-// majority reports whether most members meet a condition. The lowest ID breaks a tie.
-func majority(members []ring.NodeID, meets func(ring.NodeID) bool) bool {
-	n := 0
-	for _, node := range members {
-		if meets(node) {
-			n++
-		}
-	}
-	if 2*n == len(members) {
-		return meets(slices.Min(members))
-	}
-	return 2*n > len(members)
+	return !slices.ContainsFunc(members, uncounted) && time.Since(k.followed) < k.cfg.Stretch(followTime)
 }
 
 func (k *keeper) send(node ring.NodeID, to *link) {
@@ -128,7 +128,10 @@ func (k *keeper) send(node ring.NodeID, to *link) {
 	to.sent = time.Now()
 	u := k.ledger.nextUpdate(to.account, k.now())
 	u.Number = to.number
-	k.call(node, u, func(r *report) {
+	u.Lease = new(k.renewLease(to))
+	u.TermAge = k.now().Sub(k.began)
+	u.Travel = to.trip / 2
+	k.call(node, u, func(r *report, _ error) {
 		to.calling = false
 		if k.links[node] == to {
 			k.takeReply(to, r)
@@ -146,6 +149,12 @@ func (k *keeper) takeReply(from *link, r *report) {
 		return
 	}
 	k.ledger.takeReport(from.account, r, k.now())
+	if from.answered.IsZero() && k.followed.IsZero() {
+		k.noteFormerTerm(r.Idle)
+	}
+	if trip := time.Since(from.sent); from.answered.IsZero() || trip < from.trip {
+		from.trip = trip
+	}
 	from.failing = time.Time{}
 	from.answered = from.sent
 	from.hasNews = from.hasNews || r.More

@@ -34,17 +34,33 @@ type group struct {
 	wanted, held int
 	turns        line[*share] // those that want a permit, unless they wait in account.crowded
 
+	lag        time.Duration // see lag.go
+	lastPermit time.Time
+
 	due   time.Time // of its timer; zero if it has none
 	timer int       // its index in timers
 }
 
 // gap is the time between two permits of a group.
 func (l *ledger) gap() time.Duration {
-	if l.limit.PerSecond == 0 {
+	exact := exactGap(l.limit.PerSecond)
+	return exact + min(exact, time.Second)/(time.Second/catchUp)
+}
+
+func exactGap(perSecond float64) time.Duration {
+	if perSecond == 0 {
 		return 0
 	}
-	exact := time.Duration(float64(time.Second) / l.limit.PerSecond)
-	return exact + min(exact, time.Second)/(time.Second/catchUp)
+	return time.Duration(float64(time.Second) / perSecond)
+}
+
+// countsTries reports whether the limit may have an AtOnce.
+func (l *ledger) countsTries() bool {
+	var strictest taskcall.Limit
+	for _, a := range l.accounts {
+		strictest = strictest.And(a.rule.Limit)
+	}
+	return strictest.AtOnce > 0 || !strictest.Set()
 }
 
 func (l *ledger) full(g *group) bool { return l.limit.AtOnce > 0 && g.held >= l.limit.AtOnce }
@@ -92,11 +108,13 @@ func (l *ledger) chooseLimit() {
 
 // serveCrowded gives the room on a node to the groups that have waited for it.
 func (l *ledger) serveCrowded(a *account, now time.Time) {
-	for a.hasRoom() && !a.crowded.empty() {
-		s := a.crowded.next()
-		if l.full(s.group) || l.opens(s.group).After(now) {
+	for left := len(a.crowded.places); left > 0 && a.hasRoom(); left-- {
+		switch s := a.crowded.next(); {
+		case !s.hasRoom():
+			a.crowded.join(s)
+		case l.full(s.group), l.opens(s.group).After(now):
 			l.set(s, s.wanted, s.held)
-		} else {
+		default:
 			l.permit(s, now)
 		}
 	}
@@ -112,7 +130,7 @@ func (l *ledger) serve(g *group, now time.Time) {
 		remove(&l.groups, g.name)
 	case !l.full(g) && !g.turns.empty():
 		s := g.turns.next()
-		if s.account.hasRoom() {
+		if s.hasRoom() {
 			l.permit(s, now)
 		} else {
 			s.account.crowded.join(s)
@@ -123,9 +141,14 @@ func (l *ledger) serve(g *group, now time.Time) {
 
 func (l *ledger) permit(s *share, now time.Time) {
 	g := s.group
-	g.nextTry = later(l.opens(g), now.Add(-catchUp)).Add(l.gap())
+	at := later(l.opens(g), now.Add(-catchUp))
+	g.nextTry = at.Add(l.gap())
+	l.shrinkLag(g, at)
 	if l.gap() >= longGap {
 		l.announce(g)
+	}
+	if l.limit.PerSecond > 0 {
+		s.timings = append(s.timings, timing{granted: at, lag: g.lag})
 	}
 	s.unsent++
 	s.account.granted.join(s)

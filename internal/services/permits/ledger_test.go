@@ -60,7 +60,7 @@ func (m *model) round() (started []string) {
 
 func (s *site) start() (started []string) {
 	for !s.partition.served.empty() {
-		g := s.take(&s.partition)
+		g, _ := s.take(&s.partition)
 		s.running = append(s.running, g)
 		started = append(started, string(s.id)+g.name)
 	}
@@ -91,14 +91,14 @@ func (m *model) wantRounds(t *testing.T, want ...string) {
 }
 
 func TestNodesTakeTurns(t *testing.T) {
-	m := newModel(2, Rule{taskcall.Limit{AtOnce: 1}, 10})
+	m := newModel(2, Rule{Limit: taskcall.Limit{AtOnce: 1}, OnNode: 10})
 	m.sites[0].wait("a", 1000)
 	m.sites[1].wait("a", 2)
 	m.wantRounds(t, "0a", "1a", "0a", "1a", "0a", "0a")
 }
 
 func TestGroupsTakeTurnsOnAFullNode(t *testing.T) {
-	m := newModel(1, Rule{taskcall.Limit{AtOnce: 5}, 1})
+	m := newModel(1, Rule{Limit: taskcall.Limit{AtOnce: 5}, OnNode: 1})
 	m.exchange()
 	m.sites[0].wait("a", 1000)
 	m.sites[0].wait("b", 2)
@@ -107,7 +107,7 @@ func TestGroupsTakeTurnsOnAFullNode(t *testing.T) {
 }
 
 func TestStricterLimitHoldsDuringADeploy(t *testing.T) {
-	m := newModel(2, Rule{taskcall.Limit{AtOnce: 9}, 10})
+	m := newModel(2, Rule{Limit: taskcall.Limit{AtOnce: 9}, OnNode: 10})
 	m.sites[1].rule.AtOnce = 1
 	m.sites[0].wait("a", 100)
 	m.sites[1].wait("a", 100)
@@ -116,7 +116,7 @@ func TestStricterLimitHoldsDuringADeploy(t *testing.T) {
 
 func TestLateTimersCostNoRateAndMakeNoBurst(t *testing.T) {
 	r := testenv.Rand(t)
-	m := newModel(1, Rule{taskcall.Limit{PerSecond: 100}, 1e6})
+	m := newModel(1, Rule{Limit: taskcall.Limit{PerSecond: 100}, OnNode: 1e6})
 	m.sites[0].wait("a", 1e6)
 	var starts []time.Time
 	for end := m.now.Add(10 * time.Second); m.now.Before(end); {
@@ -134,7 +134,7 @@ func TestLateTimersCostNoRateAndMakeNoBurst(t *testing.T) {
 }
 
 func TestStalledPartitionGathersFewPermits(t *testing.T) {
-	m := newModel(1, Rule{taskcall.Limit{PerSecond: 100}, 1e6})
+	m := newModel(1, Rule{Limit: taskcall.Limit{PerSecond: 100}, OnNode: 1e6})
 	m.sites[0].wait("a", 1000)
 	for range 500 {
 		m.now = m.now.Add(10 * time.Millisecond)
@@ -148,7 +148,7 @@ func TestStalledPartitionGathersFewPermits(t *testing.T) {
 
 func TestLostMessagesNeitherExceedNorLeakPermits(t *testing.T) {
 	r := testenv.Rand(t)
-	m := newModel(3, Rule{taskcall.Limit{AtOnce: 3}, 10})
+	m := newModel(3, Rule{Limit: taskcall.Limit{AtOnce: 3}, OnNode: 10})
 	updates, reports := make(map[*site]*update), make(map[*site]*report)
 	for range 20000 {
 		s := m.sites[r.IntN(3)]
@@ -188,7 +188,7 @@ func TestLostMessagesNeitherExceedNorLeakPermits(t *testing.T) {
 
 func TestIdleGroupsAreForgotten(t *testing.T) {
 	groups := testenv.Count(t, 3*groupsPerMessage)
-	m := newModel(2, Rule{taskcall.Limit{AtOnce: 1, PerSecond: 1}, groups})
+	m := newModel(2, Rule{Limit: taskcall.Limit{AtOnce: 1, PerSecond: 1}, OnNode: groups})
 	for i := range groups {
 		m.sites[0].wait(fmt.Sprint(i), 1)
 	}

@@ -1,13 +1,9 @@
 package permits
 
 import (
-	"cmp"
 	"math"
-	"slices"
 	"sync"
 	"time"
-
-	"github.com/cespare/xxhash/v2"
 
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -23,20 +19,25 @@ const (
 // limiter is one node's part in the limit of one task name.
 type limiter struct {
 	*Broker
-	name  Name
-	woken chan struct{}
+	name     Name
+	formerly []string
+	woken    chan struct{}
 
 	mu     sync.Mutex // guards the rest
 	term   term       // the highest that this node knows
 	keeper *keeper    // nil unless this process has begun term
 	desk   desk
+	lease  lease
 	taken  uint64 // counts the permits that partitions have taken
 
-	lastUpdate uint64 // the number of the last one in term
-	updated    time.Time
+	lastUpdate uint64    // the number of the last one in term
+	updated    time.Time // when that came, in whichever term; at first, when the broker was opened
 	nudged     time.Time // zero if an update or a new term has come since
+	unreached  time.Time // since when nudges fail; zero if the last one has not
 	swept      time.Time
 	cutOff     time.Time // when most members last seemed dead
+
+	farewells map[ring.NodeID]time.Time // when members have said that they stop
 }
 
 // change runs fn under the mutex, and has the limiter act on what it has changed.
@@ -69,12 +70,16 @@ func (l *limiter) tend() time.Duration {
 	members := l.members()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !majority(members, l.alive) {
+	if !l.majority(members, l.alive) {
 		l.cutOff = time.Now()
 	}
 	if time.Since(l.swept) >= sweepEvery {
 		l.desk.sweep(l.now())
 		l.swept = time.Now()
+	}
+	l.checkLease(members)
+	if l.keeper != nil {
+		l.handOverIfAvoided(members)
 	}
 	wait := never
 	if len(l.desk.groups) > 0 {
@@ -89,37 +94,35 @@ func (l *limiter) tend() time.Duration {
 
 // wasCutOff reports whether this node may be wrong about who is lost. After a split of the network, the others come back
 // one by one, and have been running tries all along.
-func (l *limiter) wasCutOff() bool { return time.Since(l.cutOff) < l.cfg.Stretch(lease) }
+func (l *limiter) wasCutOff() bool { return time.Since(l.cutOff) < l.cfg.Stretch(followTime) }
 
 // nudgeIfDue asks for an update if the desk has news, or its keeper may be gone.
 func (l *limiter) nudgeIfDue(keeper ring.NodeID) {
-	orphaned := keeper != l.term.Keeper || time.Since(l.updated) > heartbeat+2*retryPause
+	orphaned := keeper != l.term.Keeper || l.lastUpdate == 0 || time.Since(l.updated) > heartbeat+2*retryPause
 	needed := orphaned || !l.desk.changed.empty()
 	if needed && time.Since(l.nudged) >= retryPause {
-		l.nudged = time.Now()
-		l.call(keeper, nil, func(*report) {})
+		l.nudge(keeper)
 	}
 }
 
-// chooseKeeper returns the present keeper while that is alive. All nodes choose the same successor, by a hash that spreads
-// the task names over the members.
-func (l *limiter) chooseKeeper(members []ring.NodeID) ring.NodeID {
-	lost := !l.alive(l.term.Keeper) && !l.wasCutOff()
-	if slices.Contains(members, l.term.Keeper) && !lost {
-		return l.term.Keeper
-	}
-	rank := func(node ring.NodeID) uint64 {
-		if !l.alive(node) {
-			return 0
+func (l *limiter) nudge(to ring.NodeID) {
+	l.nudged = time.Now()
+	in := l.term
+	l.call(to, nil, func(_ *report, failure error) {
+		if l.term == in {
+			l.noteNudge(failure)
 		}
-		return xxhash.Sum64String(l.name.Service + l.name.Task + string(node))
-	}
-	return slices.MaxFunc(members, func(a, b ring.NodeID) int { return cmp.Compare(rank(a), rank(b)) })
+	})
+}
+
+func (l *limiter) request(to ring.NodeID) Request {
+	return Request{Name: l.name, Formerly: l.formerly, From: l.cfg.Self, To: to, Term: l.term, HoldsNone: l.desk.held == 0}
 }
 
 // call sends an update or a nudge in the background, and then runs done under the mutex.
-func (l *limiter) call(to ring.NodeID, u *update, done func(*report)) {
-	request := Request{Name: l.name, From: l.cfg.Self, To: to, Term: l.term, Update: u}
+func (l *limiter) call(to ring.NodeID, u *update, done func(*report, error)) {
+	request := l.request(to)
+	request.Update = u
 	l.workers.Go(func() {
 		reply, err := l.deliver(&request)
 		if err != nil {
@@ -130,52 +133,58 @@ func (l *limiter) call(to ring.NodeID, u *update, done func(*report)) {
 			if u != nil && reply.Report == nil && reply.Term == request.Term && l.term == request.Term {
 				l.beginTerm() // this node has used that term before it restarted
 			}
-			done(reply.Report)
+			done(reply.Report, err)
 		})
 	})
 }
 
 // learn follows a higher term.
 func (l *limiter) learn(t term) {
-	if t.after(l.term) {
-		l.term = t
-		l.keeper = nil
-		l.lastUpdate = 0
-		l.updated = time.Time{}
-		l.nudged = time.Time{}
+	if !t.after(l.term) {
+		return
+	}
+	deposed := l.keeper != nil && t.Keeper != l.cfg.Self
+	l.term = t
+	l.keeper = nil
+	l.desk.clock = termClock{}
+	l.lastUpdate = 0
+	l.unreached = time.Time{}
+	l.nudged = time.Time{}
+	if deposed { // the successor may have yet to take office, or be unable to call this node
+		l.nudge(t.Keeper)
 	}
 }
 
 func (l *limiter) beginTerm() {
 	l.learn(term{Number: l.term.Number + 1, Keeper: l.cfg.Self})
-	l.keeper = &keeper{limiter: l}
+	l.keeper = &keeper{limiter: l, began: time.Now()}
 }
 
 // serve answers a request for this node. mu is held.
 func (l *limiter) serve(r *Request) Reply {
 	l.learn(r.Term)
+	if r.Farewell {
+		put(&l.farewells, r.From, time.Now())
+		return Reply{Term: l.term}
+	}
+	remove(&l.farewells, r.From)
 	if r.Update == nil {
-		l.takeNudge(r.From)
+		l.takeNudge(r)
 		return Reply{Term: l.term}
 	}
 	u := r.Update
 	if r.Term != l.term || u.Number <= l.lastUpdate {
 		return Reply{Term: l.term}
 	}
+	l.checkLease(l.members()) // a process that was suspended may get here first
+	l.lease.renew(u)
 	if u.Number != l.lastUpdate+1 { // this node has restarted, so the keeper's counts are wrong
 		u = &update{Number: u.Number, Survey: true}
 	}
+	answer := l.desk.answer(u, l.now())
+	answer.Idle = time.Since(l.updated)
 	l.lastUpdate = u.Number
 	l.updated = time.Now()
 	l.nudged = time.Time{}
-	return Reply{Term: l.term, Report: l.desk.answer(u, l.now())}
-}
-
-func (l *limiter) takeNudge(from ring.NodeID) {
-	if l.keeper == nil && l.chooseKeeper(l.members()) == l.cfg.Self {
-		l.beginTerm()
-	}
-	if l.keeper != nil {
-		l.keeper.link(from).hasNews = true
-	}
+	return Reply{Term: l.term, Report: answer}
 }

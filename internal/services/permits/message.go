@@ -27,6 +27,10 @@ type Request struct {
 	To     ring.NodeID `json:"to"` // any other member passes the request on
 	Term   term        `json:"term"`
 	Update *update     `json:"update,omitempty"`
+
+	Formerly  []string `json:"formerly,omitempty"`   // the task's earlier names
+	Farewell  bool     `json:"farewell,omitempty"`   // the sender stops, and runs no tries
+	HoldsNone bool     `json:"holds_none,omitempty"` // the sender's desk has no permit
 }
 
 // Reply answers a Request.
@@ -51,11 +55,26 @@ type update struct {
 	Survey bool    `json:"survey,omitempty"` // the desk is to report all its groups
 	Grants []grant `json:"grants,omitempty"`
 	Delays []delay `json:"delays,omitempty"`
+
+	Lease *time.Duration `json:"lease,omitempty"` // what is left of it
+
+	TermAge time.Duration `json:"term_age,omitempty"` // see termClock
+	Travel  time.Duration `json:"travel,omitempty"`   // half of the shortest round trip to the desk
 }
 
 type grant struct {
 	Group   string `json:"group"`
 	Permits int    `json:"permits"`
+
+	// These are for a limit with a rate: see lag.go.
+	Timings []sentTiming  `json:"timings,omitempty"` // of each permit
+	Lag     time.Duration `json:"lag,omitempty"`     // of the group
+}
+
+// sentTiming is a timing, relative to the time at which its update is sent.
+type sentTiming struct {
+	Age time.Duration `json:"age"`
+	Lag time.Duration `json:"lag,omitempty"`
 }
 
 // delay says for how long a group gets no permit. All desks remember the long ones, so that these outlast their keeper.
@@ -71,12 +90,16 @@ type report struct {
 	Survey bool    `json:"survey,omitempty"` // a list of all groups begins here, and ends with the first report without More
 	More   bool    `json:"more,omitempty"`
 	Groups []usage `json:"groups,omitempty"`
+
+	Idle time.Duration `json:"idle,omitempty"` // the time since the update before
 }
 
 // Rule is a limit as the program of one node declares it.
 type Rule struct {
 	taskcall.Limit
 	OnNode int `json:"on_node"` // tries at once, in all groups together
+
+	Grouped bool `json:"grouped,omitempty"` // the task has a LimitPer
 }
 
 // usage is the state of one group at a desk.
@@ -86,6 +109,8 @@ type usage struct {
 	Held   int  `json:"held,omitempty"`
 	Unused int  `json:"unused,omitempty"` // permits that have come back without a try, since the last report
 	Lifted bool `json:"lifted,omitempty"` // an operator has ended the pause
+
+	Lag time.Duration `json:"lag,omitempty"` // a permit has come so late
 }
 
 // schedule is a delay on the clock of one node.

@@ -53,17 +53,6 @@ func (b *Broker) Pause(name Name, group string) time.Duration {
 	return 0
 }
 
-// Waiting counts the tasks of a group that wait for a permit on this node.
-func (b *Broker) Waiting(name Name, group string) int {
-	l := b.limiterOf(name)
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if g := l.desk.groups[group]; g != nil {
-		return g.wanted
-	}
-	return 0
-}
-
 // Lift ends the pause of a group on all nodes, and reports whether it had one.
 func (b *Broker) Lift(name Name, group string) (lifted bool) {
 	l := b.limiterOf(name)
@@ -78,6 +67,9 @@ func (b *Broker) Lift(name Name, group string) (lifted bool) {
 // LiftAll is Lift for all groups of a task, or of a whole service if name.Task is empty. It counts the pauses.
 func (b *Broker) LiftAll(name Name) (pauses int) {
 	now := b.now()
+	b.limitersMu.Lock()
+	name = b.presentName(name, nil)
+	b.limitersMu.Unlock()
 	b.each(func(l *limiter) {
 		if l.name != (Name{name.Service, cmp.Or(name.Task, l.name.Task)}) {
 			return

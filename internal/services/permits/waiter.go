@@ -1,7 +1,5 @@
 package permits
 
-import "time"
-
 // Waiter is the tasks of one name that wait in one partition. None of its methods blocks.
 type Waiter struct {
 	limiter  *limiter
@@ -32,35 +30,10 @@ func (w *Waiter) Take(most int) (all []Permit) {
 	l := w.limiter
 	l.change(func() {
 		for len(all) < most && !w.customer.served.empty() {
-			all = append(all, Permit{l, l.desk.take(&w.customer)})
+			group, timing := l.desk.take(&w.customer)
+			all = append(all, Permit{limiter: l, group: group, timing: timing, lease: l.lease.context()})
 			l.taken++
 		}
 	})
 	return all
 }
-
-// Permit lets one try start. One of Release, GiveBack and Forfeit must be called, once.
-type Permit struct {
-	limiter *limiter
-	group   *deskGroup
-}
-
-// Group is that of the task which may start.
-func (p Permit) Group() string { return p.group.name }
-
-// Release follows the end of the try. If pause is positive, the task with that run.ID asks its group to wait so long.
-func (p Permit) Release(task string, pause time.Duration) {
-	l := p.limiter
-	l.change(func() {
-		if pause > 0 {
-			l.desk.pause(p.group, task, pause, l.now())
-		}
-		l.desk.release(p.group)
-	})
-}
-
-// GiveBack returns a permit that no try has used.
-func (p Permit) GiveBack() { p.limiter.change(func() { p.limiter.desk.giveBack(p.group) }) }
-
-// Forfeit is GiveBack for an old permit. It still counts against the rate, since later ones may have been used.
-func (p Permit) Forfeit() { p.Release("", 0) }

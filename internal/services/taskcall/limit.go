@@ -71,6 +71,11 @@ func (p *Policy) checkLimit() error {
 // OnNode is how many tries of a task with a Limit may run on one node, in all its groups together.
 func (p *Policy) OnNode() int { return cmp.Or(p.AtOnce, max(p.Limit.AtOnce, limitedOnNode)) }
 
+// OutOfTime returns the failure of a task whose Retry.For has ended while it waited for its Limit.
+func OutOfTime(lastError string) error {
+	return fmt.Errorf("the task's Retry.For has ended while its next try waited for the Limit: %s", lastError)
+}
+
 // GroupPause returns for how long the error of a try asks its group to wait; 0 unless it is a BusyError.
 func GroupPause(failure error) time.Duration {
 	busy, isBusy := errors.AsType[*BusyError](failure)

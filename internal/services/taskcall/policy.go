@@ -40,6 +40,17 @@ type Policy struct {
 	Grouped bool // the task has a LimitPer
 	// RetriesAtLimit says that the node's task limit costs one try. Otherwise it ends the task.
 	RetriesAtLimit bool
+	// Patience is how long a batch's try waits for its Limit, before it fails with ErrNoPermit; any time if zero.
+	Patience time.Duration
+	Formerly *[]string // the task's earlier names; a pointer keeps Policy comparable
+}
+
+// FormerNames returns the names that the task has had before.
+func (p *Policy) FormerNames() []string {
+	if p.Formerly == nil {
+		return nil
+	}
+	return *p.Formerly
 }
 
 // Declarer is a vnode whose tasks have policies.
@@ -109,51 +120,12 @@ func (r Retry) After(failure error, attempt int, age time.Duration) *Again {
 	return &next
 }
 
-// After is Retry.After for a try that has run for the time took.
-//
-// A task with a Limit may have spent all of Retry.For waiting for permits. Those waits are not stored, so it goes on until
-// its tries and their pauses alone fill that time, assuming that all were like this one.
-func (p *Policy) After(failure error, attempt int, age, took time.Duration) *Again {
-	r := p.Retry
-	next := r.After(failure, attempt, age)
-	if next != nil || !p.Limit.Set() || attempt >= min(r.tries(), maxTries) {
-		return next
-	}
-	spent := took
-	for earlier := 1; earlier < attempt; earlier++ {
-		spent += took + r.plainPause(failure, earlier)
-	}
-	next = r.After(failure, attempt, spent)
-	if next != nil {
-		next.Free = false // only the number of tries can end the task now
-	}
-	return next
-}
-
-// plainPause is the pause after an attempt, without jitter.
-func (r Retry) plainPause(failure error, attempt int) time.Duration {
-	if busy, isBusy := errors.AsType[*BusyError](failure); isBusy && busy.Pause > 0 {
-		return min(busy.Pause, patience)
-	}
-	return min(time.Second<<min(attempt-1, 32), cmp.Or(r.MaxPause, defaultMaxPause))
-}
-
 func (r Retry) tries() int {
 	if r.For > 0 {
 		return cmp.Or(r.Tries, math.MaxInt)
 	}
 	return cmp.Or(r.Tries, defaultTries)
 }
-
-// TimedError is the failure of a try with a Limit. It tells a batch, which repeats its tries itself, what Policy.After needs.
-type TimedError struct {
-	Err  error
-	Took time.Duration
-}
-
-func (e *TimedError) Error() string { return e.Err.Error() }
-
-func (e *TimedError) Unwrap() error { return e.Err }
 
 // BusyError is the error of typed.RetryAfter.
 type BusyError struct {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 )
@@ -23,6 +24,9 @@ var ErrCanceled error = &wire.DeclaredError{Code: "canceled", Status: 409}
 // ErrFenced refuses a command of a try that no longer counts.
 var ErrFenced = fmt.Errorf("%w: this try of the task is over, and its command has not run: return from the task", ErrCanceled)
 
+// ErrNoPermit ends a try that has not run, because it has waited for its Limit as long as Policy.Patience allows.
+var ErrNoPermit error = &wire.DeclaredError{Code: "no_permit", Status: 503}
+
 // Try is the host as one try of a task has it.
 type Try interface {
 	// Command runs cmd for the task's key, unless the try is over. It fails if service is not the task's.
@@ -30,6 +34,8 @@ type Try interface {
 	// Process is equal for the tries that one node runs between its start and its end.
 	Process() any
 	Logger() *slog.Logger
+	// Postpone says that the try calls the task's function only after a wait, so that its Limit keeps later tries apart.
+	Postpone(wait time.Duration)
 }
 
 type tryKey struct{}

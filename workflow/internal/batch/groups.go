@@ -17,6 +17,7 @@ import (
 //
 // A try keeps its place while it waits in the node for a permit, so a dead group would soon have them all. A group therefore
 // gets only the places that its Limit can use. Its other tries are queued here, and each outcome admits the next.
+// closed.go is about the groups that can use none.
 //
 // A queued try is a waiting try that is due much later, and the group's queue only points to it. So a cancel, a wake, a
 // listing and release 6 find it without knowing of groups.
@@ -51,6 +52,20 @@ type group struct {
 	Queued   [queues]int   `json:"queued"`
 	FirstDue [queues]int64 `json:"first_due"` // spares a search the deleted entries
 	Turn     int           `json:"turn"`
+
+	// The rest is for closed.go. Release 7 drops it.
+	Name        string `json:"name,omitempty"`
+	Scout       *int   `json:"scout,omitempty"` // the item
+	ClosedUntil int64  `json:"closed_until,omitzero"`
+	Doublings   int    `json:"doublings,omitzero"` // of its patience
+}
+
+// tries counts those that have a place or wait for one.
+func (g *group) tries() int {
+	if g.Scout != nil {
+		return g.Admitted + g.queued() + 1
+	}
+	return g.Admitted + g.queued()
 }
 
 func (g *group) queued() int { return g.Queued[firstTries] + g.Queued[retries] }
@@ -79,22 +94,36 @@ func (gs groups) followRelease() {
 	}
 }
 
-// admit reports whether a due try may start, and otherwise queues it.
+// admit reports whether a due try may start, and otherwise has it wait.
 func (gs groups) admit(item int, try *waitingTry, args []byte) bool {
-	if !gs.b.Pass.Grouped || try.Admitted {
+	if !gs.b.Pass.Grouped {
 		return true
 	}
-	if try.GroupID == 0 {
-		try.GroupID = gs.idOf(args)
-	}
-	g := gs.load(try.GroupID)
+	g := gs.groupOf(try, args)
 	defer gs.store(g)
-	if gs.hasRoom(g) {
+	g.recall(item)
+	hadPlace := try.Admitted
+	if hadPlace {
+		try.Admitted = false
+		g.Admitted = max(g.Admitted-1, 0) // see followRelease
+	}
+	closedFor := gs.closedFor(g)
+	switch {
+	case closedFor <= 0 && (hadPlace || gs.hasRoom(g)):
 		g.Admitted++
 		return true
+	case closedFor > 0 && g.Scout == nil:
+		gs.sendScout(g, item, try, closedFor)
+	default:
+		gs.enqueue(g, item, try)
 	}
+	gs.Store.BytesWritten += len(args) + gs.b.Step.Cost(gs.Tx.Key())
+	return false
+}
+
+func (gs groups) enqueue(g *group, item int, try *waitingTry) {
 	queue := try.queue()
-	try.QueuedUntil = gs.Tx.Now().Add(queueTime[queue]).UnixMicro()
+	try.QueuedUntil = min(gs.Tx.Now().Add(queueTime[queue]).UnixMicro(), gs.deadline(try))
 	if g.Queued[queue] == 0 || try.QueuedUntil < g.FirstDue[queue] {
 		g.FirstDue[queue] = try.QueuedUntil
 	}
@@ -102,27 +131,48 @@ func (gs groups) admit(item int, try *waitingTry, args []byte) bool {
 	gs.b.Pass.Waking = wakeAfterRollback
 	gs.Store.Values().Put(gs.queueKey(item, try), []byte{})
 	gs.putWaiting(gs.b, try.QueuedUntil, item, try)
-	gs.Store.BytesWritten += len(args) + gs.b.Step.Cost(gs.Tx.Key())
-	return false
 }
 
-// idOf returns a hash of an item's group, which is never zero.
-func (gs groups) idOf(args []byte) int64 {
+// groupOf returns the group of a try, with its name.
+func (gs groups) groupOf(try *waitingTry, args []byte) *group {
+	if try.GroupID != 0 {
+		if g := gs.load(try.GroupID); g.Name != "" {
+			return g
+		}
+	}
 	began := time.Now()
 	name := gs.Tasks().GroupOf(header.Header{}.Call(gs.b.Step.Name, args))
 	gs.Store.BytesWritten += int(record.BytesPerTurn * time.Since(began) / groupingPerTurn)
-	return int64(xxhash.Sum64String(name) | 1)
+	try.GroupID = cmp.Or(try.GroupID, int64(xxhash.Sum64String(name)|1))
+	g := gs.load(try.GroupID)
+	g.Name = name
+	return g
+}
+
+// deadline returns when the Retry.For of a try ends that may wait for a Limit; noTime if it has none.
+func (gs groups) deadline(try *waitingTry) int64 {
+	if try.Untried {
+		return noTime
+	}
+	p := gs.policy(gs.b)
+	if !p.Limit.Set() || p.Retry.For == 0 || p.Retry.For == taskcall.Forever {
+		return noTime
+	}
+	return try.First.Add(p.Retry.For + firstPatience).UnixMicro() // the last retry is often due just when it ends
 }
 
 // hasRoom reports whether g may take another place. It leaves as many free as it has, unless no other group has items left.
 func (gs groups) hasRoom(g *group) bool {
 	p := &gs.b.Pass
 	share := max(gs.b.AtOnce-p.Running, 1)
-	if p.Next == gs.b.Items && g.Admitted+g.queued() == p.Running+p.Waiting {
+	if p.Next == gs.b.Items && g.tries() == p.Running+p.Waiting {
 		share = gs.b.AtOnce
 	}
-	// One try more than can run waits in the node, where it takes the next permit at once.
-	return g.Admitted < share && g.Admitted <= mostRunning(gs.policy(gs.b))
+	usable := mostRunning(gs.policy(gs.b))
+	if gs.hasSparePlaces() { // one more waits in the node, where it takes the next permit at once
+		usable++
+	}
+	return g.Admitted < min(share, usable)
 }
 
 // mostRunning returns how many tries of a group its Limit lets run together.
@@ -132,11 +182,7 @@ func mostRunning(p taskcall.Policy) int {
 }
 
 // release frees places of a group, and admits its next tries.
-func (gs groups) release(id int64, places int) {
-	if !gs.b.Pass.Grouped || id == 0 {
-		return
-	}
-	g := gs.load(id)
+func (gs groups) release(g *group, places int) {
 	g.Admitted = max(g.Admitted-places, 0) // see followRelease
 	for range admittedPerOutcome {
 		if g.queued() > 0 && gs.hasRoom(g) {
@@ -144,6 +190,21 @@ func (gs groups) release(id int64, places int) {
 		}
 	}
 	gs.store(g)
+}
+
+// withdraw is for a try that has stopped waiting, and does not start.
+func (gs groups) withdraw(item int, try *waitingTry) {
+	gs.unqueue(item, try)
+	if !gs.b.Pass.Grouped || try.GroupID == 0 {
+		return
+	}
+	g := gs.load(try.GroupID)
+	g.recall(item)
+	places := 0
+	if try.Admitted {
+		places = 1
+	}
+	gs.release(g, places)
 }
 
 // admitNext makes the try due whose turn it is.
@@ -203,7 +264,7 @@ func (gs groups) load(id int64) *group {
 
 func (gs groups) store(g *group) {
 	key := gs.b.Key(record.GroupSection, g.ID)
-	if g.Admitted+g.queued() == 0 {
+	if g.tries() == 0 && g.ClosedUntil == 0 { // else the try that has closed it is about to come back
 		gs.Store.Values().Delete(key)
 	} else {
 		gs.Store.Values().Put(key, record.MustEncode(g))

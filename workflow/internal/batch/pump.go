@@ -1,6 +1,7 @@
 package batch
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -48,9 +49,9 @@ func (pump Pump) TakeOutcome(b *record.Batch, item int, tried *typed.Tried) {
 	}
 	b.Pass.Running--
 	try := parseRunning(running)
-	groups{pump, b}.release(try.groupID, 1)
+	groups{pump, b}.takeOutcome(try, tried)
 	chargeTry(b, try, tried, pump.Tx.Now())
-	pump.storeOutcome(b, item, tried, pump.entryAfter(b, item, tried))
+	pump.storeOutcome(b, item, tried, pump.entryAfter(b, item, try, tried))
 }
 
 func (pump Pump) storeOutcome(b *record.Batch, item int, tried *typed.Tried, e record.Entry) {
@@ -60,7 +61,7 @@ func (pump Pump) storeOutcome(b *record.Batch, item int, tried *typed.Tried, e r
 	pump.Store.BytesWritten += len(e.Value)
 }
 
-func (pump Pump) entryAfter(b *record.Batch, item int, tried *typed.Tried) record.Entry {
+func (pump Pump) entryAfter(b *record.Batch, item int, running runningTry, tried *typed.Tried) record.Entry {
 	if tried.Problem == nil {
 		return pump.takeResult(b, tried.Value)
 	}
@@ -92,8 +93,11 @@ func (pump Pump) entryAfter(b *record.Batch, item int, tried *typed.Tried) recor
 	if next == nil {
 		return takeFailure(b, *tried.Problem)
 	}
-	due := now.Add(pause).UnixMicro()
-	pump.putWaiting(b, due, item, &waitingTry{Try: *next, Error: fmt.Sprintf("%.300s", tried.Problem.Error())})
+	waiting := &waitingTry{Try: *next, Error: fmt.Sprintf("%.300s", tried.Problem.Error())}
+	if tried.Crowded { // it has not run
+		waiting = &waitingTry{Try: *next, Untried: running.untried, GroupID: running.groupID}
+	}
+	pump.putWaiting(b, now.Add(pause).UnixMicro(), item, waiting)
 	return record.Entry{State: record.ItemPending}
 }
 
@@ -203,9 +207,19 @@ func (pump Pump) startWaiting(b *record.Batch, now int64) {
 		pump.Tx.Fail(record.Unreadable(b.Step.Index))
 	case p.FirstDue <= now:
 		try, _ := pump.takeWaiting(b, p.FirstDue, item)
-		groups{pump, b}.unqueue(item, try)
-		pump.startTry(b, item, try, now)
+		pump.resume(b, item, try, now)
 	}
+}
+
+// resume starts a try that has waited, unless its Retry.For has ended meanwhile.
+func (pump Pump) resume(b *record.Batch, item int, try *waitingTry, now int64) {
+	gs := groups{pump, b}
+	if gs.deadline(try) <= now {
+		pump.failWaiting(b, item, try, taskcall.OutOfTime(cmp.Or(try.Error, b.Pass.LastError)))
+		return
+	}
+	gs.unqueue(item, try)
+	pump.startTry(b, item, try, now)
 }
 
 // startNext starts the next item, unless its outcome from an earlier pass stands.
@@ -240,6 +254,7 @@ func (pump Pump) startTry(b *record.Batch, item int, try *waitingTry, now int64)
 	if !admitted {
 		return
 	}
+	try.Patience = groups{pump, b}.patienceOf(try)
 	if b.Gap > 0 {
 		try.Group = pump.Header.Tag(b.Step)
 		try.Gap = b.Gap

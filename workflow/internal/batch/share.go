@@ -26,22 +26,29 @@ func owesNewItems(b *record.Batch) bool {
 // runningEntry returns the entry of an item whose try starts now.
 func runningEntry(try *waitingTry, now int64) record.Entry {
 	e := record.Entry{State: record.ItemRunning}
-	if try.Attempt > 1 || try.GroupID != 0 {
+	mayReturn := try.GroupID != 0 || try.Gap > 0 // without having run: see typed.Tried.Crowded
+	if try.Attempt > 1 || mayReturn {
 		e.Value = binary.BigEndian.AppendUint64(nil, uint64(now))
 	}
-	if try.GroupID != 0 {
+	if mayReturn {
 		e.Value = binary.BigEndian.AppendUint64(e.Value, uint64(try.GroupID))
+	}
+	if mayReturn && try.Untried {
+		e.Value = append(e.Value, 1)
 	}
 	return e
 }
 
 // runningTry is what runningEntry has stored. A field that it has left out is zero.
-type runningTry struct{ started, groupID int64 }
+type runningTry struct {
+	started, groupID int64
+	untried          bool // it is its item's first
+}
 
 func parseRunning(e record.Entry) runningTry {
-	var fields [16]byte
+	var fields [17]byte
 	copy(fields[:], e.Value)
-	return runningTry{started: int64(binary.BigEndian.Uint64(fields[:])), groupID: int64(binary.BigEndian.Uint64(fields[8:]))}
+	return runningTry{started: int64(binary.BigEndian.Uint64(fields[:])), groupID: int64(binary.BigEndian.Uint64(fields[8:])), untried: fields[16] != 0}
 }
 
 // chargeTry accounts for a try that has ended.

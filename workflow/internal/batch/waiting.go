@@ -127,12 +127,13 @@ func (pump Pump) Drop(b *record.Batch, at runcalls.Address) bool {
 	if !found {
 		return false
 	}
-	places := 0
-	if try.Admitted {
-		places = 1
-	}
-	groups{pump, b}.unqueue(at.Index, try)
-	groups{pump, b}.release(try.GroupID, places)
-	pump.storeOutcome(b, at.Index, &typed.Tried{Try: try.Try}, takeFailure(b, *typed.ProblemOf(errDropped)))
+	pump.failWaiting(b, at.Index, try, errDropped)
 	return true
+}
+
+// failWaiting fails an item for good, whose try has been taken from the waiting ones.
+func (pump Pump) failWaiting(b *record.Batch, item int, try *waitingTry, why error) {
+	groups{pump, b}.withdraw(item, try)
+	pump.storeOutcome(b, item, &typed.Tried{Try: try.Try}, takeFailure(b, *typed.ProblemOf(why)))
+	pump.Store.BytesWritten += b.Step.Cost(pump.Tx.Key())
 }

@@ -20,7 +20,7 @@ import (
 //	'e' item u64            how many equal items come before it u64; absent if none
 //	'g' group u64           with LimitPer: how many tries of the group have places and are queued, as JSON
 //	'i' first u64           a chunk of items, each a uvarint length and that many bytes
-//	'o' item u64            an entry: itemState u8 | the result or the typed.Problem, as JSON; of a running try, up to two u64: its start and group
+//	'o' item u64            an entry: itemState u8 | the result or the typed.Problem, as JSON; of a running try, up to two u64: its start and group, and u8 1 for a first try
 //	'q' four u64            group, queue, due and item of a waiting try that is queued; no value
 //	'w' due u64, item u64   the typed.Try that waits for that time and the last error, as JSON
 const (

@@ -44,8 +44,13 @@ type sorting struct {
 type ticket struct {
 	class  *limitedClass
 	entry  *tasks.Entry
-	permit *permits.Permit // nil in a sample
+	permit *permits.Permit // nil in a sample, and if the task is overdue
+
+	overdue bool // it has waited until its deadline, and its try only reports that
 }
+
+// taken reports whether the task has left its queue for the step.
+func (t ticket) taken() bool { return t.permit != nil || t.overdue }
 
 func (l *limitedClass) first() uint64 {
 	if l.sort != nil {
@@ -61,7 +66,9 @@ func (l *limitedClass) tell(group string) {
 	}
 }
 
-func (l *limitedClass) needsStep() bool { return l.sample > smallestSample || l.waiter.Ready() }
+func (l *limitedClass) needsStep(now uint64) bool {
+	return l.sample > smallestSample || l.waiter.Ready() || l.queue.HasOverdue(now)
+}
 
 // askForPermits begins or ends that. A partition that cannot start tasks must leave the permits to others.
 func (ts *startedTasks) askForPermits(on bool) {
@@ -92,16 +99,22 @@ func (ts *startedTasks) dropQueues() {
 	ts.limited = nil
 }
 
-// planLimited gives a step the tasks for which permits have come, and the samples.
-func (ts *startedTasks) planLimited(s *taskStep, rechecks bool) {
+// planLimited gives a step the tasks for which permits have come, those that are overdue, and the samples.
+func (ts *startedTasks) planLimited(s *taskStep, now uint64, rechecks bool) {
 	add := func(t ticket) {
 		s.tickets = append(s.tickets, t)
-		s.Queued = append(s.Queued, tasks.Queued{Key: t.entry.Key, Permitted: t.permit != nil})
+		s.Queued = append(s.Queued, tasks.Queued{Key: t.entry.Key, Taken: t.taken()})
 	}
 	for class, l := range ts.limited {
 		s.Loads.Of(class).Sorting = l.sort != nil
-		for _, permit := range l.waiter.Take(tasks.MaxStarts - ts.outcomesOf(class)) {
-			add(ticket{l, l.queue.Take(permit.Group()), &permit})
+		room := tasks.MaxStarts - ts.outcomesOf(class)
+		for ; room > 0 && l.queue.HasOverdue(now); room-- {
+			e := l.queue.TakeOverdue()
+			l.tell(e.Group)
+			add(ticket{class: l, entry: e, overdue: true})
+		}
+		for _, permit := range l.waiter.Take(room) {
+			add(ticket{class: l, entry: l.queue.Take(permit.Group()), permit: &permit})
 		}
 		if rechecks || l.sample > smallestSample {
 			for _, e := range l.queue.Sample(l.sample) {
@@ -120,8 +133,8 @@ func (ts *startedTasks) outcomesOf(class tasks.Class) (n int) {
 	return n
 }
 
-// settleTickets follows a step that has picked. It returns the permits of the first tasks of s.Start.
-func (ts *startedTasks) settleTickets(s *taskStep) (used []*permits.Permit) {
+// settleTickets follows a step that has picked. It returns the tickets of the first tasks of s.Start.
+func (ts *startedTasks) settleTickets(s *taskStep) (used []ticket) {
 	for _, l := range ts.limited {
 		l.sample = 0
 	}
@@ -129,7 +142,7 @@ func (ts *startedTasks) settleTickets(s *taskStep) (used []*permits.Permit) {
 		fate := s.Queued[i].Fate
 		t.settle(fate)
 		if fate == tasks.Starts {
-			used = append(used, t.permit)
+			used = append(used, t)
 		}
 		if fate == tasks.Gone {
 			t.class.sample += smallestSample
@@ -145,7 +158,7 @@ func (t ticket) settle(fate tasks.Fate) {
 	switch {
 	case fate != tasks.Waits:
 		t.class.queue.Remove(t.entry)
-	case t.permit != nil:
+	case t.taken():
 		t.class.queue.PutBack(t.entry)
 	default:
 		return
@@ -188,7 +201,7 @@ func (r *runner) queueFound(found map[tasks.Class][]calls.Call) {
 func (r *runner) newLimitedClass(of *calls.Call) *limitedClass {
 	policy, _ := r.v.Service.TaskPolicy(of.Body) // its class has come from there
 	name := permits.Name{Service: r.v.Service.Name, Task: policy.Name}
-	rule := permits.Rule{Limit: policy.Limit, OnNode: policy.OnNode()}
+	rule := permits.Rule{Limit: policy.Limit, OnNode: policy.OnNode(), Grouped: policy.Grouped}
 	return &limitedClass{waiter: r.Permits.NewWaiter(name, rule, r.woken), sample: smallestSample}
 }
 
@@ -207,7 +220,8 @@ func (r *runner) beginSorting(l *limitedClass, found []calls.Call) {
 				system.Sleep(ctx, recheck)
 				continue
 			}
-			s.entries = append(s.entries, tasks.NewEntry(&found[0], group))
+			policy, _ := r.v.Service.TaskPolicy(found[0].Body) // its class has come from there
+			s.entries = append(s.entries, tasks.NewEntry(&found[0], &policy, group))
 			found = found[1:]
 		}
 		r.post(func(n *news) { n.sorted = append(n.sorted, s) })

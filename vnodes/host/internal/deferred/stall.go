@@ -47,8 +47,10 @@ func (ts *startedTasks) forfeitKeptPermits() {
 // forfeitTickets leaves the step without tasks from the queues.
 func (s *taskStep) forfeitTickets() {
 	for _, t := range slices.Backward(s.tickets) {
-		if t.permit != nil {
+		if t.taken() {
 			t.class.queue.PutBack(t.entry)
+		}
+		if t.permit != nil {
 			t.permit.Forfeit()
 		}
 	}

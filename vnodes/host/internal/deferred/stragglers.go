@@ -60,7 +60,7 @@ func (t *taskTry) stragglerSucceeded() bool {
 
 func (t *taskTry) stragglerQuestion() tries.Question {
 	q := tries.Question{Partition: t.entry.Began, Task: t.entry.Task}
-	if !t.call.Envelope().Canceled { // else t has not run the task
+	if !t.call.Envelope().Canceled && !t.overdue { // else t has not run the task
 		q.Latest = t.entry.Token
 	}
 	return q

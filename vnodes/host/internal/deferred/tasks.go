@@ -92,7 +92,7 @@ func (r *runner) untilTasks(now time.Time) time.Duration {
 			}
 		}
 		for _, l := range ts.limited {
-			if l.needsStep() {
+			if l.needsStep(hidden.Time(now)) {
 				next = 0
 			}
 		}
@@ -139,7 +139,7 @@ func (r *runner) planTasks() taskStep {
 		s.Running[id] = t.call.Time
 	}
 	rechecks := time.Since(ts.checked) >= recheck
-	ts.planLimited(&s, rechecks)
+	ts.planLimited(&s, hidden.Time(r.Now()), rechecks)
 	if rechecks {
 		s.check = slices.Collect(maps.Values(ts.tries))
 		ts.checked = time.Now()
@@ -167,7 +167,8 @@ func (r *runner) startTasks(s *taskStep) {
 		for i := range s.Start {
 			t := newTry(r, &s.Start[i], s.batch.Tries[i], s.tenure)
 			if i < len(used) {
-				t.permit = used[i]
+				t.permit = used[i].permit
+				t.overdue = used[i].overdue
 			}
 			r.startTry(t)
 		}

@@ -39,6 +39,7 @@ type taskTry struct {
 	lacking error // why the task has no policy
 	class   tasks.Class
 	permit  *permits.Permit // nil unless the task has a Limit
+	overdue bool            // it has waited for a permit until its deadline, and does not run
 
 	abandoned bool        // run has stopped waiting for the task's function
 	retried   atomic.Bool // another try follows, because this one has failed or was taken for lost
@@ -74,11 +75,29 @@ func (t *taskTry) end() { t.cancel(nil) }
 // Process implements taskcall.Try.
 func (t *taskTry) Process() any { return t.r.Handlers }
 
+// Postpone implements taskcall.Try.
+func (t *taskTry) Postpone(wait time.Duration) {
+	if t.permit != nil {
+		t.permit.Postpone(wait)
+	}
+}
+
 // run runs the task, and decides what follows.
 func (t *taskTry) run() tasks.Outcome {
 	defer t.end()
 	if t.call.Envelope().Canceled {
 		return t.canceled()
+	}
+	if t.overdue {
+		return t.gaveUp()
+	}
+	if t.permit != nil {
+		release := context.AfterFunc(t.permit.Lease(), t.end)
+		defer release()
+		if !t.permit.Await(t.ctx) {
+			t.releasePermit(nil)
+			return t.interrupted()
+		}
 	}
 	t.Try = t.r.v.BeginTry(&t.call)
 	if t.call.Error == calls.InterruptedText {
@@ -150,7 +169,7 @@ func (t *taskTry) hung(why error) tasks.Outcome {
 // nextTry returns what the task's policy makes of a failure; nil if it has run out of tries.
 func (t *taskTry) nextTry(why error) *taskcall.Again {
 	age := t.r.Now().Sub(time.UnixMicro(int64(t.call.ID)))
-	return t.policy.After(why, t.call.Tries+1, age, time.Since(t.began))
+	return t.policy.Retry.After(why, t.call.Tries+1, age)
 }
 
 // execute is runTask, noted in the node's table.
@@ -187,7 +206,13 @@ func (t *taskTry) runTask(user vnodes.Tasker) ([]byte, error) {
 // outputReplaced reports whether a later try may have replaced what this one has written. It then cannot succeed.
 func (t *taskTry) outputReplaced() bool { return t.retried.Load() && t.entry.Writes.Load() }
 
-func (t *taskTry) describe() vnodes.Run { return tasks.Describe(&t.call, t.r.v.Service.Name) }
+func (t *taskTry) describe() vnodes.Run {
+	run := tasks.Describe(&t.call, t.r.v.Service.Name)
+	if t.overdue { // its failure is that of the try before
+		run.Attempt = max(t.call.Tries, 1)
+	}
+	return run
+}
 
 // failed is the outcome of a try that has returned an error.
 func (t *taskTry) failed(why error) tasks.Outcome {
@@ -200,6 +225,20 @@ func (t *taskTry) failed(why error) tasks.Outcome {
 		t.retried.Store(true)
 		return tasks.Outcome{Task: *c, Err: why, Again: again}
 	}
+	return t.failedForGood(why)
+}
+
+// gaveUp is the outcome of a task that has got no permit in time.
+func (t *taskTry) gaveUp() tasks.Outcome {
+	if t.policy.Patience > 0 {
+		return t.failedForGood(taskcall.ErrNoPermit)
+	}
+	return t.failedForGood(taskcall.OutOfTime(t.call.Error))
+}
+
+// failedForGood is the outcome of a task that gets no further try.
+func (t *taskTry) failedForGood(why error) tasks.Outcome {
+	c := &t.call
 	if c.Envelope().Asked() || c.Tries > 0 && t.stragglerSucceeded() {
 		if late := t.awaitStragglers(stragglerPatience); late != nil {
 			return *late
@@ -233,9 +272,6 @@ func (t *taskTry) canceled() tasks.Outcome {
 
 // otherwise returns the command that takes the task's failure; nil if there is none.
 func (t *taskTry) otherwise(why error) ([]byte, error) {
-	if t.permit != nil {
-		why = &taskcall.TimedError{Err: why, Took: time.Since(t.began)}
-	}
 	result := t.contain(t.r.Tries.Ctx, func(user vnodes.Tasker) ([]byte, error) {
 		return user.TaskFailed(t.describe(), t.call.Body, why), nil
 	})

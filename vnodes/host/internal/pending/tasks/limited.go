@@ -7,9 +7,9 @@ const maxFoundBytes = 1 << 20
 
 // Queued is a task of a Queue that a step is to look up.
 type Queued struct {
-	Key       string // of its record
-	Permitted bool   // it is to start; otherwise the step only checks that it is still there
-	Fate      Fate   // Pick sets it
+	Key   string // of its record
+	Taken bool   // it is to start, with a permit or as overdue; otherwise the step only checks that it is still there
+	Fate  Fate   // Pick sets it
 }
 
 // Fate is what has become of a Queued task.
@@ -39,7 +39,7 @@ func (p *picker) pickQueued() error {
 		switch {
 		case runs: // a repeated scan has queued it again
 			q.Fate = Gone
-		case q.Permitted && p.mayClaim(&c):
+		case q.Taken && p.mayClaim(&c):
 			q.Fate = Starts
 			p.begin(&c)
 		}

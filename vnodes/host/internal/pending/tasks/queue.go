@@ -1,10 +1,13 @@
 package tasks
 
 import (
+	"container/heap"
 	"container/list"
 	"iter"
 	"maps"
+	"slices"
 
+	"github.com/ringcore/ringcore/internal/services/taskcall"
 	"github.com/ringcore/ringcore/vnodes/host/internal/pending/calls"
 )
 
@@ -16,6 +19,8 @@ type Queue struct {
 	groups  map[string]*group // those in which a task waits
 	first   uint64            // no entry has an earlier time
 	removed int               // entries, since first was exact
+
+	deadlines deadlines
 }
 
 // Entry is a task in a Queue.
@@ -25,16 +30,20 @@ type Entry struct {
 
 	time    uint64
 	attempt attempt
+	rank    uint8
 	place   *list.Element // nil while it is taken
+
+	deadline uint64 // see deadlineOf
+	inHeap   int    // its index in Queue.deadlines
 }
 
 // NewEntry returns the entry of c.
-func NewEntry(c *calls.Call, group string) *Entry {
-	return &Entry{Key: string(c.RecordKey()), Group: group, time: c.Time, attempt: attemptOf(c)}
+func NewEntry(c *calls.Call, p *taskcall.Policy, group string) *Entry {
+	return &Entry{Key: string(c.RecordKey()), Group: group, time: c.Time, attempt: attemptOf(c), rank: c.Chain.Rank, deadline: deadlineOf(c, p)}
 }
 
 type group struct {
-	waiting [attempts]list.List
+	waiting [attempts]rankedList
 	turn    attempt
 }
 
@@ -48,10 +57,17 @@ func (q *Queue) Add(e *Entry) {
 	}
 	q.entries[e.Key] = e
 	q.first = min(q.first, e.time)
-	e.place = q.listOf(e).PushBack(e)
+	q.listOf(e).add(e)
+	q.watch(e)
 }
 
-func (q *Queue) listOf(e *Entry) *list.List {
+func (q *Queue) watch(e *Entry) {
+	if e.deadline != 0 {
+		heap.Push(&q.deadlines, e)
+	}
+}
+
+func (q *Queue) listOf(e *Entry) *rankedList {
 	if q.groups[e.Group] == nil {
 		q.groups[e.Group] = new(group)
 	}
@@ -64,7 +80,7 @@ func (q *Queue) Waiting(group string) int {
 	if g == nil {
 		return 0
 	}
-	return g.waiting[firstTry].Len() + g.waiting[retry].Len()
+	return g.waiting[firstTry].entries + g.waiting[retry].entries
 }
 
 // Groups yields those in which a task waits.
@@ -73,25 +89,42 @@ func (q *Queue) Groups() iter.Seq[string] { return maps.Keys(q.groups) }
 // Take returns the next task of a group in which one waits. PutBack or Remove must follow.
 func (q *Queue) Take(group string) *Entry {
 	g := q.groups[group]
-	if g.waiting[g.turn].Len() == 0 {
+	if g.waiting[g.turn].entries == 0 {
 		g.turn = g.turn.other()
 	}
-	e := g.waiting[g.turn].Front().Value.(*Entry)
+	e := g.waiting[g.turn].next()
 	g.turn = g.turn.other()
 	q.unlist(e)
 	return e
 }
 
+// HasOverdue reports whether a task has waited until its deadline.
+func (q *Queue) HasOverdue(now uint64) bool {
+	return len(q.deadlines) > 0 && q.deadlines[0].deadline <= now
+}
+
+// TakeOverdue is Take for such a task.
+func (q *Queue) TakeOverdue() *Entry {
+	e := q.deadlines[0]
+	q.unlist(e)
+	return e
+}
+
 func (q *Queue) unlist(e *Entry) {
-	q.listOf(e).Remove(e.place)
-	e.place = nil
+	q.listOf(e).remove(e)
+	if e.deadline != 0 {
+		heap.Remove(&q.deadlines, e.inHeap)
+	}
 	if q.Waiting(e.Group) == 0 {
 		delete(q.groups, e.Group)
 	}
 }
 
 // PutBack undoes Take.
-func (q *Queue) PutBack(e *Entry) { e.place = q.listOf(e).PushFront(e) }
+func (q *Queue) PutBack(e *Entry) {
+	q.listOf(e).addFirst(e)
+	q.watch(e)
+}
 
 // Remove forgets a task that has started, or whose record is gone.
 func (q *Queue) Remove(e *Entry) {
@@ -104,7 +137,7 @@ func (q *Queue) Remove(e *Entry) {
 		return
 	}
 	// New maps give the memory of a past backlog back.
-	*q = Queue{entries: maps.Collect(maps.All(q.entries)), groups: maps.Collect(maps.All(q.groups)), first: End.Time}
+	*q = Queue{entries: maps.Collect(maps.All(q.entries)), groups: maps.Collect(maps.All(q.groups)), first: End.Time, deadlines: slices.Clone(q.deadlines)}
 	for _, left := range q.entries {
 		q.first = min(q.first, left.time)
 	}

@@ -4,12 +4,13 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/ringcore/ringcore/internal/services/taskcall"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 	"github.com/ringcore/ringcore/vnodes/host/internal/pending/calls"
 )
 
 func entryAt(time uint64, tries int, group string) *Entry {
-	return NewEntry(&calls.Call{Lane: hidden.Tasks, Time: time, ID: time, Tries: tries}, group)
+	return NewEntry(&calls.Call{Lane: hidden.Tasks, Time: time, ID: time, Tries: tries}, new(taskcall.Policy), group)
 }
 
 func TestQueueAlternatesFirstTriesAndRetries(t *testing.T) {

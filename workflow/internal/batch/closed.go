@@ -1,0 +1,94 @@
+package batch
+
+import (
+	"time"
+
+	"github.com/ringcore/ringcore/typed"
+	"github.com/ringcore/ringcore/workflow/internal/record"
+)
+
+// This file keeps the groups that cannot run from holding the places of a batch.
+//
+// A try has a place from when the batch hands it to the node, where it may wait for a permit. Twenty paused groups would so
+// take all places of a Pace{AtOnce: 20}. Two rules prevent that:
+//
+//   - A try waits in the node only for a while, its patience. It then returns to the batch, untried.
+//   - A group is closed while it is paused, and for a while after one of its tries has returned like that, if places are
+//     scarce. The tries of a closed group are queued. One of them, the scout, instead waits until the group may be open, and
+//     its outcome admits the next.
+//
+// A try that returns loses its turn for a permit. So the patience of a group doubles each time, and one whose permits are
+// merely slow to come gets them in the end.
+const (
+	firstPatience = time.Second
+	mostDoublings = 16
+	// closedPerPatience makes a group that gets no permits hold a place for a fifth of the time at most.
+	closedPerPatience = 4
+	longestClosing    = time.Hour
+	// scoutPause is the longest that a scout waits, since an operator may lift a pause.
+	scoutPause = time.Minute
+)
+
+func (g *group) patience() time.Duration { return firstPatience << g.Doublings }
+
+// closedFor returns for how long g gets no places; 0 or less if it is open.
+func (gs groups) closedFor(g *group) time.Duration {
+	pause := gs.Tasks().PauseOf(gs.b.Step.Name, g.Name)
+	if gs.hasSparePlaces() {
+		return pause
+	}
+	return max(pause, time.UnixMicro(g.ClosedUntil).Sub(gs.Tx.Now()))
+}
+
+// sendScout has a try of a closed group wait outside its queue.
+func (gs groups) sendScout(g *group, item int, try *waitingTry, closedFor time.Duration) {
+	g.Scout = &item
+	due := gs.Tx.Now().Add(min(closedFor, scoutPause)).UnixMicro()
+	gs.putWaiting(gs.b, min(due, gs.deadline(try)), item, try)
+}
+
+// recall notes that an item does not wait any more, which may be the scout.
+func (g *group) recall(item int) {
+	if g.Scout != nil && *g.Scout == item {
+		g.Scout = nil
+	}
+}
+
+// patienceOf returns that of a try which is handed to the node now; 0 if it may wait there for any time.
+func (gs groups) patienceOf(try *waitingTry) time.Duration {
+	var patience time.Duration
+	if gs.b.Pass.Grouped && gs.b.Unfinished() > gs.b.AtOnce { // else there is a place for each item
+		patience = gs.load(try.GroupID).patience()
+	}
+	deadline := gs.deadline(try)
+	if deadline == noTime {
+		return patience
+	}
+	left := max(record.TimeOf(deadline).Sub(gs.Tx.Now()), firstPatience)
+	if patience == 0 {
+		return left
+	}
+	return min(patience, left)
+}
+
+// takeOutcome frees the place of a try, and closes or opens its group.
+func (gs groups) takeOutcome(try runningTry, tried *typed.Tried) {
+	if !gs.b.Pass.Grouped || try.groupID == 0 {
+		return
+	}
+	g := gs.load(try.groupID)
+	now := gs.Tx.Now()
+	waited := now.Sub(record.TimeOf(try.started))
+	switch {
+	case !tried.Crowded:
+		g.ClosedUntil = 0
+		g.Doublings = max(g.Doublings-1, 0)
+	case tried.LackedPermit() && waited >= g.patience(): // so tries that return together count once
+		g.ClosedUntil = now.Add(min(closedPerPatience*g.patience(), longestClosing)).UnixMicro()
+		g.Doublings = min(g.Doublings+1, mostDoublings)
+	}
+	gs.release(g, 1)
+}
+
+// hasSparePlaces reports whether half of the batch's places are free.
+func (gs groups) hasSparePlaces() bool { return 2*gs.b.Pass.Running < gs.b.AtOnce }
