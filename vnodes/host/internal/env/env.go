@@ -108,6 +108,7 @@ func open(cfg Config, r *ring.Ring) (*Env, error) {
 	if e.Permits == nil {
 		e.Permits = permits.New(permits.Config{Self: e.Node, Logger: e.Log})
 	}
+	e.declareLimits()
 	e.warnOfLongTimeouts()
 	e.Tally = cmp.Or(cfg.Tally, new(tally.Board))
 	e.Ctx, e.cancel = context.WithCancel(context.Background())

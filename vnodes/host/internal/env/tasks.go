@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringcore/ringcore/internal/services/contain"
 	"github.com/ringcore/ringcore/internal/services/header"
+	"github.com/ringcore/ringcore/internal/services/permits"
 	"github.com/ringcore/ringcore/internal/services/taskcall"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
@@ -50,6 +51,17 @@ func (e *Env) GroupOf(svc *service.Service, p ring.Partition, c calls.Call) (gro
 		})
 	}
 	return string(result.Reply), true
+}
+
+// declareLimits tells the broker all names of the tasks that have a Limit.
+func (e *Env) declareLimits() {
+	for _, svc := range e.Services {
+		for _, policy := range svc.TaskPolicies() {
+			if policy.Limit.Set() {
+				e.Permits.Declare(permits.Name{Service: svc.Name, Task: policy.Name}, policy.FormerNames())
+			}
+		}
+	}
 }
 
 // warnOfLongTimeouts names the tasks that the operator's task limit would end before their Timeout.
