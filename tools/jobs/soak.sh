@@ -15,6 +15,10 @@ job-workflows() { ## random programs of steps end as a model says, through fault
 	seeds "${ROUNDS:-300}" ./workflow TestRandomProgramsEndAsTheModelSays
 }
 
+job-limits() { ## tenants that hang, fail and pause, through random faults: limits hold at the provider, and healthy tenants go on; ROUNDS=300 seeds
+	seeds "${ROUNDS:-300}" ./tests/applications TestRandomFaultsKeepLimitsAndHealthyGroupsGoing
+}
+
 job-schedules() { ## a simulated year in five time zones, with faults, a resize and a switch-over, has each due time once; a crash at each step
 	tests 'Test(YearOfSchedules|NightlyJob).*' ./workflow
 }
