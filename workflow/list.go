@@ -166,11 +166,11 @@ func (q runSearch) check() error {
 // SelectKeys returns the runs that may need attention or be on the page, and counts the others. It leaves a search by
 // key and wrong arguments to ReadKey.
 func (q runSearch) SelectKeys(tx *ringcore.Tx) (keys []string, others runPage, known bool) {
-	after, valid := q.afterInLastRank()
+	after, valid := q.after()
 	if q.Key != "" || !valid || q.check() != nil {
 		return nil, others, false
 	}
-	selection := selectRuns(tx, &roster.Query{Need: q.need, Counts: true, Newest: q.Limit + 1, After: after})
+	selection := selectRuns(tx, &roster.Query{Need: q.need, Counts: true, Newest: q.Limit + 1, After: after, Rank: rankOfClass, Retrying: true})
 	if selection == nil {
 		return nil, others, false
 	}
@@ -181,17 +181,20 @@ func (q runSearch) SelectKeys(tx *ringcore.Tx) (keys []string, others runPage, k
 			others.Counts[allRuns] += n
 			others.Counts[State(c.State)] += n
 			others.Checked += n
+			if c.Failure == roster.Unexpected {
+				others.Counts[needsAttention] += n
+			}
 		}
 	}
 	return selection.Keys, others, true
 }
 
-// need is roster.All for each class whose runs may have another rank than the last.
+// need is roster.All for each class whose runs must be read to know their rank.
 func (q runSearch) need(c roster.Class) roster.Need {
 	switch state := State(c.State); {
 	case !selects(q.Workflow, c.Workflow):
 		return roster.None
-	case c.Busy, state == Held, state == Failed:
+	case c.Busy, state == Held, state == Failed && c.Failure == roster.UnknownFailure:
 		return roster.All
 	case selects(q.State, state) && q.Limit > 0:
 		return roster.Newest
@@ -199,18 +202,22 @@ func (q runSearch) need(c roster.Class) roster.Need {
 	return roster.None
 }
 
-// lastRank begins the Position of a run that needs no attention.
-const lastRank = "6."
+// rankOfClass returns that of the runs which need not be read to know it.
+func rankOfClass(c roster.Class) int {
+	l := listedRun{Status: Status{State: State(c.State)}, Key: "any", Refused: c.Failure == roster.Refusal}
+	return l.rank(runSearch{})
+}
 
-// afterInLastRank parses After. It returns nil if that comes before all runs of the last rank.
-func (q runSearch) afterInLastRank() (_ *roster.Position, valid bool) {
-	rest, found := strings.CutPrefix(q.After, lastRank)
-	if !found {
+// after parses After. It returns nil if that is empty.
+func (q runSearch) after() (_ *roster.Position, valid bool) {
+	if q.After == "" {
 		return nil, true
 	}
-	digits, key, _ := strings.Cut(rest, ".")
-	inverted, err := strconv.ParseInt(digits, 10, 64)
-	return &roster.Position{Started: math.MaxInt64 - inverted, Key: key}, err == nil
+	rankDigits, rest, _ := strings.Cut(q.After, ".")
+	timeDigits, key, _ := strings.Cut(rest, ".")
+	rank, badRank := strconv.Atoi(rankDigits)
+	inverted, badTime := strconv.ParseInt(timeDigits, 10, 64)
+	return &roster.Position{Rank: rank, Started: math.MaxInt64 - inverted, Key: key}, badRank == nil && badTime == nil
 }
 
 // ReadKey returns the page of one run.
@@ -249,7 +256,7 @@ func listedRunOf(run record.Run) *listedRun {
 	summary, _ := run.Store.Summary()
 	if problem := summary.Problem; problem != nil {
 		listed.Reason = fmt.Sprintf("%.300s", problem.Error())
-		listed.Refused = problem.Status < 500 && !listed.Exhausted
+		listed.Refused = run.Header.IsRefusedBy(problem)
 	}
 	return listed
 }

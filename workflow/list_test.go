@@ -62,11 +62,15 @@ func (s story) keysIn(state workflow.State) (keys []string) {
 	}
 }
 
+var errListedRefusal = typed.NewError("listed_refusal", 422)
+
 // actsByKey does what the beginning of its key says, and else completes.
 func actsByKey(w *workflow.Run, n int) (int, error) {
 	switch way, _, _ := strings.Cut(w.Key(), "-"); way {
 	case "fails":
 		return 0, io.EOF
+	case "refuses":
+		return 0, errListedRefusal
 	case "waits":
 		return readsOne(w, n)
 	case "step":
@@ -204,4 +208,63 @@ func TestBatchIsRetryingAlsoDuringItsRetry(t *testing.T) {
 			t.Errorf("got %v", counts)
 		}
 	}, insist.By(failsThenHangs))
+}
+
+// countCost returns the allocations of a count of runs, which follow the records that it reads.
+func (s story) countCost() (page, uint64) {
+	s.page(search{}) // it fills the rosters
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	p := s.page(search{})
+	runtime.ReadMemStats(&after)
+	return p, after.Mallocs - before.Mallocs
+}
+
+func TestCountCostsNoMoreWithMoreRunsThatHaveFailedOrWaitForAPermit(t *testing.T) {
+	limited := insist
+	limited.Limit = typed.Limit{AtOnce: 1}
+	hangs := func(ctx context.Context, _ typed.Run, _ int) (int, error) {
+		<-ctx.Done()
+		return 0, ctx.Err()
+	}
+	for way, state := range map[string]string{"fails": "failed", "refuses": "failed", "step": "running"} {
+		t.Run(way, func(t *testing.T) {
+			tell(t, 1, actsByKey, func(t *testing.T, s story) {
+				s.startMany(way+"-few", 100)
+				_, few := s.countCost()
+				s.startMany(way+"-many", 900)
+				p, many := s.countCost()
+				t.Logf("%d allocations with 100 runs, and %d with 1,000", few, many)
+				attention := map[string]int{"fails": 1000}[way]
+				if many > 2*few || p.Counts[state] != 1000 || p.Counts["attention"] != attention {
+					t.Errorf("the count reads the runs, or is wrong: %v", p.Counts)
+				}
+			}, limited.By(hangs))
+		})
+	}
+}
+
+func TestPagesRankRunsLikeASearchThatReadsThemAll(t *testing.T) {
+	tell(t, 1, actsByKey, func(t *testing.T, s story) {
+		for _, round := range []string{"-old", "-new"} {
+			for _, way := range []string{"done", "fails", "step", "refuses", "waits"} {
+				s.startMany(way+round, 4)
+			}
+		}
+		for _, pause := range []time.Duration{500 * time.Millisecond, 20 * time.Minute} {
+			s.Skip(pause)
+			for q := (search{Limit: 3}); ; {
+				got := s.page(q)
+				want := s.page(search{Key: "-", After: q.After, Limit: q.Limit})
+				if !reflect.DeepEqual(got, want) || got.Counts["retrying"] != 8 || got.Counts["attention"] != 16 {
+					t.Fatalf("%+v gives\n%v, and a search\n%v", q, got, want)
+				}
+				if len(got.Runs) == 0 {
+					break
+				}
+				q.After = got.Runs[len(got.Runs)-1].Position
+			}
+			s.deploy(s.Nodes(), flow.By(actsByKey), insist.By(failsIfOdd))
+		}
+	}, insist.By(failsIfOdd))
 }

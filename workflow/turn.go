@@ -169,6 +169,9 @@ func (t *turn) end(state record.State, value json.RawMessage, failure error) {
 	}
 	t.unmarkIfHeld()
 	t.Header.End(t.Tx)
+	if state == record.Failed {
+		t.Header.NoteFailure(ended.Problem)
+	}
 	t.countEnd()
 	t.TraceStop(ended.Problem)
 	t.MuteTrace()

@@ -19,8 +19,25 @@ const Completed = "completed"
 type Head struct {
 	Workflow, State []byte // empty if the header does not parse
 	Started         int64
-	Busy            bool // the run may be retrying or overdue; only its records tell
+	Traits
 }
+
+// Traits say whether a run may need attention.
+type Traits struct {
+	Busy    bool // it may be overdue, or have a batch that is retrying; only its records tell
+	HasTask bool // it waits for a task, which may be retrying
+	Failure Failure
+}
+
+// Failure says how a run has failed.
+type Failure uint8
+
+// The failures.
+const (
+	UnknownFailure Failure = iota // it has not failed, or only its records tell how
+	Unexpected
+	Refusal // a business refusal
+)
 
 // Parser reads a header. It runs none of an author's code.
 type Parser func(header []byte) Head
@@ -34,16 +51,20 @@ type Declarer interface {
 // Class is the runs whose Heads agree in these fields.
 type Class struct {
 	Workflow, State string
-	Busy            bool
+	Traits
 }
 
-// Position orders runs: the newest first, and then by key.
+// Position orders runs: by rank, then the newest first, and then by key.
 type Position struct {
+	Rank    int // see Query.Rank; 0 within a class
 	Started int64
 	Key     string
 }
 
 func (p Position) compare(q Position) int {
+	if p.Rank != q.Rank {
+		return cmp.Compare(p.Rank, q.Rank)
+	}
 	if p.Started != q.Started {
 		return cmp.Compare(q.Started, p.Started)
 	}
@@ -96,10 +117,10 @@ func New(limits Limits) *Roster {
 func (r *Roster) counts() bool { return r.lookups <= r.limits.Lookups }
 
 func (r *Roster) groupOf(h Head) *group {
-	g := r.groups[Class{string(h.Workflow), string(h.State), h.Busy}]
+	g := r.groups[Class{string(h.Workflow), string(h.State), h.Traits}]
 	if g == nil {
 		g = new(group)
-		r.groups[Class{string(h.Workflow), string(h.State), h.Busy}] = g
+		r.groups[Class{string(h.Workflow), string(h.State), h.Traits}] = g
 	}
 	return g
 }
@@ -113,7 +134,7 @@ func (r *Roster) Lists(key []byte, h Head) bool {
 // Add notes the run of a key that has none in the roster.
 func (r *Roster) Add(key []byte, h Head) {
 	g := r.groupOf(h)
-	at := Position{h.Started, string(key)}
+	at := Position{Started: h.Started, Key: string(key)}
 	if g.unlisted > 0 && at.compare(g.boundary) >= 0 {
 		g.unlisted++
 		return

@@ -41,13 +41,13 @@ func (m *model) ask(q *Query) *Selection {
 			m.Add([]byte(key), m.stored[key])
 		}
 	}
-	return m.Select(q)
+	return m.Select(q, nil)
 }
 
 func (m *model) scan(q *Query) (keys []string, others map[Class]int) {
 	var all []Position
 	for key, h := range m.stored {
-		all = append(all, Position{h.Started, key})
+		all = append(all, Position{Started: h.Started, Key: key})
 	}
 	slices.SortFunc(all, Position.compare)
 	others = make(map[Class]int)
@@ -87,7 +87,7 @@ func TestAnswersAreThoseOfAScan(t *testing.T) {
 			if len(m.listed)*bytesPerRun > m.limits.Bytes {
 				t.Fatalf("seed %d: it lists %d runs", seed, len(m.listed))
 			}
-			q := &Query{Need: allFailed, Counts: random.IntN(2) == 0, Newest: random.IntN(5), After: &Position{random.Int64N(40), "4"}}
+			q := &Query{Need: allFailed, Counts: random.IntN(2) == 0, Newest: random.IntN(5), After: &Position{Started: random.Int64N(40), Key: "4"}}
 			got := m.ask(q)
 			answered[got != nil]++
 			if got == nil {

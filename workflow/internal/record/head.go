@@ -13,13 +13,15 @@ func ParseHead(header []byte) (h roster.Head) {
 		return parsePlainHead(header)
 	}
 	f := fieldsOf(header)
-	busy := bytes.Contains(f.text(), []byte(`"overdue":true`)) // a false match only has the run read
-	f.text()                                                   // the ID
+	others := f.text()
+	busy := bytes.Contains(others, []byte(`"overdue":true`)) // a false match only has the run read
+	f.text()                                                 // the ID
 	h.Workflow = f.text()
 	h.State = f.text()
 	f.text() // the seed
 	h.Started = f.number()
-	for range 6 { // up to the end of the gathering
+	ended := f.number()
+	for range 5 { // up to the end of the gathering
 		f.number()
 	}
 	extras := Extras(f.number())
@@ -29,22 +31,41 @@ func ParseHead(header []byte) (h roster.Head) {
 	}
 	for range f.length() {
 		step := f.text()
-		busy = busy || mayRetry(step)
+		busy = busy || isOpen(step, EachStep)
+		h.HasTask = h.HasTask || isOpen(step, TaskStep)
 	}
 	if f.damaged {
 		return roster.Head{}
 	}
-	h.Busy = busy && !State(h.State).Ended()
+	h.Busy = busy
+	if State(h.State).Ended() {
+		h.Traits = roster.Traits{}
+	}
+	if State(h.State) == Failed {
+		decoded, _, _ := typed.Decode[Header](nil, others) // else the failure is unknown, and the run is read
+		decoded.Ended = ended
+		h.Failure = decoded.failure()
+	}
 	return h
 }
 
-// mayRetry reports whether an encoded step is an open task or batch.
-func mayRetry(step []byte) bool {
+func (h *Header) failure() roster.Failure {
+	switch {
+	case h.Ended == 0:
+	case h.RefusedAt == h.Ended:
+		return roster.Refusal
+	case h.FaultedAt == h.Ended:
+		return roster.Unexpected
+	}
+	return roster.UnknownFailure
+}
+
+// isOpen reports whether an encoded step is an open one of that kind.
+func isOpen(step []byte, kind Kind) bool {
 	if len(step) < stepHead {
 		return true // whoever reads it reports the damage
 	}
-	hasTries := Kind(step[1]) == TaskStep || Kind(step[1]) == EachStep
-	return hasTries && Progress(step[2]) < StepSucceeded
+	return Kind(step[1]) == kind && Progress(step[2]) < StepSucceeded
 }
 
 func parsePlainHead(header []byte) roster.Head {
@@ -52,5 +73,6 @@ func parsePlainHead(header []byte) roster.Head {
 	if err != nil {
 		return roster.Head{}
 	}
-	return roster.Head{Workflow: []byte(h.Workflow), State: []byte(h.State), Started: h.Started, Busy: !h.State.Ended()}
+	traits := roster.Traits{Busy: !h.State.Ended(), Failure: h.failure()}
+	return roster.Head{Workflow: []byte(h.Workflow), State: []byte(h.State), Started: h.Started, Traits: traits}
 }

@@ -95,6 +95,11 @@ type Header struct {
 	RetriedAlone     bool `json:"retried_alone,omitzero"`      // it is no Child until its parent comes back to it
 	Retries          int  `json:"retries,omitzero"`
 
+	// A failed run has one of these, so that a count need not read its error. It equals Ended. If not, an older release has
+	// retried the run, and has kept the field without knowing it.
+	RefusedAt int64 `json:"refused_at,omitzero"` // its error is a business refusal
+	FaultedAt int64 `json:"faulted_at,omitzero"` // it is any other
+
 	Queued int64 `json:"queued,omitzero"` // since when a retried run waits for its schedule to admit it
 
 	EarlierErrors []EarlierError `json:"earlier_errors,omitempty"` // the latest that retries have taken back
@@ -196,6 +201,11 @@ func TimeOf(micros int64) time.Time {
 		return time.Time{}
 	}
 	return time.UnixMicro(micros).UTC()
+}
+
+// IsRefusedBy reports whether the problem with which the run has failed is a business refusal.
+func (h *Header) IsRefusedBy(p *typed.Problem) bool {
+	return p != nil && p.Status < 500 && !h.Exhausted
 }
 
 // FailedAgain reports whether the run has failed after a retry. Even a business refusal may then be due to the outage.

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/typed"
 )
 
 // Other packages read a Header's fields, but change them only through its methods. Most events change several fields
@@ -64,6 +65,15 @@ func (h *Header) End(tx *ringcore.Tx) {
 	h.Overdue = false
 }
 
+// NoteFailure follows the End of a run that has failed with a problem.
+func (h *Header) NoteFailure(p *typed.Problem) {
+	if h.IsRefusedBy(p) {
+		h.RefusedAt = h.Ended
+	} else {
+		h.FaultedAt = h.Ended
+	}
+}
+
 // KeepClosing notes that a killed run needs another turn to cancel its steps.
 func (h *Header) KeepClosing() { h.Closing = true }
 
@@ -77,6 +87,8 @@ func (h *Header) Supersede() { h.Superseded = true }
 func (h *Header) Revive() {
 	h.State = Running
 	h.Ended = 0
+	h.RefusedAt = 0
+	h.FaultedAt = 0
 	h.Exhausted = false
 	h.Withdrawn = false
 	h.Superseded = false

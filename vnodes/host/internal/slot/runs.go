@@ -42,9 +42,10 @@ type runIndex struct {
 	wrong atomic.Bool // the records may differ from what the roster was told
 
 	// Worker only.
-	runs    *roster.Roster // nil before the first step
-	next    []byte         // where the scan goes on; nil once it has ended
-	headers []int          // see lastHeaders
+	retrying *calls.Retrying // nil until a listing needs it
+	runs     *roster.Roster  // nil before the first step
+	next     []byte          // where the scan goes on; nil once it has ended
+	headers  []int           // see lastHeaders
 }
 
 // ObserveRuns is for Table.Register.
@@ -66,6 +67,7 @@ func (x *runIndex) begin() {
 	x.wrong.Store(false)
 	x.runs = roster.New(roster.Limits{Bytes: rosterBytes / partitions, Completed: rosterCompleted, Lookups: rosterLookups / partitions})
 	x.next = runHeaders.Start()
+	x.retrying = nil
 }
 
 // distrustAfter has the next listing begin anew, unless err is nil. That listing reports an error which lasts.
@@ -79,12 +81,8 @@ func (x *runIndex) distrustAfter(err error) {
 func (x *runIndex) step() error {
 	from := x.next
 	x.next = nil
-	st, err := x.v.Store.get()
-	if st == nil {
-		return err
-	}
 	read := 0
-	return x.v.Store.notice(storage.Scan(st, from, storage.ScanOptions{Latest: true}, func(key []byte, r vnodes.Record) bool {
+	return x.scanLatest(from, func(key []byte, r vnodes.Record) bool {
 		if !runHeaders.Spans(key) {
 			return false
 		}
@@ -96,12 +94,25 @@ func (x *runIndex) step() error {
 			x.next = runHeaders.After(key)
 		}
 		return x.next == nil
-	}))
+	})
+}
+
+func (x *runIndex) scanLatest(from []byte, fn func([]byte, vnodes.Record) bool) error {
+	st, err := x.v.Store.get()
+	if st == nil {
+		return err
+	}
+	return x.v.Store.notice(storage.Scan(st, from, storage.ScanOptions{Latest: true}, fn))
 }
 
 func (x *runIndex) beforeAppend(writes []storage.Write, done func(error)) func(error) {
+	if x.retrying != nil {
+		for i := range writes {
+			x.retrying.Note(writes[i].Key, &writes[i].Record)
+		}
+	}
 	headers := x.lastHeaders(writes)
-	if len(headers) == 0 {
+	if len(headers) == 0 && x.retrying == nil {
 		return done
 	}
 	if x.runs == nil {
@@ -165,13 +176,18 @@ func (x *runIndex) selectRuns(ctx context.Context, q *roster.Query) (*roster.Sel
 		if stale || x.wrong.Load() {
 			x.begin()
 		}
+		if x.retrying == nil {
+			x.retrying = calls.NewRetrying()
+		}
 		if x.next != nil {
 			failed = x.step()
-			x.distrustAfter(failed)
+		} else if !x.retrying.Filled() {
+			failed = x.retrying.Fill(x.scanLatest, rosterStepBytes)
 		}
-		answered = x.next == nil
+		x.distrustAfter(failed)
+		answered = failed != nil || x.next == nil && x.retrying.Filled()
 		if answered && failed == nil {
-			selection = x.runs.Select(q)
+			selection = x.runs.Select(q, x.retrying.Keys())
 		}
 	}
 	patient, cancel := context.WithTimeout(ctx, rosterPatience)
