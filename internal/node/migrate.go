@@ -74,7 +74,9 @@ func (m *migrations) Purge(ctx context.Context, service, bucket, key string) err
 		return err
 	}
 	if stored.State == nil && len(stored.Maps) == 0 {
-		return wire.Errorf(wire.NotFound, "service %s stores nothing under the key %.200q in the bucket %q: name the Bucket of its commands", service, key, bucket)
+		if err := c.CheckHasCalls(ctx, service, bucket, key); err != nil {
+			return err
+		}
 	}
 	_, err = c.Router.Command(ctx, service, wire.Call{Bucket: bucket, Key: []byte(key), Flags: wire.CallDeliver, Body: []byte(schema.PurgeOrder)})
 	if errors.Is(err, &wire.Error{Code: wire.NotSupported}) {

@@ -3,6 +3,7 @@ package applications
 import (
 	"errors"
 	"fmt"
+	"net/http"
 	"testing"
 	"time"
 
@@ -142,5 +143,27 @@ func TestPurgeErasesEntriesOfAnIndexThatWasRemoved(t *testing.T) {
 		wantStored(index.Bucket, "red", index.Entries(indexByTag.Name, 0), 1)
 		s.Restart(s.Node(0), indexRelease(indexByTag))
 		s.wantEqual(indexByTag)
+	})
+}
+
+func TestOperatorPurgesAKeyThatHasOnlyCalls(t *testing.T) {
+	taskStory(t, 1, func(t *testing.T, s *taskShop) {
+		s.do("timer", func(tx *ringcore.Tx) error { return taskNote.At(tx, "n", tx.Now().Add(time.Hour), "late") })
+		s.start("task", taskBare, taskWaits)
+		s.start("parked", taskBare, taskReturns("", typed.Permanent(errTaskDown)))
+		s.wantCalls(2, 1)
+		purge := func(bucket, key string) error {
+			resp, body := s.c.Request(s.c.Node(0), http.MethodDelete, "/v1/state/jobs?bucket="+bucket+"&key="+key, "")
+			if resp.StatusCode != http.StatusOK {
+				return errors.New(body)
+			}
+			return nil
+		}
+		s.c.WantError(purge("other", "timer"), "stores nothing")
+		for _, key := range []string{"timer", "task", "parked"} {
+			s.c.Must(purge("", key))
+			s.c.WantError(purge("", key), "stores nothing")
+		}
+		s.wantCalls(0, 0)
 	})
 }

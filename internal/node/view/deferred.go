@@ -108,6 +108,21 @@ func (c *Cluster) EachEarliest(ctx context.Context, service string, q admin.Defe
 	}
 }
 
+// CheckHasCalls fails if a key, which has no state, is known to have no timers, tasks or parked calls either.
+func (c *Cluster) CheckHasCalls(ctx context.Context, service, bucket, key string) error {
+	for _, parked := range []bool{false, true} {
+		found := false
+		_, complete, err := c.EachEarliest(ctx, service, admin.DeferredQuery{Parked: parked, Key: key, Limit: 1}, func(call *host.DeferredCall) {
+			arrived := call.To == 0
+			found = found || arrived && call.Bucket == bucket && string(call.Key) == key
+		})
+		if found || !complete || err != nil {
+			return err
+		}
+	}
+	return wire.Errorf(wire.NotFound, "service %s stores nothing under the key %.200q in the bucket %q: name the Bucket of its commands", service, key, bucket)
+}
+
 func (c *Cluster) eachListed(ctx context.Context, service string, listing []byte, fn func(*host.DeferredCall)) (omitted int, complete bool, err error) {
 	exact, err := c.isExact(service)
 	if err != nil {
