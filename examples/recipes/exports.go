@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/ringcore/ringcore"
@@ -18,15 +17,9 @@ type Export struct {
 	Name   string `json:"name"`
 }
 
-// Tenant is the state of a tenant's key.
-type Tenant struct {
-	Requests int `json:"requests"`
-}
-
 var (
-	requestExport = typed.Command[string, string]{Service: "exports", Name: "request"} // takes a name, and returns the run's key
-	export        = workflow.Workflow[Export, none]{Service: "exports", Name: "export"}
-	writeExport   = typed.Task[Export, none]{
+	export      = workflow.Workflow[Export, none]{Service: "exports", Name: "export"}
+	writeExport = typed.Task[Export, none]{
 		Service: "exports", Name: "write", Timeout: 10 * time.Minute, Retry: forever,
 		Limit:    typed.Limit{AtOnce: 1},
 		LimitPer: typed.GroupOf(func(_ string, e Export) string { return e.Tenant }),
@@ -34,14 +27,17 @@ var (
 )
 
 func exports(write func(context.Context, typed.Run, Export) (none, error)) ringcore.Service {
-	return workflow.Service("exports", requestExport.By(typed.Update(onRequestExport)), export.By(onExport), writeExport.By(write))
+	return workflow.Service("exports", export.By(onExport), writeExport.By(write))
 }
 
-// onRequestExport numbers the runs. With the name as the key, a request would start nothing while an earlier run is kept.
-func onRequestExport(tx *ringcore.Tx, t *Tenant, name string) (string, error) {
-	t.Requests++
-	key := fmt.Sprintf("%s/%d", tx.Key(), t.Requests)
-	return key, export.Command().Send(tx, key, Export{Tenant: string(tx.Key()), Name: name})
+// requestExport returns the key of the export's run. The caller gives each request a new ID, such as rand.Text(), and repeats
+// a request with the same one. With the name as the key, a request would start nothing while an earlier run is kept.
+//
+// The caller starts the run itself, so it can ask for the result or cancel at once. A command that sent the start as a message
+// would return before the run exists.
+func requestExport(ctx context.Context, on typed.Caller, id string, e Export) (key string, _ error) {
+	key = e.Tenant + "/" + id
+	return key, export.Start(ctx, on, key, e)
 }
 
 func onExport(w *workflow.Run, e Export) (none, error) {

@@ -2,11 +2,14 @@ package main
 
 import (
 	"context"
+	"errors"
+	"strconv"
 	"testing"
 	"time"
 
 	"github.com/ringcore/ringcore/ringcoretest"
 	"github.com/ringcore/ringcore/typed"
+	"github.com/ringcore/ringcore/workflow"
 )
 
 // write hangs for the export "stuck".
@@ -23,17 +26,17 @@ func TestTenantHasOneExportAtATimeAndACancelEndsOnlyOne(t *testing.T) {
 	ringcoretest.Simulate(t, 1, only(exports(files.write)), func(t *testing.T, c *ringcoretest.Cluster) {
 		const virtualPause = 10 * time.Second
 		on := c.Node(0)
-		running := call(t, on, requestExport, "acme", "stuck")
+		running := request(t, on, "acme", 1, "stuck")
 		time.Sleep(virtualPause)
-		waiting := call(t, on, requestExport, "acme", "april")
-		call(t, on, requestExport, "acme", "may")
-		call(t, on, requestExport, "zenith", "may")
+		waiting := request(t, on, "acme", 2, "april")
+		request(t, on, "acme", 3, "may")
+		request(t, on, "zenith", 1, "may")
 		time.Sleep(virtualPause)
 		files.want(t, "zenith/1/may")
 
 		must(t, export.Cancel(t.Context(), on, waiting))
 		must(t, export.Cancel(t.Context(), on, running))
-		call(t, on, requestExport, "acme", "june")
+		request(t, on, "acme", 4, "june")
 		time.Sleep(virtualPause)
 		files.want(t, "acme/3/may", "acme/4/june", "zenith/1/may")
 	})
@@ -42,8 +45,8 @@ func TestTenantHasOneExportAtATimeAndACancelEndsOnlyOne(t *testing.T) {
 func TestEachRequestOfANameIsExported(t *testing.T) {
 	var files fake
 	ringcoretest.Simulate(t, 1, only(exports(files.write)), func(t *testing.T, c *ringcoretest.Cluster) {
-		for _, pause := range []time.Duration{6 * time.Hour, afterKeep, time.Minute} {
-			call(t, c.Node(0), requestExport, "acme", "sales")
+		for i, pause := range []time.Duration{6 * time.Hour, afterKeep, time.Minute} {
+			request(t, c.Node(0), "acme", i+1, "sales")
 			c.Skip(pause)
 		}
 		files.want(t, "acme/1/sales", "acme/2/sales", "acme/3/sales")
@@ -54,10 +57,33 @@ func TestExportSurvivesACrashAtEachStep(t *testing.T) {
 	var files fake
 	crashAtEachStep(t, exports(files.write), func(t *testing.T, c *ringcoretest.Cluster, on typed.Caller) {
 		files.reset()
-		key := call(t, on, requestExport, "acme", "may")
+		key := request(t, on, "acme", 1, "may")
 		c.Skip(time.Minute)
 		_, err := export.Result(t.Context(), on, key)
 		must(t, err)
 		files.want(t, "acme/1/may")
 	})
+}
+
+func TestExportCanBeAwaitedOrCanceledAtOnce(t *testing.T) {
+	var files fake
+	ringcoretest.Simulate(t, 3, only(exports(files.write)), func(t *testing.T, c *ringcoretest.Cluster) {
+		on := c.Node(0)
+		for i := range 8 {
+			_, err := export.Result(t.Context(), on, request(t, on, "acme", 2*i, "may"))
+			must(t, err)
+			key := request(t, on, "acme", 2*i+1, "stuck")
+			must(t, export.Cancel(t.Context(), on, key))
+			if _, err := export.Result(t.Context(), on, key); !errors.Is(err, workflow.ErrCanceled) {
+				t.Fatalf("after a cancel: %v", err)
+			}
+		}
+	})
+}
+
+func request(t *testing.T, on typed.Caller, tenant string, id int, name string) string {
+	t.Helper()
+	key, err := requestExport(t.Context(), on, strconv.Itoa(id), Export{Tenant: tenant, Name: name})
+	must(t, err)
+	return key
 }
