@@ -90,5 +90,7 @@ func (gs groups) takeOutcome(try runningTry, tried *typed.Tried) {
 	gs.release(g, 1)
 }
 
-// hasSparePlaces reports whether half of the batch's places are free.
-func (gs groups) hasSparePlaces() bool { return 2*gs.b.Pass.Running < gs.b.AtOnce }
+// hasSparePlaces reports whether half of the batch's places are free, or there is one for each item that is left.
+func (gs groups) hasSparePlaces() bool {
+	return 2*gs.b.Pass.Running < gs.b.AtOnce || gs.b.Unfinished() <= gs.b.AtOnce
+}
