@@ -8,6 +8,8 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/platform/backlog"
 	"github.com/ringcore/ringcore/internal/platform/outbox"
+	"github.com/ringcore/ringcore/internal/waiting"
+	"github.com/ringcore/ringcore/internal/waiting/classify"
 )
 
 // The client's own link to a node may be the one that is full. A command that has been written to it can only end in
@@ -34,10 +36,9 @@ func (l *link) mayWait(r *request) bool {
 func (l *link) sendInTurn(ctx context.Context, h wire.Header, r *request, c *call) error {
 	l.window.SetTrip(l.client.trips.To(l.peer.id))
 	l.probe() // the window may have shrunk since the last request, whose answer is slow or no longer awaited
-	command := &backlog.Command{
-		Path: l, Key: backlog.KeyOf(r.service, r.call.Bucket, r.call.Key),
-		Bytes: int64(wire.HeaderSize + len(c.body)), Onward: true, Deadline: l.client.born.Add(c.limit),
-	}
+	ticket := classify.Request{Op: r.op, Service: r.service, Info: new(wire.ServiceInfo), Call: &r.call}.Ticket()
+	ticket.SetDeadline(l.client.born.Add(c.limit), time.Now(), waiting.CommitTime)
+	command := &backlog.Command{Ticket: ticket, Path: l, Bytes: int64(wire.HeaderSize + len(c.body)), Onward: true}
 	sent := make(chan error, 1)
 	command.Turn = func(verdict backlog.Verdict) {
 		if verdict == backlog.Refuse {

@@ -7,12 +7,13 @@ import (
 	"hash/maphash"
 	"sync"
 	"time"
+
+	"github.com/ringcore/ringcore/internal/waiting"
 )
 
 const (
-	sharesFrom  = linkInFlight / 4 // slots in use; a link with fewer does not count by key
-	shareLeast  = 16               // slots that any key may have
-	shareFactor = 3                // beyond those, a key may have this many times the slots that are free
+	sharesFrom = linkInFlight / 4 // slots in use; a link with fewer does not count by key
+	shareLeast = 16               // slots that any key may have; beyond those it has a share of the free ones
 )
 
 var shareSeed = maphash.MakeSeed()
@@ -29,7 +30,7 @@ type keyShare struct {
 	waiting *list.List // of channels, each closed when its call may go; may be nil
 }
 
-func (k keyShare) hasRoom(free int) bool { return k.held < max(shareLeast, shareFactor*free) }
+func (k keyShare) hasRoom(free int) bool { return k.held < max(shareLeast, waiting.ShareFactor*free) }
 
 func (k keyShare) hasWaiters() bool { return k.waiting != nil && k.waiting.Len() > 0 }
 

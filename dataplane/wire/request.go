@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"encoding/binary"
 	"time"
+
+	"github.com/ringcore/ringcore/internal/waiting"
 )
 
 // Request is a request on its way to a vnode of this node, from any listener: OpCommand and
@@ -26,6 +28,13 @@ type Request struct {
 	Above     uint64    // OpCommand: what it writes is stamped above this time, which another replica holds
 	Hasty     bool      // fail instead of waiting for hints or an election, since another replica can serve it
 	Exact     bool      // OpCommand, OpRead: planned for the partition's leader
+
+	// Ticket is what the queues know of an OpCommand or an OpRead. The vnode makes one for a request that has none.
+	Ticket waiting.Ticket
+	// KeyOverloaded is set by the vnode before it answers Overload, if calls like this one overload their own key.
+	KeyOverloaded bool
+	// BetweenCommands is set by the vnode on an OpRead that may not run beside them.
+	BetweenCommands bool
 
 	// FromConnection has no effect.
 	FromConnection bool
@@ -94,6 +103,10 @@ type ServiceInfo struct {
 	N        int  // replicas wanted, at least 1; a partition may have fewer slots
 	Resolves bool // it can merge the replies of several replicas: R > 1 makes sense
 	Blind    func(body []byte) bool
+	// Ends reports whether a command only ends a transaction. It is nil if none does.
+	Ends func(body []byte) bool
+	// NamesMethods says that the body of each call begins with the name of a method.
+	NamesMethods bool
 	// Exact reports whether requests to a bucket go to the partition's leader. It is nil if none do.
 	Exact func(bucket string) bool
 	// MergeItems makes one item of two versions that replicas have emitted under one key

@@ -7,11 +7,8 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/memory"
+	"github.com/ringcore/ringcore/internal/waiting"
 )
-
-// A user gets more of a resource only while holding at most shareFactor times what would be left. One user alone can so take
-// three quarters, which serves programs whose visitors all have one name, and the next three quarters of the rest.
-const shareFactor = 3
 
 // Resource is something of which each end user gets a share.
 type Resource int
@@ -98,7 +95,8 @@ func VisitOf(ctx context.Context) *Visit {
 func (v *Visit) Budget() *memory.Budget { return v.user.budget }
 
 // Take holds n of a resource, of which the node has total, until the visit ends. It never refuses a user who holds none:
-// the total is enforced where the resource is.
+// the total is enforced where the resource is. One user alone can take three quarters, which serves programs whose
+// visitors all have one name.
 func (v *Visit) Take(r Resource, n, total int) error {
 	if v == nil || n == 0 {
 		return nil
@@ -106,7 +104,7 @@ func (v *Visit) Take(r Resource, n, total int) error {
 	all := &v.guard.users
 	all.mu.Lock()
 	held := v.user.held[r]
-	fits := held == 0 || int64(held+n) <= shareFactor*int64(total-all.held[r]-n)
+	fits := held == 0 || int64(held+n) <= waiting.ShareFactor*int64(total-all.held[r]-n)
 	if fits {
 		v.add(r, n)
 	}

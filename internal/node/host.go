@@ -7,6 +7,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/services/contain"
+	"github.com/ringcore/ringcore/internal/services/slowcall"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host"
@@ -96,6 +97,8 @@ func (h currentHost) Resolve(service uint32, p ring.Partition, q []byte, replies
 	return h.c.vnodes().Resolve(service, p, q, replies)
 }
 
+var _ slowcall.Host = currentHost{}
+
 func (h currentHost) HandlersMayHang(service uint32) bool {
 	return h.c.vnodes().QueriesMayHang(service)
 }
@@ -123,10 +126,6 @@ func (h currentHost) Held(owner ring.NodeID, service uint32, p ring.Partition) b
 
 func (h currentHost) Counted(holder ring.NodeID, service uint32, p ring.Partition) bool {
 	return h.c.vnodes().Counted(holder, service, p)
-}
-
-func (h currentHost) EndsTransaction(service uint32, cmd []byte) bool {
-	return h.c.vnodes().EndsTransaction(service, cmd)
 }
 
 func (h currentHost) Follows(service uint32, p ring.Partition) ring.NodeID {

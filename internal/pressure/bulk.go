@@ -4,12 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/platform/system"
 )
-
-// BulkBatch are the flags of a batch of commands that is bulk work. Older nodes ignore CallBlind in a batch.
-const BulkBatch = wire.CallBatch | wire.CallBlind
 
 const (
 	// All bulk work of a node together gets 1/bulkDivisor of the callers' rate. Without callers the level settles lower,

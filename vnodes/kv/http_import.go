@@ -16,7 +16,7 @@ import (
 	"github.com/ringcore/ringcore/internal/kv/kvcall"
 	"github.com/ringcore/ringcore/internal/kv/kvline"
 	"github.com/ringcore/ringcore/internal/platform/system"
-	"github.com/ringcore/ringcore/internal/pressure"
+	"github.com/ringcore/ringcore/internal/waiting/classify"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 	"github.com/ringcore/ringcore/vnodes/kv/internal/caller"
@@ -159,7 +159,7 @@ func (k *KV) importBatches(ctx context.Context, bucket string, lines []importLin
 			put = codec.AppendCommand(put[:0], new(l.put(&l.values[0])))
 			body = (&wire.BatchedCall{Partition: p, Key: l.key, Body: put}).Append(body)
 		}
-		calls[i] = wire.Call{Bucket: bucket, Key: first, Quorum: o.W, Primary: o.PW, Flags: pressure.BulkBatch, Body: body}
+		calls[i] = wire.Call{Bucket: bucket, Key: first, Quorum: o.W, Primary: o.PW, Flags: classify.BulkBatch, Body: body}
 	}
 	var refused []importLine
 	k.patientCommands(ctx, codec.Service, calls, func(i int, _ []byte, err error) {

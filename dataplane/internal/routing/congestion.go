@@ -6,45 +6,11 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/platform/backlog"
 	"github.com/ringcore/ringcore/internal/platform/roundtrip"
-	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
 // New work waits for room before it is forwarded over a full link; see package backlog. The vnode that runs it does the
 // same for the links to the other replicas.
-
-// transactionHost is an optional interface of the local host.
-type transactionHost interface {
-	EndsTransaction(service uint32, cmd []byte) bool
-}
-
-// beginsWork reports whether the command o may be refused without harm: it is not a retry, a delivery of
-// messages, or the end of a transaction.
-func (o *operation) beginsWork() bool {
-	switch {
-	case o.ran, o.call.Flags&wire.CallDeliver != 0:
-		return false
-	case o.call.Flags&(wire.CallBatch|wire.CallRestore) != 0:
-		return true
-	}
-	host, ok := o.r.Local.(transactionHost)
-	return !ok || !host.EndsTransaction(o.service, o.call.Body)
-}
-
-// Source implements backlog.Caller.
-func (o *operation) Source() any {
-	h, _ := header.Parse(o.call.Body, header.EndUser)
-	switch {
-	case h.Has(header.EndUser):
-		return string(h.User)
-	case o.origin != nil:
-		return o.origin.Connection()
-	}
-	return nil
-}
-
-// MayHaveRun implements backlog.Caller.
-func (o *operation) MayHaveRun() bool { return o.ran }
 
 // directPath is the link to one node.
 type directPath struct {
@@ -62,17 +28,16 @@ func (o *operation) mayWaitFor(node ring.NodeID) bool {
 		return false
 	}
 	free := links.Queue.Idle() && links.Window(node).HasRoom()
-	return !free && o.beginsWork()
+	ticket := o.ticketNow()
+	return !free && ticket.BeginsWork()
 }
 
 // sendInTurn is sendNow, once the link has room.
 func (o *operation) sendInTurn(node ring.NodeID, flags wire.Flags, body []byte, answered answerFunc) {
-	c := &backlog.Command{
-		Path: directPath{o.r.Trips, node}, Key: backlog.KeyOf(o.service, o.call.Bucket, o.call.Key), Source: o.Source(),
-		Bytes: int64(wire.HeaderSize + len(body)), Onward: true, Deadline: o.deadline,
-	}
+	c := &backlog.Command{Ticket: o.ticket, Path: directPath{o.r.Trips, node}, Bytes: int64(wire.HeaderSize + len(body)), Onward: true}
 	if o.lastCode == wire.Overload { // another coordinator is worth a try only over a free link
-		c.Deadline = time.Now()
+		now := time.Now()
+		c.Ticket.SetDeadline(now, now, 0)
 	}
 	obey := func(verdict backlog.Verdict) {
 		switch {

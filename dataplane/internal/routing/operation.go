@@ -3,7 +3,6 @@ package routing
 import (
 	"bytes"
 	"cmp"
-	"math"
 	"sync/atomic"
 	"time"
 
@@ -13,6 +12,7 @@ import (
 	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/internal/services/slowcall"
 	"github.com/ringcore/ringcore/internal/tracing"
+	"github.com/ringcore/ringcore/internal/waiting"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -33,6 +33,7 @@ type operation struct {
 	info       wire.ServiceInfo
 	call       wire.Call
 	deadline   time.Time
+	ticket     waiting.Ticket // as it has arrived; see ticketNow
 	to         wire.Replier
 	part       ring.Partition
 	partitions int            // of the ring that part is of
@@ -75,6 +76,13 @@ type operation struct {
 	newestFrom ring.NodeID
 	waitedFor  ring.NodeID // see heard
 	heldUp     bool        // waitedFor is final
+}
+
+// ticketNow returns the operation's ticket for its present try.
+func (o *operation) ticketNow() waiting.Ticket {
+	t := o.ticket
+	t.Retry = o.op == wire.OpCommand && o.ran
+	return t
 }
 
 // heard notes that the operation goes on with node's reply. The list of slow requests names the node whose reply
@@ -320,18 +328,17 @@ func (o *operation) Forsaken() bool {
 	return o.blind && (o.r.last.Load() || o.stalled() || o.nearlyLate())
 }
 
-// Shed is called by the local vnode just before it refuses the command for its key's load. No other node is asked to
-// coordinate a blind one then: they would supersede each other's writes, and together finish fewer than one does.
-func (o *operation) Shed() {
-	if o.blind && !o.exact {
-		o.tried = math.MaxUint8
-	}
-}
+// nearlyLate reports whether a remote caller's own deadline may have passed.
+func (o *operation) nearlyLate() bool { return o.origin != nil && time.Until(o.usableUntil()) < 0 }
 
-// nearlyLate reports whether a remote caller's own deadline may have passed. The one here is later, by rounding
-// and by the shortest time in transit, neither of which is known. So the last sixteenth of the timeout goes unused.
-func (o *operation) nearlyLate() bool {
-	return o.origin != nil && time.Until(o.deadline) < o.deadline.Sub(o.began)/16
+// usableUntil returns until when the operation may run. For a remote caller's blind command that is before its deadline,
+// which is later here than at the caller: by rounding and by the shortest time in transit, neither of which is known. So
+// the last sixteenth of the timeout goes unused.
+func (o *operation) usableUntil() time.Time {
+	if o.origin == nil || !o.blind {
+		return o.deadline
+	}
+	return o.deadline.Add(-o.deadline.Sub(o.began) / 16)
 }
 
 // stalled reports whether a remote caller may have given up on this node and retried elsewhere.

@@ -11,6 +11,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/internal/services/slowcall"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -103,19 +104,11 @@ func (q *read) repairIfDifferent() {
 	}
 }
 
-// containedResolver is a Local that can abandon a service's Resolve.
-type containedResolver interface {
-	// HandlersMayHang reports whether the service has not promised to be quick, and so needs ResolveContained.
-	HandlersMayHang(service uint32) bool
-	// ResolveContained is Resolve for the query call. It fails if that hangs, but only after a long time.
-	ResolveContained(service uint32, p ring.Partition, call *wire.Call, replies [][]byte) ([]byte, error)
-}
-
 // resolve has the service combine the replies, and answers the caller.
 func (q *read) resolve() {
 	o := q.o
 	q.repairIfDifferent()
-	local, ok := o.r.Local.(containedResolver)
+	local, ok := o.r.Local.(slowcall.Host)
 	if !ok || !local.HandlersMayHang(o.service) {
 		o.resolved(o.r.Local.Resolve(o.service, o.part, o.call.Body, q.replies))
 		return

@@ -12,7 +12,10 @@ import (
 	"github.com/ringcore/ringcore/dataplane/socket"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/fastpath"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/internal/waiting"
+	"github.com/ringcore/ringcore/internal/waiting/classify"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -158,7 +161,19 @@ func (r *Router) do(o *operation) {
 	if !restores {
 		o.part = g.Locate(o.call.Bucket, o.call.Key)
 	}
+	entering := classify.Request{Op: o.op, Service: o.service, Info: &o.info, Partition: uint16(o.part), Call: &o.call}
+	o.ticket = r.ticketOf(entering, o.origin, o.began, o.usableUntil())
 	o.plan()
+}
+
+// ticketOf returns the ticket of a call that enters this node. origin is nil for a caller in this process.
+func (r *Router) ticketOf(call classify.Request, origin Origin, arrived, deadline time.Time) waiting.Ticket {
+	if origin != nil {
+		call.Connection = origin.Connection()
+	}
+	t := call.Ticket()
+	t.SetDeadline(deadline, arrived, r.Trips.Wait(waiting.CommitTime, roundtrip.Reply))
+	return t
 }
 
 // answerTime is the most of a caller's timeout that is reserved for the reply's transit, unless nodes are far apart.
@@ -166,7 +181,7 @@ const answerTime = 100 * time.Millisecond
 
 // early returns a time shortly before end, so that a reply sent then arrives before the deadline.
 func (r *Router) early(end time.Time) time.Time {
-	return end.Add(-min(time.Until(end)/10, r.Trips.Wait(answerTime, 2)))
+	return end.Add(-min(time.Until(end)/10, r.Trips.Wait(answerTime, roundtrip.Reply)))
 }
 
 // Bounds of what a node does for all its callers together.

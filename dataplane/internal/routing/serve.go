@@ -9,6 +9,8 @@ import (
 	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/internal/services/enduser"
 	"github.com/ringcore/ringcore/internal/services/header"
+	"github.com/ringcore/ringcore/internal/waiting"
+	"github.com/ringcore/ringcore/internal/waiting/classify"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -130,6 +132,7 @@ func (r *Router) serveReplica(in Inbound) {
 		}
 		q.Call, err = wire.ParseCall(in.Body)
 		q.For = q.Call.For
+		q.Ticket = r.ticketOfRead(q, in.Origin)
 	case in.Flags&wire.FlagFallback != 0:
 		q.For, q.Effect, err = parseHint(in.Body)
 	default:
@@ -140,6 +143,17 @@ func (r *Router) serveReplica(in Inbound) {
 		return
 	}
 	r.dispatch(q, in.Trace, wire.SpanServer, in.From)
+}
+
+// ticketOfRead returns the ticket of a remote coordinator's OpRead. That of a quick service hardly ever waits, so
+// it is left to the vnode.
+func (r *Router) ticketOfRead(q *wire.Request, origin Origin) waiting.Ticket {
+	if !r.mayBeSlow(q.Service) {
+		return waiting.Ticket{}
+	}
+	info, _ := r.Local.Service(q.Service) // the vnode refuses an unknown one
+	entering := classify.Request{Op: q.Op, Service: q.Service, Info: &info, Partition: q.Partition, Call: &q.Call}
+	return r.ticketOf(entering, origin, time.Now(), q.Deadline)
 }
 
 func (r *Router) refuse(to wire.Replier, err error) {

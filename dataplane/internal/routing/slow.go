@@ -20,7 +20,7 @@ func (o *operation) mayBeSlow() bool {
 }
 
 func (r *Router) mayBeSlow(service uint32) bool {
-	local, ok := r.Local.(containedResolver)
+	local, ok := r.Local.(slowcall.Host)
 	return ok && local.HandlersMayHang(service)
 }
 

@@ -2,6 +2,7 @@ package routing
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -25,14 +26,14 @@ const (
 
 // slotState is the progress of replicating a write's effect to one slot.
 //
-//	waiting → acked
+//	pending → acked
 //	   └────→ failed → hinting → hinted
 //
-// A slot whose node comes back while the caller waits is waiting once more.
+// A slot whose node comes back while the caller waits is pending once more.
 type slotState uint8
 
 const (
-	waiting slotState = iota
+	pending slotState = iota
 	acked
 	failed  // for good, without a hint
 	hinting // the effect is being stored as a hint
@@ -213,6 +214,12 @@ func (w *write) Reply(code wire.Code, epoch uint64, body []byte) {
 		w.o.finish(wire.OK, body)
 	case ran:
 		w.o.answered(w.r.Self, wire.Maybe, epoch, body)
+	case w.req.KeyOverloaded && w.o.blind:
+		// No other node is asked to coordinate. They would supersede each other's writes of the key, and together finish
+		// fewer than one does.
+		w.o.tried = math.MaxUint8
+		w.o.deferred = false
+		w.o.answered(w.r.Self, code, epoch, body)
 	default:
 		w.o.deferred = w.req.Hasty && code == wire.NotReadable
 		w.o.answered(w.r.Self, code, epoch, body)

@@ -92,7 +92,7 @@ func (w *write) count() (got, open, spare, spareOpen int) {
 		switch w.state[i] {
 		case acked:
 			got++
-		case waiting:
+		case pending:
 			open++
 		case hinting:
 			spareOpen++
@@ -118,7 +118,7 @@ func (w *write) readableQuorum() (got, open, need int) {
 		switch s {
 		case acked:
 			got++
-		case waiting:
+		case pending:
 			open++
 		}
 	}
@@ -243,7 +243,7 @@ func (w *write) sendAgain() bool {
 		again := w.unreachable[i] && w.r.Up(node)
 		if again {
 			w.unreachable[i] = false
-			w.state[i] = waiting
+			w.state[i] = pending
 		}
 		w.mu.Unlock()
 		if again {

@@ -1,9 +1,10 @@
 package backlog
 
 import (
-	"hash/maphash"
 	"sync/atomic"
 	"time"
+
+	"github.com/ringcore/ringcore/internal/waiting"
 )
 
 // Path is the links that a command needs. Its type must be comparable.
@@ -12,22 +13,11 @@ type Path interface {
 	Bottleneck() *Window
 }
 
-// Caller is an optional interface of a request's caller.
-type Caller interface {
-	// Source returns a comparable value that stands for the end user, or else for the connection.
-	Source() any
-	// MayHaveRun reports whether this is a retry, whose refusal would leave the outcome open.
-	MayHaveRun() bool
-}
-
-// Key stands for commands that keep their order.
-type Key uint64
-
-var seed = maphash.MakeSeed()
-
-// KeyOf returns the Key of a record. Equal names in different spaces have nothing to do with each other.
-func KeyOf[S comparable](space S, bucket string, name []byte) Key {
-	return Key(maphash.Comparable(seed, [...]uint64{maphash.Comparable(seed, space), maphash.String(seed, bucket), maphash.Bytes(seed, name)}))
+// line stands for commands that keep their order. A node has one Queue for those that it forwards and those that it runs,
+// which have nothing to do with each other.
+type line struct {
+	key    waiting.ID
+	onward bool
 }
 
 // Verdict is what a Queue says to a command.
@@ -42,13 +32,11 @@ const (
 
 // Command is a command that asks a Queue for its turn.
 type Command struct {
-	Path     Path
-	Key      Key
-	Source   any   // see Caller
-	Bytes    int64 // that it is expected to send
-	Guessed  bool  // it may send far more, so few like it go at once
-	Onward   bool  // its receiver has yet to replicate it
-	Deadline time.Time
+	Ticket  waiting.Ticket
+	Path    Path
+	Bytes   int64 // that it is expected to send
+	Guessed bool  // it may send far more, so few like it go at once
+	Onward  bool  // its receiver has yet to replicate it
 	// Turn ends a wait, with Go or Refuse. It must not block. A Queue makes one such call at a time. After Go, Done must
 	// follow.
 	Turn func(Verdict)
@@ -63,6 +51,8 @@ type Command struct {
 	promise atomic.Int64 // its part of window.promised
 	lapse   *time.Timer  // ends the promise
 }
+
+func (c *Command) line() line { return line{c.Ticket.Key, c.Onward} }
 
 // Bottleneck returns the window for which c was refused.
 func (c *Command) Bottleneck() *Window { return c.window }
@@ -98,7 +88,7 @@ func (c *Command) endPromise() {
 // a refusal costs little and the estimate is cautious.
 func (c *Command) late(w *Window, now time.Time) bool {
 	needed := w.Delay(c.Bytes)
-	if needed == 0 || c.Deadline.IsZero() {
+	if needed == 0 {
 		return false
 	}
 	if c.Onward {
@@ -107,19 +97,19 @@ func (c *Command) late(w *Window, now time.Time) bool {
 	if !c.queue.Idle() {
 		needed += needed / 2
 	}
-	return needed+w.slack() > c.Deadline.Sub(now)
+	return !c.Ticket.InTime(now, needed+w.slack())
 }
 
-// mayWait reports whether c can still finish if it waits until then. It keeps the time to cross three such links: to its
-// coordinator, to its leader, and to a follower. That is at most half of its time, which it also keeps while the link's
-// rate is unknown.
+// mayWait reports whether c can still finish if it waits until then. It needs the time to cross three such links: to its
+// coordinator, to its leader, and to a follower. That is rarely so, and the link's rate may be unknown, so it is taken to
+// need no more than any request does after a queue that cannot tell.
 func (c *Command) mayWait(w *Window, until time.Time) bool {
-	if c.Deadline.IsZero() || w == nil {
+	if w == nil {
 		return true
 	}
-	kept := c.Deadline.Sub(c.since) / 2
+	need := c.Ticket.Guess(c.since)
 	if crossing := w.timeFor(Small + c.Bytes); crossing > 0 {
-		kept = min(kept, 3*(crossing+w.slack()))
+		need = min(need, 3*(crossing+w.slack()))
 	}
-	return c.Deadline.Sub(until) > kept
+	return c.Ticket.InTime(until, need)
 }

@@ -6,6 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/ringcore/ringcore/internal/waiting"
 )
 
 // recheck is how late a Queue may notice a deadline, or that a path has changed.
@@ -17,8 +19,8 @@ const lasting = 2 * time.Second
 
 // Queue is the commands that wait for room on their links. It has no bound of its own: its users bound their requests.
 //
-// The order is that of fair queueing. A clock counts the bytes that each waiting source has been due so far. A command's
-// rank is that clock at its arrival, plus its length once for itself and for each waiting command of its source and of its
+// The order is that of fair queueing. A clock counts the bytes that each waiting caller has been due so far. A command's
+// rank is that clock at its arrival, plus its length once for itself and for each waiting command of its caller and of its
 // key. So short commands and modest callers go first, those who ask for most run out of time, and nobody starves.
 //
 // The zero value is ready, and safe for concurrent use.
@@ -28,8 +30,8 @@ type Queue struct {
 	mu      sync.Mutex
 	waiting []*Command // by rank
 	since   time.Time  // when waiting was last empty
-	keys    map[Key]*keyState
-	sources map[any]int64 // waiting commands
+	keys    map[line]*keyState
+	callers map[waiting.ID]int64 // waiting commands
 	lanes   map[Path]*lane
 	clock   int64
 	round   uint64 // counts the calls of decide
@@ -71,12 +73,12 @@ func (q *Queue) ask(c *Command) (_ Verdict, servable bool) {
 	if c.lane == nil {
 		c.lane = &lane{window: c.Path.Bottleneck()}
 	}
-	c.key = q.keys[c.Key]
+	c.key = q.keys[c.line()]
 	if c.key == nil {
 		c.key = new(keyState)
 	}
 	w := c.lane.window
-	c.rank = max(c.key.rank, q.clockFor(w)+c.Bytes*(1+c.key.commands+q.sources[c.Source]))
+	c.rank = max(c.key.rank, q.clockFor(w)+c.Bytes*(1+c.key.commands+q.callers[c.Ticket.Caller]))
 	place, ahead := q.placeOf(c)
 	fits := ahead == 0 && w.takes(c) || w.spares(c)
 	if len(q.waiting) == 0 {
@@ -130,26 +132,26 @@ func refuse(c *Command) Verdict {
 // add has c wait. mu is held.
 func (q *Queue) add(c *Command, place int) {
 	if q.timer == nil {
-		q.keys = map[Key]*keyState{}
-		q.sources = map[any]int64{}
+		q.keys = map[line]*keyState{}
+		q.callers = map[waiting.ID]int64{}
 		q.lanes = map[Path]*lane{}
 		q.timer = time.AfterFunc(recheck, q.serve)
 	}
 	q.waiting = slices.Insert(q.waiting, place, c)
 	q.commands.Add(1)
-	q.sources[c.Source]++
+	q.callers[c.Ticket.Caller]++
 	q.lanes[c.Path] = c.lane
 	c.lane.commands++
-	q.keys[c.Key] = c.key
+	q.keys[c.line()] = c.key
 	c.key.commands++
 	c.key.rank = c.rank
 }
 
 // endWait accounts for a command that leaves q.waiting. mu is held.
 func (q *Queue) endWait(c *Command) {
-	q.sources[c.Source]--
-	if q.sources[c.Source] == 0 {
-		delete(q.sources, c.Source)
+	q.callers[c.Ticket.Caller]--
+	if q.callers[c.Ticket.Caller] == 0 {
+		delete(q.callers, c.Ticket.Caller)
 	}
 	c.lane.commands--
 	if c.lane.commands == 0 {
@@ -164,7 +166,7 @@ func (q *Queue) forget(c *Command) {
 	q.commands.Add(-1)
 	c.key.commands--
 	if c.key.commands == 0 {
-		delete(q.keys, c.Key)
+		delete(q.keys, c.line())
 	}
 }
 
@@ -246,7 +248,7 @@ func (q *Queue) decide() (decided []*Command) {
 
 // grant accounts for a command whose turn has come. mu is held.
 func (q *Queue) grant(c *Command) Verdict {
-	q.clock = max(q.clock, min(q.clock+c.Bytes/int64(len(q.sources)), c.rank))
+	q.clock = max(q.clock, min(q.clock+c.Bytes/int64(len(q.callers)), c.rank))
 	c.window = c.lane.window
 	if c.window != nil {
 		c.window.spend(c)

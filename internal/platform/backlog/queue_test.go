@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/internal/testkit/testenv/bubble"
+	"github.com/ringcore/ringcore/internal/waiting"
 )
 
 const value = 100_000
@@ -29,7 +30,7 @@ func onFullLink(t *testing.T, test func(*testing.T, *testLink)) {
 		l.window.Queue(value)
 		test(t, l)
 		l.carry(time.Minute)
-		if q := &l.queue; !q.Idle() || len(q.keys)+len(q.sources)+len(q.lanes) > 0 || l.window.promised.Load() != 0 {
+		if q := &l.queue; !q.Idle() || len(q.keys)+len(q.callers)+len(q.lanes) > 0 || l.window.promised.Load() != 0 {
 			t.Error("something is left in the queue")
 		}
 	})
@@ -44,9 +45,10 @@ func (l *testLink) Bottleneck() *Window {
 	return &l.window
 }
 
-// ask makes a command. The first letter of its name is its source, and the second its key.
+// ask makes a command. The first letter of its name is its caller, and the second its key.
 func (l *testLink) ask(name string, bytes int, timeout time.Duration) *Command {
-	c := &Command{Path: l, Source: name[0], Key: Key(name[1]), Bytes: int64(bytes), Deadline: time.Now().Add(timeout)}
+	c := &Command{Path: l, Ticket: waiting.Ticket{Caller: waiting.ID(name[0]), Key: waiting.ID(name[1])}, Bytes: int64(bytes)}
+	c.Ticket.SetDeadline(time.Now().Add(timeout), time.Now(), waiting.CommitTime)
 	note := func(verdict Verdict) {
 		l.mu.Lock()
 		defer l.mu.Unlock()
@@ -82,7 +84,7 @@ func (l *testLink) carry(d time.Duration) (sent, refused string) {
 	return strings.Join(l.sent, " "), strings.Join(l.refused, " ")
 }
 
-func TestSourcesTakeTurnsAndKeysKeepTheirOrder(t *testing.T) {
+func TestCallersTakeTurnsAndKeysKeepTheirOrder(t *testing.T) {
 	onFullLink(t, func(t *testing.T, l *testLink) {
 		for _, name := range []string{"Aa", "Ab", "Ac", "Bd", "Be"} {
 			l.ask(name, value, time.Minute)
@@ -177,7 +179,7 @@ func (l *testLink) outrun() {
 	quick := new(testLink)
 	end := quick.window.Queue(value)
 	for range 40 {
-		c := &Command{Path: quick, Source: byte('A'), Bytes: value}
+		c := &Command{Path: quick, Bytes: value}
 		c.Turn = func(Verdict) { c.Done() }
 		l.queue.Ask(c)
 	}

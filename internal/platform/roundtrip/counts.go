@@ -2,6 +2,8 @@ package roundtrip
 
 // How many round trips a wait allows for the usual kinds of work: at least twice what they take.
 const (
+	// Reply is a request on an open connection, which the other node answers itself.
+	Reply = 2
 	// Call is a request on an open connection, which the other node may pass on once.
 	Call = 4
 	// Stream is a request on a new connection, after the handshakes of TCP, TLS and the nodes.

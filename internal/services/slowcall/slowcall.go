@@ -4,8 +4,18 @@ package slowcall
 import (
 	"time"
 
+	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/platform/roundtrip"
+	"github.com/ringcore/ringcore/metadata/ring"
 )
+
+// Host is what a router needs of the vnodes of its node, if some of their handlers may be slow.
+type Host interface {
+	// HandlersMayHang reports whether the service has not promised to be quick, and so needs ResolveContained.
+	HandlersMayHang(service uint32) bool
+	// ResolveContained is Resolve for the query call. It fails if that hangs, but only after a long time.
+	ResolveContained(service uint32, p ring.Partition, call *wire.Call, replies [][]byte) ([]byte, error)
+}
 
 // QueryAdvice ends the error of a query that has timed out.
 const QueryAdvice = "if the query's handler is slow, allow more time, or move its work into a task"

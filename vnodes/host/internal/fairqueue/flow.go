@@ -5,21 +5,21 @@ import (
 	"time"
 )
 
-// flow is a line, an end user, or the root.
+// flow is a line, a caller, or the root.
 //
 // The children of a flow take turns as in start-time fair queueing (Goyal et al., 1996): the one that has used least
 // goes next. A new child counts as having used an equal share so far. So it goes ahead of those that have had more, but a
 // stream of new ones cannot starve them.
 type flow struct {
 	id    uint64
-	calls int // that wait: in this line, or of this user in any line
+	calls int // that wait: in this line, or of this caller in any line
 
 	parent *flow         // nil while it waits for no turn
 	index  int           // in parent.children
 	used   time.Duration // comparable with parent.share
 	seq    uint64        // of its next call, to break ties
 
-	// Of the root and of a user.
+	// Of the root and of a caller.
 	children byUse
 	share    time.Duration // what each child would have used if all had run at once
 
@@ -56,7 +56,7 @@ func (f *flow) nextLine() *flow {
 	return f
 }
 
-// charge adds the time of a call to a line and to its user. The caller must correct their places.
+// charge adds the time of a call to a line and to its caller. The caller must correct their places.
 func (f *flow) charge(took time.Duration) {
 	for ; f.parent != nil; f = f.parent {
 		f.used += took

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/waiting"
 )
 
 // Never is the limit of a call that may wait for ever.
@@ -17,21 +18,21 @@ const linesKept = 64
 // Call is a request in a Queue.
 type Call struct {
 	Request *wire.Request
-	Key     uint64        // identifies its line
-	User    uint64        // identifies its end user; 0 if it has none
 	Seq     uint64        // rises in the order of arrival
 	Limit   time.Duration // by when it must have run, on the clock of the arguments named now
-	MustRun bool          // it never gives way to another call
-
-	ByConnection bool // User identifies its connection
 }
+
+func (c *Call) ticket() *waiting.Ticket { return &c.Request.Ticket }
+
+// lineID identifies the call's line. A key's queries do not wait for its commands.
+func (c *Call) lineID() uint64 { return uint64(c.ticket().Key)<<8 | uint64(c.Request.Op) }
 
 type waiter struct {
 	Call
-	line, user *flow // user may be nil
-	prev, next *waiter
-	alone      bool // no call waited or ran when it came
-	resumed    bool // see Resume
+	line, caller *flow
+	prev, next   *waiter
+	alone        bool // no call waited or ran when it came
+	resumed      bool // see Resume
 }
 
 var (
@@ -41,9 +42,11 @@ var (
 
 // Queue is the calls that wait for one worker. The zero value is empty.
 type Queue struct {
-	root         flow
-	lines, users map[uint64]*flow
-	calls        int
+	short short // has all calls, or none
+
+	root           flow
+	lines, callers map[uint64]*flow
+	calls          int // in lines
 
 	running *flow         // the line of the call between Begin and End, which keeps its place meanwhile
 	began   time.Duration // that call
@@ -54,10 +57,11 @@ type Queue struct {
 }
 
 // Len is how many calls wait.
-func (q *Queue) Len() int { return q.calls }
+func (q *Queue) Len() int { return q.calls + q.short.len() }
 
 // Has reports whether some line begins with a request of that kind.
 func (q *Queue) Has(op wire.Op) bool {
+	q.sort()
 	for _, line := range q.lines {
 		if line.first != nil && line.first.Request.Op == op {
 			return true
@@ -70,10 +74,23 @@ func (q *Queue) Has(op wire.Op) bool {
 func (q *Queue) Longest() time.Duration { return q.longest }
 
 // NextSeq is the Seq of the call whose turn it is. The queue must not be empty.
-func (q *Queue) NextSeq() uint64 { return q.root.children[0].seq }
+func (q *Queue) NextSeq() uint64 {
+	if q.short.len() > 0 {
+		return q.short.first().Seq
+	}
+	return q.root.children[0].seq
+}
 
 // Begin removes that call. If it runs, End must follow. Otherwise it no longer has the time, and is to be refused.
 func (q *Queue) Begin(now time.Duration) (r *wire.Request, runs bool) {
+	if q.short.len() > 0 {
+		c := q.short.first()
+		if c.alone || now+q.longest <= c.Limit {
+			q.began = now
+			return q.short.begin(), true
+		}
+		q.sort()
+	}
 	w := q.root.nextLine().first
 	if !q.canFinish(w, now, 0) {
 		return q.refuse(w, now), false
@@ -85,9 +102,17 @@ func (q *Queue) Begin(now time.Duration) (r *wire.Request, runs bool) {
 
 // End notes that the running call has ended, and returns how long it took.
 func (q *Queue) End(now time.Duration) time.Duration {
-	line, took := q.running, now-q.began
-	q.running = nil
+	took := now - q.began
 	q.longest = max(took, q.longest-q.longest/16)
+	if !q.isShort(q.short.len()) {
+		q.sort()
+	}
+	line := q.running
+	q.running = nil
+	if line == nil {
+		q.short.end()
+		return took
+	}
 	if !line.costs.known() {
 		q.newLines.add(took)
 	}
@@ -99,6 +124,7 @@ func (q *Queue) End(now time.Duration) time.Duration {
 
 // PutBack adds a call that was admitted before, at the front of its line.
 func (q *Queue) PutBack(c Call) {
+	q.sort()
 	w := q.newWaiter(c)
 	q.insert(w, nil, w.line.first)
 }
@@ -106,6 +132,7 @@ func (q *Queue) PutBack(c Call) {
 // Resume adds a call that has left its line to wait for something else. It goes behind the calls that were resumed before
 // it, and ahead of those that have not left the line yet.
 func (q *Queue) Resume(c Call) {
+	q.sort()
 	w := q.newWaiter(c)
 	w.resumed = true
 	var next *waiter
@@ -118,10 +145,15 @@ func (q *Queue) Resume(c Call) {
 
 // Drop removes the calls for which drop reports true.
 func (q *Queue) Drop(drop func(*Call) bool) {
+	q.drop(func(w *waiter) bool { return drop(&w.Call) })
+}
+
+func (q *Queue) drop(drop func(*waiter) bool) {
+	q.sort()
 	for _, line := range q.lines {
 		for w := line.first; w != nil; {
 			next := w.next
-			if drop(&w.Call) {
+			if drop(w) {
 				q.remove(w)
 			}
 			w = next
@@ -133,10 +165,8 @@ func (q *Queue) newWaiter(c Call) *waiter {
 	w := waiters.Get().(*waiter)
 	w.Call = c
 	w.alone = len(q.lines) == 0
-	w.line = findOrAdd(&q.lines, c.Key)
-	if c.User != 0 {
-		w.user = findOrAdd(&q.users, c.User)
-	}
+	w.line = findOrAdd(&q.lines, c.lineID())
+	w.caller = findOrAdd(&q.callers, uint64(c.ticket().Caller))
 	return w
 }
 
@@ -154,9 +184,7 @@ func (q *Queue) insert(w, prev, next *waiter) {
 func (q *Queue) remove(w *waiter) *wire.Request {
 	w.line.link(w.prev, w.next)
 	q.count(w, -1)
-	if w.user != nil {
-		q.placeUser(w.user)
-	}
+	q.placeCaller(w.caller)
 	q.placeLine(w.line)
 	r := w.Request
 	*w = waiter{}
@@ -167,9 +195,7 @@ func (q *Queue) remove(w *waiter) *wire.Request {
 func (q *Queue) count(w *waiter, change int) {
 	q.calls += change
 	w.line.calls += change
-	if w.user != nil {
-		w.user.calls += change
-	}
+	w.caller.calls += change
 }
 
 // link makes next follow prev in the line f.
@@ -194,7 +220,7 @@ func (q *Queue) placeLine(line *flow) {
 	parent := q.parentFor(line)
 	if old := line.parent; old != nil && old != parent {
 		line.leave()
-		q.placeUser(old)
+		q.placeCaller(old)
 	}
 	if parent == nil {
 		forget(q.lines, line)
@@ -203,38 +229,32 @@ func (q *Queue) placeLine(line *flow) {
 	}
 	line.seq = line.first.Seq
 	line.join(parent)
-	q.placeUser(parent)
+	q.placeCaller(parent)
 }
 
 const lookAhead = 4
 
-// parentFor returns in whose turn a line goes on; nil if it is empty. Of the users of its first few calls, that is the one
-// with least waiting. Otherwise a user who floods many keys would hold up everybody who calls one of them.
+// parentFor returns in whose turn a line goes on; nil if it is empty. Of the callers of its first few calls, that is the one
+// with least waiting. Otherwise a caller who floods many keys would hold up everybody who calls one of them.
 func (q *Queue) parentFor(line *flow) (parent *flow) {
 	for w, i := line.first, 0; w != nil && i < lookAhead; w, i = w.next, i+1 {
-		if w.user == nil {
-			return &q.root
-		}
-		if parent == nil || w.user.calls < parent.calls {
-			parent = w.user
+		if parent == nil || w.caller.calls < parent.calls {
+			parent = w.caller
 		}
 	}
 	return parent
 }
 
-// placeUser is placeLine for a user. It ignores the root.
-func (q *Queue) placeUser(user *flow) {
-	if user == &q.root {
+// placeCaller is placeLine for a caller.
+func (q *Queue) placeCaller(caller *flow) {
+	if len(caller.children) > 0 {
+		caller.seq = caller.children[0].seq
+		caller.join(&q.root)
 		return
 	}
-	if len(user.children) > 0 {
-		user.seq = user.children[0].seq
-		user.join(&q.root)
-		return
-	}
-	user.leave()
-	if user.calls == 0 {
-		forget(q.users, user)
+	caller.leave()
+	if caller.calls == 0 {
+		forget(q.callers, caller)
 	}
 }
 
@@ -243,7 +263,7 @@ func (q *Queue) shrink() {
 	if len(q.lines) == 0 && cap(q.root.children) > linesKept {
 		q.root.children = nil
 		q.lines = nil
-		q.users = nil
+		q.callers = nil
 	}
 }
 

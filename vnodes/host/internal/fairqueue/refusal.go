@@ -12,9 +12,14 @@ const Size = 1024
 // sheddingLasts is for how long after a refusal the queue counts as overloaded, if its calls are short.
 const sheddingLasts = time.Second
 
-// Add queues c, and returns the requests that are refused for it: its own, or those of a key or user that has more calls
+// Add queues c, and returns the requests that are refused for it: its own, or those of a key or caller that has more calls
 // waiting.
 func (q *Queue) Add(c Call, now time.Duration) (refused []*wire.Request) {
+	if q.staysShort(now) {
+		q.short.add(c)
+		return nil
+	}
+	q.sort()
 	w := q.newWaiter(c)
 	q.insert(w, w.line.last, nil)
 	for !q.fits(w, now) {
@@ -40,13 +45,13 @@ func (q *Queue) Add(c Call, now time.Duration) (refused []*wire.Request) {
 // Expire removes the calls whose limit has passed. It also returns the earliest limit of the others.
 func (q *Queue) Expire(now time.Duration) (refused []*wire.Request, next time.Duration) {
 	next = Never
-	q.Drop(func(c *Call) bool {
-		if c.Limit > now {
-			next = min(next, c.Limit)
+	q.drop(func(w *waiter) bool {
+		if w.Limit > now {
+			next = min(next, w.Limit)
 			return false
 		}
-		refused = append(refused, c.Request)
-		q.noteRefusal(now)
+		refused = append(refused, w.Request)
+		q.noteRefusal(w, now)
 		return true
 	})
 	return refused, next
@@ -56,10 +61,24 @@ func (q *Queue) Expire(now time.Duration) (refused []*wire.Request, next time.Du
 // that a burst can use all of its time.
 func (q *Queue) Shedding(now time.Duration) bool { return now < q.sheddingUntil }
 
-func (q *Queue) noteRefusal(now time.Duration) { q.sheddingUntil = now + sheddingLasts + q.longest }
+// noteRefusal precedes the removal of a call that is refused.
+func (q *Queue) noteRefusal(w *waiter, now time.Duration) {
+	q.sheddingUntil = now + sheddingLasts + q.longest
+	w.Request.KeyOverloaded = w.overloadsItsKey()
+}
+
+// overloadsItsKey reports whether w is one of the calls that are too many for its key. It is not if its key has no others,
+// or if those have come with clearly more time: they may be a backlog that fits well, and w only in a hurry.
+func (w *waiter) overloadsItsKey() bool {
+	oldest := w.line.first
+	if oldest == w {
+		oldest = w.next
+	}
+	return oldest != nil && oldest.ticket().Allowed <= 2*w.ticket().Allowed
+}
 
 func (q *Queue) refuse(w *waiter, now time.Duration) *wire.Request {
-	q.noteRefusal(now)
+	q.noteRefusal(w, now)
 	return q.remove(w)
 }
 
@@ -93,7 +112,7 @@ func (q *Queue) canFinish(w *waiter, now, wait time.Duration) bool {
 }
 
 // expectedWait is how long the last call of a line waits for others that wait now. While the line works off its calls, each
-// sibling gets as much time, if it has that much to do. So do the siblings of its user. A new sibling gets at least one call.
+// sibling gets as much time, if it has that much to do. So do the siblings of its caller. A new sibling gets at least one call.
 func (q *Queue) expectedWait(line *flow, now time.Duration) time.Duration {
 	var guess time.Duration
 	if q.Shedding(now) {
@@ -129,13 +148,8 @@ func (f *flow) work(guess time.Duration) (sum time.Duration) {
 	return time.Duration(f.calls) * guess
 }
 
-// weight grows with the calls that w's key and user have waiting.
-func (w *waiter) weight() int {
-	if w.user == nil {
-		return 2 * w.line.calls
-	}
-	return w.line.calls + w.user.calls
-}
+// weight is how many calls w's key and w's caller have waiting.
+func (w *waiter) weight() int { return w.line.calls + w.caller.calls }
 
 // loserTo returns which to refuse: the newest of the heaviest calls in the line f, or else w.
 func (f *flow) loserTo(w *waiter) *waiter {
@@ -147,29 +161,32 @@ func (f *flow) loserTo(w *waiter) *waiter {
 	return w
 }
 
+// givesWayTo reports whether w is to be refused rather than other. Within a line, the caller with more calls gives way.
+// But a connection may stand for many callers who all have the time to wait, and would lose most of their burst to a single
+// hasty call. So it gives way only to a call that can wait as long.
 func (w *waiter) givesWayTo(other *waiter) bool {
 	switch {
-	case w.MustRun:
+	case w.ticket().MustRun():
 		return false
-	case other.MustRun:
+	case other.ticket().MustRun():
 		return true
 	case w.line != other.line:
 		return w.weight() > other.weight()
-	case w.user == nil: // nothing tells how many callers the calls without a user have
+	case !w.ticket().EndUser && w.Limit > other.Limit:
 		return false
-	case w.ByConnection && w.Limit > other.Limit: // or one hasty call would fail most of a burst that has the time
-		return false
-	case other.user == nil:
-		return w.user.calls > w.line.calls/2+1
 	}
-	return w.user.calls > other.user.calls+1
+	return w.caller.calls > other.caller.calls+1
 }
 
 // Backlog is about how long the waiting calls will take.
-func (q *Queue) Backlog() time.Duration { return q.root.work(q.newLines.mean) }
+func (q *Queue) Backlog() time.Duration {
+	q.sort()
+	return q.root.work(q.newLines.mean)
+}
 
 // Busiest returns a request of the line that has most work waiting, or nil. It is valid until the queue changes.
 func (q *Queue) Busiest() (r *wire.Request) {
+	q.sort()
 	most := time.Duration(-1)
 	for _, line := range q.lines {
 		if work := line.work(max(q.newLines.mean, 1)); line.first != nil && work > most {

@@ -97,6 +97,10 @@ func New(s vnodes.Service, index, partitions int) (*Service, error) {
 		Name: s.Name, Resolves: svc.Solver != nil,
 		Blind: func(cmd []byte) bool { return !svc.Reads(cmd) },
 	}
+	_, svc.Info.NamesMethods = svc.Proto.(optional.MethodChecker)
+	if svc.Spanner != nil {
+		svc.Info.Ends = svc.Ends
+	}
 	if svc.items != nil {
 		svc.Info.MergeItems = svc.mergeItems
 	}

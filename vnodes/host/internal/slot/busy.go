@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/vnodes/host/internal/fairqueue"
 )
 
@@ -12,11 +11,7 @@ import (
 // serve them. And exact requests are sent on to the other replicas once this one is not to lead, since "overload" would
 // end them although the partition has a leader.
 
-const (
-	busyText = "the vnode has been busy with one request for too long"
-	// commitTime is what a call keeps of its time for its commit, if it waits for a slow handler.
-	commitTime = 100 * time.Millisecond
-)
+const busyText = "the vnode has been busy with one request for too long"
 
 // busyState is what decides on the requests of a busy worker.
 type busyState struct {
@@ -37,7 +32,7 @@ func (v *Vnode) busyState() busyState {
 
 // waits reports whether a new request may wait.
 func (s busyState) waits(r *wire.Request) bool {
-	return s.inHandler && isCall(r) && !s.runsAnywhere(r) && !s.redirects(r)
+	return s.inHandler && r.Ticket.TakesTurns() && !s.runsAnywhere(r) && !s.redirects(r)
 }
 
 // leaves reports whether a call that waits already is better off at another replica.
@@ -63,11 +58,9 @@ func (v *Vnode) refuseBusy(r *wire.Request, s busyState) {
 	v.env.Fail(r, code, busyText)
 }
 
-// reviewWaiting sends away the calls that another replica can serve, while the worker is busy. The others may wait until
-// just before their deadlines: they are held up by one handler, and not by a backlog that refusals would shorten.
+// reviewWaiting sends away the calls that another replica can serve, while the worker is busy.
 func (v *Vnode) reviewWaiting() {
 	s, b := v.busyState(), &v.inbox
-	reserve := v.env.Wait(commitTime, roundtrip.Call)
 	var leaving []*wire.Request
 	b.mu.Lock()
 	if b.calls.Len() > 0 || b.queue.hasRequest() {
@@ -77,9 +70,6 @@ func (v *Vnode) reviewWaiting() {
 		if s.leaves(c.Request) {
 			leaving = append(leaving, c.Request)
 			return true
-		}
-		if c.Limit != fairqueue.Never {
-			c.Limit = max(c.Limit, c.Request.Deadline.Sub(b.born)-reserve)
 		}
 		return false
 	})

@@ -1,62 +1,33 @@
 package slot
 
 import (
-	"hash/maphash"
 	"slices"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/vnodes/host/internal/fairqueue"
 )
 
 // expiryGap is the least time between two searches for calls whose time is up.
 const expiryGap = 2 * time.Millisecond
 
-// crowdedFrom is how many calls must wait before connections take turns, however quick the recent calls were.
-const crowdedFrom = 16
-
-var lineSeed = maphash.MakeSeed()
-
-// isCall reports whether r is a caller's command or query. Only those take turns by key.
-func isCall(r *wire.Request) bool {
-	return r.Op == wire.OpRead || r.Op == wire.OpCommand && !forCalls(r) && !isBulk(r)
-}
-
 // now is the clock of the inbox's calls.
 func (b *inbox) now() time.Duration { return time.Since(b.born) }
 
-// describe returns r as a call of the fair queue. A tenth of its time is kept for the commit.
-func (b *inbox) describe(r *wire.Request, mustRun bool, now time.Duration) fairqueue.Call {
-	c := fairqueue.Call{Request: r, Limit: fairqueue.Never, MustRun: mustRun}
-	c.Key = maphash.Bytes(lineSeed, r.Call.Key) + uint64(r.Op) // a key's queries do not wait for its commands
-	if header.NamesUser(r.Call.Body) {
-		h, _ := header.Parse(r.Call.Body, header.EndUser)
-		c.User = maphash.Bytes(lineSeed, h.User)
-	}
-	if !mustRun && !r.Deadline.IsZero() {
-		deadline := r.Deadline.Sub(b.born)
-		c.Limit = deadline - (deadline-now)/10
+// describe returns r as a call of the fair queue, which adds the time that r needs to run.
+func (b *inbox) describe(r *wire.Request) fairqueue.Call {
+	c := fairqueue.Call{Request: r, Limit: fairqueue.Never}
+	if t := &r.Ticket; !t.MustRun() && !t.Deadline.IsZero() {
+		c.Limit = t.BeginBy(0).Sub(b.born)
 	}
 	return c
 }
 
-// groupByConnection has a call without an end user share a turn with the others of its connection. All callers in this
-// process count as one connection. While the wait is short, that is not worth its cost. mu is held.
-func (b *inbox) groupByConnection(c *fairqueue.Call) {
-	waiting := b.calls.Len()
-	crowded := waiting >= crowdedFrom || time.Duration(waiting)*b.calls.Longest() > shortTurn
-	if crowded && c.User == 0 {
-		c.User = maphash.Comparable(lineSeed, callerOf(c.Request))
-		c.ByConnection = true
-	}
-}
-
 // offerCall is offer for a caller's request. One that has entered either runs or goes to refuse, possibly at once.
-func (b *inbox) offerCall(r *wire.Request, mustRun bool) entry {
+func (b *inbox) offerCall(r *wire.Request) entry {
 	b.pending.Add(1) // first, so that no borrower overtakes it
 	now := b.now()
-	c := b.describe(r, mustRun, now)
+	c := b.describe(r)
 	b.mu.Lock()
 	if refusal := b.admit(message{req: r}); refusal != entered {
 		b.mu.Unlock()
@@ -65,7 +36,6 @@ func (b *inbox) offerCall(r *wire.Request, mustRun bool) entry {
 	}
 	b.arrivals++
 	c.Seq = b.arrivals
-	b.groupByConnection(&c)
 	refused := b.calls.Add(c, now)
 	b.expireBy(c.Limit, now)
 	b.notify()
@@ -75,13 +45,13 @@ func (b *inbox) offerCall(r *wire.Request, mustRun bool) entry {
 }
 
 // putBack has a call that has left the inbox wait again, ahead of the others of its key; false if the inbox is closed.
-func (b *inbox) putBack(r *wire.Request, mustRun bool) bool {
-	return b.readmit(r, mustRun, b.calls.PutBack)
+func (b *inbox) putBack(r *wire.Request) bool {
+	return b.readmit(r, b.calls.PutBack)
 }
 
 // resume is putBack for the commands that have waited for a link, which return oldest first.
 func (b *inbox) resume(r *wire.Request) bool {
-	return b.readmit(r, false, func(c fairqueue.Call) {
+	return b.readmit(r, func(c fairqueue.Call) {
 		b.arrivals++
 		c.Seq = b.arrivals
 		b.calls.Resume(c)
@@ -89,16 +59,15 @@ func (b *inbox) resume(r *wire.Request) bool {
 }
 
 // readmit calls add with mu held, unless the inbox is closed.
-func (b *inbox) readmit(r *wire.Request, mustRun bool, add func(fairqueue.Call)) bool {
+func (b *inbox) readmit(r *wire.Request, add func(fairqueue.Call)) bool {
 	now := b.now()
-	c := b.describe(r, mustRun, now)
+	c := b.describe(r)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.closed {
 		return false
 	}
 	b.pending.Add(1)
-	b.groupByConnection(&c)
 	add(c)
 	b.expireBy(c.Limit, now)
 	b.notify()
@@ -171,7 +140,7 @@ func (v *Vnode) HasCommands() bool {
 // hasPacedCalls reports whether calls wait for a flush, or for this leader to apply its log. Worker only.
 func (v *Vnode) hasPacedCalls() bool {
 	leads := v.Log() != nil && v.Log().Ready()
-	return v.waiting.has(callerWrite) || leads && slices.ContainsFunc(v.held.requests, isCall)
+	return v.waiting.has(callerWrite) || leads && slices.ContainsFunc(v.held.requests, func(r *wire.Request) bool { return r.Ticket.TakesTurns() })
 }
 
 const drainPoll = 2 * time.Millisecond

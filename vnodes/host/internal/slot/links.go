@@ -55,10 +55,7 @@ func (v *Vnode) handleNew(r *wire.Request) {
 		v.handle(r)
 		return
 	}
-	c := &backlog.Command{
-		Path: v.pathOf(r), Key: backlog.KeyOf(v, r.Call.Bucket, r.Call.Key), Source: callerOf(r),
-		Bytes: v.links.sizes.expected(r), Guessed: v.Service.Prompt == nil, Deadline: r.Deadline,
-	}
+	c := &backlog.Command{Ticket: r.Ticket, Path: v.pathOf(r), Bytes: v.links.sizes.expected(r), Guessed: v.Service.Prompt == nil}
 	c.Turn = func(verdict backlog.Verdict) { v.endLinkWait(r, c, verdict) }
 	v.links.waiting.Add(1) // first, since the wait may end before Ask returns
 	switch v.env.Config.RoundTrips.Queue.Ask(c) {
@@ -71,14 +68,6 @@ func (v *Vnode) handleNew(r *wire.Request) {
 	}
 }
 
-// callerOf returns the end user or connection that r is of; nil for a caller in this process.
-func callerOf(r *wire.Request) any {
-	if caller, ok := r.Caller.(backlog.Caller); ok {
-		return caller.Source()
-	}
-	return nil
-}
-
 // mayWaitForLinks reports whether r is new work, while some link or commit log is full.
 func (v *Vnode) mayWaitForLinks(r *wire.Request) bool {
 	voting, links := v.Gate().Voting, v.env.Config.RoundTrips
@@ -89,9 +78,7 @@ func (v *Vnode) mayWaitForLinks(r *wire.Request) bool {
 	if links.Queue.Idle() && links.OwnDisk().HasRoom() && !slices.ContainsFunc(voting.Members, full) {
 		return false
 	}
-	caller, ok := r.Caller.(backlog.Caller)
-	retried := ok && caller.MayHaveRun()
-	return !retried && v.BeginsWork(r)
+	return r.Ticket.BeginsWork()
 }
 
 // endLinkWait takes the verdict on a command that has waited, on any goroutine.
@@ -103,7 +90,7 @@ func (v *Vnode) endLinkWait(r *wire.Request, c *backlog.Command, verdict backlog
 	}
 	v.links.granted.Store(r, c)
 	var queued bool
-	if isCall(r) {
+	if r.Ticket.TakesTurns() {
 		queued = v.inbox.resume(r)
 	} else {
 		queued = v.Post(func(v *Vnode) { v.handleNew(r) })

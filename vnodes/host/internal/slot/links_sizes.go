@@ -2,8 +2,7 @@ package slot
 
 import (
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/platform/backlog"
-	"github.com/ringcore/ringcore/internal/services/header"
+	"github.com/ringcore/ringcore/internal/waiting"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
@@ -16,13 +15,15 @@ const (
 // a long record. From the first such command on, the growth is remembered for each key, and for the new keys of each
 // method and caller. Worker only.
 type effectSizes struct {
-	growth map[backlog.Key]int // nil while no command has grown notably
+	growth map[sizeKey]int // nil while no command has grown notably
 }
 
-// sizeKeys returns where the growth of r is kept. Commands without a method share one place.
-func sizeKeys(r *wire.Request) (key, method backlog.Key) {
-	name, _, _ := header.Method(r.Call.Body)
-	return backlog.KeyOf(r.Service, r.Call.Bucket, r.Call.Key), backlog.KeyOf(callerOf(r), r.Call.Bucket, name)
+// sizeKey is a key, or a method and its caller.
+type sizeKey struct{ key, method, caller waiting.ID }
+
+// sizeKeys returns where the growth of r is kept.
+func sizeKeys(r *wire.Request) (key, method sizeKey) {
+	return sizeKey{key: r.Ticket.Key}, sizeKey{method: r.Ticket.Method, caller: r.Ticket.Caller}
 }
 
 func (s *effectSizes) expected(r *wire.Request) int64 {
@@ -44,7 +45,7 @@ func (s *effectSizes) note(r *wire.Request, writes []storage.Write) {
 		if growth < notableGrowth || forCalls(r) {
 			return
 		}
-		s.growth = map[backlog.Key]int{}
+		s.growth = map[sizeKey]int{}
 	}
 	key, method := sizeKeys(r)
 	if _, known := s.growth[key]; !known {

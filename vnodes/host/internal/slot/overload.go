@@ -15,18 +15,12 @@ import (
 const tooManyCalls = "more calls wait for this key or its partition than can run in time, so this one was not run: " +
 	"try again later, or with a longer deadline; ringcore cluster status names the busiest key"
 
-// shedCaller is a wire.Caller that tells this refusal from those that another replica could mend, such as a slow disk's.
-type shedCaller interface{ Shed() }
-
 // refuseCall answers a call for which the inbox has no time or no room.
 func (v *Vnode) refuseCall(r *wire.Request) {
 	v.links.dropGrant(r)
 	if Late(r) {
 		v.env.Fail(r, wire.Deadline, "the deadline passed before the work was done")
 		return
-	}
-	if router, ok := r.Caller.(shedCaller); ok {
-		router.Shed()
 	}
 	v.env.Fail(r, wire.Overload, tooManyCalls)
 }

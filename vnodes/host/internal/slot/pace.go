@@ -6,6 +6,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/admission"
+	"github.com/ringcore/ringcore/vnodes/host/internal/fairqueue"
 	"github.com/ringcore/ringcore/vnodes/host/internal/pending/messages"
 )
 
@@ -20,7 +21,7 @@ import (
 // A single call cannot be interrupted. See lull.go for those that are slow.
 
 const (
-	shortTurn = 5 * time.Millisecond
+	shortTurn = fairqueue.ShortTurn
 	// lineTime is how long a delivery waits in line. It is well below messages.DeliveryTimeout, so its sender gets an answer.
 	lineTime = time.Second
 	// backlogTime is for how long deliveries that have used up a turn are taken to have a backlog.

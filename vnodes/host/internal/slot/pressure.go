@@ -6,6 +6,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/internal/pressure"
+	"github.com/ringcore/ringcore/internal/waiting"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
@@ -33,33 +34,17 @@ const (
 		"ringcore cluster status names the nodes"
 )
 
-func (v *Vnode) classOf(r *wire.Request) writeClass {
-	switch {
-	case r.Op == wire.OpEffect:
+func classOf(r *wire.Request) writeClass {
+	switch r.Ticket.Class {
+	case waiting.Upkeep:
 		return replicaWrite
-	case isBulk(r):
+	case waiting.Bulk:
 		return bulkWrite
-	case forCalls(r), v.endsTransaction(r):
+	case waiting.Deferred, waiting.Ending:
 		return finishingWrite
 	}
 	return callerWrite
 }
-
-func isBulk(r *wire.Request) bool {
-	return r.Call.Flags&wire.CallRestore != 0 || r.Call.Flags&pressure.BulkBatch == pressure.BulkBatch
-}
-
-func (v *Vnode) endsTransaction(r *wire.Request) bool {
-	ordinary := r.Op == wire.OpCommand && r.Call.Flags&(wire.CallBatch|wire.CallRestore) == 0 && !forCalls(r)
-	return ordinary && v.Service.Ends(r.Call.Body)
-}
-
-// mustRun reports whether a refusal would do harm: that of a retry leaves its caller with "maybe", and that of a
-// transaction's end leaves keys locked.
-func (v *Vnode) mustRun(r *wire.Request) bool { return r.Call.Age > 0 || v.endsTransaction(r) }
-
-// BeginsWork reports whether the command r is new work, which may be refused without harm.
-func (v *Vnode) BeginsWork(r *wire.Request) bool { return !v.mustRun(r) && !forCalls(r) }
 
 // readsAreScarce reports whether the inbox grows because commands wait for reads of the disk.
 func (v *Vnode) readsAreScarce() bool {
@@ -72,11 +57,11 @@ func (v *Vnode) paceWrite(r *wire.Request) bool {
 		return true
 	}
 	scarce := r.Op == wire.OpCommand && v.readsAreScarce()
-	unpaced := v.waiting.empty() && !scarce && !isBulk(r) && v.rates.isOpenFor(r)
+	unpaced := v.waiting.empty() && !scarce && r.Ticket.Class != waiting.Bulk && v.rates.isOpenFor(r)
 	if unpaced || v.waiting.hasWaited(r) {
 		return true
 	}
-	class, now := v.classOf(r), time.Now()
+	class, now := classOf(r), time.Now()
 	if !v.waiting.has(class) && !scarce {
 		wait := v.claimDisk(class, r, now)
 		if wait == 0 {
@@ -89,7 +74,7 @@ func (v *Vnode) paceWrite(r *wire.Request) bool {
 			return true
 		}
 	}
-	queued := v.waiting.add(class, r, v.mustRun(r), now)
+	queued := v.waiting.add(class, r, now)
 	if !queued {
 		v.refuseForDisk(r)
 	}
@@ -130,7 +115,7 @@ func (v *Vnode) releaseQueue(class writeClass) time.Duration {
 				return wait
 			}
 		}
-		runs := !overdue || w.mustRun && !v.rates.wouldBlock(w.r)
+		runs := !overdue || w.r.Ticket.MustRun() && !v.rates.wouldBlock(w.r)
 		if runs {
 			v.waiting.pop(class, v.handle)
 		} else {
@@ -170,6 +155,6 @@ func (v *Vnode) chargeDisk(r *wire.Request, writes []storage.Write) {
 	cost := costOf(writes)
 	v.rates.usualCost = max(cost, v.rates.usualCost-cost)
 	if !v.rates.isOpenFor(r) {
-		v.rates.charge(v.classOf(r), cost)
+		v.rates.charge(classOf(r), cost)
 	}
 }

@@ -35,7 +35,6 @@ type writeQueues struct {
 type waitingWrite struct {
 	r            *wire.Request
 	since, until time.Time
-	mustRun      bool // see Vnode.mustRun
 }
 
 func (q *writeQueues) empty() bool { return q.total == 0 }
@@ -43,12 +42,12 @@ func (q *writeQueues) empty() bool { return q.total == 0 }
 func (q *writeQueues) has(class writeClass) bool { return len(q.queues[class]) > 0 }
 
 // add queues r; false if it is refused without a wait.
-func (q *writeQueues) add(class writeClass, r *wire.Request, mustRun bool, now time.Time) bool {
-	w := waitingWrite{r: r, since: now, until: now.Add(patienceOf(r, now)), mustRun: mustRun}
+func (q *writeQueues) add(class writeClass, r *wire.Request, now time.Time) bool {
+	w := waitingWrite{r: r, since: now, until: now.Add(patienceOf(r, now))}
 	if q.fullFor(class, w) {
 		return false
 	}
-	if mustRun {
+	if r.Ticket.MustRun() {
 		endBy(q.queues[class], w.until) // it must not overtake them
 	}
 	q.queues[class] = append(q.queues[class], w)
@@ -63,7 +62,7 @@ func (q *writeQueues) fullFor(class writeClass, w waitingWrite) bool {
 	switch {
 	case len(queue) >= inboxSize:
 		return true
-	case len(queue) == 0, class != callerWrite, w.mustRun:
+	case len(queue) == 0, class != callerWrite, w.r.Ticket.MustRun():
 		return false
 	case q.valve.Waiting.Load() >= crowd:
 		return w.since.Sub(queue[0].since) > crowdPatience
@@ -71,7 +70,7 @@ func (q *writeQueues) fullFor(class writeClass, w waitingWrite) bool {
 	return w.since.Sub(queue[0].since) > patienceOf(w.r, w.since)/2
 }
 
-// endBy has no write of a queue wait beyond t.
+// endBy shortens the waits of all writes in a queue, so that they end at t or earlier.
 func endBy(queue []waitingWrite, t time.Time) {
 	for i := range queue {
 		if queue[i].until.After(t) {
@@ -80,12 +79,12 @@ func endBy(queue []waitingWrite, t time.Time) {
 	}
 }
 
-// patienceOf is how long r may wait. Half of its time is kept for the commit.
+// patienceOf is how long r may wait. Nobody can tell how long its commit will take on a disk that is behind.
 func patienceOf(r *wire.Request, now time.Time) time.Duration {
-	if r.Deadline.IsZero() {
+	if r.Ticket.Deadline.IsZero() {
 		return diskPatience
 	}
-	return min(diskPatience, r.Deadline.Sub(now)/2)
+	return min(diskPatience, r.Ticket.BeginBy(r.Ticket.Guess(now)).Sub(now))
 }
 
 // addAhead calls fn, and puts the writes that it adds ahead of those that wait already.
@@ -128,7 +127,7 @@ func (q *writeQueues) dropOverdue(now time.Time, refuse func(*wire.Request)) {
 	q.swept = now
 	for class := range writeClasses {
 		q.queues[class] = slices.DeleteFunc(q.queues[class], func(w waitingWrite) bool {
-			if !now.After(w.until) || w.mustRun {
+			if !now.After(w.until) || w.r.Ticket.MustRun() {
 				return false
 			}
 			q.count(-1)

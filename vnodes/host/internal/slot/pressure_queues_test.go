@@ -25,8 +25,10 @@ func TestWriteQueueRefusesOnlyNewWorkEarly(t *testing.T) {
 	} {
 		q, now := newWriteQueues(), time.Now()
 		q.valve.Waiting.Store(c.atNode)
-		q.add(c.class, numbered(1), false, now)
-		if taken := q.add(c.class, numbered(2), c.mustRun, now.Add(c.waited)); taken != c.taken {
+		q.add(c.class, numbered(1), now)
+		second := numbered(2)
+		second.Ticket.Retry = c.mustRun
+		if taken := q.add(c.class, second, now.Add(c.waited)); taken != c.taken {
 			t.Errorf("%s: taken %v", name, taken)
 		}
 	}
@@ -35,13 +37,13 @@ func TestWriteQueueRefusesOnlyNewWorkEarly(t *testing.T) {
 func TestWriteQueueKeepsItsOrder(t *testing.T) {
 	q, now, wakes := newWriteQueues(), time.Now(), 0
 	q.wake = func() { wakes++ }
-	q.add(callerWrite, numbered(1), false, now)
-	q.add(callerWrite, &wire.Request{Gen: 2, Deadline: now.Add(diskPatience / 2)}, true, now)
-	q.add(callerWrite, numbered(3), false, now)
+	q.add(callerWrite, numbered(1), now)
+	q.add(callerWrite, asRetry(numberedCall(2, "a", diskPatience/2)), now)
+	q.add(callerWrite, numbered(3), now)
 	var got numbers
 	q.dropOverdue(now.Add(diskPatience/2), got.add)
 	got.expect(t, 1) // it stood in the way of one that must run
-	q.addAhead(func() { q.add(callerWrite, numbered(0), false, now) })
+	q.addAhead(func() { q.add(callerWrite, numbered(0), now) })
 	q.stop(got.add)
 	got.expect(t, 0, 2, 3)
 	q.wakeAgain(0)

@@ -59,7 +59,7 @@ func (v *Vnode) RetryHeld() {
 	}
 	v.waiting.addAhead(func() {
 		for _, r := range held {
-			if mayYield && isCall(r) && time.Since(began) > shortTurn {
+			if mayYield && r.Ticket.TakesTurns() && time.Since(began) > shortTurn {
 				rest = append(rest, r)
 				continue
 			}
@@ -68,7 +68,7 @@ func (v *Vnode) RetryHeld() {
 		}
 	})
 	for _, r := range slices.Backward(rest) {
-		queued := v.inbox.putBack(r, v.mustRun(r))
+		queued := v.inbox.putBack(r)
 		if !queued {
 			v.refuseStopped(r)
 		}

@@ -6,6 +6,9 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
+	"github.com/ringcore/ringcore/internal/waiting"
+	"github.com/ringcore/ringcore/internal/waiting/classify"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 	"github.com/ringcore/ringcore/vnodes/host/internal/undo"
@@ -120,6 +123,7 @@ func (v *Vnode) Dispatch(r *wire.Request) {
 
 // dispatch is Dispatch without the meter.
 func (v *Vnode) dispatch(r *wire.Request) {
+	v.classify(r)
 	switch {
 	case !v.skipsWorker(r):
 		ran := v.runNow(r)
@@ -131,6 +135,19 @@ func (v *Vnode) dispatch(r *wire.Request) {
 	default:
 		(&pooledQuery{v: v, r: r}).submit()
 	}
+}
+
+// classify gives a ticket to a command or a query that has not come through the router.
+func (v *Vnode) classify(r *wire.Request) {
+	isCall := r.Op == wire.OpCommand || r.Op == wire.OpRead
+	if !isCall || r.Ticket.Class != waiting.Upkeep {
+		return
+	}
+	r.Ticket = classify.Request{Op: r.Op, Service: r.Service, Info: &v.Service.Info, Partition: r.Partition, Call: &r.Call}.Ticket()
+	if forCalls(r) {
+		r.Ticket.Class = waiting.Deferred
+	}
+	r.Ticket.SetDeadline(r.Deadline, time.Now(), v.env.Wait(waiting.CommitTime, roundtrip.Reply))
 }
 
 // readBeside answers a readable read beside the worker, or hands it to the worker after all.
@@ -173,8 +190,8 @@ func (v *Vnode) enqueue(r *wire.Request) {
 }
 
 func (v *Vnode) offer(r *wire.Request) entry {
-	if isCall(r) {
-		return v.inbox.offerCall(r, v.mustRun(r))
+	if r.Ticket.TakesTurns() {
+		return v.inbox.offerCall(r)
 	}
 	return v.inbox.offer(message{req: r})
 }
