@@ -28,17 +28,6 @@ type Version struct {
 // Change is the versions that one atomic append replaces.
 type Change struct{ Replaced []Version }
 
-// Budget bounds the memory of several logs.
-type Budget struct {
-	Limit    int64
-	Exceeded error // what the reads of a snapshot return that was given up for it
-
-	used atomic.Int64
-}
-
-// smallShare is the fraction of a budget that a log may keep even if the others have used it up.
-const smallShare = 256
-
 // Log holds the old versions that the snapshots of one store need.
 //
 // A change counts from its End, when it is durable. Its versions then go to the newest snapshot only, and only the first
@@ -48,12 +37,12 @@ type Log struct {
 	Budget *Budget
 
 	readers atomic.Int32
+	size    atomic.Int64 // of the versions that it keeps; changed under mu
 
 	mu      sync.Mutex // guards the rest, and the fields of the snapshots; never held over I/O
 	newest  *Snapshot  // nil if none is open
 	oldest  *Snapshot  // likewise
 	pending []*Change  // begun and not ended, oldest first
-	size    int64
 }
 
 // Snapshot is the records as they were when it was taken. Readers share one until a change ends.
@@ -77,17 +66,30 @@ func (l *Log) Begin(c *Change) {
 
 // End shows c to the snapshots that are taken from now on.
 func (l *Log) End(c *Change) {
+	if grown := l.end(c); grown {
+		l.Budget.enforce(l)
+	}
+}
+
+func (l *Log) end(c *Change) (grown bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	i := slices.Index(l.pending, c)
 	l.pending = slices.Delete(l.pending, i, i+1)
 	if l.newest == nil {
-		return
+		return false
 	}
 	for _, v := range c.Replaced {
 		l.newest.keep(v)
 	}
-	for l.Budget.used.Load() > l.Budget.Limit && l.size > l.Budget.Limit/smallShare {
+	return true
+}
+
+// giveWay loses the oldest snapshot, which needs all versions that l keeps.
+func (l *Log) giveWay() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.oldest != nil {
 		l.loseOldest(l.Budget.Exceeded)
 	}
 }
@@ -130,7 +132,7 @@ func (l *Log) remove(s *Snapshot) {
 }
 
 func (l *Log) grow(bytes int) {
-	l.size += int64(bytes)
+	l.size.Add(int64(bytes))
 	l.Budget.used.Add(int64(bytes))
 }
 

@@ -81,3 +81,27 @@ func TestOldestSnapshotIsGivenUpForMemory(t *testing.T) {
 		t.Errorf("the newer one: %v, %v", ok, v.Err)
 	}
 }
+
+func TestLogThatKeepsMostGivesWay(t *testing.T) {
+	budget := &Budget{Limit: 100, Exceeded: errors.New("too old")}
+	keep := func(size int) *Snapshot {
+		l := &Log{Budget: budget}
+		s, c := l.Take(), &Change{[]Version{{Key: "k", Size: size}}}
+		l.Begin(c)
+		l.End(c)
+		return s
+	}
+	small, large := keep(10), keep(85)
+	for range 100 {
+		keep(1).Release()
+	}
+	last := keep(20)
+	for s, lost := range map[*Snapshot]bool{small: false, large: true, last: false} {
+		if _, err := s.Outdated(); (err != nil) != lost {
+			t.Errorf("a snapshot that is to be lost: %v; it has %v", lost, err)
+		}
+	}
+	if len(budget.holders) > 20 {
+		t.Errorf("%d logs are remembered", len(budget.holders))
+	}
+}
