@@ -106,7 +106,7 @@ func (p *Pool) Run(c *Call, h Handler) Result {
 // admit returns why c may not run now; nil if it may.
 func (p *Pool) admit(c *Call) *Failure {
 	if hung := p.hung.Load(); hung != nil && !c.Kind.deferred() {
-		if failure := cmp.Or((*hung)[c.identity(0)], (*hung)[c.callerIdentity()], (*hung)[c.methodIdentity()]); failure != nil {
+		if failure := cmp.Or((*hung)[c.identity(0)], (*hung)[c.keyIdentity()], (*hung)[c.callerIdentity()], (*hung)[c.methodIdentity()]); failure != nil {
 			return failure
 		}
 	}

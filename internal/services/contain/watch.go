@@ -30,6 +30,10 @@ const (
 	mostEqualCalls = 4
 	mostOfACaller  = 1024 // of one method, by one end user or by all trusted callers
 	mostOfAMethod  = 4 * mostOfACaller
+
+	// Only countedOfAKey of the calls of one method and key count as their caller's, so that one key whose handlers hang
+	// cannot have the others refused. It is refused itself when it has as many as a caller may.
+	countedOfAKey = mostOfACaller / 8
 )
 
 // maxTroubles limits what Troubles lists.
@@ -68,7 +72,7 @@ type sighting struct {
 	kind             Kind
 	ownPlace         bool
 	identity, method uint64
-	caller           uint64 // see callerIdentity
+	caller, key      uint64 // see callerIdentity and keyIdentity
 	abandoned        time.Duration
 }
 
@@ -218,7 +222,7 @@ func (r *Runner) sighting() sighting {
 	s := sighting{
 		Trouble: Trouble{Name: c.Name(), State: Hanging, Age: r.ticks.age},
 		runner:  r, kind: c.Kind, ownPlace: c.OwnPlace, identity: c.identity(0), abandoned: r.ticks.abandoned,
-		method: c.methodIdentity(), caller: c.callerIdentity(),
+		method: c.methodIdentity(), caller: c.callerIdentity(), key: c.keyIdentity(),
 	}
 	switch {
 	case r.state == left:
@@ -242,6 +246,12 @@ func (c *Call) callerIdentity() uint64 {
 	return caller.identity(c.methodIdentity())
 }
 
+// keyIdentity is the same for those of them that have one key.
+func (c *Call) keyIdentity() uint64 {
+	key := Call{Bucket: c.Bucket, Key: c.Key}
+	return key.identity(c.callerIdentity())
+}
+
 // refuseRepeats has callers' calls refused that would most likely hang too. A deferred call is parked instead.
 func (p *Pool) refuseRepeats(seen []sighting) {
 	counts := make(map[uint64]int)
@@ -257,7 +267,8 @@ func (p *Pool) refuseRepeats(seen []sighting) {
 		if s.kind.deferred() {
 			continue
 		}
-		if counts[s.caller] < mostOfACaller { // so that one user cannot have the others refused
+		count(s, s.key, mostOfACaller)
+		if counts[s.key] <= countedOfAKey && counts[s.caller] < mostOfACaller { // no key or user has the others refused
 			count(s, s.caller, mostOfACaller)
 			count(s, s.method, mostOfAMethod)
 		}
