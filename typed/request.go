@@ -198,20 +198,17 @@ func (f *Method) rounding(argument string) ringcore.Warning {
 	return ringcore.Warning{Kind: valueChanged, Subject: f.name + "." + argument, Text: text}
 }
 
-// admitInTurn is admit for a command or a query, which also checks its caller, and waits until few enough others run.
+// admitInTurn is admit for a command or a query, which also checks its caller. A command waits until few enough others
+// run. A query has done so in its node's pool.
 func (r *request) admitInTurn(tx *ringcore.Tx) error {
 	if err := r.checkCaller(tx); err != nil {
 		return err
 	}
 	err := r.admit(tx)
-	if err != nil {
+	if err != nil || r.kind == query {
 		return err
 	}
-	if r.kind == query {
-		r.turn, err = memory.TakeTurnFor(tx.Caller(), r.name, tx.Key())
-	} else { // a command that waited for its user's share would hold up its whole partition
-		r.turn, err = memory.TakeTurn()
-	}
+	r.turn, err = memory.TakeTurn()
 	if err != nil {
 		r.release()
 	}

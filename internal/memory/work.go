@@ -2,7 +2,6 @@ package memory
 
 import (
 	"context"
-	"hash/maphash"
 	"runtime"
 	"runtime/metrics"
 	"sync"
@@ -33,13 +32,12 @@ const (
 var (
 	decoded = sync.OnceValue(func() *Budget { return NewBudget(min(max(Allowed()/4, leastDecoded), fullDecoded)) })
 	turns   = sync.OnceValue(newTurns)
-
-	queryTurns = sync.OnceValue(newTurns) // apart, so that slow queries keep no command waiting
 )
 
-func newTurns() *turnSet {
-	return &turnSet{limit: uint32(min(max(Allowed()/turnMemory, leastTurns), 1<<20)), tight: heapIsTight}
-}
+func newTurns() *turnSet { return &turnSet{limit: uint32(Turns()), tight: HeapIsTight} }
+
+// Turns is for how many handlers there is memory, while it is unknown what they will allocate.
+func Turns() int { return int(min(max(Allowed()/turnMemory, leastTurns), 1<<20)) }
 
 func pauses() system.Backoff {
 	return system.Backoff{First: 100 * time.Microsecond, Limit: 20 * time.Millisecond}
@@ -92,54 +90,11 @@ func (r Reserved) Release() {
 type Turn struct {
 	set        *turnSet
 	generation uint32
-	ofUser     *Turn         // see TakeTurnFor
-	alike      *atomic.Int32 // see tryAmong
 }
 
-// TakeTurn waits until few enough others have a turn. Without turns, a thousand callers of a query with a long reply would
-// each be preempted with a reply half built. The error is a Refusal.
+// TakeTurn waits until few enough others have a turn. Without turns, a thousand calls with long replies would each be
+// preempted with a reply half built. The error is a Refusal. Queries have turns of their own, in their node's pool.
 func TakeTurn() (Turn, error) { return turns().take() }
-
-// userTurns has the turns of end users, by a hash of their names.
-var (
-	userSeed  = maphash.MakeSeed()
-	userTurns = sync.OnceValue(func() []turnSet {
-		sets := make([]turnSet, 1024)
-		for i := range sets {
-			sets[i].limit = max(turns().limit/4, leastTurns/2)
-			sets[i].tight = heapIsTight
-		}
-		return sets
-	})
-)
-
-// alikeTurns counts the turns of queries, by a hash of method and key.
-var alikeTurns [1 << 14]atomic.Int32
-
-func turnsOf(method string, key []byte) *atomic.Int32 {
-	hash := maphash.String(userSeed, method) + maphash.Bytes(userSeed, key)
-	return &alikeTurns[hash%uint64(len(alikeTurns))]
-}
-
-// TakeTurnFor is TakeTurn for a query. An end user gets a quarter of the turns; the empty name has no such limit.
-func TakeTurnFor(user, method string, key []byte) (Turn, error) {
-	alike := turnsOf(method, key)
-	if user == "" {
-		return queryTurns().takeAmong(alike)
-	}
-	sets := userTurns()
-	own, err := sets[maphash.String(userSeed, user)%uint64(len(sets))].take()
-	if err != nil {
-		return Turn{}, err
-	}
-	t, err := queryTurns().takeAmong(alike)
-	if err != nil {
-		own.End()
-		return Turn{}, err
-	}
-	t.ofUser = &own
-	return t, nil
-}
 
 // turnSet counts turns. Handlers that wait or hang must not keep others out for long, so a waiter may begin a new
 // generation, in which the turns of the one before do not count.
@@ -149,11 +104,9 @@ type turnSet struct {
 	state atomic.Uint64 // generation<<32 | its turns that are taken
 }
 
-func (s *turnSet) take() (Turn, error) { return s.takeAmong(nil) }
-
-// takeAmong waits until tryAmong succeeds.
-func (s *turnSet) takeAmong(alike *atomic.Int32) (Turn, error) {
-	t, ok := s.tryAmong(alike)
+// take waits until try succeeds.
+func (s *turnSet) take() (Turn, error) {
+	t, ok := s.try()
 	if ok {
 		return t, nil
 	}
@@ -163,7 +116,7 @@ func (s *turnSet) takeAmong(alike *atomic.Int32) (Turn, error) {
 	generation := t.generation
 	since := began
 	for {
-		t, ok = s.tryAmong(alike)
+		t, ok = s.try()
 		switch {
 		case ok:
 			return t, nil
@@ -180,31 +133,12 @@ func (s *turnSet) takeAmong(alike *atomic.Int32) (Turn, error) {
 	}
 }
 
-// tryAmong is try for a call whose like have so many turns; nil if they are not counted. The first of them may exceed the
-// limit by half. So the slow queries of a few keys can use all regular turns, and still keep no other key waiting.
-func (s *turnSet) tryAmong(alike *atomic.Int32) (Turn, bool) {
-	if alike == nil {
-		return s.try(s.limit)
-	}
-	limit := s.limit
-	if count := alike.Add(1); count == 1 {
-		limit += s.limit / 2
-	}
-	t, ok := s.try(limit)
-	if !ok {
-		alike.Add(-1)
-		return t, false
-	}
-	t.alike = alike
-	return t, true
-}
-
-// try takes a turn if fewer than limit are taken. The result has the present generation in either case.
-func (s *turnSet) try(limit uint32) (Turn, bool) {
+// try takes a turn if one is free. The result has the present generation in either case.
+func (s *turnSet) try() (Turn, bool) {
 	for {
 		state := s.state.Load()
 		t := Turn{set: s, generation: uint32(state >> 32)}
-		if uint32(state) >= limit {
+		if uint32(state) >= s.limit {
 			return t, false
 		}
 		if s.state.CompareAndSwap(state, state+1) {
@@ -225,12 +159,6 @@ func (s *turnSet) lapse(generation uint32) {
 
 // End gives the turn back. It does nothing for the zero Turn.
 func (t Turn) End() {
-	if t.ofUser != nil {
-		t.ofUser.End()
-	}
-	if t.alike != nil {
-		t.alike.Add(-1)
-	}
 	for t.set != nil {
 		state := t.set.state.Load()
 		if uint32(state>>32) != t.generation || t.set.state.CompareAndSwap(state, state-1) {
@@ -239,10 +167,11 @@ func (t Turn) End() {
 	}
 }
 
-// heapIsTight reports whether the heap's objects, dead ones too, take an eighth of the memory. It is low, because
-// handlers that have just begun have yet to allocate.
-func heapIsTight() bool {
-	sample := []metrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}}
+// HeapIsTight reports whether the objects that the last collection has found alive take an eighth of the memory. That is
+// low, because the heap may have doubled since, and handlers that have just begun have yet to allocate. Garbage does not
+// count: a node lets it pile up while there is room.
+func HeapIsTight() bool {
+	sample := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	metrics.Read(sample)
 	return int64(sample[0].Value.Uint64()) > Allowed()/8
 }

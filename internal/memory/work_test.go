@@ -2,7 +2,6 @@ package memory
 
 import (
 	"errors"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -42,77 +41,15 @@ func TestTurnsOfHungHandlersLapse(t *testing.T) {
 				t.Errorf("the next turn began after %v, want %v: %v", took, lapse, err)
 			}
 			hung.End()
-			if _, ok := s.try(s.limit); ok {
+			if _, ok := s.try(); ok {
 				t.Error("a turn that had lapsed has freed another's")
 			}
 			next.End()
-			if _, ok := s.try(s.limit); !ok {
+			if _, ok := s.try(); !ok {
 				t.Error("a turn that has ended still counts")
 			}
 		})
 	}
-}
-
-func TestUserLeavesTurnsToOthers(t *testing.T) {
-	bubble.Run(t, func(t *testing.T) {
-		waits := func(user string) bool {
-			began := time.Now()
-			turn, err := TakeTurnFor(user, "", nil)
-			t.Cleanup(turn.End)
-			return err != nil || time.Since(began) > 0
-		}
-		for range userTurns()[0].limit {
-			if waits("eve") {
-				t.Fatal("eve waits within her share")
-			}
-		}
-		if waits("") || !waits("eve") {
-			t.Error("another caller waits, or eve does not")
-		}
-	})
-}
-
-func TestBusyKeysLeaveTurnsToOthers(t *testing.T) {
-	bubble.Run(t, func(t *testing.T) {
-		s := &turnSet{limit: 8, tight: func() bool { return true }} // a busy node of 512 MiB
-		var busy [3]atomic.Int32
-		for i := range 3 * 128 {
-			s.tryAmong(&busy[i/128])
-		}
-		if first, last := busy[0].Load(), busy[2].Load(); first != 8 || last != 1 {
-			t.Errorf("busy keys have %d and %d turns, want 8 and 1", first, last)
-		}
-		var other atomic.Int32
-		began := time.Now()
-		for range 10 {
-			turn, err := s.takeAmong(&other)
-			if err != nil || time.Since(began) > 0 {
-				t.Fatalf("another key has waited for %v: %v", time.Since(began), err)
-			}
-			turn.End()
-		}
-		for range 100 {
-			s.tryAmong(new(atomic.Int32))
-		}
-		if taken := s.state.Load(); taken != 12 {
-			t.Errorf("many keys have %d turns, want 12", taken)
-		}
-	})
-}
-
-func TestQueriesLeaveTurnsToCommands(t *testing.T) {
-	bubble.Run(t, func(t *testing.T) {
-		for range turns().limit {
-			turn, _ := TakeTurnFor("", "", nil)
-			t.Cleanup(turn.End)
-		}
-		began := time.Now()
-		turn, err := TakeTurn()
-		defer turn.End()
-		if err != nil || time.Since(began) > 0 {
-			t.Errorf("a command has waited for %v: %v", time.Since(began), err)
-		}
-	})
 }
 
 func TestAdmissionEndsWithItsCallOrLapses(t *testing.T) {

@@ -65,6 +65,23 @@ type desks struct {
 	stores  atomic.Int32 // runs of deskStore
 }
 
+// newDesks is for a cluster with other services.
+func newDesks(t *testing.T, c *testcluster.Cluster) *desks {
+	d := &desks{Cluster: c, t: t, timeout: 5 * time.Second}
+	d.keys = d.keysOf(0, 300)
+	return d
+}
+
+// keysOf returns n keys of a partition.
+func (d *desks) keysOf(p ringcore.Partition, n int) (keys []string) {
+	for i := 0; len(keys) < n; i++ {
+		if key := testcluster.Key(i); d.Node(0).Locate("", []byte(key)) == p {
+			keys = append(keys, key)
+		}
+	}
+	return keys
+}
+
 func withDesks(t *testing.T, story func(t *testing.T, d *desks)) { withDesksOn(t, 3, story) }
 
 func withDesksOn(t *testing.T, nodes int, story func(t *testing.T, d *desks)) {
@@ -82,11 +99,7 @@ func withDesksOn(t *testing.T, nodes int, story func(t *testing.T, d *desks)) {
 	)
 	testcluster.Simulate(t, nodes, node.Config{WithoutKV: true, Partitions: 8}, func(t *testing.T, c *testcluster.Cluster) {
 		d.Cluster, d.t = c, t
-		for i := 0; len(d.keys) < 300; i++ {
-			if key := testcluster.Key(i); c.Node(0).Locate("", []byte(key)) == 0 {
-				d.keys = append(d.keys, key)
-			}
-		}
+		d.keys = d.keysOf(0, 300)
 		c.Must(deskDoorOf(c.Node(min(1, nodes-1)))(t.Context(), "", d.keys[0], 0))
 		story(t, d)
 	}, services)

@@ -92,6 +92,7 @@ func TestSlowQueryRunsOnceAndBlocksNoCommand(t *testing.T) {
 				l.book("k")
 				time.Sleep(c.idle)
 				var query sync.WaitGroup
+				l.readsNoRange = c.replicas == 1 // or it would run between commands
 				query.Go(func() { l.slowAudit(leader, c.wait) })
 				time.Sleep(time.Millisecond)
 				took := callInLoops(2, c.wait+time.Second, c.wait/50, func(i int) { l.book(keys[i]) })
@@ -109,6 +110,7 @@ func TestQueriesSeeWholeCommandsInOrder(t *testing.T) {
 	for _, replicas := range []int{1, 3} {
 		t.Run(fmt.Sprint(replicas), func(t *testing.T) {
 			withLedger(t, replicas, func(t *testing.T, l *ledger) {
+				l.readsNoRange = replicas == 1 // or they would run between commands
 				nodes, leader := l.Nodes(), l.leader()
 				var known, answers atomic.Int64 // known is a count that some call has returned
 				call := func(i int) {
@@ -240,12 +242,12 @@ func TestLeaderlessQuerySeesWholeCommandsAndBlocksNone(t *testing.T) {
 
 func TestFloodOfSlowQueriesIsRefusedAndSparesOtherKeys(t *testing.T) {
 	withLedger(t, 3, func(t *testing.T, l *ledger) {
-		const length, handler = 6 * time.Second, time.Second
+		const length, handler = 4 * time.Second, time.Second
 		leader, other := l.leader(), l.neighbour()
 		l.book(other)
 		var answered, refused atomic.Int32
 		ask := func() {
-			ctx, cancel := context.WithTimeout(t.Context(), 3*handler)
+			ctx, cancel := context.WithTimeout(t.Context(), 2*handler)
 			defer cancel()
 			_, err := ledgerAudit.Do(ctx, leader, "k", handler)
 			switch failure, _ := errors.AsType[*wire.Error](err); {
@@ -258,7 +260,7 @@ func TestFloodOfSlowQueriesIsRefusedAndSparesOtherKeys(t *testing.T) {
 			}
 		}
 		var flood sync.WaitGroup
-		flood.Go(func() { callInLoops(4, length, 10*time.Millisecond, func(int) { flood.Go(ask) }) })
+		flood.Go(func() { callInLoops(50, length, 10*time.Millisecond, func(int) { flood.Go(ask) }) })
 		took := callInLoops(1, length, 100*time.Millisecond, func(int) {
 			if _, err := ledgerAudit.Do(t.Context(), leader, other, 0); err != nil {
 				t.Error(err)
@@ -266,8 +268,8 @@ func TestFloodOfSlowQueriesIsRefusedAndSparesOtherKeys(t *testing.T) {
 		})
 		flood.Wait()
 		t.Logf("%d answered, %d refused; the other key's slowest took %v", answered.Load(), refused.Load(), slices.Max(took))
-		if answered.Load() < 700 || refused.Load() < 1000 || slices.Max(took) > handler/2 {
-			t.Error("want 128 answers a second, the rest refused, and no wait for the other key")
+		if answered.Load() < 4*3000 || refused.Load() < 1000 || slices.Max(took) > handler/2 {
+			t.Error("want 3,000 answers a second, the rest refused, and no wait for the other key")
 		}
 		if wasted := int(l.audits.Load()-answered.Load()) - len(took); wasted != 0 {
 			t.Errorf("%d runs have answered nobody", wasted)

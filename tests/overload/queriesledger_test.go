@@ -28,14 +28,29 @@ var (
 // ledger is a cluster that runs the service of that name.
 type ledger struct {
 	*testcluster.Cluster
-	t      *testing.T
-	audits atomic.Int32 // runs of that handler
+	t            *testing.T
+	audits       atomic.Int32 // runs of that handler
+	readsNoRange bool         // see entries
 }
 
 func ledgerCount(tx *ringcore.Tx) int {
 	value, _ := tx.Get(tx.Key())
 	n, _ := strconv.Atoi(string(value))
 	return n
+}
+
+// entries returns the names in the key's map. With readsNoRange it only looks for the name n.
+func (l *ledger) entries(tx *ringcore.Tx, n int) (names []string) {
+	if l.readsNoRange {
+		if _, found := tx.Map("last").Get(fmt.Append(nil, n)); found {
+			names = append(names, strconv.Itoa(n))
+		}
+		return names
+	}
+	for key := range tx.Map("last").Descend(nil, nil) {
+		names = append(names, string(key))
+	}
+	return names
 }
 
 func (l *ledger) service() ringcore.Service {
@@ -51,10 +66,7 @@ func (l *ledger) service() ringcore.Service {
 			l.audits.Add(1)
 			n := ledgerCount(tx)
 			time.Sleep(wait)
-			var entries []string
-			for key := range tx.Map("last").Descend(nil, nil) {
-				entries = append(entries, string(key))
-			}
+			entries := l.entries(tx, n)
 			if again := ledgerCount(tx); again != n || !slices.Equal(entries, []string{strconv.Itoa(n)}) {
 				return 0, fmt.Errorf("the count is %d and then %d, and the map has %v", n, again, entries)
 			}

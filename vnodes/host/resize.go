@@ -203,8 +203,9 @@ func (z *Resize) checkDrained() error {
 	return nil
 }
 
-// Resume ends the drain.
+// Resume ends the drain, and SuspendQueries.
 func (z *Resize) Resume() {
+	z.m.slots.Queries().Resume()
 	if z.release != nil {
 		z.release()
 		z.release = nil
@@ -221,7 +222,14 @@ func (z *Resize) Pause(ctx context.Context) error {
 }
 
 // RunsQueries reports whether a query's handler runs that has not promised to be quick.
-func (z *Resize) RunsQueries() bool { return z.m.slots.RunsQueries() }
+func (z *Resize) RunsQueries() bool { return z.RunsQuerySince(time.Now()) }
+
+// RunsQuerySince is RunsQueries for those that began no later than t.
+func (z *Resize) RunsQuerySince(t time.Time) bool { return z.m.slots.Queries().RunsSince(t) }
+
+// SuspendQueries has those queries answered with wire.Busy, and all later ones too. Their routers keep them until the
+// pause is over, and then run them again.
+func (z *Resize) SuspendQueries() { z.m.slots.Queries().Suspend() }
 
 // inWorkers runs fn in the workers of all vnodes, behind what they are doing.
 func (z *Resize) inWorkers(ctx context.Context, fn func(*slot.Vnode)) error {

@@ -130,9 +130,15 @@ func (z *Resizer) copy(ctx context.Context, st *metadata.State) (err error) {
 	if err := z.job.Copy(ctx); err != nil {
 		return err
 	}
+	if now := time.Now(); z.stage == uncopied && now.After(z.rested) {
+		z.rested = now
+	}
 	z.stage = copied
 	for ctx.Err() == nil && err == nil {
 		waiting := ""
+		if z.job.RunsQuerySince(z.rested) {
+			waiting = "a slow query is under way"
+		}
 		if z.cfg.Router.Narrowed(z.longQuery()) {
 			waiting = errNarrowed.Error()
 		}
@@ -151,24 +157,33 @@ func (z *Resizer) copy(ctx context.Context, st *metadata.State) (err error) {
 	return errors.Join(err, ctx.Err())
 }
 
-// yieldingBallots is how many ballots are given up for a slow query, which takes about two minutes. Later ones wait for it,
-// so that a steady stream of such queries does not cancel the resize.
-const yieldingBallots = 7
-
-// pause returns when all requests of this node wait for the switch. It fails rather than hold them for a slow query.
+// pause returns when all requests of this node wait for the switch.
+//
+// Commands must not wait for a slow query, and the resize cannot wait for a moment without one, which may never come. So
+// copy has waited for the queries that ran when the ballot became due. Those that have begun since get a short while, and
+// are then interrupted, to run again after the switch.
 func (z *Resizer) pause(ctx context.Context) error {
 	if err := z.job.Pause(ctx); err != nil {
 		return err
 	}
-	for began := time.Now(); !z.cfg.Router.Quiet(); {
-		if z.ballots < yieldingBallots && time.Since(began) > z.longQuery() && z.job.RunsQueries() {
-			return errors.New("a slow query is under way")
-		}
+	patience := time.Now().Add(z.longQuery())
+	if err := awaitRequests(ctx, func() bool { return !z.job.RunsQueries() || time.Now().After(patience) }); err != nil {
+		return err
+	}
+	z.job.SuspendQueries()
+	if err := awaitRequests(ctx, z.cfg.Router.Quiet); err != nil {
+		return err
+	}
+	return z.awaitQueries(ctx, 0)
+}
+
+func awaitRequests(ctx context.Context, done func() bool) error {
+	for !done() {
 		if !system.Sleep(ctx, 2*time.Millisecond) {
 			return errors.New("requests are still under way")
 		}
 	}
-	return z.awaitQueries(ctx, 0)
+	return nil
 }
 
 func (z *Resizer) longQuery() time.Duration { return z.cfg.Trips.Wait(longQuery, roundtrip.Stream) }

@@ -19,7 +19,7 @@ import (
 const (
 	followEvery    = 50 * time.Millisecond  // how often the children get what has changed, while other members copy
 	retryAfter     = 250 * time.Millisecond // after a failure in the phase of copying
-	longQuery      = 300 * time.Millisecond // a narrowed coverage query that has run this long puts the next ballot off
+	longQuery      = 300 * time.Millisecond // a pause waits this long for queries; a narrowed coverage query this old puts the ballot off
 	proposeTimeout = 5 * time.Second        // of the proposal that cancels a resize or gives a ballot up
 	stopGrace      = 500 * time.Millisecond // for the former vnodes to close before their successors open
 )

@@ -1,27 +1,53 @@
-// Package querypool runs the queries of a node beside each other, bounds their number, and lets them take turns.
+// Package querypool runs the queries of a node beside each other, and bounds their number and their memory.
 //
-// Queries that are alike, such as those of one method and key, form a flow (flows.go). A flow runs a limited number at
-// once. Its other queries wait in order, and are refused as soon as it is plain that they would end too late.
+// A query needs a place and a turn for memory. It keeps the place until it ends or is overdue, and the turn only while
+// it is young, because what a handler will allocate is not known beforehand. Both are [waiting.Shares]. A query that gets
+// none waits, and is refused when it could no longer end in time. schedule.go decides all that; package internal/waiting
+// has the rules, and an example.
 //
-// The [Pool] owns the goroutines that run them, and one that sweeps. It has none while it is idle, and Close waits for
-// all.
+// The [Pool] owns the goroutines that run the queries, and one that sweeps. It has none while it is idle, and Close waits
+// for all.
 package querypool
 
 import (
 	"runtime"
+	"slices"
 	"sync"
 	"time"
+
+	"github.com/ringcore/ringcore/internal/waiting"
 )
 
 const (
-	sweepEvery = 100 * time.Millisecond
+	// sweepEvery is less than half of waiting.CommitTime, so that a refusal still comes before the deadline.
+	sweepEvery = 20 * time.Millisecond
 	timeSlice  = time.Millisecond // for which a goroutine takes one query after another
 )
 
-// Query is what a Pool runs. Exactly one of its methods is called, with no lock held.
+// Reason is why a query is refused or interrupted.
+type Reason uint8
+
+// The reasons.
+const (
+	Crowded   Reason = iota // it has found no room in time
+	Overdue                 // its caller no longer waits
+	Suspended               // see Pool.Suspend
+	Closed
+)
+
+// Query is what a Pool runs. Either Run or Refuse is called, once. No method is called with a lock held.
 type Query interface {
 	Run()
-	Refuse()
+	Refuse(Reason)
+	// Interrupt asks Run to stop, and has the caller answered now. It is called at most once, on another goroutine, and may
+	// come just before Run begins or after it has returned.
+	Interrupt(Reason)
+}
+
+// Config says how much memory there is for a Pool's queries.
+type Config struct {
+	Turns       int         // how many young queries may run
+	HeapIsTight func() bool // reports whether the heap has little room
 }
 
 // Pool runs queries on goroutines that it reuses: a new one would have to grow its stack, which costs more than a short
@@ -31,47 +57,92 @@ type Query interface {
 // the next. So handlers that wait soon all run, while handlers that compute begin only as processors become free. Hundreds
 // of those at once would keep heartbeats waiting for seconds.
 type Pool struct {
+	cfg        Config
 	goroutines sync.WaitGroup
 	closing    chan struct{}
 
 	mu       sync.Mutex // guards the rest
-	flows    flows
+	state    state
+	schedule schedule
+	workers  int             // goroutines that run queries or are idle
 	idle     []chan struct{} // a send calls a goroutine to work, and closing ends it
 	called   bool            // a goroutine is on its way to take a query
 	sweeping bool
-	closed   bool
 }
+
+// state says whether a Pool takes queries.
+type state uint8
+
+const (
+	open state = iota
+	suspended
+	closed
+)
 
 // New returns a pool.
-func New() *Pool {
-	return &Pool{closing: make(chan struct{}), flows: flows{byID: make(map[uint64]*flow)}}
+func New(cfg Config) *Pool {
+	return &Pool{cfg: cfg, closing: make(chan struct{}), schedule: newSchedule(cfg.Turns)}
 }
 
-// Submit has q run or refused. It does not block. A zero deadline is none.
-func (p *Pool) Submit(flow uint64, deadline time.Time, q Query) {
-	w := waiter{Query: q, arrived: time.Now(), deadline: deadline}
-	p.mu.Lock()
-	added := false
-	if !p.closed {
-		added = p.flows.add(flow, w)
-		p.callNext()
-	}
-	p.mu.Unlock()
+// Submit has q run or refused. It does not block.
+func (p *Pool) Submit(t *waiting.Ticket, q Query) {
+	why, added := p.add(waiter{q, *t})
 	if !added {
-		q.Refuse()
+		q.Refuse(why)
 	}
 }
 
-// Running reports whether some query runs.
-func (p *Pool) Running() bool {
+func (p *Pool) add(w waiter) (why Reason, added bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.flows.running > 0
+	switch p.state {
+	case suspended:
+		return Suspended, false
+	case closed:
+		return Closed, false
+	}
+	added = p.schedule.add(w)
+	p.callNext()
+	return Crowded, added
+}
+
+// RunsSince reports whether a query that began no later than t still runs, and has not been interrupted.
+func (p *Pool) RunsSince(t time.Time) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.ContainsFunc(p.schedule.runs, func(r *run) bool { return !r.interrupted && !r.began.After(t) })
+}
+
+// Suspend interrupts the queries that run, and refuses all others until Resume.
+func (p *Pool) Suspend() {
+	p.mu.Lock()
+	if p.state == open {
+		p.state = suspended
+	}
+	interrupted, refused := p.schedule.interrupt(all), p.schedule.drop(all)
+	p.mu.Unlock()
+	for _, q := range interrupted {
+		q.Interrupt(Suspended)
+	}
+	for _, q := range refused {
+		q.Refuse(Suspended)
+	}
+}
+
+func all(*waiting.Ticket) bool { return true }
+
+// Resume ends Suspend.
+func (p *Pool) Resume() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.state == suspended {
+		p.state = open
+	}
 }
 
 // callNext sees to it that a goroutine comes for the next query. mu is held.
 func (p *Pool) callNext() {
-	if p.called || !p.flows.due() {
+	if p.called || !p.schedule.due() {
 		return
 	}
 	p.called = true
@@ -80,6 +151,7 @@ func (p *Pool) callNext() {
 		p.idle = p.idle[:last]
 		return
 	}
+	p.workers++
 	p.goroutines.Go(p.work)
 	if !p.sweeping {
 		p.sweeping = true
@@ -90,16 +162,16 @@ func (p *Pool) callNext() {
 // work is a goroutine that runs queries.
 func (p *Pool) work() {
 	calls := make(chan struct{}, 1)
+	r := new(run)
 	for called := true; called; _, called = <-calls {
 		p.mu.Lock()
-		if p.flows.running > 0 {
+		if len(p.schedule.runs) > 0 {
 			p.mu.Unlock()
 			runtime.Gosched()
 			p.mu.Lock()
 		}
-		p.called = false
-		p.runSlice()
-		if p.closed {
+		p.runSlice(r)
+		if p.state == closed {
 			p.mu.Unlock()
 			return
 		}
@@ -109,29 +181,33 @@ func (p *Pool) work() {
 	}
 }
 
-// runSlice runs due queries for a timeSlice. mu is held, except while one runs.
-func (p *Pool) runSlice() {
+// runSlice runs due queries for a timeSlice, each as r. mu is held, except while one runs.
+func (p *Pool) runSlice(r *run) {
+	p.called = false
 	began := time.Now()
-	for now := began; p.flows.due() && now.Sub(began) < timeSlice; {
-		f, w, inTime := p.flows.take(now)
+	for now := began; p.schedule.due() && now.Sub(began) < timeSlice; {
+		*r = run{waiter: p.schedule.take(), began: now}
+		inTime := p.schedule.inTime(&r.ticket, now)
+		if inTime {
+			p.schedule.begin(r)
+		}
 		p.callNext()
 		p.mu.Unlock()
 		if inTime {
-			w.Run()
+			r.query.Run()
 		} else {
-			w.Refuse()
+			r.query.Refuse(Crowded)
 		}
-		took := time.Since(now)
-		now = now.Add(took)
+		now = now.Add(time.Since(now))
 		p.mu.Lock()
 		if inTime {
-			f.timed(took)
+			p.schedule.end(r, now)
 		}
-		p.flows.finish(f)
 	}
+	*r = run{}
 }
 
-// sweep refuses the queries that have waited too long, also behind ones that hang, and ends idle goroutines.
+// sweep does what depends on the time, for as long as the pool has work.
 func (p *Pool) sweep() {
 	ticker := time.NewTicker(sweepEvery)
 	defer ticker.Stop()
@@ -140,30 +216,48 @@ func (p *Pool) sweep() {
 		case <-ticker.C:
 		case <-p.closing:
 		}
-		now := time.Now()
-		p.mu.Lock()
-		refused := p.flows.drop(func(f *flow, w *waiter) bool { return p.closed || !f.inTime(w, now) })
-		for _, calls := range p.idle {
-			close(calls)
+		var overdue, late []Query
+		overdue, late, needed = p.sweepOnce(time.Now())
+		for _, q := range overdue {
+			q.Interrupt(Overdue)
 		}
-		p.idle = nil
-		working := p.called || p.flows.running > 0
-		needed = working && !p.closed
-		p.sweeping = needed
-		p.mu.Unlock()
-		for _, q := range refused {
-			q.Refuse()
+		for _, q := range late {
+			q.Refuse(Crowded)
 		}
 	}
+}
+
+// sweepOnce frees the places of overdue queries and the turns that have lapsed, removes the queries that have waited too
+// long, and ends idle goroutines.
+func (p *Pool) sweepOnce(now time.Time) (overdue, late []Query, needed bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	s := &p.schedule
+	overdue = s.interrupt(func(t *waiting.Ticket) bool { return !t.Deadline.IsZero() && now.After(t.Overdue()) })
+	late = s.drop(func(t *waiting.Ticket) bool { return !s.inTime(t, now) })
+	s.lapseTurns(now, p.cfg.HeapIsTight)
+	s.retry(len(s.blocked))
+	p.callNext()
+	for _, calls := range p.idle {
+		close(calls)
+	}
+	p.workers -= len(p.idle)
+	p.idle = nil
+	p.sweeping = p.workers > 0 && p.state != closed
+	return overdue, late, p.sweeping
 }
 
 // Close refuses the queries that wait and all later ones, and waits for those that run. It may be called twice.
 func (p *Pool) Close() {
 	p.mu.Lock()
-	if !p.closed {
-		p.closed = true
+	if p.state != closed {
+		p.state = closed
 		close(p.closing)
 	}
+	refused := p.schedule.drop(all)
 	p.mu.Unlock()
+	for _, q := range refused {
+		q.Refuse(Closed)
+	}
 	p.goroutines.Wait()
 }

@@ -6,11 +6,14 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/internal/testkit/testenv/bubble"
+	"github.com/ringcore/ringcore/internal/waiting"
 )
 
+// sleeper is any number of queries of one method.
 type sleeper struct {
-	takes          time.Duration
-	begun, refused atomic.Int32
+	method                      waiting.ID
+	takes                       time.Duration
+	begun, refused, interrupted atomic.Int32
 }
 
 func (s *sleeper) Run() {
@@ -18,50 +21,107 @@ func (s *sleeper) Run() {
 	time.Sleep(s.takes)
 }
 
-func (s *sleeper) Refuse() { s.refused.Add(1) }
+func (s *sleeper) Refuse(Reason)    { s.refused.Add(1) }
+func (s *sleeper) Interrupt(Reason) { s.interrupted.Add(1) }
+
+// submit makes n queries of one key.
+func (s *sleeper) submit(p *Pool, n int, patience time.Duration) {
+	t := waiting.Ticket{Service: 1, Caller: 1, Method: 100 + s.method, Key: 200 + s.method}
+	t.SetDeadline(time.Now().Add(patience), time.Now(), waiting.CommitTime)
+	for range n {
+		p.Submit(&t, s)
+	}
+}
+
+func (s *sleeper) want(t *testing.T, begun, refused, interrupted int) {
+	t.Helper()
+	got := [...]int{int(s.begun.Load()), int(s.refused.Load()), int(s.interrupted.Load())}
+	if want := [...]int{begun, refused, interrupted}; got != want {
+		t.Errorf("begun, refused and interrupted are %v, want %v", got, want)
+	}
+}
+
+func withPool(t *testing.T, turns int, tight bool, test func(*testing.T, *Pool)) {
+	bubble.Run(t, func(t *testing.T) {
+		p := New(Config{Turns: turns, HeapIsTight: func() bool { return tight }})
+		defer p.Close()
+		test(t, p)
+	})
+}
 
 func TestBounds(t *testing.T) {
+	const alone = places * 3 / 4
 	for name, c := range map[string]struct {
-		queries, flows  int
+		queries, turns  int
+		tight           bool
 		takes, patience time.Duration
 		begun           int
 	}{
-		"a burst with time":  {500, 1, time.Second, 8 * time.Second, 500},
-		"a burst without":    {500, 1, time.Second, 2500 * time.Millisecond, 2 * maxFlowRunning},
-		"behind hung ones":   {500, 1, time.Minute, time.Second, maxFlowRunning},
-		"more than the node": {maxRunning + 10, 100, time.Minute, time.Second, maxRunning},
+		"a burst with time":     {alone + 100, places, false, time.Second, 3 * time.Second, alone + 100},
+		"a burst without":       {alone + 100, places, false, time.Second, 1900 * time.Millisecond, alone},
+		"a small node":          {200, 12, false, 3 * time.Second, 5 * time.Second, 200},
+		"a small node, filled":  {200, 12, true, 3 * time.Second, 4 * time.Second, 18},
+		"more than may wait":    {queueSize + 100, 12, true, 900 * time.Millisecond, time.Second, 9},
+		"quick ones, and tight": {200, 12, true, time.Millisecond, time.Second, 200},
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubble.Run(t, func(t *testing.T) {
-				p, q := New(), &sleeper{takes: c.takes}
-				defer p.Close()
-				for i := range c.queries {
-					p.Submit(uint64(i%c.flows), time.Now().Add(c.patience), q)
-				}
-				time.Sleep(c.patience * 9 / 10)
-				if begun, refused := int(q.begun.Load()), int(q.refused.Load()); begun != c.begun || begun+refused != c.queries {
-					t.Errorf("%d have begun and %d are refused, want %d and the rest", begun, refused, c.begun)
-				}
+			withPool(t, c.turns, c.tight, func(t *testing.T, p *Pool) {
+				q := &sleeper{takes: c.takes}
+				q.submit(p, c.queries, c.patience)
+				time.Sleep(c.patience)
+				q.want(t, c.begun, c.queries-c.begun, 0)
 			})
 		})
 	}
 }
 
-func TestHopelessQueryIsRefusedAtOnceAndWaitingOneAtClose(t *testing.T) {
-	bubble.Run(t, func(t *testing.T) {
-		p, q := New(), &sleeper{takes: time.Minute}
-		for range maxFlowRunning + 1 {
-			p.Submit(1, time.Time{}, q)
+func TestSlowQueriesLeaveMemoryToOthers(t *testing.T) {
+	withPool(t, 12, true, func(t *testing.T, p *Pool) {
+		slow, quick := &sleeper{takes: time.Second}, &sleeper{method: 1}
+		slow.submit(p, 100, time.Minute)
+		time.Sleep(100 * time.Millisecond)
+		quick.submit(p, 10, time.Second)
+		time.Sleep(time.Millisecond)
+		slow.want(t, 9, 0, 0)
+		quick.want(t, 10, 0, 0)
+	})
+}
+
+func TestOverdueQueriesGiveUpTheirPlaces(t *testing.T) {
+	withPool(t, places, false, func(t *testing.T, p *Pool) {
+		hung, other := &sleeper{takes: 3 * time.Second}, &sleeper{method: 1, takes: time.Second}
+		hung.submit(p, 3000, time.Second)
+		time.Sleep(1100 * time.Millisecond)
+		hung.want(t, 3000, 0, 0)
+		time.Sleep(200 * time.Millisecond)
+		other.submit(p, 3000, 2*time.Second)
+		time.Sleep(time.Millisecond)
+		hung.want(t, 3000, 0, 3000)
+		other.want(t, 3000, 0, 0)
+	})
+}
+
+func TestSuspendAndClose(t *testing.T) {
+	withPool(t, 12, true, func(t *testing.T, p *Pool) {
+		q := &sleeper{takes: time.Second}
+		before := time.Now().Add(-1)
+		q.submit(p, 10, time.Minute)
+		time.Sleep(time.Millisecond)
+		if !p.RunsSince(time.Now()) || p.RunsSince(before) {
+			t.Error("they run since a moment ago")
 		}
+		p.Suspend()
+		q.submit(p, 1, time.Minute)
+		q.want(t, 9, 2, 9)
+		if p.RunsSince(time.Now()) {
+			t.Error("an interrupted query counts as running")
+		}
+		p.Resume()
 		time.Sleep(time.Second)
-		p.Submit(1, time.Now().Add(time.Second), q)
-		if q.refused.Load() != 1 {
-			t.Errorf("%d are refused at once, want 1", q.refused.Load())
-		}
+		q.submit(p, 10, time.Minute)
+		time.Sleep(time.Millisecond)
 		p.Close()
-		p.Submit(2, time.Time{}, q)
-		if q.refused.Load() != 3 {
-			t.Errorf("%d are refused in the end, want 3", q.refused.Load())
-		}
+		q.submit(p, 1, time.Minute)
+		q.want(t, 18, 4, 9)
 	})
 }

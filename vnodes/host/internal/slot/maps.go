@@ -1,7 +1,6 @@
 package slot
 
 import (
-	"cmp"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -77,22 +76,4 @@ func (t *txn) runChore(body []byte) error {
 	err := t.newMap(t.owner(), "").RunChore(body)
 	t.handle.Call().Err = err
 	return err
-}
-
-// answerInTurn answers a Quick service's query that is not exact on the worker.
-//
-// Such a query has no snapshot: beside the worker, the records change under it. So one that scans a map is
-// interrupted and comes here. It reads the latest records, as a command does, and its reply waits until those are
-// durable.
-func (v *Vnode) answerInTurn(r *wire.Request) {
-	tx := &txn{v: v, latest: v.scansMaps.Load()}
-	reply, err := v.answerIn(tx, r) // the gate cannot change meanwhile
-	switch {
-	case tx.latest:
-		v.Store.Append(nil, func(failed error) { v.env.Reply(r, reply, cmp.Or(Unwritten(failed), err)) })
-	case tx.needsDisk() && v.scansMaps.Load():
-		v.answerInTurn(r)
-	default:
-		v.env.Reply(r, reply, err)
-	}
 }

@@ -1,7 +1,9 @@
 package slot
 
 import (
+	"cmp"
 	"errors"
+	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/admission"
@@ -29,7 +31,8 @@ func (v *Vnode) query(r *wire.Request) (code wire.Code, reply []byte, ok bool) {
 	}
 	tx := &txn{v: v, noWait: true}
 	reply, err := v.answerIn(tx, r)
-	if tx.needsDisk() {
+	r.BetweenCommands = tx.mustRunBetweenCommands()
+	if r.BetweenCommands || tx.needsDisk() {
 		return 0, nil, false
 	}
 	if err != nil {
@@ -40,9 +43,33 @@ func (v *Vnode) query(r *wire.Request) (code wire.Code, reply []byte, ok bool) {
 	return code, reply, v.servesStill()
 }
 
+// answerInTurn answers a query that is not exact on the worker.
+//
+// With one replica, a query that reads a range of a map runs between commands. The manual promises that, and a program
+// may rely on it instead of a lock. Nobody knows beforehand whether a query will, so its first range fails, and it comes
+// here to run again. It reads the latest records, as a command does, and its reply waits until those are durable.
+func (v *Vnode) answerInTurn(r *wire.Request) {
+	tx := &txn{v: v, latest: r.BetweenCommands}
+	if t := &r.Ticket; !v.Service.Quick && !t.Deadline.IsZero() && !isTracked(r) {
+		stop := new(readStop)
+		tx.stopped = stop
+		defer time.AfterFunc(time.Until(t.Overdue()), func() { stop.why.Store(errOverdue) }).Stop()
+	}
+	reply, err := v.answerIn(tx, r) // the gate cannot change meanwhile
+	switch {
+	case tx.latest:
+		v.Store.Append(nil, func(failed error) { v.env.Reply(r, reply, cmp.Or(Unwritten(failed), err)) })
+	case tx.mustRunBetweenCommands():
+		r.BetweenCommands = true
+		v.answerInTurn(r)
+	default:
+		v.env.Reply(r, reply, err)
+	}
+}
+
 // skipsWorker reports whether r is a read that need not pass through the inbox.
 func (v *Vnode) skipsWorker(r *wire.Request) bool {
-	return r.Op == wire.OpRead && !v.env.Config.Off.Has(fastpath.InlineReads) && v.readable(r)
+	return r.Op == wire.OpRead && !r.BetweenCommands && !v.env.Config.Off.Has(fastpath.InlineReads) && v.readable(r)
 }
 
 // readable reports whether r, an OpRead, can be answered beside the worker.
@@ -85,10 +112,14 @@ func (v *Vnode) answerIn(tx *txn, r *wire.Request) ([]byte, error) {
 
 // runQuery calls the user's Query.
 func (v *Vnode) runQuery(tx *txn, user vnodes.Vnode, q []byte) (reply []byte, err error) {
+	call := contain.Call{Kind: contain.Query, Body: q}
+	if tx.query != nil {
+		call.Ctx = tx.query.by.ctx
+	}
 	if v.Service.Quick {
 		reply, err = tx.trust(q, user, callQuery)
 	} else {
-		reply, err = tx.contain(contain.Call{Ctx: tx.query.by.ctx, Kind: contain.Query, Body: q}, user, callQuery)
+		reply, err = tx.contain(call, user, callQuery)
 	}
 	if tx.err() != nil {
 		return nil, tx.err()

@@ -2,12 +2,13 @@ package slot
 
 import (
 	"context"
-	"hash/maphash"
+	"sync/atomic"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/internal/platform/clustertime"
-	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host/internal/querypool"
 	"github.com/ringcore/ringcore/vnodes/host/internal/undo"
 )
 
@@ -18,14 +19,34 @@ import (
 // Usually it takes the snapshot when its turn comes. If the vnode must first be opened, replaced or elected, the request
 // goes to the worker, which then takes the snapshot too: the next command might undo what it has prepared.
 type pooledQuery struct {
-	v *Vnode
-	r *wire.Request
+	v        *Vnode
+	r        *wire.Request
+	followed bool // it runs for subscribers
+
+	phase atomic.Int32 // one of those below
+	stop  readStop
 
 	// Set by begin.
 	tx       *txn
 	by       *answerer
 	snapshot *undo.Snapshot
 	time     clustertime.Reading // of the snapshot
+}
+
+// The phase of a pooledQuery says who answers it and releases its snapshot: Run, unless Interrupt finds it in its handler.
+//
+//	preparing → inHandler → returned
+//	    └───────────┴─────→ interrupted
+const (
+	preparing int32 = iota
+	inHandler
+	returned
+	interrupted
+)
+
+// newQueryPool gives the queries half as many turns again as commands have, since one flood gets only three quarters.
+func newQueryPool() *querypool.Pool {
+	return querypool.New(querypool.Config{Turns: memory.Turns() * 3 / 2, HeapIsTight: memory.HeapIsTight})
 }
 
 // answerer is a value of the user's type, as queries have it. A query stays with the one that it has begun with, whose
@@ -37,12 +58,12 @@ type answerer struct {
 	ctx  context.Context // ends when something begins to wait for the queries that run
 }
 
-// RunsQueries reports whether some pooled query runs.
-func (t *Table) RunsQueries() bool { return t.queries.Running() }
+// Queries returns the pool that runs the queries of services which are not Quick.
+func (t *Table) Queries() *querypool.Pool { return t.queries }
 
 // SubmitQuery has an admitted read of a service that is not Quick answered beside the worker. Worker only.
 func (v *Vnode) SubmitQuery(r *wire.Request) {
-	q := &pooledQuery{v: v, r: r}
+	q := v.newPooledQuery(r)
 	begun := q.begin(v.answerer.Load())
 	if !begun {
 		v.enqueue(r) // the log has changed since it admitted r
@@ -51,17 +72,11 @@ func (v *Vnode) SubmitQuery(r *wire.Request) {
 	q.submit()
 }
 
-func (q *pooledQuery) submit() { q.v.table.queries.Submit(flowOf(q.r), q.r.Deadline, q) }
-
-// flowOf is the same for the queries of one method by one end user, and else for those of one method and key.
-func flowOf(r *wire.Request) uint64 {
-	method, _, _ := header.Method(r.Call.Body)
-	source := [2]uint64{maphash.String(overlaySeed, r.Call.Bucket), HashKey(r.Call.Key)}
-	if h, _ := header.Parse(r.Call.Body, header.EndUser); len(h.User) > 0 {
-		source = [2]uint64{0, HashKey(h.User)}
-	}
-	return maphash.Comparable(overlaySeed, [4]uint64{uint64(r.Service), HashKey(method), source[0], source[1]})
+func (v *Vnode) newPooledQuery(r *wire.Request) *pooledQuery {
+	return &pooledQuery{v: v, r: r, followed: isTracked(r)}
 }
+
+func (q *pooledQuery) submit() { q.v.table.queries.Submit(&q.r.Ticket, q) }
 
 // begin fixes the state that q reads; false if the worker must decide. by was loaded before the request was admitted.
 func (q *pooledQuery) begin(by *answerer) bool {
@@ -81,6 +96,7 @@ func (q *pooledQuery) begin(by *answerer) bool {
 	}
 	q.time = q.tx.readTime()
 	q.tx.query = q
+	q.tx.stopped = &q.stop
 	return true
 }
 
@@ -101,10 +117,13 @@ func (q *pooledQuery) viewLog() bool {
 
 // end releases what begin has taken, if anything.
 func (q *pooledQuery) end() {
-	if q.tx == nil {
-		return
+	if q.tx != nil {
+		q.snapshot.Release()
+		q.endTx()
 	}
-	q.snapshot.Release()
+}
+
+func (q *pooledQuery) endTx() {
 	if q.tx.log != nil {
 		q.tx.endQuery()
 	}
@@ -113,7 +132,6 @@ func (q *pooledQuery) end() {
 
 // Run implements querypool.Query.
 func (q *pooledQuery) Run() {
-	defer q.end()
 	v, r := q.v, q.r
 	ready := q.tx != nil
 	if by := v.answerer.Load(); !ready && v.readable(r) {
@@ -124,30 +142,80 @@ func (q *pooledQuery) Run() {
 		ready = q.by.enter()
 	}
 	if !ready {
+		q.end()
 		v.enqueue(r)
 		return
 	}
-	reply, err := v.answerIn(q.tx, r)
+	reply, answers, err := q.callHandler()
 	if hasState {
 		q.by.leave()
 	}
-	if !r.Exact {
-		v.env.Reply(r, reply, err)
+	if !answers {
+		q.endTx()
 		return
 	}
-	if _, followed := r.Replier.(*TrackedRead); followed { // its deadline limits each wait, and not the handler
-		r.Deadline = v.trackedDeadline()
+	q.answer(reply, err)
+	q.end()
+}
+
+// callHandler runs the user's code, and reports whether it is left to Run to answer.
+func (q *pooledQuery) callHandler() (reply []byte, answers bool, err error) {
+	if begun := q.phase.CompareAndSwap(preparing, inHandler); !begun {
+		return nil, true, q.stop.err()
 	}
-	code, reply := v.result(reply, err)
-	v.Log().EndRead(r, q.tx.log, code, reply)
+	reply, err = q.v.answerIn(q.tx, q.r)
+	return reply, q.phase.CompareAndSwap(inHandler, returned), err
+}
+
+func (q *pooledQuery) answer(reply []byte, err error) {
+	v, r := q.v, q.r
+	if q.followed { // its deadline limits each wait, and not the handler
+		v.renewDeadline(r)
+	}
+	switch {
+	case q.tx.mustRunBetweenCommands():
+		r.BetweenCommands = true
+		v.enqueue(r)
+	case q.stop.err() != nil:
+		v.env.FailErr(r, q.stop.err())
+	case !r.Exact:
+		v.env.Reply(r, reply, err)
+	default:
+		code, reply := v.result(reply, err)
+		v.Log().EndRead(r, q.tx.log, code, reply)
+	}
+}
+
+var (
+	errOverdue   = wire.Errorf(wire.Deadline, "the deadline passed while the query ran")
+	errSuspended = wire.Errorf(wire.Busy, "the ring is about to be resized, and the query is to run again after that")
+)
+
+// Interrupt implements querypool.Query. The handler's further reads fail, so its snapshot is no longer needed. A followed
+// query runs on: its subscribers still wait, and are no requests that a resize would wait for.
+func (q *pooledQuery) Interrupt(why querypool.Reason) {
+	if q.followed {
+		return
+	}
+	err := errOverdue
+	if why == querypool.Suspended {
+		err = errSuspended
+	}
+	q.stop.why.Store(err)
+	if was := q.phase.Swap(interrupted); was == inHandler {
+		q.snapshot.Release()
+		q.v.env.FailErr(q.r, err)
+	}
 }
 
 // Refuse implements querypool.Query.
-func (q *pooledQuery) Refuse() {
+func (q *pooledQuery) Refuse(why querypool.Reason) {
 	q.end()
 	switch v := q.v; {
-	case v.env.Ctx.Err() != nil:
+	case why == querypool.Closed, v.env.Ctx.Err() != nil:
 		v.refuseStopped(q.r)
+	case why == querypool.Suspended:
+		v.env.FailErr(q.r, errSuspended)
 	case Late(q.r):
 		v.env.Fail(q.r, wire.Deadline, "the deadline passed before the query was begun")
 	default:

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/platform/roundtrip"
+	"github.com/ringcore/ringcore/internal/waiting"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 	"github.com/ringcore/ringcore/vnodes/host/internal/maps"
@@ -85,8 +86,16 @@ func (s *ReadSet) Covers(key []byte) bool {
 // trackedTimeout bounds a tracked read that waits for the worker, the gate or a majority.
 const trackedTimeout = 2 * time.Second
 
-func (v *Vnode) trackedDeadline() time.Time {
-	return time.Now().Add(v.env.Wait(trackedTimeout, roundtrip.Call))
+// renewDeadline gives a tracked read the time for its next wait.
+func (v *Vnode) renewDeadline(r *wire.Request) {
+	now := time.Now()
+	r.Deadline = now.Add(v.env.Wait(trackedTimeout, roundtrip.Call))
+	r.Ticket.SetDeadline(r.Deadline, now, waiting.CommitTime)
+}
+
+func isTracked(r *wire.Request) bool {
+	_, tracked := r.Replier.(*TrackedRead)
+	return tracked
 }
 
 // TrackedRead is the reply to a query, and what it depends on. As the Replier of a request, it has the query's reads
@@ -118,12 +127,13 @@ func (v *Vnode) ReadTracked(bucket string, key, query []byte, done func(*Tracked
 	r := &wire.Request{
 		Op: wire.OpRead, Service: v.ID.Service, Partition: uint16(v.ID.Partition), Gen: g.Gen, Epoch: v.env.Epoch(),
 		Call:  wire.Call{Bucket: bucket, Key: key, Body: query},
-		Exact: v.exact(g, bucket), Hasty: true, Arrived: time.Now(), Deadline: v.trackedDeadline(), Replier: x,
+		Exact: v.exact(g, bucket), Hasty: true, Arrived: time.Now(), Replier: x,
 	}
 	if !r.Exact && !v.sole() {
 		v.env.Fail(r, wire.Stale, "the bucket or the service has changed")
 		return
 	}
+	v.renewDeadline(r)
 	v.dispatch(r)
 }
 

@@ -111,7 +111,7 @@ func (v *Vnode) serveWithoutLog(r *wire.Request) {
 	switch {
 	case r.Op == wire.OpCommand:
 		v.command(r)
-	case v.Service.Quick:
+	case v.Service.Quick, r.BetweenCommands:
 		v.answerInTurn(r)
 	default:
 		v.SubmitQuery(r)

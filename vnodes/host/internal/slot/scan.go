@@ -10,6 +10,13 @@ import (
 // Scan calls fn with the records that Held would find, tombstones and t's own writes included, until fn returns
 // false. It visits the keys with a prefix, which from has too: those from that key on, or, descending, those below it.
 func (t *txn) Scan(prefix, from []byte, descending bool, fn func(key []byte, r vnodes.Record) bool) error {
+	if t.stopped == nil {
+		return t.scan(prefix, from, descending, fn)
+	}
+	return t.stopped.scan(func(fn visit) error { return t.scan(prefix, from, descending, fn) }, fn)
+}
+
+func (t *txn) scan(prefix, from []byte, descending bool, fn visit) error {
 	above := scanOrders.Get().(*scanOrder)
 	defer scanOrders.Put(above)
 	defer above.reset()
@@ -17,8 +24,8 @@ func (t *txn) Scan(prefix, from []byte, descending bool, fn func(key []byte, r v
 		view.reads += 2
 		view.Unsure = len(view.Uncommitted) > 0
 		above.logged = view.Overlay
-	} else if t.command == nil && t.query == nil && t.stop == nil && !t.latest { // see answerInTurn
-		t.v.scansMaps.Store(true)
+	} else if t.command == nil && t.stop == nil && !t.latest { // see answerInTurn
+		t.ranged = true
 		return storage.ErrWouldBlock
 	}
 	if t.deferred != nil {

@@ -15,7 +15,6 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/journal"
-	"github.com/ringcore/ringcore/vnodes/host/internal/querypool"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 )
 
@@ -92,7 +91,7 @@ func NewTable(e *env.Env) *Table {
 		unlogged:  &unloggedServices{byID: make(map[uint32]unlogged)},
 		soleIn:    make(map[uint32]*ring.Ring), states: make(map[service.VnodeID]State), proposals: make(map[ring.Partition]journal.Session),
 	}
-	t.queries = querypool.New()
+	t.queries = newQueryPool()
 	t.undoBudget = newUndoBudget()
 	for i := range t.cells {
 		t.cells[i] = make([]cell, r.Q())

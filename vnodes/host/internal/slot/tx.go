@@ -27,6 +27,7 @@ type txn struct {
 	v         *Vnode
 	command   *running     // nil in a query or coverage call
 	query     *pooledQuery // nil unless it reads a snapshot
+	stopped   *readStop    // nil except in a query whose handler may be slow
 	stop      func() error // in a coverage call: reports that the caller has gone
 	writes    []storage.Write
 	replaced  []vnodes.Stamp   // replaced[i] is the stamp that writes[i] replaces
@@ -36,6 +37,7 @@ type txn struct {
 	current   bool             // in a coverage call: the records hold all that was committed
 	latest    bool             // in a call on the worker that is no command: it reads what is not durable yet
 	noWait    bool             // in a query: a read that needs the disk fails it
+	ranged    bool             // a query has failed because it reads a range; see answerInTurn
 	room      room             // in a command
 	usedActor bool
 
@@ -105,6 +107,9 @@ func (t *txn) err() error {
 // needsDisk reports whether a query was interrupted because of noWait.
 func (t *txn) needsDisk() bool { return errors.Is(t.err(), storage.ErrWouldBlock) }
 
+// mustRunBetweenCommands reports whether a query was interrupted because it reads a range. See answerInTurn.
+func (t *txn) mustRunBetweenCommands() bool { return !t.abandoned() && t.ranged }
+
 // partial reports whether a key that is missing here may exist on the owner. Coverage
 // calls ask a fallback only for what it holds.
 func (t *txn) partial() bool { return t.v.ID.Fallback != "" && t.stop == nil }
@@ -127,7 +132,11 @@ func (t *txn) Held(key []byte) (vnodes.Record, bool, error) {
 	if w := t.written(key); w != nil {
 		return w.Record, true, nil
 	}
-	return t.stored(key)
+	r, found, err := t.stored(key)
+	if stopped := t.stopped.err(); stopped != nil {
+		return vnodes.Record{}, false, stopped
+	}
+	return r, found, err
 }
 
 // stored is Held without t's own writes.
@@ -191,6 +200,13 @@ func (t *txn) indexed(key []byte) *storage.Write {
 const stopEvery = 256
 
 func (t *txn) Ascend(from []byte, fn func(key []byte, r vnodes.Record) bool) error {
+	if t.stopped == nil {
+		return t.ascend(from, fn)
+	}
+	return t.stopped.scan(func(fn visit) error { return t.ascend(from, fn) }, fn)
+}
+
+func (t *txn) ascend(from []byte, fn visit) error {
 	if t.deferred != nil { // the commands before it in the batch count as stored
 		var before Overlay
 		if _, err := before.Add(0, storage.AppendWrites(nil, t.parent().writes)); err != nil {

@@ -20,12 +20,11 @@ import (
 // replaced once the records differ from what its own commands have written. That happens at the next
 // request that depends on it: a command, or a read for which Tx.Exact is true.
 type instance struct {
-	user      atomic.Pointer[vnodes.Vnode] // swapped by the worker
-	begun     atomic.Bool                  // user is open
-	stale     atomic.Bool                  // user's fields may not match the records
-	unled     atomic.Bool                  // user is a vnodes.Leader whose Lead has not returned
-	scansMaps atomic.Bool                  // a query of the only replica has scanned a map
-	unsynced  atomic.Int32                 // not 0 while writes from before user was made are not durable
+	user     atomic.Pointer[vnodes.Vnode] // swapped by the worker
+	begun    atomic.Bool                  // user is open
+	stale    atomic.Bool                  // user's fields may not match the records
+	unled    atomic.Bool                  // user is a vnodes.Leader whose Lead has not returned
+	unsynced atomic.Int32                 // not 0 while writes from before user was made are not durable
 
 	answerer atomic.Pointer[answerer] // user, for queries; nil until begun has been true
 

@@ -133,7 +133,7 @@ func (v *Vnode) dispatch(r *wire.Request) {
 	case v.Service.Quick:
 		v.readBeside(r)
 	default:
-		(&pooledQuery{v: v, r: r}).submit()
+		v.newPooledQuery(r).submit()
 	}
 }
 
