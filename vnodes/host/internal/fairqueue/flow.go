@@ -24,8 +24,9 @@ type flow struct {
 	share    time.Duration // what each child would have used if all had run at once
 
 	// Of a line.
-	first, last *waiter
-	costs       costs
+	first, last     *waiter
+	costs           costs
+	overloadedUntil time.Duration // see noteRefusal
 }
 
 // join has f wait for a turn among the children of parent, or corrects its place there.

@@ -171,8 +171,9 @@ func TestHastyCallDoesNotOverloadItsKey(t *testing.T) {
 	} {
 		var w worker
 		w.add(5, backlog)
+		w.run(2)
 		r := call{Key: 50, Limit: 900 * ms}.request(0)
-		w.Add(Call{Request: r, Limit: 900 * ms}, 0)
+		w.Add(Call{Request: r, Limit: 900 * ms}, w.now)
 		refused, _ := w.Expire(900 * ms)
 		if len(refused) != 1 || r.KeyOverloaded != overloads {
 			t.Errorf("behind %+v, %d are refused; its key is overloaded: %v", backlog, len(refused), r.KeyOverloaded)

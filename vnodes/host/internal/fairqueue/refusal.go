@@ -61,20 +61,26 @@ func (q *Queue) Expire(now time.Duration) (refused []*wire.Request, next time.Du
 // that a burst can use all of its time.
 func (q *Queue) Shedding(now time.Duration) bool { return now < q.sheddingUntil }
 
-// noteRefusal precedes the removal of a call that is refused.
+// noteRefusal precedes the removal of a call that is refused. It tells the call whether its key is overloaded. If not,
+// another replica may well have the time for it.
 func (q *Queue) noteRefusal(w *waiter, now time.Duration) {
 	q.sheddingUntil = now + sheddingLasts + q.longest
-	w.Request.KeyOverloaded = w.overloadsItsKey()
+	if q.isOneTooMany(w) {
+		w.line.overloadedUntil = q.sheddingUntil
+	}
+	w.Request.KeyOverloaded = now < w.line.overloadedUntil
 }
 
-// overloadsItsKey reports whether w is one of the calls that are too many for its key. It is not if its key has no others,
-// or if those have come with clearly more time: they may be a backlog that fits well, and w only in a hurry.
-func (w *waiter) overloadsItsKey() bool {
+// isOneTooMany reports whether w is refused because of other calls of its key. It is not if all those together take less
+// than a single call of another key. Nor is it if they have come with clearly more time: they may be a backlog that fits
+// well, and w only in a hurry.
+func (q *Queue) isOneTooMany(w *waiter) bool {
 	oldest := w.line.first
 	if oldest == w {
 		oldest = w.next
 	}
-	return oldest != nil && oldest.ticket().Allowed <= 2*w.ticket().Allowed
+	ownWork := time.Duration(w.line.calls) * w.line.costs.high
+	return oldest != nil && ownWork > q.longest && oldest.ticket().Allowed <= 2*w.ticket().Allowed
 }
 
 func (q *Queue) refuse(w *waiter, now time.Duration) *wire.Request {
