@@ -226,7 +226,7 @@ func isPermanent(err error) bool {
 // skippedTime is zero outside a simulation.
 func skippedTime(ctx context.Context) time.Duration {
 	try, _ := taskcall.TryOf(ctx)
-	if host, ok := try.(interface{ Skipped() time.Duration }); ok {
+	if host, ok := try.(taskcall.Skipper); ok {
 		return host.Skipped()
 	}
 	return 0

@@ -57,7 +57,7 @@ func Service(name string, parts ...Part) ringcore.Service {
 			methods = append(methods, p)
 		case typed.Methods:
 			methods = append(methods, p...)
-		case interface{ register(*service) typed.Methods }:
+		case declaration:
 			methods = append(methods, p.register(s)...)
 		default:
 			panic(fmt.Sprintf("workflow.Service(%q): part %d is a %T: pass a signal, a change, or the result of a declaration's By", name, i+1, part))
@@ -115,3 +115,8 @@ func (s *service) commonMethods() typed.Methods {
 func killCommand(service string) typed.Command[none, none] {
 	return typed.Command[none, none]{Service: service, Name: "workflow.kill"}
 }
+
+// declaration is a part of a service that package workflow has made.
+type declaration interface{ register(*service) typed.Methods }
+
+var _ = []declaration{(*definition)(nil), schedulePart{}, Signal[int]{}, Change{}}

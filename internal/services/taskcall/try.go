@@ -38,6 +38,9 @@ type Try interface {
 	Postpone(wait time.Duration)
 }
 
+// Skipper is a Try whose node may be told to skip time, in a simulation.
+type Skipper interface{ Skipped() time.Duration }
+
 type tryKey struct{}
 
 // WithTry returns the context of a try.

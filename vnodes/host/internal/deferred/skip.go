@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/internal/platform/clustertime"
+	"github.com/ringcore/ringcore/internal/services/taskcall"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 	"github.com/ringcore/ringcore/vnodes/host/internal/pending/calls"
 	"github.com/ringcore/ringcore/vnodes/host/internal/pending/tasks"
@@ -74,6 +75,8 @@ func (ts *startedTasks) firstWithoutPermits() uint64 {
 func (r *runner) dueAt(l hidden.Lane, t uint64) clustertime.Due {
 	return clustertime.Due{Service: r.v.Service.Name, Partition: int(r.v.ID.Partition), Lane: string(l), At: time.UnixMicro(int64(t))}
 }
+
+var _ taskcall.Skipper = (*taskTry)(nil)
 
 // Skipped returns the time that a simulation has skipped. Package typed counts it towards the gap between tries.
 func (t *taskTry) Skipped() time.Duration { return t.r.Config.Timeline.Skips().Total() }
