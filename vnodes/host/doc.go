@@ -19,7 +19,11 @@
 //	pending/*, maps, restore        what commands do with timers, messages, tasks and maps
 //	hidden                          the keys of the toolkit's own records
 //	scan                            reading a whole slot without being in the way of requests
-//	fairqueue                       the order of a vnode's calls, and which are refused
+//	inbox, diskqueue, deliveries,   where a vnode's requests wait; package internal/waiting has their rules
+//	held, querypool, fairqueue
+//	slotstore, overlay, undo,       what a call reads: the file, unapplied writes, old versions; and what it has read
+//	readset
+//	lull                            pauses of slow deferred calls
 //	env                             configuration, files, goroutines
 //	service, journal, clock         a service's code; durable notes; stamps
 //

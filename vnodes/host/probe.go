@@ -2,7 +2,7 @@ package host
 
 import (
 	"github.com/ringcore/ringcore/metadata/ring"
-	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
+	"github.com/ringcore/ringcore/vnodes/host/internal/slotstore"
 )
 
 // Probe polls one record key in a node's replicas of a service. It is for one goroutine.
@@ -10,13 +10,13 @@ type Probe struct {
 	Service uint32
 	Key     []byte
 
-	absent map[*slot.Store]uint64 // the count of appends at which a store lacked the key
+	absent map[*slotstore.Store]uint64 // the count of appends at which a store lacked the key
 }
 
 // Values returns the values that m's replicas hold, which may be out of date. It skips stores that have
 // not been opened or that fail, and leaves the files of idle ones alone.
 func (p *Probe) Values(m *Manager) (values [][]byte) {
-	svc, absent := m.env.Services[p.Service], make(map[*slot.Store]uint64, len(p.absent))
+	svc, absent := m.env.Services[p.Service], make(map[*slotstore.Store]uint64, len(p.absent))
 	for i := range ring.Partition(svc.Partitions) {
 		v := m.slots.Get(svc, i)
 		if v == nil || !v.Store.IsOpen() {

@@ -12,6 +12,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/consensus"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
+	"github.com/ringcore/ringcore/vnodes/host/internal/slotstore"
 	"github.com/ringcore/ringcore/vnodes/host/internal/transfer"
 )
 
@@ -38,7 +39,7 @@ func newTestGroup(self ring.NodeID, up, mutual []ring.NodeID) *group {
 
 		LeaderOrder: func() *leaders.Order { return nil },
 	}}
-	g := &group{Env: e, set: newGroups(e), v: &slot.Vnode{Store: new(slot.Store)}, core: consensus.New(self, consensus.State{}, 0)}
+	g := &group{Env: e, set: newGroups(e), v: &slot.Vnode{Store: new(slotstore.Store)}, core: consensus.New(self, consensus.State{}, 0)}
 	g.v.SetGate(slot.Gate{Phase: admission.Serving})
 	g.core.Configure(consensus.Config{Gen: 1, Members: []ring.Replica{{Node: "a"}, {Node: "b"}, {Node: "c"}}})
 	return g

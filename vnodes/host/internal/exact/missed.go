@@ -7,7 +7,7 @@ import (
 	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/consensus"
-	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
+	"github.com/ringcore/ringcore/vnodes/host/internal/slotstore"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
@@ -145,7 +145,7 @@ func (g *group) missedBy(o *logOffer) *missedKeys {
 // missedRecords are the records of a store under some keys.
 type missedRecords struct {
 	*missedKeys
-	store *slot.Store
+	store *slotstore.Store
 }
 
 // Ascend is a scan of all of them.

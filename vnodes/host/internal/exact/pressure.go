@@ -7,7 +7,7 @@ import (
 	"github.com/ringcore/ringcore/internal/pressure"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/consensus"
-	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
+	"github.com/ringcore/ringcore/vnodes/host/internal/diskqueue"
 )
 
 // A leader paces its commands to the disks of a majority; see writeRates in package slot. A follower with a slower disk gets
@@ -32,7 +32,7 @@ func (l *laggards) note(node ring.NodeID, now time.Duration) {
 }
 
 // Replication implements slot.Log. It also keeps the followers from missing a leader whose commands all wait.
-func (g *group) Replication() (r slot.Replication) {
+func (g *group) Replication() (r diskqueue.Replication) {
 	g.advanceIf(func() bool {
 		r.Leads = g.core.Leads()
 		if !r.Leads || g.Valve.Open() {

@@ -6,6 +6,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/consensus"
+	"github.com/ringcore/ringcore/vnodes/host/internal/overlay"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 )
 
@@ -41,7 +42,7 @@ func (g *group) Serve(r *wire.Request) {
 		return
 	}
 	var a readiness
-	var view slot.View
+	var view overlay.View
 	var term uint64
 	g.advanceIf(func() bool {
 		a = g.admit(r, &view)
@@ -64,7 +65,7 @@ func (g *group) Serve(r *wire.Request) {
 }
 
 // admit decides on r, and fills in the view in which it runs. mu is held.
-func (g *group) admit(r *wire.Request, view *slot.View) readiness {
+func (g *group) admit(r *wire.Request, view *overlay.View) readiness {
 	if !g.core.Leads() {
 		return g.redirect(r)
 	}
@@ -81,15 +82,15 @@ func (g *group) admit(r *wire.Request, view *slot.View) readiness {
 		return readiness{do: holdIt}
 	}
 	if r.Op != wire.OpCommand {
-		*view = slot.View{Overlay: g.unapplied.overlay.UpTo(commit.Index), Mark: commit}
+		*view = overlay.View{Overlay: g.unapplied.overlay.UpTo(commit.Index), Mark: commit}
 		return readiness{}
 	}
-	*view = slot.View{Overlay: g.unapplied.overlay, Mark: g.core.Last(), Newest: g.unapplied.newest, NoRoom: g.majorityLacksRoom()}
+	*view = overlay.View{Overlay: g.unapplied.overlay, Mark: g.core.Last(), Newest: g.unapplied.newest, NoRoom: g.majorityLacksRoom()}
 	return g.checkRepeat(r)
 }
 
 // run runs a request that the leader of term has admitted. Worker only.
-func (g *group) run(r *wire.Request, term uint64, view *slot.View) {
+func (g *group) run(r *wire.Request, term uint64, view *overlay.View) {
 	elected := g.renewed.Load() != term
 	if !g.v.Prepare(r, elected, len(view.Overlay) > 0) {
 		return
@@ -193,7 +194,7 @@ func (g *group) wouldRemember(age time.Duration) bool {
 }
 
 // command runs a command on top of all entries, and proposes its writes. Worker only.
-func (g *group) command(w waiter, term uint64, view *slot.View) {
+func (g *group) command(w waiter, term uint64, view *overlay.View) {
 	r := w.r
 	if slot.RunsCalls(r) {
 		g.keepLead()
@@ -237,7 +238,7 @@ func (g *group) keepLead() {
 
 // BeginRead implements slot.Log. A lease at the query's arrival will do: no other leader has acknowledged a write
 // that preceded the query.
-func (g *group) BeginRead(view *slot.View, arrived time.Time) bool {
+func (g *group) BeginRead(view *overlay.View, arrived time.Time) bool {
 	if arrived.IsZero() {
 		arrived = time.Now()
 	}
@@ -249,7 +250,7 @@ func (g *group) BeginRead(view *slot.View, arrived time.Time) bool {
 }
 
 // readView does the work of BeginRead, and reports whether it is time to renew the lease.
-func (g *group) readView(view *slot.View, arrived time.Time) (ok, renews bool) {
+func (g *group) readView(view *overlay.View, arrived time.Time) (ok, renews bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	view.Mark = g.core.Commit()
@@ -272,7 +273,7 @@ func (g *group) readView(view *slot.View, arrived time.Time) (ok, renews bool) {
 
 // EndRead implements slot.Log. A query that began without a lease holds if a majority confirms its term afterwards: this
 // replica was then the only leader when the query began, too.
-func (g *group) EndRead(r *wire.Request, view *slot.View, code wire.Code, reply []byte) {
+func (g *group) EndRead(r *wire.Request, view *overlay.View, code wire.Code, reply []byte) {
 	w := waiter{r: r, index: view.Mark.Index, code: code, reply: reply}
 	switch {
 	case view.Stale && view.Unsure && r.Hasty:

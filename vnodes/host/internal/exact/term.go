@@ -3,7 +3,7 @@ package exact
 import (
 	"context"
 
-	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
+	"github.com/ringcore/ringcore/vnodes/host/internal/overlay"
 )
 
 // term is the context of a leader's term. It is made when somebody asks for it.
@@ -20,7 +20,7 @@ func (t *term) end() {
 }
 
 // Leading implements slot.Log.
-func (g *group) Leading(view *slot.View) context.Context {
+func (g *group) Leading(view *overlay.View) context.Context {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.view.leading == 0 || !g.core.Ready() {
@@ -29,6 +29,6 @@ func (g *group) Leading(view *slot.View) context.Context {
 	if g.term.ctx == nil {
 		g.term.ctx, g.term.cancel = context.WithCancel(g.Ctx)
 	}
-	*view = slot.View{Overlay: g.unapplied.overlay, Mark: g.core.Last(), Newest: g.unapplied.newest}
+	*view = overlay.View{Overlay: g.unapplied.overlay, Mark: g.core.Last(), Newest: g.unapplied.newest}
 	return g.term.ctx
 }

@@ -7,7 +7,7 @@ import (
 
 	"github.com/ringcore/ringcore/internal/pressure"
 	"github.com/ringcore/ringcore/vnodes/consensus"
-	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
+	"github.com/ringcore/ringcore/vnodes/host/internal/overlay"
 )
 
 // unapplied is the writes of the entries that the records do not hold durably yet. Entries are applied late and in
@@ -17,7 +17,7 @@ import (
 // The group's mutex guards it. logged may be read without that.
 type unapplied struct {
 	logged   atomic.Int32 // about how many writes the overlay has; 0 if none
-	overlay  slot.Overlay
+	overlay  overlay.Overlay
 	backlog  int             // bytes in overlay
 	reported pressure.Logged // of backlog
 	retryAt  uint64          // the index of the newest entry that was a retry

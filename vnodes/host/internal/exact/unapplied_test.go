@@ -6,7 +6,7 @@ import (
 	"github.com/ringcore/ringcore/internal/pressure"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/consensus"
-	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
+	"github.com/ringcore/ringcore/vnodes/host/internal/overlay"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
@@ -22,7 +22,7 @@ func entriesOf(term uint64, keys string, size int) (all []consensus.Entry) {
 func TestOverlayFollowsTheLog(t *testing.T) {
 	var u unapplied
 	valve := new(pressure.Valve)
-	expect := func(o slot.Overlay, want string) {
+	expect := func(o overlay.Overlay, want string) {
 		t.Helper()
 		var keys []byte
 		for i := range o {

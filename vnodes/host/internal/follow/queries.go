@@ -10,6 +10,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
+	"github.com/ringcore/ringcore/vnodes/host/internal/readset"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 )
 
@@ -26,11 +27,11 @@ type query struct {
 	ends        time.Time
 	timer       *time.Timer // nil before its first run has ended
 
-	due    bool         // it is in the queue, or joins that when its run has ended
-	missed [][]byte     // keys written since its run began
-	runs   int          // that have begun
-	digest uint64       // of the last reply
-	reads  slot.ReadSet // of that reply; indexed while the query is idle, and else empty
+	due    bool        // it is in the queue, or joins that when its run has ended
+	missed [][]byte    // keys written since its run began
+	runs   int         // that have begun
+	digest uint64      // of the last reply
+	reads  readset.Set // of that reply; indexed while the query is idle, and else empty
 }
 
 type queryID struct{ bucket, key, body string }

@@ -4,12 +4,13 @@ import (
 	"bytes"
 	"time"
 
-	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
+	"github.com/ringcore/ringcore/vnodes/host/internal/overlay"
+	"github.com/ringcore/ringcore/vnodes/host/internal/readset"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
 // index makes writes to reads wake q. mu is held.
-func (f *Queries) index(q *query, reads *slot.ReadSet) {
+func (f *Queries) index(q *query, reads *readset.Set) {
 	q.reads = *reads
 	for _, h := range reads.Keys {
 		if f.byKey[h] == nil {
@@ -31,7 +32,7 @@ func (f *Queries) unindex(q *query) {
 		}
 	}
 	delete(f.scanners, q)
-	q.reads = slot.ReadSet{}
+	q.reads = readset.Set{}
 }
 
 // wake makes q due. mu is held.
@@ -64,7 +65,7 @@ func (f *Queries) WakeAll() {
 }
 
 // Committed wakes the queries that depend on writes, which exact queries see from now on. It does not block.
-func (f *Queries) Committed(writes slot.Overlay) {
+func (f *Queries) Committed(writes overlay.Overlay) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for i := range writes {
@@ -93,7 +94,7 @@ func (f *Queries) wakeWhenDurable(writes []storage.Write, done func(error)) func
 
 // written wakes the queries that depend on key, which must not change afterwards. mu is held.
 func (f *Queries) written(key []byte) {
-	for q := range f.byKey[slot.HashKey(key)] {
+	for q := range f.byKey[readset.HashKey(key)] {
 		f.wake(q)
 	}
 	for q := range f.scanners {

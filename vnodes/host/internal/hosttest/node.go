@@ -23,6 +23,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/hints"
 	"github.com/ringcore/ringcore/vnodes/host/internal/repair"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
+	"github.com/ringcore/ringcore/vnodes/host/internal/slotstore"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
@@ -243,7 +244,7 @@ func (n *Node) Tombstones(p ring.Partition) int {
 }
 
 // StoreOf is the store of the node's slot of p.
-func (n *Node) StoreOf(p ring.Partition) *slot.Store {
+func (n *Node) StoreOf(p ring.Partition) *slotstore.Store {
 	n.World.T.Helper()
 	m := n.Host.Load()
 	v, werr := m.Slots.Open(m.Env.Services[wire.ServiceID("kv")], p, 0)

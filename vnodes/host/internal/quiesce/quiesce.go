@@ -8,6 +8,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 	"github.com/ringcore/ringcore/vnodes/host/internal/pending/messages"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
+	"github.com/ringcore/ringcore/vnodes/host/internal/slotstore"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
@@ -187,7 +188,7 @@ func (o *openRecord) set(writes uint64, exists bool, r vnodes.Record) {
 }
 
 // load returns the record's state and the count of its writes. It asks st while the state is unknown.
-func (o *openRecord) load(st *slot.Store) (state, writes uint64) {
+func (o *openRecord) load(st *slotstore.Store) (state, writes uint64) {
 	if o.word.Load() == unknown {
 		if r, ok, err := st.Get([]byte(o.key)); err == nil { // the store reports its damage
 			o.found(ok && !r.Deleted(), r)

@@ -16,6 +16,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/scan"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
+	"github.com/ringcore/ringcore/vnodes/host/internal/slotstore"
 	"github.com/ringcore/ringcore/vnodes/host/internal/transfer"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
@@ -336,7 +337,7 @@ func (cp *comparer) scan(v *slot.Vnode, urgent bool) scanFunc {
 // budgeted is the records of a store, at the pace of the background budget.
 type budgeted struct {
 	ctx   context.Context
-	store *slot.Store
+	store *slotstore.Store
 }
 
 func (b budgeted) Ascend(from []byte, fn scan.Visit) error {

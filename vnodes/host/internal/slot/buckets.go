@@ -180,7 +180,7 @@ const sampleRecords = 16
 func (t *txn) sample(v *Vnode) {
 	buckets := v.Service.Buckets
 	left := sampleRecords
-	_ = v.Store.ascendShort(nil, func(key []byte, r vnodes.Record) bool { // the store reports its damage
+	_ = v.Store.AscendFew(nil, func(key []byte, r vnodes.Record) bool { // the store reports its damage
 		fits := func(bucket string) bool { return v.env.Rings.Ring().Locate(bucket, key) == v.ID.Partition }
 		mark, marked := statebucket.MarkOf(r.Stamp)
 		switch {

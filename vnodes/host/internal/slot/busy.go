@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/vnodes/host/internal/fairqueue"
+	"github.com/ringcore/ringcore/vnodes/host/internal/overlay"
 )
 
 // A worker that is Busy takes no requests, with two exceptions. Calls wait for a slow handler if no other replica could
@@ -21,8 +21,8 @@ type busyState struct {
 }
 
 func (v *Vnode) busyState() busyState {
-	inDeferred := v.inbox.progress.inOwn.Load() && v.InSlowTurn() && v.HandlerTime() < slowLimit
-	leads := v.Log() != nil && v.Log().Leading(new(View)) != nil
+	inDeferred := v.inbox.Progress.InOwn() && v.InSlowTurn() && v.HandlerTime() < slowLimit
+	leads := v.Log() != nil && v.Log().Leading(new(overlay.View)) != nil
 	return busyState{
 		inHandler: inDeferred || v.InSlowCommand(),
 		givesWay:  v.hasOtherVoters() && (v.Stuck() || !leads),
@@ -60,22 +60,8 @@ func (v *Vnode) refuseBusy(r *wire.Request, s busyState) {
 
 // reviewWaiting sends away the calls that another replica can serve, while the worker is busy.
 func (v *Vnode) reviewWaiting() {
-	s, b := v.busyState(), &v.inbox
-	var leaving []*wire.Request
-	b.mu.Lock()
-	if b.calls.Len() > 0 || b.queue.hasRequest() {
-		b.progress.noteRequest()
-	}
-	b.calls.Drop(func(c *fairqueue.Call) bool {
-		if s.leaves(c.Request) {
-			leaving = append(leaving, c.Request)
-			return true
-		}
-		return false
-	})
-	b.mu.Unlock()
-	for _, r := range leaving {
-		b.pending.Add(-1)
+	s := v.busyState()
+	for _, r := range v.inbox.Withdraw(s.leaves) {
 		v.links.dropGrant(r)
 		v.refuseBusy(r, s)
 	}

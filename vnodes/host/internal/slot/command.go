@@ -8,6 +8,7 @@ import (
 	"github.com/ringcore/ringcore/internal/services/contain"
 	"github.com/ringcore/ringcore/internal/services/schema"
 	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host/internal/diskqueue"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/pending/calls"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
@@ -31,8 +32,7 @@ func (v *Vnode) command(r *wire.Request) {
 		return
 	}
 	v.chargeDisk(r, x.tx.writes)
-	v.links.sizes.note(r, x.tx.writes)
-	x.storing = v.env.Config.RoundTrips.OwnDisk().Begin(costOf(x.tx.writes))
+	x.storing = v.env.Config.RoundTrips.OwnDisk().Begin(diskqueue.CostOf(x.tx.writes))
 	if len(x.tx.writes) == 0 || r.Spreader == nil {
 		v.Append(x.tx.writes, x.durable)
 		return
@@ -165,7 +165,7 @@ func (x *running) call(key, cmd []byte) ([]byte, error) {
 	if v.Service.Buckets != nil && schema.Migrates(cmd) {
 		x.tx.purpose = migrating
 	}
-	if v.inbox.borrowed || v.Service.Prompt != nil && v.Service.Promptly(cmd) {
+	if v.inbox.Borrowed() || v.Service.Prompt != nil && v.Service.Promptly(cmd) {
 		return x.tx.trust(cmd, v.User(), callCommand)
 	}
 	v.beginHandler()

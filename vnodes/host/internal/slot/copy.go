@@ -85,7 +85,7 @@ func (c *Copy) Install(changes Changes) error {
 	}
 	c.store = st
 	v.env.Clock.ObserveTrusted(st.MaxTime())
-	own, err := v.Store.make()
+	own, err := v.Store.Make()
 	if err != nil {
 		return err
 	}
@@ -93,7 +93,7 @@ func (c *Copy) Install(changes Changes) error {
 		return err
 	}
 	if err := c.absorb(func(take visit) error { return own.Ascend(nil, take) }); err != nil {
-		return v.Store.notice(err)
+		return v.Store.Notice(err)
 	}
 	v.table.Ownership.Lock()
 	defer v.table.Ownership.Unlock()
@@ -105,7 +105,7 @@ func (c *Copy) Install(changes Changes) error {
 // replace ends Install. own is the file that Install has read. Worker only; Ownership is held.
 func (c *Copy) replace(own storage.Store, changes Changes) error {
 	v := c.v
-	if now, _ := v.Store.get(); now != own || !v.Gate().TakesCopy() {
+	if now, _ := v.Store.Inner(); now != own || !v.Gate().TakesCopy() {
 		return errors.New("the slot has changed while it was copied")
 	}
 	changes.Stop() // or it would be told of every key of the copy
@@ -119,8 +119,7 @@ func (c *Copy) replace(own storage.Store, changes Changes) error {
 	if err := storage.Replace(own, c.store); err != nil {
 		return err
 	}
-	v.Store.Use(c.store)
-	v.Store.appends.Add(1)
+	v.Store.Replace(c.store)
 	c.store = nil
 	v.MarkStale()
 	return nil

@@ -27,7 +27,7 @@ func (v *Vnode) Paused() bool { return v.env.Config.Paused(v.ID.Service) }
 
 // FirstCall is calls.First in the slot's own records.
 func (v *Vnode) FirstCall(l hidden.Lane, from uint64) (uint64, error) {
-	return calls.First(v.Store.ascendShort, l, from)
+	return calls.First(v.Store.AscendFew, l, from)
 }
 
 // ownCommand is the Caller of a request that this node has made for its deferred calls.
@@ -164,7 +164,7 @@ func (n *nested) Term() uint64 {
 }
 
 func (n *nested) Full() bool {
-	return n.x.v.rates.endsStep(n.written) || n.spoiled || n.written > maxBatchWrites || n.x.v.Paused()
+	return n.x.v.rates.EndsStep(n.written) || n.spoiled || n.written > maxBatchWrites || n.x.v.Paused()
 }
 
 func (n *nested) Run(c *calls.Call) (failed, fatal error) {
@@ -192,12 +192,12 @@ func (n *nested) run(c *calls.Call, trace *wire.Trace) (failed, fatal error) {
 	}
 	t.user(c.Bucket, c.Key)
 	t.handle.Call().Deferred = true
-	v.inbox.progress.beginOwn()
-	defer v.inbox.progress.endOwn()
+	v.inbox.Progress.BeginOwn()
+	defer v.inbox.Progress.EndOwn()
 	v.beginHandler()
 	n.reply, failed = t.runDeferred(c)
 	took := v.endHandler()
-	v.table.methodScores.note(v.ID.Service, c.Body, took)
+	v.table.methodScores.Note(v.ID.Service, c.Body, took)
 	parent.room = t.room
 	if f := t.handler.failure; f != nil {
 		return n.contained(f)

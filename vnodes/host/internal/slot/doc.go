@@ -8,19 +8,19 @@
 //
 // # A vnode
 //
-// It starts at its first use, and opens its [Store] only when a record is needed. A request takes this way:
+// It starts at its first use, and opens its store only when a record is needed. A request takes this way:
 //
 //	vnode.go      Dispatch: run it here and now (prompt.go, query.go), or queue it for the worker
-//	inbox.go      it waits for the turn, by key (inbox_calls.go); progress.go and overload.go watch the worker
+//	workers.go    it waits for the turn in package inbox; busy.go and overload.go tell of a worker that is behind
 //	facts.go      the gate and the other facts go to admission.Decide
 //	links.go      a command waits while its replicas' links or commit logs are full
-//	requests.go   by its verdict the request is served, held (held.go) or refused
-//	pressure.go   a write waits while a disk is behind (pressure_queues.go, pressure_rate.go, pressure_modest.go)
+//	requests.go   by its verdict the request is served, held (package held) or refused
+//	pressure.go   a write waits while a disk is behind (package diskqueue)
 //	log.go        an exact one goes to the slot's [Log], which has it run and stores its writes
 //	command.go    any other command runs, hands out its effect, and is appended
 //	merge.go      an effect is merged; Append is the only way in which the records of a serving slot change
 //	standby.go    an import is merged
-//	deferred.go   timers and messages run as parts of a command, in short turns (pace.go, pace_line.go, lull.go)
+//	deferred.go   timers and messages run as parts of a command, in short turns (pace.go, lull.go)
 //	tx.go         the user's code reads and writes through a txn, which hides the toolkit's records (hidden.go)
 //
 // # Features
@@ -29,7 +29,7 @@
 // package of its own.
 //
 // The table knows the replicated log only as [Logs] and [Log], and nothing of handoff, hints or repair. Those merge
-// records with MergeFrom or bring them in a [Copy], read the Store, and change the gate's phase.
+// records with MergeFrom or bring them in a [Copy], read the store, and change the gate's phase.
 //
 // # Concurrency
 //

@@ -8,29 +8,32 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
+	"github.com/ringcore/ringcore/vnodes/host/internal/held"
+	"github.com/ringcore/ringcore/vnodes/host/internal/inbox"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
+	"github.com/ringcore/ringcore/vnodes/host/internal/slotstore"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
 // openSlotStore wraps a store that is open already.
-func openSlotStore(st storage.Store) *Store {
-	s := new(Store)
-	s.inner.Store(&st)
+func openSlotStore(st storage.Store) *slotstore.Store {
+	s := new(slotstore.Store)
+	s.Use(st)
 	return s
 }
 
 const (
-	InboxSize = inboxSize
-	HeldMax   = heldMax
+	InboxSize = inbox.Size
+	HeldMax   = held.Max
 	StopEvery = stopEvery
 )
 
 func (t *Table) Mutex() *sync.Mutex { return &t.mu }
 func (t *Table) Stopping() bool     { return t.stopping.Load() }
 
-func (v *Vnode) InboxLen() int                 { return v.inbox.len() }
-func (v *Vnode) Turns() uint32                 { return v.inbox.progress.turns.Load() }
-func (v *Vnode) Queued() int32                 { return v.inbox.outstanding() }
+func (v *Vnode) InboxLen() int                 { return v.inbox.Len() }
+func (v *Vnode) Turns() uint32                 { return v.inbox.Progress.Turns() }
+func (v *Vnode) Queued() int32                 { return v.inbox.Outstanding() }
 func (v *Vnode) Outdated() bool                { return v.outdated() }
 func (v *Vnode) Promptly(r *wire.Request) bool { return v.promptly(r) }
 func (v *Vnode) RetractNothing()               { (&running{v: v}).Retract() }

@@ -7,6 +7,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/services/contain"
 	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host/internal/overlay"
 )
 
 // term is the time during which the user's vnode leads. The zero value is none.
@@ -36,7 +37,7 @@ func (v *Vnode) lead() error {
 	case l == nil:
 		return nil
 	default:
-		tx.log = new(View)
+		tx.log = new(overlay.View)
 		ctx = l.Leading(tx.log)
 		if ctx == nil {
 			return nil
@@ -48,8 +49,8 @@ func (v *Vnode) lead() error {
 	by := v.answerer.Load()
 	by.lock()
 	defer by.unlock()
-	v.inbox.progress.beginOwn()
-	defer v.inbox.progress.endOwn()
+	v.inbox.Progress.BeginOwn()
+	defer v.inbox.Progress.EndOwn()
 	tx.user("", nil)
 	_, err := tx.contain(contain.Call{Kind: contain.Hook, Body: []byte("Lead")}, v.User(), func(user vnodes.Vnode, tx *vnodes.Tx, _ []byte) ([]byte, error) {
 		return nil, user.(vnodes.Leader).Lead(ctx, tx)

@@ -9,6 +9,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/platform/backlog"
 	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/host/internal/diskqueue"
 )
 
 // Once a command has run, its effect must pass the links and commit logs of its replicas, however full they are. So a new
@@ -19,7 +20,7 @@ import (
 type linkState struct {
 	waiting atomic.Int32 // commands, including the granted ones
 	granted sync.Map     // the *backlog.Command of each *wire.Request that has returned to the inbox
-	sizes   effectSizes
+	sizes   diskqueue.Sizes
 }
 
 func (s *linkState) hasWaiting() bool { return s.waiting.Load() > 0 }
@@ -55,7 +56,7 @@ func (v *Vnode) handleNew(r *wire.Request) {
 		v.handle(r)
 		return
 	}
-	c := &backlog.Command{Ticket: r.Ticket, Path: v.pathOf(r), Bytes: v.links.sizes.expected(r), Guessed: v.Service.Prompt == nil}
+	c := &backlog.Command{Ticket: r.Ticket, Path: v.pathOf(r), Bytes: v.links.sizes.Expected(r), Guessed: v.Service.Prompt == nil}
 	c.Turn = func(verdict backlog.Verdict) { v.endLinkWait(r, c, verdict) }
 	v.links.waiting.Add(1) // first, since the wait may end before Ask returns
 	switch v.env.Config.RoundTrips.Queue.Ask(c) {
@@ -91,7 +92,7 @@ func (v *Vnode) endLinkWait(r *wire.Request, c *backlog.Command, verdict backlog
 	v.links.granted.Store(r, c)
 	var queued bool
 	if r.Ticket.TakesTurns() {
-		queued = v.inbox.resume(r)
+		queued = v.inbox.Resume(r)
 	} else {
 		queued = v.Post(func(v *Vnode) { v.handleNew(r) })
 	}

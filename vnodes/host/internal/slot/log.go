@@ -9,7 +9,9 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/clock"
+	"github.com/ringcore/ringcore/vnodes/host/internal/diskqueue"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
+	"github.com/ringcore/ringcore/vnodes/host/internal/overlay"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
@@ -28,12 +30,12 @@ type Logs interface {
 // queries for it: see RunLogged, QueryLogged and SubmitQuery.
 type Log interface {
 	// Worker only.
-	Configure(*Gate)                // follows a new gate
-	Handle(*wire.Request)           // answers another replica
-	Serve(*wire.Request)            // answers an exact request
-	HoldUntilApplied(*wire.Request) // keeps a request until the records have all writes of the log
-	UserReplaced()                  // notes that a new value of the user's type serves from here on
-	Replication() Replication       // for pacing commands
+	Configure(*Gate)                    // follows a new gate
+	Handle(*wire.Request)               // answers another replica
+	Serve(*wire.Request)                // answers an exact request
+	HoldUntilApplied(*wire.Request)     // keeps a request until the records have all writes of the log
+	UserReplaced()                      // notes that a new value of the user's type serves from here on
+	Replication() diskqueue.Replication // for pacing commands
 	Stop()
 
 	// Ready reports whether this replica leads, and can run commands.
@@ -47,12 +49,12 @@ type Log interface {
 	Writes(key []byte) bool
 	// BeginRead fills in the view of a query that has arrived at some time; false if it needs a leader, and this
 	// replica is not ready to serve as one.
-	BeginRead(view *View, arrived time.Time) bool
+	BeginRead(view *overlay.View, arrived time.Time) bool
 	// EndRead answers a query that has run in such a view, as soon as its reply is known to hold. It does not block.
-	EndRead(r *wire.Request, view *View, code wire.Code, reply []byte)
+	EndRead(r *wire.Request, view *overlay.View, code wire.Code, reply []byte)
 	// Leading fills in the view of the next command, and returns a context that ends with this replica's term; nil
 	// if it does not lead.
-	Leading(view *View) context.Context
+	Leading(view *overlay.View) context.Context
 	// StillAt reports whether this replica leads, and its records have no entry after index.
 	StillAt(index uint64) bool
 }
@@ -101,13 +103,13 @@ type Result struct {
 	Expired uint64          // as in View
 
 	run  running
-	view View
+	view overlay.View
 }
 
 var results = sync.Pool{New: func() any { return new(Result) }}
 
 // RunLogged runs a command in view, and stores nothing. The result is valid until its Release. Worker only.
-func (v *Vnode) RunLogged(r *wire.Request, view *View) *Result {
+func (v *Vnode) RunLogged(r *wire.Request, view *overlay.View) *Result {
 	c := results.Get().(*Result)
 	x := &c.run
 	x.v = v
@@ -116,17 +118,16 @@ func (v *Vnode) RunLogged(r *wire.Request, view *View) *Result {
 	x.tx.command = x
 	x.tx.log = &c.view
 	c.view = *view
-	c.view.time = max(view.Mark.Time, clock.Time(v.env.StampTime()), v.tooOld(newWrite))
+	c.view.Time = max(view.Mark.Time, clock.Time(v.env.StampTime()), v.tooOld(newWrite))
 	err := x.execute()
 	c.Code, c.Reply = v.result(x.reply, err)
 	if err == nil {
 		c.Writes = x.tx.writes
 		v.chargeDisk(r, c.Writes)
-		v.links.sizes.note(r, c.Writes)
 	}
 	c.NoRoom = err != nil && x.tx.room == roomRefused
 	c.Partial = x.split
-	c.Latest = c.view.time
+	c.Latest = c.view.Time
 	c.Expired = c.view.Expired
 	return c
 }
@@ -143,7 +144,7 @@ func (c *Result) Release() {
 }
 
 // queries recycles the txns of exact queries, which would be most of a read's garbage.
-var queries = sync.Pool{New: func() any { return &txn{log: new(View)} }}
+var queries = sync.Pool{New: func() any { return &txn{log: new(overlay.View)} }}
 
 // newQuery returns the txn of an exact query, with an empty view. endQuery must follow.
 func (v *Vnode) newQuery() *txn {
@@ -156,13 +157,13 @@ func (t *txn) endQuery() {
 	if t.abandoned() {
 		return
 	}
-	*t.log = View{}
+	*t.log = overlay.View{}
 	*t = txn{log: t.log}
 	queries.Put(t)
 }
 
 // QueryLogged runs a Quick service's query in view. expired is as in View. Worker only.
-func (v *Vnode) QueryLogged(r *wire.Request, view *View) (code wire.Code, reply []byte, expired uint64) {
+func (v *Vnode) QueryLogged(r *wire.Request, view *overlay.View) (code wire.Code, reply []byte, expired uint64) {
 	tx := v.newQuery()
 	defer tx.endQuery()
 	*tx.log = *view
@@ -193,7 +194,7 @@ func (v *Vnode) QueryLeased(r *wire.Request, noWait bool) (code wire.Code, reply
 		return code, reply, !view.Unsure || !r.Hasty
 	}
 	// Several reads are of one moment unless later entries were applied meanwhile.
-	return code, reply, view.Expired == 0 && (view.reads <= 1 || l.StillAt(view.Mark.Index))
+	return code, reply, view.Expired == 0 && (view.Reads <= 1 || l.StillAt(view.Mark.Index))
 }
 
 // result turns what the user's vnode has returned for an exact request into a reply.

@@ -10,6 +10,8 @@ import (
 	"github.com/ringcore/ringcore/vnodes/consensus"
 	"github.com/ringcore/ringcore/vnodes/host/internal/clock"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
+	"github.com/ringcore/ringcore/vnodes/host/internal/overlay"
+	"github.com/ringcore/ringcore/vnodes/host/internal/slotstore"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
@@ -43,13 +45,13 @@ func TestExactWritesSkipTheRead(t *testing.T) {
 			"the only voter":           {stored: logTime - 1, voters: 1, reads: 1},
 		} {
 			st := &oneRecordStore{time: c.stored}
-			v := &Vnode{env: &env.Env{Stamps: clock.NewStamper(new(clock.Clock))}, Store: &Store{open: func() (storage.Store, error) { return st, nil }}}
+			v := &Vnode{env: &env.Env{Stamps: clock.NewStamper(new(clock.Clock))}, Store: &slotstore.Store{Open: func() (storage.Store, error) { return st, nil }}}
 			if !c.unopened {
-				v.Store.inner.Store(new(storage.Store(st)))
+				v.Store.Use(st)
 			}
 			v.gate.Store(&Gate{Voting: &voting{Config: consensus.Config{Members: make([]ring.Replica, c.voters)}}})
 			tx := &v.newCommand(new(wire.Request)).tx
-			tx.log = &View{time: logTime}
+			tx.log = &overlay.View{Time: logTime}
 			if err := tx.Write([]byte("k"), vnodes.Record{}); err != nil {
 				t.Fatalf("%s: %v", name, err)
 			}

@@ -1,8 +1,6 @@
 package slot
 
 import (
-	"maps"
-	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -20,45 +18,11 @@ const (
 	restBeyond = 5 * time.Second
 )
 
-// lull is the state of AskForLull.
-type lull struct {
-	mu    sync.Mutex
-	asked map[any]time.Time // until when, by who has asked
-}
-
 // AskForLull has the vnodes with slow deferred calls rest for d from now, or until EndLull with the same asker.
-func (t *Table) AskForLull(asker any, d time.Duration) { t.lull.ask(asker, d) }
-
-func (l *lull) ask(asker any, d time.Duration) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.asked == nil {
-		l.asked = make(map[any]time.Time)
-	}
-	l.forgetEnded()
-	l.asked[asker] = time.Now().Add(d)
-}
+func (t *Table) AskForLull(asker any, d time.Duration) { t.lull.Ask(asker, d) }
 
 // EndLull takes AskForLull back.
-func (t *Table) EndLull(asker any) {
-	l := &t.lull
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	delete(l.asked, asker)
-}
-
-func (l *lull) lasts() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.forgetEnded()
-	return len(l.asked) > 0
-}
-
-// forgetEnded drops what was asked for until before now. mu is held.
-func (l *lull) forgetEnded() {
-	now := time.Now()
-	maps.DeleteFunc(l.asked, func(_ any, until time.Time) bool { return !until.After(now) })
-}
+func (t *Table) EndLull(asker any) { t.lull.End(asker) }
 
 // noteTurn takes the length of a step or delivery that has just ended.
 func (p *pace) noteTurn(took time.Duration) {
@@ -70,7 +34,7 @@ func (p *pace) noteTurn(took time.Duration) {
 // Rest returns for how much longer the vnode begins no deferred call, unless the lull ends before.
 func (v *Vnode) Rest() time.Duration {
 	left := timeUntil(&v.pace.restUntil)
-	if left == 0 || !v.table.lull.lasts() {
+	if left == 0 || !v.table.lull.Lasts() {
 		return 0
 	}
 	return left

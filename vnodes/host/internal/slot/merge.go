@@ -6,6 +6,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host/internal/diskqueue"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
@@ -69,7 +70,7 @@ func Unwritten(err error) error {
 // MergeFrom merges writes of any origin but an effect through the worker, and waits until they are durable.
 // They are bulk work for the disk.
 func (v *Vnode) MergeFrom(from Origin, writes []storage.Write) error {
-	admitted := v.env.Valve.AwaitBulk(v.env.Ctx, costOf(writes))
+	admitted := v.env.Valve.AwaitBulk(v.env.Ctx, diskqueue.CostOf(writes))
 	if !admitted {
 		return storage.ErrClosed
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
+	"github.com/ringcore/ringcore/vnodes/host/internal/slotstore"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
@@ -110,20 +111,20 @@ func (t *Table) StartFallback(svc *service.Service, id service.VnodeID, current 
 
 // newStore makes a vnode's store. The journal lists a slot's file from its creation until it is dropped, so that a
 // lost one is noticed. A report of damage holds as long as the current vnode uses the store.
-func (t *Table) newStore(svc *service.Service, id service.VnodeID, current func() *Vnode) *Store {
+func (t *Table) newStore(svc *service.Service, id service.VnodeID, current func() *Vnode) *slotstore.Store {
 	identity := t.Identity(svc, id.Partition, id.Fallback)
 	own := id.Fallback == ""
-	s := &Store{Name: svc.File(id.Partition)}
+	s := &slotstore.Store{Name: svc.File(id.Partition)}
 	if !own {
 		s.Name = svc.HintFile(id.Partition, id.Fallback)
 	}
-	s.saw = func(err error) {
+	s.Saw = func(err error) {
 		t.Faults.Report(env.Report{Name: s.Name, Err: err, Still: func() bool {
 			v := current()
 			return v != nil && v.Store == s
 		}})
 	}
-	s.open = func() (storage.Store, error) {
+	s.Open = func() (storage.Store, error) {
 		st, err := t.Storage.Open(identity, s.Name)
 		if errors.Is(err, fs.ErrNotExist) && t.Journal.HasFile(s.Name) {
 			return nil, fmt.Errorf("%w: its file is gone", storage.ErrCorrupt)
@@ -133,7 +134,7 @@ func (t *Table) newStore(svc *service.Service, id service.VnodeID, current func(
 		}
 		return st, err
 	}
-	s.create = func() (storage.Store, error) {
+	s.Create = func() (storage.Store, error) {
 		st, err := t.Storage.Create(identity, s.Name)
 		if err != nil || !own {
 			return st, err
@@ -192,7 +193,7 @@ func (t *Table) Retire(svc *service.Service, p ring.Partition) error {
 	}
 	if v != nil {
 		v.Stop()
-		v.Store.retire()
+		v.Store.Retire()
 	}
 	return t.Logs.Reset(svc, p, true)
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/services/contain"
 	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host/internal/inbox"
 )
 
 // This file tells callers and operators that a vnode has more calls than it can run, and authors that it soon may.
@@ -25,10 +26,8 @@ func (v *Vnode) refuseCall(r *wire.Request) {
 	v.env.Fail(r, wire.Overload, tooManyCalls)
 }
 
-// A vnode is overloaded when it has been refusing calls or has had a long backlog for overloadedAfter. The backlog counts
-// because callers with long deadlines are never refused.
+// A vnode is overloaded when it has been refusing calls or has had a long backlog for overloadedAfter.
 const (
-	longBacklog     = 500 * time.Millisecond
 	overloadedAfter = 3 * time.Second
 	overloadShown   = 20 * time.Second // after its end, so that a scrape sees it
 )
@@ -44,12 +43,13 @@ func (o *overload) shown() bool { return o != nil && time.Since(o.until) < overl
 // watchLoad checks once whether the vnode is overloaded.
 func (s *shift) watchLoad() {
 	v := s.v
-	busiest, strained := v.busiestCall()
+	var busiest contain.Name
+	strained := v.inbox.Strained(func(r *wire.Request) { busiest = v.nameOf(r) })
 	if !strained {
-		s.strained = max(s.strained-watchTick, 0)
+		s.strained = max(s.strained-inbox.WatchTick, 0)
 		return
 	}
-	s.strained = min(s.strained+watchTick, overloadedAfter)
+	s.strained = min(s.strained+inbox.WatchTick, overloadedAfter)
 	if s.strained < overloadedAfter {
 		return
 	}
@@ -63,18 +63,8 @@ func (s *shift) watchLoad() {
 	v.overload.Store(o)
 }
 
-// busiestCall names a call of the key that has most work waiting, if the inbox refuses calls or has a long backlog.
-func (v *Vnode) busiestCall() (name contain.Name, strained bool) {
-	b := &v.inbox
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.calls.Len() == 0 || b.progress.busy() { // the status names a handler that hangs, and not its victims
-		return name, false
-	}
-	if !b.calls.Shedding(b.now()) && b.calls.Backlog() < longBacklog {
-		return name, false
-	}
-	r := b.calls.Busiest()
+// nameOf names a call for the status.
+func (v *Vnode) nameOf(r *wire.Request) contain.Name {
 	call := contain.Call{Service: v.Service.Name, Partition: r.Partition, Bucket: r.Call.Bucket, Key: r.Call.Key, Kind: contain.Command}
 	if v.Service.Prompt == nil { // else the body is not a typed call, and a value could be taken for a method
 		call.Body = r.Call.Body
@@ -82,7 +72,7 @@ func (v *Vnode) busiestCall() (name contain.Name, strained bool) {
 	if r.Op == wire.OpRead {
 		call.Kind = contain.Query
 	}
-	return call.Name(), true
+	return call.Name()
 }
 
 // Overloaded names the busiest call of each vnode that is overloaded, or has just been.

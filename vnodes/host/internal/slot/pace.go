@@ -6,27 +6,22 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/admission"
+	"github.com/ringcore/ringcore/vnodes/host/internal/deliveries"
 	"github.com/ringcore/ringcore/vnodes/host/internal/fairqueue"
-	"github.com/ringcore/ringcore/vnodes/host/internal/pending/messages"
 )
 
 // Deferred calls share the worker with callers, and any number of them may be due. So they run in short turns:
 //
 //   - A step or a delivery begins no further call after shortTurn, if anything else waits for the worker.
 //   - Every partition may have a delivery here. When those have used up a turn, the others leave the inbox for a line
-//     of their own, which goes on behind all that the inbox has by then. So does what is left of the batch: see pace_split.go.
+//     of their own, which goes on behind all that the inbox has by then. So does what is left of the batch: see package
+//     deliveries.
 //   - A delivery that cannot have a turn soon is skipped: it runs nothing, and gets its receipt. A sender that waits for
 //     one is not quiescent, so during a hold that goes for the whole line.
 //
 // A single call cannot be interrupted. See lull.go for those that are slow.
 
-const (
-	shortTurn = fairqueue.ShortTurn
-	// lineTime is how long a delivery waits in line. It is well below messages.DeliveryTimeout, so its sender gets an answer.
-	lineTime = time.Second
-	// backlogTime is for how long deliveries that have used up a turn are taken to have a backlog.
-	backlogTime = time.Second
-)
+const shortTurn = fairqueue.ShortTurn
 
 // pace is the state of the step or delivery that a vnode runs.
 type pace struct {
@@ -40,21 +35,13 @@ type pace struct {
 	messagesLeft bool // the turn of the last delivery has ended before its batch
 }
 
-// sourceOf returns the sender of a delivery; false for any other request.
-func sourceOf(r *wire.Request) (messages.Source, bool) {
-	if r.Op != wire.OpCommand || r.Call.Flags&wire.CallDeliver == 0 {
-		return messages.Source{}, false
-	}
-	return messages.SourceOf(r.Call.Body)
-}
-
 // RunsCalls reports whether r is a step, a delivery or another command for deferred calls.
 func RunsCalls(r *wire.Request) bool { return forCalls(r) }
 
 // lineUp keeps a delivery for resumeDeliveries. Worker only.
 func (v *Vnode) lineUp(r *wire.Request) {
-	from, _ := sourceOf(r)
-	added := v.deliveries.add(r, from)
+	from, _ := deliveries.SourceOf(r)
+	added := v.deliveries.Add(r, from)
 	if !added {
 		v.env.Fail(r, wire.Overload, "too many deliveries wait for the partition")
 	}
@@ -64,9 +51,9 @@ func (v *Vnode) lineUp(r *wire.Request) {
 func (x *running) runInTurn() error {
 	v := x.v
 	p := &x.v.pace
-	from, delivers := sourceOf(x.r)
+	from, delivers := deliveries.SourceOf(x.r)
 	began := time.Now()
-	firstTurn := firstTurnOf(x.r, began)
+	firstTurn := deliveries.FirstTurnOf(x.r, began)
 	p.messagesLeft = false
 	p.skipping = v.Rest() > 0 || delivers && v.skipsDelivery()
 	p.began.Store(&began)
@@ -78,20 +65,20 @@ func (x *running) runInTurn() error {
 	took := time.Since(began)
 	p.noteTurn(took)
 	if delivers {
-		v.deliveries.charge(from, took)
+		v.deliveries.Charge(from, took)
 	}
-	interrupted := err == nil && p.messagesLeft && v.deliveries.yielding
-	if interrupted && maySplit(x.r, firstTurn) {
+	interrupted := err == nil && p.messagesLeft && v.deliveries.Yielding()
+	if interrupted && deliveries.MaySplit(x.r, firstTurn) {
 		x.split = true
-		v.lineUp(splitOff(x.r, firstTurn))
+		v.lineUp(deliveries.SplitOff(x.r, firstTurn))
 	}
 	return err
 }
 
 // skipsDelivery reports whether the delivery that is about to run only gets its receipt. Worker only.
 func (v *Vnode) skipsDelivery() bool {
-	backlogHeld := v.deliveries.hasBacklog() && !v.May(admission.Backlog)
-	return v.deliveries.overdue || backlogHeld || v.beingRestored()
+	backlogHeld := v.deliveries.HasBacklog() && !v.May(admission.Backlog)
+	return v.deliveries.Overdue() || backlogHeld || v.beingRestored()
 }
 
 // Yields implements calls.Runner.
@@ -100,8 +87,8 @@ func (n *nested) Yields(spent time.Duration) bool {
 	if v.pace.skipping {
 		return true
 	}
-	return spent > shortTurn && (v.inbox.outstanding() > 1 || v.deliveries.len() > 0 || !v.May(admission.Backlog))
+	return spent > shortTurn && (v.inbox.Outstanding() > 1 || v.deliveries.Len() > 0 || !v.May(admission.Backlog))
 }
 
 // resumeDeliveries gives the line a turn. Worker only.
-func (v *Vnode) resumeDeliveries() { v.deliveries.resume(v.handle) }
+func (v *Vnode) resumeDeliveries() { v.deliveries.Resume(v.handle) }

@@ -7,48 +7,25 @@ import (
 	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/internal/pressure"
 	"github.com/ringcore/ringcore/internal/waiting"
+	"github.com/ringcore/ringcore/vnodes/consensus"
+	"github.com/ringcore/ringcore/vnodes/host/internal/diskqueue"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
 // While a disk is behind, writes wait in queues beside the inbox, before they run. The worker goes on with reads and
 // with the messages of the log. A write whose turn does not come is answered with overload, and has done nothing.
 
-// writeClass says in which queue a request waits.
-type writeClass uint8
-
-const (
-	callerWrite    writeClass = iota
-	finishingWrite            // deferred calls, and the ends of transactions: work that was accepted earlier
-	bulkWrite                 // imports and restores
-	replicaWrite              // effects: their coordinator has paced them, so they wait only for memory
-	writeClasses
-)
-
 const (
 	// With coldInbox messages in the inbox while reads miss the page cache, the disk's reads are what is scarce.
 	coldInbox = 16
-	// pacedStep is the bytes after which a step or a delivery begins no further call, while writes are paced.
-	pacedStep = 16 << 10
 
 	diskBehind = "the disks of this partition cannot keep up with the writes, so this one was not run: try again later, and write more slowly; " +
 		"ringcore cluster status names the nodes"
 )
 
-func classOf(r *wire.Request) writeClass {
-	switch r.Ticket.Class {
-	case waiting.Upkeep:
-		return replicaWrite
-	case waiting.Bulk:
-		return bulkWrite
-	case waiting.Deferred, waiting.Ending:
-		return finishingWrite
-	}
-	return callerWrite
-}
-
 // readsAreScarce reports whether the inbox grows because commands wait for reads of the disk.
 func (v *Vnode) readsAreScarce() bool {
-	return v.inbox.outstanding() > coldInbox && v.env.Disk != nil && v.env.Disk.ReadsWait()
+	return v.inbox.Outstanding() > coldInbox && v.env.Disk != nil && v.env.Disk.ReadsWait()
 }
 
 // paceWrite reports whether r, which has been admitted, may run now. If not, it is queued or answered. Worker only.
@@ -57,24 +34,24 @@ func (v *Vnode) paceWrite(r *wire.Request) bool {
 		return true
 	}
 	scarce := r.Op == wire.OpCommand && v.readsAreScarce()
-	unpaced := v.waiting.empty() && !scarce && r.Ticket.Class != waiting.Bulk && v.rates.isOpenFor(r)
-	if unpaced || v.waiting.hasWaited(r) {
+	unpaced := v.waiting.Empty() && !scarce && r.Ticket.Class != waiting.Bulk && v.rates.IsOpenFor(r)
+	if unpaced || v.waiting.HasWaited(r) {
 		return true
 	}
-	class, now := classOf(r), time.Now()
-	if !v.waiting.has(class) && !scarce {
+	class, now := diskqueue.ClassOf(r), time.Now()
+	if !v.waiting.Has(class) && !scarce {
 		wait := v.claimDisk(class, r, now)
 		if wait == 0 {
 			return true
 		}
 	}
-	if class == callerWrite && !scarce {
-		passes := v.passQueue(r, now)
+	if class == diskqueue.Callers && !scarce {
+		passes := !v.waiting.MayShareKey(r) && v.rates.PassModest(r, int(v.links.sizes.Expected(r)), v.replicaSet(), now)
 		if passes {
 			return true
 		}
 	}
-	queued := v.waiting.add(class, r, now)
+	queued := v.waiting.Add(class, r, now)
 	if !queued {
 		v.refuseForDisk(r)
 	}
@@ -89,37 +66,37 @@ func (v *Vnode) refuseForDisk(r *wire.Request) {
 // releaseWrites gives each queue a turn. Worker only.
 func (v *Vnode) releaseWrites() {
 	wait := pressure.Recheck
-	for class := range writeClasses {
+	for class := range diskqueue.Classes {
 		wait = min(wait, v.releaseQueue(class))
 	}
-	v.waiting.dropOverdue(time.Now(), v.refuseForDisk)
-	v.waiting.wakeAgain(wait)
+	v.waiting.DropOverdue(time.Now(), v.refuseForDisk)
+	v.waiting.WakeAgain(wait)
 }
 
 // releaseQueue runs the writes whose turn has come, and refuses those that have waited too long. It returns when to go
 // on. Worker only.
-func (v *Vnode) releaseQueue(class writeClass) time.Duration {
+func (v *Vnode) releaseQueue(class diskqueue.Class) time.Duration {
 	began := time.Now()
-	for v.waiting.has(class) {
-		w, now := v.waiting.first(class), time.Now()
+	for v.waiting.Has(class) {
+		w, now := v.waiting.First(class), time.Now()
 		if now.Sub(began) > shortTurn {
 			return 0
 		}
-		overdue := now.After(w.until)
+		overdue := now.After(w.Until)
 		if !overdue {
-			if v.pathIsFull(w.r) {
+			if v.pathIsFull(w.Request) {
 				return pressure.Recheck
 			}
-			wait := v.claimDisk(class, w.r, now)
+			wait := v.claimDisk(class, w.Request, now)
 			if wait > 0 {
 				return wait
 			}
 		}
-		runs := !overdue || w.r.Ticket.MustRun() && !v.rates.wouldBlock(w.r)
+		runs := !overdue || w.Request.Ticket.MustRun() && !v.rates.WouldBlock(w.Request)
 		if runs {
-			v.waiting.pop(class, v.handle)
+			v.waiting.Pop(class, v.handle)
 		} else {
-			v.waiting.pop(class, v.refuseForDisk)
+			v.waiting.Pop(class, v.refuseForDisk)
 		}
 	}
 	return pressure.Recheck
@@ -132,29 +109,34 @@ func (v *Vnode) pathIsFull(r *wire.Request) bool {
 }
 
 // claimDisk returns 0 if r may run now. Otherwise it returns when to ask again. Worker only.
-func (v *Vnode) claimDisk(class writeClass, r *wire.Request, now time.Time) time.Duration {
-	var log Replication
+func (v *Vnode) claimDisk(class diskqueue.Class, r *wire.Request, now time.Time) time.Duration {
+	var log diskqueue.Replication
 	if r.Exact {
 		log = v.JoinLog().Replication()
 	}
 	switch {
 	case r.Exact && !log.Leads: // r is only redirected
 		return 0
-	case v.rates.wouldBlock(r):
+	case v.rates.WouldBlock(r):
 		return pressure.Recheck
-	case class == replicaWrite:
+	case class == diskqueue.Replicas:
 		return 0
-	case class == finishingWrite && !v.May(admission.Backlog): // a backup waits for these, and lets no others begin
+	case class == diskqueue.Finishing && !v.May(admission.Backlog): // a backup waits for these, and lets no others begin
 		return 0
 	}
-	return v.rates.claim(class, r, v.Gate().Voting, &log, now)
+	return v.rates.Claim(class, r, v.replicaSet(), &log, now)
+}
+
+// replicaSet returns the configuration of the slot's replicas; nil if it has none.
+func (v *Vnode) replicaSet() *consensus.Config {
+	if voting := v.Gate().Voting; voting != nil {
+		return &voting.Config
+	}
+	return nil
 }
 
 // chargeDisk accounts for what a command has written. Worker only.
 func (v *Vnode) chargeDisk(r *wire.Request, writes []storage.Write) {
-	cost := costOf(writes)
-	v.rates.usualCost = max(cost, v.rates.usualCost-cost)
-	if !v.rates.isOpenFor(r) {
-		v.rates.charge(classOf(r), cost)
-	}
+	v.rates.Note(r, writes)
+	v.links.sizes.Note(r, writes)
 }

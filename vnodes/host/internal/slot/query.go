@@ -12,6 +12,7 @@ import (
 	"github.com/ringcore/ringcore/internal/services/keyview"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
+	"github.com/ringcore/ringcore/vnodes/host/internal/readset"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
@@ -129,7 +130,7 @@ func (v *Vnode) runQuery(tx *txn, user vnodes.Vnode, q []byte) (reply []byte, er
 
 // runTracked is runQuery, and tells x what the query has read.
 func (v *Vnode) runTracked(tx *txn, user vnodes.Vnode, q []byte, x *TrackedRead) ([]byte, error) {
-	reads := new(ReadSet)
+	reads := new(readset.Set)
 	tx.handle.Call().Host = tracked{visible{tx}, reads}
 	reply, err := v.runQuery(tx, user, q)
 	if !tx.abandoned() {

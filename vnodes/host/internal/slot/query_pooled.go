@@ -8,6 +8,7 @@ import (
 	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/internal/platform/clustertime"
 	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host/internal/overlay"
 	"github.com/ringcore/ringcore/vnodes/host/internal/querypool"
 	"github.com/ringcore/ringcore/vnodes/host/internal/undo"
 )
@@ -104,7 +105,7 @@ func (q *pooledQuery) begin(by *answerer) bool {
 // before the view, would be in neither. So it takes both again if that may have happened.
 func (q *pooledQuery) viewLog() bool {
 	for {
-		*q.tx.log = View{Stale: q.r.Call.Stale()}
+		*q.tx.log = overlay.View{Stale: q.r.Call.Stale()}
 		ok := q.v.Log().BeginRead(q.tx.log, q.r.Arrived)
 		outdated, _ := q.snapshot.Outdated() // the first read reports an error
 		if !ok || !outdated {

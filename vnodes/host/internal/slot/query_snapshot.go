@@ -8,6 +8,7 @@ import (
 	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/clock"
+	"github.com/ringcore/ringcore/vnodes/host/internal/overlay"
 	"github.com/ringcore/ringcore/vnodes/host/internal/undo"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
@@ -97,7 +98,7 @@ func (q *pooledQuery) asItWas(key []byte, r vnodes.Record, found bool) (vnodes.R
 
 // scan runs a scan of the store in q's snapshot. It meets the records that were deleted since by their tombstones, so it
 // fails if those may have been collected, which takes over a minute.
-func (q *pooledQuery) scan(records scan, from []byte, fn visit) error {
+func (q *pooledQuery) scan(records overlay.Scan, from []byte, fn visit) error {
 	var failed error
 	err := records(from, func(key []byte, r vnodes.Record) bool {
 		var found bool
@@ -117,5 +118,5 @@ func (q *pooledQuery) scan(records scan, from []byte, fn visit) error {
 
 // ascend is txn.Ascend in q's snapshot, without the log.
 func (q *pooledQuery) ascend(from []byte, fn visit) error {
-	return q.scan(q.v.Store.ascendShort, from, fn)
+	return q.scan(q.v.Store.AscendFew, from, fn)
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/admission"
+	"github.com/ringcore/ringcore/vnodes/host/internal/diskqueue"
 )
 
 // handle does with one request what its verdict says. Worker only.
@@ -37,8 +38,8 @@ func (v *Vnode) handle(r *wire.Request) {
 
 // Hold keeps r until the gate changes or r's deadline passes. Worker only.
 func (v *Vnode) Hold(r *wire.Request) {
-	held := v.held.add(r)
-	if !held {
+	added := v.held.Add(r)
+	if !added {
 		v.env.Fail(r, wire.Overload, "too many requests wait for the partition to move")
 	}
 }
@@ -46,29 +47,29 @@ func (v *Vnode) Hold(r *wire.Request) {
 // RetryHeld gives held requests another try. They are older than all that wait for the disk, and stay ahead of those.
 // If calls turn out to be slow, the rest of them take turns in the inbox again. Worker only.
 func (v *Vnode) RetryHeld() {
-	held := v.held.takeAll()
-	if len(held) == 0 {
+	requests := v.held.TakeAll()
+	if len(requests) == 0 {
 		return
 	}
-	mayYield := v.waiting.empty() && !v.links.hasWaiting()
+	mayYield := v.waiting.Empty() && !v.links.hasWaiting()
 	began := time.Now()
 	var rest []*wire.Request
 	handle := v.handleNew
 	if v.links.hasWaiting() { // they must not queue behind later commands of their keys
 		handle = v.handle
 	}
-	v.waiting.addAhead(func() {
-		for _, r := range held {
+	v.waiting.AddAhead(func() {
+		for _, r := range requests {
 			if mayYield && r.Ticket.TakesTurns() && time.Since(began) > shortTurn {
 				rest = append(rest, r)
 				continue
 			}
-			v.inbox.progress.note() // together they may take longer than stuckAfter
+			v.inbox.Progress.Note() // together they may take longer than stuckAfter
 			handle(r)
 		}
 	})
 	for _, r := range slices.Backward(rest) {
-		queued := v.inbox.putBack(r)
+		queued := v.inbox.PutBack(r)
 		if !queued {
 			v.refuseStopped(r)
 		}
@@ -77,7 +78,7 @@ func (v *Vnode) RetryHeld() {
 
 // failOverdue answers the held requests whose deadline has passed. Worker only.
 func (v *Vnode) failOverdue() {
-	v.held.dropLate(func(r *wire.Request) {
+	v.held.DropLate(func(r *wire.Request) {
 		v.env.Fail(r, wire.Deadline, "the partition was about to move or had no leader, and the deadline passed")
 	})
 }
@@ -87,7 +88,7 @@ func (v *Vnode) serve(r *wire.Request) {
 	switch {
 	case r.Call.Imports():
 		v.importRecords(r)
-	case v.deliveries.mustWait(r):
+	case v.deliveries.MustWait(r):
 		v.lineUp(r)
 	case r.Op == wire.OpConsensus && v.ID.Fallback == "":
 		v.JoinLog().Handle(r)
@@ -122,3 +123,35 @@ func (v *Vnode) serveWithoutLog(r *wire.Request) {
 func (v *Vnode) exact(g *Gate, bucket string) bool {
 	return v.Service.Info.Exact != nil && g.Voting != nil && !g.Voting.Sole && v.Service.Info.Exact(bucket)
 }
+
+// HasCommands reports whether callers' commands wait for the worker or a link. What is posted later may run before them.
+func (v *Vnode) HasCommands() bool {
+	return v.inbox.HasCommands() || v.links.hasWaiting()
+}
+
+// hasPacedCalls reports whether calls wait for a flush, or for this leader to apply its log. Worker only.
+func (v *Vnode) hasPacedCalls() bool {
+	leads := v.Log() != nil && v.Log().Ready()
+	return v.waiting.Has(diskqueue.Callers) || leads && v.held.HasCalls()
+}
+
+const drainPoll = 2 * time.Millisecond
+
+// Drain waits until the worker has run all that is queued, commands included; false if the vnode has stopped. It is for a
+// vnode that gets no new commands.
+func (v *Vnode) Drain() bool {
+	for {
+		var more bool
+		ran := v.Do(func(v *Vnode) { more = v.HasCommands() || v.hasPacedCalls() })
+		if !ran || !more {
+			return ran
+		}
+		time.Sleep(drainPoll)
+	}
+}
+
+// RunsSlowCalls reports whether something posted now would probably wait for a slow handler. Worker only.
+func (v *Vnode) RunsSlowCalls() bool { return v.inbox.RunsSlowCalls() }
+
+// Late reports whether r's deadline has passed, by the monotonic clock.
+func Late(r *wire.Request) bool { return !r.Deadline.IsZero() && time.Until(r.Deadline) <= 0 }

@@ -98,11 +98,11 @@ func (x *runIndex) step() error {
 }
 
 func (x *runIndex) scanLatest(from []byte, fn func([]byte, vnodes.Record) bool) error {
-	st, err := x.v.Store.get()
+	st, err := x.v.Store.Inner()
 	if st == nil {
 		return err
 	}
-	return x.v.Store.notice(storage.Scan(st, from, storage.ScanOptions{Latest: true}, fn))
+	return x.v.Store.Notice(storage.Scan(st, from, storage.ScanOptions{Latest: true}, fn))
 }
 
 func (x *runIndex) beforeAppend(writes []storage.Write, done func(error)) func(error) {

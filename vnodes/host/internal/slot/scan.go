@@ -1,9 +1,8 @@
 package slot
 
 import (
-	"sync"
-
 	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host/internal/overlay"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
@@ -17,35 +16,31 @@ func (t *txn) Scan(prefix, from []byte, descending bool, fn func(key []byte, r v
 }
 
 func (t *txn) scan(prefix, from []byte, descending bool, fn visit) error {
-	above := scanOrders.Get().(*scanOrder)
-	defer scanOrders.Put(above)
-	defer above.reset()
+	var logged overlay.Overlay
 	if view := t.log; view != nil {
-		view.reads += 2
+		view.Reads += 2
 		view.Unsure = len(view.Uncommitted) > 0
-		above.logged = view.Overlay
+		logged = view.Overlay
 	} else if t.command == nil && t.stop == nil && !t.latest { // see answerInTurn
 		t.ranged = true
 		return storage.ErrWouldBlock
 	}
+	var earlier []storage.Write
 	if t.deferred != nil {
-		above.later = append(above.later, t.parent().writes...)
+		earlier = t.parent().writes
 	}
 	records := func(from []byte, fn func(key []byte, r vnodes.Record) bool) error {
-		st, err := t.v.Store.get()
+		st, err := t.v.Store.Inner()
 		if st == nil {
 			return err
 		}
 		o := storage.ScanOptions{Descending: descending, Latest: t.command != nil || t.latest, PrefixLen: len(prefix)}
-		return t.v.Store.notice(storage.Scan(st, from, o, fn))
+		return t.v.Store.Notice(storage.Scan(st, from, o, fn))
 	}
-	above.later = append(above.later, t.writes...)
-	above.prefix = append(above.prefix, prefix...)
+	keys := overlay.Range{Prefix: prefix, From: from, Descending: descending}
 	if t.query != nil {
 		inSnapshot := func(from []byte, fn visit) error { return t.query.scan(records, from, fn) }
-		return above.begin(from, descending).merge(0, inSnapshot, from, fn)
+		return logged.Scan(inSnapshot, keys, fn)
 	}
-	return above.begin(from, descending).merge(0, records, from, fn)
+	return logged.Scan(records, keys, fn, earlier, t.writes)
 }
-
-var scanOrders = sync.Pool{New: func() any { return new(scanOrder) }}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/services/contain"
+	"github.com/ringcore/ringcore/vnodes/host/internal/inbox"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 )
 
@@ -18,7 +19,7 @@ import (
 
 const (
 	// slowLimit is for how long others wait for one handler: 5 s, and the two ticks by which its age may be off.
-	slowLimit = 5*time.Second + 2*watchTick
+	slowLimit = 5*time.Second + 2*inbox.WatchTick
 	// reportLasts is how long a call of StillWorking counts. They come every 100 ms, and the last one must cover the
 	// proposal of the command's outcome.
 	reportLasts = 500 * time.Millisecond
@@ -40,16 +41,16 @@ func (x *running) StillWorking(name contain.Name, age time.Duration) {
 	if x.slow == nil {
 		x.beginSlow(name, age)
 	}
-	progress := &x.v.inbox.progress
+	progress := &x.v.inbox.Progress
 	replicated := x.r.Exact && x.v.hasOtherVoters()
-	blocks := age >= slowLimit && progress.blocks()
+	blocks := age >= slowLimit && progress.Blocks()
 	switch {
 	case x.slow.failed, replicated && Late(x.r):
 	case !blocks:
-		progress.noteSlowCommand(time.Now().Add(reportLasts))
+		progress.NoteSlowCommand(time.Now().Add(reportLasts))
 	case replicated:
 		x.failSlow()
-		progress.noteSlowCommand(time.Time{})
+		progress.NoteSlowCommand(time.Time{})
 	}
 }
 
@@ -60,7 +61,7 @@ func (x *running) beginSlow(name contain.Name, age time.Duration) {
 	x.slow = &slowCommand{name: name}
 	x.slow.timeout = time.AfterFunc(left, func() {
 		e := wire.Errorf(wire.Deadline, "%s has not finished in the %s before its deadline, and its writes are discarded: "+
-			"allow more time, or move slow work into a task", name, (age + left).Round(watchTick))
+			"allow more time, or move slow work into a task", name, (age + left).Round(inbox.WatchTick))
 		caller.Reply(e.Code, env.Epoch(), []byte(e.Message))
 	})
 }
@@ -96,7 +97,7 @@ func (x *running) endSlow(err error) error {
 }
 
 // InSlowCommand reports whether the worker is in a caller's slow command, which others are to wait for.
-func (v *Vnode) InSlowCommand() bool { return v.inbox.progress.inSlowCommand() }
+func (v *Vnode) InSlowCommand() bool { return v.inbox.Progress.InSlowCommand() }
 
 // hasOtherVoters reports whether another replica could lead the slot's log.
 func (v *Vnode) hasOtherVoters() bool {

@@ -59,8 +59,8 @@ func (v *Vnode) retract(writes []storage.Write, replaced []vnodes.Stamp) {
 // stamp issues a stamp for what the command writes in the place of have.
 func (x *running) stamp(have vnodes.Stamp) (vnodes.Stamp, error) {
 	if x.tx.log != nil {
-		x.tx.log.time++
-		return x.v.env.Stamps.At(max(x.tx.log.time, have.Time+1), x.r.Call.ID), nil
+		x.tx.log.Time++
+		return x.v.env.Stamps.At(max(x.tx.log.Time, have.Time+1), x.r.Call.ID), nil
 	}
 	return x.v.stamp(x.v.lowest(have, x.r.Above), x.r.Call.ID)
 }

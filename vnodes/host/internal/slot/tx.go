@@ -15,6 +15,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/clock"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/maps"
+	"github.com/ringcore/ringcore/vnodes/host/internal/overlay"
 	"github.com/ringcore/ringcore/vnodes/host/internal/pending/calls"
 	"github.com/ringcore/ringcore/vnodes/internal/bridge"
 	"github.com/ringcore/ringcore/vnodes/storage"
@@ -33,7 +34,7 @@ type txn struct {
 	replaced  []vnodes.Stamp   // replaced[i] is the stamp that writes[i] replaces
 	index     map[string]int   // into writes, once there are many
 	seen      *[]storage.Write // if not nil, collects the records read by key
-	log       *View            // nil unless the call is exact
+	log       *overlay.View    // nil unless the call is exact
 	current   bool             // in a coverage call: the records hold all that was committed
 	latest    bool             // in a call on the worker that is no command: it reads what is not durable yet
 	noWait    bool             // in a query: a read that needs the disk fails it
@@ -147,11 +148,11 @@ func (t *txn) stored(key []byte) (vnodes.Record, bool, error) {
 		}
 	}
 	if view := t.log; view != nil {
-		view.reads++
+		view.Reads++
 		if _, ok := view.Uncommitted.Find(key); ok {
 			view.Unsure = true
 		}
-		if r, ok := view.find(key); ok {
+		if r, ok := view.Find(key); ok {
 			return vnodes.Record{Stamp: r.Stamp, Flags: r.Flags, Value: bytes.Clone(r.Value)}, true, nil
 		}
 	}
@@ -162,7 +163,7 @@ func (t *txn) stored(key []byte) (vnodes.Record, bool, error) {
 		return t.query.get(key)
 	}
 	if t.noWait {
-		return t.v.Store.tryGet(key)
+		return t.v.Store.TryGet(key)
 	}
 	return t.v.Store.Get(key)
 }
@@ -208,25 +209,25 @@ func (t *txn) Ascend(from []byte, fn func(key []byte, r vnodes.Record) bool) err
 
 func (t *txn) ascend(from []byte, fn visit) error {
 	if t.deferred != nil { // the commands before it in the batch count as stored
-		var before Overlay
+		var before overlay.Overlay
 		if _, err := before.Add(0, storage.AppendWrites(nil, t.parent().writes)); err != nil {
 			return err
 		}
-		return before.ascend(t.parent().Ascend, from, fn)
+		return before.Ascend(t.parent().Ascend, from, fn)
 	}
 	if t.command != nil {
 		t.v.awaitEarlierWrites() // it may be rebuilding its fields
 	}
 	if view := t.log; view != nil {
-		view.reads += 2
+		view.Reads += 2
 		view.Unsure = len(view.Uncommitted) > 0
 		if t.query != nil {
-			return view.ascend(t.query.ascend, from, fn)
+			return view.Ascend(t.query.ascend, from, fn)
 		}
 		if view.Stale {
-			return view.ascend(t.v.Store.Ascend, from, fn)
+			return view.Ascend(t.v.Store.Ascend, from, fn)
 		}
-		return view.ascend(t.v.Store.ascendShort, from, fn) // the log makes it a snapshot
+		return view.Ascend(t.v.Store.AscendFew, from, fn) // the log makes it a snapshot
 	}
 	if t.query != nil {
 		return t.query.ascend(from, fn)
@@ -289,7 +290,7 @@ func (t *txn) readTime() clustertime.Reading {
 	if t.log.Mark.Time > stamps {
 		now.Time = now.TimeOf(clock.Instant(t.log.Mark.Time))
 	} else {
-		t.log.time = max(t.log.time, stamps)
+		t.log.Time = max(t.log.Time, stamps)
 	}
 	return now
 }
@@ -366,10 +367,10 @@ func (t *txn) replaces(key []byte) (vnodes.Stamp, error) {
 	if t.log != nil {
 		// The only replica reads anyway. It cannot be rebuilt, so it must refuse to overwrite a damaged
 		// record, which would fail the flush.
-		if c := t.v.Gate().Voting; c != nil && c.Voters() > 1 && t.log.Newest <= t.log.time && t.v.Store.holdsNothingAfter(t.log.time) {
+		if c := t.v.Gate().Voting; c != nil && c.Voters() > 1 && t.log.Newest <= t.log.Time && t.v.Store.HoldsNothingAfter(t.log.Time) {
 			return vnodes.Stamp{}, nil
 		}
-		if r, ok := t.log.find(key); ok {
+		if r, ok := t.log.Find(key); ok {
 			return r.Stamp, nil
 		}
 	}

@@ -96,7 +96,7 @@ func (v *Vnode) refreshFor(r *wire.Request) bool {
 	if !v.outdated() || !v.needsCurrent(r) {
 		return true
 	}
-	if v.inbox.borrowed { // hooks may block, and the connection's cork would hold back a sync
+	if v.inbox.Borrowed() { // hooks may block, and the connection's cork would hold back a sync
 		v.enqueue(r)
 		return false
 	}

@@ -9,8 +9,13 @@ import (
 	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/waiting"
 	"github.com/ringcore/ringcore/internal/waiting/classify"
+	"github.com/ringcore/ringcore/vnodes/host/internal/deliveries"
+	"github.com/ringcore/ringcore/vnodes/host/internal/diskqueue"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
+	"github.com/ringcore/ringcore/vnodes/host/internal/held"
+	"github.com/ringcore/ringcore/vnodes/host/internal/inbox"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
+	"github.com/ringcore/ringcore/vnodes/host/internal/slotstore"
 	"github.com/ringcore/ringcore/vnodes/host/internal/undo"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
@@ -28,14 +33,14 @@ type Vnode struct {
 	Service *service.Service
 	env     *env.Env
 	table   *Table
-	Store   *Store
+	Store   *slotstore.Store
 	gate    atomic.Pointer[Gate]
 	joined  atomic.Pointer[Log] // nil until the slot uses its log
 	instance
 	meter   meter
 	doubts  atomic.Uint32 // incremented when hints for the slot may exist; see Doubt
 	applied atomic.Uint32 // doubts as of the current gate
-	inbox   inbox
+	inbox   inbox.Inbox[*Vnode]
 	ID      service.VnodeID
 
 	scratch  []byte           // for the record that a merge looks at; worker only
@@ -47,10 +52,10 @@ type Vnode struct {
 	actorWrites atomic.Int32 // commands that have used Tx.Actor and are not durable yet
 
 	links      linkState
-	held       heldRequests
-	waiting    writeQueues
-	rates      writeRates
-	deliveries deliveryLine
+	held       held.Requests
+	waiting    diskqueue.Queues
+	rates      diskqueue.Rates
+	deliveries deliveries.Line
 	pace       pace
 
 	overload    atomic.Pointer[overload] // nil if it has never been overloaded
@@ -58,6 +63,9 @@ type Vnode struct {
 
 	done chan struct{} // closed when the worker has ended
 }
+
+// message is what the inbox hands to the worker.
+type message = inbox.Message[*Vnode]
 
 // open is the first thing that the worker does.
 func (v *Vnode) open() {
@@ -69,11 +77,11 @@ func (v *Vnode) open() {
 
 // runMessage runs what the inbox has handed to the worker.
 func (v *Vnode) runMessage(m message) {
-	if m.do != nil {
-		m.do(v)
+	if m.Do != nil {
+		m.Do(v)
 		return
 	}
-	v.handleNew(m.req)
+	v.handleNew(m.Request)
 }
 
 // end is the last thing that the worker does.
@@ -81,10 +89,10 @@ func (v *Vnode) end() {
 	if l := v.Log(); l != nil {
 		l.Stop()
 	}
-	for _, r := range v.held.stop() {
+	for _, r := range v.held.Stop() {
 		v.env.Fail(r, wire.ShuttingDown, "the node is stopping")
 	}
-	v.waiting.stop(v.refuseStopped)
+	v.waiting.Stop(v.refuseStopped)
 	v.observers.stopped()
 	v.closeUser()
 }
@@ -93,17 +101,17 @@ func (v *Vnode) end() {
 func (v *Vnode) Gate() *Gate { return v.gate.Load() }
 
 // Busy reports whether the worker has been with one message for long while others wait.
-func (v *Vnode) Busy() bool { return v.inbox.progress.busy() }
+func (v *Vnode) Busy() bool { return v.inbox.Progress.Busy() }
 
 // Stuck is Busy, unless that message is Lead, a deferred command or a slow one: the next leader would begin it again.
-func (v *Vnode) Stuck() bool { return v.inbox.progress.stuck() }
+func (v *Vnode) Stuck() bool { return v.inbox.Progress.Stuck() }
 
 // Stopped is closed when the worker has ended.
 func (v *Vnode) Stopped() <-chan struct{} { return v.done }
 
 // Load returns the length of the inbox, the count of requests, and their smoothed latency.
 func (v *Vnode) Load() (queue int, requests uint64, latency time.Duration) {
-	return v.inbox.len(), v.meter.requests.Load(), time.Duration(v.meter.smoothed.Load())
+	return v.inbox.Len(), v.meter.requests.Load(), time.Duration(v.meter.smoothed.Load())
 }
 
 // opened reports whether a read needs to wait for nothing: no file, no hook.
@@ -111,7 +119,7 @@ func (v *Vnode) opened() bool { return v.begun.Load() && v.Store.Opened() }
 
 // Check reports whether the vnode's records can be read.
 func (v *Vnode) Check() error {
-	_, err := v.Store.get()
+	_, err := v.Store.Inner()
 	return err
 }
 
@@ -174,26 +182,26 @@ func (v *Vnode) ReadNow(r *wire.Request) (code wire.Code, reply []byte, ok bool)
 // enqueue hands a request to the worker, or refuses it at once.
 func (v *Vnode) enqueue(r *wire.Request) {
 	if v.Busy() {
-		v.inbox.progress.noteRequest()
+		v.inbox.Progress.NoteRequest()
 		if s := v.busyState(); !s.waits(r) && v.Busy() { // the handler may just have returned
 			v.refuseBusy(r, s)
 			return
 		}
 	}
 	switch v.offer(r) {
-	case entered:
-	case inboxFull:
+	case inbox.Entered:
+	case inbox.Full:
 		v.env.Fail(r, wire.Overload, "the vnode's queue is full")
-	case inboxClosed:
+	case inbox.Closed:
 		v.refuseStopped(r)
 	}
 }
 
-func (v *Vnode) offer(r *wire.Request) entry {
+func (v *Vnode) offer(r *wire.Request) inbox.Entry {
 	if r.Ticket.TakesTurns() {
-		return v.inbox.offerCall(r)
+		return v.inbox.OfferCall(r)
 	}
-	return v.inbox.offer(message{req: r})
+	return v.inbox.Offer(message{Request: r})
 }
 
 // refuseStopped answers a request that the worker will not run, because it ends.
@@ -220,7 +228,7 @@ func (v *Vnode) Do(fn func(*Vnode)) bool {
 }
 
 // Post is Do without waiting for fn.
-func (v *Vnode) Post(fn func(*Vnode)) bool { return v.inbox.offer(message{do: fn}) == entered }
+func (v *Vnode) Post(fn func(*Vnode)) bool { return v.inbox.Offer(message{Do: fn}) == inbox.Entered }
 
 // Idle waits until the worker has run what is queued now, unless it is overloaded or ctx ends. Like Do, it does not wait
 // for a backlog of callers' requests.
@@ -228,7 +236,7 @@ func (v *Vnode) Idle(ctx context.Context) error { return v.Await(ctx, func(*Vnod
 
 // Await is Idle, and has the worker run fn then.
 func (v *Vnode) Await(ctx context.Context, fn func(*Vnode)) error {
-	if v.inbox.overloaded() {
+	if v.inbox.Overloaded() {
 		return wire.Errorf(wire.Overload, "the vnode's queue is full")
 	}
 	ran := make(chan struct{})
@@ -249,6 +257,6 @@ func (v *Vnode) Await(ctx context.Context, fn func(*Vnode)) error {
 
 // Stop ends the worker after what is queued, and waits for it. It may be called twice.
 func (v *Vnode) Stop() {
-	v.inbox.close()
+	v.inbox.Close()
 	<-v.done
 }

@@ -10,8 +10,12 @@ import (
 
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host/internal/diskqueue"
+	"github.com/ringcore/ringcore/vnodes/host/internal/inbox"
+	"github.com/ringcore/ringcore/vnodes/host/internal/lull"
 	"github.com/ringcore/ringcore/vnodes/host/internal/querypool"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
+	"github.com/ringcore/ringcore/vnodes/host/internal/slotstore"
 	"github.com/ringcore/ringcore/vnodes/host/internal/undo"
 )
 
@@ -27,9 +31,9 @@ type workers struct {
 	refusedOld atomic.Int64 // see TooOldCount
 
 	spanHold spanHold
-	lull     lull
+	lull     lull.Lull
 
-	methodScores methodScores
+	methodScores lull.Scores
 	restoring    restoring
 
 	liveMu sync.Mutex
@@ -40,18 +44,18 @@ type workers struct {
 // shift is one goroutine of a worker.
 type shift struct {
 	v        *Vnode
-	watchdog watchdog      // used by Table.watch only
-	strained time.Duration // likewise; see watchLoad
+	watchdog inbox.Watchdog[*Vnode] // used by Table.watch only
+	strained time.Duration          // likewise; see watchLoad
 }
 
 // startWorker starts a vnode on st.
-func (t *Table) startWorker(svc *service.Service, id service.VnodeID, st *Store, g Gate) *Vnode {
+func (t *Table) startWorker(svc *service.Service, id service.VnodeID, st *slotstore.Store, g Gate) *Vnode {
 	v := &Vnode{ID: id, Service: svc, env: t.Env, table: t, Store: st, done: make(chan struct{})}
-	v.inbox.init(func() { t.running.Go(func() { t.runShift(v, false) }) }, v.refuseCall)
-	v.held.wake = func() { v.Post((*Vnode).failOverdue) }
-	v.waiting = writeQueues{valve: t.Valve, wake: func() { v.Post((*Vnode).releaseWrites) }}
-	v.rates.env = t.Env
-	v.deliveries.wake = func() bool { return v.Post((*Vnode).resumeDeliveries) }
+	v.inbox.Init(func() { t.running.Go(func() { t.runShift(v, false) }) }, v.refuseCall)
+	v.held.Wake = func() { v.Post((*Vnode).failOverdue) }
+	v.waiting = diskqueue.Queues{Valve: t.Valve, Wake: func() { v.Post((*Vnode).releaseWrites) }}
+	v.rates.Env = t.Env
+	v.deliveries.Wake = func() bool { return v.Post((*Vnode).resumeDeliveries) }
 	v.undo.Budget = t.undoBudget
 	v.gate.Store(&g)
 	v.user.Store(new(vnodes.Vnode(unmade{})))
@@ -72,11 +76,11 @@ func (t *Table) runShift(v *Vnode, first bool) {
 	t.shifts[s] = struct{}{}
 	t.liveMu.Unlock()
 	if first {
-		v.inbox.firstTurn(v.open)
+		v.inbox.FirstTurn(v.open)
 	}
-	closed := v.inbox.run(v.runMessage)
+	closed := v.inbox.Run(v.runMessage)
 	if closed {
-		v.inbox.lastTurn(v.end)
+		v.inbox.LastTurn(v.end)
 	}
 	t.liveMu.Lock()
 	defer t.liveMu.Unlock()
@@ -138,7 +142,7 @@ func (t *Table) LastCommands() {
 func (t *Table) Close(fallbacks []*Vnode) error {
 	own := t.All()
 	for _, v := range own {
-		v.inbox.close() // logs apply their last entries in parallel
+		v.inbox.Close() // logs apply their last entries in parallel
 	}
 	for _, v := range own {
 		v.Stop()
@@ -158,7 +162,7 @@ func (t *Table) Close(fallbacks []*Vnode) error {
 
 // watch detects stuck workers and dismisses idle ones, until Close.
 func (t *Table) watch() {
-	for system.Sleep(t.Ctx, system.UntilTick(watchTick)) {
+	for system.Sleep(t.Ctx, system.UntilTick(inbox.WatchTick)) {
 		for _, s := range t.allShifts() {
 			s.watch()
 			s.watchLoad()
@@ -169,12 +173,12 @@ func (t *Table) watch() {
 // watch checks the worker once.
 func (s *shift) watch() {
 	v := s.v
-	limit, warning := stuckAfter, "vnode is stuck"
+	limit, warning := inbox.StuckAfter, "vnode is stuck"
 	if v.env.Valve.Pressed() {
-		limit, warning = pressedAfter, "vnode is slow while the disk cannot keep up"
+		limit, warning = inbox.PressedAfter, "vnode is slow while the disk cannot keep up"
 	}
-	s.watchdog.tick(&v.inbox, limit, func() {
-		v.env.Log.Warn(warning, "service", v.Service.Name, "partition", v.ID.Partition, "items", v.inbox.len())
+	s.watchdog.Tick(&v.inbox, limit, func() {
+		v.env.Log.Warn(warning, "service", v.Service.Name, "partition", v.ID.Partition, "items", v.inbox.Len())
 	})
 	if v.Busy() {
 		v.reviewWaiting()

@@ -1,0 +1,47 @@
+// Package lull lets a backup or a resize ask that slow deferred calls be left waiting for a while, so that it finds a
+// moment in which none runs. All is safe for concurrent use.
+package lull
+
+import (
+	"maps"
+	"sync"
+	"time"
+)
+
+// Lull lasts while anybody asks for it. The zero value does not.
+type Lull struct {
+	mu    sync.Mutex
+	asked map[any]time.Time // until when, by who has asked
+}
+
+// Ask has the lull last for d from now. It replaces what the same asker has asked for.
+func (l *Lull) Ask(asker any, d time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.asked == nil {
+		l.asked = make(map[any]time.Time)
+	}
+	l.forgetEnded()
+	l.asked[asker] = time.Now().Add(d)
+}
+
+// End takes Ask back.
+func (l *Lull) End(asker any) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	delete(l.asked, asker)
+}
+
+// Lasts reports whether anybody still asks for the lull.
+func (l *Lull) Lasts() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.forgetEnded()
+	return len(l.asked) > 0
+}
+
+// forgetEnded drops what was asked for until before now. mu is held.
+func (l *Lull) forgetEnded() {
+	now := time.Now()
+	maps.DeleteFunc(l.asked, func(_ any, until time.Time) bool { return !until.After(now) })
+}

@@ -1,0 +1,129 @@
+package slot
+
+import (
+	"bytes"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
+	"github.com/ringcore/ringcore/internal/waiting"
+	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
+	"github.com/ringcore/ringcore/vnodes/host/internal/maps"
+	"github.com/ringcore/ringcore/vnodes/host/internal/readset"
+	"github.com/ringcore/ringcore/vnodes/internal/bridge"
+)
+
+// clockRerun is how long the reply of a query holds that has read the clock.
+const clockRerun = time.Second
+
+// trackedTimeout bounds a tracked read that waits for the worker, the gate or a majority.
+const trackedTimeout = 2 * time.Second
+
+// renewDeadline gives a tracked read the time for its next wait.
+func (v *Vnode) renewDeadline(r *wire.Request) {
+	now := time.Now()
+	r.Deadline = now.Add(v.env.Wait(trackedTimeout, roundtrip.Call))
+	r.Ticket.SetDeadline(r.Deadline, now, waiting.CommitTime)
+}
+
+func isTracked(r *wire.Request) bool {
+	_, tracked := r.Replier.(*TrackedRead)
+	return tracked
+}
+
+// TrackedRead is the reply to a query, and what it depends on. As the Replier of a request, it has the query's reads
+// tracked.
+type TrackedRead struct {
+	Code  wire.Code
+	Body  []byte
+	Reads readset.Set
+
+	key  []byte
+	done func(*TrackedRead)
+}
+
+// Reply implements wire.Replier.
+func (x *TrackedRead) Reply(code wire.Code, _ uint64, body []byte) {
+	x.Code = code
+	x.Body = body
+	if len(x.Reads.Keys) == 0 && !x.Reads.Scans() { // it answers from fields, which any command may change
+		x.Reads.AddAll()
+	}
+	x.Reads.AddKey(x.key)
+	x.done(x)
+}
+
+// ReadTracked runs a query as a linearizable read, and calls done with its reply, as a wire.Replier is called.
+func (v *Vnode) ReadTracked(bucket string, key, query []byte, done func(*TrackedRead)) {
+	g := v.Gate()
+	x := &TrackedRead{key: key, done: done}
+	r := &wire.Request{
+		Op: wire.OpRead, Service: v.ID.Service, Partition: uint16(v.ID.Partition), Gen: g.Gen, Epoch: v.env.Epoch(),
+		Call:  wire.Call{Bucket: bucket, Key: key, Body: query},
+		Exact: v.exact(g, bucket), Hasty: true, Arrived: time.Now(), Replier: x,
+	}
+	if !r.Exact && !v.sole() {
+		v.env.Fail(r, wire.Stale, "the bucket or the service has changed")
+		return
+	}
+	v.renewDeadline(r)
+	v.dispatch(r)
+}
+
+// BypassesLog reports whether the writes that exact queries see reach the store without a commit in the log.
+func (v *Vnode) BypassesLog() bool { return v.sole() || v.Passive() }
+
+// tracked is the txn of a query that notes its reads. It must override every method of bridge.Host that reads.
+type tracked struct {
+	visible
+	reads *readset.Set
+}
+
+func (t tracked) Record(key []byte) (vnodes.Record, bool, error) {
+	t.reads.AddKey(key)
+	return t.visible.Record(key)
+}
+
+func (t tracked) Held(key []byte) (vnodes.Record, bool, error) {
+	t.reads.AddKey(key)
+	return t.visible.Held(key)
+}
+
+func (t tracked) Ascend(from []byte, fn func(key []byte, r vnodes.Record) bool) error {
+	var last []byte
+	defer func(first []byte) { t.reads.AddRange(first, last) }(bytes.Clone(from)) // also if fn panics
+	return t.visible.Ascend(from, noteStop(&last, fn))
+}
+
+// noteStop returns fn, which also sets *at to the key at which it ends a scan.
+func noteStop(at *[]byte, fn func(key []byte, r vnodes.Record) bool) func(key []byte, r vnodes.Record) bool {
+	return func(key []byte, r vnodes.Record) bool {
+		more := fn(key, r)
+		if !more {
+			*at = bytes.Clone(readset.Shorten(key))
+		}
+		return more
+	}
+}
+
+func (t tracked) Now() time.Time {
+	now := t.visible.Now()
+	t.reads.HoldsUntil(now.Add(clockRerun))
+	return now
+}
+
+func (t tracked) Passed(at time.Time) bool {
+	passed := t.visible.Passed(at)
+	if !passed {
+		t.reads.HoldsUntil(t.v.env.Translate(at))
+	}
+	return passed
+}
+
+// Map takes any use of a map for a read of all of it. The map asks t.Passed whether an entry has expired.
+func (t tracked) Map(bucket string, key []byte, name string) (bridge.Map, error) {
+	prefix := (&maps.Map{Owner: hidden.Owner{Bucket: bucket, Key: key}, Name: name}).KeyPrefix()
+	t.reads.AddPrefix(prefix)
+	return t.visible.Map(bucket, key, name)
+}
