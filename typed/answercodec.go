@@ -45,8 +45,13 @@ func (c answerCodec) unwrap(data []byte) (Codec, []byte) {
 	return c.JSON, data
 }
 
+// anyAnswer is an *Answer of any type.
+type anyAnswer interface{ unmarshalWith(Codec, []byte) error }
+
+var _ anyAnswer = (*Answer[int])(nil)
+
 func (c answerCodec) Unmarshal(data []byte, v any) error {
-	if answer, ok := v.(interface{ unmarshalWith(Codec, []byte) error }); ok {
+	if answer, ok := v.(anyAnswer); ok {
 		return answer.unmarshalWith(c, data)
 	}
 	codec, value := c.unwrap(data)

@@ -109,7 +109,9 @@ func hasVersions(t reflect.Type) bool {
 }
 
 var (
-	_ optional.MethodChecker = Methods{}
-	_ optional.LossyMerger   = Merged{}
-	_ optional.TypeDoubter   = Methods{}
+	_ optional.Typed              = Methods{}
+	_ optional.IndexDeclarer      = Methods{}
+	_ optional.CapabilityDeclarer = Methods{}
+	_ optional.LossyMerger        = Merged{}
+	_ optional.TypeDoubter        = Methods{}
 )

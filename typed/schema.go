@@ -43,6 +43,8 @@ func (m Map[V]) Check(fn func(tx *ringcore.Tx) error) Method {
 	return f
 }
 
+var _ schema.Declarer = Methods{}
+
 // DeclaredSchema describes what the methods store. The commands "service check" and "service migrate" call it.
 //
 // Deprecated: Not for authors. It is exported for the node.

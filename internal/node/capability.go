@@ -21,6 +21,7 @@ import (
 	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/internal/services/index"
 	"github.com/ringcore/ringcore/internal/services/keyview"
+	"github.com/ringcore/ringcore/internal/services/optional"
 	"github.com/ringcore/ringcore/internal/services/permits"
 	"github.com/ringcore/ringcore/internal/services/question"
 	"github.com/ringcore/ringcore/internal/services/schema"
@@ -160,7 +161,7 @@ func (c *Config) serviceCapabilities() []metadata.Capability {
 }
 
 func declaredCapabilities(s vnodes.Service) []string {
-	if vnode, ok := s.New(0).(interface{ DeclaredCapabilities() []string }); ok {
+	if vnode, ok := s.New(0).(optional.CapabilityDeclarer); ok {
 		return vnode.DeclaredCapabilities()
 	}
 	return nil

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Checks what packages import against the floors of docs/design.md; `make lint` runs it. Lines are
-# "importer imported", with the module called ringcore.
+# Checks what packages import against the floors of docs/design.md, and what they assert of each other; `make lint` runs
+# it. Lines are "importer imported", with the module called ringcore.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 module=$(go list -m)
@@ -48,6 +48,7 @@ observers='ringcore/vnodes/host/internal/(follow|expiry|fold|tail|quiesce)'
 never "$observers" "($observers|$parts)" 'the observers of a vnode know neither each other nor the parts'
 kinds='ringcore/vnodes/host/internal/(pending/(timers|messages|tasks)|maps)'
 never "$kinds" "$kinds|ringcore/vnodes/host/internal/(slot|env)" 'timers, messages, tasks and maps know neither each other nor a vnode'
+never 'ringcore/vnodes/host/internal/(inbox|diskqueue|deliveries|held|querypool|fairqueue)' 'ringcore/vnodes/host/internal/slot' 'the queues know no vnode'
 report 'storage knows neither the host nor the ring' < <(grep -E '^ringcore/vnodes/storage[^ ]* ringcore/(vnodes/host|metadata/ring)$' <<<"$direct")
 never 'ringcore/vnodes/storage/(wal|vfs)' 'ringcore/vnodes(/storage)?' 'the log and the file system know no records'
 never 'ringcore/internal/node/view' 'ringcore/internal/node/(backup|control|restore|standby)' 'the view shows, and does not act'
@@ -78,6 +79,15 @@ door 'filippo.io/[^ /]+' 'ringcore/internal/archive/agekey' 'age has one door, a
 door 'ringcore/internal/archive/(s3|agekey)' 'ringcore/cli/internal/backups' 'only the command line reaches S3 and holds keys'
 never 'ringcore(/(client|typed|ringcoretest|internal/node))?' '(github.com/aws|filippo.io)/[^ ]*' 'nodes and clients link neither S3 nor age'
 door 'testing|pgregory.net/[^ ]+|go.uber.org/goleak|github.com/(redis|google/go-cmp|rogpeppe)/[^ ]+' 'ringcore/(vnodes/vnodetest|vnodes/internal/storagetest|vnodes/host/internal/hosttest|internal/testkit/[^ ]*|ringcoretest)' 'tests are not part of the program'
+
+# An assertion to an anonymous interface still compiles when the method is renamed, and then quietly fails. The methods of
+# the standard library keep their names.
+standard='(CloseWrite|CloseNotify|SetDeadline|NetConn|ConnectionState|Unwrap|Equal)\('
+while read -r place; do
+	echo "floors: $place asserts an anonymous interface: name it, and have each implementation assert it with var _" >&2
+	bad=1
+done < <(go list -f '{{range .GoFiles}}{{$.Dir}}/{{.}}{{"\n"}}{{end}}' ./... | sed "s#^$PWD/##" |
+	xargs grep -nE '(\.\(|case |AsType\[)interface ?\{' | grep -vE "interface\{ $standard" | cut -d: -f1,2)
 
 [ "$bad" = 0 ] && echo "floors: $(wc -l <<<"$direct") imports, all as they should be"
 exit "$bad"

@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/ringcore/ringcore/internal/services/index"
+	"github.com/ringcore/ringcore/internal/services/optional"
 	"github.com/ringcore/ringcore/internal/services/schema"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -43,7 +44,7 @@ func Declared(services []vnodes.Service) (all []index.ID) {
 		if s.New == nil {
 			continue // the host refuses it
 		}
-		vnode, ok := s.New(0).(interface{ DeclaredIndexes(func(string, uint)) })
+		vnode, ok := s.New(0).(optional.IndexDeclarer)
 		if !ok {
 			continue
 		}

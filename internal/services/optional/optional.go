@@ -26,6 +26,20 @@ type LossyMerger interface {
 // MethodChecker is a vnode whose declared methods are checked before the node starts.
 type MethodChecker interface{ CheckMethods() error }
 
+// Typed is a vnode that is made of typed methods.
+type Typed interface {
+	vnodes.Describer
+	MethodChecker
+}
+
+// IndexDeclarer is a vnode that has indexes.
+type IndexDeclarer interface {
+	DeclaredIndexes(each func(name string, version uint))
+}
+
+// CapabilityDeclarer is a vnode whose methods need capabilities of the cluster.
+type CapabilityDeclarer interface{ DeclaredCapabilities() []string }
+
 // TypeDoubter is a vnode that warns of the types whose values may not read back as they were written.
 type TypeDoubter interface{ DoubtfulTypes() []vnodes.Warning }
 

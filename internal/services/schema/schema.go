@@ -35,12 +35,15 @@ type Schema struct {
 	Old      []byte // the coverage query that lists a walk.Visit for each value of another version or with a retired field
 }
 
+// Declarer is a vnode that is written with package typed.
+type Declarer interface{ DeclaredSchema() Schema }
+
 // Of returns the schema of a service; false if it is not written with package typed.
 func Of(s vnodes.Service) (Schema, bool) {
 	if s.New == nil {
 		return Schema{}, false
 	}
-	typed, ok := s.New(0).(interface{ DeclaredSchema() Schema })
+	typed, ok := s.New(0).(Declarer)
 	if !ok {
 		return Schema{}, false
 	}

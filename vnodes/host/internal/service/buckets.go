@@ -18,10 +18,7 @@ type Buckets struct {
 // bucketsOf returns nil for a leaderless vnode that is not typed. Its own Merge may read all parts of a stamp, so its
 // records get no marks.
 func bucketsOf(s *Service) *Buckets {
-	methods, typed := s.Proto.(interface {
-		vnodes.Describer
-		optional.MethodChecker
-	})
+	methods, typed := s.Proto.(optional.Typed)
 	switch {
 	case typed:
 		return &Buckets{Declared: declaredBucket(methods.Endpoints())}
