@@ -2,14 +2,14 @@
 # make compat: what was written for a release, or stored by it, works with this commit. Lines that begin with "#>" end
 # the list of jobs.
 #>
-#> All but tests run once for each release; FROM=<commit> picks one. All but tests and upgrade need python3.
+#> All but tests run once for each release; FROM=<commit> picks one. All but tests, loads and upgrade need python3.
 # shellcheck source=tools/jobs/common.sh
 . "$(dirname "$0")/common.sh"
 [ -z "${FROM:-}" ] || releases=("$FROM")
 
 job-all() { ## all that follow
 	local name status=0
-	for name in api tests cli data redis services workflows fields jobs schedules upgrade; do
+	for name in api tests cli data redis services workflows fields jobs schedules loads upgrade; do
 		"$script" "$name" || status=1
 	done
 	return $status
@@ -53,6 +53,12 @@ job-jobs() { ## a schedule, half of a batch and failed runs; it waits for the cl
 
 job-schedules() { ## a schedule among old and new nodes, and through a rollback; it waits for the clock for five minutes
 	check schedules
+}
+
+job-loads() { ## no caller fares clearly worse under load than with releases 6 and later; SEED=1 COUNT=24 ONLY=resize
+	local all=" ${releases[*]}"
+	# shellcheck disable=SC2086 # a list
+	tools/compat/loads/run ${FROM:-50c76de ${all##* 50c76de}}
 }
 
 job-upgrade() { ## a rolling upgrade, a rollback and another upgrade, under load
