@@ -44,10 +44,11 @@
 // hang, while one program keeps calling it for many keys, 1,000 times a second with a deadline of 5 s.
 //
 // The first 3,277 calls get a place at once, because nobody else wants one. Then three of the four accounts of a further
-// call hold 3,277 places each, and its key next to none. The mean is three times the 819 that are free, so it waits. It
-// is refused just before its deadline. A call of another method has only two such accounts, and one of another service
-// none, so these begin at once. After 5 s the first calls are overdue. They are answered, their reads fail, and their
-// places are free again, although their goroutines still hang: those now count only against "price" and their keys.
+// call hold 3,277 places each, and its key next to none. The mean is three times the 819 that are free, so it waits. A
+// call of another method has only two such accounts, and one of another service none, so these begin at once. After 5 s
+// the first calls are overdue. They are answered, their reads fail, and their places are free again. Their goroutines
+// still hang, but count only against "price" and their keys. By then package contain has noticed that the method hangs,
+// and refuses its further calls.
 //
 // # The constants
 //
