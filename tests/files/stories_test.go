@@ -138,8 +138,22 @@ func TestFlippedBitInRaftsLog(t *testing.T) {
 		path := one(s.t, s.Dir(n3), "clusters/*/raft/log.bolt")
 		b, err := os.ReadFile(path)
 		s.Must(err)
+		if !bytes.Contains(b, []byte("orders")) {
+			s.t.Fatal("the log lacks the command")
+		}
 		s.Must(os.WriteFile(path, bytes.ReplaceAll(b, []byte("orders"), []byte("nrders")), 0o600))
-		s.Restart(n3)
+		n3 = s.Restart(n3)
+		// A follower often fetches a change before its own log brings it. A leader has only its log.
+		testcluster.Eventually(s.t, "n3 leads", func() error {
+			for _, n := range s.Others(n3) {
+				_ = n.Parts().Meta.Drain(s.t.Context(), true) // tried again
+			}
+			return need(n3.Parts().Meta.Leading())
+		})
+		s.changeMetadata(n3)
+		for _, n := range s.Others(n3) {
+			s.Must(n.Parts().Meta.Drain(s.t.Context(), false))
+		}
 		s.wantHealed()
 		s.wantCounted()
 	})
