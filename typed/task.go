@@ -51,8 +51,8 @@ type Task[A, R any] struct {
 	Timeout time.Duration
 	Retry   Retry
 	// AtOnce is how many tries run on each node at a time, at most 65,536. If it is zero, 16 run in each partition. With a
-	// Limit, zero stands for 4,096, or for Limit.AtOnce if that is higher. Under a Limit with only PerSecond, one group of
-	// LimitPer takes at most half of them. Tasks of different names never wait for each other.
+	// Limit, zero stands for 4,096 on each node, or for Limit.AtOnce if that is higher. Under a Limit with only PerSecond,
+	// one group of LimitPer takes at most half of them. Tasks of different names never wait for each other.
 	AtOnce int
 	// Limit bounds the tries in the whole cluster.
 	Limit Limit
@@ -68,7 +68,7 @@ type Task[A, R any] struct {
 // each. The zero value is ten tries, in about eight minutes.
 type Retry struct {
 	Tries    int           // in all, at most 255; if zero, ten, or any number if For is set
-	For      time.Duration // total time from the task's start, or Forever; it fails permanently if its next try would be due later, or still waits for its Limit then
+	For      time.Duration // total time from when the task was queued, or Forever; it fails permanently if its next try would be due later, or still waits for its Limit then
 	MaxPause time.Duration // five minutes if zero
 }
 

@@ -43,7 +43,10 @@
 // A node has 4,096 places for queries. The database behind the method "price" of the service "shop" dies. Its handlers
 // hang, while one program keeps calling it for many keys, 1,000 times a second with a deadline of 5 s.
 //
-// The first 3,277 calls get a place at once, because nobody else wants one. Then three of the four accounts of a further
+// [Shares] counts each place against four accounts: the call's service, caller, method and key. A call gets a place while
+// the mean of its four accounts is below three times the free places ([ShareFactor]).
+//
+// The first 3,277 calls get a place at once, because nobody else wants one. Then service, caller and method of a further
 // call hold 3,277 places each, and its key next to none. The mean is three times the 819 that are free, so it waits. A
 // call of another method has only two such accounts, and one of another service none, so these begin at once. After 5 s
 // the first calls are overdue. They are answered, their reads fail, and their places are free again. Their goroutines
