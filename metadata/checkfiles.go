@@ -6,7 +6,8 @@ import (
 )
 
 // CheckFiles writes anew each file of the Store that was deleted, replaced or damaged since the Store wrote it. All that
-// they hold is in memory too. Call it every few seconds, while Config.Dir is known to be the folder that was opened.
+// they hold is in memory too. Call it every few seconds, while Config.Dir is known to be the folder that was opened. It
+// leaves a file that is being written to the next call, because that write may hang.
 func (s *Store) CheckFiles() error {
 	return errors.Join(s.checkStateFile(), s.checkVoteFile(), s.checkRaftFiles(false))
 }
@@ -14,7 +15,9 @@ func (s *Store) CheckFiles() error {
 const writtenAnew = "a file was deleted, replaced or damaged while the node was using it, and is written anew"
 
 func (s *Store) checkStateFile() error {
-	s.saving.Lock()
+	if !s.saving.TryLock() {
+		return nil
+	}
 	defer s.saving.Unlock()
 	if !s.stateFile.Touched() {
 		return nil
@@ -24,7 +27,9 @@ func (s *Store) checkStateFile() error {
 }
 
 func (s *Store) checkVoteFile() error {
-	s.voting.Lock()
+	if !s.voting.TryLock() {
+		return nil
+	}
 	defer s.voting.Unlock()
 	if !s.voteFile.Touched() {
 		return nil

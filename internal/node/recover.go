@@ -65,14 +65,15 @@ func (d *dataDir) keepOwner(cluster string) error {
 func (d *dataDir) nextGeneration(id *identity) (st, next *metadata.State, votes bool, err error) {
 	files := metadata.Config{Dir: d.cluster(id.ClusterID), Self: metadata.Member{ID: id.NodeID}, Marks: d.marks}
 	st, err = d.loadState(id.ClusterID)
-	if loss := err; errors.Is(loss, errLostState) {
+	switch loss := err; {
+	case errors.Is(loss, errLostState):
 		if st, err = files.ReplayLog(); err != nil {
 			return nil, nil, false, wire.Errorf(wire.Refused, "%v, and %v: mount their volume, or recover on another node. "+
 				"If no node has either file, the cluster's metadata is lost: restore a backup into a new cluster", loss, err)
 		}
-	} else if err != nil {
+	case err != nil:
 		return nil, nil, false, err
-	} else {
+	default:
 		votes = files.CheckLog(st) == nil
 	}
 	if votes {
@@ -122,7 +123,8 @@ func (d *dataDir) recover(ctx context.Context, env Env, commit, acceptLoss bool)
 		survey.Members = append(survey.Members, s)
 		if m.Voter {
 			voters++
-			if answers && !i.LostLog || s.Self && votes {
+			otherVotes := answers && !i.LostLog
+			if otherVotes || s.Self && votes {
 				alive++
 			}
 		}

@@ -67,6 +67,9 @@ func (c sweepCase) run(s *site) {
 	if c.kind.prepare != nil {
 		c.kind.prepare(s)
 	}
+	for _, n := range s.Nodes() { // or a crash takes the last 100 ms from state.json, and recover needs --accept-loss
+		s.Must(n.Parts().Meta.Persist())
+	}
 	s.write()
 	// The newest writes are only in the two logs, and if every copy of those is harmed, nothing can tell that they were
 	// there. Within this time they are applied, and the commit log has a receipt.
@@ -88,6 +91,9 @@ func (c sweepCase) run(s *site) {
 	case loss != "":
 		if s.read() == nil && !strings.Contains(c.kind.path, "<service>") { // damage may lie in a file's unread part
 			s.t.Fatalf("all keys can be read, and yet: %s", loss)
+		}
+		for _, n := range s.Nodes() {
+			_ = s.TryStop(n) // it reports the damage again
 		}
 		return
 	case hasCopies && len(o.acted) > 0 && c.kind.path != "node.json" && c.harm.name != "foreign":

@@ -206,7 +206,8 @@ func elementsOf(page []byte) ([]element, error) {
 	kind, count := order.Uint16(page[8:]), uint64(order.Uint16(page[10:]))
 	leaf := kind == leafPage
 	end := pageHeader + count*elementSize
-	if !leaf && (kind != branchPage || count == 0) || end > uint64(len(page)) {
+	branch := kind == branchPage && count > 0
+	if !leaf && !branch || end > uint64(len(page)) {
 		return nil, fmt.Errorf("it has the kind %#x and %d elements", kind, count)
 	}
 	elements := make([]element, count)

@@ -44,7 +44,7 @@ func (f *Folder) snapshotDir() string {
 func (f *Folder) Check(thorough bool) (fault, err error) {
 	if thorough {
 		f.writing.Lock()
-	} else if !f.writing.TryLock() { // the disk may hang
+	} else if !f.writing.TryLock() {
 		return nil, nil
 	}
 	defer f.writing.Unlock()
@@ -61,7 +61,8 @@ func (f *Folder) Check(thorough bool) (fault, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if fault = errors.Join(logFault, snapshotFault); fault != nil {
+	fault = errors.Join(logFault, snapshotFault)
+	if fault != nil {
 		return fault, f.restore(logFault != nil)
 	}
 	f.checked = now
