@@ -19,7 +19,8 @@ type signer struct{ next sdk.HTTPSignerV4 }
 
 // mustBeSigned reports whether S3 requires a header's signature, or data would be at risk if a proxy dropped it.
 func mustBeSigned(header string) bool {
-	switch header = strings.ToLower(header); header {
+	header = strings.ToLower(header)
+	switch header {
 	case "content-md5", "content-type", "range":
 		return true
 	}

@@ -57,7 +57,9 @@ func SplitOff(r *wire.Request, firstTurn time.Time) *wire.Request {
 
 // Reply implements wire.Replier.
 func (p *splitReply) Reply(code wire.Code, epoch uint64, body []byte) {
-	p.code, p.epoch, p.body = code, epoch, body
+	p.code = code
+	p.epoch = epoch
+	p.body = body
 	s := p.of
 	if s.replies.Add(1) < 2 {
 		return
