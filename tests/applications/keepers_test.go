@@ -224,3 +224,27 @@ func TestRateHoldsInABatchWithAPace(t *testing.T) {
 		all.wantRate(t, 480, 20, 12)
 	})
 }
+
+func TestSlowRateGoesOnInABusyPartition(t *testing.T) {
+	declaredStory(t, 1, node.Config{}, job{Limit: typed.Limit{PerSecond: 0.1}}, func(t *testing.T, s *taskShop, call job) {
+		var m meter
+		s.flood("k", call, 20, func(ctx context.Context, run typed.Run) (string, error) {
+			if run.Interrupted > 0 {
+				t.Error("a first try is told of an interruption")
+			}
+			return m.takes(0)(ctx, run)
+		})
+		for range 70 {
+			s.occupy("k", 1500*time.Millisecond)
+		}
+		_, calls := m.read()
+		if len(calls) < 10 {
+			t.Errorf("%d calls in 105 s, want 10", len(calls))
+		}
+		for i := 1; i < len(calls); i++ {
+			if gap := calls[i].Sub(calls[i-1]); gap < 10*time.Second {
+				t.Errorf("two calls are %v apart", gap)
+			}
+		}
+	})
+}

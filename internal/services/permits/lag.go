@@ -10,7 +10,8 @@ import "time"
 // desk and then through the keeper at all others. That leaves a gap behind the late try, and never a burst. The lag shrinks
 // only where the group leaves its rate unused, so it costs a quiet group no time.
 
-// maxLag is the age at which a permit is exchanged for a new one. Else one stalled partition would delay the whole group.
+// maxLag is the age at which a permit is exchanged for a new one, if the next is due by then. Else one stalled partition
+// would delay the whole group.
 const maxLag = time.Second
 
 // shrinkLag precedes a permit that is granted at a time.

@@ -55,7 +55,7 @@ func (p *Permit) keepIfRecent() bool {
 	if age <= max(p.lag, p.group.lag) {
 		return true
 	}
-	if age > most {
+	if age > max(most, exactGap(l.desk.rule.PerSecond)) { // under a slow rate, the next permit would come too late
 		return false
 	}
 	l.desk.raiseLag(p.group, age)
