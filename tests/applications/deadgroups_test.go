@@ -293,3 +293,38 @@ func TestItemsWhosePermitsAreSlowToComeGetThem(t *testing.T) {
 		}
 	})
 }
+
+func TestRetryThatIsLateAfterAnOutageTakesAFreePermit(t *testing.T) {
+	task := job{Limit: typed.Limit{AtOnce: 5}, LimitPer: byTenant, Retry: typed.Retry{For: 10 * time.Second}}
+	failsOnce := func() taskWork {
+		var failed atomic.Bool
+		return func(context.Context, typed.Run) (string, error) {
+			if failed.Swap(true) {
+				return "ok", nil
+			}
+			return "", errTaskDown
+		}
+	}
+	outage := func(c *testcluster.Cluster) {
+		time.Sleep(100 * time.Millisecond)
+		n := c.Node(0)
+		c.Stop(n)
+		time.Sleep(15 * time.Second)
+		c.Restart(n)
+	}
+	t.Run("a task", func(t *testing.T) {
+		declaredStory(t, 1, node.Config{}, task, func(_ *testing.T, s *taskShop, call job) {
+			s.start("k", call, failsOnce())
+			outage(s.c)
+			time.Sleep(5 * time.Second)
+			s.wantCalls(0, 0)
+		})
+	})
+	t.Run("an item", func(t *testing.T) {
+		m := mailshot{send: task, items: itemsOfTenants(1), work: []taskWork{failsOnce()}}
+		m.run(t, func(*testing.T) {
+			outage(m.c)
+			m.wantResult(1)
+		})
+	})
+}

@@ -211,10 +211,11 @@ func (pump Pump) startWaiting(b *record.Batch, now int64) {
 	}
 }
 
-// resume starts a try that has waited, unless its Retry.For has ended meanwhile.
+// resume starts a try that has waited, unless its Retry.For has ended while it waited for its Limit. One that is late for
+// another reason, such as an outage, may still take a free permit.
 func (pump Pump) resume(b *record.Batch, item int, try *waitingTry, now int64) {
 	gs := groups{pump, b}
-	if gs.deadline(try) <= now {
+	if try.wasTurnedAway() && gs.deadline(try) <= now {
 		pump.failWaiting(b, item, try, taskcall.OutOfTime(cmp.Or(try.Error, b.Pass.LastError)))
 		return
 	}

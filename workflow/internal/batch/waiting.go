@@ -24,6 +24,10 @@ type waitingTry struct {
 	Admitted    bool  `json:"admitted,omitzero"`     // it has left the queue, and has one of the group's places
 }
 
+// wasTurnedAway reports whether a retry has been due before: its group had no room then, or the node has returned it. Only
+// a try that has just failed has an error and no group.
+func (try *waitingTry) wasTurnedAway() bool { return try.GroupID != 0 || try.Error == "" }
+
 func (try *waitingTry) queue() int {
 	if try.Untried {
 		return firstTries

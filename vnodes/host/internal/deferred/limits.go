@@ -8,6 +8,7 @@ import (
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/internal/services/permits"
 	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 	"github.com/ringcore/ringcore/vnodes/host/internal/pending/calls"
 	"github.com/ringcore/ringcore/vnodes/host/internal/pending/tasks"
 )
@@ -221,7 +222,7 @@ func (r *runner) beginSorting(l *limitedClass, found []calls.Call) {
 				continue
 			}
 			policy, _ := r.v.Service.TaskPolicy(found[0].Body) // its class has come from there
-			s.entries = append(s.entries, tasks.NewEntry(&found[0], &policy, group))
+			s.entries = append(s.entries, tasks.NewEntry(&found[0], &policy, group, hidden.Time(r.Now())))
 			found = found[1:]
 		}
 		r.post(func(n *news) { n.sorted = append(n.sorted, s) })

@@ -7,11 +7,12 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/pending/calls"
 )
 
-// lastChance is how long a retry waits for a permit in any case. The last one is often due just when Retry.For ends.
+// lastChance is how long a retry waits for a permit in any case. The last one is often due just when Retry.For ends, and
+// after an outage it may be queued much later.
 const lastChance = time.Second
 
-// deadlineOf returns when c stops waiting for a permit; 0 if it never does.
-func deadlineOf(c *calls.Call, p *taskcall.Policy) uint64 {
+// deadlineOf returns when c, which is queued now, stops waiting for a permit; 0 if it never does.
+func deadlineOf(c *calls.Call, p *taskcall.Policy, now uint64) uint64 {
 	after := func(t uint64, d time.Duration) uint64 { return t + uint64(d.Microseconds()) }
 	switch {
 	case p.Patience > 0:
@@ -19,7 +20,7 @@ func deadlineOf(c *calls.Call, p *taskcall.Policy) uint64 {
 	case !c.HasFailed(), p.Retry.For == 0, p.Retry.For == taskcall.Forever:
 		return 0
 	}
-	return max(after(c.ID, p.Retry.For), after(c.Time, lastChance))
+	return max(after(c.ID, p.Retry.For), after(now, lastChance))
 }
 
 // deadlines is a heap of the waiting entries that have a deadline.

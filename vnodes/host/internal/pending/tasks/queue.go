@@ -37,9 +37,9 @@ type Entry struct {
 	inHeap   int    // its index in Queue.deadlines
 }
 
-// NewEntry returns the entry of c.
-func NewEntry(c *calls.Call, p *taskcall.Policy, group string) *Entry {
-	return &Entry{Key: string(c.RecordKey()), Group: group, time: c.Time, attempt: attemptOf(c), rank: c.Chain.Rank, deadline: deadlineOf(c, p)}
+// NewEntry returns the entry of c, which is queued now.
+func NewEntry(c *calls.Call, p *taskcall.Policy, group string, now uint64) *Entry {
+	return &Entry{Key: string(c.RecordKey()), Group: group, time: c.Time, attempt: attemptOf(c), rank: c.Chain.Rank, deadline: deadlineOf(c, p, now)}
 }
 
 type group struct {

@@ -10,7 +10,7 @@ import (
 )
 
 func entryAt(time uint64, tries int, group string) *Entry {
-	return NewEntry(&calls.Call{Lane: hidden.Tasks, Time: time, ID: time, Tries: tries}, new(taskcall.Policy), group)
+	return NewEntry(&calls.Call{Lane: hidden.Tasks, Time: time, ID: time, Tries: tries}, new(taskcall.Policy), group, time)
 }
 
 func TestQueueAlternatesFirstTriesAndRetries(t *testing.T) {
