@@ -130,6 +130,15 @@ func (p *limitedProgram) wantProgress(t *testing.T, when string, inBatch time.Du
 	}
 }
 
+// patienceInBatch is longer if a node can be called, and cannot call. That offers the outcomes of its tries for a minute, and
+// those keep their places.
+func patienceInBatch(f testcluster.Fault) time.Duration {
+	if f.Name == "no connections out" || f.Name == "one-way link" {
+		return time.Minute
+	}
+	return 10 * time.Second
+}
+
 func TestRandomFaultsKeepLimitsAndHealthyGroupsGoing(t *testing.T) {
 	testenv.Slow(t)
 	p := drawLimitedProgram(testenv.NewRand(testenv.Seed(t), "limits"))
@@ -157,8 +166,7 @@ func TestRandomFaultsKeepLimitsAndHealthyGroupsGoing(t *testing.T) {
 				time.Sleep(testcluster.Between(r, time.Second, 14*time.Second))
 			} else {
 				time.Sleep(15 * time.Second)
-				// A node that can be called, and cannot call, offers the outcomes of its tries for a minute. Those keep their places.
-				p.wantProgress(t, fault.Name, time.Minute)
+				p.wantProgress(t, fault.Name, patienceInBatch(fault))
 			}
 			c.Recover(nodes...)
 			for _, n := range c.Nodes() {
