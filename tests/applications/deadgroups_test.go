@@ -328,3 +328,15 @@ func TestRetryThatIsLateAfterAnOutageTakesAFreePermit(t *testing.T) {
 		})
 	})
 }
+
+func TestGroupsOfABatchUseTheirSlowRate(t *testing.T) {
+	for _, gap := range []time.Duration{2 * time.Second, 5 * time.Second} {
+		t.Run(gap.String(), func(t *testing.T) {
+			work := new(meter).takes(100 * time.Millisecond)
+			m := mailshot{send: job{Limit: typed.Limit{PerSecond: 1 / gap.Seconds()}, LimitPer: byItem}, pace: workflow.Pace{AtOnce: 8}}
+			m.items = itemsOfTenants(20, 20, 20, 20)
+			m.work = []taskWork{work, work, work, work}
+			m.run(t, func(*testing.T) { m.wantSucceeded(23*gap, 80) })
+		})
+	}
+}

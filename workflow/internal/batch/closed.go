@@ -84,10 +84,24 @@ func (gs groups) takeOutcome(try runningTry, tried *typed.Tried) {
 		g.ClosedUntil = 0
 		g.Doublings = max(g.Doublings-1, 0)
 	case tried.LackedPermit() && waited >= g.patience(): // so tries that return together count once
-		g.ClosedUntil = now.Add(min(closedPerPatience*g.patience(), longestClosing)).UnixMicro()
+		g.ClosedUntil = now.Add(gs.closing(g, waited)).UnixMicro()
 		g.Doublings = min(g.Doublings+1, mostDoublings)
 	}
 	gs.release(g, 1)
+}
+
+// closing returns for how long g is closed after a try has waited in vain. If its rate alone explains that wait, the group is
+// open again for its next permit.
+func (gs groups) closing(g *group, waited time.Duration) time.Duration {
+	closing := min(closedPerPatience*g.patience(), longestClosing)
+	rate := gs.policy(gs.b).Limit.PerSecond
+	if rate == 0 {
+		return closing
+	}
+	if untilPermit := time.Duration(float64(time.Second)/rate) - waited; untilPermit > 0 {
+		return min(closing, untilPermit)
+	}
+	return closing
 }
 
 // hasSparePlaces reports whether half of the batch's places are free, or there is one for each item that is left.
