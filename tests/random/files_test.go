@@ -64,11 +64,30 @@ func (r *run) damageRaft() {
 	}
 	r.holdBriefly()
 	r.recover()
-	r.insist("change the metadata", func(at *node.Node) error {
-		_, err := at.Admin().SetBucket(r.ctx(), "after-damage", wire.BucketChange{Siblings: &siblings})
+	r.hold(10 * time.Second) // it votes again before another voter may be lost
+	victim = r.c.Named(victim.Name())
+	r.offerRaftsLead(victim)
+	r.insist("change the metadata", func(*node.Node) error {
+		_, err := victim.Admin().SetBucket(r.ctx(), "after-damage", wire.BucketChange{Siblings: &siblings})
 		return err
 	})
-	r.hold(10 * time.Second) // it votes again before another voter may be lost
+	if buckets := victim.Parts().Meta.State().Buckets; buckets["n"+name[1:]].Siblings || buckets[name].Siblings != siblings {
+		r.t.Fatalf("%s has applied a damaged command: its buckets are %v", victim.Name(), buckets)
+	}
+}
+
+// offerRaftsLead has raft's leaders step down until n leads, if it can. A follower under load fetches each change before its
+// own log brings it, so only a leader shows what its log says.
+func (r *run) offerRaftsLead(n *node.Node) {
+	others := r.c.Others(n)
+	drain := func(on bool) {
+		for _, other := range others {
+			r.insist("drain "+other.Name(), func(*node.Node) error { return other.Parts().Meta.Drain(r.ctx(), on) })
+		}
+	}
+	drain(true)
+	r.hold(2 * time.Second)
+	drain(false)
 }
 
 // swapVolume runs a node on an empty folder for a while, as if a volume had not been mounted. Then the volume returns.
