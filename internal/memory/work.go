@@ -167,11 +167,11 @@ func (t Turn) End() {
 	}
 }
 
-// HeapIsTight reports whether the objects that the last collection has found alive take an eighth of the memory. That is
-// low, because the heap may have doubled since, and handlers that have just begun have yet to allocate. Garbage does not
-// count: a node lets it pile up while there is room.
+// HeapIsTight reports whether the heap's objects, dead ones too, take an eighth of the memory. It is low, because
+// handlers that have just begun have yet to allocate. The live ones alone are known only after a collection, which is
+// too late.
 func HeapIsTight() bool {
-	sample := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
+	sample := []metrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}}
 	metrics.Read(sample)
 	return int64(sample[0].Value.Uint64()) > Allowed()/8
 }
