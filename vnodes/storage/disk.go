@@ -191,7 +191,7 @@ func recoverDisk(dir string, opts Options) (*Disk, error) {
 	}
 	log, damages, err := wal.Open(filepath.Join(dir, logDir), wal.Options{
 		FS: d.fsys, Logger: d.logger, Cork: d.opts.Cork, Reclaimer: d.reclaimer,
-		SegmentBytes: d.opts.SegmentBytes, SpareBytes: d.opts.LogBytes / 4, Receipt: d.opts.Receipt,
+		SegmentBytes: d.opts.SegmentBytes, SpareBytes: d.opts.LogBytes / 4, Receipt: string(d.opts.Receipt),
 	}, r.replay)
 	if err != nil {
 		return nil, fmt.Errorf("open storage: commit log: %w", err)

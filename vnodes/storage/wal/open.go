@@ -27,7 +27,7 @@ type Options struct {
 	Reclaimer    *vfs.Reclaimer
 	SegmentBytes int64  // segments double in size up to this; a longer entry gets a longer one
 	SpareBytes   int64  // total size of trimmed segments that an idle log keeps for reuse; if 0, a busy one keeps none either
-	Receipt      []byte // what Log.Receipt has last returned
+	Receipt      string // what Log.Receipt has last returned
 }
 
 // replay is the state of reading the log in Open.
@@ -74,7 +74,7 @@ func Open(dir string, opts Options, visit func(stream uint64, at Position, paylo
 	} else {
 		_, _ = rand.Read(l.id[:]) // never fails
 	}
-	r := &replay{visit: visit, receipt: parseReceipt(opts.Receipt, l.id)}
+	r := &replay{visit: visit, receipt: parseReceipt([]byte(opts.Receipt), l.id)}
 	if err := l.replay(found, r); err != nil {
 		return nil, nil, err
 	}

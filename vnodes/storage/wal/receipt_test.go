@@ -26,7 +26,7 @@ func TestLostEndIsDamage(t *testing.T) {
 			l, _, _ := openLog(t, dir, opts)
 			written := fillTo(t, l, 3)
 			must(t, l.Sync())
-			opts.Receipt = l.Receipt()
+			opts.Receipt = string(l.Receipt())
 			last := add(t, l, testStream, "after the receipt")
 			written[last] = "after the receipt"
 			must(t, l.Close())
@@ -42,7 +42,7 @@ func TestLostEndIsDamage(t *testing.T) {
 				if x.lost != (len(damages) > 0) {
 					t.Errorf("start %d: the damage is %v", start, damages)
 				}
-				opts.Receipt = l.Receipt()
+				opts.Receipt = string(l.Receipt())
 				must(t, l.Close())
 			}
 		})
