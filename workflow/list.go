@@ -196,7 +196,7 @@ func (q runSearch) need(c roster.Class) roster.Need {
 		return roster.None
 	case c.Busy, state == Held, state == Failed && c.Failure == roster.UnknownFailure:
 		return roster.All
-	case selects(q.State, state) && q.Limit > 0:
+	case selects(q.State, state) && (q.Limit > 0 || state == Failed): // a count also names the newest failed run
 		return roster.Newest
 	}
 	return roster.None
