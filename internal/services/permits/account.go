@@ -107,7 +107,7 @@ func (l *ledger) takeReport(a *account, r *report, now time.Time) {
 	for _, u := range r.Groups {
 		s := l.share(a, u.Group)
 		s.doubted = false
-		l.reschedule(s.group, u, now)
+		l.reschedule(s, u, now)
 		l.set(s, max(u.Wanted-s.unsent, 0), u.Held+s.unsent)
 	}
 	if a.state != reporting || r.More {
@@ -123,8 +123,9 @@ func (l *ledger) takeReport(a *account, r *report, now time.Time) {
 	}
 }
 
-// reschedule takes over what a desk says about the time of g's next permit.
-func (l *ledger) reschedule(g *group, u usage, now time.Time) {
+// reschedule takes over what a desk says about the time of a group's next permit.
+func (l *ledger) reschedule(s *share, u usage, now time.Time) {
+	g := s.group
 	if u.Lifted {
 		g.pausedUntil = now
 	}
@@ -132,9 +133,10 @@ func (l *ledger) reschedule(g *group, u usage, now time.Time) {
 		g.pausedUntil = later(g.pausedUntil, now.Add(u.Pause))
 	}
 	g.takeLag(u.Lag, now)
-	// Cancelled tasks must not use up a slow rate. Under a fast one, later permits are already on their way, and one more
-	// among them would exceed it.
-	if u.Unused > 0 && l.gap() >= longGap {
+	// Cancelled tasks must not use up a slow rate. But once a later permit is on its way, the next must keep its distance
+	// from that.
+	newestIsUnused := u.Unused > 0 && g.newest == s && s.unsent == 0
+	if newestIsUnused && l.gap() >= longGap {
 		g.nextTry = now
 	}
 	if u.Gap > 0 || g.turns.empty() || l.full(g) { // only a group that has waited for its timer may catch up

@@ -34,6 +34,7 @@ type deskGroup struct {
 	demands      int
 	turns        line[*demand] // those that want a permit
 	lag          time.Duration // see lag.go
+	newest       *timing       // of the last permit that has come
 
 	// For the next report.
 	unused    int
@@ -54,7 +55,7 @@ type demand struct {
 	customer *customer
 	group    *deskGroup
 	tasks    int
-	kept     []timing // the permits that the partition has yet to take
+	kept     []*timing // the permits that the partition has yet to take
 	keptAt   time.Time
 	wanted   int // tasks less kept; 0 after collectTime
 }
@@ -76,8 +77,8 @@ func (d *desk) want(c *customer, group string, tasks int) {
 	}
 	m.tasks = tasks
 	for len(m.kept) > tasks {
+		d.giveBack(m.group, m.kept[0])
 		m.kept = m.kept[1:]
-		d.giveBack(m.group)
 	}
 	d.setWanted(m, tasks-len(m.kept))
 	if len(m.kept) == 0 {
@@ -104,7 +105,7 @@ func (d *desk) setWanted(m *demand, wanted int) {
 }
 
 // take hands out a permit that is kept for c, for one of its tasks. c.served is not empty.
-func (d *desk) take(c *customer) (*deskGroup, timing) {
+func (d *desk) take(c *customer) (*deskGroup, *timing) {
 	m := c.served.next()
 	permit := m.kept[0]
 	m.kept = m.kept[1:]
@@ -114,7 +115,9 @@ func (d *desk) take(c *customer) (*deskGroup, timing) {
 }
 
 // receive keeps a permit for the partition whose turn it is.
-func (d *desk) receive(g *deskGroup, permit timing, now time.Time) {
+func (d *desk) receive(g *deskGroup, permit *timing, now time.Time) {
+	g.newest = permit
+	g.unused = 0
 	g.held++
 	d.held++
 	for !g.turns.empty() {
@@ -132,7 +135,7 @@ func (d *desk) receive(g *deskGroup, permit timing, now time.Time) {
 		system.Wake(m.customer.woken)
 		return
 	}
-	d.giveBack(g)
+	d.giveBack(g, permit)
 }
 
 func (d *desk) release(g *deskGroup) {
@@ -141,8 +144,10 @@ func (d *desk) release(g *deskGroup) {
 	d.changed.join(g)
 }
 
-func (d *desk) giveBack(g *deskGroup) {
-	g.unused++
+func (d *desk) giveBack(g *deskGroup, permit *timing) {
+	if permit == g.newest {
+		g.unused = 1
+	}
 	d.release(g)
 }
 
@@ -204,7 +209,7 @@ func (d *desk) answer(u *update, now time.Time) *report {
 		g := d.group(granted.Group)
 		g.lag = max(granted.Lag, g.raisedLag)
 		for i := range granted.Permits {
-			d.receive(g, granted.timingOf(i, sent), now)
+			d.receive(g, new(granted.timingOf(i, sent)), now)
 		}
 	}
 	r := &report{Rule: d.rule, Survey: u.Survey}

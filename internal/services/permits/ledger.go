@@ -33,6 +33,7 @@ type group struct {
 	name         string
 	wanted, held int
 	turns        line[*share] // those that want a permit, unless they wait in account.crowded
+	newest       *share       // that has got the last permit
 
 	lag        time.Duration // see lag.go
 	lastPermit time.Time
@@ -150,6 +151,7 @@ func (l *ledger) permit(s *share, now time.Time) {
 	if l.limit.PerSecond > 0 {
 		s.timings = append(s.timings, timing{granted: at, lag: g.lag})
 	}
+	g.newest = s
 	s.unsent++
 	s.account.granted.join(s)
 	l.set(s, s.wanted-1, s.held+1)

@@ -208,3 +208,23 @@ func TestIdleGroupsAreForgotten(t *testing.T) {
 		t.Errorf("the ledger has %d groups and %d timers", len(m.ledger.groups), len(m.ledger.timers))
 	}
 }
+
+func TestOnlyTheLatestPermitGivesItsTimeBack(t *testing.T) {
+	for name, c := range map[string]struct{ later, want int }{"no later one": {-1, 1}, "same node": {0, 0}, "other node": {1, 0}} {
+		m := newModel(3, Rule{Limit: taskcall.Limit{PerSecond: 1}, OnNode: 10})
+		var canceled customer
+		m.sites[0].want(&canceled, "a", 1)
+		m.grant()
+		if c.later >= 0 {
+			m.now = m.now.Add(m.ledger.gap())
+			m.sites[c.later].wait("a", 1)
+			m.wantRounds(t, fmt.Sprint(c.later, "a"))
+		}
+		m.sites[2].wait("a", 1)
+		m.grant()
+		m.sites[0].want(&canceled, "a", 0)
+		if started := m.round(); len(started) != c.want {
+			t.Errorf("%s: started %q, want %d", name, started, c.want)
+		}
+	}
+}

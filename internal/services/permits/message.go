@@ -107,7 +107,7 @@ type usage struct {
 	delay
 	Wanted int  `json:"wanted,omitempty"`
 	Held   int  `json:"held,omitempty"`
-	Unused int  `json:"unused,omitempty"` // permits that have come back without a try, since the last report
+	Unused int  `json:"unused,omitempty"` // positive if the desk's newest permit has come back without a try
 	Lifted bool `json:"lifted,omitempty"` // an operator has ended the pause
 
 	Lag time.Duration `json:"lag,omitempty"` // a permit has come so late

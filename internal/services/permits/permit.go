@@ -13,7 +13,7 @@ const exchangeTime = 5 * time.Second
 // Permit lets one try start, after Await. One of Release, GiveBack and Forfeit must be called, once. It is for one
 // goroutine at a time.
 type Permit struct {
-	timing
+	*timing
 	limiter *limiter
 	group   *deskGroup
 	lease   context.Context
@@ -119,7 +119,9 @@ func (p *Permit) Release(task string, pause time.Duration) {
 }
 
 // GiveBack returns a permit that no try has used.
-func (p *Permit) GiveBack() { p.limiter.change(func() { p.limiter.desk.giveBack(p.group) }) }
+func (p *Permit) GiveBack() {
+	p.limiter.change(func() { p.limiter.desk.giveBack(p.group, p.timing) })
+}
 
 // Forfeit is GiveBack for an old permit. It still counts against the rate, since later ones may have been used.
 func (p *Permit) Forfeit() { p.Release("", 0) }
