@@ -11,6 +11,7 @@ import (
 	"github.com/ringcore/ringcore/internal/testkit/sim"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 	"github.com/ringcore/ringcore/typed"
+	"github.com/ringcore/ringcore/workflow"
 )
 
 // setRoundTrip delays the links between some nodes and all others.
@@ -52,6 +53,27 @@ func TestKeeperWithOneWayLinksIsReplaced(t *testing.T) {
 					t.Error("the task must go on at its full limit")
 				}
 			})
+		})
+	}
+}
+
+func TestBatchGoesOnWhenItsLeaderCannotDial(t *testing.T) {
+	for _, takes := range []time.Duration{time.Second, 8 * time.Second, time.Hour} {
+		var calls meter
+		m := mailshot{send: job{Limit: typed.Limit{PerSecond: 10}}, pace: workflow.Pace{AtOnce: 2}, items: make([]int, 200)}
+		m.work = []taskWork{calls.takes(takes)}
+		testcluster.Simulate(t, 3, node.Config{Partitions: 8, Services: m.services()}, func(t *testing.T, c *testcluster.Cluster) {
+			c.Must(mailshotFlow.Start(t.Context(), c.Node(0), "all", true))
+			time.Sleep(2500 * time.Millisecond)
+			leader := c.LeaderOf("jobs", "", "all")
+			for _, other := range c.Others(leader) {
+				c.CutOneWay(leader, other)
+			}
+			_, _, silence := calls.watch(20 * time.Second)
+			t.Logf("tries of %v: no call for %v", takes, silence)
+			if silence > 15*time.Second {
+				t.Error("the next leader must start the items again")
+			}
 		})
 	}
 }

@@ -109,16 +109,13 @@ func (p *limitedProgram) checkLimits(t *testing.T, when string) {
 	}
 }
 
-// wantProgress waits until each healthy tenant has had another call: within ten seconds, or inBatch for those of the batch.
-func (p *limitedProgram) wantProgress(t *testing.T, when string, inBatch time.Duration) {
+// wantProgress waits until each healthy tenant has had another call.
+func (p *limitedProgram) wantProgress(t *testing.T, when string) {
 	t.Helper()
+	const patience = 10 * time.Second
 	began := time.Now()
 	for i := range p.tenants {
 		e := &p.tenants[i]
-		patience := 10 * time.Second
-		if i >= tenantsWithTasks {
-			patience = inBatch
-		}
 		p.checkLimits(t, when)
 		for e.trouble == "" && (len(e.all) == 0 || e.all[len(e.all)-1].Before(began)) {
 			if time.Since(began) > patience {
@@ -128,15 +125,6 @@ func (p *limitedProgram) wantProgress(t *testing.T, when string, inBatch time.Du
 			p.checkLimits(t, when)
 		}
 	}
-}
-
-// patienceInBatch is longer if a node can be called, and cannot call. That offers the outcomes of its tries for a minute, and
-// those keep their places.
-func patienceInBatch(f testcluster.Fault) time.Duration {
-	if f.Name == "no connections out" || f.Name == "one-way link" {
-		return time.Minute
-	}
-	return 10 * time.Second
 }
 
 func TestRandomFaultsKeepLimitsAndHealthyGroupsGoing(t *testing.T) {
@@ -166,14 +154,14 @@ func TestRandomFaultsKeepLimitsAndHealthyGroupsGoing(t *testing.T) {
 				time.Sleep(testcluster.Between(r, time.Second, 14*time.Second))
 			} else {
 				time.Sleep(15 * time.Second)
-				p.wantProgress(t, fault.Name, patienceInBatch(fault))
+				p.wantProgress(t, fault.Name)
 			}
 			c.Recover(nodes...)
 			for _, n := range c.Nodes() {
 				testcluster.Eventually(t, "the end of the drain", func() error { return n.Admin().Drain(t.Context(), false) })
 			}
 			time.Sleep(5 * time.Second)
-			p.wantProgress(t, "after "+fault.Name, 10*time.Second)
+			p.wantProgress(t, "after "+fault.Name)
 		}
 	})
 }

@@ -23,7 +23,7 @@ const (
 	relayTimeout = 5 * time.Second
 	// claimPatience is how long a detached try goes on while no leader confirms that it counts.
 	claimPatience = 10 * time.Second
-	// outcomePatience is how long a detached try offers its outcome.
+	// outcomePatience is how long a detached try offers its outcome, unless it holds up a leader.
 	outcomePatience = time.Minute
 	// restartPatience replaces both once the try awaits a restart. It is long enough for a machine to reboot.
 	restartPatience = 10 * time.Minute
@@ -133,14 +133,14 @@ func (r *runner) claim(left []*taskTry) {
 		if t.awaitsRestart() {
 			t.patience = restartPatience
 		}
-		if refusesRelays(err) || time.Since(t.confirmed) >= t.patience {
+		if refusesRelays(err) || time.Since(*t.confirmed.Load()) >= t.patience {
 			t.end()
 		}
 	}
 }
 
 func (t *taskTry) confirm() {
-	t.confirmed = time.Now()
+	t.confirmed.Store(new(time.Now()))
 	t.patience = t.r.Wait(claimPatience, roundtrip.Request)
 }
 
@@ -206,12 +206,24 @@ func (t *taskTry) relayOutcome(ctx context.Context, o *tasks.Outcome) {
 		if t.awaitsRestart() {
 			patience = restartPatience
 		}
-		if refusesRelays(err) || ctx.Err() != nil || time.Since(began) >= patience {
+		givesWay := patience != restartPatience && t.holdsUpLeader()
+		if givesWay || refusesRelays(err) || ctx.Err() != nil || time.Since(began) >= patience {
 			t.r.Log.Info("outcome of a try not stored, so its task may begin again", "service", t.r.v.Service.Name, "err", err)
 			return
 		}
 		backoff.Sleep(ctx)
 	}
+}
+
+// holdsUpLeader reports whether a leader may have waited for the try for claimPatience, without hearing from it. Over a
+// one-way link a leader finds the try in this node's table, and so leaves its task alone, but gets no relay. In any other
+// outage nobody waits, and an outcome that is kept may save a try. An abandoned try is no longer confirmed, so it cannot tell.
+func (t *taskTry) holdsUpLeader() bool {
+	confirmed := t.confirmed.Load()
+	if confirmed == nil || t.abandoned || time.Since(*confirmed) < t.r.Wait(claimPatience, roundtrip.Request) {
+		return false
+	}
+	return slices.ContainsFunc(t.r.Transfers.Others(), t.r.Config.OneWay)
 }
 
 // offerOutcome sends o once. The record of a cancelled task has no claim that would refuse the success of a fenced try,
