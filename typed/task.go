@@ -52,7 +52,7 @@ type Task[A, R any] struct {
 	Retry   Retry
 	// AtOnce is how many tries run on each node at a time, at most 65,536. If it is zero, 16 run in each partition. With a
 	// Limit, zero stands for 4,096 on each node, or for Limit.AtOnce if that is higher. Under a Limit with only PerSecond,
-	// one group of LimitPer takes at most half of them. Tasks of different names never wait for each other.
+	// one group of LimitPer leaves 512 of those 4,096 to the others. Tasks of different names never wait for each other.
 	AtOnce int
 	// Limit bounds the tries in the whole cluster.
 	Limit Limit

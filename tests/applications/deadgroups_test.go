@@ -173,11 +173,23 @@ func TestDeadEndpointGetsNoOtherTenantRefused(t *testing.T) {
 }
 
 func TestHangingTenantUnderARateLeavesPlacesOnItsNode(t *testing.T) {
-	hook := job{Limit: typed.Limit{PerSecond: 100}, LimitPer: byTenant, AtOnce: 64}
-	declaredStory(t, 1, node.Config{}, hook, func(_ *testing.T, s *taskShop, hook job) {
-		s.flood("dead/1", hook, 200, taskWaits)
+	hook := job{Limit: typed.Limit{PerSecond: 5000}, LimitPer: byTenant}
+	declaredStory(t, 1, node.Config{}, hook, func(t *testing.T, s *taskShop, hook job) {
+		var m meter
+		s.flood("dead/1", hook, 4200, m.takes(time.Hour))
 		time.Sleep(3 * time.Second)
 		s.wantStart(time.Second, "healthy/1", hook)
+		m.wantPeak(t, "the dead tenant", 4096-512)
+	})
+}
+
+func TestLoneGroupUnderARateGetsAllOfATasksAtOnce(t *testing.T) {
+	hook := job{Limit: typed.Limit{PerSecond: 100}, LimitPer: byTenant, AtOnce: 2}
+	declaredStory(t, 1, node.Config{}, hook, func(t *testing.T, s *taskShop, hook job) {
+		var m meter
+		s.flood("a/1", hook, 10, m.takes(time.Second))
+		time.Sleep(3 * time.Second)
+		m.wantPeak(t, "a lone tenant", 2)
 	})
 }
 

@@ -41,15 +41,12 @@ type share struct {
 	settledUntil time.Time // all that were granted by then are settled
 }
 
-// hasRoom reports whether the group may have another place on the node. Without Limit.AtOnce, nothing else bounds the tries
-// of a group that hangs. It then leaves as many places free as it has.
+// hasRoom reports whether the group may have another place on the node. It gets one of the reserve only while it has fewer
+// places than are free, so groups that hang leave some to the others.
 func (s *share) hasRoom() bool {
 	rule := s.account.rule
 	free := rule.OnNode - s.account.held
-	if rule.Grouped && rule.AtOnce == 0 {
-		return s.held < free
-	}
-	return free > 0
+	return free > rule.Reserve || s.held < free
 }
 
 func (a *account) hasRoom() bool { return a.held < a.rule.OnNode }

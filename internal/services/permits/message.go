@@ -100,7 +100,7 @@ type Rule struct {
 	taskcall.Limit
 	OnNode int `json:"on_node"` // tries at once, in all groups together
 
-	Grouped bool `json:"grouped,omitempty"` // the task has a LimitPer
+	Reserve int `json:"reserve,omitempty"` // of OnNode: see share.hasRoom
 }
 
 // usage is the state of one group at a desk.

@@ -24,6 +24,9 @@ const (
 	largestSample  = 1024
 )
 
+// placesPerReserved makes an eighth of a node's places the reserve of a permits.Rule.
+const placesPerReserved = 8
+
 // limitedClass is the tasks of one name with a Limit that a leader has found and not started. Its runner owns it.
 type limitedClass struct {
 	queue  tasks.Queue
@@ -202,7 +205,10 @@ func (r *runner) queueFound(found map[tasks.Class][]calls.Call) {
 func (r *runner) newLimitedClass(of *calls.Call) *limitedClass {
 	policy, _ := r.v.Service.TaskPolicy(of.Body) // its class has come from there
 	name := permits.Name{Service: r.v.Service.Name, Task: policy.Name}
-	rule := permits.Rule{Limit: policy.Limit, OnNode: policy.OnNode(), Grouped: policy.Grouped}
+	rule := permits.Rule{Limit: policy.Limit, OnNode: policy.OnNode()}
+	if policy.Grouped && policy.AtOnce == 0 && policy.Limit.AtOnce == 0 { // nothing else bounds a group that hangs
+		rule.Reserve = rule.OnNode / placesPerReserved
+	}
 	return &limitedClass{waiter: r.Permits.NewWaiter(name, rule, r.woken), sample: smallestSample}
 }
 
