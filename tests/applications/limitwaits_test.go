@@ -160,3 +160,25 @@ func TestDeployAddsChangesAndRemovesALimit(t *testing.T) {
 		s.wantCalls(0, 0)
 	})
 }
+
+func TestTryThatLosesItsLatePermitIsNotInterrupted(t *testing.T) {
+	declaredStory(t, 1, node.Config{}, job{Limit: typed.Limit{AtOnce: 1, PerSecond: 10}}, func(t *testing.T, s *taskShop, call job) {
+		var m meter
+		work := func(ctx context.Context, run typed.Run) (string, error) {
+			if run.Interrupted > 0 || run.Attempt != 1 {
+				t.Errorf("a first try is told %+v", run)
+			}
+			return m.takes(7*time.Second)(ctx, run) // longer than an exchange may take
+		}
+		for i := range 4 {
+			s.flood(fmt.Sprint(i), call, 3, work)
+		}
+		for range 25 { // its permits come too late, and go to the other keys
+			s.occupy("0", 3*time.Second)
+		}
+		time.Sleep(time.Minute)
+		if _, calls := m.read(); len(calls) != 12 {
+			t.Errorf("%d calls, want 12", len(calls))
+		}
+	})
+}

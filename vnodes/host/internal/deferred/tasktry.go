@@ -96,7 +96,7 @@ func (t *taskTry) run() tasks.Outcome {
 		defer release()
 		if !t.permit.Await(t.ctx) {
 			t.releasePermit(nil)
-			return t.interrupted()
+			return t.notStarted()
 		}
 	}
 	t.Try = t.r.v.BeginTry(&t.call)
@@ -137,6 +137,11 @@ func (t *taskTry) timeLimit() time.Duration { return t.r.Handlers.TaskLimit(t.po
 // interrupted is the outcome of a try that the node has ended. After a cancel it finds no record, and is ignored.
 func (t *taskTry) interrupted() tasks.Outcome {
 	return tasks.Outcome{Task: t.call, Interrupted: true, Err: errors.New(calls.InterruptedText), Again: &taskcall.Again{Pause: recheck, Free: true}}
+}
+
+// notStarted is the outcome of a try that has lost its permit before it ran. The task waits again, with the error that it had.
+func (t *taskTry) notStarted() tasks.Outcome {
+	return tasks.Outcome{Task: t.call, Err: errors.New(t.call.Error), Again: &taskcall.Again{Pause: recheck, Free: true}}
 }
 
 // hung is the outcome of a try that has reached the task limit. It gets as long again to return, before the next try or
