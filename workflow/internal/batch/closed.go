@@ -94,14 +94,19 @@ func (gs groups) takeOutcome(try runningTry, tried *typed.Tried) {
 // open again for its next permit.
 func (gs groups) closing(g *group, waited time.Duration) time.Duration {
 	closing := min(closedPerPatience*g.patience(), longestClosing)
-	rate := gs.policy(gs.b).Limit.PerSecond
-	if rate == 0 {
+	limit := gs.policy(gs.b).Limit
+	if limit.PerSecond == 0 {
 		return closing
 	}
-	if untilPermit := time.Duration(float64(time.Second)/rate) - waited; untilPermit > 0 {
-		return min(closing, untilPermit)
+	gap := time.Duration(float64(time.Second) / limit.PerSecond)
+	explained := gap
+	if limit.AtOnce == 0 { // no try that hangs holds it up, but the group's other tries in the batch may have gone first
+		explained *= time.Duration(gs.b.AtOnce)
 	}
-	return closing
+	if waited >= explained {
+		return closing
+	}
+	return min(closing, max(gap-waited, 0))
 }
 
 // hasSparePlaces reports whether half of the batch's places are free, or there is one for each item that is left.
