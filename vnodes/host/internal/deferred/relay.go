@@ -23,9 +23,11 @@ const (
 	relayTimeout = 5 * time.Second
 	// claimPatience is how long a detached try goes on while no leader confirms that it counts.
 	claimPatience = 10 * time.Second
-	// outcomePatience is how long a detached try offers its outcome, unless it holds up a leader.
+	// outcomePatience is how long a detached try offers its outcome.
 	outcomePatience = time.Minute
-	// restartPatience replaces both once the try awaits a restart. It is long enough for a machine to reboot.
+	// oneWayPatience is for how long it may hold up a leader meanwhile. A link that returns may seem one-way for a moment.
+	oneWayPatience = 3 * time.Second
+	// restartPatience replaces all three once the try awaits a restart. It is long enough for a machine to reboot.
 	restartPatience = 10 * time.Minute
 	// stopPatience is how long a node that stops waits for an outcome to be stored.
 	stopPatience = time.Second
@@ -133,14 +135,14 @@ func (r *runner) claim(left []*taskTry) {
 		if t.awaitsRestart() {
 			t.patience = restartPatience
 		}
-		if refusesRelays(err) || time.Since(*t.confirmed.Load()) >= t.patience {
+		if refusesRelays(err) || time.Since(t.confirmed) >= t.patience {
 			t.end()
 		}
 	}
 }
 
 func (t *taskTry) confirm() {
-	t.confirmed.Store(new(time.Now()))
+	t.confirmed = time.Now()
 	t.patience = t.r.Wait(claimPatience, roundtrip.Request)
 }
 
@@ -197,6 +199,7 @@ func (t *taskTry) outlastStop() (context.Context, context.CancelFunc) {
 func (t *taskTry) relayOutcome(ctx context.Context, o *tasks.Outcome) {
 	began := time.Now()
 	patience := outcomePatience
+	harmless := began // when the try last held up no leader
 	backoff := system.Backoff{First: 10 * time.Millisecond, Limit: time.Second}
 	for {
 		err := t.offerOutcome(ctx, o)
@@ -206,7 +209,12 @@ func (t *taskTry) relayOutcome(ctx context.Context, o *tasks.Outcome) {
 		if t.awaitsRestart() {
 			patience = restartPatience
 		}
-		givesWay := patience != restartPatience && t.holdsUpLeader()
+		givesWay := false
+		if patience != restartPatience && t.holdsUpLeader(o) {
+			givesWay = o.Interrupted || time.Since(harmless) >= t.r.Wait(oneWayPatience, roundtrip.Call) // an interruption saves no try
+		} else {
+			harmless = time.Now()
+		}
 		if givesWay || refusesRelays(err) || ctx.Err() != nil || time.Since(began) >= patience {
 			t.r.Log.Info("outcome of a try not stored, so its task may begin again", "service", t.r.v.Service.Name, "err", err)
 			return
@@ -215,12 +223,11 @@ func (t *taskTry) relayOutcome(ctx context.Context, o *tasks.Outcome) {
 	}
 }
 
-// holdsUpLeader reports whether a leader may have waited for the try for claimPatience, without hearing from it. Over a
-// one-way link a leader finds the try in this node's table, and so leaves its task alone, but gets no relay. In any other
-// outage nobody waits, and an outcome that is kept may save a try. An abandoned try is no longer confirmed, so it cannot tell.
-func (t *taskTry) holdsUpLeader() bool {
-	confirmed := t.confirmed.Load()
-	if confirmed == nil || t.abandoned || time.Since(*confirmed) < t.r.Wait(claimPatience, roundtrip.Request) {
+// holdsUpLeader reports whether a leader may be waiting for an outcome that cannot reach it. Over a one-way link it finds
+// the try in this node's table, and so leaves the task alone. In any other outage nobody waits, and an outcome that is kept
+// may save a try. Nobody waits for the late success of an abandoned try either.
+func (t *taskTry) holdsUpLeader(o *tasks.Outcome) bool {
+	if t.abandoned && o.Succeeded {
 		return false
 	}
 	return slices.ContainsFunc(t.r.Transfers.Others(), t.r.Config.OneWay)

@@ -53,10 +53,10 @@ type taskTry struct {
 	numbering chan struct{} // semaphore of one, held while a numbered command is under way
 	numbered  uint64        // how many there have been
 
-	returned  bool                      // the runner has its outcome; the runner's
-	movedTo   uint64                    // the earliest tasks.Move of it; the runner's
-	confirmed atomic.Pointer[time.Time] // when the try was detached, or a leader last said that it counts
-	patience  time.Duration             // how long it may go on after that; keepClaims owns it
+	returned  bool          // the runner has its outcome; the runner's
+	movedTo   uint64        // the earliest tasks.Move of it; the runner's
+	confirmed time.Time     // when a leader last said that the detached try counts; keepClaims owns it
+	patience  time.Duration // how long it may go on after that; likewise
 }
 
 func newTry(r *runner, c *calls.Call, entry *tries.Try, in tenure) *taskTry {
