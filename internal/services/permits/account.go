@@ -8,11 +8,10 @@ import (
 
 // account is what a ledger knows of one desk.
 type account struct {
-	state   accountState
-	rule    Rule
-	held    int
-	shares  map[string]*share // by group
-	updated time.Time         // when the last update was sent
+	state  accountState
+	rule   Rule
+	held   int
+	shares map[string]*share // by group
 
 	crowded line[*share] // those whose turn has come while the node had no room
 	granted line[*share] // for the next update
@@ -36,9 +35,7 @@ type share struct {
 	unsent       int  // of held
 	doubted      bool // the desk has not listed it since it was absent
 
-	timings      []timing  // of the unsent ones, if the limit has a rate
-	sentUntil    time.Time // when the last permit was granted that is sent
-	settledUntil time.Time // all that were granted by then are settled
+	timings []timing // of the unsent ones, if the limit has a rate
 }
 
 // hasRoom reports whether the group may have another place on the node. It gets one of the reserve only while it has fewer
@@ -73,13 +70,11 @@ func (l *ledger) share(a *account, name string) *share {
 // nextUpdate returns what a desk has yet to be told. Either takeReport or suspend must follow.
 func (l *ledger) nextUpdate(a *account, now time.Time) *update {
 	u := &update{Survey: a.state == absent}
-	a.updated = now
 	for !a.granted.empty() && len(u.Grants) < groupsPerMessage {
 		s := a.granted.next()
 		granted := grant{Group: s.group.name, Permits: s.unsent, Lag: s.group.lag}
 		for _, t := range s.timings {
-			granted.Timings = append(granted.Timings, sentTiming{Age: now.Sub(t.granted), Lag: t.lag, MaxLag: t.maxLag})
-			s.sentUntil = t.granted
+			granted.Timings = append(granted.Timings, sentTiming{Age: now.Sub(t.granted), Lag: t.lag})
 		}
 		u.Grants = append(u.Grants, granted)
 		s.timings = nil
@@ -109,7 +104,6 @@ func (l *ledger) takeReport(a *account, r *report, now time.Time) {
 	for _, u := range r.Groups {
 		s := l.share(a, u.Group)
 		s.doubted = false
-		s.takeSettled(u, a.updated)
 		l.reschedule(s, u, now)
 		l.set(s, max(u.Wanted-s.unsent, 0), u.Held+s.unsent)
 	}

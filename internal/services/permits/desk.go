@@ -34,7 +34,6 @@ type deskGroup struct {
 	demands      int
 	turns        line[*demand] // those that want a permit
 	lag          time.Duration // see lag.go
-	unsettled    line[*timing] // likewise
 	newest       *timing       // of the last permit that has come
 
 	// For the next report.
@@ -119,10 +118,6 @@ func (d *desk) take(c *customer) (*deskGroup, *timing) {
 func (d *desk) receive(g *deskGroup, permit *timing, now time.Time) {
 	g.newest = permit
 	g.unused = 0
-	if permit.maxLag > 0 {
-		g.unsettled.join(permit)
-		d.changed.join(g)
-	}
 	g.held++
 	d.held++
 	for !g.turns.empty() {
@@ -153,7 +148,6 @@ func (d *desk) giveBack(g *deskGroup, permit *timing) {
 	if permit == g.newest {
 		g.unused = 1
 	}
-	d.settle(g, permit)
 	d.release(g)
 }
 
@@ -232,9 +226,6 @@ func (g *deskGroup) report(now time.Time) usage {
 	u := usage{delay: delay{Group: g.name}, Wanted: g.wanted, Held: g.held, Unused: g.unused, Lifted: g.lifted, Lag: g.raisedLag}
 	if g.tellDelay {
 		u.delay = g.delay(g.name, now)
-	}
-	if !g.unsettled.empty() {
-		u.Unsettled = new(now.Sub(g.unsettled.first().granted))
 	}
 	g.unused = 0
 	g.raisedLag = 0

@@ -59,7 +59,6 @@ func (k *keeper) tend(members []ring.NodeID) time.Duration {
 	wait := never
 	now := k.now()
 	if k.mayGrant(members) {
-		k.ledger.maxLag = k.cfg.Stretch(maxLag)
 		k.ledger.grant(now)
 		if timers := k.ledger.timers; len(timers) > 0 {
 			wait = max(timers[0].due.Sub(now), time.Millisecond)

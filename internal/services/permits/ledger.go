@@ -21,7 +21,6 @@ const (
 type ledger struct {
 	limit    taskcall.Limit // the strictest one of the nodes that have tasks: they differ during a deploy
 	began    time.Time      // of the first call of grant
-	maxLag   time.Duration  // the constant, prolonged if members are far away
 	accounts map[ring.NodeID]*account
 	groups   map[string]*group
 	changed  line[*group] // grant has yet to look at these
@@ -38,7 +37,6 @@ type group struct {
 
 	lag        time.Duration // see lag.go
 	lastPermit time.Time
-	recent     []recentPermit // the oldest first
 
 	due   time.Time // of its timer; zero if it has none
 	timer int       // its index in timers
@@ -151,7 +149,7 @@ func (l *ledger) permit(s *share, now time.Time) {
 		l.announce(g)
 	}
 	if l.limit.PerSecond > 0 {
-		s.timings = append(s.timings, l.timePermit(s, at))
+		s.timings = append(s.timings, timing{granted: at, lag: g.lag})
 	}
 	g.newest = s
 	s.unsent++

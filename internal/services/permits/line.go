@@ -27,12 +27,9 @@ func (l *line[T]) leave(v T) {
 	remove(&l.places, v)
 }
 
-// first returns the first value. l is not empty.
-func (l *line[T]) first() T { return l.order.Front().Value.(T) }
-
 // next takes the first value out. l is not empty.
 func (l *line[T]) next() T {
-	v := l.first()
+	v := l.order.Front().Value.(T)
 	l.leave(v)
 	return v
 }

@@ -73,9 +73,8 @@ type grant struct {
 
 // sentTiming is a timing, relative to the time at which its update is sent.
 type sentTiming struct {
-	Age    time.Duration `json:"age"`
-	Lag    time.Duration `json:"lag,omitempty"`
-	MaxLag time.Duration `json:"max_lag,omitempty"`
+	Age time.Duration `json:"age"`
+	Lag time.Duration `json:"lag,omitempty"`
 }
 
 // delay says for how long a group gets no permit. All desks remember the long ones, so that these outlast their keeper.
@@ -111,8 +110,7 @@ type usage struct {
 	Unused int  `json:"unused,omitempty"` // positive if the desk's newest permit has come back without a try
 	Lifted bool `json:"lifted,omitempty"` // an operator has ended the pause
 
-	Lag       time.Duration  `json:"lag,omitempty"`       // a permit has come so late
-	Unsettled *time.Duration `json:"unsettled,omitempty"` // the age of the oldest such permit: see lag.go
+	Lag time.Duration `json:"lag,omitempty"` // a permit has come so late
 }
 
 // schedule is a delay on the clock of one node.

@@ -1,7 +1,6 @@
 package permits
 
 import (
-	"cmp"
 	"context"
 	"time"
 
@@ -43,25 +42,24 @@ func (p *Permit) Await(ctx context.Context) bool {
 	return true
 }
 
-// keepIfRecent settles the permit and raises the group's lag to its age, unless that is too high.
+// keepIfRecent raises the group's lag to the permit's age, unless that is too high.
 func (p *Permit) keepIfRecent() bool {
 	l := p.limiter
-	ownMaxLag := l.cfg.Stretch(maxLag)
+	most := l.cfg.Stretch(maxLag)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if rate := l.desk.rule.PerSecond; rate > 0 {
-		age := l.now().Sub(p.granted)
-		if age > cmp.Or(p.maxLag, max(ownMaxLag, exactGap(rate))) {
-			return false
-		}
-		if age > p.lag {
-			l.desk.raiseLag(p.group, age)
-		}
+	if l.desk.rule.PerSecond == 0 {
+		return true
 	}
-	l.desk.settle(p.group, p.timing)
-	if l.desk.changed.has(p.group) {
-		system.Wake(l.woken)
+	age := l.now().Sub(p.granted)
+	if age <= max(p.lag, p.group.lag) {
+		return true
 	}
+	if age > max(most, exactGap(l.desk.rule.PerSecond)) { // under a slow rate, the next permit would come too late
+		return false
+	}
+	l.desk.raiseLag(p.group, age)
+	system.Wake(l.woken)
 	return true
 }
 
@@ -116,7 +114,6 @@ func (p *Permit) Release(task string, pause time.Duration) {
 		if pause > 0 {
 			l.desk.pause(p.group, task, pause, l.now())
 		}
-		l.desk.settle(p.group, p.timing)
 		l.desk.release(p.group)
 	})
 }
