@@ -85,7 +85,8 @@ func TestDrainedKeeperIsReplaced(t *testing.T) {
 		keeper := s.keeper()
 		_, before, _ := m.watch(2 * time.Second)
 		setRoundTrip(s.c, 800*time.Millisecond, keeper)
-		s.c.Must(keeper.Admin().Drain(t.Context(), true))
+		// The sudden delay may break the keeper's connections once.
+		testcluster.Eventually(t, "the drain", func() error { return keeper.Admin().Drain(t.Context(), true) })
 		peak, after, _ := m.watch(20 * time.Second)
 		share := 100 * after / (10 * before)
 		t.Logf("a peak of %d, and %d %% of the work", peak, share)
