@@ -36,7 +36,8 @@ func (l *link) mayWait(r *request) bool {
 func (l *link) sendInTurn(ctx context.Context, h wire.Header, r *request, c *call) error {
 	l.window.SetTrip(l.client.trips.To(l.peer.id))
 	l.probe() // the window may have shrunk since the last request, whose answer is slow or no longer awaited
-	copied := r.call // a pointer into r would move every request to the heap
+	// A pointer into r would move every request to the heap.
+	copied := r.call
 	ticket := classify.Request{Op: r.op, Service: r.service, Info: new(wire.ServiceInfo), Call: &copied}.Ticket()
 	ticket.SetDeadline(l.client.born.Add(c.limit), time.Now(), waiting.CommitTime)
 	command := &backlog.Command{Ticket: ticket, Path: l, Bytes: int64(wire.HeaderSize + len(c.body)), Onward: true}
