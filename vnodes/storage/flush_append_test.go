@@ -288,10 +288,11 @@ func (s *appendedStore) restart() {
 	s.flushWaiters.Add(1)
 }
 
+// The waste stays well below a quarter. From there on a flush may rewrite the file, depending on the file's random id.
 func TestWasteOutlivesARestart(t *testing.T) {
 	s := newAppendedStore(t, testenv.TempDir(t), Options{})
 	compact := fileSize(s.path())
-	for fileSize(s.path()) < compact*6/5 {
+	for fileSize(s.path()) < compact*11/10 {
 		s.flushSome()
 	}
 	s.restart()
