@@ -303,6 +303,32 @@ func TestOnlyCopyOfHintsIsMissed(t *testing.T) {
 	})
 }
 
+// A node cannot have written hints for itself, or under the name that a file manager gives a copy. It starts all the
+// same, and leaves such files alone.
+func TestStrayHintsDoNotStopANode(t *testing.T) {
+	t.Parallel()
+	testcluster.Simulate(t, 3, node.Config{Partitions: partitions, Buckets: "quorum"}, func(t *testing.T, c *testcluster.Cluster) {
+		c.Fill(32, "value")
+		n, other := c.Node(2), c.Node(0)
+		names := []string{"p0001." + string(n.Info().ID) + ".bolt", "p0001." + string(other.Info().ID) + " (1).bolt"}
+		c.Stop(n)
+		folder := one(t, c.Dir(n), "clusters/*/vnodes/kv")
+		content, err := os.ReadFile(one(t, c.Dir(other), "clusters/*/vnodes/kv/p0001.bolt"))
+		c.Must(err)
+		c.Must(os.MkdirAll(filepath.Join(folder, "hints"), 0o700))
+		for _, name := range names {
+			c.Must(os.WriteFile(filepath.Join(folder, "hints", name), content, 0o600))
+		}
+		c.Restart(n)
+		c.AwaitHealthy()
+		for _, name := range names {
+			if _, err := os.Stat(filepath.Join(folder, "hints", name)); err != nil {
+				t.Error(err)
+			}
+		}
+	})
+}
+
 // Damaged hints are the only copy of their writes, and the disk is too full to take the readable ones. Those are kept
 // until there is room, also through a restart.
 func TestSalvageOfHintsWaitsForRoom(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -19,7 +20,8 @@ import (
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
-// VnodeOfFile returns the slot or fallback that the file name belongs to.
+// VnodeOfFile returns the slot or fallback that the file name belongs to. A name that this node cannot have given
+// belongs to none, such as that of hints for the node itself, which were copied from another.
 func (e *Env) VnodeOfFile(name string) (*service.Service, service.VnodeID, bool) {
 	dir, file, _ := strings.Cut(name, "/")
 	svc := e.Services[wire.ServiceID(dir)]
@@ -34,9 +36,21 @@ func (e *Env) VnodeOfFile(name string) (*service.Service, service.VnodeID, bool)
 		stem = part
 		id.Fallback = ring.NodeID(node)
 	}
+	if isHint && !e.IsOtherNode(id.Fallback) {
+		return nil, service.VnodeID{}, false
+	}
 	p, ok := partitionNamed(svc, stem)
 	id.Partition = p
 	return svc, id, ok
+}
+
+// IsOtherNode reports whether node is the ID of some node, and not of this one.
+func (e *Env) IsOtherNode(node ring.NodeID) bool { return IsNodeID(node) && node != e.Node }
+
+// IsNodeID reports whether node has the form of a node's ID, so that it can be part of a file name.
+func IsNodeID(node ring.NodeID) bool {
+	_, err := strconv.ParseUint(string(node), 16, 64)
+	return err == nil && len(node) == 16
 }
 
 // partitionNamed parses the partition in a file name.

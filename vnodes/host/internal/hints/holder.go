@@ -6,7 +6,6 @@ import (
 	"maps"
 	"math"
 	"slices"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -120,7 +119,7 @@ func (fb *fallbacks) open(svc *service.Service, p ring.Partition, node ring.Node
 	if !create {
 		return nil, nil
 	}
-	if !validNode(node) || node == fb.Node {
+	if !fb.IsOtherNode(node) {
 		return nil, wire.Errorf(wire.BadRequest, "a fallback needs another node to stand in for, not %q", node)
 	}
 	if fb.retired.Load() {
@@ -259,9 +258,4 @@ func (fb *fallbacks) Idle() bool {
 		}
 	}
 	return len(fb.hints) == 0
-}
-
-func validNode(node ring.NodeID) bool {
-	_, err := strconv.ParseUint(string(node), 16, 64)
-	return err == nil && len(node) == 16
 }

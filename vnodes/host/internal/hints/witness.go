@@ -29,7 +29,7 @@ type witness struct {
 // serveHolds answers OpHolds.
 func (lw *witness) serveHolds(ctx context.Context, open *leaseMessage) (known any, err error) {
 	switch {
-	case open.Note == nil && open.HandOver == nil || !validNode(open.Owner) || !validNode(open.Holder):
+	case open.Note == nil && open.HandOver == nil || !env.IsNodeID(open.Owner) || !env.IsNodeID(open.Holder):
 		err = wire.Errorf(wire.BadRequest, "a hint lease must name its owner, its holder and its slots")
 	case open.HandOver != nil:
 		err = lw.delivery.handOver(ctx, open)
@@ -199,7 +199,7 @@ func (lw *witness) learnOnce() bool {
 func (lw *witness) learn(all map[ring.NodeID]map[ring.NodeID]*holderNote) error {
 	for owner, of := range all {
 		for holder, n := range of {
-			if holder == lw.Node || n == nil || !validNode(owner) || !validNode(holder) {
+			if holder == lw.Node || n == nil || !env.IsNodeID(owner) || !env.IsNodeID(holder) {
 				continue
 			}
 			if err := lw.holders.put(owner, holder, n); err != nil {
