@@ -60,6 +60,8 @@ type StatusView struct {
 	LeaderZones []string `json:"leader_zones,omitempty"` // the zones whose nodes lead while they can
 
 	Findings []Finding `json:"findings,omitzero"` // all causes, warnings and advice in one form; older nodes leave it out
+
+	warned []Finding // the source of Warnings, and of the warnings among Findings; see Warn
 }
 
 // MovingView adds up the transfers under way.
@@ -158,9 +160,8 @@ func (s *StatusView) Assess() {
 		}
 	}
 	s.Healthy = s.Level == Healthy
-	if s.Findings != nil { // else its Node does not have the field
-		s.Findings = s.AllFindings()
-	}
+	s.setWarnings(s.warnings())
+	s.listFindings(s.warned)
 }
 
 func (s *StatusView) up(name string) bool {

@@ -2,8 +2,6 @@ package admin
 
 import (
 	"context"
-	"regexp"
-	"slices"
 	"time"
 )
 
@@ -22,17 +20,12 @@ const (
 	Advice  = "advice"  // an improvement that can wait
 )
 
-// Warn adds findings of the severity Warning to s, and their texts to s.Warnings.
-func (s *StatusView) Warn(findings ...Finding) {
-	for _, f := range findings {
-		s.Findings = append(s.Findings, f)
-		s.Warnings = append(s.Warnings, f.Text)
-	}
-}
-
 // AllFindings returns everything that s reports, beginning with its causes. Unlike the field Findings, it also works for
 // the status of an older node, or of a program's own Node.
-func (s *StatusView) AllFindings() []Finding {
+func (s *StatusView) AllFindings() []Finding { return s.findingsWith(s.warnings()) }
+
+// findingsWith returns the findings that follow from the other fields of s, and warnings in their place among them.
+func (s *StatusView) findingsWith(warnings []Finding) []Finding {
 	all := []Finding{}
 	for _, c := range s.Causes {
 		all = append(all, Finding{Kind: c.Kind, Severity: c.Severity, Subject: c.Node, Text: c.About})
@@ -40,7 +33,7 @@ func (s *StatusView) AllFindings() []Finding {
 	for _, b := range s.Failing {
 		all = append(all, Finding{Kind: "requests", Severity: Warning, Subject: b.Service, Text: b.Failure()})
 	}
-	all = append(all, s.warningFindings()...)
+	all = append(all, warnings...)
 	if s.Standby != nil && s.Standby.Advice != "" {
 		all = append(all, Finding{Kind: "role", Severity: Warning, Text: s.Standby.Advice})
 	}
@@ -48,50 +41,6 @@ func (s *StatusView) AllFindings() []Finding {
 		all = append(all, Finding{Kind: "outgrown", Severity: Advice, Text: s.Outgrown})
 	}
 	return all
-}
-
-// warningFindings returns a finding for each warning, with its whole text.
-func (s *StatusView) warningFindings() (all []Finding) {
-	unused := slices.Clone(s.Findings)
-	for _, text := range s.Warnings {
-		found, redacted := Finding{Kind: "other", Severity: Warning}, withoutQuotes(text)
-		matches := func(f Finding) bool { return f.Severity == Warning && (f.Text == text || f.Text == redacted) }
-		if i := slices.IndexFunc(unused, matches); i >= 0 {
-			found = unused[i]
-			unused = slices.Delete(unused, i, i+1)
-		}
-		found.Text = text
-		all = append(all, found)
-	}
-	return all
-}
-
-// redactFindings leaves the keys that warnings quote in the field Warnings alone. The debug bundle of release 6 removes
-// them only there.
-func (s *StatusView) redactFindings() {
-	for i, f := range s.Findings {
-		if slices.Contains(s.Warnings, f.Text) {
-			s.Findings[i].Text = withoutQuotes(f.Text)
-		}
-	}
-}
-
-var quoted = regexp.MustCompile(`"(\\.|[^"\\])*("|$)`)
-
-func withoutQuotes(text string) string { return quoted.ReplaceAllString(text, "…") }
-
-// reword replaces the text of a warning.
-func (s *StatusView) reword(old, text string) {
-	for i := range s.Warnings {
-		if s.Warnings[i] == old {
-			s.Warnings[i] = text
-		}
-	}
-	for i := range s.Findings {
-		if s.Findings[i].Text == old {
-			s.Findings[i].Text = text
-		}
-	}
 }
 
 // findingsReporter is a Node that can tell whether its scrapes are to include the cluster's findings.

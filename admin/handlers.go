@@ -56,6 +56,7 @@ func (s *StatusView) handlerCauses() (causes []Cause) {
 // hideHandlerKeys removes the keys that r's caller may not read. Assess must follow.
 func (s *StatusView) hideHandlerKeys(r *http.Request) {
 	session := callerOf(r).session
+	warnings := s.warnings()
 	for i := range s.Handlers {
 		h := &s.Handlers[i]
 		if session.May(needToRead(h.Service, h.Bucket)) {
@@ -64,6 +65,11 @@ func (s *StatusView) hideHandlerKeys(r *http.Request) {
 		withKey := h.About()
 		h.Bucket = ""
 		h.Key = ""
-		s.reword(withKey, h.About())
+		for j := range warnings {
+			if warnings[j].Text == withKey {
+				warnings[j].Text = h.About()
+			}
+		}
 	}
+	s.setWarnings(warnings)
 }

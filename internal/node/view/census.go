@@ -125,7 +125,6 @@ func (c *census) addNodes(s *admin.StatusView) {
 			}
 			s.Slots = append(s.Slots, sv)
 		}
-		s.Warn(status.findings(name)...)
 		for _, check := range status.Checks {
 			s.Checks = append(s.Checks, admin.NodeCheck{Node: name, Check: check})
 		}
@@ -139,5 +138,13 @@ func (c *census) addNodes(s *admin.StatusView) {
 	slices.SortStableFunc(s.Slots, func(a, b admin.SlotsView) int { return cmp.Compare(a.Node, b.Node) })
 	slices.SortStableFunc(s.Checks, func(a, b admin.NodeCheck) int { return cmp.Compare(a.Node, b.Node) })
 	s.Silent = c.silent()
-	slices.Sort(s.Warnings)
+}
+
+// nodeWarnings returns what the nodes report about themselves.
+func (c *census) nodeWarnings() (warnings []admin.Finding) {
+	for _, node := range slices.Sorted(maps.Keys(c.reports)) {
+		status := c.reports[node]
+		warnings = append(warnings, status.findings(c.Name(node))...)
+	}
+	return warnings
 }

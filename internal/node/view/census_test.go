@@ -61,7 +61,7 @@ func TestWarningsPassBetweenReleases(t *testing.T) {
 	var own, received, fromOlder nodeStatus
 	var atOlder struct{ Warnings []string }
 	own.warn("tls", "renew it")
-	sent, err := json.Marshal(own)
+	sent, err := json.Marshal(own.withTexts())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -76,10 +76,8 @@ func TestWarningsPassBetweenReleases(t *testing.T) {
 	c := censusOfFive()
 	c.reports["2"] = received
 	c.reports["3"] = fromOlder
-	var s admin.StatusView
-	c.addNodes(&s)
 	want := []admin.Finding{warningOf("tls", "n2", "n2: renew it"), warningOf("other", "n3", "n3: mend it")}
-	if got := s.AllFindings(); !slices.Equal(got, want) {
+	if got := c.nodeWarnings(); !slices.Equal(got, want) {
 		t.Errorf("got %v", got)
 	}
 }

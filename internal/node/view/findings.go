@@ -1,6 +1,9 @@
 package view
 
 import (
+	"cmp"
+	"slices"
+
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/internal/release"
 	"github.com/ringcore/ringcore/metadata"
@@ -23,10 +26,24 @@ func warningsOf(kind, subject string, texts []string) (all []admin.Finding) {
 	return all
 }
 
+// byText returns the findings of all lists, sorted. Most lists are made from maps.
+func byText(lists ...[]admin.Finding) []admin.Finding {
+	all := slices.Concat(lists...)
+	slices.SortStableFunc(all, func(a, b admin.Finding) int { return cmp.Compare(a.Text, b.Text) })
+	return all
+}
+
 // warn adds warnings about the reporting node itself.
 func (s *nodeStatus) warn(kind string, texts ...string) {
 	s.Findings = append(s.Findings, warningsOf(kind, "", texts)...)
-	s.Warnings = append(s.Warnings, texts...)
+}
+
+// withTexts returns s with the field Warnings, which is all that nodes before release 7 read.
+func (s nodeStatus) withTexts() nodeStatus {
+	for _, f := range s.Findings {
+		s.Warnings = append(s.Warnings, f.Text)
+	}
+	return s
 }
 
 // findings returns the warnings of the node with that name, as the cluster's status has them.

@@ -29,7 +29,6 @@ func planLeaderZones(pv *admin.PlanView, st *metadata.State) {
 
 func addLeaderZones(s *admin.StatusView, st *metadata.State) {
 	s.LeaderZones = leaderzones.Read(st).Committed.Zones
-	s.Warn(warningsOf("leader_zones", wholeCluster, leaderzones.Warnings(st, nil, s.LeaderZones))...)
 	if staged := leaderzones.Staged(st); staged.Given() {
 		s.Staged = append(s.Staged, leaderzones.Words(staged.Zones))
 	}

@@ -40,9 +40,15 @@ func (c *census) addDeferred(s *admin.StatusView) {
 		}
 		if pause := pauseView(c.state, svc.Name, atStart); pause.Paused {
 			s.Paused = append(s.Paused, pause)
-			s.Warn(warningOf("paused", svc.Name, pause.Summary()))
 		} else if overdue > 0 {
 			s.Overdue = append(s.Overdue, admin.OverdueView{Service: svc.Name, Seconds: int64(overdue.Seconds())})
 		}
 	}
+}
+
+func pauseWarnings(paused []admin.PauseView) (warnings []admin.Finding) {
+	for i := range paused {
+		warnings = append(warnings, warningOf("paused", paused[i].Service, paused[i].Summary()))
+	}
+	return warnings
 }

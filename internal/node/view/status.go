@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/node/leaderzones"
 	"github.com/ringcore/ringcore/internal/services/contain"
 	"github.com/ringcore/ringcore/internal/services/statebucket"
 	"github.com/ringcore/ringcore/internal/services/tally"
@@ -80,7 +81,7 @@ func (v *View) ownStatus(c *Cluster) nodeStatus {
 			s.Checks = append(s.Checks, check)
 		}
 	}
-	return s
+	return s.withTexts()
 }
 
 // Status combines the committed metadata, liveness, and the reports of all live nodes.
@@ -110,13 +111,18 @@ func (v *View) Status(ctx context.Context) (admin.StatusView, error) {
 	for _, w := range waits {
 		s.Waiting = append(s.Waiting, admin.WaitView{For: c.Name(w.Node), Partitions: len(w.Partitions)})
 	}
-	s.Warn(serviceWarnings(nodes)...)
 	s.Live = all.availability(waits)
-	s.Warn(parkedWarnings(nodes)...)
 	all.addDeferred(&s)
-	s.Warn(workWarnings(nodes, s.Paused)...)
-	s.Warn(scheduleWatcher{c.Router.Query}.warnings(ctx, nodes)...)
-	s.Warn(warningsOf("tombstones", wholeCluster, c.collection().warnings())...)
+	s.Warn(byText(
+		warningsOf("leader_zones", wholeCluster, leaderzones.Warnings(st, nil, s.LeaderZones)),
+		serviceWarnings(nodes),
+		parkedWarnings(nodes),
+		pauseWarnings(s.Paused),
+		workWarnings(nodes, s.Paused),
+		scheduleWatcher{c.Router.Query}.warnings(ctx, nodes),
+		warningsOf("tombstones", wholeCluster, c.collection().warnings()),
+		all.nodeWarnings(),
+	)...)
 	all.addNodes(&s)
 	all.addPressure(&s)
 	all.addHandlers(&s)
