@@ -129,11 +129,11 @@ func (store Store) admitToGroup(s state, g Group, c *Call, before Chain, size in
 	if stored < largeGroup {
 		return store.admit(&s, c, before, size)
 	}
-	if s.Backlog() > maxQueued/2 {
+	if s.Backlog() > MaxPending/2 {
 		store.Groups.WarnOfGroup(g, stored)
 	}
 	isNewWork := store.Limit == ForCaller && store.freed() == 0
-	if isNewWork && s.Backlog() > maxQueued {
+	if isNewWork && s.Backlog() > MaxPending {
 		return wire.Errorf(wire.Overload, "%v has %d MiB of waiting and parked tasks in partition %d, which is all its room: try again when some have run, and see ringcore service pending",
 			g, stored>>20, s.partition)
 	}

@@ -23,7 +23,7 @@ func TestLargestGroupMeetsEachLimitFirst(t *testing.T) {
 		limit Limit
 		want  error
 	}{
-		"a caller":  {maxQueued, ForCaller, overload},
+		"a caller":  {MaxPending, ForCaller, overload},
 		"a message": {maxArrived, ForArrival, ErrNoRoom},
 		"growth":    {maxGrown, ForDeferred, ErrRunaway},
 		"a kill":    {maxReserve, ForReserve, overload},
@@ -75,5 +75,18 @@ func TestResultOfAGroupsTaskBeginsAChain(t *testing.T) {
 	task := Call{ID: 1, Chain: Chain{Root: 7, Rank: 3, OfGroup: true}}
 	if next := task.NextChain(); next.OfGroup || next.Root == 7 || next.Rank != 3 {
 		t.Errorf("got %+v", next)
+	}
+}
+
+// Release 7 took these, unless the group's tasks waited for a permit.
+func TestGroupIsRefusedNothingBelowTheLimitOfCallers(t *testing.T) {
+	const mib = 1 << 20
+	store := Store{Limit: ForCaller, Groups: silentGroups{}}
+	for name, group := range map[string]int64{"a group that retries": 60 * mib, "a group beside many timers": 2 * mib} {
+		s := state{Counts: Counts{Bytes: MaxPending - mib, groups: groupSizes{{1, group}}}}
+		c := &Call{Lane: hidden.Tasks, Kind: Task, Chain: Chain{Root: 1, OfGroup: true}}
+		if err := store.admitToGroup(s, Group{}, c, Chain{}, 100); err != nil {
+			t.Errorf("%s: %v", name, err)
+		}
 	}
 }

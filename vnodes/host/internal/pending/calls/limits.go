@@ -12,8 +12,6 @@ import (
 // A partition that fills up turns new work away first, and what ends work last. Each limit leaves room for what the
 // one before it has let in.
 const (
-	// maxQueued is the backlog at which callers add no more tasks to a large Group.
-	maxQueued = MaxPending / 4 * 3
 	// MaxPending is the backlog at which callers add no more calls, and the size at which one chain stops growing.
 	MaxPending = 64 << 20
 	// maxArrived is the size of the calls outside the outboxes at which messages that would add to those stay with their
@@ -66,11 +64,7 @@ func (c Counts) Backlog() int64 {
 
 // Fullness is the used share of the room that callers have: in the partition, or in its largest group if that is less.
 func (c Counts) Fullness() float64 {
-	share := float64(c.Backlog()) / MaxPending
-	if largest := c.groups.largest(); largest >= largeGroup {
-		return max(share, float64(c.besideGroupsOf(largest).Backlog())/maxQueued)
-	}
-	return share
+	return float64(c.besideGroupsOf(c.groups.largest()).Backlog()) / MaxPending
 }
 
 // TakesMessages reports whether the partition has room for the calls that messages leave there.
