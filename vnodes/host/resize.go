@@ -228,8 +228,9 @@ func (z *Resize) RunsQueries() bool { return z.RunsQuerySince(time.Now()) }
 func (z *Resize) RunsQuerySince(t time.Time) bool { return z.m.slots.Queries().RunsSince(t) }
 
 // SuspendQueries has those queries answered with wire.Busy, and all later ones too. Their routers keep them until the
-// pause is over, and then run them again.
-func (z *Resize) SuspendQueries() { z.m.slots.Queries().Suspend() }
+// pause is over, and then run them again. If one may lack the time for that after such a pause, it does nothing and
+// reports false.
+func (z *Resize) SuspendQueries(pause time.Duration) bool { return z.m.slots.Queries().Suspend(pause) }
 
 // inWorkers runs fn in the workers of all vnodes, behind what they are doing.
 func (z *Resize) inWorkers(ctx context.Context, fn func(*slot.Vnode)) error {

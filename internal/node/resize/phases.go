@@ -16,8 +16,9 @@ import (
 )
 
 var (
-	errSlow     = errors.New("too slow")
-	errNarrowed = errors.New("a coverage query of only some partitions is under way")
+	errSlow      = errors.New("too slow")
+	errSlowQuery = errors.New("a slow query is under way")
+	errNarrowed  = errors.New("a coverage query of only some partitions is under way")
 )
 
 // step does what is due in the resize of st, and says when to call again if the State stays the same.
@@ -137,7 +138,7 @@ func (z *Resizer) copy(ctx context.Context, st *metadata.State) (err error) {
 	for ctx.Err() == nil && err == nil {
 		waiting := ""
 		if z.job.RunsQuerySince(z.rested) {
-			waiting = "a slow query is under way"
+			waiting = errSlowQuery.Error()
 		}
 		if z.cfg.Router.Narrowed(z.longQuery()) {
 			waiting = errNarrowed.Error()
@@ -157,11 +158,15 @@ func (z *Resizer) copy(ctx context.Context, st *metadata.State) (err error) {
 	return errors.Join(err, ctx.Err())
 }
 
+// yieldingBallots is how many ballots are given up for a slow query, which takes about two minutes. Later ones wait for it,
+// so that a steady stream of such queries does not cancel the resize.
+const yieldingBallots = 7
+
 // pause returns when all requests of this node wait for the switch.
 //
 // Commands must not wait for a slow query, and the resize cannot wait for a moment without one, which may never come. So
 // copy has waited for the queries that ran when the ballot became due. Those that have begun since get a short while, and
-// are then interrupted, to run again after the switch.
+// are then interrupted, to run again after the switch. If one lacks the time for that, the ballot is given up instead.
 func (z *Resizer) pause(ctx context.Context) error {
 	if err := z.job.Pause(ctx); err != nil {
 		return err
@@ -170,11 +175,26 @@ func (z *Resizer) pause(ctx context.Context) error {
 	if err := awaitRequests(ctx, func() bool { return !z.job.RunsQueries() || time.Now().After(patience) }); err != nil {
 		return err
 	}
-	z.job.SuspendQueries()
+	if err := z.suspendQueries(ctx); err != nil {
+		return err
+	}
 	if err := awaitRequests(ctx, z.cfg.Router.Quiet); err != nil {
 		return err
 	}
 	return z.awaitQueries(ctx, 0)
+}
+
+func (z *Resizer) suspendQueries(ctx context.Context) error {
+	restOfPause := 2 * z.longQuery()
+	for {
+		suspended := z.job.SuspendQueries(restOfPause)
+		if suspended {
+			return nil
+		}
+		if z.ballots < yieldingBallots || !system.Sleep(ctx, 2*time.Millisecond) {
+			return errSlowQuery
+		}
+	}
 }
 
 func awaitRequests(ctx context.Context, done func() bool) error {

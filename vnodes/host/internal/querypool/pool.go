@@ -35,13 +35,16 @@ const (
 	Closed
 )
 
-// Query is what a Pool runs. Either Run or Refuse is called, once. No method is called with a lock held.
+// Query is what a Pool runs. Either Run or Refuse is called, once. Only Followed is called with a lock held.
 type Query interface {
-	Run()
+	// Run reports whether it has called the query's handler. If not, its time says nothing about the method.
+	Run() (handled bool)
 	Refuse(Reason)
 	// Interrupt asks Run to stop, and has the caller answered now. It is called at most once, on another goroutine, and may
 	// come just before Run begins or after it has returned.
 	Interrupt(Reason)
+	// Followed reports whether the query runs for subscribers. It then ignores Interrupt, and need not run again.
+	Followed() bool
 }
 
 // Config says how much memory there is for a Pool's queries.
@@ -84,9 +87,9 @@ func New(cfg Config) *Pool {
 	return &Pool{cfg: cfg, closing: make(chan struct{}), schedule: newSchedule(cfg.Turns)}
 }
 
-// Submit has q run or refused. It does not block.
+// Submit has q run or refused. It does not block. t must not change afterwards.
 func (p *Pool) Submit(t *waiting.Ticket, q Query) {
-	why, added := p.add(waiter{q, *t})
+	why, added := p.add(waiter{query: q, ticket: t})
 	if !added {
 		q.Refuse(why)
 	}
@@ -113,9 +116,14 @@ func (p *Pool) RunsSince(t time.Time) bool {
 	return slices.ContainsFunc(p.schedule.runs, func(r *run) bool { return !r.interrupted && !r.began.After(t) })
 }
 
-// Suspend interrupts the queries that run, and refuses all others until Resume.
-func (p *Pool) Suspend() {
+// Suspend interrupts the queries that run, and refuses all others until Resume. If one that runs may lack the time to run
+// again after such a pause, it does nothing and reports false.
+func (p *Pool) Suspend(pause time.Duration) bool {
 	p.mu.Lock()
+	if !p.schedule.canRunAgain(time.Now(), pause) {
+		p.mu.Unlock()
+		return false
+	}
 	if p.state == open {
 		p.state = suspended
 	}
@@ -127,9 +135,10 @@ func (p *Pool) Suspend() {
 	for _, q := range refused {
 		q.Refuse(Suspended)
 	}
+	return true
 }
 
-func all(*waiting.Ticket) bool { return true }
+func all(*waiter) bool { return true }
 
 // Resume ends Suspend.
 func (p *Pool) Resume() {
@@ -187,21 +196,22 @@ func (p *Pool) runSlice(r *run) {
 	began := time.Now()
 	for now := began; p.schedule.due() && now.Sub(began) < timeSlice; {
 		*r = run{waiter: p.schedule.take(), began: now}
-		inTime := p.schedule.inTime(&r.ticket, now)
+		inTime := p.schedule.inTime(&r.waiter, now)
 		if inTime {
 			p.schedule.begin(r)
 		}
 		p.callNext()
 		p.mu.Unlock()
+		handled := false
 		if inTime {
-			r.query.Run()
+			handled = r.query.Run()
 		} else {
 			r.query.Refuse(Crowded)
 		}
 		now = now.Add(time.Since(now))
 		p.mu.Lock()
 		if inTime {
-			p.schedule.end(r, now)
+			p.schedule.end(r, now, handled)
 		}
 	}
 	*r = run{}
@@ -233,8 +243,9 @@ func (p *Pool) sweepOnce(now time.Time) (overdue, late []Query, needed bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s := &p.schedule
-	overdue = s.interrupt(func(t *waiting.Ticket) bool { return !t.Deadline.IsZero() && now.After(t.Overdue()) })
-	late = s.drop(func(t *waiting.Ticket) bool { return !s.inTime(t, now) })
+	s.sweeps++
+	overdue = s.interrupt(func(w *waiter) bool { return !w.ticket.Deadline.IsZero() && now.After(w.ticket.Overdue()) })
+	late = s.drop(func(w *waiter) bool { return !s.inTime(w, now) })
 	s.lapseTurns(now, p.cfg.HeapIsTight)
 	s.retry(len(s.blocked))
 	p.callNext()

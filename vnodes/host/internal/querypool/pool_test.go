@@ -16,20 +16,27 @@ type sleeper struct {
 	begun, refused, interrupted atomic.Int32
 }
 
-func (s *sleeper) Run() {
+func (s *sleeper) Run() bool {
 	s.begun.Add(1)
 	time.Sleep(s.takes)
+	return true
 }
 
 func (s *sleeper) Refuse(Reason)    { s.refused.Add(1) }
+func (*sleeper) Followed() bool     { return false }
 func (s *sleeper) Interrupt(Reason) { s.interrupted.Add(1) }
+
+func (s *sleeper) ticket(patience time.Duration) *waiting.Ticket {
+	t := &waiting.Ticket{Service: 1, Caller: 1, Method: 100 + s.method, Key: 200 + s.method}
+	t.SetDeadline(time.Now().Add(patience), time.Now(), waiting.CommitTime)
+	return t
+}
 
 // submit makes n queries of one key.
 func (s *sleeper) submit(p *Pool, n int, patience time.Duration) {
-	t := waiting.Ticket{Service: 1, Caller: 1, Method: 100 + s.method, Key: 200 + s.method}
-	t.SetDeadline(time.Now().Add(patience), time.Now(), waiting.CommitTime)
+	t := s.ticket(patience)
 	for range n {
-		p.Submit(&t, s)
+		p.Submit(t, s)
 	}
 }
 
@@ -103,6 +110,8 @@ func TestOverdueQueriesGiveUpTheirPlaces(t *testing.T) {
 
 func TestSuspendAndClose(t *testing.T) {
 	withPool(t, 12, true, func(t *testing.T, p *Pool) {
+		(&sleeper{takes: time.Second}).submit(p, 1, time.Minute)
+		time.Sleep(2 * time.Second)
 		q := &sleeper{takes: time.Second}
 		before := time.Now().Add(-1)
 		q.submit(p, 10, time.Minute)
@@ -110,7 +119,9 @@ func TestSuspendAndClose(t *testing.T) {
 		if !p.RunsSince(time.Now()) || p.RunsSince(before) {
 			t.Error("they run since a moment ago")
 		}
-		p.Suspend()
+		if !p.Suspend(time.Second) {
+			t.Error("they have the time to run again")
+		}
 		q.submit(p, 1, time.Minute)
 		q.want(t, 9, 2, 9)
 		if p.RunsSince(time.Now()) {
@@ -123,5 +134,44 @@ func TestSuspendAndClose(t *testing.T) {
 		p.Close()
 		q.submit(p, 1, time.Minute)
 		q.want(t, 18, 4, 9)
+	})
+}
+
+func TestSuspendSparesAQueryThatMayNotRunAgainInTime(t *testing.T) {
+	for name, c := range map[string]struct{ earlier, patience time.Duration }{
+		"the first of its method": {0, time.Minute},
+		"slower than the others":  {time.Second, time.Minute},
+		"short of time":           {3 * time.Second, 5500 * time.Millisecond},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withPool(t, 12, false, func(t *testing.T, p *Pool) {
+				if c.earlier > 0 {
+					(&sleeper{takes: c.earlier}).submit(p, 1, time.Minute)
+					time.Sleep(2 * c.earlier)
+				}
+				q := &sleeper{takes: 3 * time.Second}
+				q.submit(p, 1, c.patience)
+				time.Sleep(2 * time.Second)
+				if p.Suspend(time.Second) {
+					t.Error("it is suspended")
+				}
+				q.submit(p, 1, time.Minute)
+				time.Sleep(time.Millisecond)
+				q.want(t, 2, 0, 0)
+			})
+		})
+	}
+}
+
+func TestIdlePoolRunsAQueryThatHasWaitedElsewhere(t *testing.T) {
+	withPool(t, 12, false, func(t *testing.T, p *Pool) {
+		(&sleeper{takes: 4 * time.Second}).submit(p, 1, 5*time.Second)
+		time.Sleep(5 * time.Second)
+		quick := new(sleeper) // of the same method, as in any vnode that is written by hand
+		ticket := quick.ticket(5 * time.Second)
+		time.Sleep(time.Second)
+		p.Submit(ticket, quick)
+		time.Sleep(time.Millisecond)
+		quick.want(t, 1, 0, 0)
 	})
 }

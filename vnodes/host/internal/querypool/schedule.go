@@ -25,12 +25,16 @@ const (
 
 	// methodsKept bounds the run times that are remembered, since callers can make up names.
 	methodsKept = 1024
+
+	// sweepsOfAWait is how many sweeps tell a query that waits from one that is on its way to a goroutine.
+	sweepsOfAWait = 2
 )
 
 // waiter is a query that has not begun.
 type waiter struct {
 	query  Query
-	ticket waiting.Ticket
+	ticket *waiting.Ticket
+	joined uint64 // schedule.sweeps at its arrival
 }
 
 // flowID is the same for the queries of one caller, method and key.
@@ -63,28 +67,36 @@ type schedule struct {
 	ready   []*flow // they begin a query each, in turn
 	blocked []*flow // they have been denied a place or a turn
 	runs    []*run
+	spare   *flow  // an empty one. While nothing waits, each query is a flow of its own
+	sweeps  uint64 // counts them
 
-	runTimes map[waiting.ID]time.Duration // the recent mean, by method
+	runTimes map[waiting.ID]*runTime // by method
+}
+
+// runTime is how long the recent queries of a method have taken.
+type runTime struct {
+	mean    time.Duration
+	longest time.Duration // it shrinks by a sixteenth with each query that is shorter
 }
 
 func newSchedule(turns int) schedule {
 	return schedule{
 		queue: waiting.Shares{Size: queueSize}, places: waiting.Shares{Size: places}, turns: waiting.Shares{Size: turns},
-		flows: make(map[flowID]*flow), runTimes: make(map[waiting.ID]time.Duration),
+		flows: make(map[flowID]*flow), runTimes: make(map[waiting.ID]*runTime),
 	}
 }
 
 // add has w wait; false if there is no room for it.
 func (s *schedule) add(w waiter) bool {
-	if !s.queue.Admits(&w.ticket) {
+	if !s.queue.Admits(w.ticket) {
 		return false
 	}
-	s.queue.Take(&w.ticket)
-	id := flowOf(&w.ticket)
+	s.queue.Take(w.ticket)
+	w.joined = s.sweeps
+	id := flowOf(w.ticket)
 	f := s.flows[id]
 	if f == nil {
-		f = &flow{id: id}
-		f.waiters = f.first[:0]
+		f = s.newFlow(id)
 		s.flows[id] = f
 		s.ready = append(s.ready, f)
 	}
@@ -92,10 +104,21 @@ func (s *schedule) add(w waiter) bool {
 	return true
 }
 
+func (s *schedule) newFlow(id flowID) *flow {
+	f := s.spare
+	s.spare = nil
+	if f == nil {
+		f = new(flow)
+	}
+	*f = flow{id: id}
+	f.waiters = f.first[:0]
+	return f
+}
+
 // due reports whether a query may begin.
 func (s *schedule) due() bool {
 	for len(s.ready) > 0 {
-		if t := &s.ready[0].waiters[0].ticket; s.places.Admits(t) && s.turns.Admits(t) {
+		if t := s.ready[0].waiters[0].ticket; s.places.Admits(t) && s.turns.Admits(t) {
 			return true
 		}
 		s.blocked = append(s.blocked, pop(&s.ready))
@@ -107,9 +130,11 @@ func (s *schedule) due() bool {
 func (s *schedule) take() waiter {
 	f := pop(&s.ready)
 	w := pop(&f.waiters)
-	s.queue.Give(&w.ticket)
+	s.queue.Give(w.ticket)
 	if len(f.waiters) == 0 {
 		delete(s.flows, f.id)
+		*f = flow{}
+		s.spare = f
 	} else {
 		s.ready = append(s.ready, f)
 	}
@@ -119,11 +144,18 @@ func (s *schedule) take() waiter {
 // inTime reports whether it is worth beginning a query now. It needs a little more than the recent ones of its flow,
 // or else of its method. In a long queue, each would otherwise begin too late, and none be answered. If they have taken
 // longer than it ever had, its caller expects it to be quicker than those, and it gets its chance.
-func (s *schedule) inTime(t *waiting.Ticket, now time.Time) bool {
-	if t.Deadline.IsZero() {
-		return true
+//
+// So does a query that has not had to wait here, whatever it has waited for before. It takes room from nobody, and may be
+// much quicker than the mean.
+func (s *schedule) inTime(w *waiter, now time.Time) bool {
+	t := w.ticket
+	if t.Deadline.IsZero() || s.sweeps-w.joined < sweepsOfAWait {
+		return t.InTime(now, 0)
 	}
-	mean := s.runTimes[t.Method]
+	var mean time.Duration
+	if recent := s.runTimes[t.Method]; recent != nil {
+		mean = recent.mean
+	}
 	if f := s.flows[flowOf(t)]; f != nil && f.runTime > 0 {
 		mean = f.runTime
 	}
@@ -134,16 +166,32 @@ func (s *schedule) inTime(t *waiting.Ticket, now time.Time) bool {
 	return t.InTime(now, mean+min(mean/8, spare/2))
 }
 
+// canRunAgain reports whether all running queries would still end in time if they began anew after a pause. How long one
+// takes is known only from the recent ones of its method. So one that has already run for longer than those cannot.
+func (s *schedule) canRunAgain(now time.Time, pause time.Duration) bool {
+	for _, r := range s.runs {
+		if r.interrupted || r.query.Followed() {
+			continue
+		}
+		recent := s.runTimes[r.ticket.Method]
+		if recent == nil || now.Sub(r.began) > recent.longest || !r.ticket.InTime(now.Add(pause), recent.longest) {
+			return false
+		}
+	}
+	return true
+}
+
 // begin counts r as running. end must follow.
 func (s *schedule) begin(r *run) {
-	s.places.Take(&r.ticket)
-	s.turns.Take(&r.ticket)
+	s.places.Take(r.ticket)
+	s.turns.Take(r.ticket)
 	r.hasTurn = true
 	r.index = len(s.runs)
 	s.runs = append(s.runs, r)
 }
 
-func (s *schedule) end(r *run, now time.Time) {
+// end follows begin. handled is as Query.Run has reported.
+func (s *schedule) end(r *run, now time.Time, handled bool) {
 	last := len(s.runs) - 1
 	s.runs[r.index] = s.runs[last]
 	s.runs[r.index].index = r.index
@@ -151,10 +199,12 @@ func (s *schedule) end(r *run, now time.Time) {
 	s.runs = s.runs[:last]
 	s.endTurn(r)
 	if r.interrupted {
-		s.places.Settle(&r.ticket)
+		s.places.Settle(r.ticket)
 	} else {
-		s.places.Give(&r.ticket)
-		s.noteRunTime(&r.ticket, now.Sub(r.began))
+		s.places.Give(r.ticket)
+	}
+	if handled && !r.interrupted {
+		s.noteRunTime(r.ticket, now.Sub(r.began))
 	}
 	s.retry(retriedPerEnd)
 }
@@ -162,7 +212,7 @@ func (s *schedule) end(r *run, now time.Time) {
 func (s *schedule) endTurn(r *run) {
 	if r.hasTurn {
 		r.hasTurn = false
-		s.turns.Give(&r.ticket)
+		s.turns.Give(r.ticket)
 	}
 }
 
@@ -170,10 +220,16 @@ func (s *schedule) noteRunTime(t *waiting.Ticket, took time.Duration) {
 	if f := s.flows[flowOf(t)]; f != nil {
 		f.runTime = withSample(f.runTime, took)
 	}
-	if len(s.runTimes) >= methodsKept {
-		clear(s.runTimes)
+	recent := s.runTimes[t.Method]
+	if recent == nil {
+		if len(s.runTimes) >= methodsKept {
+			clear(s.runTimes)
+		}
+		recent = new(runTime)
+		s.runTimes[t.Method] = recent
 	}
-	s.runTimes[t.Method] = withSample(s.runTimes[t.Method], took)
+	recent.mean = withSample(recent.mean, took)
+	recent.longest = max(took, recent.longest-recent.longest/16)
 }
 
 // withSample returns a moving mean after one more sample. A mean of 0 has had none.
@@ -213,11 +269,11 @@ func (s *schedule) lapseTurns(now time.Time, tight func() bool) {
 
 // interrupt takes their places from the running queries that match, and returns those. They keep their turns, since their
 // memory is still in use.
-func (s *schedule) interrupt(match func(*waiting.Ticket) bool) (interrupted []Query) {
+func (s *schedule) interrupt(match func(*waiter) bool) (interrupted []Query) {
 	for _, r := range s.runs {
-		if !r.interrupted && match(&r.ticket) {
+		if !r.interrupted && match(&r.waiter) {
 			r.interrupted = true
-			s.places.WriteOff(&r.ticket)
+			s.places.WriteOff(r.ticket)
 			interrupted = append(interrupted, r.query)
 		}
 	}
@@ -225,12 +281,12 @@ func (s *schedule) interrupt(match func(*waiting.Ticket) bool) (interrupted []Qu
 }
 
 // drop removes and returns the waiting queries that match.
-func (s *schedule) drop(match func(*waiting.Ticket) bool) (dropped []Query) {
+func (s *schedule) drop(match func(*waiter) bool) (dropped []Query) {
 	for id, f := range s.flows {
 		kept := f.waiters[:0]
 		for i := range f.waiters {
-			if w := &f.waiters[i]; match(&w.ticket) {
-				s.queue.Give(&w.ticket)
+			if w := &f.waiters[i]; match(w) {
+				s.queue.Give(w.ticket)
 				dropped = append(dropped, w.query)
 			} else {
 				kept = append(kept, *w)

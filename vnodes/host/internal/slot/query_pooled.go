@@ -132,7 +132,7 @@ func (q *pooledQuery) endTx() {
 }
 
 // Run implements querypool.Query.
-func (q *pooledQuery) Run() {
+func (q *pooledQuery) Run() (handled bool) {
 	v, r := q.v, q.r
 	ready := q.tx != nil
 	if by := v.answerer.Load(); !ready && v.readable(r) {
@@ -145,7 +145,7 @@ func (q *pooledQuery) Run() {
 	if !ready {
 		q.end()
 		v.enqueue(r)
-		return
+		return false
 	}
 	reply, answers, err := q.callHandler()
 	if hasState {
@@ -153,11 +153,15 @@ func (q *pooledQuery) Run() {
 	}
 	if !answers {
 		q.endTx()
-		return
+		return true
 	}
 	q.answer(reply, err)
 	q.end()
+	return true
 }
+
+// Followed implements querypool.Query.
+func (q *pooledQuery) Followed() bool { return q.followed }
 
 // callHandler runs the user's code, and reports whether it is left to Run to answer.
 func (q *pooledQuery) callHandler() (reply []byte, answers bool, err error) {
