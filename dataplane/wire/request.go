@@ -11,10 +11,11 @@ import (
 // Request is a request on its way to a vnode of this node, from any listener: OpCommand and
 // OpRead with a Call, OpEffect with an Effect.
 type Request struct {
+	// A node allocates one for each message, so small fields stand together.
 	Op        Op
-	Service   uint32
-	Partition uint16
 	Flags     Flags
+	Partition uint16
+	Service   uint32
 	Gen       uint64 // of the partition, in the ring that the request was planned with
 	Epoch     uint64 // of the ring that the request was planned with
 	Call      Call   // OpCommand, OpRead
@@ -29,8 +30,6 @@ type Request struct {
 	Hasty     bool      // fail instead of waiting for hints or an election, since another replica can serve it
 	Exact     bool      // OpCommand, OpRead: planned for the partition's leader
 
-	// Ticket is what the queues know of an OpCommand or an OpRead. The vnode makes one for a request that has none.
-	Ticket waiting.Ticket
 	// KeyOverloaded is set by the vnode before it answers Overload, if calls like this one overload their own key.
 	KeyOverloaded bool
 	// BetweenCommands is set by the vnode on an OpRead that may not run beside them.
@@ -50,7 +49,24 @@ type Request struct {
 	Spreader Spreader
 	// Replier gets the reply, exactly once, from any goroutine, possibly before Dispatch returns.
 	Replier
+
+	ticket *waiting.Ticket // nil if it has none
 }
+
+// upkeep is the ticket of the requests that have none.
+var upkeep waiting.Ticket
+
+// Ticket returns what the queues know of r. It must not be changed, since requests share tickets. The vnode makes one for
+// an OpCommand or an OpRead that has none.
+func (r *Request) Ticket() *waiting.Ticket {
+	if r.ticket == nil {
+		return &upkeep
+	}
+	return r.ticket
+}
+
+// SetTicket gives r a ticket.
+func (r *Request) SetTicket(t *waiting.Ticket) { r.ticket = t }
 
 // Replier takes the reply to a request. It must not block. epoch is that of the answering
 // node's ring, for Moved, Stale and Behind. body is the callee's: the reply if code is OK, the

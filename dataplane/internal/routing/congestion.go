@@ -28,8 +28,7 @@ func (o *operation) mayWaitFor(node ring.NodeID) bool {
 		return false
 	}
 	free := links.Queue.Idle() && links.Window(node).HasRoom()
-	ticket := o.ticketNow()
-	return !free && ticket.BeginsWork()
+	return !free && o.ticketFor(o.ran).BeginsWork()
 }
 
 // sendInTurn is sendNow, once the link has room.

@@ -25,21 +25,22 @@ import (
 // It needs no lock: one attempt runs at a time, and only the goroutine that completes it continues the
 // operation.
 type operation struct {
+	// A node allocates one for each call, so the small fields of each group stand together.
 	r          *Router
 	op         wire.Op // OpCommand or OpQuery
 	flags      wire.Flags
 	blind      bool // a command that may run twice under its id
+	delayed    bool // origin says that its caller may have given up meanwhile
 	service    uint32
+	part       ring.Partition
+	partitions int32 // of the ring that part is of
 	info       wire.ServiceInfo
 	call       wire.Call
 	deadline   time.Time
-	ticket     waiting.Ticket // as it has arrived; see ticketNow
+	ticket     waiting.Ticket // as it has arrived; its requests point to it, so it never changes
 	to         wire.Replier
-	part       ring.Partition
-	partitions int            // of the ring that part is of
 	origin     Origin         // nil if the caller is in this process
 	transit    time.Duration  // how long it was on its way, as origin tells
-	delayed    bool           // origin says that its caller may have given up meanwhile
 	received   []byte         // the call as it came over the network; else nil
 	budget     *memory.Budget // of the listener that the caller came through; nil for none
 	began      time.Time
@@ -49,7 +50,7 @@ type operation struct {
 	work       tracing.Work
 
 	// The present round: one ring, each of its nodes tried at most once.
-	planned       time.Time
+	planned       time.Duration // since began
 	ring          *ring.Ring
 	slots         []ring.Replica
 	exact         bool      // the leader serves it; see exact.go
@@ -62,27 +63,31 @@ type operation struct {
 	encoded       []byte
 
 	// Over all rounds.
-	ran        bool   // some try may have run
-	ownerUp    bool   // a fallback reaches the owner: ask it although it seems down
-	superseded int    // times that a replica had a newer stamp
-	above      uint64 // the newest time among those stamps
-	tries      int
-	maybes     int         // replies to an exact operation that left its outcome open
+	ran        bool        // some try may have run
+	ownerUp    bool        // a fallback reaches the owner: ask it although it seems down
 	nearby     bool        // already forwarded to a nearer node
 	deferred   bool        // this node deferred to other coordinators, and takes over if they fail
+	heldUp     bool        // waitedFor is final
 	late       atomic.Bool // a live node timed out in this round
-	graceEnds  time.Time   // retry until then if no node is reachable; zero until that first happens
-	newest     ring.Epoch  // the newest epoch heard of, and from whom
+	superseded int32       // times that a replica had a newer stamp
+	maybes     int32       // replies to an exact operation that left its outcome open
+	above      uint64      // the newest time among the newer stamps
+	tries      int
+	graceEnds  *time.Time // retry until then if no node is reachable; nil until that first happens
+	newest     ring.Epoch // the newest epoch heard of, and from whom
 	newestFrom ring.NodeID
 	waitedFor  ring.NodeID // see heard
-	heldUp     bool        // waitedFor is final
 }
 
-// ticketNow returns the operation's ticket for its present try.
-func (o *operation) ticketNow() waiting.Ticket {
+// ticketFor returns the operation's ticket for a try. retry says that an earlier one may have run.
+func (o *operation) ticketFor(retry bool) *waiting.Ticket {
+	retry = retry && o.op == wire.OpCommand
+	if retry == o.ticket.Retry {
+		return &o.ticket
+	}
 	t := o.ticket
-	t.Retry = o.op == wire.OpCommand && o.ran
-	return t
+	t.Retry = retry
+	return &t
 }
 
 // heard notes that the operation goes on with node's reply. The list of slow requests names the node whose reply
@@ -134,11 +139,12 @@ func requestHeader(op wire.Op, flags wire.Flags, service uint32, g *ring.Ring, p
 
 // plan begins a round with the newest ring.
 func (o *operation) plan() {
-	o.planned = o.began
+	now := o.began
 	if o.tries > 0 || o.ran {
-		o.planned = time.Now()
+		now = time.Now()
 	}
-	if !o.planned.Before(o.deadline) {
+	o.planned = now.Sub(o.began)
+	if !now.Before(o.deadline) {
 		o.expire()
 		return
 	}
@@ -151,7 +157,7 @@ func (o *operation) plan() {
 		o.parkOrRefuse(verdict)
 		return
 	}
-	if o.ring.Q() != o.partitions {
+	if o.ring.Q() != int(o.partitions) {
 		if code := o.relocate(); code != wire.OK {
 			o.finish(code, resized())
 			return
@@ -249,10 +255,10 @@ func (o *operation) decline(me int) {
 // returned unnoticed.
 func (o *operation) retryBriefly() bool {
 	now := time.Now()
-	if o.graceEnds.IsZero() {
-		o.graceEnds = now.Add(min(o.r.GraceTime(), time.Until(o.deadline)/2))
+	if o.graceEnds == nil {
+		o.graceEnds = new(now.Add(min(o.r.GraceTime(), time.Until(o.deadline)/2)))
 	}
-	if !now.Before(o.graceEnds) {
+	if !now.Before(*o.graceEnds) {
 		return false
 	}
 	o.retry()

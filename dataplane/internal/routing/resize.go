@@ -50,7 +50,7 @@ func (o *operation) relocate() wire.Code {
 	default:
 		return wire.Conflict
 	}
-	o.partitions = o.ring.Q()
+	o.partitions = int32(o.ring.Q())
 	return wire.OK
 }
 

@@ -157,7 +157,7 @@ func (r *Router) do(o *operation) {
 		o.finish(wire.Refused, resized())
 		return
 	}
-	o.partitions = cmp.Or(o.partitions, g.Q())
+	o.partitions = cmp.Or(o.partitions, int32(g.Q()))
 	if !restores {
 		o.part = g.Locate(o.call.Bucket, o.call.Key)
 	}

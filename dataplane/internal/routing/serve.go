@@ -132,7 +132,7 @@ func (r *Router) serveReplica(in Inbound) {
 		}
 		q.Call, err = wire.ParseCall(in.Body)
 		q.For = q.Call.For
-		q.Ticket = r.ticketOfRead(q, in.Origin)
+		q.SetTicket(r.ticketOfRead(q, in.Origin))
 	case in.Flags&wire.FlagFallback != 0:
 		q.For, q.Effect, err = parseHint(in.Body)
 	default:
@@ -147,13 +147,13 @@ func (r *Router) serveReplica(in Inbound) {
 
 // ticketOfRead returns the ticket of a remote coordinator's OpRead. That of a quick service hardly ever waits, so
 // it is left to the vnode.
-func (r *Router) ticketOfRead(q *wire.Request, origin Origin) waiting.Ticket {
+func (r *Router) ticketOfRead(q *wire.Request, origin Origin) *waiting.Ticket {
 	if !r.mayBeSlow(q.Service) {
-		return waiting.Ticket{}
+		return nil
 	}
 	info, _ := r.Local.Service(q.Service) // the vnode refuses an unknown one
 	entering := classify.Request{Op: q.Op, Service: q.Service, Info: &info, Partition: q.Partition, Call: &q.Call}
-	return r.ticketOf(entering, origin, time.Now(), q.Deadline)
+	return new(r.ticketOf(entering, origin, time.Now(), q.Deadline))
 }
 
 func (r *Router) refuse(to wire.Replier, err error) {

@@ -98,10 +98,7 @@ func (o *operation) ask(node ring.NodeID, h wire.Header, body []byte, until time
 
 // dispatch passes a request of o to the local vnode.
 func (o *operation) dispatch(q *wire.Request) {
-	q.Ticket = o.ticketNow()
-	if q.Op == wire.OpCommand && q.Call.Age > 0 { // see agedCall
-		q.Ticket.Retry = true
-	}
+	q.SetTicket(o.ticketFor(o.ran || q.Call.Age > 0)) // see agedCall
 	q.Trace = o.work.Trace
 	var parent *wire.Trace
 	if o.work.Span != nil {

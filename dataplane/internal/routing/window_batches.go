@@ -248,7 +248,7 @@ func (x *writeBatcher) enqueue(id writeQueueID, w *window, i int) {
 
 func newWriteBatch(q *writeQueue, w *window) *writeBatch {
 	b := &writeBatch{queue: q, commands: make([]batchedCommand, 0, 8)}
-	b.op = operation{r: w.r, op: wire.OpCommand, service: w.service, partitions: q.id.partitions, deadline: w.deadline, to: b, call: wire.Call{
+	b.op = operation{r: w.r, op: wire.OpCommand, service: w.service, partitions: int32(q.id.partitions), deadline: w.deadline, to: b, call: wire.Call{
 		Bucket: q.id.bucket, Quorum: q.id.quorum, Primary: q.id.primary, Flags: wire.CallBatch, Body: make([]byte, 0, 256),
 	}}
 	return b

@@ -316,7 +316,7 @@ func (w *write) slotOf(node ring.NodeID) int { return slices.Index(w.nodes[:w.k]
 // round trip is so slow that a retry from here would probably be superseded again.
 func (o *operation) nearer(i int) bool {
 	x := o.slots[i]
-	return !o.nearby && time.Since(o.planned) >= distantAfter && !o.noHop() && !o.Forsaken() && !x.CatchingUp && o.r.Up(x.Node) && !o.r.Avoided(x.Node)
+	return !o.nearby && time.Since(o.began)-o.planned >= distantAfter && !o.noHop() && !o.Forsaken() && !x.CatchingUp && o.r.Up(x.Node) && !o.r.Avoided(x.Node)
 }
 
 // moved handles a replica whose ring differs from the one the write was planned with. Stale

@@ -37,7 +37,7 @@ const (
 
 // ClassOf returns that of a command or an effect.
 func ClassOf(r *wire.Request) Class {
-	switch r.Ticket.Class {
+	switch r.Ticket().Class {
 	case waiting.Upkeep:
 		return Replicas
 	case waiting.Bulk:
@@ -82,7 +82,7 @@ func (q *Queues) Add(class Class, r *wire.Request, now time.Time) bool {
 	if q.fullFor(class, w) {
 		return false
 	}
-	if r.Ticket.MustRun() {
+	if r.Ticket().MustRun() {
 		endBy(q.queues[class], w.Until) // it must not overtake them
 	}
 	q.queues[class] = append(q.queues[class], w)
@@ -97,7 +97,7 @@ func (q *Queues) fullFor(class Class, w Write) bool {
 	switch {
 	case len(queue) >= queueSize:
 		return true
-	case len(queue) == 0, class != Callers, w.Request.Ticket.MustRun():
+	case len(queue) == 0, class != Callers, w.Request.Ticket().MustRun():
 		return false
 	case q.Valve.Waiting.Load() >= crowd:
 		return w.since.Sub(queue[0].since) > crowdPatience
@@ -116,10 +116,10 @@ func endBy(queue []Write, t time.Time) {
 
 // patienceOf is how long r may wait. Nobody can tell how long its commit will take on a disk that is behind.
 func patienceOf(r *wire.Request, now time.Time) time.Duration {
-	if r.Ticket.Deadline.IsZero() {
+	if r.Ticket().Deadline.IsZero() {
 		return diskPatience
 	}
-	return min(diskPatience, r.Ticket.BeginBy(r.Ticket.Guess(now)).Sub(now))
+	return min(diskPatience, r.Ticket().BeginBy(r.Ticket().Guess(now)).Sub(now))
 }
 
 // AddAhead calls fn, and puts the writes that it adds ahead of those that wait already.
@@ -162,7 +162,7 @@ func (q *Queues) DropOverdue(now time.Time, refuse func(*wire.Request)) {
 	q.swept = now
 	for class := range Classes {
 		q.queues[class] = slices.DeleteFunc(q.queues[class], func(w Write) bool {
-			if !now.After(w.Until) || w.Request.Ticket.MustRun() {
+			if !now.After(w.Until) || w.Request.Ticket().MustRun() {
 				return false
 			}
 			q.count(-1)

@@ -29,7 +29,7 @@ func TestWriteQueueRefusesOnlyNewWorkEarly(t *testing.T) {
 		q.Valve.Waiting.Store(c.atNode)
 		q.Add(c.class, numbered(1), now)
 		second := numbered(2)
-		second.Ticket.Retry = c.mustRun
+		second.SetTicket(&waiting.Ticket{Retry: c.mustRun})
 		if taken := q.Add(c.class, second, now.Add(c.waited)); taken != c.taken {
 			t.Errorf("%s: taken %v", name, taken)
 		}
@@ -40,8 +40,10 @@ func TestWriteQueueKeepsItsOrder(t *testing.T) {
 	q, now, wakes := newWriteQueues(), time.Now(), 0
 	q.Wake = func() { wakes++ }
 	q.Add(Callers, numbered(1), now)
-	retry := &wire.Request{Gen: 2, Ticket: waiting.Ticket{Retry: true}}
-	retry.Ticket.SetDeadline(now.Add(diskPatience/2), now, waiting.CommitTime)
+	ticket := waiting.Ticket{Retry: true}
+	ticket.SetDeadline(now.Add(diskPatience/2), now, waiting.CommitTime)
+	retry := &wire.Request{Gen: 2}
+	retry.SetTicket(&ticket)
 	q.Add(Callers, retry, now)
 	q.Add(Callers, numbered(3), now)
 	var got numbers

@@ -39,7 +39,7 @@ func (w *Rates) WouldBlock(r *wire.Request) bool { return !r.Exact && w.Env.Valv
 
 // IsOpenFor reports whether no rate limits r at present.
 func (w *Rates) IsOpenFor(r *wire.Request) bool {
-	if r.Ticket.Class == waiting.Deferred {
+	if r.Ticket().Class == waiting.Deferred {
 		return w.Env.Valve.HasRoomFor(0)
 	}
 	return w.Env.Valve.Open()
@@ -61,7 +61,7 @@ func (w *Rates) Claim(class Class, r *wire.Request, voting *consensus.Config, lo
 	switch {
 	case class == Callers && leaderless && rate < pressure.Unlimited:
 		return w.buckets[class].Wait(rate/pressure.Rate(voting.Voters()), now) // each may coordinate writes to the same stores
-	case r.Ticket.Class == waiting.Deferred:
+	case r.Ticket().Class == waiting.Deferred:
 		rate = min(rate, w.Env.Valve.BacklogShare())
 		return w.buckets[class].Wait(rate*pressure.Rate(w.roomLeft()), now)
 	case class != Bulk:

@@ -23,7 +23,7 @@ type sizeKey struct{ key, method, caller waiting.ID }
 
 // sizeKeys returns where the growth of r is kept.
 func sizeKeys(r *wire.Request) (key, method sizeKey) {
-	return sizeKey{key: r.Ticket.Key}, sizeKey{method: r.Ticket.Method, caller: r.Ticket.Caller}
+	return sizeKey{key: r.Ticket().Key}, sizeKey{method: r.Ticket().Method, caller: r.Ticket().Caller}
 }
 
 // Expected returns the bytes that r is likely to send to a replica.
@@ -43,7 +43,7 @@ func (s *Sizes) Note(r *wire.Request, writes []storage.Write) {
 	}
 	growth := max(storage.MaxEncodedSize(writes)-len(r.Call.Body), 0)
 	if s.growth == nil {
-		if growth < notableGrowth || r.Ticket.Class == waiting.Deferred {
+		if growth < notableGrowth || r.Ticket().Class == waiting.Deferred {
 			return
 		}
 		s.growth = map[sizeKey]int{}

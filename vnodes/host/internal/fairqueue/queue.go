@@ -22,7 +22,7 @@ type Call struct {
 	Limit   time.Duration // by when it must have run, on the clock of the arguments named now
 }
 
-func (c *Call) ticket() *waiting.Ticket { return &c.Request.Ticket }
+func (c *Call) ticket() *waiting.Ticket { return c.Request.Ticket() }
 
 // lineID identifies the call's line. A key's queries do not wait for its commands.
 func (c *Call) lineID() uint64 { return uint64(c.ticket().Key)<<8 | uint64(c.Request.Op) }

@@ -29,7 +29,9 @@ type call struct {
 
 func (c call) request(seq uint64) *wire.Request {
 	t := waiting.Ticket{Key: waiting.ID(c.Key), Caller: waiting.ID(cmp.Or(c.User, 1000+c.Key)), EndUser: c.User != 0, Retry: c.MustRun, Allowed: c.Limit}
-	return &wire.Request{Gen: c.Key, Epoch: seq, Ticket: t}
+	r := &wire.Request{Gen: c.Key, Epoch: seq}
+	r.SetTicket(&t)
+	return r
 }
 
 // add queues n calls like c. It returns the keys of the refused ones.

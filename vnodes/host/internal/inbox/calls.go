@@ -16,7 +16,7 @@ func (b *Inbox[V]) Now() time.Duration { return time.Since(b.born) }
 // describe returns r as a call of the fair queue, which adds the time that r needs to run.
 func (b *Inbox[V]) describe(r *wire.Request) fairqueue.Call {
 	c := fairqueue.Call{Request: r, Limit: fairqueue.Never}
-	if t := &r.Ticket; !t.MustRun() && !t.Deadline.IsZero() {
+	if t := r.Ticket(); !t.MustRun() && !t.Deadline.IsZero() {
 		c.Limit = t.BeginBy(0).Sub(b.born)
 	}
 	return c

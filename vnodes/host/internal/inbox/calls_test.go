@@ -12,13 +12,16 @@ import (
 
 func numberedCall(n uint64, key string, timeout time.Duration) *wire.Request {
 	r := &wire.Request{Op: wire.OpCommand, Gen: n, Deadline: time.Now().Add(timeout)}
-	r.Ticket = waiting.Ticket{Class: waiting.Call, Key: waiting.ID(key[0])}
-	r.Ticket.SetDeadline(r.Deadline, time.Now(), waiting.CommitTime)
+	ticket := waiting.Ticket{Class: waiting.Call, Key: waiting.ID(key[0])}
+	ticket.SetDeadline(r.Deadline, time.Now(), waiting.CommitTime)
+	r.SetTicket(&ticket)
 	return r
 }
 
 func asRetry(r *wire.Request) *wire.Request {
-	r.Ticket.Retry = true
+	ticket := *r.Ticket()
+	ticket.Retry = true
+	r.SetTicket(&ticket)
 	return r
 }
 

@@ -56,7 +56,7 @@ func (v *Vnode) handleNew(r *wire.Request) {
 		v.handle(r)
 		return
 	}
-	c := &backlog.Command{Ticket: r.Ticket, Path: v.pathOf(r), Bytes: v.links.sizes.Expected(r), Guessed: v.Service.Prompt == nil}
+	c := &backlog.Command{Ticket: *r.Ticket(), Path: v.pathOf(r), Bytes: v.links.sizes.Expected(r), Guessed: v.Service.Prompt == nil}
 	c.Turn = func(verdict backlog.Verdict) { v.endLinkWait(r, c, verdict) }
 	v.links.waiting.Add(1) // first, since the wait may end before Ask returns
 	switch v.env.Config.RoundTrips.Queue.Ask(c) {
@@ -79,7 +79,7 @@ func (v *Vnode) mayWaitForLinks(r *wire.Request) bool {
 	if links.Queue.Idle() && links.OwnDisk().HasRoom() && !slices.ContainsFunc(voting.Members, full) {
 		return false
 	}
-	return r.Ticket.BeginsWork()
+	return r.Ticket().BeginsWork()
 }
 
 // endLinkWait takes the verdict on a command that has waited, on any goroutine.
@@ -91,7 +91,7 @@ func (v *Vnode) endLinkWait(r *wire.Request, c *backlog.Command, verdict backlog
 	}
 	v.links.granted.Store(r, c)
 	var queued bool
-	if r.Ticket.TakesTurns() {
+	if r.Ticket().TakesTurns() {
 		queued = v.inbox.Resume(r)
 	} else {
 		queued = v.Post(func(v *Vnode) { v.handleNew(r) })

@@ -34,7 +34,7 @@ func (v *Vnode) paceWrite(r *wire.Request) bool {
 		return true
 	}
 	scarce := r.Op == wire.OpCommand && v.readsAreScarce()
-	unpaced := v.waiting.Empty() && !scarce && r.Ticket.Class != waiting.Bulk && v.rates.IsOpenFor(r)
+	unpaced := v.waiting.Empty() && !scarce && r.Ticket().Class != waiting.Bulk && v.rates.IsOpenFor(r)
 	if unpaced || v.waiting.HasWaited(r) {
 		return true
 	}
@@ -92,7 +92,7 @@ func (v *Vnode) releaseQueue(class diskqueue.Class) time.Duration {
 				return wait
 			}
 		}
-		runs := !overdue || w.Request.Ticket.MustRun() && !v.rates.WouldBlock(w.Request)
+		runs := !overdue || w.Request.Ticket().MustRun() && !v.rates.WouldBlock(w.Request)
 		if runs {
 			v.waiting.Pop(class, v.handle)
 		} else {

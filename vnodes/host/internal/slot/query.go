@@ -3,6 +3,7 @@ package slot
 import (
 	"cmp"
 	"errors"
+	"sync"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -17,6 +18,9 @@ import (
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
+// quickReads recycles the txns of Quick queries that are not exact. Their handlers are never abandoned.
+var quickReads = sync.Pool{New: func() any { return new(txn) }}
+
 // query answers a readable read of a Quick service on the calling goroutine; false if the worker must decide after all.
 func (v *Vnode) query(r *wire.Request) (code wire.Code, reply []byte, ok bool) {
 	if v.Service.Hooks {
@@ -30,7 +34,12 @@ func (v *Vnode) query(r *wire.Request) (code wire.Code, reply []byte, ok bool) {
 		code, reply, ok = v.QueryLeased(r, true)
 		return code, reply, ok && v.servesStill()
 	}
-	tx := &txn{v: v, noWait: true}
+	tx := quickReads.Get().(*txn)
+	*tx = txn{v: v, noWait: true}
+	defer func() {
+		*tx = txn{}
+		quickReads.Put(tx)
+	}()
 	reply, err := v.answerIn(tx, r)
 	r.BetweenCommands = tx.mustRunBetweenCommands()
 	if r.BetweenCommands || tx.needsDisk() {
@@ -51,7 +60,7 @@ func (v *Vnode) query(r *wire.Request) (code wire.Code, reply []byte, ok bool) {
 // here to run again. It reads the latest records, as a command does, and its reply waits until those are durable.
 func (v *Vnode) answerInTurn(r *wire.Request) {
 	tx := &txn{v: v, latest: r.BetweenCommands}
-	if t := &r.Ticket; !v.Service.Quick && !t.Deadline.IsZero() && !isTracked(r) {
+	if t := r.Ticket(); !v.Service.Quick && !t.Deadline.IsZero() && !isTracked(r) {
 		stop := new(readStop)
 		tx.stopped = stop
 		defer time.AfterFunc(time.Until(t.Overdue()), func() { stop.why.Store(errOverdue) }).Stop()

@@ -77,7 +77,7 @@ func (v *Vnode) newPooledQuery(r *wire.Request) *pooledQuery {
 	return &pooledQuery{v: v, r: r, followed: isTracked(r)}
 }
 
-func (q *pooledQuery) submit() { q.v.table.queries.Submit(&q.r.Ticket, q) }
+func (q *pooledQuery) submit() { q.v.table.queries.Submit(q.r.Ticket(), q) }
 
 // begin fixes the state that q reads; false if the worker must decide. by was loaded before the request was admitted.
 func (q *pooledQuery) begin(by *answerer) bool {

@@ -20,11 +20,17 @@ const clockRerun = time.Second
 // trackedTimeout bounds a tracked read that waits for the worker, the gate or a majority.
 const trackedTimeout = 2 * time.Second
 
+func (v *Vnode) trackedDeadline(now time.Time) time.Time {
+	return now.Add(v.env.Wait(trackedTimeout, roundtrip.Call))
+}
+
 // renewDeadline gives a tracked read the time for its next wait.
 func (v *Vnode) renewDeadline(r *wire.Request) {
 	now := time.Now()
-	r.Deadline = now.Add(v.env.Wait(trackedTimeout, roundtrip.Call))
-	r.Ticket.SetDeadline(r.Deadline, now, waiting.CommitTime)
+	r.Deadline = v.trackedDeadline(now)
+	t := *r.Ticket()
+	t.SetDeadline(r.Deadline, now, waiting.CommitTime)
+	r.SetTicket(&t)
 }
 
 func isTracked(r *wire.Request) bool {
@@ -67,7 +73,7 @@ func (v *Vnode) ReadTracked(bucket string, key, query []byte, done func(*Tracked
 		v.env.Fail(r, wire.Stale, "the bucket or the service has changed")
 		return
 	}
-	v.renewDeadline(r)
+	r.Deadline = v.trackedDeadline(r.Arrived)
 	v.dispatch(r)
 }
 

@@ -131,9 +131,9 @@ func (v *Vnode) Dispatch(r *wire.Request) {
 
 // dispatch is Dispatch without the meter.
 func (v *Vnode) dispatch(r *wire.Request) {
-	v.classify(r)
 	switch {
 	case !v.skipsWorker(r):
+		v.classify(r)
 		ran := v.runNow(r)
 		if !ran {
 			v.enqueue(r)
@@ -141,6 +141,7 @@ func (v *Vnode) dispatch(r *wire.Request) {
 	case v.Service.Quick:
 		v.readBeside(r)
 	default:
+		v.classify(r)
 		v.newPooledQuery(r).submit()
 	}
 }
@@ -148,14 +149,15 @@ func (v *Vnode) dispatch(r *wire.Request) {
 // classify gives a ticket to a command or a query that has not come through the router.
 func (v *Vnode) classify(r *wire.Request) {
 	isCall := r.Op == wire.OpCommand || r.Op == wire.OpRead
-	if !isCall || r.Ticket.Class != waiting.Upkeep {
+	if !isCall || r.Ticket().Class != waiting.Upkeep {
 		return
 	}
-	r.Ticket = classify.Request{Op: r.Op, Service: r.Service, Info: &v.Service.Info, Partition: r.Partition, Call: &r.Call}.Ticket()
+	t := classify.Request{Op: r.Op, Service: r.Service, Info: &v.Service.Info, Partition: r.Partition, Call: &r.Call}.Ticket()
 	if forCalls(r) {
-		r.Ticket.Class = waiting.Deferred
+		t.Class = waiting.Deferred
 	}
-	r.Ticket.SetDeadline(r.Deadline, time.Now(), v.env.Wait(waiting.CommitTime, roundtrip.Reply))
+	t.SetDeadline(r.Deadline, time.Now(), v.env.Wait(waiting.CommitTime, roundtrip.Reply))
+	r.SetTicket(&t)
 }
 
 // readBeside answers a readable read beside the worker, or hands it to the worker after all.
@@ -164,6 +166,7 @@ func (v *Vnode) readBeside(r *wire.Request) {
 		r.Reply(code, v.env.Epoch(), reply)
 		return
 	}
+	v.classify(r)
 	v.enqueue(r)
 }
 
@@ -198,7 +201,7 @@ func (v *Vnode) enqueue(r *wire.Request) {
 }
 
 func (v *Vnode) offer(r *wire.Request) inbox.Entry {
-	if r.Ticket.TakesTurns() {
+	if r.Ticket().TakesTurns() {
 		return v.inbox.OfferCall(r)
 	}
 	return v.inbox.Offer(message{Request: r})
