@@ -118,11 +118,11 @@ type ServiceInfo struct {
 	Name     string
 	N        int  // replicas wanted, at least 1; a partition may have fewer slots
 	Resolves bool // it can merge the replies of several replicas: R > 1 makes sense
-	Blind    func(body []byte) bool
-	// Ends reports whether a command only ends a transaction. It is nil if none does.
-	Ends func(body []byte) bool
 	// NamesMethods says that the body of each call begins with the name of a method.
 	NamesMethods bool
+	Blind        func(body []byte) bool
+	// Ends reports whether a command only ends a transaction. It is nil if none does.
+	Ends func(body []byte) bool
 	// Exact reports whether requests to a bucket go to the partition's leader. It is nil if none do.
 	Exact func(bucket string) bool
 	// MergeItems makes one item of two versions that replicas have emitted under one key

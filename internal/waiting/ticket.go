@@ -17,7 +17,7 @@ const (
 	Bulk                  // a command of an import or a restore, which yields to callers
 )
 
-// Ticket is all that a queue knows of a request.
+// Ticket is all that a queue knows of a request. It does not change once a request has it.
 type Ticket struct {
 	Service ID
 	Caller  ID // the end user, or else the connection

@@ -94,7 +94,7 @@ func (t *Table) runShift(v *Vnode, first bool) {
 func (t *Table) allShifts() []*shift {
 	t.liveMu.Lock()
 	defer t.liveMu.Unlock()
-	return slices.Collect(maps.Keys(t.shifts))
+	return slices.AppendSeq(make([]*shift, 0, len(t.shifts)), maps.Keys(t.shifts))
 }
 
 // Stalled lists the vnodes that are Busy, InSlowTurn or InSlowCommand.
