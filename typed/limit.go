@@ -8,6 +8,9 @@ import "github.com/ringcore/ringcore/internal/services/taskcall"
 //
 // The limit holds through deploys, renames with [Method.Formerly], changes of members and resizes. Under AtOnce, a node that
 // is cut off for ten seconds interrupts its tries, and only then do other nodes start tries in their place.
+//
+// PerSecond leaves 20 ms and a round trip between the nodes unused in each second, as a margin for tries that start late. When
+// a node or a link is slow, a second may have one try more than the rate.
 type Limit struct {
 	AtOnce    int     // tries that run at the same time, at most 65,536; any number if zero
 	PerSecond float64 // tries that start in a second, evenly spaced, at least 1.0/60; any number if zero

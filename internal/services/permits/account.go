@@ -13,6 +13,10 @@ type account struct {
 	held   int
 	shares map[string]*share // by group
 
+	trip     time.Duration // the shortest of an update and its report
+	measured time.Time     // when the last one has ended
+	busy     time.Time     // when it last had shares
+
 	crowded line[*share] // those whose turn has come while the node had no room
 	granted line[*share] // for the next update
 	delayed line[string] // likewise
@@ -36,6 +40,8 @@ type share struct {
 	doubted      bool // the desk has not listed it since it was absent
 
 	timings []timing // of the unsent ones, if the limit has a rate
+	late    int      // of held: the tries that wait for a new slot
+	renewed []timing // unsent slots for those
 }
 
 // hasRoom reports whether the group may have another place on the node. It gets one of the reserve only while it has fewer
@@ -72,12 +78,10 @@ func (l *ledger) nextUpdate(a *account, now time.Time) *update {
 	u := &update{Survey: a.state == absent}
 	for !a.granted.empty() && len(u.Grants) < groupsPerMessage {
 		s := a.granted.next()
-		granted := grant{Group: s.group.name, Permits: s.unsent, Lag: s.group.lag}
-		for _, t := range s.timings {
-			granted.Timings = append(granted.Timings, sentTiming{Age: now.Sub(t.granted), Lag: t.lag})
-		}
-		u.Grants = append(u.Grants, granted)
+		u.Grants = append(u.Grants, grant{Group: s.group.name, Permits: s.unsent, Timings: send(s.timings, now), Renewed: send(s.renewed, now)})
 		s.timings = nil
+		s.renewed = nil
+		s.late = 0
 		s.unsent = 0
 	}
 	for !a.delayed.empty() && len(u.Delays) < groupsPerMessage {
@@ -104,6 +108,10 @@ func (l *ledger) takeReport(a *account, r *report, now time.Time) {
 	for _, u := range r.Groups {
 		s := l.share(a, u.Group)
 		s.doubted = false
+		s.late = u.Late
+		if s.late > 0 {
+			l.late.join(s)
+		}
 		l.reschedule(s, u, now)
 		l.set(s, max(u.Wanted-s.unsent, 0), u.Held+s.unsent)
 	}
@@ -129,14 +137,14 @@ func (l *ledger) reschedule(s *share, u usage, now time.Time) {
 	if u.Pause > 0 {
 		g.pausedUntil = later(g.pausedUntil, now.Add(u.Pause))
 	}
-	g.takeLag(u.Lag, now)
+	g.lead = max(g.lead, min(u.Took, maxLead))
 	// Cancelled tasks must not use up a slow rate. But once a later permit is on its way, the next must keep its distance
 	// from that.
 	newestIsUnused := u.Unused > 0 && g.newest == s && s.unsent == 0
 	if newestIsUnused && l.gap() >= longGap {
-		g.nextTry = now
+		g.nextTry = g.lastSlot
 	}
-	if u.Gap > 0 || g.turns.empty() || l.full(g) { // only a group that has waited for its timer may catch up
+	if u.Gap > 0 {
 		g.nextTry = later(g.nextTry, now.Add(u.Gap))
 	}
 	if u.Lifted || u.Pause > 0 || u.Gap > 0 {
@@ -153,6 +161,8 @@ func (l *ledger) suspend(a *account) {
 		l.set(s, 0, s.held-s.unsent)
 		s.unsent = 0
 		s.timings = nil
+		s.renewed = nil
+		s.late = 0
 		s.doubted = true
 	}
 }

@@ -27,6 +27,7 @@ type network struct {
 	isolated atomic.Value
 	deaf     atomic.Value // it seems up, and takes no calls
 	calls    atomic.Int64
+	delays   sync.Map // by node: how much longer a call to it travels
 }
 
 // onEachNode runs a story three times, so that its first node is the keeper once.
@@ -40,6 +41,12 @@ func onEachNode(t *testing.T, story func(t *testing.T, n *network, node, other r
 			story(t, n, node, testNodes[(i+1)%len(testNodes)])
 		})
 	}
+}
+
+func durationOf(byNode *sync.Map, id ring.NodeID) time.Duration {
+	stored, _ := byNode.Load(id)
+	d, _ := stored.(time.Duration)
+	return d
 }
 
 func (n *network) broker(id ring.NodeID) *Broker {
@@ -58,7 +65,7 @@ func (n *network) restart(self ring.NodeID) {
 		},
 		Call: func(ctx context.Context, to ring.NodeID, r *Request) (Reply, error) {
 			n.calls.Add(1)
-			time.Sleep(time.Millisecond)
+			time.Sleep(time.Millisecond + durationOf(&n.delays, to))
 			if !reaches(to) || n.deaf.Load() == to {
 				return Reply{}, errors.New("unreachable")
 			}

@@ -32,13 +32,14 @@ type deskGroup struct {
 	name         string
 	wanted, held int
 	demands      int
-	turns        line[*demand] // those that want a permit
-	lag          time.Duration // see lag.go
-	newest       *timing       // of the last permit that has come
+	turns        line[*demand]     // those that want a permit
+	newest       *timing           // of the last permit that has come
+	late         line[chan timing] // the tries that wait for a new slot
+	nextStart    time.Time         // keeps the tries on this node a gap apart
 
 	// For the next report.
 	unused    int
-	raisedLag time.Duration
+	took      time.Duration
 	lifted    bool
 	tellDelay bool
 }
@@ -138,6 +139,14 @@ func (d *desk) receive(g *deskGroup, permit *timing, now time.Time) {
 	d.giveBack(g, permit)
 }
 
+// renew passes a new slot to the try that has waited longest for one.
+func (d *desk) renew(g *deskGroup, t timing) {
+	if !g.late.empty() {
+		g.late.next() <- t
+	}
+	d.changed.join(g)
+}
+
 func (d *desk) release(g *deskGroup) {
 	g.held--
 	d.held--
@@ -195,7 +204,6 @@ func (d *desk) answer(u *update, now time.Time) *report {
 		for _, g := range d.groups {
 			g.tellDelay = g.opens().After(now)
 			g.unused = 0 // others may have had permits since
-			g.raisedLag = g.lag
 			d.changed.join(g)
 		}
 	}
@@ -207,9 +215,15 @@ func (d *desk) answer(u *update, now time.Time) *report {
 	sent := d.clock.sent(u, now)
 	for _, granted := range u.Grants {
 		g := d.group(granted.Group)
-		g.lag = max(granted.Lag, g.raisedLag)
+		for _, t := range granted.Renewed {
+			d.renew(g, d.receiveTiming(g, t, sent))
+		}
 		for i := range granted.Permits {
-			d.receive(g, new(granted.timingOf(i, sent)), now)
+			permit := new(timing)
+			if i < len(granted.Timings) {
+				*permit = d.receiveTiming(g, granted.Timings[i], sent)
+			}
+			d.receive(g, permit, now)
 		}
 	}
 	r := &report{Rule: d.rule, Survey: u.Survey}
@@ -223,12 +237,14 @@ func (d *desk) answer(u *update, now time.Time) *report {
 }
 
 func (g *deskGroup) report(now time.Time) usage {
-	u := usage{delay: delay{Group: g.name}, Wanted: g.wanted, Held: g.held, Unused: g.unused, Lifted: g.lifted, Lag: g.raisedLag}
+	u := usage{delay: delay{Group: g.name}, Wanted: g.wanted, Held: g.held, Unused: g.unused, Lifted: g.lifted}
+	u.Late = len(g.late.places)
+	u.Took = g.took
 	if g.tellDelay {
 		u.delay = g.delay(g.name, now)
 	}
 	g.unused = 0
-	g.raisedLag = 0
+	g.took = 0
 	g.lifted = false
 	g.tellDelay = false
 	return u

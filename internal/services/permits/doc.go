@@ -14,7 +14,7 @@
 // each member has reported all its permits or is lost. By then no desk obeys the former keeper, so the count is complete.
 // A keeper also needs recent replies from a majority, so only one side of a split network starts tries.
 //
-// succession.go says when the keeper is replaced, lease.go when the permits of a lost member go to others, and lag.go how
+// succession.go says when the keeper is replaced, lease.go when the permits of a lost member go to others, and slot.go how
 // tries keep to a rate although their permits arrive unevenly.
 //
 // The [Broker] of a node owns the goroutines: one for each task name that has been used, and one for each call under way.

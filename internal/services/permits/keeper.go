@@ -39,7 +39,6 @@ type link struct {
 	failing  time.Time // since when updates fail; zero if the last one has not
 
 	leaseEnds time.Time
-	trip      time.Duration // the shortest of an update and its report
 }
 
 func (k *keeper) link(node ring.NodeID) *link {
@@ -130,7 +129,6 @@ func (k *keeper) send(node ring.NodeID, to *link) {
 	u.Number = to.number
 	u.Lease = new(k.renewLease(to))
 	u.TermAge = k.now().Sub(k.began)
-	u.Travel = to.trip / 2
 	k.call(node, u, func(r *report, _ error) {
 		to.calling = false
 		if k.links[node] == to {
@@ -152,9 +150,7 @@ func (k *keeper) takeReply(from *link, r *report) {
 	if from.answered.IsZero() && k.followed.IsZero() {
 		k.noteFormerTerm(r.Idle)
 	}
-	if trip := time.Since(from.sent); from.answered.IsZero() || trip < from.trip {
-		from.trip = trip
-	}
+	from.account.noteTrip(time.Since(from.sent), r.Survey, time.Now())
 	from.failing = time.Time{}
 	from.answered = from.sent
 	from.hasNews = from.hasNews || r.More

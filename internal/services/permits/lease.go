@@ -82,13 +82,18 @@ func (k *keeper) noteFormerTerm(idle time.Duration) {
 	k.formerLeasesEnd = later(k.formerLeasesEnd, time.Now().Add(k.cfg.Stretch(leaseTime)-idle))
 }
 
-// mayRunTries reports whether a member that does not answer may still run tries that count against Limit.AtOnce.
+// mayRunTries reports whether a member that does not answer may still run tries that count against Limit.AtOnce, or start
+// tries in the slots of an earlier term. A keeper grants those until followTime after a majority has last followed it.
 func (k *keeper) mayRunTries(node ring.NodeID) bool {
 	if k.followed.IsZero() { // formerLeasesEnd needs the reports of a majority
 		return true
 	}
 	if time.Since(k.farewells[node]) < leaseTime {
 		return false
+	}
+	formerTermEnded := k.formerLeasesEnd.Add(-k.cfg.Stretch(leaseTime))
+	if time.Since(formerTermEnded) < k.cfg.Stretch(followTime)+k.cfg.Stretch(maxLead) {
+		return true
 	}
 	ends := later(k.links[node].leaseEnds, k.formerLeasesEnd)
 	return k.ledger.countsTries() && time.Since(ends) < k.cfg.Stretch(leaseMargin)

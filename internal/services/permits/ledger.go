@@ -8,22 +8,19 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-const (
-	// catchUp is how much of a late timer's delay a group may make up for. The rate leaves as much of each second unused,
-	// so that no second gets too many permits.
-	catchUp = 20 * time.Millisecond
-	// longGap is the time between two tries from which the desks are told of it. A new keeper waits out a shorter one.
-	longGap = 250 * time.Millisecond
-)
+// longGap is the time between two tries from which the desks are told of it. A new keeper waits out a shorter one.
+const longGap = 250 * time.Millisecond
 
 // ledger decides which node gets the next permit of which group. The nodes that want permits of a group take turns, and
 // so do the groups that wait for room on a node. A group is listed only while it has tasks or a delay. The zero value is empty.
 type ledger struct {
 	limit    taskcall.Limit // the strictest one of the nodes that have tasks: they differ during a deploy
+	trip     time.Duration  // see chooseTrip
 	began    time.Time      // of the first call of grant
 	accounts map[ring.NodeID]*account
 	groups   map[string]*group
 	changed  line[*group] // grant has yet to look at these
+	late     line[*share] // and at these, whose tries have missed their slots
 	timers   timers
 }
 
@@ -35,24 +32,11 @@ type group struct {
 	turns        line[*share] // those that want a permit, unless they wait in account.crowded
 	newest       *share       // that has got the last permit
 
-	lag        time.Duration // see lag.go
-	lastPermit time.Time
+	lead     time.Duration // see slot.go
+	lastSlot time.Time
 
 	due   time.Time // of its timer; zero if it has none
 	timer int       // its index in timers
-}
-
-// gap is the time between two permits of a group.
-func (l *ledger) gap() time.Duration {
-	exact := exactGap(l.limit.PerSecond)
-	return exact + min(exact, time.Second)/(time.Second/catchUp)
-}
-
-func exactGap(perSecond float64) time.Duration {
-	if perSecond == 0 {
-		return 0
-	}
-	return time.Duration(float64(time.Second) / perSecond)
 }
 
 // countsTries reports whether the limit may have an AtOnce.
@@ -66,20 +50,16 @@ func (l *ledger) countsTries() bool {
 
 func (l *ledger) full(g *group) bool { return l.limit.AtOnce > 0 && g.held >= l.limit.AtOnce }
 
-// opens returns the earliest time for g's next permit.
-func (l *ledger) opens(g *group) time.Time {
-	if gap := l.gap(); gap < longGap {
-		return later(g.opens(), l.began.Add(gap))
-	}
-	return g.opens()
-}
-
 // grant hands out all permits that the limit allows now.
 func (l *ledger) grant(now time.Time) {
 	if l.began.IsZero() {
 		l.began = now
 	}
 	l.chooseLimit()
+	l.chooseTrip(now)
+	for !l.late.empty() {
+		l.renewSlots(l.late.next(), now)
+	}
 	for len(l.timers) > 0 && !l.timers[0].due.After(now) {
 		l.changed.join(heap.Pop(&l.timers).(*group))
 	}
@@ -123,10 +103,15 @@ func (l *ledger) serveCrowded(a *account, now time.Time) {
 
 // serve gives g one permit, or has it wait, or forgets it.
 func (l *ledger) serve(g *group, now time.Time) {
-	switch opens := l.opens(g); {
+	idle := g.wanted == 0 && g.held == 0
+	opens := l.opens(g)
+	if g.wanted == 0 { // it is remembered until its last slot is a gap ago
+		opens = l.nextSlot(g)
+	}
+	switch {
 	case opens.After(now):
 		l.timers.set(g, opens)
-	case g.wanted == 0 && g.held == 0:
+	case idle:
 		l.timers.cancel(g)
 		remove(&l.groups, g.name)
 	case !l.full(g) && !g.turns.empty():
@@ -142,14 +127,8 @@ func (l *ledger) serve(g *group, now time.Time) {
 
 func (l *ledger) permit(s *share, now time.Time) {
 	g := s.group
-	at := later(l.opens(g), now.Add(-catchUp))
-	g.nextTry = at.Add(l.gap())
-	l.shrinkLag(g, at)
-	if l.gap() >= longGap {
-		l.announce(g)
-	}
 	if l.limit.PerSecond > 0 {
-		s.timings = append(s.timings, timing{granted: at, lag: g.lag})
+		s.timings = append(s.timings, l.takeSlot(g, now))
 	}
 	g.newest = s
 	s.unsent++

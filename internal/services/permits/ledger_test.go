@@ -143,7 +143,9 @@ func TestStalledPartitionGathersFewPermits(t *testing.T) {
 	if n := len(m.round()); n > 12 {
 		t.Errorf("%d tries start at once", n)
 	}
-	m.wantRounds(t, "0a")
+	if n := len(m.round()); n != 2 {
+		t.Errorf("%d permits follow, want the two whose slots are within %v", n, catchUp)
+	}
 }
 
 func TestLostMessagesNeitherExceedNorLeakPermits(t *testing.T) {

@@ -179,7 +179,7 @@ func (l *limiter) serve(r *Request) Reply {
 	l.checkLease(l.members()) // a process that was suspended may get here first
 	l.lease.renew(u)
 	if u.Number != l.lastUpdate+1 { // this node has restarted, so the keeper's counts are wrong
-		u = &update{Number: u.Number, Survey: true}
+		u = &update{Number: u.Number, TermAge: u.TermAge, Survey: true}
 	}
 	answer := l.desk.answer(u, l.now())
 	answer.Idle = time.Since(l.updated)

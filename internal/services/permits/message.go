@@ -59,22 +59,21 @@ type update struct {
 	Lease *time.Duration `json:"lease,omitempty"` // what is left of it
 
 	TermAge time.Duration `json:"term_age,omitempty"` // see termClock
-	Travel  time.Duration `json:"travel,omitempty"`   // half of the shortest round trip to the desk
 }
 
 type grant struct {
 	Group   string `json:"group"`
 	Permits int    `json:"permits"`
 
-	// These are for a limit with a rate: see lag.go.
-	Timings []sentTiming  `json:"timings,omitempty"` // of each permit
-	Lag     time.Duration `json:"lag,omitempty"`     // of the group
+	// These are for a limit with a rate: see slot.go.
+	Timings []sentTiming `json:"timings,omitempty"` // of each permit
+	Renewed []sentTiming `json:"renewed,omitempty"` // for tries that have missed their slots
 }
 
 // sentTiming is a timing, relative to the time at which its update is sent.
 type sentTiming struct {
-	Age time.Duration `json:"age"`
-	Lag time.Duration `json:"lag,omitempty"`
+	Granted time.Duration `json:"granted"`
+	Slot    time.Duration `json:"slot"`
 }
 
 // delay says for how long a group gets no permit. All desks remember the long ones, so that these outlast their keeper.
@@ -110,7 +109,8 @@ type usage struct {
 	Unused int  `json:"unused,omitempty"` // positive if the desk's newest permit has come back without a try
 	Lifted bool `json:"lifted,omitempty"` // an operator has ended the pause
 
-	Lag time.Duration `json:"lag,omitempty"` // a permit has come so late
+	Late int           `json:"late,omitempty"` // of Held: the tries that have missed their slots, and wait for new ones
+	Took time.Duration `json:"took,omitempty"` // the longest that a permit has taken which came after its slot
 }
 
 // schedule is a delay on the clock of one node.

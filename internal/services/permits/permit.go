@@ -7,8 +7,8 @@ import (
 	"github.com/ringcore/ringcore/internal/platform/system"
 )
 
-// exchangeTime is how long a try waits for a permit in place of one that has come too late.
-const exchangeTime = 5 * time.Second
+// renewalTime is how long a try that has missed its slot waits for another.
+const renewalTime = 5 * time.Second
 
 // Permit lets one try start, after Await. One of Release, GiveBack and Forfeit must be called, once. It is for one
 // goroutine at a time.
@@ -17,7 +17,6 @@ type Permit struct {
 	limiter *limiter
 	group   *deskGroup
 	lease   context.Context
-	lost    bool // Await has given it up, and has got no other
 }
 
 // Group is that of the task which may start.
@@ -28,66 +27,80 @@ func (p *Permit) Lease() context.Context { return p.lease }
 
 // Await returns when the try may start under the rate. If it returns false, the try must not start.
 func (p *Permit) Await(ctx context.Context) bool {
-	for !p.keepIfRecent() {
-		exchanged := p.exchange(ctx)
-		if !exchanged {
-			return false
+	if p.slot.IsZero() || p.useSlot(ctx) {
+		return true
+	}
+	ctx, cancel := context.WithTimeout(ctx, p.limiter.cfg.Stretch(renewalTime))
+	defer cancel()
+	for p.renew(ctx) {
+		if p.useSlot(ctx) {
+			return true
 		}
 	}
-	for wait := p.untilStart(); wait > 0; wait = p.untilStart() { // the lag may rise meanwhile
-		if !system.Sleep(ctx, wait) {
-			return false
-		}
-	}
-	return true
+	return false
 }
 
-// keepIfRecent raises the group's lag to the permit's age, unless that is too high.
-func (p *Permit) keepIfRecent() bool {
+// useSlot waits for the permit's slot, and reports whether the try may start now.
+func (p *Permit) useSlot(ctx context.Context) bool {
 	l := p.limiter
-	most := l.cfg.Stretch(maxLag)
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.desk.rule.PerSecond == 0 {
-		return true
+	if now := l.now(); now.After(p.slot) {
+		l.change(func() { p.group.took = max(p.group.took, now.Sub(p.granted)) })
 	}
-	age := l.now().Sub(p.granted)
-	if age <= max(p.lag, p.group.lag) {
-		return true
-	}
-	if age > max(most, exactGap(l.desk.rule.PerSecond)) { // under a slow rate, the next permit would come too late
+	if !p.sleepUntil(ctx, p.slot) {
 		return false
 	}
-	l.desk.raiseLag(p.group, age)
-	system.Wake(l.woken)
-	return true
+	start, end := p.planStart()
+	// The process may have been suspended during the sleep.
+	return !start.After(end) && p.sleepUntil(ctx, start) && !l.now().After(end)
 }
 
-func (p *Permit) untilStart() time.Duration {
+func (p *Permit) sleepUntil(ctx context.Context, t time.Time) bool {
+	wait := t.Sub(p.limiter.now())
+	return wait <= 0 || system.Sleep(ctx, wait)
+}
+
+// planStart returns when the try is a gap behind the group's previous one on this node, and when its window ends.
+func (p *Permit) planStart() (start, end time.Time) {
 	l := p.limiter
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.desk.rule.PerSecond == 0 {
-		return 0
+	start = later(l.now(), p.group.nextStart)
+	end = p.slot.Add(exactGap(l.desk.rule.PerSecond) + catchUp)
+	if !start.After(end) {
+		p.keepDistanceFrom(start)
 	}
-	return p.granted.Add(max(p.lag, p.group.lag)).Sub(l.now())
+	return start, end
 }
 
-// exchange forfeits the permit, and waits for another. That needs no step of the partition, so it comes in time.
-func (p *Permit) exchange(ctx context.Context) bool {
-	woken := make(chan struct{}, 1)
-	w := &Waiter{limiter: p.limiter, customer: customer{woken: woken}}
-	w.Want(p.Group(), 1)
-	defer w.Want(p.Group(), 0)
-	p.Forfeit()
-	p.lost = true
-	ctx, cancel := context.WithTimeout(ctx, p.limiter.cfg.Stretch(exchangeTime))
-	defer cancel()
+// keepDistanceFrom has the group's later tries start a gap after this one: at once on this node, and on the others when the
+// keeper has heard of it. The limiter's mutex is held.
+func (p *Permit) keepDistanceFrom(start time.Time) {
+	l := p.limiter
+	g := p.group
+	g.nextStart = later(g.nextStart, start.Add(exactGap(l.desk.rule.PerSecond)))
+	if start.Sub(p.slot) > catchUp && g.nextStart.After(g.nextTry) {
+		l.desk.delay(g, g.nextStart)
+		system.Wake(l.woken)
+	}
+}
+
+// renew waits for a new slot. That needs no step of the partition, so it is likely to come in time.
+func (p *Permit) renew(ctx context.Context) bool {
+	if ctx.Err() != nil {
+		return false
+	}
+	l := p.limiter
+	renewed := make(chan timing, 1)
+	l.change(func() {
+		p.group.late.join(renewed)
+		l.desk.changed.join(p.group)
+	})
 	select {
-	case <-woken:
-		*p = w.Take(1)[0]
+	case t := <-renewed:
+		p.timing = &t
 		return true
 	case <-ctx.Done():
+		l.change(func() { p.group.late.leave(renewed) })
 		return false
 	}
 }
@@ -95,20 +108,15 @@ func (p *Permit) exchange(ctx context.Context) bool {
 // Postpone says that the try starts only after a further wait. The group's later tries then keep their distance from it.
 func (p *Permit) Postpone(wait time.Duration) {
 	l := p.limiter
-	l.change(func() {
-		if rate := l.desk.rule.PerSecond; rate > 0 {
-			start := l.now().Add(wait)
-			l.desk.raiseLag(p.group, start.Sub(p.granted))
-			l.desk.delay(p.group, start.Add(exactGap(rate)))
-		}
-	})
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.desk.rule.PerSecond > 0 {
+		p.keepDistanceFrom(l.now().Add(wait))
+	}
 }
 
 // Release follows the end of the try. If pause is positive, the task with that run.ID asks its group to wait so long.
 func (p *Permit) Release(task string, pause time.Duration) {
-	if p.lost {
-		return
-	}
 	l := p.limiter
 	l.change(func() {
 		if pause > 0 {

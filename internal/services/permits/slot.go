@@ -1,0 +1,141 @@
+package permits
+
+import "time"
+
+// The keeper grants a group's permits evenly spaced, but they do not reach their tries that way. They travel in bunches, may
+// wait for a lost packet, and each then waits for a step of its partition. Tries that started on arrival would come in bursts.
+//
+// So under a rate each permit has a slot: a time on the keeper's clock, at least a gap after the group's previous slot. Its
+// try starts in a short window that opens at that time, or not at all. A try that misses its window keeps its permit, and
+// asks for a new slot. The rate therefore holds whatever is delayed or lost, and nobody has to hear of a delay in time:
+//
+//   - A desk reads the keeper's clock too late, by at most the shortest round trip between them: see termClock.
+//   - A window lasts for the exact gap of the rate, and catchUp longer.
+//   - So the tries that start within one second have their slots within a second, a round trip, catchUp and one exact gap.
+//     ledger.gap leaves the round trip and catchUp unused in each second. That makes at most one try more than the rate.
+//
+// A missed slot is lost to the group. So the keeper grants permits ahead of their slots, by as much as they have recently
+// taken to reach their tries: the group's lead. A wrong lead costs only throughput.
+
+const (
+	// catchUp is how late a timer may be without any cost.
+	catchUp = 20 * time.Millisecond
+	// maxLead bounds how far ahead a keeper's slots lie, and so for how long its successor waits.
+	maxLead = time.Second
+	// leadDecay is how many times slower than a group uses its rate its lead shrinks.
+	leadDecay = 100
+)
+
+// gap is the time between two slots of a group.
+func (l *ledger) gap() time.Duration {
+	exact := exactGap(l.limit.PerSecond)
+	unused := (catchUp + l.trip).Seconds()
+	return exact + time.Duration(unused*float64(min(exact, time.Second)))
+}
+
+func exactGap(perSecond float64) time.Duration {
+	if perSecond == 0 {
+		return 0
+	}
+	return time.Duration(float64(time.Second) / perSecond)
+}
+
+// chooseTrip finds the longest round trip of the desks that have tasks, or have started tries in the last second.
+func (l *ledger) chooseTrip(now time.Time) {
+	l.trip = 0
+	for _, a := range l.accounts {
+		if len(a.shares) > 0 {
+			a.busy = now
+		}
+		if now.Sub(a.busy) <= time.Second+a.trip {
+			l.trip = max(l.trip, a.trip)
+		}
+	}
+}
+
+// nextSlot returns the earliest time for g's next slot.
+func (l *ledger) nextSlot(g *group) time.Time {
+	if gap := l.gap(); gap < longGap {
+		return later(g.opens(), l.began.Add(gap))
+	}
+	return g.opens()
+}
+
+// opens returns the earliest time at which g's next permit is granted.
+func (l *ledger) opens(g *group) time.Time {
+	if l.limit.PerSecond == 0 {
+		return g.pausedUntil
+	}
+	lead := max(g.lead, l.trip) + catchUp
+	return later(g.pausedUntil, l.nextSlot(g).Add(-lead))
+}
+
+// takeSlot gives out g's next slot. That leaves time for the update which is under way to a desk.
+func (l *ledger) takeSlot(g *group, now time.Time) timing {
+	slot := later(l.nextSlot(g), now.Add(l.trip))
+	g.lastSlot = slot
+	g.nextTry = slot.Add(l.gap())
+	g.lead = max(g.lead-l.gap()/leadDecay, 0)
+	if l.gap() >= longGap {
+		l.announce(g)
+	}
+	return timing{granted: now, slot: slot}
+}
+
+// renewSlots gives new slots to the tries of a share that have missed theirs.
+func (l *ledger) renewSlots(s *share, now time.Time) {
+	for len(s.renewed) < s.late {
+		s.renewed = append(s.renewed, l.takeSlot(s.group, now))
+		s.group.newest = nil
+		s.account.granted.join(s)
+	}
+}
+
+// timing says when a permit may start its try. It has no slot if the limit has no rate, or the keeper is of release 7.
+type timing struct{ granted, slot time.Time }
+
+// send returns timings relative to the time at which their update is sent.
+func send(timings []timing, now time.Time) (all []sentTiming) {
+	for _, t := range timings {
+		all = append(all, sentTiming{Granted: t.granted.Sub(now), Slot: t.slot.Sub(now)})
+	}
+	return all
+}
+
+// receiveTiming undoes send. The desk remembers when the group's next slot may be, for the keeper's successor.
+func (d *desk) receiveTiming(g *deskGroup, t sentTiming, sent time.Time) timing {
+	slot := sent.Add(t.Slot)
+	g.nextTry = later(g.nextTry, slot.Add(exactGap(d.rule.PerSecond)))
+	return timing{granted: sent.Add(t.Granted), slot: slot}
+}
+
+// termClock tells a desk when an update was sent. The time of its arrival would carry the link's jitter into the slots. So
+// each update has the age of its term, and the one that has travelled fastest dates the term's beginning. That date is
+// never too early, and it is too late by less than any round trip that the keeper has measured.
+type termClock struct{ began, read time.Time }
+
+// clockDrift is how many times slower than time itself two clocks drift apart, at least.
+const clockDrift = 1000
+
+func (c *termClock) sent(u *update, now time.Time) time.Time {
+	if u.TermAge == 0 {
+		return now
+	}
+	known := c.began.Add(now.Sub(c.read) / clockDrift)
+	c.began = now.Add(-u.TermAge)
+	if !c.read.IsZero() && known.Before(c.began) {
+		c.began = known
+	}
+	c.read = now
+	return c.began.Add(u.TermAge)
+}
+
+// noteTrip takes the round trip of an update. An old one counts for more, since the clocks may have drifted one way while
+// termClock has allowed for the other. A desk that begins a survey may have restarted, and lost its termClock.
+func (a *account) noteTrip(trip time.Duration, survey bool, now time.Time) {
+	if !survey {
+		trip = min(trip, a.trip+2*now.Sub(a.measured)/clockDrift)
+	}
+	a.trip = trip
+	a.measured = now
+}
