@@ -352,3 +352,35 @@ func TestGroupsOfABatchUseTheirSlowRate(t *testing.T) {
 		})
 	}
 }
+
+func TestGroupOfABatchGoesOnSoonAfterItsPermitIsFree(t *testing.T) {
+	for _, blocked := range []time.Duration{8 * time.Second, 21 * time.Second} {
+		var began atomic.Bool
+		var later meter
+		send := job{Service: "jobs", Name: "send", Limit: typed.Limit{AtOnce: 1}, LimitPer: byItem}
+		onSend := func(ctx context.Context, run typed.Run, tenant int) (string, error) {
+			switch {
+			case tenant != 0:
+				return taskWaits(ctx, run)
+			case began.Swap(true):
+				return later.takes(0)(ctx, run)
+			}
+			return new(meter).takes(blocked)(ctx, run)
+		}
+		flow := workflow.Workflow[[]int, bool]{Service: "jobs", Name: "flow"}
+		onFlow := func(w *workflow.Run, items []int) (bool, error) {
+			_, err := workflow.Each(w, send, items, workflow.Pace{AtOnce: 2})
+			return true, err
+		}
+		cfg := node.Config{Partitions: 8, Services: []ringcore.Service{workflow.Service("jobs", flow.By(onFlow), send.By(onSend))}}
+		testcluster.Simulate(t, 1, cfg, func(t *testing.T, c *testcluster.Cluster) {
+			c.Must(flow.Start(t.Context(), c.Node(0), "takes the permit", []int{0}))
+			time.Sleep(100 * time.Millisecond)
+			c.Must(flow.Start(t.Context(), c.Node(0), "waits for it", []int{1, 0, 0, 0}))
+			time.Sleep(blocked + 3*time.Second)
+			if _, calls := later.read(); len(calls) != 3 {
+				t.Errorf("%d of 3 items have run, 3 s after a wait of %v", len(calls), blocked)
+			}
+		})
+	}
+}

@@ -32,6 +32,7 @@ type deskGroup struct {
 	name         string
 	wanted, held int
 	demands      int
+	watched      bool              // see Broker.Watch
 	turns        line[*demand]     // those that want a permit
 	newest       *timing           // of the last permit that has come
 	late         line[chan timing] // the tries that wait for a new slot
@@ -117,6 +118,7 @@ func (d *desk) take(c *customer) (*deskGroup, *timing) {
 
 // receive keeps a permit for the partition whose turn it is.
 func (d *desk) receive(g *deskGroup, permit *timing, now time.Time) {
+	g.watched = false
 	g.newest = permit
 	g.unused = 0
 	g.held++
@@ -238,6 +240,9 @@ func (d *desk) answer(u *update, now time.Time) *report {
 
 func (g *deskGroup) report(now time.Time) usage {
 	u := usage{delay: delay{Group: g.name}, Wanted: g.wanted, Held: g.held, Unused: g.unused, Lifted: g.lifted}
+	if g.watched {
+		u.Wanted = max(u.Wanted, 1)
+	}
 	u.Late = len(g.late.places)
 	u.Took = g.took
 	if g.tellDelay {
@@ -258,7 +263,8 @@ func (d *desk) sweep(now time.Time) {
 }
 
 func (d *desk) forgetIfIdle(g *deskGroup, now time.Time) {
-	if g.demands == 0 && g.held == 0 && !g.opens().After(now) && !d.changed.has(g) {
+	inUse := g.demands > 0 || g.held > 0 || g.watched
+	if !inUse && !g.opens().After(now) && !d.changed.has(g) {
 		remove(&d.groups, g.name)
 	}
 }

@@ -36,6 +36,10 @@ type Tasks interface {
 	LiftPauses(task string) int
 	// PauseOf returns what is left of the pause of a group, of the task that is declared under a name.
 	PauseOf(task, group string) time.Duration
+	// WatchGroup has the node find out when such a group gets a permit again. That is not stored either.
+	WatchGroup(task, group string)
+	// GroupIsBlocked reports whether the group has got no permit on this node since WatchGroup.
+	GroupIsBlocked(task, group string) bool
 	// GroupOf returns the group that LimitPer would give a task of the key. That runs an author's code, for up to two seconds.
 	GroupOf(task []byte) string
 	// FailedTries returns the earlier tries of the task whose outcome the command takes. They are zero if that outcome

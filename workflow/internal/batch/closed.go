@@ -19,6 +19,10 @@ import (
 //
 // A try that returns loses its turn for a permit. So the patience of a group doubles each time, and one whose permits are
 // merely slow to come gets them in the end.
+//
+// The batch cannot tell why a permit has not come: a try of the group may hang, or the keeper may be changing. A healthy group
+// must not pay for an outage with a closing that is four times as long. So the node watches a closed group, which is open
+// again as soon as the node gets a permit for it.
 const (
 	firstPatience = time.Second
 	mostDoublings = 16
@@ -27,23 +31,28 @@ const (
 	longestClosing    = time.Hour
 	// scoutPause is the longest that a scout waits, since an operator may lift a pause.
 	scoutPause = time.Minute
+	// blockedPause is the longest that it waits for a group which is not paused, since a permit may come.
+	blockedPause = 2 * time.Second
 )
 
 func (g *group) patience() time.Duration { return firstPatience << g.Doublings }
 
-// closedFor returns for how long g gets no places; 0 or less if it is open.
+// closedFor returns after how long g may be open; 0 or less if it is open now.
 func (gs groups) closedFor(g *group) time.Duration {
-	pause := gs.Tasks().PauseOf(gs.b.Step.Name, g.Name)
-	if gs.hasSparePlaces() {
-		return pause
+	if pause := gs.Tasks().PauseOf(gs.b.Step.Name, g.Name); pause > 0 {
+		return min(pause, scoutPause)
 	}
-	return max(pause, time.UnixMicro(g.ClosedUntil).Sub(gs.Tx.Now()))
+	left := time.UnixMicro(g.ClosedUntil).Sub(gs.Tx.Now())
+	if left <= 0 || gs.hasSparePlaces() || !gs.Tasks().GroupIsBlocked(gs.b.Step.Name, g.Name) {
+		return 0
+	}
+	return min(left, blockedPause)
 }
 
 // sendScout has a try of a closed group wait outside its queue.
 func (gs groups) sendScout(g *group, item int, try *waitingTry, closedFor time.Duration) {
 	g.Scout = &item
-	due := gs.Tx.Now().Add(min(closedFor, scoutPause)).UnixMicro()
+	due := gs.Tx.Now().Add(closedFor).UnixMicro()
 	gs.putWaiting(gs.b, min(due, gs.deadline(try)), item, try)
 }
 
@@ -86,6 +95,7 @@ func (gs groups) takeOutcome(try runningTry, tried *typed.Tried) {
 	case tried.LackedPermit() && waited >= g.patience(): // so tries that return together count once
 		g.ClosedUntil = now.Add(gs.closing(g, waited)).UnixMicro()
 		g.Doublings = min(g.Doublings+1, mostDoublings)
+		gs.Tasks().WatchGroup(gs.b.Step.Name, g.Name)
 	}
 	gs.release(g, 1)
 }

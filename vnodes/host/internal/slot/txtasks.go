@@ -56,6 +56,14 @@ func (t *txn) PauseOf(task, group string) time.Duration {
 	return t.v.env.Permits.Pause(permits.Name{Service: t.v.Service.Name, Task: task}, group)
 }
 
+func (t *txn) WatchGroup(task, group string) {
+	t.v.env.Permits.Watch(permits.Name{Service: t.v.Service.Name, Task: task}, group)
+}
+
+func (t *txn) GroupIsBlocked(task, group string) bool {
+	return t.v.env.Permits.Blocked(permits.Name{Service: t.v.Service.Name, Task: task}, group)
+}
+
 func (t *txn) GroupOf(task []byte) (group string) {
 	c := calls.Call{Owner: t.owner(), Body: task}
 	var own sync.WaitGroup // the command may run on its caller's goroutine: see contain.Pool.Run
@@ -93,6 +101,16 @@ func (w *watchedHost) LiftPauses(task string) int {
 func (w *watchedHost) PauseOf(task, group string) time.Duration {
 	defer w.runner.Leave(w.runner.Enter())
 	return w.host.PauseOf(task, group)
+}
+
+func (w *watchedHost) WatchGroup(task, group string) {
+	defer w.runner.Leave(w.runner.Enter())
+	w.host.WatchGroup(task, group)
+}
+
+func (w *watchedHost) GroupIsBlocked(task, group string) bool {
+	defer w.runner.Leave(w.runner.Enter())
+	return w.host.GroupIsBlocked(task, group)
 }
 
 func (w *watchedHost) GroupOf(task []byte) string {
