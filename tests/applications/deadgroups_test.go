@@ -106,15 +106,19 @@ func (w *webhooks) run(t *testing.T, story func(*testing.T)) {
 	})
 }
 
+// keyOf returns the key that takes a tenant's i-th event. Events that are forwarded come from all partitions.
+func keyOf(by typed.Command[[]string, bool], tenant string, i int) string {
+	if by.Name == forwardEvent.Name {
+		return fmt.Sprint("event", i)
+	}
+	return tenant
+}
+
 // flood offers half a MiB for each event, and returns the last refusal.
 func (w *webhooks) flood(ctx context.Context, by typed.Command[[]string, bool], events int, tenants ...string) (refusal error) {
 	payload := strings.Repeat("x", 512<<10)
 	for i := range events {
-		key := "dead"
-		if by.Name == forwardEvent.Name {
-			key = fmt.Sprint("event", i)
-		}
-		if _, err := by.Do(ctx, w.c.Node(0), key, []string{tenants[i%len(tenants)], payload}); err != nil {
+		if _, err := by.Do(ctx, w.c.Node(0), keyOf(by, "dead", i), []string{tenants[i%len(tenants)], payload}); err != nil {
 			refusal = err
 		}
 		time.Sleep(20 * time.Millisecond)
@@ -122,12 +126,12 @@ func (w *webhooks) flood(ctx context.Context, by typed.Command[[]string, bool], 
 	return refusal
 }
 
-func (w *webhooks) wantOthersServed(t *testing.T) {
+func (w *webhooks) wantOthersServed(t *testing.T, by typed.Command[[]string, bool]) {
 	t.Helper()
 	refused := 0
 	for i := range 80 {
 		tenant := fmt.Sprint("tenant", i)
-		if _, err := postEvent.Do(t.Context(), w.c.Node(0), tenant, []string{tenant, "hello"}); err != nil {
+		if _, err := by.Do(t.Context(), w.c.Node(0), keyOf(by, tenant, i), []string{tenant, "hello"}); err != nil {
 			refused++
 		}
 	}
@@ -143,7 +147,7 @@ func TestDeadEndpointGetsNoOtherTenantRefused(t *testing.T) {
 		w := webhooks{dead: taskWaits}
 		w.run(t, func(t *testing.T) {
 			w.c.Must(w.flood(t.Context(), forwardEvent, 150, "dead"))
-			w.wantOthersServed(t)
+			w.wantOthersServed(t, postEvent)
 			if pending := w.c.Pending("hooks"); pending.Tasks != 150 {
 				t.Errorf("of 150 events, these are left: %+v", pending)
 			}
@@ -157,7 +161,7 @@ func TestDeadEndpointGetsNoOtherTenantRefused(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w.run(t, func(t *testing.T) {
 				refusal := w.flood(t.Context(), postEvent, 150, "dead")
-				w.wantOthersServed(t)
+				w.wantOthersServed(t, postEvent)
 				w.c.WantError(refusal, `group "dead"`)
 			})
 		})
@@ -166,9 +170,23 @@ func TestDeadEndpointGetsNoOtherTenantRefused(t *testing.T) {
 		w := webhooks{dead: taskReturns("", errTaskDown)}
 		w.run(t, func(t *testing.T) {
 			refusal := w.flood(t.Context(), postEvent, 150, strings.Fields("dead0 dead1 dead2 dead3 dead4 dead5 dead6 dead7 dead8 dead9")...)
-			w.wantOthersServed(t)
+			w.wantOthersServed(t, postEvent)
 			w.c.WantError(refusal, `group "dead`)
 		})
+	})
+}
+
+func TestDeadEndpointHoldsUpNoMessage(t *testing.T) {
+	testenv.Slow(t)
+	const events = 560 // 280 MiB, which is more than a partition takes of other messages' calls
+	w := webhooks{dead: taskWaits}
+	w.run(t, func(t *testing.T) {
+		w.c.Must(w.flood(t.Context(), forwardEvent, events, "dead"))
+		w.wantOthersServed(t, forwardEvent)
+		if pending := w.c.Pending("hooks"); pending.Tasks != events || pending.Messages != 0 {
+			t.Errorf("of %d events, these are left: %+v", events, pending)
+		}
+		w.c.WantError(errors.New(fmt.Sprint(w.c.Warnings())), `group "dead"`)
 	})
 }
 

@@ -27,6 +27,9 @@ const (
 // placesPerReserved makes an eighth of a node's places the reserve of a permits.Rule.
 const placesPerReserved = 8
 
+// queueRoom is the tasks.Overflow.Room of a class. So many entries take about 250 MB.
+const queueRoom = 1 << 20
+
 // limitedClass is the tasks of one name with a Limit that a leader has found and not started. Its runner owns it.
 type limitedClass struct {
 	queue  tasks.Queue
@@ -195,6 +198,7 @@ func (r *runner) queueFound(found map[tasks.Class][]calls.Call) {
 	}
 	for class, l := range ts.limited {
 		r.warnIfLimitIsLocal(class.Name)
+		l.queue.Refill(&ts.backlog)
 		if l.first() == tasks.End.Time {
 			delete(ts.limited, class)
 		}
@@ -209,7 +213,8 @@ func (r *runner) newLimitedClass(of *calls.Call) *limitedClass {
 	if policy.Grouped && policy.AtOnce == 0 && policy.Limit.AtOnce == 0 { // nothing else bounds a group that hangs
 		rule.Reserve = rule.OnNode / placesPerReserved
 	}
-	return &limitedClass{waiter: r.Permits.NewWaiter(name, rule, r.woken), sample: smallestSample}
+	queue := tasks.Queue{Overflow: tasks.Overflow{Room: queueRoom}}
+	return &limitedClass{queue: queue, waiter: r.Permits.NewWaiter(name, rule, r.woken), sample: smallestSample}
 }
 
 func (r *runner) beginSorting(l *limitedClass, found []calls.Call) {

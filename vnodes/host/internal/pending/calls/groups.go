@@ -123,19 +123,25 @@ func (store Store) assignGroup(s *state, c *Call) (g Group, assigned bool) {
 }
 
 // admitToGroup is admit for a task that assignGroup has put into g. before is its chain until then.
+//
+// A message does not meet the limits of its task's group. Its sender has long been answered, so it can only wait, and the
+// only question is where. In its outbox it would hold up all messages between the two partitions, and then fill the backlog
+// of a partition that cannot know its group. As a task it counts against its group, and is in nobody's way.
 func (store Store) admitToGroup(s state, g Group, c *Call, before Chain, size int) error {
 	stored := sizes(s.groups).of(c.Chain)
-	s.Counts = s.besideGroupsOf(stored)
-	if stored < largeGroup {
-		return store.admit(&s, c, before, size)
+	if stored >= largeGroup {
+		backlog := s.besideGroupsOf(stored).Backlog()
+		if backlog > maxQueued/2 {
+			store.Groups.WarnOfGroup(g, stored)
+		}
+		isNewWork := store.Limit == ForCaller && store.freed() == 0
+		if isNewWork && backlog > maxQueued {
+			return wire.Errorf(wire.Overload, "%v has %d MiB of waiting and parked tasks in partition %d, which is all its room: try again when some have run, and see ringcore service pending",
+				g, stored>>20, s.partition)
+		}
 	}
-	if s.Backlog() > maxQueued/2 {
-		store.Groups.WarnOfGroup(g, stored)
-	}
-	isNewWork := store.Limit == ForCaller && store.freed() == 0
-	if isNewWork && s.Backlog() > maxQueued {
-		return wire.Errorf(wire.Overload, "%v has %d MiB of waiting and parked tasks in partition %d, which is all its room: try again when some have run, and see ringcore service pending",
-			g, stored>>20, s.partition)
+	if store.Limit != ForArrival {
+		s.Counts = s.besideGroupsOf(stored)
 	}
 	return store.admit(&s, c, before, size)
 }

@@ -24,7 +24,7 @@ func TestLargestGroupMeetsEachLimitFirst(t *testing.T) {
 		want  error
 	}{
 		"a caller":  {maxQueued, ForCaller, overload},
-		"a message": {maxArrived, ForArrival, ErrNoRoom},
+		"a message": {maxRetried, ForArrival, nil},
 		"growth":    {maxGrown, ForDeferred, ErrRunaway},
 		"a kill":    {maxReserve, ForReserve, overload},
 	} {
@@ -39,6 +39,15 @@ func TestLargestGroupMeetsEachLimitFirst(t *testing.T) {
 		if err := store.admit(&s, &Call{Lane: hidden.Queue, Kind: Timer}, Chain{}, 100); err != nil {
 			t.Errorf("%s with a timer: %v", name, err)
 		}
+	}
+}
+
+func TestMessageForALargeGroupWaitsIfTheOtherCallsFillThePartition(t *testing.T) {
+	store := Store{Limit: ForArrival, Groups: silentGroups{}}
+	s := state{Counts: Counts{Bytes: maxArrived + 1 + largeGroup, groups: groupSizes{{1, largeGroup}}}}
+	c := &Call{Lane: hidden.Tasks, Kind: Task, Chain: Chain{Root: 1, OfGroup: true}}
+	if err := store.admitToGroup(s, Group{}, c, Chain{}, 100); !errors.Is(err, ErrNoRoom) {
+		t.Errorf("got %v", err)
 	}
 }
 

@@ -12,9 +12,11 @@ import (
 )
 
 // Queue is the due tasks of one class with a Limit, by group. A Line for each group would scan the lane once for each group.
-// So the leader reads each task once, and keeps the key of its record here. The bound on a partition's backlog also bounds
-// this memory. An entry may outlast its record, as after a cancel. The zero value is empty.
+// So the leader reads each task once, and keeps the key of its record here. An entry may outlast its record, as after a
+// cancel. The zero value is empty.
 type Queue struct {
+	Overflow Overflow
+
 	entries map[string]*Entry // by Key, with those that are taken
 	groups  map[string]*group // those in which a task waits
 	first   uint64            // no entry has an earlier time
@@ -31,6 +33,7 @@ type Entry struct {
 	time    uint64
 	attempt attempt
 	rank    uint8
+	ofBatch bool
 	place   *list.Element // nil while it is taken
 
 	deadline uint64 // see deadlineOf
@@ -39,7 +42,10 @@ type Entry struct {
 
 // NewEntry returns the entry of c, which is queued now.
 func NewEntry(c *calls.Call, p *taskcall.Policy, group string, now uint64) *Entry {
-	return &Entry{Key: string(c.RecordKey()), Group: group, time: c.Time, attempt: attemptOf(c), rank: c.Chain.Rank, deadline: deadlineOf(c, p, now)}
+	return &Entry{
+		Key: string(c.RecordKey()), Group: group, time: c.Time, attempt: attemptOf(c), rank: c.Chain.Rank,
+		ofBatch: p.Patience > 0, deadline: deadlineOf(c, p, now),
+	}
 }
 
 type group struct {
@@ -47,13 +53,19 @@ type group struct {
 	turn    attempt
 }
 
-// Add puts e at the end of its group, unless the queue has that task already.
+// Add puts e at the end of its group, unless the queue has that task already or leaves it out.
 func (q *Queue) Add(e *Entry) {
 	if q.entries[e.Key] != nil {
 		return
 	}
+	if q.isFullFor(e) {
+		q.leaveOut(e)
+		return
+	}
 	if q.entries == nil {
-		*q = Queue{entries: make(map[string]*Entry), groups: make(map[string]*group), first: e.time}
+		q.entries = make(map[string]*Entry)
+		q.groups = make(map[string]*group)
+		q.first = e.time
 	}
 	q.entries[e.Key] = e
 	q.first = min(q.first, e.time)
@@ -137,7 +149,11 @@ func (q *Queue) Remove(e *Entry) {
 		return
 	}
 	// New maps give the memory of a past backlog back.
-	*q = Queue{entries: maps.Collect(maps.All(q.entries)), groups: maps.Collect(maps.All(q.groups)), first: End.Time, deadlines: slices.Clone(q.deadlines)}
+	q.entries = maps.Collect(maps.All(q.entries))
+	q.groups = maps.Collect(maps.All(q.groups))
+	q.deadlines = slices.Clone(q.deadlines)
+	q.removed = 0
+	q.first = End.Time
 	for _, left := range q.entries {
 		q.first = min(q.first, left.time)
 	}
@@ -145,10 +161,11 @@ func (q *Queue) Remove(e *Entry) {
 
 // First is a time that no task of q is before; End.Time if there is none.
 func (q *Queue) First() uint64 {
-	if len(q.entries) == 0 {
-		return End.Time
+	first := q.Overflow.first()
+	if len(q.entries) > 0 {
+		first = min(first, q.first)
 	}
-	return q.first
+	return first
 }
 
 // Sample returns up to n waiting tasks, chosen by chance.

@@ -56,3 +56,39 @@ func TestTakenTaskKeepsItsPlace(t *testing.T) {
 		t.Errorf("the task at %d has overtaken it", e.time)
 	}
 }
+
+func TestFullQueueLeavesOutTasksOfItsLargeGroupAndFindsThemAgain(t *testing.T) {
+	const room, stored = 32, 200
+	q := Queue{Overflow: Overflow{Room: room}}
+	var backlog Backlog
+	var started []uint64
+	for len(started) < stored {
+		for time := max(backlog.Unseen.Time, uint64(len(started))); time < stored; time++ {
+			q.Add(entryAt(time, 0, "dead"))
+		}
+		backlog.Unseen = End
+		q.Add(entryAt(stored, 0, "healthy"))
+		if n := q.Waiting("dead"); n == 0 || n > room || q.Waiting("healthy") != 1 {
+			t.Fatalf("after %d starts, %d tasks of the dead group are queued, and %d of the other", len(started), n, q.Waiting("healthy"))
+		}
+		e := q.Take("dead")
+		started = append(started, e.time)
+		q.Remove(e)
+		q.Refill(&backlog)
+	}
+	for i, time := range started {
+		if time != uint64(i) {
+			t.Fatalf("started %v", started)
+		}
+	}
+}
+
+func TestFirstTaskOfAQueueMayBeOneThatIsLeftOut(t *testing.T) {
+	q := Queue{Overflow: Overflow{Room: 1}}
+	q.Add(entryAt(5, 0, "a"))
+	q.Add(entryAt(3, 0, "a"))
+	q.Remove(q.Take("a"))
+	if first := q.First(); first != 3 {
+		t.Errorf("got %d", first)
+	}
+}
