@@ -154,16 +154,17 @@ func (r *Roster) newest(q *Query, chosen map[*run]bool) (first []rankedRun) {
 			continue
 		}
 		rank := q.rank(c)
-		for _, listed := range slices.Backward(g.runs) { // mostly the newest first, which saves moves
+		g.runs.walk(0, func(listed *run) bool {
 			at := listed.Position
 			at.Rank = rank
 			if chosen[listed] || q.After != nil && at.compare(*q.After) <= 0 {
-				continue
+				return true
 			}
 			i, _ := slices.BinarySearchFunc(first, at, rankedRun.compare)
 			first = slices.Insert(first, i, rankedRun{at, listed})
 			first = first[:min(len(first), q.Newest)]
-		}
+			return i < q.Newest
+		})
 	}
 	return first
 }

@@ -2,6 +2,7 @@ package roster
 
 import (
 	"cmp"
+	"container/heap"
 	"slices"
 	"strings"
 )
@@ -96,7 +97,7 @@ type Roster struct {
 
 // group is the runs of a class. All listed ones come before all others.
 type group struct {
-	runs      []*run   // in no order
+	runs      runHeap
 	unlisted  int      // may be too high unless Roster.counts
 	boundary  Position // no unlisted run comes before it
 	trimmedTo int      // len(runs) after the last trim
@@ -139,8 +140,8 @@ func (r *Roster) Add(key []byte, h Head) {
 		g.unlisted++
 		return
 	}
-	added := &run{Position: at, group: g, index: len(g.runs)}
-	g.runs = append(g.runs, added)
+	added := &run{Position: at, group: g}
+	heap.Push(&g.runs, added)
 	r.listed[at.Key] = added
 	r.bytes += bytesPerRun + len(key)
 	if string(h.State) == Completed && len(g.runs) > r.limits.Completed {
@@ -167,11 +168,7 @@ func (r *Roster) Remove(key []byte, stored func() (_ Head, found bool)) {
 }
 
 func (r *Roster) unlist(gone *run) {
-	g := gone.group
-	last := len(g.runs) - 1
-	g.runs[gone.index] = g.runs[last]
-	g.runs[gone.index].index = gone.index
-	g.runs = slices.Delete(g.runs, last, last+1)
+	heap.Remove(&gone.group.runs, gone.index)
 	delete(r.listed, gone.Key)
 	r.bytes -= bytesPerRun + len(gone.Key)
 }
