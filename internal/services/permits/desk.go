@@ -32,13 +32,15 @@ type deskGroup struct {
 	name         string
 	wanted, held int
 	demands      int
-	turns        line[*demand] // those that want a permit
-	lag          time.Duration // see lag.go
-	newest       *timing       // of the last permit that has come
+	watched      bool              // see Broker.Watch
+	turns        line[*demand]     // those that want a permit
+	newest       *timing           // of the last permit that has come
+	late         line[chan timing] // the tries that wait for a new slot
+	nextStart    time.Time         // keeps the tries on this node a gap apart
 
 	// For the next report.
 	unused    int
-	raisedLag time.Duration
+	took      time.Duration
 	lifted    bool
 	tellDelay bool
 }
@@ -116,6 +118,7 @@ func (d *desk) take(c *customer) (*deskGroup, *timing) {
 
 // receive keeps a permit for the partition whose turn it is.
 func (d *desk) receive(g *deskGroup, permit *timing, now time.Time) {
+	g.watched = false
 	g.newest = permit
 	g.unused = 0
 	g.held++
@@ -136,6 +139,14 @@ func (d *desk) receive(g *deskGroup, permit *timing, now time.Time) {
 		return
 	}
 	d.giveBack(g, permit)
+}
+
+// renew passes a new slot to the try that has waited longest for one.
+func (d *desk) renew(g *deskGroup, t timing) {
+	if !g.late.empty() {
+		g.late.next() <- t
+	}
+	d.changed.join(g)
 }
 
 func (d *desk) release(g *deskGroup) {
@@ -195,7 +206,6 @@ func (d *desk) answer(u *update, now time.Time) *report {
 		for _, g := range d.groups {
 			g.tellDelay = g.opens().After(now)
 			g.unused = 0 // others may have had permits since
-			g.raisedLag = g.lag
 			d.changed.join(g)
 		}
 	}
@@ -207,9 +217,15 @@ func (d *desk) answer(u *update, now time.Time) *report {
 	sent := d.clock.sent(u, now)
 	for _, granted := range u.Grants {
 		g := d.group(granted.Group)
-		g.lag = max(granted.Lag, g.raisedLag)
+		for _, t := range granted.Renewed {
+			d.renew(g, d.receiveTiming(g, t, sent))
+		}
 		for i := range granted.Permits {
-			d.receive(g, new(granted.timingOf(i, sent)), now)
+			permit := new(timing)
+			if i < len(granted.Timings) {
+				*permit = d.receiveTiming(g, granted.Timings[i], sent)
+			}
+			d.receive(g, permit, now)
 		}
 	}
 	r := &report{Rule: d.rule, Survey: u.Survey}
@@ -223,12 +239,17 @@ func (d *desk) answer(u *update, now time.Time) *report {
 }
 
 func (g *deskGroup) report(now time.Time) usage {
-	u := usage{delay: delay{Group: g.name}, Wanted: g.wanted, Held: g.held, Unused: g.unused, Lifted: g.lifted, Lag: g.raisedLag}
+	u := usage{delay: delay{Group: g.name}, Wanted: g.wanted, Held: g.held, Unused: g.unused, Lifted: g.lifted}
+	if g.watched {
+		u.Wanted = max(u.Wanted, 1)
+	}
+	u.Late = len(g.late.places)
+	u.Took = g.took
 	if g.tellDelay {
 		u.delay = g.delay(g.name, now)
 	}
 	g.unused = 0
-	g.raisedLag = 0
+	g.took = 0
 	g.lifted = false
 	g.tellDelay = false
 	return u
@@ -242,7 +263,8 @@ func (d *desk) sweep(now time.Time) {
 }
 
 func (d *desk) forgetIfIdle(g *deskGroup, now time.Time) {
-	if g.demands == 0 && g.held == 0 && !g.opens().After(now) && !d.changed.has(g) {
+	inUse := g.demands > 0 || g.held > 0 || g.watched
+	if !inUse && !g.opens().After(now) && !d.changed.has(g) {
 		remove(&d.groups, g.name)
 	}
 }
