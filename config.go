@@ -92,7 +92,7 @@ type Config struct {
 	// error; a timer or a message is parked (dead-lettered).
 	HandlerLimit time.Duration
 	// TaskLimit is how long one try of a task (background job) may run; 30 minutes if 0, unlimited if negative.
-	// If it is 0, a task with a longer Timeout may run until that.
+	// If it is 0, a task with a longer Timeout may run until that, and one with only a Heartbeat for as long as it beats.
 	TaskLimit time.Duration
 	// TaskGrace is how long Node.Drain and a stop signal wait for running tasks: 25 seconds if 0, not at all if negative.
 	TaskGrace time.Duration

@@ -87,7 +87,25 @@ type DeferredCall struct {
 	Tries    int             `json:"tries"`              // that have failed
 	Error    string          `json:"error,omitempty"`    // of the last one
 
-	WaitsFor string `json:"waits_for,omitempty"` // the Limit that holds a task back, in words; it may stay for the first 2 s of a try
+	WaitsFor string `json:"waits_for,omitempty"` // the Limit that holds a task back, in words
+
+	// These describe the running try of a task. They are absent if its node does not answer, or is too old to.
+
+	Node         string    `json:"node,omitempty"`         // the member on which a try of the task runs
+	RunningSince time.Time `json:"running_since,omitzero"` // when that try began
+	LastBeat     time.Time `json:"last_beat,omitzero"`     // when it last called typed.Beat
+	Note         string    `json:"note,omitempty"`         // what it passed to that call; at most 200 bytes
+}
+
+// Progress says in words where the call runs, and what it has last reported. It is empty unless the call is a running task.
+func (c *DeferredCall) Progress() string {
+	switch {
+	case c.Node == "":
+		return ""
+	case c.Note == "":
+		return "runs on " + c.Node
+	}
+	return "runs on " + c.Node + ": " + c.Note
 }
 
 // UnparkRequest names parked calls.

@@ -16,6 +16,8 @@ type HandlerView struct {
 	Method    string `json:"method,omitempty"` // of a typed service; the name of a hook
 	State     string `json:"state"`            // hanging, long (a task), abandoned (and still running), crashed or overloaded
 	AgeS      int64  `json:"age_s"`            // for how long it has run or overloaded; if it has crashed, how long ago
+
+	PlacesTaken bool `json:"places_taken,omitempty"` // long tries of this task are as many as may run at once, so further ones must wait
 }
 
 // About says what is the matter, and what to do.
@@ -31,7 +33,12 @@ func (h *HandlerView) About() string {
 	call += fmt.Sprintf(" in partition %d", h.Partition)
 	switch h.State {
 	case "long":
-		return fmt.Sprintf("%s has been running on %s for %d s: it is ended at --task-limit or its Timeout, or by ringcore service park", call, h.Node, h.AgeS)
+		if h.PlacesTaken {
+			return fmt.Sprintf("%s has been running on %s for %d s, and all places of that task are taken, so no further one can start: "+
+				"see ringcore service pending %s, and raise the task's AtOnce or Limit if such tries are normal", call, h.Node, h.AgeS, h.Service)
+		}
+		return fmt.Sprintf("%s has been running on %s for %d s: it is ended at --task-limit, or by ringcore service park. "+
+			"If it is meant to take so long, give it a Timeout or a Heartbeat", call, h.Node, h.AgeS)
 	case "abandoned":
 		return fmt.Sprintf("%s was abandoned, and still runs on %s: restart that node to end it", call, h.Node)
 	case "overloaded":

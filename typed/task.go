@@ -45,11 +45,20 @@ type Task[A, R any] struct {
 	Then    Taker[R]       // optional; receives the result, exactly once, on the key that started the task
 	Else    Taker[Failure] // optional; receives a permanent failure, such as a result over 1 MiB. If nil, the task is parked (dead-lettered)
 
-	// Timeout is the time after which the context of one try is cancelled; none if zero. It outranks the default of
-	// the node's TaskLimit, but no other value. Reaching TaskLimit costs one try if Timeout or Retry.For is set, and
-	// otherwise ends the task.
+	// Timeout is how long one try may run. Its context is then cancelled, which costs a try.
+	//
+	// A task with neither Timeout nor Heartbeat may run for 30 minutes. If an operator sets --task-limit
+	// (Config.TaskLimit), that limit holds for all tasks, even if their Timeout is longer. Reaching either limit costs
+	// one try if Timeout, Heartbeat or Retry.For is set, and otherwise ends the task.
 	Timeout time.Duration
-	Retry   Retry
+	// Heartbeat is how long a try may go without calling [Beat]; any time if zero. The context of a try that is silent
+	// for longer is cancelled, which costs a try, and context.Cause says why. The time counts from the try's start,
+	// and from the end of each [Command.FromTask]; waiting in FromTask is no silence.
+	//
+	// Use it for a task that may take hours, so that a try which hangs is found in a minute. Without a Timeout, a try
+	// may run for as long as it beats.
+	Heartbeat time.Duration
+	Retry     Retry
 	// AtOnce is how many tries run on each node at a time, at most 65,536. If it is zero, 16 run in each partition. With a
 	// Limit, zero stands for 4,096 on each node, or for Limit.AtOnce if that is higher. Under a Limit with only PerSecond,
 	// one group of LimitPer leaves 512 of those 4,096 to the others. Tasks of different names never wait for each other.
@@ -97,13 +106,14 @@ func RetryAfter(err error, d time.Duration) error {
 // It runs at least once, so pass run.ID to the other system as an idempotency key. After an error it is retried
 // according to Retry, unless the error is [Permanent].
 //
-// The function must return when ctx is cancelled: at the Timeout, after tx.Cancel or tx.Purge, or when its node
-// stops or is cut off from the cluster. A change of leader does not cancel it.
+// The function must return when ctx is cancelled: at the Timeout, after a missed Heartbeat, after tx.Cancel or
+// tx.Purge, or when its node stops or is cut off from the cluster. A change of leader does not cancel it.
 func (t Task[A, R]) By(fn func(ctx context.Context, run Run, args A) (R, error)) Method {
 	m := Method{kind: task, name: t.Name, service: t.Service, takes: parameterOf[A](t.Codec)}
 	m.result = new(storingOf[R](or(t.Codec)))
 	m.policy = taskcall.Policy{Name: t.Name, Timeout: t.Timeout, Retry: taskcall.Retry(t.Retry), AtOnce: t.AtOnce}
-	m.policy.RetriesAtLimit = t.Timeout > 0 || t.Retry.For > 0
+	m.policy.Heartbeat = t.Heartbeat
+	m.policy.RetriesAtLimit = t.Timeout > 0 || t.Heartbeat > 0 || t.Retry.For > 0
 	m.policy.Limit = taskcall.Limit(t.Limit)
 	m.group = t.LimitPer.decoding(t.Codec)
 	m.policy.Grouped = m.group != nil

@@ -76,7 +76,8 @@ type Tasker interface {
 	// After an error, the task is retried.
 	//
 	// ctx is cancelled when this node stops or is cut off from the partition, and RunTask then has ten seconds to
-	// return. A task that exceeds the node's task limit fails permanently.
+	// return. A task that exceeds the node's task limit fails permanently. A long one can report its progress with
+	// typed.Beat, which also keeps the cluster's status from warning of it.
 	RunTask(ctx context.Context, run Run, task []byte) (then []byte, err error)
 	// TaskFailed returns the command to run when the task has failed permanently. If it returns nil, the task is
 	// parked (dead-lettered).

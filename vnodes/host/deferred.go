@@ -87,6 +87,9 @@ func ParseDeferred(p ring.Partition, it *wire.Item) (DeferredCall, error) {
 	return call, nil
 }
 
+// Identity is the number by which the tables of running tries know a task.
+func (c *DeferredCall) Identity() uint64 { return c.call.Identity() }
+
 // ErrUnderWay refuses to park or drop a message that may have run. That ends when its target has answered.
 var ErrUnderWay = operator.ErrUnderWay
 

@@ -135,6 +135,9 @@ func (a *app) printCalls(service string, view *admin.DeferredView) error {
 		if c.WaitsFor != "" {
 			c.Error = strings.TrimSpace("(waits for " + c.WaitsFor + ") " + c.Error)
 		}
+		if c.Node != "" {
+			c.Error = strings.TrimSpace("(" + c.Progress() + ") " + c.Error)
+		}
 		rows = append(rows, []string{ // a call takes one line, also in a pipe
 			c.ID, base.Printable(strings.TrimSpace(c.Kind+" "+c.Name), ""), base.Printable(c.Key, ""), base.Dash(c.Method), base.Dash(string(c.Args)),
 			base.LocalTime(c.Time), strconv.Itoa(c.Tries), base.Dash(strings.ReplaceAll(c.Error, "\n", "; ")),

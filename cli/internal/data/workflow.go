@@ -215,7 +215,27 @@ func (a *app) stepDetails(ctx context.Context, w workflows, key string, run *run
 	for i, limit := range awaitedLimits(pending.Calls) {
 		details[i] += "; waits for " + limit
 	}
+	for i, try := range longestTries(pending.Calls) {
+		details[i] += "; " + try.Progress()
+	}
 	return details
+}
+
+// longestTries returns the running try of each step; of a batch, the one that has run longest.
+func longestTries(calls []admin.DeferredCall) map[int]*admin.DeferredCall {
+	longest := make(map[int]*admin.DeferredCall)
+	for i := range calls {
+		call := &calls[i]
+		name, _, _ := strings.Cut(call.Name, "/")
+		step, ofStep := stepOfTask(name)
+		if !ofStep || call.Node == "" {
+			continue
+		}
+		if longest[step] == nil || call.RunningSince.Before(longest[step].RunningSince) {
+			longest[step] = call
+		}
+	}
+	return longest
 }
 
 // awaitedLimits returns what the tasks of a run wait for, by step. The name of a batch's item ends with a slash and its number.

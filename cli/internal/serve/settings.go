@@ -71,7 +71,7 @@ func (a *app) newSettings(cmd *cobra.Command) *startSettings {
 	f.StringSliceVar(&s.hold, "hold", nil, "NAME=VERSION: cap a capability (a versioned feature), to keep rollback possible")
 	f.DurationVar(&cfg.VoterPatience, "voter-patience", cmp.Or(cfg.VoterPatience, 30*time.Second), "how long a raft voter may be down before it is replaced; negative for never")
 	f.DurationVar(&cfg.HandlerLimit, "handler-limit", cmp.Or(cfg.HandlerLimit, contain.DefaultHandlerLimit), "how long a command, query or hook of a service may run before it is abandoned; negative for no limit")
-	f.DurationVar(&cfg.TaskLimit, "task-limit", cmp.Or(cfg.TaskLimit, contain.DefaultTaskLimit), "how long a task may run before it is abandoned and counts as failed; a longer Timeout outranks the default; negative for no limit")
+	f.DurationVar(&cfg.TaskLimit, "task-limit", cmp.Or(cfg.TaskLimit, contain.DefaultTaskLimit), "how long a task may run before it is abandoned and counts as failed; the default does not apply to a task with a Heartbeat or a longer Timeout; negative for no limit")
 	f.DurationVar(&cfg.TaskGrace, "task-grace", cmp.Or(cfg.TaskGrace, tries.DefaultGrace), "how long a drain, SIGINT or SIGTERM waits for running tasks; negative does not wait")
 	f.DurationVar(&s.drainTimeout, "drain-timeout", 0, "on SIGINT or SIGTERM, how long to wait for other nodes to take over; 0 drains only a node with running tasks")
 	s.trace.Flags(cmd)

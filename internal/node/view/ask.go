@@ -29,7 +29,8 @@ type Question struct {
 	Limit   int        `json:"limit,omitempty"`   // log
 	On      bool       `json:"on,omitempty"`      // drain, pause, suspend
 	Digest  string     `json:"digest,omitempty"`  // events: that of the caller's log
-	Service string     `json:"service,omitempty"` // activity, pause
+	Service string     `json:"service,omitempty"` // activity, pause, progress
+	Tasks   []uint64   `json:"tasks,omitempty"`   // progress
 	Events  *eventLog  `json:"events,omitempty"`  // record
 	Epoch   ring.Epoch `json:"epoch,omitempty"`   // used, pause
 

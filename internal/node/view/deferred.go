@@ -181,6 +181,9 @@ func (v *View) DeferredCalls(ctx context.Context, service string, q admin.Deferr
 		view.Complete = view.Complete && complete && failed == nil // a run that cannot be read must not hide the calls
 	}
 	trim()
+	if !q.Parked {
+		v.addProgress(ctx, c, service, earliest)
+	}
 	for i := range earliest {
 		view.Calls = append(view.Calls, waits.describe(ctx, &earliest[i]))
 	}

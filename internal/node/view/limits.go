@@ -51,12 +51,17 @@ func (w *limitWaits) groups() (all []admin.WaitingGroup) {
 // listedCall is a call that a listing may show.
 type listedCall struct {
 	admin.DeferredCall
-	task *host.DeferredCall // nil unless it may wait for a Limit
+	task     *host.DeferredCall // nil unless it may wait for a Limit
+	identity uint64             // 0 unless it is a task that may be running
 }
 
 func (w *limitWaits) list(call *host.DeferredCall) listedCall {
 	listed := listedCall{DeferredCall: w.c.DescribeCall(w.service, call)}
-	if w.limited && call.Kind == "task" {
+	if call.Kind != "task" {
+		return listed
+	}
+	listed.identity = call.Identity()
+	if w.limited {
 		listed.task = call
 	}
 	return listed

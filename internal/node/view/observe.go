@@ -38,6 +38,8 @@ func (v *View) Report(_ context.Context, c *Cluster, q *Question) (any, error) {
 		return c.Pace(), nil
 	case "backlogs":
 		return c.Permits.Backlogs(q.Service, groupsShown), nil
+	case "progress":
+		return c.Tries.Progress(wire.ServiceID(q.Service), q.Tasks), nil
 	case "activity":
 		return c.ownActivity(q.Service), nil
 	case "log":

@@ -49,8 +49,8 @@ type Call struct {
 	Key, Body []byte
 	ID, Due   uint64 // of a deferred call: they tell it from an equal one, and change when it is retried
 
-	OwnPlace bool          // a task that is not among the TasksAtOnce of its partition
-	Limit    time.Duration // replaces Config.TaskLimit, unless it is zero
+	Try   Try           // of a task; may be nil
+	Limit time.Duration // replaces Config.TaskLimit, unless it is zero
 
 	Observer Observer // may be nil
 }

@@ -8,7 +8,7 @@
 // Go cannot stop a goroutine, but the caller can go on without it. The pool's watchdog (watch.go) reports a call that
 // has run for seconds, and abandons one that has run for the limit, or has outlasted its context. The caller then gets a
 // [Failure]. The handler's goroutine stays behind, and ends at its next [Runner.Enter], which guards all that it
-// shares with the node.
+// shares with the node. A task may rightly run for hours: longtasks.go says when one is reported.
 //
 // # Handlers that end the process
 //

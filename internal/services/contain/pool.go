@@ -43,6 +43,7 @@ type Pool struct {
 	watched   bool      // the watchdog runs
 	notes     *notes    // nil unless Remember was called
 	troubles  []Trouble // as of the watchdog's last tick
+	shares    []Share   // likewise
 	abandoned map[string]int64
 }
 
@@ -56,11 +57,15 @@ func New(cfg Config) *Pool {
 // HandlerLimit is that of the Config, or its default.
 func (p *Pool) HandlerLimit() time.Duration { return p.cfg.HandlerLimit }
 
-// TaskLimit returns when a try with that timeout is abandoned; negative for never. The default yields to a longer timeout,
-// and leaves the try time to return after that.
-func (p *Pool) TaskLimit(timeout time.Duration) time.Duration {
-	if p.cfg.TaskLimit != 0 {
+// TaskLimit returns when a try with that timeout and heartbeat is abandoned; negative for never. A limit that the
+// operator has set holds for all. The default only exists to end tries that hang, so it yields to a heartbeat and to a
+// longer timeout, and leaves the try time to return after that.
+func (p *Pool) TaskLimit(timeout, heartbeat time.Duration) time.Duration {
+	switch {
+	case p.cfg.TaskLimit != 0:
 		return p.cfg.TaskLimit
+	case heartbeat > 0 && timeout == 0:
+		return -1
 	}
 	return max(DefaultTaskLimit, timeout, timeout+2*graceTime) // the sum may overflow
 }

@@ -16,14 +16,10 @@ const (
 
 	idleTime    = time.Second      // after which an idle runner ends
 	hangTime    = 5 * time.Second  // after which a handler is reported
-	longTask    = time.Minute      // after which a task is reported; earlier if it crowds out others
 	graceTime   = 10 * time.Second // for a handler to return after its context has ended
 	shortGrace  = 5 * tick         // graceTime after ShortenGrace
 	refusalTime = 10 * time.Minute // for which a call is refused while an abandoned run of it goes on
 )
-
-// TasksAtOnce is how many tasks of one name run in a partition at a time, by default.
-const TasksAtOnce = 16
 
 // So many calls that hang have further ones refused, which bounds the goroutines that one mistake can leave behind.
 const (
@@ -63,6 +59,8 @@ type Trouble struct {
 	Name
 	State string        `json:"state"`
 	Age   time.Duration `json:"age_ns"` // for how long it has run; if it has crashed, how long ago
+
+	PlacesTaken bool `json:"places_taken,omitempty"` // slow tries of this task leave no place for another
 }
 
 // sighting is a call that has not returned for seconds.
@@ -70,7 +68,8 @@ type sighting struct {
 	Trouble
 	runner           *Runner
 	kind             Kind
-	ownPlace         bool
+	places           Places // of a task
+	onCourse         bool   // likewise
 	identity, method uint64
 	caller, key      uint64 // see callerIdentity and keyIdentity
 	abandoned        time.Duration
@@ -201,7 +200,7 @@ func (r *Runner) overrun() *Failure {
 	reached := func(t, limit time.Duration) bool { return limit > 0 && t >= limit }
 	cfg := &r.pool.cfg
 	kind := r.call.Kind
-	nodeLimit := r.pool.TaskLimit(0)
+	nodeLimit := r.pool.TaskLimit(0, 0)
 	taskLimit := cmp.Or(r.call.Limit, nodeLimit)
 	switch {
 	case kind != Task && reached(r.ticks.still, cfg.HandlerLimit):
@@ -221,7 +220,7 @@ func (r *Runner) sighting() sighting {
 	c := &r.call
 	s := sighting{
 		Trouble: Trouble{Name: c.Name(), State: Hanging, Age: r.ticks.age},
-		runner:  r, kind: c.Kind, ownPlace: c.OwnPlace, identity: c.identity(0), abandoned: r.ticks.abandoned,
+		runner:  r, kind: c.Kind, identity: c.identity(0), abandoned: r.ticks.abandoned,
 		method: c.methodIdentity(), caller: c.callerIdentity(), key: c.keyIdentity(),
 	}
 	switch {
@@ -229,6 +228,10 @@ func (r *Runner) sighting() sighting {
 		s.State = StillRuns
 	case c.Kind == Task && r.ticks.overdue < hangTime:
 		s.State = LongRunning
+	}
+	if c.Try != nil {
+		s.places = c.Try.Places()
+		s.onCourse = c.Try.OnCourse()
 	}
 	return s
 }
@@ -293,6 +296,8 @@ func (p *Pool) publish(seen []sighting, closed bool) bool {
 	for i := range seen {
 		abandoned[seen[i].runner] = seen[i].State == StillRuns
 	}
+	p.markTakenPlaces(seen)
+	shares := sharesOf(seen)
 	var troubles []Trouble
 	for _, s := range pressing(seen) {
 		troubles = append(troubles, s.Trouble)
@@ -303,6 +308,7 @@ func (p *Pool) publish(seen []sighting, closed bool) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.troubles = troubles
+	p.shares = shares
 	for r := range p.runners {
 		if !closed || !abandoned[r] {
 			return true
@@ -310,25 +316,14 @@ func (p *Pool) publish(seen []sighting, closed bool) bool {
 	}
 	p.watched = false
 	p.troubles = nil
+	p.shares = nil
 	p.hung.Store(nil)
 	return false
 }
 
-// pressing returns the sightings to report. A task is one if it runs for long, or its partition has no room for its name.
+// pressing returns the sightings to report, and overwrites seen.
 func pressing(seen []sighting) []sighting {
-	type class struct {
-		method    uint64
-		partition int
-	}
-	tasks := make(map[class]int)
-	for i := range seen {
-		if s := &seen[i]; s.State == LongRunning && !s.ownPlace {
-			tasks[class{s.method, s.Partition}]++
-		}
-	}
-	seen = slices.DeleteFunc(seen, func(s sighting) bool {
-		return s.State == LongRunning && s.Age < longTask && (s.ownPlace || tasks[class{s.method, s.Partition}] < TasksAtOnce)
-	})
+	seen = slices.DeleteFunc(seen, func(s sighting) bool { return s.isHarmless() })
 	rank := func(s sighting) int { return slices.Index([]string{Hanging, StillRuns, LongRunning}, s.State) }
 	slices.SortFunc(seen, func(a, b sighting) int {
 		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(b.Age, a.Age), cmp.Compare(a.identity, b.identity))

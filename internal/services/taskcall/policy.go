@@ -38,6 +38,8 @@ type Policy struct {
 	AtOnce  int
 	Limit   Limit
 	Grouped bool // the task has a LimitPer
+	// Heartbeat is for how long a try may be silent; any time if zero.
+	Heartbeat time.Duration
 	// RetriesAtLimit says that the node's task limit costs one try. Otherwise it ends the task.
 	RetriesAtLimit bool
 	// Patience is how long a batch's try waits for its Limit, before it fails with ErrNoPermit; any time if zero.
@@ -65,8 +67,8 @@ type Declarer interface {
 // Check fails if a field is out of range.
 func (p *Policy) Check() error {
 	switch {
-	case p.Timeout < 0 || p.Retry.For < 0 || p.Retry.MaxPause < 0:
-		return fmt.Errorf("the task %q has a negative Timeout, Retry.For or Retry.MaxPause: leave it zero for the default", p.Name)
+	case p.Timeout < 0 || p.Heartbeat < 0 || p.Retry.For < 0 || p.Retry.MaxPause < 0:
+		return fmt.Errorf("the task %q has a negative Timeout, Heartbeat, Retry.For or Retry.MaxPause: leave it zero for the default", p.Name)
 	case p.Retry.Tries < 0 || p.Retry.Tries > maxTries:
 		return fmt.Errorf("the task %q has Retry.Tries %d: choose 1 to %d, or set only Retry.For", p.Name, p.Retry.Tries, maxTries)
 	case p.Retry.For == Forever && p.Retry.Tries > 0:

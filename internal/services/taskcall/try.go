@@ -31,6 +31,8 @@ var ErrNoPermit error = &wire.DeclaredError{Code: "no_permit", Status: 503}
 type Try interface {
 	// Command runs cmd for the task's key, unless the try is over. It fails if service is not the task's.
 	Command(ctx context.Context, service string, cmd []byte) (reply []byte, err error)
+	// Beat is typed.Beat.
+	Beat(note string)
 	// Process is equal for the tries that one node runs between its start and its end.
 	Process() any
 	Logger() *slog.Logger

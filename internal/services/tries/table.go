@@ -42,6 +42,7 @@ type Try struct {
 	Key    []byte
 	Token  uint64      // set by Batch.Add; tells the tries of all nodes apart, and is never 0
 	Writes atomic.Bool // its function has run a command
+	Pulse  Pulse
 
 	// Table.mu guards these.
 	position  *ring.Hash // of the key; nil until it is needed
@@ -131,6 +132,7 @@ func (b *Batch) Revoke() {
 
 // Execute calls the function of a try, which outlasts the try if it is abandoned.
 func (t *Table) Execute(try *Try, fn func() ([]byte, error)) (then []byte, err error) {
+	try.Pulse.begin()
 	t.mu.Lock()
 	try.executing = true
 	t.mu.Unlock()

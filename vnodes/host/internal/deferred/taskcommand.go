@@ -25,6 +25,8 @@ func (t *taskTry) Command(ctx context.Context, service string, cmd []byte) ([]by
 		return nil, wire.Errorf(wire.TooLarge, "a task's command has %d bytes, and may have %d: split it", len(cmd), calls.MaxBody)
 	}
 	t.entry.Writes.Store(true)
+	t.entry.Pulse.BeginWait()
+	defer t.entry.Pulse.EndWait()
 	backoff := system.Backoff{First: 10 * time.Millisecond, Limit: recheck}
 	for {
 		if err := cmp.Or(t.over(), ctx.Err()); err != nil {

@@ -24,7 +24,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/internal/bridge"
 )
 
-// taskTry is one try of a task. It implements taskcall.Try.
+// taskTry is one try of a task. It implements taskcall.Try and contain.Try.
 type taskTry struct {
 	slot.Try
 	r       *runner
@@ -39,6 +39,7 @@ type taskTry struct {
 	lacking error // why the task has no policy
 	class   tasks.Class
 	permit  *permits.Permit // nil unless the task has a Limit
+	group   string          // of the permit
 	overdue bool            // it has waited for a permit until its deadline, and does not run
 
 	abandoned bool        // run has stopped waiting for the task's function
@@ -77,6 +78,7 @@ func (t *taskTry) Process() any { return t.r.Handlers }
 
 // Postpone implements taskcall.Try.
 func (t *taskTry) Postpone(wait time.Duration) {
+	t.entry.Pulse.Excuse(wait)
 	if t.permit != nil {
 		t.permit.Postpone(wait)
 	}
@@ -92,6 +94,7 @@ func (t *taskTry) run() tasks.Outcome {
 		return t.gaveUp()
 	}
 	if t.permit != nil {
+		t.group = t.permit.Group()
 		release := context.AfterFunc(t.permit.Lease(), t.end)
 		defer release()
 		if !t.permit.Await(t.ctx) {
@@ -104,6 +107,7 @@ func (t *taskTry) run() tasks.Outcome {
 		t.r.Tries.CountInterrupted(t.r.v.Service.Name)
 	}
 	result := t.contain(t.ctx, t.execute)
+	result.Err = t.blameSilence(result.Err)
 	t.releasePermit(result.Err)
 	t.abandoned = result.Failure != nil && result.Failure.MayRun()
 	if t.r.Handlers.Witnessed() {
@@ -132,7 +136,10 @@ func (t *taskTry) releasePermit(failure error) {
 	}
 }
 
-func (t *taskTry) timeLimit() time.Duration { return t.r.Handlers.TaskLimit(t.policy.Timeout) }
+// timeLimit is when the try is abandoned; negative for never.
+func (t *taskTry) timeLimit() time.Duration {
+	return t.r.Handlers.TaskLimit(t.policy.Timeout, t.policy.Heartbeat)
+}
 
 // interrupted is the outcome of a try that the node has ended. After a cancel it finds no record, and is ignored.
 func (t *taskTry) interrupted() tasks.Outcome {
@@ -162,7 +169,11 @@ func (t *taskTry) hung(why error) tasks.Outcome {
 		}
 		o = tasks.Outcome{Task: t.call, Then: cmd}
 	}
-	if late := t.awaitStragglers(min(t.timeLimit(), stragglerPatience)); late != nil {
+	patience := stragglerPatience
+	if limit := t.timeLimit(); limit > 0 {
+		patience = min(patience, limit)
+	}
+	if late := t.awaitStragglers(patience); late != nil {
 		return *late
 	}
 	if o.Again != nil {
@@ -194,6 +205,10 @@ func (t *taskTry) runTask(user vnodes.Tasker) ([]byte, error) {
 		stop := context.AfterFunc(limited, func() { t.cancel(limited.Err()) })
 		defer stop()
 		ctx = limited
+	}
+	if t.policy.Heartbeat > 0 {
+		t.entry.Pulse.Watch(t.policy.Heartbeat, t.cancelSilent)
+		defer t.entry.Pulse.StopWatching()
 	}
 	then, err := user.RunTask(ctx, t.describe(), t.call.Body)
 	service.ProbeError(err)
@@ -290,7 +305,7 @@ func (t *taskTry) otherwise(why error) ([]byte, error) {
 func (t *taskTry) contain(ctx context.Context, fn func(vnodes.Tasker) ([]byte, error)) contain.Result {
 	r := t.r
 	call := env.TaskCall(ctx, r.v.Service, r.v.ID.Partition, &t.call)
-	call.OwnPlace = t.class.Scope != tasks.Partition
+	call.Try = t
 	call.Limit = t.timeLimit()
 	key, task := call.Key, call.Body
 	run := contain.HandlerFunc(func(*contain.Runner) (reply []byte, err error) {

@@ -68,7 +68,7 @@ func (e *Env) declareLimits() {
 func (e *Env) warnOfLongTimeouts() {
 	for _, svc := range e.Services {
 		for _, policy := range svc.TaskPolicies() {
-			if limit := e.Handlers.TaskLimit(policy.Timeout); limit > 0 && limit < policy.Timeout {
+			if limit := e.Handlers.TaskLimit(policy.Timeout, policy.Heartbeat); limit > 0 && limit < policy.Timeout {
 				e.Warnings.Raise(svc.Name, nil, vnodes.Warning{
 					Kind: "timeout_over_task_limit", Subject: policy.Name,
 					Text: fmt.Sprintf("the task %s has a Timeout of %v, but --task-limit ends each try after %v: raise or remove that setting", policy.Name, policy.Timeout, limit),

@@ -10,7 +10,7 @@ const (
 	// partitionPlaces is how many tasks of a class with the scope Partition run there at a time.
 	partitionPlaces = contain.TasksAtOnce
 	// mostTries bounds those together with the ones that have run so long that they have given up their places.
-	mostTries = 16 * partitionPlaces
+	mostTries = contain.MostTasks
 )
 
 // Class is the tasks that wait for the same places: those of one name. No class takes anything from another.
