@@ -16,16 +16,21 @@ const handlersShown = 8
 // addHandlers adds the handlers that hang, are abandoned, have ended a process or overload a partition. Those that hang
 // are causes; see admin.StatusView.Assess.
 func (c *census) addHandlers(s *admin.StatusView) {
+	shares := make(map[ring.NodeID][]contain.Share)
+	for id := range c.reports {
+		shares[id] = c.reports[id].Shares
+	}
+	inFullGroups := contain.FullGroups(shares)
 	for _, id := range slices.Sorted(maps.Keys(c.reports)) {
 		shown := make(map[string]int) // by state, so that many of one hide no other
-		for _, t := range slices.Concat(c.reports[id].Handlers, c.reports[id].Overloaded) {
+		for _, t := range slices.Concat(c.reports[id].Handlers, inFullGroups[id], c.reports[id].Overloaded) {
 			shown[t.State]++
 			if shown[t.State] > handlersShown {
 				continue
 			}
 			h := admin.HandlerView{
 				Node: c.Name(id), Service: t.Service, Partition: t.Partition, Bucket: t.Bucket, Key: t.Key,
-				Kind: t.Kind, Method: t.Method, State: t.State, AgeS: int64(t.Age.Seconds()),
+				Kind: t.Kind, Method: t.Method, State: t.State, AgeS: int64(t.Age.Seconds()), PlacesTaken: t.PlacesTaken,
 			}
 			s.Handlers = append(s.Handlers, h)
 			switch t.State {

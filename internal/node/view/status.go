@@ -36,6 +36,7 @@ type nodeStatus struct {
 	PausedAtStart []string                 `json:"paused_at_start,omitempty"`
 	Handlers      []contain.Trouble        `json:"handlers,omitempty"`
 	Overloaded    []contain.Trouble        `json:"overloaded,omitempty"` // not in Handlers, where older nodes would say that they hang
+	Shares        []contain.Share          `json:"shares,omitempty"`     // of the places of limited tasks
 	Tasks         int                      `json:"tasks,omitempty"`      // that run
 	Work          tally.Report             `json:"work,omitzero"`
 	Schedules     declaredSchedules        `json:"schedules,omitempty"`
@@ -57,6 +58,7 @@ func (v *View) ownStatus(c *Cluster) nodeStatus {
 	s.Buckets = c.Vnodes.StateBucketUses()
 	s.archiveReport = c.ownArchive()
 	s.Handlers = c.Handlers.Troubles()
+	s.Shares = c.Handlers.Shares()
 	s.Overloaded = c.Vnodes.Overloaded()
 	s.Work = c.Tally.Report()
 	s.Schedules = c.ownSchedules()
