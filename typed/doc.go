@@ -36,7 +36,8 @@
 //
 // A command can leave work for later, which happens if and only if it commits: [Command.At] sets a timer,
 // [Command.Send] runs a command at another key, [Command.Ask] also brings back its reply,
-// and a [Task] calls another system.
+// and a [Task] calls another system. A long task reports its progress with [Beat], and [Around] wraps all tasks of a
+// service.
 //
 // # Services without a leader
 //

@@ -2,7 +2,6 @@ package typed
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"reflect"
 	"time"
@@ -33,7 +32,7 @@ type Method struct {
 	cover      func(tx *ringcore.Tx, args []byte, emit func(ringcore.Item) error) error
 	accumulate func(args []byte) (accumulator, error)
 
-	task   func(ctx context.Context, run Run, e header.Envelope, args []byte) (then []byte, err error)
+	task   taskFunc
 	result *storing
 	policy taskcall.Policy
 	group  func(key string, args []byte) (string, error) // nil if the task has no LimitPer
@@ -41,6 +40,7 @@ type Method struct {
 	takers []commandName                                 // its Then and its Else
 
 	spacing *spacing           // of a task
+	around  aroundFunc         // set by Around
 	alarm   *alarm.Declaration // of a command that the nodes call
 	runs    roster.Declarer    // of the query that lists the runs of workflows
 	invalid error              // stops the start

@@ -331,10 +331,11 @@ func (m Methods) RunTask(ctx context.Context, run Run, body []byte) ([]byte, err
 		}
 	}
 	e := f.header.Envelope
+	wrapped := m.withArounds(f.Method)
 	if isTry(e) {
-		return f.runTry(ctx, run, e, args)
+		return wrapped.runTry(ctx, run, e, args)
 	}
-	return f.task(ctx, run, e, args)
+	return wrapped.task(ctx, run, e, args)
 }
 
 // TaskFailed returns the answer or the Else command of the task that body names; nil if it has none.
