@@ -13,6 +13,7 @@ import (
 	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/internal/services/question"
 	"github.com/ringcore/ringcore/internal/services/taskcall"
+	"github.com/ringcore/ringcore/internal/services/txstate"
 	"github.com/ringcore/ringcore/vnodes"
 )
 
@@ -38,6 +39,9 @@ const maxFailureText = 16 << 10
 
 // Task declares a background job (an activity) with arguments A and result R. Unlike a command it may block, so use
 // it to call other systems.
+//
+// A task runs with the options of the declaration whose By the service lists. To run the same function with others,
+// declare a second task. If you start a copy with another Timeout, Heartbeat or Retry, the cluster's status warns.
 type Task[A, R any] struct {
 	Service string
 	Name    string         // unique among the service's tasks; keep it stable across releases
@@ -231,7 +235,25 @@ func (t Task[A, R]) start(tx *ringcore.Tx, args A, head []byte) error {
 	if err != nil {
 		return err
 	}
-	return startTask(tx, header.Envelope{Name: []byte(t.cancelName), Head: head}, t.id, body)
+	if err := startTask(tx, header.Envelope{Name: []byte(t.cancelName), Head: head}, t.id, body); err != nil {
+		return err
+	}
+	warnOfOtherOptions(tx, body, taskcall.Options{Timeout: t.Timeout, Heartbeat: t.Heartbeat, Retry: taskcall.Retry(t.Retry)})
+	return nil
+}
+
+// warnOfOtherOptions warns if the task that body names was started from a copy of its declaration with other options.
+func warnOfOtherOptions(tx *ringcore.Tx, body []byte, started taskcall.Options) {
+	if started == (taskcall.Options{}) {
+		return
+	}
+	declared := txstate.Of(tx).Host.TaskPolicy(body)
+	if declared.Name == "" { // there is nothing to compare with
+		return
+	}
+	if text := declared.WarningOfCopy(started); text != "" {
+		tx.Warn(ringcore.Warning{Kind: taskcall.CopyWarning, Subject: declared.Name, Text: text})
+	}
 }
 
 func startTask(tx *ringcore.Tx, e header.Envelope, id string, body []byte) error {

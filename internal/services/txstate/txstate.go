@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/internal/services/roster"
+	"github.com/ringcore/ringcore/internal/services/taskcall"
 )
 
 // Tx is the underlying type of vnodes.Tx. C is the state of its call.
@@ -38,6 +39,8 @@ type Tasks interface {
 	PauseOf(task, group string) time.Duration
 	// GroupOf returns the group that LimitPer would give a task of the key. That runs an author's code, for up to two seconds.
 	GroupOf(task []byte) string
+	// TaskPolicy returns the policy with which a task would run. It is zero if the service does not declare the task.
+	TaskPolicy(task []byte) taskcall.Policy
 	// FailedTries returns the earlier tries of the task whose outcome the command takes. They are zero if that outcome
 	// had to be stored first, as during a pause or a change of leader.
 	FailedTries() FailedTries

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/internal/services/permits"
+	"github.com/ringcore/ringcore/internal/services/taskcall"
 	"github.com/ringcore/ringcore/internal/services/txstate"
 	"github.com/ringcore/ringcore/vnodes/host/internal/pending/calls"
 	"github.com/ringcore/ringcore/vnodes/host/internal/pending/tasks"
@@ -64,6 +65,11 @@ func (t *txn) GroupOf(task []byte) (group string) {
 	return group
 }
 
+func (t *txn) TaskPolicy(task []byte) taskcall.Policy {
+	policy, _ := t.v.Service.TaskPolicy(task) // its try reports a task that is lacking
+	return policy
+}
+
 func (t *txn) FailedTries() txstate.FailedTries {
 	if t.deferred == nil || t.deferred.TaskTries == nil {
 		return txstate.FailedTries{}
@@ -98,6 +104,11 @@ func (w *watchedHost) PauseOf(task, group string) time.Duration {
 func (w *watchedHost) GroupOf(task []byte) string {
 	defer w.runner.Leave(w.runner.Enter())
 	return w.host.GroupOf(task)
+}
+
+func (w *watchedHost) TaskPolicy(task []byte) taskcall.Policy {
+	defer w.runner.Leave(w.runner.Enter())
+	return w.host.TaskPolicy(task)
 }
 
 func (w *watchedHost) FailedTries() txstate.FailedTries {

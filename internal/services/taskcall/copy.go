@@ -1,0 +1,38 @@
+package taskcall
+
+import (
+	"fmt"
+	"strings"
+	"time"
+)
+
+// CopyWarning is the kind of the warning that Policy.WarningOfCopy words.
+const CopyWarning = "task_option_ignored"
+
+// Options are the fields that an author may be tempted to change for one call, in a copy of a task's declaration. That
+// has no effect: a stored task has only its name, and runs with the Policy of the declaration that the service lists.
+type Options struct {
+	Timeout   time.Duration
+	Heartbeat time.Duration
+	Retry     Retry
+}
+
+// WarningOfCopy returns the text of a warning if the task is started with other options than p has; else "". A field
+// that is zero does not count, since callers may declare a task by its service and name alone.
+func (p *Policy) WarningOfCopy(started Options) string {
+	var ignored []string
+	if started.Timeout != 0 && started.Timeout != p.Timeout {
+		ignored = append(ignored, "Timeout")
+	}
+	if started.Heartbeat != 0 && started.Heartbeat != p.Heartbeat {
+		ignored = append(ignored, "Heartbeat")
+	}
+	if started.Retry != (Retry{}) && started.Retry != p.Retry {
+		ignored = append(ignored, "Retry")
+	}
+	if len(ignored) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("the task %q was started from a copy with another %s, which has no effect: a task runs as the service lists it. "+
+		"Declare a second task with another Name, and give By the same function", p.Name, strings.Join(ignored, " and "))
+}
