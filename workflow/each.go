@@ -92,6 +92,7 @@ func Each[A, R any](w *Run, task typed.Task[A, R], items []A, pace Pace) ([]Outc
 		if !task.In(w.service.code.Methods) {
 			return w.service.unregistered("task")
 		}
+		warnOfCopy(w, task)
 		return w.beginBatch(s, pace, placesOf(task, pace), func() record.BatchRecord {
 			id := w.idOfBatch(s, task.FirstName(w.service.code.Methods))
 			return record.BatchRecord{ID: id, IDsByValue: true, Items: len(items), ItemBytes: list.size(), Room: MaxBatchBytes - w.batches.resultBytes}
