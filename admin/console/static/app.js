@@ -31,7 +31,7 @@ import vnodes from "./pages/vnodes.js";
 
 // A page is {title, view(app)}, and optionally: about, nav (a shorter title), shortcut, parent (its
 // entry in the menu), kv (it needs that service), and the functions heading, needs, tools, count, entered and left.
-const menu = [{ overview, ring, members, transfers, vnodes }, { metrics, traffic, events, logs }, { services, runs, data, buckets, explain }];
+const menu = [{ overview, runs, services }, { ring, members, transfers, vnodes }, { metrics, traffic, events, logs }, { data, buckets, explain }];
 const pages = Object.assign({ node, service, run }, ...menu);
 
 const app = {

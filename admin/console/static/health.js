@@ -5,11 +5,10 @@ import { bar } from "./chart.js";
 import { h } from "./dom.js";
 import { bytes, capital, count, percent, plural, seconds } from "./format.js";
 import { button, card, icon, link, nodeLink, notice } from "./parts.js";
+import { warningItem, warningsOf } from "./warnings.js";
 
-/** warningCount is how many findings are warnings. A status without that field, as of an older node, has only their texts. */
-function warningCount(s) {
-  return (s.findings?.filter((f) => f.severity === "warning") ?? s.warnings ?? []).length;
-}
+/** warningCount is how many warnings the overview shows. */
+const warningCount = (s) => warningsOf(s).length + (s.failing?.length ?? 0) + (s.standby?.advice ? 1 : 0);
 
 /** level is the health in a word, and its colour. */
 export function level(app) {
@@ -47,8 +46,8 @@ export function clusterHealth(app, s, runs) {
     ...(time ? [time] : []),
     ...s.causes.map((c) => [causeText(s, c), " ", causeLink(c)]),
     ...(s.failing ?? []).map((b) => [failure(b), " ", h("a", { href: link("traffic") }, "See the traffic")]),
-    ...(s.warnings ?? []),
-    ...(s.outgrown ? [s.outgrown] : []),
+    ...warningsOf(s).map((w) => warningItem(s, w)),
+    ...(s.outgrown ? [[s.outgrown, " ", h("a", { href: link("ring") }, "See the ring")]] : []),
   ]), advice(app, s));
 }
 

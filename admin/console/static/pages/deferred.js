@@ -3,14 +3,20 @@
 import { post, query } from "../api.js";
 import { mayUse } from "../cluster.js";
 import { h } from "../dom.js";
-import { count, dateTime, dueTime, listed, plural } from "../format.js";
+import { ago, count, dateTime, dueTime, listed, plural } from "../format.js";
 import { keyLabel } from "../kv.js";
-import { button, card, empty, link, loaded, notice, table } from "../parts.js";
+import { button, card, empty, link, loaded, nodeLink, notice, table } from "../parts.js";
 
 /** callsSource is the document of the calls in a state, "pending" or "parked". */
 export const callsSource = (state, service, key, limit = 50) => ({
   name: state, path: (state === "parked" ? `/v1/parked/${service}` : `/v1/pending/${service}`) + query({ key, limit }),
 });
+
+/** runningTry says where a task's try runs, and what it has last reported. label names the try. */
+export function runningTry(call, label = "runs") {
+  return h("small", { class: "running" }, label + " on ", h("a", { href: nodeLink(call.node), title: "since " + dateTime(call.running_since) }, call.node),
+    call.note && [": ", h("b", null, call.note)], call.last_beat && h("span", { class: "muted" }, ` (last beat ${ago(call.last_beat)})`));
+}
 
 /** callTable shows a listing. short leaves out the keys; actions makes the buttons of a call. */
 export function callTable(label, service, view, { short, actions } = {}) {
@@ -20,7 +26,8 @@ export function callTable(label, service, view, { short, actions } = {}) {
     h("span", { class: "call", title: c.id }, h("code", null, c.service !== service && c.service + ".", c.method, c.args !== undefined && " " + JSON.stringify(c.args).slice(0, 80)),
       h("small", { class: "muted" }, c.kind, c.name && " " + c.name)),
     !short && key(c),
-    c.waits_for ? h("span", { class: "call" }, dueTime(c.time), h("small", { class: "muted" }, "waits for " + c.waits_for)) : dueTime(c.time),
+    h("span", { class: c.node || c.waits_for ? "call" : null },
+      dueTime(c.time), c.node && runningTry(c), c.waits_for && h("small", { class: "muted" }, "waits for " + c.waits_for)),
     c.error ? h("span", { class: "call" }, c.error, h("small", { class: "muted" }, "after " + plural(c.tries, "try", "tries"))) : "–", actions?.(c),
   ].filter(Boolean) });
   return [

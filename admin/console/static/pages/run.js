@@ -6,11 +6,12 @@ import { h } from "../dom.js";
 import { clock, dateTime, dueTime, plural } from "../format.js";
 import { badge, button, card, empty, link, loaded, notice, pairs, table } from "../parts.js";
 import { isOfStep, lasted, pathOf, runState } from "../workflows.js";
-import { callsSource, parkedOfKey, paused } from "./deferred.js";
+import { callsSource, parkedOfKey, paused, runningTry } from "./deferred.js";
 import { signalForm } from "./signal.js";
 import { steerOne, verbs } from "./steer.js";
 
 const maxSteps = 200; // the latest, unless all are asked for
+const maxItems = 5; // of the running items of a batch: those that have run longest
 
 const serviceOf = (app) => app.params.get("service") ?? "";
 const keyOf = (app) => app.params.get("key") ?? "";
@@ -29,17 +30,28 @@ function triesSource(app) {
 /** stepIndex is the lower 32 bits of the number in a task's name. */
 const stepIndex = (call) => Number(BigInt.asUintN(32, BigInt(call.name.split(".").at(-1))));
 
-/** stepsOf adds the tries of open tasks to the steps, and the limits that they or the items of a batch wait for. */
+/** stepsOf adds what the pending calls say of open steps: their failed tries, those that run, and the limits that they wait for. */
 function stepsOf(app, run) {
   const calls = (triesSource(app) && app.source.data("tries")?.calls) ?? [];
-  const tasks = new Map(calls.filter(isOfStep).map((c) => [stepIndex(c), c]));
-  const waiting = calls.filter((c) => c.waits_for).map((c) => ({ ...c, name: c.name?.replace(/\/\d+$/, "") }));
-  const limits = new Map(waiting.filter(isOfStep).map((c) => [stepIndex(c), c.waits_for]));
-  return (run.steps ?? []).map((step, i) => {
-    const s = { ...step, waits_for: !step.ended && limits.get(i) };
-    const task = tasks.get(i);
-    return !s.ended && task?.error && task.method === s.name ? { ...s, tries: task.tries, last_error: task.error, next_try: task.time } : s;
-  });
+  const byStep = new Map();
+  for (const call of calls.map(splitItem).filter(isOfStep)) {
+    if (!byStep.has(stepIndex(call))) byStep.set(stepIndex(call), []);
+    byStep.get(stepIndex(call)).push(call);
+  }
+  return (run.steps ?? []).map((step, i) => (step.ended ? step : withCalls(step, byStep.get(i) ?? [])));
+}
+
+/** splitItem takes the number of a batch's item off the name of its call, which leaves the name of its step. */
+function splitItem(call) {
+  const [, name, item] = call.name?.match(/^(.*)\/(\d+)$/) ?? [];
+  return name ? { ...call, name, item } : call;
+}
+
+function withCalls(step, calls) {
+  const running = calls.filter((c) => c.node).sort((a, b) => Date.parse(a.running_since) - Date.parse(b.running_since));
+  const s = { ...step, running, waits_for: calls.find((c) => c.waits_for)?.waits_for };
+  const failed = calls.find((c) => c.error && c.item === undefined && c.method === step.name);
+  return failed ? { ...s, tries: failed.tries, last_error: failed.error, next_try: !failed.node && failed.time } : s;
 }
 
 export default {
@@ -127,7 +139,7 @@ function timeline(app, run) {
     return { key: String(i), cells: [
       i + 1, stepName(s), h("span", { title: dateTime(s.began) }, clock(s.began)), lasted(s.began, s.ended ?? run.ended),
       s.tries ?? "–", bar(s, kind, steps[first].began, run.ended),
-      h("span", { class: "call" }, h("span", null, badge(kind, word)), h("small", null, detail(s, run.step_results?.[i])), failedTries(s)),
+      h("span", { class: "call" }, h("span", null, badge(kind, word)), h("small", null, detail(s, run.step_results?.[i])), runningTries(s), failedTries(s)),
     ] };
   };
   return card("Steps", first > 0 && button("Show " + plural(first, "earlier step"), () => app.go({ all: 1 }), "small"),
@@ -154,6 +166,7 @@ function progress(run, s) {
   if (s.ended) return ["ok", "done"];
   if (run.ended) return ["none", "left open"];
   if (isRetrying(s)) return ["warn", "retrying"];
+  if (s.running?.length > 0) return ["info", "running"];
   return ["info", s.awaited ? "awaited" : "open"];
 }
 
@@ -174,6 +187,8 @@ function detail(s, result) {
   if (s.next_try) return "next try " + dueTime(s.next_try);
   return s.due && "due " + dueTime(s.due);
 }
+
+const runningTries = (s) => s.running?.slice(0, maxItems).map((c) => runningTry(c, c.item === undefined ? "runs" : `items[${c.item}] runs`));
 
 /** failedTries also tells of those before a success. */
 function failedTries(s) {
