@@ -161,14 +161,33 @@ func (n *count) addCall(c *calls.Call) error {
 	} else if !running {
 		n.AddWaiting(n.r.v.TallyOf(svc, c), time.UnixMicro(int64(c.Time)))
 	}
+	recovers := n.recoveryOf(c)
+	if recovers > n.now {
+		n.validUntil = min(n.validUntil, recovers)
+	}
 	switch {
 	case !c.HasFailed(), c.Lane.IsOutbox(): // there they are tries to deliver it
+	case recovers <= n.now:
 	case c.Kind == calls.Task && c.Lane == hidden.Queue && c.Time > n.horizon():
 		n.AddFailing(n.r.v.TallyOf(svc, c), time.UnixMicro(int64(c.ID)), c.Tries, c.Error) // release 5 has left no note
 	default:
 		n.AddRetrying(n.r.v.TallyOf(svc, c), time.UnixMicro(int64(c.ID)), c.Tries, c.Error)
 	}
 	return nil
+}
+
+// recoveryOf returns when the running retry of a task will have run so long that the task counts as recovered;
+// math.MaxUint64 for never. The record does not say when the try began, so its due time stands for that.
+func (n *count) recoveryOf(c *calls.Call) uint64 {
+	if c.Claim.Token == 0 || !c.HasFailed() {
+		return math.MaxUint64
+	}
+	policy, _ := n.r.v.Service.TaskPolicy(c.Body) // a task that this release lacks does not recover
+	running, ok := policy.RecoversAfter(c.Tries)
+	if !ok {
+		return math.MaxUint64
+	}
+	return c.Time + uint64(running.Microseconds())
 }
 
 func (n *count) addMark(c *calls.Call) error {
