@@ -65,6 +65,10 @@ func (pump Pump) reportOutage(b *record.Batch) (again int64) {
 	if now.UnixMicro() < p.Outage.ReportAt {
 		return p.Outage.ReportAt
 	}
+	if pump.retriesAreOnCourse(b) {
+		pump.endOutage(b) // the next failure begins another
+		return noTime
+	}
 	since := record.TimeOf(p.Outage.Since)
 	tries := txstate.FailedTries{Count: p.Outage.Tries, LastError: p.LastError}
 	pump.Tx.Fail(pump.Tasks().NoteFailing(&txstate.Failing{FailedTries: tries, Task: b.Step.Name, Since: since, Until: now.Add(2 * failingReminder)}))
@@ -74,6 +78,19 @@ func (pump Pump) reportOutage(b *record.Batch) (again int64) {
 	}
 	p.Outage.ReportAt = now.Add(failingReminder).UnixMicro()
 	return p.Outage.ReportAt
+}
+
+// retriesAreOnCourse reports whether all items that have failed are running again, as long tasks that may take their time.
+// It is asked when an outage's report is to be renewed, so its oldest item has not failed for failingReminder.
+func (pump Pump) retriesAreOnCourse(b *record.Batch) bool {
+	p := &b.Pass
+	isRenewal := p.Outage.ReportAt != 0
+	if !isRenewal || p.Retrying() > 0 || p.PausedUntil > pump.Tx.Now().UnixMicro() {
+		return false
+	}
+	policy := pump.policy(b)
+	_, recovers := policy.RecoversAfter(p.Outage.Tries)
+	return recovers
 }
 
 func (pump Pump) endOutage(b *record.Batch) {
