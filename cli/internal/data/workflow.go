@@ -215,27 +215,22 @@ func (a *app) stepDetails(ctx context.Context, w workflows, key string, run *run
 	for i, limit := range awaitedLimits(pending.Calls) {
 		details[i] += "; waits for " + limit
 	}
-	for i, try := range longestTries(pending.Calls) {
-		details[i] += "; " + try.Progress()
+	for i, progress := range runningTries(pending.Calls) {
+		details[i] += "; " + progress
 	}
 	return details
 }
 
-// longestTries returns the running try of each step; of a batch, the one that has run longest.
-func longestTries(calls []admin.DeferredCall) map[int]*admin.DeferredCall {
-	longest := make(map[int]*admin.DeferredCall)
+// runningTries describes the running try of each step; of a batch, the one that is listed first.
+func runningTries(calls []admin.DeferredCall) map[int]string {
+	running := make(map[int]string)
 	for i := range calls {
-		call := &calls[i]
-		name, _, _ := strings.Cut(call.Name, "/")
-		step, ofStep := stepOfTask(name)
-		if !ofStep || call.Node == "" {
-			continue
-		}
-		if longest[step] == nil || call.RunningSince.Before(longest[step].RunningSince) {
-			longest[step] = call
+		name, _, _ := strings.Cut(calls[i].Name, "/")
+		if step, ofStep := stepOfTask(name); ofStep && calls[i].Node != "" {
+			running[step] = cmp.Or(running[step], calls[i].Progress())
 		}
 	}
-	return longest
+	return running
 }
 
 // awaitedLimits returns what the tasks of a run wait for, by step. The name of a batch's item ends with a slash and its number.

@@ -3,7 +3,7 @@
 import { post, query } from "../api.js";
 import { mayUse } from "../cluster.js";
 import { h } from "../dom.js";
-import { ago, count, dateTime, dueTime, listed, plural } from "../format.js";
+import { count, dateTime, dueTime, listed, plural, time } from "../format.js";
 import { keyLabel } from "../kv.js";
 import { button, card, empty, link, loaded, nodeLink, notice, table } from "../parts.js";
 
@@ -15,7 +15,8 @@ export const callsSource = (state, service, key, limit = 50) => ({
 /** runningTry says where a task's try runs, and what it has last reported. label names the try. */
 export function runningTry(call, label = "runs") {
   return h("small", { class: "running" }, label + " on ", h("a", { href: nodeLink(call.node), title: "since " + dateTime(call.running_since) }, call.node),
-    call.note && [": ", h("b", null, call.note)], call.last_beat && h("span", { class: "muted" }, ` (last beat ${ago(call.last_beat)})`));
+    call.note && [": ", h("b", null, call.note)],
+    call.last_beat && h("span", { class: "muted", title: dateTime(call.last_beat) }, ` (last beat at ${time(call.last_beat)})`)); // a listing may be old
 }
 
 /** callTable shows a listing. short leaves out the keys; actions makes the buttons of a call. */

@@ -11,7 +11,7 @@ import { signalForm } from "./signal.js";
 import { steerOne, verbs } from "./steer.js";
 
 const maxSteps = 200; // the latest, unless all are asked for
-const maxItems = 5; // of the running items of a batch: those that have run longest
+const maxItems = 5; // of the running items of a batch: those that were due first
 
 const serviceOf = (app) => app.params.get("service") ?? "";
 const keyOf = (app) => app.params.get("key") ?? "";
@@ -48,7 +48,7 @@ function splitItem(call) {
 }
 
 function withCalls(step, calls) {
-  const running = calls.filter((c) => c.node).sort((a, b) => Date.parse(a.running_since) - Date.parse(b.running_since));
+  const running = calls.filter((c) => c.node);
   const s = { ...step, running, waits_for: calls.find((c) => c.waits_for)?.waits_for };
   const failed = calls.find((c) => c.error && c.item === undefined && c.method === step.name);
   return failed ? { ...s, tries: failed.tries, last_error: failed.error, next_try: !failed.node && failed.time } : s;
