@@ -197,6 +197,7 @@ func (s *State) adoptions(cs []Capability) []Command {
 const DeferredCapability = "deferred"
 
 // DeliveryCapability stands for deliveries of messages that can be fenced, and that name the key which sends.
+// From version 2 on, a message that a restore has brought back names its first ID.
 const DeliveryCapability = "delivery"
 
 // Adopts reports whether the leader is about to put a newer version of a lasting capability in use.

@@ -81,7 +81,7 @@ func (c *Config) capabilities() ([]metadata.Capability, error) {
 		{Name: metadata.ExactCapability, Newest: 1, Lasting: true},
 		{Name: lack.WatermarksCapability, Newest: 1, Lasting: true},
 		{Name: metadata.DeferredCapability, Newest: 2, Lasting: true},
-		{Name: metadata.DeliveryCapability, Newest: 1},
+		{Name: metadata.DeliveryCapability, Newest: 2},
 		{Name: clustertime.Capability, Newest: 1},
 		{Name: backup.Capability, Newest: 2},
 		{Name: codec.BrowseCapability, Newest: 1},

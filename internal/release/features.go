@@ -74,4 +74,6 @@ var Features = []Feature{
 	{7, "workflow-queue", 1, Harmless, "let retried runs that wait for their schedule finish: they would go on at once"},
 	{7, "metadata", 9, Permanent, "expect all services to behave as with unknown-fields=refuse under release 6, and as with warn before it"},
 	{7, "service-watermarks", 1, Permanent, ""},
+
+	{8, "delivery", 2, Harmless, ""},
 }

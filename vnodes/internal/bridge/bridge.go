@@ -40,6 +40,7 @@ type Memo struct {
 	Purges   uint32
 	Value    any
 	Cause    uint64
+	Due      int64
 }
 
 // Warning is vnodes.Warning.

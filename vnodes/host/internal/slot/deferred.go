@@ -245,6 +245,7 @@ func (t *txn) runDeferred(c *calls.Call) ([]byte, error) {
 	memo.Asked = asked
 	memo.AnyCodec = question.TakesAnyCodec(asker.Head)
 	memo.Cause = c.Cause()
+	memo.Due = c.Due()
 	call := contain.Call{Kind: deferredKinds[c.Kind], Body: cmd, ID: cmp.Or(c.Number, c.ID), Due: c.Time}
 	reply, err := t.contain(call, t.v.User(), func(user vnodes.Vnode, tx *vnodes.Tx, cmd []byte) ([]byte, error) { return user.Command(tx, cmd) })
 	t.v.noteCommand(cmd, t.v.HandlerTime())

@@ -38,7 +38,18 @@ func (c *Call) Cause() uint64 {
 	if c.Kind == Result && c.Name != "" {
 		return xxhash.Sum64String(c.Name)
 	}
-	return cmp.Or(c.Number, c.ID)
+	return cmp.Or(c.SentID, c.Number, c.ID)
+}
+
+// Due is vnodes.Memo.Due for the command of c. An ID is the time at which the call was made, or has first failed.
+func (c *Call) Due() int64 {
+	switch {
+	case c.Kind == Timer && c.Error == "":
+		return int64(max(c.Time, c.ID))
+	case c.Kind == Timer, c.Kind == Message:
+		return int64(c.Cause())
+	}
+	return 0
 }
 
 // NextName returns the Name of the next task that the command starts; empty if it has no origin.

@@ -12,6 +12,9 @@ import (
 // older release cannot read.
 const DeliveryCapability = "delivery" // metadata.DeliveryCapability
 
+// SentIDVersion is the version of DeliveryCapability from which a delivery may carry Call.SentID.
+const SentIDVersion = 2
+
 // SignedSize is the length of a Call.From that tells the keys that send apart.
 const SignedSize = 8
 

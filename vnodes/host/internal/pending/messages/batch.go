@@ -26,10 +26,23 @@ type Batch struct {
 
 	greeting     bool   // it only asks for a receipt
 	fenced       bool   // it is sent as opDeliverFenced
+	mayHaveIDs   bool   // or as opDeliverWithIDs
 	traceVersion int    // of calltrace.Capability
 	chained      bool   // and with their chains
 	ceiling      uint64 // above every number that the outbox has given
 	began        uint64 // the leader's time at the pick; Picked may be ahead of it
+}
+
+// op returns the form in which the batch is sent.
+func (b *Batch) op() byte {
+	renumbered := func(c calls.Call) bool { return c.Number != c.ID }
+	switch {
+	case b.mayHaveIDs && slices.ContainsFunc(b.Calls, renumbered):
+		return opDeliverWithIDs
+	case b.fenced:
+		return opDeliverFenced
+	}
+	return opDeliver
 }
 
 // Timeout is how long the try may take.

@@ -38,7 +38,7 @@ func Deliver(store calls.Store, r Receiver, from Source, body []byte) (reply []b
 	}
 	before := receipt.Last
 	if !late {
-		left, err = receiveAll(store, r, messages, receipt)
+		left, err = receiveAll(store, r, body[0], messages, receipt)
 		if err != nil {
 			return nil, false, err
 		}
@@ -61,10 +61,10 @@ func readNumber(store calls.Store, key []byte) uint64 {
 }
 
 // receiveAll takes messages until one must keep its place or the turn is over, and notes that in receipt.
-func receiveAll(store calls.Store, r Receiver, messages []byte, receipt *Receipt) (turnOver bool, err error) {
+func receiveAll(store calls.Store, r Receiver, op byte, messages []byte, receipt *Receipt) (turnOver bool, err error) {
 	over := calls.Turn(r)
 	for len(messages) > 0 {
-		c, rest, ok := parseMessage(messages, !receipt.Bare)
+		c, rest, ok := parseMessage(messages, op)
 		if !ok {
 			return false, wire.ErrBody
 		}

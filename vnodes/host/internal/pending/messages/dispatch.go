@@ -111,6 +111,7 @@ func (d *Dispatch) Pick(l hidden.Lane, pace Pace, holding bool) (Batch, error) {
 	target, _ := l.Target()
 	noted := d.services.Runs(target) && store.Tx.Capability(hidden.Capability) > 1 // an older leader would leave the entry
 	b := Batch{fenced: store.Tx.Capability(calls.DeliveryCapability) > 0, ceiling: math.MaxUint64}
+	b.mayHaveIDs = store.Tx.Capability(calls.DeliveryCapability) >= calls.SentIDVersion
 	b.traceVersion = store.Tx.Capability(calltrace.Capability)
 	b.chained = store.KeepsChains()
 	most := batchCalls

@@ -16,12 +16,22 @@ import (
 //
 //	'D' source | messages                          each: number u64 | owner | uvarint len, command
 //	'E' source | picked u64 | u8 fence | messages  each: number u64 | owner | uvarint len, calls.Notes and from | uvarint len, command
+//	'F' as 'E'                                     each: number u64 | id u64 | the rest as in 'E'
 //
-// The reply to both is a Receipt.
+// The reply to each is a Receipt.
+//
+// A message's number is usually its ID. But a restore may bring back a message that has run, which then needs a higher
+// number, or the target would skip it. 'F' carries the ID too, so that a handler can still tell which message this is,
+// and when it was sent.
 const (
-	opDeliver       = 'D'
-	opDeliverFenced = 'E'
+	opDeliver        = 'D'
+	opDeliverFenced  = 'E'
+	opDeliverWithIDs = 'F'
 )
+
+func isDelivery(op byte) bool {
+	return op == opDeliver || op == opDeliverFenced || op == opDeliverWithIDs
+}
 
 // Source is the partition that a delivery comes from.
 //
@@ -35,7 +45,7 @@ func NewSource(service uint32, p ring.Partition) Source {
 
 // SourceOf reads the body of a command with wire.CallDeliver; false unless that is a delivery.
 func SourceOf(body []byte) (Source, bool) {
-	if len(body) <= 1+len(Source{}) || body[0] != opDeliver && body[0] != opDeliverFenced {
+	if len(body) <= 1+len(Source{}) || !isDelivery(body[0]) {
 		return Source{}, false
 	}
 	return Source(body[1:]), true
@@ -49,10 +59,10 @@ func (b *Batch) Delivery(from Source) wire.Call {
 		return b.Inquiry(from)
 	}
 	const overhead = 96 // of a message with a chain
-	body := append(make([]byte, 0, 16+b.Bytes+overhead*len(b.Calls)), opDeliver)
+	op := b.op()
+	body := append(make([]byte, 0, 16+b.Bytes+overhead*len(b.Calls)), op)
 	body = append(body, from[:]...)
 	if b.fenced {
-		body[0] = opDeliverFenced
 		body = append(hidden.AppendNumbers(body, b.Picked), 0)
 		if b.Doubted {
 			body[len(body)-1] = 1
@@ -60,7 +70,11 @@ func (b *Batch) Delivery(from Source) wire.Call {
 	}
 	for i := range b.Calls {
 		c := &b.Calls[i]
-		body = c.Owner.Append(hidden.AppendNumbers(body, c.Number))
+		body = hidden.AppendNumbers(body, c.Number)
+		if op == opDeliverWithIDs {
+			body = hidden.AppendNumbers(body, c.ID)
+		}
+		body = c.Owner.Append(body)
 		if b.fenced {
 			body = b.appendOrigin(body, c)
 		}
@@ -95,13 +109,21 @@ func (b *Batch) Inquiry(from Source) wire.Call {
 	return inquiry.Delivery(from)
 }
 
-func parseMessage(b []byte, hasFrom bool) (c calls.Call, rest []byte, ok bool) {
+func parseMessage(b []byte, op byte) (c calls.Call, rest []byte, ok bool) {
 	if len(b) < 8 {
 		return c, nil, false
 	}
 	c = calls.Call{Kind: calls.Message, Number: binary.BigEndian.Uint64(b)}
-	c.Owner, rest, ok = hidden.ParseOwner(b[8:])
-	if ok && hasFrom {
+	b = b[8:]
+	if op == opDeliverWithIDs {
+		if len(b) < 8 {
+			return c, nil, false
+		}
+		c.SentID = binary.BigEndian.Uint64(b)
+		b = b[8:]
+	}
+	c.Owner, rest, ok = hidden.ParseOwner(b)
+	if ok && op != opDeliver {
 		var origin []byte
 		origin, rest, ok = wire.CutBytes(rest)
 		c.From = c.CutNotes(origin, calls.DeliveryNotes)

@@ -34,10 +34,36 @@ func TestDeliveryKeepsItsReleasedBytes(t *testing.T) {
 			if want := string(wire.AppendString(nil, notes+from)) + "\x03cmd"; !strings.HasSuffix(string(body), want) {
 				t.Errorf("sent %q, which should end with %q", body, want)
 			}
-			read, _, ok := parseMessage(body[headSize:], true)
+			read, _, ok := parseMessage(body[headSize:], opDeliverFenced)
 			b.Calls[0] = read
 			if !ok || string(read.From) != from || string(b.Delivery(Source{}).Body) != string(body) {
 				t.Errorf("%q is read as %+v", body, read)
+			}
+		}
+	}
+}
+
+func TestOnlyARenumberedBatchCarriesIDs(t *testing.T) {
+	const headSize = 16
+	for _, x := range []struct {
+		mayHaveIDs bool
+		number     uint64
+		op         byte
+		cause      uint64
+	}{
+		{true, 7, 'E', 7},
+		{true, 9, 'F', 7},
+		{false, 9, 'E', 9},
+	} {
+		b := Batch{fenced: true, mayHaveIDs: x.mayHaveIDs, Calls: []calls.Call{{ID: 7, Number: x.number, Body: []byte("cmd")}}}
+		body := b.Delivery(Source{}).Body
+		read, rest, ok := parseMessage(body[headSize:], body[0])
+		if !ok || len(rest) > 0 || body[0] != x.op || read.Number != x.number || read.Cause() != x.cause || string(read.Body) != "cmd" {
+			t.Errorf("%+v: %q is read as %+v", x, body, read)
+		}
+		for end := headSize; end < len(body); end++ {
+			if _, _, ok := parseMessage(body[headSize:end], body[0]); ok {
+				t.Errorf("%q is read although it is cut off", body[:end])
 			}
 		}
 	}
