@@ -84,6 +84,8 @@ type Header struct {
 	Overdue  bool            `json:"overdue,omitzero"`
 	Held     *Hold           `json:"held,omitempty"`
 
+	Requested int64 `json:"requested,omitzero"` // when the message or timer that has started it was due; see request.go
+
 	Canceled   int64      `json:"canceled,omitzero"`     // when the last cancel was asked for
 	CanceledAt *WaitPoint `json:"canceled_at,omitempty"` // the wait that it has ended
 	Cancels    int        `json:"cancels,omitzero"`      // all so far, also before a Restart
