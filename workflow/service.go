@@ -26,6 +26,7 @@ type definition struct {
 	name     string
 	keep     time.Duration
 	overdue  time.Duration
+	rerun    bool
 	call     func(w *Run, args json.RawMessage) (json.RawMessage, error)
 	args     *jsoncodec.Shape
 	sameArgs func(a, b json.RawMessage) bool
@@ -109,6 +110,7 @@ func (s *service) commonMethods() typed.Methods {
 		record.UnreadSignals.Check(s.checkSignals),
 		typed.Capability(record.JournalCapability),
 		typed.Capability(record.PackedCapability),
+		typed.Capability(record.RerunCapability),
 	}
 }
 

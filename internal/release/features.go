@@ -76,4 +76,5 @@ var Features = []Feature{
 	{7, "service-watermarks", 1, Permanent, ""},
 
 	{8, "delivery", 2, Harmless, ""},
+	{8, "workflow-rerun", 1, Harmless, "expect a start to join an ended run despite Rerun, and a step with over 256 KiB of arguments to hold its run"},
 }
