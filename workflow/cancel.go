@@ -2,6 +2,7 @@ package workflow
 
 import (
 	"slices"
+	"time"
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/typed"
@@ -12,6 +13,48 @@ import (
 
 // maxCancels bounds the waits that a header lists as cancelled.
 const maxCancels = 500
+
+// clockDoubt is how far the times of two nodes may differ. One that is 250 ms from the others jumps.
+const clockDoubt = 500 * time.Millisecond
+
+// onCancelOf returns the handler of a workflow's CancelCommand.
+//
+// A cancel that finds no run must not be tried again, or be parked for an operator to retry: it would meet the key's
+// next run.
+func (s *service) onCancelOf(workflow string) func(*ringcore.Tx, none) (none, error) {
+	return func(tx *ringcore.Tx, _ none) (none, error) {
+		t := s.openToCancel(tx, workflow)
+		getsNoReply := tx.Deferred() && !tx.Memo().Asked
+		nothingToStop := t == nil || t.Header.State == record.Completed
+		switch {
+		case tx.Err() != nil, getsNoReply && nothingToStop:
+			return none{}, tx.Err()
+		case t == nil:
+			return none{}, typed.Permanent(noRun(tx))
+		}
+		return s.onCancel(tx, none{})
+	}
+}
+
+// openToCancel returns the run of the workflow that a cancel means; nil if the key has none, or only a later one.
+func (s *service) openToCancel(tx *ringcore.Tx, workflow string) *turn {
+	run, found := record.LoadSummary(tx)
+	if !found || run.Workflow != workflow || !run.VisibleTo(tx.Caller()) {
+		return nil
+	}
+	t := s.openUntraced(tx)
+	if t == nil {
+		return nil
+	}
+	later := t.Header.LaterBy(tx)
+	if later == 0 {
+		return t
+	}
+	if later < clockDoubt && !t.Header.State.Ended() {
+		t.Store.Notice(record.DoubtfulRun, "early cancel", "has not taken a cancel that was sent just before its start. If that was meant for this run, cancel it again")
+	}
+	return nil
+}
 
 func (s *service) onCancel(tx *ringcore.Tx, _ none) (none, error) {
 	tx.UseReserve()

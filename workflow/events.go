@@ -18,7 +18,7 @@ import (
 
 // This file has the handlers of what can happen to a run, but for signals and cancels. Each is one turn.
 
-// start begins a run, or joins the one that the key has. waiter is nil unless it is a child.
+// start begins a run, or joins or replaces the one that the key has. waiter is nil unless it is a child.
 func (s *service) start(tx *ringcore.Tx, o record.Origin, waiter *record.Parent) error {
 	d := s.workflows[o.Workflow]
 	switch {
@@ -35,10 +35,21 @@ func (s *service) start(tx *ringcore.Tx, o record.Origin, waiter *record.Parent)
 	}
 	o.Seed = cmp.Or(o.Seed, s.schedules.Seed(tx, o.Workflow), record.NewSeed(tx))
 	var failedChild string
-	if t := s.open(tx); t != nil {
-		if !t.retrier().outdatedBy(o) {
-			return t.join(o, waiter)
+	switch t := s.openUntraced(tx); {
+	case t == nil:
+	case t.isRerun(o):
+		if why := t.refuseRerun(o, waiter); why != nil {
+			return refuseStart(tx, waiter, why)
 		}
+		if err := t.postponeRerun(); err != nil {
+			return err
+		}
+		t.free()
+	case !t.retrier().outdatedBy(o):
+		t.JoinTrace()
+		return t.join(o, waiter)
+	default:
+		t.JoinTrace()
 		if risk := t.retrier().riskOfReplacing(o); risk != "" {
 			return refuseRetry(tx, waiter, "was not started afresh. "+risk+": check it, and retry or free it by its key")
 		}
@@ -52,6 +63,7 @@ func (s *service) start(tx *ringcore.Tx, o record.Origin, waiter *record.Parent)
 		t.Store.Remove()
 	}
 	t := s.newTurn(record.NewStore(tx, record.Header{ID: record.NewID(), Workflow: o.Workflow, State: record.Running, Started: tx.Now().UnixMicro()}))
+	t.Header.NoteRequest(tx)
 	t.Store.BytesWritten = len(o.Args)
 	t.Store.Create(o)
 	t.Store.BeginCourse(o.Seed)

@@ -113,10 +113,20 @@ func (s *service) onFree(tx *ringcore.Tx, of runFilter) (none, error) {
 	case !t.Header.State.Ended():
 		return none{}, t.conflict("has not ended: cancel or kill it first")
 	case t.Header.Closing:
-		return none{}, t.conflict("is still cancelling its steps: try again in a moment")
+		return none{}, typed.Permanent(stillClosing(tx))
 	}
-	t.retrier().warnFormerParents()
-	tx.Cancel(event.Forget(s.name).Name)
-	t.forget()
+	t.free()
 	return none{}, tx.Err()
+}
+
+// free removes a run that has ended, before its time.
+func (t *turn) free() {
+	t.retrier().warnFormerParents()
+	t.Tx.Cancel(event.Forget(t.service.name).Name)
+	t.forget()
+}
+
+// stillClosing is the error for a killed run that cannot be removed yet.
+func stillClosing(tx *ringcore.Tx) error {
+	return ringcore.Errorf(ringcore.CodeConflict, "the run %q is still cancelling its steps: try again in a moment", tx.Key())
 }

@@ -36,6 +36,9 @@ func (s *service) retryChild(tx *ringcore.Tx, c *event.ChildStart) error {
 	}
 	first := t.Store.LoadOrigin()
 	if first.Seed != c.Seed && !s.sameRun(first, c.Origin()) {
+		if t.isRerun(c.Origin()) { // a retry is no new start: it would repeat the steps of a child that is gone
+			return t.join(c.Origin(), &c.Parent)
+		}
 		return s.start(tx, c.Origin(), &c.Parent) // it says why not
 	}
 	if t.Header.State == record.Completed && t.retrier().outdatedBy(c.Origin()) { // its parent has undone its work

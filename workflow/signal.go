@@ -20,12 +20,15 @@ type Signal[T any] struct {
 	// Public lets end users send it to the runs that they have started. For other rules, write a public command that
 	// checks its caller, and sends the signal with Command().Send.
 	Public bool
+	// Internal lets only handlers, timers, tasks and runs send it, through Command. Other callers are refused, so they
+	// cannot bypass a command that validates the signal and then sends it.
+	Internal bool
 }
 
 // Command returns the typed command that delivers the signal. Use that command's Send method to signal from inside
 // a handler, or its Once method to add an idempotency key. A failed run keeps a handler's signal for its retry.
 func (g Signal[T]) Command() typed.Command[T, struct{}] {
-	return typed.Command[T, none]{Service: g.Service, Name: g.Name, Public: g.Public}
+	return typed.Command[T, none]{Service: g.Service, Name: g.Name, Public: g.Public, Internal: g.Internal}
 }
 
 // Send stores the signal for the run under key. A run reads the signals of one name in the order in which they

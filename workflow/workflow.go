@@ -33,6 +33,22 @@ type Workflow[A, R any] struct {
 	// KeepExhausted replaces Keep for a run that failed because a step ran out of tries. It is how long you have to
 	// retry that run. If zero, it is Keep; if both are zero, 7 days.
 	KeepExhausted time.Duration
+	// Rerun lets a key run again: a start replaces the key's ended run in one command, as [Workflow.Free] and a start
+	// would. The new run takes all steps again, with new values of run.ID. That holds for a start by [Workflow.Start],
+	// [Child], a message, a timer or HTTP.
+	//
+	// A start never replaces a run that is open, and still joins one with the same arguments. It fails with
+	// ringcore.ErrConflict if the run is out of tries, is a child that a retry of its parent may need, or belongs to
+	// another workflow or end user.
+	//
+	// Ringcore knows a start that a restore, a parent or a schedule repeats, and that one joins the run as before. It
+	// cannot know a caller's repeat: if Start is called again after an error, the first run may have ended, and the work
+	// is done twice. So wherever a caller may repeat a start, give it an idempotency key:
+	//
+	//	_, err := sync.Command().Once(requestID).Do(ctx, node, key, args)
+	//
+	// Replacing a run needs the capability workflow-rerun, and fails with ringcore.ErrNotSupported without it.
+	Rerun bool
 }
 
 // Errors with which a run can end.
@@ -69,7 +85,13 @@ func (f Workflow[A, R]) Status() typed.Query[struct{}, Status] {
 	return typed.Query[none, Status]{Service: f.Service, Name: f.Name + ".status", Public: f.Public}
 }
 
-func (f Workflow[A, R]) cancel() typed.Command[none, none] {
+// CancelCommand returns the typed command behind [Workflow.Cancel]. Use its Send method to cancel a run from inside a
+// handler, or pass it to [Call].
+//
+// It never cancels a later run: one whose start was requested after the message was sent, or after the timer was due.
+// So a handler that starts a run and cancels it must send the start first. If there is no run to cancel, a message or a
+// timer does nothing, and an Ask or a Call gets ringcore.ErrNotFound at once.
+func (f Workflow[A, R]) CancelCommand() typed.Command[struct{}, struct{}] {
 	return typed.Command[none, none]{Service: f.Service, Name: f.Name + ".cancel", Public: f.Public}
 }
 
@@ -79,13 +101,15 @@ func (f Workflow[A, R]) cancel() typed.Command[none, none] {
 // one.
 //
 // An ended run is deleted after Keep, and a repeat then starts a new one. examples/recipes/shop.go guards against that.
+// With Rerun, Start replaces an ended run at once, and is safe to repeat only with an idempotency key.
 func (f Workflow[A, R]) Start(ctx context.Context, on typed.Caller, key string, args A) error {
 	_, err := f.Command().Do(ctx, on, key, args)
 	return err
 }
 
 // Result waits for the end of the run under key, also through outages, and returns what its function has returned.
-// The function's error is a *typed.Problem. Without a run, Result fails with ringcore.ErrNotFound.
+// The function's error is a *typed.Problem. Without a run, Result fails with ringcore.ErrNotFound. If a start
+// replaces the run (see Rerun) before Result has seen its end, Result waits for the new one.
 func (f Workflow[A, R]) Result(ctx context.Context, on typed.Caller, key string) (R, error) {
 	var zero R
 	var last error
@@ -112,7 +136,7 @@ func transient(err error) bool {
 // A run that is compensating or has ended keeps its result, but [Workflow.Retry] then refuses it. Cancel fails with
 // ringcore.ErrConflict if an earlier cancel has not interrupted a wait yet, or the run has completed despite one.
 func (f Workflow[A, R]) Cancel(ctx context.Context, on typed.Caller, key string) error {
-	_, err := f.cancel().Do(ctx, on, key, none{})
+	_, err := f.CancelCommand().Do(ctx, on, key, none{})
 	return err
 }
 
@@ -141,6 +165,7 @@ func (f Workflow[A, R]) By(fn func(w *Run, args A) (R, error)) Part {
 	d := &definition{name: f.Name, keep: cmp.Or(f.Keep, defaultKeep), overdue: f.Overdue, sameArgs: sameJSON[A], unread: unreadBy[A]}
 	d.args = jsoncodec.ShapeOf[A]()
 	d.keepExhausted = f.keepExhausted()
+	d.rerun = f.Rerun
 	d.call = func(w *Run, args json.RawMessage) (json.RawMessage, error) {
 		result, err := fn(w, mustDecode[A](w, nil, args, "the run's arguments", w.replay.Header.Course.Carried...))
 		if err != nil {
@@ -166,12 +191,11 @@ func (f Workflow[A, R]) methods(s *service) typed.Methods {
 		}
 		return none{}, s.start(tx, record.Origin{Workflow: f.Name, Args: encoded, Caller: tx.Caller()}, nil)
 	}
-	onCancel := func(tx *ringcore.Tx, _ record.Summary) (none, error) { return s.onCancel(tx, none{}) }
 	return typed.Methods{
 		f.Command().By(onStart),
 		f.resultMethod(),
 		f.Status().By(onlyRunsOf(f.Name, s.onStatus)),
-		f.cancel().By(onlyRunsOf(f.Name, onCancel)),
+		f.CancelCommand().By(s.onCancelOf(f.Name)),
 	}
 }
 
