@@ -15,12 +15,13 @@ import (
 // Do is a step that runs a task (activity) of the workflow's service, with the task's own timeout and retries. The
 // task must have no Then or Else. It runs at least once, so pass run.ID to the other system as an idempotency key.
 // That ID is derived from the run and the step's position, so it stays the same if the step is repeated after a
-// restore.
+// restore. The arguments may have 960 KiB.
 func Do[A, R any](w *Run, task typed.Task[A, R], args A) *Future[R] {
 	s := w.replay.Take(record.Target{Kind: record.TaskStep, Name: task.Name}, replay.ArgumentsOf(task.Codec, args), func(s *record.Step) error {
 		if !task.In(w.service.code.Methods) {
 			return w.service.unregistered("task")
 		}
+		checkEncoded(w, s, task.Codec, args)
 		tag := w.replay.Header.Tag(s)
 		idName := cmp.Or(s.IDName, task.FirstName(w.service.code.Methods))
 		if idName != s.Name {
@@ -33,6 +34,7 @@ func Do[A, R any](w *Run, task typed.Task[A, R], args A) *Future[R] {
 }
 
 // Call is a step that runs a command of any key, exactly once. An error means that the command has done nothing.
+// The arguments may have 960 KiB.
 func Call[A, R any](w *Run, command typed.Command[A, R], key string, args A) *Future[R] {
 	to := record.Target{Kind: record.CallStep, Name: command.Service + "/" + command.Name, Bucket: command.Bucket, Key: key}
 	s := w.replay.Take(to, replay.ArgumentsOf(command.Codec, args), func(s *record.Step) error {
@@ -43,6 +45,7 @@ func Call[A, R any](w *Run, command typed.Command[A, R], key string, args A) *Fu
 		if err := w.replay.Tx.CheckSend(command.Service); err != nil {
 			return err
 		}
+		checkEncoded(w, s, command.Codec, args)
 		return command.Ask(w.replay.Tx, key, args, answerTaker[R](w, command.Codec), w.replay.Header.Tag(s))
 	})
 	return newFuture[R](w, s, answersOf(command.Codec))
@@ -75,7 +78,7 @@ var (
 
 // Child is a step that runs another workflow, of any service. If the key already has a run with the same arguments,
 // the step waits for that run instead of starting one. If that run has already ended, the step returns its old
-// outcome, and the cluster's status warns.
+// outcome, and the cluster's status warns, unless the child has Workflow.Rerun.
 func Child[A, R any](w *Run, child Workflow[A, R], key string, args A) *Future[R] {
 	s := w.replay.Take(record.Target{Kind: record.ChildStep, Name: child.Service + "/" + child.Name, Key: key}, replay.ArgumentsOf(nil, args), func(s *record.Step) error {
 		switch {

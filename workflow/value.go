@@ -19,6 +19,15 @@ func childArguments[A any](w *Run, args A) json.RawMessage {
 	return b
 }
 
+// checkEncoded holds the run if the long arguments of s are too long in their method's own codec. The step has measured
+// them as JSON, which may be shorter, and a deferred call that is too long would fail the whole turn.
+func checkEncoded[A any](w *Run, s *record.Step, codec typed.Codec, args A) {
+	if codec != nil && s.ArgsSize > record.MaxValue {
+		encoded, _ := codec.Marshal(args) // else the step cannot begin, and says why
+		w.replay.CheckSizeUpTo(s.SizeLimit(), encoded, s)
+	}
+}
+
 // resultOf returns the outcome of a step that is done.
 func resultOf[R any](w *Run, s *record.Step, codec typed.Codec) (R, error) {
 	value, err := w.replay.Read(s)

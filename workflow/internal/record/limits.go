@@ -14,14 +14,26 @@ const (
 )
 
 // Most turns are deferred commands, which may write 2 MiB. These limits keep a turn below that: it writes
-// BytesPerTurn and one more value, and then the run's result, once for itself and once for each parent.
+// BytesPerTurn, and then either one more value, or the run's result, once for itself and once for each parent.
 const (
-	MaxValue     = 256 << 10      // of arguments, signals, and the results of runs and local steps
+	MaxValue     = 256 << 10      // of a run's arguments, signals, items, and the results of runs and local steps
+	MaxArguments = 960 << 10      // of a task or a call; the rest of a deferred call's 1 MiB is for its return address
 	MaxParents   = 4              // steps of other runs that wait for one run
 	MaxTurn      = 2<<20 - 64<<10 // of a turn that ends with the state of an Update
 	BytesPerTurn = 128 << 10
 	StepsPerTurn = 128 // also lets the partition's other keys have their turn
 )
+
+// SizeLimit returns how long the arguments of s may be, or the value of a local step or a signal.
+//
+// A cancel stores a task again. Format 1 does not record how long that is, so its tasks must stay short. Older releases
+// replay, answer and cancel the long steps of format 2, and hold a run rather than begin one.
+func (s *Step) SizeLimit() int {
+	if (s.Kind == TaskStep || s.Kind == CallStep) && s.Format() >= Format2 {
+		return MaxArguments
+	}
+	return MaxValue
+}
 
 // Full reports whether the turn has written enough, and must leave the rest to the next.
 func (st *Store) Full() bool { return st.BytesWritten > BytesPerTurn }

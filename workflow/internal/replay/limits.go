@@ -6,15 +6,18 @@ import (
 )
 
 // CheckSize holds the run if the function has made a value that is too long.
-func (r *Replay) CheckSize(value []byte, what any) {
-	if len(value) > record.MaxValue {
-		r.Misfit("%v: the value has %d bytes, over %d: store it elsewhere, and pass its name", what, len(value), record.MaxValue)
+func (r *Replay) CheckSize(value []byte, what any) { r.CheckSizeUpTo(record.MaxValue, value, what) }
+
+// CheckSizeUpTo is CheckSize with another limit.
+func (r *Replay) CheckSizeUpTo(limit int, value []byte, what any) {
+	if len(value) > limit {
+		r.Misfit("%v: the value has %d bytes, over %d: store it elsewhere, and pass its name", what, len(value), limit)
 	}
 }
 
 // Spend counts a value that this turn is about to write for s.
 func (r *Replay) Spend(value []byte, s *record.Step) {
-	r.CheckSize(value, s)
+	r.CheckSizeUpTo(s.SizeLimit(), value, s)
 	r.Store.BytesWritten += len(value)
 }
 
