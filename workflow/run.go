@@ -43,8 +43,8 @@ func (w *Run) Caller() string { return w.replay.Origin.Caller }
 func (w *Run) Undo(fn func() error) { w.replay.AddUndo(fn) }
 
 // Canceled reports whether a cancel of this run has interrupted one of its waits so far. Use it to distinguish that
-// from the ErrCanceled of a cancelled child or task. If the function continues after a cancel without having called
-// Canceled, the cluster's status warns.
+// from the ErrCanceled of a cancelled child or task. If the function has not called Canceled after a cancel, and then
+// completes, restarts, or waits for anything but the tasks, calls and children of a clean-up, the cluster's status warns.
 func (w *Run) Canceled() bool { return w.replay.Canceled() }
 
 // Logger returns the node's logger, with the run's service, key and workflow. It writes a line when the function first

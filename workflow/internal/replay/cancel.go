@@ -78,9 +78,14 @@ func (r *Replay) warnOfRepeatedCancel(s *record.Step) {
 }
 
 // warnOfIgnoredCancel follows a call of the function.
+//
+// Work that begins after a cancel may be a clean-up, as in a deferred function, after which the function returns the
+// cancel. Nothing tells that from going on. So the warning comes only when the function completes, restarts, or waits
+// for anything but such work.
 func (r *Replay) warnOfIgnoredCancel(failure error) {
 	completes := r.Stopped == NotStopped && failure == nil
-	goesOn := completes || IsRestart(failure) || r.Stopped == Waits
+	keepsWaiting := r.Stopped == Waits && !r.worksSinceCancel(r.waiting)
+	goesOn := completes || IsRestart(failure) || keepsWaiting
 	ignored := r.cancelsSeen > 0 && !r.heedsCancel && !r.Undoing && !r.stoppingBatch && goesOn
 	tooLate := completes && r.Header.CancelPending()
 	if ignored || tooLate {
@@ -94,9 +99,12 @@ func (r *Replay) FollowsCancel(s *record.Step) bool {
 }
 
 // CleansUp reports whether the function has heeded a cancel, and waits for work that it has begun since.
-func (r *Replay) CleansUp() bool {
+func (r *Replay) CleansUp() bool { return r.heedsCancel && r.worksSinceCancel(r.Header.Waiting) }
+
+// worksSinceCancel reports whether one of the steps is a task, call or child that has begun since the latest cancel.
+func (r *Replay) worksSinceCancel(steps []int) bool {
 	begunSince := func(i int) bool { return r.Steps[i].Kind.ActsOutside() && !r.Header.PrecedesCancel(r.Steps[i]) }
-	return r.heedsCancel && slices.ContainsFunc(r.Header.Waiting, begunSince)
+	return slices.ContainsFunc(steps, begunSince)
 }
 
 // EndsByCancel reports whether the function has returned the cancel of its run.
