@@ -47,11 +47,16 @@ const (
 	opOutage                    // fails the run and its parents, until a retry
 	opUndoOutage                // holds the run when it is undone, until a retry
 	opAwaitCancel               // tells the test, which then cancels the run
+	opLongText                  // passes over 256 KiB to a task or a call
+	opChildTwice                // runs a child again under the same key
+	opCancelChild               // starts a child, and sends it a CancelCommand
 	opKinds
+
+	opWait // for ever; only in the child of opCancelChild
 )
 
 var (
-	interpret = workflow.Workflow[program, int]{Service: "flows", Name: "interpret"}
+	interpret = workflow.Workflow[program, int]{Service: "flows", Name: "interpret", Rerun: true}
 	number    = workflow.Signal[int]{Service: "flows", Name: "number"}
 	never     = workflow.Signal[int]{Service: "flows", Name: "never"}
 	double    = typed.Task[int, int]{Service: "flows", Name: "double"}
@@ -59,6 +64,10 @@ var (
 	flaky     = typed.Task[int, int]{Service: "flows", Name: "flaky", Retry: typed.Retry{Tries: 1}}
 	note      = typed.Command[int, int]{Service: "ledger", Name: "note"}
 	notes     = typed.Query[none, []int]{Service: "ledger", Name: "notes"}
+
+	// These two pass a start and a cancel on to a run, as a message.
+	relayStart  = typed.Command[program, none]{Service: "flows", Name: "relay-start"}
+	relayCancel = typed.Command[none, none]{Service: "flows", Name: "relay-cancel"}
 
 	errRefused = typed.NewError("zero_refused", 409)
 	errGivenUp = typed.NewError("given_up", 422)
@@ -127,6 +136,18 @@ func flakyMethod() typed.Method {
 	})
 }
 
+func relayMethods() typed.Methods {
+	runOf := func(tx *ringcore.Tx) string { return strings.TrimSuffix(string(tx.Key()), " relay") }
+	return typed.Methods{
+		relayStart.By(func(tx *ringcore.Tx, p program) (none, error) {
+			return none{}, interpret.Command().Send(tx, runOf(tx), p)
+		}),
+		relayCancel.By(func(tx *ringcore.Tx, _ none) (none, error) {
+			return none{}, interpret.CancelCommand().Send(tx, runOf(tx), none{})
+		}),
+	}
+}
+
 // randomProgram has no opOutage once it or a parent has something to undo, since an undone run cannot go on.
 func randomProgram(r *rand.Rand, depth int, undoes bool) (p program) {
 	for range 2 + r.IntN(7) {
@@ -136,16 +157,32 @@ func randomProgram(r *rand.Rand, depth int, undoes bool) (p program) {
 			op.Kind = opOutage
 		case undoes && op.Kind == opOutage:
 			op.Kind = opUndoOutage
-		case r.IntN(4) == 0, depth > 0 && op.Kind == opAwaitCancel, depth == 2 && op.Kind == opChild:
+		case r.IntN(4) == 0, depth > 0 && op.Kind == opAwaitCancel, depth == 2 && op.Kind == opChild, depth > 0 && op.Kind == opChildTwice:
 			op.Kind = opNote
 		case op.Kind == opChild:
 			op.Child = randomProgram(r, depth+1, undoes)
+		case op.Kind == opChildTwice:
+			op.Child = randomProgram(r, depth+1, undoes).unattended()
 		}
 		undoes = undoes || op.Kind == opNote || op.Kind == opUndoOutage
 		p = append(p, op)
 	}
 	return p
 }
+
+// unattended takes out of p what waits for the test, which could not tell the runs of one key apart.
+func (p program) unattended() program {
+	for i, op := range p {
+		if op.Kind == opSignalWins || op.Kind == opAwaitCancel {
+			p[i].Kind = opTask
+		}
+		p[i].Child = op.Child.unattended()
+	}
+	return p
+}
+
+// textLength is that of opLongText: from just over 256 KiB to nearly 960 KiB.
+func (op operation) textLength() int { return 257<<10 + (op.N-1)*89_000 }
 
 func childKey(key string, i int) string { return fmt.Sprint(key, "/", i) }
 
@@ -202,11 +239,25 @@ func (op operation) run(w *workflow.Run, i int) (int, error) {
 	case opRefusal:
 		return 1, matches(workflow.Call(w, note, ledger, 0).Err(), errRefused)
 	case opChild:
-		n, err := workflow.Child(w, interpret, childKey(w.Key(), i), op.Child).Wait()
-		if errors.Is(err, errGivenUp) {
-			return -1, nil
+		return op.runChild(w, i)
+	case opChildTwice:
+		if _, err := op.runChild(w, i); err != nil {
+			return 0, err
 		}
-		return n, err
+		return op.runChild(w, i)
+	case opCancelChild:
+		child := workflow.Child(w, interpret, childKey(w.Key(), i), program{{Kind: opWait}})
+		if err := workflow.Call(w, interpret.CancelCommand(), childKey(w.Key(), i), none{}).Err(); err != nil {
+			return 0, err
+		}
+		return 1, matches(child.Err(), workflow.ErrCanceled)
+	case opWait:
+		return never.Next(w).Wait()
+	case opLongText:
+		if op.N%2 == 0 {
+			return workflow.Call(w, weighCall, ledger, strings.Repeat("x", op.textLength())).Wait()
+		}
+		return workflow.Do(w, weighTask, strings.Repeat("x", op.textLength())).Wait()
 	case opOutage:
 		if op.N%3 == 0 {
 			return sumOf(workflow.Each(w, flaky, []int{1, op.N - 1}, workflow.Pace{AtOnce: 1}))
@@ -232,6 +283,14 @@ func (op operation) run(w *workflow.Run, i int) (int, error) {
 	return never.Next(w).Wait()
 }
 
+func (op operation) runChild(w *workflow.Run, i int) (int, error) {
+	n, err := workflow.Child(w, interpret, childKey(w.Key(), i), op.Child).Wait()
+	if errors.Is(err, errGivenUp) {
+		return -1, nil
+	}
+	return n, err
+}
+
 func wins[R any](w *workflow.Run, winner *workflow.Future[R], loser workflow.Step) (value R, _ error) {
 	if first, err := w.First(loser, winner); first != winner {
 		return value, fmt.Errorf("the wrong step has won: %v", err)
@@ -250,6 +309,7 @@ func matches(err, want error) error {
 type model struct {
 	ledger  []int
 	signals []keyedSignal
+	updated []string // a key for each opUpdate, since its state outlasts its runs
 }
 
 type keyedSignal struct {
@@ -259,7 +319,6 @@ type keyedSignal struct {
 
 func (m *model) run(key string, p program) (sum int, _ error) {
 	var undos []int
-	count := 0
 	for i, op := range p {
 		n := 1
 		switch op.Kind {
@@ -278,8 +337,13 @@ func (m *model) run(key string, p program) (sum int, _ error) {
 			m.signals = append(m.signals, keyedSignal{key, op.N})
 			n = op.N
 		case opUpdate:
-			count++
-			n = count
+			m.updated = append(m.updated, key)
+			n = len(slices.DeleteFunc(slices.Clone(m.updated), func(other string) bool { return other != key }))
+		case opLongText:
+			n = op.textLength()
+		case opChildTwice:
+			m.run(childKey(key, i), op.Child)
+			n, _ = m.run(childKey(key, i), op.Child)
 		case opChild:
 			n, _ = m.run(childKey(key, i), op.Child)
 		case opFail:
@@ -301,6 +365,35 @@ type trial struct {
 	program program
 	sum     int
 	err     error
+
+	byMessage bool      // its cancel and its rerun come from a handler
+	replaces  time.Time // the start of the key's earlier run
+}
+
+// rerun starts another program under the key, whose run has ended.
+func (x *trial) rerun(t *testing.T, c *ringcoretest.Cluster, p program) {
+	status, err := interpret.Status().Do(t.Context(), c.Node(0), x.key, none{})
+	must(t, err)
+	x.replaces = status.Started
+	x.program = p
+	x.sum, x.err = x.run(x.key, p)
+	start, key := interpret.Command(), x.key
+	if x.byMessage {
+		start, key = relayStart, x.key+" relay"
+	}
+	ringcoretest.Eventually(t, "the run starts again", func() error {
+		_, err := start.Once("rerun").Do(t.Context(), c.Node(0), key, p)
+		return err
+	})
+}
+
+func (x *trial) cancel(t *testing.T, c *ringcoretest.Cluster) {
+	cancel, key := interpret.CancelCommand(), x.key
+	if x.byMessage {
+		cancel, key = relayCancel, x.key+" relay"
+	}
+	_, err := cancel.Do(t.Context(), c.Node(0), key, none{})
+	must(t, err)
 }
 
 func (x *trial) signal(t *testing.T, c *ringcoretest.Cluster) {
@@ -346,11 +439,11 @@ func (x *trial) check(t *testing.T, c *ringcoretest.Cluster) {
 			_, err := notes.Do(t.Context(), c.Node(0), x.key+" waits", none{})
 			return err == nil
 		})
-		must(t, interpret.Cancel(t.Context(), c.Node(0), x.key))
+		x.cancel(t, c)
 	}
 	x.retryUntil(t, c, func() bool {
 		status, _ := interpret.Status().Do(t.Context(), c.Node(0), x.key, none{})
-		return !status.Ended.IsZero() && !status.Exhausted
+		return !status.Ended.IsZero() && !status.Exhausted && !status.Started.Equal(x.replaces)
 	})
 	sum, err := interpret.Result(t.Context(), c.Node(0), x.key)
 	ledger, _ := notes.Do(t.Context(), c.Node(0), x.key, none{})
@@ -371,14 +464,14 @@ func TestRandomProgramsEndAsTheModelSays(t *testing.T) {
 		}
 		return randomProgram(testenv.NewRand(seed, "scheduled"), 0, false)
 	}
-	cfg := drawLimits(testenv.NewRand(seed, "limits"), interpret.By(onInterpret), interpret.On(everyMinute, programAt), flakyMethod())
+	cfg := drawLimits(testenv.NewRand(seed, "limits"), interpret.By(onInterpret), interpret.On(everyMinute, programAt),
+		flakyMethod(), weighMethods(), relayMethods())
 	ringcoretest.Simulate(t, 3, cfg, func(t *testing.T, c *ringcoretest.Cluster) {
 		r := testenv.Rand(t)
 		began := c.Now().Truncate(time.Minute)
 		c.Skip(30*time.Second + testenv.Below(t, 30*time.Second)) // a due time falls among the events
 		events := []func(){
 			func() { c.RandomFaults(15 * time.Second) },
-			func() { c.Resize(16) },
 			func() { c.Restore(c.Backup()) },
 			c.SwitchOver,
 			func() {
@@ -386,11 +479,12 @@ func TestRandomProgramsEndAsTheModelSays(t *testing.T) {
 				c.Kill(leader)
 				c.Restart(leader)
 			},
+			func() { c.Resize(16) }, // the last, since it cannot happen twice
 		}
 		var all []*trial
 		for _, event := range r.Perm(len(events)) {
 			for range 8 {
-				x := &trial{key: fmt.Sprint("run", len(all)), program: randomProgram(r, 0, false)}
+				x := &trial{key: fmt.Sprint("run", len(all)), program: randomProgram(r, 0, false), byMessage: r.IntN(2) == 0}
 				x.sum, x.err = x.run(x.key, x.program)
 				all = append(all, x)
 				ringcoretest.Eventually(t, "the run starts", func() error {
@@ -403,6 +497,7 @@ func TestRandomProgramsEndAsTheModelSays(t *testing.T) {
 			events[event]()
 		}
 		c.Settle()
+		unscheduled := len(all)
 		scheduled := scheduledTrials(t, c, began, programAt)
 		all = append(all, scheduled...)
 		for _, x := range all {
@@ -410,6 +505,15 @@ func TestRandomProgramsEndAsTheModelSays(t *testing.T) {
 		}
 		for _, x := range all {
 			x.check(t, c)
+		}
+		again := r.Perm(unscheduled)[:6]
+		for _, i := range again {
+			all[i].rerun(t, c, randomProgram(r, 0, false).unattended())
+		}
+		events[r.IntN(len(events)-1)]()
+		c.Settle()
+		for _, i := range again {
+			all[i].check(t, c)
 		}
 		// The faults last long enough to make a timer late, and the node is right to say so.
 		lateTimer := func(warning string) bool { return strings.Contains(warning, "has timed out by a timer that came") }
