@@ -10,8 +10,9 @@ const newID = () => crypto.getRandomValues(new Uint32Array(4)).join("-");
 /** signalForm offers first the signal that the run waits for. */
 export function signalForm(app, service, key, run) {
   const open = (run.steps ?? []).filter((s) => s.kind === "signal" && !s.ended).map((s) => s.name);
-  const names = [...new Set([...open, ...run.signals ?? []])];
   const api = app.source.data("api");
+  const isInternal = (name) => api?.methods.some((m) => m.kind === "command" && m.name === name && m.internal);
+  const names = [...new Set([...open, ...run.signals ?? []])].filter((name) => !isInternal(name));
   if (names.length === 0 || !api) return null;
   const of = pathOf(service, "signal", key);
   if (app.local.signal?.of !== of) app.local.signal = { of, name: names[0], id: newID() };
