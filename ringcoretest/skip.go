@@ -8,9 +8,10 @@ const mostSkipped = 100 * 365 * 24 * time.Hour
 // Skip fast-forwards the cluster's time by d. It jumps over idle periods, so a month takes a fraction of a second.
 // Timers and retries run in order at their due times, and values expire. It needs [Simulate].
 //
-// While a message or a task is in progress, Skip does not jump, and time passes as in time.Sleep. It waits up to a
-// minute for each such call, and may overshoot d by up to a second. If a task takes longer, Skip jumps ahead while
-// the task keeps running. After [Cluster.RestartWith] it waits in the same way until all nodes know the new capabilities.
+// While a message, a task or the filling of an index is in progress, Skip does not jump, and time passes as in
+// time.Sleep. It waits up to a minute for each, and may overshoot d by up to a second. If a task takes longer, Skip
+// jumps ahead while the task keeps running. After [Cluster.RestartWith] it waits in the same way until all nodes know
+// the new capabilities.
 //
 // Skipped time advances Tx.Now and [Cluster.Now], but not time.Now, sleeps, timeouts or [Cluster.Limit]. So a
 // client's sessions and locks may expire, because it does not renew them in time.

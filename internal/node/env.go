@@ -7,9 +7,11 @@ import (
 	"github.com/ringcore/ringcore/internal/fastpath"
 	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/internal/network"
+	"github.com/ringcore/ringcore/internal/node/indexes"
 	"github.com/ringcore/ringcore/internal/node/view"
 	"github.com/ringcore/ringcore/internal/platform/clustertime"
 	"github.com/ringcore/ringcore/internal/services/contain"
+	"github.com/ringcore/ringcore/internal/services/index"
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 )
 
@@ -40,6 +42,20 @@ func (n *Node) Parts() *view.Cluster {
 		return c.view.Newest()
 	}
 	return nil
+}
+
+// UnfilledIndexes returns the indexes whose fill or repair the node waits for, for simulations.
+func (n *Node) UnfilledIndexes() (unfilled []index.ID) {
+	c := n.core.Load()
+	if c == nil {
+		return nil
+	}
+	for _, id := range c.indexes.All {
+		if indexes.NeedsFill(c.meta.State(), id) {
+			unfilled = append(unfilled, id)
+		}
+	}
+	return unfilled
 }
 
 // Name is the node's name.

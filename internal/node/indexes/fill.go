@@ -43,7 +43,10 @@ type filler struct {
 	publish func() error
 }
 
-func (f *filler) due(st *metadata.State) bool { return maintained(st, f.id) && !Complete(st, f.id) }
+// NeedsFill reports whether an index is incomplete, and nothing keeps raft's leader from filling it.
+func NeedsFill(st *metadata.State, id index.ID) bool { return maintained(st, id) && !Complete(st, id) }
+
+func (f *filler) due(st *metadata.State) bool { return NeedsFill(st, f.id) }
 
 func (f *filler) run(ctx context.Context) {
 	for ctx.Err() == nil {

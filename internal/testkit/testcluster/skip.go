@@ -110,11 +110,15 @@ type lookout struct {
 	underWay map[clustertime.Due]time.Time // since when, as of the last look
 }
 
-// idleFor returns the time until the next deferred call, up to limit; 0 if one is under way.
+// idleFor returns the time until the next deferred call, up to limit; 0 if one is under way, or an index is being filled.
 func (l *lookout) idleFor(limit time.Duration) time.Duration {
 	underWay := make(map[clustertime.Due]time.Time)
 	for _, site := range l.allSites() {
-		for call, wait := range site.dueCalls() {
+		waits := site.dueCalls()
+		for _, fill := range site.indexFills() {
+			waits[fill] = 0
+		}
+		for call, wait := range waits {
 			if wait > 0 {
 				limit = min(limit, wait)
 				continue
@@ -168,6 +172,17 @@ func (c *Cluster) dueCalls() map[clustertime.Due]time.Duration {
 		}
 	}
 	return waits
+}
+
+// indexFills describes each index that is being filled as a call that is under way. A fill runs on the nodes' own
+// clocks, so a leap would leave it as unfinished as it was.
+func (c *Cluster) indexFills() (fills []clustertime.Due) {
+	for _, n := range c.Nodes() {
+		for _, id := range n.UnfilledIndexes() {
+			fills = append(fills, clustertime.Due{Service: id.Service, Lane: id.Capability()})
+		}
+	}
+	return fills
 }
 
 // sleepers returns the parts of the nodes that run vnodes.
