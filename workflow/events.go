@@ -100,6 +100,7 @@ func (t *turn) join(o record.Origin, waiter *record.Parent) error {
 	}
 	if first.Seed != o.Seed {
 		t.warnOfJoin(waiter)
+		t.rememberJoin(o)
 	} else if waiter != nil {
 		t.warnOfRestoredParent(first, waiter)
 	}

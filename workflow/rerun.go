@@ -22,10 +22,10 @@ func (t *turn) isRerun(o record.Origin) bool {
 	return first.Workflow == o.Workflow && first.VisibleTo(o.Caller) && !t.isRepeat(first, o)
 }
 
-// isRepeat reports whether o repeats a start that has been carried out: first, which began this run, or an earlier one.
+// isRepeat reports whether o repeats a start that has been carried out: one of this run, or of an earlier one.
 func (t *turn) isRepeat(first, o record.Origin) bool {
 	switch {
-	case first.Seed == o.Seed: // the same step of a parent, or the same message
+	case first.Seed == o.Seed, slices.Contains(t.Header.Joined, o.Seed): // the same step of a parent, or the same message
 		return true
 	case t.Header.LaterBy(t.Tx) > 0: // or it was delayed, and would have met this run open
 		return true
@@ -34,6 +34,14 @@ func (t *turn) isRepeat(first, o record.Origin) bool {
 	}
 	// A parent that has started afresh comes back to its child. The rules of retries say whether that runs again.
 	return t.Header.IsChild() && first.HasParentOf(o) && first.Afresh < o.Afresh
+}
+
+// rememberJoin is for a start that joins a run which another has begun. A caller's start has no seed that could come again.
+func (t *turn) rememberJoin(o record.Origin) {
+	if t.service.workflows[o.Workflow].rerun && t.Tx.Deferred() && !t.Header.State.Ended() {
+		t.Header.NoteJoin(o.Seed)
+		t.Tx.Fail(t.Store.Save())
+	}
 }
 
 // refuseRerun returns why the run must stay; nil if o may replace it.

@@ -394,6 +394,23 @@ func TestStartThatARestoreRepeatsJoins(t *testing.T) {
 	}
 }
 
+func TestStartThatHadJoinedJoinsAgainAfterARestore(t *testing.T) {
+	ctx := context.Background()
+	send := func(c *testcluster.Cluster) {
+		_, err := tellJob.Do(ctx, c.Node(0), "sender", []int{jobWaits, jobWaits})
+		c.Must(err)
+		c.Must(flow.Start(ctx, c.Node(0), "parent", jobWaits))
+	}
+	mergeStory(t, send, func(c *testcluster.Cluster, _ *provider, merge func()) {
+		c.Must(number.Send(ctx, c.Node(0), "job", 5))
+		c.AwaitIdle()
+		merge()
+		if status, err := job.Status().Do(ctx, c.Node(0), "job", none{}); status.State != workflow.Completed {
+			t.Errorf("the job is %+v, %v", status, err)
+		}
+	})
+}
+
 func TestRerunWaitsForItsCapability(t *testing.T) {
 	p := newProvider()
 	p.recover()

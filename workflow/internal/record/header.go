@@ -84,7 +84,8 @@ type Header struct {
 	Overdue  bool            `json:"overdue,omitzero"`
 	Held     *Hold           `json:"held,omitempty"`
 
-	Requested int64 `json:"requested,omitzero"` // when the message or timer that has started it was due; see request.go
+	Requested int64    `json:"requested,omitzero"` // when the message or timer that has started it was due; see request.go
+	Joined    []string `json:"joined,omitempty"`   // the seeds of the latest other starts that have joined it; only with Rerun
 
 	Canceled   int64      `json:"canceled,omitzero"`     // when the last cancel was asked for
 	CanceledAt *WaitPoint `json:"canceled_at,omitempty"` // the wait that it has ended

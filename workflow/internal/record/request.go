@@ -2,6 +2,7 @@ package record
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/ringcore/ringcore"
@@ -19,6 +20,17 @@ const RerunCapability = "workflow-rerun"
 func (h *Header) NoteRequest(tx *ringcore.Tx) {
 	if due := tx.Memo().Due; due < h.Started {
 		h.Requested = due
+	}
+}
+
+// maxJoined bounds the header of a run that a timer joins again and again.
+const maxJoined = 2 * MaxParents
+
+// NoteJoin records the seed of a start that has joined the open run, so that its repeat is not taken for a new start.
+func (h *Header) NoteJoin(seed string) {
+	if !slices.Contains(h.Joined, seed) {
+		all := append(h.Joined, seed)
+		h.Joined = all[max(len(all)-maxJoined, 0):]
 	}
 }
 
