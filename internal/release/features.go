@@ -74,4 +74,7 @@ var Features = []Feature{
 	{7, "workflow-queue", 1, Harmless, "let retried runs that wait for their schedule finish: they would go on at once"},
 	{7, "metadata", 9, Permanent, "expect all services to behave as with unknown-fields=refuse under release 6, and as with warn before it"},
 	{7, "service-watermarks", 1, Permanent, ""},
+
+	{8, "delivery", 2, Harmless, ""},
+	{8, "workflow-rerun", 1, Harmless, "expect a start to join an ended run despite Rerun, and a step with over 256 KiB of arguments to hold its run"},
 }
