@@ -20,11 +20,11 @@ func (m matcher) compare(have *record.Step, want record.Target, args Arguments) 
 	}
 	switch {
 	case have.Kind != want.Kind || !m.replay.Code.sameName(have.Kind, have.Name, want.Name):
-		m.replay.Misfit("the journal has %v, and the code takes (%s) in its place", have, want.Method())
+		m.replay.Mismatch("the journal has %v, and the code takes (%s) in its place", have, want.Method())
 	case have.Key != want.Key:
-		m.replay.Misfit("%v went to the key %.200q, and the code sends it to %.200q: a release has changed that, or %s", have, have.Key, want.Key, NotDeterministic)
+		m.replay.Mismatch("%v went to the key %.200q, and the code sends it to %.200q: a release has changed that, or %s", have, have.Key, want.Key, NotDeterministic)
 	case have.Bucket != want.Bucket && have.Format() >= record.Format2:
-		m.replay.Misfit("%v went to the bucket %q, and the code sends it to %q", have, have.Bucket, want.Bucket)
+		m.replay.Mismatch("%v went to the bucket %q, and the code sends it to %q", have, have.Bucket, want.Bucket)
 	}
 	switch {
 	case args != nil:
@@ -67,7 +67,7 @@ func (m matcher) compareArguments(have *record.Step, args Arguments) {
 	switch {
 	case digest == have.Digest:
 	case change != "" && !args.canBeThoseOf(have):
-		m.replay.Misfit("%v was taken under the change %q, and this code, which does not ask for that, gives it other arguments: deploy a release that calls Has", have, change)
+		m.replay.Mismatch("%v was taken under the change %q, and this code, which does not ask for that, gives it other arguments: deploy a release that calls Has", have, change)
 	case m.replay.Checking != nil && !args.vary():
 		m.replay.Misfit("%v has got other arguments in a replay: %s", have, NotDeterministic)
 	default:
@@ -99,10 +99,10 @@ func digestOf(to record.Target, args []byte) uint32 {
 // recorded, since what it has waited for on the way has its outcome.
 func (m matcher) checkAllTaken(does string) {
 	if m.replay.Taken < len(m.replay.Steps) {
-		m.replay.Misfit("the journal has %v, and the code %s before that", m.replay.Steps[m.replay.Taken], does)
+		m.replay.Mismatch("the journal has %v, and the code %s before that", m.replay.Steps[m.replay.Taken], does)
 	}
 	if at := m.replay.nextCanceledWait(); at != nil {
-		m.replay.Misfit("a cancel has ended the wait for step %d, and the code %s without that wait", at.Step+1, does)
+		m.replay.Mismatch("a cancel has ended the wait for step %d, and the code %s without that wait", at.Step+1, does)
 	}
 	m.checkUndoing(does)
 }
@@ -110,7 +110,7 @@ func (m matcher) checkAllTaken(does string) {
 // checkUndoing checks that the function has failed again, if it has before.
 func (m matcher) checkUndoing(does string) {
 	if m.replay.Header.Course.UndoFrom != nil && !m.replay.Undoing {
-		m.replay.Misfit("the run failed and began to undo its steps, and the code %s without having failed", does)
+		m.replay.Mismatch("the run failed and began to undo its steps, and the code %s without having failed", does)
 	}
 }
 
@@ -125,7 +125,7 @@ func (m matcher) beginUndoing() {
 		forward = record.UnknownStep
 	}
 	if m.replay.Taken < forward && m.replay.Taken < len(m.replay.Steps) {
-		m.replay.Misfit("the journal has %v, and the code fails before that", m.replay.Steps[m.replay.Taken])
+		m.replay.Mismatch("the journal has %v, and the code fails before that", m.replay.Steps[m.replay.Taken])
 	}
 	m.replay.Undoing = true
 	m.replay.UndoFrom = m.replay.Taken

@@ -32,6 +32,7 @@ func (r *Replay) BeforeWrite() {
 // Execute calls the function from the top, and then the Undo functions if it has failed. The results count only if
 // r.Stopped is NotStopped. After a Restart, value is its arguments.
 func (r *Replay) Execute() (value json.RawMessage, failure error) {
+	r.chooseFunction()
 	r.isolate(func() { r.value, r.failure = r.callAndUndo() })
 	return r.value, r.failure
 }
@@ -76,7 +77,7 @@ func (r *Replay) MakesProgress() bool { return r.begun > 0 || r.Stopped == Yield
 // call calls the function from the top.
 func (r *Replay) call() (value json.RawMessage, failure error) {
 	r.guard(func() {
-		function := r.Code.Functions[r.Origin.Workflow]
+		function := r.function()
 		if function == nil {
 			r.Misfit("this release has no workflow %q", r.Origin.Workflow)
 		}
@@ -298,6 +299,7 @@ func (r *Replay) Receive(s *record.Step) {
 func (r *Replay) ReplayEnded() (undoFrom *int, failure error) {
 	undoFrom = r.Header.Course.UndoFrom
 	r.Header.Course.ForgetUndoing() // a later release need not fail there
+	r.chooseFunction()
 	r.isolate(func() { _, failure = r.call() })
 	return undoFrom, failure
 }

@@ -12,7 +12,8 @@ import (
 // Code is what a release declares in one service. Only LateGoroutine changes once the service is built.
 type Code struct {
 	Service   string
-	Functions map[string]Function // by workflow
+	Functions map[string]Function   // by workflow
+	Earlier   map[string][]Function // by workflow, in the order in which they are tried
 	Changes   map[string]bool
 	Methods   typed.Methods
 
@@ -36,6 +37,8 @@ type Replay struct {
 	Steps    []*record.Step // the journal
 	Mode     Mode
 	Checking *Checks // nil unless a test looks for nondeterminism
+	choice   choice
+	mismatch string // why the code differs from the journal, if it has stopped for that
 
 	// How far this call has come.
 	Taken     int // steps, old and new
@@ -83,6 +86,7 @@ func New(run record.Run, code *Code, o record.Origin, steps []*record.Step) *Rep
 // DryRun returns another replay of r's journal, which changes neither that nor r.
 func (r *Replay) DryRun() *Replay {
 	again := &Replay{Run: r.Scratch(r.Tx), Code: r.Code, Key: r.Key, Origin: r.Origin, Mode: max(Dry, r.Mode), Checking: r.Checking}
+	again.choice = r.choice
 	for _, s := range r.Steps {
 		unseen := *s
 		unseen.Seen = record.Seen{}

@@ -40,6 +40,9 @@ func (r *Replay) undoAll() {
 		err := undo.fn()
 		r.proceed()
 		r.Undos[i].Steps = r.Steps[r.InUndo.From:r.Taken]
+		if err != nil && r.Taken < len(r.Steps) {
+			r.Mismatch("Undo function %d has failed after %d steps, and the journal goes on: %v", i+1, r.Taken, err)
+		}
 		if err != nil {
 			r.Misfit("Undo function %d has failed after %d steps: %v", i+1, r.Taken, err)
 		}
