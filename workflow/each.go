@@ -218,7 +218,7 @@ func (l itemList[A]) launch(b *record.Batch) {
 func (l itemList[A]) compare(b *record.Batch) {
 	w := l.run
 	if len(l.items) != b.Items {
-		w.replay.Misfit("%v has %d items, and the code gives it %d: a release has changed them, or %s", b.Step, b.Items, len(l.items), replay.NotDeterministic)
+		w.replay.Mismatch("%v has %d items, and the code gives it %d: a release has changed them, or %s", b.Step, b.Items, len(l.items), replay.NotDeterministic)
 	}
 	if b.Stored < b.Items {
 		return
@@ -232,7 +232,7 @@ func (l itemList[A]) compare(b *record.Batch) {
 			continue
 		}
 		if !l.sameValue(stored[i], given) {
-			w.replay.Misfit("items[%d] of %v differs in a replay: a release has changed the items, or %s", i, b.Step, replay.NotDeterministic)
+			w.replay.Mismatch("items[%d] of %v differs in a replay: a release has changed the items, or %s", i, b.Step, replay.NotDeterministic)
 		}
 		encodingVaries = true
 	}

@@ -134,7 +134,7 @@ func (w *Run) First(steps ...Step) (Step, error) {
 	}
 	i := slices.IndexFunc(rivals, func(s *record.Step) bool { return s.Index == winner })
 	if i < 0 {
-		w.replay.Misfit("step %d has won %v, and the code no longer waits for it there", winner+1, race)
+		w.replay.Mismatch("step %d has won %v, and the code no longer waits for it there", winner+1, race)
 	}
 	w.replay.Judge().NoteRace(rivals, rivals[i])
 	return steps[i], nil

@@ -36,7 +36,7 @@ func mustDecode[T any](w *Run, codec typed.Codec, stored []byte, what any, obsol
 		decode.WarnOfMisread[T](w.replay.Tx, w.replay.Origin.Workflow, what, unread)
 	}
 	if err != nil {
-		w.replay.Misfit("%v: %v", what, err)
+		w.replay.Mismatch("%v: %v", what, err)
 	}
 	return v
 }
