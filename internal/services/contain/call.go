@@ -27,17 +27,18 @@ const (
 	Message
 	TaskResult // the command that takes a task's result
 	Task
+	Sample // the replay of a workflow's run that a node makes after its start
 )
 
 var kindNames = map[Kind]string{
 	Command: "command", Query: "query", Cover: "coverage query", Hook: "hook",
-	Timer: "timer", Message: "message", TaskResult: "result", Task: "task",
+	Timer: "timer", Message: "message", TaskResult: "result", Task: "task", Sample: "replay of a sampled run",
 }
 
 func (k Kind) String() string { return kindNames[k] }
 
-// deferred reports whether calls of this kind are stored, and so come again by themselves.
-func (k Kind) deferred() bool { return k >= Timer && k <= Task }
+// deferred reports whether calls of this kind come again by themselves: a Sample at each start, the others since they are stored.
+func (k Kind) deferred() bool { return k >= Timer && k <= Sample }
 
 // Call describes one call of a handler. Its slices must not change while the handler runs.
 type Call struct {

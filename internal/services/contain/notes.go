@@ -181,7 +181,7 @@ func (n note) read() (c lastCall, ok bool) {
 	key := int(n[3])
 	body := int(order.Uint16(n[4:]))
 	c.Kind = Kind(n[0])
-	if c.Kind == none || c.Kind > Task || service > maxService || bucket > maxBucket || key > maxKey || body > maxBody {
+	if c.Kind == none || c.Kind > Sample || service > maxService || bucket > maxBucket || key > maxKey || body > maxBody {
 		return c, false
 	}
 	text := bytes.NewBuffer(n[noteFields:])
