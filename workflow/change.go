@@ -13,6 +13,8 @@ import "github.com/ringcore/ringcore/typed"
 // call of Has is removed, the steps that a run took after that call must replay with the same arguments, or the run
 // is held (suspended).
 //
+// If changed steps were deployed without a Change, [Workflow.Earlier] finishes the runs that no longer fit.
+//
 // A Change is the capability "SERVICE.NAME". Starting one node with --hold SERVICE.NAME=0 keeps runs on the old
 // steps.
 type Change struct {

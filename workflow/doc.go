@@ -33,7 +33,8 @@
 // So the function must be deterministic. It may depend only on its arguments and the outcomes of its steps, and not
 // on the clock, the order of a Go map, outside variables or goroutines. Deferred functions run at the end of each
 // turn, so use [Run.Undo] to compensate. If the function panics, or no longer matches the journal, the run is held
-// (suspended). It loses nothing, and resumes once the code is fixed. See [Change] for changing the steps.
+// (suspended). It loses nothing, and resumes once the code is fixed. See [Change] for changing the steps, and
+// [Workflow.Earlier] if you have changed them without one.
 //
 // Each turn calls the function on a separate goroutine, and waits for it.
 package workflow

@@ -8,6 +8,7 @@ import (
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/internal/services/jsoncodec"
 	"github.com/ringcore/ringcore/internal/services/runcalls"
+	"github.com/ringcore/ringcore/internal/services/txstate"
 	"github.com/ringcore/ringcore/typed"
 	"github.com/ringcore/ringcore/workflow/internal/decode"
 	"github.com/ringcore/ringcore/workflow/internal/event"
@@ -17,8 +18,8 @@ import (
 	"github.com/ringcore/ringcore/workflow/internal/schedule"
 )
 
-// Part is what a service of workflows is made of: the result of [Workflow.By] or [Workflow.On], a [Signal], a [Change],
-// a typed.Method or typed.Methods.
+// Part is what a service of workflows is made of: the result of [Workflow.By], [Workflow.Earlier] or [Workflow.On], a
+// [Signal], a [Change], a typed.Method or typed.Methods.
 type Part any
 
 // definition is a workflow with its function.
@@ -41,6 +42,8 @@ type service struct {
 	name      string
 	workflows map[string]*definition
 	signals   map[string]decode.Inspector
+	earlier   []earlierPart
+	functions []txstate.Function // current and earlier, for checks
 	schedules *schedule.Set
 	code      replay.Code
 }
@@ -64,6 +67,7 @@ func Service(name string, parts ...Part) ringcore.Service {
 		}
 	}
 	methods = append(methods, s.scheduleMethods()...)
+	methods = append(methods, s.checkEarlier()...)
 	s.code.Methods = methods
 	return typed.Service(name, methods...)
 }
@@ -75,10 +79,15 @@ func (s *service) unregistered(part string) error {
 
 func (d *definition) register(s *service) typed.Methods {
 	s.workflows[d.name] = d
-	s.code.Functions[d.name] = func(r *replay.Replay, args json.RawMessage) (json.RawMessage, error) {
+	s.code.Functions[d.name] = d.functionIn(s)
+	s.functions = append(s.functions, txstate.Function{Workflow: d.name})
+	return d.methods(s)
+}
+
+func (d *definition) functionIn(s *service) replay.Function {
+	return func(r *replay.Replay, args json.RawMessage) (json.RawMessage, error) {
 		return d.call(&Run{replay: r, service: s}, args)
 	}
-	return d.methods(s)
 }
 
 // commonMethods are those of every service of workflows. Their names are stored in pending calls.
@@ -119,4 +128,4 @@ func killCommand(service string) typed.Command[none, none] {
 // declaration is a part of a service that package workflow has made.
 type declaration interface{ register(*service) typed.Methods }
 
-var _ = []declaration{(*definition)(nil), schedulePart{}, Signal[int]{}, Change{}}
+var _ = []declaration{(*definition)(nil), earlierPart{}, schedulePart{}, Signal[int]{}, Change{}}

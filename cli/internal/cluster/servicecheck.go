@@ -18,30 +18,68 @@ import (
 
 func (a *app) serviceCheck() *cobra.Command {
 	return &cobra.Command{
-		Use:   "check SERVICE",
-		Short: "Find the stored values and pending calls that this binary could not read",
-		Long: `Run it with the new binary, against the running cluster, before you deploy. It reads the whole service as a backup
-does, needs the admin role, and writes nothing. It exits with 1 if anything is unreadable, and names the first 100.
+		Use:   "check [SERVICE...]",
+		Args:  cobra.ArbitraryArgs,
+		Short: "Find the stored values, pending calls and workflow runs that this binary could not read or replay",
+		Long: `Run it with the new binary, against the running cluster, before you deploy. Without a name it checks all typed
+services of the binary. It reads each service as a backup does, needs the admin role, and writes nothing.
+It exits with 1 if anything is unreadable or a run would be held, and names the first 100 of each service.
 A value counts as unreadable if a write would be refused for a field that this binary lacks.
-It warns of other stored fields that this binary no longer reads, as after a rename.`,
-		Example: "  ringcore service check auction",
-		RunE: a.Connected(func(ctx context.Context, api *base.APIClient, args []string) error {
-			c, err := a.newChecker(args[0])
-			if err != nil {
-				return err
-			}
-			if err := releasecheck.Service(ctx, checkedCluster{api}, c); err != nil {
-				return err
-			}
-			if err := a.Print(c.Report, func() error { return a.printCheck(&c.Report) }); err != nil {
-				return err
-			}
-			if c.Report.Unreadable > 0 {
-				return base.Failf(base.ExitFailed, releasecheck.Advice, "this binary cannot read all that service %s has stored", c.Service)
-			}
-			return nil
-		}),
+It warns of other stored fields that this binary no longer reads, as after a rename.
+For a workflow with Earlier functions, it counts the runs on each: delete a function when it has none.
+The JSON is one report if you name exactly one service, and otherwise a list of reports.`,
+		Example: "  ringcore service check\n  ringcore service check auction",
+		RunE:    a.Connected(a.checkServices),
 	}
+}
+
+func (a *app) checkServices(ctx context.Context, api *base.APIClient, names []string) error {
+	cluster := checkedCluster{api}
+	checkers, err := a.newCheckers(ctx, cluster, names)
+	if err != nil {
+		return err
+	}
+	reports := make([]*check.Report, len(checkers))
+	for i, c := range checkers {
+		if err := releasecheck.Service(ctx, cluster, c); err != nil {
+			return err
+		}
+		reports[i] = &c.Report
+	}
+	if len(names) == 1 {
+		err = a.Print(reports[0], func() error { return a.printCheck(reports[0]) })
+	} else {
+		err = a.Print(reports, func() error { return a.printChecks(reports) })
+	}
+	if err != nil {
+		return err
+	}
+	if failure, advice := releasecheck.Verdict(reports...); failure != "" {
+		return base.Failf(base.ExitFailed, advice, "this binary %s", failure)
+	}
+	return nil
+}
+
+const checkAdvice = "run the command with a binary of the program that has the service"
+
+// newCheckers returns those of the named services, or of all if there is no name.
+func (a *app) newCheckers(ctx context.Context, cluster releasecheck.Cluster, names []string) (all []*check.Checker, err error) {
+	for _, name := range names {
+		c, err := a.newChecker(name)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, c)
+	}
+	if len(names) > 0 {
+		return all, nil
+	}
+	skip := func(service, why string) { a.Note("not checked: %s: %s", service, why) }
+	all, err = releasecheck.Checkers(ctx, cluster, a.Program.Config.Services, skip)
+	if err == nil && len(all) == 0 { // a check of nothing must not pass
+		err = base.Usagef(checkAdvice, "this binary has none of the cluster's typed services")
+	}
+	return all, err
 }
 
 func (a *app) newChecker(service string) (*check.Checker, error) {
@@ -54,7 +92,7 @@ func (a *app) newChecker(service string) (*check.Checker, error) {
 			return c, err
 		}
 	}
-	return nil, base.Usagef("run the command with a binary of the program that has the service", "this binary has no typed service %q", service)
+	return nil, base.Usagef(checkAdvice, "this binary has no typed service %q", service)
 }
 
 // checkedCluster implements releasecheck.Cluster.
@@ -68,6 +106,19 @@ func (c checkedCluster) Fold(ctx context.Context, service string, p, of int, rea
 	return base.Retry(ctx, func() error {
 		return c.api.Follow(ctx, base.Request(backupclient.FoldRequest(service, p, of, nil)), read)
 	})
+}
+
+func (a *app) printChecks(reports []*check.Report) error {
+	for i, r := range reports {
+		if i > 0 {
+			fmt.Fprintln(a.Out)
+		}
+		fmt.Fprintf(a.Out, "service %s\n", r.Service)
+		if err := a.printCheck(r); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (a *app) printCheck(r *check.Report) error {
@@ -90,7 +141,29 @@ func (a *app) printCheck(r *check.Report) error {
 	for _, what := range slices.Sorted(maps.Keys(r.Unchecked)) {
 		a.Note("not checked: %s (%d), of unknown type: list the result of Declare among the service's methods", what, r.Unchecked[what])
 	}
-	_, err := fmt.Fprintf(a.Out, "records: %d, entries of maps: %d, calls: %d, keys with own checks: %d, unreadable: %d\n",
-		r.Records, r.Entries, r.Calls, r.Keys, r.Unreadable)
+	if err := a.printFunctions(r.OfWorkflowsWithEarlier()); err != nil {
+		return err
+	}
+	counts := fmt.Sprintf("records: %d, entries of maps: %d, calls: %d, keys with own checks: %d, unreadable: %d",
+		r.Records, r.Entries, r.Calls, r.Keys, r.Unreadable())
+	if len(r.Functions) > 0 || r.Misfits > 0 {
+		counts += fmt.Sprintf(", runs that would be held: %d", r.Misfits)
+	}
+	_, err := fmt.Fprintln(a.Out, counts)
 	return err
+}
+
+func (a *app) printFunctions(functions []check.FunctionUse) error {
+	if len(functions) == 0 {
+		return nil
+	}
+	var rows base.Rows
+	for _, f := range functions {
+		name := "current"
+		if f.Earlier > 0 {
+			name = fmt.Sprintf("Earlier %d (%s)", f.Earlier, f.Name)
+		}
+		rows.Add(f.Workflow, name, f.Open, f.Failed)
+	}
+	return base.PrintTable(a.Out, "WORKFLOW FUNCTION OPEN FAILED", rows)
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/internal/services/schema"
+	"github.com/ringcore/ringcore/internal/services/txstate"
 	"github.com/ringcore/ringcore/vnodes"
 )
 
@@ -24,14 +25,57 @@ const (
 
 // Report is the result of a check.
 type Report struct {
-	Records    int64            `json:"records"`
-	Entries    int64            `json:"entries"` // of maps
-	Calls      int64            `json:"calls"`   // pending and parked
-	Keys       int64            `json:"keys"`    // that the service's own checks have looked at
-	Unreadable int64            `json:"unreadable"`
-	Problems   []Problem        `json:"problems,omitempty"`  // the first of those
-	Unchecked  map[string]int64 `json:"unchecked,omitempty"` // values of no declared type, by "records" or "map NAME"
-	Warnings   []Warning        `json:"warnings,omitempty"`
+	Service   string           `json:"service"`
+	Records   int64            `json:"records"`
+	Entries   int64            `json:"entries"`             // of maps
+	Calls     int64            `json:"calls"`               // pending and parked
+	Keys      int64            `json:"keys"`                // that the service's own checks have looked at
+	Failures  int64            `json:"unreadable"`          // includes Misfits, since scripts take this field for the verdict
+	Misfits   int64            `json:"misfits"`             // runs of workflows that would be held
+	Problems  []Problem        `json:"problems,omitempty"`  // the first failures
+	Unchecked map[string]int64 `json:"unchecked,omitempty"` // values of no declared type, by "records" or "map NAME"
+	Warnings  []Warning        `json:"warnings,omitempty"`
+	Functions []FunctionUse    `json:"functions,omitempty"` // of workflows; empty if the service has no run
+}
+
+// Unreadable counts the failures that are no misfits.
+func (r *Report) Unreadable() int64 { return r.Failures - r.Misfits }
+
+// FunctionUse counts the runs that would go on with one function of a workflow.
+type FunctionUse struct {
+	txstate.Function
+	Open   int64 `json:"open"`
+	Failed int64 `json:"failed"` // out of tries, and resumable; only counted if the workflow has earlier functions
+}
+
+// OfWorkflowsWithEarlier returns the Functions of the workflows that have more than one.
+func (r *Report) OfWorkflowsWithEarlier() []FunctionUse {
+	return slices.DeleteFunc(slices.Clone(r.Functions), func(use FunctionUse) bool {
+		return !slices.ContainsFunc(r.Functions, func(f FunctionUse) bool { return f.Workflow == use.Workflow && f.Earlier > 0 })
+	})
+}
+
+// countRun adds what the check of a key has said about its run.
+func (r *Report) countRun(run *txstate.RunCheck) {
+	if run.Misfits {
+		r.Misfits++
+	}
+	if r.Functions == nil {
+		for _, f := range run.Functions {
+			r.Functions = append(r.Functions, FunctionUse{Function: f})
+		}
+		slices.SortFunc(r.Functions, func(a, b FunctionUse) int {
+			return cmp.Or(cmp.Compare(a.Workflow, b.Workflow), cmp.Compare(a.Earlier, b.Earlier))
+		})
+	}
+	i := slices.IndexFunc(r.Functions, func(use FunctionUse) bool { return use.Function == run.Function })
+	switch {
+	case i < 0:
+	case run.Failed:
+		r.Functions[i].Failed++
+	default:
+		r.Functions[i].Open++
+	}
 }
 
 // Clone returns a copy that later checks leave as it is.
@@ -39,6 +83,7 @@ func (r *Report) Clone() Report {
 	c := *r
 	c.Unchecked = maps.Clone(r.Unchecked)
 	c.Warnings = slices.Clone(r.Warnings)
+	c.Functions = slices.Clone(r.Functions)
 	return c
 }
 
@@ -51,7 +96,7 @@ type Warning struct {
 	subject string // warnings of one subject count as one
 }
 
-// Problem is something that the release could not read, or could not change.
+// Problem is something that the release could not read, change or replay.
 type Problem struct {
 	Key   string `json:"key"`
 	What  string `json:"what"`
@@ -76,7 +121,7 @@ type Checker struct {
 
 // New returns the Checker of a release.
 func New(service string, s schema.Schema) *Checker {
-	c := &Checker{Service: service, Schema: s}
+	c := &Checker{Service: service, Schema: s, Report: Report{Service: service}}
 	for _, text := range s.Doubts {
 		c.Report.Warnings = append(c.Report.Warnings, Warning{Text: text})
 	}
@@ -183,6 +228,9 @@ func (c *Checker) Key(mapName string, tx *vnodes.Tx) {
 		err := c.Schema.Checks[mapName](tx)
 		return cmp.Or(tx.Err(), err)
 	})
+	if !c.Hung { // else the check may still write
+		c.Report.countRun(txstate.Of(tx).RunCheck)
+	}
 }
 
 // Call checks a deferred call, which what names for people.
@@ -215,7 +263,7 @@ func (c *Checker) try(key []byte, what string, read func() error) {
 	if err == nil {
 		return
 	}
-	c.Report.Unreadable++
+	c.Report.Failures++
 	if len(c.Report.Problems) < maxNamed || c.Hung {
 		c.Report.Problems = append(c.Report.Problems, Problem{Key: string(key), What: what, Error: fmt.Sprintf("%.1000s", err)})
 	}

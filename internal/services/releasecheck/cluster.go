@@ -1,6 +1,6 @@
 // Package releasecheck reads a running cluster through its HTTP API, and gives the records to package check.
 //
-// [Service] checks one service, for the command "service check". [Program] checks all of them, for a program without package cli.
+// [Checkers] selects a program's services, and [Service] checks one. [Program] does both, for a program without package cli.
 // The package starts no goroutine.
 package releasecheck
 
@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"io"
 	"net/url"
+	"strings"
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -24,10 +25,38 @@ import (
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
-// Advice says what to do about unreadable values.
-const Advice = "list a removed field in its type's RetiredFields, " +
-	"give a changed type an Upgrade with typed.Versioned, and a renamed method its former name with Formerly. " +
-	"Put changed steps of a workflow behind a workflow.Change; before a rollback, let the runs that would be held end"
+// What to do about the two kinds of failures.
+const (
+	unreadableAdvice = "list a removed field in its type's RetiredFields, " +
+		"give a changed type an Upgrade with typed.Versioned, and a renamed method its former name with Formerly"
+	misfitAdvice = "put changed steps of a workflow behind a workflow.Change, and give a renamed method its former name with Formerly. " +
+		"If runs have already started on the changed steps, pass the old function to the workflow's Earlier. " +
+		"Before a rollback, let the runs that would be held end"
+)
+
+// Verdict says in which ways a release has failed the checks of some services, and what to do. Both are empty if it has passed.
+func Verdict(reports ...*check.Report) (failure, advice string) {
+	var unreadable, misfit []string
+	for _, r := range reports {
+		if r.Unreadable() > 0 {
+			unreadable = append(unreadable, r.Service)
+		}
+		if r.Misfits > 0 {
+			misfit = append(misfit, r.Service)
+		}
+	}
+	cannotRead := fmt.Sprintf("cannot read all that service %s has stored", strings.Join(unreadable, " or "))
+	wouldHold := "would hold runs of service " + strings.Join(misfit, " and ")
+	switch {
+	case len(unreadable) > 0 && len(misfit) > 0:
+		return cannotRead + ", and " + wouldHold, unreadableAdvice + "; " + misfitAdvice
+	case len(unreadable) > 0:
+		return cannotRead, unreadableAdvice
+	case len(misfit) > 0:
+		return wouldHold, misfitAdvice
+	}
+	return "", ""
+}
 
 // Cluster is the HTTP API of a running cluster.
 type Cluster interface {

@@ -53,6 +53,26 @@ type Runs interface {
 	FailingTask(key []byte, name string) (*Failing, error)
 }
 
+// RunCheck is how the check of a key's workflow run tells its caller more than an error. The caller is "service check", or
+// the sample that a node replays after its start.
+type RunCheck struct {
+	// FitOnly is set by the caller. It asks only whether an open run would be held, which costs less than a full check.
+	FitOnly bool
+
+	// The check sets the rest.
+	Functions []Function // all that the service declares; not to be changed
+	Function  Function   // on which the run would go on; zero if on none
+	Failed    bool       // it would do so only in a retry
+	Misfits   bool       // the check's error says why the run would be held
+}
+
+// Function names a function of a workflow.
+type Function struct {
+	Workflow string `json:"workflow"`
+	Earlier  int    `json:"earlier,omitzero"` // its number among those of workflow.Earlier, from 1; 0 for the current one
+	Name     string `json:"name,omitempty"`   // of an earlier one, in Go
+}
+
 // FailedTries is what a task has been through.
 type FailedTries struct {
 	Count     int // without those that have asked for a later try

@@ -29,6 +29,8 @@ type Call[R any] struct {
 	After     []byte // in a coverage call that resumes
 	Err       error  // the first failure
 	Memo      Memo
+
+	RunCheck *txstate.RunCheck // nil unless the call checks a copy of its key
 }
 
 // Memo is vnodes.Memo.

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/services/check"
 	"github.com/ringcore/ringcore/internal/services/statebucket"
+	"github.com/ringcore/ringcore/internal/services/txstate"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
@@ -60,13 +60,17 @@ func (r *records) scan(prefix, from []byte, descending bool, fn func(key []byte,
 type keyCopy struct {
 	bridge.Host[vnodes.Record] // nil: only commands call the methods that are left out
 
-	checker      *check.Checker
-	states, maps records
-	handle       bridge.Tx[vnodes.Record]
+	states, maps       records
+	dropsUnknownFields bool
+	capability         func(name string) int
+	warn               func(subject, text string)
+
+	run    txstate.RunCheck
+	handle bridge.Tx[vnodes.Record]
 }
 
 func (k *keyCopy) tx(service string, p ring.Partition, o hidden.Owner) *vnodes.Tx {
-	*k.handle.Call() = bridge.Call[vnodes.Record]{Host: k, Service: service, Partition: p, Bucket: o.Bucket, Key: o.Key}
+	*k.handle.Call() = bridge.Call[vnodes.Record]{Host: k, Service: service, Partition: p, Bucket: o.Bucket, Key: o.Key, RunCheck: &k.run}
 	return (*vnodes.Tx)(&k.handle)
 }
 
@@ -100,15 +104,16 @@ func (k *keyCopy) Map(bucket string, key []byte, name string) (bridge.Map, error
 
 func (k *keyCopy) Held(key []byte) (vnodes.Record, bool, error) { return k.Record(key) }
 
-func (*keyCopy) Capability(string) int    { return 1 }
 func (*keyCopy) Settled() uint64          { return 0 }
 func (*keyCopy) Exact() bool              { return true }
 func (*keyCopy) Now() time.Time           { return time.Now() }
 func (*keyCopy) Passed(at time.Time) bool { return passed(at) }
 func (*keyCopy) Logger() *slog.Logger     { return slog.New(slog.DiscardHandler) }
 
-func (k *keyCopy) DropsUnknownFields() bool { return k.checker.DropsUnknownFields }
+func (k *keyCopy) Capability(name string) int { return k.capability(name) }
 
-func (k *keyCopy) Warn(w bridge.Warning) { k.checker.Warn(w.Kind+" "+w.Subject, w.Text) }
+func (k *keyCopy) DropsUnknownFields() bool { return k.dropsUnknownFields }
+
+func (k *keyCopy) Warn(w bridge.Warning) { k.warn(w.Kind+" "+w.Subject, w.Text) }
 
 func passed(at time.Time) bool { return !time.Now().Before(at) }

@@ -1,7 +1,8 @@
 // Package inspect takes a partition's raw records apart for "service check", outside any node.
 //
 // Values and calls are checked as they pass. Only a service's own checks need more at once: for those it keeps the
-// partition's states and one key's maps, up to a limit, and makes a Tx of them (copy.go).
+// partition's states and one key's maps, up to a limit, and makes a Tx of them (copy.go). A [Run] is such a copy for a
+// node's own sample of its workflow runs.
 package inspect
 
 import (
@@ -97,7 +98,10 @@ func (in *inspection) takeMap(key, value []byte) error {
 // endOwner runs the service's own checks on the key whose maps have passed.
 func (in *inspection) endOwner() {
 	for _, name := range in.due {
-		key := &keyCopy{checker: in.checker, states: in.states, maps: in.maps}
+		key := &keyCopy{
+			states: in.states, maps: in.maps,
+			dropsUnknownFields: in.checker.DropsUnknownFields, capability: func(string) int { return 1 }, warn: in.checker.Warn,
+		}
 		in.checker.Key(name, key.tx(in.service, in.partition, in.owner))
 	}
 	in.due = nil
