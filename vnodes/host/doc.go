@@ -12,6 +12,7 @@
 //
 //	exact, handoff, hints, repair,  the parts; none imports another
 //	deferred, resize, cut
+//	sample                          replays some workflow runs after a start, and warns of those that would be held
 //	transfer                        streams and jobs that carry records between nodes
 //	follow, expiry, fold,           observers of a vnode: followed queries, expired records, snapshots for
 //	tail, quiesce                   backups, changed keys, unfinished transactions and deliveries

@@ -21,6 +21,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/hints"
 	"github.com/ringcore/ringcore/vnodes/host/internal/quiesce"
 	"github.com/ringcore/ringcore/vnodes/host/internal/repair"
+	"github.com/ringcore/ringcore/vnodes/host/internal/sample"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 	"github.com/ringcore/ringcore/vnodes/host/internal/tail"
@@ -102,6 +103,7 @@ func (m *Manager) start() error {
 	skipped := m.allowSkips()
 	e.Tasks.Go(func() { expiry.Sweep(m.slots, skipped) })
 	m.hints.Start()
+	sample.Start(m.slots)
 	e.Tasks.Go(m.followRing)
 	e.Tasks.Go(e.WatchFiles)
 	return nil

@@ -12,6 +12,15 @@ const (
 	HeaderKey = "header"
 )
 
+// RunMap is the map that a key has if it has a run. Its check replays the run; see typed.Map.Check.
+const RunMap = "workflow"
+
+// The states of a run that is open, and not held.
+const (
+	Running = "running"
+	Undoing = "undoing"
+)
+
 // Completed is the state whose runs are only counted, apart from the newest.
 const Completed = "completed"
 

@@ -25,6 +25,11 @@ func (c Column) Start() []byte { return c.prefix }
 // Spans reports whether key lies among the records of the column's bucket.
 func (c Column) Spans(key []byte) bool { return bytes.HasPrefix(key, c.prefix) }
 
+// Key returns the key of an owner's record.
+func (c Column) Key(owner []byte) []byte {
+	return append(hidden.Owner{Key: owner}.KeyPrefix(hidden.TagMap, len(c.suffix)), c.suffix...)
+}
+
 // Owner returns the key to which a record belongs; false unless the record is of the column.
 func (c Column) Owner(key []byte) (_ []byte, ok bool) {
 	if !bytes.HasSuffix(key, c.suffix) || !c.Spans(key) {
