@@ -216,7 +216,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Service {{ $labels.service }} has held runs{{ with $labels.method }}, because {{ . }} ran out of tries{{ end }}"
-          description: ringcore workflow list SERVICE --state held says why. Retry them after an outage; otherwise roll back or fix the workflow, and they go on.
+          description: ringcore workflow list SERVICE --state held says why. Retry them after an outage. After a deploy they need a Change, Formerly or Earlier, as in docs/operate/playbooks.md#runs-do-not-fit-a-release.
       - alert: RingcoreScheduleBehind
         expr: max by (job, service, schedule) (label_replace(max_over_time(ringcore_schedule_behind[1m]), "service", "$1", "exported_service", "(.+)")) > 0
         labels: {severity: warning}

@@ -29,7 +29,7 @@ func TestMain(m *testing.M) {
 			testenv.TuneForSimulations()
 		}
 	}
-	testscript.Main(m, map[string]func(){"ringcore": cli.Program{Name: "ringcore"}.Main, "shelf": shelfMain, "forum": forumMain})
+	testscript.Main(m, map[string]func(){"ringcore": cli.Program{Name: "ringcore"}.Main, "shelf": shelfMain, "forum": forumMain, "parcels": parcelsMain})
 }
 
 // startSignalHandling has the runtime start its goroutine for signals. If a test in virtual time were the first to
