@@ -371,7 +371,11 @@ func TestRandomProgramsEndAsTheModelSays(t *testing.T) {
 		}
 		return randomProgram(testenv.NewRand(seed, "scheduled"), 0, false)
 	}
-	cfg := drawLimits(testenv.NewRand(seed, "limits"), interpret.By(onInterpret), interpret.On(everyMinute, programAt), flakyMethod())
+	flaky := flakyMethod()
+	release := func(current, other interpreter) ringcore.Config {
+		return drawLimits(testenv.NewRand(seed, "limits"), append(drawEarlier(seed, interpret, current, other), interpret.On(everyMinute, programAt), flaky)...)
+	}
+	cfg := release(onInterpret, onInterpretV2)
 	ringcoretest.Simulate(t, 3, cfg, func(t *testing.T, c *ringcoretest.Cluster) {
 		r := testenv.Rand(t)
 		began := c.Now().Truncate(time.Minute)
@@ -381,6 +385,7 @@ func TestRandomProgramsEndAsTheModelSays(t *testing.T) {
 			func() { c.Resize(16) },
 			func() { c.Restore(c.Backup()) },
 			c.SwitchOver,
+			func() { rollOut(c, release(onInterpretV2, onInterpret)) },
 			func() {
 				leader := c.Leader("flows", "run0")
 				c.Kill(leader)
