@@ -141,7 +141,7 @@ func (c *parcels) send(prefix string, n int) (keys []string) {
 
 func (c *parcels) warnings() (string, error) {
 	var status struct{ Warnings []string }
-	err := c.nodes[0].get("/v1/status", &status)
+	err := c.nodes[0].get("/v1/cluster/status", &status)
 	return strings.Join(status.Warnings, "\n"), err
 }
 

@@ -19,9 +19,6 @@ type Run struct {
 // Add copies the next record, in key order.
 func (r *Run) Add(key, value []byte) { r.maps.add(key, value) }
 
-// Size is about how many bytes the copy takes.
-func (r *Run) Size() int { return r.maps.size }
-
 // Misfit calls the service's check of its runs, and returns why the run would be held; "" if it would not, or the copy is
 // unreadable. capability may be nil.
 func (r *Run) Misfit(check func(*vnodes.Tx) error, capability func(name string) int) string {

@@ -35,16 +35,16 @@ func (s *sampler) examine(v *slot.Vnode, r run) (copied int) {
 	if !open {
 		return 0
 	}
-	stored, err := copyOf(v, r)
-	if err != nil || stored.Size() > maxRunBytes {
-		return stored.Size()
+	stored, copied, err := copyOf(v, r)
+	if err != nil || copied > maxRunBytes {
+		return copied
 	}
 	m := misfit{run: r, stamp: header.Stamp, why: s.replay(r, stored)}
 	if m.why != "" && m.isCurrent(v) {
 		s.misfits[r.workflow] = m
 		s.warnOf(m)
 	}
-	return stored.Size()
+	return copied
 }
 
 // isCurrent reports whether the run is still as it was replayed.
@@ -53,20 +53,21 @@ func (m *misfit) isCurrent(v *slot.Vnode) bool {
 	return found && err == nil && header.Stamp == m.stamp
 }
 
-// copyOf copies the maps of a run's key. It stops once they are over maxRunBytes.
-func copyOf(v *slot.Vnode, r run) (*inspect.Run, error) {
-	stored := &inspect.Run{Service: v.Service.Name, Partition: r.partition, Key: []byte(r.key)}
+// copyOf copies the maps of a run's key. It stops once it has read over maxRunBytes, deleted records included.
+func copyOf(v *slot.Vnode, r run) (stored *inspect.Run, read int, err error) {
+	stored = &inspect.Run{Service: v.Service.Name, Partition: r.partition, Key: []byte(r.key)}
 	prefix := hidden.Owner{Key: stored.Key}.KeyPrefix(hidden.TagMap, 0)
-	err := v.Store.AscendFew(prefix, func(key []byte, record vnodes.Record) bool {
+	err = v.Store.AscendFew(prefix, func(key []byte, record vnodes.Record) bool {
 		if !bytes.HasPrefix(key, prefix) {
 			return false
 		}
 		if !record.Deleted() {
 			stored.Add(key, record.Value)
 		}
-		return stored.Size() <= maxRunBytes
+		read += len(key) + len(record.Value)
+		return read <= maxRunBytes
 	})
-	return stored, err
+	return stored, read, err
 }
 
 // replay returns why a run would be held; "" if it would not, or if that is unknown.
