@@ -464,8 +464,12 @@ func TestRandomProgramsEndAsTheModelSays(t *testing.T) {
 		}
 		return randomProgram(testenv.NewRand(seed, "scheduled"), 0, false)
 	}
-	cfg := drawLimits(testenv.NewRand(seed, "limits"), interpret.By(onInterpret), interpret.On(everyMinute, programAt),
-		flakyMethod(), weighMethods(), relayMethods())
+	flaky := flakyMethod()
+	release := func(current, other interpreter) ringcore.Config {
+		methods := append(drawEarlier(seed, interpret, current, other), interpret.On(everyMinute, programAt), flaky, weighMethods(), relayMethods())
+		return drawLimits(testenv.NewRand(seed, "limits"), methods...)
+	}
+	cfg := release(onInterpret, onInterpretV2)
 	ringcoretest.Simulate(t, 3, cfg, func(t *testing.T, c *ringcoretest.Cluster) {
 		r := testenv.Rand(t)
 		began := c.Now().Truncate(time.Minute)
@@ -474,6 +478,7 @@ func TestRandomProgramsEndAsTheModelSays(t *testing.T) {
 			func() { c.RandomFaults(15 * time.Second) },
 			func() { c.Restore(c.Backup()) },
 			c.SwitchOver,
+			func() { rollOut(c, release(onInterpretV2, onInterpret)) },
 			func() {
 				leader := c.Leader("flows", "run0")
 				c.Kill(leader)
