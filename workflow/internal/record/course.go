@@ -40,6 +40,8 @@ type Course struct {
 	LateChildren []int      `json:"late_children,omitempty"` // the children that have completed after their cancel, since the last retry
 	SkippedUndos []UndoCall `json:"skipped_undos,omitempty"`
 	Logged       int        `json:"logged,omitzero"` // the first position of a replay whose lines are not logged yet
+
+	RestartFrom RestartPoint `json:"restart_from,omitzero"` // see restart.go
 }
 
 // UnknownStep is the UndoFrom of a run that has failed under release 4, until a replay finds the place.
