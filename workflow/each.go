@@ -113,6 +113,7 @@ func Each[A, R any](w *Run, task typed.Task[A, R], items []A, pace Pace) ([]Outc
 	}
 	_, _ = w.replay.Read(s) // the step fails if an item does, which lets a retry find it
 	w.batches.resultBytes += b.ResultBytes
+	w.replay.NoteUse(w.batches.resultBytes, MaxBatchBytes)
 	if b.Unfinished() > 0 {
 		err = ErrCanceled
 	}

@@ -21,6 +21,7 @@ func (r *Replay) Spend(value []byte, s *record.Step) {
 // CheckLimit stops a function that has used more of the journal than limit. That happens at the same place in each
 // replay, since used counts only what this call has taken or read.
 func (r *Replay) CheckLimit(used, limit int) {
+	r.NoteUse(used, limit)
 	switch {
 	case used > limit && !r.Undoing:
 		r.Interrupt(full)

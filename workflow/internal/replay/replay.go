@@ -50,7 +50,7 @@ func (r *Replay) Play() (value json.RawMessage, failure error) {
 	}
 	if r.long {
 		r.Store.Warn("run_long", 24*time.Hour, "has used over half of its journal, or of its limit on items of batches. "+
-			"It fails at the limit: use Restart or child workflows")
+			"It fails at the limit: use Restart when w.ShouldRestart() is true, or child workflows")
 	}
 	r.noteLogged()
 	r.noteGathering()
@@ -87,7 +87,8 @@ func (r *Replay) call() (value json.RawMessage, failure error) {
 	})
 	if r.Stopped == full {
 		r.Stopped = NotStopped
-		failure = fmt.Errorf("%w: a run may take %d steps and read %d MiB, and its batches may have %d items of %d MiB in all: use Restart or child workflows",
+		failure = fmt.Errorf("%w: a run may take %d steps and read %d MiB, and its batches may have %d items of %d MiB in all: "+
+			"use Restart when w.ShouldRestart() is true, or child workflows",
 			ErrTooLong, record.MaxSteps, record.MaxBytes>>20, record.MaxItems, record.MaxBatchBytes>>20)
 	}
 	return value, failure

@@ -54,6 +54,7 @@ type Replay struct {
 	behind    bool     // it has not yet come to the wait at which the last turn ended
 	asked     []string // the changes for which it has called Has
 	order     order
+	restart   restartAdvice
 	sources   map[*typed.Problem]*record.Step // see Diagnosis.Track
 	logger    *slog.Logger                    // nil until the function asks for it
 

@@ -1,0 +1,47 @@
+package replay
+
+// restartAdvice is what one call of the function needs for ShouldRestart.
+type restartAdvice struct {
+	due   bool // it has used a quarter of a limit
+	taken int  // the steps that it had taken at its last call of ShouldRestart
+	calls int  // of ShouldRestart, since the last of those steps
+}
+
+// ShouldRestart is workflow.Run.ShouldRestart.
+//
+// What the function has used of the journal cannot decide alone. A release may add the call to a loop whose runs are long
+// already, or read an outcome that it has ignored so far. A replay would then restart in the middle of the journal, and
+// the run would be held. So the answer turns true only where no earlier turn has been, and the header records that
+// place. A false answer needs no record.
+func (r *Replay) ShouldRestart() bool {
+	if r.Enter() != nil {
+		return false
+	}
+	call := r.restart.countCall(r.Taken)
+	if advised, decided := r.Header.Course.RestartAdvice(r.Taken, call); decided {
+		return advised
+	}
+	if !r.restart.due || r.Mode != Live || r.wentPast() {
+		return false
+	}
+	r.Header.Course.AdviseRestart(r.Taken, call)
+	return true
+}
+
+// countCall returns the number of earlier calls since the function's last step.
+func (a *restartAdvice) countCall(taken int) int {
+	if a.taken != taken {
+		a.taken = taken
+		a.calls = 0
+	}
+	a.calls++
+	return a.calls - 1
+}
+
+// NoteUse advises a restart from a quarter of a limit on. Status warns beyond a half. So a loop whose rounds are alike
+// gets no warning, unless a single round deserves one.
+func (r *Replay) NoteUse(used, limit int) {
+	if used >= limit/4 {
+		r.restart.due = true
+	}
+}

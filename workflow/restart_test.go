@@ -1,0 +1,119 @@
+package workflow_test
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ringcore/ringcore/typed"
+	"github.com/ringcore/ringcore/workflow"
+)
+
+// fetchPage returns a text of so many bytes.
+var fetchPage = typed.Task[int, string]{Service: "flows", Name: "fetch-page"}
+
+func onFetchPage(_ context.Context, _ typed.Run, size int) (string, error) {
+	return strings.Repeat("x", size), nil
+}
+
+func TestLoopThatObeysShouldRestartGetsNoWarning(t *testing.T) {
+	const largestResult = 1<<20 - 1<<10
+	fetch := func(w *workflow.Run) error { return workflow.Do(w, fetchPage, largestResult).Err() }
+	for name, c := range map[string]struct {
+		rounds int
+		round  func(*workflow.Run) error
+	}{
+		"steps":         {workflow.MaxSteps + 100, func(w *workflow.Run) error { w.Now(); return nil }},
+		"large results": {9, fetch},
+		"large batches": {3, func(w *workflow.Run) error {
+			_, err := workflow.Each(w, fetchPage, slices.Repeat([]int{largestResult}, 11), workflow.Pace{})
+			return err
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			fn := func(w *workflow.Run, done int) (int, error) {
+				for ; done < c.rounds; done++ {
+					if w.ShouldRestart() {
+						return flow.Restart(done)
+					}
+					if err := c.round(w); err != nil {
+						return 0, err
+					}
+				}
+				return done, nil
+			}
+			tell(t, 1, fn, func(t *testing.T, s story) {
+				s.start("a", 0)
+				s.wantResult("a", c.rounds, nil)
+				if warnings := s.Warnings(); len(warnings) > 0 {
+					t.Errorf("warnings: %q", warnings)
+				}
+			}, fetchPage.By(onFetchPage))
+		})
+	}
+}
+
+func TestShouldRestartIsAddedToALoopWhoseRunIsLong(t *testing.T) {
+	release := func(asks bool) function {
+		return func(w *workflow.Run, restarts int) (int, error) {
+			for restarts == 0 {
+				if asks && w.ShouldRestart() {
+					_ = workflow.Call(w, note, "a", 1).Err() // the replay after it must get the same answers
+					return flow.Restart(1)
+				}
+				for range workflow.MaxSteps/4 + 1 {
+					w.Now()
+				}
+				_ = number.Next(w).Err()
+			}
+			if w.ShouldRestart() {
+				return 0, errGivenUp
+			}
+			return number.Next(w).Wait()
+		}
+	}
+	tell(t, 1, release(false), func(t *testing.T, s story) {
+		s.start("a", 0)
+		s.signal("a", 1)
+		s.wantWarning("w.ShouldRestart()")
+		s.deploy(s.Nodes(), flow.By(release(true)))
+		s.signal("a", 2)
+		s.signal("a", 3)
+		s.wantResult("a", 3, nil)
+		s.wantNotes("a", 1)
+	})
+}
+
+func TestShouldRestartKeepsItsAnswersAroundAWait(t *testing.T) {
+	release := func(readsFirstPages bool) function {
+		return func(w *workflow.Run, _ int) (int, error) {
+			for range 3 {
+				if page := workflow.Do(w, fetchPage, 800_000); readsFirstPages {
+					_ = page.Err()
+				}
+			}
+			_ = workflow.Do(w, fetchPage, 800_000).Err()
+			_ = workflow.Do(w, fetchPage, 800_000).Err()
+			last := workflow.Do(w, fetchPage, 800_000)
+			before := w.ShouldRestart()
+			_ = last.Err()
+			after := w.ShouldRestart()
+			_ = workflow.Call(w, note, "a", 1).Err()
+			n, err := number.Next(w).Wait()
+			if before || !after || !w.ShouldRestart() {
+				return 0, errGivenUp
+			}
+			return n, err
+		}
+	}
+	tell(t, 1, release(false), func(t *testing.T, s story) {
+		s.start("a", 0)
+		time.Sleep(time.Second)
+		s.wantNotes("a", 1)
+		s.deploy(s.Nodes(), flow.By(release(true)), fetchPage.By(onFetchPage))
+		s.signal("a", 7)
+		s.wantResult("a", 7, nil)
+	}, fetchPage.By(onFetchPage))
+}
