@@ -14,8 +14,8 @@ type Tx[C any] struct{ call C }
 // Call returns the state of t. vnodes.Tx does not inherit this method.
 func (t *Tx[C]) Call() *C { return &t.call }
 
-// Of returns a copy of the state of a vnodes.Tx, whose field Host implements Settings, Tasks, Runs and Traces. The caller need
-// not name the type C.
+// Of returns a copy of the state of a vnodes.Tx, whose field Host implements Settings, Tasks, Runs, Traces and
+// Residents. The caller need not name the type C.
 func Of[T ~struct{ call C }, C any](tx *T) C { return Tx[C](*tx).call }
 
 // Settings are those of the call's service.

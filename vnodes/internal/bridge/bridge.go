@@ -85,6 +85,7 @@ type Host[R any] interface {
 	UnmarkRun() error
 	txstate.Tasks
 	txstate.Traces
+	txstate.Residents
 }
 
 // Map implements one call of a method of vnodes.Map.

@@ -24,6 +24,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/clock"
 	"github.com/ringcore/ringcore/vnodes/host/internal/journal"
+	"github.com/ringcore/ringcore/vnodes/host/internal/residents"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 	"github.com/ringcore/ringcore/vnodes/internal/background"
 	"github.com/ringcore/ringcore/vnodes/storage"
@@ -62,6 +63,7 @@ type Env struct {
 	Permits     *permits.Broker // likewise
 	Tally       *tally.Board    // likewise
 	FailedTries LogLimit        // of deferred calls
+	Residents   *residents.Budget
 
 	Ctx    context.Context // ends at Stop
 	cancel context.CancelFunc
@@ -85,6 +87,7 @@ func open(cfg Config, r *ring.Ring) (*Env, error) {
 		Config: cfg, Log: cfg.Logger, Now: cfg.Now, Node: cfg.Node, Rings: rings, Transfers: sizedTransfers{cfg.Transfers, cfg.Rings, r.Q()}, base: base,
 		Services: make(map[uint32]*service.Service), Faults: newFaults(), Pacer: newPacer(cfg.Rates, cfg.HintBytes),
 		Warnings: newWarnings(cfg.Logger), Budget: background.NewBudget(cfg.BackgroundIOPS), Valve: new(pressure.Valve),
+		Residents: residents.NewBudget(),
 	}
 	if err := e.register(cfg.Services); err != nil {
 		return nil, err

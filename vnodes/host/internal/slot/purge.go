@@ -37,6 +37,7 @@ func (t *txn) Purge() error {
 			return err
 		}
 	}
+	t.expireResident()
 	return t.withCalls(func(store calls.Store) error {
 		return t.withReserve(func() error { return store.Purge(o) }) // a purge makes room
 	})

@@ -34,6 +34,8 @@ type instance struct {
 	cancel context.CancelFunc // ends life; worker only
 	term   term               // worker only
 
+	residence residence // worker only
+
 	lanes calls.LaneCache // is reset whenever user's fields could be out of date; worker only
 
 	unnamed atomic.Bool // the slot is known to lack hidden.NamedKey; is reset with lanes
@@ -201,6 +203,7 @@ func (v *Vnode) closeUser() {
 	v.begun.Store(false)
 	v.cancel()
 	v.term.end()
+	v.dismissAllResidents()
 	by := v.answerer.Load()
 	c, closes := by.user.(vnodes.Closer)
 	if closes || v.Service.Quick {
