@@ -26,6 +26,7 @@ type definition struct {
 	name     string
 	keep     time.Duration
 	overdue  time.Duration
+	resident bool
 	call     func(w *Run, args json.RawMessage) (json.RawMessage, error)
 	args     *jsoncodec.Shape
 	sameArgs func(a, b json.RawMessage) bool

@@ -33,6 +33,12 @@ type Workflow[A, R any] struct {
 	// KeepExhausted replaces Keep for a run that failed because a step ran out of tries. It is how long you have to
 	// retry that run. If zero, it is Keep; if both are zero, 7 days.
 	KeepExhausted time.Duration
+
+	// Resident lets the function of a long run stay in memory between its steps, so that a late step costs no more than
+	// an early one. Its deferred functions then run later, perhaps minutes after a wait: hold no lock across a wait. The
+	// function must still be deterministic, since the run is replayed after a failover, when it has been idle, or when
+	// the node has no room. Nothing is stored, so any release may set or remove it.
+	Resident bool
 }
 
 // Errors with which a run can end.
@@ -139,6 +145,7 @@ func (f Workflow[A, R]) Restart(args A) (R, error) {
 // By sets the workflow's function, which must be deterministic: see the package documentation.
 func (f Workflow[A, R]) By(fn func(w *Run, args A) (R, error)) Part {
 	d := &definition{name: f.Name, keep: cmp.Or(f.Keep, defaultKeep), overdue: f.Overdue, sameArgs: sameJSON[A], unread: unreadBy[A]}
+	d.resident = f.Resident
 	d.args = jsoncodec.ShapeOf[A]()
 	d.keepExhausted = f.keepExhausted()
 	d.call = func(w *Run, args json.RawMessage) (json.RawMessage, error) {
