@@ -36,4 +36,9 @@
 // (suspended). It loses nothing, and resumes once the code is fixed. See [Change] for changing the steps.
 //
 // Each turn calls the function on a separate goroutine, and waits for it.
+//
+// # Long runs
+//
+// A replay takes longer as the journal grows. With Workflow.Resident, the function of a long run keeps its goroutine
+// instead, and most turns let it go on. A journal is also limited, so a loop asks [Run.ShouldRestart].
 package workflow

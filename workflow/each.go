@@ -107,7 +107,9 @@ func Each[A, R any](w *Run, task typed.Task[A, R], items []A, pace Pace) ([]Outc
 	if w.replay.Mode == replay.Inspected && !s.Done() {
 		inspectResults[R](w, b, answersOf(task.Codec))
 	}
-	err := w.replay.Await(s, func() { list.launch(b) }, s)
+	err := w.replay.Await(s, func() { list.launch(s.LoadBatch(w.replay.Tx)) }, s)
+	b = s.LoadBatch(w.replay.Tx) // a resident function has come to a later turn
+	w.replay.CountBatch(b)
 	if err != nil {
 		w.replay.StopBatch(s, func() { w.pump().CancelTriesNow([]*record.Step{s}) })
 	}

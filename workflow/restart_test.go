@@ -78,6 +78,7 @@ func TestShouldRestartIsAddedToALoopWhoseRunIsLong(t *testing.T) {
 		s.start("a", 0)
 		s.signal("a", 1)
 		s.wantWarning("w.ShouldRestart()")
+		s.wantWarning("Workflow.Resident")
 		s.deploy(s.Nodes(), flow.By(release(true)))
 		s.signal("a", 2)
 		s.signal("a", 3)

@@ -95,6 +95,7 @@ func (rt retrier) returnToParent(first, o record.Origin) {
 	if first.Afresh < o.Afresh {
 		first.Afresh = o.Afresh
 		first.Bulk = o.Bulk
+		rt.turn.dismissResident() // it has the former origin
 		rt.Store.SetOrigin(first)
 		rt.Store.BytesWritten += len(first.Args) + len(first.Latest)
 	}

@@ -61,9 +61,15 @@ func (t *turn) newReplay(o record.Origin, steps []*record.Step) *replay.Replay {
 }
 
 // advance calls the function, and saves how far it has come.
-func (t *turn) advance() error { return t.play(t.load()) }
+func (t *turn) advance() error {
+	if t.isResident() {
+		return t.advanceResident()
+	}
+	return t.play(t.load())
+}
 
 func (t *turn) play(r *replay.Replay) error {
+	t.dismissResident()
 	if err := t.Tx.Err(); err != nil {
 		return err
 	}
@@ -158,6 +164,7 @@ func (t *turn) restart(o record.Origin, args json.RawMessage) {
 
 // end stores the run's outcome, and tells its parents.
 func (t *turn) end(state record.State, value json.RawMessage, failure error) {
+	t.dismissResident()
 	ended := record.EndingOf(value, failure)
 	t.Store.SetEnding(ended)
 	t.Header.Decide(state)

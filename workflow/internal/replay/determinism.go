@@ -50,8 +50,10 @@ func (c Checker) checkDeterminism(value json.RawMessage, failure error) {
 		return errors.New(cmp.Or(again.Reason, fmt.Sprintf("a replay has ended differently after step %d: %s", again.Taken, NotDeterministic)))
 	}
 	time.Sleep(time.Microsecond) // a simulated clock stands still otherwise
+	var last *Replay
 	for range replays {
-		if err := compare(c.replay.DryRun()); err != nil {
+		last = c.replay.DryRun()
+		if err := compare(last); err != nil {
 			c.replay.holdFor(err.Error())
 			return
 		}
@@ -60,11 +62,11 @@ func (c Checker) checkDeterminism(value json.RawMessage, failure error) {
 		return
 	}
 	// The clock cannot jump while a cluster runs. So the test takes this replay from the log, and calls it years later.
-	later := c.detach()
+	later := last.Checker().detach()
 	c.replay.Tx.Logger().Debug(ChecksCapability, c.replay.Origin.Workflow, func() error { return compare(later) })
 }
 
-// detach returns a dry run that outlasts the turn.
+// detach returns a dry run that outlasts the turn. c's replay must have run from the top, so that it has read all batches.
 func (c Checker) detach() *Replay {
 	later := c.replay.DryRun()
 	for _, s := range later.Steps {

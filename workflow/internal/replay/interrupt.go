@@ -122,20 +122,26 @@ func (r *Replay) interruptAgain() {
 // isolate calls fn on a goroutine of its own, and waits for that. Only ending its goroutine stops a function that
 // recovers from every panic.
 func (r *Replay) isolate(fn func()) {
-	done := make(chan struct{})
+	r.paused = make(chan struct{})
 	go func() {
-		defer close(done)
+		defer close(r.paused)
 		growStack(0)
 		debug.SetPanicOnFault(true) // see onOwnGoroutine
 		fn()
 		r.returned = true
 	}()
-	<-done
+	r.awaitPause()
+}
+
+// awaitPause waits until the function has ended, or is resident and blocked.
+func (r *Replay) awaitPause() {
+	_, waits := <-r.paused
+	exited := !waits && !r.returned
 	r.escapes.over.Store(true)
 	switch {
 	case r.escapes.foreign.Load() > 0:
 		r.holdFor(ErrOtherGoroutine.Error())
-	case !r.returned && r.Stopped != Misfits:
+	case exited && r.Stopped != Misfits:
 		r.holdFor("the function has called runtime.Goexit: return an error instead")
 	}
 }

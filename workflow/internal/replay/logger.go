@@ -3,6 +3,7 @@ package replay
 import (
 	"context"
 	"log/slog"
+	"slices"
 )
 
 // Logger is workflow.Run.Logger.
@@ -11,9 +12,17 @@ func (r *Replay) Logger() *slog.Logger {
 		return slog.New(slog.DiscardHandler)
 	}
 	if r.logger == nil {
-		r.logger = slog.New(onceHandler{r.Tx.Logger().With("workflow", r.Origin.Workflow).Handler(), r})
+		r.logger = slog.New(onceHandler{r, r.handlerOfTurn})
 	}
 	return r.logger
+}
+
+// handlerOfTurn names the present command, whose method and trace differ in each turn of a resident function.
+func (r *Replay) handlerOfTurn() slog.Handler {
+	if r.turnHandler == nil {
+		r.turnHandler = r.Tx.Logger().With("workflow", r.Origin.Workflow).Handler()
+	}
+	return r.turnHandler
 }
 
 // calling reports whether the caller is the function, during its turn.
@@ -21,6 +30,7 @@ func (r *Replay) calling() bool { return !r.escapes.over.Load() && onOwnGoroutin
 
 // noteLogged follows a call of the function.
 func (r *Replay) noteLogged() {
+	r.turnHandler = nil
 	if r.logger != nil {
 		r.Header.Course.NoteLogged(r.position)
 	}
@@ -28,8 +38,8 @@ func (r *Replay) noteLogged() {
 
 // onceHandler drops the lines that an earlier turn has written, and those of deferred functions while a wait unwinds.
 type onceHandler struct {
-	slog.Handler
-	run *Replay
+	run   *Replay
+	inner func() slog.Handler // only during a turn
 }
 
 func (h onceHandler) Enabled(ctx context.Context, level slog.Level) bool {
@@ -38,13 +48,20 @@ func (h onceHandler) Enabled(ctx context.Context, level slog.Level) bool {
 		return false
 	}
 	isNew := r.inLocal || r.position >= r.Header.Course.Logged
-	return isNew && h.Handler.Enabled(ctx, level)
+	return isNew && h.inner().Enabled(ctx, level)
+}
+
+func (h onceHandler) Handle(ctx context.Context, line slog.Record) error {
+	if !h.run.calling() {
+		return nil
+	}
+	return h.inner().Handle(ctx, line)
 }
 
 func (h onceHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
-	return onceHandler{h.Handler.WithAttrs(attrs), h.run}
+	return onceHandler{h.run, func() slog.Handler { return h.inner().WithAttrs(slices.Clone(attrs)) }}
 }
 
 func (h onceHandler) WithGroup(name string) slog.Handler {
-	return onceHandler{h.Handler.WithGroup(name), h.run}
+	return onceHandler{h.run, func() slog.Handler { return h.inner().WithGroup(name) }}
 }

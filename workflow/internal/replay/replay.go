@@ -41,7 +41,12 @@ func (r *Replay) Play() (value json.RawMessage, failure error) {
 	if r.Tx.Capability(ChecksCapability) > 0 {
 		r.Checking = new(Checks)
 	}
-	value, failure = r.Execute()
+	if r.residence.presence == blocked {
+		r.goOn()
+		value, failure = r.value, r.failure
+	} else {
+		value, failure = r.Execute()
+	}
 	if r.Tx.Err() != nil {
 		return value, failure
 	}
@@ -50,7 +55,8 @@ func (r *Replay) Play() (value json.RawMessage, failure error) {
 	}
 	if r.long {
 		r.Store.Warn("run_long", 24*time.Hour, "has used over half of its journal, or of its limit on items of batches. "+
-			"It fails at the limit: use Restart when w.ShouldRestart() is true, or child workflows")
+			"It fails at the limit: use Restart when w.ShouldRestart() is true, or child workflows. "+
+			"Until then, Workflow.Resident keeps its steps from getting slower")
 	}
 	r.noteLogged()
 	r.noteGathering()
@@ -81,6 +87,9 @@ func (r *Replay) call() (value json.RawMessage, failure error) {
 			r.Misfit("this release has no workflow %q", r.Origin.Workflow)
 		}
 		result, err := function(r, r.Origin.Arguments())
+		if r.residence.presence == dismissed { // it has recovered from that, and has no turn
+			return
+		}
 		_ = typed.ProblemOf(err) // it panics on a nil pointer in an error, which must hold the run
 		value, failure = result, err
 		r.Exhausted = r.Diagnosis().exhaustedStep(err)
@@ -192,34 +201,45 @@ func (r *Replay) begin(s *record.Step, args Arguments, start func(*record.Step) 
 // Await returns when s has its outcome, or ErrCanceled if a cancel of the run ends this wait. try gives s its outcome,
 // if that needs no answer. Otherwise the turn ends, until something happens to one of on.
 func (r *Replay) Await(s *record.Step, try func(), on ...*record.Step) error {
+	for {
+		if r.deliverCancel(s, on) {
+			return typed.ErrCanceled
+		}
+		if s.Kind != record.FirstStep || !s.Done() {
+			r.wake(on)
+		}
+		if !s.Done() && r.Mode != detached {
+			try()
+		}
+		if s.Done() {
+			r.position++
+			r.gather(s)
+			return nil
+		}
+		r.noteWait(on...)
+		r.endTurn()
+	}
+}
+
+// deliverCancel begins the wait for s, and reports whether a cancel of the run ends it.
+func (r *Replay) deliverCancel(s *record.Step, on []*record.Step) bool {
 	here := record.WaitPoint{Taken: r.Taken, Step: s.Index}
 	// Before looking at the outcome, which may have come after the cancel.
 	if at := r.nextCanceledWait(); at != nil && *at == here {
 		r.cancelsSeen++
 		r.pass()
-		return typed.ErrCanceled
+		return true
 	}
 	r.reach(on...)
-	if r.cancelEnds(s) {
-		r.BeforeWrite()
-		r.warnOfRepeatedCancel(s)
-		r.Header.DeliverCancel(here)
-		r.cancelsSeen++
-		r.pass()
-		return typed.ErrCanceled
+	if !r.cancelEnds(s) {
+		return false
 	}
-	if s.Kind != record.FirstStep || !s.Done() {
-		r.wake(on)
-	}
-	if !s.Done() && r.Mode != detached {
-		try()
-	}
-	if !s.Done() {
-		r.block(on...)
-	}
-	r.position++
-	r.gather(s)
-	return nil
+	r.BeforeWrite()
+	r.warnOfRepeatedCancel(s)
+	r.Header.DeliverCancel(here)
+	r.cancelsSeen++
+	r.pass()
+	return true
 }
 
 // reach notes that the function has come to a wait for the steps.
@@ -230,15 +250,14 @@ func (r *Replay) reach(steps ...*record.Step) {
 	}
 }
 
-// block ends the turn, until something happens to one of the steps.
-func (r *Replay) block(on ...*record.Step) {
+// noteWait precedes the end of a turn. The next comes when something happens to one of the steps.
+func (r *Replay) noteWait(on ...*record.Step) {
 	r.matcher().checkAllTaken("waits")
 	r.behind = false
 	r.noteUndoing()
 	for _, s := range on {
 		r.waiting = append(r.waiting, s.Index)
 	}
-	r.Interrupt(Waits)
 }
 
 // retake begins s in the place of a step that has failed. Only a replay knows its arguments.

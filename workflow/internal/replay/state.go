@@ -24,8 +24,8 @@ type Function func(r *Replay, args json.RawMessage) (json.RawMessage, error)
 
 // Replay is one call of a workflow's function against the journal.
 //
-// A run keeps no goroutine between its turns. Each turn calls the function from the top, and a Replay hands it the
-// recorded outcomes until it has caught up. A call that took another path than the last would get the outcomes of other
+// A turn calls the function from the top, and a Replay hands it the recorded outcomes until it has caught up. The call
+// ends with the turn, unless it is resident: see resident.go. A call that took another path than the last would get the outcomes of other
 // steps, so only this package moves a Replay forward. Others read its exported fields: to name steps and word errors
 // during the call, and afterwards to end or hold the run, or to plan a retry.
 type Replay struct {
@@ -56,7 +56,9 @@ type Replay struct {
 	order     order
 	restart   restartAdvice
 	sources   map[*typed.Problem]*record.Step // see Diagnosis.Track
-	logger    *slog.Logger                    // nil until the function asks for it
+
+	logger      *slog.Logger // nil until the function asks for it
+	turnHandler slog.Handler // nil until it logs in this turn
 
 	// What it has seen of the run's cancels.
 	cancelsSeen   int
@@ -68,6 +70,9 @@ type Replay struct {
 	Reason    string
 	Stack     []byte       // of a panic
 	Exhausted *record.Step // see exhaustedStep
+
+	paused    chan struct{} // gets a value when a resident function blocks, and is closed when the goroutine ends
+	residence residence
 
 	waiting  []int
 	escapes  escapes

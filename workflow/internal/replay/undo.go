@@ -63,7 +63,8 @@ func (r *Replay) finish(steps []*record.Step) {
 	}
 	for _, s := range slices.Backward(steps) { // they mostly end in order, so one replay is enough
 		if !s.Done() {
-			r.block(s)
+			r.noteWait(s)
+			r.Interrupt(Waits)
 		}
 		r.reach(s)
 	}
