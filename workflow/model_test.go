@@ -371,7 +371,12 @@ func TestRandomProgramsEndAsTheModelSays(t *testing.T) {
 		}
 		return randomProgram(testenv.NewRand(seed, "scheduled"), 0, false)
 	}
-	cfg := drawLimits(testenv.NewRand(seed, "limits"), interpret.By(onInterpret), interpret.On(everyMinute, programAt), flakyMethod())
+	declared := interpret
+	declared.Resident = seed%2 == 1
+	cfg := drawLimits(testenv.NewRand(seed, "limits"), declared.By(onInterpret), declared.On(everyMinute, programAt), flakyMethod())
+	if seed%4 == 1 {
+		cfg.Capabilities = append(cfg.Capabilities, residentAtEachWait)
+	}
 	ringcoretest.Simulate(t, 3, cfg, func(t *testing.T, c *ringcoretest.Cluster) {
 		r := testenv.Rand(t)
 		began := c.Now().Truncate(time.Minute)
