@@ -14,10 +14,19 @@ import (
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 )
 
-// Package workflow knows these two names.
+// Package workflow knows these names.
 const (
-	replayCapability = "ringcoretest.replay" // has each turn replayed and compared
-	heldWarning      = "run_held"
+	replayCapability   = "ringcoretest.replay"   // has each turn replayed and compared
+	residentCapability = "ringcoretest.resident" // its version is a residence
+	heldWarning        = "run_held"
+)
+
+// residence is when the function of a workflow with Resident stays in memory.
+type residence int
+
+const (
+	never residence = iota + 1
+	atEachWait
 )
 
 const (
@@ -39,6 +48,9 @@ const (
 // becomes held (suspended) fails the test at once. Each replay is repeated after the scenario, with time.Now a
 // century ahead. The first failure ends the test and names its step; go test -run repeats that subtest.
 //
+// The function of a workflow with Resident stays in memory at each wait, however short its run is. If the scenario has
+// such a run, the whole test is then repeated with functions that never stay, as on a node without room.
+//
 // The scenario must reset its fakes first, call through [Cluster.Client] with t.Context(), wait for the outcome, and check
 // it. It should stop no node itself. A command of a service with one replica may fail with ringcore.ErrMaybe. A scenario
 // may have 500 steps.
@@ -47,7 +59,20 @@ const (
 // command changes it again.
 func CrashAtEachStep(t *testing.T, n int, cfg ringcore.Config, scenario func(t *testing.T, c *Cluster)) {
 	t.Helper()
-	test := crashTest{nodes: n, cfg: cfg, scenario: scenario}
+	test := crashTest{nodes: n, cfg: cfg, scenario: scenario, residence: atEachWait}
+	first := test.runAll(t)
+	if !first.hadResident {
+		return
+	}
+	test.residence = never
+	if !t.Run("not resident", func(t *testing.T) { test.runAll(t) }) {
+		t.Fatal("the scenario passes while its workflows stay in memory, and fails when each turn is a replay: check what their deferred functions do")
+	}
+}
+
+// runAll runs the scenario without a fault, which it returns, and then in each trial.
+func (test *crashTest) runAll(t *testing.T) course {
+	t.Helper()
 	first := test.run(t, trial{})
 	if len(first.steps) == 0 || len(first.steps) > mostSteps {
 		t.Fatalf("the scenario has run %d commands and tasks of Config.Services, and CrashAtEachStep takes 1 to %d: "+
@@ -60,6 +85,7 @@ func CrashAtEachStep(t *testing.T, n int, cfg ringcore.Config, scenario func(t *
 			t.Fatalf("the scenario fails at step %d of %d, %v, %s", tr.number, len(first.steps), tr.step, blows[tr.blow].failure)
 		}
 	}
+	return first
 }
 
 var blows = map[testcluster.Blow]struct{ name, failure string }{
@@ -100,12 +126,16 @@ type crashTest struct {
 	cfg      ringcore.Config
 	scenario func(t *testing.T, c *Cluster)
 	patience time.Duration // for one run; no limit if 0
+
+	residence residence
 }
 
 // course is how a run of a scenario went.
 type course struct {
 	steps []testcluster.Step
 	took  time.Duration
+
+	hadResident bool
 }
 
 func (test *crashTest) run(t *testing.T, tr trial) (went course) {
@@ -128,8 +158,9 @@ func (test *crashTest) run(t *testing.T, tr trial) (went course) {
 		if tr.blow != testcluster.NoBlow && struck.Nth == 0 {
 			t.Logf("this run has ended without %v, so nothing was struck", tr.step)
 		}
-		went = course{steps, time.Since(began)}
-	}, saboteur.Option, withReplays, replays.option)
+		went = course{steps: steps, took: time.Since(began)}
+	}, saboteur.Option, test.withReplays, replays.option)
+	went.hadResident = replays.resident.Load()
 	replays.run(t)
 	return went
 }
@@ -171,8 +202,9 @@ func awaitScenario(t *testing.T, ended <-chan struct{}) {
 	}
 }
 
-func withReplays(s *testcluster.Spec) {
-	s.Capabilities = append(slices.Clip(s.Capabilities), ringcore.Capability{Name: replayCapability, Newest: 1})
+func (test *crashTest) withReplays(s *testcluster.Spec) {
+	s.Capabilities = append(slices.Clip(s.Capabilities),
+		ringcore.Capability{Name: replayCapability, Newest: 1}, ringcore.Capability{Name: residentCapability, Newest: int(test.residence)})
 }
 
 // awaitReplays waits until all nodes know that all have the replayCapability.

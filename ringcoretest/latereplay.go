@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -16,6 +17,8 @@ import (
 type lateReplays struct {
 	mu    sync.Mutex
 	turns []slog.Attr
+
+	resident atomic.Bool // a turn has logged that its function stays in memory
 }
 
 func (l *lateReplays) option(s *testcluster.Spec) {
@@ -35,6 +38,9 @@ func (l *lateReplays) WithAttrs([]slog.Attr) slog.Handler { return l }
 func (l *lateReplays) WithGroup(string) slog.Handler { return l }
 
 func (l *lateReplays) Handle(_ context.Context, r slog.Record) error {
+	if r.Message == residentCapability {
+		l.resident.Store(true)
+	}
 	if r.Message != replayCapability {
 		return nil
 	}
