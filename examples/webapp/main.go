@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"os"
 	"os/signal"
+	"runtime"
 	"sync"
 	"syscall"
 	"time"
@@ -34,6 +35,9 @@ type app struct {
 }
 
 func main() {
+	heapRoom := make([]byte, 64<<20) // never touched, so it takes no physical memory
+	defer runtime.KeepAlive(heapRoom)
+
 	log := slog.New(slog.NewJSONHandler(os.Stderr, nil))
 	if err := run(log); err != nil {
 		log.Error("webapp failed", "err", err)
