@@ -45,8 +45,13 @@ func startLotsWithFailpoints(t *testing.T, dir string) *lotsCluster {
 
 func startLotsOf(t *testing.T, program, dir string) *lotsCluster {
 	t.Helper()
+	return startLotsNodes(t, program, dir, 3)
+}
+
+func startLotsNodes(t *testing.T, program, dir string, nodes int) *lotsCluster {
+	t.Helper()
 	c := &lotsCluster{benchNode: &benchNode{t: t}, program: program, dir: dir, turnLength: serviceTurn}
-	for range 3 {
+	for range nodes {
 		c.add()
 	}
 	awaitHealthy(t, "", c.nodes)

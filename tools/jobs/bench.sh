@@ -101,7 +101,7 @@ job-scale() { ## commits, frames and bytes of a put, a message and a run on 3, 1
 	tests TestScaleBench ./tests/cost
 }
 
-job-workflows() { ## workflows against DBOS and Restate; needs Linux, root, PostgreSQL and npm; ONLY=dbos,restate,replay,waiting ROUNDS=11
+job-workflows() { ## workflows against DBOS and Restate; needs Linux, root, PostgreSQL and npm; ONLY=dbos,one-node,long,restate,waiting ROUNDS=11
 	local folder installed=${XDG_CACHE_HOME:-$HOME/.cache}/ringcore-ci/restate
 	if [[ ${ONLY:-restate} = *restate* && ! -d $installed/node_modules ]]; then
 		mkdir -p "$installed"
@@ -113,6 +113,14 @@ job-workflows() { ## workflows against DBOS and Restate; needs Linux, root, Post
 	GOWORK=off "$GO" build -C tools/bench/rivals -o "$RINGCORE_TEST_PROGRAMS/rivals"
 	build-lots
 	RINGCORE_TEST_ROUNDS=${ROUNDS:-11} isolated -test.run '^TestWorkflowsBench$'
+}
+
+job-replay() { ## CPU of a step in long resident runs against short ones, and their memory; needs Linux; ONLY=steps,signals,arguments,short,waiting ROUNDS=5 COUNT=100000
+	build-lots
+	if [[ ${ONLY:-short} = *short* ]]; then
+		build-released-lots
+	fi
+	isolated -test.run '^TestReplayBench$'
 }
 
 job-idle() { ## 30 idle services against 3, and bytes written for a run; needs Linux; ONLY=idle,reports,restart,join,disk COUNT=64 partitions, LENGTH=20m of runs
@@ -131,12 +139,8 @@ job-batches() { ## CPU of workflow.Each for 100,000 items against 10,000, and of
 }
 
 job-release() { ## common work against the last release, in paired turns; the goal is 0.95, for the query 0.8; ONLY=counter,query,update,put,get,run,watched ROUNDS=151
-	local release=${releases[${#releases[@]} - 1]}
 	build-lots
-	checkout "$release"
-	copy-into "$release" internal/testkit/lots # both clusters run the same services
-	copy-into "$release" tools/bench/lots
-	"$GO" build -C "$work/$release" -trimpath -o "$RINGCORE_TEST_PROGRAMS/released-lots" ./tools/bench/lots
+	build-released-lots
 	RINGCORE_TEST_ROUNDS=${ROUNDS:-151} tests TestReleaseBench ./cli/e2e
 }
 

@@ -84,3 +84,12 @@ build-older() { "$GO" build -C "$work/$1" -trimpath -ldflags=-s -o "$RINGCORE_TE
 
 # build-lots builds the node with the services of internal/testkit/lots, for the tests.
 build-lots() { "$GO" build -o "$RINGCORE_TEST_PROGRAMS/lots" ./tools/bench/lots; }
+
+# build-released-lots builds the same services on the last release.
+build-released-lots() {
+	local release=${releases[${#releases[@]} - 1]}
+	checkout "$release"
+	copy-into "$release" internal/testkit/lots
+	copy-into "$release" tools/bench/lots
+	"$GO" build -C "$work/$release" -trimpath -o "$RINGCORE_TEST_PROGRAMS/released-lots" ./tools/bench/lots
+}
