@@ -174,16 +174,17 @@ func TestResidentFunctionEndsWhenItIsNoLongerNeeded(t *testing.T) {
 	}
 }
 
-// drawsNumbers takes a Local step after each signal, and returns those results as digits at the first zero.
+// drawsNumbers takes a Local step after each of two signals, and returns those results as digits after a third. It begins
+// all signals first, so that its open steps do not show whether a turn was lost.
 func drawsNumbers(draw func() int) function {
 	return func(w *workflow.Run, _ int) (digits int, _ error) {
-		for {
-			if n, err := number.Next(w).Wait(); n == 0 {
-				return digits, err
-			}
+		first, second, third := number.Next(w), number.Next(w), number.Next(w)
+		for _, signal := range []*workflow.Future[int]{first, second} {
+			_ = signal.Err()
 			digit, _ := workflow.Local(w, "draw", func() (int, error) { return draw(), nil })
 			digits = 10*digits + digit
 		}
+		return digits, third.Err()
 	}
 }
 
