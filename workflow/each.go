@@ -108,12 +108,15 @@ func Each[A, R any](w *Run, task typed.Task[A, R], items []A, pace Pace) ([]Outc
 	if w.replay.Mode == replay.Inspected && !s.Done() {
 		inspectResults[R](w, b, answersOf(task.Codec))
 	}
-	err := w.replay.Await(s, func() { list.launch(b) }, s)
+	err := w.replay.Await(s, func() { list.launch(s.LoadBatch(w.replay.Tx)) }, s)
+	b = s.LoadBatch(w.replay.Tx) // a resident function has come to a later turn
+	w.replay.CountBatch(b)
 	if err != nil {
 		w.replay.StopBatch(s, func() { w.pump().CancelTriesNow([]*record.Step{s}) })
 	}
 	_, _ = w.replay.Read(s) // the step fails if an item does, which lets a retry find it
 	w.batches.resultBytes += b.ResultBytes
+	w.replay.NoteUse(w.batches.resultBytes, MaxBatchBytes)
 	if b.Unfinished() > 0 {
 		err = ErrCanceled
 	}

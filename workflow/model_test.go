@@ -464,10 +464,16 @@ func TestRandomProgramsEndAsTheModelSays(t *testing.T) {
 		}
 		return randomProgram(testenv.NewRand(seed, "scheduled"), 0, false)
 	}
+	declared := interpret
+	declared.Resident = seed%2 == 1
 	flaky := flakyMethod()
 	release := func(current, other interpreter) ringcore.Config {
-		methods := append(drawEarlier(seed, interpret, current, other), interpret.On(everyMinute, programAt), flaky, weighMethods(), relayMethods())
-		return drawLimits(testenv.NewRand(seed, "limits"), methods...)
+		methods := append(drawEarlier(seed, declared, current, other), declared.On(everyMinute, programAt), flaky, weighMethods(), relayMethods())
+		cfg := drawLimits(testenv.NewRand(seed, "limits"), methods...)
+		if seed%4 == 1 {
+			cfg.Capabilities = append(cfg.Capabilities, residentAtEachWait)
+		}
+		return cfg
 	}
 	cfg := release(onInterpret, onInterpretV2)
 	ringcoretest.Simulate(t, 3, cfg, func(t *testing.T, c *ringcoretest.Cluster) {

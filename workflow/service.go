@@ -28,6 +28,7 @@ type definition struct {
 	keep     time.Duration
 	overdue  time.Duration
 	rerun    bool
+	resident bool
 	call     func(w *Run, args json.RawMessage) (json.RawMessage, error)
 	args     *jsoncodec.Shape
 	sameArgs func(a, b json.RawMessage) bool
