@@ -85,6 +85,25 @@ func TestDocGuarantees(t *testing.T) {
 	}
 }
 
+// Promises that share a number have the letters a, b, c and so on, and follow the one without a letter. So the row of
+// evidence for that number is theirs too.
+func TestDocGuaranteesWithLetters(t *testing.T) {
+	page := docPages(t)[filepath.Join("docs", "guarantees.md")]
+	var number string
+	var letter byte
+	for _, m := range regexp.MustCompile(`(?m)^\| (\d+)([a-z]?) \|`).FindAllStringSubmatch(page, -1) {
+		if m[2] == "" {
+			number = m[1]
+			letter = 'a'
+			continue
+		}
+		if m[1] != number || m[2][0] != letter {
+			t.Errorf("guarantee %s%s stands where %s%c belongs", m[1], m[2], number, letter)
+		}
+		letter++
+	}
+}
+
 // numberedRows returns the rows of tables whose first cell is a number, by that number.
 func numberedRows(t *testing.T, text string) map[string]string {
 	t.Helper()
