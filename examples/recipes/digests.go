@@ -8,7 +8,7 @@ import (
 	"github.com/ringcore/ringcore/workflow"
 )
 
-// A schedule for each customer: the customer's key has one timer, which starts a task and sets itself again.
+// A recurring task for each customer: the customer's key has one timer, which starts a task and sets itself again.
 // The task belongs to the same key, so the command that unsubscribes also cancels a digest that waits for its next try.
 
 // Plan says when a customer gets a digest.

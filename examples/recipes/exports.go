@@ -9,7 +9,7 @@ import (
 	"github.com/ringcore/ringcore/workflow"
 )
 
-// One export for each tenant at a time: each request is a run of its own, and LimitPer has a tenant's runs take turns.
+// One export for each tenant at a time: each request is a run of its own, and LimitPer lets one task of each tenant run.
 
 // Export says what to write.
 type Export struct {
