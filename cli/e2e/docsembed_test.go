@@ -7,10 +7,19 @@ import (
 	"testing"
 )
 
-// Each listing of the page about embedding is a part of the example, up to indentation and "// ...".
 func TestDocEmbeddingQuotesItsExample(t *testing.T) {
+	wantListingsFrom(t, "webapp", filepath.Join("docs", "services", "embed.md"))
+}
+
+func TestDocComingFromTemporalQuotesItsExample(t *testing.T) {
+	wantListingsFrom(t, "porting", filepath.Join("docs", "learn", "coming-from-temporal.md"))
+}
+
+// wantListingsFrom checks that each listing of a page is a part of the example in a folder, up to indentation and "// ...".
+func wantListingsFrom(t *testing.T, folder, page string) {
+	t.Helper()
 	oneLine := func(code string) string { return strings.Join(strings.Fields(code), " ") }
-	files, _ := filepath.Glob(filepath.Join("..", "..", "examples", "webapp", "*.go"))
+	files, _ := filepath.Glob(filepath.Join("..", "..", "examples", folder, "*.go"))
 	var example string
 	for _, file := range files {
 		code, err := os.ReadFile(file)
@@ -19,7 +28,7 @@ func TestDocEmbeddingQuotesItsExample(t *testing.T) {
 		}
 		example += oneLine(string(code))
 	}
-	listings := docBlock.FindAllStringSubmatch(docPages(t)[filepath.Join("docs", "services", "embed.md")], -1)
+	listings := docBlock.FindAllStringSubmatch(docPages(t)[page], -1)
 	if len(listings) == 0 {
 		t.Fatal("the page has no listings")
 	}

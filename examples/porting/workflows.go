@@ -1,0 +1,95 @@
+package main
+
+import (
+	"time"
+
+	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/typed"
+	"github.com/ringcore/ringcore/workflow"
+)
+
+var (
+	copyTable = workflow.Workflow[string, int]{Service: "sync", Name: "copy-table"}
+	copyRows  = typed.Task[string, int]{Service: "sync", Name: "copy-rows", Timeout: time.Hour, Retry: typed.Retry{For: typed.Forever}}
+)
+
+func onCopyTable(w *workflow.Run, table string) (int, error) {
+	return workflow.Do(w, copyRows, table).Wait()
+}
+
+var copySample = typed.Task[string, int]{Service: "sync", Name: "copy-sample", Timeout: 10 * time.Second, Retry: typed.Retry{Tries: 1}}
+
+var copyAll = workflow.Workflow[[]string, int]{Service: "sync", Name: "copy-all"}
+
+func onCopyAll(w *workflow.Run, tables []string) (int, error) {
+	var children []*workflow.Future[int]
+	for _, table := range tables {
+		children = append(children, workflow.Child(w, copyTable, w.Key()+"/"+table, table))
+	}
+	total := 0
+	for _, child := range children {
+		rows, err := child.Wait()
+		if err != nil {
+			return 0, err
+		}
+		total += rows
+	}
+	return total, nil
+}
+
+var (
+	migrate  = workflow.Workflow[string, int]{Service: "sync", Name: "migrate"}
+	approved = workflow.Signal[none]{Service: "sync", Name: "approved"}
+	sampling = workflow.Change{Name: "sampling"}
+
+	errNotApproved = typed.NewError("not_approved", 409)
+)
+
+func onMigrate(w *workflow.Run, table string) (int, error) {
+	late := w.After(48 * time.Hour)
+	first, err := w.First(approved.Next(w), late)
+	if err != nil {
+		return 0, err
+	}
+	if first == late {
+		return 0, errNotApproved
+	}
+	if w.Has(sampling) {
+		if err := workflow.Do(w, copySample, table).Err(); err != nil {
+			return 0, err
+		}
+	}
+	return workflow.Do(w, copyRows, table).Wait()
+}
+
+// Progress is the state of the key of a run of onboard.
+type Progress struct{ Phase string }
+
+var onboard = workflow.Workflow[string, none]{Service: "sync", Name: "onboard"}
+
+func onOnboard(w *workflow.Run, table string) (none, error) {
+	if err := setPhase(w, "copying"); err != nil {
+		return none{}, err
+	}
+	if err := workflow.Do(w, copyRows, table).Err(); err != nil {
+		return none{}, err
+	}
+	return none{}, setPhase(w, "ready")
+}
+
+var (
+	progress = typed.Query[none, Progress]{Service: "sync", Name: "progress"}
+	byPhase  = typed.Index[Progress]{Service: "sync", Name: "by-phase"}
+)
+
+func setPhase(w *workflow.Run, phase string) error {
+	_, err := workflow.Update(w, phase, func(p *Progress) (none, error) {
+		p.Phase = phase
+		return none{}, nil
+	})
+	return err
+}
+
+func onProgress(_ *ringcore.Tx, p Progress, _ none) (Progress, error) { return p, nil }
+
+func phaseOf(p Progress) []typed.Term { return []typed.Term{{Text: p.Phase}} }
