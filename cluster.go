@@ -6,22 +6,22 @@ import (
 	"github.com/ringcore/ringcore/admin"
 )
 
-// InitCluster creates the cluster that this node is waiting for. Open all nodes with the same Config.Join, which
-// includes themselves, and call it once on any of them. It is refused unless all seeds answer and none has a cluster.
-// On a member it does nothing, and concurrent calls create one cluster.
+// InitCluster creates a new cluster of the nodes in Config.Join. Open all of them with the same list, which includes each
+// node itself, and call InitCluster once on any of them. It is refused unless all listed nodes answer and none belongs to a
+// cluster. On a node that is a member already it does nothing, and concurrent calls create only one cluster.
 //
-// Leave the call to an operator. A program that makes it at every start creates an empty cluster when all its data
-// directories are missing.
+// Leave the call to an operator, and do not make it at every start. If all data directories were ever missing, as when
+// volumes are not mounted, the program would silently create an empty cluster.
 func (n *Node) InitCluster(ctx context.Context) (admin.InitView, error) {
 	return n.inner().InitCluster(ctx)
 }
 
-// Join makes the node a member of the cluster of the node at seed, and returns when that is
-// committed; its share of the data arrives afterwards. The node must be alone in its cluster,
-// and hold no data unless discard allows losing it.
+// Join makes the node a member of the cluster of the node whose Addr is seed. It returns when that cluster has committed
+// the join; the node's share of the data arrives afterwards. The node must be the only member of its present cluster. If it
+// holds data, Join is refused, unless discard allows that data to be lost.
 //
-// Once the other cluster has been asked, the node serves nothing until it has the answer. It
-// resumes the join after a crash.
+// Once the other cluster has been asked, the node serves nothing until it has the answer. After a crash, it resumes the
+// join.
 func (n *Node) Join(ctx context.Context, seed string, discard bool) error {
 	return n.inner().Join(ctx, seed, discard)
 }
@@ -37,10 +37,13 @@ func (n *Node) StageJoin(ctx context.Context, seed string, discard bool) error {
 // that is committed; the member stops once it holds nothing.
 func (n *Node) Leave(ctx context.Context, node string) error { return n.inner().Leave(ctx, node) }
 
-// Drain prepares this node to stop; with on false, it cancels the drain. Other nodes take over leadership and
-// request coordination, and the node reports that it is not ready. It keeps its data and still serves as a replica.
-// A restart ends the drain. If no other replica can lead one of its partitions, Drain returns an error that says
-// why, and the node keeps draining. Unlike the command "node drain", it proceeds even if a stop would end a majority.
+// Drain prepares this node to stop. Other nodes take over the partitions that it leads and the requests that it
+// coordinates, and the node reports that it is not ready. It keeps its data and still serves as a replica. A call with on
+// false ends the drain, and so does a restart.
+//
+// If no other replica can lead one of its partitions, Drain returns an error that says why, and the node keeps draining.
+// Unlike the command "node drain", Drain does not refuse if stopping this node would leave the others without a majority,
+// so check that yourself.
 //
 // A draining node starts no tasks. Drain waits until the running ones have finished, or the drain has lasted for
 // Config.TaskGrace. Call it before Close, which interrupts them.

@@ -18,31 +18,32 @@ type Config struct {
 	Dir  string // data directory; only one node can use it at a time
 	Name string // unique in the cluster; the host name if empty
 
-	Addr       string // raft, commands, handoff and clients; 127.0.0.1:7400 if empty
+	Addr       string // for other nodes and Go clients; 127.0.0.1:7400 if empty
 	GossipAddr string // Addr's port + 1 if empty
 	HTTPAddr   string // Addr's port + 2 if empty; "off" for none
-	RESPAddr   string // Addr's port + 3 if empty; "off" for none
+	RESPAddr   string // for Redis clients; Addr's port + 3 if empty; "off" for none
 	Advertise  string // host that other nodes dial, if it differs from Addr's
 	Insecure   bool   // allow non-loopback addresses without TLS
 
-	// HTTPHosts lists the host names that plain HTTP requests may use, besides localhost and the
-	// advertised name. If it is empty, a node on a non-loopback address rejects other public names
-	// only in requests from browsers.
+	// HTTPHosts lists the host names by which plain HTTP requests may address the node. The check protects against DNS
+	// rebinding. IP addresses and localhost are always allowed. A node that listens on a non-loopback address also allows
+	// the name in Advertise and, while this list is empty, any name except a public one in a browser's request. So list
+	// the name under which you open the console, such as ringcore.example.com.
 	HTTPHosts []string
 	// HTTPOrigins lists the origins, such as https://app.example, whose pages may call the methods of services.
 	HTTPOrigins []string
 
-	// CertsDir holds ca.crt, node.crt and node.key, as `ringcore certs` makes them. With it all
-	// listeners speak TLS 1.3, and nodes and clients must authenticate. The files are reread when they
-	// change. With Insecure too, plain text is still accepted, to secure a running cluster.
+	// CertsDir holds ca.crt, node.crt and node.key, as `ringcore certs` makes them. With it all listeners speak TLS 1.3,
+	// and nodes and clients must authenticate. The files are reread when they change. If Insecure is set too, the node
+	// also accepts plain text, which lets you secure a running cluster node by node.
 	CertsDir string
 	// JoinToken is a token from `ringcore certs token`. If the node has no certificate yet, Open
 	// waits until a member in Join has issued one. With a token, CertsDir defaults to Dir/certs.
 	JoinToken string
 
-	// Join lists seeds: the Addr of one or more members of a cluster. A new node joins that cluster
-	// instead of creating its own. A member uses the seeds to find the other members. The list may include the node
-	// itself. If no seed has a cluster, the node waits for [Node.InitCluster].
+	// Join lists seeds: the Addr of one or more nodes of the cluster, which may include this node. A new node joins their
+	// cluster instead of creating its own. If no seed has a cluster yet, it waits for [Node.InitCluster]. A node that is a
+	// member already uses the seeds only to find the other members.
 	Join []string
 
 	Zone       string // failure domain, such as a rack; replicas are spread over zones
@@ -63,9 +64,12 @@ type Config struct {
 	DiskLow      string
 	DiskCritical string
 
-	// AcceptLoss lets partitions with a single replica answer even though a node that may have
-	// accepted writes for them is unreachable. Those writes are missing until that node returns.
-	// It also lets a node with such partitions start on files that are older than its last run.
+	// AcceptLoss concerns data with a single replica, and makes the node serve although writes may be missing. Set it only
+	// to get out of one of these cases:
+	//
+	//   - Another node took writes for this one while it was down, and is now unreachable. Without AcceptLoss, those
+	//     partitions are unavailable. With it, they lack those writes until that node returns.
+	//   - The node's files are older than its last run. Without AcceptLoss, it does not start.
 	AcceptLoss bool
 	HintBytes  int64 // rate limit of hinted handoff, in bytes per second; 64 MiB if 0
 
@@ -78,9 +82,9 @@ type Config struct {
 	// Tombstones use space until all replicas have been compared twice.
 	CompareEvery time.Duration
 
-	// BackgroundIOPS limits the disk operations per second, of up to 64 KiB each, that the check for damage, expiry,
-	// anti-entropy and compaction use together; 300 if 0. A tenth of the volume's IOPS is a good value.
-	// Reads from the page cache are free. The limit needs Linux.
+	// BackgroundIOPS limits the disk operations per second, of up to 64 KiB each, that background work uses in all; 300 if
+	// 0. That work is the check for damaged files, expiry, anti-entropy and compaction. A tenth of the volume's IOPS is a
+	// good value. Reads from the page cache do not count. The limit works only on Linux.
 	BackgroundIOPS int
 
 	// VoterPatience is how long a raft voter may be unreachable before another member replaces it
@@ -91,8 +95,9 @@ type Config struct {
 	// the handler is abandoned: it can no longer write, and its partition serves other calls again. Its caller gets an
 	// error; a timer or a message is parked (dead-lettered).
 	HandlerLimit time.Duration
-	// TaskLimit is how long one try of a task (background job) may run; 30 minutes if 0, unlimited if negative.
-	// If it is 0, a task with a longer Timeout may run until that.
+	// TaskLimit is how long one try of a task (background job) may run. If it is 0, the limit is 30 minutes, except that a
+	// task with a longer Timeout may run until that Timeout. A positive value applies to all tasks, even those with a
+	// longer Timeout. A negative value means no limit.
 	TaskLimit time.Duration
 	// TaskGrace is how long Node.Drain and a stop signal wait for running tasks: 25 seconds if 0, not at all if negative.
 	TaskGrace time.Duration
@@ -108,11 +113,13 @@ type Config struct {
 	// Node.Capability and Tx.Capability report the version that all members support. Names must
 	// differ from the built-in ones, and by convention begin with the service's name.
 	Capabilities []Capability
-	// Hold caps capabilities, including built-in ones, below their newest version. The node offers
-	// nothing newer, so no member uses anything newer, and a rollback remains possible.
+	// Hold keeps capabilities, including built-in ones, at an older version: it maps a name to the highest version that
+	// this node offers. The cluster uses only what all members offer, so a hold on one node keeps a new feature off
+	// everywhere, and a rollback possible.
 	Hold map[string]int
-	// Pause names the services whose timers, tasks and incoming messages do not run on this node, from its
-	// start until `ringcore service resume`; "all" stands for every service. Callers are served.
+	// Pause names the services that this node starts paused; "all" stands for every service. Their timers, tasks and
+	// incoming messages do not run on this node until `ringcore service resume`. Their commands and queries are served as
+	// usual.
 	Pause []string
 	// Version is the program's version, shown to operators; this module's version if empty.
 	Version string
@@ -126,7 +133,8 @@ type Config struct {
 	// client's request, and propagates to every node involved. If Tracer is nil, tracing is off and costs nothing.
 	Tracer Tracer
 
-	// Now is the wall clock used for stamps; time.Now if nil. Tests set it to simulate clock skew.
+	// Now is the wall clock from which the timestamps of writes are taken; time.Now if nil. Tests set it to simulate clock
+	// skew.
 	Now func() time.Time
 
 	// Failpoint is called at the steps of a transfer; see wire.Failpoint. For tests only.
@@ -148,12 +156,13 @@ var ErrExposed = node.ErrExposed
 // directory, the network or the cluster.
 func (c Config) Check() error { return node.Config(c).Check() }
 
-// Flags registers on fs the flags that most programs embedding a node need, named as in `ringcore
-// start`: --data-dir, --name, --addr, --join, --advertise, --insecure, --zone, --weight, --storage,
-// --partitions, --replicas, --accept-loss, --certs-dir, --join-token and --hold. The current values
-// of c are the defaults. A --hold that fs has already is left alone.
+// Flags registers on fs the flags that most programs embedding a node need, named as in `ringcore start`: --data-dir,
+// --name, --addr, --join, --advertise, --insecure, --zone, --weight, --storage, --partitions, --replicas, --accept-loss,
+// --certs-dir, --join-token and --hold. The current values of c are the defaults. If fs already has a flag named hold,
+// Flags leaves that one alone.
 //
-// The list does not grow, since package flag panics if a program defines a name again. Bind any other field yourself:
+// Later releases will add no flags to this list, because package flag would panic in a program that defines one of the same
+// name. Bind any other field yourself:
 //
 //	fs.StringVar(&cfg.HTTPAddr, "http-addr", cfg.HTTPAddr, "address for the ringcore command, or off")
 func (c *Config) Flags(fs *flag.FlagSet) {

@@ -31,8 +31,10 @@
 // By default a service is exact (strongly consistent): the leader of each partition runs its commands one at a
 // time, and replies when a majority of the replicas has their writes. Commands and queries are linearizable, and
 // another replica takes over when the leader fails. Only writes are replicated, so a command need not be
-// deterministic. A service whose vnode is a [Merger] or a [BlindCommander] has no leader: any replica runs
-// commands, and requests use quorums.
+// deterministic.
+//
+// A service can instead be leaderless: any replica runs commands, and a request waits for a quorum of the replicas. That
+// is so if its vnode merges concurrent writes ([Merger]), or has commands that overwrite without reading ([BlindCommander]).
 //
 // # Writing a vnode
 //

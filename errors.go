@@ -42,7 +42,8 @@ var (
 	// ErrChanged is returned by a vnode when the state that the request relies on has changed.
 	// Reread and retry.
 	ErrChanged error = &Error{Code: wire.Conflict}
-	// ErrConflict is ErrChanged. Callers that use package client match it with client.ErrChanged.
+	// ErrConflict is another name for ErrChanged. In package client it corresponds to client.ErrChanged, and not to the
+	// deprecated client.ErrConflict.
 	ErrConflict = ErrChanged
 	// ErrUnmet means that the condition of a write failed.
 	ErrUnmet error = &Error{Code: wire.Unmet}
@@ -54,7 +55,7 @@ var (
 	ErrUnauthenticated error = &Error{Code: wire.Unauthenticated}
 	// ErrForbidden means that the user's role does not allow the request.
 	ErrForbidden error = &Error{Code: wire.Forbidden}
-	// ErrPositionGone means that the change feed no longer reaches back to the position.
+	// ErrPositionGone means that a change feed or a stream cannot continue from the given position.
 	ErrPositionGone error = &Error{Code: wire.PositionGone}
 	// ErrClosed means that the node is stopping.
 	ErrClosed error = &Error{Code: wire.ShuttingDown}
@@ -79,8 +80,8 @@ var (
 	ErrBusy error = &Error{Code: wire.Busy}
 )
 
-// Sentinels for the codes between nodes, which Ringcore normally handles by rerouting. Treat them as
-// ErrUnavailable.
+// Sentinels for codes that nodes send each other. Ringcore normally handles these itself, by trying another node. If one
+// reaches your code, treat it as ErrUnavailable.
 var (
 	ErrMoved        error = &Error{Code: wire.Moved}        // the node no longer serves the partition
 	ErrStale        error = &Error{Code: wire.Stale}        // the partition's replicas have changed

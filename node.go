@@ -34,31 +34,39 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 // Info tells how to reach the node.
 func (n *Node) Info() Info { return n.inner().Info() }
 
-// Ready waits until the node serves: it has joined its cluster, and reaches a majority of it. A program whose own services are
-// all leaderless needs no majority. To restart a whole cluster, open the nodes without waiting for each other. Ready fails when
-// ctx ends, the join is refused, or the node stops.
+// Ready waits until the node can serve requests: it has joined its cluster, and reaches a majority of the nodes. If all of
+// the program's own services are leaderless, it does not wait for a majority. Ready fails when ctx ends, the join is
+// refused, or the node stops.
+//
+// When you restart a whole cluster, open all nodes before you wait for one, since the first cannot become ready alone.
 func (n *Node) Ready(ctx context.Context) error { return n.inner().AwaitServing(ctx) }
 
 // Done is closed when the node has stopped: after Close, a leave, or a failure.
 func (n *Node) Done() <-chan struct{} { return n.inner().Done() }
 
-// Err tells why the node stopped by itself; nil after Close or a leave.
+// Err returns the failure that has stopped the node. It is nil after an orderly Close or leave.
 func (n *Node) Err() error { return n.inner().Err() }
 
-// Shutdown stops the node gracefully, together with the program's HTTP servers that use it. In this order, it
+// Shutdown stops the node gracefully, together with the program's HTTP servers that use it. Servers that are nil are
+// skipped. In this order, it
 //
-//   - reports that the node is not ready, and hands its leadership over to other nodes if they can take it;
+//   - reports that the node is not ready, and hands the partitions that it leads over to other nodes, if they can take
+//     them;
 //   - waits for running tasks, up to Config.TaskGrace, and for the rest of Config.ShutdownDelay;
-//   - shuts the servers down, which lets their requests finish, and skips those that are nil;
-//   - ends the subscriptions after three seconds: [Node.Follow], a workflow's Result and a watcher of keys return [ErrClosed];
+//   - shuts the servers down, which lets their requests finish;
+//   - if requests are still open after three seconds, ends the subscriptions that they may be waiting for: [Node.Follow], a
+//     workflow's Result and a watcher of keys return [ErrClosed];
 //   - closes the node.
 //
-// If no other node can take over, the servers shut down before the wait for tasks, and new tasks start for up to two more
-// seconds, since the last requests may need them. The log says what Shutdown is waiting for.
+// If no other node can take over, as in a cluster of one, the last requests may need tasks that only this node can run.
+// Then the servers shut down first, the node goes on starting tasks for up to two seconds, and the wait for tasks follows.
+// In either case the log says what Shutdown is waiting for.
 //
-// If ctx has a deadline, tasks delay the servers for at most three quarters of the time, and then finish beside the last requests.
-// If ctx ends, it stops waiting and closes everything, so do not pass the context that a stop signal has cancelled. It returns an
-// error if that has interrupted tasks or requests, and the error of a node that has stopped by itself.
+// If ctx has a deadline, a long task does not use up the time that the servers need. With 40 seconds, for example, the
+// servers begin to shut down after 30 at the latest, and running tasks may finish during the last quarter too.
+//
+// When ctx ends, Shutdown stops waiting and closes everything. So do not pass the context that a stop signal has cancelled.
+// It returns an error if it had to interrupt tasks or requests, or if the node had already stopped because of a failure.
 func (n *Node) Shutdown(ctx context.Context, servers ...*http.Server) error {
 	return n.inner().Shutdown(ctx, servers)
 }
@@ -73,13 +81,13 @@ func (n *Node) Close() error {
 // KV returns the key/value service; nil with Config.WithoutKV.
 func (n *Node) KV() *kv.KV { return n.inner().KV() }
 
-// Command runs a command at the vnode of its key, on whichever node that is. It returns the
-// reply once the writes are durable on a majority of the key's replicas, or on as many as the
-// call asks for. It takes at most 5 s if ctx has no deadline.
+// Command runs a command at the vnode of its key, on whichever node that is. It returns the reply once the writes are
+// durable on a majority of the key's replicas, or on as many as the call asks for. If ctx has no deadline, it times out
+// after 5 s, or later if the nodes are far apart.
 //
-// Errors wrap an [Error], and ctx's error if ctx has ended. After [ErrMaybe], [ErrDeadline] and
-// [ErrQuorum] the command may have run: repeat it only if it is idempotent. Setting call.ID does
-// not make it so.
+// Errors wrap an [Error], and ctx's error if ctx has ended. After [ErrMaybe], [ErrDeadline] and [ErrQuorum] the command may
+// have run, so repeat it only if running twice does no harm. Setting call.ID does not make a repeat safe; an idempotency
+// key does (typed.Command.Once).
 func (n *Node) Command(ctx context.Context, service string, call Call) ([]byte, error) {
 	return n.inner().Command(ctx, service, call)
 }

@@ -22,21 +22,24 @@ func ParseTrace(traceparent string) *Trace { return wire.ParseTrace(traceparent)
 
 // Config says how a Client finds its cluster. Only Addrs is required.
 type Config struct {
-	Addrs       []string      // host:port of the --addr of any members, one is enough
-	ClusterID   string        // refuse any other cluster; that of the first node reached if empty
+	Addrs       []string      // the --addr (host:port) of some nodes; one is enough, since the client learns the others
+	ClusterID   string        // the only cluster to talk to; if empty, that of the first node that answers
 	Timeout     time.Duration // default timeout of a request; if zero, 5 s or 64 round trips to the farthest node, whichever is longer
-	DialTimeout time.Duration // for connecting and the handshake, which gets longer if the node is far away; 1 s if zero
+	DialTimeout time.Duration // for connecting and the handshake; 1 s if zero. The handshake gets more time if the node is far away
 	Logger      *slog.Logger  // slog.Default() if nil
-	// NoBackoff returns ErrOverload at once. By default an overloaded request is retried with exponential backoff
-	// and jitter, until 2 s or half of its time are left. While requests run out of time in that way, only 1,024
-	// back off at a time, and further ones fail at once.
+	// NoBackoff makes a request return ErrOverload as soon as a node refuses it for overload.
+	//
+	// By default the client retries such a request, with exponential backoff and jitter. It gives up 2 s before the
+	// deadline, or halfway there if that is later, because a try that times out would leave it unknown whether a command
+	// has run. So a request of 5 s is retried for 3 s. For five seconds after a request has given up, only 1,024 requests
+	// wait for a retry at a time, and further ones fail at once.
 	NoBackoff bool
 
-	// Trace returns the parent span of a request, given its context. A request is not traced if the result is
-	// nil or not sampled.
+	// Trace returns the parent span of a request, given its context. A request is not traced if the result is nil or not
+	// sampled. Most programs set Tracer instead.
 	Trace func(ctx context.Context) *Trace
-	// Tracer, such as ringcoreotel.Tracer(provider), is used if Trace is nil. Each call or batch gets a client span under
-	// the span of its context, and the nodes continue that trace.
+	// Tracer, such as ringcoreotel.Tracer(provider), gives each call or batch a client span, under the span of its
+	// context. The nodes continue that trace. Tracer is ignored if Trace is set.
 	Tracer wire.Tracer
 
 	// TLS secures every connection; see LoadTLS. Without a ServerName each node's certificate

@@ -45,9 +45,10 @@ type CoverOptions struct {
 	Timeout time.Duration // a minute if zero and the context has no deadline
 }
 
-// Cover runs a service's coverage query on all partitions. It calls emit serially, in key order within
-// each partition. It stops at the first error of emit and returns it, or returns ErrDeadline on timeout.
-// It uses a separate connection, so a slow emit does not delay other requests.
+// Cover runs a service's coverage query, which scans all partitions. It calls emit serially, in key order within each
+// partition. It stops at the first error of emit and returns it, or returns ErrDeadline on timeout. A partition that cannot
+// be read causes no error, so check Coverage.Complete. Cover uses a separate connection, so a slow emit does not delay
+// other requests.
 func (c *Client) Cover(ctx context.Context, service string, body []byte, o CoverOptions, emit func(*Item) error) (Coverage, error) {
 	ctx, cancel := kvcall.Bound(ctx, o.Timeout, defaultCoverTimeout)
 	defer cancel()

@@ -7,18 +7,25 @@
 //	obj, err := c.Get(ctx, "bucket", []byte("key"), client.ReadOptions{})
 //
 // Get, Put, Delete, Keys, Values, Clear and Ping use the key/value service, and GetMany and PutMany batch
-// its requests. Command, Query and Cover call your own services. A [Session] adds read-your-writes and
-// monotonic reads.
+// its requests. Command, Query and Cover call your own services as bytes; to call methods that are declared
+// with package typed, pass typed.Client(c) to them instead. A [Session] adds read-your-writes and monotonic reads.
 //
 // In exact (strongly consistent) buckets, every request is linearizable. These buckets also support counters
 // ([Client.Increment]), transactions ([Client.Transact]), locks with fencing numbers ([Client.Lock]) and a change
 // feed ([Client.Watch]).
 //
+// # Quorums
+//
+// The zero options suit most calls. The others choose how many of a key's replicas must answer: R for a read, and W
+// for a write. They matter most in a quorum bucket, which has no leader. There a key's own replicas are its primaries,
+// and a node that stands in for a primary that is down is a fallback. A strict quorum counts only primaries. A sloppy
+// one counts fallbacks too, so it succeeds through more failures, but a read may miss a write that was acknowledged.
+//
 // # Connections
 //
 // A [Client] multiplexes all callers over one connection per node, plus a second one for values of 64 KiB
-// or more. It refreshes the ring whenever a reply names a newer epoch. Close waits for its background
-// goroutines.
+// or more. It fetches the ring again whenever a reply shows that the ring has changed. Close waits for its
+// background goroutines.
 //
 // # Retries
 //

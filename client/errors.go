@@ -31,11 +31,11 @@ var (
 	ErrNotFound error = &Error{Code: wire.NotFound, Message: "the key has no value"}
 	// ErrUnavailable: the data may exist and cannot be reached now.
 	ErrUnavailable error = &Error{Code: wire.Unavailable}
-	// ErrQuorum: fewer replicas answered than asked. A write may survive on those that did.
+	// ErrQuorum: fewer replicas answered than the quorum needs. A write may survive on those that did.
 	ErrQuorum error = &Error{Code: wire.QuorumNotMet}
 	// ErrMaybe: the command may or may not have run. After a timeout it also matches ErrDeadline.
 	ErrMaybe error = &Error{Code: wire.Maybe}
-	// ErrOverload: queues stayed full until the deadline, or were full with Config.NoBackoff.
+	// ErrOverload: the nodes had no room for the request, and the client has stopped retrying; see Config.NoBackoff.
 	ErrOverload error = &Error{Code: wire.Overload}
 	// ErrDiskFull: no node that could run the command has room on its disk. It did not run.
 	ErrDiskFull error = &Error{Code: wire.DiskFull}
@@ -60,7 +60,7 @@ var (
 	ErrUnauthenticated error = &Error{Code: wire.Unauthenticated}
 	// ErrForbidden: the user's role does not allow the request. It did not run.
 	ErrForbidden error = &Error{Code: wire.Forbidden}
-	// ErrPositionGone: the change feed no longer reaches back to the position.
+	// ErrPositionGone: a change feed or a stream cannot continue from the given position.
 	ErrPositionGone error = &Error{Code: wire.PositionGone}
 	// ErrClosed: the Client has been closed.
 	ErrClosed error = &Error{Code: wire.ShuttingDown, Message: "the client is closed"}
@@ -78,8 +78,8 @@ var (
 	ErrBusy error = &Error{Code: wire.Busy}
 )
 
-// Sentinels for the codes between nodes, which Ringcore normally handles by rerouting. Treat them as
-// ErrUnavailable.
+// Sentinels for codes that the client normally handles itself, by trying another node. If one reaches your code, treat it
+// as ErrUnavailable.
 var (
 	ErrMoved        error = &Error{Code: wire.Moved}        // the node no longer serves the partition
 	ErrStale        error = &Error{Code: wire.Stale}        // the partition's replicas have changed

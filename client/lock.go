@@ -48,9 +48,10 @@ func (c *Client) Lock(ctx context.Context, bucket string, key []byte, ttl time.D
 
 // TryLock is like [Client.Lock], but returns ErrUnmet if the lock is held.
 //
-// If Lock or TryLock fails when it may already have acquired the lock, as when ctx ends, it releases the lock. It
-// waits up to half a second for the release, which then continues in the background. The key stays locked for ttl
-// only if the cluster cannot be reached, or the Client is closed first.
+// Lock and TryLock may fail without knowing whether they have acquired the lock, as when ctx ends before the reply arrives.
+// They then release it, so you need not. They wait up to half a second for that release, and after that it continues in the
+// background. Only if the cluster cannot be reached, or the Client is closed first, does the key stay locked until ttl has
+// passed.
 func (c *Client) TryLock(ctx context.Context, bucket string, key []byte, ttl time.Duration) (*Lock, error) {
 	l := &Lock{client: c, bucket: bucket, key: bytes.Clone(key), token: []byte(rand.Text()), ttl: ttl}
 	wrote := false

@@ -23,34 +23,36 @@ const (
 // ReadOptions set the quorum and timeout of a read.
 type ReadOptions struct {
 	R       Quorum        // replicas that must answer
-	PR      Quorum        // how many of them must be primaries
-	Sloppy  bool          // count fallbacks towards the quorum
-	Strict  bool          // do not count fallbacks, even if the bucket does
+	PR      Quorum        // how many of them must be primaries (the key's own replicas)
+	Sloppy  bool          // also count fallbacks, the stand-ins for replicas that are down
+	Strict  bool          // do not count fallbacks, even if the bucket is set to sloppy
 	Timeout time.Duration // Config.Timeout if zero; the context's deadline also applies
 }
 
 // WriteOptions set the quorum, timeout and conditions of a write.
 type WriteOptions struct {
 	W       Quorum        // replicas that must have stored it durably
-	PW      Quorum        // how many of them must be primaries
-	Sloppy  bool          // count fallbacks towards the quorum
-	Strict  bool          // do not count fallbacks, even if the bucket does
+	PW      Quorum        // how many of them must be primaries (the key's own replicas)
+	Sloppy  bool          // also count fallbacks, the stand-ins for replicas that are down
+	Strict  bool          // do not count fallbacks, even if the bucket is set to sloppy
 	Timeout time.Duration // Config.Timeout if zero; the context's deadline also applies
 
-	// Context is the causal context of the read that this write is based on. In a bucket with siblings, the
-	// write replaces the values of that read and becomes a sibling of later ones; a Delete without a context
-	// removes all current values. In other buckets the newest write wins.
+	// Context is the Object.Context of the read that this write is based on. In a bucket with siblings, which keeps
+	// all concurrent values of a key, the write replaces only the values that this read returned. Values that were
+	// written since then stay beside it. Without a Context, a Put replaces no value there, and a Delete removes all.
+	// In other buckets the newest write wins, and only IfUnchanged needs a Context.
 	Context Context
 	Expires time.Time // Put, Increment: when the value expires; never if zero
 
-	// IfAbsent makes Put fail with ErrUnmet if the key has a value. IfUnchanged makes Put and Delete
-	// fail if it was written since the read that returned Context. In a quorum bucket with several
-	// replicas, two concurrent conditional writes may both succeed.
+	// IfAbsent makes Put fail with ErrUnmet if the key has a value. IfUnchanged makes Put and Delete fail
+	// with ErrUnmet if the key was written since the read that returned Context. In a quorum bucket with
+	// several replicas, two concurrent conditional writes may both succeed, so use an exact bucket for them.
 	IfAbsent    bool
 	IfUnchanged bool
 }
 
-// Context is the causal context of a read, to be passed to the next write. It is comparable.
+// Context is the causal context of a read: a token that identifies the values which that read returned. Pass it to the
+// next write of the key, in WriteOptions.Context. It is comparable, and has nothing to do with context.Context.
 type Context struct{ seen codec.Context }
 
 // String is c as text, as in HTTP's X-Ringcore-Context; empty for the zero Context.

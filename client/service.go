@@ -13,10 +13,10 @@ type Call struct {
 	Bucket  string // with Key, selects the partition
 	Key     []byte
 	Body    []byte        // passed to the vnode unchanged
-	Quorum  Quorum        // W of a command, R of a query
-	Primary Quorum        // PW or PR
-	Sloppy  bool          // count fallbacks towards the quorum
-	Strict  bool          // do not count fallbacks, even if the bucket does
+	Quorum  Quorum        // replicas that must store a command's writes (W), or answer a query (R)
+	Primary Quorum        // how many of them must be primaries (the key's own replicas)
+	Sloppy  bool          // also count fallbacks, the stand-ins for replicas that are down
+	Strict  bool          // do not count fallbacks, even if the bucket is set to sloppy
 	Blind   bool          // the command does not read what it replaces, so it may be retried
 	Timeout time.Duration // Config.Timeout if zero; the context's deadline also applies
 }

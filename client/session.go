@@ -13,15 +13,17 @@ import (
 // Session adds read-your-writes and monotonic reads to a Client, even with R: One and across node
 // failures. It is safe for concurrent use and needs no Close.
 //
-// For each key it remembers the causal context seen so far, and its own writes that no read has returned
-// yet. A read first uses the quorum of its options. If the reply is older than that record, the Session
-// asks a majority, and if that is still older, all replicas, whose answer is final. If they cannot be
-// reached, the read fails, for example with ErrQuorum.
+// For each key it remembers which versions it has read, and its own writes that no read has returned yet.
+// A read first uses the quorum of its options. If the reply is older than what the Session remembers, it
+// reads again from a majority. If that is still older, it reads from all replicas, and returns their answer.
+// If it cannot reach enough replicas for that, the read fails, for example with ErrQuorum.
 //
-// Writes always wait for a majority of primaries. With one replica a Session behaves like its Client.
+// Writes always wait for a majority of the key's own replicas, not counting stand-ins (fallbacks). With one
+// replica a Session behaves like its Client.
 //
-// A Session remembers up to 1 MiB, a few thousand keys. It then evicts the least recently used, and from
-// then on reads all unknown keys from a majority.
+// A Session remembers up to 1 MiB, which is a few thousand keys. Beyond that it forgets the least recently
+// used. From then on it reads every key that it does not remember from a majority, so it still sees its own
+// writes, but no longer promises monotonic reads for a key that it has forgotten.
 type Session struct {
 	client *Client
 	most   int // byte limit of young, and so of old

@@ -15,15 +15,16 @@ import (
 // Tx reads and writes keys within [Client.Transact], with the methods Get, Put, PutTTL and Delete. See [txn.Tx].
 type Tx = txn.Tx
 
-// Transact runs fn as a strictly serializable transaction on any keys of exact buckets. If fn returns
+// Transact runs fn as a strictly serializable transaction on any keys of exact (strongly consistent) buckets. If fn returns
 // nil, all its writes take effect at once. Otherwise none does, and Transact returns fn's error.
 //
-// If a key that fn has read changes before the commit, fn runs again, so it should have no side effects.
-// Only its last run is sure to have read consistent values. Retries end with ctx, or after Config.Timeout
-// if ctx has no deadline. After ErrMaybe or ErrQuorum, either all writes take effect or none.
+// If a key that fn has read changes before the commit, fn runs again. So fn should have no side effects, and must not rely
+// on what an earlier run has read: only the last run is sure to have seen consistent values. Retries end with ctx, or after
+// Config.Timeout if ctx has no deadline. After ErrMaybe or ErrQuorum it is unknown whether the transaction has committed,
+// but it never takes effect in part.
 //
-// A transaction that writes needs the write role in all its buckets. It is cheapest if its keys share a
-// bucket and a {tag}.
+// A transaction that writes needs the write role in all its buckets. It is cheapest if all its keys are in one partition.
+// For that, keep them in one bucket and give them the same hash tag, as in "{anna}.cart" and "{anna}.orders".
 func (c *Client) Transact(ctx context.Context, fn func(tx *Tx) error) error {
 	ctx, cancel := kvcall.Bound(ctx, 0, c.timeout())
 	defer cancel()

@@ -21,7 +21,8 @@ type (
 // the Watcher sees every write that begins after Watch returns. To resume, pass a saved result of Watcher.Position.
 // Changes are kept for an hour; an older position gives ErrPositionGone.
 //
-// ctx applies only to this call. Watching needs the read role. The watchers of a Client share their requests.
+// ctx applies only to this call, and does not end the Watcher. Watching needs the read role. Several Watchers of one
+// Client share their requests to the nodes.
 func (c *Client) Watch(ctx context.Context, bucket string, prefix []byte, from Position) (*Watcher, error) {
 	cluster := feed.Cluster{
 		Ring:     c.view.Load().ring,
