@@ -6,14 +6,21 @@ import (
 	"time"
 )
 
-// admissionLapse is how long a call that is on its way keeps others out. A key that hangs must not stop all large calls.
+// admissionLapse is how long a call still holds its admission after Sent. Without this limit, calls for one key whose
+// handler hangs would keep all other large calls out.
 const admissionLapse = 2 * time.Second
 
 var admitted = sync.OnceValue(func() *Budget { return NewBudget(decoded().limit) })
 
-// Admission lets a call with large arguments into a node. Those are decoded where the call enters, and again where it
-// runs. If new calls competed for memory with those that are halfway, nearly all would be refused after half of their work.
-// So only as many enter as can be decoded together. The zero Admission holds nothing.
+// Admission limits how many HTTP calls with large arguments are in a node at once.
+//
+// Such a call needs memory twice: its arguments are decoded where it enters, to validate them, and again where its handler
+// runs. [Reserve] covers each of these steps, but is not enough. Under load, new calls would take the memory that older
+// calls need for their second step, and nearly all calls would be refused after half of their work. So a call first takes
+// the same number of bytes from a second budget of the same size, and keeps them through both steps. Only as many calls
+// enter as can be decoded together, and the others wait before they have cost anything.
+//
+// The zero Admission holds nothing.
 type Admission struct {
 	give  func()
 	lapse *time.Timer
@@ -32,7 +39,8 @@ func (a *Admission) Enter(ctx context.Context, n int, patience time.Duration) er
 	return nil
 }
 
-// Sent notes that the call now depends on other nodes and on its handler, and so lets the admission lapse.
+// Sent notes that the call has been passed on. Its duration now depends on other nodes and on its handler, so the admission
+// ends by itself after admissionLapse.
 func (a *Admission) Sent() {
 	if a.give != nil {
 		a.lapse = time.AfterFunc(admissionLapse, a.give)

@@ -21,7 +21,8 @@ import (
 	"github.com/ringcore/ringcore/internal/platform/fact"
 )
 
-// Shares are the parts that a node may use. With 2 GiB or more each has its full size.
+// Shares are how many bytes a node may use for each purpose. With 2 GiB of memory or more, Messages and Tables have their
+// full sizes.
 type Shares struct {
 	Messages int64 // long requests and answers under way, of all listeners
 	Tables   int64 // records that are not in their files yet, outside Go's heap; at times half as much again
@@ -34,7 +35,7 @@ const (
 	fullCache                   = 256 << 20
 )
 
-// Share is for a process that may use so many bytes.
+// Share returns the shares of a process that may use allowed bytes.
 func Share(allowed int64) Shares { return share(allowed, dedicated.Load()) }
 
 func share(allowed int64, dedicated bool) Shares {
@@ -44,8 +45,8 @@ func share(allowed int64, dedicated bool) Shares {
 	}
 	s.Cache = s.Tables / 2
 	if dedicated {
-		// A cached record takes far less than its page does in the page cache, so the cache gets what a heap of
-		// half the memory leaves.
+		// A record takes far less memory in this cache than its whole page does in the kernel's page cache. So the cache
+		// gets the half of the memory that is not for the heap, less the memtables and a reserve of a sixteenth.
 		s.Cache = min(max(allowed/2-s.Tables*3/2-allowed/16, s.Cache), fullCache)
 	}
 	return s
@@ -72,7 +73,8 @@ func Allowed() int64 { return allowed() }
 
 var allowed = sync.OnceValue(func() int64 { return min(debug.SetMemoryLimit(-1), limitIn(os.DirFS("/"))) })
 
-// limitIn reads the limits that Linux tells in files: those of a container are its control group's, or of one above it.
+// limitIn returns the lowest memory limit that Linux reports under /proc and /sys: the machine's memory, and the limits of
+// the process's control group and of all groups above it.
 func limitIn(root fs.FS) int64 {
 	least := int64(math.MaxInt64)
 	note := func(text string, unit int64) {
@@ -110,9 +112,16 @@ func limitIn(root fs.FS) int64 {
 	return least
 }
 
-// Budget bounds the bytes of the requests and replies that a node holds, on all its listeners:
-// requests until they are answered, replies until they are written. Nobody waits for it: what
-// does not fit is refused. A nil Budget has no limit.
+// Budget bounds the bytes of the requests and replies that a node holds, on all its listeners: requests until they are
+// answered, and replies until they are written.
+//
+// Take never waits: what does not fit is refused. A blocking semaphore could deadlock, since a request already holds memory
+// when it needs more for its reply, and all requests might wait for each other. Refusals must not hit the wrong work, so
+// there are three refinements. Each [Account] has an [Allowance] outside the budget, so short requests are always served.
+// Replication counts in the same total but has twice the limit ([Budget.ForMembers]), so clients cannot stop it. And one
+// end user gets only a [Half].
+//
+// A nil Budget has no limit.
 type Budget struct {
 	limit int64
 	taken *atomic.Int64 // shared with ForMembers
@@ -132,7 +141,8 @@ func (b *Budget) ForMembers() *Budget {
 	return &Budget{limit: 2 * b.limit, taken: b.taken}
 }
 
-// Half returns a budget that draws on b, and takes at most half of it, or what the longest call needs. b may be nil.
+// Half returns a budget whose bytes also count in b, and which is limited to half of b. On a small node the limit is raised
+// to 28 MiB, so that the largest call still fits. If b is nil, so is the result.
 func Half(b *Budget) *Budget {
 	if b == nil {
 		return nil
@@ -232,8 +242,9 @@ func (a *Account) Grow(n int) error {
 	return nil
 }
 
-// Refuse returns the error for n more bytes that have found no room: Overload, or TooLarge if the account
-// would then hold nearly all of the budget. A node is never quite idle, so no retry would pass.
+// Refuse returns the error for n more bytes that have found no room. That is normally Overload, which callers retry. It is
+// TooLarge if the account alone would need more than its budget, or over seven eighths of the whole one: a node always has
+// some other requests, so no retry would succeed.
 func (a *Account) Refuse(n int) error {
 	if b := a.Budget(); b != nil && int64(charged(a.used.Load()+int64(n))) > min(b.limit, b.root().limit/8*7) {
 		return wire.Errorf(wire.TooLarge, string(fact.ExceedsMemory)+" %d MiB for requests and replies: "+
@@ -287,15 +298,15 @@ func AccountOf(ctx context.Context) *Account {
 	return a
 }
 
-// longCopy is the length from which copies take turns.
+// longCopy is the length from which Clone limits how many copies are made at once.
 const longCopy = 256 << 10
 
-// copying has an element for each long copy under way. Like the heap, it is the process's.
+// copying is a semaphore for the long copies. It is shared by all nodes of the process, as the heap is.
 var copying = make(chan struct{}, runtime.GOMAXPROCS(0))
 
-// Clone is bytes.Clone for a stored value, which no Budget has been asked for yet. A goroutine
-// is likely to be preempted in a long copy. Without turns, hundreds of readers would each hold
-// a copy before the first is refused.
+// Clone is bytes.Clone for a stored value. A reader charges the value to its Account only after it has the copy, and a
+// goroutine is likely to be preempted during a long copy. So hundreds of readers could each hold a copy before the first is
+// refused. Clone prevents that by making at most GOMAXPROCS long copies at once.
 func Clone(b []byte) []byte {
 	if len(b) < longCopy {
 		return bytes.Clone(b)

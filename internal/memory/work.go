@@ -12,18 +12,20 @@ import (
 	"github.com/ringcore/ringcore/internal/platform/system"
 )
 
-// A Budget counts bytes as they travel. Working on them takes more: decoded arguments, and whatever a handler reads and
-// builds. Like the heap, the limits on that are the process's, since a typed method does not know its node. Waiters
-// poll: a channel cannot be shared by the simulations of one process.
+// A node's Budget counts the bytes of requests and replies. Working on them takes more memory: for the decoded arguments,
+// and for whatever a handler reads and builds. This file limits those. The limits are shared by all nodes of the process,
+// because a typed method does not know its node. A caller that must wait polls instead of blocking on a channel, because a
+// channel cannot be shared between the simulations (synctest bubbles) of one test process.
 
 const (
 	fullDecoded, leastDecoded = 1 << 30, 64 << 20
 
-	// turnMemory is the memory that the process must have for each turn. A handler may hold a few copies of a value of 8 MiB.
+	// turnMemory is the memory that is assumed for each running handler, which may hold a few copies of a value of 8 MiB.
 	turnMemory = 64 << 20
 	leastTurns = 4
 
-	// How long all turns must stay taken before their holders no longer count, with much and with little room in the heap.
+	// A caller that has waited this long for a Turn stops counting the present holders: after shortLapse if the heap has
+	// room, and otherwise after longLapse. See turnSet.
 	shortLapse, longLapse = 20 * time.Millisecond, 2 * time.Second
 
 	turnPatience = 3 * time.Second
@@ -36,7 +38,8 @@ var (
 
 func newTurns() *turnSet { return &turnSet{limit: uint32(Turns()), tight: HeapIsTight} }
 
-// Turns is for how many handlers there is memory, while it is unknown what they will allocate.
+// Turns returns how many handlers may run at once while it is unknown what they will allocate: one for each turnMemory that
+// the process may use, and at least leastTurns.
 func Turns() int { return int(min(max(Allowed()/turnMemory, leastTurns), 1<<20)) }
 
 func pauses() system.Backoff {
@@ -46,8 +49,8 @@ func pauses() system.Backoff {
 // Reserved is a number of bytes of the memory for decoded values.
 type Reserved int
 
-// Reserve asks for n bytes for decoded values, and waits for them for up to patience. The first Allowance are free.
-// The error is TooLarge if there will never be so many, and else a Refusal.
+// Reserve asks for n bytes for decoded values, and waits for them for up to patience. If n is at most Allowance, it
+// succeeds without counting them. The error is TooLarge if n exceeds the whole limit, and otherwise a Refusal.
 func Reserve(ctx context.Context, n int, patience time.Duration) (Reserved, error) {
 	if n <= Allowance {
 		return 0, nil
@@ -74,7 +77,8 @@ func awaitRoom(ctx context.Context, b *Budget, n int, patience time.Duration) er
 	return nil
 }
 
-// ReserveUpTo is Reserve for work that must be possible on any node: it asks for all that there is, at most.
+// ReserveUpTo is Reserve for work that must be possible even on the smallest node. If n exceeds the whole limit, it
+// reserves the whole limit instead of failing.
 func ReserveUpTo(ctx context.Context, n int, patience time.Duration) (Reserved, error) {
 	return Reserve(ctx, min(n, int(decoded().limit)), patience)
 }
@@ -86,18 +90,27 @@ func (r Reserved) Release() {
 	}
 }
 
-// Turn is the right to run code of a service, whose use of memory is not known beforehand.
+// Turn is a permit of the semaphore that limits how many handlers run at once. It has nothing to do with a vnode's turn.
 type Turn struct {
 	set        *turnSet
 	generation uint32
 }
 
-// TakeTurn waits until few enough others have a turn. Without turns, a thousand calls with long replies would each be
-// preempted with a reply half built. The error is a Refusal. Queries have turns of their own, in their node's pool.
+// TakeTurn waits until fewer than [Turns] others hold a Turn, and fails with a Refusal after turnPatience. Queries do not
+// call it: their node's pool has a limit of the same kind.
 func TakeTurn() (Turn, error) { return turns().take() }
 
-// turnSet counts turns. Handlers that wait or hang must not keep others out for long, so a waiter may begin a new
-// generation, in which the turns of the one before do not count.
+// turnSet is a counting semaphore whose permits expire.
+//
+// Nobody knows beforehand how much a service's code will allocate, so the only thing to limit is how many handlers run.
+// Without a limit, a thousand calls with large replies would each be preempted with a reply half built. But an ordinary
+// semaphore would let a few handlers that sleep or hang stop all others, although they may hold next to no memory.
+//
+// So permits belong to a generation, and only those of the present generation count. A caller that has waited for too long
+// in one generation begins the next, in which all permits are free. Too long is 20 ms while the heap has room, and 2 s
+// while it is tight, when the holders probably do use memory. Slow handlers therefore limit the rate at which others start,
+// and cannot stop them. The End of an earlier generation's Turn does nothing, so the count is never too low for the present
+// one.
 type turnSet struct {
 	limit uint32
 	tight func() bool   // reports whether the heap has little room
@@ -147,7 +160,7 @@ func (s *turnSet) try() (Turn, bool) {
 	}
 }
 
-// lapse ends a generation, unless another waiter has.
+// lapse begins the generation after the given one, unless another waiter has done so.
 func (s *turnSet) lapse(generation uint32) {
 	for {
 		state := s.state.Load()
@@ -167,9 +180,9 @@ func (t Turn) End() {
 	}
 }
 
-// HeapIsTight reports whether the heap's objects, dead ones too, take an eighth of the memory. It is low, because
-// handlers that have just begun have yet to allocate. The live ones alone are known only after a collection, which is
-// too late.
+// HeapIsTight reports whether the heap's objects take over an eighth of the allowed memory. The threshold is low, because
+// handlers that have just begun have yet to allocate. Garbage counts too: the size of the live objects alone is known only
+// after a collection, which is too late.
 func HeapIsTight() bool {
 	sample := []metrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}}
 	metrics.Read(sample)

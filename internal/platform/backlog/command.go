@@ -13,8 +13,8 @@ type Path interface {
 	Bottleneck() *Window
 }
 
-// line stands for commands that keep their order. A node has one Queue for those that it forwards and those that it runs,
-// which have nothing to do with each other.
+// line identifies the commands that must keep their order: those of one key. A node has one Queue both for the commands
+// that it forwards and for those that it runs. These two kinds need no order between them, so each has its own line.
 type line struct {
 	key    waiting.ID
 	onward bool
@@ -30,15 +30,15 @@ const (
 	Refuse
 )
 
-// Command is a command that asks a Queue for its turn.
+// Command is a command that asks a Queue whether it may be sent.
 type Command struct {
 	Ticket  waiting.Ticket
 	Path    Path
-	Bytes   int64 // that it is expected to send
-	Guessed bool  // it may send far more, so few like it go at once
-	Onward  bool  // its receiver has yet to replicate it
-	// Turn ends a wait, with Go or Refuse. It must not block. A Queue makes one such call at a time. After Go, Done must
-	// follow.
+	Bytes   int64 // how many it is expected to send
+	Guessed bool  // Bytes may be far too low, so each such command reserves at least Small
+	Onward  bool  // it is being forwarded, and its receiver must still replicate it
+	// Turn is the callback that ends a wait, with Go or Refuse. It must not block. A Queue makes one such call at a time.
+	// After Go, the command's owner must call Done.
 	Turn func(Verdict)
 
 	queue   *Queue
@@ -66,7 +66,9 @@ func (c *Command) Done() {
 	c.endPromise()
 }
 
-// reserveRoom keeps room for c until it is done. A slow handler must not leave the link idle, so that lasts only briefly.
+// reserveRoom counts c against its window from its verdict until its bytes are really queued. Otherwise all waiting
+// commands would be granted the same room. The reservation expires after recheck, so that a slow handler does not leave the
+// link idle.
 func (c *Command) reserveRoom() {
 	bytes := c.Bytes
 	if c.Guessed {
@@ -84,8 +86,9 @@ func (c *Command) endPromise() {
 	}
 }
 
-// late reports whether c would miss its deadline if it went now. While commands wait, the link has work without c, so
-// a refusal costs little and the estimate is cautious.
+// late reports whether c would miss its deadline even if it were sent now. While other commands wait, the estimate is
+// raised by half: they will keep the link busy, so refusing c wrongly wastes nothing, while sending it in vain wastes their
+// time.
 func (c *Command) late(w *Window, now time.Time) bool {
 	needed := w.Delay(c.Bytes)
 	if needed == 0 {
@@ -100,9 +103,11 @@ func (c *Command) late(w *Window, now time.Time) bool {
 	return !c.Ticket.InTime(now, needed+w.slack())
 }
 
-// mayWait reports whether c can still finish if it waits until then. It needs the time to cross three such links: to its
-// coordinator, to its leader, and to a follower. That is rarely so, and the link's rate may be unknown, so it is taken to
-// need no more than any request does after a queue that cannot tell.
+// mayWait reports whether c can still finish in time if it waits for w until the given moment.
+//
+// After its wait, a command may have to cross three links as slow as this one: to its coordinator, to its leader, and to a
+// follower. Usually it crosses fewer, and the link's rate may be unknown. So the time kept free for that is capped at
+// Ticket.Guess, which is about half of the time that c had left when it joined the queue.
 func (c *Command) mayWait(w *Window, until time.Time) bool {
 	if w == nil {
 		return true

@@ -5,11 +5,16 @@ import (
 	"time"
 )
 
-// slowWrite is the time for a write, besides the round trip, from which a Disk may be what is scarce.
+// slowWrite is how long a write may take, not counting the round trip, before its Disk is suspected of being the
+// bottleneck.
 const slowWrite = 50 * time.Millisecond
 
-// Disk is the Window of the writes that this node has asked one commit log for, its own or a peer's. They have arrived
-// when they are durable. It leaves out what other nodes write there: that shows as delay, and each keeps a share.
+// Disk is the Window of one commit log, this node's own or a peer's. It counts the writes that this node has sent there,
+// and a write has arrived when it is durable.
+//
+// A link's window cannot do this job, because a peer with a slow disk still receives bytes and answers pings at once. The
+// queue then builds up inside that peer, where the sender can neither see nor reorder it. A Disk does not count what other
+// nodes write to the same log. Their writes make ours slower, which shrinks this window, so every sender keeps a share.
 //
 // The zero value is ready, and safe for concurrent use. A nil Disk counts nothing.
 type Disk struct {
@@ -26,7 +31,8 @@ type Write struct {
 	began      time.Time
 }
 
-// Begin counts a write. Its End must follow. Of short writes only one in each sampleBytes reports, for all of them.
+// Begin counts a write, whose End must be called. To keep short writes cheap, only the write that completes a further
+// sampleBytes is timed, and its End reports for the short ones before it.
 func (d *Disk) Begin(bytes int) Write {
 	if d == nil || bytes == 0 {
 		return Write{}
@@ -39,8 +45,9 @@ func (d *Disk) Begin(bytes int) Write {
 	return Write{d, end, steps * sampleBytes, time.Now()}
 }
 
-// End says that w is durable, or has failed. A log is first in, first out, so the writes before a durable one no longer
-// wait for it, even if a stuck vnode has not answered them. No lock may be held: waiting commands may get their turn.
+// End says that w is durable, or has failed. A log is first in, first out, so a durable write shows that all earlier ones
+// have left the log's queue, even if a stuck vnode has not answered them. No lock may be held, because End may end the
+// waits of commands and call their callbacks.
 func (w Write) End(durable bool) {
 	d := w.disk
 	if d == nil {
@@ -58,9 +65,13 @@ func (w Write) End(durable bool) {
 	d.offerRoom()
 }
 
-// Limits reports whether d limits a write that also needs another window. A slow disk does so even when a commit has
-// just emptied it, or it would be sent all that the other has room for. So does one that has carried far less than the
-// other, such as a link that has just forwarded a burst.
+// Limits reports whether d, and not other, is the bottleneck of a write that needs both.
+//
+// If other is full, it is the bottleneck. Otherwise that is normally the one with the higher Load. But in two cases a low
+// Load of the disk is misleading, and the one with fewer free bytes counts:
+//
+//   - The disk is slow, and a commit has just emptied its window. It would be sent all that other has room for.
+//   - The disk has carried far less than other, as when a link has just forwarded a burst. Its speed is unknown.
 func (d *Disk) Limits(other *Window) bool {
 	if !other.HasRoom() {
 		return false
@@ -73,8 +84,9 @@ func (d *Disk) Limits(other *Window) bool {
 	return d.Load() > other.Load()
 }
 
-// Behind returns the window that limits the writes which reach d over a link. Those on the link count in both, so d is
-// to blame only if the link is quick, or much has crossed it.
+// Behind returns the bottleneck of the writes that reach a peer's disk d over link. A write that is still on the link
+// counts in both windows, so a slow link makes the disk look full too. The disk is therefore blamed only if the link is
+// known to be fast or has not been full, or if much has crossed the link and is not durable yet.
 func (d *Disk) Behind(link *Window) *Window {
 	if !d.Limits(link) {
 		return link

@@ -13,17 +13,31 @@ import (
 // recheck is how late a Queue may notice a deadline, or that a path has changed.
 const recheck = 50 * time.Millisecond
 
-// lasting is for how long commands must have been waiting before a new one is refused for its expected wait. Until then
-// a quick replica may only have paused, and left them to a slow one.
+// lasting is how long the queue must have had waiting commands before a new one is refused because of those ahead of it. A
+// younger queue may be misleading: the fast replica may only have paused, so that the slow replica's link is the bottleneck
+// for a moment.
 const lasting = 2 * time.Second
 
-// Queue is the commands that wait for room on their links. It has no bound of its own: its users bound their requests.
+// Queue holds the commands that wait for room on their links, and decides which goes next.
 //
-// The order is that of fair queueing. A clock counts the bytes that each waiting caller has been due so far. A command's
-// rank is that clock at its arrival, plus its length once for itself and for each waiting command of its caller and of its
-// key. So short commands and modest callers go first, those who ask for most run out of time, and nobody starves.
+// In order of arrival, one caller with many large commands would make everybody else miss their deadlines. Serving callers
+// in rotation, one command each, would still give nearly the whole link to whoever sends the largest values. So this is
+// fair queueing by bytes. A virtual clock counts how many bytes each waiting caller has been entitled to so far. Commands
+// go in the order of their rank, which is fixed when they arrive:
 //
-// The zero value is ready, and safe for concurrent use.
+//	rank = clock + length × (1 + waiting commands of its caller + those of its key)
+//
+// If a caller has ten commands of 1 MiB waiting, for different keys, its next one gets the rank clock + 11 MiB. Another
+// caller's first command of 1 KiB gets clock + 1 KiB, and so overtakes most or all of them. These invariants hold:
+//
+//   - The commands of one key keep their order. A rank is never below that of the key's previous command, and while one
+//     command of a key must wait, so do the later ones.
+//   - Nobody starves, because ranks are fixed and the clock advances as commands go. Under a lasting overload, those who
+//     ask for most reach their deadlines first.
+//   - A command is refused only before it has run, and early enough for the refusal to reach its caller.
+//   - A command waits only for the bottleneck of its own [Path], or for an earlier command of its key.
+//
+// The queue has no bound of its own: its users bound their requests. The zero value is ready, and safe for concurrent use.
 type Queue struct {
 	commands atomic.Int64 // that wait, or are not done
 
@@ -43,16 +57,16 @@ type Queue struct {
 type keyState struct {
 	commands  int64  // that wait, or are not done
 	rank      int64  // of the last one
-	blockedIn uint64 // the last round in which one had to stay
+	blockedIn uint64 // the last pass of decide in which one of the key's commands had to go on waiting
 }
 
-// lane is the waiting commands of one Path.
+// lane is what the waiting commands of one Path share, so that decide looks for their bottleneck once for all of them.
 type lane struct {
 	commands int
 	window   *Window // the bottleneck in the last round
 }
 
-// Idle reports whether no command waits. One whose links have room then need not ask.
+// Idle reports whether no command waits. A command whose links have room may then be sent without calling Ask.
 func (q *Queue) Idle() bool { return q.commands.Load() == 0 }
 
 // Ask says whether c may be sent. Only Wait is followed by a call of c.Turn, which may come before Ask returns.
@@ -99,8 +113,9 @@ func (q *Queue) ask(c *Command) (_ Verdict, servable bool) {
 	return Wait, ahead == 0
 }
 
-// clockFor returns the clock, as far as w has kept up with it. Quicker links advance it too, which would put a new command
-// behind all that wait for a slow one. mu is held.
+// clockFor returns the virtual clock for a new command whose bottleneck is w. All links advance the one clock, so fast
+// links can move it past the ranks of all commands that wait for a slow link. A new command for that link would then always
+// be last. So the result is at most the rank of the first command that waits for w. mu is held.
 func (q *Queue) clockFor(w *Window) int64 {
 	for _, first := range q.waiting {
 		if first.lane.window == w {
@@ -123,13 +138,13 @@ func (q *Queue) placeOf(c *Command) (place int, ahead int64) {
 
 func refuse(c *Command) Verdict {
 	c.window = c.lane.window
-	if c.window.timeFor(Small) > 0 { // else it is full only for a moment, and the command has waited for another
+	if c.window.timeFor(Small) > 0 { // otherwise this link is full only for a moment, and another has used up the command's time
 		c.window.refused.Store(new(time.Now()))
 	}
 	return Refuse
 }
 
-// add has c wait. mu is held.
+// add inserts c among the waiting commands. mu is held.
 func (q *Queue) add(c *Command, place int) {
 	if q.timer == nil {
 		q.keys = map[line]*keyState{}
@@ -159,7 +174,8 @@ func (q *Queue) endWait(c *Command) {
 	}
 }
 
-// forget ends a command that has waited. Until then, later ones of its key go through the queue, and cannot overtake it.
+// forget stops counting a command that has waited, once it has been sent or given up. Until then, later commands of its key
+// must go through the queue, so that they cannot overtake it.
 func (q *Queue) forget(c *Command) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -170,7 +186,8 @@ func (q *Queue) forget(c *Command) {
 	}
 }
 
-// Cancel ends the wait of c without a call of its Turn; false if that call is made.
+// Cancel ends the wait of c without calling c.Turn. It returns false if that is too late: c.Turn has then been called, or
+// is about to be.
 func (q *Queue) Cancel(c *Command) bool {
 	q.mu.Lock()
 	i := slices.Index(q.waiting, c)
@@ -185,7 +202,8 @@ func (q *Queue) Cancel(c *Command) bool {
 	return true
 }
 
-// serve ends the waits that can end. If another goroutine is at it, that one does the work, which keeps the turns in order.
+// serve gives each command that can go, or must be refused, its verdict. If another goroutine is serving already, that one
+// makes another pass instead. So the callbacks run one at a time, in the queue's order.
 func (q *Queue) serve() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -246,7 +264,8 @@ func (q *Queue) decide() (decided []*Command) {
 	return decided
 }
 
-// grant accounts for a command whose turn has come. mu is held.
+// grant lets a waiting command go. It advances the clock by one caller's share of the command's bytes, and reserves room
+// for it. mu is held.
 func (q *Queue) grant(c *Command) Verdict {
 	q.clock = max(q.clock, min(q.clock+c.Bytes/int64(len(q.callers)), c.rank))
 	c.window = c.lane.window

@@ -11,20 +11,33 @@ const (
 	// Small is how many bytes may be under way without counting as a queue.
 	Small = 64 << 10
 
-	spareBytes   = 32 << 10  // of short commands that may go without room, so that they need not wait for a long one
+	spareBytes   = 32 << 10  // how much short commands may send, in all, while the window stays full
 	overrunBytes = 256 << 10 // see Overrun
-	sampleBytes  = 8 << 10   // arrivals are timed in steps of this size, which spares short requests the clock
+	sampleBytes  = 8 << 10   // arrivals are timed once for this many bytes, so that most short requests read no clock
 
 	leastPeriod = 250 * time.Millisecond
-	rateAfter   = 1500 * time.Millisecond // of being full, until a link has shown its rate; a hung peer is disconnected sooner
+	rateAfter   = 1500 * time.Millisecond // how long a link must be full until its rate counts; a hung peer is disconnected sooner
 	rateMemory  = 4 * time.Second
 
-	pausePeriods = 3 // without an arrival, from which the other end may have paused
+	pausePeriods = 3 // after this many periods without an arrival, the peer may have paused
 )
 
-// Window follows the bytes on one connection. It has room while its backlog is less than Small plus what it has carried
-// in about the last period. So it starts small, grows with each round trip until the link is in full use, and then keeps
-// the link's queue about one period long.
+// Window is the congestion window of one connection: it says whether more may be sent without building a long queue.
+//
+// The backlog is the bytes that have been queued and are not known to have arrived. A fixed limit on it cannot work,
+// because the right limit is the link's rate times a delay. One that fills a fast link is many seconds of queue on a slow
+// one. Nor does it help to wait until the socket blocks: by then the kernel and the network hold a queue that cannot be
+// reordered.
+//
+// So the window has room while the backlog is less than Small plus what the link has carried in about the last
+// [Window.Period]. A link that carries 4 MB/s, with a period of 250 ms, has room up to about 1 MB. The window starts small,
+// grows with each round trip until the link is in full use, and then keeps the link's queue about one period long. It
+// shrinks by itself when nothing arrives. Room is room for a request of any length, so that no value is too large to be
+// sent.
+//
+// Arrivals are inferred from replies: since the connection keeps its order, a reply shows that its request and all earlier
+// ones have arrived. The link's rate is estimated only from times in which the window was full, since at other times the
+// senders set the rate. Until there is such an estimate, [Window.Delay] is 0.
 //
 // The zero value is ready, and safe for concurrent use. A nil Window, which stands for no connection, has room.
 type Window struct {
@@ -35,7 +48,7 @@ type Window struct {
 	sampled         int64        // arrived, at the last sample; only Arrive uses it
 
 	promised atomic.Int64 // bytes of the commands that a Queue has let go, and that are not queued yet
-	spent    atomic.Int64 // of spareBytes, since there last was room
+	spent    atomic.Int64 // how much of spareBytes has been used since there last was room
 	trip     atomic.Int64
 	lag      atomic.Int64          // about the longest time of the last writes to a Disk
 	awaited  atomic.Pointer[Queue] // is told when there is room
@@ -57,7 +70,8 @@ func (w *Window) SetTrip(trip time.Duration) { w.trip.Store(int64(trip)) }
 // Period is how long bytes may take to arrive. It is at least two round trips, or a window could not grow.
 func (w *Window) Period() time.Duration { return max(leastPeriod, 2*time.Duration(w.trip.Load())) }
 
-// slack is by how much a crossing may exceed its estimate. A write may just miss a commit, and wait for the next.
+// slack is how much longer than estimated a write may take to arrive. It includes the time of a commit, since a write may
+// just miss one, and then waits for the next.
 func (w *Window) slack() time.Duration { return w.Period() + time.Duration(w.lag.Load()) }
 
 // Queue counts a request, and returns the position of its end.
@@ -83,8 +97,9 @@ func (w *Window) TakeProbe() bool {
 	return queued-probed >= Small/2 && w.Load() >= 0.5 && w.probed.CompareAndSwap(probed, queued)
 }
 
-// Arrive notes that the peer has answered the request with that end. So all earlier ones have arrived too. Only one
-// goroutine may call it, and with no lock held: waiting commands may get their turn.
+// Arrive notes that the peer has answered the request for which Queue returned end. So all earlier requests have arrived
+// too. Only one goroutine may call it, and with no lock held, because it may end the waits of commands and call their
+// callbacks.
 func (w *Window) Arrive(end int64) {
 	w.advance(end)
 	w.offerRoom()
@@ -101,8 +116,9 @@ func (w *Window) advance(end int64) {
 	w.arrived.Store(end)
 }
 
-// sample accounts for bytes that have just arrived. They are spread over the time that they took, or one long value
-// would open the window for several more.
+// sample updates the window's size and the estimate of the link's rate with bytes that have just arrived. It spreads them
+// over the time that they took. If they counted as arriving in one instant, one large value would open the window for
+// several more.
 func (w *Window) sample(bytes int64) {
 	full := !w.HasRoom()
 	w.mu.Lock()
@@ -130,8 +146,9 @@ func (w *Window) sample(bytes int64) {
 	w.fullBytes += bytes
 }
 
-// noteGap takes the time that a sample took, and reports whether it was a pause, which says nothing about the rate. Long
-// values on a slow link leave long gaps too, but one after the other. mu is held.
+// noteGap reports whether a sample that took so long shows a pause of the peer, which says nothing about the link's rate.
+// Large values on a slow link also arrive after long gaps, but those gaps follow each other directly, while a pause stands
+// alone. mu is held.
 func (w *Window) noteGap(now time.Time, took time.Duration) (paused bool) {
 	if w.periods(took) < pausePeriods {
 		return false
@@ -143,10 +160,11 @@ func (w *Window) noteGap(now time.Time, took time.Duration) (paused bool) {
 
 func (w *Window) periods(d time.Duration) float64 { return float64(d) / float64(w.Period()) }
 
-// calmAt reports whether the link had not been full for a while, so that its senders have set its rate. mu is held.
+// calmAt reports whether, at t, the window had not been full for two periods. What arrives then shows how fast the senders
+// are, and not how fast the link is. mu is held.
 func (w *Window) calmAt(t time.Time) bool { return t.Sub(w.fullAt) > 2*w.Period() }
 
-// carriedAt returns what is left of carried. mu is held.
+// carriedAt returns about how many bytes have arrived in the period before now. mu is held.
 func (w *Window) carriedAt(now time.Time) float64 {
 	return w.carried * math.Exp(-w.periods(now.Sub(w.sampledAt)))
 }
@@ -161,13 +179,14 @@ func (w *Window) size() int64 {
 // Positions returns the bytes that have been queued so far, and those that have arrived.
 func (w *Window) Positions() (queued, arrived int64) { return w.queued.Load(), w.arrived.Load() }
 
-// HasArrived reports whether the peer is known to have the request with that end.
+// HasArrived reports whether the peer is known to have the request for which Queue returned end.
 func (w *Window) HasArrived(end int64) bool { return end <= w.arrived.Load() }
 
 // Backlog returns the bytes that are not known to have arrived.
 func (w *Window) Backlog() int64 { return w.queued.Load() - w.arrived.Load() }
 
-// Load returns the backlog as a part of the window, and 0 if it is small. From 1 there is no room.
+// Load returns the backlog as a fraction of the window's size, or 0 if the backlog is below Small. At 1 or more there is no
+// room.
 func (w *Window) Load() float64 {
 	if w == nil || w.Backlog() < Small {
 		return 0
@@ -178,7 +197,8 @@ func (w *Window) Load() float64 {
 // HasRoom reports whether a request of any length may be queued.
 func (w *Window) HasRoom() bool { return w.Load() < 1 }
 
-// Overrun reports whether much has been queued without room. That happens if commands keep to a faster link's pace.
+// Overrun reports whether much has been queued although there was no room. That happens to the slower of two followers:
+// commands wait only for the faster link, which completes their quorum, and their writes are sent on both.
 func (w *Window) Overrun() bool { return !w.HasRoom() && w.excess() > max(overrunBytes, w.size()) }
 
 // excess returns the bytes that were queued since there last was room.
@@ -189,7 +209,8 @@ func (w *Window) takes(c *Command) bool {
 	return w == nil || w.Backlog()+w.promised.Load() < w.size() || w.spares(c)
 }
 
-// spares reports whether c may go without room. It then need not wait for longer commands that rank before it.
+// spares reports whether c may go although the window is full, because it fits into what is left of spareBytes. A short
+// command then need not wait behind longer ones that are ahead of it in the Queue.
 func (w *Window) spares(c *Command) bool {
 	if w == nil {
 		return true
@@ -201,14 +222,15 @@ func (w *Window) spares(c *Command) bool {
 	return spent+c.Bytes <= spareBytes
 }
 
-// spend accounts for a command that goes.
+// spend charges a short command that is about to be sent to spareBytes.
 func (w *Window) spend(c *Command) {
 	if w != nil && c.Bytes <= spareBytes {
 		w.spent.Add(c.Bytes)
 	}
 }
 
-// offerRoom tells the Queue that waits. It lets some room gather first, because the Queue looks at all of its commands.
+// offerRoom has the Queue that waits for w look for commands that can go. It does so only once a sixteenth of the window is
+// free, because the Queue goes through all of its commands each time.
 func (w *Window) offerRoom() {
 	if w.awaited.Load() == nil || w.Backlog()+w.promised.Load() > w.size()*15/16 {
 		return
@@ -218,7 +240,8 @@ func (w *Window) offerRoom() {
 	}
 }
 
-// timeFor estimates how long the link needs for so many bytes. It is 0 unless the link has been full for a while.
+// timeFor estimates how long the link needs to carry that many bytes. It is 0 while the rate is unknown, which it is unless
+// the link has recently been full for rateAfter.
 func (w *Window) timeFor(bytes int64) time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -228,7 +251,8 @@ func (w *Window) timeFor(bytes int64) time.Duration {
 	return time.Duration(float64(w.fullTime) * float64(bytes) / float64(w.fullBytes))
 }
 
-// Delay estimates when so many more bytes would have arrived. It is 0 unless the link has been full for a while.
+// Delay estimates how long it would take from now until the backlog and that many further bytes have arrived. It is 0 while
+// the link's rate is unknown.
 func (w *Window) Delay(bytes int64) time.Duration {
 	if w == nil {
 		return 0
@@ -236,7 +260,7 @@ func (w *Window) Delay(bytes int64) time.Duration {
 	queue, own := w.timeFor(w.Backlog()), w.timeFor(bytes)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	carrying := min(time.Since(w.sampledAt), time.Since(w.busyAt)) // the first request, which may be a long one
+	carrying := min(time.Since(w.sampledAt), time.Since(w.busyAt)) // time already spent on the oldest request, which may be large
 	return max(queue-carrying, 0) + own
 }
 
