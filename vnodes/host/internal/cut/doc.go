@@ -1,6 +1,11 @@
 // Package cut reads what has changed in a cluster since the last time, up to a moment at which no transaction or
 // message is half done.
 //
+// Reading the partitions one after the other would not do: a backup could have a transfer's debit without its credit.
+// Stopping all writes would do, but callers would wait for every backup. Instead a round looks for a moment at which no
+// spanning operation is under way. A spanning operation is one that writes several partitions: a transaction, or a
+// delivery of messages. A slot without one is quiescent. Only new spanning operations wait for the round, and briefly.
+//
 // A reader is the archiver, or a backup that is being made. For each reader, every node keeps a tail of each slot:
 // the writes that the slot has appended since the reader last stored them (reader.go, tail.go, observer.go).
 //
@@ -13,8 +18,8 @@
 //	send   the hold ends, and the coordinator merges those tails (merge.go)
 //
 // A backlog of messages does not delay quiescence, because a busy target answers the deliveries that wait for it during
-// a hold without running them. A round that finds a slow call running waits for its end, in a lull, and holds again
-// (slow.go).
+// a hold without running them. A round that finds a slow call running ends its hold, waits for that call, and holds again
+// (slow.go). Meanwhile it asks for a lull, in which vnodes whose timers and messages are slow begin no further ones.
 //
 // The round is a cut if a quorum of each partition has stayed quiescent (quorum.go). Nothing depends on the hold or on
 // who leads. A tail is kept until a later round says that this one was stored, and nothing here survives a restart:

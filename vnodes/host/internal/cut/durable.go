@@ -9,12 +9,15 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 )
 
-// slowCheck is how often awaitDurable looks for workers that are in a slow turn.
+// slowCheck is how often awaitDurable looks for workers that are busy with a slow handler.
 const slowCheck = 50 * time.Millisecond
 
-// awaitDurable returns when the stores have made durable what is in the tails. A tail has a write just before its store
-// does, so that takes a turn of the worker, unless that is seen to be running a deferred call, or is held up by a
-// handler after its last write.
+// awaitDurable returns when the stores have made durable all writes that are in the tails.
+//
+// A tail gets a write just before its store does, so a sync from this goroutine might miss the last one. The sync is
+// therefore posted to the vnode's worker, behind that write. But a worker may be in a handler for long. If it is seen to be
+// running a slow deferred call, or has not got to the sync within holdTime although its store has all of the tail, no write
+// is between tail and store, and the store is synced directly.
 func awaitDurable(ctx context.Context, tails []*tail) error {
 	type result struct {
 		of  *tail

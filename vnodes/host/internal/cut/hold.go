@@ -8,14 +8,21 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 )
 
-// holdTime is the longest that a node holds spanning operations for rounds, within one room.
+// holdTime is the longest that a node makes new spanning operations wait for a round. It grows with the distance between
+// nodes: see limit.
 const holdTime = 400 * time.Millisecond
 
-// lullTime is how long a lull outlasts the last step of a round, for the reader's next one.
+// lullTime is how long slow timers and messages stay paused after the last step of a round, so that the reader's next round
+// finds none running.
 const lullTime = 2 * time.Second
 
-// hold is the hold that a node's sessions share. It ends by itself, and the node then takes no other for as long as
-// it has lasted. So no coordinator, dead or alive, keeps operations waiting for more than half of the time.
+// hold makes a node's new transactions and deliveries of messages wait, so that those under way can end and the slots
+// become quiescent. All sessions of the node share it.
+//
+// It is not a lock that the coordinator takes and releases, since a coordinator that died or stalled would then stop all
+// transactions. The hold ends by itself after limit, and the node then refuses a new hold for as long as the last one has
+// lasted. So operations wait for at most half of the time, however many rounds there are. Ending or refusing a hold is
+// always safe: a round verifies that it is a cut, and the hold only makes that likely.
 type hold struct {
 	slots *slot.Table
 
@@ -30,7 +37,8 @@ type hold struct {
 // limit is the longest that a hold lasts.
 func (h *hold) limit() time.Duration { return h.slots.Wait(holdTime, roundtrip.Hold) }
 
-// want says whether s wants operations held.
+// want records whether s wants operations held. The hold begins with the first session that wants it, and ends when none
+// does.
 func (h *hold) want(s *session, held bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

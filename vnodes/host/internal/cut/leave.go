@@ -12,8 +12,10 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 )
 
-// A round leaves a service out whole, so that the reader keeps a state of it that was a cut. The nodes keep its tails.
-// Only the first round waits for it for long.
+// One service whose handler hangs, or whose partition has no quorum, must not stop the backups of all others. So a round
+// may leave a service out. It leaves out all of its partitions, so that what the reader has of that service stays an
+// earlier cut. The nodes keep the service's tails, so that a later round can catch up. Only the first round that meets the
+// trouble waits long for it to end.
 
 const (
 	unreadableTime = 2500 * time.Millisecond // longer than a failover, and too short for a gap in the archive
@@ -217,7 +219,8 @@ func (r *round) readFailed(svc *service.Service, err error) error {
 // blame has the services that keep a round from being a cut, each with the reason.
 type blame map[*service.Service]string
 
-// narrowed returns what is in both b and now. A nil b is the state before the first look.
+// narrowed returns the services that both b and now blame, so that a service which is busy only for a moment is not left
+// out. A nil b is the state before the first look.
 func (b blame) narrowed(now blame) blame {
 	if b == nil {
 		return now
@@ -251,7 +254,8 @@ func (r *round) blame(want status) blame {
 	return all
 }
 
-// leaveOutStillBusy ends a hold early for the services on which a whole one was spent lately: it delays all the others.
+// leaveOutStillBusy leaves out, without waiting for the end of the hold, each busy service that has made a whole hold fail
+// within the last retryEvery. Another whole hold for it would delay the operations of all other services.
 func (r *round) leaveOutStillBusy(busy blame) {
 	for _, svc := range r.services {
 		before, _ := lack.Find(r.Lacks, svc.Name)
@@ -261,8 +265,9 @@ func (r *round) leaveOutStillBusy(busy blame) {
 	}
 }
 
-// leaveOutBusy follows a hold in vain, and reports whether it has left out a service. While the round is patient, it
-// leaves out only those that the last one has too, unless rounds are far apart.
+// leaveOutBusy is called after a hold that has ended without a cut. It leaves out the services that were to blame, and
+// reports whether there was one. While the round still has time to wait (patient), it leaves out only those that the
+// previous round left out too, and none if rounds are far apart.
 func (r *round) leaveOutBusy(busy blame, patient bool) (some bool) {
 	for _, svc := range r.services {
 		_, lacked := lack.Find(r.Lacks, svc.Name)

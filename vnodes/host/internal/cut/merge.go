@@ -76,8 +76,9 @@ func (m *member) appendItems(items []wire.Item, i int) ([]wire.Item, error) {
 	}
 }
 
-// emit emits each key of slot i once, in order. A backup has no tombstones but those of its rounds, so it must not get
-// an old record from a replica that has applied it late: it has the log's entries up to floor already.
+// emit merges the replicas' versions of each key of slot i, and emits the keys in order. For a backup it skips the records
+// stamped up to floor, which the backup has read already. A lagging replica may have applied such a record late, after its
+// key was deleted at the others. The backup has only the tombstones of its rounds, so it would bring that key back.
 func (r *round) emit(i int, items []wire.Item, floor uint64) (err error) {
 	svc, p := r.slot(i)
 	if len(items) > 0 && r.skips(i) { // the members forget what they have sent

@@ -60,10 +60,10 @@ type status = byte
 
 const (
 	readable status = 1 << iota // it serves, and has a tail
-	trusted                     // the reader has, or will have, all that it wrote before that began
+	trusted                     // the reader has, or will have, all that the slot wrote before its tail began
 	current                     // it has applied what its log had at the last Begin
 
-	steady   status = 1 << 4 // it has no open record, and has taken no spanning step since the report before
+	steady   status = 1 << 4 // it is quiescent, and has taken no step of a spanning operation since the last report
 	awaiting status = 1 << 5 // it would be steady but for the batches in report.Awaits
 	stuck    status = 1 << 6 // it is not steady, and its worker is busy with one call
 )

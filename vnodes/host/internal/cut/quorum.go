@@ -12,7 +12,8 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 )
 
-// stragglerTime is how long a step waits for a member that the round can do without, within one room.
+// stragglerTime is how long a step waits for a member that the round can do without. It grows with the distance between
+// nodes.
 const stragglerTime = 100 * time.Millisecond
 
 // slot returns the service and partition of slot i.
@@ -44,8 +45,9 @@ func (r *round) replicas(i int) (all []ring.Replica, need int) {
 	return all, len(all) - ring.Majority(len(all)) + 1
 }
 
-// status returns what a node has reported of slot i. A batch for a service outside the round does not count: the reader
-// has its messages in their outbox, and gets nothing of what they do.
+// status returns what a node has reported of slot i. A slot counts as steady if it only awaits the receipts of messages to
+// services outside the round. The reader gets those messages in their outbox, and none of their effects, so they are not
+// half done.
 func (r *round) status(node ring.NodeID, i int) status {
 	s := r.reports[node]
 	if s == nil {
@@ -57,7 +59,8 @@ func (r *round) status(node ring.NodeID, i int) status {
 	return s.Slots[i]
 }
 
-// lacking returns the round's slots that have no read quorum with all of want. None with lost hints has a trusted one.
+// lacking returns the round's slots for which no read quorum has reported all bits of want. If want includes trusted, it
+// also returns those for which a node has lost hints.
 func (r *round) lacking(want status) (slots []int) {
 	for i := range len(r.services) * r.ring.Q() {
 		if have, _, need := r.count(i, want); have < need {
@@ -138,7 +141,8 @@ func (r *round) stragglerWait(a *ask) time.Duration {
 	return r.Wait(stragglerTime, roundtrip.Call)
 }
 
-// canDoWithout reports whether the members that have answered are enough, without a reading of records.
+// canDoWithout reports whether the members that have answered have a trusted read quorum of every slot, so that going on
+// without the others causes no reading of records.
 func (r *round) canDoWithout() bool { return len(r.lacking(readable|trusted)) == 0 }
 
 // refresh goes on with a ring of that epoch or a later one. Quorums are counted in the newest that any member has.

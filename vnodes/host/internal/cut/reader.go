@@ -86,7 +86,12 @@ func (c *Part) Archived() Follower {
 	return c.archived
 }
 
-// reader is what a node keeps for a Follower.
+// reader is what a node keeps between the rounds of one backup or archive: a tail of each of its slots. A [Follower]
+// describes it.
+//
+// Nothing of it is on disk, and nobody tells a node reliably that a backup has died. So a reader may be dropped at any
+// time, and is after readerIdle without a round. That is safe, because the next round then finds new tails that are not
+// trusted, and uses other replicas' tails or reads the records.
 type reader struct {
 	id       string
 	archive  bool
@@ -144,8 +149,9 @@ func (rd *reader) endTail(i int) {
 	}
 }
 
-// readerFor returns the reader that o describes, which it begins if need be. That ends the archive before, or the
-// backup that has been silent for the longest time if there are too many.
+// readerFor returns the reader that o describes, and creates it if there is none. A node keeps one archive's reader and
+// maxBackups others. If there is no room for the new one, the reader of its kind that has had no round for the longest time
+// is dropped.
 func (c *Part) readerFor(o *opening) *reader {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -221,7 +227,8 @@ func (rd *reader) inherit(before *reader, o *opening) (kept []string) {
 	return kept
 }
 
-// settle acts on what o says of the last round: whether it was stored. mu is held.
+// settle acts on whether the reader has stored its last round, which o tells. If it has, the writes that were sent are
+// dropped. If the reader lacks writes that this node has dropped already, all tails are given up. mu is held.
 func (rd *reader) settle(o *opening) {
 	switch last := rd.last; {
 	case last == nil:

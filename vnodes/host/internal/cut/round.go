@@ -17,10 +17,10 @@ import (
 
 const (
 	cutTries    = 3
-	trustTime   = 200 * time.Millisecond // for a replica with a trusted tail to become readable, before records are read
+	trustTime   = 200 * time.Millisecond // how long a round waits for a late replica with a trusted tail, before it reads records
 	slowTime    = time.Minute            // for which a round waits for timers and messages that are running
 	flushEvery  = time.Second
-	settleEvery = 5 * time.Minute // the step by which the position rises where no GC watermark does
+	settleEvery = 5 * time.Minute // where no GC watermark raises the position, it rises in steps of this length
 )
 
 // Request asks for a round.
@@ -44,8 +44,8 @@ type Request struct {
 // Result describes a round.
 type Result struct {
 	Token string
-	Begun time.Time // it has all that was acknowledged before
-	Fixed time.Time // and nothing that was written after
+	Begun time.Time // the round has every write that was acknowledged before this time
+	Fixed time.Time // the round has no write that was made after this time
 	// Stamped is the time of stamps at Fixed, if that is later.
 	Stamped time.Time
 	// Position is a time of stamps. Once the round is stored, the reader lacks no record below it.
@@ -62,7 +62,20 @@ type Partition struct {
 	Partition int    `json:"partition"`
 }
 
-// round is the state of a coordinator.
+// round is the state of the coordinator of one round. Only its goroutine uses it.
+//
+// It must show that there was one instant at which no spanning operation was under way, without a common clock and without
+// asking who leads. It does so by asking twice. All members have answered a poll before any is asked to mark, so some
+// instant lies between all the polls and all the marks. A slot is steady if it was quiescent at the poll, and has taken no
+// step of a spanning operation up to the mark. A read quorum intersects every majority that commits. So if a read quorum of
+// every partition is steady, no operation was under way at that instant, and each is either wholly in the marked tails or
+// not at all.
+//
+// One poll would not do, even one that finds every slot quiescent. Members answer at different times, so a whole
+// transaction could run between two answers, and be in only the later member's tail.
+//
+// A failure can therefore only make a round fail or try again. The rest of the code is about finishing: it does without
+// late members (quorum.go), waits for slow handlers (slow.go), and leaves out a service in trouble (leave.go).
 type round struct {
 	*Part
 	*Request
@@ -160,8 +173,9 @@ func (r *round) positions(o *opening) (uint64, *lack.Positions) {
 	return common, lack.NewPositions(r.Request.Services, of)
 }
 
-// position returns a time below which every write is on all its replicas: the lowest GC watermark. A partition with
-// one replica has none. There it is settled, a time that all members promise to have passed, which it notes in o.
+// position returns a time below which every write is on all its replicas: the lowest GC watermark, but at most settled. A
+// partition with one replica has no watermark. For it, an archive's round notes settled in o, which has every member
+// promise to issue no more stamps up to that time.
 func (r *round) position(o *opening, settled uint64, watermarks func(ring.Partition) (watermark, reap uint64)) uint64 {
 	lowest := settled
 	for p := range ring.Partition(r.ring.Q()) {
@@ -175,7 +189,8 @@ func (r *round) position(o *opening, settled uint64, watermarks func(ring.Partit
 	return lowest
 }
 
-// fix marks the tails, and returns the status of those that make up the round.
+// fix has the members mark their tails, and tries again until a read quorum of every slot has marks that the round can use.
+// It returns the status that a replica must have reported for its tail to be collected.
 func (r *round) fix() (want status, err error) {
 	const usable = readable | trusted | current
 	var begun time.Time // of the first hold
@@ -260,7 +275,8 @@ func (r *round) poll(hold bool, limit time.Duration, done func() (bool, error)) 
 	}
 }
 
-// awaitUsable waits until every slot has a quorum of current replicas, and mends the tails that are lost.
+// awaitUsable waits until a read quorum of every slot has applied what was acknowledged before the round. Where too few of
+// those replicas have a trusted tail, it has the partition's records read instead.
 func (r *round) awaitUsable() error {
 	begun := time.Now()
 	err := r.poll(false, r.replicaTime(), func() (bool, error) {
@@ -296,7 +312,8 @@ func (r *round) awaitUsable() error {
 	return r.poll(false, r.Wait(answerTime, failoverTrips), func() (bool, error) { return len(r.lacking(readable|trusted|current)) == 0, nil })
 }
 
-// mayGainTrust reports whether a slot without a trusted quorum has a replica that is only late.
+// mayGainTrust reports whether a short wait may save a reading of records: some slot lacks a trusted quorum, and one of its
+// replicas has answered but is not current yet.
 func (r *round) mayGainTrust() bool {
 	return slices.ContainsFunc(r.lacking(readable|trusted|current), func(i int) bool {
 		svc, p := r.slot(i)
@@ -307,7 +324,8 @@ func (r *round) mayGainTrust() bool {
 	})
 }
 
-// reread has the records of slots read. That may take long, so it empties the tails meanwhile.
+// reread has the records of slots read. That may take so long that the tails would run out of memory, so it collects and
+// empties them every flushEvery.
 func (r *round) reread(slots []int) error {
 	if r.Reread != nil {
 		r.Log.Info("reading records for the archive, since their changes are not known", "items", len(slots))
@@ -355,8 +373,9 @@ func (r *round) flushIfDue() error {
 	return r.collect(stepFlush, readable)
 }
 
-// markQuiescent holds spanning operations, and marks the tails when all is quiet. It returns the slots that never were,
-// and the services that were the cause throughout. It returns early if givesUp says so.
+// markQuiescent holds new spanning operations, polls until a read quorum of every slot has the status want, and then marks
+// the tails. If the hold runs out first, it returns the slots that still lack such a quorum, and the services that were to
+// blame at every look. It returns early if givesUp says so.
 func (r *round) markQuiescent(want status, givesUp func(lacking []int) bool) (lacking []int, busy blame, err error) {
 	if err := r.step(ask{Step: stepPoll, Hold: true}); err != nil {
 		return nil, nil, err
@@ -376,7 +395,7 @@ func (r *round) markQuiescent(want status, givesUp func(lacking []int) bool) (la
 	return lacking, busy, err
 }
 
-// mark marks the tails, and returns the slots whose marks are not as wanted.
+// mark marks the tails, and returns the slots for which no read quorum had the status want at the mark.
 func (r *round) mark(want status) (lacking []int, err error) {
 	if err := r.step(ask{Step: stepMark}); err != nil {
 		return nil, err

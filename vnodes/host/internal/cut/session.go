@@ -13,7 +13,15 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 )
 
-// session is one node's side of a round. reader.mu guards what the reader's next session reads.
+// session is one node's side of a round: it answers the coordinator's polls, marks the tails and sends them.
+//
+// Sending does not mean that the reader has the writes, since the coordinator or the reader may fail before the round is
+// stored. So a session drops nothing when it sends. The reader's next round names the last round that was stored, and only
+// if that is this session's are the sent writes dropped (reader.settle). Otherwise they are sent again. The exception is a
+// flush, which drops them at once to make room: if that round is not stored, the tails are given up.
+//
+// Only the reader's latest session may go on, so a coordinator that was given up cannot move the marks under its successor.
+// reader.mu guards the fields that the next session reads.
 type session struct {
 	*Part
 	rd      *reader
@@ -31,7 +39,7 @@ type session struct {
 // slotView is what a session knows of a slot.
 type slotView struct {
 	tail      *tail  // nil if it cannot be read
-	wanted    uint64 // the index in its log that makes it current
+	wanted    uint64 // the slot is current once it has applied its log up to this index
 	quiescent bool   // at the last report
 	active    bool   // it was not steady at some report since the first hold
 	steps     uint64 // of spanning operations, as counted at the last report
@@ -45,7 +53,7 @@ type slotView struct {
 	probe    *probe   // the last one; nil before the first
 }
 
-// probe is a task that shows whether a worker gets to its inbox.
+// probe is an empty function that is posted to a vnode's worker. If it does not run soon, the worker is stuck in a handler.
 type probe struct {
 	posted time.Time
 	done   atomic.Bool
@@ -93,8 +101,12 @@ func (c *Part) open(o *opening) (*session, error) {
 	return s, nil
 }
 
-// stored drops what the session has sent, which the reader now has. A tail is trusted if the reader has read the
-// records since it began, or if the other replicas have told of all that was under way then. reader.mu is held.
+// stored is called when the reader is known to have stored this session's round. It drops the writes that the session has
+// sent.
+//
+// It also decides which new tails become trusted. One does if the round has read the slot's records. It also does if the
+// round began at least SettleTime after the tail: every write from before the tail had by then reached the other replicas,
+// whose tails were in the round. reader.mu is held.
 func (s *session) stored(leftOut []lack.LeftOut) {
 	for i := range s.views {
 		w := &s.views[i]
@@ -187,8 +199,8 @@ func (r *report) noteHandler(v *slot.Vnode) {
 	}
 }
 
-// lookAtHints takes a's step for the hints of slot i, and reports whether the round may lack some that a quorum has
-// counted. reader.mu is held.
+// lookAtHints marks the hints of slot i if a asks for a mark. It reports whether the round may lack hints that a write's
+// quorum has counted, and which are therefore acknowledged. reader.mu is held.
 func (s *session) lookAtHints(i int, a *ask) (lost bool) {
 	t := s.rd.slots[i]
 	if a.Step == stepMark {
@@ -196,7 +208,7 @@ func (s *session) lookAtHints(i int, a *ask) (lost bool) {
 	}
 	if !t.hints.whole() {
 		t.hints.reset(s.rd, false)
-		t.gap = hintGap{open: true} // a reading that has begun earlier does not close it
+		t.gap = hintGap{open: true} // a reading of records that began before the loss does not cover it
 		return true                 // even if they have just been delivered: their owner may have marked its tail before
 	}
 	svc := s.rd.services[i/s.q]
@@ -223,7 +235,8 @@ func (s *session) readable() []*slot.Vnode {
 	return vnodes
 }
 
-// look returns the status of slot i, and takes a's step there. reader.mu is held.
+// look returns the status of slot i, and marks its tail if a asks for a mark. It begins a new tail if the slot has no
+// intact one. reader.mu is held.
 func (s *session) look(i int, v *slot.Vnode, a *ask) (st status) {
 	w := &s.views[i]
 	t := s.rd.slots[i].own.Load()
@@ -297,8 +310,8 @@ func (s *session) send(ctx context.Context, a *ask) ([]piece, error) {
 	return pieces, nil
 }
 
-// leaveOut notes the slots that the round has left out. Their tails wait for a later round, unless the others need the
-// room. reader.mu is held.
+// leaveOut notes the slots that the round has left out. Their tails are kept for a later round, unless over half of the
+// memory for tails is in use. reader.mu is held.
 func (s *session) leaveOut(slots []int) {
 	for _, i := range slots {
 		if i < 0 || i >= len(s.views) {

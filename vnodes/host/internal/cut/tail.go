@@ -11,8 +11,17 @@ import (
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
-// tail is the writes of one vnode since some moment. Unlike a tail.Tail it keeps the records, not just their keys: a
-// cut needs them as they were at the mark.
+// tail is the writes of one vnode since some moment, kept in memory for one reader. With tails, a round costs as much as
+// has changed, and not as much as is stored.
+//
+// Unlike a tail.Tail it keeps the records, and not just their keys. If it looked the keys up when it sends them, it would
+// find writes from after the mark, which may be half of a later transaction. A write is added before the store has it, so
+// nothing is acknowledged that the tail lacks.
+//
+// A tail that may differ from the records is no longer intact, and is replaced by an empty one. That happens if its memory
+// has run out, an append has failed, or the slot is being filled by a copy. A new tail lacks the slot's earlier writes, so
+// it counts for a round's quorum only when it is trusted: when the reader has those writes from other replicas' tails, or
+// from reading the records. See session.stored.
 type tail struct {
 	writes
 	v       *slot.Vnode
@@ -28,7 +37,8 @@ type tail struct {
 // intact reports whether t has exactly the writes of its vnode.
 func (t *tail) intact() bool { return t.breaks == breaksOf(t.v) && t.whole() }
 
-// writes is a sequence of records. When there is no room for more, it forgets all.
+// writes is a sequence of encoded records. If the reader's memory runs out, it drops them all and becomes broken: a part
+// would be of no use, and the vnode's writes must never wait for a backup.
 type writes struct {
 	mu     sync.Mutex
 	pieces [][]byte // items; all but the last are complete
@@ -60,7 +70,7 @@ func (w *writes) add(rd *reader, all []storage.Write) {
 	}
 }
 
-// mark sets aside what has been written so far, and reports whether that is all.
+// mark sets aside what has been written so far. It returns false if writes have been dropped.
 func (w *writes) mark() (whole bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -88,7 +98,7 @@ func (w *writes) forgetMarked(rd *reader) {
 	w.forgetLocked(rd, w.marked)
 }
 
-// reset drops all pieces. With broken no more are taken.
+// reset drops all pieces. If broken is set, later writes are ignored too.
 func (w *writes) reset(rd *reader, broken bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -13,7 +13,8 @@ import (
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
-// applyAt is how many writes may wait for a tick before they are applied. Reads search them in turn.
+// applyAt is the number of unapplied writes at which a batch is applied without waiting for a tick. It is small, because
+// reads search those writes one by one.
 const applyAt = 96
 
 // index makes the overlay follow the log, in which entries have replaced all from an index on. mu is held.
@@ -33,8 +34,8 @@ func (g *group) applyIfMany() {
 	}
 }
 
-// applyPromptly is apply in a turn that may run on the goroutine of a connection or of the ticks. Other partitions wait
-// for those, so a batch that needs reads of the disk is left to the worker's own.
+// applyPromptly is apply for a caller that may be on the goroutine of a connection or of the ticks. Other partitions wait
+// for those goroutines, so a batch that may need reads of the disk is posted to the vnode's worker instead.
 func (g *group) applyPromptly() {
 	if g.v.Store.IsLarge() && g.recordsAreAhead() {
 		g.workSoon()
@@ -43,7 +44,8 @@ func (g *group) applyPromptly() {
 	g.apply()
 }
 
-// recordsAreAhead reports whether missing may have to look up the next batch.
+// recordsAreAhead reports whether the records have a write that is newer than the last applied entry. The method missing
+// may then have to read the records that the next batch replaces.
 func (g *group) recordsAreAhead() bool {
 	newest := g.v.Store.MaxTime()
 	g.mu.Lock()
@@ -89,8 +91,8 @@ func (g *group) apply() {
 
 var writeBuffers = sync.Pool{New: func() any { return new([]storage.Write) }}
 
-// missing keeps the writes that are newer than the records, which snapshots, repairs and the writes of a
-// bucket that has turned quorum may have taken further.
+// missing returns the writes that are newer than the stored records. A record may be ahead of the log because of a
+// snapshot, a repair, or a write to a bucket that has become leaderless, and must not be set back.
 func (g *group) missing(writes []storage.Write) (kept []storage.Write, err error) {
 	newest := g.v.Store.MaxTime()
 	if len(writes) > 0 && writes[0].Record.Stamp.Time <= newest {

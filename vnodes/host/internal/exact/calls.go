@@ -26,8 +26,8 @@ type outcome struct {
 
 const (
 	maxKeptReply = 4 << 10         // a longer one is not repeated
-	callsTime    = 5 * time.Second // outcomes are kept for at least this long,
-	callsBytes   = 1 << 20         // or this many bytes of them for each group
+	callsTime    = 5 * time.Second // outcomes are kept for at least this long, unless callsBytes is reached
+	callsBytes   = 1 << 20         // the size of a group's newer outcomes at which its older ones are dropped
 	callsSkew    = 2 * clock.MaxAhead
 )
 
@@ -54,8 +54,16 @@ func parseOutcome(b []byte) (o outcome, rest []byte, ok bool) {
 	return o, rest, ok
 }
 
-// recentCalls holds the outcomes of a group's latest applied entries, so that a retried command does
-// not run twice. Retries are rare, so it is two generations of bytes and has no index.
+// recentCalls holds the outcomes of a group's latest applied entries, so that a retried command does not run twice.
+//
+// When a leader fails, a caller cannot know whether its command was committed, and sends it to the next leader under the
+// same id. Every entry carries its call's id and reply, so each replica learns them from the log, and can repeat the first
+// reply. Raft's usual answer is a session for each client, which would have to be stored and expired in every partition.
+// Here outcomes are simply forgotten after a few seconds. That is safe because Since says how far back the memory is
+// complete. A retry that is not found runs only if it was first sent after that (see covers), and otherwise gets "maybe".
+//
+// Every command adds an outcome, and retries are rare. So the outcomes are appended to a byte slice without an index, and
+// forgotten by dropping the older of two such slices.
 type recentCalls journal.Calls
 
 func (c *recentCalls) add(e *consensus.Entry) {
@@ -84,7 +92,7 @@ func (c *recentCalls) rotate() {
 	c.New = journal.CallBatch{}
 }
 
-// forget drops a generation if all entries are older than t.
+// forget drops the older half of the outcomes, if all outcomes are from before the time t.
 func (c *recentCalls) forget(t uint64) {
 	if max(c.Old.Last, c.New.Last) < t {
 		c.rotate()
@@ -106,7 +114,8 @@ func (c *recentCalls) find(id uint64) (outcome, bool) {
 	return outcome{}, false
 }
 
-// covers reports whether c would have a command that was first sent at t.
+// covers reports whether c is sure to have the outcome of a command that was first sent at t, if that command has been
+// applied. It allows for clocks that differ by callsSkew.
 func (c *recentCalls) covers(t time.Time) bool { return c.Since < clock.Time(t.Add(-callsSkew)) }
 
 // clone returns a copy that later changes of c leave alone.

@@ -44,7 +44,8 @@ func (g *group) lastLeader() int {
 	return consensus.None
 }
 
-// inquire reports whether the way is free for a campaign, and asks the last leader if that is unknown. mu is held.
+// inquire reports whether this replica may campaign, as far as its last leader is concerned: that leader is unreachable, or
+// has just been found not to lead. Otherwise it has that leader asked. mu is held.
 func (g *group) inquire(now time.Duration) (free bool) {
 	leader, hard, q := g.lastLeader(), g.core.Hard(), &g.inquiry
 	if leader == consensus.None || g.core.Self() == consensus.None || hard.Memory == consensus.Lost {
@@ -100,7 +101,8 @@ func (g *group) sendInquiry(to ring.NodeID, e consensus.Envelope) {
 	})
 }
 
-// leadsRather reports whether this replica should lead rather than the sender of a pre-vote. mu is held.
+// leadsRather reports whether this replica should lead instead of the sender of a pre-vote, because that node is avoided as
+// slow, and this one is fit and can win as well. mu is held.
 func (g *group) leadsRather(q *consensus.Request, now time.Duration) bool {
 	c, hard, last := g.core.Config(), g.core.Hard(), g.core.Last()
 	sameLog := last.Index == q.Index && last.Term == q.LogTerm
@@ -108,7 +110,8 @@ func (g *group) leadsRather(q *consensus.Request, now time.Duration) bool {
 	return canWin && g.Config.Avoided(c.Members[q.From].Node) && !g.Config.Avoided(g.Node) && g.fitness(now) == consensus.Fit
 }
 
-// refuseAvoided refuses that pre-vote. It names the leader if that is well, and else campaigns. mu is held.
+// refuseAvoided refuses a pre-vote for which leadsRather holds. It names the present leader if that is known to be well,
+// and otherwise campaigns. mu is held.
 func (g *group) refuseAvoided(a *consensus.Response, now time.Duration) {
 	a.OK = false
 	if g.inquiry.state == leaderStays && now < g.relayUntil {

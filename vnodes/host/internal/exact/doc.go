@@ -1,6 +1,10 @@
 // Package exact replicates slots through a log, so that their commands run exactly once and in one order. It gives
 // package consensus, which is a pure state machine, its clock, network and disk.
 //
+// The protocol is Raft, with one log for each partition of each service. Unlike in most uses of Raft, an entry holds a
+// command's writes and not the command, so that only the leader runs a service's code. A node has thousands of logs, most
+// of them idle, so they share one store and two tickers, and an idle one sends no heartbeats.
+//
 // A group is one slot's replica of the log, and implements slot.Log. [Groups] is what the groups of a node share.
 //
 //	requests.go   a leader runs a request on top of the log; another replica redirects it
@@ -19,5 +23,5 @@
 //
 // A group's mutex guards the replica, and is never held while sending, replying or writing. Whatever may give the
 // replica something to say runs in group.advance, which sends it after unlocking. Responses and ticks enter on any
-// goroutine; whatever writes to a store runs in the vnode's turn. Two tasks tick the groups.
+// goroutine; whatever writes to a store runs on the vnode's worker. Two goroutines tick the groups: runBusy and runIdle.
 package exact

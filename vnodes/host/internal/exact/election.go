@@ -84,8 +84,8 @@ func (g *group) hasOneWayLink() bool {
 	return slices.ContainsFunc(c.Members[:c.Voters()], func(m ring.Replica) bool { return g.Config.OneWay(m.Node) })
 }
 
-// wantLeader campaigns until this replica hears from a leader, for a while. Replicas take turns in
-// their order. mu is held.
+// wantLeader has this replica campaign until it hears from a leader, or leaderSilence has passed. It first waits one
+// campaignStep for each replica that is preferred to it, so that those can win without a split vote. mu is held.
 func (g *group) wantLeader(now time.Duration) {
 	if now >= g.wantedUntil {
 		_, before := g.reachable()

@@ -20,14 +20,23 @@ const (
 	maxUnapplied   = 32 << 20        // bytes of entries; a replica takes no more
 )
 
-// group runs a slot's consensus.Replica: it sends its requests, stores its state and applies its
-// entries. Responses and timers enter on any goroutine. Whatever writes to a store runs in the
-// vnode's worker.
+// group runs a slot's consensus.Replica, which is a pure state machine: it sends the replica's requests, stores its state
+// and applies its entries.
 //
-// What can be kept without the replica is a part of its own, which is given the indexes and times that it needs:
-// waiterList, unapplied, recentCalls, missed, diskRefusals and laggards. They have no locks, because they must
-// change in one step with the replica, under mu. Elections, hand-overs and ticks stay with the group: each of their
-// decisions reads the replica, the timers and the node's view of its peers together.
+// The usual way to drive Raft is a goroutine for each group, with a ticker and channels. With thousands of groups on a
+// node, that would cost timers while nothing happens, and a switch of goroutines for each message. So a group has no
+// goroutine. Responses and ticks enter on whichever goroutine has them, and these rules keep that safe:
+//
+//   - Whatever may give the replica something to say runs in advance, under mu. advance then sends the messages and replies
+//     after unlocking, so none is forgotten, and mu is never held during I/O.
+//   - Whatever writes to a store runs on the vnode's worker, so the writes keep their order.
+//   - Another replica's request is answered only when all that the answer rests on is durable.
+//   - Only committed writes reach the records. Until then they are in unapplied.
+//
+// State that can be kept without the replica has a type of its own, which is given the indexes and times that it needs:
+// waiterList, unapplied, recentCalls, missed, diskRefusals and laggards. They have no locks, because they must change in
+// one step with the replica, under mu. Elections, hand-overs and ticks stay with the group: each of their decisions reads
+// the replica, the timers and the node's view of its peers together.
 type group struct {
 	// Fields that every entry needs come first, to share cache lines.
 	*env.Env
@@ -35,9 +44,9 @@ type group struct {
 	v      *slot.Vnode
 	stored *storedLog
 
-	turn    int           // among the busy groups
+	turn    int           // staggers its ticks against those of other busy groups; see takeDue
 	urgent  atomic.Int64  // urgentAt, as of the last advance
-	renewed atomic.Uint64 // the term in which the user's vnode serves
+	renewed atomic.Uint64 // the term for which the service's vnode has been prepared to lead
 	busy    atomic.Bool   // it is in groups.busy
 	pace    atomic.Int32  // while it is not busy; it changes under mu
 	queued  atomic.Bool   // work is in the worker's inbox
@@ -56,13 +65,13 @@ type group struct {
 	saving    int           // saves that are not durable yet
 	holds     bool          // requests wait in the vnode for view to change
 	gathering bool          // new entries wait for save; see proposals
-	untidy    bool          // the log store has applied entries
+	untidy    bool          // the log store still holds entries, which are to be erased once they are applied
 	gone      bool          // as the gate says
 	stopped   bool
 	unapplied unapplied
 	applying  uint64 // the index up to which a batch is on its way into the records; 0 for none
 	timers
-	inherited consensus.Mark // the last entry when the user's vnode was replaced
+	inherited consensus.Mark // the log's last entry when the service's vnode was last replaced
 	inquiry   inquiry
 	calls     recentCalls
 	fetch     snapshotFetch

@@ -90,7 +90,7 @@ func UsesLog(e *env.Env, svc *service.Service) bool {
 	return svc.Info.Exact("")
 }
 
-// uptime is the time that replicas go by.
+// uptime is the monotonic clock by which all replicas of this node measure their timeouts and leases.
 func (gs *Groups) uptime() time.Duration { return time.Since(gs.born) }
 
 // leaseClock converts t, a result of time.Now, for relying on a lease. The monotonic clock stands still

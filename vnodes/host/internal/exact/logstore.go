@@ -37,7 +37,18 @@ const (
 	leastCells   = 16
 )
 
-// logStore makes the groups' state durable. With memory storage it stores nothing.
+// logStore makes the state of all groups of a node durable: their terms, votes and entries that are not applied yet. With
+// memory storage it stores nothing.
+//
+// A log file for each group would need a sync for each partition. So all groups write to one store, whose writes go through
+// the node's commit log and share its syncs. An entry is needed here only until it is applied, which usually takes a
+// fraction of a second. If entries were stored under their indexes, each would be inserted and deleted again, and the store
+// would fill with tombstones. Instead each group overwrites a small ring of cells (see logFile). The store is
+// storage.Mirrored, so a flush writes only what the cells hold at that moment, and most entries never reach its file.
+//
+// A replica that has forgotten a vote or an entry must not act as a new one, or it could help elect a second leader, or one
+// that lacks a committed write. So the journal notes that the store exists. If it is then missing or damaged, every group
+// begins in the state consensus.Lost, and recovers from the other replicas.
 type logStore struct {
 	*env.Env
 	lost bool // as journal.LogLostKey
@@ -61,13 +72,13 @@ type storedLog struct {
 	origin  uint64            // the index of the entry that has begun the ring, in cell 0
 	cells   uint32            // of the ring; a power of two
 	used    uint32            // cells from here on are empty
-	rewrite bool              // the store may differ from the above
+	rewrite bool              // the store may differ from these fields, so the next save writes all cells
 
 	changed bool   // since the last flush
 	touched uint32 // cells from here on have not changed since then
 
 	start   *journal.LogState // what the group begins with; nil once it has
-	stopped time.Time         // when that was last in use, at the latest; zero for before this start
+	stopped time.Time         // start has not been in use since this time; zero if not since the node started
 }
 
 // lostState is the state of a replica that has lost its log or its records.
@@ -366,7 +377,8 @@ func (ls *logStore) create() (err error) {
 	return err
 }
 
-// takeOver makes the store Mirrored, once there is one.
+// takeOver wraps the store in a storage.Mirrored, through which all further writes go. It does nothing while there is no
+// store.
 func (ls *logStore) takeOver() {
 	if ls.store != nil && ls.writer == nil {
 		ls.writer = new(storage.NewMirrored(ls.store, ls.mirror))

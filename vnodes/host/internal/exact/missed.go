@@ -11,8 +11,16 @@ import (
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
-// missed is the keys of the entries that a leader has dropped although a follower lacks them. With those, a
-// snapshot costs as much as the follower has missed; without, it scans the partition.
+// missed is the keys that were written by entries which a leader has dropped although a follower lacks them.
+//
+// Such a follower needs a snapshot. In plain Raft that is a copy of the whole state, so a node that was down for a minute
+// would copy all its partitions. Here stamps rise with the log, so the follower needs only the records that are stamped
+// after its last entry. But records are stored by key, and finding those would still take a scan of the partition. With the
+// keys at hand, the leader reads only the records that the follower has missed. Keys take far less memory than the entries
+// would, and each is kept once.
+//
+// The list is only a shortcut, and of use only while it is complete. It is dropped when memory is short or the leader
+// changes, and the snapshot then scans.
 type missed struct {
 	since  consensus.Mark // it has the keys of all dropped entries after this one
 	keys   *keySet        // nil if it has not begun, or has given up
@@ -38,8 +46,8 @@ func (g *group) compact(limit int, oldest uint64) {
 	g.missed.note(base, entries[:g.core.Base().Index-base.Index], &g.set.missedBytes)
 }
 
-// note adds the keys of the dropped entries, which follow base. total is the memory that all groups use for such keys.
-// If that grows too large it gives up all of its own, since only a complete list spares the scan.
+// note adds the keys of the dropped entries, which follow base. total is the memory that all groups use for such keys. If
+// total exceeds its limit, this group drops all of its keys, since an incomplete list would not save the scan.
 func (m *missed) note(base consensus.Mark, dropped []consensus.Entry, total *atomic.Int64) {
 	if m.gaveUp {
 		return
@@ -93,8 +101,9 @@ func eachKey(entries []consensus.Entry, fn func(key []byte)) {
 	}
 }
 
-// logOffer describes the end of a follower's log, which it discards for a snapshot; or the position of the
-// replica that it has copied.
+// logOffer is what a follower tells its leader when it asks for a snapshot, so that the leader can use missed. Last is the
+// end of the log that the follower is about to discard. If the follower has been filled with a copy of another replica,
+// Last is that replica's position.
 type logOffer struct {
 	Last consensus.Mark `json:"last"`
 	Keys [][]byte       `json:"keys"` // that its unapplied entries write
@@ -135,7 +144,8 @@ func (g *group) missedBy(o *logOffer) *missedKeys {
 		since = m.since
 		dropped = m.keys.list
 	}
-	// A later entry of the same term, or of this leader's, shows that the follower's log has the entry since.
+	// The keys are complete only if the follower's log has the entry since. That is so if its last entry is no earlier,
+	// and is of the same term as since, or of this leader's term.
 	if o == nil || o.Last.Index < since.Index || o.Last.Term != since.Term && o.Last.Term != g.core.Hard().Term {
 		return nil
 	}

@@ -121,8 +121,10 @@ func (g *group) run(r *wire.Request, term uint64, view *overlay.View) {
 	}
 }
 
-// inheritsUncommitted reports whether a ready leader has uncommitted entries that the user's vnode, or the one
-// that is about to replace it, has not written. A query would fill its fields without them. mu is held.
+// inheritsUncommitted reports whether the log has uncommitted entries of this leader that were written by an earlier
+// instance of the service's vnode, or by one that is about to be replaced. Queries must wait then. A query sees only
+// committed entries, so it would fill the new instance's cached fields without those writes, and the fields would stay
+// stale. mu is held.
 func (g *group) inheritsUncommitted() bool {
 	commit, last := g.core.Commit(), g.inherited
 	if g.v.Stale() {
@@ -227,8 +229,8 @@ func (g *group) command(w waiter, term uint64, view *overlay.View) {
 	g.finish(w, term, max(c.Latest, c.Expired), data)
 }
 
-// keepLead has the group ticked while deferred calls run, so that its followers hear from it if they take long. Any
-// request could otherwise have another leader elected, which would begin the same calls again. Worker only.
+// keepLead has the group ticked while timers and messages run, so that it sends heartbeats if they take long. Otherwise any
+// request at a follower could have another leader elected, which would begin the same calls again. Worker only.
 func (g *group) keepLead() {
 	g.inCalls.Store(true)
 	if !g.busy.Swap(true) {
@@ -236,8 +238,8 @@ func (g *group) keepLead() {
 	}
 }
 
-// BeginRead implements slot.Log. A lease at the query's arrival will do: no other leader has acknowledged a write
-// that preceded the query.
+// BeginRead implements slot.Log. It is enough that the lease was valid when the query arrived, however late the query runs:
+// no other leader can have acknowledged a write before the query began.
 func (g *group) BeginRead(view *overlay.View, arrived time.Time) bool {
 	if arrived.IsZero() {
 		arrived = time.Now()
@@ -271,8 +273,8 @@ func (g *group) readView(view *overlay.View, arrived time.Time) (ok, renews bool
 	return view.Leased || !g.core.HandingOver(), renews
 }
 
-// EndRead implements slot.Log. A query that began without a lease holds if a majority confirms its term afterwards: this
-// replica was then the only leader when the query began, too.
+// EndRead implements slot.Log. The reply of a query that began without a lease is valid if a majority confirms the term
+// afterwards, since this replica was then the only leader when the query began, too.
 func (g *group) EndRead(r *wire.Request, view *overlay.View, code wire.Code, reply []byte) {
 	w := waiter{r: r, index: view.Mark.Index, code: code, reply: reply}
 	switch {
@@ -287,7 +289,9 @@ func (g *group) EndRead(r *wire.Request, view *overlay.View, code wire.Code, rep
 	}
 }
 
-// replyWhenLogged answers a query that has seen the time t pass, once the log has reached t. Only the worker may propose.
+// replyWhenLogged answers a query whose reply rests on the time t having passed, as when a value has expired. It first
+// commits an entry of that time, so that a later leader with a slower clock cannot bring the value back. Only the worker
+// may propose that entry.
 func (g *group) replyWhenLogged(w waiter, term, t uint64) {
 	posted := g.v.Post(func(*slot.Vnode) { g.finish(w, term, t, nil) })
 	if !posted {
@@ -316,9 +320,9 @@ func (g *group) StillAt(index uint64) bool {
 	return g.view.leading != 0 && max(g.applying, g.view.applied) <= index
 }
 
-// serveStale answers a query that any replica may answer. If this one has a newer write whose fate
-// it does not know, the leader is asked first, so that a write to all replicas is read from each.
-// Worker only.
+// serveStale answers a query with a read quorum of one, which any replica may answer. If this replica has a newer write in
+// its log and does not know whether that is committed, it refers the query to the leader. So a write that has waited for
+// all replicas is seen at each of them. Worker only.
 func (g *group) serveStale(r *wire.Request) {
 	if !g.v.Service.Quick {
 		g.v.SubmitQuery(r)

@@ -9,12 +9,13 @@ import (
 	"github.com/ringcore/ringcore/vnodes/consensus"
 )
 
-// Most of a tick is routine: it applies a batch, and sends one to the spare follower. That costs as much for one
-// entry as for ten. So when more than tickGroups groups are busy they take turns, and a load that is spread over many
-// partitions has batches as long as one on few. Elections, hand-overs and stalled commits do not wait for a turn.
+// Most of a tick is routine: it applies a batch of entries, and sends a batch to the spare follower, the one that commits
+// do not wait for. That costs about as much for one entry as for ten. So when more than tickGroups groups are busy, each
+// tick serves only a part of them, in rotation. A load that is spread over many partitions then gets batches as long as a
+// load on few. A group with an election, a hand-over or a stalled commit is urgent, and is served by every tick.
 const (
 	busyTick   = 20 * time.Millisecond
-	idleTick   = 200 * time.Millisecond // see idle.go; no busy group waits longer for its turn
+	idleTick   = 200 * time.Millisecond // see idle.go; no busy group waits longer for a tick
 	tickGroups = 64
 	inTurn     = time.Duration(math.MaxInt64) // see urgentAt
 )
@@ -38,7 +39,8 @@ func (g *group) needsTick() bool {
 	return g.view.commit > g.view.applied || g.core.HandingOver()
 }
 
-// urgentAt returns the time from which a busy group is ticked out of turn, or inTurn. mu is held.
+// urgentAt returns the time from which a busy group must be served by every tick, or inTurn if the rotation is enough. mu
+// is held.
 func (g *group) urgentAt(now time.Duration) time.Duration {
 	switch {
 	case g.holds, g.core.NeedsSnapshot(), g.wantedUntil > now:
@@ -56,7 +58,7 @@ func (g *group) urgentAt(now time.Duration) time.Duration {
 	return g.waiters.stallsAt()
 }
 
-// period is the time between two turns of a busy group.
+// period is the time between two ticks of a busy group that is not urgent.
 func (gs *Groups) period() time.Duration { return time.Duration(max(gs.stride.Load(), 1)) * busyTick }
 
 // tickSoon adds g to the busy groups.
@@ -83,7 +85,7 @@ func (gs *Groups) runBusy() {
 	}
 }
 
-// takeDue removes the busy groups that are urgent, or whose turn it is in this round.
+// takeDue removes and returns the busy groups that are urgent, or that the rotation serves in this round.
 func (gs *Groups) takeDue(round int, now time.Duration) (due []*group) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()

@@ -115,7 +115,8 @@ func (g *group) account(size int) {
 	g.accounted = size
 }
 
-// applyDue reports whether it is time for a batch. The groups of a node take turns. mu is held.
+// applyDue reports whether it is time to apply a batch of entries. The groups of a node are staggered, so that they do not
+// all apply in the same tick. mu is held.
 func (g *group) applyDue(now time.Duration) bool {
 	turn := (now + time.Duration(g.turn)*busyTick) / (applyTicks * g.set.period())
 	due := turn != g.applyTurn

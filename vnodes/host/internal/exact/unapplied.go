@@ -10,9 +10,16 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/overlay"
 )
 
-// unapplied is the writes of the entries that the records do not hold durably yet. Entries are applied late and in
-// batches, but the next command must see their writes at once, so it reads the records through this overlay. The
-// writes will soon need room in the memtables, so every change of their size is reported to the disk's valve.
+// unapplied is the writes of the log's entries that the records do not hold durably yet.
+//
+// A leader runs the next command before the last one is committed, or it could run only one for each round trip. That
+// command must see the last one's writes. Putting them into the records at once would be wrong: a new leader may discard
+// the entry, and handoffs, repairs and backups would have copied writes that never happened. So the writes stay in this
+// overlay, through which commands read the records. A command sees all of it, and a query only the committed part.
+// Committed entries are applied later, in batches.
+//
+// The overlay always mirrors the log: when entries are replaced, follow replaces their writes. The writes will soon need
+// room in the memtables, so every change of their size is reported to the valve that paces writes to the disk.
 //
 // The group's mutex guards it. logged may be read without that.
 type unapplied struct {
@@ -25,8 +32,8 @@ type unapplied struct {
 	newest   uint64          // no write of the overlay has a later stamp
 }
 
-// follow makes the overlay follow the log, in which entries have replaced all from an index on. It leaves out the
-// entries that do not parse, and returns their errors.
+// follow updates the overlay after the log's entries from an index on have been replaced by entries. It leaves out those
+// that do not parse, and returns their errors.
 func (u *unapplied) follow(from uint64, entries []consensus.Entry, valve *pressure.Valve) (failed error) {
 	if i := u.indexed.Index - from; i < uint64(len(entries)) && entries[i].Term == u.indexed.Term {
 		from, entries = from+i+1, entries[i+1:] // the logs match up to there

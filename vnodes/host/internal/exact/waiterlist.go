@@ -9,14 +9,19 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 )
 
-// waiter is a leader's reply that may not be sent yet.
+// waiter is the reply to a request that has run at the leader, and that may not be sent yet.
+//
+// A write must wait until its entry is committed. A request without an entry must wait too, for two things. The entries
+// that it has seen must be committed, or a command that failed on reading them would reveal a write that may never happen.
+// And this replica must be known to have still been the leader when the request ran, by its lease or by a majority's
+// answer, or the reply could be stale.
 type waiter struct {
 	r     *wire.Request
 	code  wire.Code
 	reply []byte
 
 	index  uint64        // it depends on the entries up to this one
-	logged bool          // one of those is its own; else it needs the leader to be confirmed
+	logged bool          // the request has an entry of its own; otherwise the leadership must be confirmed
 	at     time.Duration // when it ran
 }
 
@@ -46,7 +51,8 @@ func (l *waiterList) add(w *waiter) {
 	*l = slices.Insert(*l, at, *w)
 }
 
-// stallsAt returns when the first waiter has waited for a tick; inTurn if there is none.
+// stallsAt returns the time at which the first waiter will have waited for one busyTick; inTurn, which means never, if
+// there is none.
 func (l *waiterList) stallsAt() time.Duration {
 	if len(*l) == 0 {
 		return inTurn
