@@ -95,9 +95,8 @@ type Config struct {
 	// the handler is abandoned: it can no longer write, and its partition serves other calls again. Its caller gets an
 	// error; a timer or a message is parked (dead-lettered).
 	HandlerLimit time.Duration
-	// TaskLimit is how long one try of a task (background job) may run. If it is 0, the limit is 30 minutes, except that a
-	// task with a longer Timeout may run until that Timeout. A positive value applies to all tasks, even those with a
-	// longer Timeout. A negative value means no limit.
+	// TaskLimit is how long one try of a task (background job) may run; 30 minutes if 0, unlimited if negative.
+	// If it is 0, a task with a longer Timeout may run until that.
 	TaskLimit time.Duration
 	// TaskGrace is how long Node.Drain and a stop signal wait for running tasks: 25 seconds if 0, not at all if negative.
 	TaskGrace time.Duration
