@@ -27,6 +27,10 @@ func services(rows copier) []ringcore.Service {
 			copyAll.By(onCopyAll),
 			migrate.By(onMigrate), approved, sampling,
 			onboard.By(onOnboard), progress.By(typed.Read(onProgress)), byPhase.By(phaseOf),
+			refresh.By(onCopyTable),
+			poll.By(onPoll),
+			backUp.By(onBackUp), copyEach(rows),
+			typed.Around(translateErrors),
 		),
 		typed.Service("jobs", request.By(typed.Update(onRequest)), copyJob.By(rows), copied.By(typed.Update(onCopied))),
 	}
