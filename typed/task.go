@@ -238,22 +238,11 @@ func (t Task[A, R]) start(tx *ringcore.Tx, args A, head []byte) error {
 	if err := startTask(tx, header.Envelope{Name: []byte(t.cancelName), Head: head}, t.id, body); err != nil {
 		return err
 	}
-	warnOfOtherOptions(tx, body, taskcall.Options{Timeout: t.Timeout, Heartbeat: t.Heartbeat, Retry: taskcall.Retry(t.Retry)})
+	options := txstate.TaskOptions{Timeout: t.Timeout, Heartbeat: t.Heartbeat, Retry: txstate.TaskRetry(t.Retry)}
+	if options != (txstate.TaskOptions{}) {
+		txstate.Of(tx).Host.WarnOfCopy(body, options)
+	}
 	return nil
-}
-
-// warnOfOtherOptions warns if the task that body names was started from a copy of its declaration with other options.
-func warnOfOtherOptions(tx *ringcore.Tx, body []byte, started taskcall.Options) {
-	if started == (taskcall.Options{}) {
-		return
-	}
-	declared := txstate.Of(tx).Host.TaskPolicy(body)
-	if declared.Name == "" { // there is nothing to compare with
-		return
-	}
-	if text := declared.WarningOfCopy(started); text != "" {
-		tx.Warn(ringcore.Warning{Kind: taskcall.CopyWarning, Subject: declared.Name, Text: text})
-	}
 }
 
 func startTask(tx *ringcore.Tx, e header.Envelope, id string, body []byte) error {

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/internal/services/roster"
-	"github.com/ringcore/ringcore/internal/services/taskcall"
 )
 
 // Tx is the underlying type of vnodes.Tx. C is the state of its call.
@@ -39,8 +38,8 @@ type Tasks interface {
 	PauseOf(task, group string) time.Duration
 	// GroupOf returns the group that LimitPer would give a task of the key. That runs an author's code, for up to two seconds.
 	GroupOf(task []byte) string
-	// TaskPolicy returns the policy with which a task would run. It is zero if the service does not declare the task.
-	TaskPolicy(task []byte) taskcall.Policy
+	// WarnOfCopy warns if a task was started with other options than the service declares for it.
+	WarnOfCopy(task []byte, started TaskOptions)
 	// FailedTries returns the earlier tries of the task whose outcome the command takes. They are zero if that outcome
 	// had to be stored first, as during a pause or a change of leader.
 	FailedTries() FailedTries
@@ -54,6 +53,19 @@ type Runs interface {
 	SelectRuns(*roster.Query) (*roster.Selection, error)
 	// FailingTask returns a key's task of that name, with its next try as Until; nil unless it has failed and has tries left.
 	FailingTask(key []byte, name string) (*Failing, error)
+}
+
+// TaskOptions is taskcall.Options, on which package vnodes must not depend.
+type TaskOptions struct {
+	Timeout, Heartbeat time.Duration
+	Retry              TaskRetry
+}
+
+// TaskRetry is typed.Retry.
+type TaskRetry struct {
+	Tries    int
+	For      time.Duration
+	MaxPause time.Duration
 }
 
 // FailedTries is what a task has been through.

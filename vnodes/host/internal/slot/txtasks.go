@@ -9,6 +9,7 @@ import (
 	"github.com/ringcore/ringcore/internal/services/txstate"
 	"github.com/ringcore/ringcore/vnodes/host/internal/pending/calls"
 	"github.com/ringcore/ringcore/vnodes/host/internal/pending/tasks"
+	"github.com/ringcore/ringcore/vnodes/internal/bridge"
 )
 
 // This file implements txstate.Tasks.
@@ -65,9 +66,15 @@ func (t *txn) GroupOf(task []byte) (group string) {
 	return group
 }
 
-func (t *txn) TaskPolicy(task []byte) taskcall.Policy {
-	policy, _ := t.v.Service.TaskPolicy(task) // its try reports a task that is lacking
-	return policy
+func (t *txn) WarnOfCopy(task []byte, started txstate.TaskOptions) {
+	declared, _ := t.v.Service.TaskPolicy(task)
+	if declared.Name == "" { // the service does not declare it, which its try reports
+		return
+	}
+	options := taskcall.Options{Timeout: started.Timeout, Heartbeat: started.Heartbeat, Retry: taskcall.Retry(started.Retry)}
+	if text := declared.WarningOfCopy(options); text != "" {
+		t.Warn(bridge.Warning{Kind: taskcall.CopyWarning, Subject: declared.Name, Text: text})
+	}
 }
 
 func (t *txn) FailedTries() txstate.FailedTries {
@@ -106,9 +113,9 @@ func (w *watchedHost) GroupOf(task []byte) string {
 	return w.host.GroupOf(task)
 }
 
-func (w *watchedHost) TaskPolicy(task []byte) taskcall.Policy {
+func (w *watchedHost) WarnOfCopy(task []byte, started txstate.TaskOptions) {
 	defer w.runner.Leave(w.runner.Enter())
-	return w.host.TaskPolicy(task)
+	w.host.WarnOfCopy(task, started)
 }
 
 func (w *watchedHost) FailedTries() txstate.FailedTries {
