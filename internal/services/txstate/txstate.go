@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/internal/services/roster"
-	"github.com/ringcore/ringcore/internal/services/taskcall"
 )
 
 // Tx is the underlying type of vnodes.Tx. C is the state of its call.
@@ -43,8 +42,8 @@ type Tasks interface {
 	GroupIsBlocked(task, group string) bool
 	// GroupOf returns the group that LimitPer would give a task of the key. That runs an author's code, for up to two seconds.
 	GroupOf(task []byte) string
-	// TaskPolicy returns the policy with which a task would run. It is zero if the service does not declare the task.
-	TaskPolicy(task []byte) taskcall.Policy
+	// WarnOfCopy warns if a task was started with other options than the service declares for it.
+	WarnOfCopy(task []byte, started TaskOptions)
 	// FailedTries returns the earlier tries of the task whose outcome the command takes. They are zero if that outcome
 	// had to be stored first, as during a pause or a change of leader.
 	FailedTries() FailedTries
@@ -78,6 +77,19 @@ type Function struct {
 	Workflow string `json:"workflow"`
 	Earlier  int    `json:"earlier,omitzero"` // its number among those of workflow.Earlier, from 1; 0 for the current one
 	Name     string `json:"name,omitempty"`   // of an earlier one, in Go
+}
+
+// TaskOptions is taskcall.Options, on which package vnodes must not depend.
+type TaskOptions struct {
+	Timeout, Heartbeat time.Duration
+	Retry              TaskRetry
+}
+
+// TaskRetry is typed.Retry.
+type TaskRetry struct {
+	Tries    int
+	For      time.Duration
+	MaxPause time.Duration
 }
 
 // FailedTries is what a task has been through.
