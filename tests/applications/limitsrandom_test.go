@@ -165,3 +165,20 @@ func TestRandomFaultsKeepLimitsAndHealthyGroupsGoing(t *testing.T) {
 		}
 	})
 }
+
+// The random program counts calls at the provider. The simulator must not let a dead process go on with one, or it
+// would overlap with the call that the restarted node rightly makes.
+func TestPowerFailureEndsTheTriesOfANode(t *testing.T) {
+	declaredStory(t, 3, node.Config{}, job{Limit: typed.Limit{AtOnce: 1}}, func(t *testing.T, s *taskShop, call job) {
+		var m meter
+		s.start("k", call, m.takes(time.Hour))
+		time.Sleep(time.Second)
+		m.wantPeak(t, "before the failure", 1)
+		s.c.Kill(s.c.LeaderOf("jobs", "", "k"))
+		time.Sleep(time.Millisecond)
+		m.read()
+		if running, _ := m.read(); running != 0 {
+			t.Errorf("%d calls go on after the failure", running)
+		}
+	})
+}

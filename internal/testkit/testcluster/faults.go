@@ -45,7 +45,8 @@ func (c *Cluster) end(what string, n *node.Node, endProcess func() (cleanUp func
 	}
 	cleanUp := endProcess()
 	if n != nil && n.Parts() != nil {
-		n.Parts().Router.LastCalls() // else it would answer the test's own calls until it is closed
+		n.Parts().Router.LastCalls()        // else it would answer the test's own calls until it is closed
+		c.closing.Go(n.Parts().Tries.Close) // else its tasks would go on while it tries to hand over its partitions
 	}
 	c.closing.Go(func() {
 		if n != nil {
