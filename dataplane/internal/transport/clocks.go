@@ -227,11 +227,9 @@ func (c *Clocks) adjust(members []ring.NodeID) {
 	switch {
 	case !c.sure && len(group) > 0:
 		by := group[len(group)/2]
-		c.line.Start(by, c.meetAt(by, passed))
-		c.becomeSure()
+		c.becomeSure(by, c.meetAt(by, passed))
 	case !c.sure && 2*len(walls) > len(members)+1:
-		c.line.Start(apart, 0)
-		c.becomeSure()
+		c.becomeSure(apart, 0)
 	default:
 		c.follow(apart, group, passed, since)
 	}
@@ -281,7 +279,16 @@ func (c *Clocks) forgetAgreed() {
 	}
 }
 
-func (c *Clocks) becomeSure() {
+// becomeSure replaces this node's guess by the cluster's times, as Timeline.Start takes them. mu is held.
+//
+// Stamps without a lead came from this node's own clock, which may be wrong, and are forgotten. A lead comes from the
+// floor or from accepted records. The node may have acknowledged writes under it, so later stamps must stay above those.
+func (c *Clocks) becomeSure(by, meet int64) {
+	guess := c.line.Read()
+	c.line.Start(by, meet)
+	if guess.Lead() > 0 {
+		c.line.Accept(guess.Stamps())
+	}
 	c.forgetAgreed()
 	c.sure = true
 }

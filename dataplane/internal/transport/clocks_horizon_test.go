@@ -79,3 +79,29 @@ func TestHorizonBesideRelease7(t *testing.T) {
 		})
 	}
 }
+
+// A node overtakes its horizon and writes for half a minute, before it hears the time from another.
+func TestStampsDoNotGoBackWhenANodeBecomesSure(t *testing.T) {
+	for _, running := range []bool{true, false} {
+		bubble.Run(t, func(t *testing.T) {
+			other := NewClocks(nil)
+			if running {
+				other.adjust([]ring.NodeID{})
+			}
+			c := NewClocks(func() time.Time { return time.Now().Add(-time.Hour) })
+			c.Timeline().EnableIf(func() bool { return true })
+			c.RecallHorizon(time.Now().Add(time.Minute))
+			members := []ring.NodeID{"b", "c"}
+			c.adjust(members)
+			c.Timeline().Overtake(true)
+			time.Sleep(30 * time.Second)
+			issued := c.Timeline().Read().Stamps()
+
+			c.record("b", other.report(), time.Now())
+			c.adjust(members)
+			if back := issued.Sub(c.Timeline().Read().Stamps()); !c.Sure() || back > time.Millisecond {
+				t.Errorf("the other node has been running: %v; this one is sure: %v, and its stamps went back by %v", running, c.Sure(), back)
+			}
+		})
+	}
+}
