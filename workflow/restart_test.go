@@ -87,6 +87,36 @@ func TestShouldRestartIsAddedToALoopWhoseRunIsLong(t *testing.T) {
 	})
 }
 
+func TestShouldRestartReturnsAfterARollback(t *testing.T) {
+	release := func(restart func() (int, error)) function {
+		return func(w *workflow.Run, restarts int) (int, error) {
+			for restarts == 0 {
+				if restart != nil && w.ShouldRestart() {
+					return restart()
+				}
+				for range workflow.MaxSteps/8 + 1 {
+					w.Now()
+				}
+				_ = number.Next(w).Err()
+			}
+			return 7, nil
+		}
+	}
+	tell(t, 1, release(func() (int, error) { panic("oops") }), func(_ *testing.T, s story) {
+		s.startWaiting("a")
+		s.signal("a", 1)
+		s.signal("a", 1)
+		s.awaitState("a", workflow.Held, "oops")
+		s.deploy(s.Nodes(), flow.By(release(nil)))
+		s.awaitState("a", workflow.Running, "")
+		time.Sleep(time.Second)
+		s.deploy(s.Nodes(), flow.By(release(func() (int, error) { return flow.Restart(1) })))
+		s.signal("a", 1)
+		s.awaitState("a", workflow.Completed, "")
+		s.wantResult("a", 7, nil)
+	})
+}
+
 func TestShouldRestartKeepsItsAnswersAroundAWait(t *testing.T) {
 	release := func(readsFirstPages bool) function {
 		return func(w *workflow.Run, _ int) (int, error) {

@@ -12,6 +12,9 @@ func (c *Course) AdviseRestart(taken, call int) {
 	c.RestartFrom = RestartPoint{Of: c.Of, Taken: taken, Call: call}
 }
 
+// ForgetRestartAdvice undoes AdviseRestart.
+func (c *Course) ForgetRestartAdvice() { c.RestartFrom = RestartPoint{} }
+
 // RestartAdvice returns the answer to a call of ShouldRestart. decided is false until some call has returned true.
 func (c *Course) RestartAdvice(taken, call int) (advised, decided bool) {
 	from := c.RestartFrom

@@ -27,6 +27,7 @@ func (r *Replay) BeforeWrite() {
 	r.behind = false
 	r.noteUndoing()
 	r.forgetUnaskedChanges()
+	r.forgetUnaskedRestart()
 }
 
 // Execute calls the function from the top, and then the Undo functions if it has failed. The results count only if

@@ -3,6 +3,7 @@ package replay
 // restartAdvice is what one call of the function needs for ShouldRestart.
 type restartAdvice struct {
 	due   bool // it has used a quarter of a limit
+	given bool // ShouldRestart has returned true
 	taken int  // the steps that it had taken at its last call of ShouldRestart
 	calls int  // of ShouldRestart, since the last of those steps
 }
@@ -19,13 +20,23 @@ func (r *Replay) ShouldRestart() bool {
 	}
 	call := r.restart.countCall(r.Taken)
 	if advised, decided := r.Header.Course.RestartAdvice(r.Taken, call); decided {
+		r.restart.given = advised
 		return advised
 	}
 	if !r.restart.due || r.Mode != Live || r.wentPast() {
 		return false
 	}
 	r.Header.Course.AdviseRestart(r.Taken, call)
+	r.restart.given = true
 	return true
+}
+
+// forgetUnaskedRestart precedes each write. A release that was rolled back goes on without asking, so ShouldRestart must
+// find a later place when it returns.
+func (r *Replay) forgetUnaskedRestart() {
+	if !r.restart.given {
+		r.Header.Course.ForgetRestartAdvice()
+	}
 }
 
 // countCall returns the number of earlier calls since the function's last step.
