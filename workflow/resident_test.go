@@ -104,6 +104,72 @@ func TestResidentFunctionIsReplayedOnlyWhenItsJournalHasDoubled(t *testing.T) {
 	}
 }
 
+// Each of these values fills its turn, so the step after it begins in another.
+func TestResidentFunctionStaysAfterALongValue(t *testing.T) {
+	const rounds, size = 8, 200_000
+	fn := func(w *workflow.Run, _ int) (sum int, _ error) {
+		for range rounds {
+			page, err := workflow.Do(w, fetchPage, size).Wait()
+			if err != nil {
+				return 0, err
+			}
+			weighed := workflow.Do(w, weighTask, page)
+			err = book(w, w.Key(), 1)
+			n, _ := weighed.Wait()
+			if err != nil {
+				return 0, err
+			}
+			sum += n
+		}
+		return sum, nil
+	}
+	tellResident(t, 1, fn, func(t *testing.T, s story, v *visits) {
+		s.start("a", 0)
+		s.wantResult("a", rounds*size, nil)
+		s.wantNotes("a", slices.Repeat([]int{1}, rounds)...)
+		if calls := v.begun.Load(); calls > 3 {
+			t.Errorf("the function was called %d times", calls)
+		}
+	}, fetchPage.By(onFetchPage), weighMethods())
+}
+
+// The new features meet: a key runs again, and its resident run with long arguments goes on under an Earlier function.
+func TestResidentRunGoesOnWithAnEarlierFunctionAndIsRerun(t *testing.T) {
+	declared := flow
+	declared.Resident = true
+	declared.Rerun = true
+	v := new(visits)
+	weighsBefore := func(rest function) function {
+		return v.counted(func(w *workflow.Run, n int) (int, error) {
+			if _, err := weighs(w, n); err != nil {
+				return 0, err
+			}
+			_ = number.Next(w).Err()
+			return rest(w, 0)
+		})
+	}
+	old, current := weighsBefore(firstRelease), weighsBefore(secondRelease)
+	ringcoretest.Simulate(t, 3, config(declared.By(old), weighMethods()), func(t *testing.T, c *ringcoretest.Cluster) {
+		s := story{c, t}
+		s.start("a", longestText)
+		s.signal("a", 1)
+		time.Sleep(time.Second)
+		s.deploy(s.Nodes(), declared.By(current), declared.Earlier(old), weighMethods())
+		must(t, never.Send(t.Context(), s.Node(0), "a", 1))
+		time.Sleep(15 * time.Second) // the nodes replay their samples beside the resident function
+		v.wantOpen(t, 1)
+		if warnings := strings.Join(s.Warnings(), "\n"); strings.Contains(warnings, "held") {
+			t.Errorf("status warns: %s", warnings)
+		}
+		s.finishWith("a", 1, 10)
+
+		s.start("a", longestText)
+		s.signal("a", 1)
+		s.finishWith("a", 1, 10, 1, 2, 20)
+	})
+	v.wantOpen(t, 0)
+}
+
 func TestFunctionStaysOnlyIfItsWorkflowIsResidentAndItsRunLong(t *testing.T) {
 	v := new(visits)
 	short := workflow.Workflow[int, int]{Service: "flows", Name: "short", Resident: true}

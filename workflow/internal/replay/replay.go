@@ -146,6 +146,7 @@ func (r *Replay) Take(to record.Target, args Arguments, begin func(*record.Step)
 		r.pass()
 		return s
 	}
+	r.awaitRoom()
 	r.BeforeWrite()
 	s := &record.Step{Index: r.Taken, Target: to}
 	r.begin(s, args, begin)
@@ -219,7 +220,7 @@ func (r *Replay) Await(s *record.Step, try func(), on ...*record.Step) error {
 			return nil
 		}
 		r.noteWait(on...)
-		r.endTurn()
+		r.endTurn(Waits)
 	}
 }
 

@@ -83,18 +83,31 @@ func (r *Replay) weight() int64 {
 	return int64(stackBytes + stepBytes*len(r.Steps) + len(r.Origin.Args) + len(r.Origin.Latest) + r.valueBytes())
 }
 
-// endTurn is for a function that must wait. It returns in a later turn if the function is resident, and else not at all.
-func (r *Replay) endTurn() {
-	res := &r.residence
+// mayStay reports whether the function blocks at the end of this turn.
+func (r *Replay) mayStay() bool {
 	long := len(r.Steps) >= residentSteps || r.valueBytes() >= residentBytes
-	worthwhile := long || res.always
-	if !res.allowed || !worthwhile {
-		r.Interrupt(Waits)
+	worthwhile := long || r.residence.always
+	return r.residence.allowed && worthwhile
+}
+
+// awaitRoom precedes a new step. One long outcome fills a turn, and BeforeWrite would then unwind the function after each.
+func (r *Replay) awaitRoom() {
+	for r.Store.Full() && r.mayStay() && !panicking() {
+		r.matcher().checkAllTaken("goes another way")
+		r.endTurn(Yields)
 	}
+}
+
+// endTurn returns in a later turn if the function is resident, and else not at all.
+func (r *Replay) endTurn(why Stop) {
+	if !r.mayStay() {
+		r.Interrupt(why)
+	}
+	res := &r.residence
 	if res.wake == nil {
 		res.wake = make(chan struct{}, 1)
 	}
-	r.Stopped = Waits
+	r.Stopped = why
 	res.presence = blocked
 	r.paused <- struct{}{}
 	<-res.wake
@@ -105,10 +118,10 @@ func (r *Replay) endTurn() {
 }
 
 // Stay hands a blocked function to the host, after its turn has saved the run. It reports false if the function is not
-// blocked in a wait of a sound turn, or the node has no room.
+// blocked after a sound turn, or the node has no room.
 func (r *Replay) Stay() bool {
 	res := &r.residence
-	if res.presence != blocked || r.Stopped != Waits || r.Tx.Err() != nil {
+	if res.presence != blocked || r.Stopped == Misfits || r.Tx.Err() != nil {
 		return false
 	}
 	if res.always {
