@@ -27,6 +27,7 @@ func (r *Replay) BeforeWrite() {
 	r.behind = false
 	r.noteUndoing()
 	r.forgetUnaskedChanges()
+	r.forgetUnaskedRestart()
 }
 
 // Execute calls the function from the top, and then the Undo functions if it has failed. The results count only if
@@ -145,6 +146,7 @@ func (r *Replay) Take(to record.Target, args Arguments, begin func(*record.Step)
 		r.pass()
 		return s
 	}
+	r.awaitRoom()
 	r.BeforeWrite()
 	s := &record.Step{Index: r.Taken, Target: to}
 	r.begin(s, args, begin)
@@ -218,7 +220,7 @@ func (r *Replay) Await(s *record.Step, try func(), on ...*record.Step) error {
 			return nil
 		}
 		r.noteWait(on...)
-		r.endTurn()
+		r.endTurn(Waits)
 	}
 }
 
