@@ -105,3 +105,13 @@ func TestArgumentsThatTheirCodecMakesTooLongHoldTheRun(t *testing.T) {
 		s.awaitState("a", workflow.Held, "over 983040")
 	}, task.By(func(_ context.Context, _ typed.Run, text string) (int, error) { return len(text), nil }))
 }
+
+func TestKeyIsFreeRightAfterTheKillOfARunWithLongArguments(t *testing.T) {
+	tell(t, 1, weighs, func(_ *testing.T, s story) {
+		s.deployPaused(flow.By(weighs), weighMethods())
+		s.Settle()
+		s.start("task", 200_000)
+		s.do(flow.Kill, "task")
+		s.do(flow.Free, "task")
+	}, weighMethods())
+}

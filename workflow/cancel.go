@@ -163,11 +163,19 @@ func (t *turn) closeSteps() error {
 	steps := t.Store.LoadSteps()
 	replay.Canceler{Run: t.Run}.CancelAll(steps, record.TaskStep, record.EachStep, record.ChildStep, record.TimerStep, record.SignalStep, record.FirstStep)
 	t.pump().CancelTriesNow(steps)
-	if t.Store.Full() {
+	if t.Store.Full() && slices.ContainsFunc(steps, mayNeedClosing) {
 		t.Header.KeepClosing()
 		event.SetTimer(t.Tx, event.Resume(t.service.name), 0)
 	} else {
 		t.Header.FinishClosing()
 	}
 	return t.Store.Save()
+}
+
+// mayNeedClosing reports whether a later turn may have more to cancel of s.
+func mayNeedClosing(s *record.Step) bool {
+	if s.Kind == record.EachStep {
+		return !s.Done()
+	}
+	return s.Progress == record.StepOpen && s.Kind != record.CallStep
 }
