@@ -97,6 +97,8 @@ func (t *turn) join(o record.Origin, waiter *record.Parent) error {
 		return refuseStart(t.Tx, waiter, ringcore.Errorf(ringcore.CodeConflict, "the key %q has another run, and nothing was started: each run needs a key of its own", t.Tx.Key()))
 	case waiter == nil && t.Header.Exhausted && !t.Tx.Deferred():
 		return t.conflict("has failed since a step ran out of tries, and nothing was started: an operator can retry it, or free its key")
+	case waiter == nil && t.isRerunTooEarly(first, o):
+		return t.conflict("has been cancelled and has not ended, so nothing was started: start again after its end, or kill it first")
 	}
 	if first.Seed != o.Seed {
 		t.warnOfJoin(waiter)

@@ -22,6 +22,13 @@ func (t *turn) isRerun(o record.Origin) bool {
 	return first.Workflow == o.Workflow && first.VisibleTo(o.Caller) && !t.isRepeat(first, o)
 }
 
+// isRerunTooEarly reports whether o asks for a new run while a cancelled one is still open. If it joined that run, the
+// cancel would take it along, and its work would never be done.
+func (t *turn) isRerunTooEarly(first, o record.Origin) bool {
+	isStopping := t.Header.Canceled != 0 && !t.Header.State.Ended()
+	return isStopping && t.service.workflows[o.Workflow].rerun && !t.isRepeat(first, o)
+}
+
 // isRepeat reports whether o repeats a start that has been carried out: one of this run, or of an earlier one.
 func (t *turn) isRepeat(first, o record.Origin) bool {
 	switch {

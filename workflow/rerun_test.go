@@ -233,6 +233,24 @@ func TestRerunLeavesOpenRunsAndThoseOfOthers(t *testing.T) {
 	})
 }
 
+// A run that waits for a task outlasts its cancel, until that task has returned.
+func TestRerunDoesNotJoinACancelledRun(t *testing.T) {
+	p := newProvider()
+	tell(t, 1, runsJob, func(t *testing.T, s story) {
+		s.startJob(hanging, nil)
+		time.Sleep(time.Second)
+		s.tellJob(jobCancel, hanging)
+		s.wantJob(0, workflow.ErrCanceled)
+		s.wantStatusToSay("parked")
+
+		s.startJob(hanging, nil)
+		s.deployPaused(jobParts(p)...)
+		s.Settle()
+		s.do(job.Cancel, "job")
+		s.startJob(hanging, ringcore.ErrConflict)
+	}, jobParts(p)...)
+}
+
 func TestRerunLeavesARunThatIsOutOfTries(t *testing.T) {
 	p := newProvider()
 	tell(t, 1, runsJob, func(t *testing.T, s story) {

@@ -39,7 +39,7 @@ type Workflow[A, R any] struct {
 	//
 	// A start never replaces a run that is open, and still joins one with the same arguments. It fails with
 	// ringcore.ErrConflict if the run is out of tries, is a child that a retry of its parent may need, or belongs to
-	// another workflow or end user.
+	// another workflow or end user. So it does if the run was cancelled and is still open; only a [Child] joins that.
 	//
 	// Ringcore knows a start that a restore, a parent or a schedule repeats, and that one joins the run as before. It
 	// cannot know a caller's repeat: if Start is called again after an error, the first run may have ended, and the work
