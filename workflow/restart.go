@@ -10,5 +10,8 @@ package workflow
 // restart. If no round takes more than that, the journal never fills and the cluster's status never warns of it. The
 // arguments of steps do not count.
 //
+// Steps before the loop run again after each restart. If they alone reach a quarter of a limit, a loop that asks before
+// its first round restarts for ever. So ask after each round.
+//
 // It is no step, and every replay gets the same answers. So a release may add it to a loop without a [Change].
 func (w *Run) ShouldRestart() bool { return w.replay.ShouldRestart() }
