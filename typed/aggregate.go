@@ -14,23 +14,28 @@ import (
 //
 //	var total = typed.Aggregate[struct{}, int]{Service: "game", Name: "total", Reduce: typed.Sum[int]}
 //
-// Each record is counted once, and reflects every write that a majority acknowledged before the call began, even if
-// nodes fail or partitions move meanwhile. The result is not a snapshot: it may include only some of the writes of
-// a concurrent command.
+// Each record is counted once, even if nodes fail or partitions move during the call. The result reflects every write
+// that a majority of the replicas acknowledged before the call began. The result is not a snapshot: it may include only
+// some of the writes of a concurrent command.
 //
-// If the service is exact (strongly consistent) or has one replica, each partition reduces its own records and
-// sends only a partial result. In a leaderless service, no single replica is known to have every write. So the
-// records are read from a quorum, merged, and reduced by the caller, which costs as much as listing them. A
-// [Mergeable] vnode supports that automatically; any other Merger must use [Methods.MergeItemsBy]. An exact service
-// also takes this slower path while a partition has no leader.
+// If the service is exact (strongly consistent) or has one replica, an aggregate is cheap: each partition reduces its
+// own records, and sends only that partial result to the caller.
+//
+// In a leaderless service, no single replica is known to have every write. So each record is read from a quorum of
+// replicas, its versions are merged, and the caller does the reducing. That costs as much as listing all records. An
+// exact service also falls back to this slower method while one of its partitions has no leader.
+//
+// A leaderless service that is built with [Mergeable] merges the versions for an aggregate automatically. If you
+// implement ringcore.Merger yourself, also add the MergeItems method that [Methods.MergeItemsBy] shows.
 type Aggregate[A, R any] struct {
 	Service string
 	Name    string // unique among the service's aggregates; keep it stable across releases
 	Codec   Codec  // JSON if nil
-	// Reduce combines two results; it may change and return either. It must be commutative and
-	// associative. See [Sum], [Top] and [GroupBy].
+	// Reduce combines two partial results into one. It may modify either argument and return it. It must be commutative
+	// and associative. See [Sum], [Top] and [GroupBy].
 	Reduce func(a, b R) R
-	// ReduceFor replaces Reduce where that depends on the arguments, as when the caller chooses k.
+	// ReduceFor, if set, is used instead of Reduce. It builds the reduce function from the arguments of the call, for
+	// example for a top-k query in which the caller chooses k.
 	ReduceFor func(args A) func(a, b R) R
 }
 
@@ -79,7 +84,7 @@ func (g Aggregate[A, R]) By(fn func(args A, key []byte, r ringcore.Record) (R, b
 	}}
 }
 
-// Body is the query as bytes, for vnodetest.
+// Body returns the encoded request for the aggregate, for use with package vnodetest.
 func (g Aggregate[A, R]) Body(args A) ([]byte, error) { return g.body(header.ByRecord, args) }
 
 func (g Aggregate[A, R]) body(form header.Marks, args A) ([]byte, error) {
@@ -87,8 +92,8 @@ func (g Aggregate[A, R]) body(form header.Marks, args A) ([]byte, error) {
 	return header.Header{Marks: form}.Wrap(b), err
 }
 
-// Do returns the result over all records, or the zero R if none counts. It never returns a
-// partial result: if partitions cannot be read, the error is ErrUnavailable.
+// Do runs the aggregate over all records, and returns the result. That is the zero R if there are no records, or all
+// were skipped. It never returns a partial result: if partitions cannot be read, the error is ErrUnavailable.
 func (g Aggregate[A, R]) Do(ctx context.Context, on Caller, args A) (R, error) {
 	r, err := g.run(ctx, on, args, header.ByRange, ringcore.One)
 	if errors.Is(err, errInexact) {

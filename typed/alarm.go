@@ -9,10 +9,12 @@ import (
 
 // Alarm declares a command that the nodes call by themselves, for work that no caller starts.
 //
-// Every node calls the command when it starts, when a [Capability] of the service changes, and at the time that the
-// command last returned to it. A failed call is repeated. So the command runs more often than it has work, and must
-// record what it has done. It is not called on a standby, or while the service is paused or being restored; it is
-// called when that ends. It has no HTTP route.
+// Every node calls the command when the node starts, when a [Capability] of the service changes, and at the time that
+// the handler returned from that node's previous call. A failed call is retried. So the command often runs when there
+// is nothing to do, and must record which work it has already done.
+//
+// The command is not called on a standby cluster, or while the service is paused or being restored. It is called as
+// soon as that condition ends. It has no HTTP route.
 //
 // Deprecated: Not for authors. It is exported for package workflow. For a job that runs at fixed times, use workflow.Schedule.
 type Alarm struct {
@@ -20,33 +22,42 @@ type Alarm struct {
 	Key   string // the key for which the command runs
 	Needs string // a Capability that all members must have before the command is called; optional
 
-	// Version describes the alarm's settings. VersionCapability names a Capability that only releases with this Version
-	// declare. Both are optional, and are for [AlarmHistory].
+	// Version is a text that identifies the alarm's settings, and changes when they do. VersionCapability names a
+	// Capability that only releases with this Version declare, from which a node learns that all members have these
+	// settings. Both are optional, and are used to fill in [AlarmHistory].
 	Version           string
 	VersionCapability string
 
-	// CopyWhilePaused has the command called during a pause too, but only with AlarmHistory.Copied and Paused set.
+	// CopyWhilePaused makes one exception to the rule that the command is not called while the service is paused: the
+	// calls that ask it to save its history are still made. In those calls, AlarmHistory.Copied and AlarmHistory.Paused
+	// are both true.
 	CopyWhilePaused bool
 }
 
-// AlarmHistory is what the node that calls an alarm remembers of it, also from before a restart.
+// AlarmHistory tells an alarm's handler which versions of the alarm the calling node has run, and since when. Each node
+// keeps its own history, which survives restarts.
 //
 // Deprecated: Not for authors. It is exported for package workflow.
 type AlarmHistory struct {
-	Version string    // the handler's. If the node has another, Since is the time of the call, and only a copy has Earlier
+	// Version is the Alarm.Version of the release that runs the handler. During a rollout, the calling node may have a
+	// different version. In that case Since is the time of the call, and Earlier is empty unless Copied is true.
+	Version string
 	Since   time.Time // when the node first ran with that Version
 	Agreed  time.Time // when it first saw that all members have the VersionCapability; zero until then, and on a standby
 
 	Earlier []AlarmHistory // up to eight earlier versions that all members have had, the oldest first
 
-	// Copied says that a backup or a switch-over begins, or that the node leaves. None of those takes the history along,
-	// so store what is needed.
+	// Copied is true if the call is made because a backup or a switch-over to a standby cluster is beginning, or because
+	// the node is leaving. The node's history is not carried over in any of those cases, so the handler should now write
+	// what it needs of the history into the service's records.
 	Copied bool
-	// Paused says that the service is paused: do none of the alarm's work. See Alarm.CopyWhilePaused.
+	// Paused is true if the service is paused. The handler may then save the history, but must not do the alarm's regular
+	// work. See Alarm.CopyWhilePaused.
 	Paused bool
 
-	// Unbroken is the time since which the node has had the alarm at every start, in any version. It is zero while a
-	// member runs a release of Ringcore before 6. PutBack says that a release had removed the alarm until then.
+	// Unbroken is the time since which every release that this node has run has declared the alarm, in any version. It is
+	// zero while any member runs a release of Ringcore older than 6. PutBack is true if an earlier release had removed the
+	// alarm, and it was declared again at the time Unbroken.
 	Unbroken time.Time
 	PutBack  bool
 }
@@ -64,8 +75,9 @@ func historyOf(args alarm.Args) AlarmHistory {
 // By sets the alarm's handler. The handler returns the time at which it should next be called, or the zero time for
 // never.
 //
-// Use the history in place of a stored start time, and write nothing until there is work: a new cluster that holds
-// records cannot join another one, take a restore or become a standby.
+// The handler should write nothing until it has work to do. In particular, it should take the alarm's start time from h
+// instead of storing it. The reason is that a new cluster must hold no records if it is to join another cluster, have a
+// backup restored into it, or become a standby.
 func (a Alarm) By(fn func(tx *ringcore.Tx, h AlarmHistory) (next time.Time, err error)) Method {
 	m := Command[alarm.Args, time.Time]{Name: a.Name}.By(func(tx *ringcore.Tx, args alarm.Args) (time.Time, error) {
 		next, err := fn(tx, historyOf(args.ForHandler(a.Version, tx.Now())))

@@ -19,7 +19,8 @@ type Answer[R any] struct {
 	Problem *Problem `json:"problem,omitempty"` // nil on success
 }
 
-// Result returns the value, or the error of the method that was asked. errors.Is works on that as on the error of Do.
+// Result returns the value or the error of the command or task that was called with Ask. You can test the error with
+// errors.Is, just like an error from [Command.Do].
 func (a Answer[R]) Result() (R, error) {
 	if a.Problem != nil {
 		return a.Value, a.Problem
@@ -36,7 +37,7 @@ type Problem struct {
 	Code     string `json:"code"`
 	Status   int    `json:"status"`            // as in HTTP
 	Detail   string `json:"detail"`            // the error's text; its first 16 KiB
-	Declared bool   `json:"declared,omitzero"` // the code is one of NewError
+	Declared bool   `json:"declared,omitzero"` // the error was declared with NewError
 
 	byText bool `json:"-"` // see MatchingText
 }
@@ -66,7 +67,7 @@ func (p *Problem) Unwrap() []error {
 	return []error{&wire.Error{Code: wire.CodeNamed(p.Code)}}
 }
 
-// Is compares the errors of NewError by their codes. See also [Problem.MatchingText].
+// Is reports whether target is an error from [NewError] with the same code as p. See also [Problem.MatchingText].
 func (p *Problem) Is(target error) bool {
 	if p.byText {
 		return p.hasTextOf(target)
@@ -75,10 +76,13 @@ func (p *Problem) Is(target error) bool {
 	return ok && p.Declared && declared.Code == p.Code
 }
 
-// MatchingText returns a copy of p that errors.Is can also match against errors without a code, such as io.EOF,
-// unless p is Declared. Only the text of such an error can be stored, so the match is by text. That text must be a
-// complete segment of Detail, as it is after wrapping with ": %w" or errors.Join. The errors of workflow steps
-// already match in this way.
+// MatchingText returns a copy of p that errors.Is can also match against errors without a code, such as io.EOF. Only
+// the text of such an error can be stored, so the match is by text. The target's text must be a whole part of Detail,
+// delimited by ": " or by line breaks, as it is after wrapping with ": %w" or errors.Join. For example, "read file:
+// EOF" matches io.EOF, and "unexpected EOF" does not.
+//
+// If p is Declared, the copy still matches only by code. The errors of workflow steps already match by text, without a
+// call of MatchingText.
 //
 // Deprecated: Not for authors. It is exported for package workflow.
 func (p *Problem) MatchingText() *Problem {

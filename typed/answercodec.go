@@ -9,11 +9,11 @@ import (
 	"github.com/ringcore/ringcore/internal/services/jsoncodec"
 )
 
-// AnswerCodec returns the Codec for a callback command that receives an [Answer] from a method whose codec is c. It
-// lets the answer carry values that c can encode but JSON cannot. Without it, the callback receives an error
-// instead of such a value.
+// AnswerCodec returns the Codec for a callback command that receives an [Answer] from a method whose codec is c. An
+// Answer normally travels as JSON, so if the method returns a value that c can encode but JSON cannot, the callback
+// receives an error. With AnswerCodec(c) as its Codec, the callback receives the value.
 //
-// You can also pass it to [Decode], to read the Value of an Answer[json.RawMessage].
+// You can also pass the returned Codec to [Decode], to read the Value of an Answer[json.RawMessage].
 func AnswerCodec(c Codec) Codec { return answerCodec{asked: or(c)} }
 
 type answerCodec struct {

@@ -9,9 +9,9 @@ import (
 	"github.com/ringcore/ringcore/internal/services/header"
 )
 
-// Around returns a method that wraps each try of each task of its service (an interceptor, or middleware), also those
-// that run as a workflow's step or as an item of a batch. Use it for logs, metrics, values in the context, or to
-// translate errors. List it among the service's methods:
+// Around declares an interceptor (middleware) for the tasks of a service. fn wraps each try (attempt) of every task,
+// including tasks that run as a workflow's step or as an item of a batch. Use it to log, record metrics, add values to
+// the context, or translate errors. List the result among the service's methods:
 //
 //	typed.Around(func(ctx context.Context, run typed.Run, task string, next func(context.Context) error) error {
 //		began := time.Now()
@@ -20,15 +20,17 @@ import (
 //		return err
 //	})
 //
-// task is the task's Name. next runs its function, and needs ctx or a context derived from it. The error that fn returns is
-// that of the try, so wrap it with %w to keep the effect of [Permanent], [RetryAfter] and [NewError]. fn may also
-// return an error without calling next.
+// The parameter task is the task's Name, and run.ID identifies the task across its tries. Calling next runs the task's
+// function; pass it ctx, or a context derived from ctx. The error that fn returns becomes the error of the try. If you
+// wrap the error of next, use %w, so that [Permanent], [RetryAfter] and [NewError] keep their effect. fn may also fail
+// the try by returning an error without calling next.
 //
-// Only the task's function has a result. So the try fails if fn returns nil although next has not succeeded. It also
-// fails if fn calls next twice; the second call runs nothing. Leave retries to the task's Retry.
+// fn cannot turn a failure into a success, because it has no way to supply the task's result. If fn returns nil without
+// calling next, or after next has failed, the try fails anyway. fn cannot retry either: a second call of next does not
+// run the task, and makes the try fail. Leave retries to the task's Retry.
 //
-// Of several Arounds, the first in the list is the outermost. A panic of the task passes through fn, which may recover
-// it and return an error. fn's time counts towards the task's Timeout and Heartbeat.
+// If a service lists several Arounds, the first is the outermost. If the task panics, the panic passes through fn,
+// which may recover it and return an error. Time spent in fn counts towards the task's Timeout and Heartbeat.
 func Around(fn func(ctx context.Context, run Run, task string, next func(context.Context) error) error) Method {
 	if fn == nil {
 		return Invalid(errors.New("typed.Around has a nil function: pass one, or remove it from the service's methods"))

@@ -12,17 +12,20 @@ import (
 
 const maxTag = 1 << 10
 
-// Ask is like [Command.Send], but also delivers the outcome: the callback command answered runs exactly once on the
-// key of tx, with the reply or the error of c. An error in the answer means that c has had no effect. Ask does not
-// block, so two keys can ask each other without a deadlock.
+// Ask sends the command c to key as a message, like [Command.Send], and also delivers the outcome to a callback. The
+// parameter answered is that callback: a command that runs exactly once on the sender's key, tx.Key(), with the reply
+// or the error of c. If the callback receives an error, c has had no effect. Ask does not block, so two keys can ask
+// each other without a deadlock.
 //
 //	err := withdraw.Ask(tx, "ann", 500, withdrawn, "order-7")
 //
-// An error from [NewError] with a status below 500, or a [Permanent] error, is delivered at once. After any other
-// error c is retried, and the sender receives the error of the tenth try.
+// If c returns a business error (an error from [NewError] with a status below 500) or a [Permanent] error, c is not
+// retried, and the callback receives that error at once. After any other error, c is retried. If all ten tries fail,
+// the callback receives the last error.
 //
-// answered must belong to the service of tx, and should be Internal. Its Codec must be nil or an [AnswerCodec]. tag
-// is text of at most 1 KiB, which is returned in the [Answer] to identify the request.
+// The callback must belong to the sender's service. Declare it Internal, so that outside callers cannot run it. Its
+// Codec must be nil or an [AnswerCodec]. tag is text of at most 1 KiB, which is returned in the [Answer] to identify
+// the request.
 func (c Command[A, R]) Ask(tx *ringcore.Tx, key string, args A, answered Taker[Answer[R]], tag string) error {
 	head, err := answerHead(tx, answered, tag)
 	if err != nil {

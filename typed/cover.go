@@ -64,7 +64,7 @@ func (c Cover[A, T]) each(fill func(*ringcore.Tx, A, ringcore.Item, ringcore.Rec
 	}}
 }
 
-// Body is the query as bytes.
+// Body returns the encoded request that Do would send.
 func (c Cover[A, T]) Body(args A) ([]byte, error) { return callBody(cover, c.Codec, c.Name, args) }
 
 // Do scans all partitions and passes each item to emit, one at a time, in key order within each partition. The

@@ -10,9 +10,9 @@ import (
 // errBehind has a coverage query ask another replica.
 var errBehind = ringcore.Errorf(ringcore.CodeUnavailable, "this replica has no leader to catch up with, and may lack acknowledged writes")
 
-// CoverEntry implements a [Cover] that scans one entry of each key's map, instead of the keys' states. fn is called
-// with each key whose map has that entry, and with the entry's value. It returns false to skip the key, and must
-// depend only on its arguments.
+// CoverEntry implements a [Cover] (a scan of all keys) that reads from the map m instead of from the keys' states. Each
+// key has its own instance of m. For each key whose map has an entry with the name entry, fn is called with the key and
+// that entry's value. fn returns false to skip the key, and must depend only on its arguments.
 //
 // The scan covers the bucket with the empty name; for another bucket, pass m.Of(bucket, ""). A partition without a
 // leader is reported as missing.

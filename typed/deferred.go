@@ -12,9 +12,9 @@ import (
 // another run in the order in which they were sent. c may belong to any exact (strongly consistent) service. Its
 // reply is discarded; use [Command.Ask] to receive it.
 //
-// If c fails, it is rolled back and retried, for ten tries in about eight minutes, and later messages overtake it.
-// After the last try, or at once after a [Permanent] error, the message is parked (dead-lettered) until an operator
-// retries or drops it.
+// If c fails, it is rolled back and retried, for ten tries in about eight minutes, and later messages do not wait for
+// it, so they may run first. After the last try, or at once after a [Permanent] error, the message is parked
+// (dead-lettered) until an operator retries or drops it.
 func (c Command[A, R]) Send(tx *ringcore.Tx, key string, args A) error {
 	body, err := c.untyped().withOnce(encodeIn(tx, c.Codec, c.Name, args))
 	if err != nil {
@@ -24,8 +24,9 @@ func (c Command[A, R]) Send(tx *ringcore.Tx, key string, args A) error {
 	return tx.Err()
 }
 
-// At sets a timer: the command runs for the key of tx, exactly once and not before when. It replaces that key's timer
-// of the same name, and tx.Cancel(name) deletes it. Failures are as with Send.
+// At sets a durable timer: if the current command commits, c runs on the same key, exactly once and not before when. If
+// the key already has a timer with this name, the new timer replaces it. tx.Cancel(name) deletes the timer. If c fails,
+// it is retried and finally parked (dead-lettered), as [Command.Send] describes.
 func (c Command[A, R]) At(tx *ringcore.Tx, name string, when time.Time, args A) error {
 	body, err := c.untyped().withOnce(own(tx, c.Service, c.Codec, c.Name, args))
 	if err != nil {
@@ -48,7 +49,7 @@ func own[A any](tx *ringcore.Tx, service string, c Codec, name string, args A) (
 // message runs. Permanent(nil) is nil.
 func Permanent(err error) error { return vnodes.Permanent(err) }
 
-// Taker is a [Command] that takes an A, with any reply.
+// Taker is the type of a callback: any [Command] whose arguments have type A, whatever the type of its reply.
 type Taker[A any] interface {
 	take(service string, args A) ([]byte, error)
 	takeAnswers(service, tag string) ([]byte, error)

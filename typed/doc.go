@@ -1,5 +1,6 @@
-// Package typed lets a service use Go types instead of bytes: the commands, queries and coverage
-// queries of a service are declared once, as values, and used on both sides.
+// Package typed lets a service use Go types instead of bytes: the commands, queries and coverage queries of a service
+// are declared once, as values, and both the service and its callers use those declarations. A command changes the
+// state of one key, a query reads it, and a coverage query scans all keys.
 //
 //	var enter = typed.Command[Enter, Room]{Service: "chat", Name: "enter"}
 //
@@ -16,13 +17,13 @@
 //
 //	room, err := enter.Do(ctx, node, "kitchen", Enter{Name: "ann"})
 //
-// A [Command], [Query], [Cover] or [Aggregate] is the declaration of a method; a [Method]
-// is its implementation. [Update] and [Read] give it the key's state, a [Map] is an ordered collection for each key,
-// and an [Index] finds keys by their state. A [Caller] is a node, or a client behind [Client]. A [Codec] turns
-// values into bytes, JSON unless a declaration names another.
+// A [Command], [Query], [Cover] or [Aggregate] is the declaration of a method; a [Method] is its implementation.
+// [Update] and [Read] pass the key's state to a handler, a [Map] is an ordered collection for each key, and an [Index]
+// finds keys by their state. A [Caller] sends calls: it is either a node, or a Go client wrapped with [Client]. A
+// [Codec] turns values into bytes, JSON unless a declaration names another.
 //
-// Such a service is exact (strongly consistent): its commands and queries are linearizable, with any number of
-// replicas. An [Aggregate] computes one result from all its records, on the nodes that store them:
+// A service that is built with [Service] is exact (strongly consistent): its commands and queries are linearizable,
+// with any number of replicas. An [Aggregate] computes one result from all its records, on the nodes that store them:
 //
 //	var top = typed.Aggregate[struct{}, []Player]{Service: "game", Name: "top", Reduce: typed.Top(10, byPoints)}
 //
@@ -34,16 +35,20 @@
 //
 // # Timers, messages and tasks
 //
-// A command can leave work for later, which happens if and only if it commits: [Command.At] sets a timer,
-// [Command.Send] runs a command at another key, [Command.Ask] also brings back its reply,
-// and a [Task] calls another system. A long task reports its progress with [Beat], and [Around] wraps all tasks of a
-// service.
+// A command can schedule work for later, which happens if and only if the command commits. [Command.At] sets a timer.
+// [Command.Send] sends a message, which runs a command on another key, and [Command.Ask] also delivers that command's
+// reply to a callback.
+//
+// A [Task] is a background job (an activity), which may call other systems. Its function receives a [Run], whose ID
+// identifies that task across its retries; it is not the ID of a workflow run. A long task reports its progress with
+// [Beat] (a heartbeat), and [Around] wraps all tasks of a service (an interceptor).
 //
 // # Services without a leader
 //
-// To let any replica take writes, use [BlindMethods], where the newest write wins, with
-// [Query.ByResolving]. Where replicas change the same record concurrently, [Mergeable] takes the
-// merge rule once and applies it to records, replies, coverage items and aggregates:
+// In a leaderless service, any replica accepts writes, so replicas can disagree. If the newest write should win, build
+// the service with [BlindMethods], and implement its queries with [Query.ByResolving]. If concurrent changes of a
+// record should be combined, give [Mergeable] a merge function. That one function is then applied to stored records,
+// replies to queries, the items of coverage queries, and aggregates:
 //
 //	var scores = typed.Mergeable[Tally]{Merge: mergeTallies}
 //

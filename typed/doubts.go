@@ -11,8 +11,8 @@ import (
 	"github.com/ringcore/ringcore/internal/services/optional"
 )
 
-// DoubtfulTypes returns a warning for each part of the methods' types that its codec cannot hold, such as a field that
-// is not exported. A node calls it at its start.
+// DoubtfulTypes returns a warning for each part of the methods' state, argument and reply types that would be lost in
+// encoding, such as an unexported field. A node calls it at its start.
 //
 // Deprecated: Not for authors. It is exported for the node.
 func (m Methods) DoubtfulTypes() []ringcore.Warning {

@@ -11,13 +11,15 @@ import (
 	"github.com/ringcore/ringcore/vnodes"
 )
 
-// NewError declares an error of a service, with a code such as "lot_closed" and an HTTP status from 400 to 599.
-// It panics on others.
+// NewError declares an error of a service, with a code such as "lot_closed" and an HTTP status from 400 to 599. The
+// code has 1 to 64 characters from a-z, 0-9 and '_', and begins with a letter. NewError panics if the code or the
+// status is invalid.
 //
 //	var ErrClosed = typed.NewError("lot_closed", 409)
 //
-// A method returns it, wrapped with %w if there is more to say. Go callers test for it with errors.Is; it also
-// matches ringcore.ErrService. HTTP callers get the status, and a problem document with the code and the text.
+// A handler returns the error as it is, or wraps it with %w to add detail. Go callers test for it with errors.Is, which
+// works across the network; the error also matches ringcore.ErrService. HTTP callers get the status, and a JSON problem
+// document with the code and the error's text.
 func NewError(code string, status int) error {
 	err := &wire.DeclaredError{Code: code, Status: status}
 	if !err.Valid() {

@@ -36,8 +36,10 @@ func (q Query[A, R]) Follow(ctx context.Context, on Caller, key string, args A) 
 	}
 }
 
-// FollowFrom is [Query.Follow] for a reader that expects the value known, and waits for another. That saves the first
-// request. It yields any other current value at once, and may or may not yield known.
+// FollowFrom is like [Query.Follow], for a caller that already has a value of the query, passed as known, and is
+// waiting for it to change. That saves the request with which Follow first reads the current value. If the current
+// value differs from known, FollowFrom yields it at once. If it is equal, FollowFrom may or may not yield it, so the
+// loop must handle both cases.
 func (q Query[A, R]) FollowFrom(ctx context.Context, on Caller, key string, args A, known R) iter.Seq2[R, error] {
 	if expected, err := or(q.Codec).Marshal(known); err == nil { // else no reply is like it
 		ctx = follow.Expecting(ctx, key, expected)

@@ -10,9 +10,13 @@ import (
 	"github.com/ringcore/ringcore/vnodes"
 )
 
-// Formerly returns a method that also accepts calls under its former names. Use it when you rename a method, so
-// that stored timers, messages and tasks still run, and older Go and HTTP callers still work. Idempotency keys are
-// shared by all the names, and so is a task's [Limit]. List the oldest name first, also if that is still the method's own.
+// Formerly returns a method that also accepts calls under its former names. Use it when you rename a method, so that
+// stored timers, messages and tasks still run, and older Go and HTTP callers still work. Idempotency keys are shared by
+// all the names, and so is a task's [Limit].
+//
+// List the names oldest first, because a task that runs as a workflow's step derives its run.ID (its idempotency key)
+// from the first name. A release can also prepare for a rename by accepting the future name: a method that is still
+// named "end", and will become "close", uses Formerly("end", "close"). After the rename, it lists only the old name:
 //
 //	closing.By(typed.Update(onClose)).Formerly("end")
 func (f Method) Formerly(names ...string) Method {
@@ -27,7 +31,7 @@ func (f Method) Formerly(names ...string) Method {
 	return f
 }
 
-// Same reports whether a and b are names of one of the methods, present or former.
+// Same reports whether a and b both name the same method in m. Each may be its present name or a former name.
 //
 // Deprecated: Not for authors. It is exported for package workflow.
 func (m Methods) Same(a, b string) bool {

@@ -22,9 +22,9 @@ import (
 //
 //	page, err := byOwner.Page(ctx, node, "ann", typed.Paging{})
 //
-// When a command changes or deletes its key's state, messages update the index asynchronously. So the index may
-// briefly be out of date, but never loses an update. All entries of one term are in one partition. Over HTTP, an
-// index is a query whose key is the term.
+// When a command changes or deletes its key's state, the index is updated asynchronously, by messages. So the index may
+// briefly be out of date, but never loses an update. All entries of one term, such as all accounts of "ann", are stored
+// in one partition. To read an index over HTTP, call it like a query, with the term in place of the key.
 type Index[S any] struct {
 	Service    string
 	Name       string // unique among the service's queries; keep it stable across releases
@@ -40,7 +40,8 @@ type Term struct {
 	Order string // the sort key, compared as a string; ties are sorted by key. Up to 4,000 bytes together with the key
 }
 
-// Match is a key that an [Index] lists, with the Order of its term.
+// Match is one result of a lookup in an [Index]: a key that has the term, and the Term.Order by which that key is
+// sorted.
 type Match struct{ Key, Order string }
 
 // ErrIndexIncomplete is returned by reads of an [Index] that may lack keys: until all nodes declare the index, and
@@ -58,8 +59,9 @@ func (x Index[S]) query() Query[Paging, Page[match]] {
 	return Query[Paging, Page[match]]{Service: x.Service, Name: x.Name, Options: Options{Bucket: index.Bucket}}
 }
 
-// By sets the function that computes the terms of a state, up to 100. The function must depend only on the state,
-// and may be called concurrently. If it panics or exceeds a limit, the command that changed the state fails.
+// By sets the function that computes the terms under which a key is listed, from the key's state. It may return up to
+// 100 terms. The function must depend only on the state, and may be called concurrently. If it panics or exceeds a
+// limit, the command that changed the state fails.
 func (x Index[S]) By(terms func(state S) []Term) Method {
 	id := index.ID{Service: x.Service, Name: x.Name, Version: x.Version}
 	complete := id.Complete()
@@ -143,13 +145,15 @@ func decodeMatches(sent Page[match], err error) (Page[Match], error) {
 	return page, nil
 }
 
-// Page returns one page of the keys that have a term, in order. It queries one partition, however many keys there
-// are.
+// Page returns one page of the keys that are listed under term, sorted by Term.Order. It queries one partition, however
+// many keys there are.
 func (x Index[S]) Page(ctx context.Context, on Caller, term string, p Paging) (Page[Match], error) {
 	return decodeMatches(x.query().Do(ctx, on, term, p))
 }
 
-// Follow yields a page, and again whenever it changes, as [Query.Follow] does. It goes on after [ErrIndexIncomplete].
+// Follow subscribes to one page of the keys that are listed under term. It yields the page, and yields it again
+// whenever it changes, as [Query.Follow] does. While the index is still being built, Follow yields
+// [ErrIndexIncomplete], and the subscription continues.
 func (x Index[S]) Follow(ctx context.Context, on Caller, term string, p Paging) iter.Seq2[Page[Match], error] {
 	return func(yield func(Page[Match], error) bool) {
 		for page, err := range x.query().Follow(ctx, on, term, p) {

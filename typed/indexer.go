@@ -29,7 +29,8 @@ type indexer struct {
 	terms    func(stored []byte) ([]Term, error)
 }
 
-// DeclaredIndexes calls each for the indexes among the methods. A node calls it at its start.
+// DeclaredIndexes calls the function each with the name and version of every [Index] in m. A node calls it at its
+// start.
 //
 // Deprecated: Not for authors. It is exported for the node.
 func (m Methods) DeclaredIndexes(each func(name string, version uint)) {

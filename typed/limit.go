@@ -2,27 +2,39 @@ package typed
 
 import "github.com/ringcore/ringcore/internal/services/taskcall"
 
-// Limit bounds the tries of a [Task] in the whole cluster, also when it runs as a workflow's step or as an item of a batch.
-// Retries count like first tries. The wait for the limit uses none of a task's Timeout or Retry.Tries. It counts towards
-// Retry.For, but every task gets its first try.
+// Limit caps the concurrency and the rate of a [Task] across the whole cluster. For example, with Limit{AtOnce: 10,
+// PerSecond: 5}, all nodes together run at most ten tries (attempts) of the task at a time, and start at most five per
+// second. First tries and retries both count. So do tries that run as a workflow's step or as an item of a batch.
 //
-// The limit holds through deploys, renames with [Method.Formerly], changes of members and resizes. Under AtOnce, a node that
-// is cut off for ten seconds interrupts its tries, and only then do other nodes start tries in their place.
+// A try that would exceed the limit waits in a queue. That wait does not count towards the task's Timeout, and uses up
+// none of its Retry.Tries. It does count towards Retry.For, the total time allowed for retries: if that time ends while
+// a retry is queued, the task fails permanently. A task's first try always runs, however long it has been queued.
 //
-// PerSecond leaves 20 ms and a round trip between the nodes unused in each second, as a margin for tries that start late. When
-// a node or a link is slow, a second may have one try more than the rate.
+// The limit stays in force during a deploy, when the task is renamed with [Method.Formerly], when nodes join or leave,
+// and when the number of partitions changes. AtOnce also holds during a network failure: a node that has lost contact
+// with the cluster for ten seconds cancels its running tries, and only after that do other nodes start tries to replace
+// them.
+//
+// The actual rate is slightly below PerSecond. As a margin for tries that start late, Ringcore leaves a part of each
+// second unused: 20 ms, plus one network round trip between the nodes. Even so, if a node or a network link is slow,
+// one try more than PerSecond may start within a single second.
 type Limit struct {
-	AtOnce    int     // tries that run at the same time, at most 65,536; any number if zero
-	PerSecond float64 // tries that start in a second, evenly spaced, at least 1.0/60; any number if zero
+	// AtOnce is how many tries may run concurrently, at most 65,536. Zero means no cluster-wide limit on concurrency.
+	AtOnce int
+	// PerSecond is how many tries may start per second. The starts are evenly spaced. The lowest rate allowed is 1.0/60,
+	// one try per minute. Zero means no limit on the rate.
+	PerSecond float64
 }
 
-// Grouping divides the tasks with arguments A into groups, for Task.LimitPer. The zero value puts all into one group.
+// Grouping is the type of Task.LimitPer. It divides tasks with arguments A into groups, and the task's [Limit] applies
+// to each group separately. Create a Grouping with [GroupOf]. The zero value puts all tasks into one group.
 type Grouping[A any] struct {
 	of *func(key string, args A) string // a pointer keeps Task comparable
 }
 
-// GroupOf returns the grouping by fn, which gets the key that has started the task, and returns a name such as the tenant's.
-// Operators see that name.
+// GroupOf returns a [Grouping] that calls fn to find the group of each task. fn receives the key that started the task
+// and the task's arguments. It returns the name of the group, such as a tenant's name. That name is visible to
+// operators.
 //
 // fn must be quick, and depend only on its arguments: it may run several times, on any node. If it panics or takes over two
 // seconds, the node warns, and puts the task into the group "".

@@ -9,16 +9,19 @@ import (
 	"github.com/ringcore/ringcore/internal/services/unknownfields"
 )
 
-// Retiring is implemented by a stored type from which fields were removed. Without it, Ringcore takes a stored field
-// that the type lacks for one of a newer release: it keeps the field, and by default refuses a write that cannot.
+// Retiring lets a stored type declare the fields that you have removed from it on purpose (retired). Without that
+// declaration, Ringcore assumes that a stored field which the Go type lacks was written by a newer release. It then
+// preserves the field when the value is written again, and by default refuses a write that cannot preserve it.
 //
 //	func (Order) RetiredFields() []string { return []string{"SSN", "Lines[].Note"} }
 //
-// Each write of a value erases its retired fields, and "ringcore service migrate" erases them from all states and
-// declared maps. The declaration holds wherever the type is stored, also inside another value.
+// Retired fields are erased from a stored value the next time that it is written. To erase them everywhere, run
+// "ringcore service migrate", which rewrites the keys' states and the maps that are declared with [Map.Declare].
+// RetiredFields applies wherever the type is stored, even when it is nested inside another value.
 type Retiring interface {
-	// RetiredFields returns paths as in [Upgrader.Clears], with the names under which the fields are stored. It is
-	// called on a zero value, and its result is kept.
+	// RetiredFields returns the paths of the removed fields, using their stored (JSON) names: "Note", "Owner.Name",
+	// "Lines[].Color" for the items of a list, or "Prices.*.Tax" for the values of a map. It is called on a zero value of
+	// the type, and its result is cached.
 	RetiredFields() []string
 }
 

@@ -12,7 +12,8 @@ import (
 	"github.com/ringcore/ringcore/internal/services/jsoncodec"
 )
 
-// Map declares an ordered collection that belongs to the key of the command or query: each key has its own.
+// Map declares a stored collection of entries, sorted by their entry keys. Each key of the service has its own separate
+// instance of the map, and a handler works on the instance of the key that was called, tx.Key().
 //
 //	var bids = typed.Map[Bid]{Name: "bids"}
 //
@@ -21,18 +22,19 @@ import (
 // Entry keys are ordered as strings, so give numbers a fixed width: fmt.Sprintf("%020d", n). Ranges are half-open,
 // [from, to), and an empty to means no upper bound. See [ringcore.Map] for the guarantees.
 //
-// Stored fields that V lacks are preserved when you read an entry and put it back under the same key, as in
-// [Records].
+// A stored entry may have fields that the type V lacks, for example because a newer release wrote it. Those fields are
+// preserved when you read the entry and put it back under the same entry key, as in [Records].
 //
 // Any error from a Map also fails the Tx, so the call fails and writes nothing even if you ignore the error.
 type Map[V any] struct {
 	Name  string // unique among the service's maps; keep it stable across releases
-	Codec Codec  // if nil, that of a Stored V, or else JSON
+	Codec Codec  // if nil, V's own codec if V implements Stored, and otherwise JSON
 
 	bucket, owner string // set by Of
 }
 
-// Of returns the map that belongs to a given key of this partition. Use it in the hook Lead, whose Tx has no key.
+// Of returns the instance of the map that belongs to the given key, which must be in this partition. Use it where the
+// Tx has no key of its own, as in the Lead hook of a ringcore.Leader. A command or a query that uses Of fails.
 func (m Map[V]) Of(bucket, key string) Map[V] {
 	m.bucket = bucket
 	m.owner = key
@@ -67,7 +69,8 @@ func (m Map[V]) Put(tx *ringcore.Tx, key string, v V) error {
 	return m.PutUntil(tx, key, v, time.Time{})
 }
 
-// PutUntil stores v under key until a time, such as tx.Now().Add(time.Hour). The zero time stands for never.
+// PutUntil is like Put, but the entry expires at the given time, such as tx.Now().Add(time.Hour). With the zero time,
+// it never expires.
 func (m Map[V]) PutUntil(tx *ringcore.Tx, key string, v V, expires time.Time) error {
 	return untypedMap(m).put(tx, storingOf[V](m.Codec), key, v, expires)
 }
@@ -89,13 +92,14 @@ func (m Map[V]) Delete(tx *ringcore.Tx, key string) error {
 	return tx.Err()
 }
 
-// DeleteRange deletes a range of any size, at once for all readers.
+// DeleteRange deletes all entries in [from, to), however many there are. Readers see them all disappear atomically.
 func (m Map[V]) DeleteRange(tx *ringcore.Tx, from, to string) error {
 	untypedMap(m).in(tx).DeleteRange([]byte(from), []byte(to))
 	return tx.Err()
 }
 
-// Ascend returns the entries of a range, the lowest key first. A failure ends the loop; see Tx.Err.
+// Ascend returns the entries of a range, the lowest key first. If an entry cannot be read or decoded, the loop ends
+// early, and tx.Err returns the error.
 func (m Map[V]) Ascend(tx *ringcore.Tx, from, to string) iter.Seq2[string, V] {
 	return m.decodeAll(tx, untypedMap(m).in(tx).Ascend([]byte(from), []byte(to)))
 }

@@ -16,22 +16,27 @@ import (
 // Merge function reconciles stored versions, replies to queries, the items of a [Cover] and the records of an
 // [Aggregate].
 //
-// All records of the vnode must be of type T, and the codec must encode equal values to equal bytes, as JSON does.
-// Represent deletions inside T instead of deleting the record: a tombstone (deletion marker) does not say which
-// value it deleted, so a merge would bring that value back.
+// All records of the service must be of type T, and the codec must encode equal values to equal bytes, as JSON does. Do
+// not delete a record: represent the deletion inside T instead, for example with a flag. A deleted record leaves only a
+// tombstone (deletion marker), which does not say which value was deleted. A merge with a replica that still has the
+// value would therefore bring it back.
 //
-// A merge keeps the fields that T lacks. If both versions have one, it is taken from the version that equals the result,
-// or else from the newer. A field that cannot be kept is dropped with a warning, since a refusal would keep the
-// replicas apart.
+// A stored value may have fields that T lacks, for example because a newer release wrote it. A merge preserves such
+// unknown fields. If both versions have the same unknown field, and Merge returns a value equal to one of the two
+// versions, the field is taken from that version. Otherwise it is taken from the newer version.
+//
+// If an unknown field cannot be preserved, the merge drops it, and the cluster's status shows a warning. The merge does
+// not fail, because the replicas would then never converge.
 type Mergeable[T any] struct {
 	Records[T]
-	// Merge makes one value of two; it may change and return either. It must be idempotent,
-	// commutative and associative, and keep concurrent updates: vnodetest checks these. The
-	// zero T stands for a missing record.
+	// Merge combines two versions of a value into one. It may modify either argument and return it. It must be idempotent,
+	// commutative and associative, and must not lose either of two concurrent updates. Package vnodetest checks these
+	// properties. A missing record is passed as the zero T.
 	Merge func(a, b T) T
 }
 
-// Vnode is a vnode with these methods whose records merge by s.Merge.
+// Vnode returns a vnode (the object that serves one partition) that has the given methods, and merges concurrent
+// versions of its records with s.Merge.
 func (s Mergeable[T]) Vnode(methods ...Method) Merged {
 	return Merged{Methods: methods, values: s.mergeValues, losses: s.losses}
 }
@@ -81,8 +86,8 @@ func (s Mergeable[T]) losses(merged, version []byte) (all []ringcore.Warning) {
 	return all
 }
 
-// Of implements the query as a read of the record under its key, merged over the replicas
-// that answer. A missing record is the zero R.
+// Of implements the query without a handler of your own. The query reads the record of the called key from several
+// replicas, combines their values with s.Merge, and returns the result. If there is no record, it returns the zero R.
 func (q Query[A, R]) Of(s Mergeable[R]) Method {
 	return q.ByResolving(func(tx *ringcore.Tx, _ A) (R, error) {
 		v, _, err := s.Get(tx, tx.Key())
@@ -90,8 +95,9 @@ func (q Query[A, R]) Of(s Mergeable[R]) Method {
 	}, s.Merge)
 }
 
-// Of implements the coverage query as a list of the records whose merged value keep accepts;
-// of all records if keep is nil. keep must depend on nothing but its arguments.
+// Of implements the coverage query as a filtered list of the service's records. The replicas' versions of each record
+// are combined with s.Merge, and the record is listed if the function keep returns true for the merged value. If keep
+// is nil, all records are listed. keep must depend only on its arguments.
 func (c Cover[A, T]) Of(s Mergeable[T], keep func(args A, key []byte, v T) bool) Method {
 	// A rejected item still carries its value: merged with another replica's it may pass.
 	item := func(tx *ringcore.Tx, args A, it ringcore.Item, v T) (_ ringcore.Item, err error) {
@@ -121,8 +127,8 @@ func (c Cover[A, T]) Of(s Mergeable[T], keep func(args A, key []byte, v T) bool)
 	return m
 }
 
-// Merged is the vnode that [Mergeable.Vnode] makes: a ringcore.Merger, Resolver and
-// CoverMerger. Embed it in a type that does more.
+// Merged is the vnode that [Mergeable.Vnode] makes: a ringcore.Merger, Resolver and CoverMerger. To add hooks or
+// fields, embed it in a type of your own.
 type Merged struct {
 	Methods
 	values func(a, b []byte) ([]byte, error)
@@ -146,7 +152,8 @@ func (m Merged) Merge(key []byte, have, incoming ringcore.Record) ringcore.Recor
 	return r
 }
 
-// MergeLosses warns of the stored fields of version that a merge has dropped.
+// MergeLosses compares the result of a merge, merged, with one of its inputs, version. It returns a warning for each
+// stored field that the merge has dropped.
 //
 // Deprecated: Not for authors. It is exported for the node.
 func (m Merged) MergeLosses(merged, version []byte) []ringcore.Warning {
@@ -166,9 +173,9 @@ func (m Merged) MergeItems(req []byte, a, b ringcore.Item) (ringcore.Item, error
 	return m.MergeItemsBy(m, req, a, b)
 }
 
-// MergeItemsBy merges two replicas' items for the aggregate or coverage query that req names. A
-// vnode with a Merge method of its own needs it, or aggregates see the newest version of a record
-// instead of the merged one:
+// MergeItemsBy merges two replicas' items for the aggregate or coverage query that req names. If your vnode has its own
+// Merge method, also give it the MergeItems method below. Otherwise aggregates see the newest version of each record
+// instead of the merged version.
 //
 //	func (v vnode) MergeItems(req []byte, a, b ringcore.Item) (ringcore.Item, error) {
 //		return v.MergeItemsBy(v, req, a, b)

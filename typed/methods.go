@@ -15,8 +15,8 @@ import (
 	"github.com/ringcore/ringcore/vnodes"
 )
 
-// Method is a declaration, such as a [Command] or a [Query], together with its handler. The declaration's By
-// returns one.
+// Method is a declaration, such as a [Command] or a [Query], together with its handler. To get a Method, call By on the
+// declaration.
 type Method struct {
 	kind, name string
 	service    string   // that of its declaration
@@ -71,8 +71,9 @@ const (
 	mapCheck   = "check of the map"
 )
 
-// Methods is a list of methods that acts as the vnode of an exact (strongly consistent) service. Embed it in your
-// own type to add fields or hooks. A node does not start if two methods of one kind have the same name.
+// Methods is a list of methods that acts as the vnode (the object that serves one partition) of an exact (strongly
+// consistent) service. Embed it in your own type to add fields or hooks. A node does not start if two methods of one
+// kind have the same name.
 type Methods []Method
 
 // Command runs the handler of the command that cmd names.
@@ -145,7 +146,8 @@ func (m Methods) Cover(tx *ringcore.Tx, req []byte, emit func(ringcore.Item) err
 	return r.cover(tx, args, emit)
 }
 
-// CheckMethods fails if two methods of one kind have the same name, or one does not fit the others. A node calls it at its start.
+// CheckMethods fails if two methods of one kind have the same name, or if a declaration is invalid, such as a task
+// whose Then command is not in the service. A node calls CheckMethods when it starts.
 func (m Methods) CheckMethods() error {
 	seen := make(map[[2]string]bool)
 	for i := range m {

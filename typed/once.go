@@ -15,17 +15,21 @@ import (
 	"github.com/ringcore/ringcore/internal/services/jsoncodec"
 )
 
-// ErrKeyReused matches the error of a command whose idempotency key belongs to an earlier request with another command
-// or other arguments. That request has run, and this one has not. The error also matches ringcore.ErrBadRequest.
+// ErrKeyReused means that the call's idempotency key was already used by an earlier call, with a different command or
+// different arguments. The earlier call has run, and this call has not. Test for it with errors.Is. The error also
+// matches ringcore.ErrBadRequest.
 var ErrKeyReused = wire.ErrKeyReused
 
-// Once returns the command with an idempotency key, such as an order number or a UUID, of 1 to 255 bytes:
+// Once returns a copy of the command with an idempotency key, such as an order number or a UUID, of 1 to 255 bytes:
 //
 //	receipt, err := pay.Once(order).Do(ctx, node, "ann", Pay{Cents: 500})
 //
 // The command's reply is stored with its writes, and kept for KeepReply. A second call with the same key and
 // idempotency key returns that reply without running the handler. So you can safely repeat a call after any error,
-// including ErrMaybe. The repeat may come from a release whose arguments have more fields, if those are zero.
+// including ErrMaybe.
+//
+// A repeated call is also recognized if it comes from a newer release that has added fields to the arguments, as long
+// as the added fields have their zero values.
 //
 // Reusing the idempotency key with another command or other arguments fails with [ErrKeyReused]. If the handler
 // returns an error, nothing is stored, and a repeat runs it again. The service must be exact (strongly consistent).

@@ -10,13 +10,14 @@ import (
 	"github.com/ringcore/ringcore/internal/services/paging"
 )
 
-// Paging says which page of a list is wanted. The zero value is the first.
+// Paging says which page of a list is wanted. The zero value asks for the first page.
 type Paging struct {
 	After string `json:"after,omitempty"` // the Next of the page before
-	Limit int    `json:"limit,omitempty"` // of items, up to 1,000; 100 if zero
+	Limit int    `json:"limit,omitempty"` // the most items to return, up to 1,000; 100 if zero
 }
 
-// Page is one page of a list. A page is cut short at about 1 MiB, so only an empty Next shows that it is the last.
+// Page is one page of a list. A page holds at most about 1 MiB, so it may have fewer items than Paging.Limit even
+// though more follow. Keep reading until Next is empty.
 type Page[T any] struct {
 	Items []T    `json:"items"`
 	Next  string `json:"next,omitempty"` // the cursor of the next page; it is valid on any node, and does not expire

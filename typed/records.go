@@ -13,12 +13,13 @@ import (
 // Records reads and writes a partition's records as values of type T. Its zero value uses JSON, unless T implements
 // [Stored].
 //
-// Use it with tx.Key(). A record is stored in the partition of the command that writes it, whatever the record's
-// key. So if a command on "ann" puts a record under "bob", commands on "bob" may not see it, and the cluster's
-// status warns. To change another key, use [Command.Send]. For many values under one key, use a [Map].
+// Pass tx.Key() as the key to Get and Put. A record is stored in the partition of the command that writes it, whatever
+// the record's key. So if a command on "ann" puts a record under "bob", commands on "bob" may not see it, and the
+// cluster's status warns. To change another key, use [Command.Send]. For many values under one key, use a [Map].
 //
-// Fields of a stored value that T lacks, such as those of a newer release, stay when the value is read and put again
-// under its key. To erase them, see [Retiring]. docs/services/rules.md#unknown-fields has the rules.
+// A stored value may have fields that T lacks, for example because a newer release wrote it. Those fields are preserved
+// when you read the value and put it back under the same key. To erase them, see [Retiring].
+// docs/services/rules.md#unknown-fields has the rules.
 type Records[T any] struct{ Codec Codec }
 
 // Get reads the value under key; false if there is none or it was deleted.

@@ -7,12 +7,13 @@ type Number interface {
 	~int | ~int8 | ~int16 | ~int32 | ~int64 | ~uint | ~uint8 | ~uint16 | ~uint32 | ~uint64 | ~float32 | ~float64
 }
 
-// Sum is the Reduce of an [Aggregate] that adds. To count, map each record to 1.
+// Sum adds two numbers. Use it as the Reduce function of an [Aggregate]. To count records, have the function that you
+// pass to By return 1 for each record.
 func Sum[N Number](a, b N) N { return a + b }
 
-// Top makes the Reduce of an [Aggregate] that keeps the first k values in the order of compare, as
-// in slices.SortFunc; k is at least 1. Map each record to a slice of one value. If compare does
-// not break ties, their order may vary.
+// Top returns a Reduce function for an [Aggregate] that keeps the first k values, sorted by compare as in
+// slices.SortFunc. A k below 1 is treated as 1. The function that you pass to By must return a slice with one value for
+// each record. The order of values that compare as equal may vary between calls.
 func Top[T any](k int, compare func(a, b T) int) func(a, b []T) []T {
 	k = max(k, 1)
 	return func(a, b []T) []T {
@@ -25,8 +26,9 @@ func Top[T any](k int, compare func(a, b T) int) func(a, b []T) []T {
 	}
 }
 
-// GroupBy makes the Reduce of an [Aggregate] that applies reduce within each group. Map each
-// record to a map from its group, or groups, to its value.
+// GroupBy returns a Reduce function for an [Aggregate] that computes one result per group, like GROUP BY in SQL. reduce
+// combines two values of the same group. For each record, the function that you pass to By returns a Go map from the
+// record's group to its value, such as map[string]int{"berlin": 1}. A record may belong to several groups.
 //
 //	Reduce: typed.GroupBy[string](typed.Sum[int])
 func GroupBy[K comparable, V any](reduce func(a, b V) V) func(a, b map[K]V) map[K]V {

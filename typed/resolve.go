@@ -10,18 +10,20 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 )
 
-// ByResolving is like By, for a leaderless service, in which several replicas answer a query. The function two
-// combines two replicas' replies into one. Its result must not depend on their order, or on duplicates.
-// [Methods.ResolveQuery] calls it.
+// ByResolving is like By, for a leaderless service, in which several replicas answer a query. fn runs on each of those
+// replicas. The function passed as two then combines their replies, a pair at a time. Its result must not depend on the
+// order of the replies, or on duplicates among them. The vnode's Resolve method must call [Methods.ResolveQuery], which
+// applies two.
 func (q Query[A, R]) ByResolving(fn func(tx *ringcore.Tx, args A) (R, error), two func(a, b R) R) Method {
 	m := q.By(fn)
 	m.resolve = func(replies [][]byte) ([]byte, error) { return combine(q.Codec, q.Name, replies, two) }
 	return m
 }
 
-// ResolveQuery resolves replies by the rule of the query that q names. A query without a
-// rule fails if its replies differ. A [Merged] vnode calls it by itself; any other becomes
-// a ringcore.Resolver with
+// ResolveQuery combines the replies of several replicas to the encoded query q. It uses the function that the query was
+// given by [Query.ByResolving] or [Query.Of]. If the query has no such function and the replies differ, it fails. A
+// [Merged] vnode calls ResolveQuery automatically. Any other vnode needs this method, which makes it a
+// ringcore.Resolver:
 //
 //	func (v vnode) Resolve(q []byte, replies [][]byte) ([]byte, error) { return v.ResolveQuery(q, replies) }
 func (m Methods) ResolveQuery(q []byte, replies [][]byte) ([]byte, error) {
@@ -39,10 +41,10 @@ func (m Methods) ResolveQuery(q []byte, replies [][]byte) ([]byte, error) {
 	return f.resolve(replies)
 }
 
-// Resolve helps to implement the Resolve method of a vnode whose only query is q. It combines the replies of
-// several replicas into one, two at a time. If all replies are equal, it returns that reply unchanged. A JSON
-// object that does not have the shape of R is an error. A reply does not say which query it answers, so a vnode
-// with several queries must use [Query.ByResolving].
+// Resolve helps to implement the Resolve method of a vnode whose only query is q. It combines the replies of several
+// replicas into one, two at a time. If all replies are equal, it returns that reply unchanged. Otherwise it fails if a
+// reply is a JSON object whose fields do not fit R. A reply does not say which query it answers, so a vnode with
+// several queries must use [Query.ByResolving].
 func (q Query[A, R]) Resolve(replies [][]byte, two func(a, b R) R) ([]byte, error) {
 	if agree(replies) {
 		return replies[0], nil

@@ -15,26 +15,31 @@ import (
 	"github.com/ringcore/ringcore/internal/services/schema"
 )
 
-// Declare tells "service check" and "service migrate" that all records of the service are of type T. List the result
-// among its methods. A service needs none if it passes the result of [Update] or [Read] directly to a By.
+// Declare tells the commands "ringcore service check" and "ringcore service migrate" that all records of the service
+// are of type T. List the result among the service's methods. You do not need Declare if the service passes the result
+// of [Update] or [Read] directly to By, as in cmd.By(typed.Update(fn)), because the type is then known from the
+// handler.
 func (s Records[T]) Declare() Method {
 	values := storingOf[T](s.Codec)
 	return Method{kind: recordType, name: values.shape.Type().String(), state: &values}
 }
 
-// Declare tells "service check" and "service migrate" that all entries of the map are of type V. List the result
-// among the service's methods.
+// Declare tells the commands "ringcore service check" and "ringcore service migrate" that all entries of the map are of
+// type V. List the result among the service's methods.
 func (m Map[V]) Declare() Method {
 	values := storingOf[V](m.Codec)
 	return Method{kind: mapType, name: m.Name, entries: &values}
 }
 
-// Check makes "service check" call fn for each key that has entries in the map, and report any error or panic. List
-// the result among the service's methods. Maps whose names begin with this map's name and a dot then count as
-// checked too.
+// Check adds a check of your own to "ringcore service check", which tests whether a new release can read a cluster's
+// data. That command calls fn for each key that has entries in the map, and reports any error or panic. List the result
+// among the service's methods.
 //
-// fn runs in the command line's process, on a copy of the key's state and maps. Its Tx refuses writes, and has every
-// capability at version 1.
+// The command assumes that fn also checks the maps whose names begin with this map's name and a dot. For example, with
+// a Check for the map "log", it does not report the map "log.old" as unchecked.
+//
+// fn runs in the process of the command line, not on a node, and sees a copy of the key's state and maps. Its Tx
+// refuses writes, and tx.Capability returns 1 for every name.
 func (m Map[V]) Check(fn func(tx *ringcore.Tx) error) Method {
 	f := Method{kind: mapCheck, name: m.Name, checkKey: fn}
 	if values := storingOf[V](m.Codec); values.migrates() {

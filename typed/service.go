@@ -11,8 +11,8 @@ import (
 //
 //	typed.Service("bank", withdraw.By(typed.Update(onWithdraw)), get.By(typed.Read(onGet)))
 //
-// A node does not start if two methods of one kind have the same name, one is declared for another service, or a task's
-// Then or Else is not among them.
+// A node refuses to start if two methods of the same kind have the same name, if a method's declaration names a
+// different Service, or if a task's Then or Else command is not among the methods.
 func Service(name string, methods ...Method) ringcore.Service {
 	all := Methods(slices.Clone(methods))
 	for i := range all {
@@ -46,11 +46,11 @@ func (f *Method) checkListing() error {
 // NAME=0. Otherwise it returns 0.
 //
 // A name has 1 to 63 characters from a-z, 0-9, '.', '_' and '-', and begins with a letter. All services share one
-// namespace, so begin it with your service's name.
+// namespace, so begin the name with your service's name.
 func Capability(name string) Method { return Method{kind: capability, name: name} }
 
-// Invalid returns a method that keeps a node from starting, with err as the cause. It is for packages that turn
-// declarations of their own into methods, and find a mistake in one.
+// Invalid returns a method that keeps a node from starting, with err as the cause. A package that builds methods from
+// its own declarations uses it to report a mistake in a declaration.
 //
 // Deprecated: Not for authors. It is exported for package workflow.
 func Invalid(err error) Method { return Method{invalid: err} }

@@ -17,8 +17,8 @@ const (
 	maxStreamBytes   = 48 << 10
 )
 
-// Stream declares a query that follows a [Map] from a position: a subscriber gets each entry once, in the order of
-// their keys, and then waits for more. Values travel as JSON.
+// Stream declares a subscription to the entries of a [Map], like tailing a log. Starting at a position of its choice, a
+// subscriber gets each entry once, in the order of their keys, and then waits for more. Values travel as JSON.
 //
 // Use it for append-only maps. A subscriber does not see puts, changes or deletions at keys that it has already
 // passed.
@@ -26,7 +26,7 @@ type Stream[V any] struct {
 	Service string
 	Name    string // unique among the service's queries; keep it stable across releases
 	Bucket  string // as in Options
-	Public  bool   // as in Query
+	Public  bool   // end users may subscribe too; see Query.Public
 }
 
 // Entry is a value with its key.
@@ -46,8 +46,9 @@ func streamQuery[T, V any](s Stream[V]) Query[stream.Position, []T] {
 //		return messages.Ascend(tx, from, ""), nil
 //	}
 //
-// The handler is called again for each batch of entries, like a followed query, so it can refuse a subscriber at
-// any time. It may skip entries. The keys that it returns must be ascending and not empty.
+// The handler is called again for each batch of entries, not just once per subscription. So it can check permissions
+// each time, and return an error to a subscriber who has lost access. It may leave entries out. The entry keys that it
+// returns must be ascending and not empty.
 func (s Stream[V]) By(fn func(tx *ringcore.Tx, from string) (iter.Seq2[string, V], error)) Method {
 	m := streamQuery[stream.Item](s).By(func(tx *ringcore.Tx, at stream.Position) ([]stream.Item, error) {
 		after, err := stream.Key(at.After)
@@ -113,11 +114,16 @@ func (s Stream[V]) batch(tx *ringcore.Tx, entries iter.Seq2[string, V], after st
 	return batch, after, nil
 }
 
-// Follow yields the entries whose keys are above after, and then each new one. With an empty after it starts at the
-// first. To resume, pass the Key of the last entry that was handled.
+// Follow subscribes to the stream of key. It yields the existing entries whose entry keys are greater than after, and
+// then each new entry. If after is empty, it starts at the first entry. To resume a subscription, pass the Key of the
+// last entry that you handled.
 //
-// Errors are as in [Query.Follow]. If the loop goes on after one, no entry is missed or repeated. The loop ends with
-// ringcore.ErrPositionGone if keys that it has passed are used again, as after a purge: follow again from the start.
+// As in [Query.Follow], most errors do not end the subscription. If you stay in the loop after such an error, no entry
+// is missed or repeated.
+//
+// The subscription does end, with ringcore.ErrPositionGone, if entry keys that the subscriber has already passed are
+// reused for new entries. That happens, for example, when the key is purged and its numbering starts over. In that
+// case, call Follow again with an empty after.
 func (s Stream[V]) Follow(ctx context.Context, on Caller, key, after string) iter.Seq2[Entry[V], error] {
 	return func(yield func(Entry[V], error) bool) {
 		at := stream.Position{After: stream.ID(after)}

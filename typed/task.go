@@ -17,59 +17,87 @@ import (
 	"github.com/ringcore/ringcore/vnodes"
 )
 
-// Run describes one try (attempt) of a task. Pass its ID to other systems as an idempotency key.
-// [vnodes.Run] documents its fields: Bucket, Key, ID, Attempt and Interrupted. In a terminal:
+// Run describes one try (attempt) of a task. It has nothing to do with the run of a workflow: run.ID identifies the
+// task, and is the same in all of that task's tries. Pass it to other systems as an idempotency key.
+//
+// [vnodes.Run] documents the fields Bucket, Key, ID, Attempt and Interrupted. To read about a field in a terminal:
 //
 //	go doc ringcore/vnodes.Run.ID
 type Run = vnodes.Run
 
 // Failure is the argument of a [Task]'s Else command. It says why the task has failed permanently.
 type Failure struct {
-	ID       string `json:"id"` // as in Run
+	ID       string `json:"id"` // the task's run.ID
 	Attempts int    `json:"attempts"`
 	Error    string `json:"error"` // the first 16 KiB of the last try's error
-	Args     []byte `json:"args"`  // encoded; see Task.Args
-	// Canceled reports that tx.Cancel ended the task. Attempts then includes the cancelled try, even if it had not
-	// begun.
+	Args     []byte `json:"args"`  // the task's encoded arguments; Task.Args decodes them
+	// Canceled reports that tx.Cancel ended the task. Attempts then includes the cancelled try, even if that try had not
+	// begun yet.
 	Canceled bool `json:"canceled,omitzero"`
 }
 
 // maxFailureText keeps a Failure small enough to be passed on.
 const maxFailureText = 16 << 10
 
-// Task declares a background job (an activity) with arguments A and result R. Unlike a command it may block, so use
-// it to call other systems.
+// Task declares a background job (an activity) with arguments A and result R. Unlike a command, a task may block, so
+// use it to call other systems. Each attempt to run a task is called a try. All tries of a task get the same run.ID,
+// which identifies that task and not a workflow run.
 //
-// A task runs with the options of the declaration whose By the service lists. To run the same function with others,
-// declare a second task. If you start a copy with another Timeout, Heartbeat or Retry, the cluster's status warns.
+// A task's options cannot be changed for a single call. They come from the declaration on which you called By when you
+// built the service. If you copy that declaration, change its Timeout, Heartbeat or Retry, and start the copy, the
+// change is ignored and the cluster's status shows a warning. To run the same function with other options, declare a
+// second task with another Name.
 type Task[A, R any] struct {
 	Service string
-	Name    string         // unique among the service's tasks; keep it stable across releases
-	Codec   Codec          // JSON if nil
-	Then    Taker[R]       // optional; receives the result, exactly once, on the key that started the task
-	Else    Taker[Failure] // optional; receives a permanent failure, such as a result over 1 MiB. If nil, the task is parked (dead-lettered)
+	Name    string // unique among the service's tasks; keep it stable across releases
+	Codec   Codec  // JSON if nil
+	// Then is an optional callback command that receives the task's result. It runs exactly once, on the key that started
+	// the task.
+	Then Taker[R]
+	// Else is an optional callback command that runs instead of Then if the task fails permanently, for example because it
+	// has run out of tries or its result exceeds 1 MiB. If Else is nil, such a task is parked (dead-lettered) until an
+	// operator retries or drops it.
+	Else Taker[Failure]
 
-	// Timeout is how long one try may run. Its context is then cancelled, which costs a try.
+	// Timeout is how long one try may run (a start-to-close timeout). After that time the try's context is cancelled. The
+	// try counts as failed, unless the function still succeeds right away, and the task is retried according to Retry.
 	//
-	// A task with neither Timeout nor Heartbeat may run for 30 minutes. If an operator sets --task-limit
-	// (Config.TaskLimit), that limit holds for all tasks, even if their Timeout is longer. Reaching either limit costs
-	// one try if Timeout, Heartbeat or Retry.For is set, and otherwise ends the task.
+	// If Timeout is zero, a try may run for 30 minutes. The exception is a task with a Heartbeat, whose try may then run
+	// for as long as it keeps calling [Beat].
+	//
+	// An operator can set a limit for all tasks on a node, with --task-limit (Config.TaskLimit). That limit replaces the
+	// default of 30 minutes, and also caps tasks that have a Timeout or a Heartbeat. For example, with a Timeout of two
+	// hours, a try normally gets two hours, but gets only one hour on a node with --task-limit=1h.
+	//
+	// When a try reaches the default of 30 minutes or the operator's limit, what follows depends on the declaration. If
+	// the task sets Timeout, Heartbeat or Retry.For, the try counts as failed, and Retry applies. If it sets none of the
+	// three, the task fails permanently without a retry.
 	Timeout time.Duration
-	// Heartbeat is how long a try may go without calling [Beat]; any time if zero. The context of a try that is silent
-	// for longer is cancelled, which costs a try, and context.Cause says why. The time counts from the try's start,
-	// and from the end of each [Command.FromTask]; waiting in FromTask is no silence.
+	// Heartbeat is how long a try may go without calling [Beat] (a heartbeat timeout). Zero turns the check off. If a try
+	// is silent for longer, its context is cancelled, and context.Cause says why. The try counts as failed, and the task
+	// is retried according to Retry.
 	//
-	// Use it for a task that may take hours, so that a try which hangs is found in a minute. Without a Timeout, a try
-	// may run for as long as it beats.
+	// The heartbeat timer starts with the try. It restarts at each Beat, and each time that [Command.FromTask] returns. It
+	// does not expire while the task is waiting inside FromTask.
+	//
+	// Set Heartbeat for a task that may take hours: with a Heartbeat of one minute, a try that hangs is detected after a
+	// minute. If the task has no Timeout, a try may run for as long as it keeps calling Beat, unless an operator has set
+	// --task-limit.
 	Heartbeat time.Duration
 	Retry     Retry
-	// AtOnce is how many tries run on each node at a time, at most 65,536. If it is zero, 16 run in each partition. With a
-	// Limit, zero stands for 4,096 on each node, or for Limit.AtOnce if that is higher. Under a Limit with only PerSecond,
-	// one group of LimitPer leaves 512 of those 4,096 to the others. Tasks of different names never wait for each other.
+	// AtOnce is how many tries of this task may run concurrently on each node, at most 65,536. Further tries wait in a
+	// queue. Each task Name is counted separately, so tasks with different names never wait for each other. If AtOnce is
+	// zero, the default depends on Limit:
+	//
+	//   - Without a Limit, 16 tries may run concurrently in each partition (shard).
+	//   - With a Limit, 4,096 tries may run concurrently on each node, or Limit.AtOnce tries if that is more.
+	//   - If the task has a LimitPer, and its Limit sets only PerSecond, a single group may use at most 3,584 of those
+	//     4,096. The other 512 are kept for the other groups, so that a tenant whose tries hang does not block them.
 	AtOnce int
-	// Limit bounds the tries in the whole cluster.
+	// Limit caps the concurrency and the rate of this task's tries across the whole cluster.
 	Limit Limit
-	// LimitPer gives each group of tasks, such as those of one tenant, a Limit of its own. See [GroupOf].
+	// LimitPer divides the tasks into groups, for example by tenant, and applies Limit to each group separately. It
+	// requires a Limit. See [GroupOf].
 	LimitPer Grouping[A]
 
 	cancelName string
@@ -77,28 +105,41 @@ type Task[A, R any] struct {
 	id         string
 }
 
-// Retry says how a task that fails is tried again. The pauses double from a second, and jitter takes up to a quarter off
-// each. The zero value is ten tries, in about eight minutes.
+// Retry is the retry policy of a task. The pause after the first failed try is one second, and it doubles after each
+// further failure, up to MaxPause. Random jitter shortens each pause by up to a quarter. The zero Retry allows ten
+// tries, which take about eight minutes.
 type Retry struct {
-	Tries    int           // in all, at most 255; if zero, ten, or any number if For is set
-	For      time.Duration // total time from when the task was queued, or Forever; it fails permanently if its next try would be due later, or still waits for its Limit then
-	MaxPause time.Duration // five minutes if zero
+	// Tries is the maximum number of tries, including the first; at most 255. Zero means ten tries if For is zero too, and
+	// an unlimited number if For is set.
+	Tries int
+	// For is how long the task may be retried, counted from when it was first queued. It may be [Forever]. If it is zero,
+	// only Tries limits the retries. The task fails permanently if its next retry would be due after that time, or if a
+	// retry is still queued behind the task's Limit when the time ends. For does not interrupt a running try.
+	For time.Duration
+	// MaxPause is the longest pause between two tries; five minutes if zero.
+	MaxPause time.Duration
 }
 
-// Forever is the Retry.For of work that must happen. The task then never runs out of tries, and waits out any outage.
-// It ends by success, a business refusal (an error of [NewError] with a status below 500), a [Permanent] error or a
-// cancel. While it keeps failing, the cluster's status and alerts name it. Retry.Tries must be zero.
+// Forever is a value for Retry.For that makes a task retry without any limit, so that it outlasts any outage. Use it
+// for work that must happen, and leave Retry.Tries zero. Such a task ends only when it succeeds, is cancelled, returns
+// a [Permanent] error, or returns a business error (an error from [NewError] with a status below 500). While the task
+// keeps failing, the cluster's status and alerts report it.
 const Forever time.Duration = taskcall.Forever
 
-// RetryAfter wraps a task's error to ask for the next try after d, as when another system answers with HTTP
-// status 429. The failed try does not count against Retry.Tries until the task is older than Retry.For, or than 24
-// hours if For is not set.
+// RetryAfter wraps a task's error to ask for the next try after d. Use it when another system asks you to slow down, as
+// with HTTP status 429. RetryAfter(nil, d) is nil.
 //
-// d is capped at a day. If it is not positive, the pause grows with the task's age, up to Retry.MaxPause. Jitter adds
-// up to a quarter of d, but at most ten seconds. RetryAfter(nil, d) is nil.
+// A try that returns such an error normally does not count against Retry.Tries. If Retry.For is set, that time limit
+// still applies: the task fails permanently if its next try would be due after it. If Retry.For is not set, these tries
+// begin to count against Retry.Tries once the task is 24 hours old.
 //
-// If the task has a [Limit], its whole group pauses for d, or for a second if d is not positive. A task that is refused
-// again does not pause its group again.
+// d is capped at 24 hours. Random jitter lengthens the pause by up to a quarter of d, but by no more than ten seconds.
+// If d is zero or negative, Ringcore chooses the pause, which grows with the task's age, up to Retry.MaxPause.
+//
+// If the task has a [Limit], the other tasks that share that limit wait too: all tasks of the same Name, or with
+// LimitPer, those of the same group. None of them starts a try for d, or for one second if d is not positive. A task
+// that has caused such a pause does not cause another when it returns RetryAfter again, so that a single task that is
+// always rejected cannot block its group.
 func RetryAfter(err error, d time.Duration) error {
 	if err == nil {
 		return nil
@@ -106,12 +147,14 @@ func RetryAfter(err error, d time.Duration) error {
 	return &taskcall.BusyError{Err: err, Pause: d}
 }
 
-// By sets the task's function. It starts on the leader of the key's partition, and runs concurrently with commands.
-// It runs at least once, so pass run.ID to the other system as an idempotency key. After an error it is retried
-// according to Retry, unless the error is [Permanent].
+// By sets the task's function. The function starts on the node that leads the partition of the key that started the
+// task, and runs concurrently with commands. It runs at least once, and may run more often, so pass run.ID to the other
+// system as an idempotency key. If it returns an error, it is retried according to Retry, unless the error is
+// [Permanent].
 //
-// The function must return when ctx is cancelled: at the Timeout, after a missed Heartbeat, after tx.Cancel or
-// tx.Purge, or when its node stops or is cut off from the cluster. A change of leader does not cancel it.
+// The function must return when ctx is cancelled. That happens at the Timeout, after a missed Heartbeat, after
+// tx.Cancel or tx.Purge, and when the node stops or loses contact with the cluster. If another node becomes the
+// partition's leader, ctx is not cancelled and the function keeps running.
 func (t Task[A, R]) By(fn func(ctx context.Context, run Run, args A) (R, error)) Method {
 	m := Method{kind: task, name: t.Name, service: t.Service, takes: parameterOf[A](t.Codec)}
 	m.result = new(storingOf[R](or(t.Codec)))
@@ -191,23 +234,26 @@ func (t Task[A, R]) Args(f Failure) (A, error) { return arguments[A](t.Codec, f.
 
 const maxTaskName = 1 << 10
 
-// Named returns the task with a name of 1 to 1,024 bytes, by which its key can cancel it:
+// Named returns a copy of the task with a name for cancelling it. A later command on the same key can pass that name to
+// tx.Cancel. The name has 1 to 1,024 bytes, and is unrelated to the field Name.
 //
 //	err := charge.Named("payment").Start(tx, payment)
 //	tx.Cancel("payment") // in a later command
 //
-// Cancelling ends the task's context and its retries. Exactly one of Then and Else still runs: Else with
-// Failure.Canceled, or Then if a running try succeeds anyway. Starting a named task cancels the key's earlier task
-// of the same name.
+// tx.Cancel cancels the context of a running try, and prevents further tries. Exactly one of the callbacks Then and
+// Else still runs. Normally that is Else, with Failure.Canceled set. If the running try succeeds despite the
+// cancellation, Then runs instead.
+//
+// If a key starts a named task while it has an unfinished task with the same name, the earlier task is cancelled.
 func (t Task[A, R]) Named(name string) Task[A, R] {
 	t.cancelName = name
 	t.named = true
 	return t
 }
 
-// WithID returns a task whose run.ID is derived only from its service, its key and id. If the same work is started
-// again, for example after a restore, the other system then sees the same idempotency key. Use a different id for
-// different work.
+// WithID returns a copy of the task whose run.ID is derived only from the service, the key and id. By default, each
+// start of a task gets a new run.ID. With WithID, the other system sees the same idempotency key even if the same work
+// is started again, for example after a backup is restored. Use a different id for different work.
 func (t Task[A, R]) WithID(id string) Task[A, R] {
 	t.id = id
 	return t
@@ -216,9 +262,12 @@ func (t Task[A, R]) WithID(id string) Task[A, R] {
 // Start schedules the task for the key of tx. The task runs after the current command commits, and only if it does.
 func (t Task[A, R]) Start(tx *ringcore.Tx, args A) error { return t.start(tx, args, nil) }
 
-// Ask is like Start, but delivers the task's result or error to the command answered, exactly once, instead of to
-// Then or Else. An error from [NewError] keeps its code, and is not retried if its status is below 500. After a
-// cancel, the error matches [ErrCanceled]. answered and tag are as in [Command.Ask].
+// Ask is like Start, but delivers the task's result or error to the callback command that you pass as answered, exactly
+// once. Then and Else do not run. [Command.Ask] describes the parameters answered and tag.
+//
+// If the task returns an error from [NewError], the callback can match it with errors.Is. If that error's status is
+// below 500, the task is not retried. If the task is cancelled, the callback receives an error that matches
+// [ErrCanceled].
 func (t Task[A, R]) Ask(tx *ringcore.Tx, args A, answered Taker[Answer[R]], tag string) error {
 	head, err := answerHead(tx, answered, tag)
 	if err != nil {
@@ -264,14 +313,17 @@ func startTask(tx *ringcore.Tx, e header.Envelope, id string, body []byte) error
 	return tx.Err()
 }
 
-// FromTask runs the command for the key of the task that ctx belongs to, and returns when that is committed. It is for
-// progress and streamed output. The command belongs to the task's service, and may be Internal.
+// FromTask lets a running task call the command c on the key that started the task, for example to store progress or
+// streamed output. ctx must be the task's context. FromTask returns when the command has committed. c must belong to
+// the task's service, and may be Internal.
 //
-// Once the task was cancelled, its key was purged, or a later try has started, FromTask runs nothing and returns
-// [ErrCanceled]. A command that fails is not retried. After ringcore.ErrMaybe, the command may have run.
+// If the task has been cancelled, its key has been purged, or a later try of the task has started, FromTask does not
+// run the command and returns [ErrCanceled]. If the command fails, FromTask returns its error without retrying. If the
+// error is ringcore.ErrMaybe, the command may or may not have run.
 //
-// If the partition's leader has changed since the try began, the command's error comes over the network, as that of Do
-// does. So declare the errors that a task tests for with [NewError].
+// If the task tests the command's errors with errors.Is, declare those errors with [NewError]. After a change of the
+// partition's leader, the command runs on another node than the task. Its error then crosses the network, and a
+// sentinel from errors.New no longer matches.
 func (c Command[A, R]) FromTask(ctx context.Context, args A) (r R, err error) {
 	try, ok := taskcall.TryOf(ctx)
 	if !ok {
@@ -285,7 +337,8 @@ func (c Command[A, R]) FromTask(ctx context.Context, args A) (r R, err error) {
 	return reply[R](c.Codec, c.Name, b, err, wire.Maybe)
 }
 
-// Logger is tx.Logger for the task that ctx belongs to. For any other context it returns slog.Default().
+// Logger returns a logger for use inside a task, given the task's context. Like tx.Logger in a command, it adds the
+// service, the key and the method to each line. For any other context, Logger returns slog.Default().
 func Logger(ctx context.Context) *slog.Logger {
 	if try, ok := taskcall.TryOf(ctx); ok {
 		return try.Logger()
@@ -349,7 +402,9 @@ func (m Methods) RunTask(ctx context.Context, run Run, body []byte) ([]byte, err
 	return wrapped.task(ctx, run, e, args)
 }
 
-// TaskFailed returns the answer or the Else command of the task that body names; nil if it has none.
+// TaskFailed implements vnodes.Tasker. A node calls it when the task encoded in body has failed permanently. It returns
+// the encoded callback command that receives the failure: the callback of [Task.Ask], or else the task's Else. It
+// returns nil if the task has neither.
 func (m Methods) TaskFailed(run Run, body []byte, failure error) []byte {
 	f, args, err := m.find(task, body)
 	e := f.header.Envelope

@@ -21,26 +21,27 @@ import (
 	"github.com/ringcore/ringcore/internal/services/taskcall"
 )
 
-// Try is a single try of a [Task], which the node does not repeat after an error. It is a building block for code that
-// paces many tasks together with their retries: to run a task for each item of a list, use workflow.Each.
+// Try is a single attempt of a [Task], which the node does not retry after an error. It is a building block for code
+// that schedules many tasks and their retries itself. To run a task for each item of a list, use workflow.Each instead.
 //
-// A Try bypasses the default of 16 tries in a partition, so the caller must limit how many it starts.
+// A Try bypasses the default limit of 16 concurrent tries per partition, so the caller must limit how many it starts.
 // The task's own AtOnce and Limit still apply.
 //
 // Deprecated: Not for authors. It is exported for package workflow.
 type Try struct {
-	Task    string    `json:"task"`    // its name, in the service of the command that starts it
+	Task    string    `json:"task"`    // the task's Name, in the service of the command that starts the try
 	ID      string    `json:"id"`      // as in Task.WithID
 	Attempt int       `json:"attempt"` // run.Attempt, from 1
 	First   time.Time `json:"first"`   // when the first try was started; Retry.For counts from there
 
-	// On one node, the tries of a Group begin at least Gap apart, also after they have piled up. One that would wait
-	// over a second for that does not run: see Tried.Crowded.
+	// Group and Gap limit the rate of tries. On each node, tries with the same Group start at least Gap apart, even if
+	// many are waiting. A try that would have to wait more than a second for this does not run, and its outcome has
+	// Tried.Crowded set.
 	Group string        `json:"group,omitempty"`
 	Gap   time.Duration `json:"gap,omitzero"`
 
-	// Patience is how long the try may wait for the task's Limit; any time if zero. It then does not run: see
-	// Tried.LackedPermit.
+	// Patience is how long the try may stay queued behind the task's Limit. Zero means no time limit. If the time runs
+	// out, the try does not run, and Tried.LackedPermit reports true.
 	Patience time.Duration `json:"-"`
 }
 
@@ -59,7 +60,8 @@ type Tried struct {
 	Took       time.Duration  `json:"took,omitzero"`         // unused; release 7 has set it for a try that failed under a Limit
 }
 
-// LackedPermit reports whether the try has not run because its Patience has ended.
+// LackedPermit reports whether the try did not run because it was queued behind the task's Limit for longer than
+// Try.Patience.
 func (t *Tried) LackedPermit() bool { return t.Crowded && errors.Is(t.Problem, taskcall.ErrNoPermit) }
 
 // A try is an asked task with tryField in the head of its answer. Any other head ends with the quote of its tag.
@@ -77,8 +79,8 @@ const (
 
 var errCrowded = ringcore.Errorf(ringcore.CodeUnavailable, "the try has not run, since too many others were waiting to begin")
 
-// Ask starts the try with arguments that are encoded in the task's codec. Its one outcome goes to the command answered,
-// with the tag. tx.Cancel(tag) cancels it.
+// Ask starts the try. args must already be encoded with the task's codec. The outcome is delivered once, together with
+// tag, to the callback command that is passed as answered. tx.Cancel(tag) cancels the try.
 func (t Try) Ask(tx *ringcore.Tx, args []byte, answered Taker[Tried], tag string) error {
 	head, err := answerHead(tx, answered, tag)
 	if err != nil {

@@ -24,14 +24,16 @@ type Caller interface {
 //	sure.Quorum = ringcore.All
 //	room, err := sure.Do(ctx, node, "kitchen", Enter{Name: "ann"})
 //
-// A bucket is no namespace for state. A service keeps its state in one bucket, so put a tenant's name into the key. The
-// cluster's status warns of a second bucket, and a call fails if it meets a state that another bucket has written.
+// The bucket is a name that is hashed together with the key to choose a partition. It does not give keys a separate
+// namespace, so use the same bucket for all methods of a service. To separate tenants, put the tenant's name into the
+// key, as in "acme/ann". If a service keeps state under a second bucket, the cluster's status shows a warning. A call
+// fails if it finds that its key's state was written under a different bucket.
 type Options struct {
 	Bucket  string          // bucket and key together select the partition; use one for the whole service
 	Quorum  ringcore.Quorum // replicas that must answer: W for a command, R for a query
-	Primary ringcore.Quorum // how many of them must be primaries, not fallbacks: PW or PR
+	Primary ringcore.Quorum // how many of them must be primaries (the key's own replicas), not fallbacks: PW or PR
 	Sloppy  bool            // count fallbacks (nodes that stand in for unreachable ones) towards the quorum
-	Strict  bool            // never count fallbacks, even if the bucket does
+	Strict  bool            // never count fallbacks, even if the bucket is set to sloppy
 }
 
 func (o Options) call(key string, body []byte) ringcore.Call {
@@ -54,7 +56,8 @@ type Command[A, R any] struct {
 	Options
 	// Internal allows only timers, messages and tasks to run the command. Other callers are refused.
 	Internal bool
-	// Public lets end users call it too, at Node.PublicHandler. Its handler must check what tx.Caller() may do.
+	// Public lets your application's end users call the command, through Node.PublicHandler. The command's handler must
+	// check that the user, whose name is tx.Caller(), is allowed to do this.
 	Public bool
 	// KeepReply is how long the reply to a call with an idempotency key is kept; 24 hours if zero. See Once.
 	KeepReply time.Duration
@@ -120,7 +123,8 @@ type Query[A, R any] struct {
 	Name    string // unique among the service's queries; keep it stable across releases
 	Codec   Codec  // JSON if nil
 	Options
-	// Public lets end users call and follow it too, at Node.PublicHandler. Its handler must check what tx.Caller() may see.
+	// Public lets your application's end users call the query and subscribe to it, through Node.PublicHandler. The query's
+	// handler must check that the user, whose name is tx.Caller(), is allowed to see the reply.
 	Public bool
 }
 

@@ -21,12 +21,13 @@ import (
 //
 // An unexported field beside encoded ones may be a cache. Its loss is only a warning, unless the storing is strict.
 
-// Encode encodes v with the codec c, or as JSON if c is nil. It is for libraries that store their users' values
-// inside their own records, as package workflow does. It fails if v would not survive encoding and decoding. That
-// includes unexported fields, about which [Update] only warns.
+// Encode encodes v with the codec c, or as JSON if c is nil. It is for libraries that store their users' values inside
+// their own records, as package workflow does. It fails if v would not survive encoding and decoding. Data in an
+// unexported field also makes Encode fail, whereas [Update] only warns about it.
 //
-// replaces is the encoded value from which v was derived, or nil. The fields in it that T lacks are carried over,
-// and Encode fails if it would erase one. tx takes the warnings, and may be nil.
+// If v is a changed version of a stored value, pass that value's encoding as replaces; otherwise pass nil. Fields of
+// the stored value that T lacks are copied into the result, and by default Encode fails if it cannot preserve such a
+// field. Warnings are reported through tx, which may be nil.
 //
 // Deprecated: Not for authors. It is exported for package workflow.
 func Encode[T any](tx *ringcore.Tx, c Codec, v T, replaces []byte) ([]byte, error) {
@@ -51,8 +52,9 @@ func encodeReplacing(tx *ringcore.Tx, values storing, v any, replaces []byte) ([
 	return jsoncodec.Shorten(values.codec, b), nil
 }
 
-// EncodeArguments is [Encode] in JSON, by the rule for a message's arguments: an unexported field beside exported ones
-// may be a cache, so it is left out with a warning.
+// EncodeArguments encodes v as JSON, in the way that the arguments of a message are encoded. Unlike [Encode], it
+// accepts a struct that has unexported fields as well as exported ones. The unexported fields may be just a cache, so
+// they are left out, with a warning.
 //
 // Deprecated: Not for authors. It is exported for package workflow.
 func EncodeArguments[T any](tx *ringcore.Tx, v T) ([]byte, error) {

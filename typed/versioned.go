@@ -11,11 +11,11 @@ import (
 	"github.com/ringcore/ringcore/internal/services/jsoncodec"
 )
 
-// Stored is implemented by a type that chooses its own storage codec. The codec is used when the type is a key's
-// state, or the value of [Records] or a [Map] without a Codec. As an argument, a reply or a field of another value,
-// the type is still plain JSON.
+// Stored is implemented by a type that chooses its own storage codec. The codec is used when the type is a key's state,
+// or the value type of a [Records] or [Map] that sets no Codec of its own. The codec is not used when the type is an
+// argument, a reply or a field of another value: there the type is plain JSON by default.
 type Stored interface {
-	// StoredAs is called on a zero value, and its result is kept.
+	// StoredAs returns the codec. It is called on a zero value of the type, and its result is cached.
 	StoredAs() Codec
 }
 
@@ -30,17 +30,21 @@ func storedAs(t reflect.Type) jsoncodec.Codec {
 	return nil
 }
 
-// Versioned returns a Codec for values whose meaning has changed. It writes JSON with the version, and upgrades older
-// values as it reads them. A value without a version is of version 1.
+// Versioned returns a Codec for a stored type whose meaning has changed between releases, as when an amount changes
+// from dollars to cents. The codec writes JSON together with the version number, and upgrades older values as it reads
+// them. A value that was stored without a version number counts as version 1.
 //
 //	func (Account) StoredAs() typed.Codec { return typed.Versioned(2, typed.Upgrade(toCents)) }
 //
-// List the upgrades oldest first: each converts to the next version, and the last to the current one. You can
-// remove the oldest once "ringcore service migrate" reports that no old value is left. Reading a value of a newer
-// version fails the call with not_supported; timers, messages and tasks then wait for the rollout.
+// List the upgrades oldest first. Each converts a value to the next version, and the last converts it to the current
+// version. You can remove the oldest upgrade once "ringcore service migrate" reports that no old value is left.
 //
-// Versioned panics if there are too many upgrades, or if an upgrade's input type is not the previous one's output
-// type.
+// During a rollout, a node with the old release may read a value that has a newer version than it knows. The call then
+// fails with not_supported. A timer, message or task that fails in this way is retried, which gives the rollout time to
+// finish.
+//
+// Versioned panics if there are more than version-1 upgrades, or if an upgrade's input type is not the previous one's
+// output type.
 func Versioned(version int, upgrades ...Upgrader) Codec {
 	if version <= len(upgrades) {
 		panic(fmt.Sprintf("typed.Versioned(%d, …): versions count from 1, so %d upgrades lead at least to version %d", version, len(upgrades), len(upgrades)+1))
@@ -58,12 +62,16 @@ func Versioned(version int, upgrades ...Upgrader) Codec {
 // Upgrader is one step of [Versioned]. [Upgrade] makes one.
 type Upgrader struct{ step jsoncodec.Upgrade }
 
-// Upgrade says how a value of one version becomes one of the next. fn runs at each read of an old value, so it must
-// depend on nothing but its argument.
+// Upgrade returns a step for [Versioned], in which fn converts a value from one version to the next. fn runs each time
+// that an old value is read, so it must depend only on its argument.
 //
-// An old value is not replaced if its upgrade loses data: the command or the migration fails, and "ringcore service
-// check" names the field. With the setting unknown-fields=warn, only the migration fails. To drop a field on purpose,
-// retire it ([Retiring]), or keep it in Old and leave it out of New. To empty one that New still has, use [Upgrader.Clears].
+// Ringcore does not overwrite an old value if its upgrade loses data, for example because the stored value has a field
+// that the type Old lacks. A command that would overwrite the value fails, and so does "ringcore service migrate".
+// "ringcore service check" names the field. If the service has the setting unknown-fields=warn, the command succeeds
+// with a warning instead, but the migration still fails.
+//
+// To drop a field on purpose, either list it as retired (see [Retiring]), or declare it in Old and leave it out of New.
+// If New still has the field, and fn leaves it empty on purpose, declare that with [Upgrader.Clears].
 func Upgrade[Old, New any](fn func(Old) (New, error)) Upgrader {
 	return Upgrader{jsoncodec.Upgrade{From: jsoncodec.ShapeOf[Old](), To: jsoncodec.ShapeOf[New](), Make: func(text []byte) (any, error) {
 		var old Old
@@ -74,8 +82,8 @@ func Upgrade[Old, New any](fn func(Old) (New, error)) Upgrader {
 	}}}
 }
 
-// Clears declares that the upgrade empties these fields on purpose. They are named as in JSON, such as "Note",
-// "Owner.Name", "Lines[].Color" in a list, or "Prices.*.Tax" in a map.
+// Clears declares that the upgrade empties these fields on purpose, so that Ringcore does not report them as lost. The
+// fields are named as in JSON, such as "Note", "Owner.Name", "Lines[].Color" in a list, or "Prices.*.Tax" in a map.
 func (u Upgrader) Clears(fields ...string) Upgrader {
 	u.step.Clears = slices.Concat(u.step.Clears, fields)
 	return u

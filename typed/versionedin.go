@@ -11,8 +11,9 @@ import (
 // knownVersioned maps a reflect.Type to the result of VersionedIn.
 var knownVersioned sync.Map
 
-// VersionedIn names T, or a type inside it, that is [Versioned] and past its first version; "" if there is none.
-// [Encode] writes no version, so a package that stores such a type should warn that its upgrades will not run.
+// VersionedIn checks whether T, or any type nested in T, is stored with a [Versioned] codec of version 2 or higher. It
+// returns the name of that type, or "" if there is none. [Encode] does not write a version number, so a package that
+// stores such a type with Encode should warn that the type's upgrades will not run.
 //
 // Deprecated: Not for authors. It is exported for package workflow.
 func VersionedIn[T any]() string {
