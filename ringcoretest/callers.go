@@ -8,9 +8,9 @@ import (
 	"github.com/ringcore/ringcore/client"
 )
 
-// Client opens a Go client, which is closed when the test ends. The zero Config connects to all running nodes.
-// Under Simulate, the client has its own machine, which faults do not affect. typed.Client adapts it to typed
-// calls.
+// Client opens a Go client, which is closed when the test ends. The zero Config connects to all running nodes. Under
+// Simulate, the client runs on a simulated machine of its own, into which no faults are injected. To call typed methods
+// with the client, wrap it with typed.Client.
 func (c *Cluster) Client(cfg client.Config) *client.Client {
 	c.t.Helper()
 	return c.nodes.Client(cfg)

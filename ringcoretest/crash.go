@@ -40,23 +40,33 @@ const (
 // [Simulate] does, and records its steps: the commands, timers, messages and tasks of cfg.Services. Then it repeats
 // the scenario in subtests, each with a new cluster:
 //
-//   - for each task, with that task run twice under one run.ID;
-//   - for each other step, with its node killed just before the commit, and again just after. The node is back a second
-//     later, and every task runs twice.
+//   - One subtest for each task, in which that task runs twice with the same run.ID (the task's idempotency key).
+//   - Two subtests for each other step. The node that runs the step is killed just before the step commits in the
+//     first, and just after it commits in the second. The node restarts a second later. In these subtests, every task
+//     also runs twice.
 //
-// It also checks that workflows are deterministic. Each time that a run advances, it is replayed, and a run that
-// becomes held (suspended) fails the test at once. Each replay is repeated after the scenario, with time.Now a
-// century ahead. The first failure ends the test and names its step; go test -run repeats that subtest.
+// CrashAtEachStep also checks that workflows are deterministic. Each time that a workflow run makes progress, its
+// function is replayed against its history. If a run becomes held (suspended), as it does when a replay differs, the
+// test fails at once. After the scenario, each replay is repeated with time.Now set a century ahead, to detect
+// workflows that read the real clock.
 //
-// The function of a workflow with Resident stays in memory at each wait, however short its run is. If the scenario has
-// such a run, the whole test is then repeated with functions that never stay, as on a node without room.
+// The first subtest that fails ends the test, and the failure names the step. To repeat that subtest, pass its name to
+// go test -run.
 //
-// The scenario must reset its fakes first, call through [Cluster.Client] with t.Context(), wait for the outcome, and check
-// it. It should stop no node itself. A command of a service with one replica may fail with ringcore.ErrMaybe. A scenario
-// may have 500 steps.
+// A workflow that sets Resident may keep its function in memory while it waits, instead of being replayed (sticky
+// execution). If the scenario runs such a workflow, the whole test runs twice. The first time, the function stays in
+// memory at every wait, even in a short run. The second time, it never stays in memory and is always replayed, as on a
+// node that is short of memory.
 //
-// Package variables survive a simulated kill. So state that is wrongly kept in one is detected only if repeating a
-// command changes it again.
+// Because the scenario runs many times, it must begin by resetting its fakes. It must then make its calls through
+// [Cluster.Client] with t.Context(), wait for the outcome, and check it. It should not stop any node itself. If a
+// service has only one replica, the scenario must expect that a command may fail with ringcore.ErrMaybe (outcome
+// unknown). A scenario may have at most 500 steps.
+//
+// All nodes run in the test's process, so a simulated kill does not reset package-level variables as a real crash
+// would. If a handler wrongly keeps state in such a variable, the test therefore does not see that state get lost. It
+// can detect the mistake only if a command that is repeated after the crash changes the variable a second time, as with
+// a counter.
 func CrashAtEachStep(t *testing.T, n int, cfg ringcore.Config, scenario func(t *testing.T, c *Cluster)) {
 	t.Helper()
 	test := crashTest{nodes: n, cfg: cfg, scenario: scenario, residence: atEachWait}

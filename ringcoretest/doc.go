@@ -15,14 +15,17 @@
 //		})
 //	}
 //
-// [Cluster.RandomFaults] chooses the faults for you, and [Cluster.Repeat] runs your workload meanwhile. A failure
-// prints what was done to the cluster and when, a file with the nodes' logs, and a seed. RINGCORE_SIM_SEED=seed
-// draws delays and faults from the same source again; goroutines still run in another order, so add -count.
-// RINGCORE_TEST_LOG=info or debug prints the logs as they are written. The services' warnings are logged at the end,
-// which go test shows with -v or a failure; [Cluster.Warnings] lets a test insist on none.
+// [Cluster.RandomFaults] chooses the faults for you, and [Cluster.Repeat] runs your workload meanwhile. A test that
+// fails prints a timeline of what was done to the cluster, the path of a file with the nodes' logs, and a random seed.
+// To reproduce the failure, set RINGCORE_SIM_SEED to that seed. The seed controls the random delays and faults, but not
+// the order in which goroutines run, so you may need several runs: use go test -count.
 //
-// [CrashAtEachStep] repeats a scenario with a power failure at each of its commits. A [Sandbox] runs single handlers
-// without a cluster.
+// Set RINGCORE_TEST_LOG to info or debug to print the nodes' logs as they are written. Warnings that the services raise
+// do not fail a test. They are logged at its end, which go test shows with -v or after a failure. To fail a test on
+// warnings, check that [Cluster.Warnings] is empty.
+//
+// [CrashAtEachStep] repeats a scenario many times, each time with a power failure at a different commit. A [Sandbox]
+// runs single handlers without a cluster.
 //
 // [Start] runs the nodes in real time on loopback, for tests that need real sockets or other processes.
 // Package vnodetest checks a vnode without a cluster.
@@ -44,8 +47,9 @@
 //     [Cluster.Client], [Cluster.HTTPClient] and [Cluster.Dial], and call your own handlers with httptest.NewRecorder.
 //   - End your goroutines with the test, for example through t.Context(). Otherwise synctest panics with "blocked
 //     goroutines remain".
-//   - Create channels, timers and contexts inside, and use the inner t: the outer one's context ends in a fatal error
-//     about a "synctest channel". Call t.Run and t.Parallel outside.
+//   - Create channels, timers and contexts inside the function that you pass to Simulate, and use the t that this
+//     function receives. Using the context of the outer t causes a fatal error about a "synctest channel". Call t.Run
+//     and t.Parallel only outside that function.
 //
 // Idle time is cheap but not free: three nodes use a few milliseconds of CPU per virtual second. Use [Cluster.Skip]
 // to jump over long idle periods.
@@ -53,17 +57,18 @@
 // # Tests that hang
 //
 // The nodes' timers keep the clock running, so a test that waits for something that never happens would run until go
-// test times out. Give it a limit of virtual time with [Cluster.Limit], or give one to all tests with
-// RINGCORE_SIM_LIMIT=10m. At its limit the test panics, with its timeline and its waiting goroutines. An idle cluster
-// gets through ten minutes in a few seconds.
+// test times out. Limit the virtual time of one test with [Cluster.Limit], or of all tests with RINGCORE_SIM_LIMIT=10m.
+// A test that reaches its limit panics, and prints its timeline and its waiting goroutines. With an idle cluster, ten
+// minutes of virtual time take a few real seconds.
 //
-// There is no limit by default, since a long wait for a timer cannot be told from a hang. Instead the same report
-// goes to stderr when a test has waited in one place for ten minutes, other than in time.Sleep, and again just before
-// go test times out.
+// There is no limit by default, since a long wait for a timer cannot be told from a hang. Instead, when a test has been
+// blocked in one place for ten minutes of virtual time, other than in time.Sleep, its timeline and waiting goroutines
+// are printed to stderr, and the test continues. They are printed again just before go test times out.
 //
 // # Limits
 //
-// Goroutines cannot be killed or stopped. A killed node loses its network and disk at once, and is then closed, so its
-// vnodes still get Close. A paused node's timers still fire. Variables of your package are shared by all nodes, and
-// survive a Kill.
+// Go cannot kill or suspend goroutines, so simulated faults differ from real ones in three ways. A killed node loses
+// its network and disk at once, but is then closed normally, so the Close hooks of your vnodes are still called. A
+// paused node's timers still fire. And your package-level variables are shared by all nodes, and keep their values
+// after a Kill.
 package ringcoretest

@@ -9,9 +9,9 @@ import (
 	"github.com/ringcore/ringcore/typed"
 )
 
-// As returns a caller that acts as the named end user, as if n's PublicHandler had authenticated them. Handlers get
-// the name from tx.Caller(), and calls of methods that are not Public fail. Unlike with PublicHandler, followed
-// queries are polled, and errors are not redacted.
+// As returns a caller that acts as the named end user, as if n's PublicHandler had authenticated them. Handlers get the
+// name from tx.Caller(), and calls of methods that are not Public fail. There are two differences from PublicHandler: a
+// subscription to a query (Follow) works by polling, and the text of Ringcore's own errors is not hidden from the user.
 //
 //	_, err := say.Do(ctx, ringcoretest.As(c.Node(0), "ann"), "kitchen", "hello")
 func As(n *ringcore.Node, name string) typed.Caller { return endUser{n, name} }

@@ -25,14 +25,16 @@ func (c *Cluster) Kill(n *ringcore.Node) {
 	c.machines("Kill").Kill(inner(n))
 }
 
-// Crash is kill -9: unlike with Kill, the node loses no write, and its peers notice at once. Restart brings it back.
+// Crash simulates kill -9 of a node's process, while its machine stays up. Unlike with Kill, the node loses no write,
+// and its peers notice at once. Restart brings the node back.
 func (c *Cluster) Crash(n *ringcore.Node) {
 	c.t.Helper()
 	c.machines("Crash").Crash(inner(n))
 }
 
-// Pause holds back all that a node sends, receives and writes to its log, until Resume or Heal. Calls on n itself
-// still run, and may time out.
+// Pause simulates a frozen process: the node's network traffic and its writes to the commit log are delayed until
+// Resume or Heal. The node's goroutines are not stopped, so methods that the test calls directly on n still run, and
+// may time out.
 func (c *Cluster) Pause(n *ringcore.Node) {
 	c.t.Helper()
 	c.machines("Pause").Pause(inner(n))
@@ -57,7 +59,8 @@ func (c *Cluster) CutOneWay(from, to *ringcore.Node) {
 	c.machines("CutOneWay").CutOneWay(inner(from), inner(to))
 }
 
-// SlowLink has each packet between two nodes take about delay, in both directions, until Heal. It replaces a Cut.
+// SlowLink makes each packet between two nodes take about delay, in both directions, until Heal. If the link was broken
+// with Cut, SlowLink reconnects it.
 func (c *Cluster) SlowLink(a, b *ringcore.Node, delay time.Duration) {
 	c.t.Helper()
 	if delay <= 0 {
@@ -66,8 +69,9 @@ func (c *Cluster) SlowLink(a, b *ringcore.Node, delay time.Duration) {
 	changeLink(c.machines("SlowLink"), a, b, func(old sim.Link) sim.Link { return sim.Link{Delay: delay, Bandwidth: old.Bandwidth} })
 }
 
-// LimitLink lets only so many bytes a second pass between two nodes, in each direction, until Heal. All their
-// connections share that bandwidth. It replaces a Cut, and can be combined with SlowLink.
+// LimitLink limits the bandwidth between two nodes to the given bytes per second, in each direction, until Heal. All
+// their connections share that bandwidth. If the link was broken with Cut, LimitLink reconnects it. It can be combined
+// with SlowLink.
 func (c *Cluster) LimitLink(a, b *ringcore.Node, bytes int64) {
 	c.t.Helper()
 	if bytes <= 0 {
@@ -86,7 +90,8 @@ func changeLink(nodes *testcluster.Cluster, a, b *ringcore.Node, change func(old
 	set(inner(b), inner(a))
 }
 
-// Isolate disconnects the given nodes from all others that run, until Heal. They reach each other, and clients reach all.
+// Isolate splits the network until Heal: it disconnects the given nodes from all other running nodes. The given nodes
+// can still reach each other, and clients can still reach every node.
 func (c *Cluster) Isolate(side ...*ringcore.Node) {
 	c.t.Helper()
 	var nodes []*node.Node
@@ -96,10 +101,10 @@ func (c *Cluster) Isolate(side ...*ringcore.Node) {
 	c.machines("Isolate").Isolate(nodes...)
 }
 
-// SkewClock sets a node's wall clock ahead of the true time, or behind it if by is negative, until Heal. Tx.Now
-// follows the median of the nodes' clocks, so one wrong clock of three does not affect it. If most clocks get the
-// same skew, Tx.Now jumps within a fraction of a second, or after a minute if they are over 15 hours ahead. Neither
-// time.Now nor your own Config.Now is affected.
+// SkewClock sets a node's wall clock ahead of the true time, or behind it if by is negative, until Heal. Tx.Now follows
+// the median of the nodes' clocks, so one wrong clock of three does not affect it. If you give a majority of the nodes
+// the same skew, Tx.Now jumps to the skewed time within a fraction of a second. If that time is more than 15 hours
+// ahead, the jump happens only after a minute. Neither time.Now nor your own Config.Now is affected.
 func (c *Cluster) SkewClock(n *ringcore.Node, by time.Duration) {
 	c.t.Helper()
 	c.machines("SkewClock").Machine(inner(n)).SetClock(by)
@@ -113,7 +118,7 @@ func (c *Cluster) FillDisk(n *ringcore.Node) {
 	c.machines("FillDisk").FillDisk(inner(n))
 }
 
-// SlowDisk has each commit to a node's disk take about delay, until Heal.
+// SlowDisk makes each commit to a node's disk take about delay, until Heal.
 func (c *Cluster) SlowDisk(n *ringcore.Node, delay time.Duration) {
 	c.t.Helper()
 	if delay <= 0 {
@@ -123,9 +128,10 @@ func (c *Cluster) SlowDisk(n *ringcore.Node, delay time.Duration) {
 	c.nodes.Logf("a commit of %s takes %v", n.Info().Name, delay)
 }
 
-// LimitDisk lets a node's disk do only so many operations and bytes a second, as a cloud volume does, until Heal. 0 leaves
-// one of them unlimited. Commits and flushes share that capacity; the reads of requests are free. When the node's memory
-// for unflushed writes runs out, it slows writers down, and then fails them with [ringcore.ErrOverload].
+// LimitDisk throttles a node's disk to the given operations per second (IOPS) and bytes per second, like a cloud
+// volume, until Heal. Pass 0 for one of the two to leave it unlimited. Commits to the log and flushes to the data files
+// share that capacity. Reads that serve requests are not throttled. When the node's memory for unflushed writes runs
+// out, it slows writers down, and then fails them with [ringcore.ErrOverload].
 func (c *Cluster) LimitDisk(n *ringcore.Node, operations int, bytes int64) {
 	c.t.Helper()
 	capacity := sim.Capacity{Operations: operations, Bytes: bytes}
@@ -135,8 +141,8 @@ func (c *Cluster) LimitDisk(n *ringcore.Node, operations int, bytes int64) {
 	c.machines("LimitDisk").LimitDisk(inner(n), capacity)
 }
 
-// Heal mends all links and disks, and ends all pauses and clock skews. It restarts no node, and does not
-// wait; see Settle.
+// Heal ends all faults of links and disks, all pauses and all clock skews. It does not restart nodes that are down, and
+// does not wait for the cluster to recover. Call [Cluster.Settle] to wait for that.
 func (c *Cluster) Heal() {
 	c.t.Helper()
 	c.machines("Heal").Heal()
@@ -146,8 +152,9 @@ func (c *Cluster) Heal() {
 // full and failing disks, and wrong clocks. Each lasts seconds, two may overlap, and some strike all nodes. None
 // destroys data that was synced. It returns when all is healed, the nodes run again, and the cluster has settled.
 //
-// Run a workload meanwhile with [Cluster.Repeat], through [Cluster.Client], since any node may be replaced. Requests
-// may fail, and a command that has failed may have run; see [ringcore.Node.Command].
+// To run a workload during the faults, start it first with [Cluster.Repeat]. Send its requests through
+// [Cluster.Client], because any node may be restarted, after which its old *ringcore.Node no longer works. Requests may
+// fail, and a command that has failed may have run; see [ringcore.Node.Command].
 func (c *Cluster) RandomFaults(d time.Duration) {
 	c.t.Helper()
 	c.machines("RandomFaults").RandomFaults(d)

@@ -29,7 +29,7 @@ func Sent[A, R any](s *Sandbox, cmd typed.Command[A, R]) []Pending[A] {
 	return pending[A](s, "message", cmd.Service, cmd.Name, cmd.Codec)
 }
 
-// Timers returns the timers that would run cmd. Those that were replaced or cancelled are missing.
+// Timers returns the timers that would run cmd. Timers that were replaced or cancelled are not included.
 func Timers[A, R any](s *Sandbox, cmd typed.Command[A, R]) []Pending[A] {
 	s.t.Helper()
 	return pending[A](s, "timer", cmd.Service, cmd.Name, cmd.Codec)

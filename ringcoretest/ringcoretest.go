@@ -14,8 +14,8 @@ import (
 	"github.com/ringcore/ringcore/internal/testkit/testenv/bubble"
 )
 
-// Cluster is a set of nodes in the test's process. Call its methods from any goroutine that may fail the
-// test.
+// Cluster is a set of nodes in the test's process. Its methods report errors with t.Fatal, so call them only from
+// goroutines in which that is acceptable.
 //
 // A *ringcore.Node lasts until that node stops. After Stop or Kill, its calls fail with ringcore.ErrClosed, and
 // Restart returns a new value. The methods of Cluster identify a node by its name, so they accept both the old and
@@ -28,8 +28,9 @@ type Cluster struct {
 	opts      []testcluster.Option // of every node
 }
 
-// Simulate calls test in virtual time, with a settled cluster of n nodes on simulated machines. The package's
-// documentation says what a test may do there.
+// Simulate calls test in virtual time, with a cluster of n nodes on simulated machines. The cluster is fully formed by
+// then; see [Cluster.Settle]. "Virtual time" in the package's documentation has the rules that the function test must
+// follow.
 //
 // All nodes use cfg, except that Simulate sets Name (n1, n2 and so on), Dir, Join and the addresses, which are in
 // 127.1.0.0/16. Partitions defaults to 16. Timeouts are those of production.
@@ -68,8 +69,8 @@ func limit(t *testing.T) time.Duration {
 	return d
 }
 
-// Limit ends the test once it has taken d of virtual time since its start, so that one that hangs fails within
-// seconds. It overrides RINGCORE_SIM_LIMIT. See "Tests that hang" in the package's documentation.
+// Limit makes the test fail once d of virtual time has passed since the test began. A test that hangs then fails within
+// seconds of real time. It overrides RINGCORE_SIM_LIMIT. See "Tests that hang" in the package's documentation.
 func (c *Cluster) Limit(d time.Duration) {
 	c.t.Helper()
 	if d <= 0 {
@@ -80,7 +81,8 @@ func (c *Cluster) Limit(d time.Duration) {
 
 // Start opens a cluster of n nodes in real time, on free ports of 127.0.0.1, and waits until it has settled. All nodes
 // use cfg, except that Start sets Name, Dir, Join and the addresses; HTTP and RESP are off. Partitions defaults to 16,
-// and nothing is logged without a Logger. The only fault is Stop; the others need [Simulate].
+// and nothing is logged without a Logger. The only fault that you can inject into this cluster is [Cluster.Stop]. All
+// other faults need [Simulate].
 func Start(t testing.TB, n int, cfg ringcore.Config) *Cluster {
 	t.Helper()
 	return &Cluster{t: t, nodes: testcluster.Start(t, n, nodeConfig(cfg, false))}
@@ -121,8 +123,8 @@ func (c *Cluster) with(cfg ringcore.Config) testcluster.Option {
 func public(n *node.Node) *ringcore.Node { return (*ringcore.Node)(n.Handle()) }
 func inner(n *ringcore.Node) *node.Node  { return (*node.Handle)(n).Node() }
 
-// Nodes returns the running nodes, in the order in which they were started or restarted. One that has stopped by
-// itself is missing; the timeline of a failed test says why.
+// Nodes returns the running nodes, in the order in which they were started or restarted. A node that has stopped by
+// itself is not included. If the test fails, the timeline that it prints says why that node stopped.
 func (c *Cluster) Nodes() (nodes []*ringcore.Node) {
 	for _, n := range c.nodes.Nodes() {
 		nodes = append(nodes, public(n))
@@ -140,8 +142,9 @@ func (c *Cluster) Node(i int) *ringcore.Node {
 	return nodes[i]
 }
 
-// Leader returns the node that runs the commands of a key in an exact service, or in one with a single replica.
-// If there is none, it waits for an election. It calls none of the service's commands or queries.
+// Leader returns the node that leads a key's partition, and so runs the key's commands. The service must be exact
+// (strongly consistent), or have a single replica. If the partition has no leader, Leader waits until one is elected.
+// It finds the node without calling any of the service's commands or queries.
 func (c *Cluster) Leader(service, key string) *ringcore.Node {
 	c.t.Helper()
 	return c.LeaderIn(service, "", key)
@@ -159,7 +162,7 @@ func (c *Cluster) Join() *ringcore.Node {
 	return public(c.nodes.Join())
 }
 
-// JoinWith is Join with another Config than the cluster's, for example with a Zone.
+// JoinWith is like Join, but the new node uses cfg instead of the cluster's Config, for example to set a Zone.
 func (c *Cluster) JoinWith(cfg ringcore.Config) *ringcore.Node {
 	c.t.Helper()
 	return public(c.nodes.Join(c.with(cfg)))
@@ -171,17 +174,19 @@ func (c *Cluster) Stop(n *ringcore.Node) {
 	c.nodes.Stop(inner(n))
 }
 
-// Restart opens a node again with its data, and returns it once it serves. If it still runs it is stopped first. Under
-// Start it gets new ports. Call [Cluster.Settle] before stopping another: with memory storage, the node needs all other
-// replicas to catch up.
+// Restart starts a node again with its data, and returns the new *ringcore.Node once it serves requests. If the node is
+// still running, it is stopped first. In a cluster from [Start], the node gets new ports.
+//
+// Call [Cluster.Settle] before you stop another node. With memory storage, the restarted node comes back empty, and can
+// recover its data only while all other replicas are running.
 func (c *Cluster) Restart(n *ringcore.Node) *ringcore.Node {
 	c.t.Helper()
 	return public(c.nodes.Restart(inner(n)))
 }
 
 // RestartWith is like Restart, but with another Config, which the node keeps for later restarts. Use it to test an
-// upgrade or a rollback, by passing other Services, Capabilities or Hold. If the cluster refuses the node, it stops
-// a moment later, and its Err says why.
+// upgrade or a rollback, by passing other Services, Capabilities or Hold. If the cluster refuses the node, the node
+// stops a moment later, and its Err method says why.
 func (c *Cluster) RestartWith(n *ringcore.Node, cfg ringcore.Config) *ringcore.Node {
 	c.t.Helper()
 	return public(c.nodes.Restart(inner(n), c.with(cfg)))
@@ -193,22 +198,24 @@ func (c *Cluster) Leave(n *ringcore.Node) {
 	c.nodes.Leave(inner(n))
 }
 
-// Dir returns a node's data directory, so that a test can damage its files while it is down. After a Kill it has
-// another path.
+// Dir returns a node's data directory, so that a test can damage its files while it is down. Kill changes the
+// directory's path, so call Dir again after a Kill.
 func (c *Cluster) Dir(n *ringcore.Node) string {
 	c.t.Helper()
 	return c.nodes.Dir(inner(n))
 }
 
-// Settle waits until the running nodes agree on members, capabilities and ring, reach each other, and have finished all
-// transfers and catching up that do not need a stopped node.
+// Settle waits until the cluster is stable. That is when all running nodes can reach each other, agree on the members,
+// the capabilities and the ring (the map from partitions to nodes), and have finished moving data and catching up.
+// Settle does not wait for work that needs a stopped node.
 func (c *Cluster) Settle() {
 	c.t.Helper()
 	c.nodes.Settle()
 }
 
-// Warnings returns what the services have warned of so far on any node, such as a record outside its key's partition
-// or a field that an older release has lost. They fail no test, and are logged at its end.
+// Warnings returns the warnings that the services have raised so far on any node. Examples are a record that was
+// written outside its key's partition, and a stored field that an older release has dropped. Warnings do not fail the
+// test, and are logged when it ends.
 func (c *Cluster) Warnings() []string { return c.nodes.Warnings() }
 
 // Repeat calls step again and again on a goroutine of its own, with a pause after each call, until stop is called or

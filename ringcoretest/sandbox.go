@@ -27,8 +27,9 @@ const (
 
 var sandboxEpoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// Sandbox runs single handlers without a cluster. It is a typed.Caller. State and maps work as on a node, but
-// messages, timers and tasks never run: [Sent], [Timers] and [Started] show them. So indexes stay empty.
+// Sandbox runs single handlers without a cluster. It is a typed.Caller. State and maps work as on a node, but messages,
+// timers and tasks never run: they are only recorded, and you can inspect them with [Sent], [Timers] and [Started]. A
+// typed.Index stays empty, because indexes are updated by messages.
 //
 //	box := ringcoretest.NewSandbox(t, cfg)
 //	_, err := bid.Do(t.Context(), box, "lot-7", 120)
@@ -39,8 +40,8 @@ type Sandbox struct {
 	passed atomic.Int64 // since sandboxEpoch, as a time.Duration
 }
 
-// NewSandbox returns an empty Sandbox, which is closed with the test. Of cfg it uses Services, Capabilities, Hold and
-// Logger. Without a Logger, warnings go to the test's output.
+// NewSandbox returns an empty Sandbox, which is closed with the test. It uses only the fields Services, Capabilities,
+// Hold and Logger of cfg. Without a Logger, warnings go to the test's output.
 func NewSandbox(t testing.TB, cfg ringcore.Config) *Sandbox {
 	t.Helper()
 	versions, err := node.NewestVersions(node.Config(cfg))
@@ -148,5 +149,5 @@ func (d deferredCaller) Command(ctx context.Context, service string, call ringco
 	return d.Sandbox.Command(ctx, service, call)
 }
 
-// As returns a caller that is the end user of that name; see [As].
+// As returns a caller that acts as the named end user; see [As].
 func (s *Sandbox) As(name string) typed.Caller { return endUser{s, name} }
