@@ -42,9 +42,9 @@ type Cleared struct {
 	Err      error    // why the first of them failed
 }
 
-// Clear lists the keys of a bucket and deletes each with a quorum write. It skips and reports what it
-// cannot reach. o.Timeout applies to each delete. The whole call runs until ctx ends, or for a minute if
-// ctx has no deadline.
+// Clear lists the keys of a bucket and deletes each with a quorum write. If a partition cannot be listed or a key
+// cannot be deleted, Clear continues, and reports that in the result, so check Cleared.Complete. o.Timeout applies to
+// each delete. The whole call runs until ctx ends, or for a minute if ctx has no deadline.
 func (c *Client) Clear(ctx context.Context, bucket string, o WriteOptions) (Cleared, error) {
 	each := WriteOptions{W: o.W, PW: o.PW, Sloppy: o.Sloppy, Strict: o.Strict, Timeout: o.Timeout}
 	x := kvcall.Clearer{Delete: func(keys [][]byte, done func(int, error)) {

@@ -29,10 +29,14 @@ type Config struct {
 	Logger      *slog.Logger  // slog.Default() if nil
 	// NoBackoff makes a request return ErrOverload as soon as a node refuses it for overload.
 	//
-	// By default the client retries such a request, with exponential backoff and jitter. It gives up 2 s before the
-	// deadline, or halfway there if that is later, because a try that times out would leave it unknown whether a command
-	// has run. So a request of 5 s is retried for 3 s. For five seconds after a request has given up, only 1,024 requests
-	// wait for a retry at a time, and further ones fail at once.
+	// By default, the client retries a request that was refused for overload, with exponential backoff and jitter. It
+	// stops retrying 2 s before the request's deadline, or after half of the request's time if that is later. For example,
+	// a request with a timeout of 5 s is retried for 3 s, and one with 2 s for 1 s. The client stops early because a try
+	// that timed out would leave it unknown whether the command has run.
+	//
+	// Once a request has run out of time for these retries, the client sheds load for the next five seconds. During that
+	// time, at most 1,024 requests may be waiting for a retry. Any further request that a node refuses returns ErrOverload
+	// at once.
 	NoBackoff bool
 
 	// Trace returns the parent span of a request, given its context. A request is not traced if the result is nil or not
@@ -45,8 +49,8 @@ type Config struct {
 	// TLS secures every connection; see LoadTLS. Without a ServerName each node's certificate
 	// must be valid for the host at which it is dialled. Plain text if nil.
 	TLS *tls.Config
-	// Token authenticates the client, instead of a certificate in TLS. "ringcore user add"
-	// prints it. It is sent only over TLS.
+	// Token authenticates the client, as an alternative to a client certificate. "ringcore user add" prints a token. The
+	// token is sent only over TLS.
 	Token string
 
 	// Dial connects to a node; TCP if nil.

@@ -17,7 +17,8 @@ type (
 	// Partition identifies a shard: one of the equal ranges into which the hashes of keys are divided. See
 	// [ring.Partition].
 	Partition = ring.Partition
-	// CoverItem is one item of a coverage answer and where it was found. See [Item].
+	// CoverItem is one result of a coverage query (a scan of all partitions), with the partition and node that it came
+	// from. See [Item].
 	CoverItem = Item
 	// CoverResult says whether a coverage query has seen everything. See [Coverage].
 	CoverResult = Coverage

@@ -16,10 +16,11 @@
 //
 // # Quorums
 //
-// The zero options suit most calls. The others choose how many of a key's replicas must answer: R for a read, and W
-// for a write. They matter most in a quorum bucket, which has no leader. There a key's own replicas are its primaries,
-// and a node that stands in for a primary that is down is a fallback. A strict quorum counts only primaries. A sloppy
-// one counts fallbacks too, so it succeeds through more failures, but a read may miss a write that was acknowledged.
+// The zero values of [ReadOptions] and [WriteOptions] suit most calls. Their quorum fields choose how many of a key's
+// replicas must answer: R for a read, and W for a write. They matter most in a quorum bucket, which has no leader.
+// There a key's own replicas are its primaries, and a node that stands in for a primary that is down is a fallback. A
+// strict quorum counts only primaries. A sloppy quorum counts fallbacks too, so it succeeds through more failures, but
+// a read may miss a write that was acknowledged.
 //
 // # Connections
 //

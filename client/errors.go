@@ -20,7 +20,8 @@ const (
 	CodeUnavailable = wire.Unavailable // something that the request needs is unreachable now
 	CodeBusy        = wire.Busy        // the request must wait; it is retried until its deadline
 
-	// CodeNotSupported says that only another release can serve the request.
+	// CodeNotSupported says that the node's release of the program cannot serve the request, as may happen during a
+	// rolling upgrade.
 	CodeNotSupported = wire.NotSupported
 )
 
@@ -31,7 +32,8 @@ var (
 	ErrNotFound error = &Error{Code: wire.NotFound, Message: "the key has no value"}
 	// ErrUnavailable: the data may exist and cannot be reached now.
 	ErrUnavailable error = &Error{Code: wire.Unavailable}
-	// ErrQuorum: fewer replicas answered than the quorum needs. A write may survive on those that did.
+	// ErrQuorum: fewer replicas answered than the quorum needs. A write is not rolled back on the replicas that did
+	// answer, so it may still take effect.
 	ErrQuorum error = &Error{Code: wire.QuorumNotMet}
 	// ErrMaybe: the command may or may not have run. After a timeout it also matches ErrDeadline.
 	ErrMaybe error = &Error{Code: wire.Maybe}
@@ -72,7 +74,8 @@ var (
 	ErrCorrupt error = &Error{Code: wire.Corrupt}
 	// ErrNotSupported: a node's version lacks the operation or typed method.
 	ErrNotSupported error = &Error{Code: wire.NotSupported}
-	// ErrDataLoss: a cluster change would lose records, and that was not accepted.
+	// ErrDataLoss: a cluster change was refused because it would lose records, and the request did not explicitly accept
+	// that loss.
 	ErrDataLoss error = &Error{Code: wire.DataLoss}
 	// ErrBusy: the vnode cannot serve the request yet. Nodes retry until the deadline.
 	ErrBusy error = &Error{Code: wire.Busy}

@@ -12,8 +12,9 @@ import (
 	"github.com/ringcore/ringcore/internal/services/follow"
 )
 
-// Follow yields the reply of a query, and then each new one, as ringcore.Node.Follow does. It ends with ErrClosed
-// when the Client closes. call.Timeout applies to each read, not to the waiting between them.
+// Follow subscribes to a query. It yields the current reply, and then each changed reply, as ringcore.Node.Follow does.
+// The sequence ends with ErrClosed when the Client is closed. call.Timeout limits each read of the query, but not the
+// time that Follow waits for a change.
 func (c *Client) Follow(ctx context.Context, service string, call Call) iter.Seq2[[]byte, error] {
 	id := wire.ServiceID(service)
 	timeout := cmp.Or(call.Timeout, c.timeout())

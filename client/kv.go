@@ -21,8 +21,8 @@ type Object struct {
 	Expires time.Time // zero for never
 	Context Context   // causal context of this read; pass it to the next write
 
-	// Siblings lists all concurrent values, newest first and including Value, if there are several. To resolve
-	// them, Put one value with Context.
+	// Siblings lists all concurrent values, newest first and including Value, if there are several. To replace them all
+	// with a single value, call Put with this Object's Context in WriteOptions.Context.
 	Siblings []Sibling
 
 	// Fields is set if the key holds a Redis hash. Value is then the hash as JSON.
@@ -71,8 +71,8 @@ func (c *Client) command(ctx context.Context, bucket string, key []byte, cmd *co
 	return c.do(ctx, &r, o.Timeout)
 }
 
-// Put stores value under key. In a bucket with siblings it replaces only the values that o.Context has
-// seen.
+// Put stores value under key. In a bucket that keeps siblings (concurrent values of a key), Put replaces only the
+// values returned by the read from which o.Context came. Any other values remain beside the new value.
 func (c *Client) Put(ctx context.Context, bucket string, key, value []byte, o WriteOptions) error {
 	if err := kvcall.CheckPut(bucket, key, value); err != nil {
 		return err
@@ -106,9 +106,12 @@ func putIf(k *kvcall.Key, cmd *codec.Command) error {
 	return err
 }
 
-// Delete removes the values that o.Context has seen, or all current values if there is no context. It
-// returns the old object, or ErrNotFound. It is atomic in an exact bucket. In a quorum bucket it is a read
-// and then a write, so two concurrent Deletes may return the same value.
+// Delete deletes a key, and returns the old object, or ErrNotFound. In an exact (strongly consistent) bucket, Delete is
+// atomic, and ignores o.Context unless o.IfUnchanged is set.
+//
+// In a quorum (leaderless) bucket, Delete is a read and then a write, so two concurrent Deletes may return the same
+// value. If the bucket keeps siblings (concurrent values of a key), Delete removes only the values returned by the read
+// from which o.Context came. Without a Context, it removes all current values.
 func (c *Client) Delete(ctx context.Context, bucket string, key []byte, o WriteOptions) (Object, error) {
 	if err := codec.CheckKey(bucket, key); err != nil {
 		return Object{}, err
@@ -132,7 +135,8 @@ type Pong struct {
 	Node      string // the node's name
 }
 
-// Ping contacts the vnode of key in the bucket "default". An empty key picks a random vnode.
+// Ping sends a test request to a replica of the partition that holds key in the bucket "default", and reports which
+// node answered. If key is empty, Ping picks a random partition.
 func (c *Client) Ping(ctx context.Context, key []byte) (Pong, error) {
 	if len(key) == 0 {
 		key = []byte(rand.Text())

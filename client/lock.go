@@ -21,8 +21,9 @@ var (
 	errLockLost = wire.Errorf(wire.Unmet, "the lock has expired or was released")
 )
 
-// Lock is a lease on a key of an exact bucket. It ends when its time to live passes without a Refresh.
-// A holder that is paused may not notice that in time: see [Lock.Fence]. It is safe for concurrent use.
+// Lock is a distributed lock, held as a lease on a key of an exact (strongly consistent) bucket. The lock expires when
+// its time to live passes without a Refresh. A process that stalls may keep working without noticing that its lock has
+// expired; use [Lock.Fence] to guard against that. A Lock is safe for concurrent use.
 type Lock struct {
 	client *Client
 	bucket string
@@ -48,10 +49,10 @@ func (c *Client) Lock(ctx context.Context, bucket string, key []byte, ttl time.D
 
 // TryLock is like [Client.Lock], but returns ErrUnmet if the lock is held.
 //
-// Lock and TryLock may fail without knowing whether they have acquired the lock, as when ctx ends before the reply arrives.
-// They then release it, so you need not. They wait up to half a second for that release, and after that it continues in the
-// background. Only if the cluster cannot be reached, or the Client is closed first, does the key stay locked until ttl has
-// passed.
+// Lock and TryLock may fail without knowing whether they have acquired the lock, as when ctx ends before the reply
+// arrives. They then release the lock themselves, so you have nothing to clean up after an error. They wait up to half
+// a second for that release, and after that it continues in the background. Only if the cluster cannot be reached, or
+// the Client is closed first, does the key stay locked until ttl has passed.
 func (c *Client) TryLock(ctx context.Context, bucket string, key []byte, ttl time.Duration) (*Lock, error) {
 	l := &Lock{client: c, bucket: bucket, key: bytes.Clone(key), token: []byte(rand.Text()), ttl: ttl}
 	wrote := false
@@ -115,14 +116,15 @@ func (l *Lock) abandon(ctx context.Context) {
 	}
 }
 
-// Fence returns the fencing number, which is greater than that of every earlier holder of the key. Pass it
-// to the resource that the lock protects, and have that reject numbers below the highest it has seen.
+// Fence returns the fencing number, which is greater than that of every earlier holder of the key. Pass it to the
+// resource that the lock protects, and make that resource reject numbers below the highest it has seen.
 func (l *Lock) Fence() uint64 { return l.fence }
 
 // Refresh restarts the time to live. It returns ErrUnmet if the lock was lost.
 func (l *Lock) Refresh(ctx context.Context) error { return l.ifHeld(ctx, l.put) }
 
-// Unlock releases the lock. It returns ErrUnmet if the lock was lost, and leaves a later holder alone.
+// Unlock releases the lock. If the lock has already expired or been released, Unlock returns ErrUnmet and changes
+// nothing, even if someone else holds the lock now.
 func (l *Lock) Unlock(ctx context.Context) error {
 	return l.ifHeld(ctx, func(tx *Tx) { tx.Delete(l.bucket, l.key) })
 }

@@ -28,7 +28,7 @@ func (o *Result) set(r *codec.Result, err error) {
 type Write struct {
 	Key     []byte
 	Value   []byte
-	Delete  bool    // delete the key; without a Context, all earlier values
+	Delete  bool    // delete the key instead of storing Value; without a Context, that removes all its values
 	Context Context // as in WriteOptions, for this key
 }
 
@@ -98,8 +98,9 @@ func (c *Client) GetMany(ctx context.Context, bucket string, keys [][]byte, o Re
 // PutMany performs many writes, at a lower cost than separate Puts. If any fails, the error is a
 // *BatchError whose Errs are in the order of the writes.
 //
-// The batch is not a transaction: some writes may succeed while others fail, and of two writes to one key
-// either may win. Timeouts are as in GetMany. o must have no Context (set it per Write) and no condition.
+// The batch is not a transaction: some writes may succeed while others fail, and of two writes to one key either may
+// win. Timeouts are as in GetMany. o must not set IfAbsent, IfUnchanged or Context; set a Context in each Write
+// instead.
 func (c *Client) PutMany(ctx context.Context, bucket string, writes []Write, o WriteOptions) error {
 	failed := failures{n: len(writes)}
 	c.writeMany(ctx, bucket, writes, &o, func(i int, _ uint64, err error) { failed.add(i, err) })

@@ -37,16 +37,17 @@ type WriteOptions struct {
 	Strict  bool          // do not count fallbacks, even if the bucket is set to sloppy
 	Timeout time.Duration // Config.Timeout if zero; the context's deadline also applies
 
-	// Context is the Object.Context of the read that this write is based on. In a bucket with siblings, which keeps
-	// all concurrent values of a key, the write replaces only the values that this read returned. Values that were
-	// written since then stay beside it. Without a Context, a Put replaces no value there, and a Delete removes all.
-	// In other buckets the newest write wins, and only IfUnchanged needs a Context.
+	// Context is the Object.Context of the read that this write is based on. In a bucket with siblings, which keeps all
+	// concurrent values of a key, the write replaces only the values that this read returned. Values that were written
+	// since then remain beside the new value. In such a bucket, a Put without a Context adds its value to the existing
+	// ones, and a Delete without a Context removes all values. In other buckets the newest write wins, and only
+	// IfUnchanged needs a Context.
 	Context Context
 	Expires time.Time // Put, Increment: when the value expires; never if zero
 
-	// IfAbsent makes Put fail with ErrUnmet if the key has a value. IfUnchanged makes Put and Delete fail
-	// with ErrUnmet if the key was written since the read that returned Context. In a quorum bucket with
-	// several replicas, two concurrent conditional writes may both succeed, so use an exact bucket for them.
+	// IfAbsent makes Put fail with ErrUnmet if the key has a value. IfUnchanged makes Put and Delete fail with ErrUnmet if
+	// the key was written since the read that returned Context. In a quorum (leaderless) bucket with several replicas, two
+	// concurrent conditional writes may both succeed, so use an exact (strongly consistent) bucket for them.
 	IfAbsent    bool
 	IfUnchanged bool
 }

@@ -13,13 +13,13 @@ import (
 // Session adds read-your-writes and monotonic reads to a Client, even with R: One and across node
 // failures. It is safe for concurrent use and needs no Close.
 //
-// For each key it remembers which versions it has read, and its own writes that no read has returned yet.
-// A read first uses the quorum of its options. If the reply is older than what the Session remembers, it
-// reads again from a majority. If that is still older, it reads from all replicas, and returns their answer.
-// If it cannot reach enough replicas for that, the read fails, for example with ErrQuorum.
+// For each key, a Session remembers which versions it has read, and its own writes that no read has returned yet. A
+// read first uses the quorum of its options. If the reply is older than what the Session remembers, it reads again from
+// a majority. If that is still older, it reads from all replicas, and returns their answer. If it cannot reach enough
+// replicas for that, the read fails, for example with ErrQuorum.
 //
-// Writes always wait for a majority of the key's own replicas, not counting stand-ins (fallbacks). With one
-// replica a Session behaves like its Client.
+// Writes always wait for a majority of the key's own replicas, not counting stand-ins (fallbacks). If the cluster keeps
+// only one replica of each key, a Session adds nothing, and behaves like the plain Client.
 //
 // A Session remembers up to 1 MiB, which is a few thousand keys. Beyond that it forgets the least recently
 // used. From then on it reads every key that it does not remember from a majority, so it still sees its own
@@ -83,8 +83,9 @@ func (s *Session) Get(ctx context.Context, bucket string, key []byte, o ReadOpti
 	return got.Object, got.Err
 }
 
-// GetMany is [Client.GetMany] with the Session's guarantees. Keys that must be read again form another
-// batch, with a new timeout.
+// GetMany is [Client.GetMany] with the Session's guarantees. If the replies for some keys are older than what the
+// Session has already seen, those keys are read again from more replicas, in a further batch. o.Timeout starts anew for
+// that batch.
 func (s *Session) GetMany(ctx context.Context, bucket string, keys [][]byte, o ReadOptions) ([]Result, error) {
 	results := make([]Result, len(keys))
 	failed := failures{n: len(keys)}

@@ -48,9 +48,10 @@ func (c *Client) sender(op wire.Op) func(context.Context, []wire.Call, func(int,
 	}
 }
 
-// Increment atomically adds by to a key of an exact bucket, and returns the sum. The value is a decimal
-// number, as for Redis' INCRBY, and a missing key counts as 0. Any other value, or an overflow, gives
-// ErrBadRequest. o.Expires applies only if the key has no expiry yet.
+// Increment atomically adds the amount by to the value of a key in an exact (strongly consistent) bucket, and returns
+// the new value. The value is a decimal number, as for Redis' INCRBY, and a missing key counts as 0. If the stored
+// value is not such a number, or the sum overflows, Increment returns ErrBadRequest. o.Expires applies only if the key
+// has no expiry yet.
 func (c *Client) Increment(ctx context.Context, bucket string, key []byte, by int64, o WriteOptions) (int64, error) {
 	if err := codec.CheckKey(bucket, key); err != nil {
 		return 0, err

@@ -12,7 +12,8 @@ type (
 	Watcher = feed.Watcher
 	// Change is the new state of a key. See [feed.Change].
 	Change = feed.Change
-	// Position is a place in a bucket's changes, as text that can be saved.
+	// Position is a cursor in a bucket's change feed. It is text that you can save, and later pass to [Client.Watch] to
+	// resume.
 	Position = feed.Position
 )
 
