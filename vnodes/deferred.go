@@ -84,13 +84,18 @@ type Tasker interface {
 	TaskFailed(run Run, task []byte, err error) (otherwise []byte)
 }
 
-// Run describes one run of a task.
+// Run describes one try (attempt) of a task. It has nothing to do with the run of a workflow.
 type Run struct {
-	Bucket, Key string // of the command that has started it
-	ID          string // the same in each run, and different for each task: the other system's idempotency key
-	Attempt     int    // 1, and one more after each run that has returned an error
-	// Interrupted counts the earlier runs that were cut short because their node stopped or was lost. They cost no
-	// attempt. A crash in the first two seconds of a run may go uncounted, so 0 does not prove that this run is the first.
+	Bucket, Key string // of the command that started the task
+	// ID identifies the task, and not a workflow run. It is the same in all tries of a task, and differs between tasks.
+	// Pass it to other systems as an idempotency key.
+	ID string
+	// Attempt is 1 in the first try, and rises by one after each failed try that counts against the task's limit of tries.
+	// A try that returns typed.RetryAfter normally does not count.
+	Attempt int
+	// Interrupted counts the earlier tries that were cut short because their node stopped or was lost. Those tries do not
+	// raise Attempt. A crash in the first two seconds of a try may go uncounted, so 0 does not prove that the task has
+	// never run before.
 	Interrupted int
 }
 

@@ -25,7 +25,7 @@ type Map struct {
 	owner  []byte
 }
 
-// Map returns the map of that name. One without entries needs no creation and takes no room.
+// Map returns the named map of the call's key. You do not need to create a map, and an empty map takes no space.
 func (t *Tx) Map(name string) Map { return Map{t, name, t.Bucket(), t.Key()} }
 
 // Of returns the map of the same name that belongs to a key of this partition. It is for calls that have no key of
@@ -89,7 +89,7 @@ func (m Map) PutUntil(key, value []byte, expires time.Time) {
 	m.change(func(r bridge.Map) error { return r.Put(key, value, expires) })
 }
 
-// Replace gives the entry under key another value, and leaves its expiry. Without such an entry it does nothing.
+// Replace gives the entry under key another value, and keeps its expiry time. Without such an entry it does nothing.
 func (m Map) Replace(key, value []byte) {
 	m.change(func(r bridge.Map) error { return r.Replace(key, value) })
 }
@@ -103,8 +103,9 @@ func (m Map) DeleteRange(from, to []byte) {
 	m.change(func(r bridge.Map) error { return r.DeleteRange(from, to) })
 }
 
-// Ascend returns the entries of a range, the lowest key first. The slices are valid for one iteration, and must not
-// be changed. The loop may write to the map; whether it then sees what it has changed ahead of itself is undefined.
+// Ascend returns the entries of a range, the lowest key first. The slices are valid for one iteration, and must not be
+// changed. The loop may write to the map; if it changes entries that it has not reached yet, it may or may not see
+// those changes.
 func (m Map) Ascend(from, to []byte) iter.Seq2[[]byte, []byte] { return m.scan(from, to, false) }
 
 // Descend is like Ascend, but returns the highest key first.

@@ -4,8 +4,9 @@ package vnodes
 // and tasks, and its failed or parked (dead-lettered) calls. A running task is cancelled, and its result is
 // discarded. Purge needs an exact (strongly consistent) service.
 //
-// Whatever the command writes or starts after Purge is kept, and so is its reply if it has an idempotency key. An
-// enclosing typed.Update does not store its state, and a later Update starts from the zero state.
+// Whatever the command writes or starts after Purge is kept, and so is its reply if it has an idempotency key. If a
+// handler made with typed.Update calls Purge, its state is not stored when it returns. An Update that runs after the
+// Purge starts from the zero state.
 //
 // Messages that the key has already sent are still delivered. So are messages and answers in flight to the key,
 // whose handlers then find no state.

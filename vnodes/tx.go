@@ -7,8 +7,8 @@ import (
 	"github.com/ringcore/ringcore/vnodes/internal/bridge"
 )
 
-// Tx is a vnode's access to its records during one call. It must not be kept
-// after the call returns, nor used from another goroutine.
+// Tx is the transaction through which a handler reads and writes its partition's records during one call. It must not
+// be kept after the call returns, nor used from another goroutine.
 //
 // Its methods do not return errors. Instead the Tx remembers its first failure: later reads find nothing, nothing
 // is written, and the caller gets that failure whatever the vnode returns. Use [Tx.Err] to check for it early.
@@ -60,8 +60,9 @@ func (t *Tx) Record(key []byte) (r Record, ok bool) {
 	return r, ok && t.Err() == nil
 }
 
-// Held is Record for blind commands: a fallback reports a missing key as not found
-// instead of failing the call. Another bucket's state is not found either.
+// Held is like Record, but returns only what this node holds. It is for blind commands, which do not depend on the old
+// value. In two cases where Record fails the call, Held just returns false: if this node is a fallback and lacks the
+// key, and if the record was written under another bucket.
 func (t *Tx) Held(key []byte) (r Record, ok bool) {
 	if c := t.call(); c.Err == nil {
 		c.Memo.Read = true
@@ -126,11 +127,11 @@ func (t *Tx) writable() bool {
 	return c.Err == nil
 }
 
-// Actor identifies this replica's copy of the partition, for use in version vectors and
-// CRDTs. No two copies share one, and a replica that loses its records or receives them
-// anew gets a new one, so a counter kept under an Actor has a single writer.
-// The writes of a command that calls it are synced here before other replicas get them, so that no crash
-// makes an Actor forget what others have from it. It is for commands only, and returns 0 after a failure.
+// Actor identifies this replica's copy of the partition, for use in version vectors and CRDTs. No two copies share one,
+// and a replica that loses its records or receives them anew gets a new one, so a counter kept under an Actor has a
+// single writer. If a command calls Actor, its writes are synced to this node's disk before they are sent to other
+// replicas. So after a crash, no other replica has a higher counter for this Actor than this replica does. Actor is for
+// commands only, and returns 0 after a failure.
 func (t *Tx) Actor() (actor uint64) {
 	if c := t.call(); t.writable() {
 		actor, c.Err = c.Host.Actor()
@@ -187,8 +188,9 @@ func (t *Tx) Now() time.Time {
 	return time.Now()
 }
 
-// Passed reports whether the time at has been reached. Use it for expiry: once a call has seen true and replied,
-// all later leaders also see true, unless the clocks are set back. A query may be told how it was when the query began.
+// Passed reports whether the time at has been reached. Use it for expiry: once a call has seen true and replied, all
+// later leaders also see true, unless the clocks are set back. In a query, Passed may compare at with the time when the
+// query began, instead of the current time.
 func (t *Tx) Passed(at time.Time) bool {
 	if h := t.call().Host; h != nil {
 		return h.Passed(at)

@@ -8,8 +8,8 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// Service is a kind of vnode, registered under a name. It has a vnode for each partition on each
-// of the first N nodes of the partition's preference list.
+// Service is a kind of vnode, registered under a name. It has a vnode for each partition on each of the N nodes that
+// hold a replica of that partition.
 type Service struct {
 	Name string
 	// N is the number of replicas, from 1 up to the cluster's replica count, which is the default. It is used only
@@ -90,9 +90,9 @@ type Expirer interface {
 	Expire(r Record, now time.Time) Record
 }
 
-// CoverMerger is a Merger whose coverage items merge too. Without it the newest
-// version of an item wins, which is right only where the merged record's item is
-// that of the newest version.
+// CoverMerger is a Merger whose coverage items merge too. If replicas emit different items for a key, and the vnode is
+// not a CoverMerger, the caller gets the item with the newest stamp. That is correct only if merging the records would
+// have led to the same item.
 type CoverMerger interface {
 	// MergeItems combines two items that replicas emitted under one key into the item that Cover
 	// would emit for the merged record. Item values, also of deleted items, may carry any state this
@@ -135,11 +135,11 @@ type Exacter interface {
 	Exact(bucket string) bool
 }
 
-// PromptCommander identifies commands that compute little and block on nothing but their Tx. They
-// may run directly on the goroutine that reads the connection, which saves a goroutine switch but
-// delays that connection's next request. The service's Merge and Superseded must be as quick. A
-// vnode's commands still run one at a time. None of these is abandoned if it hangs, nor are the queries of a vnode
-// that is a [PureQuerier] too.
+// PromptCommander identifies commands that compute little and block on nothing but their Tx. They may run directly on
+// the goroutine that reads the connection, which saves a goroutine switch but delays that connection's next request.
+// The service's Merge and Superseded must be as quick. A vnode's commands still run one at a time. The node's handler
+// limit does not apply to a prompt command, so it is not abandoned if it hangs. If the vnode is also a [PureQuerier],
+// the same is true of its queries.
 type PromptCommander interface {
 	Prompt(cmd []byte) bool
 }
@@ -153,9 +153,9 @@ type PureQuerier interface {
 	PureQueries()
 }
 
-// Invalidator is a vnode that drops single records from its cache. It is told of the records that a
-// restore, a repair or another replica changes, instead of being replaced. A service without a leader
-// needs it if New or Opened is expensive.
+// Invalidator is a vnode that drops single records from its cache. Normally a vnode is closed and created anew when a
+// restore, a repair or another replica changes its records. An Invalidator is kept, and is told which records change. A
+// leaderless service should implement it if New or Opened is expensive.
 type Invalidator interface {
 	// Invalidate is called between commands, before the record under key changes. The next command's
 	// Tx.Get sees the change; Tx.Ascend and queries see it once it is durable. key is valid only during
@@ -215,7 +215,7 @@ const (
 // Restorer is a vnode whose values depend on their record's stamp. A restore gives each record a
 // newer stamp, so that it is not mistaken for a late write.
 type Restorer interface {
-	// Restored returns a value that means, under a newer stamp, what r means under its own. It must
-	// be a pure function, and may return r.Value.
+	// Restored returns the value to store for the backed-up record r. Together with the newer stamp, that value must mean
+	// the same as r.Value did with r.Stamp. It must be a pure function, and may return r.Value.
 	Restored(key []byte, r Record) []byte
 }

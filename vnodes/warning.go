@@ -9,7 +9,7 @@ import (
 
 // Warning reports a problem that does not fail the call, but that the service's author or operator should look at.
 type Warning struct {
-	Kind    string // a constant such as "field_lost", and a label of the metrics; a service may have 16
+	Kind    string // a constant such as "field_lost", and a label of the metrics; a service may use up to 16 kinds
 	Subject string // tells warnings of one kind apart, such as the name of a field; optional
 	Record  []byte // the key of the record concerned, if that is not the call's key
 	Text    string // what has happened, and what to do
