@@ -25,10 +25,13 @@ type Config struct {
 	Advertise  string // host that other nodes dial, if it differs from Addr's
 	Insecure   bool   // allow non-loopback addresses without TLS
 
-	// HTTPHosts lists the host names by which plain HTTP requests may address the node. The check protects against DNS
-	// rebinding. IP addresses and localhost are always allowed. A node that listens on a non-loopback address also allows
-	// the name in Advertise and, while this list is empty, any name except a public one in a browser's request. So list
-	// the name under which you open the console, such as ringcore.example.com.
+	// HTTPHosts lists the names that the node accepts in the Host header of HTTP requests without TLS. The check protects
+	// against DNS rebinding. List the name under which you open the web console, such as ringcore.example.com. IP
+	// addresses and localhost are always accepted.
+	//
+	// A node that listens on a non-loopback address also accepts the name in Advertise. If HTTPHosts is empty, such a node
+	// rejects only requests that come from a browser and use another public DNS name. A name is not public if it has no
+	// dot, or ends in .local, .internal or .svc.
 	HTTPHosts []string
 	// HTTPOrigins lists the origins, such as https://app.example, whose pages may call the methods of services.
 	HTTPOrigins []string
@@ -52,34 +55,39 @@ type Config struct {
 	Replicas   int    // replicas per partition, if this node creates the cluster; 3 if 0
 	Storage    string // "disk" or "memory"; "disk" if empty
 
-	// Buckets is the default mode of buckets, if this node creates the cluster: "exact" (linearizable, through
-	// a leader for each partition) or "quorum" (leaderless). If empty, they are exact with two or more
-	// replicas. "quorum" also turns off placement by {tag}.
+	// Buckets is the default consistency mode of the key/value store's buckets: "exact" (linearizable, through a leader
+	// for each partition) or "quorum" (leaderless). It is used only if this node creates the cluster. If it is empty,
+	// buckets are exact provided that the cluster has two or more replicas. "quorum" also turns off hash tags, by which
+	// keys such as "{ann}.cart" and "{ann}.orders" are placed in the same partition.
 	Buckets string
 
-	// DiskLow and DiskCritical are thresholds for the free space on Dir's disk: "10GiB", "10%", or
-	// "0" to reserve only what the node needs to finish its work. Below DiskLow (default 10%, at
-	// most 10 GiB) no partitions move here. Below DiskCritical (default 3%, at most 2 GiB) the node
-	// refuses commands and writes from other replicas, but still serves reads.
+	// DiskLow and DiskCritical are thresholds for the free space on Dir's disk: "10GiB", "10%", or "0" to reserve only
+	// what the node needs to finish its work. Below DiskLow (default 10%, at most 10 GiB) no partitions are moved to this
+	// node. Below DiskCritical (default 3%, at most 2 GiB) the node refuses commands and writes from other replicas, but
+	// still serves reads.
 	DiskLow      string
 	DiskCritical string
 
-	// AcceptLoss concerns data with a single replica, and makes the node serve although writes may be missing. Set it only
-	// to get out of one of these cases:
+	// AcceptLoss makes the node serve data that has only one replica, even though some writes to that data may be missing.
+	// Set it only to get out of one of these cases:
 	//
 	//   - Another node took writes for this one while it was down, and is now unreachable. Without AcceptLoss, those
 	//     partitions are unavailable. With it, they lack those writes until that node returns.
-	//   - The node's files are older than its last run. Without AcceptLoss, it does not start.
+	//   - The node's files are older than they were when it last ran, as after a disk snapshot is restored. Without
+	//     AcceptLoss, the node does not start.
 	AcceptLoss bool
-	HintBytes  int64 // rate limit of hinted handoff, in bytes per second; 64 MiB if 0
+	// HintBytes limits the rate of hinted handoff, in which a node delivers the writes that it has kept for another node
+	// while that node was down. It is in bytes per second; 64 MiB if 0.
+	HintBytes int64
 
-	// NoLeases makes this node confirm each exact read with a majority, which costs a round trip. Set it
-	// on all nodes if their clocks can stand still, as in a paused virtual machine.
+	// NoLeases turns off leader leases. Normally a partition's leader answers exact (strongly consistent) reads by itself
+	// while its time-based lease lasts. With NoLeases, this node confirms each such read with a majority of the replicas,
+	// which costs a round trip. Set it on all nodes if their clocks can stand still, as in a paused virtual machine.
 	NoLeases bool
 
-	// CompareEvery is the anti-entropy interval: how often the replicas of each partition are
-	// compared; 10 minutes if 0, never if negative. They are also compared when a node returns.
-	// Tombstones use space until all replicas have been compared twice.
+	// CompareEvery is the anti-entropy interval: how often the replicas of each partition are compared; 10 minutes if 0,
+	// never if negative. They are also compared when a node comes back after an outage. Tombstones (the markers that
+	// deleted keys leave) use space until all replicas have been compared twice.
 	CompareEvery time.Duration
 
 	// BackgroundIOPS limits the disk operations per second, of up to 64 KiB each, that background work uses in all; 300 if
@@ -87,25 +95,29 @@ type Config struct {
 	// good value. Reads from the page cache do not count. The limit works only on Linux.
 	BackgroundIOPS int
 
-	// VoterPatience is how long a raft voter may be unreachable before another member replaces it
-	// as a voter; 30 s if 0, forever if negative. It remains a member and keeps its data.
+	// VoterPatience is how long a raft voter may be unreachable before another member replaces it as a voter; 30 s if 0,
+	// forever if negative. The unreachable node remains a member and keeps its data.
 	VoterPatience time.Duration
 
-	// HandlerLimit is how long a command, a query or a hook may run; 2 minutes if 0, unlimited if negative. After that
-	// the handler is abandoned: it can no longer write, and its partition serves other calls again. Its caller gets an
-	// error; a timer or a message is parked (dead-lettered).
+	// HandlerLimit is how long a command, a query or a hook may run; 2 minutes if 0, unlimited if negative. After that the
+	// handler is abandoned: it can no longer write, and its partition serves other calls again. The caller gets an error.
+	// If a timer or a message ran the handler, that timer or message is parked (dead-lettered).
 	HandlerLimit time.Duration
-	// TaskLimit is how long one try of a task (background job) may run; 30 minutes if 0, unlimited if negative.
-	// If it is 0, a task with a longer Timeout may run until that, and one with only a Heartbeat for as long as it beats.
+	// TaskLimit is how long one try (attempt) of a task (background job) may run on this node. A positive value caps all
+	// tasks, even those that declare a longer Timeout or a Heartbeat. With a negative value, the node sets no limit. A
+	// task's own Timeout applies in either case.
+	//
+	// If TaskLimit is 0, the task's declaration decides. A task with a Timeout may run until that Timeout. A task with a
+	// Heartbeat and no Timeout may run for as long as it sends heartbeats. Any other task may run for 30 minutes.
 	TaskLimit time.Duration
 	// TaskGrace is how long Node.Drain and a stop signal wait for running tasks: 25 seconds if 0, not at all if negative.
 	TaskGrace time.Duration
 	// ShutdownDelay is how long the node keeps serving, with a failing /readyz, before Close or a leave stops it.
 	// Set it above the time that your load balancer needs to drop a node.
 	ShutdownDelay time.Duration
-	// KeepCrashOutput must be set by a program that calls debug.SetCrashOutput itself. Otherwise a node with Services
-	// has Go copy crash reports to its data directory, so that it can tell after a restart which handler crashed the
-	// process.
+	// KeepCrashOutput must be set by a program that calls debug.SetCrashOutput itself. By default, a node with Services
+	// calls that function, which replaces the program's setting. The node does so to get crash reports into its data
+	// directory, from which it learns after a restart which handler crashed the process.
 	KeepCrashOutput bool
 
 	// Capabilities declares the versioned features of the program's services, for rolling upgrades.
@@ -113,8 +125,8 @@ type Config struct {
 	// differ from the built-in ones, and by convention begin with the service's name.
 	Capabilities []Capability
 	// Hold keeps capabilities, including built-in ones, at an older version: it maps a name to the highest version that
-	// this node offers. The cluster uses only what all members offer, so a hold on one node keeps a new feature off
-	// everywhere, and a rollback possible.
+	// this node offers. The cluster uses only what all members offer, so setting Hold on a single node keeps a new feature
+	// turned off in the whole cluster. Use it during an upgrade, so that you can still roll back.
 	Hold map[string]int
 	// Pause names the services that this node starts paused; "all" stands for every service. Their timers, tasks and
 	// incoming messages do not run on this node until `ringcore service resume`. Their commands and queries are served as
@@ -148,7 +160,8 @@ type Config struct {
 // Config.Capabilities. See [metadata.Capability].
 type Capability = metadata.Capability
 
-// ErrExposed reports an address that other machines can reach, without CertsDir or Insecure.
+// ErrExposed means that the node is configured to listen on an address that other machines can reach, but without TLS.
+// Set Config.CertsDir to turn TLS on, or Config.Insecure to allow plain text.
 var ErrExposed = node.ErrExposed
 
 // Check returns the error that Open would return for c, without looking at the data

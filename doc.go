@@ -21,7 +21,8 @@
 //   - [github.com/ringcore/ringcore/typed] declares commands, queries, timers, messages and tasks.
 //   - [github.com/ringcore/ringcore/workflow] runs a process of several steps, written as one function.
 //   - [github.com/ringcore/ringcore/ringcoretest] tests them on a simulated cluster, through crashes and upgrades.
-//   - [github.com/ringcore/ringcore/cli] makes a binary of them, with all commands and settings of ringcore.
+//   - [github.com/ringcore/ringcore/cli] turns your services into a binary that has all commands and settings of the
+//     ringcore tool.
 //
 // Of this package, most programs need only [Config], [Service], [Tx] and [Errorf]. To run a [Node], one member of a
 // cluster, inside an existing program, call [Open].
@@ -33,8 +34,9 @@
 // another replica takes over when the leader fails. Only writes are replicated, so a command need not be
 // deterministic.
 //
-// A service can instead be leaderless: any replica runs commands, and a request waits for a quorum of the replicas. That
-// is so if its vnode merges concurrent writes ([Merger]), or has commands that overwrite without reading ([BlindCommander]).
+// A service can instead be leaderless: any replica runs commands, and a request waits for a quorum of the replicas. A
+// service is leaderless if its vnode (the object that serves one partition) merges concurrent writes ([Merger]), or has
+// commands that overwrite without reading ([BlindCommander]).
 //
 // # Writing a vnode
 //
@@ -42,10 +44,9 @@
 // handles the commands of one partition, as bytes. A [Service] is a named kind of vnode, and a [Call] is a command or
 // query addressed to a key.
 //
-// Most vnodes need three things: the Command method of [Vnode], a [Querier] for read-only queries, and a
-// [Coverer] for queries over the whole ring. Package typed builds them from functions with typed arguments
-// and replies. Package vnodes lists the further interfaces that few services need: merges, writes without a
-// leader, lifecycle hooks.
+// Most vnodes need three things: the Command method of [Vnode], a [Querier] for read-only queries, and a [Coverer] for
+// queries that scan all partitions. Package typed builds them from functions with typed arguments and replies. Package
+// vnodes lists the further interfaces that few services need: merges, writes without a leader, lifecycle hooks.
 //
 // Package vnodetest checks that a vnode meets its contract.
 //
@@ -63,10 +64,10 @@
 // # What is public
 //
 // Programs are meant to import this package, cli, client, typed, workflow and ringcoretest; vnodes with its packages kv
-// and vnodetest; admin for its views, with admin/problem; admin/ringcoreprom and admin/ringcoreotel, for the
-// program's own Prometheus and OpenTelemetry; and client/history and client/load. The other packages are
-// the node's machinery. Their exported names keep compiling in later versions, but they are not designed for
-// callers, and new machinery goes below internal.
+// and vnodetest; admin for the types that Node.Admin returns, with admin/problem; admin/ringcoreprom and
+// admin/ringcoreotel, for the program's own Prometheus and OpenTelemetry; and client/history and client/load. The other
+// packages implement the node. Their exported names keep compiling in later versions, but they are not designed for
+// callers, and new implementation code is added only to internal packages.
 //
 // A Node owns every goroutine that it starts, and Close waits for them.
 package ringcore

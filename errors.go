@@ -17,8 +17,9 @@ const (
 	CodeUnavailable = wire.Unavailable // something that the request needs is unreachable now
 	CodeBusy        = wire.Busy        // the request must wait; it is retried until its deadline
 
-	// CodeNotSupported means that only another release of the program can serve the request. A timer, message or task
-	// that gets this code waits for the rollout.
+	// CodeNotSupported means that only another release of the program can serve the request. A timer, message or task that
+	// fails with this code is retried about every ten seconds. For the first hour or more, those retries do not count
+	// against its limit of tries, which gives a rollout time to finish.
 	CodeNotSupported = wire.NotSupported
 )
 
@@ -59,7 +60,8 @@ var (
 	ErrPositionGone error = &Error{Code: wire.PositionGone}
 	// ErrClosed means that the node is stopping.
 	ErrClosed error = &Error{Code: wire.ShuttingDown}
-	// ErrQuorum means that too few replicas answered. Those that did may keep the write.
+	// ErrQuorum means that too few replicas answered. A write is not rolled back on the replicas that did answer, so it
+	// may still take effect.
 	ErrQuorum error = &Error{Code: wire.QuorumNotMet}
 	// ErrMaybe means that the command may or may not have run. Read to find out, or retry if the
 	// command is idempotent.
@@ -74,7 +76,8 @@ var (
 	ErrCorrupt error = &Error{Code: wire.Corrupt}
 	// ErrNotSupported means that a node's version lacks the operation or typed method.
 	ErrNotSupported error = &Error{Code: wire.NotSupported}
-	// ErrDataLoss means that a cluster change would lose records, and that was not accepted.
+	// ErrDataLoss means that a cluster change was refused because it would lose records, and the request did not
+	// explicitly accept that loss.
 	ErrDataLoss error = &Error{Code: wire.DataLoss}
 	// ErrBusy means that the vnode cannot serve the request yet. Nodes retry until the deadline.
 	ErrBusy error = &Error{Code: wire.Busy}

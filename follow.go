@@ -10,7 +10,7 @@ import (
 //
 // If the service is exact (strongly consistent) or has a single replica, the partition's leader reruns the query when a
 // record that it has read changes. An older reply then never follows a newer one, even across failovers, moves and
-// restarts. Other services are polled, and lack that promise.
+// restarts. For any other service, Follow polls, and may yield an older reply after a newer one.
 //
 // Most errors do not end the sequence. If the query returns an error, such as [ErrNotFound], Follow yields it and
 // continues. It also yields an error and continues if the cluster cannot answer the first read, or has not answered later

@@ -17,8 +17,8 @@ func (n *Node) inner() *node.Node { return (*node.Handle)(n).Node() }
 // two are empty if they are off. See [node.Info].
 type Info = node.Info
 
-// Open starts a node in cfg.Dir. The node resumes the cluster that it belongs to. A new node
-// creates a cluster of its own or, with cfg.Join, joins one in the background; see [Node.Ready].
+// Open starts a node in cfg.Dir. If the directory holds the data of an earlier run, the node returns to its cluster. A
+// new node creates a cluster of its own or, with cfg.Join, joins one in the background; see [Node.Ready].
 //
 // By default it listens on four ports of 127.0.0.1: 7400 for nodes and Go clients, 7401 for gossip, 7402 for the HTTP API and
 // 7403 for Redis clients. Set Config.HTTPAddr and Config.RESPAddr to "off" to close the last two. Open handles no signals: call
@@ -58,15 +58,18 @@ func (n *Node) Err() error { return n.inner().Err() }
 //     workflow's Result and a watcher of keys return [ErrClosed];
 //   - closes the node.
 //
-// If no other node can take over, as in a cluster of one, the last requests may need tasks that only this node can run.
-// Then the servers shut down first, the node goes on starting tasks for up to two seconds, and the wait for tasks follows.
-// In either case the log says what Shutdown is waiting for.
+// The order is different if no other node can take over, as in a cluster of one node, because open requests may be
+// waiting for tasks that only this node can run. In that case Shutdown begins by shutting the servers down. The node
+// keeps starting tasks for up to two more seconds, and only then does Shutdown wait for the running tasks. With either
+// order, the log says what Shutdown is waiting for.
 //
-// If ctx has a deadline, a long task does not use up the time that the servers need. With 40 seconds, for example, the
-// servers begin to shut down after 30 at the latest, and running tasks may finish during the last quarter too.
+// If ctx has a deadline, Shutdown reserves the last quarter of the time for the servers, so that a long task cannot use
+// it all up. For example, with a deadline in 40 seconds, the servers begin to shut down after 30 seconds at the latest.
+// Tasks that are still running then may continue during the remaining 10 seconds.
 //
-// When ctx ends, Shutdown stops waiting and closes everything. So do not pass the context that a stop signal has cancelled.
-// It returns an error if it had to interrupt tasks or requests, or if the node had already stopped because of a failure.
+// When ctx ends, Shutdown stops waiting and closes everything. So do not pass the context that a stop signal has
+// cancelled. Shutdown returns an error if it had to interrupt tasks or requests, or if the node had already stopped
+// because of a failure.
 func (n *Node) Shutdown(ctx context.Context, servers ...*http.Server) error {
 	return n.inner().Shutdown(ctx, servers)
 }
@@ -81,9 +84,9 @@ func (n *Node) Close() error {
 // KV returns the key/value service; nil with Config.WithoutKV.
 func (n *Node) KV() *kv.KV { return n.inner().KV() }
 
-// Command runs a command at the vnode of its key, on whichever node that is. It returns the reply once the writes are
-// durable on a majority of the key's replicas, or on as many as the call asks for. If ctx has no deadline, it times out
-// after 5 s, or later if the nodes are far apart.
+// Command runs a command on the node that serves the partition of call.Key, which need not be this node. It returns the
+// reply once the writes are durable on a majority of the key's replicas, or on as many as the call asks for. If ctx has
+// no deadline, it times out after 5 s, or later if the nodes are far apart.
 //
 // Errors wrap an [Error], and ctx's error if ctx has ended. After [ErrMaybe], [ErrDeadline] and [ErrQuorum] the command may
 // have run, so repeat it only if running twice does no harm. Setting call.ID does not make a repeat safe; an idempotency
@@ -92,13 +95,13 @@ func (n *Node) Command(ctx context.Context, service string, call Call) ([]byte, 
 	return n.inner().Command(ctx, service, call)
 }
 
-// Query runs a query at the vnode of its key and returns the reply.
+// Query runs a query on a node that serves the partition of call.Key, and returns the reply.
 func (n *Node) Query(ctx context.Context, service string, call Call) ([]byte, error) {
 	return n.inner().Query(ctx, service, call)
 }
 
-// Commands runs many commands concurrently, in no particular order, more cheaply than separate calls of Command.
-// The callback each is invoked once per call, in the order of the calls, with what Command would have returned.
+// Commands runs many commands concurrently, in no particular order, more cheaply than separate calls of Command. The
+// function passed as each is invoked once per call, in the order of the calls, with what Command would have returned.
 // There may be any number of calls: a few hundred run at a time. If ctx has no deadline, no call is started after a
 // minute.
 func (n *Node) Commands(ctx context.Context, service string, calls []Call, each func(i int, reply []byte, err error)) {
@@ -117,6 +120,6 @@ func (n *Node) Cover(ctx context.Context, service string, body []byte, opts Cove
 	return n.inner().Cover(ctx, service, body, opts, emit)
 }
 
-// Locate returns the partition of a key. It is the same on every node, and changes only when the ring is resized;
-// 0 while the node belongs to no cluster.
+// Locate returns the partition of a key. It is the same on every node, and changes only when the number of partitions
+// does. Locate returns 0 while the node belongs to no cluster.
 func (n *Node) Locate(bucket string, key []byte) Partition { return n.inner().Locate(bucket, key) }

@@ -7,13 +7,15 @@ import "net/http"
 // server, or set Program.Authenticate of package cli, which does that for you. Use HTTP/2 if a web page subscribes to
 // several queries, since browsers open only a few HTTP/1.1 connections to a host.
 //
-// authenticate returns the name of a request's user, of at most 255 bytes. It may use a cookie, a token or any other part
-// of the request except the body. Your handlers get the name from [Tx.Caller], and must decide what that user may do. An
-// empty name or an error results in status 401, and the user may see the error's text. Errors from typed.NewError,
-// [ErrForbidden], and outages such as [ErrUnavailable] keep their own status.
+// authenticate returns the name of a request's user, of at most 255 bytes. It may use a cookie, a token or any other
+// part of the request except the body. Your handlers get the name from [Tx.Caller], and must decide what that user may
+// do. An empty name or an error results in status 401, and the user may see the error's text. But if authenticate
+// returns an error from typed.NewError, [ErrForbidden], or an error that reports an outage, such as [ErrUnavailable],
+// the response has that error's own status instead of 401.
 //
-// Each user has idempotency keys of their own. An event stream ends after 15 minutes at most, so that its reader connects
-// and is authenticated again. Pages of other origins may call only if Config.HTTPOrigins lists them.
+// Idempotency keys are scoped to the user, so two users who send the same key do not affect each other. A subscription
+// (a stream of server-sent events) is closed after at most 15 minutes, so that the client has to reconnect and is
+// authenticated again. Web pages from other origins may call the handler only if Config.HTTPOrigins lists their origin.
 //
 // Each user gets a quota of the node's requests, streams and memory. Users see the errors that your handlers return.
 // Ringcore's own errors are redacted: the user gets an ID, under which the node logs the text. A middleware that wraps the
@@ -27,17 +29,19 @@ func (n *Node) PublicHandler(authenticate func(r *http.Request) (caller string, 
 //
 //	mux.Handle("/ringcore/", node.AdminHandler("/ringcore/", authenticate))
 //
-// authenticate returns the user of a request, and one of the roles "read" (sees all data), "write" (also calls commands) and
-// "admin" (also changes the cluster, and reads its log). An empty user gets status 401, and any other role 403. Every write goes
-// to the audit log, with its user. What [Node.PublicHandler] says of errors, event streams and middleware holds here too.
+// authenticate returns the user of a request, and one of the roles "read" (sees all data), "write" (also calls
+// commands) and "admin" (also changes the cluster, and reads its log). If the user is empty, the response has status
+// 401. If the role is none of those three, it has status 403. Every write goes to the audit log, with its user. What
+// [Node.PublicHandler] says of errors, event streams and middleware holds here too.
 //
 // If authenticate is nil, users log in with the tokens of the cluster's own users. That needs Config.CertsDir: without it, every
 // request is refused. Browsers then need HTTPS. A login is valid only at the node where it was made, so a load balancer needs
 // sticky sessions. This handler never accepts a client certificate as a login.
 //
-// Writes from pages of other origins are refused. That check needs the original Host header, so a reverse proxy must pass it on.
-// The handler answers to any host name, unless Config.HTTPHosts is set. Set it if authenticate admits requests without a
-// credential, or another site could reach the handler by DNS rebinding. /debug/pprof is not served.
+// Writes from pages of other origins are refused. That check needs the original Host header, so a reverse proxy must
+// pass it on. The handler answers to any host name, unless Config.HTTPHosts is set. Set HTTPHosts if authenticate
+// admits requests without a credential, because another site could otherwise reach the handler by DNS rebinding.
+// /debug/pprof is not served.
 func (n *Node) AdminHandler(prefix string, authenticate func(r *http.Request) (user, role string, err error)) http.Handler {
 	return n.inner().AdminHandler(prefix, authenticate)
 }

@@ -15,7 +15,8 @@ type (
 	// Vnode handles the commands of one partition. See [vnodes.Vnode], whose package documents the optional
 	// interfaces.
 	Vnode = vnodes.Vnode
-	// Tx is a vnode's access to its records during one call. Its main methods are:
+	// Tx is the transaction through which a handler reads and writes its partition's records during one call. Its main
+	// methods are:
 	//
 	//   - for records: [vnodes.Tx.Get], [vnodes.Tx.Put], [vnodes.Tx.Delete], [vnodes.Tx.Ascend], [vnodes.Tx.Map]
 	//   - about the call: [vnodes.Tx.Key], [vnodes.Tx.Bucket], [vnodes.Tx.Caller], [vnodes.Tx.Now]
@@ -42,8 +43,8 @@ type (
 	// NodeID is a node's permanent identifier.
 	NodeID = ring.NodeID
 
-	// CoverItem is one item of a coverage answer and where it was found. Its slices are valid only during the call that
-	// hands it over. Its fields are:
+	// CoverItem is one result of a coverage query (a scan of all partitions), with the partition and node that it came
+	// from. Its slices are valid only until the callback that receives it returns. Its fields are:
 	//
 	//	Partition Partition
 	//	Node      NodeID
@@ -81,27 +82,33 @@ type (
 	Expirer = vnodes.Expirer
 	// CoverMerger merges the coverage items of two replicas, for a vnode that is a Merger. See [vnodes.CoverMerger].
 	CoverMerger = vnodes.CoverMerger
-	// CoverPruner keeps a coverage query away from the partitions that it does not concern. See [vnodes.CoverPruner].
+	// CoverPruner lets a coverage query skip the partitions that cannot have any results for it. See [vnodes.CoverPruner].
 	CoverPruner = vnodes.CoverPruner
 	// Resolver combines the replies of several replicas to a query. See [vnodes.Resolver].
 	Resolver = vnodes.Resolver
-	// BlindCommander tells which commands do not read what they replace. See [vnodes.BlindCommander].
+	// BlindCommander identifies blind commands, which overwrite a value without reading it, so that any replica can run
+	// them. See [vnodes.BlindCommander].
 	BlindCommander = vnodes.BlindCommander
 	// Exacter chooses for each bucket whether its requests are exact (strongly consistent). See [vnodes.Exacter].
 	Exacter = vnodes.Exacter
-	// Invalidator is a vnode with a cache. When records change from outside, it is told their keys instead of being
-	// replaced. See [vnodes.Invalidator].
+	// Invalidator is a vnode that caches records in memory. Normally a vnode is discarded and created anew when a restore,
+	// a repair or another replica changes its records. An Invalidator is kept, and is told which keys have changed. See
+	// [vnodes.Invalidator].
 	Invalidator = vnodes.Invalidator
-	// Superseder is a Merger that reports when a stored record would hide a new write. See [vnodes.Superseder].
+	// Superseder is a Merger that detects when a new write would lose against a stored record because of a slow clock. The
+	// command is then run again with a later timestamp. See [vnodes.Superseder].
 	Superseder = vnodes.Superseder
 
-	// Placer locates a record whose key differs from its commands' key, for restoring backups. See [vnodes.Placer].
+	// Placer is for a vnode that stores records under other keys than tx.Key(). It tells which key each record belongs to,
+	// so that a backup can be restored into a different number of partitions. See [vnodes.Placer].
 	Placer = vnodes.Placer
 	// Splitter divides a partition's records when the ring gets more partitions. See [vnodes.Splitter].
 	Splitter = vnodes.Splitter
-	// Restorer rewrites a record restored from a backup to match its new stamp. See [vnodes.Restorer].
+	// Restorer is for a vnode whose values depend on their record's timestamp. A restore from a backup gives each record a
+	// new timestamp, and the Restorer adjusts the value to it. See [vnodes.Restorer].
 	Restorer = vnodes.Restorer
-	// Spanner lets backups wait for a service's own operations over several partitions. See [vnodes.Spanner].
+	// Spanner is for a service that implements its own operations across partitions, such as two-phase commit. It lets a
+	// backup wait until no such operation is half done. See [vnodes.Spanner].
 	Spanner = vnodes.Spanner
 
 	// Warning is what Tx.Warn shows in the cluster's status. See [vnodes.Warning].
@@ -116,7 +123,8 @@ type (
 	// Leader is a vnode that builds in-memory state before it serves as its partition's leader or only replica.
 	// See [vnodes.Leader].
 	Leader = vnodes.Leader
-	// HandoffStarter is called before a handoff, and may postpone it. See [vnodes.HandoffStarter].
+	// HandoffStarter is called before a handoff (the move of a partition's data to another node), and may postpone it. See
+	// [vnodes.HandoffStarter].
 	HandoffStarter = vnodes.HandoffStarter
 	// HandoffCanceller is called when a handoff is aborted. See [vnodes.HandoffCanceller].
 	HandoffCanceller = vnodes.HandoffCanceller
@@ -151,11 +159,12 @@ const (
 
 // The flags of a Call.
 const (
-	// Blind declares that the command does not read what it replaces. The service checks that too;
-	// see [BlindCommander].
+	// Blind declares that the command overwrites a value without reading it. The service must also identify the command as
+	// blind; see [BlindCommander].
 	Blind = wire.CallBlind
 	// Sloppy counts fallbacks, which stand in for nodes that are down, toward the quorum.
 	Sloppy = wire.CallSloppy
-	// Strict never counts fallbacks, even with a single replica.
+	// Strict counts only the key's own replicas toward the quorum, and never fallbacks, even if the key has only one
+	// replica.
 	Strict = wire.CallStrict
 )

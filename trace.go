@@ -27,8 +27,9 @@ const (
 	SpanClient = wire.SpanClient
 )
 
-// WithTrace returns a context whose calls are traced as part of t. With the Tracer of package ringcoreotel it is
-// not needed, and takes precedence over the context's span.
+// WithTrace returns a context whose calls are traced as part of t. You do not need WithTrace with the Tracer of package
+// ringcoreotel, which finds the OpenTelemetry span in the context by itself. If a context has both, t is used instead
+// of that span.
 func WithTrace(ctx context.Context, t *Trace) context.Context {
 	return context.WithValue(ctx, wire.TraceKey{}, t)
 }
