@@ -56,7 +56,7 @@ type Task[A, R any] struct {
 	Then Taker[R]
 	// Else is an optional callback command that runs instead of Then if the task fails permanently, for example because it
 	// has run out of tries or its result exceeds 1 MiB. If Else is nil, such a task is parked (dead-lettered) until an
-	// operator retries or drops it.
+	// operator retries or drops it. A task that keeps crashing the node's process is parked even if it has an Else.
 	Else Taker[Failure]
 
 	// Timeout is how long one try may run (a start-to-close timeout). After that time the try's context is cancelled. The
@@ -113,8 +113,8 @@ type Retry struct {
 	// an unlimited number if For is set.
 	Tries int
 	// For is how long the task may be retried, counted from when it was first queued. It may be [Forever]. If it is zero,
-	// only Tries limits the retries. The task fails permanently if its next retry would be due after that time, or if a
-	// retry is still queued behind the task's Limit when the time ends. For does not interrupt a running try.
+	// only Tries limits the retries. The task fails permanently if its next retry would be due after For has elapsed, or
+	// if a retry is still queued behind the task's Limit at that moment. For does not interrupt a running try.
 	For time.Duration
 	// MaxPause is the longest pause between two tries; five minutes if zero.
 	MaxPause time.Duration
