@@ -30,7 +30,7 @@ func (s *StatusView) waitForLeader() {
 	}
 	if lost := slices.DeleteFunc(slices.Clone(voters), s.hasRaftLog); 2*len(lost) >= len(voters) && len(lost) > 0 {
 		help = []string{
-			fmt.Sprintf("too few of the voters (%s) can vote: %s lost raft's log, and the check raft names the file", strings.Join(voters, ", "), strings.Join(lost, ", ")),
+			fmt.Sprintf("too few of the voters (%s) can vote: %s lost raft's log, and the readiness check called raft names the file", strings.Join(voters, ", "), strings.Join(lost, ", ")),
 			"if a volume is not mounted there, mount it and restart the node",
 		}
 		if len(down) > 0 {

@@ -35,9 +35,9 @@ func (v *PauseView) Summary() string {
 		where = "since " + v.Since.UTC().Format(time.RFC3339)
 	}
 	if len(v.TooOld) > 0 {
-		where += ", but still run on " + strings.Join(v.TooOld, ", ") + ", whose version is too old to obey"
+		where += ", but still run on " + strings.Join(v.TooOld, ", ") + ", whose version is too old to obey a pause"
 	}
-	return fmt.Sprintf("the deferred calls of service %s are paused %s; to let them run: ringcore service resume %[1]s", v.Service, where)
+	return fmt.Sprintf("the deferred calls of service %s are paused %s; to let its timers, tasks and incoming messages run: ringcore service resume %[1]s", v.Service, where)
 }
 
 // OverdueView is a service whose timers are late.

@@ -34,13 +34,13 @@ func (h *HandlerView) About() string {
 	switch h.State {
 	case "long":
 		if h.PlacesTaken {
-			return fmt.Sprintf("%s has been running on %s for %d s, and all places of that task are taken, so no further one can start: "+
+			return fmt.Sprintf("%s has been running on %s for %d s, and all places of that task are taken (its concurrency limit is reached), so no further try can start: "+
 				"see ringcore service pending %s, and raise the task's AtOnce or Limit if such tries are normal", call, h.Node, h.AgeS, h.Service)
 		}
 		return fmt.Sprintf("%s has been running on %s for %d s: it is ended at --task-limit, or by ringcore service park. "+
 			"If it is meant to take so long, give it a Timeout or a Heartbeat", call, h.Node, h.AgeS)
 	case "abandoned":
-		return fmt.Sprintf("%s was abandoned, and still runs on %s: restart that node to end it", call, h.Node)
+		return fmt.Sprintf("%s was abandoned, and still runs on %s: it has not returned in time, and Go cannot stop a goroutine, so restart that node to end it", call, h.Node)
 	case "overloaded":
 		return fmt.Sprintf("%s is the busiest call of a partition that has been overloaded on %s for %d s: "+
 			"call it less, move slow work into a task, or spread it over more keys", call, h.Node, h.AgeS)

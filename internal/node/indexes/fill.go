@@ -147,7 +147,7 @@ func (f *filler) awaitPosts(ctx context.Context) error {
 		if left == 0 {
 			break
 		}
-		f.keeper.report(f.id, fmt.Sprintf("it waits for its messages (%d): see ringcore service pending %s, and service parked", left, f.id.Service))
+		f.keeper.report(f.id, fmt.Sprintf("it waits for its messages (%d), which carry updates of the index: see ringcore service pending %s, and service parked", left, f.id.Service))
 		system.Sleep(ctx, system.Backoff{First: firstPause, Limit: maxPause}.Delay(try))
 	}
 	if disordered { // another repair undoes that, and overrides the mark of this one

@@ -87,7 +87,7 @@ func (k *Keeper) Warnings(st *metadata.State) (warnings []string) {
 	for _, id := range k.All {
 		why := k.progress[id]
 		if !sameVersions(st, id.Service) {
-			why = "the members store the service in different versions, which may give a key different terms: finish the upgrade"
+			why = "the members store the service's values in different versions, so they may index the same key differently: finish the upgrade"
 		}
 		if st.Common(id.Capability()) == 0 {
 			why = "not all members declare it: ringcore cluster capabilities shows which lack " + id.Capability()

@@ -94,12 +94,12 @@ func archiveAdvice(a *admin.ArchiveLag) string {
 	case a == nil:
 		return ""
 	case a.Late() || a.Lag > LagLimit.Seconds():
-		return "the archive is far behind, and a disaster would lose all writes since: " + archiverAdvice(a) + "; " +
+		return "the archive is far behind, and a disaster would lose all writes that are not archived yet: " + archiverAdvice(a) + "; " +
 			"if archiving has ended for good, run ringcore backup " + a.ID + " --end"
 	case a.Failing != "":
 		return "the archiver cannot " + a.Failing + "; it keeps trying, and ringcore restore URL --list shows what can be restored"
 	case a.Unrestorable != "":
-		return "the newest state cannot be restored until the archiver has stored a base: keep it running"
+		return "the newest state cannot be restored until the archiver has stored a base (full copy): keep it running"
 	}
 	return ""
 }

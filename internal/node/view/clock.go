@@ -51,7 +51,7 @@ func (c *census) addClock(s *admin.StatusView, clocks *dataplane.Clocks) {
 			continue
 		}
 		if r.Own.Abs() > clocksApart {
-			s.Warn(warningOf("clock", c.Name(id), fmt.Sprintf("the clock of %s is %s the other members': let it keep time by NTP", c.Name(id), aheadOf(r.Own))))
+			s.Warn(warningOf("clock", c.Name(id), fmt.Sprintf("the clock of %s is %s the other members' clocks: synchronize it by NTP", c.Name(id), aheadOf(r.Own))))
 		}
 		if r.Step != 0 && (step.Step == 0 || r.StepAgo < step.StepAgo) {
 			step = *r
@@ -71,13 +71,13 @@ func (c *census) addClock(s *admin.StatusView, clocks *dataplane.Clocks) {
 		s.Warn(warningOf("clock", wholeCluster, stepWarning(&step, now.Time)))
 	}
 	if ahead := clocks.Timeline().Needed(); ahead > clocksApart && !clocks.Timeline().Enabled() {
-		doubts = append(doubts, fmt.Sprintf("records are stamped %s ahead, and their partitions' timers and expiries go by that: %s", spanText(ahead), upgradeForTime))
+		doubts = append(doubts, fmt.Sprintf("records are stamped %s ahead of the clocks, so timers fire and values expire that much early in their partitions: %s", spanText(ahead), upgradeForTime))
 	}
 	s.Clock.Doubts = slices.DeleteFunc(doubts, func(text string) bool { return text == "" })
 	s.Warn(warningsOf("clock", wholeCluster, s.Clock.Doubts)...)
 }
 
-const upgradeForTime = "upgrade the members that ringcore cluster capabilities shows without " + clustertime.Capability + ", or end its --hold"
+const upgradeForTime = "upgrade the members that ringcore cluster capabilities shows without " + clustertime.Capability + ", or restart them without the --hold of that capability"
 
 // apartWarning says why the cluster's time is not that of the wall clocks; "" if it is.
 func apartWarning(clocks *dataplane.Clocks) string {
@@ -87,11 +87,11 @@ func apartWarning(clocks *dataplane.Clocks) string {
 	case state.Apart.Abs() <= clocksApart:
 		return ""
 	case state.StepsIn > 0:
-		return fmt.Sprintf("%s. It follows them in %s: if they are wrong, set them now", apart, spanText(state.StepsIn))
+		return fmt.Sprintf("%s. The cluster's time follows them in %s, in one jump: if the clocks are wrong, set them now", apart, spanText(state.StepsIn))
 	case !state.Agreed:
-		return apart + ". It follows them once most agree: let all nodes keep time by NTP"
+		return apart + ". The cluster's time follows the clocks once most agree: synchronize all nodes by NTP"
 	}
-	return apart + ". It follows them by only a second in eight: " + upgradeForTime
+	return apart + ". That gap closes by only a second in eight seconds. To let the cluster's time jump instead, " + upgradeForTime
 }
 
 // importWarning tells of a standby whose primary has another time; "" if there is none.
@@ -112,7 +112,7 @@ func stepWarning(r *clockReport, now time.Time) string {
 			"timers fire and values expire by it", spanText(r.StepAgo), spanText(r.Step), timeText(now))
 	}
 	return fmt.Sprintf("%s ago the members' clocks took the cluster's time back by %s, and it is now %s. Writes keep their order; "+
-		"timers and expiries from before keep their dates", spanText(r.StepAgo), spanText(r.Step), timeText(now))
+		"timers and expiries that were set earlier keep their dates, and so take that much longer to come due", spanText(r.StepAgo), spanText(r.Step), timeText(now))
 }
 
 func timeText(t time.Time) string { return t.UTC().Format(time.RFC3339) }

@@ -73,7 +73,7 @@ func parkedWarnings(nodes map[ring.NodeID]nodeStatus) (warnings []admin.Finding)
 		}
 	}
 	for service, n := range sums {
-		warnings = append(warnings, warningOf("parked", service, fmt.Sprintf("service %s has parked calls (%d): see ringcore service parked %[1]s", service, n)))
+		warnings = append(warnings, warningOf("parked", service, fmt.Sprintf("service %s has parked calls (%d), which are dead-lettered until you retry or drop them: see ringcore service parked %[1]s", service, n)))
 	}
 	return warnings
 }

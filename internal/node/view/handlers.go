@@ -51,7 +51,7 @@ func addFinishing(s *admin.StatusView, nodes map[ring.NodeID]nodeStatus) {
 		tasks := nodes[ring.NodeID(m.ID)].Tasks
 		if tasks > 0 && (m.Draining || m.Slots == 0) {
 			m.FinishingTasks = tasks
-			s.Warn(warningOf("tasks", m.Name, fmt.Sprintf("%s is finishing its tasks (%d): a leave waits for them, and a stop interrupts them", m.Name, tasks)))
+			s.Warn(warningOf("tasks", m.Name, fmt.Sprintf("%s is finishing its tasks (%d): it does not leave the cluster until they end, and stopping it now interrupts them", m.Name, tasks)))
 		}
 	}
 }

@@ -94,12 +94,12 @@ func lackAdvice(s *admin.StandbyView) string {
 	switch {
 	case slices.ContainsFunc(s.Skipped, lack.Skip.Obsolete):
 		return "this cluster may have the last copy of a service that the primary has removed: if those records are no longer needed, " +
-			"remove the service here too, and add it again if the primary has"
+			"remove the service here too, and add it again if the primary has added it again"
 	case len(s.Skipped) > 0:
-		return "the archive has what this cluster has skipped: run the primary's program on all its nodes, and the importer catches up by itself"
+		return "this cluster has skipped a service whose data is in the archive: run the primary's program on all nodes of this cluster, and the importer catches up by itself"
 	}
-	return "the other services are archived, and the archive catches up by itself: at the primary, start the nodes that are down, " +
-		"run the lacking service on all nodes, or fix its handler; a service that was dropped for good is lacking until it is removed, " +
+	return "the other services are archived, and the archive catches up by itself once the cause is fixed: at the primary, start the nodes that are down, " +
+		"run the lacking service on all nodes, or fix its handler; if you have dropped the service from your program for good, remove it from the cluster too, " +
 		"which deletes its records, and after --keep also their copy in the archive"
 }
 

@@ -39,7 +39,7 @@ func (c *Cluster) userWarnings() []string {
 	if c.Guard == nil || c.Meta.LeaderContact() <= usersStaleAfter {
 		return nil
 	}
-	return []string{"its users may be stale: it does not hear the leader, so credentials revoked since then still work there"}
+	return []string{"its users may be stale: it has lost contact with raft's leader, so credentials that were revoked since then still work on that node"}
 }
 
 func authMetrics(guard *auth.Guard) []admin.Metric {

@@ -70,11 +70,11 @@ func advice(s *admin.StandbyView) string {
 	switch {
 	case s.Role == admin.IsSuperseded:
 		return "cluster " + s.SupersededBy + " has taken the archive over, and this one may have writes that never reached it: " +
-			"send its clients there; back this cluster up, since it has the only copy of those writes, and follow with a new one"
+			"send this cluster's clients to that cluster; back this cluster up, since it has the only copy of those writes, and set up a new cluster as the standby"
 	case s.Rehearsal:
-		return "the real primary and its archive go on without this cluster, which is no standby any more: discard it when the rehearsal is over, if the real primary is healthy"
+		return "the real primary and its archive go on without this cluster, which is no longer a standby: discard it when the rehearsal is over, if the real primary is healthy"
 	case s.Role == admin.IsRestoring && s.Base != "" && s.Importing == 0 && s.Applied.Number == 0:
-		return "nothing of archive " + s.Source + " has arrived: the importer waits for its first base, so see that the archiver and the importer run; " +
+		return "nothing of archive " + s.Source + " has arrived: the importer waits for its first base (full copy), so see that the archiver and the importer run; " +
 			"to use this cluster as an empty one instead, run ringcore standby promote --without-archive --incomplete"
 	case s.Role == admin.IsRestoring && s.Base == "":
 		return "the restore of backup " + s.Source + " is unfinished: unless it is running, run the same restore again" + giveUp
@@ -85,11 +85,11 @@ func advice(s *admin.StandbyView) string {
 	case len(s.Lacks) > 0 && !allLate(s):
 		return lackAdvice(s)
 	case s.Applied.End && s.Applied.Writer == s.ClusterID:
-		return "the archive is complete: promote the standby at the other site; to follow that, run here: ringcore standby follow URL"
+		return "the archive is complete: promote the standby at the other site; to make this cluster the standby of that site, run here: ringcore standby follow URL"
 	case s.Applied.End:
 		return "the primary is demoted: ringcore standby promote loses nothing"
 	case s.Late():
-		return "the standby is far behind: see that its importer runs and what that logs, and what the status of the primary says of the archive"
+		return "the standby is far behind: see that its importer runs, read the importer's log, and check in the primary's status whether the archive is behind too"
 	}
 	return archiveAdvice(s.Archive)
 }

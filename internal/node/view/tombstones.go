@@ -57,9 +57,10 @@ func (gc collection) warnings() []string {
 	if !gc.blocked {
 		return nil
 	}
-	advice := "All members are up, so collection resumes with the next round of anti-entropy, unless a --hold makes it wait for a lacking service, or a leave, a transfer or a repair is unfinished"
+	advice := "All members are up, so collection resumes with the next round of anti-entropy, which compares the replicas. " +
+		"It waits longer if a leave, a transfer or a repair is unfinished, or if a --hold is set while a node, the archive or a standby lacks a service"
 	if len(gc.down) > 0 {
-		advice = fmt.Sprintf("Collection needs every member: start %s again, or remove what is lost for good", strings.Join(gc.down, ", "))
+		advice = fmt.Sprintf("Collection needs every member: start %s again, or force-remove any member that is lost for good", strings.Join(gc.down, ", "))
 	}
 	return []string{fmt.Sprintf("tombstones have not been collected for %v, so deleted records use disk space and slow down listings. %s", gc.lag.Round(time.Minute), advice)}
 }

@@ -69,7 +69,7 @@ func failingWarning(id tally.MethodID, m *tally.MethodReport) string {
 		cause += ". The newest failing call has another error: " + m.NewestError
 	}
 	return fmt.Sprintf("service %s: the %s keeps failing, for %v now: %s. Fix the cause, and the calls that have tries left go on by themselves. "+
-		"ringcore service pending %[1]s lists them (%[5]d), and the waiting items of batches",
+		"ringcore service pending %[1]s lists them (%[5]d), and also lists the items of batches that wait for a retry",
 		id.Service, kindAndName(id), m.Failing.Round(time.Second), cause, m.Retrying)
 }
 
