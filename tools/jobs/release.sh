@@ -56,13 +56,15 @@ step make -s race STORIES=all
 wait
 compat "${have_real_deadlines[@]}"
 
-# Everything again with the newest Go. The releases' binaries that the checks have kept were built with the older one, so
-# this also shows that each version reads what the other has stored.
+# The newest Go repeats only what its version can change: how values are encoded, and how the runtime and net/http
+# behave. The release's binary that the checks have kept was built with the older Go, so "data" also shows that the newer
+# one reads what the older has stored.
 export GOTOOLCHAIN=${NEWEST_GO:?run this as make release-check}
-for job in test-all test-slow browser webapp race; do
+for job in test-all test-slow; do
 	step make -s $job
 done
-compat "${others[@]}" "${wait_for_the_clock[@]}" "${have_real_deadlines[@]}"
+newest_release=$(sed -n 's/^releases=(.* \(.*\))$/\1/p' tools/jobs/common.sh)
+FROM=$newest_release compat data services workflows fields
 
 if [ -s "$work/failed" ]; then
 	sed 's/^/FAILED: /' "$work/failed"
