@@ -85,9 +85,9 @@ build-older() { "$GO" build -C "$work/$1" -trimpath -ldflags=-s -o "$RINGCORE_TE
 # build-lots builds the node with the services of internal/testkit/lots, for the tests.
 build-lots() { "$GO" build -o "$RINGCORE_TEST_PROGRAMS/lots" ./tools/bench/lots; }
 
-# build-released-lots builds the same services on the last release.
+# build-released-lots builds the same services on the last release, or on the commit FROM.
 build-released-lots() {
-	local release=${releases[${#releases[@]} - 1]}
+	local release=${FROM:-${releases[${#releases[@]} - 1]}}
 	checkout "$release"
 	copy-into "$release" internal/testkit/lots
 	copy-into "$release" tools/bench/lots
