@@ -130,12 +130,12 @@ func (a *api) serveCall(w http.ResponseWriter, r *http.Request) {
 		ctx, cancel = context.WithTimeout(ctx, timeout)
 		defer cancel()
 	}
-	reply, err := a.callInTurn(ctx, c)
+	reply, err := a.callWithinShare(ctx, c)
 	writeReply(w, r, reply, err)
 }
 
-// callInTurn runs c when few enough other calls of its end user run, if it has one.
-func (a *api) callInTurn(ctx context.Context, c *MethodCall) ([]byte, error) {
+// callWithinShare runs c when few enough other calls of its end user run, if it has one.
+func (a *api) callWithinShare(ctx context.Context, c *MethodCall) ([]byte, error) {
 	leave, err := httpguard.VisitOf(ctx).Turn(ctx, callMount, callsOfUser)
 	if err != nil {
 		return nil, err

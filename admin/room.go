@@ -19,7 +19,7 @@ import (
 //   - Events of similar size have a room of their own.
 //   - Streams that send the same data share it, as one parcel.
 //   - While a stream waits for a room, the readers that stall in it are disconnected.
-//   - End users wait for a room in turns, however many streams each has.
+//   - End users get rooms in round-robin order, however many streams each has.
 const (
 	smallChange  = 4 << 10  // bytes that a stream may hold without asking
 	mediumChange = 64 << 10 // the longest data in the first room

@@ -32,8 +32,8 @@ func (l *link) mayWait(r *request) bool {
 	return isNew && (!l.waiting.Idle() || !l.window.HasRoom())
 }
 
-// sendInTurn is send, once the link has room for r.
-func (l *link) sendInTurn(ctx context.Context, h wire.Header, r *request, c *call) error {
+// sendWhenRoom is send, once the link has room for r.
+func (l *link) sendWhenRoom(ctx context.Context, h wire.Header, r *request, c *call) error {
 	l.window.SetTrip(l.client.trips.To(l.peer.id))
 	l.probe() // the window may have shrunk since the last request, whose answer is slow or no longer awaited
 	// A pointer into r would move every request to the heap.

@@ -103,7 +103,7 @@ func (l *link) roundTrip(ctx context.Context, h *wire.Header, r *request, now ti
 	defer func() { <-l.slots }()
 	var err error
 	if l.mayWait(r) {
-		err = l.sendInTurn(ctx, *h, r, c)
+		err = l.sendWhenRoom(ctx, *h, r, c)
 	} else {
 		err = l.send(h, c)
 	}

@@ -19,7 +19,7 @@ type peer struct {
 	id     ring.NodeID
 	name   string
 	addr   string
-	turn   uint32 // random rank; the lowest is preferred, see Client.first
+	rank   uint32 // random; the lowest is preferred, see Client.first
 
 	short line
 	long  line // for the requests that Client.long selects
@@ -37,7 +37,7 @@ type peer struct {
 }
 
 func newPeer(c *Client, id ring.NodeID, name, addr string) *peer {
-	p := &peer{client: c, id: id, name: name, addr: addr, turn: rand.Uint32()}
+	p := &peer{client: c, id: id, name: name, addr: addr, rank: rand.Uint32()}
 	p.short = newLine(p)
 	p.long = newLine(p)
 	return p

@@ -59,7 +59,7 @@ func (c *Client) first(v *view, partition ring.Partition, r *request) (lead *pee
 	if len(replicas) > 1 && v.quorumRead(r) && !c.long(r) {
 		for _, x := range replicas {
 			q := v.peers[x.Node]
-			if q != nil && !x.CatchingUp && (lead == nil || q.turn < lead.turn) && q.usable() && q.takesMore() && !v.avoided[q] && !v.far(q, replicas, leadTrip) {
+			if q != nil && !x.CatchingUp && (lead == nil || q.rank < lead.rank) && q.usable() && q.takesMore() && !v.avoided[q] && !v.far(q, replicas, leadTrip) {
 				lead = q
 			}
 		}

@@ -52,11 +52,11 @@ func (s *keyShares) take(ctx context.Context, key uint64, free int, patience tim
 		k.waiting = list.New()
 		s.byKey[key] = k
 	}
-	turn := make(chan struct{})
-	place := k.waiting.PushBack(turn)
+	admitted := make(chan struct{})
+	place := k.waiting.PushBack(admitted)
 	s.mu.Unlock()
 	select {
-	case <-turn:
+	case <-admitted:
 	case <-time.After(patience):
 		err = errCrowded
 	case <-ctx.Done():
@@ -64,7 +64,7 @@ func (s *keyShares) take(ctx context.Context, key uint64, free int, patience tim
 	}
 	s.mu.Lock()
 	select {
-	case <-turn: // give has counted it
+	case <-admitted: // give has counted it
 		return true, nil
 	default:
 		k.waiting.Remove(place)

@@ -7,14 +7,14 @@ import (
 
 // flow is a line, a caller, or the root.
 //
-// The children of a flow take turns as in start-time fair queueing (Goyal et al., 1996): the one that has used least
+// The children of a flow are ordered as in start-time fair queueing (Goyal et al., 1996): the one that has used least
 // goes next. A new child counts as having used an equal share so far. So it goes ahead of those that have had more, but a
 // stream of new ones cannot starve them.
 type flow struct {
 	id    uint64
 	calls int // that wait: in this line, or of this caller in any line
 
-	parent *flow         // nil while it waits for no turn
+	parent *flow         // nil while it has no call waiting or running
 	index  int           // in parent.children
 	used   time.Duration // comparable with parent.share
 	seq    uint64        // of its next call, to break ties
@@ -29,7 +29,7 @@ type flow struct {
 	overloadedUntil time.Duration // see noteRefusal
 }
 
-// join has f wait for a turn among the children of parent, or corrects its place there.
+// join adds f to the children of parent, or corrects its position among them.
 func (f *flow) join(parent *flow) {
 	if f.parent == parent {
 		heap.Fix(&parent.children, f.index)
@@ -47,7 +47,7 @@ func (f *flow) leave() {
 	}
 }
 
-// nextLine returns the line below f whose turn it is.
+// nextLine returns the line below f that is served next.
 func (f *flow) nextLine() *flow {
 	for len(f.children) > 0 {
 		next := f.children[0]

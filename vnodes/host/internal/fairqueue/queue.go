@@ -73,7 +73,7 @@ func (q *Queue) Has(op wire.Op) bool {
 // Longest is about the time of the longest recent call.
 func (q *Queue) Longest() time.Duration { return q.longest }
 
-// NextSeq is the Seq of the call whose turn it is. The queue must not be empty.
+// NextSeq is the Seq of the call that runs next. The queue must not be empty.
 func (q *Queue) NextSeq() uint64 {
 	if q.short.len() > 0 {
 		return q.short.first().Seq
@@ -212,7 +212,7 @@ func (f *flow) link(prev, next *waiter) {
 	}
 }
 
-// placeLine has a line wait for its turn, or forgets it if it is empty.
+// placeLine puts a line at its position below a caller, or forgets the line if it is empty.
 func (q *Queue) placeLine(line *flow) {
 	if line == q.running {
 		return
@@ -234,7 +234,7 @@ func (q *Queue) placeLine(line *flow) {
 
 const lookAhead = 4
 
-// parentFor returns in whose turn a line goes on; nil if it is empty. Of the callers of its first few calls, that is the one
+// parentFor returns the caller that a line is charged to; nil if it is empty. Of the callers of its first few calls, that is the one
 // with least waiting. Otherwise a caller who floods many keys would hold up everybody who calls one of them.
 func (q *Queue) parentFor(line *flow) (parent *flow) {
 	for w, i := line.first, 0; w != nil && i < lookAhead; w, i = w.next, i+1 {

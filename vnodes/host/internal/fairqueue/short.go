@@ -9,9 +9,9 @@ import (
 // ShortTurn is a wait for the worker that nobody minds. It is about the time of a commit, which follows anyway.
 const ShortTurn = 5 * time.Millisecond
 
-// short is the calls of a queue that will be empty within a ShortTurn, in the order of their arrival. Lines, turns and
-// costs take about as long as a trivial command does, and would decide nothing for these. As soon as the queue is no
-// longer short, sort puts them where they would have been.
+// short is the calls of a queue that will be empty within a ShortTurn, in the order of their arrival. Keeping lines, their
+// order and their costs takes about as long as a trivial command does, and would decide nothing for these calls. As soon
+// as the queue is no longer short, sort puts them where they would have been.
 type short struct {
 	calls   []shortCall
 	next    int  // of calls, the first that waits

@@ -25,7 +25,7 @@ const Size = fairqueue.Size
 // Adding never blocks, because the caller may be the reader of a connection that all partitions share. So a request that
 // would wait too long is refused. The vnode's own work is not, since nobody would send it again.
 //
-// Callers' commands and queries wait in calls, where keys take turns; see calls.go. All other messages wait in queue,
+// Callers' commands and queries wait in calls, a queue that is fair among callers and keys; see calls.go. All other messages wait in queue,
 // in their order, and no later call overtakes them. They do overtake earlier calls, whenever calls have run for a short turn:
 // commits, replicas and timers must not wait for a busy key's backlog.
 type Inbox[V any] struct {
@@ -205,7 +205,7 @@ func (b *Inbox[V]) take() (m Message[V], ok, closed bool) {
 	return b.next(), true, false
 }
 
-// next removes the message whose turn it is. mu is held, and something waits.
+// next removes the message that runs next. mu is held, and something waits.
 func (b *Inbox[V]) next() Message[V] {
 	if b.calls.Len() == 0 {
 		return b.queue.pop()

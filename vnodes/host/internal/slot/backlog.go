@@ -58,7 +58,8 @@ func (t *txn) LimitedGroup(task []byte) (g calls.Group, limited bool) {
 
 // WarnOfGroup implements calls.Groups.
 func (t *txn) WarnOfGroup(g calls.Group, bytes int64) {
-	text := fmt.Sprintf("%v has %d MiB of waiting and parked tasks in one partition. When its room is full, its callers get overload, while messages still add to it: "+
+	text := fmt.Sprintf("%v has %d MiB of waiting and parked tasks in one partition. "+
+		"At the partition's limit, callers' commands that start more of them fail with overload, but those that messages start are still stored: "+
 		"see ringcore service pending %s, and mend what the tasks call, or drop them", g, bytes>>20, t.v.Service.Name)
 	t.Warn(bridge.Warning{Kind: "large_group", Subject: g.Task + " " + g.Name, Text: text, Lasts: time.Hour})
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // While a disk is behind, writes wait in queues beside the inbox, before they run. The worker goes on with reads and
-// with the messages of the log. A write whose turn does not come is answered with overload, and has done nothing.
+// with the messages of the log. A write that has waited too long is answered with overload, and has done nothing.
 
 const (
 	// With coldInbox messages in the inbox while reads miss the page cache, the disk's reads are what is scarce.
@@ -63,7 +63,7 @@ func (v *Vnode) refuseForDisk(r *wire.Request) {
 	v.env.Fail(r, wire.Overload, diskBehind)
 }
 
-// releaseWrites gives each queue a turn. Worker only.
+// releaseWrites calls releaseQueue for each queue. Worker only.
 func (v *Vnode) releaseWrites() {
 	wait := pressure.Recheck
 	for class := range diskqueue.Classes {
@@ -73,7 +73,7 @@ func (v *Vnode) releaseWrites() {
 	v.waiting.WakeAgain(wait)
 }
 
-// releaseQueue runs the writes whose turn has come, and refuses those that have waited too long. It returns when to go
+// releaseQueue runs the writes that the disks have room for, and refuses those that have waited too long. It returns when to go
 // on. Worker only.
 func (v *Vnode) releaseQueue(class diskqueue.Class) time.Duration {
 	began := time.Now()

@@ -45,7 +45,7 @@ func (v *Vnode) Hold(r *wire.Request) {
 }
 
 // RetryHeld gives held requests another try. They are older than all that wait for the disk, and stay ahead of those.
-// If calls turn out to be slow, the rest of them take turns in the inbox again. Worker only.
+// If calls turn out to be slow, the rest of them return to the inbox's fair queue. Worker only.
 func (v *Vnode) RetryHeld() {
 	requests := v.held.TakeAll()
 	if len(requests) == 0 {

@@ -26,7 +26,7 @@ const (
 	strayRead  = "looked for"
 )
 
-const strayAdvice = " outside its key's partition, so this is not the record that calls to that key have. " +
+const strayAdvice = " outside its key's partition, so calls to that key see a different record. " +
 	"To reach another key, Send it a message; for records under keys of your own, implement Placer"
 
 // warnIfStray warns if the call uses a record whose key belongs to another partition. It cannot be refused: a service
@@ -50,7 +50,7 @@ func (t *txn) warnIfLacking(c *calls.Call, failed error) {
 		return
 	}
 	why := env.AsError(failed).Message
-	text := fmt.Sprintf("a %v had to wait for its method: %s. ringcore service pending %s lists those that still do", c.Kind, why, t.v.Service.Name)
+	text := fmt.Sprintf("a %v had to wait for its method: %s. ringcore service pending %s lists the calls that still wait", c.Kind, why, t.v.Service.Name)
 	t.Warn(bridge.Warning{Kind: "method_missing", Subject: why, Text: text})
 }
 
