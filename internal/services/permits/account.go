@@ -6,46 +6,49 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// account is what a ledger knows of one desk.
+// account is the keeper's record of one node: the permits that the node's desk wants and holds, and what the keeper has
+// yet to send it.
 type account struct {
 	state  accountState
 	rule   Rule
 	held   int
 	shares map[string]*share // by group
 
-	trip     time.Duration // the shortest of an update and its report
-	measured time.Time     // when the last one has ended
-	busy     time.Time     // when it last had shares
+	trip     time.Duration // the shortest round trip of an update to the desk and its report
+	measured time.Time     // when the latest round trip ended
+	busy     time.Time     // when the node last wanted or held a permit
 
-	crowded line[*share] // those whose turn has come while the node had no room
-	granted line[*share] // for the next update
-	delayed line[string] // likewise
+	crowded line[*share] // shares that were next for a permit while the node was at Rule.OnNode or its reserve
+	granted line[*share] // shares with grants to send in the next update
+	delayed line[string] // groups whose delay is to be sent in the next update
 }
 
-// accountState says whether the counts of an account are right. In each state its permits count against the limit.
+// accountState says whether an account's counts are up to date. Whatever the state, the permits that the account holds
+// count against the limit.
 type accountState uint8
 
 const (
 	absent    accountState = iota // the desk has not answered yet, or a message was lost
-	reporting                     // it has listed some of its groups
-	current                       // it has listed all, and may get permits
+	reporting                     // the desk is reporting all its groups, and further reports will follow
+	current                       // the desk has reported all its groups, and may get permits
 )
 
-// share is the part that one desk has in a group.
+// share counts the permits of one group that one node wants and holds.
 type share struct {
 	group        *group
 	account      *account
 	wanted, held int
-	unsent       int  // of held
-	doubted      bool // the desk has not listed it since it was absent
+	unsent       int  // how many of the held permits are granted, but not yet sent to the desk
+	doubted      bool // the desk has not confirmed these counts since the account was suspended
 
-	timings []timing // of the unsent ones, if the limit has a rate
-	late    int      // of held: the tries that wait for a new slot
-	renewed []timing // unsent slots for those
+	timings []timing // the start times of the unsent permits, if the limit has a rate
+	late    int      // how many held permits have missed their start time, and need a new one
+	renewed []timing // new start times for the late permits, not yet sent
 }
 
-// hasRoom reports whether the group may have another place on the node. It gets one of the reserve only while it has fewer
-// places than are free, so groups that hang leave some to the others.
+// hasRoom reports whether the node may run one more try of the share's group. The last Reserve of the node's OnNode
+// places go only to a group that holds fewer places than are still free. So a group whose tries hang cannot take them
+// all.
 func (s *share) hasRoom() bool {
 	rule := s.account.rule
 	free := rule.OnNode - s.account.held
@@ -73,7 +76,8 @@ func (l *ledger) share(a *account, name string) *share {
 	return a.shares[name]
 }
 
-// nextUpdate returns what a desk has yet to be told. Either takeReport or suspend must follow.
+// nextUpdate builds the next message for a desk, from its unsent grants and delays. The caller must then call
+// takeReport with the desk's reply, or suspend if there is none.
 func (l *ledger) nextUpdate(a *account, now time.Time) *update {
 	u := &update{Survey: a.state == absent}
 	for !a.granted.empty() && len(u.Grants) < groupsPerMessage {
@@ -128,7 +132,8 @@ func (l *ledger) takeReport(a *account, r *report, now time.Time) {
 	}
 }
 
-// reschedule takes over what a desk says about the time of a group's next permit.
+// reschedule adjusts when a group gets its next permit, according to a desk's report: a pause has begun or was lifted,
+// a try has started late, or a permit was not used.
 func (l *ledger) reschedule(s *share, u usage, now time.Time) {
 	g := s.group
 	if u.Lifted {
@@ -138,8 +143,9 @@ func (l *ledger) reschedule(s *share, u usage, now time.Time) {
 		g.pausedUntil = later(g.pausedUntil, now.Add(u.Pause))
 	}
 	g.lead = max(g.lead, min(u.Took, maxLead))
-	// Cancelled tasks must not use up a slow rate. But once a later permit is on its way, the next must keep its distance
-	// from that.
+	// Under a slow rate, the start time of an unused permit is given out again, so that cancelled tasks do not use up
+	// the rate. That is safe only for the group's newest permit: otherwise the next try could start too close to one
+	// that was granted since.
 	newestIsUnused := u.Unused > 0 && g.newest == s && s.unsent == 0
 	if newestIsUnused && l.gap() >= longGap {
 		g.nextTry = g.lastSlot
@@ -152,7 +158,8 @@ func (l *ledger) reschedule(s *share, u usage, now time.Time) {
 	}
 }
 
-// suspend grants a desk nothing until it has listed its groups again. It may be using all permits that were sent to it.
+// suspend stops all grants to a desk until it has reported all its groups again. The permits that were sent to it still
+// count as held, since it may be using them.
 func (l *ledger) suspend(a *account) {
 	a.state = absent
 	a.granted = line[*share]{}

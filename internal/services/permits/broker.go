@@ -22,27 +22,30 @@ type Config struct {
 	Logger *slog.Logger
 	Skips  *clustertime.Skips
 
-	Others  func() []ring.NodeID              // the members that share the limits, in a new slice; none while one lacks Capability
-	Up      func(ring.NodeID) bool            // whether this node reaches it
-	Seen    func(ring.NodeID) bool            // whether any node does, according to gossip
-	Avoided func(ring.NodeID) bool            // whether it drains or is slow
-	Stretch func(time.Duration) time.Duration // prolongs a wait if members are far away
+	// Others returns the other members that share the limits, in a new slice. It returns none while any member lacks
+	// Capability, so that each node then enforces the limits alone.
+	Others  func() []ring.NodeID
+	Up      func(ring.NodeID) bool            // whether this node reaches the member
+	Seen    func(ring.NodeID) bool            // whether any node reaches the member, according to gossip
+	Avoided func(ring.NodeID) bool            // whether the member is draining or slow
+	Stretch func(time.Duration) time.Duration // lengthens a timeout if round trips between members are long
 	// Call returns the result of Broker.Serve on another node.
 	Call func(context.Context, ring.NodeID, *Request) (Reply, error)
 }
 
-// Broker is one node's part in all limits. It outlasts a resize, and is safe for concurrent use.
+// Broker is a node's entry point to the limits of all tasks, with one limiter for each task name. It outlasts a resize
+// of the ring, and is safe for concurrent use.
 type Broker struct {
 	cfg     Config
 	opened  time.Time
 	ctx     context.Context // ends at Close
 	cancel  context.CancelFunc
 	workers system.Group
-	detours atomic.Uint64 // chooses the member that passes requests on; rises when that fails
+	detours atomic.Uint64 // selects the member through which deliver forwards; incremented when forwarding fails
 
 	limitersMu sync.Mutex
-	limiters   map[Name]*limiter // by present name
-	renamed    map[Name]Name     // the present name of each former one
+	limiters   map[Name]*limiter // by the task's present name
+	renamed    map[Name]Name     // maps each declared name of a task, former or present, to the present one
 }
 
 // New returns a broker, which starts no goroutine until a limit is used.
@@ -57,7 +60,8 @@ func New(cfg Config) *Broker {
 	return b
 }
 
-// Close ends the broker's goroutines, and waits for them. The node's tries have ended.
+// Close ends the broker's goroutines, and waits for them. The caller must have ended the node's tries, because Close
+// tells the other members that their permits are free.
 func (b *Broker) Close() {
 	b.cancel()
 	b.workers.Close()
@@ -75,7 +79,7 @@ func (b *Broker) Declare(name Name, formerly []string) {
 	}
 }
 
-// now is the time by which rates and pauses pass.
+// now is the clock for rates and pauses: the real time, plus any time that a simulation has skipped.
 func (b *Broker) now() time.Time { return time.Now().Add(b.cfg.Skips.Total()) }
 
 func (b *Broker) members() []ring.NodeID { return append(b.cfg.Others(), b.cfg.Self) }
@@ -86,8 +90,9 @@ func (b *Broker) alive(node ring.NodeID) bool {
 
 func (b *Broker) reaches(node ring.NodeID) bool { return node == b.cfg.Self || b.cfg.Up(node) }
 
-// majority reports whether most members meet a condition. The lowest ID breaks a tie, but one that drains comes last, so
-// that the other of two members keeps its permits through a restart.
+// majority reports whether more than half of the members meet a condition. If exactly half do, the member with the
+// lowest ID decides, leaving out those that are draining or slow unless all are. So when one of two members is drained
+// and restarted, the other still counts as a majority, and keeps its permits.
 func (b *Broker) majority(members []ring.NodeID, meets func(ring.NodeID) bool) bool {
 	n := 0
 	for _, node := range members {
@@ -104,7 +109,8 @@ func (b *Broker) majority(members []ring.NodeID, meets func(ring.NodeID) bool) b
 	return meets(slices.Min(members))
 }
 
-// presentName returns what this node calls the task that has a name, and has had others. limitersMu is held.
+// presentName returns this node's name for a task, given the name and the former names by which the caller knows it.
+// limitersMu is held.
 func (b *Broker) presentName(name Name, formerly []string) Name {
 	for _, task := range slices.Concat([]string{name.Task}, formerly) {
 		if present, declared := b.renamed[Name{name.Service, task}]; declared {
@@ -141,7 +147,7 @@ func (b *Broker) each(fn func(*limiter)) {
 	}
 }
 
-// Serve answers the request of a member, or passes it on.
+// Serve answers a member's request, or forwards it if it is addressed to another node.
 func (b *Broker) Serve(ctx context.Context, r *Request) (reply Reply, _ error) {
 	if r.To != b.cfg.Self {
 		ctx, cancel := context.WithTimeout(ctx, b.cfg.Stretch(callTimeout))

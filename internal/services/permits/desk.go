@@ -7,24 +7,36 @@ import (
 )
 
 const (
-	// collectTime is how long a partition may leave a permit lying before it gets no more of that group. Otherwise one that
-	// stalls would gather the permits that others could use.
+	// collectTime is how long a partition may leave a permit uncollected before it gets no further permits of that
+	// group. Otherwise a stalled partition would pile up permits that others could use.
 	collectTime = 100 * time.Millisecond
-	// samePause is by how much a RetryAfter must prolong a pause to count as another one.
+	// samePause is the tolerance within which two RetryAfter errors count as the same pause. A task that extends its
+	// group's pause by no more than this has not used up its one pause: see desk.pause.
 	samePause = time.Second
 	// maxPausers is how many tasks a desk remembers for having paused their group.
 	maxPausers = 1 << 14
 )
 
-// desk counts the permits of one task name that a node wants and holds, and passes those that arrive to its partitions in
-// turn. The zero value is empty.
+// desk is a node's client of the distributed semaphore for one task name. It counts by group the permits that the
+// node's partitions want and hold, reports that to the keeper (the coordinating node), and hands arriving permits to
+// the partitions round-robin.
+//
+// A request to the keeper for each try would need one open call for each waiting task, and a lost reply or release
+// would leak a permit. So a desk reports totals, and only for the groups that have changed. A million waiting tasks of
+// one group are one number. After a lost message or a change of keeper, the desk simply reports all its groups again.
+// These invariants make that enough:
+//   - A permit counts as held from its arrival until its release, also while no partition has collected it.
+//   - A report includes the grants of the update that it answers, so it can replace the keeper's counts.
+//   - A permit that no partition wants any more is released at once.
+//
+// The limiter's mutex guards the desk. The zero value is empty.
 type desk struct {
 	rule    Rule
 	held    int
 	clock   termClock
 	groups  map[string]*deskGroup
-	changed line[*deskGroup] // for the next report
-	pausers line[string]     // the run.ID of the tasks that have paused their group, the most recently refused last
+	changed line[*deskGroup] // the groups to include in the next report to the keeper
+	pausers line[string]     // run.IDs of the tasks that have used their one pause, in the order of their latest RetryAfter
 }
 
 type deskGroup struct {
@@ -32,24 +44,24 @@ type deskGroup struct {
 	name         string
 	wanted, held int
 	demands      int
-	watched      bool              // see Broker.Watch
-	turns        line[*demand]     // those that want a permit
-	newest       *timing           // of the last permit that has come
-	late         line[chan timing] // the tries that wait for a new slot
-	nextStart    time.Time         // keeps the tries on this node a gap apart
+	watched      bool              // ask for one permit even if no task waits: see Broker.Watch
+	rotation        line[*demand]     // the partitions that want a permit, in round-robin order
+	newest       *timing           // identifies the permit that has arrived last
+	late         line[chan timing] // the tries that have missed their start time, and wait for a new one
+	nextStart    time.Time         // the earliest time at which the rate lets the next try start on this node
 
-	// For the next report.
+	// These are sent to the keeper in the next report, and then cleared. See usage for their meaning.
 	unused    int
 	took      time.Duration
 	lifted    bool
 	tellDelay bool
 }
 
-// customer is a partition at a desk.
+// customer is the desk's record of one partition whose tasks wait for permits.
 type customer struct {
 	woken   chan<- struct{}
 	demands map[string]*demand // by group
-	served  line[*demand]      // those for which permits are kept
+	served  line[*demand]      // the demands that have permits ready to be collected
 }
 
 // demand is the tasks of one group that wait in a partition.
@@ -59,7 +71,7 @@ type demand struct {
 	tasks    int
 	kept     []*timing // the permits that the partition has yet to take
 	keptAt   time.Time
-	wanted   int // tasks less kept; 0 after collectTime
+	wanted   int // tasks minus len(kept); 0 once a permit has lain uncollected for collectTime
 }
 
 func (d *desk) group(name string) *deskGroup {
@@ -100,13 +112,13 @@ func (d *desk) setWanted(m *demand, wanted int) {
 	g.wanted += wanted - m.wanted
 	m.wanted = wanted
 	if wanted == 0 {
-		g.turns.leave(m)
+		g.rotation.leave(m)
 	} else {
-		g.turns.join(m)
+		g.rotation.join(m)
 	}
 }
 
-// take hands out a permit that is kept for c, for one of its tasks. c.served is not empty.
+// take lets the partition c collect one of the permits that are kept for it. c.served must not be empty.
 func (d *desk) take(c *customer) (*deskGroup, *timing) {
 	m := c.served.next()
 	permit := m.kept[0]
@@ -116,15 +128,16 @@ func (d *desk) take(c *customer) (*deskGroup, *timing) {
 	return m.group, permit
 }
 
-// receive keeps a permit for the partition whose turn it is.
+// receive keeps a newly granted permit for the next partition in round-robin order, and wakes that partition. If no
+// partition wants the permit, it is given back.
 func (d *desk) receive(g *deskGroup, permit *timing, now time.Time) {
 	g.watched = false
 	g.newest = permit
 	g.unused = 0
 	g.held++
 	d.held++
-	for !g.turns.empty() {
-		m := g.turns.next()
+	for !g.rotation.empty() {
+		m := g.rotation.next()
 		if len(m.kept) == 0 {
 			m.keptAt = now
 		}
@@ -141,7 +154,7 @@ func (d *desk) receive(g *deskGroup, permit *timing, now time.Time) {
 	d.giveBack(g, permit)
 }
 
-// renew passes a new slot to the try that has waited longest for one.
+// renew passes a new start time to the try that has waited longest since it missed its own.
 func (d *desk) renew(g *deskGroup, t timing) {
 	if !g.late.empty() {
 		g.late.next() <- t
@@ -162,8 +175,9 @@ func (d *desk) giveBack(g *deskGroup, permit *timing) {
 	d.release(g)
 }
 
-// pause stops a group because another system has asked one of its tasks to wait. Each task can do that only once: one that
-// is always refused would else stop its group for ever. If the whole group is refused, its next task renews the pause.
+// pause stops a group's permits because one of its tasks has returned RetryAfter, as after an HTTP 429. Each task may
+// pause its group only once. Otherwise a single task that is always refused would stop the group for ever. If the
+// outside system really refuses the whole group, the group's next task begins the next pause.
 func (d *desk) pause(g *deskGroup, task string, length time.Duration, now time.Time) {
 	until := now.Add(length)
 	switch {
@@ -182,7 +196,7 @@ func (d *desk) pause(g *deskGroup, task string, length time.Duration, now time.T
 	d.changed.join(g)
 }
 
-// delay has the keeper grant g's next permit no earlier than at a time.
+// delay asks the keeper, in the next report, to let g's next try start no earlier than until.
 func (d *desk) delay(g *deskGroup, until time.Time) {
 	g.nextTry = later(g.nextTry, until)
 	g.tellDelay = true
@@ -200,17 +214,17 @@ func (d *desk) lift(g *deskGroup, now time.Time) bool {
 	return true
 }
 
-// answer applies an update, and returns the report.
+// answer applies an update from the keeper, and returns the desk's reply: the counts of the groups that have changed.
 func (d *desk) answer(u *update, now time.Time) *report {
 	if u.Survey {
 		for _, g := range d.groups {
 			g.tellDelay = g.opens().After(now)
-			g.unused = 0 // others may have had permits since
+			g.unused = 0 // the unused start time cannot be reused: other nodes may have had later ones
 			d.changed.join(g)
 		}
 	}
 	for _, told := range u.Delays {
-		if g := d.group(told.Group); !g.tellDelay && !g.lifted { // else the keeper tells again after the report
+		if g := d.group(told.Group); !g.tellDelay && !g.lifted { // an unreported local change wins; the keeper resends
 			g.schedule = schedule{pausedUntil: now.Add(told.Pause), nextTry: now.Add(told.Gap)}
 		}
 	}
@@ -255,7 +269,7 @@ func (g *deskGroup) report(now time.Time) usage {
 	return u
 }
 
-// sweep forgets the groups that had nothing but a delay, which is over.
+// sweep forgets the groups that have no tasks or permits, and whose pause or delay has run out.
 func (d *desk) sweep(now time.Time) {
 	for _, g := range d.groups {
 		d.forgetIfIdle(g, now)

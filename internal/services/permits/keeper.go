@@ -8,35 +8,49 @@ import (
 )
 
 const (
-	// heartbeat is the longest time between two updates of a desk, while any group is listed.
+	// heartbeat is the longest time between two updates to a desk, while any group has tasks or a delay.
 	heartbeat = time.Second
-	// followTime is for how long an answered update counts towards the keeper's majority.
+	// followTime is how long a keeper may go on granting permits after a majority of the members has last answered it.
 	followTime = 3 * heartbeat
 	// lossTime is how long a member that seems alive may fail to answer, before it counts as lost.
 	lossTime = 10 * time.Second
 )
 
-// keeper connects the ledger of one term with the desks of all members. The limiter's mutex guards it.
+// keeper is the coordinator of one task name's limit, for one term. It sends the ledger's grants to each member's desk
+// (the client side) in updates, and feeds the desks' replies, their reports, into the ledger.
+//
+// Giving each node a fixed part of the limit would need no coordinator, but cannot divide a limit of 1, and wastes the
+// parts of idle nodes. Storing permits in a replicated log would cost commits for each try. So one node counts in
+// memory, and its successor rebuilds the counts by asking the desks. The danger is that two keepers give out the same
+// capacity, which these invariants prevent:
+//   - A keeper grants nothing until it has counted every member's permits. A desk that has answered it refuses the
+//     grants of earlier terms, so the count stays complete.
+//   - It grants only within followTime of a majority's answers, so a keeper that is cut off stops.
+//   - It frees a silent member's permits only when that member can no longer use them: see mayRunTries.
+//   - Each desk has at most one update in flight. If that fails, its permits count as held until the desk has reported
+//     all its groups again.
+//
+// The limiter's mutex guards the keeper.
 type keeper struct {
 	*limiter
 	ledger ledger
 	links  map[ring.NodeID]*link
 
 	began           time.Time
-	followed        time.Time // a majority has answered updates that were sent then or later; zero until one has
-	formerLeasesEnd time.Time // those of earlier terms
+	followed        time.Time // the latest time such that a majority has answered updates sent then or later; zero at first
+	formerLeasesEnd time.Time // when all leases that earlier keepers have granted will have expired
 }
 
-// link is a keeper's exchange with one desk.
+// link is the state of the keeper's messages to and from one member's desk.
 type link struct {
 	account  *account
 	counted  bool // the desk has listed all its permits in this term, or was lost
 	hasNews  bool // the desk has more to report
 	calling  bool
-	number   uint64 // of the last update
+	number   uint64 // the sequence number of the last update sent
 	sent     time.Time
-	answered time.Time // when the last update was sent that got a report
-	failing  time.Time // since when updates fail; zero if the last one has not
+	answered time.Time // when the latest answered update was sent
+	failing  time.Time // when the current series of failed updates began; zero after a success
 
 	leaseEnds time.Time
 }
@@ -48,7 +62,7 @@ func (k *keeper) link(node ring.NodeID) *link {
 	return k.links[node]
 }
 
-// tend grants permits and sends updates. It returns when it is to be called again.
+// tend grants permits and sends updates. It returns how long to wait before the next call.
 func (k *keeper) tend(members []ring.NodeID) time.Duration {
 	for _, node := range members {
 		k.link(node)
@@ -78,7 +92,7 @@ func (k *keeper) tend(members []ring.NodeID) time.Duration {
 	return wait
 }
 
-// pause is the time between two updates.
+// pause returns how long to wait after the previous update to this desk before sending the next.
 func (to *link) pause(urgent bool) time.Duration {
 	switch {
 	case !to.failing.IsZero():
@@ -114,7 +128,7 @@ func (k *keeper) noteLosses(members []ring.NodeID) {
 	}
 }
 
-// mayGrant reports whether all permits are counted, and a majority follows this keeper.
+// mayGrant reports whether the keeper knows every member's permits, and a majority has answered it recently.
 func (k *keeper) mayGrant(members []ring.NodeID) bool {
 	uncounted := func(node ring.NodeID) bool { return !k.links[node].counted }
 	return !slices.ContainsFunc(members, uncounted) && time.Since(k.followed) < k.cfg.Stretch(followTime)
@@ -137,7 +151,7 @@ func (k *keeper) send(node ring.NodeID, to *link) {
 	})
 }
 
-// takeReply takes the report that answers an update; r is nil if there is none.
+// takeReply handles a desk's reply to an update. r is nil if the call has failed or the desk has rejected the update.
 func (k *keeper) takeReply(from *link, r *report) {
 	if r == nil {
 		k.ledger.suspend(from.account)

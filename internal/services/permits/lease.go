@@ -9,19 +9,22 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// A node that is cut off may go on running tries, and the keeper cannot tell that from a crash. So a desk holds its permits
-// on a lease, which each update renews. When the lease ends, the desk interrupts its tries. The keeper gives those permits
-// to others only after that.
+// A node that is cut off may go on running tries, and the keeper (the node that grants permits) cannot tell that from a
+// crash. So each node's desk holds its permits on a lease, which each update from the keeper renews. When the lease
+// expires, the desk interrupts its tries. Only after that does the keeper give those permits to others.
 //
-// A lease counts from the last time that both the desk and a majority have answered the keeper. Each later keeper needs a
-// majority too, and so hears from a desk that has seen the earlier term go on until then. That tells it when all leases of
-// earlier terms are over, even that of a member which it cannot ask.
+// A new keeper must also wait for the leases of its predecessors, even that of a member which it cannot ask. So a lease
+// counts from the desk's last answer or from a majority's last answer, whichever is earlier. The new keeper hears from
+// a majority too, and each desk says when it was last updated. The two majorities overlap, so no earlier lease counts
+// from later than the latest of those times.
 const (
-	// leaseTime outlasts a change of keeper, which takes about five seconds at worst, so that this interrupts no try.
+	// leaseTime is the length of a lease. A change of keeper takes about five seconds at worst, so leases survive it
+	// and no try is interrupted.
 	leaseTime = 10 * time.Second
-	// leaseMargin allows for the time that an update travels, and that a desk takes to notice the end of its lease.
+	// leaseMargin is how long the keeper waits beyond the end of a lease. It covers the time that an update travels,
+	// and that a desk takes to notice the expiry.
 	leaseMargin = 2 * time.Second
-	// farewellTime is how long a node that stops waits for the members to take its farewell.
+	// farewellTime is how long a stopping node waits for the other members to acknowledge that it stops.
 	farewellTime = 200 * time.Millisecond
 )
 
@@ -33,7 +36,7 @@ type lease struct {
 }
 
 func (l *lease) renew(u *update) {
-	left := leaseTime // a keeper of release 7 grants no leases, and updates its desks all the same
+	left := leaseTime // the default is for a keeper of release 7, whose updates have no Lease
 	if u.Lease != nil {
 		left = *u.Lease
 	}
@@ -47,7 +50,8 @@ func (l *lease) context() context.Context {
 	return l.ctx
 }
 
-// checkLease interrupts the tries of a lease that has ended, unless no other node could exceed a limit with their permits.
+// checkLease interrupts the node's tries if its lease has expired. They may go on if the limit has no AtOnce or the
+// node is the only member, since no other node can then exceed the limit by reusing their permits.
 func (l *limiter) checkLease(members []ring.NodeID) {
 	matters := l.desk.rule.AtOnce > 0 && len(members) > 1
 	if matters && l.lease.ctx != nil && time.Now().After(l.lease.ends) {
@@ -56,7 +60,7 @@ func (l *limiter) checkLease(members []ring.NodeID) {
 	}
 }
 
-// renewLease returns the lease for the next update of a desk.
+// renewLease extends a desk's lease, and returns its remaining time, to be sent in the next update.
 func (k *keeper) renewLease(to *link) time.Duration {
 	from := to.answered
 	if k.followed.Before(from) {
@@ -66,7 +70,7 @@ func (k *keeper) renewLease(to *link) time.Duration {
 	return max(time.Until(to.leaseEnds), 0)
 }
 
-// noteFollowers finds the latest time at which a majority has followed this keeper.
+// noteFollowers advances k.followed to the latest time such that a majority has answered updates sent then or later.
 func (k *keeper) noteFollowers(members []ring.NodeID) {
 	for _, node := range members {
 		at := k.links[node].answered
@@ -77,15 +81,18 @@ func (k *keeper) noteFollowers(members []ring.NodeID) {
 	}
 }
 
-// noteFormerTerm takes for how long a desk had been without an update, when it got the first one of this term.
+// noteFormerTerm extends the estimate of when the leases of earlier keepers expire. idle is how long a desk had been
+// without any update when it got this keeper's first.
 func (k *keeper) noteFormerTerm(idle time.Duration) {
 	k.formerLeasesEnd = later(k.formerLeasesEnd, time.Now().Add(k.cfg.Stretch(leaseTime)-idle))
 }
 
-// mayRunTries reports whether a member that does not answer may still run tries that count against Limit.AtOnce, or start
-// tries in the slots of an earlier term. A keeper grants those until followTime after a majority has last followed it.
+// mayRunTries reports whether it is too early to free the permits of a member that does not answer. That is so in two
+// cases. Its lease may still be valid, so that it runs tries which count against Limit.AtOnce. Or it may still get
+// start times from the previous keeper, which grants for followTime after it has lost its majority, and up to maxLead
+// ahead.
 func (k *keeper) mayRunTries(node ring.NodeID) bool {
-	if k.followed.IsZero() { // formerLeasesEnd needs the reports of a majority
+	if k.followed.IsZero() { // the end of earlier leases is unknown until a majority has reported
 		return true
 	}
 	if time.Since(k.farewells[node]) < leaseTime {
@@ -99,8 +106,8 @@ func (k *keeper) mayRunTries(node ring.NodeID) bool {
 	return k.ledger.countsTries() && time.Since(ends) < k.cfg.Stretch(leaseMargin)
 }
 
-// sayFarewell tells the members that this node has ended its tries for good, so that a planned stop has nobody wait for a
-// lease. The broker's goroutines have ended.
+// sayFarewell tells the other members that this node is stopping and runs no more tries. The keeper can then reuse its
+// permits without waiting for its lease to expire. It is called after the broker's goroutines have ended.
 func (b *Broker) sayFarewell() {
 	var requests []Request
 	others := slices.DeleteFunc(b.cfg.Others(), func(node ring.NodeID) bool { return !b.cfg.Up(node) })
@@ -118,7 +125,7 @@ func (b *Broker) sayFarewell() {
 	defer cancel()
 	var calls sync.WaitGroup
 	for i := range requests {
-		calls.Go(func() { _, _ = b.cfg.Call(ctx, requests[i].To, &requests[i]) }) // else the member waits for the lease
+		calls.Go(func() { _, _ = b.cfg.Call(ctx, requests[i].To, &requests[i]) }) // after a failure, the lease just expires
 	}
 	calls.Wait()
 }

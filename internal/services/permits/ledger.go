@@ -8,19 +8,31 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// longGap is the time between two tries from which the desks are told of it. A new keeper waits out a shorter one.
+// longGap divides slow rates from fast ones, by the interval between two tries. From this interval on, all nodes are
+// told when a group's next try may start, so that a new keeper can learn it from them. Under a faster rate, a new
+// keeper simply waits for one interval.
 const longGap = 250 * time.Millisecond
 
-// ledger decides which node gets the next permit of which group. The nodes that want permits of a group take turns, and
-// so do the groups that wait for room on a node. A group is listed only while it has tasks or a delay. The zero value is empty.
+// ledger is the keeper's scheduler: it decides which node gets the next permit of which group.
+//
+// A permit needs room under the group's Limit.AtOnce, a start time under its rate and pause, and room on the node under
+// Rule.OnNode. In a single queue, a request that lacks one of these would block all behind it, and scanning all groups
+// after each report is too slow with a group for each tenant. So whatever waits is filed under what it waits for. A
+// group that waits for a time is in timers. A share (one node's demand in one group) that waits for room on its node is
+// in account.crowded, and any other in group.rotation. Both are served round-robin. The invariants are:
+//   - A share is in at most one of those two queues, and only while it wants permits and its node's counts are current.
+//   - The counts of a group and of an account are the sums of their shares. Only set changes them.
+//   - A group is in memory only while it has tasks or a delay.
+//
+// The zero value is empty.
 type ledger struct {
-	limit    taskcall.Limit // the strictest one of the nodes that have tasks: they differ during a deploy
-	trip     time.Duration  // see chooseTrip
-	began    time.Time      // of the first call of grant
+	limit    taskcall.Limit // the strictest limit among the nodes that have tasks; they may differ during a deploy
+	trip     time.Duration  // the longest round trip to a node that has tasks: see chooseTrip
+	began    time.Time      // when grant was first called
 	accounts map[ring.NodeID]*account
 	groups   map[string]*group
-	changed  line[*group] // grant has yet to look at these
-	late     line[*share] // and at these, whose tries have missed their slots
+	changed  line[*group] // the groups that grant must examine again
+	late     line[*share] // the shares whose tries have missed their start times, and need new ones
 	timers   timers
 }
 
@@ -29,17 +41,18 @@ type group struct {
 	schedule
 	name         string
 	wanted, held int
-	turns        line[*share] // those that want a permit, unless they wait in account.crowded
-	newest       *share       // that has got the last permit
+	rotation        line[*share] // the shares that want a permit, in round-robin order, except those in account.crowded
+	newest       *share       // the share that has got the group's latest permit
 
-	lead     time.Duration // see slot.go
+	lead     time.Duration // how long before its start time a permit is granted: see slot.go
 	lastSlot time.Time
 
-	due   time.Time // of its timer; zero if it has none
+	due   time.Time // when the group's timer fires; zero if it has none
 	timer int       // its index in timers
 }
 
-// countsTries reports whether the limit may have an AtOnce.
+// countsTries reports whether the number of concurrent tries may be limited: some node declares a Limit.AtOnce, or no
+// node has reported its limit yet.
 func (l *ledger) countsTries() bool {
 	var strictest taskcall.Limit
 	for _, a := range l.accounts {
@@ -87,7 +100,8 @@ func (l *ledger) chooseLimit() {
 	}
 }
 
-// serveCrowded gives the room on a node to the groups that have waited for it.
+// serveCrowded grants permits to the groups that were waiting only because a node ran too many tries, as far as that
+// node has room now.
 func (l *ledger) serveCrowded(a *account, now time.Time) {
 	for left := len(a.crowded.places); left > 0 && a.hasRoom(); left-- {
 		switch s := a.crowded.next(); {
@@ -101,11 +115,12 @@ func (l *ledger) serveCrowded(a *account, now time.Time) {
 	}
 }
 
-// serve gives g one permit, or has it wait, or forgets it.
+// serve grants g one permit if it can. It sets a timer instead if g is paused or must wait for its rate, and forgets g
+// if it is idle.
 func (l *ledger) serve(g *group, now time.Time) {
 	idle := g.wanted == 0 && g.held == 0
 	opens := l.opens(g)
-	if g.wanted == 0 { // it is remembered until its last slot is a gap ago
+	if g.wanted == 0 { // keep g until its rate allows another try, or a new task could start too soon
 		opens = l.nextSlot(g)
 	}
 	switch {
@@ -114,8 +129,8 @@ func (l *ledger) serve(g *group, now time.Time) {
 	case idle:
 		l.timers.cancel(g)
 		remove(&l.groups, g.name)
-	case !l.full(g) && !g.turns.empty():
-		s := g.turns.next()
+	case !l.full(g) && !g.rotation.empty():
+		s := g.rotation.next()
 		if s.hasRoom() {
 			l.permit(s, now)
 		} else {
@@ -136,7 +151,7 @@ func (l *ledger) permit(s *share, now time.Time) {
 	l.set(s, s.wanted-1, s.held+1)
 }
 
-// announce has all desks told of g's delay.
+// announce queues g's pause and next start time for the next update to each node that answers.
 func (l *ledger) announce(g *group) {
 	for _, a := range l.accounts {
 		if a.state != absent {
@@ -145,7 +160,8 @@ func (l *ledger) announce(g *group) {
 	}
 }
 
-// set changes the counts of a share, and with them its sums and its place in line.
+// set changes the counts of a share. It also updates the totals of its group and its account, and queues or dequeues
+// the share according to whether it may get a permit.
 func (l *ledger) set(s *share, wanted, held int) {
 	g, a := s.group, s.account
 	g.wanted += wanted - s.wanted
@@ -155,10 +171,10 @@ func (l *ledger) set(s *share, wanted, held int) {
 	s.held = held
 	switch {
 	case wanted == 0 || a.state != current:
-		g.turns.leave(s)
+		g.rotation.leave(s)
 		a.crowded.leave(s)
 	case !a.crowded.has(s):
-		g.turns.join(s)
+		g.rotation.join(s)
 	}
 	if wanted == 0 && held == 0 {
 		remove(&a.shares, g.name)
@@ -166,7 +182,7 @@ func (l *ledger) set(s *share, wanted, held int) {
 	l.changed.join(g)
 }
 
-// timers is a heap of the groups that have a delay.
+// timers is a heap of the groups that wait for a pause to end or for their rate, the earliest first.
 type timers []*group
 
 func (t *timers) set(g *group, due time.Time) {

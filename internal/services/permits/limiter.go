@@ -11,12 +11,15 @@ import (
 
 const (
 	never time.Duration = math.MaxInt64
-	// retryPause follows a call that has failed, or a nudge that has brought no update.
+	// retryPause is the wait before a failed call is repeated, or a nudge (a request for an update) that has brought no
+	// update.
 	retryPause = 200 * time.Millisecond
 	sweepEvery = 2 * heartbeat
 )
 
-// limiter is one node's part in the limit of one task name.
+// limiter is one node's state for the limit of one task name. It always has a desk, which asks for permits. On one node
+// it also has the keeper, which grants them. The keeper sends updates to the desks, and a desk asks for an update with
+// a nudge.
 type limiter struct {
 	*Broker
 	name     Name
@@ -24,23 +27,23 @@ type limiter struct {
 	woken    chan struct{}
 
 	mu     sync.Mutex // guards the rest
-	term   term       // the highest that this node knows
-	keeper *keeper    // nil unless this process has begun term
+	term   term       // the highest keeper's term that this node has seen
+	keeper *keeper    // nil unless this process is the keeper of that term
 	desk   desk
 	lease  lease
 	taken  uint64 // counts the permits that partitions have taken
 
-	lastUpdate uint64    // the number of the last one in term
-	updated    time.Time // when that came, in whichever term; at first, when the broker was opened
-	nudged     time.Time // zero if an update or a new term has come since
-	unreached  time.Time // since when nudges fail; zero if the last one has not
+	lastUpdate uint64    // the sequence number of the last update received in this term
+	updated    time.Time // when the last update of any term arrived; at first, when the broker was opened
+	nudged     time.Time // when the last nudge was sent; zero if an update or a new term has come since
+	unreached  time.Time // when the current series of failed nudges began; zero after a success
 	swept      time.Time
-	cutOff     time.Time // when most members last seemed dead
+	cutOff     time.Time // when this node last saw no majority of the members alive
 
-	farewells map[ring.NodeID]time.Time // when members have said that they stop
+	farewells map[ring.NodeID]time.Time // when each member has announced that it is stopping
 }
 
-// change runs fn under the mutex, and has the limiter act on what it has changed.
+// change runs fn under the mutex, and wakes the limiter's goroutine to act on the change.
 func (l *limiter) change(fn func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -65,7 +68,8 @@ func (l *limiter) run() {
 	}
 }
 
-// tend sends what is due, and returns when it is to be called again.
+// tend does the limiter's periodic work, and sends the nudges and updates that are due. It returns how long to wait
+// before the next call.
 func (l *limiter) tend() time.Duration {
 	members := l.members()
 	l.mu.Lock()
@@ -92,11 +96,12 @@ func (l *limiter) tend() time.Duration {
 	return wait
 }
 
-// wasCutOff reports whether this node may be wrong about who is lost. After a split of the network, the others come back
-// one by one, and have been running tries all along.
+// wasCutOff reports whether this node has recently been without a majority. It must then not take an unreachable member
+// for dead: when a split network heals, the others reappear one by one, and have been running tries all along.
 func (l *limiter) wasCutOff() bool { return time.Since(l.cutOff) < l.cfg.Stretch(followTime) }
 
-// nudgeIfDue asks for an update if the desk has news, or its keeper may be gone.
+// nudgeIfDue asks the keeper for an update if the desk has changes to report, or if the keeper is new or has been
+// silent for too long.
 func (l *limiter) nudgeIfDue(keeper ring.NodeID) {
 	orphaned := keeper != l.term.Keeper || l.lastUpdate == 0 || time.Since(l.updated) > heartbeat+2*retryPause
 	needed := orphaned || !l.desk.changed.empty()
@@ -131,14 +136,14 @@ func (l *limiter) call(to ring.NodeID, u *update, done func(*report, error)) {
 		l.change(func() {
 			l.learn(reply.Term)
 			if u != nil && reply.Report == nil && reply.Term == request.Term && l.term == request.Term {
-				l.beginTerm() // this node has used that term before it restarted
+				l.beginTerm() // the desk has seen this term's update numbers before this node restarted
 			}
 			done(reply.Report, err)
 		})
 	})
 }
 
-// learn follows a higher term.
+// learn adopts t if it is higher than the known term. This node then stops being the keeper, if it was.
 func (l *limiter) learn(t term) {
 	if !t.after(l.term) {
 		return
@@ -150,7 +155,7 @@ func (l *limiter) learn(t term) {
 	l.lastUpdate = 0
 	l.unreached = time.Time{}
 	l.nudged = time.Time{}
-	if deposed { // the successor may have yet to take office, or be unable to call this node
+	if deposed { // the nudge makes the successor start as keeper, and works even if it cannot call this node
 		l.nudge(t.Keeper)
 	}
 }
@@ -176,9 +181,9 @@ func (l *limiter) serve(r *Request) Reply {
 	if r.Term != l.term || u.Number <= l.lastUpdate {
 		return Reply{Term: l.term}
 	}
-	l.checkLease(l.members()) // a process that was suspended may get here first
+	l.checkLease(l.members()) // after a suspension of the process, notice an expiry before renewing
 	l.lease.renew(u)
-	if u.Number != l.lastUpdate+1 { // this node has restarted, so the keeper's counts are wrong
+	if u.Number != l.lastUpdate+1 { // an update was missed, as after a restart: drop the grants, and report everything
 		u = &update{Number: u.Number, TermAge: u.TermAge, Survey: true}
 	}
 	answer := l.desk.answer(u, l.now())

@@ -2,7 +2,7 @@ package permits
 
 import "container/list"
 
-// line is a queue in which each value stands at most once. The zero value is empty, and an empty line keeps no memory.
+// line is a FIFO queue that holds each value at most once. The zero value is empty, and an empty line keeps no memory.
 type line[T comparable] struct {
 	order  list.List
 	places map[T]*list.Element

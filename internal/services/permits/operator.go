@@ -15,10 +15,11 @@ type Backlog struct {
 	Limit   taskcall.Limit `json:"limit"`
 	Waiting int            `json:"waiting"`
 	Running int            `json:"running"`
-	Pause   time.Duration  `json:"pause,omitempty"` // what is left of it
+	Pause   time.Duration  `json:"pause,omitempty"` // the remaining time of the pause
 }
 
-// Backlogs returns the longest ones of a service, among the limits that this node keeps.
+// Backlogs returns a service's groups with the most waiting tasks. It covers only the tasks for which this node is the
+// keeper, which grants their permits.
 func (b *Broker) Backlogs(service string, most int) (all []Backlog) {
 	now := b.now()
 	b.each(func(l *limiter) {
@@ -64,7 +65,8 @@ func (b *Broker) Lift(name Name, group string) (lifted bool) {
 	return lifted
 }
 
-// LiftAll is Lift for all groups of a task, or of a whole service if name.Task is empty. It counts the pauses.
+// LiftAll is Lift for all groups of a task, or of a whole service if name.Task is empty. It returns how many pauses it
+// has ended.
 func (b *Broker) LiftAll(name Name) (pauses int) {
 	now := b.now()
 	b.limitersMu.Lock()

@@ -7,11 +7,11 @@ import (
 	"github.com/ringcore/ringcore/internal/platform/system"
 )
 
-// renewalTime is how long a try that has missed its slot waits for another.
+// renewalTime is how long a try that has missed its slot (its start time under the rate) waits for another.
 const renewalTime = 5 * time.Second
 
-// Permit lets one try start, after Await. One of Release, GiveBack and Forfeit must be called, once. It is for one
-// goroutine at a time.
+// Permit is the right to start one try under a Limit. Call Await before the try starts, and in the end exactly one of
+// Release, GiveBack and Forfeit. It is not safe for concurrent use.
 type Permit struct {
 	*timing
 	limiter *limiter
@@ -19,10 +19,11 @@ type Permit struct {
 	lease   context.Context
 }
 
-// Group is that of the task which may start.
+// Group returns the group of tasks for which the permit was granted.
 func (p *Permit) Group() string { return p.group.name }
 
-// Lease ends when the keeper may give the permit to another node. The try must then be interrupted.
+// Lease returns a context that ends when this node's lease on its permits expires. The try must then be interrupted,
+// because the permit may go to another node.
 func (p *Permit) Lease() context.Context { return p.lease }
 
 // Await returns when the try may start under the rate. If it returns false, the try must not start.
@@ -40,7 +41,8 @@ func (p *Permit) Await(ctx context.Context) bool {
 	return false
 }
 
-// useSlot waits for the permit's slot, and reports whether the try may start now.
+// useSlot waits for the permit's start time, and reports whether the try may start now. It may not if that time is too
+// long ago, or ctx has ended.
 func (p *Permit) useSlot(ctx context.Context) bool {
 	l := p.limiter
 	if now := l.now(); now.After(p.slot) {
@@ -50,7 +52,7 @@ func (p *Permit) useSlot(ctx context.Context) bool {
 		return false
 	}
 	start, end := p.planStart()
-	// The process may have been suspended during the sleep.
+	// Check the time again after the sleep, during which the process may have been suspended.
 	return !start.After(end) && p.sleepUntil(ctx, start) && !l.now().After(end)
 }
 
@@ -59,7 +61,8 @@ func (p *Permit) sleepUntil(ctx context.Context, t time.Time) bool {
 	return wait <= 0 || system.Sleep(ctx, wait)
 }
 
-// planStart returns when the try is a gap behind the group's previous one on this node, and when its window ends.
+// planStart returns the earliest start that is one interval of the rate after the group's previous try on this node,
+// and the latest start that the permit allows. If start is not after end, it reserves that start.
 func (p *Permit) planStart() (start, end time.Time) {
 	l := p.limiter
 	l.mu.Lock()
@@ -72,8 +75,8 @@ func (p *Permit) planStart() (start, end time.Time) {
 	return start, end
 }
 
-// keepDistanceFrom has the group's later tries start a gap after this one: at once on this node, and on the others when the
-// keeper has heard of it. The limiter's mutex is held.
+// keepDistanceFrom makes the group's later tries start at least one interval of the rate after start. That applies at
+// once on this node, and on the others when the keeper has heard of it. The limiter's mutex is held.
 func (p *Permit) keepDistanceFrom(start time.Time) {
 	l := p.limiter
 	g := p.group
@@ -84,7 +87,8 @@ func (p *Permit) keepDistanceFrom(start time.Time) {
 	}
 }
 
-// renew waits for a new slot. That needs no step of the partition, so it is likely to come in time.
+// renew asks the keeper for a new start time, and waits for it. Unlike the first, that comes straight to this
+// goroutine, without waiting for a command of the partition, so it is unlikely to be missed again.
 func (p *Permit) renew(ctx context.Context) bool {
 	if ctx.Err() != nil {
 		return false
@@ -105,7 +109,8 @@ func (p *Permit) renew(ctx context.Context) bool {
 	}
 }
 
-// Postpone says that the try starts only after a further wait. The group's later tries then keep their distance from it.
+// Postpone announces that the try will begin its work only after wait. Under a rate, the group's later tries are
+// delayed accordingly.
 func (p *Permit) Postpone(wait time.Duration) {
 	l := p.limiter
 	l.mu.Lock()
@@ -115,7 +120,8 @@ func (p *Permit) Postpone(wait time.Duration) {
 	}
 }
 
-// Release follows the end of the try. If pause is positive, the task with that run.ID asks its group to wait so long.
+// Release frees the permit after its try has ended. A positive pause, from a RetryAfter, asks to pause the whole group
+// for that long. task is the task's run.ID.
 func (p *Permit) Release(task string, pause time.Duration) {
 	l := p.limiter
 	l.change(func() {
@@ -131,5 +137,6 @@ func (p *Permit) GiveBack() {
 	p.limiter.change(func() { p.limiter.desk.giveBack(p.group, p.timing) })
 }
 
-// Forfeit is GiveBack for an old permit. It still counts against the rate, since later ones may have been used.
+// Forfeit returns an unused permit that was granted long ago. Unlike with GiveBack, it still counts against the rate,
+// since later permits may have been used meanwhile.
 func (p *Permit) Forfeit() { p.Release("", 0) }

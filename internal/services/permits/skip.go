@@ -7,8 +7,8 @@ import (
 	"github.com/ringcore/ringcore/internal/platform/clustertime"
 )
 
-// Due returns the moments that a simulation must not skip, given the cluster's time. It also has the limiters read the
-// time again.
+// Due returns when permits will next be granted or used, so that a simulation which skips idle time stops there. It
+// also wakes the limiters, so that they notice the time that was skipped.
 func (b *Broker) Due(clusterNow time.Time) (all []clustertime.Due) {
 	b.each(func(l *limiter) {
 		due := clustertime.Due{Service: l.name.Service, Partition: -1, Lane: fmt.Sprint("permit ", l.taken, " of ", l.name.Task)}
@@ -26,7 +26,7 @@ func (b *Broker) Due(clusterNow time.Time) (all []clustertime.Due) {
 	return all
 }
 
-// underWay reports whether a try may start without any timer.
+// underWay reports whether permits are held or being exchanged, so that a try may start although no timer fires.
 func (l *limiter) underWay() bool {
 	if l.desk.held > 0 || !l.desk.changed.empty() {
 		return true

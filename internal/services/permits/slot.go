@@ -2,14 +2,17 @@ package permits
 
 import "time"
 
-// The keeper grants a group's permits evenly spaced, but they do not reach their tries that way. They travel in bunches, may
-// wait for a lost packet, and each then waits for a step of its partition. Tries that started on arrival would come in bursts.
+// The keeper grants a group's permits evenly spaced, but they do not reach their tries that way. They travel in
+// bunches, may wait for a lost packet, and each then waits for a command of its partition. Tries that started on
+// arrival would come in bursts.
 //
-// So under a rate each permit has a slot: a time on the keeper's clock, at least a gap after the group's previous slot. Its
-// try starts in a short window that opens at that time, or not at all. A try that misses its window keeps its permit, and
-// asks for a new slot. The rate therefore holds whatever is delayed or lost, and nobody has to hear of a delay in time:
+// So under a rate each permit has a slot: a time on the keeper's clock, at least a gap (about 1 s divided by the rate)
+// after the group's previous slot. Its try starts in a short window that opens at that time, or not at all. A try that
+// misses its window keeps its permit, and asks for a new slot. The rate therefore holds whatever is delayed or lost,
+// and nobody has to hear of a delay in time:
 //
-//   - A desk reads the keeper's clock too late, by at most the shortest round trip between them: see termClock.
+//   - A node's desk places each slot too late on its own clock, by at most the shortest round trip between them: see
+//     termClock.
 //   - A window lasts for the exact gap of the rate, and catchUp longer.
 //   - So the tries that start within one second have their slots within a second, a round trip, catchUp and one exact gap.
 //     ledger.gap leaves the round trip and catchUp unused in each second. That makes at most one try more than the rate.
@@ -18,11 +21,13 @@ import "time"
 // taken to reach their tries: the group's lead. A wrong lead costs only throughput.
 
 const (
-	// catchUp is how late a timer may be without any cost.
+	// catchUp is the allowance for late timers: a try may start this long after its slot without delaying the group's
+	// later tries.
 	catchUp = 20 * time.Millisecond
-	// maxLead bounds how far ahead a keeper's slots lie, and so for how long its successor waits.
+	// maxLead caps a group's lead: how long before its slot a permit is granted. So it also bounds how long a new
+	// keeper must wait for its predecessor's slots to pass.
 	maxLead = time.Second
-	// leadDecay is how many times slower than a group uses its rate its lead shrinks.
+	// leadDecay sets how fast a group's lead shrinks: by a hundredth of a gap for each slot that is given out.
 	leadDecay = 100
 )
 
@@ -40,7 +45,7 @@ func exactGap(perSecond float64) time.Duration {
 	return time.Duration(float64(time.Second) / perSecond)
 }
 
-// chooseTrip finds the longest round trip of the desks that have tasks, or have started tries in the last second.
+// chooseTrip sets l.trip to the longest round trip to any node that has tasks, or has had some within the last second.
 func (l *ledger) chooseTrip(now time.Time) {
 	l.trip = 0
 	for _, a := range l.accounts {
@@ -70,7 +75,8 @@ func (l *ledger) opens(g *group) time.Time {
 	return later(g.pausedUntil, l.nextSlot(g).Add(-lead))
 }
 
-// takeSlot gives out g's next slot. That leaves time for the update which is under way to a desk.
+// takeSlot reserves g's next slot. The slot is at least a round trip from now, because the permit may have to wait for
+// an update that is already in flight to its node.
 func (l *ledger) takeSlot(g *group, now time.Time) timing {
 	slot := later(l.nextSlot(g), now.Add(l.trip))
 	g.lastSlot = slot
@@ -91,7 +97,8 @@ func (l *ledger) renewSlots(s *share, now time.Time) {
 	}
 }
 
-// timing says when a permit may start its try. It has no slot if the limit has no rate, or the keeper is of release 7.
+// timing says when a permit was granted, and when its try may start. slot is zero if the limit has no rate, or the
+// keeper runs release 7.
 type timing struct{ granted, slot time.Time }
 
 // send returns timings relative to the time at which their update is sent.
@@ -102,19 +109,23 @@ func send(timings []timing, now time.Time) (all []sentTiming) {
 	return all
 }
 
-// receiveTiming undoes send. The desk remembers when the group's next slot may be, for the keeper's successor.
+// receiveTiming converts a timing from an update to this node's clock. The desk also remembers the earliest time for
+// the group's next slot, so that it can tell a new keeper.
 func (d *desk) receiveTiming(g *deskGroup, t sentTiming, sent time.Time) timing {
 	slot := sent.Add(t.Slot)
 	g.nextTry = later(g.nextTry, slot.Add(exactGap(d.rule.PerSecond)))
 	return timing{granted: sent.Add(t.Granted), slot: slot}
 }
 
-// termClock tells a desk when an update was sent. The time of its arrival would carry the link's jitter into the slots. So
-// each update has the age of its term, and the one that has travelled fastest dates the term's beginning. That date is
-// never too early, and it is too late by less than any round trip that the keeper has measured.
+// termClock estimates, on a desk's clock, when the keeper has sent an update. Using the time of arrival instead would
+// carry the link's jitter into the slots.
+//
+// Each update says how old the keeper's term was at its sending. Arrival minus that age is an estimate of when the term
+// began, too late by the update's travel time. termClock keeps the earliest such estimate. So it is never too early,
+// and too late by less than any round trip that the keeper has measured.
 type termClock struct{ began, read time.Time }
 
-// clockDrift is how many times slower than time itself two clocks drift apart, at least.
+// clockDrift is the assumed bound on drift: two nodes' clocks diverge by at most one part in 1000.
 const clockDrift = 1000
 
 func (c *termClock) sent(u *update, now time.Time) time.Time {
@@ -130,8 +141,10 @@ func (c *termClock) sent(u *update, now time.Time) time.Time {
 	return c.began.Add(u.TermAge)
 }
 
-// noteTrip takes the round trip of an update. An old one counts for more, since the clocks may have drifted one way while
-// termClock has allowed for the other. A desk that begins a survey may have restarted, and lost its termClock.
+// noteTrip updates the shortest round trip to a desk, which bounds the error of that desk's termClock. The old minimum
+// grows with its age at twice the drift, since the clocks may have drifted one way while termClock has allowed for the
+// other. It is discarded if the desk reports all its groups anew (survey), because the desk may have restarted and lost
+// its termClock.
 func (a *account) noteTrip(trip time.Duration, survey bool, now time.Time) {
 	if !survey {
 		trip = min(trip, a.trip+2*now.Sub(a.measured)/clockDrift)

@@ -10,7 +10,8 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// This file decides which member is the keeper. A term ends in one of four ways:
+// This file decides which member is the keeper, which grants a task's permits to the desks of all nodes. A desk calls
+// the keeper with a nudge, which asks for an update. A keeper's term ends in one of four ways:
 //
 //   - The keeper is lost. The desks nudge a successor, which begins a term.
 //   - The keeper drains or is slow. It names a successor.
@@ -33,13 +34,15 @@ func (l *limiter) hasKeeper(members []ring.NodeID) bool {
 	return slices.Contains(members, l.term.Keeper) && !lost
 }
 
-// first chooses among candidates by a hash, which spreads the task names over the members. There is at least one.
+// first chooses the next keeper by rendezvous hashing, which spreads the task names over the members. candidates must
+// not be empty.
 func (l *limiter) first(candidates []ring.NodeID) ring.NodeID {
 	rank := func(node ring.NodeID) uint64 { return xxhash.Sum64String(l.name.Service + l.name.Task + string(node)) }
 	return slices.MaxFunc(candidates, func(a, b ring.NodeID) int { return cmp.Compare(rank(a), rank(b)) })
 }
 
-// takeNudge has the sender updated, by this node or by the keeper that the reply names.
+// takeNudge handles a desk's request for an update. If this node is the keeper, or becomes it now, it schedules that
+// update. Otherwise the reply's term tells the sender whom to ask.
 func (l *limiter) takeNudge(r *Request) {
 	members := l.members()
 	if l.keeper != nil && r.From != l.cfg.Self && l.keeper.isStranded(members) {
@@ -54,13 +57,13 @@ func (l *limiter) takeNudge(r *Request) {
 	}
 	from := l.keeper.link(r.From)
 	from.hasNews = true
-	if r.HoldsNone && r.Term == l.term { // it takes no permit of an earlier term any more
+	if r.HoldsNone && r.Term == l.term { // it holds no permits, and refuses those of earlier keepers, so its count is 0
 		from.counted = true
 	}
 }
 
-// isStranded reports whether the keeper cannot call a majority. It stays for a while in any case, or the members on the
-// small side of a split network would pass the term around without a pause.
+// isStranded reports whether the keeper cannot call a majority. That is never so during the first followTime of its
+// term. Otherwise the members on the small side of a split network would pass the term around without a pause.
 func (k *keeper) isStranded(members []ring.NodeID) bool {
 	patience := k.cfg.Stretch(followTime)
 	answers := func(node ring.NodeID) bool { return k.alive(node) && !hasLasted(k.link(node).failing, patience) }
@@ -78,12 +81,14 @@ func (l *limiter) handOverIfAvoided(members []ring.NodeID) {
 	}
 }
 
-// handOver names the next keeper, which takes office at the nudge that learn sends.
+// handOver makes another member the keeper of the next term. learn sends that member a nudge, on which it starts as
+// keeper.
 func (l *limiter) handOver(to ring.NodeID) {
 	l.learn(term{Number: l.term.Number + 1, Keeper: to})
 }
 
-// noteNudge takes the outcome of a nudge to the keeper, and replaces a keeper that has long been out of reach.
+// noteNudge records whether a nudge has reached the keeper. If nudges have failed for followTime although this node
+// reaches a majority, it makes itself the keeper.
 func (l *limiter) noteNudge(failure error) {
 	switch {
 	case failure == nil, !l.majority(l.members(), l.reaches):

@@ -1,6 +1,7 @@
 package permits
 
-// Waiter is the tasks of one name that wait in one partition. None of its methods blocks.
+// Waiter is the handle through which one partition asks for and collects the permits of one task name. None of its
+// methods blocks.
 type Waiter struct {
 	limiter  *limiter
 	customer customer // limiter.mu guards it

@@ -1,11 +1,12 @@
 package permits
 
-// Watch has the node ask for one permit of a group, even if no task waits for it. A batch so learns when the group can run
-// again, without a try that holds one of its places. The permit goes to a task that waits by then, or else back.
+// Watch makes the node ask for one permit of a group, even if no task waits for it. With Blocked, a workflow's batch
+// can thus learn when the group can run again, without spending part of its concurrency on a waiting try. The permit
+// goes to a task if one waits by then, and is otherwise given back.
 func (b *Broker) Watch(name Name, group string) {
 	l := b.limiterOf(name)
 	l.change(func() {
-		if l.desk.rule.OnNode == 0 { // no try has waited on this node, so the keeper would never answer
+		if l.desk.rule.OnNode == 0 { // no task has set the rule here yet, so the keeper would never grant the permit
 			return
 		}
 		g := l.desk.group(group)

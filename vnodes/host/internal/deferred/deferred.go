@@ -16,12 +16,12 @@ type Part struct {
 	env   *env.Env
 	slots *slot.Table
 
-	searched map[service.VnodeID]*slot.Vnode // used by Schedule only
-	places   map[uint32]*places.Pool         // by service; constant once a runner exists
+	searched map[service.VnodeID]*slot.Vnode // the vnodes whose files Schedule has had searched; only it uses this
+	places   map[uint32]*places.Pool         // the node's concurrency limits for tasks, by service; constant once a runner exists
 
-	mu      sync.Mutex // guards these, and the news of the runners
+	mu      sync.Mutex // guards the maps below, and each runner's news
 	runners map[*slot.Vnode]*runner
-	leads   map[service.VnodeID]*lead // of the runners that have ended for lack of work
+	leads   map[service.VnodeID]*lead // runner.lead of each runner that has ended idle, saved for the vnode's next runner
 }
 
 // New returns the part, which observes the vnodes of slots.
@@ -37,8 +37,8 @@ func New(slots *slot.Table) *Part {
 	return d
 }
 
-// Schedule searches the files that are new here for deferred calls. It is called after each ring is installed, from
-// one goroutine.
+// Schedule starts a search for stored deferred calls in each of this node's replicas that it has not searched yet. It
+// is called after each ring is installed, from one goroutine.
 func (d *Part) Schedule() {
 	r := d.slots.Ring()
 	for _, svc := range d.env.Services {
@@ -47,7 +47,7 @@ func (d *Part) Schedule() {
 				delete(d.searched, svc.Slot(p))
 				continue
 			}
-			// A slot that does not open is rebuilt, and searched then.
+			// An error can be ignored: a replica that does not open is rebuilt, and searched after that.
 			if v, err := d.slots.Open(svc, p, 0); err == nil && d.searched[v.ID] != v {
 				d.searched[v.ID] = v
 				d.Search(v)
@@ -80,14 +80,15 @@ func (d *Part) runnerOf(v *slot.Vnode) *runner {
 	return r
 }
 
-// SharePlaces has the part of a resized ring count the tries of the former one towards AtOnce. d has not started yet.
+// SharePlaces makes d use the concurrency limits of the Part that it replaces in a resize of the ring, so that tries
+// which still run count towards AtOnce. Call it before d starts.
 func (d *Part) SharePlaces(former *Part) { d.places = former.places }
 
-// Status is the deferred calls of a service, in the partitions whose first replica that is up and runs it is this
-// node. So the statuses of all nodes add up.
+// Status counts the deferred calls of a service. Each partition is counted by one node only, its first replica that is
+// up and runs the service. So the statuses of all nodes add up to that of the cluster.
 type Status struct {
 	Service  string        `json:"service"`
-	Timers   int64         `json:"timers"` // and failed calls that wait for their next try
+	Timers   int64         `json:"timers"` // includes failed calls that wait for their next try
 	Messages int64         `json:"messages"`
 	Tasks    int64         `json:"tasks"`
 	Parked   int64         `json:"parked"`
@@ -96,7 +97,7 @@ type Status struct {
 	Backlog  time.Duration `json:"backlog_ns"` // for how long the oldest message has waited
 }
 
-// Status returns that of svc.
+// Status returns this node's share of the counts of svc.
 func (d *Part) Status(svc *service.Service) Status {
 	s := Status{Service: svc.Name}
 	r := d.slots.Ring()
@@ -127,7 +128,7 @@ func (d *Part) Status(svc *service.Service) Status {
 		}
 		d.mu.Unlock()
 	}
-	if d.env.Config.Paused(svc.ID) || r.Policy.RoleOf(svc.Name) != ring.Primary { // no timer is meant to run
+	if d.env.Config.Paused(svc.ID) || r.Policy.RoleOf(svc.Name) != ring.Primary { // timers are stopped on purpose
 		s.Overdue = 0
 	}
 	return s

@@ -13,13 +13,13 @@ var (
 	errNotTaken  = errors.New("its target has not taken it: that lacks the method or is busy, and cannot say which while a member lacks the capability delivery")
 )
 
-// delivery is one try to deliver a batch.
+// delivery is one attempt to deliver a batch of messages to another partition.
 type delivery struct {
 	outbox *outbox
 	batch  messages.Batch
-	load   load // its share of sender.underWay
+	load   load // what this batch has added to sender.underWay
 
-	// These are set at its end.
+	// These are set when the attempt ends.
 	messages.Answer
 	err error
 }
@@ -27,7 +27,7 @@ type delivery struct {
 // complete reports whether the whole batch has run.
 func (d *delivery) complete() bool { return len(d.Done) == len(d.batch.Calls) }
 
-// deletionBytes is about how much it takes in the log to delete the messages that have run.
+// deletionBytes estimates the bytes in a log entry that deleting the delivered messages from their outbox takes.
 func (d *delivery) deletionBytes() (size int) {
 	const fixed = 80
 	for i := range d.Done {
@@ -36,7 +36,7 @@ func (d *delivery) deletionBytes() (size int) {
 	return size
 }
 
-// cause says why nothing has run; empty if the target is only busy.
+// cause says why none of the batch's messages has run. It is empty if the target is merely busy.
 func (d *delivery) cause() string {
 	switch {
 	case d.err != nil:
@@ -80,7 +80,7 @@ func (r *runner) exchange(service uint32, d *delivery) {
 	receipt, err := send(d.batch.Delivery(from))
 	ended := !mayRun(err)
 	if err != nil && ended && d.batch.Doubted {
-		receipt, _ = send(d.batch.Inquiry(from)) // the first error is the cause
+		receipt, _ = send(d.batch.Inquiry(from)) // ask whether an earlier attempt has run; err remains the cause
 	}
 	d.Answer = d.batch.Answered(ended, receipt)
 	d.err = err

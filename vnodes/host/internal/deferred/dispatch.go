@@ -10,27 +10,30 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 )
 
-// maxDeletionBytes is the size of deletions after which a dispatch records no further try, so that it fits into a log entry.
+// maxDeletionBytes bounds the deletions of delivered messages in one dispatch, so that it fits into a log entry.
+// Further finished deliveries wait for the next dispatch.
 const maxDeletionBytes = 1 << 20
 
-// dispatch is what one command does about the partition's messages. It runs on the vnode's worker, and takes the
-// command's reply on any goroutine.
+// dispatch is the work on outgoing messages that is appended to one command: it records finished deliveries, and picks
+// the next batches. It runs on the vnode's worker. It also intercepts the command's reply, on any goroutine, to learn
+// whether the command was committed.
 type dispatch struct {
 	s      *sender
 	caller wire.Replier
 	held   bool
 	sweeps bool
 
-	ended  []*delivery // the tries that it records
-	ready  []*outbox   // those that may have a batch to send
-	picked []*delivery // the tries that begin once it is committed; some have no messages
+	ended  []*delivery // the finished deliveries that it records
+	ready  []*outbox   // the outboxes that may have a batch to send
+	picked []*delivery // the deliveries that begin once the command is committed; some may be empty
 
-	// Room for the usual one of each.
+	// Backing arrays for the slices above, which usually have one element. They save allocations.
 	oneEnded, onePicked [1]*delivery
 	oneReady            [1]*outbox
 }
 
-// dispatch adds a dispatch to c, if there is work for one. sent says that c has written messages. Worker only.
+// dispatch adds a dispatch to c, if there is work for one. sent says that c has written messages. Only the vnode's
+// worker may call it.
 func (s *sender) dispatch(c slot.Command, sent bool) error {
 	d := s.plan(c, sent)
 	if d == nil {
@@ -49,14 +52,15 @@ func (s *sender) dispatch(c slot.Command, sent bool) error {
 	for _, try := range d.ended {
 		o := try.outbox
 		o.quiescent = !m.Noted(o.lane)
-		if !o.quiescent && !o.busy { // only another pick removes its note
+		if !o.quiescent && !o.busy { // the outbox is still stored as having a batch in flight, which only a pick clears
 			o.more = true
 		}
 	}
 	return err
 }
 
-// plan returns the dispatch for c; nil if there is none. It wakes the runner for the messages that it leaves.
+// plan returns the dispatch to append to c; nil if there is none. If there is work that c cannot carry, it wakes the
+// runner, which does it in a command of its own.
 func (s *sender) plan(c slot.Command, sent bool) *dispatch {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -115,7 +119,7 @@ func (d *dispatch) run(m *messages.Dispatch) error {
 	return nil
 }
 
-// pick takes the next batch of o, if there is still room for one.
+// pick reads the next batch from the outbox o, unless o may no longer send, as when too many batches are in flight.
 func (d *dispatch) pick(m *messages.Dispatch, o *outbox) (err error) {
 	s := d.s
 	reserved := s.reserve(o, d.held)
@@ -124,7 +128,8 @@ func (d *dispatch) pick(m *messages.Dispatch, o *outbox) (err error) {
 	}
 	try := &delivery{outbox: o}
 	d.picked = append(d.picked, try)
-	try.batch, err = m.Pick(o.lane, o.Pace, d.held || s.r.targetPaused(o)) // only the end of a try changes the pace
+	// o.Pace needs no lock: it changes only when a delivery ends, and o has none in flight.
+	try.batch, err = m.Pick(o.lane, o.Pace, d.held || s.r.targetPaused(o))
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -143,7 +148,7 @@ func (s *sender) reserve(o *outbox, held bool) bool {
 	if s.outboxes[o.lane] != o || s.untilBatch(o, held) > 0 {
 		return false
 	}
-	o.notice(o.first()) // a leader strikes none of the listed messages
+	o.notice(o.first()) // drop the list of single messages, which only a follower keeps up to date
 	o.busy = true
 	o.more = false
 	return true
@@ -155,8 +160,8 @@ func (d *dispatch) Reply(code wire.Code, epoch uint64, body []byte) {
 	d.caller.Reply(code, epoch, body)
 }
 
-// end sends the batches, if the command is known to be committed. None is sent before that: a message of a command that is
-// not committed must not run, and a later leader must find the batch noted.
+// end sends the batches, if the command is known to be committed. None is sent before that: a message of a command that
+// is not committed must not run, and a later leader must find the record which says that the batch may be in flight.
 func (d *dispatch) end(committed bool) {
 	s := d.s
 	s.mu.Lock()
@@ -177,7 +182,8 @@ func (d *dispatch) end(committed bool) {
 	}
 }
 
-// settle follows the reply to a dispatch that has concerned o. mu is held.
+// settle updates o after the reply to a command whose dispatch has used it. It wakes the runner if o has more to send,
+// and forgets o if it is empty. mu is held.
 func (s *sender) settle(o *outbox, committed bool) {
 	if !committed {
 		o.doubt()

@@ -10,11 +10,12 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/pending/tasks"
 )
 
-// silenceError is the cause with which the context of a silent try is cancelled. It matches neither context.Canceled,
-// which stands for an interruption and costs no try, nor context.DeadlineExceeded, which stands for the Timeout.
+// silenceError is the cause with which the context of a try is cancelled when it misses its Heartbeat. It matches
+// neither context.Canceled, which stands for an interruption and costs no try, nor context.DeadlineExceeded, which
+// stands for the Timeout.
 type silenceError struct {
 	heartbeat time.Duration
-	note      string // of the last beat
+	note      string // the note that the try has passed to its last Beat
 }
 
 func (e *silenceError) Error() string {
@@ -32,9 +33,10 @@ func (t *taskTry) cancelSilent(note string) {
 	t.cancel(&silenceError{heartbeat: t.policy.Heartbeat, note: note})
 }
 
-// blameSilence returns the error that counts for a try whose function has failed with err. If the try was cancelled for
-// its silence, err is most likely just the result of that. So it is kept only as text: as a RetryAfter, it would make
-// the try free, and a task that always hangs would never run out of tries. An error that ends the task still does.
+// blameSilence returns the error to record for a try whose function has returned err. If the try was cancelled for a
+// missed heartbeat, err is most likely just the result of that, and only its text is kept. Otherwise a RetryAfter in
+// err would keep the try from being counted, and a task that always hangs would never run out of tries. A permanent
+// error is returned unchanged.
 func (t *taskTry) blameSilence(err error) error {
 	silence, silent := errors.AsType[*silenceError](context.Cause(t.ctx))
 	switch {
@@ -46,7 +48,8 @@ func (t *taskTry) blameSilence(err error) error {
 	return fmt.Errorf("%w: %v", silence, err)
 }
 
-// OnCourse implements contain.Try. With a Timeout or a Heartbeat, a try that hangs is ended without an operator.
+// OnCourse implements contain.Try. It reports that a long try needs no operator: it has sent a beat recently, or its
+// Timeout or Heartbeat will end it if it hangs.
 func (t *taskTry) OnCourse() bool {
 	return t.policy.Timeout > 0 || t.policy.Heartbeat > 0 || t.entry.Pulse.Beats(contain.LongTask)
 }

@@ -11,27 +11,32 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/pending/tasks"
 )
 
-// Before a new leader starts a task, it surveys the members for tries that earlier leaders have begun. It leaves their
-// tasks alone, and asks again until they have ended. The survey follows a step of the new leader, and a try is listed
-// during the step that picks it, so no node that answers can begin one later.
+// A try (an attempt of a task) keeps running when its node stops leading the partition. So before a new leader starts
+// any task, it takes a survey: it asks all members which tries of the partition they still run. It leaves those tasks
+// alone, and asks again until the tries have ended.
+//
+// The survey misses no try on a node that answers. A node registers a try during the step (the leader's internal
+// command) that picks it, and the survey begins only after a step of the new leader, when no earlier leader's step can
+// succeed any more.
 
-// tenure is the same for two steps only if no other replica has led between them.
+// tenure identifies an unbroken period in which this replica leads. Two steps have the same tenure only if no other
+// replica has led between them.
 type tenure struct {
 	term   uint64
-	gen    uint64     // an only replica has no terms, but may move away and back,
-	policy ring.Epoch // or have had other replicas for a while
-	relays bool       // see tasks.Relays
+	gen    uint64     // the version of the list of replicas: a sole replica has no terms, but may move away and back
+	policy ring.Epoch // the version of the ring's policy: a sole replica may have had others for a while
+	relays bool       // whether all members let tries outlast a change of leader: see tasks.Relays
 }
 
 // lead is what a leader knows of the tries that have begun before its tenure. Steps and tries share its map and slices,
 // so those are replaced and never changed.
 type lead struct {
 	tenure   tenure
-	lastID   uint64 // of the partition's calls, when the tenure began
+	lastID   uint64 // the highest ID of the partition's calls when the tenure began
 	surveyed bool
 
-	elsewhere map[uint64]bool // see tasks.Step
-	doubted   uint64          // see tasks.Step
+	elsewhere map[uint64]bool // the tasks whose tries have begun under an earlier leader, and still run
+	doubted   uint64          // tasks up to this ID may be running on a node that has not answered
 	busy      []ring.NodeID   // the nodes that run the tries in elsewhere
 	hosts     []ring.NodeID   // the other nodes that had any try at the first survey, also an abandoned one
 }
@@ -53,7 +58,8 @@ func (r *runner) tenureOf(leader calls.Leader) tenure {
 	return tenure{term: leader.Term(), gen: r.v.Gate().Gen, policy: r.Rings.Ring().Policy.Changed, relays: r.relays()}
 }
 
-// beginLead follows the first step of a tenure.
+// beginLead is called after the first step of a tenure. It resets what is known of earlier tries, so that a survey
+// follows, and has all tasks scanned again.
 func (r *runner) beginLead(t tenure, lastID uint64) {
 	r.lead = &lead{tenure: t, lastID: lastID}
 	if first, listed := r.lanes[hidden.Tasks]; listed {
@@ -87,7 +93,8 @@ func (r *runner) survey() {
 	})
 }
 
-// endSurvey takes the answers, and has the tasks looked at again whose tries have ended.
+// endSurvey records which earlier tries still run. After the first survey, or if some have ended, it has the skipped
+// tasks scanned again.
 func (r *runner) endSurvey(s *survey) {
 	r.surveying = false
 	l := r.lead

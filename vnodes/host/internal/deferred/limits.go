@@ -13,33 +13,37 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/pending/tasks"
 )
 
-// A task with a Limit takes two steps to start. The first finds it. It is then sorted into its group, and waits in a queue
-// until the node's broker has a permit for that. The second step starts it like any other task. Until then it is only a
-// record, so its wait holds up no cancel, drain or change of leader.
+// A task with a Limit needs two steps (internal commands of the partition's leader) to start. The first finds its
+// record. Its group is then computed, and it waits in a queue in memory until the node's broker has a permit for that
+// group. The second step starts it like any other task. A waiting task has no running try, so no cancel, drain or
+// change of leader has to wait for it.
 
-// At each recheck, a step looks up a sample of the waiting tasks, to find those that were cancelled. While it finds many,
-// further steps follow at once, with larger samples.
+// The queues are not told when a task is cancelled. So once in each recheck interval, a step looks up the records of a
+// sample of the waiting tasks. While many of those are gone, further steps follow at once, with larger samples.
 const (
 	smallestSample = 4
 	largestSample  = 1024
 )
 
-// placesPerReserved makes an eighth of a node's places the reserve of a permits.Rule.
+// placesPerReserved sets permits.Rule.Reserve: one in eight of the tries that a node may run at once is reserved for
+// groups that run few.
 const placesPerReserved = 8
 
-// queueRoom is the tasks.Overflow.Room of a class. So many entries take about 250 MB.
+// queueRoom is how many tasks of one name a queue holds before it leaves further tasks of large groups on disk: see
+// tasks.Overflow. That many entries take about 250 MB.
 const queueRoom = 1 << 20
 
 // limitedClass is the tasks of one name with a Limit that a leader has found and not started. Its runner owns it.
 type limitedClass struct {
 	queue  tasks.Queue
 	waiter *permits.Waiter
-	asking bool     // the waiter knows of the queue's tasks; false while the partition could not start them
-	sample int      // the size of the next one
-	sort   *sorting // nil unless one is under way
+	asking bool     // permits are requested for the queue's tasks; false while the partition could not start them
+	sample int      // how many waiting tasks the next sample checks for cancels
+	sort   *sorting // the running computation of new tasks' groups; nil if there is none
 }
 
-// sorting finds the groups of some tasks. That runs an author's code, so it has a goroutine of its own.
+// sorting is a job that computes the group of each newly found task. That calls the service's code, which may be slow,
+// so it has a goroutine of its own.
 type sorting struct {
 	class   *limitedClass
 	first   uint64 // the time of the earliest task
@@ -47,13 +51,14 @@ type sorting struct {
 	entries []*tasks.Entry // the result
 }
 
-// ticket is the runner's side of a tasks.Queued.
+// ticket is a queued task that is handed to a step, either to start it or to check that its record still exists. The
+// step sees it as a tasks.Queued.
 type ticket struct {
 	class  *limitedClass
 	entry  *tasks.Entry
-	permit *permits.Permit // nil in a sample, and if the task is overdue
+	permit *permits.Permit // nil if the task is only being checked, or is overdue
 
-	overdue bool // it has waited until its deadline, and its try only reports that
+	overdue bool // the task has got no permit by its deadline, so its try fails without running it
 }
 
 // taken reports whether the task has left its queue for the step.
@@ -66,7 +71,7 @@ func (l *limitedClass) first() uint64 {
 	return l.queue.First()
 }
 
-// tell brings the waiter up to date with a group of the queue.
+// tell reports to the broker how many tasks of a group wait for a permit, unless requests are switched off.
 func (l *limitedClass) tell(group string) {
 	if l.asking {
 		l.waiter.Want(group, l.queue.Waiting(group))
@@ -77,7 +82,8 @@ func (l *limitedClass) needsStep(now uint64) bool {
 	return l.sample > smallestSample || l.waiter.Ready() || l.queue.HasOverdue(now)
 }
 
-// askForPermits begins or ends that. A partition that cannot start tasks must leave the permits to others.
+// askForPermits switches the partition's requests for permits on or off. A partition that cannot start tasks must leave
+// the permits to others.
 func (ts *startedTasks) askForPermits(on bool) {
 	for _, l := range ts.limited {
 		if l.asking == on {
@@ -106,7 +112,8 @@ func (ts *startedTasks) dropQueues() {
 	ts.limited = nil
 }
 
-// planLimited gives a step the tasks for which permits have come, those that are overdue, and the samples.
+// planLimited hands a step the queued tasks that have got a permit, those that have waited past their deadline, and a
+// sample of the others to check for cancels.
 func (ts *startedTasks) planLimited(s *taskStep, now uint64, rechecks bool) {
 	add := func(t ticket) {
 		s.tickets = append(s.tickets, t)
@@ -140,7 +147,8 @@ func (ts *startedTasks) outcomesOf(class tasks.Class) (n int) {
 	return n
 }
 
-// settleTickets follows a step that has picked. It returns the tickets of the first tasks of s.Start.
+// settleTickets updates the queues after a step has picked tasks, and sizes the next samples. It returns the tickets of
+// the tasks that start: used[i] belongs to s.Start[i].
 func (ts *startedTasks) settleTickets(s *taskStep) (used []ticket) {
 	for _, l := range ts.limited {
 		l.sample = 0
@@ -176,7 +184,8 @@ func (t ticket) settle(fate tasks.Fate) {
 	}
 }
 
-// returnTickets follows a step whose tasks do not start. It reads nothing that the step writes, since that may still run.
+// returnTickets puts a step's tasks back into their queues and returns their permits, when the tasks will not start. It
+// reads nothing that the step writes, since a step that has timed out may still be running.
 func (ts *startedTasks) returnTickets(s *taskStep) {
 	ts.askForPermits(false)
 	for _, t := range slices.Backward(s.tickets) {
@@ -207,10 +216,10 @@ func (r *runner) queueFound(found map[tasks.Class][]calls.Call) {
 }
 
 func (r *runner) newLimitedClass(of *calls.Call) *limitedClass {
-	policy, _ := r.v.Service.TaskPolicy(of.Body) // its class has come from there
+	policy, _ := r.v.Service.TaskPolicy(of.Body) // cannot fail: the same lookup has found the task's Limit
 	name := permits.Name{Service: r.v.Service.Name, Task: policy.Name}
 	rule := permits.Rule{Limit: policy.Limit, OnNode: policy.OnNode()}
-	if policy.Grouped && policy.AtOnce == 0 && policy.Limit.AtOnce == 0 { // nothing else bounds a group that hangs
+	if policy.Grouped && policy.AtOnce == 0 && policy.Limit.AtOnce == 0 { // or one hanging group could fill the node
 		rule.Reserve = rule.OnNode / placesPerReserved
 	}
 	queue := tasks.Queue{Overflow: tasks.Overflow{Room: queueRoom}}
@@ -232,7 +241,7 @@ func (r *runner) beginSorting(l *limitedClass, found []calls.Call) {
 				system.Sleep(ctx, recheck)
 				continue
 			}
-			policy, _ := r.v.Service.TaskPolicy(found[0].Body) // its class has come from there
+			policy, _ := r.v.Service.TaskPolicy(found[0].Body) // cannot fail: the same lookup has found the task's Limit
 			s.entries = append(s.entries, tasks.NewEntry(&found[0], &policy, group, hidden.Time(r.Now())))
 			found = found[1:]
 		}
@@ -240,7 +249,8 @@ func (r *runner) beginSorting(l *limitedClass, found []calls.Call) {
 	})
 }
 
-// end queues the sorted tasks. That has no effect after dropQueues.
+// end adds the tasks to their queue, now that their groups are known, and asks for permits. After dropQueues that is
+// harmless, because nothing uses that queue any more.
 func (s *sorting) end() {
 	s.class.sort = nil
 	for _, e := range s.entries {

@@ -9,25 +9,26 @@ import (
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
-// news is what has happened since a runner last looked.
+// news is a runner's mailbox: what other goroutines have reported since it last called takeNews.
 type news struct {
 	any      bool // something has been posted
-	search   bool // see runner.needsSearch
-	recount  bool // see runner.needsRecount
-	leads    bool // a command has written a call here
+	search   bool // the replica's file must be searched for calls
+	recount  bool // the partition's calls must be counted again
+	leads    bool // a command has written a call on this replica, which therefore seems to lead
 	outcomes []outcome
 	sorted   []*sorting
 	survey   *survey
 
-	// The times of the first calls that were written; 0 if none was.
+	// The earliest due time among the newly written calls of each kind; 0 if there are none. queued is for timers and
+	// retries.
 	queued  uint64
 	task    uint64
-	claimed uint64 // a task with a claim
+	claimed uint64 // for tasks that were written again to name their running try
 
-	taskEvent uint64 // observer.events when the last task was written
+	taskEvent uint64 // the value of observer.events when the last task was written
 }
 
-// addCall notes a call that was written to the queue or the tasks.
+// addCall notes the due time of a timer, retry or task that was just written.
 func (n *news) addCall(w *storage.Write, event uint64) {
 	switch t := hidden.CallTime(w.Key); {
 	case hidden.Queue.Has(w.Key):
@@ -40,8 +41,8 @@ func (n *news) addCall(w *storage.Write, event uint64) {
 	}
 }
 
-// firstNewTask returns the time of the first task that the runner has yet to learn of, counting the writes of the command
-// that is running; 0 if there is none.
+// firstNewTask returns the earliest due time of the tasks that the runner has yet to learn of, counting the writes of
+// the command that is running; 0 if there is none.
 func (r *runner) firstNewTask(writes []storage.Write) uint64 {
 	r.part.mu.Lock()
 	n := news{task: r.news.task}
@@ -54,7 +55,7 @@ func (r *runner) firstNewTask(writes []storage.Write) uint64 {
 	return n.task
 }
 
-// post adds to the runner's news, from a task or a survey.
+// post lets another goroutine add to the runner's news, and wakes the runner.
 func (r *runner) post(add func(*news)) {
 	r.part.mu.Lock()
 	defer r.part.mu.Unlock()
@@ -97,7 +98,7 @@ func (r *runner) learn(n *news) {
 		r.lanes.Lower(hidden.Tasks, n.task)
 		r.noticeTasks(n.task)
 	}
-	if n.claimed != 0 { // a leader knows of that task, and need not read its backlog again
+	if n.claimed != 0 { // no noticeTasks: a leader already knows this running task, and need not scan again
 		r.lanes.Lower(hidden.Tasks, n.claimed)
 	}
 	if n.survey != nil {

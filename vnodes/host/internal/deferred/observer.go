@@ -11,19 +11,19 @@ import (
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
-// observer tells a vnode's runner of the calls that are written there.
+// observer watches a vnode's writes, and tells its runner of the timers, messages and tasks among them.
 type observer struct {
 	part   *Part
 	v      *slot.Vnode
-	runner atomic.Pointer[runner] // as in Part.runners
+	runner atomic.Pointer[runner] // the vnode's entry in Part.runners, readable without the lock
 	counts countsCache
 
-	// Worker only.
+	// Only the vnode's worker uses these.
 	events uint64     // counts commands and appends
-	told   stampRange // of the calls that commands have written here, which are no news when they are appended
+	told   stampRange // stamps of the calls reported when their commands ran here, so that appended skips them
 }
 
-// stampRange is the stamps of one node between two times. The zero value is empty.
+// stampRange is a range of the stamps (logical timestamps) that one node has put on writes. The zero value is empty.
 type stampRange struct{ node, first, last uint64 }
 
 func (r *stampRange) add(s vnodes.Stamp) {
@@ -42,13 +42,14 @@ func (d *Part) observe(v *slot.Vnode) slot.Observer {
 	return slot.Observer{State: o, Executed: o.executed, BeforeAppend: o.counts.beforeAppend, AfterAppend: o.appended, BeforeInstall: o.installing}
 }
 
-// installing has the counts read again once a copy has become the vnode's file.
+// installing invalidates the cached counts of calls when a copy from another node replaces the vnode's file.
 func (o *observer) installing(storage.Store) error {
 	o.v.Post(func(*slot.Vnode) { o.counts.changes.Add(1) })
 	return nil
 }
 
-// executed notices the calls of a command that has run here, and has it dispatch the partition's messages.
+// executed is called at the end of each command on this replica. It tells the runner of the calls that the command has
+// written, and appends a dispatch of outgoing messages to the command.
 func (o *observer) executed(c slot.Command) error {
 	o.events++
 	if o.v.Passive() {
@@ -61,15 +62,15 @@ func (o *observer) executed(c slot.Command) error {
 		return nil
 	}
 	err := r.sender.dispatch(c, sent)
-	answered := o.notice(c.Writes()[written:], true) // the questions for a removed service
+	answered := o.notice(c.Writes()[written:], true) // a dispatch writes answers to questions for a removed service
 	if answered {
 		system.Wake(r.woken)
 	}
 	return err
 }
 
-// appended tells every replica of a call, so that it runs although its leader fails. That is after the append, because the
-// runner will look for the call in the store.
+// appended tells the runner of the calls that have reached the store. This happens on followers too, so that a call
+// runs even if the leader fails. It must come after the append, because the runner will look for the call in the store.
 func (o *observer) appended(writes []storage.Write) {
 	o.events++
 	if o.v.Passive() {
@@ -121,7 +122,7 @@ func (o *observer) noticeCall(w *storage.Write, own bool) {
 	} else {
 		r.news.addCall(w, o.events)
 	}
-	if !isMessage || !own { // the command itself dispatches a message
+	if !isMessage || !own { // a local command sends its own messages, and needs no runner for that
 		system.Wake(r.woken)
 	}
 }

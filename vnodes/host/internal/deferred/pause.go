@@ -4,11 +4,11 @@ import (
 	"github.com/ringcore/ringcore/internal/platform/system"
 )
 
-// While a service is paused, its steps run no timer, start no task and store the results of those that were running.
-// Its outboxes are still emptied. The vnode itself refuses to run a deferred command, which covers a pause that comes
-// during a step, and the messages that arrive.
+// While an operator has paused a service, its runners fire no timers and start no tasks. They still store the results
+// of tasks that were running, and still send the service's outgoing messages. In addition, the vnode itself refuses to
+// run deferred calls. That stops incoming messages, and covers a pause that begins after a runner has checked.
 
-// Wake has all runners look again at what is paused or held.
+// Wake wakes all runners, so that they notice that a service's pause, or a hold on deliveries, has begun or ended.
 func (d *Part) Wake() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -17,8 +17,8 @@ func (d *Part) Wake() {
 	}
 }
 
-// targetPaused reports whether o sends no new batch because its target is paused. One that may have run is still asked
-// about, since cuts wait for the answer.
+// targetPaused reports whether o must send no new batch because the target service is paused. The sender still asks
+// whether an earlier, unanswered batch has run, since a consistent backup waits for that answer.
 func (r *runner) targetPaused(o *outbox) bool {
-	return r.Config.Paused(o.target) && r.Runs(o.target) // the service may have been removed since
+	return r.Config.Paused(o.target) && r.Runs(o.target) // the pause of a service that was removed does not count
 }

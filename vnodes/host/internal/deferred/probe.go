@@ -8,16 +8,17 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/pending/operator"
 )
 
-// A follower with due calls leaves them to the leader that it knows. But that node may be up and no longer lead: it
-// has come back without the service, or without the slot. An election of the follower's own could depose a leader that
-// is merely idle. So it sends an empty command through the router, which has a leader elected only if there is none.
+// A follower with due calls leaves them to the leader that it knows. But that node may be up and no longer lead: it has
+// come back without the service, or without the slot. An election of the follower's own could depose a leader that is
+// merely idle. So it sends an empty command through the router, which starts an election only if there is no leader.
 const (
-	probeAfter   = 500 * time.Millisecond // for the leader to do the work, and this replica to learn of it
+	probeAfter   = 500 * time.Millisecond // time for the leader to run the calls, and for this replica to learn of it
 	probeEvery   = 5 * time.Second
 	probeTimeout = probeEvery / 2
 )
 
-// probeLeader is called whenever due calls are left to a known leader.
+// probeLeader sends the empty command, first after probeAfter and then at most every probeEvery. It is called whenever
+// this follower leaves due calls to a known leader.
 func (r *runner) probeLeader() {
 	now := time.Now()
 	if r.probeAt.IsZero() {

@@ -16,18 +16,21 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/pending/tasks"
 )
 
-// A try is detached once its runner has lost the lead or has ended. It goes on, and sends its claim, its commands and its
-// outcome through the router. Its vnode and even its host may be closed by then.
+// A try (an attempt of a task) is detached once its replica has stopped leading, or its runner has ended. The try keeps
+// running, even if its vnode or host is closed. It reaches the current leader by relays: requests through the router.
+// They carry its commands, its outcome, or its claim, which marks it in the task's record as the only valid try.
 const (
 	// relayTimeout limits one request.
 	relayTimeout = 5 * time.Second
-	// claimPatience is how long a detached try goes on while no leader confirms that it counts.
+	// claimPatience is how long a detached try keeps running while no leader confirms its claim.
 	claimPatience = 10 * time.Second
-	// outcomePatience is how long a detached try offers its outcome.
+	// outcomePatience is how long a detached try keeps trying to send its outcome to a leader.
 	outcomePatience = time.Minute
-	// oneWayPatience is for how long it may hold up a leader meanwhile. A link that returns may seem one-way for a moment.
+	// oneWayPatience is how long a try keeps sending its outcome while a one-way link may make the leader wait for it
+	// in vain. It is not zero, because a recovering link may seem one-way for a moment.
 	oneWayPatience = 3 * time.Second
-	// restartPatience replaces all three once the try awaits a restart. It is long enough for a machine to reboot.
+	// restartPatience replaces the three limits above while the partition has no majority without a draining node. It
+	// is long enough for that machine to reboot.
 	restartPatience = 10 * time.Minute
 	// stopPatience is how long a node that stops waits for an outcome to be stored.
 	stopPatience = time.Second
@@ -35,7 +38,8 @@ const (
 
 var errNoRelays = wire.Errorf(wire.NotSupported, "some members take no relays")
 
-// refusesRelays reports whether err says that no leader will take a relay: one is older, or the cluster is no primary.
+// refusesRelays reports whether err says that repeating a relay is useless: a member runs a release without relays, or
+// the cluster is not the primary site.
 func refusesRelays(err error) bool {
 	e, ok := errors.AsType[*wire.Error](err)
 	return ok && (e.Code == wire.NotSupported || e.Code == wire.Refused)
@@ -50,7 +54,8 @@ func (t *taskTry) isDetached() bool {
 	}
 }
 
-// relay sends a request for tries of one partition to its leader, and ends those that no longer count.
+// relay sends a request for tries of one partition to its leader, and cancels the tries that the leader reports as no
+// longer valid.
 func (r *runner) relay(ctx context.Context, request tasks.Relay, of ...*taskTry) (receipt tasks.Receipt, err error) {
 	current := r.Config.Rings.Ring()
 	p := r.Tries.Locate(of[0].entry, current.Q())
@@ -59,7 +64,7 @@ func (r *runner) relay(ctx context.Context, request tasks.Relay, of ...*taskTry)
 		if !t.isPortable() {
 			return receipt, errNoRelays
 		}
-		if r.Tries.Locate(t.entry, p.Of) == p { // the ring may just have been resized
+		if r.Tries.Locate(t.entry, p.Of) == p { // after a resize, some of the tries may belong to another partition
 			request.Tries = append(request.Tries, tasks.Try{Key: t.key, Token: t.entry.Token})
 		}
 	}
@@ -84,10 +89,12 @@ func (r *runner) relay(ctx context.Context, request tasks.Relay, of ...*taskTry)
 	return receipt, err
 }
 
-// isPortable reports whether all leaders since the try's start have respected it.
+// isPortable reports whether the try may outlast a change of leader: all members supported relays when it began, and
+// still do.
 func (t *taskTry) isPortable() bool { return t.tenure.relays && t.r.relays() }
 
-// keepClaims claims the tasks of detached tries again and again, which tells them of a cancel. It returns when all have ended.
+// keepClaims renews the claims of detached tries periodically. The replies are how a try learns that its task was
+// cancelled. It returns when all the tries have ended.
 func (r *runner) keepClaims(detached []*taskTry) {
 	for _, t := range detached {
 		t.confirm()
@@ -115,7 +122,8 @@ func (r *runner) keepClaims(detached []*taskTry) {
 	}
 }
 
-// claim claims the tasks of tries of one partition, and ends the tries that no leader confirms.
+// claim renews the claims of some tries of one partition. It cancels those that no leader has confirmed for too long,
+// or all that are left if relays are refused.
 func (r *runner) claim(left []*taskTry) {
 	var err error
 	for len(left) > 0 {
@@ -146,8 +154,8 @@ func (t *taskTry) confirm() {
 	t.patience = t.r.Wait(claimPatience, roundtrip.Request)
 }
 
-// awaitsRestart reports whether the try's partition needs a draining replica for its majority, as with one or two
-// replicas. It also counts one that is avoided for being slow.
+// awaitsRestart reports whether the try's partition has no majority without its draining replicas, as when it has only
+// one or two. It then has no leader while they restart. A replica that is avoided for being slow counts as draining.
 func (t *taskTry) awaitsRestart() bool {
 	current := t.r.Config.Rings.Ring()
 	p := t.r.Tries.Locate(t.entry, current.Q()).Number
@@ -164,8 +172,8 @@ func (t *taskTry) awaitsRestart() bool {
 	return staying <= draining
 }
 
-// awaitStored returns when the runner has taken o, or another leader has, or none can. The try stays in the node's table
-// until then, so that no leader starts the task again and a drain waits.
+// awaitStored waits until this node or a later leader has committed the outcome o, or until sending it is given up. The
+// try stays in the node's table until then, so that no leader starts the task again and a drain waits.
 func (t *taskTry) awaitStored(o *tasks.Outcome) {
 	select {
 	case <-t.taken:
@@ -199,7 +207,7 @@ func (t *taskTry) outlastStop() (context.Context, context.CancelFunc) {
 func (t *taskTry) relayOutcome(ctx context.Context, o *tasks.Outcome) {
 	began := time.Now()
 	patience := outcomePatience
-	harmless := began // when the try last held up no leader
+	harmless := began // the last time at which no leader was waiting for this try in vain
 	backoff := system.Backoff{First: 10 * time.Millisecond, Limit: time.Second}
 	for {
 		err := t.offerOutcome(ctx, o)
@@ -211,7 +219,8 @@ func (t *taskTry) relayOutcome(ctx context.Context, o *tasks.Outcome) {
 		}
 		givesWay := false
 		if patience != restartPatience && t.holdsUpLeader(o) {
-			givesWay = o.Interrupted || time.Since(harmless) >= t.r.Wait(oneWayPatience, roundtrip.Call) // an interruption saves no try
+			// An interrupted task must run again anyway, so its outcome is given up at once.
+			givesWay = o.Interrupted || time.Since(harmless) >= t.r.Wait(oneWayPatience, roundtrip.Call)
 		} else {
 			harmless = time.Now()
 		}
@@ -223,9 +232,10 @@ func (t *taskTry) relayOutcome(ctx context.Context, o *tasks.Outcome) {
 	}
 }
 
-// holdsUpLeader reports whether a leader may be waiting for an outcome that cannot reach it. Over a one-way link it finds
-// the try in this node's table, and so leaves the task alone. In any other outage nobody waits, and an outcome that is kept
-// may save a try. Nobody waits for the late success of an abandoned try either.
+// holdsUpLeader reports whether a leader may be waiting for an outcome that cannot reach it. That happens over a
+// one-way link: the leader can ask this node, sees the try, and so does not restart the task. In any other outage no
+// leader waits, and keeping the outcome may save running the task again. No leader waits for the late success of a try
+// that was abandoned as hung, either.
 func (t *taskTry) holdsUpLeader(o *tasks.Outcome) bool {
 	if t.abandoned && o.Succeeded {
 		return false
@@ -233,8 +243,9 @@ func (t *taskTry) holdsUpLeader(o *tasks.Outcome) bool {
 	return slices.ContainsFunc(t.r.Transfers.Others(), t.r.Config.OneWay)
 }
 
-// offerOutcome sends o once. The record of a cancelled task has no claim that would refuse the success of a fenced try,
-// so such a try first waits for the others.
+// offerOutcome makes one attempt to send o to the leader. If the try has succeeded but is no longer valid (fenced), it
+// first waits until no other try of the task runs. The task may have been cancelled, and its record then accepts any
+// try's success, even while a later try is still at work.
 func (t *taskTry) offerOutcome(ctx context.Context, o *tasks.Outcome) error {
 	if o.Succeeded {
 		receipt, err := t.r.relay(ctx, tasks.Relay{}, t)

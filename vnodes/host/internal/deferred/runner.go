@@ -21,14 +21,16 @@ import (
 )
 
 const (
-	// recheck is how often a follower with overdue calls looks whether it leads, and a leader with running tasks
-	// whether it still does.
+	// recheck is the polling interval of a runner: a follower with overdue calls checks whether it has become the
+	// leader, and a leader with running tasks whether it still is.
 	recheck = 250 * time.Millisecond
 	// deliveryTime is how old a message is before a follower looks whether it has been delivered.
 	deliveryTime = time.Second
-	// catchUpTime is how long a follower takes its due timers for ones that the leader has run.
+	// catchUpTime is how long a follower assumes that the leader has already run its due timers, before it reports them
+	// as overdue.
 	catchUpTime = time.Second
-	// restCheck is how often a runner whose vnode rests looks whether the lull has ended.
+	// restCheck is the polling interval during a lull: a pause of slow timers and messages that a backup or a resize
+	// has asked for.
 	restCheck = 20 * time.Millisecond
 	// lingerTime is how long a runner without calls may wait for another, before it ends.
 	lingerTime = time.Second
@@ -36,7 +38,19 @@ const (
 	longestSleep = 10 * time.Second
 )
 
-// runner moves the deferred calls of one slot on. Times are those of package hidden.
+// runner is the goroutine that makes one replica's timers, messages and tasks happen when they are due. It does so by
+// steps: internal commands that the vnode runs only if it leads the partition.
+//
+// Polling the store would keep thousands of idle partitions busy, and a timer in memory for each call would grow with
+// the backlog. Scheduling only on the leader fails too: an idle partition elects no new leader until somebody asks, so
+// the timers of a dead leader would never fire. So every replica with calls has a runner, which keeps just one time for
+// each lane (a stored queue, sorted by due time), and sleeps until the earliest. The invariants are:
+//   - No call is due before the time of its lane, except for those still in news or awaiting a search. A time that is
+//     too early costs only a needless step.
+//   - A step works on copies, which the runner adopts after the commit. So a failed step skips no call.
+//   - The stored records alone decide what runs. Everything here can be rebuilt after a crash.
+//
+// Times of type uint64 are Unix microseconds, as in package hidden.
 type runner struct {
 	*env.Env
 	part     *Part
@@ -46,28 +60,28 @@ type runner struct {
 
 	// Part.mu guards these.
 	news       news
-	firstTimer uint64            // for Status; 0 if there is none
-	due        []clustertime.Due // for Part.Due
+	firstTimer uint64            // when the earliest timer is due, for Status; 0 if there is none
+	due        []clustertime.Due // when each lane is next due, for simulations: see Part.Due
 
 	standing  standing
 	paused    bool           // an operator has paused the service's calls
-	notBefore time.Time      // of the next step, after one has failed
+	notBefore time.Time      // the earliest time for the next step, after one has failed
 	backoff   system.Backoff // between steps that fail
 	leftAt    time.Time      // when it began to leave due calls to another leader; zero if it does not
-	probeAt   time.Time      // see probeLeader; zero unless due calls are left to another leader
+	probeAt   time.Time      // when to check next that the leader still leads; zero unless due calls are left to it
 
-	lanes        calls.Cursors // the queue and the tasks
-	queueID      uint64        // the next step's timers.Step.FromID
-	needsSearch  bool          // the slot's file may have calls that lanes lacks
-	needsRecount bool          // the partition's counts may be wrong
+	lanes        calls.Cursors // the earliest due time in the lane of timers and retries, and in that of tasks
+	queueID      uint64        // the ID at which the next step resumes among timers of equal time
+	needsSearch  bool          // the replica's file may have calls that lanes does not cover
+	needsRecount bool          // the partition's stored counts of calls may be wrong
 
 	sender sender
 
-	tasks     *startedTasks // nil while there are none, and after the lead is lost
-	places    *places.Pool  // of the service
-	lead      *lead         // nil until a step has met tasks, and after the lead is lost
-	pickedAt  uint64        // a step has seen the tasks that were written up to this one of observer.events
-	surveying bool          // see survey
+	tasks     *startedTasks // nil while there are no tasks, and after this replica has stopped leading
+	places    *places.Pool  // the node's concurrency limits for the service's tasks
+	lead      *lead         // what is known of earlier leaders' tries; nil until a step has met tasks, and on a follower
+	pickedAt  uint64        // observer.events at the last step that picked tasks; it has seen all written until then
+	surveying bool          // the members are being asked which tries they still run
 
 	counting counting
 }
@@ -81,7 +95,7 @@ func newRunner(d *Part, o *observer) *runner {
 	return r
 }
 
-// run steps whenever something is due, until no call is left or the vnode has stopped.
+// run takes a step whenever something is due, until no call is left or the vnode has stopped.
 func (r *runner) run() {
 	defer r.detachTasks()
 	defer r.endCounts()
@@ -142,14 +156,14 @@ func (r *runner) untilDue() time.Duration {
 	if r.tasks != nil && len(r.tasks.outcomes) > 0 {
 		untilCalls = 0
 	}
-	if r.v.Rest() > 0 { // a step only dispatches messages then
+	if r.v.Rest() > 0 { // during a lull a step would run no timers or tasks, and only send messages
 		untilCalls = max(untilCalls, restCheck)
 	}
 	quiescent := !r.standing.leads() && !r.sender.idle() && quiesce.Of(r.v).Quiescent()
 	return min(untilCalls, r.sender.untilDue(quiescent))
 }
 
-// untilTimers is the time until the first call of the queue is to run.
+// untilTimers returns the time until the earliest timer or retry is due.
 func (r *runner) untilTimers(now time.Time) time.Duration {
 	first, ok := r.lanes[hidden.Queue]
 	if !ok || r.paused {
@@ -177,7 +191,7 @@ func (r *runner) advance() {
 		r.stepDown(e.Message)
 		return
 	}
-	if r.relays() && !r.v.May(admission.Deferred) { // the slot has moved, or may be about to
+	if r.relays() && !r.v.May(admission.Deferred) { // this replica has moved to another node, or may be about to
 		r.detachTasks()
 	}
 	r.Log.Debug("deferred calls wait", "service", r.v.Service.Name, "partition", r.v.ID.Partition, "err", err)
@@ -186,8 +200,9 @@ func (r *runner) advance() {
 	r.notBefore = time.Now().Add(r.backoff.Next())
 }
 
-// stepDown leaves the calls to a leader, whose name is empty if none is known. What the runner forgets is safe to lose:
-// that leader sends the batches again, which their targets know for repeats, and asks which tasks still run.
+// stepDown is called when a step was refused because this replica does not lead. leader is empty if none is known. The
+// runner can safely forget its deliveries and tries: the leader sends the batches again, whose targets drop duplicates,
+// and asks all nodes which tasks still run.
 func (r *runner) stepDown(leader string) {
 	r.notBefore = time.Now().Add(recheck)
 	if r.leftAt.IsZero() {
@@ -200,12 +215,13 @@ func (r *runner) stepDown(leader string) {
 		return
 	}
 	r.standing = following
-	r.needsRecount = false // the leader counts by itself
+	r.needsRecount = false // recounting is the leader's job
 	r.probeLeader()
 }
 
-// firstSureTimer is the time of the first timer; 0 while that may have run elsewhere. A replica that was away still has
-// such timers until it has caught up.
+// firstSureTimer returns when the earliest timer is due, for Status. It returns 0 for catchUpTime after the runner has
+// begun to leave calls to another leader: a replica that was down still has timers that have long run, until it has
+// caught up.
 func (r *runner) firstSureTimer() uint64 {
 	if time.Since(r.leftAt) < r.Wait(catchUpTime, roundtrip.Stream) {
 		return 0
@@ -213,14 +229,15 @@ func (r *runner) firstSureTimer() uint64 {
 	return r.lanes[hidden.Queue]
 }
 
-// settle waits until the store has all that was noticed so far, and shows it in scans.
+// settle waits until all writes that the runner has heard of are durable, and so visible to scans of the store.
 func (r *runner) settle() error { return cmp.Or(r.v.Idle(r.Ctx), r.v.Store.Sync()) }
 
-// look corrects the lanes by the slot's own records.
+// look reads the replica's store to correct when each lane is next due.
 func (r *runner) look() error {
 	r.queueID = 0
 	overdue := r.sender.overdue(r.Now())
-	// The store lacks the calls that are only in this replica's log. So those are news again when they are applied.
+	// The read below misses calls that are in this replica's log and not yet in its store. So make the observer report
+	// them again when they are applied.
 	forget := func(*slot.Vnode) { r.observer.told = stampRange{} }
 	if err := cmp.Or(r.v.Await(r.Ctx, forget), r.v.Store.Sync()); err != nil {
 		return err
@@ -244,10 +261,11 @@ func (r *runner) search() error {
 	if t, ok := found[hidden.Tasks]; ok {
 		r.noticeTasks(t)
 	}
-	r.observer.counts.changes.Add(1) // the slot may have another file
+	r.observer.counts.changes.Add(1) // invalidate the cached counts: the file may have been replaced
 	counts := r.observer.counts.get(r.v)
 	dropped := !counts.stored && (len(found) > 0 || counts.Parked > 0)
-	overstated := !counts.Itemized() && counts.Bytes > calls.MaxPending/4 // status may take retention for a backlog
+	// Counts that are not itemized include the timers of retention, which status could mistake for a backlog.
+	overstated := !counts.Itemized() && counts.Bytes > calls.MaxPending/4
 	if dropped || overstated {
 		r.needsRecount = true
 	}
@@ -273,7 +291,8 @@ func (r *runner) catchUp() error {
 	return nil
 }
 
-// catchUpOutboxes is catchUp for outboxes. There may be one for every partition, so it stops at the oldest that is stuck.
+// catchUpOutboxes is catchUp for outboxes. There may be one for every partition, so it stops at the oldest outbox whose
+// first message is still stored.
 func (r *runner) catchUpOutboxes(overdue calls.Cursors) error {
 	oldestFirst := slices.SortedFunc(maps.Keys(overdue), func(a, b hidden.Lane) int { return cmp.Compare(overdue[a], overdue[b]) })
 	for _, l := range oldestFirst {

@@ -14,17 +14,18 @@ import (
 )
 
 const (
-	// A partition may have fewBatches under way to one service, and up to manyBatches while they have less than
-	// bytesUnderWay. Those to targets that have failed or are busy do not count.
+	// These limit a partition's batches in flight to one service. It may always have fewBatches, and up to manyBatches
+	// while their total size is below bytesUnderWay. Batches to targets that are failing or busy do not count.
 	fewBatches    = 8
 	manyBatches   = 128
 	bytesUnderWay = 512 << 10
 
-	// deleteAfter is how long delivered messages wait for another command, before a step deletes them.
+	// deleteAfter is how long the deletion of delivered messages waits to ride on a caller's command, before the runner
+	// spends a command of its own on it.
 	deleteAfter = 200 * time.Millisecond
 )
 
-// load is batches that are under way.
+// load is the number and the total size of batches in flight.
 type load struct{ batches, bytes int }
 
 func (l load) plus(m load) load  { return load{l.batches + m.batches, l.bytes + m.bytes} }
@@ -34,25 +35,33 @@ func (l load) full() bool {
 	return l.batches >= manyBatches || l.batches >= fewBatches && l.bytes >= bytesUnderWay
 }
 
-// sender is the outboxes of a runner. The vnode's worker dispatches their messages at the end of commands, and the
-// runner takes a step for that if no command comes.
+// sender delivers a partition's stored messages, with one outbox for each target partition (a transactional outbox).
+//
+// A loop that picks a batch, sends it and deletes it would add two commits to each batch. So that bookkeeping, called a
+// dispatch, rides on commands that run anyway: the command that writes a message also picks it, and a later one deletes
+// it. The runner takes a step (a command of its own) only if no other command comes. The invariants are:
+//   - A batch is sent only after the command that picked it is committed. Otherwise a message could run although the
+//     command that sent it never took effect.
+//   - An outbox has one batch in flight at most, which keeps its messages in order.
+//   - A message stays stored until its delivery is confirmed, and targets drop duplicates. So a new leader needs none
+//     of this state, and just sends again.
 type sender struct {
 	r *runner // the sender reads only its constant fields
 
-	// awaitsRecount stops all dispatches. Until a step has rewound the outboxes, imported messages may lie before their
-	// heads, and a new one would pass them.
+	// awaitsRecount stops all dispatches after an import, until a step has reset each outbox's stored read position.
+	// Imported messages may lie before that position, and a new message would overtake them.
 	awaitsRecount atomic.Bool
 
-	mu       sync.Mutex // guards the rest and the outboxes; taken after Part.mu, and never held over a read
+	mu       sync.Mutex // guards the rest and the outboxes; taken after Part.mu, and never held during a read of the store
 	outboxes map[hidden.Lane]*outbox
-	underWay map[uint32]load // by service, so that one that is missing holds up no other
-	recordAt time.Time       // when a step is to record the tries that have ended; zero if there are none
-	looksAt  time.Time       // the runner calls untilDue again by then
-	swept    bool            // a dispatch has cleared up after earlier leaders
-	failed   bool            // the last dispatch has had an error, so no caller's command carries the next
+	underWay map[uint32]load // by target service, so that an unavailable service delays no other
+	recordAt time.Time       // when a step must record the finished deliveries; zero if there are none
+	looksAt  time.Time       // the runner wakes by this time anyway, so later work need not wake it
+	swept    bool            // since this replica began to lead, a dispatch has cleaned up what earlier leaders have left
+	failed   bool            // the last dispatch has failed, so the next runs in a step, where it cannot fail a caller's command
 }
 
-// outbox returns that of a lane, which it adds if need be. mu is held.
+// outbox returns the outbox whose records have the key prefix lane, and creates it if need be. mu is held.
 func (s *sender) outbox(lane []byte) *outbox {
 	if s.outboxes == nil {
 		s.outboxes = make(map[hidden.Lane]*outbox)
@@ -81,7 +90,8 @@ func (s *sender) idle() bool {
 	return len(s.outboxes) == 0
 }
 
-// noticeWrite takes the write of a message. own says that a command has made it here.
+// noticeWrite updates an outbox for a message that was stored or deleted. own says that a command on this replica has
+// made the write, rather than another leader.
 func (s *sender) noticeWrite(w *storage.Write, own bool) {
 	lane := w.Key[:hidden.LaneSize(w.Key)]
 	m := listedMessage{time: hidden.CallTime(w.Key), keyHash: xxhash.Sum64(w.Key)}
@@ -98,7 +108,7 @@ func (s *sender) noticeWrite(w *storage.Write, own bool) {
 	}
 }
 
-// found notes that a search has found messages from time t on.
+// found notes that a search of the store has found messages in the outbox l, the earliest with the time t.
 func (s *sender) found(l hidden.Lane, t uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -120,13 +130,15 @@ func (s *sender) undelivered() calls.Cursors {
 	return lanes
 }
 
-// overdue returns the outboxes whose first message a leader should have deleted by now. caughtUp may follow for each.
+// overdue returns the outboxes whose first message a leader should have deleted by now. The caller looks them up in the
+// store, and passes what it finds to caughtUp.
 func (s *sender) overdue(now time.Time) calls.Cursors {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	lanes := make(calls.Cursors)
 	for l, o := range s.outboxes {
-		// An ID in the future says nothing about a message's age: IDs stay ahead after the clock is set back.
+		// A message whose time is in the future does not count as recent. That time is its ID, and IDs stay ahead after
+		// the clock is set back.
 		first := o.first()
 		recent := first > hidden.Time(now.Add(-deliveryTime)) && first <= hidden.Time(now)
 		if !recent && !o.inUse() {
@@ -138,7 +150,8 @@ func (s *sender) overdue(now time.Time) calls.Cursors {
 	return lanes
 }
 
-// caughtUp takes the time of the first message that the store has in an overdue outbox; 0 if there is none.
+// caughtUp corrects an overdue outbox after a lookup in the store. first is the time of its earliest stored message; 0
+// if there is none.
 func (s *sender) caughtUp(l hidden.Lane, first uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -148,7 +161,8 @@ func (s *sender) caughtUp(l hidden.Lane, first uint64) {
 	}
 }
 
-// stepDown forgets how tries have ended. The next leader sends those batches again.
+// stepDown forgets the unrecorded results of deliveries, when this replica no longer leads. The next leader sends those
+// batches again.
 func (s *sender) stepDown() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -160,18 +174,20 @@ func (s *sender) stepDown() {
 	}
 }
 
-// held reports whether new batches wait for a cut, a resize, a demotion or a restore.
+// held reports whether new batches must wait, because of a consistent backup, a resize, a demotion to standby or a
+// restore.
 func (s *sender) held() bool {
 	slots := s.r.part.slots
 	return slots.HoldEnds() != nil || slots.MessagesHeld() > 0
 }
 
-// untilBatch is the time until a dispatch is to pick from o, unless something else happens before. mu is held.
+// untilBatch returns the time until o may send its next batch, or longestSleep if o waits for an event rather than a
+// time. mu is held.
 func (s *sender) untilBatch(o *outbox, held bool) time.Duration {
 	switch {
 	case o.busy, !o.more, o.prompt() && s.underWay[o.target].full():
 		return longestSleep
-	case !o.quiescent: // nothing tells of the beginning of a restore's hold
+	case !o.quiescent: // poll: a restore may begin to wait for this outbox without waking the runner
 		return min(o.pauseLeft(held), holdPause)
 	case held, s.r.targetPaused(o):
 		return longestSleep
@@ -185,7 +201,7 @@ func (s *sender) untilDue(quiescent bool) time.Duration {
 	defer s.mu.Unlock()
 	wait := longestSleep
 	held := s.held()
-	if held { // the runner may not be told of its end
+	if held { // poll: the end of the hold may not wake the runner
 		wait = holdPause
 	}
 	if left := s.r.part.slots.MessagesHeld(); left > 0 {
@@ -206,7 +222,7 @@ func (s *sender) untilDue(quiescent bool) time.Duration {
 	return wait
 }
 
-// release ends a try, which may not have been sent. mu is held.
+// release frees the outbox and the in-flight budget of a delivery, whether or not it was sent. mu is held.
 func (s *sender) release(d *delivery) {
 	o := d.outbox
 	o.busy = false
@@ -216,7 +232,7 @@ func (s *sender) release(d *delivery) {
 	s.underWay[o.target] = s.underWay[o.target].minus(d.load)
 }
 
-// endDelivery keeps the end of a try for the next dispatch.
+// endDelivery saves the result of a finished delivery, and schedules the dispatch that will store it.
 func (s *sender) endDelivery(d *delivery) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -225,7 +241,9 @@ func (s *sender) endDelivery(d *delivery) {
 	o.ended = d
 	o.more = o.more || !d.complete()
 	s.release(d)
-	noted := d.Picked != 0 // else nothing keeps a backup from taking messages that have run
+	// A backup waits for a batch only if that is stored as being in flight. Any other batch is deleted at once, or a
+	// backup could copy messages that have already run.
+	noted := d.Picked != 0
 	if d.complete() && noted && !s.held() {
 		s.recordWithin(deleteAfter)
 	} else {
@@ -233,7 +251,8 @@ func (s *sender) endDelivery(d *delivery) {
 	}
 }
 
-// recordWithin has a step record the tries that have ended, unless a command does so sooner. mu is held.
+// recordWithin schedules a step within wait to store the results of finished deliveries, unless another command does so
+// sooner. mu is held.
 func (s *sender) recordWithin(wait time.Duration) {
 	at := time.Now().Add(wait)
 	if s.recordAt.IsZero() || at.Before(s.recordAt) {

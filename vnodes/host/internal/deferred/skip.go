@@ -18,7 +18,7 @@ func (d *Part) Due() (all []clustertime.Due) {
 	for _, r := range d.runners {
 		all = append(all, r.due...)
 		all = append(all, r.sender.due()...)
-		for l, first := range (calls.Cursors{hidden.Queue: r.news.queued, hidden.Tasks: r.news.task}) { // it has yet to learn of these
+		for l, first := range (calls.Cursors{hidden.Queue: r.news.queued, hidden.Tasks: r.news.task}) { // still in its mailbox
 			if first != 0 {
 				all = append(all, r.dueAt(l, first))
 			}
@@ -27,7 +27,8 @@ func (d *Part) Due() (all []clustertime.Due) {
 	return all
 }
 
-// due returns the outboxes. The simulation waits until they are empty, so delivered messages are deleted at once.
+// due returns when the first message of each outbox was due. The simulation skips no time until the outboxes are empty,
+// so due also has delivered messages deleted at once.
 func (s *sender) due() (all []clustertime.Due) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -40,7 +41,8 @@ func (s *sender) due() (all []clustertime.Due) {
 	return all
 }
 
-// publishDue notes the runner's lanes for Part.Due. It does nothing outside simulations.
+// publishDue saves when the runner's next timer and task are due, for Part.Due to read. It does nothing outside
+// simulations.
 func (r *runner) publishDue() {
 	if r.Config.Timeline.Skips() == nil {
 		return
@@ -48,7 +50,7 @@ func (r *runner) publishDue() {
 	r.part.mu.Lock()
 	defer r.part.mu.Unlock()
 	r.due = r.due[:0]
-	if r.needsSearch { // any call may be due
+	if r.needsSearch { // until the store has been searched, a call may be due right now
 		r.due = append(r.due, r.dueAt("", 0))
 	}
 	for l, first := range r.lanes {
@@ -61,7 +63,8 @@ func (r *runner) publishDue() {
 	}
 }
 
-// firstWithoutPermits leaves out the tasks that wait for a permit: the node's broker knows when that is due.
+// firstWithoutPermits returns the earliest due time of the tasks, leaving out those that wait for a permit. The node's
+// permits.Broker tells the simulation about those.
 func (ts *startedTasks) firstWithoutPermits() uint64 {
 	first := ts.firstUnqueued()
 	for _, l := range ts.limited {

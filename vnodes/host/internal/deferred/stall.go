@@ -7,14 +7,16 @@ import (
 	"time"
 )
 
-// A step may wait for minutes behind a slow command. The permits that its partition holds meanwhile would stop their groups
-// in the whole cluster, so it gives them up.
+// A step, the internal command that starts a partition's tasks, may be queued for minutes behind a slow command. If the
+// partition kept its permits meanwhile, the tasks that share their Limit would stop in the whole cluster. So a stalled
+// step gives its permits up.
 
-// stallTime is how long a step may take before that. Twice the time of the previous step is added, so that a partition
-// which is always slow still starts tasks.
+// stallTime is how long a step may take before it gives up its permits. Twice the time of the previous step is added,
+// so that a partition which is always slow still starts tasks.
 const stallTime = time.Second
 
-// watchForStall calls wait, which waits for the vnode. Meanwhile a timer owns ts and the tickets of s. ts may be nil.
+// watchForStall calls wait, which blocks on the vnode, and gives up the partition's permits if that takes too long.
+// Until it returns, a timer's goroutine may change ts and s.tickets. ts may be nil.
 func (ts *startedTasks) watchForStall(s *taskStep, wait func() error) error {
 	if ts == nil || len(ts.limited) == 0 {
 		return wait()
@@ -34,7 +36,7 @@ func (ts *startedTasks) watchForStall(s *taskStep, wait func() error) error {
 	return err
 }
 
-// forfeitKeptPermits frees those that have come for the next step, and asks for no more.
+// forfeitKeptPermits frees the permits that have arrived for the next step, and stops asking for more.
 func (ts *startedTasks) forfeitKeptPermits() {
 	for _, l := range ts.limited {
 		for _, permit := range l.waiter.Take(math.MaxInt) {
@@ -44,7 +46,8 @@ func (ts *startedTasks) forfeitKeptPermits() {
 	ts.askForPermits(false)
 }
 
-// forfeitTickets leaves the step without tasks from the queues.
+// forfeitTickets frees the permits that the step was given, and puts their tasks back into the queues, so that the step
+// starts none of them.
 func (s *taskStep) forfeitTickets() {
 	for _, t := range slices.Backward(s.tickets) {
 		if t.taken() {
@@ -58,7 +61,8 @@ func (s *taskStep) forfeitTickets() {
 	s.Queued = nil
 }
 
-// keepTickets is called before the step reads Queued. It is then too late for forfeitTickets.
+// keepTickets commits the step to its permits: after it, the stall timer can no longer call forfeitTickets. The step
+// calls it before it reads Queued.
 func (s *taskStep) keepTickets() {
 	if s.decideTickets != nil {
 		s.decideTickets.Do(func() {})

@@ -5,10 +5,11 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 )
 
-// Only a primary runs deferred calls. One that is demoting finishes its deliveries, and the other roles have no runners.
+// Only the primary cluster runs deferred calls. A cluster that is being demoted to a standby finishes the deliveries in
+// flight. In any other role it has no runners.
 
-// Resume searches a slot for the calls that have waited for the cluster to be a primary. imported says that some
-// have come without a command, so that the partition's counts are wrong.
+// Resume has a replica searched for stored calls, as when its cluster has become the primary. imported says that calls
+// were copied in rather than written by commands, so that the partition must count its calls again.
 func (d *Part) Resume(v *slot.Vnode, imported bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

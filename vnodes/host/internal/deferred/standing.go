@@ -1,7 +1,7 @@
 package deferred
 
-// standing is what a runner believes about the lead of its partition. It only decides when the runner asks for a step:
-// the vnode refuses one unless it leads.
+// standing is what a runner believes about who leads its partition. It only decides when the runner asks for a step
+// (the command that runs due calls). A wrong belief is safe, because the vnode refuses a step unless it leads.
 //
 //	any ── a step succeeds ──────────────────→ leading
 //	any ── refused, and a leader is named ───→ following ── a command writes a call ─→ leading

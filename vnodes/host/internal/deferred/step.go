@@ -14,18 +14,21 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/pending/timers"
 )
 
-// step is one command of a partition's leader that moves its deferred calls on. The runner plans it, the vnode's worker
-// runs it, and the runner takes its results once it is committed. It works on copies, so one that fails changes nothing.
-// Like other commands, it ends with a dispatch of messages.
+// step is an internal command of a partition's leader that stores the outcomes of tasks, runs due timers, and picks the
+// tasks to start. The runner plans it, the vnode's worker runs it, and the runner takes its results once it is
+// committed. It works on copies, so one that fails changes nothing. Like other commands, it ends with a dispatch of
+// messages.
 type step struct {
-	cursors calls.Cursors // the step moves them on; the calls that it adds itself come as news
-	recount bool          // calls have arrived without a command of this partition
+	// cursors has the earliest due time of timers and of tasks, and the step advances it. Calls that the step itself
+	// writes reach the runner through its news instead.
+	cursors calls.Cursors
+	recount bool // count the stored calls again, as after an import
 
 	timers timers.Step
 	tasks  taskStep
 }
 
-// do is the command.
+// do is the body of the step's command, and runs on the vnode's worker.
 func (s *step) do(store calls.Store, r calls.Leader) error {
 	if s.recount {
 		if err := cmp.Or(store.Recount(), messages.RewindAll(store)); err != nil {
@@ -50,7 +53,8 @@ func (s *step) do(store calls.Store, r calls.Leader) error {
 	)
 }
 
-// skipTimersAndTasks leaves the step only its dispatch, and returns the cursors that it has taken away.
+// skipTimersAndTasks keeps the step from running timers and starting tasks, by removing their cursors, which it
+// returns. The step still sends messages.
 func (s *step) skipTimersAndTasks() calls.Cursors {
 	skipped := make(calls.Cursors)
 	for _, l := range []hidden.Lane{hidden.Queue, hidden.Tasks} {
@@ -66,9 +70,10 @@ func (s *step) skipTimersAndTasks() calls.Cursors {
 func (r *runner) step() error {
 	began := time.Now()
 	r.part.mu.Lock()
-	r.firstTimer = r.firstSureTimer() // the step may take long
+	r.firstTimer = r.firstSureTimer() // update the status first, since the step may take long
 	r.part.mu.Unlock()
-	if voting := r.v.Gate().Voting; voting != nil && voting.Sole { // a handler's Tx.Ascend sees only durable records
+	// A sole replica first waits for its earlier writes, because its scans see only durable records.
+	if voting := r.v.Gate().Voting; voting != nil && voting.Sole {
 		if err := r.tasks.watchForStall(new(taskStep), r.settle); err != nil {
 			return err
 		}
@@ -94,7 +99,8 @@ func (r *runner) step() error {
 	return nil
 }
 
-// commit has the vnode run s, as far as a pause and the cluster's role allow.
+// commit has the vnode run and commit s. Timers and tasks are left out if the service is paused, or the cluster is not
+// the primary.
 func (r *runner) commit(s *step) error {
 	paused := r.paused
 	var skipped calls.Cursors
@@ -108,7 +114,7 @@ func (r *runner) commit(s *step) error {
 			}
 		}
 		if !r.v.May(admission.Timer) {
-			s.skipTimersAndTasks() // Part.Resume finds them again
+			s.skipTimersAndTasks() // the cursors can be dropped: Part.Resume searches for these calls again
 			s.tasks.Outcomes = nil
 		}
 		return s.do(store, run)

@@ -12,11 +12,13 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/pending/tasks"
 )
 
-// stragglerPatience is how long a task's failure waits for tries that were abandoned and still run.
+// stragglerPatience is how long the handling of a task's failure waits for stragglers: earlier tries that were
+// abandoned because they did not return in time, and that still run.
 const stragglerPatience = 30 * time.Minute
 
-// awaitStragglers waits for the task's abandoned tries on all nodes, since whoever takes its failure may undo their work.
-// It returns the outcome that replaces the failure, if one succeeds after all or this node stops first.
+// awaitStragglers waits for the task's abandoned tries on all nodes, because the handler of the task's failure may
+// compensate for their work, and must not race with them. It returns nil if the failure stands. Otherwise it returns
+// the outcome to use instead: a straggler's success, or an interruption if this node stops first.
 func (t *taskTry) awaitStragglers(patience time.Duration) *tasks.Outcome {
 	var success *tasks.Outcome
 	table := t.r.Tries
@@ -60,17 +62,18 @@ func (t *taskTry) stragglerSucceeded() bool {
 
 func (t *taskTry) stragglerQuestion() tries.Question {
 	q := tries.Question{Partition: t.entry.Began, Task: t.entry.Task}
-	if !t.call.Envelope().Canceled && !t.overdue { // else t has not run the task
+	if !t.call.Envelope().Canceled && !t.overdue { // a cancelled or overdue try has not called the task's function
 		q.Latest = t.entry.Token
 	}
 	return q
 }
 
-// relayLateSuccess waits for the function of an abandoned try, and sends its success to the leader. This node may stop
-// before awaitStragglers asks for it.
+// relayLateSuccess waits for the function of an abandoned try to return. If that succeeds after all, it sends the
+// result to the leader. Waiting for a later try's awaitStragglers to ask would lose the result if this node stops
+// first.
 func (t *taskTry) relayLateSuccess() {
 	patience := stragglerPatience
-	if limit := t.timeLimit(); limit > 0 { // a leave waits no longer than for any other try
+	if limit := t.timeLimit(); limit > 0 { // delay a node that leaves the cluster no longer than any other try would
 		patience = min(patience, limit-time.Since(t.began))
 	}
 	waiting, release := context.WithTimeout(t.r.Tries.Ctx, patience)
@@ -84,8 +87,8 @@ func (t *taskTry) relayLateSuccess() {
 	t.relayOutcome(ctx, &tasks.Outcome{Task: t.call, Succeeded: true, Late: t.retried.Load(), Then: then})
 }
 
-// awaitOtherTries waits until no node executes the task, since whoever takes its result may undo its work. It returns
-// false if ctx ends first.
+// awaitOtherTries waits until no node executes the task, because the handler of its result may compensate for its work,
+// and must not race with a try. It returns false if ctx ends first.
 func (t *taskTry) awaitOtherTries(ctx context.Context) bool {
 	for ctx.Err() == nil {
 		q := tries.Question{Partition: t.r.Tries.Locate(t.entry, t.r.Config.Rings.Ring().Q()), Task: t.entry.Task}

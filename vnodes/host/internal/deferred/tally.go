@@ -14,23 +14,24 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/pending/calls"
 )
 
-// A runner has its slot's waiting calls and marks counted in the background, so that a scrape reads no records.
-// Followers count too, and have the figures ready when another replica fails.
+// For the metrics, a runner counts its replica's waiting calls and marks (records that flag stuck workflow runs) in the
+// background, so that a scrape reads no records. Followers count too, and so have the figures ready when another
+// replica fails.
 const (
 	// The pause between two counts grows with the records that were read, which bounds their share of a processor.
 	shortestCountPause = 5 * time.Second
 	longestCountPause  = 2 * time.Minute
 	pausePerRecord     = 500 * time.Microsecond
 
-	// A count reads the queue as far as calls.RetryHorizon, and laterRecords more. The rest may be millions
-	// of timers that are not due.
+	// A count reads the calls that are due within calls.RetryHorizon, and then laterRecords more. The rest may be
+	// millions of timers that are not due.
 	laterRecords = 256
 )
 
 // counting is the state of a runner's counts.
 type counting struct {
 	source   *tally.Source // nil before the first count
-	searched bool          // since the last count began, so the slot may have another file
+	searched bool          // the store was searched since the last count began; its file may be new, so last is void
 	busy     atomic.Bool   // a count is under way, and owns the fields below
 
 	next time.Time
@@ -60,7 +61,8 @@ func (r *runner) countIfDue() {
 	})
 }
 
-// countSoon follows a search, which finds calls from before the node's start, or in a file that was copied here.
+// countSoon is called after a search of the store, which may find calls from before a restart or in a copied file. It
+// invalidates the last count, and makes the first count due at once.
 func (r *runner) countSoon() {
 	r.counting.searched = true
 	if r.counting.source == nil {
@@ -70,7 +72,8 @@ func (r *runner) countSoon() {
 
 func (r *runner) endCounts() { r.Tally.RemoveSource(r.counting.source) }
 
-// publishCount brings the slot's figures up to date, and returns how many records it has read: none if the slot is at rest.
+// publishCount brings the slot's figures up to date, and returns how many records it has read: none if the last count
+// is still valid.
 func (r *runner) publishCount(lanes calls.Cursors) (read int) {
 	now := r.Now()
 	n := &count{r: r, lanes: lanes, now: hidden.Time(now), appends: r.v.Store.AppendCount(), validUntil: math.MaxUint64}
@@ -85,19 +88,19 @@ func (r *runner) publishCount(lanes calls.Cursors) (read int) {
 	return n.read
 }
 
-// count is one reading of a slot's lanes.
+// count is one scan of a replica's stored calls, with its results.
 type count struct {
 	tally.Stock
 	r       *runner // the count reads only its constant fields
 	lanes   calls.Cursors
 	now     uint64
-	appends uint64 // the store's, before the count
+	appends uint64 // the store's AppendCount before the scan, to detect later writes
 
-	validUntil uint64 // when a call falls due, or a mark expires
-	read       int    // records
+	validUntil uint64 // when the results go stale without any write: a call falls due, or a mark expires
+	read       int    // how many records the scan has read
 }
 
-// standsFor reports whether a later count would find the same.
+// standsFor reports whether n is still valid, so that the count later need not scan the store.
 func (n *count) standsFor(later *count) bool {
 	return n.appends == later.appends && n.now <= later.now && later.now < n.validUntil && maps.Equal(n.lanes, later.lanes)
 }
@@ -115,7 +118,8 @@ func (n *count) take() error {
 	return n.scan(hidden.Queue, calls.MarkTime, math.MaxUint64, n.addMark)
 }
 
-// horizon is the time up to which a count reads all calls. It knows the later tasks in the queue by their notes.
+// horizon is the due time up to which a count reads all calls. A failed task whose retry is due later is counted from a
+// separate record, its note: see addNote.
 func (n *count) horizon() uint64 { return n.now + uint64(calls.RetryHorizon.Microseconds()) }
 
 // scan passes the calls of a lane from a time on to add, and stops laterRecords after the horizon.
@@ -166,10 +170,11 @@ func (n *count) addCall(c *calls.Call) error {
 		n.validUntil = min(n.validUntil, recovers)
 	}
 	switch {
-	case !c.HasFailed(), c.Lane.IsOutbox(): // there they are tries to deliver it
+	case !c.HasFailed(), c.Lane.IsOutbox(): // a message's failures in an outbox are of its delivery, not of its handler
 	case recovers <= n.now:
 	case c.Kind == calls.Task && c.Lane == hidden.Queue && c.Time > n.horizon():
-		n.AddFailing(n.r.v.TallyOf(svc, c), time.UnixMicro(int64(c.ID)), c.Tries, c.Error) // release 5 has left no note
+		// Such a task is normally counted from its note, but release 5 has written none.
+		n.AddFailing(n.r.v.TallyOf(svc, c), time.UnixMicro(int64(c.ID)), c.Tries, c.Error)
 	default:
 		n.AddRetrying(n.r.v.TallyOf(svc, c), time.UnixMicro(int64(c.ID)), c.Tries, c.Error)
 	}
@@ -182,7 +187,7 @@ func (n *count) recoveryOf(c *calls.Call) uint64 {
 	if c.Claim.Token == 0 || !c.HasFailed() {
 		return math.MaxUint64
 	}
-	policy, _ := n.r.v.Service.TaskPolicy(c.Body) // a task that this release lacks does not recover
+	policy, _ := n.r.v.Service.TaskPolicy(c.Body) // an undeclared task gets the zero policy, and never counts as recovered
 	running, ok := policy.RecoversAfter(c.Tries)
 	if !ok {
 		return math.MaxUint64

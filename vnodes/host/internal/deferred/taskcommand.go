@@ -42,7 +42,7 @@ func (t *taskTry) Command(ctx context.Context, service string, cmd []byte) ([]by
 	}
 }
 
-// runCommand makes one request to run cmd. Unless that has begun, it may be repeated.
+// runCommand makes one attempt to run cmd. If began is false, cmd has certainly not run, and the caller may repeat it.
 func (t *taskTry) runCommand(ctx context.Context, cmd []byte) (reply []byte, began bool, err error) {
 	needsNumber := t.needsRelay() || t.needsOtherReplica()
 	switch {
@@ -58,10 +58,12 @@ func (t *taskTry) runCommand(ctx context.Context, cmd []byte) (reply []byte, beg
 	return resultOf(receipt)
 }
 
-// needsRelay reports whether the lead under which the try has begun is over.
+// needsRelay reports whether this replica has stopped leading since the try began, so that the try's commands must be
+// relayed: sent through the router to the current leader.
 func (t *taskTry) needsRelay() bool { return t.isDetached() || t.r.Ctx.Err() != nil }
 
-// runHere runs cmd under the try's own lead. It fails only if cmd may have run.
+// runHere runs cmd on the local vnode, which has started the try. It returns an error only if it is unknown whether cmd
+// has taken effect. If cmd has certainly not run, the receipt is empty.
 func (t *taskTry) runHere(cmd tasks.Numbered) (_ tasks.Receipt, doubt error) {
 	f := &fencedCommand{try: t, cmd: cmd}
 	err := t.r.v.RunOwn(t.r.Ctx, false, f.do)
@@ -86,7 +88,8 @@ func (t *taskTry) mayNumber() bool {
 	return t.isPortable() && t.r.Config.Capability(taskcall.Capability) >= taskcall.NumberedVersion
 }
 
-// relayCommand is runCommand for a detached try, while some member knows no numbered commands.
+// relayCommand sends cmd to the current leader without a sequence number, because some member's release supports none.
+// So it cannot resend a command whose reply is lost.
 func (t *taskTry) relayCommand(cmd []byte) (reply []byte, began bool, err error) {
 	receipt, err := t.r.relay(t.r.Tries.Ctx, tasks.Relay{Command: cmd}, t)
 	if mayRun(err) {
@@ -95,7 +98,8 @@ func (t *taskTry) relayCommand(cmd []byte) (reply []byte, began bool, err error)
 	return resultOf(receipt)
 }
 
-// runNumbered is runCommand with a number. Once cmd may have run, it sends it again until a leader tells its outcome.
+// runNumbered is runCommand with a sequence number, by which leaders drop duplicates. So if it is unknown whether cmd
+// has run, it resends cmd until a leader tells its outcome.
 func (t *taskTry) runNumbered(ctx context.Context, cmd []byte) (reply []byte, began bool, err error) {
 	select {
 	case t.numbering <- struct{}{}:
@@ -103,7 +107,7 @@ func (t *taskTry) runNumbered(ctx context.Context, cmd []byte) (reply []byte, be
 	case <-ctx.Done():
 		return nil, false, nil
 	}
-	if t.over() != nil { // it has ended while another command was under way
+	if t.over() != nil { // the try has ended while this call waited for the previous command
 		return nil, false, nil
 	}
 	t.numbered++
@@ -115,13 +119,13 @@ func (t *taskTry) runNumbered(ctx context.Context, cmd []byte) (reply []byte, be
 		if ctx.Err() != nil || t.over() != nil || !t.mayNumber() {
 			return nil, true, errMayHaveRun(doubt)
 		}
-		receipt, _ = t.r.relay(t.r.Tries.Ctx, request, t) // no failure says anything about the first request
+		receipt, _ = t.r.relay(t.r.Tries.Ctx, request, t) // an error leaves open whether the first request has run
 	}
 	return resultOf(receipt)
 }
 
-// sendFirst makes the first request for a numbered command. It fails only if that may have run. It avoids a relay, which
-// keeps only the code and the text of the handler's error.
+// sendFirst makes the first request for a numbered command. It returns an error only if it is unknown whether the
+// command has run. It prefers the local vnode, because a relay keeps only the code and the text of the handler's error.
 func (t *taskTry) sendFirst(request tasks.Relay) (_ tasks.Receipt, doubt error) {
 	if !t.needsRelay() {
 		return t.runHere(*request.Numbered)
@@ -156,20 +160,21 @@ func (t *taskTry) over() error {
 	return err
 }
 
-// fencedCommand is one request to run a command of a task.
+// fencedCommand is a command of a running task, which the vnode runs only if the try is still the task's valid one.
 type fencedCommand struct {
 	try     *taskTry
-	cmd     tasks.Numbered // with the number 0 if it is sent only once
+	cmd     tasks.Numbered // its Number is 0 if it will never be resent
 	decided atomic.Bool    // set by the vnode before it runs cmd, or by the task when it gives the request up
 
 	receipt tasks.Receipt
 }
 
-// do checks that the try still counts, and runs the command in the same log entry.
+// do checks that the try is still the task's valid one, and runs the command atomically with that check.
 func (f *fencedCommand) do(store calls.Store, r calls.Leader) (fatal error) {
 	t := f.try
-	// A cancel, a purge and a failure all take the record away. A later try with the same record has claimed it, or has
-	// begun after this one ended. An older release makes no claims, but leads in another term.
+	// The task's record shows whether the try is still valid. A cancel, a purge and a failure each remove that record.
+	// A later try has either put its own token there, or has begun after this one ended. Older releases write no
+	// tokens, so while a member runs one, any change of term ends the try.
 	superseded := r.Term() != t.tenure.term && !t.isPortable()
 	if superseded || !store.Admits(t.key, t.entry.Token) {
 		t.end()

@@ -13,29 +13,30 @@ import (
 
 // startedTasks is what a runner knows of its tasks since its replica last began to lead.
 type startedTasks struct {
-	tries    map[uint64]*taskTry // by Identity, until a step has taken the outcome
+	tries    map[uint64]*taskTry // the started tries, by their task's Identity, until a step has committed the outcome
 	limited  map[tasks.Class]*limitedClass
 	outcomes []tasks.Outcome
 	backlog  tasks.Backlog
-	checked  time.Time     // when a step has last shown that this replica leads, and which tries still count
-	lastStep time.Duration // see stallTime
-	passed   uint64        // see tasks.Step.Passed
+	checked  time.Time     // when a step last checked that this replica leads, and that the running tries are valid
+	lastStep time.Duration // how long the previous step took: see stallTime
+	passed   uint64        // the earliest time of the tasks that were skipped because an earlier leader's try still runs
 	detached chan struct{} // closed when the runner takes no more outcomes of these tries
 }
 
-// outcome is the end of a try. If the lead has been lost since that began, the runner ignores it, and the try relays it.
+// outcome is the result of a try, as posted to the runner. If this replica has stopped leading since the try began, the
+// runner ignores it, and the try itself sends it to the new leader.
 type outcome struct {
 	tasks.Outcome
 	of *startedTasks
 }
 
 func (r *runner) classOf(c *calls.Call) tasks.Class {
-	policy, _ := r.v.Service.TaskPolicy(c.Body) // the try reports a task that is lacking
+	policy, _ := r.v.Service.TaskPolicy(c.Body) // if the service does not declare the task, its try reports that
 	return tasks.ClassOf(c, &policy)
 }
 
-// loads counts the running tries. One that has run for as long as a command may gives up its place, so that tasks that
-// hang do not keep others of their name from running.
+// loads counts the running tries by class. A try that has run longer than the time limit of a command no longer counts
+// against the partition's concurrency limit, so that tasks that hang do not block others of their name.
 func (r *runner) loads() (all tasks.Loads) {
 	limit := r.Handlers.HandlerLimit()
 	now := time.Now()
@@ -52,7 +53,8 @@ func (r *runner) loads() (all tasks.Loads) {
 	return all
 }
 
-// mayHavePlace reports whether it is worth a step to ask for a place for a class.
+// mayHavePlace reports whether a waiting task of the class might get past its concurrency limit now, so that running a
+// step for it is worthwhile.
 func (r *runner) mayHavePlace(class tasks.Class) bool {
 	switch class.Scope {
 	case tasks.Partition:
@@ -66,7 +68,8 @@ func (r *runner) mayHavePlace(class tasks.Class) bool {
 	}
 }
 
-// mayStartTasks reports whether it is worth a step to pick tasks.
+// mayStartTasks reports whether tasks may start: the service is not paused, the runner is not waiting to hear which
+// tries of earlier leaders still run, and the node accepts new tries.
 func (r *runner) mayStartTasks() bool {
 	awaitsSurvey := r.lead != nil && !r.lead.surveyed
 	return !r.paused && !awaitsSurvey && !r.Tries.Held()
@@ -104,7 +107,7 @@ func (r *runner) untilTasks(now time.Time) time.Duration {
 	return min(wait, time.UnixMicro(int64(due)).Sub(now))
 }
 
-// noticeTasks has the tasks from time t on looked at.
+// noticeTasks makes the next step scan the stored tasks from the due time t on.
 func (r *runner) noticeTasks(t uint64) {
 	if r.tasks != nil {
 		r.tasks.backlog.Notice(t)
@@ -147,7 +150,8 @@ func (r *runner) planTasks() taskStep {
 	return s
 }
 
-// startTasks takes over what a step has done about tasks.
+// startTasks applies the results of a committed step. It cancels the tries that are no longer valid, starts the picked
+// tasks, and forgets the tries whose outcomes are now stored.
 func (r *runner) startTasks(s *taskStep) {
 	ts := r.tasks
 	if ts == nil {
@@ -160,7 +164,7 @@ func (r *runner) startTasks(s *taskStep) {
 	if s.picked && !r.v.Paused() {
 		ts.backlog = s.Backlog
 		ts.passed = s.Passed
-		if !slices.ContainsFunc(ts.outcomes, storesTaskAgain) { // the step takes such a task for one that still runs
+		if !slices.ContainsFunc(ts.outcomes, storesTaskAgain) { // the step has skipped a task stored for a retry, as still running
 			r.pickedAt = s.event
 		}
 		used := ts.settleTickets(s)
@@ -198,11 +202,12 @@ func (ts *startedTasks) noteMoves(moves []tasks.Move) {
 	for _, m := range moves {
 		t := ts.tries[m.Identity]
 		t.movedTo = min(t.movedTo, m.Time)
-		ts.checked = time.Time{} // most likely it was cancelled, and is to end at once
+		ts.checked = time.Time{} // check the tries at once: a record that has moved most likely means a cancel
 	}
 }
 
-// forgetTaken forgets the tries whose outcomes a step has taken, which are all but the last ones, left.
+// forgetTaken forgets the tries whose outcomes a step has committed. left is the tail of ts.outcomes for which the step
+// had no room.
 func (ts *startedTasks) forgetTaken(left []tasks.Outcome) {
 	for i := range len(ts.outcomes) - len(left) {
 		id := ts.outcomes[i].Task.Identity()
@@ -213,7 +218,7 @@ func (ts *startedTasks) forgetTaken(left []tasks.Outcome) {
 	ts.outcomes = left
 }
 
-// first is a time that no task is before; tasks.End.Time if there is none.
+// first returns a lower bound on the due times of all tasks; tasks.End.Time if there are none.
 func (ts *startedTasks) first() uint64 {
 	first := ts.firstUnqueued()
 	for _, l := range ts.limited {
@@ -222,7 +227,7 @@ func (ts *startedTasks) first() uint64 {
 	return first
 }
 
-// firstUnqueued is first without the tasks of ts.limited.
+// firstUnqueued is like first, but leaves out the tasks that are queued for a permit.
 func (ts *startedTasks) firstUnqueued() uint64 {
 	first := min(ts.backlog.First(), ts.passed)
 	for _, t := range ts.tries {
@@ -231,7 +236,7 @@ func (ts *startedTasks) firstUnqueued() uint64 {
 	return first
 }
 
-// startTry starts a try that has its place or its permit.
+// startTry runs a try on a new goroutine. Its concurrency limit or its Limit has already admitted it.
 func (r *runner) startTry(t *taskTry) {
 	ts := r.tasks
 	ts.tries[t.call.Identity()] = t
@@ -239,7 +244,7 @@ func (r *runner) startTry(t *taskTry) {
 		defer r.Tries.End(t.entry)
 		o := t.run()
 		o.Token = t.entry.Token
-		if t.class.Scope == tasks.Node { // only now, even if the lead was lost long ago
+		if t.class.Scope == tasks.Node { // a try counts against AtOnce until here, even if this replica no longer leads
 			r.places.Release(t.class)
 		}
 		r.post(func(n *news) { n.outcomes = append(n.outcomes, outcome{o, ts}) })
@@ -254,7 +259,8 @@ func (r *runner) startTry(t *taskTry) {
 	}
 }
 
-// detachTasks forgets the running tries, which turn to the partition's next leader.
+// detachTasks lets go of the running tries when this replica stops leading. They keep running, and report to the
+// partition's next leader: see relay.go.
 func (r *runner) detachTasks() {
 	r.lead = nil
 	ts := r.tasks

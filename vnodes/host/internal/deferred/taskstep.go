@@ -12,30 +12,32 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/pending/tasks"
 )
 
-// claimAfter is how long a try runs before it claims its task, so that the next one can tell if it was interrupted.
-// A shorter task costs no write for that.
+// claimAfter is how long a try runs before it claims its task, by having its token written into the task's record. A
+// later try that finds the token knows that this one was interrupted. Shorter tasks are spared that write.
 const claimAfter = 2 * time.Second
 
-// taskStep is what a step does about tasks. The zero value is for a partition without tasks.
+// taskStep is the part of a step (a leader's internal command) that handles tasks. The zero value is for a partition
+// without tasks.
 type taskStep struct {
 	tasks.Step
 	r        *runner // the step reads only its constant fields
 	places   *places.Claim
-	batch    tries.Batch // an entry for each of Start
-	tickets  []ticket    // one for each of Queued
-	check    []*taskTry  // the step leaves those that no longer count
-	surveyed *tenure     // for which Elsewhere and Doubted hold; nil if there is none
+	batch    tries.Batch // the entries in the node's table of tries, one for each task in Start
+	tickets  []ticket    // the queue entry and the permit of each task in Queued
+	check    []*taskTry  // the running tries to verify; after the step, only the invalid ones remain
+	surveyed *tenure     // the period of leadership for which Elsewhere and Doubted were found; nil if none
 
-	decideTickets *sync.Once // whether the step keeps or forfeits them; nil unless it is watched for a stall
+	decideTickets *sync.Once // settles the race between using the tickets and giving them up; nil unless stall.go watches
 
 	// The step sets these.
 	tenure tenure
-	lastID uint64 // the partition's, if the tenure is not the surveyed one
+	lastID uint64 // the partition's highest call ID; set only if tenure differs from surveyed
 	picked bool
-	event  uint64 // which of observer.events it is, if it has picked
+	event  uint64 // the value of observer.events for this step, if it has picked tasks
 }
 
-// do is the last part of a step, so that it starts no task which an earlier part has cancelled.
+// do verifies the running tries, and picks the tasks to start. It is the last part of a step, so that it starts no task
+// which an earlier part has cancelled.
 func (s *taskStep) do(store calls.Store, leader calls.Leader, cursors calls.Cursors) error {
 	if s.r == nil {
 		return nil
@@ -73,7 +75,8 @@ func (s *taskStep) claimLongTries(store calls.Store) error {
 	return nil
 }
 
-// pick finds the tasks to start, lists them in the node's table, and fences their earlier tries.
+// pick finds the tasks to start, and registers their tries in the node's table. Where an earlier try may still run, it
+// writes the new try's token into the task's record, which invalidates the earlier one.
 func (s *taskStep) pick(store calls.Store, leader calls.Leader) error {
 	if first := s.r.firstNewTask(leader.Writes()); first != 0 {
 		s.Backlog.Notice(first)
@@ -104,7 +107,8 @@ func (s *taskStep) pick(store calls.Store, leader calls.Leader) error {
 	return nil
 }
 
-// revoke frees what the step has taken for tasks that do not start.
+// revoke frees the places, table entries and permits that the step has reserved, when its tasks will not start after
+// all.
 func (s *taskStep) revoke() {
 	if s.r != nil {
 		s.places.Revoke()

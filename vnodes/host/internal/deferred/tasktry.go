@@ -24,23 +24,34 @@ import (
 	"github.com/ringcore/ringcore/vnodes/internal/bridge"
 )
 
-// taskTry is one try of a task. It implements taskcall.Try and contain.Try.
+// taskTry is one try (attempt) of a task. It implements taskcall.Try and contain.Try.
+//
+// A try calls the outside world, and may take hours. If it ended with its replica's leadership, each deploy or move
+// would repeat that work, and if a hand-over waited for it, one task could block the hand-over. So a try belongs to the
+// node, and may outlast its runner and its vnode. It is then detached, and reports to the new leader: see relay.go. The
+// invariants are:
+//   - The try is in the node's table from the step that picks it until its outcome is committed or given up. New
+//     leaders consult those tables, and so do not start the task again.
+//   - An unreachable node can still cause two tries at once. But storing an outcome takes the task's record, so only
+//     one outcome takes effect.
+//   - Go cannot stop a function that ignores its context. Such a try is abandoned, but stays in the table, so that the
+//     handler of the task's failure can wait for it: see stragglers.go.
 type taskTry struct {
 	slot.Try
 	r       *runner
 	call    calls.Call
 	entry   *tries.Try
-	user    vnodes.Vnode // the slot may be closed before the try ends
-	key     []byte       // of the task's record
+	user    vnodes.Vnode // the service's code; kept here because the vnode may close before the try ends
+	key     []byte       // the key of the task's record
 	began   time.Time
-	tenure  tenure        // in which the try has begun
-	hosts   []ring.NodeID // see lead
+	tenure  tenure        // the period of leadership in which the try has begun
+	hosts   []ring.NodeID // the other nodes that may still run earlier tries
 	policy  taskcall.Policy
-	lacking error // why the task has no policy
+	lacking error // the error from looking up policy, as for a task that this release does not declare
 	class   tasks.Class
 	permit  *permits.Permit // nil unless the task has a Limit
-	group   string          // of the permit
-	overdue bool            // it has waited for a permit until its deadline, and does not run
+	group   string          // the group of the Limit for which permit was granted
+	overdue bool            // the task has got no permit by its deadline, so the try fails without running it
 
 	abandoned bool        // run has stopped waiting for the task's function
 	retried   atomic.Bool // another try follows, because this one has failed or was taken for lost
@@ -49,15 +60,15 @@ type taskTry struct {
 	cancel context.CancelCauseFunc
 
 	taken    chan struct{}   // closed when the runner has taken the outcome
-	detached <-chan struct{} // see startedTasks
+	detached <-chan struct{} // closed when the runner takes no more outcomes, as after a change of leader
 
 	numbering chan struct{} // semaphore of one, held while a numbered command is under way
-	numbered  uint64        // how many there have been
+	numbered  uint64        // the sequence number of the try's latest command
 
-	returned  bool          // the runner has its outcome; the runner's
-	movedTo   uint64        // the earliest tasks.Move of it; the runner's
-	confirmed time.Time     // when a leader last said that the detached try counts; keepClaims owns it
-	patience  time.Duration // how long it may go on after that; likewise
+	returned  bool          // the runner has received the outcome; only the runner uses it
+	movedTo   uint64        // the earliest due time to which the record has moved during the try; only the runner uses it
+	confirmed time.Time     // when a leader last confirmed that the detached try is valid; only keepClaims uses it
+	patience  time.Duration // how long the try may run after confirmed; only keepClaims uses it
 }
 
 func newTry(r *runner, c *calls.Call, entry *tries.Try, in tenure) *taskTry {
@@ -121,7 +132,7 @@ func (t *taskTry) run() tasks.Outcome {
 		return tasks.Outcome{Task: t.call, Succeeded: true, Then: result.Reply}
 	case result.Failure != nil && result.Failure.Reason == contain.Abandoned:
 		return t.hung(result.Err)
-	case result.Failure != nil && result.Failure.Final(): // it has ended processes, and its Else might too
+	case result.Failure != nil && result.Failure.Final(): // it has crashed nodes: park it, as its Else might too
 		return tasks.Outcome{Task: t.call, Err: vnodes.Permanent(result.Err)}
 	case interrupted:
 		return t.interrupted()
@@ -136,12 +147,13 @@ func (t *taskTry) releasePermit(failure error) {
 	}
 }
 
-// timeLimit is when the try is abandoned; negative for never.
+// timeLimit returns how long the try may run before it is abandoned; negative for no limit.
 func (t *taskTry) timeLimit() time.Duration {
 	return t.r.Handlers.TaskLimit(t.policy.Timeout, t.policy.Heartbeat)
 }
 
-// interrupted is the outcome of a try that the node has ended. After a cancel it finds no record, and is ignored.
+// interrupted returns the outcome of a try that the node has cancelled: a retry that does not count against the task's
+// tries. If the task itself was cancelled, its record has moved, and this outcome is ignored.
 func (t *taskTry) interrupted() tasks.Outcome {
 	return tasks.Outcome{Task: t.call, Interrupted: true, Err: errors.New(calls.InterruptedText), Again: &taskcall.Again{Pause: recheck, Free: true}}
 }
@@ -151,8 +163,8 @@ func (t *taskTry) notStarted() tasks.Outcome {
 	return tasks.Outcome{Task: t.call, Err: errors.New(t.call.Error), Again: &taskcall.Again{Pause: recheck, Free: true}}
 }
 
-// hung is the outcome of a try that has reached the task limit. It gets as long again to return, before the next try or
-// its Else runs.
+// hung returns the outcome of a try that was abandoned at its time limit. Before the next try or the task's Else (its
+// failure handler) runs, it waits up to that limit once more for the function to return.
 func (t *taskTry) hung(why error) tasks.Outcome {
 	t.end()
 	o := tasks.Outcome{Task: t.call, Err: why}
@@ -182,13 +194,13 @@ func (t *taskTry) hung(why error) tasks.Outcome {
 	return o
 }
 
-// nextTry returns what the task's policy makes of a failure; nil if it has run out of tries.
+// nextTry returns when the task's retry policy tries again after a failure; nil if no tries are left.
 func (t *taskTry) nextTry(why error) *taskcall.Again {
 	age := t.r.Now().Sub(time.UnixMicro(int64(t.call.ID)))
 	return t.policy.Retry.After(why, t.call.Tries+1, age)
 }
 
-// execute is runTask, noted in the node's table.
+// execute calls runTask, and marks the try as executing in the node's table meanwhile.
 func (t *taskTry) execute(user vnodes.Tasker) ([]byte, error) {
 	return t.r.Tries.Execute(t.entry, func() ([]byte, error) { return t.runTask(user) })
 }
@@ -201,7 +213,7 @@ func (t *taskTry) runTask(user vnodes.Tasker) ([]byte, error) {
 	if t.policy.Timeout > 0 {
 		limited, release := context.WithTimeout(ctx, t.policy.Timeout)
 		defer release()
-		// The end of t.ctx has a task abandoned that does not return.
+		// Cancel t.ctx too at the Timeout, because that is what abandons a function which does not return.
 		stop := context.AfterFunc(limited, func() { t.cancel(limited.Err()) })
 		defer stop()
 		ctx = limited
@@ -223,12 +235,13 @@ func (t *taskTry) runTask(user vnodes.Tasker) ([]byte, error) {
 	return then, err
 }
 
-// outputReplaced reports whether a later try may have replaced what this one has written. It then cannot succeed.
+// outputReplaced reports whether this try has run commands and a later try follows it, which may have overwritten their
+// writes. This try must then not count as a success.
 func (t *taskTry) outputReplaced() bool { return t.retried.Load() && t.entry.Writes.Load() }
 
 func (t *taskTry) describe() vnodes.Run {
 	run := tasks.Describe(&t.call, t.r.v.Service.Name)
-	if t.overdue { // its failure is that of the try before
+	if t.overdue { // this try has not run, so report the number of the previous one
 		run.Attempt = max(t.call.Tries, 1)
 	}
 	return run
@@ -278,19 +291,20 @@ func (t *taskTry) isFinal(why error) bool {
 	return refused || errors.Is(why, bridge.ErrPermanent)
 }
 
-// canceled is the outcome of a task that was cancelled. One without an Else just ends.
+// canceled returns the outcome of a cancelled task: a call of its Else (its failure handler) if it has one, unless an
+// earlier try still succeeds.
 func (t *taskTry) canceled() tasks.Outcome {
 	if late := t.awaitStragglers(stragglerPatience); late != nil {
 		return *late
 	}
 	cmd, err := t.otherwise(taskcall.ErrCanceled)
 	if cmd == nil && err == nil {
-		err = t.lacking // another release may have its Else
+		err = t.lacking // keep an undeclared task: another release may declare it with an Else
 	}
 	return tasks.Outcome{Task: t.call, Then: cmd, Err: err}
 }
 
-// otherwise returns the command that takes the task's failure; nil if there is none.
+// otherwise asks the service for the command that handles the task's failure, its Else; nil if there is none.
 func (t *taskTry) otherwise(why error) ([]byte, error) {
 	result := t.contain(t.r.Tries.Ctx, func(user vnodes.Tasker) ([]byte, error) {
 		return user.TaskFailed(t.describe(), t.call.Body, why), nil
@@ -301,7 +315,8 @@ func (t *taskTry) otherwise(why error) ([]byte, error) {
 	return result.Reply, result.Err
 }
 
-// contain runs code of the service, which may panic, hang, or have ended processes.
+// contain runs code of the service under the node's guards against code that panics, hangs, or has crashed the process
+// before.
 func (t *taskTry) contain(ctx context.Context, fn func(vnodes.Tasker) ([]byte, error)) contain.Result {
 	r := t.r
 	call := env.TaskCall(ctx, r.v.Service, r.v.ID.Partition, &t.call)

@@ -5,8 +5,9 @@ import (
 	"github.com/ringcore/ringcore/internal/services/header"
 )
 
-// tellWitness tells the contain.Witness of a simulated node of a try that has succeeded. That may have the task run
-// again. It returns the result that counts.
+// tellWitness reports a successful try to the test hook of a simulated node, its contain.Witness. The hook may ask to
+// run the task a second time, to test that it is idempotent. tellWitness then returns the second result, and otherwise
+// first.
 func (t *taskTry) tellWitness(first contain.Result) contain.Result {
 	if first.Err != nil || t.ctx.Err() != nil {
 		return first

@@ -1,8 +1,5 @@
-// Package places limits how many tasks of a class run on a node, and lets its partitions take turns at that.
-//
-// Nothing blocks here. A partition that finds no place gets in line. A place that becomes free is kept for the first in
-// line, which is woken. It gets only that one, so a partition that is slow to come holds up no more. The package does no
-// I/O and starts no goroutine.
+// Package places limits how many tasks of a class run at once on a node, and shares that limit round-robin between the
+// node's partitions. A place is one unit of the limit. The package does no I/O and starts no goroutine.
 package places
 
 import (
@@ -13,13 +10,24 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/pending/tasks"
 )
 
-// Pool is the places of one service on a node. The zero value is ready.
+// Pool is a semaphore for each class of a service's tasks on one node.
+//
+// A partition picks tasks inside a command, so blocking on an ordinary semaphore would stop all its keys. Merely trying
+// to acquire would starve others: the partition whose task has just ended is the first to ask again. So a partition
+// that finds no place gets in line, and goes on. A freed place is kept for the first in line, which is woken to collect
+// it. The invariants are:
+//   - Each of a class's AtOnce places is free, kept for a partition, or taken. None is free while a partition is in
+//     line.
+//   - At most one place of a class is kept for a partition, so one that is slow to collect it wastes no more.
+//   - A step takes places through a Claim, which returns them all if the step fails.
+//
+// The zero value is ready.
 type Pool struct {
 	mu      sync.Mutex // also guards the Claims
 	classes map[tasks.Class]*class
 }
 
-// Waiter stands for a partition, which it wakes.
+// Waiter identifies a partition, and is the channel that wakes it.
 type Waiter = chan struct{}
 
 type class struct {

@@ -7,13 +7,15 @@ import (
 )
 
 const (
-	// partitionPlaces is how many tasks of a class with the scope Partition run there at a time.
+	// partitionPlaces is how many tasks of one class run at once in a partition, if the class has the scope Partition.
 	partitionPlaces = contain.TasksAtOnce
-	// mostTries bounds those together with the ones that have run so long that they have given up their places.
+	// mostTries bounds all running tries of such a class, including those that have run so long that they no longer
+	// count against partitionPlaces.
 	mostTries = contain.MostTasks
 )
 
-// Class is the tasks that wait for the same places: those of one name. No class takes anything from another.
+// Class is the tasks that share a concurrency limit: those of one name. A place is one unit of that limit. No class
+// uses the places of another.
 type Class struct {
 	Name   string // empty if the service does not declare the task
 	Scope  Scope
@@ -44,7 +46,8 @@ func ClassOf(c *calls.Call, policy *taskcall.Policy) Class {
 	return Class{Name: policy.Name}
 }
 
-// attempt tells first tries from retries. The two take turns, so that neither a flood nor an outage starves the other.
+// attempt tells first tries from retries. The two alternate, so that a flood of new tasks does not starve retries, nor
+// the reverse after an outage.
 type attempt uint8
 
 const (
@@ -69,8 +72,8 @@ type Load struct {
 	Sorting bool // tasks of the class are on their way into their Queue, and further ones must wait
 
 	running  [attempts]int
-	started  int // by this step
-	outcomes int // that this step has left
+	started  int // the tries that this step has started
+	outcomes int // the outcomes for which this step has had no room
 	bytes    int // of the tasks that this step has found for their Queue
 }
 

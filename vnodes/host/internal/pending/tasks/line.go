@@ -9,11 +9,20 @@ import (
 // in 16 goes to new work while begun work waits.
 const maxOvertakes = 15
 
-// Line is the tasks of one class that wait for a place. While both first tries and retries wait, each get half of the places.
-// Mere turns would not do, since tries that hang would soon have all places.
+// Line decides which of a class's waiting tasks gets the next place under its concurrency limit.
+//
+// The order of arrival fails in two ways. After an outage, retries would keep all new tasks waiting. Under overload,
+// each workflow's next task would queue behind the first tasks of all newer ones, so that many begin and few finish. So
+// a Line keeps two rules:
+//   - While both first tries and retries wait, the kind with fewer running tries goes next. Merely alternating would
+//     not do, since the kind whose tries hang would soon have all places.
+//   - Within a kind, the highest calls.Chain.Rank (work that is further along) goes first, but at most maxOvertakes
+//     tasks in a row pass the oldest.
+//
+// A Line holds no tasks, only a position in the stored lane for each kind and rank.
 type Line struct {
 	parts [attempts]rankedLine
-	tie   attempt // who is next if both have as many places
+	tie   attempt // the kind that goes next if both have equally many running tries
 }
 
 func (l *Line) clone() *Line {
@@ -26,15 +35,15 @@ func (l *Line) clone() *Line {
 
 func (l *Line) has(a attempt) bool { return len(l.parts[a].heads) > 0 }
 
-// first is a time that no task of l is before.
+// first returns a lower bound on the due times of l's tasks.
 func (l *Line) first() uint64 {
 	_, fresh := l.parts[firstTry].oldest()
 	_, retried := l.parts[retry].oldest()
 	return min(fresh.Time, retried.Time)
 }
 
-// next returns whose turn it is. l is not empty.
-func (l *Line) next(load *Load) turn {
+// next returns which kind and rank of tasks start next, and how many. l must not be empty.
+func (l *Line) next(load *Load) quantum {
 	a := l.tie
 	if load.running[a] > load.running[a.other()] {
 		a = a.other()
@@ -42,24 +51,24 @@ func (l *Line) next(load *Load) turn {
 	if !l.has(a) {
 		a = a.other()
 	}
-	t := l.parts[a].next()
-	t.attempt = a
+	q := l.parts[a].next()
+	q.attempt = a
 	if l.has(a.other()) {
-		t.tasks = 1
+		q.tasks = 1
 	}
-	return t
+	return q
 }
 
-// use counts a task that has started in t.
-func (l *Line) use(t *turn) {
-	l.parts[t.attempt].use(t)
-	l.tie = t.attempt.other()
+// use counts a started task against q.
+func (l *Line) use(q *quantum) {
+	l.parts[q.attempt].use(q)
+	l.tie = q.attempt.other()
 }
 
 // rankedLine is a part of a Line. The tasks of the highest calls.Chain.Rank go first.
 type rankedLine struct {
-	heads     map[uint8]Position // by rank: no task of it that waits lies before
-	overtakes int                // since the task that had waited longest was last started
+	heads     map[uint8]Position // for each rank, where the scan for its next waiting task begins
+	overtakes int                // how many tasks in a row have passed the oldest
 }
 
 func (l *rankedLine) add(rank uint8, at Position) {
@@ -82,16 +91,16 @@ func (l *rankedLine) oldest() (rank uint8, at Position) {
 	return rank, at
 }
 
-// turn is the right of some tasks of one rank to start.
-type turn struct {
+// quantum is how many tasks of one kind and rank may start before the Line chooses again.
+type quantum struct {
 	attempt   attempt
 	rank      uint8
 	tasks     int
 	overtakes bool
 }
 
-// next returns whose turn it is. l is not empty.
-func (l *rankedLine) next() turn {
+// next returns which rank of tasks starts next, and how many. l must not be empty.
+func (l *rankedLine) next() quantum {
 	oldest, _ := l.oldest()
 	highest := oldest
 	for rank := range l.heads {
@@ -99,17 +108,17 @@ func (l *rankedLine) next() turn {
 	}
 	switch {
 	case len(l.heads) == 1:
-		return turn{rank: oldest, tasks: math.MaxInt}
+		return quantum{rank: oldest, tasks: math.MaxInt}
 	case highest == oldest, l.overtakes >= maxOvertakes:
-		return turn{rank: oldest, tasks: 1}
+		return quantum{rank: oldest, tasks: 1}
 	}
-	return turn{rank: highest, tasks: maxOvertakes - l.overtakes, overtakes: true}
+	return quantum{rank: highest, tasks: maxOvertakes - l.overtakes, overtakes: true}
 }
 
-// use counts a task that has started in t.
-func (l *rankedLine) use(t *turn) {
-	t.tasks--
-	if t.overtakes {
+// use counts a started task against q.
+func (l *rankedLine) use(q *quantum) {
+	q.tasks--
+	if q.overtakes {
 		l.overtakes++
 	} else {
 		l.overtakes = 0

@@ -1,11 +1,11 @@
 package tasks
 
-// sharesOfRoom makes a sixteenth of Overflow.Room the entries that each group may have in a full Queue.
+// sharesOfRoom sets how many entries each group may still have in a full Queue: a sixteenth of Overflow.Room.
 const sharesOfRoom = 16
 
-// Overflow bounds the memory of a Queue. Messages may add tasks to a dead group for as long as the disk has room. So a full
-// queue leaves out the further tasks of its large groups, and remembers only where those begin. When half of such a group
-// has left the queue, the leader scans the lane again from there.
+// Overflow bounds the memory of a Queue. Messages may add tasks to a group that gets no permits for as long as the disk
+// has room. So a full queue leaves out the further tasks of its large groups, and remembers only where those begin.
+// When half of such a group has left the queue, the leader scans the lane again from there.
 type Overflow struct {
 	Room int // the entries of a full queue; any number if zero
 
@@ -26,7 +26,8 @@ func (o *Overflow) first() uint64 {
 	return first
 }
 
-// isFullFor never leaves out the try of a batch, which holds a place until the queue reports the end of its patience.
+// isFullFor reports whether e must be left out of the queue. A task of a workflow's batch never is: it uses part of the
+// batch's concurrency until the queue reports that its deadline has passed.
 func (q *Queue) isFullFor(e *Entry) bool {
 	room := q.Overflow.Room
 	return room > 0 && len(q.entries) >= room && q.Waiting(e.Group) >= room/sharesOfRoom && !e.ofBatch

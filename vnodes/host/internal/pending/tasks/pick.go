@@ -25,8 +25,16 @@ var End = Position{Time: math.MaxUint64}
 
 func (p Position) before(q Position) bool { return p.Time < q.Time || p.Time == q.Time && p.ID < q.ID }
 
-// Backlog says where the tasks are that a leader has yet to start. Each lies at or after Unseen, or is in the
-// Line or the Queue of its class. So all classes share one stored lane, and none waits for another.
+// Backlog says where the tasks are that a leader has yet to start.
+//
+// All tasks of a partition are stored in one lane, sorted by due time, but each class has its own concurrency limit. A
+// single cursor would stop at the first task of a full class, and block all others. Scanning from the start would read
+// the whole backlog in each step, and loading it would take unbounded memory. So the cursor Unseen moves past tasks
+// that must wait, and their class remembers in a Line where to resume.
+//
+// The invariant is that each task which does not run lies at or after Unseen, or is covered by the Line or the Queue of
+// its class. Moving a position back is always safe, because a scan skips the tasks that run. So whoever writes a task,
+// or is unsure about one, just calls Notice.
 type Backlog struct {
 	Unseen  Position
 	Waiting map[Class]*Line // the classes that have lacked a place
@@ -39,7 +47,7 @@ func (b *Backlog) Notice(t uint64) {
 	}
 }
 
-// First is a time that no task of b is before; End.Time if there is none.
+// First returns a lower bound on the due times of b's tasks; End.Time if there are none.
 func (b *Backlog) First() uint64 {
 	first := b.Unseen.Time
 	for _, line := range b.Waiting {
@@ -100,7 +108,7 @@ func (s *Step) Pick(store calls.Store) error {
 
 func (p *picker) pickWaiting(class Class, line *Line) error {
 	for line.has(firstTry) || line.has(retry) {
-		goesOn, err := p.pickTurn(class, line)
+		goesOn, err := p.pickQuantum(class, line)
 		if !goesOn || err != nil {
 			return err
 		}
@@ -109,33 +117,34 @@ func (p *picker) pickWaiting(class Class, line *Line) error {
 	return nil
 }
 
-// pickTurn starts the tasks whose turn it is. It returns false if one lacks a place, or the scan has read enough.
-func (p *picker) pickTurn(class Class, line *Line) (goesOn bool, err error) {
-	t := line.next(p.Loads.Of(class))
-	heads := line.parts[t.attempt].heads
-	stop, err := p.scan(heads[t.rank], p.Backlog.Unseen, func(c *calls.Call) bool {
+// pickQuantum starts the tasks of the line's next quantum. It returns false if one lacks a place, or the scan has
+// reached maxRead.
+func (p *picker) pickQuantum(class Class, line *Line) (goesOn bool, err error) {
+	q := line.next(p.Loads.Of(class))
+	heads := line.parts[q.attempt].heads
+	stop, err := p.scan(heads[q.rank], p.Backlog.Unseen, func(c *calls.Call) bool {
 		if Due(c.Time, p.now) > p.now {
 			p.Backlog.Notice(c.Time)
 			return false
 		}
-		if c.Chain.Rank != t.rank || attemptOf(c) != t.attempt || p.ClassOf(c) != class {
+		if c.Chain.Rank != q.rank || attemptOf(c) != q.attempt || p.ClassOf(c) != class {
 			return true
 		}
-		if t.tasks == 0 {
+		if q.tasks == 0 {
 			return false
 		}
 		started := p.start(c, class)
 		if started {
-			line.use(&t)
+			line.use(&q)
 		}
 		return started
 	})
 	if !stop.before(p.Backlog.Unseen) {
-		delete(heads, t.rank)
+		delete(heads, q.rank)
 		return true, err
 	}
-	heads[t.rank] = stop
-	return t.tasks == 0, err
+	heads[q.rank] = stop
+	return q.tasks == 0, err
 }
 
 func (p *picker) pickUnseen() (err error) {
@@ -191,8 +200,8 @@ func copyOf(c *calls.Call) calls.Call {
 	return own
 }
 
-// takePlace reports whether another task of a class may start. Outcomes that are left take room away, so tasks are not
-// started faster than their results are taken.
+// takePlace reports whether another task of a class may start. Outcomes that are not stored yet count against the
+// limit, so tasks are not started faster than their results are taken.
 func (p *picker) takePlace(load *Load) bool {
 	switch {
 	case load.Class.Scope == Partition:

@@ -11,16 +11,24 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/pending/calls"
 )
 
-// Queue is the due tasks of one class with a Limit, by group. A Line for each group would scan the lane once for each group.
-// So the leader reads each task once, and keeps the key of its record here. An entry may outlast its record, as after a
-// cancel. The zero value is empty.
+// Queue holds the due tasks of one class with a Limit while they wait for permits, by group.
+//
+// Permits arrive for a particular group, but a task's group is not stored: the service's code computes it. Keeping only
+// a position for each group, as a Line does, would scan the lane and run that code once for each of thousands of
+// groups. So the leader reads each task once, and keeps the key of its record here. Overflow bounds the memory. The
+// invariants are:
+//   - A record has at most one entry, so scanning the lane again is harmless.
+//   - An entry is either waiting in its group, or taken for a step, after which it is put back or removed.
+//   - An entry may outlast its record, as after a cancel. So a step looks the record up before it starts the task.
+//
+// Within a group, first tries and retries alternate. The zero value is empty.
 type Queue struct {
 	Overflow Overflow
 
-	entries map[string]*Entry // by Key, with those that are taken
-	groups  map[string]*group // those in which a task waits
+	entries map[string]*Entry // by Key, including the entries that are taken
+	groups  map[string]*group // the groups in which a task waits
 	first   uint64            // no entry has an earlier time
-	removed int               // entries, since first was exact
+	removed int               // how many entries were removed since first was last computed
 
 	deadlines deadlines
 }
@@ -50,7 +58,7 @@ func NewEntry(c *calls.Call, p *taskcall.Policy, group string, now uint64) *Entr
 
 type group struct {
 	waiting [attempts]rankedList
-	turn    attempt
+	next    attempt
 }
 
 // Add puts e at the end of its group, unless the queue has that task already or leaves it out.
@@ -95,17 +103,17 @@ func (q *Queue) Waiting(group string) int {
 	return g.waiting[firstTry].entries + g.waiting[retry].entries
 }
 
-// Groups yields those in which a task waits.
+// Groups yields the groups in which a task waits.
 func (q *Queue) Groups() iter.Seq[string] { return maps.Keys(q.groups) }
 
 // Take returns the next task of a group in which one waits. PutBack or Remove must follow.
 func (q *Queue) Take(group string) *Entry {
 	g := q.groups[group]
-	if g.waiting[g.turn].entries == 0 {
-		g.turn = g.turn.other()
+	if g.waiting[g.next].entries == 0 {
+		g.next = g.next.other()
 	}
-	e := g.waiting[g.turn].next()
-	g.turn = g.turn.other()
+	e := g.waiting[g.next].next()
+	g.next = g.next.other()
 	q.unlist(e)
 	return e
 }
@@ -115,7 +123,7 @@ func (q *Queue) HasOverdue(now uint64) bool {
 	return len(q.deadlines) > 0 && q.deadlines[0].deadline <= now
 }
 
-// TakeOverdue is Take for such a task.
+// TakeOverdue is like Take, for the task with the earliest deadline. HasOverdue must have returned true.
 func (q *Queue) TakeOverdue() *Entry {
 	e := q.deadlines[0]
 	q.unlist(e)
@@ -159,7 +167,7 @@ func (q *Queue) Remove(e *Entry) {
 	}
 }
 
-// First is a time that no task of q is before; End.Time if there is none.
+// First returns a lower bound on the due times of q's tasks; End.Time if there are none.
 func (q *Queue) First() uint64 {
 	first := q.Overflow.first()
 	if len(q.entries) > 0 {

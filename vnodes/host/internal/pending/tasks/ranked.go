@@ -51,7 +51,7 @@ func (l *rankedList) remove(e *Entry) {
 	l.entries--
 }
 
-// next returns the entry whose turn it is, and counts that turn. l is not empty.
+// next returns the entry that is to start next, and counts whether it overtakes the oldest. l must not be empty.
 func (l *rankedList) next() *Entry {
 	highest := l.ranks[0].first()
 	oldest := highest

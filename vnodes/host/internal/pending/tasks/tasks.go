@@ -84,7 +84,8 @@ func Due(t, now uint64) uint64 {
 	return t
 }
 
-// postpone stores a task for its next try. It spends a pause that Due would not believe in the queue, until Wake.
+// postpone stores a task for its next try. Due would mistake a long pause for a clock that was set back, so such a task
+// waits among the timers in hidden.Queue, until Wake moves it back.
 func postpone(store calls.Store, c *calls.Call, pause time.Duration) error {
 	if store.Tx.Capability(taskcall.Capability) == 0 {
 		pause = min(pause, longestPause/2)

@@ -13,7 +13,15 @@ import (
 // calls that were cancelled before the next one that is due.
 const maxCancelled = calls.PerStep
 
-// Step is the part of a leader's step that runs the queue.
+// Step is the part of a leader's step that runs the due calls of hidden.Queue: timers, retries and results.
+//
+// A timer must take effect exactly once, through any crash. Running it and deleting it in separate commands would
+// repeat or lose it. So its deletion and its handler's writes are one log entry.
+//
+// Each deletion leaves a tombstone at the front of the queue, so reading from the front would get slower with each
+// timer that has run. A step therefore resumes at a cursor. The invariant is that the cursor never passes a call that
+// has not run, also when the step stops early to let callers' commands in. Set never stores a timer in the past, so a
+// new timer does not send the cursor back among old tombstones.
 type Step struct {
 	// FromID refines the queue's cursor: no call of that time has a lower ID. Many timers may be due at once, and each
 	// step would otherwise read the tombstones of all that have run. RunDue moves it on.
