@@ -7,7 +7,8 @@ import (
 	"github.com/ringcore/ringcore/internal/waiting"
 )
 
-// Path is the links that a command needs. Its type must be comparable.
+// Path stands for the links and disks that a command's bytes must pass. Its dynamic type must be comparable, since it
+// is a map key.
 type Path interface {
 	// Bottleneck returns the window that limits the path now; nil if none does. It must not call the Queue.
 	Bottleneck() *Window
@@ -20,7 +21,7 @@ type line struct {
 	onward bool
 }
 
-// Verdict is what a Queue says to a command.
+// Verdict is a Queue's decision on a command: send it now, wait, or refuse it.
 type Verdict uint8
 
 // The verdicts.
@@ -34,9 +35,9 @@ const (
 type Command struct {
 	Ticket  waiting.Ticket
 	Path    Path
-	Bytes   int64 // how many it is expected to send
-	Guessed bool  // Bytes may be far too low, so each such command reserves at least Small
-	Onward  bool  // it is being forwarded, and its receiver must still replicate it
+	Bytes   int64 // how many bytes the command is expected to send
+	Guessed bool  // Bytes may be far too low, so reserveRoom reserves at least Small bytes
+	Onward  bool  // the command is being forwarded, and its receiver must send it again to replicate it
 	// Turn is the callback that ends a wait, with Go or Refuse. It must not block. A Queue makes one such call at a time.
 	// After Go, the command's owner must call Done.
 	Turn func(Verdict)
@@ -47,9 +48,9 @@ type Command struct {
 	since   time.Time
 	rank    int64
 	verdict Verdict
-	window  *Window      // its bottleneck at the verdict
-	promise atomic.Int64 // its part of window.promised
-	lapse   *time.Timer  // ends the promise
+	window  *Window      // the window that limited the command's path when the verdict was made
+	promise atomic.Int64 // the bytes that the command has reserved in window.promised
+	lapse   *time.Timer  // frees the reservation if Done is not called in time
 }
 
 func (c *Command) line() line { return line{c.Ticket.Key, c.Onward} }

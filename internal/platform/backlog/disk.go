@@ -26,13 +26,13 @@ type Disk struct {
 
 // Write is a write on its way to a Disk.
 type Write struct {
-	disk       *Disk // nil if a later write reports for this one
+	disk       *Disk // nil if the write is not timed, and a later write's End accounts for its bytes
 	end, bytes int64
 	began      time.Time
 }
 
-// Begin counts a write, whose End must be called. To keep short writes cheap, only the write that completes a further
-// sampleBytes is timed, and its End reports for the short ones before it.
+// Begin counts a write, whose End must be called. To keep short writes cheap, a write is timed only if it takes the
+// total past a multiple of sampleBytes. Its End then also accounts for the untimed writes before it.
 func (d *Disk) Begin(bytes int) Write {
 	if d == nil || bytes == 0 {
 		return Write{}
@@ -70,7 +70,8 @@ func (w Write) End(durable bool) {
 // If other is full, it is the bottleneck. Otherwise that is normally the one with the higher Load. But in two cases a low
 // Load of the disk is misleading, and the one with fewer free bytes counts:
 //
-//   - The disk is slow, and a commit has just emptied its window. It would be sent all that other has room for.
+//   - The disk is slow, and a commit has just emptied its window. Going by Load would flood it with all that other has
+//     room for.
 //   - The disk has carried far less than other, as when a link has just forwarded a burst. Its speed is unknown.
 func (d *Disk) Limits(other *Window) bool {
 	if !other.HasRoom() {

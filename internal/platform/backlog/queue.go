@@ -10,7 +10,8 @@ import (
 	"github.com/ringcore/ringcore/internal/waiting"
 )
 
-// recheck is how late a Queue may notice a deadline, or that a path has changed.
+// recheck is the interval at which a Queue re-examines its waiting commands, to notice deadlines and changed
+// bottlenecks.
 const recheck = 50 * time.Millisecond
 
 // lasting is how long the queue must have had waiting commands before a new one is refused because of those ahead of it. A
@@ -39,31 +40,31 @@ const lasting = 2 * time.Second
 //
 // The queue has no bound of its own: its users bound their requests. The zero value is ready, and safe for concurrent use.
 type Queue struct {
-	commands atomic.Int64 // that wait, or are not done
+	commands atomic.Int64 // how many commands wait, or were released and have not called Done
 
 	mu      sync.Mutex
-	waiting []*Command // by rank
+	waiting []*Command // sorted by rank
 	since   time.Time  // when waiting was last empty
 	keys    map[line]*keyState
-	callers map[waiting.ID]int64 // waiting commands
+	callers map[waiting.ID]int64 // how many commands of each caller wait
 	lanes   map[Path]*lane
 	clock   int64
 	round   uint64 // counts the calls of decide
 	timer   *time.Timer
 	serving bool // a goroutine is in serve
-	again   bool // it must decide once more
+	again   bool // the serving goroutine must make another pass
 }
 
 type keyState struct {
-	commands  int64  // that wait, or are not done
-	rank      int64  // of the last one
+	commands  int64  // how many of the key's commands wait, or were released and have not called Done
+	rank      int64  // the rank of the key's newest command
 	blockedIn uint64 // the last pass of decide in which one of the key's commands had to go on waiting
 }
 
 // lane is what the waiting commands of one Path share, so that decide looks for their bottleneck once for all of them.
 type lane struct {
 	commands int
-	window   *Window // the bottleneck in the last round
+	window   *Window // the path's bottleneck, as of the last pass of decide
 }
 
 // Idle reports whether no command waits. A command whose links have room may then be sent without calling Ask.
@@ -125,7 +126,8 @@ func (q *Queue) clockFor(w *Window) int64 {
 	return q.clock
 }
 
-// placeOf returns where c belongs, and the bytes that wait before it for the same link. mu is held.
+// placeOf returns the index in q.waiting at which c's rank belongs, and how many bytes wait ahead of it for the same
+// bottleneck. mu is held.
 func (q *Queue) placeOf(c *Command) (place int, ahead int64) {
 	place = sort.Search(len(q.waiting), func(i int) bool { return q.waiting[i].rank > c.rank })
 	for _, other := range q.waiting[:place] {
@@ -138,7 +140,9 @@ func (q *Queue) placeOf(c *Command) (place int, ahead int64) {
 
 func refuse(c *Command) Verdict {
 	c.window = c.lane.window
-	if c.window.timeFor(Small) > 0 { // otherwise this link is full only for a moment, and another has used up the command's time
+	// Blame the link only if it has been full for long enough to have a known rate. Otherwise it is full just for a
+	// moment, and the command has lost its time elsewhere.
+	if c.window.timeFor(Small) > 0 {
 		c.window.refused.Store(new(time.Now()))
 	}
 	return Refuse

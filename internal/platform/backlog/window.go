@@ -8,16 +8,18 @@ import (
 )
 
 const (
-	// Small is how many bytes may be under way without counting as a queue.
+	// Small is the least size of a window: with fewer bytes in flight, there is always room.
 	Small = 64 << 10
 
-	spareBytes   = 32 << 10  // how much short commands may send, in all, while the window stays full
-	overrunBytes = 256 << 10 // see Overrun
+	spareBytes   = 32 << 10  // the total bytes that short commands may still send while the window stays full
+	overrunBytes = 256 << 10 // the least number of bytes queued beyond a full window that counts as an Overrun
 	sampleBytes  = 8 << 10   // arrivals are timed once for this many bytes, so that most short requests read no clock
 
 	leastPeriod = 250 * time.Millisecond
-	rateAfter   = 1500 * time.Millisecond // how long a link must be full until its rate counts; a hung peer is disconnected sooner
-	rateMemory  = 4 * time.Second
+	// rateAfter is how long a link must have been full before its measured rate is used. A hung peer is disconnected
+	// sooner, and so is not mistaken for a slow link.
+	rateAfter  = 1500 * time.Millisecond
+	rateMemory = 4 * time.Second
 
 	pausePeriods = 3 // after this many periods without an arrival, the peer may have paused
 )
@@ -41,40 +43,43 @@ const (
 //
 // The zero value is ready, and safe for concurrent use. A nil Window, which stands for no connection, has room.
 type Window struct {
-	// Positions in the connection's stream of bytes.
+	// Offsets in the connection's stream: how many bytes have been queued in all, and how many are known to have
+	// arrived.
 	queued, arrived atomic.Int64
-	fitted          atomic.Int64 // the end of the last request that has found room
-	probed          atomic.Int64 // see TakeProbe
-	sampled         int64        // arrived, at the last sample; only Arrive uses it
+	fitted          atomic.Int64 // the offset after the last request that was queued while there was room
+	probed          atomic.Int64 // the value of queued when TakeProbe last asked for a ping
+	sampled         int64        // the value of arrived at the last sample; only Arrive uses it
 
 	promised atomic.Int64 // bytes of the commands that a Queue has let go, and that are not queued yet
 	spent    atomic.Int64 // how much of spareBytes has been used since there last was room
 	trip     atomic.Int64
-	lag      atomic.Int64          // about the longest time of the last writes to a Disk
-	awaited  atomic.Pointer[Queue] // is told when there is room
+	lag      atomic.Int64          // for a Disk: a decaying maximum of how long recent writes took
+	awaited  atomic.Pointer[Queue] // the queue to wake when there is room again
 	refused  atomic.Pointer[time.Time]
 
 	mu        sync.Mutex
-	carried   float64 // bytes until sampledAt, which fade exponentially over a period
+	carried   float64 // the bytes that had arrived by sampledAt, decaying exponentially over a period
 	sampledAt time.Time
 	busyAt    time.Time // when the backlog last grew beyond Small
-	fullAt    time.Time // of the last sample that found no room
-	gapAt     time.Time // of the last sample that took pausePeriods
+	fullAt    time.Time // when a sample last found the window full
+	gapAt     time.Time // when the last gap of at least pausePeriods between arrivals ended
 	fullTime  time.Duration
-	fullBytes int64 // carried in fullTime
+	fullBytes int64 // the bytes that have arrived in fullTime; their ratio is the link's rate
 }
 
 // SetTrip sets the round trip of the idle link.
 func (w *Window) SetTrip(trip time.Duration) { w.trip.Store(int64(trip)) }
 
-// Period is how long bytes may take to arrive. It is at least two round trips, or a window could not grow.
+// Period is the delay of queueing that the window aims at. It is at least two round trips, or the window could not
+// grow.
 func (w *Window) Period() time.Duration { return max(leastPeriod, 2*time.Duration(w.trip.Load())) }
 
 // slack is how much longer than estimated a write may take to arrive. It includes the time of a commit, since a write may
 // just miss one, and then waits for the next.
 func (w *Window) slack() time.Duration { return w.Period() + time.Duration(w.lag.Load()) }
 
-// Queue counts a request, and returns the position of its end.
+// Queue adds a request to the backlog. It returns the offset of the request's end in the stream, to be passed to
+// Arrive.
 func (w *Window) Queue(bytes int) (end int64) {
 	before, fits := w.Backlog(), w.HasRoom()
 	end = w.queued.Add(int64(bytes))
@@ -125,7 +130,7 @@ func (w *Window) sample(bytes int64) {
 	defer w.mu.Unlock()
 	now := time.Now()
 	took := max(min(now.Sub(w.sampledAt), now.Sub(w.busyAt)), 1)
-	periods := w.periods(max(took, time.Duration(w.lag.Load()))) // the writes of one commit all end at once
+	periods := w.periods(max(took, time.Duration(w.lag.Load()))) // at least a commit's time, since its writes all end at once
 	w.carried = w.carriedAt(now) + float64(bytes)*-math.Expm1(-periods)/periods
 	w.sampledAt = now
 	if w.calmAt(now.Add(-took)) {
@@ -204,7 +209,7 @@ func (w *Window) Overrun() bool { return !w.HasRoom() && w.excess() > max(overru
 // excess returns the bytes that were queued since there last was room.
 func (w *Window) excess() int64 { return w.queued.Load() - w.fitted.Load() }
 
-// takes reports whether c may go now.
+// takes reports whether c may be sent now: the window has room, counting reservations, or c fits into spareBytes.
 func (w *Window) takes(c *Command) bool {
 	return w == nil || w.Backlog()+w.promised.Load() < w.size() || w.spares(c)
 }
@@ -216,7 +221,7 @@ func (w *Window) spares(c *Command) bool {
 		return true
 	}
 	promised, spent := w.promised.Load(), w.spent.Load()
-	if c.Guessed { // what such commands have really sent
+	if c.Guessed { // estimated sizes may be far too low, so count what was really queued
 		spent = w.excess() + promised
 	}
 	return spent+c.Bytes <= spareBytes
@@ -264,7 +269,7 @@ func (w *Window) Delay(bytes int64) time.Duration {
 	return max(queue-carrying, 0) + own
 }
 
-// RefusedWithin reports whether a Queue has refused a command for this link in that time.
+// RefusedWithin reports whether a Queue has refused a command for this link within the last d.
 func (w *Window) RefusedWithin(d time.Duration) bool {
 	at := w.refused.Load()
 	return at != nil && time.Since(*at) < d

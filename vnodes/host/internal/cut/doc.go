@@ -4,7 +4,8 @@
 // Reading the partitions one after the other would not do: a backup could have a transfer's debit without its credit.
 // Stopping all writes would do, but callers would wait for every backup. Instead a round looks for a moment at which no
 // spanning operation is under way. A spanning operation is one that writes several partitions: a transaction, or a
-// delivery of messages. A slot without one is quiescent. Only new spanning operations wait for the round, and briefly.
+// delivery of messages. A slot (a node's replica of a partition) without one is quiescent. Only new spanning operations
+// wait for the round, and briefly.
 //
 // A reader is the archiver, or a backup that is being made. For each reader, every node keeps a tail of each slot:
 // the writes that the slot has appended since the reader last stored them (reader.go, tail.go, observer.go).
@@ -21,9 +22,9 @@
 // a hold without running them. A round that finds a slow call running ends its hold, waits for that call, and holds again
 // (slow.go). Meanwhile it asks for a lull, in which vnodes whose timers and messages are slow begin no further ones.
 //
-// The round is a cut if a quorum of each partition has stayed quiescent (quorum.go). Nothing depends on the hold or on
-// who leads. A tail is kept until a later round says that this one was stored, and nothing here survives a restart:
-// the reader then reads the partition's records, unless the other replicas' tails are enough.
+// The round is a cut, a consistent snapshot, if a quorum of each partition has stayed quiescent (quorum.go). Nothing
+// depends on the hold or on who leads. A tail is kept until a later round says that this one was stored, and nothing
+// here survives a restart: the reader then reads the partition's records, unless the other replicas' tails are enough.
 //
 // A service that cannot be read, or does not become quiescent, is left out, so that the others go on (leave.go).
 //

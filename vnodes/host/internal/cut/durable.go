@@ -12,7 +12,8 @@ import (
 // slowCheck is how often awaitDurable looks for workers that are busy with a slow handler.
 const slowCheck = 50 * time.Millisecond
 
-// awaitDurable returns when the stores have made durable all writes that are in the tails.
+// awaitDurable returns when the stores have made durable all writes that are in the tails: the copies of recent writes
+// that are kept in memory for a backup.
 //
 // A tail gets a write just before its store does, so a sync from this goroutine might miss the last one. The sync is
 // therefore posted to the vnode's worker, behind that write. But a worker may be in a handler for long. If it is seen to be
@@ -24,7 +25,7 @@ func awaitDurable(ctx context.Context, tails []*tail) error {
 		err error
 	}
 	synced := make(chan result, len(tails))
-	waiting := make(map[*tail]*atomic.Bool, len(tails)) // whether the worker has got to it
+	waiting := make(map[*tail]*atomic.Bool, len(tails)) // true once the vnode's worker has begun the posted sync
 	begun := time.Now()
 	for _, t := range tails {
 		reached := new(atomic.Bool)

@@ -8,16 +8,16 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 )
 
-// holdTime is the longest that a node makes new spanning operations wait for a round. It grows with the distance between
-// nodes: see limit.
+// holdTime is the longest that a node makes new transactions and deliveries of messages wait for a round of a backup.
+// It grows with the distance between nodes: see limit.
 const holdTime = 400 * time.Millisecond
 
-// lullTime is how long slow timers and messages stay paused after the last step of a round, so that the reader's next round
-// finds none running.
+// lullTime is how long slow timers and messages stay paused after the last step of a round, so that the backup's next
+// round finds none running.
 const lullTime = 2 * time.Second
 
-// hold makes a node's new transactions and deliveries of messages wait, so that those under way can end and the slots
-// become quiescent. All sessions of the node share it.
+// hold makes a node's new transactions and deliveries of messages wait, so that those under way can end, and a backup
+// finds a moment at which none is half done (a cut). All rounds of backups that are in progress share it.
 //
 // It is not a lock that the coordinator takes and releases, since a coordinator that died or stalled would then stop all
 // transactions. The hold ends by itself after limit, and the node then refuses a new hold for as long as the last one has
@@ -27,11 +27,11 @@ type hold struct {
 	slots *slot.Table
 
 	mu      sync.Mutex
-	users   map[*session]struct{} // nil while nothing is held
+	users   map[*session]struct{} // the sessions that want the hold; nil while nothing is held
 	release func()
 	timer   *time.Timer
 	begun   time.Time
-	rest    time.Time // no hold before this
+	rest    time.Time // a new hold is refused until this time
 }
 
 // limit is the longest that a hold lasts.

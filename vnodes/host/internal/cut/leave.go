@@ -12,23 +12,26 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 )
 
-// One service whose handler hangs, or whose partition has no quorum, must not stop the backups of all others. So a round
-// may leave a service out. It leaves out all of its partitions, so that what the reader has of that service stays an
-// earlier cut. The nodes keep the service's tails, so that a later round can catch up. Only the first round that meets the
-// trouble waits long for it to end.
+// One service whose handler hangs, or whose partition has no quorum, must not stop the backups of all others. So a
+// round (one collection of recent writes) may leave a service out. It leaves out all of the service's partitions, so
+// that the reader (the backup or archive) keeps an earlier, consistent state of it. The nodes keep the service's
+// uncollected writes, its tails, so that a later round can catch up. Only the first round that meets the trouble waits
+// long for it to end.
 
 const (
-	unreadableTime = 2500 * time.Millisecond // longer than a failover, and too short for a gap in the archive
-	busyTime       = 5 * time.Second         // for a service to become quiescent
-	retryEvery     = 10 * time.Second        // between two costly tries to include a service again
+	unreadableTime = 2500 * time.Millisecond // the wait for a quorum: longer than a failover, too short to leave a gap in the archive
+	busyTime       = 5 * time.Second         // the wait for a service's transactions and deliveries to end
+	retryEvery     = 10 * time.Second        // the pause between costly attempts to include a service that was left out
 
-	// A backup cannot catch up later, so it waits longer. Its command gives up on a node that is silent for a minute.
+	// backupBusyTime replaces busyTime for a backup, which unlike the archive cannot catch up later. It is below the
+	// minute after which the backup command gives up on a silent node.
 	backupBusyTime = 50 * time.Second
 
-	failoverTrips = 16 // round trips in which a partition gets a new leader, and its replicas are current
+	failoverTrips = 16 // how many round trips a partition needs to elect a leader and catch its replicas up
 )
 
-// findServices looks the round's services up. One that this node does not run has no code.
+// findServices resolves the names of the round's services. A service that this node does not run gets a placeholder
+// without code.
 func (r *round) findServices() error {
 	r.out = make(map[*service.Service]*lack.LeftOut)
 	r.owed = make(map[*service.Service]bool)
@@ -48,14 +51,15 @@ func (r *round) findServices() error {
 	return nil
 }
 
-// skips reports whether the round does without slot i.
+// skips reports whether the round ignores slot i (one partition of one service), because the service is left out or has
+// never run there.
 func (r *round) skips(i int) bool {
 	svc, _ := r.slot(i)
 	return r.out[svc] != nil || r.unused(i)
 }
 
-// unused reports whether a read quorum of slot i has never run its service. No majority has acknowledged a write then,
-// so the reader lacks nothing.
+// unused reports whether a read quorum of slot i's replicas is on nodes that have never run its service. No majority
+// can have acknowledged a write then, so there is nothing to back up.
 func (r *round) unused(i int) bool {
 	svc, _ := r.slot(i)
 	never := r.Scope.Absent[svc.Name].Never
@@ -71,7 +75,7 @@ func (r *round) unused(i int) bool {
 	return need <= 0
 }
 
-// includes reports whether the round has a slot of its nth service.
+// includes reports whether the round reads any partition of r.services[n].
 func (r *round) includes(n int) bool {
 	for p := range r.ring.Q() {
 		if !r.skips(n*r.ring.Q() + p) {
@@ -91,7 +95,8 @@ func (r *round) included(ids []uint32) (services []*service.Service) {
 	return services
 }
 
-// canLeaveOut reports whether the round may leave out one more service. Trouble of all services fails it.
+// canLeaveOut reports whether the round may leave out one more service: the request allows that, and another service
+// would remain.
 func (r *round) canLeaveOut() bool {
 	left := 0
 	for n := range r.services {
@@ -102,7 +107,7 @@ func (r *round) canLeaveOut() bool {
 	return r.Scope.Partial && left > 1
 }
 
-// leaveOut goes on without a service, and reports whether the round may.
+// leaveOut excludes a service from the round, and records the cause. It returns false if that is not allowed.
 func (r *round) leaveOut(svc *service.Service, cause string) bool {
 	if r.out[svc] != nil {
 		return true
@@ -123,8 +128,8 @@ func (r *round) leaveOut(svc *service.Service, cause string) bool {
 	return true
 }
 
-// replicaTime is how long the round waits for a quorum of current replicas. A node that returns takes part only in the
-// next round, so a backup asks again instead of waiting longer.
+// replicaTime is how long the round waits for a quorum of replicas that are up to date. A node that comes back cannot
+// join a round in progress, so for a backup it is better to fail and begin a new round than to wait longer.
 func (r *round) replicaTime() time.Duration {
 	if !r.canLeaveOut() || r.Archive == "" {
 		return r.Wait(answerTime, failoverTrips)
@@ -132,19 +137,19 @@ func (r *round) replicaTime() time.Duration {
 	return r.Wait(unreadableTime, failoverTrips)
 }
 
-// patience is how long the round waits for services to become quiescent.
+// patience is how long the round waits for a moment at which no transaction or delivery is under way.
 func (r *round) patience() time.Duration {
 	switch {
 	case !r.canLeaveOut():
 		return slowTime
 	case r.Archive == "":
-		return backupBusyTime - 2*(r.hold.limit()-holdTime) // the last hold and its rest must fit too
+		return backupBusyTime - 2*(r.hold.limit()-holdTime) // leave time for a last hold and the pause after it, if those are longer than usual
 	}
 	return min(max(r.Wait(busyTime, cutTries*roundtrip.Hold), r.Every), slowTime)
 }
 
-// leaveOutHopeless leaves out the services that are not worth a wait: those that this node has no code to merge, and
-// those whose trouble an earlier round has found.
+// leaveOutHopeless leaves out at once the services that are not worth waiting for: those whose records this node cannot
+// merge because it does not run them, and those that are still in the trouble that an earlier round has found.
 func (r *round) leaveOutHopeless() error {
 	for _, i := range r.lacking(readable) {
 		svc, _ := r.slot(i)
@@ -178,7 +183,8 @@ func (r *round) whyUnreadable(i int) string {
 	return why
 }
 
-// toReread returns the slots whose records must be read.
+// toReread returns the slots whose stored records must be scanned, because the tails in memory may lack some of their
+// writes.
 func (r *round) toReread() []int {
 	slots := r.lacking(readable | trusted | current)
 	for i := range len(r.services) * r.ring.Q() {
@@ -190,7 +196,8 @@ func (r *round) toReread() []int {
 	return slices.Compact(slots)
 }
 
-// needsReread notes that the tails of a service that is left out no longer have all its writes.
+// needsReread notes that a later round must scan the records of a service that is left out, because its tails no longer
+// have all its writes. That scan waits for at least pause.
 func (r *round) needsReread(svc *service.Service, pause time.Duration) {
 	l := r.out[svc]
 	if l == nil {
@@ -201,8 +208,8 @@ func (r *round) needsReread(svc *service.Service, pause time.Duration) {
 	}
 }
 
-// readFailed leaves out a service whose records cannot be read or merged. It returns err while the archive is recent
-// enough to try the whole round again.
+// readFailed leaves out a service whose records cannot be read or merged. While the archive is only slightly behind, it
+// returns err instead, so that the whole round is retried.
 func (r *round) readFailed(svc *service.Service, err error) error {
 	_, lacked := lack.Find(r.Lacks, svc.Name)
 	recent := !lacked && r.Now().Sub(r.Scope.Since) < r.Every+r.Wait(busyTime, 2*cutTries*roundtrip.Hold)
@@ -216,11 +223,11 @@ func (r *round) readFailed(svc *service.Service, err error) error {
 	return nil
 }
 
-// blame has the services that keep a round from being a cut, each with the reason.
+// blame maps each service that keeps a round from finding a consistent moment to the reason.
 type blame map[*service.Service]string
 
-// narrowed returns the services that both b and now blame, so that a service which is busy only for a moment is not left
-// out. A nil b is the state before the first look.
+// narrowed returns the services that both b and now blame, so that a service which is busy only for a moment is not
+// left out. A nil b stands for no earlier result, and yields now.
 func (b blame) narrowed(now blame) blame {
 	if b == nil {
 		return now
@@ -229,7 +236,8 @@ func (b blame) narrowed(now blame) blame {
 	return b
 }
 
-// blame says which services keep slots from being as wanted. A sender that only waits for a receipt is not at fault.
+// blame finds the services that keep slots from reaching the status want. If a slot only waits for the acknowledgement
+// of messages that it has sent, the receiving service is blamed.
 func (r *round) blame(want status) blame {
 	all := blame{}
 	for _, i := range slices.Backward(r.lacking(want)) {
@@ -254,8 +262,9 @@ func (r *round) blame(want status) blame {
 	return all
 }
 
-// leaveOutStillBusy leaves out, without waiting for the end of the hold, each busy service that has made a whole hold fail
-// within the last retryEvery. Another whole hold for it would delay the operations of all other services.
+// leaveOutStillBusy leaves out at once each busy service for which a hold (a pause of all new transactions and
+// deliveries) has already timed out within the last retryEvery. Another whole hold for it would delay all other
+// services.
 func (r *round) leaveOutStillBusy(busy blame) {
 	for _, svc := range r.services {
 		before, _ := lack.Find(r.Lacks, svc.Name)
@@ -265,9 +274,9 @@ func (r *round) leaveOutStillBusy(busy blame) {
 	}
 }
 
-// leaveOutBusy is called after a hold that has ended without a cut. It leaves out the services that were to blame, and
-// reports whether there was one. While the round still has time to wait (patient), it leaves out only those that the
-// previous round left out too, and none if rounds are far apart.
+// leaveOutBusy is called after a hold that has timed out before a consistent moment was found. It leaves out the
+// services that were to blame, and reports whether there was one. While the round still has time to wait (patient), it
+// leaves out only those that the previous round left out too, and none if rounds are far apart.
 func (r *round) leaveOutBusy(busy blame, patient bool) (some bool) {
 	for _, svc := range r.services {
 		_, lacked := lack.Find(r.Lacks, svc.Name)
@@ -284,7 +293,7 @@ func (r *round) leaveOutBusy(busy blame, patient bool) (some bool) {
 	return some
 }
 
-// noCut says why slot i has kept a round from being a cut.
+// noCut returns the error of a round that has found no consistent moment because of slot i.
 func (r *round) noCut(i int, usable status) error {
 	if slices.Contains(r.lacking(usable), i) {
 		return wire.Errorf(wire.Unavailable, "the replicas of %s keep changing: try again", r.name(i))
@@ -293,7 +302,7 @@ func (r *round) noCut(i int, usable status) error {
 		r.name(i), r.hold.limit().Round(time.Millisecond), r.busyAdvice())
 }
 
-// busyAdvice names what may keep a slot from becoming quiescent.
+// busyAdvice tells an operator where to look for the reason why a transaction or a delivery does not end.
 func (r *round) busyAdvice() string {
 	for _, node := range r.Transfers.Others() {
 		if r.reports[node] == nil {

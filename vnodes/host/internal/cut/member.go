@@ -12,25 +12,26 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 )
 
-// answerTime is how long a coordinator waits for a member that it cannot do without.
+// answerTime is how long the coordinator of a round waits for the answer of a node that it needs.
 const answerTime = 3 * time.Second
 
-// member is the coordinator's end of a session. One goroutine uses it at a time.
+// member is the coordinator's handle on one node that takes part in a round. It calls that node's session, directly or
+// over a stream. One goroutine uses it at a time.
 type member struct {
 	node   ring.NodeID
 	ctx    context.Context
-	cancel context.CancelFunc // breaks the session off
+	cancel context.CancelFunc // aborts the session
 
-	own      *session   // of the coordinator's node; nil for the others
-	stream   env.Stream // to any other node
+	own      *session   // the session, if the member is the coordinator's own node; otherwise nil
+	stream   env.Stream // the connection, if the member is another node
 	asked    uint64
-	patience time.Duration // for each answer
+	patience time.Duration // the timeout for each answer
 
-	pieces []piece // received, and not merged yet
-	more   bool    // chunks follow
+	pieces []piece // writes that were received, and are not merged yet
+	more   bool    // the member has further chunks of writes to send
 }
 
-// ask takes a step that has a report.
+// ask sends the member a request that is answered with a report, such as a poll or a mark, and returns that report.
 func (m *member) ask(c *Part, a *ask) (_ *report, err error) {
 	if m.node == c.Node {
 		if a.Open != nil {
@@ -51,7 +52,7 @@ func (m *member) ask(c *Part, a *ask) (_ *report, err error) {
 	return r, json.Unmarshal(f.Body, r)
 }
 
-// askPieces begins a send or a flush.
+// askPieces asks the member to send its collected writes, which the caller then reads with next.
 func (m *member) askPieces(c *Part, a *ask) (err error) {
 	if m.own != nil {
 		m.pieces, err = m.own.send(m.ctx, a)
@@ -68,7 +69,7 @@ func (m *member) tell(c *Part, a *ask) error {
 			return err
 		}
 		m.stream = stream
-		context.AfterFunc(m.ctx, func() { _ = stream.Close() }) // its user learns of it
+		context.AfterFunc(m.ctx, func() { _ = stream.Close() }) // this fails any read or write in progress
 	}
 	body, err := json.Marshal(a)
 	if err != nil {
@@ -95,7 +96,8 @@ func (m *member) read() (wire.Frame, error) {
 	return f, err
 }
 
-// next returns the items of the member's next piece, if that is of slot i; else nil.
+// next returns the next piece of encoded writes from the member, if that belongs to slot i (one partition of one
+// service), and otherwise nil.
 func (m *member) next(i int) ([]byte, error) {
 	for len(m.pieces) == 0 && m.more {
 		f, err := m.read()
@@ -122,11 +124,11 @@ func (m *member) next(i int) ([]byte, error) {
 	return items, nil
 }
 
-// close ends the session. No step is under way.
+// close ends the session. No request to the member may be in progress.
 func (m *member) close() {
 	m.cancel()
 	if m.stream != nil {
-		_ = m.stream.Close() // nothing is left to flush
+		_ = m.stream.Close() // an error loses nothing, since tell has flushed each request
 	}
 	if m.own != nil {
 		m.own.close()

@@ -10,10 +10,12 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 )
 
-// collect has the members send the marked tails whose status has all of want, and emits their merged records.
+// collect fetches the recent writes that the replicas have set aside for this round, merges them for each partition,
+// and passes them to Emit. It uses only the replicas whose status has all bits of want.
 func (r *round) collect(how step, want status) error {
 	members := slices.Clone(r.members)
-	if i := slices.IndexFunc(members, func(m *member) bool { return m.own != nil }); i >= 0 { // last: it waits for its disk
+	// Ask this node last. That call blocks until its disk has synced, and the other nodes can work meanwhile.
+	if i := slices.IndexFunc(members, func(m *member) bool { return m.own != nil }); i >= 0 {
 		members = append(slices.Delete(members, i, i+1), r.members[i])
 	}
 	for _, m := range members {
@@ -59,7 +61,7 @@ func broken(m *member, err error) error {
 	return wire.Errorf(wire.Unavailable, "read the changes at node %s: %v", m.node, err)
 }
 
-// appendItems appends what the member sends of slot i.
+// appendItems appends all records that the member sends for slot i: one partition of one service.
 func (m *member) appendItems(items []wire.Item, i int) ([]wire.Item, error) {
 	for {
 		rest, err := m.next(i)
@@ -81,7 +83,7 @@ func (m *member) appendItems(items []wire.Item, i int) ([]wire.Item, error) {
 // key was deleted at the others. The backup has only the tombstones of its rounds, so it would bring that key back.
 func (r *round) emit(i int, items []wire.Item, floor uint64) (err error) {
 	svc, p := r.slot(i)
-	if len(items) > 0 && r.skips(i) { // the members forget what they have sent
+	if len(items) > 0 && r.skips(i) { // the writes are discarded here and at their senders, so the service needs a scan
 		r.needsReread(svc, 0)
 		return nil
 	}
@@ -109,7 +111,8 @@ func (r *round) emit(i int, items []wire.Item, floor uint64) (err error) {
 	return nil
 }
 
-// exact reports whether the record under key is written by exact commands, as all are with one replica.
+// exact reports whether the record under key is written by strongly consistent commands. With a single replica, all
+// records are.
 func (r *round) exact(svc *service.Service, key []byte) (exact bool) {
 	if svc.Plain || svc.Replicas(r.ring) == 1 {
 		return true
@@ -118,7 +121,7 @@ func (r *round) exact(svc *service.Service, key []byte) (exact bool) {
 	if !ok || svc.Info.Exact == nil {
 		return svc.Info.Exact != nil
 	}
-	defer func() { _ = recover() }() // such a record is in no bucket
+	defer func() { _ = recover() }() // Place may panic on a key that is in no bucket, which is then not exact
 	bucket, _ := placer.Place(key)
 	return svc.Info.Exact(bucket)
 }

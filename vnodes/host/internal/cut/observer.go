@@ -8,19 +8,21 @@ import (
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
-// observer adds the writes of one vnode to the tails.
+// observer copies each write of one vnode into its tails: the buffers of recent writes, one for each backup or archive
+// in progress.
 type observer struct {
 	part *Part
 	v    *slot.Vnode
 	open *quiesce.Tracker
-	gaps atomic.Uint32 // failed appends that a tail has, and gates that let the slot be filled
+	gaps atomic.Uint32 // counts the events that invalidate tails: failed appends, and states in which a copy may replace the records
 }
 
 // observe returns the observer of v.
 func (c *Part) observe(v *slot.Vnode) slot.Observer {
 	o := &observer{part: c, v: v, open: quiesce.Of(v)}
-	// A session marks a tail and then asks for the count of spanning steps. That count includes every step in the
-	// marked tail only because quiesce is told of a write first.
+	// Package quiesce counts the writes of transactions and deliveries. A session reads that count after it has marked
+	// a tail, and relies on it to include all such writes in the tail. So quiesce must see each write before this
+	// observer does.
 	if o.open == nil {
 		panic("cut: quiesce must be registered first")
 	}
@@ -30,8 +32,8 @@ func (c *Part) observe(v *slot.Vnode) slot.Observer {
 	return slot.Observer{State: o, BeforeAppend: o.note, GateChanged: o.noteGate}
 }
 
-// breaksOf changes whenever what was noted of v's writes may differ from what its records get: the slot is being
-// filled, or an append has failed.
+// breaksOf returns a counter that changes whenever v's tails may have stopped matching its records: an append has
+// failed, or the records are being copied from another replica.
 func breaksOf(v *slot.Vnode) uint32 {
 	o := slot.StateOf[observer](v)
 	return o.gaps.Load() + o.open.Failures()
@@ -62,8 +64,8 @@ func (o *observer) note(writes []storage.Write, done func(error)) func(error) {
 	}
 }
 
-// noteHints adds the writes of a fallback to the archive's tail. A service with one replica needs none: its slot
-// collects its hints before it is read.
+// noteHints collects, for the archive, the writes that this vnode accepts on behalf of a replica that is down (hinted
+// handoff). A service with one replica does not need that: its replica fetches its hints before it can be read.
 func (o *observer) noteHints(writes []storage.Write, done func(error)) func(error) {
 	for _, rd := range *o.part.readers.Load() {
 		tails := rd.tailsOf(o.v)
@@ -74,7 +76,8 @@ func (o *observer) noteHints(writes []storage.Write, done func(error)) func(erro
 	return done
 }
 
-// noteGate breaks the tails of a slot that may get a copy, whose records are never appended.
+// noteGate invalidates the tails when the replica enters a state in which it may receive a copy of another. Copied
+// records do not pass through note.
 func (o *observer) noteGate(g *slot.Gate) {
 	if g.TakesCopy() {
 		o.gaps.Add(1)

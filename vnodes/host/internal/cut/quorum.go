@@ -12,8 +12,8 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 )
 
-// stragglerTime is how long a step waits for a member that the round can do without. It grows with the distance between
-// nodes.
+// stragglerTime is how long the coordinator waits for a node's answer if the others' answers are enough. It grows with
+// the distance between nodes.
 const stragglerTime = 100 * time.Millisecond
 
 // slot returns the service and partition of slot i.
@@ -26,8 +26,8 @@ func (r *round) name(i int) string {
 	return fmt.Sprintf("partition %d of service %s", p, svc.Name)
 }
 
-// count returns how many replicas of slot i have reported all of want, how many it has, and how many make a read
-// quorum: as in a coverage query, those intersect every majority.
+// count returns how many replicas of slot i have reported all bits of want, how many replicas there are, and how many
+// make a read quorum. A read quorum intersects every majority, and so has every committed write.
 func (r *round) count(i int, want status) (have, of, need int) {
 	replicas, need := r.replicas(i)
 	for j := range replicas {
@@ -38,16 +38,16 @@ func (r *round) count(i int, want status) (have, of, need int) {
 	return have, len(replicas), need
 }
 
-// replicas returns those of slot i, and the size of their read quorum.
+// replicas returns the replicas of slot i, and how many of them make a read quorum.
 func (r *round) replicas(i int) (all []ring.Replica, need int) {
 	svc, p := r.slot(i)
 	all = r.ring.Replicas(p, cmp.Or(r.ring.Policy.Services[svc.Name].Readable(), svc.Replicas(r.ring)))
 	return all, len(all) - ring.Majority(len(all)) + 1
 }
 
-// status returns what a node has reported of slot i. A slot counts as steady if it only awaits the receipts of messages to
-// services outside the round. The reader gets those messages in their outbox, and none of their effects, so they are not
-// half done.
+// status returns what a node has reported of slot i. It adds steady (no operation is half done) if the slot only awaits
+// the acknowledgement of messages to services outside the round. The backup then has those messages in their outbox and
+// none of their effects, which is consistent.
 func (r *round) status(node ring.NodeID, i int) status {
 	s := r.reports[node]
 	if s == nil {
@@ -59,8 +59,9 @@ func (r *round) status(node ring.NodeID, i int) status {
 	return s.Slots[i]
 }
 
-// lacking returns the round's slots for which no read quorum has reported all bits of want. If want includes trusted, it
-// also returns those for which a node has lost hints.
+// lacking returns the round's slots for which no read quorum has reported all bits of want. If want includes trusted,
+// it also returns those for which a node has lost track of hints: writes that it has accepted for a replica that was
+// down.
 func (r *round) lacking(want status) (slots []int) {
 	for i := range len(r.services) * r.ring.Q() {
 		if have, _, need := r.count(i, want); have < need {
@@ -76,8 +77,8 @@ func (r *round) lacking(want status) (slots []int) {
 	return slices.DeleteFunc(slices.Compact(slots), r.skips)
 }
 
-// step has all members take a step, and replaces the reports. A member that fails, or is late and not needed, takes
-// no further part in the round.
+// step sends a to all members in parallel, and replaces r.reports with their answers. A member that fails, or is late
+// and not needed, takes no further part in the round.
 func (r *round) step(a ask) error {
 	type answer struct {
 		*member
@@ -132,8 +133,9 @@ func (r *round) step(a ask) error {
 	return r.refresh(newest)
 }
 
-// stragglerWait is long enough for the farthest member. Its replicas may not be needed, but its hold is: the partitions
-// that it leads would never become quiescent.
+// stragglerWait returns how long step waits for members that no quorum needs. That is long enough for the farthest one,
+// because it must still pause new transactions and deliveries. Otherwise the partitions that it leads would never be
+// free of them.
 func (r *round) stragglerWait(a *ask) time.Duration {
 	if a.Open != nil {
 		return r.Wait(stragglerTime, roundtrip.Stream)
@@ -141,23 +143,25 @@ func (r *round) stragglerWait(a *ask) time.Duration {
 	return r.Wait(stragglerTime, roundtrip.Call)
 }
 
-// canDoWithout reports whether the members that have answered have a trusted read quorum of every slot, so that going on
-// without the others causes no reading of records.
+// canDoWithout reports whether the members that have answered are enough: for every slot, a read quorum of them has all
+// recent writes in memory, so no partition would have to be scanned.
 func (r *round) canDoWithout() bool { return len(r.lacking(readable|trusted)) == 0 }
 
-// refresh goes on with a ring of that epoch or a later one. Quorums are counted in the newest that any member has.
+// refresh switches the round to a ring of at least that epoch (version), since quorums must be counted in the newest
+// ring that any member has.
 func (r *round) refresh(epoch ring.Epoch) error {
 	if err := r.slots.Fetch(r.ctx, epoch); err != nil {
 		return err
 	}
 	r.ring = r.slots.Ring()
-	if r.ring.Epoch < epoch { // this host stays on its last ring when a resize replaces it
+	if r.ring.Epoch < epoch { // a resize has replaced this host, which gets no newer ring
 		return wire.Errorf(wire.Unavailable, "the ring has changed in size: try again")
 	}
 	return nil
 }
 
-// unread leaves out the services that may have acknowledged writes that are only with members outside the round.
+// unread handles the nodes that have not taken part in the round. If one may hold the only copy of an acknowledged
+// write, as a hint for another replica, that write's service is left out. If that is not allowed, the round fails.
 func (r *round) unread(want status) error {
 	for _, node := range r.Transfers.Others() {
 		if r.reports[node] != nil {

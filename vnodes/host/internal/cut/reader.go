@@ -16,23 +16,26 @@ import (
 )
 
 const (
-	maxBackups   = 8
-	readerIdle   = time.Minute // without a round, after which a node drops a reader's tails
-	maxTailBytes = 256 << 20   // for the archive at a node, and as much for all backups; each at most 1/tailShare of the memory
+	maxBackups = 8
+	readerIdle = time.Minute // after this long without a round, a node drops the writes that it keeps for a reader
+	// maxTailBytes limits the writes that a node keeps in memory for the archive. All backups together get as much
+	// again. Each of the two budgets is also at most 1/tailShare of the memory.
+	maxTailBytes = 256 << 20
 	tailShare    = 16
 	pieceBytes   = 64 << 10
 )
 
-// Follower describes the reader of a series of rounds. Its name is public, as a field of host.RoundRequest.
+// Follower describes a reader: a backup or an archiver, which collects the cluster's new writes in a series of rounds.
+// It has nothing to do with Raft's followers, but the name is public, as a field of host.RoundRequest.
 type Follower struct {
-	ID       string    `json:"id"`                // of the series
+	ID       string    `json:"id"`                // identifies the series of rounds
 	Archive  string    `json:"archive,omitempty"` // the archive's id; empty for a backup
 	Services []string  `json:"services"`
-	After    string    `json:"after,omitempty"` // the token of the last round that it has stored
-	Seq      uint64    `json:"seq,omitempty"`   // how many of its rounds have had records
-	Stored   time.Time `json:"stored,omitzero"` // when that round began
+	After    string    `json:"after,omitempty"` // the token of the last round that the reader has stored
+	Seq      uint64    `json:"seq,omitempty"`   // how many of the reader's rounds have had records
+	Stored   time.Time `json:"stored,omitzero"` // when the last stored round began
 
-	Every time.Duration `json:"every,omitempty"` // between its rounds, if that is long
+	Every time.Duration `json:"every,omitempty"` // the interval between the reader's rounds; 0 unless it is long
 
 	Lacks []lack.LeftOut `json:"lacks,omitempty"` // the services that its last stored round has left out
 }
@@ -40,18 +43,20 @@ type Follower struct {
 // Logs is what rounds need of the replicated logs.
 type Logs interface {
 	Progress(*slot.Vnode) slot.LogProgress
-	// Hurry has a slot apply what is committed. With tell, a leader also sends its commit index at once.
+	// Hurry makes v apply its committed entries now. If tell is set and v leads, it also sends its commit index to the
+	// followers.
 	Hurry(v *slot.Vnode, tell bool)
 }
 
-// Hints is what rounds need of the hints.
+// Hints is what rounds need of hinted handoff, which holds writes for replicas that are down.
 type Hints interface {
 	CheckPause()
 	All() []*slot.Vnode
 	Counted(holder ring.NodeID, svc *service.Service, p ring.Partition) bool
 }
 
-// Part is the part of a host that keeps tails and runs rounds.
+// Part is the part of a host that serves backups and the archive. It keeps each replica's recent writes in memory, as
+// tails, and runs the rounds that collect them.
 type Part struct {
 	*env.Env
 	slots *slot.Table
@@ -59,10 +64,10 @@ type Part struct {
 	hints Hints
 	hold  hold
 
-	archiveRoom, backupRoom atomic.Int64 // bytes that tails may still take
-	wholeRoom               int64        // of each
+	archiveRoom, backupRoom atomic.Int64 // the bytes that are left for the archive's tails, and for the backups'
+	wholeRoom               int64        // the full size of each of those two budgets
 
-	readers atomic.Pointer[[]*reader] // replaced under mu
+	readers atomic.Pointer[[]*reader] // copy-on-write: read without a lock, and replaced under mu
 
 	mu       sync.Mutex
 	archived Follower
@@ -79,7 +84,8 @@ func New(slots *slot.Table, logs Logs, hints Hints) *Part {
 	return c
 }
 
-// Archived returns what this node was last told of an archive that has stored a round.
+// Archived returns the archiver's progress, as it was last announced to this node. It is zero until an archiver has
+// announced a stored round.
 func (c *Part) Archived() Follower {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -96,31 +102,32 @@ type reader struct {
 	id       string
 	archive  bool
 	names    []string
-	services []*service.Service // by names; nil where this node does not run one
-	first    []int              // by Service.Index: the number of its first slot, -1 if it is not read
+	services []*service.Service // in the order of names; nil for a service that this node does not run
+	first    []int              // by Service.Index: where the service begins in slots; -1 if it is not read
 	slots    []*slotTails
 	room     *atomic.Int64
-	heard    time.Time // its last round; under Part.mu
+	heard    time.Time // when the reader's last round began; Part.mu guards it
 	idle     *time.Timer
 
-	mu    sync.Mutex // held for one step of a session, without its waits
-	last  *session   // the only one that may go on
+	mu    sync.Mutex // held while a session handles one request, but not while it waits
+	last  *session   // the newest session; requests of older ones fail
 	seq   uint64
 	ended bool
 }
 
-// slotTails is what a node keeps of one slot for a reader.
+// slotTails is the recent writes to one partition of one service that a node keeps for a reader.
 type slotTails struct {
 	own   atomic.Pointer[tail]
-	hints writes  // what this node has taken for other nodes' slots
+	hints writes  // the writes that this node has accepted on behalf of replicas that were down
 	gap   hintGap // guarded by reader.mu
 }
 
-// hintGap says whether the reader may lack hints that are in no tail. A gap closes only when a round that has read the
-// slot's records is stored: until then the reader may still lose what that round has found.
+// hintGap says whether this node may hold hints that are missing from slotTails.hints, and that the reader must
+// therefore find by scanning the partition. The gap closes only when a round with such a scan has been stored, since a
+// failed round loses what it has found.
 type hintGap struct {
 	open     bool
-	rereadBy *session // whose round reads the records; nil if none does
+	rereadBy *session // the session whose round scans the partition; nil if none does
 }
 
 // affects reports whether the round of s may lack hints.
@@ -172,7 +179,7 @@ func (c *Part) readerFor(o *opening) *reader {
 	case i >= 0 && slices.Equal(others[i].names, o.Services):
 		others[i].heard = time.Now()
 		return others[i]
-	case i >= 0: // it reads other services now
+	case i >= 0: // the same reader, with a different list of services
 		before = others[i]
 	case len(others) == most:
 		c.drop(slices.MinFunc(others, func(a, b *reader) int { return a.heard.Compare(b.heard) }))
@@ -196,12 +203,13 @@ func (c *Part) readerFor(o *opening) *reader {
 	if before != nil {
 		kept = rd.inherit(before, o)
 	}
-	// One step replaces the reader, so that the tails which both have get each write once.
+	// Swap the old reader for the new one atomically. They share tails, which would get a write twice if both were
+	// listed, and miss it if neither was.
 	c.readers.Store(new(append(c.readersBut(before), rd)))
 	if before != nil {
 		before.end(kept)
 	}
-	for _, v := range c.hints.All() { // later ones are noted from their first write
+	for _, v := range c.hints.All() { // hints from before the reader are in no tail; later ones will be
 		if s := rd.tailsOf(v); s != nil && !slices.Contains(kept, v.Service.Name) {
 			s.gap.open = archive
 		}
@@ -209,8 +217,8 @@ func (c *Part) readerFor(o *opening) *reader {
 	return rd
 }
 
-// inherit gives rd the tails of the services that before has read too, and returns their names. So a release that adds a
-// service does not have the records of all others read again.
+// inherit takes over from the reader before the tails of the services that both read, and returns their names. So a
+// deploy that adds a service does not force a scan of all the others.
 func (rd *reader) inherit(before *reader, o *opening) (kept []string) {
 	before.mu.Lock()
 	defer before.mu.Unlock()
@@ -227,8 +235,9 @@ func (rd *reader) inherit(before *reader, o *opening) (kept []string) {
 	return kept
 }
 
-// settle acts on whether the reader has stored its last round, which o tells. If it has, the writes that were sent are
-// dropped. If the reader lacks writes that this node has dropped already, all tails are given up. mu is held.
+// settle concludes the previous round when the round o opens. If the reader has stored that round, the node drops the
+// writes that it sent in it. If the reader lacks writes that this node has dropped already, all tails are given up. mu
+// is held.
 func (rd *reader) settle(o *opening) {
 	switch last := rd.last; {
 	case last == nil:

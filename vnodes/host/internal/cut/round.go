@@ -17,27 +17,32 @@ import (
 
 const (
 	cutTries    = 3
-	trustTime   = 200 * time.Millisecond // how long a round waits for a late replica with a trusted tail, before it reads records
-	slowTime    = time.Minute            // for which a round waits for timers and messages that are running
+	trustTime   = 200 * time.Millisecond // how long a round waits for a lagging replica whose tail would save the scan of a partition
+	slowTime    = time.Minute            // the longest that a round waits for running handlers of timers and messages
 	flushEvery  = time.Second
-	settleEvery = 5 * time.Minute // where no GC watermark raises the position, it rises in steps of this length
+	settleEvery = 5 * time.Minute // Result.Position rises in steps of this length, unless a GC watermark holds it lower
 )
 
-// Request asks for a round.
+// Request asks for a round: one collection of all that was written since the reader (a backup or the archiver) stored
+// its last round. Nodes keep those writes in memory, in a tail for each slot (partition of a service).
 type Request struct {
 	Follower
-	// Cut makes the round a cut, or fail.
+	// Cut demands a consistent result, in which no transaction or delivery of messages is half done. The round fails if
+	// it finds no such moment.
 	Cut bool
-	// Scope says what the round can do without.
+	// Scope says whether the round may leave out services that are in trouble, and which services some nodes do not
+	// run.
 	Scope lack.Scope
-	// Reread reads the records of a partition whose tails are lost: at least those above the reader's position. If
-	// it is nil, the round lists such partitions, and the reader must read them before its last one.
+	// Reread scans the stored records of a partition whose tails are lost. It must emit at least those that are newer
+	// than the reader's last Position. If it is nil, the round lists such partitions in Result.Lost, and the reader
+	// must scan them itself before its final round.
 	Reread func(service string, p ring.Partition, emit func(*wire.Item) error) error
-	// Emit takes the records, with their tombstones. An item is valid during the call. Of a backup's records it gets
-	// only those that are exact: no others take part in spanning operations.
+	// Emit receives the changed records, including tombstones. An item is valid only during the call. For a backup it
+	// gets only strongly consistent records, since no others take part in transactions or messages.
 	Emit func(service string, p ring.Partition, it *wire.Item) error
 
-	// Value is not used. In release 6 this selector was ambiguous, but apidiff counts it as a released field.
+	// Value is unused, and exists only to satisfy the compatibility check. In release 6 Request.Value was an ambiguous
+	// selector, which apidiff counts as a released field.
 	Value []lack.LeftOut
 }
 
@@ -46,14 +51,15 @@ type Result struct {
 	Token string
 	Begun time.Time // the round has every write that was acknowledged before this time
 	Fixed time.Time // the round has no write that was made after this time
-	// Stamped is the time of stamps at Fixed, if that is later.
+	// Stamped is what the clock that timestamps writes showed at Fixed, if it was ahead of the cluster's time.
+	// Otherwise it is zero.
 	Stamped time.Time
-	// Position is a time of stamps. Once the round is stored, the reader lacks no record below it.
+	// Position is a timestamp of writes. Once the round is stored, the reader has every record with an earlier one.
 	Position  uint64
-	Positions *lack.Positions // by service, if their watermarks differ
+	Positions *lack.Positions // the position of each service; nil if Position holds for all alike
 	Lost      []Partition
 
-	LeftOut []lack.LeftOut `json:"lacks,omitempty"` // by name; Begun and Position do not hold for these services
+	LeftOut []lack.LeftOut `json:"lacks,omitempty"` // the services that the round lacks; Begun and Position do not hold for them
 }
 
 // Partition names a partition of a service.
@@ -64,12 +70,13 @@ type Partition struct {
 
 // round is the state of the coordinator of one round. Only its goroutine uses it.
 //
-// It must show that there was one instant at which no spanning operation was under way, without a common clock and without
-// asking who leads. It does so by asking twice. All members have answered a poll before any is asked to mark, so some
-// instant lies between all the polls and all the marks. A slot is steady if it was quiescent at the poll, and has taken no
-// step of a spanning operation up to the mark. A read quorum intersects every majority that commits. So if a read quorum of
-// every partition is steady, no operation was under way at that instant, and each is either wholly in the marked tails or
-// not at all.
+// It must show that there was one instant at which no spanning operation (a transaction, or a delivery of messages) was
+// under way, without a common clock and without asking who leads. It does so by asking twice. All members have answered
+// a poll before any is asked to mark, that is, to fix the end of its tails. So some instant lies between all the polls
+// and all the marks. A slot is steady if it was quiescent (had no spanning operation) at the poll, and has taken no
+// step of a spanning operation up to the mark. A read quorum intersects every majority that commits. So if a read
+// quorum of every partition is steady, no operation was under way at that instant, and each is either wholly in the
+// marked tails or not at all.
 //
 // One poll would not do, even one that finds every slot quiescent. Members answer at different times, so a whole
 // transaction could run between two answers, and be in only the later member's tail.
@@ -84,12 +91,12 @@ type round struct {
 	services []*service.Service
 	ring     *ring.Ring
 	running  sync.WaitGroup
-	members  []*member // that still take part
+	members  []*member // the nodes that still take part
 	reports  map[ring.NodeID]*report
 	flushed  time.Time
 
 	out  map[*service.Service]*lack.LeftOut
-	owed map[*service.Service]bool // their records must be read, whatever their tails say
+	owed map[*service.Service]bool // the services whose records must be scanned, because an earlier round has lost their writes
 }
 
 // Round runs a round.
@@ -126,7 +133,7 @@ func (c *Part) Round(ctx context.Context, req *Request) (Result, error) {
 	return r.Result, err
 }
 
-// End has the members that are up drop a reader's tails. The others do so after a while.
+// End has the members that are up drop a reader's tails. The others drop them after readerIdle.
 func (c *Part) End(ctx context.Context, id string) {
 	c.dropReaders(func(rd *reader) bool { return rd.id == id })
 	ctx, cancel := context.WithTimeout(ctx, c.Wait(time.Second, roundtrip.Stream))
@@ -173,9 +180,10 @@ func (r *round) positions(o *opening) (uint64, *lack.Positions) {
 	return common, lack.NewPositions(r.Request.Services, of)
 }
 
-// position returns a time below which every write is on all its replicas: the lowest GC watermark, but at most settled. A
-// partition with one replica has no watermark. For it, an archive's round notes settled in o, which has every member
-// promise to issue no more stamps up to that time.
+// position returns a timestamp below which every write has reached all its replicas. That is the lowest GC watermark
+// (the time up to which a partition's replicas are known to agree), but at most settled. A partition with one replica
+// has no watermark. If there is one, an archive's round sets o.Settled, which makes every member promise to give no
+// further write a timestamp up to settled.
 func (r *round) position(o *opening, settled uint64, watermarks func(ring.Partition) (watermark, reap uint64)) uint64 {
 	lowest := settled
 	for p := range ring.Partition(r.ring.Q()) {
@@ -193,7 +201,7 @@ func (r *round) position(o *opening, settled uint64, watermarks func(ring.Partit
 // It returns the status that a replica must have reported for its tail to be collected.
 func (r *round) fix() (want status, err error) {
 	const usable = readable | trusted | current
-	var begun time.Time // of the first hold
+	var begun time.Time // when the first attempt to mark began
 	for try := 1; ; try++ {
 		if err := r.awaitUsable(); err != nil {
 			return 0, err
@@ -223,10 +231,10 @@ func (r *round) fix() (want status, err error) {
 		case try == cutTries:
 			return 0, r.noCut(lacking[0], usable)
 		}
-		if err := r.step(ask{Step: stepPoll}); err != nil { // ends the hold
+		if err := r.step(ask{Step: stepPoll}); err != nil { // a poll without Hold releases the waiting operations
 			return 0, err
 		}
-		// The lull keeps the next slow call from beginning.
+		// Wait for the slow timers and messages that are running. The members begin no further ones meanwhile.
 		if err := r.poll(false, time.Until(patience), func() (bool, error) { return !r.slow() || len(r.out) > 0, nil }); err != nil {
 			return 0, err
 		}
@@ -255,11 +263,12 @@ func (r *round) begin() error {
 	return r.step(ask{Step: stepPoll, Begin: true})
 }
 
-// poll polls until done, or until limit has passed.
+// poll asks the members for their status again and again, until done returns true or limit has passed. With hold, they
+// make new transactions and deliveries wait meanwhile.
 func (r *round) poll(hold bool, limit time.Duration, done func() (bool, error)) error {
 	end := time.Now().Add(limit)
 	wait := system.Backoff{First: 2 * time.Millisecond, Limit: 100 * time.Millisecond}
-	if hold { // callers are waiting
+	if hold { // poll faster, since callers' operations are being held
 		wait.Limit = 10 * time.Millisecond
 	}
 	for {
@@ -275,8 +284,9 @@ func (r *round) poll(hold bool, limit time.Duration, done func() (bool, error)) 
 	}
 }
 
-// awaitUsable waits until a read quorum of every slot has applied what was acknowledged before the round. Where too few of
-// those replicas have a trusted tail, it has the partition's records read instead.
+// awaitUsable waits until a read quorum of every slot has applied what was acknowledged before the round. Where too few
+// of those replicas have a trusted tail (one that leaves no gap after what the reader has), it has the partition's
+// records scanned instead.
 func (r *round) awaitUsable() error {
 	begun := time.Now()
 	err := r.poll(false, r.replicaTime(), func() (bool, error) {
@@ -312,8 +322,8 @@ func (r *round) awaitUsable() error {
 	return r.poll(false, r.Wait(answerTime, failoverTrips), func() (bool, error) { return len(r.lacking(readable|trusted|current)) == 0, nil })
 }
 
-// mayGainTrust reports whether a short wait may save a reading of records: some slot lacks a trusted quorum, and one of its
-// replicas has answered but is not current yet.
+// mayGainTrust reports whether a short wait may save the scan of a partition: too few of its replicas have a usable
+// tail, but one that has answered is still applying its log.
 func (r *round) mayGainTrust() bool {
 	return slices.ContainsFunc(r.lacking(readable|trusted|current), func(i int) bool {
 		svc, p := r.slot(i)
@@ -324,8 +334,8 @@ func (r *round) mayGainTrust() bool {
 	})
 }
 
-// reread has the records of slots read. That may take so long that the tails would run out of memory, so it collects and
-// empties them every flushEvery.
+// reread scans the stored records of slots, or lists them in Lost if the request has no Reread. A scan may take so long
+// that the tails would run out of memory, so it collects and empties them every flushEvery.
 func (r *round) reread(slots []int) error {
 	if r.Reread != nil {
 		r.Log.Info("reading records for the archive, since their changes are not known", "items", len(slots))
@@ -340,7 +350,7 @@ func (r *round) reread(slots []int) error {
 		if r.skips(i) {
 			continue
 		}
-		var failed error // not the fault of the service
+		var failed error // an error of Emit or of a flush, which is no reason to leave the service out
 		err := r.Reread(svc.Name, p, func(it *wire.Item) error {
 			failed = r.Emit(svc.Name, p, it)
 			if failed == nil {
@@ -373,16 +383,17 @@ func (r *round) flushIfDue() error {
 	return r.collect(stepFlush, readable)
 }
 
-// markQuiescent holds new spanning operations, polls until a read quorum of every slot has the status want, and then marks
-// the tails. If the hold runs out first, it returns the slots that still lack such a quorum, and the services that were to
-// blame at every look. It returns early if givesUp says so.
+// markQuiescent holds new spanning operations, polls until a read quorum of every slot has the status want, and then
+// marks the tails. If the hold runs out first, it returns the slots that still lack such a quorum, and the services
+// that were to blame at every poll. It returns early if givesUp says so.
 func (r *round) markQuiescent(want status, givesUp func(lacking []int) bool) (lacking []int, busy blame, err error) {
 	if err := r.step(ask{Step: stepPoll, Hold: true}); err != nil {
 		return nil, nil, err
 	}
 	begun := time.Now()
 	err = r.poll(true, r.hold.limit(), func() (_ bool, err error) {
-		if time.Since(begun) > r.Wait(holdTime/4, roundtrip.Transaction) { // by now, ordinary work has ended, and probes have shown which workers are stuck
+		// Blame services only after ordinary operations have had time to end, and the members to detect stuck workers.
+		if time.Since(begun) > r.Wait(holdTime/4, roundtrip.Transaction) {
 			busy = busy.narrowed(r.blame(want))
 			r.leaveOutStillBusy(busy)
 		}
@@ -395,7 +406,8 @@ func (r *round) markQuiescent(want status, givesUp func(lacking []int) bool) (la
 	return lacking, busy, err
 }
 
-// mark marks the tails, and returns the slots for which no read quorum had the status want at the mark.
+// mark has all members fix the end of their tails for this round. It returns the slots for which no read quorum had the
+// status want at that moment.
 func (r *round) mark(want status) (lacking []int, err error) {
 	if err := r.step(ask{Step: stepMark}); err != nil {
 		return nil, err
@@ -405,7 +417,7 @@ func (r *round) mark(want status) (lacking []int, err error) {
 	if now.Lead() > 0 {
 		r.Stamped = now.Stamps()
 	}
-	if r.Begun.After(r.Fixed) { // the time has stepped back meanwhile
+	if r.Begun.After(r.Fixed) { // the clock was set back during the round
 		r.Begun = r.Fixed
 	}
 	return r.lacking(want), nil

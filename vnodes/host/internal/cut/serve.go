@@ -9,7 +9,8 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/transfer"
 )
 
-// Serve serves a stream of OpRound.
+// Serve is this node's side of a round that another node coordinates. It answers the requests on a stream of OpRound
+// until that ends.
 func (c *Part) Serve(ctx context.Context, in *transfer.Inbound) error {
 	var first ask
 	if err := in.Decode(&first); err != nil {

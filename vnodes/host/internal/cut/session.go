@@ -13,7 +13,9 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 )
 
-// session is one node's side of a round: it answers the coordinator's polls, marks the tails and sends them.
+// session is one node's side of a round, in which a reader (a backup or the archiver) collects recent writes. The node
+// keeps those in a tail for each slot (replica of a partition). The session answers the coordinator's polls, marks the
+// tails, which fixes how much of each belongs to the round, and sends the marked parts.
 //
 // Sending does not mean that the reader has the writes, since the coordinator or the reader may fail before the round is
 // stored. So a session drops nothing when it sends. The reader's next round names the last round that was stored, and only
@@ -29,28 +31,28 @@ type session struct {
 	opened  time.Time
 	q       int
 	views   []slotView
-	sent    bool // it has answered a send
-	held    bool // it has been asked to hold
-	flushed bool // it has dropped writes that are stored only if this round is
+	sent    bool // the session has sent its marked writes, in answer to stepSend
+	held    bool // the coordinator has at some time asked to hold new transactions and deliveries
+	flushed bool // the session has dropped writes early, which the reader has only if it stores this round
 
-	keepsLull bool // a service was left out during a slow call, and must not begin another before the next round
+	keepsLull bool // a service was left out during a slow timer or message, so keep those paused until the next round
 }
 
 // slotView is what a session knows of a slot.
 type slotView struct {
-	tail      *tail  // nil if it cannot be read
+	tail      *tail  // nil if the slot cannot be read on this node
 	wanted    uint64 // the slot is current once it has applied its log up to this index
-	quiescent bool   // at the last report
-	active    bool   // it was not steady at some report since the first hold
-	steps     uint64 // of spanning operations, as counted at the last report
-	floor     uint64 // of the tail, once what is marked is stored
-	reread    bool   // the round reads the slot's records
+	quiescent bool   // no transaction or delivery was under way at the last report
+	active    bool   // some report since the first hold has found a transaction or delivery at work
+	steps     uint64 // the slot's count of steps of transactions and deliveries, at the last report
+	floor     uint64 // the log's applied time at the mark; it becomes tail.floor once the round is stored
+	reread    bool   // the round scans the slot's stored records
 	sent      bool   // the marked part of the tail has been sent
-	leftOut   bool   // the round has no writes of the slot, from any replica
+	leftOut   bool   // the coordinator has left this partition out of the round, on all replicas
 
-	awaited  []uint32 // see report.Awaits
-	awaiting bool     // at the last report, only those kept it from being quiescent
-	probe    *probe   // the last one; nil before the first
+	awaited  []uint32 // the services that have yet to acknowledge messages of this slot
+	awaiting bool     // at the last report, nothing but those messages was under way
+	probe    *probe   // the latest probe of the slot's worker; nil before the first
 }
 
 // probe is an empty function that is posted to a vnode's worker. If it does not run soon, the worker is stuck in a handler.
@@ -59,7 +61,8 @@ type probe struct {
 	done   atomic.Bool
 }
 
-// stuck reports whether the slot's worker has left a probe waiting. It posts one if none waits.
+// stuck reports whether a probe has waited for the slot's worker for longer than slowCheck. It posts a new probe if
+// none is waiting.
 func (w *slotView) stuck() bool {
 	if w.probe == nil || w.probe.done.Load() {
 		p := &probe{posted: time.Now()}
@@ -80,7 +83,7 @@ var (
 	errNoRoom     = wire.Errorf(wire.Overload, "more was written since the last round than a node keeps")
 )
 
-// open begins a session. It settles the reader's last one first.
+// open begins a session. It first drops the writes of the reader's previous session, if o says that they were stored.
 func (c *Part) open(o *opening) (*session, error) {
 	if q := c.slots.Ring().Q(); o.Partitions != q {
 		return nil, wire.Errorf(wire.Conflict, "the round is for %d partitions, and this node has %d", o.Partitions, q)
@@ -104,9 +107,10 @@ func (c *Part) open(o *opening) (*session, error) {
 // stored is called when the reader is known to have stored this session's round. It drops the writes that the session has
 // sent.
 //
-// It also decides which new tails become trusted. One does if the round has read the slot's records. It also does if the
-// round began at least SettleTime after the tail: every write from before the tail had by then reached the other replicas,
-// whose tails were in the round. reader.mu is held.
+// It also decides which new tails become trusted, which means that the reader has all writes from before the tail
+// began. A tail does if the round has scanned the slot's records. It also does if the round began at least SettleTime
+// after the tail: every write from before the tail had by then reached the other replicas, whose tails were in the
+// round. reader.mu is held.
 func (s *session) stored(leftOut []lack.LeftOut) {
 	for i := range s.views {
 		w := &s.views[i]
@@ -122,7 +126,7 @@ func (s *session) stored(leftOut []lack.LeftOut) {
 			w.tail.forgetMarked(s.rd)
 			w.tail.floor = w.floor
 		}
-		_, lacking := lack.Find(leftOut, s.rd.names[i/s.q]) // a member that was late has had no send
+		_, lacking := lack.Find(leftOut, s.rd.names[i/s.q]) // w.leftOut is not enough: a member that was late was never told
 		toldByOthers := !lacking && !w.leftOut && s.opened.Sub(w.tail.begun) >= s.Config.SettleTime
 		w.tail.trusted = w.tail.trusted || w.reread || toldByOthers
 	}
@@ -187,11 +191,11 @@ func (s *session) report(ctx context.Context, a *ask) (*report, error) {
 			r.Floors[i] = t.floor
 		}
 	}
-	r.Epoch = s.slots.Ring().Epoch // last: no gate is of a later one
+	r.Epoch = s.slots.Ring().Epoch // read last, so that no slot's status comes from a newer ring than this
 	return r, nil
 }
 
-// noteHandler adds what v's worker is running.
+// noteHandler adds to the report whether v is running a slow handler, and since when.
 func (r *report) noteHandler(v *slot.Vnode) {
 	r.Slow = r.Slow || v.InSlowTurn()
 	if age := v.HandlerTime(); age >= slot.SlowHandler {
@@ -199,8 +203,9 @@ func (r *report) noteHandler(v *slot.Vnode) {
 	}
 }
 
-// lookAtHints marks the hints of slot i if a asks for a mark. It reports whether the round may lack hints that a write's
-// quorum has counted, and which are therefore acknowledged. reader.mu is held.
+// lookAtHints handles the hints of slot i: the writes that this node holds for replicas that were down. It marks them
+// if a asks for a mark. It reports whether the round may miss hints that have counted towards an acknowledged write's
+// quorum. reader.mu is held.
 func (s *session) lookAtHints(i int, a *ask) (lost bool) {
 	t := s.rd.slots[i]
 	if a.Step == stepMark {
@@ -208,14 +213,14 @@ func (s *session) lookAtHints(i int, a *ask) (lost bool) {
 	}
 	if !t.hints.whole() {
 		t.hints.reset(s.rd, false)
-		t.gap = hintGap{open: true} // a reading of records that began before the loss does not cover it
-		return true                 // even if they have just been delivered: their owner may have marked its tail before
+		t.gap = hintGap{open: true} // also forget any scan in progress, which began before this loss
+		return true                 // even if the hints have just been delivered: their owner may have marked its tail before that
 	}
 	svc := s.rd.services[i/s.q]
 	return t.gap.affects(s) && svc != nil && s.hints.Counted(s.Node, svc, ring.Partition(i%s.q))
 }
 
-// unknown is slotView.wanted until the next look at the slot's log.
+// unknown is the value of slotView.wanted until look has read the end of the slot's log.
 const unknown = ^uint64(0)
 
 // readable returns the vnodes of the slots that serve here, and nil for the others. It may open their files.
@@ -228,7 +233,7 @@ func (s *session) readable() []*slot.Vnode {
 		if svc == nil || !svc.PlacedOn(r, p, s.Node) {
 			s.rd.endTail(i)
 		} else if v, err := s.slots.Open(svc, p, 0); err == nil && v.Readable() && v.Gate().Gen >= uint64(r.Gen(p)) {
-			quiesce.Of(v).Status() // the first call reads the store
+			quiesce.Of(v).Status() // the first call reads the store, so make it before reader.mu is taken
 			vnodes[i] = v
 		}
 	}
@@ -248,7 +253,7 @@ func (s *session) look(i int, v *slot.Vnode, a *ask) (st status) {
 	if w.tail != t {
 		*w = slotView{tail: t, wanted: unknown}
 	}
-	log := s.logs.Progress(v) // before the mark: what it has applied is in the tail
+	log := s.logs.Progress(v) // read before the mark, so that all it counts as applied is in the marked tail
 	if w.wanted == unknown {
 		w.wanted = log.Last
 	}
@@ -260,7 +265,8 @@ func (s *session) look(i int, v *slot.Vnode, a *ask) (st status) {
 		}
 	}
 	awaited, only := quiesce.Of(v).Awaited()
-	// After the mark: if the count is still that of the last report, the marked tail has no spanning step since then.
+	// Read after the mark. If steps is unchanged since the last report, the marked tail has no write of a transaction
+	// or delivery since then.
 	quiescent, steps := quiesce.Of(v).Status()
 	st = readable
 	if t.trusted || w.reread {
@@ -278,7 +284,8 @@ func (s *session) look(i int, v *slot.Vnode, a *ask) (st status) {
 	if a.Hold && !quiescent && w.stuck() {
 		st |= stuck
 	}
-	// A leader that has just become steady may still owe its followers the commit that makes them so.
+	// Keep hurrying a slot that has been active, even once it is steady. If it leads, its followers become steady only
+	// when it has sent them its commit index.
 	w.active = w.active || s.held && st&steady == 0
 	if a.Step == stepPoll && (st&current == 0 || a.Hold && w.active) {
 		s.logs.Hurry(v, a.Hold)
@@ -290,21 +297,21 @@ func (s *session) look(i int, v *slot.Vnode, a *ask) (st status) {
 	return st
 }
 
-// send answers a send or a flush.
+// send ends the hold, and returns the marked writes once they are durable. It answers stepSend and stepFlush.
 func (s *session) send(ctx context.Context, a *ask) ([]piece, error) {
 	s.close()
 	pieces, written, err := s.take(a)
 	if err != nil {
 		return nil, err
 	}
-	// A write that fails, or that a crash takes back, must not have left the cluster.
+	// Wait until the writes are durable. A backup must not contain a write that then fails, or that a crash takes back.
 	if err := awaitDurable(ctx, written); err != nil {
 		return nil, err
 	}
 	switch {
 	case s.keepsLull:
 		s.slots.AskForLull(s.rd, retryEvery+lullTime)
-	case a.Step == stepSend && s.rd.archive: // a backup needs a second cut
+	case a.Step == stepSend && s.rd.archive: // a backup keeps slow calls paused, since its second round follows
 		s.slots.EndLull(s.rd)
 	}
 	return pieces, nil
@@ -328,7 +335,7 @@ func (s *session) leaveOut(slots []int) {
 	}
 }
 
-// take returns the pieces that a asks for, and the tails that have some.
+// take returns the marked writes that a asks for, and the tails that have contributed any.
 func (s *session) take(a *ask) (pieces []piece, written []*tail, err error) {
 	s.rd.mu.Lock()
 	defer s.rd.mu.Unlock()

@@ -10,15 +10,18 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 )
 
-// A hold delays every message of the cluster, and cannot end a handler that runs. So a round ends its hold as soon as
-// a slow handler is in its way, waits for that handler, and holds again. Meanwhile the nodes postpone the calls that
-// they expect to be slow. They cannot foresee all of them, so the last hold of a round runs its full time.
+// To find a consistent moment, a round uses a hold: all nodes make new transactions and deliveries of messages wait.
+// That delays the whole cluster, and does not shorten a handler that is already running. So a round ends its hold as
+// soon as a slow handler is in its way, waits for that handler, and holds again. Meanwhile the nodes postpone the calls
+// that they expect to be slow. They cannot foresee all of those, so after shortHolds attempts a last hold runs its full
+// time.
 const (
 	shortHolds     = 3
-	shortHoldsTime = 3 * time.Second // for those holds and the waits between them
+	shortHoldsTime = 3 * time.Second // the total time for the short holds and the waits between them
 )
 
-// markBetweenSlowHandlers is markQuiescent with short holds first, until end.
+// markBetweenSlowHandlers looks for a consistent moment with markQuiescent. Until end, it makes up to shortHolds
+// attempts that give up when a slow handler is in the way. Then it makes one that does not.
 func (r *round) markBetweenSlowHandlers(want status, end time.Time) (lacking []int, busy blame, err error) {
 	for try := 0; try < shortHolds && time.Now().Before(end); try++ {
 		began := time.Now()
@@ -39,8 +42,9 @@ func (r *round) markBetweenSlowHandlers(want status, end time.Time) (lacking []i
 	return r.markQuiescent(want, func([]int) bool { return false })
 }
 
-// awaitHandlers ends the hold that began at some time. It waits, at most until end, for the handlers of services that
-// are running now, and until the nodes take another hold.
+// awaitHandlers ends the current hold, and waits, at most until end, for the slow handlers that services are running
+// now. In any case it waits for as long as the hold has lasted since began, because the nodes refuse another hold until
+// then.
 func (r *round) awaitHandlers(services []*service.Service, began, end time.Time) error {
 	if err := r.step(ask{Step: stepPoll}); err != nil {
 		return err
@@ -53,8 +57,8 @@ func (r *round) awaitHandlers(services []*service.Service, began, end time.Time)
 	})
 }
 
-// involved returns the services of slots, and those from which they await receipts. A service that the last round
-// has left out is not among them: its handler probably hangs.
+// involved returns the services to which slots belong, and those that have yet to acknowledge their messages. It omits
+// a service that the last round has left out: its handler probably hangs, and is not worth waiting for.
 func (r *round) involved(slots []int) []*service.Service {
 	var ids []uint32
 	for _, i := range slots {

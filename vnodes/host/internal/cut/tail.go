@@ -11,7 +11,8 @@ import (
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
-// tail is the writes of one vnode since some moment, kept in memory for one reader. With tails, a round costs as much as
+// tail is the writes of one vnode since some moment, kept in memory for one reader: a backup or the archiver. Each
+// round of the reader marks the tail's present end, and collects the writes up to there. So a round costs as much as
 // has changed, and not as much as is stored.
 //
 // Unlike a tail.Tail it keeps the records, and not just their keys. If it looked the keys up when it sends them, it would
@@ -25,13 +26,13 @@ import (
 type tail struct {
 	writes
 	v       *slot.Vnode
-	breaks  uint32 // breaksOf(v) when it began
+	breaks  uint32 // breaksOf(v) when the tail began; a later change means that it may differ from the records
 	begun   time.Time
-	appends atomic.Uint64 // the store has all of the tail once it counts so many appends
+	appends atomic.Uint64 // the store has all writes of the tail once its AppendCount reaches this
 
 	// reader.mu guards these.
 	trusted bool
-	floor   uint64 // if trusted, the reader has the log's entries up to this time
+	floor   uint64 // if trusted, the reader has all log entries up to this timestamp
 }
 
 // intact reports whether t has exactly the writes of its vnode.
@@ -41,8 +42,8 @@ func (t *tail) intact() bool { return t.breaks == breaksOf(t.v) && t.whole() }
 // would be of no use, and the vnode's writes must never wait for a backup.
 type writes struct {
 	mu     sync.Mutex
-	pieces [][]byte // items; all but the last are complete
-	marked int      // so many pieces were written before the last mark
+	pieces [][]byte // the encoded records, in chunks; only the last chunk still grows
+	marked int      // how many of the pieces were written before the last mark
 	broken bool
 }
 

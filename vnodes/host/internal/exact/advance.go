@@ -13,8 +13,8 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 )
 
-// advance runs change under mu. Then, outside mu, it sends the messages and replies that the replica's new state
-// calls for, and schedules its work.
+// advance runs change under mu. Then, outside mu, it sends the messages and replies that the replica's new state calls
+// for, and schedules any save or tick that it needs.
 func (g *group) advance(change func()) {
 	g.advanceIf(func() bool { change(); return true })
 }
@@ -36,7 +36,7 @@ func (g *group) advanceIf(change func() bool) {
 		g.send(out.members[out.envelopes[i].To].Node, out.envelopes[i], out.flags)
 	}
 	if out.inquiry != nil {
-		g.sendInquiry(out.members[out.inquiry.To].Node, *out.inquiry) // the pointer would move the buffers to the heap
+		g.sendInquiry(out.members[out.inquiry.To].Node, *out.inquiry) // by value: a pointer would move the buffers to the heap
 	}
 	for i := range out.replies {
 		w := &out.replies[i]
@@ -50,20 +50,21 @@ func (g *group) advanceIf(change func() bool) {
 	}
 }
 
-// output is what a change of the replica calls for.
+// output is what must be done after a change of the replica, once mu is released: messages and replies to send, and
+// whether to schedule a save or a tick.
 type output struct {
 	envelopes  []consensus.Envelope
 	inquiry    *consensus.Envelope
-	members    []ring.Replica // whom they are for
+	members    []ring.Replica // the group's members, which each envelope's To indexes
 	flags      wire.Flags
 	replies    []waiter
 	work, tick bool
 }
 
-// takeOutput brings view up to date, and returns the output in the given buffers. mu is held.
+// takeOutput updates g.view, and collects the messages and replies that are due, in the given buffers. mu is held.
 func (g *group) takeOutput(envelopes []consensus.Envelope, replies []waiter) (out output) {
 	now := g.uptime()
-	out.replies = g.takeDue(replies) // first: Outbox may complete a hand-over
+	out.replies = g.takeDue(replies) // before Outbox, which may end this leadership by completing a hand-over
 	out.envelopes = g.core.Outbox(envelopes, now)
 	out.inquiry = g.takeInquiry()
 	out.members = g.core.Config().Members
@@ -92,7 +93,8 @@ func (g *group) takeOutput(envelopes []consensus.Envelope, replies []waiter) (ou
 	return out
 }
 
-// wakeFollowers wakes the followed queries that the change to view concerns. mu is held.
+// wakeFollowers wakes the live queries that callers have subscribed to (not Raft's followers): all if the leadership
+// has changed, and otherwise those that newly committed writes affect. mu is held.
 func (g *group) wakeFollowers(view coreView) {
 	switch {
 	case !follow.Any(g.v):
@@ -105,7 +107,7 @@ func (g *group) wakeFollowers(view coreView) {
 
 var errUnsent = errors.New("the node is down, or its disk or link is behind")
 
-// send sends a request to another replica, and has the core take its response.
+// send sends a request to another replica, and passes the response or the failure to the consensus state machine.
 func (g *group) send(to ring.NodeID, e consensus.Envelope, flags wire.Flags) {
 	q := e.Request
 	how := g.deliveryOf(to, &q)
@@ -115,7 +117,7 @@ func (g *group) send(to ring.NodeID, e consensus.Envelope, flags wire.Flags) {
 		storing = g.set.trips().Disk(to).Begin(consensus.Size(q.Entries))
 	}
 	done := func(f wire.Frame, err error) {
-		e := e // keeps the captured copy inside the closure
+		e := e // a copy, so that taking its address does not move the parameter to the heap
 		var a consensus.Response
 		answered := err == nil && f.Code == wire.OK && a.Parse(f.Body) == nil
 		g.advance(func() {
@@ -150,7 +152,7 @@ func (g *group) header(gen uint64, flags wire.Flags) wire.Header {
 	return wire.Header{Op: wire.OpConsensus, Service: g.v.ID.Service, Partition: uint16(g.v.ID.Partition), Gen: gen, Flags: flags}
 }
 
-// received takes a node's response to e. mu is held.
+// received handles a node's response to the request e. mu is held.
 func (g *group) received(from ring.NodeID, e *consensus.Envelope, a *consensus.Response) {
 	if a.Fitness != consensus.Unfit {
 		delete(g.noRoom, e.To)
@@ -159,7 +161,7 @@ func (g *group) received(from ring.NodeID, e *consensus.Envelope, a *consensus.R
 		delete(g.lagging, from)
 	}
 	g.core.Receive(e, a)
-	if len(e.Entries) > 1 || len(e.Entries) == 1 && e.Index%4 == 0 { // a sample will do
+	if len(e.Entries) > 1 || len(e.Entries) == 1 && e.Index%4 == 0 { // time all batches, and every 4th single entry
 		g.spare.measured(e.To, g.uptime()-e.Sent())
 	}
 	if a.Leader != consensus.None {
@@ -168,7 +170,7 @@ func (g *group) received(from ring.NodeID, e *consensus.Envelope, a *consensus.R
 	}
 }
 
-// Handle answers another replica's request, once what it has changed is durable. Worker only.
+// Handle answers another replica's request, once what it has changed is durable. It runs on the vnode's worker.
 func (g *group) Handle(r *wire.Request) {
 	q := &g.request
 	defer func() { clear(q.Entries) }()
@@ -177,7 +179,7 @@ func (g *group) Handle(r *wire.Request) {
 		g.Fail(r, wire.BadRequest, "malformed consensus request")
 		return
 	}
-	// A full disk still takes a new leader's empty entry, so that reads go on.
+	// Empty entries are accepted even on a full disk. A new leader must commit one before it can serve reads.
 	hasData := slices.ContainsFunc(q.Entries, func(e consensus.Entry) bool { return len(e.Data) > 0 })
 	if hasData && q.Flags&consensus.Ready != 0 && r.Flags&wire.FlagReserve == 0 {
 		if err := g.Writable("the write was not taken"); err != nil {
@@ -199,7 +201,7 @@ func (g *group) Handle(r *wire.Request) {
 		}
 		if a, ok = g.core.Handle(q, now); ok {
 			g.handled(q, &a, now)
-			g.takeUnsaved(&change, g.saving > 0) // the response may rest on a save that is under way
+			g.takeUnsaved(&change, g.saving > 0) // also wait for a save in progress, on which the response may depend
 		}
 	})
 	if !ok {
@@ -210,13 +212,15 @@ func (g *group) Handle(r *wire.Request) {
 	g.applyIfMany()
 }
 
-// unsaved is a change of the replica on its way to the log store. The zero value is none.
+// unsaved is a change of the replica's term, vote or log that has yet to be written to the log store. The zero value
+// means that there is nothing to write.
 type unsaved struct {
 	consensus.Save
 	taken bool
 }
 
-// takeUnsaved takes what the log store lacks, for write. With always it does so even if that is nothing. mu is held.
+// takeUnsaved fills change with the state that is not yet stored. The caller passes it to write after unlocking. With
+// always, it does so even if nothing has changed, so that write waits for the earlier saves. mu is held.
 func (g *group) takeUnsaved(change *unsaved, always bool) {
 	if !always && !g.core.Dirty() {
 		return
@@ -231,8 +235,8 @@ func (g *group) takeUnsaved(change *unsaved, always bool) {
 	g.untidy = len(change.All) > 0
 }
 
-// write stores a change. When that and all earlier ones are durable it sends reply to r, unless r is nil.
-// Worker only.
+// write stores a change. When that and all earlier ones are durable it sends reply to r, unless r is nil. It runs on
+// the vnode's worker.
 func (g *group) write(change *unsaved, r *wire.Request, reply []byte) {
 	if !change.taken {
 		if r != nil {
@@ -242,7 +246,7 @@ func (g *group) write(change *unsaved, r *wire.Request, reply []byte) {
 	}
 	receipt := change.Receipt()
 	var storing backlog.Write
-	if r == nil { // a follower's entries count at their leader
+	if r == nil { // a follower does not count its disk's backlog: its leader does, in send
 		storing = g.set.trips().OwnDisk().Begin(consensus.Size(change.Entries))
 	}
 	done := func(err error) {
@@ -267,7 +271,7 @@ func (g *group) write(change *unsaved, r *wire.Request, reply []byte) {
 	}
 }
 
-// advanceAndSave is advance, and then writes what is unsaved if change reports true. Worker only.
+// advanceAndSave is advance, and then writes what is unsaved if change reports true. It runs on the vnode's worker.
 func (g *group) advanceAndSave(change func() bool) {
 	var changed unsaved
 	g.advance(func() {
@@ -278,7 +282,7 @@ func (g *group) advanceAndSave(change func() bool) {
 	g.write(&changed, nil, nil)
 }
 
-// save sends and writes what is new. Worker only.
+// save sends the replica's new entries to the followers, and stores its unsaved state. It runs on the vnode's worker.
 func (g *group) save() {
 	g.advanceAndSave(func() bool {
 		g.gathering = false

@@ -17,17 +17,18 @@ import (
 // reads search those writes one by one.
 const applyAt = 96
 
-// index makes the overlay follow the log, in which entries have replaced all from an index on. mu is held.
+// index updates the overlay (the unapplied writes, kept in memory) after entries have replaced the log from the index
+// from on. mu is held.
 func (g *group) index(from uint64, entries []consensus.Entry) {
 	if err := g.unapplied.follow(from, entries, g.Valve); err != nil {
 		g.Log.Error("log entry does not parse", "service", g.v.Service.Name, "partition", g.v.ID.Partition, "err", err)
 	}
 }
 
-// Unfinished reports whether the log has writes that the records lack.
+// Unfinished reports whether the log has writes that are not yet applied to the stored records.
 func (g *group) Unfinished() bool { return g.unapplied.logged.Load() > 0 }
 
-// applyIfMany is apply if the overlay has grown long. Worker only.
+// applyIfMany applies the committed writes if at least applyAt writes are unapplied. It runs on the vnode's worker.
 func (g *group) applyIfMany() {
 	if g.unapplied.logged.Load() >= applyAt && g.v.Store.IsOpen() {
 		g.applyPromptly()
@@ -53,7 +54,7 @@ func (g *group) recordsAreAhead() bool {
 	return g.applying == 0 && newest > g.core.Applied().Time
 }
 
-// apply puts the committed writes into the records, in one batch. Worker only.
+// apply puts the committed writes into the records, in one batch. It runs on the vnode's worker.
 func (g *group) apply() {
 	if g.Valve.Full() {
 		return // the append might block the worker; a later tick tries again
@@ -65,7 +66,7 @@ func (g *group) apply() {
 		return
 	}
 	batch := g.unapplied.overlay.UpTo(commit.Index)
-	serves := g.view.leading != 0 && g.renewed.Load() == g.view.leading // the user's vnode has seen the log
+	serves := g.view.leading != 0 && g.renewed.Load() == g.view.leading // then the service's code already knows these writes
 	g.applying = commit.Index
 	g.mu.Unlock()
 
@@ -109,7 +110,8 @@ func (g *group) missing(writes []storage.Write) (kept []storage.Write, err error
 	return kept, err
 }
 
-// applied ends the batch up to m.
+// applied is called when writing the batch of entries up to m has ended. It advances the applied index, or after an
+// error delays the next attempt.
 func (g *group) applied(m consensus.Mark, err error) { g.advance(func() { g.endBatch(m, err) }) }
 
 // endBatch does the work of applied. mu is held.
@@ -121,7 +123,7 @@ func (g *group) endBatch(m consensus.Mark, err error) {
 	}
 	from := g.core.Applied().Index
 	if m.Index <= from || m.Index > g.core.Commit().Index {
-		return // the log has restarted meanwhile
+		return // the log was reset meanwhile, as by a snapshot
 	}
 	if entries := g.core.After(from)[:m.Index-from]; entries[len(entries)-1].Term == m.Term {
 		for i := range entries {
@@ -161,8 +163,8 @@ func (g *group) keepsUpTo(index uint64) bool {
 	return len(g.unapplied.overlay.UpTo(index)) > 0
 }
 
-// UnappliedBefore lists the partitions whose logs have yet to apply an entry of time t or older. It passes over
-// the services in without.
+// UnappliedBefore lists the partitions whose logs have yet to apply an entry of time t or older. It skips the services
+// in without.
 func (gs *Groups) UnappliedBefore(t uint64, without ...string) (all []ring.Partition) {
 	for _, g := range gs.all() {
 		if slices.Contains(without, g.v.Service.Name) {

@@ -19,15 +19,15 @@ import (
 //	u64 call id | u8 retry | u8 code | uvarint len, reply | writes
 type outcome struct {
 	id    uint64
-	retry bool // it ran as a retry, so the original may still arrive
+	retry bool // the command ran as a retry, so its delayed original may still arrive
 	code  wire.Code
 	reply []byte
 }
 
 const (
-	maxKeptReply = 4 << 10         // a longer one is not repeated
+	maxKeptReply = 4 << 10         // a longer reply is not kept, and a retry of its command gets "maybe"
 	callsTime    = 5 * time.Second // outcomes are kept for at least this long, unless callsBytes is reached
-	callsBytes   = 1 << 20         // the size of a group's newer outcomes at which its older ones are dropped
+	callsBytes   = 1 << 20         // when a group's newer batch of outcomes exceeds this size, the older batch is dropped
 	callsSkew    = 2 * clock.MaxAhead
 )
 
@@ -92,7 +92,7 @@ func (c *recentCalls) rotate() {
 	c.New = journal.CallBatch{}
 }
 
-// forget drops the older half of the outcomes, if all outcomes are from before the time t.
+// forget drops the older of the two batches, if all outcomes are from before the time t.
 func (c *recentCalls) forget(t uint64) {
 	if max(c.Old.Last, c.New.Last) < t {
 		c.rotate()

@@ -9,11 +9,11 @@ import (
 	"github.com/ringcore/ringcore/vnodes/consensus"
 )
 
-// Behind a full link, a follower hears nothing from a leader that is well. The other followers of an idle group have no
-// lease left, and would vote for it. So:
+// A follower behind a saturated link hears nothing from its leader, although that is healthy. In an idle group the
+// leader's lease has expired, so the other followers would elect the badly connected one. These rules prevent that:
 //
 //   - a follower asks its leader before it campaigns, unless that node is silent;
-//   - a voter that could lead as well does not support an avoided candidate;
+//   - a voter that could lead as well does not support a candidate that is avoided as slow or draining;
 //   - a leader keeps back the entries for a full link while the other voters commit them;
 //   - if it needs that link, commands wait for room on it; see links.go in package slot.
 
@@ -23,7 +23,7 @@ type inquiry struct {
 	state  inquiryState
 	leader int
 	term   uint64
-	at     time.Duration // when it was answered
+	at     time.Duration // when the answer came, or the question failed
 }
 
 type inquiryState uint8
@@ -38,14 +38,14 @@ const (
 
 // lastLeader returns the other member that has led this term, or may have; else consensus.None. mu is held.
 func (g *group) lastLeader() int {
-	if vote := g.core.Hard().Vote; vote != g.Node { // it outlasts a restart
+	if vote := g.core.Hard().Vote; vote != g.Node { // unlike the known leader, the vote survives a restart
 		return g.core.Config().Index(vote)
 	}
 	return consensus.None
 }
 
-// inquire reports whether this replica may campaign, as far as its last leader is concerned: that leader is unreachable, or
-// has just been found not to lead. Otherwise it has that leader asked. mu is held.
+// inquire reports whether this replica may campaign, as far as its last leader is concerned: that leader is
+// unreachable, or has just been found not to lead. Otherwise it schedules an inquiry to that leader. mu is held.
 func (g *group) inquire(now time.Duration) (free bool) {
 	leader, hard, q := g.lastLeader(), g.core.Hard(), &g.inquiry
 	if leader == consensus.None || g.core.Self() == consensus.None || hard.Memory == consensus.Lost {
@@ -80,7 +80,8 @@ func (g *group) takeInquiry() *consensus.Envelope {
 	}}
 }
 
-// sendInquiry asks the leader, which also makes that send a heartbeat. The timeout counts from the question's arrival.
+// sendInquiry asks the last leader whether it still leads, which also makes it send a heartbeat. The timeout begins
+// when the question has arrived there, so time on a saturated link does not count.
 func (g *group) sendInquiry(to ring.NodeID, e consensus.Envelope) {
 	g.Config.Sender.Send(to, g.header(e.Gen, 0), e.Encode(), time.Now().Add(g.set.electionTime()), func(f wire.Frame, err error) {
 		var a consensus.Response
@@ -121,7 +122,7 @@ func (g *group) refuseAvoided(a *consensus.Response, now time.Duration) {
 }
 
 // hasClearMajority reports whether a majority of the voters is up, and not behind a full link. Of a leader's followers,
-// only those count that take its entries. mu is held.
+// only those count whose appends are not failing. mu is held.
 func (g *group) hasClearMajority() bool {
 	c, voters := g.core.Config(), 0
 	for i, m := range c.Members[:c.Voters()] {
@@ -140,7 +141,9 @@ func (g *group) Ready() bool {
 	return g.core.Ready()
 }
 
-// Receivers implements slot.Log. A follower that is not being sent the entries has an empty link, and is no help.
+// Receivers implements slot.Log. It returns the followers over whose links a new entry can be committed. Those that are
+// not being sent entries at present are included only if the others are too few: their links look free, but commit
+// nothing.
 func (g *group) Receivers(needed int) []ring.NodeID {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -164,8 +167,8 @@ func (g *group) Receivers(needed int) []ring.NodeID {
 	return streaming
 }
 
-// hasMajorityWithout reports whether this leader and the followers that take its entries are a majority, apart from
-// those that are left out. mu is held.
+// hasMajorityWithout reports whether this leader can commit without the nodes for which leftOut is true. Only followers
+// that are being sent its entries count. mu is held.
 func (g *group) hasMajorityWithout(leftOut func(ring.NodeID) bool) bool {
 	c, voters := g.core.Config(), 0
 	for i, m := range c.Members[:c.Voters()] {
@@ -176,8 +179,9 @@ func (g *group) hasMajorityWithout(leftOut func(ring.NodeID) bool) bool {
 	return voters >= ring.Majority(c.Voters())
 }
 
-// waitsForLink reports whether the entries of q are better sent later. The follower gets heartbeats meanwhile, and other
-// requests to its node do not queue behind all that it lacks.
+// waitsForLink reports whether to hold back q's entries, because the link to the follower is saturated and the others
+// can commit without it. The follower gets heartbeats meanwhile, and other requests to its node need not queue behind
+// the entries.
 func (g *group) waitsForLink(to ring.NodeID, q *consensus.Request) bool {
 	if len(q.Entries) == 0 {
 		return false

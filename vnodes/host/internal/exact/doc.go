@@ -1,5 +1,6 @@
-// Package exact replicates slots through a log, so that their commands run exactly once and in one order. It gives
-// package consensus, which is a pure state machine, its clock, network and disk.
+// Package exact replicates exact (strongly consistent) partitions through a log, so that their commands run exactly
+// once and in one order. A slot is this node's replica of one partition. It gives package consensus, which is a pure
+// state machine, its clock, network and disk.
 //
 // The protocol is Raft, with one log for each partition of each service. Unlike in most uses of Raft, an entry holds a
 // command's writes and not the command, so that only the leader runs a service's code. A node has thousands of logs, most
@@ -23,5 +24,6 @@
 //
 // A group's mutex guards the replica, and is never held while sending, replying or writing. Whatever may give the
 // replica something to say runs in group.advance, which sends it after unlocking. Responses and ticks enter on any
-// goroutine; whatever writes to a store runs on the vnode's worker. Two goroutines tick the groups: runBusy and runIdle.
+// goroutine; whatever writes to a store runs on the vnode's worker, or on a goroutine that has taken the idle vnode's
+// turn in its place. Two goroutines tick the groups: runBusy and runIdle.
 package exact

@@ -10,13 +10,13 @@ import (
 	"github.com/ringcore/ringcore/vnodes/consensus"
 )
 
-// mayLead reports whether the slot has its records, and is not about to move.
+// mayLead reports whether this replica has all its records, and is not about to move to another node.
 func (g *group) mayLead() bool { return g.v.Gate().Decide(admission.Lead).Runs() }
 
 // fitness says how well this replica would lead. mu is held.
 func (g *group) fitness(now time.Duration) consensus.Fitness {
 	switch {
-	case g.v.Gate().Phase == admission.Retiring: // it may have the longest log, so it can win, but only to hand over
+	case g.v.Gate().Phase == admission.Retiring: // about to be removed: it may have to win for its log, but then hands over
 		return consensus.Unfit
 	case !g.mayLead(), g.set.stopping.Load(), g.leaving.Load():
 		return consensus.Unfit
@@ -26,7 +26,7 @@ func (g *group) fitness(now time.Duration) consensus.Fitness {
 		return consensus.Reluctant
 	case !g.core.Leads() && g.hasOneWayLink():
 		return consensus.Reluctant
-	case now < warmUp && !g.wouldRemember(callsSkew): // it would answer retries with "maybe"
+	case now < warmUp && !g.wouldRemember(callsSkew): // just restarted, it cannot tell whether a retried command has run
 		return consensus.Reluctant
 	}
 	return consensus.Fit
@@ -44,14 +44,15 @@ func (g *group) diskFails(now time.Duration) bool {
 	return hung || justFailed || g.Faults.Has(g.v.Store.Name) || g.DiskFull()
 }
 
-// hasPreferredVoter reports whether a voter is up and not avoided. If none is, a slow replica leads rather than
-// one that drains. mu is held.
+// hasPreferredVoter reports whether a voter is up, and neither slow nor draining. If none is, a slow replica leads
+// rather than one that drains. mu is held.
 func (g *group) hasPreferredVoter() bool {
 	c := g.core.Config()
 	return slices.ContainsFunc(c.Members[:c.Voters()], func(m ring.Replica) bool { return g.Config.Up(m.Node) && !g.Config.Avoided(m.Node) })
 }
 
-// reachable counts the voters that are up, and those of them that precede this one and are not avoided. mu is held.
+// reachable counts the voters that are up. before counts those of them that are preferred to this replica as the
+// leader, and are neither slow nor draining. mu is held.
 func (g *group) reachable() (up, before int) {
 	c := g.core.Config()
 	for i, m := range c.Members[:c.Voters()] {
@@ -65,8 +66,8 @@ func (g *group) reachable() (up, before int) {
 	return up, before
 }
 
-// isolated reports whether too few voters for a majority are connected with this one in both directions.
-// Their requests could not reach it as a leader, or it could not replicate them. mu is held.
+// isolated reports whether too few voters for a majority are connected with this one in both directions. As a leader,
+// it could then either not receive their requests, or not replicate to them. mu is held.
 func (g *group) isolated() bool {
 	c, mutual := g.core.Config(), 0
 	for i, m := range c.Members[:c.Voters()] {
@@ -95,8 +96,9 @@ func (g *group) wantLeader(now time.Duration) {
 	g.campaign(now)
 }
 
-// doubtLeader notes that a request was sent on to a leader that this replica cannot ask. If such requests keep
-// coming and the leader stays silent, it has stepped down, and a new one is wanted. mu is held.
+// doubtLeader notes that a request was redirected to a leader that this replica cannot call. If such requests keep
+// coming for electionTime while that leader stays silent, it has probably stepped down, and this replica campaigns. mu
+// is held.
 func (g *group) doubtLeader(now time.Duration) {
 	if g.namedFirst <= g.heard || now > g.namedLast+g.set.electionTime() {
 		g.namedFirst = now
@@ -115,7 +117,7 @@ func (g *group) mayCampaign(now time.Duration) bool {
 	case g.core.Campaigning() && now < g.campaignAfter+g.set.electionTime(), g.core.Candidate() && now < g.savedAt+g.set.leaderSilence():
 		return false // answers to the last campaign may still come
 	case g.core.Campaigning() && !g.hasClearMajority():
-		return false // its requests may still be on their way
+		return false // the last campaign's requests may still be queued on a saturated link
 	case !g.mayLead() && g.core.Hard().Memory != consensus.Lost:
 		return false
 	case now < g.relayUntil-relayTime/2: // another member has just named a leader
@@ -140,9 +142,9 @@ func (g *group) campaign(now time.Duration) {
 	g.core.Campaign(now)
 }
 
-// handled sets the timers after another replica's request. mu is held.
+// handled updates the election timers after another replica's request q, and may amend the response a. mu is held.
 func (g *group) handled(q *consensus.Request, a *consensus.Response, now time.Duration) {
-	if q.Kind == consensus.Vote { // the winner may hand over before the next tick
+	if q.Kind == consensus.Vote { // refresh the fitness now: the winner may hand over to this replica before the next tick
 		g.core.Fitness = g.fitness(now)
 	}
 	switch {
@@ -150,7 +152,7 @@ func (g *group) handled(q *consensus.Request, a *consensus.Response, now time.Du
 		g.heard = now
 		g.wantedUntil = 0
 		if leader := g.core.Config().Members[q.From].Node; !g.Config.Up(leader) {
-			g.relay, g.relayUntil = leader, now+consensus.LeaseTime // the router tries it through the other replicas
+			g.relay, g.relayUntil = leader, now+consensus.LeaseTime // the router can reach it through other replicas
 		}
 		g.caughtUp = g.caughtUp || a.OK && q.Flags&consensus.Ready != 0 && a.Commit >= q.Commit
 		g.campaignAfter = now + consensus.LeaseTime + time.Duration(g.place(g.core.Self()))*campaignStep
@@ -164,21 +166,23 @@ func (g *group) handled(q *consensus.Request, a *consensus.Response, now time.Du
 	case a.OK && g.leadsRather(q, now):
 		g.refuseAvoided(a, now)
 	case a.OK && g.precedes(q.From) && q.Term > g.yieldedIn && !g.core.Candidate():
-		// Two candidates would split the vote. It yields only once a term, since the other may be unable to win.
+		// Withdraw in favour of the preferred candidate, since two would split the vote. Do so only once for each term,
+		// since that candidate may be unable to win.
 		g.core.StepDown()
 		g.yieldedIn = q.Term
 		g.campaignAfter = max(g.campaignAfter, now+g.set.electionTime()/2)
 	case a.Leader == consensus.None:
 		if g.core.AheadOf(q) {
-			g.wantLeader(now) // that candidate may be unable to win
+			g.wantLeader(now) // the candidate's log is behind this one, so it may be unable to win
 		}
 	case a.Leader != g.core.Self() && (a.Leader != g.core.Leader() || !g.Config.Up(g.core.Config().Members[a.Leader].Node)):
-		a.Leader = consensus.None // the candidate must not relay requests here
+		a.Leader = consensus.None // name no leader to which this replica could not forward the candidate's requests
 	}
 }
 
-// takeOverRefused ends the wait for a successor that has not campaigned, as when the gen has just changed. The other
-// voters have leased their votes to this replica, so no other could win meanwhile. mu is held.
+// takeOverRefused makes a former leader campaign again at once, when its chosen successor has refused to take over, as
+// just after a change of the group's members. The other voters still honour this replica's lease, so no other candidate
+// could win yet. mu is held.
 func (g *group) takeOverRefused(term uint64, now time.Duration) {
 	if g.core.Hard().Term == term && g.core.Fitness != consensus.Unfit && !g.core.Campaigning() {
 		g.campaignAfter = now
@@ -187,7 +191,8 @@ func (g *group) takeOverRefused(term uint64, now time.Duration) {
 	}
 }
 
-// leadershipChanged adds the waiters of a former leader to due. mu is held.
+// leadershipChanged resets the leader's state when this replica begins or ceases to lead. It fails the requests that
+// were waiting under its old leadership, and appends their replies to due. mu is held.
 func (g *group) leadershipChanged(due []waiter, now time.Duration) []waiter {
 	due = g.waiters.takeDeposed(due)
 	g.heard = now
@@ -199,7 +204,7 @@ func (g *group) leadershipChanged(due []waiter, now time.Duration) []waiter {
 	case g.core.Leads():
 		g.wantedUntil = 0
 		g.set.counts.elections.Add(1)
-		if handingOver { // the successor could not win, and needs time to find out why
+		if handingOver { // re-elected after a failed hand-over: delay the next, so that the successor can recover
 			g.handOverAt = now
 		}
 	case handingOver:

@@ -2,11 +2,13 @@ package exact
 
 import "github.com/ringcore/ringcore/metadata/ring"
 
-// After a forced removal, a majority of the former voters may elect a leader while another voter is down. A replica
-// counts as a former voter only if it has known a leader. So a group that no request has reached yet elects its first
-// one as soon as a node is down, which is before an operator removes that node.
+// A group normally elects no leader until its first request. That is a problem after an operator has removed a node by
+// force. An election then needs either all remaining voters, or a majority of the voters from before the removal, and a
+// replica counts among those only if it has ever known a leader. So an unused group elects its first leader as soon as
+// any node is down, which is before an operator removes that node.
 
-// manyVoters is the least number for which that matters. Of three voters a removal leaves two, and both are needed.
+// manyVoters is the smallest group that needs such an early election. Removing one of three voters leaves two, and an
+// election needs both in any case.
 const manyVoters = 4
 
 // needsFirstLeader reports whether the group has many voters, and this replica has never known a leader. mu is held.
@@ -14,7 +16,8 @@ func (g *group) needsFirstLeader() bool {
 	return g.core.Hard().Settled == 0 && g.core.Config().Voters() >= manyVoters
 }
 
-// beginLargeGroups begins the groups in which this node is one of many voters.
+// beginLargeGroups starts this node's replicas of the groups with at least manyVoters voters, so that they elect a
+// leader.
 func (gs *Groups) beginLargeGroups(r *ring.Ring) {
 	for _, svc := range gs.Services {
 		for p := range ring.Partition(r.Q()) {

@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	peerTimeout    = 5 * time.Second // for an answer, from when the request has arrived
-	maxUncommitted = 2 << 20         // bytes of entries; a leader holds further commands
-	maxUnapplied   = 32 << 20        // bytes of entries; a replica takes no more
+	peerTimeout    = 5 * time.Second // for another replica's answer, counted from the request's arrival there
+	maxUncommitted = 2 << 20         // bytes of uncommitted entries above which a leader makes new commands wait
+	maxUnapplied   = 32 << 20        // bytes of unapplied entries at which a follower accepts no more
 )
 
 // group runs a slot's consensus.Replica, which is a pure state machine: it sends the replica's requests, stores its state
@@ -30,7 +30,7 @@ const (
 //   - Whatever may give the replica something to say runs in advance, under mu. advance then sends the messages and replies
 //     after unlocking, so none is forgotten, and mu is never held during I/O.
 //   - Whatever writes to a store runs on the vnode's worker, so the writes keep their order.
-//   - Another replica's request is answered only when all that the answer rests on is durable.
+//   - Another replica's request is answered only when all that the answer depends on is durable.
 //   - Only committed writes reach the records. Until then they are in unapplied.
 //
 // State that can be kept without the replica has a type of its own, which is given the indexes and times that it needs:
@@ -44,29 +44,29 @@ type group struct {
 	v      *slot.Vnode
 	stored *storedLog
 
-	turn    int           // staggers its ticks against those of other busy groups; see takeDue
-	urgent  atomic.Int64  // urgentAt, as of the last advance
+	stagger int           // offsets the group's ticks from those of other busy groups; see takeDue
+	urgent  atomic.Int64  // from when the group needs every tick: urgentAt, as of the last advance
 	renewed atomic.Uint64 // the term for which the service's vnode has been prepared to lead
-	busy    atomic.Bool   // it is in groups.busy
-	pace    atomic.Int32  // while it is not busy; it changes under mu
-	queued  atomic.Bool   // work is in the worker's inbox
-	leaving atomic.Bool   // the slot is about to move
-	inCalls atomic.Bool   // the worker runs deferred calls; see keepLead
+	busy    atomic.Bool   // the group is in Groups.busy, and so gets fast ticks
+	pace    atomic.Int32  // how often the group is ticked while it is not busy; it changes under mu
+	queued  atomic.Bool   // a call of work has been posted to the worker, and has not begun
+	leaving atomic.Bool   // this replica is about to move to another node
+	inCalls atomic.Bool   // the worker is running timers or messages; see keepLead
 
 	inCommand atomic.Bool // the worker runs a caller's command that may be slow; it is set under mu
 
-	mu        sync.Mutex // held for arithmetic only; core changes in advance
+	mu        sync.Mutex // guards the fields below, and is never held during I/O; core changes in advance
 	core      *consensus.Replica
-	view      coreView // as of the last advance
+	view      coreView // a summary of core, as of the last advance
 	waiters   waiterList
 	changed   chan struct{} // closed when view changes; nil unless somebody waits
-	noRoom    diskRefusals  // usually nil
-	lagging   laggards      // usually nil
+	noRoom    diskRefusals  // the followers that have refused entries because their disk is full; usually nil
+	lagging   laggards      // the followers that have refused entries because their disk is slow; usually nil
 	saving    int           // saves that are not durable yet
 	holds     bool          // requests wait in the vnode for view to change
-	gathering bool          // new entries wait for save; see proposals
+	gathering bool          // new entries are held back, to be sent and saved in one batch; see proposals
 	untidy    bool          // the log store still holds entries, which are to be erased once they are applied
-	gone      bool          // as the gate says
+	gone      bool          // this replica has moved to another node
 	stopped   bool
 	unapplied unapplied
 	applying  uint64 // the index up to which a batch is on its way into the records; 0 for none
@@ -78,14 +78,14 @@ type group struct {
 	missed    missed
 	term      term
 	spare     spareChoice
-	accounted int // its part of keptBytes
+	accounted int // how many bytes this group has added to Groups.keptBytes
 
-	request consensus.Request // reused by the worker
+	request consensus.Request // the buffer into which Handle parses requests; only the worker uses it
 }
 
 // coreView is the part of a replica's state that requests wait for.
 type coreView struct {
-	leading         uint64 // the term that it leads, or 0
+	leading         uint64 // the term in which this replica leads; 0 if it does not lead
 	leader          int
 	commit, applied uint64
 	gone            bool // the slot has moved, so no more entries arrive
@@ -98,7 +98,7 @@ func (gs *Groups) Begin(v *slot.Vnode) slot.Log {
 		start.Former = 1
 	}
 	g := &group{
-		Env: gs.Env, set: gs, v: v, stored: stored, turn: int(v.ID.Partition), calls: recentCalls(start.Calls),
+		Env: gs.Env, set: gs, v: v, stored: stored, stagger: int(v.ID.Partition), calls: recentCalls(start.Calls),
 		core: consensus.New(gs.Node, start.State, max(stopped.Sub(gs.born), 0)),
 	}
 	g.core.NotSaved()
@@ -117,15 +117,16 @@ func (g *group) UserReplaced() {
 	g.inherited = g.core.Last()
 }
 
-// Configure makes the group follow the gate. While the slot moves, its state does not change.
-// Worker only.
+// Configure sets the group's members from the slot's gate, which says what the slot may do at present. While the slot
+// moves to another node, the group gets no members, which freezes its term, vote and log. It runs on the vnode's
+// worker.
 func (g *group) Configure(to *slot.Gate) {
 	var c consensus.Config
 	if to.Voting != nil && to.Decide(admission.Vote).Runs() {
 		c = to.Voting.Config
 	}
 	if to.Voting != nil && to.Voting.Sole && g.renewed.Swap(0) != 0 {
-		g.v.MarkStale() // others may have led since the user's vnode last served
+		g.v.MarkStale() // the service's cached state may be old: another replica may have led meanwhile
 	}
 	g.advance(func() {
 		g.core.Configure(c)
@@ -141,7 +142,7 @@ func (g *group) workSoon() {
 	}
 }
 
-// work saves and applies what is due, and gives held requests another try. Worker only.
+// work saves and applies what is due, and gives held requests another try. It runs on the vnode's worker.
 func (g *group) work() {
 	g.mu.Lock()
 	holds := g.holds
@@ -154,7 +155,7 @@ func (g *group) work() {
 	}
 }
 
-// await returns when done, which is called under mu whenever the view has changed, reports true.
+// await waits until done returns true. It calls done under mu, at first and after each change of the view.
 func (g *group) await(ctx context.Context, done func() bool) error {
 	for {
 		var finished bool
@@ -187,12 +188,12 @@ func (g *group) await(ctx context.Context, done func() bool) error {
 	}
 }
 
-// Stop applies what is committed, so that the next start has little to do, and ends the group.
-// Worker only.
+// Stop applies what is committed, so that the next start has little to do, and ends the group. It runs on the vnode's
+// worker.
 func (g *group) Stop() {
 	g.apply()
 	if g.v.May(admission.Vote) && g.Unfinished() {
-		_ = g.v.Store.Sync() // after a failure the entries stay in the log
+		_ = g.v.Store.Sync() // an error loses nothing: the entries then stay in the log
 	}
 	g.advanceAndSave(func() bool {
 		active := g.core.Self() != consensus.None

@@ -15,42 +15,43 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 )
 
-// Capability is in use once a cluster has had an exact bucket.
+// Capability is the feature flag that a cluster switches on with its first exact (strongly consistent) bucket.
 const Capability = "exact"
 
-// Groups is what the consensus groups of a node share. A group is the replicated log of one slot.
+// Groups is what the consensus groups of a node share. A group is the replicated log of one slot: this node's replica
+// of a partition.
 type Groups struct {
 	*env.Env
 	slots    *slot.Table
 	store    *logStore
-	restores chan struct{}       // a token for each snapshot being fetched
-	streams  *semaphore.Weighted // of those snapshots; see streamSnapshot
+	restores chan struct{}       // a semaphore for the snapshots that are being fetched
+	streams  *semaphore.Weighted // limits the streams that those snapshots use; see streamSnapshot
 	pools    streamPools
 
 	born        time.Time
-	wallLead    atomic.Int64 // of the wall clock over the monotonic one, at the last reading
-	resumed     atomic.Int64 // when that last jumped: the machine may have been suspended
+	wallLead    atomic.Int64 // how far the wall clock is ahead of the monotonic one, as of its last jump
+	resumed     atomic.Int64 // the uptime at the wall clock's last jump, when the machine may have been suspended
 	stopping    atomic.Bool
-	keptBytes   atomic.Int64 // of the entries in memory
-	missedBytes atomic.Int64 // of the keys that followers have missed
+	keptBytes   atomic.Int64 // the size of the log entries that all groups keep in memory
+	missedBytes atomic.Int64 // the size of the keys that leaders remember for lagging followers; see missed
 	counts      groupCounts
 	proposals   proposals
-	stride      atomic.Int64 // see period
+	stride      atomic.Int64 // a busy group that is not urgent gets one tick in this many; see period
 
 	rejoining sync.Map // the slots that have not caught up since the start
 
-	mu     sync.Mutex          // taken after that of a group
-	ticked map[*group]struct{} // those that are not asleep
-	busy   []*group            // have work to do
+	mu     sync.Mutex          // guards the fields below; in the lock order it comes after a group's mutex
+	ticked map[*group]struct{} // the groups that are not asleep, and so get slow ticks
+	busy   []*group            // the groups that have work to do, and so get fast ticks
 	woken  chan struct{}
 }
 
-// groupCounts count since the manager was opened.
+// groupCounts counts the events of all groups since the host was opened.
 type groupCounts struct {
 	elections, handOvers, snapshots, scans, repeated, leaseMisses, ticks atomic.Int64
 }
 
-// Open reads the stored logs. No group begins before its slot needs it.
+// Open reads the stored logs. It starts no group: each starts when its slot first needs it.
 func Open(slots *slot.Table) (*Groups, error) {
 	store, err := openLogStore(slots.Env)
 	if err != nil {
@@ -69,7 +70,7 @@ func newGroups(e *env.Env) *Groups {
 	}
 }
 
-// Start starts the ticks.
+// Start starts the two goroutines that tick the groups.
 func (gs *Groups) Start() {
 	gs.beginRejoin()
 	gs.Tasks.Go(gs.runBusy)
@@ -93,8 +94,9 @@ func UsesLog(e *env.Env, svc *service.Service) bool {
 // uptime is the monotonic clock by which all replicas of this node measure their timeouts and leases.
 func (gs *Groups) uptime() time.Duration { return time.Since(gs.born) }
 
-// leaseClock converts t, a result of time.Now, for relying on a lease. The monotonic clock stands still
-// while the machine is suspended, so a jump of the wall clock ends all leases.
+// leaseClock converts t, a result of time.Now, to the uptime against which a lease is checked. The monotonic clock
+// stands still while the machine is suspended, which would stretch a lease. So a jump of the wall clock against it ends
+// all leases.
 func (gs *Groups) leaseClock(t time.Time) time.Duration {
 	now := t.Sub(gs.born)
 	lead := t.UnixNano() - gs.born.UnixNano() - int64(now)
@@ -105,7 +107,8 @@ func (gs *Groups) leaseClock(t time.Time) time.Duration {
 	return now
 }
 
-// leased reports whether a leader that was confirmed at one time was still the only one at another.
+// leased reports whether a leader that a majority has acknowledged at the time confirmed was certainly still the only
+// leader at the time at.
 func (gs *Groups) leased(confirmed, at time.Duration) bool {
 	return confirmed >= at || !gs.Config.NoLeases && at < confirmed+consensus.SafeLease && int64(confirmed) >= gs.resumed.Load()
 }
@@ -163,7 +166,8 @@ func (gs *Groups) openUnfinished(r *ring.Ring) {
 	}
 }
 
-// beginSoon has a slot's worker begin its group. A slot that cannot be opened is left to its rebuild.
+// beginSoon asks a slot's worker to start its group. If the slot cannot be opened it does nothing, since the slot will
+// be rebuilt.
 func (gs *Groups) beginSoon(svc *service.Service, p ring.Partition) {
 	if v, err := gs.slots.Open(svc, p, 0); err == nil {
 		v.Post(func(v *slot.Vnode) { v.JoinLog() })

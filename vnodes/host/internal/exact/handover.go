@@ -36,7 +36,8 @@ func (gs *Groups) AwaitHandOver(ctx context.Context, eligible func(ring.NodeID) 
 	return nil
 }
 
-// awaitedSuccessors lists the other voters, while this replica leads or its successor is being elected.
+// awaitedSuccessors returns the other voters if this replica still leads, or has just handed over and knows no new
+// leader yet. Otherwise it returns nil.
 func (g *group) awaitedSuccessors() (others []ring.NodeID) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -53,8 +54,9 @@ func (g *group) awaitedSuccessors() (others []ring.NodeID) {
 	return others
 }
 
-// handOver waits until other replicas lead the groups, which have become unfit. It gives up on
-// those without a successor, and after successorWait.
+// handOver transfers the leadership of the groups in leaving to other replicas, and waits for that. The caller has
+// marked this node's replicas as unfit to lead. It gives up on a group that has no possible successor, and on all after
+// successorWait.
 func (gs *Groups) handOver(ctx context.Context, leaving []*group) {
 	ctx, cancel := context.WithTimeout(ctx, gs.successorWait())
 	defer cancel()
@@ -72,7 +74,8 @@ func (gs *Groups) HandOverAll() {
 	gs.handOver(gs.Ctx, gs.all())
 }
 
-// seekSuccessor reports whether this replica leads, and if so asks the others how fit they are.
+// seekSuccessor marks this replica as unfit to lead, and reports whether it leads other voters. If so it sends them
+// heartbeats, whose answers say which of them could take over.
 func (g *group) seekSuccessor(now time.Duration) (leads bool) {
 	g.advance(func() {
 		g.core.Fitness = consensus.Unfit
@@ -88,7 +91,8 @@ func (g *group) seekSuccessor(now time.Duration) (leads bool) {
 	return leads
 }
 
-// handedOver reports whether another replica leads, or none can, as far as they have said since.
+// handedOver reports whether to stop waiting for a hand-over that began at since: another replica leads or has had time
+// to, or the voters' answers since then show that none can.
 func (g *group) handedOver(since time.Duration) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -10,16 +10,17 @@ import (
 	"github.com/ringcore/ringcore/vnodes/consensus"
 )
 
-// A group that is not busy is ticked only while a tick could do something. Whatever a tick reads is either part of the
-// group, whose every advance wakes it, or part of the node's conditions, whose every change wakes all groups.
+// Idle groups sleep: they get no ticks while a tick would do nothing. That is safe because every input of a tick wakes
+// the group when it changes. The group's own state changes in advance, which wakes it. The state of the nodes is polled
+// as conditions, and any change there wakes all groups.
 
 // pace is how often a group is ticked while it is not busy.
 type pace = int32
 
 const (
 	asleep pace = iota // never
-	dozing             // in every dozeRounds-th round
-	awake              // in every round, each idleTick
+	dozing             // once in dozeRounds idle ticks
+	awake              // at every idle tick
 )
 
 const dozeRounds = 5
@@ -64,8 +65,8 @@ func (gs *Groups) idleDue(round int) (due []*group) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	for g := range gs.ticked {
-		hasTurn := g.pace.Load() == awake || round%dozeRounds == 0
-		if hasTurn && !g.busy.Load() {
+		isDue := g.pace.Load() == awake || round%dozeRounds == 0
+		if isDue && !g.busy.Load() {
 			due = append(due, g)
 		}
 	}
@@ -93,8 +94,9 @@ func (g *group) setPace(to pace) {
 	}
 }
 
-// slowDown sets the slowest pace that will do. While a node is troubled no group sleeps: a leader then keeps confirming
-// itself for its followed queries, which come without an advance.
+// slowDown sets the slowest pace that is enough for the group. troubled says that some node is down, half connected,
+// slow or draining. No group sleeps then: a leader with subscribed queries must keep checking that it still leads, and
+// a new subscription does not wake the group.
 func (g *group) slowDown(troubled bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -110,7 +112,8 @@ func (g *group) slowDown(troubled bool) {
 	}
 }
 
-// settled reports whether there is nothing to save, apply, repeat or decide. mu is held.
+// settled reports whether the group has nothing to save, apply or resend, and needs no election or hand-over. mu is
+// held.
 func (g *group) settled(now time.Duration) bool {
 	switch {
 	case g.needsTick(), g.saving > 0:
@@ -131,13 +134,15 @@ func (g *group) settled(now time.Duration) bool {
 	return g.core.Ready() && g.view.commit == g.core.Last().Index && preferred == 0
 }
 
-// hasLeftovers reports whether applied entries or their outcomes are still kept. mu is held.
+// hasLeftovers reports whether the group still keeps applied entries, or replies for retried commands, which later
+// ticks must free. mu is held.
 func (g *group) hasLeftovers() bool {
 	return g.untidy || g.core.Base().Index < g.view.applied || g.missed.keys != nil || !g.calls.empty()
 }
 
-// awaitsMember reports whether a leader will have work when a member returns. That may have been away too briefly for
-// the conditions to show it. mu is held.
+// awaitsMember reports whether this leader will have work when a member returns: catching it up, or handing the
+// leadership back. It must then not sleep, because a short absence may fall between two polls of the conditions, and
+// wake nobody. mu is held.
 func (g *group) awaitsMember() bool {
 	if !g.core.Leads() {
 		return false
@@ -150,10 +155,10 @@ func (g *group) awaitsMember() bool {
 	return g.place(g.core.Self()) > 0 || g.noRoom.inForce(g.uptime())
 }
 
-// conditions is what ticks read outside their groups.
+// conditions is the state of this node and its peers on which a group's tick depends.
 type conditions struct {
 	own      ownCondition
-	troubled []nodeCondition // of the nodes that are down, half connected or avoided
+	troubled []nodeCondition // the nodes that are down, connected in only one direction, slow or draining
 }
 
 func (c conditions) anyDown() bool {

@@ -27,7 +27,7 @@ import (
 //	service u32 | partition u16             term, gen, settled, applied index, term, time: u64 | memory u8 | vote
 //	service u32 | partition u16 | cell u32  an entry's data; its time, index and term are the stamp
 //
-// A group's cells form a ring: each is reused once its entry is applied, so the store stays small.
+// A group's cells form a ring buffer: each is reused once its entry is applied, so the store stays small.
 const logFile = env.ConsensusLog
 
 const (
@@ -46,21 +46,21 @@ const (
 // would fill with tombstones. Instead each group overwrites a small ring of cells (see logFile). The store is
 // storage.Mirrored, so a flush writes only what the cells hold at that moment, and most entries never reach its file.
 //
-// A replica that has forgotten a vote or an entry must not act as a new one, or it could help elect a second leader, or one
-// that lacks a committed write. So the journal notes that the store exists. If it is then missing or damaged, every group
-// begins in the state consensus.Lost, and recovers from the other replicas.
+// A replica that has forgotten a vote or an entry must not act as a new one, or it could help elect a second leader, or
+// one that lacks a committed write. So the node's journal, a separate file, notes that the store exists. If it is then
+// missing or damaged, every group begins in the state consensus.Lost, and recovers from the other replicas.
 type logStore struct {
 	*env.Env
-	lost bool // as journal.LogLostKey
+	lost bool // an earlier store was lost, so a group without state may have had some; see journal.LogLostKey
 
-	mu     sync.Mutex // held while appending
+	mu     sync.Mutex // guards the fields below, and is held while appending to the store
 	store  storage.Store
-	writer *storage.Mirrored // of store
-	made   bool              // as journal.LogMadeKey
+	writer *storage.Mirrored // wraps store; all writes go through it
+	made   bool              // the journal has noted that the store exists; see journal.LogMadeKey
 	inUse  bool              // MarkInUse has succeeded
 	groups map[service.VnodeID]*storedLog
-	writes []storage.Write // reused, like keys
-	keys   []byte          // and headers
+	writes []storage.Write // a buffer for the records of one save
+	keys   []byte          // a buffer for the keys and headers to which those records point
 }
 
 // storedLog is what the store holds of one group.
@@ -68,17 +68,17 @@ type storedLog struct {
 	id      service.VnodeID
 	hard    consensus.HardState
 	applied consensus.Mark
-	entries []consensus.Entry // after applied
-	origin  uint64            // the index of the entry that has begun the ring, in cell 0
-	cells   uint32            // of the ring; a power of two
-	used    uint32            // cells from here on are empty
+	entries []consensus.Entry // the entries after the applied one
+	origin  uint64            // the entry with index i is in cell (i - origin) mod cells
+	cells   uint32            // the size of the ring buffer; a power of two
+	used    uint32            // all cells with this number or a higher one are empty
 	rewrite bool              // the store may differ from these fields, so the next save writes all cells
 
-	changed bool   // since the last flush
-	touched uint32 // cells from here on have not changed since then
+	changed bool   // the group's state has changed since the last flush
+	touched uint32 // the highest value of used since the last flush, which must also rewrite emptied cells
 
-	start   *journal.LogState // what the group begins with; nil once it has
-	stopped time.Time         // start has not been in use since this time; zero if not since the node started
+	start   *journal.LogState // the state with which the group will start; nil once it has started
+	stopped time.Time         // when start was last in use, as on the node that it came from; zero if before this node's start
 }
 
 // lostState is the state of a replica that has lost its log or its records.
@@ -130,7 +130,8 @@ func (ls *logStore) load() (err error) {
 	if ls.store, err = ls.Storage.Open(ls.identity(), logFile); err != nil {
 		return err
 	}
-	// The scan below skips records that the commit log replaces. Damage in one would fail every flush.
+	// Verify the whole file first. The scan below does not read records that newer writes in the commit log replace,
+	// yet damage in one of those would fail every flush.
 	if damage, err := ls.Disk.Verify(logFile); damage != nil || err != nil {
 		return errors.Join(damage, err)
 	}
@@ -138,7 +139,7 @@ func (ls *logStore) load() (err error) {
 	err = ls.store.Ascend(nil, func(key []byte, r vnodes.Record) bool {
 		s := ls.of(service.VnodeID{Service: binary.BigEndian.Uint32(key), Partition: ring.Partition(binary.BigEndian.Uint16(key[4:]))})
 		switch {
-		case len(key) == groupKeySize: // it precedes the group's cells
+		case len(key) == groupKeySize: // a group's header, which sorts before its cells
 			s.parseHeader(r.Value)
 			entries[s] = make(map[uint64]consensus.Entry)
 		case !r.Deleted():
@@ -209,7 +210,8 @@ func (ls *logStore) unfinished(svc *service.Service, p ring.Partition) bool {
 	return s.start != nil && (len(s.start.Entries) > 0 || s.start.Memory != consensus.Intact)
 }
 
-// take returns the slot's log, the state that its group begins with, and when that was last in use.
+// take is called when a slot's group starts. It returns the slot's stored log, the group's initial state, and when that
+// state was last in use.
 func (ls *logStore) take(id service.VnodeID) (_ *storedLog, _ *journal.LogState, stopped time.Time) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
@@ -229,7 +231,7 @@ func (ls *logStore) take(id service.VnodeID) (_ *storedLog, _ *journal.LogState,
 func (ls *logStore) replace(svc *service.Service, p ring.Partition, state *journal.LogState, stopped time.Time) error {
 	id := svc.Slot(p)
 	if !ls.has(id) && state.Term == 0 && state.Applied.Time == 0 && (!UsesLog(ls.Env, svc) || ls.lost == (state.Memory == consensus.Lost)) {
-		return nil // it would begin like this anyway
+		return nil // a group without stored state starts in just this state
 	}
 	done := make(chan error, 1)
 	ls.mu.Lock()
@@ -271,7 +273,7 @@ func (ls *logStore) save(s *storedLog, change *consensus.Save, whole bool, done 
 	}
 	s.rewrite = err != nil
 	if s.rewrite {
-		s.used = max(s.used, used) // a flush may still store the change
+		s.used = max(s.used, used) // the write has failed, so the cells of both the old and the new state may be in use
 	}
 	clear(ls.writes)
 	return err
@@ -287,7 +289,7 @@ func (ls *logStore) encode(s *storedLog, change *consensus.Save, whole bool) {
 	s.applied = change.Applied
 	s.entries = change.All
 	if len(s.entries) == 0 {
-		s.entries = nil // frees the applied ones
+		s.entries = nil // lets the array with the applied entries be collected
 	}
 	s.changed = true
 	s.touched = max(s.touched, s.used)
@@ -304,7 +306,7 @@ func (ls *logStore) encode(s *storedLog, change *consensus.Save, whole bool) {
 		s.used = 0
 		s.cells = max(leastCells, uint32(2)<<bits.Len(uint(len(s.entries))))
 	}
-	for index := from; index <= max(s.last(), before); index++ { // those after last were truncated
+	for index := from; index <= max(s.last(), before); index++ { // also empties the cells of truncated entries
 		cell := uint32(index-s.origin) & (s.cells - 1)
 		s.used = max(s.used, cell+1)
 		ls.add(s.id, cellKeySize, cell, s.record(index))
@@ -313,7 +315,7 @@ func (ls *logStore) encode(s *storedLog, change *consensus.Save, whole bool) {
 
 func (s *storedLog) last() uint64 { return s.applied.Index + uint64(len(s.entries)) }
 
-// record is the content of the cell of an index after applied.
+// record returns what the cell of an unapplied index holds: its entry, or a tombstone if the log is shorter.
 func (s *storedLog) record(index uint64) vnodes.Record {
 	if index > s.last() {
 		return emptyCell
@@ -337,7 +339,8 @@ func (ls *logStore) add(id service.VnodeID, keySize int, cell uint32, r vnodes.R
 	ls.writes = append(ls.writes, storage.Write{Key: ls.keys[at : at+keySize], Record: r})
 }
 
-// mirror is the store's storage.Mirror.
+// mirror implements storage.Mirror. At each flush it passes take the present header and cells of every group that has
+// changed, built from memory.
 func (ls *logStore) mirror(take func([]storage.Write)) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()

@@ -22,16 +22,16 @@ import (
 // The list is only a shortcut, and of use only while it is complete. It is dropped when memory is short or the leader
 // changes, and the snapshot then scans.
 type missed struct {
-	since  consensus.Mark // it has the keys of all dropped entries after this one
-	keys   *keySet        // nil if it has not begun, or has given up
-	gaveUp bool           // until no follower lacks a dropped entry
+	since  consensus.Mark // keys covers all dropped entries after this one
+	keys   *keySet        // nil while no keys are being collected
+	gaveUp bool           // the keys took too much memory; none are collected until no follower lacks a dropped entry
 }
 
 const (
-	missedKeyBytes = 64       // of memory for a key, besides its length
-	maxMissedBytes = 64 << 20 // for all groups, and at most 1/missedShare of the memory
+	missedKeyBytes = 64       // the memory that a remembered key takes beyond its own length
+	maxMissedBytes = 64 << 20 // the limit on all groups' keys together, or 1/missedShare of the memory if that is less
 	missedShare    = 32
-	maxOfferBytes  = 1 << 20 // of the keys in a logOffer
+	maxOfferBytes  = 1 << 20 // the limit on the keys in a logOffer
 )
 
 // compact drops old entries, and notes the keys of those that a follower lacks. mu is held.
@@ -76,11 +76,11 @@ func (m *missed) forget(total *atomic.Int64) {
 	*m = missed{}
 }
 
-// keySet is distinct keys.
+// keySet is a set of keys that also keeps their order of insertion.
 type keySet struct {
 	has   map[string]struct{}
 	list  []string // only grows, so a copy of the slice is a snapshot
-	bytes int      // of memory
+	bytes int      // the estimated memory of the set
 }
 
 func (s *keySet) add(key []byte) {
@@ -96,7 +96,8 @@ func (s *keySet) add(key []byte) {
 func eachKey(entries []consensus.Entry, fn func(key []byte)) {
 	for i := range entries {
 		if _, writes, ok := parseOutcome(entries[i].Data); ok {
-			_ = storage.EachWrite(writes, func(key []byte, _ vnodes.Stamp, _ []byte) { fn(key) }) // index has reported an error
+			// An entry that does not parse has already been logged by group.index.
+			_ = storage.EachWrite(writes, func(key []byte, _ vnodes.Stamp, _ []byte) { fn(key) })
 		}
 	}
 }
@@ -106,10 +107,11 @@ func eachKey(entries []consensus.Entry, fn func(key []byte)) {
 // Last is that replica's position.
 type logOffer struct {
 	Last consensus.Mark `json:"last"`
-	Keys [][]byte       `json:"keys"` // that its unapplied entries write
+	Keys [][]byte       `json:"keys"` // the keys that the follower's unapplied entries write
 }
 
-// offerLog returns nil if the follower may lack more than entries. mu is held.
+// offerLog returns this follower's logOffer. It returns nil, so that the leader scans, if the follower may lack records
+// of entries that it once had, or if the offer would be too large. mu is held.
 func (g *group) offerLog() *logOffer {
 	if filled := g.fetch.filled; filled.Index >= max(g.core.Last().Index, 1) {
 		return &logOffer{Last: filled}
@@ -136,7 +138,8 @@ type missedKeys struct {
 	kept    []consensus.Entry
 }
 
-// missedBy returns nil if the keys are not known. mu is held.
+// missedBy returns the keys that the follower which has sent o may have missed; nil if the leader does not know them
+// all. mu is held.
 func (g *group) missedBy(o *logOffer) *missedKeys {
 	base := g.core.Base()
 	since, dropped := base, []string(nil)
@@ -144,21 +147,21 @@ func (g *group) missedBy(o *logOffer) *missedKeys {
 		since = m.since
 		dropped = m.keys.list
 	}
-	// The keys are complete only if the follower's log has the entry since. That is so if its last entry is no earlier,
-	// and is of the same term as since, or of this leader's term.
+	// The keys are complete only if the follower's log contains the entry that the variable since marks. That is so if
+	// its last entry is no earlier, and is of the same term as since, or of this leader's term.
 	if o == nil || o.Last.Index < since.Index || o.Last.Term != since.Term && o.Last.Term != g.core.Hard().Term {
 		return nil
 	}
 	return &missedKeys{o.Keys, dropped, g.core.After(base.Index)[:g.core.Applied().Index-base.Index]}
 }
 
-// missedRecords are the records of a store under some keys.
+// missedRecords is a view of a store that has only the records under the missed keys.
 type missedRecords struct {
 	*missedKeys
 	store *slotstore.Store
 }
 
-// Ascend is a scan of all of them.
+// Ascend calls fn with all records of the view, in the order of their keys. It ignores the start key.
 func (m missedRecords) Ascend(_ []byte, fn func(key []byte, r vnodes.Record) bool) error {
 	keys := slices.Clone(m.dropped)
 	add := func(key []byte) { keys = append(keys, string(key)) }

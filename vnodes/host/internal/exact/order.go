@@ -2,7 +2,8 @@ package exact
 
 import "time"
 
-// place returns how many members are preferred to one as the leader. Without leader zones that is its index. mu is held.
+// place returns a member's rank in the order of preferred leaders, where 0 is the best. Unless the operator has chosen
+// zones for leaders, that is its index among the members. mu is held.
 func (g *group) place(member int) int {
 	return g.Config.LeaderOrder().Place(g.v.ID.Partition, g.core.Config().Members, member)
 }

@@ -10,14 +10,15 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/diskqueue"
 )
 
-// A leader paces its commands to the disks of a majority; see writeRates in package slot. A follower with a slower disk gets
-// more entries than it can flush. The leader marks those with FlagBusy, and the follower takes them as bulk work. When
-// it refuses some, it gets only heartbeats for a while.
+// A leader accepts commands only as fast as a majority's disks can flush them; see writeRates in package slot. So a
+// follower with a slower disk gets more entries than it can flush. The leader marks those with FlagBusy, and the
+// follower treats them as bulk work, which has low priority and may be refused. After a refusal it gets only heartbeats
+// for withholdTime.
 
 const (
-	spareLevel   = 0.5 // of a follower's valve, above which marked entries are bulk work
+	spareLevel   = 0.5 // the level of a follower's write throttle (Valve) above which FlagBusy entries are bulk work
 	withholdTime = 500 * time.Millisecond
-	pressedSave  = 5 * time.Second // slowSave of a disk that is busy with flushes
+	pressedSave  = 5 * time.Second // replaces slowSave, after which a save counts as hung, while flushes are behind
 )
 
 // laggards are the followers that have refused entries and have not caught up since, with the time of their last refusal.
@@ -31,7 +32,8 @@ func (l *laggards) note(node ring.NodeID, now time.Duration) {
 	(*l)[node] = now
 }
 
-// Replication implements slot.Log. It also keeps the followers from missing a leader whose commands all wait.
+// Replication implements slot.Log. While writes are throttled it also sends heartbeats, or the followers would take a
+// leader whose commands all wait for dead.
 func (g *group) Replication() (r diskqueue.Replication) {
 	g.advanceIf(func() bool {
 		r.Leads = g.core.Leads()
@@ -58,7 +60,7 @@ func (g *group) needsSnapshot(i int) bool {
 	return i != g.core.Self() && g.core.Outran() && g.core.Follower(i).Lag > kept
 }
 
-// delivery is how a leader sends an envelope.
+// delivery says whether a leader sends entries to a follower as usual, marked as bulk work, or not at all.
 type delivery uint8
 
 const (
@@ -87,7 +89,8 @@ func (g *group) deliveryOf(to ring.NodeID, e *consensus.Request) delivery {
 	return asUsual
 }
 
-// commitsWithout reports whether enough voters keep up better than node, whose disk allows share. mu is held.
+// commitsWithout reports whether the leader can commit without node, because it has a majority with followers that keep
+// up better. share is the rate of writes that node's disk allows. mu is held.
 func (g *group) commitsWithout(node ring.NodeID, share pressure.Rate) bool {
 	if !g.core.Ready() || g.core.HandingOver() || g.uptime() < g.spare.after {
 		return false
@@ -107,7 +110,7 @@ func (g *group) commitsWithout(node ring.NodeID, share pressure.Rate) bool {
 	return better >= ring.Majority(c.Voters()) && !stalled
 }
 
-// takeEntries reports whether this follower's disk can take the entries in r. Worker only.
+// takeEntries reports whether this follower's disk can take the entries in r. It runs on the vnode's worker.
 func (g *group) takeEntries(r *wire.Request) bool {
 	if r.Flags&wire.FlagBusy != 0 && g.Valve.Level() > spareLevel {
 		return g.Valve.TakeBulk(g.Valve.Share(), len(r.Effect))
@@ -117,7 +120,7 @@ func (g *group) takeEntries(r *wire.Request) bool {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.unapplied.backlog < maxUncommitted // an older leader does not slow down by itself
+	return g.unapplied.backlog < maxUncommitted // bound it here: a leader of an older release does not throttle itself
 }
 
 // answersLate reports whether the leader may be silent only because this follower's busy disk has delayed its answer.

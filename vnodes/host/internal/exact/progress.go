@@ -31,7 +31,8 @@ func (*Groups) Progress(v *slot.Vnode) slot.LogProgress {
 	return p
 }
 
-// Hurry has v apply what is committed. With tell, a leader also sends its commit index at once.
+// Hurry makes v apply its committed entries now. If tell is set and v leads, it also sends its commit index to the
+// followers, so that they can do the same.
 func (*Groups) Hurry(v *slot.Vnode, tell bool) {
 	g := groupOf(v)
 	if g == nil {

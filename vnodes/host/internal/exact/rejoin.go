@@ -11,12 +11,12 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 )
 
-// oneWayPatience is how long a slot waits after the start for a leader that runs but cannot connect to this node, whose
-// former address may still be in DNS caches.
+// oneWayPatience is how long after a restart a replica waits for a leader that is running but cannot connect to this
+// node. DNS caches may still have this node's former address.
 const oneWayPatience = time.Minute
 
-// beginRejoin marks the slots that may have missed entries while the node was stopped. Only a leader
-// can tell, so each of them asks for one.
+// beginRejoin marks as rejoining this node's replicas (slots) that may have missed entries while it was stopped. Only a
+// leader knows whether they have, so each of them will look for its leader, or start an election.
 func (gs *Groups) beginRejoin() {
 	if gs.Config.Fresh {
 		return
@@ -38,7 +38,8 @@ func (gs *Groups) votesWithOthers(r *ring.Ring, id service.VnodeID) bool {
 	return UsesLog(gs.Env, svc) && len(voters) > 1 && slices.ContainsFunc(voters, func(x ring.Replica) bool { return x.Node == gs.Node })
 }
 
-// tickRejoin begins the groups of the marked slots, and unmarks those that are done.
+// tickRejoin starts the groups of the rejoining slots, and unmarks those that have caught up or need not wait any
+// longer.
 func (gs *Groups) tickRejoin(r *ring.Ring) {
 	for _, id := range gs.RejoiningSlots() {
 		if !gs.votesWithOthers(r, id) || gs.rejoin(r, id) {
@@ -47,8 +48,8 @@ func (gs *Groups) tickRejoin(r *ring.Ring) {
 	}
 }
 
-// rejoin reports whether the slot has caught up, or waiting is of no use. Full and damaged disks
-// have checks of their own.
+// rejoin has a rejoining slot look for its leader. It returns true once the slot has caught up, or waiting is useless.
+// That includes a full or damaged disk, which other health checks report.
 func (gs *Groups) rejoin(r *ring.Ring, id service.VnodeID) (done bool) {
 	v, err := gs.slots.Open(gs.Services[id.Service], id.Partition, 0)
 	if err != nil || gs.Faults.Has(v.Store.Name) || gs.DiskFull() {
@@ -66,7 +67,7 @@ func (gs *Groups) rejoin(r *ring.Ring, id service.VnodeID) (done bool) {
 			g.sawOneWay = now
 		}
 		switch {
-		case g.core.Hard().Memory != consensus.Intact && g.core.Self() != consensus.None: // it campaigns by itself
+		case g.core.Hard().Memory != consensus.Intact && g.core.Self() != consensus.None: // a lost log: tickFollower campaigns
 		case g.caughtUp, g.core.Ready(), now > max(g.heard, g.sawOneWay)+env.DiscoveryTime:
 			done = true
 		case g.view.leader == consensus.None, now > g.heard+gs.leaderSilence():

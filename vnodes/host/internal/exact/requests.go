@@ -10,10 +10,11 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 )
 
-// readiness is what the state of the log allows for an exact request that the slot has admitted.
+// readiness is the decision on a request, given the state of the log: run it, hold it, refuse it, or repeat its earlier
+// reply.
 type readiness struct {
 	do   action
-	code wire.Code // of a refusal
+	code wire.Code // the error code, if do is refuseIt
 	text string
 }
 
@@ -21,12 +22,12 @@ type action uint8
 
 const (
 	runIt    action = iota
-	holdIt          // until the view changes
-	refuseIt        // with the code
-	repeatIt        // it has run before, and waits for its first reply
+	holdIt          // wait, and decide again when the leader, the commit index or the applied index changes
+	refuseIt        // fail with readiness.code
+	repeatIt        // the request is a duplicate, and has been queued to get the reply of its first run
 )
 
-// HoldUntilApplied holds r until the log is applied. Worker only.
+// HoldUntilApplied holds r until the log is applied. It runs on the vnode's worker.
 func (g *group) HoldUntilApplied(r *wire.Request) {
 	g.advance(func() {
 		g.wantLeader(g.uptime())
@@ -35,7 +36,7 @@ func (g *group) HoldUntilApplied(r *wire.Request) {
 	g.v.Hold(r)
 }
 
-// Serve answers an exact request that has passed the gate. Worker only.
+// Serve runs, holds or refuses a strongly consistent request that the slot has admitted. It runs on the vnode's worker.
 func (g *group) Serve(r *wire.Request) {
 	if r.Op == wire.OpRead && r.Call.Stale() {
 		g.serveStale(r)
@@ -64,7 +65,8 @@ func (g *group) Serve(r *wire.Request) {
 	}
 }
 
-// admit decides on r, and fills in the view in which it runs. mu is held.
+// admit decides whether r runs now. If so, it sets view to the unapplied writes that r sees: all for a command, and
+// otherwise the committed ones. mu is held.
 func (g *group) admit(r *wire.Request, view *overlay.View) readiness {
 	if !g.core.Leads() {
 		return g.redirect(r)
@@ -76,7 +78,7 @@ func (g *group) admit(r *wire.Request, view *overlay.View) readiness {
 	switch {
 	case !g.core.Ready(), g.core.HandingOver():
 		return readiness{do: holdIt}
-	case r.Op == wire.OpCommand && (g.holds || g.unapplied.full(g.core.Commit().Index)): // it must not overtake a command that is held
+	case r.Op == wire.OpCommand && (g.holds || g.unapplied.full(g.core.Commit().Index)): // keep the order of held commands
 		return readiness{do: holdIt}
 	case r.Op == wire.OpRead && g.inheritsUncommitted():
 		return readiness{do: holdIt}
@@ -89,7 +91,7 @@ func (g *group) admit(r *wire.Request, view *overlay.View) readiness {
 	return g.checkRepeat(r)
 }
 
-// run runs a request that the leader of term has admitted. Worker only.
+// run runs a request that the leader of term has admitted. It runs on the vnode's worker.
 func (g *group) run(r *wire.Request, term uint64, view *overlay.View) {
 	elected := g.renewed.Load() != term
 	if !g.v.Prepare(r, elected, len(view.Overlay) > 0) {
@@ -111,8 +113,9 @@ func (g *group) run(r *wire.Request, term uint64, view *overlay.View) {
 		w.code, w.reply, expired = g.v.QueryLogged(r, view)
 		g.finish(w, term, expired, nil)
 	default:
-		// Before the voters change, a barrier commits an empty entry. That shows that a majority has
-		// the log now, even if one has lost it since, and it wakes a learner that has restarted.
+		// The request is a barrier, which asks for the committed position. While the partition's replicas are being
+		// changed, it also commits an empty entry. That proves that a majority has the log now, even if a voter has
+		// lost its copy since the last commit. It also wakes a new, non-voting replica that has restarted.
 		var entry []byte
 		if g.Moving(g.v.ID.Partition) {
 			entry = []byte{}
@@ -142,14 +145,14 @@ func (g *group) redirect(r *wire.Request) readiness {
 	case leader != consensus.None && g.Config.Up(c.Members[leader].Node):
 		to = c.Members[leader].Node
 		if !r.Hasty {
-			g.wantLeader(now) // the sender may have tried that one
+			g.wantLeader(now) // the sender may have failed at that leader already, so check that it still leads
 		}
 	case leader != consensus.None && g.Config.OneWay(c.Members[leader].Node):
-		to = c.Members[leader].Node // it runs, and the router tries it through the other replicas
+		to = c.Members[leader].Node // that leader is alive, and the router can reach it through other replicas
 		g.doubtLeader(now)
 	case now < g.relayUntil:
 		to = g.relay
-	case g.set.stopping.Load(), g.saveAfter > 0 && now < g.saveAfter+slowSave: // it would not win, or cannot store its vote
+	case g.set.stopping.Load(), g.saveAfter > 0 && now < g.saveAfter+slowSave: // no election: stopping, or unable to store a vote
 	case r.Hasty && before > 0, !g.mayLead(), g.core.Self() == consensus.None, up < ring.Majority(c.Voters()):
 	default:
 		g.wantLeader(now)
@@ -158,7 +161,8 @@ func (g *group) redirect(r *wire.Request) readiness {
 	return readiness{refuseIt, wire.NotLeader, string(to)}
 }
 
-// checkRepeat is admit for a command that may have run before. mu is held.
+// checkRepeat keeps a retried command from running twice. The command gets its first reply if that is remembered, runs
+// if it has certainly not run, and otherwise fails with "maybe". mu is held.
 func (g *group) checkRepeat(r *wire.Request) readiness {
 	id, applied := r.Call.ID, g.core.Applied().Index
 	if id == 0 || r.Call.Age == 0 && g.unapplied.retryAt <= applied && !g.calls.retried(id) {
@@ -182,20 +186,24 @@ func (g *group) checkRepeat(r *wire.Request) readiness {
 	case r.Call.Age == 0, g.wouldRemember(time.Since(r.FirstSent)) && !g.v.MayHaveBypassedLog(r):
 		return readiness{}
 	case g.core.Fitness != consensus.Fit && g.uptime() < min(warmUp, g.heard+g.set.successorAge()) && g.core.Config().Voters() > 1:
-		return readiness{do: holdIt} // a replica that remembers may be about to take over; later commands wait too
+		// This leader has just restarted, and may be about to hand over to a replica that remembers the command. Later
+		// commands wait behind this one.
+		return readiness{do: holdIt}
 	}
 	return readiness{refuseIt, wire.Maybe, "the leader does not remember whether the command has run"}
 }
 
-// wouldRemember reports whether a command of that age is among the recent calls if it has run. mu is held.
+// wouldRemember reports whether g.calls is sure to have the outcome of a command that was first sent age ago, if that
+// command has run. mu is held.
 func (g *group) wouldRemember(age time.Duration) bool {
-	if !g.KnowsLeaps(age) { // clocks that were set forward make any forgotten command look older than this one
+	if !g.KnowsLeaps(age) { // the clocks may have jumped, so ages prove nothing: be sure only if nothing was forgotten
 		return g.calls.Since == 0
 	}
 	return g.calls.covers(g.StampsAgo(age))
 }
 
-// command runs a command on top of all entries, and proposes its writes. Worker only.
+// command runs a command that sees the writes of all entries, committed or not, and proposes its writes as a new entry.
+// It runs on the vnode's worker.
 func (g *group) command(w waiter, term uint64, view *overlay.View) {
 	r := w.r
 	if slot.RunsCalls(r) {
@@ -205,13 +213,14 @@ func (g *group) command(w waiter, term uint64, view *overlay.View) {
 	c := g.v.RunLogged(r, view)
 	defer c.Release()
 	if c.NoRoom {
-		g.advance(func() { g.core.Confirm(g.uptime()) }) // so that a retry passes if the followers have room again
+		g.advance(func() { g.core.Confirm(g.uptime()) }) // ask the followers whether their disks have room again, for a retry
 		r.Reply(c.Code, g.Epoch(), c.Reply)
 		return
 	}
 	w.code = c.Code
 	w.reply = c.Reply
-	// The final outcome of a retry is logged even without writes: its original may still arrive.
+	// The final outcome of a retry is logged even without writes. Its delayed original may still arrive, and must then
+	// be recognised as a duplicate.
 	o := outcome{id: r.Call.ID, retry: r.Call.Age > 0, code: w.code, reply: w.reply}
 	if c.Partial {
 		o.id = 0
@@ -229,8 +238,9 @@ func (g *group) command(w waiter, term uint64, view *overlay.View) {
 	g.finish(w, term, max(c.Latest, c.Expired), data)
 }
 
-// keepLead has the group ticked while timers and messages run, so that it sends heartbeats if they take long. Otherwise any
-// request at a follower could have another leader elected, which would begin the same calls again. Worker only.
+// keepLead has the group ticked while timers and messages run, so that it sends heartbeats if they take long. Otherwise
+// any request at a follower could have another leader elected, which would begin the same calls again. It runs on the
+// vnode's worker.
 func (g *group) keepLead() {
 	g.inCalls.Store(true)
 	if !g.busy.Swap(true) {
@@ -299,7 +309,8 @@ func (g *group) replyWhenLogged(w waiter, term, t uint64) {
 	}
 }
 
-// replyWhenConfirmed is finish for a reply that needs no entry, and so no worker.
+// replyWhenConfirmed sends a query's reply once a majority has confirmed that this replica still leads in term. It
+// writes no entry, so any goroutine may call it.
 func (g *group) replyWhenConfirmed(w waiter, term uint64) {
 	leads := false
 	g.advance(func() {
@@ -320,9 +331,9 @@ func (g *group) StillAt(index uint64) bool {
 	return g.view.leading != 0 && max(g.applying, g.view.applied) <= index
 }
 
-// serveStale answers a query with a read quorum of one, which any replica may answer. If this replica has a newer write in
-// its log and does not know whether that is committed, it refers the query to the leader. So a write that has waited for
-// all replicas is seen at each of them. Worker only.
+// serveStale answers a query with a read quorum of one, which any replica may answer. If this replica has a newer write
+// in its log and does not know whether that is committed, it refers the query to the leader. So a write that has waited
+// for all replicas is seen at each of them. It runs on the vnode's worker.
 func (g *group) serveStale(r *wire.Request) {
 	if !g.v.Service.Quick {
 		g.v.SubmitQuery(r)

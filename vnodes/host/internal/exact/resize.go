@@ -13,11 +13,11 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 )
 
-// A resize ends a partition's log when all its replicas have applied all of it. The logs of its children begin empty,
-// at the time of its last entry.
+// A resize splits each partition into several, its children. The parent's log ends when all its replicas have applied
+// all of it. Each child's log begins empty, but continues from the timestamp of the parent's last entry.
 
-// AwaitApplied returns when all groups have applied their logs, and all followers of those that lead here have them.
-// It is for a time when no command runs.
+// AwaitApplied waits until each of this node's groups has applied its whole log, and, where this node leads, all
+// followers have received it. The caller must have stopped commands.
 func (gs *Groups) AwaitApplied(ctx context.Context) error {
 	for open := gs.all(); ; {
 		rest := open[:0]
@@ -45,7 +45,7 @@ func (g *group) allApplied() bool {
 			return false
 		}
 	}
-	return g.core.Applied().Index == g.core.Last().Index || g.core.Self() == consensus.None // its slot has moved
+	return g.core.Applied().Index == g.core.Last().Index || g.core.Self() == consensus.None // or the replica has moved away
 }
 
 // Successor returns the state that the logs of v's children begin with. Its Applied.Time is the same on all replicas
@@ -65,6 +65,6 @@ func Successor(v *slot.Vnode) (s journal.LogState, intact bool) {
 // Inherit durably stores the result of Successor for a slot that has not begun.
 func (gs *Groups) Inherit(svc *service.Service, p ring.Partition, s journal.LogState) error {
 	calls := recentCalls(s.Calls)
-	s.Calls = calls.clone() // each child adds to its own
+	s.Calls = calls.clone() // a copy, because the children share s and each appends its own outcomes
 	return gs.store.replace(svc, p, &s, time.Time{})
 }

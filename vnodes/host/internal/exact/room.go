@@ -6,11 +6,13 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// A follower with a full disk refuses entries while the others are a majority. If they are not, the leader
-// runs only commands that need no room (see vnodes.Tx.UseReserve), and has full followers take its log
-// anyway: an entry that stayed uncommitted would hold up the releases and listings behind it.
+// A follower with a full disk refuses entries, which is harmless while the others are a majority. If they are not, the
+// leader runs only the commands that may use the disk's reserve (see vnodes.Tx.UseReserve), and tells full followers to
+// accept its entries anyway. Otherwise one uncommitted entry would block all requests behind it, such as listings and
+// releases of locks.
 
-// refusalLasts is how long a leader goes by a refusal, unless the follower turns out fit again.
+// refusalLasts is how long a leader assumes that a follower's disk is still full, unless the follower reports earlier
+// that it is fit again.
 const refusalLasts = time.Minute
 
 // diskRefusal is a follower's refusal of entries for lack of space.
@@ -29,7 +31,8 @@ func (d *diskRefusals) note(member int, text string, now time.Duration) {
 	(*d)[member] = diskRefusal{now, text}
 }
 
-// inForce reports whether a refusal still counts. The leader then sends a heartbeat each second, whose answer may end that.
+// inForce reports whether any refusal is younger than refusalLasts. The leader then sends a heartbeat each second, to
+// learn when that disk has room again.
 func (d *diskRefusals) inForce(now time.Duration) bool {
 	for _, x := range *d {
 		if now < x.at+refusalLasts {
@@ -39,8 +42,9 @@ func (d *diskRefusals) inForce(now time.Duration) bool {
 	return false
 }
 
-// lacksRoom returns the end of an error message if the followers that have refused entries within that time
-// leave fewer than need voters to store one. mu is held.
+// lacksRoom checks whether full disks leave fewer than need voters that can store an entry. A disk counts as full if
+// its last refusal is younger than within. It returns the reason, as a suffix for an error message, or "" if there is
+// room. mu is held.
 func (g *group) lacksRoom(need int, within time.Duration) (why string) {
 	if len(g.noRoom) == 0 {
 		return ""
@@ -61,7 +65,7 @@ func (g *group) lacksRoom(need int, within time.Duration) (why string) {
 	return "; at another replica, " + why
 }
 
-// majorityLacksRoom is lacksRoom for a commit. mu is held.
+// majorityLacksRoom returns why full disks keep a majority from storing an entry; "" if they do not. mu is held.
 func (g *group) majorityLacksRoom() (why string) {
 	return g.lacksRoom(ring.Majority(g.core.Config().Voters()), refusalLasts)
 }

@@ -20,38 +20,39 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/transfer"
 )
 
-// barrierAsk is the body of OpBarrier. The leader of the header's gen answers with a barrier, then
-// with chunks of records if they are asked for, and an empty last one.
+// barrierAsk is the body of OpBarrier, by which a replica asks its leader for the committed position, or for a
+// snapshot. The leader must have the gen (the version of the partition's list of replicas) of the request's header. It
+// answers with a barrier. If Records is set, chunks of records follow, ended by an empty one.
 type barrierAsk struct {
 	Service string    `json:"service"`
 	Records bool      `json:"records,omitempty"`
-	After   uint64    `json:"after,omitempty"` // only records stamped later
-	Log     *logOffer `json:"log,omitempty"`   // with records; an older leader ignores it
+	After   uint64    `json:"after,omitempty"` // send only the records that were written after this timestamp
+	Log     *logOffer `json:"log,omitempty"`   // with Records: saves the leader a scan; older releases ignore it
 }
 
-// barrier is a position in the log, no earlier than any entry that was committed when it was asked
-// for. The leader's records hold all entries up to it.
+// barrier is like Raft's read index: a position in the log, no earlier than any entry that was committed when it was
+// asked for. The leader's records hold all entries up to it.
 type barrier struct {
 	consensus.Mark
 	Leading uint64        `json:"leading"` // the leader's term
-	Calls   journal.Calls `json:"calls"`   // with records only
+	Calls   journal.Calls `json:"calls"`   // recent commands' outcomes, to recognise retries; only in a snapshot
 
-	Reusable bool `json:"reusable,omitempty"` // the stream takes a further request; an older leader closes it
+	Reusable bool `json:"reusable,omitempty"` // the stream stays open for another request; older releases close it
 }
 
 const (
 	barrierTimeout = 5 * time.Second
-	afterSnapshot  = 2 * time.Second // a leader keeps its entries this long, for the follower to continue with
-	maxFetches     = 64              // snapshots that a node fetches at a time, or that wait for a stream
+	afterSnapshot  = 2 * time.Second // how long a leader keeps its entries after a snapshot, so that the follower can continue
+	maxFetches     = 64              // the most snapshots that a node fetches at once, including those that wait for a stream
 )
 
-// snapshotFetch is the state of a follower's catch-up from the leader's records. An entry's writes
-// are stamped later than the time of the entry before, so it needs only the records after a time.
+// snapshotFetch is the state of a follower's catch-up from the leader's records. The timestamps of writes rise along
+// the log, so the follower needs only the records that are newer than its last applied entry.
 type snapshotFetch struct {
 	running bool
-	after   time.Duration  // the next try
-	filled  consensus.Mark // the records hold all entries up to here, whatever the log says
-	allowed bool           // although the slot is catching up: a snapshot will not repeat its fill
+	after   time.Duration  // the earliest time for the next attempt
+	filled  consensus.Mark // a copy has brought the records up to this entry, even if the local log ends earlier
+	allowed bool           // a replica that is still catching up may fetch too, since its initial copy has ended
 }
 
 // openGroup returns the group of a slot, which it begins if need be.
@@ -68,7 +69,8 @@ func (gs *Groups) openGroup(ctx context.Context, svc *service.Service, p ring.Pa
 	return groupOf(v), nil
 }
 
-// ownBarrier returns a barrier if this replica leads in gen. Else the error may name a better one.
+// ownBarrier returns a barrier if this replica leads, and its list of replicas has the version gen. Otherwise the error
+// may name the node to ask instead.
 func (g *group) ownBarrier(ctx context.Context, gen uint64, hasty bool) (b barrier, err error) {
 	answer := make(chan *wire.Error, 1)
 	g.set.slots.Dispatch(&wire.Request{
@@ -97,8 +99,9 @@ func (g *group) ownBarrier(ctx context.Context, gen uint64, hasty bool) (b barri
 	return b, err
 }
 
-// snapshotPoint returns the position that a leader's records hold, and the result of missedBy. It does not wait
-// for a commit, which may need the very follower that asks for the snapshot.
+// snapshotPoint returns the leader's applied position, at which a snapshot is taken, and the keys that the follower has
+// missed, if those are known. It does not wait for a commit, which may need the very follower that asks for the
+// snapshot.
 func (g *group) snapshotPoint(gen uint64, o *logOffer) (barrier, *missedKeys, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -152,7 +155,7 @@ func (g *group) sendRecords(in *transfer.Inbound, after uint64, keys *missedKeys
 		g.set.counts.scans.Add(1)
 	}
 	err := g.readRecords(g.Ctx, after, keys, func(o *transfer.Chunker) error {
-		g.keepFor(keepTime) // the follower continues with the entries since the barrier
+		g.keepFor(keepTime) // keep the entries after the snapshot's position, which the follower needs next
 		if err := g.paceOut(g.Ctx, o.Bytes); err != nil {
 			return err
 		}
@@ -184,7 +187,7 @@ func (g *group) readRecords(ctx context.Context, after uint64, keys *missedKeys,
 	return g.v.Check()
 }
 
-// paceOut waits until the operator's limit lets a leader send size bytes of a snapshot.
+// paceOut waits until the bandwidth limit for transfers lets a leader send size bytes of a snapshot.
 func (g *group) paceOut(ctx context.Context, size int) error {
 	if g.canSpareOne() && !g.Pacer.Out.Pass(ctx, size) {
 		return ctx.Err()
@@ -192,8 +195,8 @@ func (g *group) paceOut(ctx context.Context, size int) error {
 	return nil
 }
 
-// canSpareOne reports whether a majority is up without the replica that catches up. Otherwise requests wait for that,
-// and the operator's limits on transfers do not apply.
+// canSpareOne reports whether a majority is up without the replica that catches up. If not, requests are waiting for
+// that replica, so its snapshot ignores the bandwidth limits for transfers.
 func (g *group) canSpareOne() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -201,7 +204,7 @@ func (g *group) canSpareOne() bool {
 	return up > ring.Majority(g.core.Config().Voters())
 }
 
-// barrier gets a barrier from whichever replica leads in the installed gen.
+// barrier finds the partition's leader under this node's current ring, and gets a barrier from it.
 func (g *group) barrier(ctx context.Context) (barrier, error) {
 	ctx, cancel := context.WithTimeout(ctx, barrierTimeout)
 	defer cancel()
@@ -213,7 +216,7 @@ func (g *group) barrier(ctx context.Context) (barrier, error) {
 		b, err := g.ownBarrier(ctx, gen, try == 0)
 		g.advance(func() {
 			if g.core.Leader() == consensus.None {
-				g.wantLeader(g.uptime()) // the replica that is asked next holds the request, and may be unable to save its vote
+				g.wantLeader(g.uptime()) // campaign here too: the replica asked next would wait for an election that its disk may prevent
 			}
 		})
 		for hop := 0; err != nil && hop < 2; hop++ {
@@ -240,7 +243,7 @@ func (gs *Groups) hasMajority(members []ring.Replica) bool {
 	return len(slices.DeleteFunc(voters, func(x ring.Replica) bool { return x.Node != gs.Node && !gs.Config.Up(x.Node) })) >= need
 }
 
-// CatchUp returns when a leader is ready in the installed gen of p, and the slot's records hold all
+// CatchUp waits until p has a working leader under this node's current ring, and this node's replica has applied all
 // that was committed before the call.
 func (gs *Groups) CatchUp(ctx context.Context, svc *service.Service, p ring.Partition) error {
 	g, err := gs.openGroup(ctx, svc, p)
@@ -255,7 +258,7 @@ func (gs *Groups) CatchUp(ctx context.Context, svc *service.Service, p ring.Part
 	defer cancel()
 	return g.await(ctx, func() bool {
 		if g.view.applied < b.Index && !g.core.Leads() {
-			g.wantLeader(g.uptime()) // an idle leader then repeats its commit index
+			g.wantLeader(g.uptime()) // looking for a leader makes an idle one resend its commit index
 		}
 		return g.view.applied >= b.Index
 	})
@@ -286,7 +289,8 @@ func (g *group) fetchSnapshot(now time.Duration) {
 	})
 }
 
-// restore ends fetchSnapshot. Worker only.
+// restore finishes fetchSnapshot: if the records were copied, it restarts the log at the snapshot's position. It runs
+// on the vnode's worker.
 func (g *group) restore(b *barrier, err error) {
 	restored := false
 	g.advanceAndSave(func() bool {

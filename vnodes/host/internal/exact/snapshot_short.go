@@ -14,12 +14,13 @@ import (
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
-// A stream costs two or three round trips before its first request. So a barrier, and a snapshot of a few records, are
-// first asked for on the shared connection. Only a long answer, or an older leader, needs a stream.
+// Opening a stream, a connection of its own, costs two or three round trips. So a replica first asks its leader on the
+// nodes' shared connection, both for a barrier (the committed position of the log) and for a snapshot. It needs a
+// stream only if the answer is long, or the leader runs an older release.
 
 const (
-	shortBytes   = 16 << 10 // of such a request, and of the records in its answer
-	shortRecords = 2048     // a leader scans no larger partition for one
+	shortBytes   = 16 << 10 // the most bytes in a request on the shared connection, and in the records of its answer
+	shortRecords = 2048     // a snapshot that must scan a partition with more records needs a stream
 )
 
 // shortAnswer is the reply to an OpBarrier on the shared connection.
@@ -66,7 +67,7 @@ func (gs *Groups) answerShort(r *wire.Request, ask barrierAsk) ([]byte, error) {
 		return nil, err
 	}
 	body, err := json.Marshal(a)
-	if len(body) > 2*shortBytes { // it has many recent calls
+	if len(body) > 2*shortBytes { // the records fit, but the outcomes of recent commands make the answer too long
 		return nil, errNeedsStream
 	}
 	return body, err
@@ -157,7 +158,7 @@ func (g *group) askBarrier(ctx context.Context, node ring.NodeID, gen uint64, as
 	return g.askOn(ctx, p, ask)
 }
 
-// mergeChunk stores records of a snapshot, within the operator's limit.
+// mergeChunk stores some records of a snapshot, after waiting for the bandwidth limit for transfers.
 func (g *group) mergeChunk(ctx context.Context, size int, writes []storage.Write) error {
 	if g.canSpareOne() && !g.Pacer.In.Pass(ctx, size) {
 		return ctx.Err()

@@ -11,12 +11,12 @@ import (
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
-// A new connection takes many round trips to reach its share of a long link. So long snapshots from one leader follow
-// each other on a few streams, which stay open while any snapshot waits.
+// TCP's slow start makes a new connection slow for many round trips, which matters between distant nodes. So large
+// snapshots from one leader reuse a few streams, which stay open while any snapshot waits for one.
 
 const (
-	leaderStreams = 4  // to one leader, and to all near ones together
-	maxStreams    = 16 // to all distant leaders together
+	leaderStreams = 4  // the most streams to one node, and also to all nodes nearer than distantTrip together
+	maxStreams    = 16 // the most streams to all distant nodes together
 	distantTrip   = 10 * time.Millisecond
 )
 
@@ -28,7 +28,7 @@ type streamPools struct {
 
 type streamPool struct {
 	users int
-	free  chan *transfer.Pipe // nil stands for one that is not open
+	free  chan *transfer.Pipe // the idle streams; a nil element is the right to open one
 }
 
 // enter returns the pool of a node. leave must follow.
@@ -68,7 +68,7 @@ func (ps *streamPools) leave(node ring.NodeID) {
 	}
 }
 
-// streamSnapshot is askBarrier for records, on one of the streams to node.
+// streamSnapshot fetches a snapshot from node over a pooled stream, and returns its position in the log.
 func (g *group) streamSnapshot(ctx context.Context, node ring.NodeID, gen uint64, ask barrierAsk) (b barrier, err error) {
 	pool := g.set.pools.enter(node)
 	defer g.set.pools.leave(node)
@@ -104,7 +104,8 @@ func (g *group) streamSnapshot(ctx context.Context, node ring.NodeID, gen uint64
 	return b, err
 }
 
-// askOn is askBarrier on a stream.
+// askOn sends ask on the stream p, stores any records that the leader sends, and returns the leader's position in the
+// log.
 func (g *group) askOn(ctx context.Context, p *transfer.Pipe, ask barrierAsk) (b barrier, err error) {
 	_, err = p.AskJSON(ask, &b, barrierTimeout)
 	if err != nil || !ask.Records {

@@ -11,11 +11,11 @@ import (
 // A commit needs only a majority. So a busy leader picks a spare follower, which gets its entries in
 // batches, a few ticks late. That saves nearly half of the messages.
 
-// spareChoice is what a leader picks its spare follower by.
+// spareChoice is the data from which a leader chooses its spare follower.
 type spareChoice struct {
-	trips    [ring.MaxReplicas]time.Duration // smoothed round trips of appends, syncs included
-	previous uint64                          // the last index at the previous tick
-	after    time.Duration                   // there is no spare before this
+	trips    [ring.MaxReplicas]time.Duration // by member, the smoothed time that an append takes, including its sync
+	previous uint64                          // the log's last index at the previous tick
+	after    time.Duration                   // until this time no follower is spare; see needAll
 }
 
 func (s *spareChoice) measured(member int, trip time.Duration) {
@@ -30,10 +30,12 @@ func (g *group) pickSpare(now time.Duration) int {
 	if !busy || stalled || now < s.after || c.Voters() < 3 || g.Config.Off.Has(fastpath.SpareFollower) {
 		return consensus.None
 	}
-	// A distant follower may not have answered an append yet, and commits must not come to depend on it.
+	// Count the network's round trip too. A distant follower that has answered no append yet would otherwise look fast,
+	// and commits would come to wait for it.
 	trip := func(i int) time.Duration { return max(s.trips[i], g.Config.RoundTrips.To(c.Members[i].Node)) }
-	// By default it is the node whose id precedes this one's, in a circle. Then a node's groups agree,
-	// which saves system calls, and no node is everybody's spare.
+	// By default the spare is the voter whose ID precedes this node's, wrapping around. So the groups that a node leads
+	// tend to choose the same spare, and their messages share system calls, while different leaders choose different
+	// ones.
 	spare, slowest, avoided := consensus.None, consensus.None, consensus.None
 	for i, m := range c.Members[:c.Voters()] {
 		if i == g.core.Self() {
@@ -61,10 +63,11 @@ func (g *group) pickSpare(now time.Duration) int {
 	return spare
 }
 
-// between reports whether b lies on the way from a up to c, in a circle.
+// between reports whether b comes after a and before c, in ascending order with wrap-around.
 func between(a, b, c ring.NodeID) bool { return a < b && b < c || c < a && (a < b || b < c) }
 
-// needAll ends batching for a while, because a write waits for more than a majority. mu is held.
+// needAll does without a spare follower for a second, because a write waits for more copies than a majority. mu is
+// held.
 func (g *group) needAll() {
 	g.spare.after = g.uptime() + time.Second
 	g.core.SetSpare(consensus.None)

@@ -17,22 +17,22 @@ type GroupStatus struct {
 	Leader    ring.NodeID    `json:"leader,omitempty"` // empty if unknown
 	Leads     bool           `json:"leads,omitempty"`
 	Term      uint64         `json:"term"`
-	Last      uint64         `json:"last"` // indexes in the log
+	Last      uint64         `json:"last"` // Last, Commit and Applied are indexes in the log
 	Commit    uint64         `json:"commit"`
 	Applied   uint64         `json:"applied"`
-	Lease     time.Duration  `json:"lease,omitempty"`     // what is left of a leader's
+	Lease     time.Duration  `json:"lease,omitempty"`     // the remaining time of the lease, if this replica leads
 	Lost      bool           `json:"lost,omitempty"`      // its log was lost, and it has not recovered yet
 	Restoring bool           `json:"restoring,omitempty"` // it needs a snapshot
 }
 
-// GroupCounts count since the node's start.
+// GroupCounts counts the events of all the node's replicated logs since it started.
 type GroupCounts struct {
-	Elections   int64 `json:"elections"`    // won here
-	HandOvers   int64 `json:"hand_overs"`   // begun here
-	Snapshots   int64 `json:"snapshots"`    // restored here
-	Scans       int64 `json:"scans"`        // snapshots for which a partition was read in full here
-	Repeated    int64 `json:"repeated"`     // retries that got their first reply
-	LeaseMisses int64 `json:"lease_misses"` // reads that had to ask a majority
+	Elections   int64 `json:"elections"`    // elections that this node has won
+	HandOvers   int64 `json:"hand_overs"`   // transfers of leadership that it has begun
+	Snapshots   int64 `json:"snapshots"`    // snapshots that it has restored
+	Scans       int64 `json:"scans"`        // snapshots that it has sent by scanning a whole partition
+	Repeated    int64 `json:"repeated"`     // retried commands answered with their remembered reply
+	LeaseMisses int64 `json:"lease_misses"` // reads that had no valid lease, and had to ask a majority
 }
 
 // Statuses describes the replicas of exact partitions that were used since the start.
@@ -46,7 +46,8 @@ func (gs *Groups) Statuses() (all []GroupStatus, counts GroupCounts) {
 	return all, GroupCounts{c.elections.Load(), c.handOvers.Load(), c.snapshots.Load(), c.scans.Load(), c.repeated.Load(), c.leaseMisses.Load()}
 }
 
-// Unelected lists the partitions whose election after a forced change waits for a voter that is down.
+// Unelected lists the partitions that have elected no leader since their voters were changed by force, and that have a
+// voter which is down.
 func (gs *Groups) Unelected() (all []ring.Partition) {
 	for _, g := range gs.all() {
 		g.mu.Lock()
@@ -60,7 +61,7 @@ func (gs *Groups) Unelected() (all []ring.Partition) {
 	return slices.Compact(all)
 }
 
-// StatusOf is nil unless v takes part in a group.
+// StatusOf returns the status of v's replica; nil if v is no member of a consensus group.
 func StatusOf(v *slot.Vnode) *GroupStatus {
 	if g := groupOf(v); g != nil {
 		if s, member := g.status(); member {

@@ -6,7 +6,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/overlay"
 )
 
-// term is the context of a leader's term. It is made when somebody asks for it.
+// term holds a context that is cancelled when this replica stops leading. Leading creates it on first use.
 type term struct {
 	ctx    context.Context
 	cancel context.CancelFunc

@@ -15,9 +15,9 @@ import (
 // load on few. A group with an election, a hand-over or a stalled commit is urgent, and is served by every tick.
 const (
 	busyTick   = 20 * time.Millisecond
-	idleTick   = 200 * time.Millisecond // see idle.go; no busy group waits longer for a tick
+	idleTick   = 200 * time.Millisecond // the interval for groups without work (see idle.go), and the longest for busy ones
 	tickGroups = 64
-	inTurn     = time.Duration(math.MaxInt64) // see urgentAt
+	never     = time.Duration(math.MaxInt64) // a time that is never reached
 )
 
 // needsTick reports whether the group has work to do. mu is held.
@@ -39,14 +39,14 @@ func (g *group) needsTick() bool {
 	return g.view.commit > g.view.applied || g.core.HandingOver()
 }
 
-// urgentAt returns the time from which a busy group must be served by every tick, or inTurn if the rotation is enough. mu
-// is held.
+// urgentAt returns the time from which a busy group must be served by every tick, or never if the rotation is enough.
+// mu is held.
 func (g *group) urgentAt(now time.Duration) time.Duration {
 	switch {
 	case g.holds, g.core.NeedsSnapshot(), g.wantedUntil > now:
 		return 0
 	case !g.core.Leads():
-		return inTurn
+		return never
 	case !g.core.Ready(), g.core.HandingOver(), g.core.Fitness != consensus.Fit:
 		return 0
 	}
@@ -92,7 +92,7 @@ func (gs *Groups) takeDue(round int, now time.Duration) (due []*group) {
 	stride := min(1+(len(gs.busy)-1)/tickGroups, int(idleTick/busyTick))
 	gs.stride.Store(int64(stride))
 	gs.busy = slices.DeleteFunc(gs.busy, func(g *group) bool {
-		if stride > 1 && (round+g.turn)%stride != 0 && now < time.Duration(g.urgent.Load()) {
+		if stride > 1 && (round+g.stagger)%stride != 0 && now < time.Duration(g.urgent.Load()) {
 			return false
 		}
 		g.busy.Store(false)

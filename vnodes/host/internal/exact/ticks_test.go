@@ -12,8 +12,8 @@ import (
 func busyGroups(n int) (gs *Groups, all []*group) {
 	gs = newGroups(nil)
 	for i := range n {
-		g := &group{set: gs, turn: i}
-		g.urgent.Store(int64(inTurn))
+		g := &group{set: gs, stagger: i}
+		g.urgent.Store(int64(never))
 		gs.tickSoon(g)
 		all = append(all, g)
 	}
@@ -78,15 +78,15 @@ func TestWhatIsUrgent(t *testing.T) {
 		change func(*group)
 		want   time.Duration
 	}{
-		"a leader":            {func(*group) {}, inTurn},
-		"a follower":          {func(g *group) { g.core.StepDown() }, inTurn},
+		"a leader":            {func(*group) {}, never},
+		"a follower":          {func(g *group) { g.core.StepDown() }, never},
 		"a waiting command":   {func(g *group) { g.waiters = []waiter{{at: now}} }, now + busyTick},
 		"held requests":       {func(g *group) { g.holds = true }, 0},
 		"a hand-over":         {func(g *group) { g.core.HandOver(1) }, 0},
 		"an unfit leader":     {func(g *group) { g.core.Fitness = consensus.Unfit }, 0},
 		"an election":         {func(g *group) { g.core.StepDown(); g.wantLeader(now) }, 0},
 		"a failed request":    {refuse, 0},
-		"a node that is down": {func(g *group) { refuse(g); g.Config.Up = newTestGroup("a", nil, nil).Config.Up }, inTurn},
+		"a node that is down": {func(g *group) { refuse(g); g.Config.Up = newTestGroup("a", nil, nil).Config.Up }, never},
 	} {
 		g := newTestLeader(t)
 		c.change(g)

@@ -10,48 +10,51 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/follow"
 )
 
-// These times pace a replica or concern its own node, so distance does not change them. The others are in waits.go.
+// These durations do not grow with the round trip between nodes, since they only pace a replica or concern its own
+// node. Those that do are in waits.go.
 const (
-	campaignStep = 40 * time.Millisecond  // between tries, and between replicas in their order
-	relayTime    = 300 * time.Millisecond // how long an answer that names a leader is used
-	slowTrip     = 700 * time.Millisecond // a slow leader allows for this round trip in a hand-over
-	slowSave     = time.Second            // a disk that takes longer makes its replica unfit
-	warmUp       = 3 * time.Second        // after a start, other replicas know recent calls better
-	applyTicks   = 5                      // from one batch to the next
+	campaignStep = 40 * time.Millisecond  // between a replica's campaigns, and the head start of each preferred replica
+	relayTime    = 300 * time.Millisecond // how long requests are redirected to a member that has said it knows a leader
+	slowTrip     = 700 * time.Millisecond // extra time for a hand-over by a leader whose node is slow
+	slowSave     = time.Second            // a replica whose save takes longer is unfit to lead
+	warmUp       = 3 * time.Second        // after a restart, others are preferred as leaders this long: they can recognise retries
+	applyTicks   = 5                      // committed entries are applied once in this many ticks
 	tidyAfter    = time.Second
 
-	// Applied entries are kept for followers that lag. keepTime is well below the lag of GC
-	// watermarks, so that no write is replayed after the tombstone that deleted it is gone.
-	keepBytes = 64 << 20 // for all groups
+	// These limit the applied entries that are kept for lagging followers. keepTime is well below the age at which
+	// tombstones are collected. Otherwise an old entry could bring back a deleted key whose tombstone is gone.
+	keepBytes = 64 << 20 // for all groups of the node together
 	keepTime  = 30 * time.Second
 )
 
-// timers are a group's deadlines, by groups.uptime.
+// timers holds a group's deadlines, and the state of its elections. Times are values of Groups.uptime.
 type timers struct {
-	heard                 time.Duration // from a leader, or when it has become one
+	heard                 time.Duration // when a leader was last heard from, or this replica began or ceased to lead
 	savedAt               time.Duration // when saving last made progress
 	saveAfter             time.Duration // when a failed save is tried again
 	applyAfter            time.Duration // when a failed apply is tried again
 	campaignAfter         time.Duration
-	wantedUntil           time.Duration // a leader is wanted
+	wantedUntil           time.Duration // until then the replica campaigns, unless it hears from a leader
 	handOverAt            time.Duration // when the last hand-over began
 	renewedAt             time.Duration // when a read last asked to renew the lease
-	applyTurn             time.Duration // see applyDue
-	keepUntil             time.Duration // a follower continues from a snapshot
+	applyInterval             time.Duration // the number of the interval in which applyDue last returned true
+	keepUntil             time.Duration // until then extra entries are kept, for a follower that fetches a snapshot
 	relayUntil            time.Duration
-	namedFirst, namedLast time.Duration // see doubtLeader
-	relay                 ring.NodeID   // a member that reaches a leader
-	yieldedIn             uint64        // the term in which it has let a preferred candidate go first
+	namedFirst, namedLast time.Duration // the first and last redirect to a leader that is out of reach; see doubtLeader
+	relay                 ring.NodeID   // a member that reaches the leader; requests go there until relayUntil
+	yieldedIn             uint64        // the last term in which this replica has withdrawn for a preferred candidate
 	handOverDue           bool          // a hand-over waits for the end of a command
-	failedOver            bool          // its last candidacy began when its leader fell silent
-	sawOneWay             time.Duration // when a link with a voter last worked one way only, while it rejoined
-	caughtUp              bool          // it once had all that a ready leader had committed
+	failedOver            bool          // this replica's last campaign began because its leader fell silent
+	sawOneWay             time.Duration // when a link to a voter last worked in only one direction, after a restart
+	caughtUp              bool          // since its start, this replica has at some time had all committed entries
 }
 
-// tickBacklog is the most bytes that a tick applies itself. It holds the cork, and other groups wait.
+// tickBacklog is the most bytes that a tick applies on the ticker's goroutine. More is left to the vnode's worker,
+// because the other groups' ticks and buffered messages wait meanwhile.
 const tickBacklog = 256 << 10
 
-// tick does all that depends on time.
+// tick does the group's periodic work: elections and resends, failing requests that have timed out, and applying
+// committed entries.
 func (g *group) tick() {
 	var late []waiter
 	var holds, unapplied, short bool
@@ -90,8 +93,8 @@ func (g *group) tickCore(now time.Duration) {
 	}
 }
 
-// keepLimit is how many bytes of entries the group may keep: its share, unless there is room or a
-// snapshot depends on them. mu is held.
+// keepLimit returns how many bytes of entries the group may keep in memory. That is an equal share of keepBytes, or up
+// to maxUnapplied while the node is below keepBytes or a follower will need the entries after a snapshot. mu is held.
 func (g *group) keepLimit(now time.Duration) int {
 	if g.set.keptBytes.Load() < keepBytes || now < g.keepUntil {
 		return maxUnapplied
@@ -99,17 +102,17 @@ func (g *group) keepLimit(now time.Duration) int {
 	return keepBytes / g.v.Service.Partitions / len(g.Services)
 }
 
-// keepFor keeps entries beyond the group's share for d.
+// keepFor lets the group keep more entries than its share of keepBytes, for the time d.
 func (g *group) keepFor(d time.Duration) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.keepUntil = g.uptime() + d
 }
 
-// account sets the group's part of keptBytes. mu is held.
+// account records the size of the group's log in the node's total, keptBytes. mu is held.
 func (g *group) account(size int) {
 	if g.core.Self() == consensus.None {
-		size = 0 // it may never tick again
+		size = 0 // a replica that is no member may never tick again to take its bytes off the total
 	}
 	g.set.keptBytes.Add(int64(size - g.accounted))
 	g.accounted = size
@@ -118,13 +121,14 @@ func (g *group) account(size int) {
 // applyDue reports whether it is time to apply a batch of entries. The groups of a node are staggered, so that they do not
 // all apply in the same tick. mu is held.
 func (g *group) applyDue(now time.Duration) bool {
-	turn := (now + time.Duration(g.turn)*busyTick) / (applyTicks * g.set.period())
-	due := turn != g.applyTurn
-	g.applyTurn = turn
+	interval := (now + time.Duration(g.stagger)*busyTick) / (applyTicks * g.set.period())
+	due := interval != g.applyInterval
+	g.applyInterval = interval
 	return due
 }
 
-// tickLeader retries followers and hands over to a better leader. mu is held.
+// tickLeader resends to followers that are behind, and steps down or hands over if another replica should lead. mu is
+// held.
 func (g *group) tickLeader(now time.Duration) {
 	if g.noRoom.inForce(now) {
 		g.core.Confirm(now - time.Second)
@@ -137,18 +141,20 @@ func (g *group) tickLeader(now time.Duration) {
 	}
 	for i, m := range c.Members {
 		if i != g.core.Self() && g.Config.Up(m.Node) {
-			quiet := g.set.period() + busyTick // the next entry may bring the commit index along
+			quiet := g.set.period() + busyTick // wait this long to send the commit index alone: a new entry may carry it
 			if g.core.Follower(i).Failing {
 				quiet = busyTick / 2
 			}
 			g.core.Retry(i, now-quiet)
 		}
 	}
-	if follow.Any(g.v) && (up < c.Voters() || g.hasOneWayLink()) { // a successor could not tell this leader of its writes
+	// This leader may have been replaced without hearing of it, and its subscribed queries would then miss the new
+	// leader's writes. So it checks with a majority.
+	if follow.Any(g.v) && (up < c.Voters() || g.hasOneWayLink()) {
 		g.core.Confirm(now - g.set.leaderSilence())
 	}
 	slow := g.v.InSlowTurn()
-	if slow || g.v.InSlowCommand() { // see keepLead
+	if slow || g.v.InSlowCommand() { // send heartbeats during a slow handler, so that no follower campaigns
 		g.core.Confirm(now - consensus.LeaseTime/4)
 	}
 	g.core.SetSpare(consensus.None)
@@ -183,7 +189,7 @@ func (g *group) beginHandOver(now time.Duration) {
 	}
 }
 
-// slack extends the times of a hand-over if this node is slow, since its link may be the cause.
+// slack returns extra time for a hand-over if this node is known to be slow, since the cause may be its network link.
 func (g *group) slack() time.Duration {
 	if g.Config.Avoided(g.Node) && !g.Config.Draining() {
 		return slowTrip
@@ -191,21 +197,22 @@ func (g *group) slack() time.Duration {
 	return 0
 }
 
-// needsLeader reports whether a follower has something that only a leader can decide. mu is held.
+// needsLeader reports whether a follower needs a leader even without a request: it has uncommitted entries, has lost
+// its log, or has yet to see an election that is due, as after a forced change of voters. mu is held.
 func (g *group) needsLeader() bool {
 	hard := g.core.Hard()
 	unsettled := hard.Settled < g.core.Config().Forced || g.needsFirstLeader()
 	return g.view.commit < g.core.Last().Index || hard.Memory != consensus.Intact || unsettled
 }
 
-// tickFollower campaigns if a leader is needed, and fetches a snapshot if one is. mu is held.
+// tickFollower campaigns if a leader is needed, and fetches a snapshot if the log alone cannot catch it up. mu is held.
 func (g *group) tickFollower(now time.Duration) {
 	leaderless := g.view.leader == consensus.None || now > g.heard+g.set.leaderSilence()
 	if now < g.wantedUntil || g.core.Hard().Memory == consensus.Lost || g.needsLeader() && leaderless {
 		g.campaign(now)
 	}
 	if g.core.NeedsSnapshot() {
-		if !g.fetch.running && now > g.heard+g.set.leaderSilence() { // its leader may have stepped down
+		if !g.fetch.running && now > g.heard+g.set.leaderSilence() { // the leader to fetch from may have stepped down
 			g.wantLeader(now)
 		}
 		g.fetchSnapshot(now)

@@ -19,12 +19,15 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 )
 
-// How groups follow the steps of the ring; see package consensus for the rules.
+// This file changes a group's members when the ring moves, adds or drops a replica (a slot). Package consensus has the
+// rules.
 //
-// A move takes the group's state along, so the target continues as the same voter. An add or a drop
-// changes the number of voters, and is proposed only after a leader was ready in the current gen.
+// A move takes the replica's term, vote and log along, so the target node continues as the same voter. An add or a drop
+// changes the number of voters. As in Raft, that is proposed only after a leader has committed an entry under the
+// current members.
 
-// maxMovedLog bounds the entries that a handoff carries in its last frame.
+// maxMovedLog is the most bytes of unapplied entries that a replica takes along when it moves. They must fit into the
+// handoff's last frame.
 const maxMovedLog = 3 << 20
 
 // AddVoters runs fill, which copies the records of a partition to this node's added slots, and
@@ -62,10 +65,10 @@ func (gs *Groups) AddVoters(ctx context.Context, services []*service.Service, p 
 	})
 }
 
-// servicesAtOnce is how many groups of one partition wait for their leaders together.
+// servicesAtOnce is how many of a partition's groups, one for each service, call their leaders concurrently.
 const servicesAtOnce = 16
 
-// barriers returns the mark of a barrier for each group.
+// barriers asks each group's leader for its committed position in the log.
 func barriers(ctx context.Context, groups []*group) ([]consensus.Mark, error) {
 	marks := make([]consensus.Mark, len(groups))
 	err := parallel.For(ctx, len(groups), servicesAtOnce, func(ctx context.Context, i int) error {
@@ -76,7 +79,7 @@ func barriers(ctx context.Context, groups []*group) ([]consensus.Mark, error) {
 	return marks, err
 }
 
-// applyPatience is how long Applied waits for the entries that the slot has in its log.
+// applyPatience is how long Applied waits for the replica to apply the entries that it already has.
 const applyPatience = 250 * time.Millisecond
 
 // Applied returns the position in the log up to which v's records hold all entries; zero if it has no log.
@@ -88,8 +91,8 @@ func (gs *Groups) Applied(ctx context.Context, v *slot.Vnode) (m consensus.Mark)
 	if err != nil || g.v != v {
 		return m
 	}
-	// The leader may have dropped the entries that this replica has yet to apply. To continue a copy from before
-	// those, it would have to scan its partition.
+	// Apply as much as possible first. The leader may already have dropped these entries, and would then have to scan
+	// its partition to catch up a replica that is copied from this one.
 	ctx, cancel := context.WithTimeout(ctx, gs.Wait(applyPatience, roundtrip.Call))
 	defer cancel()
 	var last uint64
@@ -97,16 +100,17 @@ func (gs *Groups) Applied(ctx context.Context, v *slot.Vnode) (m consensus.Mark)
 		last = cmp.Or(last, g.core.Last().Index)
 		m = g.core.Applied()
 		if m.Index < last && !g.core.Leads() {
-			g.wantLeader(g.uptime()) // an idle leader then repeats its commit index
+			g.wantLeader(g.uptime()) // looking for a leader makes an idle one resend its commit index
 		}
 		return m.Index >= last
 	})
 	return m
 }
 
-// Copied tells the group of a slot that is being filled that its records hold all entries up to m, and gives it a
-// moment to get the rest. A zero m says that the fill cannot tell, or has failed: then a voter gets all records from
-// its leader, who may need it to commit.
+// Copied is called when a replica's records have been copied from another replica, and hold all entries up to m. It
+// waits briefly for the group to get the later entries from its leader. A zero m means that the copy's position is
+// unknown, or that the copy has failed. A voter then fetches all records from its leader, which may need this voter for
+// a majority.
 func (gs *Groups) Copied(ctx context.Context, svc *service.Service, p ring.Partition, m consensus.Mark) {
 	voter := slices.ContainsFunc(svc.Voters(gs.slots.Ring(), p), func(x ring.Replica) bool { return x.Node == gs.Node })
 	if !UsesLog(gs.Env, svc) || m.Index == 0 && !voter {
@@ -116,15 +120,16 @@ func (gs *Groups) Copied(ctx context.Context, svc *service.Service, p ring.Parti
 	defer cancel()
 	g, err := gs.openGroup(ctx, svc, p)
 	if err != nil {
-		return // the fill fails too, and is tried again
+		return // the caller's work on this slot fails for the same reason, and is retried
 	}
 	g.continueFrom(m)
 	if m.Index > 0 {
-		_ = gs.CatchUp(ctx, svc, p) // else the fill finds more differences
+		_ = gs.CatchUp(ctx, svc, p) // a failure only leaves more differences for the caller to repair
 	}
 }
 
-// continueFrom lets a group whose slot is catching up fetch the entries after m.
+// continueFrom notes that a copy has brought the records up to the entry m, and lets the group fetch the rest from its
+// leader.
 func (g *group) continueFrom(m consensus.Mark) {
 	g.advance(func() {
 		g.fetch.allowed = true
@@ -142,8 +147,8 @@ func (g *group) trivial() bool {
 	return g.view.leader != consensus.None && !g.core.NeedsSnapshot() && g.core.Last().Time == 0
 }
 
-// PrepareLeave gets the groups of the vnodes ready to leave this node in session s. The caller
-// calls stay when the attempt has ended.
+// PrepareLeave hands over the leadership of the replicas that the handoff s moves or drops, and marks them as unfit to
+// lead. The caller must call stay when the attempt has ended, which removes that mark.
 func (gs *Groups) PrepareLeave(ctx context.Context, s *journal.Session, vs []*slot.Vnode) (stay func(), err error) {
 	gs.slots.Install()
 	var leaving []*group
@@ -172,8 +177,8 @@ func (gs *Groups) PrepareLeave(ctx context.Context, s *journal.Session, vs []*sl
 	return func() { mark(false) }, nil
 }
 
-// SealWhenMovable seals v at a moment when Export will succeed. A sealed replica applies nothing
-// more, so it must not be sealed with a long backlog.
+// SealWhenMovable seals v (freezes it for a move) once its unapplied entries fit into maxMovedLog. A sealed replica
+// applies nothing more, so with a longer backlog Export could never succeed.
 func (*Groups) SealWhenMovable(ctx context.Context, v *slot.Vnode) error {
 	for {
 		movable := true
@@ -195,7 +200,7 @@ func (*Groups) SealWhenMovable(ctx context.Context, v *slot.Vnode) error {
 	}
 }
 
-// movable reports whether few enough entries will be left when the batch under way is applied.
+// movable reports whether the unapplied entries fit into maxMovedLog, not counting the batch that is being applied.
 func (g *group) movable() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -203,7 +208,7 @@ func (g *group) movable() bool {
 	return consensus.Size(g.core.After(applied)) <= maxMovedLog
 }
 
-// Export returns the state of a sealed slot's group, for the node to; nil if it has none.
+// Export returns the term, vote and log with which the node to continues a sealed replica; nil if v has no group.
 func (*Groups) Export(v *slot.Vnode, to ring.NodeID) (*journal.LogState, error) {
 	g := groupOf(v)
 	if g == nil {
@@ -221,7 +226,7 @@ func (*Groups) Export(v *slot.Vnode, to ring.NodeID) (*journal.LogState, error) 
 	return s, nil
 }
 
-// Adopt stores the state that has come with a slot, if any.
+// Adopt stores the result of Export on the node to which the replica has moved. s may be nil.
 func (gs *Groups) Adopt(svc *service.Service, p ring.Partition, s *journal.LogState) error {
 	if s == nil {
 		return nil
@@ -229,9 +234,10 @@ func (gs *Groups) Adopt(svc *service.Service, p ring.Partition, s *journal.LogSt
 	return gs.store.replace(svc, p, s, time.Now())
 }
 
-// PrepareDrop fetches what was committed with the help of a replica that is being dropped. That is needed if an even
-// number of voters is left: a majority of the old ones need not include a majority of those, and a coverage query
-// reads only half of them. The dropped one is sealed, so the others are a majority without it.
+// PrepareDrop catches v up with its leader before another replica of the partition is dropped, if that leaves an even
+// number of voters. For example, when three voters become two, an entry may be on the dropped one and on only one of
+// the others. A query over all partitions then reads just one of the two, and could miss it. The replica being dropped
+// is sealed, so later entries reach a majority without it.
 func (gs *Groups) PrepareDrop(ctx context.Context, v *slot.Vnode) error {
 	if voting := v.Gate().Voting; UsesLog(gs.Env, v.Service) && voting != nil && voting.Voters()%2 == 1 {
 		return gs.CatchUp(ctx, v.Service, v.ID.Partition)

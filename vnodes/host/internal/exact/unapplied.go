@@ -26,9 +26,9 @@ type unapplied struct {
 	logged   atomic.Int32 // about how many writes the overlay has; 0 if none
 	overlay  overlay.Overlay
 	backlog  int             // bytes in overlay
-	reported pressure.Logged // of backlog
-	retryAt  uint64          // the index of the newest entry that was a retry
-	indexed  consensus.Mark  // the last entry that overlay has followed, if known
+	reported pressure.Logged // how much of backlog has been reported to the valve
+	retryAt  uint64          // the index of the newest entry whose command ran as a retry
+	indexed  consensus.Mark  // the last entry that was added to overlay; zero if unknown
 	newest   uint64          // no write of the overlay has a later stamp
 }
 
@@ -36,7 +36,7 @@ type unapplied struct {
 // that do not parse, and returns their errors.
 func (u *unapplied) follow(from uint64, entries []consensus.Entry, valve *pressure.Valve) (failed error) {
 	if i := u.indexed.Index - from; i < uint64(len(entries)) && entries[i].Term == u.indexed.Term {
-		from, entries = from+i+1, entries[i+1:] // the logs match up to there
+		from, entries = from+i+1, entries[i+1:] // the overlay already has these: same index and term means same entries
 	}
 	u.indexed = consensus.Mark{}
 	if len(entries) > 0 {
@@ -79,7 +79,7 @@ func (u *unapplied) trim(index uint64, valve *pressure.Valve) {
 	u.logged.Store(int32(len(u.overlay)))
 }
 
-// full reports whether a leader that has committed up to an index must hold further commands.
+// full reports whether a leader must make new commands wait, because too many bytes are uncommitted or unapplied.
 func (u *unapplied) full(commit uint64) bool {
 	if u.backlog <= maxUncommitted {
 		return false

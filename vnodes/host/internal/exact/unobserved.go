@@ -5,8 +5,8 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 )
 
-// HasUnobserved reports whether a slot's log may have entries that its observers have not seen: they were not executed
-// here, and are not applied yet.
+// HasUnobserved reports whether a replica's log may have entries that its observers (the hooks that watch its writes)
+// have not seen. Observers see a write when its command runs on this replica, or else when it is applied.
 func (gs *Groups) HasUnobserved(svc *service.Service, p ring.Partition) bool {
 	g := groupOf(gs.slots.Get(svc, p))
 	if g == nil {

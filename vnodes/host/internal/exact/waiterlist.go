@@ -20,12 +20,13 @@ type waiter struct {
 	code  wire.Code
 	reply []byte
 
-	index  uint64        // it depends on the entries up to this one
+	index  uint64        // the log must be committed up to this index
 	logged bool          // the request has an entry of its own; otherwise the leadership must be confirmed
-	at     time.Duration // when it ran
+	at     time.Duration // when the request ran
 }
 
-// unanswered is the code for a waiter that is given up: Maybe if it may take effect, else code.
+// unanswered returns the error code for a request that is given up: Maybe if its entry may still be committed, and
+// otherwise code.
 func (w *waiter) unanswered(code wire.Code) wire.Code {
 	if w.logged {
 		return wire.Maybe
@@ -45,17 +46,16 @@ type waiterList []waiter
 
 func (l *waiterList) add(w *waiter) {
 	at := len(*l)
-	for at > 0 && (*l)[at-1].index > w.index { // a read does not wait for later writes
+	for at > 0 && (*l)[at-1].index > w.index { // a read goes before the writes that it has not seen
 		at--
 	}
 	*l = slices.Insert(*l, at, *w)
 }
 
-// stallsAt returns the time at which the first waiter will have waited for one busyTick; inTurn, which means never, if
-// there is none.
+// stallsAt returns the time at which the first waiter will have waited for one busyTick; never if there is none.
 func (l *waiterList) stallsAt() time.Duration {
 	if len(*l) == 0 {
-		return inTurn
+		return never
 	}
 	return (*l)[0].at + busyTick
 }
@@ -65,7 +65,7 @@ func (l *waiterList) uncommittedSince(t time.Duration, commit uint64) bool {
 	return len(*l) > 0 && (*l)[0].index > commit && (*l)[0].at < t
 }
 
-// takeCommitted moves to due the waiters up to commit that are answerable.
+// takeCommitted removes the waiters whose index is committed and for which answerable is true, and appends them to due.
 func (l *waiterList) takeCommitted(due []waiter, commit uint64, answerable func(*waiter) bool) []waiter {
 	all, kept, i := *l, 0, 0
 	for ; i < len(all) && all[i].index <= commit; i++ {

@@ -11,8 +11,9 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 )
 
-// finish queues the reply to a request that has run in term. It first proposes an entry of time t,
-// if there is data or the log has not reached t. Worker only.
+// finish queues the reply to a request that has run in term, until it is safe to send. If data is not nil, it proposes
+// that as an entry with the timestamp t. Without data it proposes an empty entry if t is later than the log's last
+// timestamp, since the reply depends on t having passed. It runs on the vnode's worker.
 func (g *group) finish(w waiter, term, t uint64, data []byte) {
 	var change unsaved
 	leads := false
@@ -37,7 +38,8 @@ func (g *group) finish(w waiter, term, t uint64, data []byte) {
 	g.applyIfMany()
 }
 
-// enqueue does the work of finish. mu is held.
+// enqueue is the part of finish that needs the lock: it proposes the entry, asks a majority to confirm the leadership
+// if a read has no lease, and adds the waiter. mu is held.
 func (g *group) enqueue(w *waiter, t uint64, data []byte) {
 	if last := g.core.Last(); data != nil || t > last.Time {
 		w.index = g.core.Propose(max(t, last.Time), data)
@@ -100,8 +102,8 @@ type proposals struct {
 	groups []*group
 }
 
-// gather leaves the entry just proposed to the end of the current read; false if there is none. mu is
-// held.
+// gather postpones sending and saving the entry just proposed, until the requests that were read from a connection
+// together have been handled. It returns false if no such batch is in progress. mu is held.
 func (g *group) gather() bool {
 	if g.gathering {
 		return true
