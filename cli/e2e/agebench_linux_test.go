@@ -33,19 +33,19 @@ func TestEndedRunsBench(t *testing.T) {
 }
 
 func compareStarts(t *testing.T, old *lotsCluster, newKey func() string) {
-	const turns, starts = 20, 2500
+	const trials, starts = 20, 2500
 	empty := startLoneLots(t)
 	oldBefore := cpuOf(t, old.nodes...)
 	emptyBefore := cpuOf(t, empty.nodes...)
 	var ratios []float64
-	for range turns {
+	for range trials {
 		ratios = append(ratios, float64(old.startRuns(starts, newKey))/float64(empty.startRuns(starts, newKey)))
 	}
 	bar(t, median(ratios) <= 1.5, "time for starts among ended runs, to an empty node: %.2f; goal 1.5", median(ratios))
 
 	time.Sleep(restPause)
-	oldCost := (cpuOf(t, old.nodes...) - oldBefore) / (turns * starts)
-	emptyCost := (cpuOf(t, empty.nodes...) - emptyBefore) / (turns * starts)
+	oldCost := (cpuOf(t, old.nodes...) - oldBefore) / (trials * starts)
+	emptyCost := (cpuOf(t, empty.nodes...) - emptyBefore) / (trials * starts)
 	ratio := float64(oldCost) / float64(emptyCost)
 	bar(t, ratio <= 1.5, "CPU for each, with the flushes of the next %v: %.2f (%v to %v); goal 1.5", restPause, ratio, oldCost, emptyCost)
 }

@@ -18,7 +18,7 @@ import (
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
 )
 
-// TestArchiveBench is make bench NAME=archive. Two clusters of three nodes take turns, so that both meet the same machine.
+// TestArchiveBench is make bench NAME=archive. Two clusters of three nodes alternate, so that both meet the same machine.
 // One of them is archived into a directory.
 func TestArchiveBench(t *testing.T) {
 	testenv.Bench(t, "archive")
@@ -35,8 +35,8 @@ func TestArchiveBench(t *testing.T) {
 			}
 		}
 	}
-	// CPU includes the rounds that follow a turn.
-	turn := func(all []*process, args ...string) (rate, cpuPerPut float64) {
+	// CPU includes the rounds that follow a trial.
+	trial := func(all []*process, args ...string) (rate, cpuPerPut float64) {
 		var r struct{ Runs []bench.Run }
 		before := cpuOf(t, all...)
 		out := all[0].ok(append([]string{"bench", "--json", "--addr", all[0].addr, "--op", "put", "--callers", "256", "--keys", "1000000", "--duration", length}, args...)...)
@@ -54,7 +54,7 @@ func TestArchiveBench(t *testing.T) {
 		for i := range pairs {
 			var rate, cpu [2]float64
 			for _, side := range []int{i % 2, 1 - i%2} {
-				rate[side], cpu[side] = turn([][]*process{plain, archived}[side])
+				rate[side], cpu[side] = trial([][]*process{plain, archived}[side])
 			}
 			say("puts/s: %.0f without the archive, %.0f with it; CPU per put: %.1f and %.1f µs", rate[0], rate[1], cpu[0]*1e6, cpu[1]*1e6)
 			rates, cpus = append(rates, rate[1]/rate[0]), append(cpus, cpu[1]/cpu[0])
@@ -65,9 +65,9 @@ func TestArchiveBench(t *testing.T) {
 
 	each, _ := time.ParseDuration(length) // bench has taken it
 	t.Run("lag", func(t *testing.T) {
-		full, _ := turn(plain)
+		full, _ := trial(plain)
 		began, half := time.Now(), full/2
-		rate, _ := turn(archived, "--rate", strconv.Itoa(int(half)), "--duration", (3 * each).String())
+		rate, _ := trial(archived, "--rate", strconv.Itoa(int(half)), "--duration", (3 * each).String())
 		lag := worstLag(t, dir, began)
 		bar(t, rate > 0.95*half && lag < 3*time.Second, "at %.0f puts/s, half of full load, the archive was at most %s behind; bar 3s", rate, round(lag))
 	})

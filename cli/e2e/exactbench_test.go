@@ -11,7 +11,7 @@ import (
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
 )
 
-// TestExactBench is make bench NAME=exact. An exact and a quorum bucket of one cluster take turns, so that
+// TestExactBench is make bench NAME=exact. An exact and a quorum bucket of one cluster alternate, so that
 // both meet the same machine.
 func TestExactBench(t *testing.T) {
 	testenv.Bench(t, "exact")

@@ -187,7 +187,7 @@ func inMemory(t *testing.T) {
 	}
 }
 
-// TestGuardCPU is make bench NAME=cpu: the baseline's commit and this one take turns, with default buckets.
+// TestGuardCPU is make bench NAME=cpu: the baseline's commit and this one alternate, with default buckets.
 func TestGuardCPU(t *testing.T) {
 	older := testenv.Program(t, "ringcore-*", "make bench NAME=cpu")
 	present, err := exec.LookPath("ringcore")

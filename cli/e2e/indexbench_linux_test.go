@@ -21,8 +21,8 @@ func benchIndex(c *lotsCluster) {
 	bar(c.t, ratio <= 1.2, "time for a page of 100 from an index, with a million keys, to with 100,000: %s; goal 1.2", rates)
 }
 
-// indexPages gives a catalog its keys. Its turn reads pages from all over the index.
-func (c *lotsCluster) indexPages(catalog lots.Catalog, keys int) turn {
+// indexPages gives a catalog its keys. Its trial reads pages from all over the index.
+func (c *lotsCluster) indexPages(catalog lots.Catalog, keys int) trial {
 	const shelves, pageSize = 100, 100
 	c.all(keys, func(ctx context.Context, on typed.Caller, i int) error {
 		_, err := catalog.Shelve().Do(ctx, on, fmt.Sprintf("%07d", i), strconv.Itoa(i%shelves))

@@ -29,7 +29,7 @@ type lotsCluster struct {
 	bare    []string // where the nodes serve a handler that does nothing
 	dir     string   // of the nodes' failpoint files; empty for none
 
-	turnLength time.Duration // of callers
+	trialLength time.Duration // of callers
 }
 
 // startLots starts three nodes with the services of internal/testkit/lots.
@@ -50,7 +50,7 @@ func startLotsOf(t *testing.T, program, dir string) *lotsCluster {
 
 func startLotsNodes(t *testing.T, program, dir string, nodes int) *lotsCluster {
 	t.Helper()
-	c := &lotsCluster{benchNode: &benchNode{t: t}, program: program, dir: dir, turnLength: serviceTurn}
+	c := &lotsCluster{benchNode: &benchNode{t: t}, program: program, dir: dir, trialLength: serviceTrial}
 	for range nodes {
 		c.add()
 	}

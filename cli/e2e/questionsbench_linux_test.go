@@ -7,7 +7,7 @@ import (
 	"github.com/ringcore/ringcore/typed"
 )
 
-// benchQuestions has each command ask one question. A turn includes those commands, and ends when all answers have run.
+// benchQuestions has each command ask one question. A trial includes those commands, and ends when all answers have run.
 func benchQuestions(c *lotsCluster) {
 	total := 0
 	credits := c.credits()

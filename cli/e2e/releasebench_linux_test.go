@@ -12,20 +12,20 @@ import (
 	"github.com/ringcore/ringcore/typed"
 )
 
-// releaseTurn is short, since a shared machine changes its speed within a second by more than the goal allows.
-const releaseTurn = 80 * time.Millisecond
+// releaseTrial is short, since a shared machine changes its speed within a second by more than the goal allows.
+const releaseTrial = 80 * time.Millisecond
 
 var releaseRows = map[string]struct {
 	what string
 	goal float64
-	load func(*lotsCluster) turn
+	load func(*lotsCluster) trial
 }{
 	"counter": {"calls of a typed counter", 0.95, (*lotsCluster).credits},
 	"query":   {"queries of that counter", 0.8, (*lotsCluster).balances}, // release 6 runs them on the connection's reader
 	"update":  {"Updates of a struct of 1 kB", 0.95, (*lotsCluster).visits},
-	"put":     {"puts", 0.95, func(c *lotsCluster) turn { return c.puts(benchBucket) }},
-	"get":     {"gets", 0.95, func(c *lotsCluster) turn { return c.gets(benchBucket) }},
-	"run":     {"runs of three tasks", 0.95, func(c *lotsCluster) turn { return c.runs(64) }},
+	"put":     {"puts", 0.95, func(c *lotsCluster) trial { return c.puts(benchBucket) }},
+	"get":     {"gets", 0.95, func(c *lotsCluster) trial { return c.gets(benchBucket) }},
+	"run":     {"runs of three tasks", 0.95, func(c *lotsCluster) trial { return c.runs(64) }},
 	"watched": {"watched puts", 0.95, (*lotsCluster).watchedPuts},
 }
 
@@ -36,8 +36,8 @@ func TestReleaseBench(t *testing.T) {
 	t.Setenv(lots.FlowsEnv, "1")
 	current := startLots(t)
 	released := startLotsOf(t, testenv.Program(t, "released-lots", "make bench NAME=release"), "")
-	current.turnLength = releaseTurn
-	released.turnLength = releaseTurn
+	current.trialLength = releaseTrial
+	released.trialLength = releaseTrial
 	for _, name := range chosenRows(t, releaseRows) {
 		row := releaseRows[name]
 		ratio, rates := current.compare(row.load(current), row.load(released))
@@ -45,8 +45,8 @@ func TestReleaseBench(t *testing.T) {
 	}
 }
 
-// balances creates the counters that its turn queries.
-func (c *lotsCluster) balances() turn {
+// balances creates the counters that its trial queries.
+func (c *lotsCluster) balances() trial {
 	_, err := c.each(c.t.Context(), lots.Wallets, func(ctx context.Context, cl *client.Client, i int) error {
 		_, err := lots.Credit.Do(ctx, typed.Client(cl), strconv.Itoa(i), lots.PaymentOf(1))
 		return err
@@ -58,8 +58,8 @@ func (c *lotsCluster) balances() turn {
 	})
 }
 
-// visits creates the profiles that its turn updates.
-func (c *lotsCluster) visits() turn {
+// visits creates the profiles that its trial updates.
+func (c *lotsCluster) visits() trial {
 	visit := func(ctx context.Context, cl *client.Client, i int) error {
 		_, err := lots.Visit.Do(ctx, typed.Client(cl), strconv.Itoa(i%lots.Wallets), lots.Visits{Count: 1})
 		return err
@@ -69,8 +69,8 @@ func (c *lotsCluster) visits() turn {
 	return c.callers(serviceCallers, func(_, i int) error { return visit(c.t.Context(), c.clients[0], i) })
 }
 
-// gets writes the keys that its turn reads.
-func (c *lotsCluster) gets(bucket string) turn {
+// gets writes the keys that its trial reads.
+func (c *lotsCluster) gets(bucket string) trial {
 	_, err := c.each(c.t.Context(), lots.Wallets, func(ctx context.Context, cl *client.Client, i int) error {
 		return cl.Put(ctx, bucket, benchKey(i), benchRecord(0, 0, 100), client.WriteOptions{})
 	})

@@ -30,9 +30,9 @@ func TestReplayBench(t *testing.T) {
 	})
 }
 
-// A costed is a turn with a way to read the CPU time of all that takes part in it.
+// A costed is a trial with a way to read the CPU time of all that takes part in it.
 type costed struct {
-	load turn
+	load trial
 	cpu  func() time.Duration
 }
 
@@ -55,8 +55,8 @@ func (c *lotsCluster) compareCPU(a, b costed) (ratio float64, costs string) {
 	return median(ratios), fmt.Sprintf("%.2f (%.0f µs to %.0f µs; pairs %.2f to %.2f)", median(ratios), median(as), median(bs), slices.Min(ratios), slices.Max(ratios))
 }
 
-// inTurn makes runs of a plan, one after the other, until they have taken so many steps.
-func (c *lotsCluster) inTurn(flow workflow.Workflow[lots.Plan, int], plan lots.Plan, steps int) costed {
+// inSequence makes runs of a plan, one after the other, until they have taken so many steps.
+func (c *lotsCluster) inSequence(flow workflow.Workflow[lots.Plan, int], plan lots.Plan, steps int) costed {
 	ctx, on := c.t.Context(), typed.Client(c.clients[0])
 	return costed{cpu: c.cpu, load: func() (done int) {
 		for ; done < steps; done += plan.Steps {
@@ -77,9 +77,9 @@ func (c *lotsCluster) inTurn(flow workflow.Workflow[lots.Plan, int], plan lots.P
 
 // compareWithShortRuns holds a step of a long plan to twice the CPU time of one in a short run with small arguments.
 func (c *lotsCluster) compareWithShortRuns(what string, flow workflow.Workflow[lots.Plan, int], long lots.Plan) {
-	const steps = 1000 // of a turn, at least
+	const steps = 1000 // of a trial, at least
 	short := lots.Plan{Steps: shortRun, Bytes: long.Bytes}
-	ratio, costs := c.compareCPU(c.inTurn(flow, long, steps), c.inTurn(flow, short, steps))
+	ratio, costs := c.compareCPU(c.inSequence(flow, long, steps), c.inSequence(flow, short, steps))
 	bar(c.t, ratio <= 2, "CPU of a step in a resident run %s, to one in a run of %d: %s; goal 2", what, shortRun, costs)
 }
 

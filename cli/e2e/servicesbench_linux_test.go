@@ -35,7 +35,7 @@ var serviceRows = map[string]func(*lotsCluster){
 const (
 	serviceCallers = 256
 	servicePairs   = 21 // on a shared machine, the median of five varies by a quarter
-	serviceTurn    = 500 * time.Millisecond
+	serviceTrial   = 500 * time.Millisecond
 )
 
 // TestServicesBench is make bench NAME=services.
@@ -66,13 +66,13 @@ func chosenRows[R any](t *testing.T, all map[string]R) []string {
 	return rows
 }
 
-// A turn is a short load. It returns how many operations it has done.
-type turn func() int
+// A trial is a short load. It returns how many operations it has done.
+type trial func() int
 
-// compare has two loads take turns, after one each to warm up. It returns the median ratio of a's rate to b's,
+// compare has two loads alternate, after one each to warm up. It returns the median ratio of a's rate to b's,
 // and a text with the median rates.
-func (c *lotsCluster) compare(a, b turn) (ratio float64, rates string) {
-	rate := func(load turn) float64 {
+func (c *lotsCluster) compare(a, b trial) (ratio float64, rates string) {
+	rate := func(load trial) float64 {
 		began := time.Now()
 		return float64(load()) / time.Since(began).Seconds()
 	}
@@ -86,12 +86,12 @@ func (c *lotsCluster) compare(a, b turn) (ratio float64, rates string) {
 	return median(ratios), fmt.Sprintf("%.2f (%.0f/s to %.0f/s; pairs %.2f to %.2f)", median(ratios), median(as), median(bs), slices.Min(ratios), slices.Max(ratios))
 }
 
-// callers is a turn in which each of n callers makes one call after the other. The calls are numbered.
-func (c *lotsCluster) callers(n int, call func(caller, i int) error) turn {
+// callers is a trial in which each of n callers makes one call after the other. The calls are numbered.
+func (c *lotsCluster) callers(n int, call func(caller, i int) error) trial {
 	return func() int {
 		var calls atomic.Int64
 		var running sync.WaitGroup
-		errs, end := make([]error, n), time.Now().Add(c.turnLength)
+		errs, end := make([]error, n), time.Now().Add(c.trialLength)
 		for caller := range n {
 			running.Go(func() {
 				for errs[caller] == nil && time.Now().Before(end) {
@@ -112,14 +112,14 @@ func (c *lotsCluster) must(err error) {
 	}
 }
 
-func (c *lotsCluster) credits() turn {
+func (c *lotsCluster) credits() trial {
 	return c.callers(serviceCallers, func(_, i int) error {
 		_, err := lots.Credit.Do(c.t.Context(), typed.Client(c.clients[0]), strconv.Itoa(i%lots.Wallets), lots.PaymentOf(1))
 		return err
 	})
 }
 
-func (c *lotsCluster) puts(bucket string) turn {
+func (c *lotsCluster) puts(bucket string) trial {
 	value := benchRecord(0, 0, 100)
 	return c.callers(serviceCallers, func(_, i int) error {
 		return c.clients[0].Put(c.t.Context(), bucket, benchKey(i%lots.Wallets), value, client.WriteOptions{})
@@ -138,7 +138,7 @@ func benchHTTP(c *lotsCluster) {
 
 // posts credits wallets, with a connection for each caller. An http.Client would cost as much as the bare server,
 // on the same cores, and so flatter the ratio.
-func (c *lotsCluster) posts(addrs ...string) turn {
+func (c *lotsCluster) posts(addrs ...string) trial {
 	conns := make([]*bufio.ReadWriter, serviceCallers)
 	for i := range conns {
 		conn, err := net.Dial("tcp", addrs[i%len(addrs)])
@@ -166,7 +166,7 @@ func (c *lotsCluster) posts(addrs ...string) turn {
 	})
 }
 
-// benchMessages credits wallets by messages and directly. A turn of messages includes the commands that send them,
+// benchMessages credits wallets by messages and directly. A trial of messages includes the commands that send them,
 // and ends when the wallets have all the money.
 func benchMessages(c *lotsCluster) {
 	on, total, credits := typed.Client(c.clients[0]), 0, c.credits()
@@ -175,7 +175,7 @@ func benchMessages(c *lotsCluster) {
 		total += n
 		return n
 	}
-	messages := func(callers, each int) turn {
+	messages := func(callers, each int) trial {
 		send := c.callers(callers, func(_, i int) error {
 			_, err := lots.Pay.Do(c.t.Context(), on, strconv.Itoa(i), lots.Payout{First: i * each, Count: each})
 			return err
@@ -289,8 +289,8 @@ func benchWatched(c *lotsCluster) {
 	bar(c.t, ratio >= 0.8, "puts of a watched bucket, to others: %s; goal 0.8", rates)
 }
 
-// watchedPuts is a turn that ends when a watcher has seen all its puts.
-func (c *lotsCluster) watchedPuts() turn {
+// watchedPuts is a trial that ends when a watcher has seen all its puts.
+func (c *lotsCluster) watchedPuts() trial {
 	var seen atomic.Int64
 	c.watch("watched", func() { seen.Add(1) })
 	puts, total := c.puts("watched"), 0

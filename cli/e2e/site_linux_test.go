@@ -48,8 +48,8 @@ func twoSites(t *testing.T) {
 	b.awaitCaughtUp()
 	b.archive()
 
-	for _, turn := range [][2]*site{{a, b}, {b, a}} {
-		from, to := turn[0], turn[1]
+	for _, pair := range [][2]*site{{a, b}, {b, a}} {
+		from, to := pair[0], pair[1]
 		load.runFor(5 * time.Second)
 		to.awaitCaughtUp()
 		began := time.Now()
@@ -176,7 +176,7 @@ const (
 // siteLoad puts new keys and moves money, at the site that it is pointed to.
 type siteLoad struct {
 	t    *testing.T
-	to   atomic.Pointer[siteTurn]
+	to   atomic.Pointer[sitePeriod]
 	end  func()
 	bank sync.RWMutex // transfers hold it for reading, and a check for writing
 
@@ -184,8 +184,8 @@ type siteLoad struct {
 	acked map[string]time.Time
 }
 
-// siteTurn is the time during which the load goes to one site.
-type siteTurn struct {
+// sitePeriod is the time during which the load goes to one site.
+type sitePeriod struct {
 	*site
 	ctx             context.Context
 	stop            context.CancelFunc
@@ -213,21 +213,21 @@ func startSiteLoad(t *testing.T, at *site) *siteLoad {
 	return l
 }
 
-func (l *siteLoad) point(to *site) *siteTurn {
-	turn := &siteTurn{site: to}
-	turn.ctx, turn.stop = context.WithCancel(l.t.Context())
-	if before := l.to.Swap(turn); before != nil {
+func (l *siteLoad) point(to *site) *sitePeriod {
+	period := &sitePeriod{site: to}
+	period.ctx, period.stop = context.WithCancel(l.t.Context())
+	if before := l.to.Swap(period); before != nil {
 		before.stop()
 	}
-	return turn
+	return period
 }
 
 // moveTo points the load to a site, and returns when that has taken puts and transfers.
 func (l *siteLoad) moveTo(to *site) time.Time {
-	turn := l.point(to)
+	period := l.point(to)
 	until(l.t, to.name+" takes writes", func() error {
-		if turn.puts.Load() < 100 || turn.transfers.Load() == 0 {
-			return fmt.Errorf("%d puts, %d transfers", turn.puts.Load(), turn.transfers.Load())
+		if period.puts.Load() < 100 || period.transfers.Load() == 0 {
+			return fmt.Errorf("%d puts, %d transfers", period.puts.Load(), period.transfers.Load())
 		}
 		return nil
 	})
@@ -235,26 +235,26 @@ func (l *siteLoad) moveTo(to *site) time.Time {
 }
 
 func (l *siteLoad) runFor(d time.Duration) {
-	turn := l.to.Load()
-	puts, transfers := turn.puts.Load(), turn.transfers.Load()
+	period := l.to.Load()
+	puts, transfers := period.puts.Load(), period.transfers.Load()
 	system.Sleep(l.t.Context(), d)
-	say("%s takes %.0f puts/s and %.0f transfers/s", turn.name, float64(turn.puts.Load()-puts)/d.Seconds(), float64(turn.transfers.Load()-transfers)/d.Seconds())
+	say("%s takes %.0f puts/s and %.0f transfers/s", period.name, float64(period.puts.Load()-puts)/d.Seconds(), float64(period.transfers.Load()-transfers)/d.Seconds())
 }
 
-func (l *siteLoad) put(turn *siteTurn, key string) {
-	if turn.client.Put(turn.ctx, "load", []byte(key), []byte(key), client.WriteOptions{}) == nil {
-		turn.puts.Add(1)
+func (l *siteLoad) put(period *sitePeriod, key string) {
+	if period.client.Put(period.ctx, "load", []byte(key), []byte(key), client.WriteOptions{}) == nil {
+		period.puts.Add(1)
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		l.acked[key] = time.Now()
 	}
 }
 
-func (l *siteLoad) transfer(turn *siteTurn) {
+func (l *siteLoad) transfer(period *sitePeriod) {
 	l.bank.RLock()
 	defer l.bank.RUnlock()
 	accounts := rand.Perm(siteAccounts)
-	err := turn.client.Transact(turn.ctx, func(tx *client.Tx) error {
+	err := period.client.Transact(period.ctx, func(tx *client.Tx) error {
 		for i, change := range []int{-1, 1} {
 			key := []byte(strconv.Itoa(accounts[i]))
 			value, err := tx.Get("bank", key)
@@ -267,7 +267,7 @@ func (l *siteLoad) transfer(turn *siteTurn) {
 		return nil
 	})
 	if err == nil {
-		turn.transfers.Add(1)
+		period.transfers.Add(1)
 	}
 }
 

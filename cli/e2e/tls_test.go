@@ -155,7 +155,7 @@ func rotateGossipKey(t *testing.T, c *testcluster.Cluster, rc operator) {
 	})
 }
 
-// TestTLSBench is make bench NAME=tls: two clusters take turns, so that both meet the same machine.
+// TestTLSBench is make bench NAME=tls: two clusters alternate, so that both meet the same machine.
 func TestTLSBench(t *testing.T) {
 	testenv.Bench(t, "tls")
 	length := testenv.Length(t, time.Second).String()
@@ -173,7 +173,7 @@ func TestTLSBench(t *testing.T) {
 		}
 		return r.Runs[0].ServerCPU + r.Runs[0].ClientCPU
 	}
-	fmt.Println("CPU per operation of three nodes and the client, TLS to plain text\nop  callers median  each pair of turns")
+	fmt.Println("CPU per operation of three nodes and the client, TLS to plain text\nop  callers median  each pair of trials")
 	for _, op := range []string{"put", "get"} {
 		for _, callers := range []string{"1", "64"} {
 			t.Run(op+callers, func(t *testing.T) {

@@ -57,9 +57,9 @@ func (c *lotsCluster) count(flow workflow.Workflow[lots.Job, lots.Job], steps in
 	return err
 }
 
-func (c *lotsCluster) runs(callers int) turn { return c.runsOf(lots.Count, callers) }
+func (c *lotsCluster) runs(callers int) trial { return c.runsOf(lots.Count, callers) }
 
-func (c *lotsCluster) runsOf(flow workflow.Workflow[lots.Job, lots.Job], callers int) turn {
+func (c *lotsCluster) runsOf(flow workflow.Workflow[lots.Job, lots.Job], callers int) trial {
 	return c.callers(callers, func(_, _ int) error { return c.count(flow, runSteps) })
 }
 
@@ -94,10 +94,10 @@ func (c *lotsCluster) startRival(name string) rival {
 }
 
 // runs is what lotsCluster.runs is for Ringcore.
-func (r rival) runs(callers int) turn { return r.runsOf(callers, runSteps, serviceTurn) }
+func (r rival) runs(callers int) trial { return r.runsOf(callers, runSteps, serviceTrial) }
 
-// runsOf is a turn in which each caller begins runs for some time, and waits for each.
-func (r rival) runsOf(callers, steps int, length time.Duration) turn {
+// runsOf is a trial in which each caller begins runs for some time, and waits for each.
+func (r rival) runsOf(callers, steps int, length time.Duration) trial {
 	return func() (done int) {
 		_, err := fmt.Fprintln(r.requests, callers, steps, length.Milliseconds())
 		r.c.must(err)
@@ -145,7 +145,7 @@ func benchLongRun(c *lotsCluster) {
 		c.must(c.count(lots.ResidentCount, steps))
 		return 1
 	}
-	ratio, costs := c.compareCPU(costed{run, c.cpuWithCallers}, costed{dbos.runsOf(1, steps, serviceTurn), dbos.cpu})
+	ratio, costs := c.compareCPU(costed{run, c.cpuWithCallers}, costed{dbos.runsOf(1, steps, serviceTrial), dbos.cpu})
 	bar(c.t, ratio <= 1, "CPU of a resident run of %d tasks in turn, to that of DBOS on one PostgreSQL: %s; goal 1", steps, costs)
 }
 

@@ -51,7 +51,7 @@ var budgets = []struct {
 // allocationSlack is in percent. The size of batches, and so the allocations, vary with the order of goroutines.
 const allocationSlack = 10
 
-// backgroundSlack is in allocations for each unit. A turn meets more or fewer heartbeats, whatever its load.
+// backgroundSlack is in allocations for each unit. A trial meets more or fewer heartbeats, whatever its load.
 const backgroundSlack = 4
 
 // TestCounts is part of make bench NAME=allocations.
@@ -92,10 +92,10 @@ func countWrites(t *testing.T, load string) (commits, records int) {
 	return median(allCommits), median(allRecords)
 }
 
-// countAllocations returns the median of several turns, less what the cluster allocates at rest.
+// countAllocations returns the median of several trials, less what the cluster allocates at rest.
 func countAllocations(t *testing.T, load string) int {
 	const callers, each = 32, 4
-	var turns []int
+	var trials []int
 	simulate(t, load, callers, nil, func(w *work) {
 		if w.load.Adds > 0 {
 			w.do(each) // enough for all pairs of these few partitions to meet
@@ -105,10 +105,10 @@ func countAllocations(t *testing.T, load string) int {
 		for range 3 {
 			atRest := allocationsOf(func() { w.do(0) })
 			atWork := allocationsOf(func() { w.do(each) })
-			turns = append(turns, (atWork-atRest)/(callers*each))
+			trials = append(trials, (atWork-atRest)/(callers*each))
 		}
 	})
-	return median(turns)
+	return median(trials)
 }
 
 func allocationsOf(f func()) int {

@@ -92,9 +92,9 @@ func listingCost(t *testing.T, on typed.Caller) time.Duration {
 		}
 		return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
 	}
-	const turns, listings = 9, 20
+	const trials, listings = 9, 20
 	var costs []time.Duration
-	for range turns {
+	for range trials {
 		before := used()
 		for range listings {
 			if n, err := jobQueue.count.Do(t.Context(), on, "key", struct{}{}); n != queueLength || err != nil {
@@ -104,5 +104,5 @@ func listingCost(t *testing.T, on typed.Caller) time.Duration {
 		costs = append(costs, (used()-before)/listings)
 	}
 	slices.Sort(costs)
-	return costs[turns/2]
+	return costs[trials/2]
 }

@@ -65,7 +65,7 @@ job-links() { ## large values, congestion and catching up between regions; needs
 	done
 }
 
-job-fastpaths() { ## each fast path on against off, in paired turns; FASTPATHS='cork=get-64,put-64' ROUNDS=40 DURATION=100ms
+job-fastpaths() { ## each fast path on against off, in paired trials; FASTPATHS='cork=get-64,put-64' ROUNDS=40 DURATION=100ms
 	FASTPATHS=${FASTPATHS:-all} ROUNDS=${ROUNDS:-40} DURATION=${DURATION:-100ms} RECORDS=${RECORDS:-4000000} tools/bench/peers.sh
 }
 
@@ -76,7 +76,7 @@ job-services() { ## the goals of timers, messages, following and HTTP; ONLY=coun
 
 job-cost() { ## CPU and allocations of a command, a message, a run and more, against a put; needs Linux; ONLY=run,ask,… ROUNDS=5
 	"$GO" build -o "$work/cost" ./tools/bench/cost
-	TMPDIR=$work on-loopback "$work/cost" -only "${ONLY:-}" -turns "${ROUNDS:-5}" ${SOFT:+-soft}
+	TMPDIR=$work on-loopback "$work/cost" -only "${ONLY:-}" -trials "${ROUNDS:-5}" ${SOFT:+-soft}
 }
 
 job-neighbours() { ## other callers beside a hot key or slow queries; needs Linux; ONLY=wait,compute,tenfold,http,three-keys,retries,queries,beside-queries,busy-cores LENGTH=20s FROM=<an older commit>
@@ -138,7 +138,7 @@ job-batches() { ## CPU of workflow.Each for 100,000 items against 10,000, and of
 	tests 'Test(Batch|FanOut)Bench' ./workflow
 }
 
-job-release() { ## common work against the last release, in paired turns; the goal is 0.95, for the query 0.8; ONLY=counter,query,update,put,get,run,watched ROUNDS=151
+job-release() { ## common work against the last release, in paired trials; the goal is 0.95, for the query 0.8; ONLY=counter,query,update,put,get,run,watched ROUNDS=151
 	build-lots
 	build-released-lots
 	RINGCORE_TEST_ROUNDS=${ROUNDS:-151} tests TestReleaseBench ./cli/e2e

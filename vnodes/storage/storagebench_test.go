@@ -63,7 +63,7 @@ func TestStorageBench(t *testing.T) {
 	}
 	if alone := slices.Index(counts, 1); alone >= 0 {
 		counts = slices.Delete(counts, alone, alone+1)
-		takeTurns(t, length, keys, kinds, open, results)
+		alternate(t, length, keys, kinds, open, results)
 	}
 	for _, k := range kinds {
 		subject := open(k)
@@ -85,12 +85,12 @@ func TestStorageBench(t *testing.T) {
 	}
 }
 
-// takeTurns measures one caller: what that gets is the disk's mood, so (a) and (b)
-// are measured in turns, and each result is the one with the median of p50.
-func takeTurns(t *testing.T, length time.Duration, keys int, kinds string, open func(rune) benchSubject, results map[string]measured) {
-	const turns = 9
+// alternate measures one caller: what that gets is the disk's mood, so (a) and (b)
+// are measured alternately, and each result is the one with the median of p50.
+func alternate(t *testing.T, length time.Duration, keys int, kinds string, open func(rune) benchSubject, results map[string]measured) {
+	const trials = 9
 	all := make(map[rune][]measured)
-	for range turns {
+	for range trials {
 		for _, k := range kinds {
 			if subject := open(k); k != 'c' || len(all[k]) == 0 {
 				all[k] = append(all[k], measure(t, 1, length/4, keys, subject.put))

@@ -4,8 +4,8 @@
 // put with as many callers, and their allocations. It starts three nodes of its own binary on fixed ports of loopback,
 // with default settings.
 //
-// A row is the median of several turns, each compared with the turns of puts before and after it. What the nodes spend at
-// rest is taken off both sides. Most flushes to the files come long after their turn, and are not counted for it.
+// A row is the median of several trials, each compared with the trials of puts before and after it. What the nodes spend at
+// rest is taken off both sides. Most flushes to the files come long after their trial, and are not counted for it.
 //
 // It exits with 1 if a goal is missed, and with 2 if a result is wrong or it cannot measure.
 package main
@@ -50,8 +50,8 @@ var goals = []goal{
 
 var (
 	only   = flag.String("only", "", "rows, with commas between; all if empty")
-	length = flag.Duration("turn", 650*time.Millisecond, "length of a turn")
-	turns  = flag.Int("turns", 5, "turns of each row")
+	length = flag.Duration("trial", 650*time.Millisecond, "length of a trial")
+	trials = flag.Int("trials", 5, "trials of each row")
 	soft   = flag.Bool("soft", false, "exit with 0 if a goal is missed")
 )
 

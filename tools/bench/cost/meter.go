@@ -14,7 +14,7 @@ import (
 	"github.com/ringcore/ringcore/tools/bench/internal/local"
 )
 
-// settling lets the followers apply a turn's last writes.
+// settling lets the followers apply a trial's last writes.
 const settling = 150 * time.Millisecond
 
 // meter measures loads on a cluster.
@@ -25,10 +25,10 @@ type meter struct {
 	added  int     // what the stored total must be
 }
 
-// sample is what one unit has cost in a turn, and the units a second.
+// sample is what one unit has cost in a trial, and the units a second.
 type sample struct{ micros, allocations, rate float64 }
 
-// row has a value for each turn.
+// row has a value for each trial.
 type row struct{ micros, puts, allocations, rates []float64 }
 
 func (m *meter) calibrate() error {
@@ -55,16 +55,16 @@ func (m *meter) measure(g goal) (r row, _ error) {
 	if err := m.warmUp(load, g.callers); err != nil {
 		return r, err
 	}
-	before, err := m.turn(m.puts, g.callers, *length/3)
+	before, err := m.trial(m.puts, g.callers, *length/3)
 	if err != nil {
 		return r, err
 	}
-	for range max(*turns, 1) {
-		unit, err := m.turn(load, g.callers, *length)
+	for range max(*trials, 1) {
+		unit, err := m.trial(load, g.callers, *length)
 		if err != nil {
 			return r, err
 		}
-		after, err := m.turn(m.puts, g.callers, *length/3)
+		after, err := m.trial(m.puts, g.callers, *length/3)
 		if err != nil {
 			return r, err
 		}
@@ -83,7 +83,7 @@ func (m *meter) warmUp(load units.Load, callers int) error {
 	return err
 }
 
-func (m *meter) turn(load units.Load, callers int, length time.Duration) (sample, error) {
+func (m *meter) trial(load units.Load, callers int, length time.Duration) (sample, error) {
 	var n int
 	used, took, err := m.during(func() (err error) {
 		began := time.Now()
@@ -135,7 +135,7 @@ func (m *meter) drive(load units.Load, callers int, more func(done int) bool) (i
 		return 0, err
 	}
 	m.added += n * load.Adds
-	err = local.Eventually("the end of a turn", func() error { return m.drained(load, before.Adds+int64(n*load.Adds)) })
+	err = local.Eventually("the end of a trial", func() error { return m.drained(load, before.Adds+int64(n*load.Adds)) })
 	time.Sleep(settling)
 	return n, err
 }

@@ -15,9 +15,9 @@ import (
 	"github.com/ringcore/ringcore/internal/fastpath"
 )
 
-// allTrials pairs each fast path with the loads that it was built for. A path is kept only if it gains 5 % on one of
-// them. The first trial turns nothing off, and so shows the noise.
-const allTrials = `
+// allExperiments pairs each fast path with the loads that it was built for. A path is kept only if it gains 5 % on one of
+// them. The first experiment turns nothing off, and so shows the noise.
+const allExperiments = `
 	none=get-64,put-64
 	cork=get-64 inline-writes=get-1 linger=put-64,resp-get-50 frame-batches=get-256 shared-bodies=huge-get-2
 	read-now=get-256 read-batches=resp-get-50 write-batches=resp-set-50 digests=large-quorum-get-16
@@ -28,28 +28,28 @@ const allTrials = `
 	hedges=silent-node-256
 `
 
-// fastPaths prints a line for each load of each trial.
+// fastPaths prints a line for each load of each experiment.
 func (b *bench) fastPaths(ctx context.Context) error {
-	if b.trials == "all" {
-		b.trials = allTrials
+	if b.experiments == "all" {
+		b.experiments = allExperiments
 	}
-	fmt.Printf("%s. Ratios of on to off: the median of %d pairs of turns of %s, and its 95 %% interval.\n\n", machine(), b.rounds, b.duration)
+	fmt.Printf("%s. Ratios of on to off: the median of %d pairs of trials of %s, and its 95 %% interval.\n\n", machine(), b.rounds, b.duration)
 	fmt.Println("| fast path | load | ops/s | throughput | CPU per operation | p99 |\n|---|---|--:|--:|--:|--:|")
-	for trial := range strings.FieldsSeq(b.trials) {
-		err := b.runRow(ctx, row{name: trial, measure: func(b *bench, ctx context.Context) error { return b.trial(ctx, trial) }})
+	for experiment := range strings.FieldsSeq(b.experiments) {
+		err := b.runRow(ctx, row{name: experiment, measure: func(b *bench, ctx context.Context) error { return b.experiment(ctx, experiment) }})
 		if errors.Is(err, errSkipped) {
-			note("%s: %v", trial, err)
+			note("%s: %v", experiment, err)
 		} else if err != nil {
-			return fmt.Errorf("%s: %w", trial, err)
+			return fmt.Errorf("%s: %w", experiment, err)
 		}
 		b.release()
 	}
 	return nil
 }
 
-// trial starts two clusters, one of them with some fast paths off, and has them take turns under each load.
-func (b *bench) trial(ctx context.Context, trial string) error {
-	paths, names, _ := strings.Cut(trial, "=")
+// experiment starts two clusters, one of them with some fast paths off, and has them alternate under each load.
+func (b *bench) experiment(ctx context.Context, experiment string) error {
+	paths, names, _ := strings.Cut(experiment, "=")
 	off, err := fastpath.Parse(paths)
 	if err != nil {
 		return err
@@ -82,7 +82,7 @@ func (b *bench) trial(ctx context.Context, trial string) error {
 		if err := warmUp(ctx, max(w.warmUp, b.duration), sides...); err != nil {
 			return err
 		}
-		s, err := b.turns(ctx, b.duration, sides...)
+		s, err := b.trials(ctx, b.duration, sides...)
 		if err != nil {
 			return err
 		}
@@ -93,7 +93,7 @@ func (b *bench) trial(ctx context.Context, trial string) error {
 	return nil
 }
 
-// estimate formats the median of the ratios of paired turns, and its 95 % confidence interval by the sign test.
+// estimate formats the median of the ratios of paired trials, and its 95 % confidence interval by the sign test.
 func estimate(of func(sample) float64, on, off samples) string {
 	ratios := on.each(of)
 	for i := range ratios {

@@ -23,7 +23,7 @@ type cpuUsage struct {
 	busy, all    time.Duration // of the machine; all includes idle time
 }
 
-// cpuClock is clock_getcpuclockid(3). The ticks of /proc are too coarse for short turns.
+// cpuClock is clock_getcpuclockid(3). The ticks of /proc are too coarse for short trials.
 func cpuClock(pid int) int32 { return int32(^pid<<3 | 2) }
 
 func usage(servers []*proc) (u cpuUsage, err error) {

@@ -42,21 +42,21 @@ var rows = []row{
 
 // bench is one run.
 type bench struct {
-	binary    string
-	dir       string
-	rows      []string // empty for all
-	duration  time.Duration
-	timeout   time.Duration
-	rounds    int
-	keys      int
-	records   int
-	joinMB    int
-	joinValue int
-	joinLoad  int
-	cgroup    string
-	json      string
-	trials    string
-	reference string
+	binary      string
+	dir         string
+	rows        []string // empty for all
+	duration    time.Duration
+	timeout     time.Duration
+	rounds      int
+	keys        int
+	records     int
+	joinMB      int
+	joinValue   int
+	joinLoad    int
+	cgroup      string
+	json        string
+	experiments string
+	reference   string
 
 	report   report
 	work     string // the folder of the current data set
@@ -84,7 +84,7 @@ func run(ctx context.Context, args []string) error {
 	}
 	defer b.release()
 	b.report = report{Date: time.Now().UTC(), Machine: machine(), Rounds: b.rounds, Seconds: b.duration.Seconds()}
-	if b.trials != "" {
+	if b.experiments != "" {
 		return b.fastPaths(ctx)
 	}
 	var failed error
@@ -149,9 +149,9 @@ func parse(args []string) (b *bench, err error) {
 	list := fs.String("rows", "", "some of "+strings.Join(names, ",")+"; all if empty")
 	fs.StringVar(&b.binary, "ringcore", "bin/ringcore", "the binary")
 	fs.StringVar(&b.dir, "dir", "", "a folder on the disk to measure; the temporary folder if empty")
-	fs.DurationVar(&b.duration, "duration", time.Second, "of a turn; some rows use multiples")
+	fs.DurationVar(&b.duration, "duration", time.Second, "of a trial; some rows use multiples")
 	fs.DurationVar(&b.timeout, "timeout", 10*time.Minute, "of a row")
-	fs.IntVar(&b.rounds, "rounds", 5, "turns of each side")
+	fs.IntVar(&b.rounds, "rounds", 5, "trials of each side")
 	fs.IntVar(&b.keys, "keys", 100_000, "records in the small data set")
 	fs.IntVar(&b.records, "records", 10_000_000, "records in the rows memory, growth, disk, reboot and resize")
 	fs.IntVar(&b.joinMB, "join-mb", 2000, "megabytes of values on each node in the rows join and replace")
@@ -159,7 +159,7 @@ func parse(args []string) (b *bench, err error) {
 	fs.IntVar(&b.joinLoad, "join-load", 20, "load in those rows, in percent of the cluster's throughput")
 	fs.StringVar(&b.cgroup, "cgroup", "", "the folder of the cgroup below which the row disk limits memory; its own if empty")
 	fs.StringVar(&b.json, "json", "", "a file for the results as JSON")
-	fs.StringVar(&b.trials, "fastpaths", "", "instead of the rows, measure fast paths: all, or trials like 'cork=get-64,put-64 linger,cork=get-256'")
+	fs.StringVar(&b.experiments, "fastpaths", "", "instead of the rows, measure fast paths: all, or experiments like 'cork=get-64,put-64 linger,cork=get-256'")
 	fs.StringVar(&b.reference, "reference", "", "the binary of the side that has a fast path off, if it is another one")
 	_ = fs.Parse(args) // exits on errors
 	b.rows = strings.Fields(strings.ReplaceAll(*list, ",", " "))

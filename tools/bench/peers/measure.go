@@ -15,7 +15,7 @@ type side struct {
 	run     func(context.Context, time.Duration) (sample, error)
 }
 
-// sample is the result of one turn.
+// sample is the result of one trial.
 type sample struct {
 	ops               float64
 	elapsed, p50, p99 time.Duration
@@ -30,7 +30,7 @@ func cpu(s sample) float64  { return s.cpu.Seconds() * 1e6 / s.ops } // µs per 
 func p50(s sample) float64  { return s.p50.Seconds() * 1e3 }
 func p99(s sample) float64  { return s.p99.Seconds() * 1e3 }
 
-// samples are the turns of one side.
+// samples are the trials of one side.
 type samples []sample
 
 func (all samples) each(of func(sample) float64) (v []float64) {
@@ -40,12 +40,12 @@ func (all samples) each(of func(sample) float64) (v []float64) {
 	return v
 }
 
-// compete warms the sides up and measures them in turns of d.
+// compete warms the sides up and measures them in trials of d.
 func (b *bench) compete(ctx context.Context, d time.Duration, sides ...side) ([]samples, error) {
 	if err := warmUp(ctx, d/4, sides...); err != nil {
 		return nil, err
 	}
-	return b.turns(ctx, d, sides...)
+	return b.trials(ctx, d, sides...)
 }
 
 func warmUp(ctx context.Context, d time.Duration, sides ...side) error {
@@ -57,18 +57,18 @@ func warmUp(ctx context.Context, d time.Duration, sides ...side) error {
 	return nil
 }
 
-// turns runs each side once a round. Each round begins with another side.
-func (b *bench) turns(ctx context.Context, d time.Duration, sides ...side) ([]samples, error) {
+// trials runs each side once a round. Each round begins with another side.
+func (b *bench) trials(ctx context.Context, d time.Duration, sides ...side) ([]samples, error) {
 	all := make([]samples, len(sides))
 	var others []float64
 	for round := range b.rounds {
-		for turn := range sides {
-			i := (round + turn) % len(sides)
+		for trial := range sides {
+			i := (round + trial) % len(sides)
 			s, err := sides[i].measure(ctx, d)
 			if err != nil {
 				return nil, err
 			}
-			s.ops = max(s.ops, 1) // a stalled turn is very slow, and no division by zero
+			s.ops = max(s.ops, 1) // a stalled trial is very slow, and no division by zero
 			all[i], others = append(all[i], s), append(others, s.others)
 		}
 	}

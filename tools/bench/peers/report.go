@@ -13,7 +13,7 @@ import (
 type report struct {
 	Date    time.Time `json:"date"`
 	Machine string    `json:"machine"`
-	Seconds float64   `json:"seconds"` // of a turn
+	Seconds float64   `json:"seconds"` // of a trial
 	Rounds  int       `json:"rounds"`
 	Lines   []line    `json:"lines"`
 	Remarks []string  `json:"remarks"`
@@ -79,7 +79,7 @@ func median(v []float64) float64 {
 	return (v[(len(v)-1)/2] + v[len(v)/2]) / 2
 }
 
-// compare adds a line for one figure of two sides' turns.
+// compare adds a line for one figure of two sides' trials.
 func (r *report) compare(what string, g goal, of func(sample) float64, ours, reference samples) {
 	r.add(line{r.row, what, ours.each(of), reference.each(of), g})
 }
@@ -110,7 +110,7 @@ func note(format string, args ...any) {
 // write prints the table as Markdown, and writes JSON if a file is named.
 func (r *report) write(file string) error {
 	fmt.Printf("\n%s, %s. Load and servers share the processors.\n", r.Date.Format("2 January 2006"), r.Machine)
-	fmt.Printf("A ratio with a range is the median of %d pairs of turns. CPU is that of all servers.\n\n", r.Rounds)
+	fmt.Printf("A ratio with a range is the median of %d pairs of trials. CPU is that of all servers.\n\n", r.Rounds)
 	fmt.Println("| row | comparison | Ringcore | reference | ratio | range | goal | met |\n|---|---|--:|--:|--:|--:|--:|---|")
 	for _, l := range r.Lines {
 		fmt.Println(l)

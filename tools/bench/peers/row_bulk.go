@@ -36,7 +36,7 @@ func (b *bench) bulk(ctx context.Context) error {
 	if err := warmUp(ctx, 0, imports, ringcore("backup", backup)); err != nil {
 		return err
 	}
-	s, err := b.turns(ctx, 0, pipe, imports, ringcore("restore", backup, "--merge"))
+	s, err := b.trials(ctx, 0, pipe, imports, ringcore("restore", backup, "--merge"))
 	if err != nil {
 		return err
 	}
@@ -44,7 +44,7 @@ func (b *bench) bulk(ctx context.Context) error {
 	b.report.compare("kv import, CPU µs, to redis-cli --pipe", goal{}, cpu, s[1], s[0])
 	b.report.compare("restore, records/s, to redis-cli --pipe", goal{Least: 5}, rate, s[2], s[0])
 	b.report.compare("restore, CPU µs, to redis-cli --pipe", goal{}, cpu, s[2], s[0])
-	b.report.remark("each turn overwrites %s records of %d bytes through one of three nodes, and includes the start of its program", figure(float64(records)), valueSize)
+	b.report.remark("each trial overwrites %s records of %d bytes through one of three nodes, and includes the start of its program", figure(float64(records)), valueSize)
 
 	small := make([][]byte, max(records/200, 1))
 	for i := range small {
@@ -53,7 +53,7 @@ func (b *bench) bulk(ctx context.Context) error {
 	if err := c.putMany(ctx, "small", small, small); err != nil {
 		return err
 	}
-	if s, err = b.turns(ctx, 0, ringcore("kv", "export", "--bucket", "small"), ringcore("kv", "export", "--all")); err != nil {
+	if s, err = b.trials(ctx, 0, ringcore("kv", "export", "--bucket", "small"), ringcore("kv", "export", "--all")); err != nil {
 		return err
 	}
 	seconds := func(s sample) float64 { return s.elapsed.Seconds() }
@@ -81,7 +81,7 @@ func (c *cluster) program(records int, input string, command ...string) side {
 			return sample{}, fmt.Errorf("%s: %w: %s", strings.Join(command, " "), err, &said)
 		}
 		s := sample{ops: float64(records), elapsed: time.Since(began), child: cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()}
-		return s, c.awaitIdle(ctx) // what followers still apply would count for the next turn
+		return s, c.awaitIdle(ctx) // what followers still apply would count for the next trial
 	}}
 }
 

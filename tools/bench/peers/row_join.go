@@ -17,7 +17,7 @@ import (
 	"github.com/ringcore/ringcore/client/load"
 )
 
-// join adds a fourth node to three. It leaves again between the turns.
+// join adds a fourth node to three. It leaves again between the trials.
 func (b *bench) join(ctx context.Context) error {
 	b.report.remark("a fourth node joins three")
 	return b.moves(ctx, func(c *cluster) error {
@@ -49,8 +49,8 @@ func (b *bench) replace(ctx context.Context) error {
 	})
 }
 
-// moveTurns is the most turns of the rows join and replace.
-const moveTurns = 3
+// moveTrials is the most trials of the rows join and replace.
+const moveTrials = 3
 
 // moves times how long a new node takes to get its slots, from commit until the cluster is healthy, and then a
 // copy of its files. Both begin with an empty page cache, under the same load. prepare precedes the node's start,
@@ -62,13 +62,13 @@ func (b *bench) moves(ctx context.Context, prepare, stage func(*cluster) error) 
 	}
 	var before, during, copying samples
 	var size int64
-	for turn := range min(b.rounds, moveTurns) {
+	for trial := range min(b.rounds, moveTrials) {
 		quiet, err := whileCold(ctx, c, l, func() error { time.Sleep(20 * b.duration); return nil })
 		if err == nil {
 			err = prepare(c)
 		}
 		if err == nil {
-			err = b.stageJoin(ctx, c, fmt.Sprint("new", turn+1))
+			err = b.stageJoin(ctx, c, fmt.Sprint("new", trial+1))
 		}
 		if err == nil {
 			err = stage(c)

@@ -30,7 +30,7 @@ func (b *bench) large(ctx context.Context) error {
 			s, err := small.run(ctx, d)
 			r := stop()
 			streamed[op] = append(streamed[op], sampleOf(r))
-			return s, errors.Join(err, r.Last, c.awaitIdle(ctx)) // its flushes must not slow the next turn
+			return s, errors.Join(err, r.Last, c.awaitIdle(ctx)) // its flushes must not slow the next trial
 		}}
 	}
 	s, err := b.compete(ctx, b.duration, small, beside("get"), beside("put"))

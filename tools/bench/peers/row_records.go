@@ -73,26 +73,26 @@ func (b *bench) growth(ctx context.Context) error {
 	if err := errors.Join(eachFile(many.dir, cache), warmUp(ctx, 15*b.duration, many.side(l), few.side(l))); err != nil {
 		return err
 	}
-	s, err := b.turns(ctx, b.duration, many.side(l), few.side(l))
+	s, err := b.trials(ctx, b.duration, many.side(l), few.side(l))
 	if err != nil {
 		return err
 	}
 	b.report.compare("get"+what, goal{Most: 1.2}, cpu, s[0], s[1])
 
 	l.Op = "put"
-	turn := 5 * b.duration
-	total, err := b.totals(ctx, turn, many.side(l), few.side(l))
+	trial := 5 * b.duration
+	total, err := b.totals(ctx, trial, many.side(l), few.side(l))
 	if err != nil {
 		return err
 	}
 	b.report.single("put"+what, goal{Most: 1.15}, cpu(total[0]), cpu(total[1]))
-	b.report.remark("one node each, 64 callers; a put's CPU is the total over %d turns of %s and the time between them, "+
-		"so that flushes count", b.rounds, turn)
+	b.report.remark("one node each, 64 callers; a put's CPU is the total over %d trials of %s and the time between them, "+
+		"so that flushes count", b.rounds, trial)
 	return nil
 }
 
-// totals sums each side's operations, and its CPU during the turns of all sides. A median of turns would
-// leave out deferred work, which is rare and may fall into another side's turn.
+// totals sums each side's operations, and its CPU during the trials of all sides. A median of trials would
+// leave out deferred work, which is rare and may fall into another side's trial.
 func (b *bench) totals(ctx context.Context, d time.Duration, sides ...side) (samples, error) {
 	if err := warmUp(ctx, d, sides...); err != nil {
 		return nil, err
@@ -105,7 +105,7 @@ func (b *bench) totals(ctx context.Context, d time.Duration, sides ...side) (sam
 		}
 		total[i].cpu = -before.servers
 	}
-	all, err := b.turns(ctx, d, sides...)
+	all, err := b.trials(ctx, d, sides...)
 	if err != nil {
 		return nil, err
 	}
@@ -115,8 +115,8 @@ func (b *bench) totals(ctx context.Context, d time.Duration, sides ...side) (sam
 			return nil, err
 		}
 		total[i].cpu += after.servers
-		for _, turn := range all[i] {
-			total[i].ops += turn.ops
+		for _, trial := range all[i] {
+			total[i].ops += trial.ops
 		}
 	}
 	return total, nil
@@ -149,7 +149,7 @@ func (b *bench) disk(ctx context.Context) error {
 		if err := warmUp(ctx, c.warmUp, ours.side(l), theirs.embedded(l)); err != nil {
 			return err
 		}
-		s, err := b.turns(ctx, b.duration, ours.side(l), theirs.embedded(l), theirs.side(l))
+		s, err := b.trials(ctx, b.duration, ours.side(l), theirs.embedded(l), theirs.side(l))
 		if err != nil {
 			return err
 		}

@@ -77,7 +77,7 @@ func (b *bench) respSingly(ctx context.Context, ours *cluster, addr string) erro
 	return nil
 }
 
-// redisBenchmark runs redis-benchmark, which takes a count: the rate of the previous turn gives it.
+// redisBenchmark runs redis-benchmark, which takes a count: the rate of the previous trial gives it.
 func (b *bench) redisBenchmark(c *cluster, addr, command string, pipeline int) side {
 	host, port, _ := strings.Cut(addr, ":")
 	perSecond := 12_500 * float64(pipeline)

@@ -14,13 +14,13 @@ func (b *bench) settle(ctx context.Context) error {
 	for range b.rounds {
 		for _, side := range []struct {
 			partitions int
-			turns      *samples
+			trials     *samples
 		}{{1024, &many}, {64, &few}} {
 			s, err := b.settleOnce(ctx, side.partitions)
 			if err != nil {
 				return err
 			}
-			*side.turns = append(*side.turns, s)
+			*side.trials = append(*side.trials, s)
 		}
 	}
 	b.report.compare("seconds until three empty nodes settle at 1,024 partitions, to 64", goal{Most: 3}, func(s sample) float64 { return s.elapsed.Seconds() }, many, few)

@@ -24,7 +24,7 @@ func (b *bench) slow(ctx context.Context) error {
 	if err := warmUp(ctx, 8*b.duration, mix); err != nil { // the preload's aftermath would flatter the ratio
 		return err
 	}
-	without, err := b.turns(ctx, b.duration, mix)
+	without, err := b.trials(ctx, b.duration, mix)
 	if err != nil {
 		return err
 	}
@@ -33,7 +33,7 @@ func (b *bench) slow(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	with, err := b.turns(ctx, b.duration, mix)
+	with, err := b.trials(ctx, b.duration, mix)
 	if err != nil {
 		return err
 	}
@@ -50,11 +50,11 @@ func (b *bench) slow(ctx context.Context) error {
 	return nil
 }
 
-// stutter stops and continues the process in turns, until end is called.
+// stutter stops and continues the process alternately, until end is called.
 func (p *proc) stutter(ctx context.Context, stopped, running time.Duration) (end func()) {
 	ctx, cancel := context.WithCancel(ctx)
-	var turns sync.WaitGroup
-	turns.Go(func() {
+	var stutters sync.WaitGroup
+	stutters.Go(func() {
 		for system.Sleep(ctx, running) {
 			_ = p.Signal(syscall.SIGSTOP) // if it has ended, the load says so
 			system.Sleep(ctx, stopped)
@@ -63,6 +63,6 @@ func (p *proc) stutter(ctx context.Context, stopped, running time.Duration) (end
 	})
 	return func() {
 		cancel()
-		turns.Wait()
+		stutters.Wait()
 	}
 }

@@ -19,7 +19,7 @@ import (
 	"github.com/ringcore/ringcore/client/load"
 )
 
-// workload is a load for measuring fast paths. The workloads of one trial share their clusters, so they must agree
+// workload is a load for measuring fast paths. The workloads of one experiment share their clusters, so they must agree
 // on the number of nodes.
 type workload struct {
 	prepare preparer
@@ -170,7 +170,7 @@ func (b *bench) besideLarge(ctx context.Context, c *cluster, callers int) (side,
 	}}, b.fill(ctx, c, bucket, keys, size)
 }
 
-// silentNode is quorum gets at a fixed rate, while a node stands still for most of each turn. A turn must outlast the
+// silentNode is quorum gets at a fixed rate, while a node stands still for most of each trial. A trial must outlast the
 // delay of a hedge, so it has half a second at least.
 func (b *bench) silentNode(ctx context.Context, c *cluster, callers int) (side, error) {
 	l := load.Load{Target: bucketTarget(c.client, quorumBucket), Op: "get", Callers: callers, Keys: smallKeys, Rate: 1000}

@@ -3,7 +3,7 @@
 //
 //	rivals dbos|restate
 //
-// Each line of its input asks for a turn of load: callers, steps of a run, milliseconds. It answers with the number of
+// Each line of its input asks for a trial of load: callers, steps of a run, milliseconds. It answers with the number of
 // runs that have ended.
 package main
 
@@ -43,7 +43,7 @@ func main() {
 	}
 }
 
-// serve warms the rival up, and gives it the turns that the input asks for.
+// serve warms the rival up, and gives it the trials that the input asks for.
 func serve(count counter) error {
 	if _, err := load(count, 64, 1, 3*time.Second); err != nil {
 		return err
