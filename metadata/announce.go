@@ -48,7 +48,7 @@ func (s *Store) announce() {
 	}
 }
 
-// proposeProfile commits this node's current profile. Calls take turns, so that an earlier profile does not
+// proposeProfile commits this node's current profile. Calls run one at a time, so that an earlier profile does not
 // replace a later one.
 func (s *Store) proposeProfile(ctx context.Context) error {
 	select {

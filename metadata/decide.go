@@ -99,13 +99,13 @@ func (s *State) needsDownNode(step ring.Step, up func(ring.NodeID) bool) bool {
 // empty for an added and for a dropped slot.
 type pair struct{ from, to ring.NodeID }
 
-// begins picks the transfers to begin now. Pairs of nodes take turns, in the order of
+// begins picks the transfers to begin now. Pairs of nodes go round-robin, in the order of
 // their first partitions, so that the first source's partitions do not fill all the
 // receiver's places while the other sources wait. idle is true if no partition without
 // an open transfer needs a step.
 func begins(s *State, v view) (begin []Transfer, idle bool) {
 	waiting := make(map[pair][]ring.Step)
-	var turns []pair
+	var rotation []pair
 	idle = true
 	for p := range ring.Partition(s.Ring.Q()) {
 		if _, open := s.Transfer(p); open {
@@ -121,14 +121,14 @@ func begins(s *State, v view) (begin []Transfer, idle bool) {
 		}
 		x := pair{next.From, next.To}
 		if waiting[x] == nil {
-			turns = append(turns, x)
+			rotation = append(rotation, x)
 		}
 		waiting[x] = append(waiting[x], next)
 	}
 	load := newLoad(s, v)
-	for len(turns) > 0 {
+	for len(rotation) > 0 {
 		var again []pair // a pair drops out when it can begin no more
-		for _, x := range turns {
+		for _, x := range rotation {
 			if len(waiting[x]) == 0 || !load.hasRoom(x) {
 				continue
 			}
@@ -137,7 +137,7 @@ func begins(s *State, v view) (begin []Transfer, idle bool) {
 			waiting[x] = waiting[x][1:]
 			again = append(again, x)
 		}
-		turns = again
+		rotation = again
 	}
 	return begin, idle
 }

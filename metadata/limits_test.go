@@ -47,8 +47,8 @@ func TestLimits(t *testing.T) {
 	}
 }
 
-// With few places at the receiver every source gets its turn.
-func TestPairsTakeTurns(t *testing.T) {
+// With few places at the receiver every source is served.
+func TestPairsGoRoundRobin(t *testing.T) {
 	s := Birth(Member{ID: nodeID("a"), Name: "a", Weight: 1, Incarnation: 1}, 8, 1)
 	r := *s.Ring
 	r.Assignments = append([]ring.Assignment(nil), r.Assignments...)

@@ -55,7 +55,7 @@ func (m *model) leader(s *modelState, branch brancher) {
 		if m.raft.owns(s.raft, 1) && !s.turned {
 			branch("the target is to leave", func(n *modelState) bool {
 				n.turned = true
-				n.raft = m.raft.apply(n.raft, opTurn, 0)
+				n.raft = m.raft.apply(n.raft, opReverse, 0)
 				return true
 			})
 		}

@@ -164,8 +164,8 @@ func (r *modelRaft) apply(from uint8, op string, session uint8) uint8 {
 	return to
 }
 
-// opTurn has the slot go back: its new owner is to leave.
-const opTurn = "turn"
+// opReverse has the slot go back: its new owner is to leave.
+const opReverse = "reverse"
 
 func (r *modelRaft) commands(s *State, op string, session uint8) []Command {
 	switch op {
@@ -174,7 +174,7 @@ func (r *modelRaft) commands(s *State, op string, session uint8) []Command {
 			return []Command{beginCommand([]Transfer{{ID: modelSession(session), Step: next}})}
 		}
 		return nil
-	case opTurn:
+	case opReverse:
 		back := s.Ring.Lists()
 		back[0] = []ring.NodeID{nodeID("a")}
 		return []Command{Leave(nodeID("b")), rebalanceCommand(s.Epoch+1, back)}

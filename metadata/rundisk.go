@@ -32,11 +32,11 @@ var (
 // background, and the next run waits for it.
 type runDisk struct {
 	raftDisk
-	limit time.Duration
-	log   *slog.Logger
-	ctx   context.Context // of the run
-	home  context.Context // of all runs
-	turn  chan struct{}   // semaphore of one around log writes, including those that timed out
+	limit   time.Duration
+	log     *slog.Logger
+	ctx     context.Context // of the run
+	home    context.Context // of all runs
+	writing chan struct{}   // semaphore of one around log writes, including those that timed out
 
 	before func() error // see Config.BeforeWrite; may be nil
 
@@ -48,7 +48,7 @@ type runDisk struct {
 
 func newRunDisk(run, home context.Context, d raftDisk, limit time.Duration, log *slog.Logger) *runDisk {
 	return &runDisk{
-		raftDisk: d, limit: limit, log: log, ctx: run, home: home, turn: make(chan struct{}, 1), over: make(chan struct{}),
+		raftDisk: d, limit: limit, log: log, ctx: run, home: home, writing: make(chan struct{}, 1), over: make(chan struct{}),
 	}
 }
 
@@ -88,22 +88,22 @@ func (d *runDisk) write(do func() error) error {
 	limit := time.NewTimer(d.limit)
 	defer limit.Stop()
 	select {
-	case d.turn <- struct{}{}:
+	case d.writing <- struct{}{}:
 	case <-d.over:
 		return errRunOver
 	case <-limit.C:
 		return d.fail(errHungDisk)
 	}
 	if d.isOver() {
-		<-d.turn
+		<-d.writing
 		return errRunOver
 	}
 	done := make(chan error, 1)
 	d.writes.Go(func() {
-		defer func() { <-d.turn }()
+		defer func() { <-d.writing }()
 		err := d.try(do)
 		if err != nil {
-			_ = d.fail(err) // before the next one has its turn
+			_ = d.fail(err) // before the next write begins
 		}
 		done <- err
 		for system.IsDiskFull(err) && system.Sleep(d.home, fullRetry) {

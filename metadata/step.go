@@ -71,9 +71,9 @@ func (s *State) apply(c *Command) (changed bool, err error) {
 	case opLeft:
 		return s.left(c.Node)
 	case opDown:
-		return s.turn(c.Node, StatusValid, StatusDown)
+		return s.changeStatus(c.Node, StatusValid, StatusDown)
 	case opUp:
-		return s.turn(c.Node, StatusDown, StatusValid)
+		return s.changeStatus(c.Node, StatusDown, StatusValid)
 	case opVoters:
 		return s.voters(c.Voters)
 	case opRebalance:

@@ -102,7 +102,7 @@ func (s *State) applyChange(c *Change, u *ringImpact) error {
 	case ChangeForceRemove, ChangeForceReplace:
 		return s.force(c, &m, u)
 	case ChangeDown:
-		_, err = s.turn(m.ID, StatusValid, StatusDown)
+		_, err = s.changeStatus(m.ID, StatusValid, StatusDown)
 		return err
 	case ChangeWeight:
 		return s.setWeight(&m, c.Number, u)

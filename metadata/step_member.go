@@ -161,8 +161,8 @@ func (s *State) left(id ring.NodeID) (bool, error) {
 	return true, nil
 }
 
-// turn moves a member between two statuses that change nothing else.
-func (s *State) turn(id ring.NodeID, from, to MemberStatus) (bool, error) {
+// changeStatus moves a member between two statuses that change nothing else.
+func (s *State) changeStatus(id ring.NodeID, from, to MemberStatus) (bool, error) {
 	m, err := s.known(id)
 	if err != nil || m.Status == to {
 		return false, err

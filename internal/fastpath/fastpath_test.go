@@ -137,7 +137,7 @@ func write(t *testing.T, cl *client.Client, bucket string) {
 	var callers sync.WaitGroup
 	for part := range slices.Chunk(writes, 16) {
 		callers.Go(func() {
-			for pair := range slices.Chunk(part, 2) { // in turns, which keeps the leader busy for several ticks
+			for pair := range slices.Chunk(part, 2) { // two at a time, which keeps the leader busy for several ticks
 				if err := cl.PutMany(t.Context(), bucket, pair, client.WriteOptions{}); err != nil {
 					t.Error(err)
 				}

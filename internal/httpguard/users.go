@@ -40,7 +40,7 @@ type user struct {
 	budget *memory.Budget
 	visits int
 	held   amounts
-	queues map[any]chan struct{} // each has an element for each turn that is taken
+	queues map[any]chan struct{} // each has an element for each place that is taken
 }
 
 // Visit is one request of an end user. A nil Visit is that of a trusted caller, and has no limits.
@@ -139,15 +139,15 @@ func (v *Visit) Turn(ctx context.Context, queue any, most int) (leave func(), er
 		return func() {}, nil
 	}
 	v.guard.users.mu.Lock()
-	turns := v.user.queues[queue]
-	if turns == nil {
-		turns = make(chan struct{}, most)
-		v.user.queues[queue] = turns
+	places := v.user.queues[queue]
+	if places == nil {
+		places = make(chan struct{}, most)
+		v.user.queues[queue] = places
 	}
 	v.guard.users.mu.Unlock()
 	select {
-	case turns <- struct{}{}:
-		return func() { <-turns }, nil
+	case places <- struct{}{}:
+		return func() { <-places }, nil
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}

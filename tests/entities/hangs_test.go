@@ -231,7 +231,7 @@ func TestQueryThatHangsStopsNoOtherCall(t *testing.T) {
 			if err := ask(true); err == nil || time.Since(began) > 2*time.Second {
 				t.Errorf("through the %s: %v after %s", name, err, time.Since(began))
 			}
-			for range 8 { // so that each of a client's connections has a turn
+			for range 8 { // so that each of a client's connections is used
 				c.Must(ask(false))
 			}
 		}

@@ -83,7 +83,7 @@ func (x oneWayLink) story(t *testing.T, c *testcluster.Cluster) {
 	load.Check()
 }
 
-// Requests are so rare that leases run out between them. The two ends of a one-way link do not take turns leading.
+// Requests are so rare that leases run out between them. The two ends of a one-way link do not alternate as leader.
 func TestLeadersSettleBehindAOneWayLink(t *testing.T) {
 	testenv.SlowUnderRace(t)
 	t.Parallel()

@@ -46,7 +46,7 @@ type flood struct {
 
 var floodValue = strings.Repeat("v", 2000)
 
-// startFlood has the nodes take turns with the puts. Every 50th goes through a Go client, which retries.
+// startFlood sends puts to the nodes round-robin. Every 50th goes through a Go client, which retries.
 func startFlood(t *testing.T, c *testcluster.Cluster, perSecond int, through ...*node.Node) *flood {
 	f := &flood{lastPut: time.Now()}
 	cl, ctx := c.Client(client.Config{}), context.WithoutCancel(t.Context())

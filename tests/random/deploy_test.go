@@ -95,7 +95,7 @@ func (r *run) beginHauls(n int) {
 
 func haulKey(i int) string { return fmt.Sprint("haul ", i) }
 
-// wantHauled waits for the hauls from the first on. Each has one outcome, and its tries have not taken turns.
+// wantHauled waits for the hauls from the first on. Each has one outcome, and its tries have not interleaved.
 func (r *run) wantHauled(first int) {
 	for i := first; i < len(r.hauls); i++ {
 		testcluster.Eventually(r.t, haulKey(i), func() error {

@@ -23,7 +23,7 @@ const runLimit = time.Hour
 // kindsPerRun is how many of the workloads a seed chooses.
 const kindsPerRun = 4
 
-// The mean time between two turns of a workload: around a fault or an operation, and otherwise.
+// The mean time between two bursts of a workload: around a fault or an operation, and otherwise.
 const (
 	busy  = 150 * time.Millisecond
 	quiet = 8 * time.Second

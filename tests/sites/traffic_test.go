@@ -36,10 +36,10 @@ func withPurchases(cfg node.Config) node.Config {
 
 // traffic begins calls at a fixed rate, however long they take. They have the default timeout, and none may fail.
 type traffic struct {
-	t     *testing.T
-	every time.Duration
-	stop  func() // waits for the calls under way
-	turns int    // so far; each is a transaction, and an order or a purchase
+	t          *testing.T
+	every      time.Duration
+	stop       func() // waits for the calls under way
+	iterations int    // so far; each is a transaction, and an order or a purchase
 }
 
 func (x *traffic) start(nodes ...*node.Node) {
@@ -48,8 +48,8 @@ func (x *traffic) start(nodes ...*node.Node) {
 	x.stop = func() { cancel(); calls.Wait() }
 	x.t.Cleanup(x.stop)
 	calls.Go(func() {
-		for ; system.Sleep(ctx, x.every) && !x.t.Failed(); x.turns++ {
-			n, i := nodes[x.turns%len(nodes)], x.turns
+		for ; system.Sleep(ctx, x.every) && !x.t.Failed(); x.iterations++ {
+			n, i := nodes[x.iterations%len(nodes)], x.iterations
 			calls.Go(func() { x.call("transaction", n, i, writePair) })
 			calls.Go(func() { x.call("order", n, i, orderOrPurchase) })
 		}
@@ -114,8 +114,8 @@ func (x *traffic) check(s *site) {
 	if x.t.Failed() {
 		return
 	}
-	if transactions, orders := wantWhole(s, x.turns); transactions != x.turns || orders != x.turns {
-		x.t.Errorf("%d transactions and %d orders, want %d of each", transactions, orders, x.turns)
+	if transactions, orders := wantWhole(s, x.iterations); transactions != x.iterations || orders != x.iterations {
+		x.t.Errorf("%d transactions and %d orders, want %d of each", transactions, orders, x.iterations)
 	}
 }
 

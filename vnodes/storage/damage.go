@@ -53,38 +53,38 @@ func (d *Disk) scrub() {
 // for its damage is a flush, and all its records are about to get one.
 func (d *Disk) scrubber(trimmed time.Time) func(now time.Time) error {
 	start := d.log.Start()
-	var turns scrubTurns
+	var rotation scrubRotation
 	return func(now time.Time) error {
 		if at := d.log.Start(); at != start {
 			start = at
 			trimmed = now
 		}
-		return d.scrubPass(&turns, now.Sub(trimmed) > 2*d.opts.FlushAge)
+		return d.scrubPass(&rotation, now.Sub(trimmed) > 2*d.opts.FlushAge)
 	}
 }
 
 var errStopped = errors.New("the disk is closing")
 
 // Scrub verifies all files and the log once. Damage is reported to Options.Damaged.
-func (d *Disk) Scrub() error { return d.scrubPass(new(scrubTurns), true) }
+func (d *Disk) Scrub() error { return d.scrubPass(new(scrubRotation), true) }
 
-func (d *Disk) scrubPass(turns *scrubTurns, withLog bool) error {
+func (d *Disk) scrubPass(rotation *scrubRotation, withLog bool) error {
 	names, err := d.List()
 	if err != nil {
 		return err
 	}
 	pace := &scrubLimiter{disk: d, began: time.Now()}
-	names = turns.pick(d, names)
+	names = rotation.pick(d, names)
 	for i, name := range names {
 		found, err := d.scrubFile(name, pace)
 		if err != nil {
-			turns.retry(names[i:]...)
+			rotation.retry(names[i:]...)
 			return err
 		}
 		if found == nil {
 			continue
 		}
-		turns.retry(name)
+		rotation.retry(name)
 		if s := d.storeNamed(name); s != nil {
 			s.restoreFile()
 		}

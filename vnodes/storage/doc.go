@@ -20,7 +20,7 @@
 //	flusher.go, flush*.go   when a memtable is flushed, and how; watchlist.go has the stores that may need it
 //	filler.go               bulk load of a slot's copy, bypassing log and memtable
 //	replace.go              one store takes the place of another
-//	damage.go               finding damage and rescuing records; scrub_turns.go picks the files to check
+//	damage.go               finding damage and rescuing records; scrub_rotation.go picks the files to check
 //	swapped.go              files that are deleted or replaced under a running Disk
 //
 // # Parts

@@ -85,7 +85,7 @@ func TestReserveFollowsTheLargestFile(t *testing.T) {
 	})
 }
 
-func TestSmallUnchangedFilesTakeTurnsInTheScrub(t *testing.T) {
+func TestSmallUnchangedFilesRotateInTheScrub(t *testing.T) {
 	testenv.Long(t)
 	d := &Disk{dir: testenv.TempDir(t)}
 	resize := func(name string, size int) {
@@ -95,23 +95,23 @@ func TestSmallUnchangedFilesTakeTurnsInTheScrub(t *testing.T) {
 	}
 	always := []string{"large", "changed", "damaged"}
 	names := slices.Clone(always)
-	for i := range 2 * smallFileTurns {
+	for i := range 2 * smallFilesPerPass {
 		names = append(names, fmt.Sprint(i))
 	}
 	for _, name := range names {
 		resize(name, 0)
 	}
 	resize("large", smallFile+1)
-	var turns scrubTurns
-	if due := turns.pick(d, names); !slices.Equal(due, names) {
+	var rotation scrubRotation
+	if due := rotation.pick(d, names); !slices.Equal(due, names) {
 		t.Fatalf("the first pass has %d of %d files", len(due), len(names))
 	}
 	seen := map[string]bool{}
 	for pass := range 3 {
 		resize("changed", 1+pass)
-		turns.retry("damaged")
-		due := turns.pick(d, names)
-		if len(due) > smallFileTurns || !slices.Equal(due[:len(always)], always) {
+		rotation.retry("damaged")
+		due := rotation.pick(d, names)
+		if len(due) > smallFilesPerPass || !slices.Equal(due[:len(always)], always) {
 			t.Errorf("pass %d has %d files, and begins with %v", pass, len(due), due[:len(always)])
 		}
 		for _, name := range due {

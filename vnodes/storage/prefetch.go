@@ -14,7 +14,7 @@ const (
 )
 
 // Prefetch brings the records under n keys into the page cache, for a caller that is about to read them one by one. On
-// a busy volume each of those reads would wait its turn in the queue. key is called from several goroutines.
+// a busy volume each of those reads would wait in the device's queue. key is called from several goroutines.
 //
 // It does nothing for a small file, and leaves errors to the reads.
 func (s *diskStore) Prefetch(n int, key func(i int) []byte) {

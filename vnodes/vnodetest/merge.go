@@ -20,7 +20,7 @@ import (
 const replicas = 3
 
 // runs reports whether the replica runs command i: the first runs all of them, the
-// others take turns.
+// others alternate.
 func (n nodeNumber) runs(i int) bool { return n == 0 || i%(replicas-1) == int(n)-1 }
 
 // recordKey names a record in the whole service.

@@ -68,10 +68,10 @@ func (e *endpoints) learn(ctx context.Context, node base.APIClient) {
 func (e *endpoints) send(ctx context.Context, r backupclient.Request, read func(io.Reader) error) error {
 	all := e.all()
 	for left := len(all); ; left-- {
-		turn := e.failures.Load()
+		failures := e.failures.Load()
 		node := *e.api
 		answered := false
-		node.Endpoints = []string{all[turn%uint32(len(all))]}
+		node.Endpoints = []string{all[failures%uint32(len(all))]}
 		err := e.watched(ctx, &node, func(ctx context.Context) error {
 			if read == nil {
 				_, _, err := node.Do(ctx, base.Request(r))
@@ -88,7 +88,7 @@ func (e *endpoints) send(ctx context.Context, r backupclient.Request, read func(
 		if err == nil || ctx.Err() != nil {
 			return err
 		}
-		e.failures.CompareAndSwap(turn, turn+1)
+		e.failures.CompareAndSwap(failures, failures+1)
 		if f, ok := errors.AsType[*base.Failure](err); !ok || f.Code != base.ExitUnreachable || answered || left == 1 {
 			return err
 		}

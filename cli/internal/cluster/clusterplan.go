@@ -80,15 +80,15 @@ func planRows(members []admin.PlanMember) base.Rows {
 		if !m.Up {
 			name += " (not up)"
 		}
-		rows.Add(name, turn(m.Now.Status, m.Then.Status), turn(base.Dash(m.Now.Zone), base.Dash(m.Then.Zone)), turn(m.Now.Weight, m.Then.Weight),
-			turn(m.Now.Owned, m.Then.Owned), turn(m.Now.Slots, m.Then.Slots),
-			turn(fmt.Sprintf("%.1f%%", m.Now.Share), fmt.Sprintf("%.1f%%", m.Then.Share)))
+		rows.Add(name, nowAndThen(m.Now.Status, m.Then.Status), nowAndThen(base.Dash(m.Now.Zone), base.Dash(m.Then.Zone)), nowAndThen(m.Now.Weight, m.Then.Weight),
+			nowAndThen(m.Now.Owned, m.Then.Owned), nowAndThen(m.Now.Slots, m.Then.Slots),
+			nowAndThen(fmt.Sprintf("%.1f%%", m.Now.Share), fmt.Sprintf("%.1f%%", m.Then.Share)))
 	}
 	return rows
 }
 
-// turn is now>then, or just now if that is the same.
-func turn[T comparable](now, then T) string {
+// nowAndThen is now>then, or just now if that is the same.
+func nowAndThen[T comparable](now, then T) string {
 	if now == then {
 		return fmt.Sprint(now)
 	}

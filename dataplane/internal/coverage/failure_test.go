@@ -47,7 +47,7 @@ func TestCoverSeesHints(t *testing.T) {
 	}
 }
 
-// Hints that are delivered when their turn comes are found where they have gone, also
+// Hints that are delivered just when the query gets to them are found where they have gone, also
 // if that slot was asked before.
 func TestCoverWhileHintsAreDelivered(t *testing.T) {
 	bubble.Run(t, func(t *testing.T) {

@@ -135,10 +135,10 @@ func (c *Coverage) readParts(ctx context.Context, service uint32, ask *partsAsk)
 
 // scanGate lets as many scans run at a time as a query on streams has. It calls giveUp when one fails or takes too long.
 func scanGate(longest time.Duration, giveUp func()) parallel.Gate {
-	turns := make(chan struct{}, defaultParallel)
+	places := make(chan struct{}, defaultParallel)
 	return func(ctx context.Context, scan func(context.Context) error) error {
-		turns <- struct{}{} // the holders end with ctx
-		defer func() { <-turns }()
+		places <- struct{}{} // the holders end with ctx
+		defer func() { <-places }()
 		if err := ctx.Err(); err != nil {
 			return err
 		}

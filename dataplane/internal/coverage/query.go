@@ -31,8 +31,8 @@ type query struct {
 	hints      map[ring.Partition][]origin                           // the hint stores when the query began
 	silent     []ring.NodeID                                         // nodes that did not list their hint stores
 
-	turn system.LongLock // held around emit; a slow emit slows the query
-	emit func(CoverItem) error
+	emitting system.LongLock // held around emit; a slow emit slows the query
+	emit     func(CoverItem) error
 
 	mu        sync.Mutex // held for a few instructions
 	failed    error      // the first error of emit or merge
@@ -154,8 +154,8 @@ var errEnded = errors.New("the query has ended")
 
 // deliver hands an item to the query's caller.
 func (q *query) deliver(ctx context.Context, it CoverItem) error {
-	q.turn.Lock()
-	defer q.turn.Unlock()
+	q.emitting.Lock()
+	defer q.emitting.Unlock()
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}

@@ -31,8 +31,8 @@ func (o *operation) mayWaitFor(node ring.NodeID) bool {
 	return !free && o.ticketFor(o.ran).BeginsWork()
 }
 
-// sendInTurn is sendNow, once the link has room.
-func (o *operation) sendInTurn(node ring.NodeID, flags wire.Flags, body []byte, answered answerFunc) {
+// sendWhenRoom is sendNow, once the link has room.
+func (o *operation) sendWhenRoom(node ring.NodeID, flags wire.Flags, body []byte, answered answerFunc) {
 	c := &backlog.Command{Ticket: o.ticket, Path: directPath{o.r.Trips, node}, Bytes: int64(wire.HeaderSize + len(body)), Onward: true}
 	if o.lastCode == wire.Overload { // another coordinator is worth a try only over a free link
 		now := time.Now()

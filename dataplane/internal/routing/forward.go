@@ -61,7 +61,7 @@ func (o *operation) candidate() int {
 	k := len(o.slots)
 	start := 0
 	if k > 1 && o.op == wire.OpQuery && !o.exact {
-		start = int(o.r.turn.Add(1) % uint32(k))
+		start = int(o.r.rotation.Add(1) % uint32(k))
 	}
 	preferred := leaders.Of(o.r.Local).Slots(o.part, o.slots)
 	for j := range k {
@@ -83,7 +83,7 @@ type answerFunc func(node ring.NodeID, code wire.Code, epoch uint64, body []byte
 // send forwards the operation to node.
 func (o *operation) send(node ring.NodeID, flags wire.Flags, body []byte, answered answerFunc) {
 	if o.mayWaitFor(node) {
-		o.sendInTurn(node, flags, body, answered)
+		o.sendWhenRoom(node, flags, body, answered)
 	} else {
 		o.sendNow(node, flags, body, answered)
 	}

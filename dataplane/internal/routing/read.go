@@ -16,8 +16,8 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-// readTurn is how many consecutive reads prefer the same peers, so that a batch shares its writes.
-const readTurn = 64
+// readsPerRotation is how many consecutive reads prefer the same peers, so that a batch shares its writes.
+const readsPerRotation = 64
 
 // read is one attempt at a query by its coordinator. It asks as many readable
 // slots as must answer, this node first, and one more for each that fails or is slow.
@@ -92,14 +92,14 @@ func (q *read) start() {
 }
 
 // choose fills order with this node and the other readable slots that are up,
-// which take turns; avoided and far ones come last. It returns how many slots are readable, up or not.
+// in round-robin order; avoided and far ones come last. It returns how many slots are readable, up or not.
 func (q *read) choose() (readable int) {
 	k := len(q.slots)
 	q.order[0] = uint8(q.me)
 	q.n = 1
 	start := 0
 	if k > 2 {
-		start = int(q.o.r.turn.Add(1) / readTurn % uint32(k))
+		start = int(q.o.r.rotation.Add(1) / readsPerRotation % uint32(k))
 	}
 	avoided := make([]uint8, 0, ring.MaxReplicas)
 	for j := range k {

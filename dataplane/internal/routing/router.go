@@ -42,15 +42,15 @@ type Router struct {
 	Config
 	Meter meter.Meter // of the requests that have ended
 
-	repairs readRepair
-	hedges  hedges
-	pings   pings
-	writes  writeBatcher
-	load    load
-	waits   waits
-	ids     *rand.Rand    // of commands
-	turn    atomic.Uint32 // spreads requests over equal nodes
-	last    atomic.Bool   // see LastCalls
+	repairs  readRepair
+	hedges   hedges
+	pings    pings
+	writes   writeBatcher
+	load     load
+	waits    waits
+	ids      *rand.Rand    // of commands
+	rotation atomic.Uint32 // spreads requests over equal nodes
+	last     atomic.Bool   // see LastCalls
 
 	stop       context.Context // ends with Close
 	cancel     context.CancelFunc

@@ -229,7 +229,7 @@ func TestForwardGoesRoundACutCoordinator(t *testing.T) {
 			return wire.Frame{}, nil, false
 		}
 		refused := 0
-		for range 6 { // replicas take turns
+		for range 6 { // replicas are chosen round-robin
 			_, err := c.command("x", "put 1")
 			wantOK(t, err)
 			_, err = c.query("x")

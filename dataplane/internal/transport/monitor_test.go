@@ -140,7 +140,7 @@ func TestSlowPeerStaysUp(t *testing.T) {
 
 // What a node asks of peers of which nobody wants anything does not grow with their number,
 // and one that hangs is noticed all the same.
-func TestIdlePeersAreAskedInTurns(t *testing.T) {
+func TestIdlePeersAreAskedInRotation(t *testing.T) {
 	for peers, noticed := range map[int]time.Duration{4: time.Second, 60: 8 * time.Second} {
 		t.Run(fmt.Sprint(peers), func(t *testing.T) {
 			simulate(t, func(t *testing.T, w *testNet) {

@@ -99,12 +99,12 @@ func (q *Queue) ask(c *Command) (_ Verdict, servable bool) {
 	if len(q.waiting) == 0 {
 		q.since = c.since
 	}
-	turn := c.since
+	sendAt := c.since
 	if c.since.Sub(q.since) >= lasting {
-		turn = turn.Add(w.Delay(ahead))
+		sendAt = sendAt.Add(w.Delay(ahead))
 	}
 	switch {
-	case c.late(w, c.since), !fits && !c.mayWait(w, turn):
+	case c.late(w, c.since), !fits && !c.mayWait(w, sendAt):
 		return refuse(c), false
 	case fits && c.key.commands == 0:
 		w.spend(c)

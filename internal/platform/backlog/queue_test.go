@@ -84,7 +84,7 @@ func (l *testLink) carry(d time.Duration) (sent, refused string) {
 	return strings.Join(l.sent, " "), strings.Join(l.refused, " ")
 }
 
-func TestCallersTakeTurnsAndKeysKeepTheirOrder(t *testing.T) {
+func TestCallersShareTheLinkAndKeysKeepTheirOrder(t *testing.T) {
 	onFullLink(t, func(t *testing.T, l *testLink) {
 		for _, name := range []string{"Aa", "Ab", "Ac", "Bd", "Be"} {
 			l.ask(name, value, time.Minute)

@@ -53,7 +53,7 @@ type Outbox struct {
 	full   atomic.Bool      // written under mu
 
 	mu        sync.Mutex  // held to queue a frame, never while writing
-	more      sync.Cond   // it is Run's turn, or closed
+	more      sync.Cond   // Run is due to write, or the outbox is closed
 	room      sync.Cond   // the queue was taken, or closed
 	queue     *wire.Queue // takes new frames
 	batch     *wire.Queue // the previous queue, until it is written

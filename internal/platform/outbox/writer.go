@@ -78,7 +78,7 @@ func (o *Outbox) Run() error {
 	return nil
 }
 
-// awaitDue blocks until it is Run's turn to write; false after Close.
+// awaitDue blocks until Run is due to write; false after Close.
 func (o *Outbox) awaitDue() bool {
 	o.mu.Lock()
 	slept := false

@@ -1,4 +1,4 @@
-// Package parallel runs the turns of a loop side by side. Its goroutines end with the call that started them.
+// Package parallel runs the iterations of a loop side by side. Its goroutines end with the call that started them.
 package parallel
 
 import (
@@ -17,5 +17,5 @@ func For(ctx context.Context, count, limit int, do func(ctx context.Context, i i
 	if err := group.Wait(); err != nil {
 		return err
 	}
-	return ctx.Err() // turns may have been skipped
+	return ctx.Err() // iterations may have been skipped
 }

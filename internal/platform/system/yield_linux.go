@@ -19,8 +19,8 @@ func yield() {
 		runtime.Gosched()
 		return
 	}
-	yieldTurn <- struct{}{}
-	defer func() { <-yieldTurn }()
+	yieldLock <- struct{}{}
+	defer func() { <-yieldLock }()
 	signalled := false
 	err := e.Read(func(fd uintptr) (done bool) {
 		if signalled {
@@ -36,9 +36,9 @@ func yield() {
 	}
 }
 
-// yieldTurn lets goroutines use yieldEvent in order. The file's own lock is unfair: on one processor, its last holder
+// yieldLock lets goroutines use yieldEvent in order. The file's own lock is unfair: on one processor, its last holder
 // would take it again before a waiter runs.
-var yieldTurn = make(chan struct{}, 1)
+var yieldLock = make(chan struct{}, 1)
 
 // yieldEvent is an eventfd; nil if there is none. Like the poller, it is the process's.
 var yieldEvent = sync.OnceValue(func() syscall.RawConn {

@@ -86,7 +86,7 @@ func TestYielderIsNotStarved(t *testing.T) {
 }
 
 // On one processor, a scrub that yields again and again must not keep a flush in its yield.
-func TestYieldsTakeTurns(t *testing.T) {
+func TestYieldsAreFair(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	var done atomic.Bool
 	var other sync.WaitGroup

@@ -26,7 +26,7 @@ const (
 //   - A keeper grants nothing until it has counted every member's permits. A desk that has answered it refuses the
 //     grants of earlier terms, so the count stays complete.
 //   - It grants only within followTime of a majority's answers, so a keeper that is cut off stops.
-//   - It frees a silent member's permits only when that member can no longer use them: see mayRunTries.
+//   - It frees a silent member's permits only when reusing them cannot exceed the limit: see mayRunTries.
 //   - Each desk has at most one update in flight. If that fails, its permits count as held until the desk has reported
 //     all its groups again.
 //

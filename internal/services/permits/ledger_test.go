@@ -90,14 +90,14 @@ func (m *model) wantRounds(t *testing.T, want ...string) {
 	}
 }
 
-func TestNodesTakeTurns(t *testing.T) {
+func TestNodesAreServedRoundRobin(t *testing.T) {
 	m := newModel(2, Rule{Limit: taskcall.Limit{AtOnce: 1}, OnNode: 10})
 	m.sites[0].wait("a", 1000)
 	m.sites[1].wait("a", 2)
 	m.wantRounds(t, "0a", "1a", "0a", "1a", "0a", "0a")
 }
 
-func TestGroupsTakeTurnsOnAFullNode(t *testing.T) {
+func TestGroupsAreServedRoundRobinOnAFullNode(t *testing.T) {
 	m := newModel(1, Rule{Limit: taskcall.Limit{AtOnce: 5}, OnNode: 1})
 	m.exchange()
 	m.sites[0].wait("a", 1000)

@@ -21,7 +21,8 @@ type Querier interface {
 // CheckRetry fails if RetryCommand, with the JSON options, would resume a run beside another run of a schedule without
 // Overlap. The run's own key cannot see the others, so the sender asks.
 //
-// It only gives the caller an early answer. A retry that passes in a race, or because a query has failed, waits for its turn.
+// It only gives the caller an early answer. A retry that passes in a race, or because a query has failed, waits for
+// the schedule to admit it.
 func CheckRetry(ctx context.Context, on Querier, service, key string, options []byte) error {
 	name, due, _ := strings.Cut(key, "@")
 	if at, _ := time.Parse(time.RFC3339, due); at.IsZero() {

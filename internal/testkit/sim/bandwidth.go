@@ -10,16 +10,16 @@ import (
 const Mbit = 1_000_000 / 8
 
 const (
-	lineQueue = 10 * time.Millisecond // how much a line queues; the rest waits in the buffers of its connections
-	lineTurn  = 2 * time.Millisecond  // how much one connection sends before it is the next one's turn
+	lineQueue   = 10 * time.Millisecond // how much a line queues; the rest waits in the buffers of its connections
+	lineQuantum = 2 * time.Millisecond  // how much one connection sends before the next one sends
 )
 
-// line is one direction of a link that has a bandwidth. Its connections send in turns. All here needs world.mu.
+// line is one direction of a link that has a bandwidth. Its connections send round-robin. All here needs world.mu.
 type line struct {
 	world    *World
 	from, to *Machine
 	freeAt   time.Time // when all that is queued has left
-	waiting  []*conn   // in the order of their turns
+	waiting  []*conn   // in round-robin order
 	resuming bool      // a timer will call run
 }
 
@@ -48,7 +48,7 @@ func (w *World) occupy(from, to *Machine, bytes int) time.Time {
 	return l.freeAt
 }
 
-// join gives c turns until it has sent all.
+// join keeps c in the rotation until it has sent all.
 func (l *line) join(c *conn) {
 	if !slices.Contains(l.waiting, c) {
 		l.waiting = append(l.waiting, c)
@@ -56,12 +56,12 @@ func (l *line) join(c *conn) {
 	l.run()
 }
 
-// run gives turns until the queue is full, and goes on when it is half empty.
+// run lets the connections send until the queue is full, and goes on when it is half empty.
 func (l *line) run() {
 	for len(l.waiting) > 0 && time.Until(l.freeAt) < lineQueue {
 		c := l.waiting[0]
 		l.waiting = l.waiting[1:]
-		l.turn(c)
+		l.sendQuantum(c)
 	}
 	if len(l.waiting) == 0 || l.resuming {
 		return
@@ -75,7 +75,7 @@ func (l *line) run() {
 	})
 }
 
-func (l *line) turn(c *conn) {
+func (l *line) sendQuantum(c *conn) {
 	w := l.world
 	rate := w.bandwidth(l.from, l.to)
 	held := w.drops(l.from, l.to, c.dialler) || l.from.paused || l.to.paused
@@ -84,7 +84,7 @@ func (l *line) turn(c *conn) {
 		return
 	}
 	piece := c.out[0]
-	size := max(int(float64(rate)*lineTurn.Seconds()), 100)
+	size := max(int(float64(rate)*lineQuantum.Seconds()), 100)
 	if len(piece.data) > size {
 		c.out[0].data = piece.data[size:]
 		piece.data = piece.data[:size]

@@ -15,8 +15,8 @@ type Capacity struct {
 const (
 	pageBytes      = 4 << 10
 	operationBytes = 256 << 10 // a longer write counts as several operations, as on a cloud volume
-	// turnTime is the most work that one flush, or the page cache, has in the device's queue. Commits wait behind it.
-	turnTime = 10 * time.Millisecond
+	// sliceTime is the most work that one flush, or the page cache, has in the device's queue. Commits wait behind it.
+	sliceTime = 10 * time.Millisecond
 )
 
 // timeFor is how long the disk is busy with some work.
@@ -41,10 +41,10 @@ type device struct {
 	dirty     time.Duration // work in the page cache, which is done between other work and while the device is idle
 }
 
-// enqueue adds work and a turn of the page cache, and returns how long it takes until they are done.
+// enqueue adds work and a slice of the page cache's write-back, and returns how long it takes until they are done.
 func (d *device) enqueue(work time.Duration) time.Duration {
 	d.useIdleTime()
-	writeBack := min(d.dirty, turnTime)
+	writeBack := min(d.dirty, sliceTime)
 	d.dirty -= writeBack
 	d.busyUntil = d.busyUntil.Add(work + writeBack)
 	return time.Until(d.busyUntil)
@@ -75,9 +75,9 @@ func (d *files) AwaitDevice(pages int) {
 	work := capacity.timeFor(pages, int64(pages)*pageBytes) + m.device.dirty
 	m.device.dirty = 0
 	m.world.mu.Unlock()
-	for ; work > 0 && !d.isFrozen() && m.Disk().Capacity == capacity; work -= turnTime {
+	for ; work > 0 && !d.isFrozen() && m.Disk().Capacity == capacity; work -= sliceTime {
 		m.world.mu.Lock()
-		took := m.device.enqueue(min(work, turnTime))
+		took := m.device.enqueue(min(work, sliceTime))
 		m.world.mu.Unlock()
 		time.Sleep(took)
 	}

@@ -104,21 +104,21 @@ func (m *Machine) Stutter(paused, running time.Duration) {
 	m.world.mu.Lock()
 	defer m.world.mu.Unlock()
 	m.endStutter()
-	var turn *time.Timer
-	turn = time.AfterFunc(time.Nanosecond, func() {
+	var toggle *time.Timer
+	toggle = time.AfterFunc(time.Nanosecond, func() {
 		m.world.mu.Lock()
 		defer m.world.mu.Unlock()
-		if m.stutter != turn {
+		if m.stutter != toggle {
 			return
 		}
 		m.pause(!m.paused)
 		if m.paused {
-			turn.Reset(paused)
+			toggle.Reset(paused)
 		} else {
-			turn.Reset(running)
+			toggle.Reset(running)
 		}
 	})
-	m.stutter = turn
+	m.stutter = toggle
 }
 
 // PowerOff ends the process without a word to its peers. Of what it has not synced, a random part is lost.

@@ -81,7 +81,7 @@ func (c *Cluster) Resume(n *node.Node) {
 // Stutter pauses a node for one time and lets it run for another, until Resume or Heal.
 func (c *Cluster) Stutter(n *node.Node, paused, running time.Duration) {
 	c.t.Helper()
-	c.Logf("%s is paused for %v and runs for %v, in turns", n.Name(), paused, running)
+	c.Logf("%s is paused for %v and runs for %v, alternately", n.Name(), paused, running)
 	c.Machine(n).Stutter(paused, running)
 }
 

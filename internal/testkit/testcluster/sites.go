@@ -46,18 +46,18 @@ func (c *Cluster) BackupClientOf(n *node.Node) *backupclient.Client {
 
 func (c *Cluster) backupClientAmong(endpoints func() []*node.Node) *backupclient.Client {
 	web := c.HTTP()
-	var turn atomic.Int64
+	var failovers atomic.Int64
 	send := func(ctx context.Context, r backupclient.Request, read func(io.Reader) error) error {
 		nodes := endpoints()
 		if len(nodes) == 0 {
 			return errors.New("no node runs")
 		}
-		at := turn.Load()
+		at := failovers.Load()
 		ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 		defer cancel()
 		err := exchange(ctx, web, c.endpoint(nodes[int(at)%len(nodes)]), r, read)
 		if err != nil {
-			turn.CompareAndSwap(at, at+1)
+			failovers.CompareAndSwap(at, at+1)
 		}
 		return err
 	}

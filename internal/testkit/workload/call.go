@@ -153,7 +153,7 @@ func (c *Call) String() string {
 	return b.String()
 }
 
-// caller makes the calls of one turn.
+// caller makes the calls of one burst.
 type caller struct {
 	*rand.Rand
 	load     *Load

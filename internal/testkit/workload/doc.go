@@ -8,7 +8,7 @@
 //		l.Check()
 //	})
 //
-// Each [Kind] of load works on objects: a few keys that share a history. A turn picks an object and makes a few
+// Each [Kind] of load works on objects: a few keys that share a history. A burst picks an object and makes a few
 // calls, each through a door such as RESP's MULTI or the Go client's PutMany. An object with enough calls is
 // retired and only read from then on, which keeps histories short and leaves old data behind to be lost.
 // The checks are pure functions of an object's calls.

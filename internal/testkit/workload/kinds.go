@@ -65,10 +65,10 @@ type spec struct {
 	mode       mode
 	active     int     // objects that take writes
 	keys       int     // of an object
-	concurrent int     // turns on an object at a time
+	concurrent int     // bursts on an object at a time
 	readers    []*door // each can read all keys of an object in one call
 	backedUp   bool    // CheckRestored covers it; a backup may have a part of a transaction
-	turn       func(*caller)
+	burst      func(*caller)
 	check      func(*object) error
 }
 
@@ -82,19 +82,19 @@ var (
 )
 
 var specs = []spec{
-	{ExactRegisters, "redis-1", exact, 4, 1, 4, plainDoors, true, registerTurn, checkLinearizable},
-	{Counters, "redis-1", exact, 4, 1, 3, plainDoors, true, counterTurn, checkLinearizable},
-	{Lists, "redis-2", exact, 5, maxLinearKeys, 3, atomicDoors, false, listTurn, checkLinearizable},
-	{Locks, "redis-3", exact, 1, 1, 4, plainDoors, false, lockTurn, checkLocks},
-	{Watcher, watchedBucket, exact, 3, 3, 1, batchDoors, false, watchedTurn, checkChanges},
-	{QuorumRegisters, "redis-5", quorum, 2, 3, 4, batchDoors, true, regularTurn, checkRegular},
-	{Siblings, "redis-6", siblings, 2, 1, 4, siblingDoors, true, setTurn, checkSet},
-	{Sessions, "redis-7", quorum, 3, 2, 1, batchDoors, false, sessionTurn, checkSessions},
-	{Listings, "redis-8", either, 1, 12, 4, listingDoors, true, listingTurn, checkRegular},
-	{SwitchingRegisters, SwitchingBucket, either, 2, 3, 4, batchDoors, true, regularTurn, checkRegular},
-	{SwitchingTransactions, SwitchingBucket, either, 8, 4, 1, batchDoors, false, writeAllTurn, checkWhole},
-	{ExactService, "", exact, 4, 1, 3, serviceDoors, true, exactServiceTurn, checkLinearizable},
-	{LeaderlessService, "", quorum, 4, 1, 4, serviceDoors, true, setTurn, checkSet},
+	{ExactRegisters, "redis-1", exact, 4, 1, 4, plainDoors, true, registerBurst, checkLinearizable},
+	{Counters, "redis-1", exact, 4, 1, 3, plainDoors, true, counterBurst, checkLinearizable},
+	{Lists, "redis-2", exact, 5, maxLinearKeys, 3, atomicDoors, false, listBurst, checkLinearizable},
+	{Locks, "redis-3", exact, 1, 1, 4, plainDoors, false, lockBurst, checkLocks},
+	{Watcher, watchedBucket, exact, 3, 3, 1, batchDoors, false, watchedBurst, checkChanges},
+	{QuorumRegisters, "redis-5", quorum, 2, 3, 4, batchDoors, true, regularBurst, checkRegular},
+	{Siblings, "redis-6", siblings, 2, 1, 4, siblingDoors, true, setBurst, checkSet},
+	{Sessions, "redis-7", quorum, 3, 2, 1, batchDoors, false, sessionBurst, checkSessions},
+	{Listings, "redis-8", either, 1, 12, 4, listingDoors, true, listingBurst, checkRegular},
+	{SwitchingRegisters, SwitchingBucket, either, 2, 3, 4, batchDoors, true, regularBurst, checkRegular},
+	{SwitchingTransactions, SwitchingBucket, either, 8, 4, 1, batchDoors, false, writeAllBurst, checkWhole},
+	{ExactService, "", exact, 4, 1, 3, serviceDoors, true, exactServiceBurst, checkLinearizable},
+	{LeaderlessService, "", quorum, 4, 1, 4, serviceDoors, true, setBurst, checkSet},
 }
 
 // setUpBuckets gives each bucket its mode, whatever the cluster's default is, and waits for the conversions.

@@ -15,8 +15,8 @@ import (
 	"github.com/ringcore/ringcore/client/history"
 )
 
-// registerTurn reads, writes and reads again, mostly through three different nodes.
-func registerTurn(c *caller) {
+// registerBurst reads, writes and reads again, mostly through three different nodes.
+func registerBurst(c *caller) {
 	key := c.key()
 	s := step{verb: pick(c.Rand, set, set, swap, take), key: key}
 	if s.verb == swap {
@@ -28,7 +28,7 @@ func registerTurn(c *caller) {
 	c.readBack(c.call(plainDoors, s))
 }
 
-func counterTurn(c *caller) {
+func counterBurst(c *caller) {
 	key := c.key()
 	if c.IntN(4) == 0 {
 		c.readBack(c.call([]*door{respPipeline}, c.each(add, []string{key, key})...)) // the node sends them as one
@@ -37,12 +37,12 @@ func counterTurn(c *caller) {
 	}
 }
 
-func exactServiceTurn(c *caller) {
+func exactServiceBurst(c *caller) {
 	c.readBack(c.call(serviceDoors, c.each(add, c.object.keys)...))
 }
 
-// listTurn runs a transaction and reads its result, or reads key by key, which may fall into another's commit.
-func listTurn(c *caller) {
+// listBurst runs a transaction and reads its result, or reads key by key, which may fall into another's commit.
+func listBurst(c *caller) {
 	if c.IntN(3) == 0 {
 		for _, i := range c.Perm(len(c.object.keys)) {
 			c.call(plainDoors, step{verb: get, key: c.object.keys[i]})
@@ -143,8 +143,8 @@ const (
 	lockCertain = lockTTL / 2
 )
 
-// lockTurn tries to take the lock, holds it for up to half a second, and releases it.
-func lockTurn(c *caller) {
+// lockBurst tries to take the lock, holds it for up to half a second, and releases it.
+func lockBurst(c *caller) {
 	var held *client.Lock
 	doors := []*door{{name: "Go client", run: stepwise(func(ctx context.Context, r *request, s step) (_ string, err error) {
 		if s.verb == unlock {

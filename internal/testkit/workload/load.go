@@ -22,7 +22,7 @@ import (
 
 const (
 	defaultPause = 200 * time.Millisecond
-	maxTurns     = 8  // of one kind at a time; a turn that hangs must not keep others from meeting a deposed leader
+	maxBursts    = 8  // of one kind at a time; a burst that hangs must not keep others from meeting a deposed leader
 	retireCalls  = 40 // an object with as many calls takes no more writes
 )
 
@@ -32,7 +32,7 @@ type Options struct {
 
 	Seed  uint64        // chooses modes, keys, calls and doors
 	Kinds []Kind        // all if nil
-	Pause time.Duration // mean time between two turns of a kind, each of two or three calls; 200 ms if zero
+	Pause time.Duration // mean time between two bursts of a kind, each of two or three calls; 200 ms if zero
 }
 
 // Load is running workloads and their history. Call its methods from the test's goroutine.
@@ -62,7 +62,7 @@ type workload struct {
 	*spec
 	objects []*object // all, also retired ones
 	active  []*object
-	turns   int // in progress
+	bursts  int // in progress
 	pause   time.Duration
 }
 
@@ -72,7 +72,7 @@ type object struct {
 	keys    []string
 	tagged  bool    // they have the same {tag}
 	calls   []*Call // in the order in which they began
-	turns   int     // in progress
+	bursts  int     // in progress
 	changes map[string][]change
 }
 
@@ -134,7 +134,7 @@ func (l *Load) Stop() {
 	l.tasks.Wait()
 }
 
-// pace starts the turns of w until ctx ends.
+// pace starts the bursts of w until ctx ends.
 func (l *Load) pace(ctx context.Context, w *workload, r *rand.Rand) {
 	for ctx.Err() == nil {
 		l.mu.Lock()
@@ -145,13 +145,13 @@ func (l *Load) pace(ctx context.Context, w *workload, r *rand.Rand) {
 		case <-ctx.Done():
 		case <-repaced:
 		case <-time.After(time.Duration(r.Int64N(2 * int64(pause)))):
-			l.startTurn(w, r)
+			l.startBurst(w, r)
 		}
 	}
 }
 
-// startTurn starts a turn on an active object, or now and then a read of any, unless too many are in progress.
-func (l *Load) startTurn(w *workload, r *rand.Rand) {
+// startBurst starts a burst on an active object, or now and then a read of any, unless too many are in progress.
+func (l *Load) startBurst(w *workload, r *rand.Rand) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	i := r.IntN(len(w.active))
@@ -159,23 +159,23 @@ func (l *Load) startTurn(w *workload, r *rand.Rand) {
 		w.active[i] = w.newObject(r)
 	}
 	o := w.active[i]
-	turn := w.turn
+	burst := w.burst
 	if r.IntN(8) == 0 {
 		o = pick(r, w.objects...)
-		turn = func(c *caller) { c.readAll() }
+		burst = func(c *caller) { c.readAll() }
 	}
-	if w.turns >= maxTurns || o.turns >= w.concurrent {
+	if w.bursts >= maxBursts || o.bursts >= w.concurrent {
 		return
 	}
-	w.turns++
-	o.turns++
+	w.bursts++
+	o.bursts++
 	c := l.newCaller(w, o, r.Uint64())
 	l.tasks.Go(func() {
-		turn(c)
+		burst(c)
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		w.turns--
-		o.turns--
+		w.bursts--
+		o.bursts--
 	})
 }
 
@@ -261,7 +261,7 @@ func (l *Load) endpoint(s Server) *endpoint {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.endpoints[s] == nil {
-		l.endpoints[s] = &endpoint{&http.Transport{DialContext: l.dial}, make(chan *respConn, maxTurns)}
+		l.endpoints[s] = &endpoint{&http.Transport{DialContext: l.dial}, make(chan *respConn, maxBursts)}
 	}
 	return l.endpoints[s]
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/ringcore/ringcore/client/history"
 )
 
-// regularTurn writes one key or all, and reads them back.
-func regularTurn(c *caller) {
+// regularBurst writes one key or all, and reads them back.
+func regularBurst(c *caller) {
 	key := c.key()
 	switch c.IntN(5) {
 	case 0:
@@ -27,8 +27,8 @@ func regularTurn(c *caller) {
 	c.call(plainDoors, step{verb: get, key: key})
 }
 
-// listingTurn writes some keys and deletes one. Listings are dear, so only some turns end with one.
-func listingTurn(c *caller) {
+// listingBurst writes some keys and deletes one. Listings are dear, so only some bursts end with one.
+func listingBurst(c *caller) {
 	from := c.IntN(len(c.object.keys) - 2)
 	c.call(batchDoors, c.each(set, c.object.keys[from:from+3])...)
 	c.call(plainDoors, step{verb: take, key: c.key()})
@@ -37,8 +37,8 @@ func listingTurn(c *caller) {
 	}
 }
 
-// writeAllTurn writes all keys at once, and reads them back. A quorum bucket refuses Transact, and runs MSET key by key.
-func writeAllTurn(c *caller) {
+// writeAllBurst writes all keys at once, and reads them back. A quorum bucket refuses Transact, and runs MSET key by key.
+func writeAllBurst(c *caller) {
 	c.call([]*door{respMSET, respMSET, goTransact, embeddedTransact}, c.each(set, c.object.keys)...)
 	c.readAll()
 }
@@ -98,8 +98,8 @@ func checkWhole(o *object) error {
 	return checkRegular(o)
 }
 
-// setTurn adds a word to a set, and reads the set.
-func setTurn(c *caller) {
+// setBurst adds a word to a set, and reads the set.
+func setBurst(c *caller) {
 	c.call(c.workload.readers, c.each(insert, c.object.keys)...)
 	c.readAll()
 }
@@ -158,7 +158,7 @@ func sessionDoor(name string, i int) *door {
 	}}
 }
 
-func sessionTurn(c *caller) {
+func sessionBurst(c *caller) {
 	keys := pick(c.Rand, c.object.keys, []string{c.key()})
 	if c.IntN(5) == 0 {
 		c.call([]*door{writingSession}, step{verb: take, key: keys[0]})

@@ -32,8 +32,8 @@ func (l *Load) startWatcher() {
 	})
 }
 
-// watchedTurn writes through any door. Several steps often have the same key, which a node may batch.
-func watchedTurn(c *caller) {
+// watchedBurst writes through any door. Several steps often have the same key, which a node may batch.
+func watchedBurst(c *caller) {
 	var steps []step
 	for range 2 + c.IntN(3) {
 		s := step{verb: pick(c.Rand, add, add, set, take), key: c.key()}

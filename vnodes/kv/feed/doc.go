@@ -2,5 +2,5 @@
 //
 // Each partition numbers the changes of a watched bucket and keeps them as records. A [Watcher] reads them
 // with ordinary queries, so it needs no handling of moves or failovers, and waits for more as any subscriber to a
-// query does. The watchers of a [Pool] take turns at that, and read each other's pages.
+// query does. The watchers of a [Pool] do that one at a time, and read each other's pages.
 package feed

@@ -12,21 +12,21 @@ import (
 
 const (
 	confirmedFor = 2 * time.Second  // how long a partition's reply vouches for a position
-	maxOpenWait  = 30 * time.Second // for the turn to open
+	maxOpenWait  = 30 * time.Second // for other watchers to finish opening
 )
 
 var errOpenWait = wire.Errorf(wire.Overload, "other watchers of the bucket have been starting for %v: try again", maxOpenWait)
 
-// hub is what the watchers of a bucket share. They take turns at its requests, and it lives as long as one
-// of them does.
+// hub is what the watchers of a bucket share. One of them at a time sends its requests, and it lives as long as one of
+// them does.
 type hub struct {
 	pool    *Pool
 	cluster Cluster
 	bucket  string
 
 	// A watcher holds an element of these while it begins, tends the tip, or reads behind the tip.
-	opening, turn, filling chan struct{}
-	woken                  chan struct{} // capacity 1: the next round may be due earlier
+	opening, tipLock, filling chan struct{}
+	woken                     chan struct{} // capacity 1: the next round may be due earlier
 
 	// Guarded by pool.mu:
 	prefix     []byte // common to the prefixes of all watchers so far
@@ -73,7 +73,7 @@ func newHub(p *Pool, c Cluster, bucket string, prefix []byte, partitions int) *h
 	token := func() chan struct{} { return make(chan struct{}, 1) }
 	h := &hub{
 		pool: p, cluster: c, tending: tending{roundAt: time.Now()}, bucket: bucket, prefix: prefix, news: &news{done: make(chan struct{})},
-		opening: token(), turn: token(), filling: token(), woken: token(),
+		opening: token(), tipLock: token(), filling: token(), woken: token(),
 		parts: make([]*partition, partitions), tip: make([]cursor, partitions),
 	}
 	for i, left := int64(0), len(h.parts); left > 0; i++ {
@@ -114,7 +114,7 @@ func (h *hub) store(p int, pg *page) (moved bool) {
 	return moved
 }
 
-// enter waits for the turn to open. The caller takes the element of opening back.
+// enter waits until no other watcher is opening. The caller takes the element of opening back.
 func (h *hub) enter(ctx context.Context) error {
 	select {
 	case h.opening <- struct{}{}:

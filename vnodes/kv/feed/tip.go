@@ -46,26 +46,26 @@ var (
 	errNoAwait = wire.Errorf(wire.NotSupported, "the cluster cannot wait for a change")
 )
 
-// tending is what the watcher with the turn goes by. pool.mu guards it.
+// tending is the state of the watcher that tends the tip. pool.mu guards it.
 type tending struct {
-	tended   bool      // a watcher has the turn
+	tended   bool      // a watcher tends the tip
 	round    []int     // partitions yet to be queried in this round
 	roundAt  time.Time // no round begins before
 	activeAt time.Time // when a change was last read
 
 	waits     context.Context // of the partitions' waits
-	abandoner *time.Timer     // ends waits; it runs while nobody has the turn
+	abandoner *time.Timer     // ends waits; it runs while nobody tends the tip
 }
 
 // await waits for n, or until retry fires. If no other watcher tends the tip, it does so meanwhile.
 func (h *hub) await(ctx context.Context, n *news, retry <-chan time.Time) error {
 	var pause <-chan time.Time
-	for turn, woken := h.turn, (chan struct{})(nil); ; {
+	for tipLock, woken := h.tipLock, (chan struct{})(nil); ; {
 		select {
-		case turn <- struct{}{}:
-			h.beginTurn()
-			defer h.endTurn()
-			turn = nil
+		case tipLock <- struct{}{}:
+			h.beginTending()
+			defer h.endTending()
+			tipLock = nil
 			woken = h.woken
 		case <-woken:
 		case <-pause:
@@ -89,7 +89,7 @@ func (h *hub) await(ctx context.Context, n *news, retry <-chan time.Time) error 
 	}
 }
 
-func (h *hub) beginTurn() {
+func (h *hub) beginTending() {
 	h.pool.mu.Lock()
 	defer h.pool.mu.Unlock()
 	h.tended = true
@@ -101,12 +101,12 @@ func (h *hub) beginTurn() {
 	}
 }
 
-func (h *hub) endTurn() {
+func (h *hub) endTending() {
 	h.pool.mu.Lock()
 	defer h.pool.mu.Unlock()
 	h.tended = false
 	h.abandoner.Reset(abandonAfter)
-	<-h.turn
+	<-h.tipLock
 }
 
 // tend sends the requests that are due, until n comes. It returns when the next one is; zero if all partitions wait.

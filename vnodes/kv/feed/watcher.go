@@ -193,7 +193,7 @@ func (w *Watcher) earliest() (i int) {
 }
 
 // take consumes the oldest change at hand; false if its page is gone. A partition is no longer ready at the end
-// of a page, so that the others get their turn.
+// of a page, so that the others are read too.
 func (w *Watcher) take() (e codec.FeedEntry, ok bool) {
 	w.hub.pool.mu.RLock()
 	defer w.hub.pool.mu.RUnlock()

@@ -28,15 +28,23 @@ func SourceOf(r *wire.Request) (messages.Source, bool) {
 	return messages.SourceOf(r.Call.Body)
 }
 
-// Line is the deliveries of messages that have stepped aside for a vnode's callers. In the inbox, a caller would
-// wait for a turn of every sending partition. The whole line takes only one place there, so a caller waits for one
-// turn. Worker only.
+// Line is the deliveries of messages that wait so that a vnode's callers can go first.
+//
+// Every partition may send this vnode a batch, and each batch can fill a turn of its worker. If they all waited in the
+// inbox, a caller behind them would wait for one turn for each sending partition. So once deliveries have used
+// fairqueue.ShortTurn, further ones wait here. The invariants are:
+//   - The whole line has one entry in the inbox, so a caller waits for one turn of deliveries.
+//   - The sender that was served longest ago goes next, so none starves.
+//   - A delivery that is passed over after lineTime is answered without running. Its sender then knows that it can send
+//     the batch again, instead of timing out in doubt.
+//
+// Only the vnode's worker uses a Line.
 type Line struct {
 	Wake func() bool // has the worker call Resume after all that is in its inbox; false if it stops
 
 	line     []inLine
 	served   map[messages.Source]time.Time // when each sender last had a turn, during this backlog
-	spent    time.Duration                 // on deliveries, since they last yielded
+	spent    time.Duration                 // the time spent on deliveries since they last yielded
 	yielding bool                          // deliveries wait until Resume
 	yielded  time.Time                     // when that last began
 	overdue  bool                          // the delivery that is being handled has waited for lineTime

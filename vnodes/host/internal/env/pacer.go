@@ -11,20 +11,24 @@ import (
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
-// Pacer keeps bulk work out of the way of requests. Bulk work runs in turns, one at a time
-// on a node. While requests arrive, here or at the sending node, each turn is followed by
-// a rest as long; longer while a slot is sealed.
+// Pacer keeps bulk work, such as copying or scanning a partition, out of the way of requests.
+//
+// Goroutines have no priorities, and a fixed limit in bytes a second is too low for an idle node and too high for a
+// busy one. So bulk work runs in short time slices, one at a time on a node, under the pacer's lock. While requests
+// arrive, here or at the sending node, each slice is followed by a rest of the same length. The lock is held during the
+// rest, so all bulk work together gets about half of one processor. Without requests there is no rest. The rest is
+// longer while a slot is sealed for a handoff, since that slot's writers are waiting.
 type Pacer struct {
 	In, Out Throttle  // the operator's limits on transfers
 	Hints   *Throttle // on hints that are delivered
 
-	turn    chan struct{}  // a lock: its holder works
-	debt    time.Duration  // work not yet rested for, negative after too long a rest; guarded by turn
-	yielder system.Yielder // guarded by turn
-	asked   atomic.Bool    // a request arrived here since the last turn
-	Told    atomic.Bool    // a request arrived at a sending node since the last turn
-	Busy    atomic.Bool    // asked, as of the last turn
-	queue   atomic.Int32   // goroutines waiting for the turn
+	lock    chan struct{}  // held for a slice and its rest
+	debt    time.Duration  // work not yet rested for, negative after too long a rest; guarded by lock
+	yielder system.Yielder // guarded by lock
+	asked   atomic.Bool    // a request arrived here since the last slice
+	Told    atomic.Bool    // a request arrived at a sending node since the last slice
+	Busy    atomic.Bool    // asked, as of the last slice
+	queue   atomic.Int32   // goroutines waiting for the lock
 
 	sealed atomic.Int32  // slots whose writers are paused
 	seals  chan struct{} // a semaphore of sealsAtOnce
@@ -32,10 +36,10 @@ type Pacer struct {
 
 const (
 	bulkLeast  = time.Millisecond       // less work is not worth a rest
-	bulkRest   = 20 * time.Millisecond  // the longest rest: a longer turn was probably preempted
+	bulkRest   = 20 * time.Millisecond  // the longest rest: a longer slice was probably preempted
 	bulkRound  = StreamTimeout / 4      // bounds the rests of all waiters together, so that no stream times out
-	bulkTurn   = 128 << 10              // about the bytes of a turn
-	bulkCounts = 1000                   // most turns for one store's digest; its writers may be faster
+	bulkSlice  = 128 << 10              // about the bytes of a slice
+	bulkCounts = 1000                   // most slices for one store's digest; its writers may be faster
 	bulkSeal   = 100 * time.Millisecond // the longest wait for sealed slots
 
 	// sealsAtOnce is how many slots a source seals at a time. More would compete for disk,
@@ -54,7 +58,7 @@ func newPacer(rates func() (in, out int64), hintBytes int64) *Pacer {
 			_, out := rates()
 			return out
 		}},
-		turn: make(chan struct{}, 1), seals: make(chan struct{}, sealsAtOnce),
+		lock: make(chan struct{}, 1), seals: make(chan struct{}, sealsAtOnce),
 	}
 }
 
@@ -65,23 +69,23 @@ func (b *Pacer) Note() {
 	}
 }
 
-// Begin waits for the turn; false if ctx has ended. The caller must not block on others during
-// its turn, and must call End.
+// Begin waits for the lock, and starts a time slice; false if ctx has ended. The caller must not block on others during
+// its slice, and must call End.
 func (b *Pacer) Begin(ctx context.Context) (began time.Time, ok bool) {
 	b.queue.Add(1)
 	defer b.queue.Add(-1)
 	select {
-	case b.turn <- struct{}{}:
+	case b.lock <- struct{}{}:
 		return time.Now(), true
 	case <-ctx.Done():
 		return time.Time{}, false
 	}
 }
 
-// End rests in proportion to work if requests are arriving, and gives up the turn.
+// End rests in proportion to work if requests are arriving, and releases the lock.
 func (b *Pacer) End(ctx context.Context, work time.Duration) {
-	defer func() { <-b.turn }()
-	b.yielder.After(bulkTurn)
+	defer func() { <-b.lock }()
+	b.yielder.After(bulkSlice)
 	b.debt += work
 	if b.debt < bulkLeast {
 		return
@@ -106,10 +110,10 @@ func (b *Pacer) End(ctx context.Context, work time.Duration) {
 	}
 }
 
-// Count brings the digest of st up to date in turns, so that its next Digest is quick.
+// Count brings the digest of st up to date in slices, so that its next Digest is quick.
 func (b *Pacer) Count(ctx context.Context, st storage.Store) {
 	c, more := st.(storage.Counter)
-	for turns := 0; more && turns < bulkCounts; turns++ {
+	for n := 0; more && n < bulkCounts; n++ {
 		began, ok := b.Begin(ctx)
 		if !ok {
 			return
@@ -128,9 +132,9 @@ func (b *Pacer) Seal(most time.Duration) (unseal func()) {
 	return unseal
 }
 
-// SealInTurn is Seal for a source; it waits until few enough slots are sealed. false if
+// AwaitSeal is Seal for a source; it waits until few enough slots are sealed. false if
 // ctx has ended.
-func (b *Pacer) SealInTurn(ctx context.Context, most time.Duration) (unseal func(), ok bool) {
+func (b *Pacer) AwaitSeal(ctx context.Context, most time.Duration) (unseal func(), ok bool) {
 	select {
 	case b.seals <- struct{}{}:
 	case <-ctx.Done():

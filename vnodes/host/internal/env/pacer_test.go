@@ -12,10 +12,10 @@ import (
 func TestBulkRests(t *testing.T) {
 	bubble.Run(t, func(t *testing.T) {
 		b := newPacer(nil, 0)
-		turn := func(work time.Duration, during func()) (rested time.Duration) {
+		slice := func(work time.Duration, during func()) (rested time.Duration) {
 			began, ok := b.Begin(t.Context())
 			if !ok {
-				t.Fatal("no turn")
+				t.Fatal("no slice")
 			}
 			time.Sleep(work) // of the bubble
 			during()
@@ -23,25 +23,25 @@ func TestBulkRests(t *testing.T) {
 			b.End(t.Context(), worked.Sub(began))
 			return time.Since(worked)
 		}
-		if got := turn(5*time.Millisecond, func() {}); got != 0 {
+		if got := slice(5*time.Millisecond, func() {}); got != 0 {
 			t.Errorf("rested for %s though nobody asked", got)
 		}
-		if got := turn(5*time.Millisecond, b.Note); got != 5*time.Millisecond {
+		if got := slice(5*time.Millisecond, b.Note); got != 5*time.Millisecond {
 			t.Errorf("rested for %s beside a request", got)
 		}
-		if got := turn(5*time.Millisecond, func() {}); got != 0 {
+		if got := slice(5*time.Millisecond, func() {}); got != 0 {
 			t.Errorf("rested for %s for a request of before", got)
 		}
-		if got := turn(time.Second, b.Note); got != bulkRest {
-			t.Errorf("rested for %s after a preempted turn", got)
+		if got := slice(time.Second, b.Note); got != bulkRest {
+			t.Errorf("rested for %s after a preempted slice", got)
 		}
 		unseal := b.Seal(time.Second)
 		time.AfterFunc(45*time.Millisecond, unseal)
-		if got := turn(5*time.Millisecond, b.Note); got < 40*time.Millisecond || got > 42*time.Millisecond {
+		if got := slice(5*time.Millisecond, b.Note); got < 40*time.Millisecond || got > 42*time.Millisecond {
 			t.Errorf("rested for %s beside a seal of 40 ms", got)
 		}
 		b.Seal(time.Hour)
-		if got := turn(5*time.Millisecond, b.Note); got != 5*time.Millisecond+bulkSeal {
+		if got := slice(5*time.Millisecond, b.Note); got != 5*time.Millisecond+bulkSeal {
 			t.Errorf("rested for %s beside an endless seal", got)
 		}
 	})

@@ -123,7 +123,7 @@ func (*chunkCounter) Flush() error { return nil }
 
 func (*chunkCounter) SetDeadline(time.Time) error { return nil }
 
-// A snapshot takes turns with other bulk work, and keeps its stream alive while it skips records that the follower has.
+// A snapshot shares the pacer with other bulk work, and keeps its stream alive while it skips records that the follower has.
 func TestSnapshotIsNotSilent(t *testing.T) {
 	sim.Bubble(t, func(t *testing.T) {
 		w := hosttest.NewWorld(t, 1, 1, func(n *hosttest.Node) { n.Tune = func(c *env.Config) { c.ChunkBytes = 1 } })
@@ -134,24 +134,24 @@ func TestSnapshotIsNotSilent(t *testing.T) {
 		after := v.Store.MaxTime()
 		n.MustPut("a", "new")
 		var st chunkCounter
-		const turn = 100 * time.Millisecond
+		const slice = 100 * time.Millisecond
 		ctx, stop := context.WithCancel(t.Context())
 		var other sync.WaitGroup
-		for range 2 { // so that one is in line already whenever the other gives the turn up
+		for range 2 { // so that one is in line already whenever the other releases the pacer
 			other.Go(func() {
 				for _, ok := m.Env.Pacer.Begin(ctx); ok; _, ok = m.Env.Pacer.Begin(ctx) {
-					system.Sleep(ctx, turn)
+					system.Sleep(ctx, slice)
 					m.Env.Pacer.End(ctx, 0)
 				}
 			})
 		}
 		defer other.Wait()
 		defer stop()
-		time.Sleep(turn / 2)
+		time.Sleep(slice / 2)
 		began := time.Now()
 		err := exact.SendRecords(m.Env, v, transfer.NewInbound(m.Env, &st, wire.Frame{}), after)
 		took := time.Since(began)
-		if err != nil || st.records != 1 || took < 100*turn || st.chunks < int(took/(3*time.Second)) {
+		if err != nil || st.records != 1 || took < 100*slice || st.chunks < int(took/(3*time.Second)) {
 			t.Errorf("%d records in %d chunks and %v: %v", st.records, st.chunks, took, err)
 		}
 	})

@@ -20,7 +20,7 @@ func busyGroups(n int) (gs *Groups, all []*group) {
 	return gs, all
 }
 
-func TestBusyGroupsTakeTurns(t *testing.T) {
+func TestBusyGroupsAreTickedInRotation(t *testing.T) {
 	for groups, period := range map[int]time.Duration{1: busyTick, tickGroups: busyTick, 4 * tickGroups: 4 * busyTick, 4096: idleTick} {
 		gs, all := busyGroups(groups)
 		ticks, rounds := map[*group]int{}, int(period/busyTick)
@@ -40,7 +40,7 @@ func TestBusyGroupsTakeTurns(t *testing.T) {
 	}
 }
 
-func TestUrgentGroupDoesNotWaitForItsTurn(t *testing.T) {
+func TestUrgentGroupDoesNotWaitForTheRotation(t *testing.T) {
 	gs, all := busyGroups(1024)
 	g := all[5]
 	g.urgent.Store(int64(time.Second))

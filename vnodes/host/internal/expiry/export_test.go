@@ -13,7 +13,7 @@ func Survey(ctx context.Context, v *slot.Vnode, end time.Time) error {
 	return slot.StateOf[sweeper](v).survey(ctx, time.Now(), end)
 }
 
-func SurveyTurn(ctx context.Context, v *slot.Vnode) error {
-	_, err := slot.StateOf[sweeper](v).surveyTurn(ctx, v.Store.Schedule(), time.Now())
+func SurveySlice(ctx context.Context, v *slot.Vnode) error {
+	_, err := slot.StateOf[sweeper](v).surveySlice(ctx, v.Store.Schedule(), time.Now())
 	return err
 }

@@ -17,7 +17,7 @@ const (
 	sweepShare  = 20
 	longestRest = 10 * time.Minute
 
-	// While requests arrive, a turn is followed by a rest this many times as long.
+	// While requests arrive, a time slice is followed by a rest this many times as long.
 	sweepRest  = 4
 	surveyRest = 100 // if it has found nothing
 )
@@ -118,7 +118,7 @@ func (s *sweeper) sweep(ctx context.Context, before time.Time) error {
 
 func (s *sweeper) sweepDueKeys(ctx context.Context, schedule *background.Schedule, before time.Time) (err error) {
 	for keys := schedule.DueKeys(background.DueAt(before)); len(keys) > 0; {
-		t := turn{sweeper: s, schedule: schedule, before: before, rest: sweepRest}
+		t := timeSlice{sweeper: s, schedule: schedule, before: before, rest: sweepRest}
 		keys, err = t.sweepKeys(ctx, keys)
 	}
 	return err
@@ -127,7 +127,7 @@ func (s *sweeper) sweepDueKeys(ctx context.Context, schedule *background.Schedul
 func (s *sweeper) sweepDueRanges(ctx context.Context, schedule *background.Schedule, before time.Time) (err error) {
 	due := func(from string) (background.Range, bool) { return schedule.NextDue(from, background.DueAt(before)) }
 	for from, more := "", true; more; more = from != "" {
-		t := turn{sweeper: s, schedule: schedule, before: before, rest: sweepRest}
+		t := timeSlice{sweeper: s, schedule: schedule, before: before, rest: sweepRest}
 		from, err = t.sweepRanges(ctx, due, from)
 	}
 	return err
@@ -141,7 +141,7 @@ func (s *sweeper) survey(ctx context.Context, before, end time.Time) (err error)
 	}
 	schedule.Recheck()
 	for more := true; more && time.Now().Before(end); {
-		more, err = s.surveyTurn(ctx, schedule, before)
+		more, err = s.surveySlice(ctx, schedule, before)
 	}
 	if schedule.Unsaved() {
 		s.v.Store.SaveSchedule()
@@ -149,8 +149,8 @@ func (s *sweeper) survey(ctx context.Context, before, end time.Time) (err error)
 	return err
 }
 
-func (s *sweeper) surveyTurn(ctx context.Context, schedule *background.Schedule, before time.Time) (more bool, err error) {
-	t := turn{sweeper: s, schedule: schedule, before: before, rest: surveyRest}
+func (s *sweeper) surveySlice(ctx context.Context, schedule *background.Schedule, before time.Time) (more bool, err error) {
+	t := timeSlice{sweeper: s, schedule: schedule, before: before, rest: surveyRest}
 	next, err := t.sweepRanges(ctx, schedule.NextUnknown, "")
 	return next != "", err
 }

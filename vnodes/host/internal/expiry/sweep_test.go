@@ -72,8 +72,8 @@ func TestSurvey(t *testing.T) {
 			}
 		}
 		survey(0, 0, 0)
-		if err := expiry.SurveyTurn(t.Context(), v); err != nil || user.looks.Swap(0) != expiry.SweepChunk {
-			t.Fatal("the first turn:", err)
+		if err := expiry.SurveySlice(t.Context(), v); err != nil || user.looks.Swap(0) != expiry.SweepChunk {
+			t.Fatal("the first time slice:", err)
 		}
 		survey(time.Hour, sweptRecords-expiry.SweepChunk, 1)
 		survey(time.Hour, 0, 1)

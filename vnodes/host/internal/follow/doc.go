@@ -3,7 +3,7 @@
 //
 // Each vnode has its [Queries]. The subscribers of one bucket, key and body share a query, which is run for all of them:
 //
-//	due ─its turn→ running ─some have that reply→ idle ─a write to its reads, its time, a new gate or leader→ due
+//	due ─it is begun→ running ─some have that reply→ idle ─a write to its reads, its time, a new gate or leader→ due
 //
 // A write wakes a query when queries can see it. With a log that is at its commit, which the log reports with
 // Queries.Committed. Without one it is when the append is durable (wake.go).

@@ -15,7 +15,8 @@ import (
 )
 
 // awaitFold lets large partitions go to a target one at a time. Together they would be no faster, since
-// bulk work runs in turns; but each would collect a longer tail, and all would switch at once. done is idempotent.
+// bulk work runs one slice at a time; but each would collect a longer tail, and all would switch at once.
+// done is idempotent.
 func (h *outbound) awaitFold(ctx context.Context) (done func(), err error) {
 	hs := h.source
 	s := &h.d.Session

@@ -75,7 +75,7 @@ func (h *outbound) awaitSeal(ctx context.Context) error {
 				return ctx.Err()
 			}
 		}
-		unseal, ok := h.source.Pacer.SealInTurn(ctx, sealTimeout(h.source.Env))
+		unseal, ok := h.source.Pacer.AwaitSeal(ctx, sealTimeout(h.source.Env))
 		if !ok {
 			return ctx.Err()
 		}

@@ -73,7 +73,7 @@ func (ht *target) receive(ctx context.Context, in *transfer.Inbound) error {
 				return nil
 			}
 		}
-		outcome := rc.inTurn(ctx, &f, many)
+		outcome := rc.takePaced(ctx, &f, many)
 		more := acks.add(&f, outcome)
 		if !more {
 			return nil
@@ -152,8 +152,8 @@ func (ht *target) installCommitted(from ring.NodeID, epoch ring.Epoch) error {
 	return err
 }
 
-// inTurn is take, paced as bulk work unless writers wait for the frame.
-func (rc *receiver) inTurn(ctx context.Context, f *wire.Frame, many bool) (done <-chan error) {
+// takePaced is take, paced as bulk work unless writers wait for the frame.
+func (rc *receiver) takePaced(ctx context.Context, f *wire.Frame, many bool) (done <-chan error) {
 	if !many || rc.open.Mode != transfer.ModeStage { // merging waits for the disk
 		return rc.take(f)
 	}
@@ -161,7 +161,7 @@ func (rc *receiver) inTurn(ctx context.Context, f *wire.Frame, many bool) (done 
 	if !admitted {
 		return settled(storage.ErrClosed)
 	}
-	if !transfer.InTurn(ctx, rc.target.Env, f, func() { done = rc.take(f) }) {
+	if !transfer.TakePaced(ctx, rc.target.Env, f, func() { done = rc.take(f) }) {
 		return settled(ctx.Err())
 	}
 	return done

@@ -41,7 +41,7 @@ func twoFallbacks(t *testing.T, change ...func(*hosttest.Node)) (w *hosttest.Wor
 }
 
 // A second fallback answers nothing while the first one, which may have newer values,
-// cannot be reached; then it has those, and the first one asks in its turn.
+// cannot be reached; then it has those, and the first one asks for them.
 func TestSecondFallbackAsksTheFirst(t *testing.T) {
 	testenv.Long(t)
 	sim.Bubble(t, func(t *testing.T) {
@@ -187,15 +187,15 @@ func TestTwoFallbacksAtOnce(t *testing.T) {
 				}
 			})
 		}
-		version, turns := int64(0), 0
-		w.Until("each has had five turns", func() bool {
+		version, accepted := int64(0), 0
+		w.Until("each has written five times", func() bool {
 			time.Sleep(testenv.Below(t, 10*time.Millisecond)) // each request to the rival costs a round of the lease
 			version++
-			if got := asFallback(w.Node(2+turns%2), wire.OpCommand, key, fmt.Sprint("put ", version), 1); got.Code == wire.OK {
+			if got := asFallback(w.Node(2+accepted%2), wire.OpCommand, key, fmt.Sprint("put ", version), 1); got.Code == wire.OK {
 				acked.Store(version)
-				turns++
+				accepted++
 			}
-			return turns == 10
+			return accepted == 10
 		})
 		over.Store(true)
 		readers.Wait()

@@ -117,7 +117,7 @@ func (f *fill) copyFrom(ctx context.Context, node ring.NodeID) (consensus.Mark, 
 	c := f.v.NewCopy()
 	defer c.Close()
 	end, err := f.pullAll(ctx, node, func(chunk *wire.Frame, writes []storage.Write) (err error) {
-		if !transfer.InTurn(ctx, f.Env, chunk, func() { err = c.Append(writes) }) {
+		if !transfer.TakePaced(ctx, f.Env, chunk, func() { err = c.Append(writes) }) {
 			return ctx.Err()
 		}
 		return err
@@ -139,7 +139,8 @@ func (f *fill) copyFrom(ctx context.Context, node ring.NodeID) (consensus.Mark, 
 }
 
 // pullAll is the pull of a copy. Large ones come from a node one at a time. Together they would be little faster, since
-// bulk work runs in turns; but their streams would keep all processors busy between the turns, and all would switch at once.
+// bulk work runs one slice at a time; but their streams would keep all processors busy between the slices,
+// and all would switch at once.
 func (f *fill) pullAll(ctx context.Context, node ring.NodeID, take func(*wire.Frame, []storage.Write) error) (pullEnd, error) {
 	open := pullOpen{Held: f.v.Store.Estimate().Records, AtMost: transfer.LargeBytes}
 	end, err := f.pull(ctx, node, open, take)

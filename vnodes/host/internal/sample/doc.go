@@ -12,5 +12,5 @@
 //   - It reads and replays bounded amounts, and rests between them; see pick.go.
 //   - A function that hangs, or has ended the process, ends the sample of its service; see replay.go.
 //
-// Each service with workflows has one goroutine, which belongs to the host's Env. They take turns.
+// Each service with workflows has one goroutine, which belongs to the host's Env. Only one works at a time.
 package sample

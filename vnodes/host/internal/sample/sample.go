@@ -29,13 +29,13 @@ const (
 
 // Start begins the sample of each service that has workflows.
 func Start(slots *slot.Table) {
-	turn := make(chan struct{}, 1)
+	lock := make(chan struct{}, 1)
 	for _, svc := range slots.Services {
 		if svc.RunParser() == nil {
 			continue
 		}
 		declared, _ := schema.Of(svc.Service)
-		s := &sampler{slots: slots, service: svc, check: declared.Checks[roster.RunMap], turn: turn, misfits: make(map[string]misfit)}
+		s := &sampler{slots: slots, service: svc, check: declared.Checks[roster.RunMap], lock: lock, misfits: make(map[string]misfit)}
 		slots.Tasks.Go(s.run)
 	}
 }
@@ -45,7 +45,7 @@ type sampler struct {
 	slots   *slot.Table
 	service *service.Service
 	check   func(*vnodes.Tx) error
-	turn    chan struct{} // full while one of the node's samplers works or rests
+	lock    chan struct{} // full while one of the node's samplers works or rests
 
 	pending []ring.Partition  // those that the present pass has yet to read
 	share   budget            // of each
@@ -105,7 +105,7 @@ func (s *sampler) continuePass() {
 		case v == nil, s.slots.Config.Paused(s.service.ID): // an operator may have paused it because its code does harm
 			continue
 		default:
-			s.inTurn(func() { s.samplePartition(v) })
+			s.exclusively(func() { s.samplePartition(v) })
 		}
 		s.pending = slices.DeleteFunc(s.pending, func(other ring.Partition) bool { return other == p })
 	}
@@ -120,17 +120,17 @@ func (s *sampler) readable(p ring.Partition) *slot.Vnode {
 	return v
 }
 
-// inTurn calls work while no other sampler of the node works, and then rests. It does nothing once the host stops.
-func (s *sampler) inTurn(work func()) {
+// exclusively calls work while no other sampler of the node works, and then rests. It does nothing once the host stops.
+func (s *sampler) exclusively(work func()) {
 	select {
-	case s.turn <- struct{}{}:
+	case s.lock <- struct{}{}:
 	case <-s.slots.Ctx.Done():
 		return
 	}
 	began := time.Now()
 	work()
 	system.Sleep(s.slots.Ctx, restPerWork*min(time.Since(began), s.share.time))
-	<-s.turn
+	<-s.lock
 }
 
 // samplePartition replays runs of v until its share is used up. It always gets to the first.
@@ -164,7 +164,7 @@ func (s *sampler) watchMisfits() {
 		}
 		delete(s.misfits, m.workflow)
 		if v != nil {
-			s.inTurn(func() { s.examine(v, m.run) })
+			s.exclusively(func() { s.examine(v, m.run) })
 		}
 		if _, stays := s.misfits[m.workflow]; !stays {
 			s.beginPass()

@@ -42,8 +42,8 @@ type Scan struct {
 	// gets a record that Keep has rejected, and may block.
 	KeepAlive Visit
 
-	// Blocks says that Take may wait at any record. The scan then holds the pacer's turn only to rest. Otherwise it
-	// reads in its turn, and Take must call BeforeSend before it waits.
+	// Blocks says that Take may wait at any record. The scan then holds the pacer's lock only to rest. Otherwise it
+	// reads under that lock, and Take must call BeforeSend before it waits.
 	Blocks bool
 
 	began  time.Time     // of the present stretch; zero between two
@@ -59,12 +59,12 @@ func (s *Scan) Run(ctx context.Context, records Records) error {
 	s.sent = time.Now()
 	err := records.Ascend(s.From, func(key []byte, r vnodes.Record) bool { return s.visit(ctx, key, r) })
 	if !s.Blocks {
-		s.rest(ctx) // gives the turn back
+		s.rest(ctx) // releases the lock
 	}
 	return cmp.Or(err, ctx.Err())
 }
 
-// BeforeSend ends the scan's turn, because Take is about to send what it has gathered.
+// BeforeSend ends the scan's time slice, because Take is about to send what it has gathered.
 func (s *Scan) BeforeSend(ctx context.Context) {
 	s.rest(ctx)
 	s.sent = time.Now()

@@ -38,13 +38,13 @@ func withPacer(t *testing.T, test func(*testing.T, *env.Pacer)) {
 		_, n := hosttest.OneNode(t, 1, func(ring.Partition) vnodes.Vnode { return hosttest.Plain{} })
 		pacer := n.Host.Load().Env.Pacer
 		test(t, pacer)
-		if turnIsHeld(t, pacer) {
-			t.Error("the turn was not given back")
+		if lockIsHeld(t, pacer) {
+			t.Error("the lock was not released")
 		}
 	})
 }
 
-func turnIsHeld(t *testing.T, pacer *env.Pacer) bool {
+func lockIsHeld(t *testing.T, pacer *env.Pacer) bool {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Microsecond)
 	defer cancel()
 	_, ok := pacer.Begin(ctx)
@@ -54,7 +54,7 @@ func turnIsHeld(t *testing.T, pacer *env.Pacer) bool {
 	return !ok
 }
 
-// The receiver hears of a selective scan about once a second, and no sender waits in the pacer's turn.
+// The receiver hears of a selective scan about once a second, and no sender waits under the pacer's lock.
 func TestKeepAlive(t *testing.T) {
 	for _, blocks := range []bool{false, true} {
 		withPacer(t, func(t *testing.T, pacer *env.Pacer) {
@@ -63,11 +63,11 @@ func TestKeepAlive(t *testing.T) {
 			s.Keep = func(key []byte, _ *vnodes.Record) bool { return key[0]%2 == 0 }
 			s.Take = func([]byte, vnodes.Record) bool {
 				taken++
-				return turnIsHeld(t, pacer) != blocks
+				return lockIsHeld(t, pacer) != blocks
 			}
 			s.KeepAlive = func([]byte, vnodes.Record) bool {
 				signs++
-				return !turnIsHeld(t, pacer)
+				return !lockIsHeld(t, pacer)
 			}
 			err := s.Run(t.Context(), slowRecords{})
 			if err != nil || taken != recordCount/2 || signs != 4 {
@@ -98,19 +98,19 @@ func TestCancelledScanFails(t *testing.T) {
 	}
 }
 
-func TestTurnsReadEachRecordOnce(t *testing.T) {
+func TestSlicesReadEachRecordOnce(t *testing.T) {
 	withPacer(t, func(t *testing.T, pacer *env.Pacer) {
 		taken := 0
-		turn := scan.Turn{Pacer: pacer, Take: func([]byte, vnodes.Record) bool {
+		slice := scan.Turn{Pacer: pacer, Take: func([]byte, vnodes.Record) bool {
 			taken++
 			return taken%100 != 0
 		}}
 		for _, want := range []int{100, 200, recordCount} {
-			next, _, err := turn.Run(t.Context(), slowRecords{})
+			next, _, err := slice.Run(t.Context(), slowRecords{})
 			if err != nil || taken != want || (next == nil) != (want == recordCount) {
 				t.Fatalf("%d records, want %d; the next is %v: %v", taken, want, next, err)
 			}
-			turn.From = next
+			slice.From = next
 		}
 	})
 }

@@ -9,16 +9,16 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 )
 
-// Turn reads some records in a single turn of the pacer. While requests arrive, it then rests as long as that took.
+// Turn reads some records in a single time slice of the pacer. While requests arrive, it then rests as long as that took.
 type Turn struct {
 	Pacer  *env.Pacer
 	From   []byte       // the first key
-	Take   Visit        // ends the turn by reporting false; it must not wait
-	Finish func() error // if not nil, runs after the last Take, as part of the turn
+	Take   Visit        // ends the slice by reporting false; it must not wait
+	Finish func() error // if not nil, runs after the last Take, as part of the slice
 }
 
-// Run returns the From of the next turn, nil if all records have been read, and how long the work took. If ctx ends
-// before it has the turn, it reads nothing and returns the context's error.
+// Run returns the From of the next slice, nil if all records have been read, and how long the work took. If ctx ends
+// before it has the lock, it reads nothing and returns the context's error.
 func (t Turn) Run(ctx context.Context, records Records) (next []byte, took time.Duration, err error) {
 	began, ok := t.Pacer.Begin(ctx)
 	if !ok {

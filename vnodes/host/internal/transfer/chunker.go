@@ -12,7 +12,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
-// bulkBytes is the size from which a chunk needs a turn of the pacer.
+// bulkBytes is the size from which a chunk needs a time slice of the pacer.
 const bulkBytes = 4 << 10
 
 // Scan sends a slot: it calls send with chunks of st's durable records, in key order from a key on. It reads them as
@@ -41,8 +41,8 @@ func BusyFlag(e *env.Env) wire.Flags {
 	return 0
 }
 
-// InTurn calls take, which writes the chunk f into a staging file, as bulk work; false if ctx has ended.
-func InTurn(ctx context.Context, e *env.Env, f *wire.Frame, take func()) bool {
+// TakePaced calls take, which writes the chunk f into a staging file, as bulk work; false if ctx has ended.
+func TakePaced(ctx context.Context, e *env.Env, f *wire.Frame, take func()) bool {
 	if len(f.Body) < bulkBytes {
 		take()
 		return true

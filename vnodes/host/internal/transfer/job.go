@@ -144,7 +144,7 @@ func (p *Progress) Refills() bool { return p.Session.Kind == KindCatchUp }
 // Queued reports whether the transfer has not begun.
 func (p *Progress) Queued() bool { return p.Phase == PhaseQueued }
 
-// PhaseQueued is the phase of a job that waits for its turn.
+// PhaseQueued is the phase of a job that waits in a Queue.
 const PhaseQueued = "queued"
 
 // Progress describes d.

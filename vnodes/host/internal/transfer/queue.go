@@ -15,8 +15,8 @@ type Queue struct {
 	locks sync.Map // by ring.NodeID, a chan struct{} of capacity 1
 }
 
-// Await waits for d's turn with node, and shows d as queued meanwhile. The turn ends with done, which is idempotent,
-// or with ctx: an abort frees it even if the job hangs.
+// Await waits for the lock on copying to or from node, and shows d as queued meanwhile. The lock is released by done,
+// which is idempotent, or when ctx ends: an abort frees it even if the job hangs.
 func (q *Queue) Await(ctx context.Context, d *Job, node ring.NodeID) (done func(), err error) {
 	defer d.Enter(*d.phase.Load())
 	d.Enter(PhaseQueued)

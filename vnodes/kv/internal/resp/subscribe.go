@@ -232,7 +232,7 @@ func (c *conn) notify() error {
 	}
 	in := &c.sub.inbox
 	in.woken.Store(false)
-	for range MaxBatch * 64 { // then the client's commands get their turn
+	for range MaxBatch * 64 { // then the client's commands are served
 		n := in.take()
 		if n == nil {
 			return c.write()

@@ -93,7 +93,7 @@ func drawRecords(rt *rapid.T) model {
 	return m
 }
 
-// Appends and bbolt's own updates take turns on one file, as they do across a rollback.
+// Appends and bbolt's own updates alternate on one file, as they do across a rollback.
 func TestAppendLikeModel(t *testing.T) {
 	testenv.Long(t)
 	testenv.SlowUnderRace(t)

@@ -12,15 +12,15 @@ import (
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
-// The limits of a turn.
+// The limits of a time slice.
 const (
 	sweepChunk = 1000    // records that are looked at
 	sweepBytes = 1 << 20 // of their keys and values
 	sweepSeeks = 32      // single keys or ranges, each of which may wait for the disk
 )
 
-// turn is one turn of bulk work: it reads some records, and replaces those that had expired at before.
-type turn struct {
+// timeSlice is one time slice of bulk work: it reads some records, and replaces those that had expired at before.
+type timeSlice struct {
 	*sweeper
 	schedule *background.Schedule
 	before   time.Time
@@ -40,7 +40,7 @@ type piece struct {
 type rangeFinder func(from string) (background.Range, bool)
 
 // sweepKeys sweeps the first of keys, and returns the others.
-func (t *turn) sweepKeys(ctx context.Context, keys []string) ([]string, error) {
+func (t *timeSlice) sweepKeys(ctx context.Context, keys []string) ([]string, error) {
 	var dues []background.Due
 	err := t.run(ctx, func() error {
 		for len(dues) < min(len(keys), sweepSeeks) && !t.full() {
@@ -67,7 +67,7 @@ func (t *turn) sweepKeys(ctx context.Context, keys []string) ([]string, error) {
 }
 
 // sweepRanges sweeps the first ranges at or after from. It returns where to continue; "" if nothing is left.
-func (t *turn) sweepRanges(ctx context.Context, find rangeFinder, from string) (next string, err error) {
+func (t *timeSlice) sweepRanges(ctx context.Context, find rangeFinder, from string) (next string, err error) {
 	r, more := find(from)
 	if !more {
 		return "", nil
@@ -97,8 +97,8 @@ func (t *turn) sweepRanges(ctx context.Context, find rangeFinder, from string) (
 	return next, nil
 }
 
-// read looks at the records of r until the turn is full, and returns at least one piece.
-func (t *turn) read(r background.Range) (pieces []piece, err error) {
+// read looks at the records of r until the time slice is full, and returns at least one piece.
+func (t *timeSlice) read(r background.Range) (pieces []piece, err error) {
 	zoneBytes := background.ZoneBytes(t.v.Store.FileSize())
 	current := piece{r, background.Never}
 	began := t.size
@@ -133,10 +133,10 @@ func separator(last, key []byte) string {
 	return string(key[:n+1])
 }
 
-func (t *turn) full() bool { return t.records >= sweepChunk || t.size >= sweepBytes }
+func (t *timeSlice) full() bool { return t.records >= sweepChunk || t.size >= sweepBytes }
 
 // look takes a record, and returns when that which is left of it expires.
-func (t *turn) look(key []byte, r vnodes.Record) background.Due {
+func (t *timeSlice) look(key []byte, r vnodes.Record) background.Due {
 	t.records++
 	t.size += len(key) + len(r.Value) + storage.MinWriteSize
 	at := t.v.Service.Expires(r)
@@ -149,8 +149,8 @@ func (t *turn) look(key []byte, r vnodes.Record) background.Due {
 	return background.DueAt(at)
 }
 
-// run calls read in the pacer's turn, stores what is left of the expired records, and rests.
-func (t *turn) run(ctx context.Context, read func() error) (err error) {
+// run calls read under the pacer's lock, stores what is left of the expired records, and rests.
+func (t *timeSlice) run(ctx context.Context, read func() error) (err error) {
 	// No record is missed: the schedule keeps what is appended after Begin, and the sync shows the others to read.
 	t.schedule.Begin()
 	if err := t.v.Store.Sync(); err != nil {
@@ -167,7 +167,7 @@ func (t *turn) run(ctx context.Context, read func() error) (err error) {
 		err = t.v.MergeFrom(slot.FromHints, t.left)
 		t.rest = sweepRest
 	}
-	// The rests are outside the pacer's turn, which transfers need.
+	// The rests are outside the pacer's lock, which transfers need.
 	rested := time.Now().Add(min(t.rest*took, t.env.Config.SweepEvery/100))
 	t.env.Budget.Spend(ctx, cost)
 	if t.env.Pacer.Busy.Load() {
