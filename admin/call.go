@@ -136,7 +136,7 @@ func (a *api) serveCall(w http.ResponseWriter, r *http.Request) {
 
 // callWithinShare runs c when few enough other calls of its end user run, if it has one.
 func (a *api) callWithinShare(ctx context.Context, c *MethodCall) ([]byte, error) {
-	leave, err := httpguard.VisitOf(ctx).Turn(ctx, callMount, callsOfUser)
+	leave, err := httpguard.VisitOf(ctx).TakePlace(ctx, callMount, callsOfUser)
 	if err != nil {
 		return nil, err
 	}

@@ -81,7 +81,7 @@ func (r *room) await(ctx context.Context, size int) (share, error) {
 	}
 	r.waiting.Add(1)
 	defer r.waiting.Add(-1)
-	leave, err := httpguard.VisitOf(ctx).Turn(ctx, r, 1)
+	leave, err := httpguard.VisitOf(ctx).TakePlace(ctx, r, 1)
 	if err != nil {
 		return share{}, err
 	}

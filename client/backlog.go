@@ -42,7 +42,7 @@ func (l *link) sendWhenRoom(ctx context.Context, h wire.Header, r *request, c *c
 	ticket.SetDeadline(l.client.born.Add(c.limit), time.Now(), waiting.CommitTime)
 	command := &backlog.Command{Ticket: ticket, Path: l, Bytes: int64(wire.HeaderSize + len(c.body)), Onward: true}
 	sent := make(chan error, 1)
-	command.Turn = func(verdict backlog.Verdict) {
+	command.OnVerdict = func(verdict backlog.Verdict) {
 		if verdict == backlog.Refuse {
 			sent <- errCrowded
 			return

@@ -132,9 +132,9 @@ func (v *Visit) release(r Resource) {
 	v.add(r, -v.held[r])
 }
 
-// Turn waits until fewer than most of the user's visits are in a queue that all users share. So another user finds at
+// TakePlace waits until fewer than most of the user's visits are in a queue that all users share. So another user finds at
 // most that many of them ahead. The caller must call leave, unless ctx has ended first.
-func (v *Visit) Turn(ctx context.Context, queue any, most int) (leave func(), err error) {
+func (v *Visit) TakePlace(ctx context.Context, queue any, most int) (leave func(), err error) {
 	if v == nil {
 		return func() {}, nil
 	}

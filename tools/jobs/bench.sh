@@ -138,7 +138,7 @@ job-batches() { ## CPU of workflow.Each for 100,000 items against 10,000, and of
 	tests 'Test(Batch|FanOut)Bench' ./workflow
 }
 
-job-release() { ## common work against the last release, in paired trials; the goal is 0.95, for the query 0.8; ONLY=counter,query,update,put,get,run,watched ROUNDS=151
+job-release() { ## common work against the last release, in paired trials; the goal is 0.95, for the query 0.8; ONLY=counter,query,update,put,get,run,watched ROUNDS=151 FROM=<another release>
 	build-lots
 	build-released-lots
 	RINGCORE_TEST_ROUNDS=${ROUNDS:-151} tests TestReleaseBench ./cli/e2e

@@ -49,7 +49,7 @@ func (o *operation) sendWhenRoom(node ring.NodeID, flags wire.Flags, body []byte
 			o.sendNow(node, flags, body, answered)
 		}
 	}
-	c.Turn = func(verdict backlog.Verdict) {
+	c.OnVerdict = func(verdict backlog.Verdict) {
 		obey(verdict)
 		if verdict == backlog.Go {
 			c.Done()

@@ -33,7 +33,7 @@ func (c *Cluster) deferredMetrics() (all []admin.Metric) {
 			gauge("timers_overdue_seconds", "For how long the most overdue timer has been due.", d.Overdue.Seconds()),
 			gauge("messages_pending", "Messages that the service has sent and whose delivery is not confirmed yet.", float64(d.Messages)),
 			gauge("messages_oldest_seconds", "For how long the oldest undelivered message has waited.", d.Backlog.Seconds()),
-			gauge("tasks_pending", "Tasks that run, or wait for their turn or their next try.", float64(d.Tasks)),
+			gauge("tasks_pending", "Tasks that run, are queued, or wait for their next try.", float64(d.Tasks)),
 			gauge("calls_parked", "Timers, messages and tasks that have failed for good and wait for an operator.", float64(d.Parked)),
 			gauge("calls_paused", "1 while an operator has paused the service's timers, tasks and incoming messages on this node.", paused),
 			gauge("deferred_bytes", "Size of pending and parked calls.", float64(d.Bytes)),

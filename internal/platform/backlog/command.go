@@ -38,9 +38,9 @@ type Command struct {
 	Bytes   int64 // how many bytes the command is expected to send
 	Guessed bool  // Bytes may be far too low, so reserveRoom reserves at least Small bytes
 	Onward  bool  // the command is being forwarded, and its receiver must send it again to replicate it
-	// Turn is the callback that ends a wait, with Go or Refuse. It must not block. A Queue makes one such call at a time.
+	// OnVerdict is the callback that ends a wait, with Go or Refuse. It must not block. A Queue makes one such call at a time.
 	// After Go, the command's owner must call Done.
-	Turn func(Verdict)
+	OnVerdict func(Verdict)
 
 	queue   *Queue
 	lane    *lane

@@ -70,7 +70,7 @@ type lane struct {
 // Idle reports whether no command waits. A command whose links have room may then be sent without calling Ask.
 func (q *Queue) Idle() bool { return q.commands.Load() == 0 }
 
-// Ask says whether c may be sent. Only Wait is followed by a call of c.Turn, which may come before Ask returns.
+// Ask says whether c may be sent. Only Wait is followed by a call of c.OnVerdict, which may come before Ask returns.
 func (q *Queue) Ask(c *Command) Verdict {
 	verdict, servable := q.ask(c)
 	if servable {
@@ -190,7 +190,7 @@ func (q *Queue) forget(c *Command) {
 	}
 }
 
-// Cancel ends the wait of c without calling c.Turn. It returns false if that is too late: c.Turn has then been called, or
+// Cancel ends the wait of c without calling c.OnVerdict. It returns false if that is too late: c.OnVerdict has then been called, or
 // is about to be.
 func (q *Queue) Cancel(c *Command) bool {
 	q.mu.Lock()
@@ -224,7 +224,7 @@ func (q *Queue) serve() {
 			if c.verdict == Refuse {
 				q.forget(c)
 			}
-			c.Turn(c.verdict)
+			c.OnVerdict(c.verdict)
 		}
 		q.mu.Lock()
 	}

@@ -60,7 +60,7 @@ func (l *testLink) ask(name string, bytes int, timeout time.Duration) *Command {
 			l.refused = append(l.refused, name)
 		}
 	}
-	c.Turn = func(verdict Verdict) {
+	c.OnVerdict = func(verdict Verdict) {
 		note(verdict)
 		if verdict == Go {
 			c.Done()
@@ -180,7 +180,7 @@ func (l *testLink) outrun() {
 	end := quick.window.Queue(value)
 	for range 40 {
 		c := &Command{Path: quick, Bytes: value}
-		c.Turn = func(Verdict) { c.Done() }
+		c.OnVerdict = func(Verdict) { c.Done() }
 		l.queue.Ask(c)
 	}
 	quick.window.Arrive(end)

@@ -57,7 +57,7 @@ func (v *Vnode) handleNew(r *wire.Request) {
 		return
 	}
 	c := &backlog.Command{Ticket: *r.Ticket(), Path: v.pathOf(r), Bytes: v.links.sizes.Expected(r), Guessed: v.Service.Prompt == nil}
-	c.Turn = func(verdict backlog.Verdict) { v.endLinkWait(r, c, verdict) }
+	c.OnVerdict = func(verdict backlog.Verdict) { v.endLinkWait(r, c, verdict) }
 	v.links.waiting.Add(1) // first, since the wait may end before Ask returns
 	switch v.env.Config.RoundTrips.Queue.Ask(c) {
 	case backlog.Wait:
