@@ -42,8 +42,9 @@ type Call struct {
 	// Number is what the target knows a message by, once it is in a batch. It is the ID, unless that is no higher than
 	// the number before: hidden.Place can bring the messages of several partitions together.
 	Number uint64
-	// SentID is the ID that a message has in its sender's outbox, as its target sees it. It is 0 if the delivery has only the Number.
-	SentID uint64
+	// FirstDue is the ID that a message got when it was sent, or the time at which a timer was first due. It is 0 as long
+	// as the fields above tell that: see KeepDue.
+	FirstDue uint64
 
 	Kind  Kind
 	Tries int    // that have failed

@@ -21,10 +21,12 @@ import (
 //	trace         see package calltrace
 //	chain         "\xffchain " | root, 8 digits | rank and ofGroupBit, 2 digits | spaces, up to the size of a trace
 //	claim         "\xfe" | token, 16 digits | interrupted, 2 digits
+//	first due     "\xfe#due " | time | ";"
 //	last command  "\xfe#" | token, number and code, each before a space | reply in base64 | ";"
 //	tracestate    "\xfe#state " | tracestate in base64 | ";"
 //
 // A chain looks like an invalid trace, and a tracestate like an invalid last command, because older releases skip those.
+// A first due time also looks like an invalid last command. No call has both, since only tasks have a last command.
 // A last command repeats the token, because release 5 keeps it as text even when another try claims the task.
 //
 // [Call.AppendNotes] is the only writer of this form, and [Call.CutNotes] its only reader. Add no further note: a new
@@ -36,12 +38,13 @@ const (
 	TraceNote Notes = 1 << iota
 	ChainNote
 	claimNote
+	firstDueNote
 	lastCommandNote
 	TraceStateNote
 
 	// DeliveryNotes are those that a delivery may have. A sender's bytes could be mistaken for a last command.
 	DeliveryNotes = TraceNote | ChainNote | TraceStateNote
-	recordNotes   = DeliveryNotes | claimNote | lastCommandNote
+	recordNotes   = DeliveryNotes | claimNote | firstDueNote | lastCommandNote
 )
 
 const (
@@ -50,6 +53,7 @@ const (
 	ofGroupBit        = 0x80 // in the rank; release 7 takes such a group for a chain
 	claimMarker       = 0xfe
 	claimSize         = 1 + 16 + 2
+	firstDueMarker    = "\xfe#due "
 	lastCommandMarker = "\xfe#"
 	traceStateMarker  = "\xfe#state "
 )
@@ -66,6 +70,9 @@ func (c *Call) AppendNotes(b []byte, set Notes) []byte {
 	}
 	if set.has(claimNote) {
 		b = appendClaim(b, c.Claim)
+	}
+	if set.has(firstDueNote) {
+		b = appendFirstDue(b, c.FirstDue)
 	}
 	if set.has(lastCommandNote) {
 		b = appendLastCommand(b, c.Last, c.Claim.Token)
@@ -86,6 +93,9 @@ func (c *Call) CutNotes(b []byte, set Notes) (rest []byte) {
 	}
 	if set.has(claimNote) {
 		c.Claim, b = cutClaim(b)
+	}
+	if set.has(firstDueNote) {
+		c.FirstDue, b = cutFirstDue(b)
 	}
 	if set.has(lastCommandNote) && !beginsWithTraceState(b) {
 		c.Last, b = cutLastCommand(b, c.Claim.Token)
@@ -146,6 +156,28 @@ func cutClaim(b []byte) (_ Claim, rest []byte) {
 		return Claim{}, b
 	}
 	return Claim{Token: token, Interrupted: uint8(count)}, b[claimSize:]
+}
+
+func appendFirstDue(b []byte, due uint64) []byte {
+	if due == 0 {
+		return b
+	}
+	b = append(b, firstDueMarker...)
+	b = strconv.AppendUint(b, due, 16)
+	return append(b, ';')
+}
+
+func cutFirstDue(b []byte) (due uint64, rest []byte) {
+	text, found := bytes.CutPrefix(b, []byte(firstDueMarker))
+	if !found {
+		return 0, b
+	}
+	text, rest, _ = bytes.Cut(text, []byte(";"))
+	due, err := strconv.ParseUint(string(text), 16, 64)
+	if err != nil {
+		return 0, rest
+	}
+	return due, rest
 }
 
 func appendLastCommand(b []byte, l LastCommand, token uint64) []byte {

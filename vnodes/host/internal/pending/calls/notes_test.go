@@ -70,3 +70,17 @@ func TestUnusableNotesAreSkipped(t *testing.T) {
 		}
 	}
 }
+
+func TestFirstDueTimeIsStoredAndRelease7SkipsIt(t *testing.T) {
+	const notes = goldenTrace + "\xfe#due 12c;" + goldenState + "down"
+	var c Call
+	rest := c.CutNotes([]byte(notes), recordNotes)
+	if written := string(c.AppendNotes(nil, recordNotes)) + string(rest); c.Due() != 300 || written != notes {
+		t.Errorf("read %+v, and wrote %q", c, written)
+	}
+	var old Call
+	rest = old.CutNotes([]byte(notes), recordNotes&^firstDueNote)
+	if string(rest) != "down" || !reflect.DeepEqual(old, Call{Trace: c.Trace}) {
+		t.Errorf("without the note, read %+v and the error %q", old, rest)
+	}
+}

@@ -38,12 +38,17 @@ func (c *Call) Cause() uint64 {
 	if c.Kind == Result && c.Name != "" {
 		return xxhash.Sum64String(c.Name)
 	}
-	return cmp.Or(c.SentID, c.Number, c.ID)
+	if c.Kind == Message && c.FirstDue != 0 {
+		return c.FirstDue
+	}
+	return cmp.Or(c.Number, c.ID)
 }
 
 // Due is vnodes.Memo.Due for the command of c. An ID is the time at which the call was made, or has first failed.
 func (c *Call) Due() int64 {
 	switch {
+	case c.FirstDue != 0:
+		return int64(c.FirstDue)
 	case c.Kind == Timer && c.Error == "":
 		return int64(max(c.Time, c.ID))
 	case c.Kind == Timer, c.Kind == Message:
@@ -51,6 +56,10 @@ func (c *Call) Due() int64 {
 	}
 	return 0
 }
+
+// KeepDue must be called before c gets another ID or Time, as when it fails, is parked, or waits for its method. A handler
+// orders a call among others by Due. If a retry changed that, an old cancel of a workflow would hit a later run.
+func (c *Call) KeepDue() { c.FirstDue = uint64(c.Due()) }
 
 // NextName returns the Name of the next task that the command starts; empty if it has no origin.
 func (o *Origin) NextName() string {

@@ -32,6 +32,7 @@ func (store Store) Retry(c *Call, why error) error {
 		return store.Decline(c, why)
 	}
 	text := why.Error()
+	c.KeepDue()
 	if c.Tries == 0 && c.Error == "" && c.Kind != Task && c.Kind != Chore {
 		c.ID = 0 // a new one dates its first failure: a timer may have been set long ago
 	}

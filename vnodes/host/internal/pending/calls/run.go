@@ -16,7 +16,7 @@ type Runner interface {
 	Run(c *Call) (failed, fatal error)
 	// Full reports whether the remaining calls must be left to the next command.
 	Full() bool
-	// Yields reports whether a series of calls that has lasted for spent must let others have their turn.
+	// Yields reports whether a series of calls that has lasted for spent must end, so that other requests can run.
 	Yields(spent time.Duration) bool
 }
 
@@ -31,7 +31,7 @@ type Leader interface {
 	Writes() []storage.Write
 }
 
-// PerStep is how many calls run in one step. Callers get their turn in between.
+// PerStep is how many calls run in one step. Callers' requests run between two steps.
 const PerStep = 128
 
 // turnTime is how long calls are begun in one turn, so that slow ones are committed well before the deadline.
@@ -61,6 +61,7 @@ func (store Store) Run(r Runner, c *Call) error {
 	}
 	failed, fatal := r.Run(c)
 	if errors.Is(fatal, &wire.Error{Code: wire.DiskFull}) { // the calls behind it may make room
+		c.KeepDue()
 		c.Lane = hidden.Queue
 		c.Time = hidden.Time(store.Tx.Now().Add(LackingPause))
 		return store.Put(c)

@@ -12,7 +12,7 @@ import (
 // older release cannot read.
 const DeliveryCapability = "delivery" // metadata.DeliveryCapability
 
-// SentIDVersion is the version of DeliveryCapability from which a delivery may carry Call.SentID.
+// SentIDVersion is the version of DeliveryCapability from which a delivery or a record may carry Call.FirstDue.
 const SentIDVersion = 2
 
 // SignedSize is the length of a Call.From that tells the keys that send apart.
@@ -20,8 +20,13 @@ const SignedSize = 8
 
 // Send adds a message to the outbox for its target, which is an owner in a service.
 func (store Store) Send(from hidden.Owner, service uint32, to hidden.Owner, cmd []byte) error {
+	return store.Add(store.NewMessage(from, service, to, cmd))
+}
+
+// NewMessage returns the call that Send adds.
+func (store Store) NewMessage(from hidden.Owner, service uint32, to hidden.Owner, cmd []byte) Call {
 	outbox := hidden.Outbox(service, store.Ring.Locate(to.Bucket, to.Key))
-	return store.Add(Call{Lane: outbox, Owner: to, From: store.sender(from), Kind: Message, Body: cmd})
+	return Call{Lane: outbox, Owner: to, From: store.sender(from), Kind: Message, Body: cmd}
 }
 
 // sender returns Call.From for the messages of o: its position, and a signature of its service and key.

@@ -64,6 +64,9 @@ func (store Store) Put(c *Call) (err error) {
 	if !c.isWork() || !store.KeepsChains() {
 		c.Chain = Chain{}
 	}
+	if c.FirstDue != 0 && store.Tx.Capability(DeliveryCapability) < SentIDVersion {
+		c.FirstDue = 0
+	}
 	s := store.state()
 	chain := c.Chain
 	var group Group

@@ -35,7 +35,7 @@ type Batch struct {
 
 // op returns the form in which the batch is sent.
 func (b *Batch) op() byte {
-	renumbered := func(c calls.Call) bool { return c.Number != c.ID }
+	renumbered := func(c calls.Call) bool { return c.Number != c.ID || c.FirstDue != 0 }
 	switch {
 	case b.mayHaveIDs && slices.ContainsFunc(b.Calls, renumbered):
 		return opDeliverWithIDs

@@ -1,6 +1,7 @@
 package messages
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"slices"
@@ -21,8 +22,8 @@ import (
 // The reply to each is a Receipt.
 //
 // A message's number is usually its ID. But a restore may bring back a message that has run, which then needs a higher
-// number, or the target would skip it. 'F' carries the ID too, so that a handler can still tell which message this is,
-// and when it was sent.
+// number, or the target would skip it. So does a message that an operator has parked and retried. 'F' carries the
+// original ID too, so that a handler can still tell which message this is, and when it was sent.
 const (
 	opDeliver        = 'D'
 	opDeliverFenced  = 'E'
@@ -72,7 +73,7 @@ func (b *Batch) Delivery(from Source) wire.Call {
 		c := &b.Calls[i]
 		body = hidden.AppendNumbers(body, c.Number)
 		if op == opDeliverWithIDs {
-			body = hidden.AppendNumbers(body, c.ID)
+			body = hidden.AppendNumbers(body, cmp.Or(c.FirstDue, c.ID))
 		}
 		body = c.Owner.Append(body)
 		if b.fenced {
@@ -119,7 +120,7 @@ func parseMessage(b []byte, op byte) (c calls.Call, rest []byte, ok bool) {
 		if len(b) < 8 {
 			return c, nil, false
 		}
-		c.SentID = binary.BigEndian.Uint64(b)
+		c.FirstDue = binary.BigEndian.Uint64(b)
 		b = b[8:]
 	}
 	c.Owner, rest, ok = hidden.ParseOwner(b)
@@ -142,7 +143,7 @@ type Receipt struct {
 	// Fence says that tries which were picked before it run nothing any more. A try sets it if an earlier one has had no
 	// answer. That ends the doubt at once, however long the messages take to run.
 	Fence uint64
-	Cause string // why the next message has not run; empty if it only has not had its turn
+	Cause string // why the next message has not run; empty if it was merely left for the next delivery
 	Bare  bool   // it is a reply to opDeliver
 }
 

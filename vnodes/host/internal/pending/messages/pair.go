@@ -86,6 +86,7 @@ func wait(store calls.Store, p *pair, c *calls.Call) error {
 		// The pair gets a time of its own, so that the probe reads no other pair's messages.
 		p.due = store.NextID() + uint64(calls.LackingTime.Microseconds())
 	}
+	c.KeepDue()
 	c.Lane = hidden.Queue
 	c.Time = p.due
 	if err := store.Put(c); err != nil {
@@ -116,7 +117,7 @@ func RunOfPair(store calls.Store, r calls.Runner, c *calls.Call) error {
 
 // unpaired returns a message as if it had just been delivered, and had no place to keep.
 func unpaired(c *calls.Call) *calls.Call {
-	return &calls.Call{ID: c.ID, Owner: c.Owner, Kind: calls.Message, Body: c.Body, Trace: c.Trace, Chain: c.Chain}
+	return &calls.Call{ID: c.ID, FirstDue: uint64(c.Due()), Owner: c.Owner, Kind: calls.Message, Body: c.Body, Trace: c.Trace, Chain: c.Chain}
 }
 
 // probe runs the waiting messages of a pair, until one must wait on or the turn is over.

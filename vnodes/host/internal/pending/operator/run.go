@@ -98,6 +98,7 @@ func park(store calls.Store, here hidden.Owner, key []byte) error {
 	if err != nil {
 		return err
 	}
+	c.KeepDue()
 	if target, out := c.Lane.Target(); out {
 		c.Body = calls.UnsentBody(target, c.Owner, c.Body)
 		c.Owner = here
@@ -127,7 +128,9 @@ func unpark(store calls.Store, key []byte) error {
 		store.Service = 0 // c.Owner is not the key that has sent it, and must not share that owner's signature
 		store.Trace = c.Trace
 		store.Chain = c.Chain
-		return store.Send(c.Owner, target, to, cmd)
+		again := store.NewMessage(c.Owner, target, to, cmd)
+		again.FirstDue = uint64(c.Due())
+		return store.Add(again)
 	}
 	if c.Kind == calls.Timer && store.Replaced(&c) { // under an older version, which leaves the parked one
 		return wire.Errorf(wire.Conflict, "the timer %q has been set again since it was parked: drop the parked one", c.Name)
