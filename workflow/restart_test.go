@@ -148,3 +148,29 @@ func TestShouldRestartKeepsItsAnswersAroundAWait(t *testing.T) {
 		s.wantResult("a", 7, nil)
 	}, fetchPage.By(onFetchPage))
 }
+
+func TestLoopGoesOnAlthoughTheStepsBeforeItAreLong(t *testing.T) {
+	const rounds = 3
+	fn := func(w *workflow.Run, done int) (int, error) {
+		if journals, _ := workflow.Call(w, note, "journals", 1).Wait(); journals > rounds {
+			return 0, errGivenUp
+		}
+		for range 3 {
+			_ = workflow.Do(w, fetchPage, 800_000).Err()
+		}
+		w.Logger().Debug("the loop begins", "long", w.ShouldRestart()) // asking twice is no round
+		for ; done < rounds; done++ {
+			if w.ShouldRestart() {
+				return flow.Restart(done)
+			}
+			w.Now()
+		}
+		return done, nil
+	}
+	tell(t, 1, fn, func(_ *testing.T, s story) {
+		s.start("a", 0)
+		s.wantResult("a", rounds, nil)
+		s.wantNotes("journals", 1, 1, 1)
+		s.wantQuiet()
+	}, fetchPage.By(onFetchPage))
+}

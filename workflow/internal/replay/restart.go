@@ -6,6 +6,9 @@ type restartAdvice struct {
 	given bool // ShouldRestart has returned true
 	taken int  // the steps that it had taken at its last call of ShouldRestart
 	calls int  // of ShouldRestart, since the last of those steps
+
+	asked   bool // it has called ShouldRestart
+	firstAt int  // Replay.position at the first of those calls
 }
 
 // ShouldRestart is workflow.Run.ShouldRestart.
@@ -14,16 +17,24 @@ type restartAdvice struct {
 // already, or read an outcome that it has ignored so far. A replay would then restart in the middle of the journal, and
 // the run would be held. So the answer turns true only where no earlier turn has been, and the header records that
 // place. A false answer needs no record.
+//
+// The answer is also false until the function has passed a step or a wait since it first asked. The steps before a loop run
+// again after each restart. If they alone made the answer true, the loop would restart for ever without doing a round.
 func (r *Replay) ShouldRestart() bool {
 	if r.Enter() != nil {
 		return false
+	}
+	if !r.restart.asked {
+		r.restart.asked = true
+		r.restart.firstAt = r.position
 	}
 	call := r.restart.countCall(r.Taken)
 	if advised, decided := r.Header.Course.RestartAdvice(r.Taken, call); decided {
 		r.restart.given = advised
 		return advised
 	}
-	if !r.restart.due || r.Mode != Live || r.wentPast() {
+	hasDoneARound := r.position > r.restart.firstAt
+	if !r.restart.due || !hasDoneARound || r.Mode != Live || r.wentPast() {
 		return false
 	}
 	r.Header.Course.AdviseRestart(r.Taken, call)
