@@ -2,7 +2,6 @@ package workflow
 
 import (
 	"slices"
-	"time"
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/typed"
@@ -14,15 +13,13 @@ import (
 // maxCancels bounds the waits that a header lists as cancelled.
 const maxCancels = 500
 
-// clockDoubt is how far the times of two nodes may differ. One that is 250 ms from the others jumps.
-const clockDoubt = 500 * time.Millisecond
-
 // onCancelOf returns the handler of a workflow's CancelCommand.
 //
-// A cancel that finds no run must not be tried again, or be parked for an operator to retry: it would meet the key's
-// next run.
+// A cancel that finds no run is not tried again or parked, since usually no run will come. The key remembers it instead,
+// in case it has overtaken its start: see record.RememberCancel.
 func (s *service) onCancelOf(workflow string) func(*ringcore.Tx, none) (none, error) {
 	return func(tx *ringcore.Tx, _ none) (none, error) {
+		record.RememberCancel(tx, workflow)
 		t := s.openToCancel(tx, workflow)
 		getsNoReply := tx.Deferred() && !tx.Memo().Asked
 		nothingToStop := t == nil || t.Header.State == record.Completed
@@ -50,7 +47,7 @@ func (s *service) openToCancel(tx *ringcore.Tx, workflow string) *turn {
 	if later == 0 {
 		return t
 	}
-	if later < clockDoubt && !t.Header.State.Ended() {
+	if later < record.ClockDoubt && !t.Header.State.Ended() {
 		t.Store.Notice(record.DoubtfulRun, "early cancel", "has not taken a cancel that was sent just before its start. If that was meant for this run, cancel it again")
 	}
 	return nil
@@ -104,11 +101,11 @@ func (s *service) onCancelChild(tx *ringcore.Tx, p record.Parent) (none, error) 
 	tx.UseReserve()
 	t := s.openCaughtUp(tx)
 	if t == nil { // the start was dropped, is parked, or waits for a release with its workflow
-		event.AnswerStep(tx, &p, record.MustEncode(record.ChildFailure{Repeatable: true}), typed.ProblemOf(ErrCanceled))
+		answerUnstartedChild(tx, &p)
 		return none{}, record.EarlyCancels.Put(tx, p.Tag, none{})
 	}
-	if !slices.Contains(t.Header.Parents, p) { // the step has had its answer
-		return none{}, tx.Err()
+	if !slices.Contains(t.Header.Parents, p) {
+		return none{}, t.cancelNextChild(p)
 	}
 	if t.Header.Child && len(t.Header.Parents) == 1 {
 		t.cancelForParent()
@@ -117,6 +114,21 @@ func (s *service) onCancelChild(tx *ringcore.Tx, p record.Parent) (none, error) 
 	t.Header.RemoveParent(p)
 	event.AnswerStep(tx, &p, nil, typed.ProblemOf(ErrCanceled))
 	return none{}, t.Store.Save()
+}
+
+// answerUnstartedChild ends a parent's step that was cancelled before its child began.
+func answerUnstartedChild(tx *ringcore.Tx, p *record.Parent) {
+	event.AnswerStep(tx, p, record.MustEncode(record.ChildFailure{Repeatable: true}), typed.ProblemOf(ErrCanceled))
+}
+
+// takeEarlyCancel gives a new run the cancel that has overtaken its start, if one has. waiter is nil unless it is a child.
+func (t *turn) takeEarlyCancel(waiter *record.Parent) {
+	switch {
+	case record.OvertakenByCancel(t.Tx, t.Header.Workflow):
+		t.Header.RequestCancel(t.Tx)
+	case waiter != nil && record.OvertakenByCancel(t.Tx, waiter.Tag):
+		t.Header.RequestParentsCancel(t.Tx)
+	}
 }
 
 // cancelForParent may leave the run as it is. Either way, the parent waits for its end.

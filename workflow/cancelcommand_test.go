@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 	"github.com/ringcore/ringcore/typed"
 	"github.com/ringcore/ringcore/workflow"
@@ -117,4 +118,129 @@ func TestRunFromBeforeTheClocksWentBackTakesACancel(t *testing.T) {
 		s.tellJob(jobCancel)
 		s.wantJobIs(workflow.Canceled)
 	})
+}
+
+// pause stops or resumes the service's timers, tasks and incoming messages.
+func (s story) pause(paused bool) {
+	s.t.Helper()
+	_, err := s.Node(0).Admin().(admin.ServiceBrake).SetPaused(s.t.Context(), "flows", paused)
+	must(s.t, err)
+	time.Sleep(10 * time.Second)
+}
+
+// tellJobAndPark is tellJob, but an operator parks the messages of one method before they run.
+func (s story) tellJobAndPark(method string, all ...int) {
+	s.t.Helper()
+	s.pause(true)
+	s.tellJob(all...)
+	s.park(method)
+	s.pause(false)
+}
+
+func (s story) park(method string) {
+	s.t.Helper()
+	must(s.t, s.withdraw(admin.WithdrawRequest{All: true, Method: method}, false))
+}
+
+// retryParked returns when the parked calls have run.
+func (s story) retryParked() {
+	s.t.Helper()
+	retried, err := s.Node(0).Admin().(admin.ServiceOperator).Unpark(s.t.Context(), "flows", admin.UnparkRequest{All: true}, false)
+	if err != nil || retried.Calls == 0 {
+		s.t.Fatalf("the retry has found %+v, %v", retried, err)
+	}
+	time.Sleep(time.Second)
+}
+
+func TestCancelThatOvertakesItsStartCancelsThatRun(t *testing.T) {
+	tellOfJobs(t, runsJob, func(_ *testing.T, s story, _ *provider) {
+		for range 2 { // the key has no run, and then a completed one
+			s.tellJobAndPark("job", jobWaits, jobCancel)
+			s.Skip(job.Keep / 2)
+			s.retryParked()
+			s.wantJobIs(workflow.Canceled)
+
+			s.tellJob(7)
+			s.wantJob(7, nil)
+		}
+
+		s.pause(true)
+		s.start("parent", jobWaits)
+		time.Sleep(time.Second)
+		s.park("workflow.child")
+		s.pause(false)
+		s.tellJob(jobCancel)
+		s.Skip(6 * 24 * time.Hour)
+		s.retryParked()
+		s.wantJobIs(workflow.Canceled)
+		s.wantResult("parent", 0, workflow.ErrCanceled)
+	})
+}
+
+func TestCancelFromBeforeTheClocksWentBackLeavesALaterRunAlone(t *testing.T) {
+	tellOfJobs(t, runsJob, func(_ *testing.T, s story, _ *provider) {
+		s.SkewClock(s.Node(0), 30*time.Minute)
+		time.Sleep(10 * time.Second)
+		s.tellJob(jobCancel)
+		s.Heal()
+		time.Sleep(10 * time.Second)
+		s.start("parent", 7)
+		s.wantResult("parent", 7, nil)
+	})
+}
+
+func TestRetriedCancelMeansTheRunThatItMeantAtFirst(t *testing.T) {
+	soon := typed.Command[none, none]{Service: "flows", Name: "soon"}
+	onSoon := func(tx *ringcore.Tx, _ none) (none, error) {
+		return none{}, job.CancelCommand().At(tx, "deadline", tx.Now().Add(time.Minute), none{})
+	}
+	for name, parkCancel := range map[string]func(story){
+		"message": func(s story) { s.tellJobAndPark("job.cancel", jobCancel) },
+		"timer": func(s story) {
+			_, err := soon.Do(s.t.Context(), s.Node(0), "job", none{})
+			must(s.t, err)
+			s.park("job.cancel")
+			s.Skip(2 * time.Minute)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			tellOfJobs(t, cancelsJob, func(_ *testing.T, s story, _ *provider) {
+				s.startJob(jobWaits, nil)
+				parkCancel(s)
+				s.wantJobIs(workflow.Running)
+				s.retryParked()
+				s.wantJobIs(workflow.Canceled)
+
+				s.startJob(jobWaits, nil)
+				parkCancel(s)
+				s.signal("job", 1)
+				s.startJob(jobWaits, nil)
+				s.pause(true)
+				s.retryParked()
+				s.park("job.cancel") // a second time
+				s.pause(false)
+				s.retryParked()
+				s.wantJobIs(workflow.Running)
+			}, soon.By(onSoon))
+		})
+	}
+}
+
+func TestCancelThatHasWaitedForItsMethodLeavesALaterRunAlone(t *testing.T) {
+	for _, lacking := range []time.Duration{time.Minute, 2 * time.Hour} { // after an hour it fails, and is parked
+		tellOfJobs(t, cancelsJob, func(_ *testing.T, s story, p *provider) {
+			s.pause(true)
+			s.tellJob(jobCancel)
+			s.startJob(jobWaits, nil)
+			s.deploy(s.Nodes(), tellJob.By(onTellJob))
+			s.pause(false)
+			s.Skip(lacking)
+			s.deploy(s.Nodes(), jobParts(p)...)
+			if lacking > time.Hour {
+				s.retryParked()
+			}
+			s.Skip(time.Minute)
+			s.wantJobIs(workflow.Running)
+		})
+	}
 }

@@ -76,6 +76,7 @@ func (s *service) start(tx *ringcore.Tx, o record.Origin, waiter *record.Parent)
 		t.Header.RunFor(*waiter)
 		t.Header.BecomeChild()
 	}
+	t.takeEarlyCancel(waiter)
 	t.StartTrace(tx.Deferred() && s.schedules.Reserves(tx)) // else the runs of a schedule could share a trace
 	if d.overdue > 0 {
 		t.setOverdueTimer(d.overdue)
@@ -177,12 +178,13 @@ func refuseStart(tx *ringcore.Tx, waiter *record.Parent, why error) error {
 func (s *service) onChild(tx *ringcore.Tx, c event.ChildStart) (none, error) {
 	if _, canceled, _ := record.EarlyCancels.Get(tx, c.Parent.Tag); canceled {
 		tx.Map(record.EarlyCancelsMap).Delete([]byte(c.Parent.Tag))
+		record.TakeWaitingStart(tx, c.Parent.Tag) // the run for which it waited may have been freed
 		return none{}, tx.Err()
 	}
 	if c.Retry != nil {
 		return none{}, s.retryChild(tx, &c)
 	}
-	return none{}, s.start(tx, c.Origin(), &c.Parent)
+	return none{}, s.startChild(tx, &c)
 }
 
 // onAnswer stores the outcome of a step, also after the end of its run.

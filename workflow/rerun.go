@@ -15,9 +15,11 @@ import (
 // isRerun reports whether the start o asks for a new run in place of this one.
 func (t *turn) isRerun(o record.Origin) bool {
 	d := t.service.workflows[o.Workflow]
-	if d == nil || !d.rerun || !t.Header.State.Ended() {
-		return false
-	}
+	return d != nil && d.rerun && t.Header.State.Ended() && t.asksForNextRun(o)
+}
+
+// asksForNextRun reports whether o is a new start of this run's workflow, by a caller who may see this run.
+func (t *turn) asksForNextRun(o record.Origin) bool {
 	first := t.Store.LoadOrigin()
 	return first.Workflow == o.Workflow && first.VisibleTo(o.Caller) && !t.isRepeat(first, o)
 }
@@ -25,8 +27,8 @@ func (t *turn) isRerun(o record.Origin) bool {
 // isRerunTooEarly reports whether o asks for a new run while a cancelled one is still open. If it joined that run, the
 // cancel would take it along, and its work would never be done.
 func (t *turn) isRerunTooEarly(first, o record.Origin) bool {
-	isStopping := t.Header.Canceled != 0 && !t.Header.State.Ended()
-	return isStopping && t.service.workflows[o.Workflow].rerun && !t.isRepeat(first, o)
+	isCanceled := t.Header.Canceled != 0 && !t.Header.State.Ended()
+	return isCanceled && t.service.workflows[o.Workflow].rerun && !t.isRepeat(first, o)
 }
 
 // isRepeat reports whether o repeats a start that has been carried out: one of this run, or of an earlier one.
@@ -85,7 +87,7 @@ func (t *turn) isOnlyParent(first, o record.Origin, waiter *record.Parent) bool 
 }
 
 // postponeRerun returns why the run cannot be replaced yet; nil if it can. These errors are not permanent, so a message
-// or a child's start is tried again.
+// is tried again.
 func (t *turn) postponeRerun() error {
 	switch {
 	case t.Tx.Capability(record.RerunCapability) == 0: // an older leader would join the run, so a start would depend on who leads

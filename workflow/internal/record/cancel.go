@@ -58,6 +58,14 @@ func (h *Header) NeedsNoCancel() bool {
 	return h.State.Ended() || h.Course.UndoFrom != nil
 }
 
+// IsStopping reports whether the run was cancelled, was killed or has failed, and has yet to finish what follows from that.
+func (h *Header) IsStopping() bool {
+	if h.State.Ended() {
+		return h.Closing
+	}
+	return h.Canceled != 0 || h.Course.UndoFrom != nil
+}
+
 // MissedCancel reports whether somebody has cancelled the run, and no wait has seen that, since its step had already failed.
 func (h *Header) MissedCancel() bool { return h.CancelPending() && !h.CanceledByParent }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/typed"
 )
 
 // A message names a key, and no run. It may arrive late, after a pause or an outage, or a second time, after a restore.
@@ -44,4 +45,60 @@ func (h *Header) LaterBy(tx *ringcore.Tx) time.Duration {
 		return 0
 	}
 	return time.Duration(max(requested-due, 0)) * time.Microsecond
+}
+
+// A cancel can also arrive before the start that it means: the two may come from different keys, or the start may be
+// parked. So a key remembers its latest cancel, and a run that was requested before that begins cancelled. The outcome
+// is the same as if the two had arrived in order.
+
+// cancelMemory bounds what a key without a run stores. It is as long as an operator has by default to retry a run.
+const cancelMemory = 7 * 24 * time.Hour
+
+// ClockDoubt is how far the times of two nodes may differ. A node's time jumps if it is 250 ms from the others.
+const ClockDoubt = 500 * time.Millisecond
+
+// Both maps hold times, in microseconds since 1970.
+var (
+	// latestCancels has the time at which a cancel was sent. Its keys are the names of workflows for a CancelCommand, and
+	// the tags of steps for a parent's cancel.
+	latestCancels = typed.Map[int64]{Name: "workflow.cancels"}
+	// waitingStarts has the time at which a child's start was sent, by the tag of its step, while that start waits.
+	waitingStarts = typed.Map[int64]{Name: "workflow.starts"}
+)
+
+// RememberCancel records that the message or timer of tx cancels a target: a workflow's name, or the tag of a parent's
+// step. In any other command it does nothing.
+func RememberCancel(tx *ringcore.Tx, target string) {
+	if due := tx.Memo().Due; due != 0 && tx.Capability(RerunCapability) > 0 {
+		tx.Fail(latestCancels.PutUntil(tx, target, max(due, latestCancel(tx, target)), tx.Now().Add(cancelMemory)))
+	}
+}
+
+// OvertakenByCancel reports whether a cancel of the target was sent after the message or timer of tx, and has run already.
+func OvertakenByCancel(tx *ringcore.Tx, target string) bool {
+	due := tx.Memo().Due
+	return due != 0 && due <= latestCancel(tx, target)
+}
+
+// latestCancel returns 0 if the key remembers none, or if the clocks have since been set back to before it.
+func latestCancel(tx *ringcore.Tx, target string) int64 {
+	sent, _, _ := latestCancels.Get(tx, target) // an error stays in tx
+	if sent > tx.Now().Add(ClockDoubt).UnixMicro() {
+		return 0
+	}
+	return sent
+}
+
+// NoteWaitingStart records that the command of tx, which starts a child for the step of that tag, must wait.
+func NoteWaitingStart(tx *ringcore.Tx, tag string) {
+	tx.Fail(waitingStarts.Put(tx, tag, tx.Memo().Due))
+}
+
+// TakeWaitingStart deletes the record of NoteWaitingStart, and returns when that start was requested.
+func TakeWaitingStart(tx *ringcore.Tx, tag string) (requested int64, found bool) {
+	requested, found, _ = waitingStarts.Get(tx, tag) // an error stays in tx
+	if found {
+		tx.Fail(waitingStarts.Delete(tx, tag))
+	}
+	return requested, found
 }

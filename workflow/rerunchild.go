@@ -1,0 +1,72 @@
+package workflow
+
+import (
+	"time"
+
+	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/workflow/internal/event"
+	"github.com/ringcore/ringcore/workflow/internal/record"
+)
+
+// This file lets the start of a child with Rerun wait until the key's previous run has stopped.
+//
+// A parent that is killed and started again reaches its Child step while its former child is still cleaning up. If the
+// step joined that run, it would get the old cancel as its outcome. A caller in that position gets a conflict, and can
+// wait for Result, but a step cannot. Failing the message would not do either: it would be parked after ten minutes, and
+// a clean-up may take longer. So the start becomes a timer of the child's key, under the tag of the parent's step. After a
+// rollback, release 7 runs that timer like any start of a child.
+
+// A waiting start looks again after a tenth of the time that it has waited, within these bounds.
+const (
+	leastStartPause = 100 * time.Millisecond
+	mostStartPause  = time.Minute
+)
+
+// longStartWait is how long a start may wait before status warns.
+const longStartWait = 10 * time.Minute
+
+// startChild starts a child, or makes its start wait.
+func (s *service) startChild(tx *ringcore.Tx, c *event.ChildStart) error {
+	if requested, hasWaited := record.TakeWaitingStart(tx, c.Parent.Tag); hasWaited {
+		tx.Memo().Due = requested // the timer stands for the parent's message, whose time orders it among cancels
+	}
+	o := c.Origin()
+	if s.reruns(tx, o.Workflow) {
+		if t := s.openUntraced(tx); t != nil && t.Header.IsStopping() && t.asksForNextRun(o) {
+			return t.postponeChild(c)
+		}
+	}
+	return s.start(tx, o, &c.Parent)
+}
+
+// reruns reports whether a workflow has Rerun, and all members know that option.
+func (s *service) reruns(tx *ringcore.Tx, workflow string) bool {
+	d := s.workflows[workflow]
+	return d != nil && d.rerun && tx.Capability(record.RerunCapability) > 0
+}
+
+func (t *turn) postponeChild(c *event.ChildStart) error {
+	now := t.Tx.Now()
+	waited := now.Sub(record.TimeOf(t.Tx.Memo().Due))
+	if waited >= longStartWait {
+		t.Store.Notice(record.DoubtfulRun, "stopping", "under the key %.200q is still stopping, and the run %.200q of service %s waits to start "+
+			"its child under that key. If the stopping run does not end, kill it", t.Tx.Key(), c.Parent.Key, c.Parent.Service)
+	}
+	record.NoteWaitingStart(t.Tx, c.Parent.Tag)
+	pause := min(max(waited/10, leastStartPause), mostStartPause)
+	return event.Child(t.service.name).At(t.Tx, c.Parent.Tag, now.Add(pause), *c)
+}
+
+// cancelNextChild handles the cancel of a parent's step that does not wait for the key's present run. Usually the step has
+// had its answer. But with Rerun it may mean the key's next run, whose start is waiting here, or is parked.
+func (t *turn) cancelNextChild(p record.Parent) error {
+	_, waits := record.TakeWaitingStart(t.Tx, p.Tag)
+	switch {
+	case waits:
+		t.Tx.Cancel(p.Tag)
+		answerUnstartedChild(t.Tx, &p)
+	case t.service.reruns(t.Tx, t.Header.Workflow):
+		record.RememberCancel(t.Tx, p.Tag)
+	}
+	return t.Tx.Err()
+}
