@@ -32,27 +32,31 @@ type (
 )
 
 const (
-	opNote        opKind = iota // writes N to the ledger, and -N when it is undone
-	opTask                      // the first try of every third fails
-	opFanOut                    // three tasks at once, awaited last first
-	opTaskWins                  // against a timer
-	opTimerWins                 // against a signal that never comes
-	opSignalWins                // against a timer
-	opCancelTask                // one that never ends by itself
-	opUpdate                    // counts in the key's state
-	opRefusal                   // a command's, which the program survives
-	opChild                     // its failure is survived too
-	opEach                      // a batch of N tasks, with the retries of opTask
-	opFail                      // with a task still open
-	opOutage                    // fails the run and its parents, until a retry
-	opUndoOutage                // holds the run when it is undone, until a retry
-	opAwaitCancel               // tells the test, which then cancels the run
-	opLongText                  // passes over 256 KiB to a task or a call
-	opChildTwice                // runs a child again under the same key
-	opCancelChild               // starts a child, and sends it a CancelCommand
+	opNote         opKind = iota // writes N to the ledger, and -N when it is undone
+	opTask                       // the first try of every third fails
+	opFanOut                     // three tasks at once, awaited last first
+	opTaskWins                   // against a timer
+	opTimerWins                  // against a signal that never comes
+	opSignalWins                 // against a timer
+	opCancelTask                 // one that never ends by itself
+	opUpdate                     // counts in the key's state
+	opRefusal                    // a command's, which the program survives
+	opChild                      // its failure is survived too
+	opEach                       // a batch of N tasks, with the retries of opTask
+	opFail                       // with a task still open
+	opOutage                     // fails the run and its parents, until a retry
+	opUndoOutage                 // holds the run when it is undone, until a retry
+	opAwaitCancel                // tells the test, which then cancels the run
+	opLongText                   // passes over 256 KiB to a task or a call
+	opChildTwice                 // runs a child again under the same key
+	opCancelChild                // starts a child, and sends it a CancelCommand
+	opHeartbeat                  // a task that beats, and whose first try may hang
+	opLoop                       // a child of N rounds, which obeys ShouldRestart
+	opInternal                   // sends its own run an internal signal, and reads it
+	opReplaceChild               // cancels a child, and starts the next under its key without waiting
 	opKinds
 
-	opWait // for ever; only in the child of opCancelChild
+	opWait // for ever; only in the children that are cancelled
 )
 
 var (
@@ -251,8 +255,23 @@ func (op operation) run(w *workflow.Run, i int) (int, error) {
 			return 0, err
 		}
 		return 1, matches(child.Err(), workflow.ErrCanceled)
+	case opReplaceChild:
+		workflow.Child(w, interpret, childKey(w.Key(), i), program{{Kind: opWait, N: op.N}}).Cancel()
+		return workflow.Child(w, interpret, childKey(w.Key(), i), program{{Kind: opTask, N: op.N}}).Wait()
 	case opWait:
+		if op.N > 0 {
+			w.Undo(func() error { return w.After(time.Duration(op.N) * time.Second).Err() })
+		}
 		return never.Next(w).Wait()
+	case opHeartbeat:
+		return workflow.Do(w, beating, op.N).Wait()
+	case opLoop:
+		return workflow.Child(w, looping, childKey(w.Key(), i)+" loop", loopState{Left: op.N}).Wait()
+	case opInternal:
+		if err := workflow.Call(w, inside.Command(), w.Key(), op.N).Err(); err != nil {
+			return 0, err
+		}
+		return inside.Next(w).Wait()
 	case opLongText:
 		if op.N%2 == 0 {
 			return workflow.Call(w, weighCall, ledger, strings.Repeat("x", op.textLength())).Wait()
@@ -326,8 +345,12 @@ func (m *model) run(key string, p program) (sum int, _ error) {
 			undos = slices.Insert(undos, 0, -op.N)
 			m.ledger = append(m.ledger, op.N)
 			n = len(m.ledger)
-		case opTask, opFanOut, opTaskWins, opOutage:
+		case opTask, opFanOut, opTaskWins, opOutage, opHeartbeat, opReplaceChild:
 			n = 2 * op.N
+		case opLoop:
+			n = (op.N - 1) / roundsPerJournal
+		case opInternal:
+			n = op.N
 		case opEach:
 			n = 0
 			for item := range op.N {
@@ -469,6 +492,7 @@ func TestRandomProgramsEndAsTheModelSays(t *testing.T) {
 	flaky := flakyMethod()
 	release := func(current, other interpreter) ringcore.Config {
 		methods := append(drawEarlier(seed, declared, current, other), declared.On(everyMinute, programAt), flaky, weighMethods(), relayMethods())
+		methods = append(methods, drawLongParts(seed, declared.Resident)...)
 		cfg := drawLimits(testenv.NewRand(seed, "limits"), methods...)
 		if seed%4 == 1 {
 			cfg.Capabilities = append(cfg.Capabilities, residentAtEachWait)
