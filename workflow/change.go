@@ -2,21 +2,25 @@ package workflow
 
 import "github.com/ringcore/ringcore/typed"
 
-// Change declares a change of a workflow's steps, so that it can be deployed while runs are in flight. Pass it to
-// [Service], and put the new steps behind [Run.Has].
+// Change declares a change of a workflow's steps (a patch, or version marker), so that you can deploy it while runs are
+// open. Pass it to [Service]. In the workflow function, take the new steps if [Run.Has] is true, and the old steps
+// otherwise.
 //
-// Once no run from before the change is left, retire it in two releases. The first removes the old steps, and still
-// calls Has. The second removes that call and the Change. In a single release, the nodes that are upgraded last would
-// send new runs down the old steps.
+// Once no run uses the old steps, you can retire the change, in two releases of your program. The first removes the old
+// steps, but still calls Has. The second removes that call and the Change. A single release is not enough: as soon as
+// one node lacks the Change, Has is false on the nodes that are not upgraded yet, and they would send new runs down the
+// old steps.
 //
-// Ringcore can distinguish a retired change from a rolled-back one only by the arguments of its steps. So once the
-// call of Has is removed, the steps that a run took after that call must replay with the same arguments, or the run
-// is held (suspended).
+// When you remove the call of Has, do not also change the arguments of the steps that follow it. An open run that has
+// taken those steps must pass them the same arguments in each replay, or it is held (suspended). The reason is that
+// Ringcore has only the arguments to tell a retired change, whose new steps remain, from a rollback to the old steps.
 //
-// If changed steps were deployed without a Change, [Workflow.Earlier] finishes the runs that no longer fit.
+// If you have deployed changed steps without a Change, use [Workflow.Earlier] to finish the runs that no longer match
+// the code.
 //
-// A Change is the capability "SERVICE.NAME". Starting one node with --hold SERVICE.NAME=0 keeps runs on the old
-// steps.
+// Each Change is a capability (a feature that the cluster switches on once all nodes have it) with the name
+// "SERVICE.NAME". To keep runs on the old steps even after all nodes are upgraded, start one node with --hold
+// SERVICE.NAME=0.
 type Change struct {
 	Name string // of a-z, 0-9, '.', '_' and '-'; unique among the service's changes; keep it stable across releases
 }
@@ -26,7 +30,10 @@ func (c Change) register(s *service) typed.Methods {
 	return typed.Methods{typed.Capability(s.code.CapabilityOf(c.Name))}
 }
 
-// Has reports whether this run should take the new steps of c. It is true if all nodes declare the change when the
-// run first reaches this call, so that any node can continue the run. The run keeps that answer until a Restart, or
-// until it takes a step under a release without the change.
+// Has reports whether this run should take the new steps of c. The answer is decided when the run first reaches this
+// call. It is true if all nodes declare the change by then, so that any node can continue the run. It is false for a
+// run that had passed this point before the call was added.
+//
+// Replays get the same answer. The run forgets it at a [Workflow.Restart], and also if it takes a step under code that
+// lacks this call, as after a rollback.
 func (w *Run) Has(c Change) bool { return w.replay.Has(c.Name) }

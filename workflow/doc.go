@@ -14,11 +14,20 @@
 //		return workflow.Do(w, charge, o.Payment).Wait()
 //	}
 //
-// A [Workflow] is the declaration, and a [Run] is one execution of it, under a key. Its steps are tasks ([Do]),
-// commands of any key ([Call]), other workflows ([Child]), functions ([Local], [Update]), timers ([Run.After]) and
-// signals ([Signal.Next]). Those that take time begin at once and return a [Future]. [Service] registers it all.
+// A [Workflow] declares a workflow, and [Service] registers it with its function, tasks and signals. A run is one
+// execution of a workflow, under a key that you choose (a workflow ID). The function uses its [Run] to take steps,
+// which are operations whose outcomes Ringcore records:
 //
-// Give each task that must happen Retry: typed.Retry{For: typed.Forever}. Its step then waits out an outage.
+//   - [Do] runs a task (an activity), such as a call to another system.
+//   - [Call] runs a command: a method of a Ringcore service that changes the state of one key atomically.
+//   - [Child] runs another workflow.
+//   - [Local] and [Update] call a quick function, and record its result.
+//   - [Run.After] starts a timer, and [Signal.Next] receives a signal.
+//
+// A step that takes time begins at once, and returns a [Future] on which the function can wait.
+//
+// By default a task fails after ten tries. If a task must happen, declare it with Retry: typed.Retry{For:
+// typed.Forever}. Its step is then tried for as long as the other system is down.
 //
 // [Each] runs a task for each item of a list, as one step. A [Schedule] starts runs at fixed times.
 //
@@ -30,16 +39,21 @@
 // their recorded outcomes, and new steps begin. The turn ends when the function waits for a step that has not
 // finished.
 //
-// So the function must be deterministic. It may depend only on its arguments and the outcomes of its steps, and not
-// on the clock, the order of a Go map, outside variables or goroutines. Deferred functions run at the end of each
-// turn, so use [Run.Undo] to compensate. If the function panics, or no longer matches the journal, the run is held
-// (suspended). It loses nothing, and resumes once the code is fixed. See [Change] for changing the steps, and
-// [Workflow.Earlier] if you have changed them without one.
+// So the function must be deterministic. It may depend only on its arguments and the outcomes of its steps, and not on
+// the clock, the order of a Go map, outside variables or goroutines. Calls that the function has deferred run at the
+// end of every turn, so use [Run.Undo] instead of defer to compensate.
+//
+// If the function panics, or no longer matches the journal, the run is held (suspended). It loses nothing, and resumes
+// once you deploy fixed code. To change the steps of a workflow that has open runs, declare a [Change]. If you have
+// already deployed changed steps without one, see [Workflow.Earlier].
 //
 // Each turn calls the function on a separate goroutine, and waits for it.
 //
 // # Long runs
 //
-// A replay takes longer as the journal grows. With Workflow.Resident, the function of a long run keeps its goroutine
-// instead, and most turns let it go on. A journal is also limited, so a loop asks [Run.ShouldRestart].
+// A replay takes longer as the journal grows. If a workflow takes hundreds of steps, set Workflow.Resident. The
+// function of a long run then stays in memory while it waits, and most turns continue it without a replay.
+//
+// A journal is limited to [MaxSteps] and [MaxBytes]. A loop that may exceed those should call [Run.ShouldRestart]
+// before each round, and return [Workflow.Restart] (continue-as-new) when that is true.
 package workflow

@@ -17,7 +17,8 @@ import (
 	"github.com/ringcore/ringcore/workflow/internal/replay"
 )
 
-// The limits of all batches of a run together. The cluster's status warns at half of the limits on items.
+// These limits apply to the sum of all batches (calls of [Each]) in one run. "ringcore cluster status" warns when a
+// run's items reach half of either limit.
 const (
 	MaxItems      = record.MaxItems      // 200,000
 	MaxBatchBytes = record.MaxBatchBytes // 32 MiB; limits the encoded items and, separately, their results
@@ -26,7 +27,7 @@ const (
 // ErrResultDropped is the outcome of an item whose task has succeeded, but whose result would exceed MaxBatchBytes.
 var ErrResultDropped = typed.NewError("result_dropped", 413)
 
-// Pace limits how fast [Each] runs its tasks. Retries count like first tries.
+// Pace limits how fast [Each] runs its tasks. A retry of an item counts against these limits as its first try does.
 type Pace struct {
 	AtOnce    int     // how many tasks run at the same time, at most 1,000; 16 if zero, or 1,000 if the task has LimitPer
 	PerSecond float64 // how many start in a second, evenly spaced; no limit if zero. 0.5 is one every two seconds
@@ -71,18 +72,24 @@ type Outcome[R any] struct {
 	Err   error
 }
 
-// Each runs a task of the workflow's service for each item, waits for all of them, and returns their outcomes in the
-// order of the items. The whole batch is one step.
+// Each runs a task (activity) of the workflow's service once for each item, waits for all of them, and returns their
+// outcomes in the order of the items. This is called a batch. However many items it has, it is one step of the run.
 //
-// Each item has the task's own timeout and retries, and a run.ID of its own that never changes. An item that fails
-// stops no other, and does not make Each fail: look at the outcomes. If a task returns typed.RetryAfter, the whole batch
-// waits that long; with LimitPer, only its group does. A group takes at most half of Pace.AtOnce while others have
-// items left, and none while it is paused, so a dead one does not stop them.
+// The task's Timeout and Retry apply to each item separately. Each item also gets its own idempotency key, which the
+// task reads as run.ID from its typed.Run, and which is the same in all its tries. An item that fails stops no other
+// item, and does not make Each fail, so check the Err of every outcome.
 //
-// The only error is ErrCanceled. When the run is cancelled, Each starts no more tasks, cancels those that are running,
-// and waits for them. It still returns all outcomes; those of the unfinished items are ErrCanceled.
+// If a try returns typed.RetryAfter, as for an HTTP 429, the batch starts no further tries for that long.
 //
-// Every replay must pass the same items in the same order, or the run is held.
+// A task with LimitPer divides the items into groups, such as one for each customer. A RetryAfter then pauses only that
+// item's group. While other groups have items left, one group may use at most half of Pace.AtOnce, and a paused group
+// uses none of it. So a customer whose server is down does not stop the others.
+//
+// The only error that Each returns is ErrCanceled. When the run is cancelled, Each starts no more tasks, cancels those
+// that are running, and waits for them. It still returns all outcomes; those of the unfinished items are ErrCanceled.
+//
+// Every replay must pass the same items in the same order. Otherwise the run is held (suspended until its code is
+// fixed).
 func Each[A, R any](w *Run, task typed.Task[A, R], items []A, pace Pace) ([]Outcome[R], error) {
 	list := itemList[A]{run: w, codec: task.Codec, items: items}
 	s := w.replay.Take(record.Target{Kind: record.EachStep, Name: task.Name}, nil, func(s *record.Step) error {

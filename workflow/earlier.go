@@ -16,17 +16,22 @@ import (
 //
 //	workflow.Service("orders", checkout.By(onCheckout), checkout.Earlier(onCheckoutV1))
 //
-// A run whose journal does not fit the function of By goes on with the first Earlier function that it fits, in the order
-// in which they are passed to [Service]. List the newest first. Cancels, Undo functions and retries follow the same
-// choice. A run is still held (suspended) if none fits, or if a function panics before it differs from the journal.
+// A function fits a run if it takes the steps that the run's journal (event history) has recorded. If the current
+// function, which was passed to [Workflow.By], does not fit, the run continues with the first Earlier function that
+// does. They are tried in the order in which they are passed to [Service], so list the newest first. The function is
+// chosen in the same way when the run is cancelled, compensated or retried.
 //
-// Earlier does not pin runs to old code. Nothing records which function has started a run. So a run takes the current
-// function whenever that fits its steps so far: if it has not reached the changed steps yet, if only their arguments have
-// changed, and after a [Workflow.Restart]. For a planned change use a Change, which is also safe while nodes of two
-// releases run, and in a rollback.
+// The run is held (suspended) if no function fits. It is also held if a function panics while its steps still match the
+// journal: the remaining functions are then not tried.
 //
-// Keep the tasks, signals and changes that fn uses in the service. While a workflow has an Earlier function, each turn
-// replays its run once more for each function that it tries. So delete fn when "ringcore service check" counts no runs on it.
+// Earlier does not pin runs to old code, because nothing records which function has started a run. An old run uses the
+// current function whenever that fits its steps so far. That is the case if the run has not reached the changed steps
+// yet, if only the arguments of its steps have changed, or after a [Workflow.Restart]. For a planned change use a
+// Change, which is also safe during a rolling deploy and a rollback.
+//
+// Keep passing the tasks, signals and changes that fn uses to Service. An Earlier function has a cost: each time that a
+// run of the workflow advances, it is replayed once more for each function that is tried. So delete fn when "ringcore
+// service check" reports that no runs use it.
 func (f Workflow[A, R]) Earlier(fn func(w *Run, args A) (R, error)) Part {
 	name := path.Base(runtime.FuncForPC(reflect.ValueOf(fn).Pointer()).Name())
 	return earlierPart{definition: f.By(fn).(*definition), service: f.Service, goName: name}

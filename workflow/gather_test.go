@@ -111,14 +111,14 @@ func TestFanOutBench(t *testing.T) {
 	for range 10 { // opens the partitions
 		cost(100)
 	}
-	const turns = 5
+	const rounds = 5
 	var small, large time.Duration
-	for range turns {
+	for range rounds {
 		small += cost(100)
 		large += cost(1000)
 	}
 	ratio := float64(large) / float64(small)
-	t.Logf("100 tasks cost %v of CPU, and 1,000 cost %v: %.1f times as much; the goal is at most %d", small/turns, large/turns, ratio, goal)
+	t.Logf("100 tasks cost %v of CPU, and 1,000 cost %v: %.1f times as much; the goal is at most %d", small/rounds, large/rounds, ratio, goal)
 	if ratio > goal && !testenv.Soft() {
 		t.Fail()
 	}

@@ -23,8 +23,11 @@ type Filter struct {
 	State    State  `json:"state,omitempty"`
 }
 
-// List returns the query that lists a service's runs, without their steps, signals and problems. The Reason of a failed
-// run is the beginning of its error. For a State other than Completed it reads only the runs in that state, and otherwise all.
+// List returns the query that lists a service's runs. Each listed Status leaves out the fields Steps, Unread and
+// Problem. For a failed run, Reason has the beginning of its error instead.
+//
+// The query is cheapest if its Filter names a State other than Completed, because it then reads only the runs in that
+// state. With any other Filter it reads all runs of the service.
 func List(service string) typed.Cover[Filter, Status] {
 	return typed.Cover[Filter, Status]{Service: service, Name: "workflow.list"}
 }

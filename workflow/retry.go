@@ -14,22 +14,26 @@ import (
 	"github.com/ringcore/ringcore/workflow/internal/schedule"
 )
 
-// Retry resumes a failed or held (suspended) run at the step that failed, even inside an Undo function. That step
-// begins again, with a fresh set of tries and the same run.ID. So do parallel steps that failed, or that the
-// failure cancelled. No successful step is repeated. If the step is a child workflow, the child is retried.
+// Retry resumes a failed or held (suspended) run at the step that failed, even if that step belongs to a compensation
+// ([Run.Undo]). The step begins again with a fresh set of tries, and a task keeps its idempotency key, run.ID. Parallel
+// steps begin again too if they failed, or if the run's failure cancelled them. No successful step is repeated. If the
+// failed step is a child workflow, the child is retried in the same way.
 //
-// A completed run is resumed only if its last step is a batch with items that have run out of tries, and it is no child.
+// Retry resumes a completed run in one case: the run's last step is an [Each], some items of that have used up their
+// tries, and the run is not a child workflow. Those items are then tried again.
 //
-// Retry does nothing to any other run, so it may be repeated after any error. It fails with
-// ringcore.ErrConflict, and says why, if the run cannot go on: for example, because it has been undone, or because
-// another run of its schedule has not ended, and the schedule has no Overlap.
+// Retry does nothing to a run that is in progress, or to any other completed run, so it is safe to call again after any
+// error. If the run cannot be resumed, Retry fails with ringcore.ErrConflict, and says why. For example, its
+// compensations may have run already. Or it may belong to a [Schedule] without Overlap, of which another run is open.
 func (f Workflow[A, R]) Retry(ctx context.Context, on typed.Caller, key string) error {
 	return sendRetry(ctx, on, f.Service, key, event.RetryOptions{Workflow: f.Name})
 }
 
-// RetryAfresh is like Retry, but if a finished run or child cannot be resumed, it starts again from the beginning
-// with its stored arguments. It then takes all steps again, with new values of run.ID, and its signals must be sent
-// again. It also overrides a Cancel. So each effect that no Undo function has reversed happens twice.
+// RetryAfresh is like Retry, but if an ended run or one of its children cannot be resumed, that run starts again from
+// the beginning with its stored arguments. This works even for a run that was cancelled.
+//
+// The run then takes all steps again, and its tasks get new idempotency keys (run.ID). So each effect that no
+// compensation has reversed happens twice. You must also send the signals again that the run had read.
 func (f Workflow[A, R]) RetryAfresh(ctx context.Context, on typed.Caller, key string) error {
 	return sendRetry(ctx, on, f.Service, key, event.RetryOptions{Workflow: f.Name, Afresh: true})
 }

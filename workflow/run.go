@@ -20,8 +20,9 @@ type Run struct {
 	batches batchTotals
 }
 
-// The limits of a run's journal (its recorded steps). The cluster's status warns at half of either limit. Undo
-// functions get their own allowance of the same size.
+// The limits of a run's journal (its recorded steps). "ringcore cluster status" warns at half of either limit. A run
+// that exceeds one fails with ErrTooLong. Its compensations ([Run.Undo]) can still run, since they get a further
+// allowance of the same size.
 const (
 	MaxSteps = record.MaxSteps // 2,000
 	MaxBytes = record.MaxBytes // 8 MiB, of the outcomes that the function has read
@@ -30,25 +31,34 @@ const (
 // Key is the key under which the run was started.
 func (w *Run) Key() string { return w.replay.Key }
 
-// Caller returns the end user who started the run or its parent. It is empty if trusted code started the run.
+// Caller returns the name of the end user (an authenticated user of your application) who started the run, or its
+// parent if it is a child. It is empty if your own code or an operator started the run.
 func (w *Run) Caller() string { return w.replay.Origin.Caller }
 
-// Undo registers a compensation. If the function returns an error, its open steps are cancelled and awaited, and then
-// the Undo functions run, last first. They may take steps, and their waits cannot be cancelled. If one returns an
-// error, the run is held until [Workflow.Retry] or [Workflow.SkipUndo].
+// Undo registers fn as a compensation, as in a saga. If the workflow function returns an error, Ringcore cancels its
+// unfinished steps, waits for them, and then calls the compensations in reverse order. A compensation may take steps,
+// and a cancel of the run does not interrupt it. If one returns an error, the run is held (suspended) until you call
+// [Workflow.Retry] or [Workflow.SkipUndo].
 //
-// Register the compensation before its step, because a cancel may interrupt the wait for a step that still takes
-// effect. The compensation must therefore be harmless if the step has failed. For a batch, register it right after
-// [Each] returns, which it does with all outcomes even after a cancel.
+// Register a compensation before the step that it reverses. A cancel can interrupt the wait for a step that still takes
+// effect, and the function would then return without having registered it. The compensation must therefore be harmless
+// if its step has failed.
+//
+// [Each] is the exception: register its compensation right after it returns. Each returns the outcomes of all items
+// even after a cancel, so the compensation can tell which items to reverse.
 func (w *Run) Undo(fn func() error) { w.replay.AddUndo(fn) }
 
-// Canceled reports whether a cancel of this run has interrupted one of its waits so far. Use it to distinguish that
-// from the ErrCanceled of a cancelled child or task. If the function has not called Canceled after a cancel, and then
-// completes, restarts, or waits for anything but the tasks, calls and children of a clean-up, the cluster's status warns.
+// Canceled reports whether a cancel of this run has interrupted one of the function's waits so far. A wait also returns
+// ErrCanceled if only the awaited child or task was cancelled, and Canceled tells the two cases apart.
+//
+// Calling Canceled also tells Ringcore that the function has noticed the cancel. If the function continues after a
+// cancel without calling it, "ringcore cluster status" warns as soon as the function completes, restarts or waits.
+// Waiting for a task, call or child that began after the cancel causes no warning, since that may be a clean-up.
 func (w *Run) Canceled() bool { return w.replay.Canceled() }
 
-// Logger returns the node's logger, with the run's service, key and workflow. It writes a line when the function first
-// gets there, and not in later replays. A line can appear twice if its turn did not commit, as in a crash.
+// Logger returns the node's logger, with the run's service, key and workflow as attributes. A line is written when the
+// function first reaches it, and not again in replays. It can still appear twice if the run's progress was not stored,
+// as when the node crashes right after writing it.
 func (w *Run) Logger() *slog.Logger { return w.replay.Logger() }
 
 // Now is a step that returns the cluster's time.
@@ -63,7 +73,7 @@ func (w *Run) Rand() *rand.Rand {
 	return rand.New(rand.NewPCG(seed[0], seed[1]))
 }
 
-// Future is a step that has begun, and will have an R or an error.
+// Future is a step that has begun. Its outcome will be a result of type R, or an error.
 type Future[R any] struct {
 	run   *Run
 	step  *record.Step // nil if another goroutine has asked for it
@@ -85,7 +95,9 @@ func (f *Future[R]) journaled() *record.Step { return f.step }
 // Wait waits for the step to finish, and returns its outcome. It may be called more than once. If the run is
 // cancelled meanwhile, Wait returns ErrCanceled, and the step keeps running.
 //
-// errors.Is matches a step's error with those of typed.NewError and package ringcore by code, and with others by text.
+// A step's error is read back from storage, so it is not the original Go value. errors.Is still works: it compares
+// error codes if its target comes from typed.NewError or package ringcore, and compares the texts for any other target,
+// such as io.EOF.
 func (f *Future[R]) Wait() (R, error) {
 	if err := f.Err(); err != nil {
 		var zero R
@@ -111,8 +123,9 @@ func (f *Future[R]) Err() error {
 // cancelled.
 func (f *Future[R]) Cancel() { f.run.replay.Cancel(f.step) }
 
-// First waits until one of the steps has finished, and returns the one that finished first. The other steps
-// continue, and consume no signal. The only error is ErrCanceled.
+// First waits until one of the steps has finished, and returns the one that finished first, like a select statement.
+// The other steps continue. If one of those is a [Signal.Next], it consumes no signal. First fails only if the run is
+// cancelled, with ErrCanceled; call Wait on the winning step for that step's own outcome.
 func (w *Run) First(steps ...Step) (Step, error) {
 	if err := w.replay.Enter(); err != nil {
 		return nil, err

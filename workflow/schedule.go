@@ -20,14 +20,17 @@ import (
 
 // Schedule declares the times at which a workflow runs, like a line of a crontab. Pass it to [Workflow.On].
 //
-// The cluster starts one run for each due time, under [Schedule.Key]. By default it skips a due time while the previous
-// run has not ended, and after downtime it makes up only the latest due time. [Schedules] counts both kinds of skips.
-// A run that fails or is cancelled does not affect later ones. The cluster's status warns while the latest due time has
-// no completed run: after an hour, or after a longer Workflow.Overdue while a run is in progress.
+// A due time is a time that matches Cron. The cluster starts one run for each, under the key that [Schedule.Key]
+// returns. By default it skips a due time if the previous run has not ended. If due times pass while the cluster is
+// down, it afterwards starts a run only for the latest. [Schedules] counts the due times that got no run for either
+// reason. A run that fails or is cancelled does not affect later ones.
 //
-// When daylight saving time repeats a time of day, only its first occurrence is due. When it skips a time of day,
-// that run is due at the moment when the clocks jump. An expression that matches every hour keeps its usual
-// intervals.
+// "ringcore cluster status" warns if the latest due time still has no completed run after an hour. If a run is in
+// progress, and its Workflow.Overdue is longer than an hour, the warning comes after that time instead.
+//
+// When daylight saving time repeats a time of day, only its first occurrence is due. When it skips a time of day, that
+// run is due at the moment when the clocks jump. Neither rule applies to a Cron that matches every hour: "*/15 * * * *"
+// stays due every 15 minutes throughout the change.
 type Schedule struct {
 	// Name is unique among the service's schedules. It has 1 to 40 of a-z, 0-9, '.', '_' and '-'.
 	Name string
@@ -38,8 +41,8 @@ type Schedule struct {
 
 	// Overlap starts a run even if the previous one has not ended.
 	Overlap bool
-	// CatchUp is how many of the latest due times are made up after downtime, at most 100; one if zero. Their runs
-	// start together, so more than one needs Overlap.
+	// CatchUp is how many of the due times that passed during downtime still get a run afterwards, counted from the
+	// latest. It is at most 100, and one if zero. These runs start together, so a value above one needs Overlap.
 	CatchUp int
 }
 
@@ -50,8 +53,9 @@ var scheduleName = regexp.MustCompile(`^[a-z0-9._-]{1,40}$`)
 // Key returns the key of the run for a due time, such as "nightly@2027-01-05T01:30:00Z". The time is in UTC.
 func (s Schedule) Key(due time.Time) string { return schedule.RunKey(s.Name, due) }
 
-// Next returns the first due time after a time, in the schedule's zone. It reads only Cron and Zone, and fails with
-// ringcore.ErrBadRequest if either is invalid. Use it to set timers for calendars that are data, such as one for each customer.
+// Next returns the first due time after the given time, in the schedule's zone. It reads only Cron and Zone, and fails
+// with ringcore.ErrBadRequest if either is invalid. Use it to set your own timers for schedules that are created at run
+// time, such as one for each customer.
 func (s Schedule) Next(after time.Time) (time.Time, error) {
 	times, err := s.calendar()
 	if err != nil {
@@ -67,8 +71,8 @@ func (s Schedule) calendar() (calendar.Calendar, error) {
 // On makes the cluster start f at each due time of s. Pass the result to [Service], in addition to the result of
 // [Workflow.By]. A node does not start if s is invalid.
 //
-// args makes the arguments of a run from its due time, which is in the schedule's zone. It must be quick, and change
-// nothing. If it is nil, the arguments are the zero A.
+// args computes the arguments of a run from its due time, which is in the schedule's zone. It must be quick, and have
+// no side effects. If args is nil, each run gets the zero value of A.
 func (f Workflow[A, R]) On(s Schedule, args func(due time.Time) A) Part {
 	return schedulePart{Schedule: s, workflow: f.Name, owner: f.Service, args: func(tx *ringcore.Tx, due time.Time) ([]byte, error) {
 		var value A
@@ -129,11 +133,11 @@ func (s *service) scheduleMethods() typed.Methods {
 type ScheduleStatus struct {
 	Name     string `json:"name"`
 	Workflow string `json:"workflow"`
-	Cron     string `json:"cron"` // the one in force, like Zone
+	Cron     string `json:"cron"` // Cron and Zone are those that the cluster uses now
 	Zone     string `json:"zone"`
 	Note     string `json:"note,omitempty"` // why the schedule, or a change of it, is waiting
 
-	Next    time.Time `json:"next"`               // the next due time; in the past if one after the first has yet to be made up
+	Next    time.Time `json:"next"`               // the next due time; in the past while its run has yet to start, except for a schedule's first
 	Last    time.Time `json:"last,omitzero"`      // the due time of the last run
 	LastKey string    `json:"last_key,omitempty"` // the key of that run
 

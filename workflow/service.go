@@ -18,8 +18,8 @@ import (
 	"github.com/ringcore/ringcore/workflow/internal/schedule"
 )
 
-// Part is what a service of workflows is made of: the result of [Workflow.By], [Workflow.Earlier] or [Workflow.On], a
-// [Signal], a [Change], a typed.Method or typed.Methods.
+// Part is an argument of [Service]. It must be one of these: the result of [Workflow.By], [Workflow.Earlier] or
+// [Workflow.On]; a [Signal]; a [Change]; or a typed.Method or typed.Methods, such as a task with its function.
 type Part any
 
 // definition is a workflow with its function.
@@ -50,7 +50,9 @@ type service struct {
 	code      replay.Code
 }
 
-// Service is typed.Service for a service with workflows. It panics on a value that is no [Part].
+// Service builds a service from workflows and the tasks, signals and other methods that belong with them. Use it in
+// place of typed.Service, and put the result into ringcore.Config.Services. It panics if a part has none of the types
+// that [Part] lists.
 func Service(name string, parts ...Part) ringcore.Service {
 	s := &service{name: name, workflows: make(map[string]*definition), signals: make(map[string]decode.Inspector)}
 	s.code = replay.Code{Service: name, Functions: make(map[string]replay.Function), Changes: make(map[string]bool)}

@@ -17,23 +17,30 @@ import (
 type Signal[T any] struct {
 	Service string
 	Name    string // unique among the service's commands, signals and workflows; keep it stable across releases
-	// Public lets end users send it to the runs that they have started. For other rules, write a public command that
-	// checks its caller, and sends the signal with Command().Send.
+	// Public lets end users (the authenticated users of your application) send the signal to runs that they have
+	// started themselves. For another rule, such as approval by a manager, write a public command that checks its
+	// caller, and then sends the signal with Command().Send.
 	Public bool
-	// Internal lets only handlers, timers, tasks and runs send it, through Command. Other callers are refused, so they
-	// cannot bypass a command that validates the signal and then sends it.
+	// Internal lets only the code of services send the signal, through [Signal.Command]: their handlers, timers, tasks
+	// and workflows. Clients and HTTP callers are refused. Use it if a command of yours validates the signal and then
+	// sends it, so that callers cannot bypass that command.
 	Internal bool
 }
 
-// Command returns the typed command that delivers the signal. Use that command's Send method to signal from inside
-// a handler, or its Once method to add an idempotency key. A failed run keeps a handler's signal for its retry.
+// Command returns the typed command that delivers the signal. Use that command's Send method to signal from inside a
+// handler, or its Once method to add an idempotency key.
+//
+// If a handler sends the signal to a run that has failed, the signal is stored, and the run can read it after a
+// [Workflow.Retry].
 func (g Signal[T]) Command() typed.Command[T, struct{}] {
 	return typed.Command[T, none]{Service: g.Service, Name: g.Name, Public: g.Public, Internal: g.Internal}
 }
 
-// Send stores the signal for the run under key. A run reads the signals of one name in the order in which they
-// arrived. The run need not have started yet. While an ended run is kept (see Workflow.Keep), Send fails with
-// ringcore.ErrConflict. After that it succeeds, and the signal waits for the next run under key.
+// Send stores the signal for the run under key. A run reads the signals of one name in the order in which they arrived.
+// If the key has no run, the signal waits for the next run that starts under it.
+//
+// If the key's run has ended, Send fails with ringcore.ErrConflict. That lasts until the run is deleted (see
+// Workflow.Keep). From then on the key has no run, so Send succeeds again.
 func (g Signal[T]) Send(ctx context.Context, on typed.Caller, key string, value T) error {
 	_, err := g.Command().Do(ctx, on, key, value)
 	return err

@@ -19,7 +19,7 @@ import (
 //	running ─→ completed          running, undoing ⇄ held
 //	   └→ undoing ─→ failed, canceled          any of these three ─→ killed
 //
-// A retry takes a run that has ended without completing back to running.
+// [Workflow.Retry] and [Workflow.RetryAfresh] can take a failed, canceled or killed run back to running.
 type State string
 
 // The states.
@@ -69,8 +69,9 @@ type StepStatus struct {
 
 	Batch *BatchStatus `json:"batch,omitempty"` // the progress of an Each
 
-	// These are set once a task has ended, unless its first try has succeeded. A retry of the run keeps them. They may
-	// lack the tries of a task that has ended during a pause or a change of leader.
+	// Tries and LastError are set when a task has ended, unless its first try has succeeded. They include the tries
+	// from before a [Workflow.Retry]. Tries may be missing from them if the task ended while an operator had paused the
+	// service, or during a failover.
 	Tries     int    `json:"tries,omitzero"`       // without those that returned typed.RetryAfter
 	LastError string `json:"last_error,omitempty"` // of the last try that failed; its first 300 characters
 }

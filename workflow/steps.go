@@ -12,10 +12,13 @@ import (
 	"github.com/ringcore/ringcore/workflow/internal/replay"
 )
 
-// Do is a step that runs a task (activity) of the workflow's service, with the task's own timeout and retries. The
-// task must have no Then or Else. It runs at least once, so pass run.ID to the other system as an idempotency key.
-// That ID is derived from the run and the step's position, so it stays the same if the step is repeated after a
-// restore. The arguments may have 960 KiB.
+// Do is a step that runs a task (activity) of the workflow's service, with the Timeout and Retry that the task
+// declares. The outcome goes to the workflow, so the task must not declare the callbacks Then or Else. The encoded
+// arguments may have up to 960 KiB.
+//
+// A task runs at least once. Its function gets a typed.Run, whose field ID (run.ID) identifies this task, and not the
+// workflow's run. Pass that ID to the other system as an idempotency key. It is derived from the workflow's run and the
+// step's position, so it is the same in all tries, and also if the step is repeated after a backup was restored.
 func Do[A, R any](w *Run, task typed.Task[A, R], args A) *Future[R] {
 	s := w.replay.Take(record.Target{Kind: record.TaskStep, Name: task.Name}, replay.ArgumentsOf(task.Codec, args), func(s *record.Step) error {
 		if !task.In(w.service.code.Methods) {
@@ -33,8 +36,9 @@ func Do[A, R any](w *Run, task typed.Task[A, R], args A) *Future[R] {
 	return newFuture[R](w, s, answersOf(task.Codec))
 }
 
-// Call is a step that runs a command of any key, exactly once. An error means that the command has done nothing.
-// The arguments may have 960 KiB.
+// Call is a step that runs a command (a method that changes one key's state atomically) exactly once, on any key of
+// this or another service. If the step fails, the command has changed nothing. The encoded arguments may have up to 960
+// KiB.
 func Call[A, R any](w *Run, command typed.Command[A, R], key string, args A) *Future[R] {
 	to := record.Target{Kind: record.CallStep, Name: command.Service + "/" + command.Name, Bucket: command.Bucket, Key: key}
 	s := w.replay.Take(to, replay.ArgumentsOf(command.Codec, args), func(s *record.Step) error {
@@ -76,9 +80,12 @@ var (
 	errOwnKey = ringcore.Errorf(ringcore.CodeConflict, "a child needs another key than its parent")
 )
 
-// Child is a step that runs another workflow, of any service. If the key already has a run with the same arguments,
-// the step waits for that run instead of starting one. If that run has already ended, the step returns its old
-// outcome, and the cluster's status warns, unless the child has Workflow.Rerun.
+// Child is a step that runs a child workflow, of any service, under the given key. If that key already has an open run
+// of the workflow with the same arguments, the step waits for that run instead of starting one. If such a run has
+// already ended, the step returns its old outcome, and "ringcore cluster status" warns.
+//
+// If the child is declared with Workflow.Rerun, the step replaces an ended run with a new one instead. If the key's run
+// has been cancelled or is compensating, the step first waits until that run has ended.
 func Child[A, R any](w *Run, child Workflow[A, R], key string, args A) *Future[R] {
 	s := w.replay.Take(record.Target{Kind: record.ChildStep, Name: child.Service + "/" + child.Name, Key: key}, replay.ArgumentsOf(nil, args), func(s *record.Step) error {
 		switch {
@@ -125,9 +132,10 @@ func (w *Run) After(d time.Duration) *Future[struct{}] {
 	return newFuture[none](w, s, nil)
 }
 
-// Local is a step that calls fn at once, and records its outcome in the journal. Replays return that outcome
-// without calling fn. So fn need not be deterministic, but must communicate only through its result. It must be
-// quick and free of side effects, because it is called again if the outcome is not committed.
+// Local is a step that calls fn at once, and records its outcome in the run's journal (event history), like Temporal's
+// SideEffect. Replays return that outcome without calling fn. So fn need not be deterministic, but it must not set
+// variables outside itself. It must be quick, and must change nothing in other systems, because it is called again if
+// its outcome could not be stored, as in a crash.
 func Local[R any](w *Run, name string, fn func() (R, error)) (R, error) {
 	s := w.replay.Take(record.Target{Kind: record.LocalStep, Name: name}, nil, func(s *record.Step) error {
 		value, err := replay.CallLocal(w.replay, fn)
@@ -147,8 +155,9 @@ func Local[R any](w *Run, name string, fn func() (R, error)) (R, error) {
 	return resultOf[R](w, s, nil)
 }
 
-// Update is a [Local] step that reads and changes the state of the run's key, as typed.Update does. The service's
-// queries can read that state, and it remains after the finished run has been deleted.
+// Update is a [Local] step whose function can also read and change the value that the service stores under the run's
+// key, as a handler does with typed.Update. Use it to publish a run's progress: the service's queries can read that
+// state, and it remains after the ended run has been deleted. It is unrelated to Temporal's Update.
 func Update[S, R any](w *Run, name string, fn func(state *S) (R, error)) (R, error) {
 	var failure error
 	var valueSize int

@@ -8,9 +8,12 @@ import (
 	"github.com/ringcore/ringcore/workflow/internal/record"
 )
 
-// SkipUndo gives up the Undo function in which the run is held or waits, so that the others run. Its open steps are
-// cancelled, and what it should have compensated is left to you. Each call may skip another function, so look at the run
-// before you repeat one. SkipUndo fails with ringcore.ErrConflict if the run is in no Undo function.
+// SkipUndo abandons the compensation (see [Run.Undo]) that the run is stuck in, so that its remaining compensations can
+// run. Use it if that compensation has failed, or waits for something that will not come. Its unfinished steps are
+// cancelled, and you must do its work by hand.
+//
+// A second call may skip the next compensation too, so look at the run's status before you repeat a call. SkipUndo
+// fails with ringcore.ErrConflict if the run is not inside a compensation.
 func (f Workflow[A, R]) SkipUndo(ctx context.Context, on typed.Caller, key string) error {
 	_, err := skipUndoCommand(f.Service).Do(ctx, on, key, runFilter{Workflow: f.Name})
 	return err

@@ -18,52 +18,68 @@ import (
 	"github.com/ringcore/ringcore/workflow/internal/replay"
 )
 
-// Workflow declares a workflow with arguments A and result R, both stored as JSON. Each run is identified by a key.
-// A key has at most one run at a time, among all workflows of its service.
+// Workflow declares a workflow with arguments A and result R, both stored as JSON. A run is one execution of it, and is
+// identified by a key that you choose (a workflow ID). All workflows of a service share their keys, and a key has at
+// most one run at a time.
 type Workflow[A, R any] struct {
 	Service string
 	Name    string // unique among the service's commands, signals and workflows; keep it stable across releases
 
-	// Keep is how long a run that has ended keeps its key and its result; 24 hours if zero.
+	// Keep is how long a run and its result stay stored after its end (the retention period); 24 hours if zero. Without
+	// Rerun, its key cannot start another run during that time.
 	Keep time.Duration
-	// Overdue is the age from which the cluster's status warns of a run that has not ended; never if zero.
+	// Overdue is how long a run may stay open before "ringcore cluster status" warns of it. The run is not stopped. If
+	// zero, there is no warning.
 	Overdue time.Duration
-	// Public lets end users start runs, and see and cancel those that they have started.
+	// Public lets end users (the authenticated users of your application) start runs. Each of them can see and cancel
+	// only the runs that they have started.
 	Public bool
 	// KeepExhausted replaces Keep for a run that failed because a step ran out of tries. It is how long you have to
 	// retry that run. If zero, it is Keep; if both are zero, 7 days.
 	KeepExhausted time.Duration
-	// Rerun lets a key run again: a start replaces the key's ended run in one command, as [Workflow.Free] and a start
-	// would. The new run takes all steps again, with new values of run.ID. That holds for a start by [Workflow.Start],
-	// [Child], a message, a timer or HTTP.
+	// Rerun lets a key be used for one run after another. If the key's run has ended, a start deletes it and begins a
+	// new run, atomically. The new run takes all steps again, and its tasks (activities) get new idempotency keys in
+	// run.ID. This applies to every kind of start: [Workflow.Start], [Child], HTTP, and a [Workflow.Command] that a
+	// handler sends or sets as a timer.
 	//
-	// A start never replaces a run that is open, and still joins one with the same arguments. It fails with
-	// ringcore.ErrConflict if the run is out of tries, is a child that a retry of its parent may need, or belongs to
-	// another workflow or end user. So it does if the run was cancelled and is still open; only a [Child] joins that.
+	// A start never replaces a run that is still open. As without Rerun, it does nothing if that run has the same
+	// arguments. If the open run has been cancelled, the start fails with ringcore.ErrConflict, so wait for
+	// [Workflow.Result] first. A Child step does that waiting by itself.
 	//
-	// Ringcore knows a start that a restore, a parent or a schedule repeats, and that one joins the run as before. It
-	// cannot know a caller's repeat: if Start is called again after an error, the first run may have ended, and the work
-	// is done twice. So wherever a caller may repeat a start, give it an idempotency key:
+	// Some ended runs are not replaced either, and the start fails with ringcore.ErrConflict: a run that failed because
+	// a step ran out of tries, a child that a retry of its parent may still need, and a run of another workflow or
+	// another end user. [Workflow.Free] deletes such a run.
+	//
+	// Ringcore itself sometimes repeats a start: after a backup is restored, when a parent is retried, or for a
+	// schedule. It recognizes those repeats, and begins no second run for them. It cannot recognize a repeat by your
+	// own code. If you call Start again after a timeout, the first run may have ended already, and the work is then
+	// done twice. So wherever a caller may repeat a start, give it an idempotency key:
 	//
 	//	_, err := sync.Command().Once(requestID).Do(ctx, node, key, args)
 	//
-	// Replacing a run needs the capability workflow-rerun, and fails with ringcore.ErrNotSupported without it.
+	// Until all nodes run a version of Ringcore that supports Rerun (the capability workflow-rerun), a start that would
+	// replace a run fails with ringcore.ErrNotSupported.
 	Rerun bool
 
-	// Resident lets the function of a long run stay in memory between its steps, so that a late step costs no more than
-	// an early one. Its deferred functions then run later, perhaps minutes after a wait: hold no lock across a wait. The
-	// function must still be deterministic, since the run is replayed after a failover, when it has been idle, or when
-	// the node has no room. Nothing is stored, so any release may set or remove it.
+	// Resident lets the function of a long run stay in memory while it waits, instead of being replayed from the top
+	// for each event (sticky execution). A late step then costs no more than an early one.
+	//
+	// Calls that the function has deferred then run only when it leaves memory, perhaps minutes after it began to wait.
+	// So do not hold a lock across a wait. The function must still be deterministic, because the run is still replayed
+	// at times: after a failover, after it has been idle, or when the node has too many functions in memory. The option
+	// is not stored with a run, so any deploy may set or remove it.
 	Resident bool
 }
 
 // Errors with which a run can end.
 var (
-	// ErrCanceled is what the present wait of a cancelled run returns, and the outcome of a cancelled step.
+	// ErrCanceled is returned by the wait that [Workflow.Cancel] interrupts. It is also the outcome of a step that was
+	// cancelled.
 	ErrCanceled = typed.ErrCanceled
-	// ErrKilled ends a run that was stopped without running any more of its code.
+	// ErrKilled is the outcome of a run that [Workflow.Kill] has stopped, without running any more of its code.
 	ErrKilled = typed.NewError("killed", 409)
-	// ErrTooLong ends a run that has reached a limit such as MaxSteps, after its Undo functions. See Workflow.Restart.
+	// ErrTooLong is the outcome of a run that has exceeded a limit such as MaxSteps. Its compensations ([Run.Undo]) run
+	// first. Use [Workflow.Restart] to stay within the limits.
 	ErrTooLong = replay.ErrTooLong
 )
 
@@ -86,17 +102,22 @@ func (f Workflow[A, R]) result() typed.Query[none, record.Outcome[R]] {
 	return typed.Query[none, record.Outcome[R]]{Service: f.Service, Name: f.Name + ".result", Public: f.Public}
 }
 
-// Status is the query for the state and the steps of a run. It can be followed. End users are not shown the steps.
+// Status returns the query for the state and the steps of a run. Call the query's Do method to read them once, or its
+// Follow method to be told when they change. End users are not shown the steps.
 func (f Workflow[A, R]) Status() typed.Query[struct{}, Status] {
 	return typed.Query[none, Status]{Service: f.Service, Name: f.Name + ".status", Public: f.Public}
 }
 
-// CancelCommand returns the typed command behind [Workflow.Cancel]. Use its Send method to cancel a run from inside a
-// handler, or pass it to [Call].
+// CancelCommand returns the typed command behind [Workflow.Cancel]. A handler can cancel a run with that command's Send
+// or Ask method, or set it as a timer with At. A workflow can pass it to [Call].
 //
-// It never cancels a later run: one whose start was requested after the message was sent, or after the timer was due.
-// So a handler that starts a run and cancels it must send the start first. If there is no run to cancel, a message or a
-// timer does nothing, and an Ask or a Call gets ringcore.ErrNotFound at once.
+// Such a cancel is delivered later, when the key may have another run. It applies only to a run whose start was
+// requested before the cancel was sent, or before its timer was due. So a handler that starts a run and cancels it must
+// send the start first.
+//
+// If a cancel from Send or At finds no run, it does not fail. The key remembers it for seven days, and if a start that
+// was sent before it arrives in that time, the new run is cancelled at once. An Ask or a Call that finds no run gets
+// ringcore.ErrNotFound instead, and has no effect.
 func (f Workflow[A, R]) CancelCommand() typed.Command[struct{}, struct{}] {
 	return typed.Command[none, none]{Service: f.Service, Name: f.Name + ".cancel", Public: f.Public}
 }
@@ -106,16 +127,18 @@ func (f Workflow[A, R]) CancelCommand() typed.Command[struct{}, struct{}] {
 // the key has a different run, or one that failed because a step ran out of tries; use [Workflow.Retry] for that
 // one.
 //
-// An ended run is deleted after Keep, and a repeat then starts a new one. examples/recipes/shop.go guards against that.
-// With Rerun, Start replaces an ended run at once, and is safe to repeat only with an idempotency key.
+// An ended run is deleted after Keep, and a Start that is repeated later than that begins a new run.
+// examples/recipes/shop.go shows how to prevent that. With Rerun, Start replaces an ended run at once, so a start is
+// safe to repeat only with an idempotency key: see [Workflow.Command].
 func (f Workflow[A, R]) Start(ctx context.Context, on typed.Caller, key string, args A) error {
 	_, err := f.Command().Do(ctx, on, key, args)
 	return err
 }
 
-// Result waits for the end of the run under key, also through outages, and returns what its function has returned.
-// The function's error is a *typed.Problem. Without a run, Result fails with ringcore.ErrNotFound. If a start
-// replaces the run (see Rerun) before Result has seen its end, Result waits for the new one.
+// Result waits until the run under key has ended, and returns what its function has returned. It keeps waiting while
+// the cluster is unavailable, until ctx ends. An error of the function is returned as a *typed.Problem. If the key has
+// no run, Result fails with ringcore.ErrNotFound. If a start replaces the run (see Rerun) before Result has seen its
+// end, Result waits for the new run.
 func (f Workflow[A, R]) Result(ctx context.Context, on typed.Caller, key string) (R, error) {
 	var zero R
 	var last error
@@ -136,31 +159,37 @@ func transient(err error) bool {
 	return ok && coded.Code.Transient()
 }
 
-// Cancel interrupts the run's current wait, which returns ErrCanceled. If the function continues, a second Cancel
-// interrupts another wait.
+// Cancel asks a run to stop. It interrupts the call in which the workflow function is waiting, such as [Future.Wait],
+// which returns ErrCanceled. Later waits are not affected: if the function continues, it takes a second Cancel to
+// interrupt another one.
 //
-// A run that is compensating or has ended keeps its result, but [Workflow.Retry] then refuses it. Cancel fails with
-// ringcore.ErrConflict if an earlier cancel has not interrupted a wait yet, or the run has completed despite one.
+// If the run is already compensating or has ended, Cancel does not change its outcome. But [Workflow.Retry] will refuse
+// to resume a failed run after that.
+//
+// Cancel fails with ringcore.ErrConflict if an earlier cancel has not interrupted a wait yet, or if the run has
+// completed despite an earlier cancel.
 func (f Workflow[A, R]) Cancel(ctx context.Context, on typed.Caller, key string) error {
 	_, err := f.CancelCommand().Do(ctx, on, key, none{})
 	return err
 }
 
-// Kill ends the run at once with ErrKilled, even if it is held (suspended). Its tasks and children are cancelled,
-// and no Undo function runs. If the key has no run, Kill removes the signals that were sent to it in advance.
-// On a run that has already failed, it acts like Cancel.
+// Kill terminates the run at once with ErrKilled, even if it is held (suspended). Its tasks and children are cancelled,
+// and no compensation ([Run.Undo]) runs. If the key has no run, Kill removes the signals that were sent to it in
+// advance. If the run has already failed, Kill only makes [Workflow.Retry] refuse it, as Cancel does.
 func (f Workflow[A, R]) Kill(ctx context.Context, on typed.Caller, key string) error {
 	_, err := killCommand(f.Service).Do(ctx, on, key, none{})
 	return err
 }
 
-// Restart is continue-as-new: return its result from the workflow function.
-// The run then begins again with the given arguments
-// and an empty journal, and keeps its unread signals. Its Undo functions are discarded. A workflow that never ends must
-// restart before its journal is full. Stored fields of the current arguments that this release does not know are
-// carried over, unless they are retired ([typed.Retiring]).
+// Restart is continue-as-new: return its results from the workflow function. The run then begins again with the given
+// arguments and an empty journal (event history). It keeps its unread signals, and discards the compensations that it
+// has registered. A workflow that never ends must restart before its journal is full: see [Run.ShouldRestart].
 //
 //	return renew.Restart(next)
+//
+// The run's stored arguments may have JSON fields that the type A lacks, as after a rollback of your program. Restart
+// copies those fields into the new arguments, so that they are not lost, unless A declares them obsolete with
+// [typed.Retiring].
 func (f Workflow[A, R]) Restart(args A) (R, error) {
 	var zero R
 	return zero, &replay.Restart{Workflow: f.Name, Encode: func(r *replay.Replay, former []byte) json.RawMessage { return replay.Storable(r, args, former) }}

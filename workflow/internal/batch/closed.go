@@ -17,7 +17,7 @@ import (
 //     scarce. The tries of a closed group are queued. One of them, the scout, instead waits until the group may be open, and
 //     its outcome admits the next.
 //
-// A try that returns loses its turn for a permit. So the patience of a group doubles each time, and one whose permits are
+// A try that returns must queue for a permit anew. So the patience of a group doubles each time, and one whose permits are
 // merely slow to come gets them in the end.
 //
 // The batch cannot tell why a permit has not come: a try of the group may hang, or the keeper may be changing. A healthy group

@@ -34,7 +34,7 @@ const (
 	wakeAfterRollback = 1
 )
 
-// A group has two queues, which take turns.
+// A group has two queues, which are served alternately.
 const (
 	firstTries = iota
 	retries
@@ -47,11 +47,11 @@ var queueTime = [queues]time.Duration{firstTries: 24 * time.Hour, retries: time.
 
 // group is an entry of record.GroupSection.
 type group struct {
-	ID       int64         `json:"-"`
-	Admitted int           `json:"admitted"` // tries that run, or are about to
-	Queued   [queues]int   `json:"queued"`
-	FirstDue [queues]int64 `json:"first_due"` // spares a search the deleted entries
-	Turn     int           `json:"turn"`
+	ID        int64         `json:"-"`
+	Admitted  int           `json:"admitted"` // tries that run, or are about to
+	Queued    [queues]int   `json:"queued"`
+	FirstDue  [queues]int64 `json:"first_due"` // spares a search the deleted entries
+	NextQueue int           `json:"turn"`
 
 	// The rest is for closed.go. Release 7 drops it.
 	Name        string `json:"name,omitempty"`
@@ -207,13 +207,13 @@ func (gs groups) withdraw(item int, try *waitingTry) {
 	gs.release(g, places)
 }
 
-// admitNext makes the try due whose turn it is.
+// admitNext makes the next queued try of the group due.
 func (gs groups) admitNext(g *group) {
-	queue := g.Turn
+	queue := g.NextQueue
 	if g.Queued[queue] == 0 {
 		queue = (queue + 1) % queues
 	}
-	g.Turn = (queue + 1) % queues
+	g.NextQueue = (queue + 1) % queues
 	item := -1
 	from := gs.b.Key(record.QueueSection, g.ID, int64(queue), g.FirstDue[queue])
 	for key := range gs.Store.Values().Ascend(from, gs.b.Key(record.QueueSection, g.ID, int64(queue)+1)) {

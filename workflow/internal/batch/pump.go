@@ -14,7 +14,21 @@ import (
 	"github.com/ringcore/ringcore/workflow/internal/record"
 )
 
-// Pump moves the batches of a run on.
+// Pump starts the tries of a run's batches, and stores their outcomes. A batch is one call of workflow.Each.
+//
+// A batch may have 200,000 items. With a step for each, every outcome would replay the function over all earlier ones.
+// If all items were started as ordinary tasks, they would fill the partition's queue, and the node would retry them
+// without regard to the batch's Pace. So a batch is one step, and the pump hands the node only a few tries at a time.
+// The node does not repeat such a try: it reports the outcome, and the pump stores the next try with its due time.
+//
+// The pump keeps nothing in memory between turns (the commands of a run). These invariants hold for record.Batch after
+// each:
+//
+//   - Pass.Running counts the items in the state ItemRunning, and no try starts while it has reached AtOnce. An outcome
+//     for an item in any other state is ignored.
+//   - Once its items are stored, an unfinished batch has a running try or a timer, so another turn will come.
+//   - The step gets its outcome only when no try is running and none is left to start. So no compensation overtakes a
+//     try.
 type Pump struct {
 	record.Run
 	Methods typed.Methods // of the service; not needed to list or cancel tries

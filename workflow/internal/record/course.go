@@ -9,8 +9,16 @@ import (
 	"github.com/ringcore/ringcore"
 )
 
-// Course says what the steps of one journal mean, by their places. It is part of the header, whose unknown fields
-// release 4 keeps. So it also protects runs whose steps are of format 1.
+// Course records the decisions that a replay must repeat, but that are not steps: where the run took a Change, was
+// cancelled or began to compensate, and which steps a retry repeats. Without them, a replay under other code could give
+// a step the outcome of one that merely looks the same, such as a refund that of a charge.
+//
+// Recording each decision as a step would shift the indexes of all later steps, and code that lacks the decision would
+// no longer match the journal. So a course refers to steps by their indexes, and is valid for exactly one journal: Of
+// must equal the header's ID, and a new journal gets a new course.
+//
+// The course is part of the header, whose unknown fields release 4 keeps. So it also protects runs whose steps are of
+// format 1.
 type Course struct {
 	Of     string `json:"of"`     // the header's ID. It is another if release 4 has restarted the run since
 	Format int    `json:"format"` // of new steps

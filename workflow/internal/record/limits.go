@@ -21,7 +21,7 @@ const (
 	MaxParents   = 4              // steps of other runs that wait for one run
 	MaxTurn      = 2<<20 - 64<<10 // of a turn that ends with the state of an Update
 	BytesPerTurn = 128 << 10
-	StepsPerTurn = 128 // also lets the partition's other keys have their turn
+	StepsPerTurn = 128 // also lets the commands of the partition's other keys run in between
 )
 
 // SizeLimit returns how long the arguments of s may be, or the value of a local step or a signal.

@@ -69,8 +69,18 @@ const (
 	allExtras = originApart | stepsApart | LongValues | StoredSignals | OverdueTimer
 )
 
-// Store reads and writes the records of one run, in one command. A failure of its Tx undoes the whole command, so its
-// methods leave their errors there, and Save returns them.
+// Store reads and writes the records of one run, in one command.
+//
+// A record for each part of a run would be simplest, but most runs are short, and would pay for several reads and
+// writes at each event. One record for everything would make a long run rewrite its whole journal at each event. So a
+// run begins packed into its header's entry, and its origin and journal move out when they outgrow that. The summary
+// always has an entry of its own, so that callers who wait for the result are not woken by each step.
+//
+// The header's Extras list all that lies outside its entry, and nothing else is searched for or deleted. So WillHave
+// must precede each such write, and Save must follow each change: until then the header and the packed steps are only
+// in memory.
+//
+// A failure of the Tx undoes the whole command. So the methods leave their errors in the Tx, and Save returns them.
 type Store struct {
 	scanned []byte // the run's key, if tx has none
 	tx      *ringcore.Tx

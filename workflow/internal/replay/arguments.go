@@ -10,7 +10,8 @@ import (
 	"github.com/ringcore/ringcore/workflow/internal/record"
 )
 
-// Arguments encodes those of a step, to weigh and compare them. It is nil for a step that takes none.
+// Arguments encodes the arguments of a step, so that their size can be checked and their digest compared with the
+// recorded one. It is nil for a step that takes no arguments.
 type Arguments func() []byte
 
 // ArgumentsOf returns the arguments of a method with a codec.
@@ -36,7 +37,8 @@ func (a Arguments) encode() []byte {
 	return a()
 }
 
-// encodings is how often the same arguments are encoded to see whether that varies; compare replays.
+// encodings is how often the same arguments are encoded to find out whether the bytes vary. It is high because a small
+// Go map usually yields its entries in the same order.
 const encodings = 4 * replays
 
 // vary reports whether the same value has several encodings. gob, protobuf and some marshalers write a map in any order,
@@ -46,7 +48,8 @@ func (a Arguments) vary() bool {
 	return a.anyEncoding(func(b []byte) bool { return !bytes.Equal(b, first) })
 }
 
-// canBeThoseOf reports whether some encoding has the digest of s.
+// canBeThoseOf reports whether these may be the arguments with which s was recorded: one of their encodings has its
+// digest.
 func (a Arguments) canBeThoseOf(s *record.Step) bool {
 	return a.anyEncoding(func(b []byte) bool { return digestOf(s.Target, b) == s.Digest })
 }
@@ -60,7 +63,8 @@ func (a Arguments) anyEncoding(fits func([]byte) bool) bool {
 	return false
 }
 
-// Storable returns v as JSON, and holds the run if v would not read back. replaces is as in typed.Encode.
+// Storable returns v as JSON, and holds (suspends) the run if decoding that would not give v again. replaces is the
+// stored value that v takes the place of, or nil. Its fields that T lacks are copied into the result.
 func Storable[T any](r *Replay, v T, replaces []byte) json.RawMessage {
 	r.CheckNotStopped()
 	b, err := typed.Encode(r.Tx, nil, v, replaces)

@@ -29,7 +29,9 @@ func (r *Replay) Cancel(s *record.Step) {
 	r.position++
 }
 
-// StopBatch cancels a batch whose wait a cancel has ended, and waits for its tasks. Only a live replay calls cancelTries.
+// StopBatch is called when a cancel of the run has interrupted workflow.Each. It cancels the batch's step s, and waits
+// until its running tasks have ended. cancelTries cancels those tasks; a dry run, which must not write, does not call
+// it.
 func (r *Replay) StopBatch(s *record.Step, cancelTries func()) {
 	r.stoppingBatch = true
 	r.cancel(s)
@@ -51,7 +53,8 @@ func (r *Replay) cancel(s *record.Step) {
 	}
 }
 
-// nextCanceledWait returns the first wait that a cancel has ended and this call has yet to reach; nil if there is none.
+// nextCanceledWait returns the next wait at which this replay must return ErrCanceled, because the header records that
+// a cancel has interrupted it. It returns nil once the replay has passed all such waits.
 func (r *Replay) nextCanceledWait() *record.WaitPoint {
 	switch earlier := r.Header.Course.CanceledBefore; {
 	case r.cancelsSeen < len(earlier):
@@ -62,14 +65,16 @@ func (r *Replay) nextCanceledWait() *record.WaitPoint {
 	return nil
 }
 
-// cancelEnds reports whether a pending cancel ends the wait for s. A run that was held may have got the outcome of s
-// meanwhile.
+// cancelEnds reports whether a cancel that the function has not seen yet interrupts the wait for s. It does not if s
+// ended before the cancel was requested. The times decide, because a suspended run may have received both before it is
+// replayed.
 func (r *Replay) cancelEnds(s *record.Step) bool {
 	endedBefore := s.Done() && s.Ended <= r.Header.Canceled
 	return r.Header.CancelPending() && !r.Undoing && !endedBefore
 }
 
-// warnOfRepeatedCancel precedes the end of the wait for s by a cancel.
+// warnOfRepeatedCancel is called when a cancel is about to interrupt the wait for s. It warns unless that is the run's
+// first cancel, since s may belong to the clean-up after an earlier one.
 func (r *Replay) warnOfRepeatedCancel(s *record.Step) {
 	if r.cancelsSeen > 0 {
 		r.Store.Notice(record.DoubtfulRun, "repeated cancel", "was cancelled again while it waited for %v, which may be part of a clean-up: "+
@@ -77,11 +82,12 @@ func (r *Replay) warnOfRepeatedCancel(s *record.Step) {
 	}
 }
 
-// warnOfIgnoredCancel follows a call of the function.
+// warnOfIgnoredCancel runs after each call of the function. It warns if the function has carried on after a cancel
+// without calling Canceled, or has completed before any wait could return the cancel.
 //
-// Work that begins after a cancel may be a clean-up, as in a deferred function, after which the function returns the
-// cancel. Nothing tells that from going on. So the warning comes only when the function completes, restarts, or waits
-// for anything but such work.
+// Steps that begin after a cancel may be a clean-up, after which the function will return ErrCanceled. While they run,
+// that looks the same as ignoring the cancel. So the warning comes only when the function completes, restarts, or waits
+// for anything but a task, call or child that began after the cancel.
 func (r *Replay) warnOfIgnoredCancel(failure error) {
 	completes := r.Stopped == NotStopped && failure == nil
 	keepsWaiting := r.Stopped == Waits && !r.worksSinceCancel(r.waiting)
@@ -98,7 +104,8 @@ func (r *Replay) FollowsCancel(s *record.Step) bool {
 	return r.cancelsSeen > 0 && !r.Header.PrecedesCancel(s)
 }
 
-// CleansUp reports whether the function has heeded a cancel, and waits for work that it has begun since.
+// CleansUp reports whether the function has noticed a cancel by calling Canceled, and now waits for a task, call or
+// child that it began after that cancel.
 func (r *Replay) CleansUp() bool { return r.heedsCancel && r.worksSinceCancel(r.Header.Waiting) }
 
 // worksSinceCancel reports whether one of the steps is a task, call or child that has begun since the latest cancel.
@@ -107,7 +114,7 @@ func (r *Replay) worksSinceCancel(steps []int) bool {
 	return slices.ContainsFunc(steps, begunSince)
 }
 
-// EndsByCancel reports whether the function has returned the cancel of its run.
+// EndsByCancel reports whether the run was cancelled, and failure, which the function has returned, is ErrCanceled.
 func (r *Replay) EndsByCancel(failure error) bool {
 	return r.cancelsSeen > 0 && errors.Is(failure, typed.ErrCanceled)
 }

@@ -10,10 +10,11 @@ import (
 	"github.com/ringcore/ringcore/workflow/internal/record"
 )
 
-// Canceler cancels the steps of a run. It needs no replay, so a kill uses it too.
+// Canceler cancels the open steps of a run. It does not call the workflow's function, so Workflow.Kill can use it too.
 type Canceler struct{ record.Run }
 
-// CancelAll cancels the steps of some kinds, until the turn is full.
+// CancelAll cancels the open steps of the given kinds. It stops early once this command has written as much as it may;
+// the caller then sees Store.Full, and continues in another command.
 func (c Canceler) CancelAll(steps []*record.Step, of ...record.Kind) {
 	for _, s := range steps {
 		if slices.Contains(of, s.Kind) && !c.Store.Full() {
@@ -22,7 +23,8 @@ func (c Canceler) CancelAll(steps []*record.Step, of ...record.Kind) {
 	}
 }
 
-// cancelStep ends an open step, or asks it to end. A call cannot be taken back.
+// cancelStep cancels an open step. A timer, signal or First ends at once. A task, child or batch is asked to stop, and
+// its outcome comes later. A workflow.Call is left alone, since its message cannot be taken back.
 func (c Canceler) cancelStep(s *record.Step) {
 	if s.Progress != record.StepOpen || c.unreachable(s) {
 		return
@@ -57,8 +59,9 @@ func (c Canceler) unreachable(s *record.Step) bool {
 	return s.Kind == record.ChildStep && c.Tx.CheckSend(service) != nil
 }
 
-// costOfCancel estimates the size of a task, which a cancel stores again. Format 1 does not tell it, so a turn with
-// little room cancels only as many as would fit with arguments of MaxValue.
+// costOfCancel estimates how many bytes it writes to cancel a task, whose record is stored again with its arguments. A
+// step in journal format 1 does not record their size. A command that a timer or message has caused may write only 2
+// MiB, so there such a step counts as a quarter of the budget: four tasks fit even with the largest arguments.
 func (c Canceler) costOfCancel(s *record.Step) int {
 	if s.ArgsSize == 0 && c.Tx.Deferred() {
 		return record.BytesPerTurn / 4

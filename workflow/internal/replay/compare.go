@@ -8,7 +8,14 @@ import (
 	"github.com/ringcore/ringcore/workflow/internal/record"
 )
 
-// matcher decides whether the code fits the journal. Each check holds the run if it does not.
+// matcher decides whether the function takes the steps that the journal has recorded. Each check holds (suspends) the
+// run if it does not.
+//
+// The invariant is that a step gets only its own outcome. Requiring equal arguments would ensure that, but would hold
+// every open run whenever a deploy adds a field. Comparing only names would let a call for one account take the result
+// for another. So a step's position, kind, name, bucket and key must be equal, and so must whether it is part of a
+// compensation. Its arguments may differ, unless there is evidence that the code means another step: a workflow.Change
+// that has disappeared, or an order that varies between replays (order.go).
 type matcher struct{ replay *Replay }
 
 func (r *Replay) matcher() matcher { return matcher{r} }
@@ -34,7 +41,9 @@ func (m matcher) compare(have *record.Step, want record.Target, args Arguments) 
 	}
 }
 
-// warnOfUncompared is for a step whose arguments are unknown, so that nothing tells a rollback from a retired change.
+// warnOfUncompared warns if s was taken under a workflow.Change that this code lacks, and has no recorded arguments to
+// compare. The change may have been retired, which is harmless, or rolled back, in which case the code may mean another
+// step.
 func (m matcher) warnOfUncompared(s *record.Step) {
 	if change := m.unaskedChange(s); change != "" && m.replay.Mode < Dry {
 		m.replay.Store.Notice(record.DoubtfulRun, change, "took %v under the change %q, which this release lacks. If that was rolled back, and not retired, check that the step means the same in both", s, change)
@@ -53,7 +62,8 @@ func (c *Code) sameName(k record.Kind, a, b string) bool {
 	return k.RunsTasks() && c.Methods.Same(a, b)
 }
 
-// compareArguments lets a release change a step's arguments, unless they show that the code means another step.
+// compareArguments checks the arguments that the code gives to a recorded step. A deploy may change them. They hold the
+// run only if they suggest a rolled-back workflow.Change, or a nondeterministic function.
 func (m matcher) compareArguments(have *record.Step, args Arguments) {
 	change := m.unaskedChange(have)
 	if have.Digest == 0 {
@@ -76,8 +86,9 @@ func (m matcher) compareArguments(have *record.Step, args Arguments) {
 	}
 }
 
-// warnOfEarlyRetirement is for a step with changed arguments. After a Has that was false, the code may have lost its old
-// steps and be taking the new ones. That cannot be told from changed arguments, which are allowed.
+// warnOfEarlyRetirement is called for a step whose arguments differ from the recorded ones. If Has was false for this
+// run, the author may have deleted the old branch too early, so that the code now takes a new step of the same name.
+// That looks the same as a harmless change of arguments, so it only warns.
 func (m matcher) warnOfEarlyRetirement(s *record.Step, args Arguments) {
 	if m.replay.Mode >= Dry {
 		return
@@ -95,8 +106,9 @@ func digestOf(to record.Target, args []byte) uint32 {
 	return crc32.Update(crc32.ChecksumIEEE(args), crc32.IEEETable, []byte(to.Key)) | 1
 }
 
-// checkAllTaken precedes whatever the function does that is new. The same code has by then done all that the run has
-// recorded, since what it has waited for on the way has its outcome.
+// checkAllTaken is called before the function does something new: it writes, waits for an open step, or ends. It holds
+// the run unless the function has passed every recorded step and cancel. Unchanged code always has, because each wait
+// that it got past before returns at once in a replay. does names the action, for the error.
 func (m matcher) checkAllTaken(does string) {
 	if m.replay.Taken < len(m.replay.Steps) {
 		m.replay.Mismatch("the journal has %v, and the code %s before that", m.replay.Steps[m.replay.Taken], does)
@@ -107,14 +119,15 @@ func (m matcher) checkAllTaken(does string) {
 	m.checkUndoing(does)
 }
 
-// checkUndoing checks that the function has failed again, if it has before.
+// checkUndoing holds a run that has begun to compensate, if the function has not returned an error in this replay.
 func (m matcher) checkUndoing(does string) {
 	if m.replay.Header.Course.UndoFrom != nil && !m.replay.Undoing {
 		m.replay.Mismatch("the run failed and began to undo its steps, and the code %s without having failed", does)
 	}
 }
 
-// beginUndoing checks that no Undo function will get the outcome of a step forward.
+// beginUndoing switches the replay to compensation. It holds the run if the function has failed before taking all its
+// recorded ordinary steps, because an Undo function would then get the outcome of one of those.
 func (m matcher) beginUndoing() {
 	h := m.replay.Header
 	forward := len(m.replay.Steps)

@@ -12,34 +12,42 @@ import (
 	"github.com/ringcore/ringcore/workflow/internal/record"
 )
 
-// Checker looks for nondeterminism in a test, by further replays.
+// Checker looks for nondeterminism under ringcoretest.CrashAtEachStep.
+//
+// The replays that a short test causes anyway would find little: a small Go map mostly keeps its order, and the clock
+// barely moves. So whenever a run advances, the checker replays it many more times, and prepares one replay for a much
+// later time. All must end as the real call has, or the run is held (suspended), which fails the test. They are dry
+// runs, and write nothing.
 type Checker struct{ replay *Replay }
 
 // Checker returns that of r.
 func (r *Replay) Checker() Checker { return Checker{r} }
 
-// ChecksCapability is the capability with which ringcoretest.CrashAtEachStep runs its nodes. Each turn then replays its
-// run several times, and holds it if anything differs.
+// ChecksCapability is the capability (a cluster-wide feature switch) that enables the Checker.
+// ringcoretest.CrashAtEachStep gives it to its nodes.
 const ChecksCapability = "ringcoretest.replay"
 
-// replays is so high because a Go map of two entries yields them in the same order seven times in eight.
+// replays is how many extra replays look for nondeterminism. It is so high because a Go map of two entries yields them
+// in the same order seven times in eight.
 const replays = 64
 
 // NotDeterministic is the usual cause of a replay that differs.
 const NotDeterministic = "the function depends on time.Now, the order of a map, or a variable outside itself"
 
-// Checks is what a turn shares with its replays in such a test.
+// Checks is what the real call of the function records for the Checker's extra replays to compare with.
 type Checks struct {
 	updates map[int]effect // by step
 }
 
-// effect is what the function of an Update has made of a state.
+// effect is the state that the callback of a workflow.Update was given, and a description of what it made of that
+// state.
 type effect struct {
 	before []byte
 	result string
 }
 
-// checkDeterminism has the run held unless replays end as the first has.
+// checkDeterminism replays the run many times. It holds the run unless each replay stops for the same reason, and with
+// the same value and failure, as the real call.
 func (c Checker) checkDeterminism(value json.RawMessage, failure error) {
 	stopped := c.replay.Stopped
 	compare := func(again *Replay) error {
@@ -61,12 +69,15 @@ func (c Checker) checkDeterminism(value json.RawMessage, failure error) {
 	if stopped == Yields { // the next turn comes further
 		return
 	}
-	// The clock cannot jump while a cluster runs. So the test takes this replay from the log, and calls it years later.
+	// A function that reads time.Now may differ only much later, but the simulated clock cannot jump while a cluster
+	// runs. So one more replay is handed to the test, as an attribute of a log record. The test calls it after the
+	// cluster has stopped, with the clock a century ahead.
 	later := last.Checker().detach()
 	c.replay.Tx.Logger().Debug(ChecksCapability, c.replay.Origin.Workflow, func() error { return compare(later) })
 }
 
-// detach returns a dry run that outlasts the turn. c's replay must have run from the top, so that it has read all batches.
+// detach returns a dry run that has all outcomes in memory, so that it can be executed after the command's Tx has
+// ended. c's replay must have run from the top, since that is what loads the items of its batches.
 func (c Checker) detach() *Replay {
 	later := c.replay.DryRun()
 	for _, s := range later.Steps {
@@ -93,8 +104,9 @@ func EffectOf[S, R any](fn func(*S) (R, error)) func(stored []byte) string {
 	}
 }
 
-// NoteEffect records what the function of a new Update does, unless that varies by itself, as it may. What the function
-// has captured is that step's arguments, and only its effect shows them.
+// NoteEffect records what the callback of a new workflow.Update does to the state, for CompareEffect. The variables
+// that the callback has captured must be the same in each replay, and only its effect reveals them. The callback itself
+// may be nondeterministic, as by reading the clock. If repeated calls differ, nothing is recorded.
 func (c Checker) NoteEffect(before []byte, apply func([]byte) string) {
 	result := apply(before)
 	time.Sleep(time.Microsecond)

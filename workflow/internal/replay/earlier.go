@@ -8,13 +8,14 @@ import (
 
 // This file chooses which of a workflow's functions a replay calls: the current one, or one of workflow.Earlier.
 //
-// Nothing is stored, because the runs that need an earlier function were written by releases that knew of no choice. The
-// journal alone decides: each function gets a dry run, the current one first, and the first without a mismatch is chosen. A
-// step that mismatches stays in the journal, so a run returns to the current function only with an empty journal or
-// another release.
+// The choice is not stored, because the runs that need an earlier function began before anybody knew that they would.
+// The journal (the recorded steps) alone decides. Each function gets a dry run, which writes nothing, beginning with
+// the current one. The first that matches the journal is chosen. The choice is stable, since the step on which the
+// current function has failed stays in the journal. Only an emptied journal or another deploy changes it.
 //
-// Any other reason to hold a run, such as a panic, ends the search. It is a bug in a function that may well be the run's
-// own, and an older function would hide it by leaving out the newer steps.
+// Only a mismatch moves the search on. If a function fails in another way, such as a panic, it is chosen, and the run
+// is held (suspended). That function may well be the right one with a bug, and an older function would hide the bug by
+// leaving out the newer steps.
 
 // choice is the function that a replay and its dry runs call.
 type choice struct {
@@ -26,7 +27,8 @@ type choice struct {
 const mismatchAdvice = "If the steps have changed, use a workflow.Change; if a method was renamed, Formerly. " +
 	"To finish such runs on their old function, pass that to the workflow's Earlier"
 
-// Mismatch is Misfit for code that differs from what the journal has recorded, so that another function may fit.
+// Mismatch interrupts the function and holds the run, as Misfit does. Use it where the code differs from what the
+// journal has recorded: it also tells chooseFunction to try the next function.
 func (r *Replay) Mismatch(format string, args ...any) {
 	why := fmt.Sprintf(format, args...)
 	if panicking() { // the step is that of a deferred function, and says nothing about the code's usual way
@@ -58,7 +60,8 @@ func (r *Replay) function() Function {
 	return r.Code.Functions[r.Origin.Workflow]
 }
 
-// chooseFunction precedes a call from the top. If no function fits, it keeps the current one, which then holds the run.
+// chooseFunction decides which function r calls, before its first call. If none matches the journal, it chooses the
+// current one, whose mismatch then holds the run.
 func (r *Replay) chooseFunction() {
 	if r.choice.made {
 		return
@@ -91,9 +94,10 @@ func (r *Replay) mismatchOf(earlier int) string {
 	return trial.mismatch
 }
 
-// reopenRetriedSteps shows a dry run the steps that a retry is about to begin again as if it had. Otherwise the dry run
-// would end at the first of them, and miss a mismatch in the steps after it. A local step is never open, and no step
-// follows one that is retried.
+// reopenRetriedSteps prepares a dry run during a Workflow.Retry: it marks the failed steps that the retry will repeat
+// as open. Otherwise the dry run would stop at the first of them, where it would have to write, and would miss a
+// mismatch in later steps. A local step cannot be open. The loop can end there, since a retried local step is the
+// journal's last.
 func (r *Replay) reopenRetriedSteps() {
 	for _, i := range r.Header.Course.Again {
 		if r.Steps[i].Kind == record.LocalStep {

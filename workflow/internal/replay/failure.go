@@ -8,6 +8,12 @@ import (
 )
 
 // Diagnosis finds the step because of which a function has failed.
+//
+// A run that fails because a step ran out of tries needs an alert and a retry, and one that fails for a business reason
+// needs neither. The returned error cannot tell them apart, since the function may have wrapped or replaced the step's
+// error. Nor can the journal's last failed step, whose error the function may have handled. So a replay notes where the
+// function first sees each failure (a Sighting), and which error values it was given. A step is blamed only if the
+// function has read its error.
 type Diagnosis struct{ replay *Replay }
 
 // Diagnosis returns that of r.
@@ -20,11 +26,12 @@ type Sighting struct {
 	Read     bool // else it has cancelled the step
 }
 
-// Sightings are those of one call, in their order.
+// Sightings lists the sightings of one call of the function, in their order.
 type Sightings struct {
 	All []Sighting
-	// Final counts those on which the journal may depend, since the function has taken a step after them, or a cancel
-	// has ended a later wait.
+	// Final is how many of the first entries of All were followed by something that the run has recorded: another step,
+	// or a wait that a cancel interrupted. The recorded path may depend on those failures, so a retry must not take
+	// them back.
 	Final int
 }
 
@@ -38,7 +45,8 @@ func (r *Replay) sight(s *record.Step, read bool) {
 	}
 }
 
-// Track notes that the function gets p as the error of s. The step is later found by that pointer, whatever the texts say.
+// Track notes that the function is given p as the error of s, and returns p. Carries later finds the step by that
+// pointer, so two steps whose errors have the same text are not confused.
 func (d Diagnosis) Track(p *typed.Problem, s *record.Step) *typed.Problem {
 	record.Put(&d.replay.sources, p, s)
 	return p
@@ -57,7 +65,8 @@ func (d Diagnosis) exhaustedStep(failure error) *record.Step {
 	if d.replay.EndsByCancel(failure) {
 		return d.exhaustedCleanUp(failure)
 	}
-	// The function may have put an unexpected error of its own in the place of the step's.
+	// The function may have dropped the step's error and returned an internal error of its own, as with fmt.Errorf and
+	// %v.
 	replaced := len(record.ProblemsIn(failure)) == 0 && typed.ProblemOf(failure).Status >= 500
 	for i, g := range slices.Backward(d.replay.Sightings.All) {
 		if !g.Read || !d.replay.Store.Unexpected(g.Step) {
@@ -71,8 +80,8 @@ func (d Diagnosis) exhaustedStep(failure error) *record.Step {
 	return nil
 }
 
-// exhaustedCleanUp is exhaustedStep for a function that returns its cancel. A step counts only if it began after the
-// cancel, and the function returns its error too.
+// exhaustedCleanUp is exhaustedStep for a cancelled run whose function returns ErrCanceled. It blames only a clean-up
+// step: one that began after the cancel, and whose error the function has joined to its own.
 func (d Diagnosis) exhaustedCleanUp(failure error) *record.Step {
 	for _, g := range slices.Backward(d.replay.Sightings.All) {
 		if !g.Read || d.replay.Header.PrecedesCancel(g.Step) || !d.replay.Store.Unexpected(g.Step) {
@@ -85,7 +94,8 @@ func (d Diagnosis) exhaustedCleanUp(failure error) *record.Step {
 	return nil
 }
 
-// ExhaustedInUndo returns the method that holds the run, since it ran out of tries in an Undo function; "" if none does.
+// ExhaustedInUndo returns the name of the task, command or child that has run out of tries inside an Undo function, and
+// has thereby suspended the run; "" if there is none.
 func (d Diagnosis) ExhaustedInUndo() string {
 	for _, g := range slices.Backward(d.replay.Sightings.All[d.replay.Sightings.Final:]) {
 		if d.replay.InUndo.Number > 0 && g.Read && d.replay.Store.Unexpected(g.Step) {

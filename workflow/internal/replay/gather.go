@@ -7,18 +7,21 @@ import (
 	"github.com/ringcore/ringcore/workflow/internal/record"
 )
 
-// A function that begins many steps, and then waits for each in turn, would be replayed for each result, only to reach
-// its next wait. So such results share a replay. That never delays the last result, a failure, a timer, a signal or a cancel.
+// A function that begins many steps, and then waits for one after the other, would be replayed for each result, only to
+// reach its next wait. Such a function is said to gather results. Its replay is postponed briefly, so that one replay
+// handles several results. The last result, a failure, a timer, a signal and a cancel are never delayed.
 
-// A function gathers once it has got minGathered new results since its last step. The pause grows with their number,
-// and so with the cost of a replay. That keeps the cost of all replays linear in the number of results.
+// Replays are postponed once the function has waited for minGathered results without taking a new step. The delay grows
+// with the number of those results, as the cost of a replay does. That keeps the cost of all replays linear in that
+// number.
 const (
 	minGathered    = 16
 	pausePerResult = 5 * time.Millisecond
 	maxGatherPause = time.Second
 )
 
-// gather notes that the function has passed a wait for s. A result that it only reads again does not count.
+// gather counts the result of s, for which the function has just waited. A second wait for the same step does not
+// count.
 func (r *Replay) gather(s *record.Step) {
 	if !s.Seen.Gathered {
 		s.Seen.Gathered = true
@@ -26,7 +29,8 @@ func (r *Replay) gather(s *record.Step) {
 	}
 }
 
-// noteGathering follows a call of the function, and precedes setting the timer for the next.
+// noteGathering runs after each call of the function, and records in the header whether the next replay may be
+// postponed. It cancels the Resume timer of a postponed replay, so it must run before the caller sets that timer anew.
 func (r *Replay) noteGathering() {
 	if r.Header.Gathering.Postponed {
 		r.Tx.Cancel(event.Resume(r.Service).Name)

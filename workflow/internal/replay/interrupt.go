@@ -12,7 +12,13 @@ import (
 	"github.com/ringcore/ringcore/workflow/internal/record"
 )
 
-// This file ends a call of the function, also of one that recovers from panics or starts goroutines.
+// This file interrupts a workflow's function, as when it must wait for a step that has no outcome yet.
+//
+// Returning a special error would not do, because the function could ignore it, or take it for the step's failure and
+// compensate. So the function is unwound by a panic. But it may recover, take steps in deferred calls, or use its
+// workflow.Run from other goroutines. The invariant is that none of those can change the run: once Replay.Stopped is
+// set, each further step or wait panics again, and other goroutines only get an error. A function that keeps recovering
+// is ended with runtime.Goexit, which is why it has a goroutine of its own.
 
 // Stop is why a call of the function has been interrupted.
 type Stop uint8
@@ -29,7 +35,8 @@ const (
 // unwinding is the panic that interrupts the function.
 type unwinding struct{}
 
-// escapes counts the uses of a Run that it has refused.
+// escapes counts the calls of a workflow.Run's methods that were refused: those after the function was interrupted, and
+// those from other goroutines.
 type escapes struct {
 	afterStop int
 	since     time.Time    // the first of those
@@ -37,11 +44,12 @@ type escapes struct {
 	over      atomic.Bool  // the call has ended
 }
 
-// maxEscapes is the number of refused uses from which a goroutine is taken to loop for ever, and is ended. A correct
-// function comes back once for each of its deferred calls.
+// maxEscapes is the number of refused calls after which a goroutine is assumed to loop for ever, and is ended. It is
+// high because a correct function may have deferred a call for each of its steps, and each is refused while it unwinds.
 const maxEscapes = 5 * record.MaxSteps
 
-// maxEscapeTime ends a loop that sleeps between its tries.
+// maxEscapeTime ends a function that recovers in a loop and sleeps in between, and so would take long to reach
+// maxEscapes.
 const maxEscapeTime = time.Second
 
 // loops reports whether a function that was interrupted keeps coming back.
@@ -58,7 +66,7 @@ func (r *Replay) Interrupt(why Stop) {
 	panic(unwinding{})
 }
 
-// Misfit interrupts the function, and has the run held.
+// Misfit interrupts the function, and has the run held (suspended) with the given reason. It does not return.
 func (r *Replay) Misfit(format string, args ...any) {
 	r.holdFor(fmt.Sprintf(format, args...))
 	panic(unwinding{})
@@ -69,8 +77,9 @@ func (r *Replay) holdFor(reason string) {
 	r.Reason = reason
 }
 
-// Enter begins each method that the function can call. It fails on any goroutine but the function's, where a panic would
-// end the process. The method must then return, and touch nothing.
+// Enter must be called first by each method that a workflow's function can call. On any other goroutine than the
+// function's it returns an error, since nothing there would recover a panic, and the process would end. The method must
+// then return without touching the Replay.
 func (r *Replay) Enter() error {
 	if onOwnGoroutine() {
 		r.proceed()
@@ -97,7 +106,8 @@ func (r *Replay) proceed() {
 	}
 }
 
-// CheckNotStopped interrupts the function again if it has recovered from that, or takes steps in a deferred function.
+// CheckNotStopped panics again if the function was already interrupted, and is still running because it has recovered
+// or is in a deferred call. It also interrupts the function if the Tx has failed.
 func (r *Replay) CheckNotStopped() {
 	switch {
 	case r.Stopped != NotStopped:
@@ -133,7 +143,7 @@ func (r *Replay) isolate(fn func()) {
 	r.awaitPause()
 }
 
-// awaitPause waits until the function has ended, or is resident and blocked.
+// awaitPause waits until the function's goroutine has ended, or has blocked to stay in memory (see resident.go).
 func (r *Replay) awaitPause() {
 	_, waits := <-r.paused
 	exited := !waits && !r.returned
@@ -146,16 +156,16 @@ func (r *Replay) awaitPause() {
 	}
 }
 
-// growStack makes room for a step while the stack is still empty. Growing it later means copying all its frames, several
-// times in each turn. The index keeps the compiler from removing the array.
-//
-//go:noinline
+// growStack makes a new goroutine's stack large enough for taking a step, while the stack is still empty and cheap to
+// copy. Otherwise the runtime would grow it several times in each replay, and copy all frames each time. The parameter
+// keeps the compiler from removing the array.
 func growStack(i int) byte {
 	var room [12 << 10]byte
 	return room[i]
 }
 
-// onOwnGoroutine reports whether a panic here would reach guard. iter.Pull passes on those of its coroutine.
+// onOwnGoroutine reports whether the caller is on a goroutine that isolate has started, so that guard would recover a
+// panic. A coroutine of iter.Pull counts too, since iter.Pull passes its panics on to its caller.
 //
 // Go gives a goroutine no name, and walking the stack at each step is slow. So isolate marks its goroutine with
 // SetPanicOnFault: that setting is cheap to read, and no other goroutine inherits it.
@@ -178,7 +188,7 @@ func outermostFunction() string {
 	return runtime.FuncForPC(callers[n-2] - 1).Name() // the last is runtime.goexit
 }
 
-// guard calls fn, and notes why it has not returned.
+// guard calls fn, and recovers any panic. If the panic is the function's own, and no interruption, the run is held.
 func (r *Replay) guard(fn func()) {
 	defer func() {
 		why := recover()
@@ -191,8 +201,9 @@ func (r *Replay) guard(fn func()) {
 	fn()
 }
 
-// panicking reports whether a panic has called the running function. The steps that it would take then are not those
-// of the mended code. Only the stack can tell, since recover would end the panic.
+// panicking reports whether the caller is inside a deferred call that runs because of a panic. Steps must not be
+// recorded there: once the bug is fixed, the code would not take them at that position. It inspects the stack, because
+// asking recover would end the panic.
 func panicking() bool {
 	var callers [32]uintptr
 	n := runtime.Callers(3, callers[:])

@@ -5,7 +5,7 @@ import (
 	"github.com/ringcore/ringcore/workflow/internal/record"
 )
 
-// CheckSize holds the run if the function has made a value that is too long.
+// CheckSize holds (suspends) the run if value is longer than record.MaxValue. what names the value in the error.
 func (r *Replay) CheckSize(value []byte, what any) { r.CheckSizeUpTo(record.MaxValue, value, what) }
 
 // CheckSizeUpTo is CheckSize with another limit.
@@ -15,14 +15,16 @@ func (r *Replay) CheckSizeUpTo(limit int, value []byte, what any) {
 	}
 }
 
-// Spend counts a value that this turn is about to write for s.
+// Spend checks the size of a value that is about to be written for s, and adds it to the bytes that this command has
+// written.
 func (r *Replay) Spend(value []byte, s *record.Step) {
 	r.CheckSizeUpTo(s.SizeLimit(), value, s)
 	r.Store.BytesWritten += len(value)
 }
 
-// CheckLimit stops a function that has used more of the journal than limit. That happens at the same place in each
-// replay, since used counts only what this call has taken or read.
+// CheckLimit interrupts a function that has used more steps, items or bytes than limit, and the run then fails with
+// ErrTooLong. Undo functions may go on to twice the limit. used must count only what this call has taken or read so
+// far, and not the whole journal, so that each replay stops at the same place.
 func (r *Replay) CheckLimit(used, limit int) {
 	r.NoteUse(used, limit)
 	switch {

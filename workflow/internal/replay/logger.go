@@ -17,7 +17,8 @@ func (r *Replay) Logger() *slog.Logger {
 	return r.logger
 }
 
-// handlerOfTurn names the present command, whose method and trace differ in each turn of a resident function.
+// handlerOfTurn returns the log handler of the present turn (the command that advances the run). A function that stays
+// in memory keeps its logger over many turns, and each line must name the method and trace of the present one.
 func (r *Replay) handlerOfTurn() slog.Handler {
 	if r.turnHandler == nil {
 		r.turnHandler = r.Tx.Logger().With("workflow", r.Origin.Workflow).Handler()
@@ -28,7 +29,7 @@ func (r *Replay) handlerOfTurn() slog.Handler {
 // calling reports whether the caller is the function, during its turn.
 func (r *Replay) calling() bool { return !r.escapes.over.Load() && onOwnGoroutine() }
 
-// noteLogged follows a call of the function.
+// noteLogged records how far this call of the function has come, so that later replays do not log its lines again.
 func (r *Replay) noteLogged() {
 	r.turnHandler = nil
 	if r.logger != nil {
@@ -36,7 +37,8 @@ func (r *Replay) noteLogged() {
 	}
 }
 
-// onceHandler drops the lines that an earlier turn has written, and those of deferred functions while a wait unwinds.
+// onceHandler drops the log lines that an earlier call of the function has already written. It also drops the lines of
+// deferred calls that run only because the function is being interrupted at a wait.
 type onceHandler struct {
 	run   *Replay
 	inner func() slog.Handler // only during a turn

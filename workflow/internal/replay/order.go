@@ -6,10 +6,14 @@ import (
 	"github.com/ringcore/ringcore/workflow/internal/record"
 )
 
-// This file finds steps with one target that change places, as those of a loop over a Go map do. Only their arguments
-// tell them apart, and a release may change those. So a run is held only if replays disagree with each other.
+// This file detects steps whose order varies between replays, as when a function ranges over a Go map and starts the
+// same task for each entry. Each step would then get the outcome of another entry.
+//
+// Such steps differ only in their arguments, of which the journal has a digest. But a digest that differs proves
+// nothing, since a deploy may change a step's arguments. So when one differs, the run is replayed many more times with
+// the same code. It is held (suspended) only if those replays disagree with each other, or have done so before.
 
-// order is what one call of the function has seen of the arguments.
+// order is what one call of the function has found by comparing its steps' arguments with the recorded digests.
 type order struct {
 	bytes     int            // of those that it has compared
 	digests   []uint32       // by step; 0 where it has not compared them
@@ -17,15 +21,15 @@ type order struct {
 	others    [][]uint32     // the digests of further replays, once they are needed
 }
 
-// Encoding arguments again costs time. Until some have differed, a replay does it only for the first 64 KiB of them,
-// and for the latest steps.
+// Comparing a step's arguments means encoding them again, which costs time. So a replay compares only the first 64 KiB
+// of arguments, and those of the latest steps. Once some arguments of the run have differed, it compares up to 1 MiB.
 const (
 	latestSteps     = 8
 	maxSampledBytes = 64 << 10
 	maxOrderBytes   = 1 << 20
 )
 
-// samples reports whether this call checks the order of s.
+// samples reports whether this replay compares the arguments of s, within the limits above.
 func (m matcher) samples(s *record.Step) bool {
 	switch later := len(m.replay.Steps) - 1 - s.Index; {
 	case later == 0:
@@ -37,7 +41,7 @@ func (m matcher) samples(s *record.Step) bool {
 	}
 }
 
-// noteArguments returns the digest of those that the code gives to an old step.
+// noteArguments notes and returns the digest of the arguments that this replay gives to the recorded step s.
 func (m matcher) noteArguments(s *record.Step, encoded []byte) uint32 {
 	if m.replay.order.digests == nil {
 		m.replay.order.digests = make([]uint32, len(m.replay.Steps))
@@ -47,7 +51,8 @@ func (m matcher) noteArguments(s *record.Step, encoded []byte) uint32 {
 	return m.replay.order.digests[s.Index]
 }
 
-// checkOrder checks an old step that has got other arguments.
+// checkOrder is called for a recorded step whose arguments differ in this replay. It holds the run if their order
+// varies.
 func (m matcher) checkOrder(s *record.Step, digest uint32, args Arguments) {
 	if m.replay.Mode >= Dry {
 		return
@@ -72,7 +77,8 @@ func (m matcher) checkOrder(s *record.Step, digest uint32, args Arguments) {
 	m.replay.order.displaced = append(m.replay.order.displaced, s)
 }
 
-// warnOfVaryingTimer holds no run, since a random delay looks like the entries of a map, and does no harm.
+// warnOfVaryingTimer warns if a timer's duration varies between replays. It does not hold the run, because a harmless
+// random delay cannot be told from timers that are set in the order of a map.
 func (m matcher) warnOfVaryingTimer(s *record.Step) {
 	if _, examined := m.replay.Header.Course.Unordered[s.Name]; examined {
 		return
@@ -83,7 +89,9 @@ func (m matcher) warnOfVaryingTimer(s *record.Step) {
 	}
 }
 
-// checkNotMoved checks a step whose arguments may belong to an earlier one.
+// checkNotMoved checks whether s has got the arguments that the journal records for an earlier step, which itself has
+// got others. The work for those arguments would be done twice. It holds the run if the order is known to vary, and
+// else warns.
 func (m matcher) checkNotMoved(s *record.Step, digest uint32, args Arguments) {
 	i := slices.IndexFunc(m.replay.order.displaced, func(earlier *record.Step) bool { return earlier.Digest == digest && earlier.Target == s.Target })
 	if i < 0 {
@@ -93,7 +101,8 @@ func (m matcher) checkNotMoved(s *record.Step, digest uint32, args Arguments) {
 		m.replay.Store.Notice(record.DoubtfulRun, "moved timer", "gives %v the duration of an earlier timer. If a release has added or moved a timer without a Change, they end at each other's times", s)
 		return
 	}
-	// A release that sorts the map does not sort the journal.
+	// The run stays held even if a deploy has since sorted the map's keys, because its journal still has the unsorted
+	// order.
 	if m.replay.Header.Course.Unordered[s.Name] || len(m.variants(m.replay.order.displaced[i])) > 1 {
 		if args.vary() {
 			return
@@ -108,7 +117,8 @@ func (m matcher) misfitOrder(s *record.Step, what string) {
 	m.replay.Misfit("%v %s: %s, or did when the run took its steps", s, what, NotDeterministic)
 }
 
-// variants returns the digests that s gets in this call and in further replays, without direct repetitions.
+// variants returns the digests of the arguments that s gets in this call and in many extra replays. Equal digests in a
+// row are reduced to one, so a deterministic function gives a single digest.
 func (m matcher) variants(s *record.Step) []uint32 {
 	for len(m.replay.order.others) < replays {
 		again := m.replay.DryRun()
@@ -124,8 +134,8 @@ func (m matcher) variants(s *record.Step) []uint32 {
 	return slices.Compact(all)
 }
 
-// recurs reports whether a digest comes back. The entries of a map do. A time or a fresh ID does not, and belongs to no
-// other step.
+// recurs reports whether a digest appears twice, as in A, B, A. That is typical of arguments from a map's entries.
+// Arguments with a time or a fresh ID never repeat, and are harmless, since they cannot be those of another step.
 func recurs(digests []uint32) bool {
 	distinct := slices.Compact(slices.Sorted(slices.Values(digests)))
 	return len(distinct) < len(digests)

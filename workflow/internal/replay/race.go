@@ -7,27 +7,33 @@ import (
 	"github.com/ringcore/ringcore/workflow/internal/record"
 )
 
-// Judge picks the winner of a First.
+// Judge picks the winner of a race: a call of workflow.Run.First, which waits for the first of several steps, the
+// rivals.
 //
-// First goes by the order in which outcomes reach the run. An outage, a pause or a rollback holds them up, and they then
-// arrive in any order. The judge corrects that where the true order is known, and warns where it is not.
+// The obvious winner is the rival whose outcome reached the run first. But an outage, a paused service or a rollback
+// delays outcomes, and they then arrive in any order: an approval that came an hour after its deadline could beat the
+// deadline's timer. The judge corrects the order where a timer's due time proves it wrong, and warns where the true
+// order is unknown.
+//
+// Each race is decided once. The winner is stored as the outcome of the race's own step, which all replays read.
 type Judge struct{ replay *Replay }
 
 // Judge returns that of r.
 func (r *Replay) Judge() Judge { return Judge{r} }
 
-// lateDeadline is a delay of a timer that no failover explains.
+// lateDeadline is how late a winning timer must be to cause a warning. An ordinary failover delays timers by less.
 const lateDeadline = 10 * time.Second
 
-// delay returns how long after a due time something has reached the run. Times of arrival never fall, so they lie in
-// the future after the clocks were set back.
+// delay returns how long after a due time something has reached the run. A run's arrival times only ever rise, so after
+// the clocks were set back they can lie in the future. Such an arrival counts as now.
 func (j Judge) delay(due, arrived int64) time.Duration {
 	arrived = min(arrived, j.replay.Tx.Now().UnixMicro())
 	return record.TimeOf(arrived).Sub(record.TimeOf(due))
 }
 
-// enforceDeadline returns the winner of a race, given the first step to arrive. A signal or a timer loses to the
-// earliest timer that was due before it. A result does not: its step has had its effect, and may have ended in time.
+// enforceDeadline returns the winner of a race, given the rival that arrived first. If that is a signal or a timer, it
+// loses to the earliest timer that was due before it, even one that has not fired yet. The result of a task, call or
+// child keeps its win: that step has had its effect, and may have ended in time.
 func (j Judge) enforceDeadline(first *record.Step, arrived int64, rivals []*record.Step) *record.Step {
 	var longest time.Duration
 	switch {
@@ -55,7 +61,8 @@ func (j Judge) enforceDeadline(first *record.Step, arrived int64, rivals []*reco
 	return winner
 }
 
-// warnOfLateDeadline warns if the winner of a race is a timer that was held up, since its rivals may have been too.
+// warnOfLateDeadline warns if a timer may have won unfairly. Either it fired late, so that a rival's outcome may have
+// been delayed too, or most of its time had passed before the run was retried.
 func (j Judge) warnOfLateDeadline(winner *record.Step, rivals []*record.Step) {
 	if winner.Kind != record.TimerStep || winner.Progress != record.StepSucceeded {
 		return
@@ -93,7 +100,7 @@ func (j Judge) Decide(race *record.Step, rivals []*record.Step) {
 	}
 }
 
-// readyAt returns since when a wait for s would return at once.
+// readyAt reports whether s has its outcome, or an unread signal that it could take, and returns when that arrived.
 func (j Judge) readyAt(s *record.Step) (at int64, ready bool) {
 	if s.Kind == record.SignalStep && !s.Done() {
 		_, unread, found := record.OldestSignal(j.replay.Tx, s.Name)
@@ -102,10 +109,8 @@ func (j Judge) readyAt(s *record.Step) (at int64, ready bool) {
 	return s.Ended, s.Done()
 }
 
-// A function may have given up on a step without cancelling it: after a timeout, or a cancel of the run. A retry leaves
-// such a step dormant. It keeps its failure, and begins again only if the function comes to wait for it.
-
-// NoteRace records the result of a First.
+// NoteRace marks the winner and the rivals of a race. A retry of the run reads these marks to find the steps that the
+// function had given up on: see IsDormant.
 func (j Judge) NoteRace(rivals []*record.Step, winner *record.Step) {
 	for _, s := range rivals {
 		s.Seen.LostAt = j.replay.Taken

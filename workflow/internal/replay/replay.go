@@ -14,7 +14,9 @@ import (
 	"github.com/ringcore/ringcore/workflow/internal/record"
 )
 
-// BeforeWrite precedes each change of the journal. It ends a dry replay, and a turn that has written enough.
+// BeforeWrite must be called before each change of the journal (the run's recorded steps). It holds (suspends) the run
+// if the function has not yet passed all recorded steps. It interrupts the function if this is a dry run, or if this
+// turn (the command that advances the run) has written as much as it may.
 func (r *Replay) BeforeWrite() {
 	r.matcher().checkAllTaken("goes another way")
 	if panicking() {
@@ -30,15 +32,17 @@ func (r *Replay) BeforeWrite() {
 	r.forgetUnaskedRestart()
 }
 
-// Execute calls the function from the top, and then the Undo functions if it has failed. The results count only if
-// r.Stopped is NotStopped. After a Restart, value is its arguments.
+// Execute calls the function from the top, and then its Undo functions if it has failed. The results are valid only if
+// r.Stopped is NotStopped. If the function has returned a Restart, value is the arguments with which the run begins
+// again.
 func (r *Replay) Execute() (value json.RawMessage, failure error) {
 	r.chooseFunction()
 	r.isolate(func() { r.value, r.failure = r.callAndUndo() })
 	return r.value, r.failure
 }
 
-// Play is Execute for a turn of the run. It also notes in the header how far the function has come, unless the Tx has failed.
+// Play advances the run in a turn: it calls Execute, or continues a function that has stayed in memory. Unless the Tx
+// has failed, it then notes in the run's header how far the function has come.
 func (r *Replay) Play() (value json.RawMessage, failure error) {
 	if r.Tx.Capability(ChecksCapability) > 0 {
 		r.Checking = new(Checks)
@@ -72,7 +76,8 @@ func (r *Replay) Play() (value json.RawMessage, failure error) {
 	return value, failure
 }
 
-// Inspect is Execute for "service check". A run may fail; what matters is whether it fits, which r.Stopped tells.
+// Inspect replays the run for "ringcore service check", and changes nothing. It discards the function's result and
+// error. The check asks only whether the code matches the journal, which r.Stopped tells afterwards.
 func (r *Replay) Inspect() {
 	r.Mode = Inspected
 	_, _ = r.Execute()
@@ -129,8 +134,9 @@ func (r *Replay) callAndUndo() (value json.RawMessage, failure error) {
 	return value, failure
 }
 
-// Take returns the function's next step; nil to another goroutine. If the journal lacks the step, begin starts it, and
-// may give it its outcome.
+// Take returns the function's next step. If the journal has a step at this position, Take checks that it matches.
+// Otherwise it calls begin, which starts the step and may give it its outcome at once. Take returns nil if it is called
+// from another goroutine than the function's.
 func (r *Replay) Take(to record.Target, args Arguments, begin func(*record.Step) error) *record.Step {
 	if r.Enter() != nil {
 		return nil
@@ -154,7 +160,8 @@ func (r *Replay) Take(to record.Target, args Arguments, begin func(*record.Step)
 	return s
 }
 
-// CallLocal calls the function of a local step. That must not use the Run, since replays do not call it.
+// CallLocal calls fn, the callback of a workflow.Local. If fn uses the workflow.Run, the run is held: replays skip fn,
+// so they would miss any step that it took.
 func CallLocal[R any](r *Replay, fn func() (R, error)) (R, error) {
 	r.inLocal = true
 	value, err := fn()
@@ -163,7 +170,7 @@ func CallLocal[R any](r *Replay, fn func() (R, error)) (R, error) {
 	return value, err
 }
 
-// pass notes that the function has got past something that the run has recorded.
+// pass notes that the function has got past a step, a wait that a cancel interrupted, or the start of an Undo function.
 func (r *Replay) pass() {
 	r.position++
 	r.gathered = 0
@@ -201,8 +208,9 @@ func (r *Replay) begin(s *record.Step, args Arguments, start func(*record.Step) 
 	r.pass()
 }
 
-// Await returns when s has its outcome, or ErrCanceled if a cancel of the run ends this wait. try gives s its outcome,
-// if that needs no answer. Otherwise the turn ends, until something happens to one of on.
+// Await waits for the outcome of s. It returns ErrCanceled if a cancel of the run interrupts this wait. If s is open,
+// Await calls try, which may settle it at once, as with a signal that is already stored. If s is still open, the turn
+// ends. The function is called again when one of the steps in on has an outcome.
 func (r *Replay) Await(s *record.Step, try func(), on ...*record.Step) error {
 	for {
 		if r.deliverCancel(s, on) {
@@ -227,7 +235,8 @@ func (r *Replay) Await(s *record.Step, try func(), on ...*record.Step) error {
 // deliverCancel begins the wait for s, and reports whether a cancel of the run ends it.
 func (r *Replay) deliverCancel(s *record.Step, on []*record.Step) bool {
 	here := record.WaitPoint{Taken: r.Taken, Step: s.Index}
-	// Before looking at the outcome, which may have come after the cancel.
+	// A recorded cancel comes first. s may have got its outcome since, but a replay must see the cancel at the same
+	// wait.
 	if at := r.nextCanceledWait(); at != nil && *at == here {
 		r.cancelsSeen++
 		r.pass()
@@ -245,7 +254,8 @@ func (r *Replay) deliverCancel(s *record.Step, on []*record.Step) bool {
 	return true
 }
 
-// reach notes that the function has come to a wait for the steps.
+// reach is called when the function comes to a wait for the steps. If the last turn ended at that wait, the replay has
+// caught up.
 func (r *Replay) reach(steps ...*record.Step) {
 	awaited := func(s *record.Step) bool { return slices.Contains(r.Header.Waiting, s.Index) }
 	if r.behind && r.Taken == len(r.Steps) && slices.ContainsFunc(steps, awaited) {
@@ -253,7 +263,8 @@ func (r *Replay) reach(steps ...*record.Step) {
 	}
 }
 
-// noteWait precedes the end of a turn. The next comes when something happens to one of the steps.
+// noteWait records the steps that the function waits for, just before its turn ends. An outcome of any of them causes
+// the next replay.
 func (r *Replay) noteWait(on ...*record.Step) {
 	r.matcher().checkAllTaken("waits")
 	r.behind = false
@@ -263,7 +274,8 @@ func (r *Replay) noteWait(on ...*record.Step) {
 	}
 }
 
-// retake begins s in the place of a step that has failed. Only a replay knows its arguments.
+// retake begins s in place of a failed step, for Workflow.Retry. That must happen during a replay, because the journal
+// does not store a step's arguments.
 func (r *Replay) retake(s *record.Step, args Arguments, begin func(*record.Step) error) *record.Step {
 	if r.Mode != Live || r.Store.Full() {
 		r.Interrupt(Yields)
@@ -317,7 +329,8 @@ func (r *Replay) Receive(s *record.Step) {
 	}
 }
 
-// ReplayEnded calls the function of a run that has ended, without its Undo functions. UndoFrom is that of its course.
+// ReplayEnded replays the function of a run that has ended, without calling its Undo functions. It returns the recorded
+// index of the run's first compensating step, or nil if there is none, and the function's error.
 func (r *Replay) ReplayEnded() (undoFrom *int, failure error) {
 	undoFrom = r.Header.Course.UndoFrom
 	r.Header.Course.ForgetUndoing() // a later release need not fail there
@@ -326,7 +339,7 @@ func (r *Replay) ReplayEnded() (undoFrom *int, failure error) {
 	return undoFrom, failure
 }
 
-// Restart is the error by which a function asks to begin afresh.
+// Restart is the error that Workflow.Restart returns. It asks for the run to begin again with an empty journal.
 type Restart struct {
 	Workflow string
 	Encode   func(r *Replay, former []byte) json.RawMessage // its arguments

@@ -5,28 +5,34 @@ import (
 	"github.com/ringcore/ringcore/workflow/internal/record"
 )
 
-// A replay costs as much as the journal is long, so a run of n steps costs n². A resident function avoids that. At a wait
-// its goroutine blocks, where another would be unwound, and the run's next turn lets it go on:
+// A replay takes time in proportion to the journal (the run's recorded steps), so a run of n steps costs n². A resident
+// function avoids that by staying in memory. At a wait its goroutine blocks instead of being unwound, and the run's
+// next turn (the command that handles its next event) continues it:
 //
 //	running ─ a wait ─▶ blocked ─ Play ─▶ running
 //	                       └─ Dismiss ─▶ dismissed: it unwinds, as any other function does at its wait
 //
-// To go on must equal a replay. That holds while the steps which the function has passed are those of the journal:
+// Continuing must have the same effect as a replay. A plain cache of goroutines would not ensure that: a turn may be
+// rolled back after the function has seen it, or another node may advance the run. The invariant is that the steps
+// which the function has passed are exactly those of the stored journal. It holds for three reasons:
 //
-//   - The host keeps a resident only while this node's own commands make the records; see txstate.Residents.
-//   - Each turn that calls the function takes the resident first, so the journal has no step that the resident lacks.
-//   - A step that is done never changes, unless a retry takes it back or the run gets a new journal. The header tells of both.
+//   - The host, which runs the node's partitions, drops a resident function whenever the stored records may differ from
+//     what this node's own commands have written; see txstate.Residents.
+//   - Each turn that calls the function first takes the resident one from the host. So no other call adds steps behind
+//     its back.
+//   - A finished step changes only if the run is retried or gets a new journal. Resume sees both in the run's header.
 //
-// The rest may have changed, so Resume takes the new header, and reads the open steps again.
+// The header and the unfinished steps may change between turns, so Resume reads those again.
 
-// A shorter journal is cheap to replay, so its function leaves the node's room to others.
+// A function stays in memory only once its run has this many steps, or this many bytes of values. A shorter run is
+// cheap to replay, and would only take memory from the long ones.
 const (
 	residentSteps = 8
 	residentBytes = 16 << 10
 )
 
-// ResidentCapability lets tests try a resident workflow both ways, however short its runs are. Its versions are
-// neverResident and alwaysResident.
+// ResidentCapability is a switch for tests, which overrides the thresholds above. With the version alwaysResident, the
+// function of a workflow with Resident stays in memory at each wait. With neverResident it is always replayed.
 const ResidentCapability = "ringcoretest.resident"
 
 const (
@@ -43,7 +49,7 @@ const (
 	dismissed
 )
 
-// residence is what a function needs to outlast its turn.
+// residence is the state that a function needs to stay in memory from one turn to the next.
 type residence struct {
 	allowed    bool
 	always     bool // a test has it stay at each wait
@@ -60,13 +66,14 @@ type residence struct {
 
 var _ txstate.Resident = (*Replay)(nil)
 
-// AllowResidence precedes Play. The caller must then call Stay or Leave.
+// AllowResidence lets the function block at a wait. Call it before Play, and afterwards call Stay or Leave, or the
+// goroutine leaks.
 func (r *Replay) AllowResidence() {
 	tested := r.Tx.Capability(ResidentCapability)
 	r.residence = residence{allowed: tested != neverResident, always: tested == alwaysResident, replayed: len(r.Steps)}
 }
 
-// CountBatch notes that the function has got the items and outcomes of a batch.
+// CountBatch adds the items and outcomes of a batch to the estimate of the function's memory.
 func (r *Replay) CountBatch(b *record.Batch) {
 	const outcomeBytes = 32
 	r.residence.batchBytes += b.ItemBytes + b.ResultBytes + outcomeBytes*b.Items
@@ -90,7 +97,9 @@ func (r *Replay) mayStay() bool {
 	return r.residence.allowed && worthwhile
 }
 
-// awaitRoom precedes a new step. One long outcome fills a turn, and BeforeWrite would then unwind the function after each.
+// awaitRoom is called before a new step. If this turn has written as much as it may, a resident function blocks until
+// the next turn. Otherwise BeforeWrite would unwind it, and since one large outcome uses up a turn's budget, a run with
+// large outcomes would be replayed at every step.
 func (r *Replay) awaitRoom() {
 	for r.Store.Full() && r.mayStay() && !panicking() {
 		r.matcher().checkAllTaken("goes another way")
@@ -98,7 +107,8 @@ func (r *Replay) awaitRoom() {
 	}
 }
 
-// endTurn returns in a later turn if the function is resident, and else not at all.
+// endTurn ends the present turn. A resident function blocks here, and endTurn returns when a later turn continues it.
+// Any other function is unwound by a panic.
 func (r *Replay) endTurn(why Stop) {
 	if !r.mayStay() {
 		r.Interrupt(why)
@@ -117,8 +127,9 @@ func (r *Replay) endTurn(why Stop) {
 	r.proceed()
 }
 
-// Stay hands a blocked function to the host, after its turn has saved the run. It reports false if the function is not
-// blocked after a sound turn, or the node has no room.
+// Stay hands the blocked function to the host, which keeps it until the next turn. Call it after the run is saved. It
+// reports false if the function is not blocked, the run is suspended, the Tx has failed, or the node has no memory left
+// for it.
 func (r *Replay) Stay() bool {
 	res := &r.residence
 	if res.presence != blocked || r.Stopped == Misfits || r.Tx.Err() != nil {
@@ -143,8 +154,9 @@ func (r *Replay) Stay() bool {
 
 // Resume prepares a resident function for Play in another turn. It reports false if the run must be replayed instead.
 //
-// That is also so whenever the journal has doubled. Otherwise a function that is not deterministic would be found only
-// at the next failover, together with all its other runs. These replays together read each step twice at most.
+// Resume also asks for a replay whenever the journal has doubled since the last one. Otherwise a nondeterministic
+// function would be found only at the next failover, which would suspend all its runs at once. Because of the doubling,
+// these replays together cost at most twice as much as one replay of the whole journal.
 func (r *Replay) Resume(run record.Run) bool {
 	res := &r.residence
 	doubled := len(r.Steps) >= 2*max(res.replayed, residentSteps)

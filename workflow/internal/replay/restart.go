@@ -13,10 +13,11 @@ type restartAdvice struct {
 
 // ShouldRestart is workflow.Run.ShouldRestart.
 //
-// What the function has used of the journal cannot decide alone. A release may add the call to a loop whose runs are long
-// already, or read an outcome that it has ignored so far. A replay would then restart in the middle of the journal, and
-// the run would be held. So the answer turns true only where no earlier turn has been, and the header records that
-// place. A false answer needs no record.
+// The answer cannot simply be whether the function has used a quarter of a limit. A deploy may add the call to a loop
+// whose runs are long already, or may read an outcome that the old code ignored. A replay would then restart before the
+// end of its recorded steps, and the run would be suspended as a mismatch. So the answer becomes true only at a point
+// that no earlier call of the function has passed. The header records that point, and replays get false before it and
+// true from it on.
 //
 // The answer is also false until the function has passed a step or a wait since it first asked. The steps before a loop run
 // again after each restart. If they alone made the answer true, the loop would restart for ever without doing a round.
@@ -42,15 +43,16 @@ func (r *Replay) ShouldRestart() bool {
 	return true
 }
 
-// forgetUnaskedRestart precedes each write. A release that was rolled back goes on without asking, so ShouldRestart must
-// find a later place when it returns.
+// forgetUnaskedRestart is called before each write to the journal. It deletes the recorded point unless this call has
+// been told to restart. After a rollback, code without ShouldRestart takes steps beyond that point. If the newer code
+// is deployed again, it must not restart before those steps.
 func (r *Replay) forgetUnaskedRestart() {
 	if !r.restart.given {
 		r.Header.Course.ForgetRestartAdvice()
 	}
 }
 
-// countCall returns the number of earlier calls since the function's last step.
+// countCall counts a call of ShouldRestart, and returns how many came before it since the function's last step.
 func (a *restartAdvice) countCall(taken int) int {
 	if a.taken != taken {
 		a.taken = taken
@@ -60,8 +62,8 @@ func (a *restartAdvice) countCall(taken int) int {
 	return a.calls - 1
 }
 
-// NoteUse advises a restart from a quarter of a limit on. Status warns beyond a half. So a loop whose rounds are alike
-// gets no warning, unless a single round deserves one.
+// NoteUse makes a restart due once the function has used a quarter of a limit. The cluster's status warns only beyond a
+// half, which leaves another quarter for the round of the loop that is under way.
 func (r *Replay) NoteUse(used, limit int) {
 	if used >= limit/4 {
 		r.restart.due = true

@@ -9,7 +9,8 @@ import (
 	"github.com/ringcore/ringcore/workflow/internal/record"
 )
 
-// Code is what a release declares in one service. Only LateGoroutine changes once the service is built.
+// Code is the workflow functions, changes and methods that the running program declares in one service. Once the
+// service is built, only the field LateGoroutine changes.
 type Code struct {
 	Service   string
 	Functions map[string]Function   // by workflow
@@ -20,15 +21,26 @@ type Code struct {
 	LateGoroutine atomic.Pointer[string] // a workflow whose Run was used after its turn
 }
 
-// Function is that of a workflow, with its arguments and its result as JSON.
+// Function is a workflow's function, wrapped so that it takes its arguments and returns its result as JSON.
 type Function func(r *Replay, args json.RawMessage) (json.RawMessage, error)
 
-// Replay is one call of a workflow's function against the journal.
+// Replay is one call of a workflow's function against the run's journal (its recorded steps).
 //
-// A turn calls the function from the top, and a Replay hands it the recorded outcomes until it has caught up. The call
-// ends with the turn, unless it is resident: see resident.go. A call that took another path than the last would get the outcomes of other
-// steps, so only this package moves a Replay forward. Others read its exported fields: to name steps and word errors
-// during the call, and afterwards to end or hold the run, or to plan a retry.
+// A run must outlive its process, and Go cannot store a goroutine's stack. So each turn (a command that handles one
+// event of the run) calls the function from the top. The Replay hands it the recorded outcomes until it has caught up,
+// and then begins its new steps. The call ends with the turn, unless the function stays in memory: see resident.go.
+//
+// It is not enough to give the function's nth step the nth outcome. After a deploy, or with nondeterministic code, the
+// function may take another path, and would act on the outcomes of other steps. Three invariants prevent that:
+//
+//   - Steps[:Taken] have been compared with what the function has asked for.
+//   - The function adds nothing to the journal until it has passed all that the run has recorded. So code that does not
+//     match is found before it has had an effect, and a dry run can stop at the first write.
+//   - Whatever depends on timing, such as the wait that a cancel interrupts, is recorded when it first happens, and
+//     later calls read that record.
+//
+// To keep these, only this package moves a Replay forward. Other packages read its exported fields: during the call to
+// word errors, and afterwards to end or suspend the run, or to plan a retry.
 type Replay struct {
 	record.Run
 	Code     *Code
@@ -89,7 +101,7 @@ func New(run record.Run, code *Code, o record.Origin, steps []*record.Step) *Rep
 	return &Replay{Run: run, Code: code, Key: string(run.Tx.Key()), Origin: o, Steps: steps, behind: len(run.Header.Waiting) > 0}
 }
 
-// DryRun returns another replay of r's journal, which changes neither that nor r.
+// DryRun returns a new replay of the same journal. It works on copies, so it changes neither the stored run nor r.
 func (r *Replay) DryRun() *Replay {
 	again := &Replay{Run: r.Scratch(r.Tx), Code: r.Code, Key: r.Key, Origin: r.Origin, Mode: max(Dry, r.Mode), Checking: r.Checking}
 	again.choice = r.choice

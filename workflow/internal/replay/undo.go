@@ -24,7 +24,8 @@ func (r *Replay) AddUndo(fn func() error) {
 	r.Undos = append(r.Undos, Undo{fn: fn, Before: r.Taken})
 }
 
-// undoAll lets the open steps end, so that nothing happens after its compensation, and calls the Undo functions.
+// undoAll compensates a function that has failed. It first cancels the open steps and waits for them, so that no step
+// takes effect after its own compensation. It then calls the Undo functions in reverse order.
 func (r *Replay) undoAll() {
 	r.matcher().beginUndoing()
 	r.countUndos()
@@ -49,7 +50,8 @@ func (r *Replay) undoAll() {
 	}
 }
 
-// countUndos only warns of a missing Undo function, since a release may remove one that cannot succeed.
+// countUndos warns if the code registers fewer Undo functions than it did when the run failed. It does not suspend the
+// run, since the author may have removed one on purpose because it could never succeed.
 func (r *Replay) countUndos() {
 	c := &r.Header.Course
 	if r.Mode < Dry && c.UndoFrom != nil && len(r.Undos) < c.Undos {
@@ -73,7 +75,8 @@ func (r *Replay) finish(steps []*record.Step) {
 	}
 }
 
-// SkipUndo has later replays pass over the Undo function in which this one has stopped.
+// SkipUndo records that later replays must skip the Undo function in which this replay has stopped, for
+// Workflow.SkipUndo.
 func (r *Replay) SkipUndo() {
 	skip := r.InUndo
 	skip.To = len(r.Steps)
@@ -92,7 +95,8 @@ func (r *Replay) SkipOfUndo() *record.UndoCall {
 	return nil
 }
 
-// passOver takes the place of an Undo function that is skipped.
+// passOver is called instead of an Undo function that an operator has skipped. It moves the replay past that function's
+// recorded steps, and cancels and awaits those that are still open.
 func (r *Replay) passOver(skip *record.UndoCall) {
 	r.Taken = skip.To
 	r.position = skip.Position
@@ -103,7 +107,9 @@ func (r *Replay) passOver(skip *record.UndoCall) {
 	}
 }
 
-// noteUndoing is called once undoing has an effect, or shows. Until then a release may still let the run go forward.
+// noteUndoing records in the header that the run has begun to compensate, after which every replay must fail at the
+// same place. It is called as late as possible: when compensation writes, waits or ends. Until then, a deploy that
+// fixes the failure can still let the run continue.
 func (r *Replay) noteUndoing() {
 	if r.Undoing {
 		r.Header.Course.BeginUndoing(r.UndoFrom)

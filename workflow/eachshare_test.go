@@ -46,7 +46,7 @@ func (c badTenth) check(t *testing.T) {
 		}
 		t.Logf("%d good items and %d retries in %v", done.Load(), retries.Load(), time.Since(began))
 		if done.Load() < good || retries.Load() < 2 {
-			t.Error("first tries and retries must both get their turn")
+			t.Error("first tries and retries must both get their share")
 		}
 	}, task.By(work))
 }
