@@ -227,7 +227,7 @@ func TestRetriedCancelMeansTheRunThatItMeantAtFirst(t *testing.T) {
 }
 
 func TestCancelThatHasWaitedForItsMethodLeavesALaterRunAlone(t *testing.T) {
-	for _, lacking := range []time.Duration{time.Minute, 2 * time.Hour} { // after an hour it fails, and is parked
+	for _, lacking := range []time.Duration{time.Minute, 3 * time.Hour} { // the longer time gets it parked
 		tellOfJobs(t, cancelsJob, func(_ *testing.T, s story, p *provider) {
 			s.pause(true)
 			s.tellJob(jobCancel)
