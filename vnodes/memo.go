@@ -11,7 +11,7 @@ type Memo struct {
 	Purges   uint32 // how often the command has called Purge
 	Value    any    // belongs to that package; nil at first
 	Cause    uint64 // tells a deferred call from the key's others, also after a restore has brought it back; else 0
-	Due      int64  // when the message was sent or the timer was due, or else when it first failed, in microseconds since 1970; 0 in other calls
+	Due      int64  // when the message was sent or the timer was due, also in a retry, in microseconds since 1970; 0 in other calls
 }
 
 // Memo returns the memo of the call.
