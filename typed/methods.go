@@ -84,7 +84,7 @@ func (m Methods) Command(tx *ringcore.Tx, cmd []byte) ([]byte, error) {
 	if f.internal && !tx.Deferred() {
 		return nil, ringcore.Errorf(wire.Refused, "the command %q is internal: only timers, messages and tasks run it", f.name)
 	}
-	if err := f.admitInTurn(tx); err != nil {
+	if err := f.admitCall(tx); err != nil {
 		return nil, err
 	}
 	defer f.release()
@@ -109,7 +109,7 @@ func (m Methods) Query(tx *ringcore.Tx, q []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := f.admitInTurn(tx); err != nil {
+	if err := f.admitCall(tx); err != nil {
 		return nil, err
 	}
 	defer f.release()

@@ -89,7 +89,7 @@ type request struct {
 	// Set by admit.
 	unknown  string // the path of an argument that the method lacks
 	reserved memory.Reserved
-	turn     memory.Turn
+	place    memory.Place
 }
 
 // byHTTP reports whether args is an HTTP caller's JSON. The vnode reads that strictly into its own release's type, so it
@@ -198,9 +198,9 @@ func (f *Method) rounding(argument string) ringcore.Warning {
 	return ringcore.Warning{Kind: valueChanged, Subject: f.name + "." + argument, Text: text}
 }
 
-// admitInTurn is admit for a command or a query, which also checks its caller. A command waits until few enough others
+// admitCall is admit for a command or a query, which also checks its caller. A command waits until few enough others
 // run. A query has done so in its node's pool.
-func (r *request) admitInTurn(tx *ringcore.Tx) error {
+func (r *request) admitCall(tx *ringcore.Tx) error {
 	if err := r.checkCaller(tx); err != nil {
 		return err
 	}
@@ -208,7 +208,7 @@ func (r *request) admitInTurn(tx *ringcore.Tx) error {
 	if err != nil || r.kind == query {
 		return err
 	}
-	r.turn, err = memory.TakeTurn()
+	r.place, err = memory.TakePlace()
 	if err != nil {
 		r.release()
 	}
@@ -216,7 +216,7 @@ func (r *request) admitInTurn(tx *ringcore.Tx) error {
 }
 
 func (r *request) release() {
-	r.turn.End()
+	r.place.Release()
 	r.reserved.Release()
 }
 

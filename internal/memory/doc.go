@@ -8,7 +8,7 @@
 //	use                               its size is known         limited by
 //	requests and replies, as bytes    as they are read          Budget, through an Account
 //	decoded arguments                 by an estimate            Admission, and Reserve
-//	what a handler reads and builds   never                     how many run at once: Turn
+//	what a handler reads and builds   never                     how many run at once: Place
 //	a copy of a large stored value    when it has been found    how many are made at once: Clone
 //
 // [Shares] divides the memory between requests, memtables and the record cache. The package starts no goroutine.

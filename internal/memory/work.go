@@ -20,27 +20,27 @@ import (
 const (
 	fullDecoded, leastDecoded = 1 << 30, 64 << 20
 
-	// turnMemory is the memory that is assumed for each running handler, which may hold a few copies of a value of 8 MiB.
-	turnMemory = 64 << 20
-	leastTurns = 4
+	// placeMemory is the memory that is assumed for each running handler, which may hold a few copies of a value of 8 MiB.
+	placeMemory = 64 << 20
+	leastPlaces = 4
 
-	// A caller that has waited this long for a Turn stops counting the present holders: after shortLapse if the heap has
-	// room, and otherwise after longLapse. See turnSet.
+	// A caller that has waited this long for a Place stops counting the present holders: after shortLapse if the heap has
+	// room, and otherwise after longLapse. See placeSet.
 	shortLapse, longLapse = 20 * time.Millisecond, 2 * time.Second
 
-	turnPatience = 3 * time.Second
+	placePatience = 3 * time.Second
 )
 
 var (
 	decoded = sync.OnceValue(func() *Budget { return NewBudget(min(max(Allowed()/4, leastDecoded), fullDecoded)) })
-	turns   = sync.OnceValue(newTurns)
+	places  = sync.OnceValue(newPlaces)
 )
 
-func newTurns() *turnSet { return &turnSet{limit: uint32(Turns()), tight: HeapIsTight} }
+func newPlaces() *placeSet { return &placeSet{limit: uint32(Places()), tight: HeapIsTight} }
 
-// Turns returns how many handlers may run at once while it is unknown what they will allocate: one for each turnMemory that
-// the process may use, and at least leastTurns.
-func Turns() int { return int(min(max(Allowed()/turnMemory, leastTurns), 1<<20)) }
+// Places returns how many handlers may run at once while it is unknown what they will allocate: one for each placeMemory that
+// the process may use, and at least leastPlaces.
+func Places() int { return int(min(max(Allowed()/placeMemory, leastPlaces), 1<<20)) }
 
 func pauses() system.Backoff {
 	return system.Backoff{First: 100 * time.Microsecond, Limit: 20 * time.Millisecond}
@@ -90,53 +90,53 @@ func (r Reserved) Release() {
 	}
 }
 
-// Turn is a permit of the semaphore that limits how many handlers run at once. It has nothing to do with a vnode's turn.
-type Turn struct {
-	set        *turnSet
+// Place is one unit of the semaphore that limits how many handlers run at once.
+type Place struct {
+	set        *placeSet
 	generation uint32
 }
 
-// TakeTurn waits until fewer than [Turns] others hold a Turn, and fails with a Refusal after turnPatience. Queries do not
+// TakePlace waits until fewer than [Places] others hold a Place, and fails with a Refusal after placePatience. Queries do not
 // call it: their node's pool has a limit of the same kind.
-func TakeTurn() (Turn, error) { return turns().take() }
+func TakePlace() (Place, error) { return places().take() }
 
-// turnSet is a counting semaphore whose permits expire.
+// placeSet is a counting semaphore whose places expire.
 //
 // Nobody knows beforehand how much a service's code will allocate, so the only thing to limit is how many handlers run.
 // Without a limit, a thousand calls with large replies would each be preempted with a reply half built. But an ordinary
 // semaphore would let a few handlers that sleep or hang stop all others, although they may hold next to no memory.
 //
-// So permits belong to a generation, and only those of the present generation count. A caller that has waited for too long
-// in one generation begins the next, in which all permits are free. Too long is 20 ms while the heap has room, and 2 s
+// So places belong to a generation, and only those of the present generation count. A caller that has waited for too long
+// in one generation begins the next, in which all places are free. Too long is 20 ms while the heap has room, and 2 s
 // while it is tight, when the holders probably do use memory. Slow handlers therefore limit the rate at which others start,
-// and cannot stop them. The End of an earlier generation's Turn does nothing, so the count is never too low for the present
+// and cannot stop them. The Release of an earlier generation's Place does nothing, so the count is never too low for the present
 // one.
-type turnSet struct {
+type placeSet struct {
 	limit uint32
 	tight func() bool   // reports whether the heap has little room
-	state atomic.Uint64 // generation<<32 | its turns that are taken
+	state atomic.Uint64 // generation<<32 | its places that are taken
 }
 
 // take waits until try succeeds.
-func (s *turnSet) take() (Turn, error) {
-	t, ok := s.try()
+func (s *placeSet) take() (Place, error) {
+	p, ok := s.try()
 	if ok {
-		return t, nil
+		return p, nil
 	}
-	runtime.Gosched() // most turns last microseconds
+	runtime.Gosched() // most places are held for microseconds
 	began := time.Now()
 	pause := pauses()
-	generation := t.generation
+	generation := p.generation
 	since := began
 	for {
-		t, ok = s.try()
+		p, ok = s.try()
 		switch {
 		case ok:
-			return t, nil
-		case time.Since(began) > turnPatience:
-			return Turn{}, Refusal()
-		case t.generation != generation:
-			generation = t.generation
+			return p, nil
+		case time.Since(began) > placePatience:
+			return Place{}, Refusal()
+		case p.generation != generation:
+			generation = p.generation
 			since = time.Now()
 		case time.Since(since) > longLapse, time.Since(since) > shortLapse && !s.tight():
 			s.lapse(generation)
@@ -146,22 +146,22 @@ func (s *turnSet) take() (Turn, error) {
 	}
 }
 
-// try takes a turn if one is free. The result has the present generation in either case.
-func (s *turnSet) try() (Turn, bool) {
+// try takes a place if one is free. The result has the present generation in either case.
+func (s *placeSet) try() (Place, bool) {
 	for {
 		state := s.state.Load()
-		t := Turn{set: s, generation: uint32(state >> 32)}
+		p := Place{set: s, generation: uint32(state >> 32)}
 		if uint32(state) >= s.limit {
-			return t, false
+			return p, false
 		}
 		if s.state.CompareAndSwap(state, state+1) {
-			return t, true
+			return p, true
 		}
 	}
 }
 
 // lapse begins the generation after the given one, unless another waiter has done so.
-func (s *turnSet) lapse(generation uint32) {
+func (s *placeSet) lapse(generation uint32) {
 	for {
 		state := s.state.Load()
 		if uint32(state>>32) != generation || s.state.CompareAndSwap(state, uint64(generation+1)<<32) {
@@ -170,11 +170,11 @@ func (s *turnSet) lapse(generation uint32) {
 	}
 }
 
-// End gives the turn back. It does nothing for the zero Turn.
-func (t Turn) End() {
-	for t.set != nil {
-		state := t.set.state.Load()
-		if uint32(state>>32) != t.generation || t.set.state.CompareAndSwap(state, state-1) {
+// Release gives the place back. It does nothing for the zero Place.
+func (p Place) Release() {
+	for p.set != nil {
+		state := p.set.state.Load()
+		if uint32(state>>32) != p.generation || p.set.state.CompareAndSwap(state, state-1) {
 			return
 		}
 	}

@@ -30,23 +30,23 @@ func TestReserveWaitsForRoom(t *testing.T) {
 	})
 }
 
-func TestTurnsOfHungHandlersLapse(t *testing.T) {
+func TestPlacesOfHungHandlersLapse(t *testing.T) {
 	for tight, lapse := range map[bool]time.Duration{false: shortLapse, true: longLapse} {
 		bubble.Run(t, func(t *testing.T) {
-			s := &turnSet{limit: 1, tight: func() bool { return tight }}
+			s := &placeSet{limit: 1, tight: func() bool { return tight }}
 			hung, _ := s.take()
 			began := time.Now()
 			next, err := s.take()
 			if took := time.Since(began); err != nil || took < lapse || took > lapse+2*shortLapse {
-				t.Errorf("the next turn began after %v, want %v: %v", took, lapse, err)
+				t.Errorf("the next place was taken after %v, want %v: %v", took, lapse, err)
 			}
-			hung.End()
+			hung.Release()
 			if _, ok := s.try(); ok {
-				t.Error("a turn that had lapsed has freed another's")
+				t.Error("a place that had lapsed has freed another's")
 			}
-			next.End()
+			next.Release()
 			if _, ok := s.try(); !ok {
-				t.Error("a turn that has ended still counts")
+				t.Error("a place that was released still counts")
 			}
 		})
 	}

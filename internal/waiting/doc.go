@@ -32,8 +32,8 @@
 //	the partition's worker     host's fairqueue      fair, by time used        the recent run time of its key
 //	the rate of flushes        host's diskqueue      by arrival, for a second  unknown; see [Ticket.Guess]
 //
-// A query whose handler may be slow waits in the host's querypool instead. There keys take turns, and a query needs the
-// recent run time of its method. The snapshots that such queries read are in the host's package undo.
+// A query whose handler may be slow waits in the host's querypool instead. It serves keys round-robin, and a query needs
+// the recent run time of its method. The snapshots that such queries read are in the host's package undo.
 //
 // Two limits lie before the node, where there is no ticket yet, and use only [ShareFactor]: a key's share of a
 // connection in the Go client, and an end user's share of the public port in httpguard.

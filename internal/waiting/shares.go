@@ -1,8 +1,8 @@
 package waiting
 
-// ShareFactor is how many times as much as is free one holder may have of something that cannot be taken back. So one
-// alone gets three quarters, and the next three quarters of the rest. A larger factor would leave the others too little
-// on a small node, where there are only a dozen turns for memory.
+// ShareFactor limits one holder of a resource that cannot be taken back: it may hold this many times as much as is still
+// free. So the first holder can get three quarters, and the next three quarters of the rest. A larger factor would leave
+// the others too little on a small node, where only a dozen queries may start at once.
 const ShareFactor = 3
 
 // Shares hands out the units of something that a request keeps until its handler returns.
@@ -18,11 +18,11 @@ type Shares struct {
 	held *[accounts]int32 // nil before the first use
 }
 
-// accounts is how many there are. They are found by hash and never removed, which costs a request a few nanoseconds. Two
+// accounts is the size of the table of accounts. An account is found by hash and never removed, which is cheap. Two
 // that collide count as one, and with this number a request meets a given flood's account once in some thousand times.
 const accounts = 1 << 14
 
-// accountsOf returns those of t, the narrowest last.
+// accountsOf returns the indexes of t's four accounts, the narrowest last.
 func accountsOf(t *Ticket) [4]ID {
 	return [...]ID{t.Service % accounts, (t.Service + t.Caller) % accounts, t.Method % accounts, t.Key % accounts}
 }
@@ -57,14 +57,15 @@ func (s *Shares) add(t *Ticket, units int32) {
 	}
 }
 
-// WriteOff replaces the unit of a request that is overdue by a new one. The old one goes on counting against the
-// request's method and key, which bounds how many a hung method can hold. Settle must follow when the request ends.
+// WriteOff frees the unit of an overdue request for others, although its handler still runs. The unit goes on
+// counting against the request's method and key, which bounds how many a hung method can hold. Settle must follow
+// when the request ends.
 func (s *Shares) WriteOff(t *Ticket) {
 	s.Give(t)
 	s.addDebt(t, 1)
 }
 
-// Settle ends what WriteOff has begun.
+// Settle stops counting a unit that was written off against t's method and key.
 func (s *Shares) Settle(t *Ticket) { s.addDebt(t, -1) }
 
 func (s *Shares) addDebt(t *Ticket, units int32) {

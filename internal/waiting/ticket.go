@@ -2,7 +2,7 @@ package waiting
 
 import "time"
 
-// ID is the hash of a name. Two names with one ID only share a turn, so 32 bits are enough.
+// ID is the hash of a name. Two names with one ID are only queued as if they were one, so 32 bits are enough.
 type ID uint32
 
 // Class is the kind of work that a request is.
@@ -10,7 +10,7 @@ type Class uint8
 
 // The classes.
 const (
-	Upkeep   Class = iota // not a command or a query, but an effect or a message of a log; it has no other facts
+	Upkeep   Class = iota // not a command or a query, but an effect or a message of a log; the ticket's other fields are zero
 	Call                  // a caller's command or query
 	Ending                // a command that ends a transaction
 	Deferred              // a command for timers, messages or tasks, which the toolkit sends again if it fails
@@ -39,7 +39,7 @@ type Ticket struct {
 const CommitTime = 50 * time.Millisecond
 
 // SetDeadline notes the deadline of a request that has arrived now. commit is CommitTime, or longer among distant nodes.
-// A hasty request keeps only a tenth of its time.
+// That time is kept back for the commit, but never more than a tenth of what the request has left.
 func (t *Ticket) SetDeadline(deadline, now time.Time, commit time.Duration) {
 	if deadline.IsZero() {
 		return
@@ -49,25 +49,27 @@ func (t *Ticket) SetDeadline(deadline, now time.Time, commit time.Duration) {
 	t.reserve = min(t.Allowed/10, commit)
 }
 
-// MustRun reports whether a refusal would do harm. That of a retry leaves its caller with "maybe", and that of a
-// transaction's end leaves keys locked.
+// MustRun reports whether a refusal would do harm. Refusing a retry leaves its caller unsure whether the first try has
+// run, and refusing the end of a transaction leaves keys locked.
 func (t *Ticket) MustRun() bool { return t.Retry || t.Class == Ending }
 
 // BeginsWork reports whether the request is new work, and not a part of work that was accepted earlier.
 func (t *Ticket) BeginsWork() bool { return !t.MustRun() && t.Class != Deferred }
 
-// TakesTurns reports whether a caller waits for the request, so that it is queued by its key and caller.
-func (t *Ticket) TakesTurns() bool { return t.Class == Call || t.Class == Ending }
+// QueuesFairly reports whether a caller waits for the request, so that it is queued by its key and caller.
+func (t *Ticket) QueuesFairly() bool { return t.Class == Call || t.Class == Ending }
 
-// BeginBy returns when the request must leave a queue, if it needs so much time after that. The request has a deadline.
+// BeginBy returns the latest time at which the request may leave a queue, if its work then takes need. The request must
+// have a deadline.
 func (t *Ticket) BeginBy(need time.Duration) time.Time { return t.Deadline.Add(-t.reserve - need) }
 
-// InTime reports whether the request can still end in time, if it leaves a queue at some moment.
+// InTime reports whether the request can still end in time, if it leaves a queue at the time at and then takes need.
 func (t *Ticket) InTime(at time.Time, need time.Duration) bool {
 	return t.Deadline.IsZero() || !at.After(t.BeginBy(need))
 }
 
-// Guess is what a request is taken to need after a queue that cannot tell: half of what it has left when it joins.
+// Guess returns the need to pass to BeginBy for a queue that has no estimate of its own: half of the time that the request
+// had left when it joined the queue.
 func (t *Ticket) Guess(joined time.Time) time.Duration { return max(t.BeginBy(0).Sub(joined)/2, 0) }
 
 // overdueAfter is how many reserves after its deadline a request is overdue. A request passes up to two nodes, and each
@@ -75,5 +77,5 @@ func (t *Ticket) Guess(joined time.Time) time.Duration { return max(t.BeginBy(0)
 // the caller.
 const overdueAfter = 4
 
-// Overdue returns from when on nobody waits for the request any longer. The request has a deadline.
+// Overdue returns the time after which no reply can reach the caller. The request must have a deadline.
 func (t *Ticket) Overdue() time.Time { return t.Deadline.Add(overdueAfter * t.reserve) }

@@ -181,7 +181,7 @@ func (d *desks) fillLog(leader *node.Node) {
 	})
 }
 
-// Commands that have waited for the log take turns too.
+// Commands that have waited for the log are queued fairly too.
 func TestHotKeyAfterAFullLog(t *testing.T) {
 	withDesks(t, func(t *testing.T, d *desks) {
 		leader := d.SettledLeaderOf("desk", "", d.keys[0])
@@ -216,7 +216,7 @@ func TestFreezeAwaitsCommandsThatWaitForTheLog(t *testing.T) {
 	})
 }
 
-// Turns are by time, so a key with quick commands gets many for each of the hot key's.
+// Keys share the worker by time, so a key with quick commands runs many for each of the hot key's.
 func TestHotKeyLeavesTimeForQuickCallsAndMessages(t *testing.T) {
 	withDesks(t, func(t *testing.T, d *desks) {
 		door := d.inProcess()
@@ -247,7 +247,7 @@ func TestHotKeyRefusesTheUserWhoFloodsIt(t *testing.T) {
 	})
 }
 
-// The calls that have waited for an election take turns too.
+// The calls that have waited for an election are queued fairly too.
 func TestHotKeyThroughAFailover(t *testing.T) {
 	withDesks(t, func(t *testing.T, d *desks) {
 		leader := d.SettledLeaderOf("desk", "", d.keys[0])

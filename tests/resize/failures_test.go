@@ -30,8 +30,8 @@ func TestCrashAtEveryStep(t *testing.T) {
 	testenv.SlowUnderRace(t)
 	t.Parallel()
 	first, soak := testenv.Rand(t).IntN(3), testenv.Soaking()
-	for turn, name := range []string{"follower", "leader", "all"} {
-		pick := []func(*node.Node) bool{follows, leads, anyNode}[turn]
+	for kind, name := range []string{"follower", "leader", "all"} {
+		pick := []func(*node.Node) bool{follows, leads, anyNode}[kind]
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			simulate(t, 3, node.Config{Services: withStations(0)}, func(t *testing.T, c *testcluster.Cluster, h *hooks) {
@@ -41,7 +41,7 @@ func TestCrashAtEveryStep(t *testing.T) {
 				time.Sleep(time.Second)
 				var victims []*node.Node
 				for i, point := range wire.ResizeFailpoints() {
-					if !soak && (first+i)%3 != turn {
+					if !soak && (first+i)%3 != kind {
 						continue
 					}
 					if point == wire.ResizeCopied { // the victim may have passed it already

@@ -119,12 +119,12 @@ func decodeFollowed(e *vnodes.Endpoint, reply []byte) ([]byte, error) {
 		return decode(e, reply, wire.Internal)
 	}
 	for {
-		turn, err := memory.TakeTurn()
+		place, err := memory.TakePlace()
 		if err != nil {
-			continue // an error would hide this reply for good; turns come, if only by lapsing
+			continue // an error would hide this reply for good; a place becomes free at the latest when it lapses
 		}
 		text, err := decode(e, bytes.Clone(reply), wire.Internal)
-		turn.End()
+		place.Release()
 		return text, err
 	}
 }

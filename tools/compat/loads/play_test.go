@@ -43,7 +43,7 @@ type stream struct {
 
 	calls        int
 	start, every time.Duration
-	key, keys    int // it calls so many keys in turn, from that one on; all are of one partition
+	key, keys    int // it calls this many keys round-robin, beginning at key; all are of one partition
 
 	takes    time.Duration // in the handler, or hangs
 	deadline time.Duration

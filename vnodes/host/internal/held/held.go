@@ -48,7 +48,7 @@ func (h *Requests) wakeBy(t time.Time) {
 
 // HasCalls reports whether a caller waits for one of the requests.
 func (h *Requests) HasCalls() bool {
-	return slices.ContainsFunc(h.requests, func(r *wire.Request) bool { return r.Ticket().TakesTurns() })
+	return slices.ContainsFunc(h.requests, func(r *wire.Request) bool { return r.Ticket().QueuesFairly() })
 }
 
 // TakeAll removes and returns all requests.

@@ -8,10 +8,10 @@ import (
 	"time"
 )
 
-// Lull lasts while anybody asks for it. The zero value does not.
+// Lull is a pause of slow timers and messages, which lasts while any request for it is in force. The zero value has none.
 type Lull struct {
 	mu    sync.Mutex
-	asked map[any]time.Time // until when, by who has asked
+	asked map[any]time.Time // when the request of each asker expires
 }
 
 // Ask has the lull last for d from now. It replaces what the same asker has asked for.
@@ -25,7 +25,7 @@ func (l *Lull) Ask(asker any, d time.Duration) {
 	l.asked[asker] = time.Now().Add(d)
 }
 
-// End takes Ask back.
+// End withdraws the asker's request.
 func (l *Lull) End(asker any) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -40,7 +40,7 @@ func (l *Lull) Lasts() bool {
 	return len(l.asked) > 0
 }
 
-// forgetEnded drops what was asked for until before now. mu is held.
+// forgetEnded drops the requests that have expired. mu is held.
 func (l *Lull) forgetEnded() {
 	now := time.Now()
 	maps.DeleteFunc(l.asked, func(_ any, until time.Time) bool { return !until.After(now) })

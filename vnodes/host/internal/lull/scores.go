@@ -19,7 +19,8 @@ const (
 )
 
 // Scores knows which deferred methods are usually slow on this node. In a large cluster one of them is running at
-// any moment, each time in another vnode. A cut therefore has their messages postponed, while it waits for those that run.
+// any moment, each time in another vnode. A backup needs a moment in which none runs (a cut). So it has the messages
+// for these methods postponed, while it waits for those that already run.
 type Scores struct {
 	Postponed Lull
 	some      atomic.Bool // scores is not empty
@@ -33,7 +34,7 @@ type serviceMethod struct {
 	method  string
 }
 
-// Note takes the time that a deferred call has taken.
+// Note records how long a timer or message has run. body names its method.
 func (m *Scores) Note(service uint32, body []byte, took time.Duration) {
 	if took < SlowHandler && !m.some.Load() {
 		return

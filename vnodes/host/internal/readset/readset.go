@@ -27,7 +27,7 @@ type keyRange struct{ first, last []byte }
 
 var seed = maphash.MakeSeed()
 
-// HashKey returns what stands for key in Set.Keys.
+// HashKey returns the hash under which key is listed in Set.Keys.
 func HashKey(key []byte) uint64 { return maphash.Bytes(seed, key) }
 
 // AddKey notes a read of one record.
@@ -74,10 +74,10 @@ func (s *Set) HoldsUntil(t time.Time) {
 	}
 }
 
-// Scans reports whether s covers more than its keys.
+// Scans reports whether s has a range, or covers all records.
 func (s *Set) Scans() bool { return s.all || len(s.ranges) > 0 }
 
-// Scanned reports whether s covers key other than by its Keys.
+// Scanned reports whether s has a range that includes key, or covers all records. It ignores s.Keys.
 func (s *Set) Scanned(key []byte) bool {
 	return s.all || slices.ContainsFunc(s.ranges, func(r keyRange) bool {
 		return bytes.Compare(key, r.first) >= 0 && bytes.Compare(key[:min(len(key), len(r.last))], r.last) <= 0

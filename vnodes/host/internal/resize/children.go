@@ -35,7 +35,7 @@ type children struct {
 
 	chunk  [][]storage.Write // by child: added and not written
 	bytes  []byte            // of their keys and values
-	failed error             // of add
+	failed error             // the error that add has met
 }
 
 func newChildren(to *env.Env, u Rule) *children {
@@ -166,7 +166,7 @@ func (c *children) endFill() error {
 	return impossible(cmp.Or(errs...))
 }
 
-// ErrImpossible marks the errors that another try would meet again: a record without a place, and a disk that takes
+// ErrImpossible marks the errors that another try would meet again: a record that fits no child, and a disk that takes
 // no more.
 var ErrImpossible = errors.New("the split cannot be done")
 

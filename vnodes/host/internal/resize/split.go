@@ -23,8 +23,8 @@ import (
 )
 
 const (
-	tailsEvery  = time.Second // during the scans, which bounds the tails
-	tailsAtOnce = 64          // they share the syncs of both logs
+	tailsEvery  = time.Second // how often the scans stop to pass recent writes on, which bounds the memory of those
+	tailsAtOnce = 64          // slots whose writes are passed on concurrently, so that they share syncs
 )
 
 // Split is the copying of all slots of a node.
@@ -32,7 +32,7 @@ type Split struct {
 	slots   *slot.Table
 	to      *env.Env
 	parents []*parent
-	scanned int // of the parents
+	scanned int // how many of the parents are scanned completely
 	passed  time.Time
 
 	copied, total atomic.Int64 // records

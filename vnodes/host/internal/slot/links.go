@@ -91,7 +91,7 @@ func (v *Vnode) endLinkWait(r *wire.Request, c *backlog.Command, verdict backlog
 	}
 	v.links.granted.Store(r, c)
 	var queued bool
-	if r.Ticket().TakesTurns() {
+	if r.Ticket().QueuesFairly() {
 		queued = v.inbox.Resume(r)
 	} else {
 		queued = v.Post(func(v *Vnode) { v.handleNew(r) })

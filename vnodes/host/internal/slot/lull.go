@@ -5,13 +5,14 @@ import (
 	"time"
 )
 
-// A hold lasts for under a second, and a deferred call may take longer. A backlog of such calls would leave no moment
-// for a cut or the switch of a resize. So these ask for a lull, during which a vnode whose last turn was slow rests:
-// it begins no deferred call. Then they wait for the calls that are running, and not for those behind them. Callers
-// and other vnodes go on, and a rest is limited, so a lull that is in vain only slows some slow calls down.
+// A backup's cut and the switch of a resize need a moment in which no timer or message (a deferred call) is under way.
+// To get one they hold new ones back, but only for under a second, and one call may take longer than that. With a backlog
+// of slow calls the moment would never come. So they first ask for a lull, during which a vnode whose last deferred call
+// was slow rests: it begins no further one. They then have to wait only for the calls that already run. Callers and other
+// vnodes go on, and a rest is limited, so a lull that achieves nothing only delays some slow calls.
 
 const (
-	// slowTurn is the length of a step or delivery from which a hold may be too short for it.
+	// slowTurn is how long a turn of timers or messages must take to count as slow.
 	slowTurn = 100 * time.Millisecond
 	// A vnode rests for restFactor times as long as its turn has lasted, but at most restBeyond longer than that.
 	restFactor = 10
@@ -24,7 +25,7 @@ func (t *Table) AskForLull(asker any, d time.Duration) { t.lull.Ask(asker, d) }
 // EndLull takes AskForLull back.
 func (t *Table) EndLull(asker any) { t.lull.End(asker) }
 
-// noteTurn takes the length of a step or delivery that has just ended.
+// noteTurn is told how long a turn of timers or messages has taken. After a slow one, the vnode rests in a lull.
 func (p *pace) noteTurn(took time.Duration) {
 	if took > slowTurn {
 		p.restUntil.Store(new(time.Now().Add(min(restFactor*took, took+restBeyond))))

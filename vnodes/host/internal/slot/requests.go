@@ -60,7 +60,7 @@ func (v *Vnode) RetryHeld() {
 	}
 	v.waiting.AddAhead(func() {
 		for _, r := range requests {
-			if mayYield && r.Ticket().TakesTurns() && time.Since(began) > shortTurn {
+			if mayYield && r.Ticket().QueuesFairly() && time.Since(began) > shortTurn {
 				rest = append(rest, r)
 				continue
 			}

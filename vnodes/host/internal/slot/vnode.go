@@ -201,7 +201,7 @@ func (v *Vnode) enqueue(r *wire.Request) {
 }
 
 func (v *Vnode) offer(r *wire.Request) inbox.Entry {
-	if r.Ticket().TakesTurns() {
+	if r.Ticket().QueuesFairly() {
 		return v.inbox.OfferCall(r)
 	}
 	return v.inbox.Offer(message{Request: r})

@@ -19,7 +19,7 @@ type Budget struct {
 	sweepAt int               // with so many holders, those that keep nothing are forgotten
 }
 
-// enforce follows the growth of a log.
+// enforce is called after a log has grown. It invalidates snapshots until all logs together are within the limit.
 func (b *Budget) enforce(grown *Log) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -50,7 +50,7 @@ type Snapshot struct {
 	log          *Log
 	older, newer *Snapshot
 	readers      int
-	replaced     map[string]Version // before newer was taken
+	replaced     map[string]Version // the old versions of the keys that were written between this snapshot and newer
 	lost         error              // why it can no longer be read
 }
 
@@ -85,7 +85,7 @@ func (l *Log) end(c *Change) (grown bool) {
 	return true
 }
 
-// giveWay loses the oldest snapshot, which needs all versions that l keeps.
+// giveWay invalidates the oldest snapshot, to free memory. Only that one needs all versions that l keeps.
 func (l *Log) giveWay() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
