@@ -2,11 +2,13 @@ package overload
 
 import (
 	"context"
+	"runtime/debug"
 	"testing"
 	"time"
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
+	"github.com/ringcore/ringcore/typed"
 )
 
 // These stories are of queries that have enough time, but none to waste.
@@ -60,4 +62,25 @@ func TestIdleNodeRunsAQueryThatHasWaitedForAnElection(t *testing.T) {
 			quick.wantAll(t, "the quick query", 2*time.Second)
 		}
 	})
+}
+
+func TestIdleNodeTakesAThousandSlowQueriesOfOneKey(t *testing.T) {
+	inSmallProcess(t)                                 // and then also in this process
+	defer debug.SetGCPercent(debug.SetGCPercent(100)) // as in a node
+	for name, door := range map[string]func(*ledger) typed.Caller{
+		"at the leader": func(l *ledger) typed.Caller { return l.leader() },
+		"at another":    func(l *ledger) typed.Caller { return l.Others(l.leader())[0] },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withLedger(t, 3, func(t *testing.T, l *ledger) {
+				d, on := newDesks(t, l.Cluster), door(l)
+				burst := d.send(1000, 0, func(ctx context.Context, _ int) error {
+					_, err := ledgerPeek.Do(ctx, on, "k", 3*time.Second)
+					return err
+				})
+				d.calls.Wait()
+				burst.wantAll(t, "the burst", 4*time.Second)
+			})
+		})
+	}
 }

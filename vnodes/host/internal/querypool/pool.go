@@ -1,9 +1,9 @@
 // Package querypool runs the queries of a node beside each other, and bounds their number and their memory.
 //
-// A query needs a place and a turn for memory. It keeps the place until it ends or is overdue, and the turn only while
-// it is young, because what a handler will allocate is not known beforehand. Both are [waiting.Shares]. A query that gets
-// none waits, and is refused when it could no longer end in time. schedule.go decides all that; package internal/waiting
-// has the rules, and an example.
+// There are two limits, both [waiting.Shares]. A query holds one of the pool's places until it ends or is overdue. And only
+// a few queries may be starting at once, because what a handler allocates is not known until it shows in the heap. A query
+// that meets a limit waits, and is refused when it could no longer end in time. schedule.go decides all that; package
+// internal/waiting has the rules, and an example.
 //
 // The [Pool] owns the goroutines that run the queries, and one that sweeps. It has none while it is idle, and Close waits
 // for all.
@@ -49,7 +49,7 @@ type Query interface {
 
 // Config says how much memory there is for a Pool's queries.
 type Config struct {
-	Turns       int         // how many young queries may run
+	Starting    int         // how many queries may be starting at once
 	HeapIsTight func() bool // reports whether the heap has little room
 }
 
@@ -69,6 +69,7 @@ type Pool struct {
 	schedule schedule
 	workers  int             // goroutines that run queries or are idle
 	idle     []chan struct{} // a send calls a goroutine to work, and closing ends it
+	unused   int             // idle[:unused] have not been called since the last sweep
 	called   bool            // a goroutine is on its way to take a query
 	sweeping bool
 }
@@ -84,7 +85,7 @@ const (
 
 // New returns a pool.
 func New(cfg Config) *Pool {
-	return &Pool{cfg: cfg, closing: make(chan struct{}), schedule: newSchedule(cfg.Turns)}
+	return &Pool{cfg: cfg, closing: make(chan struct{}), schedule: newSchedule(cfg.Starting)}
 }
 
 // Submit has q run or refused. It does not block. t must not change afterwards.
@@ -158,6 +159,7 @@ func (p *Pool) callNext() {
 	if last := len(p.idle) - 1; last >= 0 {
 		p.idle[last] <- struct{}{}
 		p.idle = p.idle[:last]
+		p.unused = min(p.unused, last)
 		return
 	}
 	p.workers++
@@ -219,13 +221,10 @@ func (p *Pool) runSlice(r *run) {
 
 // sweep does what depends on the time, for as long as the pool has work.
 func (p *Pool) sweep() {
-	ticker := time.NewTicker(sweepEvery)
-	defer ticker.Stop()
+	timer := time.NewTimer(sweepEvery)
+	defer timer.Stop()
 	for needed := true; needed; {
-		select {
-		case <-ticker.C:
-		case <-p.closing:
-		}
+		p.checkHeapUntil(time.Now().Add(sweepEvery), timer)
 		var overdue, late []Query
 		overdue, late, needed = p.sweepOnce(time.Now())
 		for _, q := range overdue {
@@ -237,8 +236,28 @@ func (p *Pool) sweep() {
 	}
 }
 
-// sweepOnce frees the places of overdue queries and the turns that have lapsed, removes the queries that have waited too
-// long, and ends idle goroutines.
+// checkHeapUntil lets further queries start as the heap allows, until the time of the next sweep or Close.
+func (p *Pool) checkHeapUntil(sweep time.Time, timer *time.Timer) {
+	for left := time.Until(sweep); left > 0; left = time.Until(sweep) {
+		p.mu.Lock()
+		wait := p.schedule.checkEvery()
+		p.mu.Unlock()
+		timer.Reset(min(wait, left))
+		select {
+		case <-timer.C:
+		case <-p.closing:
+			return
+		}
+		p.mu.Lock()
+		p.schedule.endStarts(time.Now(), p.cfg.HeapIsTight)
+		p.schedule.retry(len(p.schedule.blocked))
+		p.callNext()
+		p.mu.Unlock()
+	}
+}
+
+// sweepOnce frees the places of overdue queries, removes the queries that have waited too long, and ends the goroutines
+// that have been idle since the last sweep.
 func (p *Pool) sweepOnce(now time.Time) (overdue, late []Query, needed bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -246,14 +265,19 @@ func (p *Pool) sweepOnce(now time.Time) (overdue, late []Query, needed bool) {
 	s.sweeps++
 	overdue = s.interrupt(func(w *waiter) bool { return !w.ticket.Deadline.IsZero() && now.After(w.ticket.Overdue()) })
 	late = s.drop(func(w *waiter) bool { return !s.inTime(w, now) })
-	s.lapseTurns(now, p.cfg.HeapIsTight)
-	s.retry(len(s.blocked))
+	if len(overdue) > 0 {
+		s.retry(len(s.blocked))
+	}
 	p.callNext()
-	for _, calls := range p.idle {
+	if p.state == closed {
+		p.unused = len(p.idle)
+	}
+	for _, calls := range p.idle[:p.unused] {
 		close(calls)
 	}
-	p.workers -= len(p.idle)
-	p.idle = nil
+	p.workers -= p.unused
+	p.idle = slices.Delete(p.idle, 0, p.unused)
+	p.unused = len(p.idle)
 	p.sweeping = p.workers > 0 && p.state != closed
 	return overdue, late, p.sweeping
 }

@@ -48,9 +48,9 @@ func (s *sleeper) want(t *testing.T, begun, refused, interrupted int) {
 	}
 }
 
-func withPool(t *testing.T, turns int, tight bool, test func(*testing.T, *Pool)) {
+func withPool(t *testing.T, starting int, tight bool, test func(*testing.T, *Pool)) {
 	bubble.Run(t, func(t *testing.T) {
-		p := New(Config{Turns: turns, HeapIsTight: func() bool { return tight }})
+		p := New(Config{Starting: starting, HeapIsTight: func() bool { return tight }})
 		defer p.Close()
 		test(t, p)
 	})
@@ -59,20 +59,21 @@ func withPool(t *testing.T, turns int, tight bool, test func(*testing.T, *Pool))
 func TestBounds(t *testing.T) {
 	const alone = places * 3 / 4
 	for name, c := range map[string]struct {
-		queries, turns  int
-		tight           bool
-		takes, patience time.Duration
-		begun           int
+		queries, starting int
+		tight             bool
+		takes, patience   time.Duration
+		begun             int
 	}{
 		"a burst with time":     {alone + 100, places, false, time.Second, 3 * time.Second, alone + 100},
 		"a burst without":       {alone + 100, places, false, time.Second, 1900 * time.Millisecond, alone},
 		"a small node":          {200, 12, false, 3 * time.Second, 5 * time.Second, 200},
+		"a small node, a burst": {3000, 12, false, 3 * time.Second, 4500 * time.Millisecond, 3000},
 		"a small node, filled":  {200, 12, true, 3 * time.Second, 4 * time.Second, 18},
 		"more than may wait":    {queueSize + 100, 12, true, 900 * time.Millisecond, time.Second, 9},
 		"quick ones, and tight": {200, 12, true, time.Millisecond, time.Second, 200},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withPool(t, c.turns, c.tight, func(t *testing.T, p *Pool) {
+			withPool(t, c.starting, c.tight, func(t *testing.T, p *Pool) {
 				q := &sleeper{takes: c.takes}
 				q.submit(p, c.queries, c.patience)
 				time.Sleep(c.patience)
@@ -173,5 +174,21 @@ func TestIdlePoolRunsAQueryThatHasWaitedElsewhere(t *testing.T) {
 		p.Submit(ticket, quick)
 		time.Sleep(time.Millisecond)
 		quick.want(t, 1, 0, 0)
+	})
+}
+
+func TestHeavyQueriesStartInSmallBatchesBesideManyLightOnes(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		light, heavy := &sleeper{takes: 3 * time.Second}, &sleeper{takes: 3 * time.Second}
+		p := New(Config{Starting: 12, HeapIsTight: func() bool { return heavy.begun.Load() > 0 }})
+		defer p.Close()
+		light.submit(p, 1000, time.Minute)
+		time.Sleep(700 * time.Millisecond)
+		light.want(t, 1000, 0, 0)
+		heavy.submit(p, 1000, time.Minute)
+		time.Sleep(time.Second)
+		if begun := heavy.begun.Load(); begun == 0 || begun > 9 {
+			t.Errorf("%d have begun, want one batch", begun)
+		}
 	})
 }

@@ -13,11 +13,14 @@ const (
 	// queueSize is how many may wait. One flood then leaves others half of the requests that a node may have under way.
 	queueSize = 16384
 
-	// A query holds its turn for memory for roomyTurn, or for tightTurn while the heap has little room. By then it has
-	// usually allocated what it needs, which shows in the heap. If it kept the turn while it waits for another system,
-	// a few slow queries would stop all others on a node that has memory to spare.
-	roomyTurn = sweepEvery / 2 // so that the next sweep ends it
-	tightTurn = 2 * time.Second
+	// A query counts as starting for about the time between two checks of the heap, or for tightStart while the
+	// heap has little room. By then it has usually allocated what it needs, which shows in the heap. If it still counted
+	// while it waits for another system, a few slow queries would stop all others on a node that has memory to spare.
+	tightStart = 2 * time.Second
+
+	// See checkEvery. With these, a node of 512 MiB begins 1,000 queries of one key in 0.6 s, and 3,000 in about 1 s.
+	lightPerSpeedup = 100
+	maxSpeedup      = 10
 
 	// retriedPerEnd is how many blocked flows are asked again when a query ends. The sweep asks all, which after each
 	// query would cost too much in a flood of many keys.
@@ -26,7 +29,8 @@ const (
 	// methodsKept bounds the run times that are remembered, since callers can make up names.
 	methodsKept = 1024
 
-	// sweepsOfAWait is how many sweeps tell a query that waits from one that is on its way to a goroutine.
+	// sweepsOfAWait is after how many sweeps a query counts as having waited. Before, it may just be on its way to a
+	// goroutine.
 	sweepsOfAWait = 2
 )
 
@@ -42,7 +46,8 @@ type flowID struct{ caller, method, key waiting.ID }
 
 func flowOf(t *waiting.Ticket) flowID { return flowID{t.Caller, t.Method, t.Key} }
 
-// flow is such queries that wait, in their order. They count against the same accounts, so the first speaks for all.
+// flow is the waiting queries with one flowID, in their order. They count against the same accounts, so if the first may
+// not begin, none may.
 type flow struct {
 	id      flowID
 	waiters []waiter
@@ -54,21 +59,23 @@ type flow struct {
 type run struct {
 	waiter
 	began       time.Time
-	index       int // in schedule.runs
-	hasTurn     bool
+	index       int  // in schedule.runs
+	starting    bool // it counts in schedule.starting
 	interrupted bool // it has given up its place
 }
 
 // schedule decides which query runs next, and which are refused. It is pure, and not safe for concurrent use.
 type schedule struct {
-	queue, places, turns waiting.Shares
+	queue, places, starting waiting.Shares
+	startingRuns            int  // how many of runs are starting
+	tight                   bool // the heap had little room at the last check
 
 	flows   map[flowID]*flow
-	ready   []*flow // they begin a query each, in turn
-	blocked []*flow // they have been denied a place or a turn
+	ready   []*flow // they begin a query each, round-robin
+	blocked []*flow // their next query has met one of the limits
 	runs    []*run
-	spare   *flow  // an empty one. While nothing waits, each query is a flow of its own
-	sweeps  uint64 // counts them
+	spare   *flow  // an empty flow for reuse: on an idle node, each query makes a new flow
+	sweeps  uint64 // how many sweeps there have been
 
 	runTimes map[waiting.ID]*runTime // by method
 }
@@ -79,9 +86,9 @@ type runTime struct {
 	longest time.Duration // it shrinks by a sixteenth with each query that is shorter
 }
 
-func newSchedule(turns int) schedule {
+func newSchedule(starting int) schedule {
 	return schedule{
-		queue: waiting.Shares{Size: queueSize}, places: waiting.Shares{Size: places}, turns: waiting.Shares{Size: turns},
+		queue: waiting.Shares{Size: queueSize}, places: waiting.Shares{Size: places}, starting: waiting.Shares{Size: starting},
 		flows: make(map[flowID]*flow), runTimes: make(map[waiting.ID]*runTime),
 	}
 }
@@ -118,7 +125,7 @@ func (s *schedule) newFlow(id flowID) *flow {
 // due reports whether a query may begin.
 func (s *schedule) due() bool {
 	for len(s.ready) > 0 {
-		if t := s.ready[0].waiters[0].ticket; s.places.Admits(t) && s.turns.Admits(t) {
+		if t := s.ready[0].waiters[0].ticket; s.places.Admits(t) && s.starting.Admits(t) {
 			return true
 		}
 		s.blocked = append(s.blocked, pop(&s.ready))
@@ -141,12 +148,13 @@ func (s *schedule) take() waiter {
 	return w
 }
 
-// inTime reports whether it is worth beginning a query now. It needs a little more than the recent ones of its flow,
-// or else of its method. In a long queue, each would otherwise begin too late, and none be answered. If they have taken
-// longer than it ever had, its caller expects it to be quicker than those, and it gets its chance.
+// inTime reports whether it is worth beginning a query now. It must have a little more time left than the recent queries of
+// its flow have taken, or else those of its method. Without that test, each query of a long queue would begin too late, and
+// none be answered.
 //
-// So does a query that has not had to wait here, whatever it has waited for before. It takes room from nobody, and may be
-// much quicker than the mean.
+// Two kinds of query begin as long as they have any time left, since they may be much quicker than the mean. One has a
+// timeout below the mean, so its caller expects it to be quick. The other has not had to wait in this pool, and so takes
+// room from nobody.
 func (s *schedule) inTime(w *waiter, now time.Time) bool {
 	t := w.ticket
 	if t.Deadline.IsZero() || s.sweeps-w.joined < sweepsOfAWait {
@@ -184,8 +192,9 @@ func (s *schedule) canRunAgain(now time.Time, pause time.Duration) bool {
 // begin counts r as running. end must follow.
 func (s *schedule) begin(r *run) {
 	s.places.Take(r.ticket)
-	s.turns.Take(r.ticket)
-	r.hasTurn = true
+	s.starting.Take(r.ticket)
+	r.starting = true
+	s.startingRuns++
 	r.index = len(s.runs)
 	s.runs = append(s.runs, r)
 }
@@ -197,7 +206,7 @@ func (s *schedule) end(r *run, now time.Time, handled bool) {
 	s.runs[r.index].index = r.index
 	s.runs[last] = nil
 	s.runs = s.runs[:last]
-	s.endTurn(r)
+	s.endStart(r)
 	if r.interrupted {
 		s.places.Settle(r.ticket)
 	} else {
@@ -209,10 +218,11 @@ func (s *schedule) end(r *run, now time.Time, handled bool) {
 	s.retry(retriedPerEnd)
 }
 
-func (s *schedule) endTurn(r *run) {
-	if r.hasTurn {
-		r.hasTurn = false
-		s.turns.Give(r.ticket)
+func (s *schedule) endStart(r *run) {
+	if r.starting {
+		r.starting = false
+		s.startingRuns--
+		s.starting.Give(r.ticket)
 	}
 }
 
@@ -247,28 +257,43 @@ func (s *schedule) retry(n int) {
 	}
 }
 
-// lapseTurns ends the turns that have lasted long enough. tight reports whether the heap has little room.
-func (s *schedule) lapseTurns(now time.Time, tight func() bool) {
-	var lasts time.Duration // 0 until the heap has been asked, which is not free
+// checkEvery returns how soon endStarts is to be called again.
+//
+// Each call lets one more batch of queries start, which on a small node is only nine of a key. At one batch for each sweep,
+// a burst of slow queries would use up its time waiting, although the node is idle. But the more queries run without
+// filling the heap, the likelier it is that the next ones need little too. So the batches then follow each other faster, as in
+// the slow start of TCP. They do not grow: if the next queries are heavy after all, the heap shows that after one batch.
+func (s *schedule) checkEvery() time.Duration {
+	if len(s.flows) == 0 || s.tight {
+		return sweepEvery
+	}
+	light := len(s.runs) - s.startingRuns
+	return sweepEvery / time.Duration(min(1+light/lightPerSpeedup, maxSpeedup))
+}
+
+// endStarts stops counting the queries as starting that have run for long enough. tight reports whether the heap has
+// little room. That takes locks of the runtime, so it is not asked while the limit is far off.
+func (s *schedule) endStarts(now time.Time, tight func() bool) {
+	if len(s.blocked) == 0 && s.startingRuns < s.starting.Size/4 {
+		return
+	}
+	lasts := s.checkEvery() / 2 // so that it includes the batch which the last check has let start
+	if !slices.ContainsFunc(s.runs, func(r *run) bool { return r.starting && now.Sub(r.began) >= lasts }) {
+		return
+	}
+	s.tight = tight()
+	if s.tight {
+		lasts = tightStart
+	}
 	for _, r := range s.runs {
-		age := now.Sub(r.began)
-		if !r.hasTurn || age < roomyTurn {
-			continue
-		}
-		if lasts == 0 {
-			lasts = roomyTurn
-			if tight() {
-				lasts = tightTurn
-			}
-		}
-		if age >= lasts {
-			s.endTurn(r)
+		if now.Sub(r.began) >= lasts {
+			s.endStart(r)
 		}
 	}
 }
 
-// interrupt takes their places from the running queries that match, and returns those. They keep their turns, since their
-// memory is still in use.
+// interrupt takes their places from the running queries that match, and returns those. Those that are starting go on
+// counting as such, since their memory is still in use.
 func (s *schedule) interrupt(match func(*waiter) bool) (interrupted []Query) {
 	for _, r := range s.runs {
 		if !r.interrupted && match(&r.waiter) {

@@ -47,7 +47,7 @@ const (
 
 // newQueryPool gives the queries half as many turns again as commands have, since one flood gets only three quarters.
 func newQueryPool() *querypool.Pool {
-	return querypool.New(querypool.Config{Turns: memory.Places() * 3 / 2, HeapIsTight: memory.HeapIsTight})
+	return querypool.New(querypool.Config{Starting: memory.Places() * 3 / 2, HeapIsTight: memory.HeapIsTight})
 }
 
 // answerer is a value of the user's type, as queries have it. A query stays with the one that it has begun with, whose
