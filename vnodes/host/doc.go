@@ -24,6 +24,7 @@
 //	held, querypool, fairqueue
 //	slotstore, overlay, undo,       what a call reads: the file, unapplied writes, old versions; and what it has read
 //	readset
+//	querysync                       how the queries that run beside a worker keep out of its way
 //	lull                            pauses of slow deferred calls
 //	env                             configuration, files, goroutines
 //	service, journal, clock         a service's code; durable notes; stamps

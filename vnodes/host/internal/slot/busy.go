@@ -24,7 +24,7 @@ func (v *Vnode) busyState() busyState {
 	inDeferred := v.inbox.Progress.InOwn() && v.InSlowTurn() && v.HandlerTime() < slowLimit
 	leads := v.Log() != nil && v.Log().Leading(new(overlay.View)) != nil
 	return busyState{
-		inHandler: inDeferred || v.InSlowCommand(),
+		inHandler: inDeferred || v.InSlowCommand() || v.ranges.BeganWithin(slowLimit),
 		givesWay:  v.hasOtherVoters() && (v.Stuck() || !leads),
 		alone:     v.sole(),
 	}

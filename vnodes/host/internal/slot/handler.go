@@ -2,7 +2,6 @@ package slot
 
 import (
 	"context"
-	"sync"
 
 	"github.com/ringcore/ringcore/internal/services/contain"
 	"github.com/ringcore/ringcore/vnodes"
@@ -110,66 +109,4 @@ func (v *Vnode) callHook(ctx context.Context, name string, key []byte, fn func()
 	return v.runHandler(&call, contain.HandlerFunc(func(*contain.Runner) ([]byte, error) {
 		return v.call(func() ([]byte, error) { return nil, fn() })
 	}))
-}
-
-// queryLock keeps the queries beside the worker from a user's vnode that is closed, or is being told that it leads.
-// Unlike a sync.RWMutex it may be waited for while a query hangs; see system.LongLock.
-type queryLock struct {
-	mu      sync.Mutex
-	queries int
-	locked  bool
-	idle    chan struct{} // closed by the last query, if the worker waits for that
-}
-
-// enter admits a query, unless the lock is taken.
-func (l *queryLock) enter() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if !l.locked {
-		l.queries++
-	}
-	return !l.locked
-}
-
-func (l *queryLock) leave() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.queries--
-	if l.queries == 0 && l.idle != nil {
-		close(l.idle)
-		l.idle = nil
-	}
-}
-
-func (l *queryLock) inUse() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.queries > 0
-}
-
-// refuse is lock without the wait.
-func (l *queryLock) refuse() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.locked = true
-}
-
-// lock refuses further queries, and waits for those that run. Worker only.
-func (l *queryLock) lock() {
-	l.mu.Lock()
-	l.locked = true
-	if l.queries == 0 {
-		l.mu.Unlock()
-		return
-	}
-	idle := make(chan struct{})
-	l.idle = idle
-	l.mu.Unlock()
-	<-idle
-}
-
-func (l *queryLock) unlock() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.locked = false
 }

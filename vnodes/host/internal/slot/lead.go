@@ -47,8 +47,8 @@ func (v *Vnode) lead() error {
 	v.term = term{cancel: cancel, sole: v.sole()}
 	v.served = true
 	by := v.answerer.Load()
-	by.lock()
-	defer by.unlock()
+	by.queries.Lock()
+	defer by.queries.Unlock()
 	v.inbox.Progress.BeginOwn()
 	defer v.inbox.Progress.EndOwn()
 	tx.user("", nil)

@@ -82,7 +82,7 @@ func (v *Vnode) Prepare(r *wire.Request, elected, behind bool) bool {
 	if elected && (v.served || behind) { // others may have led since, or the log has yet to tell it of its writes
 		v.MarkStale()
 	}
-	if v.unled.Load() && v.answerer.Load().inUse() { // Lead would wait for its queries with R=1
+	if v.unled.Load() && v.answerer.Load().queries.InUse() { // Lead would wait for its queries with R=1
 		v.MarkStale()
 	}
 	if !v.refreshFor(r) {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"sync"
-	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/admission"
@@ -18,27 +17,27 @@ import (
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
-// quickReads recycles the txns of Quick queries that are not exact. Their handlers are never abandoned.
-var quickReads = sync.Pool{New: func() any { return new(txn) }}
+// unloggedReads recycles the txns of queries that are not exact.
+var unloggedReads = sync.Pool{New: func() any { return new(txn) }}
 
-// query answers a readable read of a Quick service on the calling goroutine; false if the worker must decide after all.
+// query answers a read of a Quick service on the calling goroutine. With false, the read must go to the worker after all.
 func (v *Vnode) query(r *wire.Request) (code wire.Code, reply []byte, ok bool) {
 	if v.Service.Hooks {
 		by := v.answerer.Load()
-		if !by.enter() {
+		if !by.queries.Enter() {
 			return 0, nil, false
 		}
-		defer by.leave()
+		defer by.queries.Leave()
 	}
 	if r.Exact {
 		code, reply, ok = v.QueryLeased(r, true)
 		return code, reply, ok && v.servesStill()
 	}
-	tx := quickReads.Get().(*txn)
+	tx := unloggedReads.Get().(*txn)
 	*tx = txn{v: v, noWait: true}
 	defer func() {
 		*tx = txn{}
-		quickReads.Put(tx)
+		unloggedReads.Put(tx)
 	}()
 	reply, err := v.answerIn(tx, r)
 	r.BetweenCommands = tx.mustRunBetweenCommands()
@@ -53,19 +52,15 @@ func (v *Vnode) query(r *wire.Request) (code wire.Code, reply []byte, ok bool) {
 	return code, reply, v.servesStill()
 }
 
-// answerInTurn answers a query that is not exact on the worker.
-//
-// With one replica, a query that reads a range of a map runs between commands. The manual promises that, and a program
-// may rely on it instead of a lock. Nobody knows beforehand whether a query will, so its first range fails, and it comes
-// here to run again. It reads the latest records, as a command does, and its reply waits until those are durable.
+// answerInTurn answers a query that is not exact on the worker. One that has come here because of a range reads the latest
+// records, as a command does, and its reply waits until those are durable.
 func (v *Vnode) answerInTurn(r *wire.Request) {
 	tx := &txn{v: v, latest: r.BetweenCommands}
-	if t := r.Ticket(); !v.Service.Quick && !t.Deadline.IsZero() && !isTracked(r) {
-		stop := new(readStop)
-		tx.stopped = stop
-		defer time.AfterFunc(time.Until(t.Overdue()), func() { stop.why.Store(errOverdue) }).Stop()
+	answer := v.answerBetweenCommands
+	if v.Service.Quick {
+		answer = v.answerIn
 	}
-	reply, err := v.answerIn(tx, r) // the gate cannot change meanwhile
+	reply, err := answer(tx, r) // the gate cannot change meanwhile
 	switch {
 	case tx.latest:
 		v.Store.Append(nil, func(failed error) { v.env.Reply(r, reply, cmp.Or(Unwritten(failed), err)) })
@@ -90,7 +85,7 @@ func (v *Vnode) readable(r *wire.Request) bool {
 	return v.decide(r).Runs() && (!r.Exact || v.Log() != nil)
 }
 
-// servesStill reports whether what was read beside the worker counts.
+// servesStill reports whether the slot still serves reads. If not, what was read beside the worker may be out of date.
 func (v *Vnode) servesStill() bool { return v.Gate().Decide(admission.ReadResult).Runs() }
 
 func (v *Vnode) answerIn(tx *txn, r *wire.Request) ([]byte, error) {

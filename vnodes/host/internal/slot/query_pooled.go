@@ -2,7 +2,6 @@ package slot
 
 import (
 	"context"
-	"sync/atomic"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/memory"
@@ -10,6 +9,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/overlay"
 	"github.com/ringcore/ringcore/vnodes/host/internal/querypool"
+	"github.com/ringcore/ringcore/vnodes/host/internal/querysync"
 	"github.com/ringcore/ringcore/vnodes/host/internal/undo"
 )
 
@@ -17,43 +17,37 @@ import (
 // querypool.Pool: never on a connection's reader, and never on the worker. It reads a snapshot, so commands go on
 // meanwhile, and do not make it run again.
 //
-// Usually it takes the snapshot when its turn comes. If the vnode must first be opened, replaced or elected, the request
+// Usually it takes the snapshot when the pool runs it. If the vnode must first be opened, replaced or elected, the request
 // goes to the worker, which then takes the snapshot too: the next command might undo what it has prepared.
 type pooledQuery struct {
 	v        *Vnode
 	r        *wire.Request
 	followed bool // it runs for subscribers
 
-	phase atomic.Int32 // one of those below
-	stop  readStop
+	phase querysync.Phase
+	stop  querysync.Stop
 
 	// Set by begin.
 	tx       *txn
 	by       *answerer
 	snapshot *undo.Snapshot
 	time     clustertime.Reading // of the snapshot
+	commands uint32              // how many had run by then
+
+	// Set by stopWorker.
+	resumeWorker func() // nil unless the worker waits for q
+	contended    bool   // q has lost its work, since it could not stop the worker in time
 }
 
-// The phase of a pooledQuery says who answers it and releases its snapshot: Run, unless Interrupt finds it in its handler.
-//
-//	preparing → inHandler → returned
-//	    └───────────┴─────→ interrupted
-const (
-	preparing int32 = iota
-	inHandler
-	returned
-	interrupted
-)
-
-// newQueryPool gives the queries half as many turns again as commands have, since one flood gets only three quarters.
+// newQueryPool lets 1.5 times as many queries start at once as commands may run, since one key gets only three quarters.
 func newQueryPool() *querypool.Pool {
 	return querypool.New(querypool.Config{Starting: memory.Places() * 3 / 2, HeapIsTight: memory.HeapIsTight})
 }
 
-// answerer is a value of the user's type, as queries have it. A query stays with the one that it has begun with, whose
-// fields match its snapshot.
+// answerer is one instance of the user's vnode, with what its queries need. If the instance is replaced, a running query
+// stays with the old one, whose fields match its snapshot.
 type answerer struct {
-	queryLock // locked during Lead, and for good when the value is closed or replaced
+	queries querysync.Lock // locked during Lead, and for good when the value is closed or replaced
 
 	user vnodes.Vnode
 	ctx  context.Context // ends when something begins to wait for the queries that run
@@ -83,13 +77,15 @@ func (q *pooledQuery) submit() { q.v.table.queries.Submit(q.r.Ticket(), q) }
 func (q *pooledQuery) begin(by *answerer) bool {
 	v := q.v
 	q.by = by
+	q.commands = v.ranges.Commands()
 	q.snapshot = v.undo.Take()
 	ok := true
 	if q.r.Exact {
 		q.tx = v.newQuery()
 		ok = q.viewLog()
 	} else {
-		q.tx = &txn{v: v}
+		q.tx = unloggedReads.Get().(*txn)
+		q.tx.v = v
 	}
 	if !ok || by != v.answerer.Load() || !v.servesStill() {
 		q.end()
@@ -127,6 +123,9 @@ func (q *pooledQuery) end() {
 func (q *pooledQuery) endTx() {
 	if q.tx.log != nil {
 		q.tx.endQuery()
+	} else if !q.tx.abandoned() {
+		*q.tx = txn{}
+		unloggedReads.Put(q.tx)
 	}
 	q.tx = nil
 }
@@ -138,9 +137,13 @@ func (q *pooledQuery) Run() (handled bool) {
 	if by := v.answerer.Load(); !ready && v.readable(r) {
 		ready = q.begin(by)
 	}
+	if v.ranges.Contended(r, &v.Service.Info) && v.sole() && !r.Exact {
+		r.BetweenCommands = true
+		ready = false
+	}
 	hasState := v.Service.Hooks || v.Service.Stateful
 	if ready && hasState {
-		ready = q.by.enter()
+		ready = q.by.queries.Enter()
 	}
 	if !ready {
 		q.end()
@@ -149,7 +152,7 @@ func (q *pooledQuery) Run() (handled bool) {
 	}
 	reply, answers, err := q.callHandler()
 	if hasState {
-		q.by.leave()
+		q.by.queries.Leave()
 	}
 	if !answers {
 		q.endTx()
@@ -165,11 +168,14 @@ func (q *pooledQuery) Followed() bool { return q.followed }
 
 // callHandler runs the user's code, and reports whether it is left to Run to answer.
 func (q *pooledQuery) callHandler() (reply []byte, answers bool, err error) {
-	if begun := q.phase.CompareAndSwap(preparing, inHandler); !begun {
-		return nil, true, q.stop.err()
+	if begun := q.phase.EnterHandler(); !begun {
+		return nil, true, q.stop.Err()
 	}
 	reply, err = q.v.answerIn(q.tx, q.r)
-	return reply, q.phase.CompareAndSwap(inHandler, returned), err
+	if q.resumeWorker != nil {
+		q.resumeWorker()
+	}
+	return reply, q.phase.LeaveHandler(), err
 }
 
 func (q *pooledQuery) answer(reply []byte, err error) {
@@ -177,12 +183,15 @@ func (q *pooledQuery) answer(reply []byte, err error) {
 	if q.followed { // its deadline limits each wait, and not the handler
 		v.renewDeadline(r)
 	}
+	if q.contended {
+		v.ranges.NoteContended(querysync.KindOf(r, &v.Service.Info))
+	}
 	switch {
 	case q.tx.mustRunBetweenCommands():
 		r.BetweenCommands = true
 		v.enqueue(r)
-	case q.stop.err() != nil:
-		v.env.FailErr(r, q.stop.err())
+	case q.stop.Err() != nil:
+		v.env.FailErr(r, q.stop.Err())
 	case !r.Exact:
 		v.env.Reply(r, reply, err)
 	default:
@@ -206,8 +215,8 @@ func (q *pooledQuery) Interrupt(why querypool.Reason) {
 	if why == querypool.Suspended {
 		err = errSuspended
 	}
-	q.stop.why.Store(err)
-	if was := q.phase.Swap(interrupted); was == inHandler {
+	q.stop.Set(err)
+	if answers := q.phase.Interrupt(); answers {
 		q.snapshot.Release()
 		q.v.env.FailErr(q.r, err)
 	}

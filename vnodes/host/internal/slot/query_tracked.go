@@ -1,7 +1,6 @@
 package slot
 
 import (
-	"bytes"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -14,7 +13,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/internal/bridge"
 )
 
-// clockRerun is how long the reply of a query holds that has read the clock.
+// clockRerun is how soon a followed query runs again if it has read the clock.
 const clockRerun = time.Second
 
 // trackedTimeout bounds a tracked read that waits for the worker, the gate or a majority.
@@ -38,32 +37,13 @@ func isTracked(r *wire.Request) bool {
 	return tracked
 }
 
-// TrackedRead is the reply to a query, and what it depends on. As the Replier of a request, it has the query's reads
-// tracked.
-type TrackedRead struct {
-	Code  wire.Code
-	Body  []byte
-	Reads readset.Set
-
-	key  []byte
-	done func(*TrackedRead)
-}
-
-// Reply implements wire.Replier.
-func (x *TrackedRead) Reply(code wire.Code, _ uint64, body []byte) {
-	x.Code = code
-	x.Body = body
-	if len(x.Reads.Keys) == 0 && !x.Reads.Scans() { // it answers from fields, which any command may change
-		x.Reads.AddAll()
-	}
-	x.Reads.AddKey(x.key)
-	x.done(x)
-}
+// TrackedRead is the reply to a query, and what it depends on. As a request's Replier, it has the query's reads tracked.
+type TrackedRead = readset.Result
 
 // ReadTracked runs a query as a linearizable read, and calls done with its reply, as a wire.Replier is called.
 func (v *Vnode) ReadTracked(bucket string, key, query []byte, done func(*TrackedRead)) {
 	g := v.Gate()
-	x := &TrackedRead{key: key, done: done}
+	x := readset.NewResult(key, done)
 	r := &wire.Request{
 		Op: wire.OpRead, Service: v.ID.Service, Partition: uint16(v.ID.Partition), Gen: g.Gen, Epoch: v.env.Epoch(),
 		Call:  wire.Call{Bucket: bucket, Key: key, Body: query},
@@ -97,20 +77,7 @@ func (t tracked) Held(key []byte) (vnodes.Record, bool, error) {
 }
 
 func (t tracked) Ascend(from []byte, fn func(key []byte, r vnodes.Record) bool) error {
-	var last []byte
-	defer func(first []byte) { t.reads.AddRange(first, last) }(bytes.Clone(from)) // also if fn panics
-	return t.visible.Ascend(from, noteStop(&last, fn))
-}
-
-// noteStop returns fn, which also sets *at to the key at which it ends a scan.
-func noteStop(at *[]byte, fn func(key []byte, r vnodes.Record) bool) func(key []byte, r vnodes.Record) bool {
-	return func(key []byte, r vnodes.Record) bool {
-		more := fn(key, r)
-		if !more {
-			*at = bytes.Clone(readset.Shorten(key))
-		}
-		return more
-	}
+	return t.reads.Ascend(t.visible.Ascend, from, fn)
 }
 
 func (t tracked) Now() time.Time {
@@ -127,7 +94,7 @@ func (t tracked) Passed(at time.Time) bool {
 	return passed
 }
 
-// Map takes any use of a map for a read of all of it. The map asks t.Passed whether an entry has expired.
+// Map counts any use of a map as a read of all of it. The map asks t.Passed whether an entry has expired.
 func (t tracked) Map(bucket string, key []byte, name string) (bridge.Map, error) {
 	prefix := (&maps.Map{Owner: hidden.Owner{Bucket: bucket, Key: key}, Name: name}).KeyPrefix()
 	t.reads.AddPrefix(prefix)

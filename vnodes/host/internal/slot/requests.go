@@ -112,6 +112,7 @@ func (v *Vnode) serveWithoutLog(r *wire.Request) {
 	switch {
 	case r.Op == wire.OpCommand:
 		v.command(r)
+		v.ranges.NoteCommand()
 	case v.Service.Quick, r.BetweenCommands:
 		v.answerInTurn(r)
 	default:

@@ -12,7 +12,7 @@ func (t *txn) Scan(prefix, from []byte, descending bool, fn func(key []byte, r v
 	if t.stopped == nil {
 		return t.scan(prefix, from, descending, fn)
 	}
-	return t.stopped.scan(func(fn visit) error { return t.scan(prefix, from, descending, fn) }, fn)
+	return t.stopped.Scan(func(fn visit) error { return t.scan(prefix, from, descending, fn) }, fn)
 }
 
 func (t *txn) scan(prefix, from []byte, descending bool, fn visit) error {
@@ -21,9 +21,10 @@ func (t *txn) scan(prefix, from []byte, descending bool, fn visit) error {
 		view.Reads += 2
 		view.Unsure = len(view.Uncommitted) > 0
 		logged = view.Overlay
-	} else if t.command == nil && t.stop == nil && !t.latest { // see answerInTurn
-		t.ranged = true
-		return storage.ErrWouldBlock
+	} else if t.command == nil && t.stop == nil {
+		if err := t.beginRange(); err != nil {
+			return err
+		}
 	}
 	var earlier []storage.Write
 	if t.deferred != nil {

@@ -17,6 +17,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/maps"
 	"github.com/ringcore/ringcore/vnodes/host/internal/overlay"
 	"github.com/ringcore/ringcore/vnodes/host/internal/pending/calls"
+	"github.com/ringcore/ringcore/vnodes/host/internal/querysync"
 	"github.com/ringcore/ringcore/vnodes/internal/bridge"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
@@ -26,10 +27,10 @@ import (
 type txn struct {
 	handle    bridge.Tx[vnodes.Record]
 	v         *Vnode
-	command   *running     // nil in a query or coverage call
-	query     *pooledQuery // nil unless it reads a snapshot
-	stopped   *readStop    // nil except in a query whose handler may be slow
-	stop      func() error // in a coverage call: reports that the caller has gone
+	command   *running        // nil in a query or coverage call
+	query     *pooledQuery    // nil unless it reads a snapshot
+	stopped   *querysync.Stop // nil except in a query whose handler may be slow
+	stop      func() error    // in a coverage call: reports that the caller has gone
 	writes    []storage.Write
 	replaced  []vnodes.Stamp   // replaced[i] is the stamp that writes[i] replaces
 	index     map[string]int   // into writes, once there are many
@@ -38,7 +39,7 @@ type txn struct {
 	current   bool             // in a coverage call: the records hold all that was committed
 	latest    bool             // in a call on the worker that is no command: it reads what is not durable yet
 	noWait    bool             // in a query: a read that needs the disk fails it
-	ranged    bool             // a query has failed because it reads a range; see answerInTurn
+	ranged    bool             // it has tried to read a range without a log; see beginRange
 	room      room             // in a command
 	usedActor bool
 
@@ -108,9 +109,6 @@ func (t *txn) err() error {
 // needsDisk reports whether a query was interrupted because of noWait.
 func (t *txn) needsDisk() bool { return errors.Is(t.err(), storage.ErrWouldBlock) }
 
-// mustRunBetweenCommands reports whether a query was interrupted because it reads a range. See answerInTurn.
-func (t *txn) mustRunBetweenCommands() bool { return !t.abandoned() && t.ranged }
-
 // partial reports whether a key that is missing here may exist on the owner. Coverage
 // calls ask a fallback only for what it holds.
 func (t *txn) partial() bool { return t.v.ID.Fallback != "" && t.stop == nil }
@@ -134,7 +132,7 @@ func (t *txn) Held(key []byte) (vnodes.Record, bool, error) {
 		return w.Record, true, nil
 	}
 	r, found, err := t.stored(key)
-	if stopped := t.stopped.err(); stopped != nil {
+	if stopped := t.stopped.Err(); stopped != nil {
 		return vnodes.Record{}, false, stopped
 	}
 	return r, found, err
@@ -204,7 +202,7 @@ func (t *txn) Ascend(from []byte, fn func(key []byte, r vnodes.Record) bool) err
 	if t.stopped == nil {
 		return t.ascend(from, fn)
 	}
-	return t.stopped.scan(func(fn visit) error { return t.ascend(from, fn) }, fn)
+	return t.stopped.Scan(func(fn visit) error { return t.ascend(from, fn) }, fn)
 }
 
 func (t *txn) ascend(from []byte, fn visit) error {

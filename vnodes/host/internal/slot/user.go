@@ -207,9 +207,9 @@ func (v *Vnode) closeUser() {
 	by := v.answerer.Load()
 	c, closes := by.user.(vnodes.Closer)
 	if closes || v.Service.Quick {
-		by.lock()
+		by.queries.Lock()
 	} else {
-		by.refuse()
+		by.queries.Refuse()
 	}
 	if closes {
 		v.hook(v.life, "Close", c.Close) // it may wait for a handler that was abandoned, so it gets little time

@@ -14,6 +14,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/held"
 	"github.com/ringcore/ringcore/vnodes/host/internal/inbox"
+	"github.com/ringcore/ringcore/vnodes/host/internal/querysync"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slotstore"
 	"github.com/ringcore/ringcore/vnodes/host/internal/undo"
@@ -48,6 +49,7 @@ type Vnode struct {
 
 	observers observers
 	undo      undo.Log
+	ranges    querysync.Ranges
 
 	actorWrites atomic.Int32 // commands that have used Tx.Actor and are not durable yet
 

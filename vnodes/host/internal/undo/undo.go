@@ -42,6 +42,7 @@ type Log struct {
 	mu      sync.Mutex // guards the rest, and the fields of the snapshots; never held over I/O
 	newest  *Snapshot  // nil if none is open
 	oldest  *Snapshot  // likewise
+	spare   *Snapshot  // a released one, so that queries which come one at a time allocate none
 	pending []*Change  // begun and not ended, oldest first
 }
 
@@ -155,17 +156,27 @@ func (l *Log) Take() *Snapshot {
 	defer l.mu.Unlock()
 	switch {
 	case l.newest == nil:
-		l.newest = &Snapshot{log: l}
+		l.newest = l.newSnapshot()
 		l.oldest = l.newest
 	case len(l.newest.replaced) > 0:
-		l.newest.newer = &Snapshot{log: l, older: l.newest}
+		l.newest.newer = l.newSnapshot()
+		l.newest.newer.older = l.newest
 		l.newest = l.newest.newer
 	}
 	l.newest.readers++
 	return l.newest
 }
 
-// Release ends one reader's use of s.
+func (l *Log) newSnapshot() *Snapshot {
+	s := l.spare
+	if s == nil {
+		return &Snapshot{log: l}
+	}
+	l.spare = nil
+	return s
+}
+
+// Release ends one reader's use of s. Later reads of s do no harm, but their results mean nothing.
 func (s *Snapshot) Release() {
 	l := s.log
 	l.readers.Add(-1)
@@ -174,6 +185,7 @@ func (s *Snapshot) Release() {
 	s.readers--
 	if s.readers == 0 && s.lost == nil {
 		l.remove(s)
+		l.spare = s
 	}
 }
 
@@ -182,6 +194,13 @@ func (s *Snapshot) Outdated() (bool, error) {
 	s.log.mu.Lock()
 	defer s.log.mu.Unlock()
 	return len(s.replaced) > 0, s.lost
+}
+
+// Current reports whether s still shows the latest records: no change has ended since it was taken, and none is under way.
+func (s *Snapshot) Current() bool {
+	s.log.mu.Lock()
+	defer s.log.mu.Unlock()
+	return len(s.replaced) == 0 && len(s.log.pending) == 0 && s.lost == nil
 }
 
 // Replaced returns the version of key in s; false if it is the one that the caller has just read from the store. Readers

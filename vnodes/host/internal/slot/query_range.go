@@ -1,0 +1,62 @@
+package slot
+
+import (
+	"context"
+	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/vnodes/host/internal/querysync"
+	"github.com/ringcore/ringcore/vnodes/storage"
+)
+
+// beginRange precedes each range that a query of the only replica reads. It fails unless the query is between commands.
+// querysync.Ranges says why, and what follows.
+func (t *txn) beginRange() error {
+	if t.query != nil && !t.ranged {
+		t.query.stopWorker()
+	}
+	t.ranged = true
+	if t.mustRunBetweenCommands() {
+		return storage.ErrWouldBlock
+	}
+	return nil
+}
+
+// mustRunBetweenCommands reports whether beginRange has failed.
+func (t *txn) mustRunBetweenCommands() bool {
+	return !t.abandoned() && t.ranged && !t.latest && (t.query == nil || t.query.resumeWorker == nil)
+}
+
+// stopWorker sets q.resumeWorker, if q's work so far is worth keeping and no command has overlapped it.
+func (q *pooledQuery) stopWorker() {
+	v := q.v
+	if v.env.ReadTime().Time.Sub(q.time.Time) < querysync.CheapRun {
+		return
+	}
+	ctx, cancel := context.WithTimeout(q.by.ctx, slowLimit) // the worker may be waiting for q, to close the user's vnode
+	defer cancel()
+	worker := querysync.Worker{Ended: v.done, Post: func(wait func()) { v.Post(func(*Vnode) { v.occupy(wait) }) }}
+	q.resumeWorker = v.ranges.StopWorker(ctx, worker, func() bool {
+		return v.ranges.Commands() == q.commands && q.snapshot.Current() && v.answerer.Load() == q.by && q.stop.Err() == nil
+	})
+	q.contended = q.resumeWorker == nil
+}
+
+// occupy spends the worker's turn on a query that may be slow. Calls wait for that as for a slow command. Worker only.
+func (v *Vnode) occupy(query func()) {
+	v.ranges.Occupy(func() {
+		query()
+		v.inbox.Progress.Note()
+	})
+}
+
+// answerBetweenCommands is answerIn on the worker, for a service that is not Quick.
+func (v *Vnode) answerBetweenCommands(tx *txn, r *wire.Request) (reply []byte, err error) {
+	if t := r.Ticket(); !t.Deadline.IsZero() && !isTracked(r) {
+		tx.stopped = new(querysync.Stop)
+		defer time.AfterFunc(time.Until(t.Overdue()), func() { tx.stopped.Set(errOverdue) }).Stop()
+	}
+	v.occupy(func() { reply, err = v.answerIn(tx, r) })
+	v.ranges.Review(r, &v.Service.Info, !tx.abandoned() && tx.ranged, v.HasCommands)
+	return reply, err
+}
