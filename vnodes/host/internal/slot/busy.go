@@ -24,7 +24,7 @@ func (v *Vnode) busyState() busyState {
 	inDeferred := v.inbox.Progress.InOwn() && v.InSlowTurn() && v.HandlerTime() < slowLimit
 	leads := v.Log() != nil && v.Log().Leading(new(overlay.View)) != nil
 	return busyState{
-		inHandler: inDeferred || v.InSlowCommand(),
+		inHandler: inDeferred || v.InSlowCommand() || v.ranges.BeganWithin(slowLimit),
 		givesWay:  v.hasOtherVoters() && (v.Stuck() || !leads),
 		alone:     v.sole(),
 	}
@@ -32,7 +32,7 @@ func (v *Vnode) busyState() busyState {
 
 // waits reports whether a new request may wait.
 func (s busyState) waits(r *wire.Request) bool {
-	return s.inHandler && r.Ticket().TakesTurns() && !s.runsAnywhere(r) && !s.redirects(r)
+	return s.inHandler && r.Ticket().QueuesFairly() && !s.runsAnywhere(r) && !s.redirects(r)
 }
 
 // leaves reports whether a call that waits already is better off at another replica.
