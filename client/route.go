@@ -224,6 +224,10 @@ func (c *Client) attempt(ctx context.Context, r *request, to *route, t *try) ans
 		}
 		now = time.Now()
 	}
+	if r.op == wire.OpQuery && r.mayBeSlow() && len(l.slots) >= spillFrom {
+		l = l.orEmptier(ctx, t.peer.line(line != &t.peer.long), now.Add(left/10))
+		now = time.Now()
+	}
 	if !r.sent.IsZero() {
 		r.call.Age = time.Since(r.sent) + l.latency.Bound()
 	}

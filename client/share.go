@@ -13,6 +13,7 @@ import (
 
 const (
 	sharesFrom = linkInFlight / 4 // slots in use; a link with fewer does not count by key
+	spillFrom  = linkInFlight / 2 // slots in use, from which queries also use the other connection
 	shareLeast = 16               // slots that any key may have; beyond those it has a share of the free ones
 )
 
@@ -87,4 +88,16 @@ func (s *keyShares) give(key uint64, free int) {
 		return
 	}
 	s.byKey[key] = k
+}
+
+// orEmptier returns the link of the node's other line if that has more free slots than l, and else l. It dials until limit.
+//
+// The queries of one key run concurrently, unlike its commands. So one that waits for its key's share of a link loses time
+// while the node is idle. A larger share would let a key whose queries hang stop all others. So queries use both connections.
+func (l *link) orEmptier(ctx context.Context, other *line, limit time.Time) *link {
+	second, err := other.connect(ctx, limit)
+	if err != nil || second.freeSlots() <= l.freeSlots() {
+		return l
+	}
+	return second
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/client"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 	"github.com/ringcore/ringcore/typed"
 )
@@ -70,6 +71,7 @@ func TestIdleNodeTakesAThousandSlowQueriesOfOneKey(t *testing.T) {
 	for name, door := range map[string]func(*ledger) typed.Caller{
 		"at the leader": func(l *ledger) typed.Caller { return l.leader() },
 		"at another":    func(l *ledger) typed.Caller { return l.Others(l.leader())[0] },
+		"Go client":     func(l *ledger) typed.Caller { return typed.Client(l.Client(client.Config{})) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			withLedger(t, 3, func(t *testing.T, l *ledger) {
