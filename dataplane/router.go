@@ -208,7 +208,7 @@ func (r *Router) LastCalls() { r.routing.LastCalls() }
 // Idle returns when all operations under way are answered, or after limit.
 func (r *Router) Idle(limit time.Duration) { r.routing.Idle(limit) }
 
-// Quiet reports whether all operations wait for a paused ring.
+// Quiet reports whether all operations wait for a paused ring, except the queries whose handlers may be slow.
 func (r *Router) Quiet() bool { return r.routing.Quiet() }
 
 // Narrowed reports whether a coverage query of only some partitions has been under way for d or longer.

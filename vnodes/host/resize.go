@@ -227,10 +227,20 @@ func (z *Resize) RunsQueries() bool { return z.RunsQuerySince(time.Now()) }
 // RunsQuerySince is RunsQueries for those that began no later than t.
 func (z *Resize) RunsQuerySince(t time.Time) bool { return z.m.slots.Queries().RunsSince(t) }
 
-// SuspendQueries has those queries answered with wire.Busy, and all later ones too. Their routers keep them until the
-// pause is over, and then run them again. If one may lack the time for that after such a pause, it does nothing and
-// reports false.
-func (z *Resize) SuspendQueries(pause time.Duration) bool { return z.m.slots.Queries().Suspend(pause) }
+// SuspendQueries has those of them that have not begun answered with wire.Busy, until Resume. Their routers send them again
+// after the pause.
+func (z *Resize) SuspendQueries() { z.m.slots.Queries().Suspend() }
+
+// DetachQueries prepares the running queries to go on after the switch, and reports whether all of them now can. It is
+// called until they can. It may add entries to logs, so Pause must follow.
+func (z *Resize) DetachQueries() bool { return z.m.slots.Queries().Detach() }
+
+// QueryNeedsVnodeAt reports whether a query that cannot go on after the switch is likely to be running at t.
+func (z *Resize) QueryNeedsVnodeAt(t time.Time) bool { return z.m.slots.Queries().BoundAt(t) }
+
+// AwaitQueries returns when no caller waits for a query that has gone on after the switch, or when ctx ends. Delete
+// would take their files away.
+func (m *Manager) AwaitQueries(ctx context.Context) { m.slots.Queries().Wait(ctx) }
 
 // inWorkers runs fn in the workers of all vnodes, behind what they are doing.
 func (z *Resize) inWorkers(ctx context.Context, fn func(*slot.Vnode)) error {

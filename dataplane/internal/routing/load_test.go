@@ -33,7 +33,7 @@ func TestOperationsAreBounded(t *testing.T) {
 		wantCode(t, err, wire.QuorumNotMet, "")
 		synctest.Wait()
 		for id, x := range c.nodes {
-			if n, bytes := x.router.load.operations.Load(), x.router.load.bytes.Load(); n != 0 || bytes != 0 {
+			if n, bytes := x.router.load.count(), x.router.load.bytes.Load(); n != 0 || bytes != 0 {
 				t.Errorf("node %s: %d operations of %d bytes are left", id, n, bytes)
 			}
 		}
@@ -47,14 +47,14 @@ func TestOperationsAreBounded(t *testing.T) {
 func TestLoneOperationHasRoom(t *testing.T) {
 	var l load
 	huge := wire.Call{Body: make([]byte, maxOperationBytes+1)}
-	if err := l.take(&huge); err != nil {
+	if err := l.take(&huge, false); err != nil {
 		t.Error(err)
 	}
-	if err := l.take(&wire.Call{Body: []byte("v")}); err == nil || err.Code != wire.Overload {
+	if err := l.take(&wire.Call{Body: []byte("v")}, false); err == nil || err.Code != wire.Overload {
 		t.Errorf("another one beside it: %v", err)
 	}
-	l.give(&huge)
-	if err := l.take(&wire.Call{Body: []byte("v")}); err != nil {
+	l.give(&huge, false)
+	if err := l.take(&wire.Call{Body: []byte("v")}, false); err != nil {
 		t.Error(err)
 	}
 }

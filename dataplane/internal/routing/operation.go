@@ -33,6 +33,7 @@ type operation struct {
 	delayed    bool // origin says that its caller may have given up meanwhile
 	service    uint32
 	part       ring.Partition
+	slowQuery  bool  // a query whose handler may be slow
 	partitions int32 // of the ring that part is of
 	info       wire.ServiceInfo
 	call       wire.Call
@@ -101,7 +102,7 @@ func (o *operation) heard(node ring.NodeID, code wire.Code) {
 
 // finish answers the caller and ends the operation.
 func (o *operation) finish(code wire.Code, body []byte) {
-	o.r.load.give(&o.call)
+	o.r.load.give(&o.call, o.slowQuery)
 	if code == wire.Deadline && o.op == wire.OpQuery && o.from == "" && o.mayBeSlow() {
 		body = message("%s; %s", body, slowcall.QueryAdvice)
 	}

@@ -53,7 +53,7 @@ type read struct {
 
 // read coordinates a query from slot me.
 func (o *operation) read(me int) {
-	q := &read{o: o, slots: o.slots, me: me, mayBeSlow: o.mayBeSlow()}
+	q := &read{o: o, slots: o.slots, me: me, mayBeSlow: o.slowQuery}
 	readable := q.choose()
 	q.need = readQuorum(&o.info, &o.call, readable)
 	q.needPR = cluster.PrimaryQuorum(o.call.Primary, readable)

@@ -76,6 +76,8 @@ func (q *read) record(i int, node ring.NodeID, code wire.Code, epoch uint64, bod
 		step = notFound
 	case q.next == q.n && q.open == 0:
 		step = tooFew
+	case q.mayBeSlow && q.outdated && !q.mayReachQuorum():
+		step = tooFew // the query must be planned again, so waiting for the handlers that still run would waste its time
 	default:
 		// OK and NotFound replies do not add up: one kind must reach need.
 		q.want = max(q.want, q.need+min(int(q.missing), len(q.replies)))
@@ -84,6 +86,11 @@ func (q *read) record(i int, node ring.NodeID, code wire.Code, epoch uint64, bod
 	q.closed = true
 	q.o.budget.Give(q.held)
 	return step
+}
+
+// mayReachQuorum reports whether the replicas that have not answered yet can complete a quorum. It is called with mu held.
+func (q *read) mayReachQuorum() bool {
+	return max(len(q.replies), int(q.missing))+q.open+q.n-q.next >= q.need
 }
 
 // fail notes why a replica does not count. It is called with mu held.

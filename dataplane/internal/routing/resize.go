@@ -12,7 +12,8 @@ import (
 // While a resize pauses the ring, operations wait at the node that their caller has asked. After the switch every
 // partition number has another meaning, so they locate their keys again, and what peers have planned before is stale.
 
-// Quiet reports whether every operation is waiting for the pause to end.
+// Quiet reports whether every operation is waiting for the pause to end. Queries whose handlers may be slow do not count:
+// the hosts that run them either wait for them, or let them go on through the switch.
 func (r *Router) Quiet() bool {
 	parked := r.load.parked.Load() // first, so that an operation that is parked meanwhile is not counted twice
 	return r.load.operations.Load() <= parked
@@ -82,9 +83,7 @@ func (o *operation) park() {
 		ctx, cancel := context.WithDeadline(r.stop, o.deadline)
 		defer cancel()
 		defer context.AfterFunc(r.waits.open, cancel)()
-		r.load.parked.Add(1)
-		err := r.Unpaused(ctx)
-		r.load.parked.Add(-1)
+		err := o.awaitUnpaused(ctx)
 		switch {
 		case err == nil:
 			o.plan()
@@ -98,6 +97,14 @@ func (o *operation) park() {
 	if !started {
 		o.giveUp()
 	}
+}
+
+func (o *operation) awaitUnpaused(ctx context.Context) error {
+	if !o.slowQuery {
+		o.r.load.parked.Add(1)
+		defer o.r.load.parked.Add(-1)
+	}
+	return o.r.Unpaused(ctx)
 }
 
 // fromOtherSize takes a peer's request that may have been planned with a ring of another size, and reports whether it

@@ -92,7 +92,7 @@ func (r *Router) LastCalls() {
 
 // Idle returns when all operations under way are answered, or after limit.
 func (r *Router) Idle(limit time.Duration) {
-	for end := time.Now().Add(limit); r.load.operations.Load() > 0 && time.Now().Before(end); {
+	for end := time.Now().Add(limit); r.load.count() > 0 && time.Now().Before(end); {
 		time.Sleep(2 * time.Millisecond)
 	}
 }
@@ -116,7 +116,8 @@ func (r *Router) do(o *operation) {
 		o.reply(wire.ShuttingDown, []byte("the node shuts down"))
 		return
 	}
-	if err := r.load.take(&o.call); err != nil {
+	o.slowQuery = o.op == wire.OpQuery && o.mayBeSlow()
+	if err := r.load.take(&o.call, o.slowQuery); err != nil {
 		o.reply(err.Code, []byte(err.Message))
 		return
 	}
@@ -193,35 +194,45 @@ const (
 // load counts a node's operations in flight, from all listeners, and rejects those over its bounds. The
 // bounds exceed those of any one vnode or peer, so a hung one cannot use them up.
 type load struct {
-	operations atomic.Int64
-	parked     atomic.Int64 // operations that wait for a resize
-	bytes      atomic.Int64 // bytes in the keys and bodies of all operations
+	slowQueries atomic.Int64 // those whose handlers may be slow, which a resize does not wait for
+	operations  atomic.Int64 // all others
+	parked      atomic.Int64 // those of the others that wait for a resize
+	bytes       atomic.Int64 // bytes in the keys and bodies of all operations
 }
 
 // UnderWay tells how many operations this node coordinates now, and the bytes of their keys and bodies.
 func (r *Router) UnderWay() (operations, bytes int64) {
-	return r.load.operations.Load(), r.load.bytes.Load()
+	return r.load.count(), r.load.bytes.Load()
+}
+
+func (l *load) count() int64 { return l.operations.Load() + l.slowQueries.Load() }
+
+func (l *load) counter(slowQuery bool) *atomic.Int64 {
+	if slowQuery {
+		return &l.slowQueries
+	}
+	return &l.operations
 }
 
 // take admits an operation, or refuses it.
-func (l *load) take(c *wire.Call) *wire.Error {
+func (l *load) take(c *wire.Call, slowQuery bool) *wire.Error {
 	size := callSize(c)
-	operations := l.operations.Add(1)
+	l.counter(slowQuery).Add(1)
 	bytes := l.bytes.Add(size)
 	switch {
-	case operations > maxOperations:
-		l.give(c)
+	case l.count() > maxOperations:
+		l.give(c, slowQuery)
 		return wire.Errorf(wire.Overload, "%d requests are under way at this node", maxOperations)
 	case bytes > maxOperationBytes && bytes > size: // a single operation is admitted whatever its size
-		l.give(c)
+		l.give(c, slowQuery)
 		return wire.Errorf(wire.Overload, "requests of %d bytes are under way at this node", bytes-size)
 	}
 	return nil
 }
 
 // give releases what take counted.
-func (l *load) give(c *wire.Call) {
-	l.operations.Add(-1)
+func (l *load) give(c *wire.Call, slowQuery bool) {
+	l.counter(slowQuery).Add(-1)
 	l.bytes.Add(-callSize(c))
 }
 

@@ -71,7 +71,7 @@ func (z *Resizer) finishPhase(ctx context.Context, st *metadata.State) (err erro
 		err = z.pause(ctx)
 		point = wire.ResizePaused
 	case ring.Sealed:
-		sum, err = z.job.Seal(ctx)
+		sum, err = z.seal(ctx)
 		point = wire.ResizeSealed
 		if err == nil {
 			z.stage = sealed
@@ -158,24 +158,16 @@ func (z *Resizer) copy(ctx context.Context, st *metadata.State) (err error) {
 	return errors.Join(err, ctx.Err())
 }
 
-// yieldingBallots is how many ballots are given up for a slow query, which takes about two minutes. Later ones wait for it,
-// so that a steady stream of such queries does not cancel the resize.
+// yieldingBallots is how many ballots are given up for a slow query that needs its vnode, which takes about two minutes.
+// Later ones wait for it, so that a steady stream of such queries does not cancel the resize.
 const yieldingBallots = 7
 
-// pause returns when all requests of this node wait for the switch.
-//
-// Commands must not wait for a slow query, and the resize cannot wait for a moment without one, which may never come. So
-// copy has waited for the queries that ran when the ballot became due. Those that have begun since get a short while, and
-// are then interrupted, to run again after the switch. If one lacks the time for that, the ballot is given up instead.
+// pause returns when all requests of this node wait for the switch, or are queries that can go on through it.
 func (z *Resizer) pause(ctx context.Context) error {
+	if err := z.detachQueries(ctx); err != nil {
+		return err
+	}
 	if err := z.job.Pause(ctx); err != nil {
-		return err
-	}
-	patience := time.Now().Add(z.longQuery())
-	if err := awaitRequests(ctx, func() bool { return !z.job.RunsQueries() || time.Now().After(patience) }); err != nil {
-		return err
-	}
-	if err := z.suspendQueries(ctx); err != nil {
 		return err
 	}
 	if err := awaitRequests(ctx, z.cfg.Router.Quiet); err != nil {
@@ -184,14 +176,28 @@ func (z *Resizer) pause(ctx context.Context) error {
 	return z.awaitQueries(ctx, 0)
 }
 
-func (z *Resizer) suspendQueries(ctx context.Context) error {
-	restOfPause := 2 * z.longQuery()
+func (z *Resizer) seal(ctx context.Context) (sum uint64, err error) {
+	if err := z.detachQueries(ctx); err != nil { // again, since a failed try of this phase resumes them
+		return 0, err
+	}
+	return z.job.Seal(ctx)
+}
+
+// detachQueries returns when no query needs the present vnodes any longer.
+//
+// Most queries can end without their vnode. Those of a vnode with hooks cannot, and all requests wait while the pause waits
+// for them. So they get longQuery, or about a second if they are likely to end by then. Otherwise the ballot is given up.
+func (z *Resizer) detachQueries(ctx context.Context) error {
+	z.job.SuspendQueries()
+	began := time.Now()
+	limit := began.Add(z.longQuery() * 7 / 2)
 	for {
-		suspended := z.job.SuspendQueries(restOfPause)
-		if suspended {
+		detached := z.job.DetachQueries()
+		if detached {
 			return nil
 		}
-		if z.ballots < yieldingBallots || !system.Sleep(ctx, 2*time.Millisecond) {
+		yields := z.ballots < yieldingBallots && time.Since(began) > z.longQuery() && z.job.QueryNeedsVnodeAt(limit)
+		if yields || !system.Sleep(ctx, 2*time.Millisecond) {
 			return errSlowQuery
 		}
 	}

@@ -215,6 +215,8 @@ func (z *Resizer) switchOver(ctx context.Context) (err error) {
 	z.cfg.Log.Info("ring resized", "partitions", next.Ring().Q(), "elapsed", time.Since(began))
 	_ = z.pass(wire.ResizeSwitched)
 	<-stopped
+	z.shown.Store(nil)
+	old.AwaitQueries(ctx)
 	z.note(ctx, "former vnodes not closed cleanly", old.Delete())
 	z.untidy = true
 	z.discard(ctx)

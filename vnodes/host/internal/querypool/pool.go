@@ -10,6 +10,7 @@
 package querypool
 
 import (
+	"context"
 	"runtime"
 	"slices"
 	"sync"
@@ -24,27 +25,28 @@ const (
 	timeSlice  = time.Millisecond // for which a goroutine takes one query after another
 )
 
-// Reason is why a query is refused or interrupted.
+// Reason is why a query is refused.
 type Reason uint8
 
 // The reasons.
 const (
 	Crowded   Reason = iota // it has found no room in time
-	Overdue                 // its caller no longer waits
 	Suspended               // see Pool.Suspend
 	Closed
 )
 
-// Query is what a Pool runs. Either Run or Refuse is called, once. Only Followed is called with a lock held.
+// Query is what a Pool runs. Either Run or Refuse is called, once. Only Tie is called with a lock held.
 type Query interface {
 	// Run reports whether it has called the query's handler. If not, its time says nothing about the method.
 	Run() (handled bool)
 	Refuse(Reason)
-	// Interrupt asks Run to stop, and has the caller answered now. It is called at most once, on another goroutine, and may
-	// come just before Run begins or after it has returned.
-	Interrupt(Reason)
-	// Followed reports whether the query runs for subscribers. It then ignores Interrupt, and need not run again.
-	Followed() bool
+	// Interrupt says that the query is overdue. It asks Run to stop, and has the caller answered now. It is called at most
+	// once, on another goroutine, and may come just before Run begins or after it has returned.
+	Interrupt()
+	Tie() Tie
+	// Detach prepares a Detachable query to end without its vnode, and reports whether that is done. It does not block, and
+	// is called again and again, at the same moments as Interrupt may be.
+	Detach() bool
 }
 
 // Config says how much memory there is for a Pool's queries.
@@ -63,6 +65,8 @@ type Pool struct {
 	cfg        Config
 	goroutines sync.WaitGroup
 	closing    chan struct{}
+	handlers   context.Context    // see Context
+	cancel     context.CancelFunc // ends handlers
 
 	mu       sync.Mutex // guards the rest
 	state    state
@@ -83,10 +87,20 @@ const (
 	closed
 )
 
-// New returns a pool.
-func New(cfg Config) *Pool {
-	return &Pool{cfg: cfg, closing: make(chan struct{}), schedule: newSchedule(cfg.Starting)}
+// New returns a pool. ctx ends when the vnodes stop.
+func New(ctx context.Context, cfg Config) *Pool {
+	p := &Pool{cfg: cfg, closing: make(chan struct{}), schedule: newSchedule(cfg.Starting)}
+	p.handlers, p.cancel = context.WithCancel(context.WithoutCancel(ctx))
+	context.AfterFunc(ctx, func() {
+		if !p.Suspended() {
+			p.cancel()
+		}
+	})
+	return p
 }
+
+// Context is for the handlers. It ends when the vnodes stop, or at Close if they stop while the pool is suspended.
+func (p *Pool) Context() context.Context { return p.handlers }
 
 // Submit has q run or refused. It does not block. t must not change afterwards.
 func (p *Pool) Submit(t *waiting.Ticket, q Query) {
@@ -108,46 +122,6 @@ func (p *Pool) add(w waiter) (why Reason, added bool) {
 	added = p.schedule.add(w)
 	p.callNext()
 	return Crowded, added
-}
-
-// RunsSince reports whether a query that began no later than t still runs, and has not been interrupted.
-func (p *Pool) RunsSince(t time.Time) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return slices.ContainsFunc(p.schedule.runs, func(r *run) bool { return !r.interrupted && !r.began.After(t) })
-}
-
-// Suspend interrupts the queries that run, and refuses all others until Resume. If one that runs may lack the time to run
-// again after such a pause, it does nothing and reports false.
-func (p *Pool) Suspend(pause time.Duration) bool {
-	p.mu.Lock()
-	if !p.schedule.canRunAgain(time.Now(), pause) {
-		p.mu.Unlock()
-		return false
-	}
-	if p.state == open {
-		p.state = suspended
-	}
-	interrupted, refused := p.schedule.interrupt(all), p.schedule.drop(all)
-	p.mu.Unlock()
-	for _, q := range interrupted {
-		q.Interrupt(Suspended)
-	}
-	for _, q := range refused {
-		q.Refuse(Suspended)
-	}
-	return true
-}
-
-func all(*waiter) bool { return true }
-
-// Resume ends Suspend.
-func (p *Pool) Resume() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.state == suspended {
-		p.state = open
-	}
 }
 
 // callNext sees to it that a goroutine comes for the next query. mu is held.
@@ -228,7 +202,7 @@ func (p *Pool) sweep() {
 		var overdue, late []Query
 		overdue, late, needed = p.sweepOnce(time.Now())
 		for _, q := range overdue {
-			q.Interrupt(Overdue)
+			q.Interrupt()
 		}
 		for _, q := range late {
 			q.Refuse(Crowded)
@@ -291,6 +265,7 @@ func (p *Pool) Close() {
 	}
 	refused := p.schedule.drop(all)
 	p.mu.Unlock()
+	p.cancel()
 	for _, q := range refused {
 		q.Refuse(Closed)
 	}

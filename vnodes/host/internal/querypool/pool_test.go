@@ -12,6 +12,7 @@ import (
 // sleeper is any number of queries of one method.
 type sleeper struct {
 	method                      waiting.ID
+	tie                         Tie
 	takes                       time.Duration
 	begun, refused, interrupted atomic.Int32
 }
@@ -22,9 +23,10 @@ func (s *sleeper) Run() bool {
 	return true
 }
 
-func (s *sleeper) Refuse(Reason)    { s.refused.Add(1) }
-func (*sleeper) Followed() bool     { return false }
-func (s *sleeper) Interrupt(Reason) { s.interrupted.Add(1) }
+func (s *sleeper) Refuse(Reason) { s.refused.Add(1) }
+func (s *sleeper) Tie() Tie      { return s.tie }
+func (*sleeper) Detach() bool    { return true }
+func (s *sleeper) Interrupt()    { s.interrupted.Add(1) }
 
 func (s *sleeper) ticket(patience time.Duration) *waiting.Ticket {
 	t := &waiting.Ticket{Service: 1, Caller: 1, Method: 100 + s.method, Key: 200 + s.method}
@@ -50,7 +52,7 @@ func (s *sleeper) want(t *testing.T, begun, refused, interrupted int) {
 
 func withPool(t *testing.T, starting int, tight bool, test func(*testing.T, *Pool)) {
 	bubble.Run(t, func(t *testing.T) {
-		p := New(Config{Starting: starting, HeapIsTight: func() bool { return tight }})
+		p := New(t.Context(), Config{Starting: starting, HeapIsTight: func() bool { return tight }})
 		defer p.Close()
 		test(t, p)
 	})
@@ -120,29 +122,34 @@ func TestSuspendAndClose(t *testing.T) {
 		if !p.RunsSince(time.Now()) || p.RunsSince(before) {
 			t.Error("they run since a moment ago")
 		}
-		if !p.Suspend(time.Second) {
-			t.Error("they have the time to run again")
-		}
+		p.Suspend()
 		q.submit(p, 1, time.Minute)
-		q.want(t, 9, 2, 9)
-		if p.RunsSince(time.Now()) {
-			t.Error("an interrupted query counts as running")
+		q.want(t, 9, 2, 0)
+		if detached := p.Detach(); !detached || p.BoundAt(time.Now()) {
+			t.Error("they do not need their vnodes")
+		}
+		p.Wait(t.Context())
+		if waited := time.Since(before); waited < q.takes || waited > q.takes+sweepEvery {
+			t.Errorf("Wait has returned after %v", waited)
 		}
 		p.Resume()
-		time.Sleep(time.Second)
 		q.submit(p, 10, time.Minute)
 		time.Sleep(time.Millisecond)
 		p.Close()
 		q.submit(p, 1, time.Minute)
-		q.want(t, 18, 4, 9)
+		q.want(t, 18, 4, 0)
 	})
 }
 
-func TestSuspendSparesAQueryThatMayNotRunAgainInTime(t *testing.T) {
-	for name, c := range map[string]struct{ earlier, patience time.Duration }{
-		"the first of its method": {0, time.Minute},
-		"slower than the others":  {time.Second, time.Minute},
-		"short of time":           {3 * time.Second, 5500 * time.Millisecond},
+func TestBoundQueryIsJudgedByEarlierOnes(t *testing.T) {
+	for name, c := range map[string]struct {
+		earlier time.Duration
+		bound   bool
+	}{
+		"the first of its method": {0, true},
+		"slower than the others":  {time.Second, true},
+		"far from its end":        {4 * time.Second, true},
+		"near its end":            {2500 * time.Millisecond, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withPool(t, 12, false, func(t *testing.T, p *Pool) {
@@ -150,15 +157,12 @@ func TestSuspendSparesAQueryThatMayNotRunAgainInTime(t *testing.T) {
 					(&sleeper{takes: c.earlier}).submit(p, 1, time.Minute)
 					time.Sleep(2 * c.earlier)
 				}
-				q := &sleeper{takes: 3 * time.Second}
-				q.submit(p, 1, c.patience)
+				(&sleeper{takes: 3 * time.Second, tie: Bound}).submit(p, 1, time.Minute)
 				time.Sleep(2 * time.Second)
-				if p.Suspend(time.Second) {
-					t.Error("it is suspended")
+				detached, bound := p.Detach(), p.BoundAt(time.Now().Add(time.Second))
+				if detached || bound != c.bound {
+					t.Errorf("detached: %t; bound in a second: %t", detached, bound)
 				}
-				q.submit(p, 1, time.Minute)
-				time.Sleep(time.Millisecond)
-				q.want(t, 2, 0, 0)
 			})
 		})
 	}
@@ -180,7 +184,7 @@ func TestIdlePoolRunsAQueryThatHasWaitedElsewhere(t *testing.T) {
 func TestHeavyQueriesStartInSmallBatchesBesideManyLightOnes(t *testing.T) {
 	bubble.Run(t, func(t *testing.T) {
 		light, heavy := &sleeper{takes: 3 * time.Second}, &sleeper{takes: 3 * time.Second}
-		p := New(Config{Starting: 12, HeapIsTight: func() bool { return heavy.begun.Load() > 0 }})
+		p := New(t.Context(), Config{Starting: 12, HeapIsTight: func() bool { return heavy.begun.Load() > 0 }})
 		defer p.Close()
 		light.submit(p, 1000, time.Minute)
 		time.Sleep(700 * time.Millisecond)

@@ -77,19 +77,13 @@ type schedule struct {
 	spare   *flow  // an empty flow for reuse: on an idle node, each query makes a new flow
 	sweeps  uint64 // how many sweeps there have been
 
-	runTimes map[waiting.ID]*runTime // by method
-}
-
-// runTime is how long the recent queries of a method have taken.
-type runTime struct {
-	mean    time.Duration
-	longest time.Duration // it shrinks by a sixteenth with each query that is shorter
+	runTimes map[waiting.ID]time.Duration // the recent mean of each method
 }
 
 func newSchedule(starting int) schedule {
 	return schedule{
 		queue: waiting.Shares{Size: queueSize}, places: waiting.Shares{Size: places}, starting: waiting.Shares{Size: starting},
-		flows: make(map[flowID]*flow), runTimes: make(map[waiting.ID]*runTime),
+		flows: make(map[flowID]*flow), runTimes: make(map[waiting.ID]time.Duration),
 	}
 }
 
@@ -160,10 +154,7 @@ func (s *schedule) inTime(w *waiter, now time.Time) bool {
 	if t.Deadline.IsZero() || s.sweeps-w.joined < sweepsOfAWait {
 		return t.InTime(now, 0)
 	}
-	var mean time.Duration
-	if recent := s.runTimes[t.Method]; recent != nil {
-		mean = recent.mean
-	}
+	mean := s.runTimes[t.Method]
 	if f := s.flows[flowOf(t)]; f != nil && f.runTime > 0 {
 		mean = f.runTime
 	}
@@ -172,21 +163,6 @@ func (s *schedule) inTime(w *waiter, now time.Time) bool {
 		return t.InTime(now, 0)
 	}
 	return t.InTime(now, mean+min(mean/8, spare/2))
-}
-
-// canRunAgain reports whether all running queries would still end in time if they began anew after a pause. How long one
-// takes is known only from the recent ones of its method. So one that has already run for longer than those cannot.
-func (s *schedule) canRunAgain(now time.Time, pause time.Duration) bool {
-	for _, r := range s.runs {
-		if r.interrupted || r.query.Followed() {
-			continue
-		}
-		recent := s.runTimes[r.ticket.Method]
-		if recent == nil || now.Sub(r.began) > recent.longest || !r.ticket.InTime(now.Add(pause), recent.longest) {
-			return false
-		}
-	}
-	return true
 }
 
 // begin counts r as running. end must follow.
@@ -230,16 +206,11 @@ func (s *schedule) noteRunTime(t *waiting.Ticket, took time.Duration) {
 	if f := s.flows[flowOf(t)]; f != nil {
 		f.runTime = withSample(f.runTime, took)
 	}
-	recent := s.runTimes[t.Method]
-	if recent == nil {
-		if len(s.runTimes) >= methodsKept {
-			clear(s.runTimes)
-		}
-		recent = new(runTime)
-		s.runTimes[t.Method] = recent
+	mean, known := s.runTimes[t.Method]
+	if !known && len(s.runTimes) >= methodsKept {
+		clear(s.runTimes)
 	}
-	recent.mean = withSample(recent.mean, took)
-	recent.longest = max(took, recent.longest-recent.longest/16)
+	s.runTimes[t.Method] = withSample(mean, took)
 }
 
 // withSample returns a moving mean after one more sample. A mean of 0 has had none.

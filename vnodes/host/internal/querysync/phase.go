@@ -24,3 +24,6 @@ func (p *Phase) LeaveHandler() bool { return p.phase.CompareAndSwap(inHandler, r
 
 // Interrupt notes that the query is interrupted, and reports whether the caller answers it.
 func (p *Phase) Interrupt() bool { return p.phase.Swap(interrupted) == inHandler }
+
+// InHandler reports whether the handler runs, and the query is not interrupted.
+func (p *Phase) InHandler() bool { return p.phase.Load() == inHandler }

@@ -2,11 +2,13 @@ package slot
 
 import (
 	"context"
+	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/internal/platform/clustertime"
 	"github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/host/internal/clock"
 	"github.com/ringcore/ringcore/vnodes/host/internal/overlay"
 	"github.com/ringcore/ringcore/vnodes/host/internal/querypool"
 	"github.com/ringcore/ringcore/vnodes/host/internal/querysync"
@@ -24,8 +26,9 @@ type pooledQuery struct {
 	r        *wire.Request
 	followed bool // it runs for subscribers
 
-	phase querysync.Phase
-	stop  querysync.Stop
+	phase    querysync.Phase
+	stop     querysync.Stop
+	approval querysync.Approval
 
 	// Set by begin.
 	tx       *txn
@@ -33,6 +36,7 @@ type pooledQuery struct {
 	snapshot *undo.Snapshot
 	time     clustertime.Reading // of the snapshot
 	commands uint32              // how many had run by then
+	term     uint64              // in which this replica led then; 0 if the query needs no leader
 
 	// Set by stopWorker.
 	resumeWorker func() // nil unless the worker waits for q
@@ -40,8 +44,8 @@ type pooledQuery struct {
 }
 
 // newQueryPool lets 1.5 times as many queries start at once as commands may run, since one key gets only three quarters.
-func newQueryPool() *querypool.Pool {
-	return querypool.New(querypool.Config{Starting: memory.Places() * 3 / 2, HeapIsTight: memory.HeapIsTight})
+func newQueryPool(ctx context.Context) *querypool.Pool {
+	return querypool.New(ctx, querypool.Config{Starting: memory.Places() * 3 / 2, HeapIsTight: memory.HeapIsTight})
 }
 
 // answerer is one instance of the user's vnode, with what its queries need. If the instance is replaced, a running query
@@ -83,6 +87,7 @@ func (q *pooledQuery) begin(by *answerer) bool {
 	if q.r.Exact {
 		q.tx = v.newQuery()
 		ok = q.viewLog()
+		q.term = q.tx.log.Term
 	} else {
 		q.tx = unloggedReads.Get().(*txn)
 		q.tx.v = v
@@ -163,8 +168,28 @@ func (q *pooledQuery) Run() (handled bool) {
 	return true
 }
 
-// Followed implements querypool.Query.
-func (q *pooledQuery) Followed() bool { return q.followed }
+// Tie implements querypool.Query.
+func (q *pooledQuery) Tie() querypool.Tie {
+	switch {
+	case q.followed:
+		return querypool.Followed
+	case q.v.Service.Hooks:
+		return querypool.Bound
+	}
+	return querypool.Detachable
+}
+
+// Detach implements querypool.Query. It must not use q.r or q.tx, which are recycled as soon as the query ends.
+func (q *pooledQuery) Detach() bool {
+	if !q.phase.InHandler() {
+		return false
+	}
+	decided := q.term == 0 || q.approval.Obtain(func() {
+		r := &wire.Request{Op: wire.OpRead, Exact: true, Deadline: q.v.trackedDeadline(time.Now()), Replier: &q.approval}
+		q.v.Log().EndRead(r, &overlay.View{Term: q.term, Expired: clock.Time(q.time.Stamps())}, wire.OK, nil)
+	})
+	return decided && q.phase.InHandler() // else it may have missed the approval
+}
 
 // callHandler runs the user's code, and reports whether it is left to Run to answer.
 func (q *pooledQuery) callHandler() (reply []byte, answers bool, err error) {
@@ -187,6 +212,8 @@ func (q *pooledQuery) answer(reply []byte, err error) {
 		v.ranges.NoteContended(querysync.KindOf(r, &v.Service.Info))
 	}
 	switch {
+	case q.tx.mustRunBetweenCommands() && v.table.queries.Suspended():
+		v.env.FailErr(r, errSuspended)
 	case q.tx.mustRunBetweenCommands():
 		r.BetweenCommands = true
 		v.enqueue(r)
@@ -194,6 +221,9 @@ func (q *pooledQuery) answer(reply []byte, err error) {
 		v.env.FailErr(r, q.stop.Err())
 	case !r.Exact:
 		v.env.Reply(r, reply, err)
+	case q.approval.Granted():
+		code, reply := v.result(reply, err)
+		r.Reply(code, v.env.Epoch(), reply)
 	default:
 		code, reply := v.result(reply, err)
 		v.Log().EndRead(r, q.tx.log, code, reply)
@@ -206,19 +236,15 @@ var (
 )
 
 // Interrupt implements querypool.Query. The handler's further reads fail, so its snapshot is no longer needed. A followed
-// query runs on: its subscribers still wait, and are no requests that a resize would wait for.
-func (q *pooledQuery) Interrupt(why querypool.Reason) {
+// query runs on: its subscribers still wait.
+func (q *pooledQuery) Interrupt() {
 	if q.followed {
 		return
 	}
-	err := errOverdue
-	if why == querypool.Suspended {
-		err = errSuspended
-	}
-	q.stop.Set(err)
+	q.stop.Set(errOverdue)
 	if answers := q.phase.Interrupt(); answers {
 		q.snapshot.Release()
-		q.v.env.FailErr(q.r, err)
+		q.v.env.FailErr(q.r, errOverdue)
 	}
 }
 
@@ -226,10 +252,10 @@ func (q *pooledQuery) Interrupt(why querypool.Reason) {
 func (q *pooledQuery) Refuse(why querypool.Reason) {
 	q.end()
 	switch v := q.v; {
-	case why == querypool.Closed, v.env.Ctx.Err() != nil:
-		v.refuseStopped(q.r)
 	case why == querypool.Suspended:
 		v.env.FailErr(q.r, errSuspended)
+	case why == querypool.Closed, v.env.Ctx.Err() != nil:
+		v.refuseStopped(q.r)
 	case Late(q.r):
 		v.env.Fail(q.r, wire.Deadline, "the deadline passed before the query was begun")
 	default:

@@ -52,6 +52,9 @@ func (v *Vnode) occupy(query func()) {
 
 // answerBetweenCommands is answerIn on the worker, for a service that is not Quick.
 func (v *Vnode) answerBetweenCommands(tx *txn, r *wire.Request) (reply []byte, err error) {
+	if v.table.queries.Suspended() {
+		return nil, errSuspended
+	}
 	if t := r.Ticket(); !t.Deadline.IsZero() && !isTracked(r) {
 		tx.stopped = new(querysync.Stop)
 		defer time.AfterFunc(time.Until(t.Overdue()), func() { tx.stopped.Set(errOverdue) }).Stop()

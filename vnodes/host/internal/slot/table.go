@@ -91,7 +91,7 @@ func NewTable(e *env.Env) *Table {
 		unlogged:  &unloggedServices{byID: make(map[uint32]unlogged)},
 		soleIn:    make(map[uint32]*ring.Ring), states: make(map[service.VnodeID]State), proposals: make(map[ring.Partition]journal.Session),
 	}
-	t.queries = newQueryPool()
+	t.queries = newQueryPool(e.Ctx)
 	t.undoBudget = newUndoBudget()
 	for i := range t.cells {
 		t.cells[i] = make([]cell, r.Q())

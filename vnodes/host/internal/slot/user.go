@@ -163,7 +163,7 @@ func (v *Vnode) openUser() error {
 	v.user.Store(&user)
 	_, leads := user.(vnodes.Leader)
 	v.unled.Store(leads)
-	by := &answerer{user: user, ctx: v.env.Ctx}
+	by := &answerer{user: user, ctx: v.table.queries.Context()}
 	if _, closes := user.(vnodes.Closer); closes {
 		by.ctx = life
 	}
