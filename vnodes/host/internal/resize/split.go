@@ -111,7 +111,7 @@ func (s *Split) Scan(ctx context.Context) (done bool, err error) {
 
 func (s *Split) scanChunk(ctx context.Context, x *parent) (last bool, err error) {
 	var records int64
-	turn := scan.Turn{
+	slice := scan.Slice{
 		Pacer: s.slots.Pacer, From: x.next,
 		Take: func(key []byte, r vnodes.Record) bool {
 			records++
@@ -123,7 +123,7 @@ func (s *Split) scanChunk(ctx context.Context, x *parent) (last bool, err error)
 			return errors.Join(x.write(), checkRoom(s.to, 0))
 		},
 	}
-	next, _, err := turn.Run(ctx, x.v.Store)
+	next, _, err := slice.Run(ctx, x.v.Store)
 	if err != nil {
 		return false, err
 	}

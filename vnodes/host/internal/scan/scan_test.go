@@ -101,7 +101,7 @@ func TestCancelledScanFails(t *testing.T) {
 func TestSlicesReadEachRecordOnce(t *testing.T) {
 	withPacer(t, func(t *testing.T, pacer *env.Pacer) {
 		taken := 0
-		slice := scan.Turn{Pacer: pacer, Take: func([]byte, vnodes.Record) bool {
+		slice := scan.Slice{Pacer: pacer, Take: func([]byte, vnodes.Record) bool {
 			taken++
 			return taken%100 != 0
 		}}

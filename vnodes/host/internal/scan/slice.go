@@ -9,8 +9,8 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 )
 
-// Turn reads some records in a single time slice of the pacer. While requests arrive, it then rests as long as that took.
-type Turn struct {
+// Slice reads some records in a single time slice of the pacer. While requests arrive, it then rests as long as that took.
+type Slice struct {
 	Pacer  *env.Pacer
 	From   []byte       // the first key
 	Take   Visit        // ends the slice by reporting false; it must not wait
@@ -19,22 +19,22 @@ type Turn struct {
 
 // Run returns the From of the next slice, nil if all records have been read, and how long the work took. If ctx ends
 // before it has the lock, it reads nothing and returns the context's error.
-func (t Turn) Run(ctx context.Context, records Records) (next []byte, took time.Duration, err error) {
-	began, ok := t.Pacer.Begin(ctx)
+func (s Slice) Run(ctx context.Context, records Records) (next []byte, took time.Duration, err error) {
+	began, ok := s.Pacer.Begin(ctx)
 	if !ok {
 		return nil, 0, ctx.Err()
 	}
-	err = records.Ascend(t.From, func(key []byte, r vnodes.Record) bool {
-		more := t.Take(key, r)
+	err = records.Ascend(s.From, func(key []byte, r vnodes.Record) bool {
+		more := s.Take(key, r)
 		if !more {
 			next = append(bytes.Clone(key), 0)
 		}
 		return more
 	})
-	if err == nil && t.Finish != nil {
-		err = t.Finish()
+	if err == nil && s.Finish != nil {
+		err = s.Finish()
 	}
 	took = time.Since(began)
-	t.Pacer.End(ctx, took)
+	s.Pacer.End(ctx, took)
 	return next, took, err
 }
