@@ -45,7 +45,7 @@ type deskGroup struct {
 	wanted, held int
 	demands      int
 	watched      bool              // ask for one permit even if no task waits: see Broker.Watch
-	rotation        line[*demand]     // the partitions that want a permit, in round-robin order
+	rotation     line[*demand]     // the partitions that want a permit, in round-robin order
 	newest       *timing           // identifies the permit that has arrived last
 	late         line[chan timing] // the tries that have missed their start time, and wait for a new one
 	nextStart    time.Time         // the earliest time at which the rate lets the next try start on this node

@@ -41,7 +41,7 @@ type group struct {
 	schedule
 	name         string
 	wanted, held int
-	rotation        line[*share] // the shares that want a permit, in round-robin order, except those in account.crowded
+	rotation     line[*share] // the shares that want a permit, in round-robin order, except those in account.crowded
 	newest       *share       // the share that has got the group's latest permit
 
 	lead     time.Duration // how long before its start time a permit is granted: see slot.go

@@ -17,7 +17,7 @@ const (
 	busyTick   = 20 * time.Millisecond
 	idleTick   = 200 * time.Millisecond // the interval for groups without work (see idle.go), and the longest for busy ones
 	tickGroups = 64
-	never     = time.Duration(math.MaxInt64) // a time that is never reached
+	never      = time.Duration(math.MaxInt64) // a time that is never reached
 )
 
 // needsTick reports whether the group has work to do. mu is held.

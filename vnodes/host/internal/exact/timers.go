@@ -37,7 +37,7 @@ type timers struct {
 	wantedUntil           time.Duration // until then the replica campaigns, unless it hears from a leader
 	handOverAt            time.Duration // when the last hand-over began
 	renewedAt             time.Duration // when a read last asked to renew the lease
-	applyInterval             time.Duration // the number of the interval in which applyDue last returned true
+	applyInterval         time.Duration // the number of the interval in which applyDue last returned true
 	keepUntil             time.Duration // until then extra entries are kept, for a follower that fetches a snapshot
 	relayUntil            time.Duration
 	namedFirst, namedLast time.Duration // the first and last redirect to a leader that is out of reach; see doubtLeader
