@@ -159,6 +159,8 @@ func (r *Replay) awaitPause() {
 // growStack makes a new goroutine's stack large enough for taking a step, while the stack is still empty and cheap to
 // copy. Otherwise the runtime would grow it several times in each replay, and copy all frames each time. The parameter
 // keeps the compiler from removing the array.
+//
+//go:noinline
 func growStack(i int) byte {
 	var room [12 << 10]byte
 	return room[i]
