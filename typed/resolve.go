@@ -43,8 +43,9 @@ func (m Methods) ResolveQuery(q []byte, replies [][]byte) ([]byte, error) {
 
 // Resolve helps to implement the Resolve method of a vnode whose only query is q. It combines the replies of several
 // replicas into one, two at a time. If all replies are equal, it returns that reply unchanged. Otherwise it fails if a
-// reply is a JSON object whose fields do not fit R. A reply does not say which query it answers, so a vnode with
-// several queries must use [Query.ByResolving].
+// reply cannot be decoded as R, or looks like another type: a JSON object that has a field unknown to R, and also lacks
+// one of R's fields. A reply does not say which query it answers, so a vnode (your service's struct) with several queries
+// must use [Query.ByResolving].
 func (q Query[A, R]) Resolve(replies [][]byte, two func(a, b R) R) ([]byte, error) {
 	if agree(replies) {
 		return replies[0], nil

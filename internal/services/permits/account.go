@@ -132,8 +132,8 @@ func (l *ledger) takeReport(a *account, r *report, now time.Time) {
 	}
 }
 
-// reschedule adjusts when a group gets its next permit, according to a desk's report: a pause has begun or was lifted,
-// a try has started late, or a permit was not used.
+// reschedule adjusts when a group gets its next permit, according to a node's report: a task's RetryAfter has paused the
+// group, an operator has ended that pause, a try has started late, or a permit was not used.
 func (l *ledger) reschedule(s *share, u usage, now time.Time) {
 	g := s.group
 	if u.Lifted {

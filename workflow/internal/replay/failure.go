@@ -57,7 +57,8 @@ func (d Diagnosis) Carries(failure error, s *record.Step) bool {
 	return slices.ContainsFunc(record.ProblemsIn(failure), func(p *typed.Problem) bool { return d.replay.sources[p] == s })
 }
 
-// exhaustedStep returns the step that has run out of tries, and so made the function return failure; nil if there is none.
+// exhaustedStep returns the step to blame for failure, which is the function's error; nil if there is none. That step has
+// used up its tries, or has had another unexpected error (see Store.Unexpected).
 func (d Diagnosis) exhaustedStep(failure error) *record.Step {
 	if failure == nil {
 		return nil

@@ -51,8 +51,8 @@ func (m matcher) noteArguments(s *record.Step, encoded []byte) uint32 {
 	return m.replay.order.digests[s.Index]
 }
 
-// checkOrder is called for a recorded step whose arguments differ in this replay. It holds the run if their order
-// varies.
+// checkOrder is called for a recorded step whose arguments differ in this replay. It holds the run if replays of
+// the same code take the steps in different orders.
 func (m matcher) checkOrder(s *record.Step, digest uint32, args Arguments) {
 	if m.replay.Mode >= Dry {
 		return

@@ -21,7 +21,8 @@ type Judge struct{ replay *Replay }
 // Judge returns that of r.
 func (r *Replay) Judge() Judge { return Judge{r} }
 
-// lateDeadline is how late a winning timer must be to cause a warning. An ordinary failover delays timers by less.
+// lateDeadline is the delay from which a timer is reported as late, if it wins a race against another kind of step. An
+// ordinary failover delays timers by less.
 const lateDeadline = 10 * time.Second
 
 // delay returns how long after a due time something has reached the run. A run's arrival times only ever rise, so after

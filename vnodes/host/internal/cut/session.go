@@ -223,7 +223,8 @@ func (s *session) lookAtHints(i int, a *ask) (lost bool) {
 // unknown is the value of slotView.wanted until look has read the end of the slot's log.
 const unknown = ^uint64(0)
 
-// readable returns the vnodes of the slots that serve here, and nil for the others. It may open their files.
+// readable returns this node's replica (vnode) of each service and partition, indexed like s.views. An entry is nil if
+// that replica is not on this node, or cannot be read now. It may open the replicas' files.
 func (s *session) readable() []*slot.Vnode {
 	vnodes := make([]*slot.Vnode, len(s.views))
 	r := s.slots.Ring()
