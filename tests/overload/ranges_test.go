@@ -94,3 +94,29 @@ func TestLateRangeBesideCommandsRunsTwiceOnlyAtFirst(t *testing.T) {
 		besideCommands("slow", once, 100*time.Millisecond)
 	})
 }
+
+// A range that fails does not end its handler, so the work after it is lost too.
+func TestQueryThatWorksAfterAnEarlyRangeRunsOnce(t *testing.T) {
+	l := &lateRange{after: 3 * time.Second}
+	withScript(t, 1, l.script(), func(t *testing.T, d *desks) {
+		d.sendTouches(1, time.Second)
+		d.calls.Wait()
+		query := d.sendQueries(1, 0, "range")
+		d.calls.Wait()
+		query.wantAll(t, "the query", 3200*time.Millisecond)
+	})
+}
+
+func TestEarlyRangeDuringACommandRunsTwiceOnlyAtFirst(t *testing.T) {
+	l := &lateRange{after: 3 * time.Second}
+	withScript(t, 1, l.script(), func(t *testing.T, d *desks) {
+		d.timeout = 10 * time.Second
+		for _, within := range []time.Duration{6200 * time.Millisecond, 3200 * time.Millisecond} {
+			d.sendTouches(50, 0)
+			time.Sleep(25 * time.Millisecond)
+			query := d.sendQueries(1, 0, "range")
+			d.calls.Wait()
+			query.wantAll(t, "the query", within)
+		}
+	})
+}

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/platform/system"
 )
 
 const (
@@ -27,16 +26,20 @@ const (
 // Nobody knows beforehand whether a query will read a range, and one that does not must block no command. So the method is
 // optimistic. A query begins beside the worker, and at its first range one of three things happens:
 //
-//   - It has worked for less than CheapRun. The range fails, and the query runs again on the worker.
+//   - It has worked for less than CheapRun, and the worker is not idle. The range fails, and the query runs again on the worker.
 //   - No command has run since it began. It stops the worker ([Ranges.StopWorker]), and goes on.
-//   - A command has run. The query must run again on the worker, and has lost its work. Its [Kind] is then contended:
-//     further such queries begin on the worker, and so run only once.
+//   - A command has run. The range fails, and the query runs again on the worker.
+//
+// A range that fails does not end the handler, so the work after it is lost too. If a lost run has taken CheapRun or longer,
+// the query's [Kind] is contended: further such queries begin on the worker, and so run only once.
 //
 // The zero value is ready, and safe for concurrent use.
 type Ranges struct {
 	commands atomic.Uint32             // that have ended
 	began    atomic.Pointer[time.Time] // of the query that occupies the worker; nil if none does
-	stopper  system.LongLock           // held by the query that stops the worker, or is about to
+
+	makeStopper sync.Once
+	stopper     chan struct{} // has an element while a query stops the worker, or is about to
 
 	some      atomic.Bool // contended is not empty
 	mu        sync.Mutex
@@ -74,11 +77,16 @@ type Worker struct {
 // Only one query at a time asks the worker. So a command that arrives meanwhile runs before the next query, and a burst of
 // queries cannot get around the worker's fair queue.
 func (x *Ranges) StopWorker(ctx context.Context, w Worker, unchanged func() bool) (resume func()) {
-	x.stopper.Lock()
+	x.makeStopper.Do(func() { x.stopper = make(chan struct{}, 1) })
+	select {
+	case x.stopper <- struct{}{}:
+	case <-ctx.Done():
+		return nil
+	}
 	stopped, resumed := make(chan struct{}), make(chan struct{})
 	resume = func() {
 		close(resumed)
-		x.stopper.Unlock()
+		<-x.stopper
 	}
 	if unchanged() {
 		w.Post(func() {

@@ -40,7 +40,6 @@ type pooledQuery struct {
 
 	// Set by stopWorker.
 	resumeWorker func() // nil unless the worker waits for q
-	contended    bool   // q has lost its work, since it could not stop the worker in time
 }
 
 // newQueryPool lets 1.5 times as many queries start at once as commands may run, since one key gets only three quarters.
@@ -208,7 +207,7 @@ func (q *pooledQuery) answer(reply []byte, err error) {
 	if q.followed { // its deadline limits each wait, and not the handler
 		v.renewDeadline(r)
 	}
-	if q.contended {
+	if q.tx.mustRunBetweenCommands() && !q.cheap() {
 		v.ranges.NoteContended(querysync.KindOf(r, &v.Service.Info))
 	}
 	switch {

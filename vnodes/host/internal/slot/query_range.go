@@ -27,10 +27,15 @@ func (t *txn) mustRunBetweenCommands() bool {
 	return !t.abandoned() && t.ranged && !t.latest && (t.query == nil || t.query.resumeWorker == nil)
 }
 
-// stopWorker sets q.resumeWorker, if q's work so far is worth keeping and no command has overlapped it.
+// cheap reports whether q has done so little that it may as well run again.
+func (q *pooledQuery) cheap() bool {
+	return q.v.env.ReadTime().Time.Sub(q.time.Time) < querysync.CheapRun
+}
+
+// stopWorker sets q.resumeWorker, unless a command has overlapped q, or q is cheap and would have to wait.
 func (q *pooledQuery) stopWorker() {
 	v := q.v
-	if v.env.ReadTime().Time.Sub(q.time.Time) < querysync.CheapRun {
+	if q.cheap() && v.inbox.Outstanding() > 0 {
 		return
 	}
 	ctx, cancel := context.WithTimeout(q.by.ctx, slowLimit) // the worker may be waiting for q, to close the user's vnode
@@ -39,7 +44,6 @@ func (q *pooledQuery) stopWorker() {
 	q.resumeWorker = v.ranges.StopWorker(ctx, worker, func() bool {
 		return v.ranges.Commands() == q.commands && q.snapshot.Current() && v.answerer.Load() == q.by && q.stop.Err() == nil
 	})
-	q.contended = q.resumeWorker == nil
 }
 
 // occupy spends the worker's turn on a query that may be slow. Calls wait for that as for a slow command. Worker only.
