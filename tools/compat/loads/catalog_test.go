@@ -28,6 +28,12 @@ func fixedLoads() []load {
 	for _, d := range []door{atLeader, atAnother, goClient} {
 		all = append(all, burst(3, stream{service: exact, method: command, door: d, calls: 1000, takes: 4700 * time.Microsecond}))
 	}
+	for _, d := range []door{atLeader, goClient} {
+		all = append(all, burst(3, stream{service: exact, method: "read", door: d, calls: 1000, takes: 3 * sec}))
+	}
+	for _, nodes := range []int{1, 3} {
+		all = append(all, burst(nodes, stream{service: exact, method: lateRange, door: atLeader, calls: 10, takes: 3 * sec}))
+	}
 	return all
 }
 

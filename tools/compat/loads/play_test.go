@@ -62,7 +62,10 @@ const (
 	leaderless = "leaderless" // likewise, with blind commands
 )
 
-const command = "command"
+const (
+	command   = "command"
+	lateRange = "range" // a query of the typed services, which reads a range of a map after its work
+)
 
 var queries = []string{"read", "list", "sum"}
 
@@ -128,11 +131,20 @@ func (h *handlers) read(tx *ringcore.Tx, takes time.Duration) (int, error) {
 	return len(value), nil
 }
 
+func (h *handlers) readRange(tx *ringcore.Tx, takes time.Duration) (entries int, _ error) {
+	h.wait(takes)
+	for range tx.Map("m").Descend(nil, nil) {
+		entries++
+	}
+	return entries, nil
+}
+
 func (h *handlers) typedService(name string) ringcore.Service {
 	methods := []typed.Method{typed.Command[time.Duration, int]{Service: name, Name: command}.By(h.write)}
 	for _, query := range queries {
 		methods = append(methods, typed.Query[time.Duration, int]{Service: name, Name: query}.By(h.read))
 	}
+	methods = append(methods, typed.Query[time.Duration, int]{Service: name, Name: lateRange}.By(h.readRange))
 	return typed.Service(name, methods...)
 }
 
