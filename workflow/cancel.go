@@ -19,6 +19,7 @@ const maxCancels = 500
 // in case it has overtaken its start: see record.RememberCancel.
 func (s *service) onCancelOf(workflow string) func(*ringcore.Tx, none) (none, error) {
 	return func(tx *ringcore.Tx, _ none) (none, error) {
+		tx.UseReserve()
 		record.RememberCancel(tx, workflow)
 		t := s.openToCancel(tx, workflow)
 		getsNoReply := tx.Deferred() && !tx.Memo().Asked

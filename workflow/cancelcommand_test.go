@@ -244,3 +244,37 @@ func TestCancelThatHasWaitedForItsMethodLeavesALaterRunAlone(t *testing.T) {
 		})
 	}
 }
+
+func TestCancelAndStartThatAreDueTogetherKeepTheirOrder(t *testing.T) {
+	renew := typed.Command[none, none]{Service: "flows", Name: "renew"}
+	onRenew := func(tx *ringcore.Tx, _ none) (none, error) {
+		due := tx.Now().Add(time.Minute)
+		if err := job.CancelCommand().At(tx, "stop", due, none{}); err != nil {
+			return none{}, err
+		}
+		return none{}, job.Command().At(tx, "start", due, jobWaits)
+	}
+	tellOfJobs(t, runsJob, func(t *testing.T, s story, _ *provider) {
+		for range 2 { // the key has no run, and then an open one
+			_, err := renew.Do(t.Context(), s.Node(0), "job", none{})
+			must(t, err)
+			s.Skip(2 * time.Minute)
+			s.wantJobIs(workflow.Running)
+		}
+	}, renew.By(onRenew))
+}
+
+func TestTimerCancelsARunOnAFullDisk(t *testing.T) {
+	deadline := typed.Command[none, none]{Service: "flows", Name: "deadline"}
+	onDeadline := func(tx *ringcore.Tx, _ none) (none, error) {
+		return none{}, job.CancelCommand().At(tx, "deadline", tx.Now().Add(30*time.Second), none{})
+	}
+	tellOfJobs(t, runsJob, func(t *testing.T, s story, _ *provider) {
+		s.startJob(jobWaits, nil)
+		_, err := deadline.Do(t.Context(), s.Node(0), "job", none{})
+		must(t, err)
+		s.FillDisk(s.Node(0))
+		time.Sleep(time.Minute)
+		s.wantJobIs(workflow.Canceled)
+	}, deadline.By(onDeadline))
+}

@@ -89,7 +89,7 @@ func (t *turn) forget() {
 	t.Tx.UnmarkRun()
 	t.Store.Remove()
 	if t.Store.MayHave(record.StoredSignals) {
-		record.ClearMap(t.Tx, record.SignalsMap)
+		t.Header.ClearOwnSignals(t.Tx)
 	}
 }
 

@@ -27,8 +27,9 @@ const longStartWait = 10 * time.Minute
 
 // startChild starts a child, or makes its start wait.
 func (s *service) startChild(tx *ringcore.Tx, c *event.ChildStart) error {
-	if requested, hasWaited := record.TakeWaitingStart(tx, c.Parent.Tag); hasWaited {
-		tx.Memo().Due = requested // the timer stands for the parent's message, whose time orders it among cancels
+	waiting, hasWaited, _ := record.WaitingStarts.Get(tx, c.Parent.Tag) // an error stays in tx
+	if hasWaited {
+		tx.Memo().Due = waiting.Requested // the timer stands for the parent's message, whose time orders it among cancels
 	}
 	o := c.Origin()
 	if s.reruns(tx, o.Workflow) {
@@ -36,7 +37,10 @@ func (s *service) startChild(tx *ringcore.Tx, c *event.ChildStart) error {
 			return t.postponeChild(c)
 		}
 	}
-	return s.start(tx, o, &c.Parent)
+	if err := s.start(tx, o, &c.Parent); err != nil || !hasWaited {
+		return err
+	}
+	return record.WaitingStarts.Delete(tx, c.Parent.Tag) // only now, since it tells the start which signals to keep
 }
 
 // reruns reports whether a workflow has Rerun, and all members know that option.
@@ -52,7 +56,7 @@ func (t *turn) postponeChild(c *event.ChildStart) error {
 		t.Store.Notice(record.DoubtfulRun, "stopping", "under the key %.200q is still stopping, and the run %.200q of service %s waits to start "+
 			"its child under that key. If the stopping run does not end, kill it", t.Tx.Key(), c.Parent.Key, c.Parent.Service)
 	}
-	record.NoteWaitingStart(t.Tx, c.Parent.Tag)
+	t.Header.NoteWaitingStart(t.Tx, c.Parent.Tag)
 	pause := min(max(waited/10, leastStartPause), mostStartPause)
 	return event.Child(t.service.name).At(t.Tx, c.Parent.Tag, now.Add(pause), *c)
 }
@@ -60,11 +64,14 @@ func (t *turn) postponeChild(c *event.ChildStart) error {
 // cancelNextChild handles the cancel of a parent's step that does not wait for the key's present run. Usually the step has
 // had its answer. But with Rerun it may mean the key's next run, whose start is waiting here, or is parked.
 func (t *turn) cancelNextChild(p record.Parent) error {
-	_, waits := record.TakeWaitingStart(t.Tx, p.Tag)
+	waits := record.TakeWaitingStart(t.Tx, p.Tag)
 	switch {
 	case waits:
 		t.Tx.Cancel(p.Tag)
 		answerUnstartedChild(t.Tx, &p)
+		if t.Header.State.Ended() {
+			t.warnOfUnreadSignals()
+		}
 	case t.service.reruns(t.Tx, t.Header.Workflow):
 		record.RememberCancel(t.Tx, p.Tag)
 	}

@@ -89,3 +89,34 @@ func TestParentsCancelThatOvertakesARerunCancelsTheNewChild(t *testing.T) {
 		s.wantResult("parent", 0, workflow.ErrCanceled)
 	})
 }
+
+func TestChildThatWaitsToStartGetsTheSignalsOfThatTime(t *testing.T) {
+	leaveASignalUnread := func(s story) {
+		s.signal("job", 0)
+		s.signal("job", 5)
+	}
+	for name, signal := range map[string]func(story){
+		"while the former run stops": func(s story) { s.signal("job", 1) },
+		"after its end": func(s story) {
+			s.do(job.Kill, "job")
+			s.signal("job", 1)
+		},
+		"before it is freed": func(s story) {
+			s.signal("job", 1)
+			s.do(job.Kill, "job")
+			s.do(job.Free, "job")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			tellOfStoppingChild(t, 10, leaveASignalUnread, func(s story, parent workflow.Workflow[int, int]) {
+				s.Skip(5 * time.Minute)
+				signal(s)
+				s.Skip(57 * time.Minute)
+				s.wantJobIs(workflow.Completed)
+				if got, err := parent.Result(s.t.Context(), s.Node(0), "parent"); got != 11 || err != nil {
+					s.t.Errorf("the parent has ended with %d, %v", got, err)
+				}
+			})
+		})
+	}
+}

@@ -87,6 +87,8 @@ func (s *service) signal(tx *ringcore.Tx, name string, value json.RawMessage) er
 		return t.keepForRetry(name, value)
 	case t.Header.Exhausted:
 		return t.conflict("has ended since a step ran out of tries, and " + record.SendAgainAfterRetry)
+	case t.Header.State.Ended() && t.Header.HasWaitingStart(tx):
+		return t.keepForNextRun(name, value)
 	case t.Header.CanceledByParent && (t.Header.State == record.Canceled || t.Header.State == record.Failed): // the parent may have run out of tries
 		return t.conflict("has ended since its parent cancelled it, and " + record.SendAgainAfterRetry)
 	case t.Header.State.Ended():
@@ -120,5 +122,14 @@ func (t *turn) keepForRetry(name string, value json.RawMessage) error {
 		t.warnOfUnreadSignals()
 	}
 	t.retrier().warnFormerParents()
+	return t.Store.Save()
+}
+
+// keepForNextRun stores a signal for the child whose start is about to replace the ended run.
+func (t *turn) keepForNextRun(name string, value json.RawMessage) error {
+	if err := record.StoreSignal(t.Tx, name, t.Header.NextTime(t.Tx), value); err != nil {
+		return err
+	}
+	t.Store.WillHave(record.StoredSignals)
 	return t.Store.Save()
 }

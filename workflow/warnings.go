@@ -31,6 +31,9 @@ func (t *turn) warnOfUnreadSignals() {
 		advice = ". If a retry of its parent resumes the run, it reads the signal: do not send it again"
 	}
 	for name := range t.Store.UnreadCounts() {
+		if !t.Header.OwnsSignal(t.Tx, name) {
+			continue
+		}
 		t.Store.Notice(record.StraySignal, name, "has ended without reading a signal %q, whose sender was told that it is stored%s", name, advice)
 	}
 }

@@ -57,14 +57,9 @@ const cancelMemory = 7 * 24 * time.Hour
 // ClockDoubt is how far the times of two nodes may differ. A node's time jumps if it is 250 ms from the others.
 const ClockDoubt = 500 * time.Millisecond
 
-// Both maps hold times, in microseconds since 1970.
-var (
-	// latestCancels has the time at which a cancel was sent. Its keys are the names of workflows for a CancelCommand, and
-	// the tags of steps for a parent's cancel.
-	latestCancels = typed.Map[int64]{Name: "workflow.cancels"}
-	// waitingStarts has the time at which a child's start was sent, by the tag of its step, while that start waits.
-	waitingStarts = typed.Map[int64]{Name: "workflow.starts"}
-)
+// latestCancels has the time at which a cancel was sent, in microseconds since 1970. Its keys are the names of workflows
+// for a CancelCommand, and the tags of steps for a parent's cancel.
+var latestCancels = typed.Map[int64]{Name: "workflow.cancels"}
 
 // RememberCancel records that the message or timer of tx cancels a target: a workflow's name, or the tag of a parent's
 // step. In any other command it does nothing.
@@ -75,9 +70,10 @@ func RememberCancel(tx *ringcore.Tx, target string) {
 }
 
 // OvertakenByCancel reports whether a cancel of the target was sent after the message or timer of tx, and has run already.
+// Timers that are due together run in the order in which they were set, so a cancel of the same time has overtaken nothing.
 func OvertakenByCancel(tx *ringcore.Tx, target string) bool {
 	due := tx.Memo().Due
-	return due != 0 && due <= latestCancel(tx, target)
+	return due != 0 && due < latestCancel(tx, target)
 }
 
 // latestCancel returns 0 if the key remembers none, or if the clocks have since been set back to before it.
@@ -87,18 +83,4 @@ func latestCancel(tx *ringcore.Tx, target string) int64 {
 		return 0
 	}
 	return sent
-}
-
-// NoteWaitingStart records that the command of tx, which starts a child for the step of that tag, must wait.
-func NoteWaitingStart(tx *ringcore.Tx, tag string) {
-	tx.Fail(waitingStarts.Put(tx, tag, tx.Memo().Due))
-}
-
-// TakeWaitingStart deletes the record of NoteWaitingStart, and returns when that start was requested.
-func TakeWaitingStart(tx *ringcore.Tx, tag string) (requested int64, found bool) {
-	requested, found, _ = waitingStarts.Get(tx, tag) // an error stays in tx
-	if found {
-		tx.Fail(waitingStarts.Delete(tx, tag))
-	}
-	return requested, found
 }
