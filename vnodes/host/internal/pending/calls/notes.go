@@ -29,8 +29,8 @@ import (
 // A first due time also looks like an invalid last command. No call has both, since only tasks have a last command.
 // A last command repeats the token, because release 5 keeps it as text even when another try claims the task.
 //
-// [Call.AppendNotes] is the only writer of this form, and [Call.CutNotes] its only reader. Add no further note: a new
-// fact gets a plain field behind a capability.
+// [Call.AppendNotes] is the only writer of this form, and [Call.CutNotes] its only reader. Each note needs a disguise
+// that older releases skip, so give a new fact a plain field behind a capability, unless that would prevent rollbacks.
 type Notes uint8
 
 // The notes.
