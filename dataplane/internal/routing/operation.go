@@ -139,11 +139,10 @@ func requestHeader(op wire.Op, flags wire.Flags, service uint32, g *ring.Ring, p
 }
 
 // plan begins a round with the newest ring.
-func (o *operation) plan() {
-	now := o.began
-	if o.tries > 0 || o.ran {
-		now = time.Now()
-	}
+func (o *operation) plan() { o.planAt(time.Now()) }
+
+// planAt is plan for a caller that has just read the clock.
+func (o *operation) planAt(now time.Time) {
 	o.planned = now.Sub(o.began)
 	if !now.Before(o.deadline) {
 		o.expire()

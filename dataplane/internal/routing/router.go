@@ -164,7 +164,7 @@ func (r *Router) do(o *operation) {
 	}
 	entering := classify.Request{Op: o.op, Service: o.service, Info: &o.info, Partition: uint16(o.part), Call: &o.call}
 	o.ticket = r.ticketOf(entering, o.origin, o.began, o.usableUntil())
-	o.plan()
+	o.planAt(o.began)
 }
 
 // ticketOf returns the ticket of a call that enters this node. origin is nil for a caller in this process.
