@@ -11,6 +11,7 @@ import (
 	"github.com/ringcore/ringcore/client"
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/node"
+	"github.com/ringcore/ringcore/internal/testkit/sim"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -80,6 +81,41 @@ func TestWatchersCarryOnAcrossResizes(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Each call of Next has time for one request to the far node, and following the resize takes several in a row. The two
+// watchers share a client, and are at different positions.
+func TestWatchersWithShortTimeoutsFollowAResize(t *testing.T) {
+	testenv.SlowUnderRace(t)
+	const keys = 40
+	testcluster.Simulate(t, 3, node.Config{Partitions: 8, Replicas: 1}, func(t *testing.T, c *testcluster.Cluster) {
+		cl := c.Client(client.Config{})
+		missing := map[*client.Watcher]int{}
+		for _, changes := range []int{2 * keys, keys} {
+			w, err := cl.Watch(t.Context(), testcluster.Bucket, nil, "")
+			c.Must(err)
+			missing[w] = changes
+			c.Fill(keys, "v")
+		}
+		c.Resize(128)
+		c.SetGeography(sim.Geography{Near: 2 * time.Millisecond, Far: 300 * time.Millisecond})
+
+		for range 3 * keys {
+			for w := range missing {
+				ctx, cancel := context.WithTimeout(t.Context(), c.RoundTrip()*3/2)
+				_, err := w.Next(ctx)
+				cancel()
+				if err == nil {
+					missing[w]--
+				}
+			}
+		}
+		for _, changes := range missing {
+			if changes != 0 {
+				t.Errorf("a watcher lacks %d changes", changes)
+			}
+		}
+	})
 }
 
 // A successor cannot tell its expired entries from those of its siblings, so the watcher must.

@@ -1,7 +1,9 @@
 package feed
 
 import (
+	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -54,7 +56,7 @@ type partition struct {
 	failingSince, retryAt time.Time
 	pageTimeout           time.Duration // of the next large page, if that is over requestTimeout
 
-	inherited inheritance // guarded by the hub's opening
+	inherited inheritance // the last answer to a seek; guarded by the hub's opening
 }
 
 // cursor is a place in a partition's changes.
@@ -146,7 +148,7 @@ func (w *Watcher) beginNow(ctx context.Context) error {
 		for p := range all {
 			all[p] = renewal(p)
 		}
-		err := h.survey(ctx, h.cluster.Commands, all, 0)
+		err := h.survey(ctx, h.cluster.Commands, all, 0, new(replies))
 		if err != nil && ctx.Err() != nil { // it is of no concern to the others
 			return err
 		}
@@ -160,14 +162,20 @@ func (w *Watcher) beginNow(ctx context.Context) error {
 	return h.renewErr
 }
 
-// resume checks that the feed reaches back to w's position. It asks only the partitions that no other
-// watcher has just read there.
+// resume begins at w's position.
 func (w *Watcher) resume(ctx context.Context) error {
 	h := w.hub
 	if err := h.enter(ctx); err != nil {
 		return err
 	}
 	defer func() { <-h.opening }()
+	return w.confirm(ctx, new(replies))
+}
+
+// confirm checks that the feed reaches back to w's position. It asks only the partitions that no other watcher has just
+// read there. The caller holds opening.
+func (w *Watcher) confirm(ctx context.Context, got *replies) error {
+	h := w.hub
 	h.pool.mu.Lock()
 	defer h.pool.mu.Unlock()
 	var unknown []request
@@ -178,44 +186,66 @@ func (w *Watcher) resume(ctx context.Context) error {
 			unknown = append(unknown, h.query(p, next, limit))
 		}
 	}
-	return h.survey(ctx, h.cluster.Queries, unknown, w.identity)
+	return h.survey(ctx, h.cluster.Queries, unknown, w.identity, got)
+}
+
+// replies is what a survey has received, by partition. A survey that has failed can be continued with them.
+type replies struct {
+	generation int // of the hub, when the survey began
+	ids        map[int]uint64
+	pages      map[int]*page
+}
+
+// dropEntries keeps of each page only where it ends.
+func (r *replies) dropEntries() {
+	for p, pg := range r.pages {
+		r.pages[p] = &page{from: pg.next, next: pg.next, more: pg.more}
+	}
+}
+
+// collect sends those of the requests whose replies got lacks. The caller holds pool.mu, which is released meanwhile.
+func (h *hub) collect(ctx context.Context, send Sender, requests []request, got *replies) error {
+	if got.pages == nil || got.generation != h.generation {
+		*got = replies{generation: h.generation, ids: map[int]uint64{}, pages: map[int]*page{}}
+	}
+	requests = slices.DeleteFunc(requests, func(r request) bool { return got.pages[r.partition] != nil })
+	h.pool.mu.Unlock()
+	defer h.pool.mu.Lock()
+	return h.ask(ctx, send, requests, func(r *request, reply *codec.FeedPage, pg *page, err error) error {
+		if err == nil {
+			got.ids[r.partition] = reply.ID
+			got.pages[r.partition] = pg
+		}
+		return err
+	})
 }
 
 // survey sends requests that must all succeed, and makes h follow the feeds that reply. Unless identity is 0,
 // it must be theirs. The caller holds opening and pool.mu, which is released meanwhile.
-func (h *hub) survey(ctx context.Context, send Sender, requests []request, identity uint64) error {
-	ids := make([]uint64, len(h.parts))
-	pages := map[int]*page{}
-	generation := h.generation
-	for p, part := range h.parts {
-		ids[p] = part.id
+func (h *hub) survey(ctx context.Context, send Sender, requests []request, identity uint64, got *replies) error {
+	defer got.dropEntries() // only the pool may keep entries, since it bounds their memory
+	if err := h.collect(ctx, send, requests, got); err != nil {
+		return err
 	}
-	h.pool.mu.Unlock()
-	err := h.ask(ctx, send, requests, func(r *request, reply *codec.FeedPage, pg *page, err error) error {
-		ids[r.partition] = reply.ID
-		pages[r.partition] = pg
-		return err
-	})
-	h.pool.mu.Lock()
+	ids := make([]uint64, len(h.parts))
+	for p, part := range h.parts {
+		ids[p] = cmp.Or(got.ids[p], part.id)
+	}
 	found := identify(h.bucket, ids)
-	switch {
-	case err != nil:
-		return err
-	case identity != 0 && identity != found:
+	if identity != 0 && identity != found {
 		return codec.ErrPositionGone
 	}
-	current := generation == h.generation
+	if got.generation != h.generation { // the pages lack the keys of a newer watcher
+		got.dropEntries()
+	}
 	moved := found != h.identity
 	if moved { // the watchers so far have lost their feed
 		h.dropPages()
 		clear(h.tip)
 		h.identity = found
 	}
-	for p, pg := range pages {
+	for p, pg := range got.pages {
 		h.parts[p].id = ids[p]
-		if !current { // it lacks the keys of a newer watcher
-			pg = &page{from: pg.next, next: pg.next, more: pg.more}
-		}
 		if part := h.parts[p]; part.step == needWait { // a query merges the changes until the first Next by time
 			part.step = needQuery
 		}

@@ -65,8 +65,12 @@ func (p *Pool) Open(ctx context.Context, c Cluster, bucket string, prefix []byte
 		begin = w.resume
 	}
 	w.hub = p.join(c, bucket, w.prefix, len(w.at))
-	if err := w.follow(ctx, begin(ctx)); err != nil {
-		return nil, err
+	err := begin(ctx)
+	for err != nil {
+		if err := w.noteResize(err); err != nil {
+			return nil, err
+		}
+		err = w.follow(ctx)
 	}
 	return w, nil
 }

@@ -26,41 +26,44 @@ func (h *hub) grown(err error) (partitions int, ok bool) {
 	return e.partitions, ok && e.partitions > len(h.parts) && ring.ValidPartitions(e.partitions)
 }
 
-// inheritance is the last answer to a codec.FeedSeek. Watchers that were at the tip all ask the same.
+// inheritance is a successor's answer to a codec.FeedSeek.
 type inheritance struct {
 	seek     codec.FeedSeek
 	id, next uint64
 }
 
-// follow moves w to the larger ring that err may name. It returns any other err.
-func (w *Watcher) follow(ctx context.Context, err error) error {
-	for h := w.hub; ; {
-		partitions, ok := h.grown(err)
-		if !ok {
-			return err
-		}
-		h = h.pool.join(h.cluster, h.bucket, w.prefix, partitions)
-		moved := Watcher{hub: h, prefix: w.prefix, at: make([]cursor, partitions)}
-		if w.identity == 0 { // it has not begun
-			err = moved.beginNow(ctx)
-		} else if err = moved.inherit(ctx, w); err == nil {
-			err = moved.resume(ctx)
-		}
-		if err == nil {
-			*w = moved
-		}
+// move is a watcher's progress towards a larger ring. It takes several requests in a row, and one call of Next may
+// have time for only one of them. So the watcher keeps the answers, and the next call asks only for the rest.
+type move struct {
+	to        *hub
+	inherited []inheritance // by partition; zero until that has answered
+	confirmed replies       // to queries at the inherited cursors
+}
+
+// noteResize begins a move if err names a larger ring. It returns any other err.
+func (w *Watcher) noteResize(err error) error {
+	h := w.hub
+	if w.move != nil {
+		h = w.move.to
 	}
+	partitions, ok := h.grown(err)
+	if !ok {
+		return err
+	}
+	w.ready = nil // the cursors must not advance during the move
+	w.move = &move{
+		to:        h.pool.join(h.cluster, h.bucket, w.prefix, partitions),
+		inherited: make([]inheritance, partitions),
+	}
+	return nil
 }
 
 // followPatiently is follow for a watcher that has begun, which tolerates an outage.
-func (w *Watcher) followPatiently(ctx context.Context, err error) error {
-	if _, ok := w.hub.grown(err); !ok {
-		return err
-	}
+func (w *Watcher) followPatiently(ctx context.Context) error {
 	for began := time.Now(); ; {
-		failed := w.follow(ctx, err)
-		if failed == nil || !Transient(failed) || time.Since(began) >= maxOutage {
-			return failed
+		err := w.follow(ctx)
+		if err == nil || !Transient(err) || time.Since(began) >= maxOutage {
+			return err
 		}
 		select {
 		case <-w.hub.cluster.Closed:
@@ -73,40 +76,42 @@ func (w *Watcher) followPatiently(ctx context.Context, err error) error {
 	}
 }
 
-// inherit gives w the position of old, a watcher of a smaller ring.
+// follow finishes w's move. Until it succeeds, w keeps its position in the smaller ring.
+func (w *Watcher) follow(ctx context.Context) error {
+	h := w.move.to
+	moved := Watcher{hub: h, prefix: w.prefix, at: make([]cursor, len(h.parts))}
+	var err error
+	if w.identity == 0 { // it has not begun
+		err = moved.beginNow(ctx)
+	} else {
+		err = moved.inherit(ctx, w)
+	}
+	if err == nil {
+		*w = moved
+	}
+	return err
+}
+
+// inherit gives w the position of old, which moves to w's hub.
 func (w *Watcher) inherit(ctx context.Context, old *Watcher) error {
 	h := w.hub
 	if err := h.enter(ctx); err != nil {
 		return err
 	}
 	defer func() { <-h.opening }()
-	parent := func(p int) ring.Partition { return ring.Partition(p).Parent(len(w.at), len(old.at)) }
-	seek := func(p int) codec.FeedSeek {
-		return codec.FeedSeek{Partitions: len(old.at), From: old.at[parent(p)].next}
-	}
-	var unknown []request
-	for p, part := range h.parts {
-		if s := seek(p); part.inherited.seek != s {
-			unknown = append(unknown, request{partition: p, body: codec.AppendFeedSeek(nil, s)})
-		}
-	}
-	err := h.ask(ctx, h.cluster.Queries, unknown, func(r *request, reply *codec.FeedPage, _ *page, err error) error {
-		if err == nil {
-			h.parts[r.partition].inherited = inheritance{seek(r.partition), reply.ID, reply.Next}
-		}
-		return err
-	})
-	if err != nil {
+	if err := old.move.seek(ctx, old.at); err != nil {
 		return err
 	}
+
 	// Entries expire in order. So none is missing if some successor still has the one at the old cursor.
+	parent := func(p int) ring.Partition { return ring.Partition(p).Parent(len(w.at), len(old.at)) }
 	ids := make([]uint64, len(w.at))
 	oldIDs := make([]uint64, len(old.at))
-	for p, part := range h.parts {
-		ids[p] = part.inherited.id
-		w.at[p].next = part.inherited.next
-		if w.at[p].next == old.at[parent(p)].next {
-			oldIDs[parent(p)] = ids[p]
+	for p, found := range old.move.inherited {
+		ids[p] = found.id
+		w.at[p].next = found.next
+		if found.next == found.seek.From {
+			oldIDs[parent(p)] = found.id
 		}
 	}
 	for p, id := range ids {
@@ -114,9 +119,37 @@ func (w *Watcher) inherit(ctx context.Context, old *Watcher) error {
 			return codec.ErrPositionGone
 		}
 	}
-	w.identity = identify(h.bucket, ids)
 	if identify(h.bucket, oldIDs) != old.identity {
 		return codec.ErrPositionGone
 	}
-	return nil
+	w.identity = identify(h.bucket, ids)
+	return w.confirm(ctx, &old.move.confirmed)
+}
+
+// seek asks the successors that have not answered yet where they continue the cursors of the smaller ring. The hub
+// remembers the last answer of each, since watchers that were at the tip all ask the same. The caller holds opening.
+func (m *move) seek(ctx context.Context, at []cursor) error {
+	h := m.to
+	question := func(p int) codec.FeedSeek {
+		parent := ring.Partition(p).Parent(len(h.parts), len(at))
+		return codec.FeedSeek{Partitions: len(at), From: at[parent].next}
+	}
+	var unknown []request
+	for p, part := range h.parts {
+		switch s := question(p); s {
+		case m.inherited[p].seek:
+		case part.inherited.seek:
+			m.inherited[p] = part.inherited
+		default:
+			unknown = append(unknown, request{partition: p, body: codec.AppendFeedSeek(nil, s)})
+		}
+	}
+	return h.ask(ctx, h.cluster.Queries, unknown, func(r *request, reply *codec.FeedPage, _ *page, err error) error {
+		if err == nil {
+			p := r.partition
+			m.inherited[p] = inheritance{question(p), reply.ID, reply.Next}
+			h.parts[p].inherited = m.inherited[p]
+		}
+		return err
+	})
 }

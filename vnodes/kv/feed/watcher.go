@@ -54,6 +54,7 @@ type Watcher struct {
 	identity uint64
 	at       []cursor // by partition
 	ready    []head   // the partitions whose next change was at hand
+	move     *move    // nil unless it is following a resize
 }
 
 // head describes a partition's next change. It does not refer to the page, which a stalled watcher would pin.
@@ -96,7 +97,12 @@ func (w *Watcher) Next(ctx context.Context) (Change, error) {
 // with many watchers can thus bound their memory.
 func (w *Watcher) Wait(ctx context.Context) (size int, err error) {
 	for !w.Buffered() {
-		if err := w.followPatiently(ctx, w.refill(ctx)); err != nil {
+		if w.move != nil {
+			err = w.followPatiently(ctx)
+		} else {
+			err = w.refill(ctx)
+		}
+		if err := w.noteResize(err); err != nil {
 			return 0, err
 		}
 	}
