@@ -51,7 +51,7 @@ func (c badTenth) check(t *testing.T) {
 	}, task.By(work))
 }
 
-func TestBadItemsLeaveTheOthersTheirTurn(t *testing.T) {
+func TestBadItemsDoNotStarveTheOthers(t *testing.T) {
 	const quick, hang = 100 * time.Millisecond, 3 * time.Second
 	for name, c := range map[string]badTenth{
 		"paced":           {pace: workflow.Pace{PerSecond: 4}},

@@ -55,7 +55,7 @@ func TestRetryIsRefusedBesideAnotherRunOfItsSchedule(t *testing.T) {
 }
 
 // The bare command is what an older client sends, and what remains of two retries that have passed their checks together.
-func TestRetriedRunsOfAScheduleTakeTurns(t *testing.T) {
+func TestRetriedRunsOfAScheduleDoNotOverlap(t *testing.T) {
 	retry := typed.Command[map[string]bool, any]{Service: "flows", Name: "workflow.retry"}
 	afterTwoFailedHours(t, func(t *testing.T, s story) {
 		s.Skip(time.Hour)

@@ -258,7 +258,7 @@ func TestAtOnceHoldsThroughAResize(t *testing.T) {
 }
 
 // Together their claims would not fit into one entry of the log.
-func TestLargeTasksAreClaimedInTurn(t *testing.T) {
+func TestLargeTasksAreClaimedInSeveralEntries(t *testing.T) {
 	testenv.Slow(t)
 	const tasks, size = 12, 900 << 10
 	var begun, repeated atomic.Int64

@@ -93,7 +93,7 @@ func TestTasksThatNeverReturnLeaveRoomForOtherNames(t *testing.T) {
 	})
 }
 
-func TestFirstTriesAndRetriesTakeTurns(t *testing.T) {
+func TestFirstTriesAndRetriesAlternate(t *testing.T) {
 	for _, task := range []job{{}, {AtOnce: 4}} {
 		task.Timeout = time.Second
 		task.Retry = forever

@@ -113,7 +113,7 @@ func TestCanceledTaskRunsThenOrElse(t *testing.T) {
 	})
 }
 
-func TestAtOnceTakesTurnsAndHoldsUpNoOtherTask(t *testing.T) {
+func TestAtOnceIsSharedAndHoldsUpNoOtherTask(t *testing.T) {
 	taskStory(t, 1, func(t *testing.T, s *taskShop) {
 		var running atomic.Int64
 		work := func(context.Context, typed.Run) (string, error) {

@@ -264,7 +264,7 @@ func TestOnlyTenantOfABatchGetsAllPlaces(t *testing.T) {
 	})
 }
 
-func TestTenantsBadItemsTakeTurnsWithItsOthers(t *testing.T) {
+func TestTenantsBadItemsAlternateWithItsOthers(t *testing.T) {
 	m := mailshot{
 		send:  job{Limit: typed.Limit{AtOnce: 1}, LimitPer: byTenant, Timeout: time.Second, Retry: typed.Retry{For: typed.Forever, MaxPause: time.Second}},
 		items: itemsOfTenants(5, 10), work: []taskWork{taskWaits, taskReturns("ok", nil)},

@@ -70,7 +70,8 @@ var workloads = map[string]workload{
 func parseWorkload(name string) (workload, error) {
 	dash := strings.LastIndex(name, "-")
 	w, ok := workloads[name[:max(dash, 0)]]
-	if w.callers, _ = strconv.Atoi(name[dash+1:]); !ok || w.callers < 1 {
+	w.callers, _ = strconv.Atoi(name[dash+1:])
+	if !ok || w.callers < 1 {
 		return w, fmt.Errorf("unknown load %q: write NAME-CALLERS, with one of %s", name, strings.Join(slices.Sorted(maps.Keys(workloads)), ", "))
 	}
 	return w, nil

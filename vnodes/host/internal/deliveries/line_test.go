@@ -11,7 +11,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/pending/messages"
 )
 
-func TestSendersTakeTurnsInTheLine(t *testing.T) {
+func TestLineServesSendersRoundRobin(t *testing.T) {
 	bubble.Run(t, func(t *testing.T) {
 		l := Line{Wake: func() bool { return true }}
 		sender := func(n uint64) messages.Source { return messages.Source{byte(n)} }

@@ -67,7 +67,7 @@ func wantKeys(t *testing.T, got []uint64, want ...uint64) {
 	}
 }
 
-func TestKeysTakeTurnsByTime(t *testing.T) {
+func TestKeysGetEqualTime(t *testing.T) {
 	var w worker
 	w.add(9, call{Key: 30, Limit: time.Hour})
 	w.add(9, call{Key: 10, Limit: time.Hour})
@@ -88,7 +88,7 @@ func TestNewKeysDoNotStarveABusyOne(t *testing.T) {
 	}
 }
 
-func TestKeysOfAUserShareATurn(t *testing.T) {
+func TestKeysOfAUserHaveOneShare(t *testing.T) {
 	var w worker
 	for key := range uint64(5) {
 		w.add(1, call{Key: 11 + key, User: 1, Limit: time.Hour})
