@@ -196,14 +196,15 @@ type replies struct {
 	pages      map[int]*page
 }
 
-// dropEntries keeps of each page only where it ends.
+// dropEntries replaces each page with an empty one that ends at the same place.
 func (r *replies) dropEntries() {
 	for p, pg := range r.pages {
-		r.pages[p] = &page{from: pg.next, next: pg.next, more: pg.more}
+		r.pages[p] = &page{from: pg.next, next: pg.next, more: pg.more, readAt: pg.readAt}
 	}
 }
 
-// collect sends those of the requests whose replies got lacks. The caller holds pool.mu, which is released meanwhile.
+// collect sends those of the requests whose replies got lacks. Replies from an earlier generation of the hub do not count.
+// The caller holds pool.mu, which is released meanwhile.
 func (h *hub) collect(ctx context.Context, send Sender, requests []request, got *replies) error {
 	if got.pages == nil || got.generation != h.generation {
 		*got = replies{generation: h.generation, ids: map[int]uint64{}, pages: map[int]*page{}}
@@ -223,7 +224,7 @@ func (h *hub) collect(ctx context.Context, send Sender, requests []request, got 
 // survey sends requests that must all succeed, and makes h follow the feeds that reply. Unless identity is 0,
 // it must be theirs. The caller holds opening and pool.mu, which is released meanwhile.
 func (h *hub) survey(ctx context.Context, send Sender, requests []request, identity uint64, got *replies) error {
-	defer got.dropEntries() // only the pool may keep entries, since it bounds their memory
+	defer got.dropEntries() // a watcher keeps got between calls, and only the pool's memory is bounded
 	if err := h.collect(ctx, send, requests, got); err != nil {
 		return err
 	}
@@ -235,7 +236,7 @@ func (h *hub) survey(ctx context.Context, send Sender, requests []request, ident
 	if identity != 0 && identity != found {
 		return codec.ErrPositionGone
 	}
-	if got.generation != h.generation { // the pages lack the keys of a newer watcher
+	if got.generation != h.generation { // a new watcher has shortened the hub's prefix, and the pages lack its keys
 		got.dropEntries()
 	}
 	moved := found != h.identity

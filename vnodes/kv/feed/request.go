@@ -38,9 +38,15 @@ func (w *Watcher) fill(ctx context.Context) error {
 	if len(v.gaps) == 0 {
 		return err
 	}
-	system.Choices.Rand().Shuffle(len(v.gaps), func(i, j int) { v.gaps[i], v.gaps[j] = v.gaps[j], v.gaps[i] })
+	shuffle(v.gaps)
 	group, _ := h.nextGroup(v.gaps, w.at)
 	return h.read(ctx, group, w.at)
+}
+
+// shuffle puts partitions in a random order. A caller's timeout may allow for only the first group of them, so a fixed
+// order would never reach the others.
+func shuffle(partitions []int) {
+	system.Choices.Rand().Shuffle(len(partitions), func(i, j int) { partitions[i], partitions[j] = partitions[j], partitions[i] })
 }
 
 // nextGroup takes as many partitions as a few MiB allow, and returns their queries. Those with a backlog get

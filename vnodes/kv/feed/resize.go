@@ -32,12 +32,12 @@ type inheritance struct {
 	id, next uint64
 }
 
-// move is a watcher's progress towards a larger ring. It takes several requests in a row, and one call of Next may
+// move is a watcher's progress towards a larger ring. Moving takes several requests in a row, and one call of Next may
 // have time for only one of them. So the watcher keeps the answers, and the next call asks only for the rest.
 type move struct {
 	to        *hub
 	inherited []inheritance // by partition; zero until that has answered
-	confirmed replies       // to queries at the inherited cursors
+	confirmed replies       // from the successors that still have their changes from the inherited cursors on
 }
 
 // noteResize begins a move if err names a larger ring. It returns any other err.
@@ -50,7 +50,6 @@ func (w *Watcher) noteResize(err error) error {
 	if !ok {
 		return err
 	}
-	w.ready = nil // the cursors must not advance during the move
 	w.move = &move{
 		to:        h.pool.join(h.cluster, h.bucket, w.prefix, partitions),
 		inherited: make([]inheritance, partitions),
@@ -92,7 +91,8 @@ func (w *Watcher) follow(ctx context.Context) error {
 	return err
 }
 
-// inherit gives w the position of old, which moves to w's hub.
+// inherit translates the position of old, a watcher with a move, to w's larger ring. It confirms that no change after
+// that position has expired.
 func (w *Watcher) inherit(ctx context.Context, old *Watcher) error {
 	h := w.hub
 	if err := h.enter(ctx); err != nil {

@@ -168,6 +168,7 @@ func (h *hub) beginRound(ctx context.Context) {
 			renewals = append(renewals, renewal(p))
 		}
 	}
+	shuffle(h.round)
 	h.roundAt = now.Add(min(time.Duration(len(h.round)+len(waits))*requestPause, maxRoundPause))
 	for _, r := range waits {
 		h.wait(r)
