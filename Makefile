@@ -39,6 +39,7 @@ slowest = ./cli/e2e/ ./cli/internal/stories/ ./tests/% ./workflow/ ./vnodes/stor
 # The directories of this module's packages that have tests. They are listed once, when a job first needs them.
 directory-if-tested = {{if or .TestGoFiles .XTestGoFiles .Error}}.{{slice .ImportPath (len .Module.Path)}}/{{end}}
 test-packages = $(eval test-packages := $(sort $(shell $(GO) list -e -find -f '$(directory-if-tested)' ./...)))$(test-packages)
+slowest-first = $(filter $(slowest),$(test-packages)) $(filter-out $(slowest),$(test-packages))
 
 # The packages of the short suite. It leaves out the maintainers' tools, and the packages that run nothing under -short.
 long-packages = ./cli/e2e/ ./tests/deployment/ ./tests/redisclients/ ./tools/% $(dir $(shell grep -rl --include=main_test.go 'testenv.RunSimulations' .))
@@ -63,8 +64,8 @@ test: ## run the short suite: unit tests, examples, and five stories on three no
 	@$(call run-tests,-short,$(short-packages))
 	@echo "That was the short suite. make test-all adds the longer tests and all stories; make help lists the other jobs."
 
-test-all: ## run the short suite, the longer tests and all stories, with fixed seeds; needs only Go
-	@$(call run-tests,-timeout 20m,$(filter $(slowest),$(test-packages)) $(filter-out $(slowest),$(test-packages)))
+test-all: ## run the short suite, the longer tests and all stories, with fixed seeds; needs only Go; PACKAGES=
+	@$(call run-tests,-timeout 20m,$(or $(PACKAGES),$(slowest-first)))
 
 # The tests whose first line is testenv.Slow(t), and their packages.
 slow-files = $(shell grep -rl --include='*_test.go' 'testenv.Slow(t)' .)

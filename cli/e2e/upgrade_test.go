@@ -112,7 +112,7 @@ func advisedHolds(t *testing.T, p *process) string {
 	return "RINGCORE_HOLD=" + strings.Join(advice.Holds, ",")
 }
 
-// All releases are tried at once, since each mostly waits for restarts.
+// As many releases are tried at once as there are cores. Each has three nodes under load, whose clients have real deadlines.
 func TestUpgradeFrom(t *testing.T) {
 	testenv.Program(t, "ringcore-*", "make compat NAME=upgrade")
 	for _, old := range testenv.Programs("ringcore-*") {

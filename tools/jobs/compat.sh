@@ -67,7 +67,7 @@ job-upgrade() { ## a rolling upgrade, a rollback and another upgrade, under load
 		checkout "$release" || continue
 		build-older "$release" ringcore
 	done
-	RINGCORE_TEST_JOB=slow tests TestUpgradeFrom -parallel ${#releases[@]} ./cli/e2e
+	RINGCORE_TEST_JOB=slow tests TestUpgradeFrom ./cli/e2e
 }
 
 check() {

@@ -3,6 +3,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 GO=${GO:-go}
+: "${NEWEST_GO:?run this as make release-check}"
 
 # The flags are those of .ci/run, so that both use the same compiled packages.
 GOFLAGS="$("$GO" env GOFLAGS) -trimpath"
@@ -44,27 +45,33 @@ in-idle-time() {
 	step tools/outside/newest.sh
 }
 
-wait_for_the_clock=(jobs schedules)
+# with-newest-go COMMAND... runs a command with the newest Go.
+with-newest-go() (
+	export GOTOOLCHAIN=$NEWEST_GO
+	"$@"
+)
+
+complete_in_the_gate=(tests)
 have_real_deadlines=(upgrade data fields)
+wait_for_the_clock=(jobs schedules)
 mapfile -t others < <(sed -n 's/^job-\([a-z-]*\)().*/\1/p' tools/jobs/compat.sh |
-	grep -vxFf <(printf '%s\n' all "${wait_for_the_clock[@]}" "${have_real_deadlines[@]}"))
+	grep -vxFf <(printf '%s\n' all "${complete_in_the_gate[@]}" "${have_real_deadlines[@]}" "${wait_for_the_clock[@]}"))
+newest_release=$(sed -n 's/^releases=(.* \(.*\))$/\1/p' tools/jobs/common.sh)
 
 in-idle-time &
-compat "${wait_for_the_clock[@]}" &
-compat "${others[@]}"
-step make -s race STORIES=all
-wait
 compat "${have_real_deadlines[@]}"
 
-# The newest Go repeats only what its version can change: how values are encoded, and how the runtime and net/http
-# behave. The release's binary that the checks have kept was built with the older Go, so "data" also shows that the newer
-# one reads what the older has stored.
-export GOTOOLCHAIN=${NEWEST_GO:?run this as make release-check}
-for job in test-all test-slow; do
-	step make -s $job
-done
-newest_release=$(sed -n 's/^releases=(.* \(.*\))$/\1/p' tools/jobs/common.sh)
-FROM=$newest_release compat data services workflows fields
+compat "${wait_for_the_clock[@]}" &
+compat "${others[@]}" &
+step make -s race STORIES=all
+wait
+
+# The newest Go repeats only what its version can change: how real processes and net/http behave, how the functions of
+# workflows are suspended, and how values are encoded. The release's binary that the checks have kept was built with the
+# older Go, so "data" also shows that the newer one reads what the older has stored.
+with-newest-go step make -s test-slow
+with-newest-go step make -s test-all PACKAGES=./workflow/...
+FROM=$newest_release with-newest-go compat data services workflows fields
 
 if [ -s "$work/failed" ]; then
 	sed 's/^/FAILED: /' "$work/failed"
