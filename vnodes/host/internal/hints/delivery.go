@@ -2,6 +2,7 @@ package hints
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -26,6 +27,8 @@ const deliveries = 8
 
 // fullPause is the delay before hints are offered again to a node whose disk is full.
 const fullPause = time.Second
+
+var errReplaced = errors.New("another job has just delivered or replaced these hints")
 
 // delivery sends hints to their owner, or to another holder.
 type delivery struct {
@@ -169,6 +172,11 @@ func (hd *delivery) handOver(ctx context.Context, open *leaseMessage) error {
 
 // deliver sends the hints of v until none has come since the last pass, then drops them.
 func (hd *delivery) deliver(ctx context.Context, d *transfer.Job, v *slot.Vnode, mode transfer.Mode) error {
+	// v was chosen before this job began, so the previous job may have stopped it since. A stopped fallback can never be
+	// dropped. One check suffices, because only these jobs replace or drop a fallback, and they run one at a time for each.
+	if hd.fallbacks.Get(v.ID) != v {
+		return errReplaced
+	}
 	if hd.fallbacks.needsSalvage(v) {
 		return hd.fallbacks.quarantine(v) // the next job goes on with its successor
 	}

@@ -1,10 +1,13 @@
 package hints
 
 import (
+	"context"
 	"time"
 
 	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/host/internal/journal"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
+	"github.com/ringcore/ringcore/vnodes/host/internal/transfer"
 )
 
 const Tick = tick
@@ -26,4 +29,19 @@ func (h *Part) IsNewcomer() bool                    { return h.witness.holders.i
 
 func (h *Part) PutNote(owner, holder ring.NodeID, n *holderNote) error {
 	return h.witness.holders.put(owner, holder, n)
+}
+
+// DeliverReplaced plays a delivery whose fallback has been replaced since it was listed. It begins when ready is closed.
+// The result says whether replacing has worked.
+func (h *Part) DeliverReplaced(ready <-chan struct{}) (replaced <-chan error) {
+	hd := h.witness.delivery
+	listed := h.All()[0]
+	result := make(chan error, 1)
+	step := ring.Step{Kind: transfer.KindHinted, Partition: listed.ID.Partition, From: hd.Node, To: listed.ID.Fallback}
+	hd.jobs.Start(deliveryKey(listed.ID), journal.Session{Step: step}, func(ctx context.Context, d *transfer.Job) {
+		<-ready
+		result <- h.quarantine(listed)
+		_ = hd.deliver(ctx, d, listed, transfer.ModeHints) // the next job delivers what is left
+	})
+	return result
 }
