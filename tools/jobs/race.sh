@@ -20,7 +20,7 @@ for_release='.*Answers?AsRedis|RESPBoundsAnswers|EditsAreBounded|FlippedBitInFil
 # Without debug information, compiling takes a quarter less time.
 race() { "$GO" test -race -gcflags=all=-dwarf=false -timeout 60m "${flags[@]}" "$@"; }
 
-# race-all-but PACKAGES [FLAG...]
+# race-all-but PACKAGES [ARGUMENT...]
 race-all-but() {
 	local packages
 	packages=$("$GO" list ./... | grep -vE "/ringcore/($1)\$")
@@ -44,7 +44,7 @@ race-listed-stories() {
 if [ -n "${LONG:-}" ]; then
 	race ./...
 elif [ "${STORIES:-}" = all ]; then
-	race-all-but "$sequential"
+	race-all-but "$sequential" ./tests/applications ./cli/internal/stories ./workflow ./tests/overload # the slowest start first
 elif [ -n "${STORIES:-}" ]; then
 	echo "STORIES=$STORIES is not known: use STORIES=all, or leave it out" >&2
 	exit 2
