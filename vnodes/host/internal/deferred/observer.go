@@ -18,6 +18,8 @@ type observer struct {
 	runner atomic.Pointer[runner] // the vnode's entry in Part.runners, readable without the lock
 	counts countsCache
 
+	settled atomic.Bool // no call has been written or deleted since the runner last waited for the worker: see settle
+
 	// Only the vnode's worker uses these.
 	events uint64     // counts commands and appends
 	told   stampRange // stamps of the calls reported when their commands ran here, so that appended skips them
@@ -89,6 +91,9 @@ func marksRestore(w storage.Write) bool { return string(w.Key) == hidden.Restore
 func (o *observer) notice(writes []storage.Write, own bool) (sent bool) {
 	for i := range writes {
 		w := &writes[i]
+		if hidden.IsCall(w.Key) {
+			o.settled.Store(false)
+		}
 		if !hidden.IsCall(w.Key) || hidden.Parked.Has(w.Key) {
 			continue
 		}

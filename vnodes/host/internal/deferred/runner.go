@@ -229,8 +229,17 @@ func (r *runner) firstSureTimer() uint64 {
 	return r.lanes[hidden.Queue]
 }
 
-// settle waits until all writes that the runner has heard of are durable, and so visible to scans of the store.
-func (r *runner) settle() error { return cmp.Or(r.v.Idle(r.Ctx), r.v.Store.Sync()) }
+// settle waits until all calls that the runner has heard of are durable, and so visible to scans of the store.
+//
+// It goes through the vnode's queue only if calls have changed. Otherwise each step of a busy partition would wait in
+// that queue twice, and a task would start so long after its permit has come that its group stays below its rate.
+func (r *runner) settle() error {
+	if r.observer.settled.Load() && !r.needsRecount {
+		return r.v.Store.Sync()
+	}
+	mark := func(*slot.Vnode) { r.observer.settled.Store(true) }
+	return cmp.Or(r.v.Await(r.Ctx, mark), r.v.Store.Sync())
+}
 
 // look reads the replica's store to correct when each lane is next due.
 func (r *runner) look() error {

@@ -11,8 +11,8 @@ import (
 // partition kept its permits meanwhile, the tasks that share their Limit would stop in the whole cluster. So a stalled
 // step gives its permits up.
 
-// stallTime is how long a step may take before it gives up its permits. Twice the time of the previous step is added,
-// so that a partition which is always slow still starts tasks.
+// stallTime is how long a step may take before it gives up its permits. Twice the time of recent steps is added,
+// so that a partition which is always slow still starts tasks, also after one step has found its queue empty.
 const stallTime = time.Second
 
 // watchForStall calls wait, which blocks on the vnode, and gives up the partition's permits if that takes too long.
@@ -23,7 +23,7 @@ func (ts *startedTasks) watchForStall(s *taskStep, wait func() error) error {
 	}
 	s.decideTickets = new(sync.Once)
 	done := make(chan struct{})
-	timer := time.AfterFunc(stallTime+2*ts.lastStep, func() {
+	timer := time.AfterFunc(stallTime+2*ts.slowStep, func() {
 		defer close(done)
 		ts.forfeitKeptPermits()
 		s.decideTickets.Do(s.forfeitTickets)

@@ -94,7 +94,7 @@ func (r *runner) step() error {
 	r.queueID = s.timers.FromID
 	r.startTasks(&s.tasks)
 	if r.tasks != nil {
-		r.tasks.lastStep = time.Since(began)
+		r.tasks.slowStep = max(time.Since(began), r.tasks.slowStep/2)
 	}
 	return nil
 }
