@@ -22,11 +22,17 @@ func (fb *fallbacks) needsSalvage(v *slot.Vnode) bool {
 	return fb.Disk != nil && fb.Faults.Has(v.Store.Name) && (!fb.isOnlyCopy(v) || fb.Config.AcceptLoss)
 }
 
-// quarantine moves v's file aside, and replaces v by an empty fallback under the same lease.
-func (fb *fallbacks) quarantine(v *slot.Vnode) error {
-	name := v.Store.Name
+// shutDown closes a fallback's gate for good, and stops its worker.
+func shutDown(v *slot.Vnode) {
 	v.Do(func(v *slot.Vnode) { v.SetGate(slot.Gate{Phase: admission.Gone, Gen: math.MaxUint64}) })
 	v.Stop()
+}
+
+// quarantine moves v's file aside, and replaces v by an empty fallback under the same lease. If it fails, v stays listed
+// although it is shut down, and the next job must call quarantine again.
+func (fb *fallbacks) quarantine(v *slot.Vnode) error {
+	name := v.Store.Name
+	shutDown(v)
 	if err := fb.noteFile(v); err != nil {
 		return err
 	}

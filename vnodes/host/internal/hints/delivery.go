@@ -177,7 +177,8 @@ func (hd *delivery) deliver(ctx context.Context, d *transfer.Job, v *slot.Vnode,
 	if hd.fallbacks.Get(v.ID) != v {
 		return errReplaced
 	}
-	if hd.fallbacks.needsSalvage(v) {
+	quarantineFailed := v.Gate().Phase == admission.Gone
+	if quarantineFailed || hd.fallbacks.needsSalvage(v) {
 		return hd.fallbacks.quarantine(v) // the next job goes on with its successor
 	}
 	if err := hd.fallbacks.salvage(v); err != nil {

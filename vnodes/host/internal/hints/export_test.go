@@ -45,3 +45,6 @@ func (h *Part) DeliverReplaced(ready <-chan struct{}) (replaced <-chan error) {
 	})
 	return result
 }
+
+// AbandonQuarantine leaves a fallback as a quarantine does that has failed on the disk.
+func (h *Part) AbandonQuarantine() { shutDown(h.All()[0]) }
