@@ -3,6 +3,7 @@ package applications
 import (
 	"context"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -98,6 +99,36 @@ func TestStalledPartitionLeavesThePermitsToOthers(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestSecondStallLeavesThePermitsToOthers(t *testing.T) {
+	declaredStory(t, 1, node.Config{}, job{Limit: typed.Limit{AtOnce: 1}}, func(t *testing.T, s *taskShop, call job) {
+		const stall = 40 * time.Second
+		var m meter
+		s.flood("a/0", call, 200, m.takes(time.Second))
+		s.flood("a/1", call, 400, m.takes(time.Second))
+		for range 4 {
+			time.Sleep(600 * time.Millisecond) // time for a quick step or two
+			// A task is started just before the stall. Otherwise the stalled step would time out, and not count as slow.
+			var starter sync.WaitGroup
+			work := s.number(m.takes(time.Second))
+			starter.Go(func() {
+				_ = s.try("a/0", func(tx *ringcore.Tx) error { // its answer may wait for the stall
+					time.Sleep(2 * time.Millisecond)
+					return call.Start(tx, work)
+				})
+			})
+			time.Sleep(time.Millisecond)
+			began := time.Now()
+			s.occupy("a/0", stall) // returns at its timeout
+			starter.Wait()
+			_, _, silence := m.watch(stall - time.Since(began))
+			t.Logf("no call for %v", silence)
+			if silence > 2*time.Second {
+				t.Error("the other partitions must go on")
+			}
+		}
+	})
 }
 
 func TestPartitionThatIsAlwaysSlowUsesPermits(t *testing.T) {

@@ -18,7 +18,7 @@ type observer struct {
 	runner atomic.Pointer[runner] // the vnode's entry in Part.runners, readable without the lock
 	counts countsCache
 
-	settled atomic.Bool // no call has been written or deleted since the runner last waited for the worker: see settle
+	settled atomic.Bool // notice has seen no change of a call since the runner last waited for the worker: see settle
 
 	// Only the vnode's worker uses these.
 	events uint64     // counts commands and appends

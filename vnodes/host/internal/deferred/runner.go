@@ -231,8 +231,9 @@ func (r *runner) firstSureTimer() uint64 {
 
 // settle waits until all calls that the runner has heard of are durable, and so visible to scans of the store.
 //
-// It goes through the vnode's queue only if calls have changed. Otherwise each step of a busy partition would wait in
-// that queue twice, and a task would start so long after its permit has come that its group stays below its rate.
+// It skips the vnode's queue if no call has changed since it last went through, and no recount is due. If each step of a
+// busy partition waited in that queue twice, a task would start so long after its permit has come that its group stayed
+// below its rate.
 func (r *runner) settle() error {
 	if r.observer.settled.Load() && !r.needsRecount {
 		return r.v.Store.Sync()

@@ -15,6 +15,16 @@ import (
 // so that a partition which is always slow still starts tasks, also after one step has found its queue empty.
 const stallTime = time.Second
 
+// maxEarlierStep is the most that the steps before the last one count for. Without it, a partition would keep its
+// permits through a second stall that comes soon after a long one.
+const maxEarlierStep = 2 * time.Second
+
+// noteStep updates slowStep after a step has succeeded.
+func (ts *startedTasks) noteStep(took time.Duration) {
+	earlier := min(ts.slowStep/2, maxEarlierStep)
+	ts.slowStep = max(took, earlier)
+}
+
 // watchForStall calls wait, which blocks on the vnode, and gives up the partition's permits if that takes too long.
 // Until it returns, a timer's goroutine may change ts and s.tickets. ts may be nil.
 func (ts *startedTasks) watchForStall(s *taskStep, wait func() error) error {

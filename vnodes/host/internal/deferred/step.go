@@ -72,7 +72,7 @@ func (r *runner) step() error {
 	r.part.mu.Lock()
 	r.firstTimer = r.firstSureTimer() // update the status first, since the step may take long
 	r.part.mu.Unlock()
-	// A sole replica first waits for its earlier writes, because its scans see only durable records.
+	// A sole replica first waits until its earlier writes are durable, because Tx.Ascend sees no others there.
 	if voting := r.v.Gate().Voting; voting != nil && voting.Sole {
 		if err := r.tasks.watchForStall(new(taskStep), r.settle); err != nil {
 			return err
@@ -94,7 +94,7 @@ func (r *runner) step() error {
 	r.queueID = s.timers.FromID
 	r.startTasks(&s.tasks)
 	if r.tasks != nil {
-		r.tasks.slowStep = max(time.Since(began), r.tasks.slowStep/2)
+		r.tasks.noteStep(time.Since(began))
 	}
 	return nil
 }

@@ -18,7 +18,7 @@ type startedTasks struct {
 	outcomes []tasks.Outcome
 	backlog  tasks.Backlog
 	checked  time.Time     // when a step last checked that this replica leads, and that the running tries are valid
-	slowStep time.Duration // the longest time of a step, halved for each step since: see stallTime
+	slowStep time.Duration // how long recent steps have taken: see stallTime
 	passed   uint64        // the earliest time of the tasks that were skipped because an earlier leader's try still runs
 	detached chan struct{} // closed when the runner takes no more outcomes of these tries
 }
