@@ -18,12 +18,18 @@ const lockFile = "LOCK"
 type dataDir struct {
 	path  string
 	held  datadir.Held
-	locks []*os.File
+	locks []lockedFile
 	marks *datadir.Marks // set by load
 
 	mu    sync.Mutex // held to write node.json
 	saved identity   // what that holds, with the marks
 	file  datadir.Held
+}
+
+// lockedFile is an open file or directory that is locked until unlock is called with it.
+type lockedFile struct {
+	*os.File
+	unlock func(*os.File) error
 }
 
 // openDir makes the directory if need be and locks it.
@@ -50,7 +56,7 @@ func (d *dataDir) lock() error {
 		return fmt.Errorf("data directory %s is in use by another process: stop that one, or give this node a directory of its own (%w)", d.path, err)
 	}
 	if dir, err := os.Open(d.path); err == nil {
-		if err := d.keepLocked(dir); errors.Is(err, syscall.EWOULDBLOCK) {
+		if err := d.keepLocked(dir, system.LockDir, system.UnlockDir); errors.Is(err, syscall.EWOULDBLOCK) {
 			return inUse(err)
 		}
 	}
@@ -58,24 +64,24 @@ func (d *dataDir) lock() error {
 	if err != nil {
 		return unusableDirError(err)
 	}
-	if err := d.keepLocked(f); err != nil {
+	if err := d.keepLocked(f, system.Lock, system.Unlock); err != nil {
 		return inUse(err)
 	}
 	return nil
 }
 
 // keepLocked locks f until close. If it cannot, it closes f.
-func (d *dataDir) keepLocked(f *os.File) error {
-	if err := system.Lock(f); err != nil {
+func (d *dataDir) keepLocked(f *os.File, lock, unlock func(*os.File) error) error {
+	if err := lock(f); err != nil {
 		return errors.Join(err, f.Close())
 	}
-	d.locks = append(d.locks, f)
+	d.locks = append(d.locks, lockedFile{f, unlock})
 	return nil
 }
 
 func (d *dataDir) close() (err error) {
 	for _, f := range d.locks {
-		err = errors.Join(err, system.Unlock(f), f.Close())
+		err = errors.Join(err, f.unlock(f.File), f.Close())
 	}
 	return err
 }
