@@ -140,10 +140,10 @@ func (r *round) replicaTime() time.Duration {
 // patience is how long the round waits for a moment at which no transaction or delivery is under way.
 func (r *round) patience() time.Duration {
 	switch {
-	case !r.canLeaveOut():
-		return slowTime
 	case r.Archive == "":
 		return backupBusyTime - 2*(r.hold.limit()-holdTime) // leave time for a last hold and the pause after it, if those are longer than usual
+	case !r.canLeaveOut():
+		return slowTime
 	}
 	return min(max(r.Wait(busyTime, cutTries*roundtrip.Hold), r.Every), slowTime)
 }

@@ -18,7 +18,7 @@ import (
 const (
 	cutTries    = 3
 	trustTime   = 200 * time.Millisecond // how long a round waits for a lagging replica whose tail would save the scan of a partition
-	slowTime    = time.Minute            // the longest that a round waits for running handlers of timers and messages
+	slowTime    = time.Minute            // the longest that a round waits for running handlers
 	flushEvery  = time.Second
 	settleEvery = 5 * time.Minute // Result.Position rises in steps of this length, unless a GC watermark holds it lower
 )
@@ -224,7 +224,7 @@ func (r *round) fix() (want status, err error) {
 		}
 		patient := time.Now().Before(patience)
 		progress := r.leaveOutBusy(busy, patient)
-		worthWaiting := r.slow() || r.canLeaveOut()
+		worthWaiting := r.slow() || r.longestHandler(r.involved(lacking)) > 0 || r.canLeaveOut()
 		switch {
 		case progress, patient && worthWaiting:
 			try--

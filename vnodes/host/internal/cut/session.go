@@ -35,7 +35,7 @@ type session struct {
 	held    bool // the coordinator has at some time asked to hold new transactions and deliveries
 	flushed bool // the session has dropped writes early, which the reader has only if it stores this round
 
-	keepsLull bool // a service was left out during a slow timer or message, so keep those paused until the next round
+	keepsLull bool // a service was left out while it had slow handlers, so the lull lasts until the next round
 }
 
 // slotView is what a session knows of a slot.
@@ -327,7 +327,7 @@ func (s *session) leaveOut(slots []int) {
 		}
 		w := &s.views[i]
 		w.leftOut = true
-		if w.tail != nil && w.tail.v.InSlowTurn() {
+		if w.tail != nil && (w.tail.v.InSlowTurn() || w.tail.v.HasSlowCalls()) {
 			s.keepsLull = true
 		}
 		if s.rd.room.Load() < s.wholeRoom/2 {

@@ -178,7 +178,7 @@ func (s *sender) stepDown() {
 // restore.
 func (s *sender) held() bool {
 	slots := s.r.part.slots
-	return slots.HoldEnds() != nil || slots.MessagesHeld() > 0
+	return slots.HoldEnds() != nil || slots.MessagesHeld() > 0 || s.r.v.SitsOut()
 }
 
 // untilBatch returns the time until o may send its next batch, or longestSleep if o waits for an event rather than a

@@ -12,6 +12,7 @@ import (
 type Lull struct {
 	mu    sync.Mutex
 	asked map[any]time.Time // when the request of each asker expires
+	began time.Time         // since when some request has been in force without a break
 }
 
 // Ask has the lull last for d from now. It replaces what the same asker has asked for.
@@ -22,6 +23,9 @@ func (l *Lull) Ask(asker any, d time.Duration) {
 		l.asked = make(map[any]time.Time)
 	}
 	l.forgetEnded()
+	if len(l.asked) == 0 {
+		l.began = time.Now()
+	}
 	l.asked[asker] = time.Now().Add(d)
 }
 
@@ -38,6 +42,14 @@ func (l *Lull) Lasts() bool {
 	defer l.mu.Unlock()
 	l.forgetEnded()
 	return len(l.asked) > 0
+}
+
+// Age returns for how long the lull has lasted; false if nobody asks for it.
+func (l *Lull) Age() (age time.Duration, lasts bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.forgetEnded()
+	return time.Since(l.began), len(l.asked) > 0
 }
 
 // forgetEnded drops the requests that have expired. mu is held.

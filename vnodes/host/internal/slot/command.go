@@ -171,6 +171,7 @@ func (x *running) call(key, cmd []byte) ([]byte, error) {
 	v.beginHandler()
 	reply, err := x.tx.contain(contain.Call{Kind: contain.Command, Body: cmd, Observer: x}, v.User(), callCommand)
 	took := v.endHandler()
+	v.pace.noteCall(took)
 	v.noteCommand(cmd, took)
 	if x.slow != nil {
 		err = x.endSlow(err)

@@ -3,6 +3,10 @@ package slot
 import (
 	"sync/atomic"
 	"time"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/vnodes/host/internal/deliveries"
+	"github.com/ringcore/ringcore/vnodes/host/internal/pending/messages"
 )
 
 // A backup's cut and the switch of a resize need a moment in which no timer or message (a deferred call) is under way.
@@ -10,6 +14,11 @@ import (
 // of slow calls the moment would never come. So they first ask for a lull, during which a vnode whose last deferred call
 // was slow rests: it begins no further one. They then have to wait only for the calls that already run. Callers and other
 // vnodes go on, and a rest is limited, so a lull that achieves nothing only delays some slow calls.
+//
+// Callers' slow commands and queries are in the way too, because a delivery of messages needs the workers of both its
+// sender and its target. Callers must not wait for a backup, so the messages do: during a lull, a vnode that has lately
+// run such a call sits out, which means that it neither sends nor accepts a new batch. Its callers may never pause, and a
+// lull may last as long as some other handler hangs. So all vnodes sit out only during every other sitOutTime of a lull.
 
 const (
 	// slowTurn is how long a turn of timers or messages must take to count as slow.
@@ -17,6 +26,14 @@ const (
 	// A vnode rests for restFactor times as long as its turn has lasted, but at most restBeyond longer than that.
 	restFactor = 10
 	restBeyond = 5 * time.Second
+
+	// slowCall is how long a caller's command or query must keep the worker to count as slow. A delivery may wait for two
+	// such calls, which together outlast a hold.
+	slowCall = 200 * time.Millisecond
+	// slowCallLasts is for how long another slow call is expected after one.
+	slowCallLasts = time.Minute
+	// sitOutTime is enough for the delivery that is under way to wait for a call at its target, and for two at its sender.
+	sitOutTime = 3 * slowLimit
 )
 
 // AskForLull has the vnodes with slow deferred calls rest for d from now, or until EndLull with the same asker.
@@ -39,6 +56,32 @@ func (v *Vnode) Rest() time.Duration {
 		return 0
 	}
 	return left
+}
+
+// noteCall is told how long a caller's command or query has kept the worker.
+func (p *pace) noteCall(took time.Duration) {
+	if took > slowCall {
+		p.slowCallsUntil.Store(new(time.Now().Add(slowCallLasts)))
+	}
+}
+
+// HasSlowCalls reports whether a caller's command or query has lately kept the worker for long.
+func (v *Vnode) HasSlowCalls() bool { return timeUntil(&v.pace.slowCallsUntil) > 0 }
+
+// SitsOut reports whether the vnode sends and accepts no new batch of messages for now.
+func (v *Vnode) SitsOut() bool {
+	if !v.HasSlowCalls() {
+		return false
+	}
+	age, lasts := v.table.lull.Age()
+	return lasts && age%(2*sitOutTime) < sitOutTime
+}
+
+// sitsOutOf reports whether r is a delivery that is refused because the vnode sits out. A batch of which an earlier try
+// has had no answer is accepted, since it counts as under way until it gets a receipt.
+func (v *Vnode) sitsOutOf(r *wire.Request) bool {
+	_, delivers := deliveries.SourceOf(r)
+	return delivers && v.SitsOut() && !messages.IsDoubted(r.Call.Body)
 }
 
 // InSlowTurn reports whether the worker has been with one step or delivery for longer than slowTurn.

@@ -28,6 +28,8 @@ type pace struct {
 	began     atomic.Pointer[time.Time] // of the step or delivery that is running; nil between them
 	restUntil atomic.Pointer[time.Time] // see Rest
 
+	slowCallsUntil atomic.Pointer[time.Time] // see HasSlowCalls
+
 	handlerBegan atomic.Int64 // by the inbox's clock; 0 between handlers
 
 	// The rest is worker only.

@@ -21,7 +21,7 @@ func (n *nested) Postpones(c *calls.Call) bool {
 	return n.x.v.table.methodScores.Postpones(n.x.v.ID.Service, c.Body)
 }
 
-// beginHandler notes that the worker enters a command, timer or message.
+// beginHandler notes that the worker enters a command, query, timer or message.
 func (v *Vnode) beginHandler() { v.pace.handlerBegan.Store(int64(max(v.inbox.Now(), 1))) }
 
 // endHandler returns how long that has taken.
@@ -31,7 +31,7 @@ func (v *Vnode) endHandler() time.Duration {
 	return took
 }
 
-// HandlerTime returns for how long the worker has been in one command, timer or message; 0 if it is in none.
+// HandlerTime returns for how long the worker has been in one command, query, timer or message; 0 if it is in none.
 func (v *Vnode) HandlerTime() time.Duration {
 	began := v.pace.handlerBegan.Load()
 	if began == 0 {

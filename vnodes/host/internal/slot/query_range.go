@@ -49,7 +49,9 @@ func (q *pooledQuery) stopWorker() {
 // occupy spends the worker's turn on a query that may be slow. Calls wait for that as for a slow command. Worker only.
 func (v *Vnode) occupy(query func()) {
 	v.ranges.Occupy(func() {
+		v.beginHandler()
 		query()
+		v.pace.noteCall(v.endHandler())
 		v.inbox.Progress.Note()
 	})
 }

@@ -186,6 +186,10 @@ func (v *Vnode) ReadNow(r *wire.Request) (code wire.Code, reply []byte, ok bool)
 
 // enqueue hands a request to the worker, or refuses it at once.
 func (v *Vnode) enqueue(r *wire.Request) {
+	if v.sitsOutOf(r) {
+		v.env.Fail(r, wire.Overload, "the partition runs slow calls, so its messages wait for a backup or a resize")
+		return
+	}
 	if v.Busy() {
 		v.inbox.Progress.NoteRequest()
 		if s := v.busyState(); !s.waits(r) && v.Busy() { // the handler may just have returned

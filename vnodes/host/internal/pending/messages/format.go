@@ -52,6 +52,12 @@ func SourceOf(body []byte) (Source, bool) {
 	return Source(body[1:]), true
 }
 
+// IsDoubted reports whether a delivery says that an earlier try of its batch has had no answer.
+func IsDoubted(body []byte) bool {
+	const fence = 1 + len(Source{}) + 8
+	return len(body) > fence && body[0] != opDeliver && body[fence] != 0
+}
+
 func (s Source) key(tag byte) []byte { return slices.Concat([]byte(hidden.Prefix), []byte{tag}, s[:]) }
 
 // Delivery returns the command that delivers b.
