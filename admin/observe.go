@@ -238,7 +238,7 @@ type BucketUsage struct {
 	Bucket    string `json:"bucket"`
 	Keys      int64  `json:"keys"`
 	Bytes     int64  `json:"bytes"`     // of keys and values
-	Estimated bool   `json:"estimated"` // sampled, because it has over 1,000 keys in a partition
+	Estimated bool   `json:"estimated"` // extrapolated, since not all keys were counted
 }
 
 // ofBucket is something that only the readers of a bucket may see.

@@ -111,7 +111,69 @@ func TestUsage(t *testing.T) {
 	if err != nil || len(all) != 2 || all["b\x00"] != (Usage{Keys: 2, Bytes: 14}) {
 		t.Fatalf("%+v, %v", all, err)
 	}
+	if f.covered != 8 {
+		t.Errorf("8 partitions without tags were asked %d times", f.covered)
+	}
 	if u := all["a\xff"]; !u.Estimated || u.Keys < many*0.9 || u.Keys > many*1.1 || u.Bytes != 10*u.Keys {
 		t.Errorf("%d keys of 10 bytes are measured as %+v", many, u)
+	}
+}
+
+// Keys with one hash tag lie in one partition, so no other partition says how many they are.
+func TestUsageOfTaggedKeys(t *testing.T) {
+	testenv.Long(t)
+	f := newFake(1)
+	f.ring = ring.New(8, 1, "n1")
+	f.ring.Policy.HashTags = true
+	k := f.kv()
+	tagIn := func(bucket string, p int) string {
+		for i := 0; ; i++ {
+			if tag := fmt.Sprintf("{%d}", i); int(f.ring.Locate(bucket, []byte(tag))) == p {
+				return tag
+			}
+		}
+	}
+	const even = 8 * usageExact * 3 / 2
+	cases := map[string]struct {
+		untagged int
+		tagged   []int // by partition
+	}{
+		"one tag":                     {0, []int{3: 12_000}},
+		"one tag in the sample":       {0, []int{3000}},
+		"tags of several sizes":       {500, []int{0, 1100, 1200, 5000, 1300, 1400, 4000}},
+		"a tag among many keys":       {even, []int{3: 6000}},
+		"the sample's tag among many": {even, []int{6000}},
+	}
+	for bucket, x := range cases {
+		for i := range x.untagged {
+			putKeys(t, k, bucket, fmt.Sprint(i))
+		}
+		for p, count := range x.tagged {
+			tag := tagIn(bucket, p)
+			for i := range count {
+				putKeys(t, k, bucket, fmt.Sprint(tag, i))
+			}
+		}
+	}
+	for i := range even {
+		putKeys(t, k, "late tags", fmt.Sprint(i), fmt.Sprintf("user:{%d}", i))
+	}
+	all, _, err := k.Usage(t.Context(), Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if u := all["late tags"]; !u.Estimated || u.Keys < 2*even*0.95 || u.Keys > 2*even*1.05 {
+		t.Errorf("%d keys are measured as %+v", 2*even, u)
+	}
+	for bucket, x := range cases {
+		want := int64(x.untagged)
+		for _, count := range x.tagged {
+			want += int64(count)
+		}
+		u, estimated := all[bucket], x.untagged == even
+		off := max(u.Keys-want, want-u.Keys)
+		if u.Estimated != estimated || off > want/20 || !estimated && off > 0 {
+			t.Errorf("%s: %d keys are measured as %+v", bucket, want, u)
+		}
 	}
 }

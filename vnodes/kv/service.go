@@ -83,6 +83,10 @@ func (v vnode) Cover(tx *vnodes.Tx, req []byte, emit func(vnodes.Item) error) er
 
 // Prune implements vnodes.CoverPruner.
 func (v vnode) Prune(req []byte, p ring.Partition) bool {
+	if codec.CoverUsage.Is(req) {
+		listed, all := bucketsToRecount(req, p)
+		return !all && len(listed) == 0
+	}
 	c, err := codec.ParseCover(req)
 	return err == nil && !c.Touches(uint16(p))
 }

@@ -227,7 +227,7 @@ func (v vnode) cover(tx reader, req []byte, emit func(vnodes.Item) error) error 
 	case codec.CoverPage.Is(req):
 		return v.coverPage(tx, req, emit)
 	case codec.CoverUsage.Is(req):
-		return v.coverUsage(tx, emit)
+		return v.coverUsage(tx, req, emit)
 	}
 	c, err := codec.ParseCover(req)
 	if err != nil {

@@ -157,7 +157,7 @@ const BrowseCapability = "browse"
 const (
 	// CoverPage has a PageQuery as its body. Each item's key begins with PageKey or PageStop.
 	CoverPage CoverOp = 3
-	// CoverUsage has no arguments. An item's key is RecordKey(bucket, nil), its value a Usage.
+	// CoverUsage measures buckets; package kv has its arguments. An item's key is RecordKey(bucket, nil), its value a Usage.
 	CoverUsage CoverOp = 4
 )
 
@@ -200,17 +200,30 @@ func ParsePageQuery(b []byte) (PageQuery, error) {
 
 // Usage is the size of a bucket in one partition.
 //
-//	u64 keys | u64 bytes | u8 partial | u64 expiring, unless it is 0
+//	u64 keys | u64 bytes | u8 flags: 1 partial, 2 tagged | u64 expiring, unless it is 0
 type Usage struct {
 	Keys, Bytes int64
 	Partial     bool  // counting stopped early
 	Expiring    int64 // of the keys; needs version 2 of ProgramCapability
+	Tagged      bool  // a key with a hash tag was met
 }
+
+const (
+	usagePartial = 1 << iota
+	usageTagged
+)
 
 // AppendUsage appends the encoding of u to dst.
 func AppendUsage(dst []byte, u Usage) []byte {
 	dst = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(dst, uint64(u.Keys)), uint64(u.Bytes))
-	dst = appendFlag(dst, u.Partial)
+	var flags byte
+	if u.Partial {
+		flags |= usagePartial
+	}
+	if u.Tagged {
+		flags |= usageTagged
+	}
+	dst = append(dst, flags)
 	if u.Expiring > 0 {
 		dst = binary.BigEndian.AppendUint64(dst, uint64(u.Expiring))
 	}
@@ -223,7 +236,9 @@ func ParseUsage(b []byte) (Usage, error) {
 	if len(b) != short && len(b) != short+8 {
 		return Usage{}, errBody("usage", b)
 	}
-	u := Usage{Keys: int64(binary.BigEndian.Uint64(b)), Bytes: int64(binary.BigEndian.Uint64(b[8:])), Partial: b[16] != 0}
+	u := Usage{Keys: int64(binary.BigEndian.Uint64(b)), Bytes: int64(binary.BigEndian.Uint64(b[8:]))}
+	u.Partial = b[16]&usagePartial != 0
+	u.Tagged = b[16]&usageTagged != 0
 	if len(b) > short {
 		u.Expiring = int64(binary.BigEndian.Uint64(b[short:]))
 	}
