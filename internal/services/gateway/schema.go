@@ -111,6 +111,8 @@ func scalar(t reflect.Type, input bool) *schema {
 		return &schema{kind: "string"}
 	case t.Kind() == reflect.Bool:
 		return &schema{kind: "boolean"}
+	case t.Kind() == reflect.Uint64, t.Kind() == reflect.Uint, t.Kind() == reflect.Uintptr:
+		return &schema{kind: "integer", format: "uint64", unsigned: true}
 	case zero.CanInt(), zero.CanUint():
 		return &schema{kind: "integer", format: "int64", unsigned: zero.CanUint()}
 	case zero.CanFloat():

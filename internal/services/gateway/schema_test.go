@@ -159,3 +159,18 @@ func TestIncompleteEndpointsAreRefused(t *testing.T) {
 		}
 	}
 }
+
+// A generated client keeps an integer in the type that its format names.
+func TestFormatHoldsEveryValueOfAnInteger(t *testing.T) {
+	type hash uint64
+	for format, values := range map[string][]any{
+		"int64":  {int8(0), int16(0), int32(0), int64(0), 0, uint8(0), uint16(0), uint32(0)},
+		"uint64": {uint64(0), uint(0), uintptr(0), hash(0)},
+	} {
+		for _, v := range values {
+			if doc := newSchemas().of(reflect.TypeOf(v), false).document(); doc["format"] != format {
+				t.Errorf("%T is described as %v", v, doc)
+			}
+		}
+	}
+}
