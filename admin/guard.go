@@ -43,6 +43,7 @@ func (a *api) guard(mux *http.ServeMux) http.Handler {
 		if r.Body != http.NoBody {
 			httpguard.ChargesBody(r)
 			setReadDeadline(w, began.Add(bodyDeadline))
+			r = httpguard.Decompressed(w, r)
 			own := newBody(rec.budget, r)
 			defer own.release()
 			if pattern == callMount && !wantsEvents(r) {

@@ -21,6 +21,8 @@ the type and meaning of every response field.
 - **Errors** are ~application/problem+json~ with a stable ~code~; see [errors.md](errors.md).
 - **Conditional requests** follow RFC 9110: ~If-Match~ (strong comparison) and ~If-None-Match~ work wherever a response
   has an ~ETag~. Date conditions and ~Range~ are ignored. A body with ~Content-Range~ is rejected.
+- **Compressed bodies**: a request's ~Content-Encoding~ of ~gzip~ or ~deflate~ is undone, so a key gets the plain value, and the
+  limits apply to that too. A body with another coding is taken as it is, and the response has ~Accept-Encoding~.
 - **Methods**: every ~GET~ route accepts ~HEAD~. An unsupported method gets 405 and ~Allow~.
 - **Limits**: 203 KiB for the request line (a percent-encoded 64 KiB key fits), 32 KiB for headers, 64 KiB for a JSON
   body, a minute for a body to arrive. See also [resource limits](node-limits.md).

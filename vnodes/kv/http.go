@@ -14,6 +14,7 @@ import (
 	"github.com/ringcore/ringcore/admin/problem"
 	"github.com/ringcore/ringcore/admin/request"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/httpguard"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
@@ -22,7 +23,7 @@ import (
 // the path each and may hold any bytes, percent-encoded, slashes too.
 func (k *KV) HTTPHandler() http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if err := k.serveHTTP(w, r); err != nil {
+		if err := k.serveHTTP(w, httpguard.Decompressed(w, r)); err != nil {
 			problem.Write(w, r, err)
 		}
 	})
