@@ -75,8 +75,8 @@ func (a *api) drain(r *http.Request, node string, on bool, set func(on bool) err
 	return drained{Draining: true, Node: node, Warning: after.stopWarning(node)}, err
 }
 
-// CheckDrain fails if a stop of the node would end a majority while another member is out. A cluster that needs the
-// node even when it is whole, such as one of two nodes, passes then: waiting would not help it.
+// CheckDrain fails if a stop of the node would end a majority while another member is out, or raft lacks voters. A cluster that
+// needs the node even when it is whole, such as one of two nodes, passes: waiting would not help it.
 func (s *StatusView) CheckDrain(node string) error {
 	needed := s.needed(node)
 	if needed == nil {
@@ -88,7 +88,21 @@ func (s *StatusView) CheckDrain(node string) error {
 			return wire.Errorf(wire.Refused, "%s %s, and %s: wait until the cluster is healthy, or pass --force (over HTTP, ?force=true)", m.Name, why, needed.Warning())
 		}
 	}
+	if needed.Voter && s.validMembers() >= 3 {
+		return wire.Errorf(wire.Refused, "raft has too few voters, and %s: wait until ringcore cluster members shows at least three, "+
+			"or pass --force (over HTTP, ?force=true)", needed.Warning())
+	}
 	return nil
+}
+
+// validMembers counts the members that are neither joining nor leaving. From three on, raft is to have three voters or more.
+func (s *StatusView) validMembers() (n int) {
+	for i := range s.Members {
+		if s.Members[i].Status == "valid" {
+			n++
+		}
+	}
+	return n
 }
 
 // whyOut says why a member does not count for the majorities of the services; "" if it does, or has no part in any.

@@ -64,3 +64,40 @@ func TestWhatAnOlderNodeOmitsIsUnknown(t *testing.T) {
 		}
 	}
 }
+
+// A script goes on after exit code 0, so a command that has left something unsafe or undone has another.
+func TestWhatIsUnsafeOrUndoneFails(t *testing.T) {
+	const (
+		three  = `{"name":"n1","status":"valid","up":true,"voter":true},{"name":"n2","status":"valid","up":true},{"name":"n3","status":"valid","up":true}`
+		status = `{"node":"n1","members":[%s],"needed":[{"node":"n1","voter":true}]}`
+		pause  = "/v1/pending/s/pause"
+	)
+	withVoter := func(members string) map[string]string {
+		return map[string]string{
+			"/v1/cluster/status": fmt.Sprintf(status, members),
+			"/v1/node/drain":     `{"draining":true,"node":"n1","warning":"stopping n1 would end the majority"}`,
+		}
+	}
+	noStatus := map[string]string{"/v1/members": `[{"name":"n1"}]`, "/v1/nodes/n1/drain": `{"draining":true}`}
+	for _, x := range []struct {
+		command string
+		answers map[string]string
+		code    int
+		says    string
+	}{
+		{"node drain", withVoter(three), base.ExitRefused, "too few voters"},
+		{"node drain --force", withVoter(three), 0, "would end the majority"},
+		{"node drain", withVoter(strings.Replace(three, `"n3","status":"valid"`, `"n3","status":"joining"`, 1)), 0, "would end the majority"},
+		{"node drain n1", noStatus, base.ExitFailed, "it is not known"},
+		{"node drain n1 --force", noStatus, 0, "it is not known"},
+		{"service pause s", map[string]string{pause: `{"paused":true,"silent":["n2"]}`, "/v1/members": "[" + three + "]"}, base.ExitTimeout, "n2"},
+		{"service pause s", map[string]string{pause: `{"paused":true,"silent":["n2"]}`, "/v1/members": `[{"name":"n2"}]`}, 0, "n2"},
+		{"service park s --all", map[string]string{"/v1/pending/s/park": `{"calls":2,"left":3}`}, base.ExitFailed, "3 more calls match"},
+		{"service drop s --all", map[string]string{"/v1/parked/s/drop": `{"calls":2,"kept":3}`}, base.ExitRefused, "3 calls were kept"},
+	} {
+		got := runCLI(t.Context(), nil, append(strings.Fields(x.command), "--endpoint", answering(t, x.answers))...)
+		if got.code != x.code || !strings.Contains(got.stdout+got.err, x.says) {
+			t.Errorf("%s: %+v, want the exit code %d and %q", x.command, got, x.code, x.says)
+		}
+	}
+}

@@ -68,7 +68,13 @@ func (a *app) nodeChange(verb, short, said string) *cobra.Command {
 			who := cmp.Or(name, "the node at "+api.Endpoints[0])
 			result := map[string]any{"draining": verb == "drain", "node": name}
 			if verb == "drain" && answer.Warning == "" && req.Node != "" { // older versions never warn
-				answer.Warning = stopWarning(ctx, asked, req.Node)
+				answer.Warning, err = stopWarning(ctx, asked, req.Node)
+			}
+			if err != nil {
+				answer.Warning = "it is not known whether a stop would end a majority: " + err.Error()
+			}
+			if err != nil && !force {
+				return base.Failf(base.ExitFailed, "run the command again before you stop the node", "%s is draining, but %s", who, answer.Warning)
 			}
 			if answer.Warning != "" {
 				result["warning"] = answer.Warning
@@ -126,17 +132,17 @@ func (a *app) whileFinishing(ctx context.Context, api *base.APIClient, named str
 }
 
 // stopWarning names the majorities that need the node, if api's status knows of any.
-func stopWarning(ctx context.Context, api *base.APIClient, node string) string {
+func stopWarning(ctx context.Context, api *base.APIClient, node string) (string, error) {
 	var s admin.StatusView
 	if err := api.Get(ctx, "/v1/cluster/status", nil, &s); err != nil {
-		return "it is not known whether a stop would end a majority: " + err.Error()
+		return "", err
 	}
 	for i := range s.Needed {
 		if s.Needed[i].Node == node {
-			return s.Needed[i].Warning()
+			return s.Needed[i].Warning(), nil
 		}
 	}
-	return ""
+	return "", nil
 }
 
 // memberNamed returns the member of that name or id.

@@ -2,8 +2,10 @@ package cluster
 
 import (
 	"errors"
+	"context"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -44,13 +46,27 @@ func (a *app) setPaused(cmd *cobra.Command, service, verb string) error {
 	if err := a.Call(cmd.Context(), http.MethodPost, "/v1/pending/"+base.Segment(service)+"/"+verb, struct{}{}, &view); err != nil {
 		return err
 	}
-	if len(view.Silent) > 0 {
-		a.Note("note: not confirmed by %s; ringcore cluster status says what is paused", strings.Join(view.Silent, ", "))
-	}
+	said := fmt.Sprintf("the deferred calls of service %s are resumed", service)
 	if view.Paused {
-		return a.Done(view.Summary(), view)
+		said = view.Summary()
 	}
-	return a.Done(fmt.Sprintf("the deferred calls of service %s are resumed", service), view)
+	if err := a.Done(said, view); err != nil || len(view.Silent) == 0 {
+		return err
+	}
+	return a.checkSilent(cmd.Context(), view.Silent)
+}
+
+// checkSilent fails if a node that has not confirmed a pause, or its end, may be up. One that is down runs no calls.
+func (a *app) checkSilent(ctx context.Context, silent []string) error {
+	const hint = "ringcore cluster status says what is paused"
+	var members []admin.MemberView
+	err := a.Get(ctx, "/v1/members", nil, &members)
+	isUp := func(m admin.MemberView) bool { return m.Up && slices.Contains(silent, m.Name) }
+	if err != nil || slices.ContainsFunc(members, isUp) {
+		return base.Failf(base.ExitTimeout, hint, "not confirmed by %s", strings.Join(silent, ", "))
+	}
+	a.Note("note: not confirmed by %s; %s", strings.Join(silent, ", "), hint)
+	return nil
 }
 
 func (a *app) servicePark() *cobra.Command {
@@ -86,10 +102,10 @@ func (a *app) withdraw(cmd *cobra.Command, service, verb, done string, req admin
 	if err := a.Call(cmd.Context(), http.MethodPost, "/v1/pending/"+base.Segment(service)+"/"+verb, req, &result); err != nil {
 		return err
 	}
-	if result.Left > 0 {
-		a.Note("%d more calls match: run the command again", result.Left)
+	if err := a.Done(fmt.Sprintf("calls %s: %d", done, result.Calls), result); err != nil || result.Left == 0 {
+		return err
 	}
-	return a.Done(fmt.Sprintf("calls %s: %d", done, result.Calls), result)
+	return base.Failf(base.ExitFailed, "run the command again", "%d more calls match", result.Left)
 }
 
 func isNotFound(err error) bool {

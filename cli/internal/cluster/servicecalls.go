@@ -194,10 +194,10 @@ func (a *app) serviceUnpark(verb, done, short string) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if result.Kept > 0 {
-				a.Note("%d calls were kept, since their runs would wait for ever: retry them, or first kill those runs", result.Kept)
+			if err := a.Done(fmt.Sprintf("parked calls %s: %d", done, result.Calls), result); err != nil || result.Kept == 0 {
+				return err
 			}
-			return a.Done(fmt.Sprintf("parked calls %s: %d", done, result.Calls), result)
+			return base.Failf(base.ExitRefused, "retry them, or first kill those runs", "%d calls were kept, since their runs would wait for ever", result.Kept)
 		},
 	}
 	cmd.Flags().BoolVar(&req.All, "all", false, "all parked calls of the service")
