@@ -67,6 +67,10 @@ job-files() { ## each kind of file is missing, empty, cut short, flipped, anothe
 	"$GO" test -vet=off -count=1 -timeout 60m -run "^TestSweep\$/${ONLY:-}" ./tests/files
 }
 
+job-healing() { ## interrupt the replacement of a lost log of raft after each message and each write; ONLY=4_nodes
+	"$GO" test -vet=off -count=1 -v -timeout 60m -run "^TestInterruptedHealing\$/${ONLY:-}" ./metadata
+}
+
 job-anti-entropy() { ## wiped and diverged replicas converge; COUNT=100000 records
 	RINGCORE_TEST_COUNT=${COUNT:-100000} tests 'Test(WipedReplicaComesBack|DivergedReplicasConverge)' \
 		./vnodes/host/internal/repair ./tests/failures
