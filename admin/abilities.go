@@ -29,6 +29,7 @@ type FullNode interface {
 	keyViewer
 	migrator
 	purger
+	lossAccepter
 }
 
 // abilities are the parts of FullNode that Node and ServiceOperator lack. Programs implement those two, so they can gain no
@@ -54,6 +55,7 @@ type abilities struct {
 	keyViewer         keyViewer
 	migrator          migrator
 	purger            purger
+	lossAccepter      lossAccepter
 }
 
 // abilitiesOf returns those of a node and of its services, which may be nil.
@@ -79,6 +81,7 @@ func abilitiesOf(n Node, services ServiceOperator) abilities {
 		ability[keyViewer](services, full),
 		ability[migrator](services, full),
 		ability[purger](services, full),
+		ability[lossAccepter](n, full),
 	}
 }
 

@@ -34,7 +34,7 @@ func need(r *http.Request, pattern string) auth.Need {
 	case "", // answered 404 or 405
 		"GET /v1/session", "POST /v1/session", "GET /v1/openapi.json", "GET /metrics",
 		"GET /v1/ring", "GET /v1/members", "GET /v1/capabilities", "GET /v1/services", "GET /v1/events",
-		"GET /v1/cluster/status", "GET /v1/cluster/plan", "GET /v1/load", "GET /v1/vnodes",
+		"GET /v1/cluster/status", "GET /v1/cluster/plan", "GET /v1/cluster/losses", "GET /v1/load", "GET /v1/vnodes",
 		"GET /v1/transfers", "GET /v1/transfers/limits", "GET /v1/repairs",
 		"GET /v1/ping", "GET /v1/preflist", "GET /v1/backup", // /v1/backup has no records, and exports need it
 		"GET /v1/buckets", "GET /v1/buckets/{bucket}", "GET /v1/buckets/{$}":
@@ -93,7 +93,7 @@ func need(r *http.Request, pattern string) auth.Need {
 
 	case "POST /v1/cluster/join", "POST /v1/cluster/leave", "POST /v1/cluster/down", "POST /v1/cluster/set",
 		"POST /v1/cluster/replace", "POST /v1/cluster/force-remove", "POST /v1/cluster/force-replace", "POST /v1/cluster/remove-service",
-		"POST /v1/cluster/commit", "DELETE /v1/cluster/plan", "POST /v1/node/drain", "POST /v1/node/resume",
+		"POST /v1/cluster/commit", "POST /v1/cluster/accept-loss", "DELETE /v1/cluster/plan", "POST /v1/node/drain", "POST /v1/node/resume",
 		"POST /v1/transfers/limits", "POST /v1/transfers/abort", "POST /v1/repair", "POST /v1/cluster/rotate-gossip-key",
 		"POST /v1/backup/{service}/{partition}", "GET /v1/restore/{service}/{partition}", "POST /v1/restore/{service}/{partition}",
 		"GET /v1/capabilities/stored", "GET /v1/backup/users", "POST /v1/restore/users",

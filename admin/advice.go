@@ -51,12 +51,12 @@ func (s *StatusView) hasRaftLog(name string) bool {
 	return !slices.ContainsFunc(s.Checks, func(c NodeCheck) bool { return c.Name == "raft" && c.Node == name })
 }
 
-// waitForFiles adds what to do about records that no replica can rebuild.
+// waitForFiles adds what to do about lost records whose fate is open, because other replicas have not answered.
 func (s *StatusView) waitForFiles() {
 	partitions := make(map[string]int)
 	for _, x := range s.Slots {
 		for _, p := range x.Partitions {
-			if x.State == "lost" && slices.Contains(s.Live.Minority, p) {
+			if x.State == "lost" && slices.Contains(s.Live.Minority, p) && !s.awaitsAcceptance(x.Service, p) {
 				partitions[x.Node]++
 			}
 		}
@@ -65,9 +65,8 @@ func (s *StatusView) waitForFiles() {
 		s.Waiting = append(s.Waiting, WaitView{
 			For:   node,
 			About: fmt.Sprintf("the records of %s are damaged or missing there", counted(partitions[node], "slot")),
-			Help: "they are rebuilt if another replica has them, so start the nodes that are down; " +
-				"if a volume is not mounted or files were moved, stop " + node + ", put them back and start it; " +
-				"otherwise those records are lost, and only a backup has them",
+			Help: "they are rebuilt if enough other replicas have them, so start the nodes that are down; " +
+				"if a volume is not mounted or files were moved, stop " + node + ", put them back and start it",
 		})
 	}
 }

@@ -134,6 +134,8 @@ func (a *api) routes() []route {
 		{"POST", "/v1/transfers/limits", `{"in":4,"out":4,"pair":2,"bytes_in":-1,"bytes_out":20000000,"node":"n2"}: changes those that are named`, accept(a.postLimits)},
 		{"POST", "/v1/transfers/abort", `{"session":"…"}: aborts a transfer, which is then retried`, accept(a.postAbort)},
 		{"GET", "/v1/cluster/status", "health, transfers and what is blocked", answer(a.getStatus)},
+		{"GET", "/v1/cluster/losses", "the partitions that wait because too many of their replicas have lost their records", answer(a.getLosses)},
+		{"POST", "/v1/cluster/accept-loss", `{"id":"…"}: those partitions go on without the lost records`, accept(a.postAcceptLoss)},
 		{"POST", "/v1/repair", `{"partition":12}, {"node":"n2"} or {}: every record is compared on all replicas`, a.postRepair},
 		{"GET", "/v1/repairs", "what repairs have found, and when partitions were compared", answer(a.getRepairs)},
 		{"GET", "/v1/preflist", "?bucket=B&key=K&n=3: the preference list of a key", answer(a.getPreflist)},

@@ -53,6 +53,8 @@ type StatusView struct {
 	Cuts   []CutView    `json:"cuts,omitempty"`   // links that work in one direction only
 	Needed []NeededView `json:"needed,omitempty"` // nodes whose stop would end a majority
 
+	Losses []LossView `json:"losses,omitempty"` // partitions that wait for lost records, or for an operator to accept their loss
+
 	Standby *StandbyView `json:"standby,omitempty"` // unless the cluster is a primary without an archive
 
 	Archiver *ArchiverFailure `json:"archiver,omitempty"` // while an archiver stores nothing, and can say why
@@ -150,6 +152,7 @@ func (s *StatusView) Assess() {
 	s.waitForStuck()
 	s.waitForMembers()
 	s.waitForServices()
+	s.waitForLosses()
 	s.waitForFiles()
 	s.Level = Healthy
 	s.Reasons = []string{}

@@ -99,8 +99,8 @@ func TestAssess(t *testing.T) {
 				"no live replica for 1 partition: that data is unavailable", "no live majority for 1 partition: quorum requests fail there",
 				"a replica is missing for 3 partitions", "1 partition of service kv on n1 cannot be read there", "check disk of n2 fails",
 			},
-			help: "the records of 1 slot are damaged or missing there: they are rebuilt if another replica has them, so start the nodes that are down; " +
-				"if a volume is not mounted or files were moved, stop n1, put them back and start it; otherwise those records are lost, and only a backup has them",
+			help: "the records of 1 slot are damaged or missing there: they are rebuilt if enough other replicas have them, so start the nodes that are down; " +
+				"if a volume is not mounted or files were moved, stop n1, put them back and start it",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -311,6 +311,8 @@ func transferOperations() []operation {
 			route: "POST /v1/repair", body: sends(RepairRequest{}),
 			replies: []reply{{202, "Begun. GET /v1/repairs tells how it goes.", sends(RepairStarted{}), nil}},
 		},
+		{route: "GET /v1/cluster/losses", replies: gives(LossesView{})},
+		{route: "POST /v1/cluster/accept-loss", body: sends(AcceptLossRequest{}), needs: []string{"id"}, replies: gives(LossesView{})},
 		{route: "GET /v1/repairs", replies: gives(RepairsView{})},
 	}
 }

@@ -228,6 +228,9 @@ func apiChanges(n1, n2, n3 *node.Node) []apiCall {
 		post(n1, "/v1/transfers/limits", `{"in":0}`, 400),
 		post(n1, "/v1/repair", `{}`, 202),
 		{node: n1, method: "GET", path: "/v1/repairs", want: 200},
+		{node: n1, method: "GET", path: "/v1/cluster/losses", want: 200},
+		post(n1, "/v1/cluster/accept-loss", `{"id":"0"}`, 409),
+		post(n1, "/v1/cluster/accept-loss", `{"id":"e3b0c44298fc1c14"}`, 200), // the id of no losses
 		post(n1, "/v1/cluster/rotate-gossip-key", `{}`, 200),
 		post(n2, "/v1/cluster/init", "", 200),
 		post(n2, "/v1/node/drain", `{}`, 200),

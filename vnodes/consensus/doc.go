@@ -13,7 +13,7 @@
 //
 // There are no timers. An idle group sends nothing, and its host decides when to campaign.
 //
-// A replica may lose its state; see [Memory].
+// A replica may lose its state; see [Memory], and [Replica.LacksRecords] and [Replica.NeedsMerge] for when many do.
 //
 // # Driving a replica
 //

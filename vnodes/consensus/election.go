@@ -31,7 +31,7 @@ func (r *Replica) Candidate() bool { return r.poll.kind == Vote }
 // Campaign tries to make this replica the leader, unless it has granted a lease to another. If its
 // memory is lost, it asks for the others' terms instead.
 func (r *Replica) Campaign(now time.Duration) {
-	if r.me == None || r.lead != nil {
+	if r.me == None || r.lead != nil || r.Abstains() {
 		return
 	}
 	switch {
@@ -39,7 +39,11 @@ func (r *Replica) Campaign(now time.Duration) {
 		r.beginPoll(AskTerm, 0)
 		r.ask()
 	case r.votes() && !r.leasedToOther(r.self, now):
-		r.beginPoll(PreVote, 0)
+		var flags Flags
+		if r.merge.done {
+			flags = AfterMerge
+		}
+		r.beginPoll(PreVote, flags)
 		r.ask()
 	}
 }
@@ -115,8 +119,11 @@ func (r *Replica) tally() {
 	case p.kind == AskTerm:
 		r.enterTerm(p.term + 1)
 		r.hard.Memory = Recovering
+	case r.hasTooFewLogs(&p) && p.flags&AfterMerge == 0:
+		r.poll = poll{}
+		r.wantMerge()
 	case p.kind == PreVote:
-		r.becomeCandidate(0)
+		r.becomeCandidate(p.flags)
 	default:
 		r.becomeLeader()
 	}
@@ -140,6 +147,9 @@ func (r *Replica) handleVote(q *Request, now time.Duration) (granted bool, leade
 		return false, r.me
 	case q.Flags&HandedOver == 0 && r.leasedToOther(candidate, now):
 		return false, r.config.Index(r.leaseHolder)
+	case q.Kind == PreVote && q.Flags&AfterMerge != 0 && !r.merge.done:
+		r.wantMerge()
+		return false, None
 	case q.Kind == PreVote:
 		return q.Term > r.hard.Term && !r.AheadOf(q), None
 	}

@@ -16,6 +16,11 @@ const never = time.Duration(math.MinInt64 / 2)
 type Replica struct {
 	// Fitness is set by the host, and reported to the leader.
 	Fitness Fitness
+	// KeepsRecords is set by a host whose records outlast its log. It must then attend to [Replica.NeedsMerge].
+	KeepsRecords bool
+	// LacksRecords is set by the host while its records may lack committed writes that no other replica is known to have.
+	// Unless its memory is intact, the replica then takes no part, except to tell its term.
+	LacksRecords bool
 
 	self   ring.NodeID
 	config Config
@@ -37,6 +42,7 @@ type Replica struct {
 	behind      bool // see NeedsSnapshot
 
 	poll   poll
+	merge  mergeState
 	lead   *leadership // nil unless this replica leads
 	round  uint32      // the last one given to an envelope
 	outbox []Envelope
@@ -77,6 +83,7 @@ func (r *Replica) Configure(c Config) {
 	r.config = c
 	r.me = me
 	r.poll = poll{}
+	r.merge = mergeState{}
 	r.outbox = nil
 	if me != None {
 		r.hard.Gen = c.Gen
@@ -175,8 +182,10 @@ func (r *Replica) Outbox(out []Envelope, now time.Duration) []Envelope {
 // Handle answers another member's request. It returns false if the request is of another gen or
 // this replica cannot take part, which the sender must treat as a failure.
 func (r *Replica) Handle(q *Request, now time.Duration) (Response, bool) {
-	if r.me == None || q.Gen != r.config.Gen || q.From >= len(r.config.Members) || q.From == r.me ||
-		r.hard.Memory == Lost && q.Kind != AskTerm {
+	if r.me == None || q.Gen != r.config.Gen || q.From >= len(r.config.Members) || q.From == r.me {
+		return Response{}, false
+	}
+	if q.Kind != AskTerm && (r.hard.Memory == Lost || r.Abstains()) {
 		return Response{}, false
 	}
 	a := Response{Leader: None}
@@ -242,6 +251,7 @@ func (r *Replica) enterTerm(term uint64) {
 	r.hard.Term = term
 	r.hard.Vote = ""
 	r.leader = ""
+	r.merge = mergeState{}
 }
 
 // settle notes that a leader is ready in the current gen.

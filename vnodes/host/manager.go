@@ -141,6 +141,7 @@ func (m *Manager) compose() (err error) {
 		Slots: m.slots, Jobs: m.jobs, Logs: m.groups, Staging: m.handoffs, Hinted: m.hints.KeptPartitions, Replaced: m.deferred.Search,
 		ReopenHints: m.hints.Reopen,
 	})
+	m.groups.Merge = m.repair.MergeVoters
 	return nil
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/ringcore/ringcore/internal/services/contain"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
+	"github.com/ringcore/ringcore/vnodes/host/internal/repair"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 	"github.com/ringcore/ringcore/vnodes/storage"
@@ -112,6 +113,9 @@ type Condition struct {
 
 	// Unelected are the partitions whose election after a forced change waits for a voter that is down.
 	Unelected []ring.Partition `json:"unelected,omitempty"`
+
+	// Losses are the slots that wait because too many replicas have lost their records.
+	Losses []repair.Loss `json:"losses,omitempty"`
 }
 
 // HeldHints are the hints that this node keeps for another one.
@@ -155,12 +159,15 @@ func (m *Manager) Condition() Condition {
 			hints[node] = h
 		}
 	}
-	c := Condition{Slots: m.silent(), Unelected: m.groups.Unelected()}
+	c := Condition{Slots: m.silent(), Unelected: m.groups.Unelected(), Losses: m.repair.Losses()}
 	for _, node := range slices.Sorted(maps.Keys(hints)) {
 		c.Hints = append(c.Hints, hints[node])
 	}
 	return c
 }
+
+// AcceptLosses lets the slots of the losses with these IDs go on without the lost records.
+func (m *Manager) AcceptLosses(ids []string) { m.repair.AcceptLosses(ids) }
 
 // silent covers all slots of this node, including those that no request has opened yet.
 func (m *Manager) silent() (all []SilentSlots) {

@@ -14,7 +14,8 @@ import (
 func (a *app) clusterCommand() *cobra.Command {
 	return base.Group("cluster", "Inspect and change the cluster's membership", append(a.memberChanges(),
 		a.Watchable(a.clusterStatus()), a.clusterMembers(), a.clusterCapabilities(), a.clusterRollbackCheck(),
-		a.clusterInit(), a.clusterJoin(), a.clusterSet(), a.clusterPlan(), a.clusterCommit(), a.clusterClear(), a.clusterRotateGossipKey(),
+		a.clusterInit(), a.clusterJoin(), a.clusterSet(), a.clusterPlan(), a.clusterCommit(), a.clusterClear(), a.clusterAcceptLoss(),
+		a.clusterRotateGossipKey(),
 	)...)
 }
 

@@ -39,6 +39,9 @@ func (ctl *Control) Respond(ctx context.Context, c *view.Cluster, q *view.Questi
 		return c.Tries.Running(), nil
 	case "suspend":
 		return suspendOwnTasks(c, q.On), nil
+	case "accept-loss":
+		c.Vnodes.AcceptLosses(q.Losses)
+		return struct{}{}, nil
 	case "drain":
 		c.Log.Info("drain asked for", "draining", q.On)
 		return struct{}{}, ctl.Drain(ctx, q.On)

@@ -31,6 +31,7 @@ type Question struct {
 	Digest  string     `json:"digest,omitempty"`  // events: that of the caller's log
 	Service string     `json:"service,omitempty"` // activity, pause, progress
 	Tasks   []uint64   `json:"tasks,omitempty"`   // progress
+	Losses  []string   `json:"losses,omitempty"`  // accept-loss: their IDs
 	Events  *eventLog  `json:"events,omitempty"`  // record
 	Epoch   ring.Epoch `json:"epoch,omitempty"`   // used, pause
 

@@ -138,6 +138,7 @@ func (c *census) addNodes(s *admin.StatusView) {
 	slices.SortStableFunc(s.Slots, func(a, b admin.SlotsView) int { return cmp.Compare(a.Node, b.Node) })
 	slices.SortStableFunc(s.Checks, func(a, b admin.NodeCheck) int { return cmp.Compare(a.Node, b.Node) })
 	s.Silent = c.silent()
+	s.Losses = c.lostRecords().Losses
 }
 
 // nodeWarnings returns what the nodes report about themselves.

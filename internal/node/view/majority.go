@@ -100,12 +100,15 @@ func (c *census) decisive(voters, missing, unfit []ring.NodeID) []ring.NodeID {
 
 // unserved returns the partitions in which some service has no majority although the replica list may have one:
 // the service has fewer replicas, whose nodes are down or have lost their records, or its election after a forced change
-// waits for a node that is down.
+// waits for a node that is down, or it waits for an operator to accept a loss.
 func (c *census) unserved() map[ring.Partition]bool {
 	all := make(map[ring.Partition]bool)
 	for _, status := range c.reports {
 		for _, p := range status.Unelected {
 			all[p] = true
+		}
+		for _, x := range status.Losses {
+			all[x.Partition] = true
 		}
 	}
 	for service, n := range replicaCounts(c.services) {

@@ -159,9 +159,13 @@ func (e *Env) distrust(state folderState) error {
 		return nil
 	}
 	changes := []storage.Change{{Key: journal.LogLostKey, Value: []byte{}}, {Key: journal.NewcomerKey, Value: []byte{}}}
+	why := []byte{}
+	if state == stale {
+		why = []byte(journal.StaleOld)
+	}
 	for _, svc := range e.declaredServices() {
 		for p := range ring.Partition(e.Rings.Ring().Q()) { // the metadata here may not know all slots of this node yet
-			changes = append(changes, storage.Change{Key: journal.StalePrefix + svc.File(p), Value: []byte{}})
+			changes = append(changes, storage.Change{Key: journal.StalePrefix + svc.File(p), Value: why})
 		}
 	}
 	if err := <-e.Journal.Apply(changes...); err != nil || state != stale {

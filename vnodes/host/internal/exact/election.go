@@ -112,7 +112,7 @@ func (g *group) doubtLeader(now time.Duration) {
 // mayCampaign reports whether it is time to ask for votes. mu is held.
 func (g *group) mayCampaign(now time.Duration) bool {
 	switch {
-	case now < g.campaignAfter, g.saving > 0, g.answersLate(now):
+	case now < g.campaignAfter, g.saving > 0, g.answersLate(now), g.core.Abstains():
 		return false
 	case g.core.Campaigning() && now < g.campaignAfter+g.set.electionTime(), g.core.Candidate() && now < g.savedAt+g.set.leaderSilence():
 		return false // answers to the last campaign may still come

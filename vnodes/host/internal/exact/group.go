@@ -75,6 +75,7 @@ type group struct {
 	inquiry   inquiry
 	calls     recentCalls
 	fetch     snapshotFetch
+	merge     recordMerge
 	missed    missed
 	term      term
 	spare     spareChoice
@@ -101,6 +102,7 @@ func (gs *Groups) Begin(v *slot.Vnode) slot.Log {
 		Env: gs.Env, set: gs, v: v, stored: stored, stagger: int(v.ID.Partition), calls: recentCalls(start.Calls),
 		core: consensus.New(gs.Node, start.State, max(stopped.Sub(gs.born), 0)),
 	}
+	g.core.KeepsRecords = !gs.Config.Memory
 	g.core.NotSaved()
 	g.index(start.Applied.Index+1, start.Entries)
 	g.heard = gs.uptime()
@@ -130,6 +132,7 @@ func (g *group) Configure(to *slot.Gate) {
 	}
 	g.advance(func() {
 		g.core.Configure(c)
+		g.core.LacksRecords = to.Unproven
 		g.gone = to.Phase == admission.Gone
 		g.core.Fitness = g.fitness(g.uptime())
 	})

@@ -22,10 +22,13 @@ const Capability = "exact"
 // of a partition.
 type Groups struct {
 	*env.Env
+	Merge MergeFunc // the host sets it before Start
+
 	slots    *slot.Table
 	store    *logStore
 	restores chan struct{}       // a semaphore for the snapshots that are being fetched
 	streams  *semaphore.Weighted // limits the streams that those snapshots use; see streamSnapshot
+	merges   *semaphore.Weighted // limits the calls of Merge
 	pools    streamPools
 
 	born        time.Time
@@ -66,7 +69,7 @@ func Open(slots *slot.Table) (*Groups, error) {
 func newGroups(e *env.Env) *Groups {
 	return &Groups{
 		Env: e, born: time.Now(), restores: make(chan struct{}, maxFetches), woken: make(chan struct{}, 1),
-		ticked: make(map[*group]struct{}), streams: semaphore.NewWeighted(maxStreams),
+		ticked: make(map[*group]struct{}), streams: semaphore.NewWeighted(maxStreams), merges: semaphore.NewWeighted(maxMerges),
 	}
 }
 

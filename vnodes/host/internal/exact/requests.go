@@ -76,7 +76,7 @@ func (g *group) admit(r *wire.Request, view *overlay.View) readiness {
 	}
 	commit := g.core.Commit()
 	switch {
-	case !g.core.Ready(), g.core.HandingOver():
+	case !g.core.Ready(), g.core.HandingOver(), g.hidesMergedRecords():
 		return readiness{do: holdIt}
 	case r.Op == wire.OpCommand && (g.holds || g.unapplied.full(g.core.Commit().Index)): // keep the order of held commands
 		return readiness{do: holdIt}
@@ -270,7 +270,7 @@ func (g *group) readView(view *overlay.View, arrived time.Time) (ok, renews bool
 	if !g.core.Ready() {
 		view.Uncommitted = g.unapplied.overlay[len(view.Overlay):]
 	}
-	if view.Stale || !g.core.Ready() || g.renewed.Load() != g.view.leading || g.inheritsUncommitted() {
+	if view.Stale || !g.core.Ready() || g.renewed.Load() != g.view.leading || g.inheritsUncommitted() || g.hidesMergedRecords() {
 		return view.Stale, false
 	}
 	now, confirmed := g.set.leaseClock(arrived), g.core.Confirmed()

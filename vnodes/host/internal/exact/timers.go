@@ -202,11 +202,13 @@ func (g *group) slack() time.Duration {
 func (g *group) needsLeader() bool {
 	hard := g.core.Hard()
 	unsettled := hard.Settled < g.core.Config().Forced || g.needsFirstLeader()
-	return g.view.commit < g.core.Last().Index || hard.Memory != consensus.Intact || unsettled
+	_, merges := g.core.NeedsMerge()
+	return g.view.commit < g.core.Last().Index || hard.Memory != consensus.Intact || unsettled || merges
 }
 
 // tickFollower campaigns if a leader is needed, and fetches a snapshot if the log alone cannot catch it up. mu is held.
 func (g *group) tickFollower(now time.Duration) {
+	g.mergeRecords(now)
 	leaderless := g.view.leader == consensus.None || now > g.heard+g.set.leaderSilence()
 	if now < g.wantedUntil || g.core.Hard().Memory == consensus.Lost || g.needsLeader() && leaderless {
 		g.campaign(now)

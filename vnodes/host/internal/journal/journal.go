@@ -36,10 +36,13 @@ const (
 	MarkKey        = "mark"        // the folder's datadir.Mark, as JSON
 	ReplacedKey    = "replaced"    // empty: this journal replaces a lost one, and has not got a mark yet
 	ReceiptKey     = "log/receipt" // how far the commit log was durable; absent after a clean stop
-	StalePrefix    = "stale/"      // + file: empty; the slot is from a stale folder, and has not merged the other replicas yet
+	StalePrefix    = "stale/"      // + file: StaleOld or empty; the slot is from a stale folder, and has not merged the other replicas yet
 	HintPrefix     = "hints/"      // + file: empty; these hints are the only copy, and must exist
 	RepairPrefix   = "repair/"     // + file: a rebuild that is under way, as JSON
 )
+
+// StaleOld is the value under StalePrefix if the folder is an older one, and has not merely lost its journal.
+const StaleOld = "old"
 
 // File is the journal's name in the directory of the vnodes.
 const File = "journal.bolt"

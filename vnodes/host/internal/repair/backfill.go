@@ -23,7 +23,7 @@ import (
 
 // backfill fills the slots that are added, were emptied by a restart with memory storage, or came here because a node
 // was forced out. run takes care of the last two. A slot from a stale folder is filled like a forced one: it too may lack
-// any write, and so may the other replicas.
+// any write. If the folder is an older one, that counts as a loss; see losses.
 type backfill struct {
 	*env.Env
 	Needs
@@ -31,6 +31,7 @@ type backfill struct {
 	current atomic.Bool   // the other members' ring has been fetched since the start
 	active  sync.Map      // by service.VnodeID, the *transfer.Job of each forced slot that is being filled
 	copies  transfer.Queue
+	losses  *losses
 }
 
 // fillsAtOnce limits the emptied and forced slots that are filled concurrently.
@@ -161,7 +162,7 @@ func (bf *backfill) fillForced(ctx context.Context, id service.VnodeID) error {
 	bf.active.Store(id, d)
 	defer bf.active.Delete(id)
 	if svc.PlacedOn(r, p, bf.Node) {
-		if err := bf.newFill(svc, p, mergeIncomplete).run(ctx, d, svc.Voters(r, p)); err != nil {
+		if err := bf.fillFromVoters(ctx, d, id, svc.Voters(r, p)); err != nil {
 			return err
 		}
 	}
@@ -174,10 +175,42 @@ func (bf *backfill) fillForced(ctx context.Context, id service.VnodeID) error {
 	if err := <-bf.Journal.Apply(filled(name, r.Assignments[p].Forced), storage.Change{Key: journal.StalePrefix + name}); err != nil {
 		return err
 	}
+	if !bf.Slots.Damaged(id) { // else its rebuild goes on
+		bf.losses.end(id)
+	}
 	bf.Slots.Update(id, func(s *slot.State) { s.Forced = false })
 	bf.Slots.RefreshGate(svc, p)
 	bf.Log.Info("slot filled from the other replicas", "service", svc.Name, "partition", p, "items", d.Records.Load())
 	return nil
+}
+
+// fillFromVoters does the copying of fillForced. A sole replica has accepted an older folder at its start.
+func (bf *backfill) fillFromVoters(ctx context.Context, d *transfer.Job, id service.VnodeID, voters []ring.Replica) error {
+	svc := bf.Services[id.Service]
+	f := bf.newFill(svc, id.Partition, mergeIncomplete)
+	if len(voters) == 1 || !isOld(bf.Journal, svc.File(id.Partition)) {
+		return f.run(ctx, d, voters)
+	}
+	if err := bf.losses.permit(ctx, id); err != nil {
+		return err
+	}
+	if err := f.run(ctx, d, voters); err != nil {
+		return err
+	}
+	if !bf.losses.suffice(id, f.held) {
+		return errTooFewReplicas
+	}
+	return nil
+}
+
+// MergeVoters durably merges the records of all other voters into a slot, which goes on serving.
+func (bf *backfill) MergeVoters(ctx context.Context, svc *service.Service, p ring.Partition) (err error) {
+	f := bf.newFill(svc, p, mergeIncomplete)
+	f.job = transfer.NewJob(bf.Env, bf.session(svc.Slot(p)), "fill")
+	if f.v, err = bf.Slots.Open(svc, p, 0); err != nil {
+		return err
+	}
+	return f.mergeAll(ctx, svc.Voters(bf.Slots.Ring(), p))
 }
 
 func (bf *backfill) session(id service.VnodeID) journal.Session {
@@ -210,4 +243,10 @@ func filled(name string, g ring.Gen) storage.Change {
 func isStale(j *journal.Journal, name string) bool {
 	_, stale := j.Get(journal.StalePrefix + name)
 	return stale
+}
+
+// isOld is isStale for a folder that is known to be an older one. One that has merely lost its journal has all its records.
+func isOld(j *journal.Journal, name string) bool {
+	why, _ := j.Get(journal.StalePrefix + name)
+	return string(why) == journal.StaleOld
 }

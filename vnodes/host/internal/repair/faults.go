@@ -9,8 +9,11 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/datadir"
+	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/journal"
+	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 	"github.com/ringcore/ringcore/vnodes/host/internal/transfer"
 	"github.com/ringcore/ringcore/vnodes/storage"
@@ -74,7 +77,7 @@ func (rb *rebuilder) run() {
 	}
 }
 
-// handle records a fault, and starts a rebuild if it is in a slot with other replicas.
+// handle records a fault, and starts a rebuild if it is in a slot.
 func (rb *rebuilder) handle(r env.Report) {
 	if !r.Still() {
 		return // it has been replaced meanwhile
@@ -94,9 +97,22 @@ func (rb *rebuilder) handle(r env.Report) {
 	if isNew && id.Fallback != "" {
 		rb.antiEntropy.Suspect(id.Partition) // its owner has missed what was kept here
 	}
-	if id.Fallback == "" && svc.Replicas(rb.Rings.Ring()) > 1 {
-		rb.begin(svc, id, r)
+	if id.Fallback != "" {
+		return
 	}
+	switch {
+	case errors.Is(r.Err, datadir.ErrSwapped):
+		rb.setFlawed(id, false)
+	case isNew:
+		rb.setFlawed(id, rb.opensComplete(svc, id.Partition))
+	}
+	rb.begin(svc, id, r)
+}
+
+// opensComplete reports whether a slot's file opens, and had all records before it was damaged.
+func (rb *rebuilder) opensComplete(svc *service.Service, p ring.Partition) bool {
+	v, err := rb.Slots.Open(svc, p, 0)
+	return err == nil && v.Check() == nil && transfer.HoldingOf(rb.Slots, v) == transfer.HoldsAll
 }
 
 // FaultCounts are what has been done about damage since the manager was opened.
@@ -171,7 +187,7 @@ func (rb *rebuilder) quarantine(x *rebuild) (gone bool, err error) {
 }
 
 func (rb *rebuilder) journalStage(x *rebuild, s slot.Stage) error {
-	if err := putRepair(rb.Journal, x.name, repairNote{Stage: s, Reason: x.reason, Since: x.since}); err != nil {
+	if err := putRepair(rb.Journal, x.name, repairNote{Stage: s, Reason: x.reason, Since: x.since, Flawed: rb.Slots.State(x.id).Flawed}); err != nil {
 		return fmt.Errorf("note that a slot is rebuilt: %w", err)
 	}
 	return nil
@@ -219,6 +235,7 @@ type repairNote struct {
 	Stage  slot.Stage `json:"stage"`
 	Reason string     `json:"reason"`
 	Since  time.Time  `json:"since"`
+	Flawed bool       `json:"flawed,omitempty"` // as in slot.State
 }
 
 // putRepair writes n down for the slot with the file name, in place of an earlier note.

@@ -37,7 +37,8 @@ type fill struct {
 	// What a retry need not repeat.
 	copied bool
 	merged map[ring.NodeID]bool
-	whole  bool // one of those was complete
+
+	held holdings // the least that each replica had when it was read
 
 	// Of the attempt under way.
 	v   *slot.Vnode
@@ -54,11 +55,14 @@ const (
 )
 
 func (bf *backfill) newFill(svc *service.Service, p ring.Partition, i incomplete) *fill {
-	return &fill{Env: bf.Env, Needs: bf.Needs, copies: &bf.copies, svc: svc, p: p, incomplete: i, merged: map[ring.NodeID]bool{bf.Node: true}}
+	return &fill{
+		Env: bf.Env, Needs: bf.Needs, copies: &bf.copies, svc: svc, p: p, incomplete: i,
+		merged: map[ring.NodeID]bool{bf.Node: true}, held: make(holdings),
+	}
 }
 
 // run makes one attempt. It fails if a replica is unreachable, because that may be the only one to have some write.
-func (f *fill) run(ctx context.Context, job *transfer.Job, replicas []ring.Replica) (missing error) {
+func (f *fill) run(ctx context.Context, job *transfer.Job, replicas []ring.Replica) error {
 	v, werr := f.Slots.Open(f.svc, f.p, 0)
 	if werr != nil {
 		return werr
@@ -73,19 +77,23 @@ func (f *fill) run(ctx context.Context, job *transfer.Job, replicas []ring.Repli
 	if !system.Sleep(ctx, time.Until(f.settled)) {
 		return ctx.Err()
 	}
+	return f.mergeAll(ctx, replicas)
+}
+
+// mergeAll durably merges what the replicas have besides.
+func (f *fill) mergeAll(ctx context.Context, replicas []ring.Replica) (missing error) {
 	for _, x := range replicas {
 		if f.merged[x.Node] {
 			continue
 		}
-		whole, err := f.mergeDifferences(ctx, x.Node)
+		_, err := f.mergeDifferences(ctx, x.Node)
 		if err != nil && (f.incomplete != skipIncomplete || !notReadable(err)) {
 			missing = fmt.Errorf("from %s: %w", x.Node, err)
 			continue
 		}
 		f.merged[x.Node] = true
-		f.whole = f.whole || whole
 	}
-	return cmp.Or(missing, v.Store.Sync()) // trees count records that are not durable yet
+	return cmp.Or(missing, f.v.Store.Sync()) // trees count records that are not durable yet
 }
 
 func notReadable(err error) bool { return env.AsError(err).Code == wire.NotReadable }
@@ -101,7 +109,6 @@ func (f *fill) copyAny(ctx context.Context, replicas []ring.Replica) (_ consensu
 		if err == nil {
 			f.copied = true
 			f.merged[x.Node] = settled
-			f.whole = f.whole || settled
 			return applied, nil
 		}
 		if !notReadable(err) {

@@ -32,10 +32,22 @@ type pullOpen struct {
 type pullEnd struct {
 	Records  map[string]int64 `json:"records"`            // sent, by service
 	Partial  bool             `json:"partial,omitempty"`  // the sender is catching up itself
+	Holding  transfer.Holding `json:"holding,omitempty"`  // unless it follows from Partial
 	Withheld bool             `json:"withheld,omitempty"` // because of Held
 	Large    bool             `json:"large,omitempty"`    // none were sent because of AtMost
 	Summary  *summary         `json:"summary,omitempty"`
 	Applied  consensus.Mark   `json:"applied,omitzero"` // its records held all entries of the log up to here when it was asked
+}
+
+// holding returns the Holding of the sender.
+func (e *pullEnd) holding() transfer.Holding {
+	switch {
+	case e.Holding != "":
+		return e.Holding
+	case e.Partial:
+		return transfer.HoldsLess
+	}
+	return transfer.HoldsAll
 }
 
 // summary tells which records of two replicas are equal.
@@ -130,6 +142,7 @@ func (f *fill) pull(ctx context.Context, from ring.NodeID, open pullOpen, take f
 	if sent := end.Records[f.svc.Name]; got != sent {
 		return end, wire.Errorf(wire.Conflict, "service %s: %d records came, %d were sent", f.svc.Name, got, sent)
 	}
+	f.held.lower(from, end.holding())
 	return end, nil
 }
 
@@ -174,6 +187,9 @@ func (bf *backfill) sendPulled(ctx context.Context, in *transfer.Inbound, name s
 		return err
 	}
 	end.Partial = end.Partial || !whole
+	if holding := transfer.HoldingOf(bf.Slots, v); holding != end.holding() {
+		end.Holding = holding
+	}
 	if !whole && !open.Partial {
 		return errIncomplete
 	}

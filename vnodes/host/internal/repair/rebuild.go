@@ -35,7 +35,7 @@ type rebuilder struct {
 
 // rebuild is the job that rebuilds one slot. Its stage is in the slot's state:
 //
-//	found ─another replica serves→ aside ─file quarantined→ filled ─all replicas merged→ serving
+//	found ─losses permits it→ aside ─file quarantined→ filled ─all replicas merged→ serving
 //
 // From aside on it is journaled, and the slot is catching up.
 type rebuild struct {
@@ -54,9 +54,6 @@ type rebuild struct {
 	again bool        // the new file is damaged too
 }
 
-// errNoReplica says that a slot cannot be rebuilt for now.
-var errNoReplica = errors.New("no other replica serves the partition")
-
 // begin starts rebuilding a slot, unless that is under way.
 func (rb *rebuilder) begin(svc *service.Service, id service.VnodeID, r env.Report) {
 	rb.mu.Lock()
@@ -65,6 +62,7 @@ func (rb *rebuilder) begin(svc *service.Service, id service.VnodeID, r env.Repor
 	case x == nil:
 		x = &rebuild{svc: svc, id: id, name: r.Name, reason: r.Err.Error(), since: rb.Now(), still: r.Still}
 		rb.running[id] = x
+		rb.backfill.losses.begin(id)
 		rb.setStage(x, slot.Damaged)
 		rb.start(x)
 	case stage == slot.Filling, stage == slot.Salvaged:
@@ -79,6 +77,7 @@ func (rb *rebuilder) Resume() error {
 	if rb.Disk == nil {
 		return nil
 	}
+	rb.backfill.losses.noticeUnusedFolder()
 	notes, err := loadRepairs(rb.Journal)
 	if err != nil {
 		return err
@@ -110,6 +109,8 @@ func (rb *rebuilder) Resume() error {
 		}
 		x := &rebuild{svc: svc, id: id, name: name, reason: n.Reason, since: n.Since, still: func() bool { return true }}
 		rb.running[id] = x
+		rb.backfill.losses.begin(id)
+		rb.setFlawed(id, n.Flawed)
 		rb.setStage(x, n.Stage)
 		rb.Faults.Add(env.Fault{
 			Service: svc.Name, Partition: id.Partition, File: name, State: env.FaultRebuilding, Reason: n.Reason, Since: n.Since,
@@ -119,18 +120,26 @@ func (rb *rebuilder) Resume() error {
 	return nil
 }
 
-// startResumed starts the rebuilds that Resume has found.
+// startResumed starts the rebuilds that Resume has found. It returns when their slots know of their loss, so that none of
+// them votes as if it had its records.
 func (rb *rebuilder) startResumed() {
 	rb.mu.Lock()
-	defer rb.mu.Unlock()
 	for _, x := range rb.running {
 		rb.start(x)
+	}
+	rb.mu.Unlock()
+	for _, r := range rb.Faults.Take() {
+		rb.handle(r)
 	}
 }
 
 // setStage sets the stage of x's slot.
 func (rb *rebuilder) setStage(x *rebuild, to slot.Stage) {
 	rb.Slots.Update(x.id, func(s *slot.State) { s.Stage = to })
+}
+
+func (rb *rebuilder) setFlawed(id service.VnodeID, to bool) {
+	rb.Slots.Update(id, func(s *slot.State) { s.Flawed = to })
 }
 
 // damage returns the fields of x that reports change.
@@ -172,14 +181,15 @@ func (rb *rebuilder) attempt(ctx context.Context, d *transfer.Job, x *rebuild) (
 	}
 	stage := rb.Slots.State(x.id).Stage
 	still, again := rb.damage(x)
-	if stage == slot.Damaged {
-		if !still() {
-			return rb.finish(x, false) // the file has been replaced meanwhile
-		}
-		d.Enter("confirm")
-		if err := rb.othersServe(ctx, r, x); err != nil {
-			return false, err
-		}
+	if stage == slot.Damaged && !still() {
+		return rb.finish(x, false) // the file has been replaced meanwhile
+	}
+	// Without a permit the slot keeps what it has: its undamaged records may be all that is left. Once its file is aside, it
+	// goes on as far as the fill, since the other replicas may be waiting for what it salvages.
+	d.Enter("confirm")
+	refused := rb.backfill.losses.permit(ctx, x.id)
+	if refused != nil && stage == slot.Damaged {
+		return false, refused
 	}
 	if stage == slot.Damaged || stage == slot.Aside || again {
 		d.Enter("quarantine")
@@ -190,6 +200,9 @@ func (rb *rebuilder) attempt(ctx context.Context, d *transfer.Job, x *rebuild) (
 	d.Enter("salvage")
 	if err := rb.salvage(x, d); err != nil {
 		return false, err
+	}
+	if refused != nil {
+		return false, refused
 	}
 	d.Enter("fill")
 	if err := rb.refill(ctx, d, x); err != nil {
@@ -204,25 +217,7 @@ func (rb *rebuilder) attempt(ctx context.Context, d *transfer.Job, x *rebuild) (
 	return rb.finish(x, false)
 }
 
-// othersServe reports nil if at least one other replica serves the partition, with
-// a file that it can open and that is not known to be damaged. Else the slot keeps
-// what it has: its undamaged records may be all that is left.
-func (rb *rebuilder) othersServe(ctx context.Context, r *ring.Ring, x *rebuild) error {
-	err := errNoReplica
-	for _, y := range x.svc.Members(r, x.id.Partition) {
-		if y.Node == rb.Node || y.CatchingUp || !rb.Config.Up(y.Node) {
-			continue
-		}
-		no := transfer.Confirm(ctx, rb.Slots, x.svc, r, x.id.Partition, y.Node)
-		if no == nil {
-			return nil
-		}
-		err = fmt.Errorf("%w: %s: %w", errNoReplica, y.Node, no)
-	}
-	return err
-}
-
-// refill fills the slot from all other replicas, at least one of which must be complete.
+// refill fills the slot from all other replicas, enough of which must be complete.
 func (rb *rebuilder) refill(ctx context.Context, d *transfer.Job, x *rebuild) error {
 	if x.fill == nil {
 		x.fill = rb.backfill.newFill(x.svc, x.id.Partition, mergeIncomplete)
@@ -231,9 +226,9 @@ func (rb *rebuilder) refill(ctx context.Context, d *transfer.Job, x *rebuild) er
 	if err := x.fill.run(ctx, d, x.svc.Members(rb.Slots.Ring(), x.id.Partition)); err != nil {
 		return err
 	}
-	if !x.fill.whole {
+	if !rb.backfill.losses.suffice(x.id, x.fill.held) {
 		x.fill = nil
-		return fmt.Errorf("%w: all that have answered are incomplete themselves", errNoReplica)
+		return errTooFewReplicas
 	}
 	return nil
 }
@@ -259,6 +254,8 @@ func (rb *rebuilder) finish(x *rebuild, gone bool) (done bool, err error) {
 	}
 	rb.mu.Lock()
 	delete(rb.running, x.id)
+	rb.backfill.losses.end(x.id)
+	rb.setFlawed(x.id, false)
 	rb.setStage(x, slot.Intact)
 	rb.mu.Unlock()
 	rb.Faults.Clear(x.name)

@@ -52,19 +52,21 @@ type Part struct {
 	*rebuilder
 	*comparer
 	*antiEntropy
+	*losses
 }
 
 // New returns the part. It does nothing before Start.
 func New(n Needs) *Part {
 	e := n.Slots.Env
-	bf := &backfill{Env: e, Needs: n, due: make(chan struct{}, 1)}
+	ls := &losses{Env: e, slots: n.Slots, born: time.Now(), open: make(map[service.VnodeID]*openLoss)}
+	bf := &backfill{Env: e, Needs: n, due: make(chan struct{}, 1), losses: ls}
 	cp := &comparer{
 		Env: e, Needs: n, rate: env.FixedThrottle(e.Config.CompareBytes),
 		busy: make(map[ring.Partition]bool), last: make(map[ring.Partition]time.Time),
 	}
 	ae := &antiEntropy{Env: e, slots: n.Slots, comparer: cp, gc: &tombstoneGC{Env: e, Needs: n}, urgent: make(map[ring.Partition]urgency)}
 	rb := &rebuilder{Env: e, Needs: n, backfill: bf, antiEntropy: ae, running: make(map[service.VnodeID]*rebuild)}
-	return &Part{bf, rb, cp, ae}
+	return &Part{bf, rb, cp, ae, ls}
 }
 
 // Start starts the part's loops, and the rebuilds that Resume has found. A ring has been installed if there is one.
@@ -103,6 +105,9 @@ func (rp *Part) AfterRestart(r *ring.Ring) {
 			}
 			if isStale(e.Journal, svc.File(p)) {
 				slots.Update(svc.Slot(p), func(s *slot.State) { s.Forced = true })
+			}
+			if isOld(e.Journal, svc.File(p)) {
+				rp.losses.begin(svc.Slot(p))
 			}
 		}
 	}

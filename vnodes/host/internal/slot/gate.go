@@ -10,12 +10,13 @@ import (
 // Gate has the facts of admission that belong to one slot. A vnode's worker alone swaps it, so that a verdict and
 // what follows it in the worker are one step.
 type Gate struct {
-	Gen     uint64
-	rebuilt uint64 // requests that were planned before this gen are stale
-	Phase   admission.Phase
-	Reason  string // why it is lost or stranded
-	voters  admission.Voters
-	Voting  *voting // nil for a fallback, and until the ring of gen is installed
+	Gen      uint64
+	rebuilt  uint64 // requests that were planned before this gen are stale
+	Phase    admission.Phase
+	Reason   string // why it is lost or stranded
+	Unproven bool   // as in State
+	voters   admission.Voters
+	Voting   *voting // nil for a fallback, and until the ring of gen is installed
 }
 
 // voting is the part of a gate that concerns the slot's log.
@@ -60,6 +61,7 @@ func (t *Table) gateLocked(svc *service.Service, r *ring.Ring, p ring.Partition)
 		g.voters = admission.SeveralVoters
 	}
 	s := t.states[svc.Slot(p)]
+	g.Unproven = s.Unproven
 	session, proposes := t.proposals[p]
 	proposes = proposes && session.Moves(svc.Replicas(r))
 	switch place := r.Place(p, t.Node); {

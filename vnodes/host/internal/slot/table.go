@@ -20,12 +20,14 @@ import (
 
 // State records what keeps a slot from serving. The zero value is a healthy slot.
 type State struct {
-	Lost    string // why its data is not here
-	Emptied bool   // the node has restarted with memory storage, and the slot is not filled yet
-	Forced  bool   // it came here without data when a node was forced out, and is not filled yet
-	Stage   Stage
-	Waits   bool   // hints for it may exist
-	Why     string // why they cannot arrive
+	Lost     string // why its data is not here
+	Emptied  bool   // the node has restarted with memory storage, and the slot is not filled yet
+	Forced   bool   // it came here without data when a node was forced out, and is not filled yet
+	Unproven bool   // it has lost records, and too few other replicas are known to have them; see losses in package repair
+	Flawed   bool   // with a Stage: only some records of its file are damaged, and the others can be read
+	Stage    Stage
+	Waits    bool   // hints for it may exist
+	Why      string // why they cannot arrive
 }
 
 // Stage is how far the rebuilding of a damaged slot has come.
