@@ -149,10 +149,7 @@ func (hd *delivery) handOver(ctx context.Context, open *leaseMessage) error {
 	done := make(chan error, 1)
 	step := ring.Step{Kind: transfer.KindHinted, Partition: id.Partition, From: hd.Node, To: open.Holder}
 	begun := hd.jobs.Start(deliveryKey(id), journal.Session{Step: step, Service: svc.Name}, func(ctx context.Context, d *transfer.Job) {
-		v.Do(func(v *slot.Vnode) { v.Change(admission.Serving, admission.Proposed) }) // stop answering: the successor may overwrite these records
-		err := hd.deliver(ctx, d, v, transfer.ModeKeep)
-		v.Do(func(v *slot.Vnode) { v.Change(admission.Proposed, admission.Serving) })
-		done <- err
+		done <- hd.deliverToSuccessor(ctx, d, v)
 	})
 	if !begun {
 		return wire.Errorf(wire.Unavailable, "node %s is busy with its writes for partition %d; try again", hd.Node, id.Partition)
@@ -170,20 +167,46 @@ func (hd *delivery) handOver(ctx context.Context, open *leaseMessage) error {
 	}
 }
 
-// deliver sends the hints of v until none has come since the last pass, then drops them.
+// deliver sends the hints of v, and drops them.
 func (hd *delivery) deliver(ctx context.Context, d *transfer.Job, v *slot.Vnode, mode transfer.Mode) error {
+	v, err := hd.readable(v)
+	if err != nil {
+		return err
+	}
+	return hd.send(ctx, d, v, mode)
+}
+
+// deliverToSuccessor is deliver for a hand-over. The fallback answers nothing meanwhile, since the successor may overwrite its
+// records. It takes no salvaged records then either, so those come first.
+func (hd *delivery) deliverToSuccessor(ctx context.Context, d *transfer.Job, v *slot.Vnode) error {
+	v, err := hd.readable(v)
+	if err != nil {
+		return err
+	}
+	v.Do(func(v *slot.Vnode) { v.Change(admission.Serving, admission.Proposed) })
+	defer v.Do(func(v *slot.Vnode) { v.Change(admission.Proposed, admission.Serving) })
+	return hd.send(ctx, d, v, transfer.ModeKeep)
+}
+
+// readable returns the fallback that has all readable hints of v. That is a new one if v's file is damaged.
+func (hd *delivery) readable(v *slot.Vnode) (*slot.Vnode, error) {
 	// v was chosen before this job began, so the previous job may have stopped it since. A stopped fallback can never be
 	// dropped. One check suffices, because only these jobs replace or drop a fallback, and they run one at a time for each.
 	if hd.fallbacks.Get(v.ID) != v {
-		return errReplaced
+		return nil, errReplaced
 	}
 	quarantineFailed := v.Gate().Phase == admission.Gone
 	if quarantineFailed || hd.fallbacks.needsSalvage(v) {
-		return hd.fallbacks.quarantine(v) // the next job goes on with its successor
+		if err := hd.fallbacks.quarantine(v); err != nil {
+			return nil, err
+		}
+		v = hd.fallbacks.Get(v.ID)
 	}
-	if err := hd.fallbacks.salvage(v); err != nil {
-		return err
-	}
+	return v, hd.fallbacks.salvage(v)
+}
+
+// send sends the hints of v until none has come since the last pass, then drops them.
+func (hd *delivery) send(ctx context.Context, d *transfer.Job, v *slot.Vnode, mode transfer.Mode) error {
 	for dropped := false; !dropped; {
 		before := v.Store.Digest() // push syncs and sends at least this
 		if err := transfer.Push(ctx, hd.slots, d, v, mode); err != nil {
