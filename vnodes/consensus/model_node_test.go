@@ -75,6 +75,7 @@ func (n *node) start() {
 	n.born = n.w.now
 	n.r = New(n.id, n.disk, 0)
 	n.r.Fitness = Fit
+	n.r.KeepsRecords = true
 	n.configure()
 	n.mutateStart()
 }
@@ -212,8 +213,31 @@ func (n *node) flush() {
 	}
 }
 
-// catchUp takes the next step of restoring a snapshot, and reports whether there was one.
+// merge merges the records of the other voters, if an election waits for that and all can be reached.
+func (n *node) merge() bool {
+	round, needs := n.r.NeedsMerge()
+	if !needs || n.isolated {
+		return false
+	}
+	records := n.records
+	for _, m := range n.r.Config().Members[:n.r.Config().Voters()] {
+		other := n.w.node(m.Node)
+		if !up(other) || other.isolated {
+			return false
+		}
+		records = max(records, other.records)
+	}
+	n.records = records
+	n.r.Merged(round)
+	n.w.reached["merge"]++
+	return true
+}
+
+// catchUp takes the next step of a merge or of restoring a snapshot, and reports whether there was one.
 func (n *node) catchUp() bool {
+	if n.merge() {
+		return true
+	}
 	if s := n.copied; s != nil {
 		if n.copied = nil; n.r.Restore(s.mark, s.term) {
 			n.w.reached["snapshot"]++

@@ -12,6 +12,7 @@ import (
 type world struct {
 	mutant   mutant
 	noLeases bool
+	anew     bool // so many logs are lost that the log may begin anew, and check does not apply
 	now      time.Duration
 	nodes    []*node
 	gens     []generation // by number
@@ -162,6 +163,9 @@ func (w *world) value() uint64 { return valueAt(w.committed[len(w.committed)-1].
 // check asserts the invariants for a running node.
 func (w *world) check(n *node) {
 	r := n.r
+	if w.anew {
+		return
+	}
 	for i := max(r.log.base.Index, min(r.applied, uint64(len(w.committed)))); i <= r.commit; i++ {
 		m := r.log.mark(i)
 		if i == uint64(len(w.committed)) {
