@@ -194,6 +194,9 @@ func (a *app) restore(ctx context.Context, chain backup.Chain, ar *archive.Archi
 	if err := f.checkRole(ctx, &state, id, services, ar); err != nil {
 		return err
 	}
+	if err := checkLosses(ctx, api, services); err != nil && !f.keys.Some() { // the chosen keys may lie in other partitions
+		return err
+	}
 	forecasts, err := a.inspect(ctx, f.restorer(control), chain, services, &view)
 	if err != nil {
 		return err
@@ -247,7 +250,7 @@ func (a *app) restore(ctx context.Context, chain backup.Chain, ar *archive.Archi
 		if f.keys.Missing {
 			again = "run it again when all nodes are up"
 		}
-		return unfinished("the backup was not restored whole", err, again)
+		return unfinished("the backup was not restored whole", err, afterLosses(ctx, api, services, again))
 	}
 	if f.users {
 		if err := control.RestoreUsers(ctx, chain.Newest().Users, a.Note); err != nil {

@@ -98,6 +98,9 @@ func (a *app) restoreArchive(ctx context.Context, ar *archive.Archive, at time.T
 	if err != nil {
 		return err
 	}
+	if err := checkLosses(ctx, api, services); err != nil && !f.keys.Some() {
+		return err
+	}
 	users, err := ar.Users(ctx, plan.To)
 	if err != nil {
 		return err
@@ -129,10 +132,11 @@ func (a *app) restoreArchive(ctx context.Context, ar *archive.Archive, at time.T
 		return a.restoreInPlace(ctx, api, ar, plan, users, f)
 	}
 	if err != nil {
+		again := "when all nodes are up, run " + f.lineAt(ar.String(), plan.To.Fixed)
 		if errors.Is(err, backupclient.ErrRefused) { // the same command would be refused again
 			return unfinished("the archive was not restored whole", err, "see ringcore standby status")
 		}
-		return unfinished("the archive was not restored whole", err, "when all nodes are up, run "+f.lineAt(ar.String(), plan.To.Fixed))
+		return unfinished("the archive was not restored whole", err, afterLosses(ctx, api, services, again))
 	}
 	if f.users {
 		if err := client.RestoreUsers(ctx, users, a.Note); err != nil {

@@ -22,7 +22,8 @@ acknowledged writes: two of three, for example. If a volume is merely not mounte
 its node instead, and nothing is lost.
 
 This command lists those partitions, and what may be gone. With --yes they go on with all records that
-can still be read. That cannot be undone, and covers no later loss.`,
+can still be read. That cannot be undone, and covers no later loss. A standby does not import
+the lost records again, so replace it by a new one instead.`,
 		Example: "  ringcore cluster accept-loss\n  ringcore cluster accept-loss --yes",
 		RunE: a.Connected(func(ctx context.Context, api *base.APIClient, _ []string) error {
 			var view admin.LossesView

@@ -124,7 +124,7 @@ func (a *app) judgeRepair(runs []admin.RepairView, failed int) error {
 		a.Note("replicas on %s were not reached: they are compared when they are back", strings.Join(slices.Compact(unreached), ", "))
 	}
 	if failed > 0 {
-		return base.Failf(base.ExitFailed, "repair them again when all nodes are up and nothing moves", "%d partitions were not repaired", failed)
+		return base.Failf(base.ExitFailed, "ringcore cluster status says what they wait for; repair them again when it is healthy", "%d partitions were not repaired", failed)
 	}
 	return nil
 }

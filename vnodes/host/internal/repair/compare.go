@@ -20,6 +20,7 @@ import (
 type comparer struct {
 	*env.Env
 	Needs
+	losses *losses
 	rate   *env.Throttle
 	served atomic.Int32 // running comparisons that other nodes drive
 	counts compareCounts
@@ -85,6 +86,9 @@ func (cp *comparer) compareAll(p ring.Partition, o *compareOutcome) error {
 	if r.Place(p, cp.Node) < 0 {
 		return fmt.Errorf("it has left this node")
 	}
+	if err := cp.checkOwn(r, p); err != nil {
+		return err
+	}
 	leave, err := cp.lock(p)
 	if err != nil {
 		return err
@@ -101,6 +105,21 @@ func (cp *comparer) compareAll(p ring.Partition, o *compareOutcome) error {
 		return fmt.Errorf("none of its other replicas can be reached")
 	}
 	cp.compared(p)
+	return nil
+}
+
+var errAwaitsOperator = errors.New("too many replicas have lost their records: put those back, or see ringcore cluster accept-loss")
+
+// checkOwn fails unless this node's slots of p have their records. A comparison shows that only where there is another replica.
+func (cp *comparer) checkOwn(r *ring.Ring, p ring.Partition) error {
+	if slices.ContainsFunc(cp.losses.Losses(), func(l Loss) bool { return l.Partition == p }) {
+		return errAwaitsOperator
+	}
+	for _, svc := range cp.Services {
+		if svc.PlacedOn(r, p, cp.Node) && cp.Slots.Damaged(svc.Slot(p)) {
+			return fmt.Errorf("its file of service %s is damaged or missing, and is not rebuilt yet", svc.Name)
+		}
+	}
 	return nil
 }
 

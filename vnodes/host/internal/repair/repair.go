@@ -61,7 +61,7 @@ func New(n Needs) *Part {
 	ls := &losses{Env: e, slots: n.Slots, born: time.Now(), open: make(map[service.VnodeID]*openLoss)}
 	bf := &backfill{Env: e, Needs: n, due: make(chan struct{}, 1), losses: ls}
 	cp := &comparer{
-		Env: e, Needs: n, rate: env.FixedThrottle(e.Config.CompareBytes),
+		Env: e, Needs: n, losses: ls, rate: env.FixedThrottle(e.Config.CompareBytes),
 		busy: make(map[ring.Partition]bool), last: make(map[ring.Partition]time.Time),
 	}
 	ae := &antiEntropy{Env: e, slots: n.Slots, comparer: cp, gc: &tombstoneGC{Env: e, Needs: n}, urgent: make(map[ring.Partition]urgency)}

@@ -3,6 +3,7 @@ package repair
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -108,7 +109,7 @@ func (ae *antiEntropy) repairPartition(p ring.Partition) (missed []ring.NodeID, 
 		if err == nil && o.young > 0 {
 			ae.Suspect(p)
 		}
-		if err == nil || !wait.Sleep(ctx) {
+		if err == nil || errors.Is(err, errAwaitsOperator) || !wait.Sleep(ctx) {
 			return o.missed, all, err
 		}
 	}
