@@ -41,7 +41,7 @@ func (d *Disk) Names() []string {
 }
 
 // CheckLog continues the commit log in a new file if its current one is gone. All that was in that is in the memtables
-// too, so a flush makes it unnecessary. It costs one stat.
+// too, so a flush makes it unnecessary. In an idle log it reads nothing.
 func (d *Disk) CheckLog() error {
 	fault := d.log.CheckSegment()
 	if fault == nil {

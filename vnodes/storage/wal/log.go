@@ -32,6 +32,7 @@ type Log struct {
 	segmentLate, appendMayWait atomic.Bool // see SegmentLate and AppendMayWait
 
 	durable      atomic.Uint64 // see Durable
+	checked      check         // belongs to the caller of CheckSegment
 	timer        commitTimer
 	streak       streak
 	uring        *vfs.Ring // nil if unavailable; this field and the next two belong to the writer

@@ -1,9 +1,6 @@
 package wal
 
-import (
-	"encoding/binary"
-	"fmt"
-)
+import "encoding/binary"
 
 // A log cannot tell from its own files that its end is missing. Without its newest segment, or with that cut short, it
 // looks like one that a crash has ended earlier. So its owner keeps a receipt in another file, and passes that to Open:
@@ -56,44 +53,3 @@ func (p *receipt) lacksEnd(s *foundSegment, b []byte, seed uint32, end int64) bo
 	_, begun := decodeHead(b[end:end+entryHead], seed, end) // else only unused space was cut off
 	return begun
 }
-
-// CheckSegment returns an error if the file that takes the entries was deleted, replaced or truncated.
-func (l *Log) CheckSegment() error {
-	active := func() *segment {
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		return l.active
-	}
-	s := active()
-	if err := s.held.Check(); err != nil && s == active() { // else it may have been trimmed and reused meanwhile
-		return err
-	}
-	return nil
-}
-
-// LeaveSegment has all later entries written to a new file. If that cannot be made, the log fails.
-func (l *Log) LeaveSegment() error {
-	l.mu.Lock()
-	next := l.next // it may be gone too
-	l.next = nil
-	l.mu.Unlock()
-	if next != nil {
-		_ = next.file.Close() // nothing was written to it
-	}
-	err := l.fsys.MakeDir(l.dir)
-	if err == nil {
-		err = l.AwaitSegment(0)
-	}
-	if err != nil {
-		return l.fail(fmt.Errorf("make a segment of the commit log: %w", err))
-	}
-	l.mu.Lock()
-	if l.next != nil { // else an append has begun it
-		l.roll()
-	}
-	l.mu.Unlock()
-	return l.Sync()
-}
-
-// Fail makes the log refuse all further entries with err.
-func (l *Log) Fail(err error) { _ = l.fail(err) }
