@@ -73,8 +73,8 @@ type Config struct {
 	//
 	//   - Another node took writes for this one while it was down, and is now unreachable. Without AcceptLoss, those
 	//     partitions are unavailable. With it, they lack those writes until that node returns.
-	//   - The node's files are older than they were when it last ran, as after a disk snapshot is restored. Without
-	//     AcceptLoss, the node does not start.
+	//   - The node's files are older than they were when it last ran, as after a disk snapshot is restored, or its
+	//     commit log lacks writes. Without AcceptLoss, the node does not start, or those partitions are unavailable.
 	AcceptLoss bool
 	// HintBytes limits the rate of hinted handoff, in which a node delivers the writes that it has kept for another node
 	// while that node was down. It is in bytes per second; 64 MiB if 0.

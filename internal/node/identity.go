@@ -38,6 +38,8 @@ type identity struct {
 	Outlived    string      `json:"outlived,omitempty"` // why the recovered cluster cannot use this node's records; it never starts again
 	Join        *joinIntent `json:"join,omitempty"`     // a join under way: resumed after a crash
 
+	NotesSince uint64 `json:"notes_since,omitempty"` // see datadir.Marks; releases before 9 drop it at each start
+
 	// Releases before 8 drop these two at each start. Only dataDir sets them.
 	Marks    map[string]string `json:"marks,omitempty"`  // see datadir.Marks
 	Checksum *uint32           `json:"crc32c,omitempty"` // see identityChecksum
@@ -68,8 +70,12 @@ func (d *dataDir) load(name string) (*identity, error) {
 	if err != nil {
 		return nil, err
 	}
+	if id.NotesSince == 0 {
+		id.NotesSince = id.Incarnation + 1
+	}
 	d.saved = *id
 	d.marks = datadir.NewMarks(d.path, string(id.NodeID), id.Incarnation, id.Marks, d.saveMarks)
+	d.marks.NotesSince = id.NotesSince
 	return id, nil
 }
 

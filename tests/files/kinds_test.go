@@ -64,6 +64,7 @@ var kinds = []kind{
 	{path: vnodes + "/log/<segment>.segment", records: true},
 	{path: vnodes + "/_consensus", folder: true},
 	{path: vnodes + "/_consensus/log.bolt"},
+	{path: vnodes + "/_consensus/interim.bolt", plant: vnodes + "/_consensus/interim.bolt"},
 	{path: vnodes + "/<service>", folder: true, records: true},
 	{path: vnodes + "/<service>/p<n>.bolt", records: true},
 	{path: vnodes + "/<service>/p<n>.<session>.staging", plant: vnodes + "/kv/p0001.fill-1.staging"},

@@ -294,4 +294,3 @@ func (s *site) creates(k key) bool {
 	answer, _ := s.Request(s.Node(2), "PUT", "/v1/kv/"+k.bucket+"/"+k.name+"?timeout=1s", "again", "If-None-Match", "*")
 	return answer.StatusCode < 300
 }
-

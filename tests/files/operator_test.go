@@ -17,6 +17,7 @@ type operator struct {
 	*site
 	putBack func(n *node.Node) // undoes a mix-up of volumes or identities; nil if there has been none
 	acted   []string           // what it has done besides starting nodes
+	mayLose bool               // the harm may have cost records, so keys may be gone once it has accepted a loss
 }
 
 var (
@@ -25,11 +26,22 @@ var (
 	foreignFile    = regexp.MustCompile(`(\S+) cannot be used: it is another node's`)
 )
 
+const acceptTheLoss = "accept the loss"
+
 func (o *operator) do(what string, err error) {
 	o.t.Helper()
 	o.Logf("the operator: %s", what)
 	o.acted = append(o.acted, what)
 	o.Must(err)
+}
+
+// accepted notes a command after which the keys that were written so far may be gone.
+func (o *operator) accepted(err error) {
+	o.t.Helper()
+	o.do(acceptTheLoss, err)
+	if o.mayLose {
+		o.doubtful = len(o.written)
+	}
 }
 
 // restore returns when the cluster is healthy, or with the words in which it has said that something is lost.
@@ -50,12 +62,28 @@ func (o *operator) restore() (loss string) {
 		case command != nil:
 			o.Stop(o.Named(status.Node))
 			o.do("recover", o.recover(command[1]))
-		case strings.Contains(advice, "records are lost") && status.Level == admin.Unavailable && len(o.Nodes()) == len(status.Members):
+		case len(status.Losses) > 0 && !o.mayLose:
 			return advice
+		case len(status.Losses) > 0:
+			o.acceptLosses(&status)
 		}
 	}
 	o.t.Fatalf("the advice leads nowhere: after %q the status is %+v", o.acted, o.status(o.Node(0)))
 	return ""
+}
+
+// acceptLosses restarts a node whose check advises that, since it keeps more. Otherwise it runs cluster accept-loss.
+func (o *operator) acceptLosses(status *admin.StatusView) {
+	o.t.Helper()
+	for _, check := range status.Checks {
+		if strings.Contains(check.Detail, "once with --accept-loss") {
+			_, err := o.TryRestart(o.Named(check.Node), func(s *testcluster.Spec) { s.AcceptLoss = true })
+			o.accepted(err)
+			return
+		}
+	}
+	o.acceptLoss(o.losses())
+	o.accepted(nil)
 }
 
 // awaitVerdict returns the status once that is healthy, or after 40 s. Meanwhile it reads.
@@ -137,7 +165,7 @@ func (o *operator) start(n *node.Node) error {
 			o.do("move the file away", os.Remove(foreign[1]))
 		case strings.Contains(text, "once with --accept-loss"):
 			acceptLoss = true
-			o.do("accept the loss", nil)
+			o.accepted(nil)
 		default:
 			o.t.Fatalf("%s gives no advice that can be followed: %v", n.Name(), err)
 		}

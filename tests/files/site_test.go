@@ -32,8 +32,9 @@ type site struct {
 	members []*node.Node // those that it began with; each stands for the node of its name
 	away    []*node.Node // further members, which are stopped
 
-	written []key // each has its own name as its value
-	nextKey int
+	written  []key // each has its own name as its value
+	nextKey  int
+	doubtful int // so many of the first written keys may be gone, since the operator has accepted a loss
 }
 
 type key struct{ bucket, name string }
@@ -98,6 +99,12 @@ func (s *site) write() (acknowledged int) {
 	return acknowledged
 }
 
+// awaitWrites writes until 16 keys in a row are acknowledged.
+func (s *site) awaitWrites() {
+	s.t.Helper()
+	testcluster.Eventually(s.t, "writes are taken", func() error { return need(s.write() == 16) })
+}
+
 // read reads all acknowledged keys, each through one of the running nodes. It fails the test for a wrong answer, and returns
 // one of the errors.
 func (s *site) read() error {
@@ -112,6 +119,9 @@ func (s *site) read() error {
 		defer cancel()
 		k, n := s.written[i], nodes[i/2%len(nodes)]
 		obj, err := n.KV().Get(ctx, k.bucket, []byte(k.name), kv.Options{})
+		if errors.Is(err, kv.ErrNotFound) && i < s.doubtful {
+			return nil
+		}
 		if errors.Is(err, kv.ErrNotFound) || err == nil && string(obj.Value) != k.name {
 			return fmt.Errorf("a wrong answer for %v at %s: %q, error %v", k, n.Name(), obj.Value, err)
 		}

@@ -20,7 +20,7 @@ var scopes = []scope{{"one of three", 3, 1}, {"all three", 3, 3}, {"lone node", 
 
 // Each kind of file meets each harm, on one node of three, on all three, and on a lone node. No answer is ever wrong, and
 // the metadata keeps one history. One node of three heals by itself, unless it lacks its identity or has another's files.
-// Otherwise the printed advice leads to a healthy cluster, or records are really lost and the status says so.
+// Otherwise the printed advice leads to a healthy cluster, in which only an accepted loss has cost records.
 //
 // make soak NAME=files runs all cases. Otherwise each kind gets one, which the seed chooses.
 func TestSweep(t *testing.T) {
@@ -76,7 +76,8 @@ func (c sweepCase) run(s *site) {
 	if strings.Contains(c.kind.path, "/log/") || strings.Contains(c.kind.path, "_consensus") {
 		time.Sleep(11 * time.Second)
 	}
-	o := &operator{site: s}
+	hasCopies := c.scope.victims < c.scope.nodes
+	o := &operator{site: s, mayLose: c.kind.records && !hasCopies}
 	victims := s.members[len(s.members)-c.scope.victims:]
 	if c.harm.running {
 		c.harmRunning(s, victims)
@@ -84,17 +85,10 @@ func (c sweepCase) run(s *site) {
 		o.putBack = c.harmStopped(s, victims)
 	}
 	loss := o.restore()
-	hasCopies := c.scope.victims < c.scope.nodes
 	switch {
-	case loss != "" && (hasCopies || !c.kind.records):
+	case loss != "" && !o.mayLose:
 		s.t.Fatalf("nothing should be lost: %s", loss)
-	case loss != "":
-		if s.read() == nil && !strings.Contains(c.kind.path, "<service>") { // damage may lie in a file's unread part
-			s.t.Fatalf("all keys can be read, and yet: %s", loss)
-		}
-		for _, n := range s.Nodes() {
-			_ = s.TryStop(n) // it reports the damage again
-		}
+	case loss != "": // the metadata
 		return
 	case hasCopies && len(o.acted) > 0 && c.kind.path != "node.json" && c.harm.name != "foreign":
 		s.t.Fatalf("the cluster has not healed by itself: %q", o.acted)

@@ -77,7 +77,7 @@ func (m *Manager) deleteService(name string) error {
 		return err
 	}
 	changes := []storage.Change{{Key: journal.ReplicasPrefix + name}}
-	for _, prefix := range []string{journal.FilePrefix, journal.ForcedPrefix, journal.RepairPrefix, journal.StalePrefix, journal.HintPrefix} {
+	for _, prefix := range []string{journal.FilePrefix, journal.ForcedPrefix, journal.RepairPrefix, journal.StalePrefix} {
 		for _, file := range m.env.Journal.Keys(prefix + name + "/") {
 			changes = append(changes, storage.Change{Key: prefix + name + "/" + file})
 		}

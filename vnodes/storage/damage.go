@@ -1,7 +1,7 @@
 package storage
 
 import (
-	"encoding/json"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -69,7 +69,7 @@ var errStopped = errors.New("the disk is closing")
 func (d *Disk) Scrub() error { return d.scrubPass(new(scrubRotation), true) }
 
 func (d *Disk) scrubPass(rotation *scrubRotation, withLog bool) error {
-	names, err := d.List()
+	names, err := d.listFiles()
 	if err != nil {
 		return err
 	}
@@ -244,9 +244,8 @@ type Quarantined struct {
 // IsForeign reports whether the file is known to hold other data than the store id: that of another cluster, service or
 // partition. Such a file was copied there by mistake, and nothing of it may be salvaged.
 func (a *Quarantined) IsForeign(id Identity) bool {
-	text, err := bolt.PeekMeta(a.path, bolt.IdentityKey)
-	var found Identity
-	if err != nil || json.Unmarshal(text, &found) != nil {
+	found, err := peekIdentity(a.path)
+	if err != nil {
 		return false
 	}
 	return found.ClusterID != id.ClusterID || found.Service != id.Service || found.Partition != id.Partition
@@ -307,8 +306,12 @@ func (d *Disk) Quarantine(name string) (*Quarantined, error) {
 	if b := d.blocked[name]; b != nil && b.from != wal.MaxPosition {
 		a.from = b.from
 		a.kept = true
+		a.file = cmp.Or(b.stream, a.file)
 	}
 	d.mu.Unlock()
+	if err := d.notes.forget(name); err != nil {
+		return nil, fmt.Errorf("quarantine %s: %w", name, err)
+	}
 	err := vfs.RenameDurably(d.fsys, d.path(name), a.path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("quarantine %s: %w", name, err)

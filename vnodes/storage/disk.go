@@ -54,6 +54,15 @@ type Options struct {
 	// Creating, if not nil, is called before a store's file is created. An error fails that.
 	Creating func(name string) error
 
+	// Note, if not nil, durably stores a note for each name, or deletes that if the value is nil. It must not use the
+	// stores' folders. Notes is all that it has stored; an empty one says only that the file must exist. With these, a
+	// file that is missing or older than the Disk has left it counts as damaged.
+	Note  func(changes map[string][]byte) error
+	Notes map[string][]byte
+	// Incomplete, if not nil, is asked by OpenDisk about each store that lacks acknowledged writes although its file can be
+	// read. If it returns nil, the store goes on with the writes before the first lost one. Else Open fails with its error.
+	Incomplete func(name string, id Identity, why error) error
+
 	Cork Cork // may be nil
 
 	FS  vfs.FS       // the operating system's if nil
@@ -88,6 +97,8 @@ type Disk struct {
 	open          atomic.Int64 // files that are open
 	memtableBytes atomic.Int64 // bytes in all memtables
 	newest        uint64       // the newest time in a store when the disk was opened
+	accepted      []string     // see AcceptedLosses
+	notes         *notes
 	space         diskSpace
 	counts        flushCounts
 	ticks         atomic.Int64 // of the valve
@@ -130,6 +141,9 @@ func (d *Disk) Valve() *pressure.Valve { return d.valve }
 type blocked struct {
 	err  error
 	from wal.Position // the log is kept from here for a later replay; MaxPosition if not
+
+	missing bool   // it has a note, and no file
+	stream  uint64 // the id of its noted file, if the log is kept for that
 }
 
 // The indexes of all files take at most 1/indexShare of the allowed memory.
@@ -174,6 +188,7 @@ func recoverDisk(dir string, opts Options) (*Disk, error) {
 	}
 	huge := shares.Ample() && !opts.Off.Has(fastpath.HugePages)
 	d.blocks = memtable.NewPool(huge)
+	d.notes = newNotes(&opts)
 	d.reclaimer = vfs.NewReclaimer()
 	d.logger = d.opts.Logger
 	d.fsys = d.opts.FS
@@ -189,18 +204,15 @@ func recoverDisk(dir string, opts Options) (*Disk, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open storage: %w", err)
 	}
-	log, damages, err := wal.Open(filepath.Join(dir, logDir), wal.Options{
-		FS: d.fsys, Logger: d.logger, Cork: d.opts.Cork, Reclaimer: d.reclaimer,
-		SegmentBytes: d.opts.SegmentBytes, SpareBytes: d.opts.LogBytes / 4, Receipt: string(d.opts.Receipt),
-	}, r.replay)
-	if err != nil {
+	if err := r.run(); err != nil {
 		return nil, fmt.Errorf("open storage: commit log: %w", err)
 	}
-	d.log = log
 	d.cache = cache.New(shares.Cache, huge)
 	d.index.Room.Store(memory.Allowed() / indexShare)
 	d.index.Off = opts.Off.Has(fastpath.PageIndex)
-	r.finish(damages)
+	if err := r.finish(); err != nil {
+		return nil, errors.Join(fmt.Errorf("open storage: %w", err), d.Close())
+	}
 	d.checkSpace()
 	return d, nil
 }
@@ -282,7 +294,7 @@ func (d *Disk) Close() error {
 	d.stallMu.Unlock()
 	d.stop()
 	d.wg.Wait()
-	errs := []error{d.Flush(), d.trim()} // before the memtables are freed: trim consults them
+	errs := []error{d.Flush(), d.trim(), d.notes.advance(d.flushed)} // before the memtables are freed: trim consults them
 	if err := d.log.Err(); errors.Is(err, datadir.ErrSwapped) {
 		errs = []error{err} // each store would repeat it
 	}

@@ -46,6 +46,10 @@ func (d *Disk) adopt(s *diskStore, f *bolt.File) (Store, error) {
 	s.open = true
 	s.loaded = true
 	s.file.put(s, f)
+	if err := s.noteFile(); err != nil {
+		_ = d.notes.forget(s.name) // the note was not stored, and must not be later
+		return nil, errors.Join(err, s.file.close(s), vfs.RemoveDurably(d.fsys, s.path()))
+	}
 	d.mu.Lock()
 	closed := d.closed
 	if !closed {
@@ -121,7 +125,7 @@ func (d *Disk) abandon(s *diskStore) error {
 	s.open = false
 	_, needs := s.oldestUnflushed()
 	if !needs {
-		delete(d.stores, s.name)
+		d.unregister(s)
 	}
 	d.mu.Unlock()
 	if needs {
@@ -137,15 +141,30 @@ func (d *Disk) release(s *diskStore) error {
 	at, needs := s.oldestUnflushed()
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	delete(d.stores, s.name)
-	if _, listed := d.listed[s.name]; listed {
-		d.listed[s.name] = s.state.covered
-	}
+	d.unregister(s)
 	if needs {
 		d.blocked[s.name] = &blocked{from: at, err: fmt.Errorf("its newest records are in the log, which is read at the next start: %w", ErrClosed)}
 		d.memtableBytes.Add(-s.freeMemtables())
 	}
 	return nil
+}
+
+// unregister takes s off the stores in use, and remembers how far its file is flushed. The caller holds mu.
+func (d *Disk) unregister(s *diskStore) {
+	delete(d.stores, s.name)
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if covered, listed := d.listed[s.name]; listed {
+		d.listed[s.name] = max(covered, s.state.covered)
+	}
+}
+
+// removeFile durably deletes a store's file, after its note.
+func (d *Disk) removeFile(name string) error {
+	if err := d.notes.forget(name); err != nil {
+		return err
+	}
+	return vfs.RemoveDurably(d.fsys, d.path(name))
 }
 
 // forget forgets a store whose file was deleted.
@@ -190,6 +209,17 @@ func (d *Disk) move(s *diskStore, name string) error {
 	if s.isClosed() {
 		return ErrClosed
 	}
+	err := d.notes.forget(s.name, name)
+	if err == nil {
+		err = d.moveFile(s, name)
+	}
+	if noteErr := s.noteFile(); !vfs.IsRetryable(noteErr) { // else it is stored before the next trim
+		return errors.Join(err, noteErr)
+	}
+	return err
+}
+
+func (d *Disk) moveFile(s *diskStore, name string) error {
 	s.file.mu.Lock() // prevents reopening by the old name
 	defer s.file.mu.Unlock()
 	path := d.path(name)
@@ -219,8 +249,25 @@ func (s *diskStore) isClosed() bool {
 	return s.closed
 }
 
-// List implements Storage.
+// List implements Storage. It includes the stores whose files were missing at the start.
 func (d *Disk) List() ([]string, error) {
+	names, err := d.listFiles()
+	if err != nil {
+		return nil, err
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for name, b := range d.blocked {
+		if b.missing {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names), nil
+}
+
+// listFiles returns the names of the stores' files, sorted.
+func (d *Disk) listFiles() ([]string, error) {
 	return d.files(func(name string) (string, bool) { return name, checkName(name) == nil })
 }
 
@@ -283,7 +330,7 @@ func (d *Disk) remove(name string) error {
 	if state, err := peekState(d.path(name)); err == nil {
 		d.removeSchedule(state.file)
 	}
-	if err := vfs.RemoveDurably(d.fsys, d.path(name)); err != nil {
+	if err := d.removeFile(name); err != nil {
 		return err
 	}
 	d.mu.Lock()

@@ -11,7 +11,6 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/vnodes/storage/internal/bolt"
-	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 	"github.com/ringcore/ringcore/vnodes/storage/wal"
 )
 
@@ -236,7 +235,7 @@ func (s *diskStore) discard() error {
 	s.lockFlush()
 	defer s.flushMu.Unlock()
 	path := s.path()
-	err := s.disk.reclaimer.Delete(path, func() error { return errors.Join(s.file.close(s), vfs.RemoveDurably(s.disk.fsys, path)) })
+	err := s.disk.reclaimer.Delete(path, func() error { return errors.Join(s.file.close(s), s.disk.removeFile(s.name)) })
 	if err != nil {
 		return s.nameError("remove", err)
 	}

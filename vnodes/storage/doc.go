@@ -21,6 +21,7 @@
 //	filler.go               bulk load of a slot's copy, bypassing log and memtable
 //	replace.go              one store takes the place of another
 //	damage.go               finding damage and rescuing records; scrub_rotation.go picks the files to check
+//	notes.go                what vouches for each file; incomplete.go finds the stores that lack writes at a start
 //	swapped.go              files that are deleted or replaced under a running Disk
 //
 // # Parts

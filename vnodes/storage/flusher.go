@@ -205,7 +205,7 @@ func (d *Disk) flushDone(s *diskStore, err error) (known bool) {
 	return known
 }
 
-// trim discards the part of the log that all stores have flushed.
+// trim discards the part of the log that all stores have flushed, after their notes say so.
 func (d *Disk) trim() error {
 	needed := d.log.End() // read first: later appends are after it
 	start := d.log.Start()
@@ -222,6 +222,12 @@ func (d *Disk) trim() error {
 		}
 	}
 	d.mu.Unlock()
+	if needed.Segment() <= start.Segment() {
+		return nil
+	}
+	if err := d.notes.advance(d.flushed); err != nil {
+		return err
+	}
 	return d.log.Trim(needed)
 }
 

@@ -71,6 +71,16 @@ func readIdentity(r *bolt.Reader) (Identity, error) {
 	return id, nil
 }
 
+// peekIdentity reads the identity of the file at path without opening it as a database.
+func peekIdentity(path string) (id Identity, err error) {
+	text, err := bolt.PeekMeta(path, bolt.IdentityKey)
+	if err != nil {
+		return id, err
+	}
+	err = json.Unmarshal(text, &id)
+	return id, err
+}
+
 // transaction is a bolt.Reader or a bolt.Tx.
 type transaction interface {
 	Value(bucket, key string) ([]byte, error)
@@ -86,7 +96,10 @@ func peekState(path string) (fileState, error) {
 }
 
 // load reads the file's identity and state, once.
-func (s *diskStore) load() error {
+func (s *diskStore) load() error { return s.loadIf(s.disk.checkState) }
+
+// loadIf is load with another check of the state.
+func (s *diskStore) loadIf(check func(name string, state *fileState) error) error {
 	s.mu.RLock()
 	loaded := s.loaded
 	s.mu.RUnlock()
@@ -105,7 +118,7 @@ func (s *diskStore) load() error {
 	if err != nil {
 		return s.nameError("read", err)
 	}
-	if err := s.disk.checkState(s.name, &state); err != nil {
+	if err := check(s.name, &state); err != nil {
 		return s.nameError("open", err)
 	}
 	size := fileSize(s.path())

@@ -21,6 +21,11 @@ import (
 // full fails alone; any other failure is permanent. It is safe for concurrent use.
 type Journal struct {
 	file *bolt.File // nil: in memory
+	path string
+
+	// These belong to the committer.
+	size     int64 // of all keys and values, with their overhead in the file
+	reserved int64 // how much of the file is allocated
 
 	mu      sync.Mutex        // held for map operations, never over I/O
 	values  map[string][]byte // what is durable
@@ -32,9 +37,13 @@ type Journal struct {
 	wg      sync.WaitGroup // the committer
 }
 
-// journalPages are preallocated, so that a full disk stops neither the clock nor a handoff that
-// would free space.
-const journalPages = 64
+// Part of the file is preallocated, so that a full disk stops neither the clock, nor a handoff or a trim of the commit log
+// that would free space. That is journalPages, and journalCopies times the content: bbolt fills pages by half, and one
+// commit may copy them all.
+const (
+	journalPages  = 64
+	journalCopies = 4
+)
 
 // journalBucket is the only bucket of the file.
 const journalBucket = "journal"
@@ -63,15 +72,43 @@ func OpenJournal(path string) (*Journal, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open journal: %w", err)
 	}
-	if err := vfs.Reserve(path, journalPages*f.PageSize()); err != nil && !vfs.IsDiskFull(err) {
-		return nil, fmt.Errorf("open journal: %w", errors.Join(err, f.Close()))
-	}
 	j := MemoryJournal()
 	j.file = f
+	j.path = path
 	if err := f.View(j.load); err != nil {
 		return nil, fmt.Errorf("open journal: %w", errors.Join(err, f.Close()))
 	}
+	if err := j.reserve(); err != nil && !vfs.IsDiskFull(err) {
+		return nil, fmt.Errorf("open journal: %w", errors.Join(err, f.Close()))
+	}
 	return j, nil
+}
+
+// reserve allocates more of the file if the content has grown.
+func (j *Journal) reserve() error {
+	step := journalPages * j.file.PageSize()
+	wanted := step + (journalCopies*j.size+step/2)/step*step
+	if wanted <= j.reserved {
+		return nil
+	}
+	err := vfs.Reserve(j.path, wanted)
+	if err == nil {
+		j.reserved = wanted
+	}
+	return err
+}
+
+// put changes the map in memory. The caller holds mu, or has not shared j yet.
+func (j *Journal) put(key string, value []byte) {
+	const overhead = 32 // an element of a page, and a checksum
+	if old, had := j.values[key]; had {
+		j.size -= int64(len(key) + len(old) + overhead)
+		delete(j.values, key)
+	}
+	if value != nil {
+		j.size += int64(len(key) + len(value) + overhead)
+		j.values[key] = value
+	}
 }
 
 // ReplaceJournal atomically replaces a journal that is damaged, or is missing next to store files, by one that has only
@@ -127,7 +164,7 @@ func createJournal(path string) (*bolt.File, error) {
 
 // load reads everything into memory.
 func (j *Journal) load(r *bolt.Reader) error {
-	return r.Values(journalBucket, func(key string, value []byte) { j.values[key] = bytes.Clone(value) })
+	return r.Values(journalBucket, func(key string, value []byte) { j.put(key, append([]byte{}, value...)) })
 }
 
 // Get returns the value under key. The caller must not change it.
@@ -231,6 +268,9 @@ func (j *Journal) commitAll() {
 			}
 		}
 		j.publish(changes, err)
+		if err == nil && j.file != nil {
+			_ = j.reserve() // the next commit tries again
+		}
 		for _, c := range changes {
 			if c.done != nil {
 				c.done <- err
@@ -277,10 +317,6 @@ func (j *Journal) publish(changes []Change, err error) {
 		return
 	}
 	for _, c := range changes {
-		if c.Value == nil {
-			delete(j.values, c.Key)
-		} else {
-			j.values[c.Key] = c.Value
-		}
+		j.put(c.Key, c.Value)
 	}
 }

@@ -19,8 +19,13 @@ import (
 // recovery fills the memtables of a Disk's stores from the log, when it is opened.
 type recovery struct {
 	disk   *Disk
-	mu     sync.Mutex
 	byFile map[uint64]*diskStore // made before the log is read, then only read
+	traces map[uint64]*trace     // likewise; by the noted file's id
+
+	mu      sync.Mutex // guards damages and each trace during the replay
+	damages []wal.Damage
+
+	accepted []*diskStore // those that go on without some writes
 }
 
 // newRecovery reads the state of every store file.
@@ -31,14 +36,14 @@ func (d *Disk) newRecovery() (*recovery, error) {
 	if err := system.Walk(d.dir, d.prepare); err != nil {
 		return nil, err
 	}
-	names, err := d.List()
+	names, err := d.listFiles()
 	if err != nil {
 		return nil, err
 	}
 	if err := d.checkDistinct(names); err != nil {
 		return nil, err
 	}
-	r := &recovery{disk: d, byFile: make(map[uint64]*diskStore)}
+	r := &recovery{disk: d, byFile: make(map[uint64]*diskStore), traces: make(map[uint64]*trace)}
 	var readers errgroup.Group
 	readers.SetLimit(8)
 	for _, name := range names {
@@ -47,7 +52,9 @@ func (d *Disk) newRecovery() (*recovery, error) {
 			return nil
 		})
 	}
-	return r, readers.Wait()
+	err = readers.Wait()
+	r.traceSuspects()
+	return r, err
 }
 
 // prepare is called for each folder and file before the log is replayed. It syncs the folders, and notes those that
@@ -120,7 +127,6 @@ func (r *recovery) add(name string) {
 			b.from = wal.MaxPosition
 		}
 		r.disk.blocked[name] = b
-		r.disk.logger.Error("store not read", "name", name, "err", err)
 		return
 	}
 	if twin := r.byFile[state.file]; twin != nil {
@@ -146,40 +152,56 @@ func (r *recovery) block(s *diskStore, err error) {
 
 // replay applies a log entry, unless its store was dropped or has flushed it.
 func (r *recovery) replay(file uint64, at wal.Position, payload []byte) {
+	r.follow(file, at)
 	s := r.byFile[file]
 	if s == nil || at < s.state.covered {
 		return
 	}
 	writes, err := ParseWrites(payload)
-	s.mu.Lock()
-	defer s.mu.Unlock()
 	if err != nil { // despite a valid checksum
-		s.failed = fmt.Errorf("%w: entry %v of the commit log: %w", ErrCorrupt, at, err)
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.damages = append(r.damages, wal.Damage{From: at, To: at + 1, Stream: file})
 		return
 	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	for i := range writes {
 		s.active.Replay(writes[i].Key, &writes[i].Record, at)
 		s.maxTime = max(s.maxTime, writes[i].Record.Stamp.Time)
 	}
 }
 
-// finish registers the stores with replayed records, and blocks those that lost entries.
-func (r *recovery) finish(damages []wal.Damage) {
+// run opens the log, replays it, and decides which stores are complete.
+func (r *recovery) run() error {
+	damages, err := r.disk.openLog(0, r.replay)
+	if err != nil {
+		return err
+	}
+	r.damages = append(r.damages, damages...)
+	return r.judge()
+}
+
+// openLog sets d.log, which continues beyond the position ahead.
+func (d *Disk) openLog(ahead wal.Position, visit func(file uint64, at wal.Position, payload []byte)) (damages []wal.Damage, err error) {
+	d.log, damages, err = wal.Open(filepath.Join(d.dir, logDir), wal.Options{
+		FS: d.fsys, Logger: d.logger, Cork: d.opts.Cork, Reclaimer: d.reclaimer,
+		SegmentBytes: d.opts.SegmentBytes, SpareBytes: d.opts.LogBytes / 4, Receipt: string(d.opts.Receipt), Beyond: ahead,
+	}, visit)
+	return damages, err
+}
+
+// finish registers the stores with replayed records.
+func (r *recovery) finish() error {
 	d := r.disk
 	r.removeStraySchedules()
-	for file, s := range r.byFile {
+	for name, b := range d.blocked {
+		d.logger.Error("store lacks records that it acknowledged", "name", name, "err", b.err)
+	}
+	for _, s := range r.byFile {
 		d.newest = max(d.newest, s.maxTime, s.state.maxTime)
-		err := s.failed
-		for _, lost := range damages {
-			if lost.Stream == file && lost.From >= s.state.covered || lost.Stream == 0 && lost.To > s.state.covered {
-				err = fmt.Errorf("%w: commit log at %v", ErrCorrupt, lost.From)
-			}
-		}
-		if err != nil {
-			r.block(s, err)
-		}
 		if d.blocked[s.name] != nil {
-			d.logger.Error("store lacks records that it acknowledged", "name", s.name, "err", d.blocked[s.name].err)
+			s.active.free()
 			continue
 		}
 		if s.active.First() != 0 {
@@ -190,4 +212,6 @@ func (r *recovery) finish(damages []wal.Damage) {
 			d.watched.add(s)
 		}
 	}
+	r.startAnew()
+	return r.noteFiles()
 }

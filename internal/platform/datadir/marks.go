@@ -34,6 +34,9 @@ type Mark struct {
 //
 // A nil *Marks lists nothing and renews nothing.
 type Marks struct {
+	// NotesSince is the number of the first start since which only releases have run that keep notes of the stores' files.
+	NotesSince uint64
+
 	root, node string
 	lastStart  uint64 // the number of the start that has last written node.json, before this one
 	save       func(ids map[string]string) error

@@ -19,15 +19,16 @@ import (
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 )
 
-// Options configure a Log. Only Cork, Reclaimer, SpareBytes and Receipt may be zero.
+// Options configure a Log. Only Cork, Reclaimer, SpareBytes, Receipt and Beyond may be zero.
 type Options struct {
 	FS           vfs.FS
 	Logger       *slog.Logger
 	Cork         Cork
 	Reclaimer    *vfs.Reclaimer
-	SegmentBytes int64  // segments double in size up to this; a longer entry gets a longer one
-	SpareBytes   int64  // total size of trimmed segments that an idle log keeps for reuse; if 0, a busy one keeps none either
-	Receipt      string // what Log.Receipt has last returned
+	SegmentBytes int64    // segments double in size up to this; a longer entry gets a longer one
+	SpareBytes   int64    // total size of trimmed segments that an idle log keeps for reuse; if 0, a busy one keeps none either
+	Receipt      string   // what Log.Receipt has last returned
+	Beyond       Position // new entries get higher positions than this
 }
 
 // replay is the state of reading the log in Open.
@@ -79,7 +80,7 @@ func Open(dir string, opts Options, visit func(stream uint64, at Position, paylo
 		return nil, nil, err
 	}
 	l.oldest = max(l.oldest, r.oldest)
-	if err := l.resume(found, r.receipt.durable.Segment()); err != nil {
+	if err := l.resume(found, max(r.receipt.durable, opts.Beyond).Segment()); err != nil {
 		return nil, nil, err
 	}
 	l.start()
@@ -175,9 +176,25 @@ func (l *Log) replay(found []foundSegment, r *replay) error {
 	if reached := r.receipt.durable.Segment(); last >= 0 && found[last].number < reached {
 		r.lost(Damage{From: positionOf(found[last].number, segmentHeader), To: positionOf(reached+1, 0)})
 	}
+	for i := range r.damages {
+		r.damages[i].narrow(found)
+	}
 	// Segments that a later entry declared trimmed are not missing.
 	r.damages = slices.DeleteFunc(r.damages, func(d Damage) bool { return d.To <= positionOf(r.oldest, 0) })
 	return err
+}
+
+// narrow corrects a damage that begins with a whole segment only because that one's end was unknown. The entries that were
+// read there are not lost.
+func (d *Damage) narrow(found []foundSegment) {
+	if d.From.offset() != segmentHeader || d.To.Segment() == d.From.Segment() {
+		return
+	}
+	for i := range found {
+		if s := &found[i]; s.number == d.From.Segment() && s.end > segmentHeader && s.end <= s.length {
+			d.From = positionOf(s.number, s.end)
+		}
+	}
 }
 
 // buffer returns a buffer of n bytes.

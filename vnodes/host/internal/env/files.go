@@ -4,14 +4,11 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/clock"
 	"github.com/ringcore/ringcore/vnodes/host/internal/journal"
@@ -80,9 +77,6 @@ func (e *Env) openFiles() (err error) {
 		}
 	}
 	e.filesAtStart = e.Journal.Files()
-	if err := e.checkMounted(); err != nil {
-		return errors.Join(err, e.Journal.Close())
-	}
 	e.hold(max(e.Journal.Ceiling(), e.Journal.Passed()))
 	if e.Clock, err = clock.New(e.Node, e.StampTime, e.Journal); err != nil {
 		return errors.Join(err, e.Journal.Close())
@@ -98,10 +92,10 @@ func (e *Env) openFiles() (err error) {
 			return errors.Join(err, e.Journal.Close())
 		}
 	}
-	if err := e.noticeMissingHints(); err != nil {
+	options := e.diskOptions()
+	if err := e.useNotes(&options, found); err != nil {
 		return errors.Join(err, e.Journal.Close())
 	}
-	options := e.diskOptions()
 	options.Receipt, _ = e.Journal.Get(journal.ReceiptKey)
 	if e.Disk, err = storage.OpenDisk(e.Config.Dir, options); err != nil {
 		return errors.Join(err, e.Journal.Close())
@@ -110,41 +104,28 @@ func (e *Env) openFiles() (err error) {
 	e.Valve = e.Disk.Valve()
 	e.hold(e.Disk.MaxTimeAtOpen())
 	e.Stamps.ObserveSole(e.Disk.MaxTimeAtOpen())
+	if err := e.settleFolder(found); err != nil {
+		return errors.Join(err, e.closeFiles())
+	}
+	e.warnOfAcceptedLosses(found)
+	return nil
+}
+
+// settleFolder does what the state of the folder calls for, once the disk is open.
+func (e *Env) settleFolder(found folderState) error {
+	err := e.endInterim()
 	switch {
+	case err != nil:
 	case found == empty && !e.Config.Fresh:
 		err = e.markFilesMissing()
 	case found.isDistrusted():
 		err = e.distrust(found)
 	}
-	if err == nil {
-		err = e.adoptFolder(found)
-	}
 	if err != nil {
-		return errors.Join(err, e.closeFiles())
+		return err
 	}
-	return nil
-}
-
-// checkMounted refuses a link to an empty folder in which the journal expects files. That is how a mount point looks
-// without its volume. A start would trim the commit log, and the files would then come back without their last writes.
-func (e *Env) checkMounted() error {
-	folders := make(map[string]bool)
-	for _, name := range e.filesAtStart {
-		folders[filepath.Dir(name)] = true
-		folders["log"] = true
-	}
-	for folder := range folders {
-		link := filepath.Join(e.Config.Dir, folder)
-		target, err := os.Readlink(link)
-		if err != nil {
-			continue
-		}
-		if entries, err := os.ReadDir(link); err == nil && len(entries) == 0 {
-			return fmt.Errorf("%w: %s leads to %s, which is empty: mount its volume, or remove the link if the data is lost for good",
-				system.ErrBadLink, link, target)
-		}
-	}
-	return nil
+	e.folder.interim = e.needsInterim()
+	return e.adoptFolder(found)
 }
 
 // HadFile reports whether a slot had a file when the node started.
@@ -157,7 +138,7 @@ func (e *Env) diskOptions() storage.Options {
 	return storage.Options{
 		Logger: e.Log, ScrubBytes: e.Config.ScrubBytes, OpenFiles: e.Config.OpenFiles, GCWatermark: e.CollectBelow,
 		Low: e.Config.DiskLow, Critical: e.Config.DiskCritical, FS: e.Config.Files, Cork: e.Config.Cork, Off: e.Config.Off,
-		Budget: e.Budget, Expires: e.expirers(), Creating: e.beforeCreate,
+		Budget: e.Budget, Expires: e.expirers(), Creating: e.beforeCreate, Incomplete: e.decideIncomplete,
 		Damaged: func(name string, still func() bool, err error) {
 			e.Faults.Report(Report{Name: name, Err: err, Still: still})
 		},

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -42,9 +41,6 @@ const (
 
 func (s folderState) isDistrusted() bool { return s == stale || s == unjournaled }
 
-// ConsensusLog is the name of the store that has the terms, votes and entries of the exact partitions.
-const ConsensusLog = "_consensus/log.bolt"
-
 // folder is what an Env knows of its folder.
 type folder struct {
 	held [2]datadir.Held // the folder and its journal
@@ -53,8 +49,10 @@ type folder struct {
 	marked  bool // it has got a mark of its own since it was opened; guarded by marking
 
 	// These do not change after Open.
-	current bool // it was found with the mark that is listed
-	inUse   bool // it was found with records
+	found   datadir.Mark // what it was found with
+	current bool         // that is the mark that is listed
+	interim bool         // this run keeps its consensus log under the name interimLog
+	inUse   bool         // it was found with records
 }
 
 // openJournal opens e.Journal, or replaces it if it is lost. If it fails, it has changed no record.
@@ -78,6 +76,7 @@ func (e *Env) openJournal() (_ folderState, err error) {
 	text, _ := e.Journal.Get(journal.MarkKey)
 	_ = json.Unmarshal(text, &mark) // older releases leave none
 	state := asLeft
+	e.folder.found = mark
 	e.folder.current = e.Config.Marks.IsCurrent(e.Config.Dir, mark)
 	err = mark.CheckOwner(string(e.Node), path)
 	if err == nil && !e.Config.Marks.Matches(e.Config.Dir, mark) {
@@ -118,11 +117,10 @@ func (e *Env) replaceJournal(path string, why error) (_ folderState, err error) 
 // acceptStale refuses a stale folder if no other node can bring some of its slots up to date, unless the operator has
 // accepted that.
 func (e *Env) acceptStale(why error) error {
-	r := e.Rings.Ring()
 	var sole []string
 	for _, svc := range e.declaredServices() {
-		for p := range ring.Partition(r.Q()) {
-			if svc.PlacedOn(r, p, e.Node) && len(svc.Voters(r, p)) == 1 {
+		for p := range ring.Partition(e.Rings.Ring().Q()) {
+			if e.isSole(svc, p) {
 				sole = append(sole, svc.Name)
 				break
 			}
@@ -131,8 +129,8 @@ func (e *Env) acceptStale(why error) error {
 	if len(sole) > 0 && !e.Config.AcceptLoss {
 		slices.Sort(sole)
 		return fmt.Errorf("%w. So the folder may lack acknowledged writes, and no other node has those of the services %v. "+
-			"If you have the right folder, put it back. To serve the records that are there, start the node once with --accept-loss",
-			why, slices.Compact(sole))
+			"If you have the right folder, put it back (%s). To serve the records that are there, start the node once with --accept-loss",
+			why, slices.Compact(sole), copyAdvice)
 	}
 	e.Log.Error("the records of this node may be out of date: they are kept, and answer reads again once the other replicas' are merged in",
 		"err", why, "services_without_other_replicas", sole)
@@ -174,48 +172,35 @@ func (e *Env) distrust(state folderState) error {
 	return e.Disk.Remove(ConsensusLog)
 }
 
-// noticeMissingHints puts an empty file in the place of each missing one of hints that were the only copy. That counts as
-// damaged, so their owner does not answer without them. If an older release has run since, it may have delivered them.
-func (e *Env) noticeMissingHints() (err error) {
-	for _, name := range e.Journal.Keys(journal.HintPrefix) {
-		path := filepath.Join(e.Config.Dir, filepath.FromSlash(name))
-		_, statErr := system.Stat(path)
-		switch {
-		case !e.Config.Marks.Lists(e.Config.Dir):
-			err = errors.Join(err, e.Journal.Set(journal.HintPrefix+name, nil))
-		case errors.Is(statErr, fs.ErrNotExist):
-			err = errors.Join(err, os.MkdirAll(filepath.Dir(path), 0o700), system.ReplaceFile(path, nil))
-		}
-	}
-	return err
-}
-
 // adoptFolder is the last step of opening the files, after all that state calls for has been noted.
 func (e *Env) adoptFolder(state folderState) error {
 	e.folder.held = [...]datadir.Held{datadir.Hold(e.Config.Dir), datadir.Hold(filepath.Join(e.Config.Dir, journal.File))}
 	e.folder.inUse = slices.ContainsFunc(e.Disk.Names(), holdsRecords)
 	switch {
 	case state.isDistrusted(), e.folder.inUse && !e.folder.current: // else WatchFiles does it, and the start does not wait
-		return e.MarkInUse()
+		return e.renewMark()
 	case state == empty && e.Config.Marks != nil:
 		return e.storeMark(e.Config.Marks.Last(e.Config.Dir), nil)
 	}
 	return nil
 }
 
-// holdsRecords is false for the consensus log, which even a replica without records writes its terms to.
-func holdsRecords(name string) bool { return name != ConsensusLog }
-
 func (e *Env) beforeCreate(name string) error {
-	if !holdsRecords(name) {
+	switch {
+	case !holdsRecords(name):
 		return nil
+	case isHints(name):
+		return e.renewMark()
 	}
 	return e.MarkInUse()
 }
 
-// MarkInUse gives the folder a new mark, unless it has got one since it was opened. That must precede the first write that is
-// stored there, be it as a record or as an entry of the consensus log.
-func (e *Env) MarkInUse() error {
+// renewMark gives the folder a new mark, unless it has got one since it was opened. That must precede the first write that is
+// stored there.
+//
+// The list of marks needs room on the disk, and a full disk must still take deletes. So a folder that is already the listed
+// one, and was found with records, keeps its mark until WatchFiles finds room. Only its own copies match that mark.
+func (e *Env) renewMark() error {
 	e.folder.marking.Lock()
 	defer e.folder.marking.Unlock()
 	if e.folder.marked {
@@ -223,13 +208,16 @@ func (e *Env) MarkInUse() error {
 	}
 	err := e.Config.Marks.Renew(e.Config.Dir, func(mark datadir.Mark) error { return e.storeMark(mark, e.Disk.Receipt()) })
 	e.folder.marked = err == nil
+	if system.IsDiskFull(err) && e.folder.current && e.folder.inUse {
+		return nil
+	}
 	return err
 }
 
 func (e *Env) storeMark(mark datadir.Mark, receipt []byte) error {
 	text, _ := json.Marshal(mark) // strings and a number
 	return <-e.Journal.Apply(storage.Change{Key: journal.MarkKey, Value: text}, storage.Change{Key: journal.ReceiptKey, Value: receipt},
-		storage.Change{Key: journal.ReplacedKey})
+		storage.Change{Key: journal.ReplacedKey}, e.seal(mark))
 }
 
 // markClosed follows a clean close of the disk. The new mark tells the folder from copies that were made while it was open.
@@ -267,7 +255,7 @@ func (e *Env) WatchFiles() {
 			return
 		}
 		if e.folder.inUse {
-			_ = e.MarkInUse() // a full disk may fail it; the next round tries again
+			_ = e.renewMark() // the next round tries again
 		}
 		if err := e.Disk.CheckLog(); err != nil {
 			e.Log.Error("not all stores were written to their files", "err", err)

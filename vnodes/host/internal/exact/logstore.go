@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io/fs"
 	"math/bits"
-	"path"
 	"slices"
 	"sync"
 	"time"
@@ -22,14 +21,12 @@ import (
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
-// logFile is the store in which all groups of a node keep their consensus.State:
+// All groups of a node keep their consensus.State in one store, env.ConsensusLog:
 //
 //	service u32 | partition u16             term, gen, settled, applied index, term, time: u64 | memory u8 | vote
 //	service u32 | partition u16 | cell u32  an entry's data; its time, index and term are the stamp
 //
 // A group's cells form a ring buffer: each is reused once its entry is applied, so the store stays small.
-const logFile = env.ConsensusLog
-
 const (
 	groupKeySize = 6
 	cellKeySize  = groupKeySize + 4
@@ -43,7 +40,7 @@ const (
 // A log file for each group would need a sync for each partition. So all groups write to one store, whose writes go through
 // the node's commit log and share its syncs. An entry is needed here only until it is applied, which usually takes a
 // fraction of a second. If entries were stored under their indexes, each would be inserted and deleted again, and the store
-// would fill with tombstones. Instead each group overwrites a small ring of cells (see logFile). The store is
+// would fill with tombstones. Instead each group overwrites a small ring of cells (see the layout above). The store is
 // storage.Mirrored, so a flush writes only what the cells hold at that moment, and most entries never reach its file.
 //
 // A replica that has forgotten a vote or an entry must not act as a new one, or it could help elect a second leader, or
@@ -98,7 +95,7 @@ func openLogStore(e *env.Env) (*logStore, error) {
 	case missing && !ls.made:
 		err = nil
 	case missing, errors.Is(err, storage.ErrCorrupt):
-		e.Log.Error("the consensus log is lost; exact partitions recover it from all other replicas", "file", logFile, "err", err)
+		e.Log.Error("the consensus log is lost; exact partitions recover it from all other replicas", "file", ls.ConsensusFile(), "err", err)
 		err = ls.discard()
 	}
 	if err != nil {
@@ -107,10 +104,6 @@ func openLogStore(e *env.Env) (*logStore, error) {
 	_, ls.lost = e.Journal.Get(journal.LogLostKey)
 	ls.takeOver()
 	return ls, nil
-}
-
-func (ls *logStore) identity() storage.Identity {
-	return storage.Identity{ClusterID: ls.Config.ClusterID, NodeID: string(ls.Node), Service: path.Dir(logFile)}
 }
 
 // discard deletes a damaged store.
@@ -123,16 +116,16 @@ func (ls *logStore) discard() error {
 		ls.store = nil
 		return st.Drop()
 	}
-	return ls.Storage.Remove(logFile)
+	return ls.Storage.Remove(ls.ConsensusFile())
 }
 
 func (ls *logStore) load() (err error) {
-	if ls.store, err = ls.Storage.Open(ls.identity(), logFile); err != nil {
+	if ls.store, err = ls.Storage.Open(ls.ConsensusIdentity(), ls.ConsensusFile()); err != nil {
 		return err
 	}
 	// Verify the whole file first. The scan below does not read records that newer writes in the commit log replace,
 	// yet damage in one of those would fail every flush.
-	if damage, err := ls.Disk.Verify(logFile); damage != nil || err != nil {
+	if damage, err := ls.Disk.Verify(ls.ConsensusFile()); damage != nil || err != nil {
 		return errors.Join(damage, err)
 	}
 	entries := make(map[*storedLog]map[uint64]consensus.Entry)
@@ -370,7 +363,7 @@ func (ls *logStore) mirror(take func([]storage.Write)) {
 // create makes the store at its first use. mu is held.
 func (ls *logStore) create() (err error) {
 	if ls.store == nil {
-		ls.store, err = ls.Storage.Create(ls.identity(), logFile)
+		ls.store, err = ls.Storage.Create(ls.ConsensusIdentity(), ls.ConsensusFile())
 	}
 	ls.takeOver()
 	if err == nil && !ls.made {

@@ -5,15 +5,14 @@ import (
 	"math"
 
 	"github.com/ringcore/ringcore/internal/admission"
-	"github.com/ringcore/ringcore/vnodes/host/internal/journal"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
 // Damaged hints cannot be delivered, and would be kept for ever. With several replicas that is needless: each of their
 // writes is in a slot too, from where anti-entropy spreads it. So what can still be read goes into a new file, and is
-// delivered as usual. With one replica the hints are the only copy, and that takes --accept-loss. There the journal also
-// notes which files must exist, so that a missing one counts as damaged.
+// delivered as usual. With one replica the hints are the only copy, and that takes --accept-loss. A missing or
+// old file counts as damaged.
 
 func (fb *fallbacks) isOnlyCopy(v *slot.Vnode) bool { return v.Service.ReadsOneSlot(fb.Rings.Ring()) }
 
@@ -33,10 +32,11 @@ func shutDown(v *slot.Vnode) {
 func (fb *fallbacks) quarantine(v *slot.Vnode) error {
 	name := v.Store.Name
 	shutDown(v)
-	if err := fb.noteFile(v); err != nil {
-		return err
+	damaged, err := fb.Disk.Quarantine(name)
+	if err == nil && !fb.Disk.HasQuarantined(name) { // the file is missing, so no salvage follows
+		err = fb.Disk.ReleaseLog(damaged)
 	}
-	if _, err := fb.Disk.Quarantine(name); err != nil {
+	if err != nil {
 		return err
 	}
 	fb.Faults.Clear(name)
@@ -67,20 +67,4 @@ func (fb *fallbacks) salvage(v *slot.Vnode) error {
 	}
 	fb.Log.Warn("damaged hints were replaced by those that can still be read", "file", name, "err", unreadable)
 	return errors.Join(fb.Disk.ReleaseLog(damaged), fb.Disk.RemoveQuarantined(name))
-}
-
-// noteFile has the journal say whether v's file must exist. It must be called between closing v's gate and deleting the file.
-func (fb *fallbacks) noteFile(v *slot.Vnode) error {
-	fb.noting.Lock()
-	defer fb.noting.Unlock()
-	key := journal.HintPrefix + v.Store.Name
-	_, noted := fb.Journal.Get(key)
-	gone := v.Gate().Phase == admission.Gone
-	switch {
-	case noted && gone:
-		return fb.Journal.Set(key, nil)
-	case !noted && !gone && fb.Disk != nil && v.Store.IsOpen() && fb.isOnlyCopy(v):
-		return fb.Journal.Set(key, []byte{})
-	}
-	return nil
 }

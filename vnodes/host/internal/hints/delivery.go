@@ -69,9 +69,8 @@ func (hd *delivery) schedule() {
 		}
 	}
 	for _, v := range hd.fallbacks.All() {
-		_ = hd.fallbacks.noteFile(v) // tried again at the next tick
 		if free <= 0 {
-			continue // the next job that ends wakes the loop
+			return // the next job that ends wakes the loop
 		}
 		to, mode := hd.destination(v)
 		crowds := receiving[to] && hd.Config.RoundTrips.Flow(to).Strained() && v.Service.Replicas(hd.Rings.Ring()) > 1

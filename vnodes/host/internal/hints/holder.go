@@ -12,7 +12,6 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/admission"
-	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
@@ -26,8 +25,7 @@ type fallbacks struct {
 	*env.Env
 	holders *holders
 	slots   *slot.Table
-	retired atomic.Bool     // see Retire
-	noting  system.LongLock // held by noteFile
+	retired atomic.Bool // see Retire
 
 	mu       sync.Mutex // never held while waiting for a worker or the network
 	hints    map[service.VnodeID]*slot.Vnode
@@ -178,11 +176,7 @@ func (fb *fallbacks) dropIfUnchanged(v *slot.Vnode, before storage.Digest) bool 
 		return false
 	}
 	v.Stop()
-	err := fb.noteFile(v)
-	if err == nil {
-		err = v.Store.Drop()
-	}
-	if err != nil {
+	if err := v.Store.Drop(); err != nil {
 		fb.Log.Warn("hint file not removed", "service", v.Service.Name, "partition", v.ID.Partition, "err", err)
 	}
 	fb.mu.Lock()

@@ -1,6 +1,7 @@
 package journal_test
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -12,6 +13,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/journal"
 	"github.com/ringcore/ringcore/vnodes/internal/storagetest"
+	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
 // A journal on a full disk refuses what finds no room, and only that. What it
@@ -57,5 +59,27 @@ func TestJournalOnFullDisk(t *testing.T) {
 	defer j.Close()
 	if n := len(j.Files()); n != len(marked)+1 || !j.HasFile("kv/later") || j.Ceiling() != 199 {
 		t.Errorf("%d files, %d were noted; ceiling %d", n, len(marked)+1, j.Ceiling())
+	}
+}
+
+// On a full disk, one commit can change the notes of thousands of files: the commit log waits for that to be trimmed.
+func TestNotesChangeOnFullDisk(t *testing.T) {
+	dir := storagetest.SmallDisk(t, 8192)
+	j, err := journal.Open(filepath.Join(dir, "journal.bolt"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer j.Close()
+	for round := range byte(6) {
+		var changes []storage.Change
+		for p := range 4000 {
+			changes = append(changes, storage.Change{Key: fmt.Sprintf("%skv/p%04d.bolt", journal.NotePrefix, p), Value: bytes.Repeat([]byte{round}, 32)})
+		}
+		if err := <-j.Apply(changes...); err != nil {
+			t.Fatalf("round %d: %v", round, err)
+		}
+		if round == 0 {
+			storagetest.FillDisk(t, dir)
+		}
 	}
 }

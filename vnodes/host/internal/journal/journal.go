@@ -37,7 +37,9 @@ const (
 	ReplacedKey    = "replaced"    // empty: this journal replaces a lost one, and has not got a mark yet
 	ReceiptKey     = "log/receipt" // how far the commit log was durable; absent after a clean stop
 	StalePrefix    = "stale/"      // + file: StaleOld or empty; the slot is from a stale folder, and has not merged the other replicas yet
-	HintPrefix     = "hints/"      // + file: empty; these hints are the only copy, and must exist
+	HintPrefix     = "hints/"      // + file: empty; hints that must exist, as release 8 has listed them
+	NotePrefix     = "note/"       // + file: which file a store has, and how far that is flushed; see storage.Options.Note
+	SealKey        = "notes"       // what the notes were written under; they count only while that is so
 	RepairPrefix   = "repair/"     // + file: a rebuild that is under way, as JSON
 )
 
