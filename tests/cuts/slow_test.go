@@ -151,18 +151,12 @@ func TestSlowCallersPartitionSitsOutOnlyForAWhile(t *testing.T) {
 	testcluster.Simulate(t, 1, cfg, func(t *testing.T, c *testcluster.Cluster) {
 		n := c.Node(0)
 		keys := keyOfEachPartition(n, 8)
-		p.delay.Store(int64(45 * time.Second))
-		send(t, n, "from", mailing{To: "slow", Count: 1})
-		c.Must(callReport(t.Context(), n, keys[0], time.Second))
-		var backup sync.WaitGroup
-		defer backup.Wait()
-		backup.Go(func() { backUp(t, c, "") })
-		time.Sleep(time.Second)
-		for _, pair := range [][2]int{{0, 1}, {2, 0}, {3, 4}} {
-			_, err := refer.Do(t.Context(), n, keys[pair[0]], keys[pair[1]])
+		refers := func(from, to int) {
+			_, err := refer.Do(t.Context(), n, keys[from], keys[to])
 			c.Must(err)
 		}
 		filed := func(after time.Duration, want ...int) {
+			t.Helper()
 			time.Sleep(after)
 			for i, partition := range []int{1, 0, 4} {
 				if got, err := report.Do(t.Context(), n, keys[partition], 0); got != want[i] || err != nil {
@@ -170,8 +164,22 @@ func TestSlowCallersPartitionSitsOutOnlyForAWhile(t *testing.T) {
 				}
 			}
 		}
-		filed(5*time.Second, 0, 0, 1)
-		filed(15*time.Second, 1, 1, 1)
+		c.Must(callReport(t.Context(), n, keys[0], time.Second))
+		backUp(t, c, "")
+		refers(0, 1)
+		filed(100*time.Millisecond, 1, 0, 0) // a backup that finds its moment at once has nobody sit out
+
+		p.delay.Store(int64(45 * time.Second))
+		send(t, n, "from", mailing{To: "slow", Count: 1})
+		var backup sync.WaitGroup
+		defer backup.Wait()
+		backup.Go(func() { backUp(t, c, "") })
+		time.Sleep(time.Second)
+		refers(0, 1)
+		refers(2, 0)
+		refers(3, 4)
+		filed(5*time.Second, 1, 0, 1)
+		filed(15*time.Second, 2, 1, 1)
 	})
 }
 

@@ -20,8 +20,8 @@
 //
 // A backlog of messages does not delay quiescence, because a busy target answers the deliveries that wait for it during
 // a hold without running them. A round that finds a slow call running ends its hold, waits for that call, and holds again
-// (slow.go). Meanwhile it asks for a lull, in which vnodes whose timers and messages are slow begin no further ones,
-// and those with slow callers exchange no further messages.
+// (slow.go). Meanwhile it asks for a lull, in which vnodes whose timers and messages are slow begin no further ones.
+// If the round still takes long, vnodes with slow callers sit out: they exchange no further messages.
 //
 // The round is a cut, a consistent snapshot, if a quorum of each partition has stayed quiescent (quorum.go). Nothing
 // depends on the hold or on who leads. A tail is kept until a later round says that this one was stored, and nothing

@@ -31,11 +31,12 @@ type session struct {
 	opened  time.Time
 	q       int
 	views   []slotView
-	sent    bool // the session has sent its marked writes, in answer to stepSend
-	held    bool // the coordinator has at some time asked to hold new transactions and deliveries
-	flushed bool // the session has dropped writes early, which the reader has only if it stores this round
+	sent    bool      // the session has sent its marked writes, in answer to stepSend
+	held    time.Time // when the coordinator first asked to hold new transactions and deliveries; zero if it has not
+	flushed bool      // the session has dropped writes early, which the reader has only if it stores this round
 
-	keepsLull bool // a service was left out while it had slow handlers, so the lull lasts until the next round
+	keepsLull   bool // a service was left out during a slow timer or message, so keep those paused until the next round
+	keepsSitOut bool // a service with slow callers was left out, so their vnodes sit out until the next round
 }
 
 // slotView is what a session knows of a slot.
@@ -147,13 +148,7 @@ func (s *session) report(ctx context.Context, a *ask) (*report, error) {
 	if a.Step == stepPoll {
 		s.hold.want(s, a.Hold)
 	}
-	if a.Hold && !s.held {
-		s.slots.PostponeSlowMessages(s.token, shortHoldsTime)
-	}
-	s.held = s.held || a.Hold
-	if s.held {
-		s.slots.AskForLull(s.rd, s.Wait(lullTime, roundtrip.Hold+roundtrip.Stream))
-	}
+	s.pauseSlowWork(a)
 	s.hints.CheckPause()
 	vnodes := s.readable()
 	s.rd.mu.Lock()
@@ -193,6 +188,22 @@ func (s *session) report(ctx context.Context, a *ask) (*report, error) {
 	}
 	r.Epoch = s.slots.Ring().Epoch // read last, so that no slot's status comes from a newer ring than this
 	return r, nil
+}
+
+// pauseSlowWork keeps slow handlers out of the way of a round that has begun to hold.
+func (s *session) pauseSlowWork(a *ask) {
+	if s.held.IsZero() {
+		if !a.Hold {
+			return
+		}
+		s.held = time.Now()
+		s.slots.PostponeSlowMessages(s.token, shortHoldsTime)
+	}
+	lasts := s.Wait(lullTime, roundtrip.Hold+roundtrip.Stream)
+	s.slots.AskForLull(s.rd, lasts)
+	if time.Since(s.held) > s.hold.limit() {
+		s.slots.AskToSitOut(s.rd, lasts)
+	}
 }
 
 // noteHandler adds to the report whether v is running a slow handler, and since when.
@@ -287,7 +298,7 @@ func (s *session) look(i int, v *slot.Vnode, a *ask) (st status) {
 	}
 	// Keep hurrying a slot that has been active, even once it is steady. If it leads, its followers become steady only
 	// when it has sent them its commit index.
-	w.active = w.active || s.held && st&steady == 0
+	w.active = w.active || !s.held.IsZero() && st&steady == 0
 	if a.Step == stepPoll && (st&current == 0 || a.Hold && w.active) {
 		s.logs.Hurry(v, a.Hold)
 	}
@@ -304,6 +315,11 @@ func (s *session) send(ctx context.Context, a *ask) ([]piece, error) {
 	pieces, written, err := s.take(a)
 	if err != nil {
 		return nil, err
+	}
+	if s.keepsSitOut && s.rd.archive { // a backup has no next round for that service
+		s.slots.AskToSitOut(s.rd, retryEvery+lullTime)
+	} else {
+		s.slots.AskToSitOut(s.rd, 0)
 	}
 	// Wait until the writes are durable. A backup must not contain a write that then fails, or that a crash takes back.
 	if err := awaitDurable(ctx, written); err != nil {
@@ -327,8 +343,11 @@ func (s *session) leaveOut(slots []int) {
 		}
 		w := &s.views[i]
 		w.leftOut = true
-		if w.tail != nil && (w.tail.v.InSlowTurn() || w.tail.v.HasSlowCalls()) {
+		if w.tail != nil && w.tail.v.InSlowTurn() {
 			s.keepsLull = true
+		}
+		if w.tail != nil && w.tail.v.HasSlowCalls() {
+			s.keepsSitOut = true
 		}
 		if s.rd.room.Load() < s.wholeRoom/2 {
 			s.rd.endTail(i)

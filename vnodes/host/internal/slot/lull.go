@@ -16,9 +16,10 @@ import (
 // vnodes go on, and a rest is limited, so a lull that achieves nothing only delays some slow calls.
 //
 // Callers' slow commands and queries are in the way too, because a delivery of messages needs the workers of both its
-// sender and its target. Callers must not wait for a backup, so the messages do: during a lull, a vnode that has lately
-// run such a call sits out, which means that it neither sends nor accepts a new batch. Its callers may never pause, and a
-// lull may last as long as some other handler hangs. So all vnodes sit out only during every other sitOutTime of a lull.
+// sender and its target. Callers must not wait for a backup, so the messages do. If a cut does not come at once, it asks
+// the vnodes that have lately run such a call to sit out, which means that they neither send nor accept a new batch. Their
+// callers may never pause, and the cut may go on asking while some other handler hangs. So after each sitOutTime they take
+// part again for as long.
 
 const (
 	// slowTurn is how long a turn of timers or messages must take to count as slow.
@@ -41,6 +42,9 @@ func (t *Table) AskForLull(asker any, d time.Duration) { t.lull.Ask(asker, d) }
 
 // EndLull takes AskForLull back.
 func (t *Table) EndLull(asker any) { t.lull.End(asker) }
+
+// AskToSitOut has the vnodes with slow callers sit out for d from now. It replaces what the same asker has asked for.
+func (t *Table) AskToSitOut(asker any, d time.Duration) { t.sitOut.Ask(asker, d) }
 
 // noteTurn is told how long a turn of timers or messages has taken. After a slow one, the vnode rests in a lull.
 func (p *pace) noteTurn(took time.Duration) {
@@ -73,7 +77,7 @@ func (v *Vnode) SitsOut() bool {
 	if !v.HasSlowCalls() {
 		return false
 	}
-	age, lasts := v.table.lull.Age()
+	age, lasts := v.table.sitOut.Age()
 	return lasts && age%(2*sitOutTime) < sitOutTime
 }
 

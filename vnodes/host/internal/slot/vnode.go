@@ -187,7 +187,7 @@ func (v *Vnode) ReadNow(r *wire.Request) (code wire.Code, reply []byte, ok bool)
 // enqueue hands a request to the worker, or refuses it at once.
 func (v *Vnode) enqueue(r *wire.Request) {
 	if v.sitsOutOf(r) {
-		v.env.Fail(r, wire.Overload, "the partition runs slow calls, so its messages wait for a backup or a resize")
+		v.env.Fail(r, wire.Overload, "the partition runs slow calls, so its messages wait for a backup")
 		return
 	}
 	if v.Busy() {

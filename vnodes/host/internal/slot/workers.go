@@ -32,6 +32,7 @@ type workers struct {
 
 	spanHold spanHold
 	lull     lull.Lull
+	sitOut   lull.Lull
 
 	methodScores lull.Scores
 	restoring    restoring
