@@ -69,8 +69,8 @@ func TestTwoProcessesLackTheirVolumes(t *testing.T) {
 		wantKeys(n1, "a")
 		wantKeys(n1, "b")
 		putKeys(n1, "c")
-		if !strings.Contains(n3.said(), "/v1/cluster/accept-loss") {
-			t.Error("the audit log lacks the acceptance")
+		if !strings.Contains(n1.said(), "loss accepted") {
+			t.Error("n1's log lacks the acceptance")
 		}
 	})
 }
