@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -26,7 +25,7 @@ func (s *StatusView) waitForLeader() {
 		} else {
 			help = append(help, "if they run, check the network between them and "+self)
 		}
-		help = append(help, "only if they are lost for good, "+s.recoverAdvice())
+		help = append(help, "only if they are lost for good, "+recoverAdvice(s.Node, s.DataDir))
 	}
 	if lost := slices.DeleteFunc(slices.Clone(voters), s.hasRaftLog); 2*len(lost) >= len(voters) && len(lost) > 0 {
 		help = []string{
@@ -36,14 +35,9 @@ func (s *StatusView) waitForLeader() {
 		if len(down) > 0 {
 			help = append(help, "first start "+strings.Join(down, ", ")+", which may know later changes of the ring")
 		}
-		help = append(help, "otherwise "+s.recoverAdvice(), "then start it again: all records are kept")
+		help = append(help, "otherwise "+recoverAdvice(s.Node, s.DataDir), "then start it again: all records are kept")
 	}
 	s.Waiting = slices.Insert(s.Waiting, 0, WaitView{About: "every change of the ring waits for a leader", Help: strings.Join(help, "; ")})
-}
-
-func (s *StatusView) recoverAdvice() string {
-	return fmt.Sprintf("stop %s and run on its machine: ringcore recover --data-dir %s --yes",
-		cmp.Or(s.Node, "this node"), system.ShellWord(cmp.Or(s.DataDir, "DIR")))
 }
 
 // hasRaftLog is false for a node that runs, but cannot vote because it has lost raft's log.
@@ -135,8 +129,8 @@ func (s *StatusView) ifLost(name string, spares *[]string) []string {
 	}
 	stays := func(m MemberView) bool { return m.Name != name && m.Status == "valid" }
 	switch {
-	case s.majorityLost():
-		return nil // no change can be committed
+	case s.cannotCommit():
+		return nil
 	case slices.Contains(s.Staged, "join "+name):
 		return []string{lost + ", drop the plan that has its join: ringcore cluster clear"}
 	case slices.ContainsFunc(s.Staged, removes):
@@ -199,7 +193,7 @@ func (s *StatusView) serviceHelp(svc *ServiceView, node string) string {
 	const review = "review and commit: ringcore cluster plan"
 	help := fmt.Sprintf("restart %s with a program that has service %s", node, svc.Name)
 	switch {
-	case !svc.Removable || s.majorityLost():
+	case !svc.Removable || s.cannotCommit():
 		return help
 	case slices.Contains(s.Staged, "remove service "+svc.Name):
 		return help + "; or delete the service with its data, which is staged, so " + review

@@ -59,6 +59,8 @@ type StatusView struct {
 
 	Archiver *ArchiverFailure `json:"archiver,omitempty"` // while an archiver stores nothing, and can say why
 
+	Raft RaftView `json:"raft,omitzero"` // older nodes leave it out
+
 	LeaderZones []string `json:"leader_zones,omitempty"` // the zones whose nodes lead while they can
 
 	Findings []Finding `json:"findings,omitzero"` // all causes, warnings and advice in one form; older nodes leave it out
@@ -137,7 +139,7 @@ func (s *StatusView) Assess() {
 	s.Moving = s.Transfers.moving()
 	s.Waiting = slices.DeleteFunc(s.Waiting, func(w WaitView) bool { return w.Help != "" && (w.For == "" || s.up(w.For)) })
 	leader := slices.ContainsFunc(s.Members, func(m MemberView) bool { return m.Leader })
-	if !leader {
+	if !leader && s.Raft.Fork == nil {
 		s.waitForLeader()
 	}
 	s.Causes = append(append(s.clusterCauses(leader), s.slowCauses()...), s.nodeCauses()...)
@@ -149,6 +151,7 @@ func (s *StatusView) Assess() {
 	s.Causes = append(s.Causes, s.overdueCauses()...)
 	s.Causes = append(s.Causes, s.archiveCauses()...)
 	s.Causes = append(s.Causes, s.handlerCauses()...)
+	s.assessRaft()
 	s.waitForStuck()
 	s.waitForMembers()
 	s.waitForServices()

@@ -85,10 +85,10 @@ func (m *Member) Names() []string {
 	return names
 }
 
-// claiming returns m with the metadata capability added, if it declares none.
+// claiming returns m with this package's capabilities added, if it declares no version of the metadata.
 func claiming(m Member) Member {
 	if _, claimed := membercaps.Newest(m.Caps, MetadataCapability); !claimed {
-		m.Caps = append(Claims([]Capability{Metadata()}), m.Caps...)
+		m.Caps = append(Claims([]Capability{Metadata(), {Name: membercaps.LogReplacement, Newest: 1}}), m.Caps...)
 		slices.Sort(m.Caps)
 	}
 	return m

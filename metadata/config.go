@@ -59,6 +59,8 @@ type Config struct {
 	BeforeWrite func(path string) error
 	// SnapshotAfter is a test hook. If it is not 0, raft takes a snapshot within seconds of so many entries, and keeps as many.
 	SnapshotAfter uint64
+	// Applied is a test hook, called with the index and term of each committed command before it is applied.
+	Applied func(index, term uint64)
 
 	disk func(raftDisk) raftDisk // test hook that wraps the disk; may be nil
 }

@@ -7,6 +7,7 @@ import (
 	"hash/crc32"
 	"reflect"
 	"slices"
+	"sync"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -161,10 +162,10 @@ func (s *Store) changesSince(epoch ring.Epoch, wanted bool) ([]byte, error) {
 	e := s.encodings()
 	st := e.state
 	s.mu.Lock()
-	i := slices.IndexFunc(s.history, func(old *State) bool { return old.Epoch == epoch })
+	i := slices.IndexFunc(s.history, func(old digested) bool { return old.Epoch == epoch })
 	var old *State
 	if wanted && i >= 0 {
-		old = s.history[i]
+		old = s.history[i].State
 	}
 	cached := s.deltas[epoch]
 	s.mu.Unlock()
@@ -196,9 +197,9 @@ type encodedDelta struct {
 	body []byte
 }
 
-// remember keeps st for deltas; mu is held.
+// remember keeps st for deltas and comparisons; mu is held.
 func (s *Store) remember(st *State) {
-	s.history = appendBounded(s.history, st, historyKept)
+	s.history = appendBounded(s.history, digested{st, sync.OnceValue(st.digest)}, historyKept)
 	s.deltas = make(map[ring.Epoch]encodedDelta)
 }
 

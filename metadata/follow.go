@@ -20,7 +20,13 @@ type watchCall struct {
 	Delta bool `json:"delta,omitempty"` // prefer a delta to a whole State; also for OpRing
 
 	Abandon ring.Epoch `json:"abandon,omitempty"` // a ballot to give up, if the node still may
-	Remove  bool       `json:"remove,omitempty"`  // the caller has lost raft's log, and asks the leader to take it out of raft
+
+	// Replace asks the leader to replace the caller's lost log. Release 8 sends the field "remove" instead, and then
+	// starts with an empty log. That field is ignored, so such a node stays lost.
+	Replace bool `json:"replace,omitempty"`
+
+	Digest digest `json:"digest,omitzero"` // of the caller's State; also for OpRing
+	Fork   string `json:"fork,omitempty"`  // the caller knows of a fork: the evidence
 }
 
 // watchReply is the JSON reply of OpWatch. From its durations the caller computes the time of
@@ -33,14 +39,24 @@ type watchReply struct {
 	Applied uint64          `json:"applied"`    // raft's log index that the answering node has applied
 
 	Abandoned bool `json:"abandoned,omitempty"` // the ballot that the call names
-	Removed   bool `json:"removed,omitempty"`   // the removal that the call asks for is committed
 	LostLog   bool `json:"lost_log,omitempty"`  // the answering node takes no part in raft
+
+	Replacement *raftfiles.Replacement `json:"replacement,omitempty"` // that the call asks for
+	Fork        string                 `json:"fork,omitempty"`        // the answering node knows of a fork: the evidence
 }
 
 // follow keeps State current by watching another member whenever raft does not deliver it. It
-// ends with the Store.
+// ends with the Store, or when the metadata has forked.
 func (s *Store) follow() {
+	var compared ring.NodeID // the last leader that has compared its State with this node's
 	for fails := 0; s.ctx.Err() == nil; {
+		if s.Fork() != "" {
+			s.spreadFork()
+			return
+		}
+		if leader, _ := s.Leader(); leader != compared && s.compareWith(leader) {
+			compared = leader
+		}
 		if s.raftDelivers() {
 			system.Sleep(s.ctx, system.UntilTick(s.waits.tick))
 			fails = 0
@@ -91,8 +107,8 @@ func (s *Store) others() []ring.NodeID {
 // watch asks one member for something newer and learns what it answers.
 func (s *Store) watch(from ring.NodeID) error {
 	asked := time.Now()
-	var r watchReply
-	if err := s.call(s.ctx, from, wire.OpWatch, watchCall{Delta: !s.whole.Load()}, &r); err != nil {
+	r, err := s.ask(from, watchCall{Delta: !s.whole.Load()})
+	if err != nil {
 		return err
 	}
 	if r.Contact >= 0 && r.HeldMS >= 0 {
@@ -105,6 +121,19 @@ func (s *Store) watch(from ring.NodeID) error {
 	return s.learn(r.State)
 }
 
+// ask sends c to a member. Both nodes then know of a fork if one did, or if their States prove one.
+func (s *Store) ask(id ring.NodeID, c watchCall) (r watchReply, err error) {
+	c.Digest = s.digest()
+	c.Fork = s.Fork()
+	if err := s.call(s.ctx, id, wire.OpWatch, c, &r); err != nil {
+		return r, err
+	}
+	if r.Fork != "" {
+		s.noteFork(r.Fork)
+	}
+	return r, nil
+}
+
 // learn applies a reply. If that fails, the next request asks for a whole State.
 func (s *Store) learn(b []byte) error {
 	err := s.learnChanges(b)
@@ -114,8 +143,7 @@ func (s *Store) learn(b []byte) error {
 
 // probe asks a member which raft log index it has applied.
 func (s *Store) probe(id ring.NodeID) (uint64, error) {
-	var r watchReply
-	err := s.call(s.ctx, id, wire.OpWatch, watchCall{Probe: true}, &r)
+	r, err := s.ask(id, watchCall{Probe: true})
 	if r.LostLog {
 		return 0, raftfiles.ErrLost
 	}
@@ -142,14 +170,15 @@ func (s *Store) serveWatch(ctx context.Context, from ring.NodeID, epoch ring.Epo
 		}
 	}
 	arrived := time.Now()
+	differs := s.compare(from, &c)
 	var r watchReply
 	if c.Abandon != 0 {
 		r.Abandoned = s.serveAbandon(ctx, from, c.Abandon)
 	}
-	if c.Remove {
-		r.Removed = s.serveRemove(ctx, from)
+	if c.Replace {
+		r.Replacement = s.serveReplace(ctx, from)
 	}
-	if !c.Probe {
+	if !c.Probe && !differs {
 		hold, cancel := context.WithTimeout(ctx, s.waits.hold)
 		defer cancel()
 		if err := s.WaitEpoch(hold, epoch+1); err == nil {
@@ -164,7 +193,8 @@ func (s *Store) serveWatch(ctx context.Context, from ring.NodeID, epoch ring.Epo
 	r.HeldMS = time.Since(arrived).Milliseconds() // rounded down, and Contact up, so contact never looks too recent
 	r.Contact = contactMS(s.LeaderContact())
 	r.Applied = s.raft().AppliedIndex()
-	r.LostLog = s.LostLog() != nil
+	r.LostLog = s.home.files.Load() == nil
+	r.Fork = s.Fork()
 	return json.Marshal(r)
 }
 
@@ -238,7 +268,7 @@ func (s *Store) Fetch(ctx context.Context, epoch ring.Epoch, from ring.NodeID) e
 func (s *Store) fetchFrom(ctx context.Context, id ring.NodeID, delta bool) error {
 	ctx, cancel := context.WithTimeout(ctx, s.waits.rpc)
 	defer cancel()
-	body, err := json.Marshal(watchCall{Delta: delta})
+	body, err := json.Marshal(watchCall{Delta: delta, Digest: s.digest()})
 	if err != nil {
 		return err
 	}

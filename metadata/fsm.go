@@ -20,6 +20,7 @@ type fsm struct {
 	fail    func(error) // reports a fatal error; the first one is kept
 	failed  bool        // raft's goroutine only
 	tally   *tally
+	witness func(index, term uint64) // see Config.Applied; may be nil
 	failpoints
 }
 
@@ -31,6 +32,9 @@ type applied struct {
 
 // Apply implements raft.FSM.
 func (f *fsm) Apply(l *raft.Log) any {
+	if f.witness != nil {
+		f.witness(l.Index, l.Term)
+	}
 	var c Command
 	if err := json.Unmarshal(l.Data, &c); err != nil {
 		return applied{err: wire.Errorf(wire.BadRequest, "command at index %d: %v", l.Index, err)}

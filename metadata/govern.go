@@ -20,7 +20,7 @@ func (s *Store) govern() {
 	for {
 		if !s.raft().leads() {
 			quiet.since = nil // a new leader restarts the timers
-		} else if s.raft().fsm.state.Load() != nil {
+		} else if s.Leading() {
 			if err := s.governOnce(&quiet); err != nil && s.ctx.Err() == nil {
 				s.log.Warn("voters not changed", "err", err)
 			}
@@ -37,6 +37,10 @@ func (s *Store) govern() {
 // governOnce takes one step towards the voters that the members call for, then
 // tells the State what raft's configuration is.
 func (s *Store) governOnce(quiet *overdue[ring.NodeID]) error {
+	if !s.governing.TryLock() { // a node's lost log is being replaced
+		return nil
+	}
+	defer s.governing.Unlock()
 	voters, listeners, err := s.raft().servers()
 	if err != nil {
 		return err

@@ -3,6 +3,7 @@ package metadata
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"sync"
 	"time"
 
@@ -22,11 +23,11 @@ func (s *Store) lead() {
 		changed := s.Changed()
 		run := s.raft()
 		switch {
-		case !run.leads():
+		case !run.leads() || s.Fork() != "":
 			run.transferring.Store(0)
 			caughtUp = nil
 			s.leading.Store(false)
-		case caughtUp != run:
+		case caughtUp != run || s.isAheadOf(run):
 			tookOver := s.takeOver(run)
 			if tookOver {
 				caughtUp = run
@@ -48,6 +49,7 @@ func (s *Store) lead() {
 		}
 		select {
 		case <-changed:
+		case <-run.LeaderCh():
 		case <-tick.C:
 			tick.Reset(system.UntilTick(s.waits.tick))
 		case <-s.ctx.Done():
@@ -58,13 +60,14 @@ func (s *Store) lead() {
 
 // Leading reports whether this node leads and knows everything that was committed
 // before: its State is the newest there is.
-func (s *Store) Leading() bool { return s.leading.Load() && s.raft().leads() }
+func (s *Store) Leading() bool { return s.leading.Load() && s.raft().leads() && s.Fork() == "" }
 
 // takeOver waits until all that earlier leaders committed is applied here. The first leader of a
 // cluster then proposes the birth command.
 func (s *Store) takeOver(run *raftNode) bool {
 	ctx, cancel := context.WithTimeout(s.ctx, s.waits.rpc)
 	defer cancel()
+	committed := s.committedEpoch()
 	if err := run.await(ctx, run.Barrier(s.waits.rpc)); err != nil {
 		_ = run.refusal(err) // it ends a run whose leadership transfer is stuck
 		return false
@@ -72,11 +75,25 @@ func (s *Store) takeOver(run *raftNode) bool {
 	if run.fsm.state.Load() == nil {
 		s.proposeAll([]Command{birthCommand(s.State())})
 	}
-	born := run.fsm.state.Load() != nil
-	if born {
-		s.log.Info("leading the cluster", "node", s.self, "epoch", s.State().Epoch)
+	applied := run.fsm.state.Load()
+	if applied == nil {
+		return false
 	}
-	return born
+	if applied.Epoch < committed {
+		s.noteFork(fmt.Sprintf("raft's log on its leader %s ends at epoch %d, although epoch %d was committed", s.cfg.Self.Name, applied.Epoch, committed))
+	}
+	if s.Fork() != "" {
+		return false
+	}
+	s.log.Info("leading the cluster", "node", s.self, "epoch", s.State().Epoch)
+	return true
+}
+
+// isAheadOf reports whether some member has a State that run has not applied. That lasts only if run no longer leads, or if
+// the metadata has forked.
+func (s *Store) isAheadOf(run *raftNode) bool {
+	known := s.committedEpoch() // read first, since the FSM stores its State before it publishes that
+	return known > run.fsm.state.Load().Epoch
 }
 
 // proposeAll proposes cs concurrently, so that raft can batch them, and waits for all. A refusal means

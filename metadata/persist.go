@@ -74,7 +74,7 @@ func saveState(dir string, e *encodedState) error {
 	return nil
 }
 
-// persist writes each newest State to state.json until the Store closes, then once
+// persist writes each newest State to state.json, and a fork to fork.json, until the Store closes, then once
 // more. States that come while one is being written are coalesced.
 func (s *Store) persist() {
 	for more := true; more; {
@@ -84,7 +84,7 @@ func (s *Store) persist() {
 			more = false
 		}
 		pause := persistPause
-		if err := s.Persist(); err != nil {
+		if err := errors.Join(s.Persist(), s.saveFork()); err != nil {
 			s.log.Error("state not saved", "epoch", s.State().Epoch, "err", err)
 			pause = persistRetry
 			system.Wake(s.wake)

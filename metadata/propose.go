@@ -50,6 +50,9 @@ func (s *Store) Propose(ctx context.Context, c Command) error {
 	began := time.Now()
 	var hint ring.NodeID
 	for try := 0; ; try++ {
+		if err := s.forkError(); err != nil {
+			return err
+		}
 		at := s.proposeTo(hint, try)
 		epoch, err := s.proposeAt(ctx, c, at, maxHops)
 		if err == nil {
@@ -114,6 +117,9 @@ func (s *Store) dataServed() string {
 
 // apply proposes c on this node, the leader, unless it makes the plan contradictory.
 func (s *Store) apply(ctx context.Context, c Command) (ring.Epoch, error) {
+	if err := s.awaitTakeOver(ctx); err != nil {
+		return 0, err
+	}
 	st := s.State()
 	if err := st.contradiction(&c); err != nil {
 		err.Epoch = uint64(st.Epoch)
@@ -123,6 +129,20 @@ func (s *Store) apply(ctx context.Context, c Command) (ring.Epoch, error) {
 		return s.applyChanges(ctx, c)
 	}
 	return s.raft().propose(ctx, c)
+}
+
+// awaitTakeOver fails unless this node leads, and has checked that raft's log holds all that was committed.
+func (s *Store) awaitTakeOver(ctx context.Context) error {
+	for !s.Leading() {
+		switch {
+		case s.Fork() != "":
+			return s.forkError()
+		case !s.raft().leads() || ctx.Err() != nil || s.ctx.Err() != nil:
+			return s.raft().notLeader()
+		}
+		s.sleep(ctx, backoff.First)
+	}
+	return nil
 }
 
 // catchUp brings State to the epoch at which a command was refused, if it can, so
@@ -204,12 +224,17 @@ func (s *Store) servePropose(ctx context.Context, body []byte) ([]byte, error) {
 // call sends a JSON request with a JSON reply, which must not be empty, and waits for it
 // no longer than the profile says.
 func (s *Store) call(ctx context.Context, to ring.NodeID, op wire.Op, request, reply any) error {
+	ctx, cancel := context.WithTimeout(ctx, s.waits.rpc)
+	defer cancel()
+	return s.callWithin(ctx, to, op, request, reply)
+}
+
+// callWithin is call, but waits until ctx ends.
+func (s *Store) callWithin(ctx context.Context, to ring.NodeID, op wire.Op, request, reply any) error {
 	body, err := json.Marshal(request)
 	if err != nil {
 		return wire.Errorf(wire.BadRequest, "encode command: %v", err)
 	}
-	ctx, cancel := context.WithTimeout(ctx, s.waits.rpc)
-	defer cancel()
 	b, err := s.cfg.Caller.Call(ctx, to, op, uint64(s.State().Epoch), body)
 	if err != nil {
 		return err

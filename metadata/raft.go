@@ -38,6 +38,7 @@ type raftHome struct {
 	folder raftfiles.Config
 	files  atomic.Pointer[raftfiles.Folder] // nil while the log is lost
 	loss   error                            // why it was lost at the start; nil if it was not
+	called atomic.Bool                      // another node's raft has dialled this one while the log was lost
 
 	acceptor *acceptor
 	contacts *contacts
@@ -75,7 +76,9 @@ func (c *Config) raftFiles(st *State, joins bool) raftfiles.Config {
 	self, _ := st.Member(c.Self.ID)
 	return raftfiles.Config{
 		Dir: raftFolder(c.Dir, st.Generation().N), Node: string(c.Self.ID), Marks: c.Marks,
-		New: st.founded(c.Self.ID) || joins && !self.Voter,
+		New:         st.founded(c.Self.ID) || joins && !self.Voter,
+		Judge:       func(h *raftfiles.History) error { return judgeLog(h, st, c.Self.ID) },
+		BeforeWrite: c.BeforeWrite,
 	}
 }
 
@@ -122,7 +125,7 @@ func (h *raftHome) run(f *fsm) (_ *raftNode, err error) {
 	}
 	n.wire = &raftWire{ctx: ctx, contacts: h.contacts, tick: h.waits.tick, log: h.log}
 	n.wire.NetworkTransport = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream: newStreamLayer(h.cfg, h.acceptor, h.files.Load() == nil), MaxPool: poolSize, Timeout: h.waits.rpc, Logger: hlog, MsgpackUseNewTimeFormat: true,
+		Stream: h.streamLayer(), MaxPool: poolSize, Timeout: h.waits.rpc, Logger: hlog, MsgpackUseNewTimeFormat: true,
 		MaxRPCsInFlight: appendsInFlight,
 	})
 	defer func() {
@@ -140,6 +143,18 @@ func (h *raftHome) run(f *fsm) (_ *raftNode, err error) {
 		return nil, fmt.Errorf("start raft: %w", err)
 	}
 	return n, nil
+}
+
+// streamLayer returns the connections of a new run. While the log is lost, it takes none.
+func (h *raftHome) streamLayer() *streamLayer {
+	admits := func() bool { return true }
+	if h.files.Load() == nil {
+		admits = func() bool {
+			h.called.Store(true)
+			return false
+		}
+	}
+	return newStreamLayer(h.cfg, h.acceptor, admits)
 }
 
 // electNow starts an election at once on the only server, instead of after a heartbeat timeout. Raft

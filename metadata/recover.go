@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/internal/raftfiles"
@@ -109,14 +111,21 @@ func (c Config) ReplayLog() (*State, error) {
 		generation = max(generation, n)
 	}
 	dir := raftFolder(c.Dir, generation)
-	var failure error
-	f := &fsm{publish: func(*State) {}, fail: func(err error) { failure = err }, tally: new(tally)}
-	if err := raftfiles.Replay(raftfiles.Config{Dir: dir, Node: string(c.Self.ID), Marks: c.Marks}, f); err != nil || failure != nil {
-		return nil, cmp.Or(err, failure)
-	}
-	st := f.state.Load()
-	if st == nil {
+	st, err := replay(func(f raft.FSM) error {
+		return raftfiles.Replay(raftfiles.Config{Dir: dir, Node: string(c.Self.ID), Marks: c.Marks}, f)
+	})
+	if err == nil && st == nil {
 		return nil, fmt.Errorf("raft's log in %s is empty, since this node has not been a voter", dir)
 	}
-	return st, nil
+	return st, err
+}
+
+// replay returns the State that results when feed has given a whole log to a new FSM; nil if the log has no command.
+func replay(feed func(raft.FSM) error) (*State, error) {
+	var failure error
+	f := &fsm{publish: func(*State) {}, fail: func(err error) { failure = err }, tally: new(tally)}
+	if err := feed(f); err != nil || failure != nil {
+		return nil, cmp.Or(err, failure)
+	}
+	return f.state.Load(), nil
 }

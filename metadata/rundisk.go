@@ -172,7 +172,7 @@ func (s *Store) raft() *raftNode { return s.run.Load() }
 // beginRaft starts a run. It begins with no State but what raft's log and snapshots have;
 // what the Store knows remains.
 func (s *Store) beginRaft() error {
-	n, err := s.home.run(&fsm{publish: s.publish, fail: s.fail, failpoints: s.failpoints, tally: s.home.tally})
+	n, err := s.home.run(&fsm{publish: s.publish, fail: s.fail, failpoints: s.failpoints, tally: s.home.tally, witness: s.cfg.Applied})
 	if err == nil {
 		s.run.Store(n)
 	}

@@ -67,7 +67,7 @@ func (s *Store) serveRing(from ring.NodeID, epoch ring.Epoch, body []byte) ([]by
 		c = watchCall{} // an unknown body gets the whole State
 	}
 	st := s.State()
-	if st.Epoch <= epoch {
+	if s.compare(from, &c) || st.Epoch <= epoch {
 		return nil, nil
 	}
 	var b []byte

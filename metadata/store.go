@@ -35,7 +35,10 @@ type Store struct {
 	saved     ring.Epoch      // of that file
 	stateFile datadir.Held    // as it was written
 
-	changing system.LongLock // held by applyChanges
+	changing  system.LongLock // held by applyChanges
+	governing system.LongLock // held to change raft's configuration, and to note that in the State
+
+	fork atomic.Pointer[forkRecord] // nil unless the metadata has forked; written under mu, and never reset
 
 	voting   system.LongLock           // held to cast a vote
 	vote     atomic.Pointer[vote]      // as in vote.json; written under voting and mu
@@ -54,7 +57,8 @@ type Store struct {
 	changed       chan struct{}               // closed when current changes, then replaced
 	heard         time.Time                   // the last leader contact, as reported by a watch
 	watchedLeader ring.NodeID                 // the leader, as reported by a watch
-	history       []*State                    // published lately, oldest first; at most historyKept
+	othersEpoch   ring.Epoch                  // the highest that another member has named in a call
+	history       []digested                  // published lately, oldest first; at most historyKept
 	deltas        map[ring.Epoch]encodedDelta // to the newest of them
 
 	fetching   chan struct{} // semaphore of one: its holder fetches for all callers
@@ -93,6 +97,7 @@ func Open(cfg Config, first *State) (*Store, error) {
 	}
 	s.setCurrent(st)
 	s.remember(st)
+	s.fork.Store(loadFork(cfg.Dir, st))
 	s.failpoints = failpoints{cfg.Failpoint}
 	if s.home, err = openRaft(s.ctx, &s.cfg, s.waits, st, first != nil, s.log); err != nil {
 		s.cancel()
@@ -199,11 +204,18 @@ func (s *Store) While(ctx context.Context, holds func(*State) bool) (_ context.C
 	}
 }
 
-// publish makes st the current State if it is newer.
+// publish makes st the current State if it is newer. After a fork the State stays as it is.
 func (s *Store) publish(st *State) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if have := s.current.Load(); st.Epoch <= have.Epoch || st.ClusterID != have.ClusterID || st.Generation() != have.Generation() {
+	have := s.history[len(s.history)-1]
+	if st.ClusterID != have.ClusterID || st.Generation() != have.Generation() || s.Fork() != "" {
+		return
+	}
+	if st.Epoch == have.Epoch && have.Current(s.self) && st.digest() != have.cachedDigest() {
+		s.setFork(fmt.Sprintf("%s was given two different versions of epoch %d", s.cfg.Self.Name, st.Epoch))
+	}
+	if st.Epoch <= have.Epoch {
 		return
 	}
 	if s.cfg.Publishing != nil {

@@ -64,7 +64,7 @@ type streamLayer struct {
 	acceptor *acceptor
 	dial     func(ctx context.Context, node ring.NodeID) (net.Conn, error)
 	self     nodeAddr
-	deaf     bool            // it closes the connections that it gets; see lostlog.go
+	admits   func() bool     // asked for each connection that arrives, which is otherwise closed
 	ctx      context.Context // of all dialling; ended by Close
 	cancel   context.CancelFunc
 
@@ -95,10 +95,10 @@ func (c *raftConn) Close() error {
 	return c.Conn.Close()
 }
 
-func newStreamLayer(cfg *Config, d *acceptor, deaf bool) *streamLayer {
+func newStreamLayer(cfg *Config, d *acceptor, admits func() bool) *streamLayer {
 	ctx, cancel := context.WithCancel(context.Background())
 	return &streamLayer{
-		acceptor: d, dial: cfg.Dial, self: nodeAddr(cfg.Self.ID), deaf: deaf,
+		acceptor: d, dial: cfg.Dial, self: nodeAddr(cfg.Self.ID), admits: admits,
 		ctx: ctx, cancel: cancel, conns: make(map[*raftConn]struct{}),
 	}
 }
@@ -111,7 +111,7 @@ func (l *streamLayer) Accept() (net.Conn, error) {
 			if a.err != nil {
 				return nil, a.err
 			}
-			if !l.deaf {
+			if l.admits() {
 				return l.track(a.conn)
 			}
 			_ = a.conn.Close() // never used

@@ -209,3 +209,14 @@ func without(a, b []ring.NodeID) []ring.NodeID {
 }
 
 func sorted(ids []ring.NodeID) []ring.NodeID { return slices.Sorted(slices.Values(ids)) }
+
+// VotersWanted returns how many members should vote in raft. Members that are joining or leaving count only while they vote.
+func (s *State) VotersWanted() int {
+	able := 0
+	for i := range s.Members {
+		if m := &s.Members[i]; m.Status == StatusValid || m.Voter && m.Status != StatusExiting && !m.Gone() {
+			able++
+		}
+	}
+	return votersFor(able)
+}

@@ -56,6 +56,7 @@ func (w *raftWire) AppendEntries(id raft.ServerID, target raft.ServerAddress, re
 		*resp = raft.AppendEntriesResponse{}
 		err := w.NetworkTransport.AppendEntries(id, target, req, resp)
 		if err == nil {
+			w.contacts.reach(id)
 			if resp.Term <= req.Term {
 				w.contacts.answer(id, !heartbeat && resp.Success)
 			}
@@ -73,7 +74,7 @@ func (w *raftWire) AppendEntries(id raft.ServerID, target raft.ServerAddress, re
 
 // InstallSnapshot implements raft.Transport. It waits until the follower answers, to avoid raft's backoff.
 func (w *raftWire) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
-	if w.contacts.answered(id) > quietFor {
+	if w.contacts.reached(id) > quietFor {
 		if back := w.awaitReturn(id, req.Term); !back {
 			return errAway
 		}
@@ -83,7 +84,8 @@ func (w *raftWire) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, 
 
 var errAway = errors.New("the follower does not answer")
 
-// awaitReturn waits until a follower answers heartbeats, as long as this node leads it in term.
+// awaitReturn waits until a follower answers heartbeats, as long as this node leads it in term. A refusal for a higher
+// term counts too: raft ignores that in a heartbeat's reply, and learns of the term only from the request that waits here.
 func (w *raftWire) awaitReturn(id raft.ServerID, term uint64) bool {
 	for failed := time.Now(); ; {
 		r := w.raft.Load()
@@ -93,7 +95,7 @@ func (w *raftWire) awaitReturn(id raft.ServerID, term uint64) bool {
 		if w.handing.Load() > 0 || r == nil || r.State() != raft.Leader || r.CurrentTerm() != term || !follows(r, id) {
 			return false
 		}
-		if w.contacts.answered(id) < time.Since(failed) {
+		if w.contacts.reached(id) < time.Since(failed) {
 			return true
 		}
 	}
@@ -198,13 +200,30 @@ func (p *pipeline) Close() error {
 type contacts struct {
 	mu    sync.Mutex
 	heard time.Time
-	peers map[raft.ServerID]time.Time
+	peers map[raft.ServerID]time.Time // of the last reply that accepted this node as the leader
+
+	replies map[raft.ServerID]time.Time // of the last reply, whatever its term
 
 	offered map[raft.ServerID]bool // followers that have taken no append since they were offered leadership
 }
 
 func newContacts() *contacts {
-	return &contacts{peers: make(map[raft.ServerID]time.Time), offered: make(map[raft.ServerID]bool)}
+	return &contacts{
+		peers: make(map[raft.ServerID]time.Time), replies: make(map[raft.ServerID]time.Time), offered: make(map[raft.ServerID]bool),
+	}
+}
+
+func (p *contacts) reach(id raft.ServerID) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.replies[id] = time.Now()
+}
+
+// reached is how long ago a follower has replied, also if it refused this node as its leader.
+func (p *contacts) reached(id raft.ServerID) time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return age(p.replies[id])
 }
 
 func (p *contacts) hear() {

@@ -5,6 +5,10 @@ import (
 	"strings"
 )
 
+// LogReplacement names the capability of a member that replaces a lost log of raft by a snapshot, as raft's leader and as the
+// node that has lost it. Only those two need it, so it counts for each member alone.
+const LogReplacement = "log-replacement"
+
 // Claim says which versions of a capability a member supports.
 //
 //	NAME=NEWEST

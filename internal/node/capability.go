@@ -11,6 +11,7 @@ import (
 	"github.com/ringcore/ringcore/internal/backup/lack"
 	"github.com/ringcore/ringcore/internal/kv/feedera"
 	"github.com/ringcore/ringcore/internal/leaders"
+	"github.com/ringcore/ringcore/internal/membercaps"
 	"github.com/ringcore/ringcore/internal/node/backup"
 	"github.com/ringcore/ringcore/internal/node/indexes"
 	"github.com/ringcore/ringcore/internal/node/view"
@@ -102,6 +103,7 @@ func (c *Config) capabilities() ([]metadata.Capability, error) {
 		{Name: permits.Capability, Newest: 1},
 		{Name: metadata.PauseCapability, Newest: 1},
 		{Name: leaders.Capability, Newest: 1},
+		{Name: membercaps.LogReplacement, Newest: 1},
 	}, c.Capabilities...)
 	all = append(all, c.serviceCapabilities()...)
 	held := maps.Clone(c.Hold)

@@ -157,6 +157,10 @@ func (h nonMembers) Serve(r *dataplane.Request) {
 		}
 		me := introduceReply{Introduction: c.introduction(), Incarnation: c.self.Incarnation, LostLog: c.meta.LostLog() != nil}
 		me.Epoch = max(c.epoch(), uint64(c.vnodes().HeldEpoch())) // Recover must not roll back past either epoch
+		if c.meta.Fork() != "" {
+			me.Forked = true
+			me.Placement = c.meta.State().Placement()
+		}
 		body, err := json.Marshal(me)
 		c.answer(r, body, err)
 	case wire.OpJoin:

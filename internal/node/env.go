@@ -24,6 +24,8 @@ type Env struct {
 	BeforeRaftWrite func(path string) error
 	// RaftSnapshotAfter is metadata.Config.SnapshotAfter.
 	RaftSnapshotAfter uint64
+	// RaftApplied is metadata.Config.Applied.
+	RaftApplied func(cluster string, generation, index, term uint64)
 	// AwaitRunning blocks while a simulated process is paused, since its timers still fire.
 	AwaitRunning func(context.Context)
 	// Skips is the idle time that the simulation has left out.
@@ -34,6 +36,15 @@ type Env struct {
 	Off fastpath.Off // the fast paths that are not used
 
 	Undeclared bool // the node declares no services, like one of an older version
+}
+
+// raftWitness returns the metadata.Config.Applied of a core; nil outside of tests.
+func (c *core) raftWitness(cluster string) func(index, term uint64) {
+	witness := c.n.env.RaftApplied
+	if witness == nil {
+		return nil
+	}
+	return func(index, term uint64) { witness(cluster, c.generation.N, index, term) }
 }
 
 // Parts returns the components of the node, for tests; nil while it belongs to no cluster.

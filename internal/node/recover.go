@@ -60,10 +60,15 @@ func (d *dataDir) keepOwner(cluster string) error {
 	return err
 }
 
+// metadataFiles describes the files of the node's closed metadata.Store.
+func (d *dataDir) metadataFiles(id *identity) metadata.Config {
+	return metadata.Config{Dir: d.cluster(id.ClusterID), Self: metadata.Member{ID: id.NodeID}, Marks: d.marks}
+}
+
 // nextGeneration returns the node's State, and the first of the generation that it would begin. votes says whether the
 // node could start and vote without a recovery.
 func (d *dataDir) nextGeneration(id *identity) (st, next *metadata.State, votes bool, err error) {
-	files := metadata.Config{Dir: d.cluster(id.ClusterID), Self: metadata.Member{ID: id.NodeID}, Marks: d.marks}
+	files := d.metadataFiles(id)
 	st, err = d.loadState(id.ClusterID)
 	switch loss := err; {
 	case errors.Is(loss, errLostState):
@@ -74,7 +79,7 @@ func (d *dataDir) nextGeneration(id *identity) (st, next *metadata.State, votes 
 	case err != nil:
 		return nil, nil, false, err
 	default:
-		votes = files.CheckLog(st) == nil
+		votes = files.CheckLog(st) == nil && !files.Forked(st)
 	}
 	if votes {
 		next, err = metadata.Recovered(st, id.NodeID)
@@ -113,6 +118,7 @@ func (d *dataDir) recover(ctx context.Context, env Env, commit, acceptLoss bool)
 	}
 	found, untrusted := askMembers(ctx, dataplane.Identity{Trust: trust, Network: env.Network}, st, id.NodeID, openBook(filepath.Join(folder, "peers.json"), slog.New(slog.DiscardHandler)))
 	voters, alive := 0, 0
+	forked := d.metadataFiles(id).Forked(st) // a majority is of no use then
 	var refusal, behind error
 	for _, m := range st.Members {
 		if m.Gone() {
@@ -121,6 +127,7 @@ func (d *dataDir) recover(ctx context.Context, env Env, commit, acceptLoss bool)
 		i, answers := found[m.ID]
 		s := Survivor{Name: m.Name, Addr: m.Addr, Voter: m.Voter, Self: m.ID == id.NodeID, Answers: answers, Epoch: i.Epoch}
 		survey.Members = append(survey.Members, s)
+		forked = forked || i.Forked
 		if m.Voter {
 			voters++
 			otherVotes := answers && !i.LostLog
@@ -133,13 +140,16 @@ func (d *dataDir) recover(ctx context.Context, env Env, commit, acceptLoss bool)
 			refusal = wire.Errorf(wire.Refused, "the cluster was recovered already, as %s says: start this node, and it follows", m.Name)
 		case behind == nil && i.Epoch > uint64(st.Epoch):
 			behind = wire.Errorf(wire.DataLoss, "%s knows changes up to epoch %d, this node up to %d: recover there, so that none is lost", m.Name, i.Epoch, st.Epoch)
+		case behind == nil && i.Epoch == uint64(st.Epoch) && i.Placement != 0 && i.Placement != st.Placement():
+			behind = wire.Errorf(wire.DataLoss, "%s has another history, in which some partitions are on other nodes. What only those nodes hold "+
+				"would be lost, so first copy the data directories of all nodes", m.Name)
 		}
 	}
 	if behind == nil && held > st.Epoch { // slots have moved since, and the copies that they came from are deleted
 		behind = wire.Errorf(wire.DataLoss, "the records here are of epoch %d, and a crash has left metadata of epoch %d only: recover on another node, or start this one "+
 			"and the others that are left, until they have told each other what they know", held, st.Epoch)
 	}
-	if refusal == nil && alive > voters/2 {
+	if refusal == nil && alive > voters/2 && !forked {
 		refusal = wire.Errorf(wire.Refused, "%d of %d voters are there with raft's log: that is a majority, and nothing is lost; start this node", alive, voters)
 	}
 	if refusal == nil && !acceptLoss {

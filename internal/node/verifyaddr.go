@@ -76,6 +76,8 @@ type introduceReply struct {
 	wire.Introduction
 	Incarnation uint64 `json:"incarnation,omitempty"` // 0 from older versions
 	LostLog     bool   `json:"lost_log,omitempty"`    // it takes no part in raft
+	Forked      bool   `json:"forked,omitempty"`      // it knows that the metadata has two histories
+	Placement   uint32 `json:"placement,omitempty"`   // metadata.State.Placement; only if Forked
 
 	Seeds   []string     `json:"seeds,omitempty"`   // of a node without a cluster, sorted; older versions name none
 	Shape   clusterShape `json:"shape,omitzero"`    // of the cluster that such a node would create

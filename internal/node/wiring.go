@@ -218,6 +218,7 @@ func (c *core) openMetadata(dir string, who dataplane.Identity, first *metadata.
 		Failpoint:     c.n.cfg.Failpoint,
 		BeforeWrite:   c.n.env.BeforeRaftWrite,
 		SnapshotAfter: c.n.env.RaftSnapshotAfter,
+		Applied:       c.raftWitness(who.ClusterID),
 	}, first)
 	if err != nil {
 		return fmt.Errorf("open the cluster's metadata: %w", err)

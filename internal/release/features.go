@@ -78,4 +78,6 @@ var Features = []Feature{
 	{8, "delivery", 2, Harmless, ""},
 	{8, "workflow-rerun", 1, Harmless, "expect a start to join the key's previous run despite Rerun, " +
 		"a delayed CancelCommand to cancel whichever run it finds, and a step with over 256 KiB of arguments to hold its run"},
+
+	{9, "log-replacement", 1, Harmless, ""},
 }

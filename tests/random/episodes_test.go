@@ -28,6 +28,7 @@ var episodes = []episode{
 	{"wrong clocks", 2, nil, (*run).wrongClocks},
 	{"damage", 2, survivesALoss, (*run).damage},
 	{"damaged metadata", 2, hasThreeVoters, (*run).damageRaft},
+	{"interrupted healing", 3, hasThreeVoters, (*run).interruptHealing},
 	{"swapped volume", 2, survivesALoss, (*run).swapVolume},
 	{"ageing file", 6, nil, (*run).ageFile},
 	{"rotten record", 2, survivesALoss, (*run).rotRecord},

@@ -121,6 +121,9 @@ func (r *run) swapVolume() {
 func (r *run) wantOneHistory() {
 	seen := make(map[uint64][]byte)
 	for _, n := range r.c.Nodes() {
+		if evidence := n.Parts().Meta.Fork(); evidence != "" {
+			r.t.Fatalf("%s reports two histories: %s", n.Name(), evidence)
+		}
 		st := n.Parts().Meta.State()
 		got, err := st.Encode()
 		r.c.Must(err)

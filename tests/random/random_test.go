@@ -90,6 +90,7 @@ func runSeed(t *testing.T, seed uint64) {
 	thresholds := drawTuning(seed)
 	surroundings = append(surroundings, func(s *testcluster.Spec) { s.Tuning = thresholds })
 	surroundings = append(surroundings, func(s *testcluster.Spec) { s.RaftSnapshotAfter = []uint64{0, 32}[testenv.Seed(t)%2] })
+	surroundings = append(surroundings, keepingCommittedEntries(t))
 	if g := drawGeography(seed); g.Far > 0 {
 		surroundings = append(surroundings, testcluster.In(g), testcluster.Zoned)
 	}

@@ -24,6 +24,9 @@ but the ring cannot change. Stop one surviving node and run this command on it. 
 voter; members, ring and data are kept. Then start it: the other survivors follow automatically, and
 new voters are chosen. Finally remove or replace the lost nodes.
 
+It is also the way out if the status says that the metadata has two histories. Run it on the node
+that the status names, while the others keep running.
+
 Do not start the lost nodes where they cannot reach a survivor. They would form their old majority
 and serve as a second cluster. On first contact they rejoin, or stop if their ring has changed.
 

@@ -42,6 +42,9 @@ func (v *View) Ready() (bool, []admin.Check) {
 		if loss := c.Meta.LostLog(); loss != nil { // the node serves its data all the same
 			checks = append(checks, admin.Check{Name: raftCheck, Detail: loss.Error() + "; " + lostLogDetail})
 		}
+		if evidence := c.Meta.Fork(); evidence != "" {
+			checks = append(checks, admin.Check{Name: forkCheck, Detail: "the cluster's metadata has two histories: " + evidence})
+		}
 		if check := c.foreignCheck(); !check.OK {
 			ready = ready && !c.SplitOff()
 			checks = append(checks, check)
@@ -55,7 +58,10 @@ func (v *View) Ready() (bool, []admin.Check) {
 // raftCheck is the name of the check that fails while a node has lost raft's log.
 const raftCheck = "raft"
 
-const lostLogDetail = "this node does not vote until a majority of the other voters has given it a new log, which needs a leader of release 8 or later"
+const lostLogDetail = "this node does not vote until a majority of the other voters has given it a new log, which needs a leader of release 9 or later"
+
+// forkCheck is the name of the check that fails while a node knows that the metadata has two histories.
+const forkCheck = "fork"
 
 // noCluster is shown to callers without credentials too, since a node without a cluster knows no users.
 const noCluster = "this node is waiting to join the cluster of its seeds (--join), and its log has the details. " +

@@ -42,6 +42,8 @@ type nodeStatus struct {
 	Work          tally.Report             `json:"work,omitzero"`
 	Schedules     declaredSchedules        `json:"schedules,omitempty"`
 
+	Fork *admin.ForkView `json:"fork,omitempty"`
+
 	DiskPressed bool `json:"disk_pressed,omitempty"`
 
 	Clock *clockReport `json:"clock,omitempty"`
@@ -66,6 +68,7 @@ func (v *View) ownStatus(c *Cluster) nodeStatus {
 	s.Tasks = c.Tries.Running()
 	s.OnlyFrom, s.OnlyTo = c.Live.OneWay()
 	s.Clock = ownClock(c.Clocks)
+	s.Fork = c.ownFork()
 	s.DiskPressed = c.Vnodes.Valve().Pressed()
 	if c.TLS != nil {
 		s.warn("tls", c.TLS().Warnings()...)
@@ -146,6 +149,7 @@ func (v *View) Status(ctx context.Context) (admin.StatusView, error) {
 		s.Standby = &standby
 	}
 	addArchive(&s, nodes)
+	s.Raft = admin.RaftView{VotersWanted: st.VotersWanted(), Fork: newestFork(nodes)}
 	if !slices.ContainsFunc(s.Members, func(m admin.MemberView) bool { return m.Leader }) {
 		s.DataDir, _ = filepath.Abs(c.Dir) // on an error the advice has a placeholder
 	}

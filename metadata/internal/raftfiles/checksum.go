@@ -61,6 +61,7 @@ const (
 	candidateKey = "LastVoteCand"
 	markKey      = "RingcoreMark"     // a datadir.Mark, as JSON
 	snapshotKey  = "RingcoreSnapshot" // u64: a snapshot of at least this index must exist
+	wholeKey     = "RingcoreWhole"    // empty: see History.Whole
 )
 
 // encodeValue returns what is stored under a key of the bucket conf: the value, a zero byte and a checksum.

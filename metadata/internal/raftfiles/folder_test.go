@@ -196,3 +196,40 @@ func TestCheckWritesTheFilesAnew(t *testing.T) {
 		})
 	}
 }
+
+// Wherever a replacement stops, the folder is lost or has all of the leader's snapshot, entries and term.
+func TestReplaceStoppedAtEachWrite(t *testing.T) {
+	leader, _ := newFolder(t)
+	r, err := leader.Replacement()
+	must(t, errors.Join(err, leader.Close(), r.Check("another")))
+	if r.Check(node) == nil {
+		t.Error("a node accepts a snapshot whose configuration names it")
+	}
+	for stop, stopped := 0, true; stopped; stop++ {
+		old, cfg := newFolder(t)
+		must(t, errors.Join(old.Close(), os.RemoveAll(old.snapshotDir())))
+		writes := 0
+		cfg.BeforeWrite = func(string) error {
+			writes++
+			if writes > stop {
+				return os.ErrClosed
+			}
+			return nil
+		}
+		f, err := Replace(cfg, r)
+		stopped = err != nil
+		if !stopped {
+			must(t, f.Close())
+		}
+		f, err = Open(cfg)
+		if stopped && errors.Is(err, ErrLost) {
+			continue
+		}
+		must(t, err)
+		first, last := f.log.span()
+		if _, voted := f.log.values[candidateKey]; voted || first != 5 || last != 20 || f.snapshot.index() != 20 || f.log.number(termKey) != 3 {
+			t.Errorf("after %d writes the folder has %s", stop, content(&f.log, f.snapshot))
+		}
+		must(t, f.Close())
+	}
+}

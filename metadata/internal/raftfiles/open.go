@@ -1,11 +1,9 @@
 package raftfiles
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -25,6 +23,10 @@ type Config struct {
 	// New says that raft may never have run in Dir, so that a missing log is no loss. It counts only if Marks does not
 	// list Dir.
 	New bool
+	// Judge, if not nil, is shown a log whose files are intact. If it returns an error, the log is lost for that reason.
+	Judge func(*History) error
+	// BeforeWrite is a test hook, called before each write of Replace. It may delay the write or fail it.
+	BeforeWrite func(path string) error
 }
 
 // ErrLost reports that the folder does not hold all that raft has stored in it. The error names the file.
@@ -55,18 +57,7 @@ func Replay(cfg Config, fsm raft.FSM) error {
 	if err != nil {
 		return err
 	}
-	s := found.snapshots.newest
-	if s != nil {
-		if err := fsm.Restore(io.NopCloser(bytes.NewReader(s.state))); err != nil {
-			return err
-		}
-	}
-	for index := s.index() + 1; found.log.entries[index] != nil; index++ {
-		if entry := found.log.entries[index]; entry.Type == raft.LogCommand {
-			fsm.Apply(entry)
-		}
-	}
-	return nil
+	return found.history().Replay(fsm)
 }
 
 // read verifies all files. Only ErrLost and datadir.ErrForeign say something about their content.
@@ -83,6 +74,7 @@ func (cfg *Config) read() (f found, err error) {
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && isNew:
 		f.log = newLogContent()
+		f.log.values[wholeKey] = nil
 		return f, nil
 	case errors.Is(err, fs.ErrNotExist):
 		return f, lost("%s is missing", path)
@@ -102,8 +94,16 @@ func (cfg *Config) read() (f found, err error) {
 	if !cfg.Marks.Matches(cfg.Dir, f.mark) {
 		return f, lost("%s is not the file that this node has last used, but an older one", path)
 	}
-	return f, f.checkComplete(cfg.Dir)
+	if err := f.checkComplete(cfg.Dir); err != nil || cfg.Judge == nil {
+		return f, err
+	}
+	if err := cfg.Judge(f.history()); err != nil {
+		return f, lost("%s %w", path, err)
+	}
+	return f, nil
 }
+
+func (f *found) history() *History { return &History{&f.log, f.snapshots.newest} }
 
 // checkComplete fails if the snapshot and the entries after it leave a gap. Entries before the snapshot may have gaps.
 func (f *found) checkComplete(dir string) error {
@@ -123,7 +123,7 @@ func (f *found) checkComplete(dir string) error {
 }
 
 // Open verifies the folder, and creates it if it is new. It leaves a folder that is lost as it is, so that each later
-// start finds the same, until Reset is called.
+// start finds the same, until Replace is called.
 func Open(cfg Config) (*Folder, error) {
 	found, err := cfg.read()
 	if err != nil {
@@ -159,40 +159,14 @@ func (f *Folder) begin(found *found) error {
 	if err := f.requireSnapshot(found.snapshots.others); err != nil {
 		return err
 	}
+	if !found.history().Whole() {
+		_ = f.set(wholeKey, nil) // a full disk must not keep raft from starting, and the next start judges the log again
+	}
 	if f.cfg.Marks.IsCurrent(f.cfg.Dir, found.mark) {
 		f.markDue = true
 		return nil
 	}
 	return f.renewMark()
-}
-
-// Reset replaces a folder that is lost by an empty one. The node must have left raft's configuration before, since it
-// forgets its votes and the entries that it has acknowledged.
-//
-// The log is truncated first and created last, so a crash in between leaves the folder lost.
-func Reset(cfg Config) (*Folder, error) {
-	snapshots, err := findSnapshots(cfg.Dir, cfg.Node)
-	if err != nil {
-		return nil, err
-	}
-	log, err := system.Target(filepath.Join(cfg.Dir, LogFile))
-	if err != nil {
-		return nil, err
-	}
-	if err := os.Truncate(log, 0); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, err
-	}
-	if snapshots.newest != nil {
-		snapshots.others = append(snapshots.others, filepath.Join(cfg.Dir, snapshotsDir, snapshots.newest.meta.ID))
-	}
-	if err := removeAll(snapshots.others); err != nil {
-		return nil, err
-	}
-	f := &Folder{cfg: cfg, log: newLogContent()}
-	if err := f.begin(new(found)); err != nil {
-		return nil, errors.Join(err, f.closeFile())
-	}
-	return f, nil
 }
 
 // removeAll durably deletes snapshots.
