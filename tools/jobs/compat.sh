@@ -61,13 +61,13 @@ job-loads() { ## no caller fares clearly worse under load than with releases 6 a
 	tools/compat/loads/run ${FROM:-50c76de ${all##* 50c76de}}
 }
 
-job-upgrade() { ## a rolling upgrade, a rollback and another upgrade, under load
+job-upgrade() { ## a rolling upgrade, a rollback and another upgrade, under load; the same with crashes and moved directories
 	local release
 	for release in "${releases[@]}"; do
 		checkout "$release" || continue
 		build-older "$release" ringcore
 	done
-	RINGCORE_TEST_JOB=slow tests TestUpgradeFrom ./cli/e2e
+	RINGCORE_TEST_JOB=slow tests 'TestUpgrade(From|KeepsFiles)' ./cli/e2e
 }
 
 check() {
