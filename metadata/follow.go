@@ -206,6 +206,10 @@ func contactMS(d time.Duration) int64 {
 	return int64((d + time.Millisecond - 1) / time.Millisecond)
 }
 
+// hearsayLimit is how long a leader counts as known after the last contact that a watch has reported. Without it, nodes that
+// watch each other would name a leader for ever.
+const hearsayLimit = 10 * time.Second
+
 // Leader is the node that leads raft, as far as is known here.
 func (s *Store) Leader() (ring.NodeID, bool) {
 	if id, ok := s.raft().leader(); ok {
@@ -213,6 +217,9 @@ func (s *Store) Leader() (ring.NodeID, bool) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if age(s.heard) >= hearsayLimit {
+		return "", false
+	}
 	return s.watchedLeader, s.watchedLeader != ""
 }
 

@@ -3,6 +3,7 @@ package metadata
 import (
 	"errors"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -68,5 +69,22 @@ func TestFollowingChangesNoMembership(t *testing.T) {
 		if m, _ := st.Member(nodeID("n4")); !m.Gone() || !m.Home {
 			t.Errorf("one whose join was cleared follows, and is %s, home %t", m.Status, m.Home)
 		}
+	})
+}
+
+// Nodes outside of raft learn of the leader from each other. They must not keep a leader alive that none has heard from.
+func TestHearsayOfALeaderExpires(t *testing.T) {
+	simulate(t, func(t *testing.T, c *cluster) {
+		nodes := c.grow(8, 2)
+		nodes[0].kill()
+		outside := nodes[1].store
+		outside.hear(nodes[0].id, time.Now())
+		if leader, _ := outside.Leader(); leader != nodes[0].id {
+			t.Fatalf("the leader is %q", leader)
+		}
+		c.eventually("end of the hearsay", func() bool {
+			_, known := outside.Leader()
+			return !known
+		})
 	})
 }

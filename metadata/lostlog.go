@@ -147,7 +147,7 @@ func (s *Store) replacingLeader() (ring.NodeID, bool) {
 	return id, known && id != s.self && s.cfg.Up(id) && leader.Can(membercaps.LogReplacement) > 0
 }
 
-// replaceTimeout bounds one request for a new log. The leader commits two entries and writes a snapshot for it.
+// replaceTimeout bounds one request for a new log. The leader commits three entries and writes a snapshot for it.
 func (s *Store) replaceTimeout() time.Duration { return 4 * s.waits.rpc }
 
 func (s *Store) askForReplacement(leader ring.NodeID) (*raftfiles.Replacement, error) {
@@ -188,17 +188,22 @@ func (s *Store) snapshotWithout(ctx context.Context, id ring.NodeID) (*raftfiles
 		return nil, err
 	}
 	r := s.raft()
-	if err := r.await(ctx, r.RemoveServer(raft.ServerID(id), 0, s.waits.rpc)); err != nil {
-		return nil, fmt.Errorf("remove it: %w", err)
-	}
 	voters, _, err := r.servers()
 	if err != nil {
 		return nil, err
 	}
-	// This command has two purposes. Status and recovery must not count the node as a voter, if this leader fails next. And
-	// raft refuses a snapshot until an entry after the newest configuration has been applied.
-	if _, err := r.propose(ctx, votersCommand(voters)); err != nil {
+	// The State says first that the node does not vote. Status and recovery go by that, and must not count on a node that raft
+	// has removed. It also keeps a leader without a majority from appending the removal, which would bar the node even if its
+	// volume came back.
+	if _, err := r.propose(ctx, votersCommand(without(voters, []ring.NodeID{id}))); err != nil {
 		return nil, fmt.Errorf("note the voters: %w", err)
+	}
+	if err := r.await(ctx, r.RemoveServer(raft.ServerID(id), 0, s.waits.rpc)); err != nil {
+		return nil, fmt.Errorf("remove it: %w", err)
+	}
+	// Raft refuses a snapshot until it has applied an entry after the newest configuration.
+	if err := r.await(ctx, r.Barrier(s.waits.rpc)); err != nil {
+		return nil, fmt.Errorf("apply the removal: %w", err)
 	}
 	if err := r.await(ctx, r.Snapshot()); err != nil {
 		return nil, fmt.Errorf("take a snapshot: %w", err)

@@ -272,3 +272,39 @@ func TestRecoveryFromAFork(t *testing.T) {
 		})
 	}
 }
+
+// Both followers come back without raft's folder, while the leader still believes that it leads. It cannot heal them. The status
+// says so, and either part of its advice works.
+func TestLeaderWhoseFollowersLoseTheirLogs(t *testing.T) {
+	t.Parallel()
+	for _, remedy := range []string{"recover", "mount the first", "mount the second"} {
+		t.Run(remedy, func(t *testing.T) {
+			t.Parallel()
+			story(t, 3, func(s *site) {
+				leader, followers := s.raftRoles()
+				var volumes []string
+				for _, n := range followers {
+					s.Crash(n)
+					volumes = append(volumes, s.copyOf(s.raftFolder(n)))
+					s.Must(os.Remove(one(s.t, s.raftFolder(n), "log.bolt")))
+				}
+				for _, n := range followers {
+					_, err := s.TryRestart(n)
+					s.Must(err)
+					time.Sleep(200 * time.Millisecond)
+				}
+				s.AwaitLevel(leader, admin.Degraded, "lost raft's log", "mount it", "ringcore recover")
+				if remedy == "recover" {
+					s.Stop(leader)
+					s.Must(s.recover(s.Dir(leader)))
+				} else {
+					i := strings.Count(remedy, "second")
+					s.Stop(followers[i])
+					s.replace(s.raftFolder(followers[i]), volumes[i])
+				}
+				s.startAll()
+				s.wantHealed()
+			})
+		})
+	}
+}
