@@ -48,7 +48,7 @@ type losses struct {
 	born  time.Time
 
 	surveying system.LongLock // held by checkFolder
-	unused    bool            // the folder has no records yet; surveying guards it
+	used      bool            // the folder has records, or may get some; surveying guards it
 	nextCheck time.Time       // of the unused folder; surveying guards it
 
 	mu   sync.Mutex // guards open and its values; it is taken before the slot table's lock
@@ -240,7 +240,9 @@ const surveysAtOnce = 16
 func (ls *losses) checkFolder(ctx context.Context) error {
 	ls.surveying.Lock()
 	defer ls.surveying.Unlock()
-	if !ls.unused {
+	holdsRecords := func(name string) bool { return name != env.ConsensusLog }
+	ls.used = ls.used || ls.Disk == nil || slices.ContainsFunc(ls.Disk.Names(), holdsRecords)
+	if ls.used {
 		return nil
 	}
 	if time.Now().Before(ls.nextCheck) || ls.sharesALoss() {
@@ -260,7 +262,7 @@ func (ls *losses) checkFolder(ctx context.Context) error {
 		ls.nextCheck = time.Now().Add(time.Second)
 		return errFolderWaits
 	}
-	ls.unused = false
+	ls.used = true
 	return nil
 }
 
@@ -268,11 +270,6 @@ func (ls *losses) checkFolder(ctx context.Context) error {
 // single replaced volume would not heal by itself.
 func (ls *losses) sharesALoss() bool {
 	return slices.ContainsFunc(ls.Losses(), func(l Loss) bool { return len(l.Lost) > 1 })
-}
-
-// noticeUnusedFolder is called at the start, before any slot is filled.
-func (ls *losses) noticeUnusedFolder() {
-	ls.unused = !slices.ContainsFunc(ls.Disk.Names(), func(name string) bool { return name != env.ConsensusLog })
 }
 
 // Losses lists the slots that wait for an operator.

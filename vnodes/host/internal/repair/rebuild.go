@@ -77,7 +77,6 @@ func (rb *rebuilder) Resume() error {
 	if rb.Disk == nil {
 		return nil
 	}
-	rb.backfill.losses.noticeUnusedFolder()
 	notes, err := loadRepairs(rb.Journal)
 	if err != nil {
 		return err
