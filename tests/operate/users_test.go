@@ -223,6 +223,7 @@ func TestAuditLogAndSecrets(t *testing.T) {
 		app := withToken(t, c, "app", made.Token)
 		ops.request("PUT", "/v1/buckets/b", strings.NewReader(`{"siblings":true}`))
 		ops.request("POST", "/v1/cluster/set", strings.NewReader(`{"node":"n1","weight":2}`))
+		ops.request("POST", "/v1/cluster/accept-loss", strings.NewReader(`{"id":"0123"}`))
 		ops.status("DELETE", "/v1/users/"+made.Token) // a token in the place of a name
 		withToken(t, c, made.Token, "app").redis()    // likewise
 		ops.request("POST", "/v1/cluster/leave", strings.NewReader(`{"node":"`+made.Token+`"}`))
@@ -234,6 +235,7 @@ func TestAuditLogAndSecrets(t *testing.T) {
 			`change.* user=ops listener=http remote=127.* op="POST /v1/users" status=200 request=.*app.*write`,
 			`change.* user=ops .* op="PUT /v1/buckets/b" status=200 request=.*siblings`,
 			`change.* user=ops .* op="POST /v1/cluster/set" status=200 request=.*weight`,
+			`change.* user=ops .* op="POST /v1/cluster/accept-loss" status=409 request=.*0123`,
 			`change.* user=app .* op="DELETE /v1/kv/b"`,
 			`change.* user=app listener=resp .* op=flushdb`,
 			`refused.* user=app .* op="POST /v1/cluster/leave" err="forbidden`,
