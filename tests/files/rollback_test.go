@@ -1,0 +1,65 @@
+package files
+
+import (
+	"encoding/json"
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/internal/node"
+	toolkit "github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/storage"
+)
+
+// Release 8 replaces a partition's file without a note, and crashes before it has renewed the folder's mark. The next
+// upgrade takes that file as it is. Without such a run in between, the same file is refused.
+func TestFileReplacedByRelease8(t *testing.T) {
+	t.Parallel()
+	for _, rolledBack := range []bool{true, false} {
+		story(t, 1, func(s *site) {
+			n := s.members[0]
+			id := storage.Identity{ClusterID: s.id, NodeID: string(n.Info().ID), Service: "kv", Partition: 1}
+			s.Stop(n)
+			s.copyIntoNewFile(n, id, "kv/p0001.bolt")
+			if rolledBack {
+				s.dropUnknownFields(n)
+			}
+			n = s.Restart(n)
+			if rolledBack {
+				s.wantHealed()
+				return
+			}
+			s.AwaitLevel(n, admin.Unavailable, "1 partition of service kv on n1 cannot be read")
+		})
+	}
+}
+
+// copyIntoNewFile gives a stopped node's store another file with the same records, and leaves the journal as it is.
+func (s *site) copyIntoNewFile(n *node.Node, id storage.Identity, name string) {
+	disk, err := storage.OpenDisk(one(s.t, s.Dir(n), vnodesFolder), storage.Options{})
+	s.Must(err)
+	former, err := disk.Open(id, name)
+	s.Must(err)
+	next, err := disk.Create(id, name+".copy")
+	s.Must(err)
+	s.Must(former.Ascend(nil, func(key []byte, r toolkit.Record) bool {
+		next.Append([]storage.Write{{Key: key, Record: r}}, func(error) {}) // Sync reports a failure
+		return true
+	}))
+	s.Must(errors.Join(next.Sync(), storage.Replace(former, next), disk.Close()))
+}
+
+// dropUnknownFields rewrites node.json as a start of release 8 does.
+func (s *site) dropUnknownFields(n *node.Node) {
+	path := filepath.Join(s.Dir(n), "node.json")
+	text, err := os.ReadFile(path)
+	s.Must(err)
+	var fields map[string]any
+	s.Must(json.Unmarshal(text, &fields))
+	delete(fields, "notes_since")
+	delete(fields, "crc32c")
+	text, err = json.Marshal(fields)
+	s.Must(errors.Join(err, os.WriteFile(path, text, 0o600)))
+}
