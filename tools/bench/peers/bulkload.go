@@ -79,7 +79,11 @@ func (l *bulkLoader) node(ctx context.Context, dir string) error {
 	if err := errors.Join(err, json.Unmarshal(raw, &id)); err != nil {
 		return err
 	}
-	disk, err := storage.OpenDisk(filepath.Join(dir, "clusters", id.ClusterID, "vnodes"), storage.Options{Logger: slog.New(slog.DiscardHandler)})
+	folder := filepath.Join(dir, "clusters", id.ClusterID, "vnodes")
+	if err := unsealNotes(folder); err != nil {
+		return err
+	}
+	disk, err := storage.OpenDisk(folder, storage.Options{Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		return err
 	}
@@ -91,6 +95,15 @@ func (l *bulkLoader) node(ctx context.Context, dir string) error {
 		g.Go(func() error { return l.file(ctx, disk, id) })
 	}
 	return errors.Join(g.Wait(), disk.Close())
+}
+
+// unsealNotes has the node's next start note its files anew. It would otherwise refuse them, as not the ones that it has written.
+func unsealNotes(folder string) error {
+	journal, err := storage.OpenJournal(filepath.Join(folder, "journal.bolt"))
+	if err != nil {
+		return err
+	}
+	return errors.Join(journal.Set("notes", nil), journal.Close())
 }
 
 func (l *bulkLoader) file(ctx context.Context, disk *storage.Disk, id storage.Identity) error {
