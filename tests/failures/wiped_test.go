@@ -46,7 +46,16 @@ func forgetFiles(dir string) error {
 	for _, name := range journal.Files() {
 		err = errors.Join(err, disk.Remove(name), journal.UnmarkFile(name))
 	}
-	return errors.Join(err, disk.Close(), journal.Close())
+	return errors.Join(err, disk.Close(), journal.Close(), forgetNotes(dir))
+}
+
+// forgetNotes has the node trust the files that it finds, as after an upgrade.
+func forgetNotes(dir string) error {
+	journal, err := host.OpenJournal(filepath.Join(dir, "journal.bolt"))
+	if err != nil {
+		return err
+	}
+	return errors.Join(journal.Set("notes", nil), journal.Close())
 }
 
 // putEverywhere writes the keys from to to-1 to all replicas.
@@ -99,14 +108,16 @@ func TestWipedReplicaComesBack(t *testing.T) {
 		putEverywhere(t, n1, records/4, records, padding+"second")
 		time.Sleep(inFlight)
 		deleteFiles := func(dir string) error { return os.RemoveAll(filepath.Join(dir, "kv")) }
+		setBack := func(dir string) error {
+			return errors.Join(deleteFiles(dir), os.CopyFS(filepath.Join(dir, "kv"), os.DirFS(older)))
+		}
 		for _, wipe := range []struct {
 			what    string
 			do      func(dir string) error
 			noticed bool // by the node, which then rebuilds the slots
 		}{
-			{"older files", func(dir string) error {
-				return errors.Join(deleteFiles(dir), os.CopyFS(filepath.Join(dir, "kv"), os.DirFS(older)))
-			}, false},
+			{"older files without notes", func(dir string) error { return errors.Join(setBack(dir), forgetNotes(dir)) }, false},
+			{"older files", setBack, true},
 			{"forgotten files", forgetFiles, false},
 			{"deleted files", deleteFiles, true},
 			{"all deleted", os.RemoveAll, true},
