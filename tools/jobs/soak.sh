@@ -71,6 +71,10 @@ job-healing() { ## interrupt the replacement of a lost log of raft after each me
 	"$GO" test -vet=off -count=1 -v -timeout 60m -run "^TestInterruptedHealing\$/${ONLY:-}" ./metadata
 }
 
+job-mounts() { ## a volume at each level of the data directory is absent, returns or is old, on one, two and all nodes; ONLY=kv,old
+	"$GO" test -vet=off -count=1 -timeout 60m -run "^TestMounts\$/${ONLY:-}" ./tests/files
+}
+
 job-anti-entropy() { ## wiped and diverged replicas converge; COUNT=100000 records
 	RINGCORE_TEST_COUNT=${COUNT:-100000} tests 'Test(WipedReplicaComesBack|DivergedReplicasConverge)' \
 		./vnodes/host/internal/repair ./tests/failures
