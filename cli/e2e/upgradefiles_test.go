@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -204,5 +205,62 @@ func wantNoAlarm(t *testing.T, p *process) {
 		if n, err := p.metric(name); n != 0 || err != nil {
 			t.Errorf("%s has %s = %v: %v", p.name, name, n, err)
 		}
+	}
+}
+
+// Release 8 heals a lost log of raft in a way that is unsafe. So between it and later releases the node stays without a
+// log, and the status says which node to upgrade.
+func TestUpgradeEndsTheWaitForARaftLog(t *testing.T) {
+	old := previousRelease(t)
+	for name, x := range map[string]struct{ others, loser string }{"older leader": {old, ""}, "older follower": {"", old}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			nodes := smallCluster(t, 3, x.others)
+			var members []admin.MemberView
+			if err := nodes[0].get("/v1/members", &members); err != nil {
+				t.Fatal(err)
+			}
+			follower := members[slices.IndexFunc(members, func(m admin.MemberView) bool { return !m.Leader })]
+			i := slices.IndexFunc(nodes, func(p *process) bool { return p.name == follower.Name })
+			loser, others := nodes[i], slices.Delete(slices.Clone(nodes), i, i+1)
+			loser.stop()
+			logs, err := filepath.Glob(filepath.Join(loser.dir(), "clusters", "*", "raft", "log.bolt"))
+			if len(logs) != 1 || os.Remove(logs[0]) != nil {
+				t.Fatal(logs, err)
+			}
+			loser.with(x.loser)
+			loser.start(loser.places()...)
+
+			asked, older := loser, others
+			if x.loser == old {
+				asked, older = others[0], []*process{loser}
+			}
+			advisesUpgrade := func() error {
+				var s admin.StatusView
+				if err := asked.get("/v1/cluster/status", &s); err != nil {
+					return err
+				}
+				lost := slices.ContainsFunc(s.Checks, func(c admin.NodeCheck) bool { return c.Node == loser.name && c.Name == "raft" })
+				text, _, _ := asked.ringcore("cluster", "status")
+				names := func(p *process) bool { return strings.Contains(text, "upgrade "+p.name) }
+				if !lost || s.Healthy || !slices.ContainsFunc(older, names) {
+					return errors.New(text)
+				}
+				return nil
+			}
+			until(t, "the status says what to upgrade", advisesUpgrade)
+			others[0].ok("bucket", "set", "meanwhile", "siblings=true")
+			until(t, "the status still says so", advisesUpgrade)
+
+			for _, p := range older {
+				p.stop()
+				p.with("")
+				p.start(p.places()...)
+			}
+			awaitWhole(t, nodes)
+			if got := loser.ok("bucket", "get", "meanwhile"); !strings.Contains(got, "true") {
+				t.Errorf("the bucket's properties are %s", got)
+			}
+		})
 	}
 }

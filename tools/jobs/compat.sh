@@ -67,7 +67,7 @@ job-upgrade() { ## a rolling upgrade, a rollback and another upgrade, under load
 		checkout "$release" || continue
 		build-older "$release" ringcore
 	done
-	RINGCORE_TEST_JOB=slow tests 'TestUpgrade(From|KeepsFiles)' ./cli/e2e
+	RINGCORE_TEST_JOB=slow tests 'TestUpgrade(From|KeepsFiles|EndsTheWaitForARaftLog)' ./cli/e2e
 }
 
 check() {
