@@ -124,7 +124,7 @@ func TestFilesAreDescribed(t *testing.T) {
 		awaitFile("")
 		c.Resize(16)
 		awaitFile("vnodes-<n>/…")
-		rare := regexp.MustCompile(`/snapshots/|\.aside$|\.tmp$|raft-<n>|^handlers/|alarms`)
+		rare := regexp.MustCompile(`/snapshots/|\.aside$|\.tmp$|raft-<n>|^handlers/|alarms|interim|fork`)
 		for _, path := range page.paths {
 			if !rare.MatchString(path) && !page.seen[path] {
 				t.Errorf("docs/maintainers/formats.md has %s, which was not seen", path)

@@ -7,7 +7,9 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
+	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/internal/node"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
@@ -37,15 +39,11 @@ func withLink(t *testing.T, pattern string, story func(t *testing.T, c linkedNod
 	})
 }
 
-// wantRefusal starts the node while the link's target is away. If mountPoint is set, an empty folder is in its place.
-func (c linkedNode) wantRefusal(mountPoint bool) {
+// wantRefusal starts the node while the link's target is away.
+func (c linkedNode) wantRefusal() {
 	c.Must(os.Rename(c.target, c.target+"-away"))
-	if mountPoint {
-		c.Must(os.Mkdir(c.target, 0o700))
-	}
 	_, err := c.TryRestart(c.killed)
 	c.WantError(err, c.link, c.target, "mount")
-	c.Must(os.RemoveAll(c.target))
 	c.Must(os.Rename(c.target+"-away", c.target))
 }
 
@@ -56,7 +54,7 @@ func TestAnyPartOfADataDirectoryMayBeALink(t *testing.T) {
 		"clusters/*/vnodes", "clusters/*/vnodes/journal.bolt", "clusters/*/vnodes/log", "clusters/*/vnodes/kv", "clusters/*/vnodes/kv/*",
 	} {
 		withLink(t, pattern, func(t *testing.T, c linkedNode) {
-			c.wantRefusal(false)
+			c.wantRefusal()
 			n := c.Restart(c.killed)
 			c.WantFilled(30, "new", n)
 			n = c.Restart(n)
@@ -69,11 +67,19 @@ func TestAnyPartOfADataDirectoryMayBeALink(t *testing.T) {
 	}
 }
 
-func TestLinkToAnEmptyMountPointStopsTheStart(t *testing.T) {
+// The node runs without its volume, serves nothing from the mount point, and has all writes when the volume returns.
+func TestLinkToAnEmptyMountPointLosesNothing(t *testing.T) {
 	t.Parallel()
 	for _, pattern := range []string{"clusters/*/vnodes/log", "clusters/*/vnodes/kv"} {
 		withLink(t, pattern, func(_ *testing.T, c linkedNode) {
-			c.wantRefusal(true)
+			c.Must(os.Rename(c.target, c.target+"-away"))
+			c.Must(os.Mkdir(c.target, 0o700))
+			n := c.Restart(c.killed)
+			c.AwaitLevel(n, admin.Unavailable, "not mounted")
+			time.Sleep(time.Minute)
+			c.Stop(n)
+			c.Must(os.RemoveAll(c.target))
+			c.Must(os.Rename(c.target+"-away", c.target))
 			c.WantFilled(30, "new", c.Restart(c.killed))
 		})
 	}
