@@ -65,14 +65,14 @@ func (s *Store) digest() digest {
 	return newest.cachedDigest()
 }
 
-// digestAt returns the digest of the State that this node has lately had at an epoch.
-func (s *Store) digestAt(epoch ring.Epoch) (_ digest, known bool) {
+// stateAt returns the State that this node has lately had at an epoch.
+func (s *Store) stateAt(epoch ring.Epoch) (_ digested, known bool) {
 	s.mu.Lock()
 	history := s.history
 	s.mu.Unlock()
 	i := slices.IndexFunc(history, func(old digested) bool { return old.Epoch == epoch })
 	if i < 0 {
-		return digest{}, false
+		return digested{}, false
 	}
-	return history[i].cachedDigest(), true
+	return history[i], true
 }

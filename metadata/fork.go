@@ -94,7 +94,7 @@ func (s *Store) saveFork() error {
 // from the one that this node has had at that epoch.
 func (s *Store) compare(from ring.NodeID, c *watchCall) (differs bool) {
 	st := s.State()
-	if !st.Current(from) || !st.Current(s.self) { // a former member's State lacks the users
+	if !st.Current(from) || !st.Current(s.self) {
 		return false
 	}
 	if c.Fork != "" {
@@ -103,8 +103,11 @@ func (s *Store) compare(from ring.NodeID, c *watchCall) (differs bool) {
 	s.mu.Lock()
 	s.othersEpoch = max(s.othersEpoch, c.Digest.Epoch)
 	s.mu.Unlock()
-	own, known := s.digestAt(c.Digest.Epoch)
-	if !known || own == c.Digest {
+	own, known := s.stateAt(c.Digest.Epoch)
+	if !known || !own.Current(from) || !own.Current(s.self) { // a former member's State lacks the users
+		return false
+	}
+	if own.cachedDigest() == c.Digest {
 		return false
 	}
 	s.noteFork(fmt.Sprintf("%s and %s have different versions of epoch %d", st.NameOf(from), s.cfg.Self.Name, own.Epoch))

@@ -1,13 +1,16 @@
 package metadata
 
 import (
+	"encoding/json"
 	"errors"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/auth"
 	"github.com/ringcore/ringcore/internal/testkit/committed"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -125,4 +128,60 @@ func TestDigestIsStable(t *testing.T) {
 	if st.digest() != want || decoded.digest() != want {
 		t.Errorf("%#v, and decoded %#v", st.digest(), decoded.digest())
 	}
+}
+
+// A leader whose FSM lags hears of a State that it has not applied, and checks its log again. If that check times out, the
+// leader must repeat it, although the FSM has caught up with that State meanwhile.
+func TestLeaderOutlastsASlowCheckOfItsLog(t *testing.T) {
+	simulate(t, func(t *testing.T, c *cluster) {
+		stalls := make(chan time.Duration, 2) // of n1's next commands
+		c.tune = func(cfg *Config) {
+			if cfg.Self.ID != nth(0) {
+				return
+			}
+			cfg.Applied = func(uint64, uint64) {
+				if len(stalls) > 0 {
+					time.Sleep(<-stalls)
+				}
+			}
+		}
+		nodes := c.grow(8, 3)
+		leader, follower := nodes[0], nodes[1]
+		stalls <- time.Second
+		stalls <- 2 * leader.store.waits.rpc
+		for _, command := range []Command{Bucket("first", wire.BucketChange{Siblings: new(true)}), Confirm()} {
+			text, err := json.Marshal(command.stamped())
+			must(t, err)
+			leader.store.raft().Apply(text, 0)
+		}
+		follower.await("change", func(st *State) bool { return st.Buckets["first"].Siblings })
+		_, err := follower.store.probe(leader.id)
+		must(t, err)
+
+		must(t, leader.store.raft().Barrier(0).Error()) // the stalls are over
+		follower.propose(Bucket("second", wire.BucketChange{Siblings: new(true)}))
+	})
+}
+
+// A node that has left keeps the users that it knew, so its State differs from the members'. That proves nothing, even if its
+// call arrives when it is a member again.
+func TestStateOfAFormerMemberIsNoFork(t *testing.T) {
+	simulate(t, func(t *testing.T, c *cluster) {
+		n1 := c.grow(8, 1)[0]
+		n1.propose(StageJoin(testMember("n2")))
+		staged := n1.store.State()
+		_, token := auth.NewToken("app")
+		n1.propose(AddUser("app", auth.Grant{Role: auth.Read}, token, time.Now()), ClearPlan())
+		n2 := c.start("n2", staged)
+		n2.status(n2.id, StatusLeft)
+		call, err := json.Marshal(watchCall{Probe: true, Digest: n2.store.digest()})
+		must(t, err)
+
+		n1.propose(StageJoin(testMember("n2")))
+		_, err = n1.store.Serve(t.Context(), wire.OpWatch, n2.id, 0, call)
+		must(t, err)
+		if evidence := n1.store.Fork(); evidence != "" {
+			t.Fatal(evidence)
+		}
+	})
 }

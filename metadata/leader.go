@@ -18,21 +18,18 @@ func (s *Store) lead() {
 	defer tick.Stop()
 	stalled := overdue[string]{patience: s.waits.stalled}
 	var placer placer
-	var caughtUp *raftNode // the run of raft that leads, when all that earlier leaders committed is applied here
+	var checked *raftNode // the run of raft for which s.leading was last set
 	for {
 		changed := s.Changed()
 		run := s.raft()
 		switch {
 		case !run.leads() || s.Fork() != "":
 			run.transferring.Store(0)
-			caughtUp = nil
 			s.leading.Store(false)
-		case caughtUp != run || s.isAheadOf(run):
-			tookOver := s.takeOver(run)
-			if tookOver {
-				caughtUp = run
-			}
-			s.leading.Store(tookOver)
+		case !s.leading.Load() || checked != run || s.isAheadOf(run):
+			s.leading.Store(false) // nothing is decided on a log that is in doubt
+			checked = run
+			s.leading.Store(s.takeOver(run))
 		default:
 			placing := s.placeUnused(&placer)
 			stalled.observe(s.State().blockedTransfers(s.cfg.Up), time.Now())

@@ -37,8 +37,8 @@ import (
 // towards each configuration that any node may still hold:
 //
 //   - X itself holds none from before its removal. Raft reads only the entries after the snapshot, and no leader of term T
-//     or later has reason to send earlier ones. X refuses the leaders of earlier terms, since it begins in term T. So it
-//     campaigns only after it has been promoted again.
+//     or later has reason to send earlier ones. X refuses the leaders of earlier terms, since it begins in term T. An older
+//     snapshot may still be under way, but the folder never takes one. So X campaigns only after it has been promoted again.
 //   - A node that holds an older configuration, which may still count X as a voter, lacks the removal. Its log ends before
 //     X's snapshot, so X refuses it its vote, as X's old log would have.
 //   - A vote that X cast before the loss went to a candidate without the removal, which can no longer win. So it does no harm
