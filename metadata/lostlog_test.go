@@ -81,8 +81,7 @@ func TestInterruptedHealing(t *testing.T) {
 		t.Run(c.String(), func(t *testing.T) {
 			t.Parallel()
 			s := c.prepare(t)
-			trials := 0
-			for i, reached := first, true; reached && !t.Failed(); i += stride {
+			try := func(i int) (reached bool) {
 				how, at := interruptions[i%len(interruptions)], 1+i/len(interruptions)
 				simulate(t, func(t *testing.T, c *cluster) {
 					t.Cleanup(func() {
@@ -92,9 +91,13 @@ func TestInterruptedHealing(t *testing.T) {
 					})
 					reached = s.try(newHealing(c), how, at)
 				})
+				return reached
+			}
+			trials := 0
+			for i := first; !t.Failed() && try(i); i += stride {
 				trials++
 			}
-			if trials < 2 {
+			if trials == 0 && !try(first/len(interruptions)) { // between two releases, a healing may be shorter than the stride
 				t.Error("the healing was never interrupted")
 			}
 			if testenv.Soaking() {
