@@ -46,11 +46,7 @@ func (e *Env) endInterim() error {
 	return errors.Join(e.Disk.Rename(st, ConsensusLog), st.Close())
 }
 
-func (e *Env) needsInterim() bool {
-	blocked := e.Disk.Corrupt()
-	hasIntactSlot := slices.ContainsFunc(e.Disk.Names(), func(name string) bool { return !isHints(name) && blocked[name] == nil })
-	return blocked[ConsensusLog] != nil && !hasIntactSlot
-}
+func (e *Env) needsInterim() bool { return e.Disk.Corrupt()[ConsensusLog] != nil && !e.hasIntactSlot() }
 
 // ConsensusFile returns the name under which this run keeps the consensus log.
 func (e *Env) ConsensusFile() string {
@@ -65,6 +61,10 @@ func isHints(name string) bool { return path.Base(path.Dir(name)) == "hints" }
 // MarkInUse must precede the first write that the node stores for one of its slots, be it as a record or as an entry of
 // the consensus log.
 func (e *Env) MarkInUse() error {
+	if err := e.CheckFolder(); err != nil {
+		return err
+	}
+	e.ReleaseFolder()
 	if err := e.giveUpBlockedLog(); err != nil {
 		return err
 	}

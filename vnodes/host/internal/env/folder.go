@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/ringcore/ringcore/internal/platform/datadir"
@@ -47,6 +48,9 @@ type folder struct {
 
 	marking system.LongLock
 	marked  bool // it has got a mark of its own since it was opened; guarded by marking
+
+	bare   atomic.Bool // it has no intact slot, so it may stand in for a volume that is not mounted
+	wanted atomic.Bool // see HoldFolder
 
 	// These do not change after Open.
 	found   datadir.Mark // what it was found with
@@ -176,6 +180,7 @@ func (e *Env) distrust(state folderState) error {
 func (e *Env) adoptFolder(state folderState) error {
 	e.folder.held = [...]datadir.Held{datadir.Hold(e.Config.Dir), datadir.Hold(filepath.Join(e.Config.Dir, journal.File))}
 	e.folder.inUse = slices.ContainsFunc(e.Disk.Names(), holdsRecords)
+	e.folder.bare.Store(!e.hasIntactSlot())
 	switch {
 	case state.isDistrusted(), e.folder.inUse && !e.folder.current: // else WatchFiles does it, and the start does not wait
 		return e.renewMark()
@@ -189,10 +194,13 @@ func (e *Env) beforeCreate(name string) error {
 	switch {
 	case !holdsRecords(name):
 		return nil
-	case isHints(name):
-		return e.renewMark()
+	case !isHints(name):
+		return e.MarkInUse()
 	}
-	return e.MarkInUse()
+	if err := e.CheckFolder(); err != nil {
+		return err
+	}
+	return e.renewMark()
 }
 
 // renewMark gives the folder a new mark, unless it has got one since it was opened. That must precede the first write that is

@@ -6,14 +6,10 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
-	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
@@ -47,12 +43,9 @@ type losses struct {
 	slots *slot.Table
 	born  time.Time
 
-	surveying system.LongLock // held by checkFolder
-	used      bool            // the folder has records, or may get some; surveying guards it
-	nextCheck time.Time       // of the unused folder; surveying guards it
-
-	mu   sync.Mutex // guards open and its values; it is taken before the slot table's lock
-	open map[service.VnodeID]*openLoss
+	mu      sync.Mutex // guards the maps and their values; it is taken before the slot table's lock
+	open    map[service.VnodeID]*openLoss
+	holders map[service.VnodeID]bool // see hold
 }
 
 // openLoss is what is known of a slot that has lost records, until it is filled.
@@ -66,10 +59,7 @@ type openLoss struct {
 	lacking  []ring.NodeID // as lost, but also while some voters do not answer
 }
 
-var (
-	errTooFewReplicas = errors.New("too few other replicas have their records")
-	errFolderWaits    = errors.New("the folder is empty, and may be the mount point of a volume that other partitions wait for")
-)
+var errTooFewReplicas = errors.New("too few other replicas have their records")
 
 // begin notes that a slot has lost records.
 func (ls *losses) begin(id service.VnodeID) {
@@ -77,6 +67,7 @@ func (ls *losses) begin(id service.VnodeID) {
 	defer ls.mu.Unlock()
 	if ls.open[id] == nil {
 		ls.open[id] = new(openLoss)
+		ls.hold(id, true)
 		ls.setUnproven(id, true)
 	}
 }
@@ -86,7 +77,22 @@ func (ls *losses) end(id service.VnodeID) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	delete(ls.open, id)
+	ls.hold(id, false)
 	ls.setUnproven(id, false)
+}
+
+// hold notes whether a slot may need this node's volume back; see env.Env.HoldFolder. mu is held.
+//
+// That is so until its first survey, and then while another voter lacks its records too. A sole replica does not hold the
+// folder, or a single replaced volume would not heal by itself. Nor does a voter that stays down. If that has lost its
+// volume too, it finds this node's slot incomplete when it starts, and holds its own folder.
+func (ls *losses) hold(id service.VnodeID, holds bool) {
+	if holds {
+		ls.holders[id] = true
+	} else {
+		delete(ls.holders, id)
+	}
+	ls.HoldFolder(len(ls.holders) > 0)
 }
 
 func (ls *losses) setUnproven(id service.VnodeID, to bool) {
@@ -152,7 +158,7 @@ func (ls *losses) permit(ctx context.Context, id service.VnodeID) error {
 	ls.begin(id)
 	err := ls.survey(ctx, id)
 	if err == nil {
-		err = ls.checkFolder(ctx)
+		err = ls.CheckFolder()
 	}
 	ls.setUnproven(id, err != nil)
 	return err
@@ -180,7 +186,7 @@ func (ls *losses) survey(ctx context.Context, id service.VnodeID) error {
 	}
 	enough := ls.suffice(id, held)
 	slices.Sort(lost)
-	ls.noteSurvey(id, r, lost, !enough && silent == nil)
+	ls.noteSurvey(id, r, lost, enough, silent == nil)
 	if enough {
 		return nil
 	}
@@ -203,18 +209,20 @@ func (ls *losses) acceptIfForced(id service.VnodeID, r *ring.Ring) {
 }
 
 // noteSurvey notes which voters lack their records under the ring r, and whether the slot therefore waits for an operator.
-func (ls *losses) noteSurvey(id service.VnodeID, r *ring.Ring, lost []ring.NodeID, waits bool) {
+func (ls *losses) noteSurvey(id service.VnodeID, r *ring.Ring, lost []ring.NodeID, enough, allAnswered bool) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	x := ls.open[id]
 	if x == nil {
 		return
 	}
-	if time.Since(ls.born) > env.DiscoveryTime { // until then r may lack a removal from before the loss
+	starting := time.Since(ls.born) <= env.DiscoveryTime
+	ls.hold(id, !enough && (len(lost) > 1 || starting && !allAnswered))
+	if !starting { // until then r may lack a removal from before the loss
 		x.surveyed = r
 		x.lacking = lost
 	}
-	if !waits {
+	if enough || !allAnswered {
 		lost = nil
 	}
 	if slices.Equal(x.lost, lost) {
@@ -227,49 +235,6 @@ func (ls *losses) noteSurvey(id service.VnodeID, r *ring.Ring, lost []ring.NodeI
 		ls.Log.Error("too many replicas have lost their records: the partition waits for them, or for ringcore cluster accept-loss",
 			"service", ls.Services[id.Service].Name, "partition", id.Partition, "nodes", lost)
 	}
-}
-
-// surveysAtOnce limits the slots that checkFolder asks about concurrently.
-const surveysAtOnce = 16
-
-// checkFolder keeps an empty folder empty while any of its slots waits for an operator. The first record that is stored
-// there makes the volume stale which belongs in its place, and that volume could then no longer end the wait.
-//
-// A node that is down does not hold the folder. If that has lost its volume too, it finds this node's slot incomplete when
-// it starts, and keeps its own folder empty.
-func (ls *losses) checkFolder(ctx context.Context) error {
-	ls.surveying.Lock()
-	defer ls.surveying.Unlock()
-	holdsRecords := func(name string) bool { return name != env.ConsensusLog }
-	ls.used = ls.used || ls.Disk == nil || slices.ContainsFunc(ls.Disk.Names(), holdsRecords)
-	if ls.used {
-		return nil
-	}
-	if time.Now().Before(ls.nextCheck) || ls.sharesALoss() {
-		return errFolderWaits
-	}
-	ls.mu.Lock()
-	ids := slices.Collect(maps.Keys(ls.open))
-	ls.mu.Unlock()
-	starting := time.Since(ls.born) < env.DiscoveryTime
-	var surveys errgroup.Group
-	surveys.SetLimit(surveysAtOnce)
-	for _, id := range ids {
-		surveys.Go(func() error { return ls.survey(ctx, id) })
-	}
-	unanswered := surveys.Wait() != nil
-	if unanswered && starting || ls.sharesALoss() || ctx.Err() != nil {
-		ls.nextCheck = time.Now().Add(time.Second)
-		return errFolderWaits
-	}
-	ls.used = true
-	return nil
-}
-
-// sharesALoss reports whether a slot with other replicas waits for an operator. A sole replica does not hold the folder, or a
-// single replaced volume would not heal by itself.
-func (ls *losses) sharesALoss() bool {
-	return slices.ContainsFunc(ls.Losses(), func(l Loss) bool { return len(l.Lost) > 1 })
 }
 
 // Losses lists the slots that wait for an operator.
@@ -299,6 +264,7 @@ func (ls *losses) AcceptLosses(seen []string) {
 		if x.id != "" && ids[x.id] {
 			ls.Log.Warn("loss accepted", "service", ls.Services[id.Service].Name, "partition", id.Partition, "nodes", x.lost)
 			*x = openLoss{accepted: x.lost}
+			ls.ReleaseFolder()
 		}
 	}
 }

@@ -25,6 +25,7 @@ type rebuilder struct {
 	Needs
 	backfill    *backfill
 	antiEntropy *antiEntropy
+	resumed     chan struct{} // closed when all losses of the start are known, any of which may hold the folder
 
 	mu      sync.Mutex // held to change a slot's stage; taken before the slot table's lock
 	running map[service.VnodeID]*rebuild
@@ -122,6 +123,7 @@ func (rb *rebuilder) Resume() error {
 // startResumed starts the rebuilds that Resume has found. It returns when their slots know of their loss, so that none of
 // them votes as if it had its records.
 func (rb *rebuilder) startResumed() {
+	defer close(rb.resumed)
 	rb.mu.Lock()
 	for _, x := range rb.running {
 		rb.start(x)
@@ -152,6 +154,7 @@ func (rb *rebuilder) start(x *rebuild) {
 	key := fmt.Sprintf("repair-%d-%d-%d", x.id.Service, x.id.Partition, rb.repairNo.Add(1))
 	step := ring.Step{Kind: transfer.KindRepair, Partition: x.id.Partition, To: rb.Node}
 	rb.Jobs.Start(key, journal.Session{Step: step}, func(ctx context.Context, d *transfer.Job) {
+		<-rb.resumed
 		for wait := (system.Backoff{First: 50 * time.Millisecond, Limit: 2 * time.Second}); ; {
 			done, err := rb.attempt(ctx, d, x)
 			if done || ctx.Err() != nil {

@@ -58,14 +58,16 @@ type Part struct {
 // New returns the part. It does nothing before Start.
 func New(n Needs) *Part {
 	e := n.Slots.Env
-	ls := &losses{Env: e, slots: n.Slots, born: time.Now(), open: make(map[service.VnodeID]*openLoss)}
+	ls := &losses{
+		Env: e, slots: n.Slots, born: time.Now(), open: make(map[service.VnodeID]*openLoss), holders: make(map[service.VnodeID]bool),
+	}
 	bf := &backfill{Env: e, Needs: n, due: make(chan struct{}, 1), losses: ls}
 	cp := &comparer{
 		Env: e, Needs: n, losses: ls, rate: env.FixedThrottle(e.Config.CompareBytes),
 		busy: make(map[ring.Partition]bool), last: make(map[ring.Partition]time.Time),
 	}
 	ae := &antiEntropy{Env: e, slots: n.Slots, comparer: cp, gc: &tombstoneGC{Env: e, Needs: n}, urgent: make(map[ring.Partition]urgency)}
-	rb := &rebuilder{Env: e, Needs: n, backfill: bf, antiEntropy: ae, running: make(map[service.VnodeID]*rebuild)}
+	rb := &rebuilder{Env: e, Needs: n, backfill: bf, antiEntropy: ae, running: make(map[service.VnodeID]*rebuild), resumed: make(chan struct{})}
 	return &Part{bf, rb, cp, ae, ls}
 }
 

@@ -1,0 +1,30 @@
+package env
+
+import (
+	"slices"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+)
+
+// A folder without any intact slot may stand in for a volume that is not mounted. The first record, hint or entry that is
+// stored there makes that volume stale, or gives up the consensus log that is blocked without it. The volume could then no
+// longer end a partition's wait. So such a folder stores nothing while a partition may need the volume.
+
+func (e *Env) hasIntactSlot() bool {
+	blocked := e.Disk.Corrupt()
+	return slices.ContainsFunc(e.Disk.Names(), func(name string) bool { return holdsRecords(name) && !isHints(name) && blocked[name] == nil })
+}
+
+// HoldFolder says whether some partition may need this node's lost records back.
+func (e *Env) HoldFolder(wanted bool) { e.folder.wanted.Store(wanted) }
+
+// ReleaseFolder gives up the volume that the folder may stand in for. HoldFolder has no effect from then on.
+func (e *Env) ReleaseFolder() { e.folder.bare.Store(false) }
+
+// CheckFolder returns an error while the folder must store nothing.
+func (e *Env) CheckFolder() error {
+	if e.folder.bare.Load() && e.folder.wanted.Load() {
+		return wire.Errorf(wire.Unavailable, "this node stores nothing for now: some partitions wait for its records, whose volume may not be mounted")
+	}
+	return nil
+}
