@@ -8,8 +8,11 @@ import (
 	"testing"
 
 	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/node"
+	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 	toolkit "github.com/ringcore/ringcore/vnodes"
+	"github.com/ringcore/ringcore/vnodes/kv"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
@@ -62,4 +65,27 @@ func (s *site) dropUnknownFields(n *node.Node) {
 	delete(fields, "crc32c")
 	text, err = json.Marshal(fields)
 	s.Must(errors.Join(err, os.WriteFile(path, text, 0o600)))
+}
+
+// Under release 8, an operator has deleted the folder of a service that no longer runs. No status shows that loss, so the
+// commit log must not be kept for it.
+func TestDeletedFolderOfAnIdleServiceKeepsNoLog(t *testing.T) {
+	t.Parallel()
+	story(t, 1, func(s *site) {
+		n := s.members[0]
+		_, err := n.Command(s.t.Context(), "register", wire.Call{Key: []byte("key"), Body: []byte("value")})
+		s.Must(err)
+		s.Stop(n)
+		s.Must(os.RemoveAll(one(s.t, s.Dir(n), vnodesFolder+"/register")))
+		s.dropUnknownFields(n)
+		segments, _ := filepath.Glob(filepath.Join(s.Dir(n), vnodesFolder, "log/*.segment")) // the pattern is valid
+		n = s.Restart(n, testcluster.Services())
+		for range 48 { // more than a segment
+			s.Must(n.KV().Put(s.t.Context(), exact, []byte("large"), make([]byte, 512<<10), kv.Options{}))
+		}
+		s.Stop(n)
+		if _, err := os.Stat(segments[0]); err == nil {
+			s.t.Errorf("%s was not trimmed", segments[0])
+		}
+	})
 }

@@ -36,7 +36,13 @@ func (e *Env) useNotes(options *storage.Options, found folderState) error {
 		}
 	}
 	options.Notes = make(map[string][]byte)
-	for _, name := range slices.Concat(e.filesAtStart, e.Journal.Keys(journal.NotePrefix)) {
+	for _, name := range e.filesAtStart {
+		// If such a file is missing, the log is kept for it until its rebuild. An idle service gets none.
+		if _, _, runs := e.VnodeOfFile(name); runs {
+			options.Notes[name] = nil
+		}
+	}
+	for _, name := range e.Journal.Keys(journal.NotePrefix) {
 		options.Notes[name], _ = e.Journal.Get(journal.NotePrefix + name)
 	}
 	options.Note = func(notes map[string][]byte) error {
