@@ -45,6 +45,7 @@ var kinds = []kind{
 	{path: cluster, folder: true, records: true},
 	{path: cluster + "/state.json"},
 	{path: cluster + "/vote.json"},
+	{path: cluster + "/fork.json", plant: cluster + "/fork.json"},
 	{path: cluster + "/horizon", plant: cluster + "/horizon"},
 	{path: cluster + "/peers.json", plant: cluster + "/peers.json"},
 	{path: cluster + "/events.json", plant: cluster + "/events.json"},
