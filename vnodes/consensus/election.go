@@ -41,7 +41,7 @@ func (r *Replica) Campaign(now time.Duration) {
 	case r.votes() && !r.leasedToOther(r.self, now):
 		var flags Flags
 		if r.merge.done {
-			flags = AfterMerge
+			flags = afterMerge
 		}
 		r.beginPoll(PreVote, flags)
 		r.ask()
@@ -119,7 +119,7 @@ func (r *Replica) tally() {
 	case p.kind == AskTerm:
 		r.enterTerm(p.term + 1)
 		r.hard.Memory = Recovering
-	case r.hasTooFewLogs(&p) && p.flags&AfterMerge == 0:
+	case r.hasTooFewLogs(&p) && p.flags&afterMerge == 0:
 		r.poll = poll{}
 		r.wantMerge()
 	case p.kind == PreVote:
@@ -147,7 +147,7 @@ func (r *Replica) handleVote(q *Request, now time.Duration) (granted bool, leade
 		return false, r.me
 	case q.Flags&HandedOver == 0 && r.leasedToOther(candidate, now):
 		return false, r.config.Index(r.leaseHolder)
-	case q.Kind == PreVote && q.Flags&AfterMerge != 0 && !r.merge.done:
+	case q.Kind == PreVote && q.Flags&afterMerge != 0 && !r.merge.done:
 		r.wantMerge()
 		return false, None
 	case q.Kind == PreVote:

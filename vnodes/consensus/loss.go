@@ -2,8 +2,8 @@ package consensus
 
 import "github.com/ringcore/ringcore/metadata/ring"
 
-// An election in which all voters agree needs no intact memory. That lets a group go on after any loss, but the winner then
-// has only the longest of the logs that are left. Say a and b commit a write that c misses, and both lose their logs: c
+// A unanimous election is valid even if no voter's log is intact (see [Memory]). So a group can go on after any loss, but the
+// winner has only the longest of the remaining logs. Say a and b commit a write that c misses, and both lose their logs: c
 // wins, and denies the write. Two rules prevent that, if the host keeps its records on a disk.
 //
 // If a and b have lost their records too, the write may be gone, or be on volumes that will return. Only the host can find

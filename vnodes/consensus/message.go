@@ -27,7 +27,7 @@ const (
 	Ready      Flags = 1 << 0 // Append: the leader has committed an entry in this term and gen
 	Oldest     Flags = 1 << 1 // Append: the leader has no earlier entries
 	HandedOver Flags = 1 << 2 // Vote: the previous leader has sent TakeOver
-	AfterMerge Flags = 1 << 3 // PreVote, Vote: too few logs are intact, so a voter must have merged the others' records
+	afterMerge Flags = 1 << 3 // PreVote, Vote: too few logs are intact, so a voter must have merged the others' records
 )
 
 // Request is a message from one member to another. Gen travels in the frame's header.

@@ -13,8 +13,8 @@ import (
 )
 
 // Counting all keys of a large bucket would read the whole cluster. So each partition counts up to usageExact keys of a
-// bucket, and then stops. Only usageSample counts all of its own. Hashing spreads keys evenly, so it can stand in for those
-// that stopped, with a standard error of 3% at most.
+// bucket, and then stops. Only the partition usageSample counts all of its keys. Hashing spreads keys evenly, so its count
+// is the estimate for each partition that stopped, with a standard error of 3% at most.
 //
 // Keys with a hash tag are not spread evenly: those of one tag all lie in one partition. So a partition also says whether
 // it has met a tag, and stands in only for those that say the same. Where such a stand-in is lacking, some of the

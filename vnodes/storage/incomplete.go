@@ -45,7 +45,8 @@ func (r *recovery) follow(file uint64, at wal.Position) {
 	}
 }
 
-// findHole returns why a store lacks acknowledged writes, or nil. Its entries before hole continue its file without a gap.
+// findHole returns why a store lacks acknowledged writes, or nil. hole is the position of its first gap in the log: its
+// entries before that can be replayed onto its file. It is 0 if none can, and MaxPosition if no gap is known.
 func (r *recovery) findHole(s *diskStore) (hole wal.Position, why error) {
 	d := r.disk
 	hole = wal.MaxPosition
@@ -212,7 +213,8 @@ func (s *diskStore) startAnew() error {
 	return nil
 }
 
-// noteFiles gives each file that is not blocked a note of its present state, unless it has one that is met.
+// noteFiles notes the present state of each file that has no note or the zero note, or whose loss was accepted. It skips
+// blocked files.
 func (r *recovery) noteFiles() error {
 	d := r.disk
 	changed := make(map[string]note)

@@ -46,7 +46,8 @@ func (n note) isMetBy(state *fileState) bool {
 //
 // A file that is intact may still be the wrong one: an older copy, or that of a volume which was not mounted for a while.
 // The commit log cannot show that, since it is trimmed behind whatever a file has flushed. So the log is trimmed only
-// after the notes say how far each file is flushed. At a start, a file that is missing or behind its note is blocked.
+// after the notes say how far each file is flushed. At a start, a missing file is blocked. So is one that is behind its
+// note, unless the log still has all the entries that it lacks, or Options.Incomplete accepts the loss.
 //
 // A note never claims more than its file holds, also after a crash: it is written after the file is created or flushed,
 // and deleted before the file is deleted or renamed. A file without a note is trusted, and gets one.

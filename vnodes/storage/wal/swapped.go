@@ -17,17 +17,17 @@ type check struct {
 
 // How much CheckSegment reads back: the newest entries, and those around the end that it saw last time.
 //
-// An older copy that is written over the segment leaves a hole from the copy's end up to the log's end at that moment. The
-// last entry alone does not show it, since later entries follow, and their commit writes the whole last block again. If
-// the copy is from before the last check, the hole has that check's end, or the block before it. A newer copy is found
-// unless the log has since grown by more than newestBytes; such a log is soon flushed and trimmed.
+// If an older copy is written over the segment, the entries between the copy's end and the log's end at that moment are gone.
+// Reading only the last entry would miss that hole: later entries follow it, and their commit writes the whole last block again.
+// If the copy was made before the last check, the hole includes the end that this check saw, or the block before it. If it was
+// made later, the hole is found unless the log has since grown by more than newestBytes. Such a log is soon flushed and trimmed.
 const (
 	newestBytes = 256 << 10
 	blockBytes  = 4 << 10
 )
 
 // CheckSegment returns an error if the file that takes the entries was deleted, replaced, truncated or overwritten. It
-// reads nothing while the log is idle. One goroutine at a time may call it.
+// reads nothing if the log has not grown and the file is untouched since the last call. One goroutine at a time may call it.
 func (l *Log) CheckSegment() error {
 	l.mu.Lock()
 	s := l.active

@@ -16,9 +16,10 @@ import (
 
 // The journal keeps the storage's notes, which vouch for each store's file; see storage.Options.Note.
 //
-// Releases before 9 replace and delete files, and leave the notes as they are. So the notes have a seal, and count only
-// while that is right. It names the folder's mark, which those releases renew without it. They may crash before they do,
-// so it also has Marks.NotesSince, which they drop at their start.
+// Releases before 9 replace and delete files, and leave the notes as they are. So the notes count only if no such release
+// has run since. A journal key, the seal, shows that. It has the ID of the folder's mark, and an older release renews the mark
+// without updating the seal. Such a release may crash before it renews the mark, so the seal also has Marks.NotesSince, which
+// older releases drop from node.json at their start.
 
 func (e *Env) seal(mark datadir.Mark) storage.Change {
 	return storage.Change{Key: journal.SealKey, Value: fmt.Appendf(nil, "%d %s", e.Config.Marks.NotesSince, mark.ID)}
@@ -55,7 +56,8 @@ func (e *Env) useNotes(options *storage.Options, found folderState) error {
 	return nil
 }
 
-// beginNotes deletes all notes. The hints that release 8 has listed get empty ones, unless release 7 has run since.
+// beginNotes deletes all notes. Each hint file that release 8 has listed in the journal gets an empty note, which says only that
+// the file must exist. If release 7 has run since, that list may be out of date, and is just deleted.
 func (e *Env) beginNotes() error {
 	changes := []storage.Change{e.seal(e.folder.found)}
 	for _, name := range e.Journal.Keys(journal.NotePrefix) {
@@ -82,8 +84,8 @@ func (e *Env) isSole(svc *service.Service, p ring.Partition) bool {
 	return svc.PlacedOn(r, p, e.Node) && len(svc.Voters(r, p)) == 1
 }
 
-// decideIncomplete is storage.Options.Incomplete. Only a sole replica goes on without writes, and only if the operator
-// has accepted that. Any other is rebuilt.
+// decideIncomplete is storage.Options.Incomplete. A store that lacks acknowledged writes is served only if it is the
+// partition's sole replica, and the operator has accepted the loss. Any other replica is rebuilt.
 func (e *Env) decideIncomplete(name string, found storage.Identity, why error) error {
 	if found == e.ConsensusIdentity() && e.Config.AcceptLoss && e.Transfers.Alone() {
 		return nil // no other node counts on its votes, and its entries have the newest writes

@@ -83,9 +83,10 @@ func (ls *losses) end(id service.VnodeID) {
 
 // hold notes whether a slot may need this node's volume back; see env.Env.HoldFolder. mu is held.
 //
-// That is so until its first survey, and then while another voter lacks its records too. A sole replica does not hold the
-// folder, or a single replaced volume would not heal by itself. Nor does a voter that stays down. If that has lost its
-// volume too, it finds this node's slot incomplete when it starts, and holds its own folder.
+// A slot holds the folder until its first survey, and then while too few voters have their records and another is known to
+// lack them. A sole replica does not hold it, or the replicated slots on a replaced volume would not heal by themselves.
+// A voter that is down holds it only during env.DiscoveryTime after this node's start. If that voter has lost its volume
+// too, it finds this node's slot incomplete when it starts, and holds its own folder.
 func (ls *losses) hold(id service.VnodeID, holds bool) {
 	if holds {
 		ls.holders[id] = true
@@ -127,7 +128,8 @@ func (h holdings) lower(node ring.NodeID, to transfer.Holding) {
 	}
 }
 
-// suffice reports whether a slot may be filled from voters that hold so much.
+// suffice reports whether a slot may be filled, given what the other voters hold: either enough of them have their records, or
+// an operator has accepted the loss of all that do not.
 func (ls *losses) suffice(id service.VnodeID, held holdings) bool {
 	others, voters := ls.others(id)
 	rest := slices.DeleteFunc(slices.Clone(others), func(node ring.NodeID) bool { return held[node] == transfer.HoldsAll })
