@@ -44,7 +44,8 @@ func loadFork(dir string, st *State) *forkRecord {
 	return &f
 }
 
-// Forked reports whether the closed Store of c, whose State is st, has known of a fork. Of c it needs Dir.
+// Forked reports whether fork.json in c.Dir notes a fork in st's generation. It is for a Store that is closed, and uses no
+// other field of c.
 func (c Config) Forked(st *State) bool { return loadFork(c.Dir, st) != nil }
 
 // Fork returns the evidence that the metadata has two histories; empty if none is known.

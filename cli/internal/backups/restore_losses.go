@@ -28,7 +28,8 @@ func checkLosses(ctx context.Context, api *base.APIClient, services []string) er
 	return nil
 }
 
-// afterLosses returns the advice for a failed restore. again is that which holds if no loss is in its way.
+// afterLosses returns the advice for a failed restore. again is the usual advice. If a partition waits for
+// accept-loss, the result names that command first.
 func afterLosses(ctx context.Context, api *base.APIClient, services []string, again string) string {
 	if awaitsAcceptance(ctx, api, services) {
 		return acceptFirst + "; then " + again

@@ -13,8 +13,8 @@ type History struct {
 	snapshot *snapshot // nil if there is none
 }
 
-// Whole reports whether the log is known never to have been emptied under its node's ID. That holds for a log which this
-// release has created, replaced or opened. Release 8 empties a lost log, and leaves no trace of that.
+// Whole reports whether release 9 or later has created, replaced or opened the log, and no older release has emptied it since.
+// Release 8 empties a lost log, keeps the node's ID, and leaves no trace of that. So any other log may have been emptied.
 func (h *History) Whole() bool {
 	_, ok := h.log.values[wholeKey]
 	return ok
