@@ -15,7 +15,7 @@ import (
 // the partitions that they do not share, but that would cost them the consensus logs, which alone have the newest writes.
 func TestTwoVolumesMountedLateAfterACrash(t *testing.T) {
 	t.Parallel()
-	for _, pattern := range []string{vnodesFolder, vnodesFolder + "/log", vnodesFolder + "/kv"} {
+	for _, pattern := range []string{vnodesFolder, vnodesFolder + "/log", vnodesFolder + "/kv", vnodesFolder + "/_consensus"} {
 		t.Run(filepath.Base(pattern), func(t *testing.T) {
 			story(t, 5, func(s *site) {
 				for _, n := range s.Nodes() { // or a crash takes the last 100 ms from state.json
@@ -66,4 +66,28 @@ func TestHintsDoNotSpoilTwoVolumes(t *testing.T) {
 			})
 		})
 	}
+}
+
+// After a crash the newest exact writes are only in the consensus logs. Two of those stay lost, and the third replica was behind.
+func TestTwoConsensusLogsLostInACrash(t *testing.T) {
+	t.Parallel()
+	story(t, 3, func(s *site) {
+		for _, n := range s.Nodes() { // or a crash takes the last 100 ms from state.json
+			s.Must(n.Parts().Meta.Persist())
+		}
+		time.Sleep(2 * time.Second) // these writes are applied
+		applied := s.written
+		s.Stop(s.members[2])
+		s.awaitWrites()
+		for _, n := range s.Nodes() {
+			s.Crash(n)
+		}
+		s.startWithoutTwoVolumes(vnodesFolder + "/_consensus")
+		s.wantWaiting()
+		s.Stop(s.members[0]) // a clean stop does not end the wait
+		s.startAll()
+		s.wantWaiting()
+		s.acceptLoss(s.losses())
+		s.wantHealedWith(applied)
+	})
 }

@@ -129,9 +129,8 @@ func (c mountCase) end(s *site, victims []*node.Node) {
 		s.Must(n.Parts().Meta.Persist())
 	}
 	s.awaitWrites()
-	// These are the limits in docs/maintainers/protocols/files.md: for some seconds, the commit log has no receipt for the
-	// newest writes, and exact ones are only in the consensus logs.
-	if strings.HasSuffix(c.point, "/log") && c.mishap == old || strings.HasSuffix(c.point, "_consensus") && c.scope.victims > 1 {
+	// This is a limit in docs/maintainers/protocols/files.md: for some seconds, the commit log has no receipt for the newest writes.
+	if strings.HasSuffix(c.point, "/log") && c.mishap == old {
 		time.Sleep(11 * time.Second)
 	}
 	for _, n := range victims {

@@ -18,6 +18,8 @@ type operator struct {
 	putBack func(n *node.Node) // undoes a mix-up of volumes or identities; nil if there has been none
 	acted   []string           // what it has done besides starting nodes
 	mayLose bool               // the harm may have cost records, so keys may be gone once it has accepted a loss
+
+	mayAccept bool // the nodes cannot tell that the harm has cost nothing, so it may have to accept a loss; no key may be gone
 }
 
 var (
@@ -62,7 +64,7 @@ func (o *operator) restore() (loss string) {
 		case command != nil:
 			o.Stop(o.Named(status.Node))
 			o.do("recover", o.recover(command[1]))
-		case len(status.Losses) > 0 && !o.mayLose:
+		case len(status.Losses) > 0 && !o.mayLose && !o.mayAccept:
 			return advice
 		case len(status.Losses) > 0:
 			o.acceptLosses(&status)

@@ -77,7 +77,7 @@ func (c sweepCase) run(s *site) {
 		time.Sleep(11 * time.Second)
 	}
 	hasCopies := c.scope.victims < c.scope.nodes
-	o := &operator{site: s, mayLose: c.kind.records && !hasCopies}
+	o := &operator{site: s, mayLose: c.kind.records && !hasCopies, mayAccept: strings.Contains(c.kind.path, "_consensus") && !hasCopies}
 	victims := s.members[len(s.members)-c.scope.victims:]
 	if c.harm.running {
 		c.harmRunning(s, victims)

@@ -5,14 +5,16 @@ import (
 	"path"
 	"slices"
 
+	"github.com/ringcore/ringcore/metadata/ring"
+	"github.com/ringcore/ringcore/vnodes/host/internal/journal"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
 // ConsensusLog is the name of the store that has the terms, votes and entries of the exact partitions.
 const ConsensusLog = "_consensus/log.bolt"
 
-// interimLog stands in for a consensus log that is blocked along with all records, as when the commit log's volume is not
-// mounted.
+// interimLog stands in for a consensus log that is blocked after a crash, or along with all records, as when its volume or that
+// of the commit log is not mounted.
 //
 // A damaged consensus log is usually deleted at the start. But after a crash it has acknowledged writes that are not
 // applied yet, and it is whole again when that volume returns. So it stays, until the node stores records or entries
@@ -46,7 +48,55 @@ func (e *Env) endInterim() error {
 	return errors.Join(e.Disk.Rename(st, ConsensusLog), st.Close())
 }
 
-func (e *Env) needsInterim() bool { return e.Disk.Corrupt()[ConsensusLog] != nil && !e.hasIntactSlot() }
+func (e *Env) needsInterim() bool {
+	_, awaited := e.Journal.Get(journal.LogAwaitedKey)
+	return e.Disk.Corrupt()[ConsensusLog] != nil && (awaited || !e.hasIntactSlot())
+}
+
+// judgeUnapplied decides whether the records are complete without the consensus log.
+//
+// An exact write is acknowledged when it is in that log, and reaches the records up to a second later. So if the log is blocked
+// after a crash, the slots that use it count as having lost records: they are filled from the other replicas if enough of
+// those have theirs, and otherwise wait for an operator. If the log returns before it is given up, they are complete again.
+func (e *Env) judgeUnapplied() error {
+	_, awaited := e.Journal.Get(journal.LogAwaitedKey)
+	_, crashed := e.Journal.Get(journal.ReceiptKey)
+	blocked := e.Disk.Corrupt()[ConsensusLog] != nil
+	switch {
+	case awaited && !blocked:
+		return e.trustRecordsAgain()
+	case blocked && crashed && !awaited && e.hasIntactSlot() && !e.Transfers.Alone():
+		return e.awaitLog()
+	}
+	return nil
+}
+
+func (e *Env) awaitLog() error {
+	var changes []storage.Change
+	for _, svc := range e.Services {
+		for p := range ring.Partition(e.Rings.Ring().Q()) { // the metadata here may not know all slots of this node yet
+			key := journal.StalePrefix + svc.File(p)
+			_, stale := e.Journal.Get(key)
+			if svc.Info.Exact != nil && !e.isSole(svc, p) && !stale {
+				changes = append(changes, storage.Change{Key: key, Value: []byte(journal.StaleUnapplied)})
+			}
+		}
+	}
+	if len(changes) == 0 {
+		return nil
+	}
+	return <-e.Journal.Apply(append(changes, storage.Change{Key: journal.LogAwaitedKey, Value: []byte{}})...)
+}
+
+func (e *Env) trustRecordsAgain() error {
+	changes := []storage.Change{{Key: journal.LogAwaitedKey}}
+	for _, name := range e.Journal.Keys(journal.StalePrefix) {
+		if why, _ := e.Journal.Get(journal.StalePrefix + name); string(why) == journal.StaleUnapplied {
+			changes = append(changes, storage.Change{Key: journal.StalePrefix + name})
+		}
+	}
+	return <-e.Journal.Apply(changes...)
+}
 
 // ConsensusFile returns the name under which this run keeps the consensus log.
 func (e *Env) ConsensusFile() string {
@@ -77,5 +127,10 @@ func (e *Env) giveUpBlockedLog() error {
 	}
 	e.folder.marking.Lock() // calls about one name must not overlap
 	defer e.folder.marking.Unlock()
+	if _, awaited := e.Journal.Get(journal.LogAwaitedKey); awaited { // first, or the interim log would pass for the one that has returned
+		if err := <-e.Journal.Apply(storage.Change{Key: journal.LogAwaitedKey}); err != nil {
+			return err
+		}
+	}
 	return e.Disk.Remove(ConsensusLog)
 }

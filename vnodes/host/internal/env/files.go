@@ -120,6 +120,8 @@ func (e *Env) settleFolder(found folderState) error {
 		err = e.markFilesMissing()
 	case found.isDistrusted():
 		err = e.distrust(found)
+	default:
+		err = e.judgeUnapplied()
 	}
 	if err != nil {
 		return err

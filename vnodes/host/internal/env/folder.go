@@ -49,7 +49,7 @@ type folder struct {
 	marking system.LongLock
 	marked  bool // it has got a mark of its own since it was opened; guarded by marking
 
-	bare   atomic.Bool // it has no intact slot, so it may stand in for a volume that is not mounted
+	bare   atomic.Bool // it lacks all slots or the consensus log, so it may stand in for a volume that is not mounted
 	wanted atomic.Bool // see HoldFolder
 
 	// These do not change after Open.
@@ -180,7 +180,7 @@ func (e *Env) distrust(state folderState) error {
 func (e *Env) adoptFolder(state folderState) error {
 	e.folder.held = [...]datadir.Held{datadir.Hold(e.Config.Dir), datadir.Hold(filepath.Join(e.Config.Dir, journal.File))}
 	e.folder.inUse = slices.ContainsFunc(e.Disk.Names(), holdsRecords)
-	e.folder.bare.Store(!e.hasIntactSlot())
+	e.folder.bare.Store(e.folder.interim || !e.hasIntactSlot())
 	switch {
 	case state.isDistrusted(), e.folder.inUse && !e.folder.current: // else WatchFiles does it, and the start does not wait
 		return e.renewMark()

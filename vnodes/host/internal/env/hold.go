@@ -6,9 +6,9 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 )
 
-// A folder without any intact slot may stand in for a volume that is not mounted. The first record, hint or entry that is
-// stored there makes that volume stale, or gives up the consensus log that is blocked without it. The volume could then no
-// longer end a partition's wait. So such a folder stores nothing while a partition may need the volume.
+// A folder may stand in for a volume that is not mounted, if it has no intact slot, or has lost its consensus log in a crash.
+// Its first new file or entry makes that volume stale, or gives up the consensus log that is blocked without it. The volume
+// could then no longer end a partition's wait. So such a folder takes neither while a partition may need the volume.
 
 func (e *Env) hasIntactSlot() bool {
 	blocked := e.Disk.Corrupt()

@@ -30,21 +30,25 @@ const (
 	RemovedKey     = "removed"     // u64: the epoch up to which the data of removed services is deleted
 	LogMadeKey     = "log/made"    // empty: the consensus log must exist
 	LogLostKey     = "log/lost"    // empty: it was lost once, so a group that is not in it may have forgotten something
+	LogAwaitedKey  = "log/awaited" // empty: it has been blocked since a crash, and the slots that need it are StaleUnapplied
 	NewcomerKey    = "newcomer"    // empty: this node lacks the other members' notes of hint leases
 	HolderPrefix   = "holder/"     // + owner + "/" + holder: a hint lease as JSON
 	ForcedPrefix   = "forced/"     // + file: u64, the newest Forced gen up to which the slot is filled
 	MarkKey        = "mark"        // the folder's datadir.Mark, as JSON
 	ReplacedKey    = "replaced"    // empty: this journal replaces a lost one, and has not got a mark yet
 	ReceiptKey     = "log/receipt" // how far the commit log was durable; absent after a clean stop
-	StalePrefix    = "stale/"      // + file: StaleOld or empty; the slot is from a stale folder, and has not merged the other replicas yet
+	StalePrefix    = "stale/"      // + file: why the slot must merge the other replicas; empty if it has only lost its journal
 	HintPrefix     = "hints/"      // + file: empty; hints that must exist, as release 8 has listed them
 	NotePrefix     = "note/"       // + file: which file a store has, and how far that is flushed; see storage.Options.Note
 	SealKey        = "notes"       // what the notes were written under; they count only while that is so
 	RepairPrefix   = "repair/"     // + file: a rebuild that is under way, as JSON
 )
 
-// StaleOld is the value under StalePrefix if the folder is an older one, and has not merely lost its journal.
-const StaleOld = "old"
+// The values under StalePrefix that say that a slot may lack acknowledged writes.
+const (
+	StaleOld       = "old"       // its folder is an older one
+	StaleUnapplied = "unapplied" // the node has crashed, and the consensus log with its newest writes is lost
+)
 
 // File is the journal's name in the directory of the vnodes.
 const File = "journal.bolt"

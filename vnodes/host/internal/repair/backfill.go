@@ -194,6 +194,9 @@ func (bf *backfill) fillFromVoters(ctx context.Context, d *transfer.Job, id serv
 	if err := bf.losses.permit(ctx, id); err != nil {
 		return err
 	}
+	if err := bf.MarkInUse(); err != nil { // the commit log is no longer kept for a blocked consensus log
+		return err
+	}
 	if err := f.run(ctx, d, voters); err != nil {
 		return err
 	}
@@ -245,8 +248,8 @@ func isStale(j *journal.Journal, name string) bool {
 	return stale
 }
 
-// isOld is isStale for a folder that is known to be an older one. One that has merely lost its journal has all its records.
+// isOld is isStale for a slot that may lack acknowledged writes. One that has merely lost its journal has all its records.
 func isOld(j *journal.Journal, name string) bool {
 	why, _ := j.Get(journal.StalePrefix + name)
-	return string(why) == journal.StaleOld
+	return len(why) > 0
 }
