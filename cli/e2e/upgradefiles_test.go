@@ -129,8 +129,13 @@ func TestUpgradeKeepsFiles(t *testing.T) {
 				by   mover
 				next string
 			}{
-				{stop, byCopy, today}, {kill, byRsync, old}, {kill, byTar, today}, {kill, byCopy, today},
-				{stop, byTar, old}, {stop, byRsync, today}, {stop, byRsync, today},
+				{stop, byCopy, today},
+				{kill, byRsync, old},
+				{kill, byTar, today},
+				{kill, byCopy, today},
+				{stop, byTar, old},
+				{stop, byRsync, today},
+				{stop, byRsync, today},
 			} {
 				writeAndFlush(t, nodes, i, want)
 				step.by.move(t, nodes, step.end)
