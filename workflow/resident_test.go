@@ -155,6 +155,7 @@ func TestResidentRunGoesOnWithAnEarlierFunctionAndIsRerun(t *testing.T) {
 		s.signal("a", 1)
 		time.Sleep(time.Second)
 		s.deploy(s.Nodes(), declared.By(current), declared.Earlier(old), weighMethods())
+		time.Sleep(5 * time.Second) // leaders move for some seconds after a restart, and a function does not move along
 		must(t, never.Send(t.Context(), s.Node(0), "a", 1))
 		time.Sleep(15 * time.Second) // the nodes replay their samples beside the resident function
 		v.wantOpen(t, 1)

@@ -180,6 +180,7 @@ func TestFarStepIsTakenOnlyIfItLasts(t *testing.T) {
 	simulate(t, 1, withAlarms, func(t *testing.T, a *site) {
 		a.setUpModes()
 		a.Must(a.Node(0).KV().Put(t.Context(), testcluster.Bucket, []byte("k"), []byte("v"), kv.Options{Expires: time.Now().Add(time.Hour)}))
+		time.Sleep(time.Second) // a node takes the clock of its first tick for the one that it has started with
 		a.setClocks(year)
 		a.wantWarning("365 days ahead of the cluster's time", "set them now")
 		time.Sleep(10 * time.Second)
