@@ -37,6 +37,24 @@ func (t *turn) keep() time.Duration {
 	}
 }
 
+// removalInterval is the time between two removals of ended runs in one partition.
+const removalInterval = time.Second
+
+// planRemoval sets the timer that removes the run once it has been kept for that long.
+//
+// A removal costs little beside its commit. So its time is rounded up, and the runs of a partition that end within one
+// interval are removed by one commit. A shorter Keep is not rounded, since its author wants the key back at once.
+func (t *turn) planRemoval(keep time.Duration) {
+	due := t.Tx.Now().Add(keep)
+	if keep >= removalInterval {
+		// Steps of the golden ratio spread any number of partitions over the interval, so they do not all commit at once.
+		phase := time.Duration(t.Tx.Partition()) * (removalInterval * 618 / 1000) % removalInterval
+		due = due.Add(phase).Truncate(removalInterval).Add(removalInterval - phase)
+	}
+	forget := event.Forget(t.service.name)
+	t.Tx.Fail(forget.At(t.Tx, forget.Name, due, none{}))
+}
+
 // neededByParent reports whether the run is a child that a retry of its parent may come back to.
 func (t *turn) neededByParent() bool {
 	if t.Header.Child && t.Header.State == record.Failed && t.Store.FailedUnexpectedly() { // its parent runs out of tries

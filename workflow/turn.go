@@ -186,7 +186,7 @@ func (t *turn) end(state record.State, value json.RawMessage, failure error) {
 	if t.Store.MayHave(record.OverdueTimer) {
 		t.Tx.Cancel(event.Overdue(t.service.name).Name)
 	}
-	event.SetTimer(t.Tx, event.Forget(t.service.name), t.keep())
+	t.planRemoval(t.keep())
 }
 
 // unmarkIfHeld takes a run that is about to go on or end off the status's held runs.

@@ -26,7 +26,8 @@ type Workflow[A, R any] struct {
 	Name    string // unique among the service's commands, signals and workflows; keep it stable across releases
 
 	// Keep is how long a run and its result stay stored after its end (the retention period); 24 hours if zero. Without
-	// Rerun, its key cannot start another run during that time.
+	// Rerun, its key cannot start another run during that time. A run is never deleted earlier, but may stay up to a
+	// second longer.
 	Keep time.Duration
 	// Overdue is how long a run may stay open before "ringcore cluster status" warns of it. The run is not stopped. If
 	// zero, there is no warning.
