@@ -28,7 +28,7 @@ type (
 	StreamHandler = transport.StreamHandler
 	// Stream is a conversation of frames on a connection of its own.
 	Stream = transport.Stream
-	// Peers sends requests to the other nodes, over one connection each.
+	// Peers sends requests to the other nodes, over one connection each, or two if they are distant.
 	Peers = transport.Peers
 	// PeersConfig configures Peers.
 	PeersConfig = transport.PeersConfig

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/internal/node"
+	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 )
 
@@ -42,6 +43,7 @@ var episodes = []episode{
 	{"replace", 1, nil, (*run).replace},
 	{"weight or zone", 1, nil, (*run).weightOrZone},
 	{"leader zones", 6, func(r *run) bool { return r.c.RoundTrip() > 0 }, (*run).setLeaderZones},
+	{"large values", 12, func(r *run) bool { return r.c.RoundTrip() >= roundtrip.Far }, (*run).putLargeValues},
 	{"replicas", 2, nil, (*run).setReplicas},
 	{"service replicas", 3, nil, (*run).setServiceReplicas},
 	{"bucket mode", 4, nil, (*run).switchBucket},

@@ -3,7 +3,8 @@
 //   - A [Server] accepts connections on the node port. By their type, it passes a [Request] to a [Handler], a bulk
 //     [Stream] to a [StreamHandler], or the connection to raft. Each begins with a hello, which [Identity] and [Trust]
 //     check.
-//   - [Peers] keeps one multiplexed connection to each other node, dialled on demand, and opens Streams.
+//   - [Peers] keeps one multiplexed connection to each other node, dialled on demand, and opens Streams. To a distant
+//     node it keeps a second one, the bypass, on which short requests pass long ones.
 //   - [Liveness] combines gossip with the outcomes of requests.
 //   - [Clocks] derives the cluster time from the replies to pings.
 //

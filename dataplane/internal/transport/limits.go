@@ -3,7 +3,7 @@ package transport
 import "time"
 
 // Bounds of one connection, inbound or outbound. Those of peers are higher, because one
-// connection carries all of a node's requests to another.
+// connection carries nearly all of a node's requests to another.
 const (
 	maxHello         = 4 << 10 // bytes of a hello's body
 	shortBody        = 512     // bytes of a request that is allocated in a group, and never charged to the budget
@@ -43,6 +43,6 @@ const (
 // Rate limits on pings to idle peers, so that idle traffic does not grow with the square of the
 // cluster's size. They have no effect up to eleven nodes.
 const (
-	idlePings   = 2 // liveness pings per tickEvery
+	idlePings   = 2 // liveness pings per tickEvery, and as many again on bypasses
 	clocksAsked = 8 // clock samples per clockEvery
 )

@@ -42,6 +42,7 @@ type link struct {
 	out       *outbox.Outbox
 	traces    tracing.Peer
 	digests   bool        // the peer supports digest reads
+	bypasses  bool        // it is the second connection to the peer, and says nothing about that node
 	unreached bool        // as the peer's last reply said; reader only
 	heard     atomic.Bool // the peer has sent or read something since the last tick
 	ticks     linkTicks
@@ -141,6 +142,13 @@ func (l *link) remove(id uint64) (call, bool) {
 	return c, ok
 }
 
+// isIdle reports whether all requests but pings have ended.
+func (l *link) isIdle() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.pending) <= l.pings
+}
+
 // run serves the connection until it breaks and says why; fail must follow. It
 // owns the writer's goroutine.
 func (l *link) run() error {
@@ -174,7 +182,9 @@ func (l *link) Read(p []byte) (int, error) {
 	if n > 0 {
 		l.heard.Store(true)
 		l.received.Add(int64(n))
-		l.peer.own.liveness.Worked(l.peer.node)
+		if !l.bypasses {
+			l.peer.own.liveness.Worked(l.peer.node)
+		}
 	}
 	return n, err
 }

@@ -255,7 +255,7 @@ func (c *conn) callerUnreachable() bool {
 
 // noteUnreached passes on changes of what the peer's replies say. Only the reader calls it.
 func (l *link) noteUnreached(unreached bool) {
-	if unreached != l.unreached {
+	if unreached != l.unreached && !l.bypasses {
 		l.unreached = unreached
 		l.peer.own.liveness.setUnreached(l.peer.node, unreached)
 	}

@@ -31,11 +31,9 @@ func (p *Peers) monitor() {
 		case <-tick.C:
 			tick.Reset(system.UntilTick(tickEvery))
 			now := p.now()
-			idle := idlePings
+			left := pingsLeft{first: idlePings, bypass: idlePings}
 			for _, x := range p.list() { // in another order each time
-				if x.tick(now, idle > 0) {
-					idle--
-				}
+				x.tick(now, &left)
 			}
 		}
 		if now := p.now(); now >= nextProbe {
@@ -118,24 +116,40 @@ func (p *Peers) probe() {
 	}
 }
 
-// tick expires overdue calls, pings a silent peer and disconnects a hung one. A peer without
-// pending requests is pinged only if idle is set; asked reports such a ping.
-func (p *peer) tick(now time.Duration, idle bool) (asked bool) {
+// pingsLeft is how many idle connections of each kind may still be pinged in one tick.
+type pingsLeft struct{ first, bypass int }
+
+// tick expires the calls that wait for a connection, ticks the connections, and keeps a bypass while the peer is distant.
+func (p *peer) tick(now time.Duration, left *pingsLeft) {
 	p.mu.Lock()
-	l := p.link
+	l, b := p.link, p.bypass
 	late := p.expireWaiting(now)
 	p.mu.Unlock()
 	for _, w := range late {
 		w.done(wire.Frame{}, wire.Errorf(wire.Deadline, "no connection to node %s in time", p.node))
 	}
-	if l == nil {
-		return false
+	trip := p.own.trips.To(p.node)
+	if l != nil {
+		l.tick(now, trip, &left.first)
 	}
+	switch distant := trip >= roundtrip.Far; {
+	case b != nil:
+		if !distant {
+			b.retire()
+		}
+		b.tick(now, trip, &left.bypass)
+	case l != nil && distant:
+		p.startBypass(l)
+	}
+}
+
+// tick expires overdue calls, pings a silent connection and closes a hung one. A connection without pending requests is
+// pinged only while idlePings is above zero, and takes one from it.
+func (l *link) tick(now, trip time.Duration, idlePings *int) {
 	l.expire(now)
 	busy := l.countTick()
-	trips := p.own.trips
-	hung := trips.WaitFor(p.node, hungAfter, roundtrip.Silence)
-	l.flow.Tick(trips.To(p.node), l.ticks.silent >= trips.WaitFor(p.node, overdueAfter, roundtrip.Silence))
+	hung := max(hungAfter, roundtrip.Silence*trip)
+	l.flow.Tick(trip, l.ticks.silent >= max(overdueAfter, roundtrip.Silence*trip))
 	switch t := &l.ticks; {
 	case t.silent >= hung && t.pinged >= hung-pingAfter:
 		l.close(fmt.Errorf("nothing received for %v, not even the reply to a ping", t.silent))
@@ -144,11 +158,12 @@ func (p *peer) tick(now time.Duration, idle bool) (asked bool) {
 	case l.flow.Backlog() > backlog.Small && t.unpinged >= pingAfter: // its reply shows how much has arrived
 		t.unpinged = 0
 		l.ping(true)
-	case t.silent >= pingAfter && (busy || idle):
+	case t.silent >= pingAfter && busy:
 		l.ping(false)
-		return !busy
+	case t.silent >= pingAfter && *idlePings > 0:
+		*idlePings--
+		l.ping(false)
 	}
-	return false
 }
 
 // linkTicks are a link's timers, used only by the monitor. They advance by ticks, so that a node that was itself
@@ -184,7 +199,7 @@ func (l *link) countTick() (busy bool) {
 }
 
 // ping sends a ping, unless one is outstanding and it is not meant as a keepalive. The reply marks the peer as up,
-// and is a sample of its clock and of the round trip.
+// and is a sample of its clock and of the round trip, unless it comes on a bypass.
 func (l *link) ping(keepalive bool) {
 	if l.countPing(1) > 1 && !keepalive {
 		l.countPing(-1)
@@ -199,7 +214,12 @@ func (l *link) ping(keepalive bool) {
 		if err != nil {
 			return
 		}
-		l.noteTrip(time.Since(sent), ahead+l.received.Load()-received)
+		took := time.Since(sent)
+		l.latency.Note(took)
+		if l.bypasses { // it cannot tell whether it has queued behind the first connection's bytes
+			return
+		}
+		l.noteTrip(took, ahead+l.received.Load()-received)
 		if p.cfg.Clocks != nil {
 			p.cfg.Clocks.record(node, f.Body, sent)
 		}

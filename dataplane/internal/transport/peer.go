@@ -23,6 +23,7 @@ type peer struct {
 
 	mu       sync.Mutex    // held to look and to queue, never while dialling or calling done
 	link     *link         // nil unless linked
+	bypass   *bypass       // nil unless the node is distant; it may be a retired one of an earlier link
 	dials    int           // dials in progress
 	accepted int           // dials that the remote kernel has accepted
 	fresh    bool          // the node was up when the newest dial began
@@ -45,7 +46,11 @@ type waitingCall struct {
 func (p *peer) send(h *wire.Header, body []byte, c call) *wire.Error {
 	p.mu.Lock()
 	if l := p.link; l != nil {
+		b := p.bypass
 		p.mu.Unlock()
+		if b != nil && b.first == l {
+			return b.send(h, body, c)
+		}
 		return l.send(h, body, c)
 	}
 	defer p.mu.Unlock()
@@ -166,6 +171,9 @@ func (p *peer) unlink(cause error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.link = nil
+	if p.bypass != nil {
+		p.bypass.retire()
+	}
 	p.own.trips.SetFlow(p.node, nil)
 	p.lost = cause
 	p.own.broke(p.node, cause)
@@ -231,11 +239,14 @@ func (p *peer) expireWaiting(now time.Duration) (late []waitingCall) {
 	return late
 }
 
-// stop closes the connection, if there is one.
+// stop closes the connections that there are.
 func (p *peer) stop() {
 	p.mu.Lock()
-	l := p.link
+	l, b := p.link, p.bypass
 	p.mu.Unlock()
+	if b != nil {
+		b.stop()
+	}
 	if l != nil {
 		l.close(net.ErrClosed)
 	}

@@ -87,7 +87,7 @@ type Peers struct {
 	mu    sync.RWMutex // held to find or add a peer
 	peers map[ring.NodeID]*peer
 
-	goroutines system.Group // monitor, and one for each link or dial
+	goroutines system.Group // monitor, and one for each link, dial or bypass
 }
 
 // NewPeers returns Peers without connections, and starts their monitor. Its owner must Close it.
@@ -237,7 +237,7 @@ func (p *Peers) Digests(node ring.NodeID) bool {
 	return x.link != nil && x.link.digests
 }
 
-// Disconnect closes the connection for requests to node, whose answers are not to be believed any more.
+// Disconnect closes the connections for requests to node, whose answers are not to be believed any more.
 func (p *Peers) Disconnect(node ring.NodeID) { p.peer(node).stop() }
 
 // Stream opens a connection of its own to node for a bulk conversation. ctx

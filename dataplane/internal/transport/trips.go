@@ -45,7 +45,6 @@ func hasAge(call []byte) bool {
 
 // noteTrip records a ping that had so many bytes before it, in both directions. One that may have queued lengthens no wait.
 func (l *link) noteTrip(took time.Duration, before int64) {
-	l.latency.Note(took)
 	table, node := l.peer.own.trips, l.peer.node
 	queued := before > backlog.Small && took > table.To(node)
 	if !queued {

@@ -21,7 +21,7 @@ import (
 var (
 	name    = flag.String("name", "this", "etcd, or a name for a build of Ringcore; only this is held to the goals")
 	program = flag.String("binary", "", "the server")
-	only    = flag.String("only", "1mb,8mib,congested,catch-up", "rows")
+	only    = flag.String("only", "1mb,8mib,beside,congested,catch-up", "rows")
 	loss    = flag.Float64("loss", 0.001, "percent of packets that the far links lose")
 	count   = flag.Int("count", 200, "megabytes to catch up")
 	results = flag.String("results", os.TempDir(), "folder for the servers' logs, and for etcd's figures")

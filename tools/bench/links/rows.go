@@ -17,6 +17,7 @@ import (
 const (
 	ms      = time.Millisecond
 	timeout = 5 * time.Second // the Go client's default
+	filled  = 400             // keys that prepare writes
 )
 
 var nearLink = shape{trip: 2 * ms}
@@ -31,6 +32,7 @@ type row func(context.Context, *cluster) (result, error)
 var rows = map[string]row{
 	"1mb":       largeValues(1e6, timeout),
 	"8mib":      largeValues(8<<20, time.Minute),
+	"beside":    besideLargeValues,
 	"congested": congested,
 	"catch-up":  catchUp,
 }
@@ -85,7 +87,7 @@ func (c *cluster) prepare(ctx context.Context, near, distant shape) error {
 	if err := c.open(ctx); err != nil {
 		return err
 	}
-	err := c.fill(ctx, 400, 10)
+	err := c.fill(ctx, filled, 10)
 	time.Sleep(4 * time.Second)
 	return err
 }
