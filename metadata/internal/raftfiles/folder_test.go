@@ -2,8 +2,10 @@ package raftfiles
 
 import (
 	"bytes"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"testing"
@@ -11,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
+	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
 )
 
@@ -231,5 +234,30 @@ func TestReplaceStoppedAtEachWrite(t *testing.T) {
 			t.Errorf("after %d writes the folder has %s", stop, content(&f.log, f.snapshot))
 		}
 		must(t, f.Close())
+	}
+}
+
+// With 4,096 partitions, the State's history of transfers can take 7 MB. Watches still carry it, so a replacement must too.
+func TestReplacementOfALargeStateFitsIntoAFrame(t *testing.T) {
+	leader, _ := newFolder(t)
+	r, err := leader.Replacement()
+	must(t, errors.Join(err, leader.Close()))
+	random := rand.New(rand.NewPCG(1, 1))
+	for i := 0; len(r.State) < 7<<20; i++ {
+		r.State = fmt.Appendf(r.State, `{"id":"%016x","kind":"move","partition":%d,"from":"%016x","to":"%016x","reason":"no progress","epoch":%d},`,
+			random.Uint64(), i%4096, random.Uint64(), random.Uint64(), i)
+	}
+	sent, err := json.Marshal(r)
+	must(t, err)
+	if len(sent) > wire.MaxBody {
+		t.Errorf("it has %d bytes", len(sent))
+	}
+	var got Replacement
+	must(t, json.Unmarshal(sent, &got))
+	if !bytes.Equal(got.State, r.State) || got.Snapshot.ID != r.Snapshot.ID || len(got.Entries) != len(r.Entries) {
+		t.Error("it has changed on its way")
+	}
+	if json.Unmarshal(append(sent[:len(sent)/8*4+1:len(sent)/8*4+1], '"'), &got) == nil {
+		t.Error("half of it was accepted")
 	}
 }

@@ -1,9 +1,13 @@
 package raftfiles
 
 import (
+	"bytes"
+	"compress/flate"
 	"encoding/binary"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -14,7 +18,7 @@ import (
 )
 
 // Replacement is what raft's leader sends to a node that has lost its log: a snapshot, and the newest entries that the
-// snapshot includes. It travels as JSON.
+// snapshot includes. It travels as deflated JSON; see MarshalJSON.
 //
 // The entries add nothing to the State, but raft needs at least the last of them. Once a follower has later entries, it
 // looks for a request's preceding entry only in its log, never in its snapshot. Without that entry it would refuse a
@@ -23,6 +27,33 @@ type Replacement struct {
 	Snapshot raft.SnapshotMeta `json:"snapshot"`
 	State    []byte            `json:"state"`
 	Entries  []*raft.Log       `json:"entries"` // in order, up to the snapshot's index
+}
+
+// plainReplacement is a Replacement without its methods.
+type plainReplacement Replacement
+
+// maxInflated limits the JSON of a Replacement that arrives. It is several times what any State that fits into a frame needs.
+const maxInflated = 64 << 20
+
+// MarshalJSON returns a string with the deflated JSON of r's fields. Plainly, the State would grow by a third, and have the
+// entries beside it. A State that still fits into the frame of a watch could then be too large to heal a node.
+func (r *Replacement) MarshalJSON() ([]byte, error) {
+	var deflated bytes.Buffer
+	w, _ := flate.NewWriter(&deflated, flate.BestSpeed) // the level is valid
+	if err := errors.Join(json.NewEncoder(w).Encode((*plainReplacement)(r)), w.Close()); err != nil {
+		return nil, err
+	}
+	return json.Marshal(deflated.Bytes())
+}
+
+// UnmarshalJSON undoes MarshalJSON.
+func (r *Replacement) UnmarshalJSON(text []byte) error {
+	var deflated []byte
+	if err := json.Unmarshal(text, &deflated); err != nil {
+		return err
+	}
+	plain := io.LimitReader(flate.NewReader(bytes.NewReader(deflated)), maxInflated)
+	return json.NewDecoder(plain).Decode((*plainReplacement)(r))
 }
 
 // replacementBytes limits the commands in a Replacement's entries, except for the last one.
