@@ -59,7 +59,7 @@ func TestMounts(t *testing.T) {
 }
 
 func mountCases(point string) (cases []mountCase) {
-	needsOthers := strings.HasSuffix(point, "hints") || strings.HasSuffix(point, "_consensus")
+	needsOthers := strings.HasSuffix(point, "hints")
 	for _, in := range append([]scope{{"two of three", 3, 2}}, scopes...) {
 		if needsOthers && in.nodes == 1 {
 			continue

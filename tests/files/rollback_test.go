@@ -5,6 +5,8 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/ringcore/ringcore/admin"
@@ -67,8 +69,8 @@ func (s *site) dropUnknownFields(n *node.Node) {
 	s.Must(errors.Join(err, os.WriteFile(path, text, 0o600)))
 }
 
-// Under release 8, an operator has deleted the folder of a service that no longer runs. No status shows that loss, so the
-// commit log must not be kept for it.
+// Under release 8, an operator has deleted the folder of a service that no longer runs. No entry of the commit log is known to
+// be that service's, so the log must not be kept for it.
 func TestDeletedFolderOfAnIdleServiceKeepsNoLog(t *testing.T) {
 	t.Parallel()
 	story(t, 1, func(s *site) {
@@ -87,5 +89,24 @@ func TestDeletedFolderOfAnIdleServiceKeepsNoLog(t *testing.T) {
 		if _, err := os.Stat(segments[0]); err == nil {
 			s.t.Errorf("%s was not trimmed", segments[0])
 		}
+	})
+}
+
+// The commit log is kept for the missing file of a service that does not run. The status says so, until the service is removed.
+func TestMissingFileOfAnIdleServiceIsReported(t *testing.T) {
+	t.Parallel()
+	story(t, 1, func(s *site) {
+		n := s.members[0]
+		_, err := n.Command(s.t.Context(), "register", wire.Call{Key: []byte("key"), Body: []byte("value")})
+		s.Must(errors.Join(err, n.Parts().Meta.Persist()))
+		s.AwaitApplied(n)
+		s.Crash(n)
+		s.unmount(n, vnodesFolder+"/register")
+		n = s.Restart(n, testcluster.Services())
+		s.AwaitStatus(n, "a check names the commit log", func(v *admin.StatusView) bool {
+			return slices.ContainsFunc(v.Checks, func(c admin.NodeCheck) bool { return strings.Contains(c.Detail, "the commit log is kept") })
+		})
+		s.Change(admin.ChangeRequest{Kind: "remove-service", Service: "register", AcceptLoss: true, Commit: true})
+		s.wantHealed()
 	})
 }

@@ -69,6 +69,22 @@ func (m *Manager) install() {
 	}
 }
 
+// beforeFirstRing makes the slots wait for what they may have lost or missed while this node was stopped.
+func (m *Manager) beforeFirstRing(r *ring.Ring) {
+	e := m.env
+	if !e.Successor {
+		m.repair.ResumeStale(r)
+	}
+	if len(e.Transfers.Others()) == 0 {
+		m.repair.RingIsCurrent()
+		return
+	}
+	if !e.Successor {
+		m.repair.AfterRestart(r)
+	}
+	m.hints.WaitAfterRestart(r, e.Successor)
+}
+
 // switchRing does the part of install that needs the ownership lock. It returns the data that has arrived.
 func (m *Manager) switchRing() (arrivals []*handoff.Arrival) {
 	m.slots.Ownership.Lock()
@@ -89,12 +105,9 @@ func (m *Manager) switchRing() (arrivals []*handoff.Arrival) {
 		highest = max(highest, watermark)
 	}
 	e.Accept(highest)
-	e.Clock.ObserveTrusted(highest)                      // no write may be stamped below a GC watermark
-	if old.Epoch == 0 && len(e.Transfers.Others()) > 0 { // this node may have missed something
-		if !e.Successor {
-			m.repair.AfterRestart(r)
-		}
-		m.hints.WaitAfterRestart(r, e.Successor)
+	e.Clock.ObserveTrusted(highest) // no write may be stamped below a GC watermark
+	if old.Epoch == 0 {
+		m.beforeFirstRing(r)
 	}
 	var changed []ring.Partition
 	recounted := old.N != r.N || !maps.Equal(old.Policy.Services, r.Policy.Services) // these raise no gen

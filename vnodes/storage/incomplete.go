@@ -89,7 +89,8 @@ func (r *recovery) blockIncomplete() (holes map[*diskStore]wal.Position) {
 		if why == nil || d.blocked[s.name] != nil {
 			continue
 		}
-		if why = r.ask(s, why); why == nil {
+		why = r.ask(s, why)
+		if why == nil {
 			holes[s] = hole
 			continue
 		}

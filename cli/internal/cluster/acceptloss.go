@@ -23,7 +23,8 @@ its node instead, and nothing is lost.
 
 This command lists those partitions, and what may be gone. With --yes they go on with all records that
 can still be read. That cannot be undone, and covers no later loss. A standby does not import
-the lost records again, so replace it by a new one instead.`,
+the lost records again, so replace it by a new one instead. A watcher of an affected bucket
+may skip changes if it goes on from its position, so start it again without one.`,
 		Example: "  ringcore cluster accept-loss\n  ringcore cluster accept-loss --yes",
 		RunE: a.Connected(func(ctx context.Context, api *base.APIClient, _ []string) error {
 			var view admin.LossesView

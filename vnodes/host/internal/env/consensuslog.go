@@ -1,7 +1,6 @@
 package env
 
 import (
-	"errors"
 	"path"
 	"slices"
 
@@ -19,6 +18,7 @@ const ConsensusLog = "_consensus/log.bolt"
 // A damaged consensus log is usually deleted at the start. But after a crash it has acknowledged writes that are not
 // applied yet, and it is whole again when that volume returns. So it stays, until the node stores records or entries
 // without it. Up to then the node has no records to vote from, and its interim log has only terms, which it may forget.
+// So every start deletes it.
 const interimLog = "_consensus/interim.bolt"
 
 // holdsRecords is false for the consensus log, which even a replica without records writes its terms to.
@@ -29,23 +29,13 @@ func (e *Env) ConsensusIdentity() storage.Identity {
 	return storage.Identity{ClusterID: e.Config.ClusterID, NodeID: string(e.Node), Service: path.Dir(ConsensusLog)}
 }
 
-// endInterim ends an earlier run's interim log. It becomes the consensus log if that was given up, and else is deleted.
-func (e *Env) endInterim() error {
+// dropInterim deletes an earlier run's interim log.
+func (e *Env) dropInterim() error {
 	names, err := e.Disk.List()
 	if err != nil || !slices.Contains(names, interimLog) {
 		return err
 	}
-	if slices.Contains(names, ConsensusLog) {
-		return e.Disk.Remove(interimLog)
-	}
-	st, err := e.Disk.Open(e.ConsensusIdentity(), interimLog)
-	if errors.Is(err, storage.ErrCorrupt) {
-		return e.Disk.Remove(interimLog)
-	}
-	if err != nil {
-		return err
-	}
-	return errors.Join(e.Disk.Rename(st, ConsensusLog), st.Close())
+	return e.Disk.Remove(interimLog)
 }
 
 func (e *Env) needsInterim() bool {
@@ -60,24 +50,39 @@ func (e *Env) needsInterim() bool {
 // those have theirs, and otherwise wait for an operator. If the log returns before it is given up, they are complete again.
 func (e *Env) judgeUnapplied() error {
 	_, awaited := e.Journal.Get(journal.LogAwaitedKey)
-	_, crashed := e.Journal.Get(journal.ReceiptKey)
 	blocked := e.Disk.Corrupt()[ConsensusLog] != nil
 	switch {
 	case awaited && !blocked:
 		return e.trustRecordsAgain()
-	case blocked && crashed && !awaited && e.hasIntactSlot() && !e.Transfers.Alone():
-		return e.awaitLog()
+	case blocked && e.folder.crashed && !awaited && e.hasIntactSlot():
+		return e.markUnapplied(storage.Change{Key: journal.LogAwaitedKey, Value: []byte{}})
 	}
 	return nil
 }
 
-func (e *Env) awaitLog() error {
+// NoteDamagedLog must precede the deletion of a consensus log in which damage is found at the start. That log cannot return.
+func (e *Env) NoteDamagedLog() error {
+	if !e.folder.crashed {
+		return nil
+	}
+	return e.markUnapplied()
+}
+
+// markUnapplied notes that the slots which use the consensus log may lack writes, along with further changes. Without such
+// slots it changes nothing.
+//
+// Only a service with a count of one replica bypasses the log. The others use it on a lone node too.
+func (e *Env) markUnapplied(further ...storage.Change) error {
 	var changes []storage.Change
-	for _, svc := range e.Services {
-		for p := range ring.Partition(e.Rings.Ring().Q()) { // the metadata here may not know all slots of this node yet
+	r := e.Rings.Ring()
+	for _, svc := range e.AllServices() {
+		mayBeExact := svc.Info.Exact != nil || e.IsIdle(svc.Name)
+		if !mayBeExact || e.pinned(svc).Replicas(r) == 1 {
+			continue
+		}
+		for p := range ring.Partition(r.Q()) { // the metadata here may not know all slots of this node yet
 			key := journal.StalePrefix + svc.File(p)
-			_, stale := e.Journal.Get(key)
-			if svc.Info.Exact != nil && !e.isSole(svc, p) && !stale {
+			if _, stale := e.Journal.Get(key); !stale {
 				changes = append(changes, storage.Change{Key: key, Value: []byte(journal.StaleUnapplied)})
 			}
 		}
@@ -85,7 +90,7 @@ func (e *Env) awaitLog() error {
 	if len(changes) == 0 {
 		return nil
 	}
-	return <-e.Journal.Apply(append(changes, storage.Change{Key: journal.LogAwaitedKey, Value: []byte{}})...)
+	return <-e.Journal.Apply(append(changes, further...)...)
 }
 
 func (e *Env) trustRecordsAgain() error {
@@ -98,18 +103,31 @@ func (e *Env) trustRecordsAgain() error {
 	return <-e.Journal.Apply(changes...)
 }
 
-// ConsensusFile returns the name under which this run keeps the consensus log.
+// ConsensusFile returns the name under which the consensus log is kept at present.
 func (e *Env) ConsensusFile() string {
-	if e.folder.interim {
+	e.folder.marking.Lock()
+	defer e.folder.marking.Unlock()
+	if e.folder.keepsLog {
 		return interimLog
 	}
 	return ConsensusLog
 }
 
+// CreateConsensusLog makes the store that ConsensusFile names.
+func (e *Env) CreateConsensusLog() (_ storage.Store, err error) {
+	e.folder.marking.Lock()
+	defer e.folder.marking.Unlock()
+	if !e.folder.keepsLog {
+		return e.Storage.Create(e.ConsensusIdentity(), ConsensusLog)
+	}
+	e.folder.interim, err = e.Storage.Create(e.ConsensusIdentity(), interimLog)
+	return e.folder.interim, err
+}
+
 func isHints(name string) bool { return path.Base(path.Dir(name)) == "hints" }
 
 // MarkInUse must precede the first write that the node stores for one of its slots, be it as a record or as an entry of
-// the consensus log.
+// the consensus log. It may wait for a flush of that log.
 func (e *Env) MarkInUse() error {
 	if err := e.CheckFolder(); err != nil {
 		return err
@@ -121,16 +139,23 @@ func (e *Env) MarkInUse() error {
 	return e.renewMark()
 }
 
+// giveUpBlockedLog deletes the blocked consensus log, and gives the interim one its name. The journal's note under that name
+// then is the new log's, so the old one is blocked again if its volume returns. Without a note it would be trusted.
 func (e *Env) giveUpBlockedLog() error {
-	if !e.folder.interim {
+	e.folder.marking.Lock()
+	defer e.folder.marking.Unlock()
+	if !e.folder.keepsLog {
 		return nil
 	}
-	e.folder.marking.Lock() // calls about one name must not overlap
-	defer e.folder.marking.Unlock()
 	if _, awaited := e.Journal.Get(journal.LogAwaitedKey); awaited { // first, or the interim log would pass for the one that has returned
 		if err := <-e.Journal.Apply(storage.Change{Key: journal.LogAwaitedKey}); err != nil {
 			return err
 		}
 	}
-	return e.Disk.Remove(ConsensusLog)
+	err := e.Disk.Remove(ConsensusLog)
+	if err == nil && e.folder.interim != nil {
+		err = e.Disk.Rename(e.folder.interim, ConsensusLog)
+	}
+	e.folder.keepsLog = err != nil
+	return err
 }

@@ -96,7 +96,7 @@ func (e *Env) openFiles() (err error) {
 	if err := e.useNotes(&options, found); err != nil {
 		return errors.Join(err, e.Journal.Close())
 	}
-	options.Receipt, _ = e.Journal.Get(journal.ReceiptKey)
+	options.Receipt, e.folder.crashed = e.Journal.Get(journal.ReceiptKey)
 	if e.Disk, err = storage.OpenDisk(e.Config.Dir, options); err != nil {
 		return errors.Join(err, e.Journal.Close())
 	}
@@ -113,7 +113,7 @@ func (e *Env) openFiles() (err error) {
 
 // settleFolder does what the state of the folder calls for, once the disk is open.
 func (e *Env) settleFolder(found folderState) error {
-	err := e.endInterim()
+	err := e.dropInterim()
 	switch {
 	case err != nil:
 	case found == empty && !e.Config.Fresh:
@@ -126,7 +126,7 @@ func (e *Env) settleFolder(found folderState) error {
 	if err != nil {
 		return err
 	}
-	e.folder.interim = e.needsInterim()
+	e.folder.keepsLog = e.needsInterim()
 	return e.adoptFolder(found)
 }
 

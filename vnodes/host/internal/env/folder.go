@@ -46,8 +46,10 @@ func (s folderState) isDistrusted() bool { return s == stale || s == unjournaled
 type folder struct {
 	held [2]datadir.Held // the folder and its journal
 
-	marking system.LongLock
-	marked  bool // it has got a mark of its own since it was opened; guarded by marking
+	marking  system.LongLock // guards this group
+	marked   bool            // it has got a mark of its own since it was opened
+	keepsLog bool            // the consensus log is blocked, and is not given up yet; see interimLog
+	interim  storage.Store   // stands in for that log; nil until it is created
 
 	bare   atomic.Bool // it lacks all slots or the consensus log, so it may stand in for a volume that is not mounted
 	wanted atomic.Bool // see HoldFolder
@@ -55,7 +57,7 @@ type folder struct {
 	// These do not change after Open.
 	found   datadir.Mark // what it was found with
 	current bool         // that is the mark that is listed
-	interim bool         // this run keeps its consensus log under the name interimLog
+	crashed bool         // the last run has not stopped cleanly
 	inUse   bool         // it was found with records
 }
 
@@ -180,7 +182,7 @@ func (e *Env) distrust(state folderState) error {
 func (e *Env) adoptFolder(state folderState) error {
 	e.folder.held = [...]datadir.Held{datadir.Hold(e.Config.Dir), datadir.Hold(filepath.Join(e.Config.Dir, journal.File))}
 	e.folder.inUse = slices.ContainsFunc(e.Disk.Names(), holdsRecords)
-	e.folder.bare.Store(e.folder.interim || !e.hasIntactSlot())
+	e.folder.bare.Store(e.folder.keepsLog || !e.hasIntactSlot())
 	switch {
 	case state.isDistrusted(), e.folder.inUse && !e.folder.current: // else WatchFiles does it, and the start does not wait
 		return e.renewMark()
@@ -195,6 +197,9 @@ func (e *Env) beforeCreate(name string) error {
 	case !holdsRecords(name):
 		return nil
 	case !isHints(name):
+		if err := e.checkServiceFolder(name); err != nil {
+			return err
+		}
 		return e.MarkInUse()
 	}
 	if err := e.CheckFolder(); err != nil {

@@ -1,6 +1,8 @@
 package env
 
 import (
+	"maps"
+	"path"
 	"slices"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -27,4 +29,20 @@ func (e *Env) CheckFolder() error {
 		return wire.Errorf(wire.Unavailable, "this node stores nothing for now: some partitions wait for its records, whose volume may not be mounted")
 	}
 	return nil
+}
+
+// checkServiceFolder refuses a sole replica's new file while all files that its service has had here are missing. The service's
+// folder may be a mount point. Its volume would hide the new file when it returns, and no other node could replace that.
+// An accepted loss ends this, since the rebuilds forget the missing files.
+func (e *Env) checkServiceFolder(name string) error {
+	svc, id, isSlot := e.VnodeOfFile(name)
+	isSibling := func(other string) bool { return path.Dir(other) == path.Dir(name) }
+	lacksSome := slices.ContainsFunc(slices.Collect(maps.Keys(e.Disk.Corrupt())), func(other string) bool {
+		return isSibling(other) && e.Journal.HasFile(other)
+	})
+	if !isSlot || !lacksSome || !e.isSole(svc, id.Partition) || slices.ContainsFunc(e.Disk.Names(), isSibling) {
+		return nil
+	}
+	return wire.Errorf(wire.Unavailable, "all files of service %s are missing on this node, so it creates no new ones: "+
+		"mount their volume, or run ringcore cluster accept-loss", svc.Name)
 }

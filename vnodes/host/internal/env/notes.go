@@ -72,14 +72,21 @@ func (e *Env) beginNotes() error {
 	return <-e.Journal.Apply(changes...)
 }
 
+// pinned returns a service with the N that PinReplicas will give to svc.
+func (e *Env) pinned(svc *service.Service) *service.Service {
+	if e.Journal == nil { // it is being replaced
+		return svc
+	}
+	text, _ := e.Journal.Get(journal.ReplicasPrefix + svc.Name)
+	if n, err := strconv.Atoi(string(text)); err == nil {
+		return service.Bare(svc.Name, n)
+	}
+	return svc
+}
+
 // isSole reports whether this node has the only replica of a partition. It may be called before PinReplicas.
 func (e *Env) isSole(svc *service.Service, p ring.Partition) bool {
-	if e.Journal != nil { // else it is being replaced
-		pinned, _ := e.Journal.Get(journal.ReplicasPrefix + svc.Name)
-		if n, err := strconv.Atoi(string(pinned)); err == nil {
-			svc = service.Bare(svc.Name, n)
-		}
-	}
+	svc = e.pinned(svc)
 	r := e.Rings.Ring()
 	return svc.PlacedOn(r, p, e.Node) && len(svc.Voters(r, p)) == 1
 }

@@ -10,6 +10,7 @@ import (
 	"math/bits"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -50,11 +51,12 @@ type logStore struct {
 	*env.Env
 	lost bool // an earlier store was lost, so a group without state may have had some; see journal.LogLostKey
 
+	inUse atomic.Bool // MarkInUse has succeeded
+
 	mu     sync.Mutex // guards the fields below, and is held while appending to the store
 	store  storage.Store
 	writer *storage.Mirrored // wraps store; all writes go through it
 	made   bool              // the journal has noted that the store exists; see journal.LogMadeKey
-	inUse  bool              // MarkInUse has succeeded
 	groups map[service.VnodeID]*storedLog
 	writes []storage.Write // a buffer for the records of one save
 	keys   []byte          // a buffer for the keys and headers to which those records point
@@ -96,7 +98,7 @@ func openLogStore(e *env.Env) (*logStore, error) {
 		err = nil
 	case missing, errors.Is(err, storage.ErrCorrupt):
 		e.Log.Error("the consensus log is lost; exact partitions recover it from all other replicas", "file", ls.ConsensusFile(), "err", err)
-		err = ls.discard()
+		err = ls.discard(missing)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("open the consensus log: %w", errors.Join(err, ls.close()))
@@ -106,9 +108,14 @@ func openLogStore(e *env.Env) (*logStore, error) {
 	return ls, nil
 }
 
-// discard deletes a damaged store.
-func (ls *logStore) discard() error {
+// discard deletes a store that is damaged, or what is left of a missing one.
+func (ls *logStore) discard(missing bool) error {
 	clear(ls.groups)
+	if !missing { // the Env has judged a missing one when it opened the disk
+		if err := ls.NoteDamagedLog(); err != nil {
+			return err
+		}
+	}
 	if err := ls.Journal.Set(journal.LogLostKey, []byte{}); err != nil {
 		return err
 	}
@@ -252,14 +259,16 @@ func (ls *logStore) save(s *storedLog, change *consensus.Save, whole bool, done 
 		done(nil)
 		return nil
 	}
+	var err error
+	if !ls.inUse.Load() {
+		err = ls.markInUseFor(change) // without mu, which a flush needs
+	}
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	used := s.used
 	ls.encode(s, change, whole || s.rewrite || change.Applied.Index < s.applied.Index || len(change.All) > int(s.cells))
-	err := ls.create()
-	if err == nil && !ls.inUse && slices.ContainsFunc(change.All, func(e consensus.Entry) bool { return len(e.Data) > 0 }) {
-		err = ls.MarkInUse()
-		ls.inUse = err == nil
+	if err == nil {
+		err = ls.create()
 	}
 	if err == nil {
 		err = ls.writer.Append(ls.writes, done)
@@ -270,6 +279,18 @@ func (ls *logStore) save(s *storedLog, change *consensus.Save, whole bool, done 
 	}
 	clear(ls.writes)
 	return err
+}
+
+// markInUseFor calls MarkInUse if change has a write.
+func (ls *logStore) markInUseFor(change *consensus.Save) error {
+	if !slices.ContainsFunc(change.All, func(e consensus.Entry) bool { return len(e.Data) > 0 }) {
+		return nil
+	}
+	if err := ls.MarkInUse(); err != nil {
+		return err
+	}
+	ls.inUse.Store(true)
+	return nil
 }
 
 // encode applies change to s, and sets ls.writes to the records that do the same to the store.
@@ -363,7 +384,7 @@ func (ls *logStore) mirror(take func([]storage.Write)) {
 // create makes the store at its first use. mu is held.
 func (ls *logStore) create() (err error) {
 	if ls.store == nil {
-		ls.store, err = ls.Storage.Create(ls.ConsensusIdentity(), ls.ConsensusFile())
+		ls.store, err = ls.CreateConsensusLog()
 	}
 	ls.takeOver()
 	if err == nil && !ls.made {

@@ -188,7 +188,9 @@ func (bf *backfill) fillForced(ctx context.Context, id service.VnodeID) error {
 func (bf *backfill) fillFromVoters(ctx context.Context, d *transfer.Job, id service.VnodeID, voters []ring.Replica) error {
 	svc := bf.Services[id.Service]
 	f := bf.newFill(svc, id.Partition, mergeIncomplete)
-	if len(voters) == 1 || !isOld(bf.Journal, svc.File(id.Partition)) {
+	why, _ := bf.Journal.Get(journal.StalePrefix + svc.File(id.Partition))
+	acceptedAtStart := len(voters) == 1 && string(why) == journal.StaleOld
+	if len(why) == 0 || acceptedAtStart {
 		return f.run(ctx, d, voters)
 	}
 	if err := bf.losses.permit(ctx, id); err != nil {

@@ -5,7 +5,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"path"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -85,6 +87,7 @@ func (rb *rebuilder) handle(r env.Report) {
 	svc, id, ok := rb.VnodeOfFile(r.Name)
 	if !ok {
 		rb.Log.Error("stored data is corrupt", "file", r.Name, "err", r.Err)
+		rb.listIfIdle(r)
 		return
 	}
 	isNew := rb.Faults.Add(env.Fault{
@@ -107,6 +110,17 @@ func (rb *rebuilder) handle(r env.Report) {
 		rb.setFlawed(id, rb.opensComplete(svc, id.Partition))
 	}
 	rb.begin(svc, id, r)
+}
+
+// listIfIdle shows a fault in a file of an idle service in the status. Nothing rebuilds that file until the service runs
+// again, and the commit log may be kept for it all that time.
+func (rb *rebuilder) listIfIdle(r env.Report) {
+	name, _, _ := strings.Cut(r.Name, "/")
+	var p ring.Partition
+	_, err := fmt.Sscanf(path.Base(r.Name), "p%04d", &p)
+	if err == nil && rb.IsIdle(name) {
+		rb.Faults.Add(env.Fault{Service: name, Partition: p, File: r.Name, State: env.FaultCorrupt, Reason: r.Err.Error(), Since: rb.Now()}, r.Still)
+	}
 }
 
 // opensComplete reports whether a slot's file opens, and had all records before it was damaged.

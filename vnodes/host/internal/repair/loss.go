@@ -84,7 +84,9 @@ func (ls *losses) end(id service.VnodeID) {
 // hold notes whether a slot may need this node's volume back; see env.Env.HoldFolder. mu is held.
 //
 // A slot holds the folder until its first survey, and then while too few voters have their records and another is known to
-// lack them. A sole replica does not hold it, or the replicated slots on a replaced volume would not heal by themselves.
+// lack them. A sole replica holds it only on a lone node, or the replicated slots on a replaced volume would not heal by
+// themselves.
+//
 // A voter that is down holds it only during env.DiscoveryTime after this node's start. If that voter has lost its volume
 // too, it finds this node's slot incomplete when it starts, and holds its own folder.
 func (ls *losses) hold(id service.VnodeID, holds bool) {
@@ -219,7 +221,8 @@ func (ls *losses) noteSurvey(id service.VnodeID, r *ring.Ring, lost []ring.NodeI
 		return
 	}
 	starting := time.Since(ls.born) <= env.DiscoveryTime
-	ls.hold(id, !enough && (len(lost) > 1 || starting && !allAnswered))
+	mayLackOthers := len(lost) > 1 || starting && !allAnswered
+	ls.hold(id, !enough && (mayLackOthers || ls.Transfers.Alone()))
 	if !starting { // until then r may lack a removal from before the loss
 		x.surveyed = r
 		x.lacking = lost

@@ -105,6 +105,17 @@ func (rp *Part) AfterRestart(r *ring.Ring) {
 			if e.Config.Memory && svc.Replicas(r) > 1 && svc.PlacedOn(r, p, e.Node) {
 				slots.Update(svc.Slot(p), func(s *slot.State) { s.Emptied = true })
 			}
+		}
+	}
+}
+
+// ResumeStale queues the fills of the slots that the journal lists as stale. It is called once, before the first ring is
+// installed.
+func (rp *Part) ResumeStale(r *ring.Ring) {
+	e := rp.backfill.Env
+	slots := rp.backfill.Slots
+	for _, svc := range e.Services {
+		for p := range ring.Partition(r.Q()) {
 			if isStale(e.Journal, svc.File(p)) {
 				slots.Update(svc.Slot(p), func(s *slot.State) { s.Forced = true })
 			}
