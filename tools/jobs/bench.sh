@@ -184,6 +184,24 @@ job-allocations() { ## fail if allocations exceed testdata/bench/baseline.json b
 	tests 'Test(GuardAllocations|Counts)' ./cli/e2e ./tests/cost
 }
 
+job-instructions() { ## fail if a unit of work needs 1 % more instructions than in testdata/bench/instructions.txt; needs Linux and valgrind; ONLY=put,run,… FROM=<a commit to compare with> UPDATE=1
+	local folder source=tools/bench/instructions baseline=testdata/bench/instructions.txt flags=()
+	command -v valgrind >/dev/null || { echo "install valgrind: it counts the instructions" >&2 && exit 1; }
+	if [ -n "${FROM:-}" ]; then
+		checkout "$FROM"
+		for folder in $source internal/testkit/units internal/testkit/testenv/bubble; do
+			copy-into "$FROM" $folder
+		done
+		"$GO" test -C "$work/$FROM" -trimpath -vet=off -ldflags=-w -c -o "$work/older" ./$source/work
+		flags+=(-against "$work/older")
+	elif [ -z "${UPDATE:-}" ]; then
+		read -r GOTOOLCHAIN _ <$baseline # another version of Go would emit other instructions
+		export GOTOOLCHAIN
+	fi
+	"$GO" test -trimpath -vet=off -ldflags=-w -c -o "$work/this" ./$source/work
+	"$GO" run ./$source -baseline $baseline -only "${ONLY:-}" ${UPDATE:+-update} ${SOFT:+-soft} "${flags[@]}" "$work/this"
+}
+
 job-cpu() { ## CPU per operation against the commit of that baseline
 	local commit
 	commit=$(sed -n 's/.*"commit": "\(.*\)".*/\1/p' testdata/bench/baseline.json)

@@ -46,6 +46,10 @@ func (d *Driver) Load(name string, callers int) Load {
 	case "put":
 		value := bytes.Repeat([]byte("v"), 100)
 		return Load{Warm: 8, Unit: func(int) error { return d.Client.Put(ctx, "default", []byte(d.anyKey()), value, client.WriteOptions{}) }}
+	case "get":
+		return d.gets(callers)
+	case "query":
+		return d.queries(on, callers)
 	case "command":
 		return Load{Adds: 1, Warm: 8, Unit: func(int) error { return errOf(add.Do(ctx, on, d.anyKey(), count{1})) }}
 	case "http":
@@ -99,6 +103,39 @@ func expect(want int, got count, err error) error {
 		return fmt.Errorf("got %d, want %d", got.N, want)
 	}
 	return err
+}
+
+// readKeys is the number of keys that each caller of a read writes in its warm-up, and then reads in turn.
+const readKeys = 8
+
+// reads returns a load whose callers each write their own keys once, and from then on read them.
+func reads(callers int, write, read func(key string) error) Load {
+	done := make([]int, callers)
+	return Load{Warm: 2 * readKeys, Unit: func(caller int) error {
+		n := done[caller]
+		done[caller]++
+		key := "read/" + strconv.Itoa(caller*readKeys+n%readKeys)
+		if n < readKeys {
+			return write(key)
+		}
+		return read(key)
+	}}
+}
+
+func (d *Driver) gets(callers int) Load {
+	value := bytes.Repeat([]byte("v"), 100)
+	put := func(key string) error { return d.Client.Put(ctx, "default", []byte(key), value, client.WriteOptions{}) }
+	get := func(key string) error { return errOf(d.Client.Get(ctx, "default", []byte(key), client.ReadOptions{})) }
+	return reads(callers, put, get)
+}
+
+func (d *Driver) queries(on typed.Caller, callers int) Load {
+	create := func(key string) error { return errOf(edit.Do(ctx, on, key, change{Lines: 1})) }
+	query := func(key string) error {
+		got, err := version.Do(ctx, on, key, none{})
+		return expect(1, got, err)
+	}
+	return reads(callers, create, query)
 }
 
 func (d *Driver) addOverHTTP(caller int) error {

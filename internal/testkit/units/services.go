@@ -1,5 +1,6 @@
-// Package units has one unit of each kind of work: a command, a message, a run and so on. The program above it measures
-// their CPU, and tests/cost counts their commits, records and allocations. It uses only the released API.
+// Package units has one unit of each kind of work: a command, a message, a run and so on. tools/bench/cost measures
+// their CPU, tools/bench/instructions counts their instructions, and tests/cost their commits, records and allocations.
+// It uses only the released API, so that it can be copied into a release.
 package units
 
 import (
@@ -47,6 +48,7 @@ var (
 	total    = typed.Aggregate[none, int]{Service: "counts", Name: "total", Reduce: typed.Sum[int]}
 
 	edit       = typed.Command[change, count]{Service: "carts", Name: "edit"}
+	version    = typed.Query[none, count]{Service: "carts", Name: "version"}
 	editListed = typed.Command[change, count]{Service: "listed", Name: "edit"}
 	byStatus   = typed.Index[cart]{Service: "listed", Name: "by-status"}
 
@@ -77,6 +79,8 @@ func onEdit(tx *ringcore.Tx, c *cart, e change) (count, error) {
 	c.Lines[c.Version%len(c.Lines)].Quantity = e.Quantity
 	return count{c.Version}, nil
 }
+
+func onVersion(_ *ringcore.Tx, c cart, _ none) (count, error) { return count{c.Version}, nil }
 
 func threeTasks(w *workflow.Run, c count) (_ count, err error) {
 	for i := 0; i < 3 && err == nil; i++ {
@@ -114,7 +118,7 @@ func Services() []ringcore.Service {
 				c, err := typed.Records[count]{}.Parse(r.Value)
 				return c.N, true, err
 			})),
-		typed.Service("carts", edit.By(typed.Update(onEdit))),
+		typed.Service("carts", edit.By(typed.Update(onEdit)), version.By(typed.Read(onVersion))),
 		typed.Service("listed", editListed.By(typed.Update(onEdit)),
 			byStatus.By(func(c cart) []typed.Term { return []typed.Term{{Text: c.Status}} })),
 		workflow.Service("flows", ofTasks.By(threeTasks), brief.By(threeTasks), ofCalls.By(callEach), step.By(plusOne)),

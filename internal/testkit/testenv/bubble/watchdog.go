@@ -37,9 +37,15 @@ func startWatchdog(t *testing.T, limit time.Duration) *watchdog {
 	if deadline, ok := t.Deadline(); ok {
 		timeout = time.After(time.Until(deadline) - lastWords)
 	}
-	d.running.Go(func() { d.watchOutside(timeout) })
+	if !counted() {
+		d.running.Go(func() { d.watchOutside(timeout) })
+	}
 	return d
 }
+
+// counted reports whether the test's instructions are being counted. It then runs so slowly that virtual time seems to
+// stand still, and the watchdog's looks at all stacks would be counted too.
+func counted() bool { return os.Getenv("RINGCORE_TEST_COUNTED") != "" }
 
 func (d *watchdog) stop() {
 	close(d.done)

@@ -1,0 +1,135 @@
+//go:build linux
+
+// Package work does the units whose instructions the program above it counts. It is copied into older releases, so it
+// uses only what they all have.
+package work
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/ringcore/ringcore/client"
+	"github.com/ringcore/ringcore/internal/node"
+	"github.com/ringcore/ringcore/internal/testkit/testcluster"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
+	"github.com/ringcore/ringcore/internal/testkit/units"
+)
+
+var only = flag.String("only", "", "loads, with commas between; all if empty")
+
+const (
+	partitions = 8
+	callers    = 8
+
+	// window is the virtual time of a measurement. The units and all their deferred work end within it.
+	window = 6 * time.Second
+
+	// runPace gives each partition as many runs a second as on real nodes with 64 partitions and 64 callers. Most commits
+	// are then alone in their partition, and the work by the clock has its real share.
+	runPace = 50 * time.Millisecond
+)
+
+// load is what is counted of one load of package units.
+type load struct {
+	name string
+	each int           // units of each caller
+	pace time.Duration // from the start of a caller's unit to its next; 0 for no pause
+}
+
+var loads = []load{
+	{"put", 250, 0},
+	{"get", 500, 0},
+	{"command", 250, 0},
+	{"update-1k", 100, 0},
+	{"query", 500, 0},
+	{"message", 100, 0},
+	{"task", 100, 0},
+	{"run", 30, runPace},
+	{"run+removal", 30, runPace},
+}
+
+// mark has cachegrind write down its counts so far, and returns the number in the name of that file.
+//
+// Cachegrind writes only when a process ends. So mark forks, and the child, which has inherited the counts, ends at once.
+func mark(t *testing.T) int {
+	child, _, errno := syscall.RawSyscall(syscall.SYS_CLONE, uintptr(syscall.SIGCHLD), 0, 0)
+	if errno != 0 {
+		t.Fatal("fork:", errno)
+	}
+	if child == 0 {
+		_, _, _ = syscall.RawSyscall(syscall.SYS_EXIT_GROUP, 0, 0, 0)
+	}
+	_, err := syscall.Wait4(int(child), nil, 0, nil)
+	for errors.Is(err, syscall.EINTR) {
+		_, err = syscall.Wait4(int(child), nil, 0, nil)
+	}
+	if err != nil {
+		t.Fatal("wait for the fork:", err)
+	}
+	return int(child)
+}
+
+// TestWork measures two windows for each load: one at rest, and one with the units. It prints a line with the load's
+// name, the number of units, and the marks before, between and after the windows.
+func TestWork(t *testing.T) {
+	testenv.Bench(t, "instructions")
+	cfg := node.Config{Partitions: partitions, Services: units.Services()}
+	testcluster.Simulate(t, 3, cfg, func(t *testing.T, c *testcluster.Cluster) {
+		driver := units.Driver{Client: c.Client(client.Config{})}
+		added := 0
+		for _, l := range loads {
+			if *only != "" && !slices.Contains(strings.Split(*only, ","), l.name) {
+				continue
+			}
+			work := driver.Load(l.name, callers)
+			added += l.measure(t, work) * work.Adds
+			if work.Drained != nil {
+				c.Must(work.Drained())
+			}
+		}
+		c.Must(driver.CheckTotal(added))
+	})
+}
+
+// measure returns how many units it has done, with those of the warm-up.
+func (l load) measure(t *testing.T, work units.Load) int {
+	warm := max(work.Warm, 16)
+	l.fillWindow(t, work, warm)
+	began := mark(t)
+	l.fillWindow(t, work, 0)
+	rested := mark(t)
+	l.fillWindow(t, work, l.each)
+	worked := mark(t)
+	fmt.Println("measured", l.name, callers*l.each, began, rested, worked)
+	return callers * (warm + l.each)
+}
+
+// fillWindow has each caller do n units, and returns when the window is over.
+func (l load) fillWindow(t *testing.T, work units.Load, n int) {
+	began := time.Now()
+	var running sync.WaitGroup
+	for caller := range callers {
+		first := began.Add(l.pace * time.Duration(caller) / callers)
+		running.Go(func() {
+			for i := range n {
+				time.Sleep(time.Until(first.Add(l.pace * time.Duration(i))))
+				if err := work.Unit(caller); err != nil {
+					t.Error(err)
+					return
+				}
+			}
+		})
+	}
+	running.Wait()
+	if time.Since(began) > window/2 {
+		t.Fatalf("%d units of %s took %v, which leaves too little of the window to their deferred work", n, l.name, time.Since(began))
+	}
+	time.Sleep(time.Until(began.Add(window)))
+}
