@@ -40,7 +40,7 @@ job-sustained() { ## large nodes on throttled volumes; needs Linux, root and Pos
 	on-loopback unshare --mount "$work/sustained" "${flags[@]}" "${builds[@]}"
 }
 
-job-links() { ## large values, congestion and catching up between regions; needs Linux, root and etcd; ONLY=1mb,8mib,congested,catch-up BUILDS='etcd 7ba8e53 this' LOSS=0.001
+job-links() { ## large values, congestion and catching up between regions; needs Linux, root and etcd; ONLY=1mb,8mib,beside,congested,catch-up BUILDS='etcd 7ba8e53 this' LOSS=0.001
 	local name server tree flags=() source=tools/bench/links
 	for name in ONLY LOSS COUNT SOFT; do
 		[ -z "${!name:-}" ] || flags+=("-${name,,}=${!name}")
@@ -77,6 +77,17 @@ job-services() { ## the goals of timers, messages, following and HTTP; ONLY=coun
 job-cost() { ## CPU and allocations of a command, a message, a run and more, against a put; needs Linux; ONLY=run,ask,… ROUNDS=5
 	"$GO" build -o "$work/cost" ./tools/bench/cost
 	TMPDIR=$work on-loopback "$work/cost" -only "${ONLY:-}" -trials "${ROUNDS:-5}" ${SOFT:+-soft}
+}
+
+job-paired() { ## CPU, allocations and latency of puts and runs against a release, beside the noise; needs Linux; ONLY=run,run+removal,one-put,one-run,idle ROUNDS=9 FROM=<another release>
+	local folder release=${FROM:-${releases[${#releases[@]} - 1]}}
+	checkout "$release"
+	for folder in tools/bench/cost tools/bench/internal internal/testkit/launch internal/testkit/units; do
+		copy-into "$release" $folder
+	done
+	"$GO" build -C "$work/$release" -trimpath -o "$work/older" ./tools/bench/cost
+	"$GO" build -trimpath -o "$work/cost" ./tools/bench/cost
+	TMPDIR=$work on-loopback "$work/cost" -against "$work/older" -only "${ONLY:-}" -trials "${ROUNDS:-9}" -trial 1s
 }
 
 job-neighbours() { ## other callers beside a hot key or slow queries; needs Linux; ONLY=wait,compute,tenfold,http,three-keys,retries,queries,beside-queries,busy-cores LENGTH=20s FROM=<an older commit>

@@ -56,7 +56,7 @@ func (c *cluster) setUp() error {
 	c.driver.Client = c.Client
 	c.driver.Web = c.Web
 	for i := range nodeCount {
-		c.driver.URLs = append(c.driver.URLs, local.AdminURL(i))
+		c.driver.URLs = append(c.driver.URLs, local.AdminURL(c.First+i))
 	}
 	return nil
 }
@@ -64,7 +64,7 @@ func (c *cluster) setUp() error {
 func (c *cluster) used() (sum usage, _ error) {
 	for i := range nodeCount {
 		var u usage
-		if err := c.GetJSON(local.HandlerURL(i), &u); err != nil {
+		if err := c.GetJSON(local.HandlerURL(c.First+i), &u); err != nil {
 			return usage{}, err
 		}
 		sum = usage{sum.CPU + u.CPU, sum.Adds + u.Adds, sum.Allocations + u.Allocations}

@@ -61,7 +61,11 @@ func main() {
 		return
 	}
 	flag.Parse()
-	missed, err := run()
+	measure := run
+	if *against != "" {
+		measure = runPaired
+	}
+	missed, err := measure()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "cost:", err)
 		os.Exit(2)

@@ -23,9 +23,9 @@ type profile map[string]float64
 
 const module = "github.com/ringcore/ringcore"
 
-// notCounted matches the module's functions that are not on a unit's way: the simulator, and the metadata's raft group,
-// whose random timers would only add noise.
-var notCounted = regexp.MustCompile(`^/(internal/testkit/|tools/|metadata\.)`)
+// notCounted matches the module's functions that are not on a unit's way: the simulator, the metadata's raft group, and the
+// scrub of the commit log. The last two run by the clock, and would only add noise.
+var notCounted = regexp.MustCompile(`^/(internal/testkit/|tools/|metadata\.|vnodes/storage/wal\..*(scrub|verify|decode|checksumAt))`)
 
 // typeArguments matches what the compiler adds to the name of a generic function.
 var typeArguments = regexp.MustCompile(`\[.*\]`)

@@ -28,9 +28,6 @@ const (
 	partitions = 8
 	callers    = 8
 
-	// window is the virtual time of a measurement. The units and all their deferred work end within it.
-	window = 6 * time.Second
-
 	// runPace gives each partition as many runs a second as on real nodes with 64 partitions and 64 callers. Most commits
 	// are then alone in their partition, and the work by the clock has its real share.
 	runPace = 50 * time.Millisecond
@@ -41,18 +38,26 @@ type load struct {
 	name string
 	each int           // units of each caller
 	pace time.Duration // from the start of a caller's unit to its next; 0 for no pause
+	// window is the virtual time of a measurement. The units end in its first third, and their deferred work in the rest.
+	window time.Duration
 }
 
-var loads = []load{
-	{"put", 250, 0},
-	{"get", 500, 0},
-	{"command", 250, 0},
-	{"update-1k", 100, 0},
-	{"query", 500, 0},
-	{"message", 100, 0},
-	{"task", 100, 0},
-	{"run", 30, runPace},
-	{"run+removal", 30, runPace},
+// clusters has the loads of each cluster. None lives for a minute, after which it would flush its memtables and compare
+// its replicas, and charge that to whichever load is running.
+var clusters = [][]load{
+	{
+		{"put", 250, 0, 3 * time.Second},
+		{"get", 500, 0, 3 * time.Second},
+		{"command", 250, 0, 3 * time.Second},
+		{"update-1k", 100, 0, 3 * time.Second},
+		{"query", 500, 0, 3 * time.Second},
+	},
+	{
+		{"message", 100, 0, 3 * time.Second},
+		{"task", 100, 0, 3 * time.Second},
+		{"run", 30, runPace, 5 * time.Second},
+		{"run+removal", 30, runPace, 6 * time.Second},
+	},
 }
 
 // mark has cachegrind write down its counts so far, and returns the number in the name of that file.
@@ -80,14 +85,20 @@ func mark(t *testing.T) int {
 // name, the number of units, and the marks before, between and after the windows.
 func TestWork(t *testing.T) {
 	testenv.Bench(t, "instructions")
+	skipped := func(l load) bool { return *only != "" && !slices.Contains(strings.Split(*only, ","), l.name) }
+	for _, loads := range clusters {
+		if chosen := slices.DeleteFunc(slices.Clone(loads), skipped); len(chosen) > 0 {
+			measureAll(t, chosen)
+		}
+	}
+}
+
+func measureAll(t *testing.T, loads []load) {
 	cfg := node.Config{Partitions: partitions, Services: units.Services()}
 	testcluster.Simulate(t, 3, cfg, func(t *testing.T, c *testcluster.Cluster) {
 		driver := units.Driver{Client: c.Client(client.Config{})}
 		added := 0
 		for _, l := range loads {
-			if *only != "" && !slices.Contains(strings.Split(*only, ","), l.name) {
-				continue
-			}
 			work := driver.Load(l.name, callers)
 			added += l.measure(t, work) * work.Adds
 			if work.Drained != nil {
@@ -128,8 +139,8 @@ func (l load) fillWindow(t *testing.T, work units.Load, n int) {
 		})
 	}
 	running.Wait()
-	if time.Since(began) > window/2 {
+	if time.Since(began) > l.window/3 {
 		t.Fatalf("%d units of %s took %v, which leaves too little of the window to their deferred work", n, l.name, time.Since(began))
 	}
-	time.Sleep(time.Until(began.Add(window)))
+	time.Sleep(time.Until(began.Add(l.window)))
 }

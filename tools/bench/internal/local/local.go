@@ -4,6 +4,7 @@
 package local
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -49,6 +50,9 @@ func Serve(p cli.Program) {
 
 // Cluster is the nodes' processes, and clients for them.
 type Cluster struct {
+	Program string // of the nodes; this process's own if empty
+	First   int    // the number of its first node, so that several clusters can run at once
+
 	Client *client.Client
 	Web    *http.Client
 
@@ -63,14 +67,14 @@ func (c *Cluster) Start(nodes int, cfg client.Config) (err error) {
 		return err
 	}
 	for i := range nodes {
-		if err := c.startNode(i); err != nil {
+		if err := c.startNode(c.First + i); err != nil {
 			return err
 		}
 	}
 	if err := Eventually("a settled cluster", c.settled); err != nil {
 		return err
 	}
-	cfg.Addrs = []string{addr(0, dataPort)}
+	cfg.Addrs = []string{addr(c.First, dataPort)}
 	c.Client, err = client.Open(context.Background(), cfg)
 	return err
 }
@@ -81,9 +85,9 @@ func (c *Cluster) startNode(i int) error {
 		return err
 	}
 	name := fmt.Sprint("n", i+1)
-	cmd := exec.Command(self, "start", "--name", name, "--data-dir", filepath.Join(c.dir, name), "--addr", addr(i, dataPort), "--log-level", "error")
-	if i > 0 {
-		cmd.Args = append(cmd.Args, "--join", addr(0, dataPort))
+	cmd := exec.Command(cmp.Or(c.Program, self), "start", "--name", name, "--data-dir", filepath.Join(c.dir, name), "--addr", addr(i, dataPort), "--log-level", "error")
+	if i > c.First {
+		cmd.Args = append(cmd.Args, "--join", addr(c.First, dataPort))
 	}
 	if _, err := cmd.StdinPipe(); err != nil {
 		return err
@@ -103,7 +107,7 @@ func (c *Cluster) settled() error {
 		Moving    struct{ Active, Waiting int }
 		Transfers struct{ Change any }
 	}
-	if err := c.GetJSON(AdminURL(0)+"/v1/cluster/status", &s); err != nil {
+	if err := c.GetJSON(AdminURL(c.First)+"/v1/cluster/status", &s); err != nil {
 		return err
 	}
 	moving := s.Moving.Active+s.Moving.Waiting > 0 || s.Transfers.Change != nil
