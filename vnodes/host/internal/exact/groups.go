@@ -43,10 +43,11 @@ type Groups struct {
 
 	rejoining sync.Map // the slots that have not caught up since the start
 
-	mu     sync.Mutex          // guards the fields below; in the lock order it comes after a group's mutex
-	ticked map[*group]struct{} // the groups that are not asleep, and so get slow ticks
-	busy   []*group            // the groups that have work to do, and so get fast ticks
-	woken  chan struct{}
+	mu           sync.Mutex          // guards the fields below; in the lock order it comes after a group's mutex
+	ticked       map[*group]struct{} // the groups that are not asleep, and so get slow ticks
+	busy         []*group            // the groups that have work to do, and so get fast ticks
+	crowdedUntil time.Duration       // see groupsPerTick
+	woken        chan struct{}
 }
 
 // groupCounts counts the events of all groups since the host was opened.

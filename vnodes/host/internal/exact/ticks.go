@@ -13,11 +13,18 @@ import (
 // do not wait for. That costs about as much for one entry as for ten. So when more than tickGroups groups are busy, each
 // tick serves only a part of them, in rotation. A load that is spread over many partitions then gets batches as long as a
 // load on few. A group with an election, a hand-over or a stalled commit is urgent, and is served by every tick.
+//
+// A rarer tick also finds more new entries, so more groups have a spare follower, and their commits wait for one certain
+// follower instead of the faster one. A lone caller would only lose by that. A node that is crowded, with commits of
+// several partitions under way at once, gains more from the saved messages, and rotates from fewer groups on.
 const (
 	busyTick   = 20 * time.Millisecond
 	idleTick   = 200 * time.Millisecond // the interval for groups without work (see idle.go), and the longest for busy ones
 	tickGroups = 64
 	never      = time.Duration(math.MaxInt64) // a time that is never reached
+
+	crowdedGroups     = 4  // with commits under way at one tick
+	crowdedTickGroups = 16 // tickGroups of a crowded node
 )
 
 // needsTick reports whether the group has work to do. mu is held.
@@ -89,7 +96,7 @@ func (gs *Groups) runBusy() {
 func (gs *Groups) takeDue(round int, now time.Duration) (due []*group) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
-	stride := min(1+(len(gs.busy)-1)/tickGroups, int(idleTick/busyTick))
+	stride := min(1+(len(gs.busy)-1)/gs.groupsPerTick(now), int(idleTick/busyTick))
 	gs.stride.Store(int64(stride))
 	gs.busy = slices.DeleteFunc(gs.busy, func(g *group) bool {
 		if stride > 1 && (round+g.stagger)%stride != 0 && now < time.Duration(g.urgent.Load()) {
@@ -103,6 +110,23 @@ func (gs *Groups) takeDue(round int, now time.Duration) (due []*group) {
 		system.Wake(gs.woken)
 	}
 	return due
+}
+
+// groupsPerTick returns how many busy groups a tick serves, besides the urgent ones. mu is held.
+func (gs *Groups) groupsPerTick(now time.Duration) int {
+	committing := 0
+	for _, g := range gs.busy {
+		if time.Duration(g.urgent.Load()) != never {
+			committing++
+		}
+	}
+	if committing >= crowdedGroups {
+		gs.crowdedUntil = now + idleTick // a single tick may fall between the commits
+	}
+	if now < gs.crowdedUntil {
+		return crowdedTickGroups
+	}
+	return tickGroups
 }
 
 // tick ticks the groups in one batch, so that they share writes to the network and the disk.
