@@ -46,6 +46,9 @@ type (
 
 // withArounds returns the task f, wrapped in the Arounds of m.
 func (m Methods) withArounds(f *Method) *Method {
+	if f.noArounds {
+		return f
+	}
 	for i := len(m) - 1; i >= 0; i-- {
 		if m[i].around != nil {
 			wrapped := *f

@@ -132,7 +132,7 @@ func (m Methods) lookUp(kind string, body []byte) (r request, _ error) {
 // named returns the method that takes the calls of a name; nil if there is none.
 func (m Methods) named(kind string, name []byte) *Method {
 	for i := range m {
-		if m[i].kind == kind && m[i].name == string(name) {
+		if m[i].name == string(name) && m[i].kind == kind {
 			return &m[i]
 		}
 	}

@@ -220,7 +220,7 @@ func (w *Run) spendState(before []byte, existed bool, valueSize int) {
 
 // idOf returns the ID of a new step. After a restore the run may go another way, so the place alone is not enough.
 func (w *Run) idOf(s *record.Step, name string) string {
-	return record.Derive(w.replay.Header.Course.Seed, s.Index, name, w.replay.Undoing)
+	return record.DeriveStep(w.replay.Header.Course.Seed, s.Index, name, w.replay.Undoing)
 }
 
 // seedOfChild is idOf with the child's key in place of the step's index, since a restored run may reach it after other steps.

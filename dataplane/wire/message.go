@@ -198,6 +198,10 @@ func AppendString(dst []byte, s string) []byte {
 // CutBytes undoes AppendBytes: it returns the item, sharing b's memory, and what
 // follows it; false if b is too short.
 func CutBytes(b []byte) (item, rest []byte, ok bool) {
+	if len(b) > 0 && b[0] < 0x80 && int(b[0]) < len(b) { // most lengths are one byte
+		end := 1 + int(b[0])
+		return b[1:end:end], b[end:], true
+	}
 	n, w := binary.Uvarint(b)
 	if w <= 0 || n > uint64(len(b)-w) {
 		return nil, nil, false

@@ -94,6 +94,9 @@ func FuzzParse(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, body []byte, marks uint16) {
 		accepted := Marks(marks)
+		if task, _ := Parse(body, Task); !reflect.DeepEqual(EnvelopeOf(body), task.Envelope) {
+			t.Fatalf("EnvelopeOf finds %+v, and Parse %+v", EnvelopeOf(body), task.Envelope)
+		}
 		h, rest := Parse(body, accepted)
 		if h.Has(^accepted) || !bytes.HasSuffix(body, rest) {
 			t.Fatalf("with the marks %b, %q is read as %+v and %q", accepted, body, h, rest)

@@ -1,8 +1,8 @@
 package header
 
 import (
-	"bytes"
 	"encoding/binary"
+	"math/bits"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 )
@@ -10,27 +10,37 @@ import (
 // Parse takes the accepted marks off the start of body. It stops at a mark that is not accepted, is out of order or is
 // malformed. Both results point into body.
 func Parse(body []byte, accepted Marks) (h Header, rest []byte) {
-	for i := 0; i < len(markers) && mayBeMarked(body); i++ {
+	for left := accepted & allMarks; left != 0 && mayBeMarked(body); {
+		i := bits.TrailingZeros16(uint16(left))
 		mark := Marks(1) << i
-		if !accepted.Has(mark) || !bytes.HasPrefix(body, []byte(markers[i])) {
+		left &^= mark
+		if !hasMarker(body, markers[i]) {
 			continue
 		}
-		longer, rest, ok := h.with(mark, body[len(markers[i]):])
+		rest, ok := h.add(mark, body[len(markers[i]):])
 		if !ok {
 			break
 		}
-		h, body = longer, rest
+		body = rest
 		if Coverage.Has(mark) {
-			accepted &^= Coverage
+			left &^= Coverage
 		}
 	}
 	return h, body
 }
 
+const allMarks = Marks(1)<<len(markers) - 1
+
 func mayBeMarked(body []byte) bool { return len(body) > 2 && body[1] == 0 }
 
-// with returns h with one more mark, whose fields b begins with, and the bytes after those.
-func (h Header) with(mark Marks, b []byte) (_ Header, rest []byte, ok bool) {
+func hasMarker(body []byte, marker string) bool {
+	return len(body) >= len(marker) && body[0] == marker[0] && string(body[:len(marker)]) == marker
+}
+
+// add gives h one more mark, whose fields b begins with, and returns the bytes after those. If they are malformed, h stays
+// as it is.
+func (h *Header) add(mark Marks, b []byte) (rest []byte, ok bool) {
+	before := *h
 	h.Marks |= mark
 	switch mark {
 	case EndUser:
@@ -50,7 +60,25 @@ func (h Header) with(mark Marks, b []byte) (_ Header, rest []byte, ok bool) {
 	default:
 		rest, ok = b, true
 	}
-	return h, rest, ok
+	if !ok {
+		*h = before
+	}
+	return rest, ok
+}
+
+// markerOf returns the bytes that begin one mark.
+func markerOf(mark Marks) string { return markers[bits.TrailingZeros16(uint16(mark))] }
+
+// EnvelopeOf returns the Envelope that Parse finds in the body of a task, without the cost of a whole Header.
+func EnvelopeOf(body []byte) Envelope {
+	marker := markerOf(Task)
+	if !hasMarker(body, marker) {
+		return Envelope{}
+	}
+	if e, _, ok := cutEnvelope(body[len(marker):]); ok {
+		return e
+	}
+	return Envelope{}
 }
 
 func cutEnvelope(b []byte) (_ Envelope, rest []byte, ok bool) {
@@ -81,14 +109,22 @@ func cutWindow(b []byte) (_ Window, rest []byte, ok bool) {
 }
 
 // NamesUser reports whether body names an end user. Nodes accept such a call from each other, and from no client.
-func NamesUser(body []byte) bool {
+func NamesUser(body []byte) bool { return UserOf(body) != nil }
+
+// UserOf returns the end user that body names; nil if it names none.
+func UserOf(body []byte) []byte {
+	if !hasMarker(body, markerOf(EndUser)) {
+		return nil
+	}
 	h, _ := Parse(body, EndUser)
-	return h.Has(EndUser)
+	return h.User
 }
 
 // Method returns the method's name and the arguments of a typed command, query or task; false if body has another form.
 // It is for code that shows or checks calls.
 func Method(body []byte) (name, args []byte, ok bool) {
-	_, rest := Parse(body, EndUser|Task|Question|Once|JSON)
-	return wire.CutBytes(rest)
+	if mayBeMarked(body) {
+		_, body = Parse(body, EndUser|Task|Question|Once|JSON)
+	}
+	return wire.CutBytes(body)
 }

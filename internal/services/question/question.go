@@ -12,6 +12,7 @@ import (
 	"encoding/json"
 	"errors"
 	"slices"
+	"strings"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/services/taskcall"
@@ -22,8 +23,18 @@ const Capability = "questions"
 
 // Head returns the head of the answers with a tag. method is a command up to its arguments.
 func Head(method []byte, tag string) []byte {
-	quoted, _ := json.Marshal(tag) // a string always encodes
-	return slices.Concat(method, []byte(`{"tag":`), quoted)
+	const key = `{"tag":`
+	head := make([]byte, 0, len(method)+len(key)+len(`""`)+len(tag)+len(anyCodec))
+	head = append(append(head, method...), key...)
+	if strings.ContainsFunc(tag, mayNeedEscape) {
+		quoted, _ := json.Marshal(tag) // a string always encodes
+		return append(head, quoted...)
+	}
+	return append(append(append(head, '"'), tag...), '"')
+}
+
+func mayNeedEscape(r rune) bool {
+	return r < ' ' || r > '~' || r == '"' || r == '\\' || r == '<' || r == '>' || r == '&'
 }
 
 // anyCodec ends the head of an asker that also reads values in the codec of the asked method. It is white space, so an

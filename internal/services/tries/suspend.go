@@ -8,7 +8,7 @@ const suspensionLease = 10 * time.Second
 // suspension is a time in which no tries begin, because the cluster is about to be demoted. It is independent of a drain.
 type suspension struct{ since, until time.Time }
 
-func (s suspension) lasts() bool { return time.Now().Before(s.until) }
+func (s suspension) lasts() bool { return !s.until.IsZero() && time.Now().Before(s.until) }
 
 // Suspend begins or renews a suspension. It returns how many tries are worth waiting for, which is none after the grace.
 func (t *Table) Suspend() (running int) {

@@ -34,9 +34,9 @@ func (r Request) Ticket() waiting.Ticket {
 	service := maphash.Comparable(seed, r.Service)
 	t := waiting.Ticket{Service: waiting.ID(service), Caller: inProcess, Class: r.class()}
 	t.Retry = r.Op == wire.OpCommand && r.Call.Age > 0
-	if h, _ := header.Parse(r.Call.Body, header.EndUser); h.Has(header.EndUser) {
+	if user := header.UserOf(r.Call.Body); user != nil {
 		t.EndUser = true
-		t.Caller = waiting.ID(maphash.Bytes(seed, h.User))
+		t.Caller = waiting.ID(maphash.Bytes(seed, user))
 	} else if r.Connection != nil {
 		t.Caller = waiting.ID(maphash.Comparable(seed, r.Connection))
 	}

@@ -21,7 +21,7 @@ func (l *Log) start() {
 // write is the writer goroutine: it commits groups and runs their callbacks.
 func (l *Log) write() {
 	var last *segment
-	for groups := l.take(); len(groups) > 0; groups = l.take() {
+	for groups := l.take(nil); len(groups) > 0; groups = l.take(groups) {
 		err := l.Err()
 		began, bytes := time.Now(), 0
 		for _, g := range groups {
@@ -46,8 +46,10 @@ func (l *Log) write() {
 	}
 }
 
-// take waits for groups to write. It returns none once the log is closed and all are written.
-func (l *Log) take() []*group {
+// take waits for groups to write. It returns none once the log is closed and all are written. written is its last
+// result, whose memory it uses again.
+func (l *Log) take(written []*group) []*group {
+	clear(written)
 	// Let the callers just acknowledged run first, so that their next entries join this group.
 	runtime.Gosched()
 	l.mu.Lock()
@@ -56,7 +58,7 @@ func (l *Log) take() []*group {
 		l.work.Wait()
 	}
 	groups := l.groups
-	l.groups = nil
+	l.groups = written[:0]
 	return groups
 }
 

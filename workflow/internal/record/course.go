@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"slices"
+	"strconv"
 
 	"github.com/ringcore/ringcore"
 )
@@ -83,8 +84,19 @@ func NewSeed(tx *ringcore.Tx) string {
 }
 
 // Derive returns an ID that follows from the parts. Its results must never change.
-func Derive(parts ...any) string {
-	sum := sha256.Sum256(fmt.Appendln(nil, parts...))
+func Derive(parts ...any) string { return idOf(fmt.Appendln(nil, parts...)) }
+
+// DeriveStep is Derive of its arguments, without the cost of package fmt.
+func DeriveStep(seed string, index int, name string, undoing bool) string {
+	text := append(make([]byte, 0, 128), seed...)
+	text = strconv.AppendInt(append(text, ' '), int64(index), 10)
+	text = append(append(text, ' '), name...)
+	text = strconv.AppendBool(append(text, ' '), undoing)
+	return idOf(append(text, '\n'))
+}
+
+func idOf(text []byte) string {
+	sum := sha256.Sum256(text)
 	return hex.EncodeToString(sum[:12])
 }
 

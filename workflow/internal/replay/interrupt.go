@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/workflow/internal/record"
 )
 
@@ -135,7 +136,7 @@ func (r *Replay) isolate(fn func()) {
 	r.paused = make(chan struct{})
 	go func() {
 		defer close(r.paused)
-		growStack(0)
+		system.GrowStack()
 		debug.SetPanicOnFault(true) // see onOwnGoroutine
 		fn()
 		r.returned = true
@@ -154,16 +155,6 @@ func (r *Replay) awaitPause() {
 	case exited && r.Stopped != Misfits:
 		r.holdFor("the function has called runtime.Goexit: return an error instead")
 	}
-}
-
-// growStack makes a new goroutine's stack large enough for taking a step, while the stack is still empty and cheap to
-// copy. Otherwise the runtime would grow it several times in each replay, and copy all frames each time. The parameter
-// keeps the compiler from removing the array.
-//
-//go:noinline
-func growStack(i int) byte {
-	var room [12 << 10]byte
-	return room[i]
 }
 
 // onOwnGoroutine reports whether the caller is on a goroutine that isolate has started, so that guard would recover a

@@ -11,11 +11,11 @@ import (
 
 // news is a runner's mailbox: what other goroutines have reported since it last called takeNews.
 type news struct {
-	any      bool // something has been posted
-	search   bool // the replica's file must be searched for calls
-	recount  bool // the partition's calls must be counted again
-	leads    bool // a command has written a call on this replica, which therefore seems to lead
-	outcomes []outcome
+	any      bool       // something has been posted
+	search   bool       // the replica's file must be searched for calls
+	recount  bool       // the partition's calls must be counted again
+	leads    bool       // a command has written a call on this replica, which therefore seems to lead
+	returned []*taskTry // the tries that have an outcome
 	sorted   []*sorting
 	survey   *survey
 
@@ -113,10 +113,10 @@ func (r *runner) learn(n *news) {
 	for _, s := range n.sorted {
 		s.end()
 	}
-	for _, o := range n.outcomes {
-		if o.of == r.tasks {
-			r.tasks.outcomes = append(r.tasks.outcomes, o.Outcome)
-			r.tasks.tries[o.Task.Identity()].returned = true
+	for _, t := range n.returned {
+		if t.among == r.tasks { // else this replica has stopped leading, and the try sends its outcome to the new leader
+			r.tasks.outcomes = append(r.tasks.outcomes, t.outcome)
+			t.returned = true
 		}
 	}
 }

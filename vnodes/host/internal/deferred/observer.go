@@ -91,10 +91,13 @@ func marksRestore(w storage.Write) bool { return string(w.Key) == hidden.Restore
 func (o *observer) notice(writes []storage.Write, own bool) (sent bool) {
 	for i := range writes {
 		w := &writes[i]
-		if hidden.IsCall(w.Key) {
+		if !hidden.IsCall(w.Key) {
+			continue
+		}
+		if o.settled.Load() {
 			o.settled.Store(false)
 		}
-		if !hidden.IsCall(w.Key) || hidden.Parked.Has(w.Key) {
+		if hidden.Parked.Has(w.Key) {
 			continue
 		}
 		if own {
@@ -127,7 +130,10 @@ func (o *observer) noticeCall(w *storage.Write, own bool) {
 	} else {
 		r.news.addCall(w, o.events)
 	}
-	if !isMessage || !own { // a local command sends its own messages, and needs no runner for that
+	switch {
+	case own && isMessage: // a local command sends its own messages, and needs no runner for that
+	case !own && r.polling.Load():
+	default:
 		system.Wake(r.woken)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -29,6 +30,9 @@ const (
 	// catchUpTime is how long a follower assumes that the leader has already run its due timers, before it reports them
 	// as overdue.
 	catchUpTime = time.Second
+	// trustTime is how long a follower leaves due calls to a leader from which it keeps hearing, before it looks whether
+	// they have run.
+	trustTime = time.Second
 	// restCheck is the polling interval during a lull: a pause of slow timers and messages that a backup or a resize
 	// has asked for.
 	restCheck = 20 * time.Millisecond
@@ -58,6 +62,10 @@ type runner struct {
 	observer *observer
 	woken    chan struct{}
 
+	// polling says that the runner follows another replica, and wakes within recheck. The calls that its leader writes
+	// can wait in the news until then.
+	polling atomic.Bool
+
 	// Part.mu guards these.
 	news       news
 	firstTimer uint64            // when the earliest timer is due, for Status; 0 if there is none
@@ -69,6 +77,9 @@ type runner struct {
 	backoff   system.Backoff // between steps that fail
 	leftAt    time.Time      // when it began to leave due calls to another leader; zero if it does not
 	probeAt   time.Time      // when to check next that the leader still leads; zero unless due calls are left to it
+
+	trustedSince time.Time // when it began to leave due calls to a busy leader without a look; zero if it does not
+	lookedAt     uint64    // when it last looked at its store
 
 	lanes        calls.Cursors // the earliest due time in the lane of timers and retries, and in that of tasks
 	queueID      uint64        // the ID at which the next step resumes among timers of equal time
@@ -83,7 +94,8 @@ type runner struct {
 	pickedAt  uint64        // observer.events at the last step that picked tasks; it has seen all written until then
 	surveying bool          // the members are being asked which tries they still run
 
-	counting counting
+	counting  counting
+	spareStep *step // a committed one, for its memory; see newStep
 }
 
 func newRunner(d *Part, o *observer) *runner {
@@ -115,14 +127,12 @@ func (r *runner) run() {
 		r.publishDue()
 		r.survey()
 		r.countIfDue()
-		wait := time.Until(r.notBefore)
-		if wait <= 0 {
-			wait = r.untilDue()
-		}
+		wait, polls := r.untilAdvance()
 		if wait <= 0 {
 			r.advance()
 			continue
 		}
+		r.polling.Store(polls)
 		if len(r.lanes) == 0 {
 			wait = min(wait, lingerTime)
 		}
@@ -134,7 +144,37 @@ func (r *runner) run() {
 		case <-r.v.Stopped():
 		case <-r.Ctx.Done():
 		}
+		r.polling.Store(false)
 	}
+}
+
+// untilAdvance returns how long the runner is to sleep. polls says that it is a follower which only waits for its next check.
+func (r *runner) untilAdvance() (wait time.Duration, polls bool) {
+	if wait = time.Until(r.notBefore); wait > 0 {
+		return wait, r.standing == following && wait <= recheck
+	}
+	wait = r.untilDue()
+	if wait <= 0 && r.trustsLeader() {
+		return recheck, true
+	}
+	r.trustedSince = time.Time{}
+	return wait, false
+}
+
+// trustsLeader reports whether a follower may leave its due calls to the leader for now, without a look at its store.
+//
+// A follower of a busy partition always has due calls, which the leader is just running. A look costs a sync and a scan, and
+// serves only to notice a leader that has failed. So while the leader keeps sending entries, one look in each trustTime
+// is enough. A leader that falls silent is noticed as soon as without this.
+func (r *runner) trustsLeader() bool {
+	log := r.v.Log()
+	if r.standing != following || r.needsSearch || r.needsRecount || log == nil || !log.HeardWithin(recheck) {
+		return false
+	}
+	if r.trustedSince.IsZero() {
+		r.trustedSince = time.Now()
+	}
+	return time.Since(r.trustedSince) < trustTime
 }
 
 func (r *runner) stopped() bool {
@@ -221,12 +261,15 @@ func (r *runner) stepDown(leader string) {
 
 // firstSureTimer returns when the earliest timer is due, for Status. It returns 0 for catchUpTime after the runner has
 // begun to leave calls to another leader: a replica that was down still has timers that have long run, until it has
-// caught up.
+// caught up. Nor does a timer count that has fallen due since the last look, while the runner trusts its leader.
 func (r *runner) firstSureTimer() uint64 {
-	if time.Since(r.leftAt) < r.Wait(catchUpTime, roundtrip.Stream) {
+	first := r.lanes[hidden.Queue]
+	catchesUp := !r.leftAt.IsZero() && time.Since(r.leftAt) < r.Wait(catchUpTime, roundtrip.Stream)
+	unchecked := !r.trustedSince.IsZero() && first > r.lookedAt
+	if catchesUp || unchecked {
 		return 0
 	}
-	return r.lanes[hidden.Queue]
+	return first
 }
 
 // settle waits until all calls that the runner has heard of are durable, and so visible to scans of the store.
@@ -245,7 +288,9 @@ func (r *runner) settle() error {
 // look reads the replica's store to correct when each lane is next due.
 func (r *runner) look() error {
 	r.queueID = 0
-	overdue := r.sender.overdue(r.Now())
+	now := r.Now()
+	r.lookedAt = hidden.Time(now)
+	overdue := r.sender.overdue(now)
 	// The read below misses calls that are in this replica's log and not yet in its store. So make the observer report
 	// them again when they are applied.
 	forget := func(*slot.Vnode) { r.observer.told = stampRange{} }

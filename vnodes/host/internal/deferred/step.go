@@ -24,8 +24,58 @@ type step struct {
 	cursors calls.Cursors
 	recount bool // count the stored calls again, as after an import
 
+	paused bool // an operator has paused the service, so only outcomes are stored and messages sent
+
 	timers timers.Step
 	tasks  taskStep
+
+	r       *runner
+	command func(calls.Store, calls.Leader) error // the method run
+	memory  taskMemory
+}
+
+// newStep plans a step. It uses the memory of the last one, if that was committed. One that has failed may still be running.
+func (r *runner) newStep() *step {
+	s := r.spareStep
+	r.spareStep = nil
+	if s == nil {
+		s = &step{r: r, cursors: make(calls.Cursors)}
+		s.command = s.run
+		s.memory.init(r)
+	}
+	maps.Copy(s.cursors, r.lanes)
+	s.recount = r.needsRecount
+	s.paused = r.paused
+	s.timers = timers.Step{FromID: r.queueID}
+	r.planTasks(&s.tasks, &s.memory)
+	return s
+}
+
+// keepSpare keeps a committed step for newStep, unless it has grown large.
+func (r *runner) keepSpare(s *step) {
+	const fewTries = 16
+	if len(s.memory.running) > fewTries {
+		return
+	}
+	clear(s.cursors)
+	s.tasks = taskStep{}
+	s.memory.empty()
+	r.spareStep = s
+}
+
+// run is the step's command. Timers and tasks are left out if the cluster is not the primary.
+func (s *step) run(store calls.Store, leader calls.Leader) error {
+	primary := s.r.v.May(admission.Timer)
+	if s.paused && primary {
+		if err := s.tasks.StoreOutcomes(store); err != nil {
+			return err
+		}
+	}
+	if !primary {
+		s.skipTimersAndTasks() // the cursors can be dropped: Part.Resume searches for these calls again
+		s.tasks.Outcomes = nil
+	}
+	return s.do(store, leader)
 }
 
 // do is the body of the step's command, and runs on the vnode's worker.
@@ -78,48 +128,30 @@ func (r *runner) step() error {
 			return err
 		}
 	}
-	s := &step{
-		cursors: maps.Clone(r.lanes),
-		recount: r.needsRecount,
-		timers:  timers.Step{FromID: r.queueID},
-		tasks:   r.planTasks(),
-	}
+	s := r.newStep()
 	if err := r.tasks.watchForStall(&s.tasks, func() error { return r.commit(s) }); err != nil {
 		s.tasks.revoke()
 		return err
 	}
 	r.standing = leading
 	r.needsRecount = false
-	r.lanes = s.cursors
+	r.lanes, s.cursors = s.cursors, r.lanes
 	r.queueID = s.timers.FromID
 	r.startTasks(&s.tasks)
 	if r.tasks != nil {
 		r.tasks.noteStep(time.Since(began))
 	}
+	r.keepSpare(s)
 	return nil
 }
 
-// commit has the vnode run and commit s. Timers and tasks are left out if the service is paused, or the cluster is not
-// the primary.
+// commit has the vnode run and commit s. Timers and tasks are left out if the service is paused.
 func (r *runner) commit(s *step) error {
-	paused := r.paused
 	var skipped calls.Cursors
-	if paused {
+	if s.paused {
 		skipped = s.skipTimersAndTasks()
 	}
-	err := r.v.RunOwn(r.Ctx, r.standing.mayElect(), func(store calls.Store, run calls.Leader) error {
-		if paused && r.v.May(admission.Timer) {
-			if err := s.tasks.StoreOutcomes(store); err != nil {
-				return err
-			}
-		}
-		if !r.v.May(admission.Timer) {
-			s.skipTimersAndTasks() // the cursors can be dropped: Part.Resume searches for these calls again
-			s.tasks.Outcomes = nil
-		}
-		return s.do(store, run)
-	})
-	if err != nil {
+	if err := r.v.RunOwn(r.Ctx, r.standing.mayElect(), s.command); err != nil {
 		return err
 	}
 	maps.Copy(s.cursors, skipped)

@@ -101,6 +101,7 @@ func (t *taskTry) relayCommand(cmd []byte) (reply []byte, began bool, err error)
 // runNumbered is runCommand with a sequence number, by which leaders drop duplicates. So if it is unknown whether cmd
 // has run, it resends cmd until a leader tells its outcome.
 func (t *taskTry) runNumbered(ctx context.Context, cmd []byte) (reply []byte, began bool, err error) {
+	t.prepared.Do(func() { t.numbering = make(chan struct{}, 1) })
 	select {
 	case t.numbering <- struct{}{}:
 		defer func() { <-t.numbering }()

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/internal/services/tries"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 	"github.com/ringcore/ringcore/vnodes/host/internal/pending/calls"
@@ -23,13 +24,6 @@ type startedTasks struct {
 	detached chan struct{} // closed when the runner takes no more outcomes of these tries
 }
 
-// outcome is the result of a try, as posted to the runner. If this replica has stopped leading since the try began, the
-// runner ignores it, and the try itself sends it to the new leader.
-type outcome struct {
-	tasks.Outcome
-	of *startedTasks
-}
-
 func (r *runner) classOf(c *calls.Call) tasks.Class {
 	policy, _ := r.v.Service.TaskPolicy(c.Body) // if the service does not declare the task, its try reports that
 	return tasks.ClassOf(c, &policy)
@@ -37,7 +31,8 @@ func (r *runner) classOf(c *calls.Call) tasks.Class {
 
 // loads counts the running tries by class. A try that has run longer than the time limit of a command no longer counts
 // against the partition's concurrency limit, so that tasks that hang do not block others of their name.
-func (r *runner) loads() (all tasks.Loads) {
+// It appends to all, which is empty.
+func (r *runner) loads(all tasks.Loads) tasks.Loads {
 	limit := r.Handlers.HandlerLimit()
 	now := time.Now()
 	for _, t := range r.tasks.tries {
@@ -58,7 +53,7 @@ func (r *runner) loads() (all tasks.Loads) {
 func (r *runner) mayHavePlace(class tasks.Class) bool {
 	switch class.Scope {
 	case tasks.Partition:
-		loads := r.loads()
+		loads := r.loads(nil)
 		return loads.Of(class).Room() > 0
 	case tasks.Cluster:
 		l := r.tasks.limited[class]
@@ -114,8 +109,8 @@ func (r *runner) noticeTasks(t uint64) {
 	}
 }
 
-// planTasks returns what the next step is to do about tasks.
-func (r *runner) planTasks() taskStep {
+// planTasks fills the empty s with what the next step is to do about tasks.
+func (r *runner) planTasks(s *taskStep, memory *taskMemory) {
 	if first, listed := r.lanes[hidden.Tasks]; listed && r.tasks == nil {
 		r.tasks = &startedTasks{
 			tries:    make(map[uint64]*taskTry),
@@ -126,12 +121,15 @@ func (r *runner) planTasks() taskStep {
 	}
 	ts := r.tasks
 	if ts == nil {
-		return taskStep{}
+		return
 	}
-	s := taskStep{r: r, places: r.places.Claim(r.woken), batch: tries.Batch{Table: r.Tries}}
+	memory.places = *r.places.Claim(r.woken)
+	s.r = r
+	s.places = &memory.places
+	s.batch = tries.Batch{Table: r.Tries}
 	s.Step = tasks.Step{
-		Outcomes: ts.outcomes, Running: make(map[uint64]uint64, len(ts.tries)), Backlog: ts.backlog.Clone(),
-		ClassOf: r.classOf, Loads: r.loads(), Claim: s.places.Take, Passed: ts.passed,
+		Outcomes: ts.outcomes, Running: memory.running, Backlog: ts.backlog.Clone(), Passed: ts.passed,
+		ClassOf: memory.classOf, Loads: r.loads(memory.loads[:0]), Claim: memory.takePlace, Start: memory.start[:0],
 	}
 	if l := r.lead; l != nil && l.surveyed {
 		s.surveyed = &l.tenure
@@ -142,12 +140,11 @@ func (r *runner) planTasks() taskStep {
 		s.Running[id] = t.call.Time
 	}
 	rechecks := time.Since(ts.checked) >= recheck
-	ts.planLimited(&s, hidden.Time(r.Now()), rechecks)
+	ts.planLimited(s, hidden.Time(r.Now()), rechecks)
 	if rechecks {
 		s.check = slices.Collect(maps.Values(ts.tries))
 		ts.checked = time.Now()
 	}
-	return s
 }
 
 // startTasks applies the results of a committed step. It cancels the tries that are no longer valid, starts the picked
@@ -238,16 +235,17 @@ func (ts *startedTasks) firstUnqueued() uint64 {
 
 // startTry runs a try on a new goroutine. Its concurrency limit or its Limit has already admitted it.
 func (r *runner) startTry(t *taskTry) {
-	ts := r.tasks
-	ts.tries[t.call.Identity()] = t
+	r.tasks.tries[t.call.Identity()] = t
 	started := r.Tries.Go(func() {
 		defer r.Tries.End(t.entry)
+		system.GrowStack()
 		o := t.run()
 		o.Token = t.entry.Token
+		t.outcome = o
 		if t.class.Scope == tasks.Node { // a try counts against AtOnce until here, even if this replica no longer leads
 			r.places.Release(t.class)
 		}
-		r.post(func(n *news) { n.outcomes = append(n.outcomes, outcome{o, ts}) })
+		r.post(func(n *news) { n.returned = append(n.returned, t) })
 		t.awaitStored(&o)
 		if t.abandoned {
 			t.relayLateSuccess()

@@ -36,6 +36,28 @@ type taskStep struct {
 	event  uint64 // the value of observer.events for this step, if it has picked tasks
 }
 
+// taskMemory is what the taskSteps of one runner use in turn, so that planning one allocates nothing.
+type taskMemory struct {
+	running map[uint64]uint64
+	places  places.Claim
+	loads   [2]tasks.Load
+	start   [1]calls.Call
+
+	classOf   func(*calls.Call) tasks.Class
+	takePlace func(tasks.Class) bool
+}
+
+func (m *taskMemory) init(r *runner) {
+	m.running = make(map[uint64]uint64)
+	m.classOf = r.classOf
+	m.takePlace = m.places.Take
+}
+
+func (m *taskMemory) empty() {
+	clear(m.running)
+	clear(m.start[:])
+}
+
 // do verifies the running tries, and picks the tasks to start. It is the last part of a step, so that it starts no task
 // which an earlier part has cancelled.
 func (s *taskStep) do(store calls.Store, leader calls.Leader, cursors calls.Cursors) error {

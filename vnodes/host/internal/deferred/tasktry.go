@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -39,6 +40,7 @@ import (
 type taskTry struct {
 	slot.Try
 	r       *runner
+	among   *startedTasks // the runner's, when the try began
 	call    calls.Call
 	entry   *tries.Try
 	user    vnodes.Vnode // the service's code; kept here because the vnode may close before the try ends
@@ -53,6 +55,8 @@ type taskTry struct {
 	group   string          // the group of the Limit for which permit was granted
 	overdue bool            // the task has got no permit by its deadline, so the try fails without running it
 
+	outcome tasks.Outcome // set before the runner is told that the try has returned
+
 	abandoned bool        // run has stopped waiting for the task's function
 	retried   atomic.Bool // another try follows, because this one has failed or was taken for lost
 
@@ -62,7 +66,8 @@ type taskTry struct {
 	taken    chan struct{}   // closed when the runner has taken the outcome
 	detached <-chan struct{} // closed when the runner takes no more outcomes, as after a change of leader
 
-	numbering chan struct{} // semaphore of one, held while a numbered command is under way
+	numbering chan struct{} // semaphore of one, held while a numbered command is under way; the first one makes it
+	prepared  sync.Once     // makes numbering
 	numbered  uint64        // the sequence number of the try's latest command
 
 	returned  bool          // the runner has received the outcome; only the runner uses it
@@ -73,8 +78,8 @@ type taskTry struct {
 
 func newTry(r *runner, c *calls.Call, entry *tries.Try, in tenure) *taskTry {
 	t := &taskTry{
-		r: r, call: *c, entry: entry, user: r.v.User(), key: c.RecordKey(), began: time.Now(), tenure: in, hosts: r.lead.hosts,
-		numbering: make(chan struct{}, 1), taken: make(chan struct{}), detached: r.tasks.detached, movedTo: tasks.End.Time,
+		r: r, among: r.tasks, call: *c, entry: entry, user: r.v.User(), key: c.RecordKey(), began: time.Now(), tenure: in, hosts: r.lead.hosts,
+		taken: make(chan struct{}), detached: r.tasks.detached, movedTo: tasks.End.Time,
 	}
 	t.policy, t.lacking = r.v.Service.TaskPolicy(c.Body)
 	t.class = tasks.ClassOf(c, &t.policy)

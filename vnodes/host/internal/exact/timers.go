@@ -18,7 +18,8 @@ const (
 	slowTrip     = 700 * time.Millisecond // extra time for a hand-over by a leader whose node is slow
 	slowSave     = time.Second            // a replica whose save takes longer is unfit to lead
 	warmUp       = 3 * time.Second        // after a restart, others are preferred as leaders this long: they can recognise retries
-	applyTicks   = 5                      // committed entries are applied once in this many ticks
+	applyEvery   = 5 * busyTick           // how often committed entries are applied
+	applyTicks   = 3                      // or once in this many of the group's ticks, if those are rarer
 	tidyAfter    = time.Second
 
 	// These limit the applied entries that are kept for lagging followers. keepTime is well below the age at which
@@ -121,7 +122,7 @@ func (g *group) account(size int) {
 // applyDue reports whether it is time to apply a batch of entries. The groups of a node are staggered, so that they do not
 // all apply in the same tick. mu is held.
 func (g *group) applyDue(now time.Duration) bool {
-	interval := (now + time.Duration(g.stagger)*busyTick) / (applyTicks * g.set.period())
+	interval := (now + time.Duration(g.stagger)*busyTick) / max(applyEvery, applyTicks*g.set.period())
 	due := interval != g.applyInterval
 	g.applyInterval = interval
 	return due
@@ -204,6 +205,17 @@ func (g *group) needsLeader() bool {
 	unsettled := hard.Settled < g.core.Config().Forced || g.needsFirstLeader()
 	_, merges := g.core.NeedsMerge()
 	return g.view.commit < g.core.Last().Index || hard.Memory != consensus.Intact || unsettled || merges
+}
+
+// HeardWithin implements slot.Log.
+func (g *group) HeardWithin(d time.Duration) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	leader := g.core.Leader()
+	if leader == consensus.None || g.core.Leads() {
+		return false
+	}
+	return g.uptime() < g.heard+d && g.Config.Up(g.core.Config().Members[leader].Node)
 }
 
 // tickFollower campaigns if a leader is needed, and fetches a snapshot if the log alone cannot catch it up. mu is held.

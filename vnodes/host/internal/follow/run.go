@@ -5,11 +5,13 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 )
 
 // runDue begins the due queries until none is left, or enough run.
 func (f *Queries) runDue() {
+	system.GrowStack()
 	for {
 		q := f.nextDue()
 		if q == nil {

@@ -69,6 +69,9 @@ func (f *Queries) Committed(writes overlay.Overlay) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for i := range writes {
+		if len(f.byKey)+len(f.scanners)+len(f.running) == 0 { // none follows, or all are due
+			return
+		}
 		f.written(writes[i].Key())
 	}
 }

@@ -99,7 +99,7 @@ func (k *keyCopy) Ascend(from []byte, fn func(key []byte, r vnodes.Record) bool)
 
 func (k *keyCopy) Map(bucket string, key []byte, name string) (bridge.Map, error) {
 	owner := hidden.Owner{Bucket: bucket, Key: key}
-	return &maps.Map{Tx: (*vnodes.Tx)(&k.handle), Records: k.maps.scan, Passed: passed, Owner: owner, Name: name}, nil
+	return &maps.Map{Tx: (*vnodes.Tx)(&k.handle), Records: maps.RecordsFunc(k.maps.scan), Clock: maps.ClockFunc(passed), Owner: owner, Name: name}, nil
 }
 
 func (k *keyCopy) Held(key []byte) (vnodes.Record, bool, error) { return k.Record(key) }

@@ -58,7 +58,7 @@ func (m *Map) RunChore(body []byte) error {
 		m.tidy(m.header())
 		return m.Tx.Err()
 	}
-	if e := m.entry(at); e.expires != 0 && m.Passed(time.UnixMicro(int64(e.expires))) {
+	if e := m.entry(at); e.expires != 0 && m.Clock.Passed(time.UnixMicro(int64(e.expires))) {
 		m.Tx.Fail(m.Delete([]byte(at[len(atFirst):])))
 		if sampled(at) {
 			m.trimFront(m.header())

@@ -218,7 +218,7 @@ func (h *header) setGaps(gaps []span) {
 
 // IsHeader reports whether key is that of a map's header. Deletions write that too, so a full disk must take it.
 func IsHeader(key []byte) bool {
-	if !hidden.Is(key) {
+	if !hidden.Is(key) || key[len(key)-1] != atHeader[0] {
 		return false
 	}
 	_, at, ok := parseKey(key)

@@ -41,7 +41,7 @@ func (r *Reader) Next(key, value []byte) (Found, error) {
 		return found, err
 	}
 	e, err := parseEntry(at, &vnodes.Record{Value: value})
-	m.Passed = r.Passed
+	m.Clock = ClockFunc(r.Passed)
 	found.Shown = m.shows(r.header, &e)
 	found.Key = []byte(at[len(atFirst):])
 	found.Value = e.value

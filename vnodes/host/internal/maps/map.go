@@ -24,14 +24,34 @@ const (
 // maxMapKey is the longest key of an entry, and the longest name.
 const maxMapKey = 4 << 10
 
-// Records scans what Tx.Get sees under a prefix: from the key from on or, descending, below it. from has the prefix too.
-type Records = func(prefix, from []byte, descending bool, fn func(key []byte, r vnodes.Record) bool) error
+// Records is what a Map scans.
+type Records interface {
+	// Scan visits what Tx.Get sees under a prefix: from the key from on or, descending, below it. from has the prefix too.
+	Scan(prefix, from []byte, descending bool, fn func(key []byte, r vnodes.Record) bool) error
+}
+
+// RecordsFunc is a function as Records.
+type RecordsFunc func(prefix, from []byte, descending bool, fn func(key []byte, r vnodes.Record) bool) error
+
+// Scan implements Records.
+func (f RecordsFunc) Scan(prefix, from []byte, descending bool, fn func(key []byte, r vnodes.Record) bool) error {
+	return f(prefix, from, descending, fn)
+}
+
+// Clock says whether an entry has expired.
+type Clock interface{ Passed(time.Time) bool }
+
+// ClockFunc is a function as a Clock.
+type ClockFunc func(time.Time) bool
+
+// Passed implements Clock.
+func (f ClockFunc) Passed(t time.Time) bool { return f(t) }
 
 // Map is an owner's ordered records under a name, as one call sees them. It implements bridge.Map.
 type Map struct {
 	Tx      *vnodes.Tx // sees hidden records
 	Records Records
-	Passed  func(time.Time) bool // that of the user's Tx
+	Clock   Clock // the user's Tx
 	hidden.Owner
 	Name string
 
@@ -40,7 +60,8 @@ type Map struct {
 	headless  bool  // the map has no header
 	lastRead  entry // by Get, unless the map has been written since
 
-	scratch []byte // see briefKey
+	scratch []byte    // see briefKey
+	room    [112]byte // for scratch, unless the keys are long
 }
 
 // entry is a record of a map.
@@ -73,14 +94,19 @@ const keyRoom = 24
 
 // key is the key of the record at a position.
 func (m *Map) key(at string) []byte {
-	b := append(append(make([]byte, 0, len(hidden.Prefix)+keyRoom+len(m.Bucket)+len(m.Key)+len(m.Name)+len(at)), hidden.Prefix...), hidden.TagMap)
-	return append(wire.AppendString(m.Owner.Append(b), m.Name), at...)
+	b := make([]byte, 0, len(hidden.Prefix)+keyRoom+len(m.Bucket)+len(m.Key)+len(m.Name)+len(at))
+	return append(m.appendPrefix(b), at...)
+}
+
+func (m *Map) appendPrefix(b []byte) []byte {
+	b = append(b, hidden.Prefix+string(hidden.TagMap)...)
+	return wire.AppendString(m.Owner.Append(b), m.Name)
 }
 
 // briefKey is key, valid until its next call.
 func (m *Map) briefKey(at string) []byte {
 	if m.scratch == nil {
-		m.scratch = m.KeyPrefix()
+		m.scratch = m.appendPrefix(m.room[:0])
 	}
 	return append(m.scratch, at...)
 }
@@ -101,7 +127,7 @@ func (m *Map) entry(at string) entry {
 
 // shows reports whether readers see e.
 func (m *Map) shows(h *header, e *entry) bool {
-	return !h.deleted(e) && (e.expires == 0 || !m.Passed(time.UnixMicro(int64(e.expires))))
+	return !h.deleted(e) && (e.expires == 0 || !m.Clock.Passed(time.UnixMicro(int64(e.expires))))
 }
 
 // maxRereads is how often Get starts again because a command may have overtaken it.
@@ -139,7 +165,7 @@ func (m *Map) Put(key, value []byte, expires time.Time) error {
 	if n := max(len(key), len(m.Name)); n > maxMapKey {
 		return wire.Errorf(wire.TooLarge, "a map's name or key is %d bytes long, over %d: use a hash of it", n, maxMapKey)
 	}
-	if !expires.IsZero() && m.Passed(expires) {
+	if !expires.IsZero() && m.Clock.Passed(expires) {
 		return m.Delete(key)
 	}
 	e := entry{at: atFirst + string(key)}
@@ -158,7 +184,8 @@ func (m *Map) Put(key, value []byte, expires time.Time) error {
 	m.lastRead = entry{}
 	e.origin = h.originAfter(&old)
 	m.moveChore(e.at, old.expires, e.expires)
-	b := binary.AppendUvarint(binary.AppendUvarint(make([]byte, 0, 20+len(value)), e.origin), e.expires)
+	const usualSize = 512 // on the stack, since Tx.Put copies it
+	b := binary.AppendUvarint(binary.AppendUvarint(make([]byte, 0, usualSize), e.origin), e.expires)
 	m.Tx.Put(m.briefKey(e.at), append(b, value...))
 	return m.Tx.Err()
 }
@@ -257,7 +284,7 @@ func (m *Map) walk(gaps []span, s span, descending bool, fn func(*entry) bool) b
 		if descending {
 			start = part.to
 		}
-		m.Tx.Fail(m.Records(prefix, m.key(start), descending, func(key []byte, r vnodes.Record) bool {
+		m.Tx.Fail(m.Records.Scan(prefix, m.key(start), descending, func(key []byte, r vnodes.Record) bool {
 			at := key[len(prefix):]
 			if !part.has(string(at)) {
 				return false

@@ -25,7 +25,7 @@ type mapHost struct {
 func newMapHost(t *testing.T) *mapHost { return &mapHost{hiddentest.New(), t} }
 
 func (h *mapHost) open(owner string) *Map {
-	return &Map{Tx: h.Tx(), Records: h.Scan, Passed: h.Passed, Owner: hidden.Owner{Key: []byte(owner)}, Name: "m"}
+	return &Map{Tx: h.Tx(), Records: h, Clock: h, Owner: hidden.Owner{Key: []byte(owner)}, Name: "m"}
 }
 
 func (h *mapHost) must(err error) {

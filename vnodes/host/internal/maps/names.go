@@ -19,7 +19,7 @@ func NamesFrom(records Records, o hidden.Owner, first string, limit int) (names 
 	for next != nil && err == nil && len(names) < limit {
 		from := next
 		next = nil
-		err = records(prefix, from, false, func(key []byte, _ vnodes.Record) bool {
+		err = records.Scan(prefix, from, false, func(key []byte, _ vnodes.Record) bool {
 			if m, _, ok := parseKey(key); ok {
 				names = append(names, m.Name)
 				next = m.key(atEnd)

@@ -65,7 +65,7 @@ func (m *Map) firstOwner(prefix, at []byte) (o hidden.Owner, found bool) {
 	if !bytes.HasPrefix(at, prefix) { // at lies behind them all
 		return o, false
 	}
-	m.Tx.Fail(m.Records(prefix, at, false, func(key []byte, _ vnodes.Record) bool {
+	m.Tx.Fail(m.Records.Scan(prefix, at, false, func(key []byte, _ vnodes.Record) bool {
 		o, _, found = hidden.ParseOwner(bytes.Clone(key[len(allMaps):]))
 		if !found {
 			m.Tx.Fail(errDamaged)

@@ -41,7 +41,7 @@ func Restore(tx *vnodes.Tx, records Records, key, value []byte) error {
 	}
 	m.Tx = tx
 	m.Records = records
-	m.Passed = tx.Passed
+	m.Clock = tx
 	return m.restore(at, value)
 }
 

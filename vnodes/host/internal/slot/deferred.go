@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"sync"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
@@ -11,6 +12,7 @@ import (
 	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/internal/services/question"
 	"github.com/ringcore/ringcore/internal/services/schema"
+	"github.com/ringcore/ringcore/internal/waiting"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
@@ -35,15 +37,19 @@ type ownCommand func(calls.Store, calls.Leader) error
 
 func (ownCommand) Forsaken() bool { return false }
 
-// ownReply is the Replier of such a request.
-type ownReply chan error
+// ownRequest is such a request with all that it needs, in one allocation. It is its own Replier.
+type ownRequest struct {
+	request  wire.Request
+	ticket   waiting.Ticket
+	answered chan struct{} // gets a value when err is set
+	err      error
+}
 
-func (c ownReply) Reply(code wire.Code, _ uint64, body []byte) {
-	var err error
+func (o *ownRequest) Reply(code wire.Code, _ uint64, body []byte) {
 	if code != wire.OK {
-		err = &wire.Error{Code: code, Message: string(body)}
+		o.err = &wire.Error{Code: code, Message: string(body)}
 	}
-	c <- err
+	o.answered <- struct{}{}
 }
 
 // ownTimeout limits a command of the node's own.
@@ -53,15 +59,18 @@ const ownTimeout = 5 * time.Second
 // elect it has a leader elected unless it knows one that works. After an error fn may still be running.
 func (v *Vnode) RunOwn(ctx context.Context, elect bool, fn func(calls.Store, calls.Leader) error) error {
 	g := v.Gate()
-	answer := make(ownReply, 1)
-	v.table.Dispatch(&wire.Request{
+	now := time.Now()
+	o := &ownRequest{answered: make(chan struct{}, 1)}
+	o.request = wire.Request{
 		Op: wire.OpCommand, Service: v.ID.Service, Partition: uint16(v.ID.Partition), Gen: g.Gen, Epoch: v.env.Epoch(),
-		Exact: v.exact(g, ""), Hasty: !elect, Deadline: time.Now().Add(ownTimeout), Caller: ownCommand(fn),
-		Replier: answer,
-	})
+		Exact: v.exact(g, ""), Hasty: !elect, Deadline: now.Add(ownTimeout), Caller: ownCommand(fn), Replier: o,
+	}
+	o.ticket = v.ticketOf(&o.request, now)
+	o.request.SetTicket(&o.ticket)
+	v.table.Dispatch(&o.request)
 	select {
-	case err := <-answer:
-		return err
+	case <-o.answered:
+		return o.err
 	case <-ctx.Done():
 		return ctx.Err()
 	}
@@ -82,10 +91,12 @@ func (x *running) runForCalls() (err error) {
 		return x.runHeld()
 	}
 	store := x.calls()
-	r := &nested{x: x}
+	r := nesteds.Get().(*nested)
+	r.x = x
+	defer r.release()
 	if own, ok := x.r.Caller.(ownCommand); ok {
 		if x.tx.Capability(wire.RestoreCapability) > 0 { // an older leader would run a named task under another ID
-			x.origin = new(calls.Origin)
+			x.origin = &r.origin
 			store.Origin = x.origin
 		}
 		err = own(store, r)
@@ -145,10 +156,43 @@ type nested struct {
 	written int  // bytes
 	spoiled bool // the user's vnode must be replaced before it runs another
 	reply   []byte
+	origin  calls.Origin
 
-	// Room for the writes of each command in turn.
+	// Room for each command in turn, and its writes.
+	spare    *txn // nil while a command runs, and after its handler was abandoned
 	writes   [8]storage.Write
 	replaced [8]vnodes.Stamp
+}
+
+var nesteds = sync.Pool{New: func() any { return new(nested) }}
+
+// release recycles n.
+func (n *nested) release() {
+	n.x.origin = nil
+	n.x.tx.forgetMaps()
+	*n = nested{spare: n.spare}
+	nesteds.Put(n)
+}
+
+// newTxn returns the txn for the deferred command c. endTxn must follow.
+func (n *nested) newTxn(c *calls.Call, trace *wire.Trace) *txn {
+	t := n.spare
+	n.spare = nil
+	if t == nil {
+		t = new(txn)
+	}
+	parent := &n.x.tx
+	*t = txn{v: n.x.v, command: n.x, log: parent.log, room: parent.room, deferred: c, trace: trace}
+	t.writes = n.writes[:0]
+	t.replaced = n.replaced[:0]
+	return t
+}
+
+func (n *nested) endTxn(t *txn) {
+	if !t.abandoned() {
+		*t = txn{}
+		n.spare = t
+	}
 }
 
 func (n *nested) Reply() []byte { return n.reply }
@@ -185,8 +229,8 @@ func (n *nested) Run(c *calls.Call) (failed, fatal error) {
 func (n *nested) run(c *calls.Call, trace *wire.Trace) (failed, fatal error) {
 	v := n.x.v
 	parent := &n.x.tx
-	t := &txn{v: v, command: n.x, log: parent.log, room: parent.room, deferred: c, trace: trace}
-	t.writes, t.replaced = n.writes[:0], n.replaced[:0]
+	t := n.newTxn(c, trace)
+	defer n.endTxn(t)
 	if c.Replaceable() {
 		t.freedCalls = 1 // enough for one call of any size
 	}

@@ -90,8 +90,10 @@ func (t visible) ascendShown(from []byte, fn func(key []byte, r vnodes.Record) b
 }
 
 // whole returns a Tx of t's call that sees hidden records. Its failures do not stick to the user's.
-func (t *txn) whole() *vnodes.Tx {
-	tx := new(bridge.Tx[vnodes.Record])
+func (t *txn) whole() *vnodes.Tx { return t.wholeIn(new(bridge.Tx[vnodes.Record])) }
+
+// wholeIn is whole in the caller's memory.
+func (t *txn) wholeIn(tx *bridge.Tx[vnodes.Record]) *vnodes.Tx {
 	*tx.Call() = *t.handle.Call()
 	tx.Call().Host = t
 	return (*vnodes.Tx)(tx)

@@ -18,7 +18,7 @@ func (t *txn) viewKey(from keyview.Position) ([]byte, error) {
 	if state, found := tx.Get(tx.Key()); found {
 		view.State = new(keyview.Head(state, keyview.MaxState))
 	}
-	names, err := maps.NamesFrom(t.Scan, t.owner(), from.Map, keyview.MaxMaps+1)
+	names, err := maps.NamesFrom(t, t.owner(), from.Map, keyview.MaxMaps+1)
 	tx.Fail(err)
 	room := keyview.MaxBytes
 	for i, name := range names {

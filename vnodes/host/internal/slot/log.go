@@ -40,6 +40,8 @@ type Log interface {
 
 	// Ready reports whether this replica leads, and can run commands.
 	Ready() bool
+	// HeardWithin reports whether another replica leads, is up, and has sent something within the time d.
+	HeardWithin(d time.Duration) bool
 	// Receivers returns the other voters that a command which needs so many of them would depend on; nil unless this
 	// replica is ready to run it.
 	Receivers(needed int) []ring.NodeID

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 	"github.com/ringcore/ringcore/vnodes/host/internal/maps"
@@ -51,10 +52,12 @@ func (t *txn) forgetMaps() {
 	}
 }
 
-// userMap is a map that takes times as its service names them.
+// userMap is a map that takes times as its service names them. It holds all that it needs, so that it costs one allocation.
 type userMap struct {
 	maps.Map
-	env *env.Env
+	env     *env.Env
+	whole   bridge.Tx[vnodes.Record] // what Map.Tx refers to
+	watched watchedMap               // see watchedHost.Map
 }
 
 func (m *userMap) Put(key, value []byte, expires time.Time) error {
@@ -62,7 +65,9 @@ func (m *userMap) Put(key, value []byte, expires time.Time) error {
 }
 
 func (t *txn) openMap(o hidden.Owner, name string) *userMap {
-	return &userMap{maps.Map{Tx: t.whole(), Records: t.Scan, Passed: t.handle.Call().Host.Passed, Owner: o, Name: name}, t.v.env}
+	m := &userMap{Map: maps.Map{Records: t, Clock: t.handle.Call().Host, Owner: o, Name: name}, env: t.v.env}
+	m.Tx = t.wholeIn(&m.whole)
+	return m
 }
 
 // newMap returns a map for the host's own use.

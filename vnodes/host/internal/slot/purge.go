@@ -25,7 +25,7 @@ func (t *txn) Purge() error {
 	if err := (visible{t}).Write(bytes.Clone(o.Key), vnodes.Record{Flags: vnodes.FlagTombstone}); err != nil {
 		return err
 	}
-	names, err := maps.Names(t.Scan, o)
+	names, err := maps.Names(t, o)
 	if err != nil {
 		return err
 	}

@@ -74,7 +74,7 @@ func (x *running) restoreOne(w *storage.Write) error {
 		x.tx.user("", nil)
 		return x.tx.withCalls(func(store calls.Store) error {
 			store.Limit = calls.Unlimited
-			return restore.Record(store, x.tx.Scan, key, w.Record.Value)
+			return restore.Record(store, &x.tx, key, w.Record.Value)
 		})
 	}
 	have, ok, err := x.tx.stored(w.Key)

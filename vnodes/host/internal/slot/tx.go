@@ -138,21 +138,44 @@ func (t *txn) Held(key []byte) (vnodes.Record, bool, error) {
 	return r, found, err
 }
 
-// stored is Held without t's own writes.
-func (t *txn) stored(key []byte) (vnodes.Record, bool, error) {
+// Peek implements calls.Host.
+func (t *txn) Peek(key []byte) (vnodes.Record, bool, error) {
+	if t.command == nil {
+		return t.Record(key)
+	}
+	if w := t.written(key); w != nil {
+		return w.Record, true, nil
+	}
+	if r, ok := t.unstored(key); ok {
+		return r, true, nil
+	}
+	return t.v.Store.Latest(key)
+}
+
+// unstored finds a write that the store does not have yet: of an earlier command of t's batch, or in the log. The record
+// shares its memory.
+func (t *txn) unstored(key []byte) (vnodes.Record, bool) {
 	if t.deferred != nil {
 		if w := t.parent().written(key); w != nil {
-			return vnodes.Record{Stamp: w.Record.Stamp, Flags: w.Record.Flags, Value: bytes.Clone(w.Record.Value)}, true, nil
+			return w.Record, true
 		}
 	}
-	if view := t.log; view != nil {
-		view.Reads++
-		if _, ok := view.Uncommitted.Find(key); ok {
-			view.Unsure = true
-		}
-		if r, ok := view.Find(key); ok {
-			return vnodes.Record{Stamp: r.Stamp, Flags: r.Flags, Value: bytes.Clone(r.Value)}, true, nil
-		}
+	view := t.log
+	if view == nil {
+		return vnodes.Record{}, false
+	}
+	view.Reads++
+	if _, ok := view.Uncommitted.Find(key); ok {
+		view.Unsure = true
+	}
+	return view.Find(key)
+}
+
+// stored is Held without t's own writes.
+func (t *txn) stored(key []byte) (vnodes.Record, bool, error) {
+	if r, ok := t.unstored(key); ok {
+		r.Value = bytes.Clone(r.Value)
+		return r, true, nil
 	}
 	if t.command != nil || t.latest {
 		return t.v.Store.Latest(key)

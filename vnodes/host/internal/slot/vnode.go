@@ -154,12 +154,16 @@ func (v *Vnode) classify(r *wire.Request) {
 	if !isCall || r.Ticket().Class != waiting.Upkeep {
 		return
 	}
+	r.SetTicket(new(v.ticketOf(r, time.Now())))
+}
+
+func (v *Vnode) ticketOf(r *wire.Request, now time.Time) waiting.Ticket {
 	t := classify.Request{Op: r.Op, Service: r.Service, Info: &v.Service.Info, Partition: r.Partition, Call: &r.Call}.Ticket()
 	if forCalls(r) {
 		t.Class = waiting.Deferred
 	}
-	t.SetDeadline(r.Deadline, time.Now(), v.env.Wait(waiting.CommitTime, roundtrip.Reply))
-	r.SetTicket(&t)
+	t.SetDeadline(r.Deadline, now, v.env.Wait(waiting.CommitTime, roundtrip.Reply))
+	return t
 }
 
 // readBeside answers a readable read beside the worker, or hands it to the worker after all.

@@ -128,6 +128,10 @@ func (w *watchedHost) Map(bucket string, key []byte, name string) (bridge.Map, e
 	if err != nil {
 		return nil, err
 	}
+	if own, ok := m.(*userMap); ok { // it belongs to this call alone
+		own.watched = watchedMap{m, w.runner}
+		return &own.watched, nil
+	}
 	return watchedMap{m, w.runner}, nil
 }
 

@@ -49,6 +49,9 @@ func (h *Partition) Record(key []byte) (vnodes.Record, bool, error) {
 	return r, ok, nil
 }
 
+// Peek implements calls.Host.
+func (h *Partition) Peek(key []byte) (vnodes.Record, bool, error) { return h.Record(key) }
+
 // Write implements bridge.Host.
 func (h *Partition) Write(key []byte, r vnodes.Record) error {
 	h.Records.Set(string(key), r)

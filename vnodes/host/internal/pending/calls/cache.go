@@ -103,7 +103,7 @@ func (c *LaneCache) Fill(lane hidden.Lane, records Scan, from []byte, fn func(ke
 		more := fn(key, r)
 		complete = complete && more && l.bytes+len(key)+len(r.Value) <= maxLaneBytes
 		if complete && !r.Deleted() {
-			key, r.Value = cloneRecord(key, r.Value)
+			key, r.Value = CloneBoth(key, r.Value)
 			l.write(key, r)
 		}
 		return more

@@ -129,9 +129,10 @@ func splitValue(value []byte) (name, notes, body []byte, ok bool) {
 }
 
 // ParseCopy is Parse for a record whose memory must not be kept.
-func ParseCopy(key, value []byte) (Call, error) { return Parse(cloneRecord(key, value)) }
+func ParseCopy(key, value []byte) (Call, error) { return Parse(CloneBoth(key, value)) }
 
-func cloneRecord(key, value []byte) (keyCopy, valueCopy []byte) {
+// CloneBoth copies two slices in one allocation.
+func CloneBoth(key, value []byte) (keyCopy, valueCopy []byte) {
 	both := slices.Concat(key, value)
 	return both[:len(key):len(key)], both[len(key):]
 }

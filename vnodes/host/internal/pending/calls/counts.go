@@ -59,6 +59,11 @@ func (s *state) parse(b []byte) {
 // parseNumbers reads varints, and returns what follows. Those that b lacks are zero.
 func parseNumbers(b []byte, numbers ...*int64) (rest []byte) {
 	for _, n := range numbers {
+		if len(b) > 0 && b[0] == 0 { // most are
+			*n = 0
+			b = b[1:]
+			continue
+		}
 		v, size := binary.Varint(b)
 		*n = v
 		b = b[max(size, 0):]
@@ -130,8 +135,7 @@ func (store Store) recounted(old state) state {
 
 // state reads the partition's state, or counts it if hidden.Place has dropped it or an older release has written it.
 func (store Store) state() (s state) {
-	value, _ := store.Tx.Get(stateKey)
-	s.parse(value)
+	s.parse(store.Peek(stateKey))
 	if s.partition != int64(store.Tx.Partition()) || s.partitions != int64(store.Partitions) || !s.Itemized() {
 		s = store.recounted(s)
 	}

@@ -20,6 +20,8 @@ func (store Store) Scan(from []byte, fn func(key []byte, r vnodes.Record) bool) 
 // Host is what the host of a Store's Tx implements besides bridge.Host. Its scans show the command's own writes. fn must
 // neither write nor change the bytes that it gets, and must copy those that it keeps.
 type Host interface {
+	// Peek is Tx.Record without a copy: the value must be neither changed nor kept.
+	Peek(key []byte) (vnodes.Record, bool, error)
 	// ScanPrefix scans the records with a prefix, from a key on that has it too.
 	ScanPrefix(prefix, from []byte, fn func(key []byte, r vnodes.Record) bool) error
 	// ScanLane is ScanPrefix for a leader's step or dispatch. It may use a LaneCache, which has no tombstones.
@@ -27,6 +29,20 @@ type Host interface {
 }
 
 func (store Store) host() Host { return store.call().Host.(Host) }
+
+// Peek is Tx.Get for a value that is neither changed nor kept; nil if there is none.
+func (store Store) Peek(key []byte) []byte {
+	c := store.call()
+	if c.Err != nil {
+		return nil
+	}
+	var r vnodes.Record
+	r, _, c.Err = store.host().Peek(key)
+	if c.Err != nil || r.Deleted() {
+		return nil
+	}
+	return r.Value
+}
 
 // ScanLane is Host.ScanLane from the call with that time and ID on.
 func (store Store) ScanLane(l hidden.Lane, t, id uint64, fn func(key []byte, r vnodes.Record) bool) error {

@@ -19,8 +19,7 @@ func (c *Call) Envelope() header.Envelope {
 	if c.Kind != Task {
 		return header.Envelope{}
 	}
-	h, _ := header.Parse(c.Body, header.Task)
-	return h.Envelope
+	return header.EnvelopeOf(c.Body)
 }
 
 // taskNameKey is the key of the record that names c; nil unless c is a task with a name.
@@ -29,9 +28,14 @@ func (c *Call) taskNameKey() []byte {
 	case e.Canceled:
 		return c.canceledKey()
 	case e.Named():
-		return hidden.NameKey(c.Owner, taskName+string(e.Name))
+		return taskNameKey(c.Owner, e.Name)
 	}
 	return nil
+}
+
+func taskNameKey[T string | []byte](o hidden.Owner, name T) []byte {
+	key := o.KeyPrefix(hidden.TagName, len(taskName)+len(name))
+	return append(append(key, taskName...), name...)
 }
 
 func (c *Call) canceledKey() []byte {
@@ -49,19 +53,19 @@ func (store Store) unnameTask(c *Call) {
 	if key == nil {
 		return
 	}
-	if address, _ := store.Tx.Get(key); bytes.Equal(address, c.address()) { // a restore may have brought another of that name
+	if bytes.Equal(store.Peek(key), c.address()) { // a restore may have brought another of that name
 		store.DeleteRecord(key)
 	}
 }
 
 // TakeTask is Take for the owner's task of that name, wherever it waits.
 func (store Store) TakeTask(o hidden.Owner, name string) (Call, bool, error) {
-	return store.takeNamedTask(o, hidden.NameKey(o, taskName+name))
+	return store.takeNamedTask(o, taskNameKey(o, name))
 }
 
 // NamedTaskKey returns the key of the record of the owner's task of that name; nil if there is none.
 func (store Store) NamedTaskKey(o hidden.Owner, name string) []byte {
-	address, named := store.Tx.Get(hidden.NameKey(o, taskName+name))
+	address, named := store.Tx.Get(taskNameKey(o, name))
 	if !named {
 		return nil
 	}

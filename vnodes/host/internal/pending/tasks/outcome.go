@@ -23,7 +23,7 @@ type Outcome struct {
 // needs the record, so one outcome of a task counts at most.
 func (o *Outcome) take(store calls.Store) (*calls.Call, error) {
 	key := o.Task.RecordKey()
-	if value, _ := store.Tx.Get(key); !calls.ClaimOf(value).Admits(o.Token) { // a later try may be running
+	if value := store.Peek(key); !calls.ClaimOf(value).Admits(o.Token) { // a later try may be running
 		return nil, store.Tx.Err()
 	}
 	c, there, err := store.Take(key)

@@ -1,7 +1,6 @@
 package tasks
 
 import (
-	"bytes"
 	"cmp"
 	"math"
 
@@ -84,6 +83,8 @@ type picker struct {
 	*Step
 	store calls.Store
 	now   uint64
+
+	scanning scanning // the present scan; here, so that it needs no allocation
 }
 
 // Pick finds the tasks to start. Those not seen yet join the lines first, since they may outrank all that wait.
@@ -195,8 +196,7 @@ func (p *picker) begin(c *calls.Call) {
 
 func copyOf(c *calls.Call) calls.Call {
 	own := *c
-	own.Key = bytes.Clone(c.Key)
-	own.Body = bytes.Clone(c.Body)
+	own.Key, own.Body = calls.CloneBoth(c.Key, c.Body)
 	return own
 }
 
@@ -233,28 +233,42 @@ func (p *picker) scan(from, to Position, fn func(*calls.Call) bool) (stop Positi
 	if !from.before(to) {
 		return from, nil
 	}
-	stop = End
-	read := 0
-	var c calls.Call
-	pass := func(key, value []byte) bool {
-		c, err = calls.Parse(key, value)
-		if err != nil {
-			return false
-		}
-		runs := p.noteRunning(&c)
-		return runs || fn(&c)
+	s := &p.scanning
+	*s = scanning{picker: p, from: from, to: to, fn: fn, stop: End}
+	failed := p.store.ScanLane(hidden.Tasks, from.Time, from.ID, s.visit)
+	return s.stop, cmp.Or(failed, s.err)
+}
+
+// scanning is the state of one picker.scan.
+type scanning struct {
+	picker   *picker
+	from, to Position
+	fn       func(*calls.Call) bool
+
+	read int
+	call calls.Call // the last that was read
+	stop Position
+	err  error
+}
+
+func (s *scanning) visit(key []byte, r vnodes.Record) (passed bool) {
+	at := Position{hidden.CallTime(key), hidden.CallID(key)}
+	s.read++
+	passed = at.before(s.to) && (s.read <= maxRead || at == s.from)
+	if passed && !r.Deleted() {
+		passed = s.pass(key, r.Value)
 	}
-	failed := p.store.ScanLane(hidden.Tasks, from.Time, from.ID, func(key []byte, r vnodes.Record) bool {
-		at := Position{hidden.CallTime(key), hidden.CallID(key)}
-		read++
-		passed := at.before(to) && (read <= maxRead || at == from)
-		if passed && !r.Deleted() {
-			passed = pass(key, r.Value)
-		}
-		if !passed {
-			stop = at
-		}
-		return passed
-	})
-	return stop, cmp.Or(failed, err)
+	if !passed {
+		s.stop = at
+	}
+	return passed
+}
+
+func (s *scanning) pass(key, value []byte) bool {
+	s.call, s.err = calls.Parse(key, value)
+	if s.err != nil {
+		return false
+	}
+	runs := s.picker.noteRunning(&s.call)
+	return runs || s.fn(&s.call)
 }
