@@ -48,7 +48,7 @@ func TestTimersOfOneInstantAreReadOnce(t *testing.T) {
 // A step does not read the chores of a deleted range, however many lie before the next call that is due.
 func TestStepSkipsCancelledCalls(t *testing.T) {
 	h := hiddentest.New()
-	m := maps.Map{Tx: h.Tx(), Records: h.Scan, Passed: h.Passed, Owner: hidden.Owner{Key: []byte("k")}, Name: "m"}
+	m := maps.Map{Tx: h.Tx(), Records: h, Clock: h, Owner: hidden.Owner{Key: []byte("k")}, Name: "m"}
 	for i := range 10 * calls.PerStep {
 		must(t, m.Put(fmt.Append(nil, i), nil, h.Clock.Add(time.Hour+time.Duration(i)*time.Second)))
 		must(t, m.Put(fmt.Append(nil, i), nil, time.Time{}))
