@@ -29,8 +29,9 @@ const (
 // The long requests stay on the first connection, because its roundtrip.Flow decides which commands wait and which entries
 // are kept back. That connection also is the only one that says whether the peer is up, and how far away it is.
 //
-// The only order that matters is that of one log's appends, and only for speed: a follower refuses an append that comes early,
-// and its leader then sends all again, the long value too. So an append does not pass one of its own log that is held up.
+// A write does not pass one of its own partition that is held up. No guarantee rests on that order. But a follower refuses an
+// append that comes early, and its leader then sends all again, the long value too. And the commands of a key, which wait for
+// a full link in their order, should not change it on the way.
 //
 // A bypass serves one first connection, and retires when that ends or the peer is no longer distant. It then takes no more
 // requests, and closes when it has all its replies. Closing at once would leave their callers in doubt, although the peer may
@@ -43,30 +44,33 @@ type bypass struct {
 	mu     sync.Mutex // held for a few instructions
 	second *link      // nil while there is no connection
 	// These are positions in the flow of first.
-	long   int64           // the end of the last long request
-	heldUp map[logID]int64 // the end of each log's last append that is not short, or is behind a long request
-	last   int64           // the highest in heldUp
+	long   int64              // the end of the last long request
+	heldUp map[sequence]int64 // the end of each sequence's last write that is not short, or is behind a long request
+	last   int64              // the highest in heldUp
 }
 
-// logID identifies the consensus log of a partition.
-type logID struct {
+// sequence stands for the writes that keep their order: those of one kind to one partition.
+type sequence struct {
+	op        wire.Op
 	service   uint32
 	partition uint16
 }
 
-// appendsTo returns the log for which a request has entries. Heartbeats and votes have none.
-//
-// It skips the fixed part of an encoded consensus.Request: three bytes and five uvarints. The entries are all that follows.
-func appendsTo(h *wire.Header, body []byte) (_ logID, appends bool) {
-	if h.Op != wire.OpConsensus {
-		return logID{}, false
-	}
-	rest := body[min(3, len(body)):]
+// sequenceOf returns the sequence of a request. Reads, heartbeats and votes have none.
+func sequenceOf(h *wire.Header, body []byte) (_ sequence, ordered bool) {
+	appends := h.Op == wire.OpConsensus && hasEntries(body)
+	ordered = appends || h.Op == wire.OpCommand || h.Op == wire.OpEffect
+	return sequence{h.Op, h.Service, h.Partition}, ordered
+}
+
+// hasEntries skips the fixed part of an encoded consensus.Request: three bytes and five uvarints. The entries are all that follows.
+func hasEntries(request []byte) bool {
+	rest := request[min(3, len(request)):]
 	for range 5 {
 		_, width := binary.Uvarint(rest)
 		rest = rest[max(width, 0):]
 	}
-	return logID{h.Service, h.Partition}, len(rest) > 0
+	return len(rest) > 0
 }
 
 // send is link.send on the connection that suits the request.
@@ -92,7 +96,7 @@ func (b *bypass) passing(h *wire.Header, body []byte) *link {
 	if flow.HasArrived(b.long) || len(body) > shortRequest {
 		return nil
 	}
-	if log, appends := appendsTo(h, body); appends && !flow.HasArrived(b.heldUp[log]) {
+	if writes, ordered := sequenceOf(h, body); ordered && !flow.HasArrived(b.heldUp[writes]) {
 		return nil
 	}
 	if b.second == nil || b.ctx.Err() != nil || !b.second.flow.HasRoom() {
@@ -112,14 +116,14 @@ func (b *bypass) noteQueued(h *wire.Header, body []byte) {
 	if len(body) <= shortRequest && b.long <= arrived {
 		return
 	}
-	log, appends := appendsTo(h, body)
-	if !appends {
+	writes, ordered := sequenceOf(h, body)
+	if !ordered {
 		return
 	}
 	if b.last <= arrived {
 		clear(b.heldUp)
 	}
-	b.heldUp[log] = end
+	b.heldUp[writes] = end
 	b.last = end
 }
 
@@ -130,7 +134,7 @@ func (p *peer) startBypass(first *link) {
 	if p.link != first || p.bypass != nil {
 		return
 	}
-	b := &bypass{first: first, heldUp: make(map[logID]int64)}
+	b := &bypass{first: first, heldUp: make(map[sequence]int64)}
 	b.ctx, b.retire = context.WithCancel(p.own.ctx)
 	started := p.own.goroutines.Go(func() { p.runBypass(b) })
 	if !started {

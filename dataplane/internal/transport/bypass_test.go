@@ -149,6 +149,20 @@ func TestWhichRequestsPassALongOne(t *testing.T) {
 	}
 }
 
+func TestWritesOfAPartitionKeepTheirOrder(t *testing.T) {
+	withDistantPair(t, func(t *testing.T, d *distantPair) {
+		d.sendLong()
+		if !d.passes(wire.Header{Op: wire.OpEffect, Partition: 1}, nil) || d.passes(wire.Header{Op: wire.OpEffect}, nil) {
+			t.Error("just the effect for another partition should pass")
+		}
+		askOf(d.peers, wire.OpCommand, make([]byte, 1e6), time.Minute)
+		askOf(d.peers, wire.OpCommand, nil, time.Minute)
+		if len(receive(t, d.held).Body) == 0 {
+			t.Error("the short command has passed the long one")
+		}
+	})
+}
+
 func TestBypassTakesNothingWithoutALongRequest(t *testing.T) {
 	withDistantPair(t, func(t *testing.T, d *distantPair) {
 		wantOK(t, receive(t, d.sendLong()))
