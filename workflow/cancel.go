@@ -1,13 +1,10 @@
 package workflow
 
 import (
-	"slices"
-
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/typed"
 	"github.com/ringcore/ringcore/workflow/internal/event"
 	"github.com/ringcore/ringcore/workflow/internal/record"
-	"github.com/ringcore/ringcore/workflow/internal/replay"
 )
 
 // maxCancels bounds the waits that a header lists as cancelled.
@@ -21,7 +18,7 @@ func (s *service) onCancelOf(workflow string) func(*ringcore.Tx, none) (none, er
 	return func(tx *ringcore.Tx, _ none) (none, error) {
 		tx.UseReserve()
 		record.RememberCancel(tx, workflow)
-		t := s.openToCancel(tx, workflow)
+		t := s.toCancel(tx, s.openCaughtUp(tx), workflow)
 		getsNoReply := tx.Deferred() && !tx.Memo().Asked
 		nothingToStop := t == nil || t.Header.State == record.Completed
 		switch {
@@ -30,25 +27,17 @@ func (s *service) onCancelOf(workflow string) func(*ringcore.Tx, none) (none, er
 		case t == nil:
 			return none{}, typed.Permanent(noRun(tx))
 		}
-		return s.onCancel(tx, none{})
+		return none{}, t.cancel()
 	}
 }
 
-// openToCancel returns the run of the workflow that a cancel means; nil if the key has none, or only a later one.
-func (s *service) openToCancel(tx *ringcore.Tx, workflow string) *turn {
-	run, found := record.LoadSummary(tx)
-	if !found || run.Workflow != workflow || !run.VisibleTo(tx.Caller()) {
-		return nil
-	}
-	t := s.openUntraced(tx)
-	if t == nil {
-		return nil
-	}
-	later := t.Header.LaterBy(tx)
-	if later == 0 {
+// toCancel returns t if that is the run which a cancel or a kill means; else nil. An empty workflow stands for any.
+func (s *service) toCancel(tx *ringcore.Tx, t *turn, workflow string) *turn {
+	to := s.runFor(tx, t, address{kind: cancelEvent, workflow: workflow})
+	if to == presentRun {
 		return t
 	}
-	if later < record.ClockDoubt && !t.Header.State.Ended() {
+	if to == earlierRun && t.Header.LaterBy(tx) < record.ClockDoubt && !t.Header.State.Ended() {
 		t.Store.Notice(record.DoubtfulRun, "early cancel", "has not taken a cancel that was sent just before its start. If that was meant for this run, cancel it again")
 	}
 	return nil
@@ -56,18 +45,22 @@ func (s *service) openToCancel(tx *ringcore.Tx, workflow string) *turn {
 
 func (s *service) onCancel(tx *ringcore.Tx, _ none) (none, error) {
 	tx.UseReserve()
-	t := s.openCaughtUp(tx)
-	switch {
-	case t == nil:
+	t := s.toCancel(tx, s.openCaughtUp(tx), "")
+	if t == nil {
 		return none{}, noRun(tx)
-	case t.Header.NeedsNoCancel():
-		return none{}, t.withdraw()
+	}
+	return none{}, t.cancel()
+}
+
+func (t *turn) cancel() error {
+	if t.Header.NeedsNoCancel() {
+		return t.withdraw()
 	}
 	if err := t.refuseCancel(); err != nil {
-		return none{}, err
+		return err
 	}
 	t.Header.RequestCancel(t.Tx)
-	return none{}, t.advance()
+	return t.advance()
 }
 
 // withdraw records a cancel or a kill that finds nothing to stop. Its sender relies on it, so a retry must know.
@@ -105,7 +98,7 @@ func (s *service) onCancelChild(tx *ringcore.Tx, p record.Parent) (none, error) 
 		answerUnstartedChild(tx, &p)
 		return none{}, record.EarlyCancels.Put(tx, p.Tag, none{})
 	}
-	if !slices.Contains(t.Header.Parents, p) {
+	if s.runFor(tx, t, address{kind: parentsCancelEvent, parent: &p}) != presentRun {
 		return none{}, t.cancelNextChild(p)
 	}
 	if t.Header.Child && len(t.Header.Parents) == 1 {
@@ -120,16 +113,6 @@ func (s *service) onCancelChild(tx *ringcore.Tx, p record.Parent) (none, error) 
 // answerUnstartedChild ends a parent's step that was cancelled before its child began.
 func answerUnstartedChild(tx *ringcore.Tx, p *record.Parent) {
 	event.AnswerStep(tx, p, record.MustEncode(record.ChildFailure{Repeatable: true}), typed.ProblemOf(ErrCanceled))
-}
-
-// takeEarlyCancel gives a new run the cancel that has overtaken its start, if one has. waiter is nil unless it is a child.
-func (t *turn) takeEarlyCancel(waiter *record.Parent) {
-	switch {
-	case record.OvertakenByCancel(t.Tx, t.Header.Workflow):
-		t.Header.RequestCancel(t.Tx)
-	case waiter != nil && record.OvertakenByCancel(t.Tx, waiter.Tag):
-		t.Header.RequestParentsCancel(t.Tx)
-	}
 }
 
 // cancelForParent may leave the run as it is. Either way, the parent waits for its end.
@@ -152,43 +135,4 @@ func (t *turn) cleansUp() bool {
 	r := t.load().DryRun()
 	_, _ = r.Execute() // only where it stops matters
 	return r.CleansUp()
-}
-
-func (s *service) onKill(tx *ringcore.Tx, _ none) (none, error) {
-	tx.UseReserve()
-	t := s.open(tx)
-	switch {
-	case t == nil && record.HasSignals(tx):
-		record.ClearMap(tx, record.SignalsMap)
-		tx.Cancel(event.Resume(s.name).Name)
-		return none{}, tx.Err()
-	case t == nil:
-		return none{}, noRun(tx)
-	case t.Header.State.Ended():
-		return none{}, t.withdraw()
-	}
-	t.end(record.Killed, nil, ErrKilled)
-	return none{}, t.closeSteps()
-}
-
-// closeSteps cancels the open steps of a run that was killed, over as many turns as that takes.
-func (t *turn) closeSteps() error {
-	steps := t.Store.LoadSteps()
-	replay.Canceler{Run: t.Run}.CancelAll(steps, record.TaskStep, record.EachStep, record.ChildStep, record.TimerStep, record.SignalStep, record.FirstStep)
-	t.pump().CancelTriesNow(steps)
-	if t.Store.Full() && slices.ContainsFunc(steps, mayNeedClosing) {
-		t.Header.KeepClosing()
-		event.SetTimer(t.Tx, event.Resume(t.service.name), 0)
-	} else {
-		t.Header.FinishClosing()
-	}
-	return t.Store.Save()
-}
-
-// mayNeedClosing reports whether a later turn may have more to cancel of s.
-func mayNeedClosing(s *record.Step) bool {
-	if s.Kind == record.EachStep {
-		return !s.Done()
-	}
-	return s.Progress == record.StepOpen && s.Kind != record.CallStep
 }

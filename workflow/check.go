@@ -97,8 +97,8 @@ func (s *service) checkSignals(tx *ringcore.Tx) error {
 	}
 	for key, unread := range record.UnreadSignals.Ascend(tx, "", "") {
 		name, _, _ := strings.Cut(key, "\x00")
-		if inspectSignal := s.signals[name]; inspectSignal != nil {
-			inspectSignal(tx, cmp.Or(run.Workflow, s.name), fmt.Sprintf("the signal %q", name), nil, unread.Value)
+		if declared := s.signals[name]; declared != nil {
+			declared.inspect(tx, cmp.Or(run.Workflow, s.name), fmt.Sprintf("the signal %q", name), nil, unread.Value)
 		}
 	}
 	return tx.Err()

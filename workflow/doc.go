@@ -30,6 +30,7 @@
 // typed.Forever}. Its step is then tried for as long as the other system is down.
 //
 // [Each] runs a task for each item of a list, as one step. A [Schedule] starts runs at fixed times.
+// [SendOrStart] signals a run, and starts it if none is open. Workflow.Timeout cancels a run that takes too long.
 //
 // # Turns
 //

@@ -85,8 +85,9 @@ type Outcome[R any] struct {
 // item's group. While other groups have items left, one group may use at most half of Pace.AtOnce, and a paused group
 // uses none of it. So a customer whose server is down does not stop the others.
 //
-// The only error that Each returns is ErrCanceled. When the run is cancelled, Each starts no more tasks, cancels those
-// that are running, and waits for them. It still returns all outcomes; those of the unfinished items are ErrCanceled.
+// The only error that Each returns is ErrCanceled, or ErrTimeout. When the run is cancelled, Each starts no more tasks,
+// cancels those that are running, and waits for them. It still returns all outcomes; those of the unfinished items are
+// ErrCanceled.
 //
 // Every replay must pass the same items in the same order. Otherwise the run is held (suspended until its code is
 // fixed).
@@ -125,7 +126,7 @@ func Each[A, R any](w *Run, task typed.Task[A, R], items []A, pace Pace) ([]Outc
 	w.batches.resultBytes += b.ResultBytes
 	w.replay.NoteUse(w.batches.resultBytes, MaxBatchBytes)
 	if b.Unfinished() > 0 {
-		err = ErrCanceled
+		err = cmp.Or(err, ErrCanceled)
 	}
 	return outcomesOf[R](w, b, answersOf(task.Codec)), err
 }

@@ -16,18 +16,19 @@ import (
 //
 //	workflow.Service("orders", checkout.By(onCheckout), checkout.Earlier(onCheckoutV1))
 //
-// A function fits a run if it takes the steps that the run's journal (event history) has recorded. If the current
-// function, which was passed to [Workflow.By], does not fit, the run continues with the first Earlier function that
-// does. They are tried in the order in which they are passed to [Service], so list the newest first. The function is
-// chosen in the same way when the run is cancelled, compensated or retried.
+// A function fits a run if it takes the steps that the run's journal (event history) has recorded. Among the functions
+// that fit, the run continues with the one that also gives those steps their recorded arguments, or does so for the most
+// steps. Among equals, the current function comes first, and then the others in the order in which they are passed to
+// [Service], so list the newest first. The function is chosen in the same way when the run is cancelled, compensated or
+// retried.
 //
 // The run is held (suspended) if no function fits. It is also held if a function panics while its steps still match the
 // journal: the remaining functions are then not tried.
 //
 // Earlier does not pin runs to old code, because nothing records which function has started a run. An old run uses the
 // current function whenever that fits its steps so far. That is the case if the run has not reached the changed steps
-// yet, if only the arguments of its steps have changed, or after a [Workflow.Restart]. For a planned change use a
-// Change, which is also safe during a rolling deploy and a rollback.
+// yet, or after a [Workflow.Restart]. For a planned change use a Change, which is also safe during a rolling deploy and a
+// rollback.
 //
 // Keep passing the tasks, signals and changes that fn uses to Service. An Earlier function has a cost: each time that a
 // run of the workflow advances, it is replayed once more for each function that is tried. So delete fn when "ringcore

@@ -350,3 +350,50 @@ func TestEarlierWithoutItsWorkflowIsRefused(t *testing.T) {
 		}
 	}
 }
+
+// Both functions take steps of one command, so only the arguments tell them apart.
+func TestEarlierFunctionWithTheRecordedArgumentsIsPreferred(t *testing.T) {
+	posts := func(amounts ...int) function {
+		return func(w *workflow.Run, _ int) (_ int, err error) {
+			for _, n := range amounts {
+				err = errors.Join(err, book(w, w.Key(), n))
+			}
+			return 7, err
+		}
+	}
+	const fee, debit, credit = 1, -100, 100
+	old, current := posts(debit, credit), posts(fee, debit, credit)
+	tell(t, 1, old, func(_ *testing.T, s story) {
+		s.pause(true)
+		s.start("old", 0)
+		s.deploy(s.Nodes(), flow.By(current), flow.Earlier(old))
+		s.start("new", 0)
+		s.pause(false)
+		s.wantResult("old", 7, nil)
+		s.wantNotes("old", debit, credit)
+		s.wantResult("new", 7, nil)
+		s.wantNotes("new", fee, debit, credit)
+	})
+}
+
+// The current function does not fit while the first timer is open, since it waits for that before its second step.
+func TestResidentRunChoosesItsFunctionAsAReplayDoes(t *testing.T) {
+	old := func(w *workflow.Run, _ int) (int, error) {
+		timer, signal := w.After(time.Minute), number.Next(w)
+		return 1, errors.Join(timer.Err(), signal.Err())
+	}
+	current := func(w *workflow.Run, _ int) (int, error) {
+		return 2, errors.Join(w.After(time.Minute).Err(), number.Next(w).Err())
+	}
+	for _, resident := range []bool{false, true} {
+		declared, v := flow, new(visits)
+		declared.Resident = resident
+		tell(t, 1, v.counted(old), func(_ *testing.T, s story) {
+			s.start("a", 0)
+			s.deploy(s.Nodes(), declared.By(v.counted(current)), declared.Earlier(v.counted(old)))
+			s.signal("a", 7)
+			s.Skip(time.Minute)
+			s.wantResult("a", 2, nil)
+		})
+	}
+}

@@ -31,11 +31,15 @@ func (t *turn) shortenForTimers(pause time.Duration) time.Duration {
 	return max(pause, 0)
 }
 
-// openCaughtUp is open for an event that must not overtake the results which have come before it.
+// openCaughtUp is open for an event that must not overtake the results which have come before it, nor the run's
+// deadline.
 func (s *service) openCaughtUp(tx *ringcore.Tx) *turn {
 	t := s.open(tx)
 	if t != nil && t.Header.Gathering.Postponed {
 		tx.Fail(t.advance())
+	}
+	if t != nil && t.Header.IsLate(tx) {
+		tx.Fail(t.timeOut())
 	}
 	return t
 }

@@ -79,6 +79,7 @@ func (s *service) onForget(tx *ringcore.Tx, _ none) (none, error) {
 		t.keepLonger()
 	default:
 		t.forget()
+		t.rememberEnd()
 	}
 	return none{}, tx.Err()
 }
@@ -107,7 +108,14 @@ func (t *turn) forget() {
 	t.Tx.UnmarkRun()
 	t.Store.Remove()
 	if t.Store.MayHave(record.StoredSignals) {
-		t.Header.ClearOwnSignals(t.Tx)
+		t.Header.ClearOwnSignals(t.Tx, t.successor != nil)
+	}
+}
+
+// rememberEnd follows the removal of a run that no other replaces.
+func (t *turn) rememberEnd() {
+	if t.service.dropsLateSignals(t.Header.Workflow) {
+		t.Header.RememberEnd(t.Tx)
 	}
 }
 
@@ -130,10 +138,12 @@ func (s *service) onFree(tx *ringcore.Tx, of runFilter) (none, error) {
 		return none{}, noRun(tx)
 	case !t.Header.State.Ended():
 		return none{}, t.conflict("has not ended: cancel or kill it first")
-	case t.Header.Closing:
-		return none{}, typed.Permanent(stillClosing(tx))
+	}
+	if err := t.leaveOpenSteps(); err != nil {
+		return none{}, typed.Permanent(err)
 	}
 	t.free()
+	t.rememberEnd()
 	return none{}, tx.Err()
 }
 
@@ -142,9 +152,4 @@ func (t *turn) free() {
 	t.retrier().warnFormerParents()
 	t.Tx.Cancel(event.Forget(t.service.name).Name)
 	t.forget()
-}
-
-// stillClosing is the error for a killed run that cannot be removed yet.
-func stillClosing(tx *ringcore.Tx) error {
-	return ringcore.Errorf(ringcore.CodeConflict, "the run %q is still cancelling its steps: try again in a moment", tx.Key())
 }

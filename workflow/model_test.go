@@ -54,6 +54,9 @@ const (
 	opLoop                       // a child of N rounds, which obeys ShouldRestart
 	opInternal                   // sends its own run an internal signal, and reads it
 	opReplaceChild               // cancels a child, and starts the next under its key without waiting
+	opTimeout                    // a child that runs into its Timeout, twice under one key
+	opSendOrStart                // sends N signals to a key whose runs read one each
+	opLateSignal                 // has another key signal a child, and replaces that child meanwhile
 	opKinds
 
 	opWait // for ever; only in the children that are cancelled
@@ -258,6 +261,8 @@ func (op operation) run(w *workflow.Run, i int) (int, error) {
 	case opReplaceChild:
 		workflow.Child(w, interpret, childKey(w.Key(), i), program{{Kind: opWait, N: op.N}}).Cancel()
 		return workflow.Child(w, interpret, childKey(w.Key(), i), program{{Kind: opTask, N: op.N}}).Wait()
+	case opTimeout, opSendOrStart, opLateSignal:
+		return op.runNumbered(w, childKey(w.Key(), i))
 	case opWait:
 		if op.N > 0 {
 			w.Undo(func() error { return w.After(time.Duration(op.N) * time.Second).Err() })
@@ -349,7 +354,7 @@ func (m *model) run(key string, p program) (sum int, _ error) {
 			n = 2 * op.N
 		case opLoop:
 			n = (op.N - 1) / roundsPerJournal
-		case opInternal:
+		case opInternal, opTimeout, opSendOrStart, opLateSignal:
 			n = op.N
 		case opEach:
 			n = 0
@@ -493,6 +498,7 @@ func TestRandomProgramsEndAsTheModelSays(t *testing.T) {
 	release := func(current, other interpreter) ringcore.Config {
 		methods := append(drawEarlier(seed, declared, current, other), declared.On(everyMinute, programAt), flaky, weighMethods(), relayMethods())
 		methods = append(methods, drawLongParts(seed, declared.Resident)...)
+		methods = append(methods, numberedParts(declared.Resident)...)
 		cfg := drawLimits(testenv.NewRand(seed, "limits"), methods...)
 		if seed%4 == 1 {
 			cfg.Capabilities = append(cfg.Capabilities, residentAtEachWait)
@@ -550,9 +556,11 @@ func TestRandomProgramsEndAsTheModelSays(t *testing.T) {
 		for _, i := range again {
 			all[i].check(t, c)
 		}
+		wantNoStrandedRuns(t, c)
 		// The faults last long enough to make a timer late, and the node is right to say so.
 		lateTimer := func(warning string) bool { return strings.Contains(warning, "has timed out by a timer that came") }
 		warnings := slices.DeleteFunc(c.Warnings(), lateTimer)
+		warnings = slices.DeleteFunc(warnings, isOfLateTicket)
 		for _, x := range scheduled {
 			if x.err != nil && x.err != workflow.ErrCanceled {
 				warnings = slices.DeleteFunc(warnings, x.isNamedAsFailed)

@@ -7,42 +7,24 @@ import (
 	"github.com/ringcore/ringcore/workflow/internal/record"
 )
 
-// This file decides whether a start replaces the key's run, for a workflow with Rerun.
+// This file replaces the key's ended run for a start that asks for the next one, in a workflow with Rerun.
 //
 // A start that asks for a new run either gets one, or fails and says why. It never joins an ended run, since its caller
 // would then believe that work has begun.
 
-// isRerun reports whether the start o asks for a new run in place of this one.
-func (t *turn) isRerun(o record.Origin) bool {
-	d := t.service.workflows[o.Workflow]
-	return d != nil && d.rerun && t.Header.State.Ended() && t.asksForNextRun(o)
-}
-
-// asksForNextRun reports whether o is a new start of this run's workflow, by a caller who may see this run.
-func (t *turn) asksForNextRun(o record.Origin) bool {
-	first := t.Store.LoadOrigin()
-	return first.Workflow == o.Workflow && first.VisibleTo(o.Caller) && !t.isRepeat(first, o)
-}
-
-// isRerunTooEarly reports whether o asks for a new run while a cancelled one is still open. If it joined that run, the
-// cancel would take it along, and its work would never be done.
-func (t *turn) isRerunTooEarly(first, o record.Origin) bool {
-	isCanceled := t.Header.Canceled != 0 && !t.Header.State.Ended()
-	return isCanceled && t.service.workflows[o.Workflow].rerun && !t.isRepeat(first, o)
-}
-
-// isRepeat reports whether o repeats a start that has been carried out: one of this run, or of an earlier one.
-func (t *turn) isRepeat(first, o record.Origin) bool {
-	switch {
-	case first.Seed == o.Seed, slices.Contains(t.Header.Joined, o.Seed): // the same step of a parent, or the same message
-		return true
-	case t.Header.LaterBy(t.Tx) > 0: // or it was delayed, and would have met this run open
-		return true
-	case t.service.schedules.Reserves(t.Tx): // a due time has one run, whoever starts it
-		return true
+// makeWay removes the run, which has ended, and returns what the next run must know of it: Header.PreviousEnd.
+func (t *turn) makeWay() (previousEnd int64) {
+	t.free()
+	if !t.service.dropsLateSignals(t.Header.Workflow) {
+		return 0
 	}
-	// A parent that has started afresh comes back to its child. The rules of retries say whether that runs again.
-	return t.Header.IsChild() && first.HasParentOf(o) && first.Afresh < o.Afresh
+	return t.Header.EndedBy(t.Tx.Now())
+}
+
+// dropsLateSignals reports whether the key must know when a run of the workflow has ended.
+func (s *service) dropsLateSignals(workflow string) bool {
+	d := s.workflows[workflow]
+	return d != nil && d.rerun && len(s.signals) > 0
 }
 
 // rememberJoin is for a start that joins a run which another has begun. A caller's start has no seed that could come again.
@@ -86,15 +68,15 @@ func (t *turn) isOnlyParent(first, o record.Origin, waiter *record.Parent) bool 
 	return !startedByOther && !slices.ContainsFunc(t.Header.FormerParents, isOther)
 }
 
-// postponeRerun returns why the run cannot be replaced yet; nil if it can. These errors are not permanent, so a message
-// is tried again.
-func (t *turn) postponeRerun() error {
-	switch {
-	case t.Tx.Capability(record.RerunCapability) == 0: // an older leader would join the run, so a start would depend on who leads
-		return ringcore.Errorf(ringcore.CodeNotSupported,
-			"Rerun needs the capability %s: upgrade all members, or restart them without --hold, and see ringcore cluster capabilities", record.RerunCapability)
-	case t.Header.Closing:
-		return stillClosing(t.Tx)
+// prepareRerun fails if the run cannot be replaced yet. These errors are not permanent, so a message is tried again.
+func (t *turn) prepareRerun() error {
+	if t.Tx.Capability(record.RerunCapability) == 0 { // an older leader would join the run, so a start would depend on who leads
+		return needsCapability("Rerun", record.RerunCapability)
 	}
-	return t.Tx.Err()
+	return t.leaveOpenSteps()
+}
+
+func needsCapability(feature, capability string) error {
+	return ringcore.Errorf(ringcore.CodeNotSupported,
+		"%s needs the capability %s: upgrade all members, or restart them without --hold, and see ringcore cluster capabilities", feature, capability)
 }

@@ -447,19 +447,23 @@ func TestRerunWaitsForItsCapability(t *testing.T) {
 	})
 }
 
-func TestRerunWaitsUntilAKilledRunHasCancelledItsSteps(t *testing.T) {
-	tellOfJobs(t, readsOne, func(t *testing.T, s story, p *provider) {
-		parts := jobParts(p)
+func TestRerunWaitsForAKilledRunThatCannotLeaveItsSteps(t *testing.T) {
+	p := newProvider()
+	p.recover()
+	parts := jobParts(p)
+	cfg := config(parts...)
+	cfg.Hold = map[string]int{"workflow-events": 0}
+	ringcoretest.Simulate(t, 1, cfg, func(t *testing.T, c *ringcoretest.Cluster) {
+		s := story{c, t}
 		s.startJob(jobIsWide, nil)
 		time.Sleep(time.Second)
-		s.deployPaused(parts...)
-		s.Settle()
+		s.pause(true)
 		s.do(job.Kill, "job")
 		if err := job.Start(t.Context(), s.Node(0), "job", 7); !strings.Contains(fmt.Sprint(err), "still cancelling") {
 			t.Fatalf("the start has got %v", err)
 		}
 		s.tellJob(7)
-		s.deploy(s.Nodes(), parts...)
+		s.pause(false)
 		s.Skip(time.Minute)
 		s.wantJob(7, nil)
 	})

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/typed"
 	"github.com/ringcore/ringcore/workflow/internal/event"
 	"github.com/ringcore/ringcore/workflow/internal/record"
 )
@@ -33,7 +34,8 @@ func (s *service) startChild(tx *ringcore.Tx, c *event.ChildStart) error {
 	}
 	o := c.Origin()
 	if s.reruns(tx, o.Workflow) {
-		if t := s.openUntraced(tx); t != nil && t.Header.IsStopping() && t.asksForNextRun(o) {
+		t := s.openUntraced(tx)
+		if t != nil && t.Header.IsStopping() && s.runFor(tx, t, address{kind: startEvent, origin: &o, parent: &c.Parent}) == nextRun {
 			return t.postponeChild(c)
 		}
 	}
@@ -61,19 +63,19 @@ func (t *turn) postponeChild(c *event.ChildStart) error {
 	return event.Child(t.service.name).At(t.Tx, c.Parent.Tag, now.Add(pause), *c)
 }
 
-// cancelNextChild handles the cancel of a parent's step that does not wait for the key's present run. Usually the step has
-// had its answer. But with Rerun it may mean the key's next run, whose start is waiting here, or is parked.
+// cancelNextChild handles the cancel of a parent's step that does not wait for the key's present run. Its start may be
+// waiting here, or be parked. Or the step has had its answer, or has lost its child, as to a purge under release 8. The
+// parent waits for the step in any case, so it gets an answer, and ignores that if it has had one.
 func (t *turn) cancelNextChild(p record.Parent) error {
-	waits := record.TakeWaitingStart(t.Tx, p.Tag)
-	switch {
-	case waits:
+	if record.TakeWaitingStart(t.Tx, p.Tag) {
 		t.Tx.Cancel(p.Tag)
 		answerUnstartedChild(t.Tx, &p)
 		if t.Header.State.Ended() {
 			t.warnOfUnreadSignals()
 		}
-	case t.service.reruns(t.Tx, t.Header.Workflow):
-		record.RememberCancel(t.Tx, p.Tag)
+		return t.Tx.Err()
 	}
+	record.RememberCancel(t.Tx, p.Tag)
+	event.AnswerStep(t.Tx, &p, nil, typed.ProblemOf(ErrCanceled))
 	return t.Tx.Err()
 }

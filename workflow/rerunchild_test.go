@@ -27,7 +27,7 @@ func tellOfStoppingChild(t *testing.T, n int, beforeKill func(story), test func(
 		must(t, parent.Start(t.Context(), s.Node(0), "parent", n))
 		time.Sleep(time.Second)
 		test(s, parent)
-	}, parent.By(runsJob), job.By(stopsSlowly), tellJob.By(onTellJob))
+	}, parent.By(runsJob), job.By(stopsSlowly), tellJob.By(onTellJob), tellNumber.By(onTellNumber))
 }
 
 func TestChildWaitsForTheEndOfARunThatIsStopping(t *testing.T) {

@@ -23,8 +23,9 @@ import (
 // tries, and the run is not a child workflow. Those items are then tried again.
 //
 // Retry does nothing to a run that is in progress, or to any other completed run, so it is safe to call again after any
-// error. If the run cannot be resumed, Retry fails with ringcore.ErrConflict, and says why. For example, its
-// compensations may have run already. Or it may belong to a [Schedule] without Overlap, of which another run is open.
+// error. A run that had ended gets its whole Timeout again. If the run cannot be resumed, Retry fails with
+// ringcore.ErrConflict, and says why. For example, its compensations may have run already. Or it may belong to a
+// [Schedule] without Overlap, of which another run is open.
 func (f Workflow[A, R]) Retry(ctx context.Context, on typed.Caller, key string) error {
 	return sendRetry(ctx, on, f.Service, key, event.RetryOptions{Workflow: f.Name})
 }
@@ -123,8 +124,7 @@ func (s *service) openRunOf(tx *ringcore.Tx, workflow string) *turn {
 // openToRepair is openRunOf for a command whose effect release 4 would misread.
 func (s *service) openToRepair(tx *ringcore.Tx, workflow string) (*turn, error) {
 	if tx.Capability(record.JournalCapability) == 0 {
-		return nil, ringcore.Errorf(ringcore.CodeNotSupported,
-			"this needs the capability %s: upgrade all members, or restart them without --hold, and see ringcore cluster capabilities", record.JournalCapability)
+		return nil, needsCapability("this", record.JournalCapability)
 	}
 	t := s.openRunOf(tx, workflow)
 	if t == nil {
@@ -215,6 +215,7 @@ func (rt retrier) revive() {
 		rt.turn.setOverdueTimer(d.overdue)
 	}
 	rt.Header.Revive()
+	rt.turn.setDeadline()
 	rt.turn.service.schedules.Reopen(rt.Run)
 }
 

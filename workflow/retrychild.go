@@ -36,7 +36,8 @@ func (s *service) retryChild(tx *ringcore.Tx, c *event.ChildStart) error {
 	}
 	first := t.Store.LoadOrigin()
 	if first.Seed != c.Seed && !s.sameRun(first, c.Origin()) {
-		if t.isRerun(c.Origin()) { // a retry is no new start: it would repeat the steps of a child that is gone
+		o := c.Origin()
+		if s.runFor(tx, t, address{kind: startEvent, origin: &o, parent: &c.Parent}) == nextRun { // a retry is no new start: it would repeat the steps of a child that is gone
 			return t.join(c.Origin(), &c.Parent)
 		}
 		return s.start(tx, c.Origin(), &c.Parent) // it says why not

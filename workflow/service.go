@@ -3,6 +3,8 @@ package workflow
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/ringcore/ringcore"
@@ -10,7 +12,6 @@ import (
 	"github.com/ringcore/ringcore/internal/services/runcalls"
 	"github.com/ringcore/ringcore/internal/services/txstate"
 	"github.com/ringcore/ringcore/typed"
-	"github.com/ringcore/ringcore/workflow/internal/decode"
 	"github.com/ringcore/ringcore/workflow/internal/event"
 	"github.com/ringcore/ringcore/workflow/internal/record"
 	"github.com/ringcore/ringcore/workflow/internal/recovery"
@@ -27,6 +28,7 @@ type definition struct {
 	name     string
 	keep     time.Duration
 	overdue  time.Duration
+	timeout  time.Duration
 	rerun    bool
 	resident bool
 	call     func(w *Run, args json.RawMessage) (json.RawMessage, error)
@@ -35,6 +37,7 @@ type definition struct {
 	unread   func(args json.RawMessage) []string
 	methods  func(*service) typed.Methods
 
+	sendOrStart   func(*service) typed.Method
 	keepExhausted time.Duration
 	checkResult   func(*ringcore.Tx) error // fails if that of the key's run cannot be read
 }
@@ -43,7 +46,8 @@ type definition struct {
 type service struct {
 	name      string
 	workflows map[string]*definition
-	signals   map[string]decode.Inspector
+	hasReruns bool // some workflow has Rerun
+	signals   map[string]*declaredSignal
 	earlier   []earlierPart
 	functions []txstate.Function // current and earlier, for checks
 	schedules *schedule.Set
@@ -54,7 +58,7 @@ type service struct {
 // place of typed.Service, and put the result into ringcore.Config.Services. It panics if a part has none of the types
 // that [Part] lists.
 func Service(name string, parts ...Part) ringcore.Service {
-	s := &service{name: name, workflows: make(map[string]*definition), signals: make(map[string]decode.Inspector)}
+	s := &service{name: name, workflows: make(map[string]*definition), signals: make(map[string]*declaredSignal)}
 	s.code = replay.Code{Service: name, Functions: make(map[string]replay.Function), Changes: make(map[string]bool)}
 	s.schedules = schedule.NewSet(name, func(tx *ringcore.Tx, o record.Origin) error { return s.start(tx, o, nil) })
 	methods := append(s.commonMethods(), listMethods(name)...)
@@ -71,6 +75,7 @@ func Service(name string, parts ...Part) ringcore.Service {
 		}
 	}
 	methods = append(methods, s.scheduleMethods()...)
+	methods = append(methods, s.rareMethods()...)
 	methods = append(methods, s.checkEarlier()...)
 	s.code.Methods = methods
 	return typed.Service(name, methods...)
@@ -85,6 +90,10 @@ func (d *definition) register(s *service) typed.Methods {
 	s.workflows[d.name] = d
 	s.code.Functions[d.name] = d.functionIn(s)
 	s.functions = append(s.functions, txstate.Function{Workflow: d.name})
+	s.hasReruns = s.hasReruns || d.rerun
+	if d.timeout < 0 {
+		return append(d.methods(s), typed.Invalid(fmt.Errorf("the workflow %q has a negative Timeout: leave it zero for none", d.name)))
+	}
 	return d.methods(s)
 }
 
@@ -124,6 +133,25 @@ func (s *service) commonMethods() typed.Methods {
 		typed.Capability(record.PackedCapability),
 		typed.Capability(record.RerunCapability),
 	}
+}
+
+// rareMethods follow those of the service's parts, since a call searches the methods in their order.
+func (s *service) rareMethods() typed.Methods {
+	methods := typed.Methods{
+		event.Timeout(s.name).By(s.onTimeout),
+		closeCommand(s.name).By(s.onClose),
+		event.Internal[erased](s.name, runcalls.Purged).By(s.onPurged),
+		typed.Query[none, map[int]string]{Service: s.name, Name: "workflow.arguments"}.By(s.onArguments),
+		typed.Capability(record.EventsCapability),
+		typed.Capability(record.TimeoutCapability),
+	}
+	if len(s.signals) == 0 {
+		return methods
+	}
+	for _, name := range slices.Sorted(maps.Keys(s.workflows)) {
+		methods = append(methods, s.workflows[name].sendOrStart(s))
+	}
+	return methods
 }
 
 func killCommand(service string) typed.Command[none, none] {

@@ -5,8 +5,10 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"reflect"
 
 	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/internal/services/jsoncodec"
 	"github.com/ringcore/ringcore/typed"
 	"github.com/ringcore/ringcore/workflow/internal/decode"
 	"github.com/ringcore/ringcore/workflow/internal/event"
@@ -32,6 +34,9 @@ type Signal[T any] struct {
 //
 // If a handler sends the signal to a run that has failed, the signal is stored, and the run can read it after a
 // [Workflow.Retry].
+//
+// A handler's signal is delivered later, when the key may have another run. If it was sent while an earlier run of a
+// workflow with Rerun was open, it is dropped, and "ringcore cluster status" warns.
 func (g Signal[T]) Command() typed.Command[T, struct{}] {
 	return typed.Command[T, none]{Service: g.Service, Name: g.Name, Public: g.Public, Internal: g.Internal}
 }
@@ -40,7 +45,7 @@ func (g Signal[T]) Command() typed.Command[T, struct{}] {
 // If the key has no run, the signal waits for the next run that starts under it.
 //
 // If the key's run has ended, Send fails with ringcore.ErrConflict. That lasts until the run is deleted (see
-// Workflow.Keep). From then on the key has no run, so Send succeeds again.
+// Workflow.Keep). From then on the key has no run, so Send succeeds again. [SendOrStart] also starts a run if none is open.
 func (g Signal[T]) Send(ctx context.Context, on typed.Caller, key string, value T) error {
 	_, err := g.Command().Do(ctx, on, key, value)
 	return err
@@ -58,49 +63,99 @@ func (g Signal[T]) Next(w *Run) *Future[T] {
 	return newFuture[T](w, s, nil)
 }
 
+// declaredSignal is what a service knows of one of its signals.
+type declaredSignal struct {
+	public, internal bool
+	inspect          decode.Inspector
+	// recode reads a value that has not come through the signal's own command, and returns it as that would store it.
+	recode func(*ringcore.Tx, json.RawMessage) (json.RawMessage, error)
+}
+
 func (g Signal[T]) register(s *service) typed.Methods {
-	s.signals[g.Name] = decode.Inspect[T]
+	s.signals[g.Name] = &declaredSignal{public: g.Public, internal: g.Internal, inspect: decode.Inspect[T], recode: g.recode}
 	return typed.Methods{g.Command().By(func(tx *ringcore.Tx, value T) (none, error) {
 		encoded, err := typed.Encode(tx, nil, value, nil)
 		if err != nil {
 			return none{}, err
 		}
-		return none{}, s.signal(tx, g.Name, encoded)
+		return none{}, s.signal(tx, record.Signal{Name: g.Name, Value: encoded})
 	})}
 }
 
+func (g Signal[T]) recode(tx *ringcore.Tx, sent json.RawMessage) (json.RawMessage, error) {
+	var value T
+	var err error
+	if tx.Deferred() { // its sender may be of another release, and hears of no refusal
+		value, _, err = typed.Decode[T](nil, sent)
+	} else {
+		var strict reflect.Value
+		strict, err = jsoncodec.DecodeStrictly(reflect.TypeFor[T](), sent)
+		reflect.ValueOf(&value).Elem().Set(strict)
+	}
+	if err != nil {
+		return nil, ringcore.Errorf(ringcore.CodeBadRequest, "the value of the signal %q: %v", g.Name, err)
+	}
+	return typed.Encode(tx, nil, value, nil)
+}
+
 // signal is the turn of a signal.
-func (s *service) signal(tx *ringcore.Tx, name string, value json.RawMessage) error {
+func (s *service) signal(tx *ringcore.Tx, g record.Signal) error {
 	if tx.Caller() != "" {
 		if run, _ := record.LoadSummary(tx); !run.VisibleTo(tx.Caller()) {
 			return cmp.Or(tx.Err(), noRun(tx))
 		}
 	}
 	t := s.openCaughtUp(tx)
+	to := s.runFor(tx, t, address{kind: signalEvent})
 	switch {
+	case to == earlierRun:
+		return dropSignal(tx, g.Name)
 	case t == nil:
 		if !record.HasSignals(tx) {
 			event.SetTimer(tx, event.Resume(s.name), record.SignalPatience)
 		}
-		return record.StoreEarlySignal(tx, name, value)
+		return record.StoreEarlySignal(tx, g)
+	}
+	g.Own = to == presentRun && (t.Header.State.Ended() || t.Header.IsStopping())
+	return t.takeSignal(g)
+}
+
+// dropSignal is for a signal whose run is gone. A sender that waits for a reply gets an error.
+func dropSignal(tx *ringcore.Tx, name string) error {
+	text := fmt.Sprintf("a signal %q was dropped, since it was sent to an earlier run of its key, and has arrived after that run was gone", name)
+	tx.Warn(ringcore.Warning{Kind: record.StraySignal, Subject: name + " late", Text: text + ". If it also holds for the next run, send it again"})
+	if tx.Memo().Asked {
+		return typed.Permanent(ringcore.Errorf(ringcore.CodeConflict, "%s", text))
+	}
+	return tx.Err()
+}
+
+// takeSignal gives the key's present run a signal. If that has ended, it keeps one only for a retry or a waiting start.
+func (t *turn) takeSignal(g record.Signal) error {
+	tx := t.Tx
+	switch {
 	case t.Header.MayResume() && tx.Deferred() && !tx.Memo().Asked:
-		return t.keepForRetry(name, value)
+		return t.keepForRetry(g)
 	case t.Header.Exhausted:
 		return t.conflict("has ended since a step ran out of tries, and " + record.SendAgainAfterRetry)
-	case t.Header.State.Ended() && t.Header.HasWaitingStart(tx):
-		return t.keepForNextRun(name, value)
+	case t.Header.State.Ended() && !g.Own && t.Header.HasWaitingStart(tx):
+		return cmp.Or(t.storeSignal(g), t.Store.Save())
 	case t.Header.CanceledByParent && (t.Header.State == record.Canceled || t.Header.State == record.Failed): // the parent may have run out of tries
 		return t.conflict("has ended since its parent cancelled it, and " + record.SendAgainAfterRetry)
 	case t.Header.State.Ended():
-		return typed.Permanent(ringcore.Errorf(ringcore.CodeConflict, "the run %q has ended, and reads no more signals", tx.Key()))
+		return t.conflict("has ended, and reads no more signals")
 	}
-	if err := record.StoreSignal(tx, name, t.Header.NextTime(tx), value); err != nil {
+	if err := t.storeSignal(g); err != nil {
 		return err
 	}
 	tx.UseReserve()
-	t.Store.WillHave(record.StoredSignals)
-	t.Store.BytesWritten += len(value)
 	return t.advance()
+}
+
+func (t *turn) storeSignal(g record.Signal) error {
+	t.Store.WillHave(record.StoredSignals)
+	t.Store.BytesWritten += len(g.Value) + len(g.Start)
+	return record.StoreSignal(t.Tx, g, t.Header.NextTime(t.Tx))
 }
 
 // remindOfSignals warns, once a day, of the signals of a key without a run.
@@ -113,23 +168,13 @@ func (s *service) remindOfSignals(tx *ringcore.Tx) {
 }
 
 // keepForRetry stores a signal for a run that has failed. Its sender would hear of no error, so it could not send it again.
-func (t *turn) keepForRetry(name string, value json.RawMessage) error {
-	if err := record.StoreSignal(t.Tx, name, t.Header.NextTime(t.Tx), value); err != nil {
+func (t *turn) keepForRetry(g record.Signal) error {
+	if err := t.storeSignal(g); err != nil {
 		return err
 	}
-	t.Store.WillHave(record.StoredSignals)
 	if !t.Header.Exhausted {
 		t.warnOfUnreadSignals()
 	}
 	t.retrier().warnFormerParents()
-	return t.Store.Save()
-}
-
-// keepForNextRun stores a signal for the child whose start is about to replace the ended run.
-func (t *turn) keepForNextRun(name string, value json.RawMessage) error {
-	if err := record.StoreSignal(t.Tx, name, t.Header.NextTime(t.Tx), value); err != nil {
-		return err
-	}
-	t.Store.WillHave(record.StoredSignals)
 	return t.Store.Save()
 }

@@ -50,6 +50,9 @@ type Status struct {
 	Exhausted bool `json:"exhausted,omitzero"` // it failed because a step ran out of tries, and not because of a business refusal
 	Retries   int  `json:"retries,omitzero"`   // how often it was retried
 	Child     bool `json:"child,omitzero"`     // only other runs have started it; retry those instead, since they may have gone on without it
+
+	Deadline time.Time `json:"deadline,omitzero"`  // when the Timeout of an open run is over
+	TimedOut bool      `json:"timed_out,omitzero"` // it was cancelled at its deadline
 }
 
 // StepStatus describes a step of a run.
@@ -80,6 +83,8 @@ func statusOf(h *record.Header) Status {
 	status := Status{Workflow: h.Workflow, State: State(h.State), Started: record.TimeOf(h.Started), Ended: record.TimeOf(h.Ended), Overdue: h.Overdue}
 	status.Exhausted = h.Exhausted
 	status.Retries = h.Retries
+	status.Deadline = record.TimeOf(h.Deadline)
+	status.TimedOut = h.TimedOut != 0
 	status.Child = h.IsChild()
 	status.Cancels = h.Cancels
 	if h.Canceled != 0 { // release 4 does not count
@@ -127,6 +132,38 @@ type details struct {
 	Awaits       []string        `json:"awaits,omitzero"`         // the tags of the awaited steps; any of them moves the run on
 
 	EarlierErrors []earlierError `json:"earlier_errors,omitempty"`
+	Parents       []parentRun    `json:"parents,omitempty"` // those that wait for it, or have got its outcome
+}
+
+type parentRun struct {
+	Service string `json:"service"`
+	Key     string `json:"key"`
+}
+
+func parentsOf(h *record.Header) (runs []parentRun) {
+	all := slices.Concat(h.Parents, h.FormerParents)
+	if h.CompletedFor != nil {
+		all = append(all, *h.CompletedFor)
+	}
+	for _, p := range all {
+		if run := (parentRun{p.Service, p.Key}); !slices.Contains(runs, run) {
+			runs = append(runs, run)
+		}
+	}
+	return runs
+}
+
+// onArguments returns the first 300 characters of the arguments of the run's tasks, by the indexes of their steps. It is
+// apart from onDetails because it calls the workflow's function, which may be slow or wrong.
+func (s *service) onArguments(tx *ringcore.Tx, _ none) (map[int]string, error) {
+	t := s.openUntraced(tx)
+	if t == nil {
+		return nil, noRun(tx)
+	}
+	r := t.load().DryRun()
+	r.Shown = make(map[int]string)
+	_, _ = r.Execute() // only its steps matter
+	return r.Shown, tx.Err()
 }
 
 // earlierError is a record.EarlierError as operators see it.
@@ -162,6 +199,7 @@ func (s *service) onDetails(tx *ringcore.Tx, _ none) (details, error) {
 			d.Awaits = append(d.Awaits, t.Header.Tag(step))
 		}
 	}
+	d.Parents = parentsOf(t.Header)
 	d.Signals = slices.Sorted(maps.Keys(s.signals))
 	for _, e := range t.Header.EarlierErrors {
 		d.EarlierErrors = append(d.EarlierErrors, earlierError{At: record.TimeOf(e.At), Step: e.Step, Name: e.Name, Error: e.Error})

@@ -33,6 +33,7 @@ func Do[A, R any](w *Run, task typed.Task[A, R], args A) *Future[R] {
 		id := w.idOf(s, idName)
 		return task.Named(tag).WithID(id).Ask(w.replay.Tx, args, answerTaker[R](w, task.Codec), tag)
 	})
+	showArguments(w, s, task.Codec, args)
 	return newFuture[R](w, s, answersOf(task.Codec))
 }
 

@@ -18,6 +18,8 @@ type turn struct {
 	record.Run
 	service *service
 	memory  record.Store // what Run refers to, which saves an allocation
+
+	successor *record.Successor // set by end, if an unread signal asks for the key's next run
 }
 
 func (s *service) newTurn(store record.Store) *turn {
@@ -95,11 +97,40 @@ func (t *turn) play(r *replay.Replay) error {
 	case replay.Waits:
 		t.review(r).warnOfUnnoticedFailures()
 	case replay.Yields:
-		event.SetTimer(t.Tx, event.Resume(t.service.name), 0)
+		event.SetTimer(t.Tx, event.Resume(t.service.name), t.pauseAfterYield(r))
 	case replay.NotStopped:
 		t.conclude(r, value, failure)
 	}
-	return t.Store.Save()
+	return t.saveAndGoOn()
+}
+
+// saveAndGoOn saves a run that may have ended. If a successor then replaces it, t becomes the turn of that.
+func (t *turn) saveAndGoOn() error {
+	if err := t.Store.Save(); err != nil || t.successor == nil {
+		return err
+	}
+	return t.startSuccessor()
+}
+
+// A run without room for its next step looks again after a tenth of the time that it has waited, within these bounds.
+const (
+	leastRoomPause = 200 * time.Millisecond
+	mostRoomPause  = 30 * time.Second
+)
+
+// longRoomWait is how long a run may wait for room before status warns.
+const longRoomWait = time.Hour
+
+func (t *turn) pauseAfterYield(r *replay.Replay) time.Duration {
+	if !r.LacksRoom {
+		return 0
+	}
+	waited := t.Tx.Now().Sub(record.TimeOf(r.Steps[len(r.Steps)-1].Began))
+	if waited >= longRoomWait {
+		t.Store.Warn("run_overdue", mostRoomPause, "has waited for over an hour to begin its next step, since its open steps fill "+
+			"the room for pending calls: see what they wait for with ringcore workflow show")
+	}
+	return min(max(waited/10, leastRoomPause), mostRoomPause)
 }
 
 // A held run is tried again after a tenth of the time that it has been held, within these bounds.
@@ -147,7 +178,7 @@ func (t *turn) conclude(r *replay.Replay, value json.RawMessage, failure error) 
 	case failure == nil:
 		t.end(record.Completed, value, nil)
 	case r.EndsByCancel(failure) && r.Exhausted == nil:
-		t.end(record.Canceled, nil, failure)
+		t.end(record.Canceled, nil, t.withTimeout(failure))
 	default:
 		t.review(r).noteExhausted()
 		t.end(record.Failed, nil, failure)
@@ -171,11 +202,15 @@ func (t *turn) end(state record.State, value json.RawMessage, failure error) {
 	for _, p := range t.Header.Parents {
 		t.retrier().answerParent(&p, ended)
 	}
+	t.unmarkIfHeld()
+	if t.Header.Deadline != 0 {
+		t.Tx.Cancel(event.Timeout(t.service.name).Name)
+	}
+	t.Header.End(t.Tx)
+	t.successor = t.findSuccessor()
 	if !t.Header.Exhausted { // else a retry reads them
 		t.warnOfUnreadSignals()
 	}
-	t.unmarkIfHeld()
-	t.Header.End(t.Tx)
 	if state == record.Failed {
 		t.Header.NoteFailure(ended.Problem)
 	}

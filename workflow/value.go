@@ -19,12 +19,20 @@ func childArguments[A any](w *Run, args A) json.RawMessage {
 	return b
 }
 
-// checkEncoded holds the run if the long arguments of s are too long in their method's own codec. The step has measured
-// them as JSON, which may be shorter, and a deferred call that is too long would fail the whole turn.
+// checkEncoded counts the arguments of a task or a call, and holds the run if they are too long. The step has measured them
+// as JSON, but they are stored in their method's own codec, which may be shorter or longer.
 func checkEncoded[A any](w *Run, s *record.Step, codec typed.Codec, args A) {
 	if codec != nil && s.ArgsSize > record.MaxValue {
 		encoded, _ := codec.Marshal(args) // else the step cannot begin, and says why
-		w.replay.CheckSizeUpTo(s.SizeLimit(), encoded, s)
+		s.ArgsSize = len(encoded)
+	}
+	w.replay.SpendBytes(s.ArgsSize, s)
+}
+
+// showArguments is for onArguments. It leaves out those of a task with a codec, which may be there to hide them.
+func showArguments[A any](w *Run, s *record.Step, codec typed.Codec, args A) {
+	if s != nil && w.replay.Shown != nil && codec == nil {
+		w.replay.Show(s, replay.ArgumentsOf(nil, args))
 	}
 }
 

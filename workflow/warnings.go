@@ -26,14 +26,14 @@ func (t *turn) warnIfUnnoticed(s *record.Step) {
 
 // warnOfUnreadSignals is for a run that has ended.
 func (t *turn) warnOfUnreadSignals() {
+	if !t.Store.MayHave(record.StoredSignals) {
+		return
+	}
 	var advice string
 	if t.Header.CanceledByParent && t.Header.State != record.Completed {
 		advice = ". If a retry of its parent resumes the run, it reads the signal: do not send it again"
 	}
-	for name := range t.Store.UnreadCounts() {
-		if !t.Header.OwnsSignal(t.Tx, name) {
-			continue
-		}
+	for _, name := range t.Header.OwnSignalNames(t.Tx, t.successor != nil) {
 		t.Store.Notice(record.StraySignal, name, "has ended without reading a signal %q, whose sender was told that it is stored%s", name, advice)
 	}
 }

@@ -70,6 +70,20 @@ type Workflow[A, R any] struct {
 	// at times: after a failover, after it has been idle, or when the node has too many functions in memory. The option
 	// is not stored with a run, so any deploy may set or remove it.
 	Resident bool
+
+	// Timeout is how long a run may stay open before it is cancelled (the execution timeout). If zero, there is no limit.
+	//
+	// The run's deadline is stored when it starts, so neither a [Workflow.Restart] nor a deploy moves it, and it ends with
+	// the run. At the deadline the run is cancelled once, as by [Workflow.Cancel], but the interrupted wait returns
+	// [ErrTimeout]. The run then compensates as after any cancel. If its function goes on instead, it may still complete.
+	// A run that is compensating already is not interrupted, and a held (suspended) run sees its timeout when it resumes.
+	//
+	// [Workflow.Retry] refuses a run that has ended by its timeout, like any cancelled run. If a retry resumes an ended
+	// run or starts it afresh, that run gets a new deadline, a whole Timeout later.
+	//
+	// Until all nodes run a version of Ringcore that supports Timeout (the capability workflow-timeout), a start fails
+	// with ringcore.ErrNotSupported.
+	Timeout time.Duration
 }
 
 // Errors with which a run can end.
@@ -77,7 +91,11 @@ var (
 	// ErrCanceled is returned by the wait that [Workflow.Cancel] interrupts. It is also the outcome of a step that was
 	// cancelled.
 	ErrCanceled = typed.ErrCanceled
-	// ErrKilled is the outcome of a run that [Workflow.Kill] has stopped, without running any more of its code.
+	// ErrTimeout is returned by the wait that the run's Timeout interrupts, and is the outcome of a run that ends by it.
+	// It also matches ErrCanceled.
+	ErrTimeout = replay.ErrTimeout
+	// ErrKilled is the outcome of a run that [Workflow.Kill] has stopped, without running any more of its code. A parent
+	// also gets it if its child's key is purged.
 	ErrKilled = typed.NewError("killed", 409)
 	// ErrTooLong is the outcome of a run that has exceeded a limit such as MaxSteps. Its compensations ([Run.Undo]) run
 	// first. Use [Workflow.Restart] to stay within the limits.
@@ -119,6 +137,9 @@ func (f Workflow[A, R]) Status() typed.Query[struct{}, Status] {
 // If a cancel from Send or At finds no run, it does not fail. The key remembers it for seven days, and if a start that
 // was sent before it arrives in that time, the new run is cancelled at once. An Ask or a Call that finds no run gets
 // ringcore.ErrNotFound instead, and has no effect.
+//
+// A timer outlasts the run that was open when it was set, and cancels whichever run the key has when it is due. To give
+// each run a deadline of its own, use Workflow.Timeout.
 func (f Workflow[A, R]) CancelCommand() typed.Command[struct{}, struct{}] {
 	return typed.Command[none, none]{Service: f.Service, Name: f.Name + ".cancel", Public: f.Public}
 }
@@ -139,7 +160,7 @@ func (f Workflow[A, R]) Start(ctx context.Context, on typed.Caller, key string, 
 // Result waits until the run under key has ended, and returns what its function has returned. It keeps waiting while
 // the cluster is unavailable, until ctx ends. An error of the function is returned as a *typed.Problem. If the key has
 // no run, Result fails with ringcore.ErrNotFound. If a start replaces the run (see Rerun) before Result has seen its
-// end, Result waits for the new run.
+// end, Result waits for the new run. So it does if the run has a successor (see [SendOrStart]).
 func (f Workflow[A, R]) Result(ctx context.Context, on typed.Caller, key string) (R, error) {
 	var zero R
 	var last error
@@ -203,6 +224,8 @@ func (f Workflow[A, R]) By(fn func(w *Run, args A) (R, error)) Part {
 	d.args = jsoncodec.ShapeOf[A]()
 	d.keepExhausted = f.keepExhausted()
 	d.rerun = f.Rerun
+	d.timeout = f.Timeout
+	d.sendOrStart = f.sendOrStartMethod
 	d.call = func(w *Run, args json.RawMessage) (json.RawMessage, error) {
 		result, err := fn(w, mustDecode[A](w, nil, args, "the run's arguments", w.replay.Header.Course.Carried...))
 		if err != nil {

@@ -156,7 +156,7 @@ func (e *Error) Is(target error) bool {
 	}
 	if want, ok := target.(*DeclaredError); ok {
 		have, _, ok := e.Declared()
-		return ok && have.Code == want.Code
+		return ok && (have.Code == want.Code || have.Is(want))
 	}
 	t, ok := target.(*Error)
 	return ok && t.Code == e.Code

@@ -18,6 +18,12 @@ type DeclaredError struct {
 // Error is the code in words.
 func (d *DeclaredError) Error() string { return strings.ReplaceAll(d.Code, "_", " ") }
 
+// Is reports whether target stands for a cancel, and d for the timeout of a workflow's run, which is a kind of cancel.
+func (d *DeclaredError) Is(target error) bool {
+	want, ok := target.(*DeclaredError)
+	return ok && d.Code == "workflow_timeout" && want.Code == "canceled"
+}
+
 // Valid reports whether code and status are in their ranges.
 func (d *DeclaredError) Valid() bool {
 	return d.Status >= 400 && d.Status <= 599 && d.Code != "" && len(d.Code) <= 64 && d.Code[0] >= 'a' &&

@@ -188,3 +188,12 @@ func HeapIsTight() bool {
 	metrics.Read(sample)
 	return int64(sample[0].Value.Uint64()) > Allowed()/8
 }
+
+// HeapIsShort reports whether the objects that the last collection has found alive leave the collector too little room. It
+// lets the heap double between two collections, and a node also has memory outside the heap. So the heap is short from a
+// third of the allowed memory on, or from half of the runtime's present limit.
+func HeapIsShort() bool {
+	samples := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/gomemlimit:bytes"}}
+	metrics.Read(samples)
+	return samples[0].Value.Uint64() > min(uint64(Allowed()/3), samples[1].Value.Uint64()/2)
+}

@@ -20,9 +20,11 @@ import (
 func naps() ringcore.Service {
 	nap := workflow.Workflow[none, none]{Service: "naps", Name: "nap"}
 	busy := workflow.Workflow[none, none]{Service: "naps", Name: "busy"}
+	timed := workflow.Workflow[none, none]{Service: "naps", Name: "timed", Timeout: time.Minute}
 	later := typed.Task[none, none]{Service: "naps", Name: "later"}
 	return workflow.Service("naps",
 		nap.By(func(w *workflow.Run, _ none) (none, error) { return w.After(time.Hour).Wait() }),
+		timed.By(func(w *workflow.Run, _ none) (none, error) { return w.After(time.Hour).Wait() }),
 		busy.By(func(w *workflow.Run, _ none) (none, error) {
 			workflow.Call(w, typed.Command[none, none]{Service: "naps", Name: "missing"}, "other", none{})
 			return workflow.Do(w, later, none{}).Wait()
@@ -84,7 +86,7 @@ func TestRollbackCheckFollowsTheStoredRuns(t *testing.T) {
 
 		s.restartWithHolds(map[string]int{"workflow-packed": 0})
 		s.ok("call naps nap journaled")
-		s.restartWithHolds(map[string]int{"workflow-journal": 0, "workflow-packed": 0, "metadata": 7, "service-watermarks": 0})
+		s.restartWithHolds(map[string]int{"workflow-journal": 0, "workflow-packed": 0, "metadata": 7, "service-watermarks": 0, "workflow-timeout": 0})
 		s.ok("call naps nap held")
 		s.exits(base.ExitRefused, check, "workflow-packed: release 4 cannot handle 1 of", "workflow-journal: release 4 cannot handle 1 of")
 		for _, key := range []string{"packed", "journaled"} {
@@ -99,6 +101,18 @@ func TestRollbackCheckFollowsTheStoredRuns(t *testing.T) {
 		s.exits(base.ExitRefused, "cluster rollback-check --to 3", "task-control: release 3 cannot", "questions: release 3 cannot")
 		s.exits(base.ExitRefused, "cluster rollback-check --to 2 -o json", `"permanent"`, `"holds": []`)
 		s.exits(base.ExitUsage, "cluster rollback-check --to 0", "no earlier release")
+	})
+}
+
+func TestRollbackCheckCountsTheRunsWithADeadline(t *testing.T) {
+	const check = "cluster rollback-check --to 8"
+	napStory(t, 1, func(_ *testing.T, s *site) {
+		s.ok("call naps nap plain")
+		s.ok(check, "is possible", "--hold workflow-timeout=0", "SendOrStart")
+		s.ok("call naps timed timed")
+		s.exits(base.ExitRefused, check, "workflow-timeout: release 8 cannot handle 1 of")
+		time.Sleep(2 * time.Minute)
+		s.ok(check, "is possible")
 	})
 }
 

@@ -31,10 +31,10 @@ func cannotDropItem(command *wire.Call, err error) bool {
 	return string(method) == runcalls.DropCommand && errors.Is(err, &wire.Error{Code: wire.NotSupported})
 }
 
-// servesRun reports whether a pending call moves a run on or removes it. Dropping all calls leaves those.
+// servesRun reports whether a pending call moves a run on, or ends or removes it. Dropping all calls leaves those.
 func servesRun(c *view.Cluster, service string, call *host.DeferredCall) bool {
 	method, _, _ := header.Method(call.Body)
-	ofRun := runcalls.MovesRun(string(method)) || string(method) == runcalls.Forget
+	ofRun := runcalls.MovesRun(string(method)) || runcalls.EndsRun(string(method))
 	return ofRun && c.Vnodes.HasWorkflows(service)
 }
 

@@ -24,7 +24,28 @@ const (
 	Tried  = "workflow.tried"
 	Pump   = "workflow.pump"
 	Forget = "workflow.forget" // the ending of the name exempts it from the backlog
+
+	Timeout = "workflow.timeout"
+	Close   = "workflow.close"
+	Purged  = "workflow.purged" // takes an Erased, within the command that purges the key
 )
+
+// EndsRun reports whether the call of that method stops or removes a run, or what is left of one.
+func EndsRun(method string) bool { return method == Timeout || method == Close || method == Forget }
+
+// Erased is what a purge has erased that other runs may wait for.
+type Erased struct {
+	Header  []byte            `json:"header,omitempty"`  // of the key's run, as it was stored
+	Parents []json.RawMessage `json:"parents,omitempty"` // the field parent of each waiting or parked Child
+}
+
+// AddCall notes a call that the purge has erased.
+func (e *Erased) AddCall(method, args []byte) {
+	var start struct{ Parent json.RawMessage }
+	if string(method) == Child && json.Unmarshal(args, &start) == nil && start.Parent != nil {
+		e.Parents = append(e.Parents, start.Parent)
+	}
+}
 
 // MovesRun reports whether a run would wait for ever without the call of that method. It is the run of the call's key,
 // or for a Child its parent. Tasks and questions are not among these, since dropping one fails its step.

@@ -47,6 +47,8 @@ type Tasks interface {
 	// FailedTries returns the earlier tries of the task whose outcome the command takes. They are zero if that outcome
 	// had to be stored first, as during a pause or a change of leader.
 	FailedTries() FailedTries
+	// MayGrow reports whether the partition has room for more calls of the chain that the deferred command belongs to.
+	MayGrow() bool
 	// NoteFailing replaces the key's note of a task whose tries it schedules itself. nil removes the note.
 	NoteFailing(*Failing) error
 }

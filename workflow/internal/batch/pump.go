@@ -297,6 +297,17 @@ func (pump Pump) CancelTriesNow(steps []*record.Step) {
 	}
 }
 
+// Abandon is for the batch of a run that is about to be deleted. It returns the names of the tries that may still need a cancel.
+func (pump Pump) Abandon(b *record.Batch) (tries []string) {
+	pump.endOutage(b)
+	for item, e := range b.EntriesFrom(pump.Tx, b.Pass.Swept) {
+		if e.State == record.ItemRunning {
+			tries = append(tries, pump.itemTag(b, item))
+		}
+	}
+	return tries
+}
+
 // cancelTries returns the present time if it has left some to the next turn, and else noTime.
 func (pump Pump) cancelTries(b *record.Batch) (again int64) {
 	p := &b.Pass

@@ -30,7 +30,7 @@ func CancelChild(service string) typed.Command[record.Parent, struct{}] {
 	return Internal[record.Parent](service, "workflow.cancel-child")
 }
 
-// These three are timers, each under the name of its command.
+// These four are timers, each under the name of its command.
 
 // Resume has the function replayed.
 func Resume(service string) typed.Command[struct{}, struct{}] {
@@ -42,12 +42,17 @@ func Overdue(service string) typed.Command[struct{}, struct{}] {
 	return Internal[struct{}](service, "workflow.overdue")
 }
 
+// Timeout cancels a run at its deadline.
+func Timeout(service string) typed.Command[struct{}, struct{}] {
+	return Internal[struct{}](service, runcalls.Timeout)
+}
+
 // Forget removes a run that has ended.
 func Forget(service string) typed.Command[struct{}, struct{}] {
 	return Internal[struct{}](service, runcalls.Forget)
 }
 
-// SetTimer sets the timer of Resume, Overdue or Forget.
+// SetTimer sets the timer of Resume, Overdue, Timeout or Forget.
 func SetTimer(tx *ringcore.Tx, c typed.Command[struct{}, struct{}], after time.Duration) {
 	tx.Fail(c.At(tx, c.Name, tx.Now().Add(after), struct{}{}))
 }

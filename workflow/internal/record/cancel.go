@@ -18,13 +18,16 @@ func (h *Header) RequestCancel(tx *ringcore.Tx) {
 // RequestParentsCancel is RequestCancel by the run's parent. A retry of the parent may take that back, unless somebody
 // else has cancelled the run before.
 func (h *Header) RequestParentsCancel(tx *ringcore.Tx) {
-	canceledByOther := h.Canceled != 0 && !h.CanceledByParent
+	canceledByOther := h.WasCanceled() && !h.CanceledByParent
 	h.RequestCancel(tx)
 	h.CanceledByParent = !canceledByOther
 }
 
 // DeliverCancel records the wait that the pending cancel ends.
-func (h *Header) DeliverCancel(at WaitPoint) { h.CanceledAt = &at }
+func (h *Header) DeliverCancel(at WaitPoint) {
+	at.Timeout = h.Canceled == h.TimedOut
+	h.CanceledAt = &at
+}
 
 // TakeBackCancel forgets the last cancel of a run that has ended. The run then counts as failed, so a retry can resume it.
 func (h *Header) TakeBackCancel() {
@@ -42,6 +45,18 @@ func (h *Header) clearCancel() {
 	h.CanceledByParent = false
 }
 
+// WasCanceled reports whether the run has taken a cancel. Unlike its function, it remembers that through a Restart.
+func (h *Header) WasCanceled() bool { return h.Cancels > 0 || h.Canceled != 0 } // release 4 does not count
+
+// CanceledBeforeRestart reports whether the function has seen a cancel in an earlier journal.
+func (h *Header) CanceledBeforeRestart() bool {
+	inJournal := len(h.Course.CanceledBefore)
+	if h.Canceled != 0 {
+		inJournal++
+	}
+	return h.Cancels > inJournal
+}
+
 // CancelPending reports whether the run has a cancel that no wait has returned yet.
 func (h *Header) CancelPending() bool { return h.Canceled != 0 && h.CanceledAt == nil }
 
@@ -53,7 +68,7 @@ func (h *Header) PrecedesCancel(s *Step) bool {
 // NeedsNoCancel reports whether the run takes no further step forward, and has not completed in spite of a cancel.
 func (h *Header) NeedsNoCancel() bool {
 	if h.State == Completed {
-		return h.Cancels == 0 && h.Canceled == 0
+		return !h.WasCanceled()
 	}
 	return h.State.Ended() || h.Course.UndoFrom != nil
 }
@@ -63,7 +78,7 @@ func (h *Header) IsStopping() bool {
 	if h.State.Ended() {
 		return h.Closing
 	}
-	return h.Canceled != 0 || h.Course.UndoFrom != nil
+	return h.WasCanceled() || h.Course.UndoFrom != nil
 }
 
 // MissedCancel reports whether somebody has cancelled the run, and no wait has seen that, since its step had already failed.

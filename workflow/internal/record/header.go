@@ -87,6 +87,11 @@ type Header struct {
 	Requested int64    `json:"requested,omitzero"` // when the message or timer that has started it was due; see request.go
 	Joined    []string `json:"joined,omitempty"`   // the seeds of the latest other starts that have joined it; only with Rerun
 
+	PreviousEnd int64 `json:"previous_end,omitzero"` // when the run that it has replaced had ended; only in a service with signals
+
+	Deadline int64 `json:"deadline,omitzero"`  // when its Timeout is over; only while it is open
+	TimedOut int64 `json:"timed_out,omitzero"` // what Canceled was set to for that deadline
+
 	Canceled   int64      `json:"canceled,omitzero"`     // when the last cancel was asked for
 	CanceledAt *WaitPoint `json:"canceled_at,omitempty"` // the wait that it has ended
 	Cancels    int        `json:"cancels,omitzero"`      // all so far, also before a Restart
@@ -108,6 +113,7 @@ type Header struct {
 	EarlierErrors []EarlierError `json:"earlier_errors,omitempty"` // the latest that retries have taken back
 
 	FormerParents []Parent `json:"former_parents,omitempty"` // those that have got its last failure
+	CompletedFor  *Parent  `json:"completed_for,omitempty"`  // the first that has got its result, without a tag; for operators
 
 	Course  Course `json:"course,omitzero"`
 	Closing bool   `json:"closing,omitzero"` // it was killed, and has open steps left to cancel
@@ -139,7 +145,12 @@ type Hold struct {
 type WaitPoint struct {
 	Taken int `json:"taken"`
 	Step  int `json:"step"`
+
+	Timeout bool `json:"timeout,omitzero"` // the cancel that has ended it came from the run's deadline
 }
+
+// Same reports whether two points name one wait.
+func (p WaitPoint) Same(other WaitPoint) bool { return p.Taken == other.Taken && p.Step == other.Step }
 
 // NewID returns a random ID.
 func NewID() string { return strconv.FormatUint(rand.Uint64(), 36) }

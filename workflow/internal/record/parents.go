@@ -41,8 +41,12 @@ func (h *Header) BecomeIndependent() {
 }
 
 // AddParent has p get the run's outcome, in place of the steps that it replaces. It returns false if too many wait already.
-func (h *Header) AddParent(p Parent) (added bool) {
-	h.Parents = slices.DeleteFunc(h.Parents, p.Replaces)
+// If the start of p is older than the run, p is the step that may be gone, so it replaces no other.
+func (h *Header) AddParent(p Parent, olderThanRun bool) (added bool) {
+	h.RemoveParent(p)
+	if !olderThanRun {
+		h.Parents = slices.DeleteFunc(h.Parents, p.Replaces)
+	}
 	if len(h.Parents) == MaxParents {
 		return false
 	}

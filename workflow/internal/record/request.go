@@ -17,6 +17,10 @@ import (
 // RerunCapability says that all members replace an ended run if its workflow has Rerun.
 const RerunCapability = "workflow-rerun"
 
+// EventsCapability says that all members have the command of SendOrStart, start successors, and can cancel the steps
+// that a killed run has left behind.
+const EventsCapability = "workflow-events"
+
 // NoteRequest records when the start of a new run was requested, if that was before the command of tx.
 func (h *Header) NoteRequest(tx *ringcore.Tx) {
 	if due := tx.Memo().Due; due < h.Started {
@@ -83,4 +87,39 @@ func latestCancel(tx *ringcore.Tx, target string) int64 {
 		return 0
 	}
 	return sent
+}
+
+// A signal may be sent before its run is requested, so the time of that request cannot tell whether it is late. It is late
+// if it was sent before the key's previous run ended. A run with Rerun leaves that time to the run that replaces it. If it
+// is removed without one, the key remembers the time for as long as it remembers a cancel.
+
+var latestEnds = typed.Map[int64]{Name: "workflow.ends"}
+
+const latestEndKey = "latest"
+
+// EndedBy returns when the run has ended, or now if it is open. Ended may be ahead of the clock: see NextTime.
+func (h *Header) EndedBy(now time.Time) int64 {
+	return min(cmp.Or(h.Ended, now.UnixMicro()), now.UnixMicro())
+}
+
+// Follow records the end of the run that this one replaces.
+func (h *Header) Follow(previousEnd int64) { h.PreviousEnd = previousEnd }
+
+// RememberEnd is for a run that leaves its key without one.
+func (h *Header) RememberEnd(tx *ringcore.Tx) {
+	tx.Fail(latestEnds.PutUntil(tx, latestEndKey, h.EndedBy(tx.Now()), tx.Now().Add(cancelMemory)))
+}
+
+// SentBeforeEnd reports whether the message or timer of tx was due before the end of a run that the key no longer has.
+// previousEnd is that of the present run's header, if there is one.
+func SentBeforeEnd(tx *ringcore.Tx, previousEnd int64) bool {
+	due := tx.Memo().Due
+	if due == 0 {
+		return false
+	}
+	if previousEnd == 0 {
+		previousEnd, _, _ = latestEnds.Get(tx, latestEndKey) // an error stays in tx
+	}
+	clocksWentBack := previousEnd > tx.Now().Add(ClockDoubt).UnixMicro()
+	return due < previousEnd && !clocksWentBack
 }

@@ -20,14 +20,26 @@ type formatCodec struct{ typed.JSON }
 
 func (formatCodec) Unmarshal(b []byte, v any) error {
 	needed := v.(*neededCapability)
-	if isPacked(b) {
+	h, err := ParseHeader(b)
+	switch {
+	case h.needsTimeouts():
+		*needed = TimeoutCapability
+	case isPacked(b):
 		*needed = PackedCapability
-		return nil
-	}
-	h, _, err := typed.Decode[Header](nil, b)
-	h.adoptCourse()
-	if h.Course.Format >= Format2 {
+		return nil // no release can do more with a damaged one
+	case h.Course.Format >= Format2:
 		*needed = JournalCapability
 	}
 	return err
+}
+
+// ParseHeader reads the entry of a header, in either layout.
+func ParseHeader(b []byte) (h Header, err error) {
+	if isPacked(b) {
+		err = unpackRun(b, &h, new(stored))
+		return h, err
+	}
+	h, _, err = typed.Decode[Header](nil, b)
+	h.adoptCourse()
+	return h, err
 }

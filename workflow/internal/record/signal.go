@@ -22,6 +22,19 @@ type unreadSignal struct {
 	Ahead int64 `json:"ahead,omitzero"`
 	// Trace is the span of a sampled signal that has come before its run, as a traceparent header.
 	Trace string `json:"trace,omitempty"`
+
+	Start json.RawMessage `json:"start,omitempty"` // as in Signal
+	Own   bool            `json:"own,omitzero"`    // likewise
+}
+
+// Signal is a signal that arrives.
+type Signal struct {
+	Name  string
+	Value json.RawMessage
+	// Start is the arguments of the run that begins if the present one ends without reading the signal; usually nil.
+	Start json.RawMessage
+	// Own says that it was sent before the start that now waits for the key, so that it is not for the next run.
+	Own bool
 }
 
 // UnreadSignals is the signals of a key that no step has taken.
@@ -44,16 +57,15 @@ func HasSignals(tx *ringcore.Tx) bool {
 }
 
 // StoreSignal adds an unread signal.
-func StoreSignal(tx *ringcore.Tx, name string, at int64, value json.RawMessage) error {
-	return storeSignal(tx, name, at, value, "")
-}
+func StoreSignal(tx *ringcore.Tx, g Signal, at int64) error { return storeSignal(tx, g, at, "") }
 
 // StoreEarlySignal is StoreSignal for a key without a run.
-func StoreEarlySignal(tx *ringcore.Tx, name string, value json.RawMessage) error {
-	return storeSignal(tx, name, tx.Now().UnixMicro(), value, tracesOf(tx).Traceparent())
+func StoreEarlySignal(tx *ringcore.Tx, g Signal) error {
+	return storeSignal(tx, g, tx.Now().UnixMicro(), tracesOf(tx).Traceparent())
 }
 
-func storeSignal(tx *ringcore.Tx, name string, at int64, value json.RawMessage, trace string) error {
+func storeSignal(tx *ringcore.Tx, g Signal, at int64, trace string) error {
+	name, value := g.Name, g.Value
 	if len(value) > MaxValue {
 		return typed.Permanent(ringcore.Errorf(ringcore.CodeTooLarge, "the signal %q has %d bytes, over %d: store its value elsewhere", name, len(value), MaxValue))
 	}
@@ -65,11 +77,36 @@ func storeSignal(tx *ringcore.Tx, name string, at int64, value json.RawMessage, 
 	if _, oldest, _ := OldestSignal(tx, name); number-oldest.Number >= maxUnread {
 		return ringcore.Errorf(ringcore.CodeRefused, "the key %q has %d unread signals %q: send this one when its run has read some", tx.Key(), maxUnread, name)
 	}
-	unread := unreadSignal{Number: number, At: at, Value: value, Trace: trace}
+	unread := unreadSignal{Number: number, At: at, Value: value, Trace: trace, Start: g.Start, Own: g.Own}
 	if ahead := TimeOf(at).Sub(tx.Now()); ahead > SignalGrace {
 		unread.Ahead = ahead.Microseconds()
 	}
 	return UnreadSignals.Put(tx, fmt.Sprintf("%s\x00%020d", name, number), unread)
+}
+
+// Successor is the start of a run that an unread signal asks for.
+type Successor struct {
+	Args json.RawMessage
+	At   int64 // when the signal has arrived
+
+	key    string
+	signal unreadSignal
+}
+
+// NextSuccessor returns that of the oldest signal which asks for one; nil if none does.
+func NextSuccessor(tx *ringcore.Tx) (next *Successor) {
+	for key, g := range UnreadSignals.Ascend(tx, "", "") {
+		if g.Start != nil && (next == nil || g.At < next.At) {
+			next = &Successor{Args: g.Start, At: g.At, key: key, signal: g}
+		}
+	}
+	return next
+}
+
+// NoteStarted leaves the signal as an ordinary one, so that a function which never reads it cannot loop.
+func (s *Successor) NoteStarted(tx *ringcore.Tx) {
+	s.signal.Start = nil
+	tx.Fail(UnreadSignals.Put(tx, s.key, s.signal))
 }
 
 // SignalPatience is how long a signal may wait for its run to start before status warns.

@@ -56,7 +56,10 @@ func (h *Header) End(tx *ringcore.Tx) {
 	h.Ended = h.NextTime(tx)
 	if h.State != Completed {
 		h.FormerParents = h.Parents
+	} else if len(h.Parents) > 0 {
+		h.CompletedFor = &Parent{Service: h.Parents[0].Service, Key: h.Parents[0].Key}
 	}
+	h.Deadline = 0
 	h.Parents = nil
 	h.Waiting = nil
 	h.Gathering.End()
@@ -92,6 +95,7 @@ func (h *Header) Revive() {
 	h.Exhausted = false
 	h.Withdrawn = false
 	h.Superseded = false
+	h.TimedOut = 0
 	h.Course.UndoFrom = nil
 	h.Course.Again = nil
 }

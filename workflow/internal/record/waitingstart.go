@@ -4,6 +4,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"strings"
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/typed"
@@ -48,6 +49,17 @@ func (h *Header) HasWaitingStart(tx *ringcore.Tx) bool {
 	return h.ownsSignalsUntil(tx) != math.MaxInt64
 }
 
+// WaitingStartPrecedes reports whether a start waits to replace the run, and was requested before the call of tx was made.
+func (h *Header) WaitingStartPrecedes(tx *ringcore.Tx) bool {
+	due := tx.Memo().Due
+	for _, start := range WaitingStarts.Ascend(tx, "", "") {
+		if start.Behind == h.Started && (due == 0 || start.Requested <= due) {
+			return true
+		}
+	}
+	return false
+}
+
 // ownsSignalsUntil returns the time after which unread signals stay for the next run.
 func (h *Header) ownsSignalsUntil(tx *ringcore.Tx) int64 {
 	until := int64(math.MaxInt64)
@@ -59,31 +71,36 @@ func (h *Header) ownsSignalsUntil(tx *ringcore.Tx) int64 {
 	return until
 }
 
-// OwnsSignal reports whether the run has an unread signal of that name which does not stay for the next run.
-func (h *Header) OwnsSignal(tx *ringcore.Tx, name string) bool {
-	_, oldest, found := OldestSignal(tx, name)
-	return found && oldest.At <= h.ownsSignalsUntil(tx)
+// ownSignals returns the keys of the unread signals that do not stay for the next run, which is about to start.
+func (h *Header) ownSignals(tx *ringcore.Tx) (keys []string) {
+	until := h.ownsSignalsUntil(tx)
+	for key, g := range UnreadSignals.Ascend(tx, "", "") {
+		if g.Start == nil && (g.Own || g.At <= until) {
+			keys = append(keys, key)
+		}
+	}
+	return keys
 }
 
-// ClearOwnSignals deletes the run's unread signals, except those that stay for the next run.
-func (h *Header) ClearOwnSignals(tx *ringcore.Tx) {
-	if !h.HasWaitingStart(tx) {
+// OwnSignalNames returns the names of the unread signals that ClearOwnSignals deletes.
+func (h *Header) OwnSignalNames(tx *ringcore.Tx, hasSuccessor bool) (names []string) {
+	if !hasSuccessor && !h.HasWaitingStart(tx) {
+		return slices.Collect(maps.Keys(UnreadCounts(tx)))
+	}
+	for _, key := range h.ownSignals(tx) {
+		name, _, _ := strings.Cut(key, "\x00")
+		names = append(names, name)
+	}
+	return slices.Compact(names)
+}
+
+// ClearOwnSignals deletes the run's unread signals, except those that stay for a successor or a waiting start.
+func (h *Header) ClearOwnSignals(tx *ringcore.Tx, hasSuccessor bool) {
+	if !hasSuccessor && !h.HasWaitingStart(tx) {
 		ClearMap(tx, SignalsMap)
 		return
 	}
-	until := h.ownsSignalsUntil(tx)
-	for _, name := range slices.Sorted(maps.Keys(UnreadCounts(tx))) {
-		tx.Fail(UnreadSignals.DeleteRange(tx, name+"\x00", firstSignalAfter(tx, name, until)))
+	for _, key := range h.ownSignals(tx) {
+		tx.Map(SignalsMap).Delete([]byte(key))
 	}
-}
-
-// firstSignalAfter returns the key of the first signal of that name which is later than a time, or else the end of their keys.
-func firstSignalAfter(tx *ringcore.Tx, name string, at int64) string {
-	end := name + "\x01"
-	for key, signal := range UnreadSignals.Ascend(tx, name+"\x00", end) {
-		if signal.At > at {
-			return key
-		}
-	}
-	return end
 }

@@ -8,6 +8,21 @@ import (
 	"github.com/ringcore/ringcore/workflow/internal/record"
 )
 
+// ErrTimeout is workflow.ErrTimeout. wire.DeclaredError knows its code, and lets it match typed.ErrCanceled.
+var ErrTimeout = typed.NewError("workflow_timeout", 409)
+
+// cancelError returns the error of the wait that a cancel has just interrupted.
+func (r *Replay) cancelError() error {
+	at := r.Header.CanceledAt
+	if earlier := r.Header.Course.CanceledBefore; r.cancelsSeen <= len(earlier) {
+		at = &earlier[r.cancelsSeen-1]
+	}
+	if at.Timeout {
+		return ErrTimeout
+	}
+	return typed.ErrCanceled
+}
+
 // Canceled is workflow.Run.Canceled.
 func (r *Replay) Canceled() bool {
 	if r.Enter() != nil {
@@ -116,7 +131,7 @@ func (r *Replay) worksSinceCancel(steps []int) bool {
 
 // EndsByCancel reports whether the run was cancelled, and failure, which the function has returned, is ErrCanceled.
 func (r *Replay) EndsByCancel(failure error) bool {
-	return r.cancelsSeen > 0 && errors.Is(failure, typed.ErrCanceled)
+	return (r.cancelsSeen > 0 || r.Header.CanceledBeforeRestart()) && errors.Is(failure, typed.ErrCanceled)
 }
 
 func (r *Replay) canceler() Canceler { return Canceler{r.Run} }

@@ -2,6 +2,8 @@ package replay
 
 import (
 	"fmt"
+	"math"
+	"slices"
 
 	"github.com/ringcore/ringcore/workflow/internal/record"
 )
@@ -10,8 +12,12 @@ import (
 //
 // The choice is not stored, because the runs that need an earlier function began before anybody knew that they would.
 // The journal (the recorded steps) alone decides. Each function gets a dry run, which writes nothing, beginning with
-// the current one. The first that matches the journal is chosen. The choice is stable, since the step on which the
-// current function has failed stays in the journal. Only an emptied journal or another deploy changes it.
+// the current one. Of those that match the journal, the one is chosen that gives the recorded arguments to the most
+// steps, counted from the first. Among equals it is the first. Names alone would not do: a release that adds a step
+// before others of the same task matches an old journal, with each outcome in the wrong place.
+//
+// The chosen function adds steps with its own arguments, so no other overtakes it by those. But a function that waits
+// for an open step before it has taken all recorded ones may match once that step has ended.
 //
 // Only a mismatch moves the search on. If a function fails in another way, such as a panic, it is chosen, and the run
 // is held (suspended). That function may well be the right one with a bug, and an older function would hide the bug by
@@ -22,6 +28,29 @@ type choice struct {
 	made    bool
 	earlier int    // its number among the earlier functions, from 1; 0 for the current one
 	others  string // if none fits, why the earlier ones do not
+
+	provisional bool // another function may match in a later turn
+
+	// Only in the dry run that tries a function.
+	compares bool
+	agreed   int // the steps before the first whose arguments differ from the recorded ones; allSteps if none does
+}
+
+const allSteps = math.MaxInt
+
+// maxReencoded is the size up to which arguments are encoded many times, in case a codec writes a map in any order.
+const maxReencoded = 4 << 10
+
+// compareForChoice notes the first recorded step to which a tried function gives other arguments.
+func (r *Replay) compareForChoice(s *record.Step, args Arguments) {
+	if !r.choice.compares || r.choice.agreed != allSteps || args == nil || s.Digest == 0 {
+		return
+	}
+	encoded := args.encode()
+	same := digestOf(s.Target, encoded) == s.Digest || len(encoded) <= maxReencoded && args.canBeThoseOf(s)
+	if !same {
+		r.choice.agreed = s.Index
+	}
 }
 
 const mismatchAdvice = "If the steps have changed, use a workflow.Change; if a method was renamed, Formerly. " +
@@ -68,31 +97,51 @@ func (r *Replay) chooseFunction() {
 	}
 	r.choice.made = true
 	earlier := r.Code.Earlier[r.Origin.Workflow]
-	if len(earlier) == 0 || len(r.Steps) == 0 || r.mismatchOf(0) == "" {
+	if len(earlier) == 0 || len(r.Steps) == 0 {
 		return
 	}
 	var others string
-	for n := 1; n <= len(earlier); n++ {
-		why := r.mismatchOf(n)
-		if why == "" {
-			r.choice.earlier = n
-			return
+	var best *Replay
+	for n := 0; n <= len(earlier); n++ {
+		trial := r.try(n)
+		switch {
+		case trial.Mismatches():
+			r.choice.provisional = r.choice.provisional || trial.hasTakenOpenStep()
+			if n > 0 {
+				others += fmt.Sprintf("; under Earlier function %d, %s", n, trial.mismatch)
+			}
+		case best == nil, trial.choice.agreed > best.choice.agreed && !trial.failsEarly():
+			best = trial
 		}
-		others += fmt.Sprintf("; under Earlier function %d, %s", n, why)
+		if best != nil && best.choice.agreed == allSteps {
+			break
+		}
 	}
-	r.choice.others = others
+	if best == nil {
+		r.choice.others = others
+		return
+	}
+	r.choice.earlier = best.choice.earlier
 }
 
-// mismatchOf makes a dry run of a function, numbered as in choice, and returns its mismatch; "" if it has none.
-func (r *Replay) mismatchOf(earlier int) string {
+// try makes a dry run of a function, numbered as in choice.
+func (r *Replay) try(earlier int) *Replay {
 	trial := r.DryRun()
-	trial.choice = choice{made: true, earlier: earlier}
+	trial.choice = choice{made: true, earlier: earlier, compares: true, agreed: allSteps}
 	trial.behind = r.behind
 	trial.Checking = nil // a test must choose as production does
 	trial.reopenRetriedSteps()
 	_, _ = trial.Execute() // only where it stops matters
-	return trial.mismatch
+	return trial
 }
+
+// hasTakenOpenStep reports whether a later call of the function may get further than this one.
+func (r *Replay) hasTakenOpenStep() bool {
+	return slices.ContainsFunc(r.Steps[:min(r.Taken, len(r.Steps))], func(s *record.Step) bool { return !s.Done() })
+}
+
+// failsEarly reports whether a mistake, such as a panic, has kept the function from showing its arguments for all steps.
+func (r *Replay) failsEarly() bool { return r.Stopped == Misfits && r.Taken < len(r.Steps) }
 
 // reopenRetriedSteps prepares a dry run during a Workflow.Retry: it marks the failed steps that the retry will repeat
 // as open. Otherwise the dry run would stop at the first of them, where it would have to write, and would miss a

@@ -6,20 +6,22 @@ import (
 )
 
 // CheckSize holds (suspends) the run if value is longer than record.MaxValue. what names the value in the error.
-func (r *Replay) CheckSize(value []byte, what any) { r.CheckSizeUpTo(record.MaxValue, value, what) }
+func (r *Replay) CheckSize(value []byte, what any) { r.checkSize(len(value), record.MaxValue, what) }
 
-// CheckSizeUpTo is CheckSize with another limit.
-func (r *Replay) CheckSizeUpTo(limit int, value []byte, what any) {
-	if len(value) > limit {
-		r.Misfit("%v: the value has %d bytes, over %d: store it elsewhere, and pass its name", what, len(value), limit)
+func (r *Replay) checkSize(size, limit int, what any) {
+	if size > limit {
+		r.Misfit("%v: the value has %d bytes, over %d: store it elsewhere, and pass its name", what, size, limit)
 	}
 }
 
 // Spend checks the size of a value that is about to be written for s, and adds it to the bytes that this command has
 // written.
-func (r *Replay) Spend(value []byte, s *record.Step) {
-	r.CheckSizeUpTo(s.SizeLimit(), value, s)
-	r.Store.BytesWritten += len(value)
+func (r *Replay) Spend(value []byte, s *record.Step) { r.SpendBytes(len(value), s) }
+
+// SpendBytes is Spend for a value of that size.
+func (r *Replay) SpendBytes(size int, s *record.Step) {
+	r.checkSize(size, s.SizeLimit(), s)
+	r.Store.BytesWritten += size
 }
 
 // CheckLimit interrupts a function that has used more steps, items or bytes than limit, and the run then fails with

@@ -145,6 +145,7 @@ func (r *Replay) Take(to record.Target, args Arguments, begin func(*record.Step)
 	if r.Taken < len(r.Steps) {
 		s := r.Steps[r.Taken]
 		r.matcher().compare(s, to, args)
+		r.compareForChoice(s, args)
 		if again := r.Header.Course.Again; len(again) > 0 && again[0] == s.Index {
 			return r.retake(s.Successor(to), args, begin)
 		}
@@ -182,6 +183,7 @@ func (r *Replay) begin(s *record.Step, args Arguments, start func(*record.Step) 
 	if r.begun == record.StepsPerTurn {
 		r.Interrupt(Yields)
 	}
+	start = r.withinRoom(s, start)
 	s.Began = r.Tx.Now().UnixMicro()
 	if r.Header.Course.Format >= record.Format2 {
 		s.Ticket = 1 + rand.Uint32N(math.MaxInt32)
@@ -193,7 +195,9 @@ func (r *Replay) begin(s *record.Step, args Arguments, start func(*record.Step) 
 		s.Digest = digestOf(s.Target, encoded)
 		s.ArgsSize = len(encoded)
 		r.matcher().checkNotMoved(s, s.Digest, args)
-		r.Spend(encoded, s)
+		if s.Kind != record.TaskStep && s.Kind != record.CallStep { // start measures those in their own codec
+			r.Spend(encoded, s)
+		}
 		err = start(s)
 	})
 	r.CheckNotStopped()
@@ -214,7 +218,7 @@ func (r *Replay) begin(s *record.Step, args Arguments, start func(*record.Step) 
 func (r *Replay) Await(s *record.Step, try func(), on ...*record.Step) error {
 	for {
 		if r.deliverCancel(s, on) {
-			return typed.ErrCanceled
+			return r.cancelError()
 		}
 		if s.Kind != record.FirstStep || !s.Done() {
 			r.wake(on)
@@ -237,7 +241,7 @@ func (r *Replay) deliverCancel(s *record.Step, on []*record.Step) bool {
 	here := record.WaitPoint{Taken: r.Taken, Step: s.Index}
 	// A recorded cancel comes first. s may have got its outcome since, but a replay must see the cancel at the same
 	// wait.
-	if at := r.nextCanceledWait(); at != nil && *at == here {
+	if at := r.nextCanceledWait(); at != nil && at.Same(here) {
 		r.cancelsSeen++
 		r.pass()
 		return true

@@ -22,7 +22,8 @@ import (
 //     its back.
 //   - A finished step changes only if the run is retried or gets a new journal. Resume sees both in the run's header.
 //
-// The header and the unfinished steps may change between turns, so Resume reads those again.
+// The header and the unfinished steps may change between turns, so Resume reads those again. A function does not stay
+// while a later turn may choose another one for the run: see choice.provisional.
 
 // A function stays in memory only once its run has this many steps, or this many bytes of values. A shorter run is
 // cheap to replay, and would only take memory from the long ones.
@@ -94,7 +95,7 @@ func (r *Replay) weight() int64 {
 func (r *Replay) mayStay() bool {
 	long := len(r.Steps) >= residentSteps || r.valueBytes() >= residentBytes
 	worthwhile := long || r.residence.always
-	return r.residence.allowed && worthwhile
+	return r.residence.allowed && worthwhile && !r.choice.provisional
 }
 
 // awaitRoom is called before a new step. If this turn has written as much as it may, a resident function blocks until

@@ -48,7 +48,8 @@ type Replay struct {
 	Origin   record.Origin
 	Steps    []*record.Step // the journal
 	Mode     Mode
-	Checking *Checks // nil unless a test looks for nondeterminism
+	Checking *Checks        // nil unless a test looks for nondeterminism
+	Shown    map[int]string // nil unless an operator asks for the arguments of steps; see Show
 	choice   choice
 	mismatch string // why the code differs from the journal, if it has stopped for that
 
@@ -82,6 +83,7 @@ type Replay struct {
 
 	// How it has ended.
 	Stopped   Stop
+	LacksRoom bool // it yields until its partition has room for its next step
 	Reason    string
 	Stack     []byte       // of a panic
 	Exhausted *record.Step // see exhaustedStep

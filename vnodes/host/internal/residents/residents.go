@@ -4,6 +4,9 @@
 // is replayed instead. No function pushes another out: under more active runs than places, each would then lose its place
 // before its next step. Room comes from sweeps, which remove idle functions sooner while the budget is crowded.
 //
+// A function's size is only an estimate, and decoded values may take many times their stored size. So while the heap is
+// really short, no function stays.
+//
 // The package starts no goroutine and reads no clock. Whoever removes a function from a set dismisses it.
 package residents
 
@@ -90,7 +93,7 @@ func (s *Set) Len() int { return len(s.places) }
 
 // Put adds the function of a key that has none, if there is room.
 func (s *Set) Put(key Key, function txstate.Resident, bytes int64) bool {
-	fits := s.budget.take(bytes)
+	fits := !memory.HeapIsShort() && s.budget.take(bytes)
 	if fits {
 		s.places[key] = &place{function: function, bytes: bytes}
 	}
@@ -115,8 +118,11 @@ func (s *Set) Expire(key Key) {
 	}
 }
 
-// Sweep removes the functions that have been idle for too long.
+// Sweep removes the functions that have been idle for too long, or all if the heap is short.
 func (s *Set) Sweep() map[Key]txstate.Resident {
+	if memory.HeapIsShort() {
+		return s.Clear()
+	}
 	if s.budget.crowded() {
 		return s.sweep(crowdedSweeps)
 	}

@@ -5,7 +5,10 @@ import (
 	"cmp"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/internal/services/index"
+	"github.com/ringcore/ringcore/internal/services/roster"
+	"github.com/ringcore/ringcore/internal/services/runcalls"
 	"github.com/ringcore/ringcore/internal/services/schema"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
@@ -21,6 +24,12 @@ func (t *txn) Purge() error {
 	}
 	if err := t.checkHidden("purges"); err != nil {
 		return err
+	}
+	hasRuns := o.Bucket == "" && t.v.Service.RunParser() != nil
+	var erased runcalls.Erased
+	if hasRuns {
+		stored, _, _ := t.newMap(o, roster.HeaderMap).Get([]byte(roster.HeaderKey)) // an unreadable key must be purged too
+		erased.Header = bytes.Clone(stored)
 	}
 	if err := (visible{t}).Write(bytes.Clone(o.Key), vnodes.Record{Flags: vnodes.FlagTombstone}); err != nil {
 		return err
@@ -38,9 +47,17 @@ func (t *txn) Purge() error {
 		}
 	}
 	t.expireResident()
-	return t.withCalls(func(store calls.Store) error {
-		return t.withReserve(func() error { return store.Purge(o) }) // a purge makes room
+	note := func(c *calls.Call) {
+		method, args, _ := header.Method(c.Body)
+		erased.AddCall(method, args)
+	}
+	err = t.withCalls(func(store calls.Store) error {
+		return t.withReserve(func() error { return store.Purge(o, note) }) // a purge makes room
 	})
+	if err != nil || !hasRuns {
+		return err
+	}
+	return t.withReserve(func() error { return t.v.Service.TellOfPurge((*vnodes.Tx)(&t.handle), erased) })
 }
 
 func (w *watchedHost) Purge() error {

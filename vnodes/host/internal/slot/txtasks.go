@@ -92,6 +92,15 @@ func (t *txn) FailedTries() txstate.FailedTries {
 	return *t.deferred.TaskTries
 }
 
+func (t *txn) MayGrow() bool {
+	may := true
+	_ = t.withCalls(func(store calls.Store) error { // after an error, adding a call fails in the same way
+		may = store.MayGrow()
+		return nil
+	})
+	return may
+}
+
 func (t *txn) NoteFailing(f *txstate.Failing) error {
 	return t.withCalls(func(store calls.Store) error { return store.NoteFailing(t.owner(), f) })
 }
@@ -139,6 +148,11 @@ func (w *watchedHost) WarnOfCopy(task []byte, started txstate.TaskOptions) {
 func (w *watchedHost) FailedTries() txstate.FailedTries {
 	defer w.runner.Leave(w.runner.Enter())
 	return w.host.FailedTries()
+}
+
+func (w *watchedHost) MayGrow() bool {
+	defer w.runner.Leave(w.runner.Enter())
+	return w.host.MayGrow()
 }
 
 func (w *watchedHost) NoteFailing(f *txstate.Failing) error {

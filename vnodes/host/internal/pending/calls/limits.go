@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/services/runcalls"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 )
 
@@ -94,8 +95,19 @@ func (store Store) admit(s *state, c *Call, ch Chain, size int) error {
 		return s.admitCaller(MaxPending)
 	case freed > 0, store.Limit == ForRetried && s.Bytes-s.retained <= maxRetried:
 		return nil
+	case c.Kind == Timer && c.Name == runcalls.Resume: // a run has one at most, and needs it to wait for room
+		return nil
 	}
 	return s.admitGrowth(ch)
+}
+
+// growthMargin is the room that MayGrow leaves to calls which cannot wait, such as the cancels of a run's children.
+const growthMargin = 4 << 20
+
+// MayGrow reports whether a deferred command can add calls to its chain, and stay clear of the limits of admitGrowth.
+func (store Store) MayGrow() bool {
+	s := store.state()
+	return sizes(s.chains[:]).of(store.Chain) <= MaxPending-growthMargin && s.Backlog() <= maxGrown-growthMargin
 }
 
 func (store Store) freed() int {

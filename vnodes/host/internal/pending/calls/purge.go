@@ -56,8 +56,8 @@ func keyAt(o hidden.Owner, address []byte) []byte {
 
 var errPurged = wire.Errorf(wire.Refused, "the key was purged while the question waited for another try, and it has not run")
 
-// Purge deletes an owner's timers, tasks, results, mark, and calls that have failed.
-func (store Store) Purge(o hidden.Owner) error {
+// Purge deletes an owner's timers, tasks, results, mark, and calls that have failed. It shows each of those calls to erased.
+func (store Store) Purge(o hidden.Owner, erased func(*Call)) error {
 	if err := store.fillCatalog(o); err != nil {
 		return err
 	}
@@ -83,6 +83,7 @@ func (store Store) Purge(o hidden.Owner) error {
 	for _, key := range keys {
 		c, there, err := store.Take(key)
 		if there && err == nil {
+			erased(&c)
 			err = store.Decline(&c, errPurged)
 		}
 		if err != nil {

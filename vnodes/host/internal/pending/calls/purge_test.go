@@ -34,7 +34,7 @@ func TestPurgesDoNotReadAllCalls(t *testing.T) {
 	}
 	h.Scanned = 0
 	for i := keys - 1; i >= 0; i-- {
-		must(t, store.Purge(hidden.Owner{Key: fmt.Append(nil, long, i)}))
+		must(t, store.Purge(hidden.Owner{Key: fmt.Append(nil, long, i)}, func(*Call) {}))
 		if left := store.Counts().Tasks; left != int64(i) {
 			t.Fatalf("%d tasks are left after the purge of number %d", left, i)
 		}
@@ -48,7 +48,7 @@ func TestPurgesDoNotReadAllCalls(t *testing.T) {
 func TestTasksThatAnOlderVersionHasMovedAreFound(t *testing.T) {
 	h := hiddentest.New()
 	store := Store{Tx: h.Tx(), Partitions: 8}
-	must(t, store.Purge(hidden.Owner{Key: []byte("other")}))
+	must(t, store.Purge(hidden.Owner{Key: []byte("other")}, func(*Call) {}))
 	canceled := namedTask("canceled", 1)
 	purged := namedTask("purged", 1)
 	for _, c := range []*Call{canceled, purged} {
@@ -62,7 +62,7 @@ func TestTasksThatAnOlderVersionHasMovedAreFound(t *testing.T) {
 	if _, there, err := store.TakeTask(canceled.Owner, "n"); !there {
 		t.Errorf("the task was not found by its name: %v", err)
 	}
-	must(t, store.Purge(canceled.Owner))
-	must(t, store.Purge(purged.Owner))
+	must(t, store.Purge(canceled.Owner, func(*Call) {}))
+	must(t, store.Purge(purged.Owner, func(*Call) {}))
 	wantOnlyCounts(t, h)
 }

@@ -1,0 +1,37 @@
+package record
+
+import (
+	"time"
+
+	"github.com/ringcore/ringcore"
+)
+
+// TimeoutCapability says that all members cancel a run at its deadline, and replay that cancel as a timeout.
+const TimeoutCapability = "workflow-timeout"
+
+// SetDeadline is for a run that begins, or goes on after its end.
+func (h *Header) SetDeadline(at time.Time) { h.Deadline = at.UnixMicro() }
+
+// IsLate reports whether the run is past its deadline, and has not been cancelled for that.
+func (h *Header) IsLate(tx *ringcore.Tx) bool {
+	return h.Deadline != 0 && h.TimedOut == 0 && !h.State.Ended() && tx.Passed(TimeOf(h.Deadline))
+}
+
+// RequestTimeout is RequestCancel by the run's deadline.
+func (h *Header) RequestTimeout(tx *ringcore.Tx) {
+	h.RequestCancel(tx)
+	h.TimedOut = h.Canceled
+}
+
+// LastCanceledByTimeout reports whether the run has timed out, and has no later cancel in its journal.
+func (h *Header) LastCanceledByTimeout() bool {
+	return h.TimedOut != 0 && (h.Canceled == h.TimedOut || h.Canceled == 0)
+}
+
+// needsTimeouts reports whether a release without them would miss the run's deadline, or replay it wrongly in a retry.
+func (h *Header) needsTimeouts() bool {
+	if h.State.Ended() {
+		return h.TimedOut != 0 && h.State == Failed
+	}
+	return h.Deadline != 0
+}

@@ -1,0 +1,93 @@
+package workflow_test
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/typed"
+	"github.com/ringcore/ringcore/workflow"
+)
+
+// tellNumber sends a signal to the key "job", as a message.
+var tellNumber = typed.Command[int, none]{Service: "flows", Name: "tell-number"}
+
+func onTellNumber(tx *ringcore.Tx, n int) (none, error) {
+	return none{}, number.Command().Send(tx, "job", n)
+}
+
+// delaySignal sends a signal to the key "job". It arrives at retryParked.
+func (s story) delaySignal(n int) {
+	s.t.Helper()
+	s.pause(true)
+	_, err := tellNumber.Do(s.t.Context(), s.Node(0), "sender", n)
+	must(s.t, err)
+	time.Sleep(time.Second)
+	s.park(number.Name)
+	s.pause(false)
+}
+
+func (s story) purge(key string) {
+	s.t.Helper()
+	type purger interface {
+		Purge(ctx context.Context, service, bucket, key string) error
+	}
+
+	must(s.t, s.Node(0).Admin().(purger).Purge(s.t.Context(), "flows", "", key))
+}
+
+func TestLateSignalNeverActsOnALaterRun(t *testing.T) {
+	next := func(s story) { s.startJob(jobWaits, nil) }
+	for name, c := range map[string]struct{ before, after func(story) }{
+		"replaced": {before: func(s story) { s.do(job.Cancel, "job"); next(s) }},
+		"replaced twice": {before: func(s story) {
+			for range 2 {
+				s.do(job.Kill, "job")
+				next(s)
+			}
+			s.Skip(8 * 24 * time.Hour)
+		}},
+		"freed":             {before: func(s story) { s.do(job.Kill, "job"); s.do(job.Free, "job"); next(s) }},
+		"no longer kept":    {before: func(s story) { s.do(job.Kill, "job"); s.Skip(2 * job.Keep) }, after: next},
+		"purged":            {before: func(s story) { s.purge("job") }, after: next},
+		"purged, and again": {before: func(s story) { s.purge("job"); next(s) }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			tellOfJobs(t, readsOne, func(_ *testing.T, s story, _ *provider) {
+				next(s)
+				s.delaySignal(10)
+				c.before(s)
+				s.retryParked()
+				if c.after != nil {
+					c.after(s)
+				}
+				s.wantJobIs(workflow.Running)
+				s.wantWarning("was dropped")
+			}, tellNumber.By(onTellNumber))
+		})
+	}
+}
+
+func TestSignalFromBeforeItsRunWaitsForIt(t *testing.T) {
+	tellOfJobs(t, readsOne, func(_ *testing.T, s story, _ *provider) {
+		for n := 1; n <= 2; n++ { // the key has no run, and then an ended one
+			s.delaySignal(n)
+			s.startJob(jobWaits, nil)
+			s.retryParked()
+			s.wantJob(n, nil)
+		}
+	}, tellNumber.By(onTellNumber))
+}
+
+func TestLateSignalIsNotKeptForAChildThatWaitsToStart(t *testing.T) {
+	delay := func(s story) { s.delaySignal(100) }
+	tellOfStoppingChild(t, 10, delay, func(s story, parent workflow.Workflow[int, int]) {
+		s.retryParked()
+		s.signal("job", 1)
+		s.Skip(62 * time.Minute)
+		if got, err := parent.Result(s.t.Context(), s.Node(0), "parent"); got != 11 || err != nil {
+			s.t.Errorf("the parent has ended with %d, %v", got, err)
+		}
+	})
+}

@@ -1,0 +1,113 @@
+package workflow_test
+
+import (
+	"bytes"
+	"context"
+	"runtime"
+	"runtime/debug"
+	"testing"
+	"time"
+
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
+	"github.com/ringcore/ringcore/typed"
+	"github.com/ringcore/ringcore/workflow"
+)
+
+func TestFanOutWaitsForRoom(t *testing.T) {
+	testenv.Slow(t)
+	const tasks = 110
+	upload := typed.Task[[]byte, none]{Service: "flows", Name: "upload", AtOnce: 1, Timeout: time.Hour}
+	payload := bytes.Repeat([]byte("x"), 700<<10*3/4)
+	fn := func(w *workflow.Run, _ int) (_ int, err error) {
+		var all []*workflow.Future[none]
+		for range tasks {
+			all = append(all, workflow.Do(w, upload, payload))
+		}
+		for _, f := range all {
+			if err := f.Err(); err != nil {
+				return 0, err
+			}
+		}
+		return len(all), nil
+	}
+	for _, canceled := range []bool{false, true} {
+		var opens time.Time
+		onUpload := func(ctx context.Context, _ typed.Run, _ []byte) (none, error) {
+			select {
+			case <-time.After(time.Until(opens)):
+			case <-ctx.Done():
+			}
+			return none{}, ctx.Err()
+		}
+		tell(t, 1, fn, func(_ *testing.T, s story) {
+			opens = time.Now().Add(45 * time.Second)
+			s.start("a", 0)
+			time.Sleep(20 * time.Second)
+			s.wantQuiet()
+			if canceled {
+				s.cancel("a", nil)
+				s.awaitState("a", workflow.Canceled, "")
+				return
+			}
+			s.wantResult("a", tasks, nil)
+		}, upload.By(onUpload))
+	}
+}
+
+// asBytes stores a slice of bytes as it is, which JSON would make a third longer.
+type asBytes struct{ typed.JSON }
+
+func (c asBytes) Marshal(v any) ([]byte, error) {
+	switch b := v.(type) {
+	case []byte:
+		return b, nil
+	case *[]byte:
+		return *b, nil
+	}
+	return c.JSON.Marshal(v)
+}
+
+func (c asBytes) Unmarshal(data []byte, v any) error {
+	if b, ok := v.(*[]byte); ok {
+		*b = bytes.Clone(data)
+		return nil
+	}
+	return c.JSON.Unmarshal(data, v)
+}
+
+func TestArgumentsAreMeasuredInTheirOwnCodec(t *testing.T) {
+	task := typed.Task[[]byte, int]{Service: "flows", Name: "bytes", Codec: asBytes{}}
+	fn := func(w *workflow.Run, n int) (int, error) { return workflow.Do(w, task, make([]byte, n)).Wait() }
+	tell(t, 1, fn, func(_ *testing.T, s story) {
+		s.start("fits", 750<<10)
+		s.awaitState("fits", workflow.Completed, "")
+		s.wantResult("fits", 750<<10, nil)
+		s.start("a", 961<<10)
+		s.awaitState("a", workflow.Held, "984064 bytes, over 983040")
+	}, task.By(func(_ context.Context, _ typed.Run, b []byte) (int, error) { return len(b), nil }))
+}
+
+func TestResidentFunctionsLeaveWhenTheHeapIsShort(t *testing.T) {
+	tellResident(t, 1, addsUp, func(t *testing.T, s story, v *visits) {
+		for _, key := range []string{"idle", "busy"} {
+			s.start(key, 0)
+			s.signal(key, 1)
+		}
+		v.wantOpen(t, 2)
+
+		kept := make([]byte, 512<<20) // as by the functions, without their estimate knowing
+		defer debug.SetMemoryLimit(debug.SetMemoryLimit(1 << 30))
+		runtime.GC()
+		s.signal("busy", 1)
+		time.Sleep(6 * time.Second)
+		v.wantOpen(t, 0)
+
+		runtime.KeepAlive(kept)
+		runtime.GC()
+		debug.SetMemoryLimit(1 << 40)
+		s.signal("busy", 1)
+		v.wantOpen(t, 1)
+		s.signal("busy", 0)
+		s.wantResult("busy", 3, nil)
+	})
+}

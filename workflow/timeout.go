@@ -1,0 +1,65 @@
+package workflow
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/typed"
+	"github.com/ringcore/ringcore/workflow/internal/event"
+	"github.com/ringcore/ringcore/workflow/internal/record"
+)
+
+// This file cancels a run at the end of its workflow's Timeout.
+//
+// The deadline is in the run's header, and its timer only has the run look at that. So a timer that an earlier run of the
+// key has left, or that a restore has brought back, cancels nothing.
+
+// timeoutPause is how long a late run that cannot take a cancel yet is left alone.
+const timeoutPause = time.Minute
+
+// setDeadline is for a run that begins, or goes on after its end. A caller's start has checked the capability.
+func (t *turn) setDeadline() {
+	d := t.service.workflows[t.Header.Workflow]
+	if d == nil || d.timeout <= 0 || t.Tx.Capability(record.TimeoutCapability) == 0 {
+		return
+	}
+	t.Header.SetDeadline(t.Tx.Now().Add(d.timeout))
+	t.setTimeoutTimer(record.TimeOf(t.Header.Deadline))
+}
+
+func (t *turn) setTimeoutTimer(at time.Time) {
+	timer := event.Timeout(t.service.name)
+	t.Tx.Fail(timer.At(t.Tx, timer.Name, at, none{}))
+}
+
+func (s *service) onTimeout(tx *ringcore.Tx, _ none) (none, error) {
+	t := s.openCaughtUp(tx) // which times out a run that is late
+	if t != nil && t.Header.Deadline != 0 && !tx.Passed(record.TimeOf(t.Header.Deadline)) {
+		t.setTimeoutTimer(record.TimeOf(t.Header.Deadline))
+	}
+	return none{}, tx.Err()
+}
+
+// timeOut cancels a run that is late. One that compensates already is left to finish.
+func (t *turn) timeOut() error {
+	if t.Header.NeedsNoCancel() {
+		return nil
+	}
+	t.Tx.UseReserve()
+	if t.refuseCancel() != nil { // an earlier cancel comes first, and the function may go on after that
+		t.setTimeoutTimer(t.Tx.Now().Add(timeoutPause))
+		return nil
+	}
+	t.Header.RequestTimeout(t.Tx)
+	return t.advance()
+}
+
+// withTimeout returns the outcome of a run that ends by a cancel. After a timeout it is ErrTimeout, even if the function
+// has returned a plain ErrCanceled, or that of one of its steps.
+func (t *turn) withTimeout(failure error) error {
+	if !t.Header.LastCanceledByTimeout() || typed.ProblemOf(failure).Is(ErrTimeout) {
+		return failure
+	}
+	return fmt.Errorf("%w: %w", ErrTimeout, failure)
+}
