@@ -32,6 +32,9 @@ func orders(canShip *atomic.Bool) ringcore.Service {
 			return "sent to " + city, nil
 		}),
 		parcel.By(func(w *workflow.Run, city string) (string, error) {
+			if w.Key() == "parent" {
+				return workflow.Child(w, parcel, "child", "Bonn").Wait()
+			}
 			if w.Key() == "undoes" {
 				w.Undo(func() error { return workflow.Do(w, send, "the depot").Err() })
 			}
@@ -52,6 +55,23 @@ func orders(canShip *atomic.Bool) ringcore.Service {
 			_ = workflow.Do(w, ship, none{}).Err()
 			return w.After(time.Hour).Wait()
 		}))
+}
+
+func TestConsoleShowsArgumentsAndParents(t *testing.T) {
+	needBrowser(t)
+	t.Parallel()
+	var canShip atomic.Bool
+	canShip.Store(true)
+	n := openNode(t, ringcore.Config{Name: "n1", Partitions: 8, WithoutKV: true, Services: []ringcore.Service{bank(), orders(&canShip)}})
+	ask(t, n, "v1/services/orders/parcel/parent", `"Berlin"`)
+	if _, err := parcel.Result(t.Context(), n, "parent"); err != nil {
+		t.Fatal(err)
+	}
+	p := openBrowser(t).open(t, url(n)+"#/run?service=orders&key=child")
+	p.has(`[aria-label="Steps"] tbody tr`, `arguments: "Bonn"`)
+	p.accessible("child")
+	p.click(find("a", "parent"))
+	p.has(`[aria-label="Summary"]`, "Berlin")
 }
 
 // TestConsoleWorkflow lists runs, watches one take its steps, cancels it, kills another, and repairs those of an outage.

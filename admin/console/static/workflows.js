@@ -76,7 +76,7 @@ export function stateTiles(counts, params) {
 
 export const runState = (run) => h("span", { class: "tags" }, badge(states[run.state] ?? "none", run.state), run.retrying && badge("warn", "retrying"),
   run.overdue && !run.ended && badge("warn", "overdue"), run.exhausted && badge("warn", "out of tries"),
-  run.cancels > 0 && run.state !== "canceled" && badge("warn", "cancel requested"));
+  run.timed_out && badge("warn", "timed out"), run.cancels > 0 && !run.timed_out && run.state !== "canceled" && badge("warn", "cancel requested"));
 
 /** lasted writes the time between two moments, or since the first. */
 export const lasted = (from, to) => seconds(Math.max(0, (to ? Date.parse(to) : Date.now()) - Date.parse(from)) / 1000);

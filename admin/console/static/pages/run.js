@@ -27,6 +27,13 @@ function triesSource(app) {
   return { ...callsSource("pending", encodeURIComponent(serviceOf(app)), keyOf(app), 1000), name: "tries", every: 2000, scans: true };
 }
 
+/** argumentsSource is the document of the tasks' arguments, by step. A node of release 8 has none. */
+function argumentsSource(app) {
+  const hasTasks = app.source.data("run")?.steps?.some((s) => s.kind === "task");
+  const isOffered = app.source.data("api")?.methods.some((m) => m.name === "workflow.arguments");
+  return hasTasks && isOffered && { name: "arguments", path: methodPath(app, "arguments"), every: 3000, scans: true };
+}
+
 /** stepIndex is the lower 32 bits of the number in a task's name. */
 const stepIndex = (call) => Number(BigInt.asUintN(32, BigInt(call.name.split(".").at(-1))));
 
@@ -78,6 +85,7 @@ export default {
       { name: "run", path: methodPath(app, "status"), every: 1000 },
       { name: "activity", path: `/v1/activity/${service}`, every: 2000 },
       triesSource(app),
+      argumentsSource(app),
       { name: "api", path: `/v1/services/${service}` },
       parkedOfKey.source(app, service, keyOf(app)),
     ];
@@ -120,8 +128,10 @@ function summary(app, run) {
   return card("Summary", h("a", { href: link("service", { name, key: keyOf(app) }) }, "Look at its key"), pairs([
     ["Service", h("a", { href: link("runs", { service: name }) }, name)],
     ["Workflow", h("a", { href: link("runs", { service: name, workflow: run.workflow }) }, run.workflow)],
+    run.parents && ["Parent", h("span", { class: "tags" }, run.parents.map((p) => h("a", { class: "mono", href: link("run", p) }, p.key)))],
     ["State", runState({ ...run, retrying: !run.ended && stepsOf(app, run).some(isRetrying) })],
     ["Started", dueTime(run.started)], run.ended && ["Ended", dueTime(run.ended)], ["Time", lasted(run.started, run.ended)],
+    run.deadline && ["Deadline", dueTime(run.deadline)],
     "args" in run && ["Arguments", json(run.args)],
     "result" in run && ["Result", json(run.result)],
     run.retries > 0 && ["Retries", run.retries], run.skipped_undos && ["Skipped Undo functions", run.skipped_undos.join(", ")],
@@ -137,7 +147,7 @@ function timeline(app, run) {
   const row = (s, i) => {
     const [kind, word] = progress(run, s);
     return { key: String(i), cells: [
-      i + 1, stepName(s), h("span", { title: dateTime(s.began) }, clock(s.began)), lasted(s.began, s.ended ?? run.ended),
+      i + 1, h("span", { class: "call" }, stepName(s), stepArguments(app, i)), h("span", { title: dateTime(s.began) }, clock(s.began)), lasted(s.began, s.ended ?? run.ended),
       s.tries ?? "–", bar(s, kind, steps[first].began, run.ended),
       h("span", { class: "call" }, h("span", null, badge(kind, word)), h("small", null, detail(s, run.step_results?.[i])), runningTries(s), failedTries(s)),
     ] };
@@ -157,6 +167,11 @@ function stepName(s) {
   const service = s.name?.split("/")[0];
   const href = s.kind === "child" ? link("run", { service, key: s.key }) : link("service", { name: service, key: s.key });
   return h("span", { class: "tags" }, h("span", { class: "muted" }, s.undoes ? s.kind + " (undo)" : s.kind), s.name && h("code", null, s.name), s.key && h("a", { class: "mono", href }, s.key));
+}
+
+function stepArguments(app, i) {
+  const args = argumentsSource(app) && app.source.data("arguments")?.[i];
+  return args && args !== "null" && args !== "{}" && h("small", null, "arguments: ", args);
 }
 
 /** progress is a step's colour and word. */
