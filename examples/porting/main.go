@@ -30,6 +30,11 @@ func services(rows copier) []ringcore.Service {
 			refresh.By(onCopyTable),
 			poll.By(onPoll),
 			backUp.By(onBackUp), copyEach(rows),
+			copyInTime.By(onCopyTable),
+			catchUp.By(onCatchUp), changed,
+			handOff.By(onHandOff),
+			supervise.By(onSupervise),
+			rotate.By(onRotate), newPassword.By(appendPlus),
 			typed.Around(translateErrors),
 		),
 		typed.Service("jobs", request.By(typed.Update(onRequest)), copyJob.By(rows), copied.By(typed.Update(onCopied))),
@@ -41,3 +46,6 @@ func logOnly(ctx context.Context, run typed.Run, table string) (int, error) {
 	typed.Logger(ctx).Info("copying", "table", table, "task", run.ID)
 	return 100, nil
 }
+
+// appendPlus stands in for a system that replaces a password.
+func appendPlus(_ context.Context, _ typed.Run, old Secret) (Secret, error) { return old + "+", nil }
