@@ -110,11 +110,16 @@ type Config struct {
 	// If TaskLimit is 0, the task's declaration decides. A task with a Timeout may run until that Timeout. A task with a
 	// Heartbeat and no Timeout may run for as long as it sends heartbeats. Any other task may run for 30 minutes.
 	TaskLimit time.Duration
-	// TaskGrace is how long Node.Drain and a stop signal wait for running tasks: 25 seconds if 0, not at all if negative.
+	// TaskGrace is how long Node.Drain and a stop signal wait for running tasks, and how long a planned change of leader waits
+	// for WhileLeading to return: 25 seconds if 0, not at all if negative.
 	TaskGrace time.Duration
 	// ShutdownDelay is how long the node keeps serving, with a failing /readyz, before Close or a leave stops it.
 	// Set it above the time that your load balancer needs to drop a node.
 	ShutdownDelay time.Duration
+	// LeaveOnStop makes Shutdown and a stop signal leave the cluster, for a node that never comes back, such as a pod without a
+	// disk. The node hands over its partitions first, for up to three quarters of Shutdown's time, or a minute without a
+	// deadline. If it cannot, it says why, stops, and stays a member. Close never leaves.
+	LeaveOnStop bool
 	// KeepCrashOutput must be set by a program that calls debug.SetCrashOutput itself. By default, a node with Services
 	// calls that function, which replaces the program's setting. The node does so to get crash reports into its data
 	// directory, from which it learns after a restart which handler crashed the process.

@@ -52,7 +52,7 @@ func (n *Node) Err() error { return n.inner().Err() }
 //
 //   - reports that the node is not ready, and hands the partitions that it leads over to other nodes, if they can take
 //     them;
-//   - waits for running tasks, up to Config.TaskGrace, and for the rest of Config.ShutdownDelay;
+//   - waits for running tasks and calls of WhileLeading, up to Config.TaskGrace, and for the rest of Config.ShutdownDelay;
 //   - shuts the servers down, which lets their requests finish;
 //   - if requests are still open after three seconds, ends the subscriptions that they may be waiting for: [Node.Follow], a
 //     workflow's Result and a watcher of keys return [ErrClosed];
@@ -67,6 +67,9 @@ func (n *Node) Err() error { return n.inner().Err() }
 // it all up. For example, with a deadline in 40 seconds, the servers begin to shut down after 30 seconds at the latest.
 // Tasks that are still running then may continue during the remaining 10 seconds.
 //
+// With Config.LeaveOnStop, Shutdown first shuts the servers down, within half of ctx's time, and then leaves the cluster. If
+// that fails, it stops the node as above, and returns the reason.
+//
 // When ctx ends, Shutdown stops waiting and closes everything. So do not pass the context that a stop signal has
 // cancelled. Shutdown returns an error if it had to interrupt tasks or requests, or if the node had already stopped
 // because of a failure.
@@ -75,7 +78,7 @@ func (n *Node) Shutdown(ctx context.Context, servers ...*http.Server) error {
 }
 
 // Close stops the node, after Config.ShutdownDelay, and waits for its goroutines. Its data stays.
-// It interrupts running tasks, which are then tried again; [Node.Shutdown] lets them finish.
+// It interrupts running tasks, which are then tried again, and calls of WhileLeading; [Node.Shutdown] lets them finish.
 func (n *Node) Close() error {
 	n.inner().AwaitWithdrawal()
 	return n.inner().Close()

@@ -50,14 +50,14 @@ type (
 	//	Node      NodeID
 	//	Item      Item
 	//
-	// It is defined as [github.com/ringcore/ringcore/dataplane/internal/coverage.CoverItem].
+	// It is defined as [github.com/ringcore/ringcore/internal/services/covering.CoverItem].
 	CoverItem = dataplane.CoverItem
 	// CoverOptions say how a coverage query runs. The fields are:
 	//
 	//	R        Quorum // replicas to read of each partition; by default enough to see what a majority has written
 	//	Parallel int    // partitions at a time; by default 8 with long answers, and all with short ones
 	//
-	// It is defined as [github.com/ringcore/ringcore/dataplane/internal/coverage.CoverOptions].
+	// It is defined as [github.com/ringcore/ringcore/internal/services/covering.CoverOptions].
 	CoverOptions = dataplane.CoverOptions
 	// CoverResult says whether a coverage query has seen everything. Its fields are:
 	//
@@ -66,7 +66,7 @@ type (
 	//	Reduced  bool        // too few replicas were read to see every acknowledged write
 	//	Cause    string      // why one of the missing partitions could not be read
 	//
-	// It is defined as [github.com/ringcore/ringcore/dataplane/internal/coverage.CoverResult].
+	// It is defined as [github.com/ringcore/ringcore/internal/services/covering.CoverResult].
 	CoverResult = dataplane.CoverResult
 )
 
@@ -123,6 +123,12 @@ type (
 	// Leader is a vnode that builds in-memory state before it serves as its partition's leader or only replica.
 	// See [vnodes.Leader].
 	Leader = vnodes.Leader
+	// LeadingWorker is a vnode with the method WhileLeading, which runs for as long as its replica leads the partition. See
+	// [vnodes.LeadingWorker].
+	LeadingWorker = vnodes.LeadingWorker
+	// Leadership is the argument of WhileLeading. It says which keys the partition owns, has a fencing token, tells of a
+	// planned change of leader, and calls the cluster. See [vnodes.Leadership].
+	Leadership = vnodes.Leadership
 	// HandoffStarter is called before a handoff (the move of a partition's data to another node), and may postpone it. See
 	// [vnodes.HandoffStarter].
 	HandoffStarter = vnodes.HandoffStarter

@@ -30,9 +30,10 @@
 //     [PureQuerier] is for more data than memory
 //   - HTTP, OpenAPI and metrics by method: [Describer]
 //   - calls to other systems: [Tasker]
+//   - work that a partition owns, and state in memory: [LeadingWorker], [Leader]
 //   - restoring backups: [Placer], [Restorer]
 //   - more partitions: [Placer], [Splitter]
-//   - lifecycle: [Leader], [Opener], [Closer], [Dropper], [HandoffStarter], [HandoffFinisher],
+//   - lifecycle: [Opener], [Closer], [Dropper], [HandoffStarter], [HandoffFinisher],
 //     [HandoffCanceller]
 //
 // Package vnodetest checks a vnode against these contracts, and package kv is a complete service.

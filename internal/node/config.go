@@ -55,6 +55,7 @@ type Config struct {
 	TaskLimit       time.Duration
 	TaskGrace       time.Duration
 	ShutdownDelay   time.Duration
+	LeaveOnStop     bool
 	KeepCrashOutput bool
 	Capabilities    []metadata.Capability
 	Hold            map[string]int

@@ -24,14 +24,51 @@ const (
 // Shutdown implements ringcore.Node.Shutdown.
 func (n *Node) Shutdown(ctx context.Context, servers []*http.Server) error {
 	servers = slices.DeleteFunc(slices.Clone(servers), func(srv *http.Server) bool { return srv == nil })
-	draining, cancel := leaveTimeFor(ctx, servers)
-	defer cancel()
-	requestsErr := n.WindDown(ctx, servers, func() { n.drain(draining) }).Finish(ctx)
+	stopServing := n.drainAndFinish
+	if n.cfg.LeaveOnStop {
+		stopServing = n.finishAndLeave
+	}
+	requestsErr := stopServing(ctx, servers)
 	tasksErr := n.awaitLastTasks(ctx)
 	stop := context.AfterFunc(ctx, n.handlers.ShortenGrace)
 	defer stop()
 	_ = n.Close() // Err returns its error, or the failure that has preceded it
 	return errors.Join(requestsErr, tasksErr, n.Err())
+}
+
+func (n *Node) drainAndFinish(ctx context.Context, servers []*http.Server) error {
+	draining, cancel := leaveTimeFor(ctx, servers)
+	defer cancel()
+	return n.WindDown(ctx, servers, func() { n.drain(draining) }).Finish(ctx)
+}
+
+// finishAndLeave ends the servers' requests before the leave, because they need the node, and the leave closes it.
+func (n *Node) finishAndLeave(ctx context.Context, servers []*http.Server) error {
+	serving := ctx
+	if deadline, limited := ctx.Deadline(); limited {
+		var cancel context.CancelFunc
+		serving, cancel = context.WithTimeout(ctx, time.Until(deadline)/2)
+		defer cancel()
+	}
+	requestsErr := n.WindDown(serving, servers, func() {}).Finish(serving)
+	var limit time.Duration
+	if deadline, limited := ctx.Deadline(); limited {
+		limit = time.Until(deadline) * 3 / 4 // the rest is for a drain, if the leave fails
+	}
+	leaveErr := n.LeaveOnStop(ctx, limit)
+	n.drain(ctx)
+	return errors.Join(requestsErr, leaveErr)
+}
+
+// Resign has the running calls of WhileLeading return, for a stop that does not wait for tasks.
+func (n *Node) Resign(ctx context.Context) error {
+	c := n.core.Load()
+	if c == nil || c.tries.Leading() == 0 {
+		return nil
+	}
+	c.tries.Hold(true)
+	c.vnodes().WakeDeferred()
+	return c.tries.AwaitResignation(ctx)
 }
 
 // WindDown begins a graceful stop, for Shutdown and for package cli. It fails the readiness probe, calls drain, and has the

@@ -278,6 +278,7 @@ func (c *core) openHost(fresh bool) (*host.Manager, error) {
 	m, err := host.Open(host.Config{
 		ClusterID:     c.clusterID,
 		Node:          c.self.ID,
+		Name:          c.self.Name,
 		Dir:           filepath.Join(c.n.dir.cluster(c.clusterID), "vnodes"),
 		Memory:        c.n.cfg.Storage == "memory",
 		Fresh:         fresh,
@@ -291,6 +292,8 @@ func (c *core) openHost(fresh bool) (*host.Manager, error) {
 		Dialer:        dialer{c},
 		Sender:        c.peers,
 		Command:       c.n.Command,
+		Caller:        c.n,
+		Serves:        func() bool { return c.n.core.Load() == c && c.n.whyNotServing() == "" },
 		Paused:        c.brake.paused,
 		Handlers:      c.n.handlers,
 		Draining:      c.meta.Draining,

@@ -29,8 +29,11 @@ func (m *Manager) Deferred() (all []DeferredStatus) {
 	return all
 }
 
-// WakeDeferred must follow a change of what Config.Paused reports.
-func (m *Manager) WakeDeferred() { m.deferred.Wake() }
+// WakeDeferred must follow a change of what Config.Paused reports, or of whether Config.Tries is held.
+func (m *Manager) WakeDeferred() {
+	m.deferred.Wake()
+	m.leading.Wake()
+}
 
 // DeferredCall is a timer, a message or a task that has not run yet, or has failed.
 type DeferredCall struct {

@@ -11,7 +11,7 @@
 // The work is done by packages under internal. None imports one of a row above it:
 //
 //	exact, handoff, hints, repair,  the parts; none imports another
-//	deferred, resize, cut
+//	deferred, leading, resize, cut
 //	sample                          replays some workflow runs after a start, and warns of those that would be held
 //	transfer                        streams and jobs that carry records between nodes
 //	follow, expiry, fold,           observers of a vnode: followed queries, expired records, snapshots for

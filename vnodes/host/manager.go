@@ -19,6 +19,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/follow"
 	"github.com/ringcore/ringcore/vnodes/host/internal/handoff"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hints"
+	"github.com/ringcore/ringcore/vnodes/host/internal/leading"
 	"github.com/ringcore/ringcore/vnodes/host/internal/quiesce"
 	"github.com/ringcore/ringcore/vnodes/host/internal/repair"
 	"github.com/ringcore/ringcore/vnodes/host/internal/sample"
@@ -40,6 +41,7 @@ type Manager struct {
 	hints    *hints.Part
 	repair   *repair.Part
 	deferred *deferred.Part
+	leading  *leading.Part
 	rounds   *cut.Part
 
 	started time.Time
@@ -103,6 +105,7 @@ func (m *Manager) start() error {
 	skipped := m.allowSkips()
 	e.Tasks.Go(func() { expiry.Sweep(m.slots, skipped) })
 	m.hints.Start()
+	m.leading.Start()
 	sample.Start(m.slots)
 	e.Tasks.Go(m.followRing)
 	e.Tasks.Go(e.WatchFiles)
@@ -111,7 +114,7 @@ func (m *Manager) start() error {
 
 // compose makes the parts, and gives each what it needs of the others.
 func (m *Manager) compose() (err error) {
-	// The observers of every vnode; see slot.Observer. cut.New and deferred.New register theirs below.
+	// The observers of every vnode; see slot.Observer. cut.New, deferred.New and leading.New register theirs below.
 	tail.Register(m.slots)
 	quiesce.Register(m.slots)
 	fold.Register(m.slots)
@@ -130,6 +133,7 @@ func (m *Manager) compose() (err error) {
 	m.slots.Dispatch = m.Dispatch
 	m.rounds = cut.New(m.slots, m.groups, m.hints)
 	m.deferred = deferred.New(m.slots)
+	m.leading = leading.New(m.slots, m.groups)
 	m.registerWitness() // last, so that it sees the writes which other observers add
 	m.handoffs = handoff.New(handoff.Needs{
 		Slots: m.slots, Jobs: m.jobs, Logs: m.groups, Hints: m.hints,
@@ -191,8 +195,12 @@ func (m *Manager) Freeze(on bool) {
 // Retire stops taking hints for other nodes, because this node is about to leave.
 func (m *Manager) Retire() { m.hints.Retire() }
 
-// HandOver passes the leadership of all partitions to other replicas, before the node stops.
-func (m *Manager) HandOver() { m.groups.HandOverAll() }
+// HandOver passes the leadership of all partitions to other replicas, before the node stops. It interrupts the calls of
+// WhileLeading that have not resigned.
+func (m *Manager) HandOver() {
+	m.leading.Interrupt()
+	m.groups.HandOverAll()
+}
 
 // AwaitHandOver waits until a draining node leads no partition that has other voters. If ctx ends first,
 // or none of those voters is eligible, the error says what the node still leads and why.

@@ -31,6 +31,9 @@ type Resize struct {
 	split   *resize.Split
 	broken  bool
 	release func() // ends the drain; nil without one
+
+	reinstate  func() // ends Resign; nil without that
+	resignedAt time.Time
 }
 
 const (
@@ -38,6 +41,8 @@ const (
 	inheritings = 1024                  // at once; they share a sync
 	lullTime    = time.Minute           // from when this node is ready for a try, while the others may not be
 	sampleSize  = 100                   // records of each slot that CheckSplit reads
+	resignPoll  = 5 * time.Millisecond
+	resignSlack = 5 * time.Second // by which the members may begin to resign at different times
 )
 
 // SplitBytes is about how much disk the copies of records take, whose keys and values have that many bytes.
@@ -178,6 +183,36 @@ func (z *Resize) Follow() error {
 	err := z.split.PassTails()
 	z.broken = z.broken || err != nil
 	return err
+}
+
+// Resign has all calls of WhileLeading on this node return, and lets none begin until Reinstate.
+func (z *Resize) Resign(ctx context.Context) error {
+	if z.reinstate == nil {
+		z.reinstate = z.m.leading.Hold()
+		z.resignedAt = time.Now()
+	}
+	for !z.m.leading.Resigned() {
+		if err := z.Follow(); err != nil {
+			return err
+		}
+		if !system.Sleep(ctx, resignPoll) {
+			return errors.New("a call of WhileLeading has not returned yet")
+		}
+	}
+	return nil
+}
+
+// ResignedInVain reports whether Resign has lasted for longer than any other member can need for its own.
+func (z *Resize) ResignedInVain() bool {
+	return z.reinstate != nil && time.Since(z.resignedAt) > z.m.env.Tries.Grace()+resignSlack
+}
+
+// Reinstate lets WhileLeading begin again.
+func (z *Resize) Reinstate() {
+	if z.reinstate != nil {
+		z.reinstate()
+		z.reinstate = nil
+	}
 }
 
 // Drain holds new transactions and deliveries until Resume, and returns when none is under way here.
@@ -338,11 +373,13 @@ func (m *Manager) Delete() error {
 func (z *Resize) Discard() error {
 	z.m.slots.EndLull(z)
 	z.Resume()
+	z.Reinstate()
 	return errors.Join(z.split.Close(true), z.next.Close(), z.m.RemoveOtherSizes())
 }
 
 // Close ends the Resize because the node stops. The children stay, since the switch may be committed.
 func (z *Resize) Close() error {
 	z.Resume()
+	z.Reinstate()
 	return errors.Join(z.split.Close(false), z.next.Close())
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/exact"
 	"github.com/ringcore/ringcore/vnodes/host/internal/follow"
+	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 	"github.com/ringcore/ringcore/vnodes/storage"
@@ -234,8 +235,7 @@ func (m *Manager) Sizes() map[string]map[ring.Partition]SlotSize {
 			if werr != nil || v.Gate().TakesCopy() || v.Check() != nil {
 				continue
 			}
-			d := v.Store.Glance()
-			sizes[p] = SlotSize{Records: d.Records, Bytes: d.Bytes}
+			sizes[p] = sizeOf(v)
 		}
 	}
 	idle, _ := m.idleDigests()
@@ -246,6 +246,20 @@ func (m *Manager) Sizes() map[string]map[ring.Partition]SlotSize {
 		}
 	}
 	return all
+}
+
+// sizeOf leaves out the tombstone of WhileLeading, which every partition gets at once. A new cluster must still look unused to
+// a restore.
+func sizeOf(v *slot.Vnode) SlotSize {
+	hasToken := false
+	if v.Service.WorksWhileLeading {
+		_, hasToken, _ = v.Store.Latest([]byte(hidden.LeaderKey)) // the store reports its damage
+	}
+	d := v.Store.Glance()
+	if hasToken && d.Records == 1 {
+		return SlotSize{}
+	}
+	return SlotSize{Records: d.Records, Bytes: d.Bytes}
 }
 
 // Records counts what this node holds that is not deleted, hints included.

@@ -38,7 +38,7 @@ type startSettings struct {
 var StartNames = []string{
 	"data-dir", "name", "addr", "gossip-addr", "http-addr", "http-hosts", "http-origins", "resp-addr", "join", "advertise", "insecure", "certs-dir",
 	"join-token", "zone", "weight", "partitions", "replicas", "buckets", "storage", "disk-low", "disk-critical", "hint-rate", "accept-loss", "no-leases", "compare-every", "background-iops", "voter-patience", "hold",
-	"handler-limit", "task-limit", "task-grace", "drain-timeout", "shutdown-delay", "trace-endpoint", "trace-ratio", "log-level", "log-format", "pause",
+	"handler-limit", "task-limit", "task-grace", "drain-timeout", "shutdown-delay", "leave-on-stop", "trace-endpoint", "trace-ratio", "log-level", "log-format", "pause",
 }
 
 // newSettings gives cmd a flag for each setting. The program's Config has the defaults.
@@ -72,7 +72,7 @@ func (a *app) newSettings(cmd *cobra.Command) *startSettings {
 	f.DurationVar(&cfg.VoterPatience, "voter-patience", cmp.Or(cfg.VoterPatience, 30*time.Second), "how long a raft voter may be down before it is replaced; negative for never")
 	f.DurationVar(&cfg.HandlerLimit, "handler-limit", cmp.Or(cfg.HandlerLimit, contain.DefaultHandlerLimit), "how long a command, query or hook of a service may run before it is abandoned; negative for no limit")
 	f.DurationVar(&cfg.TaskLimit, "task-limit", cmp.Or(cfg.TaskLimit, contain.DefaultTaskLimit), "how long a task may run before it is abandoned and counts as failed; the default does not apply to a task with a Heartbeat or a longer Timeout; negative for no limit")
-	f.DurationVar(&cfg.TaskGrace, "task-grace", cmp.Or(cfg.TaskGrace, tries.DefaultGrace), "how long a drain, SIGINT or SIGTERM waits for running tasks; negative does not wait")
+	f.DurationVar(&cfg.TaskGrace, "task-grace", cmp.Or(cfg.TaskGrace, tries.DefaultGrace), "how long a drain, SIGINT or SIGTERM waits for running tasks, and a change of leader for WhileLeading; negative does not wait")
 	f.DurationVar(&s.drainTimeout, "drain-timeout", 0, "on SIGINT or SIGTERM, how long to wait for other nodes to take over; 0 drains only a node with running tasks")
 	s.trace.Flags(cmd)
 	addLogFlags(cmd, &s.level, &s.format, "info")
@@ -88,6 +88,9 @@ func (a *app) newSettings(cmd *cobra.Command) *startSettings {
 	}
 	if f.Lookup("shutdown-delay") == nil { // likewise
 		f.DurationVar(&cfg.ShutdownDelay, "shutdown-delay", cfg.ShutdownDelay, "how long a node that stops or leaves keeps serving with a failing /readyz, so that load balancers drop it first")
+	}
+	if f.Lookup("leave-on-stop") == nil { // likewise
+		f.BoolVar(&cfg.LeaveOnStop, "leave-on-stop", cfg.LeaveOnStop, "on SIGINT or SIGTERM, leave the cluster, within --drain-timeout or else a minute; for nodes that never come back")
 	}
 	return s
 }

@@ -129,6 +129,8 @@ func (a *app) serve(ctx context.Context, node Node, serving func(ready)) (left b
 			}
 			if node.alone {
 				finishTasks(n)
+			} else {
+				resign(n)
 			}
 		}
 	case <-n.Done():
@@ -136,8 +138,17 @@ func (a *app) serve(ctx context.Context, node Node, serving func(ready)) (left b
 		left = err == nil
 	case err = <-own.failed:
 	}
-	own.windDown(n, drain)
-	own.stop() // first: they use the node
+	if node.LeaveOnStop && ctx.Err() != nil {
+		own.windDown(n, func() {})
+		own.stop() // first: they use the node, and the leave closes it
+		left = leaveOnStop(n, node.DrainTimeout)
+		if !left {
+			drain()
+		}
+	} else {
+		own.windDown(n, drain)
+		own.stop() // first: they use the node
+	}
 	switch closeErr := n.Close(); {
 	case err != nil: // what fails after that is its consequence, and logged
 		return false, fmt.Errorf("node %s stopped: %w", n.Info().Name, err)
@@ -170,6 +181,23 @@ func finishTasks(n base.RunningNode) {
 	if node, ok := n.(*ringcore.Node); ok {
 		_ = node.Admin().(tries.Finisher).FinishTasks(context.Background()) // it fails only when its context ends
 	}
+}
+
+// resign lets the calls of WhileLeading save their memory.
+func resign(n base.RunningNode) {
+	if node, ok := n.(*ringcore.Node); ok {
+		_ = inner(node).Resign(context.Background()) // it fails only when its context ends
+	}
+}
+
+// leaveOnStop reports whether the node has left its cluster. If not, its log says why. A timeout of 0 is the default.
+func leaveOnStop(n base.RunningNode, timeout time.Duration) (left bool) {
+	node, ok := n.(*ringcore.Node)
+	if !ok {
+		return false
+	}
+	err := inner(node).LeaveOnStop(context.Background(), timeout)
+	return err == nil && inner(node).HasLeft()
 }
 
 // ended reports whether the node has stopped by itself.

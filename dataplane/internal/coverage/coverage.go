@@ -11,6 +11,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/internal/services/covering"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -21,27 +22,12 @@ const (
 	maxTries        = 12 // attempts at one partition without a single new key
 )
 
-// CoverOptions say how a coverage query runs.
-type CoverOptions struct {
-	R        wire.Quorum // slots of each partition to read; by default n-W+1 with the W of a majority
-	Parallel int         // partitions at a time; if zero, 8 of the long ones and all short ones
-}
-
-// CoverItem is one item of a coverage query and where it was found. Its slices
-// are valid only during the call that hands it over.
-type CoverItem struct {
-	Partition ring.Partition
-	Node      ring.NodeID
-	Item      wire.Item
-}
-
-// CoverResult says what a coverage query has seen.
-type CoverResult struct {
-	Complete bool             // every partition was read to its end, including hints that counted for a quorum
-	Missing  []ring.Partition // the others, in order; some of their items may have been emitted
-	Reduced  bool             // too few slots were read to see every acknowledged write
-	Cause    string           // why one of the missing partitions could not be read
-}
+// The arguments and results of a coverage query.
+type (
+	CoverOptions = covering.CoverOptions
+	CoverItem    = covering.CoverItem
+	CoverResult  = covering.CoverResult
+)
 
 // FrameStream is one bulk conversation with a peer. It belongs to one goroutine,
 // but for Close, which may come from any and makes the other calls fail.

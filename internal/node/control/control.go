@@ -36,7 +36,7 @@ func (ctl *Control) Respond(ctx context.Context, c *view.Cluster, q *view.Questi
 	case "permits":
 		return c.Permits.Serve(ctx, &q.Permits)
 	case "running":
-		return c.Tries.Running(), nil
+		return c.Tries.Running() + c.Tries.Leading(), nil
 	case "suspend":
 		return suspendOwnTasks(c, q.On), nil
 	case "accept-loss":

@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -31,6 +32,9 @@ func (ctl *Control) Drain(ctx context.Context, on bool) error {
 	if err != nil || !on {
 		return err
 	}
+	if err := c.Tries.AwaitResignation(ctx); err != nil {
+		return wire.Errorf(wire.Deadline, "%s is draining, but %v; drain again to wait longer", c.Name(c.Self.ID), err)
+	}
 	handOverErr := awaitHandOver(ctx, c) // it fails when the whole cluster stops, whose tasks should finish too
 	if err := ctl.awaitTasks(ctx, c); err != nil && handOverErr == nil {
 		return wire.Errorf(wire.Deadline, "%s is draining, but %v; drain again to wait longer", c.Name(c.Self.ID), err)
@@ -45,6 +49,7 @@ func (ctl *Control) FinishTasks(ctx context.Context) error {
 		return nil // a node without a cluster has no tasks
 	}
 	c.Tries.Hold(true)
+	c.Newest().Vnodes.WakeDeferred()
 	// The announcement has other leaders start the new tasks, and has tries on other nodes wait for this one's restart.
 	if c.Tries.Grace() > 0 && !c.Meta.Draining() && ctl.tasksNeedThisNode(ctx, c) {
 		announce, cancel := context.WithTimeout(ctx, min(handOverTimeout, c.Tries.Grace()))
@@ -61,7 +66,7 @@ func (ctl *Control) tasksNeedThisNode(ctx context.Context, c *view.Cluster) bool
 	const patience = 150 * time.Millisecond // members that stop at the same time give no answer
 	ctx, cancel := context.WithTimeout(ctx, c.Trips.Wait(patience, roundtrip.Call))
 	defer cancel()
-	return c.Tries.Running() > 0 || needsAllReplicas(c) && ctl.anyRunsTasks(ctx, c, othersUp(c))
+	return c.Tries.Running()+c.Tries.Leading() > 0 || needsAllReplicas(c) && ctl.anyRunsTasks(ctx, c, othersUp(c))
 }
 
 // needsAllReplicas reports whether some service has fewer than three replicas.
@@ -79,7 +84,7 @@ func needsAllReplicas(c *view.Cluster) bool {
 // awaitTasks waits, within the grace, for the tasks of this node and of the others that drain. Those may need this node
 // for a majority that stores their results.
 func (ctl *Control) awaitTasks(ctx context.Context, c *view.Cluster) error {
-	if err := c.Tries.Await(ctx); err != nil {
+	if err := cmp.Or(c.Tries.AwaitResignation(ctx), c.Tries.Await(ctx)); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.Tries.GraceLeft())

@@ -46,10 +46,10 @@ func anyRuns(running map[string]int) bool {
 
 // suspendOwnTasks is a member's share of BetweenTasks.
 func suspendOwnTasks(c *view.Cluster, on bool) (running int) {
+	defer c.Newest().Vnodes.WakeDeferred()
 	if on {
 		return c.Tries.Suspend()
 	}
 	c.Tries.EndSuspension()
-	c.Newest().Vnodes.WakeDeferred()
 	return 0
 }

@@ -30,6 +30,9 @@ func (z *Resizer) step(ctx context.Context, st *metadata.State) time.Duration {
 	if phase == ring.Copying && z.job != nil {
 		z.stage = min(z.stage, copied) // a seal holds for one ballot
 		z.job.Resume()
+		if z.reported != r.Basis || z.job.ResignedInVain() {
+			z.job.Reinstate()
+		}
 	}
 	inPhase := func(now *metadata.State) bool { return now.Resize != nil && now.Resize.Basis == r.Basis }
 	phaseCtx, cancel := z.cfg.Meta.While(ctx, func(now *metadata.State) bool { return inPhase(now) && !z.cfg.Meta.Abandoned(now) })
@@ -42,6 +45,7 @@ func (z *Resizer) step(ctx context.Context, st *metadata.State) time.Duration {
 		err = errors.New("it must copy its slots again")
 	case z.cfg.Meta.Abandoned(st):
 		z.job.Resume()
+		z.job.Reinstate()
 		err = cmp.Or(z.job.Follow(), errSlow) // raft may be away for long, and the tails grow
 	case z.reported != r.Basis:
 		err = z.finishPhase(phaseCtx, st)
@@ -65,7 +69,7 @@ func (z *Resizer) finishPhase(ctx context.Context, st *metadata.State) (err erro
 		err = z.copy(ctx, st)
 		point = wire.ResizeCopied
 	case ring.Draining:
-		err = cmp.Or(z.job.Drain(ctx), z.awaitQueries(ctx, z.longQuery()))
+		err = z.drain(ctx)
 		point = wire.ResizeDrained
 	case ring.Paused:
 		err = z.pause(ctx)
@@ -149,13 +153,30 @@ func (z *Resizer) copy(ctx context.Context, st *metadata.State) (err error) {
 			}
 		}
 		if waiting == "" && !time.Now().Before(z.rested) {
-			return z.job.CatchUp(ctx)
+			return z.prepareBallot(ctx)
 		}
 		z.shown.Store(&status{z.job, waiting})
 		system.Sleep(ctx, followEvery)
 		err = z.job.Follow()
 	}
 	return errors.Join(err, ctx.Err())
+}
+
+// prepareBallot ends the phase of copying. WhileLeading normally resigns within the ballot, since other members may go on
+// copying for long. If a ballot has failed, that may have taken too long, so it now resigns beforehand.
+func (z *Resizer) prepareBallot(ctx context.Context) error {
+	if err := z.job.CatchUp(ctx); err != nil || z.ballots == 0 {
+		return err
+	}
+	return z.job.Resign(ctx)
+}
+
+// drain returns when no WhileLeading, transaction, delivery or narrowed coverage query is under way.
+func (z *Resizer) drain(ctx context.Context) error {
+	if err := z.job.Resign(ctx); err != nil {
+		return err
+	}
+	return cmp.Or(z.job.Drain(ctx), z.awaitQueries(ctx, z.longQuery()))
 }
 
 // yieldingBallots is how many ballots are given up for a slow query that needs its vnode, which takes about two minutes.

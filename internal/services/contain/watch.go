@@ -188,7 +188,8 @@ func (r *Runner) inspect() (s sighting, ok bool, failure *Failure) {
 // ShortenGrace shortens the wait for handlers whose context has ended. It is for a node whose time to stop is over.
 func (p *Pool) ShortenGrace() { p.graceIsShort.Store(true) }
 
-func (p *Pool) grace() time.Duration {
+// Grace is how long a handler may take to return after its context has ended.
+func (p *Pool) Grace() time.Duration {
 	if p.graceIsShort.Load() {
 		return shortGrace
 	}
@@ -209,8 +210,8 @@ func (r *Runner) overrun() *Failure {
 		return fail(Abandoned, "%s has not returned in %s, and was abandoned: it may still be running", r.call.Name(), taskLimit)
 	case (kind == Task || kind == Hook) && reached(r.ticks.age, taskLimit):
 		return fail(Abandoned, "%s has not returned in %s (--task-limit), and was abandoned: it may still be running", r.call.Name(), nodeLimit)
-	case r.ticks.overdue >= r.pool.grace():
-		return fail(Interrupted, "%s has not returned %s after it was to stop, and was abandoned: nothing was written", r.call.Name(), r.pool.grace())
+	case r.ticks.overdue >= r.pool.Grace():
+		return fail(Interrupted, "%s has not returned %s after it was to stop, and was abandoned: nothing was written", r.call.Name(), r.pool.Grace())
 	}
 	return nil
 }

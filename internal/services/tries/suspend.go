@@ -10,7 +10,7 @@ type suspension struct{ since, until time.Time }
 
 func (s suspension) lasts() bool { return !s.until.IsZero() && time.Now().Before(s.until) }
 
-// Suspend begins or renews a suspension. It returns how many tries are worth waiting for, which is none after the grace.
+// Suspend begins or renews a suspension. It returns how many tries and calls of WhileLeading are worth waiting for, which is none after the grace.
 func (t *Table) Suspend() (running int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -21,7 +21,7 @@ func (t *Table) Suspend() (running int) {
 	if time.Since(t.suspension.since) >= t.Grace() {
 		return 0
 	}
-	return t.running
+	return t.running + t.leading
 }
 
 // EndSuspension lets tries begin again, unless the node is draining.

@@ -65,6 +65,7 @@ type Table struct {
 	mu          sync.Mutex
 	byPartition map[Partition]map[*Try]struct{}
 	running     int // tries that have not ended, or that Abandon waits for
+	leading     int // calls of WhileLeading; see leading.go
 	lastToken   uint64
 	heldSince   time.Time // zero unless the node drains or stops
 	suspension  suspension

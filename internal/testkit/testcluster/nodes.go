@@ -2,7 +2,9 @@ package testcluster
 
 import (
 	"cmp"
+	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -193,7 +195,7 @@ func (c *Cluster) ready(n *node.Node, err error) *node.Node {
 	return n
 }
 
-// Stop shuts a node down cleanly. It stays a member and keeps its data.
+// Stop shuts a node down cleanly: its calls of WhileLeading resign, and its tasks are interrupted. It stays a member and keeps its data.
 func (c *Cluster) Stop(n *node.Node) {
 	c.t.Helper()
 	if err := c.TryStop(n); err != nil {
@@ -210,11 +212,12 @@ func (c *Cluster) TryStop(n *node.Node) error {
 		return nil
 	}
 	c.Logf("stop %s", n.Name())
+	shutDown := func() error { return errors.Join(n.Resign(context.Background()), n.Close()) }
 	if c.world == nil {
-		return n.Close()
+		return shutDown()
 	}
 	closed := make(chan error, 1)
-	c.closing.Go(func() { closed <- n.Close() })
+	c.closing.Go(func() { closed <- shutDown() })
 	select {
 	case err := <-closed:
 		return err

@@ -20,6 +20,7 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/journal"
+	"github.com/ringcore/ringcore/vnodes/internal/bridge"
 	"github.com/ringcore/ringcore/vnodes/storage"
 	"github.com/ringcore/ringcore/vnodes/storage/vfs"
 )
@@ -28,6 +29,7 @@ import (
 type Config struct {
 	ClusterID    string
 	Node         ring.NodeID
+	Name         string         // of the node, for messages; its ID if empty
 	Dir          string         // folder of the vnodes' files; unused with Memory
 	Memory       bool           // records live in memory only
 	Fresh        bool           // the node is new or has just joined, so missing files are expected
@@ -67,6 +69,11 @@ type Config struct {
 	HoldCalls bool
 	// Command runs a command on whichever node has its key. Without it, messages between services are not delivered.
 	Command func(ctx context.Context, service string, call wire.Call) ([]byte, error)
+
+	// Caller makes the calls of a vnodes.Leadership. Only a service with WhileLeading needs it.
+	Caller bridge.Caller
+	// Serves reports whether Caller takes calls; always if nil.
+	Serves func() bool
 
 	// Paused reports whether the deferred calls of a service must wait; optional. Manager.WakeDeferred follows a change.
 	Paused func(service uint32) bool
@@ -114,6 +121,10 @@ type Config struct {
 // withDefaults returns c with its zero fields filled in.
 func (c Config) withDefaults() Config {
 	c.Logger = cmp.Or(c.Logger, slog.Default())
+	c.Name = cmp.Or(c.Name, string(c.Node))
+	if c.Serves == nil {
+		c.Serves = func() bool { return true }
+	}
 	if c.Now == nil {
 		c.Now = time.Now
 	}

@@ -38,6 +38,9 @@ const (
 
 // lastLeader returns the other member that has led this term, or may have; else consensus.None. mu is held.
 func (g *group) lastLeader() int {
+	if leader := g.core.Leader(); g.v.Duty() != nil && leader != consensus.None && leader != g.core.Self() {
+		return leader // also one that has not had this replica's vote: deposing it would interrupt its WhileLeading
+	}
 	if vote := g.core.Hard().Vote; vote != g.Node { // unlike the known leader, the vote survives a restart
 		return g.core.Config().Index(vote)
 	}

@@ -16,6 +16,8 @@ func (g *group) mayLead() bool { return g.v.Gate().Decide(admission.Lead).Runs()
 // fitness says how well this replica would lead. mu is held.
 func (g *group) fitness(now time.Duration) consensus.Fitness {
 	switch {
+	case g.leadFails(now):
+		return consensus.Unfit
 	case g.v.Gate().Phase == admission.Retiring: // being removed; with the longest log it may win, but only to hand over
 		return consensus.Unfit
 	case !g.mayLead(), g.set.stopping.Load(), g.leaving.Load():
@@ -200,6 +202,9 @@ func (g *group) leadershipChanged(due []waiter, now time.Duration) []waiter {
 	g.lagging = nil
 	g.missed.forget(&g.set.missedBytes)
 	g.term.end()
+	if duty := g.v.Duty(); duty != nil {
+		duty.LeadChanged()
+	}
 	switch handingOver := g.handOverAt > 0 && now < g.handOverAt+g.set.successorWait(); {
 	case g.core.Leads():
 		g.wantedUntil = 0

@@ -1,6 +1,10 @@
 package exact
 
-import "time"
+import (
+	"time"
+
+	"github.com/ringcore/ringcore/vnodes/consensus"
+)
 
 // place returns a member's rank in the order of preferred leaders, where 0 is the best. Unless the operator has chosen
 // zones for leaders, that is its index among the members. mu is held.
@@ -11,5 +15,16 @@ func (g *group) place(member int) int {
 // precedes reports whether a member is preferred to this replica as the leader. mu is held.
 func (g *group) precedes(member int) bool { return g.place(member) < g.place(g.core.Self()) }
 
-// successor returns the voter that should lead instead of this leader, or consensus.None. mu is held.
-func (g *group) successor(since time.Duration) int { return g.core.SuccessorInOrder(since, g.place) }
+// successor returns the voter that should lead instead of this leader, or consensus.None. If there is one, it asks the
+// vnode's WhileLeading to resign, and names that voter only once it has. mu is held.
+func (g *group) successor(since time.Duration) int {
+	to := g.core.SuccessorInOrder(since, g.place)
+	if to == consensus.None {
+		return to
+	}
+	resigned := g.resign()
+	if !resigned {
+		return consensus.None
+	}
+	return to
+}

@@ -20,6 +20,9 @@ import (
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
+// errNoRaftLeader ends an attempt instead of waiting, since WhileLeading would be held for as long.
+var errNoRaftLeader = errors.New("raft has no leader that could commit the switch")
+
 // switchOver pauses writers, sends the last changes and proposes the switch.
 func (h *outbound) switchOver(ctx context.Context) error {
 	hs := h.source
@@ -27,6 +30,14 @@ func (h *outbound) switchOver(ctx context.Context) error {
 	var leaving []*slot.Vnode
 	for _, x := range h.shares {
 		leaving = append(leaving, x.v)
+	}
+	if len(h.duties()) > 0 && !h.hearsLeader() {
+		return errNoRaftLeader
+	}
+	release := h.holdDuties()
+	defer release()
+	if err := h.awaitResignation(ctx); err != nil {
+		return err
 	}
 	stay, err := hs.Logs.PrepareLeave(ctx, &d.Session, leaving)
 	if err != nil {
@@ -71,6 +82,9 @@ func (h *outbound) hearsLeader() bool {
 func (h *outbound) awaitSeal(ctx context.Context) error {
 	for {
 		for !h.hearsLeader() {
+			if len(h.duties()) > 0 {
+				return errNoRaftLeader
+			}
 			if !system.Sleep(ctx, 50*time.Millisecond) {
 				return ctx.Err()
 			}

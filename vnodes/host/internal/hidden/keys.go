@@ -28,6 +28,7 @@ const (
 	TagHead     = 'h' // service u32 | partition u16                                        the last message delivered to there
 	TagInbox    = 'i' // service u32 | partition u16                                        the last message from there that has run
 	TagCatalog  = 'k' // owner | lane's tag | time u64 | id u64                             the owner has that call
+	TagLeader   = 'l' //                                                                    see LeaderKey
 	TagMap      = 'm' // owner | uvarint len, name | position                               a map's header or entry
 	TagName     = 'n' // owner | name                                                       where the timer or task of that name is
 	TagOutbox   = 'o' // service u32 | partition u16 | id u64 | id u64 | owner | from u16   a message for that partition
@@ -50,6 +51,9 @@ const SendingKey = Prefix + string(TagSending)
 // RestoredKey is deleted by a command that restores messages into an outbox that is in use. Runners then search for
 // them, since their IDs may be those of messages that are long delivered.
 const RestoredKey = Prefix + string(TagRestored)
+
+// LeaderKey is deleted before each call of WhileLeading. The time of the tombstone's stamp is that call's token.
+const LeaderKey = Prefix + string(TagLeader)
 
 // Time is t as a time of the keys, rounded up.
 func Time(t time.Time) uint64 {

@@ -29,7 +29,7 @@ const (
 func (u *Rule) Place(key []byte, r vnodes.Record) (child int, placed []byte, err error) {
 	var p ring.Partition
 	switch {
-	case u.Service.Plain && string(key) == hidden.NamedKey:
+	case u.Service.Plain && (string(key) == hidden.NamedKey || string(key) == hidden.LeaderKey):
 		return All, key, nil
 	case u.Service.Plain && hidden.Is(key):
 		p, placed = hidden.Place(key, u.Partition, u.Ring.Q(), u.Ring, u.To)

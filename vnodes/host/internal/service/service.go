@@ -46,6 +46,8 @@ type Service struct {
 	Stateful    bool // see vnodes.Memo
 	Invalidates bool // it is a vnodes.Invalidator
 
+	WorksWhileLeading bool // it is a vnodes.LeadingWorker
+
 	Buckets *Buckets // nil if its states are not marked with their bucket
 
 	// Contain runs a merge outside a vnode, and fails if that hangs. It is nil unless MergeMayHang.
@@ -116,6 +118,11 @@ func New(s vnodes.Service, index, partitions int) (*Service, error) {
 	} else if svc.Merger == nil && svc.blind == nil {
 		svc.Plain = true
 		svc.Info.Exact = func(string) bool { return true }
+	}
+	_, svc.WorksWhileLeading = svc.Proto.(vnodes.LeadingWorker)
+	if svc.WorksWhileLeading && !svc.Plain {
+		return nil, fmt.Errorf("service %s: WhileLeading needs a leader, and a vnode with Merge, Blind or Exact may be leaderless: "+
+			"remove those methods, or move WhileLeading into an exact service", s.Name)
 	}
 	svc.Buckets = bucketsOf(svc)
 	return svc, nil

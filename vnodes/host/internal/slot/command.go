@@ -98,6 +98,9 @@ func (x *running) execute() (err error) {
 	if err := v.decideAtStart(r).Err(); err != nil {
 		return err
 	}
+	if Late(r) && !forCalls(r) { // after a slow New, Opened or Lead; undoing the command would cost the vnode that they have built
+		return wire.Errorf(wire.Deadline, "the deadline passed while the partition's vnode was starting: the command has not run")
+	}
 	restores := r.Call.Flags&wire.CallRestore != 0
 	v.served = true
 	if restores {
@@ -122,7 +125,7 @@ func (x *running) execute() (err error) {
 	case len(x.tx.writes) == 0:
 		return err
 	}
-	v.stale.Store(true) // its fields may reflect writes that are undone or a read that failed, or still be in use
+	v.MarkStale() // its fields may reflect writes that are undone or a read that failed, or still be in use
 	return err
 }
 
@@ -183,7 +186,7 @@ func (x *running) call(key, cmd []byte) ([]byte, error) {
 func (x *running) durable(err error) {
 	x.storing.End(err == nil)
 	if err != nil {
-		x.v.stale.Store(true)
+		x.v.MarkStale()
 		failure := env.AsError(Unwritten(err))
 		if failure.Code == wire.Internal { // the writes are in the memtable, and may be in the log
 			failure = wire.Errorf(wire.Maybe, "%s", failure.Message)

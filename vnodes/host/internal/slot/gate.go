@@ -87,7 +87,10 @@ func (t *Table) gateLocked(svc *service.Service, r *ring.Ring, p ring.Partition)
 
 // SetGate swaps the gate and gives held requests another try. Worker only.
 func (v *Vnode) SetGate(g Gate) {
-	v.gate.Store(&g)
+	wasSole := v.gate.Swap(&g).sole()
+	if duty := v.Duty(); duty != nil && (wasSole != g.sole() || g.Phase == admission.Gone || g.Phase == admission.Lost) {
+		duty.LeadChanged()
+	}
 	if !g.sole() || g.Phase == admission.Gone || g.Phase == admission.Lost {
 		v.endSoleTerm()
 	}

@@ -3,6 +3,8 @@ package slot
 import (
 	"cmp"
 	"context"
+	"fmt"
+	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/services/contain"
@@ -55,7 +57,9 @@ func (v *Vnode) lead() error {
 	_, err := tx.contain(contain.Call{Kind: contain.Hook, Body: []byte("Lead")}, v.User(), func(user vnodes.Vnode, tx *vnodes.Tx, _ []byte) ([]byte, error) {
 		return nil, user.(vnodes.Leader).Lead(ctx, tx)
 	})
-	if err = cmp.Or(tx.err(), err); err != nil {
+	err = cmp.Or(tx.err(), err)
+	v.noteLead(err)
+	if err != nil {
 		v.term.end()
 		v.MarkStale()
 		return wire.Errorf(wire.Unavailable, "Lead of service %s failed in partition %d: %v", v.Service.Name, v.ID.Partition, err)
@@ -63,6 +67,65 @@ func (v *Vnode) lead() error {
 	v.unled.Store(false)
 	return nil
 }
+
+// Led reports whether the user's vnode is up to date, and has had its Lead.
+func (v *Vnode) Led() bool { return !v.stale.Load() && !v.unled.Load() }
+
+// LeadJudge is a Log that lets another replica lead if Lead keeps failing.
+type LeadJudge interface {
+	// NoteLead takes the result of Lead, and returns for how long the replica gives way.
+	NoteLead(err error) time.Duration
+}
+
+// leadWarningLasts is how long a failure of Lead is shown after the replica may lead again.
+const leadWarningLasts = 20 * time.Second
+
+// noteLead tells the log and the status how Lead has ended. Worker only.
+func (v *Vnode) noteLead(err error) {
+	var pause time.Duration
+	if judge, ok := v.Log().(LeadJudge); ok {
+		pause = judge.NoteLead(err)
+	}
+	if err == nil || v.env.Ctx.Err() != nil {
+		return
+	}
+	name := v.env.Config.Name
+	v.env.Warnings.Raise(v.Service.Name, nil, vnodes.Warning{
+		Kind: "lead_failed", Subject: name, Lasts: pause + leadWarningLasts,
+		Text: fmt.Sprintf("Lead of partition %d fails on %s, so it is served only if another replica can lead: "+
+			"mend the cause, and restart %[2]s if the warning stays: %v", v.ID.Partition, name, err),
+	})
+}
+
+// warnOfOpened tells the status why the slot is lost.
+func (v *Vnode) warnOfOpened(err error) {
+	if v.env.Ctx.Err() != nil {
+		return
+	}
+	name := v.env.Config.Name
+	v.env.Warnings.Raise(v.Service.Name, nil, vnodes.Warning{
+		Kind: "opened_failed", Subject: name,
+		Text: fmt.Sprintf("New or Opened of partition %d has failed on %s, so only other replicas can serve it: "+
+			"mend the cause, and restart %[2]s: %v", v.ID.Partition, name, err),
+	})
+}
+
+// Duty is what calls a vnode's WhileLeading. Any goroutine may use it, and only AwaitReturn blocks.
+type Duty interface {
+	// Resign asks the running call to return, and lets none begin for stayAway. It reports whether a change of leader may go on.
+	Resign(stayAway time.Duration) (done bool)
+	// Hold lets no call begin until release.
+	Hold() (release func())
+	// LeadChanged is told that the replica has begun or ceased to lead.
+	LeadChanged()
+	// Outdated is told that the user's vnode is to be replaced or closed.
+	Outdated()
+	// AwaitReturn gives the call a moment to return, after Outdated.
+	AwaitReturn()
+}
+
+// Duty returns nil unless the vnode has WhileLeading.
+func (v *Vnode) Duty() Duty { return v.observers.duty }
 
 // endSoleTerm ends the term of a user's vnode that has led as the only replica. Worker only.
 func (v *Vnode) endSoleTerm() {

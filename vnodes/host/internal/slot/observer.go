@@ -16,6 +16,9 @@ type Observer struct {
 	// State is what the feature keeps for the vnode. [StateOf] finds it by its type.
 	State any
 
+	// Duty is set by the one observer that calls the vnode's WhileLeading. Its methods have their own rules.
+	Duty Duty
+
 	// Executed is shown a command that has succeeded on this replica, and may add to its writes. They are in the store,
 	// or in the log, when the turn ends. An error fails the command.
 	Executed func(Command) error
@@ -56,7 +59,8 @@ func StateOf[T any](v *Vnode) *T {
 
 // observers is the observers of one vnode. It does not change once the worker has started.
 type observers struct {
-	all []Observer
+	all  []Observer
+	duty Duty
 
 	// What every write meets, without that which is nil.
 	states       []any
@@ -67,6 +71,9 @@ type observers struct {
 
 func (s *observers) add(o Observer) {
 	s.all = append(s.all, o)
+	if o.Duty != nil {
+		s.duty = o.Duty
+	}
 	if o.State != nil {
 		s.states = append(s.states, o.State)
 	}

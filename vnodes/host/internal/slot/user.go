@@ -51,7 +51,7 @@ func (v *Vnode) Changed(writes []storage.Write) {
 	v.unnamed.Store(false)
 	inv, ok := (*v.user.Load()).(vnodes.Invalidator)
 	if !ok || v.invalidate(inv, writes) != nil {
-		v.stale.Store(true)
+		v.MarkStale()
 	}
 }
 
@@ -75,8 +75,13 @@ func (v *Vnode) invalidate(inv vnodes.Invalidator, writes []storage.Write) (err 
 	return err
 }
 
-// MarkStale has the user's vnode replaced before the next request that depends on its fields.
-func (v *Vnode) MarkStale() { v.stale.Store(true) }
+// MarkStale has the user's vnode replaced before the next request that depends on its fields. Its WhileLeading ends now.
+func (v *Vnode) MarkStale() {
+	v.stale.Store(true)
+	if duty := v.Duty(); duty != nil {
+		duty.Outdated()
+	}
+}
 
 // Stale reports whether that is pending.
 func (v *Vnode) Stale() bool { return v.stale.Load() }
@@ -176,6 +181,7 @@ func (v *Vnode) openUser() error {
 	v.env.Log.Error("vnode did not open", "service", v.Service.Name, "partition", v.ID.Partition, "err", err)
 	if v.ID.Fallback == "" {
 		v.table.Update(v.ID, func(s *State) { s.Lost = reason })
+		v.warnOfOpened(err)
 	}
 	v.SetGate(Gate{Phase: admission.Lost, Gen: v.Gate().Gen, Reason: reason})
 	return wire.Errorf(wire.Unavailable, "%s", reason)
@@ -203,6 +209,10 @@ func (v *Vnode) closeUser() {
 	v.begun.Store(false)
 	v.cancel()
 	v.term.end()
+	if duty := v.Duty(); duty != nil {
+		duty.Outdated()
+		duty.AwaitReturn() // it may use what Close releases, or what the next Lead rebuilds
+	}
 	v.dismissAllResidents()
 	by := v.answerer.Load()
 	c, closes := by.user.(vnodes.Closer)

@@ -1,0 +1,151 @@
+package leading
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/internal/node"
+	"github.com/ringcore/ringcore/internal/testkit/testcluster"
+)
+
+const service = "svc"
+
+type none = struct{}
+
+func services(replicas int, vnode func() ringcore.Vnode) []ringcore.Service {
+	return []ringcore.Service{{Name: service, N: replicas, New: func(ringcore.Partition) ringcore.Vnode { return vnode() }}}
+}
+
+func config(replicas int, vnode func() ringcore.Vnode) node.Config {
+	return node.Config{Partitions: 8, WithoutKV: true, Services: services(replicas, vnode)}
+}
+
+func withOneAndThreeReplicas(t *testing.T, test func(t *testing.T, replicas int)) {
+	for _, replicas := range []int{1, 3} {
+		t.Run(fmt.Sprint("replicas=", replicas), func(t *testing.T) { test(t, replicas) })
+	}
+}
+
+// hooks is a vnode whose hooks may be slow or fail. One value serves all partitions.
+type hooks struct {
+	testcluster.Register
+	takes                  time.Duration
+	leadFails, openedFails atomic.Bool
+	leads                  atomic.Int32
+}
+
+func (h *hooks) vnode() ringcore.Vnode { return h }
+
+func (h *hooks) Opened(context.Context) error {
+	if h.openedFails.Load() {
+		return errors.New("no licence")
+	}
+	return nil
+}
+
+func (h *hooks) Lead(context.Context, *ringcore.Tx) error {
+	h.leads.Add(1)
+	time.Sleep(h.takes)
+	if h.leadFails.Load() {
+		return errors.New("no index today")
+	}
+	return nil
+}
+
+func put(ctx context.Context, at *node.Node, key int) error {
+	_, err := at.Command(ctx, service, ringcore.Call{Key: fmt.Append(nil, key), Body: []byte("v")})
+	return err
+}
+
+func awaitWarning(c *testcluster.Cluster, words ...string) {
+	c.AwaitStatus(c.Node(0), fmt.Sprintf("a warning with %q", words), func(s *admin.StatusView) bool {
+		return testcluster.Mentions(s.Warnings, words...) == nil
+	})
+}
+
+func TestLeadThatOutlastsItsCallerRunsOnce(t *testing.T) {
+	withOneAndThreeReplicas(t, func(t *testing.T, replicas int) {
+		h := &hooks{takes: 300 * time.Millisecond}
+		testcluster.Simulate(t, 3, config(replicas, h.vnode), func(t *testing.T, c *testcluster.Cluster) {
+			failed := 0
+			for range 20 {
+				ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
+				if err := put(ctx, c.Node(0), 0); err != nil {
+					failed++
+				}
+				cancel()
+				time.Sleep(time.Second)
+			}
+			if failed > 1 || h.leads.Load() > 1 {
+				t.Errorf("%d of 20 calls have failed, and Lead has run %d times", failed, h.leads.Load())
+			}
+		})
+	})
+}
+
+func TestReplicaThatCannotLeadGivesWay(t *testing.T) {
+	for _, hook := range []string{"Lead", "Opened"} {
+		t.Run(hook, func(t *testing.T) {
+			var sound, broken hooks
+			testcluster.Simulate(t, 2, config(3, sound.vnode), func(t *testing.T, c *testcluster.Cluster) {
+				bad := c.Join(testcluster.Services(services(3, broken.vnode)...))
+				c.Settle()
+				broken.leadFails.Store(hook == "Lead")
+				broken.openedFails.Store(hook == "Opened")
+				bad = c.Restart(bad)
+				for range 20 {
+					for key := range 24 {
+						c.Must(put(t.Context(), c.Node(key%3), key))
+					}
+					time.Sleep(3 * time.Second)
+				}
+				if hook == "Opened" {
+					awaitWarning(c, "Opened", bad.Name(), "no licence")
+					return
+				}
+				awaitWarning(c, "Lead", bad.Name(), "no index today")
+				broken.leadFails.Store(false)
+				time.Sleep(90 * time.Second)
+				for key := range 24 {
+					c.SettledLeaderOf(service, "", fmt.Sprint(key))
+				}
+				c.AwaitStatus(c.Node(0), "no warning", func(s *admin.StatusView) bool { return len(s.Warnings) == 0 })
+			})
+		})
+	}
+}
+
+func elections(c *testcluster.Cluster) (won int64) {
+	for _, n := range c.Nodes() {
+		_, counts := n.Parts().Vnodes.Groups()
+		won += counts.Elections
+	}
+	return won
+}
+
+func TestLeadThatFailsEverywhereStopsGoingRound(t *testing.T) {
+	var h hooks
+	testcluster.Simulate(t, 3, config(3, h.vnode), func(t *testing.T, c *testcluster.Cluster) {
+		h.leadFails.Store(true)
+		keepCalling := func(d time.Duration) {
+			for began := time.Now(); time.Since(began) < d; {
+				c.WantError(put(t.Context(), c.Node(0), 0), "no index today")
+			}
+		}
+		keepCalling(90 * time.Second)
+		before := elections(c)
+		keepCalling(150 * time.Second)
+		if more := elections(c) - before; more > 0 {
+			t.Errorf("%d more elections", more)
+		}
+		awaitWarning(c, "Lead", "no index today")
+		h.leadFails.Store(false)
+		c.Must(put(t.Context(), c.Node(0), 0))
+	})
+}

@@ -1,0 +1,36 @@
+package bridge
+
+import (
+	"context"
+
+	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/services/covering"
+	"github.com/ringcore/ringcore/metadata/ring"
+)
+
+// Caller sends calls to the cluster, as a node does.
+type Caller interface {
+	Command(ctx context.Context, service string, call wire.Call) ([]byte, error)
+	Query(ctx context.Context, service string, call wire.Call) ([]byte, error)
+	Cover(ctx context.Context, service string, body []byte, o covering.CoverOptions, emit func(covering.CoverItem) error) (covering.CoverResult, error)
+}
+
+// Leadership is the underlying type of vnodes.Leadership, which documents the fields of its Tenure.
+type Leadership struct{ tenure Tenure }
+
+// Tenure is what the host gives to one call of WhileLeading.
+type Tenure struct {
+	Ctx       context.Context // that of the call
+	Caller    Caller
+	Ring      *ring.Ring
+	Partition ring.Partition
+	Key       string
+	Token     uint64
+	Resigning <-chan struct{}
+}
+
+// NewLeadership returns the Leadership of t.
+func NewLeadership(t Tenure) *Leadership { return &Leadership{t} }
+
+// Tenure returns what NewLeadership was given.
+func (l *Leadership) Tenure() *Tenure { return &l.tenure }
