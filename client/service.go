@@ -6,6 +6,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/kv/kvcall"
+	"github.com/ringcore/ringcore/metadata/ring"
 )
 
 // Call is a command or query for a custom service.
@@ -43,6 +44,11 @@ func (c *Client) Query(ctx context.Context, service string, call Call) ([]byte, 
 		safe: true,
 	}
 	return c.do(ctx, &r, call.Timeout)
+}
+
+// Locate returns the partition of a key, in the newest ring that the client has learnt.
+func (c *Client) Locate(bucket string, key []byte) ring.Partition {
+	return c.view.Load().ring.Locate(bucket, key)
 }
 
 func (c *Call) encode() wire.Call {

@@ -20,6 +20,10 @@ func (a clientCaller) Query(ctx context.Context, service string, call ringcore.C
 	return a.c.Query(ctx, service, clientCall(&call))
 }
 
+func (a clientCaller) Locate(bucket string, key []byte) ringcore.Partition {
+	return a.c.Locate(bucket, key)
+}
+
 func clientCall(call *ringcore.Call) client.Call {
 	return client.Call{
 		Bucket: call.Bucket, Key: call.Key, Body: call.Body, Quorum: call.Quorum, Primary: call.Primary,

@@ -15,11 +15,19 @@ func TestDocComingFromTemporalQuotesItsExample(t *testing.T) {
 	wantListingsFrom(t, "porting", filepath.Join("docs", "learn", "coming-from-temporal.md"))
 }
 
-// wantListingsFrom checks that each listing of a page is a part of the example in a folder, up to indentation and "// ...".
-func wantListingsFrom(t *testing.T, folder, page string) {
+func TestDocLeadingQuotesItsExamples(t *testing.T) {
+	wantListingsFrom(t, "scraper,ingester", filepath.Join("docs", "services", "leading.md"))
+}
+
+// wantListingsFrom checks that each listing of a page is a part of the examples in some folders, up to indentation and "// ...".
+func wantListingsFrom(t *testing.T, folders, page string) {
 	t.Helper()
 	oneLine := func(code string) string { return strings.Join(strings.Fields(code), " ") }
-	files, _ := filepath.Glob(filepath.Join("..", "..", "examples", folder, "*.go"))
+	var files []string
+	for folder := range strings.SplitSeq(folders, ",") {
+		found, _ := filepath.Glob(filepath.Join("..", "..", "examples", folder, "*.go"))
+		files = append(files, found...)
+	}
 	var example string
 	for _, file := range files {
 		code, err := os.ReadFile(file)

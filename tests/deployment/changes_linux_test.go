@@ -23,6 +23,18 @@ func evictions(s *site) {
 	s.end()
 }
 
+// replaceDisklessPods replaces each pod by an empty one, and then grows and shrinks the cluster without any command.
+func replaceDisklessPods(s *site) {
+	s.diskless = true
+	s.begin()
+	s.deploy(secondImage, 3)
+	for _, pods := range []int{4, 3} {
+		s.platform.(*kubernetes).Scale(pods)
+		s.awaitHealthy()
+	}
+	s.end()
+}
+
 // growAndShrink goes from 3 nodes to 5 and back, and then puts a pod on the volume of a node that has left.
 func growAndShrink(s *site) {
 	s.begin()

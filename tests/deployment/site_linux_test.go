@@ -42,6 +42,7 @@ type site struct {
 	platform
 	t          *testing.T
 	released   bool // the files are those of the release
+	diskless   bool // kubernetes-diskless.yaml is used in place of kubernetes.yaml
 	archiveKey string
 	clusterID  string
 	archiver   *deployed.Instance
@@ -64,6 +65,9 @@ func newSite(t *testing.T, scenario string) *site {
 
 // file returns one of deploy/.
 func (s *site) file(name string) string {
+	if s.diskless && name == "kubernetes.yaml" {
+		name = "kubernetes-diskless.yaml"
+	}
 	if s.released {
 		return read(s.t, provided(s.t, "released"), "deploy", name)
 	}

@@ -16,6 +16,7 @@ var scenarios = map[string]func(*site){
 	"kubernetes-update":    rollingUpdate,
 	"kubernetes-evictions": evictions,
 	"kubernetes-scale":     growAndShrink,
+	"kubernetes-diskless":  replaceDisklessPods,
 	"kubernetes-canary":    canary,
 	"kubernetes-lost-up":   loseVolumesWithOthersUp,
 	"kubernetes-lost-down": loseVolumesWithOthersDown,

@@ -245,10 +245,18 @@ func TestWorkMovesToTheStandbyAndToARestoredCluster(t *testing.T) {
 		c.Rebuild(dir)
 		time.Sleep(5 * time.Second)
 		w.awaitOwners(0, 1)
-		_, err := c.BackupClient().Demote(t.Context())
-		c.Must(err)
-		time.Sleep(15 * time.Second)
+	})
+}
+
+// A cluster that takes a restore is passive, as a standby is. The tokens that it has stored must not make it count as used.
+func TestNoWorkInAPassiveCluster(t *testing.T) {
+	simulateScrapers(t, 3, 0, func(t *testing.T, c *testcluster.Cluster, w *world) {
+		control := c.BackupClient()
+		c.Must(control.BeginRestore(t.Context(), "backup", []string{service}))
+		time.Sleep(10 * time.Second)
 		w.awaitOwners(0, 0)
+		c.Must(control.EndRestore(t.Context(), "backup"))
+		w.awaitOwners(3*time.Second, 1)
 	})
 }
 

@@ -120,10 +120,12 @@ func runSeed(t *testing.T, seed uint64) {
 		r.wantRelayed()
 		r.wantJobsEnded()
 		r.wantBooked()
+		r.wantWatched()
 		r.wantLibraryInOrder()
 		r.wantAnswered()
 		r.wantNothingPending()
 		r.wantRestored()
+		t.Cleanup(func() { time.Sleep(watchmanHangs) })
 		t.Logf("simulated %.0f s", c.World().Elapsed().Seconds())
 	}, surroundings...)
 }

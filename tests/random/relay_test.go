@@ -64,7 +64,7 @@ var (
 
 // services are those of the workloads, the post, the hotel and the relay.
 func services() []ringcore.Service {
-	return append(workload.Services(), postService(), agencyService(), oldHotel(), libraryService(true), ringcore.Service{Name: relayName, New: func(ringcore.Partition) ringcore.Vnode {
+	return append(workload.Services(), postService(), agencyService(), oldHotel(), watchmenService(), libraryService(true), ringcore.Service{Name: relayName, New: func(ringcore.Partition) ringcore.Vnode {
 		return append(append(jobMethods(), haulMethods()...),
 			kick.By(atStation(onKick)), receive.By(atStation(onReceive)), ringing.By(atStation(onRing)), errand.By(onErrand),
 			postcard.By(atStation(onPostcard)), planStall.By(atStation(onPlanStall)), stalling.By(atStation(onStall)),

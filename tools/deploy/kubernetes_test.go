@@ -18,7 +18,13 @@ import (
 // TestKubernetes: each document is one of its kind without a field that Kubernetes does not know, the images are not
 // pulled anew at every start, and the probes ask ports that there are.
 func TestKubernetes(t *testing.T) {
-	text, err := os.ReadFile("../../deploy/kubernetes.yaml")
+	for _, name := range []string{"kubernetes.yaml", "kubernetes-diskless.yaml"} {
+		t.Run(name, func(t *testing.T) { checkManifest(t, name) })
+	}
+}
+
+func checkManifest(t *testing.T, name string) {
+	text, err := os.ReadFile("../../deploy/" + name)
 	if err != nil {
 		t.Fatal(err)
 	}

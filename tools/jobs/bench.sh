@@ -85,7 +85,7 @@ job-paired() { ## CPU, allocations and latency of puts and runs against a releas
 	for folder in tools/bench/cost tools/bench/internal internal/testkit/launch internal/testkit/units; do
 		copy-into "$release" $folder
 	done
-	"$GO" build -C "$work/$release" -trimpath -o "$work/older" ./tools/bench/cost
+	"$GO" build -C "$work/$release" -trimpath -tags released -o "$work/older" ./tools/bench/cost
 	"$GO" build -trimpath -o "$work/cost" ./tools/bench/cost
 	TMPDIR=$work on-loopback "$work/cost" -against "$work/older" -only "${ONLY:-}" -trials "${ROUNDS:-9}" -trial 1s
 }

@@ -36,6 +36,7 @@ func TestModuleDeploysItsOwnImage(t *testing.T) {
 		"deploy/compose.yaml":             {"\nname: \"my-shop\"\n", "image: my-shop:local", "dockerfile: Dockerfile\n"},
 		"deploy/kubernetes.yaml":          {"image: my-shop:local"},
 		"deploy/kubernetes-archiver.yaml": {"image: my-shop:local"},
+		"deploy/kubernetes-diskless.yaml": {"image: my-shop:local"},
 		"deploy/kubernetes-follower.yaml": {"image: my-shop:local"},
 	} {
 		for _, want := range wants {

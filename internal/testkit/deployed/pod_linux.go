@@ -88,6 +88,9 @@ func (ns *Namespace) volumes(pod string, owner *workloadSpec) map[string]string 
 			dir = ns.claims[strings.TrimPrefix(v.Claim.ClaimName, ns.set.VolumeClaimTemplates[0].Metadata.Name+"-")]
 		}
 		dirs[v.Name] = dir
+		if v.EmptyDir != nil && v.Name == "data" && owner == ns.set { // in the place of a claim
+			ns.claims[pod] = dir
+		}
 		if v.Secret == nil {
 			w.must(giveToGroup(dir, group, 0o660))
 			continue

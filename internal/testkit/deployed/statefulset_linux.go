@@ -9,8 +9,8 @@ import (
 )
 
 func (ns *Namespace) applySet(name string, spec *workloadSpec) {
-	if spec.PodManagementPolicy != "Parallel" || spec.UpdateStrategy.Type != "RollingUpdate" || len(spec.VolumeClaimTemplates) != 1 {
-		ns.w.t.Fatal("only a parallel StatefulSet with rolling updates and one claim is played")
+	if spec.PodManagementPolicy != "Parallel" || spec.UpdateStrategy.Type != "RollingUpdate" || len(spec.VolumeClaimTemplates) > 1 {
+		ns.w.t.Fatal("only a parallel StatefulSet with rolling updates and at most one claim is played")
 	}
 	if ns.set != nil && !reflect.DeepEqual(ns.set.immutable, spec.immutable) {
 		ns.w.t.Fatalf("Kubernetes refuses to change %+v to %+v", ns.set.immutable, spec.immutable)

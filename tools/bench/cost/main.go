@@ -48,6 +48,9 @@ var goals = []goal{
 	{"update-100k", 64, 165, 2400},
 }
 
+// doAllRow follows the rows of goals.
+const doAllRow = "do-all"
+
 var (
 	only   = flag.String("only", "", "rows, with commas between; all if empty")
 	length = flag.Duration("trial", 650*time.Millisecond, "length of a trial")
@@ -80,6 +83,9 @@ func chosenGoals() (chosen []goal, _ error) {
 		return goals, nil
 	}
 	for name := range strings.SplitSeq(*only, ",") {
+		if name == doAllRow {
+			continue
+		}
 		i := slices.IndexFunc(goals, func(g goal) bool { return g.load == name })
 		if i < 0 {
 			return nil, fmt.Errorf("there is no row %q: tools/bench/cost/main.go lists them", name)
@@ -117,7 +123,11 @@ func run() (missed bool, err error) {
 		fmt.Printf("%-15s %7d %8.0f %8.0f %7.1f %13s %6g %7.0f %6g %s\n",
 			g.load, g.callers, median(r.rates), median(r.micros), median(r.puts), spread, g.puts, median(r.allocations), g.allocations, verdict)
 	}
-	return missed, nil
+	if *only != "" && !slices.Contains(strings.Split(*only, ","), doAllRow) {
+		return missed, nil
+	}
+	missedDoAll, err := m.printDoAll()
+	return missed || missedDoAll, err
 }
 
 func median(all []float64) float64 { return slices.Sorted(slices.Values(all))[len(all)/2] }

@@ -75,7 +75,11 @@ func (m *meter) measure(g goal) (r row, _ error) {
 		r.rates = append(r.rates, unit.rate)
 		before = after
 	}
-	return r, local.Eventually("the stored total", func() error { return m.driver.CheckTotal(m.added) })
+	return r, m.checkTotal()
+}
+
+func (m *meter) checkTotal() error {
+	return local.Eventually("the stored total", func() error { return m.driver.CheckTotal(m.added) })
 }
 
 func (m *meter) warmUp(load units.Load, callers int) error {

@@ -47,6 +47,7 @@ type Service struct {
 	Invalidates bool // it is a vnodes.Invalidator
 
 	WorksWhileLeading bool // it is a vnodes.LeadingWorker
+	TakesBatches      bool // of typed.Command.DoAll: it is typed and exact, and no command needs its own admission
 
 	Buckets *Buckets // nil if its states are not marked with their bucket
 
@@ -119,6 +120,7 @@ func New(s vnodes.Service, index, partitions int) (*Service, error) {
 		svc.Plain = true
 		svc.Info.Exact = func(string) bool { return true }
 	}
+	svc.TakesBatches = svc.Plain && svc.Info.NamesMethods && svc.Spanner == nil
 	_, svc.WorksWhileLeading = svc.Proto.(vnodes.LeadingWorker)
 	if svc.WorksWhileLeading && !svc.Plain {
 		return nil, fmt.Errorf("service %s: WhileLeading needs a leader, and a vnode with Merge, Blind or Exact may be leaderless: "+

@@ -96,7 +96,7 @@ func (t *txn) writeMarked(key []byte, r vnodes.Record) error {
 // matters. have is the result of replaces.
 func (t *txn) checkReplaced(key []byte, have vnodes.Stamp) (vnodes.Stamp, error) {
 	bucket := t.handle.Call().Bucket
-	haveIsCurrent := t.log == nil && t.deferred == nil
+	haveIsCurrent := t.log == nil && !t.isPart()
 	switch {
 	case t.stateChecked && t.isState(key),
 		haveIsCurrent && !statebucket.Foreign(have, bucket),

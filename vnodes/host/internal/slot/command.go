@@ -79,6 +79,7 @@ type running struct {
 	origin   *calls.Origin // in a step of the deferred calls
 	ended    *endedRun     // the last run that it has ended
 	slow     *slowCommand  // nil unless a slow handler is running
+	answered bool          // its caller has been told that it is too slow
 	split    bool          // it is a turn of a delivery, and not the last
 
 	openMaps openMaps
@@ -156,23 +157,26 @@ func (x *running) run() (err error) {
 	if x.r.Call.Flags&wire.CallBatch != 0 {
 		return x.runBatch()
 	}
-	x.reply, err = x.call(x.r.Call.Key, x.r.Call.Body)
+	if x.v.isBatch(x.r.Call.Body) {
+		return x.runEach()
+	}
+	x.reply, err = x.call(&x.tx, x.r.Call.Key, x.r.Call.Body)
 	return err
 }
 
-// call runs a caller's command. A prompt one has promised not to hang, and only such run on a borrowed goroutine.
-func (x *running) call(key, cmd []byte) ([]byte, error) {
+// call runs a caller's command in t. A prompt one has promised not to hang, and only such run on a borrowed goroutine.
+func (x *running) call(t *txn, key, cmd []byte) ([]byte, error) {
 	v := x.v
-	x.tx.user(x.r.Call.Bucket, key)
-	x.tx.trace = x.r.Trace
+	t.user(x.r.Call.Bucket, key)
+	t.trace = x.r.Trace
 	if v.Service.Buckets != nil && schema.Migrates(cmd) {
-		x.tx.purpose = migrating
+		t.purpose = migrating
 	}
 	if v.inbox.Borrowed() || v.Service.Prompt != nil && v.Service.Promptly(cmd) {
-		return x.tx.trust(cmd, v.User(), callCommand)
+		return t.trust(cmd, v.User(), callCommand)
 	}
 	v.beginHandler()
-	reply, err := x.tx.contain(contain.Call{Kind: contain.Command, Body: cmd, Observer: x}, v.User(), callCommand)
+	reply, err := t.contain(contain.Call{Kind: contain.Command, Body: cmd, Observer: x}, v.User(), callCommand)
 	took := v.endHandler()
 	v.pace.noteCall(took)
 	v.noteCommand(cmd, took)
@@ -220,7 +224,7 @@ func (x *running) runBatch() error {
 		if rest, ok = c.Cut(rest); !ok || c.Partition != x.r.Partition {
 			return wire.Errorf(wire.Refused, "the batch is malformed")
 		}
-		reply, err := x.call(c.Key, c.Body)
+		reply, err := x.call(&x.tx, c.Key, c.Body)
 		if x.tx.abandoned() || errors.Is(err, service.ErrPanicked) {
 			return err
 		}

@@ -46,7 +46,7 @@ func (v *Vnode) promptly(r *wire.Request) bool {
 	case wire.OpEffect, wire.OpConsensus:
 		return true
 	case wire.OpCommand:
-		if forCalls(r) {
+		if forCalls(r) || v.isBatch(r.Call.Body) {
 			return false
 		}
 		if r.Call.Flags&wire.CallBatch != 0 {

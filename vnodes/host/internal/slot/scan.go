@@ -27,7 +27,7 @@ func (t *txn) scan(prefix, from []byte, descending bool, fn visit) error {
 		}
 	}
 	var earlier []storage.Write
-	if t.deferred != nil {
+	if t.isPart() {
 		earlier = t.parent().writes
 	}
 	records := func(from []byte, fn func(key []byte, r vnodes.Record) bool) error {

@@ -89,6 +89,7 @@ func (x *running) endSlow(err error) error {
 		}
 	}
 	x.r.Replier = wire.ReplyFunc(func(wire.Code, uint64, []byte) {}) // failSlow or the timer answers
+	x.answered = true
 	x.v.MarkStale()
 	if errors.Is(err, service.ErrPanicked) {
 		return err

@@ -42,6 +42,7 @@ type txn struct {
 	ranged    bool             // it has tried to read a range without a log; see beginRange
 	room      room             // in a command
 	usedActor bool
+	batched   bool // it is a call of a batch; see batch.go
 
 	purpose      purpose
 	stateChecked bool // the state under the call's key is of no other bucket
@@ -54,7 +55,10 @@ type txn struct {
 	freedCalls int // see calls.Store.Freed
 }
 
-// parent returns the txn of the command that a deferred command is a part of.
+// isPart reports whether t is one of several calls in its command: a deferred one, or one of a batch.
+func (t *txn) isPart() bool { return t.deferred != nil || t.batched }
+
+// parent returns the txn of the command that t is a part of. It has the writes of the earlier parts.
 func (t *txn) parent() *txn { return &t.command.tx }
 
 // room says whether a command's writes need free space, and have it.
@@ -155,7 +159,7 @@ func (t *txn) Peek(key []byte) (vnodes.Record, bool, error) {
 // unstored finds a write that the store does not have yet: of an earlier command of t's batch, or in the log. The record
 // shares its memory.
 func (t *txn) unstored(key []byte) (vnodes.Record, bool) {
-	if t.deferred != nil {
+	if t.isPart() {
 		if w := t.parent().written(key); w != nil {
 			return w.Record, true
 		}
@@ -229,7 +233,7 @@ func (t *txn) Ascend(from []byte, fn func(key []byte, r vnodes.Record) bool) err
 }
 
 func (t *txn) ascend(from []byte, fn visit) error {
-	if t.deferred != nil { // the commands before it in the batch count as stored
+	if t.isPart() { // the commands before it in the batch count as stored
 		var before overlay.Overlay
 		if _, err := before.Add(0, storage.AppendWrites(nil, t.parent().writes)); err != nil {
 			return err
