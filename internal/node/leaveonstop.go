@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/ringcore/ringcore/internal/platform/roundtrip"
@@ -75,10 +76,19 @@ func (c *core) leave(ctx context.Context) error {
 			c.tries.Close() // a leave would wait for its tasks without a limit
 		}
 		if !system.Sleep(ctx, leavePoll) {
-			return fmt.Errorf("the time is over, and it still holds %d replicas: allow more time for the stop", c.meta.State().Holds(c.self.ID))
+			return c.leaveTooSlow()
 		}
 	}
 	return nil
+}
+
+func (c *core) leaveTooSlow() error {
+	st := c.meta.State()
+	why := "allow more time for the stop"
+	if down := slices.DeleteFunc(slices.Clone(c.others()), c.live.Up); len(down) > 0 {
+		why = "they may be waiting for " + strings.Join(st.NamesOf(down), ", ") + ", which cannot be reached"
+	}
+	return fmt.Errorf("the time is over, and it still holds %d replicas: %s", st.Holds(c.self.ID), why)
 }
 
 // obstacleToLeaving returns why the other members cannot take this node's partitions now; nil if they may.

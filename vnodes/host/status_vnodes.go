@@ -198,7 +198,7 @@ func copyOf(v *slot.Vnode, key []byte) Copy {
 		c.Record = &r
 		return c
 	}
-	r, found, err := v.Store.Get(key)
+	r, found, err := v.Store.Latest(key)
 	switch {
 	case err != nil:
 		c.Err = err
@@ -251,13 +251,13 @@ func (m *Manager) Sizes() map[string]map[ring.Partition]SlotSize {
 // sizeOf leaves out the tombstone of WhileLeading, which every partition gets at once. A new cluster must still look unused to
 // a restore.
 func sizeOf(v *slot.Vnode) SlotSize {
-	hasToken := false
-	if v.Service.WorksWhileLeading {
-		_, hasToken, _ = v.Store.Latest([]byte(hidden.LeaderKey)) // the store reports its damage
-	}
+	const few = 8 // a glance may count a key once for each table that has it
 	d := v.Store.Glance()
-	if hasToken && d.Records == 1 {
-		return SlotSize{}
+	if v.Service.WorksWhileLeading && d.Records <= few {
+		_, hasToken, _ := v.Store.Get([]byte(hidden.LeaderKey)) // the store reports its damage
+		if hasToken && v.Store.Digest().Records == 1 {
+			return SlotSize{}
+		}
 	}
 	return SlotSize{Records: d.Records, Bytes: d.Bytes}
 }

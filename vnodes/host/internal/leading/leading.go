@@ -119,12 +119,10 @@ func (l *Part) run() {
 // reviewAll reviews each of this node's slots, and reports whether all are at rest.
 func (l *Part) reviewAll() (atRest bool) {
 	r := l.slots.Ring()
-	if r.Epoch == 0 || !l.env.Config.Serves() {
-		return false
-	}
-	atRest = true
+	serves := r.Epoch != 0 && l.env.Config.Serves()
+	atRest = serves
 	for _, svc := range l.services {
-		allowed := !l.env.Config.Paused(svc.ID) && l.env.Rings.Ring().Policy.RoleOf(svc.Name) == ring.Primary
+		allowed := serves && !l.env.Config.Paused(svc.ID) && l.env.Rings.Ring().Policy.RoleOf(svc.Name) == ring.Primary
 		for p := range ring.Partition(r.Q()) {
 			switch {
 			case !allowed:
