@@ -57,7 +57,7 @@ func orders(canShip *atomic.Bool) ringcore.Service {
 		}))
 }
 
-func TestConsoleShowsArgumentsAndParents(t *testing.T) {
+func TestConsoleWorkflowShowsArgumentsAndParents(t *testing.T) {
 	needBrowser(t)
 	t.Parallel()
 	var canShip atomic.Bool

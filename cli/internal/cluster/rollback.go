@@ -88,9 +88,10 @@ func (a *app) judgeRollback(ctx context.Context, to int) (r release.Rollback, _ 
 		}
 	}
 	return release.Judge(to, func(name string) release.Use {
-		use := release.Use{Offered: offered(members, name), Stored: stored.Counts[name], Unknown: unknown}
+		use := release.Use{Offered: offered(members, name), Stored: stored.Counts[name]}
 		if i := slices.IndexFunc(capabilities, func(k admin.CapabilityView) bool { return k.Name == name }); i >= 0 {
 			use.InUse = capabilities[i].InUse
+			use.Unknown = unknown // a program without workflows lacks their capabilities, and has no runs to count
 		}
 		return use
 	}), nil
