@@ -87,7 +87,8 @@ func (t *Table) gateLocked(svc *service.Service, r *ring.Ring, p ring.Partition)
 
 // SetGate swaps the gate and gives held requests another try. Worker only.
 func (v *Vnode) SetGate(g Gate) {
-	wasSole := v.gate.Swap(&g).sole()
+	old := v.gate.Swap(&g)
+	wasSole := old != nil && old.sole()
 	if duty := v.Duty(); duty != nil && (wasSole != g.sole() || g.Phase == admission.Gone || g.Phase == admission.Lost) {
 		duty.LeadChanged()
 	}
