@@ -20,9 +20,9 @@ func TestRestoredTimerKeepsItsNameUnique(t *testing.T) {
 	h := hiddentest.New()
 	store, o := calls.Store{Tx: h.Tx(), Partitions: 8}, hidden.Owner{Key: []byte("k")}
 	old := calls.Call{Lane: hidden.Parked, Time: 5, ID: 5, Owner: o, Kind: calls.Timer, Name: "t"}
-	must(t, Record(store, h.Scan, old.RecordKey(), old.Value()))
+	must(t, Record(store, h, old.RecordKey(), old.Value()))
 	must(t, timers.Set(store, o, "t", h.Clock, nil))
-	must(t, Record(store, h.Scan, old.RecordKey(), old.Value()))
+	must(t, Record(store, h, old.RecordKey(), old.Value()))
 	if s := store.Counts(); s.Timers != 1 || s.Parked != 0 {
 		t.Errorf("%+v", s)
 	}
