@@ -59,7 +59,7 @@ func (s *service) runFor(tx *ringcore.Tx, t *turn, to address) addressee {
 			return nextRun
 		}
 	case signalEvent:
-		if s.hasReruns && h.LaterBy(tx) > 0 && record.SentBeforeEnd(tx, h.PreviousEnd) {
+		if s.hasReruns && h.MayBeForEarlierRun(tx) && record.SentBeforeEnd(tx, h.PreviousEnd) {
 			return earlierRun
 		}
 		if (h.State.Ended() || h.IsStopping()) && h.WaitingStartPrecedes(tx) {

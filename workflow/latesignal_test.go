@@ -91,3 +91,43 @@ func TestLateSignalIsNotKeptForAChildThatWaitsToStart(t *testing.T) {
 		}
 	})
 }
+
+// On time, the start would have met the first run open, and so would the signal.
+func TestDelayedStartGivesItsRunNoSignalOfTheEarlierOne(t *testing.T) {
+	for name, end := range map[string]func(story){
+		"cancelled": func(s story) { s.do(job.Cancel, "job") },
+		"purged":    func(s story) { s.purge("job") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			tellOfJobs(t, readsOne, func(_ *testing.T, s story, _ *provider) {
+				s.startJob(jobWaits, nil)
+				s.tellJobAndPark("job", jobWaits)
+				s.delaySignal(10)
+				end(s)
+				s.retryParked()
+				s.wantJobIs(workflow.Running)
+				s.wantWarning("was dropped")
+			}, tellNumber.By(onTellNumber))
+		})
+	}
+}
+
+func TestHandlerReplacesARunAndSignalsTheNewOne(t *testing.T) {
+	replace := typed.Command[int, none]{Service: "flows", Name: "replace"}
+	onReplace := func(tx *ringcore.Tx, n int) (none, error) {
+		if _, err := onTellJob(tx, []int{jobCancel, jobWaits}); err != nil {
+			return none{}, err
+		}
+		return onTellNumber(tx, n)
+	}
+	tellOfJobs(t, readsOne, func(t *testing.T, s story, _ *provider) {
+		s.startJob(jobWaits, nil)
+		s.pause(true)
+		_, err := replace.Do(t.Context(), s.Node(0), "sender", 7)
+		must(t, err)
+		time.Sleep(5 * time.Second)
+		s.pause(false)
+		s.wantQuiet()
+		s.wantJob(7, nil)
+	}, replace.By(onReplace))
+}

@@ -1,6 +1,7 @@
 package workflow
 
 import (
+	"slices"
 	"time"
 
 	"github.com/ringcore/ringcore"
@@ -67,6 +68,12 @@ func (t *turn) postponeChild(c *event.ChildStart) error {
 // waiting here, or be parked. Or the step has had its answer, or has lost its child, as to a purge under release 8. The
 // parent waits for the step in any case, so it gets an answer, and ignores that if it has had one.
 func (t *turn) cancelNextChild(p record.Parent) error {
+	// A result whose delivery has failed can be overtaken, and the parent must not take finished work for cancelled.
+	if t.Header.State == record.Completed && slices.Contains(t.Header.CompletedFor, p) {
+		run, _ := record.LoadSummary(t.Tx)
+		event.AnswerStep(t.Tx, &p, run.Value, nil)
+		return t.Tx.Err()
+	}
 	if record.TakeWaitingStart(t.Tx, p.Tag) {
 		t.Tx.Cancel(p.Tag)
 		answerUnstartedChild(t.Tx, &p)

@@ -141,11 +141,7 @@ type parentRun struct {
 }
 
 func parentsOf(h *record.Header) (runs []parentRun) {
-	all := slices.Concat(h.Parents, h.FormerParents)
-	if h.CompletedFor != nil {
-		all = append(all, *h.CompletedFor)
-	}
-	for _, p := range all {
+	for _, p := range slices.Concat(h.Parents, h.FormerParents, h.CompletedFor) {
 		if run := (parentRun{p.Service, p.Key}); !slices.Contains(runs, run) {
 			runs = append(runs, run)
 		}

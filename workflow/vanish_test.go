@@ -68,6 +68,29 @@ func TestParentThatHasLostItsChildCanBeCancelled(t *testing.T) {
 	}
 }
 
+func TestCancelThatOvertakesTheResultOfAChildGetsThatResult(t *testing.T) {
+	givesUp := func(w *workflow.Run, _ int) (int, error) {
+		child := workflow.Child(w, job, "job", jobWaits)
+		_, _ = readsOne(w, 0)
+		child.Cancel()
+		return child.Wait()
+	}
+	tellOfJobs(t, givesUp, func(_ *testing.T, s story, _ *provider) {
+		s.start("parent", 0)
+		time.Sleep(time.Second)
+		s.pause(true)
+		s.signal("job", 7)
+		time.Sleep(time.Second)
+		s.park("workflow.answer")
+		s.pause(false)
+		s.signal("parent", 1)
+		time.Sleep(time.Second)
+		s.retryParked()
+		s.wantResult("parent", 7, nil)
+		s.wantQuiet()
+	})
+}
+
 // cleansUpAfterARestart reads a signal after its cancel, with an empty journal.
 func cleansUpAfterARestart(w *workflow.Run, n int) (int, error) {
 	if n == 0 {

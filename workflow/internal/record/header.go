@@ -113,7 +113,7 @@ type Header struct {
 	EarlierErrors []EarlierError `json:"earlier_errors,omitempty"` // the latest that retries have taken back
 
 	FormerParents []Parent `json:"former_parents,omitempty"` // those that have got its last failure
-	CompletedFor  *Parent  `json:"completed_for,omitempty"`  // the first that has got its result, without a tag; for operators
+	CompletedFor  []Parent `json:"completed_for,omitempty"`  // those that have got its result
 
 	Course  Course `json:"course,omitzero"`
 	Closing bool   `json:"closing,omitzero"` // it was killed, and has open steps left to cancel

@@ -105,6 +105,20 @@ func (h *Header) EndedBy(now time.Time) int64 {
 // Follow records the end of the run that this one replaces.
 func (h *Header) Follow(previousEnd int64) { h.PreviousEnd = previousEnd }
 
+// MayBeForEarlierRun reports whether the signal of tx was sent before this run began, and does not belong to its start.
+//
+// A handler may cancel a run, start the next and signal that, all at once. And the start of a child waits for the previous
+// run, which its parent cannot tell. Any other start that precedes a signal proves nothing: if it was merely delayed, the
+// signal's sender has still seen the earlier run.
+func (h *Header) MayBeForEarlierRun(tx *ringcore.Tx) bool {
+	if h.LaterBy(tx) > 0 {
+		return true
+	}
+	due := tx.Memo().Due
+	comesWithStart := h.IsChild() || due < h.Requested+ClockDoubt.Microseconds()
+	return due < h.Started && !comesWithStart
+}
+
 // RememberEnd is for a run that leaves its key without one.
 func (h *Header) RememberEnd(tx *ringcore.Tx) {
 	tx.Fail(latestEnds.PutUntil(tx, latestEndKey, h.EndedBy(tx.Now()), tx.Now().Add(cancelMemory)))

@@ -57,7 +57,7 @@ func (h *Header) End(tx *ringcore.Tx) {
 	if h.State != Completed {
 		h.FormerParents = h.Parents
 	} else if len(h.Parents) > 0 {
-		h.CompletedFor = &Parent{Service: h.Parents[0].Service, Key: h.Parents[0].Key}
+		h.CompletedFor = h.Parents
 	}
 	h.Deadline = 0
 	h.Parents = nil
