@@ -95,6 +95,12 @@ type Config struct {
 	// good value. Reads from the page cache do not count. The limit works only on Linux.
 	BackgroundIOPS int
 
+	// WriteBuffer is how many bytes of written records the node collects in memory before it moves them to its files; if 0,
+	// an eighth of the memory, up to 192 MiB. A larger buffer saves disk operations, and makes a start after a crash slower.
+	// The commit log and the time between flushes grow with it. It may be from 16 MiB to 2 GiB, and at most a quarter of
+	// the memory. It lies outside Go's heap, and at times takes half as much again.
+	WriteBuffer int64
+
 	// VoterPatience is how long a raft voter may be unreachable before another member replaces it as a voter; 30 s if 0,
 	// forever if negative. The unreachable node remains a member and keeps its data.
 	VoterPatience time.Duration

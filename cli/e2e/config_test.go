@@ -83,6 +83,14 @@ func TestPauseSetting(t *testing.T) {
 	}
 }
 
+func TestWriteBufferReachesTheNode(t *testing.T) {
+	flag, _ := startWith(t, nil, "--data-dir", t.TempDir(), "--write-buffer", "32MiB")
+	env, _ := startWith(t, map[string]string{"RINGCORE_WRITE_BUFFER": "48MiB"}, "--data-dir", t.TempDir())
+	if flag.WriteBuffer != 32<<20 || env.WriteBuffer != 48<<20 {
+		t.Errorf("flag %d, environment %d", flag.WriteBuffer, env.WriteBuffer)
+	}
+}
+
 // The stories set these fields themselves.
 func TestFlagsReachTheNode(t *testing.T) {
 	cfg, got := startWith(t, map[string]string{"RINGCORE_HOLD": "likes=1,metadata=2"},
@@ -137,6 +145,8 @@ func TestConfigIsChecked(t *testing.T) {
 		"disk_low = 'lots'":                  "--disk-low",
 		"disk_critical = '-1%'":              "--disk-critical",
 		"background_iops = -1":               "--background-iops",
+		"write_buffer = '10%'":               "--write-buffer",
+		"write_buffer = '3GiB'":              "from 16MiB to 2GiB",
 		"hint_rate = '10%'":                  "--hint-rate",
 		"addr = '0.0.0.0:7400'":              "reachable from other machines",
 		"http_addr = 'nonsense'":             "--http-addr",

@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/memory"
+	"github.com/ringcore/ringcore/internal/writebuffer"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes"
@@ -50,6 +52,7 @@ type Config struct {
 	NoLeases        bool
 	CompareEvery    time.Duration
 	BackgroundIOPS  int
+	WriteBuffer     int64
 	VoterPatience   time.Duration
 	HandlerLimit    time.Duration
 	TaskLimit       time.Duration
@@ -145,6 +148,9 @@ func (c *Config) check() error {
 		return fmt.Errorf("storage %q: must be disk or memory", c.Storage)
 	}
 	if _, _, err := c.diskThresholds(); err != nil {
+		return err
+	}
+	if err := writebuffer.Check(c.WriteBuffer, memory.Allowed()); err != nil {
 		return err
 	}
 	if err := c.checkBuckets(); err != nil {

@@ -328,6 +328,7 @@ func (c *core) openHost(fresh bool) (*host.Manager, error) {
 		RoundTrips:     c.trips,
 		LeaderOrder:    c.leaderOrder,
 		BackgroundIOPS: c.n.cfg.BackgroundIOPS,
+		WriteBuffer:    c.n.cfg.WriteBuffer,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("open the vnodes: %w", err)

@@ -30,7 +30,7 @@ job-sustained() { ## large nodes on throttled volumes; needs Linux, root and Pos
 		esac
 		builds+=("${name##*/}=$binary")
 	done
-	for name in ONLY LENGTH SCALE SIZE AGE NODES CALLERS IOPS MBPS CGROUP LOGS SOFT; do
+	for name in ONLY LENGTH SCALE MEMORY BUFFER SIZE AGE NODES CALLERS IOPS MBPS CGROUP LOGS SOFT; do
 		[ -z "${!name:-}" ] || flags+=("-${name,,}=${!name}")
 	done
 	for folder in /usr/lib/postgresql/*/bin; do

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -21,6 +20,7 @@ import (
 	"github.com/ringcore/ringcore/internal/platform/datadir"
 	"github.com/ringcore/ringcore/internal/platform/tuning"
 	"github.com/ringcore/ringcore/internal/pressure"
+	"github.com/ringcore/ringcore/internal/writebuffer"
 	"github.com/ringcore/ringcore/vnodes/internal/background"
 	"github.com/ringcore/ringcore/vnodes/storage/internal/bolt"
 	"github.com/ringcore/ringcore/vnodes/storage/internal/cache"
@@ -39,6 +39,9 @@ type Options struct {
 	FlushAge      time.Duration // a memtable is flushed at one to two times this age, or 20 times later under a light load: 30 s
 	Low           Mark          // free space below which partitions do not move here: 10 % of the disk, at most 10 GiB
 	Critical      Mark          // free space below which writes are refused: 3 % of the disk, at most 2 GiB
+	// WriteBuffer replaces MemtableBytes. If it is larger, LogBytes and the age of a flush grow by the same factor, but not
+	// the age under a light load. It may be at most 2 GiB, and a quarter of the allowed memory.
+	WriteBuffer int64
 	// GCWatermark returns the stamp time below which a store's tombstones may be collected, 0 for
 	// none. It is called from any goroutine, and may be nil.
 	GCWatermark func(Identity) uint64
@@ -85,6 +88,8 @@ type Cork = wal.Cork
 type Disk struct {
 	dir           string
 	opts          Options
+	ageFactor     float64 // by which Options.WriteBuffer has multiplied the age of a flush
+	usualLogBytes int64   // Options.LogBytes without that
 	tuning        tuning.Storage
 	logger        *slog.Logger
 	fsys          vfs.FS
@@ -182,7 +187,7 @@ func recoverDisk(dir string, opts Options) (*Disk, error) {
 		listed: make(map[string]wal.Position), tuning: thresholds,
 	}
 	d.ctx, d.stop = context.WithCancel(context.Background())
-	shares := memory.Share(memory.Allowed())
+	shares := writebuffer.Shares(opts.WriteBuffer, memory.Allowed())
 	if opts.MemtableBytes != 0 {
 		shares = memory.Shares{Tables: opts.MemtableBytes, Cache: opts.MemtableBytes / 2}
 	}
@@ -197,8 +202,8 @@ func recoverDisk(dir string, opts Options) (*Disk, error) {
 	if err := d.fsys.MakeDir(dir); err != nil {
 		return nil, fmt.Errorf("open storage: %w", err)
 	}
-	d.opts.fitDisk(dir)
-	d.opts.fitDisk(filepath.Join(dir, logDir)) // it may be a link to a smaller volume
+	d.chooseSizes()
+	d.blocks.SetLimit(d.opts.stallBytes())
 	d.valve = pressure.NewValve(d.opts.MemtableBytes, &d.memtableBytes)
 	r, err := d.newRecovery()
 	if err != nil {

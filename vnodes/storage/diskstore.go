@@ -32,7 +32,7 @@ type diskStore struct {
 	since     atomic.Int64 // when active got its first record, in ns; 0 if it is empty
 	maxTime   uint64       // newest stamp time appended
 	writtenAt int64        // Disk.ticks when the valve was last told of a write
-	mirror    Mirror       // nil unless the store is Mirrored; set under flushMu, before any append
+	mirror    Mirror       // nil unless the store is Mirrored; set under flushMu and mu, before any append
 	cached    uint64       // the version of its records in the disk's cache
 	state     fileState
 	expiries  expiries // set before loaded
@@ -332,7 +332,9 @@ func NewMirrored(st Store, mirror Mirror) Mirrored {
 	s := st.(*diskStore)
 	s.lockFlush()
 	defer s.flushMu.Unlock()
+	s.mu.Lock()
 	s.mirror = mirror
+	s.mu.Unlock()
 	if c := new(fileCopy); s.view(c.read) == nil { // otherwise a flush meets the damage, and reports it
 		s.copy = c
 	}

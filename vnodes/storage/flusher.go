@@ -137,6 +137,10 @@ func (d *Disk) nextFlush(now time.Time) *diskStore {
 			}
 			continue
 		}
+		if s.replaysTooMuch(at) {
+			d.busy[s] = true
+			return s
+		}
 		if n := s.pending.Load(); n > size {
 			largest, size = s, n
 		}
@@ -165,6 +169,18 @@ func (d *Disk) nextFlush(now time.Time) *diskStore {
 	return due
 }
 
+// replaysTooMuch reports whether a store that bypasses the memtable has more of the log, from at on, than it would without
+// Options.WriteBuffer. A restart puts its entries into a memtable after all, and no other limit counts those.
+func (s *diskStore) replaysTooMuch(at wal.Position) bool {
+	d := s.disk
+	if d.ageFactor <= 1 {
+		return false
+	}
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.mirror != nil && d.log.SizeBetween(at, wal.MaxPosition) > d.usualLogBytes
+}
+
 // isAged reports whether a store with unflushed records has waited long enough. The caller holds Disk.mu.
 func (s *diskStore) isAged(now time.Time, light bool) bool {
 	since := s.since.Load()
@@ -172,7 +188,7 @@ func (s *diskStore) isAged(now time.Time, light bool) bool {
 		return true // its last attempt has failed
 	}
 	waited, age := now.Sub(time.Unix(0, since)), s.disk.age(s.name)
-	if waited <= age {
+	if float64(waited) <= float64(age)*s.disk.ageFactor {
 		return false
 	}
 	return !light || waited/lightAge > age || s.needsCompaction()

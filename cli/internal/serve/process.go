@@ -17,6 +17,7 @@ import (
 	"github.com/ringcore/ringcore/internal/fastpath"
 	"github.com/ringcore/ringcore/internal/memory"
 	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/internal/writebuffer"
 )
 
 // What a signal does:
@@ -106,15 +107,16 @@ type collection struct{ _ [64]byte }
 
 // giveHeapRoom begins to keep heapRoom, unless who started this process has decided
 // otherwise. The heap is the process's: one node has it to itself.
-func giveHeapRoom(getenv func(string) string, off fastpath.Off) (end func()) {
+func giveHeapRoom(getenv func(string) string, off fastpath.Off, writeBuffer int64) (end func()) {
 	if getenv("GOGC") != "" || getenv("GOMEMLIMIT") != "" {
-		return leaveRoomForTables()
+		return leaveRoomForTables(writeBuffer)
 	}
 	h := &roomyHeap{was: debug.SetGCPercent(100), percent: 100}
 	memory.Dedicate()
 	allowed := memory.Allowed() // Go does not know of a container's limit
-	h.wasLimit = debug.SetMemoryLimit(memory.Share(allowed).Heap(allowed))
-	if memory.Share(allowed).Ample() && !off.Has(fastpath.HugePages) {
+	shares := writebuffer.Shares(writeBuffer, allowed)
+	h.wasLimit = debug.SetMemoryLimit(shares.Heap(allowed))
+	if shares.Ample() && !off.Has(fastpath.HugePages) {
 		// Go has no setting for this. It reuses the addresses of an allocation once that is collected.
 		system.AdviseHugePages(make([]byte, 2*heapRoom))
 		runtime.GC()
@@ -125,12 +127,12 @@ func giveHeapRoom(getenv func(string) string, off fastpath.Off) (end func()) {
 
 // leaveRoomForTables takes the memtables out of the limit that GOMEMLIMIT has set, if any. They lie outside the heap,
 // and a busy heap grows up to its limit.
-func leaveRoomForTables() (end func()) {
+func leaveRoomForTables(writeBuffer int64) (end func()) {
 	limit := debug.SetMemoryLimit(-1)
 	if limit == math.MaxInt64 {
 		return func() {}
 	}
-	tables := memory.Share(memory.Allowed()).Tables // Allowed reads the limit once: before it is lowered
+	tables := writebuffer.Shares(writeBuffer, memory.Allowed()).Tables // Allowed reads the limit once: before it is lowered
 	debug.SetMemoryLimit(max(limit-tables, limit/2))
 	return func() { debug.SetMemoryLimit(limit) }
 }

@@ -24,12 +24,12 @@ func TestHeapRoom(t *testing.T) {
 	getenv := func(name string) string { return env[name] }
 	for _, name := range []string{"GOGC", "GOMEMLIMIT"} {
 		env = map[string]string{name: "50"}
-		if giveHeapRoom(getenv, 0)(); percent() != before {
+		if giveHeapRoom(getenv, 0, 0)(); percent() != before {
 			t.Fatalf("%s is set, and the heap may grow by %d %%", name, percent())
 		}
 	}
 	env = nil
-	end := giveHeapRoom(getenv, 0)
+	end := giveHeapRoom(getenv, 0, 0)
 	defer end()
 	large := make([]byte, 4*heapRoom)
 	testcluster.Eventually(t, "the large heap grows by its own size", func() error {

@@ -27,6 +27,7 @@ type startSettings struct {
 	cfg           ringcore.Config
 	listen        Listen
 	hintRate      string
+	writeBuffer   string
 	drainTimeout  time.Duration
 	hold          []string
 	trace         otlp.Settings
@@ -37,7 +38,7 @@ type startSettings struct {
 // StartNames are the flags of start that the file and the environment can set.
 var StartNames = []string{
 	"data-dir", "name", "addr", "gossip-addr", "http-addr", "http-hosts", "http-origins", "resp-addr", "join", "advertise", "insecure", "certs-dir",
-	"join-token", "zone", "weight", "partitions", "replicas", "buckets", "storage", "disk-low", "disk-critical", "hint-rate", "accept-loss", "no-leases", "compare-every", "background-iops", "voter-patience", "hold",
+	"join-token", "zone", "weight", "partitions", "replicas", "buckets", "storage", "disk-low", "disk-critical", "hint-rate", "accept-loss", "no-leases", "compare-every", "background-iops", "write-buffer", "voter-patience", "hold",
 	"handler-limit", "task-limit", "task-grace", "drain-timeout", "shutdown-delay", "leave-on-stop", "trace-endpoint", "trace-ratio", "log-level", "log-format", "pause",
 }
 
@@ -86,6 +87,9 @@ func (a *app) newSettings(cmd *cobra.Command) *startSettings {
 	if f.Lookup("pause") == nil { // a program's own flag of that name keeps working
 		f.StringSliceVar(&cfg.Pause, "pause", cfg.Pause, "start with the timers, tasks and incoming messages of these services, or all, paused until service resume")
 	}
+	if f.Lookup("write-buffer") == nil { // likewise
+		f.StringVar(&s.writeBuffer, "write-buffer", "", "memory for writes that are not in their files yet, as 1GiB: more saves disk operations, and slows a start after a crash (1/8 of the memory, at most 192MiB)")
+	}
 	if f.Lookup("shutdown-delay") == nil { // likewise
 		f.DurationVar(&cfg.ShutdownDelay, "shutdown-delay", cfg.ShutdownDelay, "how long a node that stops or leaves keeps serving with a failing /readyz, so that load balancers drop it first")
 	}
@@ -112,6 +116,11 @@ func (s *startSettings) layer(a *app, cmd *cobra.Command) (map[string]string, er
 
 // check refuses what the node would refuse too, and fills in what flags only name.
 func (s *startSettings) check() error {
+	buffer, err := base.ParseRate(s.writeBuffer)
+	if err != nil {
+		return base.Usagef("", "--write-buffer: %w", err)
+	}
+	s.cfg.WriteBuffer = cmp.Or(buffer, s.cfg.WriteBuffer)
 	if err := checkConfig(&s.cfg); err != nil {
 		return err
 	}

@@ -66,7 +66,7 @@ file.`,
 				return err
 			}
 			defer traced()
-			defer giveHeapRoom(a.Getenv, off)()
+			defer giveHeapRoom(a.Getenv, off, cfg.WriteBuffer)()
 			ctx, done := a.standing(fastpath.With(cmd.Context(), off), cfg.Logger)
 			defer done()
 			return Start(ctx, a.App, Node{Config: cfg, Listen: s.listen, DrainTimeout: s.drainTimeout})

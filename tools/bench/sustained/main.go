@@ -12,6 +12,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -28,6 +29,8 @@ var (
 	only      = flag.String("only", "", "rows, with commas between; all if empty")
 	length    = flag.Duration("length", time.Minute, "length of a measurement")
 	scale     = flag.Int("scale", 12, "divides data, memory and memtables: 1 to 12")
+	memory    = flag.Int("memory", 2048, "MiB of memory of a server, before scaling")
+	buffer    = flag.Int("buffer", 0, "MiB of --write-buffer, before scaling; 0 for none")
 	valueSize = flag.Int("size", 1000, "bytes of a value")
 	age       = flag.Float64("age", 0.5, "random overwrites for each record before a measurement")
 	nodeCount = flag.Int("nodes", 1, "nodes in the rows that measure a rate")
@@ -41,7 +44,6 @@ var (
 
 // The node that is scaled down.
 const (
-	fullMemory     = 2 << 30
 	fullMemtables  = 192 << 20
 	fullPartitions = 64
 	largestScale   = 12 // memtables have at least 16 MiB
@@ -117,7 +119,7 @@ func run(ctx context.Context, r *report) error {
 		r.reference, r.judged = own[0], own[len(own)-1]
 	}
 	fmt.Printf("scale 1/%d: %d MiB of memory, %d MiB of memtables, %d partitions; %d IOPS, %d MB/s; values of %d bytes, age %g; %s\n",
-		*scale, scaled(fullMemory)>>20, scaled(fullMemtables)>>20, partitions(), *iops, *mbps, *valueSize, *age, *length)
+		*scale, scaled(*memory<<20)>>20, memtables()>>20, partitions(), *iops, *mbps, *valueSize, *age, *length)
 	var failures []error
 	for _, row := range chosen {
 		for _, b := range builds {
@@ -166,6 +168,8 @@ func chosenBuilds() (builds []build, _ error) {
 }
 
 func scaled(n int) int { return n / *scale }
+
+func memtables() int { return scaled(cmp.Or(*buffer<<20, fullMemtables)) }
 
 // partitions keeps a file near its real size.
 func partitions() int {

@@ -28,7 +28,7 @@ type server struct {
 }
 
 func (t *trial) newServer(ctx context.Context, name string) (_ *server, err error) {
-	s := &server{memory: scaled(fullMemory)}
+	s := &server{memory: scaled(*memory << 20)}
 	if s.volume, err = t.newVolume(ctx); err != nil {
 		return nil, err
 	}
@@ -54,8 +54,11 @@ func (t *trial) newServer(ctx context.Context, name string) (_ *server, err erro
 func (s *server) start(command ...string) (err error) {
 	command = slices.Concat(s.group.prefix(), command)
 	cmd := exec.Command(command[0], command[1:]...)
-	// A node gives an eighth of GOMEMLIMIT to its memtables.
-	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), fmt.Sprint("GOMEMLIMIT=", 8*scaled(fullMemtables))}
+	// A node gives an eighth of GOMEMLIMIT to its memtables, and lets --write-buffer have a quarter.
+	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), fmt.Sprint("GOMEMLIMIT=", max(8*scaled(fullMemtables), 4*memtables()))}
+	if *buffer != 0 {
+		cmd.Env = append(cmd.Env, fmt.Sprint("RINGCORE_WRITE_BUFFER=", memtables()))
+	}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 	s.process, err = launch.Start(cmd, launch.Options{Log: &s.log})
 	return err

@@ -41,7 +41,7 @@ func (t *trial) newVolume(ctx context.Context) (*volume, error) {
 	}
 	v := &volume{dir: filepath.Join(dir, "mount"), sys: "/sys/block/" + name}
 	image, device := filepath.Join(dir, "image"), "/dev/"+name
-	megabytes := 3*scaled(t.row.gigabytes*1000) + 1000
+	megabytes := max(3*scaled(t.row.gigabytes*1000)+1000, 70*memtables()>>20) // memtables get at most 1/64 of the file system
 	if err := execute(ctx, "fallocate", "--length", fmt.Sprint(megabytes, "MiB"), image); err != nil {
 		return nil, err
 	}

@@ -106,6 +106,8 @@ type Config struct {
 
 	BackgroundIOPS int // disk operations per second for the scrub, expiry, comparisons and compaction; 300 if zero
 
+	WriteBuffer int64 // see storage.Options
+
 	CompareEvery   time.Duration // interval of anti-entropy; 10 min if zero, off if negative
 	CompareBytes   int64         // exchanged by comparisons per second; 16 MiB if zero
 	WatermarkLag   time.Duration // lag of GC watermarks, on top of clock skew; 1 min if zero

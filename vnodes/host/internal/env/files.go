@@ -141,6 +141,7 @@ func (e *Env) diskOptions() storage.Options {
 		Logger: e.Log, ScrubBytes: e.Config.ScrubBytes, OpenFiles: e.Config.OpenFiles, GCWatermark: e.CollectBelow,
 		Low: e.Config.DiskLow, Critical: e.Config.DiskCritical, FS: e.Config.Files, Cork: e.Config.Cork, Off: e.Config.Off,
 		Budget: e.Budget, Expires: e.expirers(), Creating: e.beforeCreate, Incomplete: e.decideIncomplete,
+		WriteBuffer: e.Config.WriteBuffer,
 		Damaged: func(name string, still func() bool, err error) {
 			e.Faults.Report(Report{Name: name, Err: err, Still: still})
 		},

@@ -16,6 +16,10 @@ const blockSize = 32 << 10
 // regionBlocks is how many blocks are mapped at a time: one huge page.
 const regionBlocks = 64
 
+// maxMappings bounds the large allocations that are in use. Linux allows a process 65,530 mappings, and each also takes
+// one of a table's 131,071 block numbers.
+const maxMappings = 36 << 10
+
 // Pool allocates the memory of tables outside the Go heap. On the heap it would count twice,
 // through the garbage collector's target, although its lifetime is known exactly.
 // It is safe for concurrent use.
@@ -23,6 +27,8 @@ type Pool struct {
 	pageSize int          // of the machine
 	huge     bool         // regions after the first get huge pages
 	release  func([]byte) // mmap.Release; tests simulate other page sizes
+
+	leastLarge int64 // a large allocation counts as at least so many bytes
 
 	mu      sync.Mutex
 	free    [][]byte // unused, possibly resident
@@ -40,6 +46,10 @@ func NewPool(huge bool) *Pool {
 		large: make(map[*byte][]byte), spare: make(map[int][][]byte),
 	}
 }
+
+// SetLimit says how many bytes all tables may count together, so that maxMappings large allocations reach that. It must
+// be called before the pool is used.
+func (p *Pool) SetLimit(bytes int64) { p.leastLarge = bytes / maxMappings }
 
 // get returns a block, not zeroed.
 func (p *Pool) get() []byte {

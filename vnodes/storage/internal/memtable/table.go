@@ -253,7 +253,7 @@ func (t *Table) enter(s uint64) {
 func (t *Table) alloc(n int) (ref, []byte) {
 	if n > blockSize/4 {
 		t.blocks = append(t.blocks, t.pool.getLarge(n))
-		t.bytes += int64(n)
+		t.bytes += max(int64(n), t.pool.leastLarge)
 		if len(t.blocks) == 1 {
 			t.used = blockSize // block 0 must not take small allocations
 		}
