@@ -44,10 +44,7 @@ func compare(w io.Writer, before, now []unit) (verdict error) {
 func percent(before, now float64) float64 { return 100 * (now/before - 1) }
 
 func printChanges(w io.Writer, before, now unit) {
-	changes := maps.Clone(now.functions)
-	for function, n := range before.functions {
-		changes[function] -= n
-	}
+	changes := now.functions.minus(before.functions)
 	fmt.Fprintf(w, "\n%s:\n", now.name)
 	functions := largestFirst(changes)
 	for _, function := range functions[:min(len(functions), shownFunctions)] {

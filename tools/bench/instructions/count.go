@@ -1,7 +1,9 @@
 package main
 
 import (
+	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -52,22 +54,22 @@ func count(program, only string) ([]unit, error) {
 
 // readUnits computes the units from what TestWork has printed, and from the files of its marks in dir.
 func readUnits(output, dir string) (all []unit, _ error) {
+	atRest := make(map[string]profile)
 	for line := range strings.Lines(output) {
-		var name string
+		var name, before, after string
 		var units float64
-		var marks [3]string
-		if _, err := fmt.Sscanf(line, "measured %s %f %s %s %s", &name, &units, &marks[0], &marks[1], &marks[2]); err != nil {
+		if _, err := fmt.Sscanf(line, "measured %s %f %s %s", &name, &units, &before, &after); err != nil {
 			continue
 		}
-		var profiles [3]profile
-		for i, mark := range marks {
-			text, err := os.ReadFile(filepath.Join(dir, mark))
-			if err != nil {
-				return nil, err
-			}
-			profiles[i] = parseProfile(string(text))
+		window, err := readWindow(filepath.Join(dir, before), filepath.Join(dir, after))
+		switch {
+		case err != nil:
+			return nil, err
+		case units == 0:
+			atRest[name] = window
+		default:
+			all = append(all, newUnit(name, units, window.minus(atRest[name])))
 		}
-		all = append(all, newUnit(name, units, profiles[0], profiles[1], profiles[2]))
 	}
 	if len(all) == 0 {
 		return nil, fmt.Errorf("nothing was counted: tools/bench/instructions/work lists the units\n%s", output)
@@ -75,13 +77,26 @@ func readUnits(output, dir string) (all []unit, _ error) {
 	return all, nil
 }
 
-// newUnit takes the window at rest off the window with the work. The profiles count from the start of the process.
-func newUnit(name string, units float64, began, rested, worked profile) unit {
+// readWindow returns the instructions between two marks, whose files count from the start of the process.
+func readWindow(before, after string) (profile, error) {
+	earlier, err1 := os.ReadFile(before)
+	later, err2 := os.ReadFile(after)
+	return parseProfile(string(later)).minus(parseProfile(string(earlier))), errors.Join(err1, err2)
+}
+
+func (p profile) minus(other profile) profile {
+	difference := maps.Clone(p)
+	for function, n := range other {
+		difference[function] -= n
+	}
+	return difference
+}
+
+// newUnit returns the mean of so many units, which together have caused work.
+func newUnit(name string, units float64, work profile) unit {
 	u := unit{name: name, functions: make(profile)}
-	for function := range worked {
-		atRest := rested[function] - began[function]
-		atWork := worked[function] - rested[function]
-		n := (atWork - atRest) / units
+	for function, sum := range work {
+		n := sum / units
 		u.total += n
 		if path, ours := strings.CutPrefix(function, module); ours && !notCounted.MatchString(path) {
 			u.own += n

@@ -14,14 +14,14 @@ import (
 func counted(t *testing.T, each int) []unit {
 	t.Helper()
 	dir := t.TempDir()
-	for mark, n := range []int{1000, 6000, 11_000 + 100*each} {
+	for mark, n := range []int{1000, 6000, 9000, 14_000 + 100*each} {
 		text := fmt.Sprintf("events: Ir\nfl=???\nfn=%[1]s/typed.Do[go.shape.struct { N int }]\n0 %[2]d\n"+
 			"fn=%[1]s/internal/testkit/sim.Read\n0 %[2]d\nfn=runtime.mallocgc\n0 %[2]d\nsummary: 7\n", module, n)
 		if err := os.WriteFile(filepath.Join(dir, fmt.Sprint(mark)), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
-	all, err := readUnits("==1== warning\nmeasured put 100 0 1 2\nPASS\n", dir)
+	all, err := readUnits("==1== warning\nmeasured put 0 0 1\nmeasured put 100 2 3\nPASS\n", dir)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -38,26 +38,22 @@ type load struct {
 	name string
 	each int           // units of each caller
 	pace time.Duration // from the start of a caller's unit to its next; 0 for no pause
-	// window is the virtual time of a measurement. The units end in its first third, and their deferred work in the rest.
+	// window is the virtual time of a measurement. The units end in its first half, and their deferred work in the rest.
 	window time.Duration
 }
 
-// clusters has the loads of each cluster. None lives for a minute, after which it would flush its memtables and compare
-// its replicas, and charge that to whichever load is running.
-var clusters = [][]load{
-	{
-		{"put", 250, 0, 3 * time.Second},
-		{"get", 500, 0, 3 * time.Second},
-		{"command", 250, 0, 3 * time.Second},
-		{"update-1k", 100, 0, 3 * time.Second},
-		{"query", 500, 0, 3 * time.Second},
-	},
-	{
-		{"message", 100, 0, 3 * time.Second},
-		{"task", 100, 0, 3 * time.Second},
-		{"run", 30, runPace, 5 * time.Second},
-		{"run+removal", 30, runPace, 6 * time.Second},
-	},
+// loads take under a minute together. After that a cluster would flush its memtables and compare its replicas, and charge
+// that to whichever load is running.
+var loads = []load{
+	{"put", 250, 0, 2500 * time.Millisecond},
+	{"get", 500, 0, 2500 * time.Millisecond},
+	{"command", 250, 0, 2500 * time.Millisecond},
+	{"update-1k", 100, 0, 2500 * time.Millisecond},
+	{"query", 500, 0, 2500 * time.Millisecond},
+	{"message", 100, 0, 2500 * time.Millisecond},
+	{"task", 100, 0, 2500 * time.Millisecond},
+	{"run", 30, runPace, 4 * time.Second},
+	{"run+removal", 30, runPace, 6 * time.Second},
 }
 
 // mark has cachegrind write down its counts so far, and returns the number in the name of that file.
@@ -81,16 +77,19 @@ func mark(t *testing.T) int {
 	return int(child)
 }
 
-// TestWork measures two windows for each load: one at rest, and one with the units. It prints a line with the load's
-// name, the number of units, and the marks before, between and after the windows.
+// TestWork runs two clusters through the same windows of time. One does the units in them, and the other rests, which
+// shows what a cluster does by the clock in each. For each window it prints a line with the load's name, the number of
+// units, and the marks before and after.
 func TestWork(t *testing.T) {
 	testenv.Bench(t, "instructions")
 	skipped := func(l load) bool { return *only != "" && !slices.Contains(strings.Split(*only, ","), l.name) }
-	for _, loads := range clusters {
-		if chosen := slices.DeleteFunc(slices.Clone(loads), skipped); len(chosen) > 0 {
-			measureAll(t, chosen)
-		}
+	working := slices.DeleteFunc(slices.Clone(loads), skipped)
+	resting := slices.Clone(working)
+	for i := range resting {
+		resting[i].each = 0
 	}
+	measureAll(t, resting)
+	measureAll(t, working)
 }
 
 func measureAll(t *testing.T, loads []load) {
@@ -111,14 +110,12 @@ func measureAll(t *testing.T, loads []load) {
 
 // measure returns how many units it has done, with those of the warm-up.
 func (l load) measure(t *testing.T, work units.Load) int {
-	warm := max(work.Warm, 16)
+	warm := max(work.Warm, 8)
 	l.fillWindow(t, work, warm)
-	began := mark(t)
-	l.fillWindow(t, work, 0)
-	rested := mark(t)
+	before := mark(t)
 	l.fillWindow(t, work, l.each)
-	worked := mark(t)
-	fmt.Println("measured", l.name, callers*l.each, began, rested, worked)
+	after := mark(t)
+	fmt.Println("measured", l.name, callers*l.each, before, after)
 	return callers * (warm + l.each)
 }
 
@@ -139,7 +136,7 @@ func (l load) fillWindow(t *testing.T, work units.Load, n int) {
 		})
 	}
 	running.Wait()
-	if time.Since(began) > l.window/3 {
+	if time.Since(began) > l.window/2 {
 		t.Fatalf("%d units of %s took %v, which leaves too little of the window to their deferred work", n, l.name, time.Since(began))
 	}
 	time.Sleep(time.Until(began.Add(l.window)))
