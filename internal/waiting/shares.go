@@ -14,8 +14,9 @@ const ShareFactor = 3
 type Shares struct {
 	Size int // how many units there are
 
-	used int
-	held *[accounts]int32 // nil before the first use
+	used  int
+	debts int              // units that are written off, and not settled
+	held  *[accounts]int32 // nil before the first use
 }
 
 // accounts is the size of the table of accounts. An account is found by hash and never removed, which is cheap. Two
@@ -33,6 +34,10 @@ func (s *Shares) Admits(t *Ticket) bool {
 		return s.Size > 0
 	}
 	all, sum := accountsOf(t), 0
+	mostInAccount := len(all) * (s.used + s.debts) // if all accounts of all units collide
+	if mostInAccount < ShareFactor*(s.Size-s.used) {
+		return true
+	}
 	for _, a := range all {
 		sum += int(s.held[a])
 	}
@@ -69,6 +74,7 @@ func (s *Shares) WriteOff(t *Ticket) {
 func (s *Shares) Settle(t *Ticket) { s.addDebt(t, -1) }
 
 func (s *Shares) addDebt(t *Ticket, units int32) {
+	s.debts += int(units)
 	all := accountsOf(t)
 	for _, a := range all[2:] {
 		s.held[a] += units

@@ -53,6 +53,25 @@ type progress struct {
 	round       uint32
 	sent, heard time.Duration // when the last request, and the last answered one, were sent
 	fitness     Fitness
+	kept        keptSize
+}
+
+// keptSize is the Size of the entries that a spare member has not been sent. A leader's log only grows, so each entry is
+// added once.
+type keptSize struct {
+	first   uint64 // the index of the first
+	entries int
+	bytes   int
+}
+
+// of returns the Size of entries, which begin at the index first.
+func (k *keptSize) of(first uint64, entries []Entry) int {
+	if k.first != first {
+		*k = keptSize{first: first}
+	}
+	k.bytes += Size(entries[k.entries:])
+	k.entries = len(entries)
+	return k.bytes
 }
 
 func (r *Replica) becomeLeader() {
@@ -140,7 +159,7 @@ func (r *Replica) mayWait(p *progress) bool {
 		return false
 	}
 	kept := r.log.after(p.next - 1)
-	return len(kept) < spareEntries && Size(kept) < spareBytes
+	return len(kept) < spareEntries && p.kept.of(p.next, kept) < spareBytes
 }
 
 // replicate appends the requests that the members are due.
@@ -302,6 +321,10 @@ func (r *Replica) advanceConfirmed() {
 
 // reachedByMajority is the highest value that a majority of the voters has reached.
 func reachedByMajority[T cmp.Ordered](r *Replica, value func(*progress) T) T {
+	if m := r.lead.members; r.config.Voters() == 3 { // the usual case needs no sorting
+		a, b, c := value(&m[0]), value(&m[1]), value(&m[2])
+		return max(min(a, b), min(max(a, b), c))
+	}
 	var space [ring.MaxReplicas]T
 	values := space[:r.config.Voters()]
 	for i := range values {

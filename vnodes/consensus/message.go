@@ -153,6 +153,11 @@ func appendUvarints(b []byte, all ...uint64) []byte {
 
 func parseUvarints(b []byte, into ...*uint64) (rest []byte, ok bool) {
 	for _, to := range into {
+		if len(b) > 0 && b[0] < 0x80 {
+			*to = uint64(b[0])
+			b = b[1:]
+			continue
+		}
 		n, width := binary.Uvarint(b)
 		if width <= 0 {
 			return nil, false

@@ -31,10 +31,9 @@ func join(head, rest []byte) []byte {
 }
 
 func (h *Header) append(b []byte) []byte {
-	for i := range markers {
-		if mark := Marks(1) << i; h.Has(mark) {
-			b = h.appendFields(append(b, markers[i]...), mark)
-		}
+	for left := h.Marks & allMarks; left != 0; left &= left - 1 {
+		mark := left & -left // the lowest
+		b = h.appendFields(append(b, markerOf(mark)...), mark)
 	}
 	return b
 }

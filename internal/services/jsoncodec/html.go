@@ -3,6 +3,7 @@ package jsoncodec
 import (
 	"bytes"
 	"encoding/json"
+	"slices"
 	"sync"
 )
 
@@ -29,6 +30,9 @@ func marshalEscaped(v any) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	if len(text) <= shortText && !slices.ContainsFunc(text, mayBeEscaped) {
+		return text, nil
+	}
 	growth := 0
 	for _, special := range escapedRunes {
 		growth += bytes.Count(text, special) * (len(`\u0026`) - len(special))
@@ -43,6 +47,12 @@ func marshalEscaped(v any) ([]byte, error) {
 	json.HTMLEscape(escaped, text)
 	return escaped.Bytes(), nil
 }
+
+// shortText is the length up to which one pass over a text costs less than a search for each of escapedRunes.
+const shortText = 32
+
+// mayBeEscaped reports whether c begins one of escapedRunes.
+func mayBeEscaped(c byte) bool { return c == '<' || c == '>' || c == '&' || c == "\u2028"[0] }
 
 var escapedRunes = [][]byte{[]byte("<"), []byte(">"), []byte("&"), []byte("\u2028"), []byte("\u2029")}
 

@@ -52,12 +52,21 @@ func (r *reader) take(word string) bool {
 	return true
 }
 
-// next moves to item i of a list or an object; false at its closing bracket.
-func (r *reader) next(i int, closing string) bool {
-	if r.take(closing) {
+// takeByte is take for a word of one byte.
+func (r *reader) takeByte(c byte) bool {
+	if len(r.rest) == 0 || r.rest[0] != c {
 		return false
 	}
-	r.require(i == 0 || r.take(",") || r.take(" ,")) // an answer may have a space there; see question.WithAnyCodec
+	r.rest = r.rest[1:]
+	return true
+}
+
+// next moves to item i of a list or an object; false at its closing bracket.
+func (r *reader) next(i int, closing byte) bool {
+	if r.takeByte(closing) {
+		return false
+	}
+	r.require(i == 0 || r.takeByte(',') || r.take(" ,")) // an answer may have a space there; see question.WithAnyCodec
 	return !r.declined
 }
 
@@ -93,8 +102,8 @@ func (r *reader) value(p *plan, v reflect.Value, depth int) {
 }
 
 func (r *reader) list(p *plan, v reflect.Value, depth int) {
-	r.require(r.take("["))
-	for i := 0; r.next(i, "]"); i++ {
+	r.require(r.takeByte('['))
+	for i := 0; r.next(i, ']'); i++ {
 		v.Grow(1) // as encoding/json does: the capacity decides whether a later append moves the items
 		v.SetLen(i + 1)
 		r.value(p.elem, v.Index(i), depth)
@@ -105,16 +114,16 @@ func (r *reader) list(p *plan, v reflect.Value, depth int) {
 }
 
 func (r *reader) entries(p *plan, v reflect.Value, depth int) {
-	r.require(r.take("{"))
+	r.require(r.takeByte('{'))
 	v.Set(reflect.MakeMap(v.Type()))
-	if r.take("}") {
+	if r.takeByte('}') {
 		return
 	}
 	key := reflect.New(v.Type().Key()).Elem()
 	elem := reflect.New(v.Type().Elem()).Elem()
-	for i := 0; r.next(i, "}"); i++ {
+	for i := 0; r.next(i, '}'); i++ {
 		key.SetString(r.text())
-		r.require(r.take(":"))
+		r.require(r.takeByte(':'))
 		elem.SetZero()
 		r.value(p.elem, elem, depth)
 		v.SetMapIndex(key, elem)
@@ -123,9 +132,9 @@ func (r *reader) entries(p *plan, v reflect.Value, depth int) {
 
 // members reads a struct. Any member may be missing, and none comes twice or out of order.
 func (r *reader) members(p *plan, v reflect.Value, depth int) {
-	r.require(r.take("{"))
+	r.require(r.takeByte('{'))
 	left := p.members
-	for i := 0; r.next(i, "}"); i++ {
+	for i := 0; r.next(i, '}'); i++ {
 		for len(left) > 0 && !r.take(left[0].label) {
 			left = left[1:]
 		}

@@ -50,21 +50,38 @@ func beginsAsInteger(token []byte) bool {
 
 // quoted consumes a string, and returns what stands between its quotes. It does not check the escapes.
 func (r *reader) quoted() (inside []byte, escaped bool) {
-	r.require(r.take(`"`))
+	r.require(r.takeByte('"'))
 	text := r.rest
-	for i := 0; i < len(text) && text[i] >= ' '; i++ {
-		switch text[i] {
-		case '\\':
-			escaped = true
-			i++
-		case '"':
-			r.rest = text[i+1:]
-			return text[:i], escaped
+	end := endOfPlain(text, 0)
+	for end < len(text) && text[end] == '\\' {
+		escaped = true
+		end = endOfPlain(text, end+len(`\n`))
+	}
+	if end == len(text) || text[end] != '"' {
+		r.require(false)
+		return nil, false
+	}
+	r.rest = text[end+1:]
+	return text[:end], escaped
+}
+
+// endOfPlain returns the index of the first quote, backslash or control character from the index i on; len(text)
+// if there is none.
+func endOfPlain(text []byte, i int) int {
+	for n, c := range text[min(i, len(text)):] {
+		if !isPlain[c] {
+			return i + n
 		}
 	}
-	r.require(false)
-	return nil, false
+	return len(text)
 }
+
+var isPlain = func() (table [256]bool) {
+	for c := range table {
+		table[c] = c >= ' ' && c != '"' && c != '\\'
+	}
+	return table
+}()
 
 func (r *reader) text() string {
 	inside, escaped := r.quoted()

@@ -66,12 +66,10 @@ type sizedRings struct {
 func (s *sizedRings) Ring() *ring.Ring {
 	last := s.last.Load()
 	r := s.Rings.Ring()
-	if r.Q() != last.Q() {
+	if r == last || r.Q() != last.Q() {
 		return last
 	}
-	if r != last {
-		s.last.CompareAndSwap(last, r)
-	}
+	s.last.CompareAndSwap(last, r)
 	return r
 }
 

@@ -348,8 +348,12 @@ func (ls *logStore) addHeader(s *storedLog) {
 
 // add appends a group's header or cell to ls.writes.
 func (ls *logStore) add(id service.VnodeID, keySize int, cell uint32, r vnodes.Record) {
-	at, be := len(ls.keys), binary.BigEndian
-	ls.keys = be.AppendUint32(be.AppendUint16(be.AppendUint32(ls.keys, id.Service), uint16(id.Partition)), cell)
+	var key [cellKeySize]byte
+	binary.BigEndian.PutUint32(key[0:], id.Service)
+	binary.BigEndian.PutUint16(key[4:], uint16(id.Partition))
+	binary.BigEndian.PutUint32(key[groupKeySize:], cell)
+	at := len(ls.keys)
+	ls.keys = append(ls.keys, key[:]...)
 	ls.writes = append(ls.writes, storage.Write{Key: ls.keys[at : at+keySize], Record: r})
 }
 

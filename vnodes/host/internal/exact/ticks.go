@@ -57,8 +57,9 @@ func (g *group) urgentAt(now time.Duration) time.Duration {
 	case !g.core.Ready(), g.core.HandingOver(), g.core.Fitness != consensus.Fit:
 		return 0
 	}
-	for i, m := range g.core.Config().Members {
-		if g.core.Follower(i).Failing && g.Config.Up(m.Node) {
+	members := g.core.Config().Members
+	for i := range members {
+		if g.core.Follower(i).Failing && g.Config.Up(members[i].Node) {
 			return 0
 		}
 	}

@@ -15,11 +15,16 @@ import (
 
 // takeCaller moves the end user's name, if there is one, from the body of a command or query to tx. It returns the rest.
 func takeCaller(tx *vnodes.Tx, body []byte) ([]byte, error) {
-	h, inner := header.Parse(body, header.EndUser)
-	if h.Has(header.EndUser) && tx.Capability(enduser.Capability) == 0 { // an older member passes on whatever a client has sent
+	call := (*bridge.Tx[vnodes.Record])(tx).Call()
+	if !header.NamesUser(body) {
+		call.Caller = "" // the commands of a batch share a Tx
+		return body, nil
+	}
+	if tx.Capability(enduser.Capability) == 0 { // an older member passes on whatever a client has sent
 		return nil, enduser.ErrNotSupported
 	}
-	(*bridge.Tx[vnodes.Record])(tx).Call().Caller = string(h.User) // also if empty: the commands of a batch share a Tx
+	h, inner := header.Parse(body, header.EndUser)
+	call.Caller = string(h.User)
 	return inner, nil
 }
 
