@@ -198,7 +198,7 @@ func copyOf(v *slot.Vnode, key []byte) Copy {
 		c.Record = &r
 		return c
 	}
-	r, found, err := v.Store.Latest(key)
+	r, found, err := v.Store.Get(key)
 	switch {
 	case err != nil:
 		c.Err = err
