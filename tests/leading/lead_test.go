@@ -121,6 +121,53 @@ func TestReplicaThatCannotLeadGivesWay(t *testing.T) {
 	}
 }
 
+// patientLead is a vnode whose first Lead lasts until its context ends.
+type patientLead struct {
+	testcluster.Register
+	begun, interrupted atomic.Bool
+}
+
+func (v *patientLead) Lead(ctx context.Context, _ *ringcore.Tx) error {
+	if v.begun.Swap(true) {
+		return nil
+	}
+	<-ctx.Done()
+	v.interrupted.Store(true)
+	return ctx.Err()
+}
+
+func TestLeadThatIsInterruptedHasNotFailed(t *testing.T) {
+	v := new(patientLead)
+	v.begun.Store(true)
+	testcluster.Simulate(t, 3, config(3, func() ringcore.Vnode { return v }), func(t *testing.T, c *testcluster.Cluster) {
+		leader := c.SettledLeaderOf(service, "", "0")
+		v.begun.Store(false)
+		c.Kill(leader)
+		for began := time.Now(); !v.interrupted.Load(); {
+			if time.Since(began) > time.Minute {
+				t.Fatal("the context of Lead has not ended")
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			_ = put(ctx, c.Node(0), 0) // it only asks for a leader
+			cancel()
+			if v.begun.Load() {
+				c.Isolate(c.Node(0))
+			}
+		}
+		c.Recover(leader)
+		c.Must(put(t.Context(), c.Node(0), 0))
+		for range 10 {
+			time.Sleep(time.Second)
+			c.AwaitStatus(c.Node(0), "a status", func(s *admin.StatusView) bool {
+				if testcluster.Mentions(s.Warnings, "Lead of partition") == nil {
+					t.Fatalf("the status warns: %q", s.Warnings)
+				}
+				return true
+			})
+		}
+	})
+}
+
 func elections(c *testcluster.Cluster) (won int64) {
 	for _, n := range c.Nodes() {
 		_, counts := n.Parts().Vnodes.Groups()

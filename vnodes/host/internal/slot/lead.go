@@ -58,7 +58,9 @@ func (v *Vnode) lead() error {
 		return nil, user.(vnodes.Leader).Lead(ctx, tx)
 	})
 	err = cmp.Or(tx.err(), err)
-	v.noteLead(err)
+	if interrupted := err != nil && ctx.Err() != nil; !interrupted { // the end of a term is no fault of Lead
+		v.noteLead(err)
+	}
 	if err != nil {
 		v.term.end()
 		v.MarkStale()
@@ -86,7 +88,7 @@ func (v *Vnode) noteLead(err error) {
 	if judge, ok := v.Log().(LeadJudge); ok {
 		pause = judge.NoteLead(err)
 	}
-	if err == nil || v.env.Ctx.Err() != nil {
+	if err == nil {
 		return
 	}
 	name := v.env.Config.Name
