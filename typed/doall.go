@@ -20,7 +20,8 @@ type Keyed[A any] struct {
 
 // DoAll runs the command once for each of the calls, far more cheaply than [Command.Do] would: the calls for one partition
 // share a request and a commit. It is no transaction. Each call succeeds or fails by itself, and the calls for one key run in
-// their order. Only a failure of their request, such as a timeout, is the error of all calls in it.
+// their order. Only a timeout or an outage is the error of all calls in a request. The idempotency key of [Command.Once] is
+// that of every call, so a second call for one key counts as a repeat of the first.
 //
 // When all have ended, DoAll calls each for one after the other, with its index and what Do would have returned. each may
 // be nil. There may be any number of calls. If ctx has no deadline, none is started after a minute.
@@ -183,10 +184,11 @@ func (l *lane) sendBatch(ctx context.Context, n int) {
 	}
 }
 
-// refusesBatch reports whether err says that nothing was written, and that the calls may do better one by one.
+// refusesBatch reports whether err is final, and so says that nothing was written. The calls may then do better one by one:
+// the host may take no batches, or have given this one up because of a single call.
 func refusesBatch(err error) bool {
 	e, ok := errors.AsType[*wire.Error](err)
-	return ok && (e.Code == wire.NotSupported || e.Code == wire.Refused || e.Code == wire.TooLarge)
+	return ok && !e.Code.Transient()
 }
 
 // takeReplies hands out the outcomes of a batch of n calls. Those that have none stay in the lane.

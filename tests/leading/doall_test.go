@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -46,6 +47,10 @@ func onAdd(tx *ringcore.Tx, how string) (int, error) {
 		return 0, errors.New("undone")
 	case "panic":
 		panic("in a batch")
+	case "exit":
+		runtime.Goexit()
+	case "hang":
+		time.Sleep(3 * time.Second)
 	case "slow":
 		time.Sleep(100 * time.Millisecond)
 	}
@@ -119,6 +124,47 @@ func TestDoAllKeepsOutcomesAndOrder(t *testing.T) {
 			cancel()
 			add.DoAll(ended, at, make([]typed.Keyed[string], 2), func(_, _ int, err error) { c.WantError(err, "before the call was sent") })
 		})
+	})
+}
+
+// The host gives up the whole request of a handler that does not return. The other calls in it are not at fault.
+func TestDoAllBesideAHandlerThatIsAbandoned(t *testing.T) {
+	withOneAndThreeReplicas(t, func(t *testing.T, replicas int) {
+		cfg := config(replicas, adder)
+		cfg.HandlerLimit = time.Second
+		testcluster.Simulate(t, 3, cfg, func(t *testing.T, c *testcluster.Cluster) {
+			done := make(map[string]int)
+			for how, on := range map[string]typed.Caller{"exit": c.Node(0), "hang": typed.Client(c.Client(client.Config{}))} {
+				calls := make([]typed.Keyed[string], 64)
+				for i := range calls {
+					calls[i].Key = fmt.Sprint(i)
+				}
+				const faulty = 30
+				calls[faulty] = typed.Keyed[string]{Key: how, Args: how}
+				add.DoAll(t.Context(), on, calls, func(i, reply int, err error) {
+					key := calls[i].Key
+					done[key]++
+					if i == faulty && err == nil || i != faulty && (err != nil || reply != done[key]) {
+						t.Errorf("beside %q, call %d: %d, %v", how, i, reply, err)
+					}
+				})
+			}
+			time.Sleep(3 * time.Second)
+		})
+	})
+}
+
+func TestDoAllWithAnIdempotencyKey(t *testing.T) {
+	testcluster.Simulate(t, 3, config(3, adder), func(t *testing.T, c *testcluster.Cluster) {
+		calls := []typed.Keyed[string]{{Key: "a"}, {Key: "a"}, {Key: "b"}, {Key: "a", Args: "scan"}}
+		for _, on := range []typed.Caller{c.Node(0), typed.Client(c.Client(client.Config{}))} {
+			add.Once("order").DoAll(t.Context(), on, calls, func(i, reply int, err error) {
+				reused := calls[i].Args != ""
+				if reused != errors.Is(err, typed.ErrKeyReused) || !reused && reply != 1 {
+					t.Errorf("call %d: %d, %v", i, reply, err)
+				}
+			})
+		}
 	})
 }
 
