@@ -96,9 +96,10 @@ type Config struct {
 	BackgroundIOPS int
 
 	// WriteBuffer is how many bytes of written records the node collects in memory before it moves them to its files; if 0,
-	// an eighth of the memory, up to 192 MiB. A larger buffer saves disk operations, and makes a start after a crash slower.
-	// The commit log and the time between flushes grow with it. It may be from 16 MiB to 2 GiB, and at most a quarter of
-	// the memory. It lies outside Go's heap, and at times takes half as much again.
+	// an eighth of the memory, up to 192 MiB. A larger buffer saves disk operations, but makes a start after a crash slower,
+	// because the commit log and the time between flushes grow with it. WriteBuffer may be from 16 MiB to 2 GiB, and at most
+	// a quarter of the memory that the process may use. The buffer lies outside Go's heap, and may take up to 1.5 times
+	// this size.
 	WriteBuffer int64
 
 	// VoterPatience is how long a raft voter may be unreachable before another member replaces it as a voter; 30 s if 0,
@@ -123,8 +124,9 @@ type Config struct {
 	// Set it above the time that your load balancer needs to drop a node.
 	ShutdownDelay time.Duration
 	// LeaveOnStop makes Shutdown and a stop signal leave the cluster, for a node that never comes back, such as a pod without a
-	// disk. The node hands over its partitions first, for up to three quarters of Shutdown's time, or a minute without a
-	// deadline. If it cannot, it says why, stops, and stays a member. Close never leaves.
+	// disk. The node first hands its partitions over to the other members. That may take three quarters of the time that
+	// Shutdown has left once its servers have stopped, or a minute if its context has no deadline. If the leave fails, the
+	// node logs why and stops, and is still a member. Close never leaves the cluster.
 	LeaveOnStop bool
 	// KeepCrashOutput must be set by a program that calls debug.SetCrashOutput itself. By default, a node with Services
 	// calls that function, which replaces the program's setting. The node does so to get crash reports into its data

@@ -126,8 +126,8 @@ type (
 	// LeadingWorker is a vnode with the method WhileLeading, which runs for as long as its replica leads the partition. See
 	// [vnodes.LeadingWorker].
 	LeadingWorker = vnodes.LeadingWorker
-	// Leadership is the argument of WhileLeading. It says which keys the partition owns, has a fencing token, tells of a
-	// planned change of leader, and calls the cluster. See [vnodes.Leadership].
+	// Leadership is the argument of WhileLeading. It says which keys the partition owns, has a fencing token, and announces
+	// a planned change of leader. It is also a typed.Caller, for commands and queries. See [vnodes.Leadership].
 	Leadership = vnodes.Leadership
 	// HandoffStarter is called before a handoff (the move of a partition's data to another node), and may postpone it. See
 	// [vnodes.HandoffStarter].

@@ -19,12 +19,14 @@ type Keyed[A any] struct {
 }
 
 // DoAll runs the command once for each of the calls, far more cheaply than [Command.Do] would: the calls for one partition
-// share a request and a commit. It is no transaction. Each call succeeds or fails by itself, and the calls for one key run in
-// their order. Only a timeout or an outage is the error of all calls in a request. The idempotency key of [Command.Once] is
-// that of every call, so a second call for one key counts as a repeat of the first.
+// share a request and a commit. DoAll is not a transaction. Each call succeeds or fails by itself, and the calls for one key
+// run in the order of the slice. But if a shared request times out, or its partition is unavailable or overloaded, all calls
+// in that request get that error. With [Command.Once], all calls have the same idempotency key, so a second call for one key
+// counts as a repeat of the first.
 //
-// When all have ended, DoAll calls each for one after the other, with its index and what Do would have returned. each may
-// be nil. There may be any number of calls. If ctx has no deadline, none is started after a minute.
+// When all calls have ended, DoAll passes their outcomes to the function each, in order: the call's index in calls, and what
+// Do would have returned. each may be nil. There may be any number of calls. If ctx has no deadline, the calls that have not
+// been sent within a minute fail with an error that matches context.DeadlineExceeded.
 //
 // on should be a node, a [Client] or a Leadership. Through another Caller, and in a leaderless service, each call has a request
 // of its own.

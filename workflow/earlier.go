@@ -17,13 +17,13 @@ import (
 //	workflow.Service("orders", checkout.By(onCheckout), checkout.Earlier(onCheckoutV1))
 //
 // A function fits a run if it takes the steps that the run's journal (event history) has recorded. Among the functions
-// that fit, the run continues with the one that also gives those steps their recorded arguments, or does so for the most
-// steps. Among equals, the current function comes first, and then the others in the order in which they are passed to
-// [Service], so list the newest first. The function is chosen in the same way when the run is cancelled, compensated or
-// retried.
+// that fit, the run continues with the one that also gives those steps their recorded arguments, or else with the one
+// that does so for the most steps, counted from the first. In a tie, the current function comes first, and then the others
+// in the order in which they are passed to [Service], so list the newest first. The function is chosen in the same way
+// when the run is cancelled, compensated or retried.
 //
 // The run is held (suspended) if no function fits. It is also held if a function panics while its steps still match the
-// journal: the remaining functions are then not tried.
+// journal, unless another function matches the recorded arguments better.
 //
 // Earlier does not pin runs to old code, because nothing records which function has started a run. An old run uses the
 // current function whenever that fits its steps so far. That is the case if the run has not reached the changed steps

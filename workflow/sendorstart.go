@@ -12,12 +12,14 @@ import (
 )
 
 // SendOrStart is signal-with-start. In one atomic command, it stores a signal for the open run of flow under key, and first
-// starts that run with args if there is none. An open run keeps its own arguments, whatever args are.
+// starts that run with args if there is none. If a run is open already, args is ignored.
 //
-// With Workflow.Rerun, it replaces a run that has ended, as [Workflow.Start] does. And if a run ends without having read
-// the signal, even by a cancel or a timeout, a successor starts at once with args, and gets the signal. Each signal starts
-// one successor at most, so a function that never reads it cannot loop. [Workflow.Kill] drops the signal instead, and a
-// run that is out of tries keeps it for [Workflow.Retry]. "ringcore cluster status" warns of each signal that is dropped.
+// With Workflow.Rerun, SendOrStart replaces a run that has ended, as [Workflow.Start] does. Also with Rerun, if a run ends
+// without having read the signal, even by a cancel or a timeout, a new run (its successor) starts at once and gets the
+// signal. The successor has the args that came with the oldest such signal. Each signal starts one successor at most, so
+// a function that never reads it cannot loop. A schedule's run has no successor, nor has a child that a retry of its
+// parent may need. [Workflow.Kill] drops the signal, and a run that is out of tries keeps it for [Workflow.Retry].
+// "ringcore cluster status" warns of each signal that is dropped.
 //
 // SendOrStart fails with ringcore.ErrConflict, and stores nothing, if the key has a run of another workflow, or an ended
 // run that a start would not replace. Without Rerun, that is any ended run.

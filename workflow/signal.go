@@ -35,8 +35,9 @@ type Signal[T any] struct {
 // If a handler sends the signal to a run that has failed, the signal is stored, and the run can read it after a
 // [Workflow.Retry].
 //
-// A handler's signal is delivered later, when the key may have another run. If it was sent while an earlier run of a
-// workflow with Rerun was open, it is dropped, and "ringcore cluster status" warns.
+// A handler's signal is delivered later, when the key may have another run. If the workflow has Rerun, and the run that
+// was open when the signal was sent has since been replaced or deleted, the signal is dropped, and "ringcore cluster
+// status" warns. The exception is a signal that was sent together with the next run's start.
 func (g Signal[T]) Command() typed.Command[T, struct{}] {
 	return typed.Command[T, none]{Service: g.Service, Name: g.Name, Public: g.Public, Internal: g.Internal}
 }

@@ -73,10 +73,11 @@ type Workflow[A, R any] struct {
 
 	// Timeout is how long a run may stay open before it is cancelled (the execution timeout). If zero, there is no limit.
 	//
-	// The run's deadline is stored when it starts, so neither a [Workflow.Restart] nor a deploy moves it, and it ends with
-	// the run. At the deadline the run is cancelled once, as by [Workflow.Cancel], but the interrupted wait returns
-	// [ErrTimeout]. The run then compensates as after any cancel. If its function goes on instead, it may still complete.
-	// A run that is compensating already is not interrupted, and a held (suspended) run sees its timeout when it resumes.
+	// The run's deadline is stored when it starts, so neither a [Workflow.Restart] nor a deploy moves it. It does not
+	// apply to the key's next run. At the deadline the run is cancelled once, as by [Workflow.Cancel], but the interrupted
+	// wait returns [ErrTimeout]. If the function returns that error, the run compensates as after any cancel. If it ignores
+	// the error, the run may still complete, and has no further deadline. A run that is compensating already is not
+	// interrupted, and a held (suspended) run sees its timeout when it resumes.
 	//
 	// [Workflow.Retry] refuses a run that has ended by its timeout, like any cancelled run. If a retry resumes an ended
 	// run or starts it afresh, that run gets a new deadline, a whole Timeout later.
@@ -160,7 +161,8 @@ func (f Workflow[A, R]) Start(ctx context.Context, on typed.Caller, key string, 
 // Result waits until the run under key has ended, and returns what its function has returned. It keeps waiting while
 // the cluster is unavailable, until ctx ends. An error of the function is returned as a *typed.Problem. If the key has
 // no run, Result fails with ringcore.ErrNotFound. If a start replaces the run (see Rerun) before Result has seen its
-// end, Result waits for the new run. So it does if the run has a successor (see [SendOrStart]).
+// end, Result waits for the new run. Likewise, if an unread signal of [SendOrStart] starts a successor, Result
+// waits for that run.
 func (f Workflow[A, R]) Result(ctx context.Context, on typed.Caller, key string) (R, error) {
 	var zero R
 	var last error
