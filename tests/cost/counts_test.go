@@ -49,10 +49,10 @@ var budgets = []struct {
 }
 
 // allocationSlack is in percent. The size of batches, and so the allocations, vary with the order of goroutines.
-const allocationSlack = 10
+const allocationSlack = 2
 
 // backgroundSlack is in allocations for each unit. A trial meets more or fewer heartbeats, whatever its load.
-const backgroundSlack = 4
+const backgroundSlack = 2
 
 // TestCounts is part of make bench NAME=allocations.
 func TestCounts(t *testing.T) {
@@ -61,7 +61,7 @@ func TestCounts(t *testing.T) {
 		t.Run(budget.load, func(t *testing.T) {
 			var got counts
 			got.commits, got.records = countWrites(t, budget.load)
-			got.allocations = countAllocations(t, budget.load)
+			got.allocations = countAllocations(t, budget.load, unitsOfEach(budget.allocations))
 			t.Logf("%+v", got)
 			if got.exceed(budget.counts) {
 				t.Errorf("the budget is %+v", budget.counts)
@@ -92,9 +92,18 @@ func countWrites(t *testing.T, load string) (commits, records int) {
 	return median(allCommits), median(allRecords)
 }
 
+// unitsOfEach returns how many units each caller does in a trial. Cheap ones must be many, or the cluster's own allocations
+// would hide a change of theirs.
+func unitsOfEach(allocations int) int {
+	if allocations < 200 {
+		return 16
+	}
+	return 8
+}
+
 // countAllocations returns the median of several trials, less what the cluster allocates at rest.
-func countAllocations(t *testing.T, load string) int {
-	const callers, each = 32, 4
+func countAllocations(t *testing.T, load string, each int) int {
+	const callers = 32
 	var trials []int
 	simulate(t, load, callers, nil, func(w *work) {
 		if w.load.Adds > 0 {

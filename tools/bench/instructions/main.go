@@ -51,6 +51,15 @@ func run(program string) error {
 	if err != nil {
 		return err
 	}
+	err = countAndCompare(before, program)
+	if errors.Is(err, errOver) && *against == "" && !*soft {
+		fmt.Print("\nCounting again, since a single count may be half a percent off.\n\n")
+		err = countAndCompare(before, program)
+	}
+	return err
+}
+
+func countAndCompare(before []unit, program string) error {
 	now, err := count(program, *only)
 	if err != nil {
 		return err
