@@ -69,9 +69,9 @@ func (l *Leadership) Key() []byte { return []byte(l.tenure().Key) }
 // Token is a fencing token: it is higher than that of every earlier Leadership that has owned any of the partition's keys,
 // also across moves and resizes.
 //
-// Two calls of WhileLeading for one key do not overlap in a planned change. They may after a network cut or a pause of the
-// process, since the old leader learns of its successor late. If that would do harm, send the token with each write to
-// another system. Have that system keep the highest token that it has seen for a key, and refuse writes with a lower one.
+// Two calls of WhileLeading for one key do not overlap in a planned change, if the old one returns in time. They may after a
+// network cut or a pause of the process, since the old leader learns of its successor late. If that would do harm, send the
+// token with each write to another system. Have it keep the highest token that it has seen for a key, and refuse lower ones.
 // A token needs all 64 bits, so do not store it as a floating-point number.
 func (l *Leadership) Token() uint64 { return l.tenure().Token }
 
