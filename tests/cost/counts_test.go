@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"runtime"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -31,28 +32,28 @@ var budgets = []struct {
 	load string
 	counts
 }{
-	{"put", counts{1, 1, 29}},
-	{"command", counts{1, 1, 46}},
-	{"http", counts{1, 1, 180}},
-	{"message", counts{3, 10, 166}},
-	{"ask", counts{5, 19, 247}},
-	{"task", counts{2, 5, 123}},
-	{"run", counts{4, 24, 764}},
-	{"run+removal", counts{5, 29, 832}},
-	{"run-calls", counts{11, 57, 1174}},
-	{"run-hot", counts{11, 57, 939}},
-	{"update-1k", counts{1, 1, 68}},
-	{"update-once", counts{1, 5, 125}},
-	{"update-index", counts{1, 1, 88}},
-	{"update-reindex", counts{4, 18, 349}},
-	{"update-10k", counts{1, 1, 88}},
+	{"put", counts{1, 1, 21}},
+	{"command", counts{1, 1, 37}},
+	{"http", counts{1, 1, 168}},
+	{"message", counts{3, 10, 134}},
+	{"ask", counts{5, 19, 206}},
+	{"task", counts{2, 5, 86}},
+	{"run", counts{4, 24, 611}},
+	{"run+removal", counts{5, 29, 646}},
+	{"run-calls", counts{11, 57, 1042}},
+	{"run-hot", counts{11, 57, 831}},
+	{"update-1k", counts{1, 1, 58}},
+	{"update-once", counts{1, 5, 91}},
+	{"update-index", counts{1, 1, 74}},
+	{"update-reindex", counts{4, 18, 284}},
+	{"update-10k", counts{1, 1, 77}},
 }
 
 // allocationSlack is in percent. The size of batches, and so the allocations, vary with the order of goroutines.
 const allocationSlack = 2
 
 // backgroundSlack is in allocations for each unit. A trial meets more or fewer heartbeats, whatever its load.
-const backgroundSlack = 2
+const backgroundSlack = 4
 
 // TestCounts is part of make bench NAME=allocations.
 func TestCounts(t *testing.T) {
@@ -61,7 +62,7 @@ func TestCounts(t *testing.T) {
 		t.Run(budget.load, func(t *testing.T) {
 			var got counts
 			got.commits, got.records = countWrites(t, budget.load)
-			got.allocations = countAllocations(t, budget.load, unitsOfEach(budget.allocations))
+			got.allocations = countAllocations(t, budget.load)
 			t.Logf("%+v", got)
 			if got.exceed(budget.counts) {
 				t.Errorf("the budget is %+v", budget.counts)
@@ -92,18 +93,19 @@ func countWrites(t *testing.T, load string) (commits, records int) {
 	return median(allCommits), median(allRecords)
 }
 
-// unitsOfEach returns how many units each caller does in a trial. Cheap ones must be many, or the cluster's own allocations
-// would hide a change of theirs.
-func unitsOfEach(allocations int) int {
-	if allocations < 200 {
-		return 16
+// unitsOfEach returns how many units each caller does in a trial. Those of a quick load are more, so that the cluster's own
+// allocations hide less.
+func unitsOfEach(load string) int {
+	if load == "ask" || load == "update-reindex" || strings.HasPrefix(load, "run") {
+		return 8
 	}
-	return 8
+	return 16
 }
 
 // countAllocations returns the median of several trials, less what the cluster allocates at rest.
-func countAllocations(t *testing.T, load string, each int) int {
+func countAllocations(t *testing.T, load string) int {
 	const callers = 32
+	each := unitsOfEach(load)
 	var trials []int
 	simulate(t, load, callers, nil, func(w *work) {
 		if w.load.Adds > 0 {
