@@ -46,8 +46,10 @@ func (r *run) backUpTwice() {
 // wantRestored restores the last backup into a new cluster. The load has stopped.
 func (r *run) wantRestored() {
 	if len(r.backups) > 0 {
+		emptyClusters.Add(1)
 		b, n := r.backups[len(r.backups)-1], r.c.Join(testcluster.Alone)
 		r.c.Must(r.c.TryRestore(n, b.dir))
+		emptyClusters.Add(-1)
 		r.load.CheckRestored(b.began, b.ended, n)
 		r.wantBallast(n, b.ballast)
 	}

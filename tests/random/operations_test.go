@@ -99,7 +99,9 @@ func describe(req admin.ChangeRequest) string {
 
 // stageJoin starts a node whose join waits in the plan.
 func (r *run) stageJoin(opts ...testcluster.Option) *node.Node {
+	emptyClusters.Add(1)
 	n := r.c.StageJoin(r.running(), opts...)
+	emptyClusters.Add(-1)
 	r.members = append(r.members, n)
 	r.awaitPlan()
 	return n

@@ -39,6 +39,10 @@ var (
 
 	lastWatchman atomic.Int64
 	onWatch      sync.Map // the context of each call that runs, by Serial
+
+	// emptyClusters counts the nodes that are a cluster of their own, and must stay empty for a join or a restore. A watchman
+	// cannot tell in which cluster it runs, so none signs meanwhile.
+	emptyClusters atomic.Int64
 )
 
 type watchman struct{ typed.Methods }
@@ -78,7 +82,11 @@ func (watchman) WhileLeading(ctx context.Context, lead *ringcore.Leadership) err
 	}
 	onWatch.Store(own.Serial, ctx)
 	defer onWatch.Delete(own.Serial)
-	for signed := false; !signed && system.Sleep(ctx, 100*time.Millisecond); {
+	signed := false
+	for !signed && system.Sleep(ctx, 100*time.Millisecond) {
+		if emptyClusters.Load() > 0 {
+			continue
+		}
 		signed = true
 		sign.DoAll(ctx, lead, calls, func(_ int, _ none, err error) { signed = signed && err == nil })
 	}
@@ -86,7 +94,7 @@ func (watchman) WhileLeading(ctx context.Context, lead *ringcore.Leadership) err
 	switch {
 	case mistake < 8 && ctx.Err() == nil:
 		time.Sleep(watchmanHangs)
-	case mistake < 15:
+	case mistake < 15 && signed:
 		time.Sleep(2 * time.Second)
 		sign.DoAll(context.WithoutCancel(ctx), lead, calls, nil)
 	}
