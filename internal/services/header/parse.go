@@ -17,11 +17,11 @@ func Parse(body []byte, accepted Marks) (h Header, rest []byte) {
 		if !hasMarker(body, markers[i]) {
 			continue
 		}
-		rest, ok := h.add(mark, body[len(markers[i]):])
+		longer, rest, ok := h.with(mark, body[len(markers[i]):])
 		if !ok {
 			break
 		}
-		body = rest
+		h, body = longer, rest
 		if Coverage.Has(mark) {
 			left &^= Coverage
 		}
@@ -37,10 +37,9 @@ func hasMarker(body []byte, marker string) bool {
 	return len(body) >= len(marker) && body[0] == marker[0] && string(body[:len(marker)]) == marker
 }
 
-// add gives h one more mark, whose fields b begins with, and returns the bytes after those. If they are malformed, h stays
-// as it is.
-func (h *Header) add(mark Marks, b []byte) (rest []byte, ok bool) {
-	before := *h
+// with returns h with one more mark, whose fields b begins with, and the bytes after those. With a pointer receiver, the
+// compiler would move every parsed body to the heap.
+func (h Header) with(mark Marks, b []byte) (_ Header, rest []byte, ok bool) {
 	h.Marks |= mark
 	switch mark {
 	case EndUser:
@@ -60,10 +59,7 @@ func (h *Header) add(mark Marks, b []byte) (rest []byte, ok bool) {
 	default:
 		rest, ok = b, true
 	}
-	if !ok {
-		*h = before
-	}
-	return rest, ok
+	return h, rest, ok
 }
 
 // markerOf returns the bytes that begin one mark.
