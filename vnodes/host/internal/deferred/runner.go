@@ -171,6 +171,9 @@ func (r *runner) trustsLeader() bool {
 	if r.standing != following || r.needsSearch || r.needsRecount || log == nil || !log.HeardWithin(recheck) {
 		return false
 	}
+	if r.untilTimers(r.Now()) < -trustTime { // status would report it as overdue, perhaps long after it has run
+		return false
+	}
 	if r.trustedSince.IsZero() {
 		r.trustedSince = time.Now()
 	}
