@@ -22,12 +22,14 @@ const (
 	maxTries        = 12 // attempts at one partition without a single new key
 )
 
-// The arguments and results of a coverage query.
-type (
-	CoverOptions = covering.CoverOptions
-	CoverItem    = covering.CoverItem
-	CoverResult  = covering.CoverResult
-)
+// CoverOptions are the arguments of a coverage query.
+type CoverOptions = covering.CoverOptions
+
+// CoverItem is one item that it finds.
+type CoverItem = covering.CoverItem
+
+// CoverResult says what it has seen.
+type CoverResult = covering.CoverResult
 
 // FrameStream is one bulk conversation with a peer. It belongs to one goroutine,
 // but for Close, which may come from any and makes the other calls fail.

@@ -38,7 +38,7 @@ func count(program, only string) ([]unit, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer os.RemoveAll(dir)
+	defer func() { _ = os.RemoveAll(dir) }()
 	cmd := exec.Command("valgrind", "--quiet", "--tool=cachegrind", "--cache-sim=no", "--cachegrind-out-file="+filepath.Join(dir, "%p"),
 		program, "-only", only)
 	// One processor and no collector, so that the real clock decides as little as possible. Valgrind mishandles the signals
