@@ -17,7 +17,7 @@ import (
 //	unit put 47881 127864
 //	973 vnodes/host/internal/exact.(*logStore).encode
 
-// leastShare is the share of a unit from which a function is listed. A smaller one seems new in a comparison.
+// leastShare is the share of a unit from which a function is listed.
 const leastShare = 0.001
 
 // baselineCounts is how many counts a baseline is the mean of, so that it adds little noise to a comparison.

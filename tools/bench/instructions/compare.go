@@ -45,6 +45,10 @@ func percent(before, now float64) float64 { return 100 * (now/before - 1) }
 
 func printChanges(w io.Writer, before, now unit) {
 	changes := now.functions.minus(before.functions)
+	maps.DeleteFunc(changes, func(function string, change float64) bool {
+		_, listed := before.functions[function]
+		return !listed && change < 2*leastShare*now.own // it may only have been too small for the baseline
+	})
 	fmt.Fprintf(w, "\n%s:\n", now.name)
 	functions := largestFirst(changes)
 	for _, function := range functions[:min(len(functions), shownFunctions)] {

@@ -28,6 +28,9 @@ const (
 	partitions = 8
 	callers    = 8
 
+	// startGrid is longer than a cluster takes to form. The virtual clock begins at a multiple of it.
+	startGrid = 3 * time.Second
+
 	// runPace gives each partition as many runs a second as on real nodes with 64 partitions and 64 callers. Most commits
 	// are then alone in their partition, and the work by the clock has its real share.
 	runPace = 50 * time.Millisecond
@@ -96,6 +99,9 @@ func measureAll(t *testing.T, loads []load) {
 	cfg := node.Config{Partitions: partitions, Services: units.Services()}
 	testcluster.Simulate(t, 3, cfg, func(t *testing.T, c *testcluster.Cluster) {
 		driver := units.Driver{Client: c.Client(client.Config{})}
+		// A cluster takes a random time to form. The loads must meet its ticks at the same moments in each count, since a
+		// partition gets its spare follower at a tick. Otherwise short loads differ by 2 %.
+		time.Sleep(time.Until(time.Now().Truncate(startGrid).Add(startGrid)))
 		added := 0
 		for _, l := range loads {
 			work := driver.Load(l.name, callers)
