@@ -31,7 +31,8 @@ func readBaseline(path string) (all []unit, _ error) {
 		return nil, err
 	}
 	head, rest, _ := strings.Cut(string(text), "\n")
-	if head = strings.TrimSpace(head); head != compiler() {
+	head = strings.TrimSpace(head)
+	if head != compiler() {
 		return nil, fmt.Errorf("the baseline is from %s, and this is %s: compare with a commit instead, by FROM=", head, compiler())
 	}
 	for line := range strings.Lines(rest) {

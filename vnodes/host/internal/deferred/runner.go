@@ -150,7 +150,8 @@ func (r *runner) run() {
 
 // untilAdvance returns how long the runner is to sleep. polls says that it is a follower which only waits for its next check.
 func (r *runner) untilAdvance() (wait time.Duration, polls bool) {
-	if wait = time.Until(r.notBefore); wait > 0 {
+	wait = time.Until(r.notBefore)
+	if wait > 0 {
 		return wait, r.standing == following && wait <= recheck
 	}
 	wait = r.untilDue()
