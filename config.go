@@ -169,8 +169,8 @@ type Config struct {
 	OneMachine bool
 }
 
-// Capability is a versioned feature whose support differs between releases; see
-// Config.Capabilities. See [metadata.Capability].
+// Capability is a versioned feature whose support differs between releases; see Config.Capabilities. It has the fields
+// Name, Oldest, Newest and Lasting, and the method Check. See [metadata.Capability].
 type Capability = metadata.Capability
 
 // ErrExposed means that the node is configured to listen on an address that other machines can reach, but without TLS.

@@ -27,6 +27,9 @@
 // Of this package, most programs need only [Config], [Service], [Tx] and [Errorf]. To run a [Node], one member of a
 // cluster, inside an existing program, call [Open].
 //
+// Many types here are aliases, under which godoc shows no methods. So the comment of each names its fields and methods, and
+// links to their documentation. Those of [Tx] are at [vnodes.Tx].
+//
 // # Replication
 //
 // By default a service is exact (strongly consistent): the leader of each partition runs its commands one at a

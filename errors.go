@@ -2,8 +2,9 @@ package ringcore
 
 import "github.com/ringcore/ringcore/dataplane/wire"
 
-// Code is the result of a request. The wire protocol, HTTP problem documents and [Error] use the
-// same codes. docs/reference/errors.md explains each code and how to handle it. See [wire.Code].
+// Code is the result of a request. The wire protocol, HTTP problem documents and [Error] use the same codes.
+// docs/reference/errors.md explains each code and how to handle it. Its methods are String, HTTPStatus and Transient. See
+// [wire.Code].
 type Code = wire.Code
 
 // Codes that a vnode may return; see [Errorf]. The other codes are reserved for the toolkit.

@@ -8,15 +8,16 @@ import (
 
 // Types for connecting a tracing system. For OpenTelemetry, use package admin/ringcoreotel instead.
 type (
-	// Tracer receives the spans of traced requests; see Config.Tracer. See [wire.Tracer].
+	// Tracer receives the spans of traced requests; see Config.Tracer. Its method is Start. See [wire.Tracer].
 	Tracer = wire.Tracer
-	// Span is one timed operation in a trace. See [wire.Span].
+	// Span is one timed operation in a trace. Its methods are Trace and End. See [wire.Span].
 	Span = wire.Span
-	// SpanInfo holds the attributes of a span. See [wire.SpanInfo].
+	// SpanInfo holds the attributes of a span. Its fields are Kind, Service, Partition and Peer. See [wire.SpanInfo].
 	SpanInfo = wire.SpanInfo
 	// SpanKind distinguishes client, server and internal spans.
 	SpanKind = wire.SpanKind
-	// Trace identifies a span, as in W3C Trace Context. See [wire.Trace].
+	// Trace identifies a span, as in W3C Trace Context. It has the fields ID, Span, Flags and State, and the methods Sampled,
+	// String and WithState. See [wire.Trace].
 	Trace = wire.Trace
 )
 

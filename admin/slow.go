@@ -10,7 +10,7 @@ type SlowView struct {
 	Help    string `json:"help"`    // what the cluster does about it and what to do, in clauses as in WaitView
 }
 
-// slowCauses are those of the live members that are slow.
+// slowCauses returns a cause for each live member that is slow.
 func (s *StatusView) slowCauses() (causes []Cause) {
 	for _, m := range s.Members {
 		if m.Slow != nil && m.Up {

@@ -63,7 +63,7 @@ type StandbyView struct {
 	// promotion has those that the standby lacked.
 	Lacks []LackingService `json:"lacks,omitempty"`
 
-	// These are for the importer.
+	// Partial and the next two fields tell the importer which services to send.
 	Partial bool             `json:"partial,omitempty"` // the standby can go on without a service
 	Skipped []SkippedService `json:"skipped,omitempty"` // the services whose records are not to be sent
 	Due     []string         `json:"due,omitempty"`     // those of them that it can catch up with now

@@ -9,7 +9,7 @@ import (
 
 // The client's waits for nodes follow its measured round trips, and the progress of bytes.
 
-// timeout is that of a request that names none.
+// timeout returns the time allowed to a request that names none.
 func (c *Client) timeout() time.Duration {
 	if c.ownTimeout {
 		return c.cfg.Timeout

@@ -30,8 +30,8 @@ type Capability struct {
 	Lasting bool
 }
 
-// MetadataCapability is that of this package: its versions are those of Command and of
-// State.Format. It is in use from the first command of a version on.
+// MetadataCapability is this package's capability. Its versions are the versions of Command and of State.Format. It is in
+// use from the first command of a version on.
 const MetadataCapability = "metadata"
 
 // Metadata is this package's own capability. A member that does not name it is of the

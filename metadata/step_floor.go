@@ -143,8 +143,8 @@ func (s *State) allAsked(asked []ring.NodeID) error {
 	return nil
 }
 
-// mayRise reports whether the partition's replicas are those of the rise's gen, all
-// complete, and none of them is changing.
+// mayRise reports whether the partition still has the replicas that it had at the rise's gen, all are complete, and none of
+// them is changing.
 func (s *State) mayRise(r *FloorRise) bool {
 	if int(r.Partition) >= s.Ring.Q() || s.Ring.Gen(r.Partition) != r.Gen {
 		return false

@@ -44,7 +44,7 @@ type Segment struct {
 	Idle     bool      `json:"idle,omitempty"`     // nobody wrote at that time, so the next segment may be a heartbeat
 }
 
-// Whole reports whether the imported records are those of one segment.
+// Whole reports whether the imported records show the state at the end of one segment, with no later segment half applied.
 func (s *Standby) Whole() bool { return s.Applied.Number >= s.Begun && s.Applied.Writer != "" }
 
 // StandbyChange is the argument of the commands below, each of which uses some of its fields.

@@ -159,7 +159,8 @@ func (r *request) decodeLeniently() (reflect.Value, error) {
 	return r.takes.decode(JSON{}, r.args)
 }
 
-// wasEncodedAs reports whether sum is that of the arguments as this release encodes them, or one with fewer fields.
+// wasEncodedAs reports whether sum is the hash of the arguments as this release encodes them, or as one with fewer fields
+// did.
 func (f *Method) wasEncodedAs(value reflect.Value, sum idempotency.Hash) bool {
 	args, err := f.takes.codec.Marshal(value.Interface())
 	if err != nil {

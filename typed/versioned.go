@@ -175,7 +175,7 @@ func (s storing) noteUpgraded(tx *ringcore.Tx, at location, value []byte) {
 	}
 }
 
-// version is that of the values which s writes.
+// version returns the version of the values which s writes.
 func (s storing) version() int {
 	if c, ok := s.codec.(*jsoncodec.Versioned); ok {
 		return c.Version

@@ -53,7 +53,7 @@ func (s *service) checkFit(r *replay.Replay, report *txstate.RunCheck) error {
 	return nil
 }
 
-// checkEnded is for a run that has ended. One that a retry may resume still needs its function.
+// checkEnded checks a run that has ended against this release. A run that a retry may resume still needs its function.
 func (s *service) checkEnded(t *turn, report *txstate.RunCheck) error {
 	d := s.workflows[t.Header.Workflow]
 	if d == nil {

@@ -86,7 +86,7 @@ func (s *service) onForget(tx *ringcore.Tx, _ none) (none, error) {
 
 func (t *turn) keptUntil() time.Time { return record.TimeOf(t.Header.Ended).Add(t.keep()) }
 
-// keepLonger is for a run whose time a release has raised, as during a long outage.
+// keepLonger puts off the deletion of an ended run whose retention period a new release has raised, as during a long outage.
 func (t *turn) keepLonger() {
 	event.SetTimer(t.Tx, event.Forget(t.service.name), t.keptUntil().Sub(t.Tx.Now()))
 	if !t.Header.Exhausted {

@@ -27,7 +27,8 @@ func (s *service) dropsLateSignals(workflow string) bool {
 	return d != nil && d.rerun && len(s.signals) > 0
 }
 
-// rememberJoin is for a start that joins a run which another has begun. A caller's start has no seed that could come again.
+// rememberJoin notes that a deferred start has joined a run which another start has begun. A caller's start is not noted,
+// since it has no seed that could come again.
 func (t *turn) rememberJoin(o record.Origin) {
 	if t.service.workflows[o.Workflow].rerun && t.Tx.Deferred() && !t.Header.State.Ended() {
 		t.Header.NoteJoin(o.Seed)

@@ -28,7 +28,7 @@ func (v review) heldMarkLasts() time.Duration {
 	return day
 }
 
-// reportHeld is for a run that is held, and will be tried again after pause.
+// reportHeld marks a held run for the operator, and warns of it. The run will be tried again after pause.
 func (v review) reportHeld(pause time.Duration) {
 	method := v.replay.Diagnosis().ExhaustedInUndo()
 	v.Tx.MarkRun(v.Header.Workflow, string(record.Held), method, v.Tx.Now().Add(v.heldMarkLasts()))
@@ -50,8 +50,8 @@ func (v review) noteExhausted() {
 	}
 }
 
-// warnOfUnreadFailures is for a function that has ended. If it has failed, a step forward counts only if that has run out
-// of tries, and the run raises no alert.
+// warnOfUnreadFailures warns of failed steps whose error the ended function has never read. If the function has failed, a
+// step outside its Undo functions counts only if it has run out of tries, and the run raises no alert.
 func (v review) warnOfUnreadFailures() {
 	for _, s := range v.replay.Steps {
 		if s.Progress != record.StepFailed || s.Seen.Read {
@@ -63,7 +63,8 @@ func (v review) warnOfUnreadFailures() {
 	}
 }
 
-// warnOfFailedCleanUp is for a function that has ended. It looks at the steps that undo, or follow a cancel.
+// warnOfFailedCleanUp warns if the ended function has ignored that a step ran out of tries, in an Undo function or after a
+// cancel.
 func (v review) warnOfFailedCleanUp() {
 	for _, g := range v.replay.Sightings.All {
 		followsCancel := v.replay.FollowsCancel(g.Step) && v.replay.Exhausted == nil
@@ -82,8 +83,8 @@ func (v review) warnOfUnnoticedFailures() {
 	}
 }
 
-// warnOfExhaustedItems is for a function that has ended. Each returns no error for those, so it may not have seen them.
-// If the run itself has run out of tries, only the steps that undo count.
+// warnOfExhaustedItems warns if the function has ended after items of a batch ran out of tries. Each returns no error for
+// those, so the function may not have seen them. If the run itself has run out of tries, only the steps that undo count.
 func (v review) warnOfExhaustedItems(failure error) {
 	const remedy = "A task with Retry: typed.Retry{For: typed.Forever} waits out an outage instead"
 	steps := v.replay.Steps
@@ -101,21 +102,23 @@ func (v review) warnOfExhaustedItems(failure error) {
 	}
 }
 
-// warnOfDormantSteps is for a function that has ended. It may have relied on a step for which it never waits.
+// warnOfDormantSteps warns if the ended function has a step that its retry did not repeat. The function may have relied on
+// that step without waiting for it.
 func (v review) warnOfDormantSteps() {
 	if i := slices.IndexFunc(v.replay.Steps, v.replay.IsDormant); i >= 0 {
 		v.Store.Notice(record.DoubtfulRun, "dormant", "has not repeated %v in its retry, since it had stopped waiting for that step: check whether its work is still needed", v.replay.Steps[i])
 	}
 }
 
-// warnOfMissedChild is for a function that has ended. A child whose key has changed could not be asked again.
+// warnOfMissedChild warns if the ended function could not ask a child again, because the child's key has changed.
 func (v review) warnOfMissedChild() {
 	if doubt := recovery.Of(v.replay).DoubtOfMissedChild(); doubt != "" && v.replay.Exhausted == nil {
 		v.Store.Notice(record.DoubtfulRun, "missed child", "%s: check that its work was not done twice or in vain, and free it", doubt)
 	}
 }
 
-// stopBatchIfCanceled is for a run that is held, and whose function therefore cannot see its cancel.
+// stopBatchIfCanceled cancels the batches of a held run that has a cancel pending. The function of a held run cannot see
+// that cancel.
 func (v review) stopBatchIfCanceled() {
 	if !v.Header.CancelPending() || v.Header.Course.UndoFrom != nil {
 		return

@@ -14,7 +14,7 @@ import (
 // or after its failure. Older releases find no step with such a tag, and drop the answer.
 const riskySuffix = ".risky"
 
-// riskOfReplacing is for a child that is outdated by o.
+// riskOfReplacing returns why it is unsafe to replace this child by the start o, which outdates it; "" if it is safe.
 func (rt retrier) riskOfReplacing(o record.Origin) string {
 	if !o.Bulk && !recovery.Of(rt.turn.load()).HasOpenSteps() {
 		return ""
@@ -36,7 +36,8 @@ func (rt retrier) tellOfRisk(p record.Parent) {
 	event.AnswerStep(rt.Tx, &p, nil, nil)
 }
 
-// warnFormerParents is for a failed child that somebody retries, cancels or frees. What it has told them no longer holds.
+// warnFormerParents tells the former parents of a failed child that somebody retries, cancels or frees it. The outcome that
+// it has reported to them no longer holds.
 func (rt retrier) warnFormerParents() {
 	for _, p := range rt.Header.FormerParents {
 		if rt.Tx.CheckSend(p.Service) == nil {

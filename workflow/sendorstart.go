@@ -120,7 +120,8 @@ func (s *service) admitSignal(tx *ringcore.Tx, name string, value json.RawMessag
 	return record.Signal{Name: name, Value: value}, err
 }
 
-// findSuccessor is for a run that has just ended. It returns nil unless an unread signal is to start the key's next run.
+// findSuccessor returns the start of the key's next run, if the run that has just ended leaves an unread signal that asks
+// for one. Otherwise it returns nil.
 func (t *turn) findSuccessor() *record.Successor {
 	if !t.Store.MayHave(record.StoredSignals) || t.Header.State == record.Killed || !t.service.reruns(t.Tx, t.Header.Workflow) {
 		return nil

@@ -103,7 +103,7 @@ func (d *definition) functionIn(s *service) replay.Function {
 	}
 }
 
-// commonMethods are those of every service of workflows. Their names are stored in pending calls.
+// commonMethods returns the methods that every service of workflows has. Their names are stored in pending calls.
 func (s *service) commonMethods() typed.Methods {
 	return typed.Methods{
 		event.Answer[json.RawMessage](s.name).By(s.onAnswer),

@@ -121,7 +121,7 @@ func (s *service) signal(tx *ringcore.Tx, g record.Signal) error {
 	return t.takeSignal(g)
 }
 
-// dropSignal is for a signal whose run is gone. A sender that waits for a reply gets an error.
+// dropSignal warns of a signal whose run is gone. A sender that waits for a reply gets an error.
 func dropSignal(tx *ringcore.Tx, name string) error {
 	text := fmt.Sprintf("a signal %q was dropped, since it was sent to an earlier run of its key, and has arrived after that run was gone", name)
 	tx.Warn(ringcore.Warning{Kind: record.StraySignal, Subject: name + " late", Text: text + ". If it also holds for the next run, send it again"})

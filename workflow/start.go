@@ -39,7 +39,7 @@ func (s *service) start(tx *ringcore.Tx, o record.Origin, waiter *record.Parent)
 	return t.join(o, waiter)
 }
 
-// seedOfStart is for a run that gets no seed from a parent.
+// seedOfStart returns the seed of a run that gets none from a parent.
 func (s *service) seedOfStart(tx *ringcore.Tx, workflow string) string {
 	return cmp.Or(s.schedules.Seed(tx, workflow), record.NewSeed(tx))
 }
@@ -223,8 +223,8 @@ func (t *turn) warnOfJoin(waiter *record.Parent) {
 	}
 }
 
-// warnOfRestoredParent is for a start that a restore has brought back. The keys that this run has called may have gone
-// back with the parent.
+// warnOfRestoredParent warns if a restore has brought back the start of a run that has called other keys. Those keys may
+// have been set back with the parent.
 func (t *turn) warnOfRestoredParent(first record.Origin, waiter *record.Parent) {
 	reachesOtherKey := func(s *record.Step) bool { return s.Kind == record.CallStep || s.Kind == record.ChildStep }
 	restarted := first.Latest != nil // its earlier steps are unknown

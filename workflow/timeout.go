@@ -18,7 +18,8 @@ import (
 // timeoutPause is how long a late run that cannot take a cancel yet is left alone.
 const timeoutPause = time.Minute
 
-// setDeadline is for a run that begins, or goes on after its end. A caller's start has checked the capability.
+// setDeadline starts the workflow's Timeout, when a run begins or goes on after its end. A caller's start has checked the
+// capability.
 func (t *turn) setDeadline() {
 	d := t.service.workflows[t.Header.Workflow]
 	if d == nil || d.timeout <= 0 || t.Tx.Capability(record.TimeoutCapability) == 0 {

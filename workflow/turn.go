@@ -231,7 +231,7 @@ func (t *turn) unmarkIfHeld() {
 	}
 }
 
-// countEnd is for a run that has just ended.
+// countEnd counts a run that has just ended in the metrics, by its outcome.
 func (t *turn) countEnd() {
 	outcome := string(t.Header.State)
 	if t.Header.Exhausted {

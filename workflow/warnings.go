@@ -11,8 +11,8 @@ import (
 	"github.com/ringcore/ringcore/workflow/internal/replay"
 )
 
-// warnIfUnnoticed is for a step whose outcome the function has not read. A wait for a timer, a signal or a child may last
-// for days, and may depend on that step's work.
+// warnIfUnnoticed warns if a step has run out of tries while the function waits for something else. A wait for a timer, a
+// signal or a child may last for days, and may depend on that step's work.
 func (t *turn) warnIfUnnoticed(s *record.Step) {
 	mayLast := func(i int) bool {
 		awaited := t.Store.LoadStep(i)
@@ -24,7 +24,7 @@ func (t *turn) warnIfUnnoticed(s *record.Step) {
 	}
 }
 
-// warnOfUnreadSignals is for a run that has ended.
+// warnOfUnreadSignals warns of the signals that an ended run has not read.
 func (t *turn) warnOfUnreadSignals() {
 	if !t.Store.MayHave(record.StoredSignals) {
 		return
@@ -55,8 +55,9 @@ func (t *turn) warnOfLateGoroutine() {
 	}
 }
 
-// warnIfOvertaken is for an outcome whose delivery has failed before. The journal does not say which steps are in a
-// race, so any timer or First counts that has ended while the step was open. So does a Restart, which leaves no journal.
+// warnIfOvertaken warns if the run has gone on while a step's outcome could not be delivered. The journal does not say which
+// steps are in a race, so any timer or First counts that has ended while the step was open. So does a Restart, which leaves
+// no journal.
 func (t *turn) warnIfOvertaken(run string, index int) {
 	if run == t.Header.ID && !t.overtaken(index) {
 		return

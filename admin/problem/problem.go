@@ -14,7 +14,7 @@ import (
 	"github.com/ringcore/ringcore/internal/platform/fact"
 )
 
-// ContentType is that of every problem document.
+// ContentType is the media type of every problem document.
 const ContentType = "application/problem+json"
 
 // Problem is an error document. Code is stable and made for machines; Detail and

@@ -92,7 +92,7 @@ func CheckAddr(addr string) error {
 	case host == "":
 		return fmt.Errorf("address %q names no host: must be host:port, as 127.0.0.1%s", addr, addr)
 	case port == 0:
-		return fmt.Errorf("address %q: port 0 is nobody's: write the port that the node listens on", addr)
+		return fmt.Errorf("address %q: port 0 cannot be dialled: write the port that the node listens on", addr)
 	}
 	return nil
 }
@@ -160,7 +160,7 @@ func splitAddr(addr string) (host string, port int, err error) {
 	return host, port, nil
 }
 
-// hostName is that of RFC 1123, with the underscores that some networks have.
+// hostName matches a host name of RFC 1123, with the underscores that some networks have.
 var hostName = regexp.MustCompile(`^([A-Za-z0-9_]([A-Za-z0-9_-]{0,61}[A-Za-z0-9_])?\.)*[A-Za-z0-9_]([A-Za-z0-9_-]{0,61}[A-Za-z0-9_])?\.?$`)
 
 // onlyDigits matches hosts that are valid only as IPv4 addresses.

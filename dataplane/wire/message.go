@@ -65,7 +65,7 @@ type Hello struct {
 	Versions  [2]int   `json:"versions"`             // lowest and highest protocol version spoken
 	Caps      []string `json:"caps,omitempty"`
 	Sent      uint32   `json:"sent,omitempty"` // as in the headers of the requests that follow
-	// Generation is that of the speaking node's metadata.
+	// Generation is the generation of the speaking node's metadata.
 	Generation Generation `json:"generation,omitzero"`
 	// Token authenticates a client.
 	Token string `json:"token,omitempty"`

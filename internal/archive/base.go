@@ -59,7 +59,7 @@ func baseBegun(file string) (after uint64) {
 
 func (a *Archive) bases() store.Folder { return a.folder.At("base") }
 
-// partFile is that of part n, counted from 1.
+// partFile returns the file of part n, counted from 1.
 func (a *Archive) partFile(b *Base, n int) file {
 	return file{folder: a.bases().At(b.Name), name: partName(n), zstd: a.zstd, archive: a.ID, base: b.Name, number: uint64(n)}
 }

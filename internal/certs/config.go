@@ -158,8 +158,8 @@ type Expiry struct {
 	Soon bool // it is time to renew it
 }
 
-// Expiries are those of the node's certificate and of the authority that signed it. Soon is
-// within 30 days and within the last quarter of the lifetime: automatic issuers renew before that.
+// Expiries returns when the node's certificate expires, and the authority that signed it. Soon is within 30 days and within
+// the last quarter of the lifetime: automatic issuers renew before that.
 func (n *Node) Expiries(now time.Time) []Expiry {
 	l := n.current.Load()
 	signers := l.chain[min(1, len(l.chain)-1):]
@@ -254,7 +254,7 @@ func ClientConfig(dir string) (*tls.Config, error) {
 	return cfg, nil
 }
 
-// ClientExpiry is that of the client certificate in dir; zero if there is none.
+// ClientExpiry returns when the client certificate in dir expires; zero if there is none.
 func ClientExpiry(dir string, now time.Time) Expiry {
 	name := pairName(dir, ClientName)
 	_, chain, err := readPair(dir, name)

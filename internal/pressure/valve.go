@@ -95,7 +95,7 @@ func (v *Valve) Tick() {
 // Press notes that this disk limits writes.
 func (v *Valve) Press() { v.pressed.Store(pressedTicks) }
 
-// size is that of the memtables, as a multiple of their limit.
+// size returns the size of the memtables, as a multiple of their limit.
 func (v *Valve) size() float64 {
 	if v.used == nil || v.failing.Load() {
 		return 0

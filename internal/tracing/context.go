@@ -25,7 +25,8 @@ func IsCarrier(t wire.Tracer) bool {
 // Suppress returns a context whose calls begin no traces, as for a node's housekeeping. Their parent is the zero Trace.
 func Suppress(ctx context.Context) context.Context { return withTrace(ctx, new(wire.Trace)) }
 
-// Suppressed reports whether parent is that of Suppress, which older clients also send for a span that is not sampled.
+// Suppressed reports whether parent is the value that Suppress sets. Older clients also send it for a span that is not
+// sampled.
 func Suppressed(parent *wire.Trace) bool { return parent != nil && *parent == wire.Trace{} }
 
 // Parent returns the parent of a call: that of ringcore.WithTrace, else the span of t's library, else nil.

@@ -32,9 +32,9 @@ func (b *board) share() {
 	}
 }
 
-// tightZones are those of the free zones whose share is surely at a bound, with
-// that bound in places. When what lies above the upper bounds outweighs what lies
-// below the lower ones, the others' shares can only grow: the upper bounds are final; else the lower.
+// tightZones returns the free zones whose share is surely at a bound, with that bound in places. When what lies above the
+// upper bounds outweighs what lies below the lower ones, the others' shares can only grow, so the upper bounds are final.
+// Otherwise the lower bounds are.
 func (b *board) tightZones(free []int) map[int]int64 {
 	upper, lower := make(map[int]int64), make(map[int]int64)
 	var over, under int64

@@ -14,7 +14,8 @@ import (
 )
 
 // go doc shows neither the fields nor the methods of an alias. So the comment of a public alias links to the definition
-// if that has any. If the definition is internal, or lies behind another alias, the comment also names all its members.
+// if that has any. The comment also names all its members if the definition is internal or lies behind another alias, and
+// in the root package, where a newcomer begins.
 func TestAliasesLeadToTheirMembers(t *testing.T) {
 	s := sources{t: t, packages: make(map[string]map[string]*declaration)}
 	checked := 0
@@ -41,7 +42,7 @@ func (s sources) checkAlias(alias, target *declaration) {
 	if (hidden || len(definition.members()) > 0) && !strings.Contains(alias.Doc, link) {
 		s.t.Errorf("%s: the comment of %s lacks the link %s", alias.dir, alias.Name, link)
 	}
-	if !hidden {
+	if !hidden && alias.dir != "." {
 		return
 	}
 	words := regexp.MustCompile(`\w+`).FindAllString(alias.Doc, -1)

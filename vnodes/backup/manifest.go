@@ -115,7 +115,7 @@ const (
 
 func partName(service string, p int) string { return fmt.Sprintf("%s/%04d.zst", service, p) }
 
-// files are those of which m says that they are there, but for the sums.
+// files returns the files that m says are there, except for the sums.
 func (m *Manifest) files() []string {
 	names := []string{manifestName}
 	for _, s := range m.Services {

@@ -173,7 +173,7 @@ func (m *Manager) resumeFiles() error {
 	return nil
 }
 
-// Parts is for the tests of the packages under internal. It is no part of the API.
+// Parts gives the tests of the packages under internal access to the manager's parts. It is no part of the API.
 func (m *Manager) Parts() (*slot.Table, *hints.Part, *repair.Part) { return m.slots, m.hints, m.repair }
 
 // Freeze turns the refusal of commands and effects on or off, and returns when those admitted

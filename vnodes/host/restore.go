@@ -28,7 +28,7 @@ type CallOutlook = calls.Outlook
 // CallCensus counts such records.
 type CallCensus = calls.Census
 
-// IsCall reports whether key is that of a timer, a message or a task.
+// IsCall reports whether key belongs to a timer, a message or a task.
 func IsCall(key []byte) bool { return hidden.IsCall(key) }
 
 // MessageTarget returns the wire.ServiceID of the service that a record's message is for; false for other records.
@@ -54,7 +54,7 @@ func PlacedByKey(key []byte, p ring.Partition, q int) bool {
 	return hidden.Is(key) || addressedTo("", key, p, q)
 }
 
-// IsHidden reports whether key is that of a record which the toolkit keeps for a map or a deferred call.
+// IsHidden reports whether key belongs to a record which the toolkit keeps for a map or a deferred call.
 func IsHidden(key []byte) bool { return hidden.Is(key) }
 
 // PlaceHidden returns the partition and key in a ring of q partitions of a hidden record, or its tombstone, that lies in

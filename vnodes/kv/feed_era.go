@@ -8,7 +8,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
-// forcedEra is that of the partition's last forced change; see package feedera.
+// forcedEra returns the era of the partition's last forced change; see package feedera.
 func (v vnode) forcedEra() ring.Gen {
 	if r := v.ring(); int(v.partition) < r.Q() {
 		return r.Assignments[v.partition].Forced

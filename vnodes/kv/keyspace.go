@@ -110,8 +110,8 @@ func (v vnode) evaluate(tx reader, p *codec.Program) (engine.Result, error) {
 	return res, err
 }
 
-// errRegroup is for a Transact that has grouped its keys before a resize. With this code clients of all versions
-// run it again.
+// errRegroup refuses a Transact that has grouped its keys before a resize. With this code clients of all versions run it
+// again.
 var errRegroup = wire.Errorf(wire.Unmet, "the ring has got more partitions, and nothing was written: run the transaction again")
 
 // isRecentReply reports whether r has a kind that needs version 2 of codec.ProgramCapability.

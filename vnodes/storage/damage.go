@@ -42,7 +42,7 @@ func (d *Disk) scrub() {
 	for rest := scrubFirst; system.Sleep(d.ctx, rest); {
 		began := time.Now()
 		if err := pass(began); err != nil && !errors.Is(err, errStopped) {
-			d.logger.Warn("scrub ended early", "err", err)
+			d.logger.Warn("the check of the files for damage (scrub) has ended early, and begins again at its next turn", "err", err)
 		}
 		d.scrubs.passes.Add(1)
 		rest = max(d.opts.ScrubPause, 4*time.Since(began))
@@ -227,7 +227,7 @@ func (d *Disk) scrubLog(pace *scrubLimiter) error {
 	if bad == 0 {
 		return err
 	}
-	d.logger.Warn("segment of the commit log is damaged; all stores are written to their files",
+	d.logger.Warn("a file of the commit log is damaged; its writes are being flushed from memory, which makes it unnecessary: check the disk",
 		"position", bad.String(), "file", path)
 	return errors.Join(d.Flush(), d.trim())
 }

@@ -133,7 +133,7 @@ func (d *Disk) watchSpace() {
 		}
 		d.checkSpace()
 		if err := d.log.RemoveSpares(); err != nil {
-			d.logger.Warn("spare segment not removed", "err", err)
+			d.logger.Warn("an unused file of the commit log could not be deleted to free space", "err", err)
 		}
 	}
 }

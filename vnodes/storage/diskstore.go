@@ -108,7 +108,7 @@ func (s *diskStore) prepare(writes []Write, buf *[]byte) ([]byte, error) {
 		*buf = payload
 	}
 	if int64(len(payload)) > wal.MaxPayload {
-		return nil, wire.Errorf(wire.TooLarge, "writes of %d bytes at once", len(payload))
+		return nil, wire.Errorf(wire.TooLarge, "one command writes %d bytes, which is too much for the commit log: split it", len(payload))
 	}
 	return payload, nil
 }

@@ -221,7 +221,7 @@ func (d *Disk) evictFiles() {
 			return
 		}
 		if _, err := s.file.evict(s); err != nil {
-			d.logger.Warn("idle file not closed", "partition", s.id.Partition, "err", err)
+			d.logger.Warn("a partition's idle file could not be closed", "partition", s.id.Partition, "err", err)
 		}
 	}
 }

@@ -192,7 +192,7 @@ func (s *diskStore) fail(err error) error {
 	if s.failed == nil && !errors.Is(err, ErrClosed) {
 		s.disk.memtableBytes.Add(-s.memoryLocked())
 		s.failed = err
-		s.disk.logger.Error("store failed and takes no more writes", "partition", s.id.Partition, "err", err)
+		s.disk.logger.Error("a partition's file has failed and takes no more writes: check the disk, and see ringcore cluster status", "partition", s.id.Partition, "err", err)
 		s.disk.damaged(s, s.name, err)
 	}
 	return err

@@ -48,7 +48,7 @@ func (d *Disk) runFlusher() {
 			}
 			d.requestSpaceCheck()
 			if err != nil && !known {
-				d.logger.Warn("checkpoint put off", "partition", s.id.Partition, "err", err)
+				d.logger.Warn("a flush has failed and will be tried again; the writes stay in the commit log", "partition", s.id.Partition, "err", err)
 			}
 		}
 	}

@@ -145,9 +145,9 @@ func (d *Disk) checkState(name string, state *fileState) error {
 	case state.covered < covered:
 		return fmt.Errorf("%w: it %w", ErrCorrupt, datadir.ErrSwapped)
 	case state.log != d.log.ID():
-		return fmt.Errorf("%w: the log that its newest records are in is gone", ErrCorrupt)
+		return fmt.Errorf("%w: the commit log that has its newest records is gone", ErrCorrupt)
 	case state.covered > d.log.End():
-		return fmt.Errorf("%w: the log ends at %v, and the file holds what was at %v", ErrCorrupt, d.log.End(), state.covered-1)
+		return fmt.Errorf("%w: the commit log is older than the file: it ends at position %v, and the file has writes up to %v", ErrCorrupt, d.log.End(), state.covered-1)
 	}
 	return nil
 }

@@ -55,7 +55,7 @@ func (r *recovery) findHole(s *diskStore) (hole wal.Position, why error) {
 		anybodys := lost.Stream == 0 && lost.To > s.state.covered
 		if own || anybodys {
 			hole = min(hole, lost.From)
-			why = fmt.Errorf("%w: commit log at %v", ErrCorrupt, hole)
+			why = fmt.Errorf("%w: the commit log is damaged at position %v", ErrCorrupt, hole)
 		}
 	}
 	n := d.notes.byName[s.name]
@@ -184,7 +184,7 @@ func (r *recovery) startAnew() {
 			d.accepted = append(d.accepted, s.name)
 			continue
 		}
-		d.logger.Error("store cannot go on without the writes that it lacks", "name", s.name, "err", err)
+		d.logger.Error("the loss of a partition's writes was accepted, but its file could not be updated: check the disk, and start again", "name", s.name, "err", err)
 		d.blocked[s.name] = &blocked{err: err, from: from}
 		delete(d.stores, s.name)
 		d.memtableBytes.Add(-s.freeMemtables())

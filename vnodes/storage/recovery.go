@@ -196,7 +196,7 @@ func (r *recovery) finish() error {
 	d := r.disk
 	r.removeStraySchedules()
 	for name, b := range d.blocked {
-		d.logger.Error("store lacks records that it acknowledged", "name", name, "err", b.err)
+		d.logger.Error("a partition's file lacks writes that this node has acknowledged, and is not served: see ringcore cluster status", "name", name, "err", b.err)
 	}
 	for _, s := range r.byFile {
 		d.newest = max(d.newest, s.maxTime, s.state.maxTime)

@@ -49,7 +49,7 @@ func (id Identity) check(asked Identity) error {
 	id.Session = ""
 	asked.Session = ""
 	if id != asked {
-		return fmt.Errorf("file made for %+v, not for %+v: %w", id, asked, ErrCorrupt)
+		return fmt.Errorf("the file belongs to %+v, and not to %+v, so it was copied or moved here from elsewhere: %w", id, asked, ErrCorrupt)
 	}
 	return nil
 }

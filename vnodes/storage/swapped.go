@@ -47,7 +47,8 @@ func (d *Disk) CheckLog() error {
 	if fault == nil {
 		return nil
 	}
-	d.logger.Error("the commit log goes on in a new file, and all stores are written to theirs", "err", fault)
+	d.logger.Error("the commit log's file was deleted or replaced; the log goes on in a new file, and its writes are being flushed from memory: "+
+		"find out what has changed the data directory", "err", fault)
 	if err := d.log.LeaveSegment(); err != nil {
 		return err
 	}
@@ -136,7 +137,7 @@ func (s *diskStore) checkFile() {
 	s.flushMu.Unlock()
 	switch {
 	case restorable:
-		s.disk.logger.Error("a store's file is written anew", "err", fault)
+		s.disk.logger.Error("a partition's file was deleted or replaced, and is being written anew: find out what has changed the data directory", "err", fault)
 		err := s.disk.fsys.MakeDir(filepath.Dir(s.path()))
 		if err == nil {
 			err = s.flush()

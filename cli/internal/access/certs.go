@@ -59,7 +59,7 @@ func (a *app) certsInit() *cobra.Command {
 	return cmd
 }
 
-// issueFlags are those of the commands that sign a certificate.
+// issueFlags adds the flags of the commands that sign a certificate.
 func issueFlags(cmd *cobra.Command) (out *string, lifetime *time.Duration) {
 	return cmd.Flags().String("out", "", "write a certificates directory for its holder there, with ca.crt and without ca.key"),
 		cmd.Flags().Duration("lifetime", certs.Lifetime, "how long the certificate is valid")

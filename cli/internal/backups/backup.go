@@ -24,7 +24,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
-// backupFlags are those of backup and restore.
+// backupFlags are the flags of backup and restore.
 type backupFlags struct {
 	services []string
 	base     string

@@ -19,7 +19,7 @@ import (
 	"github.com/ringcore/ringcore/internal/platform/system"
 )
 
-// followFlags are those of backup --follow.
+// followFlags are the flags of backup --follow.
 type followFlags struct {
 	on, end                bool
 	every, keep, baseEvery time.Duration

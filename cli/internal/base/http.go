@@ -26,7 +26,7 @@ import (
 // a few times.
 const maxReply = 64 << 20
 
-// defaultPort is that of an endpoint which is a host alone.
+// defaultPort is used for an endpoint that names only a host.
 const defaultPort = "7402"
 
 // APIClient speaks to the HTTP API of the first endpoint that can be reached.

@@ -84,7 +84,7 @@ func transfersLine(v *admin.TransfersView) string {
 	return base.MovingLine(admin.MovingView{Active: len(v.Active), Waiting: v.Waiting}, v.Change)
 }
 
-// limitFlags are those of transfers set.
+// limitFlags are the flags of transfers set.
 type limitFlags struct {
 	req             admin.LimitsRequest
 	rateIn, rateOut string

@@ -94,7 +94,7 @@ func (f *kvFlags) query(api *base.APIClient) url.Values {
 	return q
 }
 
-// path is that of a key, or of the bucket if key is empty.
+// path returns the URL path of a key, or of the bucket if key is empty.
 func (f *kvFlags) path(key string) string {
 	p := "/v1/kv/" + base.Segment(f.bucket)
 	if key != "" {

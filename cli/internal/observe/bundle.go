@@ -31,7 +31,7 @@ var bundleOf = []struct{ file, path string }{
 	{"repairs.json", "/v1/repairs"},
 }
 
-// bundleOfNode are those of each node.
+// bundleOfNode lists the files that a bundle has for each node, and their routes.
 var bundleOfNode = []struct{ file, path string }{
 	{"ready.json", "/readyz"},
 	{"metrics.txt", "/metrics"},

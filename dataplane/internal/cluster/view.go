@@ -74,7 +74,7 @@ func (v *View) RequestTimeout() time.Duration {
 // GraceTime is Grace, or the time to dial the farthest node.
 func (v *View) GraceTime() time.Duration { return v.Trips.Wait(Grace, roundtrip.Stream) }
 
-// Epoch is that of this node's ring.
+// Epoch returns the version of this node's ring.
 func (v *View) Epoch() uint64 { return uint64(v.Rings.Ring().Epoch) }
 
 // Reachable reports whether node is this one, or is up.

@@ -77,7 +77,7 @@ func (c *Coverage) Close() {
 func (c *Coverage) admit() error {
 	if c.queries.Add(1) > maxQueries {
 		c.queries.Add(-1)
-		return wire.Errorf(wire.Overload, "%d coverage queries are under way at this node", maxQueries)
+		return wire.Errorf(wire.Overload, "%d coverage queries (listings) are under way at this node, which is the limit: retry later", maxQueries)
 	}
 	return nil
 }
@@ -91,7 +91,7 @@ func (c *Coverage) awaitSwitch(ctx context.Context) error {
 	defer cancel()
 	defer context.AfterFunc(c.stop, cancel)()
 	if c.Unpaused(ctx) != nil {
-		return wire.Errorf(wire.Deadline, "the ring is being resized, and the deadline passed before the switch")
+		return wire.Errorf(wire.Deadline, "the ring is being resized, and the deadline passed before the switch: retry when ringcore cluster status shows no resize")
 	}
 	return nil
 }

@@ -72,6 +72,6 @@ func TestFoldNeedsAMajority(t *testing.T) {
 		c.nodes["b"].down.Store(true)
 		c.nodes["c"].down.Store(true)
 		err := c.nodes["a"].cover.Fold(t.Context(), testService, 3, nil, func(*wire.Item) error { t.Error("an item"); return nil })
-		wantCode(t, err, wire.Unavailable, "too few slots")
+		wantCode(t, err, wire.Unavailable, "too few of its replicas")
 	})
 }

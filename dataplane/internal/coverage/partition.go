@@ -42,10 +42,10 @@ type partitionReader struct {
 }
 
 // errTooFew says that fewer slots are up and readable than must be read.
-var errTooFew = errors.New("too few slots can be read")
+var errTooFew = errors.New("too few of its replicas can be read: see ringcore cluster status")
 
 // errTooManyFailed says that enough slots are up, but too many of them have failed in this query.
-var errTooManyFailed = errors.New("too many slots have failed")
+var errTooManyFailed = errors.New("too many of its replicas have failed during the query")
 
 // attempt resumes reading with the newest ring. If too few slots are available it returns an
 // error, after reading those that are if partly is set.

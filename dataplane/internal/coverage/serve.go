@@ -59,7 +59,7 @@ func (c *Coverage) streamItems(ctx context.Context, s FrameStream, h wire.Header
 		return wire.Errorf(wire.BadRequest, "there is no partition %d", first.Partition)
 	case c.parts.Add(1) > maxParts:
 		c.parts.Add(-1)
-		return wire.Errorf(wire.Overload, "%d parts of coverage queries are under way at this node", maxParts)
+		return wire.Errorf(wire.Overload, "this node is reading %d partitions for coverage queries (listings), which is the limit: retry later", maxParts)
 	}
 	defer c.parts.Add(-1)
 	var chunk []byte

@@ -127,7 +127,7 @@ func introduction(n *memberlist.Node) (wire.Introduction, error) {
 		return in, fmt.Errorf("read introduction: %w", err)
 	}
 	if in.NodeID != n.Name {
-		return in, fmt.Errorf("introduction of node %q under the name %q", in.NodeID, n.Name)
+		return in, fmt.Errorf("a node gossips under the name %[2]q, but says that its ID is %[1]q", in.NodeID, n.Name)
 	}
 	in.GossipAddr = n.Address()
 	return in, nil
@@ -232,7 +232,7 @@ func encodeMeta(n wire.Introduction) ([]byte, error) {
 		return nil, fmt.Errorf("encode introduction: %w", err)
 	}
 	if len(meta) >= memberlist.MetaMaxSize { // memberlist panics
-		return nil, fmt.Errorf("this node's name and addresses take %d bytes in gossip, less than %d are allowed", len(meta), memberlist.MetaMaxSize)
+		return nil, fmt.Errorf("this node's name and addresses take %d bytes in gossip, less than %d are allowed: use a shorter name or host name", len(meta), memberlist.MetaMaxSize)
 	}
 	return meta, nil
 }

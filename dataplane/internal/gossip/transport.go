@@ -309,7 +309,7 @@ func reachableIP(host string, bound netip.Addr, port int) netip.Addr {
 	return own[0]
 }
 
-// ownAddrs are those of this machine's interfaces, the likeliest to be known to others first.
+// ownAddrs returns the addresses of this machine's interfaces, the likeliest to be known to others first.
 func ownAddrs() []netip.Addr {
 	all, _ := net.InterfaceAddrs() // an error yields no addresses
 	var ips []netip.Addr

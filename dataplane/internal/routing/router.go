@@ -222,10 +222,10 @@ func (l *load) take(c *wire.Call, slowQuery bool) *wire.Error {
 	switch {
 	case l.count() > maxOperations:
 		l.give(c, slowQuery)
-		return wire.Errorf(wire.Overload, "%d requests are under way at this node", maxOperations)
+		return wire.Errorf(wire.Overload, "%d requests are under way at this node, which is the limit: retry later", maxOperations)
 	case bytes > maxOperationBytes && bytes > size: // a single operation is admitted whatever its size
 		l.give(c, slowQuery)
-		return wire.Errorf(wire.Overload, "requests of %d bytes are under way at this node", bytes-size)
+		return wire.Errorf(wire.Overload, "requests of %d bytes are under way at this node, and this one would exceed the limit: retry later", bytes-size)
 	}
 	return nil
 }

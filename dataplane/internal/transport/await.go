@@ -83,7 +83,7 @@ func (p *Peers) Await(ctx context.Context, node ring.NodeID, h wire.Header, body
 	if why := p.cfg.Refuse(node, h.Service); why != "" {
 		done(wire.Frame{}, wire.Errorf(wire.Unavailable, "%s", why))
 	} else if l == nil || !l.await(ctx, &h, body, done) {
-		done(wire.Frame{}, wire.Errorf(wire.Unavailable, "no connection to node %s takes the request", node))
+		done(wire.Frame{}, wire.Errorf(wire.Unavailable, "there is no open connection to node %s: retry later", node))
 	}
 }
 

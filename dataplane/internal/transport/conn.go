@@ -139,7 +139,7 @@ func (c *conn) handle(f wire.Frame) error {
 	}
 	late := f.TimeoutMS > 0 && age >= f.Timeout()
 	if late && age > longTransit && c.silence.overlaps(now, age-longTransit) {
-		return fmt.Errorf("request dropped: %v in transit on a silent connection exceed its timeout", age)
+		return fmt.Errorf("a request took %v to arrive, which is longer than its timeout, and the connection was silent meanwhile: check the network", age)
 	}
 	if f.TimeoutMS > 0 {
 		r.Deadline = now.Add(f.Timeout() - age)
@@ -156,7 +156,7 @@ func (c *conn) handle(f wire.Frame) error {
 	cfg := &c.server.cfg
 	switch {
 	case c.kind == wire.ConnPeer && f.Cluster != c.server.check:
-		return fmt.Errorf("frame of cluster check %08x on a connection of %08x", f.Cluster, c.server.check)
+		return otherCluster(f.Cluster, c.server.check)
 	case denied != nil && room: // without room the body was skipped
 		r.Reply(denied.Code, 0, []byte(denied.Message))
 	case c.kind == wire.ConnClient && f.Cluster != c.server.check && f.Cluster != 0:

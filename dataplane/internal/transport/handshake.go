@@ -34,7 +34,7 @@ func (s *Server) handshake(c *tracked) (kind byte, hello wire.Hello, err error) 
 		return kind, hello, nil
 	case wire.ConnRaft, wire.ConnPeer, wire.ConnStream, wire.ConnClient, wire.ConnStrange:
 	default:
-		return kind, hello, errors.New("connection of an unknown kind")
+		return kind, hello, errors.New("the caller does not speak Ringcore's protocol: HTTP and Redis have ports of their own")
 	}
 	if hello, err = readHello(c); err != nil {
 		return kind, hello, err
@@ -168,7 +168,7 @@ func CallStranger(ctx context.Context, addr string, self Identity, op wire.Op, b
 	}
 	var i wire.Introduction
 	if self.Trust != nil && op == wire.OpIntroduce && json.Unmarshal(f.Body, &i) == nil && i.NodeID != theirs.NodeID {
-		return wire.Frame{}, fmt.Errorf("the node at %s introduces itself as another than it has proved to be", addr)
+		return wire.Frame{}, fmt.Errorf("the node at %s names another node ID in its greeting than in its proof of identity", addr)
 	}
 	return f, answerError(&f)
 }
@@ -340,7 +340,7 @@ func (t *Trust) admit(c *tracked, kind byte, node ring.NodeID) error {
 	return err
 }
 
-// certificate is that of the other end of c, which the handshake has verified; nil if it has none.
+// certificate returns the certificate of the other end of c, which the handshake has verified; nil if it has none.
 func certificate(c net.Conn) *x509.Certificate {
 	if s := socket.TLSState(c); s != nil && len(s.PeerCertificates) > 0 {
 		return s.PeerCertificates[0]

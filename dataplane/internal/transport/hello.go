@@ -20,7 +20,7 @@ type Identity struct {
 	ClusterID string
 	NodeID    ring.NodeID
 	Addr      string // host:port as others dial it
-	// Generation is that of the cluster's metadata. Nodes of another one are no peers.
+	// Generation changes with each recovery of the cluster's metadata. Nodes of another generation are no peers.
 	Generation wire.Generation
 	// Trust proves this identity and checks those of others; plain text if nil.
 	Trust *Trust
@@ -48,6 +48,12 @@ func appendHello(dst []byte, code wire.Code, cluster string, body []byte) []byte
 	return wire.AppendFrame(dst, &h, body)
 }
 
+// otherCluster is the error for a frame whose checksum of the cluster's ID differs from this node's.
+func otherCluster(theirs, ours uint32) error {
+	return wire.Errorf(wire.WrongCluster, "a message from another cluster has arrived (its ID has the checksum %08x, and ours %08x): "+
+		"check that no two clusters use the same addresses", theirs, ours)
+}
+
 // readHello reads the other side's first frame; see [wire.ReadHello].
 func readHello(r io.Reader) (wire.Hello, error) { return wire.ReadHello(r, maxHello) }
 
@@ -60,7 +66,7 @@ func speaks(h *wire.Hello) bool {
 func (id Identity) check(conn byte, h *wire.Hello, member func(ring.NodeID) bool) *wire.Error {
 	switch {
 	case !speaks(h):
-		return wire.Errorf(wire.NotSupported, "this node speaks protocol version %d, the caller %d to %d",
+		return wire.Errorf(wire.NotSupported, "this node speaks protocol version %d, the caller %d to %d: upgrade the older of the two",
 			wire.Version, h.Versions[0], h.Versions[1])
 	case h.Expect != "" && h.Expect != string(id.NodeID):
 		return wire.Errorf(wire.WrongNode, "this is node %s, not %s", id.NodeID, h.Expect)
@@ -69,7 +75,7 @@ func (id Identity) check(conn byte, h *wire.Hello, member func(ring.NodeID) bool
 	case h.ClusterID != id.ClusterID && (conn != wire.ConnClient || h.ClusterID != ""):
 		return wire.Errorf(wire.WrongCluster, "this node belongs to cluster %s, the caller means %q", id.ClusterID, h.ClusterID)
 	case conn != wire.ConnClient && h.Generation != id.Generation:
-		return wire.Errorf(wire.WrongCluster, "this node is of generation %v of the cluster, the caller of %v", id.Generation, h.Generation)
+		return wire.Errorf(wire.WrongCluster, "this node is of generation %v of the cluster, the caller of %v: one of them has not yet followed a ringcore recover", id.Generation, h.Generation)
 	case conn != wire.ConnClient && !member(ring.NodeID(h.NodeID)):
 		return wire.Errorf(wire.NotMember, "node %q is no member of cluster %s", h.NodeID, id.ClusterID)
 	}
@@ -114,14 +120,14 @@ func exchangeHello(ctx context.Context, c net.Conn, conn byte, say wire.Hello) (
 	case err != nil:
 		return wire.Hello{}, err
 	case !speaks(&answer):
-		return wire.Hello{}, wire.Errorf(wire.NotSupported, "the node speaks protocol version %d to %d",
+		return wire.Hello{}, wire.Errorf(wire.NotSupported, "the node speaks protocol version %d to %d, and this one does not: upgrade the older of the two",
 			answer.Versions[0], answer.Versions[1])
 	case say.Expect != "" && answer.NodeID != say.Expect:
-		return wire.Hello{}, wire.Errorf(wire.WrongNode, "reached node %q instead of %q", answer.NodeID, say.Expect)
+		return wire.Hello{}, wire.Errorf(wire.WrongNode, "reached node %q instead of %q, whose address it has taken over", answer.NodeID, say.Expect)
 	case say.ClusterID != "" && answer.ClusterID != say.ClusterID:
-		return wire.Hello{}, wire.Errorf(wire.WrongCluster, "reached a node of cluster %q", answer.ClusterID)
+		return wire.Hello{}, wire.Errorf(wire.WrongCluster, "reached a node of cluster %q, which is not this node's: check that no two clusters use the same addresses", answer.ClusterID)
 	case conn != wire.ConnStrange && conn != wire.ConnClient && answer.Generation != say.Generation: // an older version, which does not check generations
-		return wire.Hello{}, wire.Errorf(wire.WrongCluster, "reached a node of generation %v, this one is of %v", answer.Generation, say.Generation)
+		return wire.Hello{}, wire.Errorf(wire.WrongCluster, "reached a node of generation %v, this one is of %v: one of them has not yet followed a ringcore recover", answer.Generation, say.Generation)
 	}
 	if !stop() {
 		return wire.Hello{}, context.Cause(ctx) // the AfterFunc may have expired c's deadline

@@ -73,7 +73,7 @@ func newLink(p *peer, c net.Conn, caps []string) *link {
 // and done has not been, and will not be, called.
 func (l *link) send(h *wire.Header, body []byte, c call) *wire.Error {
 	if h.Op == wire.OpRead && h.Flags&wire.FlagDigest != 0 && !l.digests {
-		return wire.Errorf(wire.Unavailable, "node %s is of another version now", l.peer.node)
+		return wire.Errorf(wire.Unavailable, "node %s has restarted with another release since the request was prepared: send it again", l.peer.node)
 	}
 	h.Trace = l.traces.Readable(h.Trace)
 	if h.Op == wire.OpCommand {
@@ -106,7 +106,7 @@ func (l *link) send(h *wire.Header, body []byte, c call) *wire.Error {
 }
 
 func (l *link) queueFull() *wire.Error {
-	return wire.Errorf(wire.Overload, "%d bytes wait to be written to node %s", maxPeerQueued, l.peer.node)
+	return wire.Errorf(wire.Overload, "%d bytes wait to be sent to node %s, so that node or the link to it is too slow: retry later", maxPeerQueued, l.peer.node)
 }
 
 // add makes c pending under a new id, which it puts into h.
@@ -118,7 +118,7 @@ func (l *link) add(h *wire.Header, c call) (linger bool, refusal *wire.Error) {
 	case l.closed:
 		return false, wire.Errorf(wire.Unavailable, "the connection to node %s broke", l.peer.node)
 	case len(l.pending) >= cfg.MaxInFlight:
-		return false, wire.Errorf(wire.Overload, "%d requests are under way to node %s", cfg.MaxInFlight, l.peer.node)
+		return false, wire.Errorf(wire.Overload, "%d requests are under way to node %s, which is the limit: retry later", cfg.MaxInFlight, l.peer.node)
 	}
 	l.id++
 	h.ID = l.id

@@ -60,7 +60,7 @@ func (p *peer) send(h *wire.Header, body []byte, c call) *wire.Error {
 		}
 	}
 	if len(p.waiting) >= p.own.cfg.MaxInFlight || p.bytes >= maxPeerQueued {
-		return wire.Errorf(wire.Overload, "%d requests wait for a connection to node %s", len(p.waiting), p.node)
+		return wire.Errorf(wire.Overload, "%d requests wait for a connection to node %s: retry later, and check that it is up", len(p.waiting), p.node)
 	}
 	p.waiting = append(p.waiting, waitingCall{c, *h, body})
 	p.bytes += len(body)

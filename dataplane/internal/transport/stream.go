@@ -82,7 +82,7 @@ func (s *Stream) ReadFrame() (wire.Frame, error) {
 		return wire.Frame{}, err
 	}
 	if f.Cluster != s.check {
-		return wire.Frame{}, wire.Errorf(wire.WrongCluster, "frame of cluster check %08x on a stream of %08x", f.Cluster, s.check)
+		return wire.Frame{}, otherCluster(f.Cluster, s.check)
 	}
 	return f, nil
 }

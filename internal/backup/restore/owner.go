@@ -64,7 +64,7 @@ func ownerOf(it *wire.Item) owner {
 	return o
 }
 
-// parkedUnsent reports whether the value of a call is that of a message which an operator has parked in its outbox.
+// parkedUnsent reports whether a stored call is a message which an operator has parked in its outbox.
 func parkedUnsent(value []byte) bool {
 	_, rest, _ := wire.CutBytes(value[min(len(value), 2):])
 	_, body, _ := wire.CutBytes(rest)

@@ -57,8 +57,9 @@ func (im *Importer) tryCatchUp(ctx context.Context, view *admin.StandbyView) {
 
 func lacksService(h *archive.Head) bool { return len(rounds.Described(h.Meta).Lacks) > 0 }
 
-// untilComplete is for a standby that cannot go on without a service. It returns the segments after first, up to one that
-// lacks nothing. If those do not fit into a batch it returns none, and the cluster refuses first with its advice.
+// untilComplete returns the segments after first, up to one that lacks no service. A standby that cannot go on without a
+// service imports them together. If they do not fit into a batch it returns none, and the cluster refuses first with its
+// advice.
 func (im *Importer) untilComplete(ctx context.Context, after *archive.Head, first *archive.Segment) (rest []*archive.Segment, err error) {
 	newest, err := im.Archive.Last(ctx)
 	if err != nil {

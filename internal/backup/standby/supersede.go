@@ -10,8 +10,9 @@ import (
 	"github.com/ringcore/ringcore/internal/backup/backupclient"
 )
 
-// Supersede is for an archiver that was fenced. If the cluster has written the archive before, it tells it that
-// another has taken its place, after which it takes no writes. The view says whether it is superseded.
+// Supersede tells a cluster that another has taken its place as the archive's writer, after which it takes no writes. An
+// archiver calls it when it finds itself fenced. A cluster that has never written the archive is left alone. The view says
+// whether the cluster is superseded.
 func Supersede(ctx context.Context, c *backupclient.Client, a *archive.Archive) (admin.StandbyView, error) {
 	view, err := c.ConfirmedStandby(ctx)
 	if err != nil {

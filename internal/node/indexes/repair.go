@@ -50,8 +50,9 @@ func (k *Keeper) NoteDamage(st *metadata.State, service string) (noted bool) {
 	return noted
 }
 
-// NoteEmptyRestart is for a member that has kept its records in memory. The other replicas of a partition may have
-// restarted too. If all members hold all partitions, those are lost together or not at all.
+// NoteEmptyRestart marks the indexes as damaged after the restart of a member that has kept its records in memory, since the
+// other replicas of a partition may have restarted too. It leaves out services of which all members hold all partitions,
+// because those partitions are lost together or not at all.
 func (k *Keeper) NoteEmptyRestart(st *metadata.State) {
 	if !slices.Contains(st.Ring.Nodes(), k.self) {
 		return

@@ -103,7 +103,8 @@ func lackAdvice(s *admin.StandbyView) string {
 		"which deletes its records, and after --keep also their copy in the archive"
 }
 
-// promotedAdvice is for a primary that has skipped a service as a standby. It ends with a restore, or a new archive.
+// promotedAdvice tells the operator of a primary what to do about a service that it has skipped as a standby. It returns ""
+// once the cluster was restored, or has a new archive.
 func promotedAdvice(st *metadata.State) string {
 	if st.Standby == nil || st.Archive != nil || st.Standby.Applied.Writer == st.ClusterID {
 		return ""

@@ -139,7 +139,7 @@ func (c *census) lost(service string) map[replica]bool {
 	return all
 }
 
-// pairWarning is for a cluster that may be whole and still cannot spare a node.
+// pairWarning is shown for a cluster that may be whole, and still cannot spare a node.
 const pairWarning = "with two replicas, a majority needs both: stopping any node ends it, and requests then fail; that is avoided with three replicas on three nodes"
 
 // oneWayLinks lists the links that either end reports as one-way.

@@ -7,7 +7,7 @@ import (
 	"github.com/ringcore/ringcore/internal/services/tally"
 )
 
-// workMetrics are those of deferred calls by method, and of runs.
+// workMetrics returns the metrics of deferred calls by method, and of runs.
 func (c *Cluster) workMetrics() (all []admin.Metric) {
 	work := c.Tally.Report()
 	for _, m := range work.Methods {

@@ -102,7 +102,7 @@ func allLate(s *admin.StandbyView) bool {
 	return s.Late()
 }
 
-// lagMetrics are those of the archive and of the standby.
+// lagMetrics returns how far the archive and the standby are behind.
 func (c *Cluster) lagMetrics() (all []admin.Metric) {
 	s := c.Role()
 	if s.Archive != nil {

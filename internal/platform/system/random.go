@@ -28,8 +28,8 @@ func (s Stream) Rand() *rand.Rand {
 	return unseeded
 }
 
-// SeedStreams is for the simulator. find returns a generator of the calling goroutine's simulation, or nil if the
-// goroutine is in none.
+// SeedStreams lets the simulator supply the random numbers. find returns a generator of the calling goroutine's simulation,
+// or nil if the goroutine is in none.
 func SeedStreams(find func(Stream) *rand.Rand) { findSeeded.Store(&find) }
 
 // findSeeded is nil outside tests. Like virtual time, it reaches code that is given no configuration.

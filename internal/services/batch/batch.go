@@ -14,7 +14,7 @@ import "github.com/ringcore/ringcore/dataplane/wire"
 
 const marker = "\x06\x00batch"
 
-// Is reports whether body is that of a batch.
+// Is reports whether body encodes a batch.
 func Is(body []byte) bool { return len(body) >= len(marker) && string(body[:len(marker)]) == marker }
 
 // Append adds a call to the body of a batch, which may be empty.

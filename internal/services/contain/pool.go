@@ -54,7 +54,7 @@ func New(cfg Config) *Pool {
 	return &Pool{cfg: cfg, closed: make(chan struct{}, 1), runners: make(map[*Runner]struct{}), abandoned: make(map[string]int64)}
 }
 
-// HandlerLimit is that of the Config, or its default.
+// HandlerLimit returns the Config's HandlerLimit, or its default.
 func (p *Pool) HandlerLimit() time.Duration { return p.cfg.HandlerLimit }
 
 // TaskLimit returns when a try with that timeout and heartbeat is abandoned; negative for never. A limit that the

@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// Bucket is that of the terms. It keeps a term apart from a key of the same text.
+	// Bucket holds the terms. It keeps a term apart from a key of the same text.
 	Bucket = "ringcore.index"
 	// PostMethod is the command that takes a Post.
 	PostMethod = "ringcore.index"
@@ -37,7 +37,7 @@ func (id ID) Capability() string {
 
 const capabilityPrefix = "index."
 
-// IsCapability reports whether a capability is that of an index.
+// IsCapability reports whether a capability stands for an index.
 func IsCapability(name string) bool { return strings.HasPrefix(name, capabilityPrefix) }
 
 // Complete is the name for which Tx.Capability is 1 while the index may be read. No member can declare it.

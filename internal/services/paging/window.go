@@ -38,5 +38,5 @@ func Serve(w header.Window, cover func(emit func(wire.Item) error) error, emit f
 	return err
 }
 
-// IsStop reports whether an item's value is that of a stop.
+// IsStop reports whether an item's value marks a stop.
 func IsStop(value []byte) bool { return string(value) == stopValue }

@@ -63,7 +63,7 @@ type Filter struct {
 	Retrying bool `json:"retrying,omitzero"` // only the items that have been tried
 }
 
-// Items are those of one run that wait for their next try.
+// Items are the items of one run's batches that wait for their next try.
 type Items struct {
 	Earliest []Item `json:"earliest"`
 	More     int    `json:"more,omitzero"`

@@ -31,7 +31,8 @@ type MethodReport struct {
 	Failing  time.Duration `json:"failing_ns,omitempty"` // for how long it has kept failing; 0 if it does not
 	Error    string        `json:"error,omitempty"`      // of a recent try, while it is Failing
 
-	// Error is that of the oldest failure, which may be one bad call. These describe the youngest, such as a new outage.
+	// NewestError and the next field describe the youngest failure, such as a new outage. Error describes the oldest, which
+	// may be one bad call.
 	NewestError string        `json:"newest_error,omitempty"`
 	NewestAge   time.Duration `json:"newest_age_ns,omitempty"`
 }

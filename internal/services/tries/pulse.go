@@ -49,7 +49,7 @@ func (p *Pulse) Beat(note string) {
 	p.note = note
 }
 
-// Excuse is for a wait that begins now, and whose length is known.
+// Excuse keeps a wait of known length, which begins now, from counting as silence.
 func (p *Pulse) Excuse(wait time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

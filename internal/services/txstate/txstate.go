@@ -18,7 +18,7 @@ func (t *Tx[C]) Call() *C { return &t.call }
 // Residents. The caller need not name the type C.
 func Of[T ~struct{ call C }, C any](tx *T) C { return Tx[C](*tx).call }
 
-// Settings are those of the call's service.
+// Settings are the settings of the call's service.
 type Settings interface {
 	// DropsUnknownFields reports whether the service has the setting unknown-fields=warn.
 	DropsUnknownFields() bool

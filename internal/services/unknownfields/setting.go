@@ -3,7 +3,7 @@
 // cannot decide that alone. Package origin has the default. The package is pure.
 package unknownfields
 
-// Name is that of the setting on the command line, and the kind of its metadata.Change.
+// Name is the setting's name on the command line, and the kind of its metadata.Change.
 const Name = "unknown-fields"
 
 // The values of the setting.

@@ -74,7 +74,7 @@ type policySpec struct {
 	}
 }
 
-// workloadSpec is that of a StatefulSet or a Deployment.
+// workloadSpec is the spec of a StatefulSet or a Deployment.
 type workloadSpec struct {
 	immutable
 	Replicas, MinReadySeconds int

@@ -35,7 +35,7 @@ func (n *Node) Fold(_ context.Context, service string, p int, known []byte, begi
 		return err
 	}
 	if slices.Contains(s.Unreadable, p) {
-		return wire.Errorf(wire.Unavailable, "partition %d of service %s: too few slots can be read", p, service)
+		return wire.Errorf(wire.Unavailable, "partition %d of service %s: too few of its replicas can be read", p, service)
 	}
 	if err := begin(make([]byte, 128)); err != nil { // a bit for each leaf of the hash tree
 		return err

@@ -86,7 +86,7 @@ func (d *files) AwaitDevice(pages int) {
 // SetMemtableBytes gives the storage that the process opens memtables of that size, so that little data fills them.
 func (p *Process) SetMemtableBytes(n int64) { p.files.memtableBytes = n }
 
-// MemtableBytes is for the storage.
+// MemtableBytes tells package storage how large its memtables may grow on this machine.
 func (d *files) MemtableBytes() int64 { return d.memtableBytes }
 
 // SetTuning gives the storage that the process opens other thresholds, so that little data makes its files large.
@@ -94,5 +94,5 @@ func (p *Process) SetTuning(t tuning.Storage) { p.files.tuning = t }
 
 var _ tuning.Source = (*files)(nil)
 
-// Tuning is for the storage.
+// Tuning tells package storage its thresholds on this machine.
 func (d *files) Tuning() tuning.Storage { return d.tuning }

@@ -219,7 +219,7 @@ func (c *Cluster) World() *sim.World {
 	return c.world
 }
 
-// Network is that of a machine for clients, which reaches all nodes that have power.
+// Network returns the network of a machine for clients, which reaches all nodes that have power.
 func (c *Cluster) Network() network.Network {
 	if c.world == nil {
 		return network.OS{}

@@ -33,7 +33,7 @@ const (
 	metaSize    = 64
 )
 
-// pageSize is that of a new file, whatever that of the machine's memory. An existing file keeps its own.
+// pageSize is the page size of a new file, whatever the size of the machine's memory pages. An existing file keeps its own.
 const pageSize = 4 << 10
 
 var order = binary.NativeEndian

@@ -36,7 +36,7 @@ var (
 	_ raft.SnapshotStore = (*Folder)(nil)
 )
 
-// Path is that of the log's file.
+// Path returns the path of the log's file.
 func (f *Folder) Path() string { return filepath.Join(f.cfg.Dir, LogFile) }
 
 // FirstIndex implements raft.LogStore.

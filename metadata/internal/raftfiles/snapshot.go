@@ -140,7 +140,7 @@ func (s *snapshot) isAfter(other *snapshot) bool {
 	return cmp.Or(cmp.Compare(a.Term, b.Term), cmp.Compare(a.Index, b.Index), cmp.Compare(a.ID, b.ID)) > 0
 }
 
-// index is that of the last entry that s includes; 0 if s is nil.
+// index returns the index of the last entry that s includes; 0 if s is nil.
 func (s *snapshot) index() uint64 {
 	if s == nil {
 		return 0

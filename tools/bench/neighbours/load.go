@@ -9,7 +9,7 @@ import (
 	"github.com/ringcore/ringcore/client"
 )
 
-// outcome is that of one call. Its times count from the start of the load.
+// outcome is the result of one call. Its times count from the start of the load.
 type outcome struct {
 	due, ended time.Duration
 	err        error

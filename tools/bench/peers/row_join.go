@@ -173,7 +173,7 @@ func (c *cluster) healthy(ctx context.Context) bool {
 		ask(ctx, c.procs[0].Field("http"), "/v1/cluster/status", &status) == nil && status.Healthy
 }
 
-// name is that of a node of Ringcore.
+// name returns the --name of a Ringcore node.
 func (p *proc) name() string { return p.Cmd.Args[slices.Index(p.Cmd.Args, "--name")+1] }
 
 // post sends JSON to a node.

@@ -21,7 +21,8 @@ import (
 
 const restateNodes = 3
 
-// restateConfig is that of a node, by its number. As in Ringcore, a write is on two disks, and one node may fail.
+// restateConfig is the template of a node's configuration, by its number. As in Ringcore, a write is on two disks, and one
+// node may fail.
 const restateConfig = `
 node-name = "n%[1]d"
 cluster-name = "bench"

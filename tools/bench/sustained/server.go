@@ -107,7 +107,7 @@ func (all servers) crash() (err error) {
 	return err
 }
 
-// traffic is that of the average volume.
+// traffic returns the average traffic of the servers' volumes.
 func (all servers) traffic() (sum traffic) {
 	for _, s := range all {
 		sum = sum.plus(s.traffic())

@@ -70,7 +70,7 @@ func (g *group) tries() int {
 
 func (g *group) queued() int { return g.Queued[firstTries] + g.Queued[retries] }
 
-// groups is those of one batch.
+// groups gives access to the stored groups of one batch.
 type groups struct {
 	Pump
 	b *record.Batch
@@ -192,7 +192,7 @@ func (gs groups) release(g *group, places int) {
 	gs.store(g)
 }
 
-// withdraw is for a try that has stopped waiting, and does not start.
+// withdraw takes a try that will not start out of its group, and frees its place if it was admitted.
 func (gs groups) withdraw(item int, try *waitingTry) {
 	gs.unqueue(item, try)
 	if !gs.b.Pass.Grouped || try.GroupID == 0 {
@@ -231,7 +231,7 @@ func (gs groups) admitNext(g *group) {
 	gs.putWaiting(gs.b, gs.Tx.Now().UnixMicro(), item, try)
 }
 
-// unqueue is for a try that stops waiting, whether or not it is queued.
+// unqueue takes a try out of its group's queue, if it is there.
 func (gs groups) unqueue(item int, try *waitingTry) {
 	if try.QueuedUntil == 0 {
 		return

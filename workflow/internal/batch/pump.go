@@ -297,7 +297,8 @@ func (pump Pump) CancelTriesNow(steps []*record.Step) {
 	}
 }
 
-// Abandon is for the batch of a run that is about to be deleted. It returns the names of the tries that may still need a cancel.
+// Abandon ends the batch of a run that is about to be deleted. It returns the names of the tries that may still need a
+// cancel.
 func (pump Pump) Abandon(b *record.Batch) (tries []string) {
 	pump.endOutage(b)
 	for item, e := range b.EntriesFrom(pump.Tx, b.Pass.Swept) {

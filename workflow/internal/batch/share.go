@@ -17,7 +17,7 @@ import (
 // newAfterPause is how many new items go first; see orderAfterPause.
 const newAfterPause = 100
 
-// owesNewItems reports whether the next start is that of a new item, even if a retry is due.
+// owesNewItems reports whether the next start must go to a new item, even if a retry is due.
 func owesNewItems(b *record.Batch) bool {
 	owes := b.Pass.NewFirst > 0 || b.Pass.NewFor > 0
 	return owes && b.Pass.Next < b.Items

@@ -226,7 +226,7 @@ func findItem(key, chunk []byte, index int) (_ []byte, found bool) {
 	return nil, false
 }
 
-// LoadItems is for a batch whose items are all stored. Only the first call needs tx.
+// LoadItems returns the batch's items, which must all be stored. Only the first call needs tx.
 func (b *Batch) LoadItems(tx *ringcore.Tx) [][]byte {
 	if b.items != nil {
 		return b.items

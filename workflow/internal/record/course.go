@@ -56,7 +56,7 @@ type Course struct {
 // UnknownStep is the UndoFrom of a run that has failed under release 4, until a replay finds the place.
 const UnknownStep = -1
 
-// BeginCourse is for an empty journal.
+// BeginCourse gives a run with an empty journal its seed, and the newest format that the cluster allows.
 func (st *Store) BeginCourse(seed string) {
 	st.header.Course = Course{Of: st.header.ID, Format: Format1, Seed: seed}
 	if st.tx.Capability(JournalCapability) > 0 {
@@ -74,8 +74,8 @@ func (h *Header) adoptCourse() {
 	}
 }
 
-// NewSeed is for a run that is no child. If a restore brings back the timer or message that has started it, it gets the
-// same seed again.
+// NewSeed returns the seed of a run that is no child. If a restore brings back the timer or message that has started the
+// run, it gets the same seed again.
 func NewSeed(tx *ringcore.Tx) string {
 	if cause := tx.Memo().Cause; cause != 0 {
 		return Derive(tx.Service(), string(tx.Key()), cause)

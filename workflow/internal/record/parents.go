@@ -54,7 +54,7 @@ func (h *Header) AddParent(p Parent, olderThanRun bool) (added bool) {
 	return true
 }
 
-// RemoveParent is for a step that no longer waits for the run.
+// RemoveParent forgets a parent's step that no longer waits for the run.
 func (h *Header) RemoveParent(p Parent) {
 	h.Parents = slices.DeleteFunc(h.Parents, func(other Parent) bool { return other == p })
 }

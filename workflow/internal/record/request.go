@@ -119,7 +119,7 @@ func (h *Header) MayBeForEarlierRun(tx *ringcore.Tx) bool {
 	return due < h.Started && !comesWithStart
 }
 
-// RememberEnd is for a run that leaves its key without one.
+// RememberEnd stores when the run has ended, before the run is deleted without a successor.
 func (h *Header) RememberEnd(tx *ringcore.Tx) {
 	tx.Fail(latestEnds.PutUntil(tx, latestEndKey, h.EndedBy(tx.Now()), tx.Now().Add(cancelMemory)))
 }

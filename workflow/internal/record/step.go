@@ -211,7 +211,7 @@ func (st *Store) Settle(s *Step, value json.RawMessage, failure error) {
 	st.SettleAt(s, st.header.NextTime(st.tx), value, problem)
 }
 
-// MustEncode is for the package's own values.
+// MustEncode encodes one of this package's own values, which cannot fail.
 func MustEncode[T any](v T) json.RawMessage {
 	b, err := typed.Encode(nil, nil, v, nil)
 	if err != nil {

@@ -330,7 +330,7 @@ func (st *Store) readStep(index int, b []byte) *Step {
 	return s
 }
 
-// clearJournal is for a run that has not ended. It gets the layout that a new run would get.
+// clearJournal empties the journal of a run that has not ended, and gives it the layout that a new run would get.
 func (st *Store) clearJournal() {
 	if st.packed != mayPack(st.tx) {
 		o := st.LoadOrigin()

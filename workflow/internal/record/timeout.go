@@ -9,7 +9,7 @@ import (
 // TimeoutCapability says that all members cancel a run at its deadline, and replay that cancel as a timeout.
 const TimeoutCapability = "workflow-timeout"
 
-// SetDeadline is for a run that begins, or goes on after its end.
+// SetDeadline notes when the run times out. It is called when a run begins, or goes on after its end.
 func (h *Header) SetDeadline(at time.Time) { h.Deadline = at.UnixMicro() }
 
 // IsLate reports whether the run is past its deadline, and has not been cancelled for that.

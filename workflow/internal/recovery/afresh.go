@@ -11,8 +11,8 @@ import (
 	"github.com/ringcore/ringcore/workflow/internal/record"
 )
 
-// riskOfAfresh is for a run that has ended. It returns why starting afresh may do something twice, or against
-// somebody's wish; "" if that is plainly safe.
+// riskOfAfresh returns why starting an ended run afresh may do something twice, or against somebody's wish; "" if that is
+// plainly safe.
 func (p Planner) riskOfAfresh(a audit) string {
 	if risk := cmp.Or(p.riskBeyondSteps(), p.riskOfOverturning(a.forward)); risk != "" {
 		return risk
@@ -88,7 +88,8 @@ func (p Planner) riskBeyondSteps() string {
 	return ""
 }
 
-// WarnOfUndoWithoutWork is for a run that starts afresh. It refuses nothing, since an Undo may only void a failed step.
+// WarnOfUndoWithoutWork warns if a run starts afresh although none of its steps had succeeded before it was undone. It
+// refuses nothing, since an Undo may only void a failed step.
 func (p Planner) WarnOfUndoWithoutWork() {
 	worked := func(s *record.Step) bool {
 		return !p.Header.Course.Undoes(s) && s.Progress == record.StepSucceeded && s.Kind.ActsOutside()

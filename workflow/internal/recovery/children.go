@@ -44,7 +44,8 @@ func (p Planner) HasIgnoredFailure() bool {
 	return slices.ContainsFunc(p.replay.Steps, p.Store.Unfinished)
 }
 
-// WarnOfUnusedUndos is for a child that is about to be replaced. It refuses nothing, since its parent may have compensated for it.
+// WarnOfUnusedUndos warns if a child that is about to be replaced has completed, and so has never run its Undo functions. It
+// refuses nothing, since its parent may have compensated for it.
 func (p Planner) WarnOfUnusedUndos() {
 	if p.Header.State != record.Completed {
 		return

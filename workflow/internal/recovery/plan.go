@@ -95,7 +95,8 @@ func (p Planner) PlanEnded(options event.RetryOptions) Plan {
 	return p.planAfresh(why, past, options)
 }
 
-// planAfresh is for a run that cannot be resumed.
+// planAfresh plans the retry of a run that cannot be resumed: it starts afresh if the operator has asked for that, and is
+// refused otherwise.
 func (p Planner) planAfresh(why string, past audit, options event.RetryOptions) Plan {
 	const advice = ". Check the run, do by hand what is still needed, and free it"
 	switch risk := p.riskOfAfresh(past); {
@@ -148,7 +149,8 @@ func (p Planner) refusalsStand(options event.RetryOptions) bool {
 	return exhausted || canceled || options.Bulk
 }
 
-// HasOpenSteps is for a run that has ended. It leaves out the steps of release 4, which drops their late outcomes.
+// HasOpenSteps reports whether a run that has ended still has a step whose outcome may arrive. Steps that were stored in the
+// format of release 4 do not count, because their outcomes are dropped once the run has ended.
 func (p Planner) HasOpenSteps() bool {
 	return slices.ContainsFunc(p.replay.Steps, func(s *record.Step) bool { return !s.Done() && s.Format() >= record.Format2 })
 }

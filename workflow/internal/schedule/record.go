@@ -178,7 +178,7 @@ func (r *Record) advanced() {
 	}
 }
 
-// version is that of the schedule's alarm.
+// version returns the version of the schedule's alarm, which changes with its calendar.
 func (d *Schedule) version() string { return d.Calendar.Cron + " " + d.Calendar.Zone.String() }
 
 func parseVersion(version string) (cron, zone string) {

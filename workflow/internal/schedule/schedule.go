@@ -56,7 +56,8 @@ func (set *Set) Add(d *Schedule) typed.Methods {
 	return typed.Methods{alarm.By(onAlarm), typed.Capability(d.capability()), typed.Capability(d.timesCapability())}
 }
 
-// Methods are those of any set. An empty one has them too, so that it takes the messages of an earlier release.
+// Methods returns the methods that every set has. An empty set has them too, so that it takes the messages of an earlier
+// release.
 func (set *Set) Methods() typed.Methods {
 	s := set.service
 	return typed.Methods{

@@ -194,7 +194,7 @@ func (e *Env) WaitFor(node ring.NodeID, floor time.Duration, trips int) time.Dur
 	return e.Config.RoundTrips.WaitFor(node, floor, trips)
 }
 
-// Epoch is that of the ring in force.
+// Epoch returns the version of the ring in force.
 func (e *Env) Epoch() uint64 { return uint64(e.Rings.Ring().Epoch) }
 
 // Fail answers r with an error code.

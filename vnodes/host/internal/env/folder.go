@@ -271,7 +271,7 @@ func (e *Env) WatchFiles() {
 			_ = e.renewMark() // the next round tries again
 		}
 		if err := e.Disk.CheckLog(); err != nil {
-			e.Log.Error("not all stores were written to their files", "err", err)
+			e.Log.Error("not all partitions were flushed; their newest writes stay in the commit log", "err", err)
 		}
 		if round%storeRounds == 0 {
 			e.Disk.CheckStores()

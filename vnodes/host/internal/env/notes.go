@@ -112,8 +112,8 @@ func (e *Env) decideIncomplete(name string, found storage.Identity, why error) e
 		"or start the node once with --accept-loss, to serve the records that are there", why, copyAdvice)
 }
 
-// copyAdvice is for a folder that is older in part. A file that is preallocated keeps its size, and rsync skips it if it
-// has changed only within the second of an earlier pass.
+// copyAdvice is shown if some files of a folder are older than the rest. A file that is preallocated keeps its size, and
+// rsync skips it if it has changed only within the second of an earlier pass.
 const copyAdvice = "if they were copied with rsync, that may have skipped a changed file: " +
 	"copy them again with rsync -a --checksum --delete, while the node is stopped"
 

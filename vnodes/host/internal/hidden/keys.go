@@ -16,7 +16,7 @@ const (
 	End    = "\xff\xff\xff\xffringcorf"
 )
 
-// Is reports whether key is that of a hidden record.
+// Is reports whether key belongs to a hidden record.
 func Is(key []byte) bool { return len(key) >= len(Prefix) && string(key[:len(Prefix)]) == Prefix }
 
 // After Prefix, a key has one of these tags and what follows it. Integers are big-endian, and times count

@@ -83,10 +83,10 @@ func LaneSize(key []byte) (n int) {
 	return n
 }
 
-// IsCall reports whether key is that of a call.
+// IsCall reports whether key belongs to a deferred call.
 func IsCall(key []byte) bool { return LaneSize(key) > 0 }
 
-// InOutbox reports whether key is that of a message which is not delivered yet.
+// InOutbox reports whether key belongs to a message which is not delivered yet.
 func InOutbox(key []byte) bool { return Lane(Outboxes).Has(key) && LaneSize(key) > 0 }
 
 // TargetOf returns the service for which the message under key waits in an outbox; false for any other key.

@@ -188,7 +188,7 @@ func (n *Node) MustRefuse(key string, want wire.Code) {
 	}
 }
 
-// Phase is that of the node's gate for p; gone if it has no such vnode open.
+// Phase returns the phase of the node's gate for p; gone if it has no such vnode open.
 func (n *Node) Phase(p ring.Partition) admission.Phase {
 	m := n.Host.Load()
 	if m == nil {

@@ -216,7 +216,7 @@ func (h *header) setGaps(gaps []span) {
 	slices.SortFunc(h.gaps, func(a, b span) int { return strings.Compare(a.from, b.from) })
 }
 
-// IsHeader reports whether key is that of a map's header. Deletions write that too, so a full disk must take it.
+// IsHeader reports whether key belongs to a map's header. Deletions write that too, so a full disk must take it.
 func IsHeader(key []byte) bool {
 	if !hidden.Is(key) || key[len(key)-1] != atHeader[0] {
 		return false

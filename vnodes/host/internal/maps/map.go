@@ -89,7 +89,7 @@ func parseEntry(at string, r *vnodes.Record) (entry, error) {
 	return e, f.err
 }
 
-// keyRoom is for the lengths in a key, and for a short position after a KeyPrefix.
+// keyRoom is the spare capacity of a key's buffer. It holds the lengths in the key, and a short position after a KeyPrefix.
 const keyRoom = 24
 
 // key is the key of the record at a position.
@@ -310,7 +310,7 @@ func parseKey(key []byte) (m Map, at string, ok bool) {
 	return Map{Owner: o, Name: string(name)}, string(rest), tagged && owned && named && len(rest) > 0
 }
 
-// Is reports whether key is that of a map's record.
+// Is reports whether key belongs to a map's record.
 func Is(key []byte) bool {
 	_, _, ok := parseKey(key)
 	return ok

@@ -99,7 +99,8 @@ func New(ctx context.Context, cfg Config) *Pool {
 	return p
 }
 
-// Context is for the handlers. It ends when the vnodes stop, or at Close if they stop while the pool is suspended.
+// Context returns the context that handlers get. It ends when the vnodes stop, or at Close if they stop while the pool is
+// suspended.
 func (p *Pool) Context() context.Context { return p.handlers }
 
 // Submit has q run or refused. It does not block. t must not change afterwards.

@@ -70,7 +70,7 @@ func (b *Budget) crowded() bool {
 	return b.functions > mostFunctions/2 || b.bytes > b.limit/2
 }
 
-// Key is that of a run.
+// Key identifies a run.
 type Key struct{ Bucket, Key string }
 
 // Set is the functions of one vnode. Only the vnode's worker uses it.

@@ -22,8 +22,8 @@ type budget struct {
 	time         time.Duration // for their replays
 }
 
-// passBudget is for one service on one node. The scan covers about 100,000 short runs. With its rests, a pass that uses
-// all its time still ends within a minute of the start.
+// passBudget bounds the sample of one service on one node. The scan covers about 100,000 short runs. With its rests, a pass
+// that uses all its time still ends within a minute of the start.
 var passBudget = budget{scannedBytes: 32 << 20, runs: 1000, copiedBytes: 64 << 20, time: 5 * time.Second}
 
 // split returns the share of one among n partitions.

@@ -269,7 +269,7 @@ func Answer[Q any](ctx context.Context, in *Inbound, answer func(context.Context
 // Partition is the one that the stream is about.
 func (in *Inbound) Partition() ring.Partition { return ring.Partition(in.First.Partition) }
 
-// Epoch is that of the other node's ring.
+// Epoch returns the version of the other node's ring.
 func (in *Inbound) Epoch() ring.Epoch { return ring.Epoch(in.First.Epoch) }
 
 // Decode reads the first frame's body as JSON.

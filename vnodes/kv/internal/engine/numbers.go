@@ -49,7 +49,7 @@ const (
 	floatLength   = 5 << 10
 )
 
-// floatSyntax is that of C's strtold, without NaN.
+// floatSyntax matches what C's strtold accepts, except NaN.
 var floatSyntax = regexp.MustCompile(`^[+-]?(inf|infinity|(\d+\.?\d*|\.\d+)(e[+-]?\d+)?|0x([\da-f]+\.?[\da-f]*|\.[\da-f]+)(p[+-]?\d+)?)$`)
 
 // parseFloat returns nil if b is not a number.

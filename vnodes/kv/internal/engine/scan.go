@@ -37,7 +37,7 @@ func ParseCursor(arg []byte) (uint64, bool) {
 	return n, err == nil
 }
 
-// ScanOptions are those of SCAN and HSCAN.
+// ScanOptions are the options of SCAN and HSCAN.
 type ScanOptions struct {
 	Pattern []byte
 	Count   int

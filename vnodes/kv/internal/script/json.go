@@ -9,7 +9,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/kv/internal/lua"
 )
 
-// jsonSettings are those of a cjson. They last as long as the script; Redis keeps them for later ones.
+// jsonSettings are the settings of one cjson. They last as long as the script; Redis keeps them for later ones.
 type jsonSettings struct {
 	sparseAsObject, sparseRatio, sparseSafe int
 	encodeDepth, decodeDepth                int

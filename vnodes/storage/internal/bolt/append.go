@@ -182,7 +182,7 @@ func (a *Appender) descend(level []*changedPage, depth int) error {
 	return nil
 }
 
-// runBuffers are for the reads of an Appender.
+// runBuffers holds the buffers into which an Appender reads.
 var runBuffers = sync.Pool{New: func() any { return new([maxRunBytes]byte) }}
 
 // read sets the nodes of some pages, without checking them.

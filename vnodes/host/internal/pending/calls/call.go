@@ -139,7 +139,7 @@ func CloneBoth(key, value []byte) (keyCopy, valueCopy []byte) {
 
 var errDamaged = wire.Errorf(wire.Corrupt, "the record of a deferred call does not parse")
 
-// isChore reports whether the value of a call is that of a chore.
+// isChore reports whether a stored call is a chore.
 func isChore(value []byte) bool { return len(value) > 0 && Kind(value[0]) == Chore }
 
 // IsUpkeep reports whether a record is one that deletions write too, so that a full disk must take it.

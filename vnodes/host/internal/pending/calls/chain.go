@@ -20,7 +20,7 @@ type Chain struct {
 const (
 	// ranks is after how many tasks a chain goes to the back of the line, since it may never end.
 	ranks = 64
-	// resumedRank is that of work which a caller continues. How far it has come is unknown.
+	// resumedRank is the rank of work which a caller continues. How far that work has come is unknown.
 	resumedRank = 16
 )
 

@@ -124,7 +124,7 @@ func (s *state) admitCaller(limit int64) error {
 	return wire.Errorf(wire.Overload, "%s: try again when some have run, and look for parked calls and paused services", s.overload(limit).Message)
 }
 
-// admitGrowth is for a deferred command that leaves more calls than it has found.
+// admitGrowth refuses a deferred command that leaves more calls than it has found, if its chain or the backlog is too large.
 func (s *state) admitGrowth(ch Chain) error {
 	switch {
 	case sizes(s.chains[:]).of(ch) > MaxPending:

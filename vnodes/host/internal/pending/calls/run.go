@@ -25,7 +25,7 @@ type Leader interface {
 	Runner
 	// Term is the same for two commands only if no other replica has led between them.
 	Term() uint64
-	// Reply is that of the command that has run last.
+	// Reply returns the reply of the command that has run last.
 	Reply() []byte
 	// Writes returns what the command has written so far.
 	Writes() []storage.Write
