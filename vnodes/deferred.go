@@ -17,7 +17,7 @@ import (
 // operator retries or drops it.
 func (t *Tx) At(name string, when time.Time, cmd []byte) {
 	if c := t.call(); t.writable() {
-		c.Err = c.Host.At(name, when, cmd)
+		c.Err = c.Writer.At(name, when, cmd)
 	}
 }
 
@@ -25,7 +25,7 @@ func (t *Tx) At(name string, when time.Time, cmd []byte) {
 // typed.Task.Named.
 func (t *Tx) Cancel(name string) {
 	if c := t.call(); t.writable() {
-		c.Err = c.Host.Cancel(name)
+		c.Err = c.Writer.Cancel(name)
 	}
 }
 
@@ -34,7 +34,7 @@ func (t *Tx) Cancel(name string) {
 // failed. The prefix "\x02\x00q" of cmd is reserved for typed.Command.Ask. See [Tx.At].
 func (t *Tx) Send(service, bucket string, key, cmd []byte) {
 	if c := t.call(); t.writable() {
-		c.Err = c.Host.Send(service, bucket, key, cmd)
+		c.Err = c.Writer.Send(service, bucket, key, cmd)
 	}
 }
 
@@ -46,13 +46,13 @@ func (t *Tx) CheckSend(service string) error {
 	if !t.writable() {
 		return t.Err()
 	}
-	return t.call().Host.CheckSend(service)
+	return t.call().Writer.CheckSend(service)
 }
 
 // Start starts a task for t's key: the vnode, which must be a [Tasker], runs it at least once. See [Tx.At].
 func (t *Tx) Start(task []byte) {
 	if c := t.call(); t.writable() {
-		c.Err = c.Host.Start(task)
+		c.Err = c.Writer.Start(task)
 	}
 }
 

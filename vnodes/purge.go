@@ -12,7 +12,7 @@ package vnodes
 // whose handlers then find no state.
 func (t *Tx) Purge() {
 	if c := t.call(); t.writable() {
-		c.Err = c.Host.Purge()
+		c.Err = c.Writer.Purge()
 		c.Memo.Purges++
 		t.tellMemo(c.Key, nil, true)
 	}

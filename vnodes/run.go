@@ -8,7 +8,7 @@ import "time"
 // Deprecated: Not for authors. It is exported for package workflow.
 func (t *Tx) CountRun(workflow, outcome string) {
 	if t.writable() {
-		t.call().Host.CountRun(workflow, outcome)
+		t.call().Writer.Workflows().CountRun(workflow, outcome)
 	}
 }
 
@@ -21,7 +21,7 @@ func (t *Tx) CountRun(workflow, outcome string) {
 // Deprecated: Not for authors. It is exported for package workflow.
 func (t *Tx) MarkRun(workflow, state, method string, until time.Time) {
 	if c := t.call(); t.writable() {
-		c.Err = c.Host.MarkRun(workflow, state, method, until)
+		c.Err = c.Writer.Workflows().MarkRun(workflow, state, method, until)
 	}
 }
 
@@ -30,6 +30,6 @@ func (t *Tx) MarkRun(workflow, state, method string, until time.Time) {
 // Deprecated: Not for authors. It is exported for package workflow.
 func (t *Tx) UnmarkRun() {
 	if c := t.call(); t.writable() {
-		c.Err = c.Host.UnmarkRun()
+		c.Err = c.Writer.Workflows().UnmarkRun()
 	}
 }

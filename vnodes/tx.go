@@ -114,14 +114,14 @@ func (t *Tx) write(key []byte, flags RecordFlags, value []byte) {
 		r.Value = own[len(key):]
 	}
 	c := t.call()
-	c.Err = c.Host.Write(own[:len(key):len(key)], r)
+	c.Err = c.Writer.Write(own[:len(key):len(key)], r)
 	t.tellMemo(key, r.Value, r.Deleted())
 }
 
 // writable reports whether t belongs to a command and has not failed. It fails any other call.
 func (t *Tx) writable() bool {
 	c := t.call()
-	if !c.Writable && c.Err == nil {
+	if c.Writer == nil && c.Err == nil {
 		c.Err = bridge.ErrReadOnly
 	}
 	return c.Err == nil
@@ -134,7 +134,7 @@ func (t *Tx) writable() bool {
 // commands only, and returns 0 after a failure.
 func (t *Tx) Actor() (actor uint64) {
 	if c := t.call(); t.writable() {
-		actor, c.Err = c.Host.Actor()
+		actor, c.Err = c.Writer.Actor()
 	}
 	return actor
 }
@@ -144,7 +144,7 @@ func (t *Tx) Actor() (actor uint64) {
 // values; Put and Delete stamp their records themselves.
 func (t *Tx) NewStamp(have Stamp) (s Stamp) {
 	if c := t.call(); t.writable() {
-		s, c.Err = c.Host.NewStamp(have)
+		s, c.Err = c.Writer.NewStamp(have)
 	}
 	return s
 }

@@ -7,7 +7,7 @@ type Traces interface {
 	Traceparent() string
 	// StartRunTrace returns what a new run stores; zero unless the run is traced.
 	StartRunTrace(RunStart) RunTrace
-	// JoinRunTrace moves the rest of a command into the trace that its run has stored. It does nothing in a query.
+	// JoinRunTrace moves the rest of a command into the trace that its run has stored.
 	JoinRunTrace(RunTrace)
 	// TraceRunStop records that the command's run has ended or is held.
 	TraceRunStop(RunStop)

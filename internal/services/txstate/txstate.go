@@ -2,11 +2,7 @@
 // sake. It does no I/O.
 package txstate
 
-import (
-	"time"
-
-	"github.com/ringcore/ringcore/internal/services/roster"
-)
+import "time"
 
 // Tx is the underlying type of vnodes.Tx. C is the state of its call.
 type Tx[C any] struct{ call C }
@@ -14,51 +10,14 @@ type Tx[C any] struct{ call C }
 // Call returns the state of t. vnodes.Tx does not inherit this method.
 func (t *Tx[C]) Call() *C { return &t.call }
 
-// Of returns a copy of the state of a vnodes.Tx, whose field Host implements Settings, Tasks, Runs, Traces and
-// Residents. The caller need not name the type C.
+// Of returns a copy of the state of a vnodes.Tx, whose field Host implements Settings and Runs. In a command, its field
+// Writer leads to Workflows. The caller need not name the type C.
 func Of[T ~struct{ call C }, C any](tx *T) C { return Tx[C](*tx).call }
 
 // Settings are the settings of the call's service.
 type Settings interface {
 	// DropsUnknownFields reports whether the service has the setting unknown-fields=warn.
 	DropsUnknownFields() bool
-}
-
-// Tasks is what a command can do about the tasks of its key, beyond the methods of vnodes.Tx.
-type Tasks interface {
-	// WakeTask makes the task of that name due, if it waits for its next try. It returns about how many bytes that has
-	// written; 0 if the task was not waiting.
-	WakeTask(name string) (written int, err error)
-	// LiftPause ends the pause of that task's group under a Limit, and reports whether there was one. Pauses are not
-	// stored, so this takes effect even if the command fails.
-	LiftPause(name string) (lifted bool, err error)
-	// LiftPauses is LiftPause for all groups of the task that is declared under a name. It counts the pauses.
-	LiftPauses(task string) int
-	// PauseOf returns what is left of the pause of a group, of the task that is declared under a name.
-	PauseOf(task, group string) time.Duration
-	// WatchGroup has the node find out when such a group gets a permit again. That is not stored either.
-	WatchGroup(task, group string)
-	// GroupIsBlocked reports whether the group has got no permit on this node since WatchGroup.
-	GroupIsBlocked(task, group string) bool
-	// GroupOf returns the group that LimitPer would give a task of the key. That runs an author's code, for up to two seconds.
-	GroupOf(task []byte) string
-	// WarnOfCopy warns if a task was started with other options than the service declares for it.
-	WarnOfCopy(task []byte, started TaskOptions)
-	// FailedTries returns the earlier tries of the task whose outcome the command takes. They are zero if that outcome
-	// had to be stored first, as during a pause or a change of leader.
-	FailedTries() FailedTries
-	// MayGrow reports whether the partition has room for more calls of the chain that the deferred command belongs to.
-	MayGrow() bool
-	// NoteFailing replaces the key's note of a task whose tries it schedules itself. nil removes the note.
-	NoteFailing(*Failing) error
-}
-
-// Runs is what a coverage query can ask about the workflow runs of its partition.
-type Runs interface {
-	// SelectRuns asks the replica's roster. It returns nil if the query must scan.
-	SelectRuns(*roster.Query) (*roster.Selection, error)
-	// FailingTask returns a key's task of that name, with its next try as Until; nil unless it has failed and has tries left.
-	FailingTask(key []byte, name string) (*Failing, error)
 }
 
 // RunCheck is how the check of a key's workflow run tells its caller more than an error. The caller is "service check", or

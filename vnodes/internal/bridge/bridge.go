@@ -17,9 +17,9 @@ type Tx[R any] = txstate.Tx[Call[R]]
 // Call is the state of one call to a user's vnode. Each query allocates one, so the small fields stand together.
 type Call[R any] struct {
 	Host      Host[R]
+	Writer    Writer[R] // only a command has one
 	Service   string
 	Partition ring.Partition
-	Writable  bool   // true in commands
 	Deferred  bool   // see vnodes.Tx.Deferred
 	Retried   bool   // see vnodes.Tx.Retried
 	Reserve   bool   // see vnodes.Tx.UseReserve
@@ -54,8 +54,7 @@ type Warning struct {
 	Lasts   time.Duration
 }
 
-// Host implements the methods of vnodes.Tx, which documents them. Those from Actor on
-// are called only in commands that have not failed.
+// Host implements the methods of vnodes.Tx that every call may use. Package vnodes documents them.
 type Host[R any] interface {
 	Record(key []byte) (R, bool, error)
 	Held(key []byte) (R, bool, error)
@@ -68,9 +67,14 @@ type Host[R any] interface {
 	Map(bucket string, key []byte, name string) (Map, error)
 	Warn(w Warning)
 	Logger() *slog.Logger
+	// WarnOfCopy warns if a task was started with other options than the service declares for it.
+	WarnOfCopy(task []byte, started txstate.TaskOptions)
 	txstate.Settings
 	txstate.Runs
+}
 
+// Writer implements the methods of vnodes.Tx that only a command may use. In any other call they fail with ErrReadOnly.
+type Writer[R any] interface {
 	Actor() (uint64, error)
 	NewStamp(have wire.Stamp) (wire.Stamp, error)
 	// Write stamps r and adds it to the command's writes. It keeps key and r's value.
@@ -83,12 +87,7 @@ type Host[R any] interface {
 	Start(task []byte) error
 	Purge() error
 
-	CountRun(workflow, outcome string)
-	MarkRun(workflow, state, method string, until time.Time) error
-	UnmarkRun() error
-	txstate.Tasks
-	txstate.Traces
-	txstate.Residents
+	Workflows() txstate.Workflows
 }
 
 // Map implements one call of a method of vnodes.Map.

@@ -35,4 +35,7 @@ func (r Run) AsParent(s *Step) Parent {
 }
 
 // Tasks returns what the node can do about the run's tasks, in a command.
-func (r Run) Tasks() txstate.Tasks { return txstate.Of(r.Tx).Host }
+func (r Run) Tasks() txstate.Tasks { return hostOf(r.Tx) }
+
+// hostOf is for a command.
+func hostOf(tx *ringcore.Tx) txstate.Workflows { return txstate.Of(tx).Writer.Workflows() }

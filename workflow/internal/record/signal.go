@@ -61,7 +61,7 @@ func StoreSignal(tx *ringcore.Tx, g Signal, at int64) error { return storeSignal
 
 // StoreEarlySignal is StoreSignal for a key without a run.
 func StoreEarlySignal(tx *ringcore.Tx, g Signal) error {
-	return storeSignal(tx, g, tx.Now().UnixMicro(), tracesOf(tx).Traceparent())
+	return storeSignal(tx, g, tx.Now().UnixMicro(), hostOf(tx).Traceparent())
 }
 
 func storeSignal(tx *ringcore.Tx, g Signal, at int64, trace string) error {

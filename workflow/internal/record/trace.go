@@ -10,16 +10,14 @@ import (
 // maxSignalLinks is how many of the signals that have come before a run its first span links to.
 const maxSignalLinks = 32
 
-func tracesOf(tx *ringcore.Tx) txstate.Traces { return txstate.Of(tx).Host }
-
 // StartTrace precedes the first call that a new run makes. With own the run is no part of its command's trace.
 func (r Run) StartTrace(own bool) {
 	start := txstate.RunStart{Workflow: r.Header.Workflow, OwnTrace: own}
-	mayBeTraced := own || tracesOf(r.Tx).Traceparent() != ""
+	mayBeTraced := own || hostOf(r.Tx).Traceparent() != ""
 	if mayBeTraced && r.Store.MayHave(StoredSignals) {
 		start.Signals = tracesOfSignals(r.Tx)
 	}
-	started := tracesOf(r.Tx).StartRunTrace(start)
+	started := hostOf(r.Tx).StartRunTrace(start)
 	r.Header.Trace = started.Span
 	r.Header.TraceState = started.State
 	r.Header.TraceDepth = started.Depth
@@ -46,17 +44,17 @@ func tracesOfSignals(tx *ringcore.Tx) (traces []string) {
 	return traces
 }
 
-// JoinTrace moves the rest of the command into the run's trace, if it has one.
+// JoinTrace moves the rest of the command into the run's trace, if it has one. It does nothing in a query.
 func (r Run) JoinTrace() {
-	if r.Header.Trace != "" {
-		tracesOf(r.Tx).JoinRunTrace(txstate.RunTrace{Span: r.Header.Trace, State: r.Header.TraceState, Depth: r.Header.TraceDepth})
+	if r.Header.Trace != "" && txstate.Of(r.Tx).Writer != nil {
+		hostOf(r.Tx).JoinRunTrace(txstate.RunTrace{Span: r.Header.Trace, State: r.Header.TraceState, Depth: r.Header.TraceDepth})
 	}
 }
 
 // MuteTrace precedes a timer for housekeeping, which would stretch the run's trace by days or for ever.
 func (r Run) MuteTrace() {
 	if r.Header.Trace != "" {
-		tracesOf(r.Tx).MuteRunTrace()
+		hostOf(r.Tx).MuteRunTrace()
 	}
 }
 
@@ -71,5 +69,5 @@ func (r Run) TraceStop(problem *typed.Problem) {
 		stop.Code = problem.Code
 		stop.Error = problem.Error()
 	}
-	tracesOf(r.Tx).TraceRunStop(stop)
+	hostOf(r.Tx).TraceRunStop(stop)
 }

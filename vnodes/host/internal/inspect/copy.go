@@ -58,7 +58,7 @@ func (r *records) scan(prefix, from []byte, descending bool, fn func(key []byte,
 
 // keyCopy is the bridge.Host of a read-only Tx on copied records.
 type keyCopy struct {
-	bridge.Host[vnodes.Record] // nil: only commands call the methods that are left out
+	bridge.Host[vnodes.Record] // nil: a check calls none of the methods that are left out
 
 	states, maps       records
 	dropsUnknownFields bool

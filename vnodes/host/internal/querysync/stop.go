@@ -34,6 +34,9 @@ type visit = func(key []byte, r vnodes.Record) bool
 
 // Scan runs a scan until it ends or is stopped.
 func (s *Stop) Scan(records func(visit) error, fn visit) error {
+	if s == nil {
+		return records(fn)
+	}
 	err := records(func(key []byte, r vnodes.Record) bool { return s.Err() == nil && fn(key, r) })
 	return cmp.Or(s.Err(), err)
 }

@@ -3,6 +3,7 @@ package slot
 import (
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/ringcore/ringcore/internal/services/schema"
@@ -12,7 +13,7 @@ import (
 )
 
 // limitOfCalls returns the limit for the timers, messages and tasks that t's command makes.
-func (t *txn) limitOfCalls() calls.Limit {
+func (t *commandTx) limitOfCalls() calls.Limit {
 	call := t.handle.Call()
 	finishes := call.Reserve || call.Memo.Purges > 0
 	switch {
@@ -31,7 +32,7 @@ func (t *txn) limitOfCalls() calls.Limit {
 }
 
 // chainOfCalls returns their chain. With Tx.UseReserve, a caller's command or its message continues earlier work.
-func (t *txn) chainOfCalls() calls.Chain {
+func (t *commandTx) chainOfCalls() calls.Chain {
 	resumes := t.handle.Call().Reserve
 	c := t.deferred
 	switch {
@@ -47,17 +48,26 @@ func (t *txn) chainOfCalls() calls.Chain {
 }
 
 // LimitedGroup implements calls.Groups.
-func (t *txn) LimitedGroup(task []byte) (g calls.Group, limited bool) {
+func (t *commandTx) LimitedGroup(task []byte) (g calls.Group, limited bool) {
 	policy, _ := t.v.Service.TaskPolicy(task) // a task that this release lacks has no Limit
 	g.Task = policy.Name
 	if policy.Grouped {
-		g.Name = t.GroupOf(task)
+		g.Name = t.groupOf(task)
 	}
 	return g, policy.Limit.Set()
 }
 
+// groupOf returns the group that LimitPer would give a task of t's key.
+func (t *commandTx) groupOf(task []byte) (group string) {
+	c := calls.Call{Owner: t.owner(), Body: task}
+	var own sync.WaitGroup // the command may run on its caller's goroutine: see contain.Pool.Run
+	own.Go(func() { group, _ = t.v.env.GroupOf(t.v.Service, t.v.ID.Partition, c) })
+	own.Wait()
+	return group
+}
+
 // WarnOfGroup implements calls.Groups.
-func (t *txn) WarnOfGroup(g calls.Group, bytes int64) {
+func (t *commandTx) WarnOfGroup(g calls.Group, bytes int64) {
 	text := fmt.Sprintf("%v has %d MiB of waiting and parked tasks in one partition. "+
 		"At the partition's limit, callers' commands that start more of them fail with overload, but those that messages start are still stored: "+
 		"see ringcore service pending %s, and mend what the tasks call, or drop them", g, bytes>>20, t.v.Service.Name)
@@ -65,7 +75,7 @@ func (t *txn) WarnOfGroup(g calls.Group, bytes int64) {
 }
 
 // warnIfRunaway warns if a deferred call has failed because its chain may not grow.
-func (t *txn) warnIfRunaway(c *calls.Call, failed error) {
+func (t *commandTx) warnIfRunaway(c *calls.Call, failed error) {
 	if !errors.Is(failed, calls.ErrRunaway) {
 		return
 	}

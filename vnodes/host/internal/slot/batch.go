@@ -29,7 +29,7 @@ func (v *Vnode) isBatch(body []byte) bool { return v.Service.TakesBatches && bat
 func (x *running) runEach() error {
 	v := x.v
 	r := v.env.Rings.Ring()
-	t := new(txn)
+	t := new(commandTx)
 	began := time.Now()
 	written := 0
 	for calls := batch.Calls(x.r.Call.Body); len(calls) > 0; {
@@ -65,10 +65,9 @@ func (x *running) endEach(why error) error {
 }
 
 // runPart runs one call of a batch in t, and adds its writes to the command's if it succeeds. An error fails the whole batch.
-func (x *running) runPart(t *txn, key, cmd []byte) (outcome wire.BatchedReply, fatal error) {
+func (x *running) runPart(t *commandTx, key, cmd []byte) (outcome wire.BatchedReply, fatal error) {
 	v := x.v
-	parent := &x.tx
-	*t = txn{v: v, command: x, log: parent.log, room: parent.room, batched: true, writes: t.writes[:0], replaced: t.replaced[:0]}
+	t.beginPart(&x.tx)
 	endedBefore := x.ended
 	reply, err := x.call(t, key, cmd)
 	if t.abandoned() || x.answered {
@@ -77,10 +76,8 @@ func (x *running) runPart(t *txn, key, cmd []byte) (outcome wire.BatchedReply, f
 	}
 	err = cmp.Or(t.err(), err)
 	if err == nil {
-		parent.room = t.room
-		for i, w := range t.writes {
-			parent.keep(w, t.replaced[i])
-		}
+		x.tx.room = t.room
+		t.commitPart()
 		return wire.BatchedReply{Body: reply}, nil
 	}
 	x.ended = endedBefore

@@ -72,7 +72,7 @@ func (x *running) storeThenSpread(effect []byte) {
 type running struct {
 	v        *Vnode
 	r        *wire.Request
-	tx       txn
+	tx       commandTx
 	reply    []byte
 	write    [1]storage.Write
 	replaced [1]vnodes.Stamp
@@ -88,7 +88,10 @@ type running struct {
 
 func (v *Vnode) newCommand(r *wire.Request) *running {
 	x := &running{v: v, r: r}
-	x.tx = txn{v: v, command: x, writes: x.write[:0], replaced: x.replaced[:0]}
+	x.tx.v = v
+	x.tx.command = x
+	x.tx.writes = x.write[:0]
+	x.tx.replaced = x.replaced[:0]
 	return x
 }
 
@@ -165,18 +168,18 @@ func (x *running) run() (err error) {
 }
 
 // call runs a caller's command in t. A prompt one has promised not to hang, and only such run on a borrowed goroutine.
-func (x *running) call(t *txn, key, cmd []byte) ([]byte, error) {
+func (x *running) call(t *commandTx, key, cmd []byte) ([]byte, error) {
 	v := x.v
 	t.user(x.r.Call.Bucket, key)
 	t.trace = x.r.Trace
 	if v.Service.Buckets != nil && schema.Migrates(cmd) {
-		t.purpose = migrating
+		t.visible.purpose = migrating
 	}
 	if v.inbox.Borrowed() || v.Service.Prompt != nil && v.Service.Promptly(cmd) {
-		return t.trust(cmd, v.User(), callCommand)
+		return t.runTrusted(cmd)
 	}
 	v.beginHandler()
-	reply, err := t.contain(contain.Call{Kind: contain.Command, Body: cmd, Observer: x}, v.User(), callCommand)
+	reply, err := t.runContained(&contain.Call{Kind: contain.Command, Body: cmd, Observer: x}, callCommand)
 	took := v.endHandler()
 	v.pace.noteCall(took)
 	v.noteCommand(cmd, took)

@@ -64,12 +64,13 @@ func (t *Table) OpenForCover(ctx context.Context, svc *service.Service, c *wire.
 
 // Cover answers a coverage call. current says that the records hold all that the log has committed.
 func (v *Vnode) Cover(ctx context.Context, c *wire.CoverCall, current bool, emit func(*wire.Item) error) (err error) {
-	tx := &txn{v: v, stop: ctx.Err, current: current}
+	tx := &coverTx{ctx: ctx, current: current}
+	tx.v = v
 	if verdict := v.DecideByRole(admission.Cover); !verdict.Runs() {
 		err = verdict.Err()
 	} else if calls.IsListing(c.Body) {
-		tx.user("", nil)
-		err = calls.Store{Tx: tx.whole(), Partitions: v.Service.Partitions}.List(tx.Ascend, c.Body, c.After, emit)
+		tx.user()
+		err = tx.calls().List(tx.Ascend, c.Body, c.After, emit)
 	} else {
 		coverer := v.Service.Proto
 		if c.For == "" {
@@ -77,7 +78,7 @@ func (v *Vnode) Cover(ctx context.Context, c *wire.CoverCall, current bool, emit
 				return env.AsError(err)
 			}
 		}
-		err = v.runCover(ctx, coverer, tx, c, emit)
+		err = tx.run(coverer, c, emit)
 	}
 	switch {
 	case errors.Is(tx.err(), storage.ErrClosed):
@@ -99,19 +100,19 @@ func (v *Vnode) EndCover(c *wire.CoverCall, err error) error {
 	return nil
 }
 
-// runCover calls the user's Cover.
-func (v *Vnode) runCover(ctx context.Context, coverer vnodes.Vnode, tx *txn, c *wire.CoverCall, emit func(*wire.Item) error) (err error) {
-	tx.user("", nil)
-	scan := &scanning{visible: visible{tx}, ctx: ctx}
-	tx.handle.Call().After = c.After
-	tx.handle.Call().Host = scan
+// run calls the user's Cover.
+func (t *coverTx) run(coverer vnodes.Vnode, c *wire.CoverCall, emit func(*wire.Item) error) (err error) {
+	t.user()
+	scan := &scanning{visible: &t.visible}
+	t.handle.Call().After = c.After
+	t.handle.Call().Host = scan
 	cover := func(user vnodes.Vnode, _ *vnodes.Tx, _ []byte) ([]byte, error) {
-		return nil, callCover(ctx, user.(vnodes.Coverer), scan, c, emit)
+		return nil, t.callCover(user.(vnodes.Coverer), scan, c, emit)
 	}
-	if v.Service.Quick {
-		_, err = tx.trust(c.Body, coverer, cover)
+	if t.v.Service.Quick {
+		_, err = t.trust(c.Body, coverer, cover)
 	} else {
-		_, err = tx.contain(contain.Call{Ctx: ctx, Kind: contain.Cover, Body: c.Body}, coverer, cover)
+		_, err = t.contain(&contain.Call{Ctx: t.ctx, Kind: contain.Cover, Body: c.Body}, coverer, cover)
 	}
 	if errors.Is(err, service.ErrPanicked) {
 		return fmt.Errorf("%w%s", err, scan.where())
@@ -119,16 +120,16 @@ func (v *Vnode) runCover(ctx context.Context, coverer vnodes.Vnode, tx *txn, c *
 	return err
 }
 
-func callCover(ctx context.Context, coverer vnodes.Coverer, tx *scanning, c *wire.CoverCall, emit func(*wire.Item) error) error {
+func (t *coverTx) callCover(coverer vnodes.Coverer, scan *scanning, c *wire.CoverCall, emit func(*wire.Item) error) error {
 	var item vnodes.Item // one allocation for all
 	var stopped error
-	runner := tx.handler.host.runner
-	err := coverer.Cover((*vnodes.Tx)(&tx.handle), tx.handler.body, func(it vnodes.Item) error {
+	runner := t.runner()
+	err := coverer.Cover((*vnodes.Tx)(&t.handle), t.handler.body, func(it vnodes.Item) error {
 		defer runner.Leave(runner.Enter())
 		if len(c.After) > 0 && bytes.Compare(it.Key, c.After) <= 0 {
 			return nil
 		}
-		stopped = ctx.Err()
+		stopped = t.ctx.Err()
 		if stopped == nil {
 			item = it
 			stopped = emit(&item)
@@ -139,7 +140,7 @@ func callCover(ctx context.Context, coverer vnodes.Coverer, tx *scanning, c *wir
 	if stopped != nil {
 		return err
 	}
-	return service.UserError(tx.explain(err))
+	return service.UserError(scan.explain(err))
 }
 
 // coverer returns the user's vnode for a coverage call, brought up to date if the call is exact.

@@ -111,6 +111,7 @@ func (x *running) calls() calls.Store {
 	tx := x.tx.user("", nil)
 	c := x.tx.handle.Call()
 	c.Host = &x.tx
+	c.Writer = &x.tx
 	c.Reserve = true // only the service's own writes need room
 	return calls.Store{Tx: tx, Partitions: x.v.Service.Partitions, Ring: x.v.env.Rings.Ring(), Service: x.v.ID.Service}
 }
@@ -159,7 +160,7 @@ type nested struct {
 	origin  calls.Origin
 
 	// Room for each command in turn, and its writes.
-	spare    *txn // nil while a command runs, and after its handler was abandoned
+	spare    *commandTx // nil while a command runs, and after its handler was abandoned
 	writes   [8]storage.Write
 	replaced [8]vnodes.Stamp
 }
@@ -175,22 +176,23 @@ func (n *nested) release() {
 }
 
 // newTxn returns the txn for the deferred command c. endTxn must follow.
-func (n *nested) newTxn(c *calls.Call, trace *wire.Trace) *txn {
+func (n *nested) newTxn(c *calls.Call, trace *wire.Trace) *commandTx {
 	t := n.spare
 	n.spare = nil
 	if t == nil {
-		t = new(txn)
+		t = new(commandTx)
 	}
-	parent := &n.x.tx
-	*t = txn{v: n.x.v, command: n.x, log: parent.log, room: parent.room, deferred: c, trace: trace}
+	t.beginPart(&n.x.tx)
+	t.deferred = c
+	t.trace = trace
 	t.writes = n.writes[:0]
 	t.replaced = n.replaced[:0]
 	return t
 }
 
-func (n *nested) endTxn(t *txn) {
+func (n *nested) endTxn(t *commandTx) {
 	if !t.abandoned() {
-		*t = txn{}
+		*t = commandTx{}
 		n.spare = t
 	}
 }
@@ -228,7 +230,6 @@ func (n *nested) Run(c *calls.Call) (failed, fatal error) {
 
 func (n *nested) run(c *calls.Call, trace *wire.Trace) (failed, fatal error) {
 	v := n.x.v
-	parent := &n.x.tx
 	t := n.newTxn(c, trace)
 	defer n.endTxn(t)
 	if c.Replaceable() {
@@ -242,7 +243,7 @@ func (n *nested) run(c *calls.Call, trace *wire.Trace) (failed, fatal error) {
 	n.reply, failed = t.runDeferred(c)
 	took := v.endHandler()
 	v.table.methodScores.Note(v.ID.Service, c.Body, took)
-	parent.room = t.room
+	t.parent.room = t.room
 	if f := t.handler.failure; f != nil {
 		return n.contained(f)
 	}
@@ -270,16 +271,14 @@ func (n *nested) run(c *calls.Call, trace *wire.Trace) (failed, fatal error) {
 		return failed, fatal
 	}
 	n.written += size
-	for i, w := range t.writes {
-		parent.keep(w, t.replaced[i])
-	}
+	t.commitPart()
 	return nil, nil
 }
 
 var deferredKinds = [...]contain.Kind{calls.Timer: contain.Timer, calls.Message: contain.Message, calls.Result: contain.TaskResult, calls.Chore: contain.Timer}
 
 // runDeferred runs c as t's command.
-func (t *txn) runDeferred(c *calls.Call) ([]byte, error) {
+func (t *commandTx) runDeferred(c *calls.Call) ([]byte, error) {
 	if hidden.Is(c.Body) {
 		return t.v.call(func() ([]byte, error) { return nil, t.runChore(c.Body) })
 	}
@@ -291,7 +290,7 @@ func (t *txn) runDeferred(c *calls.Call) ([]byte, error) {
 	memo.Cause = c.Cause()
 	memo.Due = c.Due()
 	call := contain.Call{Kind: deferredKinds[c.Kind], Body: cmd, ID: cmp.Or(c.Number, c.ID), Due: c.Time}
-	reply, err := t.contain(call, t.v.User(), func(user vnodes.Vnode, tx *vnodes.Tx, cmd []byte) ([]byte, error) { return user.Command(tx, cmd) })
+	reply, err := t.runContained(&call, func(user vnodes.Vnode, tx *vnodes.Tx, cmd []byte) ([]byte, error) { return user.Command(tx, cmd) })
 	t.v.noteCommand(cmd, t.v.HandlerTime())
 	if err == nil && asked {
 		err = t.answer(asker, reply)
@@ -300,7 +299,7 @@ func (t *txn) runDeferred(c *calls.Call) ([]byte, error) {
 }
 
 // answer sends the reply of t's command to who has asked. The answer is among t's writes, so both count or neither does.
-func (t *txn) answer(to header.Asker, reply []byte) error {
+func (t *commandTx) answer(to header.Asker, reply []byte) error {
 	if t.err() == nil {
 		t.handle.Call().Err = t.withCalls(func(store calls.Store) error { return store.Answer(t.owner(), to, reply) })
 	}

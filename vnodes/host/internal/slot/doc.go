@@ -8,20 +8,32 @@
 //
 // # A vnode
 //
-// It starts at its first use, and opens its store only when a record is needed. A request takes this way:
+// It starts at its first use, and opens its store only when a record is needed. Dispatch runs a request at once if it can
+// (prompt.go, query.go). Otherwise the request waits for the turn in package inbox; busy.go and overload.go tell of a worker
+// that is behind.
 //
-//	vnode.go      Dispatch: run it here and now (prompt.go, query.go), or queue it for the worker
-//	workers.go    it waits for the turn in package inbox; busy.go and overload.go tell of a worker that is behind
-//	facts.go      the gate and the other facts go to admission.Decide
-//	links.go      a command waits while its replicas' links or commit logs are full
-//	requests.go   by its verdict the request is served, held (package held) or refused
-//	pressure.go   a write waits while a disk is behind (package diskqueue)
+// With the turn, handle takes the request through four stages, in this order. Each lets it go on, holds it or refuses it.
+//
+//	stage           file         holds                                                    in
+//	passLinks       links.go     a command, while a replica's link or commit log is full  backlog.Queue
+//	passAdmission   requests.go  any request, as admission.Decide says of facts.go        package held, or the log
+//	passDisk        pressure.go  a write, while a disk is behind                          package diskqueue
+//	passDeliveries  pace.go      a delivery of messages, behind callers                   package deliveries
+//
+// The disk and the deliveries hand a request back to resume, which has all stages but the first. The other two hand it back
+// to handle, since it has yet to use room on the links. Then serve runs it:
+//
 //	log.go        an exact one goes to the slot's [Log], which has it run and stores its writes
 //	command.go    any other command runs, hands out its effect, and is appended
 //	merge.go      an effect is merged; Append is the only way in which the records of a serving slot change
 //	standby.go    an import is merged
 //	deferred.go   timers and messages run as parts of a command, in short turns (pace.go, lull.go)
-//	tx.go         the user's code reads and writes through a txn, which hides the toolkit's records (hidden.go)
+//
+// # The user's code
+//
+// Its Tx leads to a commandTx, a queryTx or a coverTx (tx_*.go). The three share a txn, and read through its reader. Only a
+// commandTx can write. On the way lie visible, which hides the toolkit's records, and watchedHost, which shuts out a handler
+// that has been abandoned. The files workflow_*.go have what only workflows need.
 //
 // # Features
 //

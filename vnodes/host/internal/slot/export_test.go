@@ -41,7 +41,7 @@ func (v *Vnode) RetractNothing()               { (&running{v: v}).Retract() }
 // FallbackTx returns the Tx of a command in a fallback that holds the records of st.
 func FallbackTx(e *env.Env, st storage.Store) *vnodes.Tx {
 	v := &Vnode{env: e, Service: new(service.Service), ID: service.VnodeID{Fallback: "0000000000000002"}, Store: openSlotStore(st)}
-	return (&txn{v: v, command: &running{v: v}}).user("", nil)
+	return v.newCommand(nil).tx.user("", nil)
 }
 
 // FollowRings returns what installs a ring at a node, and what tells until when a service's commands may have run without a log.

@@ -8,7 +8,7 @@ import (
 )
 
 // The user's code runs in the node's contain.Pool, which abandons it if it hangs. From then on it may still use its Tx's
-// handle, so the txn is neither read there nor recycled. A watchedHost keeps it from the rest.
+// handle, so the txn is neither read there nor recycled. A watchedHost and a watchedWriter keep it from the rest.
 
 // handlerFunc calls a method of the user's vnode.
 type handlerFunc func(user vnodes.Vnode, tx *vnodes.Tx, body []byte) ([]byte, error)
@@ -60,19 +60,15 @@ func (t *handling) Handle(r *contain.Runner) (reply []byte, err error) {
 	return h.fn(h.user, (*vnodes.Tx)(&t.handle), h.body)
 }
 
-// contain calls fn with the Tx that t.user has set up. It fills in where call runs, and its context unless that is set.
-func (t *txn) contain(call contain.Call, user vnodes.Vnode, fn handlerFunc) ([]byte, error) {
+// contain calls fn with the Tx that begin has set up. It fills in where call runs, and its context unless that is set.
+func (t *txn) contain(call *contain.Call, user vnodes.Vnode, fn handlerFunc) ([]byte, error) {
 	t.handler = handler{fn: fn, user: user, body: call.Body}
 	call.Bucket = t.handle.Call().Bucket
 	call.Key = t.handle.Call().Key
-	result := t.v.runHandler(&call, (*handling)(t))
-	t.leaveRunTrace(result.Err)
+	result := t.v.runHandler(call, (*handling)(t))
 	t.handler.failure = result.Failure
 	if result.Failure == nil {
 		t.handler.host.runner = nil // it goes on to other calls
-	}
-	if t.v.env.Handlers.Witnessed() {
-		t.tellWitness(call.Kind)
 	}
 	return result.Reply, result.Err
 }
@@ -82,13 +78,34 @@ func (t *txn) trust(body []byte, user vnodes.Vnode, fn handlerFunc) ([]byte, err
 	t.handler.fn = fn
 	t.handler.user = user
 	t.handler.body = body
-	reply, err := (*handling)(t).Handle(nil)
-	t.leaveRunTrace(err)
-	if t.v.env.Handlers.Witnessed() {
-		t.tellWitness(contain.Command)
-	}
+	return (*handling)(t).Handle(nil)
+}
+
+// runContained is contain for a command.
+func (t *commandTx) runContained(call *contain.Call, fn handlerFunc) ([]byte, error) {
+	t.handle.Call().Writer = watchedWriter{t}
+	reply, err := t.contain(call, t.v.User(), fn)
+	t.afterHandler(call.Kind, err)
 	return reply, err
 }
+
+// runTrusted is trust for a caller's command.
+func (t *commandTx) runTrusted(cmd []byte) ([]byte, error) {
+	reply, err := t.trust(cmd, t.v.User(), callCommand)
+	t.afterHandler(contain.Command, err)
+	return reply, err
+}
+
+// afterHandler tells the tracer and the witness how the handler has ended.
+func (t *commandTx) afterHandler(kind contain.Kind, err error) {
+	t.leaveRunTrace(err)
+	if t.v.env.Handlers.Witnessed() {
+		t.tellWitness(kind)
+	}
+}
+
+// runner returns what runs t's handler; nil unless that can be abandoned.
+func (t *txn) runner() *contain.Runner { return t.handler.host.runner }
 
 // abandoned reports whether the user's code may still be using t's handle.
 func (t *txn) abandoned() bool { return t.handler.failure != nil && t.handler.failure.MayRun() }

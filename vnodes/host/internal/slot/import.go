@@ -18,7 +18,8 @@ func (x *running) derive() error {
 	if !ok {
 		return nil
 	}
-	derived := txn{v: x.v, command: x, log: x.tx.log}
+	derived := &commandTx{command: x}
+	derived.reader = x.tx.reader
 	tx := derived.user("", nil)
 	_, err := x.v.call(func() (_ []byte, err error) {
 		for i := 0; i < len(x.tx.writes) && err == nil; i++ {

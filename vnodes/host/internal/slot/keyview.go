@@ -11,8 +11,8 @@ import (
 )
 
 // viewKey answers the query of package keyview.
-func (t *txn) viewKey(from keyview.Position) ([]byte, error) {
-	t.purpose = viewing
+func (t *queryTx) viewKey(from keyview.Position) ([]byte, error) {
+	t.visible.purpose = viewing
 	tx := (*vnodes.Tx)(&t.handle)
 	view := keyview.StoredKey{Maps: []keyview.StoredMap{}}
 	if state, found := tx.Get(tx.Key()); found {

@@ -5,8 +5,8 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 )
 
-// ScanLane implements calls.Host. t is no nested txn: the cache takes its writes, and is reset if the command fails.
-func (t *txn) ScanLane(l hidden.Lane, from []byte, fn func(key []byte, r vnodes.Record) bool) error {
+// ScanLane implements calls.Host. t is no part: the cache takes its writes, and is reset if the command fails.
+func (t *commandTx) ScanLane(l hidden.Lane, from []byte, fn func(key []byte, r vnodes.Record) bool) error {
 	prefix := from[:len(l)]
 	if t.log == nil { // the append of an earlier command may have failed unnoticed
 		return t.ScanPrefix(prefix, from, fn)
@@ -25,7 +25,7 @@ func (t *txn) ScanLane(l hidden.Lane, from []byte, fn func(key []byte, r vnodes.
 }
 
 // cacheCalls brings the lane cache up to date with a command that has succeeded.
-func (t *txn) cacheCalls() {
+func (t *commandTx) cacheCalls() {
 	if t.log == nil {
 		t.v.lanes.Reset()
 		return
@@ -36,6 +36,6 @@ func (t *txn) cacheCalls() {
 }
 
 // ScanPrefix implements calls.Host.
-func (t *txn) ScanPrefix(prefix, from []byte, fn func(key []byte, r vnodes.Record) bool) error {
+func (t *commandTx) ScanPrefix(prefix, from []byte, fn func(key []byte, r vnodes.Record) bool) error {
 	return t.Scan(prefix, from, false, fn)
 }

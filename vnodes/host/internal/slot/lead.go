@@ -30,12 +30,12 @@ func (v *Vnode) lead() error {
 	if !v.unled.Load() {
 		return nil
 	}
-	tx := &txn{v: v}
+	tx := v.newQueryTx(fromDurable)
 	ctx := v.env.Ctx
 	switch l := v.Log(); {
 	case v.sole():
 		v.awaitEarlierWrites()
-		tx.latest = true
+		tx.source = fromLatest
 	case l == nil:
 		return nil
 	default:
@@ -54,7 +54,7 @@ func (v *Vnode) lead() error {
 	v.inbox.Progress.BeginOwn()
 	defer v.inbox.Progress.EndOwn()
 	tx.user("", nil)
-	_, err := tx.contain(contain.Call{Kind: contain.Hook, Body: []byte("Lead")}, v.User(), func(user vnodes.Vnode, tx *vnodes.Tx, _ []byte) ([]byte, error) {
+	_, err := tx.contain(&contain.Call{Kind: contain.Hook, Body: []byte("Lead")}, v.User(), func(user vnodes.Vnode, tx *vnodes.Tx, _ []byte) ([]byte, error) {
 		return nil, user.(vnodes.Leader).Lead(ctx, tx)
 	})
 	err = cmp.Or(tx.err(), err)

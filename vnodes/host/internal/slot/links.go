@@ -45,17 +45,16 @@ func (s *linkState) dropGrant(r *wire.Request) {
 	}
 }
 
-// handleNew is handle for a request that may have to wait for the links first. Worker only.
-func (v *Vnode) handleNew(r *wire.Request) {
-	if c := v.links.takeGrant(r); c != nil {
-		defer c.Done()
-		v.handle(r)
-		return
+// passLinks is the stage at which a command waits for room. If it has waited, Done of its grant must follow. Worker only.
+func (v *Vnode) passLinks(r *wire.Request) (grant *backlog.Command, goesOn bool) {
+	if grant = v.links.takeGrant(r); grant != nil {
+		return grant, true
 	}
-	if !v.mayWaitForLinks(r) {
-		v.handle(r)
-		return
-	}
+	return nil, !v.mayWaitForLinks(r) || v.askForRoom(r)
+}
+
+// askForRoom reports whether r has room at once. If not, endLinkWait gets the verdict.
+func (v *Vnode) askForRoom(r *wire.Request) bool {
 	c := &backlog.Command{Ticket: *r.Ticket(), Path: v.pathOf(r), Bytes: v.links.sizes.Expected(r), Guessed: v.Service.Prompt == nil}
 	c.OnVerdict = func(verdict backlog.Verdict) { v.endLinkWait(r, c, verdict) }
 	v.links.waiting.Add(1) // first, since the wait may end before Ask returns
@@ -63,10 +62,11 @@ func (v *Vnode) handleNew(r *wire.Request) {
 	case backlog.Wait:
 	case backlog.Go:
 		v.links.waiting.Add(-1)
-		v.handle(r)
+		return true
 	case backlog.Refuse:
 		v.endLinkWait(r, c, backlog.Refuse)
 	}
+	return false
 }
 
 // mayWaitForLinks reports whether r is new work, while some link or commit log is full.
@@ -94,7 +94,7 @@ func (v *Vnode) endLinkWait(r *wire.Request, c *backlog.Command, verdict backlog
 	if r.Ticket().QueuesFairly() {
 		queued = v.inbox.Resume(r)
 	} else {
-		queued = v.Post(func(v *Vnode) { v.handleNew(r) })
+		queued = v.Post(func(v *Vnode) { v.handle(r) })
 	}
 	if !queued {
 		v.links.dropGrant(r)

@@ -141,26 +141,32 @@ func (c *Result) Release() {
 		return
 	}
 	clear(tx.writes)
-	*c = Result{run: running{tx: txn{writes: tx.writes[:0], replaced: tx.replaced[:0]}}}
+	*c = Result{run: running{tx: commandTx{writes: tx.writes[:0], replaced: tx.replaced[:0]}}}
 	results.Put(c)
 }
 
 // queries recycles the txns of exact queries, which would be most of a read's garbage.
-var queries = sync.Pool{New: func() any { return &txn{log: new(overlay.View)} }}
+var queries = sync.Pool{New: func() any {
+	tx := new(queryTx)
+	tx.log = new(overlay.View)
+	return tx
+}}
 
 // newQuery returns the txn of an exact query, with an empty view. endQuery must follow.
-func (v *Vnode) newQuery() *txn {
-	tx := queries.Get().(*txn)
+func (v *Vnode) newQuery() *queryTx {
+	tx := queries.Get().(*queryTx)
 	tx.v = v
 	return tx
 }
 
-func (t *txn) endQuery() {
+func (t *queryTx) endQuery() {
 	if t.abandoned() {
 		return
 	}
-	*t.log = overlay.View{}
-	*t = txn{log: t.log}
+	view := t.log
+	*view = overlay.View{}
+	*t = queryTx{}
+	t.log = view
 	queries.Put(t)
 }
 
@@ -186,7 +192,9 @@ func (v *Vnode) QueryLeased(r *wire.Request, noWait bool) (code wire.Code, reply
 	if !begun || needsMajority {
 		return 0, nil, false
 	}
-	tx.noWait = noWait
+	if noWait {
+		tx.source = fromMemory
+	}
 	reply, err := v.answerIn(tx, r)
 	if tx.needsDisk() {
 		return 0, nil, false

@@ -21,7 +21,10 @@ import (
 const maxLoggedKey = 256
 
 // Logger implements bridge.Host.
-func (t *txn) Logger() *slog.Logger {
+func (t *txn) Logger() *slog.Logger { return t.v.callLogger(t.owner(), t.handler.body, t.trace) }
+
+// Logger also names a deferred call, and follows the handler into the trace of a run.
+func (t *commandTx) Logger() *slog.Logger {
 	if t.deferred != nil {
 		return t.v.deferredLogger(t.deferred, t.currentTrace())
 	}
@@ -29,7 +32,7 @@ func (t *txn) Logger() *slog.Logger {
 }
 
 // currentTrace is the parent of what t's handler does now; nil unless that is traced.
-func (t *txn) currentTrace() *wire.Trace {
+func (t *commandTx) currentTrace() *wire.Trace {
 	if t.run != nil {
 		return t.run.parent
 	}
@@ -67,7 +70,7 @@ func (v *Vnode) methodOf(body []byte) string {
 }
 
 // traceOfCalls returns the trace of the timers, messages and tasks that t's command makes.
-func (t *txn) traceOfCalls() *calltrace.Link {
+func (t *commandTx) traceOfCalls() *calltrace.Link {
 	trace := t.currentTrace()
 	if trace == nil || t.Capability(calltrace.Capability) == 0 {
 		return nil
@@ -83,7 +86,7 @@ func (t *txn) traceOfCalls() *calltrace.Link {
 }
 
 // storable returns trace with as much of its state as may be stored.
-func (t *txn) storable(trace *wire.Trace) *wire.Trace {
+func (t *commandTx) storable(trace *wire.Trace) *wire.Trace {
 	if t.Capability(calltrace.Capability) < calltrace.StateVersion {
 		return trace.WithState("")
 	}

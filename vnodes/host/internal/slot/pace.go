@@ -40,6 +40,15 @@ type pace struct {
 // RunsCalls reports whether r is a step, a delivery or another command for deferred calls.
 func RunsCalls(r *wire.Request) bool { return forCalls(r) }
 
+// passDeliveries is the stage at which a delivery of messages lets callers go first. Worker only.
+func (v *Vnode) passDeliveries(r *wire.Request) (goesOn bool) {
+	if !v.deliveries.MustWait(r) {
+		return true
+	}
+	v.lineUp(r)
+	return false
+}
+
 // lineUp keeps a delivery for resumeDeliveries. Worker only.
 func (v *Vnode) lineUp(r *wire.Request) {
 	from, _ := deliveries.SourceOf(r)
@@ -93,4 +102,4 @@ func (n *nested) Yields(spent time.Duration) bool {
 }
 
 // resumeDeliveries gives the line a turn. Worker only.
-func (v *Vnode) resumeDeliveries() { v.deliveries.Resume(v.handle) }
+func (v *Vnode) resumeDeliveries() { v.deliveries.Resume(v.resume) }

@@ -28,8 +28,8 @@ func (v *Vnode) readsAreScarce() bool {
 	return v.inbox.Outstanding() > coldInbox && v.env.Disk != nil && v.env.Disk.ReadsWait()
 }
 
-// paceWrite reports whether r, which has been admitted, may run now. If not, it is queued or answered. Worker only.
-func (v *Vnode) paceWrite(r *wire.Request) bool {
+// passDisk is the stage at which a write waits while a disk is behind. Worker only.
+func (v *Vnode) passDisk(r *wire.Request) (goesOn bool) {
 	if r.Op != wire.OpCommand && r.Op != wire.OpEffect {
 		return true
 	}
@@ -94,7 +94,7 @@ func (v *Vnode) releaseQueue(class diskqueue.Class) time.Duration {
 		}
 		runs := !overdue || w.Request.Ticket().MustRun() && !v.rates.WouldBlock(w.Request)
 		if runs {
-			v.waiting.Pop(class, v.handle)
+			v.waiting.Pop(class, v.resume)
 		} else {
 			v.waiting.Pop(class, v.refuseForDisk)
 		}

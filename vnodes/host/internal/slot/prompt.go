@@ -15,7 +15,7 @@ const PromptSize = 32 << 10
 
 // runNow runs r here and now if it is prompt and nothing stands in its way.
 func (v *Vnode) runNow(r *wire.Request) bool {
-	return !v.env.Config.Off.Has(fastpath.PromptCommands) && v.inbox.Outstanding() == 0 && v.promptly(r) && v.TryTurn(func() { v.handleNew(r) })
+	return !v.env.Config.Off.Has(fastpath.PromptCommands) && v.inbox.Outstanding() == 0 && v.promptly(r) && v.TryTurn(func() { v.handle(r) })
 }
 
 // TryTurn runs fn in the worker's place, if the worker is idle.

@@ -16,8 +16,8 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/pending/calls"
 )
 
-// Purge implements bridge.Host.
-func (t *txn) Purge() error {
+// Purge implements bridge.Writer.
+func (t *commandTx) Purge() error {
 	o := t.owner()
 	if len(o.Key) == 0 {
 		return wire.Errorf(wire.BadRequest, "Purge erases a key, and this call has none: use it in a command of that key")
@@ -31,7 +31,7 @@ func (t *txn) Purge() error {
 		stored, _, _ := t.newMap(o, roster.HeaderMap).Get([]byte(roster.HeaderKey)) // an unreadable key must be purged too
 		erased.Header = bytes.Clone(stored)
 	}
-	if err := (visible{t}).Write(bytes.Clone(o.Key), vnodes.Record{Flags: vnodes.FlagTombstone}); err != nil {
+	if err := (visibleWriter{t}).Write(bytes.Clone(o.Key), vnodes.Record{Flags: vnodes.FlagTombstone}); err != nil {
 		return err
 	}
 	names, err := maps.Names(t, o)
@@ -46,7 +46,7 @@ func (t *txn) Purge() error {
 			return err
 		}
 	}
-	t.expireResident()
+	t.v.expireResident(o)
 	note := func(c *calls.Call) {
 		method, args, _ := header.Method(c.Body)
 		erased.AddCall(method, args)
@@ -58,11 +58,6 @@ func (t *txn) Purge() error {
 		return err
 	}
 	return t.withReserve(func() error { return t.v.Service.TellOfPurge((*vnodes.Tx)(&t.handle), erased) })
-}
-
-func (w *watchedHost) Purge() error {
-	defer w.runner.Leave(w.runner.Enter())
-	return w.host.Purge()
 }
 
 // purge runs an operator's purge of a key, in a typed service.

@@ -18,7 +18,7 @@ import (
 )
 
 // unloggedReads recycles the txns of queries that are not exact.
-var unloggedReads = sync.Pool{New: func() any { return new(txn) }}
+var unloggedReads = sync.Pool{New: func() any { return new(queryTx) }}
 
 // query answers a read of a Quick service on the calling goroutine. With false, the read must go to the worker after all.
 func (v *Vnode) query(r *wire.Request) (code wire.Code, reply []byte, ok bool) {
@@ -33,10 +33,11 @@ func (v *Vnode) query(r *wire.Request) (code wire.Code, reply []byte, ok bool) {
 		code, reply, ok = v.QueryLeased(r, true)
 		return code, reply, ok && v.servesStill()
 	}
-	tx := unloggedReads.Get().(*txn)
-	*tx = txn{v: v, noWait: true}
+	tx := unloggedReads.Get().(*queryTx)
+	tx.v = v
+	tx.source = fromMemory
 	defer func() {
-		*tx = txn{}
+		*tx = queryTx{}
 		unloggedReads.Put(tx)
 	}()
 	reply, err := v.answerIn(tx, r)
@@ -55,14 +56,17 @@ func (v *Vnode) query(r *wire.Request) (code wire.Code, reply []byte, ok bool) {
 // answerInTurn answers a query that is not exact on the worker. One that has come here because of a range reads the latest
 // records, as a command does, and its reply waits until those are durable.
 func (v *Vnode) answerInTurn(r *wire.Request) {
-	tx := &txn{v: v, latest: r.BetweenCommands}
+	tx := v.newQueryTx(fromDurable)
+	if r.BetweenCommands {
+		tx.source = fromLatest
+	}
 	answer := v.answerBetweenCommands
 	if v.Service.Quick {
 		answer = v.answerIn
 	}
 	reply, err := answer(tx, r) // the gate cannot change meanwhile
 	switch {
-	case tx.latest:
+	case tx.source == fromLatest:
 		v.Store.Append(nil, func(failed error) { v.env.Reply(r, reply, cmp.Or(Unwritten(failed), err)) })
 	case tx.mustRunBetweenCommands():
 		r.BetweenCommands = true
@@ -88,7 +92,7 @@ func (v *Vnode) readable(r *wire.Request) bool {
 // servesStill reports whether the slot still serves reads. If not, what was read beside the worker may be out of date.
 func (v *Vnode) servesStill() bool { return v.Gate().Decide(admission.ReadResult).Runs() }
 
-func (v *Vnode) answerIn(tx *txn, r *wire.Request) ([]byte, error) {
+func (v *Vnode) answerIn(tx *queryTx, r *wire.Request) ([]byte, error) {
 	if v.sole() && v.env.LogFailed() { // a fallback may be taking the writes
 		return nil, wire.Errorf(wire.ShuttingDown, "the node is stopping: its commit log has failed")
 	}
@@ -98,8 +102,8 @@ func (v *Vnode) answerIn(tx *txn, r *wire.Request) ([]byte, error) {
 		return tx.viewKey(from)
 	}
 	user := v.User()
-	if tx.query != nil {
-		user = tx.query.by.user
+	if tx.source == fromSnapshot {
+		user = tx.pooled.by.user
 	}
 	if _, ok := user.(vnodes.Querier); !ok {
 		return nil, wire.Errorf(wire.BadRequest, "service %s answers no queries", v.Service.Name)
@@ -116,15 +120,15 @@ func (v *Vnode) answerIn(tx *txn, r *wire.Request) ([]byte, error) {
 }
 
 // runQuery calls the user's Query.
-func (v *Vnode) runQuery(tx *txn, user vnodes.Vnode, q []byte) (reply []byte, err error) {
+func (v *Vnode) runQuery(tx *queryTx, user vnodes.Vnode, q []byte) (reply []byte, err error) {
 	call := contain.Call{Kind: contain.Query, Body: q}
-	if tx.query != nil {
-		call.Ctx = tx.query.by.ctx
+	if tx.source == fromSnapshot {
+		call.Ctx = tx.pooled.by.ctx
 	}
 	if v.Service.Quick {
 		reply, err = tx.trust(q, user, callQuery)
 	} else {
-		reply, err = tx.contain(call, user, callQuery)
+		reply, err = tx.contain(&call, user, callQuery)
 	}
 	if tx.err() != nil {
 		return nil, tx.err()
@@ -133,9 +137,9 @@ func (v *Vnode) runQuery(tx *txn, user vnodes.Vnode, q []byte) (reply []byte, er
 }
 
 // runTracked is runQuery, and tells x what the query has read.
-func (v *Vnode) runTracked(tx *txn, user vnodes.Vnode, q []byte, x *TrackedRead) ([]byte, error) {
+func (v *Vnode) runTracked(tx *queryTx, user vnodes.Vnode, q []byte, x *TrackedRead) ([]byte, error) {
 	reads := new(readset.Set)
-	tx.handle.Call().Host = tracked{visible{tx}, reads}
+	tx.handle.Call().Host = tracked{&tx.visible, reads}
 	reply, err := v.runQuery(tx, user, q)
 	if !tx.abandoned() {
 		x.Reads = *reads
@@ -145,7 +149,7 @@ func (v *Vnode) runTracked(tx *txn, user vnodes.Vnode, q []byte, x *TrackedRead)
 
 // read runs a query and returns the records that it read, for read repair. The query's own
 // result is ignored unless it panics or hangs.
-func (v *Vnode) read(tx *txn, user vnodes.Vnode, q []byte) ([]byte, error) {
+func (v *Vnode) read(tx *queryTx, user vnodes.Vnode, q []byte) ([]byte, error) {
 	tx.seen = new([]storage.Write)
 	_, err := v.runQuery(tx, user, q)
 	switch {

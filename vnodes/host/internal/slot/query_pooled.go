@@ -31,7 +31,7 @@ type pooledQuery struct {
 	approval querysync.Approval
 
 	// Set by begin.
-	tx       *txn
+	tx       *queryTx
 	by       *answerer
 	snapshot *undo.Snapshot
 	time     clustertime.Reading // of the snapshot
@@ -88,7 +88,7 @@ func (q *pooledQuery) begin(by *answerer) bool {
 		ok = q.viewLog()
 		q.term = q.tx.log.Term
 	} else {
-		q.tx = unloggedReads.Get().(*txn)
+		q.tx = unloggedReads.Get().(*queryTx)
 		q.tx.v = v
 	}
 	if !ok || by != v.answerer.Load() || !v.servesStill() {
@@ -96,7 +96,8 @@ func (q *pooledQuery) begin(by *answerer) bool {
 		return false
 	}
 	q.time = q.tx.readTime()
-	q.tx.query = q
+	q.tx.source = fromSnapshot
+	q.tx.pooled = q
 	q.tx.stopped = &q.stop
 	return true
 }
@@ -128,7 +129,7 @@ func (q *pooledQuery) endTx() {
 	if q.tx.log != nil {
 		q.tx.endQuery()
 	} else if !q.tx.abandoned() {
-		*q.tx = txn{}
+		*q.tx = queryTx{}
 		unloggedReads.Put(q.tx)
 	}
 	q.tx = nil

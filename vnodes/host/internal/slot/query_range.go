@@ -11,9 +11,9 @@ import (
 
 // beginRange precedes each range that a query of the only replica reads. It fails unless the query is between commands.
 // querysync.Ranges says why, and what follows.
-func (t *txn) beginRange() error {
-	if t.query != nil && !t.ranged {
-		t.query.stopWorker()
+func (t *queryTx) beginRange() error {
+	if t.source == fromSnapshot && !t.ranged {
+		t.pooled.stopWorker()
 	}
 	t.ranged = true
 	if t.mustRunBetweenCommands() {
@@ -23,8 +23,12 @@ func (t *txn) beginRange() error {
 }
 
 // mustRunBetweenCommands reports whether beginRange has failed.
-func (t *txn) mustRunBetweenCommands() bool {
-	return !t.abandoned() && t.ranged && !t.latest && (t.query == nil || t.query.resumeWorker == nil)
+func (t *queryTx) mustRunBetweenCommands() bool {
+	if t.abandoned() || !t.ranged {
+		return false
+	}
+	hasStoppedWorker := t.source == fromSnapshot && t.pooled.resumeWorker != nil
+	return t.source != fromLatest && !hasStoppedWorker
 }
 
 // cheap reports whether q has done so little that it may as well run again.
@@ -57,7 +61,7 @@ func (v *Vnode) occupy(query func()) {
 }
 
 // answerBetweenCommands is answerIn on the worker, for a service that is not Quick.
-func (v *Vnode) answerBetweenCommands(tx *txn, r *wire.Request) (reply []byte, err error) {
+func (v *Vnode) answerBetweenCommands(tx *queryTx, r *wire.Request) (reply []byte, err error) {
 	if v.table.queries.Suspended() {
 		return nil, errSuspended
 	}

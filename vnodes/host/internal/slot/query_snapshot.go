@@ -61,7 +61,7 @@ func (q *pooledQuery) scan(records overlay.Scan, from []byte, fn visit) error {
 	return cmp.Or(err, lost)
 }
 
-// ascend is txn.Ascend in q's snapshot, without the log.
+// ascend is Store.Ascend in q's snapshot.
 func (q *pooledQuery) ascend(from []byte, fn visit) error {
 	return q.scan(q.v.Store.AscendFew, from, fn)
 }

@@ -60,9 +60,9 @@ func (v *Vnode) ReadTracked(bucket string, key, query []byte, done func(*Tracked
 // BypassesLog reports whether the writes that exact queries see reach the store without a commit in the log.
 func (v *Vnode) BypassesLog() bool { return v.sole() || v.Passive() }
 
-// tracked is the txn of a query that notes its reads. It must override every method of bridge.Host that reads.
+// tracked is the host of a query that notes its reads. It must override every method of bridge.Host that reads.
 type tracked struct {
-	visible
+	*visible
 	reads *readset.Set
 }
 

@@ -9,19 +9,37 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/diskqueue"
 )
 
-// handle does with one request what its verdict says. Worker only.
+// handle takes a request through its stages, and serves it if all let it go on. A stage that reports false has answered the
+// request, or holds it. Worker only.
 func (v *Vnode) handle(r *wire.Request) {
+	grant, goesOn := v.passLinks(r)
+	if grant != nil {
+		defer grant.Done()
+	}
+	if goesOn {
+		v.resume(r)
+	}
+}
+
+// resume has the stages after the links. A request that one of them has held begins here again, and not at that stage,
+// because the gate may have changed while it waited. Worker only.
+func (v *Vnode) resume(r *wire.Request) {
+	goesOn := v.passAdmission(r) && v.passDisk(r) && v.passDeliveries(r)
+	if goesOn {
+		v.serve(r)
+	}
+}
+
+// passAdmission is the stage that does with r what its verdict says. Worker only.
+func (v *Vnode) passAdmission(r *wire.Request) (goesOn bool) {
 	if Late(r) {
 		v.env.Fail(r, wire.Deadline, "the deadline passed before the work was done")
-		return
+		return false
 	}
 	v.applyDoubts()
 	switch verdict := v.decide(r); verdict.Action {
 	case admission.Run:
-		runs := v.paceWrite(r)
-		if runs {
-			v.serve(r)
-		}
+		return true
 	case admission.Refuse:
 		v.env.Fail(r, verdict.Code, verdict.Message)
 	case admission.FetchRing:
@@ -34,6 +52,7 @@ func (v *Vnode) handle(r *wire.Request) {
 	case admission.WaitForLog:
 		v.Log().HoldUntilApplied(r)
 	}
+	return false
 }
 
 // Hold keeps r until the gate changes or r's deadline passes. Worker only.
@@ -54,9 +73,9 @@ func (v *Vnode) RetryHeld() {
 	mayYield := v.waiting.Empty() && !v.links.hasWaiting()
 	began := time.Now()
 	var rest []*wire.Request
-	handle := v.handleNew
+	handle := v.handle
 	if v.links.hasWaiting() { // they must not queue behind later commands of their keys
-		handle = v.handle
+		handle = v.resume
 	}
 	v.waiting.AddAhead(func() {
 		for _, r := range requests {
@@ -83,13 +102,11 @@ func (v *Vnode) failOverdue() {
 	})
 }
 
-// serve runs a request that has been admitted. Worker only.
+// serve runs a request that has passed all stages. Worker only.
 func (v *Vnode) serve(r *wire.Request) {
 	switch {
 	case r.Call.Imports():
 		v.importRecords(r)
-	case v.deliveries.MustWait(r):
-		v.lineUp(r)
 	case r.Op == wire.OpConsensus && v.ID.Fallback == "":
 		v.JoinLog().Handle(r)
 	case r.Exact:

@@ -25,10 +25,8 @@ import (
 // swaps the gate. Prompt requests run on the caller's goroutine instead; see prompt.go.
 // "Worker only" means that the caller holds the inbox's turn.
 //
-// A request can wait in four places. Each is a part that keeps its own order and bounds, and knows nothing of the
-// vnode: the inbox, for the turn; held, for another verdict; waiting, for the disk; and deliveries, behind the callers.
-// The Vnode moves requests between them and answers them. A request that leaves any of the four goes through handle
-// again, because the gate may have changed while it waited. A command may also wait outside the vnode; see links.go.
+// The package's comment shows where a request can wait. Each of those parts keeps its own order and bounds, and knows
+// nothing of the vnode. The Vnode moves requests between them and answers them.
 type Vnode struct {
 	// Fields that every request reads come first, to share cache lines.
 	Service *service.Service
@@ -83,7 +81,7 @@ func (v *Vnode) runMessage(m message) {
 		m.Do(v)
 		return
 	}
-	v.handleNew(m.Request)
+	v.handle(m.Request)
 }
 
 // end is the last thing that the worker does.

@@ -2,13 +2,10 @@ package slot
 
 import (
 	"bytes"
-	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
 
-	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/services/jsoncodec"
+	"github.com/ringcore/ringcore/internal/services/taskcall"
+	"github.com/ringcore/ringcore/internal/services/txstate"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
 	"github.com/ringcore/ringcore/vnodes/host/internal/pending/calls"
@@ -31,8 +28,8 @@ const strayAdvice = " outside its key's partition, so calls to that key see a di
 
 // warnIfStray warns if the call uses a record whose key belongs to another partition. It cannot be refused: a service
 // may keep records under keys of its own. A Placer or a Splitter has said that it does.
-func (t *txn) warnIfStray(key []byte, use string) {
-	c := t.handle.Call()
+func (t *visible) warnIfStray(key []byte, use string) {
+	c := t.call
 	if t.v.Service.Places || len(c.Key) == 0 || bytes.Equal(key, c.Key) {
 		return
 	}
@@ -45,7 +42,7 @@ func (t *txn) warnIfStray(key []byte, use string) {
 
 // warnIfLacking warns if a deferred call has failed for want of its method. It waits for an upgrade then, and counts
 // neither as overdue nor as undelivered.
-func (t *txn) warnIfLacking(c *calls.Call, failed error) {
+func (t *commandTx) warnIfLacking(c *calls.Call, failed error) {
 	if !calls.Lacks(failed) {
 		return
 	}
@@ -54,40 +51,13 @@ func (t *txn) warnIfLacking(c *calls.Call, failed error) {
 	t.Warn(bridge.Warning{Kind: "method_missing", Subject: why, Text: text})
 }
 
-// scanning is the txn of a coverage call. It knows at which record the user's code has stopped or panicked.
-type scanning struct {
-	visible
-	ctx context.Context
-	at  []byte // empty if at none
-}
-
-func (s *scanning) Ascend(from []byte, fn func(key []byte, r vnodes.Record) bool) error {
-	return s.visible.Ascend(from, func(key []byte, r vnodes.Record) bool {
-		s.at = append(s.at[:0], key...)
-		more := fn(key, r)
-		if more {
-			s.at = s.at[:0]
-		}
-		return more
-	})
-}
-
-// where names that record, for the end of an error message.
-func (s *scanning) where() string {
-	if len(s.at) == 0 {
-		return ""
+func (t *txn) WarnOfCopy(task []byte, started txstate.TaskOptions) {
+	declared, _ := t.v.Service.TaskPolicy(task)
+	if declared.Name == "" { // the service does not declare it, which its try reports
+		return
 	}
-	return fmt.Sprintf(", in the record %.200q", s.at)
-}
-
-// explain adds the record's key to a decoding error of the user's Cover. The value has passed its checksum, so it is
-// not reported as corrupt: the query would take the replica for failed, and end as if nodes were down.
-func (s *scanning) explain(err error) error {
-	_, mistyped := errors.AsType[*json.UnmarshalTypeError](err)
-	if !mistyped && !errors.Is(err, jsoncodec.ErrUndecodable) {
-		return err
+	options := taskcall.Options{Timeout: started.Timeout, Heartbeat: started.Heartbeat, Retry: taskcall.Retry(started.Retry)}
+	if text := declared.WarningOfCopy(options); text != "" {
+		t.Warn(bridge.Warning{Kind: taskcall.CopyWarning, Subject: declared.Name, Text: text})
 	}
-	why := env.AsError(err).Message
-	s.Warn(bridge.Warning{Kind: jsoncodec.UndecodableKind, Record: s.at, Text: why + jsoncodec.UndecodableAdvice})
-	return wire.Errorf(wire.ServiceError, "%s%s", why, s.where())
 }

@@ -77,49 +77,14 @@ func (w *watchedHost) Warn(warning bridge.Warning) {
 	w.host.Warn(warning)
 }
 
+func (w *watchedHost) WarnOfCopy(task []byte, started txstate.TaskOptions) {
+	defer w.runner.Leave(w.runner.Enter())
+	w.host.WarnOfCopy(task, started)
+}
+
 func (w *watchedHost) Logger() *slog.Logger {
 	defer w.runner.Leave(w.runner.Enter())
 	return w.host.Logger()
-}
-
-func (w *watchedHost) Actor() (uint64, error) {
-	defer w.runner.Leave(w.runner.Enter())
-	return w.host.Actor()
-}
-
-func (w *watchedHost) NewStamp(have vnodes.Stamp) (vnodes.Stamp, error) {
-	defer w.runner.Leave(w.runner.Enter())
-	return w.host.NewStamp(have)
-}
-
-func (w *watchedHost) Write(key []byte, r vnodes.Record) error {
-	defer w.runner.Leave(w.runner.Enter())
-	return w.host.Write(key, r)
-}
-
-func (w *watchedHost) At(name string, when time.Time, cmd []byte) error {
-	defer w.runner.Leave(w.runner.Enter())
-	return w.host.At(name, when, cmd)
-}
-
-func (w *watchedHost) Cancel(name string) error {
-	defer w.runner.Leave(w.runner.Enter())
-	return w.host.Cancel(name)
-}
-
-func (w *watchedHost) CheckSend(service string) error {
-	defer w.runner.Leave(w.runner.Enter())
-	return w.host.CheckSend(service)
-}
-
-func (w *watchedHost) Send(service, bucket string, key, cmd []byte) error {
-	defer w.runner.Leave(w.runner.Enter())
-	return w.host.Send(service, bucket, key, cmd)
-}
-
-func (w *watchedHost) Start(task []byte) error {
-	defer w.runner.Leave(w.runner.Enter())
-	return w.host.Start(task)
 }
 
 func (w *watchedHost) Map(bucket string, key []byte, name string) (bridge.Map, error) {
@@ -179,4 +144,52 @@ func (w watchedMap) Replace(key, value []byte) error {
 func (w watchedMap) Owners(fn func(bucket string, key []byte) bool) error {
 	defer w.runner.Leave(w.runner.Enter())
 	return w.inner.Owners(visiting(w.runner, fn))
+}
+
+// watchedWriter is to a command's writes what its watchedHost is to its reads.
+type watchedWriter struct{ t *commandTx }
+
+func (w watchedWriter) Actor() (uint64, error) {
+	defer w.t.runner().Leave(w.t.runner().Enter())
+	return w.t.Actor()
+}
+
+func (w watchedWriter) NewStamp(have vnodes.Stamp) (vnodes.Stamp, error) {
+	defer w.t.runner().Leave(w.t.runner().Enter())
+	return w.t.NewStamp(have)
+}
+
+func (w watchedWriter) Write(key []byte, r vnodes.Record) error {
+	defer w.t.runner().Leave(w.t.runner().Enter())
+	return visibleWriter{w.t}.Write(key, r)
+}
+
+func (w watchedWriter) At(name string, when time.Time, cmd []byte) error {
+	defer w.t.runner().Leave(w.t.runner().Enter())
+	return w.t.At(name, when, cmd)
+}
+
+func (w watchedWriter) Cancel(name string) error {
+	defer w.t.runner().Leave(w.t.runner().Enter())
+	return w.t.Cancel(name)
+}
+
+func (w watchedWriter) CheckSend(service string) error {
+	defer w.t.runner().Leave(w.t.runner().Enter())
+	return w.t.CheckSend(service)
+}
+
+func (w watchedWriter) Send(service, bucket string, key, cmd []byte) error {
+	defer w.t.runner().Leave(w.t.runner().Enter())
+	return w.t.Send(service, bucket, key, cmd)
+}
+
+func (w watchedWriter) Start(task []byte) error {
+	defer w.t.runner().Leave(w.t.runner().Enter())
+	return w.t.Start(task)
+}
+
+func (w watchedWriter) Purge() error {
+	defer w.t.runner().Leave(w.t.runner().Enter())
+	return w.t.Purge()
 }

@@ -5,9 +5,9 @@ import (
 	"github.com/ringcore/ringcore/internal/services/contain"
 )
 
-// tellWitness tells the contain.Witness of a simulated node that t's handler has returned, if that is a command.
-func (t *txn) tellWitness(kind contain.Kind) {
-	if t.command == nil || t.handler.failure != nil {
+// tellWitness tells the contain.Witness of a simulated node that t's handler has returned.
+func (t *commandTx) tellWitness(kind contain.Kind) {
+	if t.handler.failure != nil {
 		return
 	}
 	c := t.handle.Call()

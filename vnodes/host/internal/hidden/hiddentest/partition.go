@@ -14,6 +14,7 @@ import (
 // Partition is records and a clock. It counts the records that are scanned and written.
 type Partition struct {
 	bridge.Host[vnodes.Record]
+	bridge.Writer[vnodes.Record]
 	Records          btree.Map[string, vnodes.Record]
 	Clock            time.Time
 	Scanned, Written int
@@ -26,7 +27,7 @@ func New() *Partition { return &Partition{Clock: time.Unix(1e9, 0)} }
 // Tx returns the Tx of a command, which shows hidden records.
 func (h *Partition) Tx() *vnodes.Tx {
 	tx := new(bridge.Tx[vnodes.Record])
-	*tx.Call() = bridge.Call[vnodes.Record]{Host: h, Writable: true}
+	*tx.Call() = bridge.Call[vnodes.Record]{Host: h, Writer: h}
 	return (*vnodes.Tx)(tx)
 }
 
@@ -52,7 +53,7 @@ func (h *Partition) Record(key []byte) (vnodes.Record, bool, error) {
 // Peek implements calls.Host.
 func (h *Partition) Peek(key []byte) (vnodes.Record, bool, error) { return h.Record(key) }
 
-// Write implements bridge.Host.
+// Write implements bridge.Writer.
 func (h *Partition) Write(key []byte, r vnodes.Record) error {
 	h.Records.Set(string(key), r)
 	h.Written++

@@ -44,7 +44,7 @@ func (store Store) DeleteRecord(key []byte) {
 
 func (store Store) write(key []byte, r vnodes.Record) {
 	if c := store.call(); c.Err == nil {
-		c.Err = c.Host.Write(key, r)
+		c.Err = c.Writer.Write(key, r)
 	}
 }
 

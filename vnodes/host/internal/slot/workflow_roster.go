@@ -200,27 +200,22 @@ func (x *runIndex) selectRuns(ctx context.Context, q *roster.Query) (*roster.Sel
 	return selection, failed
 }
 
-// SelectRuns implements txstate.Runs outside coverage calls, which may hold the worker themselves.
-func (*txn) SelectRuns(*roster.Query) (*roster.Selection, error) { return nil, nil }
-
-func (s *scanning) SelectRuns(q *roster.Query) (*roster.Selection, error) {
-	x := StateOf[runIndex](s.v)
+// SelectRuns implements txstate.Runs.
+func (t *coverTx) SelectRuns(q *roster.Query) (*roster.Selection, error) {
+	x := StateOf[runIndex](t.v)
 	if x == nil {
 		return nil, nil
 	}
-	return x.selectRuns(s.ctx, q)
+	return x.selectRuns(t.ctx, q)
 }
 
-func (w *watchedHost) SelectRuns(q *roster.Query) (*roster.Selection, error) {
-	defer w.runner.Leave(w.runner.Enter())
-	return w.host.SelectRuns(q)
+// FailingTask implements txstate.Runs.
+func (t *coverTx) FailingTask(key []byte, name string) (*txstate.Failing, error) {
+	return t.calls().FailingTask(hidden.Owner{Key: key}, name)
 }
 
-func (t *txn) FailingTask(key []byte, name string) (*txstate.Failing, error) {
-	return calls.Store{Tx: t.whole()}.FailingTask(hidden.Owner{Key: key}, name)
-}
+// Other calls than coverage calls learn nothing from txstate.Runs. They may hold the worker, which the roster needs.
 
-func (w *watchedHost) FailingTask(key []byte, name string) (*txstate.Failing, error) {
-	defer w.runner.Leave(w.runner.Enter())
-	return w.host.FailingTask(key, name)
-}
+func (*txn) SelectRuns(*roster.Query) (*roster.Selection, error) { return nil, nil }
+
+func (*txn) FailingTask([]byte, string) (*txstate.Failing, error) { return nil, nil }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/internal/services/txstate"
+	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 	"github.com/ringcore/ringcore/vnodes/host/internal/residents"
 )
 
@@ -16,33 +17,32 @@ type residence struct {
 	sweep *time.Timer    // nil unless a sweep is to come
 }
 
-func (t *txn) residentKey() residents.Key {
-	o := t.owner()
+func residentKey(o hidden.Owner) residents.Key {
 	return residents.Key{Bucket: o.Bucket, Key: string(o.Key)}
 }
 
-func (t *txn) TakeResident() txstate.Resident {
+func (t workflowHost) TakeResident() txstate.Resident {
 	if t.v.residence.set == nil {
 		return nil
 	}
-	return t.v.residence.set.Take(t.residentKey())
+	return t.v.residence.set.Take(residentKey(t.owner()))
 }
 
-func (t *txn) KeepResident(r txstate.Resident, bytes int64) bool {
+func (t workflowHost) KeepResident(r txstate.Resident, bytes int64) bool {
 	v := t.v
 	if v.residence.set == nil {
 		v.residence.set = residents.NewSet(v.env.Residents)
 	}
-	kept := v.residence.set.Put(t.residentKey(), r, bytes)
+	kept := v.residence.set.Put(residentKey(t.owner()), r, bytes)
 	v.planSweep()
 	return kept
 }
 
 // expireResident is for a key that is purged. The next sweep dismisses its resident, since the host's code must not
 // wait for an author's.
-func (t *txn) expireResident() {
-	if t.v.residence.set != nil {
-		t.v.residence.set.Expire(t.residentKey())
+func (v *Vnode) expireResident(o hidden.Owner) {
+	if v.residence.set != nil {
+		v.residence.set.Expire(residentKey(o))
 	}
 }
 
@@ -99,14 +99,4 @@ func (v *Vnode) dismiss(leaving map[residents.Key]txstate.Resident) {
 			return
 		}
 	}
-}
-
-func (w *watchedHost) TakeResident() txstate.Resident {
-	defer w.runner.Leave(w.runner.Enter())
-	return w.host.TakeResident()
-}
-
-func (w *watchedHost) KeepResident(r txstate.Resident, bytes int64) bool {
-	defer w.runner.Leave(w.runner.Enter())
-	return w.host.KeepResident(r, bytes)
 }

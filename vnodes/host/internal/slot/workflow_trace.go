@@ -22,14 +22,14 @@ type runTrace struct {
 	depth  uint8       // see txstate.RunTrace
 }
 
-func (t *txn) Traceparent() string {
+func (t workflowHost) Traceparent() string {
 	if !t.trace.Sampled() {
 		return ""
 	}
 	return t.trace.String()
 }
 
-func (t *txn) StartRunTrace(start txstate.RunStart) txstate.RunTrace {
+func (t workflowHost) StartRunTrace(start txstate.RunStart) txstate.RunTrace {
 	cause := t.currentTrace()
 	t.leaveRunTrace(nil) // that of a run which this one replaces
 	if t.trace == nil && !start.OwnTrace {
@@ -57,9 +57,9 @@ func (t *txn) StartRunTrace(start txstate.RunStart) txstate.RunTrace {
 	return txstate.RunTrace{Span: work.Trace.String(), State: t.storable(work.Trace).State, Depth: depth}
 }
 
-func (t *txn) JoinRunTrace(stored txstate.RunTrace) {
+func (t workflowHost) JoinRunTrace(stored txstate.RunTrace) {
 	parent := wire.ParseTrace(stored.Span).WithState(stored.State)
-	if parent == nil || t.command == nil || t.run != nil {
+	if parent == nil || t.run != nil {
 		return
 	}
 	t.run = &runTrace{parent: parent, depth: stored.Depth}
@@ -70,7 +70,7 @@ func (t *txn) JoinRunTrace(stored txstate.RunTrace) {
 	}
 }
 
-func (t *txn) TraceRunStop(stop txstate.RunStop) {
+func (t workflowHost) TraceRunStop(stop txstate.RunStop) {
 	if t.run == nil || t.run.parent == nil {
 		return
 	}
@@ -83,21 +83,21 @@ func (t *txn) TraceRunStop(stop txstate.RunStop) {
 	}
 }
 
-func (t *txn) MuteRunTrace() {
+func (t workflowHost) MuteRunTrace() {
 	if t.run != nil {
 		t.run.parent = nil
 	}
 }
 
 // leaveRunTrace follows each handler, with its error.
-func (t *txn) leaveRunTrace(err error) {
+func (t *commandTx) leaveRunTrace(err error) {
 	if t.run != nil {
 		endSpan(t.run.span, err)
 		t.run = nil
 	}
 }
 
-func (t *txn) startRunSpan(parent *wire.Trace, operation, method string, links []wire.Trace) tracing.Work {
+func (t workflowHost) startRunSpan(parent *wire.Trace, operation, method string, links []wire.Trace) tracing.Work {
 	info := t.v.spanInfo(operation, method)
 	info.Run = string(t.owner().Key)
 	info.Links = links
@@ -109,29 +109,4 @@ func appendLink(links []wire.Trace, to *wire.Trace) []wire.Trace {
 		return links
 	}
 	return append(links, *to)
-}
-
-func (w *watchedHost) Traceparent() string {
-	defer w.runner.Leave(w.runner.Enter())
-	return w.host.Traceparent()
-}
-
-func (w *watchedHost) StartRunTrace(start txstate.RunStart) txstate.RunTrace {
-	defer w.runner.Leave(w.runner.Enter())
-	return w.host.StartRunTrace(start)
-}
-
-func (w *watchedHost) JoinRunTrace(stored txstate.RunTrace) {
-	defer w.runner.Leave(w.runner.Enter())
-	w.host.JoinRunTrace(stored)
-}
-
-func (w *watchedHost) TraceRunStop(stop txstate.RunStop) {
-	defer w.runner.Leave(w.runner.Enter())
-	w.host.TraceRunStop(stop)
-}
-
-func (w *watchedHost) MuteRunTrace() {
-	defer w.runner.Leave(w.runner.Enter())
-	w.host.MuteRunTrace()
 }
