@@ -8,12 +8,9 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"testing"
 	"time"
 
 	"github.com/ringcore/ringcore"
-	"github.com/ringcore/ringcore/internal/testkit/testenv"
-	"github.com/ringcore/ringcore/ringcoretest"
 	"github.com/ringcore/ringcore/typed"
 	"github.com/ringcore/ringcore/workflow"
 )
@@ -26,7 +23,11 @@ type (
 		Kind  opKind
 		N     int
 		Child program `json:",omitempty"`
+		Run   int     `json:",omitempty"` // the number of the run: see modelnumbered_test.go
 	}
+
+	// verdict is what a run returns.
+	verdict struct{ Run, Sum int }
 
 	opKind int
 )
@@ -57,13 +58,14 @@ const (
 	opTimeout                    // a child that runs into its Timeout, twice under one key
 	opSendOrStart                // sends N signals to a key whose runs read one each
 	opLateSignal                 // has another key signal a child, and replaces that child meanwhile
+	opLostChild                  // starts a child, and has its key purged
 	opKinds
 
 	opWait // for ever; only in the children that are cancelled
 )
 
 var (
-	interpret = workflow.Workflow[program, int]{Service: "flows", Name: "interpret", Rerun: true}
+	interpret = workflow.Workflow[program, verdict]{Service: "flows", Name: "interpret", Rerun: true}
 	number    = workflow.Signal[int]{Service: "flows", Name: "number"}
 	never     = workflow.Signal[int]{Service: "flows", Name: "never"}
 	double    = typed.Task[int, int]{Service: "flows", Name: "double"}
@@ -72,7 +74,8 @@ var (
 	note      = typed.Command[int, int]{Service: "ledger", Name: "note"}
 	notes     = typed.Query[none, []int]{Service: "ledger", Name: "notes"}
 
-	// These two pass a start and a cancel on to a run, as a message.
+	// These pass an event on to a run, as a message.
+	relaySignal = typed.Command[int, none]{Service: "flows", Name: "relay-signal"}
 	relayStart  = typed.Command[program, none]{Service: "flows", Name: "relay-start"}
 	relayCancel = typed.Command[none, none]{Service: "flows", Name: "relay-cancel"}
 
@@ -146,6 +149,9 @@ func flakyMethod() typed.Method {
 func relayMethods() typed.Methods {
 	runOf := func(tx *ringcore.Tx) string { return strings.TrimSuffix(string(tx.Key()), " relay") }
 	return typed.Methods{
+		relaySignal.By(func(tx *ringcore.Tx, n int) (none, error) {
+			return none{}, number.Command().Send(tx, runOf(tx), n)
+		}),
 		relayStart.By(func(tx *ringcore.Tx, p program) (none, error) {
 			return none{}, interpret.Command().Send(tx, runOf(tx), p)
 		}),
@@ -177,7 +183,7 @@ func randomProgram(r *rand.Rand, depth int, undoes bool) (p program) {
 	return p
 }
 
-// unattended takes out of p what waits for the test, which could not tell the runs of one key apart.
+// unattended takes out of p what waits for the test, which cannot tell which of two children of one key is open.
 func (p program) unattended() program {
 	for i, op := range p {
 		if op.Kind == opSignalWins || op.Kind == opAwaitCancel {
@@ -193,15 +199,15 @@ func (op operation) textLength() int { return 257<<10 + (op.N-1)*89_000 }
 
 func childKey(key string, i int) string { return fmt.Sprint(key, "/", i) }
 
-func onInterpret(w *workflow.Run, p program) (sum int, _ error) {
+func onInterpret(w *workflow.Run, p program) (v verdict, _ error) {
 	for i, op := range p {
 		n, err := op.run(w, i)
 		if err != nil {
-			return 0, err
+			return verdict{}, err
 		}
-		sum = 3*sum + n
+		v = verdict{Run: op.Run, Sum: 3*v.Sum + n}
 	}
-	return sum, nil
+	return v, nil
 }
 
 const year = 365 * 24 * time.Hour
@@ -213,13 +219,13 @@ func (op operation) run(w *workflow.Run, i int) (int, error) {
 		w.Undo(func() error { return workflow.Call(w, note, ledger, -op.N).Err() })
 		return workflow.Call(w, note, ledger, op.N).Wait()
 	case opTask:
-		return workflow.Do(w, double, op.N).Wait()
+		return op.readDoubled(w, workflow.Do(w, double, op.stamp(op.N)))
 	case opFanOut:
-		first, second, third := workflow.Do(w, double, op.N), workflow.Do(w, double, 1), workflow.Do(w, double, 3)
+		first, second, third := workflow.Do(w, double, op.stamp(op.N)), workflow.Do(w, double, 1), workflow.Do(w, double, 3)
 		if err := errors.Join(third.Err(), second.Err()); err != nil {
 			return 0, err
 		}
-		return first.Wait()
+		return op.readDoubled(w, first)
 	case opEach:
 		outcomes, err := workflow.Each(w, double, upTo(op.N), workflow.Pace{AtOnce: op.N % 4, PerSecond: float64(op.N % 3)})
 		for item := range outcomes {
@@ -227,12 +233,20 @@ func (op operation) run(w *workflow.Run, i int) (int, error) {
 		}
 		return sumOf(outcomes, err)
 	case opTaskWins:
-		return wins(w, workflow.Do(w, double, op.N), w.After(year))
+		task := workflow.Do(w, double, op.stamp(op.N))
+		if _, err := wins(w, task, w.After(year)); err != nil {
+			return 0, err
+		}
+		return op.readDoubled(w, task)
 	case opTimerWins:
 		_, err := wins(w, w.After(time.Duration(op.N)*time.Second), never.Next(w))
 		return 1, err
 	case opSignalWins:
-		return wins(w, number.Next(w), w.After(year))
+		signal := number.Next(w)
+		if _, err := wins(w, signal, w.After(year)); err != nil {
+			return 0, err
+		}
+		return op.read(w, signal)
 	case opCancelTask:
 		task := workflow.Do(w, endless, none{})
 		_, err := wins(w, w.After(time.Second), task)
@@ -245,22 +259,8 @@ func (op operation) run(w *workflow.Run, i int) (int, error) {
 		})
 	case opRefusal:
 		return 1, matches(workflow.Call(w, note, ledger, 0).Err(), errRefused)
-	case opChild:
-		return op.runChild(w, i)
-	case opChildTwice:
-		if _, err := op.runChild(w, i); err != nil {
-			return 0, err
-		}
-		return op.runChild(w, i)
-	case opCancelChild:
-		child := workflow.Child(w, interpret, childKey(w.Key(), i), program{{Kind: opWait}})
-		if err := workflow.Call(w, interpret.CancelCommand(), childKey(w.Key(), i), none{}).Err(); err != nil {
-			return 0, err
-		}
-		return 1, matches(child.Err(), workflow.ErrCanceled)
-	case opReplaceChild:
-		workflow.Child(w, interpret, childKey(w.Key(), i), program{{Kind: opWait, N: op.N}}).Cancel()
-		return workflow.Child(w, interpret, childKey(w.Key(), i), program{{Kind: opTask, N: op.N}}).Wait()
+	case opChild, opChildTwice, opCancelChild, opReplaceChild, opLostChild:
+		return op.runChildren(w, childKey(w.Key(), i))
 	case opTimeout, opSendOrStart, opLateSignal:
 		return op.runNumbered(w, childKey(w.Key(), i))
 	case opWait:
@@ -269,14 +269,14 @@ func (op operation) run(w *workflow.Run, i int) (int, error) {
 		}
 		return never.Next(w).Wait()
 	case opHeartbeat:
-		return workflow.Do(w, beating, op.N).Wait()
+		return op.readDoubled(w, workflow.Do(w, beating, op.stamp(op.N)))
 	case opLoop:
 		return workflow.Child(w, looping, childKey(w.Key(), i)+" loop", loopState{Left: op.N}).Wait()
 	case opInternal:
-		if err := workflow.Call(w, inside.Command(), w.Key(), op.N).Err(); err != nil {
+		if err := workflow.Call(w, inside.Command(), w.Key(), op.stamp(op.N)).Err(); err != nil {
 			return 0, err
 		}
-		return inside.Next(w).Wait()
+		return op.read(w, inside.Next(w))
 	case opLongText:
 		if op.N%2 == 0 {
 			return workflow.Call(w, weighCall, ledger, strings.Repeat("x", op.textLength())).Wait()
@@ -299,7 +299,7 @@ func (op operation) run(w *workflow.Run, i int) (int, error) {
 		workflow.Do(w, endless, none{})
 		return 0, errGivenUp
 	}
-	workflow.Call(w, note, ledger+" waits", 1)
+	workflow.Call(w, note, ledger+" waits", op.Run)
 	if op.N%2 == 0 {
 		_, err := workflow.Each(w, endless, make([]none, op.N), workflow.Pace{AtOnce: 2})
 		return 0, err
@@ -307,12 +307,42 @@ func (op operation) run(w *workflow.Run, i int) (int, error) {
 	return never.Next(w).Wait()
 }
 
-func (op operation) runChild(w *workflow.Run, i int) (int, error) {
-	n, err := workflow.Child(w, interpret, childKey(w.Key(), i), op.Child).Wait()
+func (op operation) runChildren(w *workflow.Run, key string) (int, error) {
+	waits := op.first(program{{Kind: opWait}})
+	switch op.Kind {
+	case opChildTwice:
+		if _, err := runChild(w, key, op.first(op.Child)); err != nil {
+			return 0, err
+		}
+		return runChild(w, key, op.second(op.Child))
+	case opCancelChild:
+		child := workflow.Child(w, interpret, key, waits)
+		if err := workflow.Call(w, interpret.CancelCommand(), key, none{}).Err(); err != nil {
+			return 0, err
+		}
+		return 1, matches(child.Err(), workflow.ErrCanceled)
+	case opReplaceChild:
+		workflow.Child(w, interpret, key, op.first(program{{Kind: opWait, N: op.N}})).Cancel()
+		return runChild(w, key, op.second(program{{Kind: opTask, N: op.N}}))
+	case opLostChild:
+		child := workflow.Child(w, interpret, key+" lost", waits)
+		if err := workflow.Call(w, purgeKey, key+" lost", none{}).Err(); err != nil {
+			return 0, err
+		}
+		return 1, matches(child.Err(), workflow.ErrKilled)
+	}
+	return runChild(w, key, op.first(op.Child))
+}
+
+func runChild(w *workflow.Run, key string, p program) (int, error) {
+	v, err := workflow.Child(w, interpret, key, p).Wait()
 	if errors.Is(err, errGivenUp) {
 		return -1, nil
 	}
-	return n, err
+	if err == nil && v.Run != p[0].Run {
+		err = noteMisread(w, v.Run)
+	}
+	return v.Sum, err
 }
 
 func wins[R any](w *workflow.Run, winner *workflow.Future[R], loser workflow.Step) (value R, _ error) {
@@ -362,7 +392,7 @@ func (m *model) run(key string, p program) (sum int, _ error) {
 				n += 2 * item * item
 			}
 		case opSignalWins:
-			m.signals = append(m.signals, keyedSignal{key, op.N})
+			m.signals = append(m.signals, keyedSignal{key, op.stamp(op.N)})
 			n = op.N
 		case opUpdate:
 			m.updated = append(m.updated, key)
@@ -370,10 +400,10 @@ func (m *model) run(key string, p program) (sum int, _ error) {
 		case opLongText:
 			n = op.textLength()
 		case opChildTwice:
-			m.run(childKey(key, i), op.Child)
-			n, _ = m.run(childKey(key, i), op.Child)
+			m.run(childKey(key, i), op.first(op.Child))
+			n, _ = m.run(childKey(key, i), op.second(op.Child))
 		case opChild:
-			n, _ = m.run(childKey(key, i), op.Child)
+			n, _ = m.run(childKey(key, i), op.first(op.Child))
 		case opFail:
 			m.ledger = append(m.ledger, undos...)
 			return -1, errGivenUp
@@ -384,197 +414,4 @@ func (m *model) run(key string, p program) (sum int, _ error) {
 		sum = 3*sum + n
 	}
 	return sum, nil
-}
-
-// trial is one program with its model.
-type trial struct {
-	model
-	key     string
-	program program
-	sum     int
-	err     error
-
-	byMessage bool      // its cancel and its rerun come from a handler
-	replaces  time.Time // the start of the key's earlier run
-}
-
-// rerun starts another program under the key, whose run has ended.
-func (x *trial) rerun(t *testing.T, c *ringcoretest.Cluster, p program) {
-	status, err := interpret.Status().Do(t.Context(), c.Node(0), x.key, none{})
-	must(t, err)
-	x.replaces = status.Started
-	x.program = p
-	x.sum, x.err = x.run(x.key, p)
-	start, key := interpret.Command(), x.key
-	if x.byMessage {
-		start, key = relayStart, x.key+" relay"
-	}
-	ringcoretest.Eventually(t, "the run starts again", func() error {
-		_, err := start.Once("rerun").Do(t.Context(), c.Node(0), key, p)
-		return err
-	})
-}
-
-func (x *trial) cancel(t *testing.T, c *ringcoretest.Cluster) {
-	cancel, key := interpret.CancelCommand(), x.key
-	if x.byMessage {
-		cancel, key = relayCancel, x.key+" relay"
-	}
-	_, err := cancel.Do(t.Context(), c.Node(0), key, none{})
-	must(t, err)
-}
-
-func (x *trial) signal(t *testing.T, c *ringcoretest.Cluster) {
-	for i, s := range x.signals {
-		ringcoretest.Eventually(t, "the signal is stored", func() error {
-			_, err := number.Command().Once(fmt.Sprint(i)).Do(t.Context(), c.Node(0), s.key, s.n)
-			if errors.Is(err, ringcore.ErrConflict) {
-				retryAll(t, c)
-			}
-			return err
-		})
-	}
-}
-
-// retryAll retries the runs that an outage has stopped, and leaves failed children to their parents.
-func retryAll(t *testing.T, c *ringcoretest.Cluster) {
-	runs, _ := workflow.List("flows").All(t.Context(), c.Node(0), workflow.Filter{}) // the next call finds the others
-	for _, listed := range runs {
-		key, run := listed.Key, listed.Value
-		failed := run.Exhausted && !strings.Contains(key, "/")
-		if !failed && run.State != workflow.Held {
-			continue
-		}
-		if err := interpret.Retry(t.Context(), c.Node(0), key); errors.Is(err, ringcore.ErrConflict) {
-			t.Fatal(err)
-		}
-	}
-}
-
-// retryUntil retries runs until done reports true.
-func (x *trial) retryUntil(t *testing.T, c *ringcoretest.Cluster, done func() bool) {
-	for began := time.Now(); !done(); time.Sleep(time.Second) {
-		if time.Since(began) > 5*time.Minute {
-			t.Fatalf("%s, %v: retries do not bring it on", x.key, x.program)
-		}
-		retryAll(t, c)
-	}
-}
-
-func (x *trial) check(t *testing.T, c *ringcoretest.Cluster) {
-	if x.err == workflow.ErrCanceled {
-		x.retryUntil(t, c, func() bool {
-			_, err := notes.Do(t.Context(), c.Node(0), x.key+" waits", none{})
-			return err == nil
-		})
-		x.cancel(t, c)
-	}
-	x.retryUntil(t, c, func() bool {
-		status, _ := interpret.Status().Do(t.Context(), c.Node(0), x.key, none{})
-		return !status.Ended.IsZero() && !status.Exhausted && !status.Started.Equal(x.replaces)
-	})
-	sum, err := interpret.Result(t.Context(), c.Node(0), x.key)
-	ledger, _ := notes.Do(t.Context(), c.Node(0), x.key, none{})
-	if !errors.Is(err, x.err) || err == nil && sum != x.sum || !slices.Equal(ledger, x.ledger) {
-		t.Errorf("%s, %v:\n got %d, %v, ledger %v\nwant %d, %v, ledger %v", x.key, x.program, sum, err, ledger, x.sum, x.err, x.ledger)
-	}
-}
-
-func (x *trial) isNamedAsFailed(warning string) bool {
-	return strings.Contains(warning, "the run "+x.key+" of the schedule minute has failed")
-}
-
-func TestRandomProgramsEndAsTheModelSays(t *testing.T) {
-	seed := testenv.Seed(t)
-	programAt := func(due time.Time) program {
-		if due.Minute() > 1 { // it may start after the checks, so it must need no help
-			return program{{Kind: opNote, N: 1}, {Kind: opEach, N: 2}}
-		}
-		return randomProgram(testenv.NewRand(seed, "scheduled"), 0, false)
-	}
-	declared := interpret
-	declared.Resident = seed%2 == 1
-	flaky := flakyMethod()
-	release := func(current, other interpreter) ringcore.Config {
-		methods := append(drawEarlier(seed, declared, current, other), declared.On(everyMinute, programAt), flaky, weighMethods(), relayMethods())
-		methods = append(methods, drawLongParts(seed, declared.Resident)...)
-		methods = append(methods, numberedParts(declared.Resident)...)
-		cfg := drawLimits(testenv.NewRand(seed, "limits"), methods...)
-		if seed%4 == 1 {
-			cfg.Capabilities = append(cfg.Capabilities, residentAtEachWait)
-		}
-		return cfg
-	}
-	cfg := release(onInterpret, onInterpretV2)
-	ringcoretest.Simulate(t, 3, cfg, func(t *testing.T, c *ringcoretest.Cluster) {
-		r := testenv.Rand(t)
-		began := c.Now().Truncate(time.Minute)
-		c.Skip(30*time.Second + testenv.Below(t, 30*time.Second)) // a due time falls among the events
-		events := []func(){
-			func() { c.RandomFaults(15 * time.Second) },
-			func() { c.Restore(c.Backup()) },
-			c.SwitchOver,
-			func() { rollOut(c, release(onInterpretV2, onInterpret)) },
-			func() {
-				leader := c.Leader("flows", "run0")
-				c.Kill(leader)
-				c.Restart(leader)
-			},
-			func() { c.Resize(16) }, // the last, since it cannot happen twice
-		}
-		var all []*trial
-		for _, event := range r.Perm(len(events)) {
-			for range 8 {
-				x := &trial{key: fmt.Sprint("run", len(all)), program: randomProgram(r, 0, false), byMessage: r.IntN(2) == 0}
-				x.sum, x.err = x.run(x.key, x.program)
-				all = append(all, x)
-				ringcoretest.Eventually(t, "the run starts", func() error {
-					_, err := interpret.Command().Once("start").Do(t.Context(), c.Node(0), x.key, x.program)
-					return err
-				})
-				all[r.IntN(len(all))].signal(t, c)
-			}
-			retryAll(t, c)
-			events[event]()
-		}
-		c.Settle()
-		unscheduled := len(all)
-		scheduled := scheduledTrials(t, c, began, programAt)
-		all = append(all, scheduled...)
-		for _, x := range all {
-			x.signal(t, c)
-		}
-		for _, x := range all {
-			x.check(t, c)
-		}
-		again := r.Perm(unscheduled)[:6]
-		for _, i := range again {
-			all[i].rerun(t, c, randomProgram(r, 0, false).unattended())
-		}
-		events[r.IntN(len(events)-1)]()
-		c.Settle()
-		for _, i := range again {
-			all[i].check(t, c)
-		}
-		wantNoStrandedRuns(t, c)
-		// The faults last long enough to make a timer late, and the node is right to say so.
-		lateTimer := func(warning string) bool { return strings.Contains(warning, "has timed out by a timer that came") }
-		warnings := slices.DeleteFunc(c.Warnings(), lateTimer)
-		warnings = slices.DeleteFunc(warnings, isOfLateTicket)
-		for _, x := range scheduled {
-			if x.err != nil && x.err != workflow.ErrCanceled {
-				warnings = slices.DeleteFunc(warnings, x.isNamedAsFailed)
-			}
-		}
-		if len(warnings) > 0 {
-			t.Errorf("warnings: %q", warnings)
-		}
-	})
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

@@ -7,17 +7,17 @@ import (
 	"github.com/ringcore/ringcore/workflow"
 )
 
-type interpreter = func(*workflow.Run, program) (int, error)
+type interpreter = func(*workflow.Run, program) (verdict, error)
 
 // onInterpretV2 gives the results of onInterpret, but neither fits a run of the other.
-func onInterpretV2(w *workflow.Run, p program) (int, error) {
+func onInterpretV2(w *workflow.Run, p program) (verdict, error) {
 	w.Now()
 	return onInterpret(w, p)
 }
 
 // drawEarlier returns the functions of a release. In every second seed, each of two releases has the other's function as
 // an earlier one, so that any node can go on with any run. In the other seeds, the releases are alike.
-func drawEarlier(seed uint64, f workflow.Workflow[program, int], current, other interpreter) []workflow.Part {
+func drawEarlier(seed uint64, f workflow.Workflow[program, verdict], current, other interpreter) []workflow.Part {
 	if testenv.NewRand(seed, "earlier").IntN(2) == 0 {
 		return []workflow.Part{f.By(onInterpret)}
 	}

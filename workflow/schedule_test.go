@@ -354,9 +354,7 @@ func scheduledTrials(t *testing.T, c *ringcoretest.Cluster, began time.Time, pro
 		return nil
 	})
 	for due := status.Last; due.After(began); due = due.Add(-time.Minute) {
-		x := &trial{key: everyMinute.Key(due), program: programAt(due)}
-		x.sum, x.err = x.run(x.key, x.program)
-		all = append(all, x)
+		all = append(all, newTrial(everyMinute.Key(due), programAt(due)))
 	}
 	return all
 }
