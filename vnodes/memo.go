@@ -12,6 +12,7 @@ type Memo struct {
 	Value    any    // belongs to that package; nil at first
 	Cause    uint64 // tells a deferred call from the key's others, also after a restore has brought it back; else 0
 	Due      int64  // when the message was sent or the timer was due, also in a retry, in microseconds since 1970; 0 in other calls
+	Sender   uint64 // tells apart the keys that send messages; 0 once a message has failed, and in other calls
 }
 
 // Memo returns the memo of the call.

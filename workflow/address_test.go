@@ -85,12 +85,12 @@ func onSendEvent(tx *ringcore.Tx, e sentEvent) (none, error) {
 	return none{}, typed.Command[json.RawMessage, none]{Service: "flows", Name: e.Kind}.Send(tx, e.Key, e.Args)
 }
 
-// onRelative is a child that returns a signal, or with 1 the parent of run 1 of the key that its own begins with.
+// onRelative is a child that returns a signal, or else the parent of run n of the key that its own begins with.
 func onRelative(w *workflow.Run, n int) (int, error) {
 	if n == 0 {
 		return readsOne(w, 0)
 	}
-	return workflow.Child(w, witness, strings.TrimSuffix(w.Key(), " parent"), numberedArgs{Number: 1}).Wait()
+	return workflow.Child(w, witness, strings.TrimSuffix(w.Key(), " parent"), numberedArgs{Number: n}).Wait()
 }
 
 var (
@@ -139,23 +139,23 @@ var eventTable = map[string]map[string][]string{
 		"run again": {"nothing", "nothing", "2 is cancelled, 2 is cancelled"},
 		"purged":    {"nothing", "nothing", "nothing"},
 	},
-	// The result is that of run 1's child. It cannot be sent before that run exists, so an early one is a late one.
+	// An early result is that of the child of run 0, which run 1 replaces. The others are that of run 1's child.
 	"result": {
 		"no run":    {"nothing", "nothing", "nothing"},
-		"open":      {"1 has a result", "1 has a result", "1 has a result"},
-		"stopping":  {"1 has a result", "1 has a result", "1 has a result"},
+		"open":      {"nothing", "1 has a result", "1 has a result"},
+		"stopping":  {"nothing", "1 has a result", "1 has a result"},
 		"restarted": {"nothing", "nothing", "nothing"},
 		"ended":     {"nothing", "nothing", "nothing"},
 		"run again": {"nothing", "nothing", "nothing"},
 		"purged":    {"nothing", "nothing", "nothing"},
 	},
-	// The parent is that of run 1. Its cancel follows its start, so an early one is a late one too. For one that overtakes
-	// the start, see TestParentsCancelThatOvertakesARerunCancelsTheNewChild. The function goes on after a cancel, so it sees a repeat.
+	// An early cancel is for run 9, and overtakes the start of that child. The others are for run 1. The function goes on after
+	// a cancel, so it sees a repeat.
 	"parent's cancel": {
 		"no run":    {"nothing", "nothing", "nothing"},
-		"open":      {"1 is cancelled", "1 is cancelled", "1 is cancelled, 1 is cancelled"},
-		"stopping":  {"1 is cancelled", "1 is cancelled", "1 is cancelled, 1 is cancelled"},
-		"restarted": {"1 is cancelled", "1 is cancelled", "1 is cancelled, 1 is cancelled"},
+		"open":      {"nothing", "1 is cancelled", "1 is cancelled, 1 is cancelled"},
+		"stopping":  {"nothing", "1 is cancelled", "1 is cancelled, 1 is cancelled"},
+		"restarted": {"nothing", "1 is cancelled", "1 is cancelled, 1 is cancelled"},
 		"ended":     {"nothing", "nothing", "nothing"},
 		"run again": {"nothing", "nothing", "nothing"},
 		"purged":    {"nothing", "nothing", "nothing"},
@@ -181,7 +181,7 @@ func (c *cell) startRun(n int) error {
 func (c *cell) order(how string) { must(c.t, finish.Send(c.t.Context(), c.Node(0), c.key, how)) }
 
 func (c *cell) startFirstRun() {
-	if c.event == "parent's cancel" {
+	if c.event == "parent's cancel" && c.timing != "early" {
 		c.start(c.key+" parent", 1)
 		return
 	}
@@ -189,10 +189,16 @@ func (c *cell) startFirstRun() {
 }
 
 func (c *cell) send() {
-	switch c.event {
-	case "result":
+	switch early := c.timing == "early"; {
+	case c.event == "result" && early:
+		c.signal(c.key+" child 0", 1)
+		c.order("end")
+	case c.event == "result":
 		c.signal(c.key+" child 1", 1)
-	case "parent's cancel":
+	case c.event == "parent's cancel":
+		if early {
+			c.start(c.key+" parent", 9)
+		}
 		c.cancel(c.key+" parent", nil)
 	default:
 		_, err := sendEvent.Do(c.t.Context(), c.Node(0), "sender", sentEvent{Kind: c.event, Key: c.key})
@@ -289,20 +295,25 @@ func (all cells) deliver(s story, method string) {
 	heldBack := func(timing string) {
 		s.pause(true)
 		all.each(timing, send)
+		if ofStep && timing == "late" {
+			all.each("twice", send)
+		}
 		s.park(method)
+		s.park("workflow.child")
 		s.pause(false)
 	}
-	if ofStep {
-		all.each("", (*cell).startFirstRun)
-		heldBack("")
-	} else {
-		heldBack("early")
-		all.each("", (*cell).startFirstRun)
-		heldBack("late")
+	if method == "workflow.answer" {
+		all.each("early", func(c *cell) { must(c.t, c.startRun(0)) })
 	}
+	heldBack("early")
+	all.each("", (*cell).startFirstRun)
+	heldBack("late")
 	all.each("", (*cell).enterState)
 	copies := s.calls(admin.DeferredQuery{Parked: true, Limit: 1000}).Calls
-	s.retryParked()
+	s.retryParkedOf(method)
+	if method == "workflow.cancel-child" {
+		s.retryParkedOf("workflow.child")
+	}
 	if !ofStep {
 		all.each("twice", send)
 		all.each("twice", send)

@@ -152,6 +152,20 @@ func (s story) retryParked() {
 	time.Sleep(time.Second)
 }
 
+// retryParkedOf is retryParked for the calls of one method.
+func (s story) retryParkedOf(method string) {
+	s.t.Helper()
+	var which admin.UnparkRequest
+	for _, call := range s.calls(admin.DeferredQuery{Parked: true, Limit: 1000}).Calls {
+		if call.Method == method {
+			which.IDs = append(which.IDs, call.ID)
+		}
+	}
+	_, err := s.Node(0).Admin().(admin.ServiceOperator).Unpark(s.t.Context(), "flows", which, false)
+	must(s.t, err)
+	time.Sleep(time.Second)
+}
+
 func TestCancelThatOvertakesItsStartCancelsThatRun(t *testing.T) {
 	tellOfJobs(t, runsJob, func(_ *testing.T, s story, _ *provider) {
 		for range 2 { // the key has no run, and then a completed one

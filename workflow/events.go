@@ -51,7 +51,11 @@ func (s *service) onAnswer(tx *ringcore.Tx, a typed.Answer[json.RawMessage]) (no
 		return none{}, nil
 	}
 	answered := t.Store.LoadStep(at.Index)
-	if answered == nil || answered.Done() || t.Header.Tag(answered) != a.Tag { // a restore has set the run back, or the other key
+	if answered == nil || t.Header.Tag(answered) != a.Tag { // a restore has set the run back, or the other key
+		return none{}, tx.Err()
+	}
+	if answered.Done() {
+		t.warnOfLostResult(answered, a.Problem)
 		return none{}, tx.Err()
 	}
 	if answered.Kind == record.ChildStep && answered.Progress == record.StepCanceling && a.Problem == nil {

@@ -2,6 +2,7 @@ package workflow_test
 
 import (
 	"context"
+	"fmt"
 	"testing"
 	"time"
 
@@ -52,6 +53,10 @@ func TestLateSignalNeverActsOnALaterRun(t *testing.T) {
 		"no longer kept":    {before: func(s story) { s.do(job.Kill, "job"); s.Skip(2 * job.Keep) }, after: next},
 		"purged":            {before: func(s story) { s.purge("job") }, after: next},
 		"purged, and again": {before: func(s story) { s.purge("job"); next(s) }},
+		"purged twice":      {before: func(s story) { s.purge("job"); s.purge("job") }, after: next},
+		"freed and purged":  {before: func(s story) { s.do(job.Kill, "job"); s.do(job.Free, "job"); s.purge("job"); next(s) }},
+		"long gone":         {before: func(s story) { s.do(job.Kill, "job"); s.Skip(8 * oneDay) }, after: next},
+		"long replaced":     {before: func(s story) { s.purge("job"); next(s); s.Skip(8 * oneDay) }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			tellOfJobs(t, readsOne, func(_ *testing.T, s story, _ *provider) {
@@ -130,4 +135,86 @@ func TestHandlerReplacesARunAndSignalsTheNewOne(t *testing.T) {
 		s.wantQuiet()
 		s.wantJob(7, nil)
 	}, replace.By(onReplace))
+}
+
+// The approvers still see the first run, since the next one's start is delayed. Some share their partition with its sender.
+func TestSignalsOfOthersDoNotFollowADelayedStart(t *testing.T) {
+	replacesJob := func(w *workflow.Run, n int) (int, error) {
+		workflow.Call(w, job.CancelCommand(), "job", none{})
+		return runsJob(w, n)
+	}
+	for name, request := range map[string]func(story){
+		"by a handler": func(s story) {
+			_, err := tellJob.Do(s.t.Context(), s.Node(0), "sender", []int{jobCancel, jobWaits})
+			must(s.t, err)
+		},
+		"by a parent": func(s story) {
+			s.start("parent", jobWaits)
+			time.Sleep(time.Second)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			tellOfJobs(t, replacesJob, func(t *testing.T, s story, _ *provider) {
+				s.startJob(jobWaits, nil)
+				s.pause(true)
+				request(s)
+				for n := range 32 {
+					_, err := tellNumber.Do(t.Context(), s.Node(0), fmt.Sprint("approver ", n), 10)
+					must(t, err)
+				}
+				time.Sleep(time.Second)
+				s.pause(false)
+				s.wantJobIs(workflow.Running)
+				s.wantWarning("was dropped")
+			}, tellNumber.By(onTellNumber))
+		})
+	}
+}
+
+func undoesForAnHour(w *workflow.Run, _ int) (int, error) {
+	w.Undo(func() error { return w.After(time.Hour).Err() })
+	return readsOne(w, 0)
+}
+
+func TestSignalFromBeforeACancelIsNotKeptForAChildWhoseStartWasDelayed(t *testing.T) {
+	tell(t, 1, runsJob, func(_ *testing.T, s story) {
+		s.startJob(0, nil)
+		s.pause(true)
+		s.start("parent", 0)
+		time.Sleep(time.Second)
+		s.park("workflow.child")
+		s.delaySignal(10)
+		s.do(job.Cancel, "job")
+		s.retryParkedOf("workflow.child")
+		s.retryParked()
+		s.Skip(62 * time.Minute)
+		s.wantJobIs(workflow.Running)
+	}, job.By(undoesForAnHour), tellNumber.By(onTellNumber))
+}
+
+func TestParentSignalsItsNewChildThroughAnOutage(t *testing.T) {
+	replacesAndSignals := func(w *workflow.Run, _ int) (int, error) {
+		workflow.Call(w, job.CancelCommand(), "job", none{})
+		child := workflow.Child(w, job, "job", 0)
+		n, _ := readsOne(w, 0)
+		workflow.Call(w, number.Command(), "job", n)
+		return child.Wait()
+	}
+	for name, fn := range map[string]function{"ends at once": readsOne, "stops slowly": undoesForAnHour} {
+		t.Run("the earlier run "+name, func(t *testing.T) {
+			tell(t, 1, replacesAndSignals, func(_ *testing.T, s story) {
+				s.startJob(0, nil)
+				s.pause(true)
+				s.start("parent", 0)
+				time.Sleep(5 * time.Second)
+				s.signal("parent", 7)
+				s.pause(false)
+				if name == "stops slowly" {
+					s.Skip(62 * time.Minute)
+				}
+				s.wantJobIs(workflow.Completed)
+				s.wantResult("parent", 7, nil)
+			}, job.By(fn))
+		})
+	}
 }

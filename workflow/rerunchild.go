@@ -31,7 +31,9 @@ const longStartWait = 10 * time.Minute
 func (s *service) startChild(tx *ringcore.Tx, c *event.ChildStart) error {
 	waiting, hasWaited, _ := record.WaitingStarts.Get(tx, c.Parent.Tag) // an error stays in tx
 	if hasWaited {
-		tx.Memo().Due = waiting.Requested // the timer stands for the parent's message, whose time orders it among cancels
+		// The timer stands for the parent's message, whose time and sender order it among cancels and signals.
+		tx.Memo().Due = waiting.Requested
+		tx.Memo().Sender = waiting.Requester
 	}
 	o := c.Origin()
 	if s.reruns(tx, o.Workflow) {

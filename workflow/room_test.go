@@ -3,11 +3,14 @@ package workflow_test
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"runtime"
 	"runtime/debug"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/typed"
 	"github.com/ringcore/ringcore/workflow"
@@ -52,6 +55,53 @@ func TestFanOutWaitsForRoom(t *testing.T) {
 			s.wantResult("a", tasks, nil)
 		}, upload.By(onUpload))
 	}
+}
+
+// Tasks under a Limit count against their group, and not against the command that they descend from.
+func TestFanOutUnderALimitWaitsForRoomInItsOwnGroup(t *testing.T) {
+	testenv.Slow(t)
+	type file struct {
+		Tenant int
+		Data   string
+	}
+	const slowTenant, otherTenant = 1, 2
+	upload := typed.Task[file, none]{
+		Service: "flows", Name: "upload", Timeout: time.Hour,
+		Limit: typed.Limit{AtOnce: 1}, LimitPer: typed.GroupOf(func(_ string, f file) string { return fmt.Sprint(f.Tenant) }),
+	}
+	onUpload := func(ctx context.Context, _ typed.Run, f file) (none, error) {
+		if f.Tenant == slowTenant {
+			<-ctx.Done()
+		}
+		return none{}, ctx.Err()
+	}
+	large := strings.Repeat("x", 900<<10)
+	fn := func(w *workflow.Run, tenant int) (_ int, err error) {
+		if err := w.After(0).Err(); err != nil { // the rest is no caller's command
+			return 0, err
+		}
+		pairs := map[int]int{slowTenant: 450, otherTenant: 2}[tenant]
+		var last *workflow.Future[none]
+		for range pairs {
+			workflow.Do(w, upload, file{Tenant: tenant})
+			last = workflow.Do(w, upload, file{tenant, large})
+		}
+		return pairs, last.Err()
+	}
+	tell(t, 1, fn, func(t *testing.T, s story) {
+		s.start("a", slowTenant)
+		time.Sleep(20 * time.Second)
+		if parked := s.calls(admin.DeferredQuery{Parked: true, Limit: 1}).Calls; len(parked) > 0 {
+			t.Fatalf("%s is parked: %s", parked[0].Method, parked[0].Error)
+		}
+		if steps := len(s.awaitState("a", workflow.Running, "").Steps); steps > 160 {
+			t.Errorf("the run has begun %d steps, of which every second has 900 KiB", steps)
+		}
+		for n := range 16 { // some are in the same partition
+			s.start(fmt.Sprint(n), otherTenant)
+			s.awaitState(fmt.Sprint(n), workflow.Completed, "")
+		}
+	}, upload.By(onUpload))
 }
 
 // asBytes stores a slice of bytes as it is, which JSON would make a third longer.

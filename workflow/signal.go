@@ -37,7 +37,7 @@ type Signal[T any] struct {
 //
 // A handler's signal is delivered later, when the key may have another run. If the workflow has Rerun, and the run that
 // was open when the signal was sent has since been replaced or deleted, the signal is dropped, and "ringcore cluster
-// status" warns. The exception is a signal that was sent together with the next run's start.
+// status" warns. But a handler that sends the next run's start and then a signal reaches that run.
 func (g Signal[T]) Command() typed.Command[T, struct{}] {
 	return typed.Command[T, none]{Service: g.Service, Name: g.Name, Public: g.Public, Internal: g.Internal}
 }
@@ -123,7 +123,7 @@ func (s *service) signal(tx *ringcore.Tx, g record.Signal) error {
 
 // dropSignal warns of a signal whose run is gone. A sender that waits for a reply gets an error.
 func dropSignal(tx *ringcore.Tx, name string) error {
-	text := fmt.Sprintf("a signal %q was dropped, since it was sent to an earlier run of its key, and has arrived after that run was gone", name)
+	text := fmt.Sprintf("a signal %q was dropped, since it was sent to an earlier run of its key, or over seven days ago, and has arrived too late", name)
 	tx.Warn(ringcore.Warning{Kind: record.StraySignal, Subject: name + " late", Text: text + ". If it also holds for the next run, send it again"})
 	if tx.Memo().Asked {
 		return typed.Permanent(ringcore.Errorf(ringcore.CodeConflict, "%s", text))

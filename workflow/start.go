@@ -130,6 +130,9 @@ func (t *turn) create(o record.Origin) {
 func (t *turn) launch(o record.Origin, waiter *record.Parent) error {
 	tx, schedules := t.Tx, t.service.schedules
 	t.Header.NoteRequest(tx)
+	if t.service.dropsLateSignals(o.Workflow) {
+		t.Header.NoteRequester(tx)
+	}
 	if waiter != nil {
 		t.Header.RunFor(*waiter)
 		t.Header.BecomeChild()

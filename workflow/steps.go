@@ -24,6 +24,9 @@ func Do[A, R any](w *Run, task typed.Task[A, R], args A) *Future[R] {
 		if !task.In(w.service.code.Methods) {
 			return w.service.unregistered("task")
 		}
+		if w.replay.FansOut(s) && !hasRoomInGroup(w, task.Name, task.Codec, args) {
+			return w.replay.WaitForRoom(s)
+		}
 		checkEncoded(w, s, task.Codec, args)
 		tag := w.replay.Header.Tag(s)
 		idName := cmp.Or(s.IDName, task.FirstName(w.service.code.Methods))

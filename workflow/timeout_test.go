@@ -139,6 +139,48 @@ func TestHeldRunSeesItsTimeoutWhenItResumes(t *testing.T) {
 	}, timed.By(func(*workflow.Run, int) (int, error) { panic("oops") }))
 }
 
+func TestDeadlineAndSuccessorOutlastAMoveOnAnEarlierResidentFunction(t *testing.T) {
+	resident := timed
+	resident.Resident = true
+	// A run with 0 waits for its timeout, with enough steps to stay in memory. Its successor returns a signal.
+	first := func(w *workflow.Run, n int) (int, error) {
+		if n > 0 {
+			return readsOne(w, 0)
+		}
+		w.Undo(func() error { return book(w, "job", -1) })
+		for range 10 {
+			_ = w.After(time.Second).Err()
+		}
+		err := never.Next(w).Err()
+		return 0, errors.Join(err, matches(err, workflow.ErrTimeout))
+	}
+	second := func(w *workflow.Run, n int) (int, error) {
+		w.Now()
+		return first(w, n)
+	}
+	for name, move := range map[string]func(story){
+		"none":    func(story) {},
+		"restore": func(s story) { s.Restore(s.Backup()) },
+		"resize":  func(s story) { s.Resize(16) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			tell(t, 1, readsOne, func(_ *testing.T, s story) {
+				s.startJob(0, nil)
+				s.deploy(s.Nodes(), resident.By(second), resident.Earlier(first))
+				s.sendOrStart(7, 1, nil)
+				move(s)
+				s.Skip(55 * time.Minute)
+				s.wantJobIs(workflow.Running)
+				s.wantNotes("job")
+				s.Skip(6 * time.Minute)
+				s.wantJob(7, nil)
+				s.wantNotes("job", -1)
+				s.wantQuiet()
+			}, resident.By(first))
+		})
+	}
+}
+
 func TestRetryGivesAFailedRunANewDeadline(t *testing.T) {
 	p := newProvider()
 	fn := func(w *workflow.Run, n int) (int, error) {

@@ -3,6 +3,7 @@ package workflow
 import (
 	"encoding/json"
 
+	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/typed"
 	"github.com/ringcore/ringcore/workflow/internal/decode"
 	"github.com/ringcore/ringcore/workflow/internal/record"
@@ -27,6 +28,17 @@ func checkEncoded[A any](w *Run, s *record.Step, codec typed.Codec, args A) {
 		s.ArgsSize = len(encoded)
 	}
 	w.replay.SpendBytes(s.ArgsSize, s)
+}
+
+// hasRoomInGroup reports whether a task may join the others that wait for its Limit; true if it has none.
+func hasRoomInGroup[A any](w *Run, task string, codec typed.Codec, args A) bool {
+	if codec == nil {
+		codec = typed.JSON{}
+	}
+	return w.replay.Tasks().MayGrow(func() []byte {
+		encoded, _ := codec.Marshal(args) // else the step cannot begin, and says why
+		return header.Header{}.Call(task, encoded)
+	})
 }
 
 // showArguments is for onArguments. It leaves out those of a task with a codec, which may be there to hide them.

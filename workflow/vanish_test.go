@@ -68,7 +68,8 @@ func TestParentThatHasLostItsChildCanBeCancelled(t *testing.T) {
 	}
 }
 
-func TestCancelThatOvertakesTheResultOfAChildGetsThatResult(t *testing.T) {
+// tellOfOvertakenResult lets the run "parent" cancel its child, which has completed with 7. That result arrives last.
+func tellOfOvertakenResult(t *testing.T, beforeCancel, test func(story)) {
 	givesUp := func(w *workflow.Run, _ int) (int, error) {
 		child := workflow.Child(w, job, "job", jobWaits)
 		_, _ = readsOne(w, 0)
@@ -83,12 +84,34 @@ func TestCancelThatOvertakesTheResultOfAChildGetsThatResult(t *testing.T) {
 		time.Sleep(time.Second)
 		s.park("workflow.answer")
 		s.pause(false)
+		beforeCancel(s)
 		s.signal("parent", 1)
 		time.Sleep(time.Second)
 		s.retryParked()
+		test(s)
+	})
+}
+
+func TestCancelThatOvertakesTheResultOfAChildGetsThatResult(t *testing.T) {
+	tellOfOvertakenResult(t, func(story) {}, func(s story) {
 		s.wantResult("parent", 7, nil)
 		s.wantQuiet()
 	})
+}
+
+func TestOvertakenResultOfAChildThatIsGoneWarns(t *testing.T) {
+	for name, remove := range map[string]func(story){
+		"replaced": func(s story) { s.startJob(jobWaits, nil) },
+		"freed":    func(s story) { s.do(job.Free, "job") },
+		"purged":   func(s story) { s.purge("job") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			tellOfOvertakenResult(t, remove, func(s story) {
+				s.wantResult("parent", 0, workflow.ErrCanceled)
+				s.wantWarning("although that child had completed")
+			})
+		})
+	}
 }
 
 // cleansUpAfterARestart reads a signal after its cancel, with an empty journal.

@@ -45,6 +45,18 @@ func (t *turn) warnOfDropped(problem *typed.Problem) {
 	}
 }
 
+// warnOfLostResult warns if the second outcome of a step is the result of a child that the run has taken for cancelled. That
+// happens if the cancel overtakes the result, and the child is gone by then: see cancelNextChild.
+func (t *turn) warnOfLostResult(s *record.Step, second *typed.Problem) {
+	if second != nil || s.Kind != record.ChildStep {
+		return
+	}
+	if first := s.Problem(t.Tx); first != nil && errors.Is(first, ErrCanceled) {
+		t.Store.Notice(record.DoubtfulRun, "lost result", "has taken its child %.200q for cancelled, although that child had completed. "+
+			"The result was delayed, and has been dropped: check whether the child's work must be undone", s.Key)
+	}
+}
+
 // warnOfLateGoroutine tells of a goroutine that has used a Run after its turn, when there was no Tx to hold the run with.
 func (t *turn) warnOfLateGoroutine() {
 	if t.service.code.LateGoroutine.Load() == nil {

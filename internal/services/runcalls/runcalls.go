@@ -30,6 +30,10 @@ const (
 	Purged  = "workflow.purged" // takes an Erased, within the command that purges the key
 )
 
+// EndsMap has the time at which the key's last run has ended, and expires by itself. A purge leaves it, since signals for
+// that run may still be under way.
+const EndsMap = "workflow.ends"
+
 // EndsRun reports whether the call of that method stops or removes a run, or what is left of one.
 func EndsRun(method string) bool { return method == Timeout || method == Close || method == Forget }
 

@@ -44,7 +44,8 @@ type Tasks interface {
 	// had to be stored first, as during a pause or a change of leader.
 	FailedTries() FailedTries
 	// MayGrow reports whether the partition has room for more calls of the chain that the deferred command belongs to.
-	MayGrow() bool
+	// Unless task is nil, it also asks the group of that task, which it encodes only if some group is full.
+	MayGrow(task func() []byte) bool
 	// NoteFailing replaces the key's note of a task whose tries it schedules itself. nil removes the note.
 	NoteFailing(*Failing) error
 }

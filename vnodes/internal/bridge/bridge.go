@@ -43,6 +43,7 @@ type Memo struct {
 	Value    any
 	Cause    uint64
 	Due      int64
+	Sender   uint64
 }
 
 // Warning is vnodes.Warning.

@@ -87,7 +87,8 @@ type Header struct {
 	Requested int64    `json:"requested,omitzero"` // when the message or timer that has started it was due; see request.go
 	Joined    []string `json:"joined,omitempty"`   // the seeds of the latest other starts that have joined it; only with Rerun
 
-	PreviousEnd int64 `json:"previous_end,omitzero"` // when the run that it has replaced had ended; only in a service with signals
+	PreviousEnd int64  `json:"previous_end,omitzero"` // when the run that it has replaced had ended; only in a service with signals
+	Requester   uint64 `json:"requester,omitzero"`    // the Memo.Sender of its start; likewise, and only with Rerun
 
 	Deadline int64 `json:"deadline,omitzero"`  // when its Timeout is over; only while it is open
 	TimedOut int64 `json:"timed_out,omitzero"` // what Canceled was set to for that deadline

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/internal/services/runcalls"
 	"github.com/ringcore/ringcore/typed"
 )
 
@@ -91,9 +92,10 @@ func latestCancel(tx *ringcore.Tx, target string) int64 {
 
 // A signal may be sent before its run is requested, so the time of that request cannot tell whether it is late. It is late
 // if it was sent before the key's previous run ended. A run with Rerun leaves that time to the run that replaces it. If it
-// is removed without one, the key remembers the time for as long as it remembers a cancel.
+// is removed without one, the key remembers the time for as long as it remembers a cancel. A signal that is older than
+// that memory counts as late.
 
-var latestEnds = typed.Map[int64]{Name: "workflow.ends"}
+var latestEnds = typed.Map[int64]{Name: runcalls.EndsMap}
 
 const latestEndKey = "latest"
 
@@ -105,18 +107,26 @@ func (h *Header) EndedBy(now time.Time) int64 {
 // Follow records the end of the run that this one replaces.
 func (h *Header) Follow(previousEnd int64) { h.PreviousEnd = previousEnd }
 
-// MayBeForEarlierRun reports whether the signal of tx was sent before this run began, and does not belong to its start.
+// NoteRequester records the key whose message starts the run, if there is one.
+func (h *Header) NoteRequester(tx *ringcore.Tx) { h.Requester = tx.Memo().Sender }
+
+// MayBeForEarlierRun reports whether the signal of tx was sent before this run began, and does not follow its start.
 //
-// A handler may cancel a run, start the next and signal that, all at once. And the start of a child waits for the previous
-// run, which its parent cannot tell. Any other start that precedes a signal proves nothing: if it was merely delayed, the
-// signal's sender has still seen the earlier run.
+// A handler may cancel a run, start the next and signal that, all at once. And a parent signals its child without knowing
+// whether that has begun. Any other start that precedes a signal proves nothing: if it was merely delayed, the signal's
+// sender has still seen the earlier run.
 func (h *Header) MayBeForEarlierRun(tx *ringcore.Tx) bool {
 	if h.LaterBy(tx) > 0 {
 		return true
 	}
 	due := tx.Memo().Due
-	comesWithStart := h.IsChild() || due < h.Requested+ClockDoubt.Microseconds()
-	return due < h.Started && !comesWithStart
+	followsStart := comesFrom(tx, h.Requester) && (h.IsChild() || due < h.Requested+ClockDoubt.Microseconds())
+	return due < h.Started && !followsStart
+}
+
+// comesFrom reports whether the message of tx is from the key that has requested a run.
+func comesFrom(tx *ringcore.Tx, requester uint64) bool {
+	return requester != 0 && tx.Memo().Sender == requester
 }
 
 // RememberEnd stores when the run has ended, before the run is deleted without a successor.
@@ -124,7 +134,7 @@ func (h *Header) RememberEnd(tx *ringcore.Tx) {
 	tx.Fail(latestEnds.PutUntil(tx, latestEndKey, h.EndedBy(tx.Now()), tx.Now().Add(cancelMemory)))
 }
 
-// SentBeforeEnd reports whether the message or timer of tx was due before the end of a run that the key no longer has.
+// SentBeforeEnd reports whether the message or timer of tx may have been due before the end of a run that the key no longer has.
 // previousEnd is that of the present run's header, if there is one.
 func SentBeforeEnd(tx *ringcore.Tx, previousEnd int64) bool {
 	due := tx.Memo().Due
@@ -132,7 +142,8 @@ func SentBeforeEnd(tx *ringcore.Tx, previousEnd int64) bool {
 		return false
 	}
 	if previousEnd == 0 {
-		previousEnd, _, _ = latestEnds.Get(tx, latestEndKey) // an error stays in tx
+		remembered, _, _ := latestEnds.Get(tx, latestEndKey) // an error stays in tx
+		previousEnd = max(remembered, tx.Now().Add(-cancelMemory).UnixMicro())
 	}
 	clocksWentBack := previousEnd > tx.Now().Add(ClockDoubt).UnixMicro()
 	return due < previousEnd && !clocksWentBack

@@ -20,6 +20,8 @@ type WaitingStart struct {
 	// Behind is Header.Started of that run. The record outlasts the run if release 7 runs the start, or an operator drops it.
 	Behind int64 `json:"behind"`
 	Since  int64 `json:"since"` // Header.Latest of that run when the wait began
+
+	Requester uint64 `json:"requester,omitzero"` // as in Header
 }
 
 // WaitingStarts has the waiting starts of a key, by the tags of their steps.
@@ -29,7 +31,7 @@ var WaitingStarts = typed.Map[WaitingStart]{Name: "workflow.starts"}
 func (h *Header) NoteWaitingStart(tx *ringcore.Tx, tag string) {
 	start, found, _ := WaitingStarts.Get(tx, tag) // an error stays in tx
 	if !found {
-		start = WaitingStart{Requested: tx.Memo().Due, Since: h.Latest}
+		start = WaitingStart{Requested: tx.Memo().Due, Since: h.Latest, Requester: tx.Memo().Sender}
 	}
 	start.Behind = h.Started
 	tx.Fail(WaitingStarts.Put(tx, tag, start))
@@ -49,11 +51,13 @@ func (h *Header) HasWaitingStart(tx *ringcore.Tx) bool {
 	return h.ownsSignalsUntil(tx) != math.MaxInt64
 }
 
-// WaitingStartPrecedes reports whether a start waits to replace the run, and was requested before the call of tx was made.
+// WaitingStartPrecedes reports whether a start waits to replace the run, and the call of tx was made after that start. Unless
+// it comes from the same parent, it must also have been made while this run was stopping.
 func (h *Header) WaitingStartPrecedes(tx *ringcore.Tx) bool {
 	due := tx.Memo().Due
 	for _, start := range WaitingStarts.Ascend(tx, "", "") {
-		if start.Behind == h.Started && (due == 0 || start.Requested <= due) {
+		follows := start.Requested <= due && (start.Since <= due || comesFrom(tx, start.Requester))
+		if start.Behind == h.Started && (due == 0 || follows) {
 			return true
 		}
 	}

@@ -15,22 +15,30 @@ import (
 // replaces one call by the next, for which there is always room.
 const fanOutWindow = 16
 
-// withinRoom returns how to start the new step s, or interrupts the function if s must wait for room.
+// withinRoom returns how to start the new step s.
 func (r *Replay) withinRoom(s *record.Step, start func(*record.Step) error) func(*record.Step) error {
-	latest := r.Steps[max(len(r.Steps)-fanOutWindow, 0):]
-	fansOut := addsCall(s) && slices.ContainsFunc(latest, addsCall)
-	if !fansOut || !r.Tx.Deferred() || r.Tasks().MayGrow() {
-		return start
+	if r.FansOut(s) && !r.Tasks().MayGrow(nil) {
+		return r.WaitForRoom
 	}
+	return start
+}
+
+// FansOut reports whether the new step s needs room beside that of the run's open steps.
+func (r *Replay) FansOut(s *record.Step) bool {
+	latest := r.Steps[max(len(r.Steps)-fanOutWindow, 0):]
+	return addsCall(s) && slices.ContainsFunc(latest, addsCall) && r.Tx.Deferred()
+}
+
+// WaitForRoom interrupts the function in place of starting s.
+//
+// A cancel must not wait for room, and the function can see it only at a wait. So the steps up to there end without starting.
+func (r *Replay) WaitForRoom(s *record.Step) error {
 	if !r.Header.CancelPending() || r.Undoing {
 		r.LacksRoom = true
 		r.Interrupt(Yields)
 	}
-	// A cancel must not wait for room, and the function can see it only at a wait. So the steps up to there never start.
-	return func(s *record.Step) error {
-		r.Store.Settle(s, nil, typed.ErrCanceled)
-		return nil
-	}
+	r.Store.Settle(s, nil, typed.ErrCanceled)
+	return nil
 }
 
 // addsCall reports whether s is open, and is a task, message or timer meanwhile. A batch bounds its own calls.

@@ -42,6 +42,9 @@ func (t *commandTx) Purge() error {
 		if name == index.Ledgers { // package typed needs it to remove the key from its indexes, and then empties it
 			continue
 		}
+		if hasRuns && name == runcalls.EndsMap {
+			continue
+		}
 		if err := t.newMap(o, name).DeleteRange(nil, nil); err != nil {
 			return err
 		}

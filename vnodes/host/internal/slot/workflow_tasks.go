@@ -72,10 +72,10 @@ func (t workflowHost) FailedTries() txstate.FailedTries {
 	return *t.deferred.TaskTries
 }
 
-func (t workflowHost) MayGrow() bool {
+func (t workflowHost) MayGrow(task func() []byte) bool {
 	may := true
 	_ = t.withCalls(func(store calls.Store) error { // after an error, adding a call fails in the same way
-		may = store.MayGrow()
+		may = store.MayGrow(task)
 		return nil
 	})
 	return may

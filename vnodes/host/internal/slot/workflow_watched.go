@@ -67,9 +67,9 @@ func (w watchedWorkflows) FailedTries() txstate.FailedTries {
 	return workflowHost{w.t}.FailedTries()
 }
 
-func (w watchedWorkflows) MayGrow() bool {
+func (w watchedWorkflows) MayGrow(task func() []byte) bool {
 	defer w.t.runner().Leave(w.t.runner().Enter())
-	return workflowHost{w.t}.MayGrow()
+	return workflowHost{w.t}.MayGrow(task)
 }
 
 func (w watchedWorkflows) NoteFailing(f *txstate.Failing) error {

@@ -105,9 +105,22 @@ func (store Store) admit(s *state, c *Call, ch Chain, size int) error {
 const growthMargin = 4 << 20
 
 // MayGrow reports whether a deferred command can add calls to its chain, and stay clear of the limits of admitGrowth.
-func (store Store) MayGrow() bool {
+// Unless task is nil, it returns the next of those calls, which must also have room in its group.
+func (store Store) MayGrow(task func() []byte) bool {
 	s := store.state()
-	return sizes(s.chains[:]).of(store.Chain) <= MaxPending-growthMargin && s.Backlog() <= maxGrown-growthMargin
+	if sizes(s.chains[:]).of(store.Chain) > MaxPending-growthMargin || s.Backlog() > maxGrown-growthMargin {
+		return false
+	}
+	if task == nil || s.hasRoomInGroupOf(s.groups.largest()) {
+		return true
+	}
+	g, limited := store.Groups.LimitedGroup(task())
+	return !limited || s.hasRoomInGroupOf(sizes(s.groups).of(Chain{Root: g.root()}))
+}
+
+// hasRoomInGroupOf is MayGrow for a group of that size, which stands for the chain of its tasks.
+func (c Counts) hasRoomInGroupOf(size int64) bool {
+	return size <= MaxPending-growthMargin && c.besideGroupsOf(size).Backlog() <= maxGrown-growthMargin
 }
 
 func (store Store) freed() int {

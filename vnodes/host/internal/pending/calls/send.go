@@ -1,6 +1,7 @@
 package calls
 
 import (
+	"encoding/binary"
 	"slices"
 
 	"github.com/cespare/xxhash/v2"
@@ -27,6 +28,14 @@ func (store Store) Send(from hidden.Owner, service uint32, to hidden.Owner, cmd 
 func (store Store) NewMessage(from hidden.Owner, service uint32, to hidden.Owner, cmd []byte) Call {
 	outbox := hidden.Outbox(service, store.Ring.Locate(to.Bucket, to.Key))
 	return Call{Lane: outbox, Owner: to, From: store.sender(from), Kind: Message, Body: cmd}
+}
+
+// Sender is vnodes.Memo.Sender for the command of c.
+func (c *Call) Sender() uint64 {
+	if len(c.From) != SignedSize {
+		return 0
+	}
+	return binary.BigEndian.Uint64(c.From)
 }
 
 // sender returns Call.From for the messages of o: its position, and a signature of its service and key.
