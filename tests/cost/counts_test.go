@@ -3,6 +3,7 @@ package cost
 import (
 	"net/http"
 	"runtime"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
@@ -32,21 +33,21 @@ var budgets = []struct {
 	load string
 	counts
 }{
-	{"put", counts{1, 1, 21}},
-	{"command", counts{1, 1, 37}},
-	{"http", counts{1, 1, 168}},
-	{"message", counts{3, 10, 134}},
-	{"ask", counts{5, 19, 206}},
-	{"task", counts{2, 5, 86}},
+	{"put", counts{1, 1, 18}},
+	{"command", counts{1, 1, 31}},
+	{"http", counts{1, 1, 162}},
+	{"message", counts{3, 10, 118}},
+	{"ask", counts{5, 19, 179}},
+	{"task", counts{2, 5, 74}},
 	{"run", counts{4, 24, 611}},
 	{"run+removal", counts{5, 29, 646}},
 	{"run-calls", counts{11, 57, 1042}},
 	{"run-hot", counts{11, 57, 831}},
-	{"update-1k", counts{1, 1, 58}},
-	{"update-once", counts{1, 5, 91}},
-	{"update-index", counts{1, 1, 74}},
+	{"update-1k", counts{1, 1, 50}},
+	{"update-once", counts{1, 5, 82}},
+	{"update-index", counts{1, 1, 67}},
 	{"update-reindex", counts{4, 18, 284}},
-	{"update-10k", counts{1, 1, 77}},
+	{"update-10k", counts{1, 1, 72}},
 }
 
 // allocationSlack is in percent. The size of batches, and so the allocations, vary with the order of goroutines.
@@ -96,15 +97,17 @@ func countWrites(t *testing.T, load string) (commits, records int) {
 // unitsOfEach returns how many units each caller does in a trial. Those of a quick load are more, so that the cluster's own
 // allocations hide less.
 func unitsOfEach(load string) int {
-	if load == "ask" || load == "update-reindex" || strings.HasPrefix(load, "run") {
+	if load == "update-reindex" || strings.HasPrefix(load, "run") {
 		return 8
 	}
-	return 16
+	return 32
 }
 
 // countAllocations returns the median of several trials, less what the cluster allocates at rest.
 func countAllocations(t *testing.T, load string) int {
 	const callers = 32
+	// With one processor, goroutines run in nearly the same order each time, and so form the same batches.
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	each := unitsOfEach(load)
 	var trials []int
 	simulate(t, load, callers, nil, func(w *work) {
@@ -123,6 +126,7 @@ func countAllocations(t *testing.T, load string) int {
 }
 
 func allocationsOf(f func()) int {
+	defer debug.SetGCPercent(debug.SetGCPercent(-1)) // a collection would empty the pools
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	f()
