@@ -25,31 +25,19 @@ var ErrPartial = wire.Errorf(wire.Unavailable, "the owner is down and its fallba
 func (r *reader) partial() bool { return r.v.ID.Fallback != "" }
 
 // logged finds a write in the log. The record shares the log's memory.
-func (r *reader) logged(key []byte) (vnodes.Record, bool) {
-	view := r.log
-	if view == nil {
-		return vnodes.Record{}, false
+func (r *reader) logged(key []byte) (record vnodes.Record, found bool) {
+	if r.log != nil {
+		record, found = r.log.Find(key)
 	}
-	view.Reads++
-	if _, ok := view.Uncommitted.Find(key); ok {
-		view.Unsure = true
-	}
-	return view.Find(key)
+	return record, found
 }
 
-// loggedRange returns the log's writes, for a read of a range.
-func (r *reader) loggedRange() overlay.Overlay {
+// allLogged returns the log's writes.
+func (r *reader) allLogged() overlay.Overlay {
 	if r.log == nil {
 		return nil
 	}
-	r.noteRange()
 	return r.log.Overlay
-}
-
-// noteRange tells the log's view that the call reads a range.
-func (r *reader) noteRange() {
-	r.log.Reads += 2
-	r.log.Unsure = len(r.log.Uncommitted) > 0
 }
 
 // ascend visits the log's writes and the store's durable records.
@@ -68,7 +56,6 @@ func (r *reader) ascendOver(stored overlay.Scan, from []byte, fn visit) error {
 	if r.log == nil {
 		return stored(from, fn)
 	}
-	r.noteRange()
 	return r.log.Ascend(stored, from, fn)
 }
 

@@ -189,7 +189,7 @@ func (t *commandTx) Scan(prefix, from []byte, descending bool, fn visit) error {
 	stored := func(from []byte, fn visit) error {
 		return t.scanStore(storage.ScanOptions{Descending: descending, Latest: true, PrefixLen: len(prefix)}, from, fn)
 	}
-	return t.loggedRange().Scan(stored, overlay.Range{Prefix: prefix, From: from, Descending: descending}, fn, earlier, t.writes)
+	return t.allLogged().Scan(stored, overlay.Range{Prefix: prefix, From: from, Descending: descending}, fn, earlier, t.writes)
 }
 
 func (t *commandTx) Actor() (uint64, error) {

@@ -65,7 +65,7 @@ func (t *coverTx) Scan(prefix, from []byte, descending bool, fn visit) error {
 	stored := func(from []byte, fn visit) error {
 		return t.scanStore(storage.ScanOptions{Descending: descending, PrefixLen: len(prefix)}, from, fn)
 	}
-	return t.loggedRange().Scan(stored, overlay.Range{Prefix: prefix, From: from, Descending: descending}, fn)
+	return t.allLogged().Scan(stored, overlay.Range{Prefix: prefix, From: from, Descending: descending}, fn)
 }
 
 // ScanPrefix implements calls.Host.

@@ -59,6 +59,7 @@ func (t *queryTx) Record(key []byte) (vnodes.Record, bool, error) {
 }
 
 func (t *queryTx) Held(key []byte) (r vnodes.Record, found bool, err error) {
+	t.noteRead(key)
 	r, found = t.logged(key)
 	switch {
 	case found:
@@ -79,6 +80,7 @@ func (t *queryTx) Held(key []byte) (r vnodes.Record, found bool, err error) {
 }
 
 func (t *queryTx) Ascend(from []byte, fn visit) error {
+	t.noteRange()
 	return t.stopped.Scan(func(fn visit) error {
 		if t.source == fromSnapshot {
 			return t.ascendOver(t.pooled.ascend, from, fn)
@@ -89,6 +91,7 @@ func (t *queryTx) Ascend(from []byte, fn visit) error {
 
 // Scan implements maps.Records.
 func (t *queryTx) Scan(prefix, from []byte, descending bool, fn visit) error {
+	t.noteRange()
 	keys := overlay.Range{Prefix: prefix, From: from, Descending: descending}
 	return t.stopped.Scan(func(fn visit) error { return t.scan(keys, fn) }, fn)
 }
@@ -102,10 +105,29 @@ func (t *queryTx) scan(keys overlay.Range, fn visit) error {
 	o := storage.ScanOptions{Descending: keys.Descending, Latest: t.source == fromLatest, PrefixLen: len(keys.Prefix)}
 	stored := func(from []byte, fn visit) error { return t.scanStore(o, from, fn) }
 	if t.source != fromSnapshot {
-		return t.loggedRange().Scan(stored, keys, fn)
+		return t.allLogged().Scan(stored, keys, fn)
 	}
 	inSnapshot := func(from []byte, fn visit) error { return t.pooled.scan(stored, from, fn) }
-	return t.loggedRange().Scan(inSnapshot, keys, fn)
+	return t.allLogged().Scan(inSnapshot, keys, fn)
+}
+
+// noteRead tells the log's view of a read. By these notes the log decides whether the query's reply holds.
+func (t *queryTx) noteRead(key []byte) {
+	if t.log == nil {
+		return
+	}
+	t.log.Reads++
+	if _, ok := t.log.Uncommitted.Find(key); ok {
+		t.log.Unsure = true
+	}
+}
+
+// noteRange is noteRead for a range, which counts as several reads.
+func (t *queryTx) noteRange() {
+	if t.log != nil {
+		t.log.Reads += 2
+		t.log.Unsure = len(t.log.Uncommitted) > 0
+	}
 }
 
 // Passed uses a time that stands still in a snapshot. A slow query would otherwise see an entry expire that a command has
