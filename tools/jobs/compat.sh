@@ -19,7 +19,7 @@ job-api() { ## Go programs compile, and find their records
 	check api
 }
 
-job-tests() { ## the newest release's own tests of public packages, and its examples, pass unchanged
+job-tests() { ## the newest release's own tests of public packages, and its examples, pass unchanged; CHANGED=1
 	tools/compat/tests "${releases[${#releases[@]} - 1]}"
 }
 

@@ -51,11 +51,10 @@ with-newest-go() (
 	"$@"
 )
 
-complete_in_the_gate=(tests)
 have_real_deadlines=(upgrade data fields)
 wait_for_the_clock=(jobs schedules)
 mapfile -t others < <(sed -n 's/^job-\([a-z-]*\)().*/\1/p' tools/jobs/compat.sh |
-	grep -vxFf <(printf '%s\n' all "${complete_in_the_gate[@]}" "${have_real_deadlines[@]}" "${wait_for_the_clock[@]}"))
+	grep -vxFf <(printf '%s\n' all "${have_real_deadlines[@]}" "${wait_for_the_clock[@]}"))
 newest_release=$(sed -n 's/^releases=(.* \(.*\))$/\1/p' tools/jobs/common.sh)
 
 in-idle-time &
