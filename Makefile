@@ -42,7 +42,7 @@ test-packages = $(eval test-packages := $(sort $(shell $(GO) list -e -find -f '$
 slowest-first = $(filter $(slowest),$(test-packages)) $(filter-out $(slowest),$(test-packages))
 
 # The packages of the short suite. It leaves out the maintainers' tools, and the packages that run nothing under -short.
-long-packages = ./cli/e2e/ ./tests/deployment/ ./tests/redisclients/ ./tools/% $(dir $(shell grep -rl --include=main_test.go 'testenv.RunSimulations' .))
+long-packages = ./cli/e2e/ ./tests/deployment/ ./tests/proxied/ ./tests/redisclients/ ./tools/% $(dir $(shell grep -rl --include=main_test.go 'testenv.RunSimulations' .))
 short-packages = $(filter-out $(long-packages),$(test-packages))
 
 # These set no compiler flag, so they use what go install has compiled. The compiler and the linker are faster with more
