@@ -20,6 +20,7 @@
 //
 //   - [github.com/ringcore/ringcore/typed] declares commands, queries, timers, messages and tasks.
 //   - [github.com/ringcore/ringcore/workflow] runs a process of several steps, written as one function.
+//   - [github.com/ringcore/ringcore/worker] runs tasks in processes of their own, apart from the nodes.
 //   - [github.com/ringcore/ringcore/ringcoretest] tests them on a simulated cluster, through crashes and upgrades.
 //   - [github.com/ringcore/ringcore/cli] turns your services into a binary that has all commands and settings of the
 //     ringcore tool.
@@ -66,7 +67,7 @@
 //
 // # What is public
 //
-// Programs are meant to import this package, cli, client, typed, workflow and ringcoretest; vnodes with its packages kv
+// Programs are meant to import this package, cli, client, typed, workflow, worker and ringcoretest; vnodes with its packages kv
 // and vnodetest; admin for the types that Node.Admin returns, with admin/problem; admin/ringcoreprom and
 // admin/ringcoreotel, for the program's own Prometheus and OpenTelemetry; and client/history and client/load. The other
 // packages implement the node. Their exported names keep compiling in later versions, but they are not designed for

@@ -30,6 +30,7 @@ type FullNode interface {
 	migrator
 	purger
 	lossAccepter
+	employer
 }
 
 // abilities are the parts of FullNode that Node and ServiceOperator lack. Programs implement those two, so they can gain no
@@ -56,6 +57,7 @@ type abilities struct {
 	migrator          migrator
 	purger            purger
 	lossAccepter      lossAccepter
+	employer          employer
 }
 
 // abilitiesOf returns those of a node and of its services, which may be nil.
@@ -82,6 +84,7 @@ func abilitiesOf(n Node, services ServiceOperator) abilities {
 		ability[migrator](services, full),
 		ability[purger](services, full),
 		ability[lossAccepter](n, full),
+		ability[employer](n, full),
 	}
 }
 

@@ -65,6 +65,8 @@ func need(r *http.Request, pattern string) auth.Need {
 	case "POST /v1/parked/{service}/retry", "POST /v1/parked/{service}/drop", "POST /v1/migrate/{service}", "DELETE /v1/state/{service}",
 		"POST /v1/pending/{service}/pause", "POST /v1/pending/{service}/resume", "POST /v1/pending/{service}/park", "POST /v1/pending/{service}/drop":
 		return auth.Service(auth.Admin, serviceOf(r))
+	case pollRoute, reportRoute, commandRoute:
+		return auth.Service(auth.Worker, serviceOf(r))
 	case "GET /v1/explain":
 		service, bucket := addressOf(r.URL.Query())
 		return needToRead(cmp.Or(service, codec.Service), bucket)
@@ -129,7 +131,7 @@ func audited(r *http.Request, pattern string) bool {
 		p, err := request.ParseKVPath(r)
 		return err == nil && !p.HasKey
 	}
-	return !isRead(r) && pattern != "" && !isData(pattern) && !strings.HasSuffix(pattern, " /v1/session")
+	return !isRead(r) && pattern != "" && !isData(pattern) && !isWork(pattern) && !strings.HasSuffix(pattern, " /v1/session")
 }
 
 // isOperatorsWrite reports whether r changes data through a mounted handler, or under a login to the console. Only operators
@@ -228,7 +230,9 @@ func (a *api) authorize(rec *recorder, r *http.Request, pattern string, next htt
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		ctx, cancel := context.WithCancel(context.WithValue(r.Context(), callerKey{}, c))
 		defer cancel()
-		defer c.session.Watch(op, needed, cancel)()
+		if pattern != pollRoute { // idle workers would cost a timer each. See mayDeliver
+			defer c.session.Watch(op, needed, cancel)()
+		}
 		r = r.WithContext(ctx)
 		if r.Body != http.NoBody {
 			r.Body = revocableBody{r.Body, func() *wire.Error { return c.session.Allow(op, needed) }}

@@ -152,7 +152,8 @@ func (a *api) routes() []route {
 		{"POST", "/v1/node/drain", "this node hands leadership and coordination over, and waits for its running tasks, before a stop", a.postDrain(true)},
 		{"POST", "/v1/node/resume", "ends this node's drain", a.postDrain(false)},
 	}
-	return slices.Concat(routes, a.planRoutes(), a.insightRoutes(), a.observerRoutes(), a.backupRoutes(), a.standbyRoutes(), a.userRoutes(), a.serviceRoutes(), a.activityRoutes(), a.brakeRoutes())
+	return slices.Concat(routes, a.planRoutes(), a.insightRoutes(), a.observerRoutes(), a.backupRoutes(), a.standbyRoutes(), a.userRoutes(), a.serviceRoutes(), a.activityRoutes(), a.brakeRoutes(),
+		a.workRoutes())
 }
 
 // kvMount is where package kv serves keys and buckets.

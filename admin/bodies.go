@@ -76,7 +76,11 @@ func accept[Body any](fn func(r *http.Request, body Body) (any, error)) http.Han
 // readJSON reads the one JSON document of r's body into v. Unknown fields and
 // anything behind the document are refused. The error is a *wire.Error.
 func readJSON(w http.ResponseWriter, r *http.Request, v any) error {
-	b, err := io.ReadAll(http.MaxBytesReader(w, r.Body, request.MaxJSON))
+	return readJSONUpTo(w, r, v, request.MaxJSON)
+}
+
+func readJSONUpTo(w http.ResponseWriter, r *http.Request, v any, limit int64) error {
+	b, err := io.ReadAll(http.MaxBytesReader(w, r.Body, limit))
 	if err == nil {
 		err = document.Strict(b, v)
 	}

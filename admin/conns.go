@@ -18,6 +18,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/httpguard"
 	"github.com/ringcore/ringcore/internal/memory"
+	"github.com/ringcore/ringcore/internal/services/work"
 )
 
 // conns is the listener of a Server. It gives each connection a slot of the limiter, and ends them in order at shutdown.
@@ -76,7 +77,7 @@ func (l *conns) Accept() (net.Conn, error) {
 func (l *conns) limitRequests(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		c := r.Context().Value(connKey{}).(*limitedConn)
-		if !c.slot.Begin() {
+		if !c.currentSlot().Begin() {
 			return
 		}
 		c.counted = &l.running
@@ -117,7 +118,7 @@ func (c *limitedConn) yield() {
 	if c.counted != nil {
 		c.counted.Add(-1)
 		c.counted = nil
-		c.slot.End(socket.HandshakeGrace)
+		c.currentSlot().End(socket.HandshakeGrace)
 	}
 }
 
@@ -126,7 +127,7 @@ func (l *conns) requestLimit(r *http.Request) int {
 	switch path := r.URL.Path; {
 	case (path == "/livez" || path == "/readyz") && r.Body == http.NoBody:
 		return math.MaxInt
-	case strings.HasPrefix(path, kvMount), strings.HasPrefix(path, callMount):
+	case strings.HasPrefix(path, kvMount), strings.HasPrefix(path, callMount), strings.HasPrefix(path, work.Mount):
 		return l.limit - l.limit/4
 	}
 	return l.limit - l.limit/8
@@ -214,7 +215,7 @@ type limitedConn struct {
 	// With HTTP/2; see http2.go.
 	multiplexed atomic.Bool                 // it has carried a request of HTTP/2
 	parent      *limitedConn                // the connection, if this stands for one of its requests
-	uncounted   atomic.Bool                 // an event stream has released its slot
+	uncounted   atomic.Bool                 // an event stream or a poll has released its slot
 	regained    atomic.Pointer[socket.Slot] // replaces slot after that
 }
 

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"net"
 	"net/http"
 
@@ -43,13 +44,11 @@ func (c *limitedConn) currentSlot() *socket.Slot {
 	return c.slot
 }
 
-// leaveLimit stops counting c among the HTTP connections, since it carries an event stream.
+// leaveLimit stops counting c among the HTTP connections, since it carries an event stream or a worker's poll.
 func (c *limitedConn) leaveLimit() {
 	c.yield()
-	c.slot.Release()
-	if c.parent != nil {
-		c.parent.uncounted.Store(true)
-	}
+	c.currentSlot().Release()
+	cmp.Or(c.parent, c).uncounted.Store(true)
 }
 
 // countAgain counts a connection that has outlived its event streams and is idle. Without room it is closed.

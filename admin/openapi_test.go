@@ -104,7 +104,8 @@ func newReference(t *testing.T) *reference {
 			t.Errorf("chapters() has %s, which is no route", route)
 		}
 	}
-	r.schemas = schemas{named: map[string]*schema{}, comments: readComments(t, ".", filepath.Join("..", "dataplane", "wire"), filepath.Join("..", "internal", "services", "keyview"))}
+	r.schemas = schemas{named: map[string]*schema{}, comments: readComments(t, filepath.Join("..", "internal", "services", "work"), ".",
+		filepath.Join("..", "dataplane", "wire"), filepath.Join("..", "internal", "services", "keyview"))}
 	return r
 }
 

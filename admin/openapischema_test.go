@@ -16,6 +16,7 @@ import (
 
 	"github.com/ringcore/ringcore/admin/problem"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/services/work"
 )
 
 // jsonObject is a JSON object of the document. encoding/json writes its keys in order.
@@ -107,6 +108,9 @@ func (s *schemas) plain(t reflect.Type, of jsonObject) jsonObject {
 // name notes a struct among the named schemas.
 func (s *schemas) name(t reflect.Type, body bool) string {
 	name := strings.ToUpper(t.Name()[:1]) + t.Name()[1:]
+	if t.PkgPath() == reflect.TypeFor[work.Poll]().PkgPath() { // its names are short, and Failure travels both ways
+		name = map[bool]string{true: "Worker", false: "Work"}[body] + name
+	}
 	if have := s.named[name]; have != nil {
 		if have.body != body {
 			panic(name + " is of a request and of an answer: their rules differ")

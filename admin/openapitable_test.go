@@ -8,6 +8,7 @@ import (
 	"github.com/ringcore/ringcore/internal/backup/rounds"
 	"github.com/ringcore/ringcore/internal/kv/kvline"
 	"github.com/ringcore/ringcore/internal/services/keyview"
+	"github.com/ringcore/ringcore/internal/services/work"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
@@ -186,12 +187,32 @@ func chapters() []chapter {
 			"keys have up to 64 KiB, values up to 8 MiB. Defaults come from the bucket's properties.", kvOperations()},
 		{"Services", "The methods of your own services; [Writing a service](../services/guide.md#http) is the guide. A key is the rest of the path: any bytes, percent-encoded. " +
 			"Arguments have up to 8 MiB.", serviceOperations()},
+		{"Workers", "The routes by which workers fetch and finish the tries of remote tasks. They need the role worker on the service. Any node will do for any " +
+			"request: repeat it after 503, 504 or a lost answer, if possible at another node.", workOperations()},
 		{"Cluster", "Members, ownership and topology changes. Changes are staged, shown as a plan and committed; `\"commit\":true` makes one at once.", clusterOperations()},
 		{"Transfers and repair", "Handoff progress and limits, and repair on demand.", transferOperations()},
 		{"Backup and restore", "The routes behind `ringcore backup` and `ringcore restore`. Records travel in blocks, see formats.md.", backupOperations()},
 		{"Standby", "The role of a cluster, and the routes behind `ringcore standby`; see disaster-recovery.md.", standbyOperations()},
 		{"Users", "Who may use a secure cluster. A request carries `Authorization: Bearer TOKEN` or a client certificate; security.md has the roles.", userOperations()},
 		{"Node", "The node that is asked, and what it sees of the others.", nodeOperations()},
+	}
+}
+
+func workOperations() []operation {
+	return []operation{
+		{
+			route: pollRoute, body: sends(work.Poll{}), needs: []string{"worker", "tasks"},
+			about:   "It waits for 10 seconds, and may take 16. Names have 1 to 255 bytes. A poll lists up to 256 tasks and 1,024 queues, and has up to 64 KiB.",
+			replies: []reply{{200, "Tries, which the worker must now run and report on.", sends(work.Assignment{}), nil}, {204, "There was no try, or free is 0.", nil, nil}},
+		},
+		{
+			route: reportRoute, body: sends(work.Report{}), needs: []string{"handle"}, replies: gives(work.Ruling{}),
+			about: "Send one every 2 seconds for each running try, and repeat the last until the verdict is done. A try fails after 30 seconds without one. A result has up to 1 MiB.",
+		},
+		{
+			route: commandRoute, body: sends(work.Command{}), needs: []string{"handle", "number", "command"}, replies: gives(work.Receipt{}),
+			about: "Send one command of a try at a time. Its arguments have up to 1 MiB.",
+		},
 	}
 }
 

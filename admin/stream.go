@@ -128,6 +128,10 @@ func (all *streamSet) admit(w http.ResponseWriter, r *http.Request, limit int) e
 		all.limits.LogFailure(errNoFlush)
 		return errNoFlush
 	}
+	return all.count(r, limit)
+}
+
+func (all *streamSet) count(r *http.Request, limit int) error {
 	if err := httpguard.VisitOf(r.Context()).Take(httpguard.StreamCount, 1, limit); err != nil {
 		return err
 	}

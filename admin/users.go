@@ -28,7 +28,7 @@ type Users interface {
 // UserRequest describes a new user.
 type UserRequest struct {
 	Name     string   `json:"name"`
-	Role     string   `json:"role"`               // read, write or admin
+	Role     string   `json:"role"`               // read, write, admin or worker
 	Buckets  []string `json:"buckets,omitempty"`  // the role holds for these and the services; everywhere if both are empty
 	Services []string `json:"services,omitempty"` // whole services
 }
@@ -36,7 +36,7 @@ type UserRequest struct {
 // UserView is a user, without its token.
 type UserView struct {
 	Name     string    `json:"name"`
-	Role     string    `json:"role"`     // read, write or admin
+	Role     string    `json:"role"`     // read, write, admin or worker
 	Buckets  []string  `json:"buckets"`  // the role holds for these and the services; everywhere if both are empty
 	Services []string  `json:"services"` // whole services
 	Issued   time.Time `json:"issued"`   // when its token was made
@@ -95,7 +95,7 @@ const (
 // SessionView is who the caller is.
 type SessionView struct {
 	User     string   `json:"user"`     // anonymous where no credentials are required
-	Role     string   `json:"role"`     // read, write or admin
+	Role     string   `json:"role"`     // read, write, admin or worker
 	Buckets  []string `json:"buckets"`  // the role holds for these and the services; everywhere if both are empty
 	Services []string `json:"services"` // whole services
 

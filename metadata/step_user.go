@@ -24,7 +24,7 @@ type UserChange struct {
 
 // AddUser adds a user. It is a Conflict if there is one of that name.
 func AddUser(name string, grant auth.Grant, tokenHash []byte, now time.Time) Command {
-	return Command{Op: opUserAdd, User: &UserChange{name, grant, tokenHash, millis(now)}}
+	return Command{Op: opUserAdd, User: &UserChange{name, grant.Stored(), tokenHash, millis(now)}}
 }
 
 // RotateUser replaces a user's token.

@@ -40,10 +40,13 @@ const (
 // [Simulate] does, and records its steps: the commands, timers, messages and tasks of cfg.Services. Then it repeats
 // the scenario in subtests, each with a new cluster:
 //
-//   - One subtest for each task, in which that task runs twice with the same run.ID (the task's idempotency key).
+//   - One subtest for each task, in which that task runs twice with the same run.ID (the task's idempotency key). A task
+//     with AtMostOnce runs once instead, and fails with typed.ErrMayHaveRun, which the scenario must expect.
+//   - One more for each other task that has run on a worker. The worker is killed just before it reports the result,
+//     which costs the task a try, and restarts a second later.
 //   - Two subtests for each other step. The node that runs the step is killed just before the step commits in the
 //     first, and just after it commits in the second. The node restarts a second later. In these subtests, every task
-//     also runs twice.
+//     also runs twice, unless it has AtMostOnce. The try of such a task may be cut short with its node.
 //
 // CrashAtEachStep also checks that workflows are deterministic. Each time that a workflow run makes progress, its
 // function is replayed against its history. If a run becomes held (suspended), as it does when a replay differs, the
@@ -58,7 +61,8 @@ const (
 // memory at every wait, even in a short run. The second time, it never stays in memory and is always replayed, as on a
 // node that is short of memory.
 //
-// Because the scenario runs many times, it must begin by resetting its fakes. It must then make its calls through
+// Because the scenario runs many times, it must begin by resetting its fakes. It must then start its workers, if it has any, make its
+// calls through
 // [Cluster.Client] with t.Context(), wait for the outcome, and check it. It should not stop any node itself. If a
 // service has only one replica, the scenario must expect that a command may fail with ringcore.ErrMaybe (outcome
 // unknown). A scenario may have at most 500 steps.
@@ -99,7 +103,10 @@ func (test *crashTest) runAll(t *testing.T) course {
 }
 
 var blows = map[testcluster.Blow]struct{ name, failure string }{
-	testcluster.RunTwice: {"twice", "when that runs twice. A task runs at least once: give run.ID to the other system as an idempotency key"},
+	testcluster.RunTwice:   {"twice", "when that runs twice. A task runs at least once: give run.ID to the other system as an idempotency key"},
+	testcluster.LoseResult: {"result lost", "when its result is lost. A task with AtMostOnce then fails with typed.ErrMayHaveRun: handle that error"},
+	testcluster.KillWorker: {"worker killed", "when its worker dies just before it reports. That costs a try, and the task runs again: " +
+		"give run.ID to the other system as an idempotency key"},
 	testcluster.KillBefore: {"before commit", "when its node dies just before the commit. The handler then runs again: " +
 		"keep all state in tx, and leave other effects to tasks"},
 	testcluster.KillAfter: {"after commit", "when its node dies just after the commit. The next leader has only what is in tx, " +
@@ -121,9 +128,14 @@ func (tr trial) name() string {
 func trialsOf(steps []testcluster.Step) []trial {
 	var tasks, commands []trial
 	for i, step := range steps {
-		if step.IsTask() {
+		switch {
+		case step.AtMostOnce:
+			tasks = append(tasks, trial{i + 1, step, testcluster.LoseResult})
+		case step.OnWorker:
+			tasks = append(tasks, trial{i + 1, step, testcluster.RunTwice}, trial{i + 1, step, testcluster.KillWorker})
+		case step.IsTask():
 			tasks = append(tasks, trial{i + 1, step, testcluster.RunTwice})
-		} else {
+		default:
 			commands = append(commands, trial{i + 1, step, testcluster.KillBefore}, trial{i + 1, step, testcluster.KillAfter})
 		}
 	}

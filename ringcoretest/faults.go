@@ -151,6 +151,7 @@ func (c *Cluster) Heal() {
 // RandomFaults injects random faults for at least d: power failures, crashes, pauses, broken, slow and lossy links, slow,
 // full and failing disks, and wrong clocks. Each lasts seconds, two may overlap, and some strike all nodes. None
 // destroys data that was synced. It returns when all is healed, the nodes run again, and the cluster has settled.
+// Workers are killed, stopped, paused, isolated and slowed down too, and run again at the end.
 //
 // To run a workload during the faults, start it first with [Cluster.Repeat]. Send its requests through
 // [Cluster.Client], because any node may be restarted, after which its old *ringcore.Node no longer works. Requests may

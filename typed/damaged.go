@@ -17,6 +17,7 @@ type damaged struct {
 	Why     string `json:"why"`
 	Remains []byte `json:"remains"`           // the result as JSON
 	Doubted bool   `json:"doubted,omitempty"` // its type had a part that JSON cannot hold
+	Cache   bool   `json:"cache,omitempty"`   // what is lost may be a cache. Only from a worker to its node, and never stored
 }
 
 // damagedPrefix is of the same form as encodedPrefix.
@@ -24,13 +25,24 @@ const damagedPrefix = `[0,"typed.damaged",`
 
 // wrapDamaged returns the value of an answer for a result of type t, unless that has no JSON at all.
 func wrapDamaged(t reflect.Type, result any, why error) ([]byte, error) {
-	remains, err := JSON{}.Marshal(result)
+	d, err := newDamaged(t, result, why)
 	if err != nil {
 		return nil, err
 	}
-	remains = jsoncodec.ShapeFor(t).MarkReplaced(result, remains)
-	text, err := json.Marshal(damaged{Why: why.Error(), Remains: remains, Doubted: doubtful(t)})
-	return slices.Concat([]byte(damagedPrefix), text, []byte("]")), err
+	return d.wrap(), nil
+}
+
+func newDamaged(t reflect.Type, result any, why error) (damaged, error) {
+	remains, err := JSON{}.Marshal(result)
+	if err != nil {
+		return damaged{}, err
+	}
+	return damaged{Why: why.Error(), Remains: jsoncodec.ShapeFor(t).MarkReplaced(result, remains), Doubted: doubtful(t)}, nil
+}
+
+func (d *damaged) wrap() []byte {
+	text, _ := json.Marshal(d) // strings and bytes always encode
+	return slices.Concat([]byte(damagedPrefix), text, []byte("]"))
 }
 
 // parseDamaged returns nil if value is not from wrapDamaged.

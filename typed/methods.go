@@ -34,6 +34,7 @@ type Method struct {
 	accumulate func(args []byte) (accumulator, error)
 
 	task   taskFunc
+	halves taskHalves
 	result *storing
 	policy taskcall.Policy
 	group  func(key string, args []byte) (string, error) // nil if the task has no LimitPer

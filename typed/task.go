@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"log/slog"
 	"reflect"
-	"strings"
 	"time"
 
 	"github.com/ringcore/ringcore"
@@ -34,6 +33,8 @@ type Failure struct {
 	// Canceled reports that tx.Cancel ended the task. Attempts then includes the cancelled try, even if that try had not
 	// begun yet.
 	Canceled bool `json:"canceled,omitzero"`
+	// MayHaveRun reports that the error is [ErrMayHaveRun].
+	MayHaveRun bool `json:"may_have_run,omitzero"`
 }
 
 // maxFailureText keeps a Failure small enough to be passed on.
@@ -44,8 +45,8 @@ const maxFailureText = 16 << 10
 // which identifies that task and not a workflow run.
 //
 // A task's options cannot be changed for a single call. They come from the declaration on which you called By when you
-// built the service. If you copy that declaration, change its Timeout, Heartbeat or Retry, and start the copy, the
-// change is ignored and the cluster's status shows a warning. To run the same function with other options, declare a
+// built the service. If you copy that declaration, change its Timeout, Heartbeat, Retry or AtMostOnce, and start the copy,
+// the change is ignored and the cluster's status shows a warning. To run the same function with other options, declare a
 // second task with another Name.
 type Task[A, R any] struct {
 	Service string
@@ -85,6 +86,15 @@ type Task[A, R any] struct {
 	// --task-limit.
 	Heartbeat time.Duration
 	Retry     Retry
+	// AtMostOnce keeps the function from being started a second time. Use it for work that must not be repeated, in a system
+	// that takes no idempotency key. The task cannot have a Retry, and no error is retried, not even [RetryAfter].
+	//
+	// If a try is cut short, the task fails with [ErrMayHaveRun]. That happens when its node or its worker dies or stops, and
+	// when it reaches its Timeout, misses its Heartbeat or reaches --task-limit.
+	//
+	// The function can still run again after an operator has retried the task or its run, and in a cluster that was restored
+	// from a backup or promoted from a standby. A release that lacks this option retries the task like any other.
+	AtMostOnce bool
 	// AtOnce is how many tries of this task may run concurrently on each node, at most 65,536. Further tries wait in a
 	// queue. Each task Name is counted separately, so tasks with different names never wait for each other. If AtOnce is
 	// zero, the default depends on Limit:
@@ -103,22 +113,27 @@ type Task[A, R any] struct {
 	cancelName string
 	named      bool // Named was called
 	id         string
+	queue      string
 }
 
 // Retry is the retry policy of a task. The pause after the first failed try is one second, and it doubles after each
 // further failure, up to MaxPause. Random jitter shortens each pause by up to a quarter. The zero Retry allows ten
 // tries, which take about eight minutes.
-type Retry struct {
-	// Tries is the maximum number of tries, including the first; at most 255. Zero means ten tries if For is zero too, and
-	// an unlimited number if For is set.
-	Tries int
-	// For is how long the task may be retried, counted from when it was first queued. It may be [Forever]. If it is zero,
-	// only Tries limits the retries. The task fails permanently if its next retry would be due after For has elapsed, or
-	// if a retry is still queued behind the task's Limit at that moment. For does not interrupt a running try.
-	For time.Duration
-	// MaxPause is the longest pause between two tries; five minutes if zero.
-	MaxPause time.Duration
-}
+//
+// It is a struct with three fields:
+//
+//   - Tries (int) is the maximum number of tries, including the first; at most 255. Zero means ten tries if For is zero
+//     too, and an unlimited number if For is set.
+//   - For (time.Duration) is how long the task may be retried, counted from when it was first queued. It may be [Forever].
+//     If it is zero, only Tries limits the retries. The task fails permanently if its next retry would be due after For has
+//     elapsed, or if a retry is still queued behind the task's Limit at that moment. For does not interrupt a running try.
+//   - MaxPause (time.Duration) is the longest pause between two tries; five minutes if zero.
+type Retry txstate.TaskRetry
+
+// ErrMayHaveRun is the error of a task with AtMostOnce whose try was cut short. The function may have done all of its work,
+// a part of it, or none: ask the other system, or a person. errors.Is matches it in a workflow and in the callback of
+// [Task.Ask]. An Else finds it in Failure.MayHaveRun.
+var ErrMayHaveRun = taskcall.ErrMayHaveRun
 
 // Forever is a value for Retry.For that makes a task retry without any limit, so that it outlasts any outage. Use it
 // for work that must happen, and leave Retry.Tries zero. Such a task ends only when it succeeds, is cancelled, returns
@@ -155,31 +170,22 @@ func RetryAfter(err error, d time.Duration) error {
 // The function must return when ctx is cancelled. That happens at the Timeout, after a missed Heartbeat, after
 // tx.Cancel or tx.Purge, and when the node stops or loses contact with the cluster. If another node becomes the
 // partition's leader, ctx is not cancelled and the function keeps running.
+//
+// To run the function in another process, list [Task.Remote] on the nodes, and pass the result of By to worker.Run.
 func (t Task[A, R]) By(fn func(ctx context.Context, run Run, args A) (R, error)) Method {
 	m := Method{kind: task, name: t.Name, service: t.Service, takes: parameterOf[A](t.Codec)}
 	m.result = new(storingOf[R](or(t.Codec)))
 	m.policy = taskcall.Policy{Name: t.Name, Timeout: t.Timeout, Retry: taskcall.Retry(t.Retry), AtOnce: t.AtOnce}
 	m.policy.Heartbeat = t.Heartbeat
+	m.policy.AtMostOnce = t.AtMostOnce
 	m.policy.RetriesAtLimit = t.Timeout > 0 || t.Heartbeat > 0 || t.Retry.For > 0
 	m.policy.Limit = taskcall.Limit(t.Limit)
 	m.group = t.LimitPer.decoding(t.Codec)
 	m.policy.Grouped = m.group != nil
 	m.spacing = &spacing{free: make(map[string]time.Time)}
-	m.task = func(ctx context.Context, run Run, e header.Envelope, body []byte) ([]byte, error) {
-		args, err := arguments[A](t.Codec, body)
-		if err != nil {
-			return nil, err
-		}
-		result, err := fn(ctx, run, args)
-		if err == nil && e.Asked() {
-			return t.answer(e.Head, result)
-		}
-		if err != nil || t.Then == nil {
-			return nil, err
-		}
-		then, err := t.Then.take(t.Service, result)
-		return then, Permanent(err) // the work is done, and must not be repeated
-	}
+	f := &taskFunction[A, R]{t, fn}
+	m.task = f.run
+	m.halves = f
 	if t.Then != nil {
 		m.result = nil // it is judged as the argument of that command, in its codec
 		m.takers = append(m.takers, t.Then.fullName())
@@ -189,6 +195,37 @@ func (t Task[A, R]) By(fn func(ctx context.Context, run Run, args A) (R, error))
 		m.failed = func(f Failure) ([]byte, error) { return t.Else.take(t.Service, f) }
 	}
 	return m
+}
+
+// taskFunction is a task with its function.
+type taskFunction[A, R any] struct {
+	Task[A, R]
+	fn func(ctx context.Context, run Run, args A) (R, error)
+}
+
+// run is the taskFunc on a node.
+func (f *taskFunction[A, R]) run(ctx context.Context, run Run, e header.Envelope, body []byte) ([]byte, error) {
+	args, err := arguments[A](f.Codec, body)
+	if err != nil {
+		return nil, err
+	}
+	result, err := f.fn(ctx, run, args)
+	if err != nil {
+		return nil, err
+	}
+	return f.deliver(e, result)
+}
+
+// deliver returns the command that takes the result; nil if there is none.
+func (f *taskFunction[A, R]) deliver(e header.Envelope, result R) ([]byte, error) {
+	if e.Asked() {
+		return f.answer(e.Head, result)
+	}
+	if f.Then == nil {
+		return nil, nil
+	}
+	then, err := f.Then.take(f.Service, result)
+	return then, Permanent(err) // the work is done, and must not be repeated
 }
 
 // checkTakers fails if f is a task whose outcome no command would take. Only the methods of a Service are known to be all.
@@ -284,17 +321,17 @@ func (t Task[A, R]) start(tx *ringcore.Tx, args A, head []byte) error {
 	if err != nil {
 		return err
 	}
-	if err := startTask(tx, header.Envelope{Name: []byte(t.cancelName), Head: head}, t.id, body); err != nil {
+	if err := startTask(tx, header.Envelope{Name: []byte(t.cancelName), Head: head}, t.id, t.queue, body); err != nil {
 		return err
 	}
-	options := txstate.TaskOptions{Timeout: t.Timeout, Heartbeat: t.Heartbeat, Retry: txstate.TaskRetry(t.Retry)}
+	options := txstate.TaskOptions{Timeout: t.Timeout, Heartbeat: t.Heartbeat, Retry: txstate.TaskRetry(t.Retry), AtMostOnce: t.AtMostOnce}
 	if options != (txstate.TaskOptions{}) {
 		txstate.Of(tx).Host.WarnOfCopy(body, options)
 	}
 	return nil
 }
 
-func startTask(tx *ringcore.Tx, e header.Envelope, id string, body []byte) error {
+func startTask(tx *ringcore.Tx, e header.Envelope, id, queue string, body []byte) error {
 	h := header.Header{Envelope: e, TaskID: []byte(id)}
 	if e.Needed() {
 		if tx.Capability(taskcall.Capability) == 0 {
@@ -305,6 +342,13 @@ func startTask(tx *ringcore.Tx, e header.Envelope, id string, body []byte) error
 	}
 	if id != "" {
 		h.Marks |= header.TaskID
+	}
+	if queue != "" {
+		if err := checkQueue(tx, queue); err != nil {
+			return err
+		}
+		h.Marks |= header.Queue
+		h.Queue = []byte(queue)
 	}
 	if h.Marks != 0 {
 		body = h.Wrap(body)
@@ -344,81 +388,4 @@ func Logger(ctx context.Context) *slog.Logger {
 		return try.Logger()
 	}
 	return slog.Default()
-}
-
-// TaskPolicy tells a node how to run the task that body names.
-//
-// Deprecated: Not for authors. It is exported for the node.
-func (m Methods) TaskPolicy(body []byte) (taskcall.Policy, error) {
-	f, err := m.lookUp(task, body)
-	if err != nil {
-		return policyOfMissing(f.header.Envelope), err
-	}
-	if isTry(f.header.Envelope) {
-		return policyOfTry(f.policy, f.header.Envelope), nil
-	}
-	return f.policy, nil
-}
-
-// TaskPolicies returns the policies of all tasks.
-//
-// Deprecated: Not for authors. It is exported for the node.
-func (m Methods) TaskPolicies() (all []taskcall.Policy) {
-	for i := range m {
-		if m[i].kind == task {
-			all = append(all, m[i].policy)
-		}
-	}
-	return all
-}
-
-// policyOfMissing is for a task that this release lacks, and whose Retry is therefore unknown. A workflow's step or item
-// waits for a release that has it, as a held run does. Else a short rollback would undo the runs that wait out an outage.
-func policyOfMissing(e header.Envelope) taskcall.Policy {
-	const stepPrefix = "workflow." // of the tags of package workflow
-	if e.Asked() && strings.HasPrefix(string(e.Name), stepPrefix) {
-		return taskcall.Policy{Retry: taskcall.Retry{For: Forever}}
-	}
-	return taskcall.Policy{}
-}
-
-// RunTask runs the task that body names.
-func (m Methods) RunTask(ctx context.Context, run Run, body []byte) ([]byte, error) {
-	f, args, err := m.find(task, body)
-	if err != nil {
-		return nil, err
-	}
-	if f.takes.isJSON {
-		unknown := f.takes.shape.Survey(args).Unknown
-		if path := f.takes.ignored(args, unknown); path != "" {
-			vnodes.WarnInTask(ctx, f.ignoring(path))
-		}
-	}
-	e := f.header.Envelope
-	wrapped := m.withArounds(f.Method)
-	if isTry(e) {
-		return wrapped.runTry(ctx, run, e, args)
-	}
-	return wrapped.task(ctx, run, e, args)
-}
-
-// TaskFailed implements vnodes.Tasker. A node calls it when the task encoded in body has failed permanently. It returns
-// the encoded callback command that receives the failure: the callback of [Task.Ask], or else the task's Else. It
-// returns nil if the task has neither.
-func (m Methods) TaskFailed(run Run, body []byte, failure error) []byte {
-	f, args, err := m.find(task, body)
-	e := f.header.Envelope
-	if isTry(e) {
-		return failedTry(e.Head, failure)
-	}
-	if e.Asked() {
-		return question.TaskFailed(e.Head, failure)
-	}
-	if err != nil || f.failed == nil {
-		return nil
-	}
-	why := failure.Error()
-	why = strings.ToValidUTF8(why[:min(len(why), maxFailureText)], "\ufffd")
-	cmd, _ := f.failed(Failure{ID: run.ID, Attempts: run.Attempt, Error: why, Args: args, Canceled: e.Canceled}) // else the task is parked
-	return cmd
 }

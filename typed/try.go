@@ -1,24 +1,22 @@
 package typed
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
-	"reflect"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/internal/services/header"
-	"github.com/ringcore/ringcore/internal/services/jsoncodec"
+	"github.com/ringcore/ringcore/internal/services/onetry"
 	"github.com/ringcore/ringcore/internal/services/question"
 	"github.com/ringcore/ringcore/internal/services/taskcall"
+	"github.com/ringcore/ringcore/internal/services/txstate"
 )
 
 // Try is a single attempt of a [Task], which the node does not retry after an error. It is a building block for code
@@ -43,6 +41,8 @@ type Try struct {
 	// Patience is how long the try may stay queued behind the task's Limit. Zero means no time limit. If the time runs
 	// out, the try does not run, and Tried.LackedPermit reports true.
 	Patience time.Duration `json:"-"`
+
+	Queue string `json:"-"` // as in Task.Queue
 }
 
 // Tried is the outcome of a [Try]. Tag, Value and Problem are as in an [Answer]; read Value with [Decode] and an [AnswerCodec].
@@ -64,13 +64,8 @@ type Tried struct {
 // Try.Patience.
 func (t *Tried) LackedPermit() bool { return t.Crowded && errors.Is(t.Problem, taskcall.ErrNoPermit) }
 
-// A try is an asked task with tryField in the head of its answer. Any other head ends with the quote of its tag.
+// Package onetry has the stored form of a try. crowdedField and the other fields of Tried follow it in the outcome.
 const (
-	tryField = `,"try":`
-	tryEnd   = "} "
-
-	// patienceMark and Try.Patience follow Try.Group. Release 7 would warn of a field of its own.
-	patienceMark = " patience="
 	crowdedField = `,"crowded":true`
 
 	maxGapWait     = time.Second
@@ -86,40 +81,20 @@ func (t Try) Ask(tx *ringcore.Tx, args []byte, answered Taker[Tried], tag string
 	if err != nil {
 		return err
 	}
-	t.Group = t.group()
-	if t.Patience > 0 {
-		t.Group += patienceMark + t.Patience.Round(time.Millisecond).String()
-	}
+	t.Group = onetry.JoinGroup(onetry.PlainGroup(t.Group), t.Patience)
 	described, err := json.Marshal(t)
 	if err != nil {
 		return err
 	}
-	head = question.WithAnyCodec(slices.Concat(head, []byte(tryField), described))
-	return startTask(tx, header.Envelope{Name: []byte(tag), Head: head}, t.ID, withName(t.Task, args))
-}
-
-// group returns Group as the caller of Ask has set it.
-func (t Try) group() string {
-	group, _, _ := strings.Cut(t.Group, patienceMark)
-	return group
-}
-
-// patienceOf returns the Patience of a try, without decoding all of it.
-func patienceOf(e header.Envelope) time.Duration {
-	_, rest, found := bytes.Cut(e.Head, []byte(patienceMark))
-	if !found {
-		return 0
-	}
-	text, _, _ := bytes.Cut(rest, []byte(`"`))
-	patience, _ := time.ParseDuration(string(text)) // else the mark is a part of a name
-	return patience
+	e := header.Envelope{Name: []byte(tag), Head: onetry.Head(head, described)}
+	return startTask(tx, e, t.ID, t.Queue, withName(t.Task, args))
 }
 
 // Next returns the next try and the pause before it, according to the Retry policy that the task has in m. It
 // returns nil if the task has succeeded or has failed permanently.
 func (t *Tried) Next(m Methods, now time.Time) (*Try, time.Duration) {
 	next := t.Try
-	next.Group = next.group()
+	next.Group = onetry.PlainGroup(next.Group)
 	if t.LackedPermit() {
 		return &next, 0
 	}
@@ -137,7 +112,7 @@ func (t *Tried) Next(m Methods, now time.Time) (*Try, time.Duration) {
 	if t.RetryAfter != nil {
 		failure = RetryAfter(failure, *t.RetryAfter)
 	}
-	again := policy.Retry.After(failure, max(next.Attempt, 1), now.Sub(next.First))
+	again := policy.After(failure, max(next.Attempt, 1), now.Sub(next.First))
 	if again == nil {
 		return nil, 0
 	}
@@ -147,12 +122,10 @@ func (t *Tried) Next(m Methods, now time.Time) (*Try, time.Duration) {
 	return &next, again.Pause
 }
 
-func isTry(e header.Envelope) bool { return bytes.HasSuffix(e.Head, []byte(tryEnd)) }
-
 // policyOfTry has the node give up after any error. runTry applies the exact Timeout.
-func policyOfTry(p taskcall.Policy, e header.Envelope) taskcall.Policy {
+func policyOfTry(p taskcall.Policy, try onetry.Try) taskcall.Policy {
 	if p.Limit.Set() {
-		p.Patience = patienceOf(e)
+		p.Patience = try.Patience
 	}
 	p.Retry = taskcall.Retry{Tries: 1, For: time.Nanosecond}
 	if p.AtOnce == 0 && !p.Limit.Set() {
@@ -164,15 +137,19 @@ func policyOfTry(p taskcall.Policy, e header.Envelope) taskcall.Policy {
 	return p
 }
 
-func (f *Method) runTry(ctx context.Context, run Run, e header.Envelope, args []byte) ([]byte, error) {
-	var try Try
-	_, described, _ := bytes.Cut(e.Head, []byte(tryField))
-	if err := jsoncodec.Unmarshal(bytes.TrimSpace(described), &try); err != nil {
-		return nil, Permanent(err)
-	}
-	wait := f.spacing.reserve(try.group(), try.Gap, time.Now().Add(skippedTime(ctx)))
+// space reserves the start of a try. If it would have to wait too long, crowded is the command that takes its outcome.
+func (f *Method) space(try onetry.Try, head []byte, now time.Time) (wait time.Duration, crowded []byte) {
+	wait = f.spacing.reserve(try.Group, try.Gap, now)
 	if wait > maxGapWait {
-		return question.Failed(slices.Concat(e.Head, []byte(crowdedField)), errCrowded), nil
+		return 0, question.Failed(slices.Concat(head, []byte(crowdedField)), errCrowded)
+	}
+	return wait, nil
+}
+
+func (f *Method) runTry(ctx context.Context, run Run, try onetry.Try, e header.Envelope, args []byte) ([]byte, error) {
+	wait, crowded := f.space(try, e.Head, time.Now().Add(skippedTime(ctx)))
+	if crowded != nil {
+		return crowded, nil
 	}
 	if host, isTask := taskcall.TryOf(ctx); isTask && wait > 0 {
 		host.Postpone(wait)
@@ -182,11 +159,16 @@ func (f *Method) runTry(ctx context.Context, run Run, e header.Envelope, args []
 	}
 	run.Attempt = try.Attempt
 	answer, err := f.runWithTimeout(ctx, run, e, args)
+	return answer, failureOfTry(err)
+}
+
+// failureOfTry returns the error of a function as the node is to see it.
+func failureOfTry(err error) error {
 	_, busy := errors.AsType[*taskcall.BusyError](err)
 	if errors.Is(err, ringcore.ErrNotSupported) && !isPermanent(err) && !busy {
-		return nil, errors.New(err.Error()) // else the node would repeat the try, as for a task that a release lacks
+		return errors.New(err.Error()) // else the node would repeat the try, as for a task that a release lacks
 	}
-	return answer, err
+	return err
 }
 
 func (f *Method) runWithTimeout(ctx context.Context, run Run, e header.Envelope, args []byte) ([]byte, error) {
@@ -197,7 +179,7 @@ func (f *Method) runWithTimeout(ctx context.Context, run Run, e header.Envelope,
 	defer release()
 	answer, err := f.task(limited, run, e, args)
 	if err != nil && limited.Err() != nil && ctx.Err() == nil {
-		err = fmt.Errorf("the try has reached its Timeout of %s: %w", f.policy.Timeout, err)
+		err = f.policy.CutShort(taskcall.TimedOut(f.policy.Timeout, err))
 	}
 	return answer, err
 }
@@ -220,10 +202,7 @@ func failedTry(head []byte, failure error) []byte {
 	return question.TaskFailed(head, failure)
 }
 
-// isPermanent looks for the unexported type that Permanent wraps an error in.
-func isPermanent(err error) bool {
-	return errors.As(err, reflect.New(reflect.TypeOf(Permanent(err))).Interface())
-}
+func isPermanent(err error) bool { return errors.Is(err, txstate.ErrPermanent) }
 
 // skippedTime is zero outside a simulation.
 func skippedTime(ctx context.Context) time.Duration {
@@ -242,7 +221,7 @@ type spacing struct {
 }
 
 // reserve returns how long a try must wait. It reserves nothing if that is over maxGapWait.
-func (s *spacing) reserve(group string, gap time.Duration, now time.Time) time.Duration {
+func (s *spacing) reserve(group []byte, gap time.Duration, now time.Time) time.Duration {
 	if gap <= 0 {
 		return 0
 	}
@@ -252,9 +231,9 @@ func (s *spacing) reserve(group string, gap time.Duration, now time.Time) time.D
 		maps.DeleteFunc(s.free, func(_ string, free time.Time) bool { return free.Before(now) })
 		s.sweepAt = 2*len(s.free) + 64
 	}
-	wait := max(s.free[group].Sub(now), 0)
+	wait := max(s.free[string(group)].Sub(now), 0)
 	if wait <= maxGapWait {
-		s.free[group] = now.Add(wait + gap)
+		s.free[string(group)] = now.Add(wait + gap)
 	}
 	return wait
 }

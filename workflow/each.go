@@ -101,7 +101,11 @@ func Each[A, R any](w *Run, task typed.Task[A, R], items []A, pace Pace) ([]Outc
 			return w.service.unregistered("task")
 		}
 		warnOfCopy(w, task)
-		return w.beginBatch(s, pace, placesOf(task, pace), func() record.BatchRecord {
+		queue, err := task.QueueIn(w.replay.Tx)
+		if err != nil {
+			return err
+		}
+		return w.beginBatch(s, pace, queue, placesOf(task, pace), func() record.BatchRecord {
 			id := w.idOfBatch(s, task.FirstName(w.service.code.Methods))
 			return record.BatchRecord{ID: id, IDsByValue: true, Items: len(items), ItemBytes: list.size(), Room: MaxBatchBytes - w.batches.resultBytes}
 		})
@@ -153,7 +157,7 @@ func (w *Run) countItems(b *record.Batch) {
 }
 
 // beginBatch stores the record of a new batch, or rewinds that of one which is retried.
-func (w *Run) beginBatch(s *record.Step, pace Pace, places int, describe func() record.BatchRecord) error {
+func (w *Run) beginBatch(s *record.Step, pace Pace, queue string, places int, describe func() record.BatchRecord) error {
 	if err := pace.check(); err != nil {
 		return err
 	}
@@ -169,6 +173,7 @@ func (w *Run) beginBatch(s *record.Step, pace Pace, places int, describe func() 
 	w.replay.Header.Course.UseFormat2()
 	s.Batch.AtOnce = places
 	s.Batch.Gap = pace.gap()
+	s.Batch.Queue = queue
 	w.replay.Store.WillHave(record.LongValues)
 	s.Batch.Store(w.replay.Tx)
 	return nil

@@ -2,6 +2,7 @@ package request
 
 import (
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/services/work"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
@@ -103,6 +104,8 @@ var routes = map[string]route{
 		{Name: "confirm", About: "have raft's majority confirm the answer, which may otherwise lag behind a change of role; for admins", Of: false},
 	}},
 	"POST /v1/standby/import/records": {body: MaxRecords, params: []Param{{Name: "archive", About: "the id of the archive", Needed: true}}},
+	"POST /v1/work/{service}/report":  {body: work.MaxBody},
+	"POST /v1/work/{service}/command": {body: work.MaxBody},
 	"POST /v1/merge/{service}":        {body: MaxRecords},
 	"GET /v1/state/{service}": {params: []Param{
 		key,

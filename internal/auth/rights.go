@@ -13,7 +13,8 @@ import (
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
-// Role is a level of access. Each includes those before it.
+// Role is a level of access. Admin includes all others, and Write includes Read. Write does not include Worker, because a
+// task may run Internal commands.
 type Role string
 
 // The roles.
@@ -21,18 +22,35 @@ const (
 	Read  Role = "read"
 	Write Role = "write"
 	Admin Role = "admin"
+
+	Worker Role = "worker"
 )
 
 // ParseRole returns the role of that name.
 func ParseRole(name string) (Role, error) {
-	if Role(name).rank() == 0 {
-		return "", wire.Errorf(wire.BadRequest, "unknown role %.64q: the roles are read, write and admin", name)
+	if !Role(name).known() {
+		return "", wire.Errorf(wire.BadRequest, "unknown role %.64q: the roles are read, write, admin and worker", name)
 	}
 	return Role(name), nil
 }
 
-// rank orders the roles; it is 0 for an unknown one.
-func (r Role) rank() int { return slices.Index([]Role{Read, Write, Admin}, r) + 1 }
+func (r Role) known() bool { return r == Read || r == Write || r == Admin || r == Worker }
+
+// includes reports whether r may do all that other may.
+func (r Role) includes(other Role) bool {
+	return other.known() && (r == other || r == Admin || r == Write && other == Read)
+}
+
+// and returns the role that both r and other include; "" if there is none.
+func (r Role) and(other Role) Role {
+	switch {
+	case r.includes(other):
+		return other
+	case other.includes(r):
+		return r
+	}
+	return ""
+}
 
 // scope is the kind of thing that an operation touches.
 type scope uint8
@@ -59,7 +77,7 @@ type Need struct {
 // Public is met by everyone, also without credentials.
 func Public() Need { return Need{scope: scopePublic} }
 
-// AnyUser is met by every authenticated caller.
+// AnyUser is met by every authenticated caller, except for workers.
 func AnyUser() Need { return Need{scope: scopeUser, role: Read} }
 
 // Bucket needs role on one bucket of the key/value service.
@@ -80,7 +98,7 @@ func (n Need) String() string {
 	case scopePublic:
 		return "no credentials"
 	case scopeUser:
-		return "any role"
+		return "role read, write or admin"
 	case scopeBucket:
 		return fmt.Sprintf("role %s on bucket %.128q", n.role, n.name)
 	case scopeService:
@@ -110,12 +128,18 @@ func (g *Grant) Check() error {
 	if _, err := ParseRole(string(g.Role)); err != nil {
 		return err
 	}
-	names := slices.Concat(g.Buckets, g.Services)
-	size := 0
-	for _, name := range names {
+	if g.Role == Worker && len(g.Buckets) > 0 {
+		return wire.Errorf(wire.BadRequest, "the role worker has no use for buckets: name the services whose tasks it runs")
+	}
+	for _, name := range slices.Concat(g.Buckets, g.Services) {
 		if name == "" || !utf8.ValidString(name) {
 			return wire.Errorf(wire.BadRequest, "cannot grant access to %.64q: the name of a bucket or service must be UTF-8 and not empty", name)
 		}
+	}
+	stored := g.Stored()
+	names := slices.Concat(stored.Buckets, stored.Services)
+	size := 0
+	for _, name := range names {
 		size += len(name)
 	}
 	if len(names) > maxNames || size > maxNameBytes {
@@ -126,7 +150,7 @@ func (g *Grant) Check() error {
 
 // meets is the access rule.
 func (g *Grant) meets(n Need) bool {
-	if n.role.rank() == 0 || g.Role.rank() < n.role.rank() {
+	if !g.Role.includes(n.role) {
 		return false
 	}
 	everywhere := len(g.Buckets) == 0 && len(g.Services) == 0
@@ -149,7 +173,7 @@ type Users map[string]User
 // User is what the metadata holds under a user's name. Of a removed user only
 // Removed is left. Times are Unix milliseconds.
 type User struct {
-	Grant
+	Grant            // as Grant.Stored has returned it
 	TokenHash []byte `json:"token_hash,omitempty"`
 	Issued    int64  `json:"issued,omitempty"`  // when the token was made
 	Removed   int64  `json:"removed,omitempty"` // certificates that were valid by then are revoked

@@ -89,7 +89,7 @@ func (s *Session) Vouched() bool { return s != nil && s.vouched != "" }
 // organizational unit. Both are empty if either is missing.
 func certUser(cert *x509.Certificate) (string, Role) {
 	for _, unit := range cert.Subject.OrganizationalUnit {
-		if role := Role(unit); role.rank() > 0 && CheckName(cert.Subject.CommonName) == nil {
+		if role := Role(unit); role.known() && CheckName(cert.Subject.CommonName) == nil {
 			return cert.Subject.CommonName, role
 		}
 	}
@@ -122,7 +122,7 @@ var (
 	errNoCredentials = wire.Errorf(wire.Unauthenticated, "this cluster requires a token or a client certificate")
 	errToken         = wire.Errorf(wire.Unauthenticated, "the token is wrong, or was rotated or revoked")
 	errNoUser        = wire.Errorf(wire.Unauthenticated, "the certificate names no user and role: "+
-		"its CN must be 1 to 64 letters, digits and . _ @ -, and its OU read, write or admin; ringcore certs client makes one")
+		"its CN must be 1 to 64 letters, digits and . _ @ -, and its OU read, write, admin or worker; ringcore certs client makes one")
 	errExpired = wire.Errorf(wire.Unauthenticated, "the client certificate has expired")
 	errRevoked = wire.Errorf(wire.Unauthenticated, "the certificate's user was removed: only a certificate that is valid from a later time is accepted")
 	errNoUsers = wire.Errorf(wire.Unavailable, "this node cannot check credentials while it starts, joins or stops: try again. The nodes of a new cluster wait for ringcore cluster init")
@@ -157,7 +157,7 @@ func (s *Session) Grant() (Grant, *wire.Error) {
 	if subtle.ConstantTimeCompare(s.hash, user.TokenHash) != 1 {
 		return Grant{}, errToken
 	}
-	return user.Grant, nil
+	return user.Rights(), nil
 }
 
 // grantBeforeUsers is Grant on a node that has no cluster.
@@ -178,10 +178,11 @@ func (s *Session) certGrant(user *User) (Grant, *wire.Error) {
 	case s.Expired():
 		return Grant{}, errExpired
 	}
-	grant := user.Grant
-	if !user.Exists() || s.certRole.rank() < grant.Role.rank() {
-		grant.Role = s.certRole
+	if !user.Exists() {
+		return Grant{Role: s.certRole}, nil
 	}
+	grant := user.Rights()
+	grant.Role = grant.Role.and(s.certRole)
 	return grant, nil
 }
 

@@ -28,6 +28,7 @@ import (
 	"github.com/ringcore/ringcore/internal/services/schema"
 	"github.com/ringcore/ringcore/internal/services/stream"
 	"github.com/ringcore/ringcore/internal/services/taskcall"
+	"github.com/ringcore/ringcore/internal/services/work"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
@@ -101,6 +102,7 @@ func (c *Config) capabilities() ([]metadata.Capability, error) {
 		{Name: calltrace.Capability, Newest: calltrace.StateVersion},
 		{Name: taskcall.Capability, Newest: taskcall.NumberedVersion},
 		{Name: permits.Capability, Newest: 1},
+		{Name: work.Capability, Newest: 1},
 		{Name: metadata.PauseCapability, Newest: 1},
 		{Name: leaders.Capability, Newest: 1},
 		{Name: membercaps.LogReplacement, Newest: 1},

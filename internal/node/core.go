@@ -20,6 +20,7 @@ import (
 	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/internal/services/alarm"
+	"github.com/ringcore/ringcore/internal/services/exchange"
 	"github.com/ringcore/ringcore/internal/services/permits"
 	"github.com/ringcore/ringcore/internal/services/tally"
 	"github.com/ringcore/ringcore/internal/services/tries"
@@ -57,6 +58,7 @@ type core struct {
 	brake    brake
 	tries    *tries.Table
 	permits  *permits.Broker
+	workers  *exchange.Exchange
 	tally    tally.Board
 	indexes  *indexes.Keeper
 	zones    leaderzones.Keeper
@@ -112,6 +114,7 @@ func (c *core) close() error {
 	}
 	if c.tries != nil {
 		c.tries.Close() // while their outcomes can still be stored
+		c.workers.Close()
 		c.permits.Close()
 	}
 	c.tasks.Stop()

@@ -13,7 +13,8 @@ import (
 	"github.com/ringcore/ringcore/metadata/ring"
 )
 
-func (c *core) openTries() {
+// openTries opens what the tasks of all vnodes share. restarted says that the node may have run before.
+func (c *core) openTries(restarted bool) {
 	c.tries = tries.New(tries.Config{
 		Self: c.self.ID, Logger: c.n.log, Grace: c.n.cfg.TaskGrace, Ring: c.meta.Ring,
 		Up: c.live.MaybeUp, Seen: c.live.Seen, Call: c.askForTries,
@@ -21,9 +22,13 @@ func (c *core) openTries() {
 	c.permits = permits.New(permits.Config{
 		Self: c.self.ID, Logger: c.n.log, Skips: c.n.env.Skips,
 		Others: c.othersWithLimits, Up: c.live.MaybeUp, Seen: c.live.Seen, Avoided: c.isAvoided, Call: c.askForPermits,
-		Stretch: func(d time.Duration) time.Duration { return d + c.trips.Wait(0, roundtrip.Call) },
+		Stretch: c.stretch, Restarted: restarted,
 	})
+	c.openExchange()
 }
+
+// stretch lengthens a timeout by the round trips between members.
+func (c *core) stretch(d time.Duration) time.Duration { return d + c.trips.Wait(0, roundtrip.Call) }
 
 func (c *core) othersWithLimits() []ring.NodeID {
 	if c.capability(permits.Capability) == 0 {

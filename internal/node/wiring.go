@@ -85,7 +85,7 @@ func (c *core) open(first *metadata.State) error {
 	fresh := first != nil && c.n.id.ClusterID != c.clusterID // else only the metadata is new
 	c.peers.AwaitTime(c.ctx)                                 // before anything is stamped
 	c.followDeaths()
-	c.openTries()
+	c.openTries(first == nil)
 	m, err := c.openHost(fresh)
 	if err != nil {
 		return err
@@ -324,6 +324,7 @@ func (c *core) openHost(fresh bool) (*host.Manager, error) {
 
 		Tries:          c.tries,
 		Permits:        c.permits,
+		Workers:        c.workers,
 		Tally:          &c.tally,
 		RoundTrips:     c.trips,
 		LeaderOrder:    c.leaderOrder,
@@ -390,6 +391,7 @@ func (c *core) openView() {
 		Handlers:   c.n.handlers,
 		Tries:      c.tries,
 		Permits:    c.permits,
+		Workers:    c.workers,
 		Alarms:     c.alarms,
 		Tally:      &c.tally,
 		Dir:        c.n.dir.path,

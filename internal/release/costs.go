@@ -18,6 +18,7 @@ var costs = map[string]string{
 	"metadata=8":           "one service in trouble stops backups, the archive and a standby's import for all services",
 	"metadata=9":           "unknown-fields cannot be set",
 	"service-watermarks=1": "no service's tombstones are collected while one service is lacking",
+	"task-workers=1":       "workers are refused, so remote tasks wait, and a task with a Queue cannot be started",
 	"workflow-timeout=1":   "a workflow with a Timeout cannot start runs",
 }
 

@@ -49,6 +49,7 @@ func TestAccessTable(t *testing.T) {
 			addUser(t, c, "admin@default", "admin", "default"),
 			addUser(t, c, "admin@other", "admin", "other"),
 			addUserBy(t, c, admin.UserRequest{Name: "write@notes", Role: "write", Services: []string{"notes"}}),
+			addUser(t, c, "worker", "worker"), addUserBy(t, c, admin.UserRequest{Name: "worker@other", Role: "worker", Services: []string{"other"}}),
 			certified(t, c, "read.crt", "read"), certified(t, c, "admin.crt", "admin"),
 		}
 		var table strings.Builder

@@ -152,8 +152,8 @@ func (who *caller) frame(h wire.Header, body []byte) wire.Code {
 	_, err = conn.Write(wire.AppendFrame([]byte{wire.ConnClient}, &wire.Header{Kind: wire.KindHello}, hello))
 	must(err)
 	_, err = wire.ReadHello(conn, wire.MaxBody)
-	if errors.Is(err, &wire.Error{Code: wire.Unauthenticated}) {
-		return wire.Unauthenticated
+	if refusal, ok := errors.AsType[*wire.Error](err); ok && (refusal.Code == wire.Unauthenticated || refusal.Code == wire.Forbidden) {
+		return refusal.Code
 	}
 	must(err)
 	_, err = conn.Write(wire.AppendFrame(nil, &h, body))

@@ -50,8 +50,12 @@ type apiCall struct {
 }
 
 // unlikely are the answers that the test does not wait for: of a node that is not ready, to who aborts
-// a transfer before it has ended, and to who replaces a lost member by a new one.
-var unlikely = []string{"getReadyz 503", "postTransfersAbort 200", "postClusterForceReplace 200"}
+// a transfer before it has ended, and to who replaces a lost member by a new one. The answers to workers are in
+// tests/workers.
+var unlikely = []string{
+	"getReadyz 503", "postTransfersAbort 200", "postClusterForceReplace 200",
+	"postWorkServicePoll 200", "postWorkServicePoll 204", "postWorkServiceReport 200", "postWorkServiceCommand 200",
+}
 
 // TestAnswersAreAsDescribed calls every operation that a live node says it has:
 // no answer has a field too many or too few, or of another type, and every answer that is described has come but the

@@ -22,7 +22,7 @@ const module = "github.com/ringcore/ringcore/"
 // public are the packages below the root that doc.go offers to programs.
 var public = []string{
 	"admin", "admin/problem", "admin/ringcoreotel", "admin/ringcoreprom", "cli", "client", "client/history", "client/load",
-	"ringcoretest", "typed", "vnodes", "vnodes/kv", "vnodes/vnodetest", "workflow",
+	"ringcoretest", "typed", "vnodes", "vnodes/kv", "vnodes/vnodetest", "worker", "workflow",
 }
 
 func main() {

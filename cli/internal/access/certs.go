@@ -98,7 +98,7 @@ func (a *app) certsClient() *cobra.Command {
 		Example: "  ringcore certs client --certs-dir certs --out shop shop --role write\n  ringcore kv put --certs-dir shop hello world",
 	}
 	out, lifetime := issueFlags(cmd)
-	role := cmd.Flags().String("role", "", "read, write or admin (required)")
+	role := cmd.Flags().String("role", "", "read, write, admin or worker (required)")
 	cmd.RunE = func(_ *cobra.Command, args []string) error {
 		_, err := auth.ParseRole(*role)
 		if err = cmp.Or(auth.CheckName(args[0]), err); err != nil {

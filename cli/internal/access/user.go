@@ -43,7 +43,7 @@ With --bucket or --service the role holds only for those, and an admin cannot ch
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req.Name = args[0]
 			if req.Role == "" {
-				return base.Usagef("pass --role read, write or admin", "user %s needs a role", req.Name)
+				return base.Usagef("pass --role read, write, admin or worker", "user %s needs a role", req.Name)
 			}
 			grant := auth.Grant{Role: auth.Role(req.Role), Buckets: req.Buckets, Services: req.Services}
 			if err := grant.Check(); err != nil { // here too: JSON would change names that are not UTF-8
@@ -55,7 +55,7 @@ With --bucket or --service the role holds only for those, and an admin cannot ch
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&req.Role, "role", "", "read, write or admin (required)")
+	f.StringVar(&req.Role, "role", "", "read, write, admin or worker (required)")
 	f.StringArrayVar(&req.Buckets, "bucket", nil, "limit the role to this bucket; may be repeated")
 	f.StringArrayVar(&req.Services, "service", nil, "limit the role to this service; may be repeated")
 	return cmd

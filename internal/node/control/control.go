@@ -35,6 +35,8 @@ func (ctl *Control) Respond(ctx context.Context, c *view.Cluster, q *view.Questi
 		return c.Tries.Answer(q.Tries), nil
 	case "permits":
 		return c.Permits.Serve(ctx, &q.Permits)
+	case "workers":
+		return c.Workers.Serve(ctx, q.Workers)
 	case "running":
 		return c.Tries.Running() + c.Tries.Leading(), nil
 	case "suspend":

@@ -9,6 +9,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/auth"
 	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/internal/services/work"
 	"github.com/ringcore/ringcore/metadata"
 )
 
@@ -17,6 +18,9 @@ func (ctl *Control) AddUser(ctx context.Context, req admin.UserRequest) (admin.U
 	grant := auth.Grant{Role: auth.Role(req.Role), Buckets: req.Buckets, Services: req.Services}
 	if err := grant.Check(); err != nil {
 		return admin.UserToken{}, err
+	}
+	if c, err := ctl.node.Cluster(); err == nil && grant.Role == auth.Worker && c.Capability(work.Capability) == 0 {
+		return admin.UserToken{}, work.ErrNoCapability
 	}
 	token, hash := auth.NewToken(req.Name)
 	if err := ctl.changeUser(ctx, metadata.AddUser(req.Name, grant, hash, time.Now())); err != nil {

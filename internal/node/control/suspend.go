@@ -48,7 +48,7 @@ func anyRuns(running map[string]int) bool {
 func suspendOwnTasks(c *view.Cluster, on bool) (running int) {
 	defer c.Newest().Vnodes.WakeDeferred()
 	if on {
-		return c.Tries.Suspend()
+		return c.Tries.Suspend() + c.Workers.Tries()
 	}
 	c.Tries.EndSuspension()
 	return 0

@@ -13,6 +13,7 @@ import (
 	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/internal/pressure"
+	"github.com/ringcore/ringcore/internal/services/exchange"
 	"github.com/ringcore/ringcore/internal/services/permits"
 	"github.com/ringcore/ringcore/internal/services/tries"
 	"github.com/ringcore/ringcore/metadata"
@@ -35,9 +36,10 @@ type Question struct {
 	Events  *eventLog  `json:"events,omitempty"`  // record
 	Epoch   ring.Epoch `json:"epoch,omitempty"`   // used, pause
 
-	Tries    tries.Question  `json:"tries,omitzero"`
-	Permits  permits.Request `json:"permits,omitzero"`
-	Pressure pressure.Report `json:"pressure,omitzero"`
+	Tries    tries.Question    `json:"tries,omitzero"`
+	Permits  permits.Request   `json:"permits,omitzero"`
+	Workers  *exchange.Request `json:"workers,omitempty"`
+	Pressure pressure.Report   `json:"pressure,omitzero"`
 }
 
 // Responder gives this node's answer to a Question.

@@ -248,7 +248,7 @@ func (s *survey) users(st *metadata.State) {
 		u := st.Users[name]
 		subject := "user/" + name
 		life := fmt.Sprint(u.Removed, " ", u.Role, " ") // changes when the name is removed or added again
-		e := info("user", "", "user %s was added with the role %s", name, u.Role)
+		e := info("user", "", "user %s was added with the role %s", name, u.Rights().Role)
 		switch {
 		case !u.Exists():
 			e = info("user", "", "user %s was removed", name)

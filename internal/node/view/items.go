@@ -63,7 +63,7 @@ func identifyItem(call *host.DeferredCall) {
 	if string(method) != runcalls.Tried {
 		return
 	}
-	if id, tries, ok := runcalls.ParseTry(args); ok {
+	if id, tries, ok := runcalls.IdentifyTry(args); ok {
 		call.ID = id
 		call.Tries += tries
 	}

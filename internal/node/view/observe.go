@@ -39,7 +39,7 @@ func (v *View) Report(_ context.Context, c *Cluster, q *Question) (any, error) {
 	case "backlogs":
 		return c.Permits.Backlogs(q.Service, groupsShown), nil
 	case "progress":
-		return c.Tries.Progress(wire.ServiceID(q.Service), q.Tasks), nil
+		return c.Workers.AddProgress(c.Tries.Progress(wire.ServiceID(q.Service), q.Tasks), q.Service, q.Tasks), nil
 	case "activity":
 		return c.ownActivity(q.Service), nil
 	case "log":

@@ -22,6 +22,7 @@ func (v *View) Users(context.Context) ([]admin.UserView, error) {
 	var list []admin.UserView
 	for _, name := range slices.Sorted(maps.Keys(users)) {
 		if u := users[name]; u.Exists() {
+			u.Grant = u.Rights()
 			list = append(list, admin.UserView{
 				Name: name, Role: string(u.Role), Issued: time.UnixMilli(u.Issued).UTC(),
 				Buckets: append([]string{}, u.Buckets...), Services: append([]string{}, u.Services...),

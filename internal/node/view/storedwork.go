@@ -13,6 +13,7 @@ import (
 	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/internal/services/question"
 	"github.com/ringcore/ringcore/internal/services/taskcall"
+	"github.com/ringcore/ringcore/internal/services/work"
 	"github.com/ringcore/ringcore/vnodes/host"
 )
 
@@ -35,6 +36,9 @@ func (c *Cluster) CountStoredWork(ctx context.Context, workflows []string) (admi
 func (c *Cluster) countCalls(ctx context.Context, service string, counts map[string]int64) error {
 	for _, parked := range []bool{false, true} {
 		complete, err := c.EachDeferred(ctx, service, admin.DeferredQuery{Parked: parked}, func(call *host.DeferredCall) {
+			if call.Queue() != "" || call.OnWorker() {
+				counts[work.Capability]++
+			}
 			switch h, _ := header.Parse(call.Body, header.Task|header.Question); {
 			case h.Has(header.Task):
 				counts[taskcall.Capability]++

@@ -21,6 +21,7 @@ import (
 	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/services/alarm"
 	"github.com/ringcore/ringcore/internal/services/contain"
+	"github.com/ringcore/ringcore/internal/services/exchange"
 	"github.com/ringcore/ringcore/internal/services/permits"
 	"github.com/ringcore/ringcore/internal/services/tally"
 	"github.com/ringcore/ringcore/internal/services/tries"
@@ -77,6 +78,7 @@ type Cluster struct {
 	Handlers *contain.Pool
 	Tries    *tries.Table
 	Permits  *permits.Broker
+	Workers  *exchange.Exchange
 	Alarms   alarm.Set
 	Tally    *tally.Board
 	Log      *slog.Logger

@@ -12,6 +12,31 @@ type Witness interface {
 	Wrote(records int)
 }
 
+// TryWitness is a Witness that also strikes at the tries which a node cannot simply run again.
+type TryWitness interface {
+	// TryRan replaces TaskRan for a task that runs at most once, and for one that has run on a worker, which it names.
+	TryRan(name Name, atMostOnce bool, worker string) Fate
+}
+
+// Fate is what a TryWitness makes of a try that has succeeded.
+type Fate uint8
+
+// The fates.
+const (
+	Stands     Fate = iota
+	ResultLost      // the try counts as interrupted
+	WorkerLost      // its worker has died before its report
+)
+
+// TryRan tells the pool's Witness of c.
+func (p *Pool) TryRan(c *Call, atMostOnce bool, worker string) Fate {
+	if w, ok := p.cfg.Witness.(TryWitness); ok {
+		return w.TryRan(c.Name(), atMostOnce, worker)
+	}
+	p.TaskRan(c)
+	return Stands
+}
+
 // Witnessed reports whether the pool has a Witness.
 func (p *Pool) Witnessed() bool { return p.cfg.Witness != nil }
 

@@ -6,6 +6,7 @@
 //	EndUser   "\x09\x00end-user"      | name
 //	TaskID    "\x08\x00task-id"       | id
 //	Task      "\x0e\x00task-envelope" | u8 canceled | name | head
+//	Queue     "\x06\x00queue"         | name
 //	Question  "\x02\x00q"             | u32 service | bucket | key | head
 //	Once      "\x02\x00i"             | idempotency key
 //	Paged     "\x02\x00w"             | from | u32 items    ┐
@@ -18,6 +19,6 @@
 // does not know a mark answers not_supported, and runs nothing.
 //
 // The same rule keeps callers from forging a mark. Each reader tells [Parse] which marks it accepts, and any other is
-// left as such a name. The host accepts Question only in a message, and Task and TaskID only in a task. It accepts
-// EndUser only as the first mark, where every entrance of a node looks for it.
+// left as such a name. The host accepts Question only in a message, and Task, TaskID and Queue only in a task. It
+// accepts EndUser only as the first mark, where every entrance of a node looks for it.
 package header

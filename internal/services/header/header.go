@@ -11,6 +11,7 @@ const (
 	EndUser  Marks = 1 << iota // a node has authenticated the caller; never stored
 	TaskID                     // on the way to Tx.Start; the host moves the ID into the task's record
 	Task                       // the task has an Envelope
+	Queue                      // the task is for the workers of one queue
 	Question                   // the message asks for an answer
 	Once                       // the command has an idempotency key
 	Paged                      // the coverage query asks for a Window
@@ -24,7 +25,7 @@ const (
 
 // markers has the bytes that begin each mark, by the number of its bit.
 var markers = [...]string{
-	"\x09\x00end-user", "\x08\x00task-id", "\x0e\x00task-envelope",
+	"\x09\x00end-user", "\x08\x00task-id", "\x0e\x00task-envelope", "\x06\x00queue",
 	"\x02\x00q", "\x02\x00i", "\x02\x00w", "\x02\x00p", "\x02\x00r", "\x02\x00j",
 }
 
@@ -37,6 +38,7 @@ type Header struct {
 	User     []byte   // EndUser
 	TaskID   []byte   // TaskID: what the task's run.ID is derived from
 	Envelope Envelope // Task
+	Queue    []byte   // Queue
 	Asker    Asker    // Question
 	Once     []byte   // Once: the idempotency key
 	Window   Window   // Paged

@@ -49,6 +49,8 @@ func (h Header) with(mark Marks, b []byte) (_ Header, rest []byte, ok bool) {
 		h.TaskID, rest, ok = wire.CutBytes(b)
 	case Task:
 		h.Envelope, rest, ok = cutEnvelope(b)
+	case Queue:
+		h.Queue, rest, ok = wire.CutBytes(b)
 	case Question:
 		h.Asker, rest, ok = cutAsker(b)
 	case Once:
@@ -75,6 +77,12 @@ func EnvelopeOf(body []byte) Envelope {
 		return e
 	}
 	return Envelope{}
+}
+
+// QueueOf returns the queue that the body of a task names; "" if it names none.
+func QueueOf(body []byte) string {
+	h, _ := Parse(body, Task|Queue)
+	return string(h.Queue)
 }
 
 func cutEnvelope(b []byte) (_ Envelope, rest []byte, ok bool) {
@@ -120,7 +128,7 @@ func UserOf(body []byte) []byte {
 // It is for code that shows or checks calls.
 func Method(body []byte) (name, args []byte, ok bool) {
 	if mayBeMarked(body) {
-		_, body = Parse(body, EndUser|Task|Question|Once|JSON)
+		_, body = Parse(body, EndUser|Task|Queue|Question|Once|JSON)
 	}
 	return wire.CutBytes(body)
 }

@@ -52,6 +52,8 @@ func (h *Header) appendFields(b []byte, mark Marks) []byte {
 		b = append(b, canceled)
 		b = wire.AppendBytes(b, h.Envelope.Name)
 		b = wire.AppendBytes(b, h.Envelope.Head)
+	case Queue:
+		b = wire.AppendBytes(b, h.Queue)
 	case Question:
 		b = binary.BigEndian.AppendUint32(b, h.Asker.Service)
 		b = wire.AppendBytes(b, h.Asker.Bucket)

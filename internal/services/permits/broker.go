@@ -21,6 +21,8 @@ type Config struct {
 	Self   ring.NodeID
 	Logger *slog.Logger
 	Skips  *clustertime.Skips
+	// Restarted says that an earlier process of this node may have held permits.
+	Restarted bool
 
 	// Others returns the other members that share the limits, in a new slice. It returns none while any member lacks
 	// Capability, so that each node then enforces the limits alone.
@@ -46,6 +48,7 @@ type Broker struct {
 	limitersMu sync.Mutex
 	limiters   map[Name]*limiter // by the task's present name
 	renamed    map[Name]Name     // maps each declared name of a task, former or present, to the present one
+	lending    map[Name]bool     // the tasks whose permits go to workers
 }
 
 // New returns a broker, which starts no goroutine until a limit is used.
@@ -126,6 +129,7 @@ func (b *Broker) limiterOf(name Name, formerly ...string) *limiter {
 	name = b.presentName(name, formerly)
 	if b.limiters[name] == nil {
 		l := &limiter{Broker: b, name: name, woken: make(chan struct{}, 1), updated: b.opened}
+		l.loans.possible = b.lending[name]
 		for former, present := range b.renamed {
 			if present == name && former != name {
 				l.formerly = append(l.formerly, former.Task)

@@ -39,6 +39,7 @@ type keeper struct {
 	began           time.Time
 	followed        time.Time // the latest time such that a majority has answered updates sent then or later; zero at first
 	formerLeasesEnd time.Time // when all leases that earlier keepers have granted will have expired
+	loansEnd        time.Time // until when workers may run tries that no desk counts: see loan.go
 }
 
 // link is the state of the keeper's messages to and from one member's desk.
@@ -130,6 +131,9 @@ func (k *keeper) noteLosses(members []ring.NodeID) {
 
 // mayGrant reports whether the keeper knows every member's permits, and a majority has answered it recently.
 func (k *keeper) mayGrant(members []ring.NodeID) bool {
+	if time.Now().Before(k.loansEnd) {
+		return false
+	}
 	uncounted := func(node ring.NodeID) bool { return !k.links[node].counted }
 	return !slices.ContainsFunc(members, uncounted) && time.Since(k.followed) < k.cfg.Stretch(followTime)
 }
@@ -160,6 +164,7 @@ func (k *keeper) takeReply(from *link, r *report) {
 		}
 		return
 	}
+	k.noteForgottenLoans(from, r)
 	k.ledger.takeReport(from.account, r, k.now())
 	if from.answered.IsZero() && k.followed.IsZero() {
 		k.noteFormerTerm(r.Idle)

@@ -107,12 +107,13 @@ func (k *keeper) mayRunTries(node ring.NodeID) bool {
 }
 
 // sayFarewell tells the other members that this node is stopping and runs no more tries. The keeper can then reuse its
-// permits without waiting for its lease to expire. It is called after the broker's goroutines have ended.
+// permits without waiting for its lease to expire. It is called after the broker's goroutines have ended. A node
+// whose permits workers may still use says nothing.
 func (b *Broker) sayFarewell() {
 	var requests []Request
 	others := slices.DeleteFunc(b.cfg.Others(), func(node ring.NodeID) bool { return !b.cfg.Up(node) })
 	b.each(func(l *limiter) {
-		if time.Since(l.updated) > b.cfg.Stretch(leaseTime+leaseMargin) {
+		if time.Since(l.updated) > b.cfg.Stretch(leaseTime+leaseMargin) || l.loans.possible && l.desk.held > 0 {
 			return
 		}
 		for _, node := range others {

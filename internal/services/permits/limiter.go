@@ -32,6 +32,7 @@ type limiter struct {
 	desk   desk
 	lease  lease
 	taken  uint64 // counts the permits that partitions have taken
+	loans  loans
 
 	lastUpdate uint64    // the sequence number of the last update received in this term
 	updated    time.Time // when the last update of any term arrived; at first, when the broker was opened
@@ -121,7 +122,7 @@ func (l *limiter) nudge(to ring.NodeID) {
 }
 
 func (l *limiter) request(to ring.NodeID) Request {
-	return Request{Name: l.name, Formerly: l.formerly, From: l.cfg.Self, To: to, Term: l.term, HoldsNone: l.desk.held == 0}
+	return Request{Name: l.name, Formerly: l.formerly, From: l.cfg.Self, To: to, Term: l.term, HoldsNone: l.desk.held == 0 && l.forgottenLoans() == 0}
 }
 
 // call sends an update or a nudge in the background, and then runs done under the mutex.
@@ -188,6 +189,8 @@ func (l *limiter) serve(r *Request) Reply {
 	}
 	answer := l.desk.answer(u, l.now())
 	answer.Idle = time.Since(l.updated)
+	answer.Forgotten = l.forgottenLoans()
+	l.loans.note(u, answer)
 	l.lastUpdate = u.Number
 	l.updated = time.Now()
 	l.nudged = time.Time{}

@@ -96,6 +96,8 @@ type report struct {
 	Groups []usage `json:"groups,omitempty"`
 
 	Idle time.Duration `json:"idle,omitempty"` // how long the desk had been without an update before this one
+
+	Forgotten time.Duration `json:"forgotten,omitempty"` // how much longer workers may use permits of the node's previous process
 }
 
 // Rule is a limit as the program of one node declares it.

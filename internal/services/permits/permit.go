@@ -17,6 +17,7 @@ type Permit struct {
 	limiter *limiter
 	group   *deskGroup
 	lease   context.Context
+	adopted uint64 // its number among the desk's adoptions; 0 if the keeper has granted it
 }
 
 // Group returns the group of tasks for which the permit was granted.

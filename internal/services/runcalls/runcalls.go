@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/ringcore/ringcore/internal/services/onetry"
 )
 
 // Methods of every service with workflows.
@@ -102,16 +104,13 @@ func (a Address) ID() string {
 	return fmt.Sprintf("%s-%d-%d", run, uint32(number)+1, a.Index)
 }
 
-// ParseTry returns the ID and the failed tries of the item whose running task will answer with that head of arguments.
-func ParseTry(head []byte) (id string, tries int, ok bool) {
-	var tried struct {
-		Tag string
-		Try struct{ Attempt int }
-	}
-	if json.Unmarshal([]byte(string(head)+"}"), &tried) != nil {
+// IdentifyTry returns the ID and the failed tries of the item whose running task will answer with that head.
+func IdentifyTry(head []byte) (id string, tries int, ok bool) {
+	try, ok := onetry.Parse(head)
+	if !ok {
 		return "", 0, false
 	}
-	batch, digits, _ := strings.Cut(tried.Tag, "/")
+	batch, digits, _ := strings.Cut(string(try.Tag), "/")
 	index, err := strconv.Atoi(digits)
-	return Address{Batch: batch, Index: index}.ID(), tried.Try.Attempt - 1, err == nil
+	return Address{Batch: batch, Index: index}.ID(), try.Attempt - 1, err == nil
 }

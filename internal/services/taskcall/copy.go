@@ -3,23 +3,16 @@ package taskcall
 import (
 	"fmt"
 	"strings"
-	"time"
+
+	"github.com/ringcore/ringcore/internal/services/txstate"
 )
 
 // CopyWarning is the kind of the warning that Policy.WarningOfCopy words.
 const CopyWarning = "task_option_ignored"
 
-// Options are the fields that an author may be tempted to change for one call, in a copy of a task's declaration. That
-// has no effect: a stored task has only its name, and runs with the Policy of the declaration that the service lists.
-type Options struct {
-	Timeout   time.Duration
-	Heartbeat time.Duration
-	Retry     Retry
-}
-
 // WarningOfCopy returns the text of a warning if the task is started with other options than p has; else "". A field
 // that is zero does not count, since callers may declare a task by its service and name alone.
-func (p *Policy) WarningOfCopy(started Options) string {
+func (p *Policy) WarningOfCopy(started txstate.TaskOptions) string {
 	var ignored []string
 	if started.Timeout != 0 && started.Timeout != p.Timeout {
 		ignored = append(ignored, "Timeout")
@@ -27,8 +20,11 @@ func (p *Policy) WarningOfCopy(started Options) string {
 	if started.Heartbeat != 0 && started.Heartbeat != p.Heartbeat {
 		ignored = append(ignored, "Heartbeat")
 	}
-	if started.Retry != (Retry{}) && started.Retry != p.Retry {
+	if retry := Retry(started.Retry); retry != (Retry{}) && retry != p.Retry {
 		ignored = append(ignored, "Retry")
+	}
+	if started.AtMostOnce && !p.AtMostOnce {
+		ignored = append(ignored, "AtMostOnce")
 	}
 	if len(ignored) == 0 {
 		return ""

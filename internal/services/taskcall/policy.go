@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/internal/services/txstate"
 )
 
 const (
@@ -38,6 +39,9 @@ type Policy struct {
 	AtOnce  int
 	Limit   Limit
 	Grouped bool // the task has a LimitPer
+	Remote  bool // its function runs on a worker
+
+	AtMostOnce bool
 	// Heartbeat is for how long a try may be silent; any time if zero.
 	Heartbeat time.Duration
 	// RetriesAtLimit says that the node's task limit costs one try. Otherwise it ends the task.
@@ -73,18 +77,38 @@ func (p *Policy) Check() error {
 		return fmt.Errorf("the task %q has Retry.Tries %d: choose 1 to %d, or set only Retry.For", p.Name, p.Retry.Tries, maxTries)
 	case p.Retry.For == Forever && p.Retry.Tries > 0:
 		return fmt.Errorf("the task %q has both Retry.Tries and Retry.For: typed.Forever, which never runs out of tries: remove one of them", p.Name)
+	case p.AtMostOnce && p.Retry != Retry{}:
+		return fmt.Errorf("the task %q has both AtMostOnce and Retry, and is never tried again: remove one of them", p.Name)
 	case p.AtOnce < 0 || p.AtOnce > maxAtOnce:
 		return fmt.Errorf("the task %q has AtOnce %d: choose 1 to %d", p.Name, p.AtOnce, maxAtOnce)
 	}
 	return p.checkLimit()
 }
 
-// Retry is typed.Retry.
-type Retry struct {
-	Tries    int
-	For      time.Duration
-	MaxPause time.Duration
+// After is Retry.After, unless the task runs at most once.
+func (p *Policy) After(failure error, attempt int, age time.Duration) *Again {
+	if p.AtMostOnce {
+		return nil
+	}
+	return p.Retry.After(failure, attempt, age)
 }
+
+// CutShort returns the failure of a try that was stopped while its function ran. If the task runs at most once, nobody
+// will find out how far that has come.
+func (p *Policy) CutShort(why error) error {
+	if !p.AtMostOnce {
+		return why
+	}
+	return fmt.Errorf("the task %w, and is not repeated: %v", ErrMayHaveRun, why)
+}
+
+// TimedOut returns the failure of a function that has returned err after its Timeout.
+func TimedOut(timeout time.Duration, err error) error {
+	return fmt.Errorf("the try has reached its Timeout of %s: %w", timeout, err)
+}
+
+// Retry is typed.Retry.
+type Retry txstate.TaskRetry
 
 // Again says when a task that has failed is tried again.
 type Again struct {

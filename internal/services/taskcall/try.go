@@ -2,11 +2,13 @@ package taskcall
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/services/txstate"
 )
 
 const (
@@ -21,20 +23,62 @@ const (
 // ErrCanceled is typed.ErrCanceled.
 var ErrCanceled error = &wire.DeclaredError{Code: "canceled", Status: 409}
 
+// ErrMayHaveRun is typed.ErrMayHaveRun. Its status makes it a failure and no refusal, so a run that it ends raises an alert.
+var ErrMayHaveRun error = &wire.DeclaredError{Code: "may_have_run", Status: 500}
+
 // ErrFenced refuses a command of a try that no longer counts.
 var ErrFenced = fmt.Errorf("%w: this try of the task is over, and its command has not run: return from the task", ErrCanceled)
 
 // ErrNoPermit ends a try that has not run, because it has waited for its Limit as long as Policy.Patience allows.
 var ErrNoPermit error = &wire.DeclaredError{Code: "no_permit", Status: 503}
 
-// Try is the host as one try of a task has it.
+// SilenceError is the cause with which the context of a try is cancelled when it misses its Heartbeat. It matches
+// neither context.Canceled, which stands for an interruption and costs no try, nor context.DeadlineExceeded, which
+// stands for the Timeout.
+type SilenceError struct {
+	Heartbeat time.Duration
+	Note      string // the note that the try has passed to its last Beat
+}
+
+func (e *SilenceError) Error() string {
+	text := fmt.Sprintf("the try has not called typed.Beat within its Heartbeat of %v", e.Heartbeat)
+	if e.Note != "" {
+		text += fmt.Sprintf(", and its last note was %q", e.Note)
+	}
+	return text
+}
+
+// Blame returns the failure of a try that has returned err after it was cancelled for e. err is most likely just the
+// result of that, and only its text is kept. Otherwise a RetryAfter in err would keep the try from being counted, and a
+// task that always hangs would never run out of tries.
+func (e *SilenceError) Blame(err error) error {
+	if errors.Is(err, e) {
+		return errors.New(err.Error())
+	}
+	return fmt.Errorf("%w: %v", e, err)
+}
+
+// CheckService fails unless a task of the service own may run a command of service.
+func CheckService(own, service string) error {
+	if service != own {
+		return permanentError{wire.Errorf(wire.BadRequest, "a task of service %q runs a command of %q, and can run only those of its own key: use Do", own, service)}
+	}
+	return nil
+}
+
+// permanentError is like those of vnodes.Permanent.
+type permanentError struct{ error }
+
+func (e permanentError) Unwrap() error { return e.error }
+
+func (permanentError) Is(target error) bool { return target == txstate.ErrPermanent }
+
+// Try is a node or a worker, as one try of a task has it.
 type Try interface {
 	// Command runs cmd for the task's key, unless the try is over. It fails if service is not the task's.
 	Command(ctx context.Context, service string, cmd []byte) (reply []byte, err error)
 	// Beat is typed.Beat.
 	Beat(note string)
-	// Process is equal for the tries that one node runs between its start and its end.
-	Process() any
 	Logger() *slog.Logger
 	// Postpone says that the try calls the task's function only after a wait, so that its Limit keeps later tries apart.
 	Postpone(wait time.Duration)

@@ -30,7 +30,8 @@ type Pulse struct {
 	timer      *time.Timer
 }
 
-func (p *Pulse) begin() {
+// Begin is called when the function starts.
+func (p *Pulse) Begin() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.began = time.Now()
@@ -69,6 +70,13 @@ func (p *Pulse) EndWait() {
 	defer p.mu.Unlock()
 	p.waits--
 	p.quietSince = time.Now()
+}
+
+// Waiting reports whether a wait is under way.
+func (p *Pulse) Waiting() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.waits > 0
 }
 
 // silence is for how long the try has been silent. mu is held.
@@ -117,9 +125,11 @@ type Progress struct {
 	Age       time.Duration  `json:"age_ns"`
 	SinceBeat *time.Duration `json:"since_beat_ns,omitempty"` // nil before the first beat
 	Note      string         `json:"note,omitempty"`
+	Worker    string         `json:"worker,omitempty"` // empty if the function runs on the node
 }
 
-func (p *Pulse) progress() Progress {
+// Progress describes the try now.
+func (p *Pulse) Progress() Progress {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	progress := Progress{Age: time.Since(p.began), Note: printable(p.note)}
@@ -154,7 +164,7 @@ func (t *Table) Progress(service uint32, tasks []uint64) map[uint64]Progress {
 		}
 		for try := range all {
 			if wanted[try.Task] && try.executing && !try.ended {
-				running[try.Task] = try.Pulse.progress()
+				running[try.Task] = try.Pulse.Progress()
 			}
 		}
 	}

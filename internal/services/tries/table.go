@@ -76,7 +76,7 @@ type Table struct {
 func New(cfg Config) *Table {
 	cfg.Grace = cmp.Or(cfg.Grace, DefaultGrace)
 	t := &Table{cfg: cfg, byPartition: make(map[Partition]map[*Try]struct{}), interrupted: make(map[string]int64)}
-	t.lastToken = uint64(system.RequestIDs.Rand().Int64())
+	t.lastToken = uint64(system.RequestIDs.Rand().Int64()) / 2 // far below taskcall.WorkerBit
 	t.Ctx, t.cancel = context.WithCancel(context.Background())
 	return t
 }
@@ -133,7 +133,7 @@ func (b *Batch) Revoke() {
 
 // Execute calls the function of a try, which outlasts the try if it is abandoned.
 func (t *Table) Execute(try *Try, fn func() ([]byte, error)) (then []byte, err error) {
-	try.Pulse.begin()
+	try.Pulse.Begin()
 	t.mu.Lock()
 	try.executing = true
 	t.mu.Unlock()

@@ -2,7 +2,10 @@
 // sake. It does no I/O.
 package txstate
 
-import "time"
+import (
+	"errors"
+	"time"
+)
 
 // Tx is the underlying type of vnodes.Tx. C is the state of its call.
 type Tx[C any] struct{ call C }
@@ -40,13 +43,18 @@ type Function struct {
 	Name     string `json:"name,omitempty"`   // of an earlier one, in Go
 }
 
-// TaskOptions is taskcall.Options, on which package vnodes must not depend.
+// ErrPermanent is what the errors of vnodes.Permanent are.
+var ErrPermanent = errors.New("permanent failure")
+
+// TaskOptions are the fields that an author may be tempted to change for one call, in a copy of a task's declaration. That
+// has no effect: a stored task has only its name, and runs with the policy of the declaration that the service lists.
 type TaskOptions struct {
 	Timeout, Heartbeat time.Duration
 	Retry              TaskRetry
+	AtMostOnce         bool
 }
 
-// TaskRetry is typed.Retry.
+// TaskRetry is the one declaration of a task's retry policy. typed.Retry documents its fields.
 type TaskRetry struct {
 	Tries    int
 	For      time.Duration

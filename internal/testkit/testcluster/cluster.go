@@ -60,6 +60,7 @@ type Cluster struct {
 	mu        sync.Mutex
 	hosts     map[string]*host // by name, also of nodes that are down
 	running   []*node.Node     // in the order in which they were opened
+	workers   []*Worker        // also those that are down
 	made      int              // nodes so far, for names
 	draws     uint64           // calls of RandomFaults so far; each has its own stream of the seed
 	sites     int              // calls of Site so far
@@ -155,6 +156,9 @@ func (c *Cluster) close() {
 	c.timeline.stop()
 	if c.world != nil {
 		c.Heal()
+	}
+	for _, w := range c.Workers() {
+		w.end(w.machine.Crash)
 	}
 	c.mu.Lock()
 	for _, h := range c.hosts {

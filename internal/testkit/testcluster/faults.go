@@ -328,7 +328,7 @@ func (c *Cluster) Recover(nodes ...*node.Node) {
 
 // RandomFaults injects faults, chosen by the seed, for about d. Each lasts seconds, and two may overlap. None
 // destroys stored data: with memory storage one node at a time is struck, and has caught up before the next.
-// At the end all nodes that ran at the start run again, and the cluster has settled.
+// At the end all nodes and workers that ran at the start run again, and the cluster has settled.
 func (c *Cluster) RandomFaults(d time.Duration) {
 	c.t.Helper()
 	c.RandomFaultsOf(AllKinds, d)
@@ -350,11 +350,15 @@ func (c *Cluster) RandomFaultsOf(kinds Kinds, d time.Duration) {
 		overlap = 1
 	}
 	for end := time.Now().Add(d); time.Now().Before(end); {
+		worker := c.strikeWorker(r, kinds)
 		for range 1 + r.IntN(overlap) {
 			c.Inject(r, Pick(r, faults))
 			time.Sleep(Between(r, 200*time.Millisecond, 15*time.Second))
 		}
 		c.Recover(nodes...)
+		if worker != nil && !worker.runs() {
+			worker.start()
+		}
 		if overlap == 1 || r.IntN(2) == 0 {
 			c.Settle()
 		}

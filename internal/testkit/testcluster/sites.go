@@ -55,7 +55,7 @@ func (c *Cluster) backupClientAmong(endpoints func() []*node.Node) *backupclient
 		at := failovers.Load()
 		ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 		defer cancel()
-		err := exchange(ctx, web, c.endpoint(nodes[int(at)%len(nodes)]), r, read)
+		err := roundTrip(ctx, web, c.endpoint(nodes[int(at)%len(nodes)]), r, read)
 		if err != nil {
 			failovers.CompareAndSwap(at, at+1)
 		}
@@ -73,8 +73,8 @@ func (c *Cluster) backupClientAmong(endpoints func() []*node.Node) *backupclient
 	return &backupclient.Client{Send: send, Retry: retry, Parallel: 4}
 }
 
-// exchange sends r. A problem document becomes a *wire.Error.
-func exchange(ctx context.Context, web *http.Client, endpoint string, r backupclient.Request, read func(io.Reader) error) error {
+// roundTrip sends r. A problem document becomes a *wire.Error.
+func roundTrip(ctx context.Context, web *http.Client, endpoint string, r backupclient.Request, read func(io.Reader) error) error {
 	req, err := http.NewRequestWithContext(ctx, r.Method, endpoint+r.Path+"?"+r.Query.Encode(), bytes.NewReader(r.Body))
 	if err != nil {
 		return err

@@ -1,6 +1,7 @@
 package testcluster
 
 import (
+	"cmp"
 	"slices"
 	"sync"
 	"time"
@@ -15,6 +16,8 @@ const downTime = time.Second
 type Step struct {
 	contain.Name
 	Nth int // among the runs of its method, from 1
+
+	AtMostOnce, OnWorker bool // of a task
 }
 
 // IsTask tells a task from a command.
@@ -28,10 +31,12 @@ func methodOf(n contain.Name) method { return method{n.Service, n.Kind, n.Method
 // Blow is what happens at a step.
 type Blow int
 
-// The blows. With the last two, every task runs twice as well.
+// The blows. With the last two, every task that may be repeated runs twice as well.
 const (
 	NoBlow     Blow = iota
 	RunTwice        // the task runs again, and its second result counts
+	LoseResult      // the task, which runs at most once, ends as if it had been interrupted
+	KillWorker      // the task has run on a worker, and that loses power before it reports
 	KillBefore      // the command has run, and its node loses power before it is stored or replicated
 	KillAfter       // the command is committed, and its node loses power before anybody is told
 )
@@ -83,12 +88,12 @@ func (s *Saboteur) watches(name contain.Name) bool {
 }
 
 // count notes a step, and reports whether it is the one to strike. mu is held.
-func (s *Saboteur) count(node string, name contain.Name) bool {
-	m := methodOf(name)
+func (s *Saboteur) count(node string, step Step) bool {
+	m := methodOf(step.Name)
 	s.runs[m]++
-	step := Step{name, s.runs[m]}
+	step.Nth = s.runs[m]
 	s.steps = append(s.steps, step)
-	s.cluster.Logf("%s has run %v", node, name)
+	s.cluster.Logf("%s has run %v", node, step.Name)
 	if m != methodOf(s.At.Name) || step.Nth != s.At.Nth {
 		return false
 	}
@@ -134,7 +139,7 @@ func (w witness) CommandRan(name contain.Name) (decided func()) {
 	if !w.watches(name) {
 		return nil
 	}
-	strikes := w.count(w.node, name)
+	strikes := w.count(w.node, Step{Name: name})
 	if !strikes {
 		return nil
 	}
@@ -155,8 +160,47 @@ func (w witness) TaskRan(name contain.Name) (again bool) {
 	if !w.watches(name) {
 		return false
 	}
-	strikes := w.count(w.node, name)
+	strikes := w.count(w.node, Step{Name: name})
 	return strikes || w.Blow == KillBefore || w.Blow == KillAfter
+}
+
+var _ contain.TryWitness = witness{}
+
+func (w witness) TryRan(name contain.Name, atMostOnce bool, worker string) contain.Fate {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if !w.watches(name) {
+		return contain.Stands
+	}
+	strikes := w.count(cmp.Or(worker, w.node), Step{Name: name, AtMostOnce: atMostOnce, OnWorker: worker != ""})
+	switch {
+	case strikes && w.Blow == KillWorker:
+		w.killWorker(worker)
+		return contain.WorkerLost
+	case strikes, !atMostOnce && (w.Blow == KillBefore || w.Blow == KillAfter):
+		return contain.ResultLost
+	}
+	return contain.Stands
+}
+
+// killWorker is kill for a worker.
+func (s *Saboteur) killWorker(name string) {
+	c := s.cluster
+	workers := c.Workers()
+	i := slices.IndexFunc(workers, func(w *Worker) bool { return w.Name() == name })
+	if i < 0 {
+		return
+	}
+	c.calendar.outages.Add(1)
+	s.outage.Go(func() {
+		defer c.calendar.outages.Add(-1)
+		workers[i].Kill()
+		select {
+		case <-time.After(downTime):
+			workers[i].Restart()
+		case <-s.ended:
+		}
+	})
 }
 
 func (witness) Wrote(int) {}

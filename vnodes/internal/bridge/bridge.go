@@ -108,7 +108,7 @@ type Map interface {
 var ErrReadOnly = errors.New("write in a read-only call: only a command may write, so list the keys and send a command to each")
 
 // ErrPermanent is what the errors of vnodes.Permanent are.
-var ErrPermanent = errors.New("permanent failure")
+var ErrPermanent = txstate.ErrPermanent
 
 // Buffer is the allocation that ends with a record's value. vnodes.Record embeds it, and
 // Record.Behind writes into the unused bytes before the value.

@@ -270,6 +270,7 @@ func (pump Pump) startTry(b *record.Batch, item int, try *waitingTry, now int64)
 		return
 	}
 	try.Patience = groups{pump, b}.patienceOf(try)
+	try.Queue = b.Queue
 	if b.Gap > 0 {
 		try.Group = pump.Header.Tag(b.Step)
 		try.Gap = b.Gap

@@ -45,7 +45,8 @@ const (
 type BatchRecord struct {
 	ID     string        `json:"id"` // from which those of the items follow
 	AtOnce int           `json:"at_once"`
-	Gap    time.Duration `json:"gap,omitzero"` // between two starts
+	Gap    time.Duration `json:"gap,omitzero"`    // between two starts
+	Queue  string        `json:"queue,omitempty"` // of the workers that run its tries
 
 	IDsByValue bool `json:"ids_by_value,omitzero"` // else they follow from the index, as in the first batches that were stored
 

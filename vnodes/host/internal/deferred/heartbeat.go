@@ -3,49 +3,27 @@ package deferred
 import (
 	"context"
 	"errors"
-	"fmt"
-	"time"
 
 	"github.com/ringcore/ringcore/internal/services/contain"
+	"github.com/ringcore/ringcore/internal/services/taskcall"
 	"github.com/ringcore/ringcore/vnodes/host/internal/pending/tasks"
 )
-
-// silenceError is the cause with which the context of a try is cancelled when it misses its Heartbeat. It matches
-// neither context.Canceled, which stands for an interruption and costs no try, nor context.DeadlineExceeded, which
-// stands for the Timeout.
-type silenceError struct {
-	heartbeat time.Duration
-	note      string // the note that the try has passed to its last Beat
-}
-
-func (e *silenceError) Error() string {
-	text := fmt.Sprintf("the try has not called typed.Beat within its Heartbeat of %v", e.heartbeat)
-	if e.note != "" {
-		text += fmt.Sprintf(", and its last note was %q", e.note)
-	}
-	return text
-}
 
 // Beat implements taskcall.Try.
 func (t *taskTry) Beat(note string) { t.entry.Pulse.Beat(note) }
 
 func (t *taskTry) cancelSilent(note string) {
-	t.cancel(&silenceError{heartbeat: t.policy.Heartbeat, note: note})
+	t.cancel(&taskcall.SilenceError{Heartbeat: t.policy.Heartbeat, Note: note})
 }
 
-// blameSilence returns the error to record for a try whose function has returned err. If the try was cancelled for a
-// missed heartbeat, err is most likely just the result of that, and only its text is kept. Otherwise a RetryAfter in
-// err would keep the try from being counted, and a task that always hangs would never run out of tries. A permanent
-// error is returned unchanged.
+// blameSilence returns the error to record for a try whose function has returned err, perhaps because it was cancelled
+// for a missed heartbeat. A permanent error is returned unchanged.
 func (t *taskTry) blameSilence(err error) error {
-	silence, silent := errors.AsType[*silenceError](context.Cause(t.ctx))
-	switch {
-	case !silent || err == nil || t.isFinal(err):
+	silence, silent := errors.AsType[*taskcall.SilenceError](context.Cause(t.ctx))
+	if !silent || err == nil || t.isFinal(err) {
 		return err
-	case errors.Is(err, silence):
-		return errors.New(err.Error())
 	}
-	return fmt.Errorf("%w: %v", silence, err)
+	return t.policy.CutShort(silence.Blame(err))
 }
 
 // OnCourse implements contain.Try. It reports that a long try needs no operator: it has sent a beat recently, or its

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/internal/services/permits"
+	"github.com/ringcore/ringcore/internal/services/taskcall"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 	"github.com/ringcore/ringcore/vnodes/host/internal/pending/calls"
@@ -35,11 +36,12 @@ const queueRoom = 1 << 20
 
 // limitedClass is the tasks of one name with a Limit that a leader has found and not started. Its runner owns it.
 type limitedClass struct {
-	queue  tasks.Queue
-	waiter *permits.Waiter
-	asking bool     // permits are requested for the queue's tasks; false while the partition could not start them
-	sample int      // how many waiting tasks the next sample checks for cancels
-	sort   *sorting // the running computation of new tasks' groups; nil if there is none
+	queue        tasks.Queue
+	waiter       *permits.Waiter
+	asking       bool     // permits are requested for the queue's tasks; false while the partition could not start them
+	lacksWorkers bool     // so it asks for no permits: see runner.lacksWorkers
+	sample       int      // how many waiting tasks the next sample checks for cancels
+	sort         *sorting // the running computation of new tasks' groups; nil if there is none
 }
 
 // sorting is a job that computes the group of each newly found task. That calls the service's code, which may be slow,
@@ -84,8 +86,9 @@ func (l *limitedClass) needsStep(now uint64) bool {
 
 // askForPermits switches the partition's requests for permits on or off. A partition that cannot start tasks must leave
 // the permits to others.
-func (ts *startedTasks) askForPermits(on bool) {
+func (ts *startedTasks) askForPermits(mayStart bool) {
 	for _, l := range ts.limited {
+		on := mayStart && !l.lacksWorkers
 		if l.asking == on {
 			continue
 		}
@@ -207,6 +210,7 @@ func (r *runner) queueFound(found map[tasks.Class][]calls.Call) {
 	}
 	for class, l := range ts.limited {
 		r.warnIfLimitIsLocal(class.Name)
+		l.lacksWorkers = class.Remote && r.lacksWorkers(class)
 		l.queue.Refill(&ts.backlog)
 		if l.first() == tasks.End.Time {
 			delete(ts.limited, class)
@@ -217,13 +221,20 @@ func (r *runner) queueFound(found map[tasks.Class][]calls.Call) {
 
 func (r *runner) newLimitedClass(of *calls.Call) *limitedClass {
 	policy, _ := r.v.Service.TaskPolicy(of.Body) // cannot fail: the same lookup has found the task's Limit
-	name := permits.Name{Service: r.v.Service.Name, Task: policy.Name}
+	queue := tasks.Queue{Overflow: tasks.Overflow{Room: queueRoom}}
+	return &limitedClass{queue: queue, waiter: r.Permits.NewWaiter(r.limitName(&policy), ruleOf(&policy), r.woken), sample: smallestSample}
+}
+
+func (r *runner) limitName(policy *taskcall.Policy) permits.Name {
+	return permits.Name{Service: r.v.Service.Name, Task: policy.Name}
+}
+
+func ruleOf(policy *taskcall.Policy) permits.Rule {
 	rule := permits.Rule{Limit: policy.Limit, OnNode: policy.OnNode()}
 	if policy.Grouped && policy.AtOnce == 0 && policy.Limit.AtOnce == 0 { // or one hanging group could fill the node
 		rule.Reserve = rule.OnNode / placesPerReserved
 	}
-	queue := tasks.Queue{Overflow: tasks.Overflow{Room: queueRoom}}
-	return &limitedClass{queue: queue, waiter: r.Permits.NewWaiter(name, rule, r.woken), sample: smallestSample}
+	return rule
 }
 
 func (r *runner) beginSorting(l *limitedClass, found []calls.Call) {

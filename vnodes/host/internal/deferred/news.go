@@ -6,18 +6,21 @@ import (
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 	"github.com/ringcore/ringcore/vnodes/host/internal/pending/calls"
+	"github.com/ringcore/ringcore/vnodes/host/internal/pending/tasks"
 	"github.com/ringcore/ringcore/vnodes/storage"
 )
 
 // news is a runner's mailbox: what other goroutines have reported since it last called takeNews.
 type news struct {
-	any      bool       // something has been posted
-	search   bool       // the replica's file must be searched for calls
-	recount  bool       // the partition's calls must be counted again
-	leads    bool       // a command has written a call on this replica, which therefore seems to lead
-	returned []*taskTry // the tries that have an outcome
-	sorted   []*sorting
-	survey   *survey
+	any       bool        // something has been posted
+	search    bool        // the replica's file must be searched for calls
+	recount   bool        // the partition's calls must be counted again
+	leads     bool        // a command has written a call on this replica, which therefore seems to lead
+	returned  []*taskTry  // the tries that have an outcome
+	withdrawn []*taskTry  // the stand-ins that have ended without a poll
+	adopt     []tasks.Try // the claims of workers that have found no stand-in
+	sorted    []*sorting
+	survey    *survey
 
 	// The earliest due time among the newly written calls of each kind; 0 if there are none. queued is for timers and
 	// retries.
@@ -118,5 +121,13 @@ func (r *runner) learn(n *news) {
 			r.tasks.outcomes = append(r.tasks.outcomes, t.outcome)
 			t.returned = true
 		}
+	}
+	for _, t := range n.withdrawn {
+		if t.among == r.tasks {
+			r.tasks.forgetWithdrawn(t)
+		}
+	}
+	if len(n.adopt) > 0 && len(r.adopt) < maxAdoptions {
+		r.adopt = append(r.adopt, n.adopt...)
 	}
 }

@@ -65,7 +65,7 @@ func (r *runner) relay(ctx context.Context, request tasks.Relay, of ...*taskTry)
 			return receipt, errNoRelays
 		}
 		if r.Tries.Locate(t.entry, p.Of) == p { // after a resize, some of the tries may belong to another partition
-			request.Tries = append(request.Tries, tasks.Try{Key: t.key, Token: t.entry.Token})
+			request.Tries = append(request.Tries, tasks.Try{Key: t.key, Token: t.token()})
 		}
 	}
 	call := operator.Probe(current, p.Number)
@@ -79,10 +79,10 @@ func (r *runner) relay(ctx context.Context, request tasks.Relay, of ...*taskTry)
 		err = json.Unmarshal(reply, &receipt)
 	}
 	for _, t := range of {
-		if slices.Contains(receipt.Replaced, t.entry.Token) {
+		if slices.Contains(receipt.Replaced, t.token()) {
 			t.retried.Store(true)
 		}
-		if slices.Contains(receipt.Fenced, t.entry.Token) {
+		if slices.Contains(receipt.Fenced, t.token()) {
 			t.end()
 		}
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 	"github.com/ringcore/ringcore/vnodes/host/internal/pending/calls"
 	"github.com/ringcore/ringcore/vnodes/host/internal/pending/places"
+	"github.com/ringcore/ringcore/vnodes/host/internal/pending/tasks"
 	"github.com/ringcore/ringcore/vnodes/host/internal/quiesce"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
 )
@@ -92,6 +93,7 @@ type runner struct {
 	places    *places.Pool  // the node's concurrency limits for the service's tasks
 	lead      *lead         // what is known of earlier leaders' tries; nil until a step has met tasks, and on a follower
 	pickedAt  uint64        // observer.events at the last step that picked tasks; it has seen all written until then
+	adopt     []tasks.Try   // the claims that the next step is to adopt
 	surveying bool          // the members are being asked which tries they still run
 
 	counting  counting
@@ -197,7 +199,7 @@ func (r *runner) untilDue() time.Duration {
 	}
 	now := r.Now()
 	untilCalls := min(r.untilTimers(now), r.untilTasks(now))
-	if r.tasks != nil && len(r.tasks.outcomes) > 0 {
+	if r.tasks != nil && len(r.tasks.outcomes) > 0 || len(r.adopt) > 0 {
 		untilCalls = 0
 	}
 	if r.v.Rest() > 0 { // during a lull a step would run no timers or tasks, and only send messages

@@ -1,6 +1,7 @@
 package deferred
 
 import (
+	"maps"
 	"time"
 
 	"github.com/ringcore/ringcore/internal/platform/clustertime"
@@ -54,8 +55,8 @@ func (r *runner) publishDue() {
 		r.due = append(r.due, r.dueAt("", 0))
 	}
 	for l, first := range r.lanes {
-		if l == hidden.Tasks && r.tasks != nil && len(r.tasks.limited) > 0 {
-			first = r.tasks.firstWithoutPermits()
+		if l == hidden.Tasks && r.tasks != nil && len(r.tasks.limited)+len(r.tasks.backlog.Waiting) > 0 {
+			first = r.firstToStart()
 		}
 		if !r.paused && first != tasks.End.Time {
 			r.due = append(r.due, r.dueAt(l, first))
@@ -63,12 +64,15 @@ func (r *runner) publishDue() {
 	}
 }
 
-// firstWithoutPermits returns the earliest due time of the tasks, leaving out those that wait for a permit. The node's
-// permits.Broker tells the simulation about those.
-func (ts *startedTasks) firstWithoutPermits() uint64 {
+// firstToStart returns the earliest due time of the tasks, leaving out those for which no worker asks, and those that wait
+// for a permit. The node's permits.Broker tells the simulation about the latter.
+func (r *runner) firstToStart() uint64 {
+	ts := *r.tasks
+	ts.backlog.Waiting = maps.Clone(ts.backlog.Waiting)
+	maps.DeleteFunc(ts.backlog.Waiting, func(class tasks.Class, _ *tasks.Line) bool { return !r.isServed(class) })
 	first := ts.firstUnqueued()
-	for _, l := range ts.limited {
-		if l.sort != nil || !l.asking {
+	for class, l := range ts.limited {
+		if l.sort != nil || !l.asking && r.isServed(class) {
 			first = min(first, l.first())
 		}
 	}

@@ -74,6 +74,7 @@ func (s *step) run(store calls.Store, leader calls.Leader) error {
 	if !primary {
 		s.skipTimersAndTasks() // the cursors can be dropped: Part.Resume searches for these calls again
 		s.tasks.Outcomes = nil
+		s.tasks.adopt = nil
 	}
 	return s.do(store, leader)
 }

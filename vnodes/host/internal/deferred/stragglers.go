@@ -43,11 +43,15 @@ func (t *taskTry) awaitStragglers(patience time.Duration) *tasks.Outcome {
 			return success
 		}
 	}
+	t.warnOfStraggler()
+	return success
+}
+
+func (t *taskTry) warnOfStraggler() {
 	t.r.Warnings.Raise(t.r.v.Service.Name, t.call.Key, vnodes.Warning{
 		Kind: "task_still_runs", Subject: t.policy.Name,
 		Text: "the task " + t.policy.Name + " counts as ended, though a try still runs and may yet take effect: have it return when its context ends",
 	})
-	return success
 }
 
 func (t *taskTry) stragglerSucceeded() bool {

@@ -4,10 +4,13 @@ import (
 	"cmp"
 	"maps"
 	"math"
+	"slices"
 	"sync/atomic"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/services/exchange"
 	"github.com/ringcore/ringcore/internal/services/tally"
+	"github.com/ringcore/ringcore/internal/services/taskcall"
 	"github.com/ringcore/ringcore/internal/services/txstate"
 	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
@@ -36,6 +39,8 @@ type counting struct {
 
 	next time.Time
 	last *count
+
+	remote atomic.Pointer[map[exchange.Kind]remoteStock] // that of last, for any goroutine
 }
 
 // countIfDue starts a count, if it is time for one. A runner that ends within seconds never counts.
@@ -83,6 +88,7 @@ func (r *runner) publishCount(lanes calls.Cursors) (read int) {
 			return n.read
 		}
 		r.counting.last = n
+		r.counting.remote.Store(&n.remote)
 	}
 	r.counting.source.Publish(&r.counting.last.Stock, now)
 	return n.read
@@ -98,6 +104,8 @@ type count struct {
 
 	validUntil uint64 // when the results go stale without any write: a call falls due, or a mark expires
 	read       int    // how many records the scan has read
+
+	remote map[exchange.Kind]remoteStock // nil unless the service has tasks on workers
 }
 
 // standsFor reports whether n is still valid, so that the count later need not scan the store.
@@ -108,6 +116,9 @@ func (n *count) standsFor(later *count) bool {
 func (n *count) take() error {
 	if err := n.r.v.Store.Sync(); err != nil { // scans see only durable records
 		return err
+	}
+	if slices.ContainsFunc(n.r.v.Service.TaskPolicies(), func(p taskcall.Policy) bool { return p.Remote }) {
+		n.remote = make(map[exchange.Kind]remoteStock)
 	}
 	n.Backlog = n.r.observer.counts.get(n.r.v).Fullness()
 	for l, from := range n.lanes {
@@ -164,6 +175,9 @@ func (n *count) addCall(c *calls.Call) error {
 		n.validUntil = min(n.validUntil, c.Time)
 	} else if !running {
 		n.AddWaiting(n.r.v.TallyOf(svc, c), time.UnixMicro(int64(c.Time)))
+	}
+	if n.remote != nil && c.Lane == hidden.Tasks && c.Time <= n.now {
+		n.addRemote(c)
 	}
 	recovers := n.recoveryOf(c)
 	if recovers > n.now {

@@ -11,18 +11,17 @@ import (
 	"github.com/ringcore/ringcore/internal/admission"
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/internal/services/taskcall"
-	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/pending/calls"
 	"github.com/ringcore/ringcore/vnodes/host/internal/pending/tasks"
 )
 
 // Command implements taskcall.Try. It waits while the service is paused, or the partition takes no commands.
 func (t *taskTry) Command(ctx context.Context, service string, cmd []byte) ([]byte, error) {
-	if own := t.r.v.Service.Name; service != own {
-		return nil, vnodes.Permanent(wire.Errorf(wire.BadRequest, "a task of service %q runs a command of %q, and can run only those of its own key: use Do", own, service))
+	if err := taskcall.CheckService(t.r.v.Service.Name, service); err != nil {
+		return nil, err
 	}
 	if len(cmd) > calls.MaxBody {
-		return nil, wire.Errorf(wire.TooLarge, "a task's command has %d bytes, and may have %d: split it", len(cmd), calls.MaxBody)
+		return nil, errLargeCommand(cmd)
 	}
 	t.entry.Writes.Store(true)
 	t.entry.Pulse.BeginWait()
@@ -146,6 +145,10 @@ func resultOf(receipt tasks.Receipt) (reply []byte, began bool, err error) {
 		return nil, true, &wire.Error{Code: receipt.Code, Message: string(receipt.Reply)}
 	}
 	return receipt.Reply, receipt.Ran, nil
+}
+
+func errLargeCommand(cmd []byte) error {
+	return wire.Errorf(wire.TooLarge, "a task's command has %d bytes, and may have %d: split it", len(cmd), calls.MaxBody)
 }
 
 func errMayHaveRun(why error) error {

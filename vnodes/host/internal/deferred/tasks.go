@@ -41,7 +41,7 @@ func (r *runner) loads(all tasks.Loads) tasks.Loads {
 		}
 		load := all.Of(t.class)
 		load.Add(&t.call)
-		if limit >= 0 && now.Sub(t.began) >= limit {
+		if limit >= 0 && now.Sub(t.began) >= limit && t.hasRunFor(limit) {
 			load.Long++
 		}
 	}
@@ -51,6 +51,9 @@ func (r *runner) loads(all tasks.Loads) tasks.Loads {
 // mayHavePlace reports whether a waiting task of the class might get past its concurrency limit now, so that running a
 // step for it is worthwhile.
 func (r *runner) mayHavePlace(class tasks.Class) bool {
+	if !r.isServed(class) {
+		return false
+	}
 	switch class.Scope {
 	case tasks.Partition:
 		loads := r.loads(nil)
@@ -119,6 +122,8 @@ func (r *runner) planTasks(s *taskStep, memory *taskMemory) {
 			detached: make(chan struct{}),
 		}
 	}
+	s.adopt = r.adopt
+	r.adopt = nil
 	ts := r.tasks
 	if ts == nil {
 		return
@@ -129,7 +134,7 @@ func (r *runner) planTasks(s *taskStep, memory *taskMemory) {
 	s.batch = tries.Batch{Table: r.Tries}
 	s.Step = tasks.Step{
 		Outcomes: ts.outcomes, Running: memory.running, Backlog: ts.backlog.Clone(), Passed: ts.passed,
-		ClassOf: memory.classOf, Loads: r.loads(memory.loads[:0]), Claim: memory.takePlace, Start: memory.start[:0],
+		ClassOf: memory.classOf, Loads: r.loads(memory.loads[:0]), Claim: memory.takePlace, Served: memory.isServed, Start: memory.start[:0],
 	}
 	if l := r.lead; l != nil && l.surveyed {
 		s.surveyed = &l.tenure
@@ -157,6 +162,9 @@ func (r *runner) startTasks(s *taskStep) {
 	for _, t := range s.check {
 		t.end()
 	}
+	if len(s.standIns) > 0 {
+		r.checkStandIns(s.standIns)
+	}
 	_, listed := r.lanes[hidden.Tasks]
 	if s.picked && !r.v.Paused() {
 		ts.backlog = s.Backlog
@@ -171,7 +179,12 @@ func (r *runner) startTasks(s *taskStep) {
 				t.permit = used[i].permit
 				t.overdue = used[i].overdue
 			}
-			r.startTry(t)
+			if t.needsWorker() {
+				r.Tries.End(t.entry)
+				r.startStandIn(t)
+			} else {
+				r.startTry(t)
+			}
 		}
 		r.queueFound(s.Found)
 		ts.noteMoves(s.Moved)
@@ -184,6 +197,9 @@ func (r *runner) startTasks(s *taskStep) {
 		r.beginLead(s.tenure, s.lastID)
 	}
 	ts.forgetTaken(s.Outcomes)
+	if len(s.adopted) > 0 {
+		r.startAdopted(s)
+	}
 	switch first := ts.first(); {
 	case first == tasks.End.Time:
 		delete(r.lanes, hidden.Tasks)
@@ -240,12 +256,7 @@ func (r *runner) startTry(t *taskTry) {
 		defer r.Tries.End(t.entry)
 		system.GrowStack()
 		o := t.run()
-		o.Token = t.entry.Token
-		t.outcome = o
-		if t.class.Scope == tasks.Node { // a try counts against AtOnce until here, even if this replica no longer leads
-			r.places.Release(t.class)
-		}
-		r.post(func(n *news) { n.returned = append(n.returned, t) })
+		t.returnOutcome(&o)
 		t.awaitStored(&o)
 		if t.abandoned {
 			t.relayLateSuccess()
@@ -257,8 +268,23 @@ func (r *runner) startTry(t *taskTry) {
 	}
 }
 
+// returnOutcome passes the outcome of t to its runner.
+func (t *taskTry) returnOutcome(o *tasks.Outcome) {
+	o.Token = t.token()
+	t.outcome = *o
+	t.releasePlace()
+	t.r.post(func(n *news) { n.returned = append(n.returned, t) })
+}
+
+// releasePlace ends the time in which a try counts against AtOnce. That goes on when its replica stops leading.
+func (t *taskTry) releasePlace() {
+	if t.class.Scope == tasks.Node {
+		t.r.places.Release(t.class)
+	}
+}
+
 // detachTasks lets go of the running tries when this replica stops leading. They keep running, and report to the
-// partition's next leader: see relay.go.
+// partition's next leader: see relay.go. Stand-ins end, and the next leader adopts their tries.
 func (r *runner) detachTasks() {
 	r.lead = nil
 	ts := r.tasks
@@ -267,6 +293,12 @@ func (r *runner) detachTasks() {
 	}
 	close(ts.detached)
 	ts.dropQueues()
+	for id, t := range ts.tries {
+		if t.standIn != nil {
+			t.end()
+			delete(ts.tries, id)
+		}
+	}
 	if len(ts.tries) > 0 {
 		r.Tries.Go(func() { r.keepClaims(slices.Collect(maps.Values(ts.tries))) })
 	}

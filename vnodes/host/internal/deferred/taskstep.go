@@ -25,6 +25,7 @@ type taskStep struct {
 	batch    tries.Batch // the entries in the node's table of tries, one for each task in Start
 	tickets  []ticket    // the queue entry and the permit of each task in Queued
 	check    []*taskTry  // the running tries to verify; after the step, only the invalid ones remain
+	adopt    []tasks.Try // the claims of workers to look up
 	surveyed *tenure     // the period of leadership for which Elsewhere and Doubted were found; nil if none
 
 	decideTickets *sync.Once // settles the race between using the tickets and giving them up; nil unless stall.go watches
@@ -34,6 +35,9 @@ type taskStep struct {
 	lastID uint64 // the partition's highest call ID; set only if tenure differs from surveyed
 	picked bool
 	event  uint64 // the value of observer.events for this step, if it has picked tasks
+
+	standIns []*taskTry   // those of check that run on workers
+	adopted  []calls.Call // the tasks that have the claims of adopt
 }
 
 // taskMemory is what the taskSteps of one runner use in turn, so that planning one allocates nothing.
@@ -45,12 +49,14 @@ type taskMemory struct {
 
 	classOf   func(*calls.Call) tasks.Class
 	takePlace func(tasks.Class) bool
+	isServed  func(tasks.Class) bool
 }
 
 func (m *taskMemory) init(r *runner) {
 	m.running = make(map[uint64]uint64)
 	m.classOf = r.classOf
 	m.takePlace = m.places.Take
+	m.isServed = r.isServed
 }
 
 func (m *taskMemory) empty() {
@@ -71,7 +77,15 @@ func (s *taskStep) do(store calls.Store, leader calls.Leader, cursors calls.Curs
 			return err
 		}
 	}
-	s.check = slices.DeleteFunc(s.check, func(t *taskTry) bool { return store.Admits(t.key, t.entry.Token) })
+	for _, t := range s.check {
+		if t.standIn != nil {
+			s.standIns = append(s.standIns, t)
+		}
+	}
+	s.check = slices.DeleteFunc(s.check, func(t *taskTry) bool { return t.counts(store) })
+	if err := s.findAdoptions(store); err != nil {
+		return err
+	}
 	switch {
 	case s.surveyed == nil || *s.surveyed != s.tenure:
 		s.lastID = store.LastID()
@@ -83,7 +97,7 @@ func (s *taskStep) do(store calls.Store, leader calls.Leader, cursors calls.Curs
 
 func (s *taskStep) claimLongTries(store calls.Store) error {
 	for _, t := range s.check {
-		if time.Since(t.began) < claimAfter || s.ClaimBytes >= tasks.MaxClaimBytes {
+		if t.standIn != nil || time.Since(t.began) < claimAfter || s.ClaimBytes >= tasks.MaxClaimBytes {
 			continue
 		}
 		if value, there := store.Tx.Get(t.key); !there || calls.ClaimOf(value).Token != 0 {
@@ -116,7 +130,7 @@ func (s *taskStep) pick(store calls.Store, leader calls.Leader) error {
 	s.picked = s.batch.Add(entries)
 	for i := range s.Start {
 		c := &s.Start[i]
-		if !s.picked || !s.MustClaim(c) {
+		if !s.picked || !s.MustClaim(c) || s.ClassOf(c).Remote { // a stand-in claims its task when it has a poll
 			continue
 		}
 		claimed, err := store.Claim(c.RecordKey(), entries[i].Token)

@@ -3,7 +3,6 @@ package deferred
 import (
 	"context"
 	"errors"
-	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -55,6 +54,8 @@ type taskTry struct {
 	group   string          // the group of the Limit for which permit was granted
 	overdue bool            // the task has got no permit by its deadline, so the try fails without running it
 
+	standIn *standIn // nil unless the function runs on a worker; set before the try starts
+
 	outcome tasks.Outcome // set before the runner is told that the try has returned
 
 	abandoned bool        // run has stopped waiting for the task's function
@@ -89,8 +90,33 @@ func newTry(r *runner, c *calls.Call, entry *tries.Try, in tenure) *taskTry {
 
 func (t *taskTry) end() { t.cancel(nil) }
 
-// Process implements taskcall.Try.
-func (t *taskTry) Process() any { return t.r.Handlers }
+// needsWorker reports whether the try is to be a stand-in.
+func (t *taskTry) needsWorker() bool { return t.class.Remote && !t.overdue || t.call.Claim.OnWorker() }
+
+// token returns that of the try's claim.
+func (t *taskTry) token() uint64 {
+	if t.standIn != nil {
+		return t.standIn.link.Token()
+	}
+	return t.entry.Token
+}
+
+// counts reports whether the try is still the task's valid one.
+func (t *taskTry) counts(store calls.Store) bool {
+	if t.standIn != nil {
+		return t.standIn.counts(store)
+	}
+	return store.Admits(t.key, t.entry.Token)
+}
+
+// hasRunFor is for a try that has begun d ago or earlier. The wait for a worker is no running.
+func (t *taskTry) hasRunFor(d time.Duration) bool {
+	if t.standIn == nil {
+		return true
+	}
+	at, started := t.standIn.link.Started()
+	return started && time.Since(at) >= d
+}
 
 // Postpone implements taskcall.Try.
 func (t *taskTry) Postpone(wait time.Duration) {
@@ -108,6 +134,15 @@ func (t *taskTry) run() tasks.Outcome {
 	}
 	if t.overdue {
 		return t.gaveUp()
+	}
+	if t.policy.AtMostOnce {
+		if t.call.WasInterrupted() {
+			return t.mayHaveRun()
+		}
+		if _, claimed := t.claim(t.entry.Token); !claimed {
+			t.releasePermit(nil)
+			return t.notStarted()
+		}
 	}
 	if t.permit != nil {
 		t.group = t.permit.Group()
@@ -163,7 +198,7 @@ func (t *taskTry) interrupted() tasks.Outcome {
 	return tasks.Outcome{Task: t.call, Interrupted: true, Err: errors.New(calls.InterruptedText), Again: &taskcall.Again{Pause: recheck, Free: true}}
 }
 
-// notStarted is the outcome of a try that has lost its permit before it ran. The task waits again, with the error that it had.
+// notStarted is the outcome of a try that has not run, because it has lost its permit, its claim or its poll. The task waits again, with the error that it had.
 func (t *taskTry) notStarted() tasks.Outcome {
 	return tasks.Outcome{Task: t.call, Err: errors.New(t.call.Error), Again: &taskcall.Again{Pause: recheck, Free: true}}
 }
@@ -172,8 +207,9 @@ func (t *taskTry) notStarted() tasks.Outcome {
 // failure handler) runs, it waits up to that limit once more for the function to return.
 func (t *taskTry) hung(why error) tasks.Outcome {
 	t.end()
+	failure := t.policy.CutShort(wire.Errorf(wire.Maybe, "%v", why))
+	why = t.policy.CutShort(why)
 	o := tasks.Outcome{Task: t.call, Err: why}
-	var failure error = wire.Errorf(wire.Maybe, "%v", why)
 	if t.policy.RetriesAtLimit {
 		o.Again = t.nextTry(why)
 	} else {
@@ -202,7 +238,7 @@ func (t *taskTry) hung(why error) tasks.Outcome {
 // nextTry returns when the task's retry policy tries again after a failure; nil if no tries are left.
 func (t *taskTry) nextTry(why error) *taskcall.Again {
 	age := t.r.Now().Sub(time.UnixMicro(int64(t.call.ID)))
-	return t.policy.Retry.After(why, t.call.Tries+1, age)
+	return t.policy.After(why, t.call.Tries+1, age)
 }
 
 // execute calls runTask, and marks the try as executing in the node's table meanwhile.
@@ -212,8 +248,7 @@ func (t *taskTry) execute(user vnodes.Tasker) ([]byte, error) {
 
 // runTask calls the author's function.
 func (t *taskTry) runTask(user vnodes.Tasker) ([]byte, error) {
-	ctx := taskcall.WithTry(t.ctx, t)
-	ctx = bridge.WithWarn(ctx, func(w bridge.Warning) { t.r.Warnings.Raise(t.r.v.Service.Name, t.call.Key, vnodes.Warning(w)) })
+	ctx := t.withWarnings(taskcall.WithTry(t.ctx, t))
 	ctx = t.Try.Context(ctx)
 	if t.policy.Timeout > 0 {
 		limited, release := context.WithTimeout(ctx, t.policy.Timeout)
@@ -233,11 +268,19 @@ func (t *taskTry) runTask(user vnodes.Tasker) ([]byte, error) {
 	case t.outputReplaced():
 		return nil, taskcall.ErrFenced
 	case err == nil && len(then) > calls.MaxBody:
-		return nil, vnodes.Permanent(wire.Errorf(wire.TooLarge, "the task has run, but its result has %d bytes, and at most %d are passed on", len(then), calls.MaxBody))
+		return nil, errLargeResult(then)
 	case err != nil && errors.Is(context.Cause(ctx), context.DeadlineExceeded):
-		return nil, fmt.Errorf("the try has reached its Timeout of %s: %w", t.policy.Timeout, err)
+		return nil, t.policy.CutShort(taskcall.TimedOut(t.policy.Timeout, err))
 	}
 	return then, err
+}
+
+func (t *taskTry) withWarnings(ctx context.Context) context.Context {
+	return bridge.WithWarn(ctx, func(w bridge.Warning) { t.r.Warnings.Raise(t.r.v.Service.Name, t.call.Key, vnodes.Warning(w)) })
+}
+
+func errLargeResult(then []byte) error {
+	return vnodes.Permanent(wire.Errorf(wire.TooLarge, "the task has run, but its result has %d bytes, and at most %d are passed on", len(then), calls.MaxBody))
 }
 
 // outputReplaced reports whether this try has run commands and a later try follows it, which may have overwritten their
@@ -255,7 +298,7 @@ func (t *taskTry) describe() vnodes.Run {
 // failed is the outcome of a try that has returned an error.
 func (t *taskTry) failed(why error) tasks.Outcome {
 	c := &t.call
-	if calls.AwaitsUpgrade(why, c.ID, t.r.Now()) {
+	if calls.AwaitsUpgrade(why, c.ID, t.r.Now()) && !t.policy.AtMostOnce {
 		return tasks.Outcome{Task: *c, Err: why, Again: &taskcall.Again{Pause: calls.LackingPause - system.Below(calls.LackingPause/4), Free: true}}
 	}
 	again := t.nextTry(why)

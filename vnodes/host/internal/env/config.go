@@ -14,6 +14,7 @@ import (
 	"github.com/ringcore/ringcore/internal/platform/datadir"
 	"github.com/ringcore/ringcore/internal/platform/roundtrip"
 	"github.com/ringcore/ringcore/internal/services/contain"
+	"github.com/ringcore/ringcore/internal/services/exchange"
 	"github.com/ringcore/ringcore/internal/services/permits"
 	"github.com/ringcore/ringcore/internal/services/tally"
 	"github.com/ringcore/ringcore/internal/services/tries"
@@ -54,10 +55,11 @@ type Config struct {
 	Cork         storage.Cork           // batches the writing of replies; optional
 	Actor        func(id uint64) uint64 // maps Tx.Actor, for tests that compare nodes; optional
 
-	Handlers *contain.Pool   // runs the services' code; the Manager has one of its own if nil
-	Tries    *tries.Table    // the tries of tasks, which outlast a resize; likewise
-	Permits  *permits.Broker // the limits of tasks; likewise
-	Tally    *tally.Board    // the figures of deferred calls and workflows; likewise
+	Handlers *contain.Pool      // runs the services' code; the Manager has one of its own if nil
+	Tries    *tries.Table       // the tries of tasks, which outlast a resize; likewise
+	Permits  *permits.Broker    // the limits of tasks; likewise
+	Workers  *exchange.Exchange // the tries on workers; likewise
+	Tally    *tally.Board       // the figures of deferred calls and workflows; likewise
 
 	RoundTrips  *roundtrip.Table      // to the other members; if nil, no wait grows with distance
 	LeaderOrder func() *leaders.Order // which replicas should lead; if nil, those in the first slots

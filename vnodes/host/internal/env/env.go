@@ -16,6 +16,7 @@ import (
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/internal/pressure"
 	"github.com/ringcore/ringcore/internal/services/contain"
+	"github.com/ringcore/ringcore/internal/services/exchange"
 	"github.com/ringcore/ringcore/internal/services/optional"
 	"github.com/ringcore/ringcore/internal/services/permits"
 	"github.com/ringcore/ringcore/internal/services/tally"
@@ -59,10 +60,11 @@ type Env struct {
 
 	Warnings    *Warnings
 	Handlers    *contain.Pool
-	Tries       *tries.Table    // the node's, which outlasts a resize; a host without a node has its own
-	Permits     *permits.Broker // likewise
-	Tally       *tally.Board    // likewise
-	FailedTries LogLimit        // of deferred calls
+	Tries       *tries.Table       // the node's, which outlasts a resize; a host without a node has its own
+	Permits     *permits.Broker    // likewise
+	Workers     *exchange.Exchange // likewise
+	Tally       *tally.Board       // likewise
+	FailedTries LogLimit           // of deferred calls
 	Residents   *residents.Budget
 
 	Ctx    context.Context // ends at Stop
@@ -110,6 +112,10 @@ func open(cfg Config, r *ring.Ring) (*Env, error) {
 	e.Permits = cfg.Permits
 	if e.Permits == nil {
 		e.Permits = permits.New(permits.Config{Self: e.Node, Logger: e.Log})
+	}
+	e.Workers = cfg.Workers
+	if e.Workers == nil { // no worker reaches it, so it starts nothing that would need a Close
+		e.Workers = exchange.New(exchange.Config{Self: e.Node})
 	}
 	e.declareLimits()
 	e.warnOfLongTimeouts()

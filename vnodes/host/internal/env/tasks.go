@@ -57,8 +57,12 @@ func (e *Env) GroupOf(svc *service.Service, p ring.Partition, c calls.Call) (gro
 func (e *Env) declareLimits() {
 	for _, svc := range e.Services {
 		for _, policy := range svc.TaskPolicies() {
+			name := permits.Name{Service: svc.Name, Task: policy.Name}
 			if policy.Limit.Set() {
-				e.Permits.Declare(permits.Name{Service: svc.Name, Task: policy.Name}, policy.FormerNames())
+				e.Permits.Declare(name, policy.FormerNames())
+			}
+			if policy.Remote && policy.Limit.AtOnce > 0 {
+				e.Permits.DeclareLoans(name)
 			}
 		}
 	}

@@ -56,8 +56,7 @@ func (t *txn) WarnOfCopy(task []byte, started txstate.TaskOptions) {
 	if declared.Name == "" { // the service does not declare it, which its try reports
 		return
 	}
-	options := taskcall.Options{Timeout: started.Timeout, Heartbeat: started.Heartbeat, Retry: taskcall.Retry(started.Retry)}
-	if text := declared.WarningOfCopy(options); text != "" {
+	if text := declared.WarningOfCopy(started); text != "" {
 		t.Warn(bridge.Warning{Kind: taskcall.CopyWarning, Subject: declared.Name, Text: text})
 	}
 }

@@ -110,6 +110,9 @@ func Parse(key, value []byte) (c Call, err error) {
 	return c, nil
 }
 
+// ParseKey is Parse for the fields that the key of a record has. They are enough to find the call again.
+func ParseKey(key []byte) (Call, error) { return Parse(key, new(Call).Value()) }
+
 // ClaimOf returns the claim in the value of a call's record.
 func ClaimOf(value []byte) Claim {
 	_, notes, _, _ := splitValue(value) // Parse reports damage

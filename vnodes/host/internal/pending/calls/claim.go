@@ -1,6 +1,10 @@
 package calls
 
-import "math"
+import (
+	"math"
+
+	"github.com/ringcore/ringcore/internal/services/taskcall"
+)
 
 // InterruptedText is the Error of a task whose last try was interrupted.
 const InterruptedText = "a try was interrupted, because its node stopped or was lost"
@@ -14,6 +18,12 @@ type Claim struct {
 
 // Admits reports whether the try with that token still counts.
 func (c Claim) Admits(token uint64) bool { return c.Token == 0 || c.Token == token }
+
+// OnWorker reports whether a worker has the try that counts, or is about to get it.
+func (c Claim) OnWorker() bool { return c.Token&taskcall.WorkerBit != 0 }
+
+// WasInterrupted reports whether a try of the task has ended without an outcome of its own.
+func (c *Call) WasInterrupted() bool { return c.Claim.Interrupted > 0 || c.Error == InterruptedText }
 
 // NoteInterruption counts a try that has ended without an outcome of its own.
 func (c *Call) NoteInterruption() {

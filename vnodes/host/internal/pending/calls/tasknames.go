@@ -72,6 +72,15 @@ func (store Store) NamedTaskKey(o hidden.Owner, name string) []byte {
 	return keyAt(o, address)
 }
 
+// CanceledKey returns the key of the record that a cancel has made of the task c; nil if there is none.
+func (store Store) CanceledKey(c *Call) []byte {
+	address, named := store.Tx.Get(c.canceledKey())
+	if !named {
+		return nil
+	}
+	return keyAt(c.Owner, address)
+}
+
 // TakeCanceled is Take for what a cancel has made of the task c.
 func (store Store) TakeCanceled(c *Call) (Call, bool, error) {
 	return store.takeNamedTask(c.Owner, c.canceledKey())

@@ -98,6 +98,9 @@ func (p *Pool) Leave(w Waiter, needed map[tasks.Class]*tasks.Line) {
 			delete(c.kept, w)
 			c.release()
 		}
+		if of.Queue != "" && c.free == of.AtOnce { // queues come and go
+			delete(p.classes, of)
+		}
 	}
 }
 

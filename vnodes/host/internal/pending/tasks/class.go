@@ -2,6 +2,7 @@ package tasks
 
 import (
 	"github.com/ringcore/ringcore/internal/services/contain"
+	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/internal/services/taskcall"
 	"github.com/ringcore/ringcore/vnodes/host/internal/pending/calls"
 )
@@ -14,12 +15,14 @@ const (
 	mostTries = contain.MostTasks
 )
 
-// Class is the tasks that share a concurrency limit: those of one name. A place is one unit of that limit. No class
-// uses the places of another.
+// Class is the tasks that share a concurrency limit: those of one name, and on workers of one queue. A place is one unit of
+// that limit. No class uses the places of another.
 type Class struct {
 	Name   string // empty if the service does not declare the task
+	Queue  string // only if Remote
 	Scope  Scope
-	AtOnce int // with the scope Node
+	Remote bool // its tasks wait for a worker
+	AtOnce int  // with the scope Node
 }
 
 // Scope says where the running tasks of a class are counted.
@@ -30,20 +33,27 @@ const (
 	Partition Scope = iota
 	Node            // the task has AtOnce: see package places
 	Cluster         // it has a Limit: see Queue
-	Nowhere         // it was cancelled, and needs no place
+	Nowhere         // it needs no place: it only fails, or a worker has it already
 )
 
 // ClassOf returns the class of a task with that policy.
 func ClassOf(c *calls.Call, policy *taskcall.Policy) Class {
-	switch {
-	case c.Envelope().Canceled:
+	mayHaveRun := policy.AtMostOnce && (c.Claim.Token != 0 || c.WasInterrupted())
+	if mayHaveRun || c.Claim.OnWorker() || c.Envelope().Canceled {
 		return Class{Scope: Nowhere}
-	case policy.Limit.Set():
-		return Class{Name: policy.Name, Scope: Cluster}
-	case policy.AtOnce > 0:
-		return Class{Name: policy.Name, Scope: Node, AtOnce: policy.AtOnce}
 	}
-	return Class{Name: policy.Name}
+	class := Class{Name: policy.Name, Remote: policy.Remote}
+	if policy.Remote {
+		class.Queue = header.QueueOf(c.Body)
+	}
+	switch {
+	case policy.Limit.Set():
+		class.Scope = Cluster
+	case policy.AtOnce > 0:
+		class.Scope = Node
+		class.AtOnce = policy.AtOnce
+	}
+	return class
 }
 
 // attempt tells first tries from retries. The two alternate, so that a flood of new tasks does not starve retries, nor

@@ -12,7 +12,7 @@ type Outcome struct {
 	Task        calls.Call
 	Token       uint64 // of the try
 	Succeeded   bool
-	Interrupted bool            // with Again: the try has failed because its node has ended it
+	Interrupted bool            // the try has failed because its node has ended it. Without Again, Err reports that
 	Late        bool            // the success of a try that was abandoned, and has been counted as a failure
 	Err         error           // nil if the task is done with
 	Again       *taskcall.Again // after Err; if nil, calls.Store.Retry decides
@@ -34,6 +34,8 @@ func (o *Outcome) take(store calls.Store) (*calls.Call, error) {
 		c, there, err = store.TakeMoved(&o.Task)
 	}
 	switch {
+	case !there && err == nil && o.Token&taskcall.WorkerBit != 0:
+		return nil, unclaimCanceled(store, Try{Key: key, Token: o.Token})
 	case !there: // another outcome was taken, or the task was cancelled, purged or withdrawn
 		return nil, err
 	case o.Again != nil:
@@ -46,6 +48,9 @@ func (o *Outcome) take(store calls.Store) (*calls.Call, error) {
 		}
 		return nil, postpone(store, &c, o.Again.Pause)
 	case o.Err != nil:
+		if o.Interrupted { // so an operator's retry runs a task with AtMostOnce
+			c.Claim.Interrupted = 0
+		}
 		return nil, store.Retry(&c, o.Err)
 	case o.Then == nil:
 		return nil, nil

@@ -108,6 +108,9 @@ func (s *Step) Pick(store calls.Store) error {
 }
 
 func (p *picker) pickWaiting(class Class, line *Line) error {
+	if class.Remote && !p.Served(class) {
+		return nil
+	}
 	for line.has(firstTry) || line.has(retry) {
 		goesOn, err := p.pickQuantum(class, line)
 		if !goesOn || err != nil {
@@ -168,6 +171,9 @@ func (p *picker) pickUnseen() (err error) {
 
 // start adds c to Start, or to Found if it needs a permit. It returns false if c must wait.
 func (p *picker) start(c *calls.Call, class Class) bool {
+	if class.Remote && !p.Served(class) {
+		return false
+	}
 	load := p.Loads.Of(class)
 	if class.Scope == Cluster {
 		return p.find(c, load)

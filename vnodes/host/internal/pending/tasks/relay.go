@@ -21,7 +21,7 @@ func Relays(capability func(string) int) bool {
 }
 
 // Relay is what tries send to their partition's leader once their own node has lost the lead. Without an Outcome or a
-// Command, it claims their tasks.
+// Command, it claims their tasks. Any node sends one for the try of a worker, which claims nothing, and is only checked.
 type Relay struct {
 	Partitions int   `json:"partitions"` // of the ring in which the tasks were located
 	Tries      []Try `json:"tries"`      // one, with an Outcome or a Command
@@ -103,6 +103,8 @@ func ServeRelay(store calls.Store, leader calls.Leader, body []byte) (reply []by
 		receipt, err = RunClaimed(store, leader, r.Tries[0], Numbered{Command: r.Command})
 	case r.Numbered != nil:
 		receipt, err = RunClaimed(store, leader, r.Tries[0], *r.Numbered)
+	case r.Tries[0].onWorker():
+		receipt, err = checkClaim(store, r.Tries[0])
 	default:
 		receipt, err = claimAll(store, r.Tries)
 	}
@@ -114,7 +116,7 @@ func ServeRelay(store calls.Store, leader calls.Leader, body []byte) (reply []by
 
 // store takes the outcome. Its result waits in the queue, so it obeys a pause.
 func (r *RelayedOutcome) store(store calls.Store, try Try) error {
-	task, err := calls.Parse(try.Key, new(calls.Call).Value()) // the key has all that finds the task
+	task, err := calls.ParseKey(try.Key)
 	if err != nil {
 		return wire.ErrBody
 	}
@@ -149,6 +151,9 @@ func claimAll(store calls.Store, tries []Try) (receipt Receipt, err error) {
 // ended, and a later try replaces a claim, but need not make one.
 func RunClaimed(store calls.Store, leader calls.Leader, try Try, cmd Numbered) (Receipt, error) {
 	value, _ := store.Tx.Get(try.Key)
+	if calls.ClaimOf(value).Token != try.Token && try.onWorker() {
+		return Receipt{Fenced: []uint64{try.Token}}, store.Tx.Err()
+	}
 	if calls.ClaimOf(value).Token != try.Token {
 		return claimAll(store, []Try{try})
 	}

@@ -15,6 +15,7 @@ type Step struct {
 	Loads   Loads // Pick adds to them
 	Queued  []Queued
 	Claim   func(Class) bool // takes a place for a task of a class with AtOnce
+	Served  func(Class) bool // whether a worker asks for the tasks of a Remote class
 
 	// Pick sets these.
 	Start  []calls.Call           // the tasks to run
@@ -29,7 +30,9 @@ type Step struct {
 const MaxClaimBytes = 256 << 10
 
 // MustClaim reports whether a new try of c must claim it first, because an earlier one may still count.
-func (s *Step) MustClaim(c *calls.Call) bool { return c.Claim.Token != 0 || c.ID <= s.Doubted }
+func (s *Step) MustClaim(c *calls.Call) bool {
+	return (c.Claim.Token != 0 || c.ID <= s.Doubted) && !c.Claim.OnWorker() // a worker's try is adopted
+}
 
 // ClaimSize is about how many bytes a claim of c writes.
 func ClaimSize(c *calls.Call) int {

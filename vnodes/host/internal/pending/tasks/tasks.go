@@ -46,7 +46,12 @@ func Cancel(store calls.Store, o hidden.Owner, name string) error {
 	}
 	c.Lane = hidden.Tasks
 	c.Time = due
-	return store.Put(&c)
+	claim := c.Claim
+	if err := store.Put(&c); err != nil || !claim.OnWorker() {
+		return err
+	}
+	_, err = store.Claim(c.RecordKey(), claim.Token) // or the next leader could not know that the function may still run
+	return err
 }
 
 // MaxFailed is the longest command that takes a task's failure. It has room for the longest arguments in base64, and
@@ -116,6 +121,9 @@ func WakeNamed(store calls.Store, o hidden.Owner, name string) (written int, err
 	store.Freed = nil
 	key := store.NamedTaskKey(o, name)
 	if key == nil || hidden.Parked.Has(key) || hidden.CallTime(key) <= hidden.Time(store.Tx.Now()) {
+		return 0, store.Tx.Err()
+	}
+	if calls.ClaimOf(store.Peek(key)).Token != 0 { // it runs, and the clocks have been set back
 		return 0, store.Tx.Err()
 	}
 	c, there, err := store.Take(key)

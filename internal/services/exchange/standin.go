@@ -1,0 +1,311 @@
+package exchange
+
+import (
+	"container/list"
+	"context"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/internal/services/taskcall"
+	"github.com/ringcore/ringcore/internal/services/tries"
+	"github.com/ringcore/ringcore/internal/services/work"
+)
+
+const (
+	// TrustTime is how long a stand-in may answer for its try after its replica was last seen to lead. A successor adopts
+	// the try after that moment, and waits work.LossTime, by when the last lease from here has long ended.
+	TrustTime = 5 * time.Second
+	// timeoutMargin lets a worker that keeps a Timeout itself be the first to notice it.
+	timeoutMargin = time.Second
+)
+
+// Why a stand-in stops its try, besides context.Canceled and a *taskcall.SilenceError.
+var (
+	ErrTimeout   = errors.New("the try has reached its Timeout")
+	ErrTaskLimit = errors.New("the try has reached the node's task limit")
+)
+
+// Offer describes the try of a stand-in.
+type Offer struct {
+	Kind
+	Identity uint64 // of the task, as in tries.Try.Task
+	Record   []byte // the key of its record
+	Rank     uint8
+	Size     int  // of its arguments and keys
+	Paced    bool // it must begin at a certain time
+
+	Timeout, Heartbeat, TaskLimit time.Duration // none unless positive
+
+	// Vouch returns for how long the worker may go on from now; not positive if this node cannot tell. Any goroutine may call it.
+	Vouch func() time.Duration
+}
+
+// StandIn is a try on a worker, as its partition's leader has it.
+//
+//	waiting ── a take ──→ claiming ── HandOver ──→ running ── a report, or none ──→ ended ── Close
+//	                                   Adopt ─────────↑
+//
+// One goroutine takes it through these states, and may Close it in any. It has no timers: Check and the reports look at the time.
+type StandIn struct {
+	Offer
+	x       *Exchange
+	token   atomic.Uint64 // 0 while it waits
+	started atomic.Pointer[time.Time]
+	changed chan struct{}
+	closed  chan struct{}
+	pulse   tries.Pulse
+
+	// Exchange.mu guards these.
+	state       state
+	place       *list.Element // in its line
+	take        *openTake     // nil if it is adopted
+	handle      string
+	worker      string    // empty until an adopted one has had a report
+	began       time.Time // zero until then, too
+	hasReported bool
+	heard       time.Time // of the worker
+	beaten      time.Time // when the last report with a beat came
+	checked     time.Time
+	lentUntil   time.Time // no lease that it has given lasts longer
+	stopped     error     // why the worker is told to cancel; nil if it is not
+	stoppedAt   time.Time
+	ending      Ending
+	stored      bool // the outcome is; set before closed is
+}
+
+type state uint8
+
+const (
+	waiting state = iota
+	claiming
+	running
+	ended
+)
+
+// Ending is how the try of a stand-in has ended.
+type Ending struct {
+	How     How
+	Worker  string
+	Stopped error // why the worker was told to cancel before; nil if it was not
+
+	// If the function has returned:
+	Result  taskcall.Value
+	Failure *work.Failure // nil after a success
+}
+
+// How is a kind of Ending.
+type How uint8
+
+// The kinds.
+const (
+	Returned    How = iota + 1
+	Lost            // the worker has been silent for work.LossTime
+	Undelivered     // the try has certainly not reached a worker
+	Stuck           // the function has not returned though it was cancelled; the stand-in goes on
+	Left            // the node has stopped waiting; the try goes on
+)
+
+// NewStandIn returns a stand-in that has yet to call AwaitPoll or Adopt. Close must follow.
+func (x *Exchange) NewStandIn(o Offer) *StandIn {
+	return &StandIn{Offer: o, x: x, changed: make(chan struct{}, 1), closed: make(chan struct{}), checked: time.Now()}
+}
+
+// Token returns that of the try's claim; 0 before it has a poll.
+func (s *StandIn) Token() uint64 { return s.token.Load() }
+
+// Started returns when the try was handed over or adopted; false before that.
+func (s *StandIn) Started() (at time.Time, ok bool) {
+	if at := s.started.Load(); at != nil {
+		return *at, true
+	}
+	return at, false
+}
+
+// AwaitPoll waits in line. It returns false if ctx ends or the stand-in is withdrawn first. Otherwise the caller must claim
+// the task with Token, and then call HandOver or Close.
+func (s *StandIn) AwaitPoll(ctx context.Context) bool {
+	x := s.x
+	x.mu.Lock()
+	if s.state == waiting {
+		x.join(s)
+	}
+	x.mu.Unlock()
+	select {
+	case <-s.changed:
+	case <-ctx.Done():
+		s.Withdraw()
+	}
+	return s.Token() != 0
+}
+
+// Withdraw ends the stand-in, if it still waits for a poll.
+func (s *StandIn) Withdraw() {
+	s.x.mu.Lock()
+	defer s.x.mu.Unlock()
+	if s.state == waiting {
+		s.end(Ending{How: Undelivered})
+	}
+}
+
+// assign gives s a take. mu is held.
+func (s *StandIn) assign(t *openTake, began time.Time) {
+	h := handle{Claim: Claim{Service: s.Service, Record: s.Record}, Began: began, Node: s.x.cfg.Self, Worker: t.Worker}
+	text, token := h.seal()
+	s.handle = text
+	s.token.Store(token)
+	s.x.running[token] = s
+	s.take = t
+	s.worker = t.Worker
+	s.state = claiming
+	t.claiming++
+	system.Wake(s.changed)
+}
+
+// HandOver sends a claimed try to the worker, with its handle and its lease. It returns false if that is too late.
+func (s *StandIn) HandOver(try *work.Try, args taskcall.Value) bool {
+	lease := min(s.Vouch(), work.Lease)
+	s.x.mu.Lock()
+	defer s.x.mu.Unlock()
+	if s.state != claiming || s.take.closed || lease <= 0 {
+		s.end(Ending{How: Undelivered})
+		return false
+	}
+	try.Handle = s.handle
+	try.LeaseMS = (lease + time.Since(s.take.arrived)).Milliseconds()
+	s.take.tries = append(s.take.tries, handed{Try: *try, Value: args})
+	s.take.settle()
+	s.begin()
+	s.began = s.heard
+	s.lentUntil = s.heard.Add(lease)
+	return true
+}
+
+// Adopt makes s the stand-in of a try that an earlier one has handed over.
+func (s *StandIn) Adopt(token uint64) {
+	s.x.mu.Lock()
+	defer s.x.mu.Unlock()
+	s.token.Store(token)
+	s.x.running[token] = s // in place of one from an earlier lead of this node
+	s.begin()
+}
+
+// begin needs mu.
+func (s *StandIn) begin() {
+	now := time.Now()
+	s.state = running
+	s.heard = now
+	s.beaten = now
+	s.started.Store(&now)
+	s.pulse.Begin()
+}
+
+// end does nothing if s has ended. mu is held.
+func (s *StandIn) end(e Ending) {
+	switch {
+	case s.state == ended:
+		return
+	case s.state == claiming:
+		s.take.settle()
+	case s.place != nil:
+		s.x.unlist(s)
+	}
+	s.state = ended
+	s.ending = e
+	system.Wake(s.changed)
+}
+
+// Stop has the worker cancel the function, unless it has been told so before.
+func (s *StandIn) Stop(why error) {
+	s.x.mu.Lock()
+	defer s.x.mu.Unlock()
+	s.stop(why)
+}
+
+// stop needs mu.
+func (s *StandIn) stop(why error) {
+	if s.stopped == nil && s.state == running {
+		s.stopped = why
+		s.stoppedAt = time.Now()
+	}
+}
+
+// Check must be called several times a second, each time that the replica has been seen to lead.
+func (s *StandIn) Check() {
+	s.x.mu.Lock()
+	defer s.x.mu.Unlock()
+	if time.Since(s.checked) > TrustTime { // another leader may have had the reports meanwhile
+		s.heard = time.Now()
+		s.beaten = s.heard
+	}
+	s.checked = time.Now()
+	if s.state != running {
+		return
+	}
+	s.checkAge()
+	if time.Since(s.heard) >= work.LossTime {
+		s.end(Ending{How: Lost})
+	}
+	if s.stopped != nil {
+		system.Wake(s.changed)
+	}
+}
+
+// Checked reports whether Check has been called within TrustTime.
+func (s *StandIn) Checked() bool {
+	s.x.mu.Lock()
+	defer s.x.mu.Unlock()
+	return time.Since(s.checked) <= TrustTime
+}
+
+// checkAge stops a try that has run for too long. mu is held.
+func (s *StandIn) checkAge() {
+	switch age := time.Since(s.began); {
+	case s.began.IsZero():
+	case s.Timeout > 0 && age-timeoutMargin >= s.Timeout:
+		s.stop(ErrTimeout)
+	case s.TaskLimit > 0 && age >= s.TaskLimit:
+		s.stop(ErrTaskLimit)
+	}
+}
+
+// Await waits until the try has ended, or its function has not returned for patience after it was to stop, or leave is
+// closed, or ctx ends.
+func (s *StandIn) Await(ctx context.Context, leave <-chan struct{}, patience time.Duration) Ending {
+	for {
+		s.x.mu.Lock()
+		e := s.ending
+		e.Worker = s.worker
+		e.Stopped = s.stopped
+		if s.state != ended && s.stopped != nil && time.Since(s.stoppedAt) >= patience {
+			e.How = Stuck
+		}
+		s.x.mu.Unlock()
+		if e.How != 0 {
+			return e
+		}
+		select {
+		case <-s.changed:
+		case <-leave:
+			return Ending{How: Left}
+		case <-ctx.Done():
+			return Ending{How: Left}
+		}
+	}
+}
+
+// Close removes the stand-in. stored tells a worker that waits whether its outcome is committed. Close returns until when
+// a worker may still rely on an answer from here.
+func (s *StandIn) Close(stored bool) (lentUntil time.Time) {
+	x := s.x
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	s.end(Ending{How: Left})
+	if x.running[s.Token()] == s {
+		delete(x.running, s.Token())
+	}
+	s.stored = stored
+	close(s.closed)
+	return s.lentUntil
+}

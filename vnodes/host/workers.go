@@ -1,0 +1,39 @@
+package host
+
+import (
+	"context"
+
+	"github.com/ringcore/ringcore/internal/services/exchange"
+	"github.com/ringcore/ringcore/internal/services/header"
+	"github.com/ringcore/ringcore/internal/services/work"
+	"github.com/ringcore/ringcore/vnodes/host/internal/pending/calls"
+)
+
+var _ exchange.Host = (*Manager)(nil)
+
+// AdoptTry starts a stand-in for the try of a worker, if this node leads its partition. It does not block.
+func (m *Manager) AdoptTry(claim exchange.Claim) { m.deferred.AdoptTry(claim) }
+
+// CheckClaim asks the leader whether the try of a worker still counts.
+func (m *Manager) CheckClaim(ctx context.Context, claim exchange.Claim) (stands bool, err error) {
+	return m.deferred.CheckClaim(ctx, claim)
+}
+
+// RunForWorker has the leader run a command of a worker's try, once for its number.
+func (m *Manager) RunForWorker(ctx context.Context, claim exchange.Claim, number uint64, command []byte) (work.Receipt, error) {
+	return m.deferred.RunForWorker(ctx, claim, number, command)
+}
+
+// Unserved returns the due tasks for which no worker asks, in this node's share of the partitions.
+func (m *Manager) Unserved() []exchange.Unserved { return m.deferred.Unserved() }
+
+// Queue returns the queue of a task; "" if it names none.
+func (c *DeferredCall) Queue() string {
+	if c.call.Kind != calls.Task {
+		return ""
+	}
+	return header.QueueOf(c.Body)
+}
+
+// OnWorker reports whether a worker has been given a try of the task, whose outcome is not stored yet.
+func (c *DeferredCall) OnWorker() bool { return c.call.Claim.OnWorker() }

@@ -1,0 +1,169 @@
+package worker
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"fmt"
+	"log/slog"
+	"maps"
+	"net/http"
+	"os"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/internal/services/taskcall"
+	"github.com/ringcore/ringcore/internal/services/work"
+	"github.com/ringcore/ringcore/typed"
+)
+
+const (
+	defaultSlots = 16
+	defaultGrace = 25 * time.Second
+	// returnTime is how long a worker that stops waits for functions that it has cancelled, and for their reports.
+	returnTime = 10 * time.Second
+)
+
+// Config says how a worker reaches its cluster, and how much it takes on. Only Endpoints is required.
+type Config struct {
+	// Endpoints are the URLs of some nodes' HTTP API, or of a load balancer before them, such as "https://n1:8098". Any node
+	// will do for any task. After a failure, the worker turns to the next.
+	Endpoints []string
+	// Token is that of a user with the role worker. A secure cluster needs it, unless TLS has a client certificate.
+	Token string
+	// TLS is for https. If it is nil, the system's certificate authorities are trusted.
+	TLS *tls.Config
+	// HTTPClient replaces the worker's own client, for example to use a proxy. It must allow 20 seconds for a request. Do not
+	// set TLS as well.
+	HTTPClient *http.Client
+
+	// Name is shown to operators, and in the error of a try whose worker has died. The default is HOSTNAME-PID.
+	Name string
+	// Slots is how many tries the worker runs at once, for each service that its tasks belong to; 16 if zero.
+	Slots int
+	// Queues lists the queues that the worker serves: see typed.Task.Queue. It also runs the tasks that name none.
+	Queues []string
+	// Grace is how long running tries may go on once the context of Run has ended; 25 seconds if zero, and none if negative.
+	// They are then cancelled, and start again on another worker. That does not count against their Retry.
+	Grace time.Duration
+
+	Logger *slog.Logger    // slog.Default() if nil
+	Tracer ringcore.Tracer // puts the span of a try into the context of its function; optional
+}
+
+// Run runs tasks until ctx ends. methods are the results of typed.Task.By, and of typed.Around.
+//
+// When ctx ends, Run takes no more tries, lets those that are running finish for Config.Grace, and returns nil. Functions
+// get the values of ctx, but not its end.
+//
+// Run waits out any outage of the cluster, and logs it. It returns an error for an invalid Config or method, or if the
+// cluster refuses the worker's credentials before it has ever accepted them. It also does if a function has not returned ten
+// seconds after it was cancelled at the stop.
+func Run(ctx context.Context, cfg Config, methods ...typed.Method) error {
+	w, err := newWorker(cfg, methods)
+	if err != nil {
+		return fmt.Errorf("worker: %w", err)
+	}
+	defer w.client.close()
+	var exit context.CancelFunc
+	w.process, exit = context.WithCancel(work.ProcessOf(ctx))
+	defer exit()
+	w.functions, w.interrupt = context.WithCancelCause(w.process)
+
+	polling, stopPolling := context.WithCancel(ctx)
+	defer stopPolling()
+	refusals := make([]error, len(w.pollers))
+	var pollers sync.WaitGroup
+	for i, p := range w.pollers {
+		pollers.Go(func() {
+			refusals[i] = p.run(polling)
+			stopPolling()
+		})
+	}
+	pollers.Wait()
+	if err := cmp.Or(cmp.Or(refusals...), w.stop()); err != nil {
+		return fmt.Errorf("worker: %w", err)
+	}
+	return nil
+}
+
+// worker is one call of Run.
+type worker struct {
+	cfg     Config // with its defaults
+	log     *slog.Logger
+	client  *client
+	tasks   taskcall.Remote
+	pollers []*poller
+
+	process   context.Context // of requests. It ends when Run returns
+	functions context.Context // ends after the grace
+	interrupt context.CancelCauseFunc
+
+	tries   sync.WaitGroup // until their outcomes are reported
+	running atomic.Int64   // functions
+}
+
+func newWorker(cfg Config, methods []typed.Method) (*worker, error) {
+	if cfg.Slots < 0 {
+		return nil, fmt.Errorf("the Config has %d Slots: choose 1 or more", cfg.Slots)
+	}
+	cfg.Slots = cmp.Or(cfg.Slots, defaultSlots)
+	cfg.Grace = cmp.Or(cfg.Grace, defaultGrace)
+	if cfg.Name == "" {
+		host, _ := os.Hostname() // any name will do
+		cfg.Name = fmt.Sprintf("%s-%d", cmp.Or(host, "worker"), os.Getpid())
+	}
+	w := &worker{cfg: cfg, tasks: typed.Methods(slices.Clone(methods)).Remotely()}
+	w.log = cmp.Or(cfg.Logger, slog.Default()).With("worker", cfg.Name)
+	names, err := w.tasks.Functions()
+	if err != nil {
+		return nil, err
+	}
+	for _, service := range slices.Sorted(maps.Keys(names)) {
+		p := newPoller(w, service, names[service])
+		if err := p.offer.Check(); err != nil {
+			return nil, err
+		}
+		w.pollers = append(w.pollers, p)
+	}
+	w.client, err = newClient(&cfg)
+	return w, err
+}
+
+var errStopping = fmt.Errorf("the worker stops: %w", context.Canceled)
+
+// stop ends the tries, once no more can begin.
+func (w *worker) stop() error {
+	idle := make(chan struct{})
+	go func() {
+		w.tries.Wait()
+		close(idle)
+	}()
+	await := func(limit time.Duration) bool {
+		select {
+		case <-idle:
+		case <-w.process.Done():
+		case <-time.After(limit):
+			return false
+		}
+		return true
+	}
+	if running := w.running.Load(); running > 0 {
+		w.log.Info("stopping: waiting for the running tries", "tries", running, "at_most", max(w.cfg.Grace, 0))
+	}
+	if await(w.cfg.Grace) {
+		return nil
+	}
+	w.interrupt(errStopping)
+	if await(returnTime) {
+		return nil
+	}
+	if running := w.running.Load(); running > 0 {
+		return fmt.Errorf("%d functions have not returned %v after the stop has cancelled them: have them return when their context ends", running, returnTime)
+	}
+	w.log.Warn("stopped before the nodes had all outcomes: those tries will fail, and be repeated as their Retry says")
+	return nil
+}
