@@ -59,6 +59,10 @@ const (
 	opSendOrStart                // sends N signals to a key whose runs read one each
 	opLateSignal                 // has another key signal a child, and replaces that child meanwhile
 	opLostChild                  // starts a child, and has its key purged
+	opRemote                     // a task of some seconds on a worker, perhaps with a queue
+	opRemoteEach                 // a batch of two of those
+	opCancelRemote               // one that never ends by itself
+	opOnce                       // a task with AtMostOnce, on a worker or on the nodes
 	opKinds
 
 	opWait // for ever; only in the children that are cancelled
@@ -86,10 +90,21 @@ var (
 type none = struct{}
 
 // config has the ledger, and a service with the common tasks and signals beside the parts.
-func config(parts ...workflow.Part) ringcore.Config { return configWith(double, endless, parts...) }
+func config(parts ...workflow.Part) ringcore.Config {
+	return configWith(double.By(onDouble), endless, parts...)
+}
+
+type taskFunction = func(context.Context, typed.Run, int) (int, error)
+
+func onDouble(_ context.Context, run typed.Run, n int) (int, error) {
+	if n%3 == 0 && run.Attempt == 1 {
+		return 0, errNotYet
+	}
+	return 2 * n, nil
+}
 
 // configWith is config with other declarations of the common tasks.
-func configWith(double typed.Task[int, int], endless typed.Task[none, none], parts ...workflow.Part) ringcore.Config {
+func configWith(double typed.Method, endless typed.Task[none, none], parts ...workflow.Part) ringcore.Config {
 	onNote := func(_ *ringcore.Tx, all *[]int, n int) (int, error) {
 		if n == 0 {
 			return 0, errRefused
@@ -98,27 +113,21 @@ func configWith(double typed.Task[int, int], endless typed.Task[none, none], par
 		return len(*all), nil
 	}
 	onNotes := func(_ *ringcore.Tx, all []int, _ none) ([]int, error) { return all, nil }
-	onDouble := func(_ context.Context, run typed.Run, n int) (int, error) {
-		if n%3 == 0 && run.Attempt == 1 {
-			return 0, errors.New("not yet")
-		}
-		return 2 * n, nil
-	}
 	onEndless := func(ctx context.Context, _ typed.Run, _ none) (none, error) {
 		<-ctx.Done()
 		return none{}, ctx.Err()
 	}
 	return ringcore.Config{Partitions: 8, WithoutKV: true, Services: []ringcore.Service{
 		typed.Service("ledger", note.By(typed.Update(onNote)), notes.By(typed.Read(onNotes))),
-		workflow.Service("flows", append(parts, number, never, double.By(onDouble), endless.By(onEndless))...),
+		workflow.Service("flows", append(parts, number, never, double, endless.By(onEndless))...),
 	}}
 }
 
 // drawLimits gives the common tasks limits in three seeds of four. A task that never ends shares its limit only with its own
 // run, since it would else stop the others.
-func drawLimits(r *rand.Rand, parts ...workflow.Part) ringcore.Config {
+func drawLimits(r *rand.Rand, f *fleet, parts ...workflow.Part) ringcore.Config {
 	if r.IntN(4) == 0 {
-		return config(parts...)
+		return configWith(f.place(double, onDouble), endless, parts...)
 	}
 	limits := []typed.Limit{{AtOnce: 1}, {AtOnce: 3}, {PerSecond: 3}, {AtOnce: 2, PerSecond: 20}}
 	groupings := []typed.Grouping[int]{
@@ -132,7 +141,7 @@ func drawLimits(r *rand.Rand, parts ...workflow.Part) ringcore.Config {
 	double.AtOnce = r.IntN(3)
 	endless.Limit = limits[r.IntN(len(limits))]
 	endless.LimitPer = typed.GroupOf(func(key string, _ none) string { return key })
-	return configWith(double, endless, parts...)
+	return configWith(f.place(double, onDouble), endless, parts...)
 }
 
 // flakyMethod fails the first time that it sees an ID. So a retry that changed the ID would never succeed.
@@ -263,6 +272,8 @@ func (op operation) run(w *workflow.Run, i int) (int, error) {
 		return op.runChildren(w, childKey(w.Key(), i))
 	case opTimeout, opSendOrStart, opLateSignal:
 		return op.runNumbered(w, childKey(w.Key(), i))
+	case opRemote, opRemoteEach, opCancelRemote, opOnce:
+		return op.runOnWorker(w, i)
 	case opWait:
 		if op.N > 0 {
 			w.Undo(func() error { return w.After(time.Duration(op.N) * time.Second).Err() })
@@ -380,7 +391,7 @@ func (m *model) run(key string, p program) (sum int, _ error) {
 			undos = slices.Insert(undos, 0, -op.N)
 			m.ledger = append(m.ledger, op.N)
 			n = len(m.ledger)
-		case opTask, opFanOut, opTaskWins, opOutage, opHeartbeat, opReplaceChild:
+		case opTask, opFanOut, opTaskWins, opOutage, opHeartbeat, opReplaceChild, opRemote, opRemoteEach, opCancelRemote, opOnce:
 			n = 2 * op.N
 		case opLoop:
 			n = (op.N - 1) / roundsPerJournal

@@ -64,11 +64,11 @@ func failsAfterFirstDouble(ctx context.Context, run typed.Run, task string, next
 }
 
 // drawLongParts returns the parts above, with an Around in every second seed.
-func drawLongParts(seed uint64, resident bool) []workflow.Part {
+func drawLongParts(seed uint64, f *fleet, resident bool) []workflow.Part {
 	beating, looping := beating, looping
 	beating.Heartbeat = 2 * time.Second
 	looping.Resident = resident
-	parts := []workflow.Part{beating.By(onBeating), looping.By(onLooping), inside}
+	parts := []workflow.Part{f.place(beating, onBeating), looping.By(onLooping), inside}
 	if testenv.NewRand(seed, "around").IntN(2) == 0 {
 		parts = append(parts, typed.Around(failsAfterFirstDouble))
 	}

@@ -85,11 +85,13 @@ func (x *trial) signal(t *testing.T, c *ringcoretest.Cluster, signals []keyedSig
 
 // retryAll retries the runs that an outage has stopped, and leaves failed children to their parents.
 func retryAll(t *testing.T, c *ringcoretest.Cluster) {
-	runs, _ := workflow.List("flows").All(t.Context(), c.Node(0), workflow.Filter{}) // the next call finds the others
-	for _, listed := range runs {
+	// After an error, the next call finds the others.
+	failed, _ := workflow.List("flows").All(t.Context(), c.Node(0), workflow.Filter{State: workflow.Failed})
+	held, _ := workflow.List("flows").All(t.Context(), c.Node(0), workflow.Filter{State: workflow.Held})
+	for _, listed := range slices.Concat(failed, held) {
 		key, run := listed.Key, listed.Value
-		failed := run.Exhausted && !strings.Contains(key, "/")
-		if !failed && run.State != workflow.Held {
+		isExhaustedRoot := run.Exhausted && !strings.Contains(key, "/")
+		if !isExhaustedRoot && run.State != workflow.Held {
 			continue
 		}
 		if err := interpret.Retry(t.Context(), c.Node(0), key); errors.Is(err, ringcore.ErrConflict) {
@@ -143,11 +145,13 @@ func TestRandomProgramsEndAsTheModelSays(t *testing.T) {
 	declared := interpret
 	declared.Resident = seed%2 == 1
 	flaky := flakyMethod()
+	fleet := drawFleet(seed)
 	release := func(current, other interpreter) ringcore.Config {
 		methods := append(drawEarlier(seed, declared, current, other), declared.On(everyMinute, programAt), flaky, weighMethods(), relayMethods())
-		methods = append(methods, drawLongParts(seed, declared.Resident)...)
+		methods = append(methods, drawLongParts(seed, fleet, declared.Resident)...)
 		methods = append(methods, numberedParts(declared.Resident)...)
-		cfg := drawLimits(testenv.NewRand(seed, "limits"), methods...)
+		methods = append(methods, fleet.parts()...)
+		cfg := drawLimits(testenv.NewRand(seed, "limits"), fleet, methods...)
 		if seed%4 == 1 {
 			cfg.Capabilities = append(cfg.Capabilities, residentAtEachWait)
 		}
@@ -157,6 +161,7 @@ func TestRandomProgramsEndAsTheModelSays(t *testing.T) {
 	ringcoretest.Simulate(t, 3, cfg, func(t *testing.T, c *ringcoretest.Cluster) {
 		r := testenv.Rand(t)
 		began := c.Now().Truncate(time.Minute)
+		fleet.start(c)
 		var all []*trial
 		for range 6 {
 			all = append(all, startTrial(t, c, r, len(all), gatedProgram(r)))
@@ -165,25 +170,26 @@ func TestRandomProgramsEndAsTheModelSays(t *testing.T) {
 		delayEvents(story{c, t}, again)
 		c.Skip(10*time.Second + testenv.Below(t, 30*time.Second)) // a due time falls among the events
 		events := []func(){
-			func() { c.RandomFaults(15 * time.Second) },
-			func() { c.Restore(c.Backup()) },
-			c.SwitchOver,
+			func() { fleet.during(disturbance{}, func() { c.RandomFaults(15 * time.Second) }) },
+			func() { fleet.during(disturbance{replaces: true, forgets: true}, func() { c.Restore(c.Backup()) }) },
+			func() { fleet.during(disturbance{replaces: true}, c.SwitchOver) },
 			func() { rollOut(c, release(onInterpretV2, onInterpret)) },
-			func() {
-				leader := c.Leader("flows", "run0")
-				c.Kill(leader)
-				c.Restart(leader)
-			},
+			func() { failBriefly(c, r) },
 			func() { c.Resize(16) }, // the last, since it cannot happen twice
 		}
 		for _, event := range r.Perm(len(events)) {
-			for range 7 {
-				all = append(all, startTrial(t, c, r, len(all), randomProgram(r, 0, false)))
+			for i := range 7 {
+				p := randomProgram(r, 0, false)
+				if i >= 4 {
+					p = onWorkersFirst(r, p)
+				}
+				all = append(all, startTrial(t, c, r, len(all), p))
 				x := all[r.IntN(len(all))]
 				x.signal(t, c, x.signals)
 			}
 			retryAll(t, c)
-			events[event]()
+			time.Sleep(testenv.Below(t, 100*time.Millisecond)) // some tries have begun, and others are on their way
+			fleet.beside(c, r, events[event])
 		}
 		c.Settle()
 		scheduled := scheduledTrials(t, c, began, programAt)
@@ -195,13 +201,14 @@ func TestRandomProgramsEndAsTheModelSays(t *testing.T) {
 			x.check(t, c)
 		}
 		rerunAmidLateEvents(story{c, t}, r, again)
-		events[r.IntN(len(events)-1)]()
+		fleet.beside(c, r, events[r.IntN(len(events)-1)])
 		c.Settle()
 		for _, x := range again {
 			x.signal(t, c, x.signals)
 			x.check(t, c)
 		}
 		wantNoStrandedRuns(t, c)
+		fleet.judge(t)
 		// The faults last long enough to make a timer late, and the node is right to say so.
 		lateTimer := func(warning string) bool { return strings.Contains(warning, "has timed out by a timer that came") }
 		warnings := slices.DeleteFunc(c.Warnings(), lateTimer)
