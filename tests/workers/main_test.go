@@ -121,15 +121,15 @@ func simulate(t *testing.T, nodes int, task job, listed typed.Method, run func(s
 }
 
 // inBothPlaces runs a story with fn on the nodes, and then with fn on a worker.
-func inBothPlaces(t *testing.T, task job, fn jobFunc, run func(s *shop)) {
+func inBothPlaces(t *testing.T, task job, fn jobFunc, run func(s *shop), opts ...testcluster.Option) {
 	t.Helper()
 	task = declare(task)
-	t.Run("node", func(t *testing.T) { simulate(t, 1, task, task.By(fn), run) })
+	t.Run("node", func(t *testing.T) { simulate(t, 1, task, task.By(fn), run, opts...) })
 	t.Run("worker", func(t *testing.T) {
 		story(t, 1, task, func(s *shop) {
 			s.worker(worker.Config{}, fn)
 			run(s)
-		})
+		}, opts...)
 	})
 }
 
@@ -170,6 +170,9 @@ func (s *shop) want(limit time.Duration, key string, want ...string) {
 	s.t.Helper()
 	testcluster.Within(s.t, limit, "the journal of "+key, func() error {
 		got, err := journal.Do(s.t.Context(), s.caller, key, none{})
+		if errors.Is(err, ringcore.ErrNotFound) {
+			err = nil
+		}
 		if err == nil && !slices.EqualFunc(got, want, matches) {
 			return fmt.Errorf("it has %q, want %q", got, want)
 		}

@@ -93,7 +93,7 @@ func (a *app) certsNode() *cobra.Command {
 
 func (a *app) certsClient() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "client NAME --role read|write|admin --certs-dir DIR",
+		Use:     "client NAME --role read|write|admin|worker --certs-dir DIR",
 		Short:   "Make a user's certificate: client.NAME.crt, or client.crt with --out",
 		Example: "  ringcore certs client --certs-dir certs --out shop shop --role write\n  ringcore kv put --certs-dir shop hello world",
 	}

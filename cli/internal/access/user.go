@@ -29,7 +29,7 @@ var userNameArg = cobra.MatchAll(cobra.ExactArgs(1), func(_ *cobra.Command, args
 func (a *app) userAdd() *cobra.Command {
 	var req admin.UserRequest
 	cmd := &cobra.Command{
-		Use:   "add NAME --role read|write|admin",
+		Use:   "add NAME --role read|write|admin|worker",
 		Short: "Add a user and print its token, once",
 		Long: `Add a user and print its token. The cluster stores only a hash, so the token cannot be shown again.
 

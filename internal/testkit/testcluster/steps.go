@@ -36,7 +36,7 @@ const (
 	NoBlow     Blow = iota
 	RunTwice        // the task runs again, and its second result counts
 	LoseResult      // the task, which runs at most once, ends as if it had been interrupted
-	KillWorker      // the task has run on a worker, and that loses power before it reports
+	KillWorker      // the task has run on a worker, and that is killed before it reports
 	KillBefore      // the command has run, and its node loses power before it is stored or replicated
 	KillAfter       // the command is committed, and its node loses power before anybody is told
 )
@@ -194,7 +194,8 @@ func (s *Saboteur) killWorker(name string) {
 	c.calendar.outages.Add(1)
 	s.outage.Go(func() {
 		defer c.calendar.outages.Add(-1)
-		workers[i].Kill()
+		c.Logf("kill -9 the worker %s", name)
+		workers[i].end(workers[i].machine.Crash) // after a power failure, its open poll would cost the next try too
 		select {
 		case <-time.After(downTime):
 			workers[i].Restart()
