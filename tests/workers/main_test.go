@@ -168,6 +168,14 @@ func (s *shop) cancel(key string) {
 // want waits until the key's journal has just these lines. A line may go on beyond its want, and … stands for any text.
 func (s *shop) want(limit time.Duration, key string, want ...string) {
 	s.t.Helper()
+	defer func() {
+		if s.t.Failed() {
+			for _, list := range []string{"pending", "parked"} {
+				_, calls := s.Request(s.Node(0), "GET", "/v1/"+list+"/"+service+"?limit=5", "")
+				s.t.Log(list, calls)
+			}
+		}
+	}()
 	testcluster.Within(s.t, limit, "the journal of "+key, func() error {
 		got, err := journal.Do(s.t.Context(), s.caller, key, none{})
 		if errors.Is(err, ringcore.ErrNotFound) {

@@ -83,7 +83,13 @@ func newTry(r *runner, c *calls.Call, entry *tries.Try, in tenure) *taskTry {
 		taken: make(chan struct{}), detached: r.tasks.detached, movedTo: tasks.End.Time,
 	}
 	t.policy, t.lacking = r.v.Service.TaskPolicy(c.Body)
-	t.class = tasks.ClassOf(c, &t.policy)
+	if t.policy.AtMostOnce && entry != nil && c.Claim.Token == entry.Token {
+		picked := *c // the step has claimed it after it has taken a place for it
+		picked.Claim.Token = 0
+		t.class = tasks.ClassOf(&picked, &t.policy)
+	} else {
+		t.class = tasks.ClassOf(c, &t.policy)
+	}
 	t.ctx, t.cancel = context.WithCancelCause(r.Tries.Ctx)
 	return t
 }
