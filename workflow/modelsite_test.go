@@ -56,10 +56,11 @@ func clockTime(at time.Time) string { return at.UTC().Format("15:04:05.000") }
 
 // disturbance is a time in which a worker may have been unable to report.
 type disturbance struct {
-	worker   string // empty for all
-	replaces bool   // another cluster goes on, which adopts no try
-	forgets  bool   // that cluster may not know what has begun meanwhile
-	from, to time.Time
+	worker      string // empty for all
+	breaksLinks bool
+	replaces    bool // another cluster goes on, which need not adopt a try
+	forgets     bool // that cluster may not know what has begun meanwhile
+	from, to    time.Time
 }
 
 func (d disturbance) overlaps(from, to time.Time) bool {
@@ -120,16 +121,26 @@ func (s *site) during(d disturbance, actions ...func()) {
 	s.locked(func() { s.disturbances = append(s.disturbances, d) })
 }
 
+// earliestHandOver returns when a node may have sent the try. After a fault of the worker's links, TCP delivers it seconds later.
+func (s *site) earliestHandOver(try *siteTry) time.Time {
+	for _, d := range s.disturbances {
+		if d.breaksLinks && (d.worker == "" || d.worker == try.worker) && d.overlaps(try.began.Add(-workerLease), try.began) {
+			return try.began.Add(-workerLease)
+		}
+	}
+	return try.began
+}
+
 // isForgotten reports whether a restore may have gone back to before the try.
 func (s *site) isForgotten(try *siteTry) bool {
 	return slices.ContainsFunc(s.disturbances, func(d disturbance) bool {
-		return d.forgets && !try.began.Before(d.from) && !try.began.After(d.to)
+		return d.forgets && d.overlaps(s.earliestHandOver(try), try.began)
 	})
 }
 
 // isOfFormerCluster reports whether the cluster that has begun a try may have been replaced before some time.
 func (s *site) isOfFormerCluster(try *siteTry, before time.Time) bool {
-	return slices.ContainsFunc(s.disturbances, func(d disturbance) bool { return d.replaces && d.overlaps(try.began, before) })
+	return slices.ContainsFunc(s.disturbances, func(d disturbance) bool { return d.replaces && d.overlaps(s.earliestHandOver(try), before) })
 }
 
 // wasDisturbed reports whether the worker of a try may have been unable to report on it before some time.

@@ -162,6 +162,7 @@ func TestRandomProgramsEndAsTheModelSays(t *testing.T) {
 		r := testenv.Rand(t)
 		began := c.Now().Truncate(time.Minute)
 		fleet.start(c)
+		defer fleet.judge(t)
 		var all []*trial
 		for range 6 {
 			all = append(all, startTrial(t, c, r, len(all), gatedProgram(r)))
@@ -170,7 +171,7 @@ func TestRandomProgramsEndAsTheModelSays(t *testing.T) {
 		delayEvents(story{c, t}, again)
 		c.Skip(10*time.Second + testenv.Below(t, 30*time.Second)) // a due time falls among the events
 		events := []func(){
-			func() { fleet.during(disturbance{}, func() { c.RandomFaults(15 * time.Second) }) },
+			func() { fleet.during(disturbance{breaksLinks: true}, func() { c.RandomFaults(15 * time.Second) }) },
 			func() { fleet.during(disturbance{replaces: true, forgets: true}, func() { c.Restore(c.Backup()) }) },
 			func() { fleet.during(disturbance{replaces: true}, c.SwitchOver) },
 			func() { rollOut(c, release(onInterpretV2, onInterpret)) },
@@ -208,11 +209,11 @@ func TestRandomProgramsEndAsTheModelSays(t *testing.T) {
 			x.check(t, c)
 		}
 		wantNoStrandedRuns(t, c)
-		fleet.judge(t)
 		// The faults last long enough to make a timer late, and the node is right to say so.
 		lateTimer := func(warning string) bool { return strings.Contains(warning, "has timed out by a timer that came") }
 		warnings := slices.DeleteFunc(c.Warnings(), lateTimer)
 		warnings = slices.DeleteFunc(warnings, isOfLateTicket)
+		warnings = slices.DeleteFunc(warnings, isOfBatchWithLostWorker)
 		for _, x := range again {
 			warnings = slices.DeleteFunc(warnings, x.isWarnedOfLateSignal)
 		}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"time"
 
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
@@ -127,10 +128,15 @@ func (f *fleet) beside(c *ringcoretest.Cluster, r *rand.Rand, event func()) {
 	case 1:
 		f.during(disturbance{worker: name}, end, event, w.Restart)
 	case 2:
-		f.during(disturbance{worker: name}, w.Isolate, event, c.Heal)
+		f.during(disturbance{worker: name, breaksLinks: true}, w.Isolate, event, c.Heal)
 	default:
 		event()
 	}
+}
+
+// isOfBatchWithLostWorker reports whether a warning is about a batch that the loss of a worker has kept failing for a minute.
+func isOfBatchWithLostWorker(warning string) bool {
+	return strings.Contains(warning, "has had only failures") && strings.Contains(warning, "has not reported for")
 }
 
 // failBriefly is a fault of the nodes that ends well before a worker gives up.
