@@ -32,6 +32,9 @@ type ActivityView struct {
 	Silent    []string         `json:"silent"`     // members that are down, too old or did not report
 
 	Pause *PauseView `json:"pause,omitempty"` // if its deferred calls are paused
+
+	Workers  []WorkerView   `json:"workers,omitempty"`  // by name
+	Unserved []UnservedView `json:"unserved,omitempty"` // by task and queue
 }
 
 // MethodActivity describes the calls of a method by clients in the last minute, over all protocols.
@@ -87,11 +90,13 @@ type DeferredCall struct {
 	Tries    int             `json:"tries"`              // that have failed
 	Error    string          `json:"error,omitempty"`    // of the last one
 
+	Queue    string `json:"queue,omitempty"`     // of a task that only the workers with this queue take
 	WaitsFor string `json:"waits_for,omitempty"` // the Limit that holds a task back, in words
 
 	// These describe the running try of a task. They are absent if its node does not answer, or is too old to.
 
-	Node         string    `json:"node,omitempty"`         // the member on which a try of the task runs
+	Node         string    `json:"node,omitempty"`         // the member on which a try of the task runs, or which follows it for a worker
+	Worker       string    `json:"worker,omitempty"`       // the worker on which it runs, if the task is remote
 	RunningSince time.Time `json:"running_since,omitzero"` // when that try began
 	LastBeat     time.Time `json:"last_beat,omitzero"`     // when it last called typed.Beat
 	Note         string    `json:"note,omitempty"`         // what it passed to that call; at most 200 bytes
@@ -99,13 +104,17 @@ type DeferredCall struct {
 
 // Progress says in words where the call runs, and what it has last reported. It is empty unless the call is a running task.
 func (c *DeferredCall) Progress() string {
-	switch {
-	case c.Node == "":
+	if c.Node == "" {
 		return ""
-	case c.Note == "":
-		return "runs on " + c.Node
 	}
-	return "runs on " + c.Node + ": " + c.Note
+	where := "runs on " + c.Node
+	if c.Worker != "" {
+		where = "runs on worker " + c.Worker
+	}
+	if c.Note == "" {
+		return where
+	}
+	return where + ": " + c.Note
 }
 
 // UnparkRequest names parked calls.
@@ -122,7 +131,7 @@ type Unparked struct {
 
 func (a *api) activityRoutes() []route {
 	return []route{
-		{"GET", "/v1/activity/{service}", "rates, errors and latency by method; counts of timers, messages, tasks and parked calls", answer(a.getActivity)},
+		{"GET", "/v1/activity/{service}", "rates, errors and latency by method; counts of timers, messages, tasks and parked calls; workers", answer(a.getActivity)},
 		{"GET", "/v1/state/{service}", "?key=K: what a key of an exact service stores: its state, and the first entries of its maps", answer(a.getState)},
 		{"GET", "/v1/pending/{service}", "?key=K: the timers, messages and tasks that have yet to run", a.getDeferred(false)},
 		{"GET", "/v1/parked/{service}", "the calls that have failed for good, with their errors", a.getDeferred(true)},

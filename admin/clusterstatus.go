@@ -48,6 +48,8 @@ type StatusView struct {
 
 	Handlers []HandlerView `json:"handlers,omitempty"` // that hang, were abandoned, have ended a process, or overload a partition
 
+	Workers map[string]int `json:"workers,omitempty"` // those seen in the last minute, by service; 0 if tasks wait for one and there is none
+
 	Clock *ClockView `json:"clock,omitempty"` // older nodes leave it out
 
 	Cuts   []CutView    `json:"cuts,omitempty"`   // links that work in one direction only

@@ -51,7 +51,7 @@ type findingsReporter interface {
 // findingsTimeout is how long a scrape waits for the other members. One that is silent for longer becomes a finding.
 const findingsTimeout = 3 * time.Second
 
-// findings counts the findings of the cluster's status. Texts are left out, since any user may read metrics.
+// findings counts the findings and the workers of the cluster's status. Texts are left out, since any user may read metrics.
 func (m *metrics) findings() (all []Metric) {
 	if m.reporter == nil || !m.reporter.ReportsFindings() {
 		return nil
@@ -70,6 +70,10 @@ func (m *metrics) findings() (all []Metric) {
 	for f, n := range counts {
 		labels := map[string]string{"kind": f.Kind, "severity": f.Severity, "subject": f.Subject}
 		all = append(all, Metric{Name: "findings", Help: "Findings in the status of the whole cluster.", Labels: labels, Value: n})
+	}
+	for service, n := range s.Workers {
+		labels := map[string]string{"service": service}
+		all = append(all, Metric{Name: "workers", Help: "Workers that have called any node in the last minute.", Labels: labels, Value: float64(n)})
 	}
 	return all
 }

@@ -236,7 +236,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The queue of the {{ $labels.kind }} {{ $labels.method }} of service {{ $labels.service }} grows"
-          description: Calls arrive faster than they finish. Start less work, raise the task's AtOnce, or add nodes.
+          description: Calls arrive faster than they finish. Start less work, raise the task's AtOnce, or add nodes. For a remote task, add workers.
       - alert: RingcoreBacklogHalfFull
         expr: max by (job, service) (label_replace(max_over_time(ringcore_deferred_backlog_ratio[1m]), "service", "$1", "exported_service", "(.+)")) >= 0.5
         labels: {severity: warning}

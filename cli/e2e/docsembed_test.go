@@ -19,6 +19,10 @@ func TestDocLeadingQuotesItsExamples(t *testing.T) {
 	wantListingsFrom(t, "scraper,ingester", filepath.Join("docs", "services", "leading.md"))
 }
 
+func TestDocWorkersQuotesItsExample(t *testing.T) {
+	wantListingsFrom(t, "workers,workers/worker,workers/internal/tasks", filepath.Join("docs", "services", "workers.md"))
+}
+
 // wantListingsFrom checks that each listing of a page is a part of the examples in some folders, up to indentation and "// ...".
 func wantListingsFrom(t *testing.T, folders, page string) {
 	t.Helper()

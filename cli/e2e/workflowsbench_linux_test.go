@@ -32,12 +32,24 @@ func TestWorkflowsBench(t *testing.T) {
 	testenv.Bench(t, "workflows")
 	t.Setenv(lots.FlowsEnv, "1")
 	rows := map[string]struct {
-		nodes int
-		run   func(*lotsCluster)
-	}{"dbos": {3, benchDBOS}, "one-node": {1, benchOneNode}, "long": {3, benchLongRun}, "restate": {3, benchRestate}, "waiting": {3, benchWaiting}}
-	program := testenv.Program(t, "lots", "make bench NAME=workflows")
+		program string
+		nodes   int
+		run     func(*lotsCluster)
+	}{
+		"dbos":           {"lots", 3, benchDBOS},
+		"one-node":       {"lots", 1, benchOneNode},
+		"long":           {"lots", 3, benchLongRun},
+		"restate":        {"lots", 3, benchRestate},
+		"waiting":        {"lots", 3, benchWaiting},
+		"worker":         {"remote", 3, benchWorker},
+		"worker-restate": {"remote", 3, benchWorkerAgainstRestate},
+		"worker-start":   {"remote", 3, benchWorkerStart},
+		"idle-workers":   {"remote", 3, benchIdleWorkers},
+	}
 	for _, name := range chosenRows(t, rows) {
-		t.Run(name, func(t *testing.T) { rows[name].run(startLotsNodes(t, program, "", rows[name].nodes)) })
+		row := rows[name]
+		program := testenv.Program(t, row.program, "make bench NAME=workflows")
+		t.Run(name, func(t *testing.T) { row.run(startLotsNodes(t, program, "", row.nodes)) })
 	}
 }
 

@@ -112,7 +112,7 @@ job-scale() { ## commits, frames and bytes of a put, a message and a run on 3, 1
 	tests TestScaleBench ./tests/cost
 }
 
-job-workflows() { ## workflows against DBOS and Restate; needs Linux, root, PostgreSQL and npm; ONLY=dbos,one-node,long,restate,waiting ROUNDS=11
+job-workflows() { ## workflows against DBOS and Restate; needs Linux, root, PostgreSQL and npm; ONLY=dbos,one-node,long,restate,waiting,worker,worker-restate,worker-start,idle-workers ROUNDS=11 LENGTH=1m of idling
 	local folder installed=${XDG_CACHE_HOME:-$HOME/.cache}/ringcore-ci/restate
 	if [[ ${ONLY:-restate} = *restate* && ! -d $installed/node_modules ]]; then
 		mkdir -p "$installed"
@@ -123,6 +123,7 @@ job-workflows() { ## workflows against DBOS and Restate; needs Linux, root, Post
 	done
 	GOWORK=off "$GO" build -C tools/bench/rivals -o "$RINGCORE_TEST_PROGRAMS/rivals"
 	build-lots
+	"$GO" build -o "$RINGCORE_TEST_PROGRAMS/remote" ./tools/bench/remote
 	RINGCORE_TEST_ROUNDS=${ROUNDS:-11} isolated -test.run '^TestWorkflowsBench$'
 }
 

@@ -29,7 +29,7 @@ else
 	echo "SKIP the console's accessibility: npm cannot install axe-core"
 fi
 
-tests='^Test(Console(Drains.*|Login|Mounted.*|Service|Key|Limits|LongTask|Runs|Schedule|Warnings|Workflow.*)?|ChatPage)$'
+tests='^Test(Console(Drains.*|Login|Mounted.*|Service|Key|Limits|LongTask|Runs|Schedule|Warnings|Workers|Workflow.*)?|ChatPage)$'
 [ -z "${SHOTS:-}" ] || tests='^TestScreenshots$'
 # shellcheck disable=SC2086 # TESTFLAGS is a list
 RINGCORE_TEST_PROGRAMS=$programs RINGCORE_TEST_UPDATE=${SHOTS:-} CGO_ENABLED=0 \

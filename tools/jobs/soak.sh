@@ -153,6 +153,12 @@ job-deploys() { ## real processes: no task runs twice through rolling restarts, 
 	tests TestSoakDeploys ./cli/e2e
 }
 
+job-workers() { ## real processes behind nginx: workers' tries start once through a rolling deploy; then workers stop, are killed and run out of memory; needs Linux; LENGTH=1m of a try
+	export PATH=$PATH:/usr/sbin
+	command -v nginx >/dev/null || { echo "install nginx: the workers reach the nodes through it" >&2 && exit 1; }
+	tests TestWorkersBehindNginx ./tests/proxied
+}
+
 job-forever() { ## the manual's programs wait out outages of 15 minutes and three days; then real processes, for LENGTH=15m; needs Linux
 	tools/forever/build.sh "$work/forever"
 	"$work/forever" -test.v -test.run Simulated

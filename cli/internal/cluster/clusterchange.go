@@ -177,6 +177,7 @@ func number(what, s string) (int, error) {
 func (a *app) serviceCommand() *cobra.Command {
 	return base.Group("service", "List, describe and remove services, change their settings, steer their deferred calls",
 		a.serviceList(), a.serviceDescribe(), a.serviceSet(), a.serviceRemove(), a.serviceCheck(), a.serviceMigrate(), a.servicePurge(),
+		a.serviceWorkers(),
 		a.serviceCalls("pending", "List the timers, messages and tasks that have yet to run"),
 		a.serviceCalls("parked", "List the parked (dead-lettered) timers, messages and tasks, with their errors"),
 		a.servicePause(), a.serviceResume(), a.servicePark(),

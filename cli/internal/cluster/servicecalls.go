@@ -135,6 +135,9 @@ func (a *app) printCalls(service string, view *admin.DeferredView) error {
 		if c.WaitsFor != "" {
 			c.Error = strings.TrimSpace("(waits for " + c.WaitsFor + ") " + c.Error)
 		}
+		if c.Queue != "" {
+			c.Method += " (queue " + base.Printable(c.Queue, "") + ")"
+		}
 		if c.Node != "" {
 			c.Error = strings.TrimSpace("(" + c.Progress() + ") " + c.Error)
 		}

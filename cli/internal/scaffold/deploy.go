@@ -7,7 +7,7 @@ import (
 )
 
 // A package can embed only what is below it, so template/deploy has copies.
-//go:generate sh -c "cp ../../../deploy/compose.yaml ../../../deploy/kubernetes*.yaml template/deploy"
+//go:generate sh -c "ls template/deploy | xargs -I NAME cp ../../../deploy/NAME template/deploy"
 
 var separators = regexp.MustCompile(`[_-]+`)
 

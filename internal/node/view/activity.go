@@ -75,6 +75,8 @@ type activityReport struct {
 	Deferred host.DeferredStatus `json:"deferred"`
 
 	PausedAtStart bool `json:"paused_at_start,omitempty"`
+
+	Remote remoteReport `json:"remote,omitzero"`
 }
 
 type methodReport struct {
@@ -88,6 +90,7 @@ func (c *Cluster) ownActivity(service string) activityReport {
 	now := readMethods(c.Router)
 	report := activityReport{Seconds: max(now.at.Sub(before.at).Seconds(), 1)}
 	report.PausedAtStart = slices.Contains(c.PausedAtStart(), service)
+	report.Remote = c.ownRemote().ofService(service)
 	for id, counts := range now.counts {
 		if id.Service != service {
 			continue
@@ -122,7 +125,9 @@ func (v *View) Activity(ctx context.Context, service string) (view admin.Activit
 	reports, view.Silent = AskMembers[activityReport](ctx, v.Report, c, members, Question{What: "activity", Service: service})
 	sums := make(map[methodID]*methodSum)
 	var startedPaused []string
+	var remote remoteReport
 	for name, r := range reports {
+		remote.add(r.Remote)
 		if r.PausedAtStart {
 			startedPaused = append(startedPaused, name)
 		}
@@ -141,6 +146,9 @@ func (v *View) Activity(ctx context.Context, service string) (view admin.Activit
 			sums[m.methodID].add(&m.methodCounts, r.Seconds)
 		}
 	}
+	now := c.Clocks.Now().UTC()
+	view.Workers = remote.workerViews(now)
+	view.Unserved = remote.unservedViews(now)
 	if pause := c.Pause(service, startedPaused); pause.Paused {
 		view.Pause = &pause
 	}

@@ -198,6 +198,7 @@ func (c *Cluster) DescribeCall(service string, call *host.DeferredCall) admin.De
 	shown := admin.DeferredCall{
 		ID: call.ID, Kind: call.Kind, Service: service, Key: string(call.Key), Name: call.Name, Time: call.Time.UTC(), Tries: call.Tries, Error: call.Error,
 	}
+	shown.Queue = call.Queue()
 	if shown.Time.After(lastTime) {
 		shown.Time = lastTime
 	}

@@ -23,6 +23,7 @@ func (c *Cluster) workMetrics() (all []admin.Metric) {
 		m.Labels = map[string]string{"service": svc.Name}
 		all = append(all, m)
 	}
+	all = append(all, c.ownRemote().metrics()...)
 	return append(all, runMetrics(c.Tally.Runs())...)
 }
 

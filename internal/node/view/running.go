@@ -40,6 +40,7 @@ func (v *View) addProgress(ctx context.Context, c *Cluster, service string, list
 
 func (call *listedCall) showRunning(node string, progress tries.Progress, now time.Time) {
 	call.Node = node
+	call.Worker = progress.Worker
 	call.RunningSince = now.Add(-progress.Age)
 	call.Note = progress.Note
 	call.LastBeat = time.Time{}

@@ -14,6 +14,7 @@ import (
 	"github.com/ringcore/ringcore/internal/services/contain"
 	"github.com/ringcore/ringcore/internal/services/statebucket"
 	"github.com/ringcore/ringcore/internal/services/tally"
+	"github.com/ringcore/ringcore/internal/services/work"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host"
 )
@@ -40,6 +41,7 @@ type nodeStatus struct {
 	Shares        []contain.Share          `json:"shares,omitempty"`     // of the places of limited tasks
 	Tasks         int                      `json:"tasks,omitempty"`      // that run
 	Work          tally.Report             `json:"work,omitzero"`
+	Remote        remoteReport             `json:"remote,omitzero"`
 	Schedules     declaredSchedules        `json:"schedules,omitempty"`
 
 	Fork *admin.ForkView `json:"fork,omitempty"`
@@ -64,6 +66,7 @@ func (v *View) ownStatus(c *Cluster) nodeStatus {
 	s.Shares = c.Handlers.Shares()
 	s.Overloaded = c.Vnodes.Overloaded()
 	s.Work = c.Tally.Report()
+	s.Remote = c.ownRemote()
 	s.Schedules = c.ownSchedules()
 	s.Tasks = c.Tries.Running()
 	s.OnlyFrom, s.OnlyTo = c.Live.OneWay()
@@ -118,12 +121,15 @@ func (v *View) Status(ctx context.Context) (admin.StatusView, error) {
 	}
 	s.Live = all.availability(waits)
 	all.addDeferred(&s)
+	remote := sumRemote(nodes)
+	s.Workers = remote.workerCounts()
 	s.Warn(byText(
 		warningsOf("leader_zones", wholeCluster, leaderzones.Warnings(st, nil, s.LeaderZones)),
 		serviceWarnings(nodes),
 		parkedWarnings(nodes),
 		pauseWarnings(s.Paused),
 		workWarnings(nodes, s.Paused),
+		remote.warnings(s.Paused, c.Capability(work.Capability) > 0),
 		scheduleWatcher{c.Router.Query}.warnings(ctx, nodes),
 		warningsOf("tombstones", wholeCluster, c.collection().warnings()),
 		all.nodeWarnings(),

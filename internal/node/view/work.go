@@ -42,8 +42,7 @@ func workWarnings(nodes map[ring.NodeID]nodeStatus, paused []admin.PauseView) (w
 		if m.Failing > 0 {
 			warnings = append(warnings, warningOf("failing", id.Service, failingWarning(id, &m)))
 		}
-		isPaused := slices.ContainsFunc(paused, func(p admin.PauseView) bool { return p.Service == id.Service })
-		if m.Growth > 0 && m.Oldest > longWait && !isPaused {
+		if m.Growth > 0 && m.Oldest > longWait && !isPaused(paused, id.Service) {
 			warnings = append(warnings, warningOf("queue", id.Service, queueWarning(id, &m)))
 		}
 	}
@@ -61,6 +60,10 @@ func workWarnings(nodes map[ring.NodeID]nodeStatus, paused []admin.PauseView) (w
 	return warnings
 }
 
+func isPaused(paused []admin.PauseView, service string) bool {
+	return slices.ContainsFunc(paused, func(p admin.PauseView) bool { return p.Service == service })
+}
+
 func kindAndName(id tally.MethodID) string { return strings.TrimSpace(id.Kind + " " + id.Name) }
 
 func failingWarning(id tally.MethodID, m *tally.MethodReport) string {
@@ -76,7 +79,7 @@ func failingWarning(id tally.MethodID, m *tally.MethodReport) string {
 func queueWarning(id tally.MethodID, m *tally.MethodReport) string {
 	advice := "Start less work, make the handler faster, or add nodes"
 	if id.Kind == "task" {
-		advice = "Start less work, raise the task's AtOnce, or add nodes"
+		advice = "Start less work, raise the task's AtOnce, or add nodes. For a remote task, add workers"
 	}
 	return fmt.Sprintf("service %s: the queue of the %s grows: %d calls wait, the oldest for %v. %s", id.Service, kindAndName(id), m.Waiting, m.Oldest.Round(time.Second), advice)
 }

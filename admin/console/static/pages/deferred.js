@@ -14,7 +14,9 @@ export const callsSource = (state, service, key, limit = 50) => ({
 
 /** runningTry says where a task's try runs, and what it has last reported. label names the try. */
 export function runningTry(call, label = "runs") {
-  return h("small", { class: "running" }, label + " on ", h("a", { href: nodeLink(call.node), title: "since " + dateTime(call.running_since) }, call.node),
+  const title = "since " + dateTime(call.running_since);
+  const where = call.worker ? h("span", { title }, "worker " + call.worker) : h("a", { href: nodeLink(call.node), title }, call.node);
+  return h("small", { class: "running" }, label + " on ", where,
     call.note && [": ", h("b", null, call.note)],
     call.last_beat && h("span", { class: "muted", title: dateTime(call.last_beat) }, ` (last beat at ${time(call.last_beat)})`)); // a listing may be old
 }
@@ -25,7 +27,7 @@ export function callTable(label, service, view, { short, actions } = {}) {
   const key = (c) => h(c.encoding ? "span" : "a", { class: "mono", href: !c.encoding && link("service", { name: c.service, key: c.key }) }, keyLabel(c));
   const row = (c) => ({ key: c.id, cells: [
     h("span", { class: "call", title: c.id }, h("code", null, c.service !== service && c.service + ".", c.method, c.args !== undefined && " " + JSON.stringify(c.args).slice(0, 80)),
-      h("small", { class: "muted" }, c.kind, c.name && " " + c.name)),
+      h("small", { class: "muted" }, c.kind, c.name && " " + c.name, c.queue && ", queue " + c.queue)),
     !short && key(c),
     h("span", { class: c.node || c.waits_for ? "call" : null },
       dueTime(c.time), c.node && runningTry(c), c.waits_for && h("small", { class: "muted" }, "waits for " + c.waits_for)),

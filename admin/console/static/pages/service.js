@@ -11,6 +11,7 @@ import { countsSource, hasWorkflows, stateTiles } from "../workflows.js";
 import { callsSource, callTable, parked, parkedOfKey, paused, pending } from "./deferred.js";
 import { schedules, schedulesSource, scheduleWarnings } from "./schedules.js";
 import { stored, storedSource } from "./stored.js";
+import { workers } from "./workers.js";
 
 const maxShown = 32_000; // bytes of a reply
 
@@ -62,7 +63,7 @@ export default {
   view: (app) => loaded(app, "api", "The service", (api) => [
     loaded(app, "activity", "Its activity", (a) => [
       a.silent.length > 0 && notice("warn", `No figures from ${listed(a.silent)}.`), a.pause && paused(a.pause),
-      hasWorkflows(api) && runs(app, api.name), figures(a), a.parked > 0 && parked(app, api.name),
+      hasWorkflows(api) && runs(app, api.name), figures(a), a.parked > 0 && parked(app, api.name), workers(app, a),
     ]),
     h("div", { key: "forms", class: "halves" }, lookUp(app, api), caller(app, api)),
     app.params.get("key") && [parkedOfKey.view(app, api.name), stored(app)],

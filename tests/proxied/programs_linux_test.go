@@ -1,0 +1,136 @@
+package proxied
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/cli"
+	"github.com/ringcore/ringcore/client"
+	"github.com/ringcore/ringcore/typed"
+	"github.com/ringcore/ringcore/worker"
+	"github.com/ringcore/ringcore/workflow"
+)
+
+// job says what a run's task does. Each try first appends the job's name to the file "starts".
+type job struct {
+	Name    string
+	Queue   string  // of the Go worker that is to run it; the Python worker runs it if empty
+	Seconds float64 // that it takes at least
+	Until   string  // a file for which it then waits
+	Hog     bool    // its first try uses up the worker's memory instead of ending
+}
+
+var (
+	runJob   = workflow.Workflow[job, string]{Service: "jobs", Name: "run"}
+	inGo     = typed.Task[job, string]{Service: "jobs", Name: "go", Timeout: 10 * time.Minute}
+	inPython = typed.Task[job, string]{Service: "jobs", Name: "python", Timeout: 10 * time.Minute}
+)
+
+const childEnv = "RINGCORE_TEST_CHILD"
+
+func TestMain(m *testing.M) {
+	switch os.Getenv(childEnv) {
+	case "ringcore":
+		service := workflow.Service("jobs", runJob.By(onRun), inGo.Remote(), inPython.Remote())
+		cli.Main(ringcore.Config{Services: []ringcore.Service{service}, Partitions: 8, WithoutKV: true})
+	case "worker":
+		if err := work(os.Args[1], os.Args[2]); err != nil {
+			log.Fatal(err)
+		}
+	default:
+		m.Run()
+	}
+}
+
+func onRun(w *workflow.Run, j job) (string, error) {
+	if j.Queue == "" {
+		return workflow.Do(w, inPython, j).Wait()
+	}
+	return workflow.Do(w, inGo.Queue(j.Queue), j).Wait()
+}
+
+// grace is how long a Go worker's tries may go on after SIGTERM.
+const grace = 5 * time.Second
+
+// work is a Go worker. It trusts the cluster's authority, and has no certificate of its own.
+func work(endpoint, queue string) error {
+	secure, err := client.LoadTLS("trust")
+	if err != nil {
+		return err
+	}
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
+	defer stop()
+	return worker.Run(ctx, worker.Config{
+		Endpoints: []string{endpoint}, TLS: secure, Token: os.Getenv("RINGCORE_TOKEN"),
+		Name: "go-" + queue, Queues: []string{queue}, Slots: 4, Grace: grace,
+	}, inGo.By(doJob))
+}
+
+func doJob(ctx context.Context, run typed.Run, j job) (string, error) {
+	starts, err := os.OpenFile("starts", os.O_APPEND|os.O_WRONLY, 0)
+	if err != nil {
+		return "", err
+	}
+	_, err = fmt.Fprintln(starts, j.Name)
+	if err := errors.Join(err, starts.Close()); err != nil {
+		return "", err
+	}
+	for began := time.Now(); time.Since(began).Seconds() < j.Seconds || !exists(j.Until); {
+		typed.Beat(ctx, fmt.Sprintf("%.0f s done", time.Since(began).Seconds()))
+		select {
+		case <-ctx.Done():
+			return "", ctx.Err()
+		case <-time.After(100 * time.Millisecond):
+		}
+	}
+	if j.Hog && run.Attempt == 1 {
+		return "", useUpMemory()
+	}
+	return j.Name, nil
+}
+
+func exists(file string) bool {
+	_, err := os.Stat(filepath.Clean(file))
+	return err == nil
+}
+
+// useUpMemory limits this process to 256 MiB, and asks for more. It returns only if that does not end the process.
+func useUpMemory() error {
+	const limit = 256 << 20
+	if err := syscall.Setrlimit(syscall.RLIMIT_DATA, &syscall.Rlimit{Cur: limit, Max: limit}); err != nil {
+		return err
+	}
+	var held []string
+	for range 2 * limit >> 20 {
+		held = append(held, strings.Repeat("x", 1<<20))
+	}
+	runtime.KeepAlive(held)
+	return errors.New("the limit on memory has no effect")
+}
+
+// pythonWorker gives the example's worker the same function.
+const pythonWorker = `
+import os, sys, time, worker
+
+def do_job(job, cancelled):
+    with open("starts", "a") as starts:
+        print(job["Name"], file=starts)
+    end = time.monotonic() + job["Seconds"]
+    while time.monotonic() < end or not os.path.exists(job["Until"]):
+        if cancelled.wait(0.1):
+            raise InterruptedError()
+    return job["Name"]
+
+worker.serve(sys.argv[1], "jobs", {"python": do_job})
+`
