@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 
 	"github.com/ringcore/ringcore/internal/services/header"
@@ -44,9 +45,20 @@ type (
 	taskFunc func(ctx context.Context, run Run, e header.Envelope, args []byte) (then []byte, err error)
 )
 
+// noteIfPlain sets plainAmong in the methods of a Service.
+func (m Methods) noteIfPlain() {
+	among := len(m)
+	if slices.ContainsFunc(m, func(f Method) bool { return f.around != nil }) {
+		among = 0
+	}
+	for i := range m {
+		m[i].plainAmong = among
+	}
+}
+
 // withArounds returns the task f, wrapped in the Arounds of m.
 func (m Methods) withArounds(f *Method) *Method {
-	if f.noArounds {
+	if f.plainAmong == len(m) { // else m has an Around, or is not the list that Service has made
 		return f
 	}
 	for i := len(m) - 1; i >= 0; i-- {

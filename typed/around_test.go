@@ -56,6 +56,16 @@ func TestAroundsNestInTheirOrder(t *testing.T) {
 	}
 }
 
+func TestAroundThatIsAppendedToAServiceRuns(t *testing.T) {
+	task := printing.By(func(context.Context, typed.Run, int) (string, error) { return "printed", nil })
+	errRefused := errors.New("refused")
+	methods := append(methodsOf(shop(task)), around(func(context.Context, next) error { return errRefused }))
+	body := must(typed.Command[int, bool]{Name: printing.Name}.Call("", 1)).Body
+	if _, err := methods.RunTask(t.Context(), typed.Run{Key: "k"}, body); !errors.Is(err, errRefused) {
+		t.Errorf("got %v, want the error of the Around", err)
+	}
+}
+
 func TestAroundCannotMakeUpASuccess(t *testing.T) {
 	errJam := errors.New("paper jam")
 	errOwn := errors.New("own error")

@@ -21,7 +21,7 @@ type Method struct {
 	kind, name string
 	service    string   // that of its declaration
 	listedIn   string   // set by Service
-	noArounds  bool     // set by Service if that lists no Around, so that no try need look for one
+	plainAmong int      // the number of methods of a Service without an Around, so that no try need look for one; else 0
 	state      *storing // of the key, if it is known
 	index      *indexer // of the query that reads an Index
 	takes      parameter

@@ -15,12 +15,11 @@ import (
 // different Service, or if a task's Then or Else command is not among the methods.
 func Service(name string, methods ...Method) ringcore.Service {
 	all := Methods(slices.Clone(methods))
-	hasAround := slices.ContainsFunc(all, func(m Method) bool { return m.around != nil })
 	for i := range all {
 		all[i].listedIn = name
-		all[i].noArounds = !hasAround
 	}
 	all = all.withIndexes()
+	all.noteIfPlain()
 	return ringcore.Service{Name: name, New: func(ringcore.Partition) ringcore.Vnode { return all }}
 }
 
