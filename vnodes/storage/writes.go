@@ -106,20 +106,19 @@ func CutWrite(b []byte, w *Write) ([]byte, error) {
 	if !ok || len(key) == 0 || len(b) < 1+wire.StampSize {
 		return nil, wire.ErrBody
 	}
-	stamp, err := wire.ParseStamp(b[1:])
-	if err != nil {
-		return nil, err
-	}
-	flags := vnodes.RecordFlags(b[0])
-	value, b, ok := wire.CutBytes(b[1+wire.StampSize:])
+	value, rest, ok := wire.CutBytes(b[1+wire.StampSize:])
 	if !ok {
 		return nil, wire.ErrBody
 	}
 	if len(value) == 0 {
 		value = nil
 	}
-	*w = Write{Key: key, Record: vnodes.Record{Stamp: stamp, Flags: flags, Value: value}}
-	return b, nil
+	*w = Write{} // and then its fields, which is cheaper than a copy of a whole one
+	w.Key = key
+	w.Record.Flags = vnodes.RecordFlags(b[0])
+	w.Record.Stamp, _ = wire.ParseStamp(b[1:]) // it is long enough
+	w.Record.Value = value
+	return rest, nil
 }
 
 // Write is one record under its key: the unit of effects, handoff and hints.

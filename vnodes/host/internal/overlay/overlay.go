@@ -23,9 +23,14 @@ type LoggedWrite struct {
 	hash    uint64 // of the key
 }
 
-func (l *LoggedWrite) decode() (w storage.Write) {
-	_, _ = storage.CutWrite(l.encoded, &w) // Add has checked it
-	return w
+func (l *LoggedWrite) decode(into *storage.Write) {
+	_, _ = storage.CutWrite(l.encoded, into) // Add has checked it
+}
+
+func (l *LoggedWrite) record() vnodes.Record {
+	var w storage.Write
+	l.decode(&w)
+	return w.Record
 }
 
 // Key returns the key that l writes.
@@ -67,7 +72,7 @@ func (o Overlay) Find(key []byte) (vnodes.Record, bool) {
 	}
 	for i, hash := len(o)-1, maphash.Bytes(seed, key); i >= 0; i-- {
 		if o[i].hash == hash && bytes.Equal(o[i].Key(), key) {
-			return o[i].decode().Record, true
+			return o[i].record(), true
 		}
 	}
 	return vnodes.Record{}, false
@@ -90,7 +95,8 @@ func (o Overlay) AppendWrites(to []storage.Write) []storage.Write {
 	for i := range o {
 		l := &o[last[o[i].hash%uint64(len(last))]]
 		if l == &o[i] || l.hash != o[i].hash || !bytes.Equal(l.Key(), o[i].Key()) {
-			to = append(to, o[i].decode())
+			to = append(to, storage.Write{})
+			o[i].decode(&to[len(to)-1])
 		}
 	}
 	return to

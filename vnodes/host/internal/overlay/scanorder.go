@@ -126,7 +126,7 @@ func (o *scanOrder) key(i int) []byte {
 func (o *scanOrder) record(i int) vnodes.Record {
 	at := o.sorted[i].position
 	if at < len(o.logged) {
-		return o.logged[at].decode().Record
+		return o.logged[at].record()
 	}
 	return o.later[at-len(o.logged)].Record
 }

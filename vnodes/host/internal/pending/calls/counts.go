@@ -155,6 +155,10 @@ func (store Store) change(fn func(*state)) {
 func (store Store) save(s state) {
 	value := make([]byte, 0, 64)
 	for _, n := range s.numbers() {
+		if *n == 0 { // most are
+			value = append(value, 0)
+			continue
+		}
 		value = binary.AppendVarint(value, *n)
 	}
 	if len(s.groups) > 0 {
