@@ -46,7 +46,7 @@ const (
 //     which costs the task a try, and restarts a second later.
 //   - Two subtests for each other step. The node that runs the step is killed just before the step commits in the
 //     first, and just after it commits in the second. The node restarts a second later. In these subtests, every task
-//     also runs twice, unless it has AtMostOnce. The try of such a task may be cut short with its node.
+//     also runs twice, unless it has AtMostOnce. Such a task may fail with typed.ErrMayHaveRun when its node is killed.
 //
 // CrashAtEachStep also checks that workflows are deterministic. Each time that a workflow run makes progress, its
 // function is replayed against its history. If a run becomes held (suspended), as it does when a replay differs, the
@@ -61,11 +61,10 @@ const (
 // memory at every wait, even in a short run. The second time, it never stays in memory and is always replayed, as on a
 // node that is short of memory.
 //
-// Because the scenario runs many times, it must begin by resetting its fakes. It must then start its workers, if it has any, make its
-// calls through
-// [Cluster.Client] with t.Context(), wait for the outcome, and check it. It should not stop any node itself. If a
-// service has only one replica, the scenario must expect that a command may fail with ringcore.ErrMaybe (outcome
-// unknown). A scenario may have at most 500 steps.
+// Because the scenario runs many times, it must begin by resetting its fakes. It must then start its workers, if it
+// has any, make its calls through [Cluster.Client] with t.Context(), wait for the outcome, and check it. It should not
+// stop any node itself. If a service has only one replica, the scenario must expect that a command may fail with
+// ringcore.ErrMaybe (outcome unknown). A scenario may have at most 500 steps.
 //
 // All nodes run in the test's process, so a simulated kill does not reset package-level variables as a real crash
 // would. If a handler wrongly keeps state in such a variable, the test therefore does not see that state get lost. It

@@ -19,8 +19,8 @@ type Worker struct {
 // cfg may be empty. The Name then is w1, w2 and so on, and without Endpoints the worker reaches whichever nodes are
 // running. HTTPClient is ignored, since the worker must use the simulated network.
 //
-// [Cluster.RandomFaults] and [CrashAtEachStep] strike workers too. [Cluster.Skip] waits for their tries, as for those on
-// nodes, and leaps over tasks that no worker serves.
+// [Cluster.RandomFaults] and [CrashAtEachStep] inject faults into workers too. [Cluster.Skip] waits for their tries, as for
+// those on nodes, but not for tasks that no worker asks for.
 func (c *Cluster) Worker(cfg worker.Config, methods ...typed.Method) *Worker {
 	c.t.Helper()
 	return &Worker{inner: simworker.Start(c.machines("Worker"), cfg, methods...)}

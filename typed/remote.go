@@ -23,7 +23,7 @@ import (
 //
 // Commands and workflows start the task as they start any other, and its options are those of this declaration. A try
 // goes on while the nodes are restarted or the partition gets another leader. If its worker dies, the try fails after 30
-// seconds, and counts against Retry. While no worker asks for the task, it waits, and that costs no tries.
+// seconds, and counts against Retry. While no worker asks for the task, it waits, which uses up no tries.
 //
 // The service's Arounds do not wrap a remote task. Pass them to worker.Run.
 func (t Task[A, R]) Remote() Method {
@@ -65,7 +65,7 @@ func checkQueue(tx *ringcore.Tx, name string) error {
 	return nil
 }
 
-// taskHalves is a task's function without the types of its arguments and its result, split where a network may lie.
+// taskHalves is a task's function, without its type parameters, split into the worker's part and the node's.
 type taskHalves interface {
 	// call runs the function on a worker.
 	call(ctx context.Context, run Run, args []byte) (taskcall.Value, error)
@@ -90,8 +90,8 @@ func (f *taskFunction[A, R]) call(ctx context.Context, run Run, body []byte) (ta
 	return value, nil
 }
 
-// encodeResult never fails, since the worker does not know whether anybody reads the result. What is wrong with it travels
-// instead, and finish judges that.
+// encodeResult never fails, since the worker does not know whether anybody reads the result. If the result does not encode
+// cleanly, it returns a damaged value that says why, and finish decides whether that fails the task.
 func (f *taskFunction[A, R]) encodeResult(result R) taskcall.Value {
 	value, lost := Encode(nil, nil, result, nil)
 	if f.Codec != nil && !readsBackAs(value, &result) {

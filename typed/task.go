@@ -132,7 +132,7 @@ type Retry txstate.TaskRetry
 
 // ErrMayHaveRun is the error of a task with AtMostOnce whose try was cut short. The function may have done all of its work,
 // a part of it, or none: ask the other system, or a person. errors.Is matches it in a workflow and in the callback of
-// [Task.Ask]. An Else finds it in Failure.MayHaveRun.
+// [Task.Ask]. In an Else, Failure.MayHaveRun is true.
 var ErrMayHaveRun = taskcall.ErrMayHaveRun
 
 // Forever is a value for Retry.For that makes a task retry without any limit, so that it outlasts any outage. Use it

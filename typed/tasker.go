@@ -39,7 +39,8 @@ func (m Methods) TaskPolicies() (all []taskcall.Policy) {
 }
 
 // policyOfMissing is for a task that this release lacks, and whose Retry is therefore unknown. A workflow's step or item
-// waits for a release that has it, as a held run does. Else a short rollback would undo the runs that wait out an outage.
+// waits for a release that has it, as a held run does. Otherwise a short rollback would fail and compensate the
+// runs that are retrying through an outage.
 func policyOfMissing(e header.Envelope) taskcall.Policy {
 	const stepPrefix = "workflow." // of the tags of package workflow
 	if e.Asked() && strings.HasPrefix(string(e.Name), stepPrefix) {

@@ -28,7 +28,7 @@ const (
 // client sends the requests of package work.
 type client struct {
 	http      *http.Client
-	owned     bool // http is not the caller's
+	owned     bool // the worker has made http itself, and closes it
 	endpoints []string
 	token     string
 }
@@ -67,7 +67,7 @@ func (c *client) close() {
 // cursor says which endpoint is asked next. Each poller and each try has its own.
 type cursor struct{ atomic.Uint32 }
 
-// refusalError is an answer with the status of an error.
+// refusalError is a response with an HTTP error status.
 type refusalError struct {
 	status   int
 	endpoint string

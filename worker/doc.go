@@ -13,8 +13,8 @@
 // typed.RetryAfter and the errors of typed.NewError. The task's options are those of the nodes' declaration.
 //
 // A try goes on while nodes are restarted, crash, or move its partition. Its context is cancelled if no node has answered
-// the worker for 20 seconds, so that it has stopped before the nodes give it up and start another. As on a node, a
-// function runs at least once, and may run more often, unless the task sets AtMostOnce.
+// the worker for 20 seconds (about 10 under a Limit.AtOnce), so that it stops before the nodes start another try. As on a
+// node, a function runs at least once, and may run more often, unless the task sets AtMostOnce.
 //
 // In a test, start a worker with ringcoretest.Cluster.Worker.
 package worker

@@ -20,7 +20,7 @@ const (
 	// The pause after a failed poll doubles from firstPause to longestPause.
 	firstPause   = 50 * time.Millisecond
 	longestPause = 2 * time.Second
-	// An outage is logged once it has lasted for quietTime, and then every logEvery. A node's restart is no news.
+	// An outage is logged once it has lasted for quietTime, and then every logEvery. So a node's restart logs nothing.
 	quietTime = 5 * time.Second
 	logEvery  = time.Minute
 )
@@ -37,7 +37,7 @@ type poller struct {
 	freed chan struct{} // busy has fallen
 
 	lost     []string // see work.Poll.Lost
-	accepted bool     // some poll has been
+	accepted bool     // a poll has succeeded
 	outage   outage
 }
 
@@ -54,7 +54,7 @@ func newPoller(w *worker, service string, tasks []string) *poller {
 	return p
 }
 
-// run polls until ctx ends. It fails only if the worker has never been accepted, and is unlikely to be.
+// run polls until ctx ends. It fails only if a poll is invalid or unauthorized before any has succeeded.
 func (p *poller) run(ctx context.Context) error {
 	defer p.disown()
 	for ctx.Err() == nil {
@@ -137,7 +137,7 @@ func (p *poller) poll(ctx context.Context, free int) error {
 	return nil
 }
 
-// disown tells the nodes of the poll that a stop has cut short, so that its tries start elsewhere at once.
+// disown reports the polls that the worker's stop has cut short as lost, so that their tries start elsewhere at once.
 func (p *poller) disown() {
 	if len(p.lost) == 0 {
 		return

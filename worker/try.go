@@ -45,7 +45,7 @@ type try struct {
 	cancel  context.CancelCauseFunc
 
 	pulse tries.Pulse
-	beats atomic.Uint64 // counts them
+	beats atomic.Uint64 // counts calls of Beat, and ends of commands
 
 	commanding chan struct{} // holds a value during a command
 	number     uint64        // of the last command
@@ -222,7 +222,7 @@ func (t *try) Logger() *slog.Logger {
 	return t.w.log.With("service", t.service, "key", t.Key, "method", t.Task)
 }
 
-// Postpone implements taskcall.Try. The node has waited before it has handed the try over.
+// Postpone implements taskcall.Try. It does nothing, because the node waits before it hands the try over.
 func (t *try) Postpone(time.Duration) {}
 
 // traced puts the span that the node has begun for the try into ctx.

@@ -29,10 +29,10 @@ const (
 
 // Config says how a worker reaches its cluster, and how much it takes on. Only Endpoints is required.
 type Config struct {
-	// Endpoints are the URLs of some nodes' HTTP API, or of a load balancer before them, such as "https://n1:8098". Any node
-	// will do for any task. After a failure, the worker turns to the next.
+	// Endpoints are the URLs of some nodes' HTTP API, or of a load balancer in front of them, such as "https://n1:7402". Any
+	// node can serve any task. After a failure, the worker turns to the next.
 	Endpoints []string
-	// Token is that of a user with the role worker. A secure cluster needs it, unless TLS has a client certificate.
+	// Token is the token of a user with the role worker. A secure cluster needs it, unless TLS has a client certificate.
 	Token string
 	// TLS is for https. If it is nil, the system's certificate authorities are trusted.
 	TLS *tls.Config
@@ -47,7 +47,8 @@ type Config struct {
 	// Queues lists the queues that the worker serves: see typed.Task.Queue. It also runs the tasks that name none.
 	Queues []string
 	// Grace is how long running tries may go on once the context of Run has ended; 25 seconds if zero, and none if negative.
-	// They are then cancelled, and start again on another worker. That does not count against their Retry.
+	// They are then cancelled, and start again on another worker. That does not count against their Retry. A task with
+	// AtMostOnce fails instead.
 	Grace time.Duration
 
 	Logger *slog.Logger    // slog.Default() if nil
@@ -56,12 +57,12 @@ type Config struct {
 
 // Run runs tasks until ctx ends. methods are the results of typed.Task.By, and of typed.Around.
 //
-// When ctx ends, Run takes no more tries, lets those that are running finish for Config.Grace, and returns nil. Functions
-// get the values of ctx, but not its end.
+// When ctx ends, Run takes no more tries, lets those that are running finish for Config.Grace, and returns nil. A task's
+// context has the values of ctx, but is not cancelled with it.
 //
 // Run waits out any outage of the cluster, and logs it. It returns an error for an invalid Config or method, or if the
-// cluster refuses the worker's credentials before it has ever accepted them. It also does if a function has not returned ten
-// seconds after it was cancelled at the stop.
+// cluster refuses the worker's credentials before it has ever accepted them. It also returns an error if a function
+// is still running ten seconds after Grace has ended.
 func Run(ctx context.Context, cfg Config, methods ...typed.Method) error {
 	w, err := newWorker(cfg, methods)
 	if err != nil {
@@ -102,7 +103,7 @@ type worker struct {
 	functions context.Context // ends after the grace
 	interrupt context.CancelCauseFunc
 
-	tries   sync.WaitGroup // until their outcomes are reported
+	tries   sync.WaitGroup // counts tries until their outcomes are reported
 	running atomic.Int64   // functions
 }
 

@@ -11,11 +11,11 @@ import (
 	"github.com/ringcore/ringcore/internal/services/work"
 )
 
-// A partition starts no task that no worker asks for. Such a task stays on disk, and holds neither a place nor a permit, so
-// an absent queue delays no other. For that, each node tells all members what its workers want.
+// A partition starts no task that no worker asks for. Such a task stays on disk, and counts against neither AtOnce nor a Limit, so
+// a queue without workers delays no other. For that, each node tells all members what its workers want.
 
 const (
-	// presenceTime is how long a worker counts as there after its last poll. A full one polls every work.PollTime.
+	// presenceTime is how long a worker counts as present after its last poll. One without free slots polls every work.PollTime.
 	presenceTime = 3 * work.PollTime
 	// shownTime is how long it is listed for operators.
 	shownTime = time.Minute
@@ -50,7 +50,7 @@ func (w *want) equal(other want) bool {
 // tasksKey is the same for wants that differ only in their queues. No name has a control character.
 func (w *want) tasksKey() string { return w.Service + "\n" + strings.Join(w.Tasks, "\t") }
 
-// demand is what a node knows of workers at first hand.
+// demand is what the workers that talk to one node ask for.
 type demand struct {
 	Wants []want `json:"wants,omitempty"`
 	// Busy is the kinds of the node's running tries. It covers workers that do not poll while they are full.
@@ -130,7 +130,7 @@ func (x *Exchange) arrive(service, address string, poll *work.Poll) (*presence, 
 	p.address = address
 	p.slots = poll.Slots
 	p.polls++
-	if isNew { // the next tick merges it with its like
+	if isNew { // the next tick merges it with the wants for the same tasks
 		x.self.demand.Wants = append(slices.Clip(x.self.demand.Wants), w)
 		x.announceDemand()
 	}

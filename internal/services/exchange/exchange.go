@@ -16,7 +16,7 @@ import (
 // callTime is how long a member has to answer, apart from what the request waits for there.
 const callTime = time.Second
 
-// Kind is the tries that the same workers can run.
+// Kind identifies the tries that the same workers can run.
 type Kind struct {
 	Service string `json:"service"`
 	Task    string `json:"task"`
@@ -64,7 +64,7 @@ type Exchange struct {
 	mu      sync.Mutex              // guards the rest, and the state of each StandIn
 	self    *member                 // this node's own entry of members
 	members map[ring.NodeID]*member // those that have sent a notice, or have been sent one
-	notices uint64                  // counts those that were made
+	notices uint64                  // numbers this node's supplies
 
 	workers     map[string]*presence // those that have polled this node lately
 	workerBytes int                  // the size of the keys of workers
@@ -72,7 +72,7 @@ type Exchange struct {
 	turns       uint64               // see stock.turn
 
 	lines   map[Kind]*line       // the stand-ins that wait for a poll
-	running map[uint64]*StandIn  // those that have one or had one, by their token
+	running map[uint64]*StandIn  // the stand-ins that have got a poll or were adopted, by token
 	lost    map[string]time.Time // the polls and takes whose tries reach no worker, and since when that is known
 }
 
@@ -132,7 +132,7 @@ func (x *Exchange) Serve(ctx context.Context, r *Request) (reply Reply, _ error)
 	return reply, nil
 }
 
-// call sends a request to a member, which may be this node. wait is how long that may hold it.
+// call sends a request to a member, which may be this node. wait is how long the member may delay its reply.
 func (x *Exchange) call(ctx context.Context, node ring.NodeID, r *Request, wait time.Duration) (Reply, error) {
 	if node == x.cfg.Self {
 		return x.Serve(ctx, r)

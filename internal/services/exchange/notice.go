@@ -21,14 +21,14 @@ const (
 	maxLost = 4096
 )
 
-// member is what this node knows of an exchange, and what it owes that.
+// member is what this node knows of one node's exchange, and what it has yet to send there.
 type member struct {
 	id      ring.NodeID
 	demand  demand
 	heardAt time.Time // when demand came
 
 	stocks map[Kind]*stock
-	boot   string // and number: of the supply that stocks are from
+	boot   string // boot and number identify the supply that stocks come from
 	number uint64
 
 	offered    map[Kind]bool // the kinds in the last supply that it was sent
@@ -98,7 +98,7 @@ func (x *Exchange) takeSupply(m *member, s *supply) {
 	x.dispatch(m)
 }
 
-// announceSupply tells the members that want a kind that it is there. One that was told so before will send a take
+// announceSupply notifies the members that want a kind that stand-ins of it wait here. One that knows already will send a take
 // as soon as it has a poll, and the reply brings it up to date. mu is held.
 func (x *Exchange) announceSupply(kind Kind) {
 	for _, m := range x.members {

@@ -11,7 +11,7 @@ import (
 	"github.com/ringcore/ringcore/internal/services/work"
 )
 
-// stock is how many stand-ins of one kind wait on a node, for all that this node knows.
+// stock is how many stand-ins of one kind wait on a node, as far as this node knows.
 type stock struct {
 	tries int
 	turn  uint64 // when it was last used, or appeared. The lowest goes next, so nodes and kinds are served round-robin
@@ -87,7 +87,8 @@ func (x *Exchange) Poll(ctx context.Context, service, address string, poll *work
 	return Delivery{}, nil
 }
 
-// forWorker returns tries as the reply to a poll has them, which had waited for so long before their take.
+// forWorker converts tries for the reply to a poll. A lease counts from the sending of the poll, so it adds waited: the time
+// from the poll's arrival to the take.
 func forWorker(tries []handed, waited time.Duration) (all []work.Try) {
 	for i := range tries {
 		try := tries[i].Try
@@ -118,7 +119,7 @@ func (x *Exchange) awaitSource(ctx context.Context, p *openPoll) (_ source, foun
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if p.place == nil { // other polls leave those tries to this one
+	if p.place == nil { // it has just got a source, whose tries are reserved for it
 		return <-p.chosen, true
 	}
 	x.idle.Remove(p.place)

@@ -63,7 +63,7 @@ func (x *Exchange) Report(ctx context.Context, service string, sent *work.Report
 
 // ruleWithoutStandIn answers a report that no stand-in has answered. The try is either over, or has yet to be adopted.
 func (x *Exchange) ruleWithoutStandIn(ctx context.Context, claim Claim) (work.Ruling, error) {
-	if !x.cfg.Enabled() { // an older leader would take the question for a claim
+	if !x.cfg.Enabled() { // an older leader would mistake the check for a request to claim the task
 		return work.Ruling{}, work.ErrNoCapability
 	}
 	checking, cancel := context.WithTimeout(ctx, x.cfg.Stretch(checkTime))
@@ -75,7 +75,7 @@ func (x *Exchange) ruleWithoutStandIn(ctx context.Context, claim Claim) (work.Ru
 	case err != nil:
 	case !stands:
 		return work.Ruling{Verdict: work.Done}, nil
-	default: // the leader may not come to it by itself: it may be paused, or have a long backlog to read
+	default: // the leader may not adopt the try by itself: it may be paused, or have a long backlog to read
 		x.askAll(ctx, append(x.cfg.Others(), x.cfg.Self), &Request{Adopt: &claim}, 0)
 	}
 	return work.Ruling{}, errUnanswered

@@ -15,9 +15,9 @@ import (
 
 const (
 	// TrustTime is how long a stand-in may answer for its try after its replica was last seen to lead. A successor adopts
-	// the try after that moment, and waits work.LossTime, by when the last lease from here has long ended.
+	// the try later than that, and then waits work.LossTime. By then the last lease from this node has ended.
 	TrustTime = 5 * time.Second
-	// timeoutMargin lets a worker that keeps a Timeout itself be the first to notice it.
+	// timeoutMargin lets a worker that enforces a Timeout itself be the first to notice it.
 	timeoutMargin = time.Second
 )
 
@@ -42,7 +42,7 @@ type Offer struct {
 	Vouch func() time.Duration
 }
 
-// StandIn is a try on a worker, as its partition's leader has it.
+// StandIn represents a worker's try on the leader of its partition.
 //
 //	waiting ── a take ──→ claiming ── HandOver ──→ running ── a report, or none ──→ ended ── Close
 //	                                   Adopt ─────────↑
@@ -72,7 +72,7 @@ type StandIn struct {
 	stopped     error     // why the worker is told to cancel; nil if it is not
 	stoppedAt   time.Time
 	ending      Ending
-	stored      bool // the outcome is; set before closed is
+	stored      bool // the outcome is committed; set before closed is closed
 }
 
 type state uint8
@@ -112,7 +112,7 @@ func (x *Exchange) NewStandIn(o Offer) *StandIn {
 	return &StandIn{Offer: o, x: x, changed: make(chan struct{}, 1), closed: make(chan struct{}), checked: time.Now()}
 }
 
-// Token returns that of the try's claim; 0 before it has a poll.
+// Token returns the token of the try's claim; 0 before it has a poll.
 func (s *StandIn) Token() uint64 { return s.token.Load() }
 
 // Started returns when the try was handed over or adopted; false before that.
@@ -187,7 +187,7 @@ func (s *StandIn) Adopt(token uint64) {
 	s.x.mu.Lock()
 	defer s.x.mu.Unlock()
 	s.token.Store(token)
-	s.x.running[token] = s // in place of one from an earlier lead of this node
+	s.x.running[token] = s // replaces any stand-in from an earlier term of this node
 	s.begin()
 }
 
@@ -270,8 +270,8 @@ func (s *StandIn) checkAge() {
 	}
 }
 
-// Await waits until the try has ended, or its function has not returned for patience after it was to stop, or leave is
-// closed, or ctx ends.
+// Await waits for the try's end. It returns Stuck if the function still runs patience after it was told to stop, and Left if
+// leave is closed or ctx ends.
 func (s *StandIn) Await(ctx context.Context, leave <-chan struct{}, patience time.Duration) Ending {
 	for {
 		s.x.mu.Lock()

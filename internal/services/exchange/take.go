@@ -16,7 +16,7 @@ const (
 	// stragglerTime is the least that it then waits for the others. A stalled partition must not keep back the tries of
 	// the rest.
 	stragglerTime = 100 * time.Millisecond
-	// takeBytes is the size of arguments and keys from which a take accepts no further try. Its reply must fit into a frame.
+	// A take accepts no further try once it has takeBytes of arguments and keys. Its reply must fit into a frame.
 	takeBytes = 2 << 20
 
 	// Tries of a higher rank go first, as in their partition, but at most maxOvertakes in a row pass the oldest. Only
@@ -112,7 +112,7 @@ func (x *Exchange) serveTake(t *take) (reply Reply) {
 	if !reply.Lost {
 		x.match(open, began)
 	}
-	for _, kind := range t.Kinds { // the poll has not taken all that was left to it
+	for _, kind := range t.Kinds { // the take may have left some of the tries that were reserved for it
 		x.recount(kind)
 		if x.lines[kind] != nil {
 			x.announceSupply(kind)

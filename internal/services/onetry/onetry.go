@@ -1,13 +1,13 @@
 // Package onetry is the stored form of a typed.Try: a single attempt of a task, as a workflow's batch starts them. It does
 // no I/O.
 //
-// A try is stored as a task that was asked (see package question). Its description ends the head of its answer, so the
-// description comes back with the outcome:
+// A try is stored as a task started with Ask (see package question). Such a task carries a head: the first bytes of the
+// command that will take its outcome. The try's description is at the end of that head, so it comes back with the outcome:
 //
 //	method | {"tag":"TAG","try":{"task":…,"id":…,"attempt":1,"first":…,"group":"GROUP patience=2s","gap":1000} | a space
 //
 // The group, its patience and the gap may be missing. Any other head ends with the quote of its tag, or with that and a
-// space. The patience is a suffix of the group because release 7 would warn of a field of its own.
+// space. The patience is a suffix of the group because release 7 would warn of an unknown field.
 //
 // [Head] is the only writer of this form, and [Parse] its only reader.
 package onetry

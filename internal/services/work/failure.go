@@ -25,7 +25,7 @@ type Failure struct {
 	Expired      bool   `json:"expired,omitempty"`        // the worker has stopped the function at its timeout, or for lack of a beat
 }
 
-// FailureOf returns err, which is not nil, as it travels.
+// FailureOf converts err, which is not nil, to its wire form.
 func FailureOf(err error) *Failure {
 	f := &Failure{Message: shorten(err.Error()), Permanent: errors.Is(err, txstate.ErrPermanent)}
 	switch p := question.ProblemOf(err); {

@@ -36,7 +36,7 @@ const (
 	ReportEvery = 2 * time.Second
 	// Lease is the longest that a worker may run a function after it has sent a report that was answered.
 	Lease = 20 * time.Second
-	// LossTime is how long a node waits for a report before the try fails. What it adds to Lease is for a former
+	// LossTime is how long a node waits for a report before the try fails. It exceeds Lease to allow for a former
 	// leader that has not noticed its successor yet, and for the function to return.
 	LossTime = 30 * time.Second
 )

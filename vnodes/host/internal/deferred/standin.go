@@ -22,8 +22,8 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/pending/tasks"
 )
 
-// standIn is a taskTry whose function runs on a worker. It takes a place or a permit like any try, and its outcome goes the
-// same way. Package exchange talks to the worker.
+// standIn is a taskTry whose function runs on a worker. It counts against AtOnce and Limit like any try, and its outcome
+// is stored in the same way. Package exchange talks to the worker.
 //
 // A try on a node belongs to that node. If one on a worker did, each deploy of the nodes would repeat hours of work on
 // healthy workers. So it belongs to the claim in the task's record instead. The invariants are:
@@ -59,7 +59,8 @@ func newStandIn(t *taskTry) *standIn {
 	return s
 }
 
-// vouch implements exchange.Offer.Vouch. Steps are the proof that the replica leads, but they stall behind a slow command.
+// vouch implements exchange.Offer.Vouch. A recent step of the runner proves that the replica leads. Steps stall behind a
+// slow command, so it also accepts the word of the log, or being the only voter.
 func (s *standIn) vouch() time.Duration {
 	v := s.r.v
 	log, voting := v.Log(), v.Gate().Voting
@@ -73,7 +74,7 @@ func (s *standIn) vouch() time.Duration {
 	return work.Lease
 }
 
-// counts reports whether the task's record is still as the stand-in has found it or claimed it.
+// counts reports whether the task's record still has the claim that the stand-in has found or made.
 func (s *standIn) counts(store calls.Store) bool {
 	value, there := store.Tx.Get(s.key)
 	token := calls.ClaimOf(value).Token
@@ -114,7 +115,7 @@ func (s *standIn) isLeaving() bool { return s.isDetached() || s.r.Tries.Ctx.Err(
 
 var errUndelivered = errors.New("the try has not reached its worker, and is made again")
 
-// handOver waits for a poll, claims the task, and gives the try to the worker. over says that it has not come to that.
+// handOver waits for a poll, claims the task, and gives the try to the worker. over is true if no worker has got the try.
 // The outcome is then nil if the task's record is untouched.
 func (s *standIn) handOver() (_ *tasks.Outcome, over bool) {
 	if s.permit != nil {
@@ -193,8 +194,8 @@ func (s *standIn) adopt() {
 	}
 }
 
-// awaitWorker waits for the end of the try. A function that ignores its cancel delays the next try only for a grace.
-// But the handler of the task's failure must not race with it, so that waits as for a straggler on a node.
+// awaitWorker waits for the end of the try. A function that ignores its cancel delays the next try only for a grace period.
+// But the task's failure handler must not race with the function, so it waits longer, as for a straggler on a node.
 func (s *standIn) awaitWorker() exchange.Ending {
 	e := s.link.Await(s.r.Tries.Ctx, s.detached, s.r.Handlers.Grace()+work.ReportEvery)
 	if e.How != exchange.Stuck {
@@ -300,7 +301,7 @@ func (s *standIn) finish(result taskcall.Value, failure error) contain.Result {
 	})
 }
 
-// askWitness lets a simulation strike at a try that has succeeded. It is not asked again of a try that it has repeated.
+// askWitness lets a simulation inject a fault into a try that has succeeded, unless the task has been interrupted before.
 func (s *standIn) askWitness(worker string) (_ error, interrupted bool) {
 	if s.call.Claim.Interrupted > 0 {
 		return nil, false
@@ -317,7 +318,7 @@ func (s *standIn) askWitness(worker string) (_ error, interrupted bool) {
 // store has the runner commit the outcome of a worker's try. If this replica stops leading first, its successor gets the report.
 func (s *standIn) store(o tasks.Outcome) {
 	stored := false
-	if s.isLeaving() { // that may have made up the outcome
+	if s.isLeaving() { // the outcome may only be an effect of leaving
 		s.releasePlace()
 	} else {
 		s.returnOutcome(&o)

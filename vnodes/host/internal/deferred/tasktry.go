@@ -99,7 +99,7 @@ func (t *taskTry) end() { t.cancel(nil) }
 // needsWorker reports whether the try is to be a stand-in.
 func (t *taskTry) needsWorker() bool { return t.class.Remote && !t.overdue || t.call.Claim.OnWorker() }
 
-// token returns that of the try's claim.
+// token returns the token of the try's claim.
 func (t *taskTry) token() uint64 {
 	if t.standIn != nil {
 		return t.standIn.link.Token()
@@ -115,7 +115,7 @@ func (t *taskTry) counts(store calls.Store) bool {
 	return store.Admits(t.key, t.entry.Token)
 }
 
-// hasRunFor is for a try that has begun d ago or earlier. The wait for a worker is no running.
+// hasRunFor reports whether a try that is at least d old has also run for d. Waiting for a worker does not count.
 func (t *taskTry) hasRunFor(d time.Duration) bool {
 	if t.standIn == nil {
 		return true
@@ -204,7 +204,8 @@ func (t *taskTry) interrupted() tasks.Outcome {
 	return tasks.Outcome{Task: t.call, Interrupted: true, Err: errors.New(calls.InterruptedText), Again: &taskcall.Again{Pause: recheck, Free: true}}
 }
 
-// notStarted is the outcome of a try that has not run, because it has lost its permit, its claim or its poll. The task waits again, with the error that it had.
+// notStarted is the outcome of a try that has not run, because it has lost its permit, its claim or its poll.
+// The task waits again, with the error that it had.
 func (t *taskTry) notStarted() tasks.Outcome {
 	return tasks.Outcome{Task: t.call, Err: errors.New(t.call.Error), Again: &taskcall.Again{Pause: recheck, Free: true}}
 }

@@ -40,7 +40,7 @@ func (r *runner) startStandIn(t *taskTry) {
 	}
 }
 
-// checkStandIns follows a step that has found these tries valid. Those that wait for a poll in vain return to the backlog.
+// checkStandIns is called after a step has found these tries valid. Those that cannot get a poll now return to the backlog.
 func (r *runner) checkStandIns(all []*taskTry) {
 	mayStart := !r.v.Paused() && !r.Tries.Held()
 	for _, t := range all {
@@ -176,7 +176,7 @@ func (d *Part) relayForWorker(ctx context.Context, claim exchange.Claim, command
 	return receipt, json.Unmarshal(reply, &receipt)
 }
 
-// remoteStock is the tasks of one kind that a count has found due, and on no worker.
+// remoteStock counts the tasks of one kind that are due and wait for a worker.
 type remoteStock struct {
 	tasks    int64
 	firstDue uint64

@@ -20,8 +20,8 @@
 //	passDisk        pressure.go  a write, while a disk is behind                          package diskqueue
 //	passDeliveries  pace.go      a delivery of messages, behind callers                   package deliveries
 //
-// The disk and the deliveries hand a request back to resume, which has all stages but the first. The other two hand it back
-// to handle, since it has yet to use room on the links. Then serve runs it:
+// A request that passDisk or passDeliveries has held continues in resume, which skips passLinks. One that another stage has
+// held starts again in handle, since it has not used its room on the links yet. After the last stage, serve runs it:
 //
 //	log.go        an exact one goes to the slot's [Log], which has it run and stores its writes
 //	command.go    any other command runs, hands out its effect, and is appended
@@ -31,9 +31,9 @@
 //
 // # The user's code
 //
-// Its Tx leads to a commandTx, a queryTx or a coverTx (tx_*.go). The three share a txn, and read through its reader. Only a
-// commandTx can write. On the way lie visible, which hides the toolkit's records, and watchedHost, which shuts out a handler
-// that has been abandoned. The files workflow_*.go have what only workflows need.
+// A handler's Tx is backed by a commandTx, a queryTx or a coverTx (tx_*.go). The three share a txn, and read through its
+// reader. Only a commandTx can write. Two wrappers lie in between: visible hides the toolkit's records, and watchedHost
+// shuts out a handler that has been abandoned. The files workflow_*.go have what only workflows need.
 //
 // # Features
 //

@@ -92,7 +92,7 @@ func (r *reader) readTime() clustertime.Reading {
 		return now
 	}
 	if r.log.Mark.Time > clock.Time(now.Stamps()) {
-		r.v.env.Accept(r.log.Mark.Time) // far ahead, it is from a wrong clock, and gives the stamps a lead
+		r.v.env.Accept(r.log.Mark.Time) // if far ahead, it is from a wrong clock, and moves only the stamps forward
 		now = r.v.env.ReadTime()
 	}
 	stamps := clock.Time(now.Stamps())

@@ -8,7 +8,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/internal/bridge"
 )
 
-// txn is the host's side of a vnodes.Tx, as far as all calls have it in common. It is a part of a commandTx, a queryTx or a
+// txn is the part of the host's side of a vnodes.Tx that all calls share. It is embedded in commandTx, queryTx and
 // coverTx. Each of those implements bridge.Host, and only the first also bridge.Writer.
 type txn struct {
 	reader
@@ -18,7 +18,7 @@ type txn struct {
 	trace   *wire.Trace // the span that it runs in; nil unless it is traced
 }
 
-// begin returns the Tx to pass to the user's vnode. host is the value that t is a part of.
+// begin returns the Tx to pass to the user's vnode. host is the value that embeds t.
 func (t *txn) begin(host bridge.Host[vnodes.Record], bucket string, key []byte) *vnodes.Tx {
 	call := t.handle.Call()
 	t.visible = visible{Host: host, v: t.v, call: call}
@@ -29,7 +29,7 @@ func (t *txn) begin(host bridge.Host[vnodes.Record], bucket string, key []byte) 
 	return (*vnodes.Tx)(&t.handle)
 }
 
-// showAll makes tx a Tx of t's call that reads hidden records too. Its failures do not stick to the user's.
+// showAll sets tx up as a second Tx of t's call, which also reads hidden records. Its errors do not fail the user's Tx.
 func (t *txn) showAll(tx *bridge.Tx[vnodes.Record]) *vnodes.Tx {
 	*tx.Call() = *t.handle.Call()
 	tx.Call().Host = t.visible.Host
@@ -50,7 +50,7 @@ func (t *txn) owner() hidden.Owner {
 	return hidden.Owner{Bucket: c.Bucket, Key: c.Key}
 }
 
-// checkHidden fails unless the service may write hidden records. what names them for people.
+// checkHidden fails unless the service may write hidden records. what names them in the error.
 func (t *txn) checkHidden(what string) error {
 	switch {
 	case !t.v.Service.Plain:

@@ -26,8 +26,8 @@ func (t *commandTx) withCalls(fn func(calls.Store) error) error {
 	})
 }
 
-// withReserve lets the writes of fn pass on a full disk. UseReserve would not do that for a Tx of whole, since Write asks
-// the user's.
+// withReserve lets the writes of fn pass on a full disk. Calling UseReserve on the Tx from whole would have no effect,
+// since Write checks the flag of the user's Tx.
 func (t *commandTx) withReserve(fn func() error) error {
 	c := t.handle.Call()
 	before := c.Reserve

@@ -58,10 +58,10 @@ func (t *commandTx) user(bucket string, key []byte) *vnodes.Tx {
 	return tx
 }
 
-// whole returns a Tx of t's call that reads and writes hidden records too. Its failures do not stick to the user's.
+// whole returns a Tx of t's call that reads and writes hidden records too. Its errors do not fail the user's Tx.
 func (t *commandTx) whole() *vnodes.Tx { return t.wholeIn(new(bridge.Tx[vnodes.Record])) }
 
-// wholeIn is whole in the caller's memory.
+// wholeIn is like whole, but uses tx instead of allocating.
 func (t *commandTx) wholeIn(tx *bridge.Tx[vnodes.Record]) *vnodes.Tx {
 	whole := t.showAll(tx)
 	tx.Call().Writer = t
@@ -154,7 +154,7 @@ func (t *commandTx) written(key []byte) *storage.Write {
 	return nil
 }
 
-// indexed is written for a command with many writes.
+// indexed is like written, but uses a map. It is for a command with many writes.
 func (t *commandTx) indexed(key []byte) *storage.Write {
 	if t.index == nil {
 		t.index = map[string]int{}

@@ -82,7 +82,7 @@ func (t *coverTx) Map(bucket string, key []byte, name string) (bridge.Map, error
 	return t.mapToRead(t, hidden.Owner{Bucket: bucket, Key: key}, name)
 }
 
-// scanning is the host as the user's Cover has it. It knows at which record that has stopped or panicked.
+// scanning is the host that the user's Cover sees. It remembers the record at which Cover has stopped or panicked.
 type scanning struct {
 	*visible
 	at []byte // empty if at none

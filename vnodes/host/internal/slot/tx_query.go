@@ -18,7 +18,7 @@ type queryTx struct {
 	txn
 	source  source
 	ranged  bool             // it has tried to read a range without a log; see beginRange
-	pooled  *pooledQuery     // has the snapshot of the source fromSnapshot
+	pooled  *pooledQuery     // has the snapshot, if source is fromSnapshot
 	stopped *querysync.Stop  // nil unless its handler may be slow
 	seen    *[]storage.Write // if not nil, collects the records read by key
 }
@@ -43,7 +43,7 @@ func (v *Vnode) newQueryTx(s source) *queryTx {
 // user returns the Tx to pass to the user's vnode.
 func (t *queryTx) user(bucket string, key []byte) *vnodes.Tx { return t.begin(t, bucket, key) }
 
-// needsDisk reports whether a query of the source fromMemory has failed for that reason.
+// needsDisk reports whether a query with the source fromMemory has failed because a read needs the disk.
 func (t *queryTx) needsDisk() bool { return errors.Is(t.err(), storage.ErrWouldBlock) }
 
 func (t *queryTx) Record(key []byte) (vnodes.Record, bool, error) {

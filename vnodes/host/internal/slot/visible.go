@@ -10,7 +10,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/internal/bridge"
 )
 
-// visible is the host as the user's code has it: without hidden records and the state of other buckets, and with the stamps
+// visible is the host that the user's code sees: without hidden records and the state of other buckets, and with the stamps
 // of service.Shown.
 type visible struct {
 	bridge.Host[vnodes.Record] // the commandTx, queryTx or coverTx, which shows all records

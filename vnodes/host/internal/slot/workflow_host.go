@@ -17,7 +17,7 @@ import (
 //	workflow_trace.go      keeps a run's commands in one trace
 //	workflow_residents.go  keeps the functions of resident runs between their turns
 //	workflow_roster.go     indexes the partition's runs for listings
-//	workflow_watched.go    keeps an abandoned handler from all that
+//	workflow_watched.go    denies all of these to an abandoned handler
 
 // workflowHost implements txstate.Workflows.
 type workflowHost struct{ *commandTx }
@@ -36,7 +36,7 @@ func (t workflowHost) CountRun(workflow, outcome string) {
 	t.command.ended = &endedRun{tally.Outcome{Service: t.v.Service.Name, Workflow: workflow, Name: outcome}, t.command.ended}
 }
 
-// countAtCommit has the runs that x has ended counted when it is acknowledged.
+// countAtCommit wraps x's reply, so that the runs that x has ended are counted only if the command succeeds.
 func (x *running) countAtCommit() {
 	if x.ended == nil {
 		return
