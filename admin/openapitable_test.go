@@ -202,8 +202,11 @@ func workOperations() []operation {
 	return []operation{
 		{
 			route: pollRoute, body: sends(work.Poll{}), needs: []string{"worker", "tasks"},
-			about:   "It waits for 10 seconds, and may take 16. Names have 1 to 255 bytes. A poll lists up to 256 tasks and 1,024 queues, and has up to 64 KiB.",
-			replies: []reply{{200, "Tries, which the worker must now run and report on.", sends(work.Assignment{}), nil}, {204, "There was no try, or free is 0.", nil, nil}},
+			about: "It waits for 10 seconds, and may take 16. Names have 1 to 255 bytes. A poll lists up to 256 tasks and 1,024 queues, and has up to 64 KiB.",
+			replies: []reply{
+				{200, "Tries, which the worker must now run and report on, or tasks that it asks for in vain.", sends(work.Assignment{}), nil},
+				{204, "There was no try, or free is 0.", nil, nil},
+			},
 		},
 		{
 			route: reportRoute, body: sends(work.Report{}), needs: []string{"handle"}, replies: gives(work.Ruling{}),

@@ -69,16 +69,17 @@ func (a *api) postPoll(w http.ResponseWriter, r *http.Request) {
 	}
 	defer end()
 	delivery, err := x.Poll(ctx, serviceOf(r), r.RemoteAddr, &poll)
-	if err == nil && len(delivery.Tries) == 0 {
+	assigned := work.Assignment{Tries: append([]work.Try{}, delivery.Tries...), NotRemote: x.NotRemote(serviceOf(r), poll.Tasks)}
+	if err == nil && len(assigned.Tries)+len(assigned.NotRemote) == 0 {
 		w.WriteHeader(http.StatusNoContent)
 		return
 	}
-	if err == nil {
+	if len(delivery.Tries) > 0 {
 		if err = mayDeliver(r); err != nil {
 			delivery.Undo()
 		}
 	}
-	answerWorker(w, r, work.Assignment{Tries: delivery.Tries}, err)
+	answerWorker(w, r, assigned, err)
 }
 
 // mayDeliver fails if the worker has gone, or has lost its rights, while its poll waited.

@@ -90,7 +90,8 @@ type Task[A, R any] struct {
 	// that takes no idempotency key. The task cannot have a Retry, and no error is retried, not even [RetryAfter].
 	//
 	// If a try is cut short, the task fails with [ErrMayHaveRun]. That happens when its node or its worker dies or stops, and
-	// when it reaches its Timeout, misses its Heartbeat or reaches --task-limit.
+	// when it reaches its Timeout, misses its Heartbeat or reaches --task-limit. A task that is cancelled, or that an operator
+	// drops, reports that instead, and may have run too.
 	//
 	// The function can still run again after an operator has retried the task or its run, and in a cluster that was restored
 	// from a backup or promoted from a standby. A release that lacks this option retries the task like any other.

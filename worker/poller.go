@@ -36,9 +36,10 @@ type poller struct {
 	busy  atomic.Int64  // slots
 	freed chan struct{} // busy has fallen
 
-	lost     []string // see work.Poll.Lost
-	accepted bool     // a poll has succeeded
-	outage   outage
+	lost      []string // see work.Poll.Lost
+	accepted  bool     // a poll has succeeded
+	notRemote []string // the tasks of work.Assignment.NotRemote that have been logged
+	outage    outage
 }
 
 // outage is a series of failed polls.
@@ -131,10 +132,22 @@ func (p *poller) poll(ctx context.Context, free int) error {
 		p.busy.Add(1)
 		p.start(&assigned.Tries[i], sent)
 	}
+	p.logNotRemote(assigned.NotRemote)
 	if len(assigned.Tries) == 0 { // that node may be cut off from those that have work
 		p.at.Add(1)
 	}
 	return nil
+}
+
+// logNotRemote warns once of each task.
+func (p *poller) logNotRemote(tasks []string) {
+	for _, task := range tasks {
+		if !slices.Contains(p.notRemote, task) {
+			p.notRemote = append(p.notRemote, task)
+			p.log.Warn("the worker has a task that a node does not list as Remote: unless a deploy of the nodes is to follow, "+
+				"check the task's Name, and list Remote there instead of By", "task", task)
+		}
+	}
 }
 
 // disown reports the polls that the worker's stop has cut short as lost, so that their tries start elsewhere at once.

@@ -81,7 +81,7 @@ var Features = []Feature{
 
 	{9, "log-replacement", 1, Harmless, ""},
 	{9, "task-workers", 1, Stored, "let the tasks that have a queue or run on a worker finish, and the batches with a queue too, " +
-		"and expect users with the role worker to see only the status"},
+		"and remove the users with the role worker, which are counted too"},
 	{9, "workflow-events", 1, Harmless, "expect SendOrStart to fail, its unread signals to start no further run, " +
 		"and a delayed signal to reach whichever run it finds"},
 	{9, "workflow-timeout", 1, Stored, "let the runs with a Timeout end, and free those that have failed after their timeout"},

@@ -3,6 +3,7 @@ package host
 import (
 	"context"
 
+	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/services/exchange"
 	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/internal/services/work"
@@ -10,6 +11,20 @@ import (
 )
 
 var _ exchange.Host = (*Manager)(nil)
+
+// NotRemote returns those of the tasks that the service does not list as Remote; none if this node lacks the service.
+func (m *Manager) NotRemote(service string, tasks []string) (others []string) {
+	svc := m.env.Services[wire.ServiceID(service)]
+	if svc == nil {
+		return nil
+	}
+	for _, task := range tasks {
+		if policy, err := svc.TaskPolicy(wire.AppendString(nil, task)); err != nil || !policy.Remote {
+			others = append(others, task)
+		}
+	}
+	return others
+}
 
 // AdoptTry starts a stand-in for the try of a worker, if this node leads its partition. It does not block.
 func (m *Manager) AdoptTry(claim exchange.Claim) { m.deferred.AdoptTry(claim) }

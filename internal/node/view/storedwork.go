@@ -9,6 +9,7 @@ import (
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/auth"
 	"github.com/ringcore/ringcore/internal/release"
 	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/internal/services/question"
@@ -17,10 +18,15 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host"
 )
 
-// CountStoredWork counts the runs and calls that need a feature of the effect release.Stored. It fails unless it has read
-// all of them. workflows names the services that answer release.StoredQuery.
+// CountStoredWork counts the runs, calls and users that need a feature of the effect release.Stored. It fails unless it has
+// read all of them. workflows names the services that answer release.StoredQuery.
 func (c *Cluster) CountStoredWork(ctx context.Context, workflows []string) (admin.StoredWorkView, error) {
 	counts := make(map[string]int64)
+	for _, user := range c.Meta.State().Users {
+		if user.Exists() && user.Rights().Role == auth.Worker { // an older release would let it see the status
+			counts[work.Capability]++
+		}
+	}
 	for _, service := range c.Known().Services() {
 		err := c.countCalls(ctx, service.Name, counts)
 		if err == nil && slices.Contains(workflows, service.Name) {

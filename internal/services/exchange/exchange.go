@@ -27,6 +27,8 @@ type Kind struct {
 type Host interface {
 	// WakeDeferred has the partitions look again at the tasks that wait.
 	WakeDeferred()
+	// NotRemote returns those of the tasks that the service does not list as Remote.
+	NotRemote(service string, tasks []string) []string
 	// AdoptTry has the partition's leader start a stand-in for a claim, if that is this node. It does not block.
 	AdoptTry(Claim)
 	// CheckClaim asks the partition's leader whether a claim still stands.

@@ -87,6 +87,12 @@ func (x *Exchange) Poll(ctx context.Context, service, address string, poll *work
 	return Delivery{}, nil
 }
 
+// NotRemote returns those of a poll's tasks that this node's release hands to no worker. That is no error, since workers may
+// be deployed before the nodes.
+func (x *Exchange) NotRemote(service string, tasks []string) []string {
+	return x.cfg.Host().NotRemote(service, tasks)
+}
+
 // forWorker converts tries for the reply to a poll. A lease counts from the sending of the poll, so it adds waited: the time
 // from the poll's arrival to the take.
 func forWorker(tries []handed, waited time.Duration) (all []work.Try) {

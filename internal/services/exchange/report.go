@@ -146,6 +146,7 @@ func (s *StandIn) hear(r *report, lease time.Duration) work.Ruling {
 		s.worker = r.Handle.Worker
 	}
 	switch {
+	case r.Final && s.Lacking && s.stopped == nil:
 	case r.Final:
 		s.end(Ending{How: Returned, Result: r.Result, Failure: r.Failure})
 	case r.Beat != nil:

@@ -35,6 +35,9 @@ type Offer struct {
 	Rank     uint8
 	Size     int  // of its arguments and keys
 	Paced    bool // it must begin at a certain time
+	// Lacking says that this node's release lacks the task, and so knows neither its time limits nor what to do with its
+	// outcome. The stand-in only keeps the try alive, and the worker keeps the outcome for a leader that has the task.
+	Lacking bool
 
 	Timeout, Heartbeat, TaskLimit time.Duration // none unless positive
 
@@ -262,7 +265,7 @@ func (s *StandIn) Checked() bool {
 // checkAge stops a try that has run for too long. mu is held.
 func (s *StandIn) checkAge() {
 	switch age := time.Since(s.began); {
-	case s.began.IsZero():
+	case s.began.IsZero(), s.Lacking:
 	case s.Timeout > 0 && age-timeoutMargin >= s.Timeout:
 		s.stop(ErrTimeout)
 	case s.TaskLimit > 0 && age >= s.TaskLimit:

@@ -54,7 +54,8 @@ type Poll struct {
 
 // Assignment answers a poll.
 type Assignment struct {
-	Tries []Try `json:"tries"`
+	Tries     []Try    `json:"tries"`
+	NotRemote []string `json:"not_remote,omitempty"` // those of the poll's tasks that this node does not list as Remote. tries may then be empty
 }
 
 // Try is one attempt of a task, which the worker is to run.

@@ -36,7 +36,7 @@ import (
 type standIn struct {
 	*taskTry
 	link     *exchange.StandIn
-	remote   taskcall.Remote // nil if the service has no typed tasks
+	remote   taskcall.Remote // nil if this release lacks the task
 	prepared taskcall.Prepared
 	loan     atomic.Pointer[permits.Permit] // taskTry.permit, for other goroutines
 }
@@ -54,6 +54,7 @@ func newStandIn(t *taskTry) *standIn {
 		Kind:     exchange.Kind{Service: svc.Name, Task: t.policy.Name, Queue: header.QueueOf(t.call.Body)},
 		Identity: t.call.Identity(), Record: t.key, Rank: t.call.Chain.Rank, Size: len(t.call.Body) + 8*len(t.key),
 		Paced:   t.policy.Limit.PerSecond > 0 || s.prepared.Spaced,
+		Lacking: s.remote == nil,
 		Timeout: s.prepared.Timeout, Heartbeat: t.policy.Heartbeat, TaskLimit: t.timeLimit(), Vouch: s.vouch,
 	})
 	return s

@@ -224,8 +224,12 @@ func (ts *startedTasks) noteMoves(moves []tasks.Move) {
 func (ts *startedTasks) forgetTaken(left []tasks.Outcome) {
 	for i := range len(ts.outcomes) - len(left) {
 		id := ts.outcomes[i].Task.Identity()
-		ts.backlog.Notice(ts.tries[id].movedTo)
-		close(ts.tries[id].taken)
+		t := ts.tries[id]
+		ts.backlog.Notice(t.movedTo)
+		if !t.hasRunFor(0) { // no worker has got it. If the record has a node's claim, that outcome has not moved it
+			ts.backlog.Notice(t.call.Time)
+		}
+		close(t.taken)
 		delete(ts.tries, id)
 	}
 	ts.outcomes = left

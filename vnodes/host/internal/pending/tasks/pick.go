@@ -84,6 +84,7 @@ type picker struct {
 	store calls.Store
 	now   uint64
 
+	sampled  bool     // it has looked at a line that no worker serves
 	scanning scanning // the present scan; here, so that it needs no allocation
 }
 
@@ -109,7 +110,12 @@ func (s *Step) Pick(store calls.Store) error {
 
 func (p *picker) pickWaiting(class Class, line *Line) error {
 	if class.Remote && !p.Served(class) {
-		return nil
+		// Its tasks cannot start, but they may have been cancelled, and its worker may never come. So each step looks at one
+		// such line, which the order of the map chooses by chance, and forgets it if it is empty.
+		if p.sampled {
+			return nil
+		}
+		p.sampled = true
 	}
 	for line.has(firstTry) || line.has(retry) {
 		goesOn, err := p.pickQuantum(class, line)
