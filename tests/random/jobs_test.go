@@ -101,7 +101,7 @@ func onShowJob(tx *ringcore.Tx, _ none) (*job, error) {
 // onToil reports twice, whether or not its context has ended, and may succeed even then.
 func onToil(ctx context.Context, _ typed.Run, _ none) (none, error) {
 	try, _ := taskcall.TryOf(ctx)
-	count, _ := toiling.LoadOrStore(try.Process(), new(atomic.Int64))
+	count, _ := toiling.LoadOrStore(try.(taskcall.OnNode).Process(), new(atomic.Int64))
 	running := count.(*atomic.Int64)
 	atOnce := int(running.Add(1))
 	defer running.Add(-1)

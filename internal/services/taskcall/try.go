@@ -84,6 +84,12 @@ type Try interface {
 	Postpone(wait time.Duration)
 }
 
+// OnNode is a Try that runs on a node.
+type OnNode interface {
+	// Process is equal for the tries that one node runs between its start and its end.
+	Process() any
+}
+
 // Skipper is a Try whose node may be told to skip time, in a simulation.
 type Skipper interface{ Skipped() time.Duration }
 

@@ -124,6 +124,9 @@ func (t *taskTry) hasRunFor(d time.Duration) bool {
 	return started && time.Since(at) >= d
 }
 
+// Process implements taskcall.OnNode.
+func (t *taskTry) Process() any { return t.r.Handlers }
+
 // Postpone implements taskcall.Try.
 func (t *taskTry) Postpone(wait time.Duration) {
 	t.entry.Pulse.Excuse(wait)
@@ -143,6 +146,7 @@ func (t *taskTry) run() tasks.Outcome {
 	}
 	if t.policy.AtMostOnce {
 		if t.call.WasInterrupted() {
+			t.releasePermit(nil)
 			return t.mayHaveRun()
 		}
 		if _, claimed := t.claim(t.entry.Token); !claimed {
