@@ -57,7 +57,7 @@ func (a *api) readWork(w http.ResponseWriter, r *http.Request, route string, bod
 }
 
 func (a *api) postPoll(w http.ResponseWriter, r *http.Request) {
-	var poll work.Poll
+	poll := work.Poll{Free: 1} // with 0, a worker that leaves the field out would poll without a pause, and get nothing
 	x, ok := a.readWork(w, r, pollRoute, &poll)
 	if !ok {
 		return

@@ -105,7 +105,7 @@ func TestHandleIsGoodOnlyForItsOwnTry(t *testing.T) {
 		}
 		s.post("other/report", fmt.Sprintf(`{"handle":%q,"result":"other"}`, handle), 200, `"done"`)
 		s.report(handle, `,"error":{"message":"once"}`, 200, `"done"`)
-		text := s.post("jobs/poll", `{"worker":"w","tasks":["job"],"free":1}`, 200, `"attempt":2`)
+		text := s.post("jobs/poll", `{"worker":"w","tasks":["job"]}`, 200, `"attempt":2`) // free is 1
 		var next work.Assignment
 		s.Must(json.Unmarshal([]byte(text), &next))
 		s.report(handle, `,"result":"of the first try"`, 200, `"done"`)

@@ -46,7 +46,7 @@ type Poll struct {
 	Worker string   `json:"worker"`           // its name, for operators
 	Tasks  []string `json:"tasks"`            // the tasks whose functions it has
 	Queues []string `json:"queues,omitempty"` // its queues. It also gets the tasks that name none
-	Free   int      `json:"free"`             // how many tries it takes now. With 0 it only says that it is there
+	Free   int      `json:"free"`             // how many tries it takes now; 1 if missing. With 0 it only says that it is there
 	Slots  int      `json:"slots,omitempty"`  // how many tries it runs at once, for operators
 	ID     string   `json:"id,omitempty"`     // random, for lost
 	Lost   []string `json:"lost,omitempty"`   // the ids of earlier polls whose replies it will never use. Their tries start again at no cost
