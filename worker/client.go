@@ -36,7 +36,7 @@ type client struct {
 func newClient(cfg *Config) (*client, error) {
 	switch {
 	case len(cfg.Endpoints) == 0:
-		return nil, errors.New("the Config has no Endpoints: list the URLs of some nodes, such as http://n1:8098")
+		return nil, errors.New("the Config has no Endpoints: list the URLs of some nodes, such as http://n1:7402")
 	case cfg.TLS != nil && cfg.HTTPClient != nil:
 		return nil, errors.New("the Config has both TLS and HTTPClient: put the TLS settings into that client's transport")
 	}

@@ -168,7 +168,7 @@ func (r *runner) untilAdvance() (wait time.Duration, polls bool) {
 //
 // A follower of a busy partition always has due calls, which the leader is just running. A look costs a sync and a scan, and
 // serves only to notice a leader that has failed. So while the leader keeps sending entries, one look in each trustTime
-// is enough. A leader that falls silent is noticed as soon as without this.
+// is enough. Once the leader has been silent for recheck, the follower looks as often as without this.
 func (r *runner) trustsLeader() bool {
 	log := r.v.Log()
 	if r.standing != following || r.needsSearch || r.needsRecount || log == nil || !log.HeardWithin(recheck) {
