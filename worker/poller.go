@@ -110,7 +110,9 @@ func (p *poller) poll(ctx context.Context, free int) error {
 		return ctx.Err()
 	}
 	poll := p.offer
-	poll.Free, poll.ID, poll.Lost = free, rand.Text(), p.lost
+	poll.Free = free
+	poll.ID = rand.Text()
+	poll.Lost = p.lost
 	var assigned work.Assignment
 	sent := time.Now()
 	err := p.w.client.post(ctx, &p.at, pollTimeout, p.service, "poll", &poll, &assigned)

@@ -47,7 +47,8 @@ func (s *linkState) dropGrant(r *wire.Request) {
 
 // passLinks is the stage at which a command waits for room. If it has waited, Done of its grant must follow. Worker only.
 func (v *Vnode) passLinks(r *wire.Request) (grant *backlog.Command, goesOn bool) {
-	if grant = v.links.takeGrant(r); grant != nil {
+	grant = v.links.takeGrant(r)
+	if grant != nil {
 		return grant, true
 	}
 	return nil, !v.mayWaitForLinks(r) || v.askForRoom(r)
