@@ -39,7 +39,9 @@ func StartBehind(c *testcluster.Cluster, proxy Proxy, cfg worker.Config, methods
 		if len(cfg.Endpoints) == 0 {
 			cfg.Endpoints = p.Endpoints
 		}
-		cfg.Name, cfg.Logger, cfg.TLS = p.Name, p.Logger, nil
+		cfg.Name = p.Name
+		cfg.Logger = p.Logger
+		cfg.TLS = nil
 		cfg.HTTPClient = &http.Client{Transport: p.Routed}
 		if proxy != nil {
 			cfg.HTTPClient.Transport = proxied{p.Transport, proxy, p.Routed}
