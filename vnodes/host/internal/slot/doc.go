@@ -20,8 +20,7 @@
 //	passDisk        pressure.go  a write, while a disk is behind                          package diskqueue
 //	passDeliveries  pace.go      a delivery of messages, behind callers                   package deliveries
 //
-// A request that passDisk or passDeliveries has held continues in resume, which skips passLinks. One that another stage has
-// held starts again in handle, since it has not used its room on the links yet. After the last stage, serve runs it:
+// Whichever stage has held a request, it resumes at the start of handle. After the last stage, serve runs it:
 //
 //	log.go        an exact one goes to the slot's [Log], which has it run and stores its writes
 //	command.go    any other command runs, hands out its effect, and is appended

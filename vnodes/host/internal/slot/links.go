@@ -21,9 +21,20 @@ type linkState struct {
 	waiting atomic.Int32 // commands, including the granted ones
 	granted sync.Map     // the *backlog.Command of each *wire.Request that has returned to the inbox
 	sizes   diskqueue.Sizes
+
+	overtaking bool // see runAhead; worker only
 }
 
 func (s *linkState) hasWaiting() bool { return s.waiting.Load() > 0 }
+
+// runAhead calls fn, whose commands are older than those that wait already. If any do wait, fn's commands pass without asking for
+// room, since they must not queue behind later commands of their keys. Worker only.
+func (s *linkState) runAhead(fn func()) {
+	outer := s.overtaking // a change of the gate within fn calls this again
+	s.overtaking = s.hasWaiting()
+	fn()
+	s.overtaking = outer
+}
 
 // takeGrant must be called for each request that leaves the inbox. Unless it returns nil, Done must follow.
 func (s *linkState) takeGrant(r *wire.Request) *backlog.Command {
@@ -51,7 +62,13 @@ func (v *Vnode) passLinks(r *wire.Request) (grant *backlog.Command, goesOn bool)
 	if grant != nil {
 		return grant, true
 	}
-	return nil, !v.mayWaitForLinks(r) || v.askForRoom(r)
+	switch {
+	case !v.mayWaitForLinks(r), v.links.overtaking:
+		return nil, true
+	case v.waiting.HasWaited(r): // it comes from the disk's queue, and releaseQueue has just checked its room
+		return nil, true
+	}
+	return nil, v.askForRoom(r)
 }
 
 // askForRoom reports whether r has room at once. If not, endLinkWait gets the verdict.

@@ -102,4 +102,4 @@ func (n *nested) Yields(spent time.Duration) bool {
 }
 
 // resumeDeliveries gives the line a turn. Worker only.
-func (v *Vnode) resumeDeliveries() { v.deliveries.Resume(v.resume) }
+func (v *Vnode) resumeDeliveries() { v.deliveries.Resume(v.handle) }

@@ -94,7 +94,7 @@ func (v *Vnode) releaseQueue(class diskqueue.Class) time.Duration {
 		}
 		runs := !overdue || w.Request.Ticket().MustRun() && !v.rates.WouldBlock(w.Request)
 		if runs {
-			v.waiting.Pop(class, v.resume)
+			v.waiting.Pop(class, v.handle)
 		} else {
 			v.waiting.Pop(class, v.refuseForDisk)
 		}

@@ -10,21 +10,13 @@ import (
 )
 
 // handle takes a request through its stages, and serves it if all let it go on. A stage that reports false has answered the
-// request, or holds it. Worker only.
+// request, or holds it. A held request begins here again, because the gate may have changed while it waited. Worker only.
 func (v *Vnode) handle(r *wire.Request) {
-	grant, goesOn := v.passLinks(r)
+	grant, hasRoom := v.passLinks(r)
 	if grant != nil {
 		defer grant.Done()
 	}
-	if goesOn {
-		v.resume(r)
-	}
-}
-
-// resume has the stages after the links. A request that one of them has held begins here again, and not at that stage,
-// because the gate may have changed while it waited. Worker only.
-func (v *Vnode) resume(r *wire.Request) {
-	goesOn := v.passAdmission(r) && v.passDisk(r) && v.passDeliveries(r)
+	goesOn := hasRoom && v.passAdmission(r) && v.passDisk(r) && v.passDeliveries(r)
 	if goesOn {
 		v.serve(r)
 	}
@@ -63,8 +55,8 @@ func (v *Vnode) Hold(r *wire.Request) {
 	}
 }
 
-// RetryHeld gives held requests another try. They are older than all that wait for the disk, and stay ahead of those.
-// If calls turn out to be slow, the rest of them return to the inbox's fair queue. Worker only.
+// RetryHeld gives held requests another try. They are older than all that wait for a link or the disk, and stay ahead of
+// those. If calls turn out to be slow, the rest of them return to the inbox's fair queue. Worker only.
 func (v *Vnode) RetryHeld() {
 	requests := v.held.TakeAll()
 	if len(requests) == 0 {
@@ -73,20 +65,17 @@ func (v *Vnode) RetryHeld() {
 	mayYield := v.waiting.Empty() && !v.links.hasWaiting()
 	began := time.Now()
 	var rest []*wire.Request
-	handle := v.handle
-	if v.links.hasWaiting() { // they must not queue behind later commands of their keys
-		handle = v.resume
-	}
-	v.waiting.AddAhead(func() {
+	retry := func() {
 		for _, r := range requests {
 			if mayYield && r.Ticket().QueuesFairly() && time.Since(began) > shortTurn {
 				rest = append(rest, r)
 				continue
 			}
 			v.inbox.Progress.Note() // together they may take longer than stuckAfter
-			handle(r)
+			v.handle(r)
 		}
-	})
+	}
+	v.waiting.AddAhead(func() { v.links.runAhead(retry) })
 	for _, r := range slices.Backward(rest) {
 		queued := v.inbox.PutBack(r)
 		if !queued {
