@@ -13,7 +13,7 @@ FUZZTIME ?= 10s
 NEWEST_GO ?= go1.27.3
 export NEWEST_GO
 
-.PHONY: help build test test-all test-slow test-newest-go race browser webapp release-check compat shake soak mutants fuzz bench cover lint fmt vuln docs dist deb clean
+.PHONY: help build test test-all test-rest test-slow test-newest-go race browser webapp release-check compat shake soak mutants fuzz bench cover lint fmt vuln docs dist deb clean
 
 help: ## print this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -23,13 +23,13 @@ build: ## build bin/ringcore
 
 # Simulations and in-process clusters keep their files in memory if 2 GB are free there; TMPFS= uses the disk.
 TMPFS ?= $(shell df -Pk /dev/shm 2>/dev/null | awk 'NR == 2 && $$4 > 2000000 { print "/dev/shm" }')
-test test-all test-slow test-newest-go race browser shake cover: export RINGCORE_TEST_TMPFS = $(TMPFS)
+test test-all test-rest test-slow test-newest-go race browser shake cover: export RINGCORE_TEST_TMPFS = $(TMPFS)
 
 # These jobs check what is known, so their seed is fixed. The examples use ringcoretest as users do, which by itself
 # draws a fresh seed and has no limit of virtual time.
-test test-all test-slow test-newest-go race cover: export RINGCORE_SIM_SEED = $(or $(SEED),1)
-test test-all test-slow test-newest-go race cover: export RAPID_SEED = $(or $(SEED),1)
-test test-all test-slow test-newest-go race cover shake: export RINGCORE_SIM_LIMIT = 10m
+test test-all test-rest test-slow test-newest-go race cover: export RINGCORE_SIM_SEED = $(or $(SEED),1)
+test test-all test-rest test-slow test-newest-go race cover: export RAPID_SEED = $(or $(SEED),1)
+test test-all test-rest test-slow test-newest-go race cover shake: export RINGCORE_SIM_LIMIT = 10m
 
 # One more package runs at a time than there are cores, since some wait. The slowest start first. Lint runs go vet.
 # TESTFLAGS=-json, for example, adds flags to go test.
@@ -42,7 +42,7 @@ test-packages = $(eval test-packages := $(sort $(shell $(GO) list -e -find -f '$
 slowest-first = $(filter $(slowest),$(test-packages)) $(filter-out $(slowest),$(test-packages))
 
 # The packages of the short suite. It leaves out the maintainers' tools, and the packages that run nothing under -short.
-long-packages = ./cli/e2e/ ./tests/deployment/ ./tests/proxied/ ./tests/redisclients/ ./tools/% $(dir $(shell grep -rl --include=main_test.go 'testenv.RunSimulations' .))
+long-packages = ./cli/e2e/ ./tests/deployment/ ./tests/proxied/ ./tests/redisclients/ ./tools/% $(dir $(shell grep -rl --include='*_test.go' 'testenv.RunSimulations' .))
 short-packages = $(filter-out $(long-packages),$(test-packages))
 
 # These set no compiler flag, so they use what go install has compiled. The compiler and the linker are faster with more
@@ -67,6 +67,13 @@ test: ## run the short suite: unit tests, examples, and five stories on three no
 test-all: ## run the short suite, the longer tests and all stories, with fixed seeds; needs only Go; PACKAGES=
 	@$(call run-tests,-timeout 20m,$(or $(PACKAGES),$(slowest-first)))
 
+# What test-all adds to test, for .ci/run. SKIPPED has the names of the tests that make test has skipped, joined by |.
+test-rest:
+	@status=0; \
+	($(call run-tests,-timeout 20m,$(filter $(long-packages),$(slowest-first)))) || status=1; \
+	($(call run-tests,-timeout 20m -run '^($(SKIPPED))$$',$(filter-out $(long-packages),$(slowest-first)))) || status=1; \
+	exit $$status
+
 # The tests whose first line is testenv.Slow(t), and their packages.
 slow-files = $(shell grep -rl --include='*_test.go' 'testenv.Slow(t)' .)
 slow-tests = $(shell grep -h -B1 'testenv.Slow(t)' $(slow-files) | grep -o 'Test[A-Za-z0-9_]*' | paste -sd '|' -)
@@ -81,10 +88,10 @@ test-newest-go: ## run the short suite and the stories of values with the newest
 	@$(MAKE) -s test
 	@$(gotest) ./tests/values/ ./typed/ ./internal/services/... ./internal/platform/document/
 
-race: ## run the tests of concurrent code, and a story for each feature, under the race detector; STORIES=all LONG=1
+race: ## run the short tests of concurrent code, and a story for each feature, under the race detector; STORIES=all LONG=1
 	@GOGC=400 tools/jobs/race.sh $(default-heap) $(testflags)
 
-release-check: ## run what .ci/run leaves for a release: cross-builds, the newest Go and dependencies, all older releases, all stories under the race detector
+release-check: ## run what .ci/run leaves for a release: cross-builds, the newest Go and dependencies, all older releases, the longer tests under the race detector
 	@tools/jobs/release.sh
 
 browser: ## test the web console and the chat with headless Chromium and axe-core; SHOTS=1 saves every page in dist/screenshots

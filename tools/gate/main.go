@@ -2,6 +2,7 @@
 //
 //	gate watch RECORD     prints failures and one line for each package, and appends each test's result to RECORD
 //	gate skipped RECORD   lists the tests that were skipped, by reason
+//	gate left RECORD      prints the names of the tests that were skipped, wholly or in part, joined by |
 //
 // watch fails if a test that passed has printed anything except through its testing.T.
 package main
@@ -47,17 +48,22 @@ func main() {
 }
 
 func run(args []string) error {
-	if len(args) != 2 || args[0] != "watch" && args[0] != "skipped" {
-		return errors.New("usage: gate watch|skipped RECORD")
+	if len(args) != 2 || !slices.Contains([]string{"watch", "skipped", "left"}, args[0]) {
+		return errors.New("usage: gate watch|skipped|left RECORD")
 	}
 	record, err := os.OpenFile(args[1], os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o600)
 	if err != nil {
 		return err
 	}
-	if args[0] == "watch" {
-		return errors.Join(watch(os.Stdin, os.Stdout, record), record.Close())
+	switch args[0] {
+	case "watch":
+		err = watch(os.Stdin, os.Stdout, record)
+	case "skipped":
+		err = listSkipped(record, os.Stdout)
+	case "left":
+		err = listLeft(record, os.Stdout)
 	}
-	return errors.Join(listSkipped(record, os.Stdout), record.Close())
+	return errors.Join(err, record.Close())
 }
 
 // watch copies lines that are not events, so that it can read the output of a script that runs go test.
@@ -164,5 +170,23 @@ func listSkipped(record io.Reader, out io.Writer) error {
 			fmt.Fprintf(out, "    ./%s: %s\n", pkg, strings.Join(slices.Sorted(slices.Values(groups[reason][pkg])), " "))
 		}
 	}
+	return nil
+}
+
+// listLeft names a test whose subtest was skipped too. It leaves out the packages, so a test that has the same name as a
+// skipped one runs twice, and none is missed.
+func listLeft(record io.Reader, out io.Writer) error {
+	names := map[string]bool{}
+	for events := json.NewDecoder(record); events.More(); {
+		var e event
+		if err := events.Decode(&e); err != nil {
+			return fmt.Errorf("read the record: %w", err)
+		}
+		if e.Action == "skip" {
+			name, _, _ := strings.Cut(e.Test, "/")
+			names[name] = true
+		}
+	}
+	fmt.Fprintln(out, strings.Join(slices.Sorted(maps.Keys(names)), "|"))
 	return nil
 }

@@ -45,3 +45,13 @@ func TestListSkipped(t *testing.T) {
 		t.Errorf("%q, %v", out.String(), err)
 	}
 }
+
+func TestListLeft(t *testing.T) {
+	var out, record strings.Builder
+	if err := watch(events("pass Short", "skip Long", "skip Table/a", "pass Table/b", "skip Table/c", "pass Table"), &out, &record); err != nil {
+		t.Fatal(err)
+	}
+	if err := listLeft(strings.NewReader(record.String()), &out); err != nil || out.String() != "Long|Table\n" {
+		t.Errorf("%q, %v", out.String(), err)
+	}
+}

@@ -60,3 +60,18 @@ func TestMakeTest(t *testing.T) {
 		})
 	}
 }
+
+func TestMakeTestRestRunsWhatTheShortSuiteHasLeft(t *testing.T) {
+	const twoTests = "package p\nimport \"testing\"\nfunc TestSkipped(*testing.T) {}\nfunc TestSkippedNot(*testing.T) {}\n"
+	dir := smallCheckout(t, "small", map[string]string{"short/p_test.go": twoTests, "tools/long/p_test.go": failingTest})
+	out, err := exec.CommandContext(t.Context(), "make", "-C", dir, "test-rest", "SKIPPED=TestOther|TestSkipped", "TESTFLAGS=-v").CombinedOutput()
+	var ran []string
+	for line := range strings.Lines(string(out)) {
+		if name, found := strings.CutPrefix(strings.TrimSpace(line), "=== RUN   "); found {
+			ran = append(ran, name)
+		}
+	}
+	if err == nil || strings.Join(ran, " ") != "TestFails TestSkipped" {
+		t.Fatalf("ran %v with error %v, want TestFails, TestSkipped and an error:\n%s", ran, err, out)
+	}
+}

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # make race: tests under the race detector. The arguments are flags of go test.
 #
-#   by default    the concurrent packages' own tests, and the stories of race-stories.txt
-#   STORIES=all   all stories that are not marked SlowUnderRace
+#   by default    the short suite of the concurrent packages, and the stories of race-stories.txt
+#   STORIES=all   all tests of those packages and all stories, unless they are marked SlowUnderRace
 #   LONG=1        every test of every package, at full size
 set -euo pipefail
 cd "$(dirname "$0")/../.."
@@ -14,8 +14,6 @@ flags=("$@")
 sequential='examples/.*|metadata/ring|dataplane/wire|vnodes/(consensus|vnodetest|kv/(codec|internal/(engine|lua|script)))|admin/(console|problem|request)|client/history|internal/(admission|certs|platform/document|node/view)|tools/.*'
 # Packages whose tests run whole clusters.
 stories='tests/.*|cli/internal/stories|cli/e2e|workflow|ringcoretest|internal/testkit/(testcluster|workload)'
-# Slow tests in concurrent packages that are about answers or damaged files. They run with STORIES=all.
-for_release='.*Answers?AsRedis|RESPBoundsAnswers|EditsAreBounded|FlippedBitInFileHeals|DamagedStartHeals|ScanLikeModel|TextsThatDifferInOneByte'
 
 # Without debug information, compiling takes a quarter less time.
 race() { "$GO" test -race -gcflags=all=-dwarf=false -timeout 60m "${flags[@]}" "$@"; }
@@ -51,6 +49,6 @@ elif [ -n "${STORIES:-}" ]; then
 else
 	status=0
 	race-listed-stories || status=1
-	race-all-but "$sequential|$stories" -skip "^Test($for_release)\$" || status=1
+	RINGCORE_TEST_JOB='' race-all-but "$sequential|$stories" -short || status=1
 	exit $status
 fi

@@ -36,6 +36,9 @@ cross-build() (
 	"$GO" list -export "$quickly" ./... >/dev/null && "$GO" build "$quickly" -ldflags=-s ./cmd/... ./examples/...
 )
 
+# compile fills the build cache with all packages and their tests.
+compile() { "$GO" list -export -test ./... >/dev/null; }
+
 # Services are developed on Windows too, and arm has 32 bits. make dist builds the other systems.
 in-idle-time() {
 	renice -n 19 -p $BASHPID >/dev/null
@@ -43,6 +46,7 @@ in-idle-time() {
 	step cross-build windows amd64
 	step cross-build linux arm
 	step tools/outside/newest.sh
+	with-newest-go step compile
 }
 
 # with-newest-go COMMAND... runs a command with the newest Go.
@@ -65,9 +69,10 @@ compat "${others[@]}" &
 step make -s race STORIES=all
 wait
 
-# The newest Go repeats only what its version can change: how real processes and net/http behave, how the functions of
-# workflows are suspended, and how values are encoded. The release's binary that the checks have kept was built with the
+# Beside the short suite, the newest Go repeats only what its version can change: how values are encoded, how real processes and
+# net/http behave, and how the functions of workflows are suspended. The release's binary that the checks have kept was built with the
 # older Go, so "data" also shows that the newer one reads what the older has stored.
+with-newest-go step make -s test-newest-go
 with-newest-go step make -s test-slow
 with-newest-go step make -s test-all PACKAGES=./workflow/...
 FROM=$newest_release with-newest-go compat data services workflows fields
