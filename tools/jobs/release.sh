@@ -41,7 +41,7 @@ compile() { "$GO" list -export -test ./... >/dev/null; }
 
 # Services are developed on Windows too, and arm has 32 bits. make dist builds the other systems.
 in-idle-time() {
-	renice -n 19 -p $BASHPID >/dev/null
+	renice -n 10 -p $BASHPID >/dev/null # .ci/run says why not 19
 	export GOGC=400
 	step cross-build windows amd64
 	step cross-build linux arm
