@@ -79,8 +79,8 @@ copy-into() {
 	cp -R "$2/." "$work/$1/$2"
 }
 
-# build-older COMMIT PROGRAM builds cmd/PROGRAM of a checkout as PROGRAM-COMMIT, for the tests.
-build-older() { "$GO" build -C "$work/$1" -trimpath -ldflags=-s -o "$RINGCORE_TEST_PROGRAMS/$2-$1" "./cmd/$2"; }
+# build-older COMMIT PROGRAM [FLAG...] builds cmd/PROGRAM of a checkout as PROGRAM-COMMIT, for the tests.
+build-older() { "$GO" build -C "$work/$1" -trimpath -ldflags=-s "${@:3}" -o "$RINGCORE_TEST_PROGRAMS/$2-$1" "./cmd/$2"; }
 
 # build-lots builds the node with the services of internal/testkit/lots, for the tests.
 build-lots() { "$GO" build -o "$RINGCORE_TEST_PROGRAMS/lots" ./tools/bench/lots; }

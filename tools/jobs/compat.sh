@@ -65,7 +65,7 @@ job-upgrade() { ## a rolling upgrade, a rollback and another upgrade, under load
 	local release
 	for release in "${releases[@]}"; do
 		checkout "$release" || continue
-		build-older "$release" ringcore
+		build-older "$release" ringcore -pgo=off # a release's profile would have all its dependencies compiled again
 	done
 	RINGCORE_TEST_JOB=slow tests 'TestUpgrade(From|KeepsFiles|EndsTheWaitForARaftLog)' ./cli/e2e
 }
