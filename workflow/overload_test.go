@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/ringcoretest"
 	"github.com/ringcore/ringcore/typed"
@@ -90,6 +91,7 @@ func loadSteps(plan string, completed *atomic.Int64) workflow.Part {
 }
 
 func TestOverloadFinishesWhatHasBegun(t *testing.T) {
+	testenv.SlowUnderRace(t)
 	const (
 		window  = 60 // runs at capacity
 		windows = 2

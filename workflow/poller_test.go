@@ -173,12 +173,14 @@ func TestPollerIsInstalledTwiceAndRestarts(t *testing.T) {
 
 func TestPollerAtFullSize(t *testing.T) {
 	testenv.Slow(t)
+	testenv.SlowUnderRace(t)
 	systems := &polledSystems{pages: 500, pageBytes: 200_000, exportTime: 2 * time.Hour}
 	systems.installTwiceWithoutWarnings(t)
 }
 
 func TestPollerSurvivesACrashAtEachStep(t *testing.T) {
 	testenv.Slow(t)
+	testenv.SlowUnderRace(t)
 	systems := &polledSystems{pages: 2, pageBytes: 2000, exportTime: 4 * time.Second}
 	ringcoretest.CrashAtEachStep(t, 3, systems.config(), func(t *testing.T, c *ringcoretest.Cluster) {
 		systems.installTwice(t, c, func() {})

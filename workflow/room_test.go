@@ -18,6 +18,7 @@ import (
 
 func TestFanOutWaitsForRoom(t *testing.T) {
 	testenv.Slow(t)
+	testenv.SlowUnderRace(t)
 	const tasks = 110
 	upload := typed.Task[[]byte, none]{Service: "flows", Name: "upload", AtOnce: 1, Timeout: time.Hour}
 	payload := bytes.Repeat([]byte("x"), 700<<10*3/4)

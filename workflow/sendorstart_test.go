@@ -175,6 +175,7 @@ func TestSendOrStartOverHTTPTakesAnIdempotencyKey(t *testing.T) {
 
 func TestSendOrStartSurvivesACrashAtEachStep(t *testing.T) {
 	testenv.Slow(t)
+	testenv.SlowUnderRace(t)
 	ringcoretest.CrashAtEachStep(t, 3, config(job.By(booksOneSignal)), func(t *testing.T, c *ringcoretest.Cluster) {
 		on := typed.Client(c.Client(client.Config{}))
 		for n := 1; n <= 2; n++ {

@@ -143,6 +143,7 @@ func (w *webhooks) wantOthersServed(t *testing.T, by typed.Command[[]string, boo
 
 func TestDeadEndpointGetsNoOtherTenantRefused(t *testing.T) {
 	testenv.Slow(t)
+	testenv.SlowUnderRace(t)
 	t.Run("its events come as messages", func(t *testing.T) {
 		w := webhooks{dead: taskWaits}
 		w.run(t, func(t *testing.T) {
@@ -178,6 +179,7 @@ func TestDeadEndpointGetsNoOtherTenantRefused(t *testing.T) {
 
 func TestDeadEndpointHoldsUpNoMessage(t *testing.T) {
 	testenv.Slow(t)
+	testenv.SlowUnderRace(t)
 	const events = 560 // 280 MiB, which is more than a partition takes of other messages' calls
 	w := webhooks{dead: taskWaits}
 	w.run(t, func(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/internal/services/tries"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/typed"
 )
 
@@ -82,6 +83,7 @@ var plannedChanges = map[string]func(*taskShop){
 }
 
 func TestPlannedChangesRepeatNoTask(t *testing.T) {
+	testenv.SlowUnderRace(t)
 	for name, change := range plannedChanges {
 		for _, replicas := range []int{1, 2, 3} {
 			t.Run(fmt.Sprint(name, "/", replicas), func(t *testing.T) {

@@ -62,6 +62,7 @@ func loseWrites(t *testing.T, c *testcluster.Cluster, replicas []*node.Node, kin
 
 func TestWatcherLearnsOfLostChanges(t *testing.T) {
 	testenv.Slow(t)
+	testenv.SlowUnderRace(t)
 	for name, story := range map[string]struct {
 		kind          string
 		before, after int // the partitions that the ring gets, around the new writes

@@ -11,6 +11,7 @@ import (
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/internal/node"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/typed"
 )
 
@@ -62,6 +63,7 @@ func (v campaign) Command(tx *ringcore.Tx, cmd []byte) ([]byte, error) {
 func (campaign) Query(*ringcore.Tx, []byte) ([]byte, error) { return nil, nil }
 
 func TestRetryFinishesAFanOutThatWasTakenForARunaway(t *testing.T) {
+	testenv.SlowUnderRace(t)
 	v := campaign{new(atomic.Int64)}
 	service := ringcore.Service{Name: "campaign", New: func(ringcore.Partition) ringcore.Vnode { return v }}
 	cfg := node.Config{Partitions: 8, Replicas: 1, Storage: "memory", Services: []ringcore.Service{service}}

@@ -12,12 +12,14 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/node"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/vnodes/consensus"
 )
 
 // Five nodes crash right after writes that the third has missed, and the first two start without a volume. They could rebuild
 // the partitions that they do not share, but that would cost them the consensus logs, which alone have the newest writes.
 func TestTwoVolumesMountedLateAfterACrash(t *testing.T) {
+	testenv.SlowUnderRace(t)
 	t.Parallel()
 	for _, pattern := range []string{vnodesFolder, vnodesFolder + "/log", vnodesFolder + "/kv", vnodesFolder + "/_consensus"} {
 		t.Run(filepath.Base(pattern), func(t *testing.T) {
@@ -54,6 +56,7 @@ func (s *site) writeToEmptyPartitions() {
 
 // Writes go on while two volumes are not mounted and a further node is down. Hints for that node would make the volumes stale.
 func TestHintsDoNotSpoilTwoVolumes(t *testing.T) {
+	testenv.SlowUnderRace(t)
 	t.Parallel()
 	for down := 2; down < 5; down++ {
 		t.Run(fmt.Sprint("n", down+1), func(t *testing.T) {
@@ -74,6 +77,7 @@ func TestHintsDoNotSpoilTwoVolumes(t *testing.T) {
 
 // After a crash the newest exact writes are only in the consensus logs. Two of those stay lost, and the third replica was behind.
 func TestTwoConsensusLogsLostInACrash(t *testing.T) {
+	testenv.SlowUnderRace(t)
 	t.Parallel()
 	story(t, 3, func(s *site) {
 		for _, n := range s.Nodes() { // or a crash takes the last 100 ms from state.json

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/vnodes/kv"
 )
 
@@ -67,6 +68,7 @@ func (s *site) wantWaiting() {
 // writes, and they are back with the volumes. With five nodes, other partitions could be rebuilt meanwhile, which would
 // make both volumes stale.
 func TestTwoVolumesMountedLate(t *testing.T) {
+	testenv.SlowUnderRace(t)
 	t.Parallel()
 	for _, nodes := range []int{3, 5} {
 		for _, pattern := range []string{vnodesFolder, vnodesFolder + "/kv"} {
@@ -109,6 +111,7 @@ func TestTwoConsensusLogsLost(t *testing.T) {
 
 // Two folders are older copies. Together with the third replica they lack acknowledged writes.
 func TestTwoOldFolders(t *testing.T) {
+	testenv.SlowUnderRace(t)
 	t.Parallel()
 	story(t, 3, func(s *site) {
 		time.Sleep(time.Second) // no file is being written
@@ -151,6 +154,7 @@ func (s *site) wantHealedWith(kept []key) {
 
 // An acceptance names its partitions, and covers neither the same slots after a restart nor the next loss.
 func TestAcceptanceCoversOneLoss(t *testing.T) {
+	testenv.SlowUnderRace(t)
 	t.Parallel()
 	story(t, 3, func(s *site) {
 		for range 2 {
@@ -174,6 +178,7 @@ func TestAcceptanceCoversOneLoss(t *testing.T) {
 
 // The replica that the operator has counted on loses its volume before the others have copied it.
 func TestLossAfterAnAcceptance(t *testing.T) {
+	testenv.SlowUnderRace(t)
 	t.Parallel()
 	story(t, 3, func(s *site) {
 		everywhere := s.leaveLastBehind()
@@ -194,6 +199,7 @@ func TestLossAfterAnAcceptance(t *testing.T) {
 
 // After the loss of all copies, the operator gets empty partitions that take writes again.
 func TestAllCopiesLost(t *testing.T) {
+	testenv.SlowUnderRace(t)
 	t.Parallel()
 	for _, nodes := range []int{1, 3} {
 		story(t, nodes, func(s *site) {
@@ -211,6 +217,7 @@ func TestAllCopiesLost(t *testing.T) {
 
 // A removal by force accepts the loss, whether it removes a replica without records or the last one that has them.
 func TestForceRemoveAcceptsTheLoss(t *testing.T) {
+	testenv.SlowUnderRace(t)
 	t.Parallel()
 	for _, name := range []string{"n1", "n3"} {
 		story(t, 3, func(s *site) {
@@ -228,6 +235,7 @@ func TestForceRemoveAcceptsTheLoss(t *testing.T) {
 
 // Changes of the ring neither hide the loss nor get past it, and end when the volumes return.
 func TestChangesOfTheRingWaitForVolumes(t *testing.T) {
+	testenv.SlowUnderRace(t)
 	t.Parallel()
 	for name, change := range map[string]func(s *site){
 		"join":           func(s *site) { _, err := s.TryOpen(); s.Must(err) },
@@ -257,6 +265,7 @@ func (s *site) tryChange(req admin.ChangeRequest) {
 
 // A resized ring has another folder, to which the same rules apply.
 func TestTwoVolumesLostAfterAResize(t *testing.T) {
+	testenv.SlowUnderRace(t)
 	t.Parallel()
 	story(t, 3, func(s *site) {
 		s.Resize(2 * partitions)

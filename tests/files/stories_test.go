@@ -28,6 +28,7 @@ func (s *site) unmount(n *node.Node, pattern string) (mount func()) {
 // n3 starts before its volume is mounted, and acknowledges writes that only n1 has besides. Back on its volume, it does
 // not make a majority with n2 for which those keys do not exist.
 func TestVolumeMountedLate(t *testing.T) {
+	testenv.SlowUnderRace(t)
 	t.Parallel()
 	story(t, 3, func(s *site) {
 		n1, n2, n3 := s.members[0], s.members[1], s.members[2]
@@ -92,6 +93,7 @@ func TestAllVolumesMountedLate(t *testing.T) {
 // A folder is replaced by a copy that was made earlier in the same run. The node heals, or waits for the operator's word if
 // it has the only replica.
 func TestOldCopyOfAFolder(t *testing.T) {
+	testenv.SlowUnderRace(t)
 	t.Parallel()
 	for _, pattern := range []string{"clusters/*/vnodes", "clusters/*/vnodes/journal.bolt", "clusters/*/raft"} {
 		t.Run(filepath.Base(pattern), func(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringcore/ringcore/internal/node"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/typed"
 	"github.com/ringcore/ringcore/vnodes"
 )
@@ -268,6 +269,7 @@ func TestMarksOfRunsStayWithTheirKeys(t *testing.T) {
 }
 
 func TestDeadNodeIsNamedForTombstones(t *testing.T) {
+	testenv.SlowUnderRace(t)
 	millStory(t, 3, node.Config{CompareEvery: 20 * time.Second}, func(m *mill) {
 		t, c := m.t, m.Cluster
 		time.Sleep(time.Minute)

@@ -81,6 +81,7 @@ func TestFullCommitLogServesOthers(t *testing.T) { newDiskFlood(3e6).check(t) }
 
 func TestEachKindOfFloodLeavesTheCommitLogToOthers(t *testing.T) {
 	testenv.Slow(t)
+	testenv.SlowUnderRace(t)
 	for name, change := range map[string]func(*diskFlood){
 		"quorum":          func(f *diskFlood) { f.cfg.Buckets, f.least = "quorum", 2*f.least },
 		"one replica":     func(f *diskFlood) { f.cfg.Replicas, f.perSecond, f.least = 1, 3*f.perSecond, 3*f.least },

@@ -33,6 +33,7 @@ type hotFlood struct {
 }
 
 func TestHotKeySlowsOnlyItself(t *testing.T) {
+	testenv.SlowUnderRace(t)
 	for name, f := range map[string]hotFlood{
 		"in process":              {door: (*desks).inProcess, times: 3},
 		"ten times":               {door: (*desks).inProcess, times: 10},
@@ -54,6 +55,7 @@ func TestHotKeySlowsOnlyItself(t *testing.T) {
 
 func TestHotKeyAtTenTimesThroughEachDoor(t *testing.T) {
 	testenv.Slow(t)
+	testenv.SlowUnderRace(t)
 	for name, f := range map[string]hotFlood{
 		"Go client":               {door: (*desks).goClient, times: 10},
 		"HTTP":                    {door: (*desks).overHTTP, times: 10},

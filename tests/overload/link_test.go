@@ -213,6 +213,7 @@ func TestFloodedLinkServesOthers(t *testing.T) {
 
 func TestEachKindOfFloodLeavesTheLinkToOthers(t *testing.T) {
 	testenv.Slow(t)
+	testenv.SlowUnderRace(t)
 	for name, f := range map[string]linkFlood{
 		"quorum":         {linkClient("quorum"), linkValue, 1000, 0, 40, 5 * time.Second},
 		"sudden":         {linkClient("default"), linkValue, 1000, 200, 30, 5 * time.Second},

@@ -261,6 +261,7 @@ func TestDroppedServiceIsNamedAndKept(t *testing.T) {
 // Batches of messages from sales are in doubt when points gets into trouble.
 func TestTroubledServiceStopsNoOther(t *testing.T) {
 	testenv.Long(t)
+	testenv.SlowUnderRace(t)
 	for cause, replicas := range map[string]int{"can be read": 1, "hangs": 3} {
 		t.Run(cause, func(t *testing.T) {
 			hangs := new(atomic.Bool)

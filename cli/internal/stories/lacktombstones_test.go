@@ -75,6 +75,7 @@ func withTombstones(t *testing.T, nodesA, nodesB int, story func(a, b *site, out
 
 func TestSkippedServiceKeepsOnlyItsOwnTombstones(t *testing.T) {
 	testenv.Slow(t)
+	testenv.SlowUnderRace(t)
 	for _, nodes := range []int{1, 2} {
 		t.Run(fmt.Sprint(nodes), func(t *testing.T) {
 			withTombstones(t, 1, nodes, func(a, b *site, outlast func()) {
@@ -110,6 +111,7 @@ func TestDroppedServiceKeepsOnlyItsOwnTombstones(t *testing.T) {
 // One replica misses the deletes, so the others must keep those tombstones until it runs the service again.
 func TestMissingServiceKeepsOnlyItsOwnTombstones(t *testing.T) {
 	testenv.Slow(t)
+	testenv.SlowUnderRace(t)
 	withTombstones(t, 3, 1, func(a, b *site, outlast func()) {
 		without := a.rollTo(a.Node(2))
 		a.countAll(a.Node(0), forfeit)
