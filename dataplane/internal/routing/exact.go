@@ -147,10 +147,15 @@ func (o *operation) exactAnswered(node ring.NodeID, code wire.Code, epoch uint64
 	}
 }
 
-// noteCause keeps why a try has failed. One that the deadline has cut short must not hide why those before it have.
+// noteCause keeps why a try has failed. One that has lacked the time must not hide why those before it have. Such a try ends at
+// the deadline, or a queue refuses it shortly before.
 func (o *operation) noteCause(code wire.Code, text []byte) {
-	timedOut := code == wire.Deadline || code == wire.Maybe
-	if timedOut && len(o.lastText) > 0 && !time.Now().Before(o.deadline) {
+	refused := code == wire.Overload
+	if refused && o.lastCode == wire.Overload {
+		return
+	}
+	timedOut := (code == wire.Deadline || code == wire.Maybe) && !time.Now().Before(o.deadline)
+	if (refused || timedOut) && len(o.lastText) > 0 {
 		text = message("%s; before that: %s", text, o.lastText)
 	}
 	o.lastCode, o.lastText = code, text
