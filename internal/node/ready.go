@@ -160,3 +160,19 @@ func (c *core) adoptionPending() bool {
 	st := c.meta.State()
 	return len(st.Members) == 1 && st.Adopts(metadata.DeferredCapability)
 }
+
+// loneElectionWait limits awaitLoneElection, since a node must also start if it cannot be elected.
+const loneElectionWait = 10 * time.Second
+
+// awaitLoneElection waits until a node that knows no other member leads raft. Only then is it sure to be alone, and only a lone
+// node may keep an old or incomplete consensus log. The host decides that while it opens its files.
+func (c *core) awaitLoneElection() {
+	ctx, cancel := context.WithTimeout(c.ctx, loneElectionWait)
+	defer cancel()
+	for len(c.others()) == 0 && !c.meta.Leading() {
+		if !system.Sleep(ctx, majorityPoll) {
+			c.n.log.Warn("raft has not elected this node, so --accept-loss treats it as one of several members: see ringcore cluster status")
+			return
+		}
+	}
+}

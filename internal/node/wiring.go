@@ -86,6 +86,9 @@ func (c *core) open(first *metadata.State) error {
 	c.peers.AwaitTime(c.ctx)                                 // before anything is stamped
 	c.followDeaths()
 	c.openTries(first == nil)
+	if c.n.cfg.AcceptLoss {
+		c.awaitLoneElection()
+	}
 	m, err := c.openHost(fresh)
 	if err != nil {
 		return err

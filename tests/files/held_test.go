@@ -196,6 +196,34 @@ func TestLoneNodeLosesItsConsensusLogInACrash(t *testing.T) {
 	}
 }
 
+// One start with --accept-loss lets a lone node serve its old files, however long raft takes to elect it.
+func TestLoneNodeAcceptsALossWhileRaftIsSlow(t *testing.T) {
+	t.Parallel()
+	for _, pattern := range []string{vnodesFolder, vnodesFolder + "/log"} {
+		t.Run(filepath.Base(pattern), func(t *testing.T) {
+			story(t, 1, func(s *site) {
+				n := s.members[0]
+				s.Must(n.Parts().Meta.Persist()) // or a crash takes the last 100 ms from state.json
+				s.Crash(n)                       // so that the copy has writes which are not applied
+				old, kept := s.copyOf(one(t, s.Dir(n), pattern)), s.written
+				n = s.Restart(n)
+				s.awaitWrites()
+				time.Sleep(15 * time.Second) // the journal gets a receipt for the commit log
+				s.Crash(n)
+				s.replace(one(t, s.Dir(n), pattern), old)
+				s.Restart(n, func(spec *testcluster.Spec) {
+					spec.AcceptLoss = true
+					spec.BeforeRaftWrite = func(string) error {
+						time.Sleep(100 * time.Millisecond)
+						return nil
+					}
+				})
+				s.wantHealedWith(kept)
+			})
+		})
+	}
+}
+
 // damageConsensusLog changes a byte in each group's header, which names the node that it has voted for. The file still opens.
 func (s *site) damageConsensusLog(n *node.Node) {
 	path, id := one(s.t, s.Dir(n), vnodesFolder+"/_consensus/log.bolt"), n.Info().ID
