@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"strings"
 	"syscall"
@@ -104,6 +105,9 @@ func exists(file string) bool {
 	_, err := os.Stat(filepath.Clean(file))
 	return err == nil
 }
+
+// outOfMemory matches what a process says when useUpMemory ends it. Go's runtime or the race detector may be the first to fail.
+var outOfMemory = regexp.MustCompile(`out of memory|cannot allocate memory|ThreadSanitizer failed to allocate`)
 
 // useUpMemory limits this process to 256 MiB, and asks for more. It returns only if that does not end the process.
 func useUpMemory() error {

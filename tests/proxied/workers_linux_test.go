@@ -103,7 +103,7 @@ func (s *story) loseWorkers() {
 	s.must(runJob.Start(s.t.Context(), s.on, "hog", job{Name: "hog", Queue: "a", Until: ".", Hog: true}))
 	s.starts["hog"] = 2
 	s.until("the worker has run out of memory", func() error {
-		if said := s.a.Log.String(); !strings.Contains(said, "out of memory") && !strings.Contains(said, "cannot allocate memory") {
+		if said := s.a.Log.String(); !outOfMemory.MatchString(said) {
 			return fmt.Errorf("it has said: %s", said)
 		}
 		return nil
