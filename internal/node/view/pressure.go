@@ -54,8 +54,12 @@ func (c *census) addPressure(s *admin.StatusView) {
 // linkWarningTime is how long a link is reported after it has had a write refused.
 const linkWarningTime = 20 * time.Second
 
-// linkWarnings name the links of this node that limit writes.
+// linkWarnings name the links of this node that limit writes. There are none while its disk does that: the links then carry
+// bursts at the disk's pace, so a fast one may look full and slow.
 func (c *Cluster) linkWarnings() (warnings []string) {
+	if c.Vnodes.Valve().Pressed() {
+		return nil
+	}
 	for _, id := range c.Trips.Refusing(linkWarningTime) {
 		warnings = append(warnings, "its link to "+c.Name(id)+" cannot keep up with the writes, and the excess fails with overload: "+
 			"write less, or give the link more bandwidth")
