@@ -147,8 +147,8 @@ func (o *operation) exactAnswered(node ring.NodeID, code wire.Code, epoch uint64
 	}
 }
 
-// noteCause keeps why a try has failed. One that has lacked the time must not hide why those before it have. Such a try ends at
-// the deadline, or a queue refuses it shortly before.
+// noteCause keeps why a try has failed. A timeout or an overload is added to the earlier cause, and does not replace it: the
+// earlier tries may just have left this one too little time. A repeated overload adds nothing.
 func (o *operation) noteCause(code wire.Code, text []byte) {
 	refused := code == wire.Overload
 	if refused && o.lastCode == wire.Overload {

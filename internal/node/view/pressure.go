@@ -54,7 +54,7 @@ func (c *census) addPressure(s *admin.StatusView) {
 // linkWarningTime is how long a link is reported after it has had a write refused.
 const linkWarningTime = 20 * time.Second
 
-// linkWarnings name the links of this node that limit writes. There are none while its disk does that: the links then carry
+// linkWarnings names the links of this node that limit writes. It names none while the disk limits them: links then carry
 // bursts at the disk's pace, so a fast one may look full and slow.
 func (c *Cluster) linkWarnings() (warnings []string) {
 	if c.Vnodes.Valve().Pressed() {
