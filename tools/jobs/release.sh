@@ -5,9 +5,8 @@ cd "$(dirname "$0")/../.."
 GO=${GO:-go}
 : "${NEWEST_GO:?run this as make release-check}"
 
-# The flags are those of .ci/run, so that both use the same compiled packages.
-GOFLAGS="$("$GO" env GOFLAGS) -trimpath"
-export GOFLAGS CGO_ENABLED=0
+# shellcheck source=tools/jobs/flags.sh
+. tools/jobs/flags.sh
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
