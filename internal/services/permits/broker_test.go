@@ -109,6 +109,39 @@ func TestRestartFreesOnlyTheNodesOwnPermits(t *testing.T) {
 	})
 }
 
+func TestFarewellHoldsIfAnEarlierRequestArrivesAfterIt(t *testing.T) {
+	onEachNode(t, func(t *testing.T, n *network, node, other ring.NodeID) {
+		n.ask(node, 3, 3)
+		stopping := n.broker(node).limiterOf(testName)
+		var overtaken []Request
+		stopping.change(func() {
+			for _, to := range stopping.cfg.Others() {
+				overtaken = append(overtaken, stopping.request(to))
+			}
+		})
+		stopping.Close()
+		for _, r := range overtaken {
+			if _, err := n.broker(r.To).Serve(t.Context(), &r); err != nil {
+				t.Fatal(err)
+			}
+		}
+		n.isolated.Store(node)
+		n.ask(other, 5, 3)
+	})
+}
+
+func TestFarewellEndsWithARestart(t *testing.T) {
+	onEachNode(t, func(t *testing.T, n *network, node, other ring.NodeID) {
+		n.ask(node, 1, 1)
+		n.restart(node)
+		n.ask(node, 1, 1)
+		n.isolated.Store(node)
+		if held := n.collect(other, 5); len(held) > 2 {
+			t.Fatalf("%d permits beside that of the restarted node", len(held))
+		}
+	})
+}
+
 func TestOnlyAMajorityGetsPermits(t *testing.T) {
 	onEachNode(t, func(t *testing.T, n *network, node, other ring.NodeID) {
 		lease := n.ask(node, 1, 1)[0].Lease()

@@ -95,7 +95,7 @@ func (k *keeper) mayRunTries(node ring.NodeID) bool {
 	if k.followed.IsZero() { // the end of earlier leases is unknown until a majority has reported
 		return true
 	}
-	if time.Since(k.farewells[node]) < leaseTime {
+	if time.Since(k.farewells[node].heard) < leaseTime {
 		return false
 	}
 	formerTermEnded := k.formerLeasesEnd.Add(-k.cfg.Stretch(leaseTime))
@@ -105,6 +105,17 @@ func (k *keeper) mayRunTries(node ring.NodeID) bool {
 	ends := later(k.links[node].leaseEnds, k.formerLeasesEnd)
 	return k.ledger.countsTries() && time.Since(ends) < k.cfg.Stretch(leaseMargin)
 }
+
+// farewell is a member's announcement that it is stopping, and runs no more tries.
+type farewell struct {
+	heard   time.Time
+	process int64 // the Request.Process of the announcement
+}
+
+// isEndedBy reports whether the member may have restarted, and so may run tries again. A request alone does not prove that:
+// a node serves requests concurrently, so a farewell can overtake the last requests of the same process. A request
+// without a Process is taken for a restart, which at worst makes the keeper wait for the lease.
+func (f farewell) isEndedBy(r *Request) bool { return r.Process == 0 || r.Process != f.process }
 
 // sayFarewell tells the other members that this node is stopping and runs no more tries. The keeper can then reuse its
 // permits without waiting for its lease to expire. It is called after the broker's goroutines have ended. A node

@@ -41,7 +41,7 @@ type limiter struct {
 	swept      time.Time
 	cutOff     time.Time // when this node last saw no majority of the members alive
 
-	farewells map[ring.NodeID]time.Time // when each member has announced that it is stopping
+	farewells map[ring.NodeID]farewell
 }
 
 // change runs fn under the mutex, and wakes the limiter's goroutine to act on the change.
@@ -122,7 +122,10 @@ func (l *limiter) nudge(to ring.NodeID) {
 }
 
 func (l *limiter) request(to ring.NodeID) Request {
-	return Request{Name: l.name, Formerly: l.formerly, From: l.cfg.Self, To: to, Term: l.term, HoldsNone: l.desk.held == 0 && l.forgottenLoans() == 0}
+	return Request{
+		Name: l.name, Formerly: l.formerly, From: l.cfg.Self, To: to, Term: l.term,
+		HoldsNone: l.desk.held == 0 && l.forgottenLoans() == 0, Process: l.opened.UnixNano(),
+	}
 }
 
 // call sends an update or a nudge in the background, and then runs done under the mutex.
@@ -170,10 +173,12 @@ func (l *limiter) beginTerm() {
 func (l *limiter) serve(r *Request) Reply {
 	l.learn(r.Term)
 	if r.Farewell {
-		put(&l.farewells, r.From, time.Now())
+		put(&l.farewells, r.From, farewell{heard: time.Now(), process: r.Process})
 		return Reply{Term: l.term}
 	}
-	remove(&l.farewells, r.From)
+	if l.farewells[r.From].isEndedBy(r) {
+		remove(&l.farewells, r.From)
+	}
 	if r.Update == nil {
 		l.takeNudge(r)
 		return Reply{Term: l.term}
