@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/ringcore/ringcore/internal/services/taskcall"
@@ -139,6 +140,25 @@ func TestFarewellEndsWithARestart(t *testing.T) {
 		if held := n.collect(other, 5); len(held) > 2 {
 			t.Fatalf("%d permits beside that of the restarted node", len(held))
 		}
+	})
+}
+
+func TestNodeWithForgottenLoansSaysNoFarewell(t *testing.T) {
+	onEachNode(t, func(t *testing.T, n *network, node, other ring.NodeID) {
+		n.ask(other, 1, 1)
+		n.ask(node, 2, 2)
+		n.isolated.Store(node) // the farewell of this process is lost, as in a crash
+		synctest.Wait()
+		n.restart(node)
+		restarted := n.broker(node)
+		restarted.cfg.Restarted = true
+		restarted.DeclareLoans(testName)
+		restarted.limiterOf(testName)
+		n.deaf.Store(node) // no keeper learns of the restart
+		n.isolated.Store(ring.NodeID(""))
+		restarted.Close()
+		n.isolated.Store(node)
+		n.ask(other, 5, 0)
 	})
 }
 

@@ -112,9 +112,9 @@ type farewell struct {
 	process int64 // the Request.Process of the announcement
 }
 
-// isEndedBy reports whether the member may have restarted, and so may run tries again. A request alone does not prove that:
-// a node serves requests concurrently, so a farewell can overtake the last requests of the same process. A request
-// without a Process is taken for a restart, which at worst makes the keeper wait for the lease.
+// isEndedBy reports whether r may come from a later process of the member, which may run tries again. The order of arrival
+// does not tell: a node serves requests concurrently, so a farewell can overtake the last requests of the same process. A
+// request without a Process is taken for a restart, which at worst makes the keeper wait for the lease.
 func (f farewell) isEndedBy(r *Request) bool { return r.Process == 0 || r.Process != f.process }
 
 // sayFarewell tells the other members that this node is stopping and runs no more tries. The keeper can then reuse its
@@ -124,7 +124,9 @@ func (b *Broker) sayFarewell() {
 	var requests []Request
 	others := slices.DeleteFunc(b.cfg.Others(), func(node ring.NodeID) bool { return !b.cfg.Up(node) })
 	b.each(func(l *limiter) {
-		if time.Since(l.updated) > b.cfg.Stretch(leaseTime+leaseMargin) || l.loans.possible && l.desk.held > 0 {
+		expired := time.Since(l.updated) > b.cfg.Stretch(leaseTime+leaseMargin)
+		onLoan := l.loans.possible && l.desk.held > 0 || l.forgottenLoans() > 0
+		if expired || onLoan {
 			return
 		}
 		for _, node := range others {

@@ -34,7 +34,7 @@ type Request struct {
 	Formerly  []string `json:"formerly,omitempty"`   // the task's earlier names
 	Farewell  bool     `json:"farewell,omitempty"`   // the sender stops, and runs no tries
 	HoldsNone bool     `json:"holds_none,omitempty"` // the sender's desk has no permit
-	Process   int64    `json:"process,omitempty"`    // differs after each restart of the sender; 0 up to release 8
+	Process   int64    `json:"process,omitempty"`    // differs after each restart of the sender; 0 from or through release 8
 }
 
 // Reply answers a Request.
