@@ -85,6 +85,9 @@ func (b *Broker) Declare(name Name, formerly []string) {
 // now is the clock for rates and pauses: the real time, plus any time that a simulation has skipped.
 func (b *Broker) now() time.Time { return time.Now().Add(b.cfg.Skips.Total()) }
 
+// process identifies this run of the node, by the time of its start.
+func (b *Broker) process() int64 { return b.opened.UnixNano() }
+
 func (b *Broker) members() []ring.NodeID { return append(b.cfg.Others(), b.cfg.Self) }
 
 func (b *Broker) alive(node ring.NodeID) bool {
@@ -160,6 +163,7 @@ func (b *Broker) Serve(ctx context.Context, r *Request) (reply Reply, _ error) {
 	}
 	l := b.limiterOf(r.Name, r.Formerly...)
 	l.change(func() { reply = l.serve(r) })
+	reply.Process = b.process()
 	return reply, nil
 }
 

@@ -27,6 +27,7 @@ type network struct {
 	brokers  sync.Map
 	isolated atomic.Value
 	deaf     atomic.Value // it seems up, and takes no calls
+	mute     atomic.Value // it takes calls, and makes none
 	calls    atomic.Int64
 	delays   sync.Map // by node: how much longer a call to it travels
 }
@@ -67,7 +68,7 @@ func (n *network) restart(self ring.NodeID) {
 		Call: func(ctx context.Context, to ring.NodeID, r *Request) (Reply, error) {
 			n.calls.Add(1)
 			time.Sleep(time.Millisecond + durationOf(&n.delays, to))
-			if !reaches(to) || n.deaf.Load() == to {
+			if !reaches(to) || n.deaf.Load() == to || n.mute.Load() == self {
 				return Reply{}, errors.New("unreachable")
 			}
 			return n.broker(to).Serve(ctx, r)
@@ -140,6 +141,86 @@ func TestFarewellEndsWithARestart(t *testing.T) {
 		if held := n.collect(other, 5); len(held) > 2 {
 			t.Fatalf("%d permits beside that of the restarted node", len(held))
 		}
+	})
+}
+
+// keeperAndOthers returns the member that is the keeper, and the other two.
+func (n *network) keeperAndOthers() (keeper, second, third ring.NodeID) {
+	l := n.broker(testNodes[0]).limiterOf(testName)
+	l.change(func() { keeper = l.term.Keeper })
+	others := n.broker(keeper).cfg.Others()
+	return keeper, others[0], others[1]
+}
+
+func TestFarewellEndsIfAnotherKeeperHasSeenTheRestart(t *testing.T) {
+	onEachNode(t, func(t *testing.T, n *network, first, _ ring.NodeID) {
+		n.ask(first, 1, 1)[0].Release("", 0)
+		keeper, node, successor := n.keeperAndOthers()
+		n.restart(node)
+		n.ask(node, 1, 1)
+		n.isolated.Store(node)
+		l := n.broker(keeper).limiterOf(testName)
+		l.change(func() { l.handOver(successor) })
+		if held := n.collect(successor, 5); len(held) > 2 {
+			t.Fatalf("%d permits beside that of the restarted node", len(held))
+		}
+	})
+}
+
+func TestFarewellIsIgnoredIfItArrivesAfterTheRestart(t *testing.T) {
+	onEachNode(t, func(t *testing.T, n *network, node, other ring.NodeID) {
+		n.ask(node, 1, 1)
+		stopping := n.broker(node).limiterOf(testName)
+		var late []Request
+		stopping.change(func() {
+			for _, to := range stopping.cfg.Others() {
+				nudge := stopping.request(to)
+				farewell := nudge
+				farewell.Farewell = true
+				late = append(late, nudge, farewell)
+			}
+		})
+		n.restart(node)
+		n.ask(node, 1, 1)
+		n.isolated.Store(node)
+		for _, r := range late {
+			if _, err := n.broker(r.To).Serve(t.Context(), &r); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if held := n.collect(other, 5); len(held) > 2 {
+			t.Fatalf("%d permits beside that of the restarted node", len(held))
+		}
+	})
+}
+
+func TestFarewellEndsIfTheRestartedNodeOnlyAnswers(t *testing.T) {
+	onEachNode(t, func(t *testing.T, n *network, first, _ ring.NodeID) {
+		n.ask(first, 1, 1)[0].Release("", 0)
+		_, node, other := n.keeperAndOthers()
+		n.ask(other, 1, 1) // the keeper now sends heartbeats
+		n.restart(node)
+		n.mute.Store(node)
+		n.ask(node, 1, 1)
+		n.isolated.Store(node)
+		if held := n.collect(other, 5); len(held) > 1 {
+			t.Fatalf("%d permits beside two that are held", len(held))
+		}
+	})
+}
+
+func TestFarewellHoldsIfTheKeeperHandsOverAsItStops(t *testing.T) {
+	onEachNode(t, func(_ *testing.T, n *network, first, _ ring.NodeID) {
+		n.ask(first, 1, 1)[0].Release("", 0)
+		keeper, successor, _ := n.keeperAndOthers()
+		n.ask(keeper, 3, 3)
+		l := n.broker(keeper).limiterOf(testName)
+		l.cancel()
+		l.workers.Close() // the successor gets no nudge, and learns of its term from the farewell
+		l.change(func() { l.handOver(successor) })
+		l.Close()
+		n.isolated.Store(keeper)
+		n.ask(successor, 5, 3)
 	})
 }
 

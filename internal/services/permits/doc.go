@@ -16,8 +16,8 @@
 // keeper, so the count is complete. A keeper also needs recent replies from a majority, so only one side of a split
 // network starts tries.
 //
-// succession.go says when the keeper is replaced, lease.go when the permits of a lost member go to others, and slot.go how
-// tries keep to a rate although their permits arrive unevenly. loan.go has the permits of tries on workers.
+// succession.go says when the keeper is replaced, lease.go and farewell.go when the permits of a lost member go to others,
+// and slot.go how tries keep to a rate although their permits arrive unevenly. loan.go has the permits of tries on workers.
 //
 // The [Broker] of a node owns the goroutines: one for each task name that has been used, and one for each call under way.
 // While no group has tasks or a pause, they sleep and send nothing.

@@ -38,6 +38,7 @@ type keeper struct {
 
 	began           time.Time
 	followed        time.Time // the latest time such that a majority has answered updates sent then or later; zero at first
+	formerTerm      term      // the latest earlier term that a desk of the first majority has obeyed
 	formerLeasesEnd time.Time // when all leases that earlier keepers have granted will have expired
 	loansEnd        time.Time // until when workers may run tries that no desk counts: see loan.go
 }
@@ -167,7 +168,7 @@ func (k *keeper) takeReply(from *link, r *report) {
 	k.noteForgottenLoans(from, r)
 	k.ledger.takeReport(from.account, r, k.now())
 	if from.answered.IsZero() && k.followed.IsZero() {
-		k.noteFormerTerm(r.Idle)
+		k.noteFormerTerm(r)
 	}
 	from.account.noteTrip(time.Since(from.sent), r.Survey, time.Now())
 	from.failing = time.Time{}

@@ -2,8 +2,6 @@ package permits
 
 import (
 	"context"
-	"slices"
-	"sync"
 	"time"
 
 	"github.com/ringcore/ringcore/metadata/ring"
@@ -24,8 +22,6 @@ const (
 	// leaseMargin is how long the keeper waits beyond the end of a lease. It covers the time that an update travels,
 	// and that a desk takes to notice the expiry.
 	leaseMargin = 2 * time.Second
-	// farewellTime is how long a stopping node waits for the other members to acknowledge that it stops.
-	farewellTime = 200 * time.Millisecond
 )
 
 // lease is a desk's right to run the tries that have permits.
@@ -81,10 +77,13 @@ func (k *keeper) noteFollowers(members []ring.NodeID) {
 	}
 }
 
-// noteFormerTerm extends the estimate of when the leases of earlier keepers expire. idle is how long a desk had been
-// without any update when it got this keeper's first.
-func (k *keeper) noteFormerTerm(idle time.Duration) {
-	k.formerLeasesEnd = later(k.formerLeasesEnd, time.Now().Add(k.cfg.Stretch(leaseTime)-idle))
+// noteFormerTerm learns from a desk's first report which keeper came before this one, and when the leases of earlier keepers
+// expire.
+func (k *keeper) noteFormerTerm(r *report) {
+	k.formerLeasesEnd = later(k.formerLeasesEnd, time.Now().Add(k.cfg.Stretch(leaseTime)-r.Idle))
+	if r.Obeyed.after(k.formerTerm) {
+		k.formerTerm = r.Obeyed
+	}
 }
 
 // mayRunTries reports whether it is too early to free the permits of a member that does not answer. That is so in two
@@ -95,7 +94,7 @@ func (k *keeper) mayRunTries(node ring.NodeID) bool {
 	if k.followed.IsZero() { // the end of earlier leases is unknown until a majority has reported
 		return true
 	}
-	if time.Since(k.farewells[node].heard) < leaseTime {
+	if k.hasStopped(node) {
 		return false
 	}
 	formerTermEnded := k.formerLeasesEnd.Add(-k.cfg.Stretch(leaseTime))
@@ -104,42 +103,4 @@ func (k *keeper) mayRunTries(node ring.NodeID) bool {
 	}
 	ends := later(k.links[node].leaseEnds, k.formerLeasesEnd)
 	return k.ledger.countsTries() && time.Since(ends) < k.cfg.Stretch(leaseMargin)
-}
-
-// farewell is a member's announcement that it is stopping, and runs no more tries.
-type farewell struct {
-	heard   time.Time
-	process int64 // the Request.Process of the announcement
-}
-
-// isEndedBy reports whether r may come from a later process of the member, which may run tries again. The order of arrival
-// does not tell: a node serves requests concurrently, so a farewell can overtake the last requests of the same process. A
-// request without a Process is taken for a restart, which at worst makes the keeper wait for the lease.
-func (f farewell) isEndedBy(r *Request) bool { return r.Process == 0 || r.Process != f.process }
-
-// sayFarewell tells the other members that this node is stopping and runs no more tries. The keeper can then reuse its
-// permits without waiting for its lease to expire. It is called after the broker's goroutines have ended. A node
-// whose permits workers may still use says nothing.
-func (b *Broker) sayFarewell() {
-	var requests []Request
-	others := slices.DeleteFunc(b.cfg.Others(), func(node ring.NodeID) bool { return !b.cfg.Up(node) })
-	b.each(func(l *limiter) {
-		expired := time.Since(l.updated) > b.cfg.Stretch(leaseTime+leaseMargin)
-		onLoan := l.loans.possible && l.desk.held > 0 || l.forgottenLoans() > 0
-		if expired || onLoan {
-			return
-		}
-		for _, node := range others {
-			r := l.request(node)
-			r.Farewell = true
-			requests = append(requests, r)
-		}
-	})
-	ctx, cancel := context.WithTimeout(context.Background(), b.cfg.Stretch(farewellTime))
-	defer cancel()
-	var calls sync.WaitGroup
-	for i := range requests {
-		calls.Go(func() { _, _ = b.cfg.Call(ctx, requests[i].To, &requests[i]) }) // after a failure, the lease just expires
-	}
-	calls.Wait()
 }

@@ -34,6 +34,7 @@ type limiter struct {
 	taken  uint64 // counts the permits that partitions have taken
 	loans  loans
 
+	obeyed     term      // the latest earlier term in which an update arrived
 	lastUpdate uint64    // the sequence number of the last update received in this term
 	updated    time.Time // when the last update of any term arrived; at first, when the broker was opened
 	nudged     time.Time // when the last nudge was sent; zero if an update or a new term has come since
@@ -41,7 +42,8 @@ type limiter struct {
 	swept      time.Time
 	cutOff     time.Time // when this node last saw no majority of the members alive
 
-	farewells map[ring.NodeID]farewell
+	farewells     map[ring.NodeID]farewell
+	newestProcess map[ring.NodeID]int64 // the highest Process that each member has sent
 }
 
 // change runs fn under the mutex, and wakes the limiter's goroutine to act on the change.
@@ -124,7 +126,7 @@ func (l *limiter) nudge(to ring.NodeID) {
 func (l *limiter) request(to ring.NodeID) Request {
 	return Request{
 		Name: l.name, Formerly: l.formerly, From: l.cfg.Self, To: to, Term: l.term,
-		HoldsNone: l.desk.held == 0 && l.forgottenLoans() == 0, Process: l.opened.UnixNano(),
+		HoldsNone: l.desk.held == 0 && l.forgottenLoans() == 0, Process: l.process(),
 	}
 }
 
@@ -139,6 +141,9 @@ func (l *limiter) call(to ring.NodeID, u *update, done func(*report, error)) {
 		}
 		l.change(func() {
 			l.learn(reply.Term)
+			if reply.Process != 0 {
+				l.noteProcess(to, reply.Process)
+			}
 			if u != nil && reply.Report == nil && reply.Term == request.Term && l.term == request.Term {
 				l.beginTerm() // the desk has seen this term's update numbers before this node restarted
 			}
@@ -153,6 +158,9 @@ func (l *limiter) learn(t term) {
 		return
 	}
 	deposed := l.keeper != nil && t.Keeper != l.cfg.Self
+	if l.lastUpdate > 0 {
+		l.obeyed = l.term
+	}
 	l.term = t
 	l.keeper = nil
 	l.desk.clock = termClock{}
@@ -173,12 +181,10 @@ func (l *limiter) beginTerm() {
 func (l *limiter) serve(r *Request) Reply {
 	l.learn(r.Term)
 	if r.Farewell {
-		put(&l.farewells, r.From, farewell{heard: time.Now(), process: r.Process})
+		l.noteFarewell(r)
 		return Reply{Term: l.term}
 	}
-	if l.farewells[r.From].isEndedBy(r) {
-		remove(&l.farewells, r.From)
-	}
+	l.noteProcess(r.From, r.Process)
 	if r.Update == nil {
 		l.takeNudge(r)
 		return Reply{Term: l.term}
@@ -194,6 +200,9 @@ func (l *limiter) serve(r *Request) Reply {
 	}
 	answer := l.desk.answer(u, l.now())
 	answer.Idle = time.Since(l.updated)
+	if u.Survey {
+		answer.Obeyed = l.obeyed
+	}
 	answer.Forgotten = l.forgottenLoans()
 	l.loans.note(u, answer)
 	l.lastUpdate = u.Number

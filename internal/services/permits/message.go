@@ -34,13 +34,15 @@ type Request struct {
 	Formerly  []string `json:"formerly,omitempty"`   // the task's earlier names
 	Farewell  bool     `json:"farewell,omitempty"`   // the sender stops, and runs no tries
 	HoldsNone bool     `json:"holds_none,omitempty"` // the sender's desk has no permit
-	Process   int64    `json:"process,omitempty"`    // differs after each restart of the sender; 0 from or through release 8
+	Process   int64    `json:"process,omitempty"`    // when the sender was started; 0 from or through release 8
 }
 
 // Reply answers a Request.
 type Reply struct {
 	Term   term    `json:"term"`
 	Report *report `json:"report,omitempty"` // nil for a nudge, and for an update that is out of date
+
+	Process int64 `json:"process,omitempty"` // as in Request
 }
 
 // term identifies the period in which one node is the keeper of a task's permits, like a term of Raft.
@@ -96,7 +98,8 @@ type report struct {
 	More   bool    `json:"more,omitempty"`
 	Groups []usage `json:"groups,omitempty"`
 
-	Idle time.Duration `json:"idle,omitempty"` // how long the desk had been without an update before this one
+	Idle   time.Duration `json:"idle,omitempty"`  // how long the desk had been without an update before this one
+	Obeyed term          `json:"obeyed,omitzero"` // with Survey: the latest earlier term in which the desk had an update; zero from release 8
 
 	Forgotten time.Duration `json:"forgotten,omitempty"` // how much longer workers may use permits of the node's previous process
 }

@@ -1,0 +1,80 @@
+package permits
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ringcore/ringcore/metadata/ring"
+)
+
+// A node that stops says farewell, so that the keeper can reuse its permits without waiting for its lease. But the node
+// may restart, take new permits and be cut off, all while its farewell is fresh. So a keeper trusts a farewell only if no
+// keeper can have given permits to a later process of that node:
+//
+//   - It has given none itself. It grants only to a desk that has answered it, and any request or reply from another
+//     process ends the farewell. The order of arrival does not tell processes apart, since a node serves requests concurrently.
+//   - No other keeper has given any. A keeper that grants is obeyed by a majority, so its successor learns of its term from
+//     the desks. That term must have ended before the farewell, or with it.
+
+// farewellTime is how long a stopping node waits for the other members to acknowledge that it stops.
+const farewellTime = 200 * time.Millisecond
+
+// farewell is a member's announcement that it is stopping, and runs no more tries.
+type farewell struct {
+	heard   time.Time
+	process int64 // the Request.Process of the announcement
+	term    term  // the highest term that the member knew
+}
+
+// noteProcess records a message from a process of a member. An unknown process, 0, is taken for a restart, which at worst makes
+// the keeper wait for the lease.
+func (l *limiter) noteProcess(node ring.NodeID, process int64) {
+	put(&l.newestProcess, node, max(l.newestProcess[node], process))
+	if process == 0 || process != l.farewells[node].process {
+		remove(&l.farewells, node)
+	}
+}
+
+// noteFarewell records a farewell, unless a later process of the member has been heard already. If the member's clock was set back,
+// its farewells are ignored too, and the keeper waits for the lease.
+func (l *limiter) noteFarewell(r *Request) {
+	if r.Process == 0 || r.Process >= l.newestProcess[r.From] {
+		put(&l.farewells, r.From, farewell{heard: time.Now(), process: r.Process, term: r.Term})
+	}
+}
+
+// hasStopped reports whether a member has said farewell, and can have got no permit since. A majority must have reported.
+func (k *keeper) hasStopped(node ring.NodeID) bool {
+	f := k.farewells[node]
+	wasFormerKeeper := f.term == k.formerTerm && f.term.Keeper == node
+	return time.Since(f.heard) < leaseTime && (f.term.after(k.formerTerm) || wasFormerKeeper)
+}
+
+// sayFarewell tells the other members that this node is stopping and runs no more tries. The keeper can then reuse its
+// permits without waiting for its lease to expire. It is called after the broker's goroutines have ended. A node
+// whose permits workers may still use says nothing.
+func (b *Broker) sayFarewell() {
+	var requests []Request
+	others := slices.DeleteFunc(b.cfg.Others(), func(node ring.NodeID) bool { return !b.cfg.Up(node) })
+	b.each(func(l *limiter) {
+		expired := time.Since(l.updated) > b.cfg.Stretch(leaseTime+leaseMargin)
+		onLoan := l.loans.possible && l.desk.held > 0 || l.forgottenLoans() > 0
+		if expired || onLoan {
+			return
+		}
+		for _, node := range others {
+			r := l.request(node)
+			r.Farewell = true
+			requests = append(requests, r)
+		}
+	})
+	ctx, cancel := context.WithTimeout(context.Background(), b.cfg.Stretch(farewellTime))
+	defer cancel()
+	var calls sync.WaitGroup
+	for i := range requests {
+		calls.Go(func() { _, _ = b.cfg.Call(ctx, requests[i].To, &requests[i]) }) // after a failure, the lease just expires
+	}
+	calls.Wait()
+}
