@@ -28,6 +28,7 @@ type network struct {
 	isolated atomic.Value
 	deaf     atomic.Value // it seems up, and takes no calls
 	mute     atomic.Value // it takes calls, and makes none
+	old      atomic.Value // its replies name no process, as in release 8
 	calls    atomic.Int64
 	delays   sync.Map // by node: how much longer a call to it travels
 }
@@ -71,7 +72,11 @@ func (n *network) restart(self ring.NodeID) {
 			if !reaches(to) || n.deaf.Load() == to || n.mute.Load() == self {
 				return Reply{}, errors.New("unreachable")
 			}
-			return n.broker(to).Serve(ctx, r)
+			reply, err := n.broker(to).Serve(ctx, r)
+			if n.old.Load() == to {
+				reply.Process = 0
+			}
+			return reply, err
 		},
 	})
 	n.t.Cleanup(b.Close)
@@ -177,7 +182,9 @@ func TestFarewellIsIgnoredIfItArrivesAfterTheRestart(t *testing.T) {
 				nudge := stopping.request(to)
 				farewell := nudge
 				farewell.Farewell = true
-				late = append(late, nudge, farewell)
+				fromRelease8 := farewell
+				fromRelease8.Process = 0
+				late = append(late, nudge, farewell, fromRelease8)
 			}
 		})
 		n.restart(node)
@@ -195,17 +202,30 @@ func TestFarewellIsIgnoredIfItArrivesAfterTheRestart(t *testing.T) {
 }
 
 func TestFarewellEndsIfTheRestartedNodeOnlyAnswers(t *testing.T) {
-	onEachNode(t, func(t *testing.T, n *network, first, _ ring.NodeID) {
-		n.ask(first, 1, 1)[0].Release("", 0)
-		_, node, other := n.keeperAndOthers()
-		n.ask(other, 1, 1) // the keeper now sends heartbeats
-		n.restart(node)
-		n.mute.Store(node)
-		n.ask(node, 1, 1)
+	for _, runsRelease8 := range []bool{false, true} {
+		onEachNode(t, func(t *testing.T, n *network, first, _ ring.NodeID) {
+			n.ask(first, 1, 1)[0].Release("", 0)
+			_, node, other := n.keeperAndOthers()
+			n.ask(other, 1, 1) // the keeper now sends heartbeats
+			if runsRelease8 {
+				n.old.Store(node)
+			}
+			n.restart(node)
+			n.mute.Store(node)
+			n.ask(node, 1, 1)
+			n.isolated.Store(node)
+			if held := n.collect(other, 5); len(held) > 1 {
+				t.Fatalf("%d permits beside two that are held", len(held))
+			}
+		})
+	}
+}
+
+func TestFarewellHoldsBeforeTheFirstTerm(t *testing.T) {
+	onEachNode(t, func(_ *testing.T, n *network, node, other ring.NodeID) {
+		n.broker(node).limiterOf(testName).Close()
 		n.isolated.Store(node)
-		if held := n.collect(other, 5); len(held) > 1 {
-			t.Fatalf("%d permits beside two that are held", len(held))
-		}
+		n.ask(other, 5, 3)
 	})
 }
 

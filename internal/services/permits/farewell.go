@@ -13,10 +13,11 @@ import (
 // may restart, take new permits and be cut off, all while its farewell is fresh. So a keeper trusts a farewell only if no
 // keeper can have given permits to a later process of that node:
 //
-//   - It has given none itself. It grants only to a desk that has answered it, and any request or reply from another
+//   - It has given none itself. It grants only to a desk that has reported to it, and any request or report from another
 //     process ends the farewell. The order of arrival does not tell processes apart, since a node serves requests concurrently.
 //   - No other keeper has given any. A keeper that grants is obeyed by a majority, so its successor learns of its term from
-//     the desks. That term must have ended before the farewell, or with it.
+//     the desks. Either the stopping node knew a later term already, or it was that keeper itself. Otherwise the successor
+//     waits for the lease.
 
 // farewellTime is how long a stopping node waits for the other members to acknowledge that it stops.
 const farewellTime = 200 * time.Millisecond
@@ -37,10 +38,10 @@ func (l *limiter) noteProcess(node ring.NodeID, process int64) {
 	}
 }
 
-// noteFarewell records a farewell, unless a later process of the member has been heard already. If the member's clock was set back,
-// its farewells are ignored too, and the keeper waits for the lease.
+// noteFarewell records a farewell, unless a process of the member with a later start time has been heard already. So after a
+// rollback to release 8, or if the member's clock was set back, the keeper may wait for the lease.
 func (l *limiter) noteFarewell(r *Request) {
-	if r.Process == 0 || r.Process >= l.newestProcess[r.From] {
+	if r.Process >= l.newestProcess[r.From] {
 		put(&l.farewells, r.From, farewell{heard: time.Now(), process: r.Process, term: r.Term})
 	}
 }
@@ -48,8 +49,12 @@ func (l *limiter) noteFarewell(r *Request) {
 // hasStopped reports whether a member has said farewell, and can have got no permit since. A majority must have reported.
 func (k *keeper) hasStopped(node ring.NodeID) bool {
 	f := k.farewells[node]
+	if time.Since(f.heard) >= leaseTime {
+		return false
+	}
+	isFirstKeeper := k.formerTerm == term{}
 	wasFormerKeeper := f.term == k.formerTerm && f.term.Keeper == node
-	return time.Since(f.heard) < leaseTime && (f.term.after(k.formerTerm) || wasFormerKeeper)
+	return isFirstKeeper || wasFormerKeeper || f.term.after(k.formerTerm)
 }
 
 // sayFarewell tells the other members that this node is stopping and runs no more tries. The keeper can then reuse its

@@ -141,7 +141,7 @@ func (l *limiter) call(to ring.NodeID, u *update, done func(*report, error)) {
 		}
 		l.change(func() {
 			l.learn(reply.Term)
-			if reply.Process != 0 {
+			if reply.Report != nil {
 				l.noteProcess(to, reply.Process)
 			}
 			if u != nil && reply.Report == nil && reply.Term == request.Term && l.term == request.Term {
