@@ -62,7 +62,11 @@ var (
 	docRing   = regexp.MustCompile(`^([a-z]{4}\|){16}$`)
 )
 
+// noTransfers is what a page has its reader wait for, so its numbers are compared too.
+var noTransfers = regexp.MustCompile(`\b0 active, 0 waiting`)
+
 func loosely(line string) string {
+	line = noTransfers.ReplaceAllString(line, "NO TRANSFERS")
 	line = docID.ReplaceAllString(line, "ID")
 	line = docNumber.ReplaceAllString(line, "0")
 	line = docRing.ReplaceAllString(strings.TrimSpace(line), "RING")
@@ -92,6 +96,18 @@ func matchesLines(want, got []string) bool {
 		}
 	}
 	return true
+}
+
+func TestPagesWaitForTransfers(t *testing.T) {
+	for got, want := range map[string]bool{
+		"transfers  0 active, 0 waiting":  true,
+		"transfers  0 active, 12 waiting": false,
+		"transfers  10 active, 0 waiting": false,
+	} {
+		if matches([]string{"transfers 0 active, 0 waiting"}, []string{got}) != want {
+			t.Errorf("%q: want a match: %v", got, want)
+		}
+	}
 }
 
 // dialect says how to start a shell that reads a command, runs it, reads the next, and kills its jobs at the end.
