@@ -67,10 +67,10 @@ func (l *timeline) stop() {
 	l.stopped = true
 }
 
-// logger returns a logger that writes to the timeline until mute, and to also if that is not nil.
+// logger returns the logger of one process. It writes to the timeline, and to also if that is not nil. After mute it writes
+// nothing: the goroutines of a killed process go on for a while, and meet errors that a real one would not live to see.
 func (l *timeline) logger(also *slog.Logger) (_ *slog.Logger, mute func()) {
-	w := &nodeLog{timeline: l}
-	var h slog.Handler = slog.NewTextHandler(w, &slog.HandlerOptions{Level: l.level, ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
+	var h slog.Handler = slog.NewTextHandler(nodeLog{l}, &slog.HandlerOptions{Level: l.level, ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
 		if a.Key == slog.TimeKey {
 			return slog.Attr{}
 		}
@@ -80,19 +80,36 @@ func (l *timeline) logger(also *slog.Logger) (_ *slog.Logger, mute func()) {
 	if also != nil {
 		h = slog.NewMultiHandler(h, also.Handler())
 	}
-	return slog.New(h), func() { w.muted.Store(true) }
+	muted := new(atomic.Bool)
+	return slog.New(mutingHandler{h, muted}), func() { muted.Store(true) }
 }
 
-// nodeLog takes the lines of one run of a node.
-type nodeLog struct {
-	timeline *timeline
-	muted    atomic.Bool
+// mutingHandler drops all records once muted is set.
+type mutingHandler struct {
+	slog.Handler
+	muted *atomic.Bool
 }
 
-func (w *nodeLog) Write(line []byte) (int, error) {
-	if !w.muted.Load() {
-		w.timeline.add(strings.TrimSuffix(string(line), "\n"), false)
+func (h mutingHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return mutingHandler{h.Handler.WithAttrs(attrs), h.muted}
+}
+
+func (h mutingHandler) WithGroup(name string) slog.Handler {
+	return mutingHandler{h.Handler.WithGroup(name), h.muted}
+}
+
+func (h mutingHandler) Handle(ctx context.Context, r slog.Record) error {
+	if h.muted.Load() {
+		return nil
 	}
+	return h.Handler.Handle(ctx, r)
+}
+
+// nodeLog adds a node's lines to the timeline.
+type nodeLog struct{ timeline *timeline }
+
+func (w nodeLog) Write(line []byte) (int, error) {
+	w.timeline.add(strings.TrimSuffix(string(line), "\n"), false)
 	return len(line), nil
 }
 
