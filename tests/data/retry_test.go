@@ -199,6 +199,38 @@ func TestCommandThatALateNodeRanWithoutTheLogDoesNotRunAgain(t *testing.T) {
 	}
 }
 
+// The first try was lost with the leader, which has restarted and leads again. Only the other replicas can tell that it has
+// not run.
+func TestRetryOlderThanItsLeaderRuns(t *testing.T) {
+	count, tally := newTally()
+	testcluster.Simulate(t, 3, node.Config{Partitions: 8, Services: []ringcore.Service{tally}}, func(t *testing.T, c *testcluster.Cluster) {
+		time.Sleep(5 * time.Second) // virtual time, after which no node counts as just started
+		_, err := count.Do(t.Context(), c.Node(0), "a", 1)
+		c.Must(err)
+		leader := c.LeaderOf(count.Service, "", "a")
+		sent := time.Now()
+		time.Sleep(time.Millisecond)
+		c.Crash(leader)
+		leader = c.Restart(leader)
+		testcluster.Eventually(t, "the restarted node leads", func() error {
+			if n := c.LeaderOf(count.Service, "", "a"); n != leader {
+				return fmt.Errorf("%s leads", n.Name())
+			}
+			return nil
+		})
+
+		call, err := count.Call("a", 1)
+		c.Must(err)
+		call.ID = 7
+		call.Age = time.Since(sent)
+		_, err = c.Node(0).Command(t.Context(), count.Service, call)
+		c.Must(err)
+		if sum, err := count.Do(t.Context(), c.Node(0), "a", 0); err != nil || sum != 2 {
+			t.Errorf("the sum is %d, want 2: %v", sum, err)
+		}
+	})
+}
+
 // keyOwnedBy returns a key of the bucket whose first replica is on n.
 func keyOwnedBy(n *node.Node, bucket string) []byte {
 	for k := 0; ; k++ {

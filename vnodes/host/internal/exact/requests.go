@@ -185,10 +185,22 @@ func (g *group) checkRepeat(r *wire.Request) readiness {
 		return readiness{do: repeatIt}
 	case r.Call.Age == 0, g.wouldRemember(time.Since(r.FirstSent)) && !g.v.MayHaveBypassedLog(r):
 		return readiness{}
-	case g.core.Fitness != consensus.Fit && g.uptime() < min(warmUp, g.heard+g.set.successorAge()) && g.core.Config().Voters() > 1:
-		// This leader has just restarted, and may be about to hand over to a replica that remembers the command. Later
-		// commands wait behind this one.
-		return readiness{do: holdIt}
+	}
+	return g.undecidedRetry()
+}
+
+// undecidedRetry decides on a retry of which this leader cannot tell whether it has run. If the node has just restarted,
+// the other replicas may know. So the first such retry makes this leader reluctant, and retries are held for the hand-over.
+// Later commands wait behind them, so they are held only briefly. mu is held.
+func (g *group) undecidedRetry() readiness {
+	now := g.uptime()
+	if now < warmUp && g.core.Config().Voters() > 1 {
+		if g.undecidedAt == 0 {
+			g.undecidedAt = now
+		}
+		if now < max(g.heard, g.undecidedAt)+g.set.successorAge() {
+			return readiness{do: holdIt}
+		}
 	}
 	return readiness{refuseIt, wire.Maybe, "the leader does not remember whether the command has run"}
 }

@@ -16,21 +16,25 @@ import (
 // partition wait behind it, so that must end when no hand-over is to come.
 func TestForgottenRetryBlocksOnlyBriefly(t *testing.T) {
 	bubble.Run(t, func(t *testing.T) {
-		for name, x := range map[string]struct {
-			fitness consensus.Fitness
-			elected time.Duration // relative to now
-			held    bool
+		const ms = time.Millisecond
+		g := newTestGroup("a", everybody, everybody)
+		g.calls.Since = clock.Time(g.Now())
+		for _, x := range []struct {
+			name         string
+			now, elected time.Duration // since the node's start
+			held         bool
 		}{
-			"about to hand over": {consensus.Reluctant, time.Minute, true},
-			"with no successor":  {consensus.Reluctant, -time.Second, false},
-			"and stays":          {consensus.Fit, time.Minute, false},
+			{"the first", 1000 * ms, 100 * ms, true},
+			{"about to hand over", 1400 * ms, 100 * ms, true},
+			{"with no successor", 1500 * ms, 100 * ms, false},
+			{"elected again", 2000 * ms, 1900 * ms, true},
+			{"long after the start", warmUp, warmUp, false},
 		} {
-			g := newTestGroup("a", everybody, everybody)
-			g.set.born = time.Now().Add(time.Hour) // the node has just started
-			g.core.Fitness, g.calls.Since, g.heard = x.fitness, clock.Time(g.Now()), g.uptime()+x.elected
+			g.set.born = time.Now().Add(-x.now)
+			g.heard = x.elected
 			a := g.checkRepeat(&wire.Request{Op: wire.OpCommand, Call: wire.Call{ID: 1, Age: time.Second}, FirstSent: time.Now().Add(-time.Second)})
 			if (a.do == holdIt) != x.held || (a.do == refuseIt && a.code == wire.Maybe) == x.held {
-				t.Errorf("%s: %+v", name, a)
+				t.Errorf("%s: %+v", x.name, a)
 			}
 		}
 	})
