@@ -62,10 +62,16 @@ var (
 	docRing   = regexp.MustCompile(`^([a-z]{4}\|){16}$`)
 )
 
-// noTransfers is what a page has its reader wait for, so its numbers are compared too.
-var noTransfers = regexp.MustCompile(`\b0 active, 0 waiting`)
+// A page has its reader wait for these, so their numbers are compared too.
+var (
+	bareNumber  = regexp.MustCompile(`^\d+$`)
+	noTransfers = regexp.MustCompile(`\b0 active, 0 waiting`)
+)
 
 func loosely(line string) string {
+	if bareNumber.MatchString(line) {
+		return line
+	}
 	line = noTransfers.ReplaceAllString(line, "NO TRANSFERS")
 	line = docID.ReplaceAllString(line, "ID")
 	line = docNumber.ReplaceAllString(line, "0")
@@ -98,14 +104,20 @@ func matchesLines(want, got []string) bool {
 	return true
 }
 
-func TestPagesWaitForTransfers(t *testing.T) {
-	for got, want := range map[string]bool{
-		"transfers  0 active, 0 waiting":  true,
-		"transfers  0 active, 12 waiting": false,
-		"transfers  10 active, 0 waiting": false,
+func TestPagesCompareTheNumbersThatReadersWaitFor(t *testing.T) {
+	for _, x := range []struct {
+		shown, got string
+		want       bool
+	}{
+		{"transfers 0 active, 0 waiting", "transfers  0 active, 0 waiting", true},
+		{"transfers 0 active, 0 waiting", "transfers  0 active, 12 waiting", false},
+		{"transfers 0 active, 0 waiting", "transfers  10 active, 0 waiting", false},
+		{"3", "3", true},
+		{"3", "0", false},
+		{"epoch 194", "epoch 7", true},
 	} {
-		if matches([]string{"transfers 0 active, 0 waiting"}, []string{got}) != want {
-			t.Errorf("%q: want a match: %v", got, want)
+		if got := matches([]string{x.shown}, []string{x.got}); got != x.want {
+			t.Errorf("%q matches %q: %v, want %v", x.got, x.shown, got, x.want)
 		}
 	}
 }
