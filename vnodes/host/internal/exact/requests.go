@@ -189,9 +189,9 @@ func (g *group) checkRepeat(r *wire.Request) readiness {
 	return g.undecidedRetry()
 }
 
-// undecidedRetry decides on a retry of which this leader cannot tell whether it has run. If the node has just restarted,
-// the other replicas may know. So the first such retry makes this leader reluctant, and retries are held for the hand-over.
-// Later commands wait behind them, so they are held only briefly. mu is held.
+// undecidedRetry holds or refuses a retry of which this leader cannot tell whether it has run. If the node has just
+// started, the other replicas may know. So the first such retry makes this replica reluctant for the rest of warmUp, and is
+// held in case a fitter one takes over. Later commands wait behind it, so each leader holds retries only briefly. mu is held.
 func (g *group) undecidedRetry() readiness {
 	now := g.uptime()
 	if now < warmUp && g.core.Config().Voters() > 1 {

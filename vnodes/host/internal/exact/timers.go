@@ -38,7 +38,7 @@ type timers struct {
 	wantedUntil           time.Duration // until then the replica campaigns, unless it hears from a leader
 	handOverAt            time.Duration // when the last hand-over began
 	renewedAt             time.Duration // when a read last asked to renew the lease
-	undecidedAt           time.Duration // when this replica, just restarted, first could not tell whether a retry had run
+	undecidedAt           time.Duration // when this replica, just started, first could not tell whether a retry had run
 	applyInterval         time.Duration // the number of the interval in which applyDue last returned true
 	keepUntil             time.Duration // until then extra entries are kept, for a follower that fetches a snapshot
 	relayUntil            time.Duration
