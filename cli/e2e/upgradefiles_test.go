@@ -18,17 +18,17 @@ import (
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
 )
 
-// previousRelease returns the binary of the release before this one.
-func previousRelease(t *testing.T) string {
+// releasedBinary returns the binary of an earlier release.
+func releasedBinary(t *testing.T, number int) string {
 	testenv.Program(t, "ringcore-*", "make compat NAME=upgrade")
 	for _, binary := range testenv.Programs("ringcore-*") {
 		var build base.Build
 		out, err := exec.Command(binary, "version", "-o", "json").Output()
-		if err == nil && json.Unmarshal(out, &build) == nil && build.Release == release.Current-1 {
+		if err == nil && json.Unmarshal(out, &build) == nil && build.Release == number {
 			return binary
 		}
 	}
-	t.Skip("it needs the newest release: make compat NAME=upgrade runs it")
+	t.Skipf("it needs release %d: make compat NAME=upgrade without FROM runs it", number)
 	return ""
 }
 
@@ -113,7 +113,7 @@ func (m mover) move(t *testing.T, nodes []*process, end func(*process)) {
 // Each release keeps notes on its files that the other does not know, and a copy gives each file a new identity. None of
 // that may look like a loss. All nodes end together, so none can heal from another without its being seen.
 func TestUpgradeKeepsFiles(t *testing.T) {
-	old := previousRelease(t)
+	old := releasedBinary(t, release.Current-1)
 	if _, err := exec.LookPath("rsync"); err != nil {
 		t.Skip("it needs rsync")
 	}
@@ -216,7 +216,7 @@ func wantNoAlarm(t *testing.T, p *process) {
 // Release 8 heals a lost log of raft in a way that is unsafe. So between it and later releases the node stays without a
 // log, and the status says which node to upgrade.
 func TestUpgradeEndsTheWaitForARaftLog(t *testing.T) {
-	old := previousRelease(t)
+	old := releasedBinary(t, 8)
 	for name, x := range map[string]struct{ others, loser string }{"older leader": {old, ""}, "older follower": {"", old}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

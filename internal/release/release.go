@@ -5,7 +5,7 @@ package release
 import "slices"
 
 // Current is the number of this release, as docs/versions.md lists it.
-const Current = 9
+const Current = 10
 
 // Capability is declared by nodes from release 6 on. Its version is their release.
 const Capability = "ringcore.release"

@@ -14,7 +14,7 @@ job-peers() { ## the speed goals, against Redis, bbolt, etcd and others; ROWS=pu
 	tools/bench/peers.sh
 }
 
-job-sustained() { ## large nodes on throttled volumes; needs Linux, root and PostgreSQL; ONLY=put-4,put-25,ascending,update,query,run,run-asc,overload,faults,aged,background,rollback BUILDS='7ba8e53 this postgres pebble dbos' LENGTH=1m
+job-sustained() { ## large nodes on throttled volumes; needs Linux, root and PostgreSQL; ONLY=put-4,put-25,ascending,update,query,run,run-asc,overload,faults,aged,background,rollback BUILDS='188b89b this postgres pebble dbos' LENGTH=1m
 	local name binary folder flags=() builds=() source=tools/bench/sustained
 	for name in ${BUILDS:-${releases[${#releases[@]} - 1]} this postgres pebble dbos}; do
 		binary=$RINGCORE_TEST_PROGRAMS/$name
@@ -40,7 +40,7 @@ job-sustained() { ## large nodes on throttled volumes; needs Linux, root and Pos
 	on-loopback unshare --mount "$work/sustained" "${flags[@]}" "${builds[@]}"
 }
 
-job-links() { ## large values, congestion and catching up between regions; needs Linux, root and etcd; ONLY=1mb,8mib,beside,congested,catch-up BUILDS='etcd 7ba8e53 this' LOSS=0.001
+job-links() { ## large values, congestion and catching up between regions; needs Linux, root and etcd; ONLY=1mb,8mib,beside,congested,catch-up BUILDS='etcd 188b89b this' LOSS=0.001
 	local name server tree flags=() source=tools/bench/links
 	for name in ONLY LOSS COUNT SOFT; do
 		[ -z "${!name:-}" ] || flags+=("-${name,,}=${!name}")

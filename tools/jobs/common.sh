@@ -5,7 +5,7 @@ script=$(cd "$(dirname "$0")" && pwd)/$(basename "$0")
 cd "$(dirname "$script")/../.."
 export CGO_ENABLED=0
 GO=${GO:-go}
-releases=(a404b12 30fa2c8 773a523 7569c43 9e350f8 50c76de ae328d3 7ba8e53)
+releases=(a404b12 30fa2c8 773a523 7569c43 9e350f8 50c76de ae328d3 7ba8e53 188b89b)
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT

@@ -111,6 +111,7 @@ func TestRollbackCheckCountsTheRunsWithADeadline(t *testing.T) {
 		s.ok(check, "is possible", "--hold task-workers=0,workflow-timeout=0", "SendOrStart")
 		s.ok("call naps timed timed")
 		s.exits(base.ExitRefused, check, "workflow-timeout: release 8 cannot handle 1 of")
+		s.ok("cluster rollback-check --to 9", "a rollback to release 9 is possible")
 		time.Sleep(2 * time.Minute)
 		s.ok(check, "is possible")
 	})
