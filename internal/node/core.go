@@ -68,6 +68,9 @@ type core struct {
 	contact  firstContact
 	view     *view.Cluster
 
+	strangerCalled chan struct{}          // capacity 1: an unknown node has called as a member; see watchSeeds
+	otherHistory   atomic.Pointer[string] // see noteOtherHistory
+
 	gossipKeys gossipKeys
 	pace       atomic.Pointer[slowness.Pace] // nil before the first reading
 	avoided    atomic.Pointer[avoidedMembers]

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
@@ -149,6 +150,9 @@ func (h nonMembers) Serve(r *dataplane.Request) {
 	case wire.OpIntroduce:
 		var i wire.Introduction
 		if json.Unmarshal(r.Body, &i) == nil && i.ClusterID == c.clusterID {
+			if !c.isMember(ring.NodeID(i.NodeID)) {
+				system.Wake(c.strangerCalled)
+			}
 			if known, _ := c.resolve(ring.NodeID(i.NodeID)); known != i.Addr || i.Generation != c.generation {
 				c.addrAnnounced(ring.NodeID(i.NodeID), i.Addr) // it has been restarted elsewhere
 			}

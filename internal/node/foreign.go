@@ -100,6 +100,9 @@ func (c *core) foreignNodes() []foreignNode {
 
 // foreignWarning describes another cluster that shares addresses with this one; it is empty if there is none.
 func (c *core) foreignWarning() string {
+	if warning := c.otherHistory.Load(); warning != nil {
+		return *warning
+	}
 	others := c.foreignNodes()
 	if len(others) == 0 {
 		return ""

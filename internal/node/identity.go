@@ -38,6 +38,9 @@ type identity struct {
 	Outlived    string      `json:"outlived,omitempty"` // why the recovered cluster cannot use this node's records; it never starts again
 	Join        *joinIntent `json:"join,omitempty"`     // a join under way: resumed after a crash
 
+	// SetBack keeps a lone node from starting with --join. Releases before 10 drop it at each start.
+	SetBack *laterRing `json:"set_back,omitempty"`
+
 	NotesSince uint64 `json:"notes_since,omitempty"` // see datadir.Marks; releases before 9 drop it at each start
 
 	// Releases before 8 drop these two at each start. Only dataDir sets them.

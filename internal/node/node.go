@@ -25,6 +25,7 @@ type Node struct {
 	nodeID      ring.NodeID // set at the start
 	incarnation uint64      // set at the start
 	seeds       []string    // set at the start, sorted: those of the join that was pending then
+	loggedEpoch ring.Epoch  // set at the start, if raft's log has members and state.json has none: where the log ends
 	cfg         Config
 	env         Env
 	handle      Handle
@@ -75,6 +76,7 @@ type Node struct {
 
 	notJoined atomic.Pointer[string] // why the last join attempt failed, if it can be retried
 	outdated  atomic.Bool            // commands are refused: the cluster was recovered, and this node has not followed yet
+	setBack   atomic.Bool            // commands are refused: the data directory is an old copy, and the node is stopping
 	newer     chan newerGeneration   // capacity 1; the event that set outdated
 	changed   chan struct{}          // closed and replaced when core or joining changes
 	started   chan struct{}          // closed when startup has finished or failed

@@ -367,6 +367,8 @@ func (n *Node) whyNotServing() string {
 		return "this node is joining another cluster and serves nothing until it has"
 	case n.outdated.Load():
 		return "the cluster was recovered without this node, which serves nothing until it has followed"
+	case n.setBack.Load():
+		return "this node's data directory is an old copy, so it stops: ask another node, and see this one's log"
 	}
 	return ""
 }

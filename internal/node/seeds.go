@@ -115,16 +115,17 @@ func (n *Node) withoutSelf(ctx context.Context, addrs []string) []string {
 	return n.askSeeds(ctx, addrs, stragglerWait).those(func(s seed) bool { return s.node.NodeID != string(n.nodeID) }).addrs()
 }
 
-// checkSeeds refuses the start of a node that is a cluster of its own, while its seeds belong to another. It would answer
-// that cluster's clients without their data. A node that has other members starts in any case, and warns.
+// checkSeeds refuses the start of a node that is a cluster of its own, while its seeds belong to another, or to a later
+// version of its own. It would answer that cluster's clients without their data. A node that has other members starts in
+// any case, and warns.
 func (n *Node) checkSeeds(ctx context.Context) error {
 	st, err := newestState(n.dir.cluster(n.id.ClusterID), nil)
-	if err != nil || st == nil || len(st.Others(n.nodeID)) > 0 {
+	if err != nil || st == nil || !n.isAloneIn(st) {
 		return err
 	}
 	members := n.askSeeds(ctx, n.cfg.Join, 500*time.Millisecond).those(seed.hasCluster)
 	if len(members) == 0 || slices.ContainsFunc(members, func(s seed) bool { return s.node.ClusterID == n.id.ClusterID }) {
-		return nil
+		return n.checkNotSetBack(ctx, st, members)
 	}
 	return fmt.Errorf("the data directory %s belongs to cluster %s, of which this node is the only member, and --join names %v. "+
 		"Keep the directory: no other node has its data. To serve that data, start without --join. To join the other cluster, "+

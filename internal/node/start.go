@@ -107,6 +107,9 @@ func (n *Node) start(ctx context.Context) error {
 			return err
 		}
 	}
+	if n.id.SetBack != nil { // the operator has left --join out, or has mended the directory
+		n.noteSetBack(nil)
+	}
 	if err := n.openCluster(); err != nil {
 		return err
 	}

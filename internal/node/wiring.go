@@ -35,6 +35,7 @@ func (n *Node) openCore(clusterID string, first *metadata.State) error {
 	c := &core{n: n, clusterID: clusterID, self: n.self(), staged: n.id.Home != "", caps: capabilities{own: n.caps}}
 	c.registry = &registry{c: c, heard: make(map[ring.NodeID]metadata.Inventory)}
 	c.brake.c = c
+	c.strangerCalled = make(chan struct{}, 1)
 	c.zones.Publish = c.publishNotes
 	c.trips = new(roundtrip.Table)
 	c.ctx, c.cancel = context.WithCancel(tracing.Suppress(context.Background()))
@@ -111,6 +112,7 @@ func (c *core) open(first *metadata.State) error {
 	c.contact.begun = time.Now()
 	c.tasks.Go(c.makeContact)
 	c.tasks.Go(c.discoverMembers)
+	c.tasks.Go(c.watchSeeds)
 	c.tasks.Go(c.watchState)
 	c.tasks.Go(c.followPolicy)
 	c.tasks.Go(c.watchStorage)

@@ -162,7 +162,7 @@ func CallStranger(ctx context.Context, addr string, self Identity, op wire.Op, b
 	if err != nil {
 		return wire.Frame{}, fmt.Errorf("connect to %s: %w", addr, err)
 	}
-	f, err := ask(ctx, c, op, body)
+	f, err := ask(ctx, c, wire.Header{Op: op}, body)
 	if err := errors.Join(err, c.Close()); err != nil {
 		return wire.Frame{}, fmt.Errorf("ask %s: %w", addr, err)
 	}
@@ -173,15 +173,35 @@ func CallStranger(ctx context.Context, addr string, self Identity, op wire.Op, b
 	return f, answerError(&f)
 }
 
+// AskRing returns the encoded metadata of node, which listens at addr. It calls as a member of id's cluster and generation, on a
+// connection of its own. A refusal is a *wire.Error in the chain.
+func (id Identity) AskRing(ctx context.Context, addr string, node ring.NodeID) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, nonMemberTimeout)
+	defer cancel()
+	hello := id.hello(node)
+	hello.Caps = nil // the reply is to be one plain frame
+	c, _, err := id.Trust.dialHello(ctx, id.dial, addr, wire.ConnPeer, hello)
+	if err != nil {
+		return nil, fmt.Errorf("connect to %s: %w", addr, err)
+	}
+	defer c.Close()
+	f, err := ask(ctx, c, wire.Header{Op: wire.OpRing, Cluster: wire.ClusterCheck(id.ClusterID)}, nil)
+	if err != nil {
+		return nil, fmt.Errorf("ask %s: %w", addr, err)
+	}
+	return f.Body, answerError(&f)
+}
+
 // ask sends the connection's only request and reads the answer.
-func ask(ctx context.Context, c net.Conn, op wire.Op, body []byte) (wire.Frame, error) {
+func ask(ctx context.Context, c net.Conn, h wire.Header, body []byte) (wire.Frame, error) {
 	deadline, _ := ctx.Deadline()
 	if err := c.SetDeadline(deadline); err != nil {
 		return wire.Frame{}, err
 	}
 	stop := context.AfterFunc(ctx, func() { _ = c.Close() })
 	defer stop()
-	h := wire.Header{Kind: wire.KindRequest, Op: op, ID: 1}
+	h.Kind = wire.KindRequest
+	h.ID = 1
 	if _, err := c.Write(wire.AppendFrame(nil, &h, body)); err != nil {
 		return wire.Frame{}, err
 	}
@@ -214,7 +234,7 @@ func (id Identity) Enroll(ctx context.Context, addr string, cfg *tls.Config, req
 	if _, err := c.Write([]byte{wire.ConnEnroll}); err != nil {
 		return nil, err
 	}
-	f, err := ask(ctx, c, wire.OpJoin, request)
+	f, err := ask(ctx, c, wire.Header{Op: wire.OpJoin}, request)
 	if err != nil {
 		return nil, err
 	}
