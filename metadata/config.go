@@ -97,7 +97,7 @@ type waits struct {
 	hold      time.Duration // longest hold of a watch; bounds the age of LeaderContact outside raft
 	tick      time.Duration // interval of the leader's control loops
 	hung      time.Duration // a leader whose log is not written for so long gives up leadership
-	stalled   time.Duration // how long a transfer may wait for a down node before it is aborted
+	stalled   time.Duration // how long a transfer waits for a down node, and a vote for a listener that does not catch up
 	snapshot  time.Duration // interval of raft's snapshot check
 }
 

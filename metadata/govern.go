@@ -17,11 +17,13 @@ func (s *Store) govern() {
 	tick := time.NewTimer(system.UntilTick(s.waits.tick))
 	defer tick.Stop()
 	quiet := overdue[ring.NodeID]{patience: s.cfg.VoterPatience}
+	watch := newListenerWatch(s.waits.stalled)
 	for {
-		if !s.raft().leads() {
-			quiet.since = nil // a new leader restarts the timers
+		if !s.raft().leads() { // a new leader restarts the timers
+			quiet.since = nil
+			watch.forget()
 		} else if s.Leading() {
-			if err := s.governOnce(&quiet); err != nil && s.ctx.Err() == nil {
+			if err := s.governOnce(&quiet, watch); err != nil && s.ctx.Err() == nil {
 				s.log.Warn("voters not changed", "err", err)
 			}
 		}
@@ -36,7 +38,7 @@ func (s *Store) govern() {
 
 // governOnce takes one step towards the voters that the members call for, then
 // tells the State what raft's configuration is.
-func (s *Store) governOnce(quiet *overdue[ring.NodeID]) error {
+func (s *Store) governOnce(quiet *overdue[ring.NodeID], watch *listenerWatch) error {
 	if !s.governing.TryLock() { // a node's lost log is being replaced
 		return nil
 	}
@@ -49,27 +51,26 @@ func (s *Store) governOnce(quiet *overdue[ring.NodeID]) error {
 		s.log.Info("most voters cannot connect to this node: handing leadership over")
 		return s.Yield()
 	}
+	s.observeListeners(watch, voters, listeners)
 	st := s.State()
 	quiet.observe(slices.DeleteFunc(slices.Clone(voters), s.cfg.Up), time.Now())
 	act := nextElectorate(electorate{
 		members: st.Members, self: s.self, voters: voters, listeners: listeners, up: s.cfg.Up, silent: quiet.is,
+		stuck: watch.isStuck, lacksEntries: watch.lacksEntries,
 	})
 	switch act.kind {
+	case stay:
+	case enlist:
+		if err := s.change(act); err != nil {
+			return err
+		}
+		watch.noteEnlisted(act.nodes, s.raft().CommitIndex())
+		return nil
 	case promote, relieve:
-		if !s.allCaughtUp(act.nodes, s.raft().CommitIndex()-min(s.raft().CommitIndex(), lagAllowed)) {
-			act.kind = stay
+		if !slices.ContainsFunc(act.nodes, func(id ring.NodeID) bool { return !watch.isCaughtUp(id) }) {
+			return s.change(act)
 		}
-	case dismiss:
-		// A node that never learns of its demotion from the log would start elections forever.
-		staying := slices.DeleteFunc(slices.Clone(act.nodes), func(id ring.NodeID) bool {
-			m, ok := st.Member(id)
-			return !ok || m.Status == StatusExiting || m.Gone()
-		})
-		if !s.allCaughtUp(staying, s.raft().LastIndex()) {
-			act.kind = stay
-		}
-	}
-	if act.kind != stay {
+	default:
 		return s.change(act)
 	}
 	if !slices.Equal(voterFlags(st), sorted(voters)) {
@@ -153,17 +154,4 @@ func (n *raftNode) relieve(ctx context.Context, act action) error {
 		version = f.Index()
 	}
 	return nil
-}
-
-// lagAllowed is how many log entries a node may lack and count as caught up.
-const lagAllowed = 64
-
-// allCaughtUp asks nodes whether raft has brought them as far as index.
-func (s *Store) allCaughtUp(nodes []ring.NodeID, index uint64) bool {
-	for _, id := range nodes {
-		if applied, err := s.probe(id); err != nil || applied < index {
-			return false
-		}
-	}
-	return true
 }

@@ -34,6 +34,8 @@ type electorate struct {
 	voters, listeners []ring.NodeID // raft's configuration
 	up                func(ring.NodeID) bool
 	silent            func(ring.NodeID) bool // not up for so long that another member should vote instead; may be nil
+	stuck             func(ring.NodeID) bool // has long failed to catch up as a listener; may be nil
+	lacksEntries      func(ring.NodeID) bool // a listener that may not have the whole log; may be nil
 }
 
 // votersFor is how many of n members vote: always odd.
@@ -84,7 +86,22 @@ func nextElectorate(e electorate) action {
 			return action{kind: yield, nodes: want[i : i+1]}
 		}
 	}
+	if unheard := without(e.stuckMembers(), e.listeners); len(unheard) > 0 { // only a listener can catch up after all
+		return action{kind: enlist, nodes: unheard}
+	}
 	return action{kind: stay}
+}
+
+func (e *electorate) isStuck(id ring.NodeID) bool { return e.stuck != nil && e.stuck(id) }
+
+// stuckMembers returns the members that could become voters, if only they caught up.
+func (e *electorate) stuckMembers() (ids []ring.NodeID) {
+	for i := range e.members {
+		if m := &e.members[i]; m.Status == StatusValid && e.up(m.ID) && e.isStuck(m.ID) {
+			ids = append(ids, m.ID)
+		}
+	}
+	return ids
 }
 
 // dead returns the given voters that have long been silent, but only if the live voters are a majority
@@ -113,11 +130,12 @@ func (e *electorate) reluctance(id ring.NodeID) int {
 	return 2
 }
 
-// idle returns the listeners that can be removed. One that is down stays until it returns or leaves: it
-// may be a former voter, which must learn of its demotion from the log.
+// idle returns the listeners that can be removed. One that is down or lacks entries stays until it has them, or leaves.
+// It may be a former voter, which would start elections forever if it never learned of its demotion from the log.
 func (e *electorate) idle(want []ring.NodeID) []ring.NodeID {
 	return slices.DeleteFunc(without(e.listeners, want), func(id ring.NodeID) bool {
-		return !e.up(id) && slices.ContainsFunc(e.members, func(m Member) bool {
+		uninformed := !e.up(id) || e.lacksEntries != nil && e.lacksEntries(id)
+		return uninformed && slices.ContainsFunc(e.members, func(m Member) bool {
 			return m.ID == id && m.Status != StatusExiting && !m.Gone()
 		})
 	})
@@ -126,6 +144,7 @@ func (e *electorate) idle(want []ring.NodeID) []ring.NodeID {
 // wantedVoters chooses who should vote: the leader, then who votes already, then
 // valid members that are up, from zones with few voters first. A voter that is
 // down keeps its vote for a while, and for good if no other member can take it.
+// A member that is stuck is passed over.
 func wantedVoters(e electorate) []ring.NodeID {
 	type candidate struct {
 		m    *Member
@@ -144,6 +163,10 @@ func wantedVoters(e electorate) []ring.NodeID {
 		}
 	}
 	n := min(votersFor(total), (len(list)-1)|1) // the latter: the largest odd number of candidates
+	onlyVotersLeft := len(list) == len(e.voters) && !slices.ContainsFunc(list, func(c candidate) bool { return !slices.Contains(e.voters, c.m.ID) })
+	if onlyVotersLeft && len(list) < votersFor(total) && len(e.stuckMembers()) > 0 {
+		n = len(list) // an even number waits for the stuck member, since a demotion would leave fewer copies of the log
+	}
 	zones := make(map[string]int)
 	var want []ring.NodeID
 	for len(want) < n && len(list) > 0 {
@@ -170,6 +193,8 @@ func candidacy(e *electorate, m *Member) int {
 		return 5 // after every member that could replace it
 	case slices.Contains(e.voters, m.ID):
 		return 2
+	case e.isStuck(m.ID):
+		return -1
 	case fit && up && slices.Contains(e.listeners, m.ID):
 		return 3
 	case fit && up:

@@ -10,13 +10,13 @@ import (
 )
 
 // electorateOf reads members: "a" valid, "a-" exiting, "a~" leaving, "a!" not up, "a!!" for long, "a=" draining;
-// "a/z" in zone z. The leader is the first voter.
+// "a?" stuck, "a/z" in zone z. The leader is the first voter.
 func electorateOf(members, voters, listeners string) electorate {
 	e := electorate{voters: ids(voters), listeners: ids(listeners)}
-	down, long := map[ring.NodeID]bool{}, map[ring.NodeID]bool{}
+	down, long, stuck := map[ring.NodeID]bool{}, map[ring.NodeID]bool{}, map[ring.NodeID]bool{}
 	for _, w := range strings.Fields(members) {
 		w, zone, _ := strings.Cut(w, "/")
-		name := strings.TrimRight(w, "-~!=")
+		name := strings.TrimRight(w, "-~!=?")
 		m := Member{ID: nodeID(name), Name: name, Zone: zone, Status: StatusValid, Draining: strings.Contains(w, "=")}
 		if strings.Contains(w, "-") {
 			m.Status = StatusExiting
@@ -25,11 +25,14 @@ func electorateOf(members, voters, listeners string) electorate {
 			m.Status = StatusLeaving
 		}
 		down[m.ID], long[m.ID] = strings.Contains(w, "!"), strings.Contains(w, "!!")
+		stuck[m.ID] = strings.Contains(w, "?")
 		e.members = append(e.members, m)
 	}
 	e.self = e.voters[0]
 	e.up = func(id ring.NodeID) bool { return !down[id] }
 	e.silent = func(id ring.NodeID) bool { return long[id] }
+	e.stuck = func(id ring.NodeID) bool { return stuck[id] }
+	e.lacksEntries = e.stuck
 	return e
 }
 
@@ -88,6 +91,17 @@ func TestNextElectorate(t *testing.T) {
 		{"a draining leader hands over", "a= b= c", "a b c", "", "yield c"},
 		{"to one that is up and stays", "a= b! c=", "a b c", "", "stay"},
 		{"nobody to hand over to", "a- b!", "a", "", "stay"},
+		{"stuck: a spare listens", "a b c? d", "a b", "c", "enlist d"},
+		{"stuck: and votes", "a b c? d", "a b", "c d", "promote d"},
+		{"stuck: it goes on listening", "a b c? d", "a b d", "c", "stay"},
+		{"stuck: also after it has asked for a new log", "a b c? d", "a b d", "", "enlist c"},
+		{"stuck: two voters wait for it", "a b c?", "a b", "c", "stay"},
+		{"stuck: three voters, where five cannot be had", "a b c d? e? f! g!", "a", "b c d e", "promote b c"},
+		{"stuck: a spare relieves a dead voter", "a b c!! d? e", "a b c", "d e", "relieve e"},
+		{"stuck: one of two dead voters is relieved", "a b c d!! e!! f? g", "a b c d e", "f g", "relieve g"},
+		{"stuck: a voter can exit", "a b c- d?", "a b c", "d", "demote b c"},
+		{"stuck: others are dismissed", "a b c d? e-", "a b c", "d e", "dismiss e"},
+		{"stuck: a draining leader hands over", "a= b c d?", "a b c", "d", "yield b"},
 	} {
 		got := nextElectorate(electorateOf(c.members, c.voters, c.listeners))
 		text := string(got.kind)
