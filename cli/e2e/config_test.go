@@ -91,6 +91,14 @@ func TestWriteBufferReachesTheNode(t *testing.T) {
 	}
 }
 
+func TestSizesMayBeWrittenAsInKubernetes(t *testing.T) {
+	file := writeConfig(t, "write_buffer = '512Mi'\ndisk_low = '1Ti'")
+	cfg, got := startWith(t, map[string]string{"RINGCORE_DISK_CRITICAL": "2Gi"}, "--data-dir", t.TempDir(), "--config", file, "--hint-rate", "256Ki")
+	if got.code != base.ExitOK || cfg.WriteBuffer != 512<<20 || cfg.HintBytes != 256<<10 {
+		t.Errorf("a write buffer of %d, a rate of %d: %+v", cfg.WriteBuffer, cfg.HintBytes, got)
+	}
+}
+
 // The stories set these fields themselves.
 func TestFlagsReachTheNode(t *testing.T) {
 	cfg, got := startWith(t, map[string]string{"RINGCORE_HOLD": "likes=1,metadata=2"},

@@ -40,18 +40,20 @@ func ParseSizes(s string) (Sizes, error) {
 	return all, nil
 }
 
+// sizeUnits are the units of parseSize. Kubernetes writes them without the B.
+var sizeUnits = map[string]uint64{
+	"": 1, "KiB": 1 << 10, "MiB": 1 << 20, "GiB": 1 << 30, "TiB": 1 << 40,
+	"Ki": 1 << 10, "Mi": 1 << 20, "Gi": 1 << 30, "Ti": 1 << 40,
+}
+
 func parseSize(s string) (int, error) {
-	digits, unit := s, 1
-	for suffix, u := range map[string]int{"KiB": 1 << 10, "MiB": 1 << 20} {
-		if d, ok := strings.CutSuffix(s, suffix); ok {
-			digits, unit = d, u
-		}
-	}
+	digits := strings.TrimRight(s, "KMGTiB")
+	unit, known := sizeUnits[s[len(digits):]]
 	n, err := strconv.ParseUint(digits, 10, 30)
-	if err != nil || n*uint64(unit) > 1<<30 {
-		return 0, fmt.Errorf("%q is no size: write for example 100, 16KiB or 1MiB", s)
+	if !known || err != nil || n > (1<<30)/unit {
+		return 0, fmt.Errorf("%q is no size of at most 1GiB: write for example 100, 16KiB or 1MiB", s)
 	}
-	return int(n) * unit, nil
+	return int(n * unit), nil
 }
 
 func (s Sizes) String() string {

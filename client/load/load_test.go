@@ -328,6 +328,7 @@ func TestSizes(t *testing.T) {
 		{"0", "0", 0, 0},
 		{"1-3", "1-3", 1, 3},
 		{"100,16KiB,1MiB", "100,16384,1048576", 100, 1 << 20},
+		{"16Ki-1Mi,1Gi", "16384-1048576,1073741824", 16 << 10, 1 << 30},
 		{"8,1-2KiB", "8,1-2048", 1, 2048},
 	} {
 		s, err := ParseSizes(c.in)
@@ -346,7 +347,7 @@ func TestSizes(t *testing.T) {
 			t.Errorf("%s: drew %v", c.in, seen)
 		}
 	}
-	for _, bad := range []string{"", "x", "-1", "5-", "9-3", "1,", "2GiB", "1.5", "2000MiB", "99999999999"} {
+	for _, bad := range []string{"", "x", "-1", "5-", "9-3", "1,", "2GiB", "1Ti", "16777216Ti", "1.5", "2000MiB", "99999999999"} {
 		if s, err := ParseSizes(bad); err == nil {
 			t.Errorf("%q is %s", bad, s)
 		}

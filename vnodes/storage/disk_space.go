@@ -328,10 +328,11 @@ func (m Mark) of(total int64, def defaultMark) int64 {
 // markUnits are the sizes in bytes of the units that ParseMark knows.
 var markUnits = map[string]float64{
 	"KiB": 1 << 10, "MiB": 1 << 20, "GiB": 1 << 30, "TiB": 1 << 40,
+	"Ki": 1 << 10, "Mi": 1 << 20, "Gi": 1 << 30, "Ti": 1 << 40, // as in Kubernetes
 	"": 1, "B": 1, "kB": 1e3, "KB": 1e3, "MB": 1e6, "GB": 1e9, "TB": 1e12,
 }
 
-// ParseMark reads a Mark: "10%", "10GiB", "500MB", "4096", or "0" for nothing but
+// ParseMark reads a Mark: "10%", "10GiB", "10Gi", "500MB", "4096", or "0" for nothing but
 // what the node itself needs to finish its work. Empty is the default.
 func ParseMark(s string) (Mark, error) {
 	bad := func() (Mark, error) {

@@ -18,13 +18,14 @@ func TestParseMark(t *testing.T) {
 	for text, want := range map[string]int64{
 		"": 50 << 20, "10%": 100 << 20, "0.5%": total / 200, "0": 1, "0%": 1, "4096": 4096, "1.5KiB": 1536, "2 MiB": 2 << 20,
 		"10GiB": 10 << 30, "500MB": 500e6, "3 B": 3, "1kB": 1000, "1TB": 1e12,
+		"1.5Ki": 1536, "512Mi": 512 << 20, "10Gi": 10 << 30, "1Ti": 1 << 40,
 	} {
 		m, err := ParseMark(text)
 		if got := m.of(total, def); err != nil || got != want {
 			t.Errorf("%q: %d, %v; want %d", text, got, err, want)
 		}
 	}
-	for _, text := range []string{"x", "-1", "-1%", "100%", "10 percent", "NaN", "NaN%", "Inf", "1e30GiB", "%", "GiB", "10GiBB"} {
+	for _, text := range []string{"x", "-1", "-1%", "100%", "10 percent", "NaN", "NaN%", "Inf", "1e30GiB", "%", "GiB", "10GiBB", "Mi", "1i", "1Bi", "512m"} {
 		if m, err := ParseMark(text); err == nil {
 			t.Errorf("%q is %+v", text, m)
 		}

@@ -64,6 +64,8 @@ whenever it changes (with '-o json', one document per line), and ends at the fir
 
 Each setting of a node is a flag of 'ringcore start' ('--data-dir'), an environment variable ('RINGCORE_DATA_DIR') and
 a key in the TOML file of '--config' ('data_dir'), in that order of precedence. Settings are read once, at startup.
+A size or rate is a number of bytes, which may have a unit: 'kB', 'MB', 'GB' or 'TB' for powers of 1,000, and 'KiB', 'MiB',
+'GiB' or 'TiB' for powers of 1,024. The latter may be written as in Kubernetes, such as '512Mi'.
 
 | key | type | default | meaning |
 |---|---|---|---|
