@@ -22,7 +22,10 @@ the type and meaning of every response field.
 - **Conditional requests** follow RFC 9110: ~If-Match~ (strong comparison) and ~If-None-Match~ work wherever a response
   has an ~ETag~. Date conditions and ~Range~ are ignored. A body with ~Content-Range~ is rejected.
 - **Compressed bodies**: a request's ~Content-Encoding~ of ~gzip~ or ~deflate~ is undone, so a key gets the plain value, and the
-  limits apply to that too. A body with another coding is taken as it is, and the response has ~Accept-Encoding~.
+  limits apply to that too. ~deflate~ may lack the zlib header. A body that is not compressed after all, as behind a proxy
+  that has left the header, is taken as it is. So is one with another coding, and the response then has ~Accept-Encoding~.
+  A third layer of compression gets 400. A layer gets 413 if it is far larger than its content, as with 256 KiB of empty gzip
+  members, or if it is over 256 KiB of compressed data that a second layer has shrunk to less than a quarter.
 - **Methods**: every ~GET~ route accepts ~HEAD~. An unsupported method gets 405 and ~Allow~.
 - **Limits**: 203 KiB for the request line (a percent-encoded 64 KiB key fits), 32 KiB for headers, 64 KiB for a JSON
   body, a minute for a body to arrive. See also [resource limits](node-limits.md).

@@ -8,7 +8,8 @@
 //	Limit     names a bound in log, metrics and status
 //	Conceal   moves the text of an error from the response to the log
 //
-// [Decompressed] undoes the Content-Encoding of a request, before the limits on its body apply.
+// [Decompressed] undoes the Content-Encoding of a request, before the limits on its body apply. It bounds each compressed
+// layer by the plain bytes that have been read.
 //
 // A limit alone would let clients that stall keep all others out. So where there is no room, a request that waits for its
 // client gives way to a new one. One that is being worked on never does.

@@ -2,15 +2,19 @@ package operate
 
 import (
 	"bytes"
+	"compress/flate"
 	"compress/gzip"
 	"compress/zlib"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 
+	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/internal/node"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
+	"github.com/ringcore/ringcore/typed"
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
@@ -18,8 +22,11 @@ func compress(t *testing.T, coding, text string) string {
 	t.Helper()
 	var b bytes.Buffer
 	var w io.WriteCloser = gzip.NewWriter(&b)
-	if coding == "deflate" {
+	switch coding {
+	case "deflate":
 		w = zlib.NewWriter(&b)
+	case "raw":
+		w, _ = flate.NewWriter(&b, flate.DefaultCompression)
 	}
 	if _, err := io.WriteString(w, text); err != nil || w.Close() != nil {
 		t.Fatal("the text cannot be compressed", err)
@@ -61,6 +68,10 @@ func TestCompressedBodies(t *testing.T) {
 		}
 		want(put, "deflate, identity, gzip", compress(t, "gzip", compress(t, "deflate", "twice")), 204, "")
 		want(get, "", "", 200, "twice")
+		want(put, "gzip, gzip, gzip", compress(t, "gzip", compress(t, "gzip", compress(t, "gzip", "thrice"))), 400, "Content-Encoding")
+
+		want(put, "deflate", compress(t, "raw", "without the zlib header"), 204, "")
+		want(get, "", "", 200, "without the zlib header")
 
 		archive := compress(t, "gzip", "a file that is to stay compressed")
 		for _, coding := range []string{"", "identity", "UTF-8", "br"} {
@@ -68,4 +79,30 @@ func TestCompressedBodies(t *testing.T) {
 			want(get, "", "", 200, archive)
 		}
 	}, withDoor)
+}
+
+func TestEmptyMembersAreRefusedOnBothPorts(t *testing.T) {
+	greet := typed.Query[string, string]{Service: "door", Name: "greet", Public: true}
+	methods := typed.Methods{greet.By(func(_ *ringcore.Tx, text string) (string, error) { return text, nil })}
+	story(t, 1, node.Config{}, func(t *testing.T, c *testcluster.Cluster) {
+		public := c.Node(0).PublicHandler(func(*http.Request) (string, error) { return "ann", nil })
+		once := strings.Repeat(compress(t, "gzip", ""), 20_000) + compress(t, "gzip", `"hello"`)
+		for coding, body := range map[string]string{"gzip": once, "gzip, gzip": compress(t, "gzip", once)} {
+			for _, route := range []string{"PUT /v1/kv/b/k", "POST /v1/services/door/greet/k"} {
+				method, path, _ := strings.Cut(route, " ")
+				res, got := c.Request(c.Node(0), method, path, body, "Content-Encoding", coding)
+				if res.StatusCode != http.StatusRequestEntityTooLarge || !strings.Contains(got, "Content-Encoding") {
+					t.Errorf("%s with %q: %d %s", route, coding, res.StatusCode, got)
+				}
+			}
+			r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/v1/services/door/greet/k", strings.NewReader(body))
+			r.Header.Set("Content-Type", "application/json")
+			r.Header.Set("Content-Encoding", coding)
+			w := httptest.NewRecorder()
+			public.ServeHTTP(w, r)
+			if w.Code != http.StatusRequestEntityTooLarge || !strings.Contains(w.Body.String(), "Content-Encoding") {
+				t.Errorf("an end user with %q: %d %s", coding, w.Code, w.Body)
+			}
+		}
+	}, testcluster.Services(testcluster.Service("door", 0, methods)))
 }
