@@ -22,7 +22,7 @@ const seaweedUsers = `{"identities": [
  {"name": "reader", "credentials": [{"accessKey": "reader", "secretKey": "secret"}], "actions": ["Read", "List"]}]}`
 
 // startSeaweed starts an S3 server with the bucket "backups", and points this process and its children to it alone.
-func startSeaweed(t *testing.T, weed string) {
+func startSeaweed(t *testing.T, weed string) *s3.Client {
 	dir, port := t.TempDir(), freePorts(t, 8)
 	users := filepath.Join(dir, "users.json")
 	if err := os.WriteFile(users, []byte(seaweedUsers), 0o600); err != nil {
@@ -38,6 +38,12 @@ func startSeaweed(t *testing.T, weed string) {
 	cmd := exec.Command(weed, args...)
 	cmd.Dir = dir
 	startCommand(t, "weed", cmd)
+	return useS3(t, port)
+}
+
+// useS3 points this process and its children to the S3 server at a port of loopback alone. It returns when that
+// stores objects in the bucket "backups".
+func useS3(t *testing.T, port int) *s3.Client {
 	for _, pair := range os.Environ() {
 		if name, _, _ := strings.Cut(pair, "="); strings.HasPrefix(name, "AWS_") {
 			t.Setenv(name, "")
@@ -54,11 +60,12 @@ func startSeaweed(t *testing.T, weed string) {
 		t.Fatal(err)
 	}
 	api, bucket, key := s3.NewFromConfig(cfg, func(o *s3.Options) { o.UsePathStyle = true }), "backups", "ready"
-	until(t, "SeaweedFS stores an object", func() error {
+	until(t, "the S3 server stores an object", func() error {
 		_, _ = api.CreateBucket(t.Context(), &s3.CreateBucketInput{Bucket: &bucket}) // the put tells
 		_, err := api.PutObject(t.Context(), &s3.PutObjectInput{Bucket: &bucket, Key: &key, Body: strings.NewReader(strings.Repeat("x", 1<<16))})
 		return err
 	})
+	return api
 }
 
 // startCommand runs a program that is no node until the test ends. A failed test shows its last words.

@@ -23,7 +23,7 @@ import (
 	"github.com/ringcore/ringcore/vnodes/kv/codec"
 )
 
-// TestSoakSite is make soak NAME=s3.
+// TestSoakSite is part of make soak NAME=s3.
 func TestSoakSite(t *testing.T) {
 	weed := testenv.Program(t, "weed", "make soak NAME=s3")
 	startSeaweed(t, weed)

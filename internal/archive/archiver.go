@@ -95,6 +95,7 @@ type writer struct {
 	readersAfter *Head     // the segment whose readers those continue
 	quiet        time.Time // of the newest round that was not stored
 	nextRound    time.Time // not before; see Round.spacing
+	listed       time.Time // see findLast
 	overflows    bool      // see overflowed
 	failing      time.Time // since when all steps have failed; zero if the last has not
 

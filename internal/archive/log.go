@@ -7,6 +7,9 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"path"
+	"regexp"
+	"slices"
 	"sync"
 	"time"
 
@@ -16,8 +19,12 @@ import (
 
 const (
 	pollEvery = 250 * time.Millisecond // how often Wait asks for the next segment
-	listEvery = 40                     // polls between two looks for a gap: a listing costs ten reads
 	readAhead = 8                      // segments that Each fetches at a time
+
+	// A listing of the log downloads up to 1,000 names, so those who wait prefer reads.
+	probeEvery = 40  // polls between two looks for a gap by reads
+	listEvery  = 160 // polls between two looks by a listing; longer than a Heartbeat
+	longestRow = 16  // segments that lastInRow reads before it lists
 )
 
 func (a *Archive) log() store.Folder { return a.folder.At("log") }
@@ -55,21 +62,53 @@ func (a *Archive) firstFrom(ctx context.Context, n uint64) (uint64, error) {
 	return 0, nil
 }
 
+// logFolder matches the folders of segmentName.
+var logFolder = regexp.MustCompile(`^\d{9}$`)
+
 // lastFrom returns the highest number that has a segment, or known if none is higher. A week has too many segments
-// to list them, so it probes in steps that grow and then shrink.
+// to list them, so it lists only the last folder that has one.
 func (a *Archive) lastFrom(ctx context.Context, known uint64) (uint64, error) {
-	for step := uint64(1); step > 0; {
-		switch n, err := a.firstFrom(ctx, known+step); {
-		case err != nil:
-			return 0, err
-		case n > 0:
-			known = n
-			step *= 2
-		default:
-			step /= 2
+	folders, err := a.log().Subfolders(ctx)
+	if err != nil {
+		return 0, err
+	}
+	knownFolder, knownFile := path.Split(segmentName(known))
+	for _, folder := range slices.Backward(folders) {
+		if !logFolder.MatchString(folder) || folder+"/" < knownFolder {
+			continue
+		}
+		last := known
+		for file, err := range a.log().At(folder).List(ctx, knownFile) {
+			n := segmentNumber(folder + "/" + file.Name)
+			if err != nil && n == 0 { // a segment whose link is broken fails when it is read
+				return 0, err
+			}
+			last = max(last, n)
+		}
+		if last > known {
+			return last, nil
 		}
 	}
 	return known, nil
+}
+
+// lastInRow is a cheap lastFrom for those who ask often. It reads the segments after known, and so stops at a gap.
+func (a *Archive) lastInRow(ctx context.Context, known uint64) (uint64, error) {
+	for n := known; n < known+longestRow; n++ {
+		if a.lacks(ctx, n+1) {
+			return n, nil
+		}
+	}
+	return a.lastFrom(ctx, known)
+}
+
+// lacks reports whether the store answers that there is no segment n.
+func (a *Archive) lacks(ctx context.Context, n uint64) bool {
+	r, err := a.log().Open(ctx, segmentName(n))
+	if err == nil {
+		_ = r.Close() // only read
+	}
+	return errors.Is(err, fs.ErrNotExist)
 }
 
 // Last returns the head of the newest segment, or ErrNotYet.
@@ -131,7 +170,7 @@ func (a *Archive) Wait(ctx context.Context, after *Head) (*Segment, error) {
 		s, err := a.next(ctx, after)
 		if errors.Is(err, fs.ErrNotExist) {
 			err = ErrNotYet
-			if polls%listEvery == 0 {
+			if polls%listEvery == 0 || polls%probeEvery == 0 && a.looksBroken(ctx, after) {
 				s, err = a.Next(ctx, after)
 			}
 		}
@@ -142,6 +181,11 @@ func (a *Archive) Wait(ctx context.Context, after *Head) (*Segment, error) {
 			return nil, ctx.Err()
 		}
 	}
+}
+
+// looksBroken reports whether reads suggest that the segment after h is missing for good.
+func (a *Archive) looksBroken(ctx context.Context, h *Head) bool {
+	return !a.lacks(ctx, h.Number+2) || a.checkKept(ctx, h) != nil || a.checkEnd(ctx, h.Number) != nil
 }
 
 // Each calls do, in order, with the segments that follow after, up to and including to. It fetches ahead.

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"strings"
+	"time"
 
 	"github.com/ringcore/ringcore/internal/archive/store"
 )
@@ -106,13 +107,29 @@ func (w *writer) checkLabel(ctx context.Context) error {
 	return err
 }
 
+// standbyListsEvery is how often the archiver of a standby lists the log.
+const standbyListsEvery = 5 * time.Minute
+
+// findLast returns the number of the newest segment. The archiver of a standby asks at each step, and so mostly follows
+// the log by reads. A gap may hold it up until its next listing, and it lists once its cluster is promoted.
+func (w *writer) findLast(ctx context.Context, cluster Cluster, known uint64) (uint64, error) {
+	if cluster.Standby && known > 0 && time.Since(w.listed) < standbyListsEvery {
+		return w.archive.lastInRow(ctx, known)
+	}
+	n, err := w.archive.lastFrom(ctx, known)
+	if err == nil {
+		w.listed = time.Now()
+	}
+	return n, err
+}
+
 // catchUp reads the newest head. It may be this session's own, whose reply was lost.
 func (w *writer) catchUp(ctx context.Context, cluster Cluster) error {
 	var known uint64
 	if w.last != nil {
 		known = w.last.Number
 	}
-	n, err := w.archive.lastFrom(ctx, known)
+	n, err := w.findLast(ctx, cluster, known)
 	if err == nil {
 		err = w.archive.Expecting(cluster.Segment).checkEnd(ctx, n)
 	}

@@ -200,15 +200,19 @@ job-resize() { ## real processes resize under load and kill -9, with the Go clie
 	tests TestSoakResize ./cli/e2e
 }
 
-job-s3() { ## switch-over and loss of a site under load, through SeaweedFS's S3; needs Linux and micromamba; ONLY=backups|sites ROUNDS=1
-	local weed installed=${XDG_CACHE_HOME:-$HOME/.cache}/ringcore-ci/seaweedfs
-	if ! weed=$(PATH=$PATH:$installed/bin command -v weed); then
-		command -v micromamba >/dev/null || { echo "install SeaweedFS's weed, or micromamba, which then installs it" >&2 && exit 1; }
-		micromamba create --yes --quiet --prefix "$installed" --override-channels --channel conda-forge seaweedfs
-		weed=$installed/bin/weed
-	fi
-	ln -s "$weed" "$RINGCORE_TEST_PROGRAMS/weed"
-	isolated -test.timeout 20m -test.count "${ROUNDS:-1}" -test.run "^TestSoakSite\$/${ONLY:-}"
+job-s3() { ## switch-over and loss of a site through SeaweedFS's S3, and listings of that and rclone's; needs Linux and micromamba; ONLY=backups|sites|seaweedfs|rclone ROUNDS=1
+	local pair package program installed path
+	for pair in seaweedfs:weed rclone:rclone; do
+		package=${pair%:*} program=${pair#*:}
+		installed=${XDG_CACHE_HOME:-$HOME/.cache}/ringcore-ci/$package
+		if ! path=$(PATH=$PATH:$installed/bin command -v "$program"); then
+			command -v micromamba >/dev/null || { echo "install $program of $package, or micromamba, which then installs it" >&2 && exit 1; }
+			micromamba create --yes --quiet --prefix "$installed" --override-channels --channel conda-forge "$package"
+			path=$installed/bin/$program
+		fi
+		ln -s "$path" "$RINGCORE_TEST_PROGRAMS/$program"
+	done
+	isolated -test.timeout 20m -test.count "${ROUNDS:-1}" -test.run "^TestSoak(Site|Listings)\$/${ONLY:-}"
 }
 
 # seeds N PACKAGE PATTERN runs the tests with N seeds in a row, and prints each failure when it happens. Each seed

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"strings"
 	"time"
 
 	"github.com/ringcore/ringcore/cli/internal/base"
@@ -93,36 +92,26 @@ func (a *app) restorable(ctx context.Context, folder store.Folder) ([]Restorable
 
 // restorableBelow lists the subfolders, and notes those that cannot be restored.
 func (a *app) restorableBelow(ctx context.Context, folder store.Folder) (all []Restorable, _ error) {
-	for after := ""; ; {
-		name, err := nextFolder(ctx, folder, after)
-		if err != nil || name == "" {
-			return all, err
-		}
+	names, err := folder.Subfolders(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range names {
 		found, err := a.restorable(ctx, folder.At(name))
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
-		} else if err != nil {
+		} else if err != nil && !isEmpty(ctx, folder.At(name)) {
 			a.Note("%v", err)
 		}
 		all = append(all, found...)
-		after = name + "/\U0010FFFF"
 	}
+	return all, nil
 }
 
-// nextFolder returns the first subfolder that has a file after the name after; "" if there is none.
-func nextFolder(ctx context.Context, folder store.Folder, after string) (string, error) {
-	for file, err := range folder.List(ctx, after) {
-		name, _, inFolder := strings.Cut(file.Name, "/")
-		switch {
-		case err != nil && name == "":
-			return "", err
-		case err != nil && name+"/" > after: // a broken link: opening it reports that, and the list goes on
-			return name, nil
-		case err == nil && inFolder:
-			return name, nil
-		}
-	}
-	return "", nil
+// isEmpty reports whether folder is known to have no file.
+func isEmpty(ctx context.Context, folder store.Folder) bool {
+	empty, _ := folder.Empty(ctx) // false after an error
+	return empty
 }
 
 // Moment is a row of restore --list --at: a segment of an archive.

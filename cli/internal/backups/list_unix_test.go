@@ -5,6 +5,7 @@ package backups
 import (
 	"errors"
 	"os"
+	"slices"
 	"testing"
 
 	"github.com/ringcore/ringcore/internal/archive/store"
@@ -15,11 +16,10 @@ func TestListGoesOnAfterABrokenLink(t *testing.T) {
 	if err := errors.Join(os.Symlink("gone", "a"), os.Mkdir("b", 0o700), os.WriteFile("b/file", nil, 0o600), os.Symlink("b", "c")); err != nil {
 		t.Fatal(err)
 	}
-	after := ""
-	for _, want := range []string{"a", "b", "c", ""} {
-		if got, err := nextFolder(t.Context(), store.Dir("."), after); got != want || err != nil {
-			t.Errorf("%q, %v; want %q", got, err, want)
-		}
-		after = want + "/\U0010FFFF"
+	if got, err := store.Dir(".").Subfolders(t.Context()); err != nil || !slices.Equal(got, []string{"a", "b", "c"}) {
+		t.Errorf("%q, %v", got, err)
+	}
+	if isEmpty(t.Context(), store.Dir("a")) {
+		t.Error("the link is passed over in silence")
 	}
 }

@@ -5,8 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
-	"iter"
 	"path"
 	"strings"
 	"sync/atomic"
@@ -69,41 +67,3 @@ func newBucket(cfg aws.Config, name string) *bucket {
 }
 
 func (b *bucket) URL(name string) string { return strings.TrimSuffix(Scheme+b.name+"/"+name, "/") }
-
-// List asks for a short page first, since most callers want only the first file.
-func (b *bucket) List(ctx context.Context, dir, after string) iter.Seq2[store.File, error] {
-	return func(yield func(store.File, error) bool) {
-		in := sdk.ListObjectsV2Input{Bucket: &b.name, MaxKeys: aws.Int32(8)}
-		if dir != "" {
-			in.Prefix = aws.String(dir + "/")
-		}
-		if after != "" {
-			in.StartAfter = &after
-		}
-		for {
-			page, err := call(ctx, firstPatience, func(t *try) (*sdk.ListObjectsV2Output, error) { return b.client.ListObjectsV2(t.ctx, &in) })
-			if errors.Is(err, fs.ErrNotExist) {
-				err = &refusal{err.Error() + " (is that an S3 server?)", store.ErrUnsuitable}
-			}
-			if err != nil {
-				yield(store.File{}, err)
-				return
-			}
-			for _, o := range page.Contents {
-				name := aws.ToString(o.Key)
-				if !strings.HasSuffix(name, "/") && !yield(store.File{Name: name, Size: aws.ToInt64(o.Size)}, nil) { // consoles mark folders so
-					return
-				}
-			}
-			if !aws.ToBool(page.IsTruncated) {
-				return
-			}
-			if next := aws.ToString(page.NextContinuationToken); next == "" || next == aws.ToString(in.ContinuationToken) {
-				yield(store.File{}, fmt.Errorf("%w: its listing does not advance", store.ErrUnsuitable))
-				return
-			}
-			in.ContinuationToken = page.NextContinuationToken
-			in.MaxKeys = nil
-		}
-	}
-}

@@ -69,7 +69,8 @@ func (b *bucket) deleteVersion(ctx context.Context, name string, version *string
 func (b *bucket) purge(ctx context.Context, name string) error {
 	var versions, markers []*string
 	in := sdk.ListObjectVersionsInput{Bucket: &b.name, Prefix: &name}
-	for more := true; more; {
+	seen := make(map[[2]string]bool) // the pages' markers
+	for more := true; more; {        // the versions of longer names may come first
 		page, err := call(ctx, firstPatience, func(t *try) (*sdk.ListObjectVersionsOutput, error) { return b.client.ListObjectVersions(t.ctx, &in) })
 		if err != nil {
 			return err
@@ -84,8 +85,9 @@ func (b *bucket) purge(ctx context.Context, name string) error {
 				markers = append(markers, m.VersionId)
 			}
 		}
-		advances := aws.ToString(page.NextVersionIdMarker) != aws.ToString(in.VersionIdMarker)
-		more = aws.ToBool(page.IsTruncated) && aws.ToString(page.NextKeyMarker) == name && advances
+		next := [2]string{aws.ToString(page.NextKeyMarker), aws.ToString(page.NextVersionIdMarker)}
+		more = aws.ToBool(page.IsTruncated) && !seen[next]
+		seen[next] = true
 		in.KeyMarker = page.NextKeyMarker
 		in.VersionIdMarker = page.NextVersionIdMarker
 	}

@@ -35,6 +35,10 @@ type mock struct {
 
 	unconditional bool                // it refuses If-None-Match
 	versions      map[string][]string // by key; nil unless the bucket is versioned
+
+	listing  listing
+	pageSize int
+	listed   int // the entries of all pages so far
 }
 
 type object struct {
@@ -46,7 +50,7 @@ type object struct {
 type fault func(r *http.Request, serve func() *http.Response) (*http.Response, error)
 
 func newMock() (*mock, store.Folder) {
-	m := &mock{objects: map[string]object{}, uploads: map[string]*object{}, faults: map[string][]fault{}, calls: map[string]int{}}
+	m := &mock{objects: map[string]object{}, uploads: map[string]*object{}, faults: map[string][]fault{}, calls: map[string]int{}, pageSize: 3}
 	return m, mockFolder(m)
 }
 
@@ -145,17 +149,64 @@ func (m *mock) serve(w http.ResponseWriter, r *http.Request, op string) {
 	}
 }
 
-// list looks at three keys a page, so that some pages are empty.
-func (m *mock) list(w io.Writer, r *http.Request) {
-	q, keys := r.URL.Query(), slices.Sorted(maps.Keys(m.objects))
+// listing is how a server lists.
+type listing int
+
+const (
+	sorted   listing = iota // as Amazon's general purpose buckets do
+	shuffled                // as its directory buckets may, which also refuse start-after, and a prefix that is no folder
+	reversed                // start-after is a position in that order, as with rclone, which goes by the files' ages
+)
+
+// list leaves the keys of other folders in their pages, so that some pages are empty.
+func (m *mock) list(w http.ResponseWriter, r *http.Request) {
+	q := r.URL.Query()
+	prefix, after := q.Get("prefix"), q.Get("start-after")
+	if m.listing == shuffled && (after != "" || prefix != "" && !strings.HasSuffix(prefix, "/")) {
+		writeError(w, 400, "InvalidRequest")
+		return
+	}
+	entries := m.entries(prefix, q.Get("delimiter"))
+	if m.listing == reversed {
+		entries = entries[slices.Index(entries, after)+1:]
+		after = ""
+	}
 	from, _ := strconv.Atoi(q.Get("continuation-token"))
-	fmt.Fprintf(w, "<ListBucketResult><IsTruncated>%t</IsTruncated><NextContinuationToken>%d</NextContinuationToken>", from+3 < len(keys), from+3)
-	for _, key := range keys[from:min(from+3, len(keys))] {
-		if strings.HasPrefix(key, q.Get("prefix")) && key > q.Get("start-after") {
-			fmt.Fprintf(w, "<Contents><Key>%s</Key><Size>%d</Size></Contents>", key, len(slices.Concat(m.objects[key].parts...)))
+	to := min(from+m.pageSize, len(entries))
+	fmt.Fprintf(w, "<ListBucketResult><IsTruncated>%t</IsTruncated><NextContinuationToken>%d</NextContinuationToken>", to < len(entries), to)
+	for _, name := range entries[min(from, to):to] {
+		if !strings.HasPrefix(name, prefix) || name <= after {
+			continue
+		}
+		m.listed++
+		if q.Has("delimiter") && name != prefix && strings.HasSuffix(name, "/") {
+			fmt.Fprintf(w, "<CommonPrefixes><Prefix>%s</Prefix></CommonPrefixes>", name)
+		} else {
+			fmt.Fprintf(w, "<Contents><Key>%s</Key><Size>%d</Size></Contents>", name, len(slices.Concat(m.objects[name].parts...)))
 		}
 	}
 	fmt.Fprint(w, "</ListBucketResult>")
+}
+
+// entries returns all keys in the order of the listing. With a delimiter, those in a subfolder of prefix become one entry.
+func (m *mock) entries(prefix, delimiter string) []string {
+	ranks := map[string]string{}
+	for key := range m.objects {
+		rest, below := strings.CutPrefix(key, prefix)
+		if folder, _, deeper := strings.Cut(rest, "/"); below && deeper && delimiter != "" {
+			key = prefix + folder + "/"
+		}
+		ranks[key] = key
+		if m.listing == shuffled {
+			sum := md5.Sum([]byte(key))
+			ranks[key] = string(sum[:])
+		}
+	}
+	entries := slices.SortedFunc(maps.Keys(ranks), func(a, b string) int { return strings.Compare(ranks[a], ranks[b]) })
+	if m.listing == reversed {
+		slices.Reverse(entries)
+	}
+	return entries
 }
 
 func writeError(w http.ResponseWriter, status int, code string) {

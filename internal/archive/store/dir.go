@@ -188,6 +188,20 @@ func (d disk) walk(dir, after string, yield func(File, error) bool) bool {
 	return true
 }
 
+// Subfolders implements Tree. A link that cannot be followed may stand for a folder: using it reports the error.
+func (d disk) Subfolders(_ context.Context, dir string) (names []string, _ error) {
+	entries, err := system.ReadDir(d.URL(dir))
+	if err != nil && len(entries) == 0 && !errors.Is(err, fs.ErrNotExist) {
+		return nil, diskError(err)
+	}
+	for _, e := range entries {
+		if e.IsDir() || e.Type()&fs.ModeSymlink != 0 {
+			names = append(names, e.Name())
+		}
+	}
+	return names, nil
+}
+
 // Delete also removes the directories that become empty. With a link it removes the target, if that has the same name:
 // then the file was moved there, while any other file may not be ours.
 func (d disk) Delete(_ context.Context, name string) error {

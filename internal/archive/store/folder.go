@@ -8,7 +8,9 @@ import (
 	"io"
 	"io/fs"
 	"iter"
+	"maps"
 	"path"
+	"slices"
 	"strings"
 
 	"github.com/ringcore/ringcore/internal/platform/system"
@@ -179,6 +181,25 @@ func (f Folder) List(ctx context.Context, after string) iter.Seq2[File, error] {
 			}
 		}
 	}
+}
+
+// Subfolders returns the names of the folders directly below f, in order. Some may be empty.
+func (f Folder) Subfolders(ctx context.Context) ([]string, error) {
+	if tree, ok := f.Store.(Tree); ok {
+		names, err := tree.Subfolders(ctx, f.Path)
+		slices.Sort(names)
+		return names, f.failed("list", "", err)
+	}
+	names := make(map[string]bool)
+	for file, err := range f.List(ctx, "") {
+		if err != nil {
+			return nil, err
+		}
+		if name, _, inFolder := strings.Cut(file.Name, "/"); inFolder {
+			names[name] = true
+		}
+	}
+	return slices.Sorted(maps.Keys(names)), nil
 }
 
 // Empty reports whether there is no file below f.

@@ -22,6 +22,12 @@ type Store interface {
 	URL(name string) string
 }
 
+// Tree is a Store that can name a folder's subfolders without listing their files.
+type Tree interface {
+	// Subfolders returns the names of the folders directly below dir, relative to it and in any order. Some may be empty.
+	Subfolders(ctx context.Context, dir string) ([]string, error)
+}
+
 // Versioned is a Store that may keep what is deleted.
 type Versioned interface {
 	// KeptVersions returns why Delete has freed no room lately; nil if it has.

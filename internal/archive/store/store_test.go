@@ -88,6 +88,9 @@ func TestListIsInOrderOfNames(t *testing.T) {
 		if got := names(t, f.At("a"), "b/"); !slices.Equal(got, []string{"b/c", "b0"}) {
 			t.Errorf("in a: %v", got)
 		}
+		if got, err := f.Subfolders(t.Context()); err != nil || !slices.Equal(got, []string{"a", "b"}) {
+			t.Errorf("the subfolders are %v: %v", got, err)
+		}
 		for _, name := range append(all, "never") {
 			if err := f.Delete(t.Context(), name); err != nil {
 				t.Error(err)
