@@ -115,6 +115,9 @@ func (r *Replay) callAndUndo() (value json.RawMessage, failure error) {
 	if r.Stopped != NotStopped {
 		return value, failure
 	}
+	// A resident function may block in an Undo function below. Play must then have the same results as from a replay,
+	// which is unwound there and returns these. Otherwise the Checker would take the difference for nondeterminism.
+	r.value, r.failure = value, failure
 	r.guard(func() {
 		r.proceed()
 		again, restarts := errors.AsType[*Restart](failure)
