@@ -15,7 +15,8 @@
 //     caller, method and key, has its deadline, and says whether it may be refused. One caller is an end user, or else a
 //     connection. All callers in the node's own process, those of HTTP and Redis too, are one connection.
 //  2. Nobody is refused while there is room. A queue refuses a request only when it is full, or when the request would
-//     not end in time: see [Ticket.BeginBy]. A refused request has done nothing, and its caller is told so in time.
+//     not end in time: see [Ticket.BeginBy]. An idle queue refuses nothing that has any time left. A refused request has
+//     done nothing, and its caller is told so in time.
 //  3. When something is short, whoever holds most of it gives way. What can be taken back is taken from them: a position
 //     in a queue, a snapshot. A running handler cannot be stopped, so what handlers hold is handed out by [Shares], which
 //     always leaves some for others.

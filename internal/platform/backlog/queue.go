@@ -93,6 +93,9 @@ func (q *Queue) ask(c *Command) (_ Verdict, servable bool) {
 		c.key = new(keyState)
 	}
 	w := c.lane.window
+	if c.lane.commands == 0 && c.key.commands == 0 && w.isEmpty() { // the rate that it once had is no reason to refuse
+		return Go, false
+	}
 	c.rank = max(c.key.rank, q.clockFor(w)+c.Bytes*(1+c.key.commands+q.callers[c.Ticket.Caller]))
 	place, ahead := q.placeOf(c)
 	fits := ahead == 0 && w.takes(c) || w.spares(c)

@@ -196,3 +196,17 @@ func TestAQuickLinkGivesABurstNoLeadOnASlowOne(t *testing.T) {
 		}
 	})
 }
+
+// A node asks the queue as soon as any of its links is full. One that has emptied still knows its rate.
+func TestIdleLinkRefusesNobody(t *testing.T) {
+	onFullLink(t, func(t *testing.T, l *testLink) {
+		for range 20 {
+			l.ask("Aa", value, time.Minute)
+		}
+		l.carry(time.Minute)
+		l.ask("Bb", 100, 20*time.Millisecond)
+		if _, refused := l.carry(0); refused != "" {
+			t.Errorf("refused %q", refused)
+		}
+	})
+}

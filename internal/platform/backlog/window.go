@@ -209,6 +209,9 @@ func (w *Window) Overrun() bool { return !w.HasRoom() && w.excess() > max(overru
 // excess returns the bytes that were queued since there last was room.
 func (w *Window) excess() int64 { return w.queued.Load() - w.fitted.Load() }
 
+// isEmpty reports whether no bytes are under way, and none have been promised room.
+func (w *Window) isEmpty() bool { return w == nil || w.Backlog() == 0 && w.promised.Load() == 0 }
+
 // takes reports whether c may be sent now: the window has room, counting reservations, or c fits into spareBytes.
 func (w *Window) takes(c *Command) bool {
 	return w == nil || w.Backlog()+w.promised.Load() < w.size() || w.spares(c)

@@ -13,20 +13,29 @@ const expiryGap = 2 * time.Millisecond
 // Now is the clock of the inbox's calls.
 func (b *Inbox[V]) Now() time.Duration { return time.Since(b.born) }
 
-// describe returns r as a call of the fair queue, which adds the time that r needs to run.
-func (b *Inbox[V]) describe(r *wire.Request) fairqueue.Call {
+// describe returns r as a call of the fair queue, which adds the time that r needs to run. idle says that nothing else is
+// outstanding.
+//
+// A call may arrive with its limit already past, as when it has waited for an election. An idle worker must still run it.
+// So it gets a short turn, in which the worker's goroutine can wake before expire would refuse the call.
+func (b *Inbox[V]) describe(r *wire.Request, now time.Duration, idle bool) fairqueue.Call {
 	c := fairqueue.Call{Request: r, Limit: fairqueue.Never}
-	if t := r.Ticket(); !t.MustRun() && !t.Deadline.IsZero() {
-		c.Limit = t.BeginBy(0).Sub(b.born)
+	t := r.Ticket()
+	if t.MustRun() || t.Deadline.IsZero() {
+		return c
+	}
+	c.Limit = t.BeginBy(0).Sub(b.born)
+	if idle && c.Limit < now+fairqueue.ShortTurn {
+		c.Limit = min(now+fairqueue.ShortTurn, t.Deadline.Sub(b.born))
 	}
 	return c
 }
 
 // OfferCall is Offer for a caller's request. One that has entered either runs or goes to refuse, possibly at once.
 func (b *Inbox[V]) OfferCall(r *wire.Request) Entry {
-	b.pending.Add(1) // first, so that no borrower overtakes it
+	outstanding := b.pending.Add(1) // first, so that no borrower overtakes it
 	now := b.Now()
-	c := b.describe(r)
+	c := b.describe(r, now, outstanding == 1)
 	b.mu.Lock()
 	if refusal := b.admit(Message[V]{Request: r}); refusal != Entered {
 		b.mu.Unlock()
@@ -60,7 +69,7 @@ func (b *Inbox[V]) Resume(r *wire.Request) bool {
 // readmit calls add with mu held, unless the inbox is closed.
 func (b *Inbox[V]) readmit(r *wire.Request, add func(fairqueue.Call)) bool {
 	now := b.Now()
-	c := b.describe(r)
+	c := b.describe(r, now, b.Outstanding() == 0)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.closed {

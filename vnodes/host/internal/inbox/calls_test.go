@@ -62,3 +62,23 @@ func TestCallIsRefusedInTimeWithoutTheWorker(t *testing.T) {
 		}
 	})
 }
+
+// The worker's goroutine needs a moment to wake, in which the timer must not take the call from it.
+func TestIdleWorkerRunsACallJustBeforeItsDeadline(t *testing.T) {
+	sim.Bubble(t, func(t *testing.T) {
+		b := new(Inbox[int])
+		b.Init(nil, func(r *wire.Request) { t.Errorf("the call is refused with %v left", time.Until(r.Deadline)) })
+		r := numberedCall(1, "a", time.Second)
+		time.Sleep(time.Second - waiting.CommitTime/2)
+		b.OfferCall(r)
+		time.Sleep(time.Millisecond)
+		b.Close()
+		var ran numbers
+		b.Run(func(m Message[int]) {
+			if m.Request != nil {
+				ran.add(m.Request)
+			}
+		})
+		ran.expect(t, 1)
+	})
+}

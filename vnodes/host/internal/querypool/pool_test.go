@@ -196,3 +196,17 @@ func TestHeavyQueriesStartInSmallBatchesBesideManyLightOnes(t *testing.T) {
 		}
 	})
 }
+
+func TestIdlePoolRunsAQueryUntilItsDeadline(t *testing.T) {
+	withPool(t, 12, false, func(t *testing.T, p *Pool) {
+		q := new(sleeper)
+		ticket := q.ticket(time.Second)
+		time.Sleep(time.Second - time.Millisecond)
+		p.Submit(ticket, q)
+		time.Sleep(time.Millisecond)
+		q.want(t, 1, 0, 0)
+		p.Submit(ticket, q)
+		time.Sleep(time.Millisecond)
+		q.want(t, 1, 1, 0)
+	})
+}

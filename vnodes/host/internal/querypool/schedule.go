@@ -146,13 +146,16 @@ func (s *schedule) take() waiter {
 // its flow have taken, or else those of its method. Without that test, each query of a long queue would begin too late, and
 // none be answered.
 //
-// Two kinds of query begin as long as they have any time left, since they may be much quicker than the mean. One has a
-// timeout below the mean, so its caller expects it to be quick. The other has not had to wait in this pool, and so takes
-// room from nobody.
+// Two kinds of query are not judged by the mean, since they may be much quicker. One has a timeout below the mean, so its
+// caller expects it to be quick. The other has not had to wait in this pool, and so takes room from nobody. It begins up
+// to its very deadline, since a refusal would blame an overload that does not exist.
 func (s *schedule) inTime(w *waiter, now time.Time) bool {
 	t := w.ticket
-	if t.Deadline.IsZero() || s.sweeps-w.joined < sweepsOfAWait {
-		return t.InTime(now, 0)
+	if t.Deadline.IsZero() {
+		return true
+	}
+	if s.sweeps-w.joined < sweepsOfAWait {
+		return now.Before(t.Deadline)
 	}
 	mean := s.runTimes[t.Method]
 	if f := s.flows[flowOf(t)]; f != nil && f.runTime > 0 {
