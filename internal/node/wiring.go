@@ -302,6 +302,7 @@ func (c *core) openHost(fresh bool) (*host.Manager, error) {
 		Paused:        c.brake.paused,
 		Handlers:      c.n.handlers,
 		Draining:      c.meta.Draining,
+		PeerDraining:  func(id ring.NodeID) bool { return c.meta.State().Draining(id) },
 		Avoided:       c.isAvoided,
 		Up:            c.live.MaybeUp,
 		Mutual:        c.live.Mutual,

@@ -177,6 +177,35 @@ func TestDrainedNodeWinsNoFailover(t *testing.T) {
 	})
 }
 
+// Replicas that have just restarted are reluctant to lead, but less so than one that drains.
+func TestDrainedNodeDoesNotLeadForRestartedOnes(t *testing.T) {
+	apart(t, sim.ThreeRegions(2*time.Millisecond), func(t *testing.T, c *testcluster.Cluster, keys []string) {
+		drained := c.Node(0)
+		for _, key := range keys {
+			c.PutAt(drained, key, "1")
+		}
+		c.Must(drained.Admin().Drain(t.Context(), true))
+		time.Sleep(time.Second)
+		elections := metric(t, drained, electionsWon)
+		others := c.Others(drained)
+		for _, n := range others {
+			c.Kill(n)
+		}
+		for _, n := range others {
+			c.Restart(n)
+		}
+		for range 40 {
+			for _, key := range keys {
+				c.WantGet(key, "1", drained)
+			}
+			time.Sleep(100 * time.Millisecond)
+		}
+		if n := metric(t, drained, electionsWon) - elections; n > 0 {
+			t.Errorf("it has won %d elections", n)
+		}
+	})
+}
+
 // A node hands over, restarts, gets its partitions back and dies, all with TLS.
 func TestFarNodeRejoins(t *testing.T) {
 	for _, g := range []sim.Geography{sim.TwoNearOneFar(340 * time.Millisecond), sim.ThreeRegions(400 * time.Millisecond)} {

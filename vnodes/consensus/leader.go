@@ -129,12 +129,14 @@ type Follower struct {
 	Lag     uint64        // entries that it lacks or does not know to be committed
 	Heard   time.Duration // when the last request that it has answered was sent
 	Failing bool          // the last request has failed
+	NotFit  bool          // it has answered this leader, and its last answer was not Fit
 }
 
 // Follower describes another member. The replica must lead.
 func (r *Replica) Follower(i int) Follower {
 	p := &r.lead.members[i]
-	return Follower{Lag: r.log.last() - min(p.match, p.commit), Heard: p.heard, Failing: p.flow == failing}
+	notFit := p.heard != never && p.fitness != Fit
+	return Follower{Lag: r.log.last() - min(p.match, p.commit), Heard: p.heard, Failing: p.flow == failing, NotFit: notFit}
 }
 
 // Streams reports whether member i is sent new entries without waiting for its answers. The replica must lead.

@@ -43,6 +43,7 @@ type Config struct {
 	Dialer       Dialer
 	Sender       Sender                 // needed by exact services with replicas on other nodes
 	Draining     func() bool            // whether other replicas should lead; optional
+	PeerDraining func(ring.NodeID) bool // whether another node has announced that it drains; optional
 	Avoided      func(ring.NodeID) bool // whether the node drains or is slow, so that others lead if they can; optional
 	NoLeases     bool                   // every exact read asks a majority, whatever the clocks do
 	Up           func(ring.NodeID) bool
@@ -140,6 +141,9 @@ func (c Config) withDefaults() Config {
 	}
 	if c.Draining == nil {
 		c.Draining = func() bool { return false }
+	}
+	if c.PeerDraining == nil {
+		c.PeerDraining = func(ring.NodeID) bool { return false }
 	}
 	if c.Avoided == nil {
 		c.Avoided = func(ring.NodeID) bool { return false }

@@ -105,13 +105,19 @@ func (g *group) sendInquiry(to ring.NodeID, e consensus.Envelope) {
 	})
 }
 
-// leadsRather reports whether this replica should lead instead of the sender of a pre-vote, because that node is avoided as
-// slow, and this one is fit and can win as well. mu is held.
+// leadsRather reports whether this replica should lead instead of the sender of a pre-vote, and can win as well. It should
+// if that node is slow and this one is fit. If that node drains, it is enough that this one is not unfit. mu is held.
 func (g *group) leadsRather(q *consensus.Request, now time.Duration) bool {
 	c, hard, last := g.core.Config(), g.core.Hard(), g.core.Last()
 	sameLog := last.Index == q.Index && last.Term == q.LogTerm
 	canWin := sameLog && g.core.Self() < c.Voters() && hard.Memory == consensus.Intact && hard.Settled >= c.Forced
-	return canWin && g.Config.Avoided(c.Members[q.From].Node) && !g.Config.Avoided(g.Node) && g.fitness(now) == consensus.Fit
+	switch {
+	case !canWin, g.Config.Avoided(g.Node):
+		return false
+	case g.drains(q.From):
+		return g.fitness(now) != consensus.Unfit
+	}
+	return g.Config.Avoided(c.Members[q.From].Node) && g.fitness(now) == consensus.Fit
 }
 
 // refuseAvoided refuses a pre-vote for which leadsRather holds. It names the present leader if that is known to be well,

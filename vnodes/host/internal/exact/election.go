@@ -28,7 +28,7 @@ func (g *group) fitness(now time.Duration) consensus.Fitness {
 		return consensus.Reluctant
 	case !g.core.Leads() && g.hasOneWayLink():
 		return consensus.Reluctant
-	case now < warmUp && (g.undecidedAt > 0 || !g.wouldRemember(callsSkew)): // just restarted, it cannot tell whether a retry has run
+	case now < warmUp && (now < g.undecidedUntil || !g.wouldRemember(callsSkew)): // just restarted, it cannot tell whether a retry has run
 		return consensus.Reluctant
 	}
 	return consensus.Fit

@@ -37,7 +37,8 @@ func newTestGroup(self ring.NodeID, up, mutual []ring.NodeID) *group {
 		Avoided:  func(ring.NodeID) bool { return false },
 		Draining: func() bool { return false },
 
-		LeaderOrder: func() *leaders.Order { return nil },
+		PeerDraining: func(ring.NodeID) bool { return false },
+		LeaderOrder:  func() *leaders.Order { return nil },
 	}}
 	g := &group{Env: e, set: newGroups(e), v: &slot.Vnode{Store: new(slotstore.Store)}, core: consensus.New(self, consensus.State{}, 0)}
 	g.v.SetGate(slot.Gate{Phase: admission.Serving})

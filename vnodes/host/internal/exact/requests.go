@@ -189,20 +189,33 @@ func (g *group) checkRepeat(r *wire.Request) readiness {
 	return g.undecidedRetry()
 }
 
-// undecidedRetry holds or refuses a retry of which this leader cannot tell whether it has run. If the node has just
-// started, the other replicas may know. So the first such retry makes this replica reluctant for the rest of warmUp, and is
-// held in case a fitter one takes over. Later commands wait behind it, so each leader holds retries only briefly. mu is held.
+// undecidedRetry refuses a retry of which this leader cannot tell whether it has run. mu is held.
+//
+// A restart empties g.calls, so the replicas that have kept running may know. During warmUp, such a retry therefore makes
+// this replica reluctant, and it hands over to a fit one. As long as there is one, the refusal is "busy", and the router sends
+// the retry again until the new leader has it. The retry is not held here, because all later commands of the partition would
+// wait behind it. A successor that cannot tell either becomes reluctant in turn. This replica stays so for long enough that
+// the last one finds no fit voter, and answers "maybe".
 func (g *group) undecidedRetry() readiness {
-	now := g.uptime()
-	if now < warmUp && g.core.Config().Voters() > 1 {
-		if g.undecidedAt == 0 {
-			g.undecidedAt = now
-		}
-		if now < max(g.heard, g.undecidedAt)+g.set.successorAge() {
-			return readiness{do: holdIt}
+	if now := g.uptime(); now < warmUp {
+		g.undecidedUntil = now + 2*g.set.successorWait()
+		g.core.Fitness = g.fitness(now)
+		if g.hasFitFollower() {
+			return readiness{refuseIt, wire.Busy, "the leader has just restarted, and hands over to a replica that knows whether the command has run"}
 		}
 	}
 	return readiness{refuseIt, wire.Maybe, "the leader does not remember whether the command has run"}
+}
+
+// hasFitFollower reports whether another voter is up, and is fit or has yet to answer this leader. mu is held.
+func (g *group) hasFitFollower() bool {
+	c := g.core.Config()
+	for i, m := range c.Members[:c.Voters()] {
+		if i != g.core.Self() && g.Config.Up(m.Node) && !g.core.Follower(i).NotFit {
+			return true
+		}
+	}
+	return false
 }
 
 // wouldRemember reports whether g.calls is sure to have the outcome of a command that was first sent age ago, if that

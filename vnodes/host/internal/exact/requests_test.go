@@ -12,32 +12,46 @@ import (
 	"github.com/ringcore/ringcore/vnodes/host/internal/clock"
 )
 
-// A restarted leader holds a retry that it cannot remember, for a replica that can. All commands of the
-// partition wait behind it, so that must end when no hand-over is to come.
-func TestForgottenRetryBlocksOnlyBriefly(t *testing.T) {
+// A restarted leader leaves a retry that it cannot decide to a replica that may. If there is none, it says "maybe" at once.
+func TestForgottenRetryIsLeftToAFitReplica(t *testing.T) {
 	bubble.Run(t, func(t *testing.T) {
-		const ms = time.Millisecond
-		g := newTestGroup("a", everybody, everybody)
-		g.calls.Since = clock.Time(g.Now())
-		for _, x := range []struct {
-			name         string
-			now, elected time.Duration // since the node's start
-			held         bool
+		for name, x := range map[string]struct {
+			uptime time.Duration
+			b      consensus.Fitness
+			up     []ring.NodeID // c has not answered
+			want   wire.Code
 		}{
-			{"the first", 1000 * ms, 100 * ms, true},
-			{"about to hand over", 1400 * ms, 100 * ms, true},
-			{"with no successor", 1500 * ms, 100 * ms, false},
-			{"elected again", 2000 * ms, 1900 * ms, true},
-			{"long after the start", warmUp, warmUp, false},
+			"one is fit":           {time.Second, consensus.Fit, []ring.NodeID{"b"}, wire.Busy},
+			"one may be fit":       {time.Second, consensus.Reluctant, everybody, wire.Busy},
+			"none is fit":          {time.Second, consensus.Reluctant, []ring.NodeID{"b"}, wire.Maybe},
+			"late in the warm-up":  {warmUp - 1, consensus.Fit, everybody, wire.Busy},
+			"long after the start": {warmUp, consensus.Fit, everybody, wire.Maybe},
 		} {
-			g.set.born = time.Now().Add(-x.now)
-			g.heard = x.elected
-			a := g.checkRepeat(&wire.Request{Op: wire.OpCommand, Call: wire.Call{ID: 1, Age: time.Second}, FirstSent: time.Now().Add(-time.Second)})
-			if (a.do == holdIt) != x.held || (a.do == refuseIt && a.code == wire.Maybe) == x.held {
-				t.Errorf("%s: %+v", x.name, a)
+			g := newTestGroup("a", x.up, everybody)
+			g.set.born = time.Now().Add(-x.uptime)
+			g.calls.Since = clock.Time(g.Now().Add(-time.Minute))
+			winWith(g, x.b)
+			a := g.checkRepeat(&wire.Request{Op: wire.OpCommand, Call: wire.Call{ID: 1, Age: time.Hour}, FirstSent: time.Now().Add(-time.Hour)})
+			handsOver := g.fitness(g.uptime()) == consensus.Reluctant
+			if a.do != refuseIt || a.code != x.want || handsOver != (x.uptime < warmUp) {
+				t.Errorf("%s: %+v; reluctant: %t", name, a, handsOver)
 			}
 		}
 	})
+}
+
+// winWith makes g the leader by the answers of member 1, which reports that fitness.
+func winWith(g *group, fitness consensus.Fitness) {
+	g.core.Campaign(0)
+	for range 4 {
+		save := g.core.Unsaved()
+		g.core.Saved(save.Receipt())
+		for _, e := range g.core.Outbox(nil, 0) {
+			if e.To == 1 {
+				g.core.Receive(&e, &consensus.Response{OK: true, Term: g.core.Hard().Term, Leader: consensus.None, Fitness: fitness})
+			}
+		}
+	}
 }
 
 func TestCandidateYieldsToAPreferredOneOnce(t *testing.T) {

@@ -17,7 +17,7 @@ const (
 	relayTime    = 300 * time.Millisecond // how long requests are redirected to a member that has said it knows a leader
 	slowTrip     = 700 * time.Millisecond // extra time for a hand-over by a leader whose node is slow
 	slowSave     = time.Second            // a replica whose save takes longer is unfit to lead
-	warmUp       = 3 * time.Second        // after a restart, others are preferred as leaders this long: they can recognise retries
+	warmUp       = callsTime              // after a restart, others may recognise retries this long that this replica cannot
 	applyEvery   = 5 * busyTick           // how often committed entries are applied
 	applyTicks   = 3                      // or once in this many of the group's ticks, if those are rarer
 	tidyAfter    = time.Second
@@ -38,7 +38,7 @@ type timers struct {
 	wantedUntil           time.Duration // until then the replica campaigns, unless it hears from a leader
 	handOverAt            time.Duration // when the last hand-over began
 	renewedAt             time.Duration // when a read last asked to renew the lease
-	undecidedAt           time.Duration // when this replica, just started, first could not tell whether a retry had run
+	undecidedUntil        time.Duration // until then the replica is reluctant to lead; see undecidedRetry
 	applyInterval         time.Duration // the number of the interval in which applyDue last returned true
 	keepUntil             time.Duration // until then extra entries are kept, for a follower that fetches a snapshot
 	relayUntil            time.Duration
