@@ -81,7 +81,7 @@ var (
 	byTar   = mover{name: "tar", afterStop: `mkdir "$2" && tar -C "$1" -c . | tar -C "$2" -x`}
 	byRsync = mover{
 		name:         "rsync",
-		whileRunning: `rsync -a "$1/" "$2" || [ $? = 24 ]`, // a file has vanished meanwhile
+		whileRunning: `rsync -a "$1/" "$2"; case $? in 0 | 23 | 24) ;; *) false ;; esac`, // a file may shrink or vanish meanwhile
 		afterStop:    `rsync -a --delete --checksum "$1/" "$2"`,
 	}
 )
