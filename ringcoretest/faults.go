@@ -5,6 +5,7 @@ import (
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/internal/node"
+	"github.com/ringcore/ringcore/internal/testkit/disturbance"
 	"github.com/ringcore/ringcore/internal/testkit/sim"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 )
@@ -158,7 +159,7 @@ func (c *Cluster) Heal() {
 // fail, and a command that has failed may have run; see [ringcore.Node.Command].
 func (c *Cluster) RandomFaults(d time.Duration) {
 	c.t.Helper()
-	c.machines("RandomFaults").RandomFaults(d)
+	disturbance.RandomFaults(c.machines("RandomFaults"), disturbance.Faults, d)
 }
 
 // Faults are kinds of random faults. Combine them with |.
@@ -166,18 +167,18 @@ type Faults uint
 
 // The kinds of faults.
 const (
-	Crashes   = Faults(testcluster.Crashes)   // power failures, kill -9, stops and restarts
-	Pauses    = Faults(testcluster.Pauses)    // processes that stand still or stall
-	BadLinks  = Faults(testcluster.BadLinks)  // broken, one-way, slow and lossy links
-	BadDisks  = Faults(testcluster.BadDisks)  // slow, throttled, hung, full and failing disks
-	BadClocks = Faults(testcluster.BadClocks) // clocks that are off by up to a day
+	Crashes   = Faults(disturbance.Crashes)   // power failures, kill -9, stops and restarts
+	Pauses    = Faults(disturbance.Pauses)    // processes that stand still or stall
+	BadLinks  = Faults(disturbance.BadLinks)  // broken, one-way, slow and lossy links
+	BadDisks  = Faults(disturbance.BadDisks)  // slow, throttled, hung, full and failing disks
+	BadClocks = Faults(disturbance.BadClocks) // clocks that are off by up to a day
 )
 
 // RandomFaultsOf is RandomFaults with only some kinds of faults.
 func (c *Cluster) RandomFaultsOf(kinds Faults, d time.Duration) {
 	c.t.Helper()
-	if kinds == 0 || kinds > Faults(testcluster.AllKinds) {
+	if kinds == 0 || kinds > Faults(disturbance.Faults) {
 		c.t.Fatalf("RandomFaultsOf(%d): give kinds of faults, such as ringcoretest.Crashes|ringcoretest.BadLinks", kinds)
 	}
-	c.machines("RandomFaultsOf").RandomFaultsOf(testcluster.Kinds(kinds), d)
+	disturbance.RandomFaults(c.machines("RandomFaultsOf"), disturbance.Kinds(kinds), d)
 }

@@ -54,8 +54,8 @@ func (try *siteTry) String() string {
 
 func clockTime(at time.Time) string { return at.UTC().Format("15:04:05.000") }
 
-// disturbance is a time in which a worker may have been unable to report.
-type disturbance struct {
+// trouble is a time in which a worker may have been unable to report.
+type trouble struct {
 	worker      string // empty for all
 	breaksLinks bool
 	replaces    bool // another cluster goes on, which need not adopt a try
@@ -63,17 +63,17 @@ type disturbance struct {
 	from, to    time.Time
 }
 
-func (d disturbance) overlaps(from, to time.Time) bool {
+func (d trouble) overlaps(from, to time.Time) bool {
 	return !d.from.After(to) && !d.to.Before(from)
 }
 
 type site struct {
 	limit int // the Limit.AtOnce of render, for each queue
 
-	mu           sync.Mutex
-	tries        []*siteTry // in the order of their starts
-	notes        []outcomeNote
-	disturbances []disturbance
+	mu       sync.Mutex
+	tries    []*siteTry // in the order of their starts
+	notes    []outcomeNote
+	troubles []trouble
 }
 
 func (s *site) locked(fn func()) {
@@ -112,18 +112,18 @@ func (s *site) onNoteOutcome(_ context.Context, _ typed.Run, note outcomeNote) (
 }
 
 // during notes the time of some actions as d.
-func (s *site) during(d disturbance, actions ...func()) {
+func (s *site) during(d trouble, actions ...func()) {
 	d.from = time.Now()
 	for _, act := range actions {
 		act()
 	}
 	d.to = time.Now()
-	s.locked(func() { s.disturbances = append(s.disturbances, d) })
+	s.locked(func() { s.troubles = append(s.troubles, d) })
 }
 
 // earliestHandOver returns when a node may have sent the try. After a fault of the worker's links, TCP delivers it seconds later.
 func (s *site) earliestHandOver(try *siteTry) time.Time {
-	for _, d := range s.disturbances {
+	for _, d := range s.troubles {
 		if d.breaksLinks && (d.worker == "" || d.worker == try.worker) && d.overlaps(try.began.Add(-workerLease), try.began) {
 			return try.began.Add(-workerLease)
 		}
@@ -133,19 +133,19 @@ func (s *site) earliestHandOver(try *siteTry) time.Time {
 
 // isForgotten reports whether a restore may have gone back to before the try.
 func (s *site) isForgotten(try *siteTry) bool {
-	return slices.ContainsFunc(s.disturbances, func(d disturbance) bool {
+	return slices.ContainsFunc(s.troubles, func(d trouble) bool {
 		return d.forgets && d.overlaps(s.earliestHandOver(try), try.began)
 	})
 }
 
 // isOfFormerCluster reports whether the cluster that has begun a try may have been replaced before some time.
 func (s *site) isOfFormerCluster(try *siteTry, before time.Time) bool {
-	return slices.ContainsFunc(s.disturbances, func(d disturbance) bool { return d.replaces && d.overlaps(s.earliestHandOver(try), before) })
+	return slices.ContainsFunc(s.troubles, func(d trouble) bool { return d.replaces && d.overlaps(s.earliestHandOver(try), before) })
 }
 
 // wasDisturbed reports whether the worker of a try may have been unable to report on it before some time.
 func (s *site) wasDisturbed(try *siteTry, before time.Time) bool {
-	return slices.ContainsFunc(s.disturbances, func(d disturbance) bool {
+	return slices.ContainsFunc(s.troubles, func(d trouble) bool {
 		return (d.worker == "" || d.worker == try.worker) && d.overlaps(try.began, before)
 	})
 }

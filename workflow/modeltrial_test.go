@@ -171,11 +171,11 @@ func TestRandomProgramsEndAsTheModelSays(t *testing.T) {
 		delayEvents(story{c, t}, again)
 		c.Skip(10*time.Second + testenv.Below(t, 30*time.Second)) // a due time falls among the events
 		events := []func(){
-			func() { fleet.during(disturbance{breaksLinks: true}, func() { c.RandomFaults(15 * time.Second) }) },
-			func() { fleet.during(disturbance{replaces: true, forgets: true}, func() { c.Restore(c.Backup()) }) },
-			func() { fleet.during(disturbance{replaces: true}, c.SwitchOver) },
+			func() { fleet.during(trouble{breaksLinks: true}, func() { c.RandomFaults(15 * time.Second) }) },
+			func() { fleet.during(trouble{replaces: true, forgets: true}, func() { c.Restore(c.Backup()) }) },
+			func() { fleet.during(trouble{replaces: true}, c.SwitchOver) },
 			func() { rollOut(c, release(onInterpretV2, onInterpret)) },
-			func() { failBriefly(c, r) },
+			func() { failBriefly(t, r) },
 			func() { c.Resize(16) }, // the last, since it cannot happen twice
 		}
 		for _, event := range r.Perm(len(events)) {
@@ -190,7 +190,7 @@ func TestRandomProgramsEndAsTheModelSays(t *testing.T) {
 			}
 			retryAll(t, c)
 			time.Sleep(testenv.Below(t, 100*time.Millisecond)) // some tries have begun, and others are on their way
-			fleet.beside(c, r, events[event])
+			fleet.beside(t, r, events[event])
 		}
 		c.Settle()
 		scheduled := scheduledTrials(t, c, began, programAt)
@@ -202,7 +202,7 @@ func TestRandomProgramsEndAsTheModelSays(t *testing.T) {
 			x.check(t, c)
 		}
 		rerunAmidLateEvents(story{c, t}, r, again)
-		fleet.beside(c, r, events[r.IntN(len(events)-1)])
+		fleet.beside(t, r, events[r.IntN(len(events)-1)])
 		c.Settle()
 		for _, x := range again {
 			x.signal(t, c, x.signals)

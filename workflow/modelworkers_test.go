@@ -5,8 +5,11 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"strings"
+	"testing"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/testkit/disturbance"
+	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/ringcoretest"
 	"github.com/ringcore/ringcore/typed"
@@ -76,12 +79,11 @@ type fleet struct {
 	*site
 	runsCommonTasks bool // double and beating are remote too
 	slots           int
-	workers         map[string]*ringcoretest.Worker
 }
 
 func drawFleet(seed uint64) *fleet {
 	r := testenv.NewRand(seed, "workers")
-	f := &fleet{site: new(site), runsCommonTasks: r.IntN(2) == 0, slots: 4 << r.IntN(3), workers: make(map[string]*ringcoretest.Worker)}
+	f := &fleet{site: new(site), runsCommonTasks: r.IntN(2) == 0, slots: 4 << r.IntN(3)}
 	if r.IntN(3) == 0 {
 		f.limit = 2
 	}
@@ -112,23 +114,31 @@ func (f *fleet) start(c *ringcoretest.Cluster) {
 		if f.runsCommonTasks {
 			methods = append(methods, double.By(onDouble), beating.By(onBeating))
 		}
-		f.workers[name] = c.Worker(worker.Config{Name: name, Queues: queuesOf[name], Slots: f.slots, Grace: 3 * time.Second}, methods...)
+		c.Worker(worker.Config{Name: name, Queues: queuesOf[name], Slots: f.slots, Grace: 3 * time.Second}, methods...)
 	}
 }
 
 // beside runs an event of the nodes. In half of all cases a worker fails before it, or is absent during it.
-func (f *fleet) beside(c *ringcoretest.Cluster, r *rand.Rand, event func()) {
-	name := workerNames[r.IntN(len(workerNames))]
-	w := f.workers[name]
-	end := []func(){w.Kill, w.Stop}[r.IntN(2)]
+func (f *fleet) beside(t *testing.T, r *rand.Rand, event func()) {
+	c := testcluster.Of(t)
+	w := testcluster.Pick(r, c.Workers())
+	fault := testcluster.Pick(r, disturbance.Where(func(row disturbance.Row) bool {
+		return row.Hits == disturbance.Worker && row.Kind&disturbance.Faults != 0
+	}))
+	begin := func() { disturbance.InjectAt(c, r, fault, disturbance.Victim{Worker: w}) }
+	end := func() {
+		c.Heal()
+		if !w.Runs() {
+			w.Restart()
+		}
+	}
+	absence := trouble{worker: w.Name(), breaksLinks: fault.Kind != disturbance.Crashes}
 	switch r.IntN(6) {
 	case 0:
-		f.during(disturbance{worker: name}, end, w.Restart)
+		f.during(absence, begin, end)
 		event()
-	case 1:
-		f.during(disturbance{worker: name}, end, event, w.Restart)
-	case 2:
-		f.during(disturbance{worker: name, breaksLinks: true}, w.Isolate, event, c.Heal)
+	case 1, 2:
+		f.during(absence, begin, event, end)
 	default:
 		event()
 	}
@@ -140,27 +150,17 @@ func isOfBatchWithLostWorker(warning string) bool {
 }
 
 // failBriefly is a fault of the nodes that ends well before a worker gives up.
-func failBriefly(c *ringcoretest.Cluster, r *rand.Rand) {
-	leader := c.Leader("flows", "run0")
-	switch r.IntN(4) {
-	case 0:
-		c.Kill(leader)
-		c.Restart(leader)
-	case 1:
-		c.Crash(leader)
-		time.Sleep(5 * time.Second)
-		c.Restart(leader)
-	case 2:
-		c.Isolate(leader)
-		time.Sleep(5 * time.Second)
-		c.Heal()
-	default:
-		nodes := c.Nodes()
-		for _, n := range nodes {
-			c.Kill(n)
-		}
-		for _, n := range nodes {
-			c.Restart(n)
-		}
+func failBriefly(t *testing.T, r *rand.Rand) {
+	c := testcluster.Of(t)
+	nodes := c.Nodes()
+	fault := testcluster.Pick(r, disturbance.Where(func(row disturbance.Row) bool {
+		cutsOff := row.Kind == disturbance.BadLinks && row.Reach == disturbance.Fails
+		return row.Hits != disturbance.Worker && (row.Kind == disturbance.Crashes || cutsOff)
+	}))
+	disturbance.InjectAt(c, r, fault, disturbance.Victim{Node: c.LeaderOf("flows", "", "run0")})
+	if fault.Reach == disturbance.Fails {
+		time.Sleep(testcluster.Between(r, time.Millisecond, 5*time.Second))
 	}
+	c.Recover(nodes...)
+	c.Settle()
 }

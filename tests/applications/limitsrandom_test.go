@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/internal/node"
+	"github.com/ringcore/ringcore/internal/testkit/disturbance"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/typed"
@@ -130,8 +131,8 @@ func (p *limitedProgram) wantProgress(t *testing.T, when string) {
 func TestRandomFaultsKeepLimitsAndHealthyGroupsGoing(t *testing.T) {
 	testenv.Slow(t)
 	p := drawLimitedProgram(testenv.NewRand(testenv.Seed(t), "limits"))
-	faults := slices.DeleteFunc(slices.Clone(testcluster.Faults), func(f testcluster.Fault) bool {
-		return f.Reach == testcluster.Disrupts || f.Kind&(testcluster.Crashes|testcluster.Pauses|testcluster.BadLinks) == 0
+	faults := slices.DeleteFunc(disturbance.NodeFaults(), func(f disturbance.Row) bool {
+		return f.Reach == disturbance.Disrupts || f.Kind&(disturbance.Crashes|disturbance.Pauses|disturbance.BadLinks) == 0
 	})
 	cfg := node.Config{Partitions: 8, Services: []ringcore.Service{p.service()}}
 	testcluster.Simulate(t, 3, cfg, func(t *testing.T, c *testcluster.Cluster) {
@@ -149,7 +150,7 @@ func TestRandomFaultsKeepLimitsAndHealthyGroupsGoing(t *testing.T) {
 			if r.IntN(4) == 0 {
 				_ = victim.Admin().Drain(t.Context(), true) // it may time out behind the tries that hang
 			}
-			c.InjectAt(r, fault, victim)
+			disturbance.InjectAt(c, r, fault, disturbance.Victim{Node: victim})
 			if r.IntN(3) == 0 {
 				time.Sleep(testcluster.Between(r, time.Second, 14*time.Second))
 			} else {

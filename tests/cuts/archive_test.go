@@ -15,6 +15,7 @@ import (
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/backup/rounds"
 	"github.com/ringcore/ringcore/internal/node"
+	"github.com/ringcore/ringcore/internal/testkit/disturbance"
 	"github.com/ringcore/ringcore/internal/testkit/sim"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
@@ -205,7 +206,7 @@ func TestRoundsUnderFaults(t *testing.T) {
 			nodes := c.Nodes()
 			step()
 			for range 1 + r.IntN(2) {
-				c.Inject(r, testcluster.Pick(r, testcluster.Faults))
+				disturbance.Inject(c, r, testcluster.Pick(r, disturbance.NodeFaults()))
 				step()
 				step()
 			}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testkit/disturbance"
 	"github.com/ringcore/ringcore/internal/testkit/sim"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
@@ -86,7 +87,7 @@ func TestBackupsUnderFaults(t *testing.T) {
 			at := testcluster.Pick(r, c.Nodes())
 			go func() { made <- c.TryBackup(at, dir, dirs[len(dirs)-1]) }()
 			time.Sleep(testcluster.Between(r, 100*time.Millisecond, 2*time.Second))
-			c.Inject(r, testcluster.Pick(r, testcluster.Faults))
+			disturbance.Inject(c, r, testcluster.Pick(r, disturbance.NodeFaults()))
 			time.Sleep(testcluster.Between(r, 100*time.Millisecond, 2*time.Second))
 			c.Recover(nodes...)
 			if err := <-made; err != nil {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ringcore/ringcore/client"
+	"github.com/ringcore/ringcore/internal/testkit/disturbance"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/typed"
@@ -48,11 +49,12 @@ func TestSubscriberUnderEveryFault(t *testing.T) {
 				return nil
 			})
 		}
-		for _, fault := range testcluster.Faults {
+		for _, fault := range disturbance.NodeFaults() {
 			time.Sleep(time.Second) // the subscriber waits again
 			leader := c.LeaderOf("board", "", "k")
 			writer := testcluster.Pick(r, c.Others(leader))
-			if fault.Begin(c, r, leader); fault.Reach == testcluster.Fails || fault.Reach == testcluster.Hinders {
+			disturbance.InjectAt(c, r, fault, disturbance.Victim{Node: leader})
+			if fault.Reach <= disturbance.Hinders {
 				check(writer, "during "+fault.Name)
 			}
 			c.Recover(nodes...)

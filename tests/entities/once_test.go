@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/client"
+	"github.com/ringcore/ringcore/internal/testkit/disturbance"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/typed"
@@ -84,7 +85,7 @@ func TestIdempotencyKeyUnderFaults(t *testing.T) {
 				}
 			})
 		}
-		c.RandomFaults(15 * time.Second)
+		disturbance.RandomFaults(c, disturbance.Faults, 15*time.Second)
 		stop.Store(true)
 		callers.Wait()
 		want(t, "the balance", do(t, c, deposit, "ann", 0), int(calls.Load()))

@@ -153,7 +153,7 @@ func (r *run) rotRecord() {
 		r.c.Must(err)
 		r.c.Logf("damage ballast %d of %s", i, victim.Name())
 		r.c.Must(os.WriteFile(path, bytes.ReplaceAll(content, value, rotten), 0o600))
-		r.recover()
+		r.EndFaults()
 		r.c.Named(victim.Name()).Parts().Vnodes.Sizes() // opens the file
 		r.hold(45 * time.Second)
 		content, _ = os.ReadFile(path) // it may be set aside

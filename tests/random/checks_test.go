@@ -72,27 +72,15 @@ func (r *run) wantReported(victim *node.Node) {
 		r.t.Errorf("status at %s: %v", n.Name(), err)
 	case s.Healthy || up:
 		r.t.Errorf("%s has failed, and %s says %s %q, with that node up: %v", victim.Name(), n.Name(), s.Level, s.Reasons, up)
-	case s.Level == admin.Unavailable && r.leastReplicas() >= 3:
+	case s.Level == admin.Unavailable && r.LeastReplicas() >= 3:
 		r.t.Errorf("only %s has failed, and %s says unavailable: %q", victim.Name(), n.Name(), s.Reasons)
 	}
 }
 
 // converge heals all faults. The cluster must then become healthy within a minute, and serve once it says so.
 func (r *run) converge() {
-	r.recover()
 	r.load.SetPause(quiet)
-	for _, n := range r.leaving {
-		if n = r.c.Named(n.Name()); n != nil {
-			r.c.AwaitStop(n)
-			r.c.Must(n.Err())
-		}
-	}
-	r.leaving = nil
-	if running := len(r.c.Nodes()); running != len(r.members) {
-		r.t.Fatalf("%d nodes run, and the cluster has %d members", running, len(r.members))
-	}
-	r.c.Settle()
-	r.c.AwaitHealthy()
+	r.c.Must(r.Heal())
 	r.c.Logf("healthy")
 	r.wantOneHistory()
 	for i := range probeKeys / 4 {

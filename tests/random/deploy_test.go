@@ -12,6 +12,7 @@ import (
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/internal/node"
 	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/internal/testkit/disturbance"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 	"github.com/ringcore/ringcore/typed"
 )
@@ -114,12 +115,12 @@ func (r *run) plannedChange() {
 	r.beginHauls(8)
 	r.load.SetPause(time.Second)
 	switch kind := r.rand.IntN(5); {
-	case kind == 0 && len(r.members) < maxNodes:
+	case kind == 0 && len(r.Members()) < disturbance.MaxNodes:
 		r.stageJoin()
-		r.insist("commit the plan", r.commitPlan)
-	case kind == 1 && len(r.members) > max(3, r.mostReplicas()):
+		r.insist("commit the plan", r.CommitPlan)
+	case kind == 1 && len(r.Members()) > max(3, r.Replicas):
 		r.commit(admin.ChangeRequest{Kind: "leave", Node: r.retire().Name()})
-	case kind == 2 && r.partitions() < maxPartitions:
+	case kind == 2 && r.partitions() < disturbance.MaxPartitions:
 		r.commit(admin.ChangeRequest{Kind: "set", Partitions: new(2 * r.partitions())})
 		r.awaitResize()
 	case kind == 3:
@@ -141,7 +142,6 @@ func (r *run) plannedChange() {
 // retire returns a random member, which is about to leave.
 func (r *run) retire() *node.Node {
 	n := r.member()
-	r.dropMember(n)
-	r.leaving = append(r.leaving, n)
+	r.Retire(n)
 	return n
 }

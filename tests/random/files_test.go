@@ -9,8 +9,8 @@ import (
 
 	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/node"
+	"github.com/ringcore/ringcore/internal/testkit/disturbance"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
-	"github.com/ringcore/ringcore/internal/testkit/testenv"
 )
 
 // raftVoter returns a member that votes in raft.
@@ -24,7 +24,7 @@ func (r *run) raftVoter() *node.Node {
 	}
 }
 
-func hasThreeVoters(r *run) bool { return len(r.members) >= 3 }
+func hasThreeVoters(r *run) bool { return len(r.Members()) >= 3 }
 
 // damageRaft harms one of the files of a voter's metadata, while it runs or is stopped.
 func (r *run) damageRaft() {
@@ -37,8 +37,8 @@ func (r *run) damageRaft() {
 	r.hold(time.Second)
 	victim := r.raftVoter()
 	testcluster.Pick(r.rand, []func(*node.Node){r.c.Stop, r.c.Kill, func(*node.Node) {}})(victim)
-	folders, _ := filepath.Glob(filepath.Join(r.c.Dir(victim), "clusters", "*", "raft"))
-	raft := folders[0]
+	folders, _ := filepath.Glob(filepath.Join(r.c.Dir(victim), "clusters", "*", "raft*"))
+	raft := folders[len(folders)-1] // each recovery begins a new one
 	files := []string{filepath.Join(raft, "..", "state.json"), filepath.Join(raft, "..", "vote.json")}
 	r.c.Must(filepath.WalkDir(raft, func(path string, e fs.DirEntry, err error) error {
 		if err == nil && !e.IsDir() {
@@ -54,7 +54,9 @@ func (r *run) damageRaft() {
 		r.c.Logf("truncate %s", path)
 		r.c.Must(os.Truncate(path, int64(r.rand.IntN(100))))
 	case 2:
-		r.c.Logf("flip a bit at %d in %s", r.flipBit(path), path)
+		at, err := disturbance.FlipBit(r.rand, path)
+		r.c.Must(err)
+		r.c.Logf("flip a bit at %d in %s", at, path)
 	default: // a command that stays well-formed, so that only a checksum shows the damage
 		r.c.Logf("flip a bit in a bucket's name in raft's log of %s", victim.Name())
 		path = filepath.Join(raft, "log.bolt")
@@ -63,7 +65,7 @@ func (r *run) damageRaft() {
 		r.c.Must(os.WriteFile(path, bytes.ReplaceAll(content, []byte(`"`+name+`"`), []byte(`"n`+name[1:]+`"`)), 0o600))
 	}
 	r.holdBriefly()
-	r.recover()
+	r.EndFaults()
 	r.hold(10 * time.Second) // it votes again before another voter may be lost
 	victim = r.c.Named(victim.Name())
 	r.offerRaftsLead(victim)
@@ -88,33 +90,6 @@ func (r *run) offerRaftsLead(n *node.Node) {
 	drain(true)
 	r.hold(2 * time.Second)
 	drain(false)
-}
-
-// swapVolume runs a node on an empty folder for a while, as if a volume had not been mounted. Then the volume returns.
-func (r *run) swapVolume() {
-	victim := r.member()
-	end := func() { testcluster.Pick(r.rand, []func(*node.Node){r.c.Stop, r.c.Kill})(victim) }
-	pattern := testcluster.Pick(r.rand, []string{"vnodes*", "vnodes*", "raft"})
-	folder := func() string {
-		folders, _ := filepath.Glob(filepath.Join(r.c.Dir(victim), "clusters", "*", pattern))
-		return folders[len(folders)-1]
-	}
-	volume := filepath.Join(testenv.MemoryDir(r.t), "volume")
-	end()
-	r.c.Logf("unmount %s", folder())
-	mountPoint := folder()
-	r.c.Must(os.Rename(mountPoint, volume))
-	r.c.Must(os.Mkdir(mountPoint, 0o700))
-	r.recover()
-	r.hold(testcluster.Between(r.rand, 100*time.Millisecond, 20*time.Second))
-	end()
-	mountPoint = folder()
-	r.c.Logf("mount %s", mountPoint)
-	r.c.Must(os.RemoveAll(mountPoint))
-	r.c.Must(os.Rename(volume, mountPoint))
-	r.holdBriefly()
-	r.recover()
-	r.hold(20 * time.Second)
 }
 
 // wantOneHistory fails if two nodes have different metadata of one epoch.

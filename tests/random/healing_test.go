@@ -53,7 +53,7 @@ func (r *run) raftRoles() (leader *node.Node, followers []*node.Node) {
 // spare, a voter that was replaced while it was down returns at that moment.
 func (r *run) interruptHealing() {
 	var former *node.Node
-	if leader, followers := r.raftRoles(); len(r.members) > 1+len(followers) {
+	if leader, followers := r.raftRoles(); len(r.Members()) > 1+len(followers) {
 		former = followers[0]
 		r.c.Stop(former)
 		r.hold(r.promised(40 * time.Second))
@@ -62,9 +62,10 @@ func (r *run) interruptHealing() {
 	_, followers := r.raftRoles()
 	victim := followers[0]
 	r.c.Stop(victim)
-	logs, _ := filepath.Glob(filepath.Join(r.c.Dir(victim), "clusters", "*", "raft", "log.bolt"))
-	r.c.Logf("delete %s", logs[0])
-	r.c.Must(os.Remove(logs[0]))
+	logs, _ := filepath.Glob(filepath.Join(r.c.Dir(victim), "clusters", "*", "raft*", "log.bolt"))
+	newest := logs[len(logs)-1] // each recovery begins a new one
+	r.c.Logf("delete %s", newest)
+	r.c.Must(os.Remove(newest))
 	victim, err := r.c.TryRestart(victim)
 	r.c.Must(err)
 	for began := time.Now(); victim.Parts().Meta.LostLog() != nil && time.Since(began) < time.Minute; {

@@ -82,7 +82,7 @@ func (r *run) floodHotKey() {
 		time.Sleep(interval)
 	}
 	calls.Wait()
-	r.recover()
+	r.EndFaults()
 	r.c.Logf("visits of %v: %d acknowledged, %d refused", h.takes, len(h.acknowledged), len(h.refused))
 	r.insist("list the visits", func(at *node.Node) error { return h.check(at) })
 }

@@ -132,15 +132,15 @@ func (r *run) readDiary(ctx context.Context, at *node.Node, last int) {
 func (r *run) rollIndexBack() {
 	older := services()
 	older[slices.IndexFunc(older, func(s ringcore.Service) bool { return s.Name == libraryName })] = libraryService(false)
-	some := r.rand.Perm(len(r.members))[:1+r.rand.IntN(len(r.members))]
+	some := r.rand.Perm(len(r.Members()))[:1+r.rand.IntN(len(r.Members()))]
 	for _, release := range [][]ringcore.Service{older, services()} {
 		for _, i := range some {
-			r.c.Restart(r.members[i], testcluster.Services(release...))
+			r.c.Restart(r.Members()[i], testcluster.Services(release...))
 		}
 		r.shelveSoon()
 		r.fault()
 		r.library.calls.Wait()
-		r.recover()
+		r.EndFaults()
 	}
 }
 

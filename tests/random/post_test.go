@@ -11,6 +11,7 @@ import (
 	"github.com/ringcore/ringcore/internal/backup/restore"
 	"github.com/ringcore/ringcore/internal/node"
 	"github.com/ringcore/ringcore/internal/platform/roundtrip"
+	"github.com/ringcore/ringcore/internal/testkit/disturbance"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/typed"
@@ -124,13 +125,13 @@ func (r *run) hotReceiver() {
 	if left, err := r.backlog(box); left == 0 && err == nil {
 		r.t.Errorf("the backup has waited for the backlog of %s", box)
 	}
-	if r.partitions() < maxPartitions && r.rand.IntN(3) == 0 {
+	if r.partitions() < disturbance.MaxPartitions && r.rand.IntN(3) == 0 {
 		r.resize()
 	} else {
 		r.fault()
 		r.holdBriefly()
 	}
-	r.recover()
+	r.EndFaults()
 	r.wantNoBacklog(box)
 }
 

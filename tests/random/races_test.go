@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testkit/disturbance"
 	"github.com/ringcore/ringcore/internal/testkit/sim"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 	"github.com/ringcore/ringcore/internal/testkit/workload"
@@ -20,13 +21,13 @@ import (
 // slow the cluster down and aim load at the moment, which costs less CPU than more load would.
 var races = []episode{
 	{"fault amid writes", 8, nil, (*run).faultAmidWrites},
-	{"isolation amid writes", 5, func(r *run) bool { return r.leastReplicas() > 1 }, (*run).isolationAmidWrites},
-	{"one-way link of a busy leader", 5, func(r *run) bool { return r.leastReplicas() >= 3 }, (*run).disconnectBusyLeader},
+	{"isolation amid writes", 5, func(r *run) bool { return r.LeastReplicas() > 1 }, (*run).isolationAmidWrites},
+	{"one-way link of a busy leader", 5, func(r *run) bool { return r.LeastReplicas() >= 3 }, (*run).disconnectBusyLeader},
 	{"full disks amid transactions", 10, runs(workload.Lists, workload.SwitchingTransactions), (*run).fullDisksAmidTransactions},
 	{"outages amid transactions", 8, runs(workload.Lists, workload.SwitchingTransactions), (*run).outagesAmidTransactions},
 	{"bucket mode amid transactions", 14, runs(workload.SwitchingTransactions), (*run).switchAmidTransactions},
 	{"replicas rise amid reads", 14, func(r *run) bool {
-		return runs(workload.LeaderlessService)(r) && min(r.replicas, len(r.members)) >= 3
+		return runs(workload.LeaderlessService)(r) && min(r.Replicas, len(r.Members())) >= 3
 	}, (*run).riseAmidReads},
 }
 
@@ -60,8 +61,8 @@ func (r *run) faultAmidWrites() {
 		}
 		return
 	}
-	faults := slices.DeleteFunc(r.faults(), func(f testcluster.Fault) bool { return f.Reach != testcluster.Fails })
-	r.c.Inject(r.rand, testcluster.Pick(r.rand, faults))
+	faults := slices.DeleteFunc(r.faults(), func(f disturbance.Row) bool { return f.Reach != disturbance.Fails })
+	disturbance.Inject(r.c, r.rand, testcluster.Pick(r.rand, faults))
 	r.hold(testcluster.Between(r.rand, time.Second, 10*time.Second))
 }
 
@@ -161,18 +162,18 @@ func (r *run) switchAmidTransactions() {
 // riseAmidReads raises the replicas of the leaderless service from one, while a node hears of each step late.
 func (r *run) riseAmidReads() {
 	name := string(workload.LeaderlessService)
-	if r.services[name] != 1 {
-		r.services[name], r.single = 1, true
+	if r.ServiceReplicas[name] != 1 {
+		r.ServiceReplicas[name], r.single = 1, true
 		r.commit(admin.ChangeRequest{Kind: "set", Service: name, Replicas: new(1)})
 		r.converge()
 	}
-	r.services[name] = 3
+	r.ServiceReplicas[name] = 3
 	r.stage(admin.ChangeRequest{Kind: "set", Service: name, Replicas: new(3)})
 	late, delay := r.running(), testcluster.Between(r.rand, 100*time.Millisecond, 250*time.Millisecond)
 	for _, n := range r.c.Others(late) {
 		r.c.SetLink(n, late, sim.Link{Delay: delay})
 	}
-	r.insist("commit the plan", r.commitPlan)
+	r.insist("commit the plan", r.CommitPlan)
 	r.load.SetPause(intense, workload.LeaderlessService)
 	testcluster.Eventually(r.t, "the rise ends at "+late.Name(), func() error {
 		if count := late.Parts().Meta.Ring().Policy.Services[name]; count.Changing() || count.Readable() != 3 {

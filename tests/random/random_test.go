@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringcore/ringcore/internal/fastpath"
 	"github.com/ringcore/ringcore/internal/node"
+	"github.com/ringcore/ringcore/internal/testkit/disturbance"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/internal/testkit/workload"
@@ -48,6 +49,8 @@ func TestRandom(t *testing.T) {
 
 // run is one seed's cluster, and what the test knows of it.
 type run struct {
+	*disturbance.Stage
+
 	t     *testing.T
 	c     *testcluster.Cluster
 	rand  *rand.Rand
@@ -63,12 +66,8 @@ type run struct {
 	library library
 	ballast ballast
 
-	members  []*node.Node   // those that must run when there is no fault
-	leaving  []*node.Node   // those that must run until they have left
-	replicas int            // of the cluster
-	services map[string]int // replicas of the services that have a count of their own
-	single   bool           // some data has one replica, or had during this episode
-	backups  []backup       // a chain, oldest first
+	single  bool     // some data has one replica, or had during this episode
+	backups []backup // a chain, oldest first
 }
 
 func runSeed(t *testing.T, seed uint64) {
@@ -90,7 +89,8 @@ func runSeed(t *testing.T, seed uint64) {
 	thresholds := drawTuning(seed)
 	surroundings = append(surroundings, func(s *testcluster.Spec) { s.Tuning = thresholds })
 	surroundings = append(surroundings, func(s *testcluster.Spec) { s.RaftSnapshotAfter = []uint64{0, 32}[testenv.Seed(t)%2] })
-	surroundings = append(surroundings, keepingCommittedEntries(t))
+	program := &disturbance.Program{SwitchingBucket: workload.SwitchingBucket}
+	surroundings = append(surroundings, keepingCommittedEntries(t), program.Option)
 	if g := drawGeography(seed); g.Far > 0 {
 		surroundings = append(surroundings, testcluster.In(g), testcluster.Zoned)
 	}
@@ -99,7 +99,8 @@ func runSeed(t *testing.T, seed uint64) {
 			nodes, cfg.Partitions, cfg.Replicas, cfg.Buckets, cfg.NoLeases, cfg.CompareEvery, secure, off)
 		c.Logf("storage: %+v", thresholds)
 		formed := time.Now()
-		r := &run{t: t, c: c, rand: random, members: c.Nodes(), replicas: cfg.Replicas, services: map[string]int{}}
+		r := &run{Stage: disturbance.NewStage(t, c, random, program), t: t, c: c, rand: random}
+		r.SkipsCommitCheck = true
 		for _, i := range random.Perm(len(workload.Kinds))[:kindsPerRun] {
 			r.kinds = append(r.kinds, workload.Kinds[i])
 		}
@@ -133,18 +134,23 @@ func runSeed(t *testing.T, seed uint64) {
 // episode runs a random episode on a healthy cluster, and reports whether one was possible.
 func (r *run) episode() bool {
 	only := testenv.Only()
-	var choices []episode
-	for _, e := range slices.Concat(episodes, races) {
-		if (only == nil || slices.Contains(only, e.name)) && (e.possible == nil || e.possible(r)) {
-			choices = append(choices, slices.Repeat([]episode{e}, e.weight)...)
+	var e episode
+	var total float64
+	for _, choice := range slices.Concat(episodes, races, tableEpisodes()) {
+		wanted := only == nil || slices.Contains(only, choice.name)
+		if !wanted || choice.possible != nil && !choice.possible(r) {
+			continue
+		}
+		total += choice.weight
+		if r.rand.Float64()*total < choice.weight { // so each is kept in proportion to its weight
+			e = choice
 		}
 	}
-	if len(choices) == 0 {
+	if total == 0 {
 		return false
 	}
-	e := testcluster.Pick(r.rand, choices)
 	r.c.Logf("EPISODE %s", e.name)
-	r.single = r.leastReplicas() == 1
+	r.single = r.LeastReplicas() == 1
 	r.load.SetPause(busy)
 	r.shiftBallast()
 	r.bookSoon()
@@ -155,15 +161,6 @@ func (r *run) episode() bool {
 	r.sleep(200*time.Millisecond, time.Second)
 	e.run(r)
 	return true
-}
-
-// leastReplicas is the lowest number of copies that any data has.
-func (r *run) leastReplicas() int {
-	least := min(r.replicas, len(r.members))
-	for _, n := range r.services {
-		least = min(least, n)
-	}
-	return least
 }
 
 func (r *run) sleep(low, high time.Duration) { time.Sleep(testcluster.Between(r.rand, low, high)) }
@@ -187,18 +184,12 @@ func (r *run) holdBriefly() {
 }
 
 // member returns a random member, which may be down.
-func (r *run) member() *node.Node { return testcluster.Pick(r.rand, r.members) }
+func (r *run) member() *node.Node { return testcluster.Pick(r.rand, r.Members()) }
 
 // running returns a random member that runs; nil if none does.
 func (r *run) running() *node.Node {
-	for _, i := range r.rand.Perm(len(r.members)) {
-		if n := r.c.Named(r.members[i].Name()); n != nil && n.Parts() != nil {
-			return n
-		}
+	if nodes := r.Serving(); len(nodes) > 0 {
+		return testcluster.Pick(r.rand, nodes)
 	}
 	return nil
-}
-
-func (r *run) dropMember(n *node.Node) {
-	r.members = slices.DeleteFunc(r.members, func(m *node.Node) bool { return m.Name() == n.Name() })
 }

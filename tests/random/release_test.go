@@ -108,13 +108,13 @@ func (r *run) addField() {
 	for _, release := range []ringcore.Service{newHotel(), oldHotel()} {
 		all := services()
 		all[slices.IndexFunc(all, func(s ringcore.Service) bool { return s.Name == hotelName })] = release
-		for _, i := range r.rand.Perm(len(r.members)) {
-			r.c.Restart(r.members[i], testcluster.Services(all...))
+		for _, i := range r.rand.Perm(len(r.Members())) {
+			r.c.Restart(r.Members()[i], testcluster.Services(all...))
 			if r.rand.IntN(4) == 0 {
 				r.fault()
 			}
 			r.visitAll()
-			r.recover()
+			r.EndFaults()
 		}
 		for key := range hotelKeys { // now surely at this release
 			r.insist("visit", func(at *node.Node) error { return r.visit(at, key) })

@@ -8,14 +8,12 @@ import (
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/internal/node"
 	"github.com/ringcore/ringcore/internal/platform/roundtrip"
+	"github.com/ringcore/ringcore/internal/testkit/disturbance"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 	"github.com/ringcore/ringcore/internal/testkit/workload"
 	"github.com/ringcore/ringcore/metadata"
 	"github.com/ringcore/ringcore/metadata/ring"
 )
-
-// maxPartitions bounds the CPU that the rest of a run takes.
-const maxPartitions = 64
 
 func (r *run) partitions() int { return r.running().Parts().Meta.Ring().Q() }
 
@@ -23,7 +21,7 @@ func (r *run) partitions() int { return r.running().Parts().Meta.Ring().Q() }
 // then a fault, a cancellation, a backup, or nothing. In the last case no call may fail.
 func (r *run) resize() {
 	from := r.partitions()
-	to, phase := min(from<<(1+r.rand.IntN(4)/3), maxPartitions), ring.Copying+ring.Phase(r.rand.IntN(5))
+	to, phase := min(from<<(1+r.rand.IntN(4)/3), disturbance.MaxPartitions), ring.Copying+ring.Phase(r.rand.IntN(5))
 	var commit time.Duration
 	if r.rand.IntN(2) == 0 {
 		commit = r.slowDownDisks()
@@ -36,7 +34,7 @@ func (r *run) resize() {
 	began := r.load.Mark()
 	r.load.SetPause(pause)
 	r.sleep(time.Millisecond, 200*time.Millisecond)
-	r.insist("commit the plan", r.commitPlan)
+	r.insist("commit the plan", r.CommitPlan)
 	r.awaitPhase(r.running(), from, phase)
 	r.sleep(10*time.Microsecond, 50*time.Millisecond)
 	cancelled := false
@@ -60,7 +58,7 @@ func (r *run) resize() {
 		r.faultInResize()
 	}
 	r.load.SetPause(busy)
-	r.recover()
+	r.EndFaults()
 	if st := r.awaitResize(); st.Ring.Q() != to && !cancelled && !strings.Contains(st.ResizeCancelled, "make room") { // a fault may fill a disk
 		r.t.Errorf("the ring has %d partitions, not %d: %s", st.Ring.Q(), to, st.ResizeCancelled)
 	}
@@ -70,10 +68,10 @@ func (r *run) resize() {
 // faultInResize holds one fault. If a node has failed, the others must serve once the ballot has had its time.
 func (r *run) faultInResize() {
 	f, victim := testcluster.Pick(r.rand, r.faults()), r.running()
-	r.c.InjectAt(r.rand, f, victim)
+	disturbance.InjectAt(r.c, r.rand, f, disturbance.Victim{Node: victim})
 	d := testcluster.Between(r.rand, 100*time.Millisecond, 15*time.Second)
 	pause := min(d, max(metadata.LongestTry, r.trips(roundtrip.Ballot)))
-	if r.hold(pause); d > pause && f.Reach == testcluster.Fails && min(r.replicas, len(r.members)) >= 3 {
+	if r.hold(pause); d > pause && f.Reach == disturbance.Fails && min(r.Replicas, len(r.Members())) >= 3 {
 		defer r.startProbes("in a resize, through "+f.Name+" at "+victim.Name(), r.c.Others(victim))()
 	}
 	r.hold(d - pause)

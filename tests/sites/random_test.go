@@ -7,6 +7,7 @@ import (
 
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/internal/node"
+	"github.com/ringcore/ringcore/internal/testkit/disturbance"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
 	"github.com/ringcore/ringcore/internal/testkit/testenv/bubble"
@@ -104,7 +105,7 @@ func strike(r *rand.Rand, sites ...*site) {
 	var before [][]*node.Node
 	for _, s := range sites {
 		before = append(before, s.Nodes())
-		s.Inject(r, testcluster.Pick(r, testcluster.Faults))
+		disturbance.Inject(s.Cluster, r, testcluster.Pick(r, disturbance.NodeFaults()))
 		time.Sleep(testcluster.Between(r, 200*time.Millisecond, 5*time.Second))
 	}
 	for _, s := range sites { // Recover heals all sites, but must first see the failed disks of each

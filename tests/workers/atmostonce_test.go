@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringcore/ringcore/internal/testkit/disturbance"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 	"github.com/ringcore/ringcore/typed"
 	"github.com/ringcore/ringcore/worker"
@@ -71,7 +72,7 @@ func TestAtMostOnceUnderRandomFaults(t *testing.T) {
 	var calls meter
 	run := func(s *shop) {
 		keys := s.start(s.t.Name(), 40)
-		s.RandomFaults(40 * time.Second)
+		disturbance.RandomFaults(s.Cluster, disturbance.Faults, 40*time.Second)
 		for _, key := range keys {
 			s.want(3*time.Minute, key, "")
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringcore/ringcore"
 	"github.com/ringcore/ringcore/dataplane/wire"
+	"github.com/ringcore/ringcore/internal/testkit/disturbance"
 	"github.com/ringcore/ringcore/internal/testkit/simworker"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 	"github.com/ringcore/ringcore/internal/tracing"
@@ -177,7 +178,7 @@ func TestLimitHoldsUnderRandomFaults(t *testing.T) {
 			s.worker(worker.Config{Slots: 2}, s.takes(7*time.Second))
 		}
 		keys := s.start("k", 24)
-		s.RandomFaults(time.Minute)
+		disturbance.RandomFaults(s.Cluster, disturbance.Faults, time.Minute)
 		s.wantDone(5*time.Minute, keys)
 		if _, _, peak := s.read(); peak != 3 {
 			s.t.Errorf("%d functions have run at once, with a Limit of 3", peak)

@@ -77,7 +77,7 @@ func (c *Cluster) backupClient(n *node.Node) *backupclient.Client {
 	web := c.HTTP()
 	endpoint := c.endpoint(n)
 	send := func(ctx context.Context, r backupclient.Request, read func(io.Reader) error) error {
-		return roundTrip(ctx, web, endpoint, r, read)
+		return c.roundTrip(ctx, web, endpoint, r, read)
 	}
 	retry := func(ctx context.Context, try func() error) error {
 		err := try()

@@ -137,14 +137,22 @@ func Eventually(t testing.TB, what string, ok func() error) {
 // lie apart.
 func Within(t testing.TB, limit time.Duration, what string, ok func() error) {
 	t.Helper()
+	if err := TryWithin(t, limit, what, ok); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// TryWithin is Within, and returns the last error.
+func TryWithin(t testing.TB, limit time.Duration, what string, ok func() error) error {
+	t.Helper()
 	for began := time.Now(); ; {
 		err := ok()
 		waited := time.Since(began)
 		if err == nil {
-			return
+			return nil
 		}
 		if waited >= limit || t.Context().Err() != nil {
-			t.Fatalf("%s: not yet after %v: %v", what, waited.Round(time.Millisecond), err)
+			return fmt.Errorf("%s: not yet after %v: %w", what, waited.Round(time.Millisecond), err)
 		}
 		time.Sleep(min(max(waited/20, 5*time.Millisecond), limit-waited))
 	}
@@ -153,6 +161,12 @@ func Within(t testing.TB, limit time.Duration, what string, ok func() error) {
 // Settle waits until the nodes, by default all that run, agree on members, capabilities and ring, reach each other, and
 // have finished all transfers and catching up that do not need a stopped node.
 func (c *Cluster) Settle(nodes ...*node.Node) {
+	c.t.Helper()
+	c.Must(c.TrySettle(nodes...))
+}
+
+// TrySettle is Settle, and says what has not come to rest.
+func (c *Cluster) TrySettle(nodes ...*node.Node) error {
 	c.t.Helper()
 	if len(nodes) == 0 {
 		nodes = c.Nodes()
@@ -164,8 +178,12 @@ func (c *Cluster) Settle(nodes ...*node.Node) {
 		}
 	}
 	for _, n := range nodes {
-		Within(c.t, c.Patience(), n.Name()+" is at rest", func() error { return atRest(c.t.Context(), n, nodes, newest) })
+		err := TryWithin(c.t, c.Patience(), n.Name()+" is at rest", func() error { return atRest(c.t.Context(), n, nodes, newest) })
+		if err != nil {
+			return err
+		}
 	}
+	return nil
 }
 
 // atRest says what is still going on, as n sees it.

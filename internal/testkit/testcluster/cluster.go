@@ -35,6 +35,8 @@ type Spec struct {
 	Tap func(network.Network) network.Network
 	// WitnessOf, if not nil, makes the Witness of the named node.
 	WitnessOf func(node string) contain.Witness
+	// AtStart, if not nil, may change the Spec for one start of a node.
+	AtStart func(*Spec, *Process)
 
 	geography sim.Geography // see In
 	zoned     bool          // see Zoned
@@ -62,10 +64,11 @@ type Cluster struct {
 	running   []*node.Node     // in the order in which they were opened
 	workers   []*Worker        // also those that are down
 	made      int              // nodes so far, for names
-	draws     uint64           // calls of RandomFaults so far; each has its own stream of the seed
+	draws     uint64           // calls of NextRand so far
 	sites     int              // calls of Site so far
 	other     bool             // it is a result of Site, and shares the timeline
 	authority string           // see Authority; empty until it is needed
+	requested map[string]bool  // see Requested
 }
 
 // Simulate runs story in virtual time, with a settled cluster of n nodes; n may be 0. Each node has a machine of
@@ -95,9 +98,24 @@ func (s Simulation) Run(t *testing.T, n int, cfg node.Config, story func(t *test
 		w := sim.NewWorld(t, s.Seed)
 		c := &Cluster{Seed: s.Seed, world: w, calendar: new(calendar), outside: w.NewMachine("client"), timeline: newTimeline()}
 		bubble.SetTimeline(t, func() string { return c.timeline.report(c.Seed) })
+		simulated.Store(t, c)
+		t.Cleanup(func() { simulated.Delete(t) })
 		c.start(t, n, cfg, opts)
 		story(t, c)
 	})
+}
+
+// simulated maps the *testing.T of each running story to its *Cluster.
+var simulated sync.Map
+
+// Of returns the cluster of a story. It is for our own tests that use package ringcoretest, and need more than that offers.
+func Of(t *testing.T) *Cluster {
+	t.Helper()
+	c, found := simulated.Load(t)
+	if !found {
+		t.Fatal("this testing.T is not that of a story: use the one that Simulate passes to it")
+	}
+	return c.(*Cluster)
 }
 
 // Limit sets the virtual time that the story may take from its start.
@@ -125,6 +143,7 @@ func (c *Cluster) start(t testing.TB, n int, cfg node.Config, opts []Option) {
 	c.t = t
 	c.founders = n
 	c.hosts = make(map[string]*host)
+	c.requested = make(map[string]bool)
 	c.timeline = cmp.Or(c.timeline, newTimeline())
 	c.spec = Spec{Config: cfg}.with(opts)
 	if c.world == nil {
@@ -230,6 +249,9 @@ func (c *Cluster) Network() network.Network {
 	}
 	return c.outside.Start()
 }
+
+// IsSecure reports whether the whole cluster has the option Secure.
+func (c *Cluster) IsSecure() bool { return c.spec.Secure }
 
 // Logf adds a line to the timeline.
 func (c *Cluster) Logf(format string, args ...any) { c.timeline.event(fmt.Sprintf(format, args...)) }

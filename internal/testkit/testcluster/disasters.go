@@ -1,11 +1,8 @@
 package testcluster
 
 import (
-	"slices"
-
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/internal/node"
-	"github.com/ringcore/ringcore/internal/services/alarm"
 	"github.com/ringcore/ringcore/vnodes/backup"
 )
 
@@ -39,31 +36,20 @@ func (c *Cluster) Rebuild(dir string) {
 	c.Settle()
 }
 
-// replaceAll kills all nodes, and starts a new cluster like the first. Its services with alarms are paused until resume
-// is called, so that it stays empty.
+// replaceAll kills all nodes, and starts a new cluster like the first. Its services are paused until resume is called, so
+// that it stays empty.
 func (c *Cluster) replaceAll() (resume func()) {
 	c.t.Helper()
 	for _, n := range c.Nodes() {
 		c.Kill(n)
 	}
-	var paused []string
-	for _, s := range c.spec.Services {
-		if len(alarm.Declared(s)) > 0 && !slices.Contains(c.spec.Pause, s.Name) {
-			paused = append(paused, s.Name)
-		}
-	}
 	for range max(c.founders, 1) {
-		h := c.host(c.Join(func(s *Spec) { s.Pause = slices.Concat(s.Pause, paused) }))
-		c.mu.Lock()
-		h.spec.Pause = c.spec.Pause // for its restarts
-		c.mu.Unlock()
+		c.Join(Paused)
 	}
 	c.Settle()
 	return func() {
 		for _, n := range c.Nodes() {
-			for _, service := range paused {
-				n.Parts().EndStartPause(service)
-			}
+			c.EndPause(n)
 		}
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
-	"syscall"
 	"time"
 
 	"github.com/ringcore/ringcore/internal/node"
@@ -39,9 +38,9 @@ func (c *Cluster) Crash(n *node.Node) {
 func (c *Cluster) end(what string, n *node.Node, endProcess func() (cleanUp func())) {
 	c.t.Helper()
 	c.Logf("%s %s", what, n.Name())
-	n, mute := c.take(n)
+	n, process := c.take(n)
 	if n != nil {
-		mute()
+		process.kill()
 	}
 	cleanUp := endProcess()
 	if n != nil && n.Parts() != nil {
@@ -115,6 +114,25 @@ func (c *Cluster) Isolate(side ...*node.Node) {
 	}
 }
 
+// Split lets the given nodes reach only each other, and all others too. It replaces all faults of links between nodes,
+// also of those that are down.
+func (c *Cluster) Split(side ...*node.Node) {
+	c.t.Helper()
+	world := c.World()
+	var names []string
+	for _, n := range side {
+		names = append(names, n.Name())
+	}
+	c.Logf("split %v from the others", names)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for a, from := range c.hosts {
+		for b, to := range c.hosts {
+			world.SetLink(from.machine, to.machine, sim.Link{Broken: slices.Contains(names, a) != slices.Contains(names, b)})
+		}
+	}
+}
+
 // FillDisk leaves a node's disk so little room that it refuses writes. For none at all, see sim.Disk.
 func (c *Cluster) FillDisk(n *node.Node) {
 	c.t.Helper()
@@ -134,176 +152,6 @@ func (c *Cluster) Heal() {
 	c.t.Helper()
 	c.Logf("heal")
 	c.World().Heal()
-}
-
-// A Fault is something that goes wrong without destroying stored data. [Cluster.Recover] ends it.
-type Fault struct {
-	Name  string
-	Kind  Kinds
-	Reach Reach
-	// Partitions is set if running nodes may take each other for dead. Leaderless data with one replica
-	// keeps its guarantees only without that.
-	Partitions bool
-	// Begin injects the fault. victim is the node that it strikes, unless it strikes many.
-	Begin func(c *Cluster, r *rand.Rand, victim *node.Node)
-}
-
-// Kinds is a set of the things that can go wrong. Package ringcoretest exports the values.
-type Kinds uint
-
-// The kinds of faults.
-const (
-	Crashes Kinds = 1 << iota
-	Pauses
-	BadLinks
-	BadDisks
-	BadClocks
-
-	AllKinds = Crashes | Pauses | BadLinks | BadDisks | BadClocks
-)
-
-// Reach says what a fault does to the cluster.
-type Reach int
-
-// With three replicas, the other nodes must go on serving all keys through the first two.
-const (
-	Fails    Reach = iota // the victim is down, or others cannot reach it
-	Hinders               // the victim is reached by a majority, but something does not work
-	Slows                 // the victim works, slowly
-	Disrupts              // majorities may be lost
-)
-
-// Faults are those that random runs choose from.
-var Faults = []Fault{
-	{"power failure", Crashes, Fails, false, func(c *Cluster, _ *rand.Rand, v *node.Node) { c.Kill(v) }},
-	{"kill -9", Crashes, Fails, false, func(c *Cluster, _ *rand.Rand, v *node.Node) { c.Crash(v) }},
-	{"stop", Crashes, Fails, false, func(c *Cluster, _ *rand.Rand, v *node.Node) { _ = c.TryStop(v) }}, // its disk may be failing
-	{"pause", Pauses, Fails, true, func(c *Cluster, _ *rand.Rand, v *node.Node) { c.Pause(v) }},
-	{"isolation", BadLinks, Fails, true, func(c *Cluster, _ *rand.Rand, v *node.Node) { c.Isolate(v) }},
-	{"no connections in", BadLinks, Fails, true, linksOf(sim.Link{Firewall: true}, sim.Link{})},
-	{"no connections out", BadLinks, Hinders, true, linksOf(sim.Link{}, sim.Link{Firewall: true})},
-	{"no packets in", BadLinks, Fails, true, linksOf(sim.Link{Broken: true}, sim.Link{})},
-	{"no packets out", BadLinks, Fails, true, linksOf(sim.Link{}, sim.Link{Broken: true})},
-	{"broken link", BadLinks, Hinders, true, oneLink((*Cluster).Cut)},
-	{"one-way link", BadLinks, Hinders, true, oneLink((*Cluster).CutOneWay)},
-	{"stalling process", Pauses, Slows, true, func(c *Cluster, r *rand.Rand, v *node.Node) {
-		c.Stutter(v, Between(r, 50*time.Millisecond, 700*time.Millisecond), Between(r, 25*time.Millisecond, 300*time.Millisecond))
-	}},
-	{"slow network", BadLinks, Slows, true, func(c *Cluster, r *rand.Rand, v *node.Node) {
-		l := sim.Link{Delay: Between(r, 5*time.Millisecond, 200*time.Millisecond)}
-		linksOf(l, l)(c, r, v)
-	}},
-	{"packet loss", BadLinks, Slows, true, func(c *Cluster, r *rand.Rand, v *node.Node) {
-		l := sim.Link{Loss: 0.02 + 0.3*r.Float64()}
-		linksOf(l, l)(c, r, v)
-	}},
-	{"slow disk", BadDisks, Slows, false, onDisk(func(d *sim.Disk, r *rand.Rand) { d.CommitTime = Between(r, 10*time.Millisecond, 500*time.Millisecond) })},
-	{"throttled disk", BadDisks, Slows, false, func(c *Cluster, r *rand.Rand, v *node.Node) { c.LimitDisk(v, lowCapacity(r)) }},
-	{"hung disk", BadDisks, Slows, false, onDisk(func(d *sim.Disk, _ *rand.Rand) { d.Hung = true })},
-	{"full disk", BadDisks, Hinders, false, func(c *Cluster, _ *rand.Rand, v *node.Node) { c.FillDisk(v) }},
-	{"disk without a free byte", BadDisks, Hinders, false, onDisk(func(d *sim.Disk, _ *rand.Rand) { d.Free = 0 })},
-	{"failing disk", BadDisks, Hinders, false, onDisk(func(d *sim.Disk, _ *rand.Rand) { d.Fault = failSyncs })},
-	{"wrong clock", BadClocks, Hinders, false, func(c *Cluster, r *rand.Rand, v *node.Node) {
-		skew := Between(r, 100*time.Millisecond, 24*time.Hour) * time.Duration(2*r.IntN(2)-1)
-		c.Logf("the clock of %s is off by %v", v.Name(), skew)
-		c.Machine(v).SetClock(skew)
-	}},
-	{"restarts", Crashes, Hinders, false, func(c *Cluster, r *rand.Rand, v *node.Node) {
-		for range 1 + r.IntN(3) {
-			c.Kill(v)
-			time.Sleep(Between(r, time.Millisecond, time.Second))
-			_, _ = c.TryRestart(v) // it may fail on another fault; Recover tries again
-			time.Sleep(Between(r, time.Millisecond, 2*time.Second))
-		}
-	}},
-	{"split", BadLinks, Disrupts, true, func(c *Cluster, r *rand.Rand, _ *node.Node) {
-		nodes := shuffled(r, c.Nodes())
-		c.Isolate(nodes[:len(nodes)/2]...)
-	}},
-	{"random broken links", BadLinks, Disrupts, true, func(c *Cluster, r *rand.Rand, _ *node.Node) {
-		for _, from := range c.Nodes() {
-			for _, to := range c.Others(from) {
-				if r.IntN(3) == 0 {
-					c.SetLink(from, to, Pick(r, []sim.Link{{Broken: true}, {Firewall: true}, {Loss: 0.3}}))
-				}
-			}
-		}
-	}},
-	{"power failure of all", Crashes, Disrupts, false, onAll((*Cluster).Kill)},
-	{"all disks full", BadDisks, Disrupts, false, onAll((*Cluster).FillDisk)},
-	{"all disks throttled", BadDisks, Disrupts, false, func(c *Cluster, r *rand.Rand, _ *node.Node) {
-		capacity := lowCapacity(r)
-		for _, n := range c.Nodes() {
-			c.LimitDisk(n, capacity)
-		}
-	}},
-}
-
-// lowCapacity returns one that the light load of a test may exceed.
-func lowCapacity(r *rand.Rand) sim.Capacity {
-	return sim.Capacity{Operations: 20 << r.IntN(5), Bytes: 64 << 10 << r.IntN(6)}
-}
-
-// linksOf is a fault of all links to the victim, and of all from it.
-func linksOf(in, out sim.Link) func(*Cluster, *rand.Rand, *node.Node) {
-	return func(c *Cluster, _ *rand.Rand, v *node.Node) {
-		for _, other := range c.Others(v) {
-			c.World().SetLink(c.Machine(other), c.Machine(v), in)
-			c.World().SetLink(c.Machine(v), c.Machine(other), out)
-		}
-		c.Logf("links to %s: %v; from it: %v", v.Name(), in, out)
-	}
-}
-
-func oneLink(disconnect func(c *Cluster, a, b *node.Node)) func(*Cluster, *rand.Rand, *node.Node) {
-	return func(c *Cluster, r *rand.Rand, v *node.Node) {
-		if others := c.Others(v); len(others) > 0 {
-			ends := shuffled(r, []*node.Node{v, Pick(r, others)})
-			disconnect(c, ends[0], ends[1])
-		}
-	}
-}
-
-func onDisk(change func(*sim.Disk, *rand.Rand)) func(*Cluster, *rand.Rand, *node.Node) {
-	return func(c *Cluster, r *rand.Rand, v *node.Node) {
-		c.Machine(v).SetDisk(func(d *sim.Disk) { change(d, r) })
-	}
-}
-
-func failSyncs(op, _ string) error {
-	if op == "sync" {
-		return syscall.EIO
-	}
-	return nil
-}
-
-func onAll(strike func(*Cluster, *node.Node)) func(*Cluster, *rand.Rand, *node.Node) {
-	return func(c *Cluster, _ *rand.Rand, _ *node.Node) {
-		for _, n := range c.Nodes() {
-			strike(c, n)
-		}
-	}
-}
-
-// Inject begins a fault at a random running node, and returns that; nil if none runs.
-func (c *Cluster) Inject(r *rand.Rand, f Fault) (victim *node.Node) {
-	c.t.Helper()
-	if nodes := c.Nodes(); len(nodes) > 0 {
-		victim = Pick(r, nodes)
-		c.InjectAt(r, f, victim)
-	}
-	return victim
-}
-
-// InjectAt begins a fault at victim.
-func (c *Cluster) InjectAt(r *rand.Rand, f Fault, victim *node.Node) {
-	c.t.Helper()
-	if f.Reach == Disrupts {
-		c.Logf("FAULT %s", f.Name)
-	} else {
-		c.Logf("FAULT %s at %s", f.Name, victim.Name())
-	}
-	f.Begin(c, r, victim)
 }
 
 // Recover heals all faults, and restarts those of the nodes that are down.
@@ -326,49 +174,16 @@ func (c *Cluster) Recover(nodes ...*node.Node) {
 	}
 }
 
-// RandomFaults injects faults, chosen by the seed, for about d. Each lasts seconds, and two may overlap. None
-// destroys stored data: with memory storage one node at a time is struck, and has caught up before the next.
-// At the end all nodes and workers that ran at the start run again, and the cluster has settled.
-func (c *Cluster) RandomFaults(d time.Duration) {
-	c.t.Helper()
-	c.RandomFaultsOf(AllKinds, d)
-}
-
-// RandomFaultsOf is RandomFaults with only some kinds of faults.
-func (c *Cluster) RandomFaultsOf(kinds Kinds, d time.Duration) {
-	c.t.Helper()
-	c.World()
+// NextRand returns a new stream of random numbers, which follows from the seed and from how many came before it.
+func (c *Cluster) NextRand() *rand.Rand {
 	c.mu.Lock()
+	defer c.mu.Unlock()
 	c.draws++
-	r := rand.New(rand.NewPCG(c.Seed, c.draws))
-	c.mu.Unlock()
-	nodes := c.Nodes()
-	faults := slices.DeleteFunc(slices.Clone(Faults), func(f Fault) bool { return f.Kind&kinds == 0 })
-	overlap := 2
-	if c.inMemory() {
-		faults = slices.DeleteFunc(faults, func(f Fault) bool { return f.Reach == Disrupts })
-		overlap = 1
-	}
-	for end := time.Now().Add(d); time.Now().Before(end); {
-		worker := c.strikeWorker(r, kinds)
-		for range 1 + r.IntN(overlap) {
-			c.Inject(r, Pick(r, faults))
-			time.Sleep(Between(r, 200*time.Millisecond, 15*time.Second))
-		}
-		c.Recover(nodes...)
-		if worker != nil && !worker.runs() {
-			worker.start()
-		}
-		if overlap == 1 || r.IntN(2) == 0 {
-			c.Settle()
-		}
-	}
-	c.Settle()
-	c.awaitRoom()
+	return rand.New(rand.NewPCG(c.Seed, c.draws))
 }
 
-// awaitRoom waits until no node still takes its disk for full.
-func (c *Cluster) awaitRoom() {
+// AwaitRoom waits until no node still takes its disk for full.
+func (c *Cluster) AwaitRoom() {
 	c.t.Helper()
 	for _, n := range c.Nodes() {
 		Eventually(c.t, n.Name()+" sees the room on its disk", func() error {
@@ -380,7 +195,8 @@ func (c *Cluster) awaitRoom() {
 	}
 }
 
-func (c *Cluster) inMemory() bool {
+// InMemory reports whether some node has its records only in memory.
+func (c *Cluster) InMemory() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return slices.ContainsFunc(slices.Collect(maps.Values(c.hosts)), func(h *host) bool { return h.spec.Storage == "memory" })
@@ -388,11 +204,6 @@ func (c *Cluster) inMemory() bool {
 
 // Pick returns a random element.
 func Pick[T any](r *rand.Rand, from []T) T { return from[r.IntN(len(from))] }
-
-func shuffled[T any](r *rand.Rand, s []T) []T {
-	r.Shuffle(len(s), func(i, j int) { s[i], s[j] = s[j], s[i] })
-	return s
-}
 
 // Between returns a random duration from low to high, with each order of magnitude as likely as the others.
 func Between(r *rand.Rand, low, high time.Duration) time.Duration {

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/ringcore/ringcore/internal/certs"
@@ -23,7 +24,25 @@ type host struct {
 	spec    Spec
 	machine *sim.Machine // nil in real time
 	node    *node.Node   // nil after Stop and Kill
-	mute    func()       // ends the log of node
+	process *Process     // of node
+}
+
+// Process is one run of a node, from its start to its end.
+type Process struct {
+	Node string // its name
+
+	services []string
+	mute     func() // ends its log
+	killed   atomic.Bool
+}
+
+// Killed reports whether Kill, Crash or Wipe has ended the process. Its goroutines go on for a moment, which those of a real
+// one would not.
+func (p *Process) Killed() bool { return p.killed.Load() }
+
+func (p *Process) kill() {
+	p.killed.Store(true)
+	p.mute()
 }
 
 // Named is the option that chooses a node's name, instead of n1, n2 and so on.
@@ -49,16 +68,48 @@ func (c *Cluster) StageJoin(seed *node.Node, opts ...Option) *node.Node {
 	c.t.Helper()
 	ctx, cancel := c.patient()
 	defer cancel()
+	n := c.OpenApart(opts...)
+	c.Must(n.StageJoin(ctx, seed.Info().Addr, false))
+	c.Admit(n)
+	return n
+}
+
+// OpenApart starts a node that is a cluster of its own, and is about to join this one. Nodes leaves it out until Admit, so
+// that no caller finds it.
+func (c *Cluster) OpenApart(opts ...Option) *node.Node {
+	c.t.Helper()
 	n, err := c.openNew(append(slices.Clip(opts), Alone))
-	if err == nil { // callers must not find it while it is a cluster of its own
-		n, err = c.list(n, n.StageJoin(ctx, seed.Info().Addr, false))
-	}
 	c.Must(err)
+	return n
+}
+
+// Admit makes a node of OpenApart one like the others.
+func (c *Cluster) Admit(n *node.Node) {
+	c.t.Helper()
 	h := c.host(n)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	h.spec.Join = nil // it is no longer Alone
-	return n
+	c.running = append(c.running, n)
+}
+
+// Paused is the option for a node that starts with all services paused, so that a new cluster stays empty. See EndPause.
+func Paused(s *Spec) { s.Pause = []string{"all"} }
+
+// EndPause ends what the option Paused has done to a node, also for its restarts. The node must belong to a cluster.
+func (c *Cluster) EndPause(n *node.Node) {
+	c.t.Helper()
+	h := c.host(n)
+	c.mu.Lock()
+	h.spec.Pause = c.spec.Pause
+	services := h.process.services
+	c.mu.Unlock()
+	for _, service := range services {
+		stays := slices.Contains(c.spec.Pause, service) || slices.Contains(c.spec.Pause, "all")
+		if !stays {
+			n.Parts().EndStartPause(service)
+		}
+	}
 }
 
 func (c *Cluster) openNew(opts []Option) (*node.Node, error) {
@@ -121,6 +172,13 @@ func (c *Cluster) open(h *host) (*node.Node, error) {
 	c.mu.Lock()
 	s := h.spec
 	c.mu.Unlock()
+	process := &Process{Node: s.Name}
+	if s.AtStart != nil {
+		s.AtStart(&s, process)
+	}
+	for _, service := range s.Services {
+		process.services = append(process.services, service.Name)
+	}
 	if s.Join == nil {
 		for _, n := range c.Nodes() {
 			s.Join = append(s.Join, n.Info().Addr)
@@ -152,8 +210,7 @@ func (c *Cluster) open(h *host) (*node.Node, error) {
 	if err := c.certify(&s); err != nil {
 		return nil, fmt.Errorf("make a certificate for %s: %w", s.Name, err)
 	}
-	var mute func()
-	s.Logger, mute = c.timeline.logger(s.Logger)
+	s.Logger, process.mute = c.timeline.logger(s.Logger)
 	c.Logf("start %s", s.Name)
 	ctx, cancel := c.patient()
 	defer cancel()
@@ -164,7 +221,7 @@ func (c *Cluster) open(h *host) (*node.Node, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	h.node = n
-	h.mute = mute
+	h.process = process
 	c.closing.Go(func() { c.noteFailure(h, n) })
 	return n, nil
 }
@@ -207,12 +264,23 @@ func (c *Cluster) Stop(n *node.Node) {
 // manager would do.
 func (c *Cluster) TryStop(n *node.Node) error {
 	c.t.Helper()
-	n, _ = c.take(n)
+	return c.stop("stop", n, func(n *node.Node) error { return errors.Join(n.Resign(context.Background()), n.Close()) })
+}
+
+// TryShutdown is TryStop as a stop signal does it: the node drains first, and lets its tasks finish.
+func (c *Cluster) TryShutdown(n *node.Node) error {
+	c.t.Helper()
+	return c.stop("shut down", n, func(n *node.Node) error { return n.Shutdown(context.Background(), nil) })
+}
+
+func (c *Cluster) stop(what string, n *node.Node, how func(*node.Node) error) error {
+	c.t.Helper()
+	n, process := c.take(n)
 	if n == nil {
 		return nil
 	}
-	c.Logf("stop %s", n.Name())
-	shutDown := func() error { return errors.Join(n.Resign(context.Background()), n.Close()) }
+	c.Logf("%s %s", what, n.Name())
+	shutDown := func() error { return how(n) }
 	if c.world == nil {
 		return shutDown()
 	}
@@ -222,6 +290,7 @@ func (c *Cluster) TryStop(n *node.Node) error {
 	case err := <-closed:
 		return err
 	case <-time.After(patience):
+		process.kill()
 		c.Crash(n)
 		return fmt.Errorf("%s was killed, because it had not stopped in %v: is it paused, or does its disk or a vnode hang?", n.Name(), patience)
 	}
@@ -274,7 +343,7 @@ func (c *Cluster) Dir(n *node.Node) string {
 }
 
 // take removes the current node of n's name from the running ones; nil if it was stopped or killed before.
-func (c *Cluster) take(n *node.Node) (_ *node.Node, mute func()) {
+func (c *Cluster) take(n *node.Node) (*node.Node, *Process) {
 	c.t.Helper()
 	h := c.host(n)
 	c.mu.Lock()
@@ -282,7 +351,7 @@ func (c *Cluster) take(n *node.Node) (_ *node.Node, mute func()) {
 	n = h.node
 	h.node = nil
 	c.running = slices.DeleteFunc(c.running, func(o *node.Node) bool { return o == n })
-	return n, h.mute
+	return n, h.process
 }
 
 func (c *Cluster) host(n *node.Node) *host {

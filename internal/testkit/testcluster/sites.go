@@ -8,7 +8,10 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"net/http"
+	"net/url"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -55,7 +58,7 @@ func (c *Cluster) backupClientAmong(endpoints func() []*node.Node) *backupclient
 		at := failovers.Load()
 		ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 		defer cancel()
-		err := roundTrip(ctx, web, c.endpoint(nodes[int(at)%len(nodes)]), r, read)
+		err := c.roundTrip(ctx, web, c.endpoint(nodes[int(at)%len(nodes)]), r, read)
 		if err != nil {
 			failovers.CompareAndSwap(at, at+1)
 		}
@@ -73,8 +76,40 @@ func (c *Cluster) backupClientAmong(endpoints func() []*node.Node) *backupclient
 	return &backupclient.Client{Send: send, Retry: retry, Parallel: 4}
 }
 
+// TrySend sends a request to n's HTTP API, as the command line does. target is a path, and may have a query. body is sent as
+// JSON unless it is nil, and the answer is decoded into reply unless that is nil. A problem document becomes a *wire.Error.
+func (c *Cluster) TrySend(ctx context.Context, n *node.Node, method, target string, body, reply any) error {
+	address, err := url.Parse(target)
+	if err != nil {
+		return err
+	}
+	r := backupclient.Request{Method: method, Path: address.EscapedPath(), Query: address.Query()}
+	if body != nil {
+		r.Body, err = json.Marshal(body)
+	}
+	if err != nil {
+		return err
+	}
+	var read func(io.Reader) error
+	if reply != nil {
+		read = func(answer io.Reader) error { return json.NewDecoder(answer).Decode(reply) }
+	}
+	web := &http.Client{Transport: &http.Transport{DialContext: c.Dial, TLSClientConfig: c.TLS(), DisableKeepAlives: true}}
+	return c.roundTrip(ctx, web, c.endpoint(n), r, read)
+}
+
+// Requested returns what TrySend, backups, restores and standbys have asked of the nodes so far, as in "POST /v1/repair".
+func (c *Cluster) Requested() []string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Sorted(maps.Keys(c.requested))
+}
+
 // roundTrip sends r. A problem document becomes a *wire.Error.
-func roundTrip(ctx context.Context, web *http.Client, endpoint string, r backupclient.Request, read func(io.Reader) error) error {
+func (c *Cluster) roundTrip(ctx context.Context, web *http.Client, endpoint string, r backupclient.Request, read func(io.Reader) error) error {
+	c.mu.Lock()
+	c.requested[r.Method+" "+r.Path] = true
+	c.mu.Unlock()
 	req, err := http.NewRequestWithContext(ctx, r.Method, endpoint+r.Path+"?"+r.Query.Encode(), bytes.NewReader(r.Body))
 	if err != nil {
 		return err

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math/rand/v2"
 	"net"
 	"net/http"
 	"slices"
@@ -78,7 +77,7 @@ func (c *Cluster) Workers() []*Worker {
 	c.mu.Lock()
 	all := slices.Clone(c.workers)
 	c.mu.Unlock()
-	return slices.DeleteFunc(all, func(w *Worker) bool { return !w.runs() })
+	return slices.DeleteFunc(all, func(w *Worker) bool { return !w.Runs() })
 }
 
 // Name returns the name that the worker gives the nodes.
@@ -87,7 +86,8 @@ func (w *Worker) Name() string { return w.program.Name }
 // Machine returns the worker's machine, for faults of its links.
 func (w *Worker) Machine() *sim.Machine { return w.machine }
 
-func (w *Worker) runs() bool {
+// Runs reports whether the worker has a process.
+func (w *Worker) Runs() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.current != nil
@@ -104,7 +104,7 @@ func (w *Worker) swap(next *workerRun) (previous *workerRun) {
 // Restart starts the worker again. If it still runs, it is stopped first.
 func (w *Worker) Restart() {
 	w.Stop()
-	w.start()
+	w.Start()
 	for began := time.Now(); time.Since(began) < 3*time.Second && w.c.t.Context().Err() == nil; {
 		time.Sleep(10 * time.Millisecond)
 		if !slices.ContainsFunc(w.c.Nodes(), w.isUnknownTo) {
@@ -118,7 +118,8 @@ func (w *Worker) isUnknownTo(n *node.Node) bool {
 	return parts != nil && slices.ContainsFunc(w.program.Kinds, func(k exchange.Kind) bool { return !parts.Workers.Serves(k) })
 }
 
-func (w *Worker) start() {
+// Start starts a worker that is down, and does not wait for it.
+func (w *Worker) Start() {
 	c := w.c
 	c.Logf("start the worker %s", w.Name())
 	sockets := w.machine.Start()
@@ -206,41 +207,9 @@ func (router nodeRouter) RoundTrip(r *http.Request) (*http.Response, error) {
 	if len(nodes) == 0 {
 		return nil, &net.OpError{Op: "dial", Err: errors.New("no node runs")}
 	}
-	i, _ := strconv.Atoi(number) // start has written it
+	i, _ := strconv.Atoi(number) // Start has written it
 	r = r.Clone(r.Context())
 	r.URL.Scheme, r.URL.Host, _ = strings.Cut(router.c.endpoint(nodes[i%len(nodes)]), "://")
 	r.Host = r.URL.Host
 	return router.Transport.RoundTrip(r)
-}
-
-// workerFaults are what RandomFaults does to workers.
-var workerFaults = []struct {
-	kind  Kinds
-	begin func(*Worker, *rand.Rand)
-}{
-	{Crashes, func(w *Worker, _ *rand.Rand) { w.Kill() }},
-	{Crashes, func(w *Worker, _ *rand.Rand) { w.Stop() }},
-	{Pauses, func(w *Worker, _ *rand.Rand) {
-		w.c.Logf("pause the worker %s", w.Name())
-		w.machine.Pause()
-	}},
-	{BadLinks, func(w *Worker, _ *rand.Rand) { w.Isolate() }},
-	{BadLinks, func(w *Worker, r *rand.Rand) {
-		w.SetLinks(sim.Link{Delay: Between(r, 5*time.Millisecond, 200*time.Millisecond), Loss: 0.2 * r.Float64()})
-	}},
-}
-
-// strikeWorker may begin a fault at a running worker, which it returns. Without workers it draws nothing from r.
-func (c *Cluster) strikeWorker(r *rand.Rand, kinds Kinds) (struck *Worker) {
-	workers := c.Workers()
-	if len(workers) == 0 || r.IntN(2) == 0 {
-		return nil
-	}
-	fault := Pick(r, workerFaults)
-	if fault.kind&kinds == 0 {
-		return nil
-	}
-	struck = Pick(r, workers)
-	fault.begin(struck, r)
-	return struck
 }

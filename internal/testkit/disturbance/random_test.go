@@ -1,19 +1,20 @@
-package testcluster
+package disturbance
 
 import (
 	"testing"
 	"time"
 
 	"github.com/ringcore/ringcore/internal/node"
+	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
 )
 
 func TestRandomFaultsLeaveAWorkingCluster(t *testing.T) {
 	testenv.SlowUnderRace(t)
 	t.Parallel()
-	Simulate(t, 3, node.Config{Partitions: 8}, func(t *testing.T, c *Cluster) {
+	testcluster.Simulate(t, 3, node.Config{Partitions: 8}, func(t *testing.T, c *testcluster.Cluster) {
 		c.Put("k", "1")
-		c.RandomFaults(time.Minute)
+		RandomFaults(c, Faults, time.Minute)
 		if len(c.Nodes()) != 3 {
 			t.Errorf("%d nodes run", len(c.Nodes()))
 		}

@@ -1,0 +1,9 @@
+package disturbance
+
+import (
+	"testing"
+
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
+)
+
+func TestMain(m *testing.M) { testenv.RunSimulations(m) }

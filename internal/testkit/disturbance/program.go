@@ -1,0 +1,85 @@
+package disturbance
+
+import (
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/ringcore/ringcore/internal/testkit/testcluster"
+	"github.com/ringcore/ringcore/typed"
+	"github.com/ringcore/ringcore/vnodes"
+)
+
+// Bystander is a service that every Program gets. It stands for another team's: rows change, restore and empty it.
+const Bystander = "bystander"
+
+// newcomer is the service that Release.HasNewcomer adds.
+const newcomer = "newcomer"
+
+// Program is what the nodes run, as far as the rows must know it. The zero value leaves the services to the nodes' Config.
+type Program struct {
+	// Services returns those of a release, for one process of a node.
+	Services func(Release, *testcluster.Process) []vnodes.Service
+	// Targets names the services that list [Methods]. The rows of callers and operators act on them, and on Bystander.
+	Targets []string
+	// Workflow is one whose runs an operator may cancel, kill, retry and free. Its arguments are a Fate.
+	Workflow struct{ Service, Name string }
+	// SwitchingBucket is a bucket whose mode an operator may change. An unused one serves if it is empty.
+	SwitchingBucket string
+	// Provider is the system that the program's tasks call.
+	Provider Provider
+
+	mu      sync.Mutex
+	release Release                   // of the nodes that start from now on
+	holds   map[string]map[string]int // of single nodes, by name
+}
+
+// Release says how a release differs from the one that the cluster has begun with.
+type Release struct {
+	TasksMoved    bool // remote tasks run on the nodes, and the others on workers
+	LacksServices bool // it has only Bystander
+	HasNewcomer   bool // it has one more service
+
+	holds map[string]int // it behaves like an earlier Ringcore
+}
+
+// Option is for the cluster. Each node then starts with the release that was last deployed.
+func (p *Program) Option(s *testcluster.Spec) { s.AtStart = p.install }
+
+func (p *Program) install(s *testcluster.Spec, process *testcluster.Process) {
+	p.mu.Lock()
+	release, own := p.release, p.holds[process.Node]
+	p.mu.Unlock()
+	switch {
+	case release.LacksServices:
+		s.Services = nil
+	case p.Services != nil:
+		s.Services = p.Services(release, process)
+	}
+	s.Services = append(slices.Clip(s.Services), typed.Service(Bystander, Methods(Bystander)...))
+	if release.HasNewcomer {
+		s.Services = append(s.Services, typed.Service(newcomer, Methods(newcomer)...))
+	}
+	if len(release.holds)+len(own) > 0 {
+		s.Hold = make(map[string]int)
+		maps.Copy(s.Hold, release.holds)
+		maps.Copy(s.Hold, own)
+	}
+}
+
+func (p *Program) changeRelease(change func(*Release)) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	change(&p.release)
+}
+
+func (p *Program) setHolds(node string, holds map[string]int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.holds == nil {
+		p.holds = make(map[string]map[string]int)
+	}
+	p.holds[node] = holds
+}
+
+func (p *Program) targets() []string { return append(slices.Clone(p.Targets), Bystander) }
