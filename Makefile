@@ -110,7 +110,7 @@ shake: ## run each test many times on a busy machine, and list failures by rate;
 soak: ## search for faults, with fresh seeds and for long; NAME=… (alone, it lists the names)
 	@tools/jobs/soak.sh $(NAME)
 
-mutants: ## put known faults into the product, and check that the random run finds each; ONLY=<patch> ROUNDS=100 SEED= JOBS= QUICK=1
+mutants: ## put known faults into the product, and check that a random run or the matrix finds each; ONLY=<patch> ROUNDS=100 SEED= JOBS= QUICK=1
 	@tools/mutants/run.sh $(ONLY)
 
 fuzz: ## run each fuzz test; FUZZTIME=10s

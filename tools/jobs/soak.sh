@@ -11,6 +11,11 @@ job-sim() { ## random faults and operations on simulated clusters; ROUNDS=2000 s
 	seeds "${ROUNDS:-2000}" ./tests/random TestRandom
 }
 
+job-matrix() { ## every workload through every disturbance, in four kinds of cluster; PAIRS=1 adds COUNT=2400 pairs, ONLY=<a cell, or a regular expression>, JOBS=<cores>
+	"$GO" test -vet=off -c -o "$work/test" ./tests/matrix
+	(cd tests/matrix && RINGCORE_TEST_PAIRS=${PAIRS:-} RINGCORE_TEST_JOBS=${JOBS:-} "$work/test" -test.v -test.timeout 0 -test.run '^TestMatrix$')
+}
+
 job-workflows() { ## random programs of steps end as a model says, through faults, a resize, a restore and a promotion; ROUNDS=300 seeds
 	seeds "${ROUNDS:-300}" ./workflow TestRandomProgramsEndAsTheModelSays
 }

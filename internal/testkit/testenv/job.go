@@ -67,6 +67,12 @@ func Count(t testing.TB, fallback int) int {
 	return setting(t, "RINGCORE_TEST_COUNT", fallback, strconv.Atoi)
 }
 
+// Jobs is JOBS of make soak: how many processes run at a time.
+func Jobs(t testing.TB, fallback int) int {
+	t.Helper()
+	return setting(t, "RINGCORE_TEST_JOBS", fallback, strconv.Atoi)
+}
+
 // Length is LENGTH of make bench: how long each measurement takes.
 func Length(t testing.TB, fallback time.Duration) time.Duration {
 	t.Helper()

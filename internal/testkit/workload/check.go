@@ -35,9 +35,8 @@ func (l *Load) Check() {
 		l.awaitEqualReplicas() // without the help of read repair, which may take minutes
 	}
 	for _, w := range l.workloads {
-		for i, o := range w.objects {
-			c := l.newCaller(w, o, l.seed+uint64(i))
-			testcluster.Eventually(l.t, "the last read of "+o.name, func() error { return c.readAll().Err() })
+		if err := l.readLast(w); err != nil {
+			l.t.Fatal(err)
 		}
 		if w.kind == Watcher {
 			l.finishFeed(w)
@@ -47,6 +46,31 @@ func (l *Load) Check() {
 	if !l.t.Failed() {
 		l.awaitEqualReplicas()
 	}
+}
+
+// Verdict is for a test that weighs the faults of each kind by itself. It stops the load, and reads all that a kind other than
+// Watcher has written. It returns what cannot be read, and the first violation among the answers. The cluster may have been
+// replaced by another with its data.
+func (l *Load) Verdict(kind Kind) (unreadable, wrong error) {
+	l.t.Helper()
+	l.Stop()
+	l.openClients()
+	w := l.workloads[slices.IndexFunc(l.workloads, func(w *workload) bool { return w.kind == kind })]
+	if s := l.Since(0)[kind]; s.Written == 0 {
+		return fmt.Errorf("no write has succeeded in %d calls. %s", s.Calls, s.FirstError), nil
+	}
+	return l.readLast(w), w.violation()
+}
+
+func (l *Load) readLast(w *workload) error {
+	l.t.Helper()
+	for i, o := range w.objects {
+		c := l.newCaller(w, o, l.seed+uint64(i))
+		if err := testcluster.TryWithin(l.t, time.Minute, "the last read of "+o.name, func() error { return c.readAll().Err() }); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // finishFeed reads the feed until it has all that it must have, or for ten seconds.
@@ -66,15 +90,22 @@ func (l *Load) finishFeed(w *workload) {
 // judge fails the test with the first violation of a workload.
 func (l *Load) judge(w *workload) {
 	l.t.Helper()
+	if err := w.violation(); err != nil {
+		l.t.Error(err)
+	}
+}
+
+func (w *workload) violation() error {
 	var violations []error
 	for _, o := range w.objects {
 		if err := w.check(o); err != nil {
 			violations = append(violations, fmt.Errorf("%s: %w", o.name, err))
 		}
 	}
-	if len(violations) > 0 {
-		l.t.Errorf("%d of %d objects are wrong. %v", len(violations), len(w.objects), violations[0])
+	if len(violations) == 0 {
+		return nil
 	}
+	return fmt.Errorf("%d of %d objects are wrong. %w", len(violations), len(w.objects), violations[0])
 }
 
 // unlocked returns an error if a partition has locks of transactions. Of other processes only the last reads tell.

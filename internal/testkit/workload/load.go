@@ -96,10 +96,7 @@ func StartOn(t *testing.T, target Target, o Options) *Load {
 		}
 	})
 	l.setUpBuckets()
-	for i := range l.clients {
-		l.clients[i] = target.Client()
-		l.sessions[i] = l.clients[i].Session()
-	}
+	l.openClients()
 	if o.Kinds == nil || slices.Contains(o.Kinds, Watcher) {
 		l.startWatcher()
 	}
@@ -110,6 +107,14 @@ func StartOn(t *testing.T, target Target, o Options) *Load {
 		l.tasks.Go(func() { l.pace(ctx, w, rand.New(rand.NewPCG(l.seed, uint64(i)))) })
 	}
 	return l
+}
+
+// openClients must not be called while the load runs.
+func (l *Load) openClients() {
+	for i := range l.clients {
+		l.clients[i] = l.target.Client()
+		l.sessions[i] = l.clients[i].Session()
+	}
 }
 
 // timeout is callTimeout at the cluster's distance.
@@ -228,13 +233,19 @@ type Server struct {
 // Start is StartOn for a test cluster. The seed is the cluster's unless o has one.
 func Start(t *testing.T, c *testcluster.Cluster, o Options) *Load {
 	t.Helper()
+	return StartAmong(t, c, c.Nodes, o)
+}
+
+// StartAmong is Start for callers that reach only the nodes which a function returns.
+func StartAmong(t *testing.T, c *testcluster.Cluster, nodes func() []*node.Node, o Options) *Load {
+	t.Helper()
 	if o.Seed == 0 {
 		o.Seed = c.Seed
 	}
 	o.roundTrip = c.RoundTrip()
 	var known sync.Map // of Server by node: Info is too costly for each call
 	servers := func() (all []Server) {
-		for _, n := range c.Nodes() {
+		for _, n := range nodes() {
 			if n.Parts() == nil {
 				continue
 			}

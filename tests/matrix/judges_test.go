@@ -1,0 +1,123 @@
+package matrix
+
+import (
+	"net/http"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/ringcore/ringcore/admin"
+	"github.com/ringcore/ringcore/internal/testkit/disturbance"
+	"github.com/ringcore/ringcore/internal/testkit/testenv"
+)
+
+// A sabotage does to a workload what no row does, while its cell says that all is planned and harmless.
+type sabotage struct {
+	workload string
+	want     symptom
+	do       func(*trial)
+}
+
+var sabotages = []sabotage{
+	{"keys", isWrong, sending(http.MethodDelete, "/v1/kv/redis-1", nil)},
+	{"keys", isLate, outage},
+	{"transactions", isWrong, sending(http.MethodDelete, "/v1/kv/redis-2", nil)},
+	{"timers and messages", isLost, dropping(postBook)},
+	{"timers and messages", isLate, outage},
+	{"timers and messages", isDoubled, func(tr *trial) {
+		_, err := mail.Do(tr.t.Context(), tr.c.Node(0), tr.keys[0], mailing{To: tr.keys[1]}) // the first order again
+		tr.c.Must(err)
+	}},
+	{"tasks", isLost, dropping("errands")},
+	{"tasks", isStuck, parking("errands")},
+	{"tasks", isRepeated, crashAll},
+	{"workers", isLost, dropping("renders")},
+	{"workers", isRepeated, func(tr *trial) { tr.c.Workers()[1].Kill() }},
+	{"workers", isLate, outage},
+	{"workflows", isStuck, parking(ordersBook)},
+	{"workflows", isLate, outage},
+	{"memory", isLost, crashAll},
+	{"limits", isStuck, parking(limitsService)},
+	{"limits", isLate, outage},
+	{"limits", isExceeded, func(tr *trial) { _ = tr.running["limits"].(*limits).endpoints[0].serve(tr.calls, "", 10*time.Second) }},
+	{"schedules", isLost, outage},
+	{"schedules", isLostSilently, func(tr *trial) {
+		time.Sleep(10 * time.Second)
+		sending(http.MethodDelete, "/v1/state/"+string(reportsBook)+"?key=filed", nil)(tr)
+	}},
+}
+
+func sending(method, target string, body any) func(*trial) {
+	return func(tr *trial) { tr.c.Must(tr.c.TrySend(tr.t.Context(), tr.c.Node(0), method, target, body, nil)) }
+}
+
+func dropping(service book) func(*trial) {
+	return sending(http.MethodPost, "/v1/pending/"+string(service)+"/drop", admin.WithdrawRequest{All: true})
+}
+
+// parking parks all calls, again and again for those that follow from others.
+func parking(service book) func(*trial) {
+	return func(tr *trial) {
+		for range 20 {
+			sending(http.MethodPost, "/v1/pending/"+string(service)+"/park", admin.WithdrawRequest{All: true})(tr)
+			time.Sleep(500 * time.Millisecond)
+		}
+	}
+}
+
+// outage lets no node reach another for over a minute.
+func outage(tr *trial) {
+	for _, n := range tr.c.Nodes() {
+		tr.c.Isolate(n)
+	}
+	time.Sleep(70 * time.Second)
+}
+
+func crashAll(tr *trial) {
+	for range 3 {
+		disturbance.Inject(tr.c, tr.rand, disturbance.Named("power failure of all"))
+		tr.stage.EndFaults()
+		time.Sleep(5 * time.Second)
+	}
+}
+
+func TestEachJudgeCanFail(t *testing.T) {
+	testenv.Slow(t)
+	for _, name := range workloadNames() {
+		if !slices.ContainsFunc(sabotages, func(s sabotage) bool { return s.workload == name }) {
+			t.Errorf("nothing shows that the judge of %s can fail", name)
+		}
+	}
+	for _, s := range sabotages {
+		t.Run(s.workload+" "+string(s.want), func(t *testing.T) {
+			simulate(t, cell{shape: shape{nodes: 3, replicas: 3}, only: s.workload}, func(tr *trial) {
+				tr.run(func() { s.do(tr) })
+				if !slices.ContainsFunc(tr.verdicts, func(v verdict) bool { return v.symptom == s.want && v.isNew() }) {
+					tr.t.Errorf("its judge says only %q", tr.verdicts)
+				}
+			})
+		})
+	}
+}
+
+func TestLedgerFindsEachSymptom(t *testing.T) {
+	due := time.Now()
+	for want, o := range map[symptom]order{
+		"":        {due, unknown, nil},
+		isLost:    {due, acknowledged, nil},
+		isDoubled: {due, unknown, []time.Time{due, due}},
+		isWrong:   {due, refused, []time.Time{due}},
+		isLate:    {due, acknowledged, []time.Time{due.Add(time.Minute + 1)}},
+	} {
+		l := &ledger{orders: []order{{due, acknowledged, []time.Time{due.Add(time.Minute)}}, o}}
+		var cs complaints
+		l.judge(standards{missing: isLost, allowance: func(int, time.Time) time.Duration { return time.Minute }}, &cs)
+		var got symptom
+		for _, c := range cs.list() {
+			got += c.symptom
+		}
+		if got != want {
+			t.Errorf("%+v is %q, want %q", o, got, want)
+		}
+	}
+}

@@ -1,0 +1,216 @@
+package matrix
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/internal/platform/system"
+	"github.com/ringcore/ringcore/internal/testkit/disturbance"
+	"github.com/ringcore/ringcore/internal/testkit/testcluster"
+	"github.com/ringcore/ringcore/typed"
+)
+
+// limits is the workload of tasks with a Limit. Each of its tasks calls an endpoint of the provider, and is started again when
+// it has succeeded, so there is always more work than the limit allows. The endpoints count the calls.
+//
+// There are several tasks of each kind, since the cluster may have different nodes look after different names.
+type limits struct {
+	*trial
+	endpoints []*endpoint
+	judged    atomic.Bool // no task is started again
+}
+
+const (
+	limitsService = "gateway"
+
+	atOnce    = 3
+	perSecond = 2
+	// limitBound covers the permits of a node or a worker that has died, and a long call.
+	limitBound = 50 * time.Second
+)
+
+// endpoint is one limited task, and what the provider sees of it.
+type endpoint struct {
+	task   typed.Task[request, request]
+	remote bool
+	queues []string // on which its tasks wait
+
+	mu       sync.Mutex
+	running  int
+	peak     int
+	peakAt   time.Time
+	lastFull time.Time              // when the limit was last reached
+	starts   map[string][]time.Time // by queue
+}
+
+type request struct {
+	Endpoint int
+	Queue    string
+}
+
+var (
+	beginCalls = typed.Command[request, none]{Service: limitsService, Name: "begin"}
+	callAgain  = typed.Command[request, none]{Service: limitsService, Name: "again", Internal: true}
+)
+
+func newLimits(tr *trial) workload {
+	tr.program.Targets = append(tr.program.Targets, limitsService)
+	l := &limits{trial: tr}
+	add := func(name string, limit typed.Limit, queues ...string) {
+		task := typed.Task[request, request]{
+			Service: limitsService, Name: name, Then: callAgain, Limit: limit, Heartbeat: 10 * time.Second, Retry: typed.Retry{For: typed.Forever},
+		}
+		l.endpoints = append(l.endpoints, &endpoint{task: task, remote: queues[0] != "", queues: queues, starts: make(map[string][]time.Time)})
+	}
+	for i := range 4 {
+		add(fmt.Sprint("on-nodes-", i), typed.Limit{AtOnce: atOnce}, "")
+	}
+	for i := range 2 {
+		add(fmt.Sprint("on-a-worker-", i), typed.Limit{AtOnce: atOnce}, otherQueue)
+	}
+	add("on-two-queues", typed.Limit{AtOnce: atOnce}, victimQueue, otherQueue)
+	add("paced", typed.Limit{PerSecond: perSecond}, "")
+	return l
+}
+
+func (l *limits) services(release disturbance.Release, _ *testcluster.Process) []ringcore.Service {
+	methods := append(disturbance.Methods(limitsService), beginCalls.By(l.onBegin), callAgain.By(l.onBegin))
+	for i, function := range l.functions("") {
+		if e := l.endpoints[i]; e.remote != release.TasksMoved {
+			function = e.task.Remote()
+		}
+		methods = append(methods, function)
+	}
+	return []ringcore.Service{typed.Service(limitsService, methods...)}
+}
+
+func (l *limits) functions(worker string) (all []typed.Method) {
+	for _, e := range l.endpoints {
+		all = append(all, e.task.By(func(ctx context.Context, _ typed.Run, r request) (request, error) {
+			usual := testcluster.Between(l.rand, 3*time.Second, 9*time.Second)
+			if e.task.Limit.AtOnce == 0 {
+				usual = 100 * time.Millisecond
+			}
+			takes, err := l.program.Provider.Connect(worker, usual)
+			if err != nil {
+				return r, err
+			}
+			return r, e.serve(ctx, r.Queue, takes)
+		}))
+	}
+	return all
+}
+
+func (l *limits) onBegin(tx *ringcore.Tx, r request) (none, error) {
+	if l.judged.Load() {
+		return none{}, nil
+	}
+	task := l.endpoints[r.Endpoint].task
+	if r.Queue != "" {
+		task = task.Queue(r.Queue)
+	}
+	return none{}, task.Start(tx, r)
+}
+
+// serve is a call at the provider. It ends at once when its caller cancels it.
+func (e *endpoint) serve(ctx context.Context, queue string, takes time.Duration) error {
+	e.mu.Lock()
+	e.running++
+	e.starts[queue] = append(e.starts[queue], time.Now())
+	if e.running > e.peak {
+		e.peak, e.peakAt = e.running, time.Now()
+	}
+	if e.running >= e.task.Limit.AtOnce {
+		e.lastFull = time.Now()
+	}
+	e.mu.Unlock()
+	defer func() {
+		e.mu.Lock()
+		defer e.mu.Unlock()
+		e.running--
+	}()
+	for end := time.Now().Add(takes); time.Now().Before(end); typed.Beat(ctx, "") {
+		if !system.Sleep(ctx, min(time.Until(end), 3*time.Second)) {
+			return ctx.Err()
+		}
+	}
+	return nil
+}
+
+func (l *limits) start() {
+	for i, e := range l.endpoints {
+		for k, key := range l.keys {
+			_, err := beginCalls.Do(l.t.Context(), l.c.Node(0), key, request{i, e.queues[k%len(e.queues)]})
+			l.c.Must(err)
+		}
+	}
+}
+
+func (l *limits) judge() []complaint {
+	var cs complaints
+	for _, e := range l.endpoints {
+		if err := l.await(func() error { return e.checkUse(l.healed) }); err != nil {
+			cs.add(isStuck, "%s: %v; %s", e.task.Name, err, l.whatWasSaid(limitsService))
+		}
+	}
+	l.judged.Store(true)
+	for _, e := range l.endpoints {
+		e.judgeLimit(&cs)
+		l.judgePauses(e, &cs)
+	}
+	return cs.list()
+}
+
+// checkUse returns an error unless the limit has been reached since a time, and each queue has had a call.
+func (e *endpoint) checkUse(since time.Time) error {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for _, queue := range e.queues {
+		if starts := e.starts[queue]; len(starts) == 0 || starts[len(starts)-1].Before(since) {
+			return fmt.Errorf("no call has come from the queue %q", queue)
+		}
+	}
+	if e.lastFull.Before(since) {
+		return errors.New("tasks wait, and the limit is not reached")
+	}
+	return nil
+}
+
+func (e *endpoint) judgeLimit(cs *complaints) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	limit := e.task.Limit
+	if limit.AtOnce > 0 && e.peak > limit.AtOnce {
+		cs.add(isExceeded, "%s has had %d calls at once at %s, under a limit of %d", e.task.Name, e.peak, clock(e.peakAt), limit.AtOnce)
+	}
+	// Guarantee 54b allows one more while a node or a link is slow.
+	most, starts := int(limit.PerSecond)+1, e.starts[""]
+	for i := most; limit.PerSecond > 0 && i < len(starts); i++ {
+		if starts[i].Sub(starts[i-most]) < time.Second {
+			cs.add(isExceeded, "%s has had %d calls in the second before %s, under a limit of %v", e.task.Name, most+1, clock(starts[i]), limit.PerSecond)
+		}
+	}
+}
+
+// judgePauses complains of a queue that has had no call for long, although all that it needs was there.
+func (l *limits) judgePauses(e *endpoint, cs *complaints) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for _, queue := range e.queues {
+		mayUseVictim := queue == victimQueue || queue == "" && l.hasRow("tasks move between nodes and workers")
+		mayWait := l.mayStop() || l.troublesProvider() || l.hitsWorker() && mayUseVictim
+		starts := slices.Clone(e.starts[queue])
+		for i := 1; i < len(starts); i++ {
+			if pause := starts[i].Sub(starts[i-1]); pause > l.allowance(starts[i-1], limitBound, mayWait) {
+				cs.add(isLate, "%s has had no call from the queue %q for %v after %s; %s",
+					e.task.Name, queue, pause.Round(time.Second), clock(starts[i-1]), l.whatWasSaid(limitsService))
+			}
+		}
+	}
+}

@@ -1,0 +1,145 @@
+package matrix
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ringcore/ringcore"
+	"github.com/ringcore/ringcore/internal/node"
+	"github.com/ringcore/ringcore/internal/testkit/disturbance"
+	"github.com/ringcore/ringcore/internal/testkit/testcluster"
+	"github.com/ringcore/ringcore/typed"
+)
+
+// meter is the workload of memory that a partition owns. It follows "Without a log" in docs/services/leading.md: calls are
+// buffered while WhileLeading runs, and saved when it resigns.
+//
+// Planned work must lose no acknowledged call. A process that dies loses its buffers. Any other loss must be reported by the
+// node that had the buffer.
+type meter struct {
+	*trial
+	ledger ledger
+
+	mu      sync.Mutex
+	holders map[int]*testcluster.Process // who has last buffered a call, by its number
+}
+
+const meterBook book = "tallies"
+
+var (
+	count      = typed.Command[int, none]{Service: string(meterBook), Name: "count"}
+	openBuffer = typed.Command[none, none]{Service: string(meterBook), Name: "open"}
+	saveBuffer = typed.Command[none, none]{Service: string(meterBook), Name: "save"}
+)
+
+func newMeter(tr *trial) workload {
+	tr.program.Targets = append(tr.program.Targets, string(meterBook))
+	return &meter{trial: tr, ledger: ledger{what: "call"}, holders: make(map[int]*testcluster.Process)}
+}
+
+// buffer is the vnode. Only its commands use its fields.
+type buffer struct {
+	typed.Methods
+	open    bool
+	entries []entry
+}
+
+func (m *meter) services(_ disturbance.Release, process *testcluster.Process) []ringcore.Service {
+	return []ringcore.Service{{Name: string(meterBook), New: func(ringcore.Partition) ringcore.Vnode {
+		b := new(buffer)
+		onCount := func(tx *ringcore.Tx, number int) (none, error) {
+			if !b.open {
+				return none{}, enter(tx, newEntry("call", number))
+			}
+			b.entries = append(b.entries, newEntry("call", number))
+			m.mu.Lock()
+			defer m.mu.Unlock()
+			m.holders[number] = process
+			return none{}, nil
+		}
+		b.Methods = append(meterBook.methods(), count.By(onCount), openBuffer.By(b.onOpen), saveBuffer.By(b.onSave))
+		return b
+	}}}
+}
+
+func (b *buffer) onOpen(*ringcore.Tx, none) (none, error) {
+	b.open = true
+	return none{}, nil
+}
+
+func (b *buffer) onSave(tx *ringcore.Tx, _ none) (none, error) {
+	entries := b.entries
+	b.open, b.entries = false, nil
+	if len(entries) == 0 {
+		return none{}, nil
+	}
+	return none{}, enter(tx, entries...)
+}
+
+func (b *buffer) WhileLeading(ctx context.Context, lead *ringcore.Leadership) error {
+	if _, err := openBuffer.Do(ctx, lead, string(lead.Key()), none{}); err != nil {
+		return err
+	}
+	<-lead.Resigning()
+	_, err := saveBuffer.Do(ctx, lead, string(lead.Key()), none{})
+	return err
+}
+
+func (m *meter) start() {
+	send := func(key string) {
+		m.ledger.place(0, func(number int) error {
+			return m.call(func(ctx context.Context, on *node.Node) error {
+				_, err := count.Do(ctx, on, key, number)
+				return err
+			})
+		})
+	}
+	for _, key := range m.keys {
+		send(key)
+	}
+	m.every(500*time.Millisecond, func() { send(testcluster.Pick(m.rand, m.keys)) })
+}
+
+func (m *meter) judge() []complaint {
+	var cs complaints
+	for _, key := range m.keys {
+		err := m.await(func() error {
+			return m.call(func(ctx context.Context, on *node.Node) error {
+				_, err := saveBuffer.Do(ctx, on, key, none{})
+				return err
+			})
+		})
+		if err != nil {
+			cs.add(isStuck, "the buffer of %s cannot be saved: %v", key, err)
+			return cs.list()
+		}
+	}
+	entries, ok := m.read(meterBook, &cs)
+	if !ok || m.ledger.match(entries) == nil {
+		return cs.list()
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for number, call := range m.ledger.orders {
+		holder := m.holders[number]
+		switch {
+		case !call.isMissing():
+		case holder == nil:
+			cs.add(isWrong, "call %d was stored at once, and is gone", number)
+		case m.planned():
+			cs.add(isLost, "call %d, of %s, is gone from %s; %s", number, clock(call.due), holder.Node, m.whatWasSaid(string(meterBook)))
+		case !holder.Killed() && !m.hasReported(holder, call.due):
+			cs.add(isLostSilently, "call %d, of %s, is gone from %s, whose log says nothing of it", number, clock(call.due), holder.Node)
+		}
+	}
+	return cs.list()
+}
+
+// hasReported reports whether a node has warned of the service's memory, or of its WhileLeading, since a time.
+func (m *meter) hasReported(holder *testcluster.Process, since time.Time) bool {
+	return slices.ContainsFunc([]string{"memory", "WhileLeading"}, func(subject string) bool {
+		return m.alarms.first(since, "log: ", "node="+holder.Node, string(meterBook), subject) != ""
+	})
+}
