@@ -58,15 +58,15 @@ func (n *Node) checkNotSetBack(ctx context.Context, st *metadata.State, seeds se
 		n.loggedEpoch = st.Epoch
 		return n.replaceEarlyState(ctx, st)
 	}
+	// The seeds come before the note, whose advice the operator may have followed since.
+	if later := n.findLaterRing(ctx, seeds, func() *metadata.State { return st }); later != nil {
+		n.noteSetBack(later)
+		return later.refusal(n.dir.path)
+	}
 	if noted := n.id.SetBack; noted != nil && noted.Epoch > st.Epoch { // a recovery since then has a higher epoch
 		return noted.refusal(n.dir.path)
 	}
-	later := n.findLaterRing(ctx, seeds, func() *metadata.State { return st })
-	if later == nil {
-		return nil
-	}
-	n.noteSetBack(later)
-	return later.refusal(n.dir.path)
+	return nil
 }
 
 // replaceEarlyState fetches state.json from another member. The node is alone in that file, and not in logged, the State at

@@ -30,7 +30,12 @@ type grown struct {
 // grownStory copies the directory of a lone founder, and lets the cluster grow to so many nodes, which take more writes.
 func grownStory(t *testing.T, nodes int, do func(g *grown), opts ...testcluster.Option) {
 	t.Helper()
-	testcluster.Simulate(t, 1, config(), func(t *testing.T, c *testcluster.Cluster) {
+	grownStoryWith(t, config(), nodes, do, opts...)
+}
+
+func grownStoryWith(t *testing.T, cfg node.Config, nodes int, do func(g *grown), opts ...testcluster.Option) {
+	t.Helper()
+	testcluster.Simulate(t, 1, cfg, func(t *testing.T, c *testcluster.Cluster) {
 		c.Limit(time.Hour)
 		g := &grown{site: newSite(t, c), founder: c.Node(0)}
 		c.Stop(g.founder)
@@ -99,6 +104,13 @@ var (
 	removeCommand    = regexp.MustCompile(`ringcore cluster force-remove (\S+) --stopped --commit --endpoint (\w+://[^ ;]+)`)
 )
 
+// removeFounder asks n to do what removeCommand does.
+func (g *grown) removeFounder(n *node.Node) error {
+	removal := admin.ChangeRequest{Kind: "force-remove", Node: g.founder.Name(), Stopped: new(true), Commit: true}
+	_, err := n.Admin().Change(g.t.Context(), removal)
+	return err
+}
+
 // follow does what the founder's error advises, and checks that the cluster then has all its members and records.
 func (g *grown) follow(advice string) {
 	g.t.Helper()
@@ -114,11 +126,10 @@ func (g *grown) follow(advice string) {
 		if i < 0 {
 			g.t.Fatalf("no node runs at %s", words[2])
 		}
-		removal := admin.ChangeRequest{Kind: "force-remove", Node: words[1], Stopped: new(true), Commit: true}
-		testcluster.Eventually(g.t, "the founder is removed", func() error {
-			_, err := g.Node(i).Admin().Change(g.t.Context(), removal)
-			return err
-		})
+		if words[1] != g.founder.Name() {
+			g.t.Fatalf("another node is to be removed: %s", advice)
+		}
+		testcluster.Eventually(g.t, "the founder is removed", func() error { return g.removeFounder(g.Node(i)) })
 	}
 	if !strings.Contains(advice, "start a new node with --join and another, empty data directory") {
 		g.t.Fatalf("no way out: %s", advice)
@@ -181,6 +192,43 @@ func TestFounderThatIsSetBackStopsWhenASeedAnswers(t *testing.T) {
 		g.wantRefusal()
 		g.startOthers()
 		g.follow(n.Err().Error())
+	})
+}
+
+// A founder that is restarted again and again does not ask for a recovery and a removal that have been done.
+func TestAdviceOfAFounderFollowsItsCluster(t *testing.T) {
+	t.Parallel()
+	grownStory(t, 2, func(g *grown) {
+		g.setBack()
+		g.wantRefusal()
+		other := g.members[1]
+		g.Stop(other)
+		g.Must(g.recover(g.Dir(other)))
+		other = g.Restart(other)
+		if advice := g.wantRefusal(); recoverElsewhere.MatchString(advice) {
+			g.t.Errorf("the cluster is to be recovered again: %s", advice)
+		}
+		testcluster.Eventually(g.t, "the founder is removed", func() error { return g.removeFounder(other) })
+		if advice := g.wantRefusal(); removeCommand.MatchString(advice) {
+			g.t.Errorf("the founder is to be removed again: %s", advice)
+		}
+	})
+}
+
+// With one replica only the founder's latest directory has its partitions. The advised removal does not give them up.
+func TestAdviceOfAFounderLosesNoOnlyCopy(t *testing.T) {
+	t.Parallel()
+	cfg := config()
+	cfg.Replicas = 1
+	grownStoryWith(t, cfg, 3, func(g *grown) {
+		g.Stop(g.founder)
+		latest := g.copyOf(g.Dir(g.founder))
+		g.setBack()
+		g.wantRefusal()
+		g.AwaitError(wire.DataLoss, func() error { return g.removeFounder(g.members[1]) }, "no other copy")
+		g.replace(g.Dir(g.founder), latest)
+		g.Restart(g.founder)
+		g.wantHealed()
 	})
 }
 
