@@ -25,7 +25,7 @@ the type and meaning of every response field.
   limits apply to that too. ~deflate~ may lack the zlib header. A body that is not compressed after all, as behind a proxy
   that has left the header, is taken as it is. So is one with another coding, and the response then has ~Accept-Encoding~.
   A third layer of compression gets 400. A layer gets 413 if it is far larger than its content, as with 256 KiB of empty gzip
-  members, or if it is over 256 KiB of compressed data that a second layer has shrunk to less than a quarter.
+  members. An inner layer may have 256 KiB of compressed data, plus half its content's size and four times the bytes sent.
 - **Methods**: every ~GET~ route accepts ~HEAD~. An unsupported method gets 405 and ~Allow~.
 - **Limits**: 203 KiB for the request line (a percent-encoded 64 KiB key fits), 32 KiB for headers, 64 KiB for a JSON
   body, a minute for a body to arrive. See also [resource limits](node-limits.md).

@@ -23,9 +23,13 @@ const (
 	maxOverhead     = 8 << 20   // of that second kind
 )
 
-// maxCodedPerSent bounds the Huffman-coded bytes of an inner layer, beyond freeOverhead, by the bytes that were sent.
-// Those may be tables, which take far longer than content. A second compression hardly shrinks real coded data.
-const maxCodedPerSent = 4
+// The Huffman-coded bytes of an inner layer may be tables, which take far longer than content. So beyond freeOverhead they
+// must be paid for, by bytes that were sent or by content. A second compression shrinks real coded data much only if the
+// content is so regular that the first has shrunk it, too.
+const (
+	maxCodedPerSent = 4
+	plainPerCoded   = 2
+)
 
 // Decompressed returns a request whose body is that of r without its Content-Encoding. Nothing is read yet. The length of
 // that body is unknown, and may be a thousand times that of r's, so its reader must have a limit.
@@ -111,7 +115,7 @@ func (s *source) isBloated() bool {
 		return true
 	}
 	coded := s.read - s.copied
-	return coded > freeOverhead+s.plain.sent.read*maxCodedPerSent
+	return coded > freeOverhead+s.plain.sent.read*maxCodedPerSent+s.plain.read/plainPerCoded
 }
 
 func (s *source) Read(p []byte) (int, error) {

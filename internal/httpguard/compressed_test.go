@@ -116,6 +116,27 @@ func TestWastefulSendersAreServed(t *testing.T) {
 	}
 }
 
+// Regular content is coded regularly, so a second compression shrinks it many times more.
+func TestRegularContentMayBeCompressedTwice(t *testing.T) {
+	testenv.Long(t)
+	compress := func(plain []byte) []byte {
+		var b bytes.Buffer
+		w := gzip.NewWriter(&b)
+		w.Write(plain)
+		w.Close()
+		return b.Bytes()
+	}
+	for format, size := range map[string]int{"%d\n": 2 << 20, `{"id":%d,"name":"user","active":true}`: 8 << 20} {
+		var plain []byte
+		for i := 0; len(plain) < size; i++ {
+			plain = fmt.Appendf(plain, format, i)
+		}
+		if got, _, err := decompress("gzip, gzip", compress(compress(plain))); err != nil || !bytes.Equal(got, plain) {
+			t.Errorf("%q: %d of %d bytes: %v", format, len(got), len(plain), err)
+		}
+	}
+}
+
 func TestThirdLayerIsRefused(t *testing.T) {
 	for _, layers := range []int{3, 4, 5000} {
 		coding := strings.Repeat("gzip,", layers)
