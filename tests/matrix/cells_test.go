@@ -50,7 +50,8 @@ func singles(r *rand.Rand, all bool) (cells []cell) {
 	return cells
 }
 
-// pairs returns each ordered pair of rows once. It draws the shape, the victims and the pause between them.
+// pairs returns each ordered pair of rows once, unless the second needs a healthy cluster. It draws the shape, the victims and
+// the pause between them.
 func pairs(r *rand.Rand) (cells []cell) {
 	for _, first := range disturbance.Table {
 		for _, second := range disturbance.Table {
@@ -87,7 +88,8 @@ func drawShape(r *rand.Rand, rows ...disturbance.Row) shape {
 }
 
 // triples returns the cells in which only the limits run: each order of three rows that change who may grant permits, on two
-// to five nodes. On three and four nodes, an order with a split comes in all its variants. Of the others it draws one.
+// to five nodes. On three and four nodes, an order with a split in the middle comes in all its variants. Of the others it draws
+// one.
 func triples(r *rand.Rand) (cells []cell) {
 	const split = "new split"
 	names := []string{split, "restart", "brief crash", "drain", "tasks move between nodes and workers"}
@@ -95,9 +97,8 @@ func triples(r *rand.Rand) (cells []cell) {
 		for _, first := range names {
 			for _, second := range names {
 				for _, third := range names {
-					order := []string{first, second, third}
-					all := variants(nodes, order, second == split)
-					if nodes != 3 && nodes != 4 || !slices.Contains(order, split) {
+					all := variants(nodes, []string{first, second, third})
+					if nodes != 3 && nodes != 4 || second != split {
 						all = []cell{testcluster.Pick(r, all)}
 					}
 					cells = append(cells, all...)
@@ -108,9 +109,9 @@ func triples(r *rand.Rand) (cells []cell) {
 	return cells
 }
 
-// variants returns three rows with each way for their victims to be the same node or others. With racing, the third row also
-// comes at once, before the nodes have noticed the second.
-func variants(nodes int, order []string, racing bool) (cells []cell) {
+// variants returns three rows with each way for their victims to be the same node or others. It returns each
+// twice: with a pause before the third row, and without, so that the nodes have not yet noticed the second.
+func variants(nodes int, order []string) (cells []cell) {
 	for _, victims := range [][]int{{1, 1, 1}, {1, 1, 2}, {1, 2, 1}, {1, 2, 2}, {1, 2, 3}} {
 		if slices.Max(victims) > nodes {
 			continue
@@ -119,12 +120,10 @@ func variants(nodes int, order []string, racing bool) (cells []cell) {
 		for i, name := range order {
 			c.moves = append(c.moves, move{row: disturbance.Named(name), victim: fmt.Sprint(victims[i])})
 		}
-		cells = append(cells, c)
-		if racing {
-			c.moves = slices.Clone(c.moves)
-			c.moves[2].atOnce = true
-			cells = append(cells, c)
-		}
+		racing := c
+		racing.moves = slices.Clone(c.moves)
+		racing.moves[2].atOnce = true
+		cells = append(cells, c, racing)
 	}
 	return cells
 }

@@ -15,25 +15,28 @@ type excuse struct {
 	applies func(*trial, complaint) bool
 }
 
+// Each comment says what the guarantee assumes, and these cells break.
 var excuses = []excuse{
-	// With one replica, leaderless data has sloppy quorums, and both sides of a split answer.
+	// It assumes strict quorums. With one replica they are sloppy, and both sides of a split answer.
 	{"8", []string{"keys"}, []symptom{isWrong}, func(tr *trial, c complaint) bool {
 		leaderless := strings.HasPrefix(c.text, "quorum-") || strings.HasPrefix(c.text, "switching-")
-		return leaderless && tr.leastReplicas == 1 && tr.has(func(row disturbance.Row) bool { return row.Partitions })
+		return leaderless && tr.leastReplicas == 1 && tr.has(func(row disturbance.Row) bool { return row.Splits })
 	}},
-	// A task's node must reach others that can store its result.
-	{"59", []string{"tasks"}, []symptom{isRepeated}, inCellsWith("stops host by host", "rollback to a release without the services")},
-	// All nodes must run release 5 or later.
-	{"59", []string{"tasks"}, []symptom{isRepeated}, inCellsWith("held capability")},
-	// A worker's reports need a leader.
+	// It assumes that a task's node reaches others which can store its result.
+	{"59", []string{"tasks", "limits"}, []symptom{isRepeated}, inCellsWith("stops host by host", "rollback to a release without the services")},
+	// It assumes release 5 or later, and the hold stands for release 4.
+	{"59", []string{"tasks", "limits"}, []symptom{isRepeated}, holding("task-control")},
+	// It assumes that the task's partition has a leader.
 	{"90", []string{"workers"}, []symptom{isRepeated}, inCellsWith("stops host by host", "rollback to a release without the services")},
-	// All nodes must run release 9 or later.
-	{"90", []string{"workers", "limits"}, []symptom{isLate, isRepeated}, inCellsWith("upgrade of Ringcore", "rollback of Ringcore")},
-	// No operator may retry a task that runs at most once.
+	// It assumes release 9 or later, and the hold stands for release 8.
+	{"90", []string{"workers", "limits"}, []symptom{isRepeated}, holding("task-workers")},
+	// It assumes that a worker asks for the task, and release 8 refuses workers.
+	{"63", []string{"workers", "limits"}, []symptom{isLate}, holding("task-workers")},
+	// It assumes that no operator retries the task.
 	{"91", []string{"tasks", "workers"}, []symptom{isDoubled}, func(tr *trial, c complaint) bool {
 		return strings.Contains(c.text, "runs at most once") && tr.hasRow("park and retry")
 	}},
-	// An operator who parks a message lets later ones overtake it.
+	// It assumes that no message is parked.
 	{"61", []string{"timers and messages"}, []symptom{isWrong}, func(tr *trial, c complaint) bool {
 		return strings.Contains(c.text, "has come after") && tr.hasRow("park and retry")
 	}},
@@ -41,4 +44,8 @@ var excuses = []excuse{
 
 func inCellsWith(rows ...string) func(*trial, complaint) bool {
 	return func(tr *trial, _ complaint) bool { return tr.hasRow(rows...) }
+}
+
+func holding(capability string) func(*trial, complaint) bool {
+	return func(tr *trial, _ complaint) bool { return tr.program.HasHeld(capability) }
 }

@@ -37,8 +37,10 @@ var sabotages = []sabotage{
 	{"workflows", isStuck, parking(ordersBook)},
 	{"workflows", isLate, outage},
 	{"memory", isLost, crashAll},
+	{"memory", isStuck, pauseForGood},
 	{"limits", isStuck, parking(limitsService)},
 	{"limits", isLate, outage},
+	{"limits", isRepeated, crashAll},
 	{"limits", isExceeded, func(tr *trial) { _ = tr.running["limits"].(*limits).endpoints[0].serve(tr.calls, "", 10*time.Second) }},
 	{"schedules", isLost, outage},
 	{"schedules", isLostSilently, func(tr *trial) {
@@ -73,6 +75,12 @@ func outage(tr *trial) {
 	time.Sleep(70 * time.Second)
 }
 
+// pauseForGood leaves the memory's partitions without a WhileLeading, and with their buffers closed.
+func pauseForGood(tr *trial) {
+	sending(http.MethodPost, "/v1/pending/"+string(meterBook)+"/pause", struct{}{})(tr)
+	crashAll(tr)
+}
+
 func crashAll(tr *trial) {
 	for range 3 {
 		disturbance.Inject(tr.c, tr.rand, disturbance.Named("power failure of all"))
@@ -103,13 +111,13 @@ func TestEachJudgeCanFail(t *testing.T) {
 func TestLedgerFindsEachSymptom(t *testing.T) {
 	due := time.Now()
 	for want, o := range map[symptom]order{
-		"":        {due, unknown, nil},
-		isLost:    {due, acknowledged, nil},
-		isDoubled: {due, unknown, []time.Time{due, due}},
-		isWrong:   {due, refused, []time.Time{due}},
-		isLate:    {due, acknowledged, []time.Time{due.Add(time.Minute + 1)}},
+		"":        {due: due, answer: unknown},
+		isLost:    {due: due, answer: acknowledged},
+		isDoubled: {due: due, answer: unknown, effects: []time.Time{due, due}},
+		isWrong:   {due: due, answer: refused, effects: []time.Time{due}},
+		isLate:    {due: due, answer: acknowledged, effects: []time.Time{due.Add(time.Minute + 1)}},
 	} {
-		l := &ledger{orders: []order{{due, acknowledged, []time.Time{due.Add(time.Minute)}}, o}}
+		l := &ledger{orders: []order{{due: due, answer: acknowledged, effects: []time.Time{due.Add(time.Minute)}}, o}}
 		var cs complaints
 		l.judge(standards{missing: isLost, allowance: func(int, time.Time) time.Duration { return time.Minute }}, &cs)
 		var got symptom

@@ -34,14 +34,22 @@ func (*history) services(disturbance.Release, *testcluster.Process) []ringcore.S
 
 func (h *history) start() {
 	h.load = histories.StartAmong(h.t, h.c, h.stage.Serving, histories.Options{Kinds: h.kinds, Pause: time.Second})
-	h.callers.Go(func() {
-		<-h.calls.Done()
-		h.load.Stop()
-	})
 }
 
 func (h *history) judge() []complaint {
 	var cs complaints
+	healthy := h.load.Mark()
+	err := h.await(func() error {
+		for _, kind := range h.kinds {
+			if s := h.load.Since(healthy)[kind]; s.Written == 0 {
+				return fmt.Errorf("%s: none of %d calls has written since the cluster was healed. %s", kind, s.Calls, s.FirstError)
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		cs.add(isStuck, "%v", err)
+	}
 	for _, kind := range h.kinds {
 		unreadable, wrong := h.load.Verdict(kind)
 		if unreadable != nil {

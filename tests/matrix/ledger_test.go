@@ -88,14 +88,15 @@ func answerOf(err error) answer {
 
 // An order is something that a caller has asked for, and that must happen once.
 type order struct {
-	due     time.Time
-	answer  answer
-	effects []time.Time
+	placed, due time.Time
+	answer      answer
+	err         error
+	effects     []time.Time
 }
 
 // A ledger is a caller's own record of its orders. They are numbered from 0.
 type ledger struct {
-	what string // an order is, as in "timer"
+	what string // the kind of its orders, such as "timer"
 
 	mu     sync.Mutex
 	orders []order
@@ -105,12 +106,12 @@ type ledger struct {
 func (l *ledger) place(after time.Duration, send func(number int) error) {
 	l.mu.Lock()
 	number := len(l.orders)
-	l.orders = append(l.orders, order{due: time.Now().Add(after)})
+	l.orders = append(l.orders, order{placed: time.Now(), due: time.Now().Add(after)})
 	l.mu.Unlock()
-	answer := answerOf(send(number))
+	err := send(number)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.orders[number].answer = answer
+	l.orders[number].answer, l.orders[number].err = answerOf(err), err
 }
 
 // The methods below are for judges, so no order is placed meanwhile.
@@ -142,9 +143,6 @@ type standards struct {
 }
 
 func (l *ledger) judge(s standards, cs *complaints) {
-	if !slices.ContainsFunc(l.orders, func(o order) bool { return o.answer == acknowledged }) {
-		cs.add(isStuck, "no %s was acknowledged, of %d", l.what, len(l.orders))
-	}
 	for number, o := range l.orders {
 		switch {
 		case o.isMissing():
@@ -157,6 +155,32 @@ func (l *ledger) judge(s standards, cs *complaints) {
 		case o.answer == acknowledged && o.effects[0].Sub(o.due) > s.allowance(number, o.due):
 			cs.add(isLate, "%s %d, due at %s, has taken %v; %s", l.what, number, clock(o.due), o.effects[0].Sub(o.due).Round(time.Second), s.said)
 		}
+	}
+}
+
+// judgeAnswers checks that a healthy cluster takes each order, and a disturbed one that must go on most of them. The others may
+// have gone through the victim.
+func (tr *trial) judgeAnswers(l *ledger, mayStop bool, cs *complaints) {
+	var failed []order
+	servedAgain := false
+	for number, o := range l.orders {
+		healthy := o.placed.After(tr.healed)
+		servedAgain = servedAgain || healthy && o.err == nil
+		if o.err == nil {
+			continue
+		}
+		if !errors.Is(o.err, ringcore.ErrNotSupported) { // that is the right answer while a node runs an earlier release
+			failed = append(failed, o)
+		}
+		if healthy {
+			cs.add(isStuck, "%s %d has failed at %s, in a healthy cluster: %v", l.what, number, clock(o.placed), o.err)
+		}
+	}
+	if !servedAgain {
+		cs.add(isStuck, "no %s was acknowledged since the cluster was healed", l.what)
+	}
+	if !mayStop && len(failed) > 2*len(l.orders)/3 {
+		cs.add(isLate, "%d of %d calls for a %s have failed, the first with: %v", len(failed), len(l.orders), l.what, failed[0].err)
 	}
 }
 
@@ -220,6 +244,9 @@ func (tr *trial) read(b book, cs *complaints, ledgers ...*ledger) (entries []ent
 		}
 		return err
 	})
+	for _, l := range ledgers {
+		tr.judgeAnswers(l, tr.mayStop(), cs)
+	}
 	if unreadable != nil {
 		cs.add(isStuck, "%s cannot be read: %v", b, unreadable)
 	}

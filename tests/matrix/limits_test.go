@@ -30,7 +30,7 @@ const (
 	limitsService = "gateway"
 
 	atOnce    = 3
-	perSecond = 2
+	perSecond = 1
 	// limitBound covers the permits of a node or a worker that has died, and a long call.
 	limitBound = 50 * time.Second
 )
@@ -45,7 +45,8 @@ type endpoint struct {
 	running  int
 	peak     int
 	peakAt   time.Time
-	lastFull time.Time              // when the limit was last reached
+	lastFull time.Time // when the limit was last reached
+	cancels  []time.Time
 	starts   map[string][]time.Time // by queue
 }
 
@@ -75,7 +76,8 @@ func newLimits(tr *trial) workload {
 		add(fmt.Sprint("on-a-worker-", i), typed.Limit{AtOnce: atOnce}, otherQueue)
 	}
 	add("on-two-queues", typed.Limit{AtOnce: atOnce}, victimQueue, otherQueue)
-	add("paced", typed.Limit{PerSecond: perSecond}, "")
+	add("paced-on-nodes", typed.Limit{PerSecond: perSecond}, "")
+	add("paced-on-a-worker", typed.Limit{PerSecond: perSecond}, victimQueue)
 	return l
 }
 
@@ -126,7 +128,7 @@ func (e *endpoint) serve(ctx context.Context, queue string, takes time.Duration)
 	if e.running > e.peak {
 		e.peak, e.peakAt = e.running, time.Now()
 	}
-	if e.running >= e.task.Limit.AtOnce {
+	if e.isFull(queue) {
 		e.lastFull = time.Now()
 	}
 	e.mu.Unlock()
@@ -137,10 +139,28 @@ func (e *endpoint) serve(ctx context.Context, queue string, takes time.Duration)
 	}()
 	for end := time.Now().Add(takes); time.Now().Before(end); typed.Beat(ctx, "") {
 		if !system.Sleep(ctx, min(time.Until(end), 3*time.Second)) {
+			e.noteCancel()
 			return ctx.Err()
 		}
 	}
 	return nil
+}
+
+// isFull reports whether the limit is used: by as many calls as it allows at once, or by half of its rate for six seconds. e.mu
+// is held.
+func (e *endpoint) isFull(queue string) bool {
+	if limit := e.task.Limit; limit.AtOnce > 0 {
+		return e.running >= limit.AtOnce
+	}
+	starts := e.starts[queue]
+	earlier := len(starts) - 1 - 3*perSecond
+	return earlier >= 0 && time.Since(starts[earlier]) <= 6*time.Second
+}
+
+func (e *endpoint) noteCancel() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.cancels = append(e.cancels, time.Now())
 }
 
 func (l *limits) start() {
@@ -160,11 +180,15 @@ func (l *limits) judge() []complaint {
 		}
 	}
 	l.judged.Store(true)
+	all := cs.list()
 	for _, e := range l.endpoints {
-		e.judgeLimit(&cs)
-		l.judgePauses(e, &cs)
+		var own complaints // so that a known fault of one task hides none of another
+		l.judgeLimit(e, &own)
+		l.judgeCancels(e, &own)
+		l.judgePauses(e, &own)
+		all = append(all, own.list()...)
 	}
-	return cs.list()
+	return all
 }
 
 // checkUse returns an error unless the limit has been reached since a time, and each queue has had a call.
@@ -182,19 +206,30 @@ func (e *endpoint) checkUse(since time.Time) error {
 	return nil
 }
 
-func (e *endpoint) judgeLimit(cs *complaints) {
+func (l *limits) judgeLimit(e *endpoint, cs *complaints) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	limit := e.task.Limit
 	if limit.AtOnce > 0 && e.peak > limit.AtOnce {
 		cs.add(isExceeded, "%s has had %d calls at once at %s, under a limit of %d", e.task.Name, e.peak, clock(e.peakAt), limit.AtOnce)
 	}
-	// Guarantee 54b allows one more while a node or a link is slow.
-	most, starts := int(limit.PerSecond)+1, e.starts[""]
+	most, starts := int(limit.PerSecond), e.starts[e.queues[0]]
+	if !l.planned() {
+		most++ // guarantee 54b allows it while a node or a link is slow
+	}
 	for i := most; limit.PerSecond > 0 && i < len(starts); i++ {
-		if starts[i].Sub(starts[i-most]) < time.Second {
-			cs.add(isExceeded, "%s has had %d calls in the second before %s, under a limit of %v", e.task.Name, most+1, clock(starts[i]), limit.PerSecond)
+		if span := starts[i].Sub(starts[i-most]); span < time.Second {
+			cs.add(isExceeded, "%s has had %d calls in the %v before %s, under a limit of %v a second", e.task.Name, most+1, span, clock(starts[i]), limit.PerSecond)
 		}
+	}
+}
+
+// judgeCancels complains of a call that its caller has given up, although all was planned or a worker was only briefly cut off.
+func (l *limits) judgeCancels(e *endpoint, cs *complaints) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if len(e.cancels) > 0 && !l.has(mayInterrupt) {
+		cs.add(isRepeated, "%s has had a call cancelled at %s", e.task.Name, clock(e.cancels[0]))
 	}
 }
 

@@ -2,6 +2,7 @@ package matrix
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -87,54 +88,81 @@ func (b *buffer) WhileLeading(ctx context.Context, lead *ringcore.Leadership) er
 	return err
 }
 
-func (m *meter) start() {
-	send := func(key string) {
-		m.ledger.place(0, func(number int) error {
-			return m.call(func(ctx context.Context, on *node.Node) error {
-				_, err := count.Do(ctx, on, key, number)
-				return err
-			})
+// send makes one call, and reports whether that was buffered.
+func (m *meter) send(key string) (buffered bool) {
+	m.ledger.place(0, func(number int) error {
+		err := m.call(func(ctx context.Context, on *node.Node) error {
+			_, err := count.Do(ctx, on, key, number)
+			return err
 		})
-	}
+		buffered = m.holderOf(number) != nil
+		return err
+	})
+	return buffered
+}
+
+func (m *meter) holderOf(number int) *testcluster.Process {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.holders[number]
+}
+
+func (m *meter) start() {
 	for _, key := range m.keys {
-		send(key)
+		m.send(key)
 	}
-	m.every(500*time.Millisecond, func() { send(testcluster.Pick(m.rand, m.keys)) })
+	m.every(500*time.Millisecond, func() { m.send(testcluster.Pick(m.rand, m.keys)) })
 }
 
 func (m *meter) judge() []complaint {
 	var cs complaints
 	for _, key := range m.keys {
-		err := m.await(func() error {
-			return m.call(func(ctx context.Context, on *node.Node) error {
-				_, err := saveBuffer.Do(ctx, on, key, none{})
-				return err
-			})
-		})
-		if err != nil {
-			cs.add(isStuck, "the buffer of %s cannot be saved: %v", key, err)
+		if err := m.await(func() error { return m.save(key) }); err != nil {
+			cs.add(isStuck, "the partition of %s: %v; %s", key, err, m.whatWasSaid(string(meterBook)))
 			return cs.list()
 		}
 	}
 	entries, ok := m.read(meterBook, &cs)
-	if !ok || m.ledger.match(entries) == nil {
+	if !ok {
 		return cs.list()
 	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
+	_ = m.ledger.match(entries) // what is missing does not come later
+	m.judgeAnswers(&m.ledger, m.mayStop(), &cs)
 	for number, call := range m.ledger.orders {
-		holder := m.holders[number]
+		holder := m.holderOf(number)
 		switch {
+		case len(call.effects) > 1:
+			cs.add(isDoubled, "call %d, of %s, counts %d times", number, clock(call.due), len(call.effects))
+		case len(call.effects) > 0 && call.answer == refused:
+			cs.add(isWrong, "call %d, of %s, counts although it has failed: %v", number, clock(call.due), call.err)
 		case !call.isMissing():
 		case holder == nil:
 			cs.add(isWrong, "call %d was stored at once, and is gone", number)
-		case m.planned():
+		case !m.has(mayCostMemory):
 			cs.add(isLost, "call %d, of %s, is gone from %s; %s", number, clock(call.due), holder.Node, m.whatWasSaid(string(meterBook)))
 		case !holder.Killed() && !m.hasReported(holder, call.due):
 			cs.add(isLostSilently, "call %d, of %s, is gone from %s, whose log says nothing of it", number, clock(call.due), holder.Node)
 		}
 	}
 	return cs.list()
+}
+
+// save checks that a key's partition buffers calls again, and then has it store them.
+func (m *meter) save(key string) error {
+	if !m.send(key) {
+		return errors.New("its WhileLeading has not opened the buffer")
+	}
+	return m.call(func(ctx context.Context, on *node.Node) error {
+		_, err := saveBuffer.Do(ctx, on, key, none{})
+		return err
+	})
+}
+
+// mayCostMemory reports whether a user would accept that a row takes a buffer. That is so for a fault of a node, and for a
+// command that fails or blocks its partition.
+func mayCostMemory(row disturbance.Row) bool {
+	elsewhere := row.Hits == disturbance.Worker || row.Kind == disturbance.Outages
+	return !row.Planned && !elsewhere && row.Name != disturbance.Named("a caller's timeout").Name
 }
 
 // hasReported reports whether a node has warned of the service's memory, or of its WhileLeading, since a time.

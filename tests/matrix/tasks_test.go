@@ -189,8 +189,14 @@ func (w *tasks) judgeTries(outcome entry, cs *complaints) {
 	}
 }
 
-// mustGoOn reports whether a try must not be interrupted: on a node by planned work, and on a worker by any fault of the nodes.
+// mustGoOn reports whether a try must not be interrupted. That holds for all tries unless a row may interrupt them. On a worker it
+// also holds through the failure of one node, given three replicas.
 func (w *tasks) mustGoOn(number int) bool {
 	staysOnWorker := w.remote && !w.hasRow("tasks move between nodes and workers")
-	return w.planned() || staysOnWorker && !w.mayWait(number)
+	return !w.has(mayInterrupt) || staysOnWorker && !w.mayWait(number)
+}
+
+// mayInterrupt reports whether a user would accept that a row makes a try start over.
+func mayInterrupt(row disturbance.Row) bool {
+	return !row.Planned && row.Name != disturbance.Named("brief isolation of a worker").Name
 }

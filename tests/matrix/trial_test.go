@@ -28,7 +28,7 @@ const (
 
 	warmUp       = 8 * time.Second
 	betweenMoves = 15 * time.Second // the cluster has adapted to the earlier move
-	coolDown     = 5 * time.Second
+	coolDown     = 7 * time.Second  // each workload makes a call in it
 	// patience is how long after the last call a judge waits for what is still missing.
 	patience = 3 * time.Minute
 )
@@ -48,7 +48,7 @@ var workers = []worker.Config{
 type workload interface {
 	// services returns those that one process of a node runs.
 	services(disturbance.Release, *testcluster.Process) []ringcore.Service
-	// start begins its calls, which go on until trial.calls ends.
+	// start begins its calls, which go on until trial.calls ends, or its judge ends them.
 	start()
 	// judge is called once the cluster is healed, and the calls have ended. It may wait for what is missing.
 	judge() []complaint
@@ -202,7 +202,7 @@ func (tr *trial) startWorkers() {
 			}
 		}
 		if len(functions) > 0 {
-			simworker.Start(tr.c, cfg, functions...)
+			simworker.StartBehind(tr.c, tr.program.Proxy(cfg.Name), cfg, functions...)
 		}
 	}
 }
@@ -215,7 +215,7 @@ func (tr *trial) chooseKeys() {
 	}
 }
 
-// key returns a key for the next call. Half of all calls go to the first partition, by which the victims are named.
+// key returns a key for the next call. Over half are of partition 0, whose replicas are the victims leader and follower.
 func (tr *trial) key() string {
 	if tr.rand.IntN(2) == 0 {
 		return tr.keys[0]
@@ -268,8 +268,8 @@ func (tr *trial) playMoves() {
 		}
 		tr.stage.Begin(m.row, tr.victim(m))
 		tr.leastReplicas = min(tr.leastReplicas, tr.stage.LeastReplicas())
-		if refused := tr.stage.Postponed(); i == 0 && len(refused) > 0 {
-			tr.t.Errorf("a healthy cluster has refused a step of %s: %s", m.row.Name, refused[0])
+		if failures := tr.stage.Failures(); i == 0 && len(failures) > 0 {
+			tr.t.Errorf("a step of %s has failed in a healthy cluster: %v", m.row.Name, failures[0])
 		}
 		if end := time.Now().Add(m.row.Duration()); end.After(until) {
 			until = end
@@ -348,7 +348,8 @@ func (tr *trial) mayStop() bool {
 }
 
 // allowance returns how long a user would wait for something that was due at a time, and usually takes at most bound. If the
-// cell may stop it, that is until the cluster is healed, and as long again for the pauses between tries and for the backlog.
+// cell may stop it, the user also waits until the cluster is healed, and then for the length of the whole disturbance. That covers
+// the pauses between tries, and the backlog.
 func (tr *trial) allowance(due time.Time, bound time.Duration, mayStop bool) time.Duration {
 	if !mayStop {
 		return bound

@@ -73,11 +73,13 @@ type knownFault struct {
 	workloads []string
 	symptoms  []string
 	cells     *regexp.Regexp
+	says      string // a part of the complaint
 	example   string
 }
 
 func (f knownFault) covers(c cell, v verdict) bool {
-	return slices.Contains(f.workloads, v.workload) && slices.Contains(f.symptoms, string(v.symptom)) && f.cells.MatchString(c.String())
+	isOfItsKind := slices.Contains(f.workloads, v.workload) && slices.Contains(f.symptoms, string(v.symptom))
+	return isOfItsKind && strings.Contains(v.text, f.says) && f.cells.MatchString(c.String())
 }
 
 var knownFaults = sync.OnceValues(func() ([]knownFault, error) { return parseKnownFaults(knownFaultsText) })
@@ -98,6 +100,8 @@ func parseKnownFaults(text string) (faults []knownFault, err error) {
 			f.workloads = strings.Split(value, ", ")
 		case "symptoms":
 			f.symptoms = strings.Split(value, ", ")
+		case "says":
+			f.says = value
 		case "example":
 			f.example = value
 		case "cells":

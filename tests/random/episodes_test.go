@@ -54,7 +54,7 @@ func survivesTwoLosses(r *run) bool { return r.LeastReplicas() >= 5 }
 
 // faults returns those under which the guarantees hold. With one replica they exclude network partitions.
 func (r *run) faults() []disturbance.Row {
-	return slices.DeleteFunc(disturbance.NodeFaults(), func(f disturbance.Row) bool { return r.single && f.Partitions })
+	return slices.DeleteFunc(disturbance.NodeFaults(), func(f disturbance.Row) bool { return r.single && f.Splits })
 }
 
 func (r *run) fault() { disturbance.Inject(r.c, r.rand, testcluster.Pick(r.rand, r.faults())) }

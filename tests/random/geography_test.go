@@ -34,15 +34,6 @@ func (r *run) trips(n int) time.Duration { return time.Duration(n) * r.c.RoundTr
 // promised is what a time of the guarantees becomes at this distance.
 func (r *run) promised(d time.Duration) time.Duration { return d + r.trips(30) }
 
-// zonesFor returns the zones that an operator may give n. No zone spans regions.
-func (r *run) zonesFor(n *node.Node) []string {
-	if r.trips(1) <= sim.ThreeZones.Far {
-		return []string{"a", "b", "c"}
-	}
-	own := testcluster.ZoneOf(r.c.Machine(n).Place())
-	return []string{own, own + "2"}
-}
-
 // setLeaderZones names some of the members' zones, or none. They stay for the later episodes.
 func (r *run) setLeaderZones() {
 	zones := []string{}

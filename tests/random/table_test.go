@@ -1,7 +1,6 @@
 package random
 
 import (
-	"strings"
 	"time"
 
 	"github.com/ringcore/ringcore/internal/testkit/disturbance"
@@ -15,6 +14,9 @@ func tableEpisodes() (all []episode) {
 		if row.Kind&(disturbance.Changes|disturbance.Damage) != 0 { // they move or rebuild data
 			weight = 1.25
 		}
+		if row.Name == disturbance.Named("bucket mode").Name { // it converts the records of the switching workloads
+			weight = 4
+		}
 		possible := func(r *run) bool { return r.Possible(row) && (row.Erases == 0 || survivesALoss(r)) }
 		all = append(all, episode{row.Name, weight, possible, func(r *run) { r.play(row) }})
 	}
@@ -24,13 +26,15 @@ func tableEpisodes() (all []episode) {
 // play plays a row alone, or with a fault that begins just before or after it. Damage meets no fault, and a forced change only
 // a later one, since the two together could take a second copy.
 func (r *run) play(row disturbance.Row) {
-	r.single = r.single || strings.Contains(row.Name, "replicas")
+	wasSingle := r.single
+	r.single = wasSingle || row.Name == "replicas of a service" || row.Name == "fewer replicas" && r.Replicas == 2 // it may come to be
 	when := r.rand.IntN(4)
 	if when == 0 && row.Planned && row.Needs&disturbance.Calm == 0 {
 		r.fault()
 		r.sleep(time.Millisecond, 3*time.Second)
 	}
 	r.Begin(row, r.RandomVictim(row))
+	r.single = wasSingle || r.LeastReplicas() == 1
 	if faultFollows := when == 1 || when == 2; faultFollows && row.Kind != disturbance.Damage {
 		r.sleep(time.Millisecond, time.Second)
 		r.fault()

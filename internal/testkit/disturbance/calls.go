@@ -50,6 +50,18 @@ func remindCommand(service string) typed.Command[none, none] {
 	return typed.Command[none, none]{Service: service, Name: "spare.remind"}
 }
 
+// weighCommand stores a value in an old version, for a migration to rewrite.
+func weighCommand(service string) typed.Command[none, none] {
+	return typed.Command[none, none]{Service: service, Name: "spare.weigh"}
+}
+
+var (
+	oldWeights = typed.Map[int]{Name: "spare.weights"}
+	weights    = typed.Map[string]{Name: oldWeights.Name, Codec: typed.Versioned(2, typed.Upgrade(func(grams int) (string, error) {
+		return fmt.Sprint(grams, " g"), nil
+	}))}
+)
+
 // Methods returns the commands that rows call, on spare keys of a service. Each of Program.Targets must list them.
 func Methods(service string) typed.Methods {
 	return typed.Methods{
@@ -60,6 +72,8 @@ func Methods(service string) typed.Methods {
 		touchCommand(service).By(func(tx *ringcore.Tx, _ none) (none, error) {
 			return none{}, typed.Records[time.Time]{}.Put(tx, tx.Key(), tx.Now())
 		}),
+		weighCommand(service).By(func(tx *ringcore.Tx, _ none) (none, error) { return none{}, oldWeights.Put(tx, "last", 1) }),
+		weights.Declare(),
 		panicCommand(service).By(func(*ringcore.Tx, none) (none, error) { panic("an author's mistake") }),
 		remindCommand(service).By(func(tx *ringcore.Tx, _ none) (none, error) {
 			return none{}, touchCommand(service).At(tx, "reminder", tx.Now().Add(time.Hour), none{})

@@ -36,6 +36,7 @@ var changes = []Row{
 		s.change(admin.ChangeRequest{Kind: "leave", Node: s.victim.Name()})
 		s.then(func() { s.Retire(s.victim) })
 	}},
+	{Name: "leave on stop", Kind: Changes, Planned: true, Needs: RoomForANode, begin: leaveOnStop},
 	{Name: "replace", Kind: Changes, Planned: true, Hits: AnyNode, Routes: []string{"POST /v1/cluster/replace"}, begin: func(s *scene) {
 		successor := s.stageJoin()
 		s.change(admin.ChangeRequest{Kind: "replace", Old: s.victim.Name(), New: successor.Name()})
@@ -81,6 +82,7 @@ var changes = []Row{
 	setting("cancelled resize", 0, RoomForPartitions, func(s *scene) {
 		before := s.partitions()
 		s.change(admin.ChangeRequest{Kind: "set", Partitions: new(2 * before)})
+		s.then(func() { time.Sleep(s.between(time.Millisecond, time.Second)) })
 		s.do("cancel the resize", func(at *node.Node) error {
 			_ = s.posting("/v1/cluster/set", admin.ChangeRequest{Partitions: &before, Commit: true})(at) // it may be too late
 			return nil
@@ -108,11 +110,36 @@ func join(s *scene) {
 	})
 }
 
-// loseVictim turns the victim off for good.
+// leaveOnStop has a node with Config.LeaveOnStop join, take its share, and get its stop signal.
+func leaveOnStop(s *scene) {
+	var pod *node.Node
+	s.do("start a node that will leave at its stop", func(*node.Node) (err error) {
+		pod, err = s.c.TryOpen(func(spec *testcluster.Spec) { spec.LeaveOnStop = true })
+		return err
+	})
+	s.then(func() { s.AddMember(pod) })
+	s.do("it takes its share", func(*node.Node) error {
+		return testcluster.TryWithin(s.t, s.c.Patience(), "the ring comes to rest", func() error {
+			if s.member(pod).Status != metadata.StatusValid {
+				return errors.New("it has not joined")
+			}
+			return s.checkRest()
+		})
+	})
+	s.do("it leaves", func(*node.Node) error {
+		if s.c.Named(pod.Name()) == nil {
+			_, _ = s.c.TryRestart(pod) // its last leave has failed; if it has left after all, it does not start
+		}
+		return s.c.TryShutdown(pod)
+	})
+	s.then(func() { s.DropMember(pod) })
+}
+
+// loseVictim turns the victim off for good. The operator may act at once, or much later.
 func (s *scene) loseVictim() {
 	s.c.Kill(s.victim)
 	s.DropMember(s.victim)
-	time.Sleep(longDead)
+	time.Sleep(testcluster.Pick(s.rand, []time.Duration{0, longDead, longDead}))
 }
 
 // markDown tells the cluster that a dead node is down. The node returns at Heal, and then nobody may call it down.
@@ -218,7 +245,7 @@ func (s *scene) change(req admin.ChangeRequest) {
 	s.commit()
 }
 
-// stage adds a change to a plan that has nothing else but joins.
+// stage adds a change to the plan. If that has a change other than a join already, it takes that for an earlier try of its own.
 func (s *scene) stage(req admin.ChangeRequest) {
 	s.do(fmt.Sprintf("stage %s %s%s%s", req.Kind, req.Node, req.Old, req.Service), func(at *node.Node) error {
 		latest, err := s.latestState(at)

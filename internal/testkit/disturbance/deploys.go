@@ -93,7 +93,7 @@ type when func(what string, take func(at *node.Node) error)
 // shutDown stops a node as its service manager does.
 func (s *scene) shutDown(n *node.Node) {
 	if err := s.c.TryShutdown(n); err != nil {
-		s.c.Logf("the shutdown of %s: %v", n.Name(), err)
+		s.noteFailure(fmt.Errorf("shut down %s: %w", n.Name(), err))
 	}
 }
 
@@ -107,7 +107,7 @@ func (s *scene) fromVictimOn() []*node.Node {
 // rollOut restarts one member after another with a changed release, as Kubernetes does: the next one stops once the last is
 // ready. A member that is down gets the release when it starts.
 func (s *scene) rollOut(take when, change func(*Release)) {
-	var left []*node.Node // the first has been restarted, unless it is the nil that the list begins with
+	var left []*node.Node // left[0] was restarted last, and is nil at first; the others await their turn
 	take("roll a release out", func(*node.Node) error {
 		if left == nil {
 			s.program.changeRelease(change)

@@ -22,7 +22,7 @@ var publicFaults = []Row{
 	{Name: "stop", Kind: Crashes, Hits: AnyNode, Reach: Fails, Ends: One, begin: func(s *scene) {
 		_ = s.c.TryStop(s.victim) // its disk may be failing
 	}},
-	{Name: "pause", Kind: Pauses, Hits: AnyNode, Reach: Fails, Partitions: true, begin: func(s *scene) { s.c.Pause(s.victim) }},
+	{Name: "pause", Kind: Pauses, Hits: AnyNode, Reach: Fails, Splits: true, begin: func(s *scene) { s.c.Pause(s.victim) }},
 	badLinks("isolation", Fails, func(s *scene) { s.c.Isolate(s.victim) }),
 	badLinks("no connections in", Fails, linksOf(sim.Link{Firewall: true}, sim.Link{})),
 	badLinks("no connections out", Hinders, linksOf(sim.Link{}, sim.Link{Firewall: true})),
@@ -30,7 +30,7 @@ var publicFaults = []Row{
 	badLinks("no packets out", Fails, linksOf(sim.Link{}, sim.Link{Broken: true})),
 	badLinks("broken link", Hinders, oneLink((*testcluster.Cluster).Cut)),
 	badLinks("one-way link", Hinders, oneLink((*testcluster.Cluster).CutOneWay)),
-	{Name: "stalling process", Kind: Pauses, Hits: AnyNode, Reach: Slows, Partitions: true, begin: func(s *scene) {
+	{Name: "stalling process", Kind: Pauses, Hits: AnyNode, Reach: Slows, Splits: true, begin: func(s *scene) {
 		s.c.Stutter(s.victim, s.between(50*time.Millisecond, 700*time.Millisecond), s.between(25*time.Millisecond, 300*time.Millisecond))
 	}},
 	badLinks("slow network", Slows, func(s *scene) {
@@ -62,11 +62,11 @@ var publicFaults = []Row{
 			time.Sleep(s.between(time.Millisecond, 2*time.Second))
 		}
 	}},
-	{Name: "split", Kind: BadLinks, Reach: Disrupts, Partitions: true, begin: func(s *scene) {
+	{Name: "split", Kind: BadLinks, Reach: Disrupts, Splits: true, begin: func(s *scene) {
 		nodes := shuffled(s.rand, s.c.Nodes())
 		s.c.Isolate(nodes[:len(nodes)/2]...)
 	}},
-	{Name: "random broken links", Kind: BadLinks, Reach: Disrupts, Partitions: true, begin: func(s *scene) {
+	{Name: "random broken links", Kind: BadLinks, Reach: Disrupts, Splits: true, begin: func(s *scene) {
 		for _, from := range s.c.Nodes() {
 			for _, to := range s.c.Others(from) {
 				if s.rand.IntN(3) == 0 {
@@ -97,7 +97,7 @@ var publicWorkerFaults = []Row{
 }
 
 var otherFaults = []Row{
-	{Name: "new split", Kind: BadLinks, Hits: AnyNode, Reach: Disrupts, Partitions: true, begin: splitAnew},
+	{Name: "new split", Kind: BadLinks, Hits: AnyNode, Reach: Disrupts, Splits: true, begin: splitAnew},
 	{Name: "brief crash", Kind: Crashes, Hits: AnyNode, Reach: Hinders, Ends: One, begin: func(s *scene) {
 		s.c.Crash(s.victim)
 		_, _ = s.c.TryRestart(s.victim) // it may fail on another fault; Recover tries again
@@ -109,7 +109,7 @@ var otherFaults = []Row{
 }
 
 func badLinks(name string, reach Reach, begin func(*scene)) Row {
-	return Row{Name: name, Kind: BadLinks, Hits: AnyNode, Reach: reach, Partitions: true, begin: begin}
+	return Row{Name: name, Kind: BadLinks, Hits: AnyNode, Reach: reach, Splits: true, begin: begin}
 }
 
 func badDisk(name string, reach Reach, change func(*scene, *sim.Disk)) Row {

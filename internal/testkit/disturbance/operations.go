@@ -66,6 +66,10 @@ var operations = []Row{
 	operation("commands on other runs", Runs, commandRuns, "POST /v1/services/{service}/{method}/{key}"),
 	operation("migration", 0, func(s *scene) {
 		for _, service := range s.program.targets() {
+			s.do("store an old value in "+service, func(at *node.Node) error {
+				_, err := weighCommand(service).Do(s.t.Context(), at, spareKey, none{})
+				return err
+			})
 			s.post("/v1/migrate/"+service, nil)
 		}
 	}, "POST /v1/migrate/{service}"),

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 	"github.com/ringcore/ringcore/typed"
@@ -24,14 +25,17 @@ type Program struct {
 	Targets []string
 	// Workflow is one whose runs an operator may cancel, kill, retry and free. Its arguments are a Fate.
 	Workflow struct{ Service, Name string }
-	// SwitchingBucket is a bucket whose mode an operator may change. An unused one serves if it is empty.
+	// SwitchingBucket is a bucket whose mode an operator may change. Without a name, it is one that no workload uses.
 	SwitchingBucket string
 	// Provider is the system that the program's tasks call.
 	Provider Provider
 
+	misrouted atomic.Value // the name of the worker for which Proxy answers some requests itself
+
 	mu      sync.Mutex
 	release Release                   // of the nodes that start from now on
 	holds   map[string]map[string]int // of single nodes, by name
+	held    []string                  // see HasHeld
 }
 
 // Release says how a release differs from the one that the cluster has begun with.
@@ -49,6 +53,7 @@ func (p *Program) Option(s *testcluster.Spec) { s.AtStart = p.install }
 func (p *Program) install(s *testcluster.Spec, process *testcluster.Process) {
 	p.mu.Lock()
 	release, own := p.release, p.holds[process.Node]
+	p.held = slices.AppendSeq(slices.AppendSeq(p.held, maps.Keys(release.holds)), maps.Keys(own))
 	p.mu.Unlock()
 	switch {
 	case release.LacksServices:
@@ -65,6 +70,13 @@ func (p *Program) install(s *testcluster.Spec, process *testcluster.Process) {
 		maps.Copy(s.Hold, release.holds)
 		maps.Copy(s.Hold, own)
 	}
+}
+
+// HasHeld reports whether some node has started with a hold of a capability, and so has behaved like an earlier release.
+func (p *Program) HasHeld(capability string) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.Contains(p.held, capability)
 }
 
 func (p *Program) changeRelease(change func(*Release)) {

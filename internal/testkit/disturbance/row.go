@@ -7,7 +7,7 @@ import (
 )
 
 // Table has all disturbances. A new fault, operation or kind of deploy needs a row.
-var Table = slices.Concat(publicFaults, publicWorkerFaults, otherFaults, damage, changes, operations, sites, deploys, calls, outages)
+var Table = slices.Concat(publicFaults, publicWorkerFaults, otherFaults, damage, changes, operations, sites, deploys, calls, outages, proxyFaults)
 
 // A Row is one disturbance.
 type Row struct {
@@ -18,9 +18,9 @@ type Row struct {
 	// Hits says who can be its victim. It is 0 if the row has none.
 	Hits  Roles
 	Reach Reach
-	// Partitions is set if running nodes may take each other for dead. Leaderless data with one replica keeps its
-	// guarantees only without that.
-	Partitions bool
+	// Splits is set if it can act like a split of the network: running nodes take each other for dead. Leaderless data with one
+	// replica keeps its guarantees only without that.
+	Splits bool
 	// Ends is how many nodes' processes it ends at a time. With storage in memory, their records are gone.
 	Ends Extent
 	// Erases is how many copies of an acknowledged write it destroys on the disks.
@@ -60,7 +60,7 @@ const (
 	Operations // all else that an operator does
 	Deploys
 	Calls   // that go wrong, or that delete something
-	Outages // of the system that tasks call
+	Outages // outside the cluster: of the system that tasks call, or of a proxy
 
 	// Faults destroy no stored data, and [testcluster.Cluster.Recover] ends them.
 	Faults = Crashes | Pauses | BadLinks | BadDisks | BadClocks
@@ -73,7 +73,7 @@ type Roles uint
 const (
 	Leader   Roles = 1 << iota // of a partition
 	Follower                   // another replica of that partition
-	Voter                      // of the metadata's raft group, and its leader
+	Voter                      // the leader of the metadata's raft group
 	Worker
 
 	AnyNode = Leader | Follower | Voter
@@ -82,7 +82,7 @@ const (
 // Reach says what a row does to the cluster.
 type Reach int
 
-// With three replicas, the other nodes must go on serving all keys through the first three.
+// With three replicas, the other nodes must go on serving all keys during Spares, Fails and Hinders.
 const (
 	Spares   Reach = iota // all nodes work
 	Fails                 // the victim is down, or others cannot reach it

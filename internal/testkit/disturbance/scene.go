@@ -46,9 +46,8 @@ func (s *scene) do(what string, take func(at *node.Node) error) {
 		if err == nil {
 			return
 		}
-		s.c.Logf("postponed: %v", err)
+		s.noteFailure(err)
 		s.refused = true
-		s.postponed = append(s.postponed, err.Error())
 	}
 	s.atHeal(what, take)
 }

@@ -16,8 +16,8 @@ import (
 	"github.com/ringcore/ringcore/metadata"
 )
 
+// These bound the CPU that a run of many rows takes.
 const (
-	// MaxNodes and MaxPartitions bound the CPU that a run of many rows takes.
 	MaxNodes      = 6
 	MaxPartitions = 64
 )
@@ -44,11 +44,11 @@ type Stage struct {
 	program *Program
 	workers []*testcluster.Worker
 
-	leaving   []*node.Node    // they must run until they have left
-	scenes    []*scene        // the rows that have begun since the last Heal
-	postponed []string        // see Postponed
-	newest    *metadata.State // see state
-	serial    int             // for names that no earlier row has used
+	leaving  []*node.Node    // they must run until they have left
+	scenes   []*scene        // the rows that have begun since the last Heal
+	failures []error         // see Failures
+	newest   *metadata.State // see state
+	serial   int             // for names that no earlier row has used
 
 	mu      sync.Mutex
 	members []*node.Node // those that must run when there is no fault
@@ -190,13 +190,19 @@ func (st *Stage) play(row Row, victim Victim) {
 	row.begin(s)
 }
 
-// Postponed returns the steps that the cluster has refused until Heal, each with its error. A healthy cluster refuses none.
-func (st *Stage) Postponed() []string { return st.postponed }
+// Failures returns the errors of the steps that had to wait for Heal, and of shutdowns. A healthy cluster causes none.
+func (st *Stage) Failures() []error { return st.failures }
+
+func (st *Stage) noteFailure(err error) {
+	st.c.Logf("failed: %v", err)
+	st.failures = append(st.failures, err)
+}
 
 // EndFaults heals all faults, and starts the members and workers that are down. It does not wait for them.
 func (st *Stage) EndFaults() {
 	st.t.Helper()
 	st.program.Provider.set(sound, "")
+	st.program.misrouted.Store("")
 	st.c.Recover(st.Members()...)
 	for _, n := range st.leaving {
 		if st.c.Named(n.Name()) != nil {

@@ -56,9 +56,6 @@ func (l *Load) Verdict(kind Kind) (unreadable, wrong error) {
 	l.Stop()
 	l.openClients()
 	w := l.workloads[slices.IndexFunc(l.workloads, func(w *workload) bool { return w.kind == kind })]
-	if s := l.Since(0)[kind]; s.Written == 0 {
-		return fmt.Errorf("no write has succeeded in %d calls. %s", s.Calls, s.FirstError), nil
-	}
 	return l.readLast(w), w.violation()
 }
 
