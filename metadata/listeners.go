@@ -25,8 +25,8 @@ type listenerWatch struct {
 	// behindSince outlasts a member's removal from raft, which it may ask for again and again; see serveReplace.
 	behindSince map[ring.NodeID]time.Time
 	applied     map[ring.NodeID]uint64 // of the listeners that have answered in this round
-	commit      uint64                 // the leader's index, before it asked
-	last        uint64                 // likewise
+	commit      uint64                 // the leader's commit index, before it asked
+	last        uint64                 // the last index of its log at that time
 }
 
 func newListenerWatch(patience time.Duration) *listenerWatch {

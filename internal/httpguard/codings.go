@@ -40,7 +40,8 @@ func deflateCoding(body *bufio.Reader) opener {
 	return gzipCoding(body)
 }
 
-// refused returns c for a layer beyond maxCodings.
+// refused is for a layer beyond maxCodings. It returns a coding that fails if the body is compressed with c, and otherwise
+// passes it through.
 func (c coding) refused() coding {
 	return func(body *bufio.Reader) opener {
 		if c(body) == nil {

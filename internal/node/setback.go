@@ -21,8 +21,9 @@ import (
 // Only an answer from an address in --join is evidence. Without TLS a caller can claim anything, so a call merely makes
 // the node ask sooner.
 //
-// Lag does not look like that. A lone node is the only voter, so it has every State before anybody else, and it compares
-// an answer with the State that it has afterwards. Only state.json may lag, after a crash, and raft's log then has the rest.
+// A node that merely lags is never taken for an old copy. A lone node is the only voter, so it has every State before anybody
+// else, and it compares an answer with the State that it has afterwards. Only state.json may lag, after a crash, and raft's
+// log then has the rest.
 
 const (
 	// ringTimeout bounds the request for a seed's ring. Only a node to which a seed has named a later epoch waits for it.
