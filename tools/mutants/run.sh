@@ -59,7 +59,7 @@ passes-unpatched() {
 
 # hunt NAME: runs seeds until one fails with the patch and passes without it, and prints the result.
 hunt() {
-	local package test episodes seed failure
+	local package test episodes seed log failure
 	read -r package test < <(test-of "$1")
 	episodes=$(sed -n 's/^Episodes: //p' "testdata/mutants/$1.patch")
 	if [ -n "${QUICK:-}" ] && [ -n "$episodes" ]; then
@@ -68,7 +68,8 @@ hunt() {
 	for seed in $(seq "$first" $((first + rounds - 1))); do
 		passes "$1" "$seed" && continue
 		if passes-unpatched "$seed"; then
-			failure=$(grep -m1 -E '\.go:[0-9]+: |^panic' "$work/$1-$seed.log" | sed 's/^ */    /' | cut -c1-240)
+			log=$work/$1-$seed.log
+			failure=$({ grep -m1 'NEW FAULT' "$log" || grep -m1 -E '\.go:[0-9]+: |^panic' "$log"; } | sed 's/^ */    /' | cut -c1-240)
 			printf '%-36s found in %d seeds; seed %d:\n%s\n' "$1" $((seed - first + 1)) "$seed" "$failure"
 			return
 		fi
