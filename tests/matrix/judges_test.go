@@ -32,7 +32,7 @@ var sabotages = []sabotage{
 	{"tasks", isStuck, parking("errands")},
 	{"tasks", isRepeated, crashAll},
 	{"workers", isLost, dropping("renders")},
-	{"workers", isRepeated, func(tr *trial) { tr.c.Workers()[1].Kill() }},
+	{"workers", isRepeated, crashWorkers},
 	{"workers", isLate, outage},
 	{"workflows", isStuck, parking(ordersBook)},
 	{"workflows", isLate, outage},
@@ -53,17 +53,27 @@ func sending(method, target string, body any) func(*trial) {
 	return func(tr *trial) { tr.c.Must(tr.c.TrySend(tr.t.Context(), tr.c.Node(0), method, target, body, nil)) }
 }
 
-func dropping(service book) func(*trial) {
-	return sending(http.MethodPost, "/v1/pending/"+string(service)+"/drop", admin.WithdrawRequest{All: true})
-}
+func dropping(service book) func(*trial) { return withdrawing(service, "drop") }
+func parking(service book) func(*trial)  { return withdrawing(service, "park") }
 
-// parking parks all calls, again and again for those that follow from others.
-func parking(service book) func(*trial) {
+// withdrawing drops or parks all pending calls. It does so for ten seconds, since at one moment there may be none.
+func withdrawing(service book, verb string) func(*trial) {
 	return func(tr *trial) {
 		for range 20 {
-			sending(http.MethodPost, "/v1/pending/"+string(service)+"/park", admin.WithdrawRequest{All: true})(tr)
+			sending(http.MethodPost, "/v1/pending/"+string(service)+"/"+verb, admin.WithdrawRequest{All: true})(tr)
 			time.Sleep(500 * time.Millisecond)
 		}
+	}
+}
+
+// crashWorkers does so several times, since at one moment they may be idle.
+func crashWorkers(tr *trial) {
+	for range 8 {
+		for _, w := range tr.c.Workers() {
+			w.Kill()
+			w.Start()
+		}
+		time.Sleep(5 * time.Second)
 	}
 }
 
@@ -82,7 +92,7 @@ func pauseForGood(tr *trial) {
 }
 
 func crashAll(tr *trial) {
-	for range 3 {
+	for range 6 {
 		disturbance.Inject(tr.c, tr.rand, disturbance.Named("power failure of all"))
 		tr.stage.EndFaults()
 		time.Sleep(5 * time.Second)
