@@ -42,7 +42,7 @@ var sabotages = []sabotage{
 	{"limits", isLate, outage},
 	{"limits", isRepeated, crashAll},
 	{"limits", isExceeded, func(tr *trial) { _ = tr.running["limits"].(*limits).endpoints[0].serve(tr.calls, "", 10*time.Second) }},
-	{"schedules", isLost, outage},
+	{"schedules", isLate, func(tr *trial) { isolateAll(tr, 35*time.Second) }}, // it ends before the next due time
 	{"schedules", isLostSilently, func(tr *trial) {
 		time.Sleep(10 * time.Second)
 		sending(http.MethodDelete, "/v1/state/"+string(reportsBook)+"?key=filed", nil)(tr)
@@ -78,11 +78,13 @@ func crashWorkers(tr *trial) {
 }
 
 // outage lets no node reach another for over a minute.
-func outage(tr *trial) {
+func outage(tr *trial) { isolateAll(tr, 70*time.Second) }
+
+func isolateAll(tr *trial, d time.Duration) {
 	for _, n := range tr.c.Nodes() {
 		tr.c.Isolate(n)
 	}
-	time.Sleep(70 * time.Second)
+	time.Sleep(d)
 }
 
 // pauseForGood leaves the memory's partitions without a WhileLeading, and with their buffers closed.
