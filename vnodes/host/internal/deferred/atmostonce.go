@@ -1,12 +1,8 @@
 package deferred
 
 import (
-	"errors"
-
 	"github.com/ringcore/ringcore/internal/admission"
-	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/pending/calls"
-	"github.com/ringcore/ringcore/vnodes/host/internal/pending/tasks"
 )
 
 // A task with AtMostOnce commits its claim before its function starts. So whichever leader comes next finds either the
@@ -35,12 +31,4 @@ func (t *taskTry) claim(token uint64) (_ calls.Call, ok bool) {
 		return calls.Call{}, false
 	}
 	return <-claimed, true
-}
-
-// mayHaveRun is the outcome of a task with AtMostOnce whose try was interrupted.
-func (t *taskTry) mayHaveRun() tasks.Outcome {
-	why := errors.New("its try was interrupted, because its node or its worker stopped or was lost")
-	o := t.failedForGood(vnodes.Permanent(t.policy.CutShort(why)))
-	o.Interrupted = o.Err != nil
-	return o
 }

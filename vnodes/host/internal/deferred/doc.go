@@ -23,6 +23,6 @@
 // A slot (this node's replica of a partition) with deferred calls has a runner: one goroutine, which ends when none is
 // left. Deliveries and tasks have goroutines of their own. The host waits for all of these through env.Env.Tasks,
 // except for the tries (attempts) of tasks, which belong to the node's tries.Table and outlast their runner: see
-// relay.go for their side of a change of leader, and lead.go for the new leader's. standin.go has the tries that
-// run on workers. The package uses no other part of the host.
+// relay.go for their side of a change of leader, and lead.go for the new leader's. tasktry.go has the way of a try,
+// whether its function runs on the node or on a worker. The package uses no other part of the host.
 package deferred

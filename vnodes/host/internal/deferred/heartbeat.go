@@ -20,7 +20,7 @@ func (t *taskTry) cancelSilent(note string) {
 // for a missed heartbeat. A permanent error is returned unchanged.
 func (t *taskTry) blameSilence(err error) error {
 	silence, silent := errors.AsType[*taskcall.SilenceError](context.Cause(t.ctx))
-	if !silent || err == nil || t.isFinal(err) {
+	if !silent || err == nil || t.rules().isFinal(err) {
 		return err
 	}
 	return t.policy.CutShort(silence.Blame(err))

@@ -4,26 +4,21 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"sync/atomic"
 	"time"
 	"unicode/utf8"
 
-	"github.com/ringcore/ringcore/dataplane/wire"
 	"github.com/ringcore/ringcore/internal/platform/system"
-	"github.com/ringcore/ringcore/internal/services/contain"
 	"github.com/ringcore/ringcore/internal/services/exchange"
 	"github.com/ringcore/ringcore/internal/services/header"
 	"github.com/ringcore/ringcore/internal/services/permits"
 	"github.com/ringcore/ringcore/internal/services/taskcall"
 	"github.com/ringcore/ringcore/internal/services/work"
-	"github.com/ringcore/ringcore/vnodes"
 	"github.com/ringcore/ringcore/vnodes/host/internal/pending/calls"
 	"github.com/ringcore/ringcore/vnodes/host/internal/pending/tasks"
 )
 
-// standIn is a taskTry whose function runs on a worker. It counts against AtOnce and Limit like any try, and its outcome
-// is stored in the same way. Package exchange talks to the worker.
+// standIn is the executor of a try whose function runs on a worker. Package exchange talks to that worker.
 //
 // A try on a node belongs to that node. If one on a worker did, each deploy of the nodes would repeat hours of work on
 // healthy workers. So it belongs to the claim in the task's record instead. The invariants are:
@@ -34,17 +29,15 @@ import (
 //   - It is not in the node's table of tries. So no survey, drain or stop waits for it.
 //   - It waits outside package contain, which would take it for a hanging handler, or for the cause of a crash.
 type standIn struct {
-	*taskTry
 	link     *exchange.StandIn
 	remote   taskcall.Remote // nil if this release lacks the task
 	prepared taskcall.Prepared
 	loan     atomic.Pointer[permits.Permit] // taskTry.permit, for other goroutines
 }
 
-// newStandIn makes t the try of a worker.
 func newStandIn(t *taskTry) *standIn {
 	svc := t.r.v.Service
-	s := &standIn{taskTry: t}
+	s := new(standIn)
 	s.loan.Store(t.permit)
 	if declarer, ok := svc.Proto.(taskcall.RemoteDeclarer); ok && t.lacking == nil {
 		s.remote = declarer.Remotely()
@@ -55,18 +48,19 @@ func newStandIn(t *taskTry) *standIn {
 		Identity: t.call.Identity(), Record: t.key, Rank: t.call.Chain.Rank, Size: len(t.call.Body) + 8*len(t.key),
 		Paced:   t.policy.Limit.PerSecond > 0 || s.prepared.Spaced,
 		Lacking: s.remote == nil,
-		Timeout: s.prepared.Timeout, Heartbeat: t.policy.Heartbeat, TaskLimit: t.timeLimit(), Vouch: s.vouch,
+		Timeout: s.prepared.Timeout, Heartbeat: t.policy.Heartbeat, TaskLimit: t.timeLimit(),
+		Vouch: func() time.Duration { return s.vouch(t) },
 	})
 	return s
 }
 
 // vouch implements exchange.Offer.Vouch. A recent step of the runner proves that the replica leads. Steps stall behind a
 // slow command, so it also accepts the word of the log, or being the only voter.
-func (s *standIn) vouch() time.Duration {
-	v := s.r.v
+func (s *standIn) vouch(t *taskTry) time.Duration {
+	v := t.r.v
 	log, voting := v.Log(), v.Gate().Voting
 	leads := s.link.Checked() || voting != nil && voting.Sole || log != nil && log.Ready()
-	if !leads || s.isDetached() {
+	if !leads || t.isDetached() {
 		return 0
 	}
 	if permit := s.loan.Load(); permit != nil {
@@ -75,90 +69,112 @@ func (s *standIn) vouch() time.Duration {
 	return work.Lease
 }
 
+func (s *standIn) token(*taskTry) uint64 { return s.link.Token() }
+
 // counts reports whether the task's record still has the claim that the stand-in has found or made.
-func (s *standIn) counts(store calls.Store) bool {
-	value, there := store.Tx.Get(s.key)
+func (s *standIn) counts(t *taskTry, store calls.Store) bool {
+	value, there := store.Tx.Get(t.key)
 	token := calls.ClaimOf(value).Token
-	return there && (token == s.call.Claim.Token || token == s.link.Token())
+	return there && (token == t.call.Claim.Token || token == s.link.Token())
 }
 
-// run is the stand-in's goroutine.
-func (s *standIn) run() {
-	defer s.end()
-	if s.call.Claim.OnWorker() {
-		s.adopt()
-	} else if o, over := s.handOver(); over {
-		s.conclude(o)
+func (s *standIn) started(*taskTry) (time.Time, bool) { return s.link.Started() }
+
+// check also returns a try to the backlog that cannot get a poll now.
+func (s *standIn) check(t *taskTry) {
+	s.link.Check()
+	if _, started := s.link.Started(); started {
 		return
 	}
-	stop := context.AfterFunc(s.ctx, s.cancelTry)
+	if r := t.r; r.v.Paused() || r.Tries.Held() || !r.isServed(t.class) {
+		s.link.Withdraw()
+	}
+}
+
+func (*standIn) belongsToNode() bool { return false }
+
+func (s *standIn) execute(t *taskTry) (_ ending, ok bool) {
+	if t.call.Claim.OnWorker() {
+		s.adopt(t)
+		return s.follow(t)
+	}
+	if t.permit != nil {
+		release := context.AfterFunc(t.permit.Lease(), s.link.Withdraw)
+		defer release()
+	}
+	if !s.link.AwaitPoll(t.ctx) {
+		s.dismiss(t)
+		t.releasePlace()
+		t.r.post(func(n *news) { n.withdrawn = append(n.withdrawn, t) })
+		return ending{}, false
+	}
+	if e, handed := s.handOver(t); !handed {
+		s.dismiss(t)
+		return e, true
+	}
+	return s.follow(t)
+}
+
+// follow waits for the end of a try that a worker has.
+func (s *standIn) follow(t *taskTry) (_ ending, ok bool) {
+	stop := context.AfterFunc(t.ctx, func() {
+		if !t.isLeaving() { // else the context has ended with the lead or the node, which must stop nothing
+			s.link.Stop(context.Canceled)
+		}
+	})
 	defer stop()
-	e := s.awaitWorker()
+	e := s.awaitWorker(t)
 	switch e.How {
 	case exchange.Left:
-		s.leave()
+		s.leave(t)
+		return ending{}, false
 	case exchange.Undelivered:
-		s.End(errUndelivered)
-		s.conclude(new(s.notStarted()))
-	default:
-		s.store(s.outcomeOf(e))
+		t.End(errUndelivered)
+		s.dismiss(t)
+		return ending{how: notStarted}, true
 	}
+	return s.endingOf(t, &e), true
 }
 
-// cancelTry tells the worker that the task's record is gone. The context also ends with the node, which must stop nothing.
-func (s *standIn) cancelTry() {
-	if !s.isLeaving() {
-		s.link.Stop(context.Canceled)
-	}
-}
-
-func (s *standIn) isLeaving() bool { return s.isDetached() || s.r.Tries.Ctx.Err() != nil }
+func (t *taskTry) isLeaving() bool { return t.isDetached() || t.r.Tries.Ctx.Err() != nil }
 
 var errUndelivered = errors.New("the try has not reached its worker, and is made again")
 
-// handOver waits for a poll, claims the task, and gives the try to the worker. over is true if no worker has got the try.
-// The outcome is then nil if the task's record is untouched.
-func (s *standIn) handOver() (_ *tasks.Outcome, over bool) {
-	if s.permit != nil {
-		release := context.AfterFunc(s.permit.Lease(), s.link.Withdraw)
-		defer release()
-	}
-	if !s.link.AwaitPoll(s.ctx) {
-		return nil, true
-	}
-	claimed, ok := s.claim(s.link.Token())
-	if ok && s.permit != nil {
-		ok = s.permit.Lease().Err() == nil && s.permit.Await(s.ctx)
+// handOver claims the task for the stand-in's poll, and gives the try to that worker. If it has not, the ending says why.
+func (s *standIn) handOver(t *taskTry) (_ ending, handed bool) {
+	claimed, ok := t.claim(s.link.Token())
+	if ok && t.permit != nil {
+		ok = t.permit.Lease().Err() == nil && t.permit.Await(t.ctx)
 	}
 	if ok && s.prepared.Spaced {
-		wait, crowded := s.remote.Space(s.call.Body, time.Now().Add(s.Skipped()))
-		if crowded != nil {
-			return &tasks.Outcome{Task: s.call, Then: crowded}, true
+		wait, answer := s.remote.Space(t.call.Body, time.Now().Add(t.Skipped()))
+		if answer != nil {
+			return ending{how: crowded, then: answer}, false
 		}
-		s.Postpone(wait)
-		ok = wait == 0 || system.Sleep(s.ctx, wait)
+		t.Postpone(wait)
+		ok = wait == 0 || system.Sleep(t.ctx, wait)
 	}
-	if !ok || s.ctx.Err() != nil {
-		return new(s.notStarted()), true
+	if !ok || t.ctx.Err() != nil {
+		return ending{how: notStarted}, false
 	}
-	s.Try = s.r.v.BeginTry(&s.call)
-	if !s.link.HandOver(s.describeFor(&claimed), s.prepared.Args) {
-		s.End(errUndelivered)
-		return new(s.notStarted()), true
+	t.Try = t.r.v.BeginTry(&t.call)
+	if !s.link.HandOver(s.describeFor(t, &claimed), s.prepared.Args) {
+		t.End(errUndelivered)
+		return ending{how: notStarted}, false
 	}
 	if claimed.Error == calls.InterruptedText {
-		s.r.Tries.CountInterrupted(s.r.v.Service.Name)
+		t.r.Tries.CountInterrupted(t.r.v.Service.Name)
 	}
-	return nil, false
+	return ending{}, true
 }
 
 // describeFor returns the try as the worker gets it, from the record with its claim.
-func (s *standIn) describeFor(claimed *calls.Call) *work.Try {
-	run := tasks.Describe(claimed, s.r.v.Service.Name)
+func (s *standIn) describeFor(t *taskTry, claimed *calls.Call) *work.Try {
+	run := tasks.Describe(claimed, t.r.v.Service.Name)
 	try := &work.Try{
-		Task: s.policy.Name, Queue: s.link.Queue, Bucket: run.Bucket, Key: run.Key, ID: run.ID,
+		Task: t.policy.Name, Queue: s.link.Queue, Bucket: run.Bucket, Key: run.Key, ID: run.ID,
 		Attempt: cmp.Or(s.prepared.Attempt, run.Attempt), Interrupted: run.Interrupted,
-		TimeoutMS: work.Milliseconds(s.prepared.Timeout), HeartbeatMS: work.Milliseconds(s.policy.Heartbeat),
+		TimeoutMS: work.Milliseconds(s.prepared.Timeout), HeartbeatMS: work.Milliseconds(t.policy.Heartbeat),
 	}
 	if !utf8.ValidString(run.Bucket) {
 		try.BucketBase64 = []byte(run.Bucket)
@@ -166,7 +182,7 @@ func (s *standIn) describeFor(claimed *calls.Call) *work.Try {
 	if !utf8.ValidString(run.Key) {
 		try.KeyBase64 = []byte(run.Key)
 	}
-	if trace := s.Trace(); trace != nil {
+	if trace := t.Trace(); trace != nil {
 		try.Traceparent = trace.String()
 		try.Tracestate = trace.State
 	}
@@ -174,188 +190,83 @@ func (s *standIn) describeFor(claimed *calls.Call) *work.Try {
 }
 
 // adopt takes over a try that a worker has, or had.
-func (s *standIn) adopt() {
-	if s.permit != nil { // it was queued before another leader claimed it, and the keeper may not count it for this try
-		s.permit.Forfeit()
-		s.permit = nil
+func (s *standIn) adopt(t *taskTry) {
+	if t.permit != nil { // it was queued before another leader claimed it, and the keeper may not count it for this try
+		t.permit.Forfeit()
+		t.permit = nil
 	}
-	s.overdue = false
-	if s.policy.Limit.Set() {
-		group, known := s.r.GroupOf(s.r.v.Service, s.r.v.ID.Partition, s.call)
-		for !known && system.Sleep(s.ctx, recheck) {
-			group, known = s.r.GroupOf(s.r.v.Service, s.r.v.ID.Partition, s.call)
+	t.overdue = false
+	if t.policy.Limit.Set() {
+		group, known := t.r.GroupOf(t.r.v.Service, t.r.v.ID.Partition, t.call)
+		for !known && system.Sleep(t.ctx, recheck) {
+			group, known = t.r.GroupOf(t.r.v.Service, t.r.v.ID.Partition, t.call)
 		}
-		s.permit = s.r.Permits.Adopt(s.r.limitName(&s.policy), ruleOf(&s.policy), group)
+		t.permit = t.r.Permits.Adopt(t.r.limitName(&t.policy), ruleOf(&t.policy), group)
 	}
-	s.loan.Store(s.permit)
-	s.Try = s.r.v.BeginTry(&s.call)
-	s.link.Adopt(s.call.Claim.Token)
-	if s.call.Envelope().Canceled {
+	s.loan.Store(t.permit)
+	t.Try = t.r.v.BeginTry(&t.call)
+	s.link.Adopt(t.call.Claim.Token)
+	if t.call.Envelope().Canceled {
 		s.link.Stop(context.Canceled)
 	}
 }
 
 // awaitWorker waits for the end of the try. A function that ignores its cancel delays the next try only for a grace period.
 // But the task's failure handler must not race with the function, so it waits longer, as for a straggler on a node.
-func (s *standIn) awaitWorker() exchange.Ending {
-	e := s.link.Await(s.r.Tries.Ctx, s.detached, s.r.Handlers.Grace()+work.ReportEvery)
+func (s *standIn) awaitWorker(t *taskTry) exchange.Ending {
+	e := s.link.Await(t.r.Tries.Ctx, t.detached, t.r.Handlers.Grace()+work.ReportEvery)
 	if e.How != exchange.Stuck {
 		return e
 	}
-	why := s.failureOf(e)
-	if !errors.Is(e.Stopped, context.Canceled) && !s.isFinal(why) && s.nextTry(why) != nil {
+	why := s.failureOf(t, &e)
+	if !errors.Is(e.Stopped, context.Canceled) && !t.rules().isFinal(why) && t.rules().nextTry(why, t.r.Now()) != nil {
 		return e
 	}
-	e = s.link.Await(s.r.Tries.Ctx, s.detached, stragglerPatience)
+	e = s.link.Await(t.r.Tries.Ctx, t.detached, stragglerPatience)
 	if e.How == exchange.Stuck {
-		s.warnOfStraggler()
+		t.warnOfStraggler()
 	}
 	return e
 }
 
-// failureOf returns the error of a try that has not succeeded.
-func (s *standIn) failureOf(e exchange.Ending) error {
-	var err error
-	switch e.How {
-	case exchange.Lost:
-		return s.policy.CutShort(errWorkerLost(e.Worker))
-	case exchange.Stuck:
-		err = fmt.Errorf("its function has not returned on the worker %q, and may still be running", e.Worker)
-	default:
-		err = e.Failure.Err()
+// store relays only the outcome of a try that no worker has got: it removes a claim that a successor would wait for in vain.
+// If this replica stops leading before any other outcome is committed, its successor gets the worker's report.
+func (s *standIn) store(t *taskTry, h how, o *tasks.Outcome) {
+	if !h.hasRun() {
+		t.returnOutcome(o)
+		t.awaitStored(o)
+		return
 	}
-	silence, silent := errors.AsType[*taskcall.SilenceError](e.Stopped)
-	switch {
-	case e.Failure != nil && e.Failure.Expired: // the worker has said why
-	case errors.Is(e.Stopped, exchange.ErrTimeout):
-		err = taskcall.TimedOut(s.prepared.Timeout, err)
-	case errors.Is(e.Stopped, exchange.ErrTaskLimit):
-		return s.overLimit(err)
-	case silent && !s.isFinal(err):
-		err = silence.Blame(err)
-	default:
-		return err
-	}
-	return s.policy.CutShort(err)
-}
-
-func errWorkerLost(name string) error {
-	who := "the try's worker"
-	if name != "" {
-		who = fmt.Sprintf("the worker %q", name)
-	}
-	return fmt.Errorf("%s has not reported for %v: it has died, or cannot reach the nodes", who, work.LossTime)
-}
-
-// overLimit is the failure of a try that was stopped at the node's task limit.
-func (s *standIn) overLimit(err error) error {
-	err = s.policy.CutShort(wire.Errorf(wire.Maybe, "the try has not returned in %v (--task-limit), and was cancelled: %v", s.timeLimit(), err))
-	if s.policy.RetriesAtLimit {
-		return err
-	}
-	return vnodes.Permanent(err)
-}
-
-// outcomeOf decides what follows from the end of a try, as taskTry.run does.
-func (s *standIn) outcomeOf(e exchange.Ending) tasks.Outcome {
-	succeeded := e.How == exchange.Returned && e.Failure == nil
-	canceled := errors.Is(e.Stopped, context.Canceled) || s.call.Envelope().Canceled
-	interrupted := canceled || e.Stopped == nil && e.Failure != nil && e.Failure.Interrupted
-	var result contain.Result
-	if !succeeded {
-		result.Err = s.failureOf(e)
-	}
-	if succeeded || !interrupted {
-		result = s.finish(e.Result, result.Err)
-	}
-	if result.Err == nil && s.r.Handlers.Witnessed() {
-		result.Err, interrupted = s.askWitness(e.Worker)
-	}
-	interrupted = interrupted && !(succeeded && canceled)
-	s.releasePermit(result.Err)
-	s.permit = nil
-	s.Count(result.Err, interrupted)
-	s.End(result.Err)
-	switch {
-	case result.Err == nil:
-		return tasks.Outcome{Task: s.call, Succeeded: true, Then: result.Reply}
-	case s.call.Envelope().Canceled:
-		return s.canceled()
-	case interrupted, s.remote == nil, s.lacking != nil:
-		return s.interrupted()
-	}
-	s.LogFailure(result.Err)
-	return s.failed(result.Err)
-}
-
-// finish has the service turn the worker's result into the command that takes it.
-func (s *standIn) finish(result taskcall.Value, failure error) contain.Result {
-	if s.remote == nil {
-		return contain.Result{Err: wire.Errorf(wire.NotSupported, "this node's release lacks the task")}
-	}
-	return s.contain(s.r.Tries.Ctx, func(vnodes.Tasker) ([]byte, error) {
-		then, err := s.remote.Finish(s.withWarnings(s.r.Tries.Ctx), s.call.Body, result, failure)
-		if err == nil && len(then) > calls.MaxBody {
-			return nil, errLargeResult(then)
-		}
-		return then, err
-	})
-}
-
-// askWitness lets a simulation inject a fault into a try that has succeeded, unless the task has been interrupted before.
-func (s *standIn) askWitness(worker string) (_ error, interrupted bool) {
-	if s.call.Claim.Interrupted > 0 {
-		return nil, false
-	}
-	switch s.r.Handlers.TryRan(s.witnessed(), s.policy.AtMostOnce, worker) {
-	case contain.ResultLost:
-		return errors.New(calls.InterruptedText), true
-	case contain.WorkerLost:
-		return s.policy.CutShort(errWorkerLost(worker)), false
-	}
-	return nil, false
-}
-
-// store has the runner commit the outcome of a worker's try. If this replica stops leading first, its successor gets the report.
-func (s *standIn) store(o tasks.Outcome) {
 	stored := false
-	if s.isLeaving() { // the outcome may only be an effect of leaving
-		s.releasePlace()
+	if t.isLeaving() { // the outcome may only be an effect of leaving
+		t.releasePlace()
 	} else {
-		s.returnOutcome(&o)
+		t.returnOutcome(o)
 		select {
-		case <-s.taken:
+		case <-t.taken:
 			stored = true
-		case <-s.detached:
-		case <-s.r.Tries.Ctx.Done():
+		case <-t.detached:
+		case <-t.r.Tries.Ctx.Done():
 		}
 	}
 	s.link.Close(stored)
 }
 
-// conclude ends a stand-in whose try no worker has got. Its outcome, if it has one, removes a claim that a successor would
-// wait for in vain, so it is relayed if need be.
-func (s *standIn) conclude(o *tasks.Outcome) {
+// dismiss ends a stand-in whose try no worker has got.
+func (s *standIn) dismiss(t *taskTry) {
 	s.link.Close(false)
-	if s.permit != nil {
-		s.permit.Forfeit()
+	if t.permit != nil {
+		t.permit.Forfeit()
 	}
-	if o == nil {
-		s.releasePlace()
-		s.r.post(func(n *news) { n.withdrawn = append(n.withdrawn, s.taskTry) })
-		return
-	}
-	s.returnOutcome(o)
-	s.awaitStored(o)
 }
 
 // leave leaves a running try to the partition's next leader. Its permit stays counted while the worker may rely on it.
-func (s *standIn) leave() {
+func (s *standIn) leave(t *taskTry) {
 	lentUntil := s.link.Close(false)
-	s.End(nil)
-	s.releasePlace()
+	t.End(nil)
+	t.releasePlace()
 	const timeToReturn = time.Second
-	if s.permit != nil && system.Sleep(s.r.Tries.Ctx, time.Until(lentUntil.Add(timeToReturn))) {
-		s.permit.Forfeit()
+	if t.permit != nil && system.Sleep(t.r.Tries.Ctx, time.Until(lentUntil.Add(timeToReturn))) {
+		t.permit.Forfeit()
 	}
 }

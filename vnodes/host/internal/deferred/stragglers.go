@@ -30,14 +30,14 @@ func (t *taskTry) awaitStragglers(patience time.Duration) *tasks.Outcome {
 		nodes = nil
 		for node, a := range answers {
 			if a.Succeeded {
-				success = &tasks.Outcome{Task: t.call, Succeeded: true, Then: a.Then}
+				success = &tasks.Outcome{Succeeded: true, Then: a.Then}
 			}
 			if a.Executing {
 				nodes = append(nodes, node)
 			}
 		}
 		if table.Ctx.Err() != nil && (unanswered || len(nodes) > 0) {
-			return cmp.Or(success, new(t.interrupted()))
+			return cmp.Or(success, new(interruption()))
 		}
 		if len(nodes) == 0 {
 			return success

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/internal/services/tries"
 	"github.com/ringcore/ringcore/vnodes/host/internal/hidden"
 	"github.com/ringcore/ringcore/vnodes/host/internal/pending/calls"
@@ -34,14 +33,13 @@ func (r *runner) classOf(c *calls.Call) tasks.Class {
 // It appends to all, which is empty.
 func (r *runner) loads(all tasks.Loads) tasks.Loads {
 	limit := r.Handlers.HandlerLimit()
-	now := time.Now()
 	for _, t := range r.tasks.tries {
 		if t.returned {
 			continue
 		}
 		load := all.Of(t.class)
 		load.Add(&t.call)
-		if limit >= 0 && now.Sub(t.began) >= limit && t.hasRunFor(limit) {
+		if limit >= 0 && t.hasRunFor(limit) {
 			load.Long++
 		}
 	}
@@ -159,11 +157,11 @@ func (r *runner) startTasks(s *taskStep) {
 	if ts == nil {
 		return
 	}
-	for _, t := range s.check {
+	for _, t := range s.invalid {
 		t.end()
 	}
-	if len(s.standIns) > 0 {
-		r.checkStandIns(s.standIns)
+	for _, t := range s.check {
+		t.executor.check(t)
 	}
 	_, listed := r.lanes[hidden.Tasks]
 	if s.picked && !r.v.Paused() {
@@ -179,12 +177,7 @@ func (r *runner) startTasks(s *taskStep) {
 				t.permit = used[i].permit
 				t.overdue = used[i].overdue
 			}
-			if t.needsWorker() {
-				r.Tries.End(t.entry)
-				r.startStandIn(t)
-			} else {
-				r.startTry(t)
-			}
+			r.startTry(t)
 		}
 		r.queueFound(s.Found)
 		ts.noteMoves(s.Moved)
@@ -255,19 +248,18 @@ func (ts *startedTasks) firstUnqueued() uint64 {
 
 // startTry runs a try on a new goroutine. Its concurrency limit or its Limit has already admitted it.
 func (r *runner) startTry(t *taskTry) {
+	t.executor = onNode{}
+	if t.needsWorker() {
+		r.Tries.End(t.entry)
+		t.executor = newStandIn(t)
+	}
 	r.tasks.tries[t.call.Identity()] = t
-	started := r.Tries.Go(func() {
-		defer r.Tries.End(t.entry)
-		system.GrowStack()
-		o := t.run()
-		t.returnOutcome(&o)
-		t.awaitStored(&o)
-		if t.abandoned {
-			t.relayLateSuccess()
-		}
-	})
-	if !started {
-		t.releasePermit(nil)
+	started := r.Tries.Go(t.run)
+	if started {
+		return
+	}
+	t.releasePermit(nil)
+	if t.executor.belongsToNode() {
 		r.Tries.End(t.entry)
 	}
 }
@@ -298,7 +290,7 @@ func (r *runner) detachTasks() {
 	close(ts.detached)
 	ts.dropQueues()
 	for id, t := range ts.tries {
-		if t.standIn != nil {
+		if !t.executor.belongsToNode() {
 			t.end()
 			delete(ts.tries, id)
 		}

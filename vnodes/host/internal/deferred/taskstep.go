@@ -1,7 +1,6 @@
 package deferred
 
 import (
-	"slices"
 	"sync"
 	"time"
 
@@ -24,7 +23,7 @@ type taskStep struct {
 	places   *places.Claim
 	batch    tries.Batch // the entries in the node's table of tries, one for each task in Start
 	tickets  []ticket    // the queue entry and the permit of each task in Queued
-	check    []*taskTry  // the running tries to verify; after the step, only the invalid ones remain
+	check    []*taskTry  // the running tries to verify
 	adopt    []tasks.Try // the claims of workers to look up
 	surveyed *tenure     // the period of leadership for which Elsewhere and Doubted were found; nil if none
 
@@ -36,8 +35,8 @@ type taskStep struct {
 	picked bool
 	event  uint64 // the value of observer.events for this step, if it has picked tasks
 
-	standIns []*taskTry   // those of check that run on workers
-	adopted  []calls.Call // the tasks that have the claims of adopt
+	invalid []*taskTry   // those of check that no longer count
+	adopted []calls.Call // the tasks that have the claims of adopt
 }
 
 // taskMemory is what the taskSteps of one runner use in turn, so that planning one allocates nothing.
@@ -78,11 +77,10 @@ func (s *taskStep) do(store calls.Store, leader calls.Leader, cursors calls.Curs
 		}
 	}
 	for _, t := range s.check {
-		if t.standIn != nil {
-			s.standIns = append(s.standIns, t)
+		if !t.counts(store) {
+			s.invalid = append(s.invalid, t)
 		}
 	}
-	s.check = slices.DeleteFunc(s.check, func(t *taskTry) bool { return t.counts(store) })
 	if err := s.findAdoptions(store); err != nil {
 		return err
 	}
@@ -97,7 +95,7 @@ func (s *taskStep) do(store calls.Store, leader calls.Leader, cursors calls.Curs
 
 func (s *taskStep) claimLongTries(store calls.Store) error {
 	for _, t := range s.check {
-		if t.standIn != nil || time.Since(t.began) < claimAfter || s.ClaimBytes >= tasks.MaxClaimBytes {
+		if !t.executor.belongsToNode() || time.Since(t.began) < claimAfter || s.ClaimBytes >= tasks.MaxClaimBytes {
 			continue
 		}
 		if value, there := store.Tx.Get(t.key); !there || calls.ClaimOf(value).Token != 0 {

@@ -30,29 +30,6 @@ func (r *runner) isServed(class tasks.Class) bool {
 	return !class.Remote || r.Workers.Serves(exchange.Kind{Service: r.v.Service.Name, Task: class.Name, Queue: class.Queue})
 }
 
-// startStandIn is startTry for a try on a worker.
-func (r *runner) startStandIn(t *taskTry) {
-	t.standIn = newStandIn(t)
-	r.tasks.tries[t.call.Identity()] = t
-	started := r.Tries.Go(t.standIn.run)
-	if !started {
-		t.releasePermit(nil)
-	}
-}
-
-// checkStandIns is called after a step has found these tries valid. Those that cannot get a poll now return to the backlog.
-func (r *runner) checkStandIns(all []*taskTry) {
-	mayStart := !r.v.Paused() && !r.Tries.Held()
-	for _, t := range all {
-		link := t.standIn.link
-		link.Check()
-		_, started := link.Started()
-		if !started && !(mayStart && r.isServed(t.class)) {
-			link.Withdraw()
-		}
-	}
-}
-
 // forgetWithdrawn returns the task of a stand-in that has got no poll to the backlog.
 func (ts *startedTasks) forgetWithdrawn(t *taskTry) {
 	ts.backlog.Notice(min(t.call.Time, t.movedTo))
@@ -66,7 +43,7 @@ func (r *runner) lacksWorkers(class tasks.Class) bool {
 		return true
 	}
 	for _, t := range r.tasks.tries {
-		if t.class == class && t.standIn != nil && t.standIn.link.Token() == 0 && time.Since(t.began) >= recheck {
+		if t.class == class && t.token() == 0 && time.Since(t.began) >= recheck {
 			return true
 		}
 	}
@@ -94,7 +71,7 @@ func (r *runner) startAdopted(s *taskStep) {
 	for i := range s.adopted {
 		c := &s.adopted[i]
 		entry := &tries.Try{Began: r.partition(), Task: c.Identity(), Bucket: c.Bucket, Key: c.Key}
-		r.startStandIn(newTry(r, c, entry, s.tenure))
+		r.startTry(newTry(r, c, entry, s.tenure))
 	}
 }
 
