@@ -46,7 +46,7 @@ type StatusView struct {
 	Paused  []PauseView   `json:"paused,omitempty"`  // the services whose deferred calls are paused; they do not affect the level
 	Overdue []OverdueView `json:"overdue,omitempty"` // the others whose timers are late by 30 s or more
 
-	Handlers []HandlerView `json:"handlers,omitempty"` // that hang, were abandoned, have ended a process, or overload a partition
+	Handlers []HandlerView `json:"handlers,omitempty"` // that hang, were abandoned, have ended a process or overload a partition, and each Lead that fails
 
 	Workers map[string]int `json:"workers,omitempty"` // those seen in the last minute, by service; 0 if tasks wait for one and there is none
 
@@ -324,7 +324,7 @@ func (s *StatusView) nodeCauses() (causes []Cause) {
 		}
 	}
 	for _, c := range s.Checks {
-		if !slices.Contains([]string{"leader", "member", "peers", "slots"}, c.Name) { // these have causes of their own
+		if !slices.Contains([]string{"leader", "member", "peers", "slots", "lead"}, c.Name) { // these have causes of their own
 			add("check", c.Node, "check %s of %s fails", c.Name, c.Node)
 		}
 	}

@@ -15,12 +15,13 @@ import (
 type Leader interface {
 	// Lead is called at most once for a vnode value: on the partition's leader or only replica, before the first
 	// command, and before the first read for which [Tx.Exact] is true. tx reads all committed records, refuses
-	// writes, and has no key. The partition serves nothing else meanwhile.
+	// writes, and has no key. The partition serves nothing else meanwhile, so a Lead that takes seconds
+	// fails calls, even in a planned change of leader.
 	//
 	// ctx remains valid after Lead returns. It is cancelled when this vnode is replaced or closed, or when the replica
 	// learns that it no longer leads, by which time another may have taken over. If Lead returns an error, the request
 	// fails as unavailable, and the next request calls Lead on a new vnode. If that fails too, the replica lets another one
-	// lead, and the cluster's status warns.
+	// lead, and tries again later. The cluster's status is degraded meanwhile, and a node that has just started is not ready.
 	Lead(ctx context.Context, tx *Tx) error
 }
 

@@ -66,6 +66,7 @@ type core struct {
 	trust    ringTrust
 	book     *addressBook
 	contact  firstContact
+	leads    leadCheck
 	view     *view.Cluster
 
 	strangerCalled chan struct{}          // capacity 1: an unknown node has called as a member; see watchSeeds

@@ -111,6 +111,7 @@ func (c *core) open(first *metadata.State) error {
 	}
 	c.contact.begun = time.Now()
 	c.tasks.Go(c.makeContact)
+	c.startLeadCheck()
 	c.tasks.Go(c.discoverMembers)
 	c.tasks.Go(c.watchSeeds)
 	c.tasks.Go(c.watchState)
@@ -419,6 +420,7 @@ func (c *core) openView() {
 		EndStartPause: c.brake.endStartPause,
 
 		MissingContact: c.missingContact,
+		AwaitedLead:    c.awaitedLead,
 		ForeignWarning: c.foreignWarning,
 		SplitOff:       c.isSplitOff,
 	})

@@ -12,6 +12,7 @@ import (
 	"github.com/ringcore/ringcore/admin"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
 	"github.com/ringcore/ringcore/internal/testkit/testenv"
+	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/typed"
 )
 
@@ -20,7 +21,7 @@ var (
 	size  = typed.Query[none, int]{Service: service, Name: "size"}
 )
 
-// terms watches the calls of Lead in all nodes.
+// terms watches the calls of Lead for the partition of the key "k", in all nodes.
 type terms struct {
 	open, begun atomic.Int32
 	broken      atomic.Bool
@@ -50,6 +51,9 @@ func (w *terms) vnode() ringcore.Vnode {
 }
 
 func (r *roll) Lead(ctx context.Context, tx *ringcore.Tx) error {
+	if tx.Partition() != ring.Locate(ring.HashKey("", []byte("k")), config(1, nil).Partitions) {
+		return nil // a starting node tries its Lead
+	}
 	r.terms.begun.Add(1)
 	r.terms.open.Add(1)
 	context.AfterFunc(ctx, func() { r.terms.open.Add(-1) })

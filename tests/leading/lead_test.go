@@ -73,6 +73,10 @@ func TestLeadThatOutlastsItsCallerRunsOnce(t *testing.T) {
 	withOneAndThreeReplicas(t, func(t *testing.T, replicas int) {
 		h := &hooks{takes: 300 * time.Millisecond}
 		testcluster.Simulate(t, 3, config(replicas, h.vnode), func(t *testing.T, c *testcluster.Cluster) {
+			for _, n := range c.Nodes() {
+				awaitReady(t, 5*time.Second, n)
+			}
+			h.leads.Store(0)
 			failed := 0
 			for range 20 {
 				ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
@@ -82,7 +86,7 @@ func TestLeadThatOutlastsItsCallerRunsOnce(t *testing.T) {
 				cancel()
 				time.Sleep(time.Second)
 			}
-			if failed > 1 || h.leads.Load() > 1 {
+			if failed > 1 || h.leads.Load() != 1 {
 				t.Errorf("%d of 20 calls have failed, and Lead has run %d times", failed, h.leads.Load())
 			}
 		})
@@ -176,7 +180,7 @@ func elections(c *testcluster.Cluster) (won int64) {
 	return won
 }
 
-func TestLeadThatFailsEverywhereStopsGoingRound(t *testing.T) {
+func TestLeadThatFailsEverywhereGoesRoundSlowly(t *testing.T) {
 	var h hooks
 	testcluster.Simulate(t, 3, config(3, h.vnode), func(t *testing.T, c *testcluster.Cluster) {
 		h.leadFails.Store(true)
@@ -188,7 +192,8 @@ func TestLeadThatFailsEverywhereStopsGoingRound(t *testing.T) {
 		keepCalling(90 * time.Second)
 		before := elections(c)
 		keepCalling(150 * time.Second)
-		if more := elections(c) - before; more > 0 {
+		const mostTries = 4 * 3 * 3 // the called partition and one that each node has tried, on three replicas, once a minute
+		if more := elections(c) - before; more > mostTries {
 			t.Errorf("%d more elections", more)
 		}
 		awaitWarning(c, "Lead", "no index today")

@@ -43,13 +43,14 @@ func newMeter(tr *trial) workload {
 // buffer is the vnode. Only its commands use its fields.
 type buffer struct {
 	typed.Methods
-	open    bool
-	entries []entry
+	leadFails bool
+	open      bool
+	entries   []entry
 }
 
-func (m *meter) services(_ disturbance.Release, process *testcluster.Process) []ringcore.Service {
+func (m *meter) services(release disturbance.Release, process *testcluster.Process) []ringcore.Service {
 	return []ringcore.Service{{Name: string(meterBook), New: func(ringcore.Partition) ringcore.Vnode {
-		b := new(buffer)
+		b := &buffer{leadFails: release.LeadFails}
 		onCount := func(tx *ringcore.Tx, number int) (none, error) {
 			if !b.open {
 				return none{}, enter(tx, newEntry("call", number))
@@ -63,6 +64,13 @@ func (m *meter) services(_ disturbance.Release, process *testcluster.Process) []
 		b.Methods = append(meterBook.methods(), count.By(onCount), openBuffer.By(b.onOpen), saveBuffer.By(b.onSave))
 		return b
 	}}}
+}
+
+func (b *buffer) Lead(context.Context, *ringcore.Tx) error {
+	if b.leadFails {
+		return errors.New("this release cannot lead")
+	}
+	return nil
 }
 
 func (b *buffer) onOpen(*ringcore.Tx, none) (none, error) {

@@ -10,6 +10,7 @@ import (
 	"github.com/ringcore/ringcore/internal/services/contain"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/host/internal/env"
+	"github.com/ringcore/ringcore/vnodes/host/internal/leading"
 	"github.com/ringcore/ringcore/vnodes/host/internal/repair"
 	"github.com/ringcore/ringcore/vnodes/host/internal/service"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
@@ -116,6 +117,9 @@ type Condition struct {
 
 	// Losses are the slots that wait because too many replicas have lost their records.
 	Losses []repair.Loss `json:"losses,omitempty"`
+
+	// FailedLeads are the slots whose last Lead has failed.
+	FailedLeads []leading.Failures `json:"failed_leads,omitempty"`
 }
 
 // HeldHints are the hints that this node keeps for another one.
@@ -159,12 +163,18 @@ func (m *Manager) Condition() Condition {
 			hints[node] = h
 		}
 	}
-	c := Condition{Slots: m.silent(), Unelected: m.groups.Unelected(), Losses: m.repair.Losses()}
+	c := Condition{Slots: m.silent(), Unelected: m.groups.Unelected(), Losses: m.repair.Losses(), FailedLeads: m.leading.Failures()}
 	for _, node := range slices.Sorted(maps.Keys(hints)) {
 		c.Hints = append(c.Hints, hints[node])
 	}
 	return c
 }
+
+// HasLead reports whether any service is a vnodes.Leader.
+func (m *Manager) HasLead() bool { return m.leading.HasLead() }
+
+// LeadTrials returns the services whose Lead a starting node has yet to see work.
+func (m *Manager) LeadTrials() []leading.Trial { return m.leading.Trials() }
 
 // AcceptLosses lets the slots of the losses with these IDs go on without the lost records.
 func (m *Manager) AcceptLosses(ids []string) { m.repair.AcceptLosses(ids) }

@@ -45,7 +45,7 @@ func (a *app) clusterStatus() *cobra.Command {
 			"  healthy      the next node of a rolling restart may be stopped, unless a warning says otherwise; exit code 0\n" +
 			"  degraded     all data is served, but a node is down, catches up or fails a check, timers are overdue,\n" +
 			"               or the archive is late or cannot be restored; exit code 3\n" +
-			"  unavailable  some partitions have no majority of readable replicas; exit code 3\n\n" + statusColumns,
+			"  unavailable  some partitions have no majority of readable replicas, or none whose Lead works; exit code 3\n\n" + statusColumns,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var s admin.StatusView
 			if err := a.Get(cmd.Context(), "/v1/cluster/status", nil, &s); err != nil {

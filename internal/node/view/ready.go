@@ -39,6 +39,10 @@ func (v *View) Ready() (bool, []admin.Check) {
 		checks = append(checks, storageChecks(c.Vnodes)...)
 		checks = append(checks, faultCheck(c.Vnodes.Faults()))
 		checks = append(checks, peers, slots)
+		if why := c.AwaitedLead(); why != "" { // after startChecks, since it begins when those have passed
+			ready = false
+			checks = append(checks, admin.Check{Name: "lead", Detail: why})
+		}
 		if loss := c.Meta.LostLog(); loss != nil { // the node serves its data all the same
 			checks = append(checks, admin.Check{Name: raftCheck, Detail: loss.Error() + "; " + lostLogDetail})
 		}

@@ -137,6 +137,7 @@ func (v *View) Status(ctx context.Context) (admin.StatusView, error) {
 	all.addNodes(&s)
 	all.addPressure(&s)
 	all.addHandlers(&s)
+	all.addFailedLeads(&s)
 	addFinishing(&s, nodes)
 	all.addClock(&s, c.Clocks)
 	s.Idle = c.idlePartitions(&s)

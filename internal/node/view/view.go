@@ -107,6 +107,7 @@ type Cluster struct {
 	EndStartPause func(service string) // resumes one of them
 
 	MissingContact func() string // why the node has not been in contact with its cluster since its start; else empty
+	AwaitedLead    func() string // why the node has not seen its services' Lead work since its start; else empty
 	ForeignWarning func() string // of another cluster that shares addresses with this one; else empty
 	SplitOff       func() bool   // whether that is the cluster of one of this node's seeds
 

@@ -80,6 +80,7 @@ var deploys = []Row{
 			s.rollOut(s.atHeal, func(r *Release) { r.LacksServices = false })
 		},
 	},
+	rollout("restart with a release whose Lead fails", Releases|TwoReplicas, deployFailingLead),
 	{Name: "deploy of a worker", Kind: Deploys, Planned: true, Hits: Worker, begin: func(s *scene) { s.worker.Restart() }},
 }
 
@@ -155,6 +156,27 @@ func (s *scene) awaitReady(restarted *node.Node) error {
 		time.Sleep(afterReady)
 	}
 	return err
+}
+
+// deployFailingLead rolls a bad release out until a node does not get ready. Heal rolls it back on the nodes that it has reached.
+func deployFailingLead(s *scene) {
+	var reached []*node.Node
+	s.program.changeRelease(func(r *Release) { r.LeadFails = true })
+	for _, n := range s.fromVictimOn() {
+		reached = append(reached, n)
+		s.restartIfRunning(n)
+		if err := s.awaitReady(n); err != nil {
+			break
+		}
+	}
+	s.program.changeRelease(func(r *Release) { r.LeadFails = false })
+	for _, n := range reached {
+		s.atHeal("roll the release back", func(*node.Node) error {
+			s.restartIfRunning(n)
+			return nil
+		})
+		s.atHeal("wait for the rollback", func(*node.Node) error { return s.awaitReady(n) })
+	}
 }
 
 // holdsOfTheLastUpgrade returns the holds that take back the newest release that has brought capabilities. A simulation has

@@ -43,6 +43,7 @@ type Release struct {
 	TasksMoved    bool // remote tasks run on the nodes, and the others on workers
 	LacksServices bool // it has only Bystander
 	HasNewcomer   bool // it has one more service
+	LeadFails     bool // the hook Lead fails, in the services that have one
 
 	holds map[string]int // it behaves like an earlier Ringcore
 }

@@ -16,7 +16,7 @@ func (g *group) mayLead() bool { return g.v.Gate().Decide(admission.Lead).Runs()
 // fitness says how well this replica would lead. mu is held.
 func (g *group) fitness(now time.Duration) consensus.Fitness {
 	switch {
-	case g.leadFails(now):
+	case g.v.LastLead().GivesWay():
 		return consensus.Unfit
 	case g.v.Gate().Phase == admission.Retiring: // being removed; with the longest log it may win, but only to hand over
 		return consensus.Unfit

@@ -78,7 +78,6 @@ type group struct {
 	merge     recordMerge
 	missed    missed
 	term      term
-	setback   setback
 	spare     spareChoice
 	accounted int // how many bytes this group has added to Groups.keptBytes
 

@@ -1,9 +1,6 @@
 package exact
 
 import (
-	"time"
-
-	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/metadata/ring"
 	"github.com/ringcore/ringcore/vnodes/consensus"
 	"github.com/ringcore/ringcore/vnodes/host/internal/slot"
@@ -53,55 +50,11 @@ func (g *group) resign() bool {
 	return duty == nil || duty.Resign(resignTime) || g.core.Fitness == consensus.Unfit
 }
 
-// A replica whose Lead keeps failing is unfit to lead, for a pause that doubles with each term in which that happens. It can
-// only find out whether it has recovered by leading again. If Lead fails on all replicas, they would pass the lead round for
-// ever. So after maxRounds terms a replica stays unfit until the log has a new write, which shows that another one serves.
-
-const (
-	failuresToGiveWay = 2
-	maxRounds         = 3
-)
-
-var setbackPauses = system.Backoff{First: 5 * time.Second, Limit: time.Minute}
-
-// setback is a replica's series of failures of Lead. The zero value is none.
-type setback struct {
-	failures int
-	rounds   int           // the terms in which it has given way
-	term     uint64        // the last of those
-	until    time.Duration // the end of the pause
-	logTime  uint64        // of the log's last entry, at the last failure
-}
-
-// NoteLead implements slot.LeadJudge.
-func (g *group) NoteLead(err error) (pause time.Duration) {
-	g.advance(func() {
-		s := &g.setback
-		if err == nil {
-			*s = setback{}
-			return
-		}
-		s.failures++
-		if s.failures < failuresToGiveWay {
-			return
-		}
-		if term := g.core.Hard().Term; term != s.term {
-			s.term = term
-			s.rounds++
-		}
-		pause = setbackPauses.Delay(s.rounds - 1)
-		s.until = g.uptime() + pause
-		s.logTime = g.core.Last().Time
-		g.core.Fitness = consensus.Unfit
-	})
-	return pause
-}
-
-// leadFails reports whether the replica is unfit because of its Lead. mu is held.
-func (g *group) leadFails(now time.Duration) bool {
-	s := &g.setback
-	nobodyServes := s.rounds > maxRounds && g.core.Last().Time == s.logTime
-	return now < s.until || nobodyServes
+// LeadEnded implements slot.LeadJudge. The ticks notice the end of the pause, since an unfit replica does not sleep.
+func (g *group) LeadEnded() {
+	if g.v.LastLead().GivesWay() {
+		g.advance(func() { g.core.Fitness = consensus.Unfit })
+	}
 }
 
 var _ slot.LeadJudge = (*group)(nil)

@@ -5,6 +5,7 @@
 //	duty.go      one vnode's state: whether a call runs, and what keeps the next from beginning
 //	tenure.go    one call, from the commit of its token until it has returned or is abandoned
 //	search.go    has a leader elected where there is none
+//	results.go   how the hook Lead has ended in this node's slots, for the status and the readiness check
 //
 // A host without such a service has neither goroutines nor state here. The host waits for all goroutines through
 // env.Env.Tasks, except for those of calls that were abandoned.

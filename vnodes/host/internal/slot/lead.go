@@ -54,12 +54,13 @@ func (v *Vnode) lead() error {
 	v.inbox.Progress.BeginOwn()
 	defer v.inbox.Progress.EndOwn()
 	tx.user("", nil)
+	began := time.Now()
 	_, err := tx.contain(&contain.Call{Kind: contain.Hook, Body: []byte("Lead")}, v.User(), func(user vnodes.Vnode, tx *vnodes.Tx, _ []byte) ([]byte, error) {
 		return nil, user.(vnodes.Leader).Lead(ctx, tx)
 	})
 	err = cmp.Or(tx.err(), err)
 	if interrupted := err != nil && ctx.Err() != nil; !interrupted { // the end of a term is no fault of Lead
-		v.noteLead(err)
+		v.noteLead(err, time.Since(began))
 	}
 	if err != nil {
 		v.term.end()
@@ -72,32 +73,6 @@ func (v *Vnode) lead() error {
 
 // Led reports whether the user's vnode is up to date, and has had its Lead.
 func (v *Vnode) Led() bool { return !v.stale.Load() && !v.unled.Load() }
-
-// LeadJudge is a Log that lets another replica lead if Lead keeps failing.
-type LeadJudge interface {
-	// NoteLead takes the result of Lead, and returns for how long the replica gives way.
-	NoteLead(err error) time.Duration
-}
-
-// leadWarningLasts is how long a failure of Lead is shown after the replica may lead again.
-const leadWarningLasts = 20 * time.Second
-
-// noteLead tells the log and the status how Lead has ended. Worker only.
-func (v *Vnode) noteLead(err error) {
-	var pause time.Duration
-	if judge, ok := v.Log().(LeadJudge); ok {
-		pause = judge.NoteLead(err)
-	}
-	if err == nil {
-		return
-	}
-	name := v.env.Config.Name
-	v.env.Warnings.Raise(v.Service.Name, nil, vnodes.Warning{
-		Kind: "lead_failed", Subject: name, Lasts: pause + leadWarningLasts,
-		Text: fmt.Sprintf("Lead of partition %d fails on %s, so it is served only if another replica can lead: "+
-			"mend the cause, and restart %[2]s if the warning stays: %v", v.ID.Partition, name, err),
-	})
-}
 
 // warnOfOpened tells the status why the slot is lost.
 func (v *Vnode) warnOfOpened(err error) {

@@ -61,6 +61,9 @@ type Vnode struct {
 	overload    atomic.Pointer[overload] // nil if it has never been overloaded
 	slowMethods slowMethods
 
+	lastLead    atomic.Pointer[LeadResult] // see LastLead
+	retriesLead atomic.Bool                // retryLead runs
+
 	done chan struct{} // closed when the worker has ended
 }
 
