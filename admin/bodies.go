@@ -81,14 +81,24 @@ func readJSON(w http.ResponseWriter, r *http.Request, v any) error {
 
 func readJSONUpTo(w http.ResponseWriter, r *http.Request, v any, limit int64) error {
 	b, err := io.ReadAll(http.MaxBytesReader(w, r.Body, limit))
-	if err == nil {
-		err = document.Strict(b, v)
+	if err != nil {
+		return bodyError(err)
 	}
-	if err == nil {
-		callerOf(r).body = v
-		setReadDeadline(w, time.Time{}) // the deadline applies only to reading the body
-		return nil
+	return decodeJSON(w, r, b, v)
+}
+
+// decodeJSON is readJSON for a body that has arrived whole.
+func decodeJSON(w http.ResponseWriter, r *http.Request, b []byte, v any) error {
+	if err := document.Strict(b, v); err != nil {
+		return bodyError(err)
 	}
+	callerOf(r).body = v
+	setReadDeadline(w, time.Time{}) // the deadline applies only to reading the body
+	return nil
+}
+
+// bodyError converts a failure to read or decode a body to a *wire.Error.
+func bodyError(err error) error {
 	if refused, ok := errors.AsType[*wire.Error](err); ok {
 		return refused
 	}

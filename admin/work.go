@@ -3,6 +3,8 @@ package admin
 import (
 	"context"
 	"encoding/json"
+	"errors"
+	"io"
 	"net/http"
 	"strings"
 
@@ -39,13 +41,9 @@ func isWork(pattern string) bool { return strings.HasPrefix(pattern, "POST "+wor
 
 // readWork decodes and checks the body of a worker's request. If ok is false, it has answered.
 func (a *api) readWork(w http.ResponseWriter, r *http.Request, route string, body work.Request) (x *exchange.Exchange, ok bool) {
-	err := readJSONUpTo(w, r, body, request.MaxBody(route))
-	switch {
-	case err != nil:
-	case a.can.employer == nil:
+	err := decodeWork(w, r, route, body)
+	if err == nil && a.can.employer == nil {
 		err = wire.Errorf(wire.NotSupported, "this node hands no tasks to workers")
-	default:
-		err = body.Check()
 	}
 	if err == nil {
 		x, err = a.can.employer.ExchangeFor(serviceOf(r))
@@ -54,6 +52,30 @@ func (a *api) readWork(w http.ResponseWriter, r *http.Request, route string, bod
 		problem.Write(w, r, err)
 	}
 	return x, err == nil
+}
+
+// decodeWork marks the errors that are due to what the body contains. One that has not arrived whole may be sent again.
+func decodeWork(w http.ResponseWriter, r *http.Request, route string, body work.Request) error {
+	b, err := io.ReadAll(http.MaxBytesReader(w, r.Body, request.MaxBody(route)))
+	_, tooLong := errors.AsType[*http.MaxBytesError](err)
+	switch {
+	case tooLong:
+		return invalidBody(bodyError(err))
+	case err != nil:
+		return bodyError(err)
+	}
+	if err := decodeJSON(w, r, b, body); err != nil {
+		return invalidBody(err)
+	}
+	return invalidBody(body.Check())
+}
+
+// invalidBody tells a worker that it is useless to send its request again. It passes nil on.
+func invalidBody(err error) error {
+	if err == nil {
+		return nil
+	}
+	return &problem.Extended{Err: err, Extra: map[string]any{"reason": work.InvalidBody}}
 }
 
 func (a *api) postPoll(w http.ResponseWriter, r *http.Request) {
@@ -135,6 +157,9 @@ func (a *api) postCommand(w http.ResponseWriter, r *http.Request) {
 	var command work.Command
 	if x, ok := a.readWork(w, r, commandRoute, &command); ok {
 		receipt, err := x.Command(r.Context(), serviceOf(r), &command)
+		if e, ok := errors.AsType[*wire.Error](err); ok && (e.Code == wire.BadRequest || e.Code == wire.TooLarge) {
+			err = invalidBody(err)
+		}
 		answerWorker(w, r, receipt, err)
 	}
 }

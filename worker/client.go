@@ -2,12 +2,12 @@ package worker
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/url"
@@ -21,8 +21,9 @@ import (
 const (
 	dialTime = 3 * time.Second
 	// slowestLink, in bytes a second, lengthens the timeout of a large request.
-	slowestLink = 64 << 10
-	maxProblem  = 16 << 10
+	slowestLink  = 64 << 10
+	maxProblem   = 16 << 10
+	maxRedirects = 10
 )
 
 // client sends the requests of package work.
@@ -30,21 +31,29 @@ type client struct {
 	http      *http.Client
 	owned     bool // the worker has made http itself, and closes it
 	endpoints []string
-	token     string
+	tokens    *tokens
 }
 
-func newClient(cfg *Config) (*client, error) {
+func newClient(cfg *Config, log *slog.Logger) (*client, error) {
 	switch {
 	case len(cfg.Endpoints) == 0:
 		return nil, errors.New("the Config has no Endpoints: list the URLs of some nodes, such as http://n1:7402")
 	case cfg.TLS != nil && cfg.HTTPClient != nil:
 		return nil, errors.New("the Config has both TLS and HTTPClient: put the TLS settings into that client's transport")
 	}
-	c := &client{http: cfg.HTTPClient, token: strings.TrimSpace(cfg.Token)}
+	tokens, err := newTokens(cfg, log)
+	if err != nil {
+		return nil, err
+	}
+	hasToken := tokens.next() != ""
+	c := &client{http: cfg.HTTPClient, tokens: tokens}
 	for _, endpoint := range cfg.Endpoints {
 		u, err := url.Parse(endpoint)
 		if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.RawQuery != "" || u.User != nil {
 			return nil, fmt.Errorf("the Config's endpoint number %d is no URL of a node: write it as http://HOST:PORT or https://HOST:PORT", len(c.endpoints)+1)
+		}
+		if hasToken && u.Scheme == "http" {
+			log.Warn("the token goes over plain HTTP, where the network and any HTTP_PROXY can read it: use an https:// endpoint", "endpoint", endpoint)
 		}
 		c.endpoints = append(c.endpoints, strings.TrimRight(endpoint, "/"))
 	}
@@ -55,7 +64,24 @@ func newClient(cfg *Config) (*client, error) {
 			TLSHandshakeTimeout: 2 * dialTime, MaxIdleConnsPerHost: 64, IdleConnTimeout: time.Minute, DisableCompression: true,
 		}}
 	}
+	c.http = withSafeRedirects(*c.http, hasToken)
 	return c, nil
+}
+
+// withSafeRedirects returns a client that follows no redirect which would turn a POST into a GET, or take a token to plain HTTP.
+func withSafeRedirects(c http.Client, hasToken bool) *http.Client {
+	own := c.CheckRedirect
+	c.CheckRedirect = func(next *http.Request, via []*http.Request) error {
+		exposesToken := hasToken && next.URL.Scheme != "https"
+		switch {
+		case exposesToken, next.Method != http.MethodPost, len(via) >= maxRedirects:
+			return http.ErrUseLastResponse
+		case own != nil:
+			return own(next, via)
+		}
+		return nil
+	}
+	return &c
 }
 
 func (c *client) close() {
@@ -67,89 +93,89 @@ func (c *client) close() {
 // cursor says which endpoint is asked next. Each poller and each try has its own.
 type cursor struct{ atomic.Uint32 }
 
-// refusalError is a response with an HTTP error status.
-type refusalError struct {
-	status   int
-	endpoint string
-	detail   string
-}
+// transferTime is how long the slowest link takes for so many bytes.
+func transferTime(size int) time.Duration { return time.Duration(size) * time.Second / slowestLink }
 
-func (e *refusalError) Error() string {
-	return fmt.Sprintf("%s has answered %d: %s", e.endpoint, e.status, cmp.Or(e.detail, http.StatusText(e.status)))
-}
-
-// statusOf returns 0 if err is not from an answer.
-func statusOf(err error) int {
-	if refusal, ok := errors.AsType[*refusalError](err); ok {
-		return refusal.status
+// post sends one request, and decodes a node's answer into reply. After a failure it moves the cursor on.
+func (c *client) post(ctx context.Context, at *cursor, timeout time.Duration, service, route string, body work.Request, reply work.Reply) error {
+	encoded, err := encode(body)
+	if err != nil {
+		return &refusalError{onBody, err.Error()}
 	}
-	return 0
-}
-
-// isRejected reports whether a request has failed for what it contains, so that no other node would take it.
-func isRejected(err error) bool {
-	return statusOf(err) == http.StatusBadRequest || statusOf(err) == http.StatusRequestEntityTooLarge
-}
-
-// wasUnsent reports whether it is certain that a request has reached no node.
-func wasUnsent(err error) bool {
-	failed, ok := errors.AsType[*net.OpError](err)
-	return ok && failed.Op == "dial"
-}
-
-// post sends one request, and decodes its answer into reply, unless that is 204. After a failure it moves the cursor on.
-func (c *client) post(ctx context.Context, at *cursor, timeout time.Duration, service, route string, body, reply any) error {
-	var encoded bytes.Buffer
-	encoder := json.NewEncoder(&encoded)
-	encoder.SetEscapeHTML(false)
-	if err := encoder.Encode(body); err != nil {
-		return &refusalError{status: http.StatusBadRequest, endpoint: "the worker's encoder", detail: err.Error()}
-	}
-	limited, cancel := context.WithTimeout(ctx, timeout+time.Duration(encoded.Len())*time.Second/slowestLink)
+	limited, cancel := context.WithTimeout(ctx, timeout+transferTime(len(encoded)))
 	defer cancel()
 	n := at.Load()
 	endpoint := c.endpoints[n%uint32(len(c.endpoints))]
-	err := c.exchange(limited, endpoint, work.Mount+url.PathEscape(service)+"/"+route, &encoded, reply)
+	err = c.exchange(limited, endpoint, work.Mount+url.PathEscape(service)+"/"+route, encoded, reply)
 	if err == nil || ctx.Err() != nil {
 		return err
 	}
 	at.CompareAndSwap(n, n+1)
-	if statusOf(err) == 0 && !wasUnsent(err) { // behind a load balancer, other idle connections may lead to the same dead node
+	_, answered := errors.AsType[*refusalError](err)
+	if !answered && !wasUnsent(err) { // behind a load balancer, other idle connections may lead to the same dead node
 		c.http.CloseIdleConnections()
 	}
 	return err
 }
 
-func (c *client) exchange(ctx context.Context, endpoint, path string, body io.Reader, reply any) error {
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, endpoint+path, body)
+// encode refuses what the nodes would. A body that is far too large might never get their answer.
+func encode(body work.Request) ([]byte, error) {
+	if err := body.Check(); err != nil {
+		return nil, err
+	}
+	var encoded bytes.Buffer
+	encoder := json.NewEncoder(&encoded)
+	encoder.SetEscapeHTML(false)
+	err := encoder.Encode(body)
+	return encoded.Bytes(), err
+}
+
+func (c *client) exchange(ctx context.Context, endpoint, path string, body []byte, reply work.Reply) error {
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, endpoint+path, bytes.NewReader(body))
 	if err != nil {
 		return err
 	}
 	request.Header.Set("Content-Type", "application/json")
-	if c.token != "" {
-		request.Header.Set("Authorization", "Bearer "+c.token)
+	token := c.tokens.next()
+	if token != "" {
+		request.Header.Set("Authorization", "Bearer "+token)
 	}
 	response, err := c.http.Do(request)
 	if err != nil {
 		return err
 	}
 	defer response.Body.Close()
-	switch response.StatusCode {
-	case http.StatusNoContent:
+	text, err := readBody(response)
+	if err != nil {
+		return err
+	}
+	if isReply(response.StatusCode, text, reply) {
+		c.tokens.noteAccepted(token)
 		return nil
-	case http.StatusOK:
-		text, err := io.ReadAll(response.Body)
-		if err != nil {
-			return err
-		}
-		return json.Unmarshal(text, reply)
 	}
-	var problem struct {
-		Detail string `json:"detail"`
+	if token != "" { // a proxy's error page may quote the request
+		text = bytes.ReplaceAll(text, []byte(token), []byte("…"))
 	}
-	text, _ := io.ReadAll(io.LimitReader(response.Body, maxProblem)) // the status says enough
-	if json.Unmarshal(text, &problem) != nil {
-		problem.Detail = fmt.Sprintf("%.200q", bytes.TrimSpace(text))
+	refusal := refusalOf(endpoint, response, text, body, c.tokens.describe(token))
+	if refusal.blame == onToken {
+		c.tokens.noteRefused(token)
 	}
-	return &refusalError{status: response.StatusCode, endpoint: endpoint, detail: problem.Detail}
+	return refusal
+}
+
+func readBody(response *http.Response) ([]byte, error) {
+	if response.StatusCode == http.StatusOK {
+		return io.ReadAll(response.Body)
+	}
+	text, _ := io.ReadAll(io.LimitReader(response.Body, maxProblem)) // the status is worth reporting without it
+	return text, nil
+}
+
+// isReply decodes a response into reply, and reports whether it is what a node sends on success.
+func isReply(status int, text []byte, reply work.Reply) bool {
+	if status == http.StatusNoContent {
+		_, isPoll := reply.(*work.Assignment)
+		return isPoll
+	}
+	return status == http.StatusOK && json.Unmarshal(text, reply) == nil && reply.Complete()
 }

@@ -58,10 +58,10 @@ func (t *try) send(ctx context.Context, c *work.Command) ([]byte, error) {
 		var receipt work.Receipt
 		err := t.w.client.post(ctx, &t.at, commandTimeout, t.service, "command", c, &receipt)
 		switch {
-		case isRejected(err):
+		case blameOf(err) == onBody:
 			return nil, wire.Errorf(wire.BadRequest, "the command %s has not run: %v", c.Command, err)
 		case err != nil:
-			inDoubt = inDoubt || !wasUnsent(err)
+			inDoubt = inDoubt || !hadNoEffect(err)
 			system.Sleep(ctx, retryPause)
 		case receipt.Over && inDoubt:
 			return nil, errMaybe

@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"log/slog"
 	"runtime/debug"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/ringcore/ringcore/dataplane/wire"
-	"github.com/ringcore/ringcore/internal/platform/system"
 	"github.com/ringcore/ringcore/internal/services/question"
 	"github.com/ringcore/ringcore/internal/services/taskcall"
 	"github.com/ringcore/ringcore/internal/services/tries"
@@ -19,23 +19,14 @@ import (
 	"github.com/ringcore/ringcore/internal/tracing"
 )
 
-const (
-	// reportTimeout is for a report on a try that runs. Several of them fit into a lease, so each can go to another node.
-	reportTimeout  = 3 * time.Second
-	outcomeTimeout = 6 * time.Second
-	retryPause     = 250 * time.Millisecond
-	shortestPause  = 50 * time.Millisecond
-	// outcomePatience is how long an outcome is offered to nodes that do not answer.
-	outcomePatience = 10 * time.Minute
-)
-
 // The causes of an interruption.
 var (
 	errLeaseOver = fmt.Errorf("no node has answered the worker in time, so the try may be given to another: %w", context.Canceled)
 	errCanceled  = fmt.Errorf("the nodes have cancelled the try: %w", context.Canceled)
 )
 
-// try is one attempt of a task on this worker. One goroutine runs its function, and another reports on it.
+// try is one attempt of a task on this worker. One goroutine runs its function, another delivers its outcome, and a
+// third reports meanwhile.
 type try struct {
 	*work.Try
 	w       *worker
@@ -47,43 +38,79 @@ type try struct {
 	pulse tries.Pulse
 	beats atomic.Uint64 // counts calls of Beat, and ends of commands
 
+	lastFailure atomic.Pointer[error] // of a report; nil once a later one is answered
+
 	commanding chan struct{} // holds a value during a command
 	number     uint64        // of the last command
 }
 
 var _ taskcall.Try = (*try)(nil)
 
-// start runs a try, and then releases its slot. polled is when its poll was sent.
+// start runs a try in a slot. polled is when its poll was sent.
 func (p *poller) start(assigned *work.Try, polled time.Time) {
 	t := &try{Try: assigned, w: p.w, service: p.service, commanding: make(chan struct{}, 1)}
 	t.at.Store(p.at.Load())
 	t.ctx, t.cancel = context.WithCancelCause(p.w.functions)
-	running, returned := context.WithCancel(p.w.process)
+	ctx, release := t.functionContext()
 	outcome := make(chan *work.Report, 1)
-	p.w.running.Add(1)
-	go t.call(func(r *work.Report) {
-		t.cancel(context.Canceled)
-		p.w.running.Add(-1)
-		p.release()
-		outcome <- r
+	hangs := make(chan struct{})
+	returned := p.slots.take(ctx, t.Task, func() {
+		t.Logger().Error("function hangs: it has not returned after its context ended, and loses its slot", "after", returnTime)
+		close(hangs)
+	})
+	p.open.Add(1)
+	go t.call(ctx, func(last *work.Report) { // nobody can wait for a function that hangs
 		returned()
+		release()
+		t.cancel(context.Canceled)
+		outcome <- last
 	})
 	p.w.tries.Go(func() {
-		counts := t.keepAlive(running, polled.Add(work.Duration(t.LeaseMS)))
-		if last := <-outcome; counts {
-			t.deliver(last)
-		}
+		defer p.open.Add(-1)
+		t.supervise(polled.Add(work.Duration(t.LeaseMS)), outcome, hangs)
 	})
 }
 
-// call runs the function, and passes its last report to ended, however it ends.
-func (t *try) call(ended func(*work.Report)) {
+// functionContext returns the context that the function gets.
+func (t *try) functionContext() (context.Context, context.CancelFunc) {
 	ctx := taskcall.WithTry(t.traced(t.ctx), t)
 	if t.TimeoutMS > 0 {
-		var release context.CancelFunc
-		ctx, release = context.WithTimeout(ctx, work.Duration(t.TimeoutMS))
-		defer release()
+		return context.WithTimeout(ctx, work.Duration(t.TimeoutMS))
 	}
+	return ctx, func() {}
+}
+
+// supervise reports until the outcome is delivered, or until the function hangs and the try no longer counts.
+//
+// The reports go on beside the outcome, which may be large and slow, or may not get past a proxy. Their verdict done does not
+// drop a success: it also answers a try that was given up during an outage, whose success may still count.
+func (t *try) supervise(leaseEnd time.Time, outcome <-chan *work.Report, hangs <-chan struct{}) {
+	var reporter sync.WaitGroup
+	defer reporter.Wait()
+	counts, end := context.WithCancel(t.w.process)
+	defer end()
+	reporter.Go(func() {
+		t.keepAlive(counts, leaseEnd)
+		end()
+	})
+	var last *work.Report
+	select {
+	case last = <-outcome:
+	case <-counts.Done():
+		select {
+		case last = <-outcome:
+		case <-hangs:
+			return
+		}
+	}
+	if counts.Err() == nil || last.Error == nil {
+		t.pulse.BeginWait() // a function that has returned misses no heartbeat
+		t.deliver(last)
+	}
+}
+
+// call runs the function, and passes its last report to ended, however it ends.
+func (t *try) call(ctx context.Context, ended func(*work.Report)) {
 	t.pulse.Begin()
 	if heartbeat := work.Duration(t.HeartbeatMS); heartbeat > 0 {
 		t.pulse.Watch(heartbeat, func(note string) { t.cancel(&taskcall.SilenceError{Heartbeat: heartbeat, Note: note}) })
@@ -138,77 +165,6 @@ func (t *try) reportOf(result taskcall.Value, err, stopped error) *work.Report {
 		r.Error.Interrupted = true
 	}
 	return r
-}
-
-// keepAlive reports until ctx ends, and cancels the function when the nodes say so or its lease ends. It returns false as
-// soon as the try no longer counts.
-func (t *try) keepAlive(ctx context.Context, leaseEnd time.Time) (counts bool) {
-	lease := time.AfterFunc(time.Until(leaseEnd), func() {
-		t.Logger().Warn("try cancelled: no node has answered for it")
-		t.cancel(errLeaseOver)
-	})
-	defer lease.Stop()
-	var beatsHeard uint64
-	for pause := t.pauseWithin(leaseEnd); system.Sleep(ctx, pause); {
-		report := work.Report{Handle: t.Handle}
-		beats := t.beats.Load()
-		if beats != beatsHeard || t.HeartbeatMS > 0 && t.pulse.Waiting() {
-			report.Beat = new(t.pulse.Progress().Note)
-		}
-		var ruling work.Ruling
-		sent := time.Now()
-		if err := t.w.client.post(ctx, &t.at, reportTimeout, t.service, "report", &report, &ruling); err != nil {
-			pause = retryPause
-			continue
-		}
-		beatsHeard = beats
-		switch ruling.Verdict {
-		case work.Run:
-			leaseEnd = sent.Add(work.Duration(ruling.LeaseMS))
-			lease.Reset(time.Until(leaseEnd))
-		case work.Cancel:
-			lease.Stop()
-			t.cancel(errCanceled)
-		case work.Done:
-			t.cancel(errCanceled)
-			return false
-		}
-		pause = t.pauseWithin(leaseEnd)
-	}
-	return true
-}
-
-// pauseWithin returns the time until the next report.
-func (t *try) pauseWithin(leaseEnd time.Time) time.Duration {
-	if t.ctx.Err() != nil {
-		return work.ReportEvery
-	}
-	pause := min(work.ReportEvery, time.Until(leaseEnd)/8)
-	if t.HeartbeatMS > 0 {
-		pause = min(pause, work.Duration(t.HeartbeatMS)/3)
-	}
-	return max(pause, shortestPause)
-}
-
-// deliver repeats the last report until the outcome is stored.
-func (t *try) deliver(last *work.Report) {
-	for began := time.Now(); ; {
-		var ruling work.Ruling
-		err := t.w.client.post(t.w.process, &t.at, outcomeTimeout, t.service, "report", last, &ruling)
-		switch {
-		case err == nil && ruling.Verdict == work.Done:
-			return
-		case isRejected(err) && last.Error == nil: // the work is done, and must not be repeated
-			why := fmt.Sprintf("the task has run on a worker, but its result was refused: %v", err)
-			last = &work.Report{Handle: t.Handle, Error: &work.Failure{Message: why, Permanent: true}}
-		case isRejected(err), time.Since(began) > outcomePatience:
-			t.Logger().Error("the outcome of a try is lost, so the try fails", "err", err)
-			return
-		}
-		if !system.Sleep(t.w.process, min(retryPause+time.Since(began)/10, work.ReportEvery)) {
-			return
-		}
-	}
 }
 
 // Beat implements taskcall.Try.

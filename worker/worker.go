@@ -11,7 +11,6 @@ import (
 	"os"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/ringcore/ringcore"
@@ -23,7 +22,8 @@ import (
 const (
 	defaultSlots = 16
 	defaultGrace = 25 * time.Second
-	// returnTime is how long a worker that stops waits for functions that it has cancelled, and for their reports.
+	// returnTime is how long a function has to return after its context has ended. A worker that stops also waits that long for
+	// the last reports.
 	returnTime = 10 * time.Second
 )
 
@@ -34,15 +34,19 @@ type Config struct {
 	Endpoints []string
 	// Token is the token of a user with the role worker. A secure cluster needs it, unless TLS has a client certificate.
 	Token string
+	// TokenFile names a file with the token, instead of Token. The worker notices within a second when it changes. While the file
+	// is missing, empty or half written, the worker goes on with the token that it had.
+	TokenFile string
 	// TLS is for https. If it is nil, the system's certificate authorities are trusted.
 	TLS *tls.Config
 	// HTTPClient replaces the worker's own client, for example to use a proxy. It must allow 20 seconds for a request. Do not
-	// set TLS as well.
+	// set TLS as well. The worker follows only the redirects 307 and 308, and none that would take its token to plain HTTP.
 	HTTPClient *http.Client
 
 	// Name is shown to operators, and in the error of a try whose worker has died. The default is HOSTNAME-PID.
 	Name string
-	// Slots is how many tries the worker runs at once, for each service that its tasks belong to; 16 if zero.
+	// Slots is how many tries the worker runs at once, for each service that its tasks belong to; 16 if zero. A function that has
+	// not returned ten seconds after its context has ended is said to hang, and gives its slot back.
 	Slots int
 	// Queues lists the queues that the worker serves: see typed.Task.Queue. It also runs the tasks that name none.
 	Queues []string
@@ -60,9 +64,13 @@ type Config struct {
 // When ctx ends, Run takes no more tries, lets those that are running finish for Config.Grace, and returns nil. A task's
 // context has the values of ctx, but is not cancelled with it.
 //
-// Run waits out any outage of the cluster, and logs it. It returns an error for an invalid Config or method, or if the
-// cluster refuses the worker's credentials before it has ever accepted them. It also returns an error if a function
-// is still running ten seconds after Grace has ended.
+// Run waits out any outage of the cluster or of a proxy, and logs it. It returns an error
+//   - for an invalid Config or method;
+//   - once the nodes themselves have refused the worker's credentials for two minutes, and no try runs;
+//   - once more functions of one service hang than there are Slots. It first stops as it does at the end of ctx;
+//   - if a function is still running when Run stops, ten seconds after its context has ended.
+//
+// The program should then exit, and be started again.
 func Run(ctx context.Context, cfg Config, methods ...typed.Method) error {
 	w, err := newWorker(cfg, methods)
 	if err != nil {
@@ -76,16 +84,21 @@ func Run(ctx context.Context, cfg Config, methods ...typed.Method) error {
 
 	polling, stopPolling := context.WithCancel(ctx)
 	defer stopPolling()
-	refusals := make([]error, len(w.pollers))
+	failures := make([]error, len(w.pollers))
 	var pollers sync.WaitGroup
 	for i, p := range w.pollers {
 		pollers.Go(func() {
-			refusals[i] = p.run(polling)
+			failures[i] = p.run(polling)
 			stopPolling()
 		})
 	}
 	pollers.Wait()
-	if err := cmp.Or(cmp.Or(refusals...), w.stop()); err != nil {
+	failure := cmp.Or(failures...)
+	grace := w.cfg.Grace
+	if failure != nil && w.running() == 0 { // it would only wait for reports that the nodes refuse
+		grace = 0
+	}
+	if err := cmp.Or(failure, w.stop(grace)); err != nil {
 		return fmt.Errorf("worker: %w", err)
 	}
 	return nil
@@ -103,8 +116,7 @@ type worker struct {
 	functions context.Context // ends after the grace
 	interrupt context.CancelCauseFunc
 
-	tries   sync.WaitGroup // counts tries until their outcomes are reported
-	running atomic.Int64   // functions
+	tries sync.WaitGroup // counts tries until their outcomes are reported
 }
 
 func newWorker(cfg Config, methods []typed.Method) (*worker, error) {
@@ -130,14 +142,31 @@ func newWorker(cfg Config, methods []typed.Method) (*worker, error) {
 		}
 		w.pollers = append(w.pollers, p)
 	}
-	w.client, err = newClient(&cfg)
+	w.client, err = newClient(&cfg, w.log)
 	return w, err
 }
 
 var errStopping = fmt.Errorf("the worker stops: %w", context.Canceled)
 
+// running counts the functions that have a slot.
+func (w *worker) running() (n int) {
+	for _, p := range w.pollers {
+		n += p.slots.running()
+	}
+	return n
+}
+
+// hanging counts the functions that have lost their slots.
+func (w *worker) hanging() (n int) {
+	for _, p := range w.pollers {
+		_, all := p.slots.hanging()
+		n += all
+	}
+	return n
+}
+
 // stop ends the tries, once no more can begin.
-func (w *worker) stop() error {
+func (w *worker) stop(grace time.Duration) error {
 	idle := make(chan struct{})
 	go func() {
 		w.tries.Wait()
@@ -152,19 +181,24 @@ func (w *worker) stop() error {
 		}
 		return true
 	}
-	if running := w.running.Load(); running > 0 {
-		w.log.Info("stopping: waiting for the running tries", "tries", running, "at_most", max(w.cfg.Grace, 0))
+	if running := w.running(); running > 0 {
+		w.log.Info("stopping: waiting for the running tries", "tries", running, "at_most", max(grace, 0))
 	}
-	if await(w.cfg.Grace) {
-		return nil
+	ended := await(grace)
+	if !ended {
+		w.interrupt(errStopping)
+		ended = await(returnTime)
 	}
-	w.interrupt(errStopping)
-	if await(returnTime) {
-		return nil
+	left := 0
+	if !ended {
+		left = w.running()
 	}
-	if running := w.running.Load(); running > 0 {
-		return fmt.Errorf("%d functions have not returned %v after the stop has cancelled them: have them return when their context ends", running, returnTime)
+	left += w.hanging()
+	if left > 0 {
+		return fmt.Errorf("%d functions have not returned %v after they were cancelled: have them return when their context ends", left, returnTime)
 	}
-	w.log.Warn("stopped before the nodes had all outcomes: those tries will fail, and be repeated as their Retry says")
+	if !ended {
+		w.log.Warn("stopped before the nodes had all outcomes: those tries will fail, and be repeated as their Retry says")
+	}
 	return nil
 }

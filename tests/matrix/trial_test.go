@@ -194,7 +194,12 @@ func (tr *trial) run(disturb func()) {
 }
 
 func (tr *trial) startWorkers() {
+	var tokenFile string
+	if tr.has(func(row disturbance.Row) bool { return row.Needs&disturbance.Tokens != 0 }) {
+		tokenFile = tr.program.HireWorkers(tr.t, tr.c)
+	}
 	for _, cfg := range workers {
+		cfg.TokenFile = tokenFile
 		var functions []typed.Method
 		for _, w := range tr.running {
 			if remote, ok := w.(remoteWorkload); ok {
@@ -202,7 +207,7 @@ func (tr *trial) startWorkers() {
 			}
 		}
 		if len(functions) > 0 {
-			simworker.StartBehind(tr.c, tr.program.Proxy(cfg.Name), cfg, functions...)
+			simworker.StartSupervised(tr.c, tr.program.Proxy(cfg.Name), cfg, functions...)
 		}
 	}
 }

@@ -59,7 +59,7 @@ function placesOf(s, w) {
   if (w.state) return [[`See the ${w.state} runs`, link("runs", { service, state: w.state, workflow: w.workflow })], run].filter(Boolean);
   if (/^(run|batch|schedule)(s?$|_)/.test(w.kind)) return [run || ["See the runs", link("runs", { service })]];
   if (["failing", "queue", "backlog"].includes(w.kind)) return [pendingOf(service)];
-  if (w.kind === "no_worker") return [["See the workers", link("service", { name: service })], pendingOf(service)];
+  if (w.kind === "no_worker" || w.kind === "hung_on_worker") return [["See the workers", link("service", { name: service })], pendingOf(service)];
   if (w.kind === "resize") return [["See the transfers", link("transfers")]];
   if (w.kind === "archive") return [["See the events", link("events")]];
   if (!w.subject) return [["See the members", link("members")]];

@@ -130,6 +130,7 @@ func (v *View) Status(ctx context.Context) (admin.StatusView, error) {
 		pauseWarnings(s.Paused),
 		workWarnings(nodes, s.Paused),
 		remote.warnings(s.Paused, c.Capability(work.Capability) > 0),
+		remote.hungWarnings(),
 		scheduleWatcher{c.Router.Query}.warnings(ctx, nodes),
 		warningsOf("tombstones", wholeCluster, c.collection().warnings()),
 		all.nodeWarnings(),

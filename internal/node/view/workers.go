@@ -84,16 +84,18 @@ func (r remoteReport) workerViews(now time.Time) (all []admin.WorkerView) {
 	return all
 }
 
+// workerID names a worker in its service.
+type workerID struct{ service, name string }
+
 // workerCounts returns the number of workers by service. A service whose tasks wait for its first worker has 0.
 func (r remoteReport) workerCounts() map[string]int {
-	type worker struct{ service, name string }
-	seen := make(map[worker]bool)
+	seen := make(map[workerID]bool)
 	for _, w := range r.Workers {
-		seen[worker{w.Service, w.Name}] = true
+		seen[workerID{w.Service, w.Name}] = true
 	}
 	for _, t := range r.Running {
 		if t.Worker != "" {
-			seen[worker{t.Service, t.Worker}] = true
+			seen[workerID{t.Service, t.Worker}] = true
 		}
 	}
 	counts := make(map[string]int)
@@ -144,6 +146,26 @@ func (r remoteReport) warnings(paused []admin.PauseView, admitted bool) (all []a
 	}
 	for task, unserved := range queues {
 		all = append(all, warningOf("no_worker", task.service, unservedWarning(task, unserved, admitted)))
+	}
+	return all
+}
+
+// hungWarnings has one for each worker and task with functions that hang, as of that worker's latest poll.
+func (r remoteReport) hungWarnings() (all []admin.Finding) {
+	latest := make(map[workerID]exchange.Worker)
+	for _, w := range r.Workers {
+		id := workerID{w.Service, w.Name}
+		if other, seen := latest[id]; !seen || w.Idle < other.Idle {
+			latest[id] = w
+		}
+	}
+	for _, w := range latest {
+		for task, calls := range w.Hung {
+			text := fmt.Sprintf("service %s: the task %s hangs on the worker %s, in %d of its calls: they have not returned after their "+
+				"context ended, and may yet take effect. Make the function return then, and restart that worker to end them",
+				w.Service, task, w.Name, calls)
+			all = append(all, warningOf("hung_on_worker", w.Service, text))
+		}
 	}
 	return all
 }

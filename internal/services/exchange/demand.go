@@ -100,8 +100,9 @@ type presence struct {
 	want
 	name, address string
 	slots         int
-	polls         int       // that are open
-	seen          time.Time // when the last one began or ended
+	hung          map[string]int // see work.Poll.Hung
+	polls         int            // that are open
+	seen          time.Time      // when the last one began or ended
 }
 
 func (p *presence) idle() time.Duration {
@@ -129,6 +130,7 @@ func (x *Exchange) arrive(service, address string, poll *work.Poll) (*presence, 
 	}
 	p.address = address
 	p.slots = poll.Slots
+	p.hung = poll.Hung
 	p.polls++
 	if isNew { // the next tick merges it with the wants for the same tasks
 		x.self.demand.Wants = append(slices.Clip(x.self.demand.Wants), w)

@@ -23,6 +23,8 @@ type Worker struct {
 	Queues  []string      `json:"queues,omitempty"`
 	Slots   int           `json:"slots,omitempty"` // 0 if it has not said
 	Idle    time.Duration `json:"idle_ns"`         // since its last poll; 0 while one is open
+
+	Hung map[string]int `json:"hung,omitempty"` // its functions that hang, by task
 }
 
 // Running counts the tries on one worker whose stand-ins are on this node.
@@ -48,7 +50,7 @@ func (x *Exchange) Status() (all Status) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for _, p := range x.workers {
-		all.Workers = append(all.Workers, Worker{p.Service, p.name, p.address, p.Tasks, p.Queues, p.slots, p.idle()})
+		all.Workers = append(all.Workers, Worker{p.Service, p.name, p.address, p.Tasks, p.Queues, p.slots, p.idle(), p.hung})
 	}
 	counts := make(map[Running]int)
 	for _, s := range x.running {

@@ -27,6 +27,27 @@ const (
 // Request is a *Poll, a *Report or a *Command.
 type Request interface{ Check() error }
 
+// Reply is an *Assignment, a *Ruling or a *Receipt.
+type Reply interface {
+	// Complete reports whether it has what a node always sends. Other JSON is from something else on the route.
+	Complete() bool
+}
+
+// Complete implements Reply.
+func (a *Assignment) Complete() bool { return a.Tries != nil }
+
+// Complete implements Reply.
+func (r *Ruling) Complete() bool { return r.Verdict == Run || r.Verdict == Cancel || r.Verdict == Done }
+
+// Complete implements Reply.
+func (r *Receipt) Complete() bool {
+	return r.Reply != nil || r.ReplyBase64 != nil || r.Error != nil || r.Over
+}
+
+// InvalidBody is the member "reason" of a problem document by which a node refuses what a request contains. No other node would
+// take that request. Any other refusal is a reason to send it again.
+const InvalidBody = "invalid_body"
+
 func badRequest(format string, args ...any) error {
 	return wire.Errorf(wire.BadRequest, format, args...)
 }
@@ -62,6 +83,11 @@ func (p *Poll) Check() error {
 		return badRequest("the id of a poll has 1 to %d bytes, and lost lists at most %d: shorten them", maxID, MaxLost)
 	case p.ID != "" && slices.Contains(p.Lost, p.ID):
 		return badRequest("the poll lists its own id as lost: give each poll a new one")
+	}
+	for task, n := range p.Hung {
+		if n < 1 || !slices.Contains(p.Tasks, task) {
+			return badRequest("hung has %d for %.64q: give a positive count for some of the poll's tasks", n, task)
+		}
 	}
 	if err := CheckName("worker", p.Worker); err != nil {
 		return err

@@ -50,6 +50,8 @@ type Poll struct {
 	Slots  int      `json:"slots,omitempty"`  // how many tries it runs at once, for operators
 	ID     string   `json:"id,omitempty"`     // random, for lost
 	Lost   []string `json:"lost,omitempty"`   // the ids of earlier polls whose replies it will never use. Their tries start again at no cost
+
+	Hung map[string]int `json:"hung,omitempty"` // by task, the functions that still run 10 s after they were told to stop, for operators
 }
 
 // Assignment answers a poll.

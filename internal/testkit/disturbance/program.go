@@ -31,6 +31,7 @@ type Program struct {
 	Provider Provider
 
 	misrouted atomic.Value // the name of the worker for which Proxy answers some requests itself
+	tokenFile string       // see HireWorkers
 
 	mu      sync.Mutex
 	release Release                   // of the nodes that start from now on

@@ -7,7 +7,7 @@ import (
 )
 
 // Table has all disturbances. A new fault, operation or kind of deploy needs a row.
-var Table = slices.Concat(publicFaults, publicWorkerFaults, otherFaults, damage, changes, operations, sites, deploys, calls, outages, proxyFaults)
+var Table = slices.Concat(publicFaults, publicWorkerFaults, otherFaults, damage, changes, operations, sites, deploys, calls, outages, workerAccess)
 
 // A Row is one disturbance.
 type Row struct {
@@ -116,6 +116,7 @@ const (
 	RoomForPartitions                   // it has fewer partitions than MaxPartitions
 	Releases                            // the Program has Services
 	Runs                                // the Program has a Workflow
+	Tokens                              // the workers read their token from the file of Program.HireWorkers
 	// Calm is for a procedure that is played to its end at once, and so only on a healthy cluster. It can be the first of
 	// several rows, and not a later one.
 	Calm

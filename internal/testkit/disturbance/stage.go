@@ -124,6 +124,7 @@ func (st *Stage) Possible(row Row) bool {
 		RoomForPartitions: st.partitions() < MaxPartitions,
 		Releases:          st.program.Services != nil,
 		Runs:              st.program.Workflow.Name != "",
+		Tokens:            st.program.tokenFile != "",
 		Calm:              len(st.scenes) == 0,
 	} {
 		if met {

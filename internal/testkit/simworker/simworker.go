@@ -4,6 +4,7 @@ package simworker
 import (
 	"context"
 	"net/http"
+	"strings"
 
 	"github.com/ringcore/ringcore/internal/services/exchange"
 	"github.com/ringcore/ringcore/internal/testkit/testcluster"
@@ -21,6 +22,27 @@ type Proxy func(r *http.Request, next http.RoundTripper) (*http.Response, error)
 
 // StartBehind is Start for a worker whose requests go through proxy, unless that is nil.
 func StartBehind(c *testcluster.Cluster, proxy Proxy, cfg worker.Config, methods ...typed.Method) *testcluster.Worker {
+	return c.StartWorker(programOf(proxy, cfg, methods))
+}
+
+// StartSupervised is StartBehind for a worker that may end because of functions that hang. It is then started again.
+func StartSupervised(c *testcluster.Cluster, proxy Proxy, cfg worker.Config, methods ...typed.Method) *testcluster.Worker {
+	program := programOf(proxy, cfg, methods)
+	once := program.Run
+	program.Run = func(ctx context.Context, p testcluster.WorkerProcess) error {
+		for ctx.Err() == nil {
+			err := once(ctx, p)
+			if err == nil || !strings.Contains(err.Error(), "have them return when their context ends") {
+				return err
+			}
+			p.Logger.Warn("the worker has ended", "err", err)
+		}
+		return nil
+	}
+	return c.StartWorker(program)
+}
+
+func programOf(proxy Proxy, cfg worker.Config, methods []typed.Method) testcluster.WorkerProgram {
 	program := testcluster.WorkerProgram{Name: cfg.Name, Logger: cfg.Logger}
 	names, _ := typed.Methods(methods).Remotely().Functions() // worker.Run reports it
 	for service, tasks := range names {
@@ -48,7 +70,7 @@ func StartBehind(c *testcluster.Cluster, proxy Proxy, cfg worker.Config, methods
 		}
 		return worker.Run(ctx, cfg, methods...)
 	}
-	return c.StartWorker(program)
+	return program
 }
 
 // proxied has the CloseIdleConnections of its Transport.

@@ -85,6 +85,8 @@ func (onNode) call(t *taskTry) ending {
 		e.how = hung
 	case result.Failure.Final():
 		e.how = crashed
+	case t.abandoned && !errors.Is(e.err, taskcall.ErrMayHaveRun): // it has ignored its cancel
+		e.err = t.policy.CutShort(e.err)
 	}
 	return e
 }

@@ -218,8 +218,7 @@ func (s *standIn) awaitWorker(t *taskTry) exchange.Ending {
 	if e.How != exchange.Stuck {
 		return e
 	}
-	why := s.failureOf(t, &e)
-	if !errors.Is(e.Stopped, context.Canceled) && !t.rules().isFinal(why) && t.rules().nextTry(why, t.r.Now()) != nil {
+	if !s.outwaits(t, &e) {
 		return e
 	}
 	e = s.link.Await(t.r.Tries.Ctx, t.detached, stragglerPatience)

@@ -37,6 +37,17 @@ func (s *standIn) endingOf(t *taskTry, seen *exchange.Ending) ending {
 	return e
 }
 
+// outwaits reports whether the task's outcome must wait for a function that has ignored its cancel. As on a node, that is so
+// after a cancel of the task, and for a last failure that somebody has asked for or that is due to --task-limit.
+func (s *standIn) outwaits(t *taskTry, e *exchange.Ending) bool {
+	if errors.Is(e.Stopped, context.Canceled) {
+		return true
+	}
+	why := s.failureOf(t, e)
+	isLast := t.rules().isFinal(why) || t.rules().nextTry(why, t.r.Now()) == nil
+	return isLast && (t.call.Envelope().Asked() || errors.Is(e.Stopped, exchange.ErrTaskLimit))
+}
+
 // failureOf returns the error of a try that has not succeeded.
 func (s *standIn) failureOf(t *taskTry, e *exchange.Ending) error {
 	var err error
